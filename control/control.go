@@ -8,7 +8,7 @@ import (
 	"github.com/magne-actors/magne-actors/actors"
 	"github.com/magne-actors/magne-actors/broker/embedded"
 	"github.com/magne-actors/magne-actors/internal/control"
-	"github.com/magne-actors/magne-actors/internal/operator"
+	"github.com/magne-actors/magne-actors/internal/control/operator"
 )
 
 // Options of [Serve] beside the socket.

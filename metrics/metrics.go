@@ -6,7 +6,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/magne-actors/magne-actors/actors"
-	"github.com/magne-actors/magne-actors/internal/metrics"
+	"github.com/magne-actors/magne-actors/internal/control/metrics"
 )
 
 // New collects the metrics of s. It may run already: restarts and events count from now on.

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/magne-actors/magne-actors/internal/treeview"
+	"github.com/magne-actors/magne-actors/internal/control/treeview"
 )
 
 // watch looks at an instance from outside, again and again: what /readyz answers,

@@ -10,7 +10,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
 	"github.com/magne-actors/magne-actors/internal/control"
-	"github.com/magne-actors/magne-actors/internal/treeview"
+	"github.com/magne-actors/magne-actors/internal/control/treeview"
 )
 
 // followFor is how long one request of -w waits.

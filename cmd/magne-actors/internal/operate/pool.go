@@ -11,7 +11,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
 	"github.com/magne-actors/magne-actors/internal/control"
-	"github.com/magne-actors/magne-actors/internal/treeview"
+	"github.com/magne-actors/magne-actors/internal/control/treeview"
 )
 
 const poolStatus = "Exit status: 0 it is done, 1 it is not, 2 no such pool, 3 no instance answers."

@@ -14,8 +14,8 @@ import (
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/access"
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
 	"github.com/magne-actors/magne-actors/internal/control"
+	"github.com/magne-actors/magne-actors/internal/control/treeview"
 	"github.com/magne-actors/magne-actors/internal/mwp"
-	"github.com/magne-actors/magne-actors/internal/treeview"
 )
 
 // taskPatience is how long a reload is waited for that a task has asked for: if the pool of

@@ -16,7 +16,7 @@ import (
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
 	"github.com/magne-actors/magne-actors/config"
 	"github.com/magne-actors/magne-actors/internal/control"
-	"github.com/magne-actors/magne-actors/internal/metrics"
+	"github.com/magne-actors/magne-actors/internal/control/metrics"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 

@@ -12,7 +12,7 @@ import (
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
 	"github.com/magne-actors/magne-actors/config"
 	"github.com/magne-actors/magne-actors/internal/control"
-	"github.com/magne-actors/magne-actors/internal/operator"
+	"github.com/magne-actors/magne-actors/internal/control/operator"
 )
 
 // The nodes of the control API. No pool can have such a name.

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/internal/control"
-	"github.com/magne-actors/magne-actors/internal/treeview"
+	"github.com/magne-actors/magne-actors/internal/control/treeview"
 )
 
 const (

@@ -10,7 +10,7 @@ import (
 	"github.com/charmbracelet/x/ansi"
 
 	"github.com/magne-actors/magne-actors/internal/control"
-	"github.com/magne-actors/magne-actors/internal/treeview"
+	"github.com/magne-actors/magne-actors/internal/control/treeview"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 

@@ -9,7 +9,7 @@ import (
 	tea "charm.land/bubbletea/v2"
 
 	"github.com/magne-actors/magne-actors/internal/control"
-	"github.com/magne-actors/magne-actors/internal/treeview"
+	"github.com/magne-actors/magne-actors/internal/control/treeview"
 )
 
 // layout is how many lines each part of the screen has.

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/magne-actors/magne-actors/internal/metrics"
+	"github.com/magne-actors/magne-actors/internal/control/metrics"
 )
 
 func routes() metrics.Routes {

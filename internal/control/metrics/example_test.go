@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/magne-actors/magne-actors/actors"
-	"github.com/magne-actors/magne-actors/internal/metrics"
+	"github.com/magne-actors/magne-actors/internal/control/metrics"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 

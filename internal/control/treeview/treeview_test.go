@@ -19,7 +19,7 @@ import (
 var now = time.Date(2026, 1, 2, 15, 0, 0, 0, time.UTC)
 
 // TestGolden renders the JSON trees in testdata/golden. Rewrite with
-// go test ./internal/treeview -rewrite; commit a change only when you want it.
+// go test ./internal/control/treeview -rewrite; commit a change only when you want it.
 func TestGolden(t *testing.T) {
 	datadriven.Walk(t, "testdata/golden", func(t *testing.T, path string) {
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/magne-actors/magne-actors/internal/treeview"
+	"github.com/magne-actors/magne-actors/internal/control/treeview"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
