@@ -117,6 +117,9 @@ func (s *System) Resume(ctx context.Context, name string) error {
 	if err := s.intakeChanged(ctx, p); err != nil {
 		return err
 	}
+	if pause := p.orders.pauseOf(p); pause != nil {
+		return fmt.Errorf("actors: resume %s: it is paused on all instances %s; resume it with --all", p.Name, pause.Told())
+	}
 	if p.parked.Load() {
 		return fmt.Errorf("actors: resume %s: it was given up, and takes nothing until it is restarted", p.Name)
 	}

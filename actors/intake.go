@@ -93,10 +93,11 @@ func (b *brokerActor) reconcile(in *intake) {
 func (b *brokerActor) showHeld(in *intake) {
 	switch in.pool.heldBy() {
 	case "":
-	case heldNoWorkers:
+	case heldNoWorkers, heldJoining:
 		in.pool.transition(liveEvent{kind: liveRetired})
 	default:
 		in.pool.transition(liveEvent{kind: liveHeld})
+		b.ready()
 	}
 }
 

@@ -64,6 +64,11 @@ type Options struct {
 	// its copy. Close it after Run has returned.
 	Spool broker.Spool
 
+	// Schedules are sent by one of all Systems that share the virtual host. One without a Queue
+	// goes to the pool that has its task.
+	Schedules []task.Schedule
+	Fleet     FleetOptions
+
 	// Services are started last and stopped first, each as a child of the root.
 	Services []Service
 

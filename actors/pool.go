@@ -13,6 +13,7 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 
 	"github.com/magne-actors/magne-actors/actors/internal/credit"
+	"github.com/magne-actors/magne-actors/internal/control/fleet"
 	"github.com/magne-actors/magne-actors/internal/guard"
 	"github.com/magne-actors/magne-actors/internal/ladder"
 	"github.com/magne-actors/magne-actors/supervisor"
@@ -67,6 +68,9 @@ type pool struct {
 	workers    workerTable
 	ledger     atomic.Pointer[ledger] // of the present router
 	drained    chan struct{}          // closed by the router when its drain is complete
+
+	orders   *orders
+	declared atomic.Pointer[fleet.Definitions] // the schedules of its newest worker process
 
 	ladder *delays
 	shares *credit.Shares
@@ -123,7 +127,7 @@ func (p *pool) heldBy() string {
 	case p.noWorkers.Load():
 		return heldNoWorkers
 	}
-	return ""
+	return p.orders.holds(p)
 }
 
 func (p *pool) setProblem(err error) {
@@ -135,7 +139,7 @@ func (p *pool) workerID(i int) string { return fmt.Sprintf("%s/%d", p.Name, i+1)
 
 func newPool(o Pool, log *slog.Logger) *pool {
 	p := &pool{Pool: o, log: log.With("pool", o.Name), drained: make(chan struct{}), durations: newDurations(), ladder: new(delays), shares: new(credit.Shares)}
-	p.results = newResults(o.High)
+	p.results, p.orders = newResults(o.High), new(orders)
 	p.limits.Store(&limits{o.High, o.Low, o.High, o.Rise})
 	p.sizing.Store(o.Size)
 	p.latest.Store(o.Process)

@@ -52,10 +52,10 @@ func (l *poolList) areEmpty() bool {
 	return !slices.ContainsFunc(l.all(), func(p *pool) bool { return !isDone(p.drained) && p.gaveUp.Load() == nil })
 }
 
-// noteReady closes ready when all consume. It is told of each new consumer, by the broker
-// actor alone.
+// noteReady closes ready when all consume or are paused on all instances, which may last for
+// days. It is told of each of both, by the broker actor alone.
 func (l *poolList) noteReady(ready chan struct{}) {
-	idle := func(p *pool) bool { return p.live.Load().state != LiveConsuming }
+	idle := func(p *pool) bool { return p.live.Load().state != LiveConsuming && p.orders.pauseOf(p) == nil }
 	if !isDone(ready) && !slices.ContainsFunc(l.all(), idle) {
 		close(ready)
 	}

@@ -145,7 +145,7 @@ func (p *pool) stats() PoolStats {
 	c := &p.counters
 	s := PoolStats{
 		Pool: p.Name, Queue: p.Queue.Name, Consuming: p.live.Load().state == LiveConsuming,
-		Suspended: p.suspended.Load(), Parked: p.parked.Load(), Queued: p.backlog.Load(),
+		Suspended: p.suspended.Load() || p.orders.pauseOf(p) != nil, Parked: p.parked.Load(), Queued: p.backlog.Load(),
 		Delivered: c.delivered.Load(), Acked: c.acked.Load(), Expired: c.expired.Load(), Requeued: c.requeued.Load(),
 		Retried: c.retried.Load(), DeadLettered: c.dead.Load(), Lost: c.lost.Load(),
 		Adopted: c.adopted.Load(), ResultAfterLoss: c.resultAfterLoss.Load(), Recalled: c.recalled.Load(), Duplicates: c.duplicates.Load(),

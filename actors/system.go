@@ -38,10 +38,11 @@ type System struct {
 	shares  credit.Shares
 	abort   chan struct{}             // closed by Abort
 	aborted atomic.Pointer[time.Time] // when Abort was called first
-	failed  chan error                // capacity 1: the broker refused us for good
+	failed  denial                    // capacity 1: the broker refused us for good
 	log     *slog.Logger
 
 	watchers watchers
+	fleet    *Fleet
 }
 
 // New checks the options and builds a System; it starts nothing. The error joins
@@ -66,6 +67,7 @@ func New(o Options) (*System, error) {
 	}
 	s.opts.Observe = s.watchers.tell
 	s.system.Observe(s.opts.Observe)
+	s.fleet = newFleet(s)
 	var pools []*pool
 	for _, p := range o.Pools {
 		q, err := s.newPool(p)
@@ -75,6 +77,12 @@ func New(o Options) (*System, error) {
 		pools = append(pools, q)
 	}
 	s.pools.put(pools)
+	if err := s.fleet.SetSchedules(o.Schedules); err != nil {
+		if s.host != nil {
+			s.host.Close()
+		}
+		return nil, err
+	}
 	return s, nil
 }
 
@@ -92,6 +100,7 @@ func (s *System) newPool(o Pool) (*pool, error) {
 		o.Process = &options
 	}
 	p := newPool(o, s.log)
+	p.orders = &s.fleet.orders
 	p.node, p.system, p.broker, p.stop, p.notify = s.node, s.system, &s.broker, &s.stop, s.opts.Observe
 	p.burst, p.status, p.ladder, p.shares, p.ackTimeout = s.opts.Burst, &s.status, &s.ladder, &s.shares, s.opts.AckTimeout
 	return p, nil
@@ -129,7 +138,9 @@ func (s *System) Run(ctx context.Context) error {
 	root, stopRoot := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopRoot()
 	ended := make(chan error, 1)
-	beside(func() { ended <- s.system.Run(root, "root", *s.opts.Root, s.children()...) },
+	beside(func() {
+		ended <- s.system.Run(root, "root", *s.opts.Root, append(s.children(), s.fleet.children(root)...)...)
+	},
 		func(err error) { ended <- err })
 
 	var err error
@@ -214,7 +225,7 @@ func (s *System) children() []supervisor.Child {
 			Producer: func() actor.Actor {
 				return &brokerActor{ackTimeout: ackTimeout{s.opts.AckTimeout}, ready: func() { s.pools.noteReady(s.ready) }, connection: connection{
 					dialer: s.opts.Dialer, reconnect: restart.Backoff(s.opts.Reconnect), log: s.log,
-					system: s.system, stop: &s.stop, status: &s.status, denied: s.deny,
+					system: s.system, stop: &s.stop, status: &s.status, denied: s.failed.deny,
 					notify: s.opts.Observe, spool: s.opts.Spool,
 				}}
 			},
@@ -257,10 +268,13 @@ func atOnce(o supervisor.OnExhausted) supervisor.OnExhausted {
 	return o
 }
 
+// denial carries to Run why it must end.
+type denial chan error
+
 // deny ends Run because the broker has refused our first connection.
-func (s *System) deny(err error) {
+func (d denial) deny(err error) {
 	select {
-	case s.failed <- fmt.Errorf("connect to the broker: %w", err):
+	case d <- fmt.Errorf("connect to the broker: %w", err):
 	default:
 	}
 }

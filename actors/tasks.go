@@ -121,18 +121,24 @@ func (s *System) Taken() []Taken {
 // the reason cancelled; one that succeeds nevertheless has succeeded. It does not
 // wait for the tasks.
 func (s *System) Cancel(_ context.Context, id string) (int, error) {
+	n := cancelRunning(s.pools.all(), func(x *run) bool { return x.generation.pool.id(x) == id })
+	if n == 0 {
+		return 0, fmt.Errorf("actors: cancel %q: no such task runs: %w", id, supervisor.ErrNotFound)
+	}
+	return n, nil
+}
+
+// cancelRunning cancels the running tasks that are meant, and returns how many.
+func cancelRunning(pools []*pool, meant func(*run) bool) int {
 	n := 0
-	for _, p := range s.pools.all() {
+	for _, p := range pools {
 		p.running(func(x *run, _ *task.Message) {
-			if p.id(x) == id && x.state.Load() == stateRunning {
+			if meant(x) && x.state.Load() == stateRunning {
 				p.log.Warn("cancelling a task as asked", p.named(x, "worker", p.workerID(x.worker))...)
 				x.context.cancel(ErrCancelled)
 				n++
 			}
 		})
 	}
-	if n == 0 {
-		return 0, fmt.Errorf("actors: cancel %q: no such task runs: %w", id, supervisor.ErrNotFound)
-	}
-	return n, nil
+	return n
 }

@@ -254,6 +254,9 @@ func (p *pool) attempt(x *run, handle task.HandlerFunc) verdict {
 	}
 	x.began = time.Now()
 	x.task.Store(m)
+	if p.orders.cancels(x) { // after the Store: a mark that comes later finds the task running
+		return undecodable(n, reasonCancelled, ErrCancelled)
+	}
 	if err = handle(ctx, m); err == nil {
 		ctx.checkResult(p.MaxBody)
 		return verdict{action: ackIt, attempt: n}

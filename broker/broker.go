@@ -76,6 +76,20 @@ type Addressed interface {
 	Address() string
 }
 
+// Identified is a Session that knows who it is to the broker.
+type Identified interface {
+	// User is the one that a publication may name, or "" if only the broker knows it.
+	User() string
+}
+
+// SingleDialer is a Dialer that can have sessions consume and publish on one connection, so
+// that one whose consumers the broker has given up cannot publish either.
+type SingleDialer interface {
+	// Single returns such a Dialer. purpose is for the broker's tools, the heartbeat is at most
+	// the given one, and a publication without an answer for confirm ends with ErrUnknown.
+	Single(purpose string, heartbeat, confirm time.Duration) Dialer
+}
+
 // Source says what to consume.
 type Source struct {
 	Queue  Queue
@@ -191,6 +205,8 @@ type Queue struct {
 	Args    map[string]any // x-queue-type and the like
 	// AutoDelete has the broker delete it when its last consumer is gone.
 	AutoDelete bool
+	// Exclusive makes it the session's own: no other may consume it, and it ends with the session.
+	Exclusive bool
 
 	// Exchange, when not empty, is an exchange to declare and to bind the queue to
 	// with Key, or with its own name where Key is empty. It is direct and as durable

@@ -165,6 +165,12 @@ paths:
         "409": {$ref: "#/components/responses/Problem"}
         "422": {$ref: "#/components/responses/Problem"}
         "501": {$ref: "#/components/responses/Problem"}
+  /v1/fleet:
+    get:
+      summary: The fleet as the instance has last heard of it; 404 if it is in none.
+      responses:
+        "200": {description: The fleet., content: {application/json: {schema: {$ref: "#/components/schemas/Fleet"}}}}
+        "404": {$ref: "#/components/responses/Problem"}
   /v1/broker:
     get:
       summary: The status of the embedded broker.
@@ -440,6 +446,55 @@ components:
         reason: {enum: [normal, shutdown, abnormal], description: How it ended.}
         error: {type: string, description: "Why, in one line."}
         delay_ns: {type: integer, description: "Of backoff, how long."}
+    Fleet:
+      type: object
+      required: [leader, instances, schedules, pauses, cancelled]
+      properties:
+        self: {type: string, description: Id of the instance that answers.}
+        problem: {type: string, description: Why it is not in touch with a leader. The rest is old then.}
+        leader: {type: string, description: Its name.}
+        since: {type: string, format: date-time, description: Since when it leads.}
+        instances: {type: array, items: {$ref: "#/components/schemas/Instance"}}
+        schedules: {type: array, items: {$ref: "#/components/schemas/Schedule"}}
+        pauses: {type: object, description: By queue., additionalProperties: {$ref: "#/components/schemas/Pause"}}
+        cancelled: {type: integer, description: Tasks that will not run if they come.}
+    Instance:
+      type: object
+      required: [id, name, pid, leads, joined]
+      properties:
+        id: {type: string}
+        name: {type: string}
+        pid: {type: integer}
+        version: {type: string}
+        leads: {type: boolean}
+        joined: {type: string, format: date-time}
+        silent: {type: string, format: date-time, description: "Since when the leader has not heard of it, if that is over 10 s."}
+    Schedule:
+      type: object
+      required: [name, state, task, queue, when, versions]
+      properties:
+        name: {type: string}
+        state: {type: string, enum: [active, paused, failing, orphaned]}
+        task: {type: string}
+        queue: {type: string}
+        when: {type: string, description: The times in words.}
+        cron: {type: string}
+        timezone: {type: string}
+        every_seconds: {type: integer}
+        jitter_seconds: {type: integer}
+        last: {type: string, format: date-time}
+        next: {type: string, format: date-time}
+        error: {type: string, description: Why its task cannot be sent.}
+        pause: {$ref: "#/components/schemas/Pause"}
+        versions: {type: integer, description: How many different definitions of it the instances have.}
+    Pause:
+      type: object
+      required: [by, since]
+      properties:
+        by: {type: string, description: A user of the broker.}
+        reason: {type: string}
+        since: {type: string, format: date-time}
+        until: {type: string, format: date-time}
     Task:
       type: object
       required: [id, task, pool, worker, attempt, since, abandoned, lost, alone]

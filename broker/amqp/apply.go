@@ -99,7 +99,7 @@ func (a *applying) queue(q *broker.Queue) error {
 		return fmt.Errorf("amqp: arguments of queue %q: %w", q.Name, err)
 	}
 	return a.step(fmt.Sprintf("declare queue %q", q.Name), func(ch *amqp091.Channel) error {
-		_, err := ch.QueueDeclare(q.Name, q.Durable, q.AutoDelete, false, false, args)
+		_, err := ch.QueueDeclare(q.Name, q.Durable, q.AutoDelete, q.Exclusive, false, args)
 		return err
 	})
 }

@@ -57,6 +57,9 @@ type Dialer struct {
 	// rather than ask for a password. RabbitMQ needs its plugin
 	// rabbitmq_auth_mechanism_ssl and EXTERNAL among its auth_mechanisms for that.
 	External bool
+	// ExternalUser is the user that the broker finds in the certificate, for messages that
+	// name their sender.
+	ExternalUser string
 	// OneConnection has the sessions use one connection for everything, for a
 	// program that only publishes, or only consumes. A broker that blocks publishers
 	// holds up settlements on it, too.
@@ -147,6 +150,17 @@ func (d Dialer) Dial(ctx context.Context) (broker.Session, error) {
 	return newSession(d, l), nil
 }
 
+// Single implements [broker.SingleDialer].
+func (d Dialer) Single(purpose string, heartbeat, confirm time.Duration) broker.Dialer {
+	d = d.withDefaults()
+	d.ConnectionName += " " + purpose
+	d.OneConnection, d.Heartbeat, d.ConfirmTimeout = true, min(d.Heartbeat, heartbeat), confirm
+	if d.Rotation != nil {
+		d.Rotation = new(Rotation) // which broker has failed the other sessions is their matter
+	}
+	return d
+}
+
 // errSilence: the broker ended the connection during the login and did not say
 // why.
 var errSilence = errors.New("the broker closed the connection during the login (wrong user or password?)")
@@ -176,6 +190,7 @@ func (d Dialer) address() string {
 // link is one connection and the socket below it.
 type link struct {
 	*amqp091.Connection
+	user   string // that has logged in
 	wire   *coalescer
 	closed chan *amqp091.Error   // from amqp091-go, capacity 1; closed by it
 	blocks chan amqp091.Blocking // from amqp091-go; closed by it
@@ -259,7 +274,7 @@ func (d Dialer) connect(ctx context.Context, role string) (*link, error) {
 	filter.frame.Store(int64(conn.Config.FrameSize))
 	closed := conn.NotifyClose(make(chan *amqp091.Error, 1))
 	blocks := conn.NotifyBlocked(make(chan amqp091.Blocking, 16))
-	return &link{Connection: conn, wire: wire, closed: closed, blocks: blocks}, nil
+	return &link{Connection: conn, user: d.userOf(u, login), wire: wire, closed: closed, blocks: blocks}, nil
 }
 
 // dialError gives a failed handshake its meaning.

@@ -32,6 +32,20 @@ func (d Dialer) login(ctx context.Context, u uri) ([]amqp091.Authentication, err
 	return []amqp091.Authentication{plain}, nil
 }
 
+// userOf is who a login says that we are.
+func (d Dialer) userOf(u uri, login []amqp091.Authentication) string {
+	if len(login) == 0 {
+		return u.Username
+	}
+	if plain, ok := login[0].(*amqp091.PlainAuth); ok {
+		return plain.Username
+	}
+	return d.ExternalUser
+}
+
+// User implements [broker.Identified].
+func (s *session) User() string { return s.link.user }
+
 // secretError is an error whose text has contained a password.
 type secretError struct {
 	error

@@ -173,7 +173,7 @@ func (d declaration) create() error {
 		}
 	}
 	return d.step(fmt.Sprintf("declare queue %q", d.q.Name), func(ch *amqp091.Channel) error {
-		_, err := ch.QueueDeclare(d.q.Name, d.q.Durable, d.q.AutoDelete, false, false, d.args)
+		_, err := ch.QueueDeclare(d.q.Name, d.q.Durable, d.q.AutoDelete, d.q.Exclusive, false, d.args)
 		return err
 	})
 }

@@ -22,6 +22,7 @@ import (
 	"github.com/santhosh-tekuri/jsonschema/v6"
 	"go.yaml.in/yaml/v3"
 
+	"github.com/magne-actors/magne-actors/internal/control/fleet"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
@@ -97,6 +98,7 @@ func TestOpenAPIHasEveryRoute(t *testing.T) {
 func TestOpenAPIHasEveryField(t *testing.T) {
 	doc, _ := openAPI(t)
 	for name, v := range map[string]any{
+		"Fleet": fleet.Status{}, "Instance": fleet.InstanceStatus{}, "Schedule": fleet.ScheduleStatus{}, "Pause": fleet.Pause{},
 		"Node": supervisor.Node{}, "Consumer": supervisor.Consumer{}, "Window": supervisor.Window{}, "Status": Status{}, "Unhealthy": Problem{},
 		"Event": Event{}, "Task": Task{}, "Problem": problem{}, "Entry": Entry{}, "Change": Change{}, "Canceled": Result{}, "Well": well{}, "Configuration": Configuration{},
 	} {
@@ -159,6 +161,8 @@ func TestOpenAPIDescribesTheAnswers(t *testing.T) {
 		{poor, "get", "/v1/logs", "/v1/logs", "501"},
 		{rich, "get", "/v1/tasks", "/v1/tasks", "200"},
 		{poor, "get", "/v1/tasks", "/v1/tasks", "200"},
+		{rich, "get", "/v1/fleet", "/v1/fleet", "200"},
+		{poor, "get", "/v1/fleet", "/v1/fleet", "404"},
 		{rich, "get", "/v1/broker", "/v1/broker", "200"},
 		{poor, "get", "/v1/broker", "/v1/broker", "404"},
 		{rich, "get", "/v1/broker/amqp", "/v1/broker/amqp", "426"},
@@ -227,6 +231,7 @@ func richSource(full *supervisor.Node) Source {
 	return Source{
 		Tree: sampleTree, Inspect: func(string) *supervisor.Node { return full }, Events: events, Logs: logs, Broker: func() any { return struct{}{} },
 		Tasks:      func() []Task { return []Task{{Attempt: 1, Since: now}} },
+		Fleet:      fleet.New(fleet.Options{}).Status,
 		DialBroker: func(context.Context) (net.Conn, error) { return nil, errors.New("nobody goes that far") },
 		Configuration: func() (*Configuration, error) {
 			return &Configuration{Environment: []string{}, Text: []byte("version: 1")}, nil

@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/http"
 
+	"github.com/magne-actors/magne-actors/internal/control/fleet"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
@@ -24,6 +25,8 @@ type Source struct {
 	// Tasks are the tasks that run; it is called as Tree is. Nil means that there
 	// are none.
 	Tasks func() []Task
+	// Fleet is the fleet as the instance knows it, or nil if it is in none.
+	Fleet func() *fleet.Status
 	// Events is what happened to the tree. Nil means that nobody keeps it.
 	Events *Events
 	// Logs is what was logged.

@@ -11,7 +11,7 @@ import (
 // Source is what any System shows and lets an operator change.
 func Source(s *actors.System) control.Source {
 	return control.Source{
-		Tree: s.Tree, Inspect: s.Inspect, Tasks: func() []control.Task { return tasks(s) },
+		Tree: s.Tree, Inspect: s.Inspect, Fleet: s.Fleet().Status, Tasks: func() []control.Task { return tasks(s) },
 		Operator: control.OperatorFunc(func(ctx context.Context, o control.Order) (control.Result, error) { return Do(ctx, s, o) }),
 	}
 }

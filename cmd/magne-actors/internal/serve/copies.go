@@ -190,6 +190,7 @@ func (s *several) offer() {
 		r := g.Report(ctx)
 		return r, r.Err()
 	}
+	src.Fleet = g.Fleet
 	src.Operator = control.OperatorFunc(s.do)
 }
 

@@ -99,6 +99,7 @@ var errOwnEnd = errors.New("the control API cannot be restarted by way of itself
 // offer fills the source with what the system can do.
 func (in *instance) offer(s *actors.System) {
 	src, of := &in.source, operator.Source(s)
+	src.Fleet = of.Fleet
 	src.Tree, src.Inspect, src.Tasks, src.Operator = of.Tree, of.Inspect, of.Tasks, control.OperatorFunc(in.do)
 }
 

@@ -1,0 +1,166 @@
+package actors
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"sync/atomic"
+	"time"
+
+	"github.com/magne-actors/magne-actors/internal/control/fleet"
+	"github.com/magne-actors/magne-actors/supervisor"
+)
+
+// FleetOptions say who a System is among those that share its virtual host; see docs/fleet.md.
+type FleetOptions struct {
+	// Join has it take part although it has no schedule, so that commands with --all reach it.
+	Join      bool
+	Name      string   // for people; the host name by default
+	Version   string   // of the program, for people
+	Operators []string // users of the broker who may give commands; by default the System's own
+}
+
+// FleetStatus is who leads, who is there, and what is scheduled and paused.
+type FleetStatus = fleet.Status
+
+// fleetID is the node of the Member. No pool can have such a name.
+const fleetID = "control:fleet"
+
+// Fleet is a System's part in its fleet. It has no connection and no node in the tree before
+// the System has a reason to join. Its methods do not block, and are safe for concurrent use.
+type Fleet struct {
+	system    *System
+	member    *fleet.Member
+	schedules schedules
+	orders    orders
+	joined    atomic.Bool
+	wanted    chan struct{} // closed by join
+}
+
+// Fleet is the System's part in its fleet.
+func (s *System) Fleet() *Fleet { return s.fleet }
+
+func newFleet(s *System) *Fleet {
+	f, o := &Fleet{system: s, wanted: make(chan struct{})}, s.opts.Fleet
+	f.member = fleet.New(fleet.Options{
+		Identity: fleet.Identity{Name: cmp.Or(o.Name, s.node), PID: os.Getpid(), Version: o.Version},
+		Dialer:   s.opts.Dialer, Instance: instance{f}, Operators: o.Operators, Logger: s.log,
+	})
+	if o.Join {
+		f.join()
+	}
+	return f
+}
+
+// Status is the fleet as the System has last heard of it, or nil if it has not joined.
+func (f *Fleet) Status() *FleetStatus {
+	if !f.joined.Load() {
+		return nil
+	}
+	return f.member.Status()
+}
+
+// join has the System take part from now on. Pools that have not begun to consume wait until
+// it is known whether they are paused.
+func (f *Fleet) join() {
+	if f.joined.CompareAndSwap(false, true) {
+		f.orders.awaited.Store(true)
+		close(f.wanted)
+	}
+}
+
+// children is the node of a System that has joined before it runs. Any other gets it when it
+// joins, before ctx ends.
+func (f *Fleet) children(ctx context.Context) []supervisor.Child {
+	s := f.system
+	c := supervisor.Child{ID: fleetID, Kind: "control", Producer: supervisor.Service(s.log, f.member.Run), Inspect: f.inspect}
+	if f.joined.Load() {
+		return []supervisor.Child{c}
+	}
+	failed := func(err error) {
+		s.log.Error("cannot join the fleet: restart the instance", "err", err)
+		instance{f}.Keep(fleet.Kept{})
+	}
+	beside(func() {
+		if err := f.addWhenWanted(ctx, c); err != nil && ctx.Err() == nil {
+			failed(err)
+		}
+	}, failed)
+	return nil
+}
+
+func (f *Fleet) addWhenWanted(ctx context.Context, c supervisor.Child) error {
+	select {
+	case <-f.wanted:
+	case <-ctx.Done():
+	}
+	for ctx.Err() == nil {
+		err := f.system.system.Add(ctx, "root", c)
+		if !errors.Is(err, supervisor.ErrNotRunning) && !errors.Is(err, supervisor.ErrNotFound) {
+			return err
+		}
+		select { // the root is just starting
+		case <-time.After(askAgain / 10):
+		case <-ctx.Done():
+		}
+	}
+	return nil
+}
+
+func (f *Fleet) inspect(n *supervisor.Node) {
+	switch leader, members, problem := f.member.Brief(); {
+	case n.State != "up":
+	case problem == fleet.Joining:
+		n.State = "joining"
+	case problem != "":
+		n.State, n.LastError = "alone", problem
+	default:
+		n.Detail = fmt.Sprintf("one of %d, led by %s", members, cmp.Or(leader, "the next one"))
+	}
+}
+
+// instance is a System as its Member sees it.
+type instance struct{ *Fleet }
+
+// Offer implements fleet.Instance.
+func (in instance) Offer() fleet.Offer {
+	o := fleet.Offer{Queues: map[string]string{}, Schedules: in.schedules.offered(in.system.pools.all())}
+	for _, p := range in.system.pools.all() {
+		o.Queues[p.Name] = p.Queue.Name
+	}
+	return o
+}
+
+// Keep implements fleet.Instance.
+func (in instance) Keep(k fleet.Kept) { in.orders.keep(k, in.system.pools.all()) }
+
+// Obey implements fleet.Instance.
+func (in instance) Obey(ctx context.Context, c fleet.Command) (any, error) {
+	switch s := in.system; c.Op {
+	case fleet.OpTree:
+		return s.Tree(), nil
+	case fleet.OpTasks:
+		return s.Tasks(), nil
+	case fleet.OpScale:
+		return nil, s.Scale(ctx, c.On, c.Workers)
+	case fleet.OpResume:
+		return nil, s.Resume(ctx, c.On)
+	case fleet.OpPause:
+		if !c.Kept {
+			return nil, s.Pause(ctx, c.On)
+		}
+		p, err := s.pools.find(c.On)
+		if err != nil {
+			return nil, err
+		}
+		if in.orders.pauseOf(p) == nil {
+			return nil, errors.New("it has not heard of the pause yet, and will with the next word of the leader")
+		}
+		return nil, s.intakeChanged(ctx, p)
+	case fleet.OpCancel:
+		return cancelRunning(s.pools.all(), func(x *run) bool { return x.givenID() == c.On }), nil
+	}
+	return nil, c.Unknown()
+}

@@ -1,0 +1,108 @@
+package calendar
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	cron "github.com/netresearch/go-cron"
+
+	"github.com/magne-actors/magne-actors/task"
+)
+
+// NamePattern is what the name of a schedule looks like, and NameRule says it in words. The
+// name is a part of ids, which have at most 255 bytes.
+const (
+	NamePattern = `^[A-Za-z0-9_][A-Za-z0-9_.:/-]{0,199}$`
+	NameRule    = "letters, digits and _.:/-, at most 200"
+)
+
+var possibleName = regexp.MustCompile(NamePattern)
+
+// KeyError is what is wrong with one key of a schedule.
+type KeyError struct {
+	Key string // as magne.yaml calls it
+	Err error
+}
+
+func (e *KeyError) Error() string { return e.Key + ": " + e.Err.Error() }
+
+// Parse reads the times of a schedule. If there are mistakes, it returns all of them and no
+// Calendar.
+func Parse(s task.Schedule) (*Calendar, []*KeyError) {
+	var mistakes []*KeyError
+	check := func(ok bool, key, format string, args ...any) {
+		if !ok {
+			mistakes = append(mistakes, &KeyError{key, fmt.Errorf(format, args...)})
+		}
+	}
+	c := &Calendar{name: s.Name, every: s.Every, jitter: s.Jitter, skipMissed: s.SkipMissed}
+	check(possibleName.MatchString(s.Name), "name", "%.60q is not possible: use %s", s.Name, NameRule)
+	check(s.Cron != "" || s.Every != 0, "cron", `missing: say when, with cron ("30 2 * * *") or with every`)
+	check(s.Cron == "" || s.Every == 0, "every", "cron says when already: remove one of them")
+	check(s.Every >= 0 && s.Every%time.Second == 0, "every", "%v is not a number of whole seconds from 1", s.Every)
+	check(s.Every == 0 || s.Timezone == "", "timezone", "every knows no zone: for a time of the day use cron")
+	check(s.Jitter >= 0 && s.Jitter%time.Second == 0, "jitter", "%v is not a number of whole seconds from 0", s.Jitter)
+	check(s.Every <= 0 || s.Jitter <= s.Every, "jitter", "%v is more than the %v between two times", s.Jitter, s.Every)
+	var err error
+	c.zone, err = loadZone(cmp.Or(s.Timezone, "UTC"))
+	check(err == nil, "timezone", "%w", err)
+	if s.Cron != "" {
+		err = c.parseCron(s.Cron)
+		check(err == nil, "cron", "%w", err)
+	}
+	if mistakes != nil {
+		return nil, mistakes
+	}
+	return c, nil
+}
+
+// parser reads what Vixie cron reads, and L, W and #. The 29th of February may be 8 years away,
+// and its fifth Monday 40.
+func parser() cron.Parser {
+	const fields = cron.Minute | cron.Hour | cron.Dom | cron.Month | cron.Dow
+	return cron.NewParser(fields | cron.Descriptor | cron.Extended | cron.DowOrDom | cron.StepWildcard).WithMaxSearchYears(41)
+}
+
+func (c *Calendar) parseCron(text string) (err error) {
+	fields, words := strings.Fields(text), []string{"@hourly", "@daily", "@midnight", "@weekly", "@monthly", "@yearly", "@annually"}
+	switch {
+	case slices.Contains(words, text):
+		c.hourly = text == "@hourly"
+	case strings.HasPrefix(text, "@"):
+		return fmt.Errorf("%.60q is none of %s: for an interval use every", text, strings.Join(words, ", "))
+	case strings.Contains(text, "TZ="):
+		return errors.New("the zone has a key of its own: timezone")
+	case len(fields) != 5:
+		return fmt.Errorf("%.60q is not five fields: write minute, hour, day of the month, month and day of the week; for seconds use every", text)
+	default:
+		c.hourly = strings.HasPrefix(fields[1], "*") || fields[1] == "0-23"
+	}
+	if c.cron, err = parser().Parse(text); err != nil {
+		return cmp.Or(wrongField(fields), err)
+	}
+	if c.cron.Next(time.Unix(0, 0).UTC()).IsZero() {
+		return fmt.Errorf("%q never comes: no such month has such a day; L is the last day of a month", text)
+	}
+	return nil
+}
+
+// wrongField tries each field alone, because the parser does not say which one it refuses.
+func wrongField(fields []string) error {
+	rules := [][2]string{
+		{"minute", "0 to 59"}, {"hour", "0 to 23"}, {"day of the month", "1 to 31"},
+		{"month", "1 to 12 or jan to dec"}, {"day of the week", "0 to 7 or sun to sat"},
+	}
+	for i, field := range fields {
+		alone := slices.Repeat([]string{"*"}, len(rules))
+		alone[i] = field
+		if _, err := parser().Parse(strings.Join(alone, " ")); err != nil {
+			return fmt.Errorf("the %s (field %d) is %.60q: use %s, or *; lists (1,3), ranges (1-3) and steps (*/2) stay within that", rules[i][0], i+1, field, rules[i][1])
+		}
+	}
+	return nil
+}

@@ -1,0 +1,49 @@
+package calendar
+
+import (
+	_ "embed" // the names of the zones
+	"errors"
+	"fmt"
+	"path"
+	"strings"
+	"time"
+
+	"github.com/agext/levenshtein"
+)
+
+// zoneNames only serve to say what was meant: package time cannot list its zones. They are the
+// third column of zone.tab in the tz database, which is in the public domain, and UTC.
+//
+//go:embed zones.txt
+var zoneNames string
+
+func loadZone(name string) (*time.Location, error) {
+	if name == "Local" {
+		return nil, errors.New(`"Local" would be that of whichever instance leads: write a name such as Europe/Berlin`)
+	}
+	zone, err := time.LoadLocation(name)
+	if err == nil {
+		return zone, nil
+	}
+	switch near := nearestZone(name); near {
+	case "":
+		return nil, fmt.Errorf("unknown zone %.60q: write a name such as Europe/Berlin or UTC", name)
+	case name:
+		return nil, fmt.Errorf("this machine does not know the zone %q: install tzdata, or import time/tzdata in the program", name)
+	default:
+		return nil, fmt.Errorf("unknown zone %q: did you mean %q?", name, near) //nolint:revive,staticcheck // it is a question
+	}
+}
+
+// nearestZone also knows a zone by its city.
+func nearestZone(name string) (nearest string) {
+	name = strings.ToLower(name)
+	least := 1 + min(len(name)/4, 3)
+	for zone := range strings.FieldsSeq(zoneNames) {
+		lower := strings.ToLower(zone)
+		if d := min(levenshtein.Distance(name, lower, nil), levenshtein.Distance(name, path.Base(lower), nil)); d < least {
+			nearest, least = zone, d
+		}
+	}
+	return nearest
+}

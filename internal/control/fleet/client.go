@@ -1,0 +1,186 @@
+package fleet
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/magne-actors/magne-actors/broker"
+)
+
+// Patience is how long an instance has to show that it has got a command.
+const Patience = 2 * time.Second
+
+// Errors of a Client.
+var (
+	ErrNobody   = errors.New("no instance of a fleet answers")
+	ErrNoLeader = fmt.Errorf("the leader of the fleet has not answered within %v", Patience)
+)
+
+// Client gives commands to a fleet, one at a time.
+type Client struct {
+	link *link
+	id   string
+}
+
+// Dial connects a Client. It blocks until that is done or ctx ends. The error is ErrNobody
+// where there has never been a fleet.
+func Dial(ctx context.Context, d broker.Dialer) (*Client, error) {
+	l, err := dial(ctx, d)
+	if err != nil {
+		return nil, err
+	}
+	c := &Client{link: l, id: newID()}
+	if err = l.listen(ctx, c.id); err == nil {
+		return c, nil
+	}
+	l.close(ctx)
+	if errors.Is(err, broker.ErrTopology) {
+		return nil, ErrNobody
+	}
+	return nil, err
+}
+
+// Close ends the connection within half a second.
+func (c *Client) Close(ctx context.Context) { c.link.close(ctx) }
+
+// Replies is who has answered a command and who has not, each by their names.
+type Replies struct {
+	Answers []Answer   `json:"answers"`
+	Silent  []Identity `json:"silent"`
+}
+
+// All has each instance carry out a command. It blocks until all have answered: for Patience if
+// one is silent, and for a minute if one is at it for so long.
+func (c *Client) All(ctx context.Context, cmd Command) (*Replies, error) {
+	p, err := c.ask(ctx, command{Command: cmd})
+	if err != nil {
+		return nil, err
+	}
+	if len(p.answers) == 0 {
+		return nil, ErrNobody
+	}
+	return p.replies(), nil
+}
+
+// Leader has the leader carry out a command, and blocks as All does.
+func (c *Client) Leader(ctx context.Context, cmd Command) (Answer, error) {
+	p, err := c.ask(ctx, command{Command: cmd, ForLeader: true})
+	if err != nil {
+		return Answer{}, err
+	}
+	if len(p.answers) == 0 {
+		return Answer{}, ErrNoLeader
+	}
+	return p.replies().Answers[0], nil
+}
+
+func (c *Client) ask(ctx context.Context, cmd command) (*poll, error) {
+	id := newID()
+	if err := c.send(ctx, cmd, id); err != nil {
+		return nil, err
+	}
+	p := &poll{answers: map[string]answer{}, members: map[string]presence{}}
+	patience, limit := time.After(Patience), time.After(obeyLimit+Patience)
+	if cmd.ForLeader {
+		limit = time.After(confirmLimit + Patience)
+	}
+	for !p.over(cmd.ForLeader, patience == nil) {
+		select {
+		case d, ok := <-c.link.inbox.Deliveries():
+			if !ok {
+				return nil, fmt.Errorf("the command was sent, and may have been carried out: %w", c.link.ended(c.link.inbox))
+			}
+			if d.CorrelationID == id && !strayed(d) {
+				p.add(d.Body)
+			}
+			_ = c.link.inbox.Settle(d.Tag, broker.Ack) // or the deliveries end
+		case <-patience:
+			patience = nil
+		case <-limit:
+			return p, nil
+		case <-ctx.Done():
+			return nil, context.Cause(ctx)
+		}
+	}
+	return p, nil
+}
+
+func (c *Client) send(ctx context.Context, cmd command, id string) error {
+	body, err := json.Marshal(cmd)
+	if err != nil {
+		return err
+	}
+	p := message(kindCommand, keyAll, body)
+	p.User, p.ReplyTo, p.CorrelationID = c.link.user(), c.id, id
+	ctx, cancel := context.WithTimeout(ctx, beat)
+	defer cancel()
+	switch err = broker.PublishAndWait(ctx, c.link.Session, p); {
+	case err == nil, missedSome(err):
+		return nil
+	case errors.Is(err, broker.ErrUnroutable):
+		return ErrNobody
+	case c.link.blocked():
+		return errors.New("the broker blocks publishers (memory or disk alarm), and may pass the command on when that ends")
+	}
+	return fmt.Errorf("send the command: %w", err)
+}
+
+// poll collects the answers to one command, by the ids of the members.
+type poll struct {
+	answers map[string]answer
+	members map[string]presence // that any of them knows
+}
+
+func (p *poll) add(body []byte) {
+	var a answer
+	if json.Unmarshal(body, &a) != nil {
+		return // its sender counts as silent
+	}
+	maps.Copy(p.members, a.Members)
+	if _, has := p.answers[a.ID]; !has || !a.Pending { // a quick answer overtakes its announcement
+		p.answers[a.ID] = a
+	}
+}
+
+// over reports whether there is nothing more to wait for.
+func (p *poll) over(oneIsEnough, patienceOver bool) bool {
+	for _, a := range p.answers {
+		if a.Pending {
+			return false
+		}
+	}
+	return patienceOver || oneIsEnough && len(p.answers) > 0 || len(p.members) > 0 && len(p.silent()) == 0
+}
+
+func (p *poll) silent() []Identity {
+	all := []Identity{}
+	for id, m := range p.members {
+		if _, has := p.answers[id]; !has {
+			all = append(all, m.Identity)
+		}
+	}
+	return all
+}
+
+func (p *poll) replies() *Replies {
+	r := &Replies{Silent: p.silent()}
+	for _, a := range p.answers {
+		if a.Pending {
+			a.Error = "it has got the command, and has not said how that went"
+		}
+		r.Answers = append(r.Answers, a.Answer)
+	}
+	slices.SortFunc(r.Answers, func(a, b Answer) int { return a.compare(b.Identity) })
+	slices.SortFunc(r.Silent, Identity.compare)
+	return r
+}
+
+func (i Identity) compare(j Identity) int {
+	return cmp.Or(cmp.Compare(i.Name, j.Name), cmp.Compare(i.PID, j.PID))
+}

@@ -1,0 +1,258 @@
+package fleet
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/magne-actors/magne-actors/broker"
+)
+
+const (
+	// firstStateLimit is how long a new instance waits to hear which queues are paused.
+	firstStateLimit = 2 * time.Second
+	goodbyeLimit    = 500 * time.Millisecond
+)
+
+// session is a Member on one connection. Whatever goes wrong ends it, and a leadership with it.
+type session struct {
+	*Member
+	link    *link
+	out     *sender
+	queue   broker.Consumer // of LeaderQueue
+	leader  *leader         // nil until that delivers
+	beside  sync.WaitGroup
+	obeying chan struct{} // a token for each command that is carried out
+
+	heard, reported time.Time
+	leaving         bool
+}
+
+// attend connects, and returns why that has ended.
+func (m *Member) attend(ctx context.Context) error {
+	l, err := dial(ctx, m.opts.Dialer)
+	if err != nil {
+		return err
+	}
+	s := &session{Member: m, link: l, out: newSender(), obeying: make(chan struct{}, maxObeying)}
+	defer s.beside.Wait()
+	defer l.close(ctx)
+	if err := s.subscribe(ctx); err != nil {
+		return err
+	}
+	life, end := context.WithCancel(context.WithoutCancel(ctx))
+	defer end()
+	// Goroutines: the sender, which only calls the session; it ends with life and is waited for.
+	s.beside.Go(func() { s.out.run(life, l.Session) })
+	s.heard = time.Now()
+	s.knock(s.report())
+	return s.serve(life, ctx.Done())
+}
+
+func (s *session) subscribe(ctx context.Context) (err error) {
+	ctx, cancel := context.WithTimeout(ctx, confirmLimit)
+	defer cancel()
+	// A worker that may not declare these finds them made by `topology apply`.
+	declaring := s.link.Apply(ctx, Topology())
+	if declaring != nil && !errors.Is(declaring, broker.ErrForbidden) {
+		return declaring
+	}
+	if err = s.link.listen(ctx, keyAll, s.id); err == nil {
+		s.queue, err = s.link.Consume(ctx, broker.Source{Queue: broker.Queue{Name: LeaderQueue, Declare: broker.DeclarePassive}, Credit: credit})
+	}
+	if declaring != nil && errors.Is(err, broker.ErrTopology) {
+		return fmt.Errorf("%w: %s or %s is missing, and this user may not declare it: run `magne-actors topology apply` as one who may", broker.ErrTopology, Exchange, LeaderQueue)
+	}
+	return err
+}
+
+// serve is the one loop of a member.
+func (s *session) serve(life context.Context, stop <-chan struct{}) error {
+	// A long timer would not notice that the clock is set.
+	toFullSecond := func() time.Duration { return time.Second - time.Duration(s.wall().Nanosecond()) }
+	tick, first := time.NewTimer(toFullSecond()), time.After(firstStateLimit)
+	var leave <-chan time.Time
+	for s.out.err == nil && (!s.leaving || s.out.pending > 0) {
+		select {
+		case d, ok := <-s.link.inbox.Deliveries():
+			if !ok {
+				return s.link.ended(s.link.inbox)
+			}
+			s.heed(d, func() error { return s.onInbox(life, d) })
+			_ = s.link.inbox.Settle(d.Tag, broker.Ack) // or the deliveries end
+		case d, ok := <-s.queue.Deliveries():
+			if !ok {
+				return s.link.ended(s.queue)
+			}
+			s.onLeaderQueue(d)
+		case then := <-s.out.answers:
+			then()
+		case <-s.changed:
+			s.tellLeader()
+		case <-tick.C:
+			s.onTick()
+			tick.Reset(toFullSecond())
+		case <-first:
+			s.opts.Instance.Keep(s.copy.Kept)
+		case <-stop:
+			stop, leave = nil, time.After(goodbyeLimit)
+			s.goodbye()
+		case <-leave:
+			return nil
+		}
+		if s.leads() {
+			s.leader.write()
+		}
+	}
+	return s.out.err
+}
+
+func (s *session) leads() bool { return s.leader != nil && s.leader.state != nil }
+
+// heed has a message read, unless it has strayed here.
+func (s *session) heed(d *broker.Delivery, read func() error) {
+	if strayed(d) {
+		s.refuse(refusedRoute, d, errors.New("it was not published to the exchange "+Exchange))
+	} else if err := read(); err != nil {
+		s.refuse(refusedFormat, d, err)
+	}
+}
+
+// onInbox passes over the kinds of a newer release.
+func (s *session) onInbox(life context.Context, d *broker.Delivery) error {
+	switch {
+	case d.Type == kindState:
+		return s.onCopy(d.Body)
+	case d.Type == kindReport && s.leader != nil:
+		return s.leader.onReport(d)
+	case d.Type == kindCommand:
+		return s.onCommand(life, d)
+	case d.Type == kindParts && s.opts.Throttles != nil:
+		var p parts
+		if err := json.Unmarshal(d.Body, &p); err != nil || p.Epoch != s.copy.Epoch {
+			return err
+		}
+		s.opts.Throttles.Given(time.Now(), p.Parts)
+	}
+	return nil
+}
+
+// onLeaderQueue begins to lead: AMQP has no other sign that a consumer is the active one.
+func (s *session) onLeaderQueue(d *broker.Delivery) {
+	if s.leader == nil {
+		if s.leaving {
+			return // it goes to the next one
+		}
+		s.leader = claim(s)
+	}
+	held := false
+	s.heed(d, func() (err error) {
+		switch d.Type {
+		case kindReport:
+			err = s.leader.onReport(d)
+		case kindState:
+			err = s.leader.onStored(d)
+			held = err == nil
+		}
+		return err
+	})
+	if !held {
+		_ = s.queue.Settle(d.Tag, broker.Ack) // or the deliveries end
+	}
+}
+
+// onCopy hears a leader.
+func (s *session) onCopy(body []byte) (err error) {
+	old, next := s.copy, s.copy
+	if !bytes.Equal(body, old.body) {
+		if next, err = readState(body); err != nil {
+			return err
+		}
+	}
+	if next.Epoch < old.Epoch || next.Epoch == old.Epoch && next.Leader != old.Leader {
+		// The broker has lost the state, and a member leads that never had it.
+		s.out.post(message(kindState, keyLeader, old.body))
+		return nil
+	}
+	if old.after(next.version) {
+		return nil
+	}
+	if s.problem != "" {
+		s.log.Info("in the fleet", "name", s.opts.Name, "leader", next.Members[next.Leader].Name)
+	}
+	s.heard = time.Now()
+	s.note(func() { s.copy, s.problem = next, "" })
+	if next != old {
+		s.opts.Instance.Keep(next.Kept)
+	}
+	if s.opts.Throttles != nil {
+		s.opts.Throttles.Heard(s.heard, next.Epoch, next.Throttles.current())
+	}
+	if next.Epoch != old.Epoch {
+		s.tellLeader()
+	}
+	return nil
+}
+
+func (s *session) onTick() {
+	now := time.Now()
+	if reason, since := s.link.Blocked(); !since.IsZero() {
+		// Nobody can say anything, so nobody's silence counts.
+		s.heard = now
+		s.note(func() { s.problem = "the broker blocks publishers: " + reason })
+		if s.opts.Throttles != nil {
+			s.opts.Throttles.Blocked(now)
+		}
+		if s.leader != nil {
+			s.leader.roll.excuse(now)
+		}
+		return
+	}
+	if elapsed(s.reported, beat) {
+		s.tellLeader()
+	}
+	if s.leader != nil {
+		s.leader.onTick()
+	}
+}
+
+// elapsed is for those who look each second, and must not lose one by being a little early.
+func elapsed(since time.Time, d time.Duration) bool { return time.Since(since) > d-time.Second/2 }
+
+func (s *session) tellLeader() {
+	switch silence := time.Since(s.heard); {
+	case s.leaving || s.link.blocked():
+	case silence > knockAfter:
+		s.note(func() { s.problem = fmt.Sprintf("no leader has been heard for %v", silence.Round(time.Second)) })
+		s.knock(s.report())
+	case s.copy.Leader != "":
+		s.reported = time.Now()
+		s.out.post(message(kindReport, s.copy.Leader, encode(s.report())))
+	}
+}
+
+// knock sends a report to whoever leads or is next to.
+func (s *session) knock(r *report) {
+	p := message(kindReport, keyLeader, encode(r))
+	if !r.Bye { // a goodbye stays true
+		p.Expiration = strconv.FormatInt(goneAfter.Milliseconds(), 10)
+	}
+	s.reported = time.Now()
+	s.out.post(p)
+}
+
+func (s *session) goodbye() {
+	s.leaving = true
+	r := s.report()
+	r.Bye = true
+	if s.leads() {
+		s.leader.take(r)
+	} else {
+		s.knock(r)
+	}
+}

@@ -1,0 +1,121 @@
+package fleet
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/magne-actors/magne-actors/task"
+)
+
+// Status is a fleet as one member knows it. Its lists are sorted by name, and never null.
+type Status struct {
+	Self    string    `json:"self,omitempty"`    // the id of that member
+	Problem string    `json:"problem,omitempty"` // why it is not in touch with a leader; the rest is old then
+	Leader  string    `json:"leader"`            // its name
+	Since   time.Time `json:"since,omitzero"`    // it leads
+
+	Instances []InstanceStatus `json:"instances"`
+	Schedules []ScheduleStatus `json:"schedules"`
+	Pauses    map[string]Pause `json:"pauses"`    // by queue
+	Cancelled int              `json:"cancelled"` // tasks that will not run if they come
+	Counts    Counts           `json:"-"`
+}
+
+// Counts is what one member has done since its start.
+type Counts struct {
+	Fires   map[string]int64 // tasks that it has sent, by schedule
+	Refused map[string]int64 // messages, by reason
+}
+
+// InstanceStatus is a member.
+type InstanceStatus struct {
+	ID string `json:"id"`
+	Identity
+	Leads  bool      `json:"leads"`
+	Joined time.Time `json:"joined"`
+	Silent time.Time `json:"silent,omitzero"` // since when the leader has not heard of it, if that is over 10 s
+}
+
+// The states of a schedule.
+const (
+	ScheduleActive   = "active"
+	SchedulePaused   = "paused"
+	ScheduleFailing  = "failing"  // its task cannot be sent; the leader keeps trying
+	ScheduleOrphaned = "orphaned" // no instance has it any more
+)
+
+// ScheduleStatus is a schedule without its arguments, which may be secrets. Its times are in its zone.
+type ScheduleStatus struct {
+	Name  string `json:"name"`
+	State string `json:"state"`
+	Task  string `json:"task"`
+	Queue string `json:"queue"`
+	When  string `json:"when"` // see When
+
+	Cron          string `json:"cron,omitempty"`
+	Timezone      string `json:"timezone,omitempty"`
+	EverySeconds  int64  `json:"every_seconds,omitempty"`
+	JitterSeconds int64  `json:"jitter_seconds,omitempty"`
+
+	Last     time.Time `json:"last,omitzero"`
+	Next     time.Time `json:"next,omitzero"`
+	Error    string    `json:"error,omitempty"`
+	Pause    *Pause    `json:"pause,omitempty"`
+	Versions int       `json:"versions"` // above 1: the instances differ about it
+}
+
+// Times is the part of the schedule that says when.
+func (s *ScheduleStatus) Times() task.Schedule {
+	return task.Schedule{
+		Name: s.Name, Cron: s.Cron, Timezone: s.Timezone,
+		Every: time.Duration(s.EverySeconds) * time.Second, Jitter: time.Duration(s.JitterSeconds) * time.Second,
+	}
+}
+
+// Leads reports whether the member that tells it is the leader.
+func (s *Status) Leads() bool {
+	return s.Problem == "" && slices.ContainsFunc(s.Instances, func(i InstanceStatus) bool { return i.Leads && i.ID == s.Self })
+}
+
+func (s *state) status(now time.Time) *Status {
+	out := &Status{
+		Leader: s.Members[s.Leader].Name, Since: s.Since, Cancelled: len(s.Cancelled),
+		Instances: []InstanceStatus{}, Schedules: []ScheduleStatus{}, Pauses: maps.Clone(s.Pauses),
+	}
+	for id, m := range s.Members {
+		out.Instances = append(out.Instances, InstanceStatus{ID: id, Identity: m.Identity, Leads: id == s.Leader, Joined: m.Joined, Silent: m.Silent})
+	}
+	slices.SortFunc(out.Instances, func(a, b InstanceStatus) int { return a.compare(b.Identity) })
+	for _, name := range slices.Sorted(maps.Keys(s.Schedules)) {
+		out.Schedules = append(out.Schedules, s.scheduleStatus(name, now))
+	}
+	return out
+}
+
+func (s *state) scheduleStatus(name string, now time.Time) ScheduleStatus {
+	d, p := s.Schedules[name], s.Progress[name]
+	def, err := readSchedule(d.Def)
+	out := ScheduleStatus{
+		Name: name, State: ScheduleActive, Task: def.Task, Queue: def.Queue, When: When(def.Schedule),
+		Cron: def.Cron, Timezone: def.Timezone, EverySeconds: int64(def.Every / time.Second), JitterSeconds: int64(def.Jitter / time.Second),
+		Last: p.Last, Error: p.Error, Pause: p.Pause, Versions: d.Versions,
+	}
+	from, comes := later(p.Done, now.Add(-def.Jitter)), true
+	switch {
+	case !d.Orphaned.IsZero():
+		out.State, comes = ScheduleOrphaned, false
+	case p.Pause != nil:
+		out.State, from, comes = SchedulePaused, later(from, p.Pause.Until.Add(-time.Nanosecond)), !p.Pause.Until.IsZero()
+	case p.Error != "":
+		out.State = ScheduleFailing
+	}
+	if err != nil { // it is of a newer release
+		return out
+	}
+	next := def.times.Next(from)
+	if out.Last = p.Last.In(next.Location()); comes {
+		out.Next = next
+	}
+	return out
+}
