@@ -14,6 +14,8 @@ import (
 type Func[A, R any] struct {
 	Name  string // of the task
 	Queue string // default: Name
+
+	Priorities uint8 // as of a Job
 }
 
 func (f Func[A, R]) role() role { return Job[A](f).role() }

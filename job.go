@@ -20,6 +20,10 @@ import (
 type Job[A any] struct {
 	Name  string // of the task
 	Queue string // default: Name
+
+	// Priorities is the highest [Priority] in its queue, the same for all jobs there. A queue
+	// with priorities is not replicated, and cannot be changed once it is there.
+	Priorities uint8
 }
 
 // Role is what a process has to do with a kind of job: run it, as [Job.Do] says, or only send
@@ -28,10 +32,11 @@ type Role interface{ role() role }
 
 type role struct {
 	queue, name string
+	priorities  uint8
 	handler     task.Handler // nil: it is only sent
 }
 
-func (j Job[A]) role() role { return role{queue: j.queue(), name: j.Name} }
+func (j Job[A]) role() role { return role{queue: j.queue(), name: j.Name, priorities: j.Priorities} }
 func (r role) role() role   { return r }
 
 func (j Job[A]) queue() string { return cmp.Or(j.Queue, j.Name) }
@@ -66,6 +71,9 @@ func (j Job[A]) prepare(a A, opts []Option) (s sending, err error) {
 		option(&s)
 	}
 	m := &s.message
+	if q := (broker.Queue{Name: j.queue(), Priorities: j.Priorities}); m.Priority > j.Priorities {
+		s.errs = append(s.errs, fmt.Errorf("%w, see Job.Priorities", q.CheckPriority(int(m.Priority))))
+	}
 	m.ID = cmp.Or(m.ID, uuid.NewString())
 	if m.Args, m.Kwargs, err = task.Arguments(a); err == nil {
 		err = errors.Join(s.errs...)
@@ -109,6 +117,9 @@ func At(moment time.Time) Option {
 
 // Until has a job dropped that has not begun by then.
 func Until(moment time.Time) Option { return func(s *sending) { s.message.Expires = moment } }
+
+// Priority has a job begin before those with a lower one. It is at most Job.Priorities; default: 0.
+func Priority(n uint8) Option { return func(s *sending) { s.message.Priority = n } }
 
 // ID gives a job an id, by which a job that is sent twice is known. Default: a random one.
 func ID(id string) Option { return func(s *sending) { s.message.ID = id } }

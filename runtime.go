@@ -30,7 +30,7 @@ type Runtime struct {
 }
 
 // open starts everything in its order. What it has started is stopped by Stop.
-func (r *Runtime) open(ctx, running context.Context, o Options, system actors.Options, sent []string) (err error) {
+func (r *Runtime) open(ctx, running context.Context, o Options, system actors.Options, sent []broker.Queue) (err error) {
 	if o.URL == "" {
 		if r.broker, err = embedded.Open(embedded.Options{Dir: o.Dir, Logger: o.Logger}); err != nil {
 			return err
@@ -54,13 +54,13 @@ func (r *Runtime) open(ctx, running context.Context, o Options, system actors.Op
 }
 
 // queuesOf are the queues of the pools, and those that are only sent to.
-func queuesOf(pools []actors.Pool, sent []string) (queues []broker.Queue) {
+func queuesOf(pools []actors.Pool, sent []broker.Queue) (queues []broker.Queue) {
 	for _, p := range pools {
 		queues = append(queues, p.Queue)
 	}
-	for _, name := range sent {
-		if !slices.ContainsFunc(queues, func(q broker.Queue) bool { return q.Name == name }) {
-			queues = append(queues, amqp.QuorumQueue(name))
+	for _, to := range sent {
+		if !slices.ContainsFunc(queues, func(q broker.Queue) bool { return q.Name == to.Name }) {
+			queues = append(queues, to)
 		}
 	}
 	return queues

@@ -8,10 +8,12 @@ import (
 	"log/slog"
 	"net"
 	"runtime"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/magne-actors/magne-actors/actors"
+	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/task"
 	"github.com/magne-actors/magne-actors/task/codec"
@@ -51,7 +53,7 @@ func Start(ctx context.Context, o Options, roles ...Role) (*Runtime, error) {
 
 // arrange makes a pool for each queue that is run here, and finds what is wrong with the
 // options. sent are the queues of the jobs, run here or elsewhere.
-func (o *Options) arrange(to *Runtime, roles []Role) (system actors.Options, sent []string, err error) {
+func (o *Options) arrange(to *Runtime, roles []Role) (system actors.Options, sent []broker.Queue, err error) {
 	var errs []error
 	check := func(ok bool, format string, args ...any) {
 		if !ok {
@@ -68,14 +70,17 @@ func (o *Options) arrange(to *Runtime, roles []Role) (system actors.Options, sen
 			errs = append(errs, fmt.Errorf("job %q: %w", r.name, err))
 			continue
 		}
-		sent = append(sent, r.queue)
+		q := amqp.PriorityQueue(r.queue, r.priorities)
+		check(!slices.ContainsFunc(sent, func(s broker.Queue) bool { return s.Name == q.Name && s.Priorities != q.Priorities }),
+			"job %q: its Priorities differ from those of another job of the queue %q", r.name, r.queue)
+		sent = append(sent, q)
 		if r.handler == nil {
 			continue
 		}
 		if muxes[r.queue] == nil {
 			muxes[r.queue] = task.NewMux()
 			system.Pools = append(system.Pools, actors.Pool{
-				Name: poolName.Replace(r.queue), Queue: amqp.QuorumQueue(r.queue), Codec: codec.JSON{}, Mux: muxes[r.queue],
+				Name: poolName.Replace(r.queue), Queue: q, Codec: codec.JSON{}, Mux: muxes[r.queue],
 				Slots: o.Concurrency, Timeout: o.Timeout,
 			})
 		}

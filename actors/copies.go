@@ -67,9 +67,9 @@ func (c *copies) hold(x *run) {
 }
 
 // holdable is how many runs may wait in the router for it to take x as well. One whose message
-// is acked already is safe on the broker only.
+// is acked already is safe on the broker only, and one that makes room for others would not.
 func (c *copies) holdable(x *run) int {
-	if x.early {
+	if x.early || x.verdict.reason == reasonTurn {
 		return 0
 	}
 	return c.pool.limits.Load().high / 10

@@ -32,6 +32,9 @@ const MaxThreads = 4000
 // Oneshot: a slip of the hand is not to take the machine down.
 const MaxProcesses = 10_000
 
+// FairHigh is the default of Pool.High with Pool.Fair, for a pool that runs so many tasks at once.
+func FairHigh(tasks int) int { return min(max(4*tasks, 64), MaxHigh) }
+
 func (o Options) withDefaults() Options {
 	o.AckTimeout = cmp.Or(o.AckTimeout, DefaultAckTimeout)
 	o.Shutdown = cmp.Or(o.Shutdown, 30*time.Second)
@@ -68,6 +71,9 @@ func (p Pool) withDefaults() Pool {
 	}
 	p.Slots = cmp.Or(p.Slots, 1)
 	p.Quarantine.Slots = cmp.Or(p.Quarantine.Slots, 1)
+	if p.Fair != "" {
+		p.High = cmp.Or(p.High, FairHigh(most*p.Slots))
+	}
 	p.High = cmp.Or(p.High, most*p.Slots)
 	if p.Low == 0 && p.High > 1 {
 		p.Low = (p.High + 1) / 2
@@ -140,6 +146,7 @@ func (p Pool) problems() []error {
 	check(p.High > 0 && p.High <= MaxHigh, "High is %d, it must be from 1 to %d", p.High, MaxHigh)
 	check(p.Low >= 0 && p.Low < max(p.High, 1), "Low is %d, it must be below High (%d)", p.Low, p.High)
 	check(p.Timeout >= 0 && p.AbandonAfter > 0, "Timeout (%v) and AbandonAfter (%v) must not be negative", p.Timeout, p.AbandonAfter)
+	check(p.Fair == "" || p.Fair.valid(), "Fair is %q, it must be task, header:NAME, kwarg:NAME or arg:N", p.Fair)
 	check(p.Dedup <= DedupOff, "Dedup %d is unknown", p.Dedup)
 	check(p.MaxBody > 0, "MaxBody is %d, it must be at least 1", p.MaxBody)
 	if err := ladder.Routable(p.Queue.Name); err != nil && p.Retry.needsBroker() {

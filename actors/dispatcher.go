@@ -95,6 +95,9 @@ type dispatcher struct {
 	ahead      int // tasks that each worker gets beyond its slots
 	most       int // of ahead, as its workers are today
 	waiting    line
+	turns      *turns // in place of waiting, if not nil
+	alarm      alarm
+	refreshing bool // copies are under way of runs that have not begun
 	suspects   line
 	quarantine *quarantine.Planner
 	view       []quarantine.Worker // room for one
@@ -102,6 +105,7 @@ type dispatcher struct {
 
 func newDispatcher(p *pool, l *ledger) *dispatcher {
 	d := &dispatcher{pool: p, ledger: l, balance: credit.NewBalancer(0, p.Slots+aheadOf(p)), quarantine: quarantine.New(p.Quarantine.Slots, p.Slots)}
+	d.turns = newTurns(&p.Pool)
 	for i, w := range p.workers.all() {
 		w.assigned.Store(0)
 		w.kept.Store(false)
@@ -121,6 +125,18 @@ func (d *dispatcher) worker(i int) *workerRow {
 	w := d.pool.grow(i)
 	d.balance.Grow(i + 1)
 	return w
+}
+
+// hear takes what a worker says of itself.
+func (d *dispatcher) hear(message any) {
+	switch m := message.(type) {
+	case *workerUp:
+		d.onUp(m)
+	case *workerDown:
+		d.onDown(m)
+	case *workerAble:
+		d.onAble(m)
+	}
 }
 
 func (d *dispatcher) onUp(m *workerUp) {
@@ -192,6 +208,7 @@ func (d *dispatcher) revoke(x *run) bool {
 	if !x.state.CompareAndSwap(stateQueued, stateRevoked) {
 		return false
 	}
+	d.pool.throttle.leave(x)
 	d.free(x)
 	return true
 }
@@ -208,12 +225,21 @@ func (d *dispatcher) lineOf(x *run) *line {
 	if x.deaths > 0 && d.pool.quarantines() {
 		return &d.suspects
 	}
+	if d.turns != nil {
+		return d.turns.lineOf(x)
+	}
 	return &d.waiting
 }
+
+// others is how many runs wait that are no suspects.
+func (d *dispatcher) others() int { return d.ledger.count[waiting] - d.suspects.n }
 
 // next gives runs to workers as long as there are both, and returns how many.
 func (d *dispatcher) next() (n int) {
 	n = d.runSuspects()
+	for d.turns != nil && d.takeTurn() {
+		n++
+	}
 	for d.waiting.n > 0 {
 		i, ok := d.balance.Acquire(d.depthFor(d.waiting.head))
 		if !ok {
@@ -227,8 +253,33 @@ func (d *dispatcher) next() (n int) {
 	return n
 }
 
+// takeTurn gives a worker the first run in the order of turns that may begin, if it can.
+func (d *dispatcher) takeTurn() bool {
+	throttled := 0
+	for l := range d.turns.all {
+		i, ok := d.balance.Acquire(d.depthFor(l.head))
+		if !ok {
+			break
+		}
+		if d.enter(&l.line) {
+			d.quarantine.Assigned()
+			d.assign(d.turns.take(l), i)
+			return true
+		}
+		d.balance.Release(i)
+		throttled += l.n
+	}
+	d.pool.throttle.waiting.Store(int64(throttled))
+	d.pool.throttle.fit(d.begun())
+	return false
+}
+
 // depthFor is how many tasks a worker may have with x.
 func (d *dispatcher) depthFor(x *run) int {
+	if d.pool.throttle.gate != nil && d.pool.Mode == Process {
+		// What waits in a pipe would begin later than the throttle has counted it.
+		return max(d.pool.latest.Load().Concurrency, 1)
+	}
 	if len(x.message.Body) > maxAhead {
 		return d.pool.Slots
 	}
@@ -256,7 +307,7 @@ func (d *dispatcher) unblock(x *run) {
 
 func (d *dispatcher) count() {
 	d.pool.suspects.Store(int64(d.suspects.n))
-	d.pool.backlog.Store(int64(d.suspects.n + d.waiting.n))
+	d.pool.backlog.Store(int64(d.ledger.count[waiting]))
 }
 
 // take notes that a slot of a worker is taken, which may be down.
@@ -330,7 +381,7 @@ func (d *dispatcher) runSuspects() (n int) {
 		// What runs although it was abandoned counts as well.
 		d.view = append(d.view, quarantine.Worker{Up: w.up, Busy: max(d.balance.Depth(i), int(w.running.Load()))})
 	}
-	for _, a := range d.quarantine.Next(quarantine.View{Suspects: d.suspects.n, Others: d.waiting.n, Workers: d.view}) {
+	for _, a := range d.quarantine.Next(quarantine.View{Suspects: d.suspects.n, Others: d.others(), Workers: d.view}) {
 		w := rows[a.Worker]
 		w.kept.Store(a.Do != quarantine.Free)
 		switch a.Do {
@@ -342,6 +393,10 @@ func (d *dispatcher) runSuspects() (n int) {
 			}
 		case quarantine.RunAlone:
 			d.balance.Down(a.Worker)
+			if !d.enter(&d.suspects) {
+				d.quarantine.Postponed(a.Worker)
+				continue
+			}
 			d.runAlone(d.suspects.pop(), a.Worker)
 			n++
 		}

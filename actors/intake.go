@@ -73,7 +73,7 @@ func (b *brokerActor) onIntakeChanged(m *intakeChanged) {
 		return
 	}
 	held := m.pool.heldBy() != ""
-	if in.consumer != nil && (held || in.credit != m.pool.limits.Load().high) {
+	if in.consumer != nil && (held || in.credit != m.pool.throttle.credit()) {
 		b.retire(in, liveEvent{kind: liveRetired}, m.done)
 	} else {
 		m.pool.toRouter(&handBack{done: m.done})
@@ -210,7 +210,7 @@ func (b *brokerActor) onSubscribe(m *subscribe) {
 	}
 	m.pool.transition(liveEvent{kind: liveTrying})
 	generation := m.pool.generation.Load()
-	credit := m.pool.limits.Load().high
+	credit := m.pool.throttle.credit()
 	source := broker.Source{Queue: m.pool.Queue, Credit: credit, Settled: generation.watermark.Done}
 	session := b.session
 	b.own(func() {
@@ -265,7 +265,7 @@ func (b *brokerActor) onSubscribed(m *subscribed) {
 	in.tries.Up(time.Now())
 	in.pool.transition(liveEvent{kind: liveSubscribed, tag: m.consumer.Tag()})
 	b.ready()
-	in.pool.log.Info("consuming", "queue", m.pool.Queue.Name, "high", m.credit, "low", m.pool.limits.Load().low, "tag", m.consumer.Tag())
+	in.pool.log.Info("consuming", "queue", m.pool.Queue.Name, "high", m.credit, "low", min(m.pool.limits.Load().low, m.credit-1), "tag", m.consumer.Tag())
 	b.bindExit(in.pool)
 	p := &pump{pool: in.pool, from: in.from, finish: in.finish}
 	b.own(func() {

@@ -68,6 +68,9 @@ type Options struct {
 	// goes to the pool that has its task.
 	Schedules []task.Schedule
 	Fleet     FleetOptions
+	// Gate opens the gate of a pool that has a Throttle. Calling wake has the pool ask it again
+	// at once. `magne-actors run` has gates that hold over all instances.
+	Gate func(pool, throttle string, wake func()) Gate
 
 	// Services are started last and stopped first, each as a child of the root.
 	Services []Service
@@ -133,6 +136,13 @@ type Pool struct {
 	// in a tenth of a second, so that no worker waits for the broker. What has not begun when
 	// tasks get longer goes back to the queue. 0: High stays.
 	Rise int
+
+	// Fair, if not empty, has the tasks of different keys take turns. The pool looks ahead as
+	// far as Low is above what runs, and a key that has more tasks than fit there waits on the
+	// broker. High is then by default four times Workers*Slots, and at least 64.
+	Fair Key
+	// Throttle, if not empty, names what limits the start of its tasks; see Options.Gate.
+	Throttle string
 
 	// Timeout is how long a task may run before its context is cancelled; 0 is
 	// no limit. A handler that has not returned AbandonAfter (5 s by default)

@@ -79,7 +79,7 @@ func (c *pace) look() {
 	c.looking = false
 	c.Look(time.Now())
 	l := c.pool.limits.Load()
-	if c.calm++; c.workers.waiting.n > 0 {
+	if c.calm++; c.workers.others() > 0 {
 		c.calm = calmFor
 	}
 	if want := l.wanted(c.In(fetchFor)); (2*want <= l.high || want == l.base) && c.calm >= calmFor {

@@ -71,6 +71,7 @@ type pool struct {
 
 	orders   *orders
 	declared atomic.Pointer[fleet.Definitions] // the schedules of its newest worker process
+	throttle throttle
 
 	ladder *delays
 	shares *credit.Shares
@@ -140,6 +141,7 @@ func (p *pool) workerID(i int) string { return fmt.Sprintf("%s/%d", p.Name, i+1)
 func newPool(o Pool, log *slog.Logger) *pool {
 	p := &pool{Pool: o, log: log.With("pool", o.Name), drained: make(chan struct{}), durations: newDurations(), ladder: new(delays), shares: new(credit.Shares)}
 	p.results, p.orders = newResults(o.High), new(orders)
+	p.throttle.pool = p
 	p.limits.Store(&limits{o.High, o.Low, o.High, o.Rise})
 	p.sizing.Store(o.Size)
 	p.latest.Store(o.Process)
@@ -185,6 +187,7 @@ func (p *pool) inspectRouter(n *supervisor.Node) {
 	if abandoned > 0 {
 		n.Abandoned = &abandoned
 	}
+	n.Throttle = p.throttle.inspect()
 	p.inspectQuarantine(n)
 	p.inspectIntake(n, paused, w.PausedAt())
 }

@@ -17,13 +17,14 @@ import (
 // is acked, handed back, retried or dead-lettered. This file is its life and the way from
 // the arrival to a worker; settle.go is what follows the end of a run.
 type router struct {
-	pool    *pool
-	self    *actor.PID
-	cancel  context.CancelCauseFunc // of the context of all tasks
-	ledger  *ledger
-	workers *dispatcher
-	copies  copies
-	pace    pace
+	pool     *pool
+	self     *actor.PID
+	cancel   context.CancelCauseFunc // of the context of all tasks
+	ledger   *ledger
+	workers  *dispatcher
+	copies   copies
+	pace     pace
+	overflow overflow
 
 	sweeping  bool // a sweep is due
 	draining  bool
@@ -49,18 +50,15 @@ func (r *router) Receive(ctx actor.Context) {
 	case *consumerLost:
 		r.onConsumerLost(m.from)
 		r.checkStopped(ctx)
-	case *workerUp:
-		r.workers.onUp(m)
-		r.dispatch()
-	case *workerDown:
-		r.workers.onDown(m)
-		r.dispatch()
-	case *workerAble:
-		r.workers.onAble(m)
+	case *workerUp, *workerDown, *workerAble:
+		r.workers.hear(m)
 		r.dispatch()
 	case *sweep:
 		r.onSweep()
+	case *turnDue:
+		r.dispatch()
 	case *checkAges:
+		r.overflow.refresh(m.old / 2)
 		m.check(r.pool, r.ledger)
 	case *handBack:
 		r.onHandBack(m)
@@ -104,6 +102,7 @@ func (r *router) onStarted(self *actor.PID) {
 		r.pool.pauses.Add(old.watermark.Pauses())
 	}
 	r.pool.backlog.Store(0)
+	r.pool.throttle.waiting.Store(0)
 	r.pool.up.Store(0)
 	r.pool.noWorkers.Store(true)
 	r.pool.orphans.Store(0)
@@ -113,6 +112,7 @@ func (r *router) onStarted(self *actor.PID) {
 	r.pace = pace{pool: r.pool, workers: r.workers, tell: r.tell}
 	r.pace.watch()
 	r.copies = copies{pool: r.pool, ledger: r.ledger, tell: r.tell}
+	r.overflow = overflow{pool: r.pool, workers: r.workers, copies: &r.copies, keys: map[string]*credit.Spacing{}}
 	if before := r.pool.ledger.Swap(r.ledger); before != nil {
 		before.each(r.takeOver)
 	}
@@ -145,6 +145,9 @@ func (r *router) onStopping() {
 		}
 		r.pool.counters.lost.Add(int64(len(x.deliveries)))
 		revoked := x.state.CompareAndSwap(stateQueued, stateRevoked)
+		if revoked && x.stage == assigned {
+			r.pool.throttle.leave(x)
+		}
 		switch x.stage {
 		case onHold, publishing:
 			r.pool.results.unsettled(x)
@@ -193,6 +196,9 @@ func (r *router) dispatch() {
 	}
 	if n := r.workers.next(); n > 0 && r.pool.Timeout > 0 {
 		r.sweepAt(time.Now().Add(r.pool.Timeout + r.pool.AbandonAfter))
+	}
+	if r.pool.Fair != "" && r.takes() {
+		r.overflow.thin()
 	}
 }
 

@@ -63,6 +63,7 @@ const (
 type run struct {
 	message    *broker.Delivery // as it came first
 	generation *generation      // of the router that it came to
+	whose      string           // its key by Pool.Fair
 	state      atomic.Uint32
 
 	// Written by the goroutine of the task, before task is set: then anybody may read them.
@@ -120,6 +121,9 @@ func newRun(d *broker.Delivery, from *subscription, arrived time.Duration) *run 
 	x := &run{message: d, generation: from.generation}
 	x.first[0] = delivery{from, d.Tag, arrived}
 	x.deliveries = x.first[:]
+	if p := from.generation.pool; p.Fair != "" {
+		x.whose = p.Fair.of(p, d)
+	}
 	return x
 }
 
@@ -127,7 +131,7 @@ func newRun(d *broker.Delivery, from *subscription, arrived time.Duration) *run 
 // mailbox or goroutine may still hold x and must not win with it. It is given the generation
 // of today, since the context of x has ended if x came to an earlier router.
 func (x *run) renewed(today *generation) *run {
-	fresh := &run{message: x.message, generation: today, number: x.number, key: x.key, reassigned: x.reassigned, deaths: x.deaths, warned: x.warned}
+	fresh := &run{message: x.message, generation: today, whose: x.whose, number: x.number, key: x.key, reassigned: x.reassigned, deaths: x.deaths, warned: x.warned}
 	fresh.deliveries = append(fresh.first[:0], x.deliveries...)
 	x.deliveries = nil
 	return fresh

@@ -24,6 +24,7 @@ func (r *router) onFinished(x *run) {
 		r.workers.free(x)
 		r.workers.unblock(x)
 		r.pace.done(x)
+		r.overflow.done(x)
 		r.conclude(x)
 	}
 	r.dispatch()

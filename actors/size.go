@@ -116,7 +116,7 @@ func (s *scaler) run(ctx context.Context) error {
 }
 
 func (s *scaler) load(size int) load {
-	l := load{workers: size, waiting: int(s.backlog.Load() - s.suspects.Load())}
+	l := load{workers: size, waiting: int(s.backlog.Load() - s.suspects.Load() - s.throttle.waiting.Load())}
 	for i, w := range s.workers.all() {
 		if i < size && w.assigned.Load() == 0 {
 			l.idle++

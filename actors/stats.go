@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/supervisor"
 )
 
 // PoolStats are the figures of one pool. Counters count from the start of the
@@ -50,6 +51,9 @@ type PoolStats struct {
 	Quarantined int64 // runs of suspects, alone
 	Cleared     int64 // of those, that succeeded
 	Convicted   int64 // of those, under which the worker has died and that are dead letters for it
+
+	Throttle *supervisor.Throttle // nil: it has none
+	PutOff   int64                // acked without a run, after a copy for a later turn was confirmed
 
 	Durations Histogram
 }
@@ -110,7 +114,7 @@ type counters struct {
 	delivered, acked, requeued, retried, dead, lost atomic.Int64
 	adopted, resultAfterLoss, recalled, duplicates  atomic.Int64
 	quarantined, cleared, convicted, expired        atomic.Int64
-	answered, unanswered                            atomic.Int64
+	answered, unanswered, putOff                    atomic.Int64
 }
 
 // count counts a settlement of x.
@@ -118,6 +122,8 @@ func (c *counters) count(x *run, v broker.Verdict) {
 	switch {
 	case v.Returns():
 		c.requeued.Add(1)
+	case x.verdict.reason == reasonTurn:
+		c.putOff.Add(1)
 	case x.verdict.action == retryIt:
 		c.retried.Add(1)
 	case x.verdict.action == deadLetterIt:
@@ -151,6 +157,7 @@ func (p *pool) stats() PoolStats {
 		Adopted: c.adopted.Load(), ResultAfterLoss: c.resultAfterLoss.Load(), Recalled: c.recalled.Load(), Duplicates: c.duplicates.Load(),
 		Suspects: p.suspects.Load(), Quarantined: c.quarantined.Load(), Cleared: c.cleared.Load(), Convicted: c.convicted.Load(),
 		Answered: c.answered.Load(), Unanswered: c.unanswered.Load(),
+		Throttle: p.throttle.inspect(), PutOff: c.putOff.Load(),
 		Orphans: p.orphans.Load(), Durations: p.durations.read(),
 	}
 	limits := p.limits.Load()

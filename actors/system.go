@@ -92,6 +92,9 @@ func (s *System) Ready() <-chan struct{} { return s.ready }
 
 // newPool makes what the actors of a pool share.
 func (s *System) newPool(o Pool) (*pool, error) {
+	if o.Throttle != "" && s.opts.Gate == nil {
+		return nil, fmt.Errorf("actors: pool %q has the throttle %q, and nothing would keep to it: set Options.Gate, or use `magne-actors run`", o.Name, o.Throttle)
+	}
 	if o.Process != nil {
 		if err := s.openHost(); err != nil {
 			return nil, err
@@ -103,6 +106,10 @@ func (s *System) newPool(o Pool) (*pool, error) {
 	p.orders = &s.fleet.orders
 	p.node, p.system, p.broker, p.stop, p.notify = s.node, s.system, &s.broker, &s.stop, s.opts.Observe
 	p.burst, p.status, p.ladder, p.shares, p.ackTimeout = s.opts.Burst, &s.status, &s.ladder, &s.shares, s.opts.AckTimeout
+	if o.Throttle != "" {
+		p.throttle.gate = s.opts.Gate(o.Name, o.Throttle, p.throttle.wake)
+		p.throttle.fit(0)
+	}
 	return p, nil
 }
 

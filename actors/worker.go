@@ -155,6 +155,7 @@ func (w *worker) run(x *run) {
 			v.flatten()
 		}
 		w.row.running.Add(-1)
+		w.pool.throttle.leave(x)
 		x.ended = time.Now()
 		if x.task.Load() != nil {
 			w.pool.durations.add(x.ended.Sub(x.began))
@@ -213,20 +214,7 @@ func (p *pool) attempt(x *run, handle task.HandlerFunc) verdict {
 	if v := refuse(&p.Retry, d, time.Now()); v.action != 0 {
 		return v
 	}
-	raw := &task.Raw{
-		MessageID: d.MessageID, Type: d.Type, ContentType: d.ContentType, Headers: d.Headers, Body: d.Body,
-		ContentEncoding: d.ContentEncoding, MaxBody: p.MaxBody,
-	}
-	if raw.ContentType == job.ContentType {
-		raw.ContentType = "application/json"
-	}
-	if p.Mode == Process {
-		raw.Properties = &task.Properties{
-			CorrelationID: d.CorrelationID, ReplyTo: d.ReplyTo, Expiration: d.Expiration, AppID: d.AppID, Timestamp: d.Timestamp,
-			Priority: d.Priority, Persistent: d.Persistent, Exchange: d.Exchange, RoutingKey: d.RoutingKey,
-		}
-	}
-	m, err := p.Codec.Decode(raw)
+	m, err := p.Codec.Decode(rawOf(p, d))
 	if errors.Is(err, task.ErrOversize) {
 		return undecodable(n, reasonOversize, err)
 	}
@@ -240,6 +228,7 @@ func (p *pool) attempt(x *run, handle task.HandlerFunc) verdict {
 		p.reads.Store(true)
 	}
 	m.Queue, m.Attempt, m.Redelivered, m.Lost = p.Queue.Name, n, d.Redelivered, x.deaths
+	m.Priority = d.Priority
 	m.Expires, _ = job.Expires(d.Headers) // refuse has looked
 	if wait := time.Until(m.NotBefore); wait > 0 || p.Forward != "" {
 		return verdict{action: retryIt, attempt: n, after: wait, uncounted: true}
@@ -262,6 +251,24 @@ func (p *pool) attempt(x *run, handle task.HandlerFunc) verdict {
 		return verdict{action: ackIt, attempt: n}
 	}
 	return p.verdictOn(x, err, context.Cause(ctx))
+}
+
+// rawOf is a delivery as the codec reads it.
+func rawOf(p *pool, d *broker.Delivery) *task.Raw {
+	raw := &task.Raw{
+		MessageID: d.MessageID, Type: d.Type, ContentType: d.ContentType, Headers: d.Headers, Body: d.Body,
+		ContentEncoding: d.ContentEncoding, MaxBody: p.MaxBody,
+	}
+	if raw.ContentType == job.ContentType {
+		raw.ContentType = "application/json"
+	}
+	if p.Mode == Process {
+		raw.Properties = &task.Properties{
+			CorrelationID: d.CorrelationID, ReplyTo: d.ReplyTo, Expiration: d.Expiration, AppID: d.AppID, Timestamp: d.Timestamp,
+			Priority: d.Priority, Persistent: d.Persistent, Exchange: d.Exchange, RoutingKey: d.RoutingKey,
+		}
+	}
+	return raw
 }
 
 // crash ends the worker as if the failure of its task had been its own. What else it

@@ -207,6 +207,9 @@ type Queue struct {
 	AutoDelete bool
 	// Exclusive makes it the session's own: no other may consume it, and it ends with the session.
 	Exclusive bool
+	// Priorities is the highest priority of its messages, for a queue whose Args do not tell.
+	// It declares nothing.
+	Priorities uint8
 
 	// Exchange, when not empty, is an exchange to declare and to bind the queue to
 	// with Key, or with its own name where Key is empty. It is direct and as durable

@@ -136,6 +136,8 @@ func (c *checker) pool(p *Pool) {
 	c.watermarks(p, at+".watermarks")
 	c.retry(p, at+".retry")
 	c.queue(p.Queue, at+".queue")
+	c.priorities(p, at+".priorities")
+	c.fair(p, at+".fair.by")
 	for _, name := range sortedNames(p.Tasks) {
 		c.task(at+".tasks"+component(name), p.Tasks[name])
 	}

@@ -170,6 +170,8 @@ type Pool struct {
 	Arguments    map[string]any `mapstructure:"queue_arguments"`
 	Durable      *bool          // nil: as the codec has it
 	Exchange     *Exchange      // nil: as the codec has it
+	Priorities   int            // the highest one; 0: none
+	Fair         Fair
 	Mode         string
 	Workers      int // 0 with Size
 	Slots        int // 0 with mode process

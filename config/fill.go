@@ -26,6 +26,7 @@ func (f *File) fill(p *Pool) {
 	p.Workers = cmp.Or(p.Workers, 1)
 	p.Pipeline = cmp.Or(p.Pipeline, p.Concurrency)
 	f.fillSize(p)
+	f.fillFair(p)
 	p.Watermarks.High = cmp.Or(p.Watermarks.High, min(p.Capacity()*p.ahead(), maxConcurrent))
 	d := &f.Supervision.Defaults
 	p.Restart = cmp.Or(p.Restart, d.Restart)

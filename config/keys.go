@@ -183,6 +183,7 @@ func poolKeys() []key {
 	return slices.Concat(
 		intakeKeys(),
 		queueKeys(),
+		turnKeys(),
 		attemptKeys(),
 		retryKeys(),
 		poolSupervisionKeys(),
@@ -237,7 +238,7 @@ func intakeKeys() []key {
 		},
 		{path: "pools.<pool>.watermarks", kind: section, reload: ActionLimit, doc: "How many unsettled deliveries the pool holds, running and waiting."},
 		{
-			path: "pools.<pool>.watermarks.high", kind: whole, rule: "what all workers can hold: workers * slots, with mode process size.max * pipeline; four times that for an app of Celery", shown: "100", lo: "1", hi: "1000000",
+			path: "pools.<pool>.watermarks.high", kind: whole, rule: "what all workers can hold: workers * slots, with mode process size.max * pipeline; four times that for an app of Celery, and with fair, there at least 64", shown: "100", lo: "1", hi: "1000000",
 			doc: "At this many the pool takes no more. It is also the prefetch count. Unless it is set, it rises while tasks are short: " +
 				"the pool takes what it does in a tenth of a second, up to 1000, and gives back what waits when tasks take longer.",
 		},

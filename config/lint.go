@@ -23,6 +23,8 @@ func (l *linter) all() {
 	for i := range l.file.Pools {
 		p := &l.file.Pools[i]
 		l.queue(p)
+		l.priorities(p)
+		l.fair(p)
 		l.times(p)
 		l.sizes(p)
 		l.magne(p)

@@ -62,7 +62,7 @@ func TestOptionsCarryEveryKey(t *testing.T) {
 	notify := every
 	notify.MaxAttempts, notify.Backoff.Jitter, notify.Delay, notify.RetryOn = 9, 0.25, actors.DelayMemory, []string{"*"}
 	every.Tasks = map[string]actors.Retry{"Notify": notify}
-	queue := amqp.QuorumQueue("mail")
+	queue := amqp.PriorityQueue("mail", 5)
 	queue.Declare, queue.Durable, queue.Exchange, queue.ExchangeKind, queue.Key = broker.DeclarePassive, false, "tasks", "topic", "mail.#"
 	queue.Args["x-max-length"], queue.Args["x-overflow"], queue.Args["x-single-active-consumer"] = int64(1000), "drop-head", true
 	want := actors.Options{
@@ -71,7 +71,7 @@ func TestOptionsCarryEveryKey(t *testing.T) {
 		AckTimeout: 45 * time.Minute,
 		Reconnect:  supervisor.Backoff{Initial: 200 * time.Millisecond, Factor: 3, Max: time.Minute, Jitter: 0.25, ResetAfter: 20 * time.Second},
 		Pools: []actors.Pool{{
-			Name: "Mail.Out", Queue: queue, Codec: codec.JSON{}, Mode: actors.Thread, Workers: 4, Slots: 1, High: 40, Low: 10,
+			Name: "Mail.Out", Queue: queue, Codec: codec.JSON{}, Mode: actors.Thread, Workers: 4, Slots: 1, High: 40, Low: 10, Fair: "header:tenant",
 			Timeout: 90 * time.Second, AbandonAfter: time.Second, OnPanic: actors.CrashWorker, Dedup: actors.DedupOff, MaxBody: 2_000_000,
 			Retry:     every,
 			Supervise: supervise(supervisor.Spec{Intensity: 7, Period: 30 * time.Second, Parallel: true}),

@@ -216,7 +216,7 @@ func TestEveryKeyReachesTheFile(t *testing.T) {
 		Pools: []config.Pool{{
 			Name: "Mail.Out", Queue: "mail", Codec: "json", Declare: "passive", Mode: "thread", Workers: 4, Slots: 1,
 			Arguments: map[string]any{"x-max-length": int64(1000), "x-overflow": "drop-head", "x-single-active-consumer": true},
-			Durable:   new(bool), Exchange: &config.Exchange{Name: "tasks", Type: "topic", Key: "mail.#"},
+			Durable:   new(bool), Exchange: &config.Exchange{Name: "tasks", Type: "topic", Key: "mail.#"}, Priorities: 5, Fair: config.Fair{By: "header:tenant"},
 			Watermarks: config.Watermarks{High: 40, Low: 10}, Timeout: config.Timeout{Hard: 90 * time.Second}, AbandonAfter: time.Second, MaxBody: 2_000_000,
 			Retry:     everyRetry(),
 			Intensity: 7, Period: 30 * time.Second, OnPanic: "crash", Dedup: "off", OnExhausted: "escalate", Restart: "temporary", Shutdown: supervisor.BrutalKill,

@@ -10,7 +10,11 @@ import (
 
 // BrokerQueue describes the pool's queue to a broker, with what belongs to it.
 func (p *Pool) BrokerQueue() broker.Queue {
-	q := amqp.QuorumQueue(p.Queue)
+	classic := uint8(p.Priorities) // a quorum queue takes no argument for them
+	if p.asksForQuorum() {
+		classic = 0
+	}
+	q := amqp.PriorityQueue(p.Queue, classic)
 	switch p.Codec {
 	case codec.Magne{}.Name():
 		q = amqp.MagneQueue(p.Queue)
@@ -19,8 +23,12 @@ func (p *Pool) BrokerQueue() broker.Queue {
 	case codec.Dramatiq{}.Name():
 		q = amqp.DramatiqQueue(p.Queue)
 	}
-	if len(p.Arguments) > 0 {
+	q.Priorities = uint8(p.Priorities)
+	if len(p.Arguments) > 0 || classic > 0 {
 		all := map[string]any{}
+		if classic > 0 {
+			all[maxPriority] = int32(classic)
+		}
 		maps.Copy(all, q.Args)
 		maps.Copy(all, p.Arguments)
 		q.Args = all
@@ -40,4 +48,29 @@ func (p *Pool) BrokerQueue() broker.Queue {
 		q.Declare = broker.DeclareCreate
 	}
 	return q
+}
+
+const (
+	maxPriority       = "x-max-priority"
+	maxQuorumPriority = 31
+)
+
+func (p *Pool) asksForQuorum() bool { return p.Arguments["x-queue-type"] == "quorum" }
+
+func (c *checker) priorities(p *Pool, at string) {
+	switch {
+	case p.Priorities == 0:
+	case p.Arguments[maxPriority] != nil:
+		c.read.complain(at, "queue_arguments has %s, which says the same: remove one", maxPriority)
+	case p.asksForQuorum() && p.Priorities > maxQuorumPriority:
+		c.read.complain(at, "%d is more than a quorum queue has: at most %d, or remove x-queue-type for a classic one", p.Priorities, maxQuorumPriority)
+	}
+}
+
+// priorities warns where they take away the replicas that the pool's queue would have.
+func (l *linter) priorities(p *Pool) {
+	if p.Priorities > 0 && p.Codec == (codec.JSON{}).Name() && p.Arguments["x-queue-type"] == nil && p.Declare != "passive" && !l.file.Broker.IsEmbedded() {
+		l.read.warn(poolPath(p.Name)+".priorities", "the queue is a classic one, which is not replicated: "+
+			"agree with queue_arguments: {x-queue-type: classic}, or write quorum there if RabbitMQ is 4.3 or later")
+	}
 }

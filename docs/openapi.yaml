@@ -324,6 +324,7 @@ components:
         window: {$ref: "#/components/schemas/Window"}
         consumer: {$ref: "#/components/schemas/Consumer"}
         quarantine: {$ref: "#/components/schemas/Quarantine"}
+        throttle: {$ref: "#/components/schemas/Throttle"}
         spool: {$ref: "#/components/schemas/Spool"}
         task: {type: string, description: Id of the oldest task that the process of a slot runs.}
         task_since: {type: string, format: date-time, description: When that task began.}
@@ -358,6 +359,20 @@ components:
         code: {type: integer, description: AMQP's reply code.}
         next_try: {type: string, format: date-time}
         tries: {type: integer, description: That failed since it was consuming.}
+    Throttle:
+      type: object
+      description: Of a router. A limit over all instances, as its pool sees it.
+      required: [name, burst_parts, running_parts, waiting]
+      properties:
+        name: {type: string}
+        rate: {type: number, description: Starts a second.}
+        burst: {type: integer, description: Starts at once.}
+        running: {type: integer, description: Tasks at once.}
+        per: {type: string, description: The limit holds for each value of this key.}
+        burst_parts: {type: integer, description: "The pool's share of burst; with per, of all keys together."}
+        running_parts: {type: integer, description: The same of running.}
+        waiting: {type: integer, description: Tasks that it holds back although a worker is free.}
+        problem: {type: string, description: Why it lets less begin than the limit allows.}
     Quarantine:
       type: object
       description: Of a router or a slot. Suspects are tasks under which a worker process has died, and run alone.

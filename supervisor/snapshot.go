@@ -39,6 +39,7 @@ type Node struct {
 
 	Consumer   *Consumer   `json:"consumer,omitempty"`   // of a router
 	Quarantine *Quarantine `json:"quarantine,omitempty"` // of a router, or a slot
+	Throttle   *Throttle   `json:"throttle,omitempty"`   // of a router
 
 	// Of the worker process of a slot, and of those before it; RSS and CPU of the root,
 	// too: of the program itself.
@@ -85,6 +86,22 @@ type Consumer struct {
 	Code    int       `json:"code,omitempty"`  // AMQP's reply code
 	NextTry time.Time `json:"next_try,omitzero"`
 	Tries   int       `json:"tries,omitempty"` // that failed since it was consuming
+}
+
+// Throttle is a limit over all instances, as one pool sees it.
+type Throttle struct {
+	Name    string  `json:"name"`
+	Rate    float64 `json:"rate,omitempty"`    // starts a second
+	Burst   int     `json:"burst,omitempty"`   // starts at once
+	Running int     `json:"running,omitempty"` // tasks at once
+	Per     string  `json:"per,omitempty"`     // the limit holds for each value of this key
+
+	// How many parts of Burst and of Running are this pool's; with Per, of all keys together.
+	BurstParts   int `json:"burst_parts"`
+	RunningParts int `json:"running_parts"`
+
+	Waiting int64  `json:"waiting"`           // tasks that it holds back although a worker is free
+	Problem string `json:"problem,omitempty"` // why it lets less begin than the limit allows
 }
 
 // Quarantine is about suspects: tasks under which a worker process has died, and

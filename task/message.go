@@ -29,6 +29,8 @@ type Message struct {
 	NotBefore time.Time
 	// Expires is when it is too late to begin the task: it is dropped then. Zero: never.
 	Expires time.Time
+	// Priority has it begin before those with a lower one, in a queue that has priorities.
+	Priority uint8
 	// Published is the message as it came, from codecs of frameworks whose own code reads it
 	// in the worker; Args and Kwargs are nil then.
 	Published *Raw

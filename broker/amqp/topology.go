@@ -82,6 +82,9 @@ func deadQueue(name string) *broker.Queue {
 // declare does what q.Declare asks for, dead letters first: a work queue must
 // not lead into the void.
 func (s *session) declare(q broker.Queue) error {
+	if why := lackingPriorities(&q, s.link.Properties); why != "" {
+		s.d.Logger.Warn("the broker does not keep to the priorities of the queue", "queue", q.Name, "why", why, "do", "use a classic queue, or RabbitMQ 4.3")
+	}
 	if q.Dead != nil {
 		dead := *q.Dead
 		dead.Declare = q.Declare

@@ -44,6 +44,9 @@ func At(moment time.Time) TaskOption {
 // is published, where that is missing and the user may. The error says what cannot be
 // sent: it wraps [broker.ErrInvalid].
 func (p *Publisher) Task(q broker.Queue, m *task.Message, opts ...TaskOption) (*broker.Publication, error) {
+	if err := p.checkPriority(q, m.Priority); err != nil {
+		return nil, fmt.Errorf("publisher: %w: task %q: %w", broker.ErrInvalid, m.Name, err)
+	}
 	with := *m
 	if with.ID == "" {
 		with.ID = uuid.NewString()
@@ -59,6 +62,7 @@ func (p *Publisher) Task(q broker.Queue, m *task.Message, opts ...TaskOption) (*
 	}
 	out.ContentType, out.Headers, out.Type, out.MessageID = raw.ContentType, raw.Headers, raw.Type, cmp.Or(raw.MessageID, with.ID)
 	out.Persistent, out.AppID, out.Timestamp = true, p.o.AppID, now.Truncate(time.Second)
+	out.Priority = m.Priority
 	if !m.Expires.IsZero() {
 		out.Headers = maps.Clone(out.Headers)
 		if out.Headers == nil {
@@ -78,6 +82,20 @@ func (p *Publisher) Task(q broker.Queue, m *task.Message, opts ...TaskOption) (*
 		return out, nil
 	}
 	return out, postpone(out, q.Name, due, now)
+}
+
+// checkPriority holds a priority against what q or Options.Declare say of the queue. Of one
+// that is only named, or taken as it is, nothing is known.
+func (p *Publisher) checkPriority(q broker.Queue, priority uint8) error {
+	if priority == 0 {
+		return nil
+	}
+	for _, known := range append([]broker.Queue{q}, p.o.Declare...) {
+		if known.Name == q.Name && (known.MaxPriority() > 0 || known.Args != nil && known.Declare != broker.DeclarePassive) {
+			return known.CheckPriority(int(priority))
+		}
+	}
+	return nil
 }
 
 func later(a, b time.Time) time.Time {

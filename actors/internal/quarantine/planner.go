@@ -64,6 +64,9 @@ func (p *Planner) Left(worker int) {
 	p.owed = p.round
 }
 
+// Postponed is called in place of a RunAlone when the suspect may not begin yet.
+func (p *Planner) Postponed(worker int) { p.states[worker] = kept }
+
 // Assigned is called when another task is given to a worker.
 func (p *Planner) Assigned() { p.owed = max(p.owed-1, 0) }
 

@@ -44,6 +44,8 @@ pools:
     declare: passive
     queue_arguments: {x-max-length: 1000, x-overflow: drop-head, x-single-active-consumer: true}
     durable: false
+    priorities: 5
+    fair: {by: "header:tenant"}
     exchange: {name: tasks, type: topic, key: mail.#}
     mode: thread
     workers: 4

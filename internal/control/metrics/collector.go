@@ -82,7 +82,7 @@ func (c *Collector) collectPool(e emitter, s *actors.PoolStats) {
 	for _, v := range []struct {
 		verdict string
 		n       int64
-	}{{"acked", s.Acked}, {"requeued", s.Requeued}, {"retried", s.Retried}, {"dead_lettered", s.DeadLettered}, {"expired", s.Expired}} {
+	}{{"acked", s.Acked}, {"requeued", s.Requeued}, {"retried", s.Retried}, {"dead_lettered", s.DeadLettered}, {"expired", s.Expired}, {"put_off", s.PutOff}} {
 		e.emit(c.fams.settlements, float64(v.n), s.Pool, v.verdict)
 	}
 	for _, state := range actors.LiveStates() {

@@ -22,7 +22,7 @@ func sampleStats() []actors.PoolStats {
 	return []actors.PoolStats{{
 		Pool: "mail", Queue: "q.mail", Consuming: true, Paused: true, Suspended: true, Parked: true,
 		High: 64, Low: 32, InFlight: 60, Queued: 52, Running: 8, Workers: 7, Abandoned: 1, Pauses: 3,
-		Delivered: 100, Acked: 30, Requeued: 4, Retried: 5, DeadLettered: 6, Expired: 7, Lost: 2,
+		Delivered: 100, Acked: 30, Requeued: 4, Retried: 5, DeadLettered: 6, Expired: 7, PutOff: 8, Lost: 2,
 		Durations: actors.Histogram{Bounds: []float64{0.1, 1}, Counts: []int64{10, 20, 3}, Sum: 12.5},
 	}}
 }
@@ -97,6 +97,7 @@ magne_deliveries_lost_total{pool="mail"} 2
 magne_settlements_total{pool="mail",verdict="acked"} 30
 magne_settlements_total{pool="mail",verdict="dead_lettered"} 6
 magne_settlements_total{pool="mail",verdict="expired"} 7
+magne_settlements_total{pool="mail",verdict="put_off"} 8
 magne_settlements_total{pool="mail",verdict="requeued"} 4
 magne_settlements_total{pool="mail",verdict="retried"} 5
 # HELP magne_task_duration_seconds How long handlers ran.

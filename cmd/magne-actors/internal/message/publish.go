@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"math"
 	"os"
 	"os/signal"
 	"strings"
@@ -33,7 +34,7 @@ type publishFlags struct {
 	where                         *access.BrokerFlags
 	spool, flush                  bool
 	spoolDir                      string
-	n                             int
+	n, priority                   int
 	timeout                       time.Duration
 	due                           dueFlags
 	wait                          waitFlag
@@ -69,25 +70,7 @@ func NewPublishCmd(e *term.Env) *cobra.Command {
 	}
 	file := access.AddConfigFlag(cmd)
 	f.where = access.Beside(cmd)
-	fs := cmd.Flags()
-	fs.BoolVar(&f.spool, "spool", false, "put what the broker does not take into the spool, for later")
-	fs.BoolVar(&f.flush, "flush", false, "publish what is in the spool, and nothing else; as spool flush does")
-	addSpoolDir(cmd, &f.spoolDir)
-	fs.StringVar(&f.url, "url", "", "`url` of the broker, instead of a configuration")
-	fs.StringVar(&f.queue, "queue", "", "queue to publish to (default: that of the pool that knows TASK)")
-	fs.StringVar(&f.exchange, "exchange", "", "`exchange` to publish to with the queue's name as routing key, such as "+topology.EntryExchange+"\n(default: the queue's own, or the default exchange)")
-	fs.StringVar(&f.codec, "codec", f.codec, "with --url, the body format: "+strings.Join(codec.Names(), "|"))
-	fs.StringVar(&f.from, "from", "", "`file` with a JSON array of arguments on each line, one task each; - for stdin")
-	fs.IntVarP(&f.n, "number", "n", 1, "how many messages to publish, all with this task")
-	addIdleTimeout(cmd, &f.timeout)
-	term.Exclusive(cmd, "url", "config")
-	term.Exclusive(cmd, "from", "number")
-	f.due.add(cmd)
-	f.wait.add(cmd)
-	term.Exclusive(cmd, "spool", "flush")
-	term.Exclusive(cmd, "spool", "in")
-	term.Exclusive(cmd, "spool", "at")
-	term.Complete(cmd, "codec", codec.Names())
+	f.add(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		f.file, f.where.File = *file, *file
 		ctx, stop := signal.NotifyContext(cmd.Context(), os.Interrupt, syscall.SIGTERM)
@@ -98,6 +81,29 @@ func NewPublishCmd(e *term.Env) *cobra.Command {
 		return publish(ctx, e, &f, args[0], args[1:])
 	}
 	return cmd
+}
+
+func (f *publishFlags) add(cmd *cobra.Command) {
+	fs := cmd.Flags()
+	fs.BoolVar(&f.spool, "spool", false, "put what the broker does not take into the spool, for later")
+	fs.BoolVar(&f.flush, "flush", false, "publish what is in the spool, and nothing else; as spool flush does")
+	addSpoolDir(cmd, &f.spoolDir)
+	fs.StringVar(&f.url, "url", "", "`url` of the broker, instead of a configuration")
+	fs.StringVar(&f.queue, "queue", "", "queue to publish to (default: that of the pool that knows TASK)")
+	fs.StringVar(&f.exchange, "exchange", "", "`exchange` to publish to with the queue's name as routing key, such as "+topology.EntryExchange+"\n(default: the queue's own, or the default exchange)")
+	fs.StringVar(&f.codec, "codec", f.codec, "with --url, the body format: "+strings.Join(codec.Names(), "|"))
+	fs.StringVar(&f.from, "from", "", "`file` with a JSON array of arguments on each line, one task each; - for stdin")
+	fs.IntVarP(&f.n, "number", "n", 1, "how many messages to publish, all with this task")
+	fs.IntVar(&f.priority, "priority", 0, "the higher it is, the sooner the task begins; up to the priorities of the pool")
+	addIdleTimeout(cmd, &f.timeout)
+	term.Exclusive(cmd, "url", "config")
+	term.Exclusive(cmd, "from", "number")
+	f.due.add(cmd)
+	f.wait.add(cmd)
+	term.Exclusive(cmd, "spool", "flush")
+	term.Exclusive(cmd, "spool", "in")
+	term.Exclusive(cmd, "spool", "at")
+	term.Complete(cmd, "codec", codec.Names())
 }
 
 // target is where and how to publish.
@@ -111,6 +117,21 @@ type target struct {
 	spool   *spool.Spool  // nil without --spool
 	due     *time.Time    // nil: at once
 	in      time.Duration // what --in has said
+
+	priority uint8
+}
+
+// setPriority refuses a priority that the queue is known not to have.
+func (t *target) setPriority(n int) error {
+	if n < 0 || n > math.MaxUint8 {
+		return term.UsageError(fmt.Errorf("--priority %d", n), "--priority takes a number from 0 to 255")
+	}
+	known := t.file != nil && (t.queue.Declare != broker.DeclarePassive || t.queue.MaxPriority() > 0)
+	if err := t.queue.CheckPriority(n); known && err != nil {
+		return term.UsageError(err, "the key priorities of its pool says which it has")
+	}
+	t.priority = uint8(n)
+	return nil
 }
 
 // targetOf finds the broker, the queue and the body format for a task.
@@ -226,6 +247,9 @@ func publish(ctx context.Context, e *term.Env, f *publishFlags, name string, arg
 	if err != nil {
 		return err
 	}
+	if err := t.setPriority(f.priority); err != nil {
+		return err
+	}
 	t.queue.Exchange = cmp.Or(f.exchange, t.queue.Exchange)
 	if t.due = due; due != nil && f.due.in != "" {
 		t.in = due.Sub(begin)
@@ -326,6 +350,7 @@ func (t *target) publication(raw *task.Raw) *broker.Publication {
 	p := &broker.Publication{Exchange: t.queue.Exchange, RoutingKey: t.queue.Name, Body: raw.Body}
 	p.ContentType, p.Headers, p.Type, p.MessageID = raw.ContentType, raw.Headers, raw.Type, raw.MessageID
 	p.Persistent, p.AppID, p.Timestamp = t.queue.Durable, "magne-actors", time.Now().Truncate(time.Second)
+	p.Priority = t.priority
 	t.delay(p)
 	return p
 }

@@ -151,6 +151,8 @@ func (s stall) step(p *actors.PoolStats, q Queue, known bool, at time.Time) stal
 		return s // it is being subscribed anew: that it gets something then is not known yet
 	case !waits && !gone, !p.Consuming, p.Paused, p.Suspended:
 		return stall{}
+	case p.Throttle != nil && p.Queued > 0: // its prefetch may be below the watermark
+		return stall{}
 	case s.answers == 0, s.delivered != p.Delivered, at.Sub(s.last) > stallGap:
 		return stall{p.Delivered, at, at, 1}
 	case at.After(s.last):

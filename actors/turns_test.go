@@ -1,0 +1,168 @@
+package actors
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/supervisor"
+	"github.com/magne-actors/magne-actors/task"
+)
+
+// register notes the ids of tasks as they begin; each takes a second.
+type register struct {
+	mu  sync.Mutex
+	ids []string
+}
+
+func (g *register) mux() *task.Mux {
+	return handlers(map[string]task.HandlerFunc{"nap": func(ctx context.Context, m *task.Message) error {
+		g.mu.Lock()
+		g.ids = append(g.ids, strings.Repeat(m.ID, m.Attempt))
+		g.mu.Unlock()
+		return sleeper(time.Second)(ctx, m)
+	}})
+}
+
+func (g *register) String() string {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return strings.Join(g.ids, "")
+}
+
+// putFor puts a task for each letter, which is its id and its tenant.
+func (r *rig) putFor(tenants string, priority uint8) {
+	for _, c := range tenants {
+		r.broker.Put("work", broker.Publication{
+			Body:       fmt.Appendf(nil, `{"task":"nap","id":"%c","kwargs":{"tenant":"%c"}}`, c, c),
+			Properties: broker.Properties{Priority: priority},
+		})
+	}
+	synctest.Wait()
+}
+
+func TestOrderOfTurns(t *testing.T) {
+	for name, c := range map[string]struct {
+		queue broker.Queue
+		fair  Key
+		want  string
+	}{
+		"as they come":  {want: "-aabcddef"},
+		"priorities":    {queue: broker.Queue{Priorities: 5}, want: "-ddefcaab"},
+		"by argument":   {queue: broker.Queue{Args: map[string]any{"x-max-priority": int64(9)}}, want: "-fddecaab"},
+		"keys":          {fair: "kwarg:tenant", want: "-abcdefad"},
+		"keys in each":  {queue: broker.Queue{Priorities: 5}, fair: "kwarg:tenant", want: "-defdcaba"},
+		"a missing key": {fair: "header:other", want: "-aabcddef"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				var begun register
+				c.queue.Name, c.queue.Dead = "work", &broker.Queue{Name: "dead"}
+				r := start(t, Pool{Queue: c.queue, Fair: c.fair, High: 20, Mux: begun.mux()})
+				r.putFor("-", 0)
+				r.putFor("aab", 0)
+				r.putFor("c", 2)
+				r.putFor("dde", 5)
+				r.putFor("f", 200)
+				wait(10 * time.Second)
+				if got := begun.String(); got != c.want {
+					t.Errorf("got %s, want %s", got, c.want)
+				}
+				r.expect(r.finish())
+			})
+		})
+	}
+}
+
+func TestABacklogHoldsUpNoOtherKey(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var begun register
+		r := start(t, Pool{Fair: "kwarg:tenant", Slots: 10, Mux: begun.mux()})
+		begin := time.Now()
+		r.putFor(strings.Repeat("A", 1000)+strings.Repeat("bcdefghijk", 3), 0)
+		r.until("the small ones have begun", func() bool { return len(strings.ReplaceAll(begun.String(), "A", "")) == 30 })
+		small := time.Since(begin)
+		r.until("all are done", func() bool { return r.system.Stats()[0].Acked == 1030 })
+		all, s := time.Since(begin), r.system.Stats()[0]
+		t.Logf("the small ones have begun after %v, all are done after %v, %d were put off", small, all, s.PutOff)
+		if small > 6*time.Second || all > 106*time.Second {
+			t.Errorf("got %v and %v, want at most 6 s and, with no worker idle, 106 s", small, all)
+		}
+		if n := len(begun.String()); n != 1030 || s.Retried != 0 || s.PutOff > 6000 {
+			t.Errorf("got %d attempts, %d retries, %d put off, want 1030, none, and a few for each", n, s.Retried, s.PutOff)
+		}
+		r.expect(r.finish())
+	})
+}
+
+func TestKeyOfAMessage(t *testing.T) {
+	p := &pool{Pool: withQueue(Pool{}).withDefaults()}
+	d := &broker.Delivery{Body: []byte(`{"task":"t","args":[17,"\u00e4"],"kwargs":{"a":"17","b":null}}`)}
+	d.Headers = map[string]any{"text": "x", "bytes": []byte("x"), "number": int32(17)}
+	for key, want := range map[Key]string{
+		"task": "t", "arg:0": "17", "arg:1": "ä", "arg:2": "", "kwarg:a": "17", "kwarg:b": "", "kwarg:text": "",
+		"header:text": "x", "header:bytes": "x", "header:number": "17", "header:a": "",
+	} {
+		if got := key.value(p, d); got != want || !key.valid() {
+			t.Errorf("%s: got %q, valid %v, want %q", key, got, key.valid(), want)
+		}
+		if got := key.value(p, &broker.Delivery{Body: []byte("{")}); got != "" {
+			t.Errorf("%s of a broken message: got %q, want none", key, got)
+		}
+	}
+	if bad := []Key{"tenant", "task:x", "header:", "arg:-1", "arg:x"}; slices.ContainsFunc(bad, Key.valid) {
+		t.Errorf("one of %q is valid", bad)
+	}
+}
+
+// turnstile is a Gate that lets in as many as it is told to.
+type turnstile struct{ left, inside atomic.Int64 }
+
+func (g *turnstile) Enter(string, int) (bool, time.Duration) {
+	if g.left.Load() == 0 {
+		return false, 0
+	}
+	g.left.Add(-1)
+	g.inside.Add(1)
+	return true, 0
+}
+
+func (g *turnstile) Leave(string)                 { g.inside.Add(-1) }
+func (g *turnstile) Inspect() supervisor.Throttle { return supervisor.Throttle{Rate: 1, Burst: 1} }
+func (g *turnstile) open(o *Options)              { o.Gate = func(string, string, func()) Gate { return g } }
+
+func TestAThrottledPoolHoardsNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var g turnstile
+		r := start(t, Pool{Throttle: "api", Slots: 100, Mux: naps(10 * time.Second)}, g.open, func(o *Options) { o.AckTimeout = time.Minute })
+		r.put(200, "nap")
+		wait(100 * time.Second)
+		if s := r.system.Stats()[0]; r.broker.Peak() != 2 || s.Throttle.Waiting != 2 || s.Requeued != 0 || s.PutOff == 0 {
+			t.Errorf("got %d taken, %d waiting, %d handed back, %d put off, want 2, 2, none and some", r.broker.Peak(), s.Throttle.Waiting, s.Requeued, s.PutOff)
+		}
+		g.left.Store(50)
+		wait(time.Second)
+		if got := r.system.Stats()[0].Running; got != 50 {
+			t.Errorf("got %d running, want the 50 that may", got)
+		}
+		r.expect(r.system.Restart(t.Context(), "router:work"))
+		r.expect(r.finish())
+		if got := g.inside.Load(); got != 0 {
+			t.Errorf("got %d that have not left the gate, want none", got)
+		}
+	})
+}
+
+func TestAThrottleNeedsAGate(t *testing.T) {
+	_, err := New(Options{Dialer: &firehose{}, Pools: []Pool{withQueue(Pool{Throttle: "api", Mux: naps(0)})}})
+	if err == nil || !strings.Contains(err.Error(), "Options.Gate") {
+		t.Errorf("got %v, want an error that names Options.Gate", err)
+	}
+}

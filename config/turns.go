@@ -1,0 +1,56 @@
+package config
+
+import (
+	"cmp"
+	"strings"
+
+	"github.com/magne-actors/magne-actors/actors"
+)
+
+// Fair has the tasks of different keys take turns.
+type Fair struct {
+	By string // an actors.Key; empty: tasks begin as they come
+}
+
+// turnKeys say which of the waiting tasks of a pool begins next.
+func turnKeys() []key {
+	return []key{
+		{
+			path: "pools.<pool>.priorities", kind: whole, def: "0", lo: "0", hi: "255", others: []string{"priority", "max_priority"},
+			doc: "The highest priority that a message can have; higher ones begin first. Above 0 the queue is a classic one, and an existing queue cannot be changed. See docs/throttles.md.",
+		},
+		{path: "pools.<pool>.fair", kind: section, alone: "by", doc: "Has tenants take turns, so that the backlog of one does not hold up the others."},
+		messageKey("pools.<pool>.fair.by", "none", "What in a message tells whose task it is."),
+	}
+}
+
+// messageKey is a row whose value is an actors.Key.
+func messageKey(path, rule, doc string) key {
+	return key{
+		path: path, kind: text, rule: rule, shown: "header:tenant", doc: doc,
+		pattern: `^(task|(header|kwarg):[^\x00-\x20]{1,255}|arg:[0-9]{1,4})$`, patternDoc: "task, header:NAME, kwarg:NAME or arg:N, counted from 0",
+	}
+}
+
+func (f *File) fillFair(p *Pool) {
+	if p.Fair.By != "" {
+		p.Watermarks.High = cmp.Or(p.Watermarks.High, actors.FairHigh(p.Capacity()))
+	}
+}
+
+func (c *checker) fair(p *Pool, at string) {
+	if where, _, _ := strings.Cut(p.Fair.By, ":"); p.App != "" && (where == "arg" || where == "kwarg") {
+		c.read.complain(at, "only the application reads the arguments of its tasks: use task or header:NAME")
+	}
+}
+
+func (l *linter) fair(p *Pool) {
+	switch at := poolPath(p.Name); {
+	case p.Fair.By == "":
+	case p.Watermarks.Low <= p.Capacity():
+		l.read.warn(at+".watermarks", "low (%d) is not above %s (%d), which leaves keys no room to wait for their turn: raise the watermarks, or remove them",
+			p.Watermarks.Low, p.capacityName(), p.Capacity())
+	case p.Retry.Delay == "memory":
+		l.read.warn(at+".retry.delay", "with memory the backlog of one key cannot wait on the broker, and holds up the other keys: remove it")
+	}
+}
