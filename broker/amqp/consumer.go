@@ -170,26 +170,15 @@ func (l *lane) open() error {
 }
 
 func (c *consumer) subscribe(l *lane) error {
-	in, err := l.ch.Consume(c.queue, l.tag, false, false, false, false, nil)
+	box := l.conn.in.expect(l.tag)
+	ended, err := l.ch.Consume(c.queue, l.tag, false, false, false, false, nil)
 	if err != nil {
+		l.conn.in.forget(l.tag)
 		return err
 	}
-	c.pumps.Go(func() { c.pump(l, in) })
+	c.pumps.Go(func() { c.pump(l, box, ended) })
 	c.s.wg.Go(func() { c.watch(l) })
 	return nil
-}
-
-// pump hands on what one lane receives.
-func (c *consumer) pump(l *lane, in <-chan amqp091.Delivery) {
-	for d := range in {
-		l.last.Store(d.DeliveryTag)
-		out := fromDelivery(&d, l.index<<laneShift|d.DeliveryTag, c.queue)
-		select {
-		case c.out <- out: // there is room: the broker keeps to the prefetch
-		case <-c.done:
-			return
-		}
-	}
 }
 
 // watch waits for the end of one lane, and ends the others with it. A deleted

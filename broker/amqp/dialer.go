@@ -192,6 +192,7 @@ type link struct {
 	*amqp091.Connection
 	user   string // that has logged in
 	wire   *coalescer
+	in     *receiver
 	closed chan *amqp091.Error   // from amqp091-go, capacity 1; closed by it
 	blocks chan amqp091.Blocking // from amqp091-go; closed by it
 	block  atomic.Pointer[block] // not nil: the broker blocks the connection
@@ -235,6 +236,7 @@ func (d Dialer) connect(ctx context.Context, role string) (*link, error) {
 	var (
 		wire    *coalescer
 		filter  *headerFilter
+		in      *receiver
 		release func() bool
 	)
 	config := amqp091.Config{
@@ -255,7 +257,8 @@ func (d Dialer) connect(ctx context.Context, role string) (*link, error) {
 			// the socket.
 			release = context.AfterFunc(ctx, wire.abort)
 			filter, err = d.secure(ctx, wire, u)
-			return filter, err
+			in = newReceiver(filter)
+			return in, err
 		},
 	}
 	conn, err := amqp091.DialConfig(u.plain, config)
@@ -274,7 +277,7 @@ func (d Dialer) connect(ctx context.Context, role string) (*link, error) {
 	filter.frame.Store(int64(conn.Config.FrameSize))
 	closed := conn.NotifyClose(make(chan *amqp091.Error, 1))
 	blocks := conn.NotifyBlocked(make(chan amqp091.Blocking, 16))
-	return &link{Connection: conn, user: d.userOf(u, login), wire: wire, closed: closed, blocks: blocks}, nil
+	return &link{Connection: conn, user: d.userOf(u, login), wire: wire, in: in, closed: closed, blocks: blocks}, nil
 }
 
 // dialError gives a failed handshake its meaning.

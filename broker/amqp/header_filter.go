@@ -30,8 +30,8 @@ const (
 	flagHeaders         = 1 << 13
 )
 
-// headerFilter is the net.Conn that amqp091-go reads from, above TLS. It replaces the
-// headers for which amqp091-go would end the connection.
+// headerFilter is the net.Conn between TLS and the receiver. It replaces the headers for
+// which amqp091-go would end the connection.
 //
 // amqp091-go answers headers that it does not like (see checkTable) by closing
 // the whole connection. RabbitMQ likes them, and delivers the message again to
@@ -42,8 +42,6 @@ const (
 // place of such headers. All else passes as it is.
 //
 // It costs a look at the header of each frame and at the headers of each message.
-// It pays for that with a larger buffer than the library's 4 KiB: there are fewer
-// system calls.
 type headerFilter struct {
 	net.Conn
 	buf              []byte

@@ -260,22 +260,6 @@ func TestDroppedTable(t *testing.T) {
 	}
 }
 
-// FuzzCheckTable: what the filter lets through, the library takes.
-func FuzzCheckTable(f *testing.F) {
-	f.Add([]byte("\x01aV\x01bl12345678\x01cS\x00\x00\x00\x02hi\x01hA\x00\x00\x00\x02t1\x01iF\x00\x00\x00\x03\x01aV"))
-	f.Add(cat("\x01a", nested('F', 32)))
-	f.Add(cat("\x01a", nested('A', 33)))
-	f.Add(repeated(8193, "\x00V"))
-	f.Fuzz(func(t *testing.T, b []byte) {
-		if refused := checkTable(b); refused != "" {
-			return
-		}
-		if _, err := libraryReadTable(bytes.NewReader(sized(b))); err != nil {
-			t.Errorf("the filter lets through what the library refuses: %v", err)
-		}
-	})
-}
-
 // corrected is what the filter does, without a stream.
 func corrected(stream []byte) (out []byte) {
 	for {

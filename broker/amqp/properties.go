@@ -1,0 +1,143 @@
+package amqp
+
+import (
+	"math"
+	"time"
+
+	amqp091 "github.com/rabbitmq/amqp091-go"
+
+	"github.com/magne-actors/magne-actors/broker"
+)
+
+// cursor reads the fields of a payload. Beyond its end they are zero, and it is broken.
+type cursor[T string | []byte] struct {
+	rest   T
+	broken bool
+}
+
+func (c *cursor[T]) bytes(n uint64) (b T) {
+	if n > uint64(len(c.rest)) {
+		c.rest, c.broken = b, true
+		return b
+	}
+	b, c.rest = c.rest[:n], c.rest[n:]
+	return b
+}
+
+func (c *cursor[T]) number(size uint64) (n uint64) {
+	b := c.bytes(size)
+	for i := range len(b) {
+		n = n<<8 | uint64(b[i])
+	}
+	return n
+}
+
+func (c *cursor[T]) short() T { return c.bytes(c.number(1)) }
+func (c *cursor[T]) long() T  { return c.bytes(c.number(4)) }
+
+// readProperties reads the payload of a content header that the headerFilter has passed, and
+// returns the size of the body.
+func readProperties(payload []byte, p *broker.Properties) (int64, error) {
+	c := cursor[[]byte]{rest: payload}
+	c.bytes(4) // class and weight
+	size, flags := int64(c.number(8)), c.number(2)
+	present := func() bool {
+		flags <<= 1
+		return flags&(1<<16) != 0
+	}
+	text := func() string {
+		if !present() {
+			return ""
+		}
+		return string(c.short())
+	}
+	p.ContentType, p.ContentEncoding = text(), text()
+	if present() {
+		p.Headers = readTable(string(c.long()), &c.broken)
+	}
+	p.Persistent = present() && c.number(1) == uint64(amqp091.Persistent)
+	if present() {
+		p.Priority = uint8(c.number(1))
+	}
+	p.CorrelationID, p.ReplyTo, p.Expiration, p.MessageID = text(), text(), text(), text()
+	if present() {
+		p.Timestamp = time.Unix(int64(c.number(8)), 0)
+	}
+	p.Type, p.User, p.AppID = text(), text(), text()
+	if c.broken || size < 0 {
+		return 0, errFrame
+	}
+	return size, nil
+}
+
+// readTable reads the entries of a table. Their names and texts share the memory of entries.
+func readTable(entries string, broken *bool) map[string]any {
+	type entry struct {
+		name  string
+		value any
+	}
+	c, list := cursor[string]{rest: entries}, make([]entry, 0, 24)
+	for c.rest != "" {
+		list = append(list, entry{c.short(), readField(&c)})
+	}
+	*broken = *broken || c.broken
+	table := make(map[string]any, len(list)) // one that grows is hashed several times
+	for _, e := range list {
+		table[e.name] = e.value
+	}
+	return table
+}
+
+// readField reads a value, as the type that amqp091-go has for it.
+func readField(c *cursor[string]) any {
+	switch kind := c.number(1); kind {
+	case 'V':
+		return nil
+	case 't':
+		return c.number(1) != 0
+	case 'S':
+		return c.long()
+	case 'x':
+		return []byte(c.long())
+	case 'T':
+		return time.Unix(int64(c.number(8)), 0)
+	case 'F':
+		return readTable(c.long(), &c.broken)
+	case 'A':
+		elements, list := cursor[string]{rest: c.long()}, make([]any, 0, 2)
+		for elements.rest != "" {
+			list = append(list, readField(&elements))
+		}
+		c.broken = c.broken || elements.broken
+		return list
+	default:
+		return readNumber(c, kind)
+	}
+}
+
+func readNumber(c *cursor[string], kind uint64) any {
+	switch kind {
+	case 'b':
+		return int8(c.number(1))
+	case 'B':
+		return uint8(c.number(1))
+	case 's':
+		return int16(c.number(2))
+	case 'u':
+		return uint16(c.number(2))
+	case 'I':
+		return int32(c.number(4))
+	case 'i':
+		return uint32(c.number(4))
+	case 'l':
+		return int64(c.number(8))
+	case 'f':
+		return math.Float32frombits(uint32(c.number(4)))
+	case 'd':
+		return math.Float64frombits(c.number(8))
+	case 'D':
+		return amqp091.Decimal{Scale: uint8(c.number(1)), Value: int32(c.number(4))}
+	}
+	c.broken = true
+	return nil
+}
