@@ -56,18 +56,21 @@ func (d Dramatiq) Decode(r *task.Raw) (*task.Message, error) {
 }
 
 func (d Dramatiq) decode(r *task.Raw) (*task.Message, error) {
-	var body dramatiqMessage
 	if err := check(r.Body, '{', MaxDepth); err != nil {
 		return nil, fmt.Errorf("body: %w", err)
 	}
-	if err := json.Unmarshal(r.Body, &body); err != nil {
-		return nil, fmt.Errorf("body: %w", err)
-	}
-	if body.Actor == "" {
+	body := fields(r.Body, "actor_name", "message_id", "args", "kwargs", "options")
+	actor, id, args, kwargs := body[0], body[1], body[2], body[3]
+	if at(actor, 0) != '"' || len(actor) == len(`""`) {
 		return nil, errors.New("body: no actor_name: no publisher of Dramatiq has sent this")
 	}
-	m := &task.Message{Name: body.Actor, ID: body.ID}
-	if eta, ok := body.Options["eta"]; ok {
+	m := &task.Message{Name: text(actor)}
+	if at(id, 0) == '"' {
+		m.ID = text(id)
+	}
+	options := fields(body[4], "eta", "pipe_target")
+	eta, next := options[0], options[1]
+	if eta != nil {
 		var at float64
 		if err := json.Unmarshal(eta, &at); err != nil {
 			return nil, fmt.Errorf("options.eta: want milliseconds since 1970, got %s", quote(string(eta)))
@@ -78,10 +81,10 @@ func (d Dramatiq) decode(r *task.Raw) (*task.Message, error) {
 		m.Published = r
 		return m, nil
 	}
-	if next, ok := body.Options["pipe_target"]; ok && string(next) != "null" {
+	if next != nil && string(next) != "null" {
 		return nil, errors.New("the message has a pipe_target, which only Dramatiq's own code can do: give the pool the application (app)")
 	}
-	return finish(m, body.Args, body.Kwargs)
+	return finish(m, args, kwargs)
 }
 
 // Encode writes a message as Dramatiq's publishers do.

@@ -5,12 +5,13 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"unicode/utf8"
 )
 
 // check returns an error unless b is one JSON value, and nothing else, that
-// begins with open ('{' or '['), nested at most depth deep. encoding/json decides
-// what JSON is; after it cursor and skip need not look for faults.
+// begins with open ('{' or '['), nested at most depth deep. After it
+// cursor and skip need not look for faults.
 func check(b []byte, open byte, depth int) error {
 	i := skipSpace(b, 0)
 	if i == len(b) {
@@ -19,10 +20,10 @@ func check(b []byte, open byte, depth int) error {
 	if n := firstInvalid(b); n >= 0 {
 		return fmt.Errorf("invalid UTF-8 at byte %d", n)
 	}
-	if n := tooDeep(b, depth); n >= 0 {
-		return fmt.Errorf("nested deeper than %d levels at byte %d", depth, n)
-	}
-	if !json.Valid(b) {
+	if !valid(b, depth) {
+		if n := tooDeep(b, depth); n >= 0 {
+			return fmt.Errorf("nested deeper than %d levels at byte %d", depth, n)
+		}
 		return syntaxError(b)
 	}
 	if b[i] != open {
@@ -100,6 +101,22 @@ func (c *cursor) next() (key, value []byte, ok bool) {
 	return key, c.b[start:c.i:c.i], true // capped: an append must not write into the body
 }
 
+// fields returns the values that an object has for some names, nil for each that it has not.
+// What is no object has none.
+func fields(object []byte, names ...string) [][]byte {
+	values := make([][]byte, len(names))
+	if at(object, skipSpace(object, 0)) != '{' {
+		return values
+	}
+	c := newCursor(object)
+	for key, value, ok := c.next(); ok; key, value, ok = c.next() {
+		if i := slices.Index(names, string(key[1:len(key)-1])); i >= 0 {
+			values[i] = value
+		}
+	}
+	return values
+}
+
 // skipValue returns the index after the value that begins at i.
 func skipValue(b []byte, i int) int {
 	depth := 0
@@ -132,15 +149,20 @@ func skipValue(b []byte, i int) int {
 // skipString returns the index after the string whose opening quote is at i, or
 // len(b) when it has no end.
 func skipString(b []byte, i int) int {
-	for i++; i < len(b); i++ {
-		switch b[i] {
-		case '\\':
-			i++
-		case '"':
+	for {
+		n := bytes.IndexByte(b[i+1:], '"')
+		if n < 0 {
+			return len(b)
+		}
+		i += 1 + n
+		escapes := 0
+		for b[i-1-escapes] == '\\' {
+			escapes++
+		}
+		if escapes%2 == 0 {
 			return i + 1
 		}
 	}
-	return len(b)
 }
 
 func skipSpace(b []byte, i int) int {

@@ -1,0 +1,137 @@
+package codec
+
+import (
+	"bytes"
+	"encoding/binary"
+)
+
+// This file tells JSON from what is none. encoding/json calls a function for each byte, which
+// for a large body takes longer than to receive it; it is asked only what is wrong. Each
+// function returns the index after what begins at i, or -1.
+
+// valid reports whether b is one JSON value, nested at most depth deep.
+func valid(b []byte, depth int) bool { return validValue(b, 0, depth) == len(b) }
+
+// at is the byte at i, and 0 where there is none.
+func at(b []byte, i int) byte {
+	if uint(i) < uint(len(b)) {
+		return b[i]
+	}
+	return 0
+}
+
+// validValue includes the space around the value.
+func validValue(b []byte, i, depth int) int {
+	switch i = skipSpace(b, i); at(b, i) {
+	case '{':
+		i = validContainer(b, i, '}', depth)
+	case '[':
+		i = validContainer(b, i, ']', depth)
+	case '"':
+		i = validString(b, i)
+	case 't':
+		i = validWord(b, i, "true")
+	case 'f':
+		i = validWord(b, i, "false")
+	case 'n':
+		i = validWord(b, i, "null")
+	default:
+		i = validNumber(b, i)
+	}
+	if i < 0 {
+		return -1
+	}
+	return skipSpace(b, i)
+}
+
+func validContainer(b []byte, i int, end byte, depth int) int {
+	if depth == 0 {
+		return -1
+	}
+	if next := skipSpace(b, i+1); at(b, next) == end {
+		return next + 1
+	}
+	for {
+		if end == '}' {
+			named := at(b, skipSpace(b, i+1)) == '"'
+			if i = validValue(b, i+1, 0); !named || at(b, i) != ':' {
+				return -1
+			}
+		}
+		switch i = validValue(b, i+1, depth-1); at(b, i) {
+		case ',':
+		case end:
+			return i + 1
+		default:
+			return -1
+		}
+	}
+}
+
+func validString(b []byte, i int) int {
+	for i++; ; i++ {
+		for i+8 <= len(b) && ordinary(binary.LittleEndian.Uint64(b[i:])) {
+			i += 8
+		}
+		c := at(b, i)
+		for ; c >= ' ' && c != '"' && c != '\\'; c = at(b, i) {
+			i++
+		}
+		switch i++; {
+		case c == '"':
+			return i
+		case c != '\\':
+			return -1
+		case at(b, i) == 'u' && i+4 < len(b) && len(bytes.TrimLeft(b[i+1:i+5], "0123456789abcdefABCDEF")) == 0:
+			i += 4
+		case bytes.IndexByte([]byte(`"\/bfnrt`), at(b, i)) < 0:
+			return -1
+		}
+	}
+}
+
+// ordinary reports whether none of eight bytes is a quote, a backslash or below a space. A byte
+// below 128 from which more is subtracted than it has gets its highest bit.
+func ordinary(w uint64) bool {
+	const each = 0x0101010101010101
+	return ((w-' '*each)|((w^'"'*each)-each)|((w^'\\'*each)-each))&^w&(0x80*each) == 0
+}
+
+func validWord(b []byte, i int, word string) int {
+	if !bytes.HasPrefix(b[i:], []byte(word)) {
+		return -1
+	}
+	return i + len(word)
+}
+
+func validNumber(b []byte, i int) int {
+	if at(b, i) == '-' {
+		i++
+	}
+	if at(b, i) == '0' {
+		i++
+	} else {
+		i = validDigits(b, i)
+	}
+	if at(b, i) == '.' {
+		i = validDigits(b, i+1)
+	}
+	if c := at(b, i); c == 'e' || c == 'E' {
+		if i++; at(b, i) == '+' || at(b, i) == '-' {
+			i++
+		}
+		i = validDigits(b, i)
+	}
+	return i
+}
+
+func validDigits(b []byte, from int) int {
+	i := from
+	for at(b, i)-'0' < 10 {
+		i++
+	}
+	if i == from {
+		return -1
+	}
+	return i
+}
