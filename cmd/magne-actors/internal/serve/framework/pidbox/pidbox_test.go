@@ -274,3 +274,10 @@ func TestRevokedAreForgotten(t *testing.T) {
 		t.Errorf("%d are remembered", len(got))
 	}
 }
+
+// Celery's messages have no message-id: without this, one with an early ack could run twice.
+func TestTheCodecOfANodeIsUnique(t *testing.T) {
+	if _, ok := new(Node).Codec(nil).(interface{ Unique() }); !ok {
+		t.Error("a pool would not know a message that comes again")
+	}
+}

@@ -162,6 +162,9 @@ type marking struct {
 	node *Node
 }
 
+// Unique is that of codec.Celery: without it a pool would not know a message that comes again.
+func (marking) Unique() {}
+
 // Decode implements [task.Codec].
 func (c marking) Decode(r *task.Raw) (*task.Message, error) {
 	m, err := c.Codec.Decode(r)
