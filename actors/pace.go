@@ -37,12 +37,21 @@ func (c *pace) done(x *run) {
 	if !c.Done(x.ended) {
 		return
 	}
-	c.workers.setAhead(c.In(aheadFor))
+	c.workers.setAhead(c.worth(aheadFor))
 	l, pauses := c.pool.limits.Load(), c.pool.generation.Load().watermark.Pauses()
-	if want := l.wanted(c.In(fetchFor)); want >= 2*l.high && pauses != c.pauses {
+	if want := l.wanted(c.worth(fetchFor)); want >= 2*l.high && pauses != c.pauses {
 		c.follow(want, l)
 	}
 	c.pauses = pauses
+}
+
+// worth is how many tasks are worth having at hand for that time. A pool that runs one at a
+// time keeps the order of its queue, which a change of the prefetch and a full pipe would not.
+func (c *pace) worth(d time.Duration) int {
+	if c.pool.Slots == 1 && c.pool.size.Load() == 1 {
+		return 0
+	}
+	return c.In(d)
 }
 
 // wanted is the high watermark for a pool that finishes n tasks in a moment.
@@ -82,7 +91,7 @@ func (c *pace) look() {
 	if c.calm++; c.workers.others() > 0 {
 		c.calm = calmFor
 	}
-	if want := l.wanted(c.In(fetchFor)); (2*want <= l.high || want == l.base) && c.calm >= calmFor {
+	if want := l.wanted(c.worth(fetchFor)); (2*want <= l.high || want == l.base) && c.calm >= calmFor {
 		c.calm = 0
 		c.follow(want, l)
 	}

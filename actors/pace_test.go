@@ -84,3 +84,16 @@ func TestNothingWaitsBehindALongTask(t *testing.T) {
 	}
 	r.expect(finish())
 }
+
+// TestOneWorkerKeepsItsPrefetch: a second consumer would get messages past those of the first.
+func TestOneWorkerKeepsItsPrefetch(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := start(t, Pool{Workers: 1, Rise: 300, Mux: naps(time.Millisecond)})
+		r.put(500, "nap")
+		r.until("all are done", func() bool { return r.stats().Acked == 500 })
+		if high := r.stats().High; high != 1 {
+			t.Errorf("the high watermark is %d, want 1", high)
+		}
+		r.expect(r.finish())
+	})
+}

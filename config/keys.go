@@ -240,7 +240,8 @@ func intakeKeys() []key {
 		{
 			path: "pools.<pool>.watermarks.high", kind: whole, rule: "what all workers can hold: workers * slots, with mode process size.max * pipeline; four times that for an app of Celery, and with fair, there at least 64", shown: "100", lo: "1", hi: "1000000",
 			doc: "At this many the pool takes no more. It is also the prefetch count. Unless it is set, it rises while tasks are short: " +
-				"the pool takes what it does in a tenth of a second, up to 1000, and gives back what waits when tasks take longer.",
+				"the pool takes what it does in a tenth of a second, up to 1000, and gives back what waits when tasks take longer. " +
+				"Not so with one worker and one slot, which keep the order of the queue.",
 		},
 		{
 			path: "pools.<pool>.watermarks.low", kind: whole, rule: "half of high, rounded up; 0 when high is 1", shown: "50", lo: "1", hi: "1000000",
