@@ -15,7 +15,7 @@ import logging
 import os
 import sys
 from types import SimpleNamespace
-from typing import Any, Dict, Iterator
+from typing import Any, Dict, Iterator, Optional
 
 from magne_worker import LogHandler
 
@@ -125,6 +125,7 @@ def describe(app: Any, name: str) -> Dict[str, Any]:
         "version": __version__,
         "app": name,
         "broker_url": ";".join(url) if isinstance(url, (list, tuple)) else url,
+        "tls": _tls(conf.broker_use_ssl),
         "backend": conf.result_backend,
         "concurrency": conf.worker_concurrency,
         "prefetch_multiplier": conf.worker_prefetch_multiplier,
@@ -141,6 +142,18 @@ def describe(app: Any, name: str) -> Dict[str, Any]:
         "utc": bool(conf.enable_utc),
         "timezone": str(app.timezone),
     }
+
+
+def _tls(ssl: Any) -> Optional[Dict[str, str]]:
+    """broker_use_ssl as broker.tls of magne.yaml."""
+    if not ssl:
+        return None
+    given = ssl if isinstance(ssl, dict) else {}
+    files = {"ca_certs": "ca_file", "certfile": "cert_file", "keyfile": "key_file"}
+    tls = {ours: os.path.abspath(given[theirs]) for theirs, ours in files.items() if given.get(theirs)}
+    if given.get("server_hostname"):
+        tls["server_name"] = given["server_hostname"]
+    return {**tls, "min_version": "1.2"}  # as Python has it
 
 
 def _queue(queue: Any) -> Dict[str, Any]:

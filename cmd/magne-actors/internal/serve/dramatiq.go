@@ -36,9 +36,10 @@ func NewDramatiqCmd(e *term.Env) *cobra.Command {
 	fs.StringVarP(&w.Dir, "path", "P", "", "the `directory` to import the modules from")
 	verbose := fs.CountP("verbose", "v", "log more")
 	refuse(cmd, map[string]string{
-		"watch,w":  "`magne-actors reload` replaces the processes",
-		"pid-file": "`magne-actors status` finds the instance",
-		"log-file": "the log goes to stderr: redirect it",
+		"watch,w":         "`magne-actors restart POOL` replaces the processes",
+		"fork-function,f": "run it as a program of its own",
+		"pid-file":        "`magne-actors status` finds the instance",
+		"log-file":        "the log goes to stderr: redirect it",
 	})
 	f.addFlags(cmd)
 	cmd.RunE = func(cmd *cobra.Command, modules []string) error {

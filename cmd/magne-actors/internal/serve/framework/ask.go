@@ -21,13 +21,15 @@ type App struct {
 	Framework          string   `json:"framework"` // its codec
 	Version            string   `json:"version"`
 	Name               string   `json:"app"`
-	BrokerURL          string   `json:"broker_url"`
+	BrokerURL          string   `json:"broker_url"` // several: with semicolons between them
 	Concurrency        int      `json:"concurrency"`
 	PrefetchMultiplier *int     `json:"prefetch_multiplier"`
 	Queues             []Queue  `json:"queues"`
 	Tasks              []string `json:"tasks"`
 	MaxTasks           int      `json:"max_tasks_per_child"`
 	MaxMemory          int      `json:"max_memory_per_child"` // KiB
+
+	TLS map[string]string `json:"tls"` // as broker.tls; nil: as the URL says
 
 	// Of a Celery application, for its remote control.
 	ControlExchange string `json:"control_exchange"`

@@ -2,6 +2,8 @@ package framework
 
 import (
 	"bytes"
+	"cmp"
+	"errors"
 	"fmt"
 	"net/url"
 	"regexp"
@@ -37,7 +39,9 @@ type document struct {
 }
 
 type link struct {
-	URL string `yaml:"url"`
+	URL  string            `yaml:"url"`
+	URLs []string          `yaml:"urls,omitempty"`
+	TLS  map[string]string `yaml:"tls,omitempty"`
 }
 
 type pool struct {
@@ -76,14 +80,11 @@ type process struct {
 // Document is the magne.yaml that runs an application. It is a pure function but for the
 // number of CPUs.
 func Document(a *App, w Wishes) ([]byte, error) {
-	d := document{Version: 1, Pools: map[string]pool{}}
-	broker, err := brokerURL(a, w)
+	broker, err := linkOf(a, w)
 	if err != nil {
 		return nil, err
 	}
-	if broker != "" {
-		d.Broker = &link{URL: literal(broker)}
-	}
+	d := document{Version: 1, Broker: broker, Pools: map[string]pool{}}
 	queues := w.Queues
 	if len(queues) == 0 {
 		for _, q := range a.Queues {
@@ -202,16 +203,31 @@ func first(numbers ...int) int {
 	return 0
 }
 
-// brokerURL is where RabbitMQ is, or "" for the embedded broker.
-func brokerURL(a *App, w Wishes) (string, error) {
-	text := a.BrokerURL
-	if w.Broker != "" {
-		text = w.Broker
+// linkOf is where RabbitMQ is, or nil for the embedded broker.
+func linkOf(a *App, w Wishes) (*link, error) {
+	urls := strings.FieldsFunc(cmp.Or(w.Broker, a.BrokerURL), func(r rune) bool { return r == ';' })
+	if len(urls) == 0 || w.Embedded {
+		return nil, nil
 	}
-	if text == "" || w.Embedded {
-		return "", nil
+	for i := range urls {
+		ours, err := brokerURL(strings.TrimSpace(urls[i]), a.TLS != nil)
+		if err != nil {
+			return nil, err
+		}
+		urls[i] = literal(ours)
 	}
-	scheme, rest, _ := strings.Cut(text, "://")
+	return &link{urls[0], urls[1:], a.TLS}, nil
+}
+
+// errNoURL quotes nothing, since any part of such a text may be the password.
+var errNoURL = errors.New("the application's broker_url is no URL: want amqp://user:password@host:5672/vhost, with signs in the password escaped, as %3B for a semicolon")
+
+// brokerURL is the URL of a framework as one of ours.
+func brokerURL(text string, tls bool) (string, error) {
+	scheme, rest, found := strings.Cut(text, "://")
+	if !found {
+		return "", errNoURL
+	}
 	switch scheme {
 	case "amqp", "pyamqp", "librabbitmq":
 		scheme = "amqp"
@@ -219,9 +235,12 @@ func brokerURL(a *App, w Wishes) (string, error) {
 	default:
 		return "", fmt.Errorf("the application's broker is %s, and magne-actors consumes from RabbitMQ: name one with --broker amqp://..., or use --embedded and have the publishers send to %s", scheme, embeddedURL)
 	}
+	if tls {
+		scheme = "amqps"
+	}
 	u, err := url.Parse(scheme + "://" + rest)
 	if err != nil {
-		return "", fmt.Errorf("the application's broker_url is no URL: %w", err.(*url.Error).Err) //nolint:errorlint,forcetypeassert // it always is, and quotes the password
+		return "", errNoURL
 	}
 	complete(u)
 	return u.String(), nil
