@@ -36,11 +36,12 @@ func newResults(high int) *results {
 // two equal ones are one that came twice.
 type unique interface{ Unique() }
 
-// keyOf is the key of a delivery whose publishers write with that codec.
-func (r *results) keyOf(c task.Codec, d *broker.Delivery) redelivery.Key {
-	k := keyOf(d)
+// keyOf is the key of a run whose publishers write with that codec.
+func (r *results) keyOf(c task.Codec, x *run) redelivery.Key {
+	k := keyOf(x.message)
 	if _, ok := c.(unique); ok && k.ID == "" {
-		k.ID = string(binary.BigEndian.AppendUint64(nil, redelivery.Sum(r.seed, d)))
+		x.sum, x.summed = redelivery.Sum(r.seed, x.message), true
+		k.ID = string(binary.BigEndian.AppendUint64(nil, x.sum))
 	}
 	return k
 }
@@ -75,7 +76,7 @@ func (r *results) equal(x, y *run) bool {
 
 // sum is that of the content of x. The worker has computed it unless the task runs.
 func (r *results) sum(x *run) uint64 {
-	if x.state.Load() == stateDone {
+	if x.summed || x.state.Load() == stateDone {
 		return x.sum
 	}
 	return redelivery.Sum(r.seed, x.message)
@@ -116,9 +117,11 @@ func (r *results) acked(x *run, s *subscription) {
 	if x.key.ID == "" {
 		return
 	}
-	at := time.Now()
+	var at time.Time
 	if x.state.Load() == stateDone && x.verdict.action == ackIt {
-		at = x.ended // else it was abandoned, or a copy had to be published first
+		at = x.ended
+	} else { // it was abandoned, or a copy had to be published first
+		at = time.Now()
 	}
 	r.memory.Acked(x.key, r.sum(x), s, at)
 }

@@ -208,7 +208,7 @@ func (r *router) isDuplicate(x *run) bool {
 	if r.pool.Dedup == DedupOff {
 		return false
 	}
-	if x.key = r.pool.results.keyOf(r.pool.Codec, x.message); x.key.ID == "" {
+	if x.key = r.pool.results.keyOf(r.pool.Codec, x); x.key.ID == "" {
 		return false
 	}
 	r.pool.results.arrived(x.deliveries[0].from)

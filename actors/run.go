@@ -80,6 +80,7 @@ type run struct {
 	number int64          // in the order of arrival
 	key    redelivery.Key // what later deliveries of the same run are known by, if at all
 	deaths int            // worker processes that have died under the task
+	summed bool           // sum is there already
 	alone  bool           // its worker has nothing else
 	worker int
 

@@ -19,8 +19,9 @@ import (
 // slotWorker is the worker of mode process: the actor of a slot, which keeps a
 // process, that also takes tasks as a worker does.
 type slotWorker struct {
-	worker
+	*worker
 	process actor.Actor
+	idle    chan *run // the actor sends and closes; goroutines that have ended a task receive
 }
 
 // Starts makes it a Starter: it is up when its process is.
@@ -33,18 +34,32 @@ func (w *slotWorker) Drains() {}
 func (w *slotWorker) Receive(ctx actor.Context) {
 	switch m := ctx.Message().(type) {
 	case *assign:
-		w.onAssign((*run)(m))
+		select {
+		case w.idle <- (*run)(m):
+		default:
+			// Goroutines: as many as the process has had tasks at once; end with the actor.
+			go w.stay((*run)(m))
+		}
 		return
 	case *abandon:
 		return // what it runs ends with its process
+	case *actor.Stopping:
+		close(w.idle)
 	case *actor.Started:
-		w.onStarted()
 		self := ctx.Self() // not crash's: a process panics on its own
 		w.row.slot.Available(func(able bool) {
 			w.pool.toRouter(&workerAble{w.index, self, able})
 		})
 	}
 	w.process.Receive(ctx)
+}
+
+// stay runs x, and later ones: each waits for the process on a goroutine, whose stack need not
+// grow again.
+func (w *slotWorker) stay(x *run) {
+	for ; x != nil; x = <-w.idle {
+		w.run(x)
+	}
 }
 
 // freshWorker makes what lasts of the worker with index i.
@@ -62,17 +77,17 @@ func (p *pool) freshWorker(i int) *workerRow {
 
 // newWorker makes the actor of the worker with index i.
 func newWorker(p *pool, i int) actor.Actor {
-	w := worker{pool: p, index: i, row: p.grow(i)}
+	w := &worker{pool: p, index: i, row: p.grow(i)}
 	switch p.Mode {
 	case Process:
 		w.handle = w.row.slot.Run
-		return &slotWorker{w, w.row.slot.Actor()}
+		return &slotWorker{w, w.row.slot.Actor(), make(chan *run)}
 	case Oneshot:
 		w.handle = w.row.oneshot.Run
 	default:
 		w.handle = p.Mux.Run
 	}
-	return &w
+	return w
 }
 
 // slot finds the slot of mode process with that id.

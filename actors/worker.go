@@ -8,6 +8,7 @@ import (
 	"runtime"
 	"runtime/debug"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/asynkron/protoactor-go/actor"
@@ -29,8 +30,9 @@ type worker struct {
 	row    *workerRow
 	handle task.HandlerFunc
 	self   *actor.PID
-	thread chan *run // mode thread: the worker's OS thread receives; nil otherwise
-	tasks  chan *run // mode coroutine: what no goroutine has begun; nil otherwise
+	thread chan *run   // mode thread: the worker's OS thread receives; nil otherwise
+	tasks  chan *run   // mode coroutine: what no goroutine has begun; nil otherwise
+	coming atomic.Bool // a goroutine has been started for tasks, and has not looked at it yet
 }
 
 // Receive never blocks.
@@ -61,9 +63,8 @@ func (w *worker) onStarted() {
 	go w.runThread(w.thread)
 }
 
-// onAssign starts a goroutine for the run, and lets one that is there already
-// be quicker: a new goroutine has a small stack, and growing it costs more than a
-// short task (4.5 us of CPU time for each task in BenchmarkRoute, 2.6 this way).
+// onAssign has a goroutine come for the run, and lets one that is there already be quicker: a
+// new goroutine has a small stack, and growing it costs more than a short task.
 func (w *worker) onAssign(x *run) {
 	if w.thread != nil {
 		w.toThread(x)
@@ -71,7 +72,7 @@ func (w *worker) onAssign(x *run) {
 	}
 	select {
 	case w.tasks <- x:
-		go w.runTasks(w.tasks)
+		w.summon()
 	default: // full of runs that were revoked and that nobody has come to yet
 		go w.run(x)
 	}
@@ -88,12 +89,23 @@ func (w *worker) toThread(x *run) {
 	}
 }
 
-// runTasks runs what waits in tasks until there is nothing. There is one such
-// goroutine to come for each run in tasks, so none waits for another to end.
-func (w *worker) runTasks(tasks <-chan *run) {
+// summon starts a goroutine for what waits in tasks, unless one is on its way.
+func (w *worker) summon() {
+	if !w.coming.Load() && !w.coming.Swap(true) {
+		go w.runTasks()
+	}
+}
+
+// runTasks runs what waits in tasks until there is nothing. It begins none before another
+// goroutine is on its way for the rest, so no task waits for another to end.
+func (w *worker) runTasks() {
+	w.coming.Store(false)
 	for {
 		select {
-		case x := <-tasks:
+		case x := <-w.tasks:
+			if len(w.tasks) > 0 {
+				w.summon()
+			}
 			w.run(x)
 		default:
 			return
@@ -161,7 +173,7 @@ func (w *worker) run(x *run) {
 			w.pool.durations.add(x.ended.Sub(x.began))
 		}
 		x.context.release()
-		if x.key.ID != "" {
+		if x.key.ID != "" && !x.summed {
 			x.sum = redelivery.Sum(w.pool.results.seed, x.message)
 		}
 		if x.state.CompareAndSwap(stateRunning, stateEnding) {

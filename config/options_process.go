@@ -14,9 +14,9 @@ import (
 // forever stands for infinity where a duration is added to.
 const forever = 365 * 24 * time.Hour
 
-// maxAhead is how many short tasks may wait in the pipe of a process. A pipe has room for 16
+// maxAhead is how many short tasks may wait in the pipe of a process. A pipe has room for 64
 // packets, and other frames want some.
-const maxAhead = 12
+const maxAhead = 48
 
 // processPool adds what only a pool of the modes process and oneshot has. Its Host
 // is the program's.

@@ -76,7 +76,9 @@ func (e *encoder) texts(k key, m map[string]string) {
 		return
 	}
 	e.key(k)
-	for i, name := range slices.Sorted(maps.Keys(m)) {
+	names := slices.AppendSeq(make([]string, 0, 8), maps.Keys(m))
+	slices.Sort(names)
+	for i, name := range names {
 		e.buf = append(e.buf, "{,"[min(i, 1)])
 		e.quote(name)
 		e.buf = append(e.buf, ':')

@@ -37,11 +37,10 @@ const (
 	HeaderLost        = "magne-lost"        // how many workers have died under the task, else absent
 	HeaderLostOut     = "magne-lost-out"    // "true": too many, it is not to be run any more
 	HeaderLostWhy     = "magne-lost-why"    // the last death: "timeout" for a time limit, else in words
-	HeaderMessage     = "magne-message"     // with ContentTypeRaw: properties and headers as published, in JSON
 )
 
-// ContentTypeRaw is that of a task whose body is the message's own, as published, for a worker
-// that knows the format of its publishers.
+// ContentTypeRaw is that of a task whose body is the message as it was published, for a worker
+// that knows the format of its publishers: a line of JSON, and then the message's own body.
 const ContentTypeRaw = "application/vnd.magne.raw"
 
 // Type is the t of a frame. A type that is not listed here is valid: a later

@@ -26,9 +26,8 @@ func (p *Proc) Unread() (n int64) {
 // that is possible. A process that reads less at once than there is would lose the rest.
 func (p *Proc) Packets() bool {
 	return p.withIn(func(fd int) error {
-		size, err := unix.FcntlInt(uintptr(fd), unix.F_GETPIPE_SZ, 0)
-		if err != nil || size < 16*Packet { // a user with very many pipes gets small ones
-			return unix.ENOBUFS
+		if _, err := unix.FcntlInt(uintptr(fd), unix.F_SETPIPE_SZ, 64*Packet); err != nil {
+			return err // a user with very many pipes gets small ones
 		}
 		other, err := reopen(fd)
 		if err != nil {

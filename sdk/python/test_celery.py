@@ -136,7 +136,7 @@ def raw(s, body, properties, headers, hdr=None):
     message = {"properties": properties, "headers": headers, "exchange": "", "routing_key": "celery", "redelivered": False}
     s.ids += 1
     head = {"t": "task", "id": s.ids, "name": "celery", "attempt": 1, "ct": "application/vnd.magne.raw"}
-    s.send({**head, "hdr": {"magne-message": json.dumps(message), "magne-queue": "celery", **(hdr or {})}}, body)
+    s.send({**head, "hdr": {"magne-queue": "celery", **(hdr or {})}}, json.dumps(message).encode() + b"\n" + body)
 
 
 def answer(s):
@@ -219,7 +219,7 @@ class Tasks(CeleryCase):
         for properties, body, kind, word in (
             ({"content_type": "application/x-python-serialize"}, b"x", "ContentDisallowed", "application/x-yaml"),
             ({"content_type": "application/json"}, b"{", "DecodeError", "cannot be read"),
-            ({"content_type": "application/json"}, b"[1]", "ValueError", "cannot be read"),
+            ({"content_type": "application/json"}, b"[1]", "DecodeError", "cannot be read"),
             ({}, b"hello", "InvalidTaskError", "cannot be read"),
         ):
             raw(s, body, properties, headers)

@@ -69,7 +69,7 @@ class Dramatiq(unittest.TestCase):
 
     def send(self, s, actor, *args, queue="default", **options):
         message = {"queue_name": queue, "actor_name": actor, "args": args, "kwargs": {}, "options": options, "message_id": "x", "message_timestamp": 1}
-        s.task(actor, body=json.dumps(message).encode(), ct="application/vnd.magne.raw", hdr={})
+        s.task(actor, body=b"{}\n" + json.dumps(message).encode(), ct="application/vnd.magne.raw", hdr={})
 
     def test_outcomes(self):
         s = self.worker()

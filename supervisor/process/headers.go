@@ -15,8 +15,10 @@ func frameHeader(m *task.Message, maxLost int) map[string]string {
 	h := make(map[string]string, len(m.Headers)+6)
 	maps.Copy(h, m.Headers)
 	set := func(name, value string) {
-		if delete(h, name); value != "" { // a publisher's own must not pass for ours
+		if value != "" {
 			h[name] = value
+		} else if len(m.Headers) > 0 { // a publisher's own must not pass for ours
+			delete(h, name)
 		}
 	}
 	set(mwp.HeaderID, m.ID)
@@ -34,10 +36,6 @@ func frameHeader(m *task.Message, maxLost int) map[string]string {
 		if m.Lost >= maxLost {
 			set(mwp.HeaderLostOut, "true")
 		}
-	}
-	set(mwp.HeaderMessage, "")
-	if m.Published != nil {
-		set(mwp.HeaderMessage, string(published(m)))
 	}
 	return h
 }

@@ -97,6 +97,7 @@ type pipeline struct {
 	worker    int // its key
 	opts      *Options
 	open      []*call // without an answer, in the order of their ids
+	free      []int   // places that tasks have left
 	slots     int     // how many of them run; 0 before the hello
 	canSignal bool    // a cancel frame may come with a signal
 	ahead     int     // more than Options.Pipeline that it may have, since they can be taken back
@@ -168,13 +169,15 @@ func (p *pipeline) add(c *call) {
 	}
 }
 
-// freePlace is the lowest one that no task has. There are few.
+// freePlace is one that no task has: there are no more places than tasks at once.
 func (p *pipeline) freePlace() int {
-	for place := 0; ; place++ {
-		if !slices.ContainsFunc(p.open, func(c *call) bool { return c.place == place }) {
-			return place
-		}
+	n := len(p.free)
+	if n == 0 {
+		return len(p.open)
 	}
+	place := p.free[n-1]
+	p.free = p.free[:n-1]
+	return place
 }
 
 func (p *pipeline) begin(c *call) {
@@ -199,7 +202,8 @@ func (p *pipeline) begun(f *mwp.Frame) {
 // is given last: whoever gets it must not find the task in an inspection any more.
 func (p *pipeline) answer(c *call, err error) {
 	first := p.open[0]
-	p.open = slices.DeleteFunc(p.open, func(t *call) bool { return t == c })
+	at := slices.Index(p.open, c)
+	p.open, p.free = slices.Delete(p.open, at, at+1), append(p.free, c.place)
 	if n := len(p.running()); n > 0 && p.open[n-1].began.IsZero() {
 		p.begin(p.open[n-1])
 	}

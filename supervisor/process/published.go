@@ -10,7 +10,7 @@ import (
 	"github.com/magne-actors/magne-actors/task"
 )
 
-// published is a message as it came, without its body, as JSON. Each task of an application of
+// published is a message as it came: a line of JSON, and its body. Each task of an application of
 // Celery has about twenty headers: encoding/json took a tenth of the time for all of it.
 func published(m *task.Message) []byte {
 	r, more := m.Published, cmp.Or(m.Published.Properties, new(task.Properties))
@@ -21,7 +21,7 @@ func published(m *task.Message) []byte {
 	if !more.Timestamp.IsZero() {
 		at = more.Timestamp.UTC().Format(time.RFC3339)
 	}
-	o := append(make(object, 0, 1024), `{"properties":{"delivery_mode":`...)
+	o := append(make(object, 0, 192+32*len(r.Headers)+len(r.Body)), `{"properties":{"delivery_mode":`...)
 	o = strconv.AppendInt(o, int64(mode), 10)
 	if more.Priority > 0 {
 		o = o.key("priority")
@@ -54,7 +54,7 @@ func published(m *task.Message) []byte {
 		first = false
 		o = object(append(mwp.AppendQuoted(o, name), ':')).value(value)
 	}
-	return append(o, '}', '}')
+	return append(append(o, "}}\n"...), r.Body...)
 }
 
 // object is JSON that is being written.
@@ -76,6 +76,15 @@ func (o object) value(v any) object {
 		return strconv.AppendInt(o, int64(v), 10)
 	case int64:
 		return strconv.AppendInt(o, v, 10)
+	case []any:
+		o = append(o, '[')
+		for i, element := range v {
+			if i > 0 {
+				o = append(o, ',')
+			}
+			o = o.value(element)
+		}
+		return append(o, ']')
 	}
 	text, err := json.Marshal(v)
 	if err != nil { // a number that JSON does not have

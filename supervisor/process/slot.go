@@ -141,7 +141,7 @@ func newCall(ctx context.Context, m *task.Message, maxLost int) *call {
 		frame: mwp.Frame{Type: mwp.Task, Name: m.Name, Attempt: m.Attempt, Header: frameHeader(m, maxLost)},
 	}
 	if m.Published != nil {
-		c.frame.ContentType, c.frame.Body = mwp.ContentTypeRaw, m.Published.Body
+		c.frame.ContentType, c.frame.Body = mwp.ContentTypeRaw, published(m)
 	} else {
 		c.frame.ContentType, c.frame.Body = "application/json", mwp.AppendArgs(nil, m.Args, m.Kwargs)
 	}

@@ -43,23 +43,31 @@ func Sum(seed maphash.Seed, d *broker.Delivery) uint64 {
 // sumOfHeaders is a hash of the headers that a task can see, which have no order.
 func sumOfHeaders(seed maphash.Seed, headers map[string]any) (sum uint64) {
 	for name, value := range headers {
-		if ByBroker(name) {
-			continue
+		if !ByBroker(name) {
+			sum += mixField(seed, maphash.String(seed, name), value)
 		}
-		h := maphash.String(seed, name)
-		switch v := value.(type) {
-		case string:
-			h = mix(h, 1, maphash.String(seed, v))
-		case []byte:
-			h = mix(h, 2, maphash.Bytes(seed, v))
-		case bool, int8, uint8, int16, uint16, int32, uint32, int64:
-			h = mix(h, 3, maphash.Comparable(seed, v))
-		default: // floats, times and tables: seldom, and NaN is not equal to itself
-			h = mix(h, 4, maphash.String(seed, fmt.Sprint(v)))
-		}
-		sum += h
 	}
 	return sum
+}
+
+func mixField(seed maphash.Seed, h uint64, value any) uint64 {
+	switch v := value.(type) {
+	case nil:
+		return mix(h, 0, 0)
+	case string:
+		return mix(h, 1, maphash.String(seed, v))
+	case []byte:
+		return mix(h, 2, maphash.Bytes(seed, v))
+	case bool, int8, uint8, int16, uint16, int32, uint32, int64:
+		return mix(h, 3, maphash.Comparable(seed, v))
+	case []any:
+		for _, element := range v {
+			h = mixField(seed, h, element)
+		}
+		return mix(h, 5, uint64(len(v)))
+	default: // floats, times and tables: seldom, and NaN is not equal to itself
+		return mix(h, 4, maphash.String(seed, fmt.Sprint(v)))
+	}
 }
 
 // ByBroker reports whether a broker writes a header of that name, and another one

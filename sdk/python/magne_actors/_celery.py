@@ -22,8 +22,8 @@ from celery import signals
 from celery.app import trace as tracing
 from celery.app.task import Context
 from celery.exceptions import InvalidTaskError, NotRegistered, SoftTimeLimitExceeded, TimeLimitExceeded, WorkerLostError
-from kombu.exceptions import ContentDisallowed
-from kombu.serialization import loads, prepare_accept_content
+from kombu.exceptions import ContentDisallowed, DecodeError
+from kombu.serialization import loads, prepare_accept_content, registry
 
 from magne_actors._events import Events
 from magne_actors._link import Alarm, Link, failure
@@ -80,6 +80,7 @@ class Worker:
         self._app, self._link, self._hostname, self._events = app, link, args.hostname, args.events
         self._limits = args.time_limit or app.conf.task_time_limit, args.soft_time_limit or app.conf.task_soft_time_limit
         self._accept: Set[str] = prepare_accept_content(app.conf.accept_content)
+        self._decoders: Dict[Any, Any] = {kind: registry._decoders.get(kind) for kind in self._accept}  # loads takes twice as long
         self._tasks: Dict[str, Task] = {}
         self._alarm = Alarm()
         self._monitors = Events(app)
@@ -98,7 +99,8 @@ class Worker:
     def _run(self, id: int, hdr: Dict[str, str], body: bytes) -> bytes:
         """Run a message; returns the frame of the answer."""
         self._monitors.node = hdr.get("magne-events")
-        message = _decode(hdr["magne-message"])[0]
+        line, _, body = body.partition(b"\n")
+        message = _decode(line.decode())[0]
         properties = message["properties"]
         request = message.get("headers") or {}  # becomes the request of the task
         try:
@@ -201,7 +203,8 @@ class Worker:
                 from kombu.compression import decompress
 
                 body = decompress(body, request["compression"])
-            payload = loads(body, kind, properties.get("content_encoding"), accept=self._accept)
+            decode = self._decoders.get(kind)
+            payload = decode(body) if decode else loads(body, kind, properties.get("content_encoding"), accept=self._accept)
             if "task" in request and isinstance(payload, (list, tuple)):
                 args, kwargs, embed = payload
                 return payload
@@ -209,7 +212,7 @@ class Worker:
         except ContentDisallowed as e:
             raise Refused(f"{e}: the accept_content of the application has {', '.join(sorted(self._accept))}") from e
         except Exception as e:
-            raise Refused(f"the message cannot be read: {e}") from e
+            raise Refused(f"the message cannot be read: {e}") from (e if isinstance(e, (InvalidTaskError, DecodeError)) else DecodeError(e))
 
     def _first_protocol(self, payload: Any, request: Dict[str, Any]) -> Any:
         """Protocol 1, and its mixture with 2: the body has everything."""

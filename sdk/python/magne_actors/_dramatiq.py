@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import threading
 import traceback
+from queue import SimpleQueue
 from typing import Any, Dict, Iterable, cast
 
 import dramatiq
@@ -37,6 +38,23 @@ class Delivered(dramatiq.MessageProxy):
     def __init__(self, task: int, message: Any, redelivered: bool) -> None:
         super().__init__(message)
         self.task, self.redelivered = task, redelivered
+
+    @property
+    def _message(self) -> Any:
+        return self._held
+
+    @_message.setter
+    def _message(self, message: Any) -> None:
+        """Middleware asks for the fields some twenty times, and a proxy's __getattr__ is slow."""
+        self._held = message
+        self.__dict__.update(message.__dict__)
+
+
+class WorkQueue(SimpleQueue):  # type: ignore[type-arg]
+    """In place of Dramatiq's PriorityQueue, which is slow: here no message waits for a thread."""
+
+    def task_done(self) -> None:
+        pass
 
 
 class Answers:
@@ -106,7 +124,7 @@ class Worker(dramatiq.Worker):
 
     def __init__(self, broker: Any, link: Link, threads: int) -> None:
         super().__init__(broker, worker_threads=threads)
-        self.link = link
+        self.link, self.work_queue = link, cast(Any, WorkQueue())
         self.open: set[int] = set()  # tasks without an answer
         self.here: Any = None
         self.consumers = cast(Any, Consumers(self))
@@ -144,7 +162,7 @@ class Worker(dramatiq.Worker):
 
     def _take(self, id: int, hdr: Dict[str, str], body: bytes) -> None:
         try:
-            message = dramatiq.Message.decode(body)
+            message = dramatiq.Message.decode(body.partition(b"\n")[2])
         except dramatiq.DecodeError as e:
             cause = e.__cause__ or e
             frame = failure(self.link, id, "DecodeError", f"the message cannot be read with the encoder of the application: {cause!r}")
