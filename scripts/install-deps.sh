@@ -19,7 +19,7 @@ need=()
 # rabbitmq-server is in /usr/sbin, which is not on everybody's PATH.
 PATH=$PATH:/usr/sbin:/sbin command -v rabbitmq-server >/dev/null || need+=(rabbitmq-server)
 # Debian's own Python: one from pyenv does not see Debian's modules.
-for module in pika kombu celery; do
+for module in pika kombu celery django; do
 	/usr/bin/python3 -c "import $module" 2>/dev/null || need+=("python3-$module")
 done
 # The SDKs and the examples of worker processes.

@@ -42,6 +42,7 @@ func TestCeleryControl(t *testing.T) {
 	}
 	want := map[string]any{
 		"ping": map[string]any{"ok": "pong"}, "active": []any{[]any{3600.0}}, "revoked": 1.0, "outcomes": []any{"terminated", "revoked"},
+		"missing": []any{}, "monitor": []any{true, "nap", "REVOKED"},
 		"events": []any{"task-received", "task-started", "task-revoked", "task-received", "task-revoked"},
 	}
 	if diff := cmp.Diff(want, instance.Decode[map[string]any](t, string(out))); diff != "" {

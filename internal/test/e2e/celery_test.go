@@ -1,6 +1,8 @@
 package e2e_test
 
 import (
+	"context"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"testing"
@@ -9,32 +11,89 @@ import (
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 )
 
+// application is one of Celery or Dramatiq that runs on the embedded broker.
+type application struct {
+	*instance.App
+	t   *testing.T
+	dir string
+	env []string
+}
+
+// runApplication runs the command in dir, if Python has the modules.
+func runApplication(t *testing.T, modules, dir string, command ...string) application {
+	t.Helper()
+	if out, err := exec.Command(python, "-c", "import "+modules).CombinedOutput(); err != nil {
+		testenv.Missing(t, "%s cannot import %s: %v %s", python, modules, err, out)
+	}
+	a := instance.Setup{}.Write(t)
+	env := []string{
+		"PATH=" + filepath.Dir(python) + ":/bin", "XDG_CACHE_HOME=" + a.Dir, "PYTHONDONTWRITEBYTECODE=1", "PYTHONPATH=" + os.Getenv("PYTHONPATH"),
+		"MAGNE_CONTROL_SOCKET=" + a.Socket, "MAGNE_BROKER_EMBEDDED_LISTEN=" + a.Listen, "MAGNE_BROKER_EMBEDDED_DIR=" + a.Data(),
+		"NOTES=" + filepath.Join(a.Dir, "notes"), "AMQP_URL=amqp://guest:guest@" + a.Listen,
+	}
+	a.Process = instance.Spawn(t, dir, env, nil, command...)
+	a.Healthy()
+	return application{a, t, dir, env}
+}
+
+// publisher runs a program of the application, which must print want.
+func (a application) publisher(file, want string) {
+	a.t.Helper()
+	ctx, cancel := context.WithTimeout(a.t.Context(), 2*instance.Patience)
+	defer cancel()
+	cmd := exec.CommandContext(ctx, python, file)
+	cmd.Dir, cmd.Env = a.dir, append(instance.Environment(a.env...), "CELERY_BROKER_URL=amqp://guest:guest@"+a.Listen+"//")
+	if out, err := cmd.CombinedOutput(); err != nil || string(out) != want {
+		a.t.Errorf("%v, got\n%s\nwant\n%s\n%s", err, out, want, a.Stderr.Tail())
+	}
+}
+
+func (a application) deadLetters(pool string) string {
+	return instance.CommandIn(a.t, a.dir, a.env, nil, "dlq", "show", pool, "--socket", a.Socket).Want(a.t, 0).Stdout
+}
+
 // TestCelery runs the example with Celery as its README does: the application's own publisher
 // gets its results, also of a task that is retried, one that fails, one that kills its
 // worker, and one that does not exist. The last three are dead letters.
 func TestCelery(t *testing.T) {
 	t.Parallel()
-	if out, err := exec.Command(python, "-c", "import celery").CombinedOutput(); err != nil {
-		testenv.Missing(t, "python3-celery is missing: %v %s", err, out)
-	}
-	dir := filepath.Join(testenv.File(t, "."), "examples", "celery")
-	a := instance.Setup{}.Write(t)
-	env := []string{
-		"PATH=" + filepath.Dir(python) + ":/bin", "XDG_CACHE_HOME=" + a.Dir, "PYTHONDONTWRITEBYTECODE=1",
-		"MAGNE_CONTROL_SOCKET=" + a.Socket, "MAGNE_BROKER_EMBEDDED_LISTEN=" + a.Listen, "MAGNE_BROKER_EMBEDDED_DIR=" + a.Data(),
-	}
-	a.Process = instance.Spawn(t, dir, env, nil, "celery", "-A", "proj", "-c", "2")
-	a.Healthy()
-	publisher := exec.CommandContext(t.Context(), python, "proj.py")
-	publisher.Dir = dir
-	publisher.Env = instance.Environment(append(env, "CELERY_BROKER_URL=amqp://guest:guest@"+a.Listen+"//")...)
-	out, err := publisher.CombinedOutput()
-	want := "add: 5\nchain: 13\nfetch: http://example.com/ after 2 retries\nbroken: ValueError\ncrash: WorkerLostError\na typo: NotRegistered\n"
-	if err != nil || string(out) != want {
-		t.Errorf("%v, got\n%s\nwant\n%s\n%s", err, out, want, a.Process.Stderr.Tail())
-	}
+	a := runApplication(t, "celery", testenv.File(t, "examples/celery"), "celery", "-A", "proj", "-c", "2")
+	a.publisher("proj.py", "add: 5\nchain: 13\nfetch: http://example.com/ after 2 retries\nbroken: ValueError\ncrash: WorkerLostError\na typo: NotRegistered\n")
 	a.Empty("celery")
-	letters := instance.CommandIn(t, dir, env, nil, "dlq", "show", "celery", "--socket", a.Socket).Want(t, 0).Stdout
-	instance.Contains(t, letters, "no such customer", "killed by SIGKILL", "task proj.crash", "no task proj.brokn")
+	instance.Contains(t, a.deadLetters("celery"), "no such customer", "killed by SIGKILL", "task proj.crash", "no task proj.brokn")
+	a.Stop()
+}
+
+// TestCeleryQueues: queues that nobody has declared yet are declared as the application's
+// settings have it. So its publishers can declare them, too, a message of a higher priority
+// overtakes others, and one comes through a topic exchange.
+func TestCeleryQueues(t *testing.T) {
+	t.Parallel()
+	a := runApplication(t, "celery", "testdata", "celery", "-A", "celery_queues", "-c", "1", "--prefetch-multiplier", "1")
+	a.publisher("celery_queues.py", "0 1 2 3 4\nnews True\n")
+	a.Stop()
+}
+
+// TestCeleryKills: processes that are killed at random moments lose no task with a late ack,
+// and none with an early one runs twice.
+func TestCeleryKills(t *testing.T) {
+	t.Parallel()
+	a := runApplication(t, "celery, django", "testdata", "celery", "-A", "celery_kills", "-c", "2")
+	a.publisher("celery_kills.py", "all late ones ran; early ones at most 1 time; most of them: True\n")
+	a.Stop()
+}
+
+// TestDramatiq runs the example with Dramatiq as its README does.
+func TestDramatiq(t *testing.T) {
+	t.Parallel()
+	if exec.Command(python, "-c", "import dramatiq").Run() != nil && os.Getenv("PYTHONPATH") == "" {
+		t.Skip("Debian has no Dramatiq to install: name a directory that has it in PYTHONPATH")
+	}
+	a := runApplication(t, "dramatiq", testenv.File(t, "examples/dramatiq"), "dramatiq", "tasks", "--embedded", "-p", "1")
+	a.publisher("tasks.py", "")
+	a.Says("pipeline: 13")
+	a.Says("delayed: by 300 ms")
+	instance.Dial(t, "amqp://guest:guest@"+a.Listen).Holds("default.XQ", 1)
+	instance.Contains(t, a.deadLetters("default"), "no such customer", "Traceback")
 	a.Stop()
 }

@@ -27,12 +27,26 @@ def until(look):
         time.sleep(0.05)
 
 
+def unknown_to_flower(inspect, node):
+    """What Flower's page of a worker reads, and the answers do not have."""
+    said = {name: getattr(inspect, name)()[node] for name in ("stats", "active_queues", "registered", "scheduled", "active", "reserved", "conf")}
+    wanted = [
+        (said["stats"], "pool pid prefetch_count broker total rusage"),
+        (said["active_queues"][0], "name exclusive exchange durable routing_key no_ack alias queue_arguments binding_arguments auto_delete"),
+        (said["active"][0], "name id acknowledged worker_pid args kwargs"),
+        (said["registered"], "nap"),
+        (said["conf"], "result_backend"),
+    ]
+    return [key for answer, keys in wanted for key in keys.split() if key not in answer]
+
+
 def main():
     inspect = app.control.inspect(timeout=10, limit=1)
     with app.connection() as connection:
-        seen = []
+        seen, state = [], app.events.State()  # from which Flower makes its lists
 
         def see(event):
+            state.event(event)
             seen.append(event["type"])
             events.should_stop = seen.count("task-revoked") == 2 and "worker-heartbeat" in seen
 
@@ -45,12 +59,14 @@ def main():
         found = {
             "ping": inspect.ping()[node],
             "active": [t["args"] for t in active],
+            "missing": unknown_to_flower(inspect, node),
             "revoked": len(inspect.revoked()[node]),
         }
         running.revoke(terminate=True)
         found["outcomes"] = [outcome(running), outcome(waiting)]
         events.capture(timeout=60, wakeup=False)
         found["events"] = [kind for kind in seen if kind.startswith("task-")]
+        found["monitor"] = [list(state.workers) == [node], state.tasks[running.id].name, state.tasks[running.id].state]
     print(json.dumps(found))
 
 

@@ -22,7 +22,7 @@ def take_turn(wait_for: str = "") -> int:
 
 
 if __name__ == "__main__":
-    go = os.environ["GO"]
+    go = os.environ["NOTES"]
     first = take_turn.delay(go)
     low = [take_turn.apply_async(priority=1) for _ in range(3)]
     high = take_turn.apply_async(priority=9)
