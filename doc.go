@@ -21,7 +21,8 @@
 // into the void. Without a URL there is a broker inside the process: nothing to install.
 // A process that only sends gives Start the Job itself in place of hello.Do(...).
 //
-// A [Func] is a Job with a result, for which the sender can wait.
+// A [Func] is a Job with a result, for which the sender can wait. A handler sends jobs to
+// [OnSuccess], and a [Chain] runs several, one after the other.
 //
 // Delivery is at least once: a handler may run twice for one message. How it ends is how
 // [github.com/magne-actors/magne-actors/task] has it: nil is done, an error is a failed

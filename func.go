@@ -3,8 +3,6 @@ package magne
 import (
 	"context"
 	"encoding/json"
-	"errors"
-	"fmt"
 
 	"github.com/magne-actors/magne-actors/broker/publisher"
 	"github.com/magne-actors/magne-actors/task"
@@ -40,19 +38,8 @@ type Caller interface {
 // Call sends a job and waits for its result until ctx ends. The error is a
 // [*publisher.TaskError] if the job has none; see [publisher.Publisher.Call] for others.
 func (f Func[A, R]) Call(ctx context.Context, to Caller, a A, opts ...Option) (result R, err error) {
-	s, err := Job[A](f).prepare(a, opts)
-	if err != nil {
-		return result, Job[A](f).unsent(err)
-	}
-	raw, err := to.Call(ctx, Job[A](f).queue(), &s.message, s.options...)
-	if _, unsent := errors.AsType[*publisher.Error](err); unsent {
-		return result, Job[A](f).unsent(err)
-	}
-	if err == nil && len(raw) > 0 {
-		err = json.Unmarshal(raw, &result)
-	}
-	if err != nil {
-		return result, fmt.Errorf("magne: call of job %q: %w", f.Name, err)
-	}
-	return result, nil
+	return f.With(a, opts...).Call(ctx, to)
 }
+
+// With is [Job.With].
+func (f Func[A, R]) With(a A, opts ...Option) Chain[R] { return Chain[R](Job[A](f).With(a, opts...)) }

@@ -3,11 +3,8 @@ package magne
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"time"
-
-	"github.com/google/uuid"
 
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/broker/publisher"
@@ -48,7 +45,7 @@ func (j Job[A]) Do(f func(context.Context, A) error) Role {
 	return r
 }
 
-// Sender brings messages to a queue: a [*Runtime], a [*publisher.Publisher], or a
+// Sender brings messages to a queue: a [*Runtime], a [*publisher.Publisher], [OnSuccess], or a
 // magnetest.Recorder.
 type Sender interface {
 	Send(ctx context.Context, queue string, m *task.Message, opts ...publisher.TaskOption) error
@@ -58,37 +55,30 @@ type Sender interface {
 // away until ctx ends. The error says whether the job may have arrived: if it wraps
 // [broker.ErrUnknown], send it again with this id, see [ID].
 func (j Job[A]) Send(ctx context.Context, to Sender, a A, opts ...Option) (id string, err error) {
-	s, err := j.prepare(a, opts)
-	if err == nil {
-		err = to.Send(ctx, j.queue(), &s.message, s.options...)
-	}
-	return s.message.ID, j.unsent(err)
+	return j.With(a, opts...).Send(ctx, to)
 }
 
-func (j Job[A]) prepare(a A, opts []Option) (s sending, err error) {
-	s.message.Name = j.Name
-	for _, option := range opts {
-		option(&s)
+// With is the job with its arguments, as the beginning or a later part of a [Chain].
+func (j Job[A]) With(a A, opts ...Option) Chain[any] {
+	s := newSending(j.role(), opts)
+	var err error
+	if s.message.Args, s.message.Kwargs, err = task.Arguments(a); err != nil {
+		s.errs = append(s.errs, err)
 	}
-	m := &s.message
-	if q := (broker.Queue{Name: j.queue(), Priorities: j.Priorities}); m.Priority > j.Priorities {
-		s.errs = append(s.errs, fmt.Errorf("%w, see Job.Priorities", q.CheckPriority(int(m.Priority))))
-	}
-	m.ID = cmp.Or(m.ID, uuid.NewString())
-	if m.Args, m.Kwargs, err = task.Arguments(a); err == nil {
-		err = errors.Join(s.errs...)
-	}
-	return s, err
+	return Chain[any]{[]sending{s}}
 }
 
-func (j Job[A]) unsent(err error) error {
-	switch {
-	case err == nil:
-		return nil
-	case errors.Is(err, broker.ErrUnroutable):
-		err = fmt.Errorf("there is no queue %q; nothing that runs this job was ever started on this broker: %w", j.queue(), err)
-	}
-	return fmt.Errorf("magne: job %q was not sent: %w", j.Name, err)
+// OnSuccess is the Sender for a handler, with its context: the job leaves when the task has
+// succeeded, and not if it fails. See [task.Send].
+//
+//	_, err := receipt.Send(ctx, magne.OnSuccess{}, Receipt{Order: o.ID})
+type OnSuccess struct{}
+
+// Send makes OnSuccess a [Sender].
+func (OnSuccess) Send(ctx context.Context, queue string, m *task.Message, opts ...publisher.TaskOption) error {
+	s := sending{queue: queue, message: *m, options: opts}
+	_, err := task.Send(ctx, s.job())
+	return err
 }
 
 // Option says something about one job that is sent.
@@ -98,6 +88,32 @@ type sending struct {
 	message task.Message
 	options []publisher.TaskOption
 	errs    []error
+	queue   string
+	timed   bool // by At
+	into    task.Into
+}
+
+func newSending(r role, opts []Option) sending {
+	s := sending{queue: r.queue, message: task.Message{Name: r.name}}
+	for _, option := range opts {
+		option(&s)
+	}
+	if q := (broker.Queue{Name: r.queue, Priorities: r.priorities}); s.message.Priority > r.priorities {
+		s.errs = append(s.errs, fmt.Errorf("%w, see Job.Priorities", q.CheckPriority(int(s.message.Priority))))
+	}
+	return s
+}
+
+// job is s for whoever sends it later.
+func (s *sending) job() task.Job {
+	due, now, m := time.Time{}, time.Now(), &s.message
+	for _, option := range s.options {
+		option(&due, now)
+	}
+	return task.Job{
+		Queue: s.queue, Name: m.Name, ID: m.ID, Args: m.Args, Kwargs: m.Kwargs, Headers: m.Headers,
+		Delay: max(0, due.Sub(now)), Expires: m.Expires, Priority: m.Priority, Into: s.into, Then: m.Then,
+	}
 }
 
 // In has a job run after a time, at most [publisher.MaxDelay]. It waits on the broker.
@@ -112,7 +128,7 @@ func In(after time.Duration) Option {
 
 // At has a job run at a moment. What is due already is run at once.
 func At(moment time.Time) Option {
-	return func(s *sending) { s.options = append(s.options, publisher.At(moment)) }
+	return func(s *sending) { s.options, s.timed = append(s.options, publisher.At(moment)), true }
 }
 
 // Until has a job dropped that has not begun by then.

@@ -90,6 +90,11 @@ func (o *Options) arrange(to *Runtime, roles []Role) (system actors.Options, sen
 		}
 		muxes[r.queue].Handle(r.name, r.handler)
 	}
+	for i := range system.Pools {
+		for _, q := range sent {
+			system.Pools[i].SendTo = append(system.Pools[i].SendTo, q.Name)
+		}
+	}
 	dialer := amqp.Dialer{URL: o.URL, Logger: o.Logger}
 	if o.URL == "" {
 		dialer = amqp.Local(func(ctx context.Context) (net.Conn, error) { return to.broker.Dial(ctx) })

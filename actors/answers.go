@@ -54,26 +54,45 @@ func (x *run) answer() {
 	}
 }
 
-// answerTo is the answer to the caller of x, nil if it cannot be written.
-func answerTo(x *run) *broker.Publication {
-	d, v := x.message, &x.verdict
-	a := job.Answer{ID: d.MessageID, State: job.Done}
-	if m := x.task.Load(); m != nil {
-		a.ID = cmp.Or(m.ID, a.ID)
+// outcomeOf is what the caller of x is told, nil if a later step of the chain will tell.
+func outcomeOf(x *run, id string) *job.Answer {
+	v, r := &x.verdict, x.context.result.Load()
+	if s := v.sequel; s != nil {
+		if r = s.result; s.goesOn {
+			return s.broken
+		}
 	}
+	a := &job.Answer{ID: id, State: job.Done}
 	if v.action == deadLetterIt || v.err != nil {
-		a.State, a.Error = stateOf(v), &job.Failure{Kind: cmp.Or(v.kind, v.reason), Message: strings.TrimPrefix(clip(v.err), v.kind+": "), Reason: v.reason}
-	} else if r := x.context.result.Load(); r != nil {
+		a.State, a.Error = stateOf(v), failureOf(v)
+	} else if r != nil {
 		if a.Result = r.raw; r.missing != "" {
 			a.Error = &job.Failure{Kind: job.KindResult, Message: r.missing}
 		}
+	}
+	return a
+}
+
+func failureOf(v *verdict) *job.Failure {
+	return &job.Failure{Kind: cmp.Or(v.kind, v.reason), Message: strings.TrimPrefix(clip(v.err), v.kind+": "), Reason: v.reason}
+}
+
+// answerTo is the answer to the caller of x, nil if there is none or it cannot be written.
+func answerTo(x *run) *broker.Publication {
+	d, id := x.message, x.message.MessageID
+	if m := x.task.Load(); m != nil {
+		id = cmp.Or(m.ID, id)
+	}
+	a := outcomeOf(x, id)
+	if a == nil {
+		return nil
 	}
 	body, err := a.Append(nil)
 	if err != nil {
 		return nil
 	}
 	p := &broker.Publication{RoutingKey: d.ReplyTo, Body: body}
-	p.CorrelationID, p.ContentType, p.AppID = cmp.Or(d.CorrelationID, a.ID), "application/json", "magne-actors"
+	p.CorrelationID, p.ContentType, p.AppID = cmp.Or(d.CorrelationID, id), "application/json", "magne-actors"
 	p.Timestamp = time.Now().Truncate(time.Second)
 	return p
 }

@@ -23,6 +23,7 @@ type taskContext struct {
 
 	settled atomic.Bool // the task has asked for it
 	result  atomic.Pointer[result]
+	sent    atomic.Pointer[sentList]
 }
 
 type cancellable struct {
@@ -69,11 +70,12 @@ func (t *taskContext) Done() <-chan struct{} { return t.get().Done() }
 // Err is why the context is done.
 func (t *taskContext) Err() error { return t.current().Err() }
 
-// Value has context.Cause and derived contexts find the inner context, task.Settle and
+// Value has context.Cause and derived contexts find the inner context, task.Settle, task.Send and
 // task.Return us, and task.Current the message.
 func (t *taskContext) Value(key any) any {
 	switch {
-	case key == (task.SettleKey{}), key == (task.ResultKey{}) && t.run.isCall():
+	case key == (task.SettleKey{}), key == (task.SendKey{}),
+		key == (task.ResultKey{}) && (t.run.isCall() || passesResult(t.run.task.Load())):
 		return t
 	case key == (task.CurrentKey{}):
 		return t.run.task.Load()

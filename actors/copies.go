@@ -12,6 +12,7 @@ import (
 // copies has the broker take the copies of messages that are retries and dead letters, and
 // spends the wait before a retry. It belongs to the router, which acks a delivery when the
 // broker has its copy; until then it stays unsettled, however often the publication fails.
+// The jobs that a task has sent go the same way, see sequel.
 type copies struct {
 	pool       *pool
 	ledger     *ledger
@@ -20,9 +21,13 @@ type copies struct {
 	unanswered map[*run]bool     // not nil: none is published any more, and these are waited for
 }
 
-// begin makes the copy that a verdict asks for.
+// begin publishes what a verdict asks for.
 func (c *copies) begin(x *run) {
 	v := &x.verdict
+	if v.sequel != nil {
+		c.beginSequel(x)
+		return
+	}
 	if v.action == retryIt {
 		x.outgoing = nextAttempt(x.message, c.pool, v, time.Now())
 		c.hold(x)
@@ -90,7 +95,10 @@ func (c *copies) publish(x *run) {
 	c.move(x, publishing)
 	x.timer = nil
 	if c.unanswered == nil {
-		m := &publish{pool: c.pool, run: x, asked: time.Now()}
+		m := &publish{pool: c.pool, run: x, what: []*broker.Publication{x.outgoing}, asked: time.Now()}
+		if s := x.verdict.sequel; s != nil {
+			m.what, m.pave = s.publications(), c.pool.Queue.Declare == broker.DeclareCreate
+		}
 		if !x.early {
 			m.consumer = x.deliveries[0].from.consumer
 		}
@@ -107,19 +115,23 @@ func (c *copies) refused(x *run, err error) {
 		c.pool.log.Warn("the copy of a message is published with fewer headers", c.pool.named(x, "err", err)...)
 		c.publish(x)
 	default:
-		c.tryLater(x, err)
+		c.tryLater(x, x.outgoing, err)
 	}
 }
 
-func (c *copies) tryLater(x *run, err error) {
+func (c *copies) tryLater(x *run, p *broker.Publication, err error) {
 	x.tries++
 	if errors.Is(err, broker.ErrUnroutable) {
-		c.pool.send(c.pool.broker, &redeclare{c.pool, x.outgoing.Exchange == "" && x.outgoing.RoutingKey == c.pool.Queue.Name})
+		c.pool.send(c.pool.broker, &redeclare{c.pool, p.Exchange == "" && p.RoutingKey == c.pool.Queue.Name})
 	}
 	wait := republishBackoff.Delay(x.tries, 0.5)
 	c.pool.setProblem(err)
-	c.pool.log.Error("cannot publish a copy of the message, keeping the original", c.pool.named(x,
-		"exchange", x.outgoing.Exchange, "routing_key", x.outgoing.RoutingKey, "err", err, "retry_in", wait)...)
+	text := "cannot publish a copy of the message, keeping the original"
+	if x.verdict.sequel != nil {
+		text = "cannot publish a job that the task has sent, keeping its message"
+	}
+	c.pool.log.Error(text, c.pool.named(x,
+		"exchange", p.Exchange, "routing_key", p.RoutingKey, "err", err, "retry_in", wait)...)
 	c.wait(x, publishing, wait)
 }
 
@@ -140,7 +152,7 @@ func (c *copies) undelayed(x *run, err error) {
 	what := fmt.Errorf("%w: messages cannot wait on the broker before they are tried again; %s", err, remedy(err))
 	policy := c.pool.policyOf(x)
 	if policy.Delay == DelayDurable {
-		c.tryLater(x, what)
+		c.tryLater(x, x.outgoing, what)
 		return
 	}
 	if d.pause.Swap(&ladderPause{time.Now().Add(pauseTime), what}) == nil {
@@ -163,6 +175,9 @@ func (c *copies) confirmed(x *run) {
 	d := &c.pool.delays
 	if x.delayed && d.pause.Swap(nil) != nil {
 		c.pool.log.Info("retries wait on the broker again", "queue", c.pool.Queue.Name)
+	}
+	if s := x.verdict.sequel; s != nil {
+		c.confirmedJobs(s.jobs)
 	}
 	c.pool.openCopies.touch()
 	c.pool.problem.Store(nil)

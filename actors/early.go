@@ -21,11 +21,11 @@ func (r *router) onSettleEarly(x *run) {
 // concludeEarly is conclude for such a run.
 func (r *router) concludeEarly(x *run) {
 	v := &x.verdict
-	if v.action == ackIt {
+	if v.acksAtOnce() {
 		r.settle(x, broker.Ack)
 		return
 	}
-	if v.action != deadLetterIt && v.snoozes == 0 { // it was to be run again, and not because it asked for that
+	if v.sequel == nil && v.action != deadLetterIt && v.snoozes == 0 { // it was to be run again, and not because it asked for that
 		if m := x.task.Load(); m.Published != nil && m.Lost == 0 && v.autopsy != "" {
 			v.tellWorker()
 		} else {

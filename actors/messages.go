@@ -64,6 +64,7 @@ type (
 	published  struct {
 		run     *run
 		err     error
+		errs    []error         // of each publication, unless err is nil
 		release func(keep bool) // not nil: the copy is in the spool and held back there
 	}
 
@@ -150,6 +151,8 @@ type (
 		pool     *pool
 		run      *run
 		consumer broker.Consumer // that the delivery is settled on afterwards; nil: it was before
+		what     []*broker.Publication
+		pave     bool // the way of those that are delayed is to be declared
 		asked    time.Time
 	}
 	// starving says that a consumer gets nothing although messages wait.

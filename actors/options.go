@@ -108,6 +108,9 @@ const (
 type Pool struct {
 	Name  string
 	Queue broker.Queue
+	// SendTo are the queues that its tasks may send jobs to, and its chains go on in, beside those
+	// of the System's pools. They may be patterns as in Retry.RetryOn.
+	SendTo []string
 	// Forward, if not empty, is the queue that the pool's messages go to when they are due: it
 	// runs none itself. Dramatiq keeps delayed messages in a queue of their own.
 	Forward string

@@ -2,27 +2,29 @@ package actors
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/internal/outbox"
 )
 
-// This file is how the copies of messages (retries, dead letters) get to the broker, or
-// into the spool. A copy has one try: the router knows better what to do about a refusal.
+// This file is how the copies of messages (retries, dead letters) and the jobs of tasks get to
+// the broker, or into the spool. Each has one try: the router knows better what
+// to do about a refusal.
 
 // onPublish never blocks.
 func (b *brokerActor) onPublish(m *publish) {
 	answer := func(a outbox.Answer) {
-		m.pool.toRouter(&published{run: m.run, err: a.Err, release: a.Release})
+		m.pool.toRouter(&published{run: m.run, err: a.Err, errs: a.Errs, release: a.Release})
 	}
 	err := b.outbox.Put(context.Background(), outbox.Batch{
-		Publications: []*broker.Publication{m.run.outgoing}, Refused: m.run.tries,
+		Publications: m.what, Pave: m.pave, Refused: m.run.tries,
 		Before: func(ctx context.Context, s broker.Session) error { return b.prepare(ctx, s, m) },
 		Done:   answer,
 	})
 	if err != nil {
-		answer(outbox.Answer{Err: err})
+		answer(outbox.Answer{Err: err, Errs: slices.Repeat([]error{err}, len(m.what))})
 	}
 }
 

@@ -29,6 +29,7 @@ type pool struct {
 	system *supervisor.System
 	broker *address // of the broker actor
 	router address
+	pools  *poolList // all of the System
 	stop   *stopping
 	worker func(i int) actor.Actor // makes a worker actor
 	notify func(supervisor.Event)  // nil: nobody listens

@@ -3,6 +3,7 @@ package actors
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -12,7 +13,10 @@ import (
 
 // poolList are the pools of a System. Anybody may read it, and who carries out a change
 // puts another list in its place.
-type poolList struct{ list atomic.Pointer[[]*pool] }
+type poolList struct {
+	list    atomic.Pointer[[]*pool]
+	readers atomic.Pointer[map[string]*Pool]
+}
 
 func (l *poolList) all() []*pool {
 	if list := l.list.Load(); list != nil {
@@ -21,7 +25,21 @@ func (l *poolList) all() []*pool {
 	return nil
 }
 
-func (l *poolList) put(list []*pool) { l.list.Store(&list) }
+func (l *poolList) put(list []*pool) {
+	readers := map[string]*Pool{}
+	if old := l.readers.Load(); old != nil {
+		maps.Copy(readers, *old)
+	}
+	for _, p := range list {
+		readers[p.Queue.Name] = new(p.Pool)
+	}
+	l.readers.Store(&readers)
+	l.list.Store(&list)
+}
+
+// reader is the last pool that has had a queue, or nil. Those that are gone count, since a pool
+// that is replaced is in no list for a moment.
+func (l *poolList) reader(queue string) *Pool { return (*l.readers.Load())[queue] }
 
 func without(list []*pool, p *pool) []*pool {
 	return slices.DeleteFunc(slices.Clone(list), func(q *pool) bool { return p == q })

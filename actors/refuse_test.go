@@ -27,8 +27,8 @@ func TestRefuse(t *testing.T) {
 	}{
 		"nothing":            {headers: func() h { return h{"mine": "x"} }, runs: 1},
 		"no needs":           {headers: func() h { return h{job.HeaderNeeds: " "} }, contentType: job.ContentType, runs: 1},
-		"needs":              {headers: func() h { return h{job.HeaderNeeds: "then group"} }, contentType: job.ContentType, reason: "unsupported", text: `needs "then group"`},
-		"needs as json":      {headers: func() h { return h{job.HeaderNeeds: "then"} }, contentType: "application/json", reason: "unsupported", text: `needs "then"`},
+		"needs":              {headers: func() h { return h{job.HeaderNeeds: "then group"} }, contentType: job.ContentType, reason: "unsupported", text: `needs "group"`},
+		"needs as json":      {headers: func() h { return h{job.HeaderNeeds: "group"} }, contentType: "application/json", reason: "unsupported", text: `needs "group"`},
 		"needs a number":     {headers: func() h { return h{job.HeaderNeeds: int32(1)} }, reason: "decode", text: "x-magne-needs: want a string, got int32"},
 		"in time":            {headers: func() h { return h{job.HeaderExpires: stamp(time.Minute)} }, runs: 1},
 		"late":               {headers: func() h { return h{job.HeaderExpires: stamp(-time.Minute)} }, expired: 1},

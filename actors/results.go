@@ -118,7 +118,7 @@ func (r *results) acked(x *run, s *subscription) {
 		return
 	}
 	var at time.Time
-	if x.state.Load() == stateDone && x.verdict.action == ackIt {
+	if x.state.Load() == stateDone && x.verdict.acksAtOnce() {
 		at = x.ended
 	} else { // it was abandoned, or a copy had to be published first
 		at = time.Now()

@@ -32,7 +32,7 @@ func (r *router) onFinished(x *run) {
 
 // conclude carries out the verdict on a run that is with no worker any more.
 func (r *router) conclude(x *run) {
-	if x.verdict.action == ackIt && x.state.Load() == stateDone { // else it was answered when it ran
+	if x.verdict.acksAtOnce() && x.state.Load() == stateDone { // else it was answered when it ran
 		x.answer()
 	}
 	switch v := &x.verdict; {
@@ -43,7 +43,7 @@ func (r *router) conclude(x *run) {
 			r.pool.counters.resultAfterLoss.Add(1)
 		}
 		r.endUnsettled(x)
-	case v.action == ackIt:
+	case v.acksAtOnce():
 		r.settle(x, broker.Ack)
 	case v.action == requeueIt:
 		r.settle(x, broker.Requeue)
@@ -223,11 +223,11 @@ func (r *router) onConsumerLost(s *subscription) {
 	r.dispatch()
 }
 
-// onPublished acks a delivery once the broker has its copy.
+// onPublished acks a delivery once the broker has its copy, or the jobs of its task.
 func (r *router) onPublished(m *published) {
 	x := m.run
 	delete(r.copies.unanswered, x)
-	if m.err == nil && x.verdict.action == deadLetterIt {
+	if m.err == nil && x.verdict.action != retryIt {
 		x.answer()
 	}
 	if !r.ledger.has(x) {
@@ -246,7 +246,11 @@ func (r *router) onPublished(m *published) {
 		r.copies.confirmed(x)
 		m.resolve(r.settle(x, broker.Ack))
 	case r.cancelled != nil:
+		m.resolve(x.early)
 		r.settle(x, x.returned())
+	case x.verdict.sequel != nil:
+		m.resolve(true) // what is in the spool is not published again
+		r.copies.refusedJobs(x, m.errs)
 	case errors.Is(m.err, broker.ErrTooLarge) && deadLettersRejected(&r.pool.Queue):
 		r.pool.log.Error("the broker takes no copy of the message, and dead-letters the original itself", r.pool.named(x, "attempt", x.verdict.attempt, "err", m.err)...)
 		x.verdict.action = deadLetterIt

@@ -47,6 +47,9 @@ type PoolStats struct {
 	Answered   int64 // calls whose answer has reached a queue
 	Unanswered int64 // calls whose answer was dropped, mostly since nobody waits for it any more
 
+	Sent        int64 // jobs of tasks and next steps of chains that the broker has taken
+	Undelivered int64 // those that had no way to their queues, and became dead letters
+
 	Suspects    int64 // of Queued: they wait to run alone, see Pool.Quarantine
 	Quarantined int64 // runs of suspects, alone
 	Cleared     int64 // of those, that succeeded
@@ -114,7 +117,7 @@ type counters struct {
 	delivered, acked, requeued, retried, dead, lost atomic.Int64
 	adopted, resultAfterLoss, recalled, duplicates  atomic.Int64
 	quarantined, cleared, convicted, expired        atomic.Int64
-	answered, unanswered, putOff                    atomic.Int64
+	answered, unanswered, putOff, sent, undelivered atomic.Int64
 }
 
 // count counts a settlement of x.
@@ -156,7 +159,7 @@ func (p *pool) stats() PoolStats {
 		Retried: c.retried.Load(), DeadLettered: c.dead.Load(), Lost: c.lost.Load(),
 		Adopted: c.adopted.Load(), ResultAfterLoss: c.resultAfterLoss.Load(), Recalled: c.recalled.Load(), Duplicates: c.duplicates.Load(),
 		Suspects: p.suspects.Load(), Quarantined: c.quarantined.Load(), Cleared: c.cleared.Load(), Convicted: c.convicted.Load(),
-		Answered: c.answered.Load(), Unanswered: c.unanswered.Load(),
+		Answered: c.answered.Load(), Unanswered: c.unanswered.Load(), Sent: c.sent.Load(), Undelivered: c.undelivered.Load(),
 		Throttle: p.throttle.inspect(), PutOff: c.putOff.Load(),
 		Orphans: p.orphans.Load(), Durations: p.durations.read(),
 	}

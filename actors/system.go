@@ -103,7 +103,7 @@ func (s *System) newPool(o Pool) (*pool, error) {
 		o.Process = &options
 	}
 	p := newPool(o, s.log)
-	p.orders = &s.fleet.orders
+	p.orders, p.pools = &s.fleet.orders, &s.pools
 	p.node, p.system, p.broker, p.stop, p.notify = s.node, s.system, &s.broker, &s.stop, s.opts.Observe
 	p.burst, p.status, p.ladder, p.shares, p.ackTimeout = s.opts.Burst, &s.status, &s.ladder, &s.shares, s.opts.AckTimeout
 	if o.Throttle != "" {

@@ -42,7 +42,10 @@ type verdict struct {
 	task      string        // where the policies of tasks differ: whose
 	crash     bool          // the worker fails by err as well
 	takenBack bool          // it waited behind a task that takes long
+	sequel    *sequel       // for ackIt: what is published first; nil: nothing
 }
+
+func (v *verdict) acksAtOnce() bool { return v.action == ackIt && v.sequel == nil }
 
 // isResult reports whether the verdict is on a run, and not one that puts it off.
 func (v *verdict) isResult() bool {
@@ -94,6 +97,7 @@ const (
 	reasonLost        = "worker_lost"  // too many worker processes have died under it
 	reasonUnsupported = "unsupported"  // it needs what no instance has known that it came to
 	reasonExpired     = "expired"      // it has failed, and then it was too late to try again
+	reasonUndelivered = "undelivered"  // a task has sent it, and it has no way to its queue
 )
 
 // Causes of a cancelled task context; context.Cause tells a handler which.

@@ -259,8 +259,7 @@ func (p *pool) attempt(x *run, handle task.HandlerFunc) verdict {
 		return undecodable(n, reasonCancelled, ErrCancelled)
 	}
 	if err = handle(ctx, m); err == nil {
-		ctx.checkResult(p.MaxBody)
-		return verdict{action: ackIt, attempt: n}
+		return ctx.succeeded(m)
 	}
 	return p.verdictOn(x, err, context.Cause(ctx))
 }

@@ -182,7 +182,8 @@ type Pool struct {
 	Retry        Retry
 	Intensity    int
 	Period       time.Duration
-	OnPanic      string `mapstructure:"on_panic"`
+	OnPanic      string   `mapstructure:"on_panic"`
+	SendTo       []string `mapstructure:"send_to"`
 	Dedup        string
 	OnExhausted  string `mapstructure:"on_exhausted"`
 	Restart      string

@@ -304,6 +304,11 @@ func attemptKeys() []key {
 			doc: "A message with a larger body is dead-lettered without being decoded.",
 		},
 		{
+			path: "pools.<pool>.send_to", kind: list, def: "[]",
+			doc: "Queues that the pool's tasks may send jobs to and its chains may go on in, beside those of the pools in this file. " +
+				"* stands for any text. See docs/chains.md.",
+		},
+		{
 			path: "pools.<pool>.dedup", kind: text, def: "process", enum: []string{"process", "off"},
 			doc: "What to do when a message with a message-id is delivered again while its task runs or soon after, as after a lost connection. " +
 				"process: settle it with the result of that run. off: run it again. See docs/idempotency.md.",

@@ -134,6 +134,7 @@ func (f *File) pool(p *Pool, log *slog.Logger, mux *task.Mux) (actors.Pool, erro
 	if marks := poolPath(p.Name) + ".watermarks"; !f.read.given(marks+".high") && !f.read.given(marks+".low") {
 		o.Rise = maxRise
 	}
+	o.SendTo = append(o.SendTo, p.SendTo...)
 	if p.Dedup == "off" {
 		o.Dedup = actors.DedupOff
 	}

@@ -219,7 +219,7 @@ func TestEveryKeyReachesTheFile(t *testing.T) {
 			Durable:   new(bool), Exchange: &config.Exchange{Name: "tasks", Type: "topic", Key: "mail.#"}, Priorities: 5, Fair: config.Fair{By: "header:tenant"},
 			Watermarks: config.Watermarks{High: 40, Low: 10}, Timeout: config.Timeout{Hard: 90 * time.Second}, AbandonAfter: time.Second, MaxBody: 2_000_000,
 			Retry:     everyRetry(),
-			Intensity: 7, Period: 30 * time.Second, OnPanic: "crash", Dedup: "off", OnExhausted: "escalate", Restart: "temporary", Shutdown: supervisor.BrutalKill,
+			Intensity: 7, Period: 30 * time.Second, OnPanic: "crash", Dedup: "off", SendTo: []string{"mail", "billing.*"}, OnExhausted: "escalate", Restart: "temporary", Shutdown: supervisor.BrutalKill,
 			Tasks: map[string]config.Task{
 				"send.Mail": {Builtin: "sleep"},
 				"Notify": {HTTP: &config.HTTP{

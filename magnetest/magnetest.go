@@ -13,6 +13,7 @@ import (
 	magne "github.com/magne-actors/magne-actors"
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/broker/publisher"
+	"github.com/magne-actors/magne-actors/internal/job"
 	"github.com/magne-actors/magne-actors/task"
 	"github.com/magne-actors/magne-actors/task/codec"
 )
@@ -50,6 +51,20 @@ func (r *Recorder) Send(_ context.Context, queue string, m *task.Message, opts .
 	r.sent = append(r.sent, Message{&with, due})
 	return nil
 }
+
+// Context is ctx for a handler that a test calls: what that sends to magne.OnSuccess, or by
+// task.Send, is recorded at once.
+func (r *Recorder) Context(ctx context.Context) context.Context {
+	return context.WithValue(ctx, task.SendKey{}, sender(func(j task.Job) (string, error) {
+		parent := task.Current(ctx)
+		j.ID = cmp.Or(j.ID, task.SentID(parent.ID, len(r.Messages())+1))
+		return j.ID, r.Send(ctx, cmp.Or(j.Queue, parent.Queue), job.Message(&j), publisher.In(j.Delay))
+	}))
+}
+
+type sender func(task.Job) (string, error)
+
+func (s sender) Send(j task.Job) (string, error) { return s(j) }
 
 // Messages are all that were sent, in their order.
 func (r *Recorder) Messages() []Message {

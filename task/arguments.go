@@ -15,10 +15,7 @@ func Arguments[A any](a A) (args, kwargs json.RawMessage, err error) {
 	if err != nil {
 		return nil, nil, fmt.Errorf("the arguments (%T) are no JSON: %w", a, err)
 	}
-	t := reflect.TypeFor[A]()
-	for t.Kind() == reflect.Pointer && !decodesItself(t) {
-		t = t.Elem()
-	}
+	t := pointee[A]()
 	none := string(text) == "null"
 	switch shape := shapeOf(t); {
 	case shape == shapeOne:
@@ -32,4 +29,24 @@ func Arguments[A any](a A) (args, kwargs json.RawMessage, err error) {
 	default:
 		return nil, text, nil
 	}
+}
+
+// IntoOf is where a result of the type A goes for [Func] to make an A of it again.
+func IntoOf[A any]() Into {
+	switch shapeOf(pointee[A]()) {
+	case shapeOne:
+		return "0"
+	case shapeList:
+		return IntoArgs
+	default:
+		return IntoKwargs
+	}
+}
+
+func pointee[A any]() reflect.Type {
+	t := reflect.TypeFor[A]()
+	for t.Kind() == reflect.Pointer && !decodesItself(t) {
+		t = t.Elem()
+	}
+	return t
 }

@@ -31,6 +31,8 @@ type Message struct {
 	Expires time.Time
 	// Priority has it begin before those with a lower one, in a queue that has priorities.
 	Priority uint8
+	// Then are the later steps of a chain: the first of them is sent when this task has succeeded.
+	Then []Job
 	// Published is the message as it came, from codecs of frameworks whose own code reads it
 	// in the worker; Args and Kwargs are nil then.
 	Published *Raw

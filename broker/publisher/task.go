@@ -1,10 +1,8 @@
 package publisher
 
 import (
-	"cmp"
 	"context"
 	"fmt"
-	"maps"
 	"time"
 
 	"github.com/google/uuid"
@@ -51,25 +49,15 @@ func (p *Publisher) Task(q broker.Queue, m *task.Message, opts ...TaskOption) (*
 	if with.ID == "" {
 		with.ID = uuid.NewString()
 	}
-	raw, err := p.o.Codec.Encode(&with)
+	now := time.Now()
+	out, err := job.Publication(p.o.Codec, q.Name, &with, now)
 	if err != nil {
 		return nil, fmt.Errorf("publisher: %w: task %q as %s: %w", broker.ErrInvalid, m.Name, p.o.Codec.Name(), err)
 	}
-	now := time.Now()
-	out := &broker.Publication{RoutingKey: q.Name, Body: raw.Body}
 	if q.Exchange != "" && q.ExchangeKind == "" {
 		out.Exchange, out.RoutingKey = q.Exchange, q.BindingKey()
 	}
-	out.ContentType, out.Headers, out.Type, out.MessageID = raw.ContentType, raw.Headers, raw.Type, cmp.Or(raw.MessageID, with.ID)
-	out.Persistent, out.AppID, out.Timestamp = true, p.o.AppID, now.Truncate(time.Second)
-	out.Priority = m.Priority
-	if !m.Expires.IsZero() {
-		out.Headers = maps.Clone(out.Headers)
-		if out.Headers == nil {
-			out.Headers = map[string]any{}
-		}
-		out.Headers[job.HeaderExpires] = m.Expires.UTC().Format(time.RFC3339Nano)
-	}
+	out.AppID = p.o.AppID
 	var due time.Time
 	for _, option := range opts {
 		option(&due, now)
@@ -81,7 +69,10 @@ func (p *Publisher) Task(q broker.Queue, m *task.Message, opts ...TaskOption) (*
 	if due.IsZero() {
 		return out, nil
 	}
-	return out, postpone(out, q.Name, due, now)
+	if err := job.Postpone(out, q.Name, due, now); err != nil {
+		return nil, fmt.Errorf("publisher: %w: %w", broker.ErrInvalid, err)
+	}
+	return out, nil
 }
 
 // checkPriority holds a priority against what q or Options.Declare say of the queue. Of one
@@ -119,16 +110,4 @@ func (p *Publisher) SendTo(ctx context.Context, q broker.Queue, m *task.Message,
 		return err
 	}
 	return p.Publish(ctx, out)
-}
-
-// postpone makes p one that arrives in a queue when it is due, if it can.
-func postpone(p *broker.Publication, queue string, due, now time.Time) error {
-	if err := ladder.Routable(queue); err != nil {
-		return fmt.Errorf("publisher: %w: %w", broker.ErrInvalid, err)
-	}
-	if due.Sub(now) > MaxDelay {
-		return fmt.Errorf("publisher: %w: due %s, which is more than a year from now", broker.ErrInvalid, due.UTC().Format(time.RFC3339))
-	}
-	ladder.Postpone(p, queue, due, now)
-	return nil
 }

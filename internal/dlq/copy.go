@@ -104,5 +104,11 @@ func ofBroker(name string) bool {
 
 // Destination is the queue that a dead letter is replayed to when nobody says another
 // one: that of the letters in the dead-letter queue where it is known (work), else
-// what the letter says of itself. It is "" when nothing is known.
-func Destination(l *Letter, work string) string { return cmp.Or(work, l.Queue) }
+// what the letter says of itself. It is "" when nothing is known. A job that was not delivered
+// lies with the letters of the pool that has sent it, and goes to its own queue.
+func Destination(l *Letter, work string) string {
+	if l.Reason == reasonUndelivered {
+		return cmp.Or(l.Queue, work)
+	}
+	return cmp.Or(work, l.Queue)
+}

@@ -107,7 +107,7 @@ func Read(d *broker.Delivery) Letter {
 
 const (
 	reasonExpired     = "expired"     // RabbitMQ's, of a message whose time in a queue is over
-	reasonUndelivered = "undelivered" // ours, of one that was delayed for a queue that is gone
+	reasonUndelivered = "undelivered" // ours, of one that was delayed for, or sent by a task to, a queue that is not there
 )
 
 // IDOf is the message id, or that of Celery's task, or, of a message without one, a short hash of where it was

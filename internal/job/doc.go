@@ -5,5 +5,6 @@
 // overlook is also named in [HeaderNeeds], and the message has the content type [ContentType]:
 // releases that do not know the header refuse that, and keep the message as a dead letter.
 //
-// Everything here is a pure function.
+// [Publication] makes the message, for applications and tasks alike, and [Next] the step of a
+// chain that follows it. Nothing here blocks or keeps anything.
 package job

@@ -11,6 +11,6 @@ func Example() {
 	fmt.Println(job.Needs(headers))
 	fmt.Println(job.Expires(headers))
 	// Output:
-	// [then group] <nil>
+	// [group] <nil>
 	// 2026-12-24 18:00:00 +0000 UTC <nil>
 }

@@ -2,24 +2,29 @@ package job
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
+
+	"github.com/magne-actors/magne-actors/task/codec"
 )
 
 const (
 	// ContentType is that of a body in our own format whose message has needs.
-	ContentType = "application/vnd.magne.job"
+	ContentType = codec.ContentTypeNeeds
 	// HeaderNeeds has the words, with spaces between them, for what whoever runs the message
 	// must know.
-	HeaderNeeds = "x-magne-needs"
+	HeaderNeeds = codec.HeaderNeeds
 	// HeaderExpires is the time from which on the message is not begun any more: RFC 3339.
 	HeaderExpires = "x-magne-expires"
+	// HeaderParent is the id of the task that has sent the message, or of the step before it.
+	HeaderParent = "x-magne-parent"
 )
 
-// Needs returns the words of HeaderNeeds that this release does not know, which are all.
+// Needs returns the words of HeaderNeeds that this release does not know.
 func Needs(headers map[string]any) ([]string, error) {
 	text, err := textOf(headers, HeaderNeeds)
-	return strings.Fields(text), err
+	return slices.DeleteFunc(strings.Fields(text), func(word string) bool { return word == codec.NeedsThen }), err
 }
 
 // Expires returns the time of HeaderExpires, or the zero time.

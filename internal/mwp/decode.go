@@ -179,7 +179,7 @@ func (d *decoder) supervisor(f *Frame) bool {
 		f.Slot = d.str(keySlot)
 		f.MaxHeader, f.MaxBody = d.count(keyMaxHeader, 0, 0), d.count(keyMaxBody, 0, 0)
 		f.Beat = d.millis(keyBeat)
-		f.Concurrency = d.count(keyConcurrency, 1, 1)
+		f.Concurrency, f.Caps = d.count(keyConcurrency, 1, 1), d.strings(keyCaps)
 	case Task:
 		f.ID, f.Name = d.id(), d.str(keyName)
 		f.Attempt = d.count(keyAttempt, 0, 0)
@@ -215,6 +215,8 @@ func (d *decoder) worker(f *Frame) {
 		f.ID, f.After, f.Message = d.id(), d.millis(keyAfter), d.str(keyMsg)
 	case Begin:
 		f.ID, f.Settle, f.Limit = d.id(), d.boolean(keySettle), d.millis(keyLimit)
+	case Send:
+		f.ID = d.id()
 	case Progress:
 		f.ID, f.Percent, f.Message = d.id(), d.number(keyPct), d.str(keyMsg)
 	case Log:
@@ -231,4 +233,4 @@ func (d *decoder) worker(f *Frame) {
 
 // hasBody says whether the body of a frame is for its receiver. That of other
 // types is read and thrown away.
-func (t Type) hasBody() bool { return t == Task || t == OK || t == Error }
+func (t Type) hasBody() bool { return t == Task || t == OK || t == Error || t == Send }

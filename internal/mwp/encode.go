@@ -144,6 +144,7 @@ func (e *encoder) supervisor(f *Frame) bool {
 		e.count(keyMaxBody, f.MaxBody)
 		e.millis(keyBeat, f.Beat)
 		e.count(keyConcurrency, f.Concurrency)
+		e.strings(keyCaps, f.Caps)
 	case Task:
 		e.integer(keyID, f.ID)
 		e.str(keyName, f.Name)
@@ -187,6 +188,8 @@ func (e *encoder) worker(f *Frame) {
 		e.integer(keyID, f.ID)
 		e.flag(keySettle, f.Settle)
 		e.millis(keyLimit, f.Limit)
+	case Send:
+		e.integer(keyID, f.ID)
 	case Progress:
 		e.integer(keyID, f.ID)
 		e.number(keyPct, f.Percent)

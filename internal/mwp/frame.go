@@ -49,7 +49,7 @@ type Type string
 
 // What a supervisor says.
 const (
-	Welcome Type = "welcome" // Proto, Slot, MaxHeader, MaxBody, Beat, Concurrency
+	Welcome Type = "welcome" // Proto, Slot, MaxHeader, MaxBody, Beat, Concurrency, Caps
 	Task    Type = "task"    // ID, Name, Attempt, Deadline, ContentType, Header, Body
 	Cancel  Type = "cancel"  // ID, Reason: timeout, revoked, shutdown
 	Ping    Type = "ping"    // N
@@ -64,6 +64,7 @@ const (
 	Error    Type = "error"    // ID, Kind, Message, Permanent, Body: a traceback
 	Retry    Type = "retry"    // ID, After, Message
 	Begin    Type = "begin"    // ID, Settle, Limit
+	Send     Type = "send"     // ID, Body: a job, which is published if the task succeeds
 	Progress Type = "progress" // ID, Percent, Message
 	Beat     Type = "beat"     //
 	Log      Type = "log"      // ID, Level, Message, Fields
@@ -78,6 +79,9 @@ const (
 	CapBeat         = "beat"          // it sends beats while a task runs
 	CapPull         = "pull"          // it reads nothing while a task runs: what waits in its pipe can be taken back
 )
+
+// CapSend in a welcome says that the supervisor knows send frames. An older one skips them.
+const CapSend = "send"
 
 // Frame is one message of either side. Which fields a type has is said at the
 // types; the others are ignored by a Writer and zero from a Reader.

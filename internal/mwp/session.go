@@ -14,7 +14,7 @@ const (
 	Ready                  // the hello; see CheckHello
 	Settled                // the one reply to a task
 	Late                   // about a task that is settled already: no harm, count it
-	Note                   // begin, progress, beat, log, pong, bye
+	Note                   // begin, send, progress, beat, log, pong, bye
 	Unknown                // a type that this version does not know: count it
 )
 
@@ -70,7 +70,7 @@ func (s *Session) Receive(f *Frame) (Meaning, error) {
 		return 0, &ProtocolError{What: "a second hello"}
 	case OK, Error, Retry:
 		return s.reply(f)
-	case Begin, Progress:
+	case Begin, Send, Progress:
 		if _, ok := s.open[f.ID]; !ok {
 			return Late, nil
 		}

@@ -36,6 +36,7 @@ type entry struct {
 	pub     *broker.Publication // of the sender alone
 	delayed string              // the queue that it is for, if it is to wait on the broker
 	batch   *batch
+	nth     int         // in batch
 	seq     uint64      // order of acceptance
 	heard   func(error) // gets the broker's answers
 

@@ -22,6 +22,8 @@ type Batch struct {
 	// Before, when not nil, is called before each try, may block as Publish of the session
 	// does, and sees to delays. Its error is the answer.
 	Before func(context.Context, broker.Session) error
+	// Pave has the Outbox see to delays although there is a Before.
+	Pave bool
 }
 
 // Answer is what has become of a Batch.
@@ -29,6 +31,8 @@ type Answer struct {
 	// Err is nil when each publication is in a queue of the broker, or in the spool. Else
 	// it is the first error there was.
 	Err error
+	// Errs has an error or nil for each of the publications, unless Err is nil.
+	Errs []error
 	// Tries is how often one of them was handed to the broker, at most.
 	Tries int
 	// Release is not nil when some of them are in the spool. They are held back there
@@ -58,9 +62,9 @@ func (o *Outbox) Put(ctx context.Context, with Batch) error {
 	b := &batch{Batch: with, entries: make([]entry, len(with.Publications)), open: len(with.Publications)}
 	for i, p := range with.Publications {
 		e := &b.entries[i]
-		e.pub, e.batch, e.refused = p, b, with.Refused
+		e.pub, e.batch, e.nth, e.refused = p, b, i, with.Refused
 		e.heard = func(err error) { o.box.post(func() { o.heard(e, err) }) }
-		if queue, delayed := ladder.Delayed(p); delayed && with.Before == nil {
+		if queue, delayed := ladder.Delayed(p); delayed && (with.Before == nil || with.Pave) {
 			e.delayed = queue
 		}
 	}
@@ -149,8 +153,11 @@ func (o *Outbox) answer(e *entry, err error) {
 	b.open--
 	b.answer.Tries = max(b.answer.Tries, e.tries)
 	b.spooled = b.spooled || e.stored == held
-	if b.answer.Err == nil {
-		b.answer.Err = err
+	if err != nil {
+		if b.answer.Err == nil {
+			b.answer.Err, b.answer.Errs = err, make([]error, len(b.entries))
+		}
+		b.answer.Errs[e.nth] = err
 	}
 	if b.open > 0 {
 		return

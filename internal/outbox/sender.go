@@ -126,6 +126,8 @@ func (o *Outbox) before(ctx context.Context, session broker.Session, e *entry) e
 		if err := e.batch.Before(ctx, session); err != nil {
 			return &barred{err}
 		}
+	}
+	if e.delayed == "" {
 		return nil
 	}
 	if err := o.way.Pave(ctx, session, e.delayed); err != nil {

@@ -4,13 +4,15 @@ import (
 	"errors"
 	"io"
 	"sync"
+	"sync/atomic"
 
 	"github.com/magne-actors/magne-actors/internal/mwp"
 )
 
 // link is the pipe to the supervisor, for all goroutines.
 type link struct {
-	out io.Writer
+	out       io.Writer
+	takesJobs atomic.Bool // the welcome has said so
 
 	mu  sync.Mutex // held while a frame is written
 	w   *mwp.Writer

@@ -29,6 +29,7 @@ func (s *server) run(ctx context.Context, f *mwp.Frame) {
 	err := errGoexit
 	c := &current{link: s.link, id: f.ID, began: time.Now()}
 	defer func() {
+		c.ended.Store(true)
 		cause, _ := errors.AsType[*CancelError](context.Cause(ctx))
 		reply := answer(f.ID, err, cause)
 		if r := c.result.Load(); r != nil && reply.Type == mwp.OK {
@@ -50,8 +51,8 @@ func (s *server) run(ctx context.Context, f *mwp.Frame) {
 		defer cancel()
 		ctx = inner
 	}
-	ctx = context.WithValue(ctx, task.CurrentKey{}, m)
-	err = s.mux.Run(context.WithValue(context.WithValue(ctx, here{}, c), task.ResultKey{}, c), m)
+	c.Context, c.message = ctx, m
+	err = s.mux.Run(c, m)
 }
 
 // message makes of a frame what a handler gets in thread mode.
@@ -153,13 +154,28 @@ func clip(s string) string {
 // here is the key of the current task in its context.
 type here struct{}
 
-// current is the task of a context.
+// current is the context of a task.
 type current struct {
+	context.Context
+	message  *task.Message
 	link     *link
 	id       uint64
 	began    time.Time
 	progress atomic.Int64 // when the last one was sent, in nanoseconds after began; 0: not yet
 	result   atomic.Pointer[result]
+	sent     atomic.Int64 // jobs
+	ended    atomic.Bool
+}
+
+// Value has the functions of this package and of package task find the task.
+func (c *current) Value(key any) any {
+	switch key.(type) {
+	case here, task.ResultKey, task.SendKey:
+		return c
+	case task.CurrentKey:
+		return c.message
+	}
+	return c.Context.Value(key)
 }
 
 type result struct {

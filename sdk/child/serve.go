@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"time"
 
 	"github.com/magne-actors/magne-actors/internal/mwp"
@@ -187,6 +188,7 @@ func (s *server) take(f *mwp.Frame) {
 	switch f.Type {
 	case mwp.Welcome:
 		s.link.limit(mwp.Limits{MaxHeader: f.MaxHeader, MaxBody: f.MaxBody})
+		s.link.takesJobs.Store(slices.Contains(f.Caps, mwp.CapSend))
 		s.concurrency = min(s.concurrency, f.Concurrency)
 		if f.Beat > 0 {
 			s.beat.Reset(f.Beat)

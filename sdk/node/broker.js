@@ -119,14 +119,15 @@ class Broker {
 }
 
 /** @param {import('./job').Job} job */
-function properties({ id, task, options: { queue, delay, expires, priority } }) {
+function properties({ id, task, chain, options: { queue, delay, expires, priority } }) {
   const now = Date.now()
   const after = (/** @type {number} */ seconds) => new Date(now + seconds * 1000).toISOString()
   /** @type {Record<string, string>} */
-  const headers = {}
+  const headers = chain ? { 'x-magne-needs': 'then' } : {}
   if (expires !== undefined) headers['x-magne-expires'] = after(expires)
   if (delay) Object.assign(headers, { 'x-magne-eta': after(delay), 'x-magne-queue': queue })
-  return { contentType: 'application/json', persistent: true, messageId: id, type: task, timestamp: Math.floor(now / 1000), priority, headers }
+  const contentType = chain ? 'application/vnd.magne.job' : 'application/json'
+  return { contentType, persistent: true, messageId: id, type: task, timestamp: Math.floor(now / 1000), priority, headers }
 }
 
 module.exports = { Broker }

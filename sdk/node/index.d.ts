@@ -20,6 +20,37 @@ export interface Sent extends Options {
   id: string
   task: string
   args: any[]
+  /** The later steps of a chain. */
+  then?: { queue: string; task: string; args: any[]; into?: string }[]
+}
+
+/** An argument of a step that stands for the result of the step before. */
+export const RESULT: unique symbol
+
+/** A step for `Jobs.chain`, with its arguments as they are now. One of them may be RESULT. */
+export function job(task: string, ...args: unknown[]): Step
+
+export interface Step {
+  /** delay counts from the end of the step before, expires from when the chain is sent. */
+  options(options: Omit<Options, 'wait'>): Step
+}
+
+/** Its id is that of its first step; the second has that with ".2" behind it, and so on. */
+export interface Chain {
+  /** As `Jobs.send`. */
+  send(): Promise<string>
+  /** As `Jobs.call`: the result of the last step, or JobFailed of the one that has failed. */
+  call<R = any>(): Promise<R>
+  /** Inside a task, as `current().send`: it leaves when the task has succeeded. That takes no connection. */
+  onSuccess(): string
+}
+
+export interface FakeJobs extends Jobs {
+  sent: Sent[]
+  /** What `call` resolves to, by task. */
+  results: Record<string, any>
+  /** Call a function as a task: what it sends by `current()` is in `sent` if it succeeds. */
+  run<A extends unknown[], R>(task: (...args: A) => R, ...args: A): Promise<Awaited<R>>
 }
 
 /** Sends jobs to the queues of a broker. It connects when it is first used, and again when the connection is lost. */
@@ -42,10 +73,15 @@ export class Jobs {
    * @throws JobFailed: it has none. TimeoutError: it has not ended in time, and may go on. Also what `send` throws.
    */
   call<R = any>(task: string, ...args: unknown[]): Promise<R>
+  /**
+   * Jobs of which each is sent when the one before has succeeded. The queue of this Jobs is that
+   * of all steps that name none; its other options are for the first.
+   */
+  chain(...steps: Step[]): Chain
   /** Close the connection. The next job opens another one. */
   close(): Promise<void>
-  /** One for tests: what is sent is in its list `sent`, and nowhere else. `results` has what `call` resolves to, by task. */
-  static fake(options?: { queue?: string; priorities?: number }): Jobs & { sent: Sent[]; results: Record<string, any> }
+  /** One for tests: what is sent is in its list `sent`, and nowhere else. */
+  static fake(options?: { queue?: string; priorities?: number }): FakeJobs
 }
 
 /** A job that the broker has not confirmed. id is that of the job. */
@@ -99,9 +135,16 @@ export interface Context {
   remaining(): number | undefined
   progress(percent: number, message?: string): void
   log(level: string, message: string, fields?: Record<string, unknown>): void
+  /**
+   * Send a job to the queue of this task when that has succeeded, and return its id now. If the
+   * task fails, nothing is sent. If it runs twice, its nth job has the same id both times.
+   */
+  send(task: string, ...args: unknown[]): string
+  /** What sends with these options. */
+  options(options: Omit<Options, 'wait'>): Pick<Context, 'send'>
 }
 
-/** The running task; outside of one a Context with id 0 that does nothing. */
+/** The running task; outside of one a Context with id 0, which tells nobody and cannot send. */
 export function current(): Context
 
 /** Run the task again after some seconds; 0 leaves the time to the pool. */

@@ -1,6 +1,8 @@
 'use strict'
 const { Broker } = require('./broker')
-const { TimeoutError, job, resultOf } = require('./job')
+const { chain } = require('./chain')
+const { TimeoutError, encode, resultOf } = require('./job')
+const { Context, internal } = require('./magne-worker')
 
 /**
  * Sends jobs to the queues of a broker.
@@ -39,11 +41,9 @@ class Jobs {
    * @returns {Jobs}
    */
   options(options) {
-    const unknown = Object.keys(options).find((name) => !['queue', 'delay', 'id', 'priority', 'expires', 'wait'].includes(name))
-    if (unknown) throw new TypeError(`no option ${unknown}: there are queue, delay, id, priority, expires and wait`)
     const other = new Jobs(undefined, { priorities: this.#priorities })
     other.#broker = this.#broker
-    other.#options = { ...this.#options, ...options }
+    other.#options = { ...this.#options, ...internal.known(options, 'wait') }
     return other
   }
 
@@ -57,7 +57,11 @@ class Jobs {
    * @returns {Promise<string>}
    */
   async send(task, ...args) {
-    const made = job(task, args, this.#options, this.#priorities)
+    return this.#send(encode(task, args, this.#options, this.#priorities))
+  }
+
+  /** @param {import('./job').Job} made */
+  async #send(made) {
     await this.#broker.send(made)
     return made.id
   }
@@ -72,12 +76,24 @@ class Jobs {
    * @returns {Promise<any>}
    */
   async call(task, ...args) {
-    const made = job(task, args, this.#options, this.#priorities)
+    return this.#call(encode(task, args, this.#options, this.#priorities))
+  }
+
+  /** @param {import('./job').Job} made */
+  async #call(made) {
     const { delay, wait = 10 } = made.options
     if (delay || !wait) throw new RangeError('a call that is delayed, or does not wait: use send')
     const answer = await this.#broker.send(made, wait)
     if (!answer) throw new TimeoutError(made.id, wait)
     return resultOf(made.id, answer)
+  }
+
+  /**
+   * Jobs of which each is sent when the one before has succeeded.
+   * @param {...import('./chain').Step} steps
+   */
+  chain(...steps) {
+    return chain(steps, { options: this.#options, priorities: this.#priorities, send: (made) => this.#send(made), call: (made) => this.#call(made) })
   }
 
   /** Close the connection. The next job opens another one. */
@@ -89,7 +105,6 @@ class Jobs {
    * One for tests: what is sent is in its list `sent`, and nowhere else. `results` has what
    * call resolves to, by task.
    * @param {{queue?: string, priorities?: number}} [options]
-   * @returns {Jobs & {sent: Sent[], results: Record<string, any>}}
    */
   static fake(options) {
     /** @type {Sent[]} */
@@ -100,12 +115,32 @@ class Jobs {
     jobs.#broker = /** @type {any} */ ({
       close: async () => {},
       send: async (/** @type {import('./job').Job} */ made) => {
-        sent.push({ ...made.options, task: made.task, id: made.id, args: JSON.parse(made.body.toString()).args })
-        return Buffer.from(JSON.stringify({ state: 'done', result: results[made.task] }))
+        const { args, then } = JSON.parse(made.body.toString())
+        sent.push({ ...made.options, task: made.task, id: made.id, args, ...(then && { then }) })
+        return Buffer.from(JSON.stringify({ state: 'done', result: results[then?.at(-1).task ?? made.task] }))
       },
     })
-    return Object.assign(jobs, { sent, results })
+    /** @param {Function} task @param {...unknown} args */
+    const run = async (task, ...args) => {
+      /** @type {Sent[]} */
+      const kept = []
+      const result = await internal.storage.run(fakeTask(options?.queue, kept), () => task(...args))
+      sent.push(...kept)
+      return result
+    }
+    return Object.assign(jobs, { sent, results, run })
   }
+}
+
+/** One without a supervisor, whose jobs go into a list. @param {string | undefined} queue @param {Sent[]} kept */
+function fakeTask(queue, kept) {
+  const send = (/** @type {{t: string}} */ head, /** @type {Buffer} */ body) => {
+    if (head.t !== 'send') return
+    const job = JSON.parse(body.toString())
+    job.expires &&= Math.round((Date.parse(job.expires) - Date.now()) / 1000)
+    kept.push({ queue, ...job })
+  }
+  return new Context({}, undefined, /** @type {any} */ ({ caps: ['send'], send, log() {} }))
 }
 
 /**

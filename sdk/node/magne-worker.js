@@ -11,6 +11,7 @@
  *       const res = await fetch(path, { signal })
  *       if (res.status === 429) throw new Retry('rate limited', { after: 5 }) // later; no attempt is used up
  *       current().progress(50, 'downloaded')
+ *       current().send('upload', path)                        // another job; it leaves if this task succeeds
  *       return { path }                                       // the result: JSON, or a Buffer as it is
  *     })
  *     worker.run()
@@ -37,6 +38,8 @@ const VERSION = '0.1'
 const PROTO = 1
 const TEXT = 4096 // characters of a message: even all escaped they fit into a header
 const TRACE = 256 << 10 // bytes of a stack
+const LONGEST = 366 * 24 * 3600 // seconds: what a job may wait
+const OPTIONS = ['queue', 'delay', 'id', 'priority', 'expires']
 
 /** Run the task again after some seconds; 0 leaves the time to the pool. This uses up no attempt; the pool's retry.max_snoozes bounds how often. */
 class Retry extends Error {
@@ -72,6 +75,7 @@ class Context {
   #channel
   #ends
   #nextProgress = 0
+  #sent = 0
   #abort = new AbortController()
 
   /**
@@ -127,6 +131,39 @@ class Context {
     this.#channel?.log(this.id, level, message, fields)
   }
 
+  /**
+   * Send a job to the queue of this task when that has succeeded, and return its id now. If the
+   * task fails, nothing is sent. If it runs twice, its nth job has the same id both times.
+   * @param {string} task
+   * @param {...unknown} args
+   */
+  send(task, ...args) {
+    return this.options({}).send(task, ...args)
+  }
+
+  /** What sends with these options. @param {Options} options */
+  options(options) {
+    const fields = written(known(options))
+    return {
+      /** @param {string} task @param {...unknown} args */
+      send: (task, ...args) => {
+        checkName(task)
+        args.forEach(argument)
+        return this.handOver({ ...fields, task, args })
+      },
+    }
+  }
+
+  /** @param {{id?: string, [key: string]: unknown}} job that has been checked */
+  handOver(job) {
+    if (!this.#channel) throw new Error('no task runs here: use Jobs of the package magne-actors')
+    if (!this.#channel.caps.includes('send')) throw new Error('this release of magne-actors takes no jobs from tasks: upgrade it')
+    this.#sent++
+    const id = job.id || sentID(this.headers['magne-id'], this.#sent)
+    this.#channel.send({ t: 'send', id: this.id }, Buffer.from(JSON.stringify({ ...job, id })))
+    return id
+  }
+
   /** The arguments for the function. */
   arguments() {
     if (this.contentType !== 'application/json') return [this.body]
@@ -144,11 +181,102 @@ class Context {
   }
 }
 
+/**
+ * Times are seconds. delay: run it that much later. expires: do not begin it later than that.
+ * @typedef {{queue?: string, delay?: number, id?: string, priority?: number, expires?: number}} Options
+ */
+
+/** @template {object} O @param {O} options @param {string[]} more names that it may have */
+function known(options, ...more) {
+  const names = [...OPTIONS, ...more]
+  const unknown = Object.keys(options).find((name) => !names.includes(name))
+  if (unknown) throw new TypeError(`no option ${unknown}: there are ${names.join(', ')}`)
+  return options
+}
+
+/** @param {Options & {wait?: number}} options */
+function checkOptions({ queue = '', id = '', delay = 0, expires, wait, priority = 0 }) {
+  for (const [name, text] of Object.entries({ queue, id })) {
+    if (typeof text !== 'string' || Buffer.byteLength(text) > 255) throw new RangeError(`${name} ${text}: want a text of at most 255 bytes`)
+  }
+  for (const [name, time] of Object.entries({ delay, expires, wait })) {
+    if (time !== undefined && !(typeof time === 'number' && time >= 0 && time <= LONGEST)) {
+      throw new RangeError(`${name} ${time}: want 0 to ${LONGEST} seconds, which are 366 days`)
+    }
+  }
+  if (!Number.isInteger(priority) || priority < 0 || priority > 255) throw new RangeError(`priority ${priority}: want 0 to 255`)
+  if (expires !== undefined && expires <= delay) throw new RangeError(`expires after ${expires} s, but is not due before ${delay} s`)
+}
+
+/** Those of a job that magne-actors sends for us, as it reads them. @param {Options} options */
+function written(options) {
+  checkOptions(options)
+  const { queue, id, delay, priority, expires } = options
+  return { queue, id, delay, priority, expires: expires && new Date(Date.now() + expires * 1000).toISOString() }
+}
+
+/** @param {string | undefined} parent @param {number} n */
+function sentID(parent, n) {
+  const id = `${parent}/${n}`
+  if (parent && Buffer.byteLength(id) <= 200) return id
+  const crypto = require('node:crypto')
+  return parent ? crypto.createHash('sha256').update(id).digest('hex') : crypto.randomUUID()
+}
+
+/** @param {unknown} task */
+function checkName(task) {
+  if (typeof task !== 'string' || !/^[A-Za-z_<][A-Za-z0-9_.:/<>-]{0,254}$/.test(task)) {
+    throw new RangeError(`task ${JSON.stringify(task)}: want a name of letters, digits and _.:/-<>`)
+  }
+}
+
+/**
+ * What JSON.stringify would leave out or empty is an error: a worker would get less than was meant.
+ * @param {unknown} value @param {number} index
+ */
+function argument(value, index) {
+  const wrong = (/** @type {string} */ what) => new TypeError(`argument ${index + 1} is no JSON: ${what}`)
+  /** @type {string | undefined} */
+  let text
+  try {
+    text = JSON.stringify(value, function (key, v) {
+      const what = missing(this[key], v, Array.isArray(this))
+      if (what) throw wrong(key ? `${key} is ${what}` : what)
+      return v
+    })
+  } catch (/** @type {any} */ e) {
+    throw e.message.startsWith('argument ') ? e : wrong(e.message)
+  }
+  if (text === undefined) throw wrong('undefined')
+  return text
+}
+
+/** What of v JSON does not have. original: before its toJSON. @param {any} original @param {any} v @param {boolean} inArray */
+function missing(original, v, inArray) {
+  switch (typeof v) {
+    case 'number':
+      return Number.isFinite(v) ? '' : String(v)
+    case 'string':
+      return /\p{Surrogate}/u.test(v) ? 'half a character' : ''
+    case 'undefined': // as a property it is left out, as everywhere
+      return inArray ? 'undefined' : ''
+    case 'function':
+    case 'symbol':
+      return `a ${typeof v}`
+    case 'object': {
+      if (v === null || Array.isArray(v)) return ''
+      const plain = [Object.prototype, null].includes(Object.getPrototypeOf(v))
+      return ArrayBuffer.isView(original) || (!plain && !Object.keys(v).length) ? `a ${original.constructor?.name}` : ''
+    }
+  }
+  return ''
+}
+
 const idle = new Context()
 /** @type {AsyncLocalStorage<Context>} */
 const storage = new AsyncLocalStorage()
 
-/** The running task; outside of one a Context with id 0 that does nothing. */
+/** The running task; outside of one a Context with id 0, which tells nobody and cannot send. */
 function current() {
   return storage.getStore() ?? idle
 }
@@ -157,6 +285,7 @@ function current() {
 class Channel {
   maxHeader = 65536
   maxBody = 16 << 20
+  /** @type {string[]} */ caps = [] // of the supervisor
   /** @type {Buffer[]} */ #parts = []
   #size = 0
   /** @type {?Record<string, any>} */ #head = null
@@ -352,6 +481,7 @@ class Worker {
       case 'welcome':
         channel.maxHeader = head.max_header || channel.maxHeader
         channel.maxBody = head.max_body || channel.maxBody
+        channel.caps = head.caps ?? []
         this.#concurrency = Math.min(this.#concurrency, head.concurrency || this.#concurrency)
         if (this.#options.heartbeat && head.beat_ms) {
           this.#beats = setInterval(() => this.#running.size && channel.send({ t: 'beat' }), head.beat_ms)
@@ -452,4 +582,7 @@ function clip(text) {
   return String(text).slice(0, TEXT)
 }
 
-module.exports = { Cancelled, Context, Discard, Retry, Worker, current }
+// For the other files of the package magne-actors, which check jobs in the same way.
+const internal = { argument, checkName, checkOptions, known, storage, written }
+
+module.exports = { Cancelled, Context, Discard, Retry, Worker, current, internal }

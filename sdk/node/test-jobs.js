@@ -2,7 +2,7 @@
 // What an application can get wrong, and what its tests see: without a broker, and without amqplib.
 const assert = require('node:assert/strict')
 const test = require('node:test')
-const { Jobs, Worker } = require('.')
+const { Jobs, RESULT, Worker, current, job } = require('.')
 
 const fake = () => Jobs.fake({ queue: 'images', priorities: 5 })
 
@@ -58,6 +58,40 @@ test('a call', async () => {
   assert.equal(await jobs.call('resize'), undefined)
   assert.deepEqual(jobs.sent.map(({ task }) => task), ['measure', 'resize'])
   await assert.rejects(jobs.options({ delay: 1 }).call('measure'), /use send/)
+})
+
+test('a chain', async () => {
+  const jobs = fake()
+  jobs.results.b = 3
+  assert.equal(await jobs.options({ id: 'v' }).chain(job('a', 1).options({ queue: 'first' }), job('b', RESULT, 2).options({ delay: 5 })).call(), 3)
+  assert.deepEqual(jobs.sent, [
+    { queue: 'first', task: 'a', id: 'v', args: [1], then: [{ queue: 'images', task: 'b', args: [null, 2], into: '0', delay: 5 }] },
+  ])
+})
+
+test('bad chains', () => {
+  const jobs = fake()
+  assert.throws(() => jobs.chain(), /of 0 steps/)
+  assert.throws(() => jobs.chain(...Array(65).fill(job('a'))), /of 65 steps/)
+  assert.throws(() => jobs.chain(job('a', RESULT)), /first step cannot/)
+  assert.throws(() => job('b', RESULT, RESULT), /one of its arguments/)
+  assert.throws(() => job('b', { x: RESULT }), /argument 1 is no JSON/)
+  assert.throws(() => jobs.chain(job('a'), job('b').options({ delay: -1 })), /delay -1/)
+  assert.throws(() => jobs.chain(job('a'), job('b').options({ priority: 6 })), /has 0 to 5/)
+})
+
+test('from a task', async () => {
+  const jobs = fake()
+  const task = async (last) => {
+    current().options({ queue: 'mail', delay: 5 }).send('a', 1)
+    jobs.chain(job('b'), job('c')).onSuccess()
+    return current().send('d', last)
+  }
+  await assert.rejects(task(2), /no task runs here/)
+  await assert.rejects(jobs.run(task, NaN), /argument 1 is no JSON/)
+  const id = await jobs.run(task, 2)
+  const [a, b, ...rest] = jobs.sent
+  assert.deepEqual([a.queue, a.delay, b.then?.[0].task, rest], ['mail', 5, 'c', [{ queue: 'images', task: 'd', args: [2], id }]])
 })
 
 test('workers need no amqplib', () => {

@@ -10,6 +10,7 @@
             raise Discard("no width")               # dead-letter, do not try again
         for page in range(10):
             current().progress(10 * page, f"page {page}/10")
+        current().send("upload", path)              # another job; it leaves if this task succeeds
         return {"path": path}                       # the result: JSON, or bytes as they are
 
     @worker.task("mail.send")
@@ -50,6 +51,7 @@ import json
 import logging
 import math
 import os
+import re
 import select
 import signal
 import sys
@@ -63,10 +65,11 @@ if TYPE_CHECKING:
     import concurrent.futures
 
 __version__ = "0.1"
-__all__ = ["Cancelled", "Context", "Discard", "LogHandler", "Retry", "Worker", "current"]
+__all__ = ["Cancelled", "Context", "Discard", "LogHandler", "Retry", "Sender", "Worker", "current"]
 
 F = TypeVar("F", bound=Callable[..., Any])
 Frame = Tuple[Dict[str, Any], bytes]
+Seconds = Union[float, datetime.timedelta]
 
 _PROTO = 1
 _TEXT = 4096  # characters of a message: even all escaped they fit into a header
@@ -74,6 +77,10 @@ _TRACE = 256 << 10  # characters of a traceback
 _encode = json.JSONEncoder(separators=(",", ":"), allow_nan=False, default=str).encode
 _decode = json.JSONDecoder().raw_decode  # of what the supervisor has written: nothing is around it
 _encode_result = json.JSONEncoder(separators=(",", ":"), allow_nan=False).encode
+_encode_job = json.JSONEncoder(separators=(",", ":"), allow_nan=False, ensure_ascii=False).encode
+_NAME = re.compile(r"[A-Za-z_<][A-Za-z0-9_.:/<>-]{0,254}")
+_LONGEST = 366 * 24 * 3600  # seconds: what a job may wait
+_numbering = threading.Lock()
 
 
 class Retry(Exception):
@@ -105,6 +112,8 @@ class Cancelled(BaseException):
 class Context:
     """The running task."""
 
+    _sent = 0  # jobs
+
     def __init__(self, head: Optional[Dict[str, Any]] = None, body: bytes = b"", channel: Optional[_Channel] = None) -> None:
         head = head or {}
         self.id: int = head.get("id") or 0
@@ -133,6 +142,34 @@ class Context:
         head: Dict[str, Any] = {"t": "progress", "id": self.id, "pct": _number(percent), "msg": str(message)[:_TEXT]}
         self._channel.send(head)
 
+    def send(self, task: str, /, *args: Any, **kwargs: Any) -> str:
+        """Send a job to the queue of this task when that has succeeded, and return its id now.
+
+        If the task fails, nothing is sent. If it runs twice, its nth job has the same id both times.
+        """
+        return Sender(self, {}).send(task, *args, **kwargs)
+
+    def options(
+        self, *, queue: Optional[str] = None, delay: Optional[Seconds] = None, id: Optional[str] = None,
+        priority: Optional[int] = None, expires: Optional[Seconds] = None,
+    ) -> Sender:  # fmt: skip
+        """What sends with these options. delay: run it that much later. expires: do not begin it later than that."""
+        return Sender(self, _options(queue, delay, id, priority, expires))
+
+    def _send(self, job: Dict[str, Any]) -> str:
+        with _numbering:
+            self._sent = n = self._sent + 1
+        id: str = job.get("id") or _sent_id(self.headers.get("magne-id"), n)
+        self._hand_over(_encode_job({**job, "id": id}).encode())
+        return id
+
+    def _hand_over(self, job: bytes) -> None:
+        if self._channel is None or self._channel.forked:
+            raise RuntimeError("no task runs here: take current() along into a thread, and elsewhere use magne_actors.Jobs")
+        if "send" not in self._channel.caps:
+            raise RuntimeError("this release of magne-actors takes no jobs from tasks: upgrade it")
+        self._channel.send({"t": "send", "id": self.id}, job)
+
     def _arguments(self) -> Tuple[List[Any], Dict[str, Any]]:
         if self.content_type != "application/json":
             return [self.body], {}
@@ -144,6 +181,71 @@ class Context:
         if not isinstance(args, list) or not isinstance(kwargs, dict):
             raise Discard("args is not a list, or kwargs not an object")
         return args, kwargs
+
+
+class Sender:
+    """See Context.options."""
+
+    def __init__(self, context: Context, options: Dict[str, Any]) -> None:
+        self._context, self._options = context, options
+
+    def send(self, task: str, /, *args: Any, **kwargs: Any) -> str:
+        """See Context.send. TypeError: an argument is no JSON."""
+        _check_name(task)
+        for name, value in [*enumerate(args, 1), *kwargs.items()]:
+            _json(name, value)
+        return self._context._send({**self._options, "task": task, "args": args, "kwargs": kwargs})
+
+
+def _options(queue: Optional[str], delay: Optional[Seconds], id: Optional[str], priority: Optional[int], expires: Optional[Seconds]) -> Dict[str, Any]:
+    """Those of a job that magne-actors sends for us, as it reads them."""
+    if priority is not None and (type(priority) is not int or not 0 <= priority <= 255):
+        raise ValueError(f"priority {priority!r}: want 0 to 255")
+    wait, until = _seconds("delay", delay or 0), None
+    if expires is not None:
+        left = _seconds("expires", expires)
+        if left <= wait:
+            raise ValueError(f"expires after {left:g} s, but is not due before {wait:g} s")
+        until = datetime.datetime.fromtimestamp(time.time() + left, datetime.timezone.utc).isoformat()
+    given = {"queue": _short("queue", queue or ""), "id": _short("id", id or ""), "delay": wait, "priority": priority, "expires": until}
+    return {name: value for name, value in given.items() if value}
+
+
+def _sent_id(parent: Optional[str], n: int) -> str:
+    id = f"{parent}/{n}" if parent else os.urandom(16).hex()
+    if len(id.encode()) <= 200:
+        return id
+    import hashlib  # it loads OpenSSL
+
+    return hashlib.sha256(id.encode()).hexdigest()
+
+
+def _check_name(task: Any) -> None:
+    if not isinstance(task, str) or not _NAME.fullmatch(task):
+        raise ValueError(f"task {task!r}: want a name of letters, digits and _.:/-<>")
+
+
+def _json(name: object, value: Any) -> str:
+    try:
+        text = _encode_job(value)
+        text.encode()  # half of a surrogate pair is no text
+        return text
+    except (TypeError, ValueError, RecursionError) as e:
+        raise TypeError(f"argument {name} is no JSON: {e}") from None
+
+
+def _seconds(name: str, value: Seconds) -> float:
+    """A time that somebody gives, which must be one that a job can wait."""
+    number = value.total_seconds() if isinstance(value, datetime.timedelta) else value
+    if not isinstance(number, (int, float)) or not 0 <= number <= _LONGEST:
+        raise ValueError(f"{name} {value!r}: want 0 to {_LONGEST} seconds, which are 366 days")
+    return float(number)
+
+
+def _short(name: str, value: Any) -> str:
+    if not isinstance(value, str) or len(value.encode()) > 255:
+        raise ValueError(f"{name} {value!r}: want a text of at most 255 bytes")
+    return value
 
 
 def _number(value: Any) -> Optional[float]:
@@ -160,7 +262,7 @@ _current: contextvars.ContextVar[Context] = contextvars.ContextVar("magne_task",
 
 
 def current() -> Context:
-    """The running task; outside of one a Context with id 0 that does nothing."""
+    """The running task; outside of one a Context with id 0, which tells nobody and cannot send."""
     return _current.get()
 
 
@@ -178,6 +280,7 @@ class _Channel:
         os.set_inheritable(fd_out, False)
         self.fd_in, self.fd_out = fd_in, fd_out
         self.max_header, self.max_body = 65536, 16 << 20
+        self.caps: List[str] = []  # of the supervisor
         self.forked = False
         self._lock = threading.Lock()
         self._main = threading.main_thread().ident
@@ -650,6 +753,7 @@ def _beat(channel: _Channel, welcome: Dict[str, Any], busy: Callable[[], bool]) 
 def _welcome(channel: _Channel, head: Dict[str, Any]) -> None:
     channel.max_header = head.get("max_header") or channel.max_header
     channel.max_body = head.get("max_body") or channel.max_body
+    channel.caps = head.get("caps") or []
 
 
 def _check_cancelled(channel: _Channel, ctx: Context) -> None:

@@ -8,7 +8,8 @@ import types
 import unittest
 from unittest import mock
 
-from magne_actors import Jobs
+from magne_actors import RESULT, Jobs, current, job
+from magne_worker import Context
 from test_magne_worker import HERE
 
 
@@ -93,6 +94,55 @@ class Sending(unittest.TestCase):
         committed[0]()
         (sent,) = self.jobs.sent
         self.assertEqual((sent.id, sent.args, sent.delay), (id, [[1]], 5))
+
+
+class Following(unittest.TestCase):
+    def setUp(self):
+        self.jobs = Jobs.fake(queue="images")
+
+    def test_chain(self):
+        self.jobs.results["c"] = 3
+        steps = job("a", 1).options(queue="first"), job("b", 0, RESULT).options(delay=5), job("c", x=RESULT).options(queue="mail")
+        self.assertEqual(self.jobs.options(id="v").chain(*steps).call(), 3)
+        (sent,) = self.jobs.sent
+        self.assertEqual((sent.queue, sent.task, sent.id, sent.args), ("first", "a", "v", [1]))
+        self.assertEqual(sent.then, [
+            {"queue": "images", "task": "b", "args": [0, None], "kwargs": {}, "into": "1", "delay": 5},
+            {"queue": "mail", "task": "c", "args": [], "kwargs": {"x": None}, "into": "x"},
+        ])
+
+    def test_bad_chains(self):
+        for error, steps in {
+            "of 0 steps": lambda: [],
+            "of 65 steps": lambda: [job("a")] * 65,
+            "made by job": lambda: [[job("a")]],
+            "first step cannot": lambda: [job("a", RESULT)],
+            "one of its arguments": lambda: [job("a"), job("b", RESULT, x=RESULT)],
+            "argument 1 is no JSON": lambda: [job("a"), job("b", [RESULT])],
+            "delay -1": lambda: [job("a"), job("b").options(delay=-1)],
+            "the queue has none": lambda: [job("a"), job("b").options(priority=1)],
+        }.items():
+            with self.subTest(error), self.assertRaisesRegex((TypeError, ValueError), error):
+                self.jobs.chain(*steps()).send()
+        self.assertEqual(self.jobs.sent, [])
+
+    def test_from_a_task(self):
+        def task(last):
+            current().options(queue="mail", delay=5, expires=60).send("a", 1)
+            self.jobs.chain(job("b"), job("c")).on_success()
+            return current().send("d", x=last)
+
+        with self.assertRaisesRegex(TypeError, "argument x is no JSON"):
+            self.jobs.run(task, {1})
+        id = self.jobs.run(task, 2)
+        a, b, d = self.jobs.sent
+        self.assertEqual((a.queue, a.delay, b.then[0]["task"], d.queue, d.kwargs, d.id), ("mail", 5, "c", "images", {"x": 2}, id))
+
+    def test_nobody_would_send_it(self):
+        with self.assertRaisesRegex(RuntimeError, "no task runs here"):
+            current().send("a")
+        with self.assertRaisesRegex(RuntimeError, "upgrade it"):
+            Context(channel=mock.Mock(forked=False, caps=[])).send("a")
 
 
 class Imports(unittest.TestCase):

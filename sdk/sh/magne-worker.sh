@@ -6,6 +6,7 @@
 #         width=$(jq -r '.args[1]')               # stdin: the body of the message
 #         magne_progress 50 "have the width"
 #         convert a.png -resize "$width" b.png || return 65
+#         magne_send_job upload b.png             # it leaves if this task succeeds
 #         echo '{"path":"b.png"}' >&4             # the result; stdout is a log
 #     }
 #     magne_task resize                           # or: magne_task NAME FUNCTION
@@ -77,6 +78,44 @@ magne_retry() {
     exit 75
 }
 
+# magne_send_job [-q QUEUE] [-d SECONDS] [-i ID] [-p PRIORITY] [-j] TASK [ARGUMENT...] sends a
+# job when the task has succeeded, by default to its own queue. Arguments are strings; with -j
+# each is JSON.
+magne_send_job() (
+    refuse() {
+        echo "magne_send_job: $1" >&2
+        exit 78
+    }
+    [ -n "${magne_inside:-}" ] || refuse "no task runs here"
+    [ -n "${magne_takes_jobs:-}" ] || refuse "this release of magne-actors takes no jobs from tasks: upgrade it"
+    job='' args='' json='' OPTIND=1
+    while getopts q:d:i:p:j option; do
+        case $option:${OPTARG:-} in
+        [dp]: | [dp]:0?* | [dp]:*[!0-9]*) refuse "-$option wants a whole number, not: $OPTARG" ;;
+        d:*) job="$job\"delay\":$OPTARG," ;;
+        p:*) job="$job\"priority\":$OPTARG," ;;
+        q:*) job="$job\"queue\":$(magne_string "$OPTARG")," ;;
+        i:*) job="$job\"id\":$(magne_string "$OPTARG")," ;;
+        j:*) json=1 ;;
+        *) exit 78 ;;
+        esac
+    done
+    shift $((OPTIND - 1))
+    [ $# -gt 0 ] || refuse "name a task"
+    job="$job\"task\":$(magne_string "$1")"
+    shift
+    for arg; do
+        [ -n "$json" ] || arg=$(magne_string "$arg")
+        args="$args${args:+,}$arg"
+    done
+    job="{$job,\"args\":[$args]}"
+    # The frames wait in a file: a pipe would mix a long one with what else the task says.
+    # cat adds each in one piece, also where the task sends from several processes.
+    frame=$(mktemp "$magne_dir/job.XXXXXX")
+    printf '{"t":"send","id":%d,"len":%d}\n%s' "$MAGNE_TASK_ID" "$(printf '%s' "$job" | wc -c)" "$job" >"$frame"
+    cat "$frame" >>"$magne_dir/jobs" && rm "$frame"
+)
+
 # magne_bye TEXT asks to be replaced.
 magne_bye() {
     magne_send "{\"t\":\"bye\",\"reason\":\"$(magne_text "$1")\"}"
@@ -105,6 +144,7 @@ magne_run() {
             magne_number n
             magne_send "{\"t\":\"pong\",\"n\":${magne_value:-0}}"
             ;;
+        '{"t":"welcome"'*'"caps":['*'"send"'*) magne_takes_jobs=1 ;;
         '{"t":"drain"'*) break ;;
         esac
     done
@@ -161,6 +201,10 @@ $MAGNE_TASK_NAME="}
         "$magne_function"
     ) <"$magne_body" 3<&- 4>"$magne_dir/result" # no pipe of the protocol for what a task runs
     magne_code=$?
+    if [ -s "$magne_dir/jobs" ]; then
+        cat "$magne_dir/jobs" >&4
+        : >"$magne_dir/jobs"
+    fi
     case $magne_code in
     0)
         if [ -s "$magne_dir/result" ]; then
@@ -201,6 +245,24 @@ magne_number() {
 # characters: printable ASCII, because a shell cannot tell what is UTF-8.
 magne_text() {
     printf '%.1000s' "$1" | tr '\n\t' '  ' | LC_ALL=C tr -cd '\040-\176' | sed 's/["\\]/\\&/g'
+}
+
+# magne_string TEXT prints all of it as a JSON string.
+magne_string() {
+    printf '%s\n' "$1" | LC_ALL=C awk '
+        BEGIN {
+            for (i = 1; i < 32; i++) escaped[sprintf("%c", i)] = sprintf("\\u%04x", i)
+            escaped["\""] = "\\\""
+            escaped["\\"] = "\\\\"
+        }
+        {
+            printf "%s", (NR == 1 ? "\"" : "\\n")
+            for (i = 1; i <= length($0); i++) {
+                c = substr($0, i, 1)
+                printf "%s", (c in escaped ? escaped[c] : c)
+            }
+        }
+        END { printf "\"" }'
 }
 
 # magne_send writes one frame without a body, of at most 4096 bytes: they are

@@ -152,7 +152,7 @@ func (c *child) welcome(concurrency, said int) {
 	}
 	c.send(outgoing{frame: &mwp.Frame{
 		Type: mwp.Welcome, Proto: mwp.Proto, Slot: c.in.slot.id, MaxHeader: 64 << 10, MaxBody: c.opts.MaxBody,
-		Concurrency: concurrency, Beat: c.opts.Watchdog / 3,
+		Concurrency: concurrency, Beat: c.opts.Watchdog / 3, Caps: []string{mwp.CapSend},
 	}})
 }
 

@@ -108,6 +108,9 @@ func (c *child) read(pipe io.Reader) {
 		if f.Type == mwp.Log && greeted {
 			logs.write(&f)
 		}
+		if f.Type == mwp.Send {
+			c.takeJob(&f)
+		}
 		greeted = greeted || f.Type == mwp.Hello
 		select {
 		case c.credit <- struct{}{}:

@@ -217,7 +217,7 @@ func (in *incarnation) answer(e effAnswer) {
 		}
 	}
 	if e.err == nil {
-		e.call.giveResult()
+		e.err = e.call.succeeded()
 	}
 	e.call.reply <- e.err
 }

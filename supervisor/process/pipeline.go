@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/magne-actors/magne-actors/internal/mwp"
@@ -28,6 +29,8 @@ type call struct {
 	frame    mwp.Frame
 	reply    chan error // buffered, gets one
 	suspect  bool       // a worker has died under it before
+
+	unsendable atomic.Pointer[TaskError] // the first of its jobs that is wrong; set by the reader
 
 	// Of the machine; wire id, place and began are constant once it is shown.
 	place     int        // among the tasks of its worker that are shown

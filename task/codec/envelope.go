@@ -18,6 +18,7 @@ const (
 	fieldArgs
 	fieldKwargs
 	fieldHeaders
+	fieldThen
 )
 
 // key is how a format calls a field.
@@ -35,8 +36,11 @@ func decode(r *task.Raw, keys []key) (*task.Message, error) {
 	if err != nil {
 		return nil, fmt.Errorf("body: %w", err)
 	}
+	if isChain(r) {
+		keys = append(keys, key{NeedsThen, fieldThen})
+	}
 	m := new(task.Message)
-	var seen [fieldHeaders + 1]bool
+	var seen [fieldThen + 1]bool
 	for c := newCursor(body); ; {
 		quoted, value, ok := c.next()
 		if !ok {
@@ -112,6 +116,8 @@ func set(m *task.Message, f field, value []byte) error {
 		m.Kwargs = value
 	case fieldHeaders:
 		return setHeaders(m, value)
+	case fieldThen:
+		return setSteps(m, value)
 	}
 	return nil
 }
@@ -121,7 +127,7 @@ func typeOf(f field) byte {
 	switch f {
 	case fieldTask, fieldID:
 		return '"'
-	case fieldArgs:
+	case fieldArgs, fieldThen:
 		return '['
 	default:
 		return '{'

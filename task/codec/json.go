@@ -21,7 +21,10 @@ func (JSON) Name() string { return "json" }
 // application/octet-stream).
 func (JSON) Decode(r *task.Raw) (*task.Message, error) {
 	var m *task.Message
-	err := checkContentType(r.ContentType)
+	var err error
+	if r.ContentType != ContentTypeNeeds || r.Headers[HeaderNeeds] != NeedsThen {
+		err = checkContentType(r.ContentType)
+	}
 	if err == nil {
 		m, err = decode(r, []key{
 			{"task", fieldTask},
@@ -58,7 +61,13 @@ func (JSON) Encode(m *task.Message) (*task.Raw, error) {
 		b = appendRaw(b, `,"headers":`, object)
 	}
 	b = append(b, '}')
-	return &task.Raw{MessageID: m.ID, Type: m.Name, ContentType: "application/json", Body: b}, nil
+	r := &task.Raw{MessageID: m.ID, Type: m.Name, ContentType: "application/json", Body: b}
+	if len(m.Then) > 0 {
+		if err := addSteps(r, m.Then); err != nil {
+			return nil, fmt.Errorf("json: encode: %w", err)
+		}
+	}
+	return r, nil
 }
 
 func appendRaw(b []byte, key string, value json.RawMessage) []byte {

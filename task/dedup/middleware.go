@@ -3,6 +3,7 @@ package dedup
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"runtime/debug"
 	"time"
@@ -60,6 +61,9 @@ func New(s Store, o Options) task.Middleware {
 			case err != nil:
 				return fmt.Errorf("dedup: begin %q: %w", key, err)
 			case state == Done:
+				if r, ok := ctx.Value(task.ResultKey{}).(task.Returner); ok {
+					r.Return(nil, errNoResult) // else a caller or the next step would take null for it
+				}
 				return nil
 			case state == Running:
 				return task.Retry(fmt.Errorf("dedup: %q is being run elsewhere", key), o.Wait)
@@ -80,6 +84,14 @@ type holding struct {
 
 type holdingKey struct{}
 
+var errNoResult = errors.New("the task was done before, and dedup keeps no results")
+
+// Send refuses task.Send: the key is marked before such jobs are published, so that a process
+// that dies in between would lose them.
+func (*holding) Send(task.Job) (string, error) {
+	return "", errors.New("dedup marks a task done before its jobs would leave: send them with a publisher, and with ids made of that of the task")
+}
+
 // TokenOf is the token under which a handler runs, and its key; false without the
 // middleware.
 func TokenOf(ctx context.Context) (key string, t Token, ok bool) {
@@ -91,7 +103,7 @@ func TokenOf(ctx context.Context) (key string, t Token, ok bool) {
 }
 
 func (h *holding) run(ctx context.Context, m *task.Message, next task.Handler) (err error) {
-	held, lose := context.WithCancelCause(context.WithValue(ctx, holdingKey{}, h))
+	held, lose := context.WithCancelCause(context.WithValue(context.WithValue(ctx, holdingKey{}, h), task.SendKey{}, h))
 	ended := make(chan struct{})
 	// Goroutines: the renewal of a lease; ends with the handler, which waits for it, and
 	// recovers.

@@ -61,6 +61,7 @@ pools:
     period: 30s
     on_panic: crash
     dedup: "off"
+    send_to: [mail, "billing.*"]
     on_exhausted: escalate
     restart: temporary
     shutdown: brutal_kill

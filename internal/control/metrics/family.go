@@ -130,6 +130,8 @@ func (f *families) ofPools() {
 	f.pool(counter, "deliveries_duplicate_total", "Messages that were published twice and run once.", func(s *stats) float64 { return float64(s.Duplicates) })
 	f.pool(counter, "answers_total", "Answers that callers of tasks have got.", func(s *stats) float64 { return float64(s.Answered) })
 	f.pool(counter, "answers_dropped_total", "Answers that were dropped, mostly since nobody waited any more.", func(s *stats) float64 { return float64(s.Unanswered) })
+	f.pool(counter, "jobs_sent_total", "Jobs that tasks have sent, and next steps of chains.", func(s *stats) float64 { return float64(s.Sent) })
+	f.pool(counter, "jobs_undelivered_total", "Such jobs that had no way to their queue and became dead letters.", func(s *stats) float64 { return float64(s.Undelivered) })
 	f.pool(counter, "results_after_loss_total", "Tasks that ended after their delivery was lost.", func(s *stats) float64 { return float64(s.ResultAfterLoss) })
 	f.pool(gauge, "tasks_orphaned", "Tasks that run although their delivery is lost.", func(s *stats) float64 { return float64(s.Orphans) })
 	f.pool(gauge, "suspects_waiting", "Suspects that wait; also in magne_tasks_queued.", func(s *stats) float64 { return float64(s.Suspects) })

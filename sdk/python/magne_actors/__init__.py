@@ -14,10 +14,11 @@ as they are; `magne-actors celery` and `magne-actors dramatiq` start them.
 
 from magne_worker import Cancelled, Discard, Retry, Worker, __version__, current
 
+from ._chain import RESULT, Chain, Step, job
 from ._job import JobFailed, SendError, Unknown, Unroutable, Unsent
 from ._jobs import FakeJobs, Jobs, Sent
 
 __all__ = [
-    "Cancelled", "Discard", "FakeJobs", "JobFailed", "Jobs", "Retry", "SendError", "Sent", "Unknown",
-    "Unroutable", "Unsent", "Worker", "__version__", "current",
+    "RESULT", "Cancelled", "Chain", "Discard", "FakeJobs", "JobFailed", "Jobs", "Retry", "SendError", "Sent",
+    "Step", "Unknown", "Unroutable", "Unsent", "Worker", "__version__", "current", "job",
 ]  # fmt: skip

@@ -354,13 +354,14 @@ class Pool:
 
 def _properties(job: Job) -> Any:
     now = datetime.datetime.now(datetime.timezone.utc)
-    headers = {}
+    headers = {"x-magne-needs": "then"} if job.chain else {}
     if job.options.expires is not None:
         headers["x-magne-expires"] = _time(now, job.options.expires)
     if job.options.delay:
         headers.update({"x-magne-eta": _time(now, job.options.delay), "x-magne-queue": job.options.queue})
     return pika.BasicProperties(
-        content_type="application/json", delivery_mode=2, message_id=job.id, type=job.task,
+        content_type="application/vnd.magne.job" if job.chain else "application/json",
+        delivery_mode=2, message_id=job.id, type=job.task,
         timestamp=int(now.timestamp()), priority=job.options.priority, headers=headers,
     )  # fmt: skip
 

@@ -3,19 +3,13 @@
 from __future__ import annotations
 
 import dataclasses
-import datetime
 import json
-import math
-import re
 import uuid
-from typing import Any, Dict, Optional, Sequence, Union
+from typing import Any, Dict, Optional, Sequence
 
-Seconds = Union[float, datetime.timedelta]
+from magne_worker import Seconds, _check_name, _encode_job, _json, _seconds, _short
 
-_encode = json.JSONEncoder(separators=(",", ":"), allow_nan=False, ensure_ascii=False).encode
-_name = re.compile(r"[A-Za-z_<][A-Za-z0-9_.:/<>-]{0,254}")
 _LARGEST = 16 << 20  # bytes
-_LONGEST = 366 * 24 * 3600  # seconds: what a job may wait
 
 
 class SendError(Exception):
@@ -42,7 +36,7 @@ class JobFailed(Exception):
     """A job that was called has no result.
 
     state: failed or cancelled, it is a dead letter then, for a reason; expired; or done, where
-    the result could not be sent. kind: that of the error.
+    the result could not be sent. kind: that of the error. id: of a chain, that of the step.
     """
 
     def __init__(self, id: str, state: str, kind: str = "", message: str = "", reason: str = "") -> None:
@@ -63,6 +57,12 @@ class Options:
     priority: Optional[int] = None
     expires: Optional[float] = None
     wait: float = 10.0
+
+    def changed(self, queue: Optional[str], id: Optional[str], priority: Optional[int], **times: Optional[Seconds]) -> Options:
+        """The same, but for those that are not None."""
+        given: Dict[str, Any] = {"queue": queue, "id": id, "priority": priority}
+        given.update({name: _seconds(name, value) for name, value in times.items() if value is not None})
+        return dataclasses.replace(self, **{name: value for name, value in given.items() if value is not None})
 
     def check(self, priorities: int) -> None:
         """ValueError: it cannot be sent so, whatever the job is."""
@@ -91,20 +91,21 @@ class Job:
     id: str
     body: bytes
     options: Options
+    chain: bool = False
 
 
-def job(task: str, args: Sequence[Any], kwargs: Dict[str, Any], options: Options) -> Job:
+def encode(task: str, args: Sequence[Any], kwargs: Dict[str, Any], options: Options, then: Sequence[Dict[str, Any]] = ()) -> Job:
     """TypeError: an argument is no JSON. ValueError: nobody could run it."""
-    if not isinstance(task, str) or not _name.fullmatch(task):
-        raise ValueError(f"task {task!r}: want a name of letters, digits and _.:/-<>")
-    positional = ",".join([_json(str(i), value) for i, value in enumerate(args, 1)])
-    named = ",".join([f"{_encode(name)}:{_json(name, value)}" for name, value in kwargs.items()])
+    _check_name(task)
+    positional = ",".join([_json(i, value) for i, value in enumerate(args, 1)])
+    named = ",".join([f"{_encode_job(name)}:{_json(name, value)}" for name, value in kwargs.items()])
     id = options.id or str(uuid.uuid4())
-    text = f'{{"task":"{task}","id":{_encode(id)},"args":[{positional}],"kwargs":{{{named}}}}}'
+    steps = f',"then":{_encode_job(then)}' if then else ""
+    text = f'{{"task":"{task}","id":{_encode_job(id)},"args":[{positional}],"kwargs":{{{named}}}{steps}}}'
     body = text.encode()
     if len(body) > _LARGEST:
         raise ValueError(f"a job of {len(body)} bytes, where workers take {_LARGEST} at most: send the name of a file")
-    return Job(task, id, body, options)
+    return Job(task, id, body, options, bool(then))
 
 
 def result(id: str, answer: bytes) -> Any:
@@ -112,27 +113,5 @@ def result(id: str, answer: bytes) -> Any:
     data = json.loads(answer)
     error = data.get("error") or {}
     if error or data["state"] != "done":
-        raise JobFailed(id, data["state"], error.get("kind", ""), error.get("message", ""), error.get("reason", ""))
+        raise JobFailed(data.get("id") or id, data["state"], error.get("kind", ""), error.get("message", ""), error.get("reason", ""))
     return data.get("result")
-
-
-def _json(name: str, value: Any) -> str:
-    try:
-        text = _encode(value)
-        text.encode()  # half of a surrogate pair is no text
-        return text
-    except (TypeError, ValueError, RecursionError) as e:
-        raise TypeError(f"argument {name} is no JSON: {e}") from None
-
-
-def seconds(name: str, value: Seconds) -> float:
-    """A time that somebody gives, which must be one that a job can wait."""
-    number = value.total_seconds() if isinstance(value, datetime.timedelta) else value
-    if not isinstance(number, (int, float)) or not math.isfinite(number) or not 0 <= number <= _LONGEST:
-        raise ValueError(f"{name} {value!r}: want 0 to {_LONGEST} seconds, which are 366 days")
-    return float(number)
-
-
-def _short(name: str, value: Any) -> None:
-    if not isinstance(value, str) or len(value.encode()) > 255:
-        raise ValueError(f"{name} {value!r}: want a text of at most 255 bytes")

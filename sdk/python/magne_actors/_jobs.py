@@ -4,16 +4,22 @@ from __future__ import annotations
 
 import copy
 import dataclasses
+import datetime
 import json
+import time
 import urllib.parse
-from typing import TYPE_CHECKING, Any, Dict, List, Optional, TypeVar
+from typing import TYPE_CHECKING, Any, Callable, Dict, List, Optional, TypeVar
 
-from ._job import Job, Options, Seconds, job, result, seconds
+from magne_worker import Context, Seconds, _current
+
+from ._chain import Chain, Step
+from ._job import Job, Options, encode, result
 
 if TYPE_CHECKING:
     from ._amqp import Pool
 
 J = TypeVar("J", bound="Jobs")
+T = TypeVar("T")
 
 
 class Jobs:
@@ -64,11 +70,8 @@ class Jobs:
         recognized. expires: do not begin it later than in that time. wait: how long `call`
         waits for the result, 10 s by default.
         """
-        given: Dict[str, Any] = {"queue": queue, "id": id, "priority": priority}
-        times = {"delay": delay, "expires": expires, "wait": wait}
-        given.update({name: seconds(name, value) for name, value in times.items() if value is not None})
         other = copy.copy(self)
-        other._options = dataclasses.replace(self._options, **{k: v for k, v in given.items() if v is not None})
+        other._options = self._options.changed(queue, id, priority, delay=delay, expires=expires, wait=wait)
         return other
 
     def send(self, task: str, /, *args: Any, **kwargs: Any) -> str:
@@ -87,7 +90,9 @@ class Jobs:
         JobFailed: it has none. TimeoutError: it has not ended in time, and may go on. What
         `send` raises: see there. Do not call from a task of the same pool.
         """
-        made = self._job(task, args, kwargs)
+        return self._call(self._job(task, args, kwargs))
+
+    def _call(self, made: Job) -> Any:
         if made.options.delay or not made.options.wait:
             raise ValueError("a call that is delayed, or does not wait: use send")
         answer = self._deliver(made, made.options.wait)
@@ -100,11 +105,22 @@ class Jobs:
 
         What `send` raises comes out of the commit, and the job is lost then.
         """
+        return self._on_commit(self._job(task, args, kwargs))
+
+    def _on_commit(self, made: Job) -> str:
         from django.db import transaction
 
-        made = self._job(task, args, kwargs)
         transaction.on_commit(lambda: self._deliver(made))
         return made.id
+
+    def chain(self, *steps: Step) -> Chain:
+        """Jobs of which each is sent when the one before has succeeded.
+
+            jobs.chain(job("fetch", url), job("resize", RESULT, width=640)).call()
+
+        The queue of this Jobs is that of all steps that name none; its other options are for the first.
+        """
+        return Chain(self, steps)
 
     def close(self) -> None:
         """Close the connections. The next job opens another one."""
@@ -118,7 +134,7 @@ class Jobs:
 
     def _job(self, task: str, args: Any, kwargs: Dict[str, Any]) -> Job:
         self._options.check(self._priorities)
-        return job(task, args, kwargs, self._options)
+        return encode(task, args, kwargs, self._options)
 
     def _deliver(self, made: Job, wait: float = 0.0) -> Optional[bytes]:
         if not self._pool:
@@ -142,6 +158,7 @@ class Sent:
     delay: float = 0.0
     priority: Optional[int] = None
     expires: Optional[float] = None
+    then: List[Dict[str, Any]] = dataclasses.field(default_factory=list)  # the later steps of a chain
 
 
 class FakeJobs(Jobs):
@@ -152,8 +169,35 @@ class FakeJobs(Jobs):
         self.sent: List[Sent] = []  # shared with what options() returns
         self.results: Dict[str, Any] = {}
 
+    def run(self, function: Callable[..., T], /, *args: Any, **kwargs: Any) -> T:
+        """Call a function as a task: what it sends by current() is in `sent` if it succeeds.
+
+        For an async one: run(asyncio.run, function(...)).
+        """
+        task = _FakeTask(self._options.queue)
+        before = _current.set(task)
+        try:
+            value = function(*args, **kwargs)
+        finally:
+            _current.reset(before)
+        self.sent += task.sent
+        return value
+
     def _deliver(self, made: Job, wait: float = 0.0) -> Optional[bytes]:
         body = json.loads(made.body)
-        o = made.options
-        self.sent.append(Sent(o.queue, made.task, body["args"], body["kwargs"], made.id, o.delay, o.priority, o.expires))
-        return json.dumps({"state": "done", "result": self.results.get(made.task)}).encode()
+        o, then = made.options, body.get("then", [])
+        self.sent.append(Sent(o.queue, made.task, body["args"], body["kwargs"], made.id, o.delay, o.priority, o.expires, then))
+        return json.dumps({"state": "done", "result": self.results.get(then[-1]["task"] if then else made.task)}).encode()
+
+
+class _FakeTask(Context):
+    def __init__(self, queue: str) -> None:
+        super().__init__()
+        self.queue = queue
+        self.sent: List[Sent] = []
+
+    def _hand_over(self, job: bytes) -> None:
+        fields: Dict[str, Any] = {"queue": self.queue, **json.loads(job)}
+        if "expires" in fields:
+            fields["expires"] = round(datetime.datetime.fromisoformat(fields["expires"]).timestamp() - time.time())
+        self.sent.append(Sent(**fields))

@@ -89,7 +89,7 @@ func (w *worker) handshake() error {
 	}
 	w.hello = f
 	return w.write(&mwp.Frame{
-		Type: mwp.Welcome, Proto: mwp.Proto, Slot: "check/1", MaxHeader: 64 << 10, MaxBody: 16 << 20,
+		Type: mwp.Welcome, Proto: mwp.Proto, Slot: "check/1", MaxHeader: 64 << 10, MaxBody: 16 << 20, Caps: []string{mwp.CapSend},
 		Beat: time.Second, Concurrency: f.Concurrency,
 	})
 }

@@ -1,0 +1,244 @@
+package actors
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/internal/dlq"
+	"github.com/magne-actors/magne-actors/internal/job"
+	"github.com/magne-actors/magne-actors/task"
+)
+
+// choosy is a broker that answers publications to some queues with an error.
+type choosy struct {
+	broker.Dialer
+	errs sync.Map // by routing key
+}
+
+type choosySession struct {
+	broker.Session
+	*choosy
+}
+
+func (p *choosy) install(o *Options) { p.Dialer, o.Dialer = o.Dialer, p }
+
+func (p *choosy) Dial(ctx context.Context) (broker.Session, error) {
+	s, err := p.Dialer.Dial(ctx)
+	return choosySession{s, p}, err
+}
+
+func (s choosySession) Publish(ctx context.Context, p *broker.Publication, done func(error)) error {
+	if err, ok := s.errs.Load(p.RoutingKey); ok {
+		done(err.(error))
+		return nil
+	}
+	return s.Session.Publish(ctx, p, done)
+}
+
+// fanning is a pool whose task "fan" sends a job to each queue among its arguments, and ends as then says.
+func fanning(then func(context.Context) error) Pool {
+	mux := task.NewMux()
+	mux.Handle("fan", task.FuncResult(func(ctx context.Context, queues []string) (ids []string, _ error) {
+		for _, q := range queues {
+			id, err := task.Send(ctx, task.Job{Queue: q, Name: "leaf"})
+			if err != nil {
+				return nil, task.Discard(err)
+			}
+			ids = append(ids, id)
+		}
+		return ids, then(ctx)
+	}))
+	return Pool{Mux: mux, SendTo: []string{"to.*"}}
+}
+
+func succeed(context.Context) error { return nil }
+
+// holds compares the ids of what waits in a queue.
+func (r *rig) holds(queue string, want ...string) {
+	r.t.Helper()
+	var got []string
+	for _, p := range r.broker.Ready(queue) {
+		got = append(got, p.MessageID)
+	}
+	if diff := cmp.Diff(want, got); diff != "" {
+		r.t.Fatalf("in %s (-want +got):\n%s", queue, diff)
+	}
+}
+
+func TestSentJobsLeaveAfterSuccessOnly(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ended := make(chan context.Context, 2)
+		r := start(t, fanning(func(ctx context.Context) error {
+			if ended <- ctx; task.Current(ctx).Attempt == 1 {
+				return errors.New("not yet")
+			}
+			return nil
+		}))
+		r.call("p", `{"task":"fan","args":["to.a","to.a"],"headers":{"traceparent":"00-1","own":"x"}}`)
+		synctest.Wait()
+		r.holds("to.a")
+		r.until("it is answered", func() bool { return r.broker.Len("replies") == 1 })
+		r.holds("to.a", "p/1", "p/2")
+		if diff := cmp.Diff(map[string]any{job.HeaderParent: "p", "traceparent": "00-1"}, r.broker.Ready("to.a")[0].Headers); diff != "" {
+			t.Error(diff)
+		}
+		for range 2 {
+			if _, err := task.Send(<-ended, task.Job{Name: "late"}); !errors.Is(err, task.ErrNotRunning) {
+				t.Errorf("after the end of the task: got %v, want ErrNotRunning", err)
+			}
+		}
+		r.expect(r.finish())
+	})
+}
+
+// Neither the task nor the jobs that have arrived are repeated, whatever happens meanwhile.
+func TestSentJobsComeBeforeAnswerAndAck(t *testing.T) {
+	for _, what := range []string{"refused", "cut", "acked early"} {
+		t.Run(what, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				var runs atomic.Int32
+				var b choosy
+				b.errs.Store("to.full", broker.ErrRefused)
+				r := start(t, fanning(func(ctx context.Context) error {
+					if runs.Add(1); what == "acked early" {
+						task.Settle(ctx)
+					}
+					return nil
+				}), b.install)
+				r.call("p", `{"task":"fan","args":["to.a","to.full","to.a"]}`)
+				if wait(time.Minute); what != "refused" {
+					r.broker.CutSessions()
+				}
+				wait(time.Minute)
+				r.holds("replies")
+				if r.broker.Acked() > 0 && what != "acked early" {
+					t.Error("acked before its jobs have left")
+				}
+				b.errs.Clear()
+				wait(time.Minute)
+				r.holds("to.a", "p/1", "p/3")
+				r.holds("to.full", "p/2")
+				got := fmt.Sprint(runs.Load(), r.broker.Acked(), r.system.Stats()[0].Sent, " ", r.answers()["c-p"])
+				if want := `1 1 3 {"id":"p","state":"done","result":["p/1","p/2","p/3"]}`; got != want {
+					t.Errorf("runs, acks, jobs and answer: got %s, want %s", got, want)
+				}
+				r.expect(r.finish())
+			})
+		})
+	}
+}
+
+func TestSentJobsThatStayAtAStopLeaveTheMessage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := start(t, fanning(succeed))
+		r.broker.Refuse(broker.ErrRefused)
+		r.call("p", `{"task":"fan","args":["to.a"]}`)
+		synctest.Wait()
+		_ = r.finish() // it may tell that the time was over
+		r.holds("work", "p")
+	})
+}
+
+func TestSentJobsWithoutAWayAreDeadLetters(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var b choosy
+		b.errs.Store("to.gone", broker.ErrUnroutable)
+		b.errs.Store("to.small", broker.ErrTooLarge)
+		r := start(t, fanning(succeed), b.install)
+		r.call("p", `{"task":"fan","args":["foreign","to.gone","to.a"]}`)
+		r.call("large", `{"task":"fan","args":["to.small"]}`)
+		r.call("many", `{"task":"fan","args":[`+strings.Repeat(`"to.a",`, maxSent)+`"to.a"]}`)
+		r.until("all are acked", func() bool { return r.broker.Acked() == 3 })
+		r.holds("to.a", "p/3")
+		got := map[string]string{}
+		for _, p := range r.broker.Ready("dead") {
+			l := dlq.Read(&broker.Delivery{Properties: p.Properties, Body: p.Body})
+			got[l.ID] += l.Reason + " " + dlq.Destination(&l, "work")
+		}
+		want := map[string]string{"p/1": "undelivered foreign", "p/2": "undelivered to.gone", "large": "discarded work", "many": "discarded work"}
+		if diff := cmp.Diff(want, got); diff != "" {
+			t.Errorf("reasons, and where a replay goes (-want +got):\n%s", diff)
+		}
+		r.expect(r.finish())
+	})
+}
+
+func TestSentJobsOfManyGoroutinesHaveAnIDEach(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := start(t, fanning(func(ctx context.Context) error {
+			var all sync.WaitGroup
+			for range 50 {
+				all.Go(func() { _, _ = task.Send(ctx, task.Job{Queue: "to.a", Name: "leaf"}) })
+			}
+			all.Wait()
+			return nil
+		}))
+		r.call("p", `{"task":"fan"}`)
+		synctest.Wait()
+		var want []string
+		for i := range 50 {
+			want = append(want, fmt.Sprint("p/", i+1))
+		}
+		r.holds("to.a", want...)
+		r.expect(r.finish())
+	})
+}
+
+func TestChains(t *testing.T) {
+	mux := handlers(map[string]task.HandlerFunc{
+		"echo": func(ctx context.Context, m *task.Message) error {
+			task.Return(ctx, []any{m.Args, m.Kwargs})
+			return nil
+		},
+		"odd":   func(ctx context.Context, _ *task.Message) error { task.Return(ctx, func() {}); return nil },
+		"fails": func(context.Context, *task.Message) error { return errors.New("no") },
+	})
+	for _, tt := range []struct{ name, needs, then, answer, dead string }{
+		{"by position", "then", `{"task":"echo","args":[0,null],"into":"1"}`, `"id":"p.2","state":"done","result":[[0,[[1],null]],null]`, ""},
+		{"by name", "then", `{"task":"echo","kwargs":null,"into":"x"}`, `"result":[null,{"x":[[1],null]}]`, ""},
+		{"spread", "then", `{"task":"echo","into":"*","delay":600}`, `"result":[[[1],null],null]`, ""},
+		{"nowhere", "then", `{"task":"odd"},{"task":"echo"}`, `"id":"p.3","state":"done","result":[null,null]`, ""},
+		{"a key of the publisher", "", `7`, `"id":"p","state":"done"`, ""},
+		{"late", "then", `{"task":"echo","expires":"1999-01-01T00:00:00Z"},{"task":"echo"}`, `"id":"p.2","state":"expired"`, ""},
+		{"fails", "then", `{"task":"fails"},{"task":"echo"}`, `"id":"p.2","state":"failed"`, `"then":[{"queue":"work","task":"echo","id":"p.3"}]`},
+		{"no result", "then", `{"task":"odd"},{"task":"echo","into":"x"}`, "it takes the result, and there is none", `"task":"odd"`},
+		{"no object", "then", `{"task":"echo","into":"**"}`, "not an object", `"args":[1]`},
+		{"no way", "then", `{"task":"echo","queue":"foreign","into":"x"}`, "send_to", `"kwargs":{"x":[[1],null]}`},
+		{"no such position", "then", `{"task":"echo"},{"task":"echo","into":"0"}`, "step 3: the result is to take", `"args":[1]`},
+		{"no such priority", "then", `{"task":"echo","priority":3}`, "priority 3: the queue", `"args":[1]`},
+		{"no name", "then", `{"task":"a b"}`, "step 2: want a task name", `"args":[1]`},
+		{"in the past", "then", `{"task":"echo","delay":-1}`, "step 2: a delay of -1s", `"args":[1]`},
+		{"too long", "then", strings.Repeat(`{"task":"echo"},`, 63) + `{"task":"echo"}`, "a chain of 65 steps", `"args":[1]`},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				r := start(t, Pool{Mux: mux})
+				p := broker.Publication{Body: []byte(`{"task":"echo","args":[1],"then":[` + tt.then + `]}`)}
+				p.MessageID, p.ReplyTo, p.ContentType, p.Headers = "p", "replies", job.ContentType, map[string]any{job.HeaderNeeds: tt.needs}
+				r.broker.Put("work", p)
+				wait(20 * time.Minute)
+				if got := r.answers(); len(got) != 1 || !strings.Contains(got["p"], tt.answer) {
+					t.Errorf("got the answers %s, want one with %s", got, tt.answer)
+				}
+				var dead []byte
+				for _, p := range r.broker.Ready("dead") {
+					dead = append(dead, p.Body...)
+				}
+				if !strings.Contains(string(dead), tt.dead) || tt.dead == "" && dead != nil {
+					t.Errorf("got the dead letters %s, want %q", dead, tt.dead)
+				}
+				r.expect(r.finish())
+			})
+		})
+	}
+}

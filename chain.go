@@ -1,0 +1,111 @@
+package magne
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/google/uuid"
+
+	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/broker/publisher"
+	"github.com/magne-actors/magne-actors/task"
+)
+
+// Chain is jobs with their arguments, each of which is sent when the one before has succeeded.
+// R is the result of the last one. [Job.With] and [Func.With] begin a chain, [Pipe] and [Then]
+// make a longer one:
+//
+//	words, err := magne.Pipe(fetch.With(page), count).Call(ctx, m)
+//
+// It travels as one message. If a step fails for good, its dead letter has the rest, and a replay
+// goes on there.
+type Chain[R any] struct{ steps []sending }
+
+// Step is a [Job] or [Func] that takes an A. R is the result of a Func, and any for a Job.
+type Step[A, R any] interface {
+	With(a A, opts ...Option) Chain[R]
+	Role
+}
+
+// Pipe is c, and then next with the result of c as its arguments.
+func Pipe[A, R any](c Chain[A], next Step[A, R], opts ...Option) Chain[R] {
+	s := newSending(next.role(), opts)
+	if s.into = task.IntoOf[A](); s.into != task.IntoArgs && s.into != task.IntoKwargs {
+		s.message.Args = json.RawMessage("[null]")
+	}
+	return Then(c, Chain[R]{[]sending{s}})
+}
+
+// Then is c, and then next, which has arguments of its own.
+func Then[A, R any](c Chain[A], next Chain[R]) Chain[R] {
+	return Chain[R]{slices.Concat(c.steps, next.steps)}
+}
+
+// Send sends the chain as [Job.Send] does a job. The id is that of its first step; the second
+// has that with ".2" behind it, and so on.
+func (c Chain[R]) Send(ctx context.Context, to Sender) (id string, err error) {
+	s, err := c.first()
+	if _, fromTask := to.(OnSuccess); fromTask && err == nil {
+		return task.Send(ctx, s.job())
+	}
+	s.message.ID = cmp.Or(s.message.ID, uuid.NewString())
+	if err == nil {
+		err = to.Send(ctx, s.queue, &s.message, s.options...)
+	}
+	return s.message.ID, s.unsent(err)
+}
+
+// Call sends the chain and waits for the result of its last step, as [Func.Call]. A
+// [*publisher.TaskError] has the id of the step that has failed.
+func (c Chain[R]) Call(ctx context.Context, to Caller) (result R, err error) {
+	s, err := c.first()
+	if err != nil {
+		return result, s.unsent(err)
+	}
+	s.message.ID = cmp.Or(s.message.ID, uuid.NewString())
+	raw, err := to.Call(ctx, s.queue, &s.message, s.options...)
+	if _, unsent := errors.AsType[*publisher.Error](err); unsent {
+		return result, s.unsent(err)
+	}
+	if err == nil && len(raw) > 0 {
+		err = json.Unmarshal(raw, &result)
+	}
+	if err != nil {
+		return result, fmt.Errorf("magne: call of job %q: %w", s.message.Name, err)
+	}
+	return result, nil
+}
+
+// first is the first step, with the others in its message.
+func (c Chain[R]) first() (s sending, err error) {
+	if len(c.steps) == 0 {
+		return s, errors.New("the chain is empty: With begins one")
+	}
+	s = c.steps[0]
+	for i, step := range c.steps[1:] {
+		if err = errors.Join(step.errs...); step.timed {
+			err = errors.New("it begins when the step before has ended: use In, not At")
+		}
+		if err != nil {
+			return s, fmt.Errorf("step %d, %q: %w", i+2, step.message.Name, err)
+		}
+		s.message.Then = append(s.message.Then, step.job())
+	}
+	return s, errors.Join(s.errs...)
+}
+
+func (s *sending) unsent(err error) error {
+	switch {
+	case err == nil:
+		return nil
+	case errors.Is(err, broker.ErrUnknown):
+		return fmt.Errorf("magne: job %q may have arrived; send it again with the id %s: %w", s.message.Name, s.message.ID, err)
+	case errors.Is(err, broker.ErrUnroutable):
+		err = fmt.Errorf("there is no queue %q; nothing that runs this job was ever started on this broker: %w", s.queue, err)
+	}
+	return fmt.Errorf("magne: job %q was not sent: %w", s.message.Name, err)
+}

@@ -1,0 +1,56 @@
+// The application of the shop: it sends, calls and chains the tasks of tasks.go.
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log"
+
+	magne "github.com/magne-actors/magne-actors"
+	"github.com/magne-actors/magne-actors/broker/publisher"
+)
+
+func order(o Order) magne.Chain[string] {
+	paid := magne.Pipe(price.With(o), charge) // compiles, since charge takes what price returns
+	return magne.Then(paid, ship.With(o.Customer))
+}
+
+func shop(ctx context.Context, m *magne.Runtime) error {
+	id, err := mail.Send(ctx, m, Mail{"ada", "welcome"}, magne.ID("welcome-ada"))
+	if err != nil {
+		return err
+	}
+	fmt.Println("sent:", id)
+
+	tea := Order{"ada", []string{"tea", "cup"}}
+	bill, err := price.Call(ctx, m, tea)
+	if err != nil {
+		return err
+	}
+	fmt.Println("called:", bill.Cents)
+
+	parcel, err := order(tea).Call(ctx, m)
+	if err != nil {
+		return err
+	}
+	fmt.Println("chained:", parcel)
+
+	_, err = order(Order{"ada", []string{"cake"}}).Call(ctx, m)
+	if failed, ok := errors.AsType[*publisher.TaskError](err); ok {
+		fmt.Println("failed:", failed.Message)
+		return nil
+	}
+	return err
+}
+
+func main() {
+	ctx := context.Background()
+	m, err := magne.Start(ctx, magne.Options{}, price.Do(doPrice), charge.Do(doCharge), ship.Do(doShip), mail.Do(doMail))
+	if err == nil {
+		err = errors.Join(shop(ctx, m), m.Stop(ctx))
+	}
+	if err != nil {
+		log.Fatal(err)
+	}
+}

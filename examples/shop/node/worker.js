@@ -1,0 +1,23 @@
+'use strict'
+// The tasks of the shop.
+const { Discard, Worker, current } = require('../../../sdk/node') // 'magne-actors' where that is installed
+
+const worker = new Worker()
+const CENTS = new Map([['tea', 450], ['cup', 700]])
+
+worker.task('price', (items) => {
+  let sum = 0
+  for (const item of items) {
+    const cents = CENTS.get(item)
+    if (!cents) throw new Discard(`we have no ${item}`)
+    sum += cents
+  }
+  return sum
+})
+worker.task('charge', (customer, cents) => {
+  current().send('mail', customer, `you have paid ${cents}`) // leaves only if this task succeeds
+})
+worker.task('ship', (customer) => `a parcel for ${customer}`)
+worker.task('mail', (to, text) => console.log(`mail to ${to}: ${text}`))
+
+worker.run()

@@ -1,0 +1,8 @@
+version: 1
+pools:
+  shop:
+    mode: process
+    workers: 1
+    process:
+      command: [python3, worker.py]
+      env: {PYTHONPATH: ../../../sdk/python} # not needed where the package is installed

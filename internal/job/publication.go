@@ -1,0 +1,81 @@
+package job
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"time"
+
+	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/internal/ladder"
+	"github.com/magne-actors/magne-actors/task"
+)
+
+// Message is j as a codec takes it.
+func Message(j *task.Job) *task.Message {
+	return &task.Message{
+		ID: j.ID, Name: j.Name, Args: j.Args, Kwargs: j.Kwargs, Headers: j.Headers, Expires: j.Expires, Priority: j.Priority, Then: j.Then,
+	}
+}
+
+// Publication brings m to a queue by the default exchange, in the format of c. It is persistent.
+func Publication(c task.Codec, queue string, m *task.Message, now time.Time) (*broker.Publication, error) {
+	raw, err := c.Encode(m)
+	if err != nil {
+		return nil, err
+	}
+	if len(m.Then) > 0 && raw.ContentType != ContentType {
+		return nil, fmt.Errorf("the codec %s has no chains: they take json", c.Name())
+	}
+	for i := range m.Then {
+		if step := &m.Then[i]; step.Delay > 0 {
+			if err := canWait(cmp.Or(step.Queue, queue), now.Add(step.Delay), now); err != nil {
+				return nil, fmt.Errorf("step %d: %w", i+2, err)
+			}
+		}
+	}
+	p := &broker.Publication{RoutingKey: queue, Body: raw.Body}
+	p.ContentType, p.Headers, p.Type, p.MessageID = raw.ContentType, maps.Clone(raw.Headers), raw.Type, cmp.Or(raw.MessageID, m.ID)
+	p.Persistent, p.Priority, p.Timestamp = true, m.Priority, now.Truncate(time.Second)
+	if !m.Expires.IsZero() {
+		setHeader(p, HeaderExpires, m.Expires.UTC().Format(time.RFC3339Nano))
+	}
+	return p, nil
+}
+
+// Postpone makes p one that arrives in a queue when it is due, if it can.
+func Postpone(p *broker.Publication, queue string, due, now time.Time) error {
+	err := canWait(queue, due, now)
+	if err == nil {
+		ladder.Postpone(p, queue, due, now)
+	}
+	return err
+}
+
+func canWait(queue string, due, now time.Time) error {
+	if due.Sub(now) > ladder.MaxDelay {
+		return fmt.Errorf("due %s, which is more than a year from now", due.UTC().Format(time.RFC3339))
+	}
+	return ladder.Routable(queue)
+}
+
+// Inherit notes in p which task has sent it, and has it go on with the trace of that.
+func Inherit(p *broker.Publication, parent *task.Message) {
+	const longest = 512 // of a tracestate that has to be passed on
+	setHeader(p, HeaderParent, parent.ID)
+	for _, name := range []string{"traceparent", "tracestate"} {
+		if value := parent.Headers[name]; len(value) <= longest {
+			setHeader(p, name, value)
+		}
+	}
+}
+
+func setHeader(p *broker.Publication, name, value string) {
+	if value == "" {
+		return
+	}
+	if p.Headers == nil {
+		p.Headers = map[string]any{}
+	}
+	p.Headers[name] = value
+}

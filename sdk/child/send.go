@@ -1,0 +1,25 @@
+package child
+
+import (
+	"cmp"
+	"errors"
+
+	"github.com/magne-actors/magne-actors/internal/mwp"
+	"github.com/magne-actors/magne-actors/task"
+)
+
+// Send is for task.Send. It blocks while the pipe to the supervisor is full.
+func (c *current) Send(j task.Job) (string, error) {
+	if !c.link.takesJobs.Load() {
+		return "", errors.New("this release of magne-actors takes no jobs from tasks: upgrade it")
+	}
+	if c.ended.Load() {
+		return "", task.ErrNotRunning
+	}
+	j.ID = cmp.Or(j.ID, task.SentID(c.message.ID, int(c.sent.Add(1))))
+	body, err := j.MarshalJSON()
+	if err != nil {
+		return "", err
+	}
+	return j.ID, c.link.send(&mwp.Frame{Type: mwp.Send, ID: c.id, Body: body})
+}

@@ -1,0 +1,67 @@
+package codec
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/magne-actors/magne-actors/task"
+)
+
+// A release that knows no chains would run the first step and drop the others. So a chain says
+// what it needs, under a content type that such a release refuses.
+const (
+	// HeaderNeeds has the words, with spaces between them, for what whoever runs a message must know.
+	HeaderNeeds = "x-magne-needs"
+	// ContentTypeNeeds is that of a body in the format JSON whose message has that header.
+	ContentTypeNeeds = "application/vnd.magne.job"
+	// NeedsThen is the word for chains, and the key of their later steps. Without the word the key
+	// is ignored, since a publisher may have used it for something else.
+	NeedsThen = "then"
+)
+
+func isChain(r *task.Raw) bool {
+	needs, ok := r.Headers[HeaderNeeds].(string)
+	return ok && slices.Contains(strings.Fields(needs), NeedsThen)
+}
+
+// setSteps checks all steps, so that a chain that cannot end does not begin.
+func setSteps(m *task.Message, array []byte) error {
+	err := json.Unmarshal(array, &m.Then)
+	if err == nil {
+		err = checkSteps(m.Then)
+	}
+	if err != nil {
+		return fmt.Errorf(": %w", err)
+	}
+	return nil
+}
+
+func checkSteps(steps []task.Job) error {
+	for i := range steps {
+		s := &steps[i]
+		if err := checkMessage(&task.Message{Name: s.Name, ID: s.ID, Args: s.Args, Kwargs: s.Kwargs, Headers: s.Headers}); err != nil {
+			return fmt.Errorf("step %d: %w", i+2, err)
+		}
+	}
+	return task.CheckSteps(steps)
+}
+
+// addSteps makes a chain of a message that has been encoded.
+func addSteps(r *task.Raw, steps []task.Job) error {
+	if err := checkSteps(steps); err != nil {
+		return err
+	}
+	r.Body = append(r.Body[:len(r.Body)-1], `,"then":`...)
+	for i := range steps {
+		step, err := steps[i].MarshalJSON()
+		if err != nil {
+			return fmt.Errorf("step %d: %w", i+2, err)
+		}
+		r.Body = append(append(r.Body, "[,"[min(i, 1)]), step...)
+	}
+	r.Body = append(r.Body, "]}"...)
+	r.ContentType, r.Headers = ContentTypeNeeds, map[string]any{HeaderNeeds: NeedsThen}
+	return check(r.Body, '{', MaxDepth)
+}
