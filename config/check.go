@@ -135,6 +135,7 @@ func (c *checker) pool(p *Pool) {
 	c.slots(p, at)
 	c.watermarks(p, at+".watermarks")
 	c.retry(p, at+".retry")
+	c.patterns(at+".send_to", p.SendTo, "queues: write a name")
 	c.queue(p.Queue, at+".queue")
 	c.priorities(p, at+".priorities")
 	c.fair(p, at+".fair.by")

@@ -60,11 +60,14 @@ func (c *checker) retry(p *Pool, at string) {
 
 func (c *checker) policy(at string, r *Retry) {
 	c.backoff(at, r.Backoff)
-	for key, patterns := range map[string][]string{".retry_on": r.RetryOn, ".discard_on": r.DiscardOn} {
-		i := slices.IndexFunc(patterns, func(p string) bool { _, err := glob.Match(p, ""); return err != nil || p == "" })
-		if i >= 0 && c.read.given(at+key) {
-			c.read.complain(at+key, "%q is not a pattern for kinds of errors: write a kind, with * for any characters and ? for one", patterns[i])
-		}
+	c.patterns(at+".retry_on", r.RetryOn, "kinds of errors: write a kind")
+	c.patterns(at+".discard_on", r.DiscardOn, "kinds of errors: write a kind")
+}
+
+func (c *checker) patterns(at string, patterns []string, what string) {
+	i := slices.IndexFunc(patterns, func(p string) bool { _, err := glob.Match(p, ""); return err != nil || p == "" })
+	if i >= 0 && c.read.given(at) {
+		c.read.complain(at, "%q is not a pattern for %s, with * for any characters and ? for one", patterns[i], what)
 	}
 }
 
