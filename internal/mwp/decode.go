@@ -184,6 +184,7 @@ func (d *decoder) supervisor(f *Frame) bool {
 		f.ID, f.Name = d.id(), d.str(keyName)
 		f.Attempt = d.count(keyAttempt, 0, 0)
 		f.Deadline = d.millis(keyDeadline)
+		f.Mark = d.str(keyMark)
 		f.ContentType, f.Header = d.str(keyCT), d.texts(keyHdr)
 	case Cancel:
 		f.ID, f.Reason = d.id(), d.str(keyReason)

@@ -150,6 +150,7 @@ func (e *encoder) supervisor(f *Frame) bool {
 		e.str(keyName, f.Name)
 		e.count(keyAttempt, f.Attempt)
 		e.millis(keyDeadline, f.Deadline)
+		e.str(keyMark, f.Mark)
 		e.str(keyCT, f.ContentType)
 		e.texts(keyHdr, f.Header)
 	case Cancel:

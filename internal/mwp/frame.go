@@ -43,6 +43,10 @@ const (
 // that knows the format of its publishers: a line of JSON, and then the message's own body.
 const ContentTypeRaw = "application/vnd.magne.raw"
 
+// MarkPrefix is what a worker prints to stdout and stderr around a task that has a Mark: before
+// it with the mark and an LF, after it with an LF alone. The lines between are of that task.
+const MarkPrefix = "\x1emagne:"
+
 // Type is the t of a frame. A type that is not listed here is valid: a later
 // version of the protocol may have it.
 type Type string
@@ -50,7 +54,7 @@ type Type string
 // What a supervisor says.
 const (
 	Welcome Type = "welcome" // Proto, Slot, MaxHeader, MaxBody, Beat, Concurrency, Caps
-	Task    Type = "task"    // ID, Name, Attempt, Deadline, ContentType, Header, Body
+	Task    Type = "task"    // ID, Name, Attempt, Deadline, Mark, ContentType, Header, Body
 	Cancel  Type = "cancel"  // ID, Reason: timeout, revoked, shutdown
 	Ping    Type = "ping"    // N
 	Drain   Type = "drain"   // Deadline
@@ -94,6 +98,7 @@ type Frame struct {
 	Name        string            // which task
 	Attempt     int               // from 1
 	Deadline    time.Duration     // what is left; 0 for none
+	Mark        string            // see MarkPrefix
 	ContentType string            // of the body
 	Header      map[string]string // of the message
 

@@ -41,6 +41,7 @@ const (
 	keyN
 	keySettle
 	keyLimit
+	keyMark
 	numKeys
 )
 
@@ -48,7 +49,7 @@ const (
 var keyNames = [numKeys]string{
 	"t", "len", "id", "name", "attempt", "deadline_ms", "ct", "hdr", "proto", "tasks", "concurrency", "caps", "sdk", "pid",
 	"slot", "max_header", "max_body", "beat_ms", "kind", "msg", "permanent", "after_ms", "pct", "reason", "level", "f", "n",
-	"settle", "limit_ms",
+	"settle", "limit_ms", "mark",
 }
 
 func (k key) String() string { return keyNames[k] }

@@ -8,6 +8,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/magne-actors/magne-actors/internal/mwp"
 )
 
 // Stream is where a line came from.
@@ -27,6 +29,9 @@ type Line struct {
 	Text    string
 	Cut     int // bytes that are missing at its end because it was too long
 	Dropped int // lines before it that exceeded the rate
+	// Mark is what has followed the last mwp.MarkPrefix in its stream. Marks are no lines: they
+	// count for neither the rate nor the tail.
+	Mark string
 }
 
 // Log says what becomes of stdout and stderr. The zero value keeps the last 64
@@ -51,6 +56,7 @@ type sink struct {
 	tokens  float64
 	last    time.Time // when tokens was right
 	dropped int       // since the last line that Func got
+	marks   [2]string // by stream
 	total   atomic.Int64
 }
 
@@ -62,7 +68,16 @@ func newSink(l Log, now func() time.Time) *sink {
 func (s *sink) add(stream Stream, text []byte, cut int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	line := Line{Stream: stream, Time: s.now(), Text: string(text), Cut: cut}
+	text, mark, marked := bytes.Cut(text, []byte(mwp.MarkPrefix))
+	line := Line{Stream: stream, Time: s.now(), Text: string(text), Cut: cut, Mark: s.marks[stream]}
+	if cut > 0 { // a mark may be in what is missing, and none is better than a wrong one
+		s.marks[stream] = ""
+	} else if marked {
+		s.marks[stream] = string(mark)
+	}
+	if marked && len(text) == 0 {
+		return
+	}
 	s.remember(line) // also when it is dropped: an autopsy wants the end
 	if !s.allow(line.Time) {
 		s.dropped++

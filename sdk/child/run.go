@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"os"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -30,6 +31,9 @@ func (s *server) run(ctx context.Context, f *mwp.Frame) {
 	c := &current{link: s.link, id: f.ID, began: time.Now()}
 	defer func() {
 		c.ended.Store(true)
+		if f.Mark != "" {
+			mark("")
+		}
 		cause, _ := errors.AsType[*CancelError](context.Cause(ctx))
 		reply := answer(f.ID, err, cause)
 		if r := c.result.Load(); r != nil && reply.Type == mwp.OK {
@@ -41,6 +45,9 @@ func (s *server) run(ctx context.Context, f *mwp.Frame) {
 		case <-s.quit:
 		}
 	}()
+	if f.Mark != "" {
+		mark(f.Mark)
+	}
 	m, bad := message(f, time.Now())
 	if bad != nil {
 		err = task.Discard(bad)
@@ -53,6 +60,15 @@ func (s *server) run(ctx context.Context, f *mwp.Frame) {
 	}
 	c.Context, c.message = ctx, m
 	err = s.mux.Run(c, m)
+}
+
+// mark says whose the lines are that follow, unless the program has sent them to a file.
+func mark(text string) {
+	for _, out := range []*os.File{os.Stdout, os.Stderr} {
+		if info, err := out.Stat(); err == nil && info.Mode()&os.ModeNamedPipe != 0 {
+			_, _ = out.WriteString(mwp.MarkPrefix + text + "\n") // the lines would fail as well
+		}
+	}
 }
 
 // message makes of a frame what a handler gets in thread mode.

@@ -26,8 +26,8 @@
  * variables that process.env and process.env_inherit of magne.yaml name, no others.
  *
  * What goes to console is a line in the log of magne-actors, with the id of the
- * task; what goes to process.stdout is one without. Keep the event loop free: a
- * task that blocks it sees no cancel and sends no beat.
+ * task; what goes to process.stdout has it with concurrency 1. Keep the event loop
+ * free: a task that blocks it sees no cancel and sends no beat.
  */
 const { AsyncLocalStorage } = require('node:async_hooks')
 const fs = require('node:fs')
@@ -89,6 +89,7 @@ class Context {
     /** @type {number} */ this.attempt = head.attempt ?? 1
     /** @type {Record<string, string>} */ this.headers = head.hdr ?? {}
     /** @type {string} */ this.contentType = head.ct ?? ''
+    /** @type {string | undefined} */ this.mark = head.mark
     this.body = body
     this.#channel = channel
     this.#ends = head.deadline_ms === undefined ? undefined : performance.now() + head.deadline_ms
@@ -515,6 +516,7 @@ class Worker {
 
   /** @param {Channel} channel @param {Context} ctx */
   async #run(channel, ctx) {
+    if (ctx.mark) mark(ctx.mark)
     try {
       const fn = this.#tasks.get(ctx.name)
       if (!fn) throw new Discard(`no task ${JSON.stringify(ctx.name)} here`)
@@ -526,6 +528,7 @@ class Worker {
         channel.send({ t: 'error', id: ctx.id, kind: 'Error', msg: 'an error whose text cannot be had' })
       }
     }
+    if (ctx.mark) mark('')
     this.#running.delete(ctx.id)
     this.#advance(channel)
   }
@@ -567,6 +570,13 @@ function fail(channel, ctx, e) {
 function milliseconds(seconds) {
   const n = Math.round(Number(seconds) * 1000)
   return Number.isFinite(n) ? Math.min(Math.max(0, n), 2 ** 48) : 0
+}
+
+/** Says whose the lines are that follow, unless the program has sent them to a file. @param {string} text */
+function mark(text) {
+  for (const stream of [process.stdout, process.stderr]) {
+    if (stream instanceof net.Socket && stream.writable) stream.write(`\x1emagne:${text}\n`)
+  }
 }
 
 /** Sends what goes to console to the log of magne-actors. @param {Channel} channel */

@@ -54,6 +54,7 @@ import os
 import re
 import select
 import signal
+import stat
 import sys
 import threading
 import time
@@ -122,6 +123,7 @@ class Context:
         self.headers: Dict[str, str] = head.get("hdr") or {}
         self.content_type: str = head.get("ct") or ""
         self.body = body
+        self._mark: Optional[str] = head.get("mark")
         self.cancelled: Optional[str] = None  # the reason, once it is
         self.begun = False  # on an asyncio loop
         left = head.get("deadline_ms")
@@ -572,6 +574,8 @@ class Worker:
 
     def _run_here(self, channel: _Channel, ctx: Context) -> None:
         _current.set(ctx)
+        if ctx._mark:
+            _mark(ctx._mark)
         result: Any = None
         error: Optional[BaseException] = None
         function, args, kwargs = None, [], {}  # type: ignore[var-annotated]
@@ -587,6 +591,8 @@ class Worker:
             self._running = None
             error = _check_arguments(e, function, args, kwargs)
         channel.after_write = None
+        if ctx._mark:
+            _mark("")
         _reply(channel, ctx, result, error)
         _current.set(_idle)
         if isinstance(error, KeyboardInterrupt):
@@ -683,6 +689,8 @@ class _Loop:
 
     async def _run(self, ctx: Context) -> None:
         _current.set(ctx)  # in the context of this asyncio task alone
+        if ctx._mark:
+            _mark(ctx._mark)
         result: Any = None
         error: Optional[BaseException] = None
         function, args, kwargs = None, [], {}  # type: ignore[var-annotated]
@@ -705,6 +713,8 @@ class _Loop:
             if self.channel.forked:
                 _end(e)
             error = _check_arguments(e, function, args, kwargs)
+        if ctx._mark:
+            _mark("")
         _reply(self.channel, ctx, result, error)
         del self.running[ctx.id]
         self._advance()
@@ -724,6 +734,17 @@ def _console() -> None:
         # such as the name of a file, fails no task.
         sys.stdout.reconfigure(line_buffering=True, errors="backslashreplace")
     faulthandler.register(signal.SIGQUIT, all_threads=True, chain=False)  # dump_signal: QUIT
+
+
+def _mark(mark: str) -> None:
+    """Say whose the lines are that follow, unless the program has sent them to a file."""
+    for fd, stream in (1, sys.__stdout__), (2, sys.__stderr__):
+        try:
+            if stream is not None and stat.S_ISFIFO(os.fstat(fd).st_mode):
+                stream.flush()
+                os.write(fd, f"\x1emagne:{mark}\n".encode())
+        except (OSError, ValueError):
+            pass  # it is closed, so there are no lines either
 
 
 def _hello(channel: _Channel, tasks: List[str], concurrency: int, caps: List[str]) -> None:

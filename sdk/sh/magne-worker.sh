@@ -193,6 +193,14 @@ $MAGNE_TASK_NAME="*) ;;
 $MAGNE_TASK_NAME="}
     magne_function=${magne_function%%"
 "*}
+    magne_value=${magne_line%%,\"hdr\":*} # a publisher may have a header of that name
+    case $magne_value in
+    *'"mark":"'*)
+        magne_value=${magne_value#*\"mark\":\"}
+        magne_mark "${magne_value%%\"*}"
+        ;;
+    *) magne_value= ;;
+    esac
     (
         trap - EXIT
         magne_inside=1
@@ -201,6 +209,7 @@ $MAGNE_TASK_NAME="}
         "$magne_function"
     ) <"$magne_body" 3<&- 4>"$magne_dir/result" # no pipe of the protocol for what a task runs
     magne_code=$?
+    [ -z "$magne_value" ] || magne_mark ""
     if [ -s "$magne_dir/jobs" ]; then
         cat "$magne_dir/jobs" >&4
         : >"$magne_dir/jobs"
@@ -220,6 +229,12 @@ $MAGNE_TASK_NAME="}
         ;;
     *) magne_error "$magne_code" "exit status $magne_code" ;;
     esac
+}
+
+# magne_mark MARK says whose the lines are that follow, unless they go to a file.
+magne_mark() {
+    [ ! -p /dev/stdout ] || printf '\036magne:%s\n' "$1"
+    [ ! -p /dev/stderr ] || printf '\036magne:%s\n' "$1" >&2
 }
 
 # magne_error CODE TEXT replies that the task failed.

@@ -25,6 +25,7 @@ type child struct {
 	opts       *Options
 	began      time.Time // when it was asked for
 	redact     *redactor
+	marks      marks
 	lines      *lineLog
 	log        *slog.Logger
 
@@ -82,18 +83,10 @@ func newChild(in *incarnation, key int, o *Options) *child {
 	}
 	c.lines = newLineLog(c.log, c.redact, o.Log.Parse)
 	if o.Concurrency == 1 {
-		c.lines.task = c.task
+		c.lines.task = c.marks.printed
 	}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	return c
-}
-
-// task is the id of the task that runs, if one does.
-func (c *child) task() string {
-	if t := c.head.Load(); t != nil {
-		return t.id
-	}
-	return ""
 }
 
 // spec is the process with what the protocol needs.
@@ -156,8 +149,11 @@ func (c *child) welcome(concurrency, said int) {
 	}})
 }
 
-func (c *child) sendTask(e effTask) {
+func (c *child) sendTask(e effTask, now time.Time) {
 	e.call.frame.Deadline = e.left
+	if c.opts.Concurrency == 1 && e.call.id != "" {
+		e.call.frame.Mark = c.marks.of(e.call.id, now)
+	}
 	c.tasks[e.call.place].Store(e.call)
 	c.send(outgoing{frame: &e.call.frame})
 }

@@ -100,7 +100,7 @@ func (in *incarnation) arm() {
 func (in *incarnation) act(e effect) event {
 	switch e := e.(type) {
 	case effTask:
-		in.kids[e.key].sendTask(e)
+		in.kids[e.key].sendTask(e, in.m.now)
 	case effAnswer:
 		in.answer(e)
 	case effSettle:

@@ -21,7 +21,7 @@ type lineLog struct {
 	log    *slog.Logger // with pool, and slot or task
 	redact *redactor
 	parse  Parse
-	task   func() string // the id of the task that a line belongs to, "" for none; may be nil
+	task   func(mark string) string // the id of the task that a line belongs to, "" for none; may be nil
 
 	pid   atomic.Int64
 	known chan struct{} // closed when pid is set
@@ -82,7 +82,7 @@ func (l *lineLog) write(line osproc.Line, pid int64) {
 	r := slog.NewRecord(line.Time, level, message, 0)
 	r.AddAttrs(slog.Int64("pid", pid), slog.String("stream", line.Stream.String()))
 	if l.task != nil {
-		if id := l.task(); id != "" {
+		if id := l.task(line.Mark); id != "" {
 			r.AddAttrs(slog.String("task_id", id))
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -58,8 +59,27 @@ func TestJobsFromTasks(t *testing.T) {
 			}
 			letter := instance.Command(t, nil, "dlq", "show", "-c", a.Config, "work", "--id", "wrong").Want(t, 0).Stdout
 			instance.Contains(t, letter, "letters, digits")
-			a.Stop()
+			printsWithItsID(t, a, run)
 		})
+	}
+}
+
+// printsWithItsID stops a, after tasks that follow each other closely and print their own ids.
+func printsWithItsID(t *testing.T, a *instance.App, run func(id, to, name string)) {
+	const n = 30
+	for i := range n {
+		run(fmt.Sprint("n/", i), "out", "second")
+	}
+	a.Settled("work", 4+n)
+	a.Stop()
+	log, right := a.Stderr.String(), 0
+	for _, ids := range regexp.MustCompile(`I am (n/\d+).*task_id\W+(n/\d+)`).FindAllStringSubmatch(log, -1) {
+		if ids[1] == ids[2] {
+			right++
+		}
+	}
+	if right != n || strings.Contains(log, "magne:") {
+		t.Errorf("got %d lines with the id of their task, want %d and no marks:\n%s", right, n, log)
 	}
 }
 

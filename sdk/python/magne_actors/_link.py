@@ -66,7 +66,11 @@ class Link:
             kind = head["t"]
             if kind == "task":
                 self.task = head["id"]
+                if "mark" in head:
+                    magne_worker._mark(head["mark"])
                 yield frame
+                if "mark" in head:
+                    magne_worker._mark("")
                 self.task = 0
             elif kind == "welcome":
                 magne_worker._welcome(channel, head)
