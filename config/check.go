@@ -48,6 +48,7 @@ func (c *checker) all() {
 		c.pool(&c.file.Pools[i])
 	}
 	c.channels()
+	c.schedules()
 }
 
 // channels: all pools consume on one connection.

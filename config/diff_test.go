@@ -68,7 +68,7 @@ pools:
 	for _, key := range config.Keys() {
 		below := strings.TrimPrefix(key, "pools.<pool>.")
 		switch {
-		case strings.Contains(below, "<") || below == "version" || below == "pools":
+		case strings.Contains(below, "<") || below == "version" || below == "pools" || below == "schedules":
 		case strings.HasPrefix(key, "broker.embedded"), strings.HasSuffix(key, "_file"): // not used beside url; not in everything.yaml
 		case below == "supervision.defaults.restart" || below == "supervision.defaults.shutdown": // they are in the pools
 		case below == "app": // its pool has another codec in everything.yaml

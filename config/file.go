@@ -19,6 +19,8 @@ type File struct {
 	Shutdown    time.Duration
 	Processes   int
 	Supervision Supervision
+	Fleet       Fleet
+	Schedules   map[string]Schedule
 	Pools       []Pool `mapstructure:"-"` // in the order of the file
 
 	read *reader // where each value was set, and what is wrong with the file

@@ -14,19 +14,21 @@ import (
 type kind uint8
 
 const (
-	section  kind = iota // a mapping with the keys below it
-	names                // a mapping whose keys are names that the user chooses
-	text                 // a string, or one of key.enum
-	secret               // a string that is never shown; "file:/path" reads it from a file
-	whole                // a whole number
-	number               // a number with a fraction
-	duration             // time.ParseDuration
-	size                 // bytes: 65536, 64KiB, 1MB
-	list                 // a list of texts; a number in it is taken as it is written
-	percent              // 150%, of one CPU
-	rate                 // 500/s, 30/m
-	boolean              // true or false
-	argument             // a text, a whole number, true or false, each with the type that it has in YAML
+	section    kind = iota // a mapping with the keys below it
+	names                  // a mapping whose keys are names that the user chooses
+	text                   // a string, or one of key.enum
+	secret                 // a string that is never shown; "file:/path" reads it from a file
+	whole                  // a whole number
+	number                 // a number with a fraction
+	duration               // time.ParseDuration
+	size                   // bytes: 65536, 64KiB, 1MB
+	list                   // a list of texts; a number in it is taken as it is written
+	percent                // 150%, of one CPU
+	rate                   // 500/s, 30/m
+	boolean                // true or false
+	argument               // a text, a whole number, true or false, each with the type that it has in YAML
+	jsonArray              // a list of any values
+	jsonObject             // a mapping of any values
 )
 
 // key is one row of the table. Everything that is said about a key, to users and
@@ -134,6 +136,7 @@ func keys() []key {
 		supervisionKeys(),
 		poolKeys(),
 		taskKeys(),
+		fleetKeys(),
 	)
 }
 

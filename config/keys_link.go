@@ -15,7 +15,7 @@ func authKeys() []key {
 		},
 		{
 			path: "broker.auth.user", kind: text, rule: "that of broker.url", pattern: `^[^\x00]{1,255}$`, patternDoc: "a user's name",
-			doc: "The user, not percent-encoded.",
+			doc: "The user, not percent-encoded. With external it is the one in the certificate, and only commands to the fleet need it.",
 		},
 		{
 			path: "broker.auth.password", kind: secret, rule: "that of broker.url",

@@ -93,6 +93,10 @@ func TestExampleShowsTheRealDefaults(t *testing.T) {
 	if full.Control.Socket == "" || len(full.Pools[0].Tasks) != 2 || full.Broker.IsEmbedded() || len(full.Broker.Embedded.Users) != 1 {
 		t.Fatalf("the # were not taken away: %+v", full)
 	}
+	if full.Schedules["nightly"].Args != `["daily",7]` || full.Fleet.Name == "" {
+		t.Errorf("schedules %+v, fleet %+v", full.Schedules, full.Fleet)
+	}
+	full.Schedules, full.Fleet = nil, Fleet{}
 	delete(full.Pools[0].Tasks, "notify")
 	if full.Pools[0].Retry.Tasks["hello"].MaxAttempts != 5 {
 		t.Errorf("the policy of a task: %+v", full.Pools[0].Retry)

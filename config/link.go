@@ -51,8 +51,8 @@ func (c *checker) link() {
 		r.complain(at+".mechanism", "external needs a certificate of ours, and broker.url does not begin with amqps://")
 	case a.Mechanism == external && c.file.Broker.TLS.CertFile == "" && !strings.Contains(c.file.Broker.first(), "certfile="):
 		r.complain(at+".mechanism", "external needs a certificate of ours: set broker.tls.cert_file and key_file")
-	case a.Mechanism == external && (a.User != "" || a.Password != "" || a.PasswordFile != ""):
-		r.complain(at+".mechanism", "with external the broker takes the user from our certificate: remove user and password")
+	case a.Mechanism == external && (a.Password != "" || a.PasswordFile != ""):
+		r.complain(at+".mechanism", "with external the broker takes the user from our certificate: remove the password")
 	case a.PasswordFile != "":
 		if _, err := r.secretFile(at+".password_file", a.PasswordFile); err != nil {
 			r.complain(at+".password_file", "%v", err)

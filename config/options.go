@@ -43,6 +43,8 @@ func (f *File) Options(log *slog.Logger, mux *task.Mux) (actors.Options, error) 
 		Reconnect:  f.Broker.Reconnect.backoff(),
 		AckTimeout: f.ackTimeout(),
 		Logger:     log,
+		Schedules:  f.TaskSchedules(),
+		Fleet:      f.fleetOptions(),
 
 		PoolsSupervisor: f.spec(f.Supervision.Pools),
 	}
@@ -82,6 +84,7 @@ func (f *File) AMQP(log *slog.Logger) (amqp.Dialer, error) {
 	d := amqp.Dialer{
 		URL: f.Broker.URL.Reveal(), Heartbeat: f.Broker.Heartbeat, Logger: log, PublishWindow: f.Broker.PublishWindow,
 		Login: f.login(), External: f.Broker.Auth.Mechanism == external, RequireTLS: f.Broker.RequireTLS && !f.Broker.IsEmbedded(),
+		ExternalUser: f.Broker.Auth.User,
 	}
 	if all := f.Broker.All(); len(f.Broker.URLs) > 0 {
 		d.URL, d.Rotation = all[0].Reveal(), new(amqp.Rotation)

@@ -229,6 +229,14 @@ func TestEveryKeyReachesTheFile(t *testing.T) {
 			},
 		}, processPool(), oneshotPool()},
 	}
+	want.Fleet = config.Fleet{Name: "web-1", Operators: []string{"ops"}}
+	want.Schedules = map[string]config.Schedule{
+		"nightly": {
+			Cron: "30 2 * * *", Timezone: "Europe/Berlin", Task: "send.Mail", Queue: "mail", Missed: "skip", Jitter: 30 * time.Second,
+			Args: `["daily",12345678901234567890,"2027-01-01",null]`, Kwargs: `{"To":{"all":true}}`,
+		},
+		"sweep": {Every: 15 * time.Minute, Task: "sweep", Queue: "elsewhere", Missed: "once"},
+	}
 	want.Supervision.Root = config.Supervisor{Strategy: "one_for_all", Period: 10 * time.Second}
 	want.Supervision.Pools = config.Supervisor{Strategy: "one_for_all", Intensity: 2, Period: 20 * time.Second, Shutdown: "infinity"}
 	want.Supervision.Defaults.Restart, want.Supervision.Defaults.Shutdown = "transient", 9*time.Second

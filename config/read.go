@@ -86,6 +86,8 @@ func (r *reader) value(n *node, p path, y *yaml.Node) (v any, ok bool) {
 		y = y.Alias
 	}
 	switch {
+	case (n.kind == jsonArray || n.kind == jsonObject) && y.Kind != yaml.ScalarNode:
+		return r.json(n, p, y)
 	case n.kind == list && y.Kind == yaml.SequenceNode:
 		return r.list(n, p, y)
 	case n.kind != section && n.kind != names:

@@ -73,6 +73,8 @@ func (k *key) value(s scalar) (any, error) {
 		return parseSize(k, s)
 	case boolean:
 		return parseBoolean(s)
+	case jsonArray, jsonObject:
+		return parseJSON(k, s)
 	case argument:
 		return parseArgument(s)
 	default:

@@ -110,6 +110,10 @@ func (n *node) valueSchema(s *schema) {
 		}
 	case boolean:
 		v.Type = "boolean"
+	case jsonArray:
+		v.Type = "array"
+	case jsonObject:
+		v.Type = "object"
 	case argument:
 		v.Type = []string{"string", "integer", "boolean"}
 	case percent:

@@ -22,10 +22,15 @@ type setting struct {
 func (f *File) settings() []setting {
 	w := settingWriter{read: f.read}
 	w.structure(reflect.ValueOf(*f), "")
+	if f.read.given("fleet") { // which means something without a key in it
+		w.add("fleet", "", "set", false)
+	}
 	return slices.DeleteFunc(w.list, func(s setting) bool {
 		switch {
 		case strings.HasPrefix(s.key, "broker.embedded."):
 			return !f.Broker.IsEmbedded() // then it is not used
+		case strings.HasPrefix(s.key, "schedules"):
+			return true // see DiffSchedules
 		case s.key == "supervision.defaults.restart" || s.key == "supervision.defaults.shutdown":
 			return true // they are in the pools
 		default:
@@ -72,6 +77,9 @@ func (w *settingWriter) value(v reflect.Value, key string) {
 	switch x := v.Interface().(type) {
 	case Secret:
 		w.add(key, x.Reveal(), "", true)
+		return
+	case JSON:
+		w.add(key, string(x), "", true) // arguments may be secrets
 		return
 	case []Secret:
 		var all []string

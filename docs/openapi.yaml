@@ -276,7 +276,7 @@ components:
       required: [pool, action, keys, text]
       properties:
         pool: {type: string, description: Empty when it is not about one pool.}
-        action: {enum: [keep, add, remove, restart, scale, limit, roll, manual], description: "manual: only a restart of the program does it."}
+        action: {enum: [keep, add, remove, restart, scale, limit, roll, schedule, manual], description: "manual: only a restart of the program does it."}
         keys: {type: array, items: {type: string}, description: Those that differ.}
         text: {type: string, description: For people.}
     Canceled:

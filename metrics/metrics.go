@@ -11,7 +11,7 @@ import (
 
 // New collects the metrics of s. It may run already: restarts and events count from now on.
 func New(s *actors.System) prometheus.Collector {
-	c := metrics.New(metrics.Source{Version: version(), Stats: s.Stats, Tree: s.Tree, Reconnects: s.Reconnects})
+	c := metrics.New(metrics.Source{Version: version(), Stats: s.Stats, Tree: s.Tree, Reconnects: s.Reconnects, Fleet: s.Fleet().Status})
 	s.Watch(c.Observe)
 	c.Meet(s.Tree())
 	return c

@@ -11,6 +11,7 @@ package main
 import (
 	"context"
 	"os"
+	_ "time/tzdata" // for schedules: containers have no zones
 
 	cmap "github.com/orcaman/concurrent-map"
 )

@@ -106,3 +106,14 @@ pools:
     process: {command: [./script.sh]}
     timeout: {hard: 8s, kill_after: 3s}
     shutdown: infinity
+fleet: {name: web-1, operators: [ops]}
+schedules:
+  nightly:
+    cron: "30 2 * * *"
+    timezone: Europe/Berlin
+    task: send.Mail
+    args: [daily, 12345678901234567890, 2027-01-01, null]
+    kwargs: {To: {all: true}}
+    missed: skip
+    jitter: 30s
+  sweep: {every: 15m, queue: elsewhere}

@@ -18,6 +18,7 @@ type Source struct {
 	Stats      func() []actors.PoolStats
 	Tree       func() *supervisor.Node // nil before the tree is there
 	Reconnects func() int64
+	Fleet      func() *actors.FleetStatus // nil while it is in none
 }
 
 // Collector is a prometheus.Collector of one System. Make it with New.
@@ -59,6 +60,9 @@ func (c *Collector) Collect(out chan<- prometheus.Metric) {
 		e.emit(c.fams.reconnects, float64(c.src.Reconnects()))
 	}
 	c.collectTree(e)
+	if c.src.Fleet != nil {
+		c.fams.fleet.collect(e, c.src.Fleet())
+	}
 	if c.src.Stats == nil {
 		return
 	}

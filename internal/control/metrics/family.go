@@ -42,6 +42,7 @@ type family struct {
 type families struct {
 	list    []*family
 	perPool []poolFamily
+	fleet   fleetFamilies
 
 	build, up, nodes, events, restarts    *family
 	brokerUp, reconnects, consumerState   *family
@@ -68,6 +69,7 @@ func newFamilies() *families {
 	f.ofSpool()
 	f.ofPools()
 	f.ofSlots()
+	f.addFleet()
 	return f
 }
 

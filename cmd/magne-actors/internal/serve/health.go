@@ -64,6 +64,7 @@ func newWatch(ctx context.Context, f *config.File, o *actors.Options, log *slog.
 		Version:    term.Version(),
 		Stats:      func() []actors.PoolStats { return w.system.Stats() },
 		Tree:       func() *supervisor.Node { return w.system.Tree() },
+		Fleet:      func() *actors.FleetStatus { return w.system.Fleet().Status() },
 		Reconnects: func() int64 { return w.system.Reconnects() },
 	})
 	w.figures = metrics.Handler(w.collector, log)

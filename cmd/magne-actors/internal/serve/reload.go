@@ -36,6 +36,7 @@ type pools interface {
 // may take longer than whoever has asked for it waits.
 type reloader struct {
 	system pools
+	fleet  *actors.Fleet
 	file   string                       // of the configuration
 	read   func() (*config.File, error) // the configuration as it is now
 	log    *slog.Logger
@@ -49,6 +50,8 @@ type reloader struct {
 	// running is by which file each pool runs. It is nil for one of which a reload
 	// has failed: nobody knows how much of it was done. The map is never written to.
 	running atomic.Pointer[map[string]*config.File]
+	// scheduled is the file whose schedules count; nil: first.
+	scheduled atomic.Pointer[config.File]
 }
 
 // outcome is what became of a reload.
@@ -61,7 +64,7 @@ func newReloader(in *instance) *reloader {
 	none := *in.config
 	none.Pools = nil
 	r := &reloader{
-		system: in.system, log: in.log, begin: in.watch.notify.Reloading, attach: in.remotes.attach,
+		system: in.system, fleet: in.system.Fleet(), log: in.log, begin: in.watch.notify.Reloading, attach: in.remotes.attach,
 		file:  in.file,
 		read:  func() (*config.File, error) { return readAgain(in.file) },
 		asked: make(chan chan<- outcome, 1), first: in.config, none: &none,
@@ -178,6 +181,10 @@ func (r *reloader) once(ctx context.Context) (o outcome) {
 		}
 	}
 	r.running.Store(&running)
+	changes, err := r.reschedule(next)
+	if o.changes = append(o.changes, changes...); err != nil {
+		errs = append(errs, err)
+	}
 	if o.err = joined(errs); o.err == nil && len(o.changes) == 0 {
 		r.log.Info("nothing differs in the configuration")
 	}
@@ -242,7 +249,7 @@ func (r *reloader) diff(_ context.Context, yaml []byte) ([]control.Change, error
 	if err != nil {
 		return nil, err
 	}
-	return r.plan(next, options), nil
+	return append(r.plan(next, options), r.planSchedules(next)...), nil
 }
 
 // plan is what has to be done: first what cannot be, then the pools of next in

@@ -53,6 +53,7 @@ func runActors(ctx context.Context, e *term.Env, in *instance, socket string, tc
 	in.source.Events = new(control.Events)
 	in.options.Observe = in.source.Events.Add
 	in.options.HostOptions = hostOptions(ctx, in.log)
+	introduce(&in.options.Fleet)
 	in.watch.attach(&in.source, &in.options)
 	in.api = newServers(ctx)
 	serve := func(id string, run func(ctx context.Context) error) {

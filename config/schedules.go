@@ -1,0 +1,201 @@
+package config
+
+import (
+	"cmp"
+	"errors"
+	"reflect"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/magne-actors/magne-actors/actors"
+	"github.com/magne-actors/magne-actors/internal/control/fleet"
+	"github.com/magne-actors/magne-actors/internal/control/fleet/calendar"
+	"github.com/magne-actors/magne-actors/task"
+	"github.com/magne-actors/magne-actors/task/codec"
+)
+
+// Fleet is who an instance is among those that share its virtual host.
+type Fleet struct {
+	Name      string   // empty: the host name
+	Operators []string // empty: its own user of the broker
+}
+
+// Schedule has a task sent at certain times.
+type Schedule struct {
+	Task         string
+	Args, Kwargs JSON
+	Queue        string // filled in where the file names none
+	Cron         string
+	Timezone     string
+	Every        time.Duration
+	Jitter       time.Duration
+	Missed       string // once or skip
+}
+
+func fleetKeys() []key {
+	const each = "schedules.<schedule>"
+	return []key{
+		{
+			path: "fleet", kind: section,
+			doc: "With this key, even an empty one, commands with --all reach the instance. An instance with a schedule is in the fleet without it. See docs/fleet.md.",
+		},
+		{
+			path: "fleet.name", kind: text, rule: "the host name", shown: "web-1", pattern: `^[^\x00-\x20\x7f]{1,100}$`, patternDoc: "at most 100 characters, no spaces",
+			doc: "What commands call this instance.",
+		},
+		{
+			path: "fleet.operators", kind: list, rule: "the instance's own user", shown: "[ops]",
+			doc: "The users of the broker who may give commands with --all, and those of `magne-actors schedule`.",
+		},
+		{
+			path: "schedules", kind: names, others: []string{"cron", "crontab", "beat", "beat_schedule", "periodic"},
+			doc: "Tasks that are sent at certain times, by one of all instances. See docs/schedules.md.",
+		},
+		{
+			path: each, kind: section, sample: "nightly", word: calendar.NamePattern, wordDoc: calendar.NameRule, either: []string{"cron", "every"},
+			doc: "A name means one schedule in the whole virtual host.",
+		},
+		{
+			path: each + ".cron", kind: text, shown: `"30 2 * * *"`, others: []string{"schedule", "crontab", "at"},
+			doc: "Minute, hour, day of the month, month and day of the week, or a word such as @daily; in quotes.",
+		},
+		{path: each + ".timezone", kind: text, rule: "UTC", shown: "Europe/Berlin", others: []string{"tz", "zone"}, doc: "The zone of cron."},
+		{
+			path: each + ".every", kind: duration, lo: "1s", hi: "8760h", others: []string{"interval", "period"},
+			doc: "In place of cron: whole seconds, counted from 1970 in UTC, so that 15m is :00, :15, :30 and :45.",
+		},
+		{path: each + ".task", kind: text, rule: "the name of the schedule", shown: "hello", doc: "The task to send."},
+		{path: each + ".args", kind: jsonArray, shown: "[daily, 7]", doc: "Its arguments by position: a list of any values."},
+		{path: each + ".kwargs", kind: jsonObject, shown: "{format: pdf}", doc: "Its arguments by name."},
+		{
+			path: each + ".queue", kind: text, rule: "that of the pool with the task", shown: "hello", others: []string{"pool"},
+			pattern: `^[^\x00]{1,255}$`, patternDoc: "the name of a queue",
+			doc: "Where it is sent. A queue that no pool of this file consumes gets the codec json.",
+		},
+		{
+			path: each + ".missed", kind: text, def: "once", enum: []string{"once", "skip"},
+			doc: "What becomes of times that were missed by more than a minute. once: the latest is made up for. skip: none is.",
+		},
+		{path: each + ".jitter", kind: duration, def: "0s", lo: "0s", hi: "24h", doc: "Send each task up to so many whole seconds later."},
+	}
+}
+
+// InFleet reports whether the file has an instance join its fleet. So does a worker program that
+// has a schedule.
+func (f *File) InFleet() bool {
+	return f.read.given("fleet") || f.Fleet.Name != "" || len(f.Fleet.Operators) > 0 || len(f.Schedules) > 0
+}
+
+func (f *File) fleetOptions() actors.FleetOptions {
+	return actors.FleetOptions{Join: f.InFleet(), Name: f.Fleet.Name, Operators: f.Fleet.Operators}
+}
+
+// TaskSchedules are the schedules as a System takes them, in the order of their names.
+func (f *File) TaskSchedules() (all []task.Schedule) {
+	for _, name := range sortedNames(f.Schedules) {
+		all = append(all, f.Schedules[name].named(name))
+	}
+	return all
+}
+
+func (s Schedule) named(name string) task.Schedule {
+	return task.Schedule{
+		Name: name, Task: s.Task, Args: s.Args.raw(), Kwargs: s.Kwargs.raw(), Queue: s.Queue,
+		Cron: s.Cron, Timezone: s.Timezone, Every: s.Every, Jitter: s.Jitter, SkipMissed: s.Missed == "skip",
+	}
+}
+
+func (c *checker) schedules() {
+	if c.read.set("fleet.operators") && len(c.file.Fleet.Operators) == 0 {
+		c.read.complain("fleet.operators", "no user: name at least one, or remove the key for the instance's own user")
+	}
+	for name, s := range c.file.Schedules {
+		at := "schedules" + component(name)
+		if c.read.bad[at] || c.read.badBelow(at) {
+			continue
+		}
+		s.Task = cmp.Or(s.Task, name)
+		_, mistakes := calendar.Parse(s.named(name))
+		for _, m := range mistakes {
+			c.read.complain(at+"."+m.Key, "%v", m.Err)
+		}
+		if len(c.file.Pools) == 0 || c.read.badBelow("pools") {
+			continue // nobody knows which tasks there are
+		}
+		if codecName := c.aim(&s, at); !c.read.badBelow(at) {
+			if _, err := fleet.Define(s.named(name), codecName); err != nil {
+				c.read.complain(at, "%v", errors.Unwrap(err))
+			}
+		}
+		c.file.Schedules[name] = s
+	}
+}
+
+// aim finds the queue of a schedule and returns its codec. Which tasks a program has is not in the
+// file, so such a pool is taken only if no other names the task.
+func (c *checker) aim(s *Schedule, at string) (codecName string) {
+	var tasks, queues []string
+	sure, maybe := map[string]string{}, map[string]string{} // codecs by queue
+	for i := range c.file.Pools {
+		p := &c.file.Pools[i]
+		if queues = append(queues, p.Queue); s.Queue != "" && s.Queue != p.Queue || p.forward() != "" {
+			continue
+		}
+		tasks = append(tasks, p.TaskNames()...)
+		if _, has := p.Tasks[s.Task]; has {
+			sure[p.Queue] = p.Codec
+		} else if len(p.Tasks) == 0 {
+			maybe[p.Queue] = p.Codec
+		}
+	}
+	if len(sure) == 0 {
+		sure = maybe
+	}
+	switch {
+	case len(sure) == 1:
+		s.Queue = sortedNames(sure)[0]
+		return sure[s.Queue]
+	case len(sure) > 1:
+		c.read.complain(at+".queue", "missing: several pools may have the task %q: name one of the queues %s", s.Task, enumerate(sortedNames(sure), "or"))
+	case len(tasks) > 0:
+		c.read.complain(at+".task", "no pool that it could go to has the task %q: %s", s.Task, oneOf(s.Task, slices.Compact(slices.Sorted(slices.Values(tasks)))))
+	case nearest(s.Queue, queues) != "":
+		c.read.warn(at+".queue", "no pool of this file consumes %q: %s", s.Queue, oneOf(s.Queue, queues))
+	}
+	return codec.JSON{}.Name()
+}
+
+// ActionSchedule is for schedules that differ: a reload tells the fleet of them.
+const ActionSchedule = "schedule"
+
+// DiffSchedules is the Change, without a Pool, from the schedules of one configuration to those
+// of another, if they differ. [Diff] leaves them out.
+func DiffSchedules(old, next *File) []Change {
+	c, parts := Change{Action: ActionSchedule}, []string{}
+	for _, name := range slices.Compact(slices.Sorted(slices.Values(append(sortedNames(old.Schedules), sortedNames(next.Schedules)...)))) {
+		was, had := old.Schedules[name]
+		is, has := next.Schedules[name]
+		switch {
+		case was == is:
+			continue
+		case !had:
+			parts = append(parts, name+" is new")
+		case !has:
+			parts = append(parts, name+" is gone")
+		default:
+			parts = append(parts, name+": "+compare(old.scheduleSettings(name), next.scheduleSettings(name)).text())
+		}
+		c.Keys = append(c.Keys, "schedules"+component(name))
+	}
+	if c.Text = strings.Join(parts, "; "); c.Keys == nil {
+		return nil
+	}
+	return []Change{c}
+}
+
+func (f *File) scheduleSettings(name string) []setting {
+	w := settingWriter{read: f.read, around: "schedules" + component(name) + "."}
+	w.structure(reflect.ValueOf(f.Schedules[name]), "")
+	return w.list
+}

@@ -1,0 +1,37 @@
+package metrics
+
+import "github.com/magne-actors/magne-actors/internal/control/fleet"
+
+// fleetFamilies have values where the instance is in a fleet.
+type fleetFamilies struct{ members, leader, refused, last, next, failing, fires *family }
+
+func (f *families) addFleet() {
+	f.fleet = fleetFamilies{
+		members: f.gauge("fleet_members", "Instances in the fleet; 0 while this one is not in touch with a leader."),
+		leader:  f.gauge("fleet_leader", "1 if this instance leads the fleet."),
+		refused: f.counter("fleet_refused_total", "Messages to the fleet that were not heeded because of their user, route or format.", "reason"),
+		last:    f.gauge("schedule_last_timestamp_seconds", "The last time that a schedule has fired for, on any instance; 0 before the first.", "schedule"),
+		next:    f.gauge("schedule_next_timestamp_seconds", "The next time of a schedule; 0 if it is paused without an end.", "schedule"),
+		failing: f.gauge("schedule_failing", "1 while the task of a schedule cannot be sent.", "schedule"),
+		fires:   f.counter("schedule_fires_total", "Tasks of a schedule that this instance has sent as the leader.", "schedule"),
+	}
+}
+
+func (f *fleetFamilies) collect(e emitter, s *fleet.Status) {
+	if s == nil {
+		return
+	}
+	e.emit(f.members, float64(len(s.Instances))*truth(s.Problem == ""))
+	e.emit(f.leader, truth(s.Leads()))
+	for reason, n := range s.Counts.Refused {
+		e.emit(f.refused, float64(n), reason)
+	}
+	for _, each := range s.Schedules {
+		if each.State != fleet.ScheduleOrphaned { // or an alert would outlive its schedule
+			e.emit(f.last, unix(each.Last), each.Name)
+			e.emit(f.next, unix(each.Next), each.Name)
+			e.emit(f.failing, truth(each.State == fleet.ScheduleFailing), each.Name)
+			e.emit(f.fires, float64(s.Counts.Fires[each.Name]), each.Name)
+		}
+	}
+}
