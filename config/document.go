@@ -94,6 +94,8 @@ func (r *reader) syntaxError(text []byte, err error) *FieldError {
 		message = "not UTF-8: save the file as that"
 	case regexp.MustCompile(`^ *\t`).Match(lines[n]):
 		message = "not valid YAML: a tab at the beginning of the line: indent with spaces"
+	case regexp.MustCompile(`cron: *[*@]`).Match(lines[n]):
+		message = `not valid YAML: a value that begins with * or @ needs quotes, as in cron: "*/5 * * * *"`
 	case message == "did not find expected key":
 		message = "not valid YAML: this does not belong to what stands above it: indent it like the keys around it"
 	default:

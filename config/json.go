@@ -29,13 +29,15 @@ func parseJSON(k *key, s scalar) (any, error) {
 		what, opening = "names with values", "{"
 	}
 	if !json.Valid([]byte(s.text)) || !strings.HasPrefix(s.text, opening) {
-		return nil, fmt.Errorf("this must be %s: write it like %s, and in a variable as JSON", what, k.shown)
+		return nil, fmt.Errorf("this must be %s: write it like %s", what, k.shown)
 	}
 	return JSON(s.text), nil
 }
 
-// json reads a list or a mapping as JSON.
-func (r *reader) json(n *node, p path, y *yaml.Node) (any, bool) {
+// jsonReader reads a list or a mapping of the file as JSON.
+type jsonReader struct{ *reader }
+
+func (r jsonReader) read(n *node, p path, y *yaml.Node) (any, bool) {
 	v, err := r.anything(p, y, 0)
 	if err != nil {
 		r.fail(p, "%v", err)
@@ -45,7 +47,7 @@ func (r *reader) json(n *node, p path, y *yaml.Node) (any, bool) {
 	return r.parsed(n, p, scalar{text: string(text)})
 }
 
-func (r *reader) anything(p path, y *yaml.Node, depth int) (v any, err error) {
+func (r jsonReader) anything(p path, y *yaml.Node, depth int) (v any, err error) {
 	if depth > maxNesting || !r.spend(p) {
 		return nil, errors.New("too large, or nested too deeply")
 	}
@@ -76,7 +78,7 @@ func (r *reader) anything(p path, y *yaml.Node, depth int) (v any, err error) {
 }
 
 // single keeps a number as it is written, and a date as a text.
-func (r *reader) single(y *yaml.Node) (any, error) {
+func (r jsonReader) single(y *yaml.Node) (any, error) {
 	switch y.ShortTag() {
 	case "!!null":
 		return nil, nil

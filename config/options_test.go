@@ -111,6 +111,11 @@ func TestOptionsCarryEveryKey(t *testing.T) {
 			},
 			WorkerRestart: supervisor.Transient, WorkerShutdown: supervisor.Infinity,
 		}},
+		Fleet: actors.FleetOptions{Join: true, Name: "web-1", Operators: []string{"ops"}},
+		Schedules: []task.Schedule{{
+			Name: "nightly", Task: "send.Mail", Queue: "mail", Cron: "30 2 * * *", Timezone: "Europe/Berlin", Jitter: 30 * time.Second, SkipMissed: true,
+			Args: []byte(`["daily",12345678901234567890,"2027-01-01",null]`), Kwargs: []byte(`{"To":{"all":true}}`),
+		}, {Name: "sweep", Task: "sweep", Queue: "elsewhere", Every: 15 * time.Minute}},
 		PoolsSupervisor: supervise(supervisor.Spec{Strategy: supervisor.OneForAll, Intensity: 2, Period: 20 * time.Second}),
 	}
 	ignore := cmp.Options{cmpopts.IgnoreFields(actors.Options{}, "Dialer", "Logger"), cmpopts.IgnoreFields(actors.Pool{}, "Mux"), cmpopts.IgnoreFields(process.Options{}, "Logger")}

@@ -87,7 +87,7 @@ func (r *reader) value(n *node, p path, y *yaml.Node) (v any, ok bool) {
 	}
 	switch {
 	case (n.kind == jsonArray || n.kind == jsonObject) && y.Kind != yaml.ScalarNode:
-		return r.json(n, p, y)
+		return jsonReader{r}.read(n, p, y)
 	case n.kind == list && y.Kind == yaml.SequenceNode:
 		return r.list(n, p, y)
 	case n.kind != section && n.kind != names:

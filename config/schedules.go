@@ -66,8 +66,8 @@ func fleetKeys() []key {
 			doc: "In place of cron: whole seconds, counted from 1970 in UTC, so that 15m is :00, :15, :30 and :45.",
 		},
 		{path: each + ".task", kind: text, rule: "the name of the schedule", shown: "hello", doc: "The task to send."},
-		{path: each + ".args", kind: jsonArray, shown: "[daily, 7]", doc: "Its arguments by position: a list of any values."},
-		{path: each + ".kwargs", kind: jsonObject, shown: "{format: pdf}", doc: "Its arguments by name."},
+		{path: each + ".args", kind: jsonArray, shown: `["daily", 7]`, doc: "Its arguments by position: a list of any values."},
+		{path: each + ".kwargs", kind: jsonObject, shown: `{"format": "pdf"}`, doc: "Its arguments by name."},
 		{
 			path: each + ".queue", kind: text, rule: "that of the pool with the task", shown: "hello", others: []string{"pool"},
 			pattern: `^[^\x00]{1,255}$`, patternDoc: "the name of a queue",

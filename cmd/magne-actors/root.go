@@ -67,7 +67,7 @@ func newRoot(e *term.Env) *cobra.Command {
 		operate.NewPsCmd(e), operate.NewTasksCmd(e), operate.NewLogsCmd(e), operate.NewEventsCmd(e), operate.NewInspectCmd(e))
 	group(root, "Change a running instance", operate.NewDiffCmd(e), operate.NewReloadCmd(e), operate.NewStopCmd(e), operate.NewRestartCmd(e),
 		operate.NewScaleCmd(e), operate.NewLimitCmd(e), operate.NewPauseCmd(e), operate.NewResumeCmd(e), operate.NewCancelCmd(e), operate.NewWorkerCmd(e))
-	group(root, "Messages", message.NewPublishCmd(e), message.NewDelayedCmd(e), message.NewDlqCmd(e), message.NewQueueCmd(e), message.NewSpoolCmd(e))
+	group(root, "Messages", message.NewPublishCmd(e), operate.NewScheduleCmd(e), message.NewDelayedCmd(e), message.NewDlqCmd(e), message.NewQueueCmd(e), message.NewSpoolCmd(e))
 	root.AddCommand(survey.NewSchemaCmd(e), newVersionCmd(e), newCompletionCmd(e), newManCmd(e))
 	narrow(root)
 	each(root, completeNames)

@@ -25,12 +25,12 @@ const (
 
 // What the leader does. It answers when the broker has the change.
 const (
-	OpStatus         = "status"  // the result is a Status
-	OpKeep           = "keep"    // a pause of the queue of a pool; the result is a Pause
-	OpRelease        = "release" // that; the result says whether there was one
-	OpMark           = "mark"    // a task as cancelled
-	OpTrigger        = "trigger" // a schedule; the result is the id of the task
-	OpPauseSchedule  = "pause_schedule"
+	OpStatus         = "status"         // the result is a Status
+	OpKeep           = "keep"           // a pause of the queue of a pool; the result is a Pause
+	OpRelease        = "release"        // that; the result says whether there was one
+	OpMark           = "mark"           // a task as cancelled; the result is a Pause
+	OpTrigger        = "trigger"        // a schedule; the result is the id of the task
+	OpPauseSchedule  = "pause_schedule" // the result of both is a ScheduleStatus
 	OpResumeSchedule = "resume_schedule"
 )
 

@@ -59,9 +59,10 @@ func (l *leader) amend(c Command, p Pause) (result any, err error) {
 		return len(l.state.Pauses) < before, nil
 	case OpMark:
 		l.mark(c.On, Mark{At: p.Since, Until: p.Until})
-		return nil, nil
+		return p, nil
 	case OpPauseSchedule, OpResumeSchedule:
-		return nil, l.amendSchedule(c, p)
+		err = l.amendSchedule(c, p)
+		return l.state.scheduleStatus(c.On, p.Since), err
 	}
 	return nil, c.Unknown()
 }

@@ -171,6 +171,10 @@ func (w *why) busy(n *supervisor.Node) string {
 func (w *why) suspended(n *supervisor.Node) {
 	pool := poolOf(n)
 	running := fmt.Sprintf("%d run, and nothing new is taken", value(n.Running))
+	if _, how, kept := strings.Cut(n.Detail, keptPause); kept {
+		w.say("%s is paused on all instances %s. %s. End that with `magne-actors resume %s --all`.", n.ID, how, running, pool)
+		return
+	}
 	if byOperator(n) {
 		w.say("%s is paused by an operator%s: %s until `magne-actors resume %s`.", n.ID, w.lasting(n), running, pool)
 		return
@@ -179,7 +183,12 @@ func (w *why) suspended(n *supervisor.Node) {
 }
 
 // byOperator tells what an operator has paused from what nobody serves.
-func byOperator(n *supervisor.Node) bool { return !strings.Contains(n.Detail, "parked") }
+func byOperator(n *supervisor.Node) bool {
+	return !strings.Contains(n.Detail, "parked") || strings.Contains(n.Detail, keptPause)
+}
+
+// keptPause is in the detail of a router before who has paused it, and why.
+const keptPause = ", paused on all instances "
 
 // bare tells a router whose pool has had no worker yet.
 func bare(n *supervisor.Node) bool { return strings.HasSuffix(n.Detail, "until a worker is up") }

@@ -23,7 +23,8 @@ func NewCancelCmd(e *term.Env) *cobra.Command {
 		Short: "Cancel a task that a running instance runs",
 		Long: "cancel ends the context of the running tasks with that id, which tasks shows; in a worker process the\n" +
 			"task is told, and its process killed if that does not help. The message goes to the dead-letter queue\n" +
-			"with the reason cancelled, and is not retried. A task that heeds no context runs on.\n\n" +
+			"with the reason cancelled, and is not retried. A task that heeds no context runs on. With --all a task that\n" +
+			"waits or is delayed is cancelled, too: it is not begun, whichever instance it comes to.\n\n" +
 			"Exit status: 0 it is told, 1 it cannot be, 2 no such task runs, 3 no instance answers.",
 		Example: "  magne-actors tasks\n  magne-actors cancel 6f1c3a52-9d0e-4c55-a0f1-2f6f3a3f7a1e\n  magne-actors cancel mail#17",
 		Args:    term.Exactly("the id of a task"),
@@ -33,13 +34,13 @@ func NewCancelCmd(e *term.Env) *cobra.Command {
 		r, err := l.client.Do(ctx, control.Order{Verb: "cancel", On: id})
 		switch {
 		case errors.Is(err, control.ErrNotFound), err == nil && r.Cancelled == 0:
-			return term.UsageError(errors.New("no task that runs has the id "+term.Printable(id)), "magne-actors tasks lists those that run")
+			return term.UsageError(errors.New("no task that runs has the id "+term.Printable(id)), "magne-actors tasks lists those that run; with --all, cancel finds one that waits or is elsewhere")
 		case errors.Is(err, control.ErrUnreachable), errors.Is(err, control.ErrNotOffered):
 			return err
 		case err != nil:
 			return term.Failed(term.ExitError, err, "magne-actors tasks says what runs")
 		}
 		return l.Print(canceled{id, r.Cancelled}, fmt.Sprintf("%s is cancelled: %s\n", term.Printable(id), term.Count(r.Cancelled, "task")))
-	})
+	}).orAll(cmd, cancelOfAll(cmd), "for", "until")
 	return cmd
 }

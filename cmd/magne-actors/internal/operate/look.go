@@ -36,11 +36,12 @@ type looker struct {
 	plain    *bool // no colours
 	appends  bool  // what -w prints follows what it has printed, and once waits
 	client   control.Client
+	once     func(ctx context.Context, l *looker, args []string) error
 }
 
 // look makes cmd one that calls once, and with -w again and again.
 func look(e *term.Env, cmd *cobra.Command, once func(ctx context.Context, l *looker, args []string) error) *looker {
-	l := &looker{Env: e, instance: access.AddInstanceFlags(cmd), plain: cmd.Flags().Bool("no-color", false, "no colours on a terminal, as with NO_COLOR")}
+	l := &looker{Env: e, once: once, instance: access.AddInstanceFlags(cmd), plain: cmd.Flags().Bool("no-color", false, "no colours on a terminal, as with NO_COLOR")}
 	term.AddForms(e, cmd)
 	cmd.ValidArgsFunction = l.complete
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -49,11 +50,11 @@ func look(e *term.Env, cmd *cobra.Command, once func(ctx context.Context, l *loo
 			return err
 		}
 		if l.watch == nil || !*l.watch {
-			return access.NoInstance(once(cmd.Context(), l, args))
+			return access.NoInstance(l.once(cmd.Context(), l, args))
 		}
 		ctx, stop := signal.NotifyContext(cmd.Context(), os.Interrupt, syscall.SIGTERM)
 		defer stop()
-		return l.repeat(ctx, func() error { return access.NoInstance(once(ctx, l, args)) })
+		return l.repeat(ctx, func() error { return access.NoInstance(l.once(ctx, l, args)) })
 	}
 	return l
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -25,10 +26,13 @@ type pooled struct {
 	Low     *int   `json:"low,omitempty"`
 }
 
-// onPool makes cmd one that gives an order about a pool: order reads the other arguments
-// and returns what to print when it is done, which begins with the pool.
-func onPool(e *term.Env, cmd *cobra.Command, order func(args []string) (control.Order, pooled, string, error)) *cobra.Command {
-	look(e, cmd, func(ctx context.Context, l *looker, args []string) error {
+// poolOrder reads the arguments after the pool, and returns what to print when the order is
+// done, which begins with the pool.
+type poolOrder func(args []string) (control.Order, pooled, string, error)
+
+// onPool makes cmd one that gives an order about a pool.
+func onPool(e *term.Env, cmd *cobra.Command, order poolOrder) *cobra.Command {
+	l := look(e, cmd, func(ctx context.Context, l *looker, args []string) error {
 		o, done, text, err := order(args[1:])
 		if err != nil {
 			return err
@@ -40,6 +44,14 @@ func onPool(e *term.Env, cmd *cobra.Command, order func(args []string) (control.
 		done.Pool = o.On
 		return l.Print(done, term.Printable(o.On)+" "+text+"\n")
 	})
+	switch cmd.Name() {
+	case "pause":
+		keep := addLasting(cmd, "with --keep: how long the pause lasts", 24*time.Hour).withReason()
+		cmd.Flags().BoolVar(&keep.wanted, "keep", false, "with --all: pause the pool's queue for instances that start later, too")
+		l.orAll(cmd, poolOfAll(order, keep), append(lastingFlags(), "keep")...)
+	case "resume", "scale":
+		l.orAll(cmd, poolOfAll(order, nil))
+	}
 	return cmd
 }
 
@@ -66,7 +78,7 @@ func NewPauseCmd(e *term.Env) *cobra.Command {
 		Short: "Have a pool of a running instance take no more tasks",
 		Long: "pause has a pool consume nothing until resume: what has not started goes back to its queue, tasks\n" +
 			"that run go on. A reload leaves it paused, a start of the instance does not.\n\n" + poolStatus,
-		Example: "  magne-actors pause mail\n  magne-actors resume mail",
+		Example: "  magne-actors pause mail\n  magne-actors resume mail\n  magne-actors pause mail --all --keep --reason \"database move\" --until 18:00",
 		Args:    term.Exactly("a pool"),
 	}, func([]string) (control.Order, pooled, string, error) {
 		return control.Order{Verb: "pause"}, pooled{Paused: new(true)}, "is paused", nil

@@ -28,6 +28,6 @@ func NewStatusCmd(e *term.Env) *cobra.Command {
 			return err
 		}
 		return healthStatus(s.Health)
-	}).watched(cmd)
+	}).orAll(cmd, statusOfAll).watched(cmd)
 	return cmd
 }

@@ -26,6 +26,6 @@ func NewTasksCmd(e *term.Env) *cobra.Command {
 			return err
 		}
 		return l.Print(list, treeview.Tasks(list, time.Now(), l.options()))
-	}).watched(cmd)
+	}).orAll(cmd, tasksOfAll).watched(cmd)
 	return cmd
 }

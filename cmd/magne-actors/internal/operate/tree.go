@@ -34,7 +34,7 @@ func NewTreeCmd(e *term.Env) *cobra.Command {
 			return err
 		}
 		return healthStatus(control.TreeHealth(root))
-	}).watched(cmd)
+	}).orAll(cmd, treeOfAll).watched(cmd)
 	return cmd
 }
 

@@ -27,7 +27,7 @@ func NewWhyCmd(e *term.Env) *cobra.Command {
 			"what it waits for or suffers from, down to a cause that has none of its own. It reads one snapshot of\n" +
 			"the tree and asks no actor. An instance of several copies answers for the node of each, or for that of\n" +
 			"one, as in router:mail@2.\n\n" + healthText + "\nThe health is that of the node and of those below it; no such node is 2.",
-		Example: "  magne-actors why\n  magne-actors why mail",
+		Example: "  magne-actors why\n  magne-actors why mail\n  magne-actors why schedules",
 		Args:    cobra.MaximumNArgs(1),
 	}
 	look(e, cmd, func(ctx context.Context, l *looker, args []string) error {
@@ -39,6 +39,9 @@ func NewWhyCmd(e *term.Env) *cobra.Command {
 			args = []string{"root"} // what is wrong with the instance
 		}
 		nodes := treeview.FindAll(root, args[0])
+		if len(nodes) == 0 && args[0] == "schedules" {
+			return whySchedules(ctx, l)
+		}
 		if len(nodes) == 0 {
 			return noNode(root, args[0])
 		}

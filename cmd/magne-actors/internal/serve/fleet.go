@@ -34,7 +34,7 @@ func (r *reloader) reschedule(next *config.File) ([]control.Change, error) {
 	if len(changes)+len(next.Schedules) == 0 {
 		return nil, nil
 	}
-	if err := r.fleet.SetSchedules(next.TaskSchedules()); err != nil {
+	if err := r.fleet().SetSchedules(next.TaskSchedules()); err != nil {
 		return nil, err
 	}
 	r.scheduled.Store(next)

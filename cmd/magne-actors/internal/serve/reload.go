@@ -36,7 +36,7 @@ type pools interface {
 // may take longer than whoever has asked for it waits.
 type reloader struct {
 	system pools
-	fleet  *actors.Fleet
+	fleet  func() *actors.Fleet
 	file   string                       // of the configuration
 	read   func() (*config.File, error) // the configuration as it is now
 	log    *slog.Logger
@@ -64,7 +64,7 @@ func newReloader(in *instance) *reloader {
 	none := *in.config
 	none.Pools = nil
 	r := &reloader{
-		system: in.system, fleet: in.system.Fleet(), log: in.log, begin: in.watch.notify.Reloading, attach: in.remotes.attach,
+		system: in.system, fleet: in.system.Fleet, log: in.log, begin: in.watch.notify.Reloading, attach: in.remotes.attach,
 		file:  in.file,
 		read:  func() (*config.File, error) { return readAgain(in.file) },
 		asked: make(chan chan<- outcome, 1), first: in.config, none: &none,

@@ -10,6 +10,7 @@ import (
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/survey/management"
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/survey/topology"
 	"github.com/magne-actors/magne-actors/config"
+	"github.com/magne-actors/magne-actors/internal/control/fleet"
 )
 
 // Of returns what a configuration says by itself.
@@ -135,6 +136,15 @@ func (f *Facts) needed() []Right {
 	}
 	for i := range f.Objects {
 		c := &f.Objects[i]
+		if c.OfFleet() {
+			need("read", "queue", fleet.LeaderQueue, "fleet", "lead the fleet")
+			need("configure", "queue", fleet.InboxPrefix+"ID", "fleet", "have a queue in the fleet")
+			need("read", "queue", fleet.InboxPrefix+"ID", "fleet", "hear the fleet")
+			need("write", "exchange", fleet.Exchange, "fleet", "talk to the fleet")
+			// Binding cannot be asked for. RabbitMQ compares names, whatever they are names of.
+			need("read", "queue", fleet.Exchange, "fleet", "bind a queue to the exchange of that name")
+			need("write", "exchange", fleet.InboxPrefix+"ID", "fleet", "bind the queue of that name")
+		}
 		if c.Kind != topology.KindBinding && c.State != topology.Forbidden && c.Name != topology.EntryExchange && !isLadder(c) && declared(f, c) {
 			need("configure", string(c.Kind), c.Name, "pools."+c.Pools[0]+".declare", "declare it (declare: passive needs no such right)")
 		}

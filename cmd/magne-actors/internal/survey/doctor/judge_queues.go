@@ -23,6 +23,9 @@ func isLadder(c *topology.Change) bool {
 
 // pathOf is the key that an object comes from.
 func pathOf(c *topology.Change) string {
+	if c.OfFleet() {
+		return "fleet"
+	}
 	if len(c.Pools) == 0 {
 		return "pools"
 	}
@@ -53,7 +56,7 @@ func (o *findings) objects(f *Facts) {
 		case topology.Forbidden:
 			o.add(Error, "topology", pathOf(c), c.Do, "%s %s is missing, and this user may not make it: %s", c.Kind, c.Name, c.Why)
 		case topology.Create:
-			if declared(f, c) {
+			if declared(f, c) || c.OfFleet() {
 				made++
 				continue
 			}

@@ -53,12 +53,16 @@ func Permissions(want []Object) []Permission {
 	waiting := map[bool][]string{true: {`magne\.v1\.delay\.[0-6]\.[1-9a-f]`}}[ladder]
 	exit, bound := map[bool][]string{true: {ladderExit}}[ladder], map[bool][]string{true: queues}[ladder]
 	all := pattern([]string{`magne\.v1\..+`}, slices.Concat(own(exchanges), queues))
-	return []Permission{
+	list := []Permission{
 		{"deployer", all, all, all, "topology plan and apply; run with declare: create or match"},
 		{"worker", nothing, pattern(delay, slices.Concat([]string{"amq.default", amqp.DeadExchange}, bound)), pattern(exit, queues), "run with declare: passive"},
 		{"producer", nothing, pattern(delay, entries), nothing, "publish --exchange " + EntryExchange},
 		{"operator", nothing, pattern(delay, []string{"amq.default", amqp.DeadExchange}), pattern(waiting, slices.Concat(queues, dead)), "dlq, queue peek and purge, delayed"},
 	}
+	if slices.ContainsFunc(want, func(o Object) bool { return o.OfFleet() }) {
+		return withFleet(list)
+	}
+	return list
 }
 
 // own are the names that the pattern of ours does not match.

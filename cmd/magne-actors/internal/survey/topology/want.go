@@ -116,6 +116,11 @@ func Of(f *config.File, o Options) ([]Object, error) {
 			return nil, err
 		}
 	}
+	if f.InFleet() {
+		if err := w.fleet(); err != nil {
+			return nil, err
+		}
+	}
 	return w.inOrder(), nil
 }
 

@@ -1,0 +1,95 @@
+package operate
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
+	"github.com/magne-actors/magne-actors/internal/control/fleet"
+)
+
+const poolsHint = "magne-actors tree --all shows what there is"
+
+// poolOfAll gives all instances an order about a pool. keep is nil for a command without --keep.
+func poolOfAll(order poolOrder, keep *lasting) forAll {
+	return func(ctx context.Context, l *looker, c *fleet.Client, args []string) error {
+		o, done, text, err := order(args[1:])
+		if err != nil {
+			return err
+		}
+		done.Pool = poolName(args[0])
+		kept, released, unkept := keepOrRelease(ctx, c, o.Verb, done.Pool, keep)
+		if unkept != nil && !errors.Is(unkept, fleet.ErrNoLeader) {
+			return unkept
+		}
+		cmd := fleet.Command{Op: o.Verb, On: done.Pool, Workers: o.Workers, Kept: kept != nil}
+		g, err := gather(ctx, c, cmd, func(fleet.Identity, any) *pooled { return &done })
+		if err != nil {
+			return err
+		}
+		if len(g.Instances)+len(g.Silent) == 0 && !released {
+			return term.UsageError(errors.New("no instance has a pool "+term.Printable(done.Pool)), "%s", poolsHint)
+		}
+		text = term.Printable(done.Pool) + " " + text + g.where() + "\n"
+		if g.Kept = kept; kept != nil {
+			text += "kept for instances that start later, " + term.Harmless(kept.Told()) + "\n"
+		}
+		return cmp.Or(notKept(unkept, "the pause has no end, and instances that start do not know it"), g.print(l, text))
+	}
+}
+
+// keepOrRelease is the leader's part of an order about a pool.
+func keepOrRelease(ctx context.Context, c *fleet.Client, verb, pool string, keep *lasting) (kept *fleet.Pause, released bool, err error) {
+	switch {
+	case verb == fleet.OpResume:
+		if released, err = decree[bool](ctx, c, fleet.Command{Op: fleet.OpRelease, On: pool}, poolsHint); errors.Is(err, fleet.ErrNoLeader) {
+			err = nil // if a pause is kept, each instance says so
+		}
+	case keep == nil:
+	case !keep.wanted:
+		err = needs(keep.cmd, "keep", lastingFlags()...)
+	default:
+		var cmd fleet.Command
+		if cmd, err = keep.command(fleet.OpKeep, pool, time.Now()); err == nil {
+			kept, err = decree[*fleet.Pause](ctx, c, cmd, poolsHint)
+		}
+	}
+	return kept, released, err
+}
+
+// notKept says what follows when the instances have obeyed and the leader has not.
+func notKept(err error, so string) error {
+	if !errors.Is(err, fleet.ErrNoLeader) {
+		return err
+	}
+	return term.Failed(term.ExitTemporary, fmt.Errorf("not kept: %w", err), "%s: give the command again in 15 s", so)
+}
+
+// cancelOfAll ends the task where it runs, and then has it marked for wherever it comes to.
+func cancelOfAll(cmd *cobra.Command) forAll {
+	mark := addLasting(cmd, "with --all: how long the task is not run if it comes", 7*24*time.Hour)
+	return func(ctx context.Context, l *looker, c *fleet.Client, args []string) error {
+		id, running := args[0], 0
+		marking, err := mark.command(fleet.OpMark, id, time.Now())
+		if err != nil {
+			return err
+		}
+		g, err := gather(ctx, c, fleet.Command{Op: fleet.OpCancel, On: id}, func(_ fleet.Identity, n int) *canceled {
+			running += n
+			return &canceled{id, n}
+		})
+		if err != nil {
+			return err
+		}
+		text := fmt.Sprintf("%s is cancelled: %s%s\n", term.Printable(id), term.Count(running, "running task"), g.where())
+		if g.Kept, err = decree[*fleet.Pause](ctx, c, marking, ""); err == nil {
+			text += fmt.Sprintf("if it waits or is delayed, it becomes a dead letter when its turn comes before %s\n", term.When(&marking.Until))
+		}
+		return cmp.Or(notKept(err, "if the task waits, it still runs"), g.print(l, text))
+	}
+}

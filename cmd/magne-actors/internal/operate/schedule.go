@@ -1,0 +1,235 @@
+package operate
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/agext/levenshtein"
+	"github.com/spf13/cobra"
+
+	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/access"
+	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
+	"github.com/magne-actors/magne-actors/internal/control/fleet"
+	"github.com/magne-actors/magne-actors/internal/control/fleet/calendar"
+	"github.com/magne-actors/magne-actors/internal/control/treeview"
+	"github.com/magne-actors/magne-actors/task"
+)
+
+const (
+	scheduleStatus  = "\n\nExit status: 0 ok, 1 refused, 2 no such schedule, 3 no broker or no instance answers, 75 the leader does not."
+	schedulesHint   = "magne-actors schedule list shows the schedules"
+	scheduleTimeout = 30 * time.Second
+)
+
+func NewScheduleCmd(e *term.Env) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "schedule",
+		Short: "Look at the schedules of all instances, and pause or trigger one",
+		Long: "Schedules stand in magne.yaml or in the code of workers, and one of all instances sends their tasks.\n" +
+			"These commands reach that one by way of the broker.",
+		Example: "  magne-actors schedule list\n  magne-actors schedule preview nightly",
+		Args:    term.NoSuchCommand,
+		RunE:    func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
+	}
+	cmd.AddCommand(newScheduleListCmd(e), newPreviewCmd(e), newTriggerCmd(e), newSchedulePauseCmd(e), newScheduleResumeCmd(e))
+	return cmd
+}
+
+// onFleet makes cmd one that talks to the leader.
+func onFleet(e *term.Env, cmd *cobra.Command, do func(ctx context.Context, c *fleet.Client, args []string) error) *cobra.Command {
+	flags := access.AddBrokerFlags(cmd, scheduleTimeout)
+	cmd.Long += scheduleStatus
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if err := fits(args...); err != nil {
+			return err
+		}
+		return access.WithFleet(cmd.Context(), e, flags, func(ctx context.Context, c *fleet.Client) error { return do(ctx, c, args) })
+	}
+	return cmd
+}
+
+func schedulesOf(ctx context.Context, c *fleet.Client) ([]fleet.ScheduleStatus, error) {
+	s, err := decree[fleet.Status](ctx, c, fleet.Command{Op: fleet.OpStatus}, "")
+	return s.Schedules, err
+}
+
+func scheduleOf(ctx context.Context, c *fleet.Client, name string) (*fleet.ScheduleStatus, error) {
+	all, err := schedulesOf(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+	hint := schedulesHint
+	for i, s := range all {
+		if s.Name == name {
+			return &all[i], nil
+		}
+		if levenshtein.Distance(s.Name, name, nil) <= 2 {
+			hint = "did you mean " + term.Printable(s.Name) + "?"
+		}
+	}
+	return nil, term.UsageError(errors.New("no instance has a schedule "+term.Printable(name)), "%s", hint)
+}
+
+func newScheduleListCmd(e *term.Env) *cobra.Command {
+	return onFleet(e, &cobra.Command{
+		Use:     "list",
+		Short:   "List the schedules with their last and next times",
+		Long:    "list shows each schedule of the virtual host, with its times in its own zone.",
+		Example: "  magne-actors schedule list -o json",
+		Args:    term.NoArgs,
+	}, func(ctx context.Context, c *fleet.Client, _ []string) error {
+		all, err := schedulesOf(ctx, c)
+		if err != nil {
+			return err
+		}
+		return e.Print(all, treeview.Schedules(all, treeview.Options{}))
+	})
+}
+
+func newTriggerCmd(e *term.Env) *cobra.Command {
+	return onFleet(e, &cobra.Command{
+		Use:     "trigger NAME",
+		Short:   "Send the task of a schedule now",
+		Long:    "trigger sends the task once, also while the schedule is paused, and prints its id. The times stay as they are.",
+		Example: "  magne-actors schedule trigger nightly",
+		Args:    term.Exactly("a schedule"),
+	}, func(ctx context.Context, c *fleet.Client, args []string) error {
+		if _, err := scheduleOf(ctx, c, args[0]); err != nil {
+			return err
+		}
+		id, err := decree[string](ctx, c, fleet.Command{Op: fleet.OpTrigger, On: args[0]}, schedulesHint)
+		if err != nil {
+			return err
+		}
+		return e.Print(map[string]string{"name": args[0], "id": id}, term.Printable(id)+"\n")
+	})
+}
+
+func newSchedulePauseCmd(e *term.Env) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:     "pause NAME",
+		Short:   "Have a schedule send nothing",
+		Long:    "pause lasts until resume or its end, also when all instances restart. The times in it are not made up for.",
+		Example: "  magne-actors schedule pause nightly --reason \"stock-taking\" --for 48h",
+		Args:    term.Exactly("a schedule"),
+	}
+	flags := addLasting(cmd, "how long the pause lasts (default: until resume)", 0).withReason()
+	return onFleet(e, cmd, func(ctx context.Context, c *fleet.Client, args []string) error {
+		pause, err := flags.command(fleet.OpPauseSchedule, args[0], time.Now())
+		if err != nil {
+			return err
+		}
+		return changeSchedule(ctx, e, c, pause)
+	})
+}
+
+func newScheduleResumeCmd(e *term.Env) *cobra.Command {
+	return onFleet(e, &cobra.Command{
+		Use:     "resume NAME",
+		Short:   "Have a schedule go on with its next time",
+		Long:    "resume ends what pause began.",
+		Example: "  magne-actors schedule resume nightly",
+		Args:    term.Exactly("a schedule"),
+	}, func(ctx context.Context, c *fleet.Client, args []string) error {
+		return changeSchedule(ctx, e, c, fleet.Command{Op: fleet.OpResumeSchedule, On: args[0]})
+	})
+}
+
+// changeSchedule prints the schedule as it is afterwards.
+func changeSchedule(ctx context.Context, e *term.Env, c *fleet.Client, cmd fleet.Command) error {
+	s, err := scheduleOf(ctx, c, cmd.On)
+	if err == nil {
+		*s, err = decree[fleet.ScheduleStatus](ctx, c, cmd, schedulesHint)
+	}
+	if err != nil {
+		return err
+	}
+	return e.Print(s, treeview.WhySchedule(s)+"\n")
+}
+
+// previewed is one element of what preview prints with -o json.
+type previewed struct {
+	Due  time.Time `json:"due"`
+	Sent time.Time `json:"sent"` // with jitter
+	ID   string    `json:"id"`
+}
+
+func newPreviewCmd(e *term.Env) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "preview NAME",
+		Short: "Show the next times of a schedule",
+		Long: "preview shows when the tasks of a schedule will be sent, and with which ids. For one in the configuration\n" +
+			"nothing need run; for any other it asks the instances." + scheduleStatus,
+		Example: "  magne-actors schedule preview nightly\n  magne-actors schedule preview nightly --from 2027-03-27T00:00:00Z -n 3",
+		Args:    term.Exactly("a schedule"),
+	}
+	flags := access.AddBrokerFlags(cmd, scheduleTimeout)
+	count := cmd.Flags().IntP("count", "n", 10, "how many times")
+	from := cmd.Flags().Time("from", time.Time{}, []string{time.RFC3339, time.DateOnly}, "the times after this one, as 2027-03-27T00:00:00Z (default: now)")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if *count < 1 || *count > 1000 {
+			return term.UsageError(fmt.Errorf("--count %d is not possible", *count), "write a number from 1 to 1000")
+		}
+		s, err := timesOf(cmd.Context(), e, flags, args[0])
+		if err != nil {
+			return err
+		}
+		return preview(e, s, cmp.Or(*from, time.Now()), *count)
+	}
+	return cmd
+}
+
+// timesOf finds a schedule in the configuration, or else in the fleet.
+func timesOf(ctx context.Context, e *term.Env, flags *access.BrokerFlags, name string) (times task.Schedule, err error) {
+	b, err := access.BrokerOf(ctx, e, flags)
+	if err != nil {
+		return times, err
+	}
+	var own []string
+	if b.File != nil {
+		own = slices.Sorted(maps.Keys(b.File.Schedules))
+	}
+	if i := slices.Index(own, name); i >= 0 {
+		return b.File.TaskSchedules()[i], nil
+	}
+	err = access.WithFleet(ctx, e, flags, func(ctx context.Context, c *fleet.Client) error {
+		s, err := scheduleOf(ctx, c, name)
+		if err == nil {
+			times = s.Times()
+		}
+		return err
+	})
+	if term.Status(err) == term.ExitUnreachable && len(own) > 0 {
+		err = term.UsageError(fmt.Errorf("the configuration has no schedule %s, and no instance answers", term.Printable(name)), "it has %s", strings.Join(own, ", "))
+	}
+	return times, err
+}
+
+func preview(e *term.Env, s task.Schedule, from time.Time, count int) error {
+	times, mistakes := calendar.Parse(s)
+	if mistakes != nil {
+		return term.Failed(term.ExitError, mistakes[0], "the instances may be of a later release")
+	}
+	list, table := []previewed{}, term.NewTable("SENT", "ID")
+	for due := times.Next(from); !due.IsZero() && len(list) < count; due = times.Next(due) {
+		list = append(list, previewed{due, times.SentAt(due), times.ID(due)})
+		table.Row(times.SentAt(due).Format("Mon "+treeview.ScheduleTime), times.ID(due))
+	}
+	return e.Print(list, table.String())
+}
+
+// whySchedules is `why schedules`.
+func whySchedules(ctx context.Context, l *looker) error {
+	s, err := l.client.Fleet(ctx)
+	if err != nil {
+		return err
+	}
+	lines, health := treeview.WhySchedules(s, time.Now())
+	return cmp.Or(l.Print(explained{ID: "schedules", State: health.String(), Why: lines}, strings.Join(lines, "\n")+"\n"), healthStatus(health))
+}
