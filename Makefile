@@ -29,6 +29,10 @@ fmt: ## rewrite the files as gofumpt wants them
 # minutes where nothing is cached: those are only vetted.
 NATIVE := ./internal/osproc ./sdk/child ./broker/embedded/internal/store ./cmd/magne-actors/internal/serve/sdnotify
 
+# Analyses make much garbage: they are quicker when it is collected less often.
+cross lint: export GOGC = 400
+cross lint: export GOMEMLIMIT = 4GiB
+
 cross: ## go vet for the systems that nobody here has, and go build of what has code for them
 	$(GO) run ./scripts/cross darwin/arm64 freebsd/amd64 windows/amd64
 	CGO_ENABLED=0 GOOS=darwin GOARCH=arm64 $(GO) build $(NATIVE)
@@ -75,7 +79,7 @@ fuzz: ## each fuzz test for FUZZTIME (20s)
 	@scripts/fuzz.sh $(FUZZTIME)
 
 bench-smoke: deps ## every micro benchmark once, so that they keep working; the tests of ./bench run the others
-	$(GO) test -vet=off -run '^$$' -bench . -benchtime 1x $$(grep -rl --include='*_test.go' '^func Benchmark' . | xargs -n 1 dirname | sort -u)
+	$(GO) test -vet=off -short -ldflags=-w -run '^$$' -bench . -skip '^Benchmark(Due|Refused)$$/00000' -benchtime 1x $$(grep -rl --include='*_test.go' '^func Benchmark' . | xargs -n 1 dirname | sort -u)
 
 bench: deps ## micro benchmarks COUNT times (6) through benchstat, then noop and latency against the raw client, Python workers, the brokers, delays, a stop and applications of Celery
 	@mkdir -p $(BUILD)

@@ -14,6 +14,7 @@ import (
 // TestConformance runs the suite on classic queues, and on the quorum queues
 // that are our default. It has a node of its own, which it blocks and restarts.
 func TestConformance(t *testing.T) {
+	t.Parallel()
 	n := testenv.Private(t, testenv.Options{})
 	ctl := func(t *testing.T, args ...string) {
 		t.Helper()

@@ -66,6 +66,7 @@ func selfSigned(t *testing.T, dir string) (pool *x509.CertPool) {
 
 // TestTLS runs bodies, many small frames and odd headers through amqps.
 func TestTLS(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	pool := selfSigned(t, dir)
 	port, err := testenv.FreePort()

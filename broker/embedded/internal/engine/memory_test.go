@@ -59,11 +59,15 @@ func TestMemoryOfMessages(t *testing.T) {
 // BenchmarkMillion reports the resident memory of the process with a million
 // messages of 100 bytes in a queue, and the time to open it again.
 func BenchmarkMillion(b *testing.B) {
+	n := 1_000_000
+	if testing.Short() {
+		n = 10_000
+	}
 	for b.Loop() {
 		o := engine.Options{Dir: b.TempDir()}
 		e, s := open(b, o), newSink()
 		connect(b, e).declare("q", nil)
-		fill(b, e, s, 1_000_000)
+		fill(b, e, s, n)
 		b.ReportMetric(resident(b), "MiB-filled")
 		if err := e.Close(); err != nil {
 			b.Fatal(err)
@@ -71,8 +75,8 @@ func BenchmarkMillion(b *testing.B) {
 		start := time.Now()
 		e = open(b, o)
 		b.ReportMetric(float64(time.Since(start).Milliseconds()), "ms-open")
-		if q := info(b, e, "q"); q.Ready != 1_000_000 {
-			b.Fatalf("got %d messages, want a million", q.Ready)
+		if q := info(b, e, "q"); q.Ready != n {
+			b.Fatalf("got %d messages, want %d", q.Ready, n)
 		}
 	}
 }

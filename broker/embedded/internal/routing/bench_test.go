@@ -17,9 +17,16 @@ func TestRouteAllocatesNothing(t *testing.T) {
 	}
 }
 
+func benchQueues() int {
+	if testing.Short() {
+		return 100
+	}
+	return 10_000
+}
+
 func BenchmarkRoute(b *testing.B) {
 	tb := routing.New[string]()
-	for i := range 10_000 {
+	for i := range benchQueues() {
 		name := fmt.Sprint("q", i)
 		tb = tb.AddQueue(name, name, true)
 		tb = bind(b, tb, routing.Binding{Source: "amq.direct", Destination: name, Key: name})
@@ -45,7 +52,7 @@ func BenchmarkBind(b *testing.B) {
 		b.Run(x, func(b *testing.B) {
 			for b.Loop() {
 				tb := routing.New[string]()
-				for i := range 10_000 {
+				for i := range benchQueues() {
 					name := fmt.Sprint("q", i)
 					tb = tb.AddQueue(name, name, true)
 					tb = bind(b, tb, routing.Binding{Source: x, Destination: name, Key: name})

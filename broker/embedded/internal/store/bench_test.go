@@ -115,7 +115,10 @@ func BenchmarkConsume(b *testing.B) {
 
 // BenchmarkReplay opens a log of a million messages, and closes it.
 func BenchmarkReplay(b *testing.B) {
-	const n = 1_000_000
+	n := 1_000_000
+	if testing.Short() {
+		n = 20_000
+	}
 	for _, acked := range []int{0, n / 2} {
 		b.Run(fmt.Sprint("acked=", acked), func(b *testing.B) {
 			dir := b.TempDir()
