@@ -14,7 +14,7 @@ N         ?= 2000
 BUILD     := .build
 
 .DEFAULT_GOAL := help
-.PHONY: help check fmt cross fix lint deps test race portable newcomer test-chaos chaos chaos-docs soak fuzz bench-smoke bench demo stat surface build release clean
+.PHONY: help check fmt cross fix lint deps test race portable newcomer test-chaos chaos chaos-docs soak fuzz bench-smoke bench-deps bench demo stat surface build release clean
 
 help: ## list the targets
 	@test -t 1 && bold='\033[1m' plain='\033[0m'; \
@@ -80,6 +80,10 @@ fuzz: ## each fuzz test for FUZZTIME (20s)
 
 bench-smoke: deps ## every micro benchmark once, so that they keep working; the tests of ./bench run the others
 	$(GO) test -vet=off -short -ldflags=-w -run '^$$' -bench . -skip '^Benchmark(Due|Refused)$$/00000' -benchtime 1x $$(grep -rl --include='*_test.go' '^func Benchmark' . | xargs -n 1 dirname | sort -u)
+
+bench-deps: ## the peers of `go run ./bench compare` that Debian and the Go modules have; Dramatiq is from pip
+	@scripts/install-deps.sh --bench
+	$(GO) build -C bench/peers -o /dev/null
 
 bench: deps ## micro benchmarks COUNT times (6) through benchstat, then noop and latency against the raw client, Python workers, the brokers, delays, a stop and applications of Celery
 	@mkdir -p $(BUILD)

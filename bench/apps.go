@@ -6,26 +6,17 @@ import (
 	"flag"
 	"fmt"
 	"io"
-	"os/exec"
 	"runtime"
 	"slices"
-	"strconv"
 	"text/tabwriter"
+	"time"
 
-	"github.com/magne-actors/magne-actors/broker"
-	"github.com/magne-actors/magne-actors/task"
-	"github.com/magne-actors/magne-actors/task/codec"
+	"github.com/magne-actors/magne-actors/bench/internal/report"
 )
 
-// appsArg is the scenario that runs applications of other frameworks.
+// appsArg is the part of compare that has applications of other frameworks do empty tasks,
+// with ratios, and without a file.
 const appsArg = "apps"
-
-// appsOptions are its command line.
-type appsOptions struct {
-	ownOptions
-
-	n, workers int
-}
 
 // appsRow is one worker's medians.
 type appsRow struct {
@@ -43,107 +34,59 @@ type appsRow struct {
 	CPUTimes    float64 `json:"client_cpu_ratio"`
 	MemoryTimes float64 `json:"pss_ratio"`
 
-	Broker string      `json:"broker"`
-	Go     string      `json:"go"`
-	CPUs   int         `json:"cpus"`
-	Runs   []appSample `json:"runs"`
-}
-
-// appFramework is a framework with an application that is the same for both workers.
-type appFramework struct {
-	name    string // also of its Python module and of our command
-	queue   broker.Queue
-	tasks   scenario // what is in the queue
-	worker  []string // the framework's own
-	command []string // ours
-}
-
-// appFrameworks are those that magne-actors can stand in for.
-func appFrameworks(workers int) []appFramework {
-	n := strconv.Itoa(workers)
-	return []appFramework{
-		{
-			name:    "celery",
-			queue:   broker.Queue{Name: "celery", Durable: true, Exchange: "celery"},
-			tasks:   scenario{codec: codec.Celery{}, message: func(int) *task.Message { return &task.Message{Name: "app_celery.noop"} }},
-			worker:  []string{"python3", "-m", "celery", "-A", "app_celery", "worker", "-c", n},
-			command: []string{"celery", "-A", "app_celery", "-c", n},
-		},
-		{
-			name: "dramatiq",
-			queue: broker.Queue{Name: "default", Durable: true, Args: map[string]any{
-				"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "default.XQ",
-			}},
-			tasks:   scenario{codec: codec.Dramatiq{}, message: func(int) *task.Message { return &task.Message{Name: "noop", Queue: "default"} }},
-			worker:  []string{"python3", "-m", "dramatiq", "app_dramatiq", "-p", n},
-			command: []string{"dramatiq", "app_dramatiq", "-p", n},
-		},
-	}
+	Broker string       `json:"broker"`
+	Go     string       `json:"go"`
+	CPUs   int          `json:"cpus"`
+	Runs   []report.Run `json:"runs"`
 }
 
 // runApps is run for this scenario.
 func runApps(ctx context.Context, args []string, stdout, stderr io.Writer) int {
-	o := new(appsOptions)
-	err := o.parse(appsArg, args, stderr, func(fs *flag.FlagSet) {
-		fs.IntVar(&o.n, "n", 30_000, "how many `tasks`")
-		fs.IntVar(&o.workers, "workers", 2, "`processes` that run them")
+	empty := works()[0]
+	c := &comparison{works: []work{empty}, bound: time.Hour}
+	c.contenders = slices.DeleteFunc(contenders(), func(c *contender) bool { return c.slots == 0 })
+	err := c.ownOptions.parse(appsArg, args, stderr, func(fs *flag.FlagSet) {
+		fs.IntVar(&empty.sizes[0], "n", 30_000, "how many `tasks`")
+		fs.IntVar(&empty.processes[0], "workers", 2, "`processes` that run them")
+		fs.StringVar(&c.url, "url", "", urlUsage)
 	}, func() error {
-		if o.n <= appsWarm || o.workers < 1 {
-			return fmt.Errorf("-n must be more than %d, which are not measured, and -workers at least 1", appsWarm)
+		if empty.sizes[0] < 10 || empty.processes[0] < 1 {
+			return errors.New("-n must be at least 10, and -workers at least 1")
 		}
 		return nil
 	})
 	if err != nil {
 		return refuse(err, stderr)
 	}
-	frameworks := slices.DeleteFunc(appFrameworks(o.workers), func(f appFramework) bool {
-		missing := exec.CommandContext(ctx, "python3", "-c", "import "+f.name).Run() != nil
-		if missing {
-			fmt.Fprintf(stderr, "%s is not installed for the python3 of PATH: it is left out\n", f.name)
+	return show(&c.ownOptions, stdout, stderr, func(*progress) ([]appsRow, error) {
+		if err := c.measure(ctx, stderr); err != nil {
+			return nil, err
 		}
-		return missing
-	})
-	if len(frameworks) == 0 {
-		return status(errors.New("there is no framework to compare with"), stderr)
-	}
-	return show(&o.ownOptions, stdout, stderr, func(p *progress) ([]appsRow, error) { return compareApps(ctx, o, frameworks, p) }, appsTable)
+		rows := append(appsPair(c.results, "celery", "celery-prefork"), appsPair(c.results, "dramatiq", "dramatiq-threads")...)
+		if len(rows) == 0 {
+			return nil, errors.New("there is no framework to compare with: `make bench-deps` installs Celery")
+		}
+		return rows, nil
+	}, appsTable)
 }
 
-// compareApps runs a framework's worker and ours in turn, o.runs times.
-func compareApps(ctx context.Context, o *appsOptions, frameworks []appFramework, p *progress) (rows []appsRow, err error) {
-	p.say("%s: building magne-actors and starting RabbitMQ", appsArg)
-	r, err := newAppsRig(ctx)
-	if err != nil {
-		return nil, err
+// appsPair is the rows of a framework's own worker and of ours; none if it is not installed.
+func appsPair(runs []report.Run, framework, own string) []appsRow {
+	pair := []appsRow{{System: framework}, {System: systemActors}}
+	for k, name := range slices.Backward([]string{own, "magne-" + framework}) {
+		w, ours := &pair[k], &pair[1]
+		w.Runs = slices.DeleteFunc(slices.Clone(runs), func(r report.Run) bool { return r.System != name || !r.Finished() })
+		if len(w.Runs) == 0 {
+			return nil
+		}
+		w.Scenario, w.Framework, w.N, w.Workers = appsArg, framework, w.Runs[0].N, w.Runs[0].Processes
+		w.Broker, w.Go, w.CPUs = w.Runs[0].Broker, runtime.Version(), runtime.NumCPU()
+		w.TasksPerS = median(w.Runs, func(r report.Run) float64 { return r.TasksPerS })
+		w.ClientCPU = median(w.Runs, func(r report.Run) float64 { return r.CPUMicros })
+		w.PSSMiB = median(w.Runs, func(r report.Run) float64 { return r.PSSMiB })
+		w.Times, w.CPUTimes, w.MemoryTimes = ours.TasksPerS/w.TasksPerS, ours.ClientCPU/w.ClientCPU, ours.PSSMiB/w.PSSMiB
 	}
-	defer func() { err = errors.Join(err, r.close()) }()
-	for _, f := range frameworks {
-		pair := []appsRow{{System: f.name}, {System: systemActors}}
-		for i := range o.runs {
-			for k, command := range [][]string{f.worker, append([]string{r.binary}, f.command...)} {
-				title := fmt.Sprintf("%s: %s application, %s, run %d of %d", appsArg, f.name, pair[k].System, i+1, o.runs)
-				s, err := r.measure(ctx, &f, command, o.n, p, title)
-				if err != nil {
-					return nil, fmt.Errorf("%s: %w", title, err)
-				}
-				pair[k].Runs = append(pair[k].Runs, *s)
-			}
-		}
-		for k := range pair {
-			w := &pair[k]
-			w.Scenario, w.Framework, w.N, w.Workers = appsArg, f.name, o.n, o.workers
-			w.Broker, w.Go, w.CPUs = r.version(), runtime.Version(), runtime.NumCPU()
-			w.TasksPerS = median(w.Runs, appSample.rate)
-			w.ClientCPU = median(w.Runs, func(s appSample) float64 { return s.ClientCPU })
-			w.PSSMiB = median(w.Runs, func(s appSample) float64 { return s.PSSMiB })
-		}
-		for k := range pair {
-			w, ours := &pair[k], pair[1]
-			w.Times, w.CPUTimes, w.MemoryTimes = ours.TasksPerS/w.TasksPerS, ours.ClientCPU/w.ClientCPU, ours.PSSMiB/w.PSSMiB
-		}
-		rows = append(rows, pair...)
-	}
-	return rows, nil
+	return pair
 }
 
 // appsTable writes rows for people.
@@ -156,7 +99,7 @@ func appsTable(w io.Writer, rows []appsRow) error {
 	for _, r := range rows {
 		rates := make([]float64, len(r.Runs))
 		for i, s := range r.Runs {
-			rates[i] = s.rate()
+			rates[i] = s.TasksPerS
 		}
 		fmt.Fprintf(t, "%s\t%s\t%.0f\t%.0f\t%.0f\t%.2f\t%.0f\t%.2f\t%.0f\t%.2f\t\n", r.Framework, r.System,
 			r.TasksPerS, slices.Min(rates), slices.Max(rates), r.Times, r.ClientCPU, r.CPUTimes, r.PSSMiB, r.MemoryTimes)

@@ -1,22 +1,32 @@
-// Command bench measures magne-actors beside the plain client, amqp091-go, on a
-// RabbitMQ of its own:
+// Command bench measures magne-actors, on servers of its own.
+//
+// # Beside other task queues
+//
+//	go run ./bench compare [-work empty,sleep] [-only magne-go,river] [-runs 5]
+//	go run ./bench report
+//	go run ./bench apps [-n 30000] [-workers 2]
+//
+// compare gives the same work to programs that it knows nothing of but how to start them
+// (contenders.go). plan.go decides which runs are due, lane.go makes one, and the tasks
+// themselves tell when they were done (tally.go). report makes tables and plots of the runs.
+// apps is the rows of Celery and Dramatiq for empty tasks. The Python programs are in apps,
+// asynq and River in peers.
+//
+// # Beside the plain client
+//
+// These look inside the measured process, at its settlements and its watermarks:
 //
 //	go run ./bench noop [-n 100000] [-runs 3]
 //	go run ./bench latency [-n 10000] [-high 1000 -low 400]
 //	go run ./bench noop -vs plain [-runs 9]
 //	go run ./bench stop [-workers 8] [-runs 5]
-//	go run ./bench apps [-n 30000] [-workers 2]
 //
 // noop is what the runtime costs: N messages of 100 bytes in a durable quorum
 // queue and handlers that do nothing. latency is magne's benchmark: tasks that
 // wait 1, 3, 5 or 10 s, as many of them at once as the watermark allows.
 // With -vs plain magne-actors is measured beside itself: without retries and
 // dead-lettering, with both configured and unused, and with a spool as well. stop is
-// how long an instance with Python processes takes to end. apps has an application of
-// Celery and one of Dramatiq run by the framework's own worker and by magne-actors.
-// -h lists the others.
-//
-// # What it guarantees
+// how long an instance with Python processes takes to end. -h lists the others.
 //
 // Each run has a fresh queue, which is full before the clock starts, and a fresh
 // process, so that processor time and memory are of one system only. The clock

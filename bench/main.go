@@ -26,15 +26,22 @@ const (
 const childArg = "child"
 
 func main() {
-	if len(os.Args) == 2 && os.Args[1] == childArg {
-		os.Exit(child(os.Stdin, os.Stdout, os.Stderr))
-	}
-	if len(os.Args) == 3 && os.Args[1] == brokerChildArg {
-		os.Exit(brokerChild(os.Args[2], os.Stdin, os.Stdout, os.Stderr))
-	}
+	beChild()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	os.Exit(run(ctx, os.Args[1:], os.Stdout, os.Stderr))
+}
+
+// beChild does not return if the program was started by itself, to be measured.
+func beChild() {
+	switch args := os.Args[1:]; {
+	case len(args) == 1 && args[0] == childArg:
+		os.Exit(child(os.Stdin, os.Stdout, os.Stderr))
+	case len(args) == 2 && args[0] == brokerChildArg:
+		os.Exit(brokerChild(args[1], os.Stdin, os.Stdout, os.Stderr))
+	case len(args) == 3 && args[0] == workerArg:
+		os.Exit(status(goWorker(context.Background(), args[1], args[2]), os.Stderr))
+	}
 }
 
 // run measures what args ask for and returns the exit status.
@@ -100,5 +107,5 @@ func measure(ctx context.Context, o *options, p *progress) (rows []row, err erro
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, r.close()) }()
-	return compare(ctx, o, r, p)
+	return compareClients(ctx, o, r, p)
 }

@@ -14,12 +14,7 @@ import (
 
 // TestMain lets the test binary be the measured child of its own tests.
 func TestMain(m *testing.M) {
-	if len(os.Args) == 2 && os.Args[1] == childArg {
-		os.Exit(child(os.Stdin, os.Stdout, os.Stderr))
-	}
-	if len(os.Args) == 3 && os.Args[1] == brokerChildArg {
-		os.Exit(brokerChild(os.Args[2], os.Stdin, os.Stdout, os.Stderr))
-	}
+	beChild()
 	os.Exit(testenv.Main(m).Run())
 }
 
@@ -194,13 +189,11 @@ func TestStop(t *testing.T) {
 
 // TestApps runs everything for real, with few tasks.
 func TestApps(t *testing.T) {
-	testenv.RabbitMQ(t)                                                         // skips without one
-	t.Setenv("PATH", "/usr/bin"+string(os.PathListSeparator)+os.Getenv("PATH")) // the Python that Debian's python3-celery is for
-	if out, err := exec.Command("python3", "-c", "import celery").CombinedOutput(); err != nil {
+	if out, err := exec.Command("/usr/bin/python3", "-c", "import celery").CombinedOutput(); err != nil {
 		testenv.Missing(t, "python3-celery is missing: %v %s", err, out)
 	}
 	var out, errOut bytes.Buffer
-	if code := run(t.Context(), []string{appsArg, "-n", "3000", "-runs", "1", "-o", "json"}, &out, &errOut); code != exitOK {
+	if code := run(t.Context(), []string{appsArg, "-n", "200", "-runs", "1", "-url", testenv.RabbitMQ(t), "-o", "json"}, &out, &errOut); code != exitOK {
 		t.Fatalf("exit status %d, want 0:\n%s", code, &errOut)
 	}
 	lines := strings.Split(strings.TrimSpace(out.String()), "\n")
@@ -209,7 +202,7 @@ func TestApps(t *testing.T) {
 		if err := json.Unmarshal([]byte(lines[i]), &r); err != nil {
 			t.Fatal(err)
 		}
-		if r.System != system || r.Framework != "celery" || r.N != 3000 || r.Workers != 2 || len(r.Runs) != 1 {
+		if r.System != system || r.Framework != "celery" || r.N != 200 || r.Workers != 2 || len(r.Runs) != 1 {
 			t.Errorf("row %d: %s", i, lines[i])
 		}
 		for _, figure := range []float64{r.TasksPerS, r.ClientCPU, r.PSSMiB, r.Times, r.CPUTimes, r.MemoryTimes} {
@@ -218,7 +211,7 @@ func TestApps(t *testing.T) {
 			}
 		}
 	}
-	if !strings.Contains(errOut.String(), "apps, 3000 empty tasks in 2 processes") {
+	if !strings.Contains(errOut.String(), "apps, 200 empty tasks in 2 processes") {
 		t.Errorf("stderr has no table:\n%s", &errOut)
 	}
 }
@@ -233,7 +226,12 @@ func TestOwnFlagsRefuseNonsense(t *testing.T) {
 		{"brokers", "-nonsense"},
 		{"delay", "-n", "0"},
 		{"stop", "-workers", "0"},
-		{"apps", "-n", "1000"},
+		{"apps", "-n", "9"},
+		{"compare", "-n", "100,x"},
+		{"compare", "-work", "empty,nonsense"},
+		{"compare", "-only", ""},
+		{"compare", "-bound", "0s"},
+		{"report", "more"},
 	} {
 		var out, errOut bytes.Buffer
 		if code := run(t.Context(), args, &out, &errOut); code != exitUsage {

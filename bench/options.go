@@ -14,6 +14,8 @@ const (
 	systemActors = "magne-actors"
 )
 
+const urlUsage = "AMQP `URL` of a broker to use (default: start a private RabbitMQ)"
+
 // options are the command line.
 type options struct {
 	scenario *scenario
@@ -93,7 +95,7 @@ func (o *options) flags(w io.Writer) (fs *flag.FlagSet, smoke *bool) {
 		for _, s := range ownScenarios() {
 			fmt.Fprintf(w, "  %-9s %s\n", s.name, s.about)
 		}
-		fmt.Fprint(w, "\nThese are the flags of the clients' scenarios; -h behind one of the last four lists its own.\n\n")
+		fmt.Fprint(w, "\nThese are the flags of the first four; -h behind another one lists its own.\n\n")
 		fs.PrintDefaults()
 	}
 	fs.IntVar(&o.n, "n", 0, "how many `messages` (default: noop 100000, latency 10000, python 20000, processes 100)")
@@ -103,7 +105,7 @@ func (o *options) flags(w io.Writer) (fs *flag.FlagSet, smoke *bool) {
 	fs.IntVar(&o.workers, "workers", 8, "worker actors, which share high slots")
 	fs.StringVar(&o.vs, "vs", systemRaw, "`system` to compare with: raw (amqp091-go), none, or plain: what retries, dead-lettering\nand a spool cost that are configured and not used (noop only)")
 	fs.StringVar(&o.output, "o", "text", "text or json (one object a line)")
-	fs.StringVar(&o.url, "url", "", "AMQP `URL` of a broker to use (default: start a private RabbitMQ)")
+	fs.StringVar(&o.url, "url", "", urlUsage)
 	fs.StringVar(&o.profile, "profile", "", "`directory` for a CPU profile of each system, overwritten by each run")
 	return fs, fs.Bool("smoke", false, "few messages, one run: only to see that it works")
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -12,6 +13,8 @@ import (
 // their own.
 func ownScenarios() []ownScenario {
 	return []ownScenario{
+		{compareArg, "the same work on magne-actors, Celery, Dramatiq, asynq, River and the bare client", runCompare},
+		{reportArg, "writes what compare has measured into docs/benchmarks.md and README.md", runReport},
 		{appsArg, "applications of Celery and Dramatiq: the framework's own worker beside magne-actors", runApps},
 		{brokersArg, "the embedded broker beside RabbitMQ: confirmed publishing, consuming, memory, start", runBrokers},
 		{delayArg, "what a delayed message costs RabbitMQ: our ladder beside the binary one", runDelay},
@@ -36,7 +39,7 @@ type ownOptions struct {
 func (o *ownOptions) parse(scenario string, args []string, w io.Writer, more func(*flag.FlagSet), valid func() error) error {
 	fs := flag.NewFlagSet("bench "+scenario, flag.ContinueOnError)
 	fs.SetOutput(w)
-	fs.IntVar(&o.runs, "runs", 3, "how often to measure each system")
+	fs.IntVar(&o.runs, "runs", cmp.Or(o.runs, 3), "how often to measure each system")
 	fs.StringVar(&o.output, "o", "text", "text or json (one object a line)")
 	more(fs)
 	if err := fs.Parse(args); err != nil {

@@ -102,6 +102,10 @@ func (r *rig) fill(ctx context.Context, sc *scenario, q broker.Queue, n int, con
 	if err != nil {
 		return err
 	}
+	return errors.Join(publish(ctx, s, sc, q, n, confirmed), s.Close(ctx))
+}
+
+func publish(ctx context.Context, s broker.Session, sc *scenario, q broker.Queue, n int, confirmed func(int64)) error {
 	answers := make(chan error, n) // room for all: the session must not be blocked
 	for i := range n {
 		raw, err := sc.codec.Encode(sc.message(i))
@@ -122,36 +126,43 @@ func (r *rig) fill(ctx context.Context, sc *scenario, q broker.Queue, n int, con
 			return err
 		}
 	}
-	return s.Close(ctx)
+	return nil
 }
 
 // calm waits until the broker has done what it does after the last confirm, such
-// as writing segments: until it uses less than a tenth of a processor. It gives
-// up after a quarter of a minute.
+// as writing segments.
 func (r *rig) calm(ctx context.Context) error {
 	if r.node == nil {
 		return nil
 	}
+	return calm(ctx, r.node.CPU)
+}
+
+// calm waits until somebody uses less than a tenth of a processor. It gives up after a
+// quarter of a minute.
+func calm(ctx context.Context, cpu func() (time.Duration, error)) error {
 	const interval = 250 * time.Millisecond
-	tick := time.NewTicker(interval)
-	defer tick.Stop()
-	last, err := r.node.CPU()
+	last, err := cpu()
 	for range 60 {
-		if err != nil {
+		if err := errors.Join(err, pause(ctx, interval)); err != nil {
 			return err
 		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		}
 		var now time.Duration
-		if now, err = r.node.CPU(); err == nil && now-last < interval/10 {
+		if now, err = cpu(); err == nil && now-last < interval/10 {
 			return nil
 		}
 		last = now
 	}
 	return err
+}
+
+func pause(ctx context.Context, d time.Duration) error {
+	select {
+	case <-time.After(d):
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
 }
 
 // cpu is the processor time that the broker has used, in seconds; nil for

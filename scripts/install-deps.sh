@@ -1,16 +1,19 @@
 #!/usr/bin/env bash
 # Installs what the tests and the demo need beside Go: RabbitMQ, the Python clients
 # pika, kombu and Celery, Node.js with npm, systemd-analyze, with --race gcc as well.
+# With --bench also what the peers of the benchmark need: gevent, Redis, PostgreSQL.
 # Quick and silent when everything is there. Debian and its relatives only; elsewhere
 # it says what is missing.
 set -euo pipefail
 
 race=
+bench=
 case "${1:-}" in
 "") ;;
 --race) race=1 ;;
+--bench) bench=1 ;;
 *)
-	echo "usage: $0 [--race]" >&2
+	echo "usage: $0 [--bench | --race]" >&2
 	exit 2
 	;;
 esac
@@ -32,6 +35,11 @@ command -v npm >/dev/null || need+=(npm)
 command -v systemd-analyze >/dev/null || need+=(systemd)
 if [ -n "$race" ] && ! command -v gcc >/dev/null; then
 	need+=(gcc libc6-dev)
+fi
+if [ -n "$bench" ]; then
+	/usr/bin/python3 -c "import gevent" 2>/dev/null || need+=(python3-gevent)
+	command -v redis-server >/dev/null || need+=(redis-server)
+	compgen -G '/usr/lib/postgresql/*/bin/postgres' >/dev/null || need+=(postgresql)
 fi
 [ ${#need[@]} -gt 0 ] || exit 0
 

@@ -1,0 +1,20 @@
+"""A worker of magne-actors. Where it runs several tasks at once they are coroutines."""
+
+import os
+
+from magne_worker import Worker
+
+import tally
+
+worker = Worker(concurrency=int(os.environ.get("CONCURRENCY", "1")))
+if worker.concurrency == 1:
+    worker.add(tally.chore)
+else:
+    import asyncio
+
+    @worker.task
+    async def chore(index: int, seconds: float, text: str) -> None:
+        await asyncio.sleep(seconds)
+        tally.chore(index, 0, text)
+
+worker.run()

@@ -1,0 +1,15 @@
+"""The file in which a task notes that it is done: see ../tally.go."""
+
+import mmap
+import os
+import time
+
+with open(os.environ["BENCH_TALLY"], "r+b") as _file:
+    _times = memoryview(mmap.mmap(_file.fileno(), 0)).cast("q")
+
+
+def chore(index: int, seconds: float, _text: str) -> None:
+    """The task of every Python contender."""
+    if seconds:
+        time.sleep(seconds)
+    _times[index] = time.time_ns()

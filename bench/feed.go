@@ -1,0 +1,123 @@
+package main
+
+import (
+	"bufio"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"os"
+	"os/exec"
+	"time"
+
+	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/broker/amqp"
+	"github.com/magne-actors/magne-actors/task"
+	"github.com/magne-actors/magne-actors/task/builtin"
+)
+
+// feed is a fresh queue of a contender.
+type feed interface {
+	// send blocks until the server has the tasks. began is in nanoseconds since 1970.
+	send(ctx context.Context, b batch) (began int64, err error)
+	remove(ctx context.Context) error
+}
+
+// batch has a task for each of its Seconds.
+type batch struct {
+	First   int // index
+	Seconds []float64
+	Text    string
+}
+
+// batch is the same for every contender. Its text is random, or PostgreSQL would compress it.
+func (w work) batch(first, n int) batch {
+	text, r := make([]byte, w.bytes), rand.New(rand.NewPCG(3, 4))
+	for i := range text {
+		text[i] = 'a' + byte(r.IntN(26))
+	}
+	b := batch{first, make([]float64, n), string(text)}
+	if w.sleeps() {
+		for i, u := range draws(n) {
+			b.Seconds[i] = builtin.LatencyDuration(u).Seconds()
+		}
+	}
+	return b
+}
+
+func (v *venue) feed(ctx context.Context, c *contender, queue string, env []string) (feed, error) {
+	if c.store.server != serverRabbit {
+		cmd, err := v.command(ctx, "peers "+c.Name+" send", env)
+		if err != nil {
+			return nil, err
+		}
+		return startPeerFeed(cmd)
+	}
+	q := c.store.queue(queue)
+	if err := v.rig.declare(q); err != nil {
+		return nil, err
+	}
+	s, err := amqp.Dialer{URL: v.rig.url}.Dial(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return &rabbitFeed{v.rig, s, q, c.store.codec}, nil
+}
+
+type rabbitFeed struct {
+	rig     *rig
+	session broker.Session
+	queue   broker.Queue
+	codec   task.Codec
+}
+
+func (f *rabbitFeed) send(ctx context.Context, b batch) (int64, error) {
+	sc := &scenario{codec: f.codec, message: func(i int) *task.Message {
+		return &task.Message{Name: "chore", Queue: f.queue.Name, Args: fmt.Appendf(nil, `[%d,%v,"%s"]`, b.First+i, b.Seconds[i], b.Text)}
+	}}
+	began := time.Now().UnixNano()
+	return began, publish(ctx, f.session, sc, f.queue, len(b.Seconds), func(int64) {})
+}
+
+func (f *rabbitFeed) remove(ctx context.Context) error {
+	err := f.rig.finish(f.queue)
+	if errors.Is(err, errLeft) {
+		err = nil // a worker is killed before its last acks
+	}
+	_, delayed := f.rig.remove(f.queue.Name + ".DQ") // Dramatiq makes it
+	return errors.Join(err, delayed, f.session.Close(ctx))
+}
+
+// peerFeed is `peers NAME send`.
+type peerFeed struct {
+	cmd *exec.Cmd
+	in  io.WriteCloser
+	out *bufio.Reader
+}
+
+func startPeerFeed(cmd *exec.Cmd) (feed, error) {
+	in, err := cmd.StdinPipe()
+	if err != nil {
+		return nil, err
+	}
+	out, err := cmd.StdoutPipe()
+	if err != nil {
+		return nil, err
+	}
+	cmd.Stderr = os.Stderr
+	if err := cmd.Start(); err != nil {
+		return nil, err
+	}
+	return &peerFeed{cmd, in, bufio.NewReader(out)}, nil
+}
+
+func (f *peerFeed) send(_ context.Context, b batch) (began int64, err error) {
+	if err = json.NewEncoder(f.in).Encode(b); err == nil {
+		_, err = fmt.Fscanln(f.out, &began)
+	}
+	return began, err
+}
+
+func (f *peerFeed) remove(context.Context) error { return errors.Join(f.in.Close(), f.cmd.Wait()) }

@@ -1,0 +1,44 @@
+package report_test
+
+import (
+	"fmt"
+
+	"github.com/magne-actors/magne-actors/bench/internal/report"
+)
+
+func invented() *report.Report {
+	return &report.Report{
+		Contenders: []report.Contender{{Name: "a", Label: "Ours"}, {Name: "b", Label: "B & B", Against: "a"}, {Name: "c", Label: "C", Against: "a"}},
+		Runs: []report.Run{
+			{Work: report.Empty, System: "a", N: 10, Done: 10, TasksPerS: 91_234, CPUMicros: 5, PSSMiB: 20},
+			{Work: report.Empty, System: "a", N: 20, Done: 20, TasksPerS: 108_766, CPUMicros: 7, PSSMiB: 20},
+			{Work: report.Empty, System: "b", N: 10, Done: 10, TasksPerS: 999.9, CPUMicros: 5.5, PSSMiB: 12},
+			{Work: report.Empty, System: "c", N: 10, Missing: "Redis"},
+			{Work: report.Sleep, System: "a", N: 100, Done: 100, Seconds: 10.1},
+			{Work: report.Sleep, System: "a", N: 5000, LeastSeconds: 200},
+			{Work: report.Sleep, System: "b", N: 100, Done: 42, Seconds: 60},
+		},
+	}
+}
+
+func ExampleReport_Tables() {
+	fmt.Print(invented().Tables())
+	// Output:
+	// ### Tasks that do nothing
+	//
+	// | | tasks a second | CPU a task, µs | memory, MiB | runs |
+	// |---|--:|--:|--:|--:|
+	// | **Ours** | 100,000 (91,200–109,000) | 6.00 (5.00–7.00) | 20.0 | 2 |
+	// | B & B | 1,000 | 5.50 | 12.0 | 1 |
+	//
+	// Ahead of the bold row above them: B & B (memory).
+	//
+	// ### Tasks that sleep
+	//
+	// | | 100 tasks | 5,000 tasks | runs |
+	// |---|--:|--:|--:|
+	// | **Ours** | 10.1 | not run: ≥ 200 s | 1, 0 |
+	// | B & B | 42 done in 60 s | – | 0 |
+	//
+	// Not measured: C (Redis is not installed).
+}

@@ -1,0 +1,93 @@
+package report
+
+import (
+	"cmp"
+	"fmt"
+	"html"
+	"strings"
+)
+
+// The layout of a plot, in pixels.
+const (
+	plotWidth  = 880
+	labelWidth = 238
+	valueWidth = 72 // behind the longest bar
+	headHeight = 76
+	rowHeight  = 22
+	groupGap   = 10
+)
+
+// A plot has a background of its own, so that it can be read where the page's theme is not the
+// browser's.
+const plotStyle = `<style>
+text{font:13px system-ui,sans-serif;fill:#1f2328}text.ours,.title{font-weight:600}.note{font-size:11px;fill:#59636e}
+.page{fill:#fff}rect.ours{fill:#218bff}rect.peer{fill:#afb8c1}path{stroke:#1f2328}
+@media(prefers-color-scheme:dark){
+text{fill:#f0f6fc}.note{fill:#9198a1}.page{fill:#0d1117}rect.peer{fill:#59636e}path{stroke:#f0f6fc}
+}
+</style>
+`
+
+type canvas struct{ strings.Builder }
+
+func (c *canvas) text(x, y int, class, text string) {
+	fmt.Fprintf(c, `<text x="%d" y="%d" class="%s">%s</text>`+"\n", x, y, class, html.EscapeString(text))
+}
+
+func (c Contender) class() string {
+	if c.Against == "" {
+		return "ours"
+	}
+	return "peer"
+}
+
+// plot is an SVG with a row for each contender, and bars for each series side by side.
+func (r *Report) plot(title string, panels []series) string {
+	c, rows := new(canvas), r.present(panels)
+	c.text(12, 22, "title", title)
+	var tops, counts []int
+	y := headHeight
+	for i, who := range rows {
+		if i > 0 && who.Against == "" {
+			y += groupGap
+		}
+		c.text(12, y+12, who.class(), who.Label)
+		tops, y = append(tops, y), y+rowHeight
+	}
+	width := (plotWidth - labelWidth) / len(panels)
+	for i, s := range panels {
+		counts = append(counts, r.panel(c, s, rows, tops, labelWidth+i*width, width-valueWidth)...)
+	}
+	c.text(12, y+18, "note", fmt.Sprintf("Bars are medians, lines go from the lowest run to the highest. Runs of each: %s, on %s.", span(counts), r.machines()))
+	return fmt.Sprintf(`<svg xmlns="http://www.w3.org/2000/svg" width="%d" height="%d" viewBox="0 0 %[1]d %[2]d" role="img">
+<title>%s</title>
+%s<rect class="page" width="100%%" height="100%%" rx="6"/>
+%s</svg>
+`, plotWidth, y+30, html.EscapeString(title), plotStyle, c)
+}
+
+// panel draws bars that begin at zero, and returns how many runs each is of.
+func (r *Report) panel(c *canvas, s series, rows []Contender, tops []int, left, width int) (counts []int) {
+	better, most := "less is better", 1e-9
+	if s.metric.higher {
+		better = "more is better"
+	}
+	c.text(left, headHeight-27, "head", s.title)
+	c.text(left, headHeight-12, "note", better)
+	for _, who := range rows {
+		most = max(most, r.cell(s, who.Name).high)
+	}
+	length := func(v float64) int { return max(1, int(v/most*float64(width))) }
+	for i, who := range rows {
+		v, y := r.cell(s, who.Name), tops[i]
+		if v.runs == 0 {
+			c.text(left, y+12, "note", cmp.Or(v.failure, "not measured"))
+			continue
+		}
+		fmt.Fprintf(c, `<rect class="%s" x="%d" y="%d" width="%d" height="15"/><path d="M%d %d.5H%d"/>`+"\n",
+			who.class(), left, y, length(v.median), left+length(v.low), y+7, left+length(v.high))
+		c.text(left+length(v.high)+5, y+12, who.class(), figure(v.median))
+		counts = append(counts, v.runs)
+	}
+	return counts
+}

@@ -1,0 +1,66 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"time"
+
+	"github.com/hibiken/asynq"
+	"github.com/redis/go-redis/v9"
+	"golang.org/x/sync/errgroup"
+)
+
+type asynqPeer struct {
+	redis *redis.Client
+	queue string
+}
+
+func openAsynq(_ context.Context, url, queue string) (peer, error) {
+	o, err := redis.ParseURL(url)
+	if err != nil {
+		return nil, err
+	}
+	return asynqPeer{redis.NewClient(o), queue}, nil
+}
+
+func (p asynqPeer) create(ctx context.Context) error { return p.redis.Ping(ctx).Err() }
+
+func (p asynqPeer) send(ctx context.Context, tasks []chore) error {
+	client := asynq.NewClientFromRedisClient(p.redis)
+	var senders errgroup.Group
+	senders.SetLimit(16) // a task is a round trip
+	for _, c := range tasks {
+		senders.Go(func() error {
+			payload, err := json.Marshal(c)
+			if err == nil {
+				_, err = client.EnqueueContext(ctx, asynq.NewTask(c.Kind(), payload), asynq.Queue(p.queue))
+			}
+			return err
+		})
+	}
+	return senders.Wait()
+}
+
+// remove deletes the keys itself, since asynq refuses to while a killed worker has tasks.
+func (p asynqPeer) remove(ctx context.Context) error {
+	keys, err := p.redis.Keys(ctx, "asynq:{"+p.queue+"}:*").Result()
+	if err != nil || len(keys) == 0 {
+		return err
+	}
+	return p.redis.Del(ctx, keys...).Err()
+}
+
+func (p asynqPeer) work(_ context.Context, concurrency int, do func(chore)) error {
+	server := asynq.NewServerFromRedisClient(p.redis, asynq.Config{
+		Concurrency: concurrency, Queues: map[string]int{p.queue: 1}, LogLevel: asynq.WarnLevel,
+		TaskCheckInterval: 10 * time.Millisecond,
+	})
+	return server.Run(asynq.HandlerFunc(func(_ context.Context, t *asynq.Task) error {
+		var c chore
+		if err := json.Unmarshal(t.Payload(), &c); err != nil {
+			return err
+		}
+		do(c)
+		return nil
+	}))
+}

@@ -1,0 +1,119 @@
+// Command peers is asynq and River for `go run ./bench compare`, which builds and starts it.
+// It is a module of its own so that nobody else has to download or compile them.
+//
+//	peers asynq|river work CONCURRENCY
+//	peers asynq|river send
+//
+// work runs tasks until it is killed. send makes the queue and reads batches from stdin.
+// When a batch is in the queue it prints the time at which it began with it, and at the end of
+// stdin it removes the queue. BENCH_URL, BENCH_QUEUE and BENCH_TALLY say where.
+package main
+
+import (
+	"context"
+	"encoding/binary"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"strconv"
+	"syscall"
+	"time"
+)
+
+// peer is a task queue.
+type peer interface {
+	create(ctx context.Context) error
+	send(ctx context.Context, tasks []chore) error
+	remove(ctx context.Context) error
+	work(ctx context.Context, concurrency int, do func(chore)) error
+}
+
+// chore is the arguments of a task.
+type chore struct {
+	Index   int
+	Seconds float64
+	Text    string
+}
+
+// batch has a task for each of its Seconds.
+type batch struct {
+	First   int
+	Seconds []float64
+	Text    string
+}
+
+var errUsage = errors.New("usage: peers asynq|river send|work CONCURRENCY")
+
+func main() {
+	if err := run(context.Background(), os.Args[1:]); err != nil {
+		fmt.Fprintln(os.Stderr, "peers:", err)
+		os.Exit(1)
+	}
+}
+
+func run(ctx context.Context, args []string) error {
+	open := map[string]func(ctx context.Context, url, queue string) (peer, error){"asynq": openAsynq, "river": openRiver}
+	if len(args) < 2 || open[args[0]] == nil {
+		return errUsage
+	}
+	p, err := open[args[0]](ctx, os.Getenv("BENCH_URL"), os.Getenv("BENCH_QUEUE"))
+	if err != nil {
+		return err
+	}
+	if args[1] == "send" {
+		return send(ctx, p)
+	}
+	concurrency, err := strconv.Atoi(args[len(args)-1])
+	if err != nil || args[1] != "work" {
+		return errUsage
+	}
+	tally, err := mapTally()
+	if err != nil {
+		return err
+	}
+	return p.work(ctx, concurrency, func(c chore) {
+		if c.Seconds > 0 {
+			<-time.After(time.Duration(c.Seconds * float64(time.Second)))
+		}
+		binary.NativeEndian.PutUint64(tally[8*c.Index:], uint64(time.Now().UnixNano()))
+	})
+}
+
+func send(ctx context.Context, p peer) error {
+	if err := p.create(ctx); err != nil {
+		return err
+	}
+	for in := json.NewDecoder(os.Stdin); ; {
+		var b batch
+		if err := in.Decode(&b); errors.Is(err, io.EOF) {
+			return p.remove(ctx)
+		} else if err != nil {
+			return err
+		}
+		tasks := make([]chore, len(b.Seconds))
+		for i, seconds := range b.Seconds {
+			tasks[i] = chore{b.First + i, seconds, b.Text}
+		}
+		began := time.Now()
+		if err := p.send(ctx, tasks); err != nil {
+			return err
+		}
+		fmt.Println(began.UnixNano())
+	}
+}
+
+// mapTally maps the file that ../tally.go describes.
+func mapTally() ([]byte, error) {
+	f, err := os.OpenFile(os.Getenv("BENCH_TALLY"), os.O_RDWR, 0)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	size, err := f.Seek(0, io.SeekEnd)
+	if err != nil {
+		return nil, err
+	}
+	return syscall.Mmap(int(f.Fd()), 0, int(size), syscall.PROT_READ|syscall.PROT_WRITE, syscall.MAP_SHARED)
+}

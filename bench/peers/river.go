@@ -1,0 +1,90 @@
+package main
+
+import (
+	"context"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
+	"github.com/riverqueue/river"
+	"github.com/riverqueue/river/riverdriver/riverpgxv5"
+	"github.com/riverqueue/river/rivermigrate"
+)
+
+// Kind implements [river.JobArgs].
+func (chore) Kind() string { return "chore" }
+
+// riverPeer has a schema for each queue, so that no run meets the dead rows of another.
+type riverPeer struct {
+	pool   *pgxpool.Pool
+	schema string
+	sender *river.Client[pgx.Tx]
+}
+
+func openRiver(ctx context.Context, url, queue string) (peer, error) {
+	pool, err := pgxpool.New(ctx, url)
+	return &riverPeer{pool: pool, schema: queue}, err
+}
+
+// config has the intervals of `river bench`. A sender needs them too: it notifies the workers
+// once in a FetchCooldown.
+func (p *riverPeer) config() *river.Config {
+	return &river.Config{Schema: p.schema, FetchCooldown: 2 * time.Millisecond, FetchPollInterval: 20 * time.Millisecond}
+}
+
+func (p *riverPeer) create(ctx context.Context) error {
+	if _, err := p.pool.Exec(ctx, "CREATE SCHEMA "+pgx.Identifier{p.schema}.Sanitize()); err != nil {
+		return err
+	}
+	driver := riverpgxv5.New(p.pool)
+	migrator, err := rivermigrate.New(driver, &rivermigrate.Config{Schema: p.schema})
+	if err != nil {
+		return err
+	}
+	if _, err := migrator.Migrate(ctx, rivermigrate.DirectionUp, nil); err != nil {
+		return err
+	}
+	p.sender, err = river.NewClient(driver, p.config())
+	return err
+}
+
+func (p *riverPeer) send(ctx context.Context, tasks []chore) error {
+	if len(tasks) == 1 {
+		_, err := p.sender.Insert(ctx, tasks[0], nil)
+		return err
+	}
+	jobs := make([]river.InsertManyParams, len(tasks))
+	for i, c := range tasks {
+		jobs[i].Args = c
+	}
+	if _, err := p.sender.InsertManyFast(ctx, jobs); err != nil {
+		return err
+	}
+	// A table that is in use has statistics; without them the planner takes it for empty.
+	_, err := p.pool.Exec(ctx, "ANALYZE "+pgx.Identifier{p.schema, "river_job"}.Sanitize())
+	return err
+}
+
+func (p *riverPeer) remove(ctx context.Context) error {
+	_, err := p.pool.Exec(ctx, "DROP SCHEMA "+pgx.Identifier{p.schema}.Sanitize()+" CASCADE")
+	return err
+}
+
+func (p *riverPeer) work(ctx context.Context, concurrency int, do func(chore)) error {
+	config := p.config()
+	config.Queues = map[string]river.QueueConfig{river.QueueDefault: {MaxWorkers: concurrency}}
+	config.Workers = river.NewWorkers()
+	river.AddWorker(config.Workers, river.WorkFunc(func(_ context.Context, j *river.Job[chore]) error {
+		do(j.Args)
+		return nil
+	}))
+	client, err := river.NewClient(riverpgxv5.New(p.pool), config)
+	if err != nil {
+		return err
+	}
+	if err := client.Start(ctx); err != nil {
+		return err
+	}
+	<-client.Stopped()
+	return nil
+}

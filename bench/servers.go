@@ -1,0 +1,150 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"syscall"
+	"time"
+
+	"github.com/magne-actors/magne-actors/internal/test/testenv"
+)
+
+// The servers that tasks wait in.
+const (
+	serverRabbit   = "RabbitMQ"
+	serverRedis    = "Redis"
+	serverPostgres = "PostgreSQL"
+)
+
+// server is a private one, which only this machine reaches.
+type server struct {
+	url, version string
+	calm         func(context.Context) error
+	stop         func() error
+}
+
+// serverProgram is the path of Redis or PostgreSQL; "" when it is not installed.
+func serverProgram(name string) string {
+	candidates := []string{"redis-server"}
+	if name == serverPostgres {
+		debian, _ := filepath.Glob("/usr/lib/postgresql/*/bin/postgres") // the pattern is valid
+		candidates = append([]string{"postgres"}, debian...)
+	}
+	for _, c := range candidates {
+		if path, err := exec.LookPath(c); err == nil {
+			return path
+		}
+	}
+	return ""
+}
+
+func (v *venue) server(ctx context.Context, name string) (s *server, err error) {
+	if s = v.servers[name]; s != nil {
+		return s, nil
+	}
+	fmt.Fprintln(v.log, "starting", name)
+	if name != serverRabbit {
+		s, err = startServer(ctx, name)
+	} else if v.rig, err = newRig(ctx, v.url); err == nil {
+		s = &server{v.rig.url, v.rig.version(), v.rig.calm, v.rig.close}
+	}
+	if err != nil {
+		return nil, fmt.Errorf("start %s: %w", name, err)
+	}
+	v.servers[name] = s
+	return s, nil
+}
+
+// dismiss stops a server; who needs it next gets a new one.
+func (v *venue) dismiss(name string) error {
+	s := v.servers[name]
+	delete(v.servers, name)
+	return s.stop()
+}
+
+// recipe is how a server is started, and asked whether it is ready.
+type recipe struct {
+	url          string
+	setup        [][]string
+	serve, ready []string
+}
+
+func recipeOf(name, program, dir, port string) recipe {
+	target, _ := filepath.EvalSymlinks(program) // it has just been run
+	beside := func(name string) string { return filepath.Join(filepath.Dir(target), name) }
+	if name == serverRedis {
+		return recipe{
+			url:   "redis://127.0.0.1:" + port,
+			serve: []string{program, "--bind", "127.0.0.1", "--port", port, "--save", "", "--dir", dir},
+			ready: []string{beside("redis-cli"), "-p", port, "ping"},
+		}
+	}
+	// The socket is in a directory that no other user can enter, so there need be no password.
+	r := recipe{
+		url:   "postgres://bench@/postgres?host=" + dir + "&port=" + port,
+		setup: [][]string{{beside("initdb"), "-D", dir, "-U", "bench", "-A", "trust", "--no-sync"}},
+		serve: []string{program, "-D", dir, "-k", dir, "-h", "", "-p", port, "-c", "shared_buffers=1GB", "-c", "max_wal_size=8GB", "-N", "500"},
+		ready: []string{beside("pg_isready"), "-h", dir, "-p", port},
+	}
+	if os.Geteuid() == 0 { // PostgreSQL does not run as root
+		as := []string{"setpriv", "--reuid=postgres", "--regid=postgres", "--clear-groups"}
+		r.setup, r.serve = [][]string{{"chown", "postgres", dir}, append(as, r.setup[0]...)}, append(as, r.serve...)
+	}
+	return r
+}
+
+func startServer(ctx context.Context, name string) (*server, error) {
+	program := serverProgram(name)
+	version, err := exec.CommandContext(ctx, program, "--version").Output()
+	if err != nil {
+		return nil, err
+	}
+	port, err := testenv.FreePort()
+	if err != nil {
+		return nil, err
+	}
+	dir, err := os.MkdirTemp("", "magne-bench-")
+	if err != nil {
+		return nil, err
+	}
+	var f family
+	r := recipeOf(name, program, dir, strconv.Itoa(port))
+	s := &server{url: r.url, version: name + " " + string(regexp.MustCompile(`\d[\d.]+`).Find(version))}
+	s.calm = func(ctx context.Context) error { return calm(ctx, f.cpu) }
+	s.stop = func() error {
+		for _, p := range f {
+			_ = p.Process.Signal(syscall.SIGINT) // killed, PostgreSQL would leave its shared memory behind
+			<-p.ended
+		}
+		return os.RemoveAll(dir)
+	}
+	if err := r.follow(ctx, &f); err != nil {
+		return nil, errors.Join(err, s.stop())
+	}
+	return s, nil
+}
+
+func (r recipe) follow(ctx context.Context, f *family) error {
+	ctx, cancel := context.WithTimeout(ctx, bootLimit)
+	defer cancel()
+	for _, words := range r.setup {
+		if out, err := exec.CommandContext(ctx, words[0], words[1:]...).CombinedOutput(); err != nil {
+			return fmt.Errorf("%v: %w\n%s", words, err, out)
+		}
+	}
+	if err := f.start(exec.Command(r.serve[0], r.serve[1:]...)); err != nil {
+		return err
+	}
+	for exec.CommandContext(ctx, r.ready[0], r.ready[1:]...).Run() != nil {
+		if err := errors.Join(f.check(), pause(ctx, 50*time.Millisecond)); err != nil {
+			return fmt.Errorf("%v does not succeed: %w", r.ready, err)
+		}
+	}
+	return nil
+}
