@@ -145,7 +145,7 @@ linters:
         linters: [depguard, sloglint]
         text: (import 'log'|default logger)
       # Test helpers.
-      - path: ^(internal/test/(testenv|instance|deduptest)|broker/brokertest|magnetest)/
+      - path: ^(internal/test/(testenv|instance|browser|deduptest)|broker/brokertest|magnetest)/
         linters: [depguard]
         text: testing
       # A constant block that one comment explains is documented.

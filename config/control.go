@@ -1,11 +1,38 @@
 package config
 
 import (
+	"cmp"
 	"net"
 	"net/netip"
 	"strconv"
 	"strings"
 )
+
+// Web is the page for browsers.
+type Web struct {
+	Enabled *bool    // never nil in a File that was read
+	Listen  string   // host:port; see Control.WebAddress
+	Hosts   []string // of proxies
+	Bodies  bool     // of messages are shown
+}
+
+// webAddress is where the page is when no address is given.
+const webAddress = "127.0.0.1:9671"
+
+// WebAddress is where the page is served, "" if it is not.
+func (c *Control) WebAddress() string {
+	if c.Web == nil || c.Web.Enabled == nil || !*c.Web.Enabled {
+		return ""
+	}
+	return cmp.Or(c.Web.Listen, c.Listen, webAddress)
+}
+
+// fillWeb takes any word about the page as the wish to have it.
+func (f *File) fillWeb() {
+	if w := f.Control.Web; w != nil && w.Enabled == nil {
+		w.Enabled = new(w.Listen != "" || len(w.Hosts) > 0 || f.read.given("control.web.bodies"))
+	}
+}
 
 // control looks at what is served over TCP.
 func (c *checker) control() {
@@ -19,13 +46,44 @@ func (c *checker) control() {
 	case o.Listen != "" && o.Token == "":
 		r.complain(at+".token", "missing: control.listen lets other programs restart, scale and read everything here, so it needs one; "+
 			"`openssl rand -hex 32` makes one, and token: file:/path reads it from a file")
-	case o.Token != "" && strings.ContainsFunc(o.Token.Reveal(), func(c rune) bool { return c <= ' ' || c > '~' }):
-		r.complain(at+".token", "it has characters that cannot stand in the header of a request: use letters and digits")
-	case o.Token != "" && len(o.Token) < 16:
-		r.complain(at+".token", "shorter than 16 characters, so that it could be guessed: `openssl rand -hex 32` makes one")
+	case o.Token != "" && o.Token == o.ReadToken:
+		r.complain(at+".read_token", "it is the same as control.token, which may change everything: give it another value")
 	}
+	c.token(at+".token", o.Token)
+	c.token(at+".read_token", o.ReadToken)
+	c.web()
 	if o.Listen != "" && o.Listen == c.file.Metrics.Listen && r.usable(at+".listen", "metrics.listen") {
 		r.complain("metrics.listen", "%s is control.listen: give it another port", o.Listen)
+	}
+}
+
+func (c *checker) token(at string, token Secret) {
+	switch {
+	case token == "" || !c.read.usable(at):
+	case strings.ContainsFunc(token.Reveal(), func(c rune) bool { return c <= ' ' || c > '~' }):
+		c.read.complain(at, "it has characters that cannot stand in the header of a request: use letters and digits")
+	case len(token) < 16:
+		c.read.complain(at, "shorter than 16 characters, so that it could be guessed: `openssl rand -hex 32` makes one")
+	}
+}
+
+// web refuses a page that others could reach without a token, or read on its way.
+func (c *checker) web() {
+	const at = "control.web"
+	o, r := &c.file.Control, c.read
+	address := o.WebAddress()
+	if address == "" {
+		return
+	}
+	c.address(at+".listen", o.Web.Listen)
+	switch {
+	case !r.usable(at+".listen", "control.listen", "control.token", "control.read_token", "control.tls"):
+	case (beyond(address) || len(o.Web.Hosts) > 0) && o.Token == "" && o.ReadToken == "":
+		r.complain(at, "other machines can reach the page, so it needs control.token or control.read_token: `openssl rand -hex 32` makes one")
+	case beyond(address) && o.TLS == (Certificate{}):
+		r.complain(at, "other machines can reach %s, and tokens and tasks would cross the network in the clear: set control.tls, or control.web.listen to a port of 127.0.0.1", address)
+	case address != o.Listen && address == c.file.Metrics.Listen:
+		r.complain(at, "%s is metrics.listen: give control.web.listen another port", address)
 	}
 }
 
@@ -61,8 +119,8 @@ func (l *linter) control() {
 	if c.Listen != "" && c.TLS == (Certificate{}) && beyond(c.Listen) {
 		l.read.warn("control.listen", "%s can be reached from other machines, and without control.tls the token crosses the network in the clear", c.Listen)
 	}
-	for _, at := range []string{"control.token", "control.tls"} {
-		if c.Listen == "" && l.read.given(at) {
+	for _, at := range []string{"control.token", "control.read_token", "control.tls"} {
+		if c.Listen == "" && c.WebAddress() == "" && l.read.given(at) {
 			l.read.warn(at, "not used: it is for control.listen, which is not there")
 		}
 	}

@@ -127,6 +127,10 @@ type Control struct {
 	Listen string      // host:port for TCP; empty: none
 	Token  Secret      // what a request over TCP must bring; never empty with Listen
 	TLS    Certificate // of Listen; empty: plain
+
+	ReadToken  Secret        `mapstructure:"read_token"`  // of those who may only look
+	StuckAfter time.Duration `mapstructure:"stuck_after"` // the least time in which nothing finishes in a pool that is stuck; 0: none is
+	Web        *Web
 }
 
 // Metrics is where figures are served over TCP.

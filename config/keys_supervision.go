@@ -104,6 +104,25 @@ func controlKeys() []key {
 			path: "control.token", kind: secret, shown: "${CONTROL_TOKEN:-none-but-an-example}",
 			doc: "What requests over TCP must send as `Authorization: Bearer`. `openssl rand -hex 32` makes one.",
 		},
+		{
+			path: "control.read_token", kind: secret, shown: "${CONTROL_READ_TOKEN:-another-example-only}",
+			doc: "A second token, for those who may look and change nothing.",
+		},
+		{
+			path: "control.stuck_after", kind: duration, def: "1m", lo: "0s",
+			doc: "A pool is stuck, and the instance not ready, when tasks wait and none has ended for this long and for ten times as long as its tasks usually take. 0s: never.",
+		},
+		{
+			path: "control.web", kind: section, alone: "enabled",
+			doc: "The page for browsers. `web: true` serves it; `magne-actors ui` opens it without that.",
+		},
+		{path: "control.web.enabled", kind: boolean, rule: "true if another key of control.web is given", shown: "true", doc: "Whether the page is served over TCP."},
+		{
+			path: "control.web.listen", kind: text, rule: "control.listen, or " + webAddress + " without that", shown: "127.0.0.1:9672", pattern: addressPattern, patternDoc: "host:port",
+			doc: "Where the page is. An address that other machines can reach needs a token and control.tls.",
+		},
+		{path: "control.web.hosts", kind: list, shown: "[queues.example.com]", doc: "Names by which browsers reach the page through a proxy. They need a token."},
+		{path: "control.web.bodies", kind: boolean, def: "true", doc: "Whether the page shows and saves the bodies of messages."},
 		{path: "control.tls", kind: section, doc: "For https at control.listen. Without it the token is not encrypted on the network."},
 		pathKey(key{
 			path: "control.tls.cert_file",

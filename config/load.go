@@ -108,6 +108,7 @@ func (r *reader) parse(in io.Reader) (*File, error) {
 	}
 	f := &l.File
 	f.read = r
+	f.fillWeb()
 	for _, name := range r.chosen["pools"] {
 		p := l.Pools[name]
 		p.Name = name

@@ -211,7 +211,11 @@ func TestEveryKeyReachesTheFile(t *testing.T) {
 			},
 			Reconnect: config.Backoff{Initial: 200 * time.Millisecond, Factor: 3, Max: time.Minute, Jitter: 0.25, ResetAfter: 20 * time.Second},
 		},
-		Control: config.Control{Socket: "/run/magne/a.sock", Listen: "10.0.0.1:9671", Token: "0123456789abcdef", TLS: got.Control.TLS},
+		Control: config.Control{
+			Socket: "/run/magne/a.sock", Listen: "10.0.0.1:9671", Token: "0123456789abcdef", TLS: got.Control.TLS,
+			ReadToken: "fedcba9876543210", StuckAfter: 5 * time.Minute,
+			Web: &config.Web{Enabled: new(true), Listen: "10.0.0.1:9672", Hosts: []string{"queues.example"}},
+		},
 		Metrics: config.Metrics{Listen: ":9670"}, Shutdown: 2 * time.Minute, Processes: 3,
 		Pools: []config.Pool{{
 			Name: "Mail.Out", Queue: "mail", Codec: "json", Declare: "passive", Mode: "thread", Workers: 4, Slots: 1,

@@ -56,6 +56,13 @@ paths:
         "400": {$ref: "#/components/responses/Problem"}
         "429": {$ref: "#/components/responses/Problem"}
         "501": {$ref: "#/components/responses/Problem"}
+  /v1/pools:
+    get:
+      summary: Whether each pool does its work, with an hour of figures.
+      responses:
+        "200": {description: The pools., content: {application/json: {schema: {$ref: "#/components/schemas/Work"}}}}
+        "501": {$ref: "#/components/responses/Problem"}
+        "503": {$ref: "#/components/responses/Problem"}
   /v1/tasks:
     get:
       summary: The tasks that run.
@@ -268,9 +275,48 @@ components:
               pool: {type: string}
               queue: {type: string}
               ready: {type: boolean}
-              state: {enum: [consuming, idle, paused, suspended, connecting, failed, parked, draining, unknown, stalled, unconfirmed]}
+              state: {enum: [consuming, idle, paused, suspended, connecting, failed, parked, draining, unknown, stalled, unconfirmed, hung]}
               messages: {type: [integer, "null"], description: "That wait in the queue; null: not known."}
               text: {type: string}
+              condition: {$ref: "#/components/schemas/Condition"}
+              sentence: {type: string}
+    Condition: {enum: [stopped, stuck, failing, falling_behind, paused, busy, works, idle], description: liveness.md says when a pool is in which.}
+    Work:
+      type: object
+      required: [pools]
+      properties:
+        pools: {type: array, items: {$ref: "#/components/schemas/PoolWork"}}
+        troubles: {type: array, items: {type: string}, description: What is wrong with the instance as a whole.}
+        connected: {type: string, format: date-time, description: Since when there is a session with the broker.}
+        asked: {type: string, format: date-time, description: When the broker last said what waits.}
+    PoolWork:
+      type: object
+      required: [pool, queue, condition, sentence, nodes, messages, queued, running, workers, size, per_minute]
+      properties:
+        pool: {type: string}
+        queue: {type: string}
+        condition: {$ref: "#/components/schemas/Condition"}
+        sentence: {type: string, description: For people.}
+        stops_at: {enum: [broker, queue, workers, tasks], description: Where on the way of a task the cause is.}
+        nodes: {type: array, items: {type: string}, description: "The pool's supervisor, or that in each copy."}
+        messages: {type: [integer, "null"], description: "That wait in the queue; null: not known."}
+        queued: {type: integer, description: Taken from the queue and not started.}
+        running: {type: integer}
+        workers: {type: integer, description: That are up.}
+        size: {type: integer, description: Workers that it is to have.}
+        throttle: {$ref: "#/components/schemas/Node/properties/throttle"}
+        per_minute: {type: number, description: How fast tasks have finished in the last minute.}
+        usual_ns: {type: integer, description: The mean time of a task.}
+        last_finished: {type: string, format: date-time, description: Up to 10 s late.}
+        hour: {type: array, items: {$ref: "#/components/schemas/Minute"}, description: The present minute last. Not in a status.}
+    Minute:
+      type: object
+      required: [start, finished, failed, waiting]
+      properties:
+        start: {type: string, format: date-time}
+        finished: {type: integer}
+        failed: {type: integer, description: "Of finished: became dead letters."}
+        waiting: {type: integer, description: At its end.}
     Change:
       type: object
       required: [pool, action, keys, text]
@@ -439,6 +485,7 @@ components:
         settled: {type: integer, description: Sum over the pools.}
         dead_lettered: {type: integer, description: Of settled.}
         restarts: {type: integer, description: Sum over the nodes.}
+        pools: {type: array, items: {$ref: "#/components/schemas/PoolWork"}}
         problems: {type: array, items: {$ref: "#/components/schemas/Unhealthy"}, description: All nodes that are not healthy.}
         suspended: {type: array, description: Routers that take nothing because somebody wants it so., items: {$ref: "#/components/schemas/Unhealthy"}}
     Unhealthy:

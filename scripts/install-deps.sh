@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Installs what the tests and the demo need beside Go: RabbitMQ, the Python clients
-# pika, kombu and Celery, Node.js with npm, systemd-analyze, with --race gcc as well.
+# pika, kombu and Celery, Node.js with npm, Chromium, systemd-analyze, with --race gcc as well.
 # With --bench also what the peers of the benchmark need: gevent, Redis, PostgreSQL.
 # Quick and silent when everything is there. Debian and its relatives only; elsewhere
 # it says what is missing.
@@ -31,6 +31,9 @@ for program in python3 bash; do
 done
 command -v node >/dev/null || need+=(nodejs)
 command -v npm >/dev/null || need+=(npm)
+# The page is tested in a browser.
+command -v chromium >/dev/null || need+=(chromium)
+command -v chromedriver >/dev/null || need+=(chromium-driver)
 # systemd-analyze looks at the unit that we ship.
 command -v systemd-analyze >/dev/null || need+=(systemd)
 if [ -n "$race" ] && ! command -v gcc >/dev/null; then

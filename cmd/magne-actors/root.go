@@ -11,6 +11,7 @@ import (
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/message"
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/operate"
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/serve"
+	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/serve/page"
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/survey"
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
 )
@@ -63,7 +64,7 @@ func newRoot(e *term.Env) *cobra.Command {
 	term.Complete(root, "output", e.Output.Words)
 	group(root, "Set up and run", survey.NewInitCmd(e), survey.NewCheckCmd(e), serve.NewRunCmd(e), serve.NewCeleryCmd(e), serve.NewDramatiqCmd(e), serve.NewBrokerCmd(e),
 		survey.NewDoctorCmd(e), survey.NewTopologyCmd(e))
-	group(root, "Look at a running instance", operate.NewStatusCmd(e), operate.NewWhyCmd(e), operate.NewTreeCmd(e), operate.NewTopCmd(e),
+	group(root, "Look at a running instance", operate.NewStatusCmd(e), operate.NewWhyCmd(e), page.NewUICmd(e), operate.NewTreeCmd(e), operate.NewTopCmd(e),
 		operate.NewPsCmd(e), operate.NewTasksCmd(e), operate.NewLogsCmd(e), operate.NewEventsCmd(e), operate.NewInspectCmd(e))
 	group(root, "Change a running instance", operate.NewDiffCmd(e), operate.NewReloadCmd(e), operate.NewStopCmd(e), operate.NewRestartCmd(e),
 		operate.NewScaleCmd(e), operate.NewLimitCmd(e), operate.NewPauseCmd(e), operate.NewResumeCmd(e), operate.NewCancelCmd(e), operate.NewWorkerCmd(e))

@@ -154,7 +154,7 @@ func (c Client) exchange(ctx context.Context, limit time.Duration, q request) (r
 	if c.Address != "" && c.Token != "" {
 		req.Header.Set("Authorization", "Bearer "+c.Token)
 	}
-	resp, err := c.transport().RoundTrip(req)
+	resp, err := c.Transport().RoundTrip(req)
 	if err != nil {
 		return r, fmt.Errorf("control: %s: %w: %w", c, ErrUnreachable, err)
 	}
@@ -184,8 +184,8 @@ func (c Client) base() (string, error) {
 	return scheme + "://" + host, err
 }
 
-// transport dials once, and a socket whatever the URL says.
-func (c Client) transport() *http.Transport {
+// Transport dials once, and a socket whatever the URL says.
+func (c Client) Transport() *http.Transport {
 	t := &http.Transport{DisableKeepAlives: true, TLSClientConfig: &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: c.CAs}}
 	if c.Address == "" {
 		t.DialContext = func(ctx context.Context, _, _ string) (net.Conn, error) {
@@ -207,7 +207,7 @@ func (c Client) refused(r reply) error {
 	switch r.code {
 	case http.StatusNotFound:
 		return fmt.Errorf("control: %s: %w", c, notThere(p))
-	case http.StatusConflict, http.StatusBadRequest:
+	case http.StatusConflict, http.StatusBadRequest, http.StatusForbidden:
 		return &refusal{p}
 	case http.StatusUnprocessableEntity:
 		return &InvalidError{p.Mistakes}

@@ -2,6 +2,7 @@ package control
 
 import (
 	"math"
+	"slices"
 	"strings"
 
 	"github.com/magne-actors/magne-actors/supervisor"
@@ -36,6 +37,11 @@ func (e *Events) After(seq uint64) []Event {
 		return []Event{}
 	}
 	return append([]Event{}, e.ring.after(seq)...)
+}
+
+// About returns the events of a node and of those below it, oldest first.
+func (e *Events) About(node string) []Event {
+	return slices.DeleteFunc(e.After(0), func(event Event) bool { return !concerns(event.ID, node) })
 }
 
 // more returns a channel that is closed once there is a later event; of a nil

@@ -100,6 +100,7 @@ func TestOpenAPIHasEveryField(t *testing.T) {
 	for name, v := range map[string]any{
 		"Fleet": fleet.Status{}, "Instance": fleet.InstanceStatus{}, "Schedule": fleet.ScheduleStatus{}, "Pause": fleet.Pause{},
 		"Node": supervisor.Node{}, "Consumer": supervisor.Consumer{}, "Window": supervisor.Window{}, "Status": Status{}, "Unhealthy": Problem{},
+		"Work": Work{}, "PoolWork": PoolWork{}, "Minute": Minute{},
 		"Event": Event{}, "Task": Task{}, "Problem": problem{}, "Entry": Entry{}, "Change": Change{}, "Canceled": Result{}, "Well": well{}, "Configuration": Configuration{},
 	} {
 		all, required := fields(reflect.TypeOf(v))
@@ -141,6 +142,9 @@ func TestOpenAPIDescribesTheAnswers(t *testing.T) {
 	}
 	rich := newHandler(t.Context(), richSource(full))
 	poor := newHandler(t.Context(), Source{Tree: func() *supervisor.Node { return nil }})
+	judging := newHandler(t.Context(), Source{Tree: sampleTree, Work: func() Work {
+		return Work{Pools: []PoolWork{{Condition: Stuck, StopsAt: AtTasks, Nodes: []string{"mail"}, Hour: []Minute{{Start: now}}}}}
+	}})
 	unfit := newHandler(t.Context(), unfitSource())
 	for _, tt := range []struct {
 		handler            http.Handler
@@ -159,6 +163,9 @@ func TestOpenAPIDescribesTheAnswers(t *testing.T) {
 		{rich, "get", "/v1/logs", "/v1/logs", "200"},
 		{rich, "get", "/v1/logs?level=loud", "/v1/logs", "400"},
 		{poor, "get", "/v1/logs", "/v1/logs", "501"},
+		{judging, "get", "/v1/pools", "/v1/pools", "200"},
+		{judging, "get", "/v1/status", "/v1/status", "200"},
+		{poor, "get", "/v1/pools", "/v1/pools", "501"},
 		{rich, "get", "/v1/tasks", "/v1/tasks", "200"},
 		{poor, "get", "/v1/tasks", "/v1/tasks", "200"},
 		{rich, "get", "/v1/fleet", "/v1/fleet", "200"},

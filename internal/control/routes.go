@@ -3,11 +3,13 @@ package control
 import (
 	"net/http"
 	"net/http/pprof"
-	"os"
 	"slices"
 
 	"github.com/magne-actors/magne-actors/supervisor"
 )
+
+// PagePath is where the page for browsers is. What is below it is no part of the API.
+const PagePath = "/ui/"
 
 // route is one thing that the server answers. The list of routes is what
 // openapi.yaml is held against.
@@ -23,6 +25,7 @@ func routes(closing <-chan struct{}, src Source) []route {
 	return slices.Concat([]route{
 		{"GET", "/v1/tree", h.tree},
 		{"GET", "/v1/status", h.status},
+		{"GET", "/v1/pools", h.pools},
 		{"GET", "/v1/nodes/{id...}", h.node},
 		{"GET", "/v1/events", h.events},
 		{"GET", "/v1/logs", h.logs},
@@ -48,6 +51,8 @@ type handlers struct {
 	src       Source
 	trees     *snapshots[*supervisor.Node]
 	taskLists *snapshots[[]Task]
+	works     *snapshots[Work]
+	statuses  *snapshots[Status]
 	brokers   *snapshots[any]
 	inspected chan struct{} // the turn of node
 	waiting   chan struct{} // a token for each request that waits
@@ -70,6 +75,8 @@ func newHandlers(closing <-chan struct{}, src Source) *handlers {
 			}
 			return list, nil
 		}),
+		works:    newSnapshots(func() (Work, error) { return src.Work(), nil }),
+		statuses: newSnapshots(src.status),
 		brokers: newSnapshots(func() (any, error) {
 			if src.Broker == nil {
 				return nil, ErrNoBroker
@@ -84,7 +91,7 @@ func (h *handlers) tree(w http.ResponseWriter, r *http.Request) {
 }
 
 func (h *handlers) status(w http.ResponseWriter, r *http.Request) {
-	answer(w, r, h.trees, func(n *supervisor.Node) any { return summary(h.src.Version, os.Getpid(), n) })
+	answer(w, r, h.statuses, func(s Status) any { return s })
 }
 
 func (h *handlers) tasks(w http.ResponseWriter, r *http.Request) {

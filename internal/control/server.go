@@ -55,6 +55,9 @@ func newHandler(ctx context.Context, src Source) http.Handler {
 	for _, r := range routes(ctx.Done(), src) {
 		mux.Handle(r.method+" "+r.path, r.handler)
 	}
+	if src.Page != nil {
+		mux.Handle(PagePath, src.Page)
+	}
 	return mux
 }
 

@@ -27,6 +27,8 @@ type Source struct {
 	Tasks func() []Task
 	// Fleet is the fleet as the instance knows it, or nil if it is in none.
 	Fleet func() *fleet.Status
+	// Work judges the pools; it is called as Tree is.
+	Work func() Work
 	// Events is what happened to the tree. Nil means that nobody keeps it.
 	Events *Events
 	// Logs is what was logged.
@@ -41,6 +43,8 @@ type Source struct {
 	Configuration func() (*Configuration, error)
 	// Metrics answers GET /metrics.
 	Metrics http.Handler
+	// Page answers below PagePath, without asking who is there: ServeTCP has TCP.Page in its place.
+	Page http.Handler
 	// Ready returns why the instance should get no work, or nil; it returns when
 	// ctx ends. Nil means that it is ready when Tree answers.
 	Ready func(ctx context.Context) error

@@ -1,6 +1,7 @@
 package control
 
 import (
+	"os"
 	"strings"
 	"time"
 
@@ -21,6 +22,8 @@ type Status struct {
 	Dead     int64 `json:"dead_lettered,omitempty"` // of Settled: became dead letters since the start
 	Restarts int64 `json:"restarts"`                // sum over all nodes
 
+	// Pools say whether each does its work; without their hours.
+	Pools []PoolWork `json:"pools,omitempty"`
 	// Problems are the nodes that are not healthy, in the order of the tree.
 	Problems []Problem `json:"problems"`
 	// Suspended are the routers that take nothing because somebody wants it so: the
@@ -34,6 +37,24 @@ type Problem struct {
 	Kind      string `json:"kind"`
 	State     string `json:"state"`
 	LastError string `json:"last_error,omitempty"`
+}
+
+// status judges the pools first, because the tree shows what came of that.
+func (src Source) status() (Status, error) {
+	var pools []PoolWork
+	if src.Work != nil {
+		pools = src.Work().Pools
+	}
+	root := src.Tree()
+	if root == nil {
+		return Status{}, errNoTree
+	}
+	s := summary(src.Version, os.Getpid(), root)
+	for _, p := range pools {
+		p.Hour = nil
+		s.Pools = append(s.Pools, p)
+	}
+	return s, nil
 }
 
 // summary counts each figure at the kind of node that owns it, because the

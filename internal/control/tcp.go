@@ -16,6 +16,10 @@ import (
 type TCP struct {
 	Address string // host:port
 	Token   string // that each request must bear
+	// ReadToken, if there is one, does for requests that change nothing.
+	ReadToken string
+	// Page, if there is one, answers / and below PagePath. It has its own sign-in.
+	Page http.Handler
 	// TLS has the certificate. Without it the token and all else goes in plain text.
 	TLS *tls.Config
 }
@@ -49,9 +53,9 @@ func CheckTCP(ctx context.Context, t TCP) error {
 }
 
 func (t TCP) serve(ctx context.Context, l net.Listener, src Source, log *slog.Logger) error {
-	src.Configuration, src.DialBroker = nil, nil
+	src.Configuration, src.DialBroker, src.Page = nil, nil, nil
 	log.Info("control address open", "address", l.Addr().String(), "tls", t.TLS != nil)
-	if err := AnswerOn(ctx, l, &http.Server{Handler: bearing(t.Token, newHandler(ctx, src))}, log); err != nil {
+	if err := AnswerOn(ctx, l, &http.Server{Handler: t.guard(newHandler(ctx, src))}, log); err != nil {
 		return fmt.Errorf("control: serve %s: %w", t.Address, err)
 	}
 	return nil
@@ -78,21 +82,32 @@ func isLoopback(a net.Addr) bool {
 	return ok && tcp.IP.IsLoopback()
 }
 
-// bearing answers only requests that bear the token. It compares digests: their
-// lengths are equal, so that the time tells nothing of the token.
-func bearing(token string, h http.Handler) http.Handler {
-	want := sha256.Sum256([]byte(token))
+// guard answers only requests that bear a token that is good for them.
+func (t TCP) guard(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		scheme, given, _ := strings.Cut(r.Header.Get("Authorization"), " ")
-		got := sha256.Sum256([]byte(strings.TrimSpace(given)))
-		if !strings.EqualFold(scheme, "Bearer") || subtle.ConstantTimeCompare(want[:], got[:]) != 1 {
+		bears := func(token string) bool { return strings.EqualFold(scheme, "Bearer") && IsToken(given, token) }
+		reads := (r.Method == http.MethodGet || r.Method == http.MethodHead) && !strings.HasPrefix(r.URL.Path, "/debug/")
+		switch {
+		case t.Page != nil && (r.URL.Path == "/" || strings.HasPrefix(r.URL.Path+"/", PagePath)):
+			t.Page.ServeHTTP(w, r)
+		case bears(t.Token), bears(t.ReadToken) && reads:
+			h.ServeHTTP(w, r)
+		case bears(t.ReadToken):
+			write(w, http.StatusForbidden, problem{Error: "this token may only look: control.token may change things and take profiles"})
+		default:
 			w.Header().Set("WWW-Authenticate", `Bearer realm="magne-actors"`)
 			w.Header().Set("Connection", "close")
 			write(w, http.StatusUnauthorized, problem{Error: ErrDenied.Error()})
-			return
 		}
-		h.ServeHTTP(w, r)
 	})
+}
+
+// IsToken reports whether somebody has given the token; nobody has an empty one. It compares
+// digests: their lengths are equal, so that the time tells nothing of the token.
+func IsToken(given, token string) bool {
+	got, want := sha256.Sum256([]byte(strings.TrimSpace(given))), sha256.Sum256([]byte(token))
+	return token != "" && subtle.ConstantTimeCompare(want[:], got[:]) == 1
 }
 
 // checkAddress refuses what a client cannot dial.

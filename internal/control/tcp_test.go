@@ -62,7 +62,7 @@ func TestTCP(t *testing.T) {
 
 // TestTCPNeedsTheToken: on every route, the profiles among them.
 func TestTCPNeedsTheToken(t *testing.T) {
-	h := bearing(token, newHandler(t.Context(), Source{Tree: sampleTree}))
+	h := TCP{Token: token}.guard(newHandler(t.Context(), Source{Tree: sampleTree}))
 	for _, r := range routes(nil, Source{}) {
 		path := strings.NewReplacer("{id...}", "root", "{pool...}", "mail").Replace(r.path)
 		for _, header := range []string{"", "Bearer", "Bearer ", "Basic " + token, token, "Bearer x " + token} {
@@ -151,6 +151,19 @@ func TestProbes(t *testing.T) {
 		newHandler(t.Context(), tt.src).ServeHTTP(w, httptest.NewRequest("GET", tt.path, nil))
 		if w.Code != tt.code || !strings.Contains(w.Body.String(), tt.answer) {
 			t.Errorf("%s: got %d %s, want %d %s", tt.path, w.Code, w.Body, tt.code, tt.answer)
+		}
+	}
+}
+
+func TestTheReadTokenOnlyReads(t *testing.T) {
+	page := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusTeapot) })
+	h := TCP{Token: token, ReadToken: "look", Page: page}.guard(newHandler(t.Context(), Source{Tree: sampleTree}))
+	for request, want := range map[string]int{"GET /v1/status": 200, "POST /v1/pause/mail": 403, "GET /debug/pprof/heap": 403, "GET /": 418, "POST /ui/order": 418} {
+		method, path, _ := strings.Cut(request, " ")
+		w, r := httptest.NewRecorder(), httptest.NewRequest(method, path, nil)
+		r.Header.Set("Authorization", "Bearer look")
+		if h.ServeHTTP(w, r); w.Code != want {
+			t.Errorf("%s: got status %d, want %d", request, w.Code, want)
 		}
 	}
 }

@@ -25,6 +25,9 @@ func deadLetters(n int64) string {
 	return ", of them " + count(n, "dead letter", "dead letters") + " (`magne-actors dlq list`)"
 }
 
+// says is whether a pool does its work, in a line.
+func says(p *control.PoolWork) string { return clean(p.Pool + ": " + p.Says()) }
+
 // Status returns a summary on one screen: figures of the whole instance, and one
 // line for each node that is not healthy.
 func Status(s *control.Status, now time.Time, o Options) string {
@@ -33,6 +36,9 @@ func Status(s *control.Status, now time.Time, o Options) string {
 		paint(strings.ToUpper(s.Health.String()), s.Health, o.Color), suspended(len(s.Suspended)))
 	fmt.Fprintf(&b, "%s, %s\n", count(int64(s.Nodes), "node", "nodes"), count(s.Restarts, "restart", "restarts"))
 	fmt.Fprintf(&b, "%d tasks run, %d deliveries in flight, %d settled%s\n", s.Running, s.InFlight, s.Settled, deadLetters(s.Dead))
+	for i := range s.Pools {
+		fmt.Fprintln(&b, says(&s.Pools[i]))
+	}
 	for _, p := range s.Suspended {
 		pool := strings.TrimPrefix(p.ID, "router:")
 		fmt.Fprintf(&b, "%s takes no deliveries: paused (%s) until `magne-actors resume %s`\n", clean(pool), clean(p.LastError), clean(pool))

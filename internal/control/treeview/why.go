@@ -13,12 +13,18 @@ import (
 
 // Why says in plain sentences why the node with that id is as it is: the node
 // first, then what it waits for or suffers from, and so on down to a cause that
-// has none of its own. It is empty when there is no such node.
-func Why(root *supervisor.Node, id string, now time.Time) []string {
+// has none of its own. It is empty when there is no such node. judged are the pools as
+// the instance has judged them, if it does that.
+func Why(root *supervisor.Node, id string, now time.Time, judged ...control.PoolWork) []string {
 	w := why{now: now, root: root, said: map[*supervisor.Node]bool{}}
 	if n := Find(root, id); n != nil {
 		if isPool(n) || n.Kind == "pool" {
-			w.pool(Find(root, "router:"+strings.TrimPrefix(id, "pool:")))
+			w.pool(Find(root, "router:"+strings.TrimPrefix(id, "pool:")), judged)
+		}
+		for i := range judged {
+			if n == root && judged[i].StopsAt != "" {
+				w.say("%s", says(&judged[i]))
+			}
 		}
 		w.node(n)
 	}
@@ -26,14 +32,17 @@ func Why(root *supervisor.Node, id string, now time.Time) []string {
 }
 
 // pool begins with what people want to know of a pool: whether it does its work.
-func (w *why) pool(router *supervisor.Node) {
+func (w *why) pool(router *supervisor.Node, judged []control.PoolWork) {
 	if router == nil {
 		return
 	}
-	switch name := poolOf(router); router.State {
-	case "consuming":
+	name := poolOf(router)
+	switch i := slices.IndexFunc(judged, func(p control.PoolWork) bool { return slices.Contains(p.Nodes, name) }); {
+	case i >= 0:
+		w.say("%s", says(&judged[i]))
+	case router.State == "consuming":
 		w.say("The pool %s does its work.", name)
-	case "paused":
+	case router.State == "paused":
 		w.say("The pool %s does its work, and has as many messages as it may.", name)
 	default:
 		w.say("The pool %s takes no messages from its queue.", name)

@@ -38,17 +38,9 @@ func newDelayedListCmd(e *term.Env) *cobra.Command {
 
 func (br *browser) listDelayed(ctx context.Context, filter *delayFilter, n int) error {
 	list := []waiting{}
-	seen := map[moment]string{}
 	br.want(filter.ids)
 	s := &delayedScan{br: br, filter: filter, show: term.NewProgress(br.Env.Stderr, "looking")}
-	s.visit = func(_ *amqp.Taking, _ *broker.Delivery, w *waiting) error {
-		// One that has moved on meanwhile is seen again, in another queue.
-		if at, twice := seen[moment{w.ID, w.order()}]; !twice || at == w.In {
-			seen[moment{w.ID, w.order()}] = w.In
-			list = append(list, *w)
-		}
-		return nil
-	}
+	s.visit = eachOnce(func(_ *broker.Delivery, w *waiting) { list = append(list, *w) })
 	if err := s.run(ctx); err != nil {
 		return explainDelay(err)
 	}
@@ -66,6 +58,19 @@ func (br *browser) listDelayed(ctx context.Context, filter *delayFilter, n int) 
 		return errors.Join(err, s.none())
 	}
 	return errors.Join(err, s.whole())
+}
+
+// eachOnce is the visit of a look that changes nothing.
+func eachOnce(see func(*broker.Delivery, *waiting)) func(*amqp.Taking, *broker.Delivery, *waiting) error {
+	seen := map[moment]string{}
+	return func(_ *amqp.Taking, d *broker.Delivery, w *waiting) error {
+		// One that has moved on meanwhile is seen again, in another queue.
+		if at, twice := seen[moment{w.ID, w.order()}]; !twice || at == w.In {
+			seen[moment{w.ID, w.order()}] = w.In
+			see(d, w)
+		}
+		return nil
+	}
 }
 
 // moment is what a message that moves on to another queue keeps.

@@ -13,9 +13,9 @@ import (
 	"github.com/magne-actors/magne-actors/internal/ladder"
 )
 
-// delayQueues are the queues of the ladder from the longest delay to the shortest: a message
+// DelayQueues are the queues of the ladder from the longest delay to the shortest: a message
 // that moves on during a look comes to one that was not looked at.
-func delayQueues() []string {
+func DelayQueues() []string {
 	var names []string
 	for level := ladder.Levels - 1; level >= 0; level-- {
 		for digit := 15; digit > 0; digit-- {
@@ -57,7 +57,7 @@ func (s *delayedScan) run(ctx context.Context) error {
 		limit = noLimit
 	}
 	var waits []int
-	for i, name := range delayQueues() {
+	for i, name := range DelayQueues() {
 		counts, err := s.br.Admin.Queue(ctx, name)
 		if errors.Is(err, amqp.ErrNoQueue) && i == 0 {
 			return nil // nothing was ever delayed
@@ -99,7 +99,7 @@ func (s *delayedScan) found() bool { return s.br.wanted != nil && len(s.br.wante
 // all.
 func (s *delayedScan) pass(ctx context.Context, shares []int) error {
 	br := *s.br
-	for i, name := range delayQueues() {
+	for i, name := range DelayQueues() {
 		if err := ctx.Err(); err != nil {
 			return err
 		}

@@ -12,9 +12,11 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/access"
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
+	"github.com/magne-actors/magne-actors/internal/dlq"
 	"github.com/magne-actors/magne-actors/internal/ladder"
 )
 
@@ -92,6 +94,8 @@ type browser struct {
 	// look ends. Nil: it is not for ids.
 	wanted map[string]struct{}
 	ids    []string // all of them
+
+	meant func(*broker.Delivery, *dlq.Letter) bool // what it refuses is passed over; nil: nothing is
 }
 
 // want has the looks that follow be for these messages alone; without ids, for all.
@@ -124,20 +128,26 @@ func browse(e *term.Env, cmd *cobra.Command, f *deadFlags, do func(context.Conte
 		return err
 	}
 	q.Dialer.ConnectionName = cmd.Parent().CommandPath()
+	return (&browser{Broker: q, limit: f.limit, limited: limited}).open(ctx, f.Timeout, do)
+}
+
+// open connects for the time of do; timeout is that of ctx.
+func (br *browser) open(ctx context.Context, timeout time.Duration, do func(context.Context, *browser) error) error {
 	hard, cut := context.WithCancelCause(context.WithoutCancel(ctx))
 	defer cut(nil)
 	defer context.AfterFunc(ctx, func() {
 		time.AfterFunc(grace, func() { cut(errors.New("the broker has not answered in time")) })
 	})()
-	if err := access.Within(ctx, f.Timeout, q.Connect); err != nil {
+	if err := access.Within(ctx, timeout, br.Connect); err != nil {
 		return err
 	}
-	defer q.Admin.Close(hard)
-	err = do(ctx, &browser{Broker: q, limit: f.limit, limited: limited, ctx: hard})
+	defer br.Admin.Close(hard)
+	br.ctx = hard
+	err := do(ctx, br)
 	if _, told := errors.AsType[*term.StatusError](err); told {
 		return err
 	}
-	return access.Within(ctx, f.Timeout, func(context.Context) error { return err })
+	return access.Within(ctx, timeout, func(context.Context) error { return err })
 }
 
 // find returns the queue of dead letters that an argument means.

@@ -60,6 +60,9 @@ func (br *browser) scan(ctx context.Context, queue string, do visit, end ending)
 		l := dlq.Read(d)
 		count, _ := d.Headers["x-delivery-count"].(int64)
 		s.Worn = s.Worn || count >= manyDeliveries
+		if br.meant != nil && !br.meant(d, &l) {
+			continue
+		}
 		if err = do(t, d, &l); br.wanted != nil {
 			delete(br.wanted, l.ID)
 			s.Found = len(br.wanted) == 0 && !s.Searched // or there may be copies

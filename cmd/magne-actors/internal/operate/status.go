@@ -14,7 +14,7 @@ func NewStatusCmd(e *term.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "status",
 		Short: "Show how a running instance is",
-		Long: "status sums a running instance up on one screen: its health, its unsettled deliveries, and the nodes\n" +
+		Long: "status sums a running instance up on one screen: its health, whether each pool does its work, and the nodes\n" +
 			"that are not healthy with their last errors. Its exit status is for health checks.\n\n" + healthText,
 		Example: "  magne-actors status\n  magne-actors status -o yaml\n  magne-actors status >/dev/null || alert",
 		Args:    term.NoArgs,

@@ -31,6 +31,7 @@ func NewWhyCmd(e *term.Env) *cobra.Command {
 		Args:    cobra.MaximumNArgs(1),
 	}
 	look(e, cmd, func(ctx context.Context, l *looker, args []string) error {
+		work, _ := l.client.Work(ctx) // not every instance judges its pools, and Tree says it if none answers
 		root, err := l.client.Tree(ctx)
 		if err != nil {
 			return err
@@ -48,7 +49,7 @@ func NewWhyCmd(e *term.Env) *cobra.Command {
 		worst := nodes[0]
 		var lines []string
 		for _, n := range nodes {
-			lines = append(lines, treeview.Why(root, n.ID, time.Now())...)
+			lines = append(lines, treeview.Why(root, n.ID, time.Now(), work.Pools...)...)
 			if control.TreeHealth(n) > control.TreeHealth(worst) {
 				worst = n
 			}

@@ -145,10 +145,7 @@ func (s *several) serve(ctx context.Context, socket string, tcp control.TCP) (er
 		Up: func() bool { return s.group.Up() }, Alive: s.alive, Logger: s.log,
 		Status: func() string { return copies.Summary(s.group.Tree()) }, //nolint:contextcheck // Tree bounds itself
 	})
-	after(controlID, s.api.keep(func(ctx context.Context) error { return control.Serve(ctx, socket, s.source, s.log) }))
-	if tcp.Address != "" {
-		after(tcpID, s.api.keep(func(ctx context.Context) error { return control.ServeTCP(ctx, tcp, s.source, s.log) }))
-	}
+	s.serveControl(socket, tcp, after)
 	if address := s.config.Metrics.Listen; address != "" {
 		m, err := metrics.Listen(ctx, address, metrics.Routes{Metrics: figures, Live: livez(s.alive), Ready: http.HandlerFunc(s.readyz)}, s.log)
 		if err != nil {
@@ -185,7 +182,7 @@ func (s *several) readyz(w http.ResponseWriter, r *http.Request) {
 // offer fills the source with what the copies can do.
 func (s *several) offer() {
 	src, g := &s.source, s.group
-	src.Tree, src.Inspect, src.Tasks = g.Tree, g.Inspect, g.Tasks
+	src.Tree, src.Inspect, src.Tasks, src.Work = g.Tree, g.Inspect, g.Tasks, g.Work
 	src.Report = func(ctx context.Context) (any, error) {
 		r := g.Report(ctx)
 		return r, r.Err()

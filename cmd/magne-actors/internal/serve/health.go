@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
+	"sync"
 	"time"
 
 	"github.com/magne-actors/magne-actors/actors"
@@ -36,6 +37,8 @@ const (
 	// probeRest is the longest time without an attempt to ask a broker that does not
 	// answer: a consumer may be forgotten by one that comes back.
 	probeRest = 5 * time.Second
+	// glance is how long somebody who looks waits for the broker; then its last answer will do.
+	glance = 30 * time.Millisecond
 	// stuckAfter is how long an actor of the runtime may handle one message.
 	stuckAfter = 10 * time.Second
 )
@@ -44,6 +47,7 @@ const (
 type watch struct {
 	system    *actors.System // set before it runs
 	judge     health.Judge
+	judging   sync.Mutex // counters that came out of order would look like a pool that has begun anew
 	prober    *health.Prober
 	collector *metrics.Collector
 	figures   http.Handler
@@ -54,7 +58,7 @@ type watch struct {
 // newWatch adds to o what a watch needs. The System that is made of o becomes
 // its system. The error is ready to be returned by a command.
 func newWatch(ctx context.Context, f *config.File, o *actors.Options, log *slog.Logger) (*watch, error) {
-	w := &watch{}
+	w := &watch{judge: health.Judge{StuckAfter: f.Control.StuckAfter}}
 	w.prober = health.NewProber(health.ProberOptions{
 		Dial: askerOf(f, o.Dialer), Queues: w.queues, Told: w.told,
 		Every: probeEvery, Idle: func() bool { return !w.quiet.due(time.Now(), w.system.Stats()) },
@@ -86,7 +90,7 @@ func newWatch(ctx context.Context, f *config.File, o *actors.Options, log *slog.
 // attach gives a control socket what it shows of w, and w what it counts. It comes
 // after whatever else is set in src and o.
 func (w *watch) attach(src *control.Source, o *actors.Options) {
-	src.Metrics = w.figures
+	src.Metrics, src.Work = w.figures, w.work
 	src.Report = func(ctx context.Context) (any, error) {
 		r := w.report(ctx)
 		return r, r.Err()
@@ -104,7 +108,7 @@ func (w *watch) attach(src *control.Source, o *actors.Options) {
 type quiet struct {
 	asked time.Time
 	waits bool             // by the last answer, some pool has something to get
-	stuck bool             // by the last one, a full pool waits for the broker to confirm something
+	stuck bool             // by the last one, a pool is not ready: the tree says so until the next answer
 	pools map[string]still // by name
 }
 
@@ -143,7 +147,7 @@ func (q *quiet) answered(a health.Answer, r health.Report) {
 		q.waits = q.waits || queue.Ready > 0
 	}
 	for _, p := range r.Pools {
-		q.stuck = q.stuck || p.State == health.Unconfirmed
+		q.stuck = q.stuck || p.State == health.Unconfirmed || p.State == health.Hung || p.State == health.Connecting && !p.Ready
 	}
 }
 
@@ -158,13 +162,32 @@ func (w *watch) queues() []string {
 
 // report is whether the instance does its work.
 func (w *watch) report(ctx context.Context) health.Report {
-	answer := w.prober.Ask(ctx)
+	return w.judged(w.prober.Ask(ctx))
+}
+
+// work is the report for people. The tree learns at once that a pool hangs, or no longer
+// does, so that status does not contradict itself.
+func (w *watch) work() control.Work {
+	ctx, cancel := context.WithTimeout(context.Background(), glance)
+	defer cancel()
+	r := w.report(ctx)
+	for _, p := range r.Pools {
+		if p.Ready || p.State == health.Hung {
+			w.system.Judged(p.Pool, p.Unready())
+		}
+	}
+	return r.Work
+}
+
+func (w *watch) judged(answer health.Answer) health.Report {
+	w.judging.Lock()
+	defer w.judging.Unlock()
 	return w.judge.Judge(health.Input{Now: time.Now(), Tree: w.system.Tree(), Pools: w.system.Stats(), Answer: answer})
 }
 
 // told tells each pool what the broker has just said of its queue.
 func (w *watch) told(answer health.Answer) {
-	report := w.judge.Judge(health.Input{Now: time.Now(), Tree: w.system.Tree(), Pools: w.system.Stats(), Answer: answer})
+	report := w.judged(answer)
 	w.quiet.answered(answer, report)
 	for _, p := range report.Pools {
 		text, starved := p.Finding()

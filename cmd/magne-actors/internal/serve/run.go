@@ -81,6 +81,9 @@ func runSystem(ctx context.Context, e *term.Env, file string, burst bool, log *s
 	if err := checkControl(ctx, socket, tcp); err != nil {
 		return err
 	}
+	if err := gateOf(f).Check(ctx); err != nil {
+		return term.Failed(term.ExitError, err, "control.web.listen must be a free address of this machine")
+	}
 	announce(f, file, socket, log)
 	in := &instance{
 		file: file, config: f, options: o, source: control.Source{Version: term.Version(), Logs: logs, Configuration: access.Told(file, stdin, os.Environ(), false)},

@@ -45,7 +45,7 @@ func tcpOf(f *config.File) control.TCP {
 		return control.TCP{}
 	}
 	c := &f.Control
-	return control.TCP{Address: c.Listen, Token: c.Token.Reveal(), TLS: c.TLS.ServerTLS()}
+	return control.TCP{Address: c.Listen, Token: c.Token.Reveal(), ReadToken: c.ReadToken.Reveal(), TLS: c.TLS.ServerTLS()}
 }
 
 // runActors runs the system with its control API until it has stopped.
@@ -56,13 +56,9 @@ func runActors(ctx context.Context, e *term.Env, in *instance, socket string, tc
 	introduce(&in.options.Fleet)
 	in.watch.attach(&in.source, &in.options)
 	in.api = newServers(ctx)
-	serve := func(id string, run func(ctx context.Context) error) {
-		in.options.Services = append(in.options.Services, actors.Service{ID: id, Kind: "control", Run: in.api.keep(run)})
-	}
-	serve(controlID, func(ctx context.Context) error { return control.Serve(ctx, socket, in.source, in.log) })
-	if tcp.Address != "" {
-		serve(tcpID, func(ctx context.Context) error { return control.ServeTCP(ctx, tcp, in.source, in.log) })
-	}
+	in.serveControl(socket, tcp, func(id string, run func(ctx context.Context) error) {
+		in.options.Services = append(in.options.Services, actors.Service{ID: id, Kind: "control", Run: run})
+	})
 	var err error
 	if in.system, err = actors.New(in.options); err != nil {
 		return err

@@ -189,6 +189,21 @@ func (g *Group) Report(ctx context.Context) health.Report {
 	return all
 }
 
+// Work is whether the pools do their work, each over all copies. It blocks for half a second
+// at most.
+func (g *Group) Work() control.Work {
+	ctx, cancel := context.WithTimeout(context.Background(), lookTimeout)
+	defer cancel()
+	all := control.Work{Pools: []control.PoolWork{}, Troubles: health.AboutBroker(g.system.Snapshot())}
+	for _, a := range each(g.members, func(m *member) (control.Work, error) { return m.client.Work(ctx) }) {
+		if a.err != nil {
+			a.value = control.Work{Troubles: []string{"it does not answer"}}
+		}
+		health.AddCopy(&all, a.number, a.value, time.Now())
+	}
+	return all
+}
+
 // AddReport adds the report of a copy, or why there is none. Ready is not set.
 func AddReport(all health.Report, number int, r health.Report, err error) health.Report {
 	id := nodeID(number)

@@ -1,5 +1,5 @@
 // Package health tells whether an instance does its work: what GET /readyz
-// answers.
+// answers, and what status, why and the page say of each pool.
 //
 //	judge, prober := new(health.Judge), health.NewProber(health.ProberOptions{Dial: dial, Queues: queues})
 //	services = append(services, actors.Service{ID: "prober", Run: prober.Run})
@@ -16,7 +16,8 @@
 // no clock and asks nobody. Not ready are a tree that is not up, a lost session, a
 // pool that is parked, failed or draining, a consumer that is missing while
 // messages wait or that the broker knows nothing of, and one that gets nothing for
-// 2 s and three answers although messages wait and it has room. Ready are pools that consume, are
+// 2 s and three answers although messages wait and it has room, and a pool in which
+// tasks wait and none ends for ten times as long as usual. Ready are pools that consume, are
 // idle, are paused by their watermark, or were suspended by an operator: the last
 // two do what they were told to.
 //

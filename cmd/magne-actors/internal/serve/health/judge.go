@@ -1,11 +1,13 @@
 package health
 
 import (
+	"cmp"
 	"fmt"
 	"sync"
 	"time"
 
 	"github.com/magne-actors/magne-actors/actors"
+	"github.com/magne-actors/magne-actors/internal/control"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
@@ -37,20 +39,15 @@ type Input struct {
 	Answer Answer // of the broker
 }
 
-// Judge makes reports. It remembers of each pool since when it may have stalled.
-// The zero value is ready for use, by several goroutines.
+// Judge makes reports. It remembers an hour of each pool, and so wants its inputs in the
+// order of their times. The zero value is ready for use, by several goroutines.
 type Judge struct {
-	mu     sync.Mutex
-	stalls map[string]stall
-}
+	// StuckAfter is the least time without the end of a task after which a pool hangs; with 0
+	// none does.
+	StuckAfter time.Duration
 
-// Judge reports whether the instance is ready. It does not block.
-func (j *Judge) Judge(in Input) Report {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	report, next := judge(in, j.stalls)
-	j.stalls = next
-	return report
+	mu    sync.Mutex
+	pools map[string]*history
 }
 
 // stall is how long a pool has got nothing although it should have.
@@ -61,11 +58,16 @@ type stall struct {
 	answers   int
 }
 
-// judge is pure; stalls are by pool.
-func judge(in Input, stalls map[string]stall) (Report, map[string]stall) {
-	r := Report{Reasons: []string{}, Pools: []Pool{}}
+// Judge reports whether the instance is ready. It does not block.
+func (j *Judge) Judge(in Input) Report {
+	j.mu.Lock()
+	defer j.mu.Unlock()
 	nodes := index(in.Tree)
-	r.Reasons = append(r.Reasons, aboutTree(in.Tree, nodes)...)
+	r := Report{Pools: []Pool{}, Work: control.Work{Pools: []control.PoolWork{}, Troubles: aboutTree(in.Tree, nodes)}}
+	r.Reasons = append([]string{}, r.Work.Troubles...)
+	if b := nodes["broker"]; b != nil && b.State == "connected" {
+		r.Work.Connected = *cmp.Or(b.Since, &in.Now)
+	}
 	switch age := in.Now.Sub(in.Answer.At); {
 	case in.Answer.Err != nil:
 		r.Unasked = fmt.Sprintf("the broker cannot be asked what waits in the queues: %v", in.Answer.Err)
@@ -74,21 +76,34 @@ func judge(in Input, stalls map[string]stall) (Report, map[string]stall) {
 	case age > oldAnswer:
 		r.Unasked = fmt.Sprintf("the broker was last asked what waits in the queues %v ago", age.Round(time.Second))
 		in.Answer.Queues = nil
+	default:
+		r.Work.Asked = in.Answer.At
 	}
-	next := make(map[string]stall, len(in.Pools))
+	next := make(map[string]*history, len(in.Pools))
 	for i := range in.Pools {
 		s := &in.Pools[i]
-		q, known := in.Answer.Queues[s.Queue]
-		known = known && q.Err == nil
-		next[s.Pool] = stalls[s.Pool].step(s, q, known, in.Answer.At)
-		p := aboutPool(s, nodes["router:"+s.Pool], view{q, known, in.Answer.At, next[s.Pool], in.Now})
-		if !p.Ready {
-			r.Reasons = append(r.Reasons, "pool "+p.Pool+" "+p.Text)
-		}
-		r.Pools = append(r.Pools, p)
+		next[s.Pool] = cmp.Or(j.pools[s.Pool], new(history))
+		j.pool(&r, &in, s, next[s.Pool], nodes["router:"+s.Pool])
 	}
-	r.Ready = len(r.Reasons) == 0
-	return r, next
+	j.pools, r.Ready = next, len(r.Reasons) == 0
+	return r
+}
+
+// pool adds one pool to its history and to the report.
+func (j *Judge) pool(r *Report, in *Input, s *actors.PoolStats, h *history, router *supervisor.Node) {
+	q, known := in.Answer.Queues[s.Queue]
+	known = known && q.Err == nil
+	h.stall = h.stall.step(s, q, known, in.Answer.At)
+	h.note(s, s.Queued+int64(q.Ready), in.Now)
+	v := view{queue: q, known: known, at: in.Answer.At, stall: h.stall, now: in.Now, hung: h.hung(s, j.StuckAfter), offline: r.Work.Connected.IsZero()}
+	p := aboutPool(s, router, v)
+	w := figures(&p, s, h)
+	w.Condition, w.StopsAt, w.Sentence = condition(&p, s, &w, v)
+	p.Condition, p.Sentence = w.Condition, w.Sentence
+	if !p.Ready {
+		r.Reasons = append(r.Reasons, "pool "+p.Pool+" "+p.Text)
+	}
+	r.Pools, r.Work.Pools = append(r.Pools, p), append(r.Work.Pools, w)
 }
 
 // index finds the nodes of a tree by their ids.
@@ -171,6 +186,9 @@ type view struct {
 	at    time.Time
 	stall stall
 	now   time.Time
+
+	hung    time.Duration // see history.hung
+	offline bool          // there is no session
 }
 
 // unconfirmed returns for how long a full pool has waited for the broker to confirm the
@@ -231,6 +249,8 @@ func decide(s *actors.PoolStats, v view, intake, lastError string, since time.Ti
 		return Unknown, false, fmt.Sprintf("believes to consume, but the broker knows of no consumer of queue %q", s.Queue)
 	case unconfirmed:
 		return Unconfirmed, false, because(fmt.Sprintf("is full and runs nothing: %d of its %d in flight are retries and dead letters of which the broker has confirmed none for %v", s.Copies, s.InFlight, waited), lastError)
+	case v.hung > 0 && !v.stall.stalled():
+		return Hung, false, "is stuck: nothing has finished for " + Span(v.hung)
 	case s.Paused:
 		return Paused, true, fmt.Sprintf("is full: %d in flight, high %d, resumes at %d", s.InFlight, s.High, s.Low)
 	case v.stall.stalled():

@@ -105,6 +105,12 @@ func (p *Prober) Ask(ctx context.Context) Answer {
 	return p.now.Load().Answer
 }
 
+// Outdate has the next Ask ask the broker, however fresh the last answer is. It does not block.
+func (p *Prober) Outdate() {
+	k := p.now.Load()
+	p.now.CompareAndSwap(k, &known{Answer: k.Answer, replaced: k.replaced})
+}
+
 // Run asks the broker when somebody wants to know, until ctx ends, and returns
 // nil. It is for one goroutine at a time; called again, it goes on.
 func (p *Prober) Run(ctx context.Context) error {

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"net/http"
 	"strings"
+
+	"github.com/magne-actors/magne-actors/internal/control"
 )
 
 // Report is whether an instance is ready, and why. Its JSON is the body of
@@ -17,6 +19,9 @@ type Report struct {
 	Pools   []Pool   `json:"pools"`
 	// Unasked is why the broker could not be asked what waits in the queues.
 	Unasked string `json:"unasked,omitempty"`
+
+	// Work is the same judgement with its figures, which a probe has no use for.
+	Work control.Work `json:"-"`
 }
 
 // Pool is the part of a Report about one pool.
@@ -27,6 +32,9 @@ type Pool struct {
 	State    State  `json:"state"`
 	Messages *int   `json:"messages"` // that wait in the queue; null: not known
 	Text     string `json:"text"`     // the state in a sentence
+
+	Condition control.Condition `json:"condition"` // as status and the page have it
+	Sentence  string            `json:"sentence"`
 
 	// Starved: it had got nothing although it should when its state became this one.
 	Starved bool `json:"-"`
@@ -74,6 +82,7 @@ const (
 	Stalled    State = "stalled" // it gets nothing although messages wait
 	// Unconfirmed: it is full of ended tasks whose copies the broker does not confirm.
 	Unconfirmed State = "unconfirmed"
+	Hung        State = "hung" // tasks wait, and none of those that run ends
 )
 
 // Err is nil for a ready instance, and otherwise an error with all reasons.

@@ -1,0 +1,123 @@
+package health
+
+import (
+	"slices"
+	"time"
+
+	"github.com/magne-actors/magne-actors/actors"
+	"github.com/magne-actors/magne-actors/internal/control"
+)
+
+const (
+	// markEvery bounds the marks of a minute, however often a pool is judged.
+	markEvery = 5 * time.Second
+	// usualTimes is how many times longer than usual its tasks may take before a pool hangs.
+	usualTimes = 10
+	// leastWait tells tasks that wait from one that was seen on its way to a free worker.
+	leastWait = 5 * time.Second
+)
+
+// history is what is remembered of a pool. It is made of the counters that the pool has
+// anyway, so a delivery pays nothing for it.
+type history struct {
+	stall stall
+	hour  []control.Minute
+	marks []mark // of the last minute, and the one before those
+	last  mark
+
+	finished time.Time // when a task was last seen to have finished
+	silent   time.Time // since when tasks run, or lack a worker, and no run has ended
+	waits    time.Time // since when tasks wait
+}
+
+// mark is the counters of a pool at a moment.
+type mark struct {
+	at                     time.Time
+	finished, failed, runs int64
+}
+
+func markOf(s *actors.PoolStats, now time.Time) mark {
+	m := mark{at: now, finished: s.Acked + s.Expired + s.DeadLettered, failed: s.DeadLettered}
+	for _, n := range s.Durations.Counts {
+		m.runs += n
+	}
+	return m
+}
+
+// note adds one look at the pool.
+func (h *history) note(s *actors.PoolStats, waiting int64, now time.Time) {
+	m := markOf(s, now)
+	if m.finished < h.last.finished || m.runs < h.last.runs { // a reload has replaced the pool
+		h.last, h.marks = mark{}, nil
+	}
+	minute := h.minute(now)
+	minute.Finished += m.finished - h.last.finished
+	minute.Failed += max(0, m.failed-h.last.failed)
+	minute.Waiting = waiting
+	if m.finished > h.last.finished {
+		h.finished = now
+	}
+	if m.finished > h.last.finished || m.runs > h.last.runs {
+		h.silent = time.Time{}
+	}
+	h.silent = while(s.Running+s.Abandoned > 0 || s.Workers == 0 && s.Queued > 0, h.silent, now)
+	rationed := s.Throttle != nil && s.Throttle.Waiting > 0 && s.Throttle.Running == 0 // they wait for the clock, not for what runs
+	h.waits = while(waiting > 0 && !rationed, h.waits, now)
+	h.keep(m)
+}
+
+// while is since when something has been so; zero if it is not.
+func while(so bool, since, now time.Time) time.Time {
+	switch {
+	case !so:
+		return time.Time{}
+	case since.IsZero():
+		return now
+	}
+	return since
+}
+
+func (h *history) keep(m mark) {
+	h.last = m
+	if n := len(h.marks); n == 0 || m.at.Sub(h.marks[n-1].at) >= markEvery {
+		h.marks = append(h.marks, m)
+	}
+	for len(h.marks) > 1 && m.at.Sub(h.marks[1].at) >= time.Minute {
+		h.marks = h.marks[1:]
+	}
+}
+
+// minute is the present one. Those that are over an hour old go, and so do those that a
+// clock that was set back has left in the future.
+func (h *history) minute(now time.Time) *control.Minute {
+	start := now.Truncate(time.Minute)
+	if n := len(h.hour); n == 0 || !h.hour[n-1].Start.Equal(start) {
+		h.hour = slices.DeleteFunc(h.hour, func(m control.Minute) bool { return !m.Start.Before(start) || start.Sub(m.Start) >= time.Hour })
+		h.hour = append(h.hour, control.Minute{Start: start})
+	}
+	return &h.hour[len(h.hour)-1]
+}
+
+// perMinute is how fast tasks have finished in the last minute.
+func (h *history) perMinute() float64 {
+	first := h.marks[0]
+	return float64(h.last.finished-first.finished) / max(h.last.at.Sub(first.at), markEvery).Minutes()
+}
+
+// usual is the mean time of a run, 0 before the first has ended.
+func (h *history) usual(s *actors.PoolStats) time.Duration {
+	return time.Duration(s.Durations.Sum / float64(max(1, h.last.runs)) * float64(time.Second))
+}
+
+// hung is for how long no run has ended, if tasks wait and that is too long; else 0. What
+// waits while nothing runs is held back, as by a throttle, and that is no hanging.
+func (h *history) hung(s *actors.PoolStats, least time.Duration) time.Duration {
+	now := h.last.at
+	if least == 0 || h.silent.IsZero() || h.waits.IsZero() || now.Sub(h.waits) < min(leastWait, least) {
+		return 0
+	}
+	if silence := now.Sub(h.silent); silence >= max(least, usualTimes*h.usual(s)) {
+		return silence
+	}
+	return 0
+}

@@ -1,0 +1,164 @@
+package page
+
+import (
+	"cmp"
+	"fmt"
+	"net/http"
+	"slices"
+	"sort"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/serve/health"
+	"github.com/magne-actors/magne-actors/internal/control"
+)
+
+const mostEvents = 12
+
+// poolView is one pool.
+type poolView struct {
+	poolRow
+	Each   int64 // workers of one copy
+	Stages []stage
+	Parts  []part
+	Pager  pager
+	Events []happening
+}
+
+// stage is a part of the way of a task.
+type stage struct {
+	at               control.Stage
+	Name, Text, Tone string
+}
+
+// happening is an event, and those like it right before.
+type happening struct {
+	Time            time.Time
+	ID, What, Error string
+	More            int64
+}
+
+func (p *Page) pool(f *frame, r *http.Request) any {
+	f.Title = r.FormValue("name")
+	w := f.pool(f.Title)
+	if w == nil {
+		f.status = http.StatusNotFound
+		return nil
+	}
+	f.Title += ": " + w.Condition.Word()
+	v := &poolView{poolRow: rowOf(f, w), Each: w.Size / int64(len(w.Nodes)), Stages: stages(f, w), Events: happenings(p.o.Source.Events.About(w.Pool))}
+	v.Parts, v.Pager = p.parts(w, r)
+	return v
+}
+
+// tasksOf are those that run in a pool, the oldest first.
+func (p *Page) tasksOf(pool string) []control.Task {
+	tasks := slices.DeleteFunc(p.o.Source.Tasks(), func(t control.Task) bool { return t.Pool != pool })
+	sort.Slice(tasks, func(a, b int) bool { return tasks[a].Since.Before(tasks[b].Since) })
+	return tasks
+}
+
+func stages(f *frame, w *control.PoolWork) []stage {
+	all := []stage{
+		{at: control.AtBroker, Text: atBroker(f)},
+		{at: control.AtQueue, Text: atQueue(w)},
+		{at: control.AtWorkers, Text: fmt.Sprintf("%s of %s %s up.", health.Number(w.Workers), health.Number(w.Size), verb(w.Workers, "is", "are"))},
+		{at: control.AtTasks, Text: atTasks(w, f.Now)},
+	}
+	class := "good"
+	for i := range all {
+		s := &all[i]
+		if s.Name, s.Tone = capital(string(s.at)), class; s.at != w.StopsAt {
+			continue
+		}
+		if s.Tone = tone(w.Condition); s.Tone != "warn" {
+			class = "idle" // no task gets further
+		}
+	}
+	return all
+}
+
+func atBroker(f *frame) string {
+	switch {
+	case f.Connected.IsZero():
+		return "Does not answer."
+	case f.Asked.IsZero():
+		return "Connected, but it has not said what waits."
+	}
+	return "Answers. Asked " + health.Span(max(f.Now.Sub(f.Asked), time.Second)) + " ago."
+}
+
+func atQueue(w *control.PoolWork) string {
+	n := w.Waiting()
+	switch {
+	case w.Messages == nil:
+		return "What waits there is not known."
+	case n == 0:
+		return "No task waits."
+	}
+	text := health.Count(n, "task") + verb(n, " waits.", " wait.")
+	if last := len(w.Hour) - 2; last > 0 { // the last whole minute
+		came := w.Hour[last].Finished + w.Hour[last].Waiting - w.Hour[last-1].Waiting
+		text += " " + health.Number(came) + " came in the last minute."
+	}
+	return text
+}
+
+func atTasks(w *control.PoolWork, now time.Time) string {
+	text := health.Number(w.Running) + verb(w.Running, " runs", " run")
+	if w.Running == 0 {
+		text = "None runs"
+	}
+	switch {
+	case w.LastFinished.IsZero():
+		return text + ", and none has finished yet."
+	case w.Condition == control.Stuck:
+		return fmt.Sprintf("%s, and none has finished since %s. Before, they took %s.", text, health.Clock(w.LastFinished, now), health.Span(w.Usual))
+	}
+	return text + ". They usually take " + health.Span(w.Usual) + "."
+}
+
+// happenings are the last events, the newest first. A hundred workers that start are one line.
+func happenings(events []control.Event) (all []happening) {
+	words := map[string]string{
+		"backoff": "waits before its next start", "killed": "was killed", "abandoned": "did not stop, and was left behind",
+		"parked": "was given up", "added": "was added", "removed": "was removed", "consuming": "takes tasks",
+		"not_consuming": "takes no tasks", "suspended": "was paused", "draining": "stops", "limited": "got other watermarks",
+		"starved": "gets nothing, though tasks wait", "flowing": "gets tasks again", "task_old": "has a very old task",
+	}
+	for _, e := range slices.Backward(events) {
+		h := happening{Time: e.Time, ID: e.ID, What: cmp.Or(words[string(e.Type)], strings.ReplaceAll(string(e.Type), "_", " ")), Error: e.Error}
+		switch n := len(all); {
+		case n > 0 && all[n-1].What == h.What && all[n-1].Error == h.Error && all[n-1].Time.Sub(h.Time) < time.Minute:
+			all[n-1].More++
+		case n == mostEvents:
+			return all
+		default:
+			all = append(all, h)
+		}
+	}
+	return all
+}
+
+// pager is the part of a long list that is shown, and the addresses of its neighbours.
+type pager struct {
+	First, Last, Total int64 // counted from 1
+	Previous, Next     string
+}
+
+// pageOf reads from a parameter of the request where the part begins.
+func pageOf(r *http.Request, parameter string, total, size int) (from, to int, p pager) {
+	from, _ = strconv.Atoi(r.FormValue(parameter))
+	from = max(0, min(from, total-1)) / size * size
+	to = min(from+size, total)
+	link := func(n int) string {
+		if n < 0 || n >= total {
+			return ""
+		}
+		q := r.URL.Query()
+		q.Set(parameter, strconv.Itoa(n))
+		return "?" + q.Encode()
+	}
+	return from, to, pager{int64(from + 1), int64(to), int64(total), link(from - size), link(to)}
+}

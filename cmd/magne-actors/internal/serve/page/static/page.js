@@ -1,0 +1,214 @@
+// Keeps the page live, opens its questions and posts its forms. The server writes all HTML:
+// nothing here knows a view, and nothing here makes markup of text.
+
+const answerWithin = 8000; // milliseconds
+const retryAfter = 2000;
+const toldFor = 10000;
+
+let nextRefresh = 0;
+let forget = 0;
+let latest = 0; // the number of the newest refresh; answers to older ones are dropped
+
+/** @param {string} id of something that every view has */
+const part = (id, of = document) => /** @type {HTMLElement} */ (of.getElementById(id));
+
+/** @param {Node} node */
+const identity = (node) => node.nodeName + (node instanceof Element ? node.getAttribute("id") : "");
+
+/**
+ * Makes shown look like fresh, and keeps the nodes that stay: so focus, scroll and selection do.
+ * @param {Node} shown
+ * @param {Node} fresh
+ */
+function patch(shown, fresh) {
+  if (shown.isEqualNode(fresh) || shown instanceof HTMLOutputElement) return;
+  if (!(shown instanceof Element && fresh instanceof Element)) {
+    shown.nodeValue = fresh.nodeValue;
+    return;
+  }
+  for (const name of shown.getAttributeNames()) {
+    if (!fresh.hasAttribute(name)) shown.removeAttribute(name);
+  }
+  for (const { name, value } of fresh.attributes) {
+    if (shown.getAttribute(name) !== value) shown.setAttribute(name, value);
+  }
+  const unused = [...shown.childNodes];
+  [...fresh.childNodes].forEach((child, place) => {
+    const i = unused.findIndex((old) => identity(old) === identity(child));
+    const [kept = child] = i < 0 ? [] : unused.splice(i, 1);
+    if (kept !== child) patch(kept, child);
+    if (shown.childNodes[place] !== kept) shown.insertBefore(kept, shown.childNodes[place] ?? null);
+  });
+  for (const old of unused) old.remove();
+}
+
+/** @param {boolean} lost */
+function setLost(lost) {
+  if (lost === document.body.classList.contains("lost")) return;
+  document.body.classList.toggle("lost", lost);
+  const since = `No answer since ${part("now").textContent}`;
+  part("lost").textContent = lost ? `${since}. These figures are old. Trying again…` : "";
+  if (lost) document.title = since;
+  for (const button of document.querySelectorAll("button:not([data-close], [data-copy])")) {
+    button.toggleAttribute("disabled", lost);
+  }
+}
+
+/** @param {Document} fresh */
+function show(fresh) {
+  const focused = document.activeElement;
+  document.title = fresh.title;
+  patch(part("top"), part("top", fresh));
+  // A question is about what was shown when it was asked.
+  if (!document.querySelector(".question:not([hidden]), [aria-busy]")) patch(part("main"), part("main", fresh));
+  if (focused instanceof HTMLElement && focused !== document.activeElement) {
+    (focused.isConnected ? focused : part("main")).focus({ preventScroll: true });
+  }
+}
+
+async function refresh() {
+  clearTimeout(nextRefresh);
+  if (document.hidden) return;
+  const mine = ++latest;
+  const answer = await fetch(location.href, { signal: AbortSignal.timeout(answerWithin) }).catch(() => undefined);
+  const html = await answer?.text().catch(() => "");
+  if (mine !== latest) return;
+  if (answer?.status === 401) location.reload();
+  const fresh = new DOMParser().parseFromString(html ?? "", "text/html");
+  const rest = Number(fresh.body.dataset.rest); // the error page of a proxy has none
+  nextRefresh = window.setTimeout(refresh, rest || retryAfter);
+  setLost(!rest);
+  if (rest) show(fresh);
+}
+
+/** @param {string} text */
+function tell(text) {
+  part("done").textContent = text;
+  clearTimeout(forget);
+  forget = window.setTimeout(() => part("done").replaceChildren(), toldFor);
+}
+
+/** @param {Element} button */
+const questionOf = (button) => /** @type {HTMLFormElement} */ (part(button.getAttribute("aria-controls") ?? ""));
+
+/** Closes the open question, unless it is being carried out, and says whether none is open now. */
+function closeQuestion() {
+  const button = document.querySelector("[aria-expanded=true]");
+  if (!(button instanceof HTMLElement)) return true;
+  const question = questionOf(button);
+  if (question.ariaBusy) return false;
+  question.hidden = true;
+  question.reset();
+  note(question, "");
+  button.ariaExpanded = "false";
+  button.focus();
+  return true;
+}
+
+/** @param {Element} button */
+function toggleQuestion(button) {
+  const wasOpen = button.ariaExpanded === "true";
+  if (!closeQuestion() || wasOpen) return;
+  const question = questionOf(button);
+  button.ariaExpanded = "true";
+  question.hidden = false;
+  // The focus goes to the question and not to its yes: Enter pressed twice must delete nothing.
+  const heading = question.querySelector("h3") ?? question;
+  heading.tabIndex = -1;
+  heading.focus();
+  question.scrollIntoView({ block: "nearest" });
+}
+
+/**
+ * Says something beside the buttons of a form.
+ * @param {HTMLFormElement} form
+ * @param {string} text
+ */
+function note(form, text, tone = "second") {
+  const output = form.querySelector("output");
+  if (output) Object.assign(output, { textContent: text, className: tone });
+}
+
+/**
+ * @param {Blob} content
+ * @param {string} name
+ */
+function download(content, name) {
+  const href = URL.createObjectURL(content);
+  Object.assign(document.createElement("a"), { href, download: name }).click();
+  setTimeout(() => URL.revokeObjectURL(href), 60000);
+  return `Saved as ${name}.`;
+}
+
+/**
+ * @param {HTMLFormElement} form
+ * @param {HTMLElement | null} button
+ */
+async function send(form, button) {
+  const body = new URLSearchParams();
+  new FormData(form, button).forEach((value, name) => body.append(name, String(value)));
+  try {
+    const answer = await fetch(form.action, { method: "POST", body });
+    if (answer.status === 401) return { ok: false, text: "You are signed out, so nothing was done." };
+    const file = answer.ok && form.dataset.file;
+    return { ok: answer.ok, text: file ? download(await answer.blob(), file) : await answer.text() };
+  } catch {
+    return { ok: false, text: "The answer did not arrive. Look at what was done before you try again." };
+  }
+}
+
+/**
+ * @param {HTMLFormElement} form
+ * @param {HTMLElement | null} button
+ */
+async function post(form, button) {
+  if (form.ariaBusy) return;
+  if (!form.matches(".question")) closeQuestion();
+  form.ariaBusy = "true";
+  note(form, form.dataset.busy ?? "Working…");
+  const { ok, text } = await send(form, button);
+  form.ariaBusy = null;
+  note(form, ok ? "" : text, "bad");
+  if (!ok) return;
+  closeQuestion();
+  await refresh();
+  tell(text);
+}
+
+/** @param {Element} button above the text */
+function copy(button) {
+  navigator.clipboard.writeText(button.parentElement?.nextElementSibling?.textContent ?? "").then(
+    () => tell("Copied."),
+    () => tell("The browser does not let the page copy. Select the text instead."),
+  );
+}
+
+document.addEventListener("click", (event) => {
+  const target = event.target instanceof Element && event.target.closest("button, a[href]");
+  if (!target) return;
+  if (target.matches("[aria-controls]")) toggleQuestion(target);
+  if (target.matches("[data-close]")) closeQuestion();
+  if (target.matches("[data-copy]")) copy(target);
+  if (target.matches("[data-stay]") && !event.ctrlKey && !event.metaKey && closeQuestion()) {
+    event.preventDefault();
+    history.replaceState(null, "", target.getAttribute("href"));
+    void refresh();
+  }
+});
+
+document.addEventListener("submit", (event) => {
+  if (!(event.target instanceof HTMLFormElement) || event.target.matches("[data-leaves]")) return;
+  event.preventDefault();
+  void post(event.target, event.submitter);
+});
+
+document.addEventListener("keydown", (event) => {
+  if (event.key === "Escape") closeQuestion();
+});
+
+document.addEventListener("visibilitychange", refresh);
+nextRefresh = window.setTimeout(refresh, retryAfter);
+
+// Messages are read here and by their button, never by a refresh.
+const reading = document.querySelector("form[data-due]");
+if (reading instanceof HTMLFormElement) void post(reading, null);

@@ -1,0 +1,192 @@
+package e2e_test
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/rabbitmq/amqp091-go"
+
+	"github.com/magne-actors/magne-actors/internal/test/browser"
+	"github.com/magne-actors/magne-actors/internal/test/instance"
+	"github.com/magne-actors/magne-actors/supervisor"
+)
+
+const (
+	markup    = `<img src=x onerror=alert(1)>"</pre><script>alert(2)</script>`
+	pageToken = "a-token-that-may-only-look"
+)
+
+// visit is somebody at the page of an instance.
+type visit struct {
+	*browser.Browser
+	t      *testing.T
+	app    *instance.App
+	queues *instance.Queues
+}
+
+// TestPage goes through each view and each action. One browser does for all: to start it costs
+// more than any of the steps.
+func TestPage(t *testing.T) {
+	t.Parallel()
+	web := instance.FreeAddress(t)
+	setup := instance.Setup{
+		Pools: "mail: {workers: 1, timeout: 10m, shutdown: 100ms, tasks: {nap: {builtin: sleep}, fail: {builtin: fail}, echo: {builtin: echo}}}", HTTP: true,
+		Env: []string{"TZ=UTC", "MAGNE_CONTROL_STUCK_AFTER=200ms", "MAGNE_CONTROL_WEB_LISTEN=" + web, "MAGNE_CONTROL_READ_TOKEN=" + pageToken},
+	}
+	a := instance.Start(t, setup)
+	ui := instance.Spawn(t, a.Dir, nil, nil, "ui", "--print")
+	v := visit{browser.Start(t), t, a, instance.Dial(t, "amqp://guest:guest@"+a.Listen+"/")}
+	instance.Eventually(t, "ui says the address", func() (bool, any) { return strings.HasSuffix(ui.Stdout.String(), "\n"), ui.Stderr })
+	v.Open(strings.TrimSpace(ui.Stdout.String()))
+	v.Sees("The pool mail does its work", "Idle. Nothing to do.")
+
+	v.hangingPool()
+	v.deadLetters()
+	v.delayedTasks()
+	v.orders()
+
+	a.Stop()
+	v.glance()
+	v.Sees("No answer since", "Inside this pool")
+	v.wants(`document.querySelector("main button").disabled`, "true")
+	a.Again(t, setup)
+	a.Healthy()
+	v.glance()
+	v.Sees("Live,", "1 of 1 is up")
+	v.wants(`document.querySelector("main button").disabled`, "false")
+
+	v.onAPhone(web)
+	ui.Stop()
+}
+
+// glance is a return to the tab, which refreshes it at once.
+func (v visit) glance() { v.Eval(`document.dispatchEvent(new Event("visibilitychange"))`) }
+
+func (v visit) wants(expression, want string) {
+	v.t.Helper()
+	if got := v.Eval(expression); got != want {
+		v.t.Errorf("%s: got %q, want %q", expression, got, want)
+	}
+}
+
+// does clicks a button and the answer to its question, and waits for what comes of it.
+func (v visit) does(button, answer string, outcome ...string) {
+	v.t.Helper()
+	v.Click(button)
+	v.Click(answer)
+	v.Sees(outcome...)
+}
+
+func (v visit) sends(id, task, args string) {
+	v.queues.Publish("mail", amqp091.Publishing{MessageId: id, DeliveryMode: amqp091.Persistent, Body: fmt.Appendf(nil, `{"task":%q,"args":[%s]}`, task, args)})
+}
+
+func (v visit) hangingPool() {
+	v.sends(markup, "nap", "600")
+	v.app.UntilNode("mail/1", "it naps", func(n *supervisor.Node) bool { return instance.Number(n.Running) == 1 })
+	v.sends("behind", "echo", "")
+	const says = "Stuck. Nothing has finished for"
+	v.app.Ready(503, `"condition":"stuck","sentence":"Nothing has finished for`)
+	instance.Contains(v.t, v.app.Look(1, "status"), "mail: "+says)
+	instance.Contains(v.t, v.app.Look(1, "why", "mail"), "mail: "+says)
+	v.Sees("One pool is stuck: mail", says, "The task of mail has been in nap")
+	v.Click("See its tasks")
+	v.does("Cancel task", "Cancel the task", "The task was told to stop.")
+	v.app.Settled("mail", 2)
+	v.app.Look(0, "status")
+}
+
+func (v visit) deadLetters() {
+	fail := func(i int) { v.sends(fmt.Sprint("letter-", i), "fail", `"no such country","discard"`) }
+	for i := range 6 {
+		fail(i)
+	}
+	v.sends("odd-1", markup, "")
+	v.sends("odd-2", markup, "")
+	v.app.Settled("mail", 10)
+	v.does("Pause", "Pause the pool", "Paused. By an operator, since")
+	v.Click("Dead letters")
+	v.Sees("9 dead letters", "6 times in fail of mail", "Letter 1 of 6", `"no such country"`)
+
+	v.does("Save to a file", "Save 6 dead letters", "Saved as")
+	instance.Eventually(v.t, "the file has six letters", func() (bool, any) {
+		files, _ := filepath.Glob(filepath.Join(v.Downloads, "*.jsonl"))
+		text, err := os.ReadFile(strings.Join(files, ""))
+		return strings.Count(string(text), "body_base64") == 6, err
+	})
+
+	v.Click("Next")
+	v.Sees("Letter 2 of 6")
+	v.wants("document.activeElement.innerText", "Next")
+	id := v.Eval(`document.querySelector("#letter code").innerText`)
+	v.does("Replay this one", "Replay this task", "Replayed 1 dead letter.")
+	if got := v.queues.Take("mail", 1)[0].MessageId; got != id {
+		v.t.Errorf("replayed %s, want %s", got, id)
+	}
+	v.Click("Replay all 5")
+	v.Sees("Replay 5 tasks into mail?", "mail is paused.")
+	v.Click("Replay one first")
+	v.does("Replay all 4", "Replay 4 tasks", "Replayed 4 dead letters.", "2 times in "+markup)
+	v.queues.Take("mail", 5)
+	v.wants(`document.querySelectorAll("main img, main script").length`, "0")
+
+	// By keyboard; and a letter that comes while the question is open is not deleted.
+	v.Click("Delete all 2")
+	v.Press(browser.Enter + browser.Escape)
+	v.wants("document.activeElement.innerText", "Delete all 2")
+	v.Press(browser.Enter)
+	v.app.Look(0, "resume", "mail")
+	v.sends("odd-3", markup, "")
+	v.queues.Holds(instance.Dead("mail"), 4)
+	v.Press(browser.Tab + browser.Enter)
+	v.Sees("Deleted 2 dead letters.")
+	v.app.Look(0, "dlq", "show", "mail", "odd-3")
+}
+
+func (v visit) delayedTasks() {
+	day := time.Now().UTC().AddDate(0, 0, 3).Format(time.DateOnly)
+	v.app.PublishTo("mail", 3, "echo", "soon", "--at", day+"T08:00Z")
+	v.app.PublishTo("mail", 1, "echo", "later", "--at", day+"T09:00Z")
+	v.Click("Delayed")
+	v.Sees("4 tasks wait for their time", "The next 3 start at 08:00", `"soon"`)
+	v.Click("Change time")
+	for _, try := range [][2]string{{"2001-01-01", "That time is over"}, {day, "Rescheduled 3 tasks."}} {
+		v.Eval(`document.querySelector("[name=at]").value = "` + try[0] + `T10:00"`)
+		v.Click("Reschedule 3 tasks")
+		v.Sees(try[1])
+	}
+	v.does("Delete", "Delete 1 task", "Deleted 1 task.", "The next 3 start at 10:00")
+	v.does("Change time", "Start now", "Nothing waits for its time")
+	v.app.Settled("mail", 14)
+}
+
+func (v visit) orders() {
+	v.app.Look(0, "pause", "mail")
+	v.Click("Pools")
+	v.Sees("One pool is paused: mail", "The last error: ")
+	v.Click("mail")
+	v.does("Resume", "Resume the pool", "The pool takes tasks again.")
+	v.Click("Change workers")
+	v.Press(browser.Tab + "3" + browser.Enter)
+	v.Sees("mail/3")
+	v.does("Restart workers", "Start them anew", "The workers are started anew.", "ended.")
+}
+
+// onAPhone is somebody who may only look, at the instance's own address.
+func (v visit) onAPhone(address string) {
+	v.Screen(360, 700, "dark")
+	v.Open("http://" + address + "/ui/dead")
+	v.Eval(`document.querySelector("[name=token]").focus()`)
+	v.Press(pageToken + browser.Enter)
+	v.Sees("2 dead letters", "You may only look.")
+	v.Click("1\n")
+	v.Sees("All dead letters", "Body")
+	v.wants(`/By error|Replay|Delete/.test(document.body.innerText)`, "false")
+	v.wants("document.documentElement.scrollWidth", "360")
+	v.Click("Sign out")
+	v.Sees("Sign in to see")
+}
