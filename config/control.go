@@ -49,40 +49,40 @@ func (c *checker) control() {
 	case o.Token != "" && o.Token == o.ReadToken:
 		r.complain(at+".read_token", "it is the same as control.token, which may change everything: give it another value")
 	}
-	c.token(at+".token", o.Token)
-	c.token(at+".read_token", o.ReadToken)
-	c.web()
+	checkToken(r, at+".token", o.Token)
+	checkToken(r, at+".read_token", o.ReadToken)
+	o.checkWeb(c)
 	if o.Listen != "" && o.Listen == c.file.Metrics.Listen && r.usable(at+".listen", "metrics.listen") {
 		r.complain("metrics.listen", "%s is control.listen: give it another port", o.Listen)
 	}
 }
 
-func (c *checker) token(at string, token Secret) {
+func checkToken(r *reader, at string, token Secret) {
 	switch {
-	case token == "" || !c.read.usable(at):
+	case token == "" || !r.usable(at):
 	case strings.ContainsFunc(token.Reveal(), func(c rune) bool { return c <= ' ' || c > '~' }):
-		c.read.complain(at, "it has characters that cannot stand in the header of a request: use letters and digits")
+		r.complain(at, "it has characters that cannot stand in the header of a request: use letters and digits")
 	case len(token) < 16:
-		c.read.complain(at, "shorter than 16 characters, so that it could be guessed: `openssl rand -hex 32` makes one")
+		r.complain(at, "shorter than 16 characters, so that it could be guessed: `openssl rand -hex 32` makes one")
 	}
 }
 
-// web refuses a page that others could reach without a token, or read on its way.
-func (c *checker) web() {
+// checkWeb refuses a page that others could reach without a token, or read on its way.
+func (c *Control) checkWeb(check *checker) {
 	const at = "control.web"
-	o, r := &c.file.Control, c.read
-	address := o.WebAddress()
+	r := check.read
+	address := c.WebAddress()
 	if address == "" {
 		return
 	}
-	c.address(at+".listen", o.Web.Listen)
+	check.address(at+".listen", c.Web.Listen)
 	switch {
 	case !r.usable(at+".listen", "control.listen", "control.token", "control.read_token", "control.tls"):
-	case (beyond(address) || len(o.Web.Hosts) > 0) && o.Token == "" && o.ReadToken == "":
+	case (beyond(address) || len(c.Web.Hosts) > 0) && c.Token == "" && c.ReadToken == "":
 		r.complain(at, "other machines can reach the page, so it needs control.token or control.read_token: `openssl rand -hex 32` makes one")
-	case beyond(address) && o.TLS == (Certificate{}):
+	case beyond(address) && c.TLS == (Certificate{}):
 		r.complain(at, "other machines can reach %s, and tokens and tasks would cross the network in the clear: set control.tls, or control.web.listen to a port of 127.0.0.1", address)
-	case address != o.Listen && address == c.file.Metrics.Listen:
+	case address != c.Listen && address == check.file.Metrics.Listen:
 		r.complain(at, "%s is metrics.listen: give control.web.listen another port", address)
 	}
 }
