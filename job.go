@@ -24,13 +24,14 @@ type Job[A any] struct {
 }
 
 // Role is what a process has to do with a kind of job: run it, as [Job.Do] says, or only send
-// it, as the Job itself does.
+// it, as the Job itself does, or send it at certain times, as [Job.On] says.
 type Role interface{ role() role }
 
 type role struct {
 	queue, name string
 	priorities  uint8
-	handler     task.Handler // nil: it is only sent
+	handler     task.Handler                  // nil: it is only sent
+	schedule    func() (task.Schedule, error) // nil: none
 }
 
 func (j Job[A]) role() role { return role{queue: j.queue(), name: j.Name, priorities: j.Priorities} }

@@ -55,6 +55,7 @@ func Start(ctx context.Context, o Options, roles ...Role) (*Runtime, error) {
 // options. sent are the queues of the jobs, run here or elsewhere.
 func (o *Options) arrange(to *Runtime, roles []Role) (system actors.Options, sent []broker.Queue, err error) {
 	var errs []error
+	system.Schedules, errs = schedulesOf(roles)
 	check := func(ok bool, format string, args ...any) {
 		if !ok {
 			errs = append(errs, fmt.Errorf(format, args...))

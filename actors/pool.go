@@ -13,7 +13,6 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 
 	"github.com/magne-actors/magne-actors/actors/internal/credit"
-	"github.com/magne-actors/magne-actors/internal/control/fleet"
 	"github.com/magne-actors/magne-actors/internal/guard"
 	"github.com/magne-actors/magne-actors/internal/ladder"
 	"github.com/magne-actors/magne-actors/supervisor"
@@ -71,7 +70,7 @@ type pool struct {
 	drained    chan struct{}          // closed by the router when its drain is complete
 
 	orders   *orders
-	declared atomic.Pointer[fleet.Definitions] // the schedules of its newest worker process
+	declared atomic.Pointer[timetable] // the schedules of its newest worker process
 	throttle throttle
 
 	ladder *delays

@@ -116,7 +116,7 @@ func (s *System) newPool(o Pool) (*pool, error) {
 // processes are the options of a pool's processes with what the System has for them.
 func (s *System) processes(pool string, o process.Options) process.Options {
 	o.Pool, o.Host = pool, cmp.Or(o.Host, s.opts.Host, s.host)
-	o.Logger = cmp.Or(o.Logger, s.log)
+	o.Logger, o.Scheduler = cmp.Or(o.Logger, s.log), instance{s.fleet}
 	return o
 }
 

@@ -2,6 +2,7 @@ package task
 
 import (
 	"encoding/json"
+	"fmt"
 	"time"
 )
 
@@ -21,11 +22,48 @@ type Schedule struct {
 	// Timezone is that of Cron, such as "Europe/Berlin"; UTC by default.
 	Timezone string `json:"timezone,omitempty"`
 	// Every is whole seconds, counted from 1970 in UTC: 15 minutes are :00, :15, :30 and :45.
-	Every time.Duration `json:"every,omitempty"`
+	Every time.Duration `json:"-"`
 
 	// Jitter has each task sent up to so much later.
-	Jitter time.Duration `json:"jitter,omitempty"`
+	Jitter time.Duration `json:"-"`
 	// SkipMissed drops the times that were missed by more than a minute. Otherwise the
 	// latest of them is made up for.
-	SkipMissed bool `json:"skip_missed,omitempty"`
+	SkipMissed bool `json:"-"`
+}
+
+// scheduleJSON is a Schedule as workers in any language write it: with the keys of magne.yaml,
+// and times in seconds.
+type scheduleJSON struct {
+	scheduleFields
+	Every  float64 `json:"every,omitempty"`
+	Jitter float64 `json:"jitter,omitempty"`
+	Missed string  `json:"missed,omitempty"`
+}
+
+type scheduleFields Schedule
+
+// MarshalJSON writes it as docs/worker-protocol.md has it.
+func (s Schedule) MarshalJSON() ([]byte, error) {
+	j := scheduleJSON{scheduleFields: scheduleFields(s), Every: s.Every.Seconds(), Jitter: s.Jitter.Seconds()}
+	if s.SkipMissed {
+		j.Missed = "skip"
+	}
+	return json.Marshal(j)
+}
+
+// UnmarshalJSON reads what MarshalJSON writes.
+func (s *Schedule) UnmarshalJSON(text []byte) error {
+	const year = 366 * 24 * 3600
+	var j scheduleJSON
+	switch err := json.Unmarshal(text, &j); {
+	case err != nil:
+		return err
+	case j.Missed != "" && j.Missed != "once" && j.Missed != "skip":
+		return fmt.Errorf("a schedule of the task %.60q: missed is %.20q: want once or skip", j.Task, j.Missed)
+	case min(j.Every, j.Jitter) < 0 || max(j.Every, j.Jitter) > year:
+		return fmt.Errorf("a schedule of the task %.60q: every and jitter are 0 to %d seconds", j.Task, year)
+	}
+	*s = Schedule(j.scheduleFields)
+	s.Every, s.Jitter, s.SkipMissed = time.Duration(j.Every*1e6)*time.Microsecond, time.Duration(j.Jitter*1e6)*time.Microsecond, j.Missed == "skip"
+	return nil
 }

@@ -234,4 +234,4 @@ func (d *decoder) worker(f *Frame) {
 
 // hasBody says whether the body of a frame is for its receiver. That of other
 // types is read and thrown away.
-func (t Type) hasBody() bool { return t == Task || t == OK || t == Error || t == Send }
+func (t Type) hasBody() bool { return t == Task || t == OK || t == Error || t == Send || t == Hello }

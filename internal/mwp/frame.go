@@ -82,6 +82,7 @@ const (
 	CapCancelSignal = "cancel-signal" // SIGUSR1 makes it look for one; without the capability the signal would kill
 	CapBeat         = "beat"          // it sends beats while a task runs
 	CapPull         = "pull"          // it reads nothing while a task runs: what waits in its pipe can be taken back
+	CapSchedules    = "schedules"     // the body of the hello is a JSON array of them
 )
 
 // CapSend in a welcome says that the supervisor knows send frames. An older one skips them.

@@ -3,6 +3,7 @@ package child
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -35,6 +36,9 @@ type Options struct {
 	// what it is at: `magne-actors tree` shows it, and an autopsy if it is the last.
 	// An error ends Serve, and the supervisor tries again later.
 	Boot func(ctx context.Context, step func(what string)) error
+	// Schedules have tasks sent at certain times, by default to the queue of the pool: once,
+	// however many workers and instances have them. A wrong one keeps the worker from starting.
+	Schedules []task.Schedule
 }
 
 // Serve runs the tasks that the supervisor sends with the handlers of mux, and
@@ -73,10 +77,7 @@ func serve(ctx context.Context, mux *task.Mux, o Options, in io.ReadCloser, out 
 			return fmt.Errorf("child: boot: %w", err)
 		}
 	}
-	if err := s.link.send(&mwp.Frame{
-		Type: mwp.Hello, Proto: mwp.Proto, Tasks: mux.Names(), Concurrency: s.concurrency,
-		Caps: []string{mwp.CapCancel, mwp.CapBeat}, SDK: sdk, PID: os.Getpid(),
-	}); err != nil {
+	if err := s.hello(o.Schedules); err != nil {
 		in.Close()
 		return fmt.Errorf("child: %w", err)
 	}
@@ -259,4 +260,18 @@ func (s *server) advance(ctx context.Context) {
 		s.running[f.ID] = cancel
 		go s.run(ctx, &f)
 	}
+}
+
+func (s *server) hello(schedules []task.Schedule) (err error) {
+	f := &mwp.Frame{
+		Type: mwp.Hello, Proto: mwp.Proto, Tasks: s.mux.Names(), Concurrency: s.concurrency,
+		Caps: []string{mwp.CapCancel, mwp.CapBeat}, SDK: sdk, PID: os.Getpid(),
+	}
+	if len(schedules) > 0 {
+		f.Caps = append(f.Caps, mwp.CapSchedules)
+		if f.Body, err = json.Marshal(schedules); err != nil {
+			return fmt.Errorf("the arguments of a schedule: %w", err)
+		}
+	}
+	return s.link.send(f)
 }

@@ -113,12 +113,25 @@ export class Worker {
   constructor(options?: { concurrency?: number; heartbeat?: boolean; console?: boolean })
   task<F extends (...args: any[]) => unknown>(name: string, task: F): F
   task<F extends (...args: any[]) => unknown>(task: F): F
+  /** Have a task sent at certain times: once, however many workers and instances run. */
+  schedule(task: string, options: Schedule): void
   /** Say what the start of the worker is at. */
   step(message: string): void
   /** Ask to be replaced. */
   bye(reason: string): void
   /** Serve until the supervisor has no more for us; then call close, and exit. */
   run(options?: { close?: () => unknown }): Promise<void>
+}
+
+/** The keys of a schedule in magne.yaml, with times in seconds. */
+export type Schedule = ({ cron: string; timezone?: string; every?: never } | { every: number; cron?: never; timezone?: never }) & {
+  args?: unknown[]
+  /** In the whole virtual host; by default that of the task. */
+  name?: string
+  /** By default that of the pool. */
+  queue?: string
+  jitter?: number
+  missed?: 'once' | 'skip'
 }
 
 /** The running task. */

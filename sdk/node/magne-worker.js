@@ -393,6 +393,7 @@ function connect() {
 /** A set of tasks, and what runs them. */
 class Worker {
   /** @type {Map<string, Function>} */ #tasks = new Map()
+  /** @type {object[]} */ #schedules = []
   /** @type {Context[]} */ #waiting = []
   /** @type {Map<number, Context>} */ #running = new Map()
   /** @type {?Channel} */ #channel = null
@@ -431,6 +432,23 @@ class Worker {
     return fn
   }
 
+  /**
+   * Have a task sent at certain times: once, however many workers and instances run. The options
+   * are the keys of a schedule in magne.yaml, with times in seconds. A wrong schedule keeps the
+   * worker from starting.
+   * @param {string} task
+   * @param {{cron?: string, timezone?: string, every?: number, args?: unknown[], name?: string, queue?: string, jitter?: number, missed?: 'once' | 'skip'}} options
+   */
+  schedule(task, { cron, timezone, every, args = [], name, queue, jitter = 0, missed, ...rest }) {
+    checkName(task)
+    const [unknown] = Object.keys(rest)
+    if (unknown) throw new TypeError(`no option ${unknown}: there are cron, timezone, every, args, name, queue, jitter, missed`)
+    if ((cron === undefined) === (every === undefined)) throw new TypeError(`a schedule of ${task} needs either cron or every`)
+    if (![every ?? 0, jitter].every(Number.isInteger)) throw new RangeError('every and jitter are numbers of whole seconds')
+    if (!Array.isArray(args)) throw new TypeError('args is an array')
+    this.#schedules.push({ task, cron, timezone, every, name, queue, jitter, missed, args: JSON.parse(`[${args.map(argument).join()}]`) })
+  }
+
   /** Say what the start of the worker is at: shown in the tree, and kept if it dies there. @param {string} message */
   step(message) {
     this.#channel?.send({ t: 'step', msg: clip(message) })
@@ -456,10 +474,11 @@ class Worker {
     /** @type {Promise<void>} */
     const over = new Promise((resolve) => { this.#over = resolve })
     channel.listen((head, body) => this.#take(channel, head, body), () => this.#drain())
+    const schedules = this.#schedules.length ? Buffer.from(JSON.stringify(this.#schedules)) : undefined
     channel.send({
       t: 'hello', proto: PROTO, tasks: [...this.#tasks.keys()].sort(), concurrency: this.#options.concurrency,
-      caps: this.#options.heartbeat ? ['cancel', 'beat'] : ['cancel'], sdk: `node/${VERSION}`, pid: process.pid,
-    })
+      caps: ['cancel', this.#options.heartbeat && 'beat', schedules && 'schedules'].filter(Boolean), sdk: `node/${VERSION}`, pid: process.pid,
+    }, schedules)
     await over
     clearInterval(this.#beats)
     await close?.()

@@ -497,6 +497,7 @@ class Worker:
         self.concurrency = concurrency
         self.heartbeat = heartbeat
         self._tasks: Dict[str, Callable[..., Any]] = {}
+        self._schedules: List[str] = []  # as JSON
         self._running: Optional[Context] = None  # in the main thread
         self._draining = False
         self._channel = _connect()
@@ -521,6 +522,38 @@ class Worker:
         self._tasks[name] = function
         return function
 
+    def schedule(
+        self,
+        task: Union[str, Callable[..., Any]],
+        *,
+        cron: Optional[str] = None,
+        timezone: Optional[str] = None,
+        every: Optional[Seconds] = None,
+        args: Union[List[Any], Tuple[Any, ...]] = (),
+        kwargs: Optional[Dict[str, Any]] = None,
+        name: Optional[str] = None,
+        queue: Optional[str] = None,
+        jitter: Seconds = 0,
+        missed: str = "once",
+    ) -> None:
+        """Have a task sent at certain times: once, however many workers and instances run.
+
+        The options are the keys of a schedule in magne.yaml; name is by default that of the
+        task, and queue that of the pool. A wrong schedule keeps the worker from starting.
+        """
+        if callable(task):
+            task = next((known for known, function in self._tasks.items() if function is task), task.__name__)
+        _check_name(task)
+        if (cron is None) == (every is None):
+            raise TypeError(f"a schedule of {task!r} needs either cron or every")
+        if not isinstance(args, (list, tuple)):
+            raise TypeError(f"args {args!r}: want a list")
+        schedule = {
+            "task": task, "name": name, "queue": queue, "args": args, "kwargs": kwargs, "cron": cron, "timezone": timezone and str(timezone),
+            "every": _seconds("every", every or 0), "jitter": _seconds("jitter", jitter), "missed": missed,
+        }  # fmt: skip
+        self._schedules.append(_json(f"of the schedule {name or task!r}", {key: value for key, value in schedule.items() if value}))
+
     def step(self, message: str) -> None:
         """Say what the start of the worker is at: shown in the tree, and kept if it dies there."""
         if self._channel is not None:
@@ -544,7 +577,7 @@ class Worker:
         caps = ["cancel"] if on_loop else ["cancel", "cancel-signal", "pull"]
         if not on_loop:
             signal.signal(signal.SIGUSR1, self._cancel_signal)
-        _hello(channel, sorted(self._tasks), self.concurrency, caps + (["beat"] if self.heartbeat else []))
+        _hello(channel, sorted(self._tasks), self.concurrency, caps + (["beat"] if self.heartbeat else []), self._schedules)
         if on_loop:
             _import_asyncio()
             asyncio.run(_Loop(self, channel, self._tasks).serve())
@@ -747,11 +780,14 @@ def _mark(mark: str) -> None:
             pass  # it is closed, so there are no lines either
 
 
-def _hello(channel: _Channel, tasks: List[str], concurrency: int, caps: List[str]) -> None:
+def _hello(channel: _Channel, tasks: List[str], concurrency: int, caps: List[str], schedules: Optional[List[str]] = None) -> None:
+    body = b""
+    if schedules:
+        caps, body = [*caps, "schedules"], f"[{','.join(schedules)}]".encode()
     channel.send({
         "t": "hello", "proto": _PROTO, "tasks": tasks, "concurrency": concurrency,
         "caps": caps, "sdk": f"py/{__version__}", "pid": os.getpid(),
-    })  # fmt: skip
+    }, body)  # fmt: skip
 
 
 def _beat(channel: _Channel, welcome: Dict[str, Any], busy: Callable[[], bool]) -> None:

@@ -136,6 +136,8 @@ func (in *incarnation) act(e effect) event {
 // actChild is for the effects on one process that are rare.
 func (in *incarnation) actChild(e effect) {
 	switch e := e.(type) {
+	case effAdopt:
+		e.adopt()
 	case effWelcome:
 		in.slot.ahead.Store(int64(e.ahead))
 		in.kids[e.key].welcome(e.concurrency, e.said)

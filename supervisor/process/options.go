@@ -28,6 +28,8 @@ type Options struct {
 	// Tasks are the names that a worker must know; one that does not is not
 	// started again. Empty: whatever it says it knows.
 	Tasks []string
+	// Scheduler takes the schedules of the workers; nil: nobody does. An actors.System sets it.
+	Scheduler Scheduler
 
 	// Concurrency is how many tasks a worker runs at once; 1 by default. Pipeline
 	// is how many it may hold, those that wait in its pipe included; by default

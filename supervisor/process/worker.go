@@ -159,7 +159,8 @@ func (w *worker) hello(f *mwp.Frame) bool {
 	if w.phase != booting { // it is being ended
 		return false
 	}
-	if err := mwp.CheckHello(f, w.opts.Tasks); err != nil {
+	adopt, err := checkHello(f, w.opts)
+	if err != nil {
 		w.kill(WhyStart, supervisor.Fatal(err))
 		return false
 	}
@@ -172,6 +173,9 @@ func (w *worker) hello(f *mwp.Frame) bool {
 	w.tasks.canSignal = slices.Contains(f.Caps, mwp.CapCancelSignal)
 	if life := w.opts.Recycle.Lifetime; life > 0 {
 		w.expires = w.now.Add(time.Duration(w.jittered(float64(life), w.opts.Recycle.Jitter)))
+	}
+	if adopt != nil {
+		w.do(effAdopt{adopt})
 	}
 	w.do(effWelcome{w.key, w.tasks.slots, w.tasks.ahead, f.Concurrency})
 	return true

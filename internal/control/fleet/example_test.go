@@ -10,5 +10,5 @@ import (
 func ExampleDefine() {
 	def, err := fleet.Define(task.Schedule{Name: "nightly", Task: "report", Queue: "work", Cron: "30 2 * * *"}, "json")
 	fmt.Println(string(def), err)
-	// Output: {"name":"nightly","task":"report","queue":"work","cron":"30 2 * * *","codec":"json"} <nil>
+	// Output: {"schedule":{"name":"nightly","task":"report","queue":"work","cron":"30 2 * * *"},"codec":"json"} <nil>
 }

@@ -5,12 +5,12 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
 	"strings"
 	"time"
 
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/internal/control/fleet/calendar"
+	"github.com/magne-actors/magne-actors/internal/job"
 	"github.com/magne-actors/magne-actors/task"
 	"github.com/magne-actors/magne-actors/task/codec"
 )
@@ -29,25 +29,32 @@ const MaxArguments = 16 << 10
 // leader may be an instance of another service.
 type schedule struct {
 	task.Schedule
-	Codec string `json:"codec"`
-
+	codec string
 	times *calendar.Calendar
+}
+
+// written is a schedule as it travels.
+type written struct {
+	Schedule task.Schedule `json:"schedule"`
+	Codec    string        `json:"codec"`
 }
 
 // Define checks a schedule whose queue is read with the codec of that name, and returns it as an
 // Offer has it.
 func Define(s task.Schedule, codecName string) (json.RawMessage, error) {
-	d := &schedule{Schedule: s, Codec: codecName}
+	d := &schedule{Schedule: s, codec: codecName}
 	if err := d.check(); err != nil {
 		return nil, fmt.Errorf("schedule %.60q: %w", s.Name, err)
 	}
-	return json.Marshal(d)
+	return json.Marshal(written{s, codecName})
 }
 
 // readSchedule returns what could be read together with an error.
 func readSchedule(def json.RawMessage) (*schedule, error) {
-	s := new(schedule)
-	if err := json.Unmarshal(def, s); err != nil {
+	var w written
+	err := json.Unmarshal(def, &w)
+	s := &schedule{Schedule: w.Schedule, codec: w.Codec}
+	if err != nil {
 		return s, err
 	}
 	return s, s.check()
@@ -76,19 +83,16 @@ func (s *schedule) check() error {
 
 // publication is the task for a time.
 func (s *schedule) publication(id string, due time.Time) (*broker.Publication, error) {
-	c, err := codec.ByName(s.Codec)
+	c, err := codec.ByName(s.codec)
 	if err != nil {
 		return nil, err
 	}
-	raw, err := c.Encode(&task.Message{ID: id, Name: s.Task, Queue: s.Queue, Args: s.Args, Kwargs: s.Kwargs})
+	p, err := job.Publication(c, s.Queue, &task.Message{ID: id, Name: s.Task, Queue: s.Queue, Args: s.Args, Kwargs: s.Kwargs}, due)
 	if err != nil {
 		return nil, err
 	}
-	p := &broker.Publication{RoutingKey: s.Queue, Body: raw.Body, Properties: broker.Properties{
-		MessageID: id, Type: raw.Type, ContentType: raw.ContentType, ContentEncoding: raw.ContentEncoding, Persistent: true, Timestamp: due,
-		Headers: map[string]any{HeaderSchedule: s.Name, HeaderDue: due.UTC().Format(time.RFC3339)},
-	}}
-	maps.Copy(p.Headers, raw.Headers)
+	p.Headers = made(p.Headers)
+	p.Headers[HeaderSchedule], p.Headers[HeaderDue] = s.Name, due.UTC().Format(time.RFC3339)
 	return p, nil
 }
 

@@ -48,6 +48,7 @@ func Parse(s task.Schedule) (*Calendar, []*KeyError) {
 	check(s.Every == 0 || s.Timezone == "", "timezone", "every knows no zone: for a time of the day use cron")
 	check(s.Jitter >= 0 && s.Jitter%time.Second == 0, "jitter", "%v is not a number of whole seconds from 0", s.Jitter)
 	check(s.Every <= 0 || s.Jitter <= s.Every, "jitter", "%v is more than the %v between two times", s.Jitter, s.Every)
+	check(max(s.Every, s.Jitter) <= 366*24*time.Hour, "every", "neither it nor jitter can be more than a year")
 	var err error
 	c.zone, err = loadZone(cmp.Or(s.Timezone, "UTC"))
 	check(err == nil, "timezone", "%w", err)

@@ -1,0 +1,15 @@
+import sys
+
+from magne_worker import Worker
+
+worker = Worker()
+
+
+@worker.task
+def report(kind: str) -> None:
+    print(f"a {kind} report")
+
+
+worker.schedule(report, every=1, args=["brief"])
+worker.schedule("report", name="nightly", cron=sys.argv[1], timezone="Europe/Berlin", jitter=30, missed="skip", args=["full"])
+worker.run()

@@ -1,0 +1,55 @@
+package magne
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/magne-actors/magne-actors/task"
+)
+
+// Schedule says when a job is sent: by Cron or by Every. The fields are those of [task.Schedule].
+type Schedule struct {
+	Name       string // in the whole virtual host; default: that of the job
+	Cron       string // as "30 2 * * *"
+	Timezone   string // of Cron; default: UTC. A program for a container imports time/tzdata
+	Every      time.Duration
+	Jitter     time.Duration
+	SkipMissed bool
+}
+
+// On has the job sent with these arguments at the times of a schedule: by one process, however
+// many give [Start] this Role.
+func (j Job[A]) On(s Schedule, a A) Role {
+	r := j.role()
+	r.schedule = func() (task.Schedule, error) {
+		args, kwargs, err := task.Arguments(a)
+		return task.Schedule{
+			Name: s.Name, Task: j.Name, Queue: j.queue(), Args: args, Kwargs: kwargs,
+			Cron: s.Cron, Timezone: s.Timezone, Every: s.Every, Jitter: s.Jitter, SkipMissed: s.SkipMissed,
+		}, err
+	}
+	return r
+}
+
+// On is [Job.On]. Nobody gets the results.
+func (f Func[A, R]) On(s Schedule, a A) Role { return Job[A](f).On(s, a) }
+
+// schedulesOf are the schedules among the roles.
+func schedulesOf(roles []Role) (all []task.Schedule, errs []error) {
+	runs := false
+	for _, each := range roles {
+		r := each.role()
+		if runs = runs || r.handler != nil; r.schedule == nil {
+			continue
+		}
+		s, err := r.schedule()
+		if all = append(all, s); err != nil {
+			errs = append(errs, fmt.Errorf("a schedule of the job %q: %w", r.name, err))
+		}
+	}
+	if len(all) > 0 && !runs {
+		errs = append(errs, errors.New("a process that runs no job keeps no schedule: give it to Start where the job is run"))
+	}
+	return all, errs
+}

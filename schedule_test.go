@@ -1,0 +1,91 @@
+package magne_test
+
+import (
+	"context"
+	"log/slog"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	magne "github.com/magne-actors/magne-actors"
+	"github.com/magne-actors/magne-actors/actors"
+	"github.com/magne-actors/magne-actors/broker/amqp"
+	"github.com/magne-actors/magne-actors/internal/control/fleet"
+)
+
+var periodic = magne.Job[string]{Name: "report"}
+
+// reporting starts a process that tells ran of each report, on the broker of another if there is one.
+func reporting(t *testing.T, beside *magne.Runtime, ran chan<- string, roles ...magne.Role) *magne.Runtime {
+	t.Helper()
+	o := magne.Options{Logger: slog.New(slog.DiscardHandler)}
+	if beside != nil {
+		o.Configure = func(o *actors.Options) { o.Dialer = amqp.Local(beside.Broker().Dial) }
+	}
+	r, err := magne.Start(t.Context(), o, append(roles, periodic.Do(func(_ context.Context, kind string) error {
+		ran <- kind
+		return nil
+	}))...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { r.Stop(context.WithoutCancel(t.Context())) })
+	return r
+}
+
+func TestAScheduleOfTwoProcessesFiresOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ran, role := make(chan string, 100), periodic.On(magne.Schedule{Cron: "* * * * *"}, "brief")
+		reporting(t, reporting(t, nil, ran, role), ran, role)
+		time.Sleep(150 * time.Second)
+		if n := len(ran); n != 2 || <-ran != "brief" {
+			t.Errorf("got %d reports, want 2 brief ones", n)
+		}
+	})
+}
+
+func TestStartDoesNotWaitForTheEndOfAKeptPause(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ran, role := make(chan string, 100), periodic.On(magne.Schedule{Every: 25 * time.Second}, "")
+		first, end := reporting(t, nil, ran, role), time.Now().Add(time.Minute)
+		c, err := fleet.Dial(t.Context(), amqp.Local(first.Broker().Dial))
+		if err != nil {
+			t.Fatal(err)
+		}
+		c.Leader(t.Context(), fleet.Command{Op: fleet.OpKeep, On: "report", Until: end})
+		c.Close(t.Context())
+		time.Sleep(30 * time.Second)
+		reporting(t, first, ran, role)
+		if time.Sleep(time.Second); len(ran) > 0 || time.Now().After(end) {
+			t.Errorf("got %d reports at %v, want none before %v", len(ran), time.Now(), end)
+		}
+		if time.Sleep(time.Until(end) + time.Second); len(ran) != 2 {
+			t.Errorf("got %d reports after the pause, want 2", len(ran))
+		}
+	})
+}
+
+func TestOnlyAScheduleOpensAConnection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		alone, member := reporting(t, nil, nil), reporting(t, nil, nil, periodic.On(magne.Schedule{Every: time.Hour}, ""))
+		time.Sleep(10 * time.Second)
+		without, with := len(alone.Broker().Status().Connections), len(member.Broker().Status().Connections)
+		if without != 2 || with != 3 || alone.System().Fleet().Status() != nil {
+			t.Errorf("got %d connections, and %d with a schedule; want one to consume, one to send, and one more", without, with)
+		}
+	})
+}
+
+func TestWrongSchedules(t *testing.T) {
+	hourly, do := periodic.On(magne.Schedule{Every: time.Hour}, ""), periodic.Do(func(context.Context, string) error { return nil })
+	for want, roles := range map[string][]magne.Role{
+		`schedule "report": cron: the minute (field 1) is "60"`: {do, periodic.On(magne.Schedule{Cron: "60 * * * *"}, "")},
+		`two schedules are called "report"`:                     {do, hourly, hourly},
+		"runs no job keeps no schedule":                         {hourly},
+	} {
+		if _, err := magne.Start(t.Context(), magne.Options{}, roles...); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want %s", err, want)
+		}
+	}
+}
