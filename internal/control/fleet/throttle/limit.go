@@ -1,0 +1,82 @@
+package throttle
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"strings"
+	"time"
+)
+
+// Max bounds Rate, Burst and Running.
+const Max = 1_000_000
+
+// maxPeriod bounds Burst/Rate, in seconds.
+const maxPeriod = 31 * 24 * 3600
+
+// Limit is what all instances keep to together. It needs Rate or Running.
+type Limit struct {
+	Rate    float64 `json:"rate,omitempty"`    // starts a second
+	Burst   int     `json:"burst,omitempty"`   // starts at once; by default those of a fifth of a second, at least 1
+	Running int     `json:"running,omitempty"` // tasks at once
+	Per     string  `json:"per,omitempty"`     // if not empty, each key has the limit to itself; it is the Fair of its pools
+}
+
+// Parts has a number for each kind of part.
+type Parts [2]int
+
+// The kinds of part.
+const (
+	starts = iota
+	runs
+)
+
+// Check says what is wrong with l.
+func (l Limit) Check() error {
+	switch {
+	case math.IsNaN(l.Rate) || l.Rate < 0 || l.Rate > Max || min(l.Burst, l.Running) < 0 || max(l.Burst, l.Running) > Max:
+		return fmt.Errorf("rate, burst and running are from 0 to %d", Max)
+	case l.Rate == 0 && l.Burst > 0:
+		return errors.New("a burst needs a rate: add one, such as 100/s, or limit the tasks that run at once with running")
+	case l.Rate == 0 && l.Running == 0:
+		return errors.New("it limits nothing: give it rate, running or both")
+	case l.Rate > 0 && float64(l.parts()[starts])/l.Rate > maxPeriod:
+		return errors.New("the burst is what the rate allows in more than 31 days: lower it")
+	}
+	return nil
+}
+
+// parts is how many there are; none of a kind that is not limited.
+func (l Limit) parts() Parts {
+	if l.Burst == 0 {
+		l.Burst = int(math.Ceil(l.Rate / 5))
+	}
+	return Parts{l.Burst, l.Running}
+}
+
+// Period is for how long a start uses its part.
+func (l Limit) Period() time.Duration {
+	if l.Rate == 0 {
+		return 0
+	}
+	return time.Duration(math.Round(float64(l.parts()[starts]) / l.Rate * float64(time.Second)))
+}
+
+// String is l for people, as in "30/m, burst 5, 10 running".
+func (l Limit) String() string {
+	var words []string
+	if l.Rate > 0 {
+		n, units := l.Rate, "smh"
+		for len(units) > 1 && math.Abs(n-math.Round(n)) > 1e-6 {
+			n, units = n*60, units[1:]
+		}
+		words = append(words, fmt.Sprintf("%.10g/%c, burst %d", n, units[0], l.parts()[starts]))
+	}
+	if l.Running > 0 {
+		words = append(words, fmt.Sprintf("%d running", l.Running))
+	}
+	if l.Per != "" {
+		words = append(words, "per "+l.Per)
+	}
+	return strings.Join(words, ", ")
+}
