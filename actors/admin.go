@@ -226,6 +226,7 @@ func (s *System) add(ctx context.Context, o Pool, old *pool) error {
 	if err := s.addChild(ctx, p.child()); err != nil {
 		s.pools.put(without(s.pools.all(), p))
 		s.tellBroker(&forgetPool{p})
+		p.throttle.close()
 		return fmt.Errorf("actors: add pool %q: %w", o.Name, err)
 	}
 	return nil
@@ -282,6 +283,7 @@ func (s *System) remove(ctx context.Context, p *pool) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), s.opts.Shutdown+forceLimit)
 	defer cancel()
 	err := s.system.Remove(ctx, p.Name)
+	p.throttle.close()
 	s.tellBroker(&forgetPool{p})
 	s.pools.put(without(s.pools.all(), p))
 	if err != nil {
@@ -318,7 +320,7 @@ func (s *System) ReplacePool(ctx context.Context, o Pool) error {
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(o.problems()...); err != nil {
+	if err := errors.Join(append(o.problems(), s.fleet.checkThrottle(&o))...); err != nil {
 		return fmt.Errorf("actors: replace pool %q: %w", o.Name, err)
 	}
 	if err := s.turn.lock(ctx); err != nil {

@@ -68,9 +68,9 @@ type Options struct {
 	// goes to the pool that has its task.
 	Schedules []task.Schedule
 	Fleet     FleetOptions
-	// Gate opens the gate of a pool that has a Throttle. Calling wake has the pool ask it again
-	// at once. `magne-actors run` has gates that hold over all instances.
-	Gate func(pool, throttle string, wake func()) Gate
+
+	// Throttles hold over all Systems that share the virtual host, for the pools that name them.
+	Throttles map[string]Throttle
 
 	// Services are started last and stopped first, each as a child of the root.
 	Services []Service
@@ -144,7 +144,7 @@ type Pool struct {
 	// far as Low is above what runs, and a key that has more tasks than fit there waits on the
 	// broker. High is then by default four times Workers*Slots, and at least 64.
 	Fair Key
-	// Throttle, if not empty, names what limits the start of its tasks; see Options.Gate.
+	// Throttle, if not empty, is the one of Options.Throttles that its tasks keep to.
 	Throttle string
 
 	// Timeout is how long a task may run before its context is cancelled; 0 is

@@ -52,7 +52,8 @@ func (o *overflow) thin() {
 // speed is how many tasks of a key can run at once, and the least time between two starts.
 func (o *overflow) speed() (slots int, gap time.Duration) {
 	slots = int(o.pool.size.Load()) * o.pool.Slots
-	if t := o.pool.throttle.inspect(); t != nil {
+	if gate := o.pool.throttle.gate; gate != nil {
+		t := gate.Limit()
 		if t.Running > 0 {
 			slots = min(slots, t.Running)
 		}

@@ -71,7 +71,7 @@ type pool struct {
 
 	orders   *orders
 	declared atomic.Pointer[timetable] // the schedules of its newest worker process
-	throttle throttle
+	throttle poolThrottle
 
 	ladder *delays
 	shares *credit.Shares

@@ -68,6 +68,9 @@ func New(o Options) (*System, error) {
 	s.opts.Observe = s.watchers.tell
 	s.system.Observe(s.opts.Observe)
 	s.fleet = newFleet(s)
+	if err := s.fleet.SetThrottles(o.Throttles); err != nil {
+		return nil, err
+	}
 	var pools []*pool
 	for _, p := range o.Pools {
 		q, err := s.newPool(p)
@@ -92,8 +95,8 @@ func (s *System) Ready() <-chan struct{} { return s.ready }
 
 // newPool makes what the actors of a pool share.
 func (s *System) newPool(o Pool) (*pool, error) {
-	if o.Throttle != "" && s.opts.Gate == nil {
-		return nil, fmt.Errorf("actors: pool %q has the throttle %q, and nothing would keep to it: set Options.Gate, or use `magne-actors run`", o.Name, o.Throttle)
+	if err := s.fleet.checkThrottle(&o); err != nil {
+		return nil, err
 	}
 	if o.Process != nil {
 		if err := s.openHost(); err != nil {
@@ -106,10 +109,7 @@ func (s *System) newPool(o Pool) (*pool, error) {
 	p.orders, p.pools = &s.fleet.orders, &s.pools
 	p.node, p.system, p.broker, p.stop, p.notify = s.node, s.system, &s.broker, &s.stop, s.opts.Observe
 	p.burst, p.status, p.ladder, p.shares, p.ackTimeout = s.opts.Burst, &s.status, &s.ladder, &s.shares, s.opts.AckTimeout
-	if o.Throttle != "" {
-		p.throttle.gate = s.opts.Gate(o.Name, o.Throttle, p.throttle.wake)
-		p.throttle.fit(0)
-	}
+	p.throttle.open(s.fleet)
 	return p, nil
 }
 

@@ -1,22 +1,46 @@
 package actors
 
 import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
 	"sync/atomic"
 	"time"
 
+	"github.com/magne-actors/magne-actors/internal/control/fleet/throttle"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
-// Gate lets the tasks of one pool begin as far as a throttle allows. Its methods must not
-// block, and are called from several goroutines. A key is that of Pool.Fair, or empty.
-type Gate interface {
-	// Enter reports whether a task may begin now, of so many that could. If not, again is when
-	// that is to change, or 0 if nobody knows. It is asked ten times a second while tasks wait.
-	Enter(key string, ready int) (ok bool, again time.Duration)
-	// Leave is called once for each task that has entered, when it runs no more.
-	Leave(key string)
-	// Inspect describes the throttle, all but Waiting.
-	Inspect() supervisor.Throttle
+// Throttle is a limit that all Systems of a fleet keep to together; see docs/throttles.md. Its
+// fields are Rate (starts a second), Burst (starts at once), Running (tasks at once) and Per (the
+// Fair of its pools, if each key is to have the limit to itself).
+type Throttle = throttle.Limit
+
+// SetThrottles adds to Options.Throttles or changes them, while their pools run on. If one is
+// wrong, nothing is changed.
+func (f *Fleet) SetThrottles(all map[string]Throttle) error {
+	var errs []error
+	for _, name := range slices.Sorted(maps.Keys(all)) {
+		if err := all[name].Check(); err != nil {
+			errs = append(errs, fmt.Errorf("actors: throttle %q: %w", name, err))
+		}
+	}
+	if len(errs) == 0 && len(all) > 0 {
+		f.member.Throttles().Define(all)
+	}
+	return errors.Join(errs...)
+}
+
+func (f *Fleet) checkThrottle(p *Pool) error {
+	switch t, known := f.member.Throttles().Defined(p.Throttle); {
+	case p.Throttle == "":
+	case !known:
+		return fmt.Errorf("actors: pool %q: its throttle %q is not among Options.Throttles", p.Name, p.Throttle)
+	case t.Per != "" && Key(t.Per) != p.Fair:
+		return fmt.Errorf("actors: pool %q: its throttle %q is per %q: set Fair to the same", p.Name, p.Throttle, t.Per)
+	}
+	return nil
 }
 
 // lookAgain is how soon the router looks at runs that wait for something else than a worker.
@@ -70,26 +94,40 @@ func (d *dispatcher) begun() int {
 	return count[assigned] + count[onHold] + count[publishing]
 }
 
-// throttle is what the actors of a pool share of its throttle.
-type throttle struct {
+// poolThrottle is what the actors of a pool share of its throttle.
+type poolThrottle struct {
 	pool    *pool
-	gate    Gate         // nil: it has none
-	waiting atomic.Int64 // of the backlog: a worker is free, and the gate shut
-	ceiling atomic.Int64 // of the prefetch; 0: none
+	gate    *throttle.Gate // nil: it has none
+	waiting atomic.Int64   // of the backlog: a worker is free, and the gate shut
+	ceiling atomic.Int64   // of the prefetch; 0: none
 }
 
-func (t *throttle) wake() { t.pool.toRouter(&turnDue{}) }
+func (t *poolThrottle) open(f *Fleet) {
+	if t.pool.Throttle != "" {
+		t.gate = f.member.Throttles().Open(t.pool.Name, t.pool.Throttle, t.wake)
+		t.fit(0)
+		f.join()
+	}
+}
+
+func (t *poolThrottle) close() {
+	if t.gate != nil {
+		t.gate.Close()
+	}
+}
+
+func (t *poolThrottle) wake() { t.pool.toRouter(&turnDue{}) }
 
 // leave is called by whoever has taken an assigned run out of the state queued, once its task
 // does not run. So a task counts while it is abandoned, or outlives its router.
-func (t *throttle) leave(x *run) {
+func (t *poolThrottle) leave(x *run) {
 	if t.gate != nil {
 		t.gate.Leave(x.whose)
 	}
 }
 
 // credit is the prefetch of the pool's consumer.
-func (t *throttle) credit() int {
+func (t *poolThrottle) credit() int {
 	high := t.pool.limits.Load().high
 	if ceiling := int(t.ceiling.Load()); ceiling > 0 {
 		return min(high, ceiling)
@@ -101,11 +139,11 @@ func (t *throttle) credit() int {
 // may within a second: the rest is better off in the queue, in its order and for any instance.
 // Each change takes a new consumer, hence the wide steps. A pool with keys has to look further
 // ahead, and has no ceiling.
-func (t *throttle) fit(begun int) {
+func (t *poolThrottle) fit(begun int) {
 	if t.gate == nil || t.pool.Fair != "" {
 		return
 	}
-	limit := t.gate.Inspect()
+	limit := t.gate.Limit()
 	soon := max(limit.Burst, int(limit.Rate))
 	if limit.Running > 0 && (soon == 0 || limit.Running < soon) {
 		soon = limit.Running
@@ -120,11 +158,11 @@ func (t *throttle) fit(begun int) {
 }
 
 // inspect is nil for a pool without a throttle.
-func (t *throttle) inspect() *supervisor.Throttle {
+func (t *poolThrottle) inspect() *supervisor.Throttle {
 	if t.gate == nil {
 		return nil
 	}
 	seen := t.gate.Inspect()
 	seen.Waiting = t.waiting.Load()
-	return &seen
+	return seen
 }

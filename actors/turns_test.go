@@ -6,13 +6,11 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/magne-actors/magne-actors/broker"
-	"github.com/magne-actors/magne-actors/supervisor"
 	"github.com/magne-actors/magne-actors/task"
 )
 
@@ -119,50 +117,5 @@ func TestKeyOfAMessage(t *testing.T) {
 	}
 	if bad := []Key{"tenant", "task:x", "header:", "arg:-1", "arg:x"}; slices.ContainsFunc(bad, Key.valid) {
 		t.Errorf("one of %q is valid", bad)
-	}
-}
-
-// turnstile is a Gate that lets in as many as it is told to.
-type turnstile struct{ left, inside atomic.Int64 }
-
-func (g *turnstile) Enter(string, int) (bool, time.Duration) {
-	if g.left.Load() == 0 {
-		return false, 0
-	}
-	g.left.Add(-1)
-	g.inside.Add(1)
-	return true, 0
-}
-
-func (g *turnstile) Leave(string)                 { g.inside.Add(-1) }
-func (g *turnstile) Inspect() supervisor.Throttle { return supervisor.Throttle{Rate: 1, Burst: 1} }
-func (g *turnstile) open(o *Options)              { o.Gate = func(string, string, func()) Gate { return g } }
-
-func TestAThrottledPoolHoardsNothing(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var g turnstile
-		r := start(t, Pool{Throttle: "api", Slots: 100, Mux: naps(10 * time.Second)}, g.open, func(o *Options) { o.AckTimeout = time.Minute })
-		r.put(200, "nap")
-		wait(100 * time.Second)
-		if s := r.system.Stats()[0]; r.broker.Peak() != 2 || s.Throttle.Waiting != 2 || s.Requeued != 0 || s.PutOff == 0 {
-			t.Errorf("got %d taken, %d waiting, %d handed back, %d put off, want 2, 2, none and some", r.broker.Peak(), s.Throttle.Waiting, s.Requeued, s.PutOff)
-		}
-		g.left.Store(50)
-		wait(time.Second)
-		if got := r.system.Stats()[0].Running; got != 50 {
-			t.Errorf("got %d running, want the 50 that may", got)
-		}
-		r.expect(r.system.Restart(t.Context(), "router:work"))
-		r.expect(r.finish())
-		if got := g.inside.Load(); got != 0 {
-			t.Errorf("got %d that have not left the gate, want none", got)
-		}
-	})
-}
-
-func TestAThrottleNeedsAGate(t *testing.T) {
-	_, err := New(Options{Dialer: &firehose{}, Pools: []Pool{withQueue(Pool{Throttle: "api", Mux: naps(0)})}})
-	if err == nil || !strings.Contains(err.Error(), "Options.Gate") {
-		t.Errorf("got %v, want an error that names Options.Gate", err)
 	}
 }

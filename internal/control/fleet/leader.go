@@ -20,7 +20,6 @@ type leader struct {
 	state   *state // nil until the nonce is back
 	unknown *unknown
 	firing  *firing
-	dealer  Dealer // nil: no throttles
 
 	held           []heldState
 	safe           version // the newest that the broker has confirmed
@@ -50,9 +49,6 @@ func (l *leader) takeOver(from *state) {
 	l.unknown = unknownOf(from.body, encode(l.state))
 	l.state.version, l.state.Leader, l.state.Since = version{Epoch: from.Epoch + 1}, l.id, l.wall()
 	l.firing = &firing{leader: l, state: l.state}
-	if l.opts.Throttles != nil {
-		l.dealer = l.opts.Throttles.NewDealer()
-	}
 	for id := range l.state.Members {
 		l.roll.await(id, time.Now())
 	}
@@ -161,11 +157,7 @@ func (l *leader) onReport(d *broker.Delivery) error {
 
 // take acts on a report.
 func (l *leader) take(r *report) {
-	fresh, news := l.roll.enter(r, l.state.Epoch, time.Now())
-	if fresh && l.dealer != nil && r.Heard == l.state.Epoch {
-		l.dealer.Reported(time.Now(), r.ID, r.Parts)
-	}
-	if news {
+	if l.roll.enter(r, l.state.Epoch, time.Now()) {
 		l.muster()
 	}
 	l.deal()
@@ -176,9 +168,6 @@ func (l *leader) muster() {
 	for id := range l.state.Members {
 		if a := l.roll[id]; a == nil || a.left() {
 			delete(l.state.Members, id)
-			if l.dealer != nil {
-				l.dealer.Gone(id)
-			}
 		}
 	}
 	var schedules, throttles []Definitions
@@ -204,6 +193,9 @@ func (l *leader) onTick() {
 		l.muster()
 	}
 	if l.state.expire(l.wall()) {
+		l.dirty = true
+	}
+	if l.state.Parts.Tick(l.words()) {
 		l.dirty = true
 	}
 	if elapsed(l.copied, beat) {
@@ -233,13 +225,4 @@ func (l *leader) callRoll() (gone bool) {
 		}
 	}
 	return gone
-}
-
-func (l *leader) deal() {
-	if l.dealer == nil || !l.established() || !l.roll.complete() {
-		return
-	}
-	for id, given := range l.dealer.Deal(time.Now(), l.state.Throttles.current()) {
-		l.out.post(message(kindParts, id, encode(parts{Epoch: l.state.Epoch, Parts: given})))
-	}
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/internal/control/fleet/throttle"
 	"github.com/magne-actors/magne-actors/internal/restart"
 )
 
@@ -31,7 +32,6 @@ type Options struct {
 	Identity
 	Dialer    broker.Dialer
 	Instance  Instance
-	Throttles Throttles        // nil: none
 	Operators []string         // users of the broker whose commands count; by default our own
 	Clock     func() time.Time // the wall clock, which may be set at any time; time.Now by default
 	Logger    *slog.Logger     // nil: silent
@@ -43,7 +43,8 @@ type Member struct {
 	id      string
 	log     *slog.Logger
 	changed chan struct{} // capacity 1: from Changed
-	reports int64         // that were made
+	holder  *throttle.Holder
+	reports int64 // that were made
 
 	mu      sync.Mutex // Run writes the rest under it, and reads it without
 	copy    *state     // the newest that was heard; never changed
@@ -59,11 +60,13 @@ func New(o Options) *Member {
 	if o.Clock == nil {
 		o.Clock = time.Now
 	}
-	return &Member{
+	m := &Member{
 		opts: o, id: newID(), log: cmp.Or(o.Logger, slog.New(slog.DiscardHandler)), changed: make(chan struct{}, 1),
 		copy: emptyState(), problem: Joining,
 		counts: Counts{Fires: map[string]int64{}, Refused: map[string]int64{refusedRoute: 0, refusedUser: 0, refusedFormat: 0}},
 	}
+	m.holder = throttle.NewHolder(m.id, m.Changed)
+	return m
 }
 
 // Changed has the leader told soon what the instance offers, has and wants.
@@ -135,9 +138,7 @@ func (m *Member) refuse(reason string, d *broker.Delivery, err error) {
 func (m *Member) report() *report {
 	m.reports++
 	r := &report{ID: m.id, Identity: m.opts.Identity, Offer: m.opts.Instance.Offer(), Seq: m.reports, Heard: m.copy.Epoch}
-	if m.opts.Throttles != nil {
-		r.Parts = m.opts.Throttles.Report(time.Now())
-	}
+	m.addThrottles(r)
 	return r
 }
 

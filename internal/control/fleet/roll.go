@@ -14,23 +14,23 @@ type attendance struct {
 	awaited bool // it was a member of that leader, and has not answered this one yet
 }
 
-// enter notes a report. It is fresh unless a later one has overtaken it, and news if it changes
+// enter notes a report, unless a later one has overtaken it. It is news if it changes
 // who is there with what.
-func (r roll) enter(next *report, epoch int64, now time.Time) (fresh, news bool) {
+func (r roll) enter(next *report, epoch int64, now time.Time) (news bool) {
 	a := r[next.ID]
 	if a == nil {
 		a = &attendance{}
 		r[next.ID] = a
 	}
 	if a.report != nil && a.report.Seq >= next.Seq {
-		return false, false
+		return false
 	}
 	news = a.report == nil || a.report.Bye != next.Bye || !reflect.DeepEqual(a.report.Offer, next.Offer)
 	if a.awaited && (next.Heard == epoch || next.Bye) {
 		a.awaited, news = false, true
 	}
 	a.report, a.heard = next, now
-	return true, news
+	return news
 }
 
 // await gives a member of the leader before its time to report.

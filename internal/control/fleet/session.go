@@ -3,7 +3,6 @@ package fleet
 import (
 	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"strconv"
@@ -29,8 +28,8 @@ type session struct {
 	beside  sync.WaitGroup
 	obeying chan struct{} // a token for each command that is carried out
 
-	heard, reported time.Time
-	leaving         bool
+	heard, reported, ticked time.Time
+	leaving                 bool
 }
 
 // attend connects, and returns why that has ended.
@@ -49,7 +48,7 @@ func (m *Member) attend(ctx context.Context) error {
 	defer end()
 	// Goroutines: the sender, which only calls the session; it ends with life and is waited for.
 	s.beside.Go(func() { s.out.run(life, l.Session) })
-	s.heard = time.Now()
+	s.heard, s.ticked = time.Now(), time.Now()
 	s.knock(s.report())
 	return s.serve(life, ctx.Done())
 }
@@ -132,12 +131,6 @@ func (s *session) onInbox(life context.Context, d *broker.Delivery) error {
 		return s.leader.onReport(d)
 	case d.Type == kindCommand:
 		return s.onCommand(life, d)
-	case d.Type == kindParts && s.opts.Throttles != nil:
-		var p parts
-		if err := json.Unmarshal(d.Body, &p); err != nil || p.Epoch != s.copy.Epoch {
-			return err
-		}
-		s.opts.Throttles.Given(time.Now(), p.Parts)
 	}
 	return nil
 }
@@ -190,8 +183,8 @@ func (s *session) onCopy(body []byte) (err error) {
 	if next != old {
 		s.opts.Instance.Keep(next.Kept)
 	}
-	if s.opts.Throttles != nil {
-		s.opts.Throttles.Heard(s.heard, next.Epoch, next.Throttles.current())
+	if !s.leaving && !s.stoodStill() {
+		s.holder.Heard(next.limits(), next.Parts)
 	}
 	if next.Epoch != old.Epoch {
 		s.tellLeader()
@@ -200,14 +193,16 @@ func (s *session) onCopy(body []byte) (err error) {
 }
 
 func (s *session) onTick() {
+	if s.stoodStill() {
+		return
+	}
 	now := time.Now()
+	s.ticked = now
 	if reason, since := s.link.Blocked(); !since.IsZero() {
 		// Nobody can say anything, so nobody's silence counts.
 		s.heard = now
 		s.note(func() { s.problem = "the broker blocks publishers: " + reason })
-		if s.opts.Throttles != nil {
-			s.opts.Throttles.Blocked(now)
-		}
+		s.holder.Blocked()
 		if s.leader != nil {
 			s.leader.roll.excuse(now)
 		}
@@ -249,7 +244,7 @@ func (s *session) knock(r *report) {
 func (s *session) goodbye() {
 	s.leaving = true
 	r := s.report()
-	r.Bye = true
+	r.Bye, r.Parts = true, s.holder.Goodbye()
 	if s.leads() {
 		s.leader.take(r)
 	} else {

@@ -6,6 +6,8 @@ import (
 	"maps"
 	"strconv"
 	"time"
+
+	"github.com/magne-actors/magne-actors/internal/control/fleet/throttle"
 )
 
 // version orders states. Each leader has an epoch of its own.
@@ -28,6 +30,7 @@ type state struct {
 	Schedules union               `json:"schedules"`
 	Progress  map[string]progress `json:"progress"` // of the schedules
 	Throttles union               `json:"throttles"`
+	Parts     throttle.Table      `json:"parts"` // of the throttles
 	Kept
 
 	body []byte // as it was read, or last written

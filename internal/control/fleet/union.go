@@ -82,14 +82,3 @@ func (d *definition) choose(variants Definitions, complete bool, now time.Time) 
 		d.Met = slices.Delete(d.Met, oldest, oldest+1)
 	}
 }
-
-// current is the definitions that count.
-func (u union) current() Definitions {
-	all := Definitions{}
-	for name, d := range u {
-		if d.Orphaned.IsZero() {
-			all[name] = d.Def
-		}
-	}
-	return all
-}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/internal/control/fleet/throttle"
 )
 
 // What a fleet has on the broker.
@@ -26,7 +27,6 @@ const (
 const (
 	kindReport  = "member"
 	kindState   = "state"
-	kindParts   = "parts"
 	kindCommand = "command"
 	kindAnswer  = "answer"
 )
@@ -90,7 +90,7 @@ type report struct {
 	Offer
 	Seq   int64           `json:"seq"`   // reports come by two queues, and may overtake each other
 	Heard int64           `json:"heard"` // the epoch of its copy of the state
-	Parts json.RawMessage `json:"parts,omitempty"`
+	Parts throttle.Report `json:"parts,omitzero"`
 	Nonce string          `json:"nonce,omitempty"` // of a member that is about to lead
 	Bye   bool            `json:"bye,omitempty"`
 }

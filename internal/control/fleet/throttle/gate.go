@@ -110,7 +110,7 @@ func (g *Gate) Inspect() *supervisor.Throttle {
 		switch {
 		case hand.Throttle != t.Name:
 		case hand.Member == h.member && hand.Pool == g.seat.Pool:
-			t.BurstParts, t.RunningParts = t.BurstParts+hand.May[starts], t.RunningParts+hand.May[runs]
+			t.BurstParts, t.RunningParts = t.BurstParts+hand.May[Starts], t.RunningParts+hand.May[Runs]
 		case !hand.Until.IsZero():
 			t.Problem = "the starts of an instance that is gone count until " + hand.Until.Format(time.RFC3339)
 		case h.table.Unheard[hand.Member] > 0:

@@ -37,7 +37,7 @@ func (h *Holder) Define(limits map[string]Limit) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for name, l := range limits {
-		l.Burst = l.parts()[starts]
+		l.Burst = l.parts()[Starts]
 		h.own[name] = l
 	}
 	h.changed()

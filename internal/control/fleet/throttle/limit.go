@@ -27,8 +27,8 @@ type Parts [2]int
 
 // The kinds of part.
 const (
-	starts = iota
-	runs
+	Starts = iota // of Burst
+	Runs          // of Running
 )
 
 // Check says what is wrong with l.
@@ -40,7 +40,7 @@ func (l Limit) Check() error {
 		return errors.New("a burst needs a rate: add one, such as 100/s, or limit the tasks that run at once with running")
 	case l.Rate == 0 && l.Running == 0:
 		return errors.New("it limits nothing: give it rate, running or both")
-	case l.Rate > 0 && float64(l.parts()[starts])/l.Rate > maxPeriod:
+	case l.Rate > 0 && float64(l.parts()[Starts])/l.Rate > maxPeriod:
 		return errors.New("the burst is what the rate allows in more than 31 days: lower it")
 	}
 	return nil
@@ -59,7 +59,7 @@ func (l Limit) Period() time.Duration {
 	if l.Rate == 0 {
 		return 0
 	}
-	return time.Duration(math.Round(float64(l.parts()[starts]) / l.Rate * float64(time.Second)))
+	return time.Duration(math.Round(float64(l.parts()[Starts]) / l.Rate * float64(time.Second)))
 }
 
 // String is l for people, as in "30/m, burst 5, 10 running".
@@ -70,7 +70,7 @@ func (l Limit) String() string {
 		for len(units) > 1 && math.Abs(n-math.Round(n)) > 1e-6 {
 			n, units = n*60, units[1:]
 		}
-		words = append(words, fmt.Sprintf("%.10g/%c, burst %d", n, units[0], l.parts()[starts]))
+		words = append(words, fmt.Sprintf("%.10g/%c, burst %d", n, units[0], l.parts()[Starts]))
 	}
 	if l.Running > 0 {
 		words = append(words, fmt.Sprintf("%d running", l.Running))

@@ -127,7 +127,7 @@ func (t *Table) follow(p *player, members map[string]Word) (gone bool) {
 // bury leaves a member that is gone the parts that are still in use. Without a goodbye those may
 // be all that it had for starts, until the worst case; its tasks have presumably ended with it.
 func (p *player) bury(worst, now time.Time) {
-	p.May, p.Held[runs], p.Until = Parts{}, 0, worst
+	p.May, p.Held[Runs], p.Until = Parts{}, 0, worst
 	if p.left {
 		p.Held, p.Until = p.claim.Over, now.Add(p.claim.Busy)
 	}

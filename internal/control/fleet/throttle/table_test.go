@@ -31,13 +31,13 @@ func TestDividing(t *testing.T) {
 		for changed := true; changed; {
 			members := map[string]Word{}
 			for i, n := range c.wants {
-				members[strconv.Itoa(i)] = Word{Report: &Report{table.Round, []Claim{{Want: Parts{runs: n}}}}}
+				members[strconv.Itoa(i)] = Word{Report: &Report{table.Round, []Claim{{Want: Parts{Runs: n}}}}}
 			}
 			changed = table.Deal(map[string]Limit{"": {Running: c.total}}, members, time.Now())
 		}
 		got := make([]int, len(c.wants))
 		for _, h := range table.Hands {
-			got[h.Member[0]-'0'] = h.May[runs]
+			got[h.Member[0]-'0'] = h.May[Runs]
 		}
 		if fmt.Sprint(got) != c.want {
 			t.Errorf("%d parts for %v: got %v, want %s", c.total, c.wants, got, c.want)

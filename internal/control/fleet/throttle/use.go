@@ -49,12 +49,12 @@ func (u *use) enter(l Limit, may Parts, ready int, round int64, now time.Time) (
 	for kind := range free { // parts of one kind are no good without the other
 		u.peaks[0][kind] = max(u.peaks[0][kind], used[kind]+min(ready, free[1-kind]+1))
 	}
-	if min(free[starts], free[runs]) > 0 {
+	if min(free[Starts], free[Runs]) > 0 {
 		u.began, u.running, u.shut, u.ticket = append(u.began, now), u.running+1, time.Time{}, 0
 		return true, 0
 	}
 	u.wait(served, round, now)
-	if free[starts] == 0 && len(u.began) > 0 {
+	if free[Starts] == 0 && len(u.began) > 0 {
 		again = u.began[0].Add(l.Period()).Sub(now)
 	}
 	return false, again
