@@ -88,7 +88,7 @@ func (c *pace) look() {
 	c.looking = false
 	c.Look(time.Now())
 	l := c.pool.limits.Load()
-	if c.calm++; c.workers.others() > 0 {
+	if c.calm++; c.workers.others() > int(c.pool.throttle.waiting.Load()) {
 		c.calm = calmFor
 	}
 	if want := l.wanted(c.worth(fetchFor)); (2*want <= l.high || want == l.base) && c.calm >= calmFor {

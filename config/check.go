@@ -47,6 +47,7 @@ func (c *checker) all() {
 	for i := range c.file.Pools {
 		c.pool(&c.file.Pools[i])
 	}
+	(*turnChecker)(c).all()
 	c.channels()
 	c.schedules()
 }
@@ -138,8 +139,6 @@ func (c *checker) pool(p *Pool) {
 	c.retry(p, at+".retry")
 	c.patterns(at+".send_to", p.SendTo, "queues: write a name")
 	c.queue(p.Queue, at+".queue")
-	c.priorities(p, at+".priorities")
-	c.fair(p, at+".fair.by")
 	for _, name := range sortedNames(p.Tasks) {
 		c.task(at+".tasks"+component(name), p.Tasks[name])
 	}

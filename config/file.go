@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/magne-actors/magne-actors/actors"
 	"github.com/magne-actors/magne-actors/broker/amqp"
 )
 
@@ -21,6 +22,7 @@ type File struct {
 	Supervision Supervision
 	Fleet       Fleet
 	Schedules   map[string]Schedule
+	Throttles   map[string]actors.Throttle
 	Pools       []Pool `mapstructure:"-"` // in the order of the file
 
 	read *reader // where each value was set, and what is wrong with the file
@@ -178,6 +180,7 @@ type Pool struct {
 	Exchange     *Exchange      // nil: as the codec has it
 	Priorities   int            // the highest one; 0: none
 	Fair         Fair
+	Throttle     string // of File.Throttles; empty: none
 	Mode         string
 	Workers      int // 0 with Size
 	Slots        int // 0 with mode process

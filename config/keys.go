@@ -134,6 +134,7 @@ func keys() []key {
 			},
 		},
 		supervisionKeys(),
+		throttleKeys(),
 		poolKeys(),
 		taskKeys(),
 		fleetKeys(),

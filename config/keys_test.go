@@ -105,7 +105,7 @@ func TestExampleShowsTheRealDefaults(t *testing.T) {
 	if p := &full.Pools[0]; len(p.Arguments) != 1 || p.Durable == nil || p.Exchange == nil {
 		t.Errorf("how the queue is declared: %+v", p)
 	} else {
-		p.Arguments, p.Durable, p.Exchange, p.Fair = nil, nil, nil, Fair{}
+		p.Arguments, p.Durable, p.Exchange, p.Fair, p.Throttle, full.Throttles = nil, nil, nil, Fair{}, "", nil
 	}
 	if p := full.Pools[1]; p.Mode != "process" || p.Process == nil || p.Process.Secrets["DB_PASSWORD"].Value != "hunter2" || p.Size == nil {
 		t.Errorf("the process pool: %+v", p)

@@ -35,6 +35,7 @@ func (l *linter) all() {
 		}
 		queues[p.Queue] = p.Name
 	}
+	l.throttles()
 	l.moved()
 	l.embedded()
 	l.link()

@@ -38,6 +38,7 @@ func (f *File) Options(log *slog.Logger, mux *task.Mux) (actors.Options, error) 
 	}
 	o := actors.Options{
 		Dialer:     dialer,
+		Throttles:  f.Throttles,
 		Shutdown:   f.Shutdown,
 		Root:       f.spec(f.Supervision.Root),
 		Reconnect:  f.Broker.Reconnect.backoff(),
@@ -131,7 +132,7 @@ func (f *File) pool(p *Pool, log *slog.Logger, mux *task.Mux) (actors.Pool, erro
 		Name: p.Name, Queue: p.BrokerQueue(), Forward: p.forward(), Codec: c, Mux: mux, Mode: mode(p.Mode),
 		Workers: p.MaxWorkers(), Slots: p.PerWorker(), High: p.Watermarks.High, Low: p.Watermarks.Low,
 		Timeout: p.Timeout.Hard, AbandonAfter: p.AbandonAfter, MaxBody: p.MaxBody,
-		Retry: p.Retry.policy(), Fair: actors.Key(p.Fair.By),
+		Retry: p.Retry.policy(), Fair: actors.Key(p.Fair.By), Throttle: p.Throttle,
 		Supervise: workers, WorkerRestart: restart(p.Restart), WorkerShutdown: p.Shutdown,
 	}
 	if marks := poolPath(p.Name) + ".watermarks"; !f.read.given(marks+".high") && !f.read.given(marks+".low") {

@@ -68,10 +68,11 @@ func TestOptionsCarryEveryKey(t *testing.T) {
 	want := actors.Options{
 		Shutdown:   2 * time.Minute,
 		Root:       supervise(supervisor.Spec{Strategy: supervisor.OneForAll, Intensity: -1, Period: 10 * time.Second}),
+		Throttles:  map[string]actors.Throttle{"api": {Rate: 0.5, Burst: 5, Running: 2, Per: "header:tenant"}},
 		AckTimeout: 45 * time.Minute,
 		Reconnect:  supervisor.Backoff{Initial: 200 * time.Millisecond, Factor: 3, Max: time.Minute, Jitter: 0.25, ResetAfter: 20 * time.Second},
 		Pools: []actors.Pool{{
-			Name: "Mail.Out", Queue: queue, Codec: codec.JSON{}, Mode: actors.Thread, Workers: 4, Slots: 1, High: 40, Low: 10, Fair: "header:tenant",
+			Name: "Mail.Out", Queue: queue, Codec: codec.JSON{}, Mode: actors.Thread, Workers: 4, Slots: 1, High: 40, Low: 10, Fair: "header:tenant", Throttle: "api",
 			Timeout: 90 * time.Second, AbandonAfter: time.Second, OnPanic: actors.CrashWorker, Dedup: actors.DedupOff, SendTo: []string{"mail", "billing.*"}, MaxBody: 2_000_000,
 			Retry:     every,
 			Supervise: supervise(supervisor.Spec{Intensity: 7, Period: 30 * time.Second, Parallel: true}),

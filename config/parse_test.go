@@ -17,6 +17,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
 
+	"github.com/magne-actors/magne-actors/actors"
 	"github.com/magne-actors/magne-actors/config"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
@@ -217,10 +218,11 @@ func TestEveryKeyReachesTheFile(t *testing.T) {
 			Web: &config.Web{Enabled: new(true), Listen: "10.0.0.1:9672", Hosts: []string{"queues.example"}},
 		},
 		Metrics: config.Metrics{Listen: ":9670"}, Shutdown: 2 * time.Minute, Processes: 3,
+		Throttles: map[string]actors.Throttle{"api": {Rate: 0.5, Burst: 5, Running: 2, Per: "header:tenant"}},
 		Pools: []config.Pool{{
 			Name: "Mail.Out", Queue: "mail", Codec: "json", Declare: "passive", Mode: "thread", Workers: 4, Slots: 1,
 			Arguments: map[string]any{"x-max-length": int64(1000), "x-overflow": "drop-head", "x-single-active-consumer": true},
-			Durable:   new(bool), Exchange: &config.Exchange{Name: "tasks", Type: "topic", Key: "mail.#"}, Priorities: 5, Fair: config.Fair{By: "header:tenant"},
+			Durable:   new(bool), Exchange: &config.Exchange{Name: "tasks", Type: "topic", Key: "mail.#"}, Priorities: 5, Throttle: "api", Fair: config.Fair{By: "header:tenant"},
 			Watermarks: config.Watermarks{High: 40, Low: 10}, Timeout: config.Timeout{Hard: 90 * time.Second}, AbandonAfter: time.Second, MaxBody: 2_000_000,
 			Retry:     everyRetry(),
 			Intensity: 7, Period: 30 * time.Second, OnPanic: "crash", Dedup: "off", SendTo: []string{"mail", "billing.*"}, OnExhausted: "escalate", Restart: "temporary", Shutdown: supervisor.BrutalKill,

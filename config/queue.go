@@ -57,7 +57,7 @@ const (
 
 func (p *Pool) asksForQuorum() bool { return p.Arguments["x-queue-type"] == "quorum" }
 
-func (c *checker) priorities(p *Pool, at string) {
+func (c *turnChecker) priorities(p *Pool, at string) {
 	switch {
 	case p.Priorities == 0:
 	case p.Arguments[maxPriority] != nil:

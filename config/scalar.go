@@ -185,6 +185,9 @@ func percentage(s string) (float64, bool) {
 
 // parseRate reads 500/s, 30/m or 10/h as a number a second.
 func parseRate(k *key, s scalar) (any, error) {
+	if digitsOnly(s.text) && !s.hidden {
+		return nil, fmt.Errorf("%s has no unit: did you mean %s/s? There are also /m and /h", s.show(), s.text)
+	}
 	if _, ok := perSecond(s.text); !ok || !s.is("!!str") {
 		return nil, fmt.Errorf("%s is not a rate: write it like %s, or with /m or /h", s.show(), k.example())
 	}

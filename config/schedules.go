@@ -84,7 +84,7 @@ func fleetKeys() []key {
 // InFleet reports whether the file has an instance join its fleet. So does a worker program that
 // has a schedule.
 func (f *File) InFleet() bool {
-	return f.read.given("fleet") || f.Fleet.Name != "" || len(f.Fleet.Operators) > 0 || len(f.Schedules) > 0
+	return f.read.given("fleet") || f.Fleet.Name != "" || len(f.Fleet.Operators) > 0 || len(f.Schedules) > 0 || len(f.Throttles) > 0
 }
 
 func (f *File) fleetOptions() actors.FleetOptions {

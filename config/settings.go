@@ -29,8 +29,8 @@ func (f *File) settings() []setting {
 		switch {
 		case strings.HasPrefix(s.key, "broker.embedded."):
 			return !f.Broker.IsEmbedded() // then it is not used
-		case strings.HasPrefix(s.key, "schedules"):
-			return true // see DiffSchedules
+		case strings.HasPrefix(s.key, "schedules"), strings.HasPrefix(s.key, "throttles"):
+			return true // see DiffSchedules and DiffThrottles
 		case s.key == "supervision.defaults.restart" || s.key == "supervision.defaults.shutdown":
 			return true // they are in the pools
 		default:

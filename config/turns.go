@@ -12,7 +12,7 @@ type Fair struct {
 	By string // an actors.Key; empty: tasks begin as they come
 }
 
-// turnKeys say which of the waiting tasks of a pool begins next.
+// turnKeys say which of the waiting tasks of a pool begins next, and when.
 func turnKeys() []key {
 	return []key{
 		{
@@ -20,7 +20,12 @@ func turnKeys() []key {
 			doc: "The highest priority that a message can have; higher ones begin first. Above 0 the queue is a classic one, and an existing queue cannot be changed. See docs/throttles.md.",
 		},
 		{path: "pools.<pool>.fair", kind: section, alone: "by", doc: "Has tenants take turns, so that the backlog of one does not hold up the others."},
-		messageKey("pools.<pool>.fair.by", "none", "What in a message tells whose task it is."),
+		messageKey("pools.<pool>.fair.by", "per of the pool's throttle, or none", "What in a message tells whose task it is."),
+		{
+			path: "pools.<pool>.throttle", kind: text, rule: "none", shown: "api", others: []string{"rate", "rate_limit", "limit"},
+			pattern: `^[A-Za-z0-9_][A-Za-z0-9_.-]{0,63}$`, patternDoc: "the name of one of throttles, as api with throttles: {api: {rate: 100/s}}",
+			doc: "The throttle that the tasks of the pool keep to.",
+		},
 	}
 }
 
@@ -33,12 +38,25 @@ func messageKey(path, rule, doc string) key {
 }
 
 func (f *File) fillFair(p *Pool) {
-	if p.Fair.By != "" {
+	if p.Fair.By = cmp.Or(p.Fair.By, f.Throttles[p.Throttle].Per); p.Fair.By != "" {
 		p.Watermarks.High = cmp.Or(p.Watermarks.High, actors.FairHigh(p.Capacity()))
 	}
 }
 
-func (c *checker) fair(p *Pool, at string) {
+// turnChecker checks priorities, keys and throttles.
+type turnChecker checker
+
+func (c *turnChecker) all() {
+	c.throttles()
+	for i := range c.file.Pools {
+		p, at := &c.file.Pools[i], poolPath(c.file.Pools[i].Name)
+		c.priorities(p, at+".priorities")
+		c.throttle(p, at+".throttle")
+		c.fair(p, at+".fair.by")
+	}
+}
+
+func (c *turnChecker) fair(p *Pool, at string) {
 	if where, _, _ := strings.Cut(p.Fair.By, ":"); p.App != "" && (where == "arg" || where == "kwarg") {
 		c.read.complain(at, "only the application reads the arguments of its tasks: use task or header:NAME")
 	}

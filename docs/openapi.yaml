@@ -322,7 +322,7 @@ components:
       required: [pool, action, keys, text]
       properties:
         pool: {type: string, description: Empty when it is not about one pool.}
-        action: {enum: [keep, add, remove, restart, scale, limit, roll, schedule, manual], description: "manual: only a restart of the program does it."}
+        action: {enum: [keep, add, remove, restart, scale, limit, roll, schedule, throttle, manual], description: "manual: only a restart of the program does it."}
         keys: {type: array, items: {type: string}, description: Those that differ.}
         text: {type: string, description: For people.}
     Canceled:
@@ -510,7 +510,7 @@ components:
         delay_ns: {type: integer, description: "Of backoff, how long."}
     Fleet:
       type: object
-      required: [leader, instances, schedules, pauses, cancelled]
+      required: [leader, instances, schedules, throttles, pauses, cancelled]
       properties:
         self: {type: string, description: Id of the instance that answers.}
         problem: {type: string, description: Why it is not in touch with a leader. The rest is old then.}
@@ -518,8 +518,31 @@ components:
         since: {type: string, format: date-time, description: Since when it leads.}
         instances: {type: array, items: {$ref: "#/components/schemas/Instance"}}
         schedules: {type: array, items: {$ref: "#/components/schemas/Schedule"}}
+        throttles: {type: array, items: {$ref: "#/components/schemas/FleetThrottle"}}
         pauses: {type: object, description: By queue., additionalProperties: {$ref: "#/components/schemas/Pause"}}
         cancelled: {type: integer, description: Tasks that will not run if they come.}
+    FleetThrottle:
+      type: object
+      required: [name, text, versions, parts]
+      properties:
+        name: {type: string}
+        rate: {type: number, description: Starts a second.}
+        burst: {type: integer}
+        running: {type: integer}
+        per: {type: string}
+        text: {type: string, description: The limit for people.}
+        versions: {type: integer, description: "Above 1: the instances differ about it."}
+        parts: {type: array, items: {$ref: "#/components/schemas/Parts"}}
+    Parts:
+      type: object
+      description: What one pool of one instance may use of a throttle; with per, of all keys together.
+      required: [id, name, pool, burst, running]
+      properties:
+        id: {type: string, description: Of the instance.}
+        name: {type: string, description: Of the instance.}
+        pool: {type: string}
+        burst: {type: integer}
+        running: {type: integer}
     Instance:
       type: object
       required: [id, name, pid, leads, joined]

@@ -59,7 +59,7 @@ type Source struct {
 // Change is one difference between the configuration that runs and another one.
 type Change struct {
 	Pool   string   `json:"pool"`   // empty: not about one pool
-	Action string   `json:"action"` // keep, add, remove, restart, scale, limit, roll, schedule; or manual: only a restart of the program does it
+	Action string   `json:"action"` // keep, add, remove, restart, scale, limit, roll, schedule, throttle; or manual: only a restart of the program does it
 	Keys   []string `json:"keys"`   // that differ
 	Text   string   `json:"text"`   // for people: "workers 8 -> 16"
 }

@@ -40,6 +40,8 @@ supervision:
     restart: transient
     shutdown: 9s
     backoff: {initial: 50ms, factor: 1.5, max: 10s, jitter: 0.1, reset_after: 1m}
+throttles:
+  api: {rate: 30/m, burst: 5, running: 2, per: "header:tenant"}
 pools:
   Mail.Out:
     queue: mail
@@ -48,6 +50,7 @@ pools:
     queue_arguments: {x-max-length: 1000, x-overflow: drop-head, x-single-active-consumer: true}
     durable: false
     priorities: 5
+    throttle: api
     fair: {by: "header:tenant"}
     exchange: {name: tasks, type: topic, key: mail.#}
     mode: thread

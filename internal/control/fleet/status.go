@@ -17,6 +17,7 @@ type Status struct {
 
 	Instances []InstanceStatus `json:"instances"`
 	Schedules []ScheduleStatus `json:"schedules"`
+	Throttles []ThrottleStatus `json:"throttles"`
 	Pauses    map[string]Pause `json:"pauses"`    // by queue
 	Cancelled int              `json:"cancelled"` // tasks that will not run if they come
 	Counts    Counts           `json:"-"`
@@ -81,7 +82,7 @@ func (s *Status) Leads() bool {
 func (s *state) status(now time.Time) *Status {
 	out := &Status{
 		Leader: s.Members[s.Leader].Name, Since: s.Since, Cancelled: len(s.Cancelled),
-		Instances: []InstanceStatus{}, Schedules: []ScheduleStatus{}, Pauses: maps.Clone(s.Pauses),
+		Instances: []InstanceStatus{}, Schedules: []ScheduleStatus{}, Pauses: maps.Clone(s.Pauses), Throttles: s.throttleStatus(),
 	}
 	for id, m := range s.Members {
 		out.Instances = append(out.Instances, InstanceStatus{ID: id, Identity: m.Identity, Leads: id == s.Leader, Joined: m.Joined, Silent: m.Silent})

@@ -89,6 +89,7 @@ func (c *Collector) collectPool(e emitter, s *actors.PoolStats) {
 	}{{"acked", s.Acked}, {"requeued", s.Requeued}, {"retried", s.Retried}, {"dead_lettered", s.DeadLettered}, {"expired", s.Expired}, {"put_off", s.PutOff}} {
 		e.emit(c.fams.settlements, float64(v.n), s.Pool, v.verdict)
 	}
+	c.fams.throttles.collect(e, s)
 	for _, state := range actors.LiveStates() {
 		e.emit(c.fams.consumerState, truth(s.Liveness.State == state), s.Pool, state)
 	}

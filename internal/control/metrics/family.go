@@ -40,6 +40,8 @@ type family struct {
 // families are the metrics; those of the list perPool have a value for each pool
 // that is read as it is.
 type families struct {
+	throttles throttleFamilies
+
 	list    []*family
 	perPool []poolFamily
 	fleet   fleetFamilies
@@ -68,6 +70,7 @@ func newFamilies() *families {
 	f.ofBroker()
 	f.ofSpool()
 	f.ofPools()
+	f.ofThrottles()
 	f.ofSlots()
 	f.addFleet()
 	return f

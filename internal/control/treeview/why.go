@@ -75,6 +75,9 @@ func (w *why) node(n *supervisor.Node) {
 	w.said[n] = true
 	w.state(n)
 	w.ended(n)
+	for _, line := range throttled(n) {
+		w.say("%s", line)
+	}
 	w.consumer(n)
 	w.spool(n)
 	w.wear(n)

@@ -52,6 +52,7 @@ type reloader struct {
 	running atomic.Pointer[map[string]*config.File]
 	// scheduled is the file whose schedules count; nil: first.
 	scheduled atomic.Pointer[config.File]
+	throttled atomic.Pointer[config.File] // the same of throttles
 }
 
 // outcome is what became of a reload.
@@ -154,6 +155,9 @@ func (r *reloader) once(ctx context.Context) (o outcome) {
 	for _, w := range next.Warnings() {
 		r.log.Warn("configuration", "warning", w.Error())
 	}
+	if o.changes, err = r.rethrottle(next); err != nil {
+		return outcome{err: err}
+	}
 	running := maps.Clone(*r.running.Load())
 	var errs []error
 	for _, c := range r.plan(next, options) {
@@ -249,7 +253,7 @@ func (r *reloader) diff(_ context.Context, yaml []byte) ([]control.Change, error
 	if err != nil {
 		return nil, err
 	}
-	return append(r.plan(next, options), r.planSchedules(next)...), nil
+	return slices.Concat(r.planThrottles(next), r.plan(next, options), r.planSchedules(next)), nil
 }
 
 // plan is what has to be done: first what cannot be, then the pools of next in

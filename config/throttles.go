@@ -1,0 +1,94 @@
+package config
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/magne-actors/magne-actors/actors"
+)
+
+func throttleKeys() []key {
+	const at = "throttles.<throttle>"
+	return []key{
+		{
+			path: "throttles", kind: names, others: []string{"limits", "rate_limits"},
+			doc: "Limits by name, which all instances keep to together. See docs/throttles.md.",
+		},
+		{
+			path: at, kind: section, sample: "api",
+			word: `^[A-Za-z0-9_][A-Za-z0-9_.-]{0,63}$`, wordDoc: "letters, digits, _ . and -, at most 64 of them",
+			doc: "A throttle has rate, running or both.",
+		},
+		{path: at + ".rate", kind: rate, rule: "none", shown: "100/s", lo: "1/h", hi: "1000000/s", doc: "How many tasks may start."},
+		{
+			path: at + ".burst", kind: whole, rule: "what rate allows in a fifth of a second, at least 1", shown: "20", lo: "1", hi: "1000000",
+			doc: "How many of them may start at once.",
+		},
+		{
+			path: at + ".running", kind: whole, rule: "any number", shown: "10", lo: "1", hi: "1000000", others: []string{"concurrency"},
+			doc: "How many tasks may run at once.",
+		},
+		messageKey(at+".per", "one limit for all", "Gives each value of this key of a message the limit to itself."),
+	}
+}
+
+func throttlePath(name string) string { return "throttles" + component(name) }
+
+func (c *turnChecker) throttles() {
+	for _, name := range sortedNames(c.file.Throttles) {
+		at := throttlePath(name)
+		if err := c.file.Throttles[name].Check(); err != nil && c.read.usable(at) && !c.read.badBelow(at) {
+			c.read.complain(at, "%v", err)
+		}
+	}
+}
+
+func (c *turnChecker) throttle(p *Pool, at string) {
+	switch t, known := c.file.Throttles[p.Throttle]; {
+	case p.Throttle == "" || !c.read.usable("throttles", throttlePath(p.Throttle)):
+	case len(c.file.Throttles) == 0:
+		c.read.complain(at, "there is no throttle %q: define it at the top, as in throttles: {%[1]s: {rate: 100/s}}", p.Throttle)
+	case !known:
+		c.read.complain(at, "there is no throttle %q: %s", p.Throttle, oneOf(p.Throttle, sortedNames(c.file.Throttles)))
+	case t.Per != "" && t.Per != p.Fair.By:
+		c.read.complain(at, "the throttle is per %s and the pool fair by %s, but a pool has one key: remove fair", t.Per, p.Fair.By)
+	}
+}
+
+func (l *linter) throttles() {
+	for _, name := range sortedNames(l.file.Throttles) {
+		if !slices.ContainsFunc(l.file.Pools, func(p Pool) bool { return p.Throttle == name }) {
+			l.read.warn(throttlePath(name), "no pool keeps to it: write throttle: %s in a pool", name)
+		}
+		l.burst(l.file.Throttles[name], throttlePath(name)+".burst")
+	}
+}
+
+// burst warns where a timer that is a millisecond late costs over 5 % of the rate.
+func (l *linter) burst(t actors.Throttle, at string) {
+	if t.Rate > 0 && t.Period() < 20*time.Millisecond {
+		l.read.warn(at, "%d is what the rate allows in %v, too short a time to reach it: raise burst, or remove it", t.Burst, t.Period())
+	}
+}
+
+// ActionThrottle is for throttles that differ: a reload changes them while their pools run on.
+const ActionThrottle = "throttle"
+
+// DiffThrottles is the Change, without a Pool, from the throttles of one configuration to those
+// of another. [Diff] leaves them out.
+func DiffThrottles(old, next *File) (c Change, differ bool) {
+	var parts []string
+	names := append(sortedNames(old.Throttles), sortedNames(next.Throttles)...)
+	slices.Sort(names)
+	for _, name := range slices.Compact(names) {
+		if was, is := old.Throttles[name].String(), next.Throttles[name].String(); was != is {
+			c.Keys = append(c.Keys, throttlePath(name))
+			parts = append(parts, fmt.Sprintf("%s: %s -> %s", name, cmp.Or(was, "none"), cmp.Or(is, "none")))
+		}
+	}
+	c.Action, c.Text = ActionThrottle, strings.Join(parts, "; ")
+	return c, len(parts) > 0
+}

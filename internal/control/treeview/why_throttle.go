@@ -1,0 +1,36 @@
+package treeview
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/magne-actors/magne-actors/internal/control/fleet/throttle"
+	"github.com/magne-actors/magne-actors/supervisor"
+)
+
+// throttled is the sentences about the throttle of a router, if it has one.
+func throttled(n *supervisor.Node) (lines []string) {
+	t := n.Throttle
+	if t == nil {
+		return nil
+	}
+	who := "No task waits"
+	if t.Waiting > 0 {
+		who = count(t.Waiting, "task waits", "tasks wait")
+	}
+	var parts []string
+	if t.Burst > 0 {
+		parts = append(parts, fmt.Sprintf("%d of the burst", t.BurstParts))
+	}
+	if t.Running > 0 {
+		parts = append(parts, fmt.Sprintf("%d of the running", t.RunningParts))
+	}
+	text := fmt.Sprintf("%s for the throttle %s: %v, over all instances.", who, t.Name, throttle.Limit{Rate: t.Rate, Burst: t.Burst, Running: t.Running, Per: t.Per})
+	if t.Per == "" {
+		text += " This pool has " + strings.Join(parts, " and ") + "."
+	}
+	if lines = append(lines, text); t.Problem != "" {
+		lines = append(lines, "It allows less for now: "+t.Problem+".")
+	}
+	return lines
+}
