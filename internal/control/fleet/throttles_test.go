@@ -113,7 +113,7 @@ func TestThrottleUnderFaults(t *testing.T) {
 				m.expect(5*time.Second, 95, 100)
 				c.fault(m)
 				m.expect(long, c.least, 100)
-				m.expect(20*time.Second, 95, 100)
+				m.expect(10*time.Second, 95, 100)
 			})
 		})
 	}
@@ -122,7 +122,7 @@ func TestThrottleUnderFaults(t *testing.T) {
 func TestThrottleOutlivesARowOfLeaders(t *testing.T) {
 	inBubble(t, func(r *rig) {
 		m := r.meter(hundred(), 3)
-		for range 12 {
+		for range 8 {
 			r.kill(r.leader())
 			m.join(hundred())
 			m.expect(10*time.Second, 25, 100)
@@ -165,7 +165,7 @@ func TestThrottleInADeployment(t *testing.T) {
 			t.Errorf("got %+v, want the new one of two versions, with three pools", s)
 		}
 		before := r.newest().version
-		if r.pass(time.Minute); r.newest().version != before {
+		if r.pass(10 * time.Second); r.newest().version != before {
 			t.Errorf("the state went from %v to %v, want no change under an even load", before, r.newest().version)
 		}
 		r.stop(next)

@@ -19,7 +19,7 @@ func (r *reloader) planThrottles(next *config.File) []control.Change {
 func (r *reloader) rethrottle(next *config.File) ([]control.Change, error) {
 	changes := r.planThrottles(next)
 	for _, c := range changes {
-		if err := r.fleet.SetThrottles(next.Throttles); err != nil {
+		if err := r.fleet().SetThrottles(next.Throttles); err != nil {
 			return nil, err
 		}
 		r.throttled.Store(next)

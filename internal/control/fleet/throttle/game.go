@@ -50,8 +50,20 @@ func (t *Table) games(members map[string]Word) (all []game) {
 	return all
 }
 
-// deal deals the parts of one kind. Those of a member that is not heard stay where they are.
-func (g game) deal(kind, total int, round int64) {
+// deal deals all parts. Both kinds go by the same order, or two pools could each wait for the
+// part that the other has.
+func (g game) deal(parts Parts, round int64) {
+	ticket := func(p *player) int64 { return cmp.Or(p.claim.Ticket, math.MaxInt64) }
+	g = slices.SortedStableFunc(slices.Values(g), func(a, b *player) int {
+		return cmp.Or(cmp.Compare(ticket(a), ticket(b)), cmp.Compare(b.May[Runs], a.May[Runs]), cmp.Compare(b.May[Starts], a.May[Starts]))
+	})
+	for kind, total := range parts {
+		g.move(kind, total, round)
+	}
+}
+
+// move deals the parts of one kind. Those of a member that is not heard stay where they are.
+func (g game) move(kind, total int, round int64) {
 	var present game
 	free := total
 	for _, p := range g {
@@ -82,10 +94,6 @@ func (g game) deal(kind, total int, round int64) {
 // what nobody wants, so that its next task need not wait for the leader. It reports whether that is
 // worth moving parts for.
 func (g game) divide(kind, total int) (worth bool) {
-	ticket := func(p *player) int64 { return cmp.Or(p.claim.Ticket, math.MaxInt64) }
-	slices.SortStableFunc(g, func(a, b *player) int {
-		return cmp.Or(cmp.Compare(ticket(a), ticket(b)), cmp.Compare(b.May[kind], a.May[kind]))
-	})
 	dealt := 0
 	for _, p := range g {
 		p.due, dealt = 0, dealt+p.May[kind]

@@ -87,9 +87,7 @@ func (t *Table) Deal(limits map[string]Limit, members map[string]Word, now time.
 		}
 		g = slices.DeleteFunc(g, func(p *player) bool { return !p.Until.IsZero() && !now.Before(p.Until) })
 		if known { // or it is of a newer release, and stays as it is
-			for kind, total := range limit.parts() {
-				g.deal(kind, total, t.Round+1)
-			}
+			g.deal(limit.parts(), t.Round+1)
 		}
 		for _, p := range g {
 			if p.Held != (Parts{}) {

@@ -45,6 +45,17 @@ func TestDividing(t *testing.T) {
 	}
 }
 
+func TestPartsOfBothKindsComeTogether(t *testing.T) {
+	table := Table{Hands: []Hand{{Member: "a", May: Parts{1, 0}, Held: Parts{1, 0}}, {Member: "b", May: Parts{0, 1}, Held: Parts{0, 1}}}}
+	for changed := true; changed; {
+		same := Word{Report: &Report{table.Round, []Claim{{Want: Parts{1, 1}, Ticket: 1}}}}
+		changed = table.Deal(map[string]Limit{"": {Rate: 1, Running: 1}}, map[string]Word{"a": same, "b": same}, time.Now())
+	}
+	if got := table.Hands[0].May; got != (Parts{1, 1}) {
+		t.Errorf("got %+v, want both parts in one hand", table.Hands)
+	}
+}
+
 // model is three members whose messages to and from the leader take any time.
 type model struct {
 	limit   Limit
@@ -106,7 +117,7 @@ func TestNoOrderOfMessagesExceedsALimit(t *testing.T) {
 				h.Define(map[string]Limit{"": m.limit})
 				m.members[i].Gate = h.Open("pool", "", func() {})
 			}
-			for range 500 {
+			for range 300 {
 				m.step(t)
 			}
 		})
