@@ -45,16 +45,40 @@ func TestAScheduleOfTwoProcessesFiresOnce(t *testing.T) {
 	})
 }
 
+func decree(t *testing.T, r *magne.Runtime, cmd fleet.Command) {
+	t.Helper()
+	c, err := fleet.Dial(t.Context(), amqp.Local(r.Broker().Dial))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close(t.Context())
+	if a, err := c.Leader(t.Context(), cmd); err != nil || a.Error != "" {
+		t.Fatal(a.Error, err)
+	}
+}
+
+func TestADelayedJobIsCancelledUntilItsMarkEnds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ran := make(chan string, 100)
+		r := reporting(t, nil, ran, periodic.On(magne.Schedule{Every: time.Hour}, ""))
+		for id, mark := range map[string]time.Duration{"cancelled": time.Hour, "forgotten": 10 * time.Second} {
+			if _, err := periodic.Send(t.Context(), r, id, magne.ID(id), magne.In(30*time.Second)); err != nil {
+				t.Fatal(err)
+			}
+			decree(t, r, fleet.Command{Op: fleet.OpMark, On: id, Until: time.Now().Add(mark)})
+		}
+		time.Sleep(time.Minute)
+		if n, dead := len(ran), r.System().Stats()[0].DeadLettered; n != 1 || <-ran != "forgotten" || dead != 1 {
+			t.Errorf("got %d runs and %d dead letters, want one of each", n, dead)
+		}
+	})
+}
+
 func TestStartDoesNotWaitForTheEndOfAKeptPause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ran, role := make(chan string, 100), periodic.On(magne.Schedule{Every: 25 * time.Second}, "")
 		first, end := reporting(t, nil, ran, role), time.Now().Add(time.Minute)
-		c, err := fleet.Dial(t.Context(), amqp.Local(first.Broker().Dial))
-		if err != nil {
-			t.Fatal(err)
-		}
-		c.Leader(t.Context(), fleet.Command{Op: fleet.OpKeep, On: "report", Until: end})
-		c.Close(t.Context())
+		decree(t, first, fleet.Command{Op: fleet.OpKeep, On: "report", Until: end})
 		time.Sleep(30 * time.Second)
 		reporting(t, first, ran, role)
 		if time.Sleep(time.Second); len(ran) > 0 || time.Now().After(end) {

@@ -214,6 +214,7 @@ func TestAMissingQueueHoldsUpOneSchedule(t *testing.T) {
 		r.pass(10 * time.Second)
 		r.wantEachSecond(begin)
 		r.want("state", a.Status().Schedules[0].State, ScheduleFailing)
+		r.want("told", strings.HasPrefix(a.Failing(a.offer.Schedules), `schedule lost: there is no queue "later"`), true)
 		later := must(r.session.Consume(r.Context(), broker.Source{Queue: broker.Queue{Name: "later"}, Credit: 100}))
 		r.pass(10 * time.Second)
 		r.want("tasks once it is there", len(later.Deliveries()), 20)
@@ -241,5 +242,16 @@ func TestAnIdleFleetWritesSeldom(t *testing.T) {
 		before := r.newest().Seq
 		r.pass(6 * time.Minute)
 		r.want("writes", r.newest().Seq-before, int64(1))
+	})
+}
+
+func TestANewcomerHearsOfAPauseWhileTheLeaderHangs(t *testing.T) {
+	inBubble(t, func(r *rig) {
+		a, _ := r.start("a"), r.start("b")
+		r.decree(Command{Op: OpKeep, On: "pool", Reason: "move"})
+		a.freeze(20 * time.Second)
+		c := r.start("c")
+		r.pass(firstStateLimit)
+		r.want("reason and problem", []string{c.kept.Load().Pauses["work"].Reason, c.Status().Problem}, []string{"move", Joining})
 	})
 }

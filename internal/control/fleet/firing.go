@@ -114,6 +114,9 @@ func (f *firing) advance(name string) {
 		action, at := a.times.Decide(done, now)
 		switch action {
 		case calendar.Wait:
+			if f.state.Progress[name].Error != "" { // what could not be sent was skipped
+				f.change(name, func(p *progress) { p.Error = "" })
+			}
 			return
 		case calendar.Fire:
 			f.fire(name, a, at.UTC())

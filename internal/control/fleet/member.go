@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"maps"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"time"
 
@@ -44,7 +45,8 @@ type Member struct {
 	log     *slog.Logger
 	changed chan struct{} // capacity 1: from Changed
 	holder  *throttle.Holder
-	reports int64 // that were made
+	reports int64  // that were made
+	hearsay *state // the newest that other members have told of, or nil
 
 	mu      sync.Mutex // Run writes the rest under it, and reads it without
 	copy    *state     // the newest that was heard; never changed
@@ -99,7 +101,7 @@ func (m *Member) Run(ctx context.Context) error {
 		}
 		m.note(func() { m.problem = err.Error() })
 		if !errors.Is(err, broker.ErrUnreachable) { // the pools may get on where we do not
-			m.opts.Instance.Keep(m.copy.Kept)
+			m.keep()
 		}
 		select {
 		case <-time.After(wait):
@@ -147,6 +149,18 @@ func (m *Member) Brief() (leader string, members int, problem string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.copy.Members[m.copy.Leader].Name, len(m.copy.Members), m.problem
+}
+
+// Failing says why the task of one of these schedules cannot be sent, or is "".
+func (m *Member) Failing(schedules Definitions) string {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, name := range slices.Sorted(maps.Keys(schedules)) {
+		if p := m.copy.Progress[name]; p.Error != "" && p.Pause == nil {
+			return "schedule " + name + ": " + p.Error
+		}
+	}
+	return ""
 }
 
 // Status is the fleet as this member has last heard of it.

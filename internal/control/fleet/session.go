@@ -97,7 +97,7 @@ func (s *session) serve(life context.Context, stop <-chan struct{}) error {
 			s.onTick()
 			tick.Reset(toFullSecond())
 		case <-first:
-			s.opts.Instance.Keep(s.copy.Kept)
+			s.keep()
 		case <-stop:
 			stop, leave = nil, time.After(goodbyeLimit)
 			s.goodbye()
@@ -125,6 +125,10 @@ func (s *session) heed(d *broker.Delivery, read func() error) {
 // onInbox passes over the kinds of a newer release.
 func (s *session) onInbox(life context.Context, d *broker.Delivery) error {
 	switch {
+	case d.Type == kindQuestion:
+		return s.onQuestion(d)
+	case d.Type == kindHearsay:
+		return s.onHearsay(d)
 	case d.Type == kindState:
 		return s.onCopy(d.Body)
 	case d.Type == kindReport && s.leader != nil:
@@ -208,6 +212,7 @@ func (s *session) onTick() {
 		}
 		return
 	}
+	s.askAround()
 	if elapsed(s.reported, beat) {
 		s.tellLeader()
 	}

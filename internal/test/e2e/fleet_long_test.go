@@ -32,6 +32,7 @@ func startFleet(t *testing.T, every string) (*instance.Queues, []*fleetMember) {
 	if *fleetFor == 0 {
 		t.Skip("takes minutes: give -fleet 10m")
 	}
+	t.Parallel()
 	r := instance.Dial(t, testenv.Private(t, testenv.Options{}).URL)
 	r.Declare("fired", nil)
 	var all []*fleetMember

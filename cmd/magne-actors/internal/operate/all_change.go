@@ -47,9 +47,9 @@ func poolOfAll(order poolOrder, keep *lasting) forAll {
 func keepOrRelease(ctx context.Context, c *fleet.Client, verb, pool string, keep *lasting) (kept *fleet.Pause, released bool, err error) {
 	switch {
 	case verb == fleet.OpResume:
-		if released, err = decree[bool](ctx, c, fleet.Command{Op: fleet.OpRelease, On: pool}, poolsHint); errors.Is(err, fleet.ErrNoLeader) {
-			err = nil // if a pause is kept, each instance says so
-		}
+		// The leader may hang, or be of a service with other operators. That must not hold up the
+		// instances, each of which says so if a pause is still kept.
+		released, _ = decree[bool](ctx, c, fleet.Command{Op: fleet.OpRelease, On: pool}, poolsHint)
 	case keep == nil:
 	case !keep.wanted:
 		err = needs(keep.cmd, "keep", lastingFlags()...)
