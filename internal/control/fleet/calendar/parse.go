@@ -66,7 +66,7 @@ func Parse(s task.Schedule) (*Calendar, []*KeyError) {
 // and its fifth Monday 40.
 func parser() cron.Parser {
 	const fields = cron.Minute | cron.Hour | cron.Dom | cron.Month | cron.Dow
-	return cron.NewParser(fields | cron.Descriptor | cron.Extended | cron.DowOrDom | cron.StepWildcard).WithMaxSearchYears(41)
+	return cron.MustNewParser(fields | cron.Descriptor | cron.Extended | cron.DowOrDom | cron.StepWildcard).WithMaxSearchYears(41)
 }
 
 func (c *Calendar) parseCron(text string) (err error) {
@@ -95,8 +95,11 @@ func (c *Calendar) parseCron(text string) (err error) {
 // wrongField tries each field alone, because the parser does not say which one it refuses.
 func wrongField(fields []string) error {
 	rules := [][2]string{
-		{"minute", "0 to 59"}, {"hour", "0 to 23"}, {"day of the month", "1 to 31"},
-		{"month", "1 to 12 or jan to dec"}, {"day of the week", "0 to 7 or sun to sat"},
+		{"minute", "0 to 59"},
+		{"hour", "0 to 23"},
+		{"day of the month", "1 to 31"},
+		{"month", "1 to 12 or jan to dec"},
+		{"day of the week", "0 to 7 or sun to sat"},
 	}
 	for i, field := range fields {
 		alone := slices.Repeat([]string{"*"}, len(rules))

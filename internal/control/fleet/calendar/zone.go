@@ -31,7 +31,7 @@ func loadZone(name string) (*time.Location, error) {
 	case name:
 		return nil, fmt.Errorf("this machine does not know the zone %q: install tzdata, or import time/tzdata in the program", name)
 	default:
-		return nil, fmt.Errorf("unknown zone %q: did you mean %q?", name, near) //nolint:revive,staticcheck // it is a question
+		return nil, fmt.Errorf("unknown zone %q: did you mean %q?", name, near)
 	}
 }
 
