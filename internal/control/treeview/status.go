@@ -41,7 +41,7 @@ func Status(s *control.Status, now time.Time, o Options) string {
 	}
 	for _, p := range s.Suspended {
 		pool := strings.TrimPrefix(p.ID, "router:")
-		fmt.Fprintf(&b, "%s takes no deliveries: paused (%s) until `magne-actors resume %s`\n", clean(pool), clean(p.LastError), clean(pool))
+		fmt.Fprintf(&b, "%s takes no deliveries: paused (%s) until `magne-actors resume %s`\n", clean(pool), clean(p.LastError), clean(toResume(pool, p.LastError)))
 	}
 	if len(s.Problems) == 0 {
 		return b.String()
@@ -53,4 +53,13 @@ func Status(s *control.Status, now time.Time, o Options) string {
 	}
 	g.write(&b, o)
 	return b.String()
+}
+
+// toResume is the arguments of the resume that ends a pause, by the detail of the pool's router.
+func toResume(pool, detail string) string {
+	if !strings.Contains(detail, keptPause) {
+		return pool
+	}
+	pool, _, _ = strings.Cut(pool, "@") // --all knows no copies
+	return pool + " --all"
 }

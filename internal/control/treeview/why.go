@@ -184,8 +184,7 @@ func (w *why) suspended(n *supervisor.Node) {
 	pool := poolOf(n)
 	running := fmt.Sprintf("%d run, and nothing new is taken", value(n.Running))
 	if _, how, kept := strings.Cut(n.Detail, keptPause); kept {
-		pool, _, _ = strings.Cut(pool, "@") // --all knows no copies
-		w.say("%s is paused on all instances %s. %s. End that with `magne-actors resume %s --all`.", n.ID, how, running, pool)
+		w.say("%s is paused on all instances %s. %s. End that with `magne-actors resume %s`.", n.ID, how, running, toResume(pool, n.Detail))
 		return
 	}
 	if byOperator(n) {
