@@ -14,7 +14,7 @@ N         ?= 2000
 BUILD     := .build
 
 .DEFAULT_GOAL := help
-.PHONY: help check fmt cross fix lint deps test race portable newcomer test-chaos chaos chaos-docs soak fuzz bench-smoke bench-deps bench demo stat surface build release clean
+.PHONY: help check fmt cross fix lint-scripts lint deps test race portable newcomer test-chaos chaos chaos-docs soak fuzz bench-smoke bench-deps bench demo stat surface build release clean
 
 help: ## list the targets
 	@test -t 1 && bold='\033[1m' plain='\033[0m'; \
@@ -41,7 +41,10 @@ cross: ## go vet for the systems that nobody here has, and go build of what has 
 fix: ## rewrite the files as `go fix` wants them
 	$(GO) fix ./...
 
-lint: cross ## linters alone, which also tell what make fmt and make fix would change; nothing is rewritten
+lint-scripts: ## flake8 and mypy for all Python, eslint and tsc for all JavaScript; installs them
+	@scripts/lint-scripts.sh
+
+lint: cross lint-scripts ## linters alone, which also tell what make fmt and make fix would change; nothing is rewritten
 	$(TOOL) golangci-lint run
 	$(TOOL) golangci-lint run --build-tags portable ./internal/osproc
 

@@ -20,7 +20,7 @@ sends = {
     "library_ms": lambda: channel.basic_publish("", queue, b'{"task":"t","args":["x"]}', durable, mandatory=True),
     "jobs_ms": lambda: jobs.send("t", "x"),
 }
-took = {name: [] for name in sends}
+took: dict[str, list[float]] = {name: [] for name in sends}
 for i in range(count):
     for name, send in sends.items():
         begin = time.perf_counter()

@@ -2,18 +2,21 @@
 # Installs what the tests and the demo need beside Go: RabbitMQ, the Python clients
 # pika, kombu and Celery, Node.js with npm, Chromium, systemd-analyze, with --race gcc as well.
 # With --bench also what the peers of the benchmark need: gevent, Redis, PostgreSQL.
+# With --lint also flake8 and mypy.
 # Quick and silent when everything is there. Debian and its relatives only; elsewhere
 # it says what is missing.
 set -euo pipefail
 
 race=
 bench=
+lint=
 case "${1:-}" in
 "") ;;
 --race) race=1 ;;
+--lint) lint=1 ;;
 --bench) bench=1 ;;
 *)
-	echo "usage: $0 [--bench | --race]" >&2
+	echo "usage: $0 [--bench | --lint | --race]" >&2
 	exit 2
 	;;
 esac
@@ -36,6 +39,9 @@ command -v chromium >/dev/null || need+=(chromium)
 command -v chromedriver >/dev/null || need+=(chromium-driver)
 # systemd-analyze looks at the unit that we ship.
 command -v systemd-analyze >/dev/null || need+=(systemd)
+if [ -n "$lint" ]; then
+	/usr/bin/python3 -c "import flake8, mypy" 2>/dev/null || need+=(python3-flake8 python3-mypy)
+fi
 if [ -n "$race" ] && ! command -v gcc >/dev/null; then
 	need+=(gcc libc6-dev)
 fi

@@ -2,7 +2,6 @@
 
 import os
 import signal
-import sys
 
 from celery import Celery, chain
 
@@ -48,4 +47,4 @@ def main() -> None:
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    main()

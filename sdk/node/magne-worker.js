@@ -336,7 +336,7 @@ class Channel {
     const head = { t: 'log', id, level, msg: clip(message) }
     try {
       this.send(fields ? { ...head, f: fields } : head)
-    } catch (e) { // fields that are too long, or no JSON
+    } catch { // fields that are too long, or no JSON
       this.send(head)
     }
   }

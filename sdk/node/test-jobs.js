@@ -33,7 +33,8 @@ test('bad arguments', async () => {
 
 test('bad options', async () => {
   const jobs = fake()
-  for (const [options, error] of [
+  /** @type {[any, RegExp][]} */
+  const wrong = [
     [{ delay: -1 }, /^delay -1: want 0 to /],
     [{ delay: NaN }, /^delay NaN: /],
     [{ delay: '5' }, /^delay 5: /],
@@ -44,11 +45,13 @@ test('bad options', async () => {
     [{ id: 'x'.repeat(256) }, /at most 255 bytes/],
     [{ queue: '' }, /^no queue: /],
     [{ queue: null }, /want a text/],
-  ]) await assert.rejects(jobs.options(options).send('resize'), { name: 'RangeError', message: error })
+  ]
+  for (const [options, error] of wrong) await assert.rejects(jobs.options(options).send('resize'), { name: 'RangeError', message: error })
+  // @ts-expect-error: for those without a type checker
   assert.throws(() => jobs.options({ delya: 5 }), /no option delya/)
   for (const task of ['', 're size', '9', undefined, 'a\n']) await assert.rejects(jobs.send(task), /want a name/)
   assert.deepEqual(jobs.sent, [])
-  assert.throws(() => new Jobs('http://user:secret@mq/'), (e) => /want amqp:/.test(e.message) && !/secret/.test(e.message))
+  assert.throws(() => new Jobs('http://user:secret@mq/'), (e) => e instanceof Error && /want amqp:/.test(e.message) && !/secret/.test(e.message))
 })
 
 test('a call', async () => {

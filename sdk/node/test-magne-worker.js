@@ -10,12 +10,13 @@ const options = { timeout: 30_000 }
 /** The other side of the protocol, with a worker that runs the given source. */
 class Supervisor {
   constructor(t, source, { stdio = false, env = {} } = {}) {
+    /** @type {import('node:child_process').StdioOptions} */
     const fds = stdio ? ['pipe', 'pipe', 'pipe'] : ['ignore', 'pipe', 'pipe', 'pipe', 'pipe']
     const transport = stdio ? { MAGNE_FD_IN: '0', MAGNE_FD_OUT: '1' } : {}
     const path = JSON.stringify(require.resolve('./magne-worker'))
     source = `const path = ${path}; const { Worker, Retry, Discard, current } = require(path);\n` + source
     this.child = spawn(process.execPath, ['-e', source], { stdio: fds, env: { ...process.env, MAGNE_PROTO: '1', ...transport, ...env } })
-    this.to = this.child.stdio[stdio ? 0 : 3]
+    this.to = /** @type {import('node:stream').Writable} */ (this.child.stdio[stdio ? 0 : 3])
     this.of = this.child.stdio[stdio ? 1 : 4]
     this.buffer = Buffer.alloc(0)
     this.ids = 0
@@ -33,6 +34,7 @@ class Supervisor {
     this.to.write(Buffer.concat([Buffer.from(JSON.stringify(head) + '\n'), body]))
   }
 
+  /** @param {string} name @param {unknown[]} args @param {Record<string, any>} options */
   task(name, args = [], { body, kwargs, ...more } = {}) {
     const ct = body ? 'image/png' : 'application/json'
     this.send({ t: 'task', id: ++this.ids, name, attempt: 1, ct, ...more }, body ?? Buffer.from(JSON.stringify({ args, kwargs })))
@@ -163,7 +165,7 @@ test('outcomes', options, async (t) => {
   for (const broken of [['nobody'], ['echo', [], { body: Buffer.from('{'), ct: 'application/json' }],
     ['echo', [], { body: Buffer.from('[]'), ct: 'application/json' }]]) {
     [head] = await reply(...broken)
-    assert.deepEqual([head.t, head.permanent], ['error', true], broken[0])
+    assert.deepEqual([head.t, head.permanent], ['error', true], String(broken[0]))
   }
 })
 

@@ -373,7 +373,8 @@ class Process(CeleryCase):
         send(first, "index")
         self.assertEqual(answer(first)[1]["t"], "ok")
         self.assertEqual(first.end()[0], 0)
-        begin, task = ["celeryd_init", "worker_init", "celeryd_after_setup", "worker_process_init"], ["task_received", "task_prerun", "task_success", "task_postrun"]
+        begin = ["celeryd_init", "worker_init", "celeryd_after_setup", "worker_process_init"]
+        task = ["task_received", "task_prerun", "task_success", "task_postrun"]
         end = ["worker_process_shutdown", "worker_shutdown"]
         self.assertEqual(self.notes(), [*begin, "worker_ready", *task, *end])
         second = self.worker(self.SIGNALS, MAGNE_SLOT="mail/2", MAGNE_GEN="1")
@@ -445,7 +446,8 @@ class Inspect(CeleryCase):
         common = {"transient": False}
         self.assertEqual(found["queues"], [
             {"name": "a", "exchange": "a", "exchange_type": "direct", "routing_key": "a", "arguments": {}, **common},
-            {"name": "b", "exchange": "x", "exchange_type": "topic", "routing_key": "b.#", "arguments": {"x-queue-type": "quorum", "x-max-priority": 5}, **common},
+            {"name": "b", "exchange": "x", "exchange_type": "topic", "routing_key": "b.#",
+             "arguments": {"x-queue-type": "quorum", "x-max-priority": 5}, **common},
         ])  # fmt: skip
         self.assertEqual(self.inspect("-A", "proj", "-b", "redis://other")[1]["broker_url"], "redis://other")
 

@@ -194,7 +194,6 @@ class Protocol(unittest.TestCase):
             self.assertEqual(s.read()[0], {"t": "bye", "reason": "memory"})
             self.assertEqual(s.read()[0], {"t": "ok", "id": 1})
 
-
     def test_print_of_what_is_no_utf8(self):
         with Supervisor("""
             worker = Worker()
@@ -207,6 +206,7 @@ class Protocol(unittest.TestCase):
             self.assertEqual(s.read()[0], {"t": "ok", "id": 1})
             s.close()
             self.assertEqual(s.process.communicate(timeout=PATIENCE)[0], b"a file: \\udcff\n")
+
 
 class Outcomes(unittest.TestCase):
     def reply(self, source, *args, **more):

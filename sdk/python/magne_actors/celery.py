@@ -96,7 +96,8 @@ def select(app: Any, args: argparse.Namespace) -> None:
         WorkController.setup_queues(worker, args.queues, args.exclude_queues)
     except ImproperlyConfigured:
         known = ", ".join(sorted(app.amqp.queues))
-        raise Unusable(f"the application has no queue {args.queues}, and task_create_missing_queues is off", f"-Q takes queues of task_queues: {known}") from None
+        raise Unusable(f"the application has no queue {args.queues}, and task_create_missing_queues is off",
+                       f"-Q takes queues of task_queues: {known}") from None
 
 
 def left_out(app: Any) -> Iterator[str]:

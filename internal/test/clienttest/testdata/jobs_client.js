@@ -22,7 +22,8 @@ async function proxy (host, port) {
   })
   server.listen(0, '127.0.0.1')
   await once(server, 'listening')
-  return { port: server.address().port, close: () => server.close(), cut: () => sockets.forEach((socket) => socket.destroy()) }
+  const address = /** @type {import('node:net').AddressInfo} */ (server.address())
+  return { port: address.port, close: () => server.close(), cut: () => sockets.forEach((socket) => socket.destroy()) }
 }
 
 async function error (jobs) {

@@ -28,13 +28,13 @@ def main() -> None:
         thread.start()
     for thread in threads:
         thread.join()
-    seen = {"children": [os.waitpid(child, 0)[1] for child in children]}
+    seen: dict = {"children": [os.waitpid(child, 0)[1] for child in children]}
 
     due = time.time() + 0.5
     seen["delayed"] = jobs.options(delay=datetime.timedelta(seconds=0.5), id="later", expires=60).send("nap", 1, how="deep")
     seen["missing"] = [error(queue=queue + ".none"), error(queue=queue + ".none", delay=1)]
 
-    arrived = collections.Counter()
+    arrived: collections.Counter = collections.Counter()
     last = None
     for method, properties, body in channel.consume(queue, auto_ack=True):
         arrived[properties.message_id] += 1

@@ -6,7 +6,7 @@ import sys
 from kombu import Connection, Exchange, Queue
 
 url, prefix = sys.argv[1:3]
-seen = {}
+seen: dict = {}
 
 with Connection(url, transport_options={"confirm_publish": True}) as connection:
     channel = connection.channel()
@@ -52,7 +52,7 @@ with Connection(url, transport_options={"confirm_publish": True}) as connection:
             connection.drain_events(timeout=10)
     seen["consumed"] = got
 
-    letters = []
+    letters: list = []
     while len(letters) < 4:
         message = dead.get(no_ack=False, accept=["json"])
         if message is None:

@@ -1,0 +1,29 @@
+#!/usr/bin/env bash
+# Linters and type checkers for all Python and JavaScript of the repository: flake8 and mypy of
+# Debian, eslint and tsc as tools/node pins them. What is shipped is checked strictly. Elsewhere
+# than on Debian, PYTHON names an interpreter that has the first two.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+
+python=${PYTHON:-/usr/bin/python3}
+{ "$python" -c "import flake8, mypy" && command -v npm; } >/dev/null 2>&1 || scripts/install-deps.sh --lint
+node=tools/node
+if ! cmp -s $node/package-lock.json $node/node_modules/.installed; then
+	npm ci --prefix $node --no-audit --no-fund --ignore-scripts
+	cp $node/package-lock.json $node/node_modules/.installed
+fi
+
+export MYPYPATH=sdk/python
+files() { git ls-files --cached --others --exclude-standard -z -- "$@"; }
+types() { xargs -0 "$python" -m mypy --no-error-summary "$@"; }
+templates=cmd/magne-actors/internal/survey/apps # of init: no package has such a path
+
+status=0
+files '*.py' | xargs -0 "$python" -m flake8 --config tools/flake8.ini || status=1
+files 'sdk/python/magne_*.py' "$templates/*.py" | types --config-file sdk/python/pyproject.toml --cache-dir .build/mypy/strict || status=1
+files '*.py' ":!$templates" | types --explicit-package-bases --ignore-missing-imports --cache-dir .build/mypy/rest || status=1
+files '*.js' '*.mjs' | xargs -0 $node/node_modules/.bin/eslint --config $node/eslint.config.js || status=1
+for project in "$node"/tsconfig*.json; do
+	$node/node_modules/.bin/tsc --project "$project" || status=1
+done
+exit $status
