@@ -36,4 +36,6 @@ for target in ${TARGETS:-linux/amd64 linux/arm64 darwin/amd64 darwin/arm64}; do
 	rm -r "dist/$name"
 done
 rm -r dist/man1
-(cd dist && sha256sum ./*.tar.gz | sed 's, \./, ,' >SHA256SUMS && cat SHA256SUMS)
+# npm cannot install a directory of a remote repository, as pip can.
+npm pack --silent --pack-destination dist ./sdk/node
+(cd dist && sha256sum ./*.tar.gz ./*.tgz | sed 's, \./, ,' >SHA256SUMS && cat SHA256SUMS)
