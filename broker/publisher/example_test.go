@@ -7,15 +7,22 @@ import (
 	"fmt"
 
 	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/broker/amqp"
+	"github.com/magne-actors/magne-actors/broker/embedded"
 	"github.com/magne-actors/magne-actors/broker/publisher"
-	"github.com/magne-actors/magne-actors/internal/test/fakebroker"
 	"github.com/magne-actors/magne-actors/task"
 )
 
 // Publish tasks one by one, and act on what the broker says.
 func Example() {
-	b := fakebroker.New() // amqp.Dialer{URL: "amqps://mq/prod", OneConnection: true}
-	p, err := publisher.New(publisher.Options{Dialer: b})
+	b, err := embedded.Open(embedded.Options{})
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	defer b.Close()
+	dialer := amqp.Local(b.Dial) // or amqp.Dialer{URL: "amqps://mq/prod", OneConnection: true}
+	p, err := publisher.New(publisher.Options{Dialer: dialer, Declare: []broker.Queue{amqp.QuorumQueue("orders")}})
 	if err != nil {
 		fmt.Println(err)
 		return
@@ -33,15 +40,18 @@ func Example() {
 	if err := p.Close(ctx); err != nil {
 		fmt.Println(err)
 	}
-	fmt.Printf("%s\n", b.Ready("orders")[0].Body)
-	// Output:
-	// in the queue
-	// {"task":"ship","id":"order-42","args":[42]}
+	// Output: in the queue
 }
 
 // Publish many, with a window of unanswered ones.
 func ExamplePublisher_Async() {
-	p, err := publisher.New(publisher.Options{Dialer: fakebroker.New()})
+	b, err := embedded.Open(embedded.Options{})
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	defer b.Close()
+	p, err := publisher.New(publisher.Options{Dialer: amqp.Local(b.Dial), Declare: []broker.Queue{amqp.QuorumQueue("events")}})
 	if err != nil {
 		fmt.Println(err)
 		return

@@ -9,7 +9,6 @@ import (
 
 	"github.com/asynkron/protoactor-go/actor"
 
-	"github.com/magne-actors/magne-actors/internal/osproc"
 	"github.com/magne-actors/magne-actors/supervisor"
 	"github.com/magne-actors/magne-actors/supervisor/process"
 	"github.com/magne-actors/magne-actors/task"
@@ -32,7 +31,7 @@ done
 
 func ExampleSlot() {
 	host, err := process.NewHost(process.HostOptions{})
-	if errors.Is(err, osproc.ErrNotSupported) {
+	if errors.Is(err, process.ErrNotSupported) {
 		fmt.Println("Echo: I got 18 bytes")
 		return
 	} else if err != nil {

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/magne-actors/magne-actors/internal/osproc"
 	"github.com/magne-actors/magne-actors/supervisor/process"
 	"github.com/magne-actors/magne-actors/task"
 )
@@ -14,7 +13,7 @@ import (
 // verdict.
 func ExampleOneshot() {
 	host, err := process.NewHost(process.HostOptions{})
-	if errors.Is(err, osproc.ErrNotSupported) {
+	if errors.Is(err, process.ErrNotSupported) {
 		fmt.Println("exit status 65: no address\ndiscard")
 		return
 	} else if err != nil {

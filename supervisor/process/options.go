@@ -107,11 +107,22 @@ type (
 	// HostOptions configure a Host.
 	HostOptions = osproc.Options
 	// Spec describes a process.
+	// Command is the program with its arguments and Dir its directory. Env is all of its
+	// environment, as KEY=value: unlike with exec.Cmd, nil inherits nothing.
 	Spec = osproc.Spec
 	// CgroupLimits are the limits of the cgroup of a process.
 	CgroupLimits = osproc.CgroupLimits
 )
 
+// The values of Spec.Transport: where a worker has the pipes of the protocol.
+const (
+	Frames = osproc.Frames // fd 3 and 4, the default
+	Stdio  = osproc.Stdio  // fd 0 and 1
+)
+
+// ErrNotSupported says that this system has no worker processes.
+var ErrNotSupported = osproc.ErrNotSupported
+
 // NewHost makes what starts processes; a program needs one. Close it when the
-// program ends. The error wraps osproc.ErrNotSupported on Windows and its like.
+// program ends. The error wraps ErrNotSupported on Windows and its like.
 func NewHost(o HostOptions) (*Host, error) { return osproc.New(o) }
