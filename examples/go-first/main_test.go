@@ -17,7 +17,7 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// TestEachStart: each start runs its ten jobs and ends well. TestStarts has a hundred.
+// TestEachStart: each start runs its ten jobs and ends well. -count 10 makes a hundred.
 func TestEachStart(t *testing.T) {
 	for range 10 {
 		t.Run("", func(t *testing.T) {

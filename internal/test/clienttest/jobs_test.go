@@ -27,6 +27,15 @@ func TestPythonJobs(t *testing.T) {
 	})
 }
 
+// TestDjangoOnCommit: a job leaves with the commit, and not with a rollback.
+func TestDjangoOnCommit(t *testing.T) {
+	needModule(t, "pika")
+	needModule(t, "django")
+	check(t, `{"before": [], "after": ["kept", "first"], "without": ["at_once"]}`, func(t *testing.T, url, queue string) any {
+		return script(t, sdks(t), python, "-B", "testdata/jobs_django.py", url, queue)
+	}, serveEmbedded(t))
+}
+
 // TestNodeJobs: what is sent while connections are cut arrives, and what comes twice has the
 // same id.
 func TestNodeJobs(t *testing.T) {

@@ -1,0 +1,32 @@
+"""Sends jobs in transactions of Django, and prints which arrive when: URL QUEUE."""
+
+import json
+import sys
+
+import pika
+from django.conf import settings
+from django.db import transaction
+
+from magne_actors import Jobs, job
+
+url, queue = sys.argv[1:]
+settings.configure(DATABASES={"default": {"ENGINE": "django.db.backends.sqlite3", "NAME": ":memory:"}})
+jobs = Jobs(url, queue=queue, timeout=60)
+channel = pika.BlockingConnection(pika.URLParameters(url)).channel()
+channel.queue_declare(queue)
+
+
+def arrived() -> list[str]:
+    return [properties.type for properties in iter(lambda: channel.basic_get(queue, auto_ack=True)[1], None)]
+
+
+with transaction.atomic():
+    jobs.on_commit("kept")
+    with transaction.atomic():
+        jobs.on_commit("undone")
+        transaction.set_rollback(True)
+    jobs.chain(job("first"), job("second")).on_commit()
+    before = arrived()
+after = arrived()
+jobs.on_commit("at_once")
+print(json.dumps({"before": before, "after": after, "without": arrived()}))
