@@ -16,6 +16,7 @@ import (
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/internal/dlq"
 	"github.com/magne-actors/magne-actors/internal/job"
+	"github.com/magne-actors/magne-actors/internal/spool"
 	"github.com/magne-actors/magne-actors/task"
 )
 
@@ -136,6 +137,31 @@ func TestSentJobsComeBeforeAnswerAndAck(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The spool takes one job, while another one of the same task has to wait for the broker.
+func TestSentJobsInTheSpoolArriveOnce(t *testing.T) {
+	dir := t.TempDir()
+	synctest.Test(t, func(t *testing.T) {
+		s, err := spool.Open(spool.Options{Dir: dir, MaxBytes: 64 << 10})
+		if err != nil {
+			t.Fatal(err)
+		}
+		r := start(t, fanning(func(ctx context.Context) error {
+			_, err := task.Send(ctx, task.Job{Queue: "to.b", Name: "leaf", Delay: time.Minute})
+			return err
+		}), func(o *Options) { o.Spool = s })
+		r.broker.Refuse(broker.ErrRefused)
+		r.call("p", `{"task":"fan","args":["to.a"]}`)
+		if wait(20 * time.Second); s.Stats().Accepted != 1 || r.broker.Acked() != 0 {
+			t.Errorf("got %d jobs in the spool and %d acks, want 1 and 0", s.Stats().Accepted, r.broker.Acked())
+		}
+		r.broker.Refuse(nil)
+		wait(5 * time.Minute)
+		r.holds("to.a", "p/1")
+		r.holds("to.b", "p/2")
+		r.expect(errors.Join(r.finish(), s.Close()))
+	})
 }
 
 func TestSentJobsThatStayAtAStopLeaveTheMessage(t *testing.T) {
