@@ -126,12 +126,12 @@ func (c *copies) tryLater(x *run, p *broker.Publication, err error) {
 	}
 	wait := republishBackoff.Delay(x.tries, 0.5)
 	c.pool.setProblem(err)
-	text := "cannot publish a copy of the message, keeping the original"
+	attrs := c.pool.named(x, "exchange", p.Exchange, "routing_key", p.RoutingKey, "err", err, "retry_in", wait)
 	if x.verdict.sequel != nil {
-		text = "cannot publish a job that the task has sent, keeping its message"
+		c.pool.log.Error("cannot publish a job that the task has sent, keeping its message", attrs...)
+	} else {
+		c.pool.log.Error("cannot publish a copy of the message, keeping the original", attrs...)
 	}
-	c.pool.log.Error(text, c.pool.named(x,
-		"exchange", p.Exchange, "routing_key", p.RoutingKey, "err", err, "retry_in", wait)...)
 	c.wait(x, publishing, wait)
 }
 

@@ -137,7 +137,7 @@ func (c *checker) pool(p *Pool) {
 	c.slots(p, at)
 	c.watermarks(p, at+".watermarks")
 	c.retry(p, at+".retry")
-	c.patterns(at+".send_to", p.SendTo, "queues: write a name")
+	checkPatterns(c, at+".send_to", p.SendTo, "queues: write a name")
 	c.queue(p.Queue, at+".queue")
 	for _, name := range sortedNames(p.Tasks) {
 		c.task(at+".tasks"+component(name), p.Tasks[name])

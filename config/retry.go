@@ -60,11 +60,11 @@ func (c *checker) retry(p *Pool, at string) {
 
 func (c *checker) policy(at string, r *Retry) {
 	c.backoff(at, r.Backoff)
-	c.patterns(at+".retry_on", r.RetryOn, "kinds of errors: write a kind")
-	c.patterns(at+".discard_on", r.DiscardOn, "kinds of errors: write a kind")
+	checkPatterns(c, at+".retry_on", r.RetryOn, "kinds of errors: write a kind")
+	checkPatterns(c, at+".discard_on", r.DiscardOn, "kinds of errors: write a kind")
 }
 
-func (c *checker) patterns(at string, patterns []string, what string) {
+func checkPatterns(c *checker, at string, patterns []string, what string) {
 	i := slices.IndexFunc(patterns, func(p string) bool { _, err := glob.Match(p, ""); return err != nil || p == "" })
 	if i >= 0 && c.read.given(at) {
 		c.read.complain(at, "%q is not a pattern for %s, with * for any characters and ? for one", patterns[i], what)

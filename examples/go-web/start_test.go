@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"testing"
+	"time"
 
 	"github.com/magne-actors/magne-actors/internal/test/instance"
 )
@@ -43,7 +44,7 @@ func ask(t *testing.T, method, url string, want int) string {
 	request.Close = true
 	var body []byte
 	instance.Eventually(t, "it listens", func() (bool, any) {
-		answer, err := http.DefaultClient.Do(request)
+		answer, err := (&http.Client{Timeout: time.Minute}).Do(request)
 		if err != nil {
 			return false, err
 		}

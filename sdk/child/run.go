@@ -59,7 +59,7 @@ func (s *server) run(ctx context.Context, f *mwp.Frame) {
 		ctx = inner
 	}
 	c.Context, c.message = ctx, m
-	err = s.mux.Run(c, m)
+	err = s.mux.Run(c, m) //nolint:contextcheck // c is ctx with the task
 }
 
 // mark says whose the lines are that follow, unless the program has sent them to a file.

@@ -3,7 +3,7 @@
 const js = require('@eslint/js')
 const globals = require('globals')
 
-const page = 'internal/control/**/*.js'
+const page = '**/page/static/*.js'
 
 module.exports = [
   js.configs.recommended,

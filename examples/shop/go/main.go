@@ -5,7 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log"
+	"log/slog"
+	"os"
 
 	magne "github.com/magne-actors/magne-actors"
 	"github.com/magne-actors/magne-actors/broker/publisher"
@@ -51,6 +52,7 @@ func main() {
 		err = errors.Join(shop(ctx, m), m.Stop(ctx))
 	}
 	if err != nil {
-		log.Fatal(err)
+		slog.Error("shop", "err", err)
+		os.Exit(1)
 	}
 }

@@ -3,7 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
-	"log"
+	"log/slog"
 
 	magne "github.com/magne-actors/magne-actors"
 	"github.com/magne-actors/magne-actors/task"
@@ -51,7 +51,7 @@ func doShip(_ context.Context, customer string) (string, error) {
 	return "a parcel for " + customer, nil
 }
 
-func doMail(_ context.Context, m Mail) error {
-	log.Printf("mail to %s: %s", m.To, m.Text)
+func doMail(ctx context.Context, m Mail) error {
+	slog.InfoContext(ctx, "mail", "to", m.To, "text", m.Text)
 	return nil
 }

@@ -23,7 +23,7 @@ async function proxy (host, port) {
   server.listen(0, '127.0.0.1')
   await once(server, 'listening')
   const address = /** @type {import('node:net').AddressInfo} */ (server.address())
-  return { port: address.port, close: () => server.close(), cut: () => sockets.forEach((socket) => socket.destroy()) }
+  return { port: String(address.port), close: () => server.close(), cut: () => sockets.forEach((socket) => socket.destroy()) }
 }
 
 async function error (jobs) {

@@ -17,7 +17,10 @@ channel.queue_declare(queue)
 
 
 def arrived() -> list[str]:
-    return [properties.type for properties in iter(lambda: channel.basic_get(queue, auto_ack=True)[1], None)]
+    tasks = []
+    while properties := channel.basic_get(queue, auto_ack=True)[1]:
+        tasks.append(properties.type)
+    return tasks
 
 
 with transaction.atomic():
