@@ -311,11 +311,12 @@ components:
         hour: {type: array, items: {$ref: "#/components/schemas/Minute"}, description: The present minute last. Not in a status.}
     Minute:
       type: object
-      required: [start, finished, failed, waiting]
+      required: [start, finished, failed, retried, waiting]
       properties:
         start: {type: string, format: date-time}
         finished: {type: integer}
         failed: {type: integer, description: "Of finished: became dead letters."}
+        retried: {type: integer, description: Attempts after which their task was not finished.}
         waiting: {type: integer, description: At its end.}
     Change:
       type: object

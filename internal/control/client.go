@@ -207,7 +207,7 @@ func (c Client) refused(r reply) error {
 	switch r.code {
 	case http.StatusNotFound:
 		return fmt.Errorf("control: %s: %w", c, notThere(p))
-	case http.StatusConflict, http.StatusBadRequest, http.StatusForbidden:
+	case http.StatusConflict, http.StatusBadRequest:
 		return &refusal{p}
 	case http.StatusUnprocessableEntity:
 		return &InvalidError{p.Mistakes}
@@ -215,6 +215,8 @@ func (c Client) refused(r reply) error {
 		return fmt.Errorf("control: %s: %w: %s", c, ErrNotOffered, p.Error)
 	case http.StatusTooManyRequests:
 		return fmt.Errorf("control: %s: %w", c, ErrBusy)
+	case http.StatusForbidden:
+		return fmt.Errorf("control: %s: %w: %w: %s", c, ErrUnreachable, ErrDenied, p.Error)
 	case http.StatusUnauthorized:
 		return fmt.Errorf("control: %s: %w: %w", c, ErrUnreachable, ErrDenied)
 	}

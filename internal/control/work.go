@@ -58,6 +58,7 @@ type Minute struct {
 	Start    time.Time `json:"start"`
 	Finished int64     `json:"finished"`
 	Failed   int64     `json:"failed"`  // of Finished: became dead letters
+	Retried  int64     `json:"retried"` // attempts after which their task was not finished
 	Waiting  int64     `json:"waiting"` // at its end
 }
 

@@ -35,12 +35,13 @@ func TestPageCost(t *testing.T) {
 		a.Settled("p", size.letters)
 		closed := busyShare(a)
 		pools, pool := firstPaint(t, b, "http://"+web+"/ui/"), firstPaint(t, b, "http://"+web+"/ui/pool?name=p")
+		html := b.Eval(`Math.round(performance.getEntriesByType("navigation").map((n) => n.responseEnd - n.requestStart)[0])`)
 		open := busyShare(a)
 		begin := time.Now()
 		b.Click("Dead letters")
 		b.Sees(size.says)
-		t.Logf("%d workers: first paint %.0f ms, of one pool %.0f ms; CPU %.2f %% closed, %.2f %% open; %s shown in %v",
-			size.workers, pools, pool, closed, open, size.says, time.Since(begin).Round(10*time.Millisecond))
+		t.Logf("%d workers: first paint %.0f ms, of one pool %.0f ms (its HTML %s ms); CPU %.2f %% closed, %.2f %% open; %s shown in %v",
+			size.workers, pools, pool, html, closed, open, size.says, time.Since(begin).Round(10*time.Millisecond))
 		b.Open("about:blank")
 		a.Kill()
 	}

@@ -32,12 +32,12 @@ type history struct {
 
 // mark is the counters of a pool at a moment.
 type mark struct {
-	at                     time.Time
-	finished, failed, runs int64
+	at                              time.Time
+	finished, failed, retried, runs int64
 }
 
 func markOf(s *actors.PoolStats, now time.Time) mark {
-	m := mark{at: now, finished: s.Acked + s.Expired + s.DeadLettered, failed: s.DeadLettered}
+	m := mark{at: now, finished: s.Acked + s.Expired + s.DeadLettered, failed: s.DeadLettered, retried: s.Retried}
 	for _, n := range s.Durations.Counts {
 		m.runs += n
 	}
@@ -53,6 +53,7 @@ func (h *history) note(s *actors.PoolStats, waiting int64, now time.Time) {
 	minute := h.minute(now)
 	minute.Finished += m.finished - h.last.finished
 	minute.Failed += max(0, m.failed-h.last.failed)
+	minute.Retried += max(0, m.retried-h.last.retried)
 	minute.Waiting = waiting
 	if m.finished > h.last.finished {
 		h.finished = now

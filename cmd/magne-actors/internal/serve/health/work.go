@@ -58,6 +58,9 @@ func flow(w *control.PoolWork, now time.Time) (control.Condition, control.Stage,
 	if share, since := failing(w.Hour); share != "" {
 		return control.Failing, control.AtTasks, share + " of its tasks have failed since " + Clock(since, now) + "."
 	}
+	if attempts, since := fruitless(w.Hour); attempts >= leastFailed && now.Sub(since) >= time.Minute && w.Waiting()+w.Running > 0 {
+		return control.Failing, control.AtTasks, "None of " + Count(attempts, "attempt") + " since " + Clock(since, now) + " has succeeded."
+	}
 	switch grown := growth(w.Hour); {
 	case grown >= behindMinutes:
 		return control.Behind, control.AtWorkers, "More comes than it finishes, for " + Span(time.Duration(grown)*time.Minute) + "."
@@ -78,6 +81,8 @@ func busy(w *control.PoolWork) string {
 		text = "Tasks wait for the throttle " + w.Throttle.Name + "."
 	case w.Running < w.Workers || w.Workers == 0:
 		text = "Tasks wait for their turn."
+	case w.Workers == 2:
+		text = "Both workers have work."
 	case w.Workers == 1:
 		text = "Its worker has work."
 	}
@@ -107,6 +112,20 @@ func failing(hour []control.Minute) (share string, since time.Time) {
 		return "Most", since
 	}
 	return "Half", since
+}
+
+// fruitless counts the attempts of the last minutes in which no task has succeeded. Workers that
+// hang until their timeout look so, long before the first dead letter.
+func fruitless(hour []control.Minute) (attempts int64, since time.Time) {
+	for _, m := range slices.Backward(hour[max(0, len(hour)-failingMinutes):]) {
+		if m.Finished > m.Failed {
+			break
+		}
+		if m.Retried > 0 {
+			attempts, since = attempts+m.Retried, m.Start
+		}
+	}
+	return attempts, since
 }
 
 // growth is for how many minutes the queue has grown. Less than a minute's work is no backlog.
@@ -176,6 +195,7 @@ func addFigures(sum, p *control.PoolWork) {
 			sum.Hour = slices.Insert(sum.Hour, i, control.Minute{Start: m.Start})
 		}
 		to := &sum.Hour[i]
-		to.Finished, to.Failed, to.Waiting = to.Finished+m.Finished, to.Failed+m.Failed, max(to.Waiting, m.Waiting)
+		to.Finished, to.Failed, to.Retried = to.Finished+m.Finished, to.Failed+m.Failed, to.Retried+m.Retried
+		to.Waiting = max(to.Waiting, m.Waiting)
 	}
 }

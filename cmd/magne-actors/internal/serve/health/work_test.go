@@ -67,7 +67,8 @@ func TestConditions(t *testing.T) {
 		{"and no more", 50, hangs(5 * time.Minute), "Stuck. Nothing has finished for 50 minutes."},
 		{"the first ones hang", 1, func(d *day) { d.waiting = 1 }, "Stuck. Nothing has finished for 60 seconds."},
 		{"work after a quiet hour", 60, func(d *day) { d.waiting, d.Running = d.minute/60, int64(d.minute/60*4) }, "Busy. All 4 workers have work."},
-		{"attempts end, and are retried", 9, func(d *day) { d.waiting, d.Durations.Counts = 1, []int64{int64(d.minute)} }, "Busy. All 4 workers have work."},
+		{"each hangs until its timeout", 4, func(d *day) { d.Retried += 8; d.waiting, d.Durations.Counts = 1, []int64{d.Retried} }, "Failing. None of 40 attempts since 12:00 has succeeded."},
+		{"retries that help", 4, func(d *day) { d.Retried += 8; d.Acked++ }, "Works. No task has to wait."},
 		{"throttled", 9, func(d *day) {
 			d.Running, d.Queued, d.Throttle = 1, 3, &supervisor.Throttle{Name: "api", Rate: 0.001, Waiting: 3}
 		}, "Busy. Tasks wait for the throttle api."},

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/serve/health"
+	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
 	"github.com/magne-actors/magne-actors/internal/control"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
@@ -40,6 +41,9 @@ func (p *Page) act(path string, least role, do action) {
 		if least > guest {
 			p.o.Logger.Info("asked on the page", "action", path, "form", r.PostForm.Encode(), "from", r.RemoteAddr, "done", done, "err", err)
 		}
+		if unreachable(err) {
+			err = fmt.Errorf("the broker cannot be reached: %w", err)
+		}
 		if err != nil {
 			http.Error(w, sentence(err.Error()), http.StatusConflict)
 			return
@@ -47,6 +51,8 @@ func (p *Page) act(path string, least role, do action) {
 		fmt.Fprint(w, done)
 	})
 }
+
+func unreachable(err error) bool { return term.Status(err) == term.ExitUnreachable }
 
 // patient gives a request the time that an action may take.
 func patient(w http.ResponseWriter) {

@@ -83,16 +83,16 @@ func (p *Page) deadLetters(f *frame, r *http.Request) any {
 	return v
 }
 
-// readDead makes a new reading. The old one stays if the broker shows no queue at all.
+// readDead makes a new reading. The old one stays if the broker cannot be reached.
 func (p *Page) readDead(_ http.ResponseWriter, r *http.Request) (string, error) {
-	read, queues := &deadReading{}, deadQueues(p.o.Source.Work().Pools)
-	for _, q := range queues {
-		err := p.readQueue(lasting(r), read, q)
-		if err == nil || q.Pool == "" && errors.Is(err, broker.ErrDenied) { // not every user may see the ladder
-			continue
-		}
-		if read.Failures = append(read.Failures, fmt.Sprintf("%s could not be read: %v", q.Name, err)); len(read.Failures) == len(queues) {
+	read := &deadReading{}
+	for _, q := range deadQueues(p.o.Source.Work().Pools) {
+		switch err := p.readQueue(lasting(r), read, q); {
+		case unreachable(err):
 			return "", err
+		case q.Pool == "" && errors.Is(err, broker.ErrDenied): // not every user may see the ladder
+		case err != nil:
+			read.Failures = append(read.Failures, fmt.Sprintf("%s could not be read: %v", q.Name, err))
 		}
 	}
 	sort.SliceStable(read.groups, func(a, b int) bool { return read.groups[a].Total > read.groups[b].Total })

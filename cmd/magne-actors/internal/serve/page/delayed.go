@@ -127,7 +127,7 @@ func (p *Page) reschedule(w http.ResponseWriter, r *http.Request) (string, error
 		return "", errors.New("a task can wait for 366 days at most")
 	}
 	return p.changeDelayed(w, r, "Rescheduled", func(tasks []message.Delayed) (int, error) {
-		if len(tasks) > 0 && tasks[0].Due.Truncate(time.Minute).Equal(due) {
+		if tasks[0].Due.Truncate(time.Minute).Equal(due) {
 			return 0, errors.New("that is the time already: choose another one")
 		}
 		return p.o.Desk.Reschedule(lasting(r), tasks, due)

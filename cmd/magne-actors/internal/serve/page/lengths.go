@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"sync/atomic"
+	"time"
 
 	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/message"
@@ -16,6 +17,7 @@ import (
 type counts struct {
 	Dead, Delayed int64
 	queues        map[string]health.Queue // nil: the broker has not said
+	coming        bool                    // it is being asked
 }
 
 // lengths asks for them.
@@ -48,7 +50,11 @@ func (l *lengths) of(ctx context.Context, pools []control.PoolWork, taken bool) 
 		dead = append(dead, q.Name)
 	}
 	l.dead.Store(&dead)
-	c := counts{queues: l.prober.Ask(ctx).Queues}
+	answer := l.prober.Ask(ctx)
+	if time.Since(answer.At) > time.Minute { // nobody has looked for a while
+		return counts{coming: true}
+	}
+	c := counts{queues: answer.Queues}
 	for _, name := range dead {
 		c.Dead += int64(c.queues[name].Ready)
 	}

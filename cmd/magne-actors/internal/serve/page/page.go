@@ -5,6 +5,8 @@ import (
 	"cmp"
 	"context"
 	"embed"
+	"fmt"
+	"hash/crc32"
 	"html/template"
 	"io"
 	"log/slog"
@@ -101,7 +103,17 @@ func (p *Page) Run(ctx context.Context) error { return p.lengths.prober.Run(ctx)
 func (p *Page) ServeHTTP(w http.ResponseWriter, r *http.Request) { guarded(p.mux).ServeHTTP(w, r) }
 
 func static(w http.ResponseWriter, r *http.Request) {
+	if r.URL.Query().Has("v") {
+		w.Header().Set("Cache-Control", "max-age=31536000, immutable")
+	}
 	http.ServeFileFS(w, r, files, "static/"+r.PathValue("name"))
+}
+
+// staticURL changes with the content of the file, so a browser keeps that and paints without
+// asking for it.
+func staticURL(name string) (string, error) {
+	content, err := files.ReadFile("static/" + name)
+	return fmt.Sprintf("%sstatic/%s?v=%x", root, name, crc32.ChecksumIEEE(content)), err
 }
 
 // frame is what each view has around it.
@@ -148,6 +160,9 @@ func (p *Page) show(path, name string, view func(*frame, *http.Request) any) {
 
 // Rest is how long the browser waits before it comes again.
 func (f *frame) Rest() time.Duration {
+	if f.coming {
+		return leastRest / 5
+	}
 	rest := leastRest
 	for i := range f.Pools {
 		rest += restPerPool + restPerNode*time.Duration(f.Pools[i].Size+f.Pools[i].Running)

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/internal/control"
+	"github.com/magne-actors/magne-actors/internal/control/fleet"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
 )
 
@@ -81,6 +82,21 @@ func TestWithoutBrokerAndLetters(t *testing.T) {
 	instance.Contains(t, text(p, ""), "The broker does not answer", "No pool gets tasks.")
 	instance.Contains(t, text(p, "dead"), "No dead letters")
 	instance.Contains(t, text(p, "fleet"), "This instance works alone")
+}
+
+func TestWhatNeedsAttention(t *testing.T) {
+	s := newShop()
+	f := s.fleet()
+	f.Pauses = map[string]fleet.Pause{"mail": {By: "ada", Reason: "migration", Since: afternoon}}
+	f.Schedules[1].State, f.Schedules[1].Error = fleet.ScheduleFailing, "no such queue"
+	s.Options.Source.Fleet = func() *fleet.Status { return f }
+	s.work.Pools[0].Condition = control.Behind
+	s.work.Pools[3].Condition, s.work.Pools[3].StopsAt = control.Stopped, control.AtWorkers
+	p := s.page(t)
+	instance.Contains(t, text(p, ""), "One pool is stopped: nightly-export", "2 more need a look. The other one does its work.",
+		"nightly-export stops at its workers", "thumbnails has grown to 1,240 tasks", "statements cannot send its task: no such queue")
+	instance.Contains(t, text(p, "pool?name=mail"), "On all instances, by ada since 14:32: “migration”.")
+	instance.Contains(t, text(p, "fleet"), "mail is paused on all instances by ada", "Failing. No such queue.")
 }
 
 func TestMuchStaysSmall(t *testing.T) {

@@ -130,6 +130,7 @@ func happenings(events []control.Event) (all []happening) {
 	for _, e := range slices.Backward(events) {
 		h := happening{Time: e.Time, ID: e.ID, What: cmp.Or(words[string(e.Type)], strings.ReplaceAll(string(e.Type), "_", " ")), Error: e.Error}
 		switch n := len(all); {
+		case e.Type == "gave_up": // what follows from it has the same error
 		case n > 0 && all[n-1].What == h.What && all[n-1].Error == h.Error && all[n-1].Time.Sub(h.Time) < time.Minute:
 			all[n-1].More++
 		case n == mostEvents:

@@ -207,7 +207,7 @@ document.addEventListener("keydown", (event) => {
 });
 
 document.addEventListener("visibilitychange", refresh);
-nextRefresh = window.setTimeout(refresh, retryAfter);
+nextRefresh = window.setTimeout(refresh, Number(document.body.dataset.rest));
 
 // Messages are read here and by their button, never by a refresh.
 const reading = document.querySelector("form[data-due]");
