@@ -118,7 +118,7 @@ class Broker {
   }
 }
 
-/** @param {import('./job').Job} job */
+/** @param {import('./job').Job} job @returns {import('./link').Properties} */
 function properties({ id, task, chain, options: { queue, delay, expires, priority } }) {
   const now = Date.now()
   const after = (/** @type {number} */ seconds) => new Date(now + seconds * 1000).toISOString()
@@ -127,7 +127,7 @@ function properties({ id, task, chain, options: { queue, delay, expires, priorit
   if (expires !== undefined) headers['x-magne-expires'] = after(expires)
   if (delay) Object.assign(headers, { 'x-magne-eta': after(delay), 'x-magne-queue': queue })
   const contentType = chain ? 'application/vnd.magne.job' : 'application/json'
-  return { contentType, persistent: true, messageId: id, type: task, timestamp: Math.floor(now / 1000), priority, headers }
+  return { contentType, mandatory: true, persistent: true, messageId: id, type: task, timestamp: Math.floor(now / 1000), priority, headers }
 }
 
 module.exports = { Broker }

@@ -23,7 +23,7 @@ class Refused extends Error {
   }
 }
 
-/** @typedef {import('amqplib').Options.Publish & {messageId: string}} Properties */
+/** @typedef {import('amqplib').Options.Publish & {messageId: string, mandatory: true}} Properties */
 
 const REPLIES = 'amq.rabbitmq.reply-to'
 
@@ -108,7 +108,7 @@ class Link {
   async publish(exchange, key, body, properties, deadline) {
     try {
       await within(deadline, new Promise((resolve, reject) => {
-        this.#channel.publish(exchange, key, body, { ...properties, mandatory: true }, (e) => e ? reject(e) : resolve(e))
+        this.#channel.publish(exchange, key, body, properties, (e) => e ? reject(e) : resolve(e))
       }))
     } catch (/** @type {any} */ e) {
       if (e.message === 'message nacked') throw new Refused('the broker refuses it, as a full queue does')
@@ -148,17 +148,11 @@ class Link {
 }
 
 /** @template T @param {number} deadline @param {Promise<T>} promise @returns {Promise<T>} */
-async function within(deadline, promise) {
-  /** @type {NodeJS.Timeout | undefined} */ let timer
-  /** @type {Promise<never>} */
-  const late = new Promise((_, reject) => {
-    timer = setTimeout(() => reject(new Lost('the broker does not answer')), Math.max(0, deadline - performance.now()))
+function within(deadline, promise) {
+  return new Promise((resolve, reject) => {
+    const timer = setTimeout(() => reject(new Lost('the broker does not answer')), Math.max(0, Math.ceil(deadline - performance.now())))
+    promise.then((value) => { clearTimeout(timer); resolve(value) }, (e) => { clearTimeout(timer); reject(e) })
   })
-  try {
-    return await Promise.race([promise, late])
-  } finally {
-    clearTimeout(timer)
-  }
 }
 
 /** Only who sends needs it. @returns {import('amqplib')} */

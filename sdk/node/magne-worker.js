@@ -197,16 +197,25 @@ function known(options, ...more) {
 
 /** @param {Options & {wait?: number}} options */
 function checkOptions({ queue = '', id = '', delay = 0, expires, wait, priority = 0 }) {
-  for (const [name, text] of Object.entries({ queue, id })) {
-    if (typeof text !== 'string' || Buffer.byteLength(text) > 255) throw new RangeError(`${name} ${text}: want a text of at most 255 bytes`)
-  }
-  for (const [name, time] of Object.entries({ delay, expires, wait })) {
-    if (time !== undefined && !(typeof time === 'number' && time >= 0 && time <= LONGEST)) {
-      throw new RangeError(`${name} ${time}: want 0 to ${LONGEST} seconds, which are 366 days`)
-    }
-  }
+  checkText('queue', queue)
+  checkText('id', id)
+  checkTime('delay', delay)
+  checkTime('expires', expires)
+  checkTime('wait', wait)
   if (!Number.isInteger(priority) || priority < 0 || priority > 255) throw new RangeError(`priority ${priority}: want 0 to 255`)
   if (expires !== undefined && expires <= delay) throw new RangeError(`expires after ${expires} s, but is not due before ${delay} s`)
+}
+
+/** @param {string} name @param {unknown} text */
+function checkText(name, text) {
+  if (typeof text !== 'string' || Buffer.byteLength(text) > 255) throw new RangeError(`${name} ${text}: want a text of at most 255 bytes`)
+}
+
+/** @param {string} name @param {unknown} time */
+function checkTime(name, time) {
+  if (time !== undefined && !(typeof time === 'number' && time >= 0 && time <= LONGEST)) {
+    throw new RangeError(`${name} ${time}: want 0 to ${LONGEST} seconds, which are 366 days`)
+  }
 }
 
 /** Those of a job that magne-actors sends for us, as it reads them. @param {Options} options */
