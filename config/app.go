@@ -102,8 +102,11 @@ func appEnv(env []string) ([]string, error) {
 		return nil, fmt.Errorf("config: %w", err)
 	}
 	for i, v := range env {
-		if theirs, found := strings.CutPrefix(v, name); found && theirs != "" {
-			env[i] = v + string(os.PathListSeparator) + path
+		if theirs, found := strings.CutPrefix(v, name); found {
+			if theirs != "" {
+				v += string(os.PathListSeparator)
+			}
+			env[i] = v + path
 			return env, nil
 		}
 	}
