@@ -243,10 +243,7 @@ func (d Dialer) connect(ctx context.Context, role string) (*link, error) {
 		Heartbeat: d.Heartbeat,
 		SASL:      login,
 		// A table of our own for every dial: the library writes to it.
-		Properties: amqp091.Table{
-			"product":         "magne-actors",
-			"connection_name": d.ConnectionName + " " + role,
-		},
+		Properties: amqp091.Table{"product": "magne-actors", "connection_name": d.ConnectionName + " " + role},
 		Dial: func(network, _ string) (net.Conn, error) {
 			c, err := d.NetDial(ctx, network, u.address())
 			if err != nil {
