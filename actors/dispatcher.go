@@ -295,7 +295,7 @@ func (d *dispatcher) setAhead(all int) {
 // unblock follows what the end of x says of its worker, which may run a long task.
 func (d *dispatcher) unblock(x *run) {
 	w := d.pool.workers.all()[x.worker]
-	if slow := x.verdict.takenBack && d.balance.Depth(x.worker) > 0; slow != w.slow {
+	if slow := x.verdict.takenBack && d.balance.Depth(x.worker) >= d.pool.Slots; slow != w.slow {
 		w.slow = slow
 		if slow {
 			d.balance.Down(x.worker)

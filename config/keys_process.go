@@ -16,7 +16,7 @@ func workerKeys() []key {
 		},
 		{
 			path: "pools.<pool>.pipeline", kind: whole, rule: "concurrency", lo: "1", hi: "10000", shown: "1", modes: process, hint: "use slots",
-			doc: "Tasks that one process holds at once. Unless it is set, short tasks wait in the pipe of a process that runs one at a time, " +
+			doc: "Tasks that one process holds at once. Unless it is set, short tasks wait in the pipe of a Python process that runs one at a time, or an app, " +
 				"and go to another one when the task before them takes longer than 10 ms.",
 		},
 		{

@@ -46,7 +46,7 @@ func (f *File) processPool(p *Pool, o *actors.Pool, log *slog.Logger) error {
 		},
 		MaxBody: max(defaultFrame, 2*p.MaxBody), MaxLost: p.MaxLost, Log: p.Logs.options(), Logger: log,
 	}
-	if p.Concurrency == 1 && !f.read.given(poolPath(p.Name)+".pipeline") {
+	if (p.Concurrency == 1 || p.App != "") && !f.read.given(poolPath(p.Name)+".pipeline") {
 		o.Process.Ahead = maxAhead
 	}
 	if p.Shutdown > 0 {

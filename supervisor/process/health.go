@@ -63,7 +63,7 @@ func (w *worker) watchdogAt() time.Time {
 }
 
 func (w *worker) pingAt() time.Time {
-	if w.leaving || !w.tasks.empty() && w.tasks.slots == 1 { // it reads nothing then
+	if w.leaving || w.tasks.deaf() {
 		return time.Time{}
 	}
 	return w.pulse.pingAt(w.opts.PingInterval)

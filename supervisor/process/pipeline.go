@@ -102,6 +102,7 @@ type pipeline struct {
 	open      []*call // without an answer, in the order of their ids
 	free      []int   // places that tasks have left
 	slots     int     // how many of them run; 0 before the hello
+	pull      bool    // it reads only while it has a free slot
 	canSignal bool    // a cancel frame may come with a signal
 	ahead     int     // more than Options.Pipeline that it may have, since they can be taken back
 
@@ -109,7 +110,7 @@ type pipeline struct {
 	takeAgain time.Time // not before
 }
 
-// stale is for how long a task may run before what waits behind it is taken back. A worker
+// stale is for how long a worker may begin no task before what waits for it is taken back. A worker
 // that is kept waiting for a processor takes some milliseconds for the shortest task.
 const stale = 10 * time.Millisecond
 
@@ -118,7 +119,7 @@ func (p *pipeline) staleAt() time.Time {
 	if p.ahead == 0 || p.taking || len(p.open) <= max(p.slots, p.opts.Pipeline) {
 		return time.Time{}
 	}
-	if at := p.open[0].began.Add(stale); at.After(p.takeAgain) {
+	if at := p.open[p.slots-1].began.Add(stale); at.After(p.takeAgain) {
 		return at
 	}
 	return p.takeAgain
@@ -134,6 +135,9 @@ func (p *pipeline) takeBack() {
 // tookBack allows the next try, not at once: a worker that looks for a cancel frame reads what
 // comes before it, too.
 func (p *pipeline) tookBack() { p.taking, p.takeAgain = false, p.now.Add(10*stale) }
+
+// deaf reports whether the worker reads nothing until one of its tasks has ended.
+func (p *pipeline) deaf() bool { return (p.slots == 1 || p.pull) && len(p.open) >= p.slots }
 
 func (p *pipeline) empty() bool { return len(p.open) == 0 }
 

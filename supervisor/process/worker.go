@@ -167,7 +167,8 @@ func (w *worker) hello(f *mwp.Frame) bool {
 	w.phase, w.until.hello = ready, time.Time{}
 	w.tasks.slots = min(w.opts.Concurrency, f.Concurrency)
 	w.pulse.beats = slices.Contains(f.Caps, mwp.CapBeat)
-	if w.opts.Ahead > 0 && slices.Contains(f.Caps, mwp.CapPull) && w.pulls != nil && w.pulls(w.key) {
+	w.tasks.pull = slices.Contains(f.Caps, mwp.CapPull)
+	if w.opts.Ahead > 0 && w.tasks.pull && w.pulls != nil && w.pulls(w.key) {
 		w.tasks.ahead = w.opts.Ahead
 	}
 	w.tasks.canSignal = slices.Contains(f.Caps, mwp.CapCancelSignal)

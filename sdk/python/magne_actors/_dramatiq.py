@@ -9,9 +9,10 @@ same in all versions from 1.14 on.
 from __future__ import annotations
 
 import threading
+import time
 import traceback
-from queue import SimpleQueue
-from typing import Any, Dict, Iterable, cast
+from queue import Empty
+from typing import Any, Callable, Dict, List, cast
 
 import dramatiq
 import magne_worker
@@ -50,8 +51,36 @@ class Delivered(dramatiq.MessageProxy):
         self.__dict__.update(message.__dict__)
 
 
-class WorkQueue(SimpleQueue):  # type: ignore[type-arg]
-    """In place of Dramatiq's PriorityQueue, which is slow: here no message waits for a thread."""
+class WorkQueue:
+    """Stands where Dramatiq has the messages that wait for a thread. Here they wait in the pipe,
+    from which magne-actors can take them back, and a thread that is free reads the next one."""
+
+    def __init__(self, read: Callable[[], bool]) -> None:
+        self._read, self._reading, self._spare = read, threading.Lock(), threading.Lock()
+        self.items: List[Any] = []
+        self.put = self.items.append
+        self.ended = threading.Event()
+
+    def get(self, timeout: float) -> Any:
+        if self._reading.locked():
+            # Another thread is free, too. Those that are not needed come back one by one: to hand
+            # the interpreter from thread to thread takes longer than a short actor.
+            with self._spare:
+                time.sleep(0.002)
+        with self._reading:
+            try:
+                while not self.items and self._read():
+                    pass
+            finally:
+                if not self.items:
+                    self.ended.set()
+            if self.items:
+                return self.items.pop()
+        time.sleep(0.01)  # until the worker has stopped this thread
+        raise Empty
+
+    def get_nowait(self) -> Any:
+        raise Empty
 
     def task_done(self) -> None:
         pass
@@ -74,11 +103,6 @@ class Answers:
             kind, text = type(error).__name__, magne_worker._text(error)
             trace = "".join(traceback.format_exception(type(error), error, error.__traceback__))
         self._worker.answer(message.task, failure(self._link, message.task, kind, text, trace))
-
-    def requeue(self, messages: Iterable[Delivered]) -> None:
-        """What has not begun when the worker stops."""
-        for message in messages:
-            self._worker.answer(message.task, self._link.channel.frame({"t": "retry", "id": message.task, "msg": "the worker stops"}))
 
     def close(self) -> None:
         pass
@@ -124,7 +148,9 @@ class Worker(dramatiq.Worker):
 
     def __init__(self, broker: Any, link: Link, threads: int) -> None:
         super().__init__(broker, worker_threads=threads)
-        self.link, self.work_queue = link, cast(Any, WorkQueue())
+        self.link, self._tasks = link, link.tasks()
+        self._waiting = WorkQueue(self._read)
+        self.work_queue = cast(Any, self._waiting)
         self.open: set[int] = set()  # tasks without an answer
         self.here: Any = None
         self.consumers = cast(Any, Consumers(self))
@@ -153,12 +179,21 @@ class Worker(dramatiq.Worker):
             self.link.answer(frame)
 
     def serve(self) -> None:
-        for head, body in self.link.tasks():
-            self._take(head["id"], head.get("hdr") or {}, body)
-        if self.here is not None:
+        if self.here is None:
+            self._waiting.ended.wait()
+        else:
+            while self._read():
+                pass
             self.link.flush()
             self.broker.emit_before("worker_thread_shutdown", self.here)
         self.stop()
+
+    def _read(self) -> bool:
+        """Take the next message; False if none will come."""
+        for head, body in self._tasks:
+            self._take(head["id"], head.get("hdr") or {}, body)
+            return True
+        return False
 
     def _take(self, id: int, hdr: Dict[str, str], body: bytes) -> None:
         try:
@@ -176,9 +211,9 @@ class Worker(dramatiq.Worker):
         delivered = Delivered(id, message, "magne-redelivered" in hdr)
         self.open.add(id)
         self.consumers[message.queue_name].handle_message(delivered)
-        if self.here is None or self.work_queue.empty():  # an unknown actor has its answer
+        if self.here is None or not self._waiting.items:  # an unknown actor has its answer
             return
-        self.work_queue.get_nowait()
+        self._waiting.items.clear()
         self.link.flush()
         self._running, self.link.running = delivered, id
         try:

@@ -46,10 +46,10 @@ class Link:
 
     def hello(self, tasks: List[str], concurrency: int = 1) -> None:
         """Say that the worker is ready."""
-        caps = ["beat"]
+        caps = ["beat", "pull"]
         if concurrency == 1:
             signal.signal(signal.SIGUSR1, self._signalled)
-            caps += ["cancel", "cancel-signal", "pull"]
+            caps += ["cancel", "cancel-signal"]
         if sum(len(json.dumps(name)) + 1 for name in tasks) > _HELLO:
             tasks = []  # they are for people: the message says which one it wants
         magne_worker._hello(self.channel, tasks, concurrency, caps)
