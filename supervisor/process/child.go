@@ -83,10 +83,20 @@ func newChild(in *incarnation, key int, o *Options) *child {
 	}
 	c.lines = newLineLog(c.log, c.redact, o.Log.Parse)
 	if o.Concurrency == 1 {
-		c.lines.task = c.marks.printed
+		c.lines.task = c.task
 	}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	return c
+}
+
+// task is the id of the task that has printed a line. Not every worker marks its lines, but
+// those of the task before have been read when the next one has run for a while.
+func (c *child) task(mark string) string {
+	id := c.marks.printed(mark)
+	if t := c.head.Load(); id == "" && t != nil && time.Since(t.began) > linesRead {
+		return t.id
+	}
+	return id
 }
 
 // spec is the process with what the protocol needs.

@@ -18,6 +18,8 @@ type marks struct {
 const (
 	silentTasks = 100                   // after so many, a worker counts as one that prints nothing
 	markEvery   = 20 * time.Millisecond // then
+
+	linesRead = time.Second // after the end of their task
 )
 
 // of is the mark for the task with that id, if it gets one.
