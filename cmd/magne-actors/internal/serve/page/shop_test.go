@@ -3,10 +3,10 @@ package page
 import (
 	"context"
 	"fmt"
-	"io"
 	"log/slog"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -53,7 +53,7 @@ func newShop() *shop {
 		{17, "mail", "send_receipt", "SMTPServerDisconnected: Connection unexpectedly closed", 5 * time.Hour},
 		{5, "thumbnails", "thumbnail", "the worker died: killed by SIGSEGV", 16 * time.Hour},
 	}}
-	logs, events := control.NewLogs(slog.NewTextHandler(io.Discard, nil)), new(control.Events)
+	logs, events := control.NewLogs(slog.NewTextHandler(new(strings.Builder), nil)), new(control.Events)
 	slog.New(logs.Handler()).Warn("dead-lettering a message", "pool", "invoices", "err", "KeyError: 'SE'")
 	events.Add(supervisor.Event{Time: afternoon.Add(-330 * time.Minute), Type: "consuming", ID: "router:invoices"})
 	for i := range 4 {
