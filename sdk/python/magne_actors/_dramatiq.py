@@ -104,6 +104,9 @@ class Answers:
             trace = "".join(traceback.format_exception(type(error), error, error.__traceback__))
         self._worker.answer(message.task, failure(self._link, message.task, kind, text, trace))
 
+    def requeue(self, messages: object) -> None:
+        """There are none: what has not begun is still in the pipe."""
+
     def close(self) -> None:
         pass
 
