@@ -82,6 +82,8 @@ def inspect(args: argparse.Namespace) -> None:
         out.fail(e.error, e.do)
     for what in left_out(app):
         print(f"magne-actors does without {what}: only Celery's own worker has that", file=sys.stderr)
+    if app.conf.beat_schedule:
+        print("the application has a beat_schedule: `celery beat` sends these tasks, beside magne-actors", file=sys.stderr)
     out.answer(found)
 
 

@@ -82,7 +82,7 @@ func newReloader(in *instance) *reloader {
 // readAgain reads a configuration file.
 func readAgain(file string) (*config.File, error) {
 	if file == "-" {
-		return nil, &control.InvalidError{Mistakes: []string{"the configuration was read from stdin, which cannot be read again: run -c FILE can reload"}}
+		return nil, &control.InvalidError{Mistakes: []string{"the configuration was read from stdin, which cannot be read again, or comes from an application: run -c FILE can reload, and restart POOL loads new code"}}
 	}
 	f, err := config.Load(file)
 	return f, osproc.Astray(err, file)

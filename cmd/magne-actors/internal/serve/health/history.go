@@ -99,9 +99,15 @@ func (h *history) minute(now time.Time) *control.Minute {
 	return &h.hour[len(h.hour)-1]
 }
 
-// perMinute is how fast tasks have finished in the last minute.
+// perMinute is how fast tasks have finished in the last minute. While tasks wait, a rest before
+// they came does not count: it says nothing of how fast they will be done.
 func (h *history) perMinute() float64 {
 	first := h.marks[0]
+	for _, m := range h.marks[1:] {
+		if m.finished == first.finished && m.at.Before(h.waits) {
+			first = m
+		}
+	}
 	return float64(h.last.finished-first.finished) / max(h.last.at.Sub(first.at), markEvery).Minutes()
 }
 

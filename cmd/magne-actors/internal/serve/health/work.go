@@ -86,7 +86,7 @@ func busy(w *control.PoolWork) string {
 	case w.Workers == 1:
 		text = "Its worker has work."
 	}
-	if w.PerMinute == 0 {
+	if w.PerMinute == 0 || w.Throttle != nil && w.Throttle.Per != "" { // then it depends on the key
 		return text
 	}
 	const year = 365 * 24 * 60 // minutes; keeps a Duration from overflowing

@@ -121,3 +121,18 @@ func TestCopiesAreOnePool(t *testing.T) {
 		}
 	}
 }
+
+func TestARestDoesNotLengthenTheWait(t *testing.T) {
+	var judge health.Judge
+	var r health.Report
+	for second := range int64(56) {
+		s := actors.PoolStats{Pool: "p", Queue: "q", Consuming: true, Size: 1, Workers: 1}
+		if second > 45 {
+			s.Running, s.Acked, s.Queued = 1, second-45, 20
+		}
+		r = judge.Judge(health.Input{Now: noon.Add(time.Duration(second) * time.Second), Pools: []actors.PoolStats{s}, Tree: &supervisor.Node{State: "up"}})
+	}
+	if got := r.Work.Pools[0].PerMinute; got != 60 {
+		t.Errorf("got %v tasks a minute, want 60", got)
+	}
+}

@@ -14,7 +14,8 @@ import (
 // fleetView is what all instances have in common.
 type fleetView struct {
 	*fleet.Status
-	Silent    int // instances
+	Silent    int  // instances
+	Failing   bool // a schedule
 	Throttles []*throttle
 }
 
@@ -29,6 +30,7 @@ func (p *Page) fleet(f *frame, _ *http.Request) any {
 		return nil
 	}
 	v := &fleetView{Status: f.Fleet}
+	v.Failing = slices.ContainsFunc(v.Schedules, func(s fleet.ScheduleStatus) bool { return s.State == fleet.ScheduleFailing })
 	for i := range v.Instances {
 		if !v.Instances[i].Silent.IsZero() {
 			v.Silent++
