@@ -12,6 +12,9 @@ type Fault struct {
 	Name  string // for people and for -run
 	Title string // what happens, one line
 
+	// after is how long all runs well before it. RabbitMQ 3.10 loses a quorum queue that it has
+	// made within the second before it is killed.
+	after time.Duration
 	// lasts is the time between inject and heal; 0: heal follows at once, or there
 	// is nothing to heal.
 	lasts  time.Duration

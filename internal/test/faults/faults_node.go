@@ -19,7 +19,7 @@ func nodeFaults() []Fault {
 	return []Fault{
 		{
 			Name: "node-killed", Title: "kill -9 of the node, started again after 5 s",
-			anywhere: true, lasts: 5 * time.Second, renews: true, why: says(gone), more: reconnectMax, reason: capped,
+			anywhere: true, after: 3 * time.Second, lasts: 5 * time.Second, renews: true, why: says(gone), more: reconnectMax, reason: capped,
 			inject: func(_ context.Context, r *rig) error { return r.broker.Kill() },
 			heal:   func(ctx context.Context, r *rig) error { return r.broker.Restart(ctx) },
 		},

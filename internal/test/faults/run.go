@@ -158,6 +158,7 @@ var errSuite = errors.New("faults: the broker is not as the suite wants it")
 
 // suffer lets the fault happen, and waits until the instance is well again.
 func (r *rig) suffer(ctx context.Context, f *Fault) (t times, err error) {
+	pause(ctx, f.after)
 	t.subscriptions = -1
 	if f.renews {
 		t.subscriptions = r.tap.subscriptions()
