@@ -3,10 +3,12 @@ package actors
 import (
 	"cmp"
 	"maps"
+	"strings"
 	"sync/atomic"
 	"time"
 
 	"github.com/magne-actors/magne-actors/internal/control/fleet"
+	"github.com/magne-actors/magne-actors/internal/job"
 )
 
 // heldJoining holds a pool that has not consumed yet and does not know whether it may.
@@ -74,11 +76,25 @@ func (o *orders) cancels(x *run) bool {
 	}
 	mark, marked := k.Cancelled[x.givenID()]
 	if !marked {
+		mark, marked = k.Cancelled[x.chainID()]
+	}
+	if !marked {
 		return false
 	}
 	text, _ := x.message.Headers[headerReplayedAt].(string)
 	replayed, err := time.Parse(time.RFC3339, text)
-	return err != nil || replayed.Before(mark.At.Truncate(time.Second))
+	return err != nil || replayed.Before(mark.At.Truncate(time.Millisecond))
+}
+
+// chainID is the id of the chain of which x is a later step, as task.StepID has made it, or else
+// that of x itself.
+func (x *run) chainID() string {
+	id := x.givenID()
+	chain, numbered := strings.CutSuffix(strings.TrimRight(id, "0123456789"), ".")
+	if parent, _ := x.message.Headers[job.HeaderParent].(string); numbered && strings.HasPrefix(parent+".", chain+".") {
+		return chain
+	}
+	return id
 }
 
 // givenID is the id that the publisher has given a task that is decoded. The one that a pool

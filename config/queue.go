@@ -71,6 +71,6 @@ func (c *turnChecker) priorities(p *Pool, at string) {
 func (l *linter) priorities(p *Pool) {
 	if p.Priorities > 0 && p.Codec == (codec.JSON{}).Name() && p.Arguments["x-queue-type"] == nil && p.Declare != "passive" && !l.file.Broker.IsEmbedded() {
 		l.read.warn(poolPath(p.Name)+".priorities", "the queue is a classic one, which is not replicated: "+
-			"agree with queue_arguments: {x-queue-type: classic}, or write quorum there if RabbitMQ is 4.3 or later")
+			"if that is fine, add queue_arguments: {x-queue-type: classic}; with RabbitMQ 4.3 or later it may be quorum")
 	}
 }

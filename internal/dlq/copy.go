@@ -37,7 +37,7 @@ func Replay(d *broker.Delivery, queue string, maxReplays int, now time.Time) (*b
 		delete(p.Headers, name)
 	}
 	p.Headers[headerReplays] = int64(l.Replays + 1)
-	p.Headers[headerReplayedAt] = now.UTC().Format(time.RFC3339)
+	p.Headers[headerReplayedAt] = now.UTC().Truncate(time.Millisecond).Format(time.RFC3339Nano) // a cancel may follow within the second
 	if first := cmp.Or(l.FirstReason, l.Reason); first != "" {
 		p.Headers[headerFirstReason] = first
 	}
