@@ -27,13 +27,13 @@ func TestPublishWait(t *testing.T) {
 			"--wait=1m nap 0.01":                               {0, "", ""},
 			"--wait=1m no bad":                                 {4, "", "has failed: error: bad"},
 			"--wait nobody --queue " + queue:                   {4, "", `has failed: error: unknown task "nobody"`},
-			"--wait=50ms nap 1":                                {5, "", "in 50ms"},
+			"--wait=3s nap 60":                                 {5, "", "in 3s"},
 			"--wait 10s hello":                                 {2, "", "--wait=10s"},
 			"--wait -n 2 hello":                                {2, "", "cannot be combined"},
 			"--wait -o json hello":                             {0, `"result": [],`, ""},
 			"--wait=1m -o json no bad":                         {4, `"reason": "max_attempts"`, "has failed"},
-			"--wait=50ms -o json nap 1":                        {5, `"state": "waiting"`, ""},
-			"--wait --in 100ms hello later":                    {0, `["later"]` + "\n", ""},
+			"--wait=3s -o json nap 60":                         {5, `"state": "waiting"`, ""},
+			"--wait=1m --in 100ms hello later":                 {0, `["later"]` + "\n", ""},
 			"--wait=1m --url " + r.URL + " --queue nope hello": {1, "", "1 unroutable"},
 		} {
 			args := append([]string{"publish"}, strings.Fields(line)...)
