@@ -141,7 +141,7 @@ linters:
         linters: [forbidigo]
         text: time\.Sleep
       # The first program of a reader logs in the shortest way.
-      - path: ^examples/go-(first|web)/
+      - path: ^examples/(go-first|go-web|shop)/
         linters: [depguard, sloglint]
         text: (import 'log'|default logger)
       # Test helpers.

@@ -4,6 +4,7 @@
 # than on Debian, PYTHON names an interpreter that has the first two.
 set -euo pipefail
 cd "$(dirname "$0")/.."
+unset PYTHONPATH # the findings are not to depend on what else is installed
 
 python=${PYTHON:-/usr/bin/python3}
 { "$python" -c "import flake8, mypy" && command -v npm; } >/dev/null 2>&1 || scripts/install-deps.sh --lint

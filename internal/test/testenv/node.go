@@ -156,6 +156,7 @@ func (n *Node) env() []string {
 		"detached=1", // the script becomes the Erlang VM instead of watching it
 		"ERL_EPMD_PORT=" + strconv.Itoa(n.ports.epmd),
 		"ERL_EPMD_ADDRESS=127.0.0.1",
+		"ERL_AFLAGS=-start_epmd false", // one that comes late would take the port of ours, and stay
 		"ERL_CRASH_DUMP=" + in("erl_crash.dump"),
 		"RABBITMQ_NODENAME=" + n.Name,
 		"RABBITMQ_DIST_PORT=" + strconv.Itoa(n.ports.dist),
