@@ -29,6 +29,7 @@ var awaited = []struct {
 	{"delayed list", `"id"`, 1},
 	{"tree", `"probe"`, 2},
 	{"inspect seats/1", `"task_since"`, 1},
+	{"inspect seats/1", `"rss_bytes"`, 1}, // a process is first measured after a second
 }
 
 // looks change nothing, and are asked at the same time. ID is that of the delayed task,
