@@ -114,6 +114,7 @@ func TestDelayConfirms(t *testing.T) {
 		r.publish(1, &wire.BasicPublish{RoutingKey: "nowhere", Mandatory: true}, wire.Properties{}, "")
 		r.want(1, &wire.BasicReturn{ReplyCode: 312, ReplyText: "NO_ROUTE", RoutingKey: "nowhere"}) // at once
 		r.content()
+		synctest.Wait() // the confirm is put off after the return is written
 		f.DelayConfirms(0)
 		r.publish(1, &wire.BasicPublish{RoutingKey: "nowhere"}, wire.Properties{}, "")
 		r.want(1, &wire.BasicAck{DeliveryTag: 2})
