@@ -60,8 +60,9 @@ const (
 // plan is what Func knows about A before the first message.
 type plan struct {
 	shape  shape
-	typ    reflect.Type // A without its pointers
-	fields []int        // shapeStruct: the indices of the fields that are arguments
+	typ    reflect.Type   // A without its pointers
+	fields []int          // shapeStruct: the indices of the fields that are arguments
+	keys   map[string]int // shapeStruct: see keysOf
 }
 
 func planOf(t reflect.Type) plan {
@@ -72,6 +73,7 @@ func planOf(t reflect.Type) plan {
 	switch k := t.Kind(); {
 	case decodesItself(t):
 	case k == reflect.Struct:
+		p.keys = keysOf(t)
 		for i := range t.NumField() {
 			if f := t.Field(i); f.IsExported() && f.Tag.Get("json") != "-" {
 				p.fields = append(p.fields, i)
@@ -112,11 +114,9 @@ func (p *plan) decode(m *Message, v reflect.Value) error {
 		v.Set(reflect.New(v.Type().Elem()))
 		v = v.Elem()
 	}
-	var args []json.RawMessage
-	if len(m.Args) > 0 {
-		if err := json.Unmarshal(m.Args, &args); err != nil {
-			return fmt.Errorf("args are not a JSON array: %w", err)
-		}
+	args, err := positional(make([]json.RawMessage, 0, 4), m.Args)
+	if err != nil {
+		return fmt.Errorf("args are not a JSON array: %w", err)
 	}
 	if !isEmptyObject(m.Kwargs) {
 		return p.decodeNamed(m.Kwargs, len(args), v)
@@ -140,7 +140,7 @@ func (p *plan) decodeNamed(kwargs json.RawMessage, positional int, v reflect.Val
 	case positional > 0:
 		return fmt.Errorf("wants positional or named arguments, got %d positional and named ones", positional)
 	}
-	return strictObject("named arguments", kwargs, v)
+	return p.strictObject("named arguments", kwargs, v)
 }
 
 func (p *plan) decodeFields(args []json.RawMessage, v reflect.Value) error {
@@ -148,14 +148,14 @@ func (p *plan) decodeFields(args []json.RawMessage, v reflect.Value) error {
 		return fmt.Errorf("takes no arguments, got %d", len(args))
 	}
 	if len(args) == 1 && isObject(args[0]) {
-		return strictObject("argument 1", args[0], v)
+		return p.strictObject("argument 1", args[0], v)
 	}
 	if len(args) > len(p.fields) {
 		return fmt.Errorf("wants at most %d arguments, got %d", len(p.fields), len(args))
 	}
 	for i, raw := range args {
 		f := v.Field(p.fields[i])
-		if err := json.Unmarshal(raw, f.Addr().Interface()); err != nil {
+		if err := unmarshal(raw, f); err != nil {
 			where := fmt.Sprintf("argument %d (%s)", i+1, p.typ.Field(p.fields[i]).Name)
 			return mismatch(where, raw, f.Type(), err)
 		}
@@ -170,7 +170,7 @@ func (p *plan) decodeList(args []json.RawMessage, v reflect.Value) error {
 		return fmt.Errorf("wants exactly %d arguments, got %d", v.Len(), len(args))
 	}
 	for i, raw := range args {
-		if err := json.Unmarshal(raw, v.Index(i).Addr().Interface()); err != nil {
+		if err := unmarshal(raw, v.Index(i)); err != nil {
 			return mismatch(fmt.Sprintf("argument %d", i+1), raw, v.Type().Elem(), err)
 		}
 	}
@@ -181,7 +181,7 @@ func (p *plan) decodeOne(args []json.RawMessage, v reflect.Value) error {
 	if len(args) != 1 {
 		return fmt.Errorf("wants exactly 1 argument (%v), got %d", p.typ, len(args))
 	}
-	if err := json.Unmarshal(args[0], v.Addr().Interface()); err != nil {
+	if err := unmarshal(args[0], v); err != nil {
 		return mismatch("argument 1", args[0], v.Type(), err)
 	}
 	return nil
@@ -189,7 +189,10 @@ func (p *plan) decodeOne(args []json.RawMessage, v reflect.Value) error {
 
 // strictObject decodes an object and refuses names that v does not have: a
 // misspelt argument would run the task without it.
-func strictObject(where string, raw json.RawMessage, v reflect.Value) error {
+func (p *plan) strictObject(where string, raw json.RawMessage, v reflect.Value) error {
+	if setScalars(raw, p.keys, v) {
+		return nil
+	}
 	dec := json.NewDecoder(bytes.NewReader(raw))
 	dec.DisallowUnknownFields()
 	if err := dec.Decode(v.Addr().Interface()); err != nil {

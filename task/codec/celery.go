@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/task"
+	"github.com/magne-actors/magne-actors/task/internal/rawjson"
 )
 
 // Celery is the format of Celery's publishers, protocols 1 and 2. Handlers that are not
@@ -133,7 +134,7 @@ func (Celery) readBody(r *task.Raw, open byte, into any) error {
 	}
 	body, err := Plain(&raw)
 	if err == nil {
-		err = check(body, open, MaxDepth)
+		err = rawjson.Check(body, open, MaxDepth)
 	}
 	if err == nil {
 		err = json.Unmarshal(body, into)

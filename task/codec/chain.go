@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/magne-actors/magne-actors/task"
+	"github.com/magne-actors/magne-actors/task/internal/rawjson"
 )
 
 // A release that knows no chains would run the first step and drop the others. So a chain says
@@ -63,5 +64,5 @@ func addSteps(r *task.Raw, steps []task.Job) error {
 	}
 	r.Body = append(r.Body, "]}"...)
 	r.ContentType, r.Headers = ContentTypeNeeds, map[string]any{HeaderNeeds: NeedsThen}
-	return check(r.Body, '{', MaxDepth)
+	return rawjson.Check(r.Body, '{', MaxDepth)
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/task"
+	"github.com/magne-actors/magne-actors/task/internal/rawjson"
 )
 
 // Dramatiq is the format of Dramatiq's publishers, with its JSON encoder.
@@ -56,19 +57,19 @@ func (d Dramatiq) Decode(r *task.Raw) (*task.Message, error) {
 }
 
 func (d Dramatiq) decode(r *task.Raw) (*task.Message, error) {
-	if err := check(r.Body, '{', MaxDepth); err != nil {
+	if err := rawjson.Check(r.Body, '{', MaxDepth); err != nil {
 		return nil, fmt.Errorf("body: %w", err)
 	}
-	body := fields(r.Body, "actor_name", "message_id", "args", "kwargs", "options")
+	body := rawjson.Fields(r.Body, "actor_name", "message_id", "args", "kwargs", "options")
 	actor, id, args, kwargs := body[0], body[1], body[2], body[3]
-	if at(actor, 0) != '"' || len(actor) == len(`""`) {
+	if rawjson.At(actor, 0) != '"' || len(actor) == len(`""`) {
 		return nil, errors.New("body: no actor_name: no publisher of Dramatiq has sent this")
 	}
-	m := &task.Message{Name: text(actor)}
-	if at(id, 0) == '"' {
-		m.ID = text(id)
+	m := &task.Message{Name: rawjson.Text(actor)}
+	if rawjson.At(id, 0) == '"' {
+		m.ID = rawjson.Text(id)
 	}
-	options := fields(body[4], "eta", "pipe_target")
+	options := rawjson.Fields(body[4], "eta", "pipe_target")
 	eta, next := options[0], options[1]
 	if eta != nil {
 		var at float64

@@ -7,6 +7,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/magne-actors/magne-actors/task"
+	"github.com/magne-actors/magne-actors/task/internal/rawjson"
 )
 
 // field is one of the keys that a format has.
@@ -31,7 +32,7 @@ type key struct {
 func decode(r *task.Raw, keys []key) (*task.Message, error) {
 	body, err := Plain(r)
 	if err == nil {
-		err = check(body, '{', MaxDepth)
+		err = rawjson.Check(body, '{', MaxDepth)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("body: %w", err)
@@ -41,8 +42,8 @@ func decode(r *task.Raw, keys []key) (*task.Message, error) {
 	}
 	m := new(task.Message)
 	var seen [fieldThen + 1]bool
-	for c := newCursor(body); ; {
-		quoted, value, ok := c.next()
+	for c := rawjson.NewCursor(body); ; {
+		quoted, value, ok := c.Next()
 		if !ok {
 			break
 		}
@@ -74,7 +75,7 @@ func decode(r *task.Raw, keys []key) (*task.Message, error) {
 func find(keys []key, quoted []byte) (*key, error) {
 	name := quoted[1 : len(quoted)-1]
 	if bytes.IndexByte(name, '\\') >= 0 {
-		name = []byte(text(quoted))
+		name = []byte(rawjson.Text(quoted))
 	}
 	for i := range keys {
 		if string(name) == keys[i].name {
@@ -97,16 +98,16 @@ func set(m *task.Message, f field, value []byte) error {
 		return nil
 	}
 	if want := typeOf(f); value[0] != want {
-		return fmt.Errorf(": want %s, got %s", describe(want), describe(value[0]))
+		return fmt.Errorf(": want %s, got %s", rawjson.Describe(want), rawjson.Describe(value[0]))
 	}
 	switch f {
 	case fieldTask:
-		m.Name = text(value)
+		m.Name = rawjson.Text(value)
 		if err := CheckName(m.Name); err != nil {
 			return fmt.Errorf(": %w", err)
 		}
 	case fieldID:
-		m.ID = text(value)
+		m.ID = rawjson.Text(value)
 		if len(m.ID) > maxID {
 			return fmt.Errorf(": want at most %d bytes, got %d", maxID, len(m.ID))
 		}
@@ -136,14 +137,14 @@ func typeOf(f field) byte {
 
 func setHeaders(m *task.Message, object []byte) error {
 	m.Headers = make(map[string]string)
-	for c := newCursor(object); ; {
-		quoted, value, ok := c.next()
+	for c := rawjson.NewCursor(object); ; {
+		quoted, value, ok := c.Next()
 		if !ok {
 			return nil
 		}
-		name := text(quoted)
+		name := rawjson.Text(quoted)
 		if value[0] != '"' {
-			return fmt.Errorf("[%s]: want a string, got %s", quote(name), describe(value[0]))
+			return fmt.Errorf("[%s]: want a string, got %s", quote(name), rawjson.Describe(value[0]))
 		}
 		if _, ok := m.Headers[name]; ok {
 			return fmt.Errorf("[%s]: key occurs twice", quote(name))
@@ -151,7 +152,7 @@ func setHeaders(m *task.Message, object []byte) error {
 		if len(m.Headers) == maxHeaders {
 			return fmt.Errorf(": want at most %d", maxHeaders)
 		}
-		m.Headers[name] = text(value)
+		m.Headers[name] = rawjson.Text(value)
 	}
 }
 
@@ -187,12 +188,12 @@ func checkMessage(m *task.Message) error {
 		return errors.New("id: invalid UTF-8")
 	}
 	if len(m.Args) > 0 {
-		if err := check(m.Args, '[', MaxDepth-1); err != nil {
+		if err := rawjson.Check(m.Args, '[', MaxDepth-1); err != nil {
 			return fmt.Errorf("args: %w", err)
 		}
 	}
 	if len(m.Kwargs) > 0 {
-		if err := check(m.Kwargs, '{', MaxDepth-1); err != nil {
+		if err := rawjson.Check(m.Kwargs, '{', MaxDepth-1); err != nil {
 			return fmt.Errorf("kwargs: %w", err)
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/magne-actors/magne-actors/task"
+	"github.com/magne-actors/magne-actors/task/internal/rawjson"
 )
 
 // Magne is the format of magne's publishers: {"func": "name", "args": [...]}.
@@ -32,8 +33,8 @@ func (Magne) Encode(m *task.Message) (*task.Raw, error) {
 	if err := checkMessage(m); err != nil {
 		return nil, fmt.Errorf("magne: encode: %w", err)
 	}
-	if c := newCursor(m.Kwargs); len(m.Kwargs) > 0 {
-		if _, _, ok := c.next(); ok {
+	if c := rawjson.NewCursor(m.Kwargs); len(m.Kwargs) > 0 {
+		if _, _, ok := c.Next(); ok {
 			return nil, errors.New("magne: encode: the format has no named arguments")
 		}
 	}

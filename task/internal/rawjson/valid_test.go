@@ -1,4 +1,4 @@
-package codec
+package rawjson
 
 import (
 	"encoding/json"

@@ -1,4 +1,4 @@
-package codec
+package rawjson
 
 import (
 	"bytes"
@@ -9,10 +9,10 @@ import (
 	"unicode/utf8"
 )
 
-// check returns an error unless b is one JSON value, and nothing else, that
+// Check returns an error unless b is one JSON value, and nothing else, that
 // begins with open ('{' or '['), nested at most depth deep. After it
-// cursor and skip need not look for faults.
-func check(b []byte, open byte, depth int) error {
+// Cursor and skip need not look for faults.
+func Check(b []byte, open byte, depth int) error {
 	i := skipSpace(b, 0)
 	if i == len(b) {
 		return errors.New("empty")
@@ -27,7 +27,7 @@ func check(b []byte, open byte, depth int) error {
 		return syntaxError(b)
 	}
 	if b[i] != open {
-		return fmt.Errorf("want %s, got %s", describe(open), describe(b[i]))
+		return fmt.Errorf("want %s, got %s", Describe(open), Describe(b[i]))
 	}
 	return nil
 }
@@ -75,17 +75,18 @@ func tooDeep(b []byte, limit int) int {
 	return -1
 }
 
-// cursor walks over the fields of a JSON object that check has accepted.
-type cursor struct {
+// Cursor walks over the fields of a JSON object that Check has accepted.
+type Cursor struct {
 	b []byte
 	i int
 }
 
-func newCursor(object []byte) cursor { return cursor{b: object, i: skipSpace(object, 0) + 1} }
+// NewCursor is before the first field.
+func NewCursor(object []byte) Cursor { return Cursor{b: object, i: skipSpace(object, 0) + 1} }
 
-// next returns the key, still quoted, and the value of the next field; ok is
+// Next returns the key, still quoted, and the value of the next field; ok is
 // false after the last one.
-func (c *cursor) next() (key, value []byte, ok bool) {
+func (c *Cursor) Next() (key, value []byte, ok bool) {
 	c.i = skipSpace(c.b, c.i)
 	if c.b[c.i] == ',' {
 		c.i = skipSpace(c.b, c.i+1)
@@ -101,17 +102,28 @@ func (c *cursor) next() (key, value []byte, ok bool) {
 	return key, c.b[start:c.i:c.i], true // capped: an append must not write into the body
 }
 
-// fields returns the values that an object has for some names, nil for each that it has not.
+// Fields returns the values that an object has for some names, nil for each that it has not.
 // What is no object has none.
-func fields(object []byte, names ...string) [][]byte {
+func Fields(object []byte, names ...string) [][]byte {
 	values := make([][]byte, len(names))
-	if at(object, skipSpace(object, 0)) != '{' {
+	if At(object, skipSpace(object, 0)) != '{' {
 		return values
 	}
-	c := newCursor(object)
-	for key, value, ok := c.next(); ok; key, value, ok = c.next() {
+	c := NewCursor(object)
+	for key, value, ok := c.Next(); ok; key, value, ok = c.Next() {
 		if i := slices.Index(names, string(key[1:len(key)-1])); i >= 0 {
 			values[i] = value
+		}
+	}
+	return values
+}
+
+// AppendElements appends the values of an array that Check has accepted.
+func AppendElements(values []json.RawMessage, array []byte) []json.RawMessage {
+	for i := skipSpace(array, 0); array[i] != ']'; i = skipSpace(array, i) {
+		start := skipSpace(array, i+1)
+		if i = skipValue(array, start); i > start {
+			values = append(values, array[start:i:i])
 		}
 	}
 	return values
@@ -172,20 +184,20 @@ func skipSpace(b []byte, i int) int {
 	return i
 }
 
-// text returns the value of a JSON string, given with its quotes.
-func text(quoted []byte) string {
+// Text returns the value of a JSON string, given with its quotes.
+func Text(quoted []byte) string {
 	if raw := quoted[1 : len(quoted)-1]; bytes.IndexByte(raw, '\\') < 0 {
 		return string(raw)
 	}
 	var s string
 	if err := json.Unmarshal(quoted, &s); err != nil {
-		return "" // not reached: check has accepted the string
+		return "" // not reached: Check has accepted the string
 	}
 	return s
 }
 
-// describe names the type of a JSON value by its first byte.
-func describe(c byte) string {
+// Describe names the type of a JSON value by its first byte.
+func Describe(c byte) string {
 	switch c {
 	case '{':
 		return "an object"

@@ -1,4 +1,4 @@
-package codec
+package rawjson
 
 import (
 	"bytes"
@@ -12,8 +12,8 @@ import (
 // valid reports whether b is one JSON value, nested at most depth deep.
 func valid(b []byte, depth int) bool { return validValue(b, 0, depth) == len(b) }
 
-// at is the byte at i, and 0 where there is none.
-func at(b []byte, i int) byte {
+// At is the byte at i, and 0 where there is none.
+func At(b []byte, i int) byte {
 	if uint(i) < uint(len(b)) {
 		return b[i]
 	}
@@ -22,7 +22,7 @@ func at(b []byte, i int) byte {
 
 // validValue includes the space around the value.
 func validValue(b []byte, i, depth int) int {
-	switch i = skipSpace(b, i); at(b, i) {
+	switch i = skipSpace(b, i); At(b, i) {
 	case '{':
 		i = validContainer(b, i, '}', depth)
 	case '[':
@@ -48,17 +48,17 @@ func validContainer(b []byte, i int, end byte, depth int) int {
 	if depth == 0 {
 		return -1
 	}
-	if next := skipSpace(b, i+1); at(b, next) == end {
+	if next := skipSpace(b, i+1); At(b, next) == end {
 		return next + 1
 	}
 	for {
 		if end == '}' {
-			named := at(b, skipSpace(b, i+1)) == '"'
-			if i = validValue(b, i+1, 0); !named || at(b, i) != ':' {
+			named := At(b, skipSpace(b, i+1)) == '"'
+			if i = validValue(b, i+1, 0); !named || At(b, i) != ':' {
 				return -1
 			}
 		}
-		switch i = validValue(b, i+1, depth-1); at(b, i) {
+		switch i = validValue(b, i+1, depth-1); At(b, i) {
 		case ',':
 		case end:
 			return i + 1
@@ -73,8 +73,8 @@ func validString(b []byte, i int) int {
 		for i+8 <= len(b) && ordinary(binary.LittleEndian.Uint64(b[i:])) {
 			i += 8
 		}
-		c := at(b, i)
-		for ; c >= ' ' && c != '"' && c != '\\'; c = at(b, i) {
+		c := At(b, i)
+		for ; c >= ' ' && c != '"' && c != '\\'; c = At(b, i) {
 			i++
 		}
 		switch i++; {
@@ -82,9 +82,9 @@ func validString(b []byte, i int) int {
 			return i
 		case c != '\\':
 			return -1
-		case at(b, i) == 'u' && i+4 < len(b) && len(bytes.TrimLeft(b[i+1:i+5], "0123456789abcdefABCDEF")) == 0:
+		case At(b, i) == 'u' && i+4 < len(b) && len(bytes.TrimLeft(b[i+1:i+5], "0123456789abcdefABCDEF")) == 0:
 			i += 4
-		case bytes.IndexByte([]byte(`"\/bfnrt`), at(b, i)) < 0:
+		case bytes.IndexByte([]byte(`"\/bfnrt`), At(b, i)) < 0:
 			return -1
 		}
 	}
@@ -105,19 +105,19 @@ func validWord(b []byte, i int, word string) int {
 }
 
 func validNumber(b []byte, i int) int {
-	if at(b, i) == '-' {
+	if At(b, i) == '-' {
 		i++
 	}
-	if at(b, i) == '0' {
+	if At(b, i) == '0' {
 		i++
 	} else {
 		i = validDigits(b, i)
 	}
-	if at(b, i) == '.' {
+	if At(b, i) == '.' {
 		i = validDigits(b, i+1)
 	}
-	if c := at(b, i); c == 'e' || c == 'E' {
-		if i++; at(b, i) == '+' || at(b, i) == '-' {
+	if c := At(b, i); c == 'e' || c == 'E' {
+		if i++; At(b, i) == '+' || At(b, i) == '-' {
 			i++
 		}
 		i = validDigits(b, i)
@@ -127,7 +127,7 @@ func validNumber(b []byte, i int) int {
 
 func validDigits(b []byte, from int) int {
 	i := from
-	for at(b, i)-'0' < 10 {
+	for At(b, i)-'0' < 10 {
 		i++
 	}
 	if i == from {
