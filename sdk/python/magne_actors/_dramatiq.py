@@ -8,21 +8,26 @@ same in all versions from 1.14 on.
 
 from __future__ import annotations
 
+import sys
 import threading
 import time
 import traceback
 from queue import Empty
-from typing import Any, Callable, Dict, List, cast
+from typing import Any, Callable, Dict, List, Tuple, cast
 
 import dramatiq
 import magne_worker
 from dramatiq.common import q_name
-from dramatiq.middleware import Interrupt, Middleware, Shutdown, TimeLimitExceeded
+from dramatiq.middleware import Interrupt, Middleware, MiddlewareError, Shutdown, TimeLimitExceeded
 from dramatiq.worker import _ConsumerThread, _WorkerThread
 
 from magne_actors._link import Link, failure
 
 _here = threading.local()  # the task of this thread, for the log
+
+# As they are before the application is imported, which may replace them.
+_EMPTY_HOOKS = dict(vars(Middleware))
+_EMIT = {"before": dramatiq.Broker.emit_before, "after": dramatiq.Broker.emit_after}
 
 
 def current_task() -> int:
@@ -60,14 +65,14 @@ class WorkQueue:
         self.items: List[Any] = []
         self.put = self.items.append
         self.ended = threading.Event()
+        self.answering = threading.Lock()  # who has it is free in a moment
+        self._taken = 0
 
     def get(self, timeout: float) -> Any:
-        if self._reading.locked():
-            # Another thread is free, too. Those that are not needed come back one by one: to hand
-            # the interpreter from thread to thread takes longer than a short actor.
-            with self._spare:
-                time.sleep(0.002)
+        if self._attended():
+            self._stand_by()
         with self._reading:
+            self._taken += 1
             try:
                 while not self.items and self._read():
                     pass
@@ -79,11 +84,56 @@ class WorkQueue:
         time.sleep(0.01)  # until the worker has stopped this thread
         raise Empty
 
+    def _attended(self) -> bool:
+        return self._reading.locked() or self.answering.locked()
+
+    def _stand_by(self) -> None:
+        """Wait while other threads keep up: to hand the interpreter from thread to thread takes longer
+        than a short actor. Threads come back one by one when all others are in an actor, or nothing happens."""
+        with self._spare:
+            pause = 0.001
+            while True:
+                taken = self._taken
+                time.sleep(pause)
+                if taken == self._taken or not self._attended():
+                    return
+                pause = min(2 * pause, 0.008)
+
     def get_nowait(self) -> Any:
         raise Empty
 
     def task_done(self) -> None:
         pass
+
+
+class Hooks:
+    """Calls the middleware as a broker does, but only the hooks that do something. Of the 24 calls for
+    a message with the default middleware, two thirds go to empty methods."""
+
+    def __init__(self, broker: Any, when: str) -> None:
+        self._broker, self._when = broker, when
+        self._middleware: List[Any] = []
+        self._hooked: Dict[str, Tuple[str, List[Any]]] = {}
+
+    def emit(self, signal: str, *args: Any, **kwargs: Any) -> None:
+        broker = self._broker
+        if broker.middleware != self._middleware:
+            self._hooked, self._middleware = {}, list(broker.middleware)
+        name, hooked = self._hooked.get(signal) or self._find(signal)
+        for middleware in hooked:
+            try:
+                getattr(middleware, name)(broker, *args, **kwargs)
+            except Exception as e:
+                if self._when == "before" and isinstance(e, MiddlewareError):
+                    raise
+                broker.logger.critical("the hook %s of %r has failed", name, middleware, exc_info=True)
+
+    def _find(self, signal: str) -> Tuple[str, List[Any]]:
+        name, known = sys.intern(f"{self._when}_{signal}"), self._hooked
+        empty = _EMPTY_HOOKS.get(name)
+        hooked = [m for m in self._broker.middleware if getattr(getattr(m, name, None), "__func__", m) is not empty]
+        known[signal] = name, hooked if self._when == "before" else hooked[::-1]
+        return known[signal]
 
 
 class Answers:
@@ -160,6 +210,9 @@ class Worker(dramatiq.Worker):
         self._running: Any = None
         link.busy = lambda: bool(self.open)
         link.interrupted = self._interrupt
+        for when, usual in _EMIT.items():
+            if getattr(getattr(broker, f"emit_{when}"), "__func__", None) is usual:
+                setattr(broker, f"emit_{when}", Hooks(broker, when).emit)
 
     def _add_consumer(self, queue_name: str, *, delay: bool = False) -> None:
         pass
@@ -177,7 +230,8 @@ class Worker(dramatiq.Worker):
     def answer(self, task: int, frame: bytes) -> None:
         self.open.discard(task)
         if self.here is None:
-            self.link.channel.write(frame)
+            with self._waiting.answering:
+                self.link.channel.write(frame)
         else:
             self.link.answer(frame)
 
