@@ -57,6 +57,7 @@ func (w *slotWorker) Receive(ctx actor.Context) {
 // stay runs x, and later ones: each waits for the process on a goroutine, whose stack need not
 // grow again.
 func (w *slotWorker) stay(x *run) {
+	growStack(0)
 	for ; x != nil; x = <-w.idle {
 		w.run(x)
 	}

@@ -99,6 +99,7 @@ func (w *worker) summon() {
 // runTasks runs what waits in tasks until there is nothing. It begins none before another
 // goroutine is on its way for the rest, so no task waits for another to end.
 func (w *worker) runTasks() {
+	growStack(0)
 	w.coming.Store(false)
 	for {
 		select {
@@ -111,6 +112,15 @@ func (w *worker) runTasks() {
 			return
 		}
 	}
+}
+
+// growStack gives a new goroutine the 4 KiB of stack that every task needs. To move a stack
+// costs something for each call on it, and now there are hardly any.
+//
+//go:noinline
+func growStack(i int) byte {
+	var frame [1536]byte
+	return frame[i]
 }
 
 // onAbandon replaces the thread that a task has kept. The old one ends when the
@@ -192,7 +202,7 @@ func (w *worker) run(x *run) {
 			w.crash(panicOf(&v))
 		}
 	}()
-	v = w.pool.attempt(x, w.handle)
+	w.pool.attempt(x, w.handle, &v)
 	err = nil
 }
 
@@ -211,39 +221,13 @@ func (w *worker) noteDone(x *run, v *verdict) {
 	}
 }
 
-// attempt decodes and runs the task of a run, on the calling goroutine, and
-// says what became of it. Decoding is done here and not in the router, since a
-// large body takes milliseconds in which the router would stand still.
-func (p *pool) attempt(x *run, handle task.HandlerFunc) verdict {
-	d, n := x.message, attemptOf(x.message)
-	if len(d.Body) > p.MaxBody {
-		err := fmt.Errorf("the body has %d bytes, the pool takes %d (max_body)", len(d.Body), p.MaxBody)
-		return undecodable(n, reasonOversize, err)
-	}
-	if why, ok := d.Headers[broker.HeaderDropped]; ok {
-		return undecodable(n, reasonDecode, fmt.Errorf("the headers could not be read: %v", why))
-	}
-	if v := refuse(&p.Retry, d, time.Now()); v.action != 0 {
-		return v
-	}
-	m, err := p.Codec.Decode(rawOf(p, d))
-	if errors.Is(err, task.ErrOversize) {
-		return undecodable(n, reasonOversize, err)
-	}
-	if errors.Is(err, task.ErrForeign) && !p.reads.Load() {
-		return verdict{action: reassignIt, attempt: n, err: err, crash: true}
-	}
-	if err != nil {
-		return undecodable(n, reasonDecode, err)
-	}
-	if !p.reads.Load() {
-		p.reads.Store(true)
-	}
-	m.Queue, m.Attempt, m.Redelivered, m.Lost = p.Queue.Name, n, d.Redelivered, x.deaths
-	m.Priority = d.Priority
-	m.Expires, _ = job.Expires(d.Headers) // refuse has looked
-	if wait := time.Until(m.NotBefore); wait > 0 || p.Forward != "" {
-		return verdict{action: retryIt, attempt: n, after: wait, uncounted: true}
+// attempt decodes and runs the task of a run, on the calling goroutine, and sets v to what
+// became of it. A verdict is large, and is made only in calls that have returned when the handler
+// runs: otherwise each task that waits would keep 8 KiB of stack in place of 4.
+func (p *pool) attempt(x *run, handle task.HandlerFunc, v *verdict) {
+	m := taskOf(p, x, v)
+	if m == nil {
+		return
 	}
 	ctx := &x.context
 	ctx.run, ctx.base = x, x.generation.ctx
@@ -256,12 +240,67 @@ func (p *pool) attempt(x *run, handle task.HandlerFunc) verdict {
 	x.began = time.Now()
 	x.task.Store(m)
 	if p.orders.cancels(x) { // after the Store: a mark that comes later finds the task running
-		return undecodable(n, reasonCancelled, ErrCancelled)
+		v.action, v.attempt, v.reason, v.err = deadLetterIt, m.Attempt, reasonCancelled, ErrCancelled
+		return
 	}
-	if err = handle(ctx, m); err == nil {
-		return ctx.succeeded(m)
+	conclude(p, x, handle(ctx, m), v)
+}
+
+// conclude sets v by what a handler has returned.
+func conclude(p *pool, x *run, err error, v *verdict) {
+	if err == nil {
+		*v = x.context.succeeded(x.task.Load())
+	} else {
+		*v = p.verdictOn(x, err, context.Cause(&x.context))
 	}
-	return p.verdictOn(x, err, context.Cause(ctx))
+}
+
+// taskOf returns the task of a run, or nil if v says why it does not run now. This is not done in
+// the router, since a large body takes milliseconds in which the router would stand still.
+func taskOf(p *pool, x *run, v *verdict) *task.Message {
+	d, n := x.message, attemptOf(x.message)
+	if *v = unread(p, d, n); v.action != 0 {
+		return nil
+	}
+	m, err := p.Codec.Decode(rawOf(p, d))
+	if err != nil {
+		*v = unreadable(p, err, n)
+		return nil
+	}
+	if !p.reads.Load() {
+		p.reads.Store(true)
+	}
+	m.Queue, m.Attempt, m.Redelivered, m.Lost = p.Queue.Name, n, d.Redelivered, x.deaths
+	m.Priority = d.Priority
+	m.Expires, _ = job.Expires(d.Headers) // refuse has looked
+	if wait := time.Until(m.NotBefore); wait > 0 || p.Forward != "" {
+		*v = verdict{action: retryIt, attempt: n, after: wait, uncounted: true}
+		return nil
+	}
+	return m
+}
+
+// unread is the verdict on attempt n of a message whose body need not be read, if it is one.
+func unread(p *pool, d *broker.Delivery, n int) verdict {
+	if len(d.Body) > p.MaxBody {
+		err := fmt.Errorf("the body has %d bytes, the pool takes %d (max_body)", len(d.Body), p.MaxBody)
+		return undecodable(n, reasonOversize, err)
+	}
+	if why, ok := d.Headers[broker.HeaderDropped]; ok {
+		return undecodable(n, reasonDecode, fmt.Errorf("the headers could not be read: %v", why))
+	}
+	return refuse(&p.Retry, d, time.Now())
+}
+
+// unreadable is the verdict on attempt n of a message that the codec has refused.
+func unreadable(p *pool, err error, n int) verdict {
+	switch {
+	case errors.Is(err, task.ErrOversize):
+		return undecodable(n, reasonOversize, err)
+	case errors.Is(err, task.ErrForeign) && !p.reads.Load():
+		return verdict{action: reassignIt, attempt: n, err: err, crash: true}
+	}
+	return undecodable(n, reasonDecode, err)
 }
 
 // rawOf is a delivery as the codec reads it.

@@ -156,11 +156,15 @@ func (p *plan) decodeFields(args []json.RawMessage, v reflect.Value) error {
 	for i, raw := range args {
 		f := v.Field(p.fields[i])
 		if err := unmarshal(raw, f); err != nil {
-			where := fmt.Sprintf("argument %d (%s)", i+1, p.typ.Field(p.fields[i]).Name)
-			return mismatch(where, raw, f.Type(), err)
+			return mismatch(p.argument(i), raw, f.Type(), err)
 		}
 	}
 	return nil
+}
+
+// argument names a field for an error.
+func (p *plan) argument(i int) string {
+	return fmt.Sprintf("argument %d (%s)", i+1, p.typ.Field(p.fields[i]).Name)
 }
 
 func (p *plan) decodeList(args []json.RawMessage, v reflect.Value) error {

@@ -24,8 +24,8 @@ const (
 //
 // amqp091-go flushes after every frame, which costs a system call per ack; and it
 // holds the channel's and the connection's mutex while it writes, so that a peer
-// that stops reading would block Publish, Ack and even Close for ever (§1.3 of
-// the design's broker study). Both end here: writes gather, and the goroutine's
+// that stops reading would block Publish, Ack and even Close for ever.
+// Both end here: writes gather, and the goroutine's
 // write deadline turns a stuck peer into an error and a closed socket.
 //
 // The buffer is bounded by those who fill it: publishers wait for room, acks are
