@@ -16,6 +16,9 @@ const (
 	paceLook = time.Second            // between two looks at a pool that takes more
 	calmFor  = 30                     // looks until a pool without work takes less
 
+	// fetchBytes bounds the bodies that wait in this process because the pool is quick.
+	fetchBytes = 8 << 20
+
 	// maxAhead is the longest body that waits in a pipe: a longer message does not fit into a
 	// packet and could not be taken back.
 	maxAhead = 3 << 10
@@ -28,12 +31,14 @@ type pace struct {
 	workers *dispatcher
 	tell    func(message any) // sends to the router
 	pauses  int64             // of the watermark, at the last measurement
+	size    int               // of a body, a moving average
 	looking bool              // a look is due
 	calm    int               // looks without anything that waits
 }
 
 // done is told of the end of each task.
 func (c *pace) done(x *run) {
+	c.size += (len(x.message.Body) - c.size) / 8
 	if !c.Done(x.ended) {
 		return
 	}
@@ -51,7 +56,7 @@ func (c *pace) worth(d time.Duration) int {
 	if c.pool.Slots == 1 && c.pool.size.Load() == 1 {
 		return 0
 	}
-	return c.In(d)
+	return min(c.In(d), fetchBytes/max(c.size, 1))
 }
 
 // wanted is the high watermark for a pool that finishes n tasks in a moment.

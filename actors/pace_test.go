@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -56,6 +57,21 @@ func TestAPoolThatHasCalmedDownTakesLess(t *testing.T) {
 		r.put(2000, "nap")
 		r.until("it takes more", func() bool { return r.stats().High == 300 })
 		r.until("it takes less", func() bool { return r.stats().High == 4 })
+		r.expect(r.finish())
+	})
+}
+
+func TestAQuickPoolTakesFewLargeMessages(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := start(t, Pool{Workers: 4, Rise: 300, Mux: naps(time.Millisecond)})
+		text := `"` + strings.Repeat("a", fetchBytes/100) + `"`
+		for i := range 100 {
+			r.task(fmt.Sprint(i), "nap", text)
+		}
+		r.until("all are done", func() bool { return r.stats().Acked == 100 })
+		if high := r.stats().High; high < 90 || high > 110 {
+			t.Errorf("the high watermark is %d, want about 100", high)
+		}
 		r.expect(r.finish())
 	})
 }

@@ -244,7 +244,7 @@ func intakeKeys() []key {
 		{
 			path: "pools.<pool>.watermarks.high", kind: whole, rule: "what all workers can hold: workers * slots, with mode process size.max * pipeline; four times that for an app of Celery, and with fair, there at least 64", shown: "100", lo: "1", hi: "1000000",
 			doc: "At this many the pool takes no more. It is also the prefetch count. Unless it is set, it rises while tasks are short: " +
-				"the pool takes what it does in a tenth of a second, up to 1000, and gives back what waits when tasks take longer. " +
+				"the pool takes what it does in a tenth of a second, up to 1000 messages and about 8 MiB, and gives back what waits when tasks take longer. " +
 				"Not so with one worker and one slot, which keep the order of the queue.",
 		},
 		{
