@@ -369,8 +369,10 @@ class _Channel:
         """Read once, which blocks unless there is something, and parse what is complete."""
         data = os.read(self.fd_in, 1 << 16)
         self._ended = not data
-        if not self._buffer and self._head is None:
+        if self._head is None and not self._buffer:
             data = self._whole(data)
+            if not data:
+                return
         self._buffer += data
         while True:
             if self._head is None:
@@ -382,7 +384,7 @@ class _Channel:
             n = self._head.get("len") or 0
             if len(self._buffer) < n:
                 return
-            self._frames.append((self._head, bytes(self._buffer[:n])))
+            self._frames.append((self._head, bytes(memoryview(self._buffer)[:n])))
             self._head = None
             del self._buffer[:n]
 

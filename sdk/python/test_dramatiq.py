@@ -124,6 +124,38 @@ class Dramatiq(unittest.TestCase):
         self.send(s, "meet")
         self.assertEqual({answer(s)[1]["id"], answer(s)[1]["id"]}, {1, 2})
 
+    def test_spare_threads_come_back_after_short_actors(self):
+        s = self.worker("""
+            import threading
+            everybody = threading.Barrier(4, timeout=20)
+            @dramatiq.actor(max_retries=0)
+            def meet(wanted):
+                if wanted: everybody.wait()
+        """, "--threads", "4")
+        for i in range(104):
+            self.send(s, "meet", i >= 100)
+        self.assertEqual({answer(s)[1]["t"] for _ in range(104)}, {"ok"})
+
+    def test_hooks_are_called_as_dramatiq_does_it(self):
+        s = self.worker("""
+            class Named(Middleware):
+                def before_process_message(self, broker, message):
+                    note("before " + type(self).__name__)
+                    raise ValueError() if message.args[0] else dramatiq.middleware.SkipMessage()
+                def after_process_message(self, broker, message, **_):
+                    note("after " + type(self).__name__)
+                    raise dramatiq.middleware.SkipMessage()
+            @dramatiq.actor
+            def install():
+                for name in "ab": broker.add_middleware(type(name, (Named,), {})())
+            import logging
+            logging.disable()
+        """)
+        for call, want in (["install"], "after b,after a"), (["add", 1, 1], "before a,before b,add 2,after b,after a"), (["add", 0, 1], "before a"):
+            self.send(s, *call)
+            self.assertEqual(answer(s)[1]["t"], "ok")
+            self.assertEqual(",".join(self.notes()), want)
+
     def test_limits(self):
         s = self.worker("""
             @dramatiq.actor(time_limit=200, max_retries=0)
