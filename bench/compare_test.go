@@ -45,6 +45,13 @@ func TestCompareGoesOnWhereItStopped(t *testing.T) {
 	}
 }
 
+func TestCompareStartsTheEmbeddedBroker(t *testing.T) {
+	runs := compared(t, filepath.Join(t.TempDir(), "runs.jsonl"), "-only magne-embedded -work start -n 10 -runs 1")
+	if len(runs) != 1 || runs[0].Done != 10 || runs[0].Broker != serverEmbedded {
+		t.Errorf("got %#v, want a run of 10 tasks on %s", runs, serverEmbedded)
+	}
+}
+
 func TestCompareSaysWhatItDoesNotRun(t *testing.T) {
 	t.Setenv("PATH", t.TempDir())
 	runs := compared(t, filepath.Join(t.TempDir(), "runs.jsonl"), "-only bare,asynq -work sleep -n 1000 -bound 5s")
@@ -92,7 +99,7 @@ func TestCompareRunsOnlyFewSleepersSideBySide(t *testing.T) {
 			}
 		}
 	}
-	if diff := cmp.Diff(map[string]int{"sleep100": 2, "sleep1000": 2}, company); diff != "" {
+	if diff := cmp.Diff(map[string]int{"sleep100": 2, "sleep1000": 2, "processes5000": 12}, company); diff != "" {
 		t.Errorf("side by side (-want +got):\n%s", diff)
 	}
 }

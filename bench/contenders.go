@@ -68,6 +68,10 @@ func goContenders() []*contender {
 			},
 			pace: 15_000, most: 10_000, store: store{server: serverPostgres, module: "github.com/riverqueue/river"}, single: true, command: goCommand("peers river work", 2000),
 		},
+		{
+			Contender: report.Contender{Name: "magne-embedded", Label: "magne-actors, Go, own broker", About: "As the first row, with `magne-actors broker` in place of RabbitMQ: over TCP, with fsync before each confirm."},
+			pace:      100_000, store: store{server: serverEmbedded, queue: amqp.QuorumQueue, codec: codec.JSON{}}, single: true, command: goCommand("bench worker magne", 1000),
+		},
 	}
 }
 

@@ -48,22 +48,22 @@ func (w work) batch(first, n int) batch {
 }
 
 func (v *venue) feed(ctx context.Context, c *contender, queue string, env []string) (feed, error) {
-	if c.store.server != serverRabbit {
+	if c.store.module != "" {
 		cmd, err := v.command(ctx, "peers "+c.Name+" send", env)
 		if err != nil {
 			return nil, err
 		}
 		return startPeerFeed(cmd)
 	}
-	q := c.store.queue(queue)
-	if err := v.rig.declare(q); err != nil {
+	q, r := c.store.queue(queue), v.servers[c.store.server].rig
+	if err := r.declare(q); err != nil {
 		return nil, err
 	}
-	s, err := amqp.Dialer{URL: v.rig.url}.Dial(ctx)
+	s, err := amqp.Dialer{URL: r.url}.Dial(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return &rabbitFeed{v.rig, s, q, c.store.codec}, nil
+	return &rabbitFeed{r, s, q, c.store.codec}, nil
 }
 
 type rabbitFeed struct {

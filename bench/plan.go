@@ -56,8 +56,10 @@ func (t *trial) least() time.Duration {
 	return idealLatency(t.n, t.processes()*t.concurrency(0))
 }
 
-// light says that the trial leaves the machine idle once it has begun.
-func (t *trial) light() bool { return t.work.sleeps() && t.n <= 1000 }
+// light says that the trial leaves most of the machine idle once it has begun.
+func (t *trial) light() bool {
+	return t.work.name == report.Sleep && t.n <= 1000 || t.work.name == report.Processes && t.n <= 5000
+}
 
 // heats are the trials of a round. Those of one heat run side by side, the longest first. Every
 // other round has the contenders in reverse, since the first finds another broker than the last.
@@ -65,19 +67,21 @@ func heats(w work, cs []*contender, round int, bound time.Duration) [][]*trial {
 	if cs = slices.Clone(cs); round%2 == 1 {
 		slices.Reverse(cs)
 	}
-	all := [][]*trial{nil}
-	for _, n := range w.sizes {
-		for _, processes := range w.processes {
+	var all [][]*trial
+	for _, processes := range w.processes {
+		var together []*trial
+		for _, n := range w.sizes {
 			for _, c := range cs {
 				if t := (&trial{w, c, n, processes, bound}); t.light() {
-					all[0] = append(all[0], t)
+					together = append(together, t)
 				} else {
 					all = append(all, []*trial{t})
 				}
 			}
 		}
+		slices.SortStableFunc(together, func(a, b *trial) int { return cmp.Compare(b.least(), a.least()) })
+		all = append(all, together)
 	}
-	slices.SortStableFunc(all[0], func(a, b *trial) int { return cmp.Compare(b.least(), a.least()) })
 	return all
 }
 

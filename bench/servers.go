@@ -18,6 +18,7 @@ import (
 // The servers that tasks wait in.
 const (
 	serverRabbit   = "RabbitMQ"
+	serverEmbedded = "the embedded broker"
 	serverRedis    = "Redis"
 	serverPostgres = "PostgreSQL"
 )
@@ -25,6 +26,7 @@ const (
 // server is a private one, which only this machine reaches.
 type server struct {
 	url, version string
+	rig          *rig // of one that speaks AMQP
 	calm         func(context.Context) error
 	stop         func() error
 }
@@ -49,15 +51,42 @@ func (v *venue) server(ctx context.Context, name string) (s *server, err error) 
 		return s, nil
 	}
 	fmt.Fprintln(v.log, "starting", name)
-	if name != serverRabbit {
-		s, err = startServer(ctx, name)
-	} else if v.rig, err = newRig(ctx, v.url); err == nil {
-		s = &server{v.rig.url, v.rig.version(), v.rig.calm, v.rig.close}
+	switch name {
+	case serverRabbit:
+		s, err = startRabbitServer(ctx, v.url)
+	case serverEmbedded:
+		s, err = v.startEmbedded(ctx)
+	default:
+		s, err = startServer(ctx, name, serverProgram(name))
 	}
 	if err != nil {
 		return nil, fmt.Errorf("start %s: %w", name, err)
 	}
 	v.servers[name] = s
+	return s, nil
+}
+
+func startRabbitServer(ctx context.Context, url string) (*server, error) {
+	r, err := newRig(ctx, url)
+	if err != nil {
+		return nil, err
+	}
+	return &server{r.url, r.version(), r, r.calm, r.close}, nil
+}
+
+func (v *venue) startEmbedded(ctx context.Context) (*server, error) {
+	program, err := v.program(ctx, "magne-actors")
+	if err != nil {
+		return nil, err
+	}
+	s, err := startServer(ctx, serverEmbedded, program)
+	if err != nil {
+		return nil, err
+	}
+	s.version = serverEmbedded                       // it is that of the checkout
+	if s.rig, err = newRig(ctx, s.url); err != nil { // its connection ends with the server
+		return nil, errors.Join(err, s.stop())
+	}
 	return s, nil
 }
 
@@ -78,6 +107,13 @@ type recipe struct {
 func recipeOf(name, program, dir, port string) recipe {
 	target, _ := filepath.EvalSymlinks(program) // it has just been run
 	beside := func(name string) string { return filepath.Join(filepath.Dir(target), name) }
+	if name == serverEmbedded {
+		return recipe{
+			url:   "amqp://guest:guest@127.0.0.1:" + port + "/",
+			serve: []string{program, "broker", "--dir", dir, "--listen", "127.0.0.1:" + port},
+			ready: []string{program, "broker", "status", "--dir", dir},
+		}
+	}
 	if name == serverRedis {
 		return recipe{
 			url:   "redis://127.0.0.1:" + port,
@@ -99,8 +135,7 @@ func recipeOf(name, program, dir, port string) recipe {
 	return r
 }
 
-func startServer(ctx context.Context, name string) (*server, error) {
-	program := serverProgram(name)
+func startServer(ctx context.Context, name, program string) (*server, error) {
 	version, err := exec.CommandContext(ctx, program, "--version").Output()
 	if err != nil {
 		return nil, err

@@ -27,7 +27,6 @@ type venue struct {
 	dir      string
 	root     string // of the repository
 	url      string // of somebody else's RabbitMQ
-	rig      *rig
 	servers  map[string]*server
 	programs map[string]string // paths, by the first word of a command
 	modules  map[string]string // versions of Python and its modules
@@ -93,7 +92,7 @@ func (v *venue) missing(c *contender) string {
 			return module
 		}
 	}
-	if c.store.server != serverRabbit && serverProgram(c.store.server) == "" {
+	if c.store.module != "" && serverProgram(c.store.server) == "" {
 		return c.store.server
 	}
 	return ""

@@ -56,10 +56,10 @@ func (r *Report) sections() []section {
 		plain("Tasks that do nothing", "", Empty, 0, rate(), cpu(), memory()),
 		plain("With 1 KB of arguments", "", Small, 0, rate(), cpu(), memory()),
 		plain("With 100 KB of arguments", "", Large, 0, rate(), cpu(), memory()),
-		plain("From publish to start", "A quorum queue and PostgreSQL have a task on the disk before they hand it out; a classic queue and Redis do not.", Start, 0, wait(), longWait()),
+		plain("From publish to start", "A quorum queue and PostgreSQL have a task on the disk before they hand it out; a classic queue, our own broker and Redis do not.", Start, 0, wait(), longWait()),
 		{
 			title: "Tasks that sleep", columns: r.columns(Sleep, "%s tasks"), after: magneTable,
-			about: "Seconds until all are done. *Not run* is where the sleeping alone, divided by the contender's slots, takes longer than a run may." + r.company(),
+			about: "Seconds until all are done. *Not run* is where the sleeping alone, divided by the contender's slots, takes longer than a run may." + r.company(Sleep),
 		},
 	}
 	for _, c := range r.columns(Sleep, "%s tasks that sleep") {
@@ -72,7 +72,7 @@ func (r *Report) sections() []section {
 	sizes := r.distinct(func(run Run) []string { return only(run.Work == Processes, grouped(run.N)) })
 	return append(all, section{
 		title: "On several processes", columns: r.columns(Processes, "on %s"),
-		about: "Seconds for " + sizes + " tasks that sleep, at most 1,000 at once in a process.",
+		about: "Seconds for " + sizes + " tasks that sleep, at most 1,000 at once in a process." + r.company(Processes),
 	})
 }
 
@@ -91,17 +91,17 @@ func (r *Report) columns(work, title string) (all []series) {
 	return all
 }
 
-func (r *Report) company() string {
+func (r *Report) company(work string) string {
 	most := 0
 	for _, run := range r.Runs {
-		if run.SideBySide {
+		if run.Work == work && run.SideBySide {
 			most = max(most, run.N)
 		}
 	}
 	if most == 0 {
 		return ""
 	}
-	return " Runs of up to " + grouped(most) + " tasks leave the machine nearly idle and were made side by side, each starting when the one before had done a task."
+	return " Runs of up to " + grouped(most) + " tasks mostly wait and were made side by side, each starting when the one before had done a task."
 }
 
 // distinct lists what the runs say, each thing once.
