@@ -75,7 +75,8 @@ func startRabbitServer(ctx context.Context, url string) (*server, error) {
 }
 
 func (v *venue) startEmbedded(ctx context.Context) (*server, error) {
-	program, err := v.program(ctx, "magne-actors")
+	// A file of its own: pages that it shared with a contender would count only half for that one.
+	program, err := v.program(ctx, "broker")
 	if err != nil {
 		return nil, err
 	}

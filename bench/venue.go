@@ -102,7 +102,7 @@ func (v *venue) missing(c *contender) string {
 func (v *venue) program(ctx context.Context, name string) (string, error) {
 	if v.programs[name] == "" {
 		fmt.Fprintln(v.log, "building", name)
-		source := map[string]string{"magne-actors": "cmd/magne-actors", "peers": "bench/peers"}[name]
+		source := map[string]string{"magne-actors": "cmd/magne-actors", "broker": "cmd/magne-actors", "peers": "bench/peers"}[name]
 		binary := filepath.Join(v.dir, name)
 		if out, err := exec.CommandContext(ctx, "go", "build", "-C", filepath.Join(v.root, source), "-o", binary).CombinedOutput(); err != nil {
 			return "", fmt.Errorf("build %s: %w\n%s", source, err, out)
