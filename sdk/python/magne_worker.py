@@ -376,11 +376,11 @@ class _Channel:
         self._buffer += data
         while True:
             if self._head is None:
-                line, found, _ = self._buffer.partition(b"\n")
-                if not found:
+                end = self._buffer.find(b"\n") + 1
+                if not end:
                     return
-                del self._buffer[: len(line) + 1]
-                self._head = json.loads(line)
+                self._head = _decode(self._buffer[:end].decode())[0]
+                del self._buffer[:end]
             n = self._head.get("len") or 0
             if len(self._buffer) < n:
                 return

@@ -207,6 +207,7 @@ func (m *machine) onRevoke(ev evRevoke) {
 		if w.tasks.find(ev.call.frame.ID) == ev.call {
 			w.tasks.cancel(ev.call, reason)
 			ev.call.revoke(m.now, w.opts)
+			w.tasks.watch(ev.call)
 		}
 	}
 }

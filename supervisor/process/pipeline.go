@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sort"
 	"sync/atomic"
 	"time"
 
@@ -106,6 +107,10 @@ type pipeline struct {
 	canSignal bool    // a cancel frame may come with a signal
 	ahead     int     // more than Options.Pipeline that it may have, since they can be taken back
 
+	// No task reaches a timeout before this; zero: none has one. A worker may run 10,000 at once,
+	// too many to look at for each event.
+	lookAt time.Time
+
 	taking    bool      // back what waits; the answer is to come
 	takeAgain time.Time // not before
 }
@@ -143,19 +148,16 @@ func (p *pipeline) empty() bool { return len(p.open) == 0 }
 
 // running leaves out what the worker has not read before its end: the last ones.
 func (p *pipeline) running() []*call {
-	for i, c := range p.open {
-		if i == p.slots || c.unsent {
-			return p.open[:i]
-		}
-	}
-	return p.open
+	return p.open[:sort.Search(min(p.slots, len(p.open)), func(i int) bool { return p.open[i].unsent })]
+}
+
+func (p *pipeline) index(id uint64) (int, bool) {
+	return slices.BinarySearchFunc(p.open, id, func(c *call, id uint64) int { return cmp.Compare(c.frame.ID, id) })
 }
 
 func (p *pipeline) find(id uint64) *call {
-	for _, c := range p.open {
-		if c.frame.ID == id {
-			return c
-		}
+	if i, ok := p.index(id); ok {
+		return p.open[i]
 	}
 	return nil
 }
@@ -189,6 +191,7 @@ func (p *pipeline) freePlace() int {
 
 func (p *pipeline) begin(c *call) {
 	c.begin(p.now, p.opts)
+	p.watch(c)
 	if c == p.open[0] {
 		p.do(effRun{p.worker, c})
 	}
@@ -202,6 +205,7 @@ func (p *pipeline) begun(f *mwp.Frame) {
 	}
 	if f.Limit > 0 {
 		c.hard = earliest(c.hard, p.now.Add(f.Limit))
+		p.watch(c)
 	}
 }
 
@@ -209,13 +213,14 @@ func (p *pipeline) begun(f *mwp.Frame) {
 // is given last: whoever gets it must not find the task in an inspection any more.
 func (p *pipeline) answer(c *call, err error) {
 	first := p.open[0]
-	at := slices.Index(p.open, c)
+	at, _ := p.index(c.frame.ID)
 	p.open, p.free = slices.Delete(p.open, at, at+1), append(p.free, c.place)
 	if n := len(p.running()); n > 0 && p.open[n-1].began.IsZero() {
 		p.begin(p.open[n-1])
 	}
 	switch {
 	case p.empty():
+		p.lookAt = time.Time{}
 		p.do(effRun{p.worker, nil})
 	case p.open[0] != first && p.slots > 1: // with one slot, begin has told it
 		p.do(effRun{p.worker, p.open[0]})
@@ -233,9 +238,16 @@ func (p *pipeline) cancel(c *call, reason string) {
 	p.do(effCancel{p.worker, c, reason, p.canSignal && c == p.open[0]})
 }
 
+// watch is called when a task has got a timeout.
+func (p *pipeline) watch(c *call) { p.lookAt = earliest(p.lookAt, c.soft, c.hard) }
+
 // overdue cancels the tasks that have reached their soft timeout, and returns one that has
 // reached its hard timeout, or nil.
 func (p *pipeline) overdue() *call {
+	if !p.due(p.lookAt) {
+		return nil
+	}
+	p.lookAt = time.Time{}
 	for _, c := range p.running() {
 		if p.due(c.soft) {
 			p.cancel(c, cancelTimeout)
@@ -243,6 +255,7 @@ func (p *pipeline) overdue() *call {
 		if p.due(c.hard) {
 			return c
 		}
+		p.watch(c)
 	}
 	return nil
 }

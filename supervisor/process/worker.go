@@ -76,11 +76,7 @@ func (w *worker) wake() time.Time {
 	if w.phase != ready {
 		return at
 	}
-	at = earliest(at, w.expires, w.watchdogAt(), w.pingAt(), w.tasks.staleAt())
-	for _, c := range w.tasks.running() {
-		at = earliest(at, c.soft, c.hard)
-	}
-	return at
+	return earliest(at, w.expires, w.watchdogAt(), w.pingAt(), w.tasks.staleAt(), w.tasks.lookAt)
 }
 
 // checkPhase ends a worker that has been in a phase for too long.
@@ -424,8 +420,8 @@ func (w *worker) autopsy(why string, exit osproc.Exit) Autopsy {
 // loss is the answer for a task of a dead worker.
 func (w *worker) loss(c *call, why string, exit osproc.Exit) error {
 	running := w.tasks.running()
-	switch {
-	case c.unsent || !slices.Contains(running, c):
+	switch at, _ := w.tasks.index(c.frame.ID); {
+	case c.unsent || at >= len(running):
 		return ErrNotStarted
 	case w.culprit != nil && w.culprit != c:
 		why = WhyNeighbour
