@@ -106,9 +106,19 @@ func (o *Options) arrange(to *Runtime, roles []Role) (system actors.Options, sen
 	if o.Configure != nil {
 		o.Configure(&system)
 	}
+	followSpeed(system.Pools)
 	check(len(system.Pools) > 0 || len(sent) > 0, "there is no job: give Start one to run, as job.Do(f), or one to send")
 	check(len(system.Pools) > 0 || o.URL != "", "no job is run here, and nobody else can use a broker inside this process: Options.URL is missing")
 	return system, sent, errors.Join(errs...)
+}
+
+// followSpeed gives pools without watermarks those that they would have in magne.yaml.
+func followSpeed(pools []actors.Pool) {
+	for i := range pools {
+		if p := &pools[i]; p.High == 0 && p.Low == 0 {
+			p.Rise = cmp.Or(p.Rise, actors.UsualRise)
+		}
+	}
 }
 
 // poolName makes the name of a pool of that of a queue.

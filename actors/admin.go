@@ -52,9 +52,7 @@ func (s *System) Scale(ctx context.Context, name string, workers int) error {
 	defer s.turn.unlock()
 	l := p.limits.Load()
 	if l.base == int(p.size.Load())*p.Slots {
-		fresh := newLimits(workers * p.Slots)
-		fresh.rise = l.rise
-		fresh.set(p)
+		newLimits(workers*p.Slots, l.rise, workers*p.Slots).set(p)
 	}
 	p.workers.grow(workers, p.freshWorker) // at once: one at a time it takes minutes for 100,000
 	err = p.scale(ctx, workers)
@@ -155,9 +153,7 @@ func (s *System) Unlimit(ctx context.Context, name string, high, rise int) error
 		return err
 	}
 	defer s.turn.unlock()
-	l := newLimits(high)
-	l.rise = rise
-	l.set(p)
+	newLimits(high, rise, slotsOf(p)).set(p)
 	return nil
 }
 

@@ -76,7 +76,7 @@ func (p Pool) withDefaults() Pool {
 	}
 	p.High = cmp.Or(p.High, most*p.Slots)
 	if p.Low == 0 && p.High > 1 {
-		p.Low = (p.High + 1) / 2
+		p.Low = newLimits(p.High, p.Rise, most*p.Slots).low
 	}
 	p.AbandonAfter = cmp.Or(p.AbandonAfter, 5*time.Second)
 	p.MaxBody = cmp.Or(p.MaxBody, DefaultMaxBody)

@@ -137,7 +137,8 @@ type Pool struct {
 	High, Low int
 	// Rise is what High may rise to while tasks are short: the pool takes as much as it does
 	// in a tenth of a second, so that no worker waits for the broker. What has not begun when
-	// tasks get longer goes back to the queue. 0: High stays.
+	// tasks get longer goes back to the queue. 0: High stays. With Rise, the default of Low is
+	// such that the pool takes more as soon as a slot is free.
 	Rise int
 
 	// Fair, if not empty, has the tasks of different keys take turns. The pool looks ahead as

@@ -10,6 +10,9 @@ import (
 // that none of them waits for the broker or for its pipe: as much as is done in a moment, and
 // what takes longer than expected goes back.
 
+// UsualRise is the Pool.Rise of a pool whose watermarks nobody has chosen: more makes none faster.
+const UsualRise = 1000
+
 const (
 	fetchFor = 100 * time.Millisecond // as much work may wait in this process
 	aheadFor = 5 * time.Millisecond   // and in the pipe of a worker
@@ -64,8 +67,8 @@ func (l *limits) wanted(n int) int { return max(l.base, min(l.base+n, l.rise)) }
 
 // follow moves the high watermark.
 func (c *pace) follow(high int, old *limits) {
-	l := newLimits(high)
-	l.base, l.rise = old.base, old.rise
+	l := newLimits(high, old.rise, slotsOf(c.pool))
+	l.base = old.base
 	if c.pool.limits.CompareAndSwap(old, l) { // else an operator was quicker
 		c.pool.log.Debug("watermarks follow the speed of the pool", "high", l.high, "low", l.low, "per_second", int(c.PerSecond))
 		l.tell(c.pool)

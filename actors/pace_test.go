@@ -61,6 +61,21 @@ func TestAPoolThatHasCalmedDownTakesLess(t *testing.T) {
 	})
 }
 
+func TestNoSlotIsIdleBesideLongTasks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		gate := make(chan struct{})
+		r := start(t, Pool{Workers: 8, Rise: UsualRise, Mux: handlers(map[string]task.HandlerFunc{
+			"long":  func(context.Context, *task.Message) error { <-gate; return nil },
+			"short": func(context.Context, *task.Message) error { wait(time.Second); return nil },
+		})})
+		r.put(7, "long")
+		r.put(5, "short")
+		r.until("the free worker has done the short ones", func() bool { return r.stats().Acked == 5 })
+		close(gate)
+		r.expect(r.finish())
+	})
+}
+
 func TestAQuickPoolTakesFewLargeMessages(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := start(t, Pool{Workers: 4, Rise: 300, Mux: naps(time.Millisecond)})

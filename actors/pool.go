@@ -95,9 +95,21 @@ type limits struct {
 	rise      int // see Pool.Rise
 }
 
-// newLimits has the usual low watermark.
-func newLimits(high int) *limits {
-	return &limits{high: high, low: min((high+1)/2, high-1), base: high}
+// newLimits has the usual low watermark of a pool with so many slots in all.
+func newLimits(high, rise, slots int) *limits {
+	low := (high + 1) / 2
+	if rise > 0 { // nobody has chosen the watermarks, so no slot is to be idle because of them
+		low = max(low, slots-1)
+	}
+	return &limits{high: high, low: min(low, high-1), base: high, rise: rise}
+}
+
+// slotsOf is how many tasks a pool can run at once.
+func slotsOf(p *pool) int {
+	if size := p.sizing.Load(); size != nil {
+		return size.Max * p.Slots
+	}
+	return int(p.size.Load()) * p.Slots
 }
 
 // stopping is the state of a stop, which outlives a restarting actor.

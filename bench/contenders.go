@@ -44,7 +44,7 @@ func goContenders() []*contender {
 	quorum := store{server: serverRabbit, queue: amqp.QuorumQueue, codec: codec.JSON{}}
 	return []*contender{
 		{
-			Contender: report.Contender{Name: "magne-go", Label: "magne-actors, Go", About: "`magne.Start` on a quorum queue; the number is `Concurrency`. For tasks that sleep `low` is just below `high`."},
+			Contender: report.Contender{Name: "magne-go", Label: "magne-actors, Go", About: "`magne.Start` on a quorum queue; the number is `Concurrency`."},
 			pace:      60_000, store: quorum, single: true, command: goCommand("bench worker magne", 1000),
 		},
 		{
@@ -133,7 +133,7 @@ func magnePython(t *trial) string {
 		return fmt.Sprintf("WORKERS=%d magne-actors run -c short.yaml", t.processes())
 	}
 	each := max(2, t.concurrency(0))
-	return fmt.Sprintf("WORKERS=%d CONCURRENCY=%d LOW=%d magne-actors run -c long.yaml", t.processes(), each, t.processes()*each-1)
+	return fmt.Sprintf("WORKERS=%d CONCURRENCY=%d magne-actors run -c long.yaml", t.processes(), each)
 }
 
 func magneCelery(t *trial) string {

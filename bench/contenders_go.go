@@ -8,7 +8,6 @@ import (
 	"strconv"
 
 	magne "github.com/magne-actors/magne-actors"
-	"github.com/magne-actors/magne-actors/actors"
 )
 
 // workerArg, with magne or bare and a concurrency, makes the program a contender.
@@ -29,9 +28,6 @@ func goWorker(ctx context.Context, kind, atOnce string) error {
 		return bareWorker(j, t)
 	}
 	o := magne.Options{URL: j.URL, Concurrency: concurrency}
-	if os.Getenv("BENCH_SLEEPS") == "true" {
-		o.Configure = func(o *actors.Options) { o.Pools[0].High, o.Pools[0].Low = concurrency, concurrency-1 }
-	}
 	_, err = magne.Start(ctx, o, magne.Job[chore]{Name: "chore", Queue: j.Queue}.Do(func(_ context.Context, c chore) error {
 		t.do(c)
 		return nil

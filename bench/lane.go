@@ -84,7 +84,7 @@ func (l *lane) prepare(ctx context.Context, v *venue) error {
 	}
 	queue := fmt.Sprint("bench_", time.Now().UnixNano())
 	env := []string{
-		"BENCH_URL=" + s.url, "BENCH_QUEUE=" + queue, "BENCH_TALLY=" + l.file, fmt.Sprint("BENCH_SLEEPS=", l.work.sleeps()),
+		"BENCH_URL=" + s.url, "BENCH_QUEUE=" + queue, "BENCH_TALLY=" + l.file,
 		"MAGNE_CONTROL_SOCKET=" + filepath.Join(v.dir, queue),
 	}
 	l.run.Command, l.run.Copies = c.command(l.trial), 1

@@ -182,6 +182,9 @@ func (c *checker) watermarks(p *Pool, at string) {
 	w := &p.Watermarks
 	if !c.read.set(at + ".low") {
 		w.Low = min((w.High+1)/2, max(w.High-1, 0))
+		if !c.read.set(at + ".high") {
+			w.Low = max(w.Low, min(p.Capacity(), w.High)-1)
+		}
 		return
 	}
 	of := poolPath(p.Name)

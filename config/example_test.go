@@ -31,7 +31,7 @@ pools:
 	}
 	p := o.Pools[0]
 	fmt.Println(p.Name, p.Workers, p.High, p.Low, p.Mux.Names())
-	// Output: resize 2 16 8 [resize]
+	// Output: resize 2 16 15 [resize]
 }
 
 // All mistakes are reported at once, each with its place.
@@ -69,6 +69,6 @@ func ExampleDiff() {
 		fmt.Printf("%s %s: %s\n", c.Action, c.Pool, c.Text)
 	}
 	// Output:
-	// scale mail: workers 8 -> 16, watermarks.high 8 -> 16, watermarks.low 4 -> 8
+	// scale mail: workers 8 -> 16, watermarks.high 8 -> 16, watermarks.low 7 -> 15
 	// keep audit: unchanged
 }

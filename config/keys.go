@@ -248,8 +248,8 @@ func intakeKeys() []key {
 				"Not so with one worker and one slot, which keep the order of the queue.",
 		},
 		{
-			path: "pools.<pool>.watermarks.low", kind: whole, rule: "half of high, rounded up; 0 when high is 1", shown: "50", lo: "1", hi: "1000000",
-			doc: "At this many a pool that has stopped takes deliveries again.",
+			path: "pools.<pool>.watermarks.low", kind: whole, rule: "half of high, rounded up; 0 when high is 1", shown: "99", lo: "1", hi: "1000000",
+			doc: "At this many a pool that has stopped takes deliveries again. If neither is set, it does so at the latest when a slot is free.",
 		},
 	}
 }

@@ -136,7 +136,7 @@ func (f *File) pool(p *Pool, log *slog.Logger, mux *task.Mux) (actors.Pool, erro
 		Supervise: workers, WorkerRestart: restart(p.Restart), WorkerShutdown: p.Shutdown,
 	}
 	if marks := poolPath(p.Name) + ".watermarks"; !f.read.given(marks+".high") && !f.read.given(marks+".low") {
-		o.Rise = maxRise
+		o.Rise = actors.UsualRise
 	}
 	o.SendTo = append(o.SendTo, p.SendTo...)
 	if p.Dedup == "off" {
@@ -147,10 +147,6 @@ func (f *File) pool(p *Pool, log *slog.Logger, mux *task.Mux) (actors.Pool, erro
 	}
 	return o, f.processPool(p, &o, log)
 }
-
-// maxRise is up to where the high watermark rises that nobody has set: more makes no pool
-// faster.
-const maxRise = 1000
 
 func mode(name string) actors.Mode {
 	return map[string]actors.Mode{"thread": actors.Thread, modeProcess: actors.Process, modeOneshot: actors.Oneshot}[name]

@@ -79,7 +79,7 @@ func TestOptionsCarryEveryKey(t *testing.T) {
 
 			WorkerRestart: supervisor.Temporary, WorkerShutdown: supervisor.BrutalKill,
 		}, {
-			Name: "resize", Queue: amqp.MagneQueue("RESIZE"), Codec: codec.Magne{}, Mode: actors.Process, Workers: 8, Slots: 4, High: 32, Low: 16, Rise: 1000,
+			Name: "resize", Queue: amqp.MagneQueue("RESIZE"), Codec: codec.Magne{}, Mode: actors.Process, Workers: 8, Slots: 4, High: 32, Low: 31, Rise: 1000,
 			MaxBody: 1 << 20, Retry: usual,
 			Quarantine: actors.Quarantine{Slots: 2},
 			Size:       &actors.Size{Min: 2, Max: 8, Spare: 1, IdleTTL: 30 * time.Second, ScaleUpAfter: 100 * time.Millisecond, Share: "resizers"},
@@ -153,7 +153,7 @@ func TestOptionsWithoutKeys(t *testing.T) {
 		t.Errorf("root: %+v, shutdown %v", p.Root, p.Shutdown)
 	}
 	a := p.Pools[0]
-	if a.Workers != 10 || a.Slots != 1 || a.High != 10 || a.Low != 5 || a.Timeout != 0 || a.AbandonAfter != 5*time.Second || a.MaxBody != 1<<20 ||
+	if a.Workers != 10 || a.Slots != 1 || a.High != 10 || a.Low != 9 || a.Timeout != 0 || a.AbandonAfter != 5*time.Second || a.MaxBody != 1<<20 ||
 		a.Mode != actors.Coroutine || a.Retry.MaxAttempts != 5 || a.Supervise.Intensity != 5 {
 		t.Errorf("pool: %+v", a)
 	}

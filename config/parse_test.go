@@ -262,7 +262,7 @@ func TestEveryKeyReachesTheFile(t *testing.T) {
 func processPool() config.Pool {
 	return config.Pool{
 		Name: "resize", Queue: "RESIZE", Codec: "magne", Declare: "create", Mode: "process",
-		Watermarks: config.Watermarks{High: 32, Low: 16},
+		Watermarks: config.Watermarks{High: 32, Low: 31},
 		Timeout:    config.Timeout{Soft: 5 * time.Second, Hard: 6 * time.Second, KillAfter: time.Second, DumpSignal: "ABRT"},
 		MaxBody:    1 << 20, Retry: usualRetry(), Intensity: 5, Period: time.Minute, Dedup: "process", OnExhausted: "park", Restart: "transient", Shutdown: 9 * time.Second,
 		Process: &config.Process{

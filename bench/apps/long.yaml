@@ -7,5 +7,3 @@ pools:
     workers: ${WORKERS}
     process: {command: [python3, app_magne.py], env_inherit: ["*"]}
     concurrency: ${CONCURRENCY}
-    watermarks:
-      low: ${LOW}

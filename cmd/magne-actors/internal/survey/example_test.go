@@ -16,5 +16,5 @@ func Example() {
 	// Output:
 	// stdin: ok, 1 pool, broker amqps://mq/
 	// POOL  QUEUE  CODEC  MODE       WORKERS  SLOTS  HIGH  LOW  TIMEOUT  TASKS
-	// mail  mail   json   coroutine  10       1      10    5    none     send
+	// mail  mail   json   coroutine  10       1      10    9    none     send
 }

@@ -113,7 +113,11 @@ func Document(a *App, w Wishes) ([]byte, error) {
 			p.Size = &size{Min: 1, Max: n, Share: a.Framework}
 		}
 		if each := prefetch(a, w); each != usualPrefetch {
-			p.Watermarks = map[string]int{"high": min(n*max(w.Threads, 1)*each, 65535)}
+			high := min(n*max(w.Threads, 1)*each, 65535)
+			p.Watermarks = map[string]int{"high": high}
+			if each == 1 && high > 1 { // at half of high, half of the workers would be idle
+				p.Watermarks["low"] = high - 1
+			}
 		}
 		env := elsewhere(a, w)
 		if w.Command != nil || w.Dir != "" || env != nil {

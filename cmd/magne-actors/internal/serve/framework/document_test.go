@@ -43,7 +43,7 @@ func TestDocument(t *testing.T) {
 			"",
 		},
 		"no limit of the prefetch":   {celery(func(a *App) { a.PrefetchMultiplier = &unlimited }), Wishes{Prefetch: -1}, []string{"high: 65535"}, ""},
-		"one message for each child": {celery(nil), Wishes{Prefetch: 1}, []string{"workers: 2\n    watermarks: {high: 2}\n"}, ""},
+		"one message for each child": {celery(nil), Wishes{Prefetch: 1}, []string{"workers: 2\n    watermarks: {high: 2, low: 1}\n"}, ""},
 		"another broker":             {celery(nil), Wishes{Broker: "pyamqp://u:p$x@mq/v"}, []string{"url: amqp://u:p$x@mq/v", "CELERY_BROKER_URL: pyamqp://u:p$x@mq/v"}, ""},
 		"embedded, whatever it says": {celery(func(a *App) { a.BrokerURL = "redis://h" }), Wishes{Embedded: true}, []string{"version: 1\npools:", "CELERY_BROKER_URL: amqp://guest:guest@127.0.0.1:5672//"}, ""},
 		"the tutorial's broker":      {celery(func(a *App) { a.BrokerURL = "amqp://" }), Wishes{}, []string{"url: amqp://guest:guest@localhost/%2F\n"}, ""},
