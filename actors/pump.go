@@ -10,6 +10,9 @@ import (
 // enough to share the cost of a send, few enough that the workers start early.
 const pumpBatch = 64
 
+// cancelDue is how long the broker actor may take to hear that a pool takes no more.
+const cancelDue = 100 * time.Millisecond
+
 // pump moves the deliveries of one consumer to the router. It is the only place
 // that blocks on the watermark, and the only one that raises it.
 type pump struct {
@@ -25,7 +28,7 @@ type pump struct {
 // then been told of every one of them, and of the loss if the consumer died.
 func (p *pump) run() {
 	dead := p.from.consumer.Done()
-	for p.wait(dead) {
+	for p.wait(dead) && !isDone(p.finish) {
 		select {
 		case d, ok := <-p.from.consumer.Deliveries():
 			if !ok {
@@ -33,10 +36,8 @@ func (p *pump) run() {
 				return
 			}
 			p.forward(d)
+			p.awaitCancel()
 		case <-p.finish:
-			p.giveBack()
-			p.end()
-			return
 		}
 	}
 	if !isDone(dead) {
@@ -86,17 +87,43 @@ func (p *pump) forward(d *broker.Delivery) {
 	p.pool.toRouter(&arrivals{runs})
 }
 
+// wanted reports whether the router would keep what it is sent.
+func (p *pump) wanted() bool {
+	return p.pool.heldBy() == "" && !p.pool.isDraining() && p.from.generation == p.pool.generation.Load()
+}
+
+// awaitCancel blocks for a moment if the consumer is about to be cancelled, as the router gives
+// back at once what comes meanwhile. No cancel may come, though: a pause can be over by then.
+func (p *pump) awaitCancel() {
+	if p.wanted() {
+		return
+	}
+	select {
+	case <-p.finish:
+	case <-p.from.consumer.Done():
+	case <-time.After(cancelDue):
+	}
+}
+
 // giveBack returns the deliveries that had reached this process but no worker, unless there is
 // room for them: the consumer may have been cancelled for one with another prefetch.
+//
+// It returns none before the broker has stopped delivering. A message would come straight back,
+// again and again, and a quorum queue makes it a dead letter at its delivery limit.
 func (p *pump) giveBack() {
+	watermark := p.from.generation.watermark
+	var tags []uint64
 	for d := range p.from.consumer.Deliveries() {
-		if p.pool.heldBy() == "" && !p.pool.isDraining() && !p.from.generation.watermark.Paused() {
+		if p.wanted() && !watermark.Paused() {
 			p.forward(d)
-			continue
+		} else {
+			tags = append(tags, d.Tag)
 		}
-		p.from.generation.watermark.Add() // the settlement will be counted down again
-		if p.from.consumer.Settle(d.Tag, broker.Requeue) != nil {
-			p.from.generation.watermark.Done(1)
+	}
+	for _, tag := range tags {
+		watermark.Add() // the settlement will be counted down again
+		if p.from.consumer.Settle(tag, broker.Requeue) != nil {
+			watermark.Done(1)
 		}
 	}
 }

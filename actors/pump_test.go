@@ -1,0 +1,53 @@
+package actors
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/task"
+)
+
+// lateCancels is a session whose consumers go on for a while after they are cancelled.
+type lateCancels struct{ broker.Session }
+
+func (s lateCancels) Consume(ctx context.Context, src broker.Source) (broker.Consumer, error) {
+	c, err := s.Session.Consume(ctx, src)
+	return lateCancel{c}, err
+}
+
+type lateCancel struct{ broker.Consumer }
+
+func (c lateCancel) Cancel(ctx context.Context) error {
+	wait(200 * time.Millisecond)
+	return c.Consumer.Cancel(ctx)
+}
+
+// Settle takes a moment, or a message that goes to and fro would stop the clock of the test.
+func (c lateCancel) Settle(tag uint64, v broker.Verdict) error {
+	wait(time.Millisecond)
+	return c.Consumer.Settle(tag, v)
+}
+
+// TestAPauseDoesNotUseUpDeliveries: a quorum queue gives a message up that it has delivered 100 times.
+func TestAPauseDoesNotUseUpDeliveries(t *testing.T) {
+	for _, unheard := range []time.Duration{0, 200 * time.Millisecond} {
+		synctest.Test(t, func(t *testing.T) {
+			mux := handlers(map[string]task.HandlerFunc{"t": func(context.Context, *task.Message) error { return nil }})
+			r := start(t, Pool{Workers: 2, Mux: mux}, func(o *Options) {
+				o.Dialer = wrapDialer{o.Dialer, func(s broker.Session) broker.Session { return lateCancels{s} }}
+			})
+			time.AfterFunc(time.Millisecond, func() { r.put(1, "t") })
+			r.system.pools.all()[0].suspended.Store(true)
+			wait(unheard) // by the broker actor
+			r.expect(r.system.Pause(t.Context(), "work"))
+			r.until("it is back in its queue", func() bool { return r.broker.Len("work") == 1 })
+			if n := r.broker.Settled(broker.Requeue); n > 4 {
+				t.Errorf("with the pause unheard for %v the message was given back %d times, want a few at most", unheard, n)
+			}
+			r.expect(r.finish())
+		})
+	}
+}
