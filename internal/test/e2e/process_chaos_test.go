@@ -50,6 +50,9 @@ func goroutines(a *instance.App) map[string]int {
 	for stack := range strings.SplitSeq(fromSocket(a, "/debug/pprof/goroutine?debug=1"), "\n\n") {
 		lines := strings.Split(strings.TrimSpace(stack), "\n")
 		fields := strings.Fields(lines[len(lines)-1]) // # 0x1234 function+0x12 file:1
+		if strings.Contains(lines[len(lines)-1], "sync.(*WaitGroup).Go") {
+			fields = strings.Fields(lines[len(lines)-2])
+		}
 		if strings.HasPrefix(lines[0], "goroutine profile") {
 			lines = lines[1:]
 		}
@@ -60,6 +63,7 @@ func goroutines(a *instance.App) map[string]int {
 		}
 	}
 	delete(all, "github.com/magne-actors/magne-actors/supervisor.(*dispatcher).run")
+	delete(all, "net/http.(*connReader).backgroundRead") // of this request, if it has begun yet
 	if len(all) == 0 {
 		a.T.Fatal("no goroutine in the profile")
 	}
@@ -153,6 +157,7 @@ func (c *chaos) warmUp() {
 	c.UntilNode("router:p", "it was tried", func(n *supervisor.Node) bool { return instance.Number(n.Settled) > 3 })
 	c.Look(0, "pause", "p")
 	c.Empty("p")
+	c.r.Take(c.queue, 1) // it may still be on its way back
 	c.r.Drain(c.queue)
 	c.Look(0, "resume", "p")
 	c.UntilNode("router:p", "it consumes again", func(n *supervisor.Node) bool { return n.Consumer != nil && n.Consumer.State == "consuming" })
@@ -199,6 +204,11 @@ func (c *chaos) account(tasks int) {
 // anything than before, and logs how much there is.
 func (c *chaos) nothingLeft(before belongings, workers int) {
 	c.T.Helper()
+	// These are made when they are needed, and kept: one for each task that a worker has had at
+	// once, and one for each exchange that was published to.
+	const module = "github.com/magne-actors/magne-actors/"
+	before.goroutines[module+"actors.(*slotWorker).stay"] += 2 * workers
+	before.goroutines[module+"broker/amqp.(*confirmChannel).run"] += 2
 	var now belongings
 	defer func() {
 		if c.T.Failed() {

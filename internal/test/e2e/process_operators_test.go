@@ -289,12 +289,15 @@ func (o *operators) reckon(tasks int) {
 		}
 		over[fmt.Sprintln(body.Args[0])] = true
 	}
-	f := figures(o.chaos.App)
-	delivered, settled, lost := f["magne_deliveries_total"], f["magne_settlements_total"], f["magne_deliveries_lost_total"]
-	o.T.Logf("%d tasks, %d done, %d cancelled, %.0f deliveries, %.0f settlements, %.0f lost", tasks, len(o.done), len(letters), delivered, settled, lost)
-	if len(over) != tasks || delivered != settled+lost {
-		o.T.Errorf("%d of %d tasks are accounted for; each delivery is to be settled or lost", len(over), tasks)
+	if len(over) != tasks {
+		o.T.Errorf("%d of %d tasks are accounted for: %d done, %d cancelled", len(over), tasks, len(o.done), len(letters))
 	}
+	// A consumer that is being closed may still return a message whose task is done.
+	instance.Eventually(o.T, "each delivery is settled or lost", func() (bool, any) {
+		f := figures(o.chaos.App)
+		delivered, settled, lost := f["magne_deliveries_total"], f["magne_settlements_total"], f["magne_deliveries_lost_total"]
+		return delivered == settled+lost, fmt.Sprintf("%.0f deliveries, %.0f settlements, %.0f lost", delivered, settled, lost)
+	})
 	if said := o.Stderr.String(); strings.Contains(said, "unknown delivery tag") || strings.Contains(said, "unknown_tag") {
 		o.T.Error("a delivery was settled twice: the broker closed the channel")
 	}
