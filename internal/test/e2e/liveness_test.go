@@ -56,9 +56,9 @@ func TestAckTimeout(t *testing.T) {
 		}
 	}
 	close(slow)
+	instance.AllAcked(t, node, queue)
 	a.Empty("p")
 	a.Stop()
-	r.Holds(queue, 0)
 }
 
 // TestSeveralBrokers: one that is down is passed over by the instance and by the

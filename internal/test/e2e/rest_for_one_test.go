@@ -37,6 +37,7 @@ func TestRestForOne(t *testing.T) {
 		a.UntilNode("broker", "restarted", func(n *supervisor.Node) bool { return instance.Number(n.Restarts) == round+1 })
 	}
 	e.HasDone(t, published)
+	instance.AllAcked(t, node, queue)
 	a.Empty("p")
 	a.Healthy()
 	restartedInOrder(t, a)
@@ -46,9 +47,6 @@ func TestRestForOne(t *testing.T) {
 	}
 	t.Logf("%d tasks, %d runs", published, total(e.BegunRuns()))
 	a.Stop()
-	if n := r.Ready(queue); n != 0 {
-		t.Errorf("left in the queue: %d", n)
-	}
 	if n := r.Ready(instance.Dead(queue)); n != 0 {
 		t.Errorf("dead-lettered: %d", n)
 	}

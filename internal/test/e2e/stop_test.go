@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/internal/test/instance"
+	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
@@ -60,7 +61,10 @@ func TestTermWhileTasksRun(t *testing.T) {
 // TestKill: what was published is done at least once, although the process was
 // killed.
 func TestKill(t *testing.T) {
-	r, queue := instance.Begin(t)
+	t.Parallel()
+	node := testenv.SharedNode(t)
+	r := instance.Dial(t, node.URL)
+	queue := r.Name("")
 	e := instance.NewEndpoint(t)
 	const published, before = 2000, 700
 	s := instance.Setup{URL: r.URL, Pools: instance.Hook(queue, e.URL, "workers: 4\nslots: 50\nwatermarks: {high: 400}")}
@@ -77,11 +81,9 @@ func TestKill(t *testing.T) {
 	a.Kill() // wherever it is
 	a.Again(t, s)
 	e.HasDone(t, published)
+	instance.AllAcked(t, node, queue)
 	a.Empty("p")
 	a.Stop()
-	if n := r.Ready(queue); n != 0 {
-		t.Errorf("left in the queue: %d", n)
-	}
 	if fi, err := os.Stat(a.Socket); err == nil {
 		t.Errorf("the socket is still there: %v", fi.Mode())
 	}

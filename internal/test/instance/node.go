@@ -1,6 +1,7 @@
 package instance
 
 import (
+	"fmt"
 	"testing"
 
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
@@ -50,4 +51,20 @@ func Alarm(t testing.TB, n *testenv.Node, on bool) {
 	if _, err := n.Ctl(t.Context(), "set_vm_memory_high_watermark", mark); err != nil {
 		t.Fatal(err)
 	}
+}
+
+// AllAcked waits until a quorum queue of the node has no message, ready or unacked. That all
+// tasks are done and a router holds nothing does not say so after a fault: a consumer that is
+// being closed may yet hand back deliveries of tasks that have run.
+func AllAcked(t testing.TB, node *testenv.Node, queue string) {
+	t.Helper()
+	ask := fmt.Sprintf(`{ok, Q} = rabbit_amqqueue:lookup(rabbit_misc:r(<<"/">>, queue, <<%q>>)),
+		{ok, {_, N}, _} = ra:local_query(amqqueue:get_pid(Q), fun rabbit_fifo:query_messages_total/1), N`, queue)
+	Eventually(t, "no message in "+queue+", ready or unacked", func() (bool, any) {
+		n, err := node.Eval(t.Context(), ask)
+		if err != nil {
+			return false, err
+		}
+		return n == "0", n
+	})
 }
