@@ -28,6 +28,8 @@ fmt: ## rewrite the files as gofumpt wants them
 # Packages with code of their own for macOS and the BSDs. To compile all others as well takes
 # minutes where nothing is cached: those are only vetted.
 NATIVE := ./internal/osproc ./sdk/child ./broker/embedded/internal/store ./cmd/magne-actors/internal/serve/sdnotify
+# What is compiled and never run need not be optimized.
+UNRUN := -gcflags='all=-dwarf=false -N -l'
 
 # Analyses make much garbage: they are quicker when it is collected less often.
 cross lint: export GOGC = 400
@@ -35,8 +37,8 @@ cross lint: export GOMEMLIMIT = 4GiB
 
 cross: ## go vet for the systems that nobody here has, and go build of what has code for them
 	$(GO) run ./scripts/cross darwin/arm64 freebsd/amd64 windows/amd64
-	CGO_ENABLED=0 GOOS=darwin GOARCH=arm64 $(GO) build $(NATIVE)
-	CGO_ENABLED=0 GOOS=freebsd GOARCH=amd64 $(GO) build $(NATIVE)
+	CGO_ENABLED=0 GOOS=darwin GOARCH=arm64 $(GO) build $(UNRUN) $(NATIVE)
+	CGO_ENABLED=0 GOOS=freebsd GOARCH=amd64 $(GO) build $(UNRUN) $(NATIVE)
 
 fix: ## rewrite the files as `go fix` wants them
 	$(GO) fix ./...

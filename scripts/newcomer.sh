@@ -19,7 +19,8 @@ trap end EXIT
 
 port=$(python3 -c 'import socket; s = socket.socket(); s.bind(("127.0.0.1", 0)); print(s.getsockname()[1])')
 as_user=(env -i "HOME=$home" "PATH=$home/go/bin:$(dirname "$(command -v go)"):/usr/local/bin:/usr/bin:/bin"
-	"GOPROXY=$(go env GOPROXY)" "GOSUMDB=$(go env GOSUMDB)" "MAGNE_BROKER_EMBEDDED_LISTEN=127.0.0.1:$port")
+	"GOPROXY=$(go env GOPROXY)" "GOSUMDB=$(go env GOSUMDB)" "GOFLAGS=${GOFLAGS-}"
+	"MAGNE_BROKER_EMBEDDED_LISTEN=127.0.0.1:$port")
 if [ "$(id -u)" -eq 0 ]; then as_user=(setpriv --reuid=65534 --regid=65534 --clear-groups "${as_user[@]}"); fi
 own() { if [ "$(id -u)" -eq 0 ]; then chown -R 65534:65534 "$@"; fi }
 
@@ -81,7 +82,7 @@ git clone -q --depth 1 "file://$PWD" "$source"
 	sed -i '0,/^## \[Unreleased\]/s//## [0.0.1]/' CHANGELOG.md
 	git -c user.name=ci -c user.email=ci@localhost commit -qam "release 0.0.1"
 	git tag v0.0.1
-	TARGETS=$(go env GOOS)/$(go env GOARCH) GOFLAGS= CGO_ENABLED=$(go env CGO_ENABLED) scripts/release.sh 0.0.1
+	TARGETS=$(go env GOOS)/$(go env GOARCH) GOFLAGS=${GOFLAGS-} CGO_ENABLED=$(go env CGO_ENABLED) scripts/release.sh 0.0.1
 	tar -xzf dist/*.tar.gz -C "$home"
 )
 own "$home"

@@ -79,9 +79,9 @@ func runSuite(t *testing.T, url, ctl string) (results []string, output string) {
 	dir := copyModule(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, "go", "test", "-json", "-count=1", "-tags=integration", ".")
+	cmd := exec.CommandContext(ctx, "go", "test", "-mod=mod", "-json", "-count=1", "-tags=integration", ".")
 	cmd.Dir = dir
-	cmd.Env = append(os.Environ(), "AMQP_URL="+url, "RABBITMQ_RABBITMQCTL_PATH="+ctl, "GOFLAGS=-mod=mod", "GOWORK=off")
+	cmd.Env = append(os.Environ(), "AMQP_URL="+url, "RABBITMQ_RABBITMQCTL_PATH="+ctl, "GOWORK=off")
 	var errs bytes.Buffer
 	cmd.Stderr = &errs
 	out, _ := cmd.Output() // which tests failed is in the output
