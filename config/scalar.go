@@ -147,6 +147,8 @@ func parseDuration(k *key, s scalar) (any, error) {
 		return bounded(k, s, d, time.ParseDuration)
 	case digitsOnly(s.text):
 		return nil, fmt.Errorf("%s has no unit: write %ss for seconds, or use ms, m or h", s.show(), s.text)
+	case digitsOnly(strings.TrimRight(s.text, "dw")):
+		return nil, fmt.Errorf("%s is not a duration: the largest unit is h, so write 24h for a day and 168h for a week", s.show())
 	default:
 		return nil, fmt.Errorf("%s is not a duration: write it like %s, 500ms or 1h30m", s.show(), k.example())
 	}
