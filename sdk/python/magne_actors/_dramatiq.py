@@ -8,17 +8,17 @@ same in all versions from 1.14 on.
 
 from __future__ import annotations
 
-import sys
+import json
 import threading
 import time
 import traceback
 from queue import Empty
-from typing import Any, Callable, Dict, List, Tuple, cast
+from typing import Any, Callable, Dict, List, Optional, cast
 
 import dramatiq
 import magne_worker
 from dramatiq.common import q_name
-from dramatiq.middleware import Interrupt, Middleware, MiddlewareError, Shutdown, TimeLimitExceeded
+from dramatiq.middleware import Interrupt, Middleware, MiddlewareError, Pipelines, Shutdown, TimeLimitExceeded
 from dramatiq.worker import _ConsumerThread, _WorkerThread
 
 from magne_actors._link import Link, failure
@@ -28,6 +28,8 @@ _here = threading.local()  # the task of this thread, for the log
 # As they are before the application is imported, which may replace them.
 _EMPTY_HOOKS = dict(vars(Middleware))
 _EMIT = {"before": dramatiq.Broker.emit_before, "after": dramatiq.Broker.emit_after}
+_PIPE = Pipelines.after_process_message
+_DECODE = vars(dramatiq.Message)["decode"], dramatiq.JSONEncoder.decode
 
 
 def current_task() -> int:
@@ -36,6 +38,31 @@ def current_task() -> int:
 
 class Revoked(Interrupt):
     """Ends an actor whose message was revoked."""
+
+
+class Decoder:
+    """Message.decode, in a third of the time for a usual message of the default encoder."""
+
+    def __init__(self) -> None:
+        encoder = dramatiq.get_encoder()
+        usual = (vars(dramatiq.Message)["decode"], getattr(encoder.decode, "__func__", None)) == _DECODE
+        self._usual = encoder if usual else None
+        self._scan = json.JSONDecoder().raw_decode
+        self._fields = vars(dramatiq.Message(queue_name="", actor_name="", args=(), kwargs={}, options={})).keys()
+
+    def decode(self, data: bytes) -> Any:
+        if dramatiq.get_encoder() is self._usual:
+            try:
+                text = data.decode()
+                fields, end = self._scan(text)
+                if end == len(text) and fields.keys() == self._fields:
+                    fields["args"] = tuple(fields["args"])
+                    message = object.__new__(dramatiq.Message)
+                    object.__setattr__(message, "__dict__", fields)
+                    return message
+            except Exception:
+                pass  # Dramatiq says what is wrong
+        return dramatiq.Message.decode(data)
 
 
 class Delivered(dramatiq.MessageProxy):
@@ -113,27 +140,49 @@ class Hooks:
     def __init__(self, broker: Any, when: str) -> None:
         self._broker, self._when = broker, when
         self._middleware: List[Any] = []
-        self._hooked: Dict[str, Tuple[str, List[Any]]] = {}
+        self._hooked: Dict[str, List[Any]] = {}
 
     def emit(self, signal: str, *args: Any, **kwargs: Any) -> None:
         broker = self._broker
         if broker.middleware != self._middleware:
             self._hooked, self._middleware = {}, list(broker.middleware)
-        name, hooked = self._hooked.get(signal) or self._find(signal)
-        for middleware in hooked:
+        hooks = self._hooked.get(signal)
+        if hooks is None:
+            hooks = self._find(signal)
+        for hook in hooks:
             try:
-                getattr(middleware, name)(broker, *args, **kwargs)
+                if len(args) != 1:
+                    hook(broker, *args, **kwargs)
+                elif not kwargs:  # spelled out, a call takes half as long
+                    hook(broker, args[0])
+                elif len(kwargs) == 1 and "result" in kwargs:
+                    hook(broker, args[0], result=kwargs["result"])
+                else:
+                    hook(broker, args[0], **kwargs)
             except Exception as e:
                 if self._when == "before" and isinstance(e, MiddlewareError):
                     raise
-                broker.logger.critical("the hook %s of %r has failed", name, middleware, exc_info=True)
+                broker.logger.critical("the hook %s_%s has failed: %r", self._when, signal, hook, exc_info=True)
 
-    def _find(self, signal: str) -> Tuple[str, List[Any]]:
-        name, known = sys.intern(f"{self._when}_{signal}"), self._hooked
-        empty = _EMPTY_HOOKS.get(name)
-        hooked = [m for m in self._broker.middleware if getattr(getattr(m, name, None), "__func__", m) is not empty]
-        known[signal] = name, hooked if self._when == "before" else hooked[::-1]
+    def _find(self, signal: str) -> List[Any]:
+        name, known, hooks = f"{self._when}_{signal}", self._hooked, []
+        for middleware in self._broker.middleware:
+            hook = getattr(middleware, name, None)
+            function = getattr(hook, "__func__", hook)
+            if hook is not None and function is not _EMPTY_HOOKS.get(name):
+                hooks.append(_if_piped(hook) if function is _PIPE else hook)
+        known[signal] = hooks if self._when == "before" else hooks[::-1]
         return known[signal]
+
+
+def _if_piped(hook: Callable[..., None]) -> Callable[..., None]:
+    """The hook of Pipelines imports a module for each message, before it sees that there is no pipeline."""
+
+    def after_process_message(broker: Any, message: Any, *, result: Any = None, exception: Optional[BaseException] = None) -> None:
+        if "pipe_target" in message.options:
+            hook(broker, message, result=result, exception=exception)
+
+    return after_process_message
 
 
 class Answers:
@@ -208,6 +257,7 @@ class Worker(dramatiq.Worker):
         self.here: Any = None
         self.consumers = cast(Any, Consumers(self))
         self._running: Any = None
+        self._decode = Decoder().decode
         link.busy = lambda: bool(self.open)
         link.interrupted = self._interrupt
         for when, usual in _EMIT.items():
@@ -254,7 +304,7 @@ class Worker(dramatiq.Worker):
 
     def _take(self, id: int, hdr: Dict[str, str], body: bytes) -> None:
         try:
-            message = dramatiq.Message.decode(body.partition(b"\n")[2])
+            message = self._decode(body.partition(b"\n")[2])
         except dramatiq.DecodeError as e:
             cause = e.__cause__ or e
             frame = failure(self.link, id, "DecodeError", f"the message cannot be read with the encoder of the application: {cause!r}")
