@@ -18,9 +18,6 @@ import (
 // One that is late is dropped, as its publisher has asked. If it was begun in time and has
 // failed, its failure is to be seen: then it is a dead letter.
 func refuse(p *Retry, d *broker.Delivery, now time.Time) verdict {
-	if len(d.Headers) == 0 {
-		return verdict{}
-	}
 	before := pastOf(d)
 	needs, err := job.Needs(d.Headers)
 	if err != nil {
@@ -35,15 +32,21 @@ func refuse(p *Retry, d *broker.Delivery, now time.Time) verdict {
 		return v
 	}
 	expires, err := job.Expires(d.Headers)
-	switch {
-	case err != nil:
+	if err != nil {
 		return undecodable(before.attempt, reasonDecode, err)
-	case expires.IsZero() || now.Before(expires):
+	}
+	return expired(d, expires, job.HeaderExpires, now)
+}
+
+// expired is the verdict on a message that was to begin before a time that has passed, or none. by
+// is what in it says so.
+func expired(d *broker.Delivery, expires time.Time, by string, now time.Time) verdict {
+	if expires.IsZero() || now.Before(expires) {
 		return verdict{}
 	}
-	err = fmt.Errorf("it was to begin before %s (%s)", expires.Format(time.RFC3339), job.HeaderExpires)
+	err := fmt.Errorf("it was to begin before %s (%s)", expires.Format(time.RFC3339), by)
 	if last, ok := d.Headers[headerError].(string); ok {
-		return undecodable(before.attempt, reasonExpired, fmt.Errorf("%w; its last run: %s", err, last))
+		return undecodable(attemptOf(d), reasonExpired, fmt.Errorf("%w; its last run: %s", err, last))
 	}
-	return verdict{action: ackIt, attempt: before.attempt, reason: reasonExpired, err: err}
+	return verdict{action: ackIt, attempt: attemptOf(d), reason: reasonExpired, err: err}
 }

@@ -272,7 +272,14 @@ func taskOf(p *pool, x *run, v *verdict) *task.Message {
 	}
 	m.Queue, m.Attempt, m.Redelivered, m.Lost = p.Queue.Name, n, d.Redelivered, x.deaths
 	m.Priority = d.Priority
-	m.Expires, _ = job.Expires(d.Headers) // refuse has looked
+	if m.Expires.IsZero() {
+		m.Expires, _ = job.Expires(d.Headers) // refuse has looked
+	} else if *v = expired(d, m.Expires, p.Codec.Name(), time.Now()); v.action != 0 {
+		return nil
+	}
+	if m.NotBefore.IsZero() && p.Forward == "" {
+		return m
+	}
 	if wait := time.Until(m.NotBefore); wait > 0 || p.Forward != "" {
 		*v = verdict{action: retryIt, attempt: n, after: wait, uncounted: true}
 		return nil
@@ -288,6 +295,9 @@ func unread(p *pool, d *broker.Delivery, n int) verdict {
 	}
 	if why, ok := d.Headers[broker.HeaderDropped]; ok {
 		return undecodable(n, reasonDecode, fmt.Errorf("the headers could not be read: %v", why))
+	}
+	if len(d.Headers) == 0 { // to ask for the time costs more than the rest
+		return verdict{}
 	}
 	return refuse(&p.Retry, d, time.Now())
 }

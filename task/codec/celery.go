@@ -1,6 +1,7 @@
 package codec
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -24,7 +25,7 @@ func (Celery) Name() string { return "celery" }
 // Unique says that no two messages are equal, since each has an id inside.
 func (Celery) Unique() {}
 
-// Decode reads a message. It is for Celery to see to its expiry.
+// Decode reads a message. With App it is for Celery to see to its expiry.
 func (c Celery) Decode(r *task.Raw) (*task.Message, error) {
 	m, err := c.decode(r)
 	if err != nil {
@@ -41,12 +42,16 @@ func (c Celery) decode(r *task.Raw) (*task.Message, error) {
 	m := &task.Message{Name: name}
 	m.ID, _ = r.Headers["id"].(string)
 	eta, _ := r.Headers["eta"].(string)
-	if err := setETA(m, eta); err != nil {
+	if err := setTime(&m.NotBefore, "eta", eta); err != nil {
 		return nil, err
 	}
 	if c.App {
 		m.Published = r
 		return m, nil
+	}
+	expires, _ := r.Headers["expires"].(string)
+	if err := setTime(&m.Expires, "expires", expires); err != nil {
+		return nil, err
 	}
 	var body []json.RawMessage
 	if err := c.readBody(r, '[', &body); err != nil {
@@ -67,11 +72,12 @@ func (c Celery) decode(r *task.Raw) (*task.Message, error) {
 
 // celeryV1 is the body of protocol 1.
 type celeryV1 struct {
-	Task   string          `json:"task"`
-	ID     string          `json:"id"`
-	Args   json.RawMessage `json:"args"`
-	Kwargs json.RawMessage `json:"kwargs"`
-	ETA    string          `json:"eta"`
+	Task    string          `json:"task"`
+	ID      string          `json:"id"`
+	Args    json.RawMessage `json:"args"`
+	Kwargs  json.RawMessage `json:"kwargs"`
+	ETA     string          `json:"eta"`
+	Expires string          `json:"expires"`
 	celeryCanvas
 }
 
@@ -87,14 +93,14 @@ func (c Celery) decodeV1(r *task.Raw) (*task.Message, error) {
 		return nil, errors.New("neither a header nor the body names a task: no publisher of Celery has sent this")
 	}
 	m := &task.Message{Name: body.Task, ID: body.ID}
-	if err := setETA(m, body.ETA); err != nil {
+	if err := setTime(&m.NotBefore, "eta", body.ETA); err != nil {
 		return nil, err
 	}
 	if c.App {
 		m.Published = r
 		return m, nil
 	}
-	if err := body.check(); err != nil {
+	if err := cmp.Or(body.check(), setTime(&m.Expires, "expires", body.Expires)); err != nil {
 		return nil, err
 	}
 	return finish(m, body.Args, body.Kwargs)
@@ -145,19 +151,17 @@ func (Celery) readBody(r *task.Raw, open byte, into any) error {
 	return nil
 }
 
-// setETA reads the time before which a task must not begin. One without a zone is in UTC.
-func setETA(m *task.Message, eta string) error {
-	if eta == "" {
+// setTime reads a time, if there is one. One without a zone is in UTC.
+func setTime(t *time.Time, name, text string) (err error) {
+	if text == "" {
 		return nil
 	}
-	at, err := time.Parse(time.RFC3339Nano, eta)
-	if err != nil {
-		at, err = time.Parse("2006-01-02T15:04:05.999999999", eta)
+	if *t, err = time.Parse(time.RFC3339Nano, text); err != nil {
+		*t, err = time.Parse("2006-01-02T15:04:05.999999999", text)
 	}
 	if err != nil {
-		return fmt.Errorf("eta: want a time as in ISO 8601, got %s", quote(eta))
+		return fmt.Errorf("%s: want a time as in ISO 8601, got %s", name, quote(text))
 	}
-	m.NotBefore = at
 	return nil
 }
 

@@ -1,9 +1,11 @@
 package codec
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"strconv"
 	"strings"
 	"time"
 
@@ -11,10 +13,11 @@ import (
 	"github.com/magne-actors/magne-actors/task/internal/rawjson"
 )
 
-// Dramatiq is the format of Dramatiq's publishers, with its JSON encoder.
+// Dramatiq is the format of Dramatiq's publishers. Handlers that are not Dramatiq's own code get
+// messages of its JSON encoder that ask for nothing that only Dramatiq can do.
 type Dramatiq struct {
 	// App says that the workers run the application by Dramatiq's own code: they get the
-	// message as it was published.
+	// message as it was published, by any encoder.
 	App bool
 }
 
@@ -57,35 +60,51 @@ func (d Dramatiq) Decode(r *task.Raw) (*task.Message, error) {
 }
 
 func (d Dramatiq) decode(r *task.Raw) (*task.Message, error) {
-	if err := rawjson.Check(r.Body, '{', MaxDepth); err != nil {
-		return nil, fmt.Errorf("body: %w", err)
+	if !d.App { // Python's JSON has NaN, and any depth
+		if err := rawjson.Check(r.Body, '{', MaxDepth); err != nil {
+			return nil, fmt.Errorf("body: %w", err)
+		}
 	}
 	body := rawjson.Fields(r.Body, "actor_name", "message_id", "args", "kwargs", "options")
-	actor, id, args, kwargs := body[0], body[1], body[2], body[3]
-	if rawjson.At(actor, 0) != '"' || len(actor) == len(`""`) {
-		return nil, errors.New("body: no actor_name: no publisher of Dramatiq has sent this")
-	}
-	m := &task.Message{Name: rawjson.Text(actor)}
-	if rawjson.At(id, 0) == '"' {
-		m.ID = rawjson.Text(id)
-	}
-	options := rawjson.Fields(body[4], "eta", "pipe_target")
-	eta, next := options[0], options[1]
-	if eta != nil {
-		var at float64
-		if err := json.Unmarshal(eta, &at); err != nil {
+	m, args, kwargs, options := &task.Message{Name: textOf(body[0]), ID: textOf(body[1])}, body[2], body[3], body[4]
+	if eta := rawjson.Fields(options, "eta")[0]; eta != nil {
+		at, err := strconv.ParseFloat(string(eta), 64)
+		if err == nil {
+			m.NotBefore = time.UnixMilli(int64(at))
+		} else if !d.App && string(eta) != "null" {
 			return nil, fmt.Errorf("options.eta: want milliseconds since 1970, got %s", quote(string(eta)))
 		}
-		m.NotBefore = time.UnixMilli(int64(at))
 	}
 	if d.App {
-		m.Published = r
+		m.Name, m.Published = cmp.Or(m.Name, d.Name()), r // only the application's encoder can tell what it is
 		return m, nil
 	}
-	if next != nil && string(next) != "null" {
-		return nil, errors.New("the message has a pipe_target, which only Dramatiq's own code can do: give the pool the application (app)")
+	if m.Name == "" {
+		return nil, errors.New("body: no actor_name: no publisher of Dramatiq has sent this")
+	}
+	if err := checkOptions(options); err != nil {
+		return nil, err
 	}
 	return finish(m, args, kwargs)
+}
+
+// textOf is the text of a value that is a string, and otherwise empty.
+func textOf(value []byte) string {
+	if len(value) < 2 || value[0] != '"' {
+		return ""
+	}
+	return rawjson.Text(value)
+}
+
+// checkOptions refuses a message of which the half would be done: the actor, and not what follows it.
+func checkOptions(options []byte) error {
+	names := []string{"pipe_target", "on_success", "on_failure", "group_completion_uuid"}
+	for i, value := range rawjson.Fields(options, names...) {
+		if value != nil && string(value) != "null" {
+			return fmt.Errorf("the message has the option %s, which only Dramatiq's own code can do: give the pool the application (app)", names[i])
+		}
+	}
+	return nil
 }
 
 // Encode writes a message as Dramatiq's publishers do.

@@ -36,6 +36,9 @@ func TestForeignMessages(t *testing.T) {
 	later, first := add, add
 	later.NotBefore = time.Date(2026, 11, 22, 18, 47, 52, 483380000, time.UTC)
 	first.ID = "58c123eb"
+	nan := &task.Raw{Body: []byte(strings.Replace(dramatiqBody, "[2]", "[NaN,-Infinity]", 1))}
+	expiring, until := add, celeryHeaders(nil)
+	expiring.Expires, until["expires"] = later.NotBefore, "2026-11-22T18:47:52.483380+00:00"
 	pickle := &task.Raw{ContentType: "application/x-python-serialize", Headers: celeryHeaders(nil), Body: []byte("\x80\x02]")}
 	for name, tt := range map[string]struct {
 		codec task.Codec
@@ -48,6 +51,7 @@ func TestForeignMessages(t *testing.T) {
 		"celery, eta":               {codec.Celery{}, json(celeryBody, celeryHeaders("2026-11-22T18:47:52.483380+00:00")), later, ""},
 		"celery, eta without zone":  {codec.Celery{}, json(celeryBody, celeryHeaders("2026-11-22T18:47:52.483380")), later, ""},
 		"celery, eta is no time":    {codec.Celery{}, json(celeryBody, celeryHeaders("soon")), task.Message{}, `eta: want a time as in ISO 8601, got "soon"`},
+		"celery, expires":           {codec.Celery{}, json(celeryBody, until), expiring, ""},
 		"celery, pickle":            {codec.Celery{}, pickle, task.Message{}, "give the pool the application"},
 		"celery, pickle for Celery": {codec.Celery{App: true}, pickle, task.Message{Name: "proj.tasks.add", ID: "5a98bce5", Published: pickle}, ""},
 		"celery, a chain":           {codec.Celery{}, json(strings.Replace(celeryBody, `"chain": null`, `"chain": [{}]`, 1), celeryHeaders(nil)), task.Message{}, "has a chain"},
@@ -55,9 +59,13 @@ func TestForeignMessages(t *testing.T) {
 		"dramatiq": {codec.Dramatiq{}, &task.Raw{Body: []byte(dramatiqBody)}, task.Message{
 			Name: "add", ID: "e3a45b47", Args: []byte("[2]"), Kwargs: []byte(`{"y":3}`), NotBefore: time.UnixMilli(1795373527227),
 		}, ""},
-		"json in a dramatiq pool": {codec.Dramatiq{}, json(`{"task": "x"}`, nil), task.Message{}, "no publisher of Dramatiq has sent this"},
+		"dramatiq, NaN for Dramatiq":    {codec.Dramatiq{App: true}, nan, task.Message{Name: "add", ID: "e3a45b47", NotBefore: time.UnixMilli(1795373527227), Published: nan}, ""},
+		"dramatiq, pickle for Dramatiq": {codec.Dramatiq{App: true}, pickle, task.Message{Name: "dramatiq", Published: pickle}, ""},
+		"dramatiq, NaN":                 {codec.Dramatiq{}, nan, task.Message{}, "not JSON"},
+		"dramatiq, a callback":          {codec.Dramatiq{}, json(strings.Replace(dramatiqBody, `"eta":1795373527227`, `"on_success":"a"`, 1), nil), task.Message{}, "has the option on_success"},
+		"json in a dramatiq pool":       {codec.Dramatiq{}, json(`{"task": "x"}`, nil), task.Message{}, "no publisher of Dramatiq has sent this"},
 		"dramatiq, a pipe": {
-			codec.Dramatiq{}, json(strings.Replace(dramatiqBody, `"eta":1795373527227`, `"pipe_target":{}`, 1), nil), task.Message{}, "has a pipe_target",
+			codec.Dramatiq{}, json(strings.Replace(dramatiqBody, `"eta":1795373527227`, `"pipe_target":{}`, 1), nil), task.Message{}, "has the option pipe_target",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -94,4 +102,23 @@ func TestForeignRoundTrip(t *testing.T) {
 			t.Errorf("%s: %s", c.Name(), diff)
 		}
 	}
+}
+
+// FuzzDecodeDramatiq: an application gets any body, which nobody has checked to be JSON.
+func FuzzDecodeDramatiq(f *testing.F) {
+	for cut := range len(dramatiqBody) + 1 {
+		f.Add([]byte(dramatiqBody[:cut]))
+	}
+	for _, s := range []string{`{"`, `{"":`, `{"actor_name":"`, `{"options":{"eta":}}`, `{,,}`, `{"a":}"b":]`, `{"actor_name":"\\u"}`} {
+		f.Add([]byte(s))
+	}
+	f.Fuzz(func(t *testing.T, body []byte) {
+		m, err := codec.Dramatiq{App: true}.Decode(&task.Raw{Body: body})
+		if err != nil || m.Name == "" || m.Published == nil {
+			t.Fatalf("%q: got %+v, %v", body, m, err)
+		}
+		if checked, err := (codec.Dramatiq{}).Decode(&task.Raw{Body: body}); err == nil && (checked.Name != m.Name || checked.ID != m.ID) {
+			t.Fatalf("%q: %+v for an application, %+v for others", body, m, checked)
+		}
+	})
 }

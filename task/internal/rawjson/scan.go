@@ -75,7 +75,8 @@ func tooDeep(b []byte, limit int) int {
 	return -1
 }
 
-// Cursor walks over the fields of a JSON object that Check has accepted.
+// Cursor walks over the fields of a JSON object. If Check has not accepted that, it ends at
+// what is no field, and a value may be any text.
 type Cursor struct {
 	b []byte
 	i int
@@ -88,15 +89,18 @@ func NewCursor(object []byte) Cursor { return Cursor{b: object, i: skipSpace(obj
 // false after the last one.
 func (c *Cursor) Next() (key, value []byte, ok bool) {
 	c.i = skipSpace(c.b, c.i)
-	if c.b[c.i] == ',' {
+	if At(c.b, c.i) == ',' {
 		c.i = skipSpace(c.b, c.i+1)
 	}
-	if c.b[c.i] == '}' {
+	if At(c.b, c.i) != '"' {
 		return nil, nil, false
 	}
 	end := skipString(c.b, c.i)
 	key = c.b[c.i:end]
 	colon := skipSpace(c.b, end)
+	if At(c.b, colon) != ':' {
+		return nil, nil, false
+	}
 	start := skipSpace(c.b, colon+1)
 	c.i = skipValue(c.b, start)
 	return key, c.b[start:c.i:c.i], true // capped: an append must not write into the body
@@ -105,7 +109,11 @@ func (c *Cursor) Next() (key, value []byte, ok bool) {
 // Fields returns the values that an object has for some names, nil for each that it has not.
 // What is no object has none.
 func Fields(object []byte, names ...string) [][]byte {
-	values := make([][]byte, len(names))
+	return appendFields(make([][]byte, 0, 8), object, names) // inlined, so that the room is on the caller's stack
+}
+
+func appendFields(values [][]byte, object []byte, names []string) [][]byte {
+	values = append(values, make([][]byte, len(names))...)
 	if At(object, skipSpace(object, 0)) != '{' {
 		return values
 	}
@@ -191,7 +199,7 @@ func Text(quoted []byte) string {
 	}
 	var s string
 	if err := json.Unmarshal(quoted, &s); err != nil {
-		return "" // not reached: Check has accepted the string
+		return "" // Check would not accept it
 	}
 	return s
 }
