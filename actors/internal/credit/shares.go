@@ -15,7 +15,7 @@ type Shares struct {
 type Claim struct {
 	Share         string // pools with the same one share
 	Workers, Next int    // how many it has, and would have if it did not share
-	Min, Max      int    // its own least, and the most of all pools together
+	Min, Max      int    // its own least, and the most of all pools together that need more
 	Idle, Waiting bool   // whether some of its workers have nothing to do, and something waits for one
 }
 
@@ -25,6 +25,7 @@ type claim struct {
 	workers int  // the most that there are while the number changes
 	hungry  bool // its tasks wait for one more
 	giving  bool // it is to have one less
+	modest  bool // it gets along with its least, which take nothing from the others
 }
 
 // Settle returns how many workers a pool is to have now. While all are taken, the pool that
@@ -57,13 +58,13 @@ func (s *Shares) change(edit func(map[string]claim)) {
 // settle is pure.
 func settle(claims map[string]claim, pool string, c Claim) (int, claim) {
 	m := claim{share: c.Share, workers: c.Workers, hungry: c.Next > c.Workers || claims[pool].hungry && c.Waiting}
-	all, first := c.Workers, true
+	all, first, largest := c.Workers, true, true
 	asked, giving := false, false
 	for other, o := range claims {
-		if other == pool || o.share != c.Share {
+		if other == pool || o.share != c.Share || o.modest {
 			continue
 		}
-		all, giving = all+o.workers, giving || o.giving
+		all, giving, largest = all+o.workers, giving || o.giving, largest && o.workers <= c.Workers
 		if o.hungry {
 			first = first && o.workers >= c.Workers
 			asked = asked || c.Idle && !c.Waiting || o.workers+1 < c.Workers
@@ -71,12 +72,13 @@ func settle(claims map[string]claim, pool string, c Claim) (int, claim) {
 	}
 	next := c.Next
 	switch {
-	case asked && !giving && all >= c.Max && c.Workers > c.Min:
+	case (asked && all >= c.Max || largest && all > c.Max) && !giving && c.Workers > c.Min:
 		m.giving = true
 		next = c.Workers - 1
 	case next > max(c.Workers, c.Min) && (!first || all >= c.Max):
 		next = c.Workers // it waits for its turn
 	}
 	m.workers = max(c.Workers, next)
+	m.modest = !m.hungry && m.workers <= c.Min
 	return next, m
 }
