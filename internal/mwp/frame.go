@@ -80,6 +80,7 @@ const (
 const (
 	CapCancel       = "cancel"        // it reads cancel frames while a task runs
 	CapCancelSignal = "cancel-signal" // SIGUSR1 makes it look for one; without the capability the signal would kill
+	CapStopSignal   = "stop-signal"   // SIGINT tells it that its pool has begun to stop; its tasks may go on
 	CapBeat         = "beat"          // it sends beats while a task runs
 	CapPull         = "pull"          // it reads nothing while a task runs: what waits in its pipe can be taken back
 	CapSchedules    = "schedules"     // the body of the hello is a JSON array of them

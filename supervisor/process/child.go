@@ -183,6 +183,11 @@ func (c *child) drain(left time.Duration) {
 	c.send(outgoing{frame: &mwp.Frame{Type: mwp.Drain, Deadline: left}})
 }
 
+// stopping is a signal, since a worker whose tasks all run reads no frame.
+func (c *child) stopping() {
+	_ = c.proc.Load().Signal(mwp.StopSignal) // it is dead, or it works
+}
+
 // dump notes where the process hangs and has it write its stacks.
 func (c *child) dump(sig syscall.Signal) {
 	p := c.proc.Load()

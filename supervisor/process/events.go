@@ -73,6 +73,7 @@ type (
 		call   *call
 		reason string
 	}
+	evStopping         struct{} // the pool has begun to stop
 	evDrain            struct{}
 	evKill             struct{}
 	evRequest          struct{ req *request }
@@ -119,6 +120,7 @@ type (
 		key    int
 		signal syscall.Signal
 	}
+	effStopping struct{ key int } // tell it so
 	effTerm     struct{ key int } // TERM, later KILL
 	effKill     struct{ key int }
 	effTakeBack struct { // the tasks that the worker has not read, but the first
@@ -174,6 +176,7 @@ func (evTree) isEvent()             {}
 func (evTakenBack) isEvent()        {}
 func (evRun) isEvent()              {}
 func (evRevoke) isEvent()           {}
+func (evStopping) isEvent()         {}
 func (evDrain) isEvent()            {}
 func (evKill) isEvent()             {}
 func (evRequest) isEvent()          {}
@@ -198,6 +201,7 @@ func (effRun) isEffect()       {}
 func (effCancel) isEffect()    {}
 func (effPing) isEffect()      {}
 func (effDrain) isEffect()     {}
+func (effStopping) isEffect()  {}
 func (effDump) isEffect()      {}
 func (effTerm) isEffect()      {}
 func (effKill) isEffect()      {}

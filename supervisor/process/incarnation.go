@@ -149,6 +149,8 @@ func (in *incarnation) actChild(e effect) {
 		in.kids[e.key].ping(e.n)
 	case effDrain:
 		in.kids[e.key].drain(e.left)
+	case effStopping:
+		in.kids[e.key].stopping()
 	case effDump:
 		in.kids[e.key].dump(e.signal)
 	case effTerm:

@@ -27,11 +27,12 @@ type machine struct {
 	next    *worker      // nil: none is about to take over
 	replace *replacement // why there is a next; nil if there is none
 
-	retryAt time.Time // after a failed replacement that nobody has asked for
-	ending  bool
-	fatal   error // why it ends; nil: as asked
-	quit    bool
-	able    bool // as last told
+	retryAt  time.Time // after a failed replacement that nobody has asked for
+	stopping bool      // the pool does: a worker that says bye needs no successor
+	ending   bool
+	fatal    error // why it ends; nil: as asked
+	quit     bool
+	able     bool // as last told
 }
 
 // driver is what the machine and its workers get from the actor, and where they put the
@@ -88,6 +89,8 @@ func (m *machine) on(ev event, now time.Time) []effect {
 		m.onRun(ev.call)
 	case evRevoke:
 		m.onRevoke(ev)
+	case evStopping:
+		m.onStopping()
 	case evDrain:
 		m.end(nil)
 	case evKill:
@@ -208,6 +211,17 @@ func (m *machine) onRevoke(ev evRevoke) {
 			w.tasks.cancel(ev.call, reason)
 			ev.call.revoke(m.now, w.opts)
 			w.tasks.watch(ev.call)
+		}
+	}
+}
+
+// onStopping tells the workers that want to know.
+func (m *machine) onStopping() {
+	m.stopping = true
+	for _, w := range m.workers {
+		if w.phase == ready && w.hearsStop {
+			w.hearsStop = false
+			m.do(effStopping{w.key})
 		}
 	}
 }

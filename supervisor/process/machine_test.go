@@ -72,6 +72,8 @@ func newGolden(t *testing.T, d *datadriven.TestData) *golden {
 			o.PingInterval = parseDuration(t, a.Vals[0])
 		case "tasks":
 			o.Recycle.MaxTasks = parseInt(t, a.Vals[0])
+		case "strict":
+			o.Recycle.Strict = true
 		case "rss":
 			o.Recycle.MaxRSS = int64(parseInt(t, a.Vals[0])) << 20
 		case "rsshard":
@@ -108,7 +110,7 @@ func parseInt(t *testing.T, s string) int {
 
 // feed understands what eventOf does, and "wait 3s", which fires the timer as
 // often as it is due, "starved 8s", the time that workers have waited for a processor,
-// "drain", "kill", "start", and about calls and requests by
+// "stopping", "drain", "kill", "start", and about calls and requests by
 // their names: "run a", "suspect a", "revoke a", "late a" (its deadline is over), "recycle r",
 // "replace r", "cancel r".
 func (g *golden) feed(t *testing.T, d *datadriven.TestData, line string) string {
@@ -121,6 +123,8 @@ func (g *golden) feed(t *testing.T, d *datadriven.TestData, line string) string 
 		return "-"
 	case "start":
 		return g.on(evStart{})
+	case "stopping":
+		return g.on(evStopping{})
 	case "drain":
 		return g.on(evDrain{})
 	case "kill":
@@ -283,6 +287,8 @@ func (g *golden) format(e effect) string {
 		return fmt.Sprintf("ping %d %d", e.key, e.n)
 	case effDrain:
 		return fmt.Sprintf("drain %d %v", e.key, e.left)
+	case effStopping:
+		return fmt.Sprintf("stopping %d", e.key)
 	case effDump:
 		return fmt.Sprintf("dump %d", e.key)
 	case effTerm:

@@ -80,6 +80,9 @@ type Recycle struct {
 	MaxRSSHard int64
 	Lifetime   time.Duration
 	Jitter     float64 // 0..1: moves MaxTasks and Lifetime, so that not all are replaced at once
+	// Strict has a worker that is worn out get no more tasks, and end before the next one starts.
+	// Without it, it goes on until that is ready.
+	Strict bool
 }
 
 // Log says what becomes of what a worker prints.

@@ -31,6 +31,10 @@ func (m *machine) recycle(w *worker, wornOut bool) {
 	if !wornOut || w != m.current || w.leaving || m.ending || m.next != nil || m.now.Before(m.retryAt) {
 		return
 	}
+	if w.opts.Recycle.Strict {
+		w.leave() // its death starts the next one
+		return
+	}
 	m.startNext(m.opts)
 }
 
@@ -117,7 +121,7 @@ func (m *machine) reply(r *replacement, err error) {
 // that asks before it has had a task counts as failed: its successors might all do the
 // same, for ever.
 func (m *machine) onBye(w *worker) {
-	if w.leaving || w.phase != ready {
+	if w.leaving || w.phase != ready || m.stopping {
 		return
 	}
 	w.leave()

@@ -204,6 +204,14 @@ func (s *Slot) request(ctx context.Context, r *request) error {
 	return nil
 }
 
+// Stopping tells the processes that want to know it that their pool has begun to stop, so that
+// their tasks can end early. It does not block, and ends nothing.
+func (s *Slot) Stopping() {
+	if in := s.incarnation.Load(); in != nil {
+		in.tell(evStopping{})
+	}
+}
+
 // Signal sends a signal to the process that gets the tasks. The error wraps
 // os.ErrProcessDone if there is none.
 func (s *Slot) Signal(sig syscall.Signal) error {

@@ -18,14 +18,15 @@ import (
 // ends. Whether it should be replaced it can only report: that is the machine's.
 type worker struct {
 	*driver
-	key     int
-	opts    *Options
-	phase   phase
-	leaving bool   // it gets no more tasks
-	asked   bool   // its end is no failure
-	why     string // it had to be ended; as in LostError
-	err     error  // more about why
-	culprit *call  // it had to be ended because of this one
+	key       int
+	opts      *Options
+	phase     phase
+	hearsStop bool   // it wants to be told that its pool stops, and has not been
+	leaving   bool   // it gets no more tasks
+	asked     bool   // its end is no failure
+	why       string // it had to be ended; as in LostError
+	err       error  // more about why
+	culprit   *call  // it had to be ended because of this one
 
 	step        string // that it was last at, on its way to the hello
 	session     mwp.Session
@@ -67,7 +68,10 @@ var (
 	errIgnoredCancel = errors.New("the task was cancelled and did not end")
 )
 
-func (w *worker) takesTasks() bool { return w.phase == ready && !w.leaving && w.until.exit.IsZero() }
+func (w *worker) takesTasks() bool {
+	spent := w.opts.Recycle.Strict && w.limit > 0 && w.done+len(w.tasks.open) >= w.limit
+	return w.phase == ready && !w.leaving && w.until.exit.IsZero() && !spent
+}
 
 // wake is when the next of its moments comes; zero: none does.
 func (w *worker) wake() time.Time {
@@ -167,6 +171,7 @@ func (w *worker) hello(f *mwp.Frame) bool {
 	if w.opts.Ahead > 0 && w.tasks.pull && w.pulls != nil && w.pulls(w.key) {
 		w.tasks.ahead = w.opts.Ahead
 	}
+	w.hearsStop = slices.Contains(f.Caps, mwp.CapStopSignal)
 	w.tasks.canSignal = slices.Contains(f.Caps, mwp.CapCancelSignal)
 	if life := w.opts.Recycle.Lifetime; life > 0 {
 		w.expires = w.now.Add(time.Duration(w.jittered(float64(life), w.opts.Recycle.Jitter)))
