@@ -139,6 +139,7 @@ func (p Pool) problems() []error {
 		check(p.Process == nil, "Process is set, but the mode is not Process or Oneshot")
 	}
 	check(p.Size == nil || p.Mode == Process, "Size is for the mode Process only")
+	check(p.Companion == nil || p.Mode == Process, "Companion is for the mode Process only")
 	check(p.Size == nil || p.Size.Min >= 1 && p.Size.Spare >= 0, "Size.Min is at least 1 and Size.Spare at least 0")
 	check(p.Mode != Thread || p.Slots == 1, "Slots is %d, but a thread runs one task at a time", p.Slots)
 	check(p.Workers > 0, "Workers is %d, it must be at least 1", p.Workers)

@@ -129,6 +129,8 @@ type Pool struct {
 	// Size, if not nil, has the number of workers follow the load; Workers is not
 	// used then. For Process only.
 	Size *Size
+	// Companion, if not nil, is kept running beside the workers. For Process only.
+	Companion *Companion
 
 	// High and Low are the watermarks: at High deliveries that are accepted and
 	// not yet settled the pool stops taking more until they are down to Low.
@@ -233,6 +235,6 @@ type Size struct {
 	// added; 200 ms by default.
 	ScaleUpAfter time.Duration
 	// Share, when not empty, is a name. Pools with the same one have at most Max workers
-	// together, and each of them at least Min.
+	// together, and each of them at least Min. A pool that gets along with Min does not count.
 	Share string
 }

@@ -320,6 +320,7 @@ func (r *router) onDrain() {
 	r.draining = true
 	r.handBack(func(*run) bool { return true })
 	r.copies.drain()
+	tellStopping(r.pool)
 	r.checkDrained()
 }
 

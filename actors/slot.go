@@ -91,6 +91,20 @@ func newWorker(p *pool, i int) actor.Actor {
 	return w
 }
 
+// tellStopping tells the processes of a pool that it has begun to stop.
+func tellStopping(p *pool) {
+	for _, w := range p.workers.all() {
+		if w.slot != nil {
+			w.slot.Stopping()
+		}
+	}
+	if p.Companion != nil {
+		if s := p.Companion.slot.Load(); s != nil {
+			s.Stopping()
+		}
+	}
+}
+
 // slot finds the slot of mode process with that id.
 func (s *System) slot(id string) (*process.Slot, error) {
 	for _, p := range s.pools.all() {
@@ -219,9 +233,14 @@ func (s *System) turnInto(ctx context.Context, p *pool, o Pool) error {
 	if err := (&rollout{pool: p, to: options, how: o.Roll}).run(ctx); err != nil {
 		return err
 	}
-	p.latest.Store(&options)
+	renewed := !reflect.DeepEqual(p.latest.Swap(&options).Spec, options.Spec)
 	if err := (&rollout{pool: p, to: options, how: o.Roll}).run(ctx); err != nil { // one that was added meanwhile
 		return err
+	}
+	if p.Companion != nil && renewed {
+		if err := s.system.Restart(ctx, companionID(p.Name)); err != nil {
+			return fmt.Errorf("actors: pool %q has new workers, but not its companion: %w", p.Name, err)
+		}
 	}
 	if l := p.limits.Load(); l.base != o.High || l.rise != o.Rise || l.rise == 0 && l.low != o.Low {
 		(&limits{o.High, o.Low, o.High, o.Rise}).set(p)
