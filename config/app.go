@@ -1,10 +1,12 @@
 package config
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/magne-actors/magne-actors/sdk"
 	"github.com/magne-actors/magne-actors/task"
@@ -41,21 +43,45 @@ func (r *reader) apps(settings map[string]any) {
 	}
 }
 
+// These take the place of our defaults in a pool with an application, since its own worker has no
+// such limits.
+const (
+	appMaxBody  = 128 << 20
+	appStart    = 5 * time.Minute
+	appShutdown = 24 * time.Hour // of a process that we replace or scale away while its task runs
+)
+
 // fillApp names the program of the workers, which get all variables: applications have their
 // settings there.
 func (f *File) fillApp(p *Pool) {
+	unset := func(key string) bool { return !f.read.given(poolPath(p.Name) + "." + key) }
+	if p.passesOn() && unset("max_body") {
+		p.MaxBody = appMaxBody
+	}
 	module := frameworks()[p.Codec]
 	if p.App == "" || p.Process == nil || module == nil {
 		return
 	}
-	at := poolPath(p.Name) + ".process"
-	if !f.read.given(at + ".command") {
+	if unset("process.command") {
 		p.Process.Command = slices.Concat([]string{"python3", "-m"}, module, strings.Fields(p.App))
 	}
-	if !f.read.given(at + ".env_inherit") {
+	if unset("process.env_inherit") {
 		p.Process.EnvInherit = []string{everything}
 	}
+	if unset("start_timeout") {
+		p.StartTimeout = appStart
+	}
+	if unset("recycle.strict") { // with max_tasks_per_child 1, a task counts on a new process
+		p.Recycle.Strict = true
+	}
+	if unset("recycle.jitter") {
+		p.Recycle.Jitter = 0
+	}
+	p.Shutdown = cmp.Or(p.Shutdown, f.Supervision.Defaults.Shutdown, appShutdown)
 }
+
+// passesOn reports whether the pool leaves it to others to read its messages.
+func (p *Pool) passesOn() bool { return p.App != "" || p.forward() != "" }
 
 // ahead is how many messages a pool takes for each that it can run. For an application of Celery
 // it is as many as Celery's worker takes: the broker drops what expires in the queue, and who
@@ -81,7 +107,7 @@ func (p *Pool) codec() (task.Codec, error) {
 	case codec.Celery:
 		return codec.Celery{App: p.App != ""}, err
 	case codec.Dramatiq:
-		return codec.Dramatiq{App: p.App != ""}, err
+		return codec.Dramatiq{App: p.passesOn()}, err
 	default:
 		return c, err
 	}
@@ -91,6 +117,15 @@ func (p *Pool) codec() (task.Codec, error) {
 func (c *checker) app(p *Pool, at string) {
 	if p.App != "" && frameworks()[p.Codec] == nil && c.read.usable(at+".codec", at+".app") {
 		c.read.complain(at+".app", "it is for the codecs celery and dramatiq, and the pool has %s: set codec: celery", p.Codec)
+	}
+}
+
+// delayed warns of a pool of Dramatiq whose delayed messages and retries nobody here would take.
+func (l *linter) delayed(p *Pool) {
+	forwards := func(other Pool) bool { return other.forward() == p.Queue }
+	if p.Codec == (codec.Dramatiq{}).Name() && p.forward() == "" && !slices.ContainsFunc(l.file.Pools, forwards) {
+		l.read.warn(poolPath(p.Name)+".codec", "Dramatiq sends delayed messages and retries to the queue %s.DQ, from which no pool consumes: "+
+			"add one with that queue and codec: dramatiq", p.Queue)
 	}
 }
 

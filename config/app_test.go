@@ -6,8 +6,10 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/magne-actors/magne-actors/config"
+	"github.com/magne-actors/magne-actors/supervisor/process"
 	"github.com/magne-actors/magne-actors/task/codec"
 )
 
@@ -41,6 +43,12 @@ pools:
 	if (celery.Codec != codec.Celery{App: true}) || celery.Queue.Exchange != "celery" || delayed.Forward != "default" || delayed.Process != nil {
 		t.Errorf("%+v\n%+v", celery, delayed)
 	}
+	if o := celery.Process; o.StartTimeout != 5*time.Minute || o.DrainTimeout != 24*time.Hour || (o.Recycle != process.Recycle{Strict: true}) {
+		t.Errorf("a process of an application has limits that its own worker has not: %+v", o)
+	}
+	if (delayed.Codec != codec.Dramatiq{App: true}) || delayed.MaxBody != 128<<20 || dramatiq.MaxBody != 128<<20 || len(f.Warnings()) > 0 {
+		t.Errorf("some messages would not get to the application: %+v\n%v", delayed, f.Warnings())
+	}
 	env := celery.Process.Spec.Env
 	i := slices.IndexFunc(env, func(v string) bool { return strings.HasPrefix(v, "PYTHONPATH=/srv:") })
 	if i < 0 || !slices.Contains(env, "DJANGO_SETTINGS_MODULE=site.settings") || slices.Contains(env, "MAGNE_LOG=x") {
@@ -57,5 +65,15 @@ func TestAnApplicationNeedsItsCodec(t *testing.T) {
 	_, err := config.Parse(strings.NewReader("version: 1\npools: {a: {app: proj}}\n"), "magne.yaml", nil)
 	if err == nil || !strings.Contains(err.Error(), "set codec: celery") {
 		t.Errorf("got %v", err)
+	}
+}
+
+func TestDramatiqWithoutItsDelayedQueue(t *testing.T) {
+	f, err := config.Parse(strings.NewReader("version: 1\npools: {mail: {codec: dramatiq, tasks: {a: {builtin: echo}}}}\n"), "magne.yaml", nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if w := f.Warnings(); len(w) != 1 || !strings.Contains(w[0].Error(), "mail.DQ") {
+		t.Errorf("got the warnings %v, want one that names mail.DQ", w)
 	}
 }

@@ -48,6 +48,7 @@ type Recycle struct {
 	MaxRSSHard int `mapstructure:"max_rss_hard"` // bytes
 	Lifetime   time.Duration
 	Jitter     float64 // 0..1
+	Strict     bool
 }
 
 // Logs is what becomes of what a process prints.

@@ -8,7 +8,8 @@ func workerKeys() []key {
 	rows := append(sizeKeys(), []key{
 		{
 			path: "pools.<pool>.app", kind: text, modes: process,
-			doc: "With codec celery or dramatiq: the application whose tasks run, as `celery -A` or `dramatiq` is given it. Its workers are processes with the framework's own code.",
+			doc: "With codec celery or dramatiq: the application whose tasks run, as `celery -A` or `dramatiq` is given it. Its workers are processes with the framework's own code. " +
+				"It changes these defaults: max_body 128MiB, start_timeout 5m, the pool's shutdown 24h, recycle.strict true, recycle.jitter 0.",
 		},
 		{
 			path: "pools.<pool>.concurrency", kind: whole, def: "1", lo: "1", hi: "10000", modes: process, hint: "use slots",
@@ -81,7 +82,7 @@ func sizeKeys() []key {
 		},
 		{
 			path: "pools.<pool>.size.share", kind: text, rule: "it shares with none", shown: "resizers", pattern: `^[^\x00-\x1f]{1,255}$`, patternDoc: "a name",
-			doc: "Pools with the same name here have at most max processes together, and each at least min. They go where messages wait.",
+			doc: "Pools with the same name here have at most max processes together, and each at least min. They go where messages wait. A pool that gets along with min does not count.",
 		},
 	}
 }
@@ -119,6 +120,7 @@ func recycleKeys() []key {
 		{path: at + ".max_rss_hard", kind: size, def: "0", lo: "0", hi: "1024GiB", doc: "At once, even in the middle of a task, if they use more memory; 0 is never."},
 		{path: at + ".lifetime", kind: duration, def: "0s", lo: "0s", hi: "8760h", doc: "After this long; 0s is never."},
 		{path: at + ".jitter", kind: number, def: "0.15", lo: "0", hi: "1", doc: "Varies max_tasks and lifetime by up to this share, so that not all are replaced at once."},
+		{path: at + ".strict", kind: boolean, def: "false", doc: "The old process gets no task beyond its limit and ends first, so that its slot is empty for a moment."},
 	}
 }
 

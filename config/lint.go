@@ -28,6 +28,7 @@ func (l *linter) all() {
 		l.times(p)
 		l.sizes(p)
 		l.magne(p)
+		l.delayed(p)
 		l.process(p)
 		l.intensity(poolPath(p.Name), p.Intensity, p.Period)
 		if other, shared := queues[p.Queue]; shared {

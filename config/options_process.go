@@ -42,7 +42,7 @@ func (f *File) processPool(p *Pool, o *actors.Pool, log *slog.Logger) error {
 		},
 		Recycle: process.Recycle{
 			MaxTasks: p.Recycle.MaxTasks, MaxRSS: int64(p.Recycle.MaxRSS), MaxRSSHard: int64(p.Recycle.MaxRSSHard),
-			Lifetime: p.Recycle.Lifetime, Jitter: p.Recycle.Jitter,
+			Lifetime: p.Recycle.Lifetime, Jitter: p.Recycle.Jitter, Strict: p.Recycle.Strict,
 		},
 		MaxBody: max(defaultFrame, 2*p.MaxBody), MaxLost: p.MaxLost, Log: p.Logs.options(), Logger: log,
 	}

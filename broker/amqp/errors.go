@@ -68,7 +68,7 @@ func classify(what string, err error) error {
 	case reply.Code == amqp091.NotFound:
 		meaning, advice = broker.ErrTopology, "; create it, or use declare: create"
 	case reply.Code == amqp091.PreconditionFailed:
-		meaning, advice = broker.ErrTopology, "; it exists with other arguments: use declare: passive to take it as it is, or delete it"
+		meaning, advice = broker.ErrTopology, "; it exists with other arguments: `magne-actors doctor` tells whether it is one of Celery or Dramatiq; otherwise use declare: passive to take it as it is, or delete it"
 	case reply.Code == amqp091.AccessRefused:
 		meaning, advice = broker.ErrForbidden, lacks(what)
 	}

@@ -101,7 +101,7 @@ pools:
     start_timeout: 20s
     timeout: {soft: 5s, hard: 6s, kill_after: 1s, dump_signal: ABRT}
     watchdog: 7s
-    recycle: {max_tasks: 1000, max_rss: 300MiB, max_rss_hard: 450MiB, lifetime: 1h, jitter: 0.2}
+    recycle: {max_tasks: 1000, max_rss: 300MiB, max_rss_hard: 450MiB, lifetime: 1h, jitter: 0.2, strict: true}
     max_lost: 4
     quarantine: {slots: 2}
     logs: {max_line: 1KiB, rate: 30/m, burst: 10, parse: text, tail: 5}
