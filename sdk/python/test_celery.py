@@ -132,8 +132,8 @@ def send(s, name, *args, hdr=None, properties=None, embed=None, **headers):
     return task
 
 
-def raw(s, body, properties, headers, hdr=None):
-    message = {"properties": properties, "headers": headers, "exchange": "", "routing_key": "celery", "redelivered": False}
+def raw(s, body, properties, headers, hdr=None, **route):
+    message = {"properties": properties, "headers": headers, "exchange": "", "routing_key": "celery", "redelivered": False, **route}
     s.ids += 1
     head = {"t": "task", "id": s.ids, "name": "celery", "attempt": 1, "ct": "application/vnd.magne.raw"}
     s.send({**head, "hdr": {"magne-queue": "celery", **(hdr or {})}}, json.dumps(message).encode() + b"\n" + body)
@@ -228,6 +228,24 @@ class Tasks(CeleryCase):
             self.assertIn(word, head["msg"])
         raw(s, b'{"hello": 1}', {"content_type": "application/json"}, {})
         self.assertIn("name a task", answer(s)[1]["msg"])
+
+    def test_eta_that_only_celery_can_read(self):
+        s = self.worker("    app.conf.accept_content = ['json', 'yaml']")
+        for year, want in (2999, "retry"), (2020, "ok"):
+            raw(s, b"{task: proj.add, id: x, args: [2, 3], eta: '%d-01-01T00:00:00+00:00'}" % year, {"content_type": "application/x-yaml"}, {})
+            settled, head, _ = answer(s)
+            self.assertEqual((settled, head["t"], head.get("after_ms", 0) > 1e9), (want == "ok", want, want == "retry"))
+
+    def test_a_message_that_has_waited_looks_as_it_was_published(self):
+        s = self.worker("""
+            @app.task(bind=True)
+            def looks(self):
+                info = self.request.delivery_info
+                return info["exchange"], info["routing_key"], [name for name in vars(self.request) if name.startswith("x-")]
+        """)
+        headers = {"task": "proj.looks", "id": "x", "x-mine": 1, "x-magne-copies": 1, "x-magne-lost": 1, "x-death": [], "x-attempt": 2}
+        raw(s, b"[[], {}, {}]", {"content_type": "application/json"}, headers, exchange="magne.v1.deliver", routing_key="0.0.1.celery")
+        self.assertEqual((answer(s)[1]["t"], self.result("x")), ("ok", ("SUCCESS", ["", "celery", ["x-mine"]])))
 
     def test_pickle_where_the_application_allows_it(self):
         s = self.worker("    app.conf.accept_content = ['pickle']", C_FORCE_ROOT="1")
@@ -361,31 +379,54 @@ class Limits(CeleryCase):
 class Process(CeleryCase):
     SIGNALS = """
         from billiard import current_process
-        for name in ("celeryd_init", "worker_init", "celeryd_after_setup", "worker_process_init", "worker_ready",
+        for name in ("celeryd_init", "worker_init", "celeryd_after_setup", "worker_process_init", "worker_ready", "worker_shutting_down",
                      "task_received", "task_prerun", "task_success", "task_postrun", "worker_process_shutdown", "worker_shutdown"):
             getattr(signals, name).connect(lambda name=name, **_: note(name), weak=False)
         @app.task
-        def index(): return current_process().index
+        def index(): return current_process().index, current_process().name
     """
+    START = ["celeryd_init", "worker_init", "celeryd_after_setup"]
 
-    def test_signals(self):
-        first = self.worker(self.SIGNALS, "-n", "w1@%h", MAGNE_SLOT="mail/1", MAGNE_GEN="1")
-        send(first, "index")
-        self.assertEqual(answer(first)[1]["t"], "ok")
-        self.assertEqual(first.end()[0], 0)
-        begin = ["celeryd_init", "worker_init", "celeryd_after_setup", "worker_process_init"]
-        task = ["task_received", "task_prerun", "task_success", "task_postrun"]
-        end = ["worker_process_shutdown", "worker_shutdown"]
-        self.assertEqual(self.notes(), [*begin, "worker_ready", *task, *end])
-        second = self.worker(self.SIGNALS, MAGNE_SLOT="mail/2", MAGNE_GEN="1")
-        index = send(second, "index")
-        self.assertEqual(answer(second)[1]["t"], "ok")
-        self.assertEqual(self.result(index), ("SUCCESS", 1))
-        self.assertEqual(second.end()[0], 0)
-        self.assertEqual(self.notes(), [*begin, *task, *end])
+    def test_signals_of_a_worker(self):
+        s = self.worker(self.SIGNALS, "-n", "w1@%h", MAGNE_SLOT="mail/2")
+        task = send(s, "index")
+        self.assertEqual(answer(s)[1]["t"], "ok")
+        self.assertEqual(self.result(task), ("SUCCESS", [1, "ForkPoolWorker-2"]))
+        self.assertEqual(s.end()[0], 0)
+        of_task = ["task_received", "task_prerun", "task_success", "task_postrun"]
+        self.assertEqual(self.notes(), [*self.START, "worker_process_init", *of_task, "worker_process_shutdown"])
+
+    def test_signals_of_the_companion(self):
+        s = self.worker(self.SIGNALS, MAGNE_SLOT="companion:mail")
+        self.assertEqual(self.notes(4), [*self.START, "worker_ready"])
+        s.process.send_signal(signal.SIGINT)
+        self.assertEqual(self.notes(1), ["worker_shutting_down"])
+        self.assertEqual(s.end()[0], 0)
+        self.assertEqual(self.notes(), ["worker_shutdown"])
+
+    def test_calls_of_the_companion(self):
+        s = self.worker("""
+            from celery.worker.control import inspect_command
+            app.conf.update(task_serializer="yaml", accept_content=["yaml"])
+            signals.heartbeat_sent.connect(lambda sender, **_: note(f"beat {sender.controller.concurrency}"), weak=False)
+            @inspect_command()
+            def twice(state, n): return {state.hostname: {2 * n}}
+        """, "-n", "w1@here", "-c", "7", MAGNE_SLOT="companion:mail")
+        self.assertEqual(self.notes(1)[0], "beat 7")
+
+        def call(name, *args):
+            s.task(name, *args)
+            _, head, body = answer(s)
+            return json.loads(body) if head["t"] == "ok" else head["kind"]
+
+        self.assertEqual(call("command", "twice", {"n": 2}), {"w1@here": [4]})
+        self.assertEqual(call("command", "twice", {}), "TypeError")
+        packed = call("dumps", {"a": [1]})
+        self.assertEqual((packed["type"], call("loads", packed)), ("application/x-yaml", {"a": [1]}))
+        self.assertEqual(call("loads", {**packed, "type": "application/x-python-serialize"}), "ContentDisallowed")
 
     def test_delays_of_quorum_queues(self):
-        s = self.worker("""
+        self.worker("""
             from types import ModuleType, SimpleNamespace
             class DelayedDelivery:  # what Celery has from 5.5 on
                 def __init__(self, parent): pass
@@ -394,10 +435,48 @@ class Process(CeleryCase):
                                   ("worker.consumer.delayed_delivery", {"DelayedDelivery": DelayedDelivery})):
                 sys.modules["celery." + name] = ModuleType(name)
                 vars(sys.modules["celery." + name]).update(content)
-        """, MAGNE_SLOT="mail/1", MAGNE_GEN="1")
-        send(s, "add", 1, 2)
-        answer(s)
-        self.assertEqual(self.notes(), ["declared for proj"])
+        """, MAGNE_SLOT="companion:mail")
+        self.assertEqual(self.notes(1), ["declared for proj"])
+
+    def test_django_gets_a_new_connection_for_each_task(self):
+        python_with("celery, django")
+        self.write("SECRET_KEY = 'x'\nDATABASES = {'default': {'ENGINE': 'django.db.backends.sqlite3', 'NAME': 'db'}}", "settings.py")
+        s = self.worker("""
+            @app.task
+            def query():
+                from django.db import connection
+                note(f"open: {connection.connection is not None}")
+                connection.cursor()
+        """, DJANGO_SETTINGS_MODULE="settings")
+        for _ in range(2):
+            send(s, "query")
+            self.assertEqual(answer(s)[1]["t"], "ok")
+        self.assertEqual(self.notes(), ["open: False"] * 2)
+
+    def test_what_is_printed_reaches_the_handlers_of_the_application(self):
+        s = self.worker("""
+            import logging
+            signals.after_setup_logger.connect(lambda logger, **_: logger.addHandler(logging.FileHandler(here + "/notes")), weak=False)
+            @app.task
+            def prints(): print("a line")
+        """)
+        send(s, "prints")
+        self.assertEqual((answer(s)[1]["t"], self.notes()), ("ok", ["a line"]))
+
+    def test_a_task_that_is_ended_gets_to_its_finally(self):
+        s = self.worker("""
+            @app.task
+            def locks():
+                try:
+                    note("locked")
+                    time.sleep(20)
+                finally:
+                    note("released")
+        """)
+        send(s, "locks")
+        self.notes(1)
+        s.process.terminate()
+        self.assertEqual((s.process.wait(PATIENCE), self.notes()), (128 + signal.SIGTERM, ["released"]))
 
     def test_exit_in_a_task(self):
         s = self.worker()
@@ -451,7 +530,23 @@ class Inspect(CeleryCase):
         ])  # fmt: skip
         self.assertEqual(self.inspect("-A", "proj", "-b", "redis://other")[1]["broker_url"], "redis://other")
 
+    def test_what_handlers_of_the_start_change(self):
+        source = """
+            from celery import Celery, signals
+            app = Celery("proj")
+            @signals.celeryd_init.connect
+            def init(conf, options, **_): conf.worker_prefetch_multiplier = len(options["queues"])
+            @signals.celeryd_after_setup.connect
+            def setup(sender, instance, **_): instance.app.amqp.queues.select_add(sender + ".dq")
+        """
+        for more, companion in ("", False), ("signals.worker_ready.connect(init)", True):
+            self.write(textwrap.dedent(source) + more)
+            found = self.inspect("-A", "proj", "-Q", "a,b,c", "-X", "c", "-n", "w@h")[1]
+            queues = sorted(q["name"] for q in found["queues"])
+            self.assertEqual((found["prefetch_multiplier"], queues, found["remote"]["companion"]), (3, ["a", "b", "w@h.dq"], companion))
+
     def test_errors(self):
+        self.write("import celery\napp = celery.Celery(backend='nosuch://u:hunter2@h')", "backend.py")
         self.write("x = 1", "proj.py")
         self.write("import nowhere", "needs.py")
         self.write("1 / 0", "broken.py")
@@ -461,12 +556,14 @@ class Inspect(CeleryCase):
             (["-A", "proj:app"], "no Celery application in proj:app", "-A names"),
             (["-A", "needs"], "No module named 'nowhere'", "install"),
             (["-A", "broken"], "ZeroDivisionError: division by zero", "stderr"),
+            (["-A", "backend"], "the result backend of backend cannot be used", "result_backend"),
             (["-A", "proj", "--workdir", "nowhere"], "nowhere: No such file", "--workdir"),
         ):
             code, found, _ = self.inspect(*options)
             self.assertEqual(code, 2)
             self.assertIn(error, found["error"])
             self.assertIn(do, found["do"])
+            self.assertNotIn("hunter2", found["error"])
 
 
 if __name__ == "__main__":

@@ -2,6 +2,7 @@
 
 import json
 import os
+import pickle
 import signal
 import subprocess
 import tempfile
@@ -86,10 +87,66 @@ class Dramatiq(unittest.TestCase):
         self.assertEqual((head["t"], head["permanent"], head["kind"], head["msg"]), ("error", True, "ValueError", "no width"))
         self.assertIn(b"proj.py", body)
         self.send(s, "nobody")
-        self.assertEqual(answer(s)[1]["kind"], "ActorNotFound")
+        head = answer(s)[1]
+        self.assertEqual((head["kind"], "no actor nobody" in head["msg"]), ("ActorNotFound", True))
         s.task("x", body=b"{", ct="application/vnd.magne.raw", hdr={})
         self.assertEqual(answer(s)[1]["kind"], "DecodeError")
         self.assertEqual(s.end()[0], 0)
+
+    def test_another_encoder(self):
+        s = self.worker("dramatiq.set_encoder(dramatiq.PickleEncoder())")
+        for options, want, noted in ({}, "ok", ["add 3"]), ({"eta": 1}, "ok", ["add 3"]), ({"eta": 1e13}, "retry", []):
+            message = {"queue_name": "default", "actor_name": "add", "args": (1, 2), "kwargs": {}, "options": options}
+            s.task("dramatiq", body=b"{}\n" + pickle.dumps(message), ct="application/vnd.magne.raw", hdr={})
+            self.assertEqual((answer(s)[1]["t"], self.notes()), (want, noted))
+
+    def test_the_message_is_the_one_that_dramatiq_decodes(self):
+        s = self.worker("""
+            broker.add_middleware(dramatiq.middleware.CurrentMessage())
+            @dramatiq.actor
+            def compare(*_):
+                message = dramatiq.middleware.CurrentMessage.get_current_message().copy()
+                note(f"{message == dramatiq.Message.decode(message.encode())} {message.args}")
+        """)
+        self.send(s, "compare", float("inf"), "\xe4")
+        self.assertEqual((answer(s)[1]["t"], self.notes()), ("ok", ["True (inf, '\xe4')"]))
+
+    def test_pipeline(self):
+        s = self.worker()
+        self.send(s, "add", 1, 2, pipe_target={"queue_name": "default", "actor_name": "fails", "args": [], "kwargs": {}, "options": {}})
+        self.assertEqual((answer(s)[1]["t"], self.notes()), ("ok", ["add 3", "enqueue fails None False"]))
+
+    def test_actors_that_ask_for_it_hear_of_a_stop(self):
+        source = """
+            @dramatiq.actor(notify_shutdown=True)
+            def polite():
+                try:
+                    note("began")
+                    for _ in range(2000): time.sleep(0.01)
+                except dramatiq.middleware.Shutdown:
+                    note("heard")
+        """
+        for threads, number in ("1", signal.SIGINT), ("2", signal.SIGINT), ("2", signal.SIGTERM):
+            s = self.worker(source, "--threads", threads)
+            self.send(s, "polite")
+            self.assertEqual(self.notes(1), ["began"])
+            s.process.send_signal(number)
+            if number == signal.SIGTERM:  # not from magne-actors, which has to be told
+                s.wait("bye")
+            self.assertEqual((answer(s)[1]["t"], self.notes(), s.end()[0]), ("ok", ["heard"], 0))
+
+    def test_logging_is_set_up_before_the_import(self):
+        s = self.worker("""
+            import logging
+            logging.info("while it is imported")
+            logging.root.addHandler(logging.FileHandler(os.environ["NOTES"]))
+            @dramatiq.actor
+            def logs(): logging.info("a line")
+        """)
+        self.send(s, "logs")
+        head = s.wait("log")[0]
+        self.assertEqual((head["id"], head["msg"], answer(s)[1]["t"], self.notes()), (1, "a line", "ok", ["a line"]))
+        self.assertIn("INFO while it is imported", s.end()[1])
 
     def test_middleware(self):
         source = """
@@ -173,7 +230,7 @@ class Dramatiq(unittest.TestCase):
         self.send(s, "slow")
         self.assertEqual(answer(s)[1]["kind"], "TimeLimitExceeded")
         self.assertEqual(self.notes(), ["TimeLimitExceeded"])
-        for id, reason, want in (2, "shutdown", "ok"), (3, "revoked", "error"):
+        for id, reason, want in (2, "timeout", "ok"), (3, "revoked", "error"):
             self.send(s, "long")
             self.assertEqual(self.notes(1), ["long"])
             s.send({"t": "cancel", "id": id, "reason": reason})
@@ -197,6 +254,17 @@ class Dramatiq(unittest.TestCase):
         self.assertEqual((answer(s)[1]["t"], answer(s)[1]["kind"]), ("ok", "Cancelled"))
         self.assertEqual(self.notes(), [])
 
+    def inspect(self, *words, cwd=None):
+        command = [self.python, "-m", "magne_actors.dramatiq", "inspect", *words]
+        run = subprocess.run(command, cwd=cwd or self.folder, env=self.env, capture_output=True, timeout=PATIENCE)
+        return run.returncode, json.loads(run.stdout), run.stderr.decode()
+
+    def test_inspect_without_a_broker_from_elsewhere(self):
+        self.write("import dramatiq, os\nassert os.getcwd() == '/'\ndramatiq.actor(lambda: None)")
+        _, found, stderr = self.inspect("proj", "--path", self.folder, "--queue", "more", cwd="/")
+        self.assertEqual((found["broker_url"], [q["name"] for q in found["queues"]][::3]), (None, ["default", "more"]))
+        self.assertIn("no actor of the application has the queue more", stderr)
+
     def test_inspect(self):
         self.write(textwrap.dedent("""
             import dramatiq
@@ -209,11 +277,9 @@ class Dramatiq(unittest.TestCase):
             def add(): pass
             other = StubBroker()
         """))
-        command = [self.python, "-m", "magne_actors.dramatiq", "inspect"]
-        for module, code in ("proj", 0), ("proj:mine", 0), ("proj:other", 2), ("proj:nothing", 2), ("nothing", 2):
-            run = subprocess.run([*command, module], cwd=self.folder, env=self.env, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, timeout=PATIENCE)
-            found = json.loads(run.stdout)
-            self.assertEqual((run.returncode, "error" in found), (code, code == 2), module)
+        for module, code in ("proj", 0), ("proj:mine", 0), ("proj:other", 2), ("proj:nothing", 2), ("proj:__name__", 2), ("nothing", 2):
+            status, found, _ = self.inspect(module)
+            self.assertEqual((status, "error" in found), (code, code == 2), module)
             if code == 0:
                 arguments = {"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "q.XQ", "x-max-priority": 5}
                 self.assertEqual((found["broker_url"], found["tasks"]), ("amqps://u:p%2F@host:5673/v", ["add"]))

@@ -43,7 +43,7 @@ func TestCeleryControl(t *testing.T) {
 	want := map[string]any{
 		"ping": map[string]any{"ok": "pong"}, "active": []any{[]any{3600.0}}, "revoked": 1.0, "outcomes": []any{"terminated", "revoked"},
 		"missing": []any{}, "monitor": []any{true, "nap", "REVOKED"},
-		"events": []any{"task-received", "task-started", "task-revoked", "task-received", "task-revoked"},
+		"events": []any{[]any{"task-received", "task-started", "task-revoked"}, []any{"task-received", "task-revoked"}},
 	}
 	if diff := cmp.Diff(want, instance.Decode[map[string]any](t, string(out))); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)

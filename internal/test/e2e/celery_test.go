@@ -83,6 +83,19 @@ func TestCeleryKills(t *testing.T) {
 	a.Stop()
 }
 
+// TestCeleryLife: what comes once for a worker of Celery comes once here, although each task has a
+// process of its own. The remote control runs the application's commands, and speaks its serializer.
+func TestCeleryLife(t *testing.T) {
+	t.Parallel()
+	a := runApplication(t, "celery", "testdata", "celery", "-A", "celery_life", "-c", "1", "--max-tasks-per-child", "1")
+	a.publisher("celery_life.py", "4 processes\n8\n{'ok': 'pong'}\n")
+	a.Stop()
+	const want = "worker_ready\nworker_shutting_down\nworker_shutdown\n"
+	if got, err := os.ReadFile(filepath.Join(a.Dir, "notes")); err != nil || string(got) != want {
+		t.Errorf("got the signals %q, %v, want %q", got, err, want)
+	}
+}
+
 // TestDramatiq runs the example with Dramatiq as its README does.
 func TestDramatiq(t *testing.T) {
 	t.Parallel()

@@ -55,7 +55,7 @@ def importing(what: str, option: str, load: Callable[[], Any]) -> Any:
         if e.name and (root == e.name or root.startswith(e.name + ".") or e.name.startswith(root + ".")):
             raise Unusable(
                 f"no module {e.name!r} in {os.getcwd()} or where Python looks for modules",
-                f"{option}; start in the directory that has it, or name that one with --workdir",
+                option,
             ) from None
         traceback.print_exc()
         raise Unusable(f"{what} cannot be imported: {_line(e)}", f"install what it needs for {sys.executable}") from e

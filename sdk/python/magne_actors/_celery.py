@@ -22,15 +22,17 @@ from celery import signals
 from celery.app import trace as tracing
 from celery.app.task import Context
 from celery.exceptions import InvalidTaskError, NotRegistered, SoftTimeLimitExceeded, TimeLimitExceeded, WorkerLostError
+from celery.utils.time import maybe_iso8601, maybe_make_aware
 from kombu.exceptions import ContentDisallowed, DecodeError
 from kombu.serialization import loads, prepare_accept_content, registry
 
 from magne_actors._events import Events
-from magne_actors._link import Alarm, Link, failure
+from magne_actors._link import Alarm, Link, failure, later
 
 _decode = json.JSONDecoder().raw_decode
 _log = logging.getLogger("celery.worker.strategy")  # where Celery says that a task has come
 _REQUEST = "celery.worker.request:Request"  # the default of Task.Request
+_OURS = "x-magne-", "x-death", "x-first-death-", "x-last-death-", "x-attempt", "x-error", "x-traceback", "x-first-seen", "x-autopsy"
 
 
 class Refused(Exception):
@@ -73,10 +75,19 @@ class Task:
         return self.task.reject_on_worker_lost is not False
 
 
+def _as_published(message: Dict[str, Any], headers: Dict[str, Any], queue: str) -> None:
+    """Take from a message what it has got by waiting or failing here. A retry would pass that on."""
+    for name in [name for name in headers if name.startswith(_OURS)]:
+        del headers[name]
+    if message["exchange"].startswith("magne."):
+        message.update(exchange="", routing_key=queue)
+
+
 class Worker:
     """Runs the messages of one application, one after the other."""
 
-    def __init__(self, app: Any, link: Link, args: argparse.Namespace) -> None:
+    def __init__(self, instance: Any, link: Link, args: argparse.Namespace) -> None:
+        self._instance, app = instance, instance.app
         self._app, self._link, self._hostname, self._events = app, link, args.hostname, args.events
         self._limits = args.time_limit or app.conf.task_time_limit, args.soft_time_limit or app.conf.task_soft_time_limit
         self._accept: Set[str] = prepare_accept_content(app.conf.accept_content)
@@ -98,11 +109,16 @@ class Worker:
 
     def _run(self, id: int, hdr: Dict[str, str], body: bytes) -> bytes:
         """Run a message; returns the frame of the answer."""
-        self._monitors.node = hdr.get("magne-events")
+        if "magne-events" in hdr or self._monitors.node:
+            self._monitors.node = hdr.get("magne-events")
+            self._monitors.known = "magne-received" in hdr or hdr.get("magne-lost-why") == "timeout"
         line, _, body = body.partition(b"\n")
         message = _decode(line.decode())[0]
         properties = message["properties"]
         request = message.get("headers") or {}  # becomes the request of the task
+        if "x-magne-copies" in request:
+            _as_published(message, request, hdr["magne-queue"])
+        first = "task" not in request  # protocol 1
         try:
             args, kwargs, embed = self._read(body, properties, request)
             task = self._tasks.get(request["task"]) or self._find(request["task"])
@@ -126,7 +142,11 @@ class Worker:
         )
         if embed:
             request.update(embed)
-        if _log.isEnabledFor(logging.INFO) or signals.task_received.receivers:
+        if first and request.get("eta"):  # magne-actors finds it only in JSON
+            early = self._until(request["eta"])
+            if early > 0 and "magne-revoked" not in hdr:
+                return later(self._link, id, early)
+        if (_log.isEnabledFor(logging.INFO) or signals.task_received.receivers) and (task.late or "magne-lost" not in hdr):
             self._received(task, request)
         if request.get("expires") or "magne-lost" in hdr or "magne-revoked" in hdr:
             answer = self._unfit(id, hdr, task, request)
@@ -257,7 +277,7 @@ class Worker:
         _log.info(tracing.LOG_RECEIVED, what, extra={"data": what})
         if signals.task_received.receivers:
             self._link.flush()
-            signals.task_received.send(sender=None, request=self._request(task, request))
+            signals.task_received.send(sender=self._instance, request=self._request(task, request))
 
     def _request(self, task: Task, request: Dict[str, Any]) -> Any:
         """Celery's own request, for those who want to see it."""
@@ -276,13 +296,14 @@ class Worker:
         why = hdr.get("magne-lost-why") or "killed"
         if "magne-lost" in hdr and ("magne-lost-out" in hdr or not task.again(why)):
             return self._lost(id, task, request, why)
-        if request.get("expires"):
-            from celery.utils.time import maybe_iso8601, maybe_make_aware
-
-            at = maybe_make_aware(maybe_iso8601(request["expires"]), self._app.conf.timezone)
-            if datetime.now(at.tzinfo) > at:
-                return self._revoked(id, task, request, "expired")
+        if request.get("expires") and self._until(request["expires"]) < 0:
+            return self._revoked(id, task, request, "expired")
         return None
+
+    def _until(self, when: Any) -> float:
+        """In how many seconds a time of a message is."""
+        at: datetime = maybe_make_aware(maybe_iso8601(when), self._app.timezone)
+        return (at - datetime.now(at.tzinfo)).total_seconds()
 
     def _revoked(self, id: int, task: Task, request: Dict[str, Any], reason: str) -> bytes:
         """As Request._announce_revoked does it."""

@@ -8,6 +8,7 @@ same in all versions from 1.14 on.
 
 from __future__ import annotations
 
+import _thread
 import json
 import threading
 import time
@@ -18,10 +19,10 @@ from typing import Any, Callable, Dict, List, Optional, cast
 import dramatiq
 import magne_worker
 from dramatiq.common import q_name
-from dramatiq.middleware import Interrupt, Middleware, MiddlewareError, Pipelines, Shutdown, TimeLimitExceeded
+from dramatiq.middleware import Interrupt, Middleware, MiddlewareError, Pipelines, TimeLimitExceeded
 from dramatiq.worker import _ConsumerThread, _WorkerThread
 
-from magne_actors._link import Link, failure
+from magne_actors._link import Link, failure, later
 
 _here = threading.local()  # the task of this thread, for the log
 
@@ -126,9 +127,6 @@ class WorkQueue:
                     return
                 pause = min(2 * pause, 0.008)
 
-    def get_nowait(self) -> Any:
-        raise Empty
-
     def task_done(self) -> None:
         pass
 
@@ -196,25 +194,15 @@ class Answers:
 
     def nack(self, message: Delivered) -> None:
         error = message._exception
-        if error is None:
+        if message.actor_name not in self._worker.broker.get_declared_actors():
+            kind, trace = "ActorNotFound", ""
+            text = f"the application has no actor {message.actor_name}: is its module among those that magne-actors dramatiq was given?"
+        elif error is None:
             kind, text, trace = "Failed", "the message was failed by a middleware", ""
         else:
             kind, text = type(error).__name__, magne_worker._text(error)
             trace = "".join(traceback.format_exception(type(error), error, error.__traceback__))
         self._worker.answer(message.task, failure(self._link, message.task, kind, text, trace))
-
-    def requeue(self, messages: object) -> None:
-        """There are none: what has not begun is still in the pipe."""
-
-    def close(self) -> None:
-        pass
-
-
-class Consumer(_ConsumerThread):
-    """Dramatiq's, but never started: it only sorts messages and answers."""
-
-    def join(self, timeout: Any = None) -> None:
-        pass
 
 
 class Thread(_WorkerThread):
@@ -226,16 +214,17 @@ class Thread(_WorkerThread):
             _here.task = 0
 
 
-class Consumers(Dict[str, Consumer]):
-    """By queue. A message may name one that no actor here has: its publisher knows why."""
+class Consumers(Dict[str, _ConsumerThread]):
+    """Dramatiq's, but never started: they only sort messages and answer. A message may name a queue
+    that no actor here has: its publisher knows why."""
 
     def __init__(self, worker: Worker) -> None:
         super().__init__()
         self._worker = worker
 
-    def __missing__(self, queue: str) -> Consumer:
+    def __missing__(self, queue: str) -> _ConsumerThread:
         worker = self._worker
-        consumer = Consumer(broker=worker.broker, queue_name=queue, prefetch=1, work_queue=worker.work_queue, worker_timeout=worker.worker_timeout)
+        consumer = _ConsumerThread(broker=worker.broker, queue_name=queue, prefetch=1, work_queue=worker.work_queue, worker_timeout=worker.worker_timeout)
         consumer.consumer = cast(Any, Answers(worker))
         self[queue] = consumer
         return consumer
@@ -258,6 +247,7 @@ class Worker(dramatiq.Worker):
         self.consumers = cast(Any, Consumers(self))
         self._running: Any = None
         self._decode = Decoder().decode
+        self._announcing, self._announced = threading.Lock(), False
         link.busy = lambda: bool(self.open)
         link.interrupted = self._interrupt
         for when, usual in _EMIT.items():
@@ -265,7 +255,8 @@ class Worker(dramatiq.Worker):
                 setattr(broker, f"emit_{when}", Hooks(broker, when).emit)
 
     def _add_consumer(self, queue_name: str, *, delay: bool = False) -> None:
-        pass
+        if self.link.ready and not delay:
+            self.logger.warning("the queue %s was not declared when the application was imported: it is consumed only if -Q names it", queue_name)
 
     def _add_worker(self) -> None:
         thread = Thread(broker=self.broker, consumers=self.consumers, work_queue=self.work_queue, worker_timeout=self.worker_timeout)
@@ -293,7 +284,31 @@ class Worker(dramatiq.Worker):
                 pass
             self.link.flush()
             self.broker.emit_before("worker_thread_shutdown", self.here)
-        self.stop()
+        self._announce()
+        self.logger.info("Shutting down...")
+        for thread in self.workers:
+            thread.stop()
+        for thread in self.workers:
+            thread.join()  # magne-actors knows for how long
+        self.broker.emit_after("worker_shutdown", self)
+
+    def stopping(self, bye: bool = False) -> None:
+        """For a signal handler, which may have come into the middle of an actor. bye: nobody else is stopping this process."""
+
+        def tell() -> None:
+            if bye and self.link.ready:
+                self.link.channel.send({"t": "bye", "reason": "SIGTERM"})
+            self._announce()
+
+        if not self.link.channel.forked:
+            _thread.start_new_thread(tell, ())  # threading would wait, and take locks that the main thread may have
+
+    def _announce(self) -> None:
+        """Tell the middleware, once. ShutdownNotifications interrupts the actors that have asked for that."""
+        with self._announcing:
+            if not self._announced:
+                self._announced = True
+                self.broker.emit_before("worker_shutdown", self)
 
     def _read(self) -> bool:
         """Take the next message; False if none will come."""
@@ -312,7 +327,10 @@ class Worker(dramatiq.Worker):
         reason = self.link.cancelled(id)
         if reason:
             return self.answer(id, failure(self.link, id, "Cancelled", reason, permanent=reason == "revoked"))
-        if "eta" in message.options:  # magne-actors has waited for it
+        if "eta" in message.options:
+            eta = message.options["eta"]
+            if isinstance(eta, (int, float)) and eta > time.time() * 1000:  # by another encoder than JSON
+                return self.answer(id, later(self.link, id, max(eta / 1000 - time.time(), 0.001)))
             message = message.copy(queue_name=q_name(message.queue_name))
             del message.options["eta"]
         delivered = Delivered(id, message, "magne-redelivered" in hdr)
@@ -335,5 +353,5 @@ class Worker(dramatiq.Worker):
         if reason == "revoked":
             self._running.options["throws"] = Revoked  # no retry
             raise Revoked("revoked")
-        if reason:
-            raise TimeLimitExceeded() if reason == "timeout" else Shutdown()
+        if reason == "timeout":  # at a shutdown the process is ended, and the message comes again as it was
+            raise TimeLimitExceeded()

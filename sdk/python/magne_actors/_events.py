@@ -28,6 +28,7 @@ class Events:
         self._app, self._queue = app, queue.Queue(_WAITING)  # type: ignore[var-annotated]
         self._node: Optional[str] = None
         self._began, self._told = 0.0, ""  # of the last task that has begun: when, and its id
+        self.known = False  # monitors have heard of the task that is here
         self._pid = 0  # of the process that publishes; a task may fork
 
     @property
@@ -55,10 +56,12 @@ class Events:
                 pass
 
     def _received(self, task: Any, request: Any) -> None:
+        if self.known:
+            return
         self._send(
             "received",
             request.id,
-            name=task.name,
+            name=request.shadow or task.name,
             args=request.argsrepr or safe_repr(request.args),
             kwargs=request.kwargsrepr or safe_repr(request.kwargs),
             root_id=request.root_id,
@@ -76,7 +79,9 @@ class Events:
     def _on_success(self, sender: Any, result: Any, **_: Any) -> None:
         self._send("succeeded", sender.request.id, result=safe_repr(result)[:1024], runtime=time.monotonic() - self._began)
 
-    def _on_failure(self, task_id: str, exception: Any, einfo: Any, **_: Any) -> None:
+    def _on_failure(self, sender: Any, task_id: str, exception: Any, einfo: Any, **_: Any) -> None:
+        if task_id != self._told and sender.request.id == task_id:  # its process has died, perhaps before it could tell of it
+            self._received(sender, sender.request)
         self._send("failed", task_id, exception=safe_repr(getattr(exception, "exc", None) or exception), traceback=str(getattr(einfo, "traceback", "")))
 
     def _on_retry(self, request: Any, reason: Any, einfo: Any, **_: Any) -> None:

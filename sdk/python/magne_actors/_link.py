@@ -7,6 +7,8 @@ them. That module's channel is used, its private parts too: both are one distrib
 from __future__ import annotations
 
 import json
+import logging
+import math
 import os
 import select
 import signal
@@ -33,6 +35,7 @@ class Link:
             sys.exit("This program is a worker of magne-actors: start it with `magne-actors celery`, `magne-actors dramatiq` or `magne-actors run`.")
         magne_worker._console()
         self.channel = channel
+        self.ready = False  # it has said hello
         self.task = 0  # the id of the one that is here; 0 for none
         self.running = 0  # the same while it may be interrupted
         self.interrupted: Callable[[str], None] = lambda reason: None  # raises inside the running task
@@ -44,15 +47,20 @@ class Link:
         """Say what the start is at."""
         self.channel.send({"t": "step", "msg": message[: magne_worker._TEXT]})
 
-    def hello(self, tasks: List[str], concurrency: int = 1) -> None:
-        """Say that the worker is ready."""
+    def hello(self, tasks: List[str], concurrency: int = 1, stopping: Optional[Callable[[], object]] = None) -> None:
+        """Say that the worker is ready. stopping is called in the main thread when its pool begins to stop."""
         caps = ["beat", "pull"]
+        if stopping is not None:
+            call = stopping
+            signal.signal(signal.SIGINT, lambda *_: call())
+            caps.append("stop-signal")
         if concurrency == 1:
             signal.signal(signal.SIGUSR1, self._signalled)
             caps += ["cancel", "cancel-signal"]
         if sum(len(json.dumps(name)) + 1 for name in tasks) > _HELLO:
             tasks = []  # they are for people: the message says which one it wants
         magne_worker._hello(self.channel, tasks, concurrency, caps)
+        self.ready = True
 
     def tasks(self) -> Iterator[Frame]:
         """The task frames, until the supervisor has no more for us."""
@@ -127,6 +135,27 @@ def failure(link: Link, id: int, kind: str, message: str, trace: str = "", perma
     """The answer `error`."""
     head = {"t": "error", "id": id, "kind": kind[:256], "msg": message[: magne_worker._TEXT], "permanent": permanent}
     return link.channel.frame(head, trace[-magne_worker._TRACE :].encode(errors="replace")[-link.channel.max_body :])
+
+
+def later(link: Link, id: int, seconds: float) -> bytes:
+    """The answer for a task whose time has not come, which magne-actors could not read in its message."""
+    return link.channel.frame({"t": "retry", "id": id, "after_ms": math.ceil(seconds * 1000), "msg": "its eta has not come"})
+
+
+class Log(magne_worker.LogHandler):
+    """Writes to stderr as long as the worker may say nothing else than that it is ready."""
+
+    _standard = magne_worker.LogHandler._standard | {"data"}  # Celery has that in the text already
+
+    def __init__(self, link: Link, task: Callable[[], int]) -> None:
+        super().__init__(link.channel, task)
+        self._link = link
+
+    def emit(self, record: logging.LogRecord) -> None:
+        if self._link.ready:
+            super().emit(record)
+        else:
+            print(record.levelname, self.format(record), file=sys.__stderr__)
 
 
 class Alarm:

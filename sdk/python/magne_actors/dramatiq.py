@@ -10,31 +10,34 @@ a colon. For Dramatiq 1.14 and later.
 from __future__ import annotations
 
 import argparse
+import contextlib
 import functools
 import importlib
 import logging
+import os
+import signal
 import sys
 from types import SimpleNamespace
 from typing import Any, Dict, List
 from urllib.parse import quote
 
-from magne_worker import LogHandler
-
-from magne_actors._app import Inspection, Unusable, enter, importing
-from magne_actors._link import Link
+from magne_actors._app import Inspection, Unusable, importing
+from magne_actors._link import Link, Log
 from magne_actors._template import settle, share
 
 
 def find_dramatiq(args: argparse.Namespace) -> None:
-    """Go to the application, and import what it runs with."""
-    enter(args.workdir)
+    """Import what the application runs with."""
+    for path in args.path:
+        sys.path.insert(0, os.path.abspath(path))
     try:
-        import dramatiq
-        import dramatiq.brokers.rabbitmq  # noqa: F401
+        import dramatiq  # noqa: F401
     except ModuleNotFoundError as e:
         if e.name != "dramatiq":
             raise
         raise Unusable(f"{sys.executable} has no Dramatiq", "run magne-actors in the application's virtual environment, or install Dramatiq there") from None
+    with contextlib.suppress(ImportError):  # without pika the application says what it has in its place
+        importlib.import_module("dramatiq.brokers.rabbitmq")
 
 
 def load(args: argparse.Namespace, booted: bool) -> Any:
@@ -42,11 +45,11 @@ def load(args: argparse.Namespace, booted: bool) -> Any:
     import dramatiq
 
     first, *more = args.modules
-    option = "name the modules of the application as for the command dramatiq"
+    option = "name the modules of the application as for the command dramatiq; start in the directory that has them, or name that one with --path"
 
     def find() -> Any:
         module, _, name = first.partition(":")
-        found = importlib.import_module(module)
+        found: Any = importlib.import_module(module)
         if name:
             try:
                 found = functools.reduce(getattr, name.split("."), found)
@@ -54,7 +57,11 @@ def load(args: argparse.Namespace, booted: bool) -> Any:
                 raise Unusable(f"there is no {name} in {module}", option) from None
             if callable(found):
                 found()
-        broker = found if isinstance(found, dramatiq.Broker) else dramatiq.get_broker()
+            elif not isinstance(found, dramatiq.Broker):
+                raise Unusable(f"{first} is a {type(found).__name__}", "after the colon comes a broker, or a function that sets one up")
+        broker: Any = found if isinstance(found, dramatiq.Broker) else dramatiq.get_broker()
+        if args.broker:
+            broker.parameters = importlib.import_module("pika").URLParameters(args.broker)
         if booted:
             broker.emit_after("process_boot")
         return broker
@@ -69,10 +76,31 @@ def inspect(args: argparse.Namespace) -> None:
     out = Inspection()
     try:
         find_dramatiq(args)
-        found = describe(load(args, booted=False), args.modules)
+        defaults = watch_defaults()
+        broker = load(args, booted=False)
+        for queue in sorted(set(args.queue) - broker.get_declared_queues()):
+            print(f"no actor of the application has the queue {queue}: it is declared as their queues are (warning)", file=sys.stderr)
+            broker.declare_queue(queue)
+        found = describe(broker, args.modules)
     except Unusable as e:
         out.fail(e.error, e.do)
+    if broker in defaults:
+        found["broker_url"] = None
     out.answer(found)
+
+
+def watch_defaults() -> List[Any]:
+    """The brokers that Dramatiq makes from now on because the application has set none."""
+    module: Any = importlib.import_module("dramatiq.broker")
+    made, set_broker = [], module.set_broker
+
+    def watched(broker: Any) -> None:
+        if sys._getframe(1).f_globals is vars(module):
+            made.append(broker)
+        set_broker(broker)
+
+    module.set_broker = watched
+    return made
 
 
 def describe(broker: Any, modules: List[str]) -> Dict[str, Any]:
@@ -80,7 +108,8 @@ def describe(broker: Any, modules: List[str]) -> Dict[str, Any]:
     from dramatiq import __version__
 
     if not hasattr(broker, "parameters"):
-        raise Unusable(f"the broker of {modules[0]} is a {type(broker).__name__}", "magne-actors consumes from RabbitMQ: give the application a RabbitmqBroker")
+        raise Unusable(f"the broker of {modules[0]} is a {type(broker).__name__}",
+                       "magne-actors consumes from RabbitMQ: give the application a RabbitmqBroker, which needs pika")
     return {
         "framework": "dramatiq",
         "version": __version__,
@@ -129,6 +158,9 @@ def work(args: argparse.Namespace) -> None:
 
         if share():  # not the application: Dramatiq imports it in each process, and it may connect to something then
             link = Link()
+        if not args.skip_logging:  # before the import, as Dramatiq does it
+            logging.basicConfig(level=logging.DEBUG if args.verbose else logging.INFO, format="%(message)s", handlers=[Log(link, current_task)])
+        logging.getLogger("pika").setLevel(logging.CRITICAL)
         link.step(f"importing {args.modules[0]}")
         broker = load(args, booted=True)
     except Unusable as e:
@@ -136,11 +168,9 @@ def work(args: argparse.Namespace) -> None:
     worker = Worker(broker, link, args.threads)
     worker.start()
     settle()
-    link.hello(sorted(broker.get_declared_actors()), args.threads)
-    if not logging.root.handlers:
-        logging.root.addHandler(LogHandler(link.channel, current_task))
-        logging.root.setLevel(logging.DEBUG if args.verbose else logging.INFO)
-        logging.getLogger("pika").setLevel(logging.CRITICAL)  # as Dramatiq does it
+    signal.signal(signal.SIGTERM, lambda *_: worker.stopping(bye=True))  # a service manager may tell each process
+    os.register_at_fork(after_in_child=lambda: signal.signal(signal.SIGTERM, signal.SIG_DFL))  # multiprocessing ends its own by it
+    link.hello(sorted(broker.get_declared_actors()), args.threads, worker.stopping)
     worker.serve()
     broker.close()
 
@@ -152,7 +182,10 @@ def main() -> None:
         command = commands.add_parser(name)
         command.set_defaults(run=run)
         command.add_argument("modules", nargs="+", metavar="MODULE")
-        command.add_argument("--workdir")
+        command.add_argument("-P", "--path", action="append", default=[])
+        command.add_argument("-Q", "--queue", action="append", default=[])
+        command.add_argument("--broker", metavar="URL", help="in place of the application's")
+    command.add_argument("--skip-logging", action="store_true")
     command.add_argument("-t", "--threads", type=int, default=1)
     command.add_argument("-v", "--verbose", action="count", default=0)
     args = parser.parse_args()

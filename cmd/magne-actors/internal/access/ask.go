@@ -27,7 +27,7 @@ func (f *BrokerFlags) asks() bool {
 
 // ask reads the configuration that an instance runs by. Its secrets stay in memory.
 func (f *BrokerFlags) ask(ctx context.Context, e *term.Env) (*config.File, error) {
-	socket := cmp.Or(f.Socket, control.DefaultSocket(os.Getenv))
+	socket := cmp.Or(f.Socket, usualSocket())
 	c, err := control.Client{Socket: socket}.Configuration(ctx)
 	switch there := !errors.Is(err, control.ErrUnreachable) && !errors.Is(err, control.ErrAddress); {
 	case err == nil:

@@ -2,6 +2,7 @@ package access
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/x509"
 	"errors"
 	"fmt"
@@ -67,9 +68,15 @@ func (f *instanceFlags) local() (string, error) {
 	case file != nil: // its mistakes are the business of check and run
 		return FindSocket(file), nil
 	case errors.Is(err, fs.ErrNotExist) && !f.given("config"):
-		return control.DefaultSocket(os.Getenv), nil
+		return usualSocket(), nil
 	}
 	return "", term.UsageError(err, "--socket names the control socket, -c the configuration it is in")
+}
+
+// usualSocket is where an instance listens whose configuration is not in reach, such as one of
+// `magne-actors celery`.
+func usualSocket() string {
+	return cmp.Or(os.Getenv("MAGNE_CONTROL_SOCKET"), control.DefaultSocket(os.Getenv))
 }
 
 // remote is the client of an instance that listens on TCP.

@@ -1,13 +1,11 @@
 package serve
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -15,44 +13,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/serve/framework"
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
 )
-
-// This file has the commands that take the place of the workers of other frameworks, with
-// their flags.
-
-// foreign is what the commands have in common.
-type foreign struct {
-	module string   // our side of the framework
-	app    []string // how it is told the application
-	wishes framework.Wishes
-	print  bool
-}
-
-// addFlags adds the flags that are ours.
-func (f *foreign) addFlags(cmd *cobra.Command) {
-	cmd.Flags().BoolVar(&f.wishes.Embedded, "embedded", false, "use the embedded broker, whatever the application says")
-	cmd.Flags().BoolVar(&f.print, "print", false, "print the magne.yaml that says the same, and run nothing")
-}
-
-// run asks the application and runs what it says.
-func (f *foreign) run(ctx context.Context, e *term.Env, log *slog.Logger) error {
-	f.wishes.Listen = os.Getenv("MAGNE_BROKER_EMBEDDED_LISTEN")
-	app, err := framework.Ask(ctx, e.Stderr, f.module, f.app...)
-	if err != nil {
-		return err
-	}
-	text, err := framework.Document(app, f.wishes)
-	if err != nil {
-		return term.UsageError(err, "--print shows the configuration")
-	}
-	if f.print {
-		return e.Print(map[string]string{"content": string(text)}, string(text))
-	}
-	e.Stdin = bytes.NewReader(text)
-	return runSystem(ctx, e, "-", false, log, app)
-}
 
 func NewCeleryCmd(e *term.Env) *cobra.Command {
 	f := celeryFlags{foreign: foreign{module: "magne_actors.celery"}}
@@ -80,7 +42,10 @@ func NewCeleryCmd(e *term.Env) *cobra.Command {
 		if err := f.settle(); err != nil {
 			return term.UsageError(err, "the flags mean what they mean for `celery worker`")
 		}
-		least := celeryLevel(f.level)
+		least := "info" // the workers leave out what is below -l; what they print has this level
+		if strings.EqualFold(f.level, "debug") {
+			least = "debug"
+		}
 		return logging(e, &least, func(ctx context.Context, log *slog.Logger) error { return f.run(ctx, e, log) })(cmd, nil)
 	}
 	return cmd
@@ -89,11 +54,13 @@ func NewCeleryCmd(e *term.Env) *cobra.Command {
 // celeryFlags are those of `celery worker`.
 type celeryFlags struct {
 	foreign
-	name, host, level string
-	pool              string
-	autoscale         string  // most, least
-	hard, soft        float64 // seconds
-	events            bool
+	name, host, level        string
+	config                   string
+	include, queues, exclude []string
+	pool                     string
+	autoscale                string  // most, least
+	hard, soft               float64 // seconds
+	events                   bool
 }
 
 func (f *celeryFlags) add(cmd *cobra.Command) {
@@ -101,8 +68,11 @@ func (f *celeryFlags) add(cmd *cobra.Command) {
 	fs.StringVarP(&f.name, "app", "A", "", "the `application`, as celery -A is given it")
 	fs.StringVar(&w.Dir, "workdir", "", "the `directory` to import it from")
 	fs.StringVarP(&w.Broker, "broker", "b", "", "`URL` of RabbitMQ, in place of the application's")
-	fs.StringSliceVarP(&w.Queues, "queues", "Q", nil, "the `queues` to consume from, in place of the application's")
-	fs.StringSliceVarP(&w.Exclude, "exclude-queues", "X", nil, "`queues` of the application to leave alone")
+	fs.StringVar(&w.Backend, "result-backend", "", "`URL` of the result backend, in place of the application's")
+	fs.StringVar(&f.config, "config", "", "the `module` with its settings")
+	fs.StringSliceVarP(&f.include, "include", "I", nil, "more `modules` with tasks")
+	fs.StringSliceVarP(&f.queues, "queues", "Q", nil, "the `queues` to consume from, in place of the application's")
+	fs.StringSliceVarP(&f.exclude, "exclude-queues", "X", nil, "`queues` of the application to leave alone")
 	fs.IntVarP(&w.Concurrency, "concurrency", "c", 0, "worker processes; 0: the application's setting, or the number of CPUs")
 	fs.IntVar(&w.Prefetch, "prefetch-multiplier", -1, "messages for each process at once; 0 is no limit, -1 the application's setting")
 	fs.IntVar(&w.MaxTasks, "max-tasks-per-child", 0, "replace a process after so many tasks")
@@ -111,7 +81,7 @@ func (f *celeryFlags) add(cmd *cobra.Command) {
 	fs.Float64Var(&f.soft, "soft-time-limit", 0, "raise SoftTimeLimitExceeded in a task after so many `seconds`")
 	fs.StringVarP(&f.host, "hostname", "n", "", "the worker's `name`, such as w1@%h")
 	fs.BoolVarP(&f.events, "task-events", "E", false, "send events about tasks, for monitors")
-	fs.StringVarP(&f.level, "loglevel", "l", "", "lowest `level` to log: debug|info|warning|error")
+	fs.StringVarP(&f.level, "loglevel", "l", "", "lowest `level` of the application's log: debug|info|warning|error")
 	fs.StringVar(&f.autoscale, "autoscale", "", "let the processes follow the load: `MOST,LEAST`")
 	f.addIdle(fs)
 	const beat = "run `celery beat` beside it: it is a publisher and works as it is"
@@ -119,7 +89,9 @@ func (f *celeryFlags) add(cmd *cobra.Command) {
 		"detach,D":            "a service manager starts it in the background: see docs/deploy.md",
 		"logfile,f":           "the log goes to stderr: redirect it",
 		"pidfile":             "`magne-actors status` finds the instance",
-		"statedb,S":           "revoked tasks are remembered as long as it runs",
+		"statedb,S":           "what is revoked is remembered as long as one worker of the application runs",
+		"uid":                 "a service manager runs it as another user: see docs/deploy.md",
+		"gid":                 "a service manager runs it as another group: see docs/deploy.md",
 		"purge":               "`magne-actors queue purge` empties a queue",
 		"beat,B":              beat,
 		"schedule-filename,s": beat,
@@ -132,10 +104,7 @@ func (f *celeryFlags) add(cmd *cobra.Command) {
 func (f *celeryFlags) addIdle(fs *pflag.FlagSet) {
 	fs.StringVarP(&f.pool, "pool", "P", "prefork", "")
 	fs.StringP("optimization", "O", "fair", "")
-	for _, name := range []string{"without-gossip", "without-mingle", "without-heartbeat"} {
-		fs.Bool(name, false, "")
-		_ = fs.MarkHidden(name) // it is there
-	}
+	idle(fs, "without-gossip", "without-mingle", "without-heartbeat")
 	_, _ = fs.MarkHidden("pool"), fs.MarkHidden("optimization")
 }
 
@@ -169,76 +138,38 @@ func (f *celeryFlags) settle() error {
 	if err := f.check(); err != nil {
 		return err
 	}
+	w := &f.wishes
 	if f.pool == "solo" {
-		f.wishes.Concurrency = 1
+		w.Concurrency = 1
 	}
+	number := func(n float64) string { return strconv.FormatFloat(max(n, 0), 'f', -1, 64) }
 	f.app = []string{"-A", f.name}
-	if f.wishes.Dir != "" {
-		f.app = append(f.app, "--workdir", f.wishes.Dir)
-	}
-	var extra []string
-	if f.hard > 0 {
-		extra = append(extra, "--time-limit", strconv.FormatFloat(f.hard, 'f', -1, 64))
-	}
-	if f.soft > 0 {
-		extra = append(extra, "--soft-time-limit", strconv.FormatFloat(f.soft, 'f', -1, 64))
-	}
-	for flag, queues := range map[string][]string{"-Q": f.wishes.Queues, "-X": f.wishes.Exclude} {
-		if queues != nil {
-			f.app = append(f.app, flag, strings.Join(queues, ","))
+	for _, flag := range [][2]string{
+		{"--config", f.config},
+		{"-I", strings.Join(f.include, ",")},
+		{"-Q", strings.Join(f.queues, ",")},
+		{"-X", strings.Join(f.exclude, ",")},
+		{"-c", strconv.Itoa(w.Concurrency)},
+		{"-n", f.host},
+		{"-l", f.level},
+		{"--time-limit", number(f.hard)},
+		{"--soft-time-limit", number(f.soft)},
+	} {
+		if flag[1] != "" && flag[1] != "0" {
+			f.app = append(f.app, flag[:]...)
 		}
-	}
-	if f.host != "" {
-		f.app = append(f.app, "-n", f.host)
-		extra = append(extra, "-n", f.host)
-	}
-	if f.level != "" {
-		extra = append(extra, "-l", f.level)
 	}
 	if f.events {
 		f.app = append(f.app, "-E")
-		extra = append(extra, "-E")
 	}
-	if extra != nil {
-		f.wishes.Command = append([]string{"python3", "-m", f.module, "worker", "-A", f.name}, extra...)
+	if len(f.app) > 2 {
+		w.Command = append([]string{"python3", "-m", f.module, "worker"}, f.app...)
+	}
+	if w.Dir != "" { // the workers start there
+		f.app = append(f.app, "--workdir", w.Dir)
+	}
+	if w.Backend != "" { // it may have a password, which a command line would show
+		f.env = []string{"CELERY_RESULT_BACKEND=" + w.Backend}
 	}
 	return nil
 }
-
-// celeryLevel is our word for one of Celery's levels.
-func celeryLevel(level string) string {
-	switch level = strings.ToLower(level); level {
-	case "":
-		return "info"
-	case "warning":
-		return "warn"
-	case "critical", "fatal":
-		return "error"
-	}
-	return level
-}
-
-// refuse has flags of the other program say what to do in their place. After a comma is the
-// short one.
-func refuse(cmd *cobra.Command, flags map[string]string) {
-	for names, why := range flags {
-		name, short, _ := strings.Cut(names, ",")
-		cmd.Flags().VarP(refused(why), name, short, "")
-		cmd.Flags().Lookup(name).NoOptDefVal = "true"
-		_ = cmd.Flags().MarkHidden(name) // it is there
-	}
-}
-
-// refused is a flag that cannot be given.
-type refused string
-
-var _ pflag.Value = refused("")
-
-// String implements pflag.Value.
-func (refused) String() string { return "" }
-
-// Type implements pflag.Value.
-func (refused) Type() string { return "" }
-
-// Set implements pflag.Value.
-func (r refused) Set(string) error { return errors.New(string(r)) }

@@ -1,8 +1,10 @@
 package serve
 
 import (
+	"cmp"
 	"context"
 	"io"
+	"log/slog"
 	"slices"
 	"strings"
 	"time"
@@ -14,59 +16,79 @@ import (
 	"github.com/magne-actors/magne-actors/task/codec"
 )
 
-// remotes are the nodes that Celery's remote control sees in this instance, one for each
-// application.
-type remotes []*pidbox.Node
+// remote is a Celery application of this instance, as its remote control sees it.
+type remote struct {
+	pools     []string
+	node      *pidbox.Node      // nil: remote control does not reach it
+	companion *actors.Companion // of the first pool; nil: there is nothing to do for one
+}
+
+type remotes []*remote
 
 // findRemotes asks the applications of the pools how they are controlled, and adds the services
 // that answer. It is called before worker processes are started: whoever looks after those takes
 // the exit status of all others, too.
 func findRemotes(ctx context.Context, stderr io.Writer, in *instance) remotes {
 	var found remotes
-	nodes := map[string]*pidbox.Node{} // by the command of the workers
+	known := map[string]*remote{} // by the command of the workers
 	for i := range in.options.Pools {
 		p := &in.options.Pools[i]
-		if !(codec.Celery{App: true} == p.Codec) || p.Process == nil {
+		if !(codec.Celery{App: true} == p.Codec) || p.Mode != actors.Process {
 			continue
 		}
 		command := strings.Join(p.Process.Spec.Command, "\x00")
-		n, asked := nodes[command]
-		if !asked {
-			n = in.remote(ctx, stderr, p)
-			if n != nil && slices.ContainsFunc(found, func(other *pidbox.Node) bool { return other.Name() == n.Name() }) {
-				in.log.Warn("two applications have the same node name: Celery's remote control reaches the first one", "pool", p.Name, "node", n.Name(),
-					"do", "add -n and another name to process.command")
-				n = nil
-			}
-			if nodes[command] = n; n != nil {
-				found = append(found, n)
-			}
+		if known[command] == nil {
+			known[command] = found.newRemote(in.node(ctx, stderr, p), in.log.With("pool", p.Name))
+			found = append(found, known[command])
 		}
-		if n != nil {
-			n.Pools = append(n.Pools, p.Name)
-		}
+		known[command].pools = append(known[command].pools, p.Name)
 	}
 	found.attach(in.options.Pools)
-	for _, n := range found {
-		dialer := in.options.Dialer
-		in.options.Services = append(in.options.Services, actors.Service{
-			ID: "celery:" + n.Name(), Kind: "control", Run: func(ctx context.Context) error { return n.Serve(ctx, dialer) },
-		})
+	dialer := in.options.Dialer
+	for _, r := range found {
+		if n := r.node; n != nil {
+			n.Pools = r.pools
+			in.options.Services = append(in.options.Services, actors.Service{
+				ID: "celery:" + n.Name(), Kind: "control", Run: func(ctx context.Context) error { return n.Serve(ctx, dialer) },
+			})
+		}
 	}
 	return found
 }
 
-// importTime is how long an application may take to say how it is controlled: tasks wait for it.
-const importTime = 30 * time.Second
+// newRemote is one more application. n is nil for one that has not said what it needs.
+func (r remotes) newRemote(n *pidbox.Node, log *slog.Logger) *remote {
+	next := &remote{node: n}
+	if n == nil || n.App.Remote.Companion {
+		next.companion = new(actors.Companion)
+	}
+	if n != nil && slices.ContainsFunc(r.nodes(), func(other *pidbox.Node) bool { return other.Name() == n.Name() }) {
+		log.Warn("two applications have the same node name: Celery's remote control reaches the first one", "node", n.Name(),
+			"do", "add -n and another name to process.command")
+		next.node = nil
+	} else if n != nil && next.companion != nil {
+		n.Companion = next.companion
+	}
+	return next
+}
 
-// remote is the node of the application of a pool, or nil.
-func (in *instance) remote(ctx context.Context, stderr io.Writer, p *actors.Pool) *pidbox.Node {
+func (r remotes) nodes() (nodes []*pidbox.Node) {
+	for _, each := range r {
+		if each.node != nil {
+			nodes = append(nodes, each.node)
+		}
+	}
+	return nodes
+}
+
+// node is that of the application of a pool, or nil.
+func (in *instance) node(ctx context.Context, stderr io.Writer, p *actors.Pool) *pidbox.Node {
 	app := in.app
 	if s := &p.Process.Spec; app == nil && s.User+s.Group != "" { // its code is not to run with our rights
 		in.log.Warn("Celery's remote control will not reach this pool: its workers run as another user", "pool", p.Name,
 			"do", "run magne-actors itself as that user, without process.user and process.group")
 	} else if app == nil {
-		ctx, cancel := context.WithTimeout(ctx, importTime)
+		ctx, cancel := context.WithTimeout(ctx, cmp.Or(p.Process.StartTimeout, time.Minute))
 		defer cancel()
 		var err error
 		if app, err = framework.AskWorker(ctx, stderr, s.Command, s.Dir, s.Env); err != nil {
@@ -85,7 +107,7 @@ func (in *instance) remote(ctx context.Context, stderr io.Writer, p *actors.Pool
 
 // use is called before the system runs. stop has the instance end warm.
 func (r remotes) use(s *actors.System, stop func()) {
-	for _, n := range r {
+	for _, n := range r.nodes() {
 		if n.System = s; !isCopy() {
 			n.Stop = stop
 		}
@@ -95,17 +117,22 @@ func (r remotes) use(s *actors.System, stop func()) {
 // revoke has the nodes know of a task that an operator cancels: if its worker has to be killed,
 // the next one notes that it was revoked.
 func (r remotes) revoke(id string) {
-	for _, n := range r {
+	for _, n := range r.nodes() {
 		n.Revoke(id)
 	}
 }
 
-// attach has the nodes see the tasks of their pools.
+// attach has the nodes see the tasks of their pools, and the first of these keep the companion.
 func (r remotes) attach(pools []actors.Pool) {
-	for i := range pools {
-		for _, n := range r {
-			if slices.Contains(n.Pools, pools[i].Name) {
-				pools[i].Codec = n.Codec(pools[i].Codec)
+	for _, each := range r {
+		companion := each.companion
+		for i := range pools {
+			p := &pools[i]
+			if !slices.Contains(each.pools, p.Name) || p.Mode != actors.Process {
+				continue
+			}
+			if p.Companion, companion = companion, nil; each.node != nil {
+				p.Codec = each.node.Codec(p.Codec)
 			}
 		}
 	}

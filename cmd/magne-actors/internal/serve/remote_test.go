@@ -16,7 +16,7 @@ func TestApplicationOfAnotherUser(t *testing.T) {
 	for user, ran := range map[string]int{"": 2, "nobody": 0} {
 		dir := t.TempDir()
 		s := process.Spec{User: user, Dir: dir, Command: []string{"touch", "magne_actors.celery", "worker"}}
-		if n := in.remote(t.Context(), io.Discard, &actors.Pool{Process: &process.Options{Spec: s}}); n != nil {
+		if n := in.node(t.Context(), io.Discard, &actors.Pool{Process: &process.Options{Spec: s}}); n != nil {
 			t.Errorf("user %q: node %s", user, n.Name())
 		}
 		if files, err := os.ReadDir(dir); err != nil || len(files) != ran {

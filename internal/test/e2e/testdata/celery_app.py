@@ -1,4 +1,5 @@
 """A Celery application. As a program it is somebody who looks at its worker, and interferes."""
+import collections
 import json
 import os
 import time
@@ -44,10 +45,12 @@ def main():
     inspect = app.control.inspect(timeout=10, limit=1)
     with app.connection() as connection:
         seen, state = [], app.events.State()  # from which Flower makes its lists
+        of_task = collections.defaultdict(list)
 
         def see(event):
             state.event(event)
             seen.append(event["type"])
+            of_task[event.get("uuid")].append(event["type"])
             events.should_stop = seen.count("task-revoked") == 2 and "worker-heartbeat" in seen
 
         events = app.events.Receiver(connection, handlers={"*": see})
@@ -65,7 +68,7 @@ def main():
         running.revoke(terminate=True)
         found["outcomes"] = [outcome(running), outcome(waiting)]
         events.capture(timeout=60, wakeup=False)
-        found["events"] = [kind for kind in seen if kind.startswith("task-")]
+        found["events"] = [of_task[running.id], of_task[waiting.id]]
         found["monitor"] = [list(state.workers) == [node], state.tasks[running.id].name, state.tasks[running.id].state]
     print(json.dumps(found))
 

@@ -62,10 +62,15 @@ type Remote struct {
 	Report       string                       `json:"report"`
 	Tasks        map[string]map[string]string `json:"tasks"` // their attributes
 	Queues       []map[string]any             `json:"queues"`
+	Serializer   string                       `json:"serializer"`    // of requests and answers
+	Commands     []string                     `json:"commands"`      // that the application has added
+	MarksRevoked bool                         `json:"marks_revoked"` // its Celery tells the result backend of a revoke at once
+	Companion    bool                         `json:"companion"`     // something is to be done that Celery does in its main process
 }
 
-// Ask has Python import an application. module is our side of its framework, args are for it.
-func Ask(ctx context.Context, stderr io.Writer, module string, args ...string) (*App, error) {
+// Ask has Python import an application. module is our side of its framework, args and
+// the variables env are for it.
+func Ask(ctx context.Context, stderr io.Writer, env []string, module string, args ...string) (*App, error) {
 	path, err := sdk.InstallPython()
 	if err != nil {
 		return nil, err
@@ -74,7 +79,7 @@ func Ask(ctx context.Context, stderr io.Writer, module string, args ...string) (
 	if old := os.Getenv("PYTHONPATH"); old != "" {
 		path = old + string(os.PathListSeparator) + path
 	}
-	cmd.Env = append(os.Environ(), "PYTHONPATH="+path)
+	cmd.Env = slices.Concat(os.Environ(), env, []string{"PYTHONPATH=" + path})
 	return answer(cmd, stderr)
 }
 

@@ -18,24 +18,26 @@ import (
 // of each leaves it to these.
 type Wishes struct {
 	Broker      string
+	Backend     string // of results
 	Embedded    bool
-	Listen      string // where the embedded broker listens; empty: where it usually does
-	Queues      []string
-	Exclude     []string
-	Concurrency int // processes
-	Least       int // processes when there is little to do; 0: always as many
-	Threads     int // of each; 0: the framework has none
-	Prefetch    int // messages for each process; -1: from the application
+	Listen      string   // where the embedded broker listens; empty: where it usually does
+	Queues      []string // of Dramatiq
+	Concurrency int      // processes
+	Least       int      // processes when there is little to do; 0: always as many
+	Threads     int      // of each; 0: the framework has none
+	Prefetch    int      // messages for each process; -1: from the application
 	MaxTasks    int
 	MaxMemory   int      // KiB
+	Shutdown    string   // for how long tasks may go on after TERM; empty: a day, which is the most
 	Command     []string // of the workers; nil: the usual one
 	Dir         string   // of the workers
 }
 
 type document struct {
-	Version int             `yaml:"version"`
-	Broker  *link           `yaml:"broker,omitempty"`
-	Pools   map[string]pool `yaml:"pools"`
+	Version  int             `yaml:"version"`
+	Shutdown string          `yaml:"shutdown"`
+	Broker   *link           `yaml:"broker,omitempty"`
+	Pools    map[string]pool `yaml:"pools"`
 }
 
 type link struct {
@@ -84,26 +86,17 @@ func Document(a *App, w Wishes) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	d := document{Version: 1, Broker: broker, Pools: map[string]pool{}}
-	queues := w.Queues
-	if len(queues) == 0 {
-		for _, q := range a.Queues {
-			if a.Framework != "dramatiq" || !strings.HasSuffix(q.Name, ".DQ") && !strings.HasSuffix(q.Name, ".XQ") {
-				queues = append(queues, q.Name)
-			}
-		}
-	}
-	queues = slices.DeleteFunc(slices.Clone(queues), func(q string) bool { return slices.Contains(w.Exclude, q) })
+	d := document{Version: 1, Shutdown: cmp.Or(w.Shutdown, "24h"), Broker: broker, Pools: map[string]pool{}}
+	queues, n := queuesOf(a, w), processes(a, w)
 	if len(queues) == 0 {
 		return nil, fmt.Errorf("the application %s has no queue left to consume from", a.Name)
 	}
-	n := first(w.Concurrency, a.Concurrency, runtime.NumCPU())
 	for _, q := range queues {
 		name := poolName(q)
 		if _, twice := d.Pools[name]; twice {
 			return nil, fmt.Errorf("the queues %s and %s would be one pool, %s: run one of them with a magne.yaml of your own (--print)", d.Pools[name].Queue, q, name)
 		}
-		p := pool{Queue: unless(q, name), Codec: a.Framework, App: a.Name, Threads: w.Threads, Recycle: recycle(a, w)}
+		p := pool{Queue: unless(q, name), Codec: a.Framework, App: a.Name, Threads: w.Threads, Recycle: recycle(a, w), Process: processOf(a, w)}
 		p.declare(a, q)
 		if len(queues) == 1 && w.Least > 0 {
 			p.Size = &size{Min: w.Least, Max: n}
@@ -118,10 +111,6 @@ func Document(a *App, w Wishes) ([]byte, error) {
 			if each == 1 && high > 1 { // at half of high, half of the workers would be idle
 				p.Watermarks["low"] = high - 1
 			}
-		}
-		env := elsewhere(a, w)
-		if w.Command != nil || w.Dir != "" || env != nil {
-			p.Process = &process{Command: w.Command, CWD: w.Dir, Env: env}
 		}
 		d.Pools[name] = p
 		if a.Framework == "dramatiq" {
@@ -139,19 +128,56 @@ func Document(a *App, w Wishes) ([]byte, error) {
 	return text.Bytes(), nil
 }
 
-// elsewhere has the tasks publish to another broker than the application's settings name.
-func elsewhere(a *App, w Wishes) map[string]string {
-	url := w.Broker
+// queuesOf are those whose tasks are run. A Celery application has chosen them by itself, since
+// its handlers may add to what the flags say.
+func queuesOf(a *App, w Wishes) (queues []string) {
+	for _, q := range a.Queues {
+		helps := strings.HasSuffix(q.Name, ".DQ") || strings.HasSuffix(q.Name, ".XQ")
+		if a.Framework != "dramatiq" || !helps && (w.Queues == nil || slices.Contains(w.Queues, q.Name)) {
+			queues = append(queues, q.Name)
+		}
+	}
+	return queues
+}
+
+func processes(a *App, w Wishes) int { return first(w.Concurrency, a.Concurrency, runtime.NumCPU()) }
+
+// Warnings say where the document of an application does not do what its own worker would.
+func Warnings(a *App, w Wishes) []string {
+	queues, n := len(queuesOf(a, w)), first(w.Concurrency, a.Concurrency)
+	if n == 0 || queues <= n {
+		return nil
+	}
+	return []string{fmt.Sprintf("each of the %d queues has a process of its own, which is more than the %d asked for: "+
+		"tasks that must not run at the same time need one queue", queues, n)}
+}
+
+// processOf has the tasks publish to the broker that is used, where that is another one than the
+// application's settings name.
+func processOf(a *App, w Wishes) *process {
+	url, p := w.Broker, &process{CWD: literal(w.Dir)}
+	for _, word := range w.Command {
+		p.Command = append(p.Command, literal(word))
+	}
 	if w.Embedded || w.Broker == "" && a.BrokerURL == "" && w.Listen != "" {
 		url = embeddedURL
 		if w.Listen != "" {
 			url = "amqp://guest:guest@" + w.Listen + "//"
 		}
 	}
-	if url == "" || a.Framework != "celery" {
+	env := map[string]string{}
+	if url != "" && a.Framework == "dramatiq" { // it has no variable for that; to pika, // is no virtual host
+		p.Command = append(p.Command, "--broker", strings.TrimSuffix(url, "//"))
+	} else if url != "" {
+		env["CELERY_BROKER_URL"] = literal(url)
+	}
+	if w.Backend != "" {
+		env["CELERY_RESULT_BACKEND"] = literal(w.Backend)
+	}
+	if p.Env = env; p.Command == nil && p.CWD == "" && len(env) == 0 {
 		return nil
 	}
-	return map[string]string{"CELERY_BROKER_URL": literal(url)}
+	return p
 }
 
 // embeddedURL is where the embedded broker listens unless magne.yaml says otherwise.

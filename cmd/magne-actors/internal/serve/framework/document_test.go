@@ -45,18 +45,20 @@ func TestDocument(t *testing.T) {
 		"no limit of the prefetch":   {celery(func(a *App) { a.PrefetchMultiplier = &unlimited }), Wishes{Prefetch: -1}, []string{"high: 65535"}, ""},
 		"one message for each child": {celery(nil), Wishes{Prefetch: 1}, []string{"workers: 2\n    watermarks: {high: 2, low: 1}\n"}, ""},
 		"another broker":             {celery(nil), Wishes{Broker: "pyamqp://u:p$x@mq/v"}, []string{"url: amqp://u:p$x@mq/v", "CELERY_BROKER_URL: pyamqp://u:p$x@mq/v"}, ""},
-		"embedded, whatever it says": {celery(func(a *App) { a.BrokerURL = "redis://h" }), Wishes{Embedded: true}, []string{"version: 1\npools:", "CELERY_BROKER_URL: amqp://guest:guest@127.0.0.1:5672//"}, ""},
+		"embedded, whatever it says": {celery(func(a *App) { a.BrokerURL = "redis://h" }), Wishes{Embedded: true}, []string{"shutdown: 24h\npools:", "CELERY_BROKER_URL: amqp://guest:guest@127.0.0.1:5672//"}, ""},
 		"the tutorial's broker":      {celery(func(a *App) { a.BrokerURL = "amqp://" }), Wishes{}, []string{"url: amqp://guest:guest@localhost/%2F\n"}, ""},
 		"another tutorial's broker":  {celery(func(a *App) { a.BrokerURL = "pyamqp://guest@localhost//" }), Wishes{}, []string{"url: amqp://guest:guest@localhost/%2F\n"}, ""},
 		"a cluster with TLS": {celery(func(a *App) {
 			a.BrokerURL, a.TLS = "amqp://u:p@a/v;amqp://u:p@b/v", map[string]string{"ca_file": "/ca"}
 		}), Wishes{}, []string{"url: amqps://u:p@a/v\n", "- amqps://u:p@b/v\n", "ca_file: /ca"}, ""},
-		"a semicolon in the password": {celery(func(a *App) { a.BrokerURL = "amqp://u:hunter2;x@h" }), Wishes{}, nil, "is no URL"},
-		"a virtual host":              {celery(func(a *App) { a.BrokerURL = "amqp://u:p@h:5673/a/b" }), Wishes{}, []string{"url: amqp://u:p@h:5673/a%2Fb\n"}, ""},
-		"a broker that is not ours":   {celery(func(a *App) { a.BrokerURL = "redis://:hunter2@h" }), Wishes{}, nil, "the application's broker is redis"},
-		"nothing left":                {celery(nil), Wishes{Exclude: []string{"celery"}}, nil, "no queue left"},
-		"two queues with one name":    {celery(nil), Wishes{Queues: []string{"a b", "a-b"}}, nil, "would be one pool"},
-		"dramatiq has delayed queues": {dramatiq, Wishes{Prefetch: 2, Threads: 8, Concurrency: 2}, []string{"  mail.DQ:\n    codec: dramatiq\n    watermarks: {high: 100}\n", "concurrency: 8", "high: 32"}, ""},
+		"a semicolon in the password":                    {celery(func(a *App) { a.BrokerURL = "amqp://u:hunter2;x@h" }), Wishes{}, nil, "is no URL"},
+		"a virtual host":                                 {celery(func(a *App) { a.BrokerURL = "amqp://u:p@h:5673/a/b" }), Wishes{}, []string{"url: amqp://u:p@h:5673/a%2Fb\n"}, ""},
+		"a broker that is not ours":                      {celery(func(a *App) { a.BrokerURL = "redis://:hunter2@h" }), Wishes{}, nil, "the application's broker is redis"},
+		"nothing left":                                   {celery(func(a *App) { a.Queues = nil }), Wishes{}, nil, "no queue left"},
+		"two queues with one name":                       {celery(func(a *App) { a.Queues = []Queue{{Name: "a b"}, {Name: "a-b"}} }), Wishes{}, nil, "would be one pool"},
+		"dramatiq publishes to the embedded broker, too": {dramatiq, Wishes{Embedded: true, Command: []string{"w"}}, []string{"[w, --broker, 'amqp://guest:guest@127.0.0.1:5672']"}, ""},
+		"dramatiq, another queue":                        {dramatiq, Wishes{Queues: []string{"video"}}, nil, "no queue left"},
+		"dramatiq has delayed queues":                    {dramatiq, Wishes{Prefetch: 2, Threads: 8, Concurrency: 2}, []string{"  mail.DQ:\n    codec: dramatiq\n    watermarks: {high: 100}\n", "concurrency: 8", "high: 32"}, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			text, err := Document(tt.app, tt.wishes)
@@ -75,5 +77,14 @@ func TestDocument(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+func TestWarnings(t *testing.T) {
+	a := &App{Framework: "celery", Queues: []Queue{{Name: "a"}, {Name: "b"}}}
+	for processes, want := range []int{0, 1, 0} {
+		if got := Warnings(a, Wishes{Concurrency: processes}); len(got) != want {
+			t.Errorf("-c %d: got %q, want %d warnings", processes, got, want)
+		}
 	}
 }

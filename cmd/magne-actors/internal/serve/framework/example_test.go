@@ -12,6 +12,7 @@ func Example() {
 	fmt.Printf("%s%v\n", text, err)
 	// Output:
 	// version: 1
+	// shutdown: 24h
 	// broker:
 	//   url: amqp://guest:guest@mq/%2F
 	// pools:

@@ -20,24 +20,37 @@ func (n *Node) Revoke(ids ...string) { n.revoked.add(time.Now(), ids...) }
 
 // revoke has tasks not run, wherever they are. With terminate it ends those that run.
 func (n panel) revoke(ctx context.Context, r *request) any {
-	if argument[bool](r, "terminate") {
-		return n.terminate(ctx, r)
-	}
 	ids := r.list("task_id")
 	n.Revoke(ids...)
 	n.Log.Info("tasks were revoked", "ids", ids)
-	return ok(fmt.Sprintf("tasks %s flagged as revoked", strings.Join(ids, ", ")))
+	defer n.mark(ctx, ids)
+	if r.Method != "terminate" && !argument[bool](r, "terminate") {
+		return ok(fmt.Sprintf("tasks %s flagged as revoked", strings.Join(ids, ", ")))
+	}
+	ended := n.end(ctx, r, func(id string, _ *actors.Taken) bool { return slices.Contains(ids, id) })
+	if ended == nil {
+		return ok("terminate: tasks unknown")
+	}
+	return ok("terminate: " + strings.Join(ended, ", "))
 }
 
-// terminate ends tasks that run. Their worker notes that they were revoked, and if it has to be
-// killed the next one does.
-func (n panel) terminate(ctx context.Context, r *request) any {
-	ids := r.list("task_id")
-	n.Revoke(ids...)
+// mark has the result backend know of tasks that are revoked before it is their turn, where the
+// application's own worker would.
+func (n panel) mark(ctx context.Context, ids []string) {
+	if !n.App.Remote.MarksRevoked {
+		return
+	}
+	if _, err := n.call(ctx, "command", "revoke", object{"task_id": ids}); err != nil {
+		n.Log.Warn("the result backend will know that these tasks are revoked only when it is their turn", "ids", ids, "err", err)
+	}
+}
+
+// end ends the tasks that run and are meant, and returns their ids. Their worker notes that they
+// were revoked, and if it has to be killed the next one does.
+func (n panel) end(ctx context.Context, r *request, meant func(id string, t *actors.Taken) bool) (ended []string) {
 	kill := slices.Contains([]string{"KILL", "SIGKILL", "9"}, strings.Trim(string(r.Arguments["signal"]), `"`))
-	var ended []string
 	n.each(func(id string, t *actors.Taken) {
-		if t.Running == nil || !slices.Contains(ids, id) {
+		if t.Running == nil || !meant(id, t) {
 			return
 		}
 		end := func() error { _, err := n.System.Cancel(ctx, t.Running.ID); return err }
@@ -48,10 +61,7 @@ func (n panel) terminate(ctx context.Context, r *request) any {
 			ended = append(ended, id)
 		}
 	})
-	if ended == nil {
-		return ok("terminate: tasks unknown")
-	}
-	return ok("terminate: " + strings.Join(ended, ", "))
+	return ended
 }
 
 // patience is how long an answer waits for a change: who asks waits for a second. The change
@@ -87,6 +97,10 @@ func (n panel) scale(ctx context.Context, by int, answer string) any {
 
 func (n panel) autoscale(context.Context, *request) any {
 	return failed("the bounds are set at the start, with --autoscale 8,2, or size: {min: 2, max: 8} in a magne.yaml")
+}
+
+func (n panel) restart(context.Context, *request) any {
+	return failed("`magne-actors restart POOL` replaces the processes")
 }
 
 // addConsumer ends what cancelConsumer has begun.
@@ -140,7 +154,7 @@ func limit(m *task.Message, limits [2]any) {
 }
 
 func (n panel) rateLimit(context.Context, *request) any {
-	return failed("magne-actors does not limit the rate of a task: give it a queue of its own, with few workers")
+	return failed("magne-actors does not limit the rate of a task: give it a queue of its own, with a throttle")
 }
 
 func (n panel) shutdown(context.Context, *request) any {

@@ -1,18 +1,22 @@
 package pidbox
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"os"
 	"runtime"
+	"strings"
 	"time"
 
+	"github.com/magne-actors/magne-actors/actors"
 	"github.com/magne-actors/magne-actors/broker"
 )
 
 // This file is about events for monitors. Those of tasks come from the worker processes, which
-// are told to send them; those of the worker from here.
+// are told to send them; those of the worker, and of tasks that wait, from here.
 
 // HeaderEvents has a worker process send events about the task, from the node of that name.
 const HeaderEvents = "magne-events"
@@ -20,21 +24,67 @@ const HeaderEvents = "magne-events"
 // beat is how often a monitor hears that the worker lives.
 const beat = 2 * time.Second
 
-// tell publishes an event of the worker: online, heartbeat or offline.
-func (n *Node) tell(ctx context.Context, s broker.Session, what string) {
-	body, err := json.Marshal(n.event(what, time.Now()))
+// maxNews is how many events of tasks may wait to be sent; more are lost, as without a broker.
+const maxNews = 1000
+
+// tell publishes an event.
+func (n *Node) tell(ctx context.Context, s broker.Session, e object) {
+	kind, _ := e["type"].(string)
+	now := time.Now()
+	_, east := now.Zone()
+	maps.Copy(e, object{"hostname": n.Name(), "timestamp": float64(now.UnixMicro()) / 1e6, "pid": os.Getpid(), "clock": n.clock.Add(1), "utcoffset": -east / 3600})
+	body, err := json.Marshal(e)
 	if err == nil {
 		err = publish(ctx, s, &broker.Publication{
-			Exchange: n.App.EventExchange, RoutingKey: "worker." + what, Body: body,
-			Properties: broker.Properties{ContentType: "application/json", ContentEncoding: "utf-8", Headers: map[string]any{"hostname": n.Name()}},
+			Exchange: n.App.EventExchange, RoutingKey: strings.Replace(kind, "-", ".", 1), Body: body,
+			Properties: broker.Properties{ContentType: jsonType, ContentEncoding: "utf-8", Headers: map[string]any{"hostname": n.Name()}},
 		})
 	}
 	if err != nil {
-		n.Log.Debug("monitors do not hear of this worker", "event", what, "err", err)
+		n.Log.Debug("monitors do not hear of this worker", "event", kind, "err", err)
 	}
 }
 
-func (n *Node) event(what string, now time.Time) object {
+// HeaderReceived tells a worker process that monitors know of the task already.
+const HeaderReceived = "magne-received"
+
+// received is the event for a task that waits, which no worker process has seen.
+func received(id, name string, h map[string]any) object {
+	shadow, _ := h["shadow"].(string)
+	return object{
+		"type": "task-received", "uuid": id, "name": cmp.Or(shadow, name), "args": h["argsrepr"], "kwargs": h["kwargsrepr"],
+		"root_id": h["root_id"], "parent_id": h["parent_id"], "retries": h["retries"], "eta": h["eta"], "expires": h["expires"],
+	}
+}
+
+// waiting are the events for tasks that wait for a worker, and did not the last time. A task
+// that need not wait costs nothing here: its worker process tells of it.
+func (n *Node) waiting() (events []object) {
+	now := map[string]map[string]any{}
+	if n.events.Load() {
+		n.each(func(id string, t *actors.Taken) {
+			if t.Running == nil && t.Message.Headers["task"] != nil { // with protocol 1 only the body has the name
+				now[id] = t.Message.Headers
+			}
+		})
+	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for id, headers := range now {
+		if _, waited := n.scheduled[id]; n.told[id] == nil && !waited {
+			name, _ := headers["task"].(string)
+			events = append(events, received(id, name, headers))
+		}
+	}
+	n.told = now
+	return events
+}
+
+// isoTime is a time as Python writes it.
+func isoTime(t time.Time) string { return t.UTC().Format("2006-01-02T15:04:05.000000+00:00") }
+
+// event is one of the worker: online, heartbeat or offline.
+func (n *Node) event(what string) object {
 	active, processed := 0, int64(0)
 	for _, t := range n.System.Taken() {
 		if t.Running != nil && n.has(t.Pool) {
@@ -46,11 +96,8 @@ func (n *Node) event(what string, now time.Time) object {
 		processed += count
 	}
 	n.mu.Unlock()
-	_, east := now.Zone()
 	return object{
-		"type": "worker-" + what, "hostname": n.Name(), "timestamp": float64(now.UnixMicro()) / 1e6, "pid": os.Getpid(),
-		"clock": n.clock.Add(1), "utcoffset": -east / 3600, "freq": beat.Seconds(),
-		"sw_ident": "magne-actors", "sw_ver": n.App.Version, "sw_sys": system(),
+		"type": "worker-" + what, "freq": beat.Seconds(), "sw_ident": "magne-actors", "sw_ver": n.App.Version, "sw_sys": system(),
 		"active": active, "processed": processed, "loadavg": loadAverage(),
 	}
 }

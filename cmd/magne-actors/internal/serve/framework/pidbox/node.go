@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"maps"
 	"os"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -30,28 +31,32 @@ type System interface {
 
 // Node is the worker that Celery's tools see: all pools of one application.
 type Node struct {
-	App    *framework.App
-	System System // set before the node is used
-	Pools  []string
-	Stop   func() // has the instance end warm; nil: only all of several processes can end
-	Log    *slog.Logger
+	App       *framework.App
+	System    System    // set before the node is used
+	Companion Companion // nil: the application needs none
+	Pools     []string
+	Stop      func() // has the instance end warm; nil: only all of several processes can end
+	Log       *slog.Logger
 
 	began   time.Time
 	clock   atomic.Int64 // Lamport's
 	revoked revoked
+	stamps  revoked       // as NAME=VALUE
 	events  atomic.Bool   // of tasks
 	beats   chan struct{} // asks for a heartbeat at once
+	news    chan object   // events of tasks that wait for their time: decoding goroutines send, Serve receives
 
 	mu        sync.Mutex
 	total     map[string]int64 // tasks that were begun, by name
 	scheduled map[string]scheduled
-	limits    map[string][2]any // hard and soft, by task, that were set from afar
+	told      map[string]map[string]any // headers of the tasks that monitors know to wait for a worker, by id
+	limits    map[string][2]any         // hard and soft, by task, that were set from afar
 }
 
 // New makes the node of an application.
 func New(app *framework.App, log *slog.Logger) *Node {
 	n := &Node{
-		App: app, Log: log, began: time.Now(), beats: make(chan struct{}, 1),
+		App: app, Log: log, began: time.Now(), beats: make(chan struct{}, 1), news: make(chan object, maxNews),
 		total: map[string]int64{}, scheduled: map[string]scheduled{}, limits: map[string][2]any{},
 	}
 	n.events.Store(app.Remote.Events)
@@ -76,43 +81,49 @@ func failed(format string, args ...any) any { return object{"error": fmt.Sprintf
 // methods are what a node can be asked, by Celery's names and their older aliases.
 func methods() map[string]method {
 	return map[string]method{
-		"ping":            func(panel, context.Context, *request) any { return ok("pong") },
-		"clock":           func(n panel, _ context.Context, _ *request) any { return object{"clock": n.clock.Load()} },
-		"report":          func(n panel, _ context.Context, _ *request) any { return object{"ok": n.App.Remote.Report} },
-		"conf":            panel.conf,
-		"dump_conf":       panel.conf,
-		"stats":           panel.stats,
-		"active":          panel.active,
-		"dump_active":     panel.active,
-		"reserved":        panel.reserved,
-		"dump_reserved":   panel.reserved,
-		"scheduled":       panel.listScheduled,
-		"dump_schedule":   panel.listScheduled,
-		"query_task":      panel.queryTask,
-		"registered":      panel.registered,
-		"dump_tasks":      panel.registered,
-		"active_queues":   panel.activeQueues,
-		"revoked":         func(n panel, _ context.Context, _ *request) any { return n.revoked.all(time.Now()) },
-		"dump_revoked":    func(n panel, _ context.Context, _ *request) any { return n.revoked.all(time.Now()) },
-		"revoke":          panel.revoke,
-		"enable_events":   panel.enableEvents,
-		"disable_events":  panel.disableEvents,
-		"heartbeat":       panel.heartbeat,
-		"pool_grow":       panel.grow,
-		"pool_shrink":     panel.shrink,
-		"autoscale":       panel.autoscale,
-		"add_consumer":    panel.addConsumer,
-		"cancel_consumer": panel.cancelConsumer,
-		"time_limit":      panel.timeLimit,
-		"rate_limit":      panel.rateLimit,
-		"shutdown":        panel.shutdown,
-		"terminate":       panel.terminate,
+		"ping":                      func(panel, context.Context, *request) any { return ok("pong") },
+		"clock":                     func(n panel, _ context.Context, _ *request) any { return object{"clock": n.clock.Load()} },
+		"report":                    func(n panel, _ context.Context, _ *request) any { return object{"ok": n.App.Remote.Report} },
+		"conf":                      panel.conf,
+		"dump_conf":                 panel.conf,
+		"stats":                     panel.stats,
+		"active":                    panel.active,
+		"dump_active":               panel.active,
+		"reserved":                  panel.reserved,
+		"dump_reserved":             panel.reserved,
+		"scheduled":                 panel.listScheduled,
+		"dump_schedule":             panel.listScheduled,
+		"query_task":                panel.queryTask,
+		"registered":                panel.registered,
+		"dump_tasks":                panel.registered,
+		"active_queues":             panel.activeQueues,
+		"revoked":                   func(n panel, _ context.Context, _ *request) any { return n.revoked.all(time.Now()) },
+		"dump_revoked":              func(n panel, _ context.Context, _ *request) any { return n.revoked.all(time.Now()) },
+		"revoke":                    panel.revoke,
+		"enable_events":             panel.enableEvents,
+		"disable_events":            panel.disableEvents,
+		"heartbeat":                 panel.heartbeat,
+		"pool_grow":                 panel.grow,
+		"pool_shrink":               panel.shrink,
+		"autoscale":                 panel.autoscale,
+		"add_consumer":              panel.addConsumer,
+		"cancel_consumer":           panel.cancelConsumer,
+		"time_limit":                panel.timeLimit,
+		"rate_limit":                panel.rateLimit,
+		"shutdown":                  panel.shutdown,
+		"terminate":                 panel.revoke,
+		"hello":                     panel.hello,
+		"pool_restart":              panel.restart,
+		"revoke_by_stamped_headers": panel.revokeByStamps,
 	}
 }
 
 // answer does what a request asks for.
 func (n *Node) answer(ctx context.Context, r *request) any {
 	do := methods()[r.Method]
+	if slices.Contains(n.App.Remote.Commands, r.Method) {
+		do = panel.command
+	}
 	if do == nil {
 		return failed("magne-actors has no remote control command %q", r.Method)
 	}

@@ -31,7 +31,7 @@ type tasks struct{ done []string }
 
 func message(id, body string) *broker.Delivery {
 	return &broker.Delivery{RoutingKey: "celery", Body: []byte(body), Properties: broker.Properties{
-		ContentType: "application/json", Headers: map[string]any{"task": "proj.add", "id": id, "argsrepr": "(2, 2)", "kwargsrepr": "{}"},
+		ContentType: "application/json", Headers: map[string]any{"task": "proj.add", "id": id, "argsrepr": "(2, 2)", "kwargsrepr": "{}", "stamps": map[string]any{"of": id}},
 	}}
 }
 
@@ -109,7 +109,7 @@ func TestAnswers(t *testing.T) {
 		{"revoke", `{"task_id": ["a", "b"], "terminate": true, "signal": "SIGTERM"}`, `{"ok":"terminate: a"}`},
 		{"terminate", `{"signal": "SIGTERM", "task_id": ["b"]}`, `{"ok":"terminate: tasks unknown"}`},
 		{"pool_shrink", `{"n": 2}`, `{"error":"there must be at least 1"}`},
-		{"rate_limit", `{"task_name": "proj.add", "rate_limit": "5/m"}`, `{"error":"magne-actors does not limit the rate of a task: give it a queue of its own, with few workers"}`},
+		{"rate_limit", `{"task_name": "proj.add", "rate_limit": "5/m"}`, `{"error":"magne-actors does not limit the rate of a task: give it a queue of its own, with a throttle"}`},
 		{"time_limit", `{"task_name": "proj.no", "soft": 1}`, `{"error":"unknown task"}`},
 		{"cancel_consumer", `{"queue": "other"}`, `{"error":"no pool has the queue \"other\": add one to the configuration and ` + "`magne-actors reload`" + `, or name the queue with -Q"}`},
 		{"enable_events", `{}`, `{"ok":"task events enabled"}`},
@@ -118,17 +118,24 @@ func TestAnswers(t *testing.T) {
 		{"dance", `{}`, `{"error":"magne-actors has no remote control command \"dance\""}`},
 	} {
 		n, _ := node()
-		d := &broker.Delivery{Body: fmt.Appendf(nil, `{"method":%q,"arguments":%s}`, tt.method, tt.arguments)}
-		d.ContentType = "application/json"
-		r, err := read(d, time.Now())
-		if err != nil {
-			t.Fatal(err)
-		}
-		got, err := json.Marshal(n.answer(t.Context(), r))
-		if diff := cmp.Diff(tt.want, string(got)); diff != "" || err != nil {
-			t.Errorf("%s %s: %v (-want +got):\n%s", tt.method, tt.arguments, err, diff)
+		if diff := cmp.Diff(tt.want, ask(t, n, tt.method, tt.arguments)); diff != "" {
+			t.Errorf("%s %s (-want +got):\n%s", tt.method, tt.arguments, diff)
 		}
 	}
+}
+
+// ask is the answer of a node as JSON.
+func ask(t *testing.T, n *Node, method, arguments string) string {
+	t.Helper()
+	r := &request{Method: method}
+	if err := json.Unmarshal([]byte(arguments), &r.Arguments); err != nil {
+		t.Fatal(err)
+	}
+	answer, err := json.Marshal(n.answer(t.Context(), r))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(answer)
 }
 
 // TestChanges: what is asked for reaches the system.
@@ -138,16 +145,14 @@ func TestChanges(t *testing.T) {
 		{"cancel_consumer", `{"queue": "celery"}`, `{"ok":"no longer consuming from celery"}`, "pause celery"},
 		{"add_consumer", `{"queue": "celery", "exchange": null}`, `{"ok":"add consumer celery"}`, "resume celery"},
 		{"terminate", `{"task_id": "a", "signal": "SIGKILL"}`, `{"ok":"terminate: a"}`, "kill celery/1"},
+		{"revoke_by_stamped_headers", `{"headers": ["of=a"], "terminate": true, "signal": 9}`, `{"ok":"headers of=a revoked"}`, "kill celery/1"},
+		{"revoke_by_stamped_headers", `{"headers": {"of": "b"}, "terminate": true, "signal": 9}`, `{"ok":"headers of=b were not terminated"}`, ""},
 		{"shutdown", `{}`, `null`, "stop"},
 	} {
 		n, s := node()
 		n.Stop = func() { _ = s.note("stop") }
-		r := &request{Method: tt.method}
-		if err := json.Unmarshal([]byte(tt.arguments), &r.Arguments); err != nil {
-			t.Fatal(err)
-		}
-		if got, err := json.Marshal(n.answer(t.Context(), r)); err != nil || string(got) != tt.want || fmt.Sprint(s.done) != "["+tt.done+"]" {
-			t.Errorf("%s: %s, %v: did %q", tt.method, got, err, s.done)
+		if got := ask(t, n, tt.method, tt.arguments); got != tt.want || fmt.Sprint(s.done) != "["+tt.done+"]" {
+			t.Errorf("%s: %s: did %q", tt.method, got, s.done)
 		}
 	}
 }

@@ -2,8 +2,6 @@ package pidbox
 
 import (
 	"encoding/json"
-	"errors"
-	"fmt"
 	"path"
 	"regexp"
 	"slices"
@@ -30,21 +28,10 @@ type request struct {
 // waits no longer, which is after a second: a revoke must not be lost to a clock that is late.
 const skew = time.Minute
 
-var errExpired = errors.New("it has expired")
-
-// read reads a request.
-func read(d *broker.Delivery, now time.Time) (*request, error) {
-	if at := number(d.Headers["expires"]); at > 0 && float64(now.Add(-skew).Unix()) > at {
-		return nil, errExpired
-	}
-	if d.ContentType != "application/json" {
-		return nil, fmt.Errorf("its content type is %.100q: magne-actors reads requests in JSON, so task_serializer must be json where they are sent", d.ContentType)
-	}
-	r := new(request)
-	if err := json.Unmarshal(d.Body, r); err != nil {
-		return nil, fmt.Errorf("its body is no request: %w", err)
-	}
-	return r, nil
+// hasExpired reports whether nobody waits for the answer to a request any more.
+func hasExpired(d *broker.Delivery, now time.Time) bool {
+	at := number(d.Headers["expires"])
+	return at > 0 && float64(now.Add(-skew).Unix()) > at
 }
 
 // isFor reports whether a node is meant.

@@ -29,16 +29,33 @@ type entry struct {
 func (r *revoked) add(now time.Time, ids ...string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	for _, id := range ids {
+		r.put(entry{id, now})
+	}
+	r.expire(now)
+}
+
+// merge adds what another node remembers.
+func (r *revoked) merge(now time.Time, theirs []entry) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	all := append(r.list(), theirs...)
+	slices.SortStableFunc(all, func(a, b entry) int { return a.at.Compare(b.at) })
+	for _, e := range all {
+		r.put(e)
+	}
+	r.expire(now)
+}
+
+// put makes an entry the newest.
+func (r *revoked) put(e entry) {
 	if r.ids == nil {
 		r.ids = map[string]*list.Element{}
 	}
-	for _, id := range ids {
-		if old := r.ids[id]; old != nil {
-			r.order.Remove(old)
-		}
-		r.ids[id] = r.order.PushBack(entry{id, now})
+	if old := r.ids[e.id]; old != nil {
+		r.order.Remove(old)
 	}
-	r.expire(now)
+	r.ids[e.id] = r.order.PushBack(e)
 }
 
 func (r *revoked) expire(now time.Time) {
@@ -60,14 +77,27 @@ func (r *revoked) has(id string) bool {
 	return found
 }
 
-// all are the ids, the oldest first.
-func (r *revoked) all(now time.Time) []string {
+// entries are those that have not expired, the oldest first.
+func (r *revoked) entries(now time.Time) []entry {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.expire(now)
-	ids := make([]string, 0, len(r.ids))
+	return r.list()
+}
+
+func (r *revoked) list() []entry {
+	all := make([]entry, 0, len(r.ids))
 	for e := r.order.Front(); e != nil; e = e.Next() {
-		ids = append(ids, e.Value.(entry).id) //nolint:forcetypeassert // there is nothing else in it
+		all = append(all, e.Value.(entry)) //nolint:forcetypeassert // there is nothing else in it
 	}
-	return slices.Clip(ids)
+	return all
+}
+
+// all are their ids.
+func (r *revoked) all(now time.Time) []string {
+	ids := []string{}
+	for _, e := range r.entries(now) {
+		ids = append(ids, e.id)
+	}
+	return ids
 }

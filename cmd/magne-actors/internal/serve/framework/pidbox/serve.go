@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"time"
 
 	"github.com/magne-actors/magne-actors/broker"
@@ -60,8 +59,9 @@ func (n *Node) connected(ctx context.Context, d broker.Dialer) error {
 		return err
 	}
 	n.Log.Info("Celery's remote control reaches this worker", "node", n.Name())
-	n.tell(ctx, s, "online")
-	defer func() { n.tell(context.WithoutCancel(ctx), s, "offline") }()
+	n.mingle(ctx, s, t.Exchanges[0].Name, mailbox.Name)
+	n.tell(ctx, s, n.event("online"))
+	defer func() { n.tell(context.WithoutCancel(ctx), s, n.event("offline")) }()
 	tick := time.NewTicker(beat)
 	defer tick.Stop()
 	for {
@@ -71,11 +71,15 @@ func (n *Node) connected(ctx context.Context, d broker.Dialer) error {
 				return errors.Join(errors.New("the broker has ended the subscription"), c.Err())
 			}
 			_ = c.Settle(m.Tag, broker.Ack) // first: nothing is asked twice
-			n.onRequest(ctx, s, m)
+			n.onMessage(ctx, s, m)
 		case <-tick.C:
 			n.beat()
 		case <-n.beats:
-			n.tell(ctx, s, "heartbeat")
+			for _, e := range append(n.waiting(), n.event("heartbeat")) {
+				n.tell(ctx, s, e)
+			}
+		case e := <-n.news:
+			n.tell(ctx, s, e)
 		case <-ctx.Done():
 			return nil
 		}
@@ -99,41 +103,35 @@ func (n *Node) topology() broker.Topology {
 	}
 }
 
-func (n *Node) onRequest(ctx context.Context, s broker.Session, d *broker.Delivery) {
+// onMessage is for all that comes to the mailbox.
+func (n *Node) onMessage(ctx context.Context, s broker.Session, d *broker.Delivery) {
 	n.hear(int64(number(d.Headers["clock"])))
-	r, err := read(d, time.Now())
-	switch {
-	case errors.Is(err, errExpired):
-		return
-	case err != nil:
-		n.Log.Warn("a request of Celery's remote control cannot be read", "err", err)
-		return
-	case !r.isFor(n.Name()):
+	if hasExpired(d, time.Now()) {
 		return
 	}
+	r := new(request)
+	body, err := n.plain(ctx, d)
+	if err == nil && d.Headers["ticket"] != nil {
+		err = n.onGreetings(body, time.Now())
+	} else if err == nil {
+		err = json.Unmarshal(body, r)
+	}
+	if err != nil {
+		n.Log.Warn("a message of Celery's remote control cannot be read", "err", err)
+	} else if r.Method != "" && r.isFor(n.Name()) {
+		n.onRequest(ctx, s, r)
+	}
+}
+
+func (n *Node) onRequest(ctx context.Context, s broker.Session, r *request) {
 	n.Log.Debug("Celery's remote control asks", "method", r.Method)
 	answer := n.answer(ctx, r)
 	if r.ReplyTo == nil {
 		return
 	}
-	if err := n.reply(ctx, s, r, answer); err != nil {
+	if err := n.send(ctx, s, r.ReplyTo.Exchange, r.ReplyTo.RoutingKey, map[string]any{"ticket": r.Ticket}, object{n.Name(): answer}); err != nil {
 		n.Log.Warn("the answer to a request of Celery's remote control could not be sent", "method", r.Method, "err", err)
 	}
-}
-
-func (n *Node) reply(ctx context.Context, s broker.Session, r *request, answer any) error {
-	body, err := json.Marshal(object{n.Name(): answer})
-	if err != nil {
-		return fmt.Errorf("as JSON: %w", err)
-	}
-	p := &broker.Publication{
-		Exchange: r.ReplyTo.Exchange, RoutingKey: r.ReplyTo.RoutingKey, Body: body,
-		Properties: broker.Properties{
-			ContentType: "application/json", ContentEncoding: "utf-8",
-			Headers: map[string]any{"ticket": r.Ticket, "clock": n.clock.Add(1)},
-		},
-	}
-	return publish(ctx, s, p)
 }
 
 // publish sends what is of no use later. Who has asked may wait no longer, and there may be no

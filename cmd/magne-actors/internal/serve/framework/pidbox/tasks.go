@@ -105,7 +105,7 @@ func (n *Node) describe(d *broker.Delivery, safe bool) object {
 // contentOf is what is called with what. The arguments are nil if only Celery can read them.
 func contentOf(d *broker.Delivery) (name string, args, kwargs any) {
 	name, _ = d.Headers["task"].(string)
-	if d.ContentType != "application/json" || d.Headers["compression"] != nil {
+	if d.ContentType != jsonType || d.Headers["compression"] != nil {
 		return name, nil, nil
 	}
 	if name == "" { // protocol 1
@@ -139,16 +139,22 @@ const (
 // later are the tasks that wait for their time.
 func (n *Node) later() map[string]scheduled {
 	n.mu.Lock()
-	defer n.mu.Unlock()
 	maps.DeleteFunc(n.scheduled, func(_ string, s scheduled) bool { return time.Now().After(s.at) })
-	return maps.Clone(n.scheduled)
+	all := maps.Clone(n.scheduled)
+	n.mu.Unlock()
+	n.each(func(id string, t *actors.Taken) { // nobody has read their eta as long as all workers are busy
+		eta, _ := t.Message.Headers["eta"].(string)
+		if at, err := time.Parse(time.RFC3339Nano, eta); err == nil && time.Now().Before(at) && t.Running == nil {
+			all[id] = scheduled{at, t.Message}
+		}
+	})
+	return all
 }
 
 func (n panel) listScheduled(context.Context, *request) any {
 	list := []any{}
 	for _, s := range n.later() {
-		eta := s.at.UTC().Format("2006-01-02T15:04:05.000000+00:00") // as Python writes it
-		list = append(list, object{"eta": eta, "priority": 6, "request": n.describe(s.message, false)})
+		list = append(list, object{"eta": isoTime(s.at), "priority": 6, "request": n.describe(s.message, false)})
 	}
 	return list
 }
@@ -179,30 +185,53 @@ const HeaderRevoked = "magne-revoked"
 
 // begins is called before a task goes to its worker, or waits for its time.
 func (n *Node) begins(m *task.Message) {
-	if n.events.Load() {
-		m.Headers = map[string]string{HeaderEvents: n.Name()}
-	}
-	if n.revoked.has(m.ID) {
+	note := func(header, value string) {
 		if m.Headers == nil {
 			m.Headers = map[string]string{}
 		}
-		m.Headers[HeaderRevoked] = "true"
+		m.Headers[header] = value
+	}
+	revoked := n.revoked.has(m.ID) || slices.ContainsFunc(stampsOf(m.Published.Headers["stamps"]), n.stamps.has)
+	if revoked {
+		note(HeaderRevoked, "true")
 		m.NotBefore = time.Time{}
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
+	_, waited := n.scheduled[m.ID]
+	if n.events.Load() {
+		if note(HeaderEvents, n.Name()); waited || n.told[m.ID] != nil {
+			note(HeaderReceived, "true")
+		}
+	}
+	delete(n.told, m.ID)
 	if l, set := n.limits[m.Name]; set {
 		limit(m, l)
 	}
-	if !time.Now().Before(m.NotBefore) {
-		n.total[m.Name]++
-		delete(n.scheduled, m.ID)
+	if !m.NotBefore.IsZero() && time.Now().Before(m.NotBefore) {
+		n.schedule(m)
 		return
+	}
+	delete(n.scheduled, m.ID)
+	if !revoked {
+		n.total[m.Name]++
+	}
+}
+
+// schedule notes that a task waits for its time. The caller has the mutex.
+func (n *Node) schedule(m *task.Message) {
+	p, more := m.Published, cmp.Or(m.Published.Properties, new(task.Properties))
+	if m.Headers[HeaderEvents] != "" && m.Headers[HeaderReceived] == "" {
+		e := received(m.ID, m.Name, p.Headers)
+		e["eta"] = isoTime(m.NotBefore) // protocol 1 has it in the body
+		select {
+		case n.news <- e:
+		default:
+		}
 	}
 	if len(n.scheduled) >= maxScheduled {
 		return
 	}
-	p, more := m.Published, cmp.Or(m.Published.Properties, new(task.Properties))
 	d := &broker.Delivery{Exchange: more.Exchange, RoutingKey: more.RoutingKey, Properties: broker.Properties{
 		ContentType: p.ContentType, CorrelationID: more.CorrelationID, Headers: p.Headers, Priority: more.Priority,
 	}}

@@ -1,0 +1,85 @@
+package pidbox
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/magne-actors/magne-actors/broker"
+)
+
+// This file is what only the application's own code can do: its commands, and other serializers
+// than JSON.
+
+// Companion is the process of the application that runs no tasks: an actors.Companion.
+type Companion interface {
+	Call(ctx context.Context, name string, args json.RawMessage) ([]byte, error)
+}
+
+// callTime is how long the companion may take, also to start. Other requests wait meanwhile, as
+// they do in Celery's worker.
+const callTime = 30 * time.Second
+
+// call has the companion do something.
+func (n *Node) call(ctx context.Context, name string, args ...any) (json.RawMessage, error) {
+	if n.Companion == nil {
+		return nil, errors.New("the application has no companion")
+	}
+	text, err := json.Marshal(args)
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, callTime)
+	defer cancel()
+	return n.Companion.Call(ctx, name, text)
+}
+
+// command runs one that the application has added.
+func (n panel) command(ctx context.Context, r *request) any {
+	answer, err := n.call(ctx, "command", r.Method, r.Arguments)
+	if err != nil {
+		return failed("%v", err)
+	}
+	return answer
+}
+
+const jsonType = "application/json"
+
+// serialized is a body as kombu has it.
+type serialized struct {
+	Type     string `json:"type"`
+	Encoding string `json:"encoding"`
+	Body     []byte `json:"body"`
+}
+
+// plain is the body of a message as JSON.
+func (n *Node) plain(ctx context.Context, d *broker.Delivery) ([]byte, error) {
+	if d.ContentType == jsonType {
+		return d.Body, nil
+	}
+	body, err := n.call(ctx, "loads", serialized{d.ContentType, d.ContentEncoding, d.Body})
+	if err != nil {
+		return nil, fmt.Errorf("its content type is %.100q, and the application's task_serializer is %s: %w", d.ContentType, n.App.Remote.Serializer, err)
+	}
+	return body, nil
+}
+
+// send publishes a request or an answer by the serializer of the application, which may accept no other.
+func (n *Node) send(ctx context.Context, s broker.Session, exchange, key string, headers map[string]any, content any) error {
+	out, err := serialized{Type: jsonType, Encoding: "utf-8"}, error(nil)
+	if serializer := n.App.Remote.Serializer; serializer == "" || serializer == "json" {
+		out.Body, err = json.Marshal(content)
+	} else if out.Body, err = n.call(ctx, "dumps", content); err == nil {
+		err = json.Unmarshal(out.Body, &out)
+	}
+	if err != nil {
+		return fmt.Errorf("serialize it: %w", err)
+	}
+	headers["clock"] = n.clock.Add(1)
+	return publish(ctx, s, &broker.Publication{
+		Exchange: exchange, RoutingKey: key, Body: out.Body,
+		Properties: broker.Properties{ContentType: out.Type, ContentEncoding: out.Encoding, Headers: headers},
+	})
+}

@@ -1,0 +1,113 @@
+package pidbox
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/magne-actors/magne-actors/task"
+	"github.com/magne-actors/magne-actors/task/codec"
+)
+
+func decode(t *testing.T, n *Node, headers map[string]any) *task.Message {
+	t.Helper()
+	headers["task"] = "proj.add"
+	m, err := n.Codec(codec.Celery{App: true}).Decode(&task.Raw{Headers: headers})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return m
+}
+
+func TestRevokeByStamps(t *testing.T) {
+	n, _ := node()
+	ask(t, n, "revoke_by_stamped_headers", `{"headers": {"batch": ["a", 7]}}`)
+	for _, tt := range []struct {
+		stamps any
+		want   string
+	}{
+		{map[string]any{"batch": "a"}, "true"},
+		{map[string]any{"other": "x", "batch": []any{"b", int32(7)}}, "true"},
+		{map[string]any{"batch": "b", "other": "a"}, ""},
+		{nil, ""},
+	} {
+		if got := decode(t, n, map[string]any{"stamps": tt.stamps}).Headers[HeaderRevoked]; got != tt.want {
+			t.Errorf("%v: revoked is %q, want %q", tt.stamps, got, tt.want)
+		}
+	}
+}
+
+// TestMingle: a node that starts knows what the others do, and forgets it when they would.
+func TestMingle(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		old, _ := node()
+		old.Revoke("early")
+		time.Sleep(2 * time.Hour) // the bubble's time
+		old.Revoke("late")
+		if got := ask(t, old, "hello", `{"from_node": "celery@host"}`); got != "null" {
+			t.Errorf("it has greeted itself with %s", got)
+		}
+		fresh, _ := node()
+		fresh.Revoke("own")
+		for _, answer := range []string{ask(t, old, "hello", `{"from_node": "w2@host"}`), `{"revoked": {"of Celery": [23.5, "of Celery"]}, "clock": 9}`, "null"} {
+			if err := fresh.onGreetings([]byte(`{"w@host":`+answer+`}`), time.Now()); err != nil {
+				t.Fatal(err)
+			}
+		}
+		want := []string{"early", "own", "late", "of Celery"}
+		if diff := cmp.Diff(want, fresh.revoked.all(time.Now())); diff != "" {
+			t.Errorf("(-want +got):\n%s", diff)
+		}
+		if diff := cmp.Diff(want[1:], fresh.revoked.all(time.Now().Add(time.Hour))); diff != "" {
+			t.Errorf("an hour later (-want +got):\n%s", diff)
+		}
+	})
+}
+
+// calls is a companion that notes what it is asked.
+type calls []string
+
+func (c *calls) Call(_ context.Context, name string, args json.RawMessage) ([]byte, error) {
+	*c = append(*c, fmt.Sprintf("%s %s", name, args))
+	return []byte(`"done"`), nil
+}
+
+func TestWhatTheCompanionIsAsked(t *testing.T) {
+	n, _ := node()
+	asked := new(calls)
+	n.Companion, n.App.Remote.Commands = asked, []string{"dance"}
+	if got := ask(t, n, "dance", `{"n": 2}`); got != `"done"` {
+		t.Errorf("got %s, want the answer of the companion", got)
+	}
+	ask(t, n, "revoke", `{"task_id": "x"}`)
+	n.App.Remote.MarksRevoked = true
+	ask(t, n, "revoke", `{"task_id": "y", "terminate": true}`)
+	if diff := cmp.Diff(&calls{`command ["dance",{"n":2}]`, `command ["revoke",{"task_id":["y"]}]`}, asked); diff != "" {
+		t.Errorf("(-want +got):\n%s", diff)
+	}
+}
+
+// TestMonitorsHearOnceOfATaskThatWaits, be it for a worker or for its time.
+func TestMonitorsHearOnceOfATaskThatWaits(t *testing.T) {
+	n, _ := node()
+	n.events.Store(true)
+	if first, second := n.waiting(), n.waiting(); len(first) != 1 || first[0]["uuid"] != "b" || first[0]["name"] != "proj.add" || len(second) != 0 {
+		t.Errorf("got the events %v, then %v, want one for b", first, second)
+	}
+	later := map[string]any{"id": "later", "eta": time.Now().Add(time.Hour).Format(time.RFC3339)}
+	decode(t, n, later)
+	decode(t, n, later)
+	if len(n.news) != 1 {
+		t.Errorf("got %d events for a task with an eta, want 1", len(n.news))
+	}
+	for id, want := range map[string]string{"b": "true", "later": "true", "another": ""} {
+		if got := decode(t, n, map[string]any{"id": id}).Headers[HeaderReceived]; got != want {
+			t.Errorf("%s: its worker is told %q, want %q", id, got, want)
+		}
+	}
+}

@@ -1,0 +1,133 @@
+"""Sets processes up as Celery's worker does it (celery.apps.worker), with the signals that it sends then."""
+
+from __future__ import annotations
+
+import argparse
+import contextlib
+import logging
+import os
+import signal
+import sys
+from types import SimpleNamespace
+from typing import Any, Iterator
+
+import billiard
+from celery import _state, platforms, signals
+from celery.app import trace
+from celery.app.defaults import DEFAULT_PROCESS_LOG_FMT, DEFAULT_TASK_LOG_FMT
+from celery.utils.nodenames import default_nodename, host_format, worker_direct
+
+from magne_actors._app import Unusable
+from magne_actors._link import Link, Log
+
+
+class Instance(SimpleNamespace):
+    """What handlers of the signals get as the worker, and as its consumer."""
+
+    __hash__ = object.__hash__  # type: ignore[assignment]
+    pool_cls = "prefork"  # Celery closes the connections of Django after each task only in such a pool
+
+    @property
+    def controller(self) -> Instance:
+        return self
+
+
+def configure(app: Any, args: argparse.Namespace) -> Instance:
+    """Let the application change its settings for this worker, and choose the queues as -Q and -X do it."""
+    args.hostname = hostname = host_format(default_nodename(args.hostname))
+    names = "concurrency", "hostname", "loglevel", "logfile", "time_limit", "soft_time_limit"
+    options = {name: getattr(args, name) for name in names}
+    for name in "queues", "exclude_queues", "include":
+        options[name] = getattr(args, name).split(",") if getattr(args, name) else None
+    instance = Instance(app=app, pid=os.getpid(), options=options, **{name: options[name] for name in names})
+    signals.celeryd_init.send(sender=hostname, instance=instance, conf=app.conf, options=options)
+    instance.concurrency = args.concurrency or app.conf.worker_concurrency or os.cpu_count()
+    try:
+        app.amqp.queues.select(options["queues"])
+        app.amqp.queues.deselect(options["exclude_queues"])
+    except KeyError:
+        known = ", ".join(sorted(app.amqp.queues))
+        raise Unusable(f"the application has no queue {args.queues}, and task_create_missing_queues is off",
+                       f"-Q takes queues of task_queues: {known}") from None
+    if app.conf.worker_direct:
+        app.amqp.queues.select_add(worker_direct(hostname))
+    return instance
+
+
+def after_setup(instance: Instance) -> None:
+    signals.celeryd_after_setup.send(sender=instance.hostname, instance=instance, conf=instance.app.conf)
+
+
+def start(app: Any, args: argparse.Namespace) -> Instance:
+    """What Celery's worker does before it forks."""
+    trace.setup_worker_optimizations(app, host_format(default_nodename(args.hostname)))
+    instance = configure(app, args)
+    if {"pickle", "application/x-python-serialize"} & set(app.conf.accept_content):
+        platforms.check_privileges(app.conf.accept_content)
+    signals.worker_init.send(sender=instance)
+    instance.own_logging = app.log.setup(args.loglevel, args.logfile, hostname=instance.hostname)
+    after_setup(instance)
+    platforms.signals.ignore("SIGINT")
+    if hasattr(signals, "worker_before_create_process"):  # from Celery 5.3 on
+        signals.worker_before_create_process.send(sender=instance)
+    return instance
+
+
+def after_fork() -> None:
+    """Have Celery and the application forget what is of the process that was forked, such as connections."""
+    from billiard import util
+
+    util._finalizer_registry.clear()
+    util._run_after_forkers()
+
+
+def log_to(link: Link, instance: Instance) -> None:
+    """Have what Celery would write to stderr in its own format in the log, with level and task.
+
+    What an application has set up itself stays.
+    """
+    for logger in logging.getLogger(), logging.getLogger("celery.task"):
+        for handler in logger.handlers[:]:
+            written = getattr(handler.formatter, "_fmt", None)
+            if getattr(handler, "stream", None) is sys.__stderr__ and written in (DEFAULT_PROCESS_LOG_FMT, DEFAULT_TASK_LOG_FMT):
+                logger.removeHandler(handler)
+                logger.addHandler(Log(link, lambda: link.task))
+    app, others = instance.app, not all(isinstance(handler, Log) for handler in logging.root.handlers)
+    if others and app.conf.worker_redirect_stdouts and not instance.own_logging:  # in our log is what is printed anyway
+        app.log.redirect_stdouts(app.conf.worker_redirect_stdouts_level)
+
+
+@contextlib.contextmanager
+def in_pool(app: Any, link: Link) -> Iterator[None]:
+    """Make the process one of the worker's pool, for the time of the block.
+
+    That is what celery.concurrency.prefork.process_initializer does. It cannot be called: it has
+    the system kill the process when the thread that started it ends, and threads of a Go program end.
+    """
+    slot = os.environ.get("MAGNE_SLOT", "").rpartition("/")[2]
+    number = int(slot) if slot.isdigit() else 1
+    billiard.current_process().index = number - 1  # applications choose a GPU by it
+    for module in billiard, sys.modules.get("multiprocessing"):
+        if module is not None:
+            module.current_process().name = f"ForkPoolWorker-{number}"
+    _state._set_task_join_will_block(True)  # AsyncResult.get in a task says that it is a mistake
+    signal.signal(signal.SIGTERM, _terminated)
+    os.register_at_fork(after_in_child=lambda: signal.signal(signal.SIGTERM, signal.SIG_DFL))
+    app.loader.init_worker_process()
+    signals.worker_process_init.send(sender=None)
+    code = 0
+    try:
+        yield
+    except SystemExit as e:  # of a task, or of TERM: the next process records that this one has ended under it
+        code = e.code if isinstance(e.code, int) else 1
+        raise
+    finally:
+        if not link.channel.forked:
+            signals.worker_process_shutdown.send(sender=None, pid=os.getpid(), exitcode=code)
+            app.loader.shutdown_worker()
+
+
+def _terminated(number: int, _: Any) -> None:
+    """As in Celery's pool: at its hard time limit a task still gets to its `finally`."""
+    signal.signal(number, signal.SIG_DFL)
+    raise SystemExit(128 + number)

@@ -1,0 +1,129 @@
+"""The process of a Celery application that runs no tasks: it does what only Celery's main process does.
+
+It sends the signals that come once for a worker, declares what magne-actors does not, and runs
+the application's own code for the remote control.
+"""
+
+from __future__ import annotations
+
+import base64
+import logging
+import threading
+import time
+from typing import Any, Callable, Dict, List
+
+import magne_worker
+from celery import signals
+from celery.utils.collections import AttributeDict
+from kombu import serialization
+from kombu.utils import json
+
+from magne_actors._link import Link, failure
+
+_log = logging.getLogger("celery.worker")
+_BEAT = 2.0  # seconds, as in Celery
+_SIGNALS = signals.worker_ready, signals.heartbeat_sent, signals.worker_shutting_down, signals.worker_shutdown
+
+
+def commands() -> List[str]:
+    """Those of the remote control that the application has added."""
+    from celery.worker.control import Panel
+
+    return sorted(name for name, command in Panel.data.items() if getattr(command, "__module__", "") != Panel.__module__)
+
+
+def marks_revoked(app: Any) -> bool:
+    """Whether a revoke is in the result backend before it is the turn of its task. So it is from Celery 5.6 on."""
+    from celery.backends.base import DisabledBackend
+    from celery.worker import control
+
+    revoke = getattr(control, "_revoke", None)
+    return revoke is not None and "mark_as_revoked" in revoke.__code__.co_names and not isinstance(app.backend, DisabledBackend)
+
+
+def needed(app: Any) -> bool:
+    """Whether there is anything to do for it."""
+    listens = any(signal.receivers for signal in _SIGNALS)
+    return bool(listens or commands() or marks_revoked(app) or app.conf.task_serializer != "json" or _bound(app) or _delays(app))
+
+
+def _bound(app: Any) -> List[Any]:
+    """The queues with a list of bindings."""
+    return [queue for queue in app.amqp.queues.consume_from.values() if queue.bindings and not (queue.auto_delete or queue.exclusive)]
+
+
+def _delays(app: Any) -> bool:
+    """Where there are quorum queues, publishers of Celery 5.5 and later send tasks with an eta to exchanges that its workers declare."""
+    try:
+        from celery.utils.quorum_queues import detect_quorum_queues
+    except ImportError:
+        return False
+    return bool(detect_quorum_queues(app, "amqp")[0])
+
+
+def _declare(instance: Any) -> None:
+    """It blocks until the broker is there."""
+    app = instance.app
+    try:
+        if _bound(app):
+            with app.connection_for_read() as connection:
+                connection.ensure_connection()
+                for queue in _bound(app):
+                    queue(connection.default_channel).declare()
+        if _delays(app):
+            from celery.worker.consumer.delayed_delivery import DelayedDelivery
+
+            DelayedDelivery(instance).start(instance)
+    except Exception:
+        _log.exception("the bindings of the application's queues, or the exchanges for tasks with an eta, could not be declared")
+
+
+def _beat(instance: Any) -> None:
+    while True:
+        signals.heartbeat_sent.send(sender=instance)
+        time.sleep(_BEAT)
+
+
+def _calls(instance: Any) -> Dict[str, Callable[..., Any]]:
+    """What magne-actors may ask for."""
+    app = instance.app
+
+    def command(name: str, arguments: Any) -> Any:
+        from celery.worker.control import Panel
+
+        return Panel.data[name](AttributeDict(app=app, hostname=instance.hostname, consumer=instance, tset=set), **(arguments or {}))
+
+    def loads(body: Dict[str, str]) -> Any:
+        accept = serialization.prepare_accept_content(app.conf.accept_content)
+        return serialization.loads(base64.b64decode(body["body"]), body["type"], body["encoding"], accept=accept)
+
+    def dumps(content: Any) -> Dict[str, str]:
+        kind, encoding, body = serialization.dumps(content, app.conf.task_serializer)
+        return {"type": kind, "encoding": encoding, "body": base64.b64encode(body.encode() if isinstance(body, str) else body).decode()}
+
+    return {"command": command, "loads": loads, "dumps": dumps}
+
+
+def _plain(value: Any) -> Any:
+    """What pickle has and JSON has not."""
+    if isinstance(value, dict):
+        return {key: _plain(item) for key, item in value.items()}
+    return [_plain(item) for item in value] if isinstance(value, (list, tuple, set, frozenset)) else value
+
+
+def accompany(instance: Any, link: Link) -> None:
+    """Blocks until the process is to end."""
+    link.hello([], stopping=lambda: signals.worker_shutting_down.send(sender=instance.hostname, sig="SIGTERM", how="Warm", exitcode=0))
+    threading.Thread(target=_declare, args=(instance,), daemon=True).start()
+    signals.worker_ready.send(sender=instance)
+    if signals.heartbeat_sent.receivers:
+        threading.Thread(target=_beat, args=(instance,), daemon=True).start()
+    calls = _calls(instance)
+    for head, body in link.tasks():
+        try:
+            result = json.dumps(_plain(calls[head["name"]](*json.loads(body)["args"])))
+            link.answer(link.channel.frame({"t": "ok", "id": head["id"]}, result.encode()))
+        except Exception as e:
+            _log.exception("a request of the remote control has failed")
+            link.answer(failure(link, head["id"], type(e).__name__, magne_worker._text(e)))
+    signals.worker_shutdown.send(sender=instance)
