@@ -8,11 +8,15 @@ import (
 
 // How long a finished delivery may wait for others that are acked by the same
 // frame. Together with settleTick, the longest sleep of the settler, an ack is
-// never held for more than 5 ms.
+// held for no more than 5 ms, and in a rush for no more than 21 ms.
 const (
 	prefixHold = time.Millisecond
 	lateHold   = 4 * time.Millisecond
 	settleTick = time.Millisecond
+	// It is a rush when rushSize acks wait. What they wait for is then mostly a short task whose
+	// process is kept from a processor, for some of the kernel's time slices.
+	rushHold = 20 * time.Millisecond
+	rushSize = 16
 	// prefixBatch deliveries in a row are worth a frame at once.
 	prefixBatch = 64
 )
@@ -119,6 +123,15 @@ func (p *ackPlanner) waiting() bool { return p.held > 0 }
 
 func (p *ackPlanner) crowded() bool { return 2*p.held >= p.prefetch }
 
+// hold is how long an ack waits for older ones now. A rush holds less than a quarter of the
+// prefetch, or each task that does take long would slow all others down.
+func (p *ackPlanner) hold() time.Duration {
+	if p.held >= rushSize && 4*p.held < p.prefetch {
+		return rushHold
+	}
+	return lateHold
+}
+
 func (p *ackPlanner) planPrefix(now time.Time, flush bool) (frame, bool) {
 	if p.runHeld == 0 || len(p.strays) > 0 {
 		return frame{}, false
@@ -142,7 +155,7 @@ func (p *ackPlanner) planLate(now time.Time, flush bool, out []frame) []frame {
 	done := 0
 	for _, h := range p.late {
 		if p.state(h.tag) == held {
-			if !flush && !p.crowded() && now.Sub(h.at) < lateHold {
+			if !flush && !p.crowded() && now.Sub(h.at) < p.hold() {
 				break
 			}
 			p.set(h.tag, sent)

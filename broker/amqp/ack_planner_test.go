@@ -203,12 +203,27 @@ func (r *plannerRun) plan(flush bool) {
 		r.t.Fatalf("%d of %d wait", len(r.ended), r.w.prefetch)
 	}
 	for tag := range r.ended {
-		if age := r.now.Sub(r.endedAt[tag]); age >= lateHold {
+		if age := r.now.Sub(r.endedAt[tag]); age >= r.w.hold() {
 			r.t.Fatalf("%d has waited %v", tag, age)
 		}
 	}
 	if n, limit := len(r.w.states), 8*r.w.prefetch+4096; n > limit {
 		r.t.Fatalf("the planner knows %d tags, more than %d", n, limit)
+	}
+}
+
+// TestAckPlannerInARush: many acks wait longer for an older one than a few, but not too many.
+func TestAckPlannerInARush(t *testing.T) {
+	began := time.Unix(0, 0)
+	for _, tt := range []struct{ done, soon, later int }{{rushSize - 1, rushSize - 1, 0}, {100, 0, 100}, {300, 51, 249}} {
+		p := newAckPlanner(1000)
+		for i := range tt.done {
+			p.settle(uint64(i+2), broker.Ack, began)
+		}
+		soon, later := len(p.plan(began.Add(lateHold), false, nil)), len(p.plan(began.Add(rushHold), false, nil))
+		if soon != tt.soon || later != tt.later {
+			t.Errorf("of %d acks got %d soon and %d later, want %d and %d", tt.done, soon, later, tt.soon, tt.later)
+		}
 	}
 }
 

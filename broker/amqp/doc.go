@@ -32,8 +32,8 @@
 // Deliveries of one consumer come in the order in which RabbitMQ sends them on
 // each channel; a prefetch that needs several channels has no order among them.
 // Settle never blocks: one goroutine per consumer writes the settlements, acks of
-// neighbours in one frame, none later than 5 ms. Publish blocks while its window
-// is full, or while RabbitMQ blocks publishers; confirms are reported in the order
+// neighbours in one frame, none later than 5 ms, or 21 ms while many wait. Publish blocks
+// while its window is full, or while RabbitMQ blocks publishers; confirms are reported in the order
 // of publishing to an exchange. No call waits for longer than Dialer.WriteTimeout for
 // a peer that has stopped reading.
 //
