@@ -31,9 +31,9 @@ type child struct {
 
 	ctx    context.Context // its end is a KILL, also before there is a process
 	cancel context.CancelFunc
-	out    chan outgoing // to the writer; never closed
-	credit chan struct{} // a place for each frame that is in the actor's mailbox
-	dead   chan struct{} // closed when the process is: the writer has nothing left to do
+	out    chan outgoing   // to the writer; never closed
+	credit chan *mwp.Frame // room for a frame in the actor's mailbox: the reader receives, the actor sends it back
+	dead   chan struct{}   // closed when the process is: the writer has nothing left to do
 
 	proc     atomic.Pointer[osproc.Proc]
 	head     atomic.Pointer[call] // the oldest task that runs; nil: none
@@ -77,9 +77,12 @@ func newChild(in *incarnation, key int, o *Options) *child {
 		in: in, key: key, generation: s.generation.Add(1), opts: o, began: time.Now(), redact: newRedactor(o.Secrets),
 		log:    o.Logger.With("pool", o.Pool, "slot", s.id),
 		out:    make(chan outgoing, 2*(o.Pipeline+o.Ahead)+16),
-		credit: make(chan struct{}, mailboxShare),
+		credit: make(chan *mwp.Frame, mailboxShare),
 		dead:   make(chan struct{}),
 		tasks:  make([]atomic.Pointer[call], o.Pipeline+o.Ahead),
+	}
+	for range mailboxShare {
+		c.credit <- new(mwp.Frame)
 	}
 	c.lines = newLineLog(c.log, c.redact, o.Log.Parse)
 	if o.Concurrency == 1 {

@@ -26,7 +26,7 @@ var (
 	errGoexit = errors.New("runtime.Goexit ended the goroutine")
 )
 
-// said is a frame on its way to the actor. It holds a place of the credit.
+// said is a frame on its way to the actor. It is of the credit, and nobody keeps it.
 type said struct {
 	from *child
 	evFrame
@@ -112,12 +112,27 @@ func (c *child) read(pipe io.Reader) {
 			c.takeJob(&f)
 		}
 		greeted = greeted || f.Type == mwp.Hello
-		select {
-		case c.credit <- struct{}{}:
-			c.in.tell(said{c, evFrame{c.key, &f}})
-		case <-c.in.gone:
+		room := c.room()
+		if room == nil {
 			return
 		}
+		*room = f
+		c.in.tell(said{c, evFrame{c.key, room}})
+	}
+}
+
+// room blocks until the actor has some for a frame; nil if it is gone.
+func (c *child) room() *mwp.Frame {
+	select {
+	case room := <-c.credit: // quicker than to wait for two
+		return room
+	default:
+	}
+	select {
+	case room := <-c.credit:
+		return room
+	case <-c.in.gone:
+		return nil
 	}
 }
 

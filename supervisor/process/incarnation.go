@@ -8,6 +8,7 @@ import (
 
 	"github.com/asynkron/protoactor-go/actor"
 
+	"github.com/magne-actors/magne-actors/internal/mwp"
 	"github.com/magne-actors/magne-actors/supervisor"
 	"github.com/magne-actors/magne-actors/task"
 )
@@ -51,8 +52,9 @@ func (in *incarnation) Receive(ctx actor.Context) {
 		in.armed = time.Time{}
 		in.handle(evTime{})
 	case said:
-		<-m.from.credit
 		in.handle(m.evFrame)
+		*m.frame = mwp.Frame{} // its body may be large
+		m.from.credit <- m.frame
 	case event:
 		in.handle(m)
 	}
@@ -164,7 +166,7 @@ func (in *incarnation) actChild(e effect) {
 	case effLateFrame:
 		in.slot.lateFrames.Add(1)
 	case effProgress:
-		in.kids[e.key].progress.Store(e.frame)
+		in.kids[e.key].progress.Store(new(*e.frame))
 	}
 }
 

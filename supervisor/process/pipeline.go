@@ -41,7 +41,7 @@ type call struct {
 	cancelled string     // the reason
 	revoked   bool       // nobody wants it any more
 	unsent    bool       // its frame was not written
-	result    *mwp.Frame // the worker's reply; nil: it has died, or not begun it
+	result    *mwp.Frame // the worker's reply, until the call has its answer; nil: it has died, or not begun it
 }
 
 // label is how a task is called for people and in an autopsy.

@@ -14,7 +14,7 @@ import threading
 import time
 import traceback
 from queue import Empty
-from typing import Any, Callable, Dict, List, Optional, cast
+from typing import Any, Callable, Dict, List, NamedTuple, Optional, cast
 
 import dramatiq
 import magne_worker
@@ -82,6 +82,13 @@ class Delivered(dramatiq.MessageProxy):
         """Middleware asks for the fields some twenty times, and a proxy's __getattr__ is slow."""
         self._held = message
         self.__dict__.update(message.__dict__)
+
+
+class Item(NamedTuple):
+    """What a thread takes from its queue: a pair in Dramatiq 1, something with a message in 2."""
+
+    priority: int
+    message: Delivered
 
 
 class WorkQueue:
@@ -313,7 +320,7 @@ class Worker(dramatiq.Worker):
     def _read(self) -> bool:
         """Take the next message; False if none will come."""
         for head, body in self._tasks:
-            self._take(head["id"], head.get("hdr") or {}, body)
+            self._take(head["id"], head["hdr"], body)
             return True
         return False
 
@@ -335,12 +342,16 @@ class Worker(dramatiq.Worker):
             del message.options["eta"]
         delivered = Delivered(id, message, "magne-redelivered" in hdr)
         self.open.add(id)
-        self.consumers[message.queue_name].handle_message(delivered)
-        if self.here is None or not self._waiting.items:  # an unknown actor has its answer
-            return
-        self._waiting.items.clear()
+        if message.actor_name not in self.broker.actors:
+            self.consumers[message.queue_name].handle_message(delivered)  # which fails it
+        elif self.here is None:
+            self._waiting.put(tuple.__new__(Item, (0, delivered)))
+        else:
+            self._run_here(delivered)
+
+    def _run_here(self, delivered: Delivered) -> None:
         self.link.flush()
-        self._running, self.link.running = delivered, id
+        self._running, self.link.running = delivered, delivered.task
         try:
             self.here.process_message(delivered)
         finally:
