@@ -25,7 +25,10 @@ func (r *ring[T]) put(value func(seq uint64) T, bytes, count, limit int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.slots == nil {
-		r.slots, r.first = make([]slot[T], count), 1
+		r.slots, r.first = make([]slot[T], 1), 1
+	}
+	if len(r.slots) < count && r.last+1 == uint64(len(r.slots)) { // room for all of a log is half a MiB
+		r.slots = append(r.slots, make([]slot[T], min(len(r.slots), count-len(r.slots)))...)
 	}
 	for kept := r.last + 1 - r.first; kept == uint64(len(r.slots)) || kept > 0 && r.bytes+bytes > limit; kept-- {
 		oldest := r.at(r.first)

@@ -1,0 +1,6 @@
+//go:build !linux
+
+package osproc
+
+// Shed does nothing here.
+func Shed() {}
