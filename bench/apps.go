@@ -18,12 +18,16 @@ import (
 // with ratios, and without a file.
 const appsArg = "apps"
 
+// appsSeconds is long enough that the start of the last of many processes is over in the first
+// tenth of a run, which does not count.
+const appsSeconds = 5
+
 // appsRow is one worker's medians.
 type appsRow struct {
 	System    string  `json:"system"`
 	Scenario  string  `json:"scenario"`
 	Framework string  `json:"framework"`
-	N         int     `json:"n"`
+	N         int     `json:"n"` // of the last run
 	Workers   int     `json:"workers"`
 	TasksPerS float64 `json:"tasks_per_s"`
 	ClientCPU float64 `json:"client_cpu_us_per_task"`
@@ -43,14 +47,14 @@ type appsRow struct {
 // runApps is run for this scenario.
 func runApps(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	empty := works()[0]
-	c := &comparison{works: []work{empty}, bound: time.Hour}
+	c := &comparison{works: []work{empty}, bound: time.Hour, seconds: appsSeconds}
 	c.contenders = slices.DeleteFunc(contenders(), func(c *contender) bool { return c.slots == 0 })
 	err := c.ownOptions.parse(appsArg, args, stderr, func(fs *flag.FlagSet) {
-		fs.IntVar(&empty.sizes[0], "n", 30_000, "how many `tasks`")
+		fs.IntVar(&empty.sizes[0], "n", 0, "how many `tasks` (default: as many as each worker does in 5 s, at most 100000)")
 		fs.IntVar(&empty.processes[0], "workers", 2, "`processes` that run them")
 		fs.StringVar(&c.url, "url", "", urlUsage)
 	}, func() error {
-		if empty.sizes[0] < 10 || empty.processes[0] < 1 {
+		if n := empty.sizes[0]; n != 0 && n < 10 || empty.processes[0] < 1 {
 			return errors.New("-n must be at least 10, and -workers at least 1")
 		}
 		return nil
@@ -79,7 +83,7 @@ func appsPair(runs []report.Run, framework, own string) []appsRow {
 		if len(w.Runs) == 0 {
 			return nil
 		}
-		w.Scenario, w.Framework, w.N, w.Workers = appsArg, framework, w.Runs[0].N, w.Runs[0].Processes
+		w.Scenario, w.Framework, w.N, w.Workers = appsArg, framework, w.Runs[len(w.Runs)-1].N, w.Runs[0].Processes
 		w.Broker, w.Go, w.CPUs = w.Runs[0].Broker, runtime.Version(), runtime.NumCPU()
 		w.TasksPerS = median(w.Runs, func(r report.Run) float64 { return r.TasksPerS })
 		w.ClientCPU = median(w.Runs, func(r report.Run) float64 { return r.CPUMicros })
@@ -92,16 +96,16 @@ func appsPair(runs []report.Run, framework, own string) []appsRow {
 // appsTable writes rows for people.
 func appsTable(w io.Writer, rows []appsRow) error {
 	first := rows[0]
-	fmt.Fprintf(w, "apps, %d empty tasks in %d processes, median of %d, %s, %s, %d CPUs; x is magne-actors over this worker\n",
-		first.N, first.Workers, len(first.Runs), first.Broker, first.Go, first.CPUs)
+	fmt.Fprintf(w, "apps, empty tasks in %d processes, median of %d, %s, %s, %d CPUs; x is magne-actors over this worker\n",
+		first.Workers, len(first.Runs), first.Broker, first.Go, first.CPUs)
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', tabwriter.AlignRight)
-	fmt.Fprintln(t, "application\tworker\ttasks/s\tfrom\tto\tx\tclient us/task\tx\tPSS MiB\tx\t")
+	fmt.Fprintln(t, "application\tworker\ttasks\ttasks/s\tfrom\tto\tx\tclient us/task\tx\tPSS MiB\tx\t")
 	for _, r := range rows {
 		rates := make([]float64, len(r.Runs))
 		for i, s := range r.Runs {
 			rates[i] = s.TasksPerS
 		}
-		fmt.Fprintf(t, "%s\t%s\t%.0f\t%.0f\t%.0f\t%.2f\t%.0f\t%.2f\t%.0f\t%.2f\t\n", r.Framework, r.System,
+		fmt.Fprintf(t, "%s\t%s\t%d\t%.0f\t%.0f\t%.0f\t%.2f\t%.0f\t%.2f\t%.0f\t%.2f\t\n", r.Framework, r.System, r.N,
 			r.TasksPerS, slices.Min(rates), slices.Max(rates), r.Times, r.ClientCPU, r.CPUTimes, r.PSSMiB, r.MemoryTimes)
 	}
 	return t.Flush()

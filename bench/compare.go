@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -30,6 +31,7 @@ type comparison struct {
 	works       []work
 	contenders  []*contender
 	bound, time time.Duration
+	seconds     int // of a run whose size is fitted; 0: two
 	url         string
 	file        string // of the results; "": they are not kept
 
@@ -152,7 +154,7 @@ func (c *comparison) heat(ctx context.Context, v *venue, heat []*trial, round in
 		if !slices.Contains(c.contenders, t.contender) || !t.due(c.results, round) {
 			continue
 		}
-		t.fit(c.results)
+		t.fit(c.results, cmp.Or(c.seconds, 2))
 		r := t.record()
 		if r.Missing = v.missing(t.contender); r.Missing != "" {
 			ended(t, r, nil)

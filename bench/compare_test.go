@@ -84,7 +84,7 @@ func TestCompareFitsTheSize(t *testing.T) {
 		rate, want int
 	}{{report.Empty, 10, 2000}, {report.Empty, 7000, 14_000}, {report.Empty, 900_000, 100_000}, {report.Large, 7000, 2000}} {
 		tr := trialOf(c.work, 0)
-		if tr.fit([]report.Run{{Work: c.work, System: "magne-go", N: 1, Done: 1, TasksPerS: float64(c.rate)}}); tr.n != c.want {
+		if tr.fit([]report.Run{{Work: c.work, System: "magne-go", N: 1, Done: 1, TasksPerS: float64(c.rate)}}, 2); tr.n != c.want {
 			t.Errorf("%s at %d a second: got %d tasks, want %d", c.work, c.rate, tr.n, c.want)
 		}
 	}

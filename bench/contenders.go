@@ -86,7 +86,7 @@ func pythonContenders() []*contender {
 		},
 		{
 			Contender: report.Contender{Name: "magne-celery", Label: "magne-actors, Celery app", About: "The application and the queue of Celery's rows."},
-			pace:      4000, slots: 1, modules: []string{"celery"}, store: celery, command: magneCelery,
+			pace:      12_000, slots: 1, modules: []string{"celery"}, store: celery, command: magneCelery,
 		},
 		{
 			Contender: report.Contender{
@@ -103,7 +103,7 @@ func pythonContenders() []*contender {
 		},
 		{
 			Contender: report.Contender{Name: "magne-dramatiq", Label: "magne-actors, Dramatiq app", About: "The application and the queue of Dramatiq's rows."},
-			pace:      5000, slots: 8, modules: []string{"dramatiq", "pika"}, store: dramatiq,
+			pace:      18_000, slots: 8, modules: []string{"dramatiq", "pika"}, store: dramatiq,
 			command: func(t *trial) string {
 				return fmt.Sprintf("magne-actors dramatiq app_dramatiq -p %d -t 8", t.processes())
 			},
@@ -113,7 +113,7 @@ func pythonContenders() []*contender {
 				Name: "dramatiq-threads", Label: "Dramatiq threads", Against: "magne-dramatiq",
 				About: "A durable classic queue, its default middleware and threads. The prefetch is chosen as for Celery.",
 			},
-			pace: 4000, slots: 8, modules: []string{"dramatiq", "pika"}, store: dramatiq,
+			pace: 9000, slots: 8, modules: []string{"dramatiq", "pika"}, store: dramatiq,
 			command: func(t *trial) string { return dramatiqWorker(t, "dramatiq") },
 		},
 		{

@@ -4,7 +4,7 @@
 //
 //	go run ./bench compare [-work empty,sleep] [-only magne-go,river] [-runs 5]
 //	go run ./bench report
-//	go run ./bench apps [-n 30000] [-workers 2]
+//	go run ./bench apps [-n TASKS] [-workers 2]
 //
 // compare gives the same work to programs that it knows nothing of but how to start them
 // (contenders.go). plan.go decides which runs are due, lane.go makes one, and the tasks

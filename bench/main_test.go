@@ -211,7 +211,7 @@ func TestApps(t *testing.T) {
 			}
 		}
 	}
-	if !strings.Contains(errOut.String(), "apps, 200 empty tasks in 2 processes") {
+	if !strings.Contains(errOut.String(), "apps, empty tasks in 2 processes") {
 		t.Errorf("stderr has no table:\n%s", &errOut)
 	}
 }

@@ -103,9 +103,9 @@ func (t *trial) due(runs []report.Run, round int) bool {
 	return made <= round
 }
 
-// fit chooses as many tasks as the contender does in two seconds, by its last run. The limits
+// fit chooses as many tasks as the contender does in some seconds, by its last run. The limits
 // keep the filling of the queue short.
-func (t *trial) fit(runs []report.Run) {
+func (t *trial) fit(runs []report.Run, seconds int) {
 	if t.n > 0 {
 		return
 	}
@@ -115,5 +115,5 @@ func (t *trial) fit(runs []report.Run) {
 			pace = int(r.TasksPerS)
 		}
 	}
-	t.n = min(max(2*pace, 2000), 100_000, 200_000_000/t.work.bytes)
+	t.n = min(max(seconds*pace, 2000), 100_000, 200_000_000/t.work.bytes)
 }

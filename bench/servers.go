@@ -174,7 +174,9 @@ func (r recipe) follow(ctx context.Context, f *family) error {
 			return fmt.Errorf("%v: %w\n%s", words, err, out)
 		}
 	}
-	if err := f.start(exec.Command(r.serve[0], r.serve[1:]...)); err != nil {
+	serve := exec.Command(r.serve[0], r.serve[1:]...)
+	serve.SysProcAttr = testenv.OwnSession()
+	if err := f.start(serve); err != nil {
 		return err
 	}
 	for exec.CommandContext(ctx, r.ready[0], r.ready[1:]...).Run() != nil {

@@ -64,7 +64,7 @@ func launch(n *Node) (*run, error) {
 	cmd := exec.Command("/bin/sh", "-c", watchdog, "watchdog", n.Dir, keep, filepath.Join(n.sbin, "rabbitmq-server"))
 	cmd.Env, cmd.Dir = n.env(), n.Dir
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = hold, out, out
-	cmd.SysProcAttr = ownGroup() // a Ctrl-C is for us, not for the node
+	cmd.SysProcAttr = OwnSession()
 	if err := cmd.Start(); err != nil {
 		leash.Close()
 		return nil, err
