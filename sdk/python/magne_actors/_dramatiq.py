@@ -32,6 +32,8 @@ _EMIT = {"before": dramatiq.Broker.emit_before, "after": dramatiq.Broker.emit_af
 _PIPE = Pipelines.after_process_message
 _DECODE = vars(dramatiq.Message)["decode"], dramatiq.JSONEncoder.decode
 
+_QUIET = 0.02  # seconds. Less is what a busy process waits for a processor, or for its next message
+
 
 def current_task() -> int:
     return getattr(_here, "task", 0)
@@ -101,7 +103,8 @@ class WorkQueue:
         self.put = self.items.append
         self.ended = threading.Event()
         self.answering = threading.Lock()  # who has it is free in a moment
-        self._taken = 0
+        self._taken = self._seen = 0  # turns to read, and as a spare thread saw them last
+        self._since = 0.0  # then
 
     def get(self, timeout: float) -> Any:
         if self._attended():
@@ -124,13 +127,17 @@ class WorkQueue:
 
     def _stand_by(self) -> None:
         """Wait while other threads keep up: to hand the interpreter from thread to thread takes longer
-        than a short actor. Threads come back one by one when all others are in an actor, or nothing happens."""
+        than a short actor. Threads come back one by one when all others are in an actor, and all of them
+        when nothing has come for a while: then nobody has to look."""
         with self._spare:
             pause = 0.001
-            while True:
-                taken = self._taken
+            while not self.ended.is_set():
+                if self._taken != self._seen:
+                    self._seen, self._since = self._taken, time.monotonic()
+                elif time.monotonic() - self._since > _QUIET:
+                    return
                 time.sleep(pause)
-                if taken == self._taken or not self._attended():
+                if not self._attended():
                     return
                 pause = min(2 * pause, 0.008)
 
