@@ -17,7 +17,7 @@ import (
 
 // Companion is one more process of the program of a pool, which gets no tasks of its queue and
 // is not recycled: for what an application does once, however many workers it has, and for what
-// it is asked while all of them are busy. Its MAGNE_SLOT is "companion:" and the name of the pool.
+// it is asked while all of them are busy. Its MAGNE_SLOT begins with "companion:".
 // The zero value is ready for Pool.Companion of one pool at a time.
 type Companion struct {
 	slot atomic.Pointer[process.Slot] // of the present incarnation; nil before the first
@@ -54,17 +54,18 @@ type returned struct {
 // Return implements [task.Returner].
 func (r *returned) Return(result []byte, err error) { r.result, r.err = result, err }
 
-func companionID(pool string) string { return "companion:" + pool }
+func companionID(pool string) string { return "companion:" + pool + "/1" }
 
-// child is its place in the tree. Each incarnation has a slot of its own, with the options that
-// the pool has by then: a new process never runs beside the old one, whose ports it may want.
+// child is its place in the tree, below a supervisor of its own that never gives up: tasks can run
+// without it. Each incarnation has a slot of its own, with the options that the pool has by then.
+// So a new process never runs beside the old one, whose ports it may want.
 func (c *Companion) child(p *pool) supervisor.Child {
 	with := func(f func(*process.Slot)) {
-		if s := c.slot.Load(); s != nil {
+		if s := p.companion.Load(); s != nil {
 			f(s)
 		}
 	}
-	return supervisor.Child{
+	one := supervisor.Child{
 		ID: companionID(p.Name), Kind: "control", Shutdown: companionDrain + 10*time.Second,
 		Producer: func() actor.Actor {
 			o := p.latest.Load()
@@ -72,12 +73,18 @@ func (c *Companion) child(p *pool) supervisor.Child {
 				Pool: o.Pool, Host: o.Host, Spec: o.Spec, Secrets: o.Secrets, Log: o.Log, Logger: o.Logger,
 				StartTimeout: o.StartTimeout, DrainTimeout: companionDrain,
 			})
+			p.companion.Store(s)
 			c.slot.Store(s)
 			return unawaited{s.Actor()}
 		},
 		Kill:    func(*actor.PID, int) { with(func(s *process.Slot) { _ = s.Kill() }) }, // it has ended otherwise
 		Inspect: func(n *supervisor.Node) { with(func(s *process.Slot) { s.Inspect(n) }) },
 	}
+	patient := &supervisor.Spec{ // its backoff keeps it below the intensity
+		Intensity: 20, Period: time.Second,
+		Backoff: supervisor.Backoff{Initial: 100 * time.Millisecond, Factor: 2, Max: 30 * time.Second, ResetAfter: time.Minute},
+	}
+	return supervisor.Child{ID: "companion:" + p.Name, Kind: "sup", Supervisor: patient, Children: []supervisor.Child{one}}
 }
 
 // companionDrain is how long a companion has to answer the call that it has when it is to end.

@@ -31,8 +31,10 @@ func TestCompanion(t *testing.T) {
 	r.task("blocks", "gate", `"`+fifo+`"`)
 	r.task("waits", "double", "1")
 	first := pid()
-	if _, err := c.Call(t.Context(), "suicide", nil); err == nil {
-		t.Error("a call has succeeded that has killed the companion")
+	for range 5 { // more than the pool would bear
+		if _, err := c.Call(t.Context(), "suicide", nil); err == nil {
+			t.Error("a call has succeeded that has killed the companion")
+		}
 	}
 	second := pid()
 	if acked := r.stats().Acked; first == second || acked != 0 {

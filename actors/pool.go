@@ -38,6 +38,7 @@ type pool struct {
 	limits    atomic.Pointer[limits]
 	sizing    atomic.Pointer[Size]            // nil: the size does not follow the load
 	latest    atomic.Pointer[process.Options] // of the processes to start
+	companion atomic.Pointer[process.Slot]    // nil: it has none
 	suspended atomic.Bool                     // by an operator
 	parked    atomic.Bool                     // its workers or its router gave up
 	noWorkers atomic.Bool                     // no worker has been up since its router started

@@ -12,6 +12,7 @@ import (
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/internal/job"
 	"github.com/magne-actors/magne-actors/task"
+	"github.com/magne-actors/magne-actors/task/codec"
 )
 
 // TestRefuse has a message for each thing that headers may ask for.
@@ -84,6 +85,27 @@ func TestRetryThatIsLate(t *testing.T) {
 		}
 		if dead := r.broker.Ready("dead"); len(dead) != 1 || dead[0].Headers[headerReason] != "expired" || !strings.HasSuffix(fmt.Sprint(dead[0].Headers[headerError]), "greylisted") {
 			t.Errorf("got %v", dead)
+		}
+	})
+}
+
+// TestExpiryThatTheCodecReads: it holds also for a message that has waited for its time.
+func TestExpiryThatTheCodecReads(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var ran []string
+		r := start(t, Pool{Codec: codec.Celery{}, Mux: handlers(map[string]task.HandlerFunc{"nap": func(_ context.Context, m *task.Message) error {
+			ran = append(ran, m.ID)
+			return nil
+		}})})
+		in := func(d time.Duration) string { return time.Now().Add(d).Format(time.RFC3339) }
+		for id, expires := range map[string]time.Duration{"late": time.Second, "in time": time.Hour} {
+			m := broker.Publication{Body: []byte(`[[], {}, {}]`)}
+			m.Headers = map[string]any{"task": "nap", "id": id, "eta": in(2 * time.Second), "expires": in(expires)}
+			r.broker.Put("work", m)
+		}
+		wait(time.Minute)
+		if err := r.finish(); err != nil || fmt.Sprint(ran) != "[in time]" || len(r.broker.Ready("dead")) > 0 {
+			t.Errorf("got the runs %q and the dead letters %v, %v; want one run, of the one in time", ran, r.broker.Ready("dead"), err)
 		}
 	})
 }

@@ -76,9 +76,6 @@ func (p *pool) services() []supervisor.Child {
 	if p.burst != nil {
 		list = append(list, supervisor.Child{ID: "burst:" + p.Name, Kind: "control", Producer: supervisor.Service(p.log, (&burstWatch{pool: p}).run)})
 	}
-	if p.Companion != nil { // the last one: its end restarts no other
-		list = append(list, p.Companion.child(p))
-	}
 	return list
 }
 

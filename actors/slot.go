@@ -98,10 +98,8 @@ func tellStopping(p *pool) {
 			w.slot.Stopping()
 		}
 	}
-	if p.Companion != nil {
-		if s := p.Companion.slot.Load(); s != nil {
-			s.Stopping()
-		}
+	if s := p.companion.Load(); s != nil {
+		s.Stopping()
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -309,6 +310,9 @@ func (p *pool) child() supervisor.Child {
 			ID: "pool:" + p.Name, Kind: "pool", Supervisor: &workers, Size: int(p.size.Load()),
 			Template: p.workerChild, Up: p.onUp, Down: p.onDown, Inspect: p.inspectWorkers,
 		},
+	}
+	if p.Companion != nil { // it ends after the workers
+		child.Children = slices.Insert(child.Children, 1, p.Companion.child(p))
 	}
 	child.Children = append(child.Children, p.services()...)
 	return child

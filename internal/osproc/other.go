@@ -59,6 +59,9 @@ func (*Proc) Kill() {}
 // Loaded does nothing.
 func (*Proc) Loaded() {}
 
+// Keep does nothing.
+func (*Proc) Keep() (release func()) { return func() {} }
+
 // Outdate does nothing.
 func (*Proc) Outdate() {}
 

@@ -51,6 +51,9 @@ func (*Host) release(*template) {}
 // Loaded does nothing.
 func (*Proc) Loaded() {}
 
+// Keep does nothing.
+func (*Proc) Keep() (release func()) { return func() {} }
+
 // Outdate does nothing: every process loads its program itself.
 func (*Proc) Outdate() {}
 

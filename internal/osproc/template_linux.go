@@ -273,6 +273,16 @@ func (p *Proc) Loaded() {
 	}
 }
 
+// Keep has the template of the process stay, also when that has ended, until release is called.
+func (p *Proc) Keep() (release func()) {
+	if t := p.template; t != nil {
+		p.host.mu.Lock()
+		t.users++
+		p.host.mu.Unlock()
+	}
+	return func() { p.host.release(p.template) }
+}
+
 // Outdate has the next process of this kind load its program anew.
 func (p *Proc) Outdate() {
 	if p.template != nil {

@@ -74,8 +74,13 @@ func TestTemplate(t *testing.T) {
 	if s, err := first.Stat(); err != nil || s.State == 'Z' {
 		t.Errorf("the end of a copy has ended the first process, too: %v, %v", s, err)
 	}
+	release := first.Keep()
 	first.Kill()
 	wait(t, first)
+	last, l := begin("exit")
+	l.wait(t, "copy") // of a template that was kept
+	wait(t, last)
+	release()
 	eventually(t, "the template ends with the last process", func() bool { return len(alive(mark(t))) == 0 })
 }
 

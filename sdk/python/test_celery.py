@@ -397,12 +397,14 @@ class Process(CeleryCase):
         self.assertEqual(self.notes(), [*self.START, "worker_process_init", *of_task, "worker_process_shutdown"])
 
     def test_signals_of_the_companion(self):
-        s = self.worker(self.SIGNALS, MAGNE_SLOT="companion:mail")
-        self.assertEqual(self.notes(4), [*self.START, "worker_ready"])
-        s.process.send_signal(signal.SIGINT)
-        self.assertEqual(self.notes(1), ["worker_shutting_down"])
-        self.assertEqual(s.end()[0], 0)
-        self.assertEqual(self.notes(), ["worker_shutdown"])
+        for number in signal.SIGINT, signal.SIGTERM, None:
+            s = self.worker(self.SIGNALS, MAGNE_SLOT="companion:mail/1")
+            self.assertEqual(self.notes(4), [*self.START, "worker_ready"])
+            early = []
+            if number:
+                s.process.send_signal(number)
+                early = self.notes(1)
+            self.assertEqual((s.end()[0], early + self.notes()), (0, ["worker_shutting_down", "worker_shutdown"]))
 
     def test_calls_of_the_companion(self):
         s = self.worker("""

@@ -131,9 +131,10 @@ class Dramatiq(unittest.TestCase):
             self.send(s, "polite")
             self.assertEqual(self.notes(1), ["began"])
             s.process.send_signal(number)
-            if number == signal.SIGTERM:  # not from magne-actors, which has to be told
-                s.wait("bye")
-            self.assertEqual((answer(s)[1]["t"], self.notes(), s.end()[0]), ("ok", ["heard"], 0))
+            want = {"ok", "bye"} if number == signal.SIGTERM else {"ok"}  # that is not from magne-actors, which has to be told
+            while want:
+                want.discard(s.read()[0]["t"])
+            self.assertEqual((self.notes(), s.end()[0]), (["heard"], 0))
 
     def test_logging_is_set_up_before_the_import(self):
         s = self.worker("""

@@ -240,10 +240,12 @@ func (c *child) sample(now time.Time) event {
 	if err != nil {
 		return nil // it is dead
 	}
-	if !c.sampled.IsZero() && now.After(c.sampled) {
-		c.cpu.Store(int64((stat.CPU - c.used) * 1000 / now.Sub(c.sampled)))
+	if since := now.Sub(c.sampled); since >= samplePace/2 { // processor time is counted in ticks
+		if !c.sampled.IsZero() {
+			c.cpu.Store(int64((stat.CPU - c.used) * 1000 / since))
+		}
+		c.sampled, c.used = now, stat.CPU
 	}
-	c.sampled, c.used = now, stat.CPU
 	c.rss.Store(stat.RSS)
 	if c.opts.Recycle.MaxRSS <= 0 && c.opts.Recycle.MaxRSSHard <= 0 {
 		return nil

@@ -25,6 +25,7 @@ type incarnation struct {
 	ctx     actor.Context // of the message
 	pending []event       // of handle, kept for its room
 	fatal   string        // the end of the process with which the slot ends
+	release func()        // the template of the last process that got ready, of which its successor is a copy
 	timer   *time.Timer
 	armed   time.Time // when it fires; zero: it does not
 }
@@ -63,7 +64,7 @@ func (in *incarnation) Receive(ctx actor.Context) {
 func (in *incarnation) started() {
 	root, self := in.ctx.ActorSystem().Root, in.ctx.Self()
 	in.tell = func(m any) { root.Send(self, m) }
-	in.gone = make(chan struct{})
+	in.gone, in.release = make(chan struct{}), func() {}
 	in.kids = make(map[int]*child)
 	in.timer = time.AfterFunc(time.Hour, func() { in.tell(tick{}) })
 	in.timer.Stop()
@@ -141,6 +142,9 @@ func (in *incarnation) actChild(e effect) {
 	case effAdopt:
 		e.adopt()
 	case effWelcome:
+		old := in.release
+		in.release = in.kids[e.key].proc.Load().Keep()
+		old()
 		in.slot.ahead.Store(int64(e.ahead))
 		in.kids[e.key].welcome(e.concurrency, e.said)
 	case effCancel:
@@ -238,6 +242,7 @@ func (in *incarnation) stopping() {
 	s.incarnation.CompareAndSwap(in, nil)
 	s.current.Store(nil)
 	in.timer.Stop()
+	in.release()
 	for _, c := range in.kids {
 		c.abandon()
 	}

@@ -81,7 +81,7 @@ type Recycle struct {
 	Lifetime   time.Duration
 	Jitter     float64 // 0..1: moves MaxTasks and Lifetime, so that not all are replaced at once
 	// Strict has a worker that is worn out get no more tasks, and end before the next one starts.
-	// Without it, it goes on until that is ready.
+	// Without it, it goes on until that is ready. MaxRSS is then looked at after each task.
 	Strict bool
 }
 

@@ -214,6 +214,9 @@ func (w *worker) settled(f *mwp.Frame) bool {
 	c.result = f
 	w.tasks.answer(c, answerOf(f, c.cancelled))
 	w.limitExit()
+	if r := &w.opts.Recycle; r.Strict && r.MaxRSS > 0 { // before it gets the next one
+		w.do(effSample{w.key})
+	}
 	return w.limit > 0 && w.done >= w.limit
 }
 

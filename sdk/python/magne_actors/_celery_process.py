@@ -18,7 +18,7 @@ from celery.app.defaults import DEFAULT_PROCESS_LOG_FMT, DEFAULT_TASK_LOG_FMT
 from celery.utils.nodenames import default_nodename, host_format, worker_direct
 
 from magne_actors._app import Unusable
-from magne_actors._link import Link, Log
+from magne_actors._link import Link, Log, on_term
 
 
 class Instance(SimpleNamespace):
@@ -111,8 +111,7 @@ def in_pool(app: Any, link: Link) -> Iterator[None]:
         if module is not None:
             module.current_process().name = f"ForkPoolWorker-{number}"
     _state._set_task_join_will_block(True)  # AsyncResult.get in a task says that it is a mistake
-    signal.signal(signal.SIGTERM, _terminated)
-    os.register_at_fork(after_in_child=lambda: signal.signal(signal.SIGTERM, signal.SIG_DFL))
+    on_term(_terminated)
     app.loader.init_worker_process()
     signals.worker_process_init.send(sender=None)
     code = 0
@@ -127,7 +126,7 @@ def in_pool(app: Any, link: Link) -> Iterator[None]:
             app.loader.shutdown_worker()
 
 
-def _terminated(number: int, _: Any) -> None:
+def _terminated() -> None:
     """As in Celery's pool: at its hard time limit a task still gets to its `finally`."""
-    signal.signal(number, signal.SIG_DFL)
-    raise SystemExit(128 + number)
+    signal.signal(signal.SIGTERM, signal.SIG_DFL)
+    raise SystemExit(128 + signal.SIGTERM)

@@ -18,7 +18,7 @@ from celery.utils.collections import AttributeDict
 from kombu import serialization
 from kombu.utils import json
 
-from magne_actors._link import Link, failure
+from magne_actors._link import Link, failure, on_term
 
 _log = logging.getLogger("celery.worker")
 _BEAT = 2.0  # seconds, as in Celery
@@ -43,7 +43,7 @@ def marks_revoked(app: Any) -> bool:
 
 def needed(app: Any) -> bool:
     """Whether there is anything to do for it."""
-    listens = any(signal.receivers for signal in _SIGNALS)
+    listens = any(each.receivers for each in _SIGNALS)
     return bool(listens or commands() or marks_revoked(app) or app.conf.task_serializer != "json" or _bound(app) or _delays(app))
 
 
@@ -113,7 +113,14 @@ def _plain(value: Any) -> Any:
 
 def accompany(instance: Any, link: Link) -> None:
     """Blocks until the process is to end."""
-    link.hello([], stopping=lambda: signals.worker_shutting_down.send(sender=instance.hostname, sig="SIGTERM", how="Warm", exitcode=0))
+    told = threading.Lock()
+
+    def shutting_down() -> None:
+        if told.acquire(blocking=False):
+            signals.worker_shutting_down.send(sender=instance.hostname, sig="SIGTERM", how="Warm", exitcode=0)
+
+    on_term(shutting_down)  # a service manager may tell each process
+    link.hello([], stopping=shutting_down)
     threading.Thread(target=_declare, args=(instance,), daemon=True).start()
     signals.worker_ready.send(sender=instance)
     if signals.heartbeat_sent.receivers:
@@ -126,4 +133,5 @@ def accompany(instance: Any, link: Link) -> None:
         except Exception as e:
             _log.exception("a request of the remote control has failed")
             link.answer(failure(link, head["id"], type(e).__name__, magne_worker._text(e)))
+    shutting_down()  # of a restart nobody has told
     signals.worker_shutdown.send(sender=instance)

@@ -310,9 +310,10 @@ class Worker(dramatiq.Worker):
         """For a signal handler, which may have come into the middle of an actor. bye: nobody else is stopping this process."""
 
         def tell() -> None:
-            if bye and self.link.ready:
-                self.link.channel.send({"t": "bye", "reason": "SIGTERM"})
             self._announce()
+            if bye:
+                time.sleep(0.5)  # if magne-actors has got the signal too, it knows by then, and starts no successor
+                self.link.channel.send({"t": "bye", "reason": "SIGTERM"})
 
         if not self.link.channel.forked:
             _thread.start_new_thread(tell, ())  # threading would wait, and take locks that the main thread may have

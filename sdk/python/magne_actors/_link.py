@@ -137,6 +137,12 @@ def failure(link: Link, id: int, kind: str, message: str, trace: str = "", perma
     return link.channel.frame(head, trace[-magne_worker._TRACE :].encode(errors="replace")[-link.channel.max_body :])
 
 
+def on_term(handler: Callable[[], object]) -> None:
+    """Handle SIGTERM, but not in what the application forks: multiprocessing ends its processes by it."""
+    signal.signal(signal.SIGTERM, lambda *_: handler())
+    os.register_at_fork(after_in_child=lambda: signal.signal(signal.SIGTERM, signal.SIG_DFL))
+
+
 def later(link: Link, id: int, seconds: float) -> bytes:
     """The answer for a task whose time has not come, which magne-actors could not read in its message."""
     return link.channel.frame({"t": "retry", "id": id, "after_ms": math.ceil(seconds * 1000), "msg": "its eta has not come"})

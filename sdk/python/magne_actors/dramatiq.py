@@ -15,14 +15,13 @@ import functools
 import importlib
 import logging
 import os
-import signal
 import sys
 from types import SimpleNamespace
 from typing import Any, Dict, List
 from urllib.parse import quote
 
 from magne_actors._app import Inspection, Unusable, importing
-from magne_actors._link import Link, Log
+from magne_actors._link import Link, Log, on_term
 from magne_actors._template import settle, share
 
 
@@ -168,8 +167,7 @@ def work(args: argparse.Namespace) -> None:
     worker = Worker(broker, link, args.threads)
     worker.start()
     settle()
-    signal.signal(signal.SIGTERM, lambda *_: worker.stopping(bye=True))  # a service manager may tell each process
-    os.register_at_fork(after_in_child=lambda: signal.signal(signal.SIGTERM, signal.SIG_DFL))  # multiprocessing ends its own by it
+    on_term(lambda: worker.stopping(bye=True))  # a service manager may tell each process
     link.hello(sorted(broker.get_declared_actors()), args.threads, worker.stopping)
     worker.serve()
     broker.close()

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -88,10 +89,11 @@ func (f *dramatiqFlags) add(cmd *cobra.Command) {
 	f.addFlags(cmd)
 	lists := map[string]*[]string{"queues": &w.Queues, "path": &f.paths}
 	fs.VisitAll(func(flag *pflag.Flag) {
+		flag.DefValue = strings.TrimSuffix(flag.DefValue, "[]") // the help would show it
 		flag.Value = watched{flag.Value, func() { f.given = append(f.given, givenFlag{fs.NArg(), lists[flag.Name]}) }}
 	})
 	refuse(cmd, map[string]string{
-		"watch":           "`magne-actors restart POOL` replaces the processes",
+		"watch":           "`magne-actors restart pools` replaces the processes",
 		"fork-function,f": "run it as a program of its own",
 		"pid-file":        "`magne-actors status` finds the instance",
 		"log-file":        "the log goes to stderr: redirect it",

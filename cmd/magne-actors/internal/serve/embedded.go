@@ -141,7 +141,7 @@ func explainListen(err error, address string) error {
 		return term.Failed(term.ExitError, err, "something listens at %s already, perhaps RabbitMQ or another magne-actors. To use it as the broker,\n"+
 			"  write its address into broker.url: amqp://guest:guest@%s/\n"+
 			"  To have the embedded broker beside it, choose another address, for example 127.0.0.1:5673:\n"+
-			"  broker.embedded.listen, or --listen of `magne-actors broker`", address, address)
+			"  broker.embedded.listen, MAGNE_BROKER_EMBEDDED_LISTEN, or --listen of `magne-actors broker`", address, address)
 	case errors.Is(err, syscall.EACCES):
 		return term.Failed(term.ExitError, err, "ports below 1024 are for root: choose another in broker.embedded.listen or --listen")
 	}

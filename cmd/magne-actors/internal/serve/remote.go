@@ -6,7 +6,6 @@ import (
 	"io"
 	"log/slog"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/magne-actors/magne-actors/actors"
@@ -18,7 +17,8 @@ import (
 
 // remote is a Celery application of this instance, as its remote control sees it.
 type remote struct {
-	pools     []string
+	command   []string          // of its workers
+	pools     []string          // at the start: a reload may change their command
 	node      *pidbox.Node      // nil: remote control does not reach it
 	companion *actors.Companion // of the first pool; nil: there is nothing to do for one
 }
@@ -30,30 +30,42 @@ type remotes []*remote
 // the exit status of all others, too.
 func findRemotes(ctx context.Context, stderr io.Writer, in *instance) remotes {
 	var found remotes
-	known := map[string]*remote{} // by the command of the workers
 	for i := range in.options.Pools {
 		p := &in.options.Pools[i]
-		if !(codec.Celery{App: true} == p.Codec) || p.Mode != actors.Process {
+		if !runsCelery(p) {
 			continue
 		}
-		command := strings.Join(p.Process.Spec.Command, "\x00")
-		if known[command] == nil {
-			known[command] = found.newRemote(in.node(ctx, stderr, p), in.log.With("pool", p.Name))
-			found = append(found, known[command])
+		r := found.of(p)
+		if r == nil {
+			r = found.newRemote(in.node(ctx, stderr, p), in.log.With("pool", p.Name))
+			r.command, found = p.Process.Spec.Command, append(found, r)
 		}
-		known[command].pools = append(known[command].pools, p.Name)
+		r.pools = append(r.pools, p.Name)
 	}
 	found.attach(in.options.Pools)
 	dialer := in.options.Dialer
 	for _, r := range found {
 		if n := r.node; n != nil {
-			n.Pools = r.pools
 			in.options.Services = append(in.options.Services, actors.Service{
 				ID: "celery:" + n.Name(), Kind: "control", Run: func(ctx context.Context) error { return n.Serve(ctx, dialer) },
 			})
 		}
 	}
 	return found
+}
+
+func runsCelery(p *actors.Pool) bool {
+	return codec.Celery{App: true} == p.Codec && p.Mode == actors.Process
+}
+
+// of is the application of a pool, or nil.
+func (r remotes) of(p *actors.Pool) *remote {
+	for _, each := range r {
+		if slices.Contains(each.pools, p.Name) || slices.Equal(each.command, p.Process.Spec.Command) {
+			return each
+		}
+	}
+	return nil
 }
 
 // newRemote is one more application. n is nil for one that has not said what it needs.
@@ -124,16 +136,19 @@ func (r remotes) revoke(id string) {
 
 // attach has the nodes see the tasks of their pools, and the first of these keep the companion.
 func (r remotes) attach(pools []actors.Pool) {
-	for _, each := range r {
-		companion := each.companion
-		for i := range pools {
-			p := &pools[i]
-			if !slices.Contains(each.pools, p.Name) || p.Mode != actors.Process {
-				continue
-			}
-			if p.Companion, companion = companion, nil; each.node != nil {
-				p.Codec = each.node.Codec(p.Codec)
-			}
+	accompanied := map[*remote]bool{}
+	for i := range pools {
+		p := &pools[i]
+		if !runsCelery(p) || r.of(p) == nil {
+			continue
+		}
+		app := r.of(p)
+		if !accompanied[app] {
+			p.Companion, accompanied[app] = app.companion, true
+		}
+		if app.node != nil {
+			app.node.Add(p.Name)
+			p.Codec = app.node.Codec(p.Codec)
 		}
 	}
 }

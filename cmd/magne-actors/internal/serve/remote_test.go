@@ -7,7 +7,10 @@ import (
 	"testing"
 
 	"github.com/magne-actors/magne-actors/actors"
+	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/serve/framework"
+	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/serve/framework/pidbox"
 	"github.com/magne-actors/magne-actors/supervisor/process"
+	"github.com/magne-actors/magne-actors/task/codec"
 )
 
 // TestApplicationOfAnotherUser: its code runs with the rights of its workers or not at all.
@@ -21,6 +24,21 @@ func TestApplicationOfAnotherUser(t *testing.T) {
 		}
 		if files, err := os.ReadDir(dir); err != nil || len(files) != ran {
 			t.Errorf("user %q: its command has made %v, %v", user, files, err)
+		}
+	}
+}
+
+// TestPoolsOfAReload: one that is new, or has another name, belongs to the application by its command.
+func TestPoolsOfAReload(t *testing.T) {
+	pool := func(name, command string) actors.Pool {
+		return actors.Pool{Name: name, Mode: actors.Process, Codec: codec.Celery{App: true}, Process: &process.Options{Spec: process.Spec{Command: []string{command}}}}
+	}
+	app := &remote{command: []string{"app"}, pools: []string{"old"}, node: pidbox.New(new(framework.App), nil), companion: new(actors.Companion)}
+	pools := []actors.Pool{pool("another", "other"), pool("new", "app"), pool("old", "app -c 4")}
+	remotes{app}.attach(pools)
+	for i, want := range []struct{ seen, companion bool }{{false, false}, {true, true}, {true, false}} {
+		if p := &pools[i]; runsCelery(p) == want.seen || (p.Companion != nil) != want.companion {
+			t.Errorf("%s has the codec %T and the companion %v, want %+v", p.Name, p.Codec, p.Companion, want)
 		}
 	}
 }

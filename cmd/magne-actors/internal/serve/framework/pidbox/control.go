@@ -100,7 +100,7 @@ func (n panel) autoscale(context.Context, *request) any {
 }
 
 func (n panel) restart(context.Context, *request) any {
-	return failed("`magne-actors restart POOL` replaces the processes")
+	return failed("`magne-actors restart pools` replaces the processes")
 }
 
 // addConsumer ends what cancelConsumer has begun.

@@ -12,7 +12,8 @@ import (
 func Example() {
 	app := &framework.App{Name: "proj", ControlExchange: "celery", Remote: framework.Remote{Node: "celery@host"}}
 	node := pidbox.New(app, slog.Default())
-	node.Pools = []string{"mail", "video"}
+	node.Add("mail")
+	node.Add("video")
 	mail := node.Codec(codec.Celery{App: true}) // for actors.Pool; System and Serve come next
 	fmt.Println(node.Name(), mail.Name())
 	// Output: celery@host celery

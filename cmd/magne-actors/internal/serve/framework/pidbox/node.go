@@ -34,10 +34,10 @@ type Node struct {
 	App       *framework.App
 	System    System    // set before the node is used
 	Companion Companion // nil: the application needs none
-	Pools     []string
-	Stop      func() // has the instance end warm; nil: only all of several processes can end
+	Stop      func()    // has the instance end warm; nil: only all of several processes can end
 	Log       *slog.Logger
 
+	own     sync.Map // the names of its pools
 	began   time.Time
 	clock   atomic.Int64 // Lamport's
 	revoked revoked

@@ -83,7 +83,8 @@ func node() (*Node, *tasks) {
 		Queues: []map[string]any{{"name": "celery"}},
 	}}, slog.New(slog.DiscardHandler))
 	s := new(tasks)
-	n.System, n.Pools = s, []string{"celery"}
+	n.System = s
+	n.Add("celery")
 	return n, s
 }
 

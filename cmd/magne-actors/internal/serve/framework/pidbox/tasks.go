@@ -22,7 +22,13 @@ func poolOf(worker string) string {
 	return pool
 }
 
-func (n *Node) has(pool string) bool { return slices.Contains(n.Pools, pool) }
+// Add makes a pool one of the application's, also while the node serves.
+func (n *Node) Add(pool string) { n.own.Store(pool, nil) }
+
+func (n *Node) has(pool string) bool {
+	_, found := n.own.Load(pool)
+	return found
+}
 
 // idOf is the id of a task. Its publishers have it in a header, or with protocol 1 here.
 func idOf(headers map[string]any, correlation string) string {
