@@ -60,7 +60,7 @@ func (*Proc) Kill() {}
 func (*Proc) Loaded() {}
 
 // Keep does nothing.
-func (*Proc) Keep() (release func()) { return func() {} }
+func Keep(*Proc) (release func()) { return func() {} }
 
 // Outdate does nothing.
 func (*Proc) Outdate() {}

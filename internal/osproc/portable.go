@@ -52,7 +52,7 @@ func (*Host) release(*template) {}
 func (*Proc) Loaded() {}
 
 // Keep does nothing.
-func (*Proc) Keep() (release func()) { return func() {} }
+func Keep(*Proc) (release func()) { return func() {} }
 
 // Outdate does nothing: every process loads its program itself.
 func (*Proc) Outdate() {}

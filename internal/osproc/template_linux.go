@@ -273,8 +273,8 @@ func (p *Proc) Loaded() {
 	}
 }
 
-// Keep has the template of the process stay, also when that has ended, until release is called.
-func (p *Proc) Keep() (release func()) {
+// Keep has the template of a process stay, also when that has ended, until release is called.
+func Keep(p *Proc) (release func()) {
 	if t := p.template; t != nil {
 		p.host.mu.Lock()
 		t.users++

@@ -9,6 +9,7 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 
 	"github.com/magne-actors/magne-actors/internal/mwp"
+	"github.com/magne-actors/magne-actors/internal/osproc"
 	"github.com/magne-actors/magne-actors/supervisor"
 	"github.com/magne-actors/magne-actors/task"
 )
@@ -143,7 +144,7 @@ func (in *incarnation) actChild(e effect) {
 		e.adopt()
 	case effWelcome:
 		old := in.release
-		in.release = in.kids[e.key].proc.Load().Keep()
+		in.release = osproc.Keep(in.kids[e.key].proc.Load())
 		old()
 		in.slot.ahead.Store(int64(e.ahead))
 		in.kids[e.key].welcome(e.concurrency, e.said)

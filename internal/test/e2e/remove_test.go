@@ -42,13 +42,16 @@ func removeWithCopies(t *testing.T, node *testenv.Node) {
 	if got := fmt.Sprint(a.Changes("reload")); got != "map[p:add]" {
 		t.Errorf("reload: %s", got)
 	}
-	r.Holds(queue, 0)
-	a.Stop()
-	total := r.Ready(instance.Dead(queue))
-	ids := map[string]bool{}
-	for _, d := range r.Take(instance.Dead(queue), total) {
-		ids[d.MessageId] = true
+	total, ids := 0, map[string]bool{}
+	take := func() (bool, any) {
+		for _, d := range r.Take(instance.Dead(queue), r.Ready(instance.Dead(queue))) {
+			total, ids[d.MessageId] = total+1, true
+		}
+		return len(ids) == n, len(ids)
 	}
+	instance.Eventually(t, "each is a dead letter", take) // an empty queue does not say so: a stop gives back what waits
+	a.Stop()
+	take()
 	if len(ids) != n || total > n+slots {
 		t.Errorf("%d different ids of %d dead letters, want %d and at most %d twice", len(ids), total, n, slots)
 	}
