@@ -42,16 +42,17 @@ func removeWithCopies(t *testing.T, node *testenv.Node) {
 	if got := fmt.Sprint(a.Changes("reload")); got != "map[p:add]" {
 		t.Errorf("reload: %s", got)
 	}
-	total, ids := 0, map[string]bool{}
-	take := func() (bool, any) {
-		for _, d := range r.Take(instance.Dead(queue), r.Ready(instance.Dead(queue))) {
-			total, ids[d.MessageId] = total+1, true
-		}
-		return len(ids) == n, len(ids)
-	}
-	instance.Eventually(t, "each is a dead letter", take) // an empty queue does not say so: a stop gives back what waits
+	instance.Eventually(t, "nothing is left for a stop to give back", func() (bool, any) {
+		dead := r.Ready(instance.Dead(queue))
+		return dead >= n && r.Ready(queue) == 0, dead
+	})
+	a.Empty("p")
 	a.Stop()
-	take()
+	total := r.Ready(instance.Dead(queue))
+	ids := map[string]bool{}
+	for _, d := range r.Take(instance.Dead(queue), total) {
+		ids[d.MessageId] = true
+	}
 	if len(ids) != n || total > n+slots {
 		t.Errorf("%d different ids of %d dead letters, want %d and at most %d twice", len(ids), total, n, slots)
 	}
