@@ -25,7 +25,7 @@ func Connected(root *supervisor.Node, code int) bool {
 // queue with all that was confirmed in it.
 func KillNode(t testing.TB, n *testenv.Node) {
 	t.Helper()
-	if _, err := n.Eval(t.Context(), "mnesia:sync_log()"); err != nil {
+	if _, err := n.Eval(t.Context(), "catch mnesia:sync_log()"); err != nil {
 		t.Fatal(err)
 	}
 	if err := n.Kill(); err != nil {

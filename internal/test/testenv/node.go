@@ -91,6 +91,9 @@ func Start(ctx context.Context, o Options) (*Node, error) {
 // findScripts returns the directory of RabbitMQ's own scripts. The ones in
 // /usr/sbin are wrappers of Debian that insist on the user rabbitmq.
 func findScripts() (string, error) {
+	if prefix := os.Getenv("MAGNE_TEST_RABBITMQ"); prefix != "" {
+		return filepath.Join(prefix, "lib/rabbitmq/sbin"), nil
+	}
 	for _, pattern := range []string{
 		"/usr/lib/rabbitmq/lib/rabbitmq_server-*/sbin",
 		"/usr/local/lib/rabbitmq/lib/rabbitmq_server-*/sbin",
@@ -150,7 +153,7 @@ func freePorts() (ports, error) {
 func (n *Node) env() []string {
 	in := func(name string) string { return filepath.Join(n.Dir, name) }
 	return []string{
-		"PATH=" + os.Getenv("PATH"),
+		"PATH=" + filepath.Join(n.sbin, "../../erlang/bin") + ":" + os.Getenv("PATH"),
 		"HOME=" + n.Dir, // of the Erlang cookie
 		"LANG=C.UTF-8",
 		"detached=1", // the script becomes the Erlang VM instead of watching it
