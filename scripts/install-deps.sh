@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Installs what the tests and the demo need beside Go: RabbitMQ, the Python clients
 # pika, kombu and Celery, Node.js with npm, Chromium, systemd-analyze, with --race gcc as well.
+# Where micromamba is installed, also RabbitMQ 4.2 in the user's cache folder; tests prefer it.
 # With --bench also what the peers of the benchmark need: gevent, Redis, PostgreSQL.
 # With --lint also flake8 and mypy.
 # Quick and silent when everything is there. Debian and its relatives only; elsewhere
@@ -20,6 +21,23 @@ case "${1:-}" in
 	exit 2
 	;;
 esac
+
+# internal/test/testenv looks in this folder, and ignores it until the file "complete" exists.
+rabbitmq4=${XDG_CACHE_HOME:-$HOME/.cache}/magne-actors/rabbitmq-4.2
+install_rabbitmq4() (
+	mkdir -p "$(dirname "$rabbitmq4")" || exit
+	# Two make targets may run concurrently.
+	if command -v flock >/dev/null; then exec 9>"$rabbitmq4.lock" && flock 9; fi
+	[ ! -e "$rabbitmq4/complete" ] || exit 0
+	echo "installing RabbitMQ 4.2 in $rabbitmq4" >&2
+	rm -rf "$rabbitmq4"
+	micromamba create --quiet --yes --prefix "$rabbitmq4" --override-channels --channel conda-forge 'rabbitmq-server=4.2' >&2 &&
+		touch "$rabbitmq4/complete"
+)
+if [ ! -e "$rabbitmq4/complete" ] && command -v micromamba >/dev/null && ! install_rabbitmq4; then
+	echo "micromamba could not install RabbitMQ 4.2: tests use the system's RabbitMQ, and skip what needs version 4" >&2
+	[ "${CI:-}" != true ] || exit 1
+fi
 
 need=()
 # rabbitmq-server is in /usr/sbin, which is not on everybody's PATH.

@@ -23,7 +23,7 @@ func (n *Node) Ctl(ctx context.Context, args ...string) (string, error) {
 }
 
 func (n *Node) rabbitmqctl(ctx context.Context, args ...string) (string, error) {
-	cmd := exec.CommandContext(ctx, filepath.Join(n.sbin, "rabbitmqctl"), append([]string{"--quiet"}, args...)...)
+	cmd := exec.CommandContext(ctx, filepath.Join(n.install.sbin, "rabbitmqctl"), append([]string{"--quiet"}, args...)...)
 	cmd.Env, cmd.Dir = n.env(), n.Dir
 	out, err := cmd.CombinedOutput()
 	if err != nil {

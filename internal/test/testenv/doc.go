@@ -16,6 +16,11 @@
 // use that broker and none is started. Where RabbitMQ is not installed a test is
 // skipped with the reason, or fails when CI=true.
 //
+// Nodes run RabbitMQ 4.2 where scripts/install-deps.sh has installed it, and otherwise the
+// system's RabbitMQ. MAGNE_TEST_RABBITMQ chooses another one, by version (3.10) or by the
+// path of a conda prefix. A test that depends on the version reads [Node.Version], or uses
+// [Require4], [DenyingNode] or [Node310].
+//
 // A program, or a test that kills its broker, owns a [Node] from [Start].
 //
 // A node has its own ports, Erlang port mapper, cookie, data and log directory;

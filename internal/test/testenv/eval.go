@@ -20,12 +20,13 @@ import (
 // is one whose value begins with error.
 func (n *Node) Eval(ctx context.Context, expressions string) (string, error) {
 	text := strings.TrimRight(strings.TrimSpace(expressions), ".") + "."
-	program, err := exec.LookPath("erl_call")
-	if err != nil {
+	program, ok := n.install.erlCall()
+	if !ok {
 		out, err := n.rabbitmqctl(ctx, "eval", text)
 		return strings.TrimSpace(out), err
 	}
 	var out []byte
+	var err error
 	for range evalTries {
 		if out, err = n.call(ctx, program, text); err == nil || !bytes.Contains(out, []byte("failed to connect")) {
 			break

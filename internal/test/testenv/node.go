@@ -18,12 +18,11 @@ import (
 	"time"
 )
 
-// ErrNotInstalled is wrapped by the error of Start when the machine has no
-// RabbitMQ.
-var ErrNotInstalled = errors.New("RabbitMQ is not installed (Debian: apt-get install rabbitmq-server)")
-
 // Options says how to start a node. The zero value is usable.
 type Options struct {
+	// Version asks for a release series, such as "4" or "3.10". Default: the RabbitMQ
+	// that MAGNE_TEST_RABBITMQ names, or else 4.2 if it is installed, or else any.
+	Version string
 	// Dir holds the node's data, logs and configuration, and stays after Stop.
 	// Default: a temporary directory that Stop removes.
 	Dir string
@@ -44,16 +43,18 @@ type Node struct {
 	Dir  string // data, logs and configuration
 	Name string // Erlang node name
 
+	Version Version // of its RabbitMQ
+
 	// Management is the address of the management API, with the user guest; empty
 	// without Options.Management.
 	Management string
 
-	opts  Options
-	sbin  string
-	temp  bool // Dir is ours to remove
-	ports ports
-	run   *run         // nil while the node is down
-	calls atomic.Int64 // of erl_call so far
+	opts    Options
+	install installation
+	temp    bool // Dir is ours to remove
+	ports   ports
+	run     *run         // nil while the node is down
+	calls   atomic.Int64 // of erl_call so far
 }
 
 type ports struct{ amqp, dist, epmd, management int }
@@ -63,11 +64,11 @@ type ports struct{ amqp, dist, epmd, management int }
 // ctx after Start does not stop the node.
 func Start(ctx context.Context, o Options) (*Node, error) {
 	o.Boot = cmp.Or(o.Boot, 5*time.Minute)
-	sbin, err := findScripts()
+	install, err := findInstallation(o.Version)
 	if err != nil {
 		return nil, err
 	}
-	n := &Node{Dir: o.Dir, opts: o, sbin: sbin, temp: o.Dir == ""}
+	n := &Node{Dir: o.Dir, Version: install.version, opts: o, install: install, temp: o.Dir == ""}
 	if n.temp {
 		if n.Dir, err = os.MkdirTemp("", "magne-rabbitmq-"); err != nil {
 			return nil, fmt.Errorf("testenv: %w", err)
@@ -86,26 +87,6 @@ func Start(ctx context.Context, o Options) (*Node, error) {
 		return nil, errors.Join(fmt.Errorf("testenv: start RabbitMQ: %w", err), n.Stop())
 	}
 	return n, nil
-}
-
-// findScripts returns the directory of RabbitMQ's own scripts. The ones in
-// /usr/sbin are wrappers of Debian that insist on the user rabbitmq.
-func findScripts() (string, error) {
-	if prefix := os.Getenv("MAGNE_TEST_RABBITMQ"); prefix != "" {
-		return filepath.Join(prefix, "lib/rabbitmq/sbin"), nil
-	}
-	for _, pattern := range []string{
-		"/usr/lib/rabbitmq/lib/rabbitmq_server-*/sbin",
-		"/usr/local/lib/rabbitmq/lib/rabbitmq_server-*/sbin",
-		"/opt/rabbitmq*/sbin",
-		"/opt/homebrew/opt/rabbitmq/sbin",
-	} {
-		found, err := filepath.Glob(pattern)
-		if err == nil && len(found) > 0 {
-			return found[len(found)-1], nil
-		}
-	}
-	return "", ErrNotInstalled
 }
 
 // configure chooses ports and writes the node's configuration.
@@ -153,7 +134,7 @@ func freePorts() (ports, error) {
 func (n *Node) env() []string {
 	in := func(name string) string { return filepath.Join(n.Dir, name) }
 	return []string{
-		"PATH=" + filepath.Join(n.sbin, "../../erlang/bin") + ":" + os.Getenv("PATH"),
+		"PATH=" + n.install.path(),
 		"HOME=" + n.Dir, // of the Erlang cookie
 		"LANG=C.UTF-8",
 		"detached=1", // the script becomes the Erlang VM instead of watching it
@@ -175,7 +156,7 @@ func (n *Node) env() []string {
 	}
 }
 
-// boot starts the node and waits until it speaks AMQP.
+// boot starts the node and waits until the boot has finished.
 func (n *Node) boot(ctx context.Context) error {
 	r, err := launch(n)
 	if err != nil {
@@ -187,7 +168,7 @@ func (n *Node) boot(ctx context.Context) error {
 	tick := time.NewTicker(50 * time.Millisecond)
 	defer tick.Stop()
 	for {
-		if n.answers() {
+		if n.answers() && n.booted(ctx) {
 			return nil
 		}
 		select {
@@ -201,8 +182,14 @@ func (n *Node) boot(ctx context.Context) error {
 	}
 }
 
-// answers says whether the node greets an AMQP client. Its listeners are opened
-// at the end of the boot.
+// booted reports whether the boot has finished. RabbitMQ 4 opens its other listeners,
+// such as that for TLS, after the first one accepts clients.
+func (n *Node) booted(ctx context.Context) bool {
+	out, err := n.Eval(ctx, "rabbit:is_booted()")
+	return err == nil && out == "true"
+}
+
+// answers reports whether the node greets an AMQP client.
 func (n *Node) answers() bool {
 	c, err := net.Dial("tcp", net.JoinHostPort("127.0.0.1", strconv.Itoa(n.ports.amqp)))
 	if err != nil {

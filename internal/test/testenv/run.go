@@ -61,7 +61,7 @@ func launch(n *Node) (*run, error) {
 	if n.temp {
 		keep = "temp"
 	}
-	cmd := exec.Command("/bin/sh", "-c", watchdog, "watchdog", n.Dir, keep, filepath.Join(n.sbin, "rabbitmq-server"))
+	cmd := exec.Command("/bin/sh", "-c", watchdog, "watchdog", n.Dir, keep, filepath.Join(n.install.sbin, "rabbitmq-server"))
 	cmd.Env, cmd.Dir = n.env(), n.Dir
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = hold, out, out
 	cmd.SysProcAttr = OwnSession()

@@ -17,12 +17,17 @@ import (
 // shall use instead of a private node.
 const URLVariable = "MAGNE_TEST_AMQP_URL"
 
-// shared is the node of this test binary. It is the one variable of the package:
-// tests of one binary have nothing else in common that could hold it.
-var shared struct {
-	once sync.Once
-	node *Node
-	err  error
+// DenyTransientQueues is the line for Options.Config that makes RabbitMQ 4 refuse queues
+// that are neither durable nor exclusive. RabbitMQ 4.3 does so by default.
+const DenyTransientQueues = "deprecated_features.permit.transient_nonexcl_queues = false"
+
+// shared holds the nodes of this test binary. It is the one variable of the package:
+// tests of one binary have nothing else in common that could hold them.
+var shared sync.Map // from sharedKey to func() (*Node, error)
+
+type sharedKey struct {
+	install installation
+	config  string
 }
 
 // RabbitMQ returns the URL of a broker for t: MAGNE_TEST_AMQP_URL, or else that
@@ -41,12 +46,59 @@ func RabbitMQ(t testing.TB) string {
 // A test must not stop it: one that wants to starts its own with [Private].
 func SharedNode(t testing.TB) *Node {
 	t.Helper()
-	if os.Getenv(URLVariable) != "" {
-		t.Skipf("%s is set: that broker is not ours to control", URLVariable)
+	return sharedNode(t, Options{})
+}
+
+// Node310 returns a shared node of RabbitMQ 3.10, whichever version the other tests use.
+// The embedded broker is compared with that version. Without it t is ended by [Missing].
+func Node310(t testing.TB) *Node {
+	t.Helper()
+	return sharedNode(t, Options{Version: "3.10"})
+}
+
+// DenyingNode returns a shared node of RabbitMQ 4 that is configured with
+// [DenyTransientQueues]. It ends t as [Require4] does.
+func DenyingNode(t testing.TB) *Node {
+	t.Helper()
+	Require4(t)
+	return sharedNode(t, Options{Config: DenyTransientQueues})
+}
+
+// Require4 ends t unless [RabbitMQ], [SharedNode] and [Private] give it RabbitMQ 4 or later.
+// It skips t when the environment has chosen another broker, and calls [Missing] when
+// RabbitMQ 4 is not installed. It starts no node.
+func Require4(t testing.TB) {
+	t.Helper()
+	skipForeign(t)
+	in, err := findInstallation("")
+	check(t, err)
+	switch {
+	case in.version.Major() >= 4:
+	case os.Getenv(InstallVariable) != "":
+		t.Skipf("the test needs RabbitMQ 4, and %s chooses %s", InstallVariable, in.version)
+	default:
+		Missing(t, "the test needs RabbitMQ 4, and only %s is installed (%s)", in.version, sources)
 	}
-	shared.once.Do(func() { shared.node, shared.err = Start(context.Background(), Options{}) })
-	check(t, shared.err)
-	return shared.node
+}
+
+func skipForeign(t testing.TB) {
+	t.Helper()
+	if os.Getenv(URLVariable) != "" {
+		t.Skipf("%s is set, and the test needs a broker that it can control", URLVariable)
+	}
+}
+
+// sharedNode starts a node for the Version and Config of o, unless an earlier test has.
+func sharedNode(t testing.TB, o Options) *Node {
+	t.Helper()
+	skipForeign(t)
+	install, err := findInstallation(o.Version)
+	check(t, err)
+	start, _ := shared.LoadOrStore(sharedKey{install, o.Config},
+		sync.OnceValues(func() (*Node, error) { return Start(context.Background(), o) }))
+	n, err := start.(func() (*Node, error))()
+	check(t, err)
+	return n
 }
 
 // Private starts a node for t alone, which is stopped when t ends. It skips or
@@ -114,22 +166,25 @@ func File(t testing.TB, name string) string {
 	}
 }
 
-// M runs the tests of a binary and then stops the node that they shared.
+// M runs the tests of a binary and then stops the nodes that they shared.
 type M struct{ tests interface{ Run() int } }
 
 // Main wraps m, which is a *testing.M, for TestMain. The result fits os.Exit by
 // its Run and goleak.VerifyTestMain as it is.
 func Main(m interface{ Run() int }) M { return M{tests: m} }
 
-// Run runs the tests, stops the shared node and returns the exit code.
+// Run runs the tests, stops the shared nodes and returns the exit code.
 func (m M) Run() int {
 	code := m.tests.Run()
-	if shared.node == nil {
-		return code
-	}
-	if err := shared.node.Stop(); err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		return max(code, 1)
+	for _, start := range shared.Range {
+		n, err := start.(func() (*Node, error))()
+		if err != nil {
+			continue // the tests that asked for it have reported that
+		}
+		if err := n.Stop(); err != nil {
+			fmt.Fprintln(os.Stderr, err)
+			code = max(code, 1)
+		}
 	}
 	return code
 }

@@ -13,6 +13,8 @@ import (
 	"testing"
 	"time"
 
+	amqp "github.com/rabbitmq/amqp091-go"
+
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 )
 
@@ -59,6 +61,28 @@ func TestSharedNodeIsShared(t *testing.T) {
 	}
 	if !listens(address(t, one)) {
 		t.Errorf("nothing listens at %s", one)
+	}
+}
+
+func TestVersion(t *testing.T) {
+	n := testenv.SharedNode(t)
+	if got, err := n.Eval(t.Context(), "rabbit_misc:version()"); err != nil || got != `"`+string(n.Version)+`"` {
+		t.Errorf("the node reports %s, %v, want %s", got, err, n.Version)
+	}
+}
+
+func TestDenyingNode(t *testing.T) {
+	conn, err := amqp.Dial(testenv.DenyingNode(t).URL)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	ch, err := conn.Channel()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := ch.QueueDeclare(testenv.Name(t), false, false, false, false, nil); err == nil || !strings.Contains(err.Error(), "transient_nonexcl_queues") {
+		t.Errorf("declaring a transient queue: got %v, want a refusal", err)
 	}
 }
 
