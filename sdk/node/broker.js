@@ -38,10 +38,11 @@ class Broker {
    */
   async send(job, wait = 0) {
     const deadline = performance.now() + this.#timeout * 1000
+    const properties = propertiesOf(job) // once, so that every attempt sends the same message
     let doubt = false
     for (let pause = 50; ; pause = Math.min(2 * pause, 500)) {
       try {
-        return await this.#attempt(job, deadline, wait)
+        return await this.#attempt(job, properties, deadline, wait)
       } catch (e) {
         if (!(e instanceof Lost || e instanceof Refused)) throw e
         doubt ||= e instanceof Lost && e.published
@@ -55,7 +56,7 @@ class Broker {
   /** @param {import('./job').Job} job @param {Error} e @param {boolean} doubt */
   #error({ id, options }, e, doubt) {
     if (doubt) {
-      return new Unknown(`job ${id} may have arrived: no confirm within ${this.#timeout} s from ${this.#where}: ${e.message}. Send it again with this id`, id)
+      return new Unknown(`job ${id} may have arrived: no confirm within ${this.#timeout} s from ${this.#where}: ${e.message}. If you send it again, use this id; it may run twice`, id)
     }
     if (e instanceof NoQueue) return new Unroutable(`no queue "${options.queue}" at ${this.#where}: job ${id} was not sent`, id)
     return new Unsent(`job ${id} was not sent to ${this.#where}: ${e.message}`, id)
@@ -72,13 +73,17 @@ class Broker {
     return link
   }
 
-  /** @param {import('./job').Job} job @param {number} deadline @param {number} wait */
-  async #attempt(job, deadline, wait) {
+  /** @param {import('./job').Job} job @param {import('./link').Properties} properties @param {number} deadline @param {number} wait */
+  async #attempt(job, properties, deadline, wait) {
     const { queue, delay } = job.options
     /** @param {string} exchange @param {string} key */
-    const publish = async (exchange, key) => (await this.#connected(deadline)).publish(exchange, key, job.body, properties(job), deadline)
+    const publish = async (exchange, key) => {
+      const link = await this.#connected(deadline)
+      const priority = delay ? ladder.priority(properties.priority, link.server) : properties.priority
+      return link.publish(exchange, key, job.body, { ...properties, priority }, deadline)
+    }
     if (wait) {
-      const answer = await (await this.#connected(deadline)).call(this.#exchange, queue, job.body, properties(job), deadline, wait)
+      const answer = await (await this.#connected(deadline)).call(this.#exchange, queue, job.body, properties, deadline, wait)
       if (answer === false) throw new NoQueue(queue)
       if (answer === null) throw new Unknown(`job ${job.id} was sent, but the connection was lost before the answer came`, job.id)
       return answer
@@ -119,7 +124,7 @@ class Broker {
 }
 
 /** @param {import('./job').Job} job @returns {import('./link').Properties} */
-function properties({ id, task, chain, options: { queue, delay, expires, priority } }) {
+function propertiesOf({ id, task, chain, options: { queue, delay, expires, priority } }) {
   const now = Date.now()
   const after = (/** @type {number} */ seconds) => new Date(now + seconds * 1000).toISOString()
   /** @type {Record<string, string>} */

@@ -5,7 +5,7 @@ export interface Options {
   queue?: string
   /** Run it that much later. */
   delay?: number
-  /** A job that comes twice with the same id is recognized. */
+  /** The id of the job. It does not make the job unique: see Unknown. */
   id?: string
   priority?: number
   /** Do not begin it later than in that time. */
@@ -92,7 +92,10 @@ export class SendError extends Error {
 export class Unsent extends SendError {}
 /** The job was not sent: there is no such queue. */
 export class Unroutable extends Unsent {}
-/** The job may have arrived. Sent again with the same id, it is recognized as the same. */
+/**
+ * The job may have arrived. You can send it again with the same id, task and arguments. The
+ * two run once only if the same instance still holds the first: a job that has ended runs again.
+ */
 export class Unknown extends SendError {}
 
 /** A job that was called has no result. */
@@ -136,7 +139,10 @@ export type Schedule = ({ cron: string; timezone?: string; every?: never } | { e
 
 /** The running task. */
 export interface Context {
+  /** A counter of this process, not the id of the job. */
   readonly id: number
+  /** The id of the job, the same in every attempt; empty if it has none. */
+  readonly jobId: string
   readonly name: string
   readonly attempt: number
   readonly headers: Record<string, string>

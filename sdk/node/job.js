@@ -21,7 +21,10 @@ class Unsent extends SendError {}
 /** The job was not sent: there is no such queue. */
 class Unroutable extends Unsent {}
 
-/** The job may have arrived. Sent again with the same id, it is recognized as the same. */
+/**
+ * The job may have arrived. You can send it again with the same id, task and arguments. The
+ * two run once only if the same instance still holds the first: a job that has ended runs again.
+ */
 class Unknown extends SendError {}
 
 /**
@@ -61,7 +64,7 @@ function resultOf(id, answer) {
  * @typedef {object} Options
  * @property {string} [queue]
  * @property {number} [delay] seconds until it runs
- * @property {string} [id] a job that comes twice with the same id is recognized
+ * @property {string} [id] the id of the job; it does not make the job unique, see Unknown
  * @property {number} [priority]
  * @property {number} [expires] do not begin it later than in so many seconds
  * @property {number} [wait] how many seconds call waits for the result

@@ -18,6 +18,17 @@ function route(delay, queue) {
 }
 
 /**
+ * The priority that a delayed job is published with. A quorum queue of RabbitMQ 4.0 to 4.2 keeps
+ * priorities above 4 apart and expires only its next message, so such a job would hold up all
+ * others in its delay queue.
+ * @param {number | undefined} wanted
+ * @param {{product?: string, version?: string}} server
+ */
+function priority(wanted, { product, version = '' }) {
+  return wanted && product === 'RabbitMQ' && /^4\.[0-2]\./.test(version) ? Math.min(wanted, 4) : wanted
+}
+
+/**
  * The binding that leads what was delayed for a queue into it.
  * @param {string} queue
  * @returns {[string, string, string]}
@@ -65,4 +76,4 @@ async function declare(channel) {
   await Promise.all(all)
 }
 
-module.exports = { declare, exit, route }
+module.exports = { declare, exit, priority, route }

@@ -67,6 +67,11 @@ class Link {
     }
   }
 
+  /** The broker's product name and version. @returns {{product?: string, version?: string}} */
+  get server() {
+    return this.#connection.connection.serverProperties
+  }
+
   /** Say goodbye. What is not confirmed by then is lost. */
   async close() {
     if (this.lost) return

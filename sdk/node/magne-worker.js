@@ -95,6 +95,11 @@ class Context {
     this.#ends = head.deadline_ms === undefined ? undefined : performance.now() + head.deadline_ms
   }
 
+  /** The id of the job, the same in every attempt; empty if it has none. `id` is only a counter of this process. */
+  get jobId() {
+    return this.headers['magne-id'] ?? ''
+  }
+
   /** Aborted when the task is cancelled. */
   get signal() {
     return this.#abort.signal

@@ -97,6 +97,21 @@ test('from a task', async () => {
   assert.deepEqual([a.queue, a.delay, b.then?.[0].task, rest], ['mail', 5, 'c', [{ queue: 'images', task: 'd', args: [2], id }]])
 })
 
+test('a repeated send is the same message', async (t) => {
+  const { Link, Lost } = require('./link')
+  let now = 1e12
+  t.mock.method(Date, 'now', () => (now += 2000))
+  const sent = []
+  const publish = async (_exchange, _key, _body, properties) => {
+    if (sent.push(properties) === 1) throw new Lost('cut', true)
+    return true
+  }
+  t.mock.method(Link, 'open', async () => ({ publish }))
+  await new Jobs(undefined, { queue: 'images', timeout: 60 }).options({ expires: 60 }).send('resize')
+  assert.equal(sent.length, 2)
+  assert.deepEqual(sent[1], sent[0])
+})
+
 test('workers need no amqplib', () => {
   assert.equal(typeof new Worker().task, 'function')
   assert.deepEqual(Object.keys(require.cache).filter((name) => name.includes('amqplib')), [])

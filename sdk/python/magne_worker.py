@@ -131,6 +131,11 @@ class Context:
         self._channel = channel
         self._next_progress = 0.0
 
+    @property
+    def job_id(self) -> str:
+        """The id of the job, the same in every attempt; empty if it has none. `id` is only a counter of this process."""
+        return self.headers.get("magne-id", "")
+
     def remaining(self) -> Optional[float]:
         """Seconds until the deadline, None if there is none."""
         return None if self._ends is None else max(0.0, self._ends - time.monotonic())

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"regexp"
 	"slices"
 	"testing"
 	"time"
@@ -11,7 +12,9 @@ import (
 	gocmp "github.com/google/go-cmp/cmp"
 
 	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/internal/ladder"
+	"github.com/magne-actors/magne-actors/internal/test/instance"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 )
 
@@ -72,4 +75,35 @@ func arguments(args map[string]any) map[string]any {
 
 func sorted(all []any) {
 	slices.SortFunc(all, func(a, b any) int { return cmp.Compare(fmt.Sprint(a), fmt.Sprint(b)) })
+}
+
+// TestPriorityOfDelayedJobs: the SDKs lower the priority of a delayed job on the brokers where it
+// would hold up the other jobs in its delay queue, and nowhere else.
+func TestPriorityOfDelayedJobs(t *testing.T) {
+	needModule(t, "pika")
+	env := append(sdks(t), "NODE_PATH="+amqplib(t))
+	instance.OnBoth(t, func(t *testing.T, r *instance.Queues) {
+		a, err := amqp.Dialer{URL: r.URL}.Admin(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer a.Close(t.Context())
+		want := map[string]uint8{"now": 8, "later": 8, "low": 3}
+		if product, version := a.Product(); product == "RabbitMQ" && regexp.MustCompile(`^4\.[0-2]\.`).MatchString(version) {
+			want["later"] = 4
+		}
+		for language, command := range map[string][]string{"python": {python, "-B", "testdata/priority.py"}, "node": {"node", "testdata/priority.js"}} {
+			queue := r.Name(language)
+			r.Declare(queue, nil)
+			script(t, env, append(command, r.URL, queue)...)
+			r.Holds(queue, len(want))
+			got := map[string]uint8{}
+			for _, d := range r.Drain(queue) {
+				got[d.MessageId] = d.Priority
+			}
+			if diff := gocmp.Diff(want, got); diff != "" {
+				t.Errorf("%s: priorities (-want +got):\n%s", language, diff)
+			}
+		}
+	})
 }

@@ -16,7 +16,7 @@ import sys
 import time
 import uuid
 import weakref
-from typing import Any, Deque, Iterator, Optional, Set, Tuple
+from typing import Any, Deque, Dict, Iterator, Optional, Set, Tuple
 
 import pika
 from pika.adapters.select_connection import IOLoop
@@ -126,6 +126,10 @@ class Link:
         self._loop.remove_timeout(timer)
         if self._error:
             raise self._error
+
+    def server(self) -> Dict[str, Any]:
+        """The broker's properties, such as its product name and version."""
+        return dict(self._connection.server_properties)
 
     def alive(self) -> bool:
         """Hear what the broker has said in the meantime."""
@@ -274,7 +278,7 @@ class Pool:
     def _error(self, job: Job, error: Exception, doubt: bool) -> SendError:
         where = f"{self._parameters.host}:{self._parameters.port}"
         if doubt:
-            text = f"job {job.id} may have arrived: no confirm within {self._timeout:g} s from {where}: {error}. Send it again with this id"
+            text = f"job {job.id} may have arrived: no confirm within {self._timeout:g} s from {where}: {error}. If you send it again, use this id; it may run twice"
             return Unknown(text, job.id)
         if isinstance(error, NoQueue):
             return Unroutable(f'no queue "{job.options.queue}" at {where}: job {job.id} was not sent', job.id)
@@ -324,6 +328,7 @@ class Pool:
             try:
                 self._pave(queue, deadline)
                 with self._link(deadline) as link:
+                    properties.priority = _ladder.priority(job.options.priority, link.server())
                     if link.publish(exchange, key, job.body, properties, deadline):
                         return None
             except Refused as e:

@@ -29,7 +29,11 @@ class Unroutable(Unsent):
 
 
 class Unknown(SendError):
-    """The job may have arrived. Sent again with the same id, it is recognized as the same."""
+    """The job may have arrived.
+
+    You can send it again with the same id, task and arguments. The two run once only if the
+    same instance still holds the first: a job that has ended runs again.
+    """
 
 
 class JobFailed(Exception):

@@ -66,8 +66,8 @@ class Jobs:
     ) -> J:
         """The same, for jobs that are sent with these options. Times are seconds, or a timedelta.
 
-        delay: run it that much later. id: a job that comes twice with the same id is
-        recognized. expires: do not begin it later than in that time. wait: how long `call`
+        delay: run it that much later. id: the id of the job; it does not make the job unique,
+        see Unknown. expires: do not begin it later than in that time. wait: how long `call`
         waits for the result, 10 s by default.
         """
         other = copy.copy(self)

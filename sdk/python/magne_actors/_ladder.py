@@ -6,7 +6,7 @@ Names and arguments are those of the Go package internal/ladder: a queue's canno
 from __future__ import annotations
 
 import math
-from typing import Any, Callable, Dict, Tuple
+from typing import Any, Callable, Dict, Optional, Tuple
 
 _LEVELS = 7
 _DELIVER, _UNDELIVERED, _DEAD = "magne.v1.deliver", "magne.v1.undelivered", "magne.v1.dead.magne.v1.deliver"
@@ -16,6 +16,17 @@ def route(delay: float, queue: str) -> Tuple[str, str]:
     """The exchange and routing key for what shall be in the queue after some seconds."""
     units = f"{math.ceil(delay * 8):x}"
     return f"magne.v1.delay.{len(units) - 1}", ".".join([*units.zfill(_LEVELS), queue])
+
+
+def priority(wanted: Optional[int], server: Dict[str, Any]) -> Optional[int]:
+    """The priority that a delayed job is published with.
+
+    A quorum queue of RabbitMQ 4.0 to 4.2 keeps priorities above 4 apart and expires only its
+    next message, so such a job would hold up all others in its delay queue.
+    """
+    if wanted and server.get("product") == "RabbitMQ" and str(server.get("version")).startswith(("4.0.", "4.1.", "4.2.")):
+        return min(wanted, 4)
+    return wanted
 
 
 def exit(queue: str) -> Dict[str, str]:

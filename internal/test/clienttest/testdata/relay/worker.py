@@ -7,7 +7,7 @@ worker = Worker()
 
 @worker.task
 def relay(queue: str, name: str) -> None:
-    print("I am", current().headers["magne-id"])
+    print("I am", current().job_id)
     current().options(queue=queue).send("first", 'a "b" \\ ü\t<\n\n')
     if name == "fail":
         raise Discard("as asked")
