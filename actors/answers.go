@@ -2,20 +2,20 @@ package actors
 
 import (
 	"cmp"
-	"context"
 	"errors"
+	"maps"
 	"strings"
 	"time"
 
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/internal/job"
-	"github.com/magne-actors/magne-actors/internal/outbox"
 	"github.com/magne-actors/magne-actors/internal/restart"
 )
 
-// This file is how whoever has called a task, by naming a queue for the answer in its message,
-// learns what has become of it. An answer goes beside the settlement of the delivery, which
-// never waits for it: one that reaches nobody is dropped and counted.
+// This file sends the reply to a call, which is a message with the property reply_to. The reply is
+// published last, after the dead letter or the follow-up jobs, and the call is acked when the broker
+// has confirmed it. So the watermark slows down a pool that finishes calls faster than the broker
+// takes their replies, and a crash before the confirm leaves the call in its queue.
 
 // result is what a task has returned, or why that cannot be sent.
 type result struct {
@@ -45,13 +45,12 @@ func (x *run) isCall() bool {
 	return x.message.ReplyTo != "" && x.generation.pool.Codec.Name() != "celery"
 }
 
-// answer tells the caller of x, which has ended for good, if there is one.
-func (x *run) answer() {
-	if p := x.generation.pool; x.isCall() {
-		if a := answerTo(x); a != nil {
-			p.send(p.broker, &outgoingAnswer{p, a})
-		}
+// reply returns the reply to x, or nil if x is not a call or will be retried.
+func (x *run) reply() *broker.Publication {
+	if !x.isCall() || x.verdict.action == retryIt {
+		return nil
 	}
+	return answerTo(x)
 }
 
 // outcomeOf is what the caller of x is told, nil if a later step of the chain will tell.
@@ -108,100 +107,62 @@ func stateOf(v *verdict) string {
 	return job.Failed
 }
 
-const (
-	// maxAnswers is how many may be unconfirmed. The session takes 1000 publications, so that
-	// retries and dead letters have room, whatever becomes of the queues of callers.
-	maxAnswers = 500
-	// waitingAnswers may wait behind them.
-	waitingAnswers = 1000
-	// answerTime is how long one is worth sending. It is more than a session waits for a confirm.
-	answerTime = time.Minute
-	// lastAnswers is how long the end of the program waits for those that are under way.
-	lastAnswers = time.Second
-)
+// replyPatience is how long a reply queue may refuse every reply before its replies are dropped.
+// Without a limit, one caller that has stopped reading a bounded queue would stop the pool.
+const replyPatience = time.Minute
 
-// outgoingAnswer is one on its way to the broker actor, and on to the broker.
-type outgoingAnswer struct {
-	pool        *pool
-	publication *broker.Publication
-}
+// replyBackoff is the wait before a refused reply is published again.
+var replyBackoff = restart.Backoff{Initial: 50 * time.Millisecond, Max: 2 * time.Second}
 
-// answers publishes them beside the copies of messages. It belongs to the broker actor.
-type answers struct {
-	out    *outbox.Outbox
-	queue  chan *outgoingAnswer
-	closed bool
-	ended  chan struct{} // closed when run has ended
-}
-
-func newAnswers() *answers {
-	return &answers{
-		out:   outbox.New(outbox.Options{Window: maxAnswers, Backoff: restart.Backoff{Initial: time.Second, Max: 10 * time.Second}}),
-		queue: make(chan *outgoingAnswer, waitingAnswers), ended: make(chan struct{}),
-	}
-}
-
-// put never blocks.
-func (a *answers) put(m *outgoingAnswer) {
-	if !a.closed {
-		select {
-		case a.queue <- m:
-			return
-		default:
-		}
-	}
-	m.ended(errors.New("too many others wait"))
-}
-
-// run publishes until close, and may wait for room.
-func (a *answers) run() {
-	defer close(a.ended)
-	for m := range a.queue {
-		ctx, cancel := context.WithTimeout(context.Background(), answerTime)
-		err := a.out.Put(ctx, outbox.Batch{
-			Publications: []*broker.Publication{m.publication},
-			Done: func(o outbox.Answer) {
-				cancel()
-				m.ended(o.Err)
-			},
-		})
-		if err != nil {
-			cancel()
-			m.ended(err)
-		}
-	}
-}
-
-// close takes no more.
-func (a *answers) close() {
-	if !a.closed {
-		a.closed = true
-		close(a.queue)
-	}
-}
-
-// finish follows close and waits for those that were taken, for a moment.
-func (a *answers) finish(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, lastAnswers)
-	defer cancel()
-	select {
-	case <-a.ended:
-	case <-ctx.Done():
-	}
-	a.out.Close(ctx)
-}
-
-// directReplies is how the queues of RabbitMQ's direct reply-to are called. It returns what it
-// has delivered to them.
+// directReplies is the prefix of the queue names of RabbitMQ's direct reply-to. RabbitMQ returns
+// these messages as unroutable even when it has delivered them.
 const directReplies = "amq.rabbitmq.reply-to."
 
-// ended counts it.
-func (m *outgoingAnswer) ended(err error) {
-	p := m.publication
-	if err == nil || errors.Is(err, broker.ErrUnroutable) && strings.HasPrefix(p.RoutingKey, directReplies) {
-		m.pool.counters.answered.Add(1)
-		return
+// refusal is the period in which a reply queue has refused every reply.
+type refusal struct{ first, last time.Time }
+
+// replyEnded takes the outcome of publishing the reply to x. It returns nil if the reply was
+// delivered or dropped, and the error if it should be published again.
+func (c *copies) replyEnded(x *run, err error) error {
+	queue := x.verdict.reply.RoutingKey
+	switch {
+	case err == nil, errors.Is(err, broker.ErrUnroutable) && strings.HasPrefix(queue, directReplies):
+		delete(c.refusals, queue)
+		c.pool.counters.answered.Add(1)
+		x.verdict.reply = nil
+	case errors.Is(err, broker.ErrUnroutable):
+		c.pool.log.Debug("the answer to a call is dropped", c.pool.named(x, "reply_to", queue, "err", err)...)
+		c.pool.counters.unanswered.Add(1)
+		x.verdict.reply = nil
+	case !x.early && (len(x.deliveries) == 0 || x.deliveries[0].lost()):
+		return err // the reply is sent when the call is delivered again
+	case hasNoWay(err), errors.Is(err, broker.ErrInvalid), c.draining, c.refusedFor(queue, time.Now()) >= replyPatience:
+		x.dropReply(err)
+	default:
+		return err
 	}
-	m.pool.counters.unanswered.Add(1)
-	m.pool.log.Debug("the answer to a call is dropped", "reply_to", p.RoutingKey, "correlation_id", p.CorrelationID, "err", err)
+	return nil
+}
+
+// refusedFor records a refusal, and returns how long the queue has been refusing replies.
+func (c *copies) refusedFor(queue string, now time.Time) time.Duration {
+	r, known := c.refusals[queue]
+	if !known || now.Sub(r.last) > replyPatience {
+		maps.DeleteFunc(c.refusals, func(_ string, r refusal) bool { return now.Sub(r.last) > replyPatience })
+		c.pool.log.Warn("the broker does not take replies for a queue: its calls stay unacknowledged while they are tried again",
+			"reply_to", queue, "for_at_most", replyPatience)
+		r.first = now
+	}
+	r.last = now
+	c.refusals[queue] = r
+	return now.Sub(r.first)
+}
+
+// dropReply gives up on the reply to x, although the caller may still be waiting for it.
+func (x *run) dropReply(err error) {
+	p := x.generation.pool
+	p.log.Warn("dropping the reply to a call: check that the caller reads its reply queue, and that this user may publish to it",
+		p.named(x, "reply_to", x.verdict.reply.RoutingKey, "correlation_id", x.verdict.reply.CorrelationID, "err", err)...)
+	p.counters.unanswered.Add(1)
+	x.verdict.reply = nil
 }

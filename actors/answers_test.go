@@ -131,32 +131,77 @@ func TestAnswersOutlastTheConnection(t *testing.T) {
 	})
 }
 
-// TestAnswersThatReachNobody cost the tasks nothing, and the end of the program waits for none.
-func TestAnswersThatReachNobody(t *testing.T) {
+func fineTasks() *task.Mux {
+	return handlers(map[string]task.HandlerFunc{"fine": func(context.Context, *task.Message) error { return nil }})
+}
+
+// A pool that finishes calls faster than the broker takes the replies slows down.
+func TestRepliesGetBackpressure(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const calls = 3 * (maxAnswers + waitingAnswers)
-		r := start(t, Pool{High: 100, Mux: handlers(map[string]task.HandlerFunc{"fine": func(context.Context, *task.Message) error { return nil }})})
-		r.broker.Refuse(broker.ErrRefused) // as a queue that is full
+		const calls, high = 5000, 100
+		r := start(t, Pool{High: high, Mux: fineTasks()})
+		r.broker.Refuse(broker.ErrRefused)
 		for i := range calls {
 			r.call(fmt.Sprint(i), `{"task":"fine"}`)
 		}
+		wait(replyPatience / 2)
+		if s := r.stats(); s.Delivered > high || s.Acked != 0 || s.Unanswered != 0 {
+			t.Errorf("while the broker takes no replies: got %d delivered, %d acked, %d dropped, want at most %d, 0, 0", s.Delivered, s.Acked, s.Unanswered, high)
+		}
+		r.broker.Refuse(nil)
 		r.until("all are acked", func() bool { return r.broker.Acked() == calls })
-		if s := r.stats(); s.Unanswered != calls-maxAnswers-waitingAnswers-1 {
-			t.Errorf("while they wait: %d are dropped", s.Unanswered)
+		if s := r.stats(); len(r.answers()) != calls || s.Answered != calls || s.Unanswered != 0 {
+			t.Errorf("got %d replies, %d counted, %d dropped, want %d and none dropped", len(r.answers()), s.Answered, s.Unanswered, calls)
 		}
-		r.broker.Refuse(broker.ErrUnroutable)
-		wait(time.Hour)
-		if s := r.stats(); s.Unanswered != calls || s.Answered != 0 || s.Acked != calls {
-			t.Errorf("%+v", s)
-		}
-		r.broker.Refuse(broker.ErrRefused)
-		r.call("last", `{"task":"fine"}`)
-		synctest.Wait()
-		begin := time.Now()
 		r.expect(r.finish())
-		if took := time.Since(begin); took > 2*lastAnswers || r.stats().Unanswered != calls+1 {
-			t.Errorf("the end took %v; %+v", took, r.stats())
+	})
+}
+
+// A caller that has gone, or has stopped reading its queue, does not stop the pool or its shutdown.
+func TestRepliesThatReachNobody(t *testing.T) {
+	for err, within := range map[error]time.Duration{
+		broker.ErrUnroutable: time.Second, broker.ErrForbidden: time.Second, broker.ErrTooLarge: time.Second, broker.ErrRefused: replyPatience + 5*time.Second,
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			const calls = 50
+			r := start(t, Pool{High: 5, Mux: fineTasks()})
+			r.broker.Refuse(err)
+			for i := range calls {
+				r.call(fmt.Sprint(i), `{"task":"fine"}`)
+			}
+			wait(within)
+			if s := r.stats(); s.Unanswered != calls || s.Answered != 0 || s.Acked != calls {
+				t.Errorf("%v: got %d dropped, %d answered, %d acked, want %d, 0, %d", err, s.Unanswered, s.Answered, s.Acked, calls, calls)
+			}
+			wait(time.Hour)
+			r.call("last", `{"task":"fine"}`)
+			synctest.Wait()
+			begin := time.Now()
+			r.expect(r.finish())
+			if took, s := time.Since(begin), r.stats(); took > 3*time.Second || s.Unanswered != calls+1 || s.Acked != calls+1 {
+				t.Errorf("%v: the shutdown took %v; %d dropped, %d acked", err, took, s.Unanswered, s.Acked)
+			}
+		})
+	}
+}
+
+// A connection that is lost between the dead letter and the reply repeats neither the task nor
+// the dead letter, and the caller still gets its reply.
+func TestReplyAfterDeadLetterSurvivesALostConnection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var b choosy
+		b.errs.Store("replies", broker.ErrRefused)
+		r := start(t, Pool{Mux: fineTasks()}, b.install)
+		r.call("1", `{"task":"unknown"}`)
+		wait(time.Second)
+		r.broker.CutSessions()
+		b.errs.Clear()
+		r.until("the call is acked", func() bool { return r.broker.Acked() == 1 })
+		r.holds("dead", "1")
+		if got := r.answers()["c-1"]; !strings.Contains(got, `"state":"failed"`) {
+			t.Errorf("got the reply %q, want one that says failed", got)
 		}
+		r.expect(r.finish())
 	})
 }
 

@@ -27,7 +27,6 @@ type brokerActor struct {
 	connection
 	ackTimeout ackTimeout
 	outbox     *outbox.Outbox
-	answers    *answers
 	intakes    map[*pool]*intake
 	retired    map[broker.Consumer]*closingConsumer
 	ready      func() // is told of each new consumer
@@ -77,12 +76,9 @@ func (b *brokerActor) Receive(ctx actor.Context) {
 		delete(b.intakes, m.pool)
 	case *publish:
 		b.onPublish(m)
-	case *outgoingAnswer:
-		b.answers.put(m)
 	case *drain:
 		b.onDrain()
 	case *closeSession:
-		b.answers.close()
 		b.onCloseSession(m)
 	case *ageTick:
 		b.onAgeTick()
@@ -102,9 +98,6 @@ func (b *brokerActor) onStarted(self *actor.PID) {
 	b.retired = map[broker.Consumer]*closingConsumer{}
 	b.dials.Backoff, b.offline = b.reconnect, b.tellOffline
 	b.outbox = outbox.New(outbox.Options{Once: true, Spool: b.spool, SpoolAfter: spoolAfter, ErrClosed: broker.ErrClosed})
-	b.answers = newAnswers()
-	b.own(b.answers.run)
-	b.finish = b.answers.finish
 	b.onDial(&dial{})
 	b.checkAgesLater()
 }
@@ -115,7 +108,6 @@ func (b *brokerActor) onConnected(m *connected) {
 	}
 	session, ctx := b.session, b.ctx
 	over := b.outbox.Use(session)
-	b.answers.out.Use(session)
 	if b.spool != nil {
 		b.own(func() { b.spool.Flush(ctx, session) })
 	}
@@ -151,8 +143,6 @@ func (b *brokerActor) onStopping() {
 		b.close(b.session)
 	}
 	b.own(func() { b.outbox.Close(b.ctx) })
-	b.answers.close()
-	b.own(func() { b.answers.finish(b.ctx) })
 }
 
 // closeSoon closes something that nobody waits for.

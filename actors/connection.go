@@ -25,8 +25,7 @@ type connection struct {
 	denied    func(error) // called when the first dial ever is denied
 	offline   func(error) // called when there is no session
 	notify    func(supervisor.Event)
-	finish    func(context.Context) // has the session take what it is still to take
-	spool     broker.Spool          // nil: none
+	spool     broker.Spool // nil: none
 
 	self    *actor.PID
 	ctx     context.Context // ends with the actor; for the goroutines it owns
@@ -215,7 +214,6 @@ func (c *connection) onCloseSession(m *closeSession) {
 		if session == nil {
 			return
 		}
-		c.finish(ctx)
 		if err := session.Close(ctx); err != nil {
 			c.log.Warn("closing the session with the broker", "err", err)
 		}

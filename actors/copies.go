@@ -12,18 +12,23 @@ import (
 // copies has the broker take the copies of messages that are retries and dead letters, and
 // spends the wait before a retry. It belongs to the router, which acks a delivery when the
 // broker has its copy; until then it stays unsettled, however often the publication fails.
-// The jobs that a task has sent go the same way, see sequel.
+// The jobs that a task has sent, and the reply to a call, are published the same way.
 type copies struct {
 	pool       *pool
 	ledger     *ledger
-	tell       func(message any) // sends to the router
-	draining   bool              // no retry waits here any more
-	unanswered map[*run]bool     // not nil: none is published any more, and these are waited for
+	tell       func(message any)  // sends to the router
+	draining   bool               // no retry waits here any more
+	unanswered map[*run]bool      // not nil: none is published any more, and these are waited for
+	refusals   map[string]refusal // by reply queue
 }
 
 // begin publishes what a verdict asks for.
 func (c *copies) begin(x *run) {
 	v := &x.verdict
+	if v.reply != nil {
+		c.publish(x)
+		return
+	}
 	if v.sequel != nil {
 		c.beginSequel(x)
 		return
@@ -96,7 +101,9 @@ func (c *copies) publish(x *run) {
 	x.timer = nil
 	if c.unanswered == nil {
 		m := &publish{pool: c.pool, run: x, what: []*broker.Publication{x.outgoing}, asked: time.Now()}
-		if s := x.verdict.sequel; s != nil {
+		if reply := x.verdict.reply; reply != nil {
+			m.what[0], m.reply = reply, true
+		} else if s := x.verdict.sequel; s != nil {
 			m.what, m.pave = s.publications(), c.pool.Queue.Declare == broker.DeclareCreate
 		}
 		if !x.early {
@@ -109,6 +116,9 @@ func (c *copies) publish(x *run) {
 // refused is called with the error of a publication.
 func (c *copies) refused(x *run, err error) {
 	switch {
+	case x.verdict.reply != nil:
+		x.tries++
+		c.wait(x, publishing, replyBackoff.Delay(x.tries, 0.5))
 	case x.delayed && cannotDelay(err):
 		c.undelayed(x, err)
 	case errors.Is(err, broker.ErrInvalid) && !errors.Is(err, broker.ErrTooLarge) && (shorten(x.outgoing) || strip(x.outgoing)):

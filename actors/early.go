@@ -25,7 +25,7 @@ func (r *router) concludeEarly(x *run) {
 		r.settle(x, broker.Ack)
 		return
 	}
-	if v.sequel == nil && v.action != deadLetterIt && v.snoozes == 0 { // it was to be run again, and not because it asked for that
+	if v.action != ackIt && v.action != deadLetterIt && v.snoozes == 0 { // it was to be run again, and not because it asked for that
 		if m := x.task.Load(); m.Published != nil && m.Lost == 0 && v.autopsy != "" {
 			v.tellWorker()
 		} else {

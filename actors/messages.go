@@ -153,6 +153,7 @@ type (
 		consumer broker.Consumer // that the delivery is settled on afterwards; nil: it was before
 		what     []*broker.Publication
 		pave     bool // the way of those that are delayed is to be declared
+		reply    bool // what is the reply to a call
 		asked    time.Time
 	}
 	// starving says that a consumer gets nothing although messages wait.

@@ -19,7 +19,7 @@ func (b *brokerActor) onPublish(m *publish) {
 		m.pool.toRouter(&published{run: m.run, err: a.Err, errs: a.Errs, release: a.Release})
 	}
 	err := b.outbox.Put(context.Background(), outbox.Batch{
-		Publications: m.what, Pave: m.pave, Refused: m.run.tries,
+		Publications: m.what, Pave: m.pave, Refused: m.run.tries, NoSpool: m.reply,
 		Before: func(ctx context.Context, s broker.Session) error { return b.prepare(ctx, s, m) },
 		Done:   answer,
 	})

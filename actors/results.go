@@ -134,7 +134,7 @@ func (r *results) unsettled(x *run) {
 	v := x.verdict
 	v.stack, v.traceback = nil, "" // they were logged
 	if x.copied {
-		v = verdict{action: ackIt} // the copy that it asks for is there
+		v = verdict{action: ackIt, reply: v.reply} // the copy that it asks for is there
 	}
 	r.memory.Unsent(x.key, r.sum(x), v, time.Now())
 }
@@ -149,6 +149,6 @@ func (r *results) notRun(x *run) {
 // copied says that the broker has the copy of x after all.
 func (r *results) copied(x *run) {
 	if x.key.ID != "" {
-		r.memory.Copied(x.key, r.sum(x))
+		r.memory.Copied(x.key, r.sum(x), verdict{action: ackIt, reply: x.verdict.reply})
 	}
 }

@@ -111,7 +111,7 @@ func (r *router) onStarted(self *actor.PID) {
 	r.workers = newDispatcher(r.pool, r.ledger)
 	r.pace = pace{pool: r.pool, workers: r.workers, tell: r.tell}
 	r.pace.watch()
-	r.copies = copies{pool: r.pool, ledger: r.ledger, tell: r.tell}
+	r.copies = copies{pool: r.pool, ledger: r.ledger, tell: r.tell, refusals: map[string]refusal{}}
 	r.overflow = overflow{pool: r.pool, workers: r.workers, copies: &r.copies, keys: map[string]*credit.Spacing{}}
 	if before := r.pool.ledger.Swap(r.ledger); before != nil {
 		before.each(r.takeOver)
@@ -125,7 +125,7 @@ func (r *router) takeOver(x *run) {
 	if x.stage != assigned || x.state.Load() == stateRevoked {
 		return
 	}
-	x.deliveries = nil
+	x.deliveries, x.stage = nil, unknown // the new ledger has not counted it yet
 	r.ledger.add(x)
 	r.ledger.move(x, assigned)
 	r.workers.take(x.worker)

@@ -33,7 +33,7 @@ func (r *router) onFinished(x *run) {
 // conclude carries out the verdict on a run that is with no worker any more.
 func (r *router) conclude(x *run) {
 	if x.verdict.acksAtOnce() && x.state.Load() == stateDone { // else it was answered when it ran
-		x.answer()
+		x.verdict.reply = x.reply()
 	}
 	switch v := &x.verdict; {
 	case x.early:
@@ -223,42 +223,80 @@ func (r *router) onConsumerLost(s *subscription) {
 	r.dispatch()
 }
 
-// onPublished acks a delivery once the broker has its copy, or the jobs of its task.
+// onPublished acks a delivery once the broker has its copy, the jobs of its task and its reply.
 func (r *router) onPublished(m *published) {
 	x := m.run
 	delete(r.copies.unanswered, x)
-	if m.err == nil && x.verdict.action != retryIt {
-		x.answer()
+	wasReply := x.verdict.reply != nil
+	if wasReply {
+		m.err = r.copies.replyEnded(x, m.err)
 	}
-	if !r.ledger.has(x) {
-		if m.err == nil && m.release == nil {
+	// A copy in the spool is withdrawn if the delivery is lost, so it does not count yet.
+	x.copied = m.err == nil && m.release == nil
+	if x.copied && !wasReply {
+		x.verdict.reply = x.reply()
+	}
+	switch {
+	case !r.ledger.has(x):
+		if x.copied {
 			r.pool.results.copied(x)
 		}
 		m.resolve(false)
-		return
-	}
-	x.copied = m.err == nil && m.release == nil
-	switch {
 	case r.hasNoDelivery(x):
 		r.endUnsettled(x)
 		m.resolve(false)
-	case m.err == nil:
+	case m.err != nil:
+		r.onRefused(m)
+	case wasReply:
+		r.pool.openCopies.touch()
+		r.settle(x, broker.Ack)
+	default:
 		r.copies.confirmed(x)
-		m.resolve(r.settle(x, broker.Ack))
+		if !x.copied {
+			x.verdict.reply = x.reply()
+		}
+		if x.verdict.reply == nil {
+			m.resolve(r.settle(x, broker.Ack))
+			return
+		}
+		m.resolve(true)
+		x.tries = 0
+		r.copies.publish(x)
+	}
+}
+
+// onRefused handles a failed publication of a run that still has its delivery.
+func (r *router) onRefused(m *published) {
+	switch x := m.run; {
 	case r.cancelled != nil:
 		m.resolve(x.early)
-		r.settle(x, x.returned())
+		r.giveUp(x)
+	case x.verdict.reply != nil:
+		r.copies.refused(x, m.err)
 	case x.verdict.sequel != nil:
 		m.resolve(true) // what is in the spool is not published again
 		r.copies.refusedJobs(x, m.errs)
 	case errors.Is(m.err, broker.ErrTooLarge) && deadLettersRejected(&r.pool.Queue):
 		r.pool.log.Error("the broker takes no copy of the message, and dead-letters the original itself", r.pool.named(x, "attempt", x.verdict.attempt, "err", m.err)...)
 		x.verdict.action = deadLetterIt
-		x.answer()
+		if x.verdict.reply = x.reply(); x.verdict.reply != nil {
+			r.copies.publish(x) // not waited for: an ack after it would lose the dead letter
+		}
 		r.settle(x, broker.Reject)
 	default:
 		r.copies.refused(x, m.err)
 	}
+}
+
+// giveUp settles a run when the shutdown time is over. A call that lacks only its reply is acked,
+// since its work is done.
+func (r *router) giveUp(x *run) {
+	if x.stage == publishing && x.verdict.reply != nil {
+		x.dropReply(r.cancelled)
+		r.settle(x, broker.Ack)
+		return
+	}
+	r.settle(x, x.returned())
 }
 
 // deadLettersRejected reports whether a message that is rejected is a dead letter for sure:
@@ -342,7 +380,7 @@ func (r *router) onHandBackAll() {
 			}
 			r.workers.abandon(x)
 		}
-		r.settle(x, x.returned())
+		r.giveUp(x)
 	})
 }
 

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/internal/restart"
 	"github.com/magne-actors/magne-actors/supervisor/process"
 	"github.com/magne-actors/magne-actors/task"
@@ -43,9 +44,12 @@ type verdict struct {
 	crash     bool          // the worker fails by err as well
 	takenBack bool          // it waited behind a task that takes long
 	sequel    *sequel       // for ackIt: what is published first; nil: nothing
+
+	// reply is set when the reply to the caller is all that remains to be published.
+	reply *broker.Publication
 }
 
-func (v *verdict) acksAtOnce() bool { return v.action == ackIt && v.sequel == nil }
+func (v *verdict) acksAtOnce() bool { return v.action == ackIt && v.sequel == nil && v.reply == nil }
 
 // isResult reports whether the verdict is on a run, and not one that puts it off.
 func (v *verdict) isResult() bool {

@@ -24,6 +24,8 @@ type Batch struct {
 	Before func(context.Context, broker.Session) error
 	// Pave has the Outbox see to delays although there is a Before.
 	Pave bool
+	// NoSpool keeps the publications out of the spool, because they are useless when they are late.
+	NoSpool bool
 }
 
 // Answer is what has become of a Batch.
@@ -63,6 +65,9 @@ func (o *Outbox) Put(ctx context.Context, with Batch) error {
 	for i, p := range with.Publications {
 		e := &b.entries[i]
 		e.pub, e.batch, e.nth, e.refused = p, b, i, with.Refused
+		if with.NoSpool {
+			e.stored = unstorable
+		}
 		e.heard = func(err error) { o.box.post(func() { o.heard(e, err) }) }
 		if queue, delayed := ladder.Delayed(p); delayed && (with.Before == nil || with.Pave) {
 			e.delayed = queue

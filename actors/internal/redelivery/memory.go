@@ -223,10 +223,11 @@ func (m *Memory[R, C]) Forget(k Key) {
 	}
 }
 
-// Copied says that the copy that a result asks for has reached the broker after all.
-func (m *Memory[R, C]) Copied(k Key, sum uint64) {
+// Copied says that the copy that a result asks for has reached the broker after all. The
+// result is replaced by what remains to be done.
+func (m *Memory[R, C]) Copied(k Key, sum uint64, remains R) {
 	if r := m.kept[k]; r != nil && r.sum == sum {
-		r.value = m.success
+		r.value = remains
 	}
 }
 

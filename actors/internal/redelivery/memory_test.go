@@ -55,7 +55,7 @@ func TestMemory(t *testing.T) {
 			case "unsent":
 				m.Unsent(k, sum, "retry", now)
 			case "copied":
-				m.Copied(k, sum)
+				m.Copied(k, sum, m.success)
 			case "unrun":
 				m.Forget(k)
 			case "consumer":

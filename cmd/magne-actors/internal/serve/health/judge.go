@@ -248,7 +248,7 @@ func decide(s *actors.PoolStats, v view, intake, lastError string, since time.Ti
 	case v.known && v.queue.Consumers == 0 && since.Before(v.at) && (v.queue.Ready > 0 || v.stall.stalled()):
 		return Unknown, false, fmt.Sprintf("believes to consume, but the broker knows of no consumer of queue %q", s.Queue)
 	case unconfirmed:
-		return Unconfirmed, false, because(fmt.Sprintf("is full and runs nothing: %d of its %d in flight are retries and dead letters of which the broker has confirmed none for %v", s.Copies, s.InFlight, waited), lastError)
+		return Unconfirmed, false, because(fmt.Sprintf("is full and runs nothing: %d of its %d in flight are retries, dead letters and replies of which the broker has confirmed none for %v", s.Copies, s.InFlight, waited), lastError)
 	case v.hung > 0 && !v.stall.stalled():
 		return Hung, false, "is stuck: nothing has finished for " + Span(v.hung)
 	case s.Paused:
