@@ -212,6 +212,9 @@ func (b *brokerActor) onSubscribe(m *subscribe) {
 	generation := m.pool.generation.Load()
 	credit := m.pool.throttle.credit()
 	source := broker.Source{Queue: m.pool.Queue, Credit: credit, Settled: generation.watermark.Done}
+	source.Republish = &broker.Republish{Failed: func(n int, err error) {
+		m.pool.log.Warn("cannot republish messages, so they are requeued in place, which counts towards the queue's delivery limit", "messages", n, "err", err)
+	}}
 	session := b.session
 	b.own(func() {
 		ctx, cancel := context.WithTimeout(b.ctx, subscribeTimeout)

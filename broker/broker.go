@@ -100,6 +100,19 @@ type Source struct {
 	// Settle that returned nil is counted in exactly one call. It is called from
 	// a goroutine of the consumer and must not block.
 	Settled func(n int)
+
+	// Republish, when not nil, keeps requeueing from using up the delivery limit of the queue.
+	Republish *Republish
+}
+
+// Republish has a consumer return a message in place only if [Delivery.Returns] is 0 and
+// the message has no [HeaderSuspect]. For any other message that is settled with Requeue, or
+// is unsettled at Close, the consumer publishes [Delivery.Republication] and acks the
+// original after the confirm.
+type Republish struct {
+	// Failed, when not nil, is called when n messages return in place because they could
+	// not be republished. It is called from a goroutine of the consumer and must not block.
+	Failed func(n int, err error)
 }
 
 // Consumer is one subscription to a queue: one epoch. Its deliveries can be

@@ -34,7 +34,10 @@ type consumer struct {
 	pumps   sync.WaitGroup
 
 	started chan struct{} // closed at the end of start: the lanes are all there
-	done    chan struct{}
+	drained chan struct{} // closed when the pumps have ended
+	done    <-chan struct{}
+	ctx     context.Context // ends when the consumer dies; done is its channel
+	kill    context.CancelFunc
 
 	mu        sync.Mutex
 	err       error
@@ -58,6 +61,7 @@ type lane struct {
 	closed   chan *amqp091.Error // capacity 1
 	cancels  chan string         // capacity 1
 	last     atomic.Uint64       // newest delivery tag
+	ended    atomic.Bool         // the broker has closed the channel or cancelled the consumer
 
 	// Of the settler's goroutine.
 	acks   *ackPlanner
@@ -97,8 +101,10 @@ func newConsumer(s *session, src broker.Source) *consumer {
 		// There is room for the whole prefetch, so that the pumps never wait for the reader.
 		out:     make(chan *broker.Delivery, src.Credit),
 		started: make(chan struct{}),
-		done:    make(chan struct{}),
+		drained: make(chan struct{}),
 	}
+	c.ctx, c.kill = context.WithCancel(context.Background())
+	c.done = c.ctx.Done()
 	for i, prefetch := range spread(src.Credit, s.d.ChannelSpan) {
 		c.lanes = append(c.lanes, &lane{
 			conn: s.link, prefetch: prefetch, index: uint64(i),
@@ -107,6 +113,7 @@ func newConsumer(s *session, src broker.Source) *consumer {
 		})
 	}
 	c.settler = newSettler(c.lanes, src.Settled)
+	c.settler.republisher = newRepublisher(src.Republish)
 	return c
 }
 
@@ -120,11 +127,15 @@ func (c *consumer) start() error {
 	// Goroutines: pumps, watchers and the settler of one consumer, counted in its session's
 	// WaitGroup; end when it dies.
 	c.s.wg.Go(func() { c.settler.run(c.done) })
+	if c.settler.republisher != nil {
+		c.s.wg.Go(c.runRepublisher)
+	}
 	c.pumps.Add(1) // until all lanes are there, out must not be closed
 	defer c.pumps.Done()
 	c.s.wg.Go(func() {
 		c.pumps.Wait()
 		close(c.out)
+		close(c.drained)
 	})
 	err := c.each(c.lanes, (*lane).open)
 	if err == nil {
@@ -186,17 +197,17 @@ func (c *consumer) subscribe(l *lane) error {
 func (c *consumer) watch(l *lane) {
 	select {
 	case said := <-l.closed:
-		c.resign()
+		c.resign(l)
 		c.die(ended(c.queue, said))
 	case _, ok := <-l.cancels:
 		if ok {
-			c.resign()
+			c.resign(l)
 			c.die(fmt.Errorf("amqp: consume %q: %w: the queue was deleted, or its node is down, or a delivery was not settled in time", c.queue, broker.ErrCancelled))
 			return
 		}
 		// Closed with the channel; closed says why.
 		if said := <-l.closed; said != nil {
-			c.resign()
+			c.resign(l)
 			c.die(ended(c.queue, said))
 		}
 	case <-c.done:
@@ -214,7 +225,7 @@ func (c *consumer) die(cause error) {
 	}
 	c.dead, c.err = true, cause
 	c.settler.stop()
-	close(c.done)
+	c.kill()
 	c.s.wg.Go(c.closeLanes)
 	c.mu.Unlock()
 	c.s.forget(c)
@@ -310,7 +321,7 @@ func (c *consumer) quiesce(ctx context.Context) error {
 		err = c.Cancel(ctx)
 	}
 	if err == nil {
-		err = c.settler.flush(ctx) // what was settled meanwhile
+		err = c.flush(ctx) // what was settled meanwhile
 	}
 	if err == nil {
 		err = c.grace(ctx)

@@ -2,6 +2,7 @@ package amqp
 
 import (
 	"context"
+	"time"
 
 	"github.com/magne-actors/magne-actors/broker"
 )
@@ -29,7 +30,8 @@ func (c *consumer) cancelLanes() error {
 
 // resign is called when the broker has ended one lane. It cancels the other lanes too,
 // and hands back what they hold.
-func (c *consumer) resign() {
+func (c *consumer) resign(ended *lane) {
+	ended.ended.Store(true)
 	select {
 	case <-c.started:
 	case <-c.done:
@@ -56,7 +58,10 @@ func (c *consumer) handBack(ctx context.Context) error {
 	}
 	c.over = true
 	c.settler.stop()
-	if err := c.settler.flush(ctx); err != nil {
+	if err := c.flush(ctx); err != nil {
+		return err
+	}
+	if err := c.republishUnsettled(ctx); err != nil {
 		return err
 	}
 	for _, l := range c.lanes {
@@ -65,4 +70,29 @@ func (c *consumer) handBack(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// republishUnsettled replaces the unsettled deliveries that must not return in place by copies.
+// The acks bypass the settler, because Source.Settled counts only what the caller has settled.
+func (c *consumer) republishUnsettled(ctx context.Context) error {
+	if c.settler.republisher == nil {
+		return nil
+	}
+	select {
+	case <-c.drained: // the last deliveries are tracked
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	acked := false
+	for _, x := range c.republish(ctx, c.settler.takeTracked()) {
+		if x.verdict == broker.Ack {
+			_ = c.lanes[x.lane].ch.Ack(x.tag, false) // on a closed channel the message stays, as a duplicate
+			acked = true
+		}
+	}
+	if !acked {
+		return nil
+	}
+	c.settler.lastSent.Store(new(time.Now()))
+	return c.grace(ctx)
 }

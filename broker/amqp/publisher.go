@@ -1,6 +1,7 @@
 package amqp
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,6 +18,10 @@ import (
 type publisher struct {
 	s    *session
 	turn chan struct{} // capacity 1: held while dialling
+
+	// copies is how many unconfirmed publications are republished messages. Closing does not
+	// wait for them: the consumer has already done so, for as long as it was of use.
+	copies atomic.Int64
 
 	mu   sync.Mutex
 	link *publishLink // nil before the first
@@ -41,15 +46,16 @@ func (p *publisher) publish(ctx context.Context, m *broker.Publication, done fun
 
 // current returns the live link, if there is one.
 func (p *publisher) current() (*publishLink, error) {
-	if err := p.s.usable(); err != nil {
-		return nil, err
-	}
 	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.link == nil || p.link.isDone() {
+	l, dead := p.link, p.dead
+	p.mu.Unlock()
+	if dead {
+		return nil, cmp.Or(p.s.usable(), broker.ErrClosed)
+	}
+	if l == nil || l.isDone() {
 		return nil, nil
 	}
-	return p.link, nil
+	return l, nil
 }
 
 func (p *publisher) open(ctx context.Context) (*publishLink, error) {
@@ -116,7 +122,7 @@ func (p *publisher) close(ctx context.Context) error {
 	if l == nil {
 		return nil
 	}
-	err := l.drain(ctx)
+	err := l.drain(ctx, int(p.copies.Load()))
 	if !p.s.d.OneConnection { // or consumers still settle on it
 		l.close(ctx)
 	}
@@ -304,9 +310,9 @@ func (l *publishLink) end() {
 	l.wire.abort()
 }
 
-// drain waits until nothing is unconfirmed, by taking every slot.
-func (l *publishLink) drain(ctx context.Context) error {
-	for range cap(l.slots) {
+// drain waits until at most except publications are unconfirmed, by taking all other slots.
+func (l *publishLink) drain(ctx context.Context, except int) error {
+	for range cap(l.slots) - except {
 		select {
 		case l.slots <- struct{}{}:
 		case <-l.done:

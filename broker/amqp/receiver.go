@@ -232,6 +232,9 @@ func (c *consumer) pump(l *lane, box *inbox, ended <-chan amqp091.Delivery) {
 		for _, d := range list {
 			l.last.Store(d.Tag)
 			d.Tag, d.Queue = l.index<<laneShift|d.Tag, c.queue
+			if c.settler.republisher != nil {
+				c.settler.track(d)
+			}
 			select {
 			case c.out <- d: // there is room: the broker keeps to the prefetch
 			case <-c.done:

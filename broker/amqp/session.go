@@ -174,8 +174,8 @@ func (s *session) Close(ctx context.Context) error {
 	for i, c := range consumers {
 		wg.Go(func() { errs[i] = c.quiesce(ctx) })
 	}
-	wg.Go(func() { errs[len(consumers)] = s.pub.close(ctx) })
 	wg.Wait()
+	errs[len(consumers)] = s.pub.close(ctx) // after the consumers, which may republish
 	for _, c := range consumers {
 		c.die(nil)
 	}
@@ -295,7 +295,11 @@ func (s *session) explain(err error) error {
 
 // Publish implements [broker.Session].
 func (s *session) Publish(ctx context.Context, p *broker.Publication, done func(error)) error {
-	if err := s.pub.publish(ctx, p, done); err != nil {
+	err := s.usable()
+	if err == nil {
+		err = s.pub.publish(ctx, p, done)
+	}
+	if err != nil {
 		return fmt.Errorf("amqp: publish to exchange %q, key %q: %w", p.Exchange, p.RoutingKey, err)
 	}
 	return nil

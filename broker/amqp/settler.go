@@ -18,10 +18,13 @@ type settler struct {
 	lanes   []*lane
 	settled func(int)
 
+	republisher *republisher // nil without Source.Republish
+
 	mu     sync.Mutex
 	queue  []settlement
 	wakeAt int  // length of queue that is worth waking the goroutine
-	dead   bool // takes nothing any more
+	dead   bool // takes nothing any more from Settle
+	gone   bool // the goroutine has counted what it drops
 
 	wake    chan struct{}      // capacity 1
 	flushes chan chan struct{} // a flush; closed when done
@@ -41,6 +44,10 @@ type settlement struct {
 	verdict broker.Verdict
 }
 
+func settlementOf(tag uint64, v broker.Verdict) settlement {
+	return settlement{lane: int(tag >> laneShift), tag: tag & (1<<laneShift - 1), verdict: v}
+}
+
 func newSettler(lanes []*lane, settled func(int)) *settler {
 	if settled == nil {
 		settled = func(int) {}
@@ -55,14 +62,14 @@ func newSettler(lanes []*lane, settled func(int)) *settler {
 
 // Settle implements [broker.Consumer].
 func (c *consumer) Settle(tag uint64, v broker.Verdict) error {
-	i, number := tag>>laneShift, tag&(1<<laneShift-1)
-	if i >= uint64(len(c.lanes)) || number == 0 || number > c.lanes[i].last.Load() {
+	x := settlementOf(tag, v)
+	if x.lane >= len(c.lanes) || x.tag == 0 || x.tag > c.lanes[x.lane].last.Load() {
 		return fmt.Errorf("amqp: settle: %#x is not a delivery of this consumer", tag)
 	}
 	if v < broker.Ack || v > broker.Failed {
 		return fmt.Errorf("amqp: settle: unknown verdict %d", v)
 	}
-	return c.settler.add(settlement{lane: int(i), tag: number, verdict: v})
+	return c.settler.add(x)
 }
 
 // add queues x. It never blocks; the queue is bounded by the credit.
@@ -72,6 +79,10 @@ func (s *settler) add(x settlement) error {
 		s.mu.Unlock()
 		return broker.ErrStale
 	}
+	if s.republisher.intercept(x) {
+		s.mu.Unlock()
+		return nil
+	}
 	s.queue = append(s.queue, x)
 	wake := len(s.queue) == s.wakeAt
 	s.mu.Unlock()
@@ -79,6 +90,21 @@ func (s *settler) add(x settlement) error {
 		s.signal()
 	}
 	return nil
+}
+
+// resume queues settlements that the republisher had taken over.
+func (s *settler) resume(list []settlement) {
+	if len(list) == 0 {
+		return
+	}
+	s.mu.Lock()
+	gone := s.gone
+	s.queue = append(s.queue, list...)
+	s.mu.Unlock()
+	if gone {
+		s.settled(len(list))
+	}
+	s.signal()
 }
 
 func (s *settler) signal() {
@@ -209,7 +235,7 @@ func (l *lane) send(f frame) {
 func (s *settler) drop() {
 	s.mu.Lock()
 	n := len(s.queue)
-	s.queue = nil
+	s.queue, s.gone = nil, true
 	s.mu.Unlock()
 	for _, l := range s.lanes {
 		n += l.acks.held + len(l.acks.urgent)
@@ -221,10 +247,15 @@ func (s *settler) drop() {
 
 // flush returns when all that was queued before has been written.
 func (s *settler) flush(ctx context.Context) error {
+	return awaitFlush(ctx, s.flushes, s.ended)
+}
+
+// awaitFlush asks a goroutine to flush, and waits until it has done so or has ended.
+func awaitFlush(ctx context.Context, flushes chan<- chan struct{}, ended <-chan struct{}) error {
 	done := make(chan struct{})
 	select {
-	case s.flushes <- done:
-	case <-s.ended:
+	case flushes <- done:
+	case <-ended:
 		return nil
 	case <-ctx.Done():
 		return ctx.Err()
@@ -232,7 +263,7 @@ func (s *settler) flush(ctx context.Context) error {
 	select {
 	case <-done:
 		return nil
-	case <-s.ended:
+	case <-ended:
 		return nil
 	case <-ctx.Done():
 		return ctx.Err()

@@ -1,0 +1,144 @@
+package amqp
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+
+	"github.com/magne-actors/magne-actors/broker"
+)
+
+// republisher is the goroutine of a consumer that replaces requeued deliveries by copies.
+// Its state is guarded by the settler's mutex, which each settlement takes anyway.
+type republisher struct {
+	onFailure func(n int, err error)
+
+	unsettled map[uint64]*broker.Delivery // by Tag: the deliveries that must not return in place
+	requeued  []*broker.Delivery          // waiting for the goroutine
+
+	wake    chan struct{}      // capacity 1; Settle sends; never closed
+	flushes chan chan struct{} // a flush; closed when done
+}
+
+func newRepublisher(r *broker.Republish) *republisher {
+	if r == nil {
+		return nil
+	}
+	onFailure := r.Failed
+	if onFailure == nil {
+		onFailure = func(int, error) {}
+	}
+	return &republisher{
+		onFailure: onFailure, unsettled: map[uint64]*broker.Delivery{},
+		wake: make(chan struct{}, 1), flushes: make(chan chan struct{}),
+	}
+}
+
+// track remembers a new delivery if it must not return in place.
+func (s *settler) track(d *broker.Delivery) {
+	d.RestoreRoute()
+	if _, suspect := d.Headers[broker.HeaderSuspect]; suspect || d.Returns() > 0 {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.republisher.unsettled[d.Tag] = d
+	}
+}
+
+// intercept reports whether the republisher takes over a settlement.
+func (r *republisher) intercept(x settlement) bool {
+	if r == nil || len(r.unsettled) == 0 {
+		return false
+	}
+	tag := uint64(x.lane)<<laneShift | x.tag
+	d := r.unsettled[tag]
+	delete(r.unsettled, tag)
+	if d == nil || x.verdict != broker.Requeue {
+		return false
+	}
+	r.requeued = append(r.requeued, d)
+	select {
+	case r.wake <- struct{}{}:
+	default:
+	}
+	return true
+}
+
+// runRepublisher republishes requeued deliveries until the consumer dies.
+func (c *consumer) runRepublisher() {
+	s, r := c.settler, c.settler.republisher
+	for alive := true; alive; {
+		var flush chan struct{}
+		select {
+		case <-r.wake:
+		case flush = <-r.flushes:
+		case <-c.done:
+			alive = false
+		}
+		s.mu.Lock()
+		list := r.requeued
+		r.requeued = nil
+		s.mu.Unlock()
+		s.resume(c.republish(c.ctx, list))
+		if flush != nil {
+			close(flush)
+		}
+	}
+}
+
+// republish publishes copies and returns how to settle the originals: with an ack where the
+// copy is confirmed, and otherwise by returning them in place.
+func (c *consumer) republish(ctx context.Context, list []*broker.Delivery) []settlement {
+	var (
+		result []settlement
+		held   []*broker.Delivery
+	)
+	for _, d := range list {
+		// The broker has already taken back the deliveries of a lane that has ended.
+		if x := settlementOf(d.Tag, broker.Requeue); c.isDead() || c.lanes[x.lane].ended.Load() {
+			result = append(result, x)
+		} else {
+			held = append(held, d)
+		}
+	}
+	if len(held) == 0 {
+		return result
+	}
+	var (
+		failed int
+		first  error
+	)
+	for i, err := range c.s.republish(ctx, held) {
+		verdict := broker.Ack
+		if err != nil {
+			verdict, failed, first = broker.Requeue, failed+1, cmp.Or(first, err)
+		}
+		result = append(result, settlementOf(held[i].Tag, verdict))
+	}
+	if failed > 0 {
+		c.settler.republisher.onFailure(failed, first)
+	}
+	return result
+}
+
+// flush returns when all that was settled before has been republished and written.
+func (c *consumer) flush(ctx context.Context) error {
+	if r := c.settler.republisher; r != nil {
+		if err := awaitFlush(ctx, r.flushes, c.done); err != nil {
+			return err
+		}
+	}
+	return c.settler.flush(ctx)
+}
+
+// takeTracked returns, in the order of delivery, the unsettled deliveries that must not
+// return in place. The settler has been stopped.
+func (s *settler) takeTracked() []*broker.Delivery {
+	if s.republisher == nil {
+		return nil
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	defer clear(s.republisher.unsettled)
+	return slices.SortedFunc(maps.Values(s.republisher.unsettled), func(a, b *broker.Delivery) int { return cmp.Compare(a.Tag, b.Tag) })
+}
