@@ -29,12 +29,35 @@ func isChain(r *task.Raw) bool {
 
 // setSteps checks all steps, so that a chain that cannot end does not begin.
 func setSteps(m *task.Message, array []byte) error {
-	err := json.Unmarshal(array, &m.Then)
+	err := countSteps(array)
+	if err == nil {
+		err = json.Unmarshal(array, &m.Then)
+	}
 	if err == nil {
 		err = checkSteps(m.Then)
 	}
 	if err != nil {
 		return fmt.Errorf(": %w", err)
+	}
+	return nil
+}
+
+// countSteps refuses too many steps before they are decoded, because a decoded step takes some
+// hundred times the memory of an empty one in the body.
+func countSteps(array []byte) error {
+	if n := rawjson.Count(array); n >= task.MaxSteps {
+		return fmt.Errorf("a chain of %d steps, want at most %d", n+1, task.MaxSteps)
+	}
+	for i, step := range rawjson.AppendElements(nil, array) {
+		if step[0] != '{' {
+			continue
+		}
+		c := rawjson.NewCursor(step)
+		for key, value, ok := c.Next(); ok; key, value, ok = c.Next() {
+			if value[0] == '[' && strings.EqualFold(rawjson.Text(key), NeedsThen) && rawjson.Count(value) > 0 {
+				return fmt.Errorf("step %d has steps of its own: list them after it", i+2)
+			}
+		}
 	}
 	return nil
 }

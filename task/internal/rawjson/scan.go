@@ -137,6 +137,17 @@ func AppendElements(values []json.RawMessage, array []byte) []json.RawMessage {
 	return values
 }
 
+// Count returns the number of values in an array that Check has accepted.
+func Count(array []byte) (n int) {
+	for i := skipSpace(array, 0); array[i] != ']'; i = skipSpace(array, i) {
+		start := skipSpace(array, i+1)
+		if i = skipValue(array, start); i > start {
+			n++
+		}
+	}
+	return n
+}
+
 // skipValue returns the index after the value that begins at i.
 func skipValue(b []byte, i int) int {
 	depth := 0
