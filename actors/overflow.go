@@ -23,28 +23,30 @@ type overflow struct {
 	pool    *pool
 	workers *dispatcher
 	copies  *copies
-	keys    map[string]*credit.Spacing // that have had too many runs of late
+	keys    map[laneID]*credit.Spacing // that have had too many runs of late
 	swept   time.Time                  // when those were last looked through
 }
 
 // thin keeps the pool at its low watermark, where it goes on taking deliveries, at the expense
-// of the keys that have most.
+// of the lowest priority, and within that of the keys that have most.
 func (o *overflow) thin() {
 	count := &o.workers.ledger.count
 	for count[waiting]+count[assigned]+count[onHold] > o.pool.limits.Load().low {
-		l, now := o.workers.turns.longest(), time.Now()
+		l, outranked := o.workers.turns.toDefer()
+		now := time.Now()
 		if l == nil || o.pool.burst != nil || o.pool.Retry.Delay == DelayMemory || !o.pool.delays.usable(now) {
 			return // a wait in this process makes no room
 		}
-		if l.n == 1 && (o.pool.throttle.waiting.Load() == 0 || l.head.deliveries[0].age() < patience) {
+		if l.n == 1 && !outranked && (o.pool.throttle.waiting.Load() == 0 || l.head.deliveries[0].age() < patience) {
 			return
 		}
 		slots, gap := o.speed()
-		wait, ok := o.spacing(l.key, now).Next(now, slots, gap, rand.Float64())
+		wait, ok := o.spacing(l.laneID, now).Next(now, slots, gap, rand.Float64())
 		if !ok {
 			o.workers.alarm.within(o.pool, lookAgain)
 			return
 		}
+		o.pool.deferred.add(now.Add(wait))
 		o.putOff(l.tail, wait)
 	}
 }
@@ -64,10 +66,10 @@ func (o *overflow) speed() (slots int, gap time.Duration) {
 	return slots, gap
 }
 
-func (o *overflow) spacing(key string, now time.Time) *credit.Spacing {
+func (o *overflow) spacing(key laneID, now time.Time) *credit.Spacing {
 	if now.Sub(o.swept) > time.Second {
 		o.swept = now
-		maps.DeleteFunc(o.keys, func(_ string, s *credit.Spacing) bool { return s.Over(now) })
+		maps.DeleteFunc(o.keys, func(_ laneID, s *credit.Spacing) bool { return s.Over(now) })
 	}
 	if o.keys[key] == nil {
 		o.keys[key] = credit.NewSpacing(now)
@@ -77,8 +79,15 @@ func (o *overflow) spacing(key string, now time.Time) *credit.Spacing {
 
 // done is told of the end of each task.
 func (o *overflow) done(x *run) {
-	if len(o.keys) > 0 && o.keys[x.whose] != nil && x.task.Load() != nil {
-		o.keys[x.whose].Ended(x.ended.Sub(x.began))
+	if len(o.keys) == 0 || x.task.Load() == nil {
+		return
+	}
+	// Tasks of a lower priority do not run while this one's do, so they learn from it as well.
+	id := o.workers.turns.idOf(x)
+	for priority := range int(id.priority) + 1 {
+		if s := o.keys[laneID{uint8(priority), id.key}]; s != nil {
+			s.Ended(x.ended.Sub(x.began))
+		}
 	}
 }
 

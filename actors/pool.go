@@ -73,6 +73,7 @@ type pool struct {
 	orders   *orders
 	declared atomic.Pointer[timetable] // the schedules of its newest worker process
 	throttle poolThrottle
+	deferred *deferredTasks // nil without fair queuing
 
 	ladder *delays
 	shares *credit.Shares
@@ -155,6 +156,9 @@ func newPool(o Pool, log *slog.Logger) *pool {
 	p := &pool{Pool: o, log: log.With("pool", o.Name), drained: make(chan struct{}), durations: newDurations(), ladder: new(delays), shares: new(credit.Shares)}
 	p.results, p.orders = newResults(o.High), new(orders)
 	p.throttle.pool = p
+	if o.Fair != "" {
+		p.deferred = new(deferredTasks)
+	}
 	p.limits.Store(&limits{o.High, o.Low, o.High, o.Rise})
 	p.sizing.Store(o.Size)
 	p.latest.Store(o.Process)

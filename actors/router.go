@@ -112,7 +112,7 @@ func (r *router) onStarted(self *actor.PID) {
 	r.pace = pace{pool: r.pool, workers: r.workers, tell: r.tell}
 	r.pace.watch()
 	r.copies = copies{pool: r.pool, ledger: r.ledger, tell: r.tell, refusals: map[string]refusal{}}
-	r.overflow = overflow{pool: r.pool, workers: r.workers, copies: &r.copies, keys: map[string]*credit.Spacing{}}
+	r.overflow = overflow{pool: r.pool, workers: r.workers, copies: &r.copies, keys: map[laneID]*credit.Spacing{}}
 	if before := r.pool.ledger.Swap(r.ledger); before != nil {
 		before.each(r.takeOver)
 	}

@@ -58,6 +58,9 @@ type PoolStats struct {
 	Throttle *supervisor.Throttle // nil: it has none
 	PutOff   int64                // acked without a run, after a copy for a later turn was confirmed
 
+	Deferred      int64     // tasks that fair queuing has put off and that are not yet due
+	DeferredUntil time.Time // when the last of them is due
+
 	Durations Histogram
 }
 
@@ -174,6 +177,7 @@ func (p *pool) stats() PoolStats {
 		s.Abandoned += w.abandoned.Load()
 	}
 	s.Workers, s.Liveness = p.up.Load(), p.liveness()
+	s.Deferred, s.DeferredUntil = p.deferred.read(time.Now())
 	s.Copies, s.CopiesSince = p.openCopies.read()
 	return s
 }

@@ -33,9 +33,14 @@ func newTurns(p *Pool) *turns {
 	return &turns{rounds: make([]list.List, int(most)+1), lanes: map[laneID]*lane{}}
 }
 
-// lineOf is where x waits. As in a queue, a priority above the highest counts as that.
+// idOf names the lane of x. As in a queue, a priority above the highest counts as the highest.
+func (t *turns) idOf(x *run) laneID {
+	return laneID{min(x.message.Priority, uint8(len(t.rounds)-1)), x.whose}
+}
+
+// lineOf is where x waits.
 func (t *turns) lineOf(x *run) *line {
-	id := laneID{min(x.message.Priority, uint8(len(t.rounds)-1)), x.whose}
+	id := t.idOf(x)
 	l := t.lanes[id]
 	if l == nil {
 		l = &lane{laneID: id}
@@ -67,12 +72,16 @@ func (t *turns) take(l *lane) *run {
 	return l.pop()
 }
 
-// longest returns the first of the lanes in which most runs wait, or nil.
-func (t *turns) longest() (longest *lane) {
+// toDefer returns the lane whose last run is to be deferred first: the longest one of the lowest
+// priority, or nil if nothing waits. outranked reports whether runs of a higher priority wait.
+func (t *turns) toDefer() (longest *lane, outranked bool) {
 	for l := range t.all {
-		if longest == nil || l.n > longest.n {
+		switch {
+		case longest != nil && l.priority < longest.priority:
+			longest, outranked = l, true
+		case longest == nil || l.n > longest.n:
 			longest = l
 		}
 	}
-	return longest
+	return longest, outranked
 }

@@ -2,10 +2,13 @@ package actors
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -93,7 +96,7 @@ func TestABacklogHoldsUpNoOtherKey(t *testing.T) {
 		if small > 6*time.Second || all > 106*time.Second {
 			t.Errorf("got %v and %v, want at most 6 s and, with no worker idle, 106 s", small, all)
 		}
-		if n := len(begun.String()); n != 1030 || s.Retried != 0 || s.PutOff > 6000 {
+		if n := len(begun.String()); n != 1030 || s.Retried != 0 || s.PutOff > 8000 {
 			t.Errorf("got %d attempts, %d retries, %d put off, want 1030, none, and a few for each", n, s.Retried, s.PutOff)
 		}
 		r.expect(r.finish())
@@ -118,4 +121,64 @@ func TestKeyOfAMessage(t *testing.T) {
 	if bad := []Key{"tenant", "task:x", "header:", "arg:-1", "arg:x"}; slices.ContainsFunc(bad, Key.valid) {
 		t.Errorf("one of %q is valid", bad)
 	}
+}
+
+func (r *rig) putTimed(n int, priority uint8, took time.Duration) {
+	for range n {
+		r.broker.Put("work", broker.Publication{
+			Body:       fmt.Appendf(nil, `{"task":"timed","args":[%d],"kwargs":{"tenant":"a"}}`, took),
+			Properties: broker.Properties{Priority: priority},
+		})
+	}
+}
+
+func timed(begun func(*task.Message)) *task.Mux {
+	return handlers(map[string]task.HandlerFunc{"timed": func(ctx context.Context, m *task.Message) error {
+		begun(m)
+		took, err := strconv.Atoi(strings.Trim(string(m.Args), "[]"))
+		return errors.Join(err, sleeper(time.Duration(took))(ctx, m))
+	}})
+}
+
+func TestUrgentTasksPassTheBacklogOfTheirOwnKey(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var urgent, passedBy atomic.Int32
+		queue := broker.Queue{Name: "work", Dead: &broker.Queue{Name: "dead"}, Priorities: 5}
+		r := start(t, Pool{Queue: queue, Workers: 2, Fair: "kwarg:tenant", Mux: timed(func(m *task.Message) {
+			if m.Priority > 0 {
+				urgent.Add(1)
+			} else if n := urgent.Load(); n > 0 && n < 60 {
+				passedBy.Add(1)
+			}
+		})})
+		r.putTimed(400, 0, 100*time.Millisecond)
+		wait(4 * time.Second)
+		r.putTimed(60, 5, 100*time.Millisecond)
+		r.until("all are done", func() bool { return r.stats().Acked == 460 })
+		if n := passedBy.Load(); n > 1 { // one may begin in the same instant as the last urgent task
+			t.Errorf("%d tasks of priority 0 began while urgent ones waited", n)
+		}
+		r.expect(r.finish())
+	})
+}
+
+func TestSlowFirstTasksLeaveNoWorkerIdle(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := start(t, Pool{Workers: 2, Fair: "kwarg:tenant", Mux: timed(func(*task.Message) {})})
+		begin := time.Now()
+		r.putTimed(4, 0, 2*time.Second)
+		r.putTimed(1000, 0, 5*time.Millisecond)
+		wait(3 * time.Second)
+		if s := r.stats(); s.Deferred < 900 || !s.DeferredUntil.After(time.Now()) {
+			t.Errorf("got %d deferred tasks, due by %v, want most of the backlog and a time to come", s.Deferred, s.DeferredUntil)
+		}
+		r.until("all are done", func() bool { return r.stats().Acked == 1004 })
+		if took := time.Since(begin); took > 9*time.Second {
+			t.Errorf("6.5 s of work took %v", took)
+		}
+		if wait(2 * time.Second); r.stats().Deferred != 0 {
+			t.Errorf("got %d deferred tasks at the end", r.stats().Deferred)
+		}
+		r.expect(r.finish())
+	})
 }

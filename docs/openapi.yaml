@@ -305,6 +305,8 @@ components:
         workers: {type: integer, description: That are up.}
         size: {type: integer, description: Workers that it is to have.}
         throttle: {$ref: "#/components/schemas/Node/properties/throttle"}
+        deferred: {type: integer, description: Tasks that fair queuing has put off and that are not yet back in the queue.}
+        deferred_until: {type: string, format: date-time, description: When the last of them is due.}
         per_minute: {type: number, description: How fast tasks have finished in the last minute.}
         usual_ns: {type: integer, description: The mean time of a task.}
         last_finished: {type: string, format: date-time, description: Up to 10 s late.}

@@ -36,6 +36,9 @@ type PoolWork struct {
 
 	Throttle *supervisor.Throttle `json:"throttle,omitempty"`
 
+	Deferred      int64     `json:"deferred,omitempty"`      // put off by fair queuing, and not yet back in the queue
+	DeferredUntil time.Time `json:"deferred_until,omitzero"` // when the last of them is due
+
 	PerMinute    float64       `json:"per_minute"`         // tasks that finish, of late
 	Usual        time.Duration `json:"usual_ns,omitempty"` // the mean time of a task
 	LastFinished time.Time     `json:"last_finished,omitzero"`

@@ -6,9 +6,11 @@ const (
 	// minGap is the time between two starts below which it costs more to put a task off than
 	// to run it.
 	minGap = 2 * time.Millisecond
-	// A task is put off for no longer than its key has had too many, within these bounds. That
-	// is for how long a wrong estimate can leave workers idle.
-	minAway, maxAway = 30 * time.Second, 10 * time.Minute
+	// A task is deferred for no longer than its key has had a backlog, within these bounds. So an
+	// estimate from a few slow tasks leaves workers idle no longer than those tasks took.
+	minAway, maxAway = time.Second, 10 * time.Minute
+	// forgetAfter is how long after the return of its last task a key starts afresh.
+	forgetAfter = 30 * time.Second
 )
 
 // Spacing says for how long the tasks of one key are put off while more of them come than can
@@ -52,4 +54,4 @@ func (s *Spacing) Next(now time.Time, slots int, gap time.Duration, random float
 }
 
 // Over reports whether all that was put off has long been back.
-func (s *Spacing) Over(now time.Time) bool { return now.Sub(s.last) > minAway }
+func (s *Spacing) Over(now time.Time) bool { return now.Sub(s.last) > forgetAfter }

@@ -25,6 +25,7 @@ func figures(p *Pool, s *actors.PoolStats, h *history) control.PoolWork {
 	return control.PoolWork{
 		Pool: s.Pool, Queue: s.Queue, Nodes: []string{s.Pool},
 		Messages: p.Messages, Queued: s.Queued, Running: s.Running, Workers: s.Workers, Size: s.Size, Throttle: s.Throttle,
+		Deferred: s.Deferred, DeferredUntil: s.DeferredUntil,
 		PerMinute: h.perMinute(), Usual: h.usual(s), LastFinished: h.finished, Hour: slices.Clone(h.hour),
 	}
 }
@@ -64,6 +65,9 @@ func flow(w *control.PoolWork, now time.Time) (control.Condition, control.Stage,
 	switch grown := growth(w.Hour); {
 	case grown >= behindMinutes:
 		return control.Behind, control.AtWorkers, "More comes than it finishes, for " + Span(time.Duration(grown)*time.Minute) + "."
+	case w.Deferred > 0:
+		return control.Busy, "", "Fair queuing has put off " + Count(w.Deferred, "task") + " of keys with a backlog. The last returns at " +
+			w.DeferredUntil.In(now.Location()).Format(time.TimeOnly) + "."
 	case w.Waiting() > 0:
 		return control.Busy, "", busy(w)
 	case w.Running > 0 || w.PerMinute > 0:
@@ -180,6 +184,10 @@ func addFigures(sum, p *control.PoolWork) {
 	sum.Messages, sum.Usual = cmp.Or(sum.Messages, p.Messages), max(sum.Usual, p.Usual)
 	sum.Queued += p.Queued
 	sum.Running += p.Running
+	sum.Deferred += p.Deferred
+	if p.DeferredUntil.After(sum.DeferredUntil) {
+		sum.DeferredUntil = p.DeferredUntil
+	}
 	sum.Workers += p.Workers
 	sum.Size += p.Size
 	sum.PerMinute += p.PerMinute
