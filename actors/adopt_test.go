@@ -13,6 +13,8 @@ import (
 
 	"github.com/magne-actors/magne-actors/actors/internal/redelivery"
 	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/internal/job"
+	"github.com/magne-actors/magne-actors/internal/ladder"
 	"github.com/magne-actors/magne-actors/internal/test/fakebroker"
 	"github.com/magne-actors/magne-actors/supervisor"
 	"github.com/magne-actors/magne-actors/task"
@@ -285,6 +287,25 @@ func TestOneIDForManyMessages(t *testing.T) {
 		}
 		r.quiet()
 		r.books(&runs, 10, PoolStats{Acked: 10})
+	})
+}
+
+// A client that sends a job again with the same id gives it a new timestamp and new deadlines.
+func TestAJobSentAgainJoinsTheRunningOne(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var runs atomic.Int64
+		r := start(t, Pool{Slots: 10, Mux: counted(time.Minute, &runs, nil)})
+		for range 2 {
+			p := named("same")
+			p.AppID, p.Timestamp = job.AppID, time.Now()
+			p.Headers = map[string]any{
+				job.HeaderExpires: time.Now().Add(time.Hour).Format(time.RFC3339), ladder.HeaderETA: time.Now().Format(ladder.ETAFormat),
+			}
+			r.broker.Put("work", p)
+			wait(5 * time.Second)
+		}
+		r.until("both are acked", func() bool { return r.broker.Acked() == 2 })
+		r.books(&runs, 1, PoolStats{Acked: 1, Duplicates: 1})
 	})
 }
 

@@ -91,7 +91,7 @@ func answerTo(x *run) *broker.Publication {
 		return nil
 	}
 	p := &broker.Publication{RoutingKey: d.ReplyTo, Body: body}
-	p.CorrelationID, p.ContentType, p.AppID = cmp.Or(d.CorrelationID, id), "application/json", "magne-actors"
+	p.CorrelationID, p.ContentType, p.AppID = cmp.Or(d.CorrelationID, id), "application/json", job.AppID
 	p.Timestamp = time.Now().Truncate(time.Second)
 	return p
 }

@@ -3,10 +3,13 @@ package actors
 import (
 	"encoding/binary"
 	"hash/maphash"
+	"maps"
 	"time"
 
 	"github.com/magne-actors/magne-actors/actors/internal/redelivery"
 	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/internal/job"
+	"github.com/magne-actors/magne-actors/internal/ladder"
 	"github.com/magne-actors/magne-actors/task"
 )
 
@@ -57,6 +60,7 @@ func keyOf(d *broker.Delivery) redelivery.Key {
 	return redelivery.Key{
 		ID: d.MessageID, Attempt: int32(attemptOf(d)),
 		Copies: int32(count(d.Headers[headerCopies], 0)), Replays: int32(count(d.Headers[headerReplays], 0)),
+		Depth: int32(count(d.Headers[job.HeaderDepth], 0)),
 	}
 }
 
@@ -71,7 +75,20 @@ func (r *results) arrived(s *subscription) {
 // equal reports whether two runs are of the same message. If their keys are equal and it is
 // not so, the publisher gives one id to many messages.
 func (r *results) equal(x, y *run) bool {
-	return redelivery.Sum(r.seed, x.message) == redelivery.Sum(r.seed, y.message)
+	return redelivery.Sum(r.seed, withoutSendTime(x.message)) == redelivery.Sum(r.seed, withoutSendTime(y.message))
+}
+
+// withoutSendTime removes what differs when one of our clients sends the same job again. Other
+// publishers may use one id for many messages that differ only in their timestamps.
+func withoutSendTime(d *broker.Delivery) *broker.Delivery {
+	if d.AppID != job.AppID {
+		return d
+	}
+	c := *d
+	c.Timestamp, c.Headers = time.Time{}, maps.Clone(d.Headers)
+	delete(c.Headers, ladder.HeaderETA)
+	delete(c.Headers, job.HeaderExpires)
+	return &c
 }
 
 // sum is that of the content of x. The worker has computed it unless the task runs.

@@ -22,6 +22,9 @@ const (
 	maxSentBytes = 16 << 20
 )
 
+// maxDepth is where job.HeaderDepth starts again at 1, for a task that sends itself for ever.
+const maxDepth = 1 << 29
+
 // sentList is what a task has sent, the last job first. It is never changed.
 type sentList struct {
 	job      sentJob
@@ -124,5 +127,9 @@ func (t *taskContext) encode(j *task.Job, parent *task.Message) (sentJob, error)
 		return sentJob{}, err
 	}
 	job.Inherit(out, parent)
+	if out.Headers == nil {
+		out.Headers = map[string]any{}
+	}
+	out.Headers[job.HeaderDepth] = int64(count(t.run.message.Headers[job.HeaderDepth], 0)%maxDepth + 1)
 	return sentJob{Publication: *out, queue: queue}, nil
 }

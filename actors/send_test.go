@@ -90,7 +90,7 @@ func TestSentJobsLeaveAfterSuccessOnly(t *testing.T) {
 		r.holds("to.a")
 		r.until("it is answered", func() bool { return r.broker.Len("replies") == 1 })
 		r.holds("to.a", "p/1", "p/2")
-		if diff := cmp.Diff(map[string]any{job.HeaderParent: "p", "traceparent": "00-1"}, r.broker.Ready("to.a")[0].Headers); diff != "" {
+		if diff := cmp.Diff(map[string]any{job.HeaderParent: "p", job.HeaderDepth: int64(1), "traceparent": "00-1"}, r.broker.Ready("to.a")[0].Headers); diff != "" {
 			t.Error(diff)
 		}
 		for range 2 {
@@ -267,4 +267,37 @@ func TestChains(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A task that works in rounds sends itself again under the same id, with a child job in each round.
+func TestAJobSentUnderTheIDOfItsParentRuns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const rounds = 50
+		var ran, children atomic.Int32
+		var b choosy
+		b.errs.Store("to.full", broker.ErrRefused) // keeps each round unacked while the next one arrives
+		r := start(t, Pool{Slots: 200, SendTo: []string{"to.*"}, Mux: handlers(map[string]task.HandlerFunc{
+			"child": func(ctx context.Context, m *task.Message) error {
+				children.Add(1)
+				return sleeper(time.Minute)(ctx, m)
+			},
+			"drain": func(ctx context.Context, _ *task.Message) error {
+				if ran.Add(1) == rounds {
+					return nil
+				}
+				_, child := task.Send(ctx, task.Job{Name: "child"})
+				_, full := task.Send(ctx, task.Job{Name: "other", Queue: "to.full"})
+				_, next := task.Send(ctx, task.Job{Name: "drain", ID: "drain-acme"})
+				return errors.Join(child, full, next)
+			},
+		})}, b.install)
+		r.broker.Put("work", broker.Publication{Properties: broker.Properties{MessageID: "drain-acme"}, Body: []byte(`{"task":"drain"}`)})
+		wait(time.Second)
+		b.errs.Clear()
+		wait(time.Hour)
+		if ran.Load() != rounds || children.Load() != rounds-1 {
+			t.Errorf("got %d rounds and %d child jobs, want %d and %d", ran.Load(), children.Load(), rounds, rounds-1)
+		}
+		r.expect(r.finish())
+	})
 }

@@ -19,6 +19,11 @@ const (
 	HeaderExpires = "x-magne-expires"
 	// HeaderParent is the id of the task that has sent the message, or of the step before it.
 	HeaderParent = "x-magne-parent"
+	// HeaderDepth counts the tasks that led to a job: 1 if its parent was sent from outside. It
+	// keeps a job that a task sends under its own id from being taken for a duplicate of that task.
+	HeaderDepth = "x-magne-depth"
+	// AppID is the app-id of the messages that the clients and commands of magne-actors send.
+	AppID = "magne-actors"
 )
 
 // Needs returns the words of HeaderNeeds that this release does not know.

@@ -132,7 +132,7 @@ function propertiesOf({ id, task, chain, options: { queue, delay, expires, prior
   if (expires !== undefined) headers['x-magne-expires'] = after(expires)
   if (delay) Object.assign(headers, { 'x-magne-eta': after(delay), 'x-magne-queue': queue })
   const contentType = chain ? 'application/vnd.magne.job' : 'application/json'
-  return { contentType, mandatory: true, persistent: true, messageId: id, type: task, timestamp: Math.floor(now / 1000), priority, headers }
+  return { contentType, mandatory: true, persistent: true, messageId: id, type: task, appId: 'magne-actors', timestamp: Math.floor(now / 1000), priority, headers }
 }
 
 module.exports = { Broker }

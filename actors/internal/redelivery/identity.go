@@ -13,6 +13,7 @@ import (
 type Key struct {
 	ID                       string // the message-id
 	Attempt, Copies, Replays int32
+	Depth                    int32 // see job.HeaderDepth
 }
 
 // Sum is a hash of what a publisher has said in a message. Deliveries with equal

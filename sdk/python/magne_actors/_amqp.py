@@ -366,7 +366,7 @@ def _properties(job: Job) -> Any:
         headers.update({"x-magne-eta": _time(now, job.options.delay), "x-magne-queue": job.options.queue})
     return pika.BasicProperties(
         content_type="application/vnd.magne.job" if job.chain else "application/json",
-        delivery_mode=2, message_id=job.id, type=job.task,
+        delivery_mode=2, message_id=job.id, type=job.task, app_id="magne-actors",
         timestamp=int(now.timestamp()), priority=job.options.priority, headers=headers,
     )  # fmt: skip
 
