@@ -108,7 +108,7 @@ demo: ## a private RabbitMQ, the latency example with N tasks (2000), its progre
 stat: ## size of each package against the budget
 	@$(GO) test -count=1 -v -run '^TestStat$$' ./internal/test/archtest
 
-surface: ## is anything gone that programs and scripts could use at the last release? SURFACE=-exact: is every byte the same?
+surface: ## is anything gone that programs and scripts could use in a release? SURFACE=-exact: is every byte the same?
 	@$(GO) run ./scripts/surface $(SURFACE)
 
 build: ## the binary, in .build

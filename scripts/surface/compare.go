@@ -25,6 +25,8 @@ func factsOf(name, text string) (facts []fact) {
 	switch {
 	case path.Dir(name) == docDir:
 		return nil // prose
+	case path.Dir(name) == exportDir:
+		return nil // apidiff reads these
 	case name == helpFile:
 		return flagFacts(text)
 	case name == jsonFile:
@@ -37,11 +39,10 @@ func factsOf(name, text string) (facts []fact) {
 	return facts
 }
 
-// compare tells what of the released surface is gone or has another type, and counts the
-// rest. It reports whether all of it is there.
+// compare lists what of the released surface is gone or has another type, and reports
+// whether there is nothing to list.
 func compare(dir string, released, now snapshot, out io.Writer) (same bool) {
 	same = true
-	meant := strings.Split(meantText, "\n")
 	for _, name := range slices.Sorted(maps.Keys(released)) {
 		text, ok := now[name]
 		if !ok {
@@ -49,24 +50,27 @@ func compare(dir string, released, now snapshot, out io.Writer) (same bool) {
 			fmt.Fprintf(out, "%s:1: all of it is gone\n", path.Join(dir, name))
 			continue
 		}
-		old, fresh := factsOf(name, released[name]), factsOf(name, text)
-		faults := missing(old, fresh)
-		faults = slices.DeleteFunc(faults, func(f fact) bool { return slices.Contains(meant, f.name) })
-		for _, f := range faults {
-			fmt.Fprintf(out, "%s:%d: %s\n", path.Join(dir, name), f.line, f.name)
+		for _, f := range missing(factsOf(name, released[name]), factsOf(name, text)) {
+			if !accepted(f.name) {
+				same = false
+				fmt.Fprintf(out, "%s:%d: %s\n", path.Join(dir, name), f.line, f.name)
+			}
 		}
-		same = same && len(faults) == 0
-		news(out, name, released[name], text, old, fresh)
-	}
-	for _, name := range slices.Sorted(maps.Keys(now)) {
-		if _, ok := released[name]; !ok {
-			fmt.Fprintf(out, "%s: new\n", name)
-		}
-	}
-	if same {
-		fmt.Fprintf(out, "nothing of %s is gone\n", dir)
 	}
 	return same
+}
+
+// additions prints a line for each text that is new or has changed since a release.
+func additions(released, now snapshot, out io.Writer) {
+	for _, name := range slices.Sorted(maps.Keys(now)) {
+		switch before, ok := released[name]; {
+		case path.Dir(name) == exportDir:
+		case !ok:
+			fmt.Fprintf(out, "%s: new\n", name)
+		default:
+			news(out, name, before, now[name], factsOf(name, before), factsOf(name, now[name]))
+		}
+	}
 }
 
 // missing are the facts of old that now does not have; their names say what became of

@@ -8,14 +8,14 @@
 //
 // The surface is a folder of text: the names of the exported packages with their types, and
 // what their documentation says, the help of all commands, the keys of magne.yaml, the metrics, the control API, exit
-// statuses, the fields of JSON output, and what is declared on a broker. The released one
-// is in scripts/surface/released.
+// statuses, the fields of JSON output, and what is declared on a broker. Each release has
+// such a snapshot in scripts/surface/released; -exact compares with the newest.
 //
 // A comparison reads names out of the texts: declarations and fields, flags with their
 // defaults, keys. One that is gone or has another type is a fault, is told with file and
 // line of the snapshot, and makes the exit status 1. What is new, and prose that reads
-// otherwise, is counted. What is meant to be another thing since the release is in
-// scripts/surface/meant.txt, a line as it was told for each, and in CHANGELOG.md.
+// otherwise, is counted. The Go packages are also compared by apidiff. A change that was
+// accepted is listed in scripts/surface/meant.txt, as it is reported, and in CHANGELOG.md.
 //
 // It needs the go command and Linux. It builds the program of the tree that it looks at,
 // and starts one instance with the embedded broker in a directory of its own. Nothing in a
@@ -57,7 +57,7 @@ func run(ctx context.Context, args []string, out io.Writer) (same bool, err erro
 	flags := flag.NewFlagSet("surface", flag.ContinueOnError)
 	dir := flags.String("C", ".", "the source tree to look at")
 	write := flags.String("o", "", "write the surface into this folder, and compare nothing")
-	against := flags.String("against", "scripts/surface/released", "the snapshot to compare with")
+	against := flags.String("against", "", "the snapshot to compare with (default: those of all releases)")
 	exact := flags.Bool("exact", false, "every byte counts, not only names and types")
 	if err := flags.Parse(args); err != nil {
 		return false, err
@@ -72,14 +72,20 @@ func run(ctx context.Context, args []string, out io.Writer) (same bool, err erro
 	if *write != "" {
 		return true, now.write(*write)
 	}
-	if *exact {
-		return diff(ctx, *against, now, out)
+	dirs := []string{*against}
+	if *against == "" {
+		if dirs, err = releases("."); err != nil {
+			return false, err
+		}
 	}
-	released, err := read(*against)
+	if *exact {
+		return diff(ctx, dirs[len(dirs)-1], now, out)
+	}
+	tool, err := buildApidiff(ctx, ".")
 	if err != nil {
 		return false, err
 	}
-	return compare(*against, released, now, out), nil
+	return check(ctx, tool, dirs, now, out)
 }
 
 // look returns the surface of the source tree in dir.

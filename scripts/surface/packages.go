@@ -48,9 +48,12 @@ func packages(ctx context.Context, t *tree, s snapshot) error {
 			return err
 		}
 		parts := strings.Split(name, "/")
-		file := strings.Join(parts[min(3, len(parts)-1):], ".") + ".txt" // without the module: broker.amqp.txt
-		s["go/"+file] = declarations(pkg)
-		s[docDir+"/"+file] = texts[i+1]
+		file := strings.Join(parts[min(3, len(parts)-1):], ".") // without the module: broker.amqp
+		s["go/"+file+".txt"] = declarations(pkg)
+		s[docDir+"/"+file+".txt"] = texts[i+1]
+		if s[exportDir+"/"+file+exportExt], err = exportData(pkg); err != nil {
+			return err
+		}
 	}
 	return nil
 }

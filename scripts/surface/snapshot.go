@@ -41,7 +41,7 @@ func (s snapshot) write(dir string) error {
 func read(dir string) (snapshot, error) {
 	s := snapshot{}
 	err := filepath.WalkDir(dir, func(file string, entry fs.DirEntry, err error) error {
-		if err != nil || entry.IsDir() || filepath.Ext(file) != ".txt" {
+		if err != nil || entry.IsDir() || filepath.Ext(file) != ".txt" && filepath.Ext(file) != exportExt {
 			return err
 		}
 		name, err := filepath.Rel(dir, file)
@@ -66,14 +66,15 @@ func diff(ctx context.Context, dir string, now snapshot, out io.Writer) (same bo
 	if err := now.write(fresh); err != nil {
 		return false, err
 	}
-	cmd := exec.CommandContext(ctx, "diff", "-ruN", dir, fresh)
+	// The type information includes unexported fields, which a refactoring may change.
+	cmd := exec.CommandContext(ctx, "diff", "-ruN", "-x", exportDir, dir, fresh)
 	cmd.Stdout, cmd.Stderr = out, os.Stderr
 	err = cmd.Run()
 	if exit, ok := errors.AsType[*exec.ExitError](err); ok && exit.ExitCode() == 1 {
 		return false, nil
 	}
 	if err == nil {
-		fmt.Fprintf(out, "%s: %d files, every byte the same\n", dir, len(now))
+		fmt.Fprintf(out, "%s: every byte of the texts is the same\n", dir)
 	}
 	return err == nil, err
 }

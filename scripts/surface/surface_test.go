@@ -134,6 +134,7 @@ func TestCompare(t *testing.T) {
 			now[tt.file] = strings.Replace(old[tt.file], tt.from, tt.to, 1)
 			var out strings.Builder
 			same := compare("released", old, now, &out)
+			additions(old, now, &out)
 			if !strings.HasPrefix(out.String(), tt.want) {
 				t.Errorf("got %q, want %q", out.String(), tt.want)
 			}
