@@ -98,8 +98,11 @@ func compare(old, next []setting) differences {
 	}
 	var d differences
 	for _, s := range next {
-		if was := before[s.key]; was.value != s.value {
+		switch was := before[s.key]; {
+		case was.value != s.value:
 			d = append(d, difference{s.key, was, s})
+		case was.auto != s.auto && s.value != "": // setting a key to its default fixes it at that value
+			d = append(d, difference{s.key, was.explained(), s.explained()})
 		}
 		delete(before, s.key)
 	}
@@ -109,6 +112,14 @@ func compare(old, next []setting) differences {
 		}
 	}
 	return d
+}
+
+// explained is s with a note if it is automatic.
+func (s setting) explained() setting {
+	if s.auto {
+		s.shown += " (automatic)"
+	}
+	return s
 }
 
 // common are those keys that have a value before and after: with another mode the

@@ -17,8 +17,8 @@ func workerKeys() []key {
 		},
 		{
 			path: "pools.<pool>.pipeline", kind: whole, rule: "concurrency", lo: "1", hi: "10000", shown: "1", modes: process, hint: "use slots",
-			doc: "Tasks that one process holds at once. Unless it is set, short tasks wait in the pipe of a Python process that runs one at a time, or an app, " +
-				"and go to another one when the task before them takes longer than 10 ms.",
+			doc: "The most tasks that one process runs or has waiting. Only short tasks wait, and they go to another process when the task before them takes longer than 10 ms. " +
+				"Unless it is set, up to 48 wait for a Python process that runs one at a time, or an app.",
 		},
 		{
 			path: "pools.<pool>.start_timeout", kind: duration, reload: ActionRoll, def: "10s", lo: "1ms", hi: "1h", modes: process,

@@ -135,7 +135,7 @@ func (f *File) pool(p *Pool, log *slog.Logger, mux *task.Mux) (actors.Pool, erro
 		Retry: p.Retry.policy(), Fair: actors.Key(p.Fair.By), Throttle: p.Throttle,
 		Supervise: workers, WorkerRestart: restart(p.Restart), WorkerShutdown: p.Shutdown,
 	}
-	if marks := poolPath(p.Name) + ".watermarks"; !f.read.given(marks+".high") && !f.read.given(marks+".low") {
+	if f.autoWatermarks(p) {
 		o.Rise = actors.UsualRise
 	}
 	o.SendTo = append(o.SendTo, p.SendTo...)

@@ -14,8 +14,7 @@ import (
 // forever stands for infinity where a duration is added to.
 const forever = 365 * 24 * time.Hour
 
-// maxAhead is how many short tasks may wait in the pipe of a process. A pipe has room for 64
-// packets, and other frames want some.
+// maxAhead is how many short tasks may wait for a process unless pipeline is set.
 const maxAhead = 48
 
 // processPool adds what only a pool of the modes process and oneshot has. Its Host
@@ -46,7 +45,7 @@ func (f *File) processPool(p *Pool, o *actors.Pool, log *slog.Logger) error {
 		},
 		MaxBody: max(defaultFrame, 2*p.MaxBody), MaxLost: p.MaxLost, Log: p.Logs.options(), Logger: log,
 	}
-	if (p.Concurrency == 1 || p.App != "") && !f.read.given(poolPath(p.Name)+".pipeline") {
+	if f.autoPipeline(p) {
 		o.Process.Ahead = maxAhead
 	}
 	if p.Shutdown > 0 {

@@ -16,6 +16,7 @@ type setting struct {
 	value  string // for comparing only; empty for what is not there or is zero
 	shown  string // for people
 	hidden bool   // the value is nobody's business
+	auto   bool   // it is not set, so the pool adapts it while it runs
 }
 
 // settings are those of the file that a reload cannot change.
@@ -42,7 +43,26 @@ func (f *File) settings() []setting {
 func (f *File) poolSettings(p *Pool) []setting {
 	w := settingWriter{read: f.read, around: poolPath(p.Name) + "."}
 	w.structure(reflect.ValueOf(*p), "")
+	for i := range w.list {
+		switch s := &w.list[i]; s.key {
+		case "pipeline":
+			s.auto = f.autoPipeline(p)
+		case "watermarks.high":
+			s.auto = f.autoWatermarks(p)
+		}
+	}
 	return slices.DeleteFunc(w.list, func(s setting) bool { return s.key == "workers" && p.Size != nil })
+}
+
+// autoPipeline reports whether short tasks may wait for the processes of the pool beyond its pipeline.
+func (f *File) autoPipeline(p *Pool) bool {
+	return (p.Concurrency == 1 || p.App != "") && !f.read.given(poolPath(p.Name)+".pipeline")
+}
+
+// autoWatermarks reports whether the watermarks of the pool follow its speed.
+func (f *File) autoWatermarks(p *Pool) bool {
+	marks := poolPath(p.Name) + ".watermarks"
+	return !f.read.given(marks+".high") && !f.read.given(marks+".low")
 }
 
 // settingWriter lists the fields of a structure by their keys.
