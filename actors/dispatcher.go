@@ -34,16 +34,14 @@ type workerRow struct {
 	pid   *actor.PID
 	start int64 // of the worker
 	stuck int   // slots that abandoned tasks keep
-	slow  bool  // what waited behind its task was taken back: it gets no more until that has ended
 }
 
-// runs is how many tasks the worker runs. Those that wait in the pipe of its process do not.
-func (w *workerRow) runs(p *pool) int64 {
-	n := w.running.Load()
-	if p.Mode == Process {
-		n = min(n, int64(p.Slots))
+// runs is how many tasks the worker runs. Those that wait for its process do not count.
+func (w *workerRow) runs() int64 {
+	if w.slot != nil {
+		return int64(w.slot.Running())
 	}
-	return n
+	return w.running.Load()
 }
 
 // suspect is what inspections tell of one that runs alone.
@@ -92,8 +90,7 @@ type dispatcher struct {
 	pool       *pool
 	ledger     *ledger
 	balance    *credit.Balancer
-	ahead      int // tasks that each worker gets beyond its slots
-	most       int // of ahead, as its workers are today
+	ahead      int // tasks that are worth queueing at each worker
 	waiting    line
 	turns      *turns // in place of waiting, if not nil
 	alarm      alarm
@@ -104,13 +101,13 @@ type dispatcher struct {
 }
 
 func newDispatcher(p *pool, l *ledger) *dispatcher {
-	d := &dispatcher{pool: p, ledger: l, balance: credit.NewBalancer(0, p.Slots+aheadOf(p)), quarantine: quarantine.New(p.Quarantine.Slots, p.Slots)}
+	d := &dispatcher{pool: p, ledger: l, balance: credit.NewBalancer(0, p.Slots), quarantine: quarantine.New(p.Quarantine.Slots, p.Slots)}
 	d.turns = newTurns(&p.Pool)
 	for i, w := range p.workers.all() {
 		w.assigned.Store(0)
 		w.kept.Store(false)
 		w.alone.Store(nil)
-		w.up, w.pid, w.start, w.stuck, w.slow = false, nil, 0, 0, false
+		w.up, w.pid, w.start, w.stuck = false, nil, 0, 0
 		d.balance.Grow(i + 1)
 		for range d.excess(w) {
 			d.take(i)
@@ -155,7 +152,7 @@ func (d *dispatcher) onDown(m *workerDown) {
 	}
 }
 
-// onAble: the process of a slot can, or cannot, take tasks for now.
+// onAble handles a change of the capacity of a slot.
 func (d *dispatcher) onAble(m *workerAble) {
 	switch w := d.worker(m.worker); {
 	case w.pid == nil || !w.pid.Equal(m.pid): // of an earlier generation, or before it is up
@@ -168,13 +165,15 @@ func (d *dispatcher) onAble(m *workerAble) {
 
 func (d *dispatcher) open(i int) {
 	w := d.worker(i)
+	if w.slot != nil {
+		// Read from the slot: it may have reported a change before the worker was up.
+		c := w.slot.Capacity()
+		d.balance.SetCapacity(i, c.Running, c.Queued)
+	}
 	if w.up {
 		return
 	}
-	w.up, w.slow = true, false
-	if w.slot != nil {
-		d.most = w.slot.Ahead()
-	}
+	w.up = true
 	d.pool.up.Add(1)
 	if !d.quarantine.Keeps(i) {
 		d.balance.Up(i)
@@ -241,7 +240,7 @@ func (d *dispatcher) next() (n int) {
 		n++
 	}
 	for d.waiting.n > 0 {
-		i, ok := d.balance.Acquire(d.depthFor(d.waiting.head))
+		i, ok := d.balance.Acquire(d.maxQueued())
 		if !ok {
 			break
 		}
@@ -257,7 +256,7 @@ func (d *dispatcher) next() (n int) {
 func (d *dispatcher) takeTurn() bool {
 	throttled := 0
 	for l := range d.turns.all {
-		i, ok := d.balance.Acquire(d.depthFor(l.head))
+		i, ok := d.balance.Acquire(d.maxQueued())
 		if !ok {
 			break
 		}
@@ -274,35 +273,17 @@ func (d *dispatcher) takeTurn() bool {
 	return false
 }
 
-// depthFor is how many tasks a worker may have with x.
-func (d *dispatcher) depthFor(x *run) int {
-	if d.pool.throttle.gate != nil && d.pool.Mode == Process {
-		// What waits in a pipe would begin later than the throttle has counted it.
-		return max(d.pool.latest.Load().Concurrency, 1)
+// maxQueued is how many tasks may wait at a busy worker, if its slot has room for them.
+func (d *dispatcher) maxQueued() int {
+	if d.pool.throttle.gate != nil {
+		return 0 // a queued task would begin later than the throttle has counted it
 	}
-	if len(x.message.Body) > maxAhead {
-		return d.pool.Slots
-	}
-	return d.pool.Slots + min(d.ahead, d.most)
+	return d.ahead
 }
 
-// setAhead has tasks wait at workers whose pipe they can be taken back from: as many as all
-// of them finish in a moment.
+// setAhead divides the tasks that the pool finishes in a moment among its workers.
 func (d *dispatcher) setAhead(all int) {
 	d.ahead = all / max(int(d.pool.up.Load()), 1)
-}
-
-// unblock follows what the end of x says of its worker, which may run a long task.
-func (d *dispatcher) unblock(x *run) {
-	w := d.pool.workers.all()[x.worker]
-	if slow := x.verdict.takenBack && d.balance.Depth(x.worker) >= d.pool.Slots; slow != w.slow {
-		w.slow = slow
-		if slow {
-			d.balance.Down(x.worker)
-		} else if w.up && !d.quarantine.Keeps(x.worker) {
-			d.balance.Up(x.worker)
-		}
-	}
 }
 
 func (d *dispatcher) count() {
@@ -345,7 +326,7 @@ func (d *dispatcher) free(x *run) {
 func (d *dispatcher) abandon(x *run) {
 	w := d.pool.workers.all()[x.worker]
 	d.leaveQuarantine(x)
-	if w.abandoned.Add(1) > int64(d.pool.Slots) {
+	if w.abandoned.Add(1) > int64(d.maxAbandoned()) {
 		w.stuck++
 		return
 	}
@@ -353,9 +334,18 @@ func (d *dispatcher) abandon(x *run) {
 	d.pool.system.Send(w.pid, &abandon{x})
 }
 
+// maxAbandoned is how many abandoned tasks of a worker do not keep their slots. A process has
+// no room for another task until the abandoned one has ended, at the latest with the process.
+func (d *dispatcher) maxAbandoned() int {
+	if d.pool.Mode == Process {
+		return 0
+	}
+	return d.pool.Slots
+}
+
 // excess is how many slots the abandoned tasks of w should keep and do not.
 func (d *dispatcher) excess(w *workerRow) int {
-	return max(int(w.abandoned.Load())-d.pool.Slots, 0) - w.stuck
+	return max(int(w.abandoned.Load())-d.maxAbandoned(), 0) - w.stuck
 }
 
 // over is called when an abandoned task has ended: the slot that it has kept is free.

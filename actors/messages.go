@@ -34,7 +34,7 @@ type (
 		start  int64
 	}
 
-	// workerAble says whether the worker takes tasks, while it is up.
+	// workerAble says that the capacity of a slot has changed, and whether it takes tasks.
 	workerAble struct {
 		worker int
 		pid    *actor.PID

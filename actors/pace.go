@@ -15,16 +15,12 @@ const UsualRise = 1000
 
 const (
 	fetchFor = 100 * time.Millisecond // as much work may wait in this process
-	aheadFor = 5 * time.Millisecond   // and in the pipe of a worker
+	aheadFor = 5 * time.Millisecond   // and at a worker process
 	paceLook = time.Second            // between two looks at a pool that takes more
 	calmFor  = 30                     // looks until a pool without work takes less
 
 	// fetchBytes bounds the bodies that wait in this process because the pool is quick.
 	fetchBytes = 8 << 20
-
-	// maxAhead is the longest body that waits in a pipe: a longer message does not fit into a
-	// packet and could not be taken back.
-	maxAhead = 3 << 10
 )
 
 // pace follows the speed of a pool. It belongs to the router.
@@ -104,12 +100,4 @@ func (c *pace) look() {
 		c.follow(want, l)
 	}
 	c.watch()
-}
-
-// aheadOf is how many tasks may wait in the pipe of a worker at most.
-func aheadOf(p *pool) int {
-	if o := p.latest.Load(); o != nil && p.Mode == Process {
-		return o.Ahead
-	}
-	return 0
 }

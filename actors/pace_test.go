@@ -3,11 +3,8 @@ package actors
 import (
 	"context"
 	"fmt"
-	"os"
-	"path/filepath"
 	"strings"
 	"sync/atomic"
-	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -89,31 +86,6 @@ func TestAQuickPoolTakesFewLargeMessages(t *testing.T) {
 		}
 		r.expect(r.finish())
 	})
-}
-
-// TestNothingWaitsBehindALongTask: short tasks wait in the pipes of processes, but not behind
-// one that takes long.
-func TestNothingWaitsBehindALongTask(t *testing.T) {
-	fifo := filepath.Join(t.TempDir(), "gate")
-	if err := syscall.Mkfifo(fifo, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	r, finish := processRig(t, func(p *Pool) { p.Process.Ahead, p.High = 12, 100 })
-	for i := range 3000 {
-		if i == 1000 {
-			r.task("long", "gate", fmt.Sprintf("%q", fifo))
-		}
-		r.task(fmt.Sprint(i), "double", "1")
-	}
-	r.soon("all but one are done", func() bool { s := r.stats(); return s.Acked == 3000 && s.InFlight == 1 && s.Running == 1 })
-	gate, err := os.OpenFile(fifo, os.O_WRONLY, 0)
-	r.expect(err)
-	gate.Close()
-	r.soon("that one, too", func() bool { return r.stats().Acked == 3001 })
-	if s := r.stats(); s.Requeued != 0 || s.DeadLettered != 0 || s.Retried != 0 {
-		t.Errorf("%+v", s)
-	}
-	r.expect(finish())
 }
 
 // TestOneWorkerKeepsItsPrefetch: a second consumer would get messages past those of the first.

@@ -194,7 +194,7 @@ func (p *pool) inspectRouter(n *supervisor.Node) {
 	}
 	var running, abandoned int64
 	for _, w := range p.workers.all() {
-		running += w.runs(p)
+		running += w.runs()
 		abandoned += w.abandoned.Load()
 		if w.abandoned.Load() > int64(p.Slots) {
 			n.LastError = errStuck
@@ -212,7 +212,7 @@ func (p *pool) inspectRouter(n *supervisor.Node) {
 func (p *pool) inspectWorker(i int) func(*supervisor.Node) {
 	return func(n *supervisor.Node) {
 		s := p.workers.all()[i]
-		running, abandoned := s.runs(p), s.abandoned.Load()
+		running, abandoned := s.runs(), s.abandoned.Load()
 		queued := max(0, s.assigned.Load()-running)
 		n.Queued, n.Running = &queued, &running
 		if abandoned > 0 {

@@ -45,6 +45,10 @@ def nap(s):
     time.sleep(s)
 
 @app.task
+def ignore(*args):
+    pass
+
+@app.task
 def gate(fifo):
     open(fifo).close()
 

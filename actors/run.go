@@ -69,6 +69,7 @@ type run struct {
 	// Written by the goroutine of the task, before task is set: then anybody may read them.
 	task  atomic.Pointer[task.Message] // nil: it is not decoded
 	began time.Time
+	waits atomic.Bool // for its process. The slot sets began again and then clears this
 
 	// Written by the goroutine of the task, before state is done; the router's from then on.
 	context taskContext
@@ -93,7 +94,6 @@ type run struct {
 	owed       bool        // early, but no delivery could be acked: its message comes again
 	orphan     bool        // it is counted as running without a delivery
 	warned     bool        // that it is old
-	reassigned int         // how often a worker did not start it
 	until      time.Time   // when it is abandoned; zero: never
 	prev, next *run        // in the line where it waits
 	line       *line
@@ -132,7 +132,7 @@ func newRun(d *broker.Delivery, from *subscription, arrived time.Duration) *run 
 // mailbox or goroutine may still hold x and must not win with it. It is given the generation
 // of today, since the context of x has ended if x came to an earlier router.
 func (x *run) renewed(today *generation) *run {
-	fresh := &run{message: x.message, generation: today, whose: x.whose, number: x.number, key: x.key, reassigned: x.reassigned, deaths: x.deaths, warned: x.warned}
+	fresh := &run{message: x.message, generation: today, whose: x.whose, number: x.number, key: x.key, deaths: x.deaths, warned: x.warned}
 	fresh.deliveries = append(fresh.first[:0], x.deliveries...)
 	x.deliveries = nil
 	return fresh
@@ -279,15 +279,24 @@ func (l *line) push(x *run) {
 	l.n++
 }
 
-// pushFront puts x before all others: it has waited its turn already.
+// pushFront puts x, which has waited its turn already, before all runs that arrived after it.
+// Workers return runs in any order.
 func (l *line) pushFront(x *run) {
-	x.line, x.prev, x.next = l, nil, l.head
-	if l.head != nil {
-		l.head.prev = x
-	} else {
-		l.tail = x
+	next := l.head
+	for next != nil && next.number < x.number {
+		next = next.next
 	}
-	l.head = x
+	if next == nil {
+		l.push(x)
+		return
+	}
+	x.line, x.prev, x.next = l, next.prev, next
+	if next.prev != nil {
+		next.prev.next = x
+	} else {
+		l.head = x
+	}
+	next.prev = x
 	l.n++
 }
 

@@ -301,3 +301,25 @@ func TestAJobSentUnderTheIDOfItsParentRuns(t *testing.T) {
 		r.expect(r.finish())
 	})
 }
+
+func TestATaskSendsAtMost16MiB(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		args := []byte(`["` + strings.Repeat("x", 1<<19) + `"]`)
+		var sent int
+		var err error
+		r := start(t, Pool{SendTo: []string{"to.*"}, Mux: handlers(map[string]task.HandlerFunc{"t": func(ctx context.Context, _ *task.Message) error {
+			for ; sent < 40; sent++ {
+				if _, err = task.Send(ctx, task.Job{Queue: "to.a", Name: "leaf", Args: args}); err != nil {
+					break
+				}
+			}
+			return task.Discard(err)
+		}})})
+		r.put(1, "t")
+		r.until("it has ended", func() bool { s := r.stats(); return s.DeadLettered+s.Acked > 0 })
+		if sent != 31 || err == nil || !strings.Contains(err.Error(), "16 MiB") {
+			t.Errorf("got %d jobs of just over 512 KiB and then %v, want 31 and the limit", sent, err)
+		}
+		r.expect(r.finish())
+	})
+}

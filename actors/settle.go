@@ -22,9 +22,10 @@ func (r *router) onFinished(x *run) {
 		return
 	default:
 		r.workers.free(x)
-		r.workers.unblock(x)
-		r.pace.done(x)
-		r.overflow.done(x)
+		if x.verdict.action != reassignIt { // a task that has not run says nothing about speed
+			r.pace.done(x)
+			r.overflow.done(x)
+		}
 		r.conclude(x)
 	}
 	r.dispatch()
@@ -54,12 +55,10 @@ func (r *router) conclude(x *run) {
 	}
 }
 
-// reassign gives a run that its worker did not start to another one.
+// reassign gives a run that its worker did not start to another one, however often that
+// happens: a return to the broker would count towards the queue's delivery limit.
 func (r *router) reassign(x *run) {
-	if !x.verdict.takenBack {
-		x.reassigned++
-	}
-	if !r.takes() || x.reassigned > maxReassigned {
+	if !r.takes() {
 		r.settle(x, broker.Requeue)
 		return
 	}

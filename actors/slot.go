@@ -14,6 +14,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/supervisor"
 	"github.com/magne-actors/magne-actors/supervisor/process"
+	"github.com/magne-actors/magne-actors/task"
 )
 
 // slotWorker is the worker of mode process: the actor of a slot, which keeps a
@@ -47,8 +48,8 @@ func (w *slotWorker) Receive(ctx actor.Context) {
 		close(w.idle)
 	case *actor.Started:
 		self := ctx.Self() // not crash's: a process panics on its own
-		w.row.slot.Available(func(able bool) {
-			w.pool.toRouter(&workerAble{w.index, self, able})
+		w.row.slot.WatchCapacity(func(c process.Capacity) {
+			w.pool.toRouter(&workerAble{w.index, self, c.Running > 0})
 		})
 	}
 	w.process.Receive(ctx)
@@ -61,6 +62,15 @@ func (w *slotWorker) stay(x *run) {
 	for ; x != nil; x = <-w.idle {
 		w.run(x)
 	}
+}
+
+// offer gives a task to the worker's slot, where it may have to wait.
+func (w *worker) offer(ctx context.Context, m *task.Message) error {
+	x := ctx.(*taskContext).run
+	return w.row.slot.Offer(ctx, m, func(now time.Time) {
+		x.began = now
+		x.waits.Store(false)
+	})
 }
 
 // freshWorker makes what lasts of the worker with index i.
@@ -81,7 +91,7 @@ func newWorker(p *pool, i int) actor.Actor {
 	w := &worker{pool: p, index: i, row: p.grow(i)}
 	switch p.Mode {
 	case Process:
-		w.handle = w.row.slot.Run
+		w.handle = w.offer
 		return &slotWorker{w, w.row.slot.Actor(), make(chan *run)}
 	case Oneshot:
 		w.handle = w.row.oneshot.Run

@@ -173,7 +173,7 @@ func (p *pool) stats() PoolStats {
 		s.InFlight, s.Paused, s.Pauses = w.watermark.Depth(), w.watermark.Paused(), p.pauses.Load()+w.watermark.Pauses()
 	}
 	for _, w := range p.workers.all() {
-		s.Running += w.runs(p)
+		s.Running += w.runs()
 		s.Abandoned += w.abandoned.Load()
 	}
 	s.Workers, s.Liveness = p.up.Load(), p.liveness()

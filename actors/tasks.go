@@ -46,7 +46,7 @@ func (p *pool) named(x *run, attrs ...any) []any {
 	return append(id, attrs...)
 }
 
-// running calls visit for each task that runs, with its message.
+// running calls visit for each task that runs or waits for its process, with its message.
 func (p *pool) running(visit func(*run, *task.Message)) {
 	l := p.ledger.Load()
 	if l == nil {
@@ -75,7 +75,9 @@ func (s *System) Tasks() []Task {
 	var list []Task
 	for _, p := range s.pools.all() {
 		p.running(func(x *run, m *task.Message) {
-			list = append(list, *x.shown(m))
+			if !x.waits.Load() {
+				list = append(list, *x.shown(m))
+			}
 		})
 	}
 	return list
@@ -105,7 +107,9 @@ func (s *System) Taken() []Taken {
 				return // another run is in its place
 			case m == nil: // it waits, or is put off until its time
 			case state == stateRunning || state == stateAbandoned:
-				t.Running, t.Early = x.shown(m), x.context.settled.Load()
+				if !x.waits.Load() {
+					t.Running, t.Early = x.shown(m), x.context.settled.Load()
+				}
 			default:
 				return
 			}
@@ -121,14 +125,15 @@ func (s *System) Taken() []Taken {
 // the reason cancelled; one that succeeds nevertheless has succeeded. It does not
 // wait for the tasks.
 func (s *System) Cancel(_ context.Context, id string) (int, error) {
-	n := cancelRunning(s.pools.all(), func(x *run) bool { return x.generation.pool.id(x) == id })
+	n := cancelRunning(s.pools.all(), func(x *run) bool { return !x.waits.Load() && x.generation.pool.id(x) == id })
 	if n == 0 {
 		return 0, fmt.Errorf("actors: cancel %q: no such task runs: %w", id, supervisor.ErrNotFound)
 	}
 	return n, nil
 }
 
-// cancelRunning cancels the running tasks that are meant, and returns how many.
+// cancelRunning cancels the tasks that are meant, of those that run or wait for their process,
+// and returns how many.
 func cancelRunning(pools []*pool, meant func(*run) bool) int {
 	n := 0
 	for _, p := range pools {

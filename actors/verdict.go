@@ -42,7 +42,6 @@ type verdict struct {
 	traceback string        // of the worker's language, if it sent one
 	task      string        // where the policies of tasks differ: whose
 	crash     bool          // the worker fails by err as well
-	takenBack bool          // it waited behind a task that takes long
 	sequel    *sequel       // for ackIt: what is published first; nil: nothing
 
 	// reply is set when the reply to the caller is all that remains to be published.
@@ -175,19 +174,13 @@ func overdue(limit, grace time.Duration) error {
 	return fmt.Errorf("%w (%v), and its handler has not returned %v after its context was cancelled", ErrTimeout, limit, grace)
 }
 
-// maxReassigned is how often a run is given to another worker of this pool before
-// it goes back to the queue.
-const maxReassigned = 16
-
 // verdictOn is the verdict on a run that ended with err; cause is that of its context, if
 // that is done.
 func (p *pool) verdictOn(x *run, err, cause error) verdict {
 	before := pastOf(x.message)
-	if errors.Is(err, process.ErrNotStarted) && cause == nil {
-		return verdict{
-			action: reassignIt, attempt: before.attempt, err: err,
-			crash: errors.Is(err, process.ErrCannotStart), takenBack: errors.Is(err, process.ErrTakenBack),
-		}
+	timedOutWaiting := errors.Is(err, process.ErrTakenBack) && errors.Is(cause, ErrTimeout)
+	if errors.Is(err, process.ErrNotStarted) && cause == nil || timedOutWaiting {
+		return verdict{action: reassignIt, attempt: before.attempt, err: err, crash: errors.Is(err, process.ErrCannotStart)}
 	}
 	policy := p.policyFor(x)
 	v := judge(policy, before, err, cause, rand.Float64())

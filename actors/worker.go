@@ -179,7 +179,7 @@ func (w *worker) run(x *run) {
 		w.row.running.Add(-1)
 		w.pool.throttle.leave(x)
 		x.ended = time.Now()
-		if x.task.Load() != nil {
+		if x.task.Load() != nil && v.action != reassignIt && !x.waits.Load() {
 			w.pool.durations.add(x.ended.Sub(x.began))
 		}
 		x.context.release()
@@ -238,6 +238,7 @@ func (p *pool) attempt(x *run, handle task.HandlerFunc, v *verdict) {
 		m.Deadline, _ = limited.Deadline()
 	}
 	x.began = time.Now()
+	x.waits.Store(p.Mode == Process)
 	x.task.Store(m)
 	if p.orders.cancels(x) { // after the Store: a mark that comes later finds the task running
 		v.action, v.attempt, v.reason, v.err = deadLetterIt, m.Attempt, reasonCancelled, ErrCancelled

@@ -10,6 +10,9 @@ import (
 // Packet is the longest write that TakeBack can find whole.
 const Packet = 4096
 
+// PipePackets is how many packets fit into a pipe after Packets.
+const PipePackets = 64
+
 // Unread is how many bytes of what was written to In nobody has read. It is of use when the
 // process is dead, and as long as In is open.
 func (p *Proc) Unread() (n int64) {
@@ -26,7 +29,7 @@ func (p *Proc) Unread() (n int64) {
 // that is possible. A process that reads less at once than there is would lose the rest.
 func (p *Proc) Packets() bool {
 	return p.withIn(func(fd int) error {
-		if _, err := unix.FcntlInt(uintptr(fd), unix.F_SETPIPE_SZ, 64*Packet); err != nil {
+		if _, err := unix.FcntlInt(uintptr(fd), unix.F_SETPIPE_SZ, PipePackets*Packet); err != nil {
 			return err // a user with very many pipes gets small ones
 		}
 		other, err := reopen(fd)

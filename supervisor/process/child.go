@@ -59,11 +59,11 @@ const (
 	childStopping
 )
 
-// outgoing is a frame for a process, and a signal to follow it.
+// outgoing is a frame for a process, and a signal to follow it. Without a frame it asks the
+// writer to take back the tasks that the process has not read.
 type outgoing struct {
 	frame  *mwp.Frame
 	signal syscall.Signal
-	keep   uint64 // no frame: take back what the process has not read, but this task
 }
 
 // mailboxShare is how many frames of a process may wait in the actor's mailbox.

@@ -9,7 +9,6 @@ import (
 	"log/slog"
 	"os"
 	"runtime/debug"
-	"slices"
 	"time"
 
 	"github.com/magne-actors/magne-actors/internal/guard"
@@ -162,18 +161,12 @@ func (c *child) clean(f *mwp.Frame) {
 type sent struct {
 	w     io.Writer
 	bytes int64
-	noted int64 // bytes when the last frame was noted
 	tasks []sentTask
 }
 
 type sentTask struct {
-	id         uint64
-	start, end int64
-}
-
-// long reports whether a task that is longer than a packet may not have been read to its end.
-func (s *sent) long(unread int64) bool {
-	return slices.ContainsFunc(s.tasks, func(t sentTask) bool { return t.end > s.bytes-unread && t.end-t.start > osproc.Packet })
+	id  uint64
+	end int64
 }
 
 func (s *sent) Write(data []byte) (int, error) {
@@ -185,9 +178,8 @@ func (s *sent) Write(data []byte) (int, error) {
 // note is called when a frame has been written. A process has no more open tasks than most.
 func (s *sent) note(f *mwp.Frame, most int) {
 	if f.Type == mwp.Task {
-		s.tasks = append(s.tasks[max(0, len(s.tasks)+1-most):], sentTask{f.ID, s.noted, s.bytes})
+		s.tasks = append(s.tasks[max(0, len(s.tasks)+1-most):], sentTask{f.ID, s.bytes})
 	}
-	s.noted = s.bytes
 }
 
 // from is the first task of which the process has left something unread, so that it cannot
@@ -208,7 +200,7 @@ func (c *child) write(p *osproc.Proc, log *sent) {
 		select {
 		case o := <-c.out:
 			if o.frame == nil {
-				c.in.tell(evTakenBack{c.key, c.takeBack(p, log, o.keep)})
+				c.in.tell(evTakenBack{c.key, c.takeBack(p, log)})
 				continue
 			}
 			if !c.writeOne(p, w, o) {
@@ -221,15 +213,11 @@ func (c *child) write(p *osproc.Proc, log *sent) {
 	}
 }
 
-// takeBack returns the tasks that the process has not read and never will. What else it has
-// not read is written again: the first task, which it is about to begin, and frames of others kinds.
-func (c *child) takeBack(p *osproc.Proc, log *sent, first uint64) (ids []uint64) {
-	if log.long(p.Unread()) { // the process may be in the middle of it
-		return nil
-	}
+// takeBack empties the pipe and returns the tasks that were in it. Other frames are written again.
+func (c *child) takeBack(p *osproc.Proc, log *sent) (ids []uint64) {
 	for _, packet := range p.TakeBack() {
 		f, err := mwp.NewReader(bytes.NewReader(packet), mwp.Limits{}).Next()
-		if err == nil && f.Type == mwp.Task && f.ID != first {
+		if err == nil && f.Type == mwp.Task {
 			ids = append(ids, f.ID)
 			continue
 		}

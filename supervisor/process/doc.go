@@ -31,8 +31,10 @@
 //     it, and no earlier than it is certain that the task runs no more. The one
 //     exception is a mistake in here that makes the actor panic: its processes are
 //     killed, and the answers do not wait for that.
-//   - A process has at most Pipeline tasks, gets them only between its hello and the
-//     drain frame, and in the order in which they came.
+//   - A process has at most Pipeline plus Ahead tasks, gets them only between its hello
+//     and the drain frame, and in the order in which they came.
+//   - A task is written to a busy process only if it can be taken back from the pipe.
+//     Any other task waits in the slot.
 //   - At most one process of a slot gets tasks. Another one may be starting to take
 //     its place, and older ones may be finishing what they have.
 //   - Nothing that a process writes, and nothing that it does not, harms the program.
@@ -46,7 +48,7 @@
 //
 // # What blocks
 //
-// Run blocks until the task is settled, Recycle and Replace until there is a new
+// Run and Offer block until the task is settled, Recycle and Replace until there is a new
 // process or ctx is done. Signal, Kill and Inspect do not block; Inspect reads
 // atomics only.
 //

@@ -98,7 +98,8 @@ type (
 		call *call
 		left time.Duration // until it is ended; 0: no limit
 	}
-	effRun struct { // the task has begun to run, or none does
+	effBegin struct{ call *call } // the task has begun to run
+	effRun   struct {             // the oldest task that runs; nil: none does
 		key  int
 		call *call
 	}
@@ -123,13 +124,10 @@ type (
 	effStopping struct{ key int } // tell it so
 	effTerm     struct{ key int } // TERM, later KILL
 	effKill     struct{ key int }
-	effTakeBack struct { // the tasks that the worker has not read, but the first
-		key   int
-		first uint64
-	}
-	effSample struct{ key int }
-	effTree   struct{ key int }
-	effStep   struct {
+	effTakeBack struct{ key int } // the tasks that the worker has not read
+	effSample   struct{ key int }
+	effTree     struct{ key int }
+	effStep     struct {
 		key  int
 		text string
 	}
@@ -154,11 +152,11 @@ type (
 		req *request
 		err error
 	}
-	effCurrent   struct{ key int } // it is the one that gets the tasks; 0: none
-	effReady     struct{}
-	effAvailable struct{ able bool }
-	effCommit    struct{ opts *Options } // later incarnations have these options
-	effQuit      struct{ err error }
+	effCurrent  struct{ key int } // it is the one that gets the tasks; 0: none
+	effReady    struct{}
+	effCapacity struct{ capacity Capacity }
+	effCommit   struct{ opts *Options } // later incarnations have these options
+	effQuit     struct{ err error }
 )
 
 func (evStart) isEvent()            {}
@@ -197,6 +195,7 @@ func (e evTakenBack) worker() int { return e.key }
 func (effSpawn) isEffect()     {}
 func (effWelcome) isEffect()   {}
 func (effTask) isEffect()      {}
+func (effBegin) isEffect()     {}
 func (effRun) isEffect()       {}
 func (effCancel) isEffect()    {}
 func (effPing) isEffect()      {}
@@ -216,7 +215,7 @@ func (effAnswer) isEffect()    {}
 func (effReply) isEffect()     {}
 func (effCurrent) isEffect()   {}
 func (effReady) isEffect()     {}
-func (effAvailable) isEffect() {}
+func (effCapacity) isEffect()  {}
 func (effCommit) isEffect()    {}
 func (effQuit) isEffect()      {}
 func (effLateFrame) isEffect() {}

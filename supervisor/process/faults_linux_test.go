@@ -138,8 +138,8 @@ func TestATaskThatDoesNotFit(t *testing.T) {
 
 // A worker that exits after its reply: the next task is in its pipe, and was not begun.
 func TestAnUnreadTask(t *testing.T) {
-	o := options("worker")
-	o.Pipeline = 2
+	o := options("several")
+	o.Concurrency = 2
 	g := newRig(t, rigOptions{options: o})
 	g.ready()
 	first := make(chan error, 1)

@@ -109,6 +109,8 @@ func (in *incarnation) act(e effect) event {
 		in.answer(e)
 	case effSettle:
 		task.Settle(e.call.ctx)
+	case effBegin:
+		in.begin(e.call)
 	case effRun:
 		in.kids[e.key].head.Store(e.call)
 	case effSample:
@@ -123,10 +125,8 @@ func (in *incarnation) act(e effect) event {
 		in.slot.current.Store(in.kids[e.key])
 	case effReady:
 		supervisor.Ready(in.ctx)
-	case effAvailable:
-		if in.slot.available != nil {
-			in.slot.available(e.able)
-		}
+	case effCapacity:
+		in.slot.setCapacity(e.capacity)
 	case effCommit:
 		in.slot.opts.Store(e.opts)
 	case effQuit:
@@ -151,7 +151,7 @@ func (in *incarnation) actChild(e effect) {
 	case effCancel:
 		in.kids[e.key].sendCancel(e)
 	case effTakeBack:
-		in.kids[e.key].send(outgoing{keep: e.first})
+		in.kids[e.key].send(outgoing{})
 	case effPing:
 		in.kids[e.key].ping(e.n)
 	case effDrain:
@@ -214,8 +214,18 @@ func (in *incarnation) epitaph(err error) error {
 	return &slotError{in.fatal, err}
 }
 
+func (in *incarnation) begin(c *call) {
+	in.slot.running.Add(1)
+	if c.onBegin != nil {
+		c.onBegin(c.began)
+	}
+}
+
 // answer gives a task its one answer.
 func (in *incarnation) answer(e effAnswer) {
+	if !e.call.began.IsZero() {
+		in.slot.running.Add(-1)
+	}
 	if c := in.kids[e.key]; c != nil {
 		c.tasks[e.call.place].Store(nil)
 	}
@@ -247,16 +257,18 @@ func (in *incarnation) stopping() {
 	for _, c := range in.kids {
 		c.abandon()
 	}
+	s.setCapacity(Capacity{})
 	for _, c := range in.m.calls() {
 		in.answer(effAnswer{call: c, err: &LostError{Why: WhyExit, Err: errActorFailed}})
 	}
+	for _, c := range in.m.waiting {
+		in.answer(effAnswer{call: c, err: ErrNotStarted})
+	}
+	s.running.Store(0) // a panic may have left effects undone
 	if r := in.m.replace; r != nil {
 		for _, req := range r.requests {
 			req.done <- errEnding
 		}
-	}
-	if in.m.able && s.available != nil {
-		s.available(false)
 	}
 	close(in.gone)
 }

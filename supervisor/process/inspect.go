@@ -30,11 +30,7 @@ func (s *Slot) Inspect(n *supervisor.Node) {
 		began := t.began
 		n.Task, n.TaskSince = t.label(), &began
 	}
-	var running int64
-	for _, each := range *s.children.Load() { // also of one that finishes what it has
-		running += int64(min(each.running(), each.opts.Pipeline))
-	}
-	n.Running = &running
+	n.Running = new(s.running.Load())
 	phase := c.phase.Load()
 	if step := c.step.Load(); step != nil && phase == childBooting {
 		n.Step = *step
@@ -103,17 +99,6 @@ func clip(s string, n int) string {
 		return s
 	}
 	return s[:n] + "..."
-}
-
-// running is how many tasks the process has.
-func (c *child) running() int {
-	n := 0
-	for i := range c.tasks {
-		if c.tasks[i].Load() != nil {
-			n++
-		}
-	}
-	return n
 }
 
 func (s *Slot) inspectExits(n *supervisor.Node) {

@@ -26,13 +26,14 @@ type machine struct {
 	current *worker      // nil: the slot is ending
 	next    *worker      // nil: none is about to take over
 	replace *replacement // why there is a next; nil if there is none
+	waiting []*call      // accepted and not written yet, in their order
 
 	retryAt  time.Time // after a failed replacement that nobody has asked for
 	stopping bool      // the pool does: a worker that says bye needs no successor
 	ending   bool
 	fatal    error // why it ends; nil: as asked
 	quit     bool
-	able     bool // as last told
+	reported Capacity // by the last effCapacity
 }
 
 // driver is what the machine and its workers get from the actor, and where they put the
@@ -157,19 +158,12 @@ func earliest(moments ...time.Time) time.Time {
 	return first
 }
 
-// finish tells whether the slot takes tasks now, and ends it when no worker is left.
+// finish moves the waiting tasks on, and ends the slot when no worker is left.
 func (m *machine) finish() {
-	m.tellAble()
+	m.dispatch()
 	if m.ending && len(m.workers) == 0 {
 		m.quit = true
 		m.do(effQuit{m.fatal})
-	}
-}
-
-func (m *machine) tellAble() {
-	if able := m.current != nil && m.current.takesTasks(); able != m.able {
-		m.able = able
-		m.do(effAvailable{able})
 	}
 }
 
@@ -183,7 +177,7 @@ func (m *machine) find(key int) *worker {
 	return nil
 }
 
-// calls are those without an answer, for a driver that fails.
+// calls are those that were written and have no answer, for a driver that fails.
 func (m *machine) calls() []*call {
 	var all []*call
 	for _, w := range m.workers {
@@ -192,16 +186,11 @@ func (m *machine) calls() []*call {
 	return all
 }
 
-// onRun gives a task to the current worker, or says that nobody can take it. No
-// task waits here for a worker: the router can give it to another slot.
-func (m *machine) onRun(c *call) {
-	if m.current == nil || !m.current.run(c) {
-		m.do(effAnswer{0, c, ErrNotStarted})
-	}
-}
-
 // onRevoke has the worker that has the task give it up.
 func (m *machine) onRevoke(ev evRevoke) {
+	if m.withdraw(ev.call) {
+		return
+	}
 	reason := ev.reason
 	if m.ending && reason == cancelRevoked {
 		reason = cancelShutdown
@@ -324,7 +313,7 @@ func (m *machine) workerDied(w *worker, exit osproc.Exit) {
 	why := w.cause(exit)
 	a, blameless := w.autopsy(why, exit), w.blameless(why)
 	w.phase = ended
-	m.tellAble() // before the answers: who gets one may have the next task ready
+	m.reportCapacity() // before the answers: who gets one may have the next task ready
 	m.do(effRun{w.key, nil})
 	for _, c := range w.tasks.open {
 		m.do(effAnswer{w.key, c, w.loss(c, why, exit)})

@@ -27,7 +27,7 @@ type slotWorld struct {
 	asked    []*request
 	heads    []*call // the oldest ones before the event
 	current  int
-	able     bool
+	capacity Capacity
 	draining bool
 	quit     bool
 }
@@ -36,10 +36,12 @@ type slotWorld struct {
 type modelProc struct {
 	key               int
 	spawned, hello    bool
-	drained           bool // it was told to finish
-	dumped, term, end bool // TERM was sent, KILL was
-	closed            bool // its pipe
-	taking            bool // what it has not read is being taken back
+	drained           bool     // it was told to finish
+	dumped, term, end bool     // TERM was sent, KILL was
+	closed            bool     // its pipe
+	slots             int      // tasks that it runs concurrently
+	packets           bool     // tasks can be taken back from its pipe
+	taking            []uint64 // for each request to take back: the last task that was written before it
 	open              []*call
 	issued            uint64
 }
@@ -48,6 +50,7 @@ type modelCall struct {
 	*call
 	proc    int // 0: none has it
 	answers int
+	revoked bool
 }
 
 func newSlotWorld(t *rapid.T) *slotWorld {
@@ -70,7 +73,10 @@ func newSlotWorld(t *rapid.T) *slotWorld {
 	w.m.waited = func(int) time.Duration {
 		return time.Duration(rapid.Int64Range(0, int64(time.Minute)).Draw(t, "waited"))
 	}
-	w.m.pulls = func(int) bool { return rapid.Bool().Draw(t, "pulls") }
+	w.m.pulls = func(key int) bool {
+		w.proc(key).packets = rapid.Bool().Draw(t, "pulls")
+		return w.proc(key).packets
+	}
 	w.feed(evStart{})
 	return w
 }
@@ -102,7 +108,7 @@ func (w *slotWorld) feed(ev event) {
 		w.t.Fatalf("%d workers, of which none is on its way out", fresh)
 	}
 	cur := w.proc(w.current)
-	if fit := cur != nil && cur.hello && !cur.drained && !cur.dumped && !cur.term && !cur.end; w.able && !fit {
+	if fit := cur != nil && cur.hello && !cur.drained && !cur.dumped && !cur.term && !cur.end; w.capacity.Running > 0 && !fit {
 		w.t.Fatalf("said to be able: %+v", cur)
 	}
 }
@@ -138,7 +144,8 @@ func (w *slotWorld) do(e effect) {
 		}
 		w.procs = append(w.procs, &modelProc{key: e.key})
 	case effWelcome:
-		w.alive(e.key, e).hello = true
+		p := w.alive(e.key, e)
+		p.hello, p.slots = true, e.concurrency
 	case effTask:
 		w.task(e)
 	case effDrain:
@@ -163,10 +170,10 @@ func (w *slotWorld) do(e effect) {
 		w.alive(e.key, e).end = true
 	case effTakeBack:
 		p := w.alive(e.key, e)
-		if p.taking || len(p.open) < 2 || p.open[0].frame.ID != e.first {
+		if !p.packets || len(p.open) <= p.slots || slices.ContainsFunc(p.open, isLargeCall) {
 			w.t.Fatalf("take back: %+v", p)
 		}
-		p.taking = true
+		p.taking = append(p.taking, p.issued)
 	case effCancel, effPing, effRun, effStep, effProgress, effSample, effTree:
 		w.about(e)
 	case effDied:
@@ -180,12 +187,12 @@ func (w *slotWorld) do(e effect) {
 		w.requests[e.req]++
 	case effCurrent:
 		w.current = e.key
-	case effAvailable:
-		if w.able == e.able {
-			w.t.Fatalf("told twice: %v", e.able)
+	case effCapacity:
+		if w.capacity == e.capacity {
+			w.t.Fatalf("told twice: %v", e.capacity)
 		}
-		w.able = e.able
-	case effReady, effCommit, effLateFrame:
+		w.capacity = e.capacity
+	case effBegin, effReady, effCommit, effLateFrame:
 	case effQuit:
 		if len(w.procs) > 0 {
 			w.t.Fatal("quit with living processes")
@@ -211,8 +218,14 @@ func (w *slotWorld) about(e effect) {
 
 func (w *slotWorld) task(e effTask) {
 	p := w.alive(e.key, e)
-	if !p.hello || p.drained || p.dumped || p.term || p.end || p.closed || e.key != w.current || !w.able || w.draining {
+	if !p.hello || p.drained || p.dumped || p.term || p.end || p.closed || e.key != w.current || w.draining {
 		w.t.Fatalf("a task for %+v", p)
+	}
+	if len(p.open) >= p.slots && (!p.packets || e.call.large || slices.ContainsFunc(p.open, isLargeCall)) {
+		w.t.Fatalf("a task that cannot be taken back is written to a busy process: %+v", p)
+	}
+	if c := w.model(e.call); c.answers > 0 || c.revoked || w.m.due(c.expires) {
+		w.t.Fatalf("a task is written that is answered, cancelled or expired: %+v", c)
 	}
 	p.issued++
 	if e.call.frame.ID != p.issued {
@@ -221,6 +234,8 @@ func (w *slotWorld) task(e effTask) {
 	p.open = append(p.open, e.call)
 	w.model(e.call).proc = p.key
 }
+
+func isLargeCall(c *call) bool { return c.large }
 
 func (w *slotWorld) model(c *call) *modelCall {
 	i := slices.IndexFunc(w.calls, func(m *modelCall) bool { return m.call == c })
@@ -251,11 +266,11 @@ func (w *slotWorld) step() {
 	pick := func(ps []*modelProc) *modelProc { return rapid.SampledFrom(ps).Draw(w.t, "worker") }
 	switch n := rapid.IntRange(0, 99).Draw(w.t, "event"); {
 	case n < 30:
-		c := &modelCall{call: &call{name: fmt.Sprint(len(w.calls))}}
-		w.calls = append(w.calls, c)
-		w.feed(evRun{c.call})
+		w.run()
 	case n < 35 && len(w.calls) > 0:
-		w.feed(evRevoke{rapid.SampledFrom(w.calls).Draw(w.t, "call").call, rapid.SampledFrom([]string{cancelRevoked, cancelTimeout, cancelShutdown}).Draw(w.t, "reason")})
+		c := rapid.SampledFrom(w.calls).Draw(w.t, "call")
+		c.revoked = true
+		w.feed(evRevoke{c.call, rapid.SampledFrom([]string{cancelRevoked, cancelTimeout, cancelShutdown}).Draw(w.t, "reason")})
 	case n < 45:
 		w.pass(time.Duration(rapid.IntRange(0, 3000).Draw(w.t, "ms")) * time.Millisecond)
 	case n < 47:
@@ -273,6 +288,32 @@ func (w *slotWorld) step() {
 		w.drain()
 	case len(w.procs) > 0:
 		w.worker(pick(w.procs))
+	}
+}
+
+func (w *slotWorld) run() {
+	kind := rapid.IntRange(0, 9).Draw(w.t, "kind")
+	c := &modelCall{call: &call{name: fmt.Sprint(len(w.calls)), offered: kind < 8, large: kind == 7}}
+	if kind == 6 {
+		c.expires = w.now.Add(time.Duration(rapid.IntRange(0, 2000).Draw(w.t, "expires")) * time.Millisecond)
+	}
+	w.calls = append(w.calls, c)
+	w.feed(evRun{c.call})
+}
+
+// checkQueues fails if a task that was offered waits for a process that has stalled.
+func (w *slotWorld) checkQueues() {
+	cur := w.proc(w.current)
+	for _, c := range w.calls {
+		if c.proc != 0 || c.answers > 0 {
+			continue
+		}
+		if cur == nil || len(cur.open) < cur.slots {
+			w.t.Fatalf("task %s waits in the slot although the process is not busy: %+v", c.name, cur)
+		}
+		if c.offered && w.m.due(cur.open[cur.slots-1].began.Add(stallTime)) {
+			w.t.Fatalf("task %s waits behind a long one: %+v", c.name, cur)
+		}
 	}
 }
 
@@ -329,12 +370,14 @@ func (w *slotWorld) worker(p *modelProc) {
 		w.feed(evTree{p.key, rapid.Int64Range(0, 300).Draw(w.t, "tree"), 50})
 	case n == 7 && len(p.open) > 0:
 		w.feed(evRefused{p.key, p.open[len(p.open)-1].frame.ID, errors.New("over the limit")})
-	case n < 12 && p.taking:
-		p.taking = false
+	case n < 12 && len(p.taking) > 0:
 		var ids []uint64
 		for _, c := range p.open[rapid.IntRange(0, len(p.open)).Draw(w.t, "read"):] {
-			ids = append(ids, c.frame.ID)
+			if c.frame.ID <= p.taking[0] {
+				ids = append(ids, c.frame.ID)
+			}
 		}
+		p.taking = p.taking[1:]
 		w.feed(evTakenBack{p.key, ids})
 	case n < 20 && len(p.open) > 0:
 		kind := rapid.SampledFrom([]mwp.Type{mwp.OK, mwp.OK, mwp.Error, mwp.Retry}).Draw(w.t, "reply")
@@ -382,6 +425,7 @@ func TestMachineProperties(t *testing.T) {
 				break
 			}
 			w.step()
+			w.checkQueues()
 		}
 		w.finish()
 	})

@@ -49,6 +49,8 @@ type golden struct {
 	reqs  map[string]*request
 	opts  *Options
 	waits time.Duration // of every worker, for a processor
+
+	capacity Capacity // as last reported
 }
 
 // newGolden reads arguments like soft=25s hard=30s pipeline=2 dump.
@@ -64,6 +66,9 @@ func newGolden(t *testing.T, d *datadriven.TestData) *golden {
 			o.Timeout.DumpSignal = syscall.SIGQUIT
 		case "pipeline":
 			o.Pipeline = parseInt(t, a.Vals[0])
+		case "ahead":
+			o.Ahead = parseInt(t, a.Vals[0])
+		case "no-packets": // see below
 		case "concurrency":
 			o.Concurrency = parseInt(t, a.Vals[0])
 		case "watchdog":
@@ -87,6 +92,8 @@ func newGolden(t *testing.T, d *datadriven.TestData) *golden {
 	g := &golden{now: time.Unix(0, 0), calls: map[string]*call{}, reqs: map[string]*request{}, opts: withDefaults(o)}
 	g.m = newMachine(g.opts, func() float64 { return 0.5 })
 	g.m.waited = func(int) time.Duration { return g.waits }
+	packets := !d.HasArg("no-packets")
+	g.m.pulls = func(int) bool { return packets }
 	return g
 }
 
@@ -112,7 +119,7 @@ func parseInt(t *testing.T, s string) int {
 // often as it is due, "starved 8s", the time that workers have waited for a processor,
 // "stopping", "drain", "kill", "start", and about calls and requests by
 // their names: "run a", "suspect a", "revoke a", "late a" (its deadline is over), "recycle r",
-// "replace r", "cancel r".
+// "replace r", "cancel r", and "offer a", perhaps with "large" or the time until it expires.
 func (g *golden) feed(t *testing.T, d *datadriven.TestData, line string) string {
 	verb, arg, _ := strings.Cut(line, " ")
 	switch verb {
@@ -132,6 +139,8 @@ func (g *golden) feed(t *testing.T, d *datadriven.TestData, line string) string 
 	case "run", "suspect":
 		g.calls[arg] = &call{name: arg, id: arg, frame: mwp.Frame{Type: mwp.Task}, suspect: verb == "suspect"}
 		return g.on(evRun{g.calls[arg]})
+	case "offer":
+		return g.offer(t, arg)
 	case "revoke", "late":
 		return g.on(evRevoke{g.calls[arg], map[bool]string{false: cancelRevoked, true: cancelTimeout}[verb == "late"]})
 	case "recycle":
@@ -146,6 +155,16 @@ func (g *golden) feed(t *testing.T, d *datadriven.TestData, line string) string 
 	default:
 		return g.on(eventOf(t, d, verb, arg))
 	}
+}
+
+func (g *golden) offer(t *testing.T, arg string) string {
+	name, how, _ := strings.Cut(arg, " ")
+	c := &call{name: name, id: name, frame: mwp.Frame{Type: mwp.Task}, offered: true, large: how == "large"}
+	if how != "" && !c.large {
+		c.expires = g.now.Add(parseDuration(t, how))
+	}
+	g.calls[name] = c
+	return g.on(evRun{c})
 }
 
 // wait lets the time pass, from one timer to the next.
@@ -169,7 +188,7 @@ func (g *golden) wait(d time.Duration) string {
 // "cancel-signal", "beat" or "old" and "x3" for its concurrency, "ok 1 17" and
 // likewise error, discard, retry, "beat 1", "bye 1", "step 1", "pong 1",
 // "closed 1", "garbage 1", "broken 1 17", "hung 1", "refused 1 17", "rss 1 100",
-// "tree 1 150 100", "exit 1" and "killed 1".
+// "tree 1 150 100", "taken 1 17 18" (back), "exit 1" and "killed 1".
 func eventOf(t *testing.T, d *datadriven.TestData, verb, arg string) event {
 	t.Helper()
 	words := strings.Fields(arg)
@@ -222,6 +241,12 @@ func eventOf(t *testing.T, d *datadriven.TestData, verb, arg string) event {
 		return evBroken{key, id, true, errors.New("i/o timeout")}
 	case "refused":
 		return evRefused{key, id, errors.New("over the limit")}
+	case "taken":
+		ev := evTakenBack{key: key}
+		for i := 1; i < len(words); i++ {
+			ev.ids = append(ev.ids, uint64(nth(i)))
+		}
+		return ev
 	case "rss":
 		return evSampled{key, nth(1) << 20}
 	case "tree":
@@ -309,8 +334,10 @@ func (g *golden) format(e effect) string {
 		return fmt.Sprintf("current %d", e.key)
 	case effReady:
 		return "ready"
-	case effAvailable:
-		return map[bool]string{true: "able", false: "unable"}[e.able]
+	case effCapacity:
+		return g.formatCapacity(e.capacity)
+	case effTakeBack:
+		return fmt.Sprintf("take back %d", e.key)
 	case effCommit:
 		return "new options"
 	case effQuit:
@@ -318,10 +345,23 @@ func (g *golden) format(e effect) string {
 			return "quit"
 		}
 		return "quit: " + formatAnswer(e.err)
-	case effRun, effSample, effProgress, effLateFrame:
+	case effBegin, effRun, effSample, effProgress, effLateFrame:
 		return ""
 	}
 	return fmt.Sprintf("%#v", e)
+}
+
+// formatCapacity says "able" or "unable", and the numbers if they are not just the pool's concurrency.
+func (g *golden) formatCapacity(c Capacity) string {
+	was := g.capacity
+	g.capacity = c
+	switch {
+	case c.Running == 0:
+		return "unable"
+	case was.Running == 0 && c == Capacity{Running: g.opts.Concurrency}:
+		return "able"
+	}
+	return fmt.Sprintf("capacity %d+%d", c.Running, c.Queued)
 }
 
 func (g *golden) formatBuried(e effDied) string {
@@ -360,6 +400,9 @@ func formatAnswer(err error) string {
 			text += fmt.Sprintf(" beside %d", lost.Company)
 		}
 		return text
+	}
+	if errors.Is(err, ErrTakenBack) {
+		return "taken back"
 	}
 	if errors.Is(err, ErrNotStarted) {
 		return "not started"

@@ -32,11 +32,11 @@ type Options struct {
 	Scheduler Scheduler
 
 	// Concurrency is how many tasks a worker runs at once; 1 by default. Pipeline
-	// is how many it may hold, those that wait in its pipe included; by default
+	// is how many it may hold, those that wait for it included; by default
 	// as many as it runs.
 	Concurrency, Pipeline int
 
-	// Ahead is how many tasks more may wait in the pipe of a worker that leaves them there
+	// Ahead is how many more tasks may wait for a worker that leaves them in its pipe
 	// until it begins them (on Linux, with the capability pull). Those behind a task that
 	// takes long are taken back: Run returns ErrTakenBack. 0 by default.
 	Ahead int

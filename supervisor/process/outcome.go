@@ -13,14 +13,14 @@ import (
 // begun by it, so that it costs no attempt to run it elsewhere.
 var ErrNotStarted = errors.New("the task was not started")
 
-// ErrTakenBack is ErrNotStarted for a task that waited behind one that takes long: its worker
-// should get no more until that one has ended.
+// ErrTakenBack is ErrNotStarted for a task that waited for a busy process: a task before it
+// takes long, it has expired, or its context has ended.
 var ErrTakenBack error = takenBackError{}
 
 type takenBackError struct{}
 
 func (takenBackError) Error() string {
-	return "the task was taken back from behind one that takes long"
+	return "the task was taken back before it began"
 }
 func (takenBackError) Unwrap() error { return ErrNotStarted }
 

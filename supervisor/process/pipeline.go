@@ -30,10 +30,17 @@ type call struct {
 	frame    mwp.Frame
 	reply    chan error // buffered, gets one
 	suspect  bool       // a worker has died under it before
+	large    bool       // its frame may need more than one packet
+
+	// Set by Offer only.
+	offered bool
+	expires time.Time       // it must not begin from then on; zero: never
+	onBegin func(time.Time) // may be nil
 
 	unsendable atomic.Pointer[TaskError] // the first of its jobs that is wrong; set by the reader
 
 	// Of the machine; wire id, place and began are constant once it is shown.
+	pinned    bool       // it waits in the slot for as long as it takes, see Slot.Run
 	place     int        // among the tasks of its worker that are shown
 	began     time.Time  // when it was among those that run
 	soft      time.Time  // when it is cancelled; zero: never, or it has been
@@ -94,8 +101,8 @@ func (o *Options) grace() time.Duration {
 	return cancelTime
 }
 
-// pipeline is the tasks that a worker has. It runs the first ones, as far as one can
-// tell; the others wait in its pipe.
+// pipeline is the tasks that were written to a worker. It runs the first ones, as far as one
+// can tell; the others wait in its pipe, by the rules in queue.go.
 type pipeline struct {
 	*driver
 	worker    int // its key
@@ -104,45 +111,20 @@ type pipeline struct {
 	free      []int   // places that tasks have left
 	slots     int     // how many of them run; 0 before the hello
 	pull      bool    // it reads only while it has a free slot
+	canCancel bool    // it reads a cancel frame although it is busy
 	canSignal bool    // a cancel frame may come with a signal
-	ahead     int     // more than Options.Pipeline that it may have, since they can be taken back
+	packets   bool    // tasks can be taken back from its pipe
+	ahead     int     // Options.Ahead if packets is set
+	fast      bool    // tasks may be queued for it
+	large     int     // open tasks whose frames may need more than one packet
 
 	// No task reaches a timeout before this; zero: none has one. A worker may run 10,000 at once,
 	// too many to look at for each event.
 	lookAt time.Time
-
-	taking    bool      // back what waits; the answer is to come
-	takeAgain time.Time // not before
 }
-
-// stale is for how long a worker may begin no task before what waits for it is taken back. A worker
-// that is kept waiting for a processor takes some milliseconds for the shortest task.
-const stale = 10 * time.Millisecond
-
-// staleAt is when the tasks that wait are to be taken back; zero: none waits.
-func (p *pipeline) staleAt() time.Time {
-	if p.ahead == 0 || p.taking || len(p.open) <= max(p.slots, p.opts.Pipeline) {
-		return time.Time{}
-	}
-	if at := p.open[p.slots-1].began.Add(stale); at.After(p.takeAgain) {
-		return at
-	}
-	return p.takeAgain
-}
-
-func (p *pipeline) takeBack() {
-	if p.due(p.staleAt()) {
-		p.taking = true
-		p.do(effTakeBack{p.worker, p.open[0].frame.ID})
-	}
-}
-
-// tookBack allows the next try, not at once: a worker that looks for a cancel frame reads what
-// comes before it, too.
-func (p *pipeline) tookBack() { p.taking, p.takeAgain = false, p.now.Add(10*stale) }
 
 // deaf reports whether the worker reads nothing until one of its tasks has ended.
-func (p *pipeline) deaf() bool { return (p.slots == 1 || p.pull) && len(p.open) >= p.slots }
+func (p *pipeline) deaf() bool { return (p.slots == 1 || p.pull) && p.busy() }
 
 func (p *pipeline) empty() bool { return len(p.open) == 0 }
 
@@ -171,6 +153,9 @@ func (p *pipeline) unwanted() bool {
 // add gives the worker one more task.
 func (p *pipeline) add(c *call) {
 	c.place = p.freePlace()
+	if c.large {
+		p.large++
+	}
 	p.open = append(p.open, c)
 	p.do(effTask{p.worker, c, c.left(p.now, p.opts)})
 	if len(p.open) <= p.slots {
@@ -192,8 +177,12 @@ func (p *pipeline) freePlace() int {
 func (p *pipeline) begin(c *call) {
 	c.begin(p.now, p.opts)
 	p.watch(c)
+	p.do(effBegin{c})
 	if c == p.open[0] {
 		p.do(effRun{p.worker, c})
+	}
+	if c.cancelled != "" { // too late to take it back
+		p.sendCancel(c)
 	}
 }
 
@@ -215,6 +204,9 @@ func (p *pipeline) answer(c *call, err error) {
 	first := p.open[0]
 	at, _ := p.index(c.frame.ID)
 	p.open, p.free = slices.Delete(p.open, at, at+1), append(p.free, c.place)
+	if c.large {
+		p.large--
+	}
 	if n := len(p.running()); n > 0 && p.open[n-1].began.IsZero() {
 		p.begin(p.open[n-1])
 	}
@@ -228,14 +220,27 @@ func (p *pipeline) answer(c *call, err error) {
 	p.do(effAnswer{p.worker, c, err})
 }
 
-// cancel asks the worker to give a task up, once.
+// cancel asks the worker to give a task up, once. A task that waits in the pipe is taken back.
 func (p *pipeline) cancel(c *call, reason string) {
 	c.soft = time.Time{}
 	if c.cancelled != "" {
 		return
 	}
 	c.cancelled = reason
-	p.do(effCancel{p.worker, c, reason, p.canSignal && c == p.open[0]})
+	if c.began.IsZero() {
+		p.stopQueueing()
+		return
+	}
+	p.sendCancel(c)
+}
+
+// sendCancel empties the pipe first: a worker that looks for the cancel frame would read the
+// tasks before it too, and those could not be taken back any more.
+func (p *pipeline) sendCancel(c *call) {
+	p.stopQueueing()
+	if p.canCancel { // frames that nobody reads would fill the pipe
+		p.do(effCancel{p.worker, c, c.cancelled, p.canSignal && c == p.open[0]})
+	}
 }
 
 // watch is called when a task has got a timeout.

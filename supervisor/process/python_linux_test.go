@@ -5,10 +5,12 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"sync"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/supervisor/process"
@@ -84,10 +86,11 @@ func TestTakenBack(t *testing.T) {
 	dir := t.TempDir()
 	script, gate := filepath.Join(dir, "worker.py"), filepath.Join(dir, "gate")
 	text := `
-from magne_worker import Worker
+from magne_worker import Worker, current
 worker = Worker()
 @worker.task
 def waits(path):
+    current().progress(1, "read")
     open(path).close()  # a fifo that somebody opens for writing
 @worker.task
 def quick(text): pass
@@ -104,13 +107,19 @@ worker.run()
 	g.ready()
 	long := make(chan error, 1)
 	for range 3 {
-		go func() { long <- g.slots[0].Run(t.Context(), message("waits", fmt.Sprintf("%q", gate))) }()
-		g.await("it to begin", func() bool { n := g.node(0); return n.Running != nil && *n.Running == 1 })
+		g.await("it has a queue", func() bool {
+			return g.do("quick", `""`) == nil && g.slots[0].Capacity() == process.Capacity{Running: 1, Queued: 8}
+		})
+		go func() { long <- g.do("waits", fmt.Sprintf("%q", gate)) }()
+		for !strings.Contains(g.node(0).Detail, "read") { // await would take longer than the queue lasts
+			runtime.Gosched()
+		}
 		var waiting sync.WaitGroup
 		for i := range 9 {
 			waiting.Go(func() {
-				body := strings.Repeat("x", i*100)
-				if err := g.slots[0].Run(t.Context(), message("quick", fmt.Sprintf("%q", body))); !errors.Is(err, process.ErrNotStarted) {
+				m := message("quick", fmt.Sprintf("%q", strings.Repeat("x", i*i*i*i*100))) // up to 400 KB
+				begin := func(time.Time) { t.Error("a task behind the long one counts as begun") }
+				if err := g.slots[0].Offer(t.Context(), m, begin); !errors.Is(err, process.ErrNotStarted) {
 					t.Errorf("behind it: got %v", err)
 				}
 			})

@@ -20,11 +20,12 @@ import (
 )
 
 // Slot is the place of one worker process, which outlives it. Its actor keeps a process
-// running as long as the actor lives; Run gives a task to it. Everything but Available is
-// safe for concurrent use, in every state of the actor.
+// running as long as the actor lives; Run gives a task to it. Everything but Available and
+// WatchCapacity is safe for concurrent use, in every state of the actor.
 type Slot struct {
 	id        string
-	available func(bool) // set before the first actor is started; may be nil
+	available func(bool)     // set before the first actor is started; may be nil
+	watcher   func(Capacity) // the same
 
 	opts        atomic.Pointer[Options]     // with defaults; of the next process
 	incarnation atomic.Pointer[incarnation] // that is alive; nil: none
@@ -34,6 +35,8 @@ type Slot struct {
 	done        atomic.Int64                // tasks with an answer other than failed
 	failed      atomic.Int64
 	ahead       atomic.Int64              // see Ahead
+	running     atomic.Int64              // see Running
+	capacity    atomic.Pointer[Capacity]  // see Capacity
 	lateFrames  atomic.Int64              // frames that came too late or that nobody knows
 	exits       atomic.Pointer[[]Autopsy] // the newest last, at most maxExits; replaced, never changed
 }
@@ -44,6 +47,7 @@ func NewSlot(id string, o Options) *Slot {
 	s := &Slot{id: id}
 	s.opts.Store(withDefaults(o))
 	s.exits.Store(new([]Autopsy))
+	s.capacity.Store(new(Capacity))
 	s.children.Store(new([]*child))
 	return s
 }
@@ -78,6 +82,27 @@ func (s *Slot) Actor() actor.Actor { return &incarnation{slot: s} }
 // starts, ends or has to go. f must not block. Call it before the actor is started.
 func (s *Slot) Available(f func(bool)) { s.available = f }
 
+// WatchCapacity has f called, on the actor's goroutine, whenever the Capacity changes. f must
+// not block. Call WatchCapacity before the actor is started.
+func (s *Slot) WatchCapacity(f func(Capacity)) { s.watcher = f }
+
+// Capacity is how many tasks the slot wants now. It changes when the process is replaced, and
+// with the duration of the tasks.
+func (s *Slot) Capacity() Capacity { return *s.capacity.Load() }
+
+func (s *Slot) setCapacity(c Capacity) {
+	old := *s.capacity.Swap(&c)
+	if able := c.Running > 0; s.available != nil && able != (old.Running > 0) {
+		s.available(able)
+	}
+	if s.watcher != nil && c != old {
+		s.watcher(c)
+	}
+}
+
+// Running is how many tasks the slot's processes run. Tasks that wait are not counted.
+func (s *Slot) Running() int { return int(s.running.Load()) }
+
 // Ahead is how many tasks beyond its Pipeline the process may get: Options.Ahead, or none if
 // they could not be taken back from it.
 func (s *Slot) Ahead() int { return int(s.ahead.Load()) }
@@ -88,17 +113,33 @@ func (s *Slot) Ahead() int { return int(s.ahead.Load()) }
 // the process says; a *LostError if the process ended before it answered;
 // ErrNotStarted if there is no process that can take the task, or it has taken
 // Options.Pipeline, or it died before it came to it. A task that does not fit into
-// a frame is discarded.
+// a frame is discarded. Up to Options.Pipeline tasks wait for a busy process for as
+// long as it takes; further ones, up to Ahead, are treated as by Offer.
 //
 // The end of ctx cancels the task: the process is told so, and if it does not
 // answer within Hard-Soft of its Timeout, or 5 s, it is ended as for a timeout.
 // Run returns no earlier than it is certain that the task runs no more.
 func (s *Slot) Run(ctx context.Context, m *task.Message) error {
+	return s.run(ctx, newCall(ctx, m, s.opts.Load().MaxLost))
+}
+
+// Offer is Run for a caller that has other slots and keeps to their Capacity. The task waits
+// only behind short tasks. The error is ErrTakenBack if it has not begun when a task before it
+// takes longer than 10 ms, when it expires, or when ctx ends.
+//
+// onBegin, unless nil, is called on the actor's goroutine when the task begins, and before
+// Offer returns. It must not block.
+func (s *Slot) Offer(ctx context.Context, m *task.Message, onBegin func(time.Time)) error {
+	c := newCall(ctx, m, s.opts.Load().MaxLost)
+	c.offered, c.expires, c.onBegin = true, m.Expires, onBegin
+	return s.run(ctx, c)
+}
+
+func (s *Slot) run(ctx context.Context, c *call) error {
 	in := s.incarnation.Load()
 	if in == nil || ctx.Err() != nil {
 		return ErrNotStarted
 	}
-	c := newCall(ctx, m, s.opts.Load().MaxLost)
 	in.tell(evRun{c})
 	select {
 	case err := <-c.reply:
@@ -145,6 +186,7 @@ func newCall(ctx context.Context, m *task.Message, maxLost int) *call {
 	} else {
 		c.frame.ContentType, c.frame.Body = "application/json", mwp.AppendArgs(nil, m.Args, m.Kwargs)
 	}
+	c.large = isLarge(c.frame, c.id)
 	return c
 }
 

@@ -134,29 +134,28 @@ func TestPipeline(t *testing.T) {
 	if err := g.persist("ok"); err != nil {
 		t.Fatal(err)
 	}
-	errs := make([]error, 3)
-	var wg sync.WaitGroup
-	started := make(chan struct{}, 3)
-	for i, name := range []string{"hangs", "ok", "ok"} {
-		wg.Go(func() {
-			started <- struct{}{}
-			errs[i] = g.do(name)
-		})
-		<-started
-		g.await("it to be taken", func() bool { n := g.node(0); return n.Running != nil && *n.Running == int64(i)+1 })
+	first := make(chan error, 1)
+	go func() { first <- g.do("hangs") }()
+	g.await("it to begin", func() bool { return g.slots[0].Running() == 1 })
+	behind := make(chan error, 3)
+	for range 3 {
+		go func() { behind <- g.do("ok", `"`+strings.Repeat("x", 100_000)+`"`) }()
 	}
-	if err := g.do("ok"); !errors.Is(err, process.ErrNotStarted) {
+	if err := <-behind; !errors.Is(err, process.ErrNotStarted) {
 		t.Errorf("one too many: got %v", err)
+	}
+	if n := *g.node(0).Running; n != 1 || len(behind) > 0 {
+		t.Errorf("got %d running and %d more answers, want 1 and 0", n, len(behind))
 	}
 	if err := g.slots[0].Kill(); err != nil {
 		t.Error(err)
 	}
-	wg.Wait()
-	if lost, ok := errors.AsType[*process.LostError](errs[0]); !ok || lost.Why != process.WhyOperator {
-		t.Errorf("the first: got %v", errs[0])
+	err := <-first
+	if lost, ok := errors.AsType[*process.LostError](err); !ok || lost.Why != process.WhyOperator {
+		t.Errorf("the first: got %v", err)
 	}
-	for _, err := range errs[1:] {
-		if !errors.Is(err, process.ErrNotStarted) {
+	for range 2 {
+		if err := <-behind; !errors.Is(err, process.ErrNotStarted) {
 			t.Errorf("behind it: got %v", err)
 		}
 	}

@@ -80,7 +80,7 @@ func (w *worker) wake() time.Time {
 	if w.phase != ready {
 		return at
 	}
-	return earliest(at, w.expires, w.watchdogAt(), w.pingAt(), w.tasks.staleAt(), w.tasks.lookAt)
+	return earliest(at, w.expires, w.watchdogAt(), w.pingAt(), w.tasks.stallAt(), w.tasks.lookAt)
 }
 
 // checkPhase ends a worker that has been in a phase for too long.
@@ -165,14 +165,16 @@ func (w *worker) hello(f *mwp.Frame) bool {
 		return false
 	}
 	w.phase, w.until.hello = ready, time.Time{}
-	w.tasks.slots = min(w.opts.Concurrency, f.Concurrency)
+	w.tasks.slots = min(w.opts.Concurrency, w.opts.Pipeline, f.Concurrency)
 	w.pulse.beats = slices.Contains(f.Caps, mwp.CapBeat)
 	w.tasks.pull = slices.Contains(f.Caps, mwp.CapPull)
-	if w.opts.Ahead > 0 && w.tasks.pull && w.pulls != nil && w.pulls(w.key) {
-		w.tasks.ahead = w.opts.Ahead
+	queues := w.opts.Ahead > 0 || w.opts.Pipeline > w.opts.Concurrency
+	if queues && w.tasks.pull && w.pulls != nil && w.pulls(w.key) {
+		w.tasks.packets, w.tasks.ahead = true, w.opts.Ahead
 	}
 	w.hearsStop = slices.Contains(f.Caps, mwp.CapStopSignal)
 	w.tasks.canSignal = slices.Contains(f.Caps, mwp.CapCancelSignal)
+	w.tasks.canCancel = !w.tasks.pull || w.tasks.canSignal || slices.Contains(f.Caps, mwp.CapCancel)
 	if life := w.opts.Recycle.Lifetime; life > 0 {
 		w.expires = w.now.Add(time.Duration(w.jittered(float64(life), w.opts.Recycle.Jitter)))
 	}
@@ -193,17 +195,13 @@ func (w *worker) tooOld() bool {
 	return true
 }
 
-// run gives a task to the worker. It is false if there is no room for it.
-func (w *worker) run(c *call) bool {
-	if !w.takesTasks() || len(w.tasks.open) >= w.opts.Pipeline+w.tasks.ahead {
-		return false
-	}
+// run writes a task to the worker.
+func (w *worker) run(c *call) {
 	if w.tasks.empty() {
 		w.pulse.gotBusy(w.now)
 	}
 	c.frame.ID = w.session.Issue()
 	w.tasks.add(c)
-	return true
 }
 
 // settled answers a task with what the worker said. It reports whether the worker
@@ -212,6 +210,7 @@ func (w *worker) settled(f *mwp.Frame) bool {
 	c := w.tasks.find(f.ID)
 	w.done++
 	c.result = f
+	w.tasks.noteEnd(c)
 	w.tasks.answer(c, answerOf(f, c.cancelled))
 	w.limitExit()
 	if r := &w.opts.Recycle; r.Strict && r.MaxRSS > 0 { // before it gets the next one
@@ -220,8 +219,8 @@ func (w *worker) settled(f *mwp.Frame) bool {
 	return w.limit > 0 && w.done >= w.limit
 }
 
-// takenBack hands back what the worker had not read, the last one first: who puts them at the
-// head of a line has them in their order again.
+// takenBack returns the tasks that the worker had not read to their callers. It begins with the
+// last one, so that none of them moves up and counts as begun.
 func (w *worker) takenBack(ids []uint64) {
 	for _, id := range slices.Backward(ids) {
 		if c := w.tasks.find(id); c != nil {
@@ -229,7 +228,6 @@ func (w *worker) takenBack(ids []uint64) {
 			w.tasks.answer(c, ErrTakenBack)
 		}
 	}
-	w.tasks.tookBack()
 	w.limitExit()
 }
 
@@ -242,9 +240,12 @@ func (w *worker) refused(ev evRefused) {
 	}
 }
 
-// checkTasks ends the worker of a task that was cancelled and has not ended in time.
+// checkTasks notices a worker that has stalled, and ends one whose task was cancelled and has
+// not ended in time.
 func (w *worker) checkTasks() {
-	w.tasks.takeBack()
+	if w.due(w.tasks.stallAt()) {
+		w.tasks.stopQueueing()
+	}
 	c := w.tasks.overdue()
 	if c == nil {
 		return

@@ -1,50 +1,60 @@
 package credit
 
-// Balancer picks the least loaded of some workers that run up to a given number
-// of tasks each. Workers of equal depth take turns. It belongs to
-// one goroutine.
+// Balancer picks the worker with the most free slots. A worker without a free slot may have a
+// queue, and then the one with the shortest queue is picked. Equal workers take turns. A
+// Balancer belongs to one goroutine.
 //
-// Workers stand in one queue per depth, so that picking and releasing move a
-// worker to a neighbouring queue instead of scanning all of them.
+// Workers stand in one list per level, so that picking and releasing move a worker to a
+// neighbouring list instead of scanning all of them. The level of a worker is its depth plus
+// the slots that it has fewer than Balancer.slots.
 type Balancer struct {
-	slots   int
+	slots   int // the most that a worker has
 	workers []row
-	depths  []queue // depths[d]: the workers that are up and have depth d
-	min     int     // no depth below it has a worker that is up
-	load    int     // sum of all depths, of workers that are down too
+	levels  []list // of the workers that can take a task
+	min     int    // no level below it has a worker
+	load    int    // sum of all depths, of workers that are down too
 }
 
 type row struct {
-	depth      int
-	up         bool
-	prev, next int // neighbours in the queue of its depth; -1 at its ends
+	depth        int
+	slots, queue int
+	up           bool
+	prev, next   int // neighbours in the list of its level; -1 at its ends
 }
 
-type queue struct{ head, tail int }
+// open reports whether the worker can take a task, and so is in a list.
+func (r *row) open() bool { return r.up && r.depth < r.slots+r.queue }
+
+type list struct{ head, tail int }
 
 // NewBalancer returns a Balancer of n workers, all down, with slots slots each.
 func NewBalancer(n, slots int) *Balancer {
-	b := &Balancer{slots: slots, workers: make([]row, n), depths: make([]queue, slots+1)}
-	for d := range b.depths {
-		b.depths[d] = queue{-1, -1}
-	}
+	b := &Balancer{slots: slots}
+	b.Grow(n)
 	return b
 }
 
 // Grow has at least n workers; new ones are down.
 func (b *Balancer) Grow(n int) {
 	for len(b.workers) < n {
-		b.workers = append(b.workers, row{})
+		b.workers = append(b.workers, row{slots: b.slots})
 	}
 }
 
-// Acquire takes a slot of a least loaded worker; ok is false when every worker
-// that is up has most tasks or is full.
-func (b *Balancer) Acquire(most int) (worker int, ok bool) {
-	for most = min(most, b.slots); b.min < most; b.min++ {
-		if i := b.depths[b.min].head; i >= 0 {
-			b.move(i, b.min+1)
-			b.load++
+// SetCapacity sets how many slots the worker has, at most as many as NewBalancer was given, and
+// how many tasks may wait for them.
+func (b *Balancer) SetCapacity(worker, slots, queue int) {
+	b.unlink(worker)
+	b.workers[worker].slots, b.workers[worker].queue = min(slots, b.slots), queue
+	b.link(worker)
+}
+
+// Acquire takes a slot of a least loaded worker, or else a place in a queue that has fewer than
+// maxQueued tasks. ok is false if there is neither.
+func (b *Balancer) Acquire(maxQueued int) (worker int, ok bool) {
+	for ; b.min < min(b.slots+maxQueued, len(b.levels)); b.min++ {
+		if i := b.levels[b.min].head; i >= 0 {
+			b.Take(i)
 			return i, true
 		}
 	}
@@ -70,14 +80,11 @@ func (b *Balancer) Up(worker int) {
 		return
 	}
 	b.workers[worker].up = true
-	b.push(worker)
+	b.link(worker)
 }
 
 // Down makes the worker ineligible.
 func (b *Balancer) Down(worker int) {
-	if !b.workers[worker].up {
-		return
-	}
 	b.unlink(worker)
 	b.workers[worker].up = false
 }
@@ -89,18 +96,24 @@ func (b *Balancer) Depth(worker int) int { return b.workers[worker].depth }
 func (b *Balancer) Load() int { return b.load }
 
 func (b *Balancer) move(i, depth int) {
-	if b.workers[i].up {
-		b.unlink(i)
-	}
+	b.unlink(i)
 	b.workers[i].depth = depth
-	if b.workers[i].up {
-		b.push(i)
-	}
+	b.link(i)
 }
 
-func (b *Balancer) push(i int) {
+func (b *Balancer) level(r *row) int { return r.depth + b.slots - r.slots }
+
+// link puts a worker that can take a task at the end of its list.
+func (b *Balancer) link(i int) {
 	s := &b.workers[i]
-	r := &b.depths[s.depth]
+	if !s.open() {
+		return
+	}
+	level := b.level(s)
+	for len(b.levels) <= level {
+		b.levels = append(b.levels, list{-1, -1})
+	}
+	r := &b.levels[level]
 	s.prev, s.next = r.tail, -1
 	if r.tail >= 0 {
 		b.workers[r.tail].next = i
@@ -108,12 +121,15 @@ func (b *Balancer) push(i int) {
 		r.head = i
 	}
 	r.tail = i
-	b.min = min(b.min, s.depth)
+	b.min = min(b.min, level)
 }
 
 func (b *Balancer) unlink(i int) {
 	s := &b.workers[i]
-	r := &b.depths[s.depth]
+	if !s.open() {
+		return
+	}
+	r := &b.levels[b.level(s)]
 	if s.prev >= 0 {
 		b.workers[s.prev].next = s.next
 	} else {

@@ -3,6 +3,7 @@ package credit_test
 import (
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -185,25 +186,27 @@ func TestBalancerModel(t *testing.T) {
 		n, slots := rapid.IntRange(1, 6).Draw(t, "n"), rapid.IntRange(1, 4).Draw(t, "slots")
 		b := credit.NewBalancer(n, slots)
 		depth, up := make([]int, n), make([]bool, n)
+		has, queue := slices.Repeat([]int{slots}, n), make([]int, n)
 		load := 0
 		pick := rapid.IntRange(0, n-1)
 		t.Repeat(map[string]func(*rapid.T){
 			"acquire": func(t *rapid.T) {
-				least := slots
+				maxQueued := rapid.IntRange(0, 3).Draw(t, "maxQueued")
+				least := maxQueued // queued tasks; negative: free slots
 				for i := range n {
-					if up[i] {
-						least = min(least, depth[i])
+					if up[i] && depth[i] < has[i]+queue[i] {
+						least = min(least, depth[i]-has[i])
 					}
 				}
-				i, ok := b.Acquire(1 << 30)
-				if ok != (least < slots) {
-					t.Fatalf("Acquire ok = %v, want %v", ok, least < slots)
+				i, ok := b.Acquire(maxQueued)
+				if ok != (least < maxQueued) {
+					t.Fatalf("Acquire ok = %v, want %v", ok, least < maxQueued)
 				}
 				if !ok {
 					return
 				}
-				if !up[i] || depth[i] != least {
-					t.Fatalf("Acquire = worker %d (up %v, depth %d), want one of depth %d", i, up[i], depth[i], least)
+				if !up[i] || depth[i]-has[i] != least || least >= queue[i] {
+					t.Fatalf("Acquire = worker %d (up %v, depth %d, capacity %d+%d), want one with %d queued", i, up[i], depth[i], has[i], queue[i], least)
 				}
 				depth[i]++
 				load++
@@ -214,6 +217,11 @@ func TestBalancerModel(t *testing.T) {
 					depth[i]--
 					load--
 				}
+			},
+			"capacity": func(t *rapid.T) {
+				i := pick.Draw(t, "i")
+				has[i], queue[i] = rapid.IntRange(0, slots).Draw(t, "has"), rapid.IntRange(0, 3).Draw(t, "queue")
+				b.SetCapacity(i, has[i], queue[i])
 			},
 			"up":   func(t *rapid.T) { i := pick.Draw(t, "i"); b.Up(i); up[i] = true },
 			"down": func(t *rapid.T) { i := pick.Draw(t, "i"); b.Down(i); up[i] = false },
