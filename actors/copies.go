@@ -33,6 +33,10 @@ func (c *copies) begin(x *run) {
 		c.beginSequel(x)
 		return
 	}
+	if v.reason == reasonReturned {
+		c.republishReturned(x)
+		return
+	}
 	if v.action == retryIt {
 		x.outgoing = nextAttempt(x.message, c.pool, v, time.Now())
 		c.hold(x)

@@ -96,6 +96,7 @@ type dispatcher struct {
 	alarm      alarm
 	refreshing bool // copies are under way of runs that have not begun
 	suspects   line
+	poison     poisonQueues
 	quarantine *quarantine.Planner
 	view       []quarantine.Worker // room for one
 }
@@ -221,6 +222,9 @@ func (d *dispatcher) renew(x *run) {
 
 // lineOf is where x waits for a worker.
 func (d *dispatcher) lineOf(x *run) *line {
+	if x.suspicion != unsuspected {
+		return &d.poison.lines[x.suspicion]
+	}
 	if x.deaths > 0 && d.pool.quarantines() {
 		return &d.suspects
 	}
@@ -231,11 +235,16 @@ func (d *dispatcher) lineOf(x *run) *line {
 }
 
 // others is how many runs wait that are no suspects.
-func (d *dispatcher) others() int { return d.ledger.count[waiting] - d.suspects.n }
+func (d *dispatcher) others() int { return d.ledger.count[waiting] - d.suspects.n - d.poison.len() }
 
 // next gives runs to workers as long as there are both, and returns how many.
 func (d *dispatcher) next() (n int) {
-	n = d.runSuspects()
+	n, open := d.runPoison()
+	if !open {
+		d.count()
+		return n
+	}
+	n += d.runSuspects()
 	for d.turns != nil && d.takeTurn() {
 		n++
 	}
@@ -287,7 +296,7 @@ func (d *dispatcher) setAhead(all int) {
 }
 
 func (d *dispatcher) count() {
-	d.pool.suspects.Store(int64(d.suspects.n))
+	d.pool.suspects.Store(int64(d.suspects.n + d.poison.len()))
 	d.pool.backlog.Store(int64(d.ledger.count[waiting]))
 }
 

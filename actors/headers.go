@@ -169,7 +169,7 @@ func copyOf(d *broker.Delivery) *broker.Publication {
 	}
 	maps.DeleteFunc(c.Headers, func(k string, _ any) bool {
 		switch strings.ToLower(k) {
-		case "cc", "bcc", broker.HeaderDropped:
+		case "cc", "bcc", broker.HeaderDropped, broker.HeaderReturns, broker.HeaderSuspect:
 			return true
 		}
 		return redelivery.ByBroker(k)

@@ -75,9 +75,10 @@ type pool struct {
 	throttle poolThrottle
 	deferred *deferredTasks // nil without fair queuing
 
-	ladder *delays
-	shares *credit.Shares
-	delays poolDelays
+	ladder  *delays
+	shares  *credit.Shares
+	crashes *crashEvidence
+	delays  poolDelays
 
 	results    *results     // of the present router, and left to the next one
 	orphans    atomic.Int64 // running tasks whose delivery is lost
@@ -155,7 +156,7 @@ func (p *pool) workerID(i int) string { return fmt.Sprintf("%s/%d", p.Name, i+1)
 func newPool(o Pool, log *slog.Logger) *pool {
 	p := &pool{Pool: o, log: log.With("pool", o.Name), drained: make(chan struct{}), durations: newDurations(), ladder: new(delays), shares: new(credit.Shares)}
 	p.results, p.orders = newResults(o.High), new(orders)
-	p.throttle.pool = p
+	p.throttle.pool, p.crashes = p, new(crashEvidence)
 	if o.Fair != "" {
 		p.deferred = new(deferredTasks)
 	}

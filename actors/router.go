@@ -47,6 +47,8 @@ func (r *router) Receive(ctx actor.Context) {
 		if r.ledger.has(m.run) && m.run.timer != nil {
 			r.copies.publish(m.run)
 		}
+	case *republishLate:
+		r.runAnyway(m.run, errNotConfirmed)
 	case *consumerLost:
 		r.onConsumerLost(m.from)
 		r.checkStopped(ctx)
@@ -139,6 +141,10 @@ func (r *router) takeOver(x *run) {
 // any more, since the message comes again.
 func (r *router) onStopping() {
 	r.cancel(errReplaced)
+	r.pool.crashes.alone.CompareAndSwap(r.pool, nil)
+	if r.ledger.len() > 0 {
+		r.pool.crashes.lostConsumer.Store(true)
+	}
 	r.ledger.each(func(x *run) {
 		if x.timer != nil {
 			x.timer.Stop()
@@ -181,7 +187,9 @@ func (r *router) onArrivals(m *arrivals) {
 			r.settle(x, broker.Requeue)
 			continue
 		}
-		r.workers.lineOf(x).push(x)
+		if r.copies.screen(x) {
+			r.workers.lineOf(x).push(x)
+		}
 	}
 	r.dispatch()
 }

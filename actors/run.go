@@ -85,6 +85,8 @@ type run struct {
 	alone  bool           // its worker has nothing else
 	worker int
 
+	suspicion suspicion // of being a poison message; set by ledger.suspect
+
 	// Owned by the router.
 	stage      stage
 	index      int // in the ledger
@@ -132,7 +134,7 @@ func newRun(d *broker.Delivery, from *subscription, arrived time.Duration) *run 
 // mailbox or goroutine may still hold x and must not win with it. It is given the generation
 // of today, since the context of x has ended if x came to an earlier router.
 func (x *run) renewed(today *generation) *run {
-	fresh := &run{message: x.message, generation: today, whose: x.whose, number: x.number, key: x.key, deaths: x.deaths, warned: x.warned}
+	fresh := &run{message: x.message, generation: today, whose: x.whose, number: x.number, key: x.key, deaths: x.deaths, warned: x.warned, suspicion: x.suspicion}
 	fresh.deliveries = append(fresh.first[:0], x.deliveries...)
 	x.deliveries = nil
 	return fresh
@@ -164,6 +166,8 @@ type ledger struct {
 	free   []int               // of those
 	count  [publishing + 1]int // of runs by their stage
 	keys   map[redelivery.Key]*run
+
+	suspects [runAlone + 1][publishing + 1]int // of runs by their suspicion and stage
 }
 
 const chunkSize = 256
@@ -236,7 +240,18 @@ func (l *ledger) replace(old, fresh *run) {
 func (l *ledger) move(x *run, to stage) {
 	l.count[x.stage]--
 	l.count[to]++
+	if x.suspicion != unsuspected {
+		l.suspects[x.suspicion][x.stage]--
+		l.suspects[x.suspicion][to]++
+	}
 	x.stage = to
+}
+
+// suspect sets the suspicion of x, which has just been added.
+func (l *ledger) suspect(x *run, s suspicion) {
+	l.move(x, unknown)
+	x.suspicion = s
+	l.move(x, waiting)
 }
 
 func (l *ledger) len() int { return l.used - len(l.free) }

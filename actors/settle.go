@@ -25,6 +25,7 @@ func (r *router) onFinished(x *run) {
 		if x.verdict.action != reassignIt { // a task that has not run says nothing about speed
 			r.pace.done(x)
 			r.overflow.done(x)
+			r.workers.survived(x)
 		}
 		r.conclude(x)
 	}
@@ -204,6 +205,9 @@ func (r *router) endUnsettled(x *run) {
 // hold no delivery any more, until it comes again.
 func (r *router) onConsumerLost(s *subscription) {
 	r.pool.results.lost(s)
+	if s.consumer.Err() != nil {
+		r.pool.crashes.lostConsumer.Store(true)
+	}
 	ofIt := func(d delivery) bool { return d.from == s }
 	r.ledger.each(func(x *run) {
 		switch {
@@ -270,6 +274,8 @@ func (r *router) onRefused(m *published) {
 	case r.cancelled != nil:
 		m.resolve(x.early)
 		r.giveUp(x)
+	case x.verdict.reason == reasonReturned:
+		r.runAnyway(x, m.err)
 	case x.verdict.reply != nil:
 		r.copies.refused(x, m.err)
 	case x.verdict.sequel != nil:
@@ -319,6 +325,9 @@ func (x *run) returned() broker.Verdict {
 // was one. While the pool is held, what has not started returns to the queue.
 func (r *router) onHandBack(m *handBack) {
 	if r.pool.heldBy() != "" {
+		if m.from != nil {
+			r.pool.crashes.requeued.Store(true)
+		}
 		r.handBack(func(*run) bool { return true })
 	}
 	if s := m.from; s != nil {
@@ -355,6 +364,7 @@ func (r *router) closeRetired(s *subscription) {
 // onDrain hands back what has not started.
 func (r *router) onDrain() {
 	r.draining = true
+	r.pool.crashes.requeued.Store(true)
 	r.handBack(func(*run) bool { return true })
 	r.copies.drain()
 	tellStopping(r.pool)

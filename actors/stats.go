@@ -58,6 +58,10 @@ type PoolStats struct {
 	Throttle *supervisor.Throttle // nil: it has none
 	PutOff   int64                // acked without a run, after a copy for a later turn was confirmed
 
+	// AloneIn names the pool in which a message that is suspected of ending the instance runs
+	// alone, or waits to. No pool starts another task meanwhile. Empty: there is none.
+	AloneIn string
+
 	Deferred      int64     // tasks that fair queuing has put off and that are not yet due
 	DeferredUntil time.Time // when the last of them is due
 
@@ -126,7 +130,7 @@ type counters struct {
 // count counts a settlement of x.
 func (c *counters) count(x *run, v broker.Verdict) {
 	switch {
-	case v.Returns():
+	case v.Returns(), x.verdict.reason == reasonReturned:
 		c.requeued.Add(1)
 	case x.verdict.reason == reasonTurn:
 		c.putOff.Add(1)
@@ -177,6 +181,9 @@ func (p *pool) stats() PoolStats {
 		s.Abandoned += w.abandoned.Load()
 	}
 	s.Workers, s.Liveness = p.up.Load(), p.liveness()
+	if owner := p.crashes.alone.Load(); owner != nil {
+		s.AloneIn = owner.Name
+	}
 	s.Deferred, s.DeferredUntil = p.deferred.read(time.Now())
 	s.Copies, s.CopiesSince = p.openCopies.read()
 	return s

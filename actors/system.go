@@ -37,6 +37,7 @@ type System struct {
 	stop    stopping
 	ladder  delays
 	shares  credit.Shares
+	crashes crashEvidence
 	abort   chan struct{}             // closed by Abort
 	aborted atomic.Pointer[time.Time] // when Abort was called first
 	failed  denial                    // capacity 1: the broker refused us for good
@@ -110,6 +111,7 @@ func (s *System) newPool(o Pool) (*pool, error) {
 	p.orders, p.pools = &s.fleet.orders, &s.pools
 	p.node, p.system, p.broker, p.stop, p.notify = s.node, s.system, &s.broker, &s.stop, s.opts.Observe
 	p.burst, p.status, p.ladder, p.shares, p.ackTimeout = s.opts.Burst, &s.status, &s.ladder, &s.shares, s.opts.AckTimeout
+	p.crashes = &s.crashes
 	p.throttle.open(s.fleet)
 	return p, nil
 }

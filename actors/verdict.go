@@ -44,6 +44,10 @@ type verdict struct {
 	crash     bool          // the worker fails by err as well
 	sequel    *sequel       // for ackIt: what is published first; nil: nothing
 
+	// For reasonReturned: what the copy records.
+	returns uint8
+	suspect bool
+
 	// reply is set when the reply to the caller is all that remains to be published.
 	reply *broker.Publication
 }
@@ -101,6 +105,8 @@ const (
 	reasonUnsupported = "unsupported"  // it needs what no instance has known that it came to
 	reasonExpired     = "expired"      // it has failed, and then it was too late to try again
 	reasonUndelivered = "undelivered"  // a task has sent it, and it has no way to its queue
+
+	reasonInstanceLost = "instance_lost" // the whole instance has ended under it, again and again
 )
 
 // Causes of a cancelled task context; context.Cause tells a handler which.

@@ -271,7 +271,7 @@ func taskOf(p *pool, x *run, v *verdict) *task.Message {
 	if !p.reads.Load() {
 		p.reads.Store(true)
 	}
-	m.Queue, m.Attempt, m.Redelivered, m.Lost = p.Queue.Name, n, d.Redelivered, x.deaths
+	m.Queue, m.Attempt, m.Redelivered, m.Lost = p.Queue.Name, n, mayHaveReturned(d), x.deaths
 	m.Priority = d.Priority
 	if m.Expires.IsZero() {
 		m.Expires, _ = job.Expires(d.Headers) // refuse has looked

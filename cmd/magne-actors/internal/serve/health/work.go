@@ -50,6 +50,8 @@ func condition(p *Pool, s *actors.PoolStats, w *control.PoolWork, v view) (contr
 		return control.Stuck, control.AtBroker, "It " + p.Text + "."
 	case !p.Ready:
 		return control.Stuck, control.AtQueue, "It " + p.Text + "."
+	case s.AloneIn != "":
+		return control.Busy, "", "No other task starts while a message of the pool " + s.AloneIn + " runs alone: it is suspected of ending the instance."
 	}
 	return flow(w, v.now)
 }

@@ -1,0 +1,61 @@
+package e2e_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	amqp091 "github.com/rabbitmq/amqp091-go"
+
+	"github.com/magne-actors/magne-actors/internal/test/instance"
+)
+
+// The instance is killed whenever one task runs, as a container is at its memory limit.
+func TestPoisonThatEndsTheInstance(t *testing.T) {
+	for name, kind := range map[string]string{"quorum": "", "classic": "priorities: 3, "} {
+		t.Run(name, func(t *testing.T) {
+			instance.OnBoth(t, func(t *testing.T, r *instance.Queues) {
+				queue := r.Name("")
+				setup := instance.Setup{URL: r.URL, Pools: fmt.Sprintf("p: {queue: %s, %sworkers: 3, retry: {max_attempts: 1}, tasks: {nap: {builtin: sleep}}}", queue, kind)}
+				a := instance.Start(t, setup)
+				a.Stop()
+				for i := range 12 {
+					id, seconds := fmt.Sprint("neighbour-", i), 0.4
+					if i == 1 {
+						id, seconds = "poison", 3600
+					}
+					r.Publish(queue, amqp091.Publishing{MessageId: id, DeliveryMode: amqp091.Persistent, Body: fmt.Appendf(nil, `{"task":"nap","args":[%v]}`, seconds)})
+				}
+				log, kills := "", 0
+				for ; ; kills++ {
+					a.Again(t, setup)
+					runs := false
+					instance.Eventually(t, "the poison message runs or is a dead letter", func() (bool, any) {
+						tasks := instance.Command(t, nil, "tasks", "--socket", a.Socket).Stdout
+						runs = strings.Contains(tasks, "poison")
+						return runs || r.Ready(instance.Dead(queue)) > 0, tasks
+					})
+					if !runs {
+						break
+					}
+					if strings.Contains(a.Stderr.String(), "is to run alone") {
+						instance.Contains(t, instance.Command(t, nil, "status", "--socket", a.Socket).Stdout, "suspected of ending the instance")
+					}
+					a.Kill()
+					if log += a.Stderr.String(); kills == 10 {
+						t.Fatalf("the poison message still runs after %d kills:\n%s", kills, log)
+					}
+				}
+				r.Holds(queue, 0)
+				a.Empty("p")
+				a.Stop()
+				r.Holds(queue, 0)
+				dead := r.Take(instance.Dead(queue), 1)[0]
+				if dead.MessageId != "poison" || dead.Headers["x-reason"] != "instance_lost" || kills < 6 {
+					t.Errorf("after %d kills the dead letter is %q with the headers %v, want poison as instance_lost after at least 6", kills, dead.MessageId, dead.Headers)
+				}
+				instance.Contains(t, log, "keeps coming back", "is to run alone")
+			})
+		})
+	}
+}
