@@ -48,11 +48,23 @@ const (
 
 // crashEvidence is what the pools of an instance share about poison messages.
 type crashEvidence struct {
-	// An instance that has lost a consumer, or has returned messages, may have caused a redelivery
-	// itself. If a poison message kills it, it starts again without these doubts.
-	lostConsumer, requeued atomic.Bool
-	cannotRepublish        atomic.Int64         // Unix time until which no returns are recorded
-	alone                  atomic.Pointer[pool] // whose suspect has the instance to itself
+	// An instance that has lost a consumer may have caused any later redelivery itself. If a
+	// poison message kills it, it starts again without that doubt.
+	lostConsumer atomic.Bool
+
+	requeued        atomic.Int64         // messages that it has returned and that have not come back to it
+	cannotRepublish atomic.Int64         // Unix time until which no returns are recorded
+	alone           atomic.Pointer[pool] // whose suspect has the instance to itself
+}
+
+// expected reports whether a redelivery is explained by a message that the instance has returned.
+func (e *crashEvidence) expected() bool {
+	for n := e.requeued.Load(); n > 0; n = e.requeued.Load() {
+		if e.requeued.CompareAndSwap(n, n-1) {
+			return true
+		}
+	}
+	return false
 }
 
 // returnHistory is what decides how a message that has returned is treated.
@@ -62,7 +74,7 @@ type returnHistory struct {
 	redelivered  bool
 	counted      bool // the queue counts returns; a classic queue only sets redelivered
 	lostConsumer bool // see crashEvidence
-	requeued     bool
+	requeued     bool // see crashEvidence.expected
 	aloneTaken   bool // another suspect runs alone, or is about to
 }
 
@@ -114,7 +126,7 @@ func (c *copies) screen(x *run) bool {
 	h := returnHistory{
 		returns: d.Returns(), suspect: d.Headers[broker.HeaderSuspect] != nil, redelivered: d.Redelivered,
 		counted:      d.Headers["x-delivery-count"] != nil || d.Headers["x-acquired-count"] != nil,
-		lostConsumer: p.crashes.lostConsumer.Load(), requeued: p.crashes.requeued.Load(), aloneTaken: p.crashes.alone.Load() != nil,
+		lostConsumer: p.crashes.lostConsumer.Load(), requeued: d.Redelivered && p.crashes.expected(), aloneTaken: p.crashes.alone.Load() != nil,
 	}
 	t := h.treat()
 	if t.suspicion == runAlone && !p.crashes.alone.CompareAndSwap(nil, p) { // another pool was quicker

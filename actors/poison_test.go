@@ -162,7 +162,7 @@ func TestAReturnedMessageRunsIfItCannotBeRepublished(t *testing.T) {
 // Lost connections make no suspect and no dead letter of a message that waits.
 func TestLostConnectionsAccuseNoMessage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := start(t, Pool{High: 5, Mux: handlers(map[string]task.HandlerFunc{"long": sleeper(time.Hour), "nap": sleeper(0)})})
+		r := start(t, Pool{High: 5, Mux: handlers(map[string]task.HandlerFunc{"long": sleeper(12 * time.Minute), "nap": sleeper(0)})})
 		r.broker.Put("work", broker.Publication{Properties: broker.Properties{MessageID: "long"}, Body: []byte(`{"task":"long"}`)})
 		r.put(3, "nap")
 		for range 10 {

@@ -120,6 +120,7 @@ func (p *pump) giveBack() {
 			tags = append(tags, d.Tag)
 		}
 	}
+	p.pool.crashes.requeued.Add(int64(len(tags)))
 	for _, tag := range tags {
 		watermark.Add() // the settlement will be counted down again
 		if p.from.consumer.Settle(tag, broker.Requeue) != nil {

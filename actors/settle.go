@@ -144,6 +144,8 @@ func (r *router) settleOne(x *run, d delivery, v broker.Verdict, first bool) boo
 	r.pool.settled.Add(1)
 	if v == broker.Ack {
 		r.pool.results.acked(x, d.from)
+	} else if v.Returns() {
+		r.pool.crashes.requeued.Add(1)
 	}
 	return true
 }
@@ -325,9 +327,6 @@ func (x *run) returned() broker.Verdict {
 // was one. While the pool is held, what has not started returns to the queue.
 func (r *router) onHandBack(m *handBack) {
 	if r.pool.heldBy() != "" {
-		if m.from != nil {
-			r.pool.crashes.requeued.Store(true)
-		}
 		r.handBack(func(*run) bool { return true })
 	}
 	if s := m.from; s != nil {
@@ -364,7 +363,6 @@ func (r *router) closeRetired(s *subscription) {
 // onDrain hands back what has not started.
 func (r *router) onDrain() {
 	r.draining = true
-	r.pool.crashes.requeued.Store(true)
 	r.handBack(func(*run) bool { return true })
 	r.copies.drain()
 	tellStopping(r.pool)
