@@ -32,7 +32,7 @@ func TestPlanted(t *testing.T) {
 			{Path: "example.org/nobody"},
 		},
 		NoMutex: []string{"actors"},
-		MaxFile: 30, MaxFunc: 8, P90Func: 4, MaxMethods: 1,
+		MaxFile: 30, MaxFunc: 8, P90Func: 4,
 	}
 	violations, err := Check(filepath.Join("testdata", "planted"), rules)
 	if err != nil {

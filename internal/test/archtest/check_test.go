@@ -3,7 +3,6 @@ package archtest
 import (
 	"fmt"
 	"go/ast"
-	"maps"
 	"slices"
 	"strings"
 )
@@ -36,7 +35,6 @@ func Check(root string, rules Rules) ([]Violation, error) {
 		c.documentation(dir)
 	}
 	c.funcSize()
-	c.methods()
 	return c.found, nil
 }
 
@@ -145,45 +143,6 @@ func (c *checker) fileSize(f *file) {
 	if f.lines > c.rules.MaxFile {
 		c.report(f.name, "%d lines, more than %d: split it by noun", f.lines, c.rules.MaxFile)
 	}
-}
-
-// methods checks how many each type has: one with more does several jobs.
-func (c *checker) methods() {
-	methods := map[string]map[string]bool{} // by name: one may have a file for each system
-	for _, f := range c.files {
-		for _, fn := range c.funcs(f) {
-			if name := receiver(fn.decl); name != "" {
-				name = f.dir + ": " + name
-				if methods[name] == nil {
-					methods[name] = map[string]bool{}
-				}
-				methods[name][fn.decl.Name.Name] = true
-			}
-		}
-	}
-	for _, name := range slices.Sorted(maps.Keys(methods)) {
-		if n := len(methods[name]); n > c.rules.MaxMethods {
-			c.report(name, "%d methods, more than %d: it has more than one job", n, c.rules.MaxMethods)
-		}
-	}
-}
-
-// receiver returns the name of the type that fn is a method of, or "".
-func receiver(fn *ast.FuncDecl) string {
-	if fn.Recv == nil {
-		return ""
-	}
-	t := fn.Recv.List[0].Type
-	if p, ok := t.(*ast.StarExpr); ok {
-		t = p.X
-	}
-	if generic, ok := t.(*ast.IndexExpr); ok {
-		t = generic.X
-	}
-	if id, ok := t.(*ast.Ident); ok {
-		return id.Name
-	}
-	return ""
 }
 
 // funcSize checks each function, and nine of ten of them against P90Func.

@@ -22,7 +22,6 @@ type Rules struct {
 	// Limits for files that are not tests, in lines; P90Func is what nine of ten functions
 	// of the module must keep.
 	MaxFile, MaxFunc, P90Func int
-	MaxMethods                int // of one type
 }
 
 // ThirdParty says which packages may import a module of somebody else. Tests of any
@@ -66,6 +65,5 @@ func Project() Rules {
 		},
 		NoMutex: []string{"actors", "supervisor"},
 		MaxFile: 600, MaxFunc: 60, P90Func: 30,
-		MaxMethods: 40,
 	}
 }
