@@ -71,6 +71,6 @@ func (c *turnChecker) priorities(p *Pool, at string) {
 func (l *linter) priorities(p *Pool) {
 	if p.Priorities > 0 && p.Codec == (codec.JSON{}).Name() && p.Arguments["x-queue-type"] == nil && p.Declare != "passive" && !l.file.Broker.IsEmbedded() {
 		l.read.warn(poolPath(p.Name)+".priorities", "the queue is a classic one, which is not replicated: "+
-			"if that is fine, add queue_arguments: {x-queue-type: classic}; with RabbitMQ 4.3 or later it may be quorum")
+			"if that is fine, add queue_arguments: {x-queue-type: classic}; docs/throttles.md says what a quorum queue does with priorities")
 	}
 }

@@ -36,5 +36,5 @@ func lackingPriorities(q *broker.Queue, server amqp091.Table) string {
 	case !atLeast(version, [2]int{4, 3}):
 		return "its quorum queues have two: for each message of 0 to 4 they deliver two of 5 and above"
 	}
-	return ""
+	return "its quorum queues give a message without a priority 4, and priority 0 is sent as none: such a message goes before those with 1 to 3"
 }
