@@ -169,6 +169,8 @@ func (a *Admin) explain(what string, err error) error {
 	}
 	var meaning error
 	switch {
+	case deniesTransient(reply):
+		return transientDenied(what, reply)
 	case isExclusiveUse(reply):
 		meaning = ErrLocked
 	case reply.Code == amqp091.NotFound:

@@ -91,7 +91,7 @@ func (a *applying) queue(q *broker.Queue) error {
 	if err := a.ctx.Err(); err != nil {
 		return fmt.Errorf("amqp: declare queue %q: %w", q.Name, err)
 	}
-	if q.Dead != nil || q.Exchange != "" || q.Declare != broker.DeclareCreate {
+	if q.Dead != nil || q.Exchange != "" || q.Declare != broker.DeclareCreate || mayDenyTransient(q, a.s.link.Properties) {
 		return a.s.declare(*q)
 	}
 	args, err := toTable(q.Args)

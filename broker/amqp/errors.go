@@ -64,6 +64,8 @@ func classify(what string, err error) error {
 	}
 	meaning, advice := error(nil), ""
 	switch {
+	case deniesTransient(reply):
+		return transientDenied(what, reply)
 	case isExclusiveUse(reply):
 	case reply.Code == amqp091.NotFound:
 		meaning, advice = broker.ErrTopology, "; create it, or use declare: create"

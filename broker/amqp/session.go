@@ -22,6 +22,8 @@ type session struct {
 	pub  *publisher
 	made atomic.Int64 // consumers
 
+	transientDenial atomic.Pointer[amqp091.Error] // the broker's reply, once it has denied a transient queue
+
 	done chan struct{}
 	wg   sync.WaitGroup // goroutines of the session and its consumers
 

@@ -83,14 +83,14 @@ func deadQueue(name string) *broker.Queue {
 // not lead into the void.
 func (s *session) declare(q broker.Queue) error {
 	if why := lackingPriorities(&q, s.link.Properties); why != "" {
-		s.d.Logger.Warn("the broker does not keep to the priorities of the queue", "queue", q.Name, "why", why, "do", "use a classic queue, or RabbitMQ 4.3")
+		s.d.Logger.Warn("the broker does not keep to the priorities of the queue", "queue", q.Name, "why", why, "do", "use a classic queue")
 	}
 	if q.Dead != nil {
 		dead := *q.Dead
 		dead.Declare = q.Declare
 		err := s.declareOne(dead)
 		if dead.Declare == broker.DeclarePassive && errors.Is(err, broker.ErrDenied) {
-			// Newer brokers let only those look who may also create.
+			// RabbitMQ 4.2.6 and 4.3.0 want the permission configure for this check, later versions any permission.
 			s.d.Logger.Warn("cannot check the dead-letter queue", "queue", dead.Name, "err", err)
 			err = nil
 		}
@@ -172,6 +172,11 @@ func (d declaration) create() error {
 			return ch.ExchangeDeclare(x.Name, x.Kind, x.Durable, false, false, false, nil)
 		})
 		if err != nil {
+			return err
+		}
+	}
+	if mayDenyTransient(&d.q, d.s.link.Properties) {
+		if err := d.createTransient(); err != nil {
 			return err
 		}
 	}

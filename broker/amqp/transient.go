@@ -1,0 +1,115 @@
+package amqp
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"strings"
+
+	amqp091 "github.com/rabbitmq/amqp091-go"
+
+	"github.com/magne-actors/magne-actors/broker"
+)
+
+// RabbitMQ 3.13 and later can be configured to deny transient queues, those that are neither
+// durable nor exclusive; 4.3 does so by default. It answers such a declaration by closing the
+// whole connection, not just the channel. All consumers of a session share one connection,
+// so a transient queue is created on a short-lived connection of its own.
+
+// ErrTransientDenied means that the broker does not create queues that are neither durable
+// nor exclusive. An error that wraps it also wraps [broker.ErrTopology].
+var ErrTransientDenied = errors.New("the broker denies queues that are not durable")
+
+// PermitTransient is the line of rabbitmq.conf that permits transient queues.
+const PermitTransient = "deprecated_features.permit.transient_nonexcl_queues = true"
+
+func deniesTransient(reply *amqp091.Error) bool {
+	return reply.Code == amqp091.InternalError && strings.Contains(reply.Reason, "transient_nonexcl_queues")
+}
+
+// transientDenied is the error for a declaration that the broker has denied. It shows only the
+// first line of the reply: the rest is a general text, cut off after 255 bytes.
+func transientDenied(what string, reply *amqp091.Error) error {
+	text, _, _ := strings.Cut(reply.Reason, "\n")
+	return &meant{fmt.Errorf("amqp: %s: %w (%w); set %s in rabbitmq.conf and restart the broker, or use a durable queue",
+		what, ErrTransientDenied, &broker.ReplyError{Code: reply.Code, Text: text}, PermitTransient), broker.ErrTopology}
+}
+
+// mayDenyTransient reports whether declaring q could make the broker close the connection.
+func mayDenyTransient(q *broker.Queue, server amqp091.Table) bool {
+	product, _ := server["product"].(string)
+	version, _ := server["version"].(string)
+	return !q.Durable && !q.Exclusive && product == rabbitMQ && atLeast(version, [2]int{3, 13})
+}
+
+// createTransient creates the queue, if it is missing, on a separate connection. It returns an
+// error only if the broker denies it. Any other failure is left to the ordinary declaration
+// that follows, so a user who may not open another connection still gets the queue.
+func (d declaration) createTransient() error {
+	err := d.step("check queue", func(ch *amqp091.Channel) error {
+		_, err := ch.QueueDeclarePassive(d.q.Name, false, false, false, false, nil)
+		return err
+	})
+	if broker.ErrorCode(err) != amqp091.NotFound {
+		return nil
+	}
+	// The setting lasts until the node restarts, which ends the session: asking once is enough.
+	denial := d.s.transientDenial.Load()
+	if denial == nil {
+		ctx, cancel := context.WithTimeout(context.Background(), dialPatience)
+		defer cancel()
+		// Goroutines: cancels the declaration when the session dies; ends with this call.
+		go func() {
+			select {
+			case <-d.s.done:
+				cancel()
+			case <-ctx.Done():
+			}
+		}()
+		reply, ok := replyOf(d.s.d.declareApart(ctx, QueueSpec{Name: d.q.Name, AutoDelete: d.q.AutoDelete}, d.args))
+		if !ok || !deniesTransient(reply) {
+			return nil
+		}
+		denial = reply
+		d.s.transientDenial.Store(denial)
+	}
+	return transientDenied(fmt.Sprintf("declare queue %q", d.q.Name), denial)
+}
+
+// declareApart declares a queue on a new connection to d.URL, and closes that connection.
+func (d Dialer) declareApart(ctx context.Context, q QueueSpec, args amqp091.Table) error {
+	l, err := d.connect(ctx, "declare")
+	if err != nil {
+		return err
+	}
+	a := &Admin{d: d, link: l}
+	defer a.Close(ctx)
+	return a.try(ctx, func(ch *amqp091.Channel) error {
+		_, err := ch.QueueDeclare(q.Name, q.Durable, q.AutoDelete, false, false, args)
+		return err
+	})
+}
+
+// MayDeclareTransient finds out whether the broker creates queues that are neither durable nor
+// exclusive, and changes nothing. On a separate connection it asks for a transient quorum queue.
+// RabbitMQ refuses that in any case: first as transient (541) where those are denied, and
+// otherwise because a quorum queue must be durable (406).
+//
+// name is a queue that does not exist and that the user may configure. If it is empty, a name
+// that begins with magne.v1 is used.
+func (a *Admin) MayDeclareTransient(ctx context.Context, name string) Grant {
+	if product, _ := a.Product(); product != rabbitMQ {
+		return Unclear
+	}
+	if name == "" {
+		name = "magne.v1.nobody." + rand.Text()
+	}
+	switch reply, ok := replyOf(a.d.declareApart(ctx, QueueSpec{Name: name}, amqp091.Table{"x-queue-type": "quorum"})); {
+	case ok && deniesTransient(reply):
+		return Refused
+	case ok && reply.Code == amqp091.PreconditionFailed:
+		return Granted
+	}
+	return Unclear
+}
