@@ -22,6 +22,7 @@ def describe(app: Any, node: str, events: bool) -> Dict[str, Any]:
         plain = jsonify(table, keyfilter=lambda k: isinstance(k, str) and not k.startswith("__"), unknown_type_filter=safe_repr)
         return json.loads(json.dumps(plain), parse_constant=str)  # JSON has no Infinity
 
+    mailbox = app.control.mailbox.get_queue(node)  # as this version of Celery would declare it
     return {
         "node": node,
         "events": events or bool(app.conf.worker_send_task_events),
@@ -31,6 +32,8 @@ def describe(app: Any, node: str, events: bool) -> Dict[str, Any]:
         "companion": _companion.needed(app),
         "queue_ttl": app.conf.control_queue_ttl,
         "queue_expires": app.conf.control_queue_expires,
+        "queue_durable": bool(mailbox.durable),
+        "queue_exclusive": bool(mailbox.exclusive),
         "conf": settings(False),
         "all_conf": settings(True),
         "report": app.bugreport(),

@@ -47,7 +47,7 @@ func findRemotes(ctx context.Context, stderr io.Writer, in *instance) remotes {
 	for _, r := range found {
 		if n := r.node; n != nil {
 			in.options.Services = append(in.options.Services, actors.Service{
-				ID: "celery:" + n.Name(), Kind: "control", Run: func(ctx context.Context) error { return n.Serve(ctx, dialer) },
+				ID: "celery:" + n.Name(), Kind: "control", Inspect: n.Inspect, Run: func(ctx context.Context) error { return n.Serve(ctx, dialer) },
 			})
 		}
 	}

@@ -53,12 +53,14 @@ type Queue struct {
 
 // Remote is what Celery's remote control tells of an application.
 type Remote struct {
-	Node         string                       `json:"node"`          // such as celery@host
-	Events       bool                         `json:"events"`        // of tasks
-	QueueTTL     float64                      `json:"queue_ttl"`     // seconds
-	QueueExpires float64                      `json:"queue_expires"` // seconds
-	Conf         json.RawMessage              `json:"conf"`          // its settings, without passwords
-	AllConf      json.RawMessage              `json:"all_conf"`      // the same with defaults
+	Node         string                       `json:"node"`            // such as celery@host
+	Events       bool                         `json:"events"`          // of tasks
+	QueueTTL     float64                      `json:"queue_ttl"`       // seconds
+	QueueExpires float64                      `json:"queue_expires"`   // seconds
+	Durable      bool                         `json:"queue_durable"`   // the mailbox outlasts its worker
+	Exclusive    bool                         `json:"queue_exclusive"` // the mailbox belongs to one connection
+	Conf         json.RawMessage              `json:"conf"`            // its settings, without passwords
+	AllConf      json.RawMessage              `json:"all_conf"`        // the same with defaults
 	Report       string                       `json:"report"`
 	Tasks        map[string]map[string]string `json:"tasks"` // their attributes
 	Queues       []map[string]any             `json:"queues"`

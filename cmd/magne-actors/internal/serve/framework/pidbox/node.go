@@ -41,10 +41,11 @@ type Node struct {
 	began   time.Time
 	clock   atomic.Int64 // Lamport's
 	revoked revoked
-	stamps  revoked       // as NAME=VALUE
-	events  atomic.Bool   // of tasks
-	beats   chan struct{} // asks for a heartbeat at once
-	news    chan object   // events of tasks that wait for their time: decoding goroutines send, Serve receives
+	stamps  revoked                // as NAME=VALUE
+	events  atomic.Bool            // of tasks
+	outage  atomic.Pointer[outage] // nil: requests reach the node, or the first attempt is not over
+	beats   chan struct{}          // asks for a heartbeat at once
+	news    chan object            // events of tasks that wait for their time: decoding goroutines send, Serve receives
 
 	mu        sync.Mutex
 	total     map[string]int64 // tasks that were begun, by name

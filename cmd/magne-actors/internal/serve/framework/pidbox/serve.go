@@ -4,14 +4,20 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/internal/restart"
+	"github.com/magne-actors/magne-actors/supervisor"
 )
 
 // window is how many requests may be on their way at once.
 const window = 100
+
+// resourceLocked is the broker's reply code for a queue that is exclusive to another connection.
+const resourceLocked = 405
 
 // reconnect is the wait after a connection that was lost or not made.
 var reconnect = restart.Backoff{Initial: time.Second, Max: 30 * time.Second}
@@ -28,6 +34,7 @@ func (n *Node) Serve(ctx context.Context, d broker.Dialer) error {
 		if time.Since(began) > reconnect.Max {
 			try = 1
 		}
+		n.noteOutage(err)
 		n.Log.Warn("Celery's remote control does not reach this worker", "node", n.Name(), "err", err, "again_in", reconnect.Delay(try, 0))
 		select {
 		case <-time.After(reconnect.Delay(try, 0)):
@@ -48,8 +55,8 @@ func (n *Node) connected(ctx context.Context, d broker.Dialer) error {
 		defer cancel()
 		_ = s.Close(closing) // answers that are on their way
 	}()
-	t := n.topology()
-	if err := s.Apply(ctx, t); err != nil {
+	t, err := n.declare(ctx, s)
+	if err != nil {
 		return err
 	}
 	mailbox := t.Queues[0]
@@ -58,6 +65,7 @@ func (n *Node) connected(ctx context.Context, d broker.Dialer) error {
 	if err != nil {
 		return err
 	}
+	n.outage.Store(nil)
 	n.Log.Info("Celery's remote control reaches this worker", "node", n.Name())
 	n.mingle(ctx, s, t.Exchanges[0].Name, mailbox.Name)
 	n.tell(ctx, s, n.event("online"))
@@ -86,11 +94,51 @@ func (n *Node) connected(ctx context.Context, d broker.Dialer) error {
 	}
 }
 
+// outage is a period in which requests do not reach the node.
+type outage struct {
+	since time.Time
+	err   error // of the last attempt
+}
+
+func (n *Node) noteOutage(err error) {
+	next := &outage{time.Now(), err}
+	if before := n.outage.Load(); before != nil {
+		next.since = before.since
+	}
+	n.outage.Store(next)
+}
+
+// Inspect shows in the supervision tree, and so in `status`, when requests do not reach the node.
+func (n *Node) Inspect(s *supervisor.Node) {
+	if o := n.outage.Load(); o != nil && s.State == "up" {
+		s.State, s.Since = "connecting", &o.since
+		s.LastError = "Celery's remote control does not reach this worker: " + o.err.Error()
+	}
+}
+
+// declare declares the topology and returns it. If the broker denies the mailbox as the
+// application describes it, the mailbox is exclusive: requests without a reply, such as
+// revoke, then work with every version of Celery.
+func (n *Node) declare(ctx context.Context, s broker.Session) (broker.Topology, error) {
+	t := n.topology()
+	err := s.Apply(ctx, t)
+	if errors.Is(err, amqp.ErrTransientDenied) {
+		n.Log.Warn("the broker denies the queues that Celery uses by default: revoke works, but ping, inspect and monitors cannot declare their own queues", "node", n.Name(),
+			"do", "set control_queue_exclusive and event_queue_exclusive in the application (Celery 5.6), or "+amqp.PermitTransient+" in rabbitmq.conf")
+		t.Queues[0].Exclusive = true
+		err = s.Apply(ctx, t)
+	}
+	if broker.ErrorCode(err) == resourceLocked {
+		err = fmt.Errorf("%w; if another worker has the name %s, give this one a different name with -n", err, n.Name())
+	}
+	return t, err
+}
+
 // topology is the exchange of the application and the queue of the node, as kombu.pidbox
 // declares them: another argument would keep Celery's own worker from starting.
 func (n *Node) topology() broker.Topology {
 	x, r := n.App.ControlExchange+".pidbox", &n.App.Remote
-	q := broker.Queue{Name: n.Name() + "." + x, AutoDelete: true, Args: map[string]any{}}
+	q := broker.Queue{Name: n.Name() + "." + x, Durable: r.Durable, Exclusive: r.Exclusive, AutoDelete: !r.Durable, Args: map[string]any{}}
 	for name, seconds := range map[string]float64{"x-expires": r.QueueExpires, "x-message-ttl": r.QueueTTL} {
 		if seconds > 0 {
 			q.Args[name] = int32(seconds * 1000)
