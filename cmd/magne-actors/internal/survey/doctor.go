@@ -111,7 +111,7 @@ func examine(e *term.Env, f *doctorFlags) (*examination, error) {
 	}
 	q.Dialer.ConnectionName = "magne-actors doctor"
 	x := &examination{Broker: q, facts: doctor.Of(q.File)}
-	x.questions.Want = want
+	x.questions.Want, x.facts.VHost = want, q.Vhost()
 	x.facts.User, x.facts.Remote = userOf(q.Dialer.URL)
 	if f.environment != "" {
 		if x.facts.Settings, err = settings(e, f.environment); err != nil {

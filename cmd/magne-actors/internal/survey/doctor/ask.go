@@ -97,6 +97,12 @@ func (f *Facts) Ask(ctx context.Context, a *amqp.Admin, q Questions) error {
 	if err := f.recognize(ctx, a); err != nil {
 		return err
 	}
+	if product == "RabbitMQ" {
+		if err := f.findQuorumQueues(ctx, a); err != nil {
+			return err
+		}
+		f.askTransient(ctx, a)
+	}
 	needed := f.needed()
 	slices.SortStableFunc(needed, func(a, b Right) int { return strings.Compare(a.Permission, b.Permission) }) // write last, see May
 	for _, r := range needed {
@@ -128,7 +134,7 @@ func (f *Facts) needed() []Right {
 	for _, p := range f.Pools {
 		at := "pools." + p.Name
 		need("read", "queue", p.Queue, at+".queue", "consume")
-		need("write", "exchange", "", at+".retry", "return a task to its queue")
+		need("write", "exchange", "", at+".retry", "retry a task, or return it to its queue without using up its delivery limit")
 		need("write", "exchange", amqp.DeadExchange, at+".queue", "publish dead letters")
 		if p.Delays {
 			need("write", "exchange", "magne.v1.delay.0", at+".retry.delay", "have retries wait on the broker")
@@ -174,6 +180,7 @@ func askAPI(ctx context.Context, c *management.Client, vhost string) *API {
 	note(err)
 	a.Queues, err = c.Queues(ctx, vhost)
 	note(err)
+	a.DefaultQueueType, _ = c.DefaultQueueType(ctx, vhost) // not every user may ask, and it only matters before the first run
 	a.Policies, err = c.Policies(ctx, vhost)
 	a.PoliciesKnown = note(err)
 	if a.PoliciesKnown {

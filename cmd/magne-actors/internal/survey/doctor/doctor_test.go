@@ -24,6 +24,7 @@ const healthy = `
 Pools: [{Name: mail, Queue: mail, Codec: json, Declare: create, High: 100, Unsettled: 60_000_000_000}]
 Addresses: [{Address: "amqp://mq/", Path: broker.url}]
 Broker: {Product: RabbitMQ, Version: 3.10.8}
+VHost: prod
 Files: {Limit: 20000, Need: 64}
 AckTimeout: 1_800_000_000_000
 Control: {Socket: /run/magne.sock}

@@ -22,14 +22,18 @@ type Facts struct {
 	Broker     *Broker           // nil: none was reached
 	Objects    []topology.Change // what the pools want, compared
 	Frameworks map[string]string // by queue: the codec of the framework that it is declared for
-	Rights     []Right           // what this user may do
-	Blocked    string            // why the broker takes no publications, in its own words
-	API        *API              // nil: there is none to ask
-	Settings   *Settings         // of the broker; nil: nobody has told
-	User       string            // of the URL
-	Remote     bool              // the broker is on another machine
-	Files      Files
-	Control    Control
+	// Quorum has the arguments of the queues that AMQP has shown to be quorum queues, by name.
+	Quorum    map[string]map[string]any
+	Transient amqp.Grant // whether the broker permits queues that are not durable; "": not asked
+	VHost     string     // of the URL
+	Rights    []Right    // what this user may do
+	Blocked   string     // why the broker takes no publications, in its own words
+	API       *API       // nil: there is none to ask
+	Settings  *Settings  // of the broker; nil: nobody has told
+	User      string     // of the URL
+	Remote    bool       // the broker is on another machine
+	Files     Files
+	Control   Control
 }
 
 // Pool is what matters of a pool.
@@ -74,6 +78,7 @@ type API struct {
 	Policies         []management.Policy
 	OperatorPolicies []management.Policy
 	PoliciesKnown    bool
+	DefaultQueueType string // of the virtual host; "": not known
 	// Skew is how far the broker's clock is ahead of ours, give or take Blur; it is
 	// known when Overview.Clock is.
 	Skew, Blur time.Duration

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/broker/amqp"
-	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/survey/topology"
 )
 
 // Judge says what there is to say about the facts, the worst first.
@@ -19,6 +18,8 @@ func Judge(f Facts) []Finding {
 	out.local(&f)
 	if f.Broker != nil {
 		out.version(&f)
+		out.transient(&f)
+		out.deliveryLimits(&f)
 		out.api(&f)
 		out.blocked(&f)
 		out.objects(&f)
@@ -109,59 +110,18 @@ func (o *findings) version(f *Facts) {
 	if b.Product != "RabbitMQ" {
 		return
 	}
-	major, minor := release(b.Version)
-	if major == 4 && minor <= 2 {
-		for _, c := range f.Objects {
-			if !isDead(&c) || c.State == topology.Create {
-				continue
-			}
-			limit, by, known := deliveryLimit(f, &c)
-			switch {
-			case known && limit < 0:
-			case known && by != "":
-				o.add(Warning, "delivery_limit", pathOf(&c), noLimit, "queue %s: a look at a dead letter counts as a delivery, and %s drops it after %d", c.Name, by, limit)
-			default:
-				o.add(Warning, "delivery_limit", pathOf(&c), noLimit, "queue %s: RabbitMQ 4.0 to 4.2 drops a message from a quorum queue when it was delivered 20 times, "+
-					"and a look at a dead letter counts", c.Name)
-			}
-		}
+	if b.Version == "4.2.6" || b.Version == "4.3.0" {
+		o.add(Info, "version", "", "", "RabbitMQ %s asks for the permission configure for a passive declaration: a worker without it cannot check its dead-letter queue, and continues with a warning", b.Version)
 	}
-	if major > 4 || major == 4 && minor >= 3 {
-		o.add(Info, "version", "", "", "RabbitMQ 4.3 and later ask for the permission configure for a passive declaration: a worker without it cannot look at its dead-letter queue, and goes on")
+	if b.atLeast(4, 3) {
 		o.add(Info, "delayed_retry", "", "", "RabbitMQ 4.3 and later can hold back what is returned to a quorum queue; retries wait on the ladder for delays all the same, see docs/architecture.md#decisions")
-		o.transient(f)
 	}
 }
 
-// transient: RabbitMQ 4.3 refuses a queue that is neither durable nor exclusive, and
-// closes the connection for it.
-func (o *findings) transient(f *Facts) {
-	for i := range f.Objects {
-		c := &f.Objects[i]
-		if c.Kind != topology.KindQueue || c.Durable || !declared(f, c) {
-			continue
-		}
-		o.add(Error, "transient", pathOf(c), "on each node, deprecated_features.permit.transient_nonexcl_queues = true in rabbitmq.conf; or make a durable queue of that name, and declare: passive",
-			"queue %s is not durable, as codec magne has it: RabbitMQ 4.3 and later refuse to declare it (541) and close the connection, unless they are told to permit it", c.Name)
-	}
-}
-
-const noLimit = `rabbitmqctl set_policy magne-dead '^magne\.v1\.dead\.' '{"delivery-limit": -1}' --apply-to queues`
-
-// deliveryLimit is that of a queue of dead letters, as far as the API has told.
-func deliveryLimit(f *Facts, c *topology.Change) (limit int, by string, known bool) {
-	if f.API == nil || !f.API.PoliciesKnown {
-		return 0, "", false
-	}
-	s, err := f.API.of(c.Name, c.Args)
-	if err != nil {
-		return 0, "", false
-	}
-	set, isSet := s["delivery-limit"]
-	if n, ok := number(set.value); isSet && ok {
-		return int(n), set.by, true
-	}
-	return 20, "", true
+// atLeast reports whether the broker is RabbitMQ of that release or a later one.
+func (b *Broker) atLeast(major, minor int) bool {
+	hasMajor, hasMinor := release(b.Version)
+	return b.Product == "RabbitMQ" && (hasMajor > major || hasMajor == major && hasMinor >= minor)
 }
 
 // release is the beginning of a version, 0 where it cannot be read.

@@ -12,8 +12,9 @@ import (
 	"github.com/magne-actors/magne-actors/internal/ladder"
 )
 
+// isDead reports whether the object is a dead-letter queue, ours or Dramatiq's.
 func isDead(c *topology.Change) bool {
-	return c.Kind == topology.KindQueue && strings.HasPrefix(c.Name, amqp.DeadExchange+".")
+	return c.Kind == topology.KindQueue && (strings.HasPrefix(c.Name, amqp.DeadExchange+".") || strings.HasSuffix(c.Name, ".XQ"))
 }
 
 func isLadder(c *topology.Change) bool {
@@ -231,24 +232,26 @@ func (o *findings) policies(f *Facts) {
 			o.add(Unknown, "policy", pathOf(c), "", "queue %s: %v", c.Name, err)
 			continue
 		}
-		o.lengths(c, s)
-		o.expiry(c, s)
+		o.lengths(f, c, s)
+		o.expiry(f, c, s)
 		o.mayExpire(f, c, s)
-		o.delayedRetry(c, s)
+		o.delayedRetry(f, c, s)
 	}
 }
 
-const changePolicy = "change it with `rabbitmqctl set_policy`, or give it a pattern that does not match this queue"
+func (f *Facts) changePolicy() string {
+	return "change it with `" + f.setPolicy() + "`, or give it a pattern that does not match this queue"
+}
 
 // change is how to get rid of a setting.
-func (s setting) change() string {
+func (s setting) change(f *Facts) string {
 	if strings.HasPrefix(s.by, byArgument) {
 		return "no policy changes that for the better: make a queue under another name without the argument, and move the pool there"
 	}
-	return changePolicy
+	return f.changePolicy()
 }
 
-func (o *findings) lengths(c *topology.Change, s map[string]setting) {
+func (o *findings) lengths(f *Facts, c *topology.Change, s map[string]setting) {
 	for _, key := range []string{"max-length", "max-length-bytes"} {
 		limit, set := s[key]
 		if !set {
@@ -260,22 +263,22 @@ func (o *findings) lengths(c *topology.Change, s map[string]setting) {
 		case overflow == "reject-publish":
 			o.add(Info, "policy", pathOf(c), "", "queue %s refuses messages beyond %s %.0f, by %s", c.Name, key, n, limit.by)
 		case isDead(c):
-			o.add(Error, "policy", pathOf(c), limit.change(), "queue %s loses its oldest dead letters beyond %s %.0f (drop-head), by %s", c.Name, key, n, limit.by)
+			o.add(Error, "policy", pathOf(c), limit.change(f), "queue %s loses its oldest dead letters beyond %s %.0f (drop-head), by %s", c.Name, key, n, limit.by)
 		default:
-			o.add(Error, "policy", pathOf(c), limit.change()+`; with "overflow": "reject-publish" publishers are told instead`,
+			o.add(Error, "policy", pathOf(c), limit.change(f)+`; with "overflow": "reject-publish" publishers are told instead`,
 				"queue %s loses its oldest messages beyond %s %.0f (drop-head), by %s", c.Name, key, n, limit.by)
 		}
 	}
 }
 
-func (o *findings) expiry(c *topology.Change, s map[string]setting) {
+func (o *findings) expiry(f *Facts, c *topology.Change, s map[string]setting) {
 	if e, set := s["expires"]; set {
 		n, _ := number(e.value)
-		o.add(Error, "policy", pathOf(c), e.change(), "queue %s is deleted with all that is in it when it was not used for %v, by %s", c.Name, millis(n), e.by)
+		o.add(Error, "policy", pathOf(c), e.change(f), "queue %s is deleted with all that is in it when it was not used for %v, by %s", c.Name, millis(n), e.by)
 	}
 	const few = 10
 	if limit, set := s["delivery-limit"]; set && !isDead(c) && !isLadder(c) {
-		if n, ok := number(limit.value); ok && n >= 0 && n < few {
+		if n, ok := number(limit.value); ok && n > 0 && n < few {
 			o.add(Warning, "policy", pathOf(c), "100 is what we declare: it is a net, attempts are counted by the worker",
 				"queue %s gives a message up after %.0f deliveries, by %s: every one that a lost connection returns counts, and not only those that have failed", c.Name, n, limit.by)
 		}
@@ -290,15 +293,17 @@ func (o *findings) mayExpire(f *Facts, c *topology.Change, s map[string]setting)
 	to, dead := s["dead-letter-exchange"]
 	switch name, _ := to.value.(string); {
 	case isLadder(c):
+	case isDead(c) && expires && strings.HasPrefix(ttl.by, byArgument) && c.Args["x-message-ttl"] != nil: // as for Celery and Dramatiq
+		o.add(Info, "policy", pathOf(c), "", "queue %s keeps dead letters for %v", c.Name, millis(after))
 	case isDead(c) && expires:
-		o.add(Error, "policy", pathOf(c), ttl.change(), "dead letters of queue %s are dropped after %v, by %s", c.Name, millis(after), ttl.by)
+		o.add(Error, "policy", pathOf(c), ttl.change(f), "dead letters of queue %s are dropped after %v, by %s", c.Name, millis(after), ttl.by)
 	case isDead(c):
 	case dead && f.lacksExchange(name):
 		o.add(Error, "policy", pathOf(c), "make that exchange, and bind a queue to it", "what queue %s dead-letters is lost: there is no exchange %s, which it goes to by %s", c.Name, name, to.by)
 	case expires && !dead:
-		o.add(Error, "policy", pathOf(c), ttl.change(), "messages of queue %s that wait longer than %v are lost, by %s: the queue has no dead-letter exchange", c.Name, millis(after), ttl.by)
+		o.add(Error, "policy", pathOf(c), ttl.change(f), "messages of queue %s that wait longer than %v are lost, by %s: the queue has no dead-letter exchange", c.Name, millis(after), ttl.by)
 	case expires:
-		o.add(Warning, "policy", pathOf(c), ttl.change(), "messages of queue %s that wait longer than %v are dead letters, by %s", c.Name, millis(after), ttl.by)
+		o.add(Warning, "policy", pathOf(c), ttl.change(f), "messages of queue %s that wait longer than %v are dead letters, by %s", c.Name, millis(after), ttl.by)
 	}
 }
 
@@ -310,12 +315,12 @@ func (f *Facts) lacksExchange(name string) bool {
 }
 
 // delayedRetry names what holds back messages that a pool returns.
-func (o *findings) delayedRetry(c *topology.Change, s map[string]setting) {
+func (o *findings) delayedRetry(f *Facts, c *topology.Change, s map[string]setting) {
 	kind, set := s["delayed-retry-type"]
 	least, _ := number(s["delayed-retry-min"].value)
 	switch kind.value {
 	case "all", "returned":
-		o.add(Warning, "delayed_retry", pathOf(c), "the type failed delays what has failed and nothing else; "+changePolicy,
+		o.add(Warning, "delayed_retry", pathOf(c), "the type failed delays what has failed and nothing else; "+f.changePolicy(),
 			"queue %s holds back what a pool returns when it stops, is paused or loses a consumer for at least %v before another may take it, by %s", c.Name, millis(least), kind.by)
 	case "failed":
 		o.add(Info, "delayed_retry", pathOf(c), "", "queue %s holds back for at least %v what a lost connection returns, by %s", c.Name, millis(least), kind.by)
@@ -374,8 +379,7 @@ func (o *findings) ackTimeout(f *Facts) {
 
 // consumerTimeout is the one that applies to a queue, 0 for none that is known.
 func consumerTimeout(f *Facts, queue string) (limit time.Duration, by string) {
-	major, minor := release(f.Broker.Version)
-	if q := f.API.queue(queue); q != nil && q.Type == "classic" && (major > 4 || major == 4 && minor >= 3) {
+	if q := f.API.queue(queue); q != nil && q.Type == "classic" && f.Broker.atLeast(4, 3) {
 		return 0, "" // classic queues have none since 4.3
 	}
 	if f.Settings != nil && f.Settings.ConsumerTimeout != nil {

@@ -72,10 +72,13 @@ func settings(kind string, args map[string]any, policies ...*management.Policy) 
 			was, set := all[key]
 			n, isNumber := number(v)
 			m, wasNumber := number(was.value)
-			if !set || isNumber && wasNumber && n < m || key == "overflow" && kind == "quorum" {
+			if !set || isNumber && wasNumber && stricter(n, m) || key == "overflow" && kind == "quorum" {
 				all[key] = setting{v, fmt.Sprintf("the policy %q", p.Name)}
 			}
 		}
 	}
 	return all
 }
+
+// stricter compares two limits. A negative one means no limit.
+func stricter(n, than float64) bool { return n >= 0 && (n < than || than < 0) }

@@ -90,6 +90,16 @@ func (c *Client) OperatorPolicies(ctx context.Context, vhost string) ([]Policy, 
 	return all, err
 }
 
+// DefaultQueueType returns the type of the queues that are declared without one in a virtual
+// host. It is empty if the broker does not say.
+func (c *Client) DefaultQueueType(ctx context.Context, vhost string) (string, error) {
+	var v struct {
+		Type string `json:"default_queue_type"`
+	}
+	_, err := c.get(ctx, &v, vhost, "vhosts", vhost)
+	return v.Type, err
+}
+
 // Overview returns what the API says of the cluster.
 func (c *Client) Overview(ctx context.Context) (Overview, error) {
 	var o Overview

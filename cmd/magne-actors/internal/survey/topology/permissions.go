@@ -25,10 +25,12 @@ const ladderExit = `magne\.v1\.deliver`
 const nothing = "^$"
 
 // Permissions returns the least that each identity needs for a topology. The
-// default exchange, by which a retry returns to its queue, is amq.default in them.
+// default exchange is amq.default in them. Whoever reads a queue must be able to write to it:
+// retries and returned messages are published that way.
 //
-// A worker needs nothing to configure with declare: passive, up to RabbitMQ 4.2. It may
-// bind its queues to the end of the ladder: that is how it finds out that they are.
+// A worker needs nothing to configure with declare: passive. It may bind its queues to the end
+// of the ladder: that is how it finds out that they are. It may write its dead-letter queues
+// because RabbitMQ 4.2.7, 4.3.1 and later want some permission on a queue to check that it exists.
 func Permissions(want []Object) []Permission {
 	var exchanges, queues, dead, entries []string
 	ladder := false
@@ -54,8 +56,8 @@ func Permissions(want []Object) []Permission {
 	exit, bound := map[bool][]string{true: {ladderExit}}[ladder], map[bool][]string{true: queues}[ladder]
 	all := pattern([]string{`magne\.v1\..+`}, slices.Concat(own(exchanges), queues))
 	list := []Permission{
-		{"deployer", all, all, all, "topology plan and apply; run with declare: create or match"},
-		{"worker", nothing, pattern(delay, slices.Concat([]string{"amq.default", amqp.DeadExchange}, bound)), pattern(exit, queues), "run with declare: passive"},
+		{"deployer", all, or(all, regexp.QuoteMeta("amq.default")), all, "topology plan and apply; run with declare: create or match"},
+		{"worker", nothing, pattern(delay, slices.Concat([]string{"amq.default", amqp.DeadExchange}, bound, dead)), pattern(exit, queues), "run with declare: passive"},
 		{"producer", nothing, pattern(delay, entries), nothing, "publish --exchange " + EntryExchange},
 		{"operator", nothing, pattern(delay, []string{"amq.default", amqp.DeadExchange}), pattern(waiting, slices.Concat(queues, dead)), "dlq, queue peek and purge, delayed"},
 	}

@@ -3,6 +3,7 @@ package topology_test
 import (
 	"encoding/json"
 	"fmt"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -166,4 +167,27 @@ func sameAll() map[string]amqp.Seen {
 		all[n] = amqp.Seen{Presence: amqp.Same, Exists: true}
 	}
 	return all
+}
+
+// TestReadersMayRepublish: whoever reads a queue may write to the default exchange, through which
+// messages return to it. A worker also has some permission on its dead-letter queue, without
+// which newer brokers refuse to say whether it exists.
+func TestReadersMayRepublish(t *testing.T) {
+	f, err := config.Parse(strings.NewReader("{version: 1, pools: {mail: {tasks: {a: {builtin: echo}}}}}"), "magne.yaml", nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	want, err := topology.Of(f, topology.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	allows := func(pattern, name string) bool { return regexp.MustCompile(pattern).MatchString(name) }
+	for _, p := range topology.Permissions(want) {
+		if reads, writes := allows(p.Read, "mail"), allows(p.Write, "amq.default"); reads != writes {
+			t.Errorf("%s: may read the queue: %v; may write to the default exchange: %v", p.Identity, reads, writes)
+		}
+		if dead := amqp.DeadQueue("mail"); p.Identity == "worker" && (!allows(p.Write, dead) || allows(p.Read, dead)) {
+			t.Errorf("worker: got %+v, want write but not read on %s", p, dead)
+		}
+	}
 }
