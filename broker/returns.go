@@ -13,8 +13,8 @@ const (
 	// HeaderSuspect marks a message that may have killed an instance. A consumer with
 	// [Source.Republish] never returns such a message in place.
 	HeaderSuspect = "x-magne-suspect"
-	// HeaderRoute holds the exchange and the routing key, as a list of two strings, with
-	// which a republished message first reached its queue. See [Delivery.RestoreRoute].
+	// HeaderRoute holds the exchange and the routing key, as the first two strings of a list,
+	// with which a republished message first reached its queue. See [Delivery.RestoreRoute].
 	HeaderRoute = "x-magne-route"
 )
 
@@ -79,7 +79,7 @@ func (d *Delivery) Republication() *Publication {
 // Any publisher can set that header, so the result does not prove where a message came from.
 func (d *Delivery) RestoreRoute() {
 	route, _ := d.Headers[HeaderRoute].([]any)
-	if len(route) != 2 {
+	if len(route) < 2 {
 		return
 	}
 	delete(d.Headers, HeaderRoute)

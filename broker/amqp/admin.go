@@ -27,7 +27,8 @@ var (
 )
 
 // Admin looks at queues and changes them, by AMQP alone and so alike on every
-// broker. It has one connection of its own. It is for one goroutine at a time, but
+// broker. It has one connection of its own, and a second one for the copies that a [Taking]
+// publishes. It is for one goroutine at a time, but
 // several may call LookExchange, LookQueue, and May with the permission configure. Each
 // method blocks until the broker has answered, and when ctx ends first, the connection
 // is cut and the Admin is of no more use.
@@ -35,6 +36,9 @@ type Admin struct {
 	d       Dialer
 	link    *link
 	blocked string // why the broker reads nothing from us any more; see Blocked
+
+	inPlace bool     // see ReturnInPlace
+	copies  *session // publishes the copies of messages that are read; nil before the first
 }
 
 // Counts is what AMQP tells about a queue. There is no number of unsettled
@@ -71,6 +75,9 @@ func (a *Admin) Product() (name, version string) {
 
 // Close closes the connection within some two seconds, or at once when ctx ends.
 func (a *Admin) Close(ctx context.Context) {
+	if a.copies != nil {
+		closePublisher(ctx, a.copies)
+	}
 	if a.blocked != "" {
 		a.link.wire.abort()
 		return

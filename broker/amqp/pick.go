@@ -23,8 +23,11 @@ func (a *Admin) Picks() bool {
 // Pick is Take for the messages that have one of these message ids, on a broker that
 // [Admin.Picks]: no other is taken, so that none is held up.
 func (a *Admin) Pick(ctx context.Context, queue string, ids []string) (*Taking, error) {
-	t := &Taking{admin: a, queue: queue, ctx: ctx, picked: true}
-	t.release = context.AfterFunc(ctx, a.link.wire.abort)
+	t, err := a.begin(ctx, queue)
+	if err != nil {
+		return nil, err
+	}
+	t.picked = true
 	if err := t.pick(ids); err != nil {
 		err = t.failed("look at", err)
 		t.release()
@@ -34,15 +37,7 @@ func (a *Admin) Pick(ctx context.Context, queue string, ids []string) (*Taking, 
 	return t, nil
 }
 
-func (t *Taking) pick(ids []string) (err error) {
-	if t.ch, err = t.admin.link.Channel(); err != nil {
-		return err
-	}
-	q, err := t.ch.QueueDeclarePassive(t.queue, false, false, false, false, nil)
-	if err != nil {
-		return err
-	}
-	t.Ready, t.Shared = q.Messages, q.Consumers > 0
+func (t *Taking) pick(ids []string) error {
 	list := make([]any, len(ids))
 	for i, id := range ids {
 		list[i] = id

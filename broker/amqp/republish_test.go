@@ -12,6 +12,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/broker/amqp"
+	"github.com/magne-actors/magne-actors/internal/test/instance"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 )
 
@@ -125,14 +126,10 @@ func TestRequeueOfSuspectsAndFailures(t *testing.T) {
 
 // TestRequeueDuringAnAlarm: when the broker blocks publishers, messages return in place, the
 // caller is told, the session closes in time, and no duplicate arrives after the alarm.
+// Peek refuses to read.
 func TestRequeueDuringAnAlarm(t *testing.T) {
 	t.Parallel()
 	node := testenv.Private(t, testenv.Options{})
-	watermark := func(value string) {
-		if _, err := node.Eval(t.Context(), "vm_memory_monitor:set_vm_memory_high_watermark("+value+")."); err != nil {
-			t.Fatal(err)
-		}
-	}
 	const n = 10
 	q := limited(t, node.URL, 10, n)
 	s := dial(t, amqp.Dialer{URL: node.URL})
@@ -140,7 +137,7 @@ func TestRequeueDuringAnAlarm(t *testing.T) {
 	if err := c.Close(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	watermark("0.00000001")
+	instance.Alarm(t, node, true)
 	failures := make(chan error, n)
 	holdAll(t, s, broker.Source{Queue: q, Republish: &broker.Republish{Failed: func(_ int, err error) { failures <- err }}}, n)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -154,6 +151,9 @@ func TestRequeueDuringAnAlarm(t *testing.T) {
 	if err := <-failures; !strings.Contains(err.Error(), "blocks publishers") {
 		t.Errorf("got %v, want that the broker blocks publishers", err)
 	}
-	watermark("0.4")
+	if _, err := admin(t, amqp.Dialer{URL: node.URL}).Peek(ctx, q.Name, 1); !errors.Is(err, amqp.ErrCannotRepublish) {
+		t.Errorf("peek during the alarm: got %v, want ErrCannotRepublish", err)
+	}
+	instance.Alarm(t, node, false)
 	holdAll(t, dial(t, amqp.Dialer{URL: node.URL}), broker.Source{Queue: q}, n)
 }

@@ -124,8 +124,11 @@ func TestTakeLost(t *testing.T) {
 	url := testenv.RabbitMQ(t)
 	var peer net.Conn
 	a, name := admin(t, amqp.Dialer{URL: url, NetDial: func(ctx context.Context, network, address string) (c net.Conn, err error) {
-		peer, err = new(net.Dialer).DialContext(ctx, network, address)
-		return peer, err
+		c, err = new(net.Dialer).DialContext(ctx, network, address)
+		if peer == nil { // the second connection publishes copies
+			peer = c
+		}
+		return c, err
 	}}), testenv.Name(t)
 	if _, err := a.Declare(t.Context(), amqp.QueueSpec{Name: name, Durable: true}); err != nil {
 		t.Fatal(err)

@@ -37,8 +37,8 @@ type Delayed struct {
 
 // Look is how far a look went.
 type Look struct {
-	Partial bool // there are more than were seen
-	Worn    bool // RabbitMQ's delivery limit may be near
+	Partial bool   // there are more than were seen
+	Warning string // about messages that could not be republished; "" if there are none
 }
 
 // deskLimit is how many letters of one queue a look sees: the broker keeps account of each.
@@ -66,7 +66,10 @@ func (k Desk) ReadDead(ctx context.Context, queue string, see func(*broker.Deliv
 		if errors.Is(err, amqp.ErrNoQueue) {
 			return nil
 		}
-		look = Look{Partial: s.Limited || s.whole() != nil, Worn: s.Worn}
+		look = Look{Partial: s.Limited || s.whole() != nil}
+		if s.Uncopied > 0 {
+			look.Warning = uncopiedWarning(queue, s.Uncopied)
+		}
 		return err
 	})
 	return look, err

@@ -27,11 +27,9 @@ func NewDlqCmd(e *term.Env) *cobra.Command {
 		Long: "dlq works on dead-letter queues, by AMQP and so alike on RabbitMQ and the embedded broker.\n" +
 			"POOL is a pool of the configuration or its queue; with --url it is a queue whose dead letters are in\n" +
 			"magne.v1.dead.QUEUE. With --as-is it is the name of the dead-letter queue itself.\n\n" +
-			"To look at a message is to take it and to give it back. The broker has it all the time: a command\n" +
-			"that is killed loses nothing. A classic queue and the embedded broker keep the order. A quorum queue\n" +
-			"of RabbitMQ puts what comes back at its end: in the old order, but behind what was not looked at, when\n" +
-			"there is more than --limit. RabbitMQ 4.0 to 4.2 counts each look against a delivery limit of 20 by\n" +
-			"default; set a policy with delivery-limit -1 for ^magne\\.v1\\.dead\\. there.\n\n" +
+			"The commands take messages without acking them and return them at the end. A quorum queue counts\n" +
+			"each return towards its delivery limit, so a message that has returned before is republished to the\n" +
+			"end of its queue instead. That needs write permission on the exchange amq.default.\n\n" +
 			"Exit status: 0 ok, 1 refused, unroutable, interrupted or no such queue, 2 usage,\n" +
 			"3 the broker cannot be reached, 75 temporary, try again.",
 		Example: "  magne-actors dlq list\n  magne-actors dlq groups work\n  magne-actors dlq replay work --group 1f0c9a3e",
@@ -48,8 +46,9 @@ func NewDlqCmd(e *term.Env) *cobra.Command {
 // deadFlags are what all of dlq's commands have.
 type deadFlags struct {
 	*access.BrokerFlags
-	asIs  bool
-	limit int
+	asIs    bool
+	limit   int
+	inPlace bool
 }
 
 // noLimit is the default of --limit for what is to be done to all that fits.
@@ -59,6 +58,7 @@ const noLimit = 0
 func addDeadFlags(cmd *cobra.Command, limit int, timeout time.Duration) *deadFlags {
 	f := addScanFlags(cmd, limit, timeout)
 	cmd.Flags().Lookup("as-is").Hidden = false
+	addInPlaceFlag(cmd, &f.inPlace)
 	return f
 }
 
@@ -88,6 +88,7 @@ type browser struct {
 	*access.Broker
 	limit   int             // noLimit: all
 	limited bool            // --limit was given, and is for ids, too
+	inPlace bool            // --in-place
 	ctx     context.Context // outlasts that of the command, for what must be put in order
 
 	// wanted are ids that are looked for and were not found yet. When the last one is, the
@@ -128,7 +129,7 @@ func browse(e *term.Env, cmd *cobra.Command, f *deadFlags, do func(context.Conte
 		return err
 	}
 	q.Dialer.ConnectionName = cmd.Parent().CommandPath()
-	return (&browser{Broker: q, limit: f.limit, limited: limited}).open(ctx, f.Timeout, do)
+	return (&browser{Broker: q, limit: f.limit, limited: limited, inPlace: f.inPlace}).open(ctx, f.Timeout, do)
 }
 
 // open connects for the time of do; timeout is that of ctx.
@@ -142,6 +143,9 @@ func (br *browser) open(ctx context.Context, timeout time.Duration, do func(cont
 		return err
 	}
 	defer br.Admin.Close(hard)
+	if br.inPlace {
+		br.Admin.ReturnInPlace()
+	}
 	br.ctx = hard
 	err := do(ctx, br)
 	if _, told := errors.AsType[*term.StatusError](err); told {

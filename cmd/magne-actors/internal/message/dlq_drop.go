@@ -61,46 +61,59 @@ func newDlqDropCmd(e *term.Env) *cobra.Command {
 func (br *browser) drop(ctx context.Context, q deadQueue, filter *dlq.Filter, yes, dryRun bool) error {
 	out := dropped{Queue: q.Name, DryRun: dryRun}
 	var meant []uint64
+	ack := func(t *amqp.Taking, tag uint64) error {
+		err := t.Ack(tag)
+		if err == nil {
+			out.Dropped++
+		}
+		return err
+	}
 	br.want(filter.IDs)
 	show := term.NewProgress(br.Env.Stderr, "looking")
 	s, err := br.scan(ctx, q.Name, func(t *amqp.Taking, d *broker.Delivery, l *dlq.Letter) error {
-		if filter.Match(l) {
+		out.LookedAt++
+		defer func() { show.Show(out.LookedAt, t.Ready, "%d fit", out.Dropped+len(meant)) }()
+		switch {
+		case !filter.Match(l):
+			t.Pass(d.Tag)
+		case dryRun:
+			t.Pass(d.Tag)
+			out.Dropped++
+		case yes: // held until the end, they could fill the memory
+			return ack(t, d.Tag)
+		default:
 			meant = append(meant, d.Tag)
 		}
-		out.LookedAt++
-		show.Show(out.LookedAt, t.Ready, "%d fit", len(meant))
 		return nil
 	}, func(t *amqp.Taking, err error) error {
 		show.End()
-		if dryRun {
-			out.Dropped = len(meant)
-			return err
-		}
-		if err == nil && !yes && len(meant) > 0 {
+		if err == nil && len(meant) > 0 {
 			fmt.Fprintf(br.Env.Stderr, "drop %s of %s in %s? [y/N] ", term.Count(len(meant), "dead letter"), term.Count(t.Ready, "message"), term.Printable(q.Name))
 			err = term.Agreed(ctx, bufio.NewReader(br.Env.Stdin))
 		}
 		for _, tag := range meant {
-			if err != nil {
-				return err
-			}
-			if err = t.Ack(tag); err == nil {
-				out.Dropped++
+			if err == nil {
+				err = ack(t, tag)
 			}
 		}
 		return err
 	})
 	out.Ready, out.LookedAt = s.Ready, s.Seen
+	return br.reportDrop(&out, &s, filter, err)
+}
+
+// reportDrop prints the result of a drop, and returns its error.
+func (br *browser) reportDrop(out *dropped, s *scanned, filter *dlq.Filter, err error) error {
 	switch {
 	case err != nil:
-	case len(meant) == 0 && !filter.Empty():
+	case out.Dropped == 0 && !filter.Empty():
 		err = s.none()
 	default:
 		err = s.whole()
 	}
 	verb := "dropped"
-	if dryRun {
+	if out.DryRun {
 		verb = "would drop"
 	}
-	return errors.Join(br.Env.Print(out, fmt.Sprintf("%s %d of %s in %s\n", verb, out.Dropped, term.Count(out.Ready, "message"), term.Printable(q.Name))), explainMove(err))
+	return errors.Join(br.Env.Print(out, fmt.Sprintf("%s %d of %s in %s\n", verb, out.Dropped, term.Count(out.Ready, "message"), term.Printable(out.Queue))), explainMove(err))
 }

@@ -81,7 +81,8 @@ func (br *browser) only(ctx context.Context, q deadQueue, id string) ([]byte, er
 	var text []byte
 	found := 0
 	br.want([]string{id})
-	s, err := br.scan(ctx, q.Name, func(_ *amqp.Taking, d *broker.Delivery, l *dlq.Letter) (err error) {
+	s, err := br.scan(ctx, q.Name, func(t *amqp.Taking, d *broker.Delivery, l *dlq.Letter) (err error) {
+		t.Pass(d.Tag)
 		if l.ID != id {
 			return nil
 		}
@@ -104,9 +105,13 @@ func (br *browser) only(ctx context.Context, q deadQueue, id string) ([]byte, er
 	return text, nil
 }
 
-// letterText is a letter for an editor.
+// letterText is a letter for an editor. It lacks what republishing removes, so that reading the
+// letter does not change its text.
 func letterText(d *broker.Delivery) ([]byte, error) {
-	text, err := dlq.EncodeText(d)
+	stable := *d
+	stable.Properties = d.Republication().Properties
+	delete(stable.Headers, broker.HeaderRoute)
+	text, err := dlq.EncodeText(&stable)
 	return term.Escaped(text), err
 }
 
@@ -162,6 +167,7 @@ func (br *browser) exchange(ctx context.Context, q deadQueue, id string, old []b
 	br.want([]string{id})
 	_, err = br.scan(ctx, q.Name, func(t *amqp.Taking, d *broker.Delivery, l *dlq.Letter) error {
 		if found || l.ID != id {
+			t.Pass(d.Tag)
 			return nil
 		}
 		if text, err := letterText(d); err != nil || !bytes.Equal(text, old) {

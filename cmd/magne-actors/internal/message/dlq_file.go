@@ -10,6 +10,8 @@ import (
 	"io/fs"
 	"iter"
 	"os"
+	"os/signal"
+	"syscall"
 
 	"github.com/spf13/cobra"
 
@@ -64,6 +66,9 @@ func newDlqExportCmd(e *term.Env) *cobra.Command {
 // export writes the file, and removes it again when it is not whole.
 func (br *browser) export(ctx context.Context, q deadQueue, filter *dlq.Filter, name string) error {
 	if name == "-" {
+		// A reader such as `head` may close the pipe. The signal would kill the command while it holds messages.
+		_, stop := signal.NotifyContext(ctx, syscall.SIGPIPE)
+		defer stop()
 		out, err := br.write(ctx, q, filter, br.Env.Stdout)
 		fmt.Fprint(br.Env.Stderr, out.text("standard output"))
 		return errors.Join(err, out.verdict())
@@ -88,6 +93,7 @@ func (br *browser) write(ctx context.Context, q deadQueue, filter *dlq.Filter, t
 	show := term.NewProgress(br.Env.Stderr, "looking")
 	br.want(filter.IDs)
 	s, err := br.scan(ctx, q.Name, func(t *amqp.Taking, d *broker.Delivery, l *dlq.Letter) error {
+		t.Pass(d.Tag)
 		out.LookedAt++
 		show.Show(out.LookedAt, t.Ready, "%d written", out.Exported)
 		if !filter.Match(l) {

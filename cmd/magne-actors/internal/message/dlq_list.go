@@ -48,6 +48,7 @@ func newDlqListCmd(e *term.Env) *cobra.Command {
 		Args:    term.NoArgs,
 	}
 	f := addScanFlags(cmd, listLimit, lookTimeout)
+	addInPlaceFlag(cmd, &f.inPlace)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if f.URL != "" {
 			return term.UsageError(errors.New("without a configuration there are no pools"), "`magne-actors dlq groups` and `show` take a queue with --url")
@@ -63,6 +64,10 @@ func (br *browser) list(ctx context.Context) error {
 	for _, q := range append(br.deadQueues(), deadQueue{Name: ladder.UndeliveredQueue}) {
 		row := deadRow{Pool: q.Pool, Queue: q.Work, Name: q.Name}
 		err := br.fill(ctx, &row)
+		if errors.Is(err, amqp.ErrCannotRepublish) { // the number is known without reading
+			fmt.Fprintln(br.Env.Stderr, err)
+			err = nil
+		}
 		if q.Pool == "" && (err != nil || row.Ready == 0) {
 			continue // there are none, or this user may not see them
 		}
@@ -96,12 +101,15 @@ func (br *browser) fill(ctx context.Context, row *deadRow) error {
 			row.Oldest = l.FirstSeen
 		}
 	})
+	if err != nil {
+		return err
+	}
 	row.Ready, row.Groups = s.Ready, new(len(groups.List()))
-	if more := s.whole(); more != nil && err == nil {
+	if more := s.whole(); more != nil {
 		row.Oldest, row.Groups = nil, nil
 		fmt.Fprintln(br.Env.Stderr, more)
 	}
-	return err
+	return nil
 }
 
 func newDlqGroupsCmd(e *term.Env) *cobra.Command {

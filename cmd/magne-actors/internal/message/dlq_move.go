@@ -117,6 +117,8 @@ func (m *mover) finish(err error) error {
 // explainMove gives the error of a mover its exit status and a hint.
 func explainMove(err error) error {
 	switch {
+	case errors.Is(err, amqp.ErrCannotRepublish):
+		return explainUnread(err)
 	case errors.Is(err, broker.ErrUnroutable):
 		return term.Failed(term.ExitError, err, "there is no such queue: `magne-actors run` declares those of its pools, or check the name. What was not confirmed stays")
 	case errors.Is(err, broker.ErrRefused), errors.Is(err, broker.ErrUnknown), errors.Is(err, amqp.ErrLost):

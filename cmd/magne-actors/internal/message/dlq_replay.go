@@ -154,6 +154,17 @@ func (r *replay) run(ctx context.Context, p *pace) error {
 func (r *replay) letter(ctx context.Context, t *amqp.Taking, d *broker.Delivery, l *dlq.Letter) error {
 	defer func() { r.show.Show(r.out.LookedAt, t.Ready, "%d fit", r.out.Matched) }()
 	r.out.LookedAt++
+	p := r.copyOf(d, l)
+	if p == nil || r.mover == nil {
+		t.Pass(d.Tag)
+		return nil
+	}
+	r.mover.confirmed = t.Ack
+	return r.mover.publish(ctx, d.Tag, p)
+}
+
+// copyOf counts a letter and returns the copy that runs it again, or nil if it stays.
+func (r *replay) copyOf(d *broker.Delivery, l *dlq.Letter) *broker.Publication {
 	if !r.f.filter.Match(l) {
 		return nil
 	}
@@ -172,11 +183,7 @@ func (r *replay) letter(ctx context.Context, t *amqp.Taking, d *broker.Delivery,
 		return nil
 	}
 	r.out.To[to]++
-	if r.mover == nil {
-		return nil
-	}
-	r.mover.confirmed = t.Ack
-	return r.mover.publish(ctx, d.Tag, p)
+	return p
 }
 
 // refuse counts a letter that stays.

@@ -2,6 +2,7 @@ package message
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"math"
@@ -14,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/access"
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
 	"github.com/magne-actors/magne-actors/internal/dlq"
@@ -26,36 +28,55 @@ func newQueuePeekCmd(e *term.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "peek QUEUE",
 		Short: "Look at the next messages of a queue",
-		Long: "peek shows the messages at the head of a queue and leaves them there. For the broker that is a\n" +
-			"delivery that was given back: the messages are marked as redelivered, and in a quorum queue it counts\n" +
-			"for x-delivery-limit. A quorum queue of RabbitMQ without that limit puts them at its end.",
+		Long: "peek shows the messages at the head of a queue and leaves them there. The broker marks them as\n" +
+			"redelivered. A quorum queue counts that towards its delivery limit, so a message that has returned\n" +
+			"before is republished to the end of the queue instead. That can change the order of the messages, and\n" +
+			"needs write permission on the exchange amq.default.",
 		Example: "  magne-actors queue peek magne.v1.dead.work\n  magne-actors queue peek -n 100 work -o json",
 		Args:    term.Exactly("a queue"),
 	}
 	f := access.AddBrokerFlags(cmd, queueTimeout)
 	n := cmd.Flags().IntP("number", "n", 10, "how many messages to show, at most")
+	var inPlace bool
+	addInPlaceFlag(cmd, &inPlace)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if *n < 1 || *n > maxPeek {
 			return term.UsageError(fmt.Errorf("-n %d", *n), "-n takes a number from 1 to %d", maxPeek)
 		}
 		return access.WithBroker(e, cmd, f, func(ctx context.Context, q *access.Broker) error {
+			if inPlace {
+				q.Admin.ReturnInPlace()
+			}
 			list, err := q.Admin.Peek(ctx, args[0], *n)
+			if errors.Is(err, amqp.ErrCannotRepublish) {
+				return explainUnread(err)
+			}
 			if err != nil {
 				return access.Refused(err)
 			}
-			out := make([]peeked, len(list))
-			var text strings.Builder
-			for i, d := range list {
-				out[i] = show(d)
-				out[i].write(&text, i+1)
-			}
-			if len(list) == 0 {
-				fmt.Fprintf(&text, "no message is ready in queue %s\n", term.Printable(args[0]))
-			}
-			return e.Print(out, text.String())
+			return printPeeked(e, args[0], list)
 		})
 	}
 	return cmd
+}
+
+func printPeeked(e *term.Env, queue string, list []*broker.Delivery) error {
+	out, uncopied := make([]peeked, len(list)), 0
+	var text strings.Builder
+	for i, d := range list {
+		out[i] = show(d)
+		out[i].write(&text, i+1)
+		if _, dropped := d.Headers[broker.HeaderDropped]; dropped && d.Redelivered {
+			uncopied++
+		}
+	}
+	if len(list) == 0 {
+		fmt.Fprintf(&text, "no message is ready in queue %s\n", term.Printable(queue))
+	}
+	if uncopied > 0 {
+		fmt.Fprintln(e.Stderr, uncopiedWarning(queue, uncopied))
+	}
+	return e.Print(out, text.String())
 }
 
 // peeked is a message as -o json shows it. Body is the text, or BodyBytes what is

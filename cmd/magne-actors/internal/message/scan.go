@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/spf13/cobra"
+
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/access"
@@ -14,7 +16,8 @@ import (
 	"github.com/magne-actors/magne-actors/internal/dlq"
 )
 
-// visit does something with a letter; what it does not ack goes back.
+// visit does something with a letter; what it does not ack goes back. It calls Pass for a
+// letter that stays, or the letter may stay in memory until the scan ends.
 type visit func(*amqp.Taking, *broker.Delivery, *dlq.Letter) error
 
 // scanned is how far a look at a queue went.
@@ -25,11 +28,8 @@ type scanned struct {
 	Shared      bool // somebody else may have some that were not ready
 	Limited     bool // --limit has ended it
 	Found       bool // all that was looked for was found, which has ended it
-	Worn        bool // messages have been delivered so often that a limit may be near
+	Uncopied    int  // messages for which this read counts towards a delivery limit
 }
-
-// manyDeliveries are worth a word: RabbitMQ 4 drops messages after 20.
-const manyDeliveries = 12
 
 // ending is what is done after the last letter, before those that were not acked go
 // back. It gets the error that has ended the scan, and returns the one to report.
@@ -58,9 +58,8 @@ func (br *browser) scan(ctx context.Context, queue string, do visit, end ending)
 		}
 		s.Seen++
 		l := dlq.Read(d)
-		count, _ := d.Headers["x-delivery-count"].(int64)
-		s.Worn = s.Worn || count >= manyDeliveries
 		if br.meant != nil && !br.meant(d, &l) {
+			t.Pass(d.Tag)
 			continue
 		}
 		if err = do(t, d, &l); br.wanted != nil {
@@ -73,12 +72,24 @@ func (br *browser) scan(ctx context.Context, queue string, do visit, end ending)
 	if end != nil {
 		err = end(t, err)
 	}
+	if err == nil {
+		err = t.KeepOrder(ctx)
+	}
 	err = errors.Join(err, t.Close())
+	if s.Uncopied = t.Uncopied(); s.Uncopied > 0 {
+		fmt.Fprintln(br.Env.Stderr, uncopiedWarning(queue, s.Uncopied))
+	}
 	if err == nil && s.Seen < t.Most && !s.Found && !s.Shared {
 		c, err := br.Admin.Queue(br.ctx, queue) //nolint:contextcheck // br.ctx outlasts the command
 		s.Shared = err == nil && c.Consumers > 0
 	}
 	return s, err
+}
+
+// uncopiedWarning is about messages that reading may still make the broker drop.
+func uncopiedWarning(queue string, n int) string {
+	return fmt.Sprintf("%s in %s cannot be republished: the headers are too large or malformed. "+
+		"If the queue has a delivery limit (20 by default for quorum queues on RabbitMQ 4), each read counts towards it.", term.Count(n, "message"), term.Printable(queue))
 }
 
 // take begins to take messages of a queue: those that are wanted where the broker finds
@@ -129,16 +140,13 @@ func (s *scanned) none() error {
 
 // look is scan for what changes nothing. It says what a reader should know.
 func (br *browser) look(ctx context.Context, queue string, do func(*broker.Delivery, *dlq.Letter)) (scanned, error) {
-	s, err := br.scan(ctx, queue, func(_ *amqp.Taking, d *broker.Delivery, l *dlq.Letter) error {
+	s, err := br.scan(ctx, queue, func(t *amqp.Taking, d *broker.Delivery, l *dlq.Letter) error {
 		do(d, l)
+		t.Pass(d.Tag)
 		return nil
 	}, nil)
 	if s.Limited && err == nil {
 		fmt.Fprintf(br.Env.Stderr, "looked at the first %d of %d messages in %s: --limit looks at more\n", s.Seen, s.Ready, term.Printable(queue))
-	}
-	if s.Worn {
-		fmt.Fprintf(br.Env.Stderr, "messages in %s have come back more than %d times, and RabbitMQ from 4.0 to 4.2 drops them after 20: "+
-			"set a policy with delivery-limit -1 for the queue before you look again\n", term.Printable(queue), manyDeliveries)
 	}
 	return s, explainLook(err)
 }
@@ -148,8 +156,24 @@ func explainLook(err error) error {
 	switch {
 	case errors.Is(err, amqp.ErrNoQueue):
 		return term.Failed(term.ExitError, err, "`magne-actors run` declares the dead-letter queues of its pools; or check the name")
+	case errors.Is(err, amqp.ErrCannotRepublish):
+		return explainUnread(err)
 	case errors.Is(err, context.Canceled):
 		return term.Failed(term.ExitError, errors.New("interrupted"), "what was not done yet is in the queue as before")
 	}
 	return access.Refused(err)
+}
+
+// explainUnread adds advice to the error of a queue that was not safe to read.
+func explainUnread(err error) error {
+	const inPlace = "if you know that the queue has no delivery limit, --in-place reads it without republishing"
+	if errors.Is(err, broker.ErrDenied) {
+		return term.Failed(term.ExitError, err, "grant that permission or use another user; "+inPlace)
+	}
+	return term.Failed(term.ExitTemporary, err, "try again when the broker accepts publications; "+inPlace)
+}
+
+// addInPlaceFlag adds the flag that turns republishing off.
+func addInPlaceFlag(cmd *cobra.Command, to *bool) {
+	cmd.Flags().BoolVar(to, "in-place", false, "never republish messages; each read then counts towards the queue's delivery limit")
 }

@@ -112,7 +112,10 @@ func (p *Page) readQueue(ctx context.Context, read *deadReading, q deadQueue) er
 			letters[l.Group] = append(letters[l.Group], read.keep(d, l, !p.o.HideBodies))
 		}
 	})
-	read.Partial, read.Worn = read.Partial || look.Partial, read.Worn || look.Worn
+	read.Partial = read.Partial || look.Partial
+	if look.Warning != "" {
+		read.Failures = append(read.Failures, look.Warning)
+	}
 	for _, one := range groups.List() {
 		g := &group{Group: one, In: q, Key: key(q.Name, one.ID), Total: int64(one.Count), letters: letters[one.ID]}
 		if len(g.letters) > 0 {
