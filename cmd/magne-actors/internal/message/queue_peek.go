@@ -29,7 +29,7 @@ func newQueuePeekCmd(e *term.Env) *cobra.Command {
 		Use:   "peek QUEUE",
 		Short: "Look at the next messages of a queue",
 		Long: "peek shows the messages at the head of a queue and leaves them there. The broker marks them as\n" +
-			"redelivered. A quorum queue counts that towards its delivery limit, so a message that has returned\n" +
+			"redelivered. A quorum queue counts that towards its x-delivery-limit, so a message that has returned\n" +
 			"before is republished to the end of the queue instead. That can change the order of the messages, and\n" +
 			"needs write permission on the exchange amq.default.",
 		Example: "  magne-actors queue peek magne.v1.dead.work\n  magne-actors queue peek -n 100 work -o json",
