@@ -255,6 +255,7 @@ func (b *brokerActor) onSubscribed(m *subscribed) {
 	in := b.intakes[m.pool]
 	if in == nil || m.try != in.try || m.pool.isDraining() || b.ctx.Err() != nil {
 		if m.consumer != nil {
+			m.pool.crashes.requeued.Add(int64(len(m.consumer.Deliveries()))) // closing returns them
 			b.own(func() { closeSoon(m.consumer.Close) })
 		}
 		return

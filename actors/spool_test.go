@@ -275,3 +275,24 @@ func TestSpoolAtStart(t *testing.T) {
 		}
 	})
 }
+
+// The dead letter of a call goes into the spool. Its reply waits for the broker, and so does its ack.
+func TestRepliesStayOutOfTheSpool(t *testing.T) {
+	dir := t.TempDir()
+	synctest.Test(t, func(t *testing.T) {
+		r, s := spooled(t, dir, nil)
+		r.broker.Block("memory alarm")
+		r.call("1", `{"task":"fail"}`)
+		wait(time.Hour / 10)
+		if acked, stored := r.broker.Acked(), s.Stats().Messages; acked != 0 || stored != 1 {
+			t.Errorf("during the alarm: got %d acked and %d in the spool, want 0 and 1", acked, stored)
+		}
+		r.broker.Block("")
+		r.until("the call is acked and the spool is empty", func() bool { return r.broker.Acked() == 1 && s.Stats().Messages == 0 })
+		r.holds("dead", "1")
+		if len(r.answers()) != 1 {
+			t.Errorf("got the replies %v, want one", r.answers())
+		}
+		r.expect(errors.Join(r.finish(), s.Close()))
+	})
+}

@@ -58,6 +58,8 @@ func TestConditions(t *testing.T) {
 	}{
 		{"done", 5, func(d *day) { d.Running, d.Acked = 0, 1 }, "Idle. Nothing to do. The last task finished at 12:00."},
 		{"long tasks that keep nobody waiting", 50, func(*day) {}, "Works. No task has to wait."},
+		{"a deferred backlog", 0, func(d *day) { d.Running, d.Deferred, d.DeferredUntil = 0, 886, noon.Add(20*time.Second) }, "Busy. Fair queuing has put off 886 tasks of keys with a backlog. The last returns at 12:00:20."},
+		{"a suspect", 0, func(d *day) { d.AloneIn = "q" }, "Busy. No other task starts while a message of the pool q runs alone: it is suspected of ending the instance."},
 		{"a backlog", 90, steady, "Busy. All 4 workers have work. A new task starts in about 8 minutes."},
 		{"a growing one", 25, func(d *day) { d.waiting += 20; d.finish(100, time.Second) }, "Falling behind. More comes than it finishes, for 25 minutes."},
 		{"dead letters", 30, func(d *day) { d.Acked++; d.DeadLettered++ }, "Failing. Half of its tasks have failed since 12:21."},
