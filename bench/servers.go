@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"regexp"
 	"strconv"
 	"syscall"
@@ -33,17 +32,10 @@ type server struct {
 
 // serverProgram is the path of Redis or PostgreSQL; "" when it is not installed.
 func serverProgram(name string) string {
-	candidates := []string{"redis-server"}
 	if name == serverPostgres {
-		debian, _ := filepath.Glob("/usr/lib/postgresql/*/bin/postgres") // the pattern is valid
-		candidates = append([]string{"postgres"}, debian...)
+		return testenv.PostgresProgram()
 	}
-	for _, c := range candidates {
-		if path, err := exec.LookPath(c); err == nil {
-			return path
-		}
-	}
-	return ""
+	return testenv.RedisProgram()
 }
 
 func (v *venue) server(ctx context.Context, name string) (s *server, err error) {
@@ -98,41 +90,19 @@ func (v *venue) dismiss(name string) error {
 	return s.stop()
 }
 
-// recipe is how a server is started, and asked whether it is ready.
-type recipe struct {
-	url          string
-	setup        [][]string
-	serve, ready []string
-}
-
-func recipeOf(name, program, dir, port string) recipe {
-	target, _ := filepath.EvalSymlinks(program) // it has just been run
-	beside := func(name string) string { return filepath.Join(filepath.Dir(target), name) }
-	if name == serverEmbedded {
-		return recipe{
-			url:   "amqp://guest:guest@127.0.0.1:" + port + "/",
-			serve: []string{program, "broker", "--dir", dir, "--listen", "127.0.0.1:" + port},
-			ready: []string{program, "broker", "status", "--dir", dir},
+func recipeOf(name, program, dir, port string) testenv.Recipe {
+	switch name {
+	case serverEmbedded:
+		return testenv.Recipe{
+			URL:   "amqp://guest:guest@127.0.0.1:" + port + "/",
+			Serve: []string{program, "broker", "--dir", dir, "--listen", "127.0.0.1:" + port},
+			Ready: []string{program, "broker", "status", "--dir", dir},
 		}
+	case serverRedis:
+		return testenv.RedisRecipe(program, dir, port)
 	}
-	if name == serverRedis {
-		return recipe{
-			url:   "redis://127.0.0.1:" + port,
-			serve: []string{program, "--bind", "127.0.0.1", "--port", port, "--save", "", "--dir", dir},
-			ready: []string{beside("redis-cli"), "-p", port, "ping"},
-		}
-	}
-	// The socket is in a directory that no other user can enter, so there need be no password.
-	r := recipe{
-		url:   "postgres://bench@/postgres?host=" + dir + "&port=" + port,
-		setup: [][]string{{beside("initdb"), "-D", dir, "-U", "bench", "-A", "trust", "--no-sync"}},
-		serve: []string{program, "-D", dir, "-k", dir, "-h", "", "-p", port, "-c", "shared_buffers=1GB", "-c", "max_wal_size=8GB", "-N", "500"},
-		ready: []string{beside("pg_isready"), "-h", dir, "-p", port},
-	}
-	if os.Geteuid() == 0 { // PostgreSQL does not run as root
-		as := []string{"setpriv", "--reuid=postgres", "--regid=postgres", "--clear-groups"}
-		r.setup, r.serve = [][]string{{"chown", "postgres", dir}, append(as, r.setup[0]...)}, append(as, r.serve...)
-	}
+	r := testenv.PostgresRecipe(program, dir, port)
+	r.Serve = append(r.Serve, "-c", "shared_buffers=1GB", "-c", "max_wal_size=8GB", "-N", "500")
 	return r
 }
 
@@ -151,7 +121,7 @@ func startServer(ctx context.Context, name, program string) (*server, error) {
 	}
 	var f family
 	r := recipeOf(name, program, dir, strconv.Itoa(port))
-	s := &server{url: r.url, version: name + " " + string(regexp.MustCompile(`\d[\d.]+`).Find(version))}
+	s := &server{url: r.URL, version: name + " " + string(regexp.MustCompile(`\d[\d.]+`).Find(version))}
 	s.calm = func(ctx context.Context) error { return calm(ctx, f.cpu) }
 	s.stop = func() error {
 		for _, p := range f {
@@ -160,28 +130,28 @@ func startServer(ctx context.Context, name, program string) (*server, error) {
 		}
 		return os.RemoveAll(dir)
 	}
-	if err := r.follow(ctx, &f); err != nil {
+	if err := followRecipe(ctx, r, &f); err != nil {
 		return nil, errors.Join(err, s.stop())
 	}
 	return s, nil
 }
 
-func (r recipe) follow(ctx context.Context, f *family) error {
+func followRecipe(ctx context.Context, r testenv.Recipe, f *family) error {
 	ctx, cancel := context.WithTimeout(ctx, bootLimit)
 	defer cancel()
-	for _, words := range r.setup {
+	for _, words := range r.Setup {
 		if out, err := exec.CommandContext(ctx, words[0], words[1:]...).CombinedOutput(); err != nil {
 			return fmt.Errorf("%v: %w\n%s", words, err, out)
 		}
 	}
-	serve := exec.Command(r.serve[0], r.serve[1:]...)
+	serve := exec.Command(r.Serve[0], r.Serve[1:]...)
 	serve.SysProcAttr = testenv.OwnSession()
 	if err := f.start(serve); err != nil {
 		return err
 	}
-	for exec.CommandContext(ctx, r.ready[0], r.ready[1:]...).Run() != nil {
+	for exec.CommandContext(ctx, r.Ready[0], r.Ready[1:]...).Run() != nil {
 		if err := errors.Join(f.check(), pause(ctx, 50*time.Millisecond)); err != nil {
-			return fmt.Errorf("%v does not succeed: %w", r.ready, err)
+			return fmt.Errorf("%v does not succeed: %w", r.Ready, err)
 		}
 	}
 	return nil

@@ -3,6 +3,7 @@
 # pika, kombu and Celery, Node.js with npm, Chromium, systemd-analyze, with --race gcc as well.
 # Where micromamba is installed, also RabbitMQ 4.2 in the user's cache folder; tests prefer it.
 # With --bench also what the peers of the benchmark need: gevent, Redis, PostgreSQL.
+# With --all everything that any test needs: gcc, Redis and PostgreSQL.
 # With --lint also flake8 and mypy.
 # Quick and silent when everything is there. Debian and its relatives only; elsewhere
 # it says what is missing.
@@ -10,14 +11,16 @@ set -euo pipefail
 
 race=
 bench=
+databases=
 lint=
 case "${1:-}" in
 "") ;;
 --race) race=1 ;;
 --lint) lint=1 ;;
---bench) bench=1 ;;
+--bench) bench=1 databases=1 ;;
+--all) race=1 databases=1 ;;
 *)
-	echo "usage: $0 [--bench | --lint | --race]" >&2
+	echo "usage: $0 [--all | --bench | --lint | --race]" >&2
 	exit 2
 	;;
 esac
@@ -65,6 +68,8 @@ if [ -n "$race" ] && ! command -v gcc >/dev/null; then
 fi
 if [ -n "$bench" ]; then
 	/usr/bin/python3 -c "import gevent" 2>/dev/null || need+=(python3-gevent)
+fi
+if [ -n "$databases" ]; then
 	command -v redis-server >/dev/null || need+=(redis-server)
 	compgen -G '/usr/lib/postgresql/*/bin/postgres' >/dev/null || need+=(postgresql)
 fi

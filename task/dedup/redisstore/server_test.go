@@ -3,30 +3,24 @@ package redisstore_test
 import (
 	"context"
 	"crypto/rand"
-	"os"
 	"testing"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 
 	"github.com/magne-actors/magne-actors/internal/test/deduptest"
+	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/task/dedup"
 	"github.com/magne-actors/magne-actors/task/dedup/redisstore"
 )
 
-// redisEnv names a Redis for these tests, such as redis://:password@127.0.0.1:6379/0;
-// their keys begin with a random prefix and are removed.
-const redisEnv = "MAGNE_TEST_REDIS"
-
+// openRedis connects to a real Redis, and returns a random prefix for keys that are removed
+// when t ends.
 func openRedis(t *testing.T) (*redis.Client, string) {
 	t.Helper()
-	url := os.Getenv(redisEnv)
-	if url == "" {
-		t.Skip(redisEnv + " names no Redis")
-	}
-	o, err := redis.ParseURL(url)
+	o, err := redis.ParseURL(testenv.Redis(t))
 	if err != nil {
-		t.Fatal(redisEnv + " is no URL of a Redis") // without its password
+		t.Fatal("MAGNE_TEST_REDIS is not a Redis URL") // err may contain the password
 	}
 	client, prefix := redis.NewClient(o), "magne-test-"+rand.Text()+":"
 	t.Cleanup(func() {

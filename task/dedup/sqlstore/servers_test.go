@@ -5,7 +5,6 @@ import (
 	"context"
 	"crypto/rand"
 	"database/sql"
-	"os"
 	"strings"
 	"sync"
 	"testing"
@@ -14,23 +13,15 @@ import (
 
 	_ "github.com/jackc/pgx/v5/stdlib" // the driver pgx
 
+	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/task/dedup"
 	"github.com/magne-actors/magne-actors/task/dedup/sqlstore"
 )
 
-// postgresEnv names a PostgreSQL for these tests, such as
-// postgres://user:password@127.0.0.1/db; they make tables of their own there and drop
-// them.
-const postgresEnv = "MAGNE_TEST_POSTGRES"
-
-// openPostgres opens the server of postgresEnv, with the session's default isolation
-// level, and skips the test when none is named.
-func openPostgres(t *testing.T, isolation string) (*sql.DB, *sqlstore.Store, string) {
+// openPostgres creates tables on the server at url, which are dropped when t ends. A
+// non-empty isolation is the session's default isolation level.
+func openPostgres(t *testing.T, url, isolation string) (*sql.DB, *sqlstore.Store, string) {
 	t.Helper()
-	url := os.Getenv(postgresEnv)
-	if url == "" {
-		t.Skip(postgresEnv + " names no PostgreSQL")
-	}
 	db, err := sql.Open("pgx", url)
 	if err != nil {
 		t.Fatal(err)
@@ -64,10 +55,11 @@ func openPostgres(t *testing.T, isolation string) (*sql.DB, *sqlstore.Store, str
 
 // TestPostgres passes what SQLite passes, at each isolation level.
 func TestPostgres(t *testing.T) {
+	url := testenv.Postgres(t)
 	for _, isolation := range []string{"", "repeatable read", "serializable"} {
 		t.Run(cmp.Or(isolation, "default"), func(t *testing.T) {
 			t.Parallel()
-			db, s, effects := openPostgres(t, isolation)
+			db, s, effects := openPostgres(t, url, isolation)
 			theEffectHappensOnce(t, db, s, effects)
 			if isolation == "" {
 				suite(t, s)
@@ -78,9 +70,10 @@ func TestPostgres(t *testing.T) {
 
 // TestAMarkWaitsForTheOther that is just marking the key: it may be rolled back yet.
 func TestAMarkWaitsForTheOther(t *testing.T) {
+	url := testenv.Postgres(t)
 	for name, commit := range map[string]bool{"commit": true, "rollback": false} {
 		t.Run(name, func(t *testing.T) {
-			db, s, _ := openPostgres(t, "")
+			db, s, _ := openPostgres(t, url, "")
 			first, err := db.BeginTx(t.Context(), nil)
 			if err != nil {
 				t.Fatal(err)
@@ -121,7 +114,7 @@ func TestAMarkWaitsForTheOther(t *testing.T) {
 func TestOddKeys(t *testing.T) {
 	stores := map[string]func(t *testing.T) *sqlstore.Store{
 		"sqlite":   func(t *testing.T) *sqlstore.Store { _, s := open(t); return s },
-		"postgres": func(t *testing.T) *sqlstore.Store { _, s, _ := openPostgres(t, ""); return s },
+		"postgres": func(t *testing.T) *sqlstore.Store { _, s, _ := openPostgres(t, testenv.Postgres(t), ""); return s },
 	}
 	long := strings.Repeat("x", 255)
 	keys := []string{
@@ -153,10 +146,11 @@ func TestOddKeys(t *testing.T) {
 // TestLeasesLastByTheClockOfTheDatabase: a process whose clock is behind by more than a
 // lease holds it for as long as any other. In the bubble it is the year 2000.
 func TestLeasesLastByTheClockOfTheDatabase(t *testing.T) {
-	_, s, _ := openPostgres(t, "")
+	url := testenv.Postgres(t)
+	_, s, _ := openPostgres(t, url, "")
 	table := strings.Fields(s.Schema())[5] // CREATE TABLE IF NOT EXISTS table
 	synctest.Test(t, func(t *testing.T) {
-		late, err := sql.Open("pgx", os.Getenv(postgresEnv))
+		late, err := sql.Open("pgx", url)
 		if err != nil {
 			t.Fatal(err)
 		}
