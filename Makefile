@@ -1,6 +1,7 @@
 # Everything a developer runs. `make` alone lists the targets.
 # Needs Go and a shell; what else is missing (RabbitMQ, python3-pika, gcc for the
-# race detector) scripts/install-deps.sh installs on Debian.
+# race detector) scripts/install-deps.sh installs on Debian. With micromamba it also
+# installs RabbitMQ 4.2.
 
 GO        ?= go
 TOOL      := $(GO) tool -modfile=tools/go.mod
@@ -11,14 +12,31 @@ SURFACE   ?=
 FUZZTIME  ?= 20s
 COUNT     ?= 6
 N         ?= 2000
+SEEDS     ?= 100
 BUILD     := .build
 
+# Randomized tests use the seed 1, or MAGNE_TEST_SEED: a number or "random", which is the
+# default for fuzz and soak. The property tests (rapid) read the seed from RAPID_SEED.
+ifneq ($(filter fuzz soak,$(MAKECMDGOALS)),)
+MAGNE_TEST_SEED ?= random
+endif
+ifeq ($(MAGNE_TEST_SEED),random)
+override MAGNE_TEST_SEED := $(shell od -An -N4 -tu4 /dev/urandom | tr -d ' ')
+$(warning to repeat this run, set MAGNE_TEST_SEED=$(MAGNE_TEST_SEED))
+endif
+ifdef MAGNE_TEST_SEED
+export MAGNE_TEST_SEED
+# The test cache does not notice variables that are read before the tests start.
+override TESTFLAGS += -count=1
+endif
+export RAPID_SEED ?= $(or $(MAGNE_TEST_SEED),1)
+
 .DEFAULT_GOAL := help
-.PHONY: help check fmt cross fix lint-scripts lint deps test race portable newcomer test-chaos chaos chaos-docs soak fuzz bench-smoke bench-deps bench demo stat surface build release clean
+.PHONY: help check fmt cross fix lint-scripts lint deps test test-all test-rabbitmq3 race portable newcomer test-chaos chaos chaos-docs soak fuzz bench-smoke bench-deps bench demo stat surface build release clean
 
 help: ## list the targets
 	@test -t 1 && bold='\033[1m' plain='\033[0m'; \
-	awk -v b="$$bold" -v p="$$plain" 'BEGIN {FS = ":[^#]*## "} /^[a-z-]+:[^#]*## / {printf "  %s%-12s%s %s\n", b, $$1, p, $$2}' $(MAKEFILE_LIST)
+	awk -v b="$$bold" -v p="$$plain" 'BEGIN {FS = ":[^#]*## "} /^[a-z-]+:[^#]*## / {printf "  %s%-15s%s %s\n", b, $$1, p, $$2}' $(MAKEFILE_LIST)
 
 check: lint race portable ## what every change must pass: format, linters, other systems, tests under -race
 
@@ -53,12 +71,21 @@ lint: cross lint-scripts ## linters alone, which also tell what make fmt and mak
 deps:
 	@scripts/install-deps.sh
 
-test: deps ## all tests against a private RabbitMQ; installs what is missing
-	$(GO) test $(TESTFLAGS) $(PACKAGES)
+test: deps ## the tests except the slow ones, against a private RabbitMQ; installs what is missing
+	$(GO) test -short -timeout=20m $(TESTFLAGS) $(PACKAGES)
+
+test-all: ## all tests, including the slow ones and those on Redis and PostgreSQL
+	@scripts/install-deps.sh --all
+	$(GO) test -timeout=30m $(TESTFLAGS) $(PACKAGES)
+
+test-rabbitmq3: export MAGNE_TEST_RABBITMQ = 3.10
+test-rabbitmq3: deps ## the tests that depend most on the broker's version, against RabbitMQ 3.10
+	$(GO) test -short $(TESTFLAGS) ./broker/amqp ./internal/ladder
+	$(GO) test -short $(TESTFLAGS) -run '^Test(Dlq|Delayed|Denied|Topology|Permissions|Queue|Retries|Poison|Fleet|Throttle|TermWhile|Reading|Requeueing)' ./internal/test/e2e
 
 race: ## all tests under the race detector
 	@scripts/install-deps.sh --race
-	$(GO) test -race $(TESTFLAGS) ./...
+	$(GO) test -race -timeout=30m $(TESTFLAGS) ./...
 
 portable: ## worker processes as macOS and the BSDs have them, tested on Linux
 	$(GO) test -tags portable $(TESTFLAGS) ./internal/osproc ./supervisor/process
@@ -76,11 +103,13 @@ chaos: deps ## all faults against a RabbitMQ of its own, a table on stdout; CHAO
 chaos-docs: deps ## make chaos, and internal/test/faults/README.md made from it
 	$(GO) run ./scripts/chaos -page internal/test/faults/README.md $(CHAOS)
 
-soak: deps ## N deliveries (1000000) under random faults; ended with Ctrl-C it goes on from .build/soak.json the next time
+soak: deps ## with a new seed: SEEDS (100) combinations of features, then N deliveries (1000000) under random faults, which resume from .build/soak.json after Ctrl-C
+	MAGNE_COMBINATION_SEEDS=$(SEEDS) $(GO) test -timeout=0 $(TESTFLAGS) ./internal/test/combination
 	@mkdir -p $(BUILD)
 	$(GO) run ./scripts/chaos -soak $(if $(filter 2000,$(N)),1000000,$(N)) -state $(BUILD)/soak.json $(CHAOS)
 
-fuzz: ## each fuzz test for FUZZTIME (20s)
+fuzz: deps ## the packages that have randomized tests, with a new seed; then each fuzz test for FUZZTIME (20s)
+	MAGNE_DIFF_SEQUENCES=$${MAGNE_DIFF_SEQUENCES:-200} $(GO) test -timeout=0 $(TESTFLAGS) $$(grep -rlE --include='*_test.go' 'rapid\.Check|testenv\.(Rand|Seed)\(' . | xargs -n 1 dirname | sort -u)
 	@scripts/fuzz.sh $(FUZZTIME)
 
 bench-smoke: deps ## every micro benchmark once, so that they keep working; the tests of ./bench run the others

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"math/rand/v2"
 	"slices"
 	"strconv"
 	"strings"
@@ -96,16 +95,16 @@ func operate(ctx context.Context, s *System, b *fakebroker.Broker, pool Pool, do
 		what, err := "", error(nil)
 		switch i % 8 {
 		case 0, 1:
-			what, err = "restart", s.Restart(ctx, nodes[rand.IntN(len(nodes))])
+			what, err = "restart", s.Restart(ctx, nodes[seeded.IntN(len(nodes))])
 		case 2:
-			what, err = "scale", s.Scale(ctx, "work", 1+rand.IntN(8))
+			what, err = "scale", s.Scale(ctx, "work", 1+seeded.IntN(8))
 		case 3:
 			what, err = "pause", errors.Join(s.Pause(ctx, "work"), s.Resume(ctx, "work"))
 		case 4:
-			high := 50 + rand.IntN(500)
-			what, err = "limit", s.Limit(ctx, "work", high, rand.IntN(high))
+			high := 50 + seeded.IntN(500)
+			what, err = "limit", s.Limit(ctx, "work", high, seeded.IntN(high))
 		case 5:
-			pool.Workers = 1 + rand.IntN(6)
+			pool.Workers = 1 + seeded.IntN(6)
 			what, err = "replace", s.ReplacePool(ctx, pool)
 		case 6:
 			what = "crash"

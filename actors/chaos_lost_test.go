@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"math/rand/v2"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -39,7 +38,7 @@ func losingSessions(t *testing.T, n int, dedup Dedup) int {
 	ran := make([]atomic.Int32, n)
 	mux := handlers(map[string]task.HandlerFunc{"t": func(_ context.Context, m *task.Message) error {
 		i, _ := strconv.Atoi(m.ID)
-		wait(time.Duration(rand.IntN(20)) * time.Millisecond)
+		wait(time.Duration(seeded.IntN(20)) * time.Millisecond)
 		ran[i].Add(1)
 		return nil
 	}})

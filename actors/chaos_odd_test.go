@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"math/rand/v2"
 	"runtime"
 	"strconv"
 	"strings"
@@ -25,11 +24,11 @@ import (
 type oddSession struct{ broker.Session }
 
 func (s oddSession) Publish(ctx context.Context, p *broker.Publication, done func(error)) error {
-	switch rand.IntN(20) {
+	switch seeded.IntN(20) {
 	case 0:
 		return errors.New("odd: not accepted")
 	case 1:
-		wait(time.Duration(rand.IntN(3)) * time.Millisecond)
+		wait(time.Duration(seeded.IntN(3)) * time.Millisecond)
 	case 2:
 		return s.Session.Publish(ctx, p, func(err error) { go func() { wait(2 * time.Millisecond); done(err) }() })
 	case 3:
@@ -39,7 +38,7 @@ func (s oddSession) Publish(ctx context.Context, p *broker.Publication, done fun
 }
 
 func (s oddSession) Consume(ctx context.Context, src broker.Source) (broker.Consumer, error) {
-	if rand.IntN(5) == 0 {
+	if seeded.IntN(5) == 0 {
 		return nil, errors.New("odd consume")
 	}
 	c, err := s.Session.Consume(ctx, src)
@@ -52,13 +51,13 @@ func (s oddSession) Consume(ctx context.Context, src broker.Source) (broker.Cons
 type oddConsumer struct{ broker.Consumer }
 
 func (c oddConsumer) Close(ctx context.Context) error {
-	wait(time.Duration(rand.IntN(20)) * time.Millisecond)
+	wait(time.Duration(seeded.IntN(20)) * time.Millisecond)
 	return c.Consumer.Close(ctx)
 }
 
 func (c oddConsumer) Cancel(ctx context.Context) error {
-	wait(time.Duration(rand.IntN(20)) * time.Millisecond)
-	if rand.IntN(4) == 0 {
+	wait(time.Duration(seeded.IntN(20)) * time.Millisecond)
+	if seeded.IntN(4) == 0 {
 		return errors.New("odd cancel")
 	}
 	return c.Consumer.Cancel(ctx)
@@ -77,7 +76,7 @@ func oddChaos(t *testing.T, mode Mode, n int) {
 	ran := make([]atomic.Int32, n)
 	mux := handlers(map[string]task.HandlerFunc{"t": func(ctx context.Context, m *task.Message) error {
 		i, _ := strconv.Atoi(m.ID)
-		switch rand.IntN(300) {
+		switch seeded.IntN(300) {
 		case 0:
 			panic("chaos in the task")
 		case 1:
@@ -86,7 +85,7 @@ func oddChaos(t *testing.T, mode Mode, n int) {
 			return errors.New("chaos result")
 		case 3, 4, 5:
 			late.Add(1)
-			wait(time.Duration(rand.IntN(60)) * time.Millisecond)
+			wait(time.Duration(seeded.IntN(60)) * time.Millisecond)
 			return errors.New("late")
 		}
 		ran[i].Add(1)

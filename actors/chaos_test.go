@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"math/rand/v2"
 	"runtime"
 	"strconv"
 	"sync"
@@ -17,9 +16,13 @@ import (
 
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/internal/test/fakebroker"
+	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/supervisor"
 	"github.com/magne-actors/magne-actors/task"
 )
+
+// seeded makes the random choices of the tests.
+var seeded = testenv.Rand()
 
 // chaosWorker crashes now and then, before or after it has passed a run on,
 // or stops although nobody asked it to.
@@ -30,7 +33,7 @@ type chaosWorker struct {
 
 func (w *chaosWorker) Receive(ctx actor.Context) {
 	if _, ok := ctx.Message().(*assign); ok {
-		switch rand.IntN(2000) {
+		switch seeded.IntN(2000) {
 		case 0:
 			w.crashes.Add(1)
 			panic("chaos before the run")
@@ -59,7 +62,7 @@ func chaos(t *testing.T, mode Mode, n int) {
 	ran := make([]atomic.Int32, n)
 	mux := handlers(map[string]task.HandlerFunc{"t": func(_ context.Context, m *task.Message) error {
 		i, _ := strconv.Atoi(m.ID)
-		switch rand.IntN(300) {
+		switch seeded.IntN(300) {
 		case 0:
 			panics.Add(1)
 			panic("chaos in the task")

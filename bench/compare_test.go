@@ -31,6 +31,7 @@ func compared(t *testing.T, file, args string) []report.Run {
 }
 
 func TestCompareGoesOnWhereItStopped(t *testing.T) {
+	testenv.Slow(t)
 	file, common := filepath.Join(t.TempDir(), "runs.jsonl"), " -n 10 -url "+testenv.RabbitMQ(t)
 	compared(t, file, "-only magne-go -work empty,start -runs 1"+common)
 	var got []string
@@ -46,6 +47,7 @@ func TestCompareGoesOnWhereItStopped(t *testing.T) {
 }
 
 func TestCompareStartsTheEmbeddedBroker(t *testing.T) {
+	testenv.Slow(t)
 	runs := compared(t, filepath.Join(t.TempDir(), "runs.jsonl"), "-only magne-embedded -work start -n 10 -runs 1")
 	if len(runs) != 1 || runs[0].Done != 10 || runs[0].Broker != serverEmbedded {
 		t.Errorf("got %#v, want a run of 10 tasks on %s", runs, serverEmbedded)

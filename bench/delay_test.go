@@ -12,6 +12,7 @@ import (
 
 // TestDelay runs everything for real, with few messages.
 func TestDelay(t *testing.T) {
+	testenv.Slow(t)
 	testenv.RabbitMQ(t) // ends the test without one
 	var out, errOut bytes.Buffer
 	if code := run(t.Context(), []string{delayArg, "-n", "50", "-runs", "1", "-ours", "-o", "json"}, &out, &errOut); code != exitOK {

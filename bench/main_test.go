@@ -139,6 +139,7 @@ func TestPrintReportsAFullDisk(t *testing.T) {
 
 // TestBrokers runs everything for real, with few messages.
 func TestBrokers(t *testing.T) {
+	testenv.Slow(t)
 	testenv.RabbitMQ(t) // skips without one
 	var out, errOut bytes.Buffer
 	args := []string{"brokers", "-n", "500", "-runs", "1", "-queued", "300", "-o", "json"}
@@ -170,6 +171,7 @@ func TestBrokers(t *testing.T) {
 
 // TestStop runs everything for real, with two processes.
 func TestStop(t *testing.T) {
+	testenv.Slow(t)
 	testenv.Program(t, "python3")
 	var out, errOut bytes.Buffer
 	if code := run(t.Context(), []string{stopArg, "-workers", "2", "-runs", "2", "-o", "json"}, &out, &errOut); code != exitOK {
@@ -189,6 +191,7 @@ func TestStop(t *testing.T) {
 
 // TestApps runs everything for real, with few tasks.
 func TestApps(t *testing.T) {
+	testenv.Slow(t)
 	if out, err := exec.Command("/usr/bin/python3", "-c", "import celery").CombinedOutput(); err != nil {
 		testenv.Missing(t, "python3-celery is missing: %v %s", err, out)
 	}

@@ -10,6 +10,7 @@ import (
 
 // TestSend runs everything for real, with few jobs.
 func TestSend(t *testing.T) {
+	testenv.Slow(t)
 	testenv.RabbitMQ(t) // ends the test without one
 	var out, errOut bytes.Buffer
 	if code := run(t.Context(), []string{sendArg, "-n", "20", "-runs", "1", "-o", "json"}, &out, &errOut); code != exitOK {

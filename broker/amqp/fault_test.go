@@ -49,6 +49,7 @@ func TestEnded(t *testing.T) {
 // TestAckTimeout: what a broker up to 4.2 does to a channel with a delivery that is
 // not settled in time.
 func TestAckTimeout(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	n := testenv.Private(t, testenv.Options{Config: "consumer_timeout = 2000"})
 	if _, err := n.Ctl(t.Context(), "eval", "application:set_env(rabbit, channel_tick_interval, 500)."); err != nil {

@@ -131,6 +131,7 @@ func TestOneConnection(t *testing.T) {
 
 // TestExternal logs in by certificate: mutual TLS, SASL EXTERNAL, TLS 1.3.
 func TestExternal(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	dir := t.TempDir()
 	ca := newAuthority(t, dir)

@@ -63,6 +63,7 @@ func TestLimitIsRemoved(t *testing.T) {
 // TestLimitsOfTheBroker: what it takes in no case is told from what may be lost with it,
 // and costs it one channel at most.
 func TestLimitsOfTheBroker(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	n := testenv.Private(t, testenv.Options{Config: "max_message_size = 50000\nframe_max = 8192\nchannel_max = 8"})
 	s := dial(t, amqp.Dialer{URL: n.URL})

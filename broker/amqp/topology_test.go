@@ -56,7 +56,11 @@ func TestMagneQueue(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	wantLine(t, out, name+"\tfalse\tfalse\t[]\tclassic")
+	arguments := "[]"
+	if n.Version.Major() >= 4 { // it adds the default type to a declaration without one
+		arguments = `[{"x-queue-type","classic"}]`
+	}
+	wantLine(t, out, name+"\tfalse\tfalse\t"+arguments+"\tclassic")
 	wantLine(t, out, amqp.DeadQueue(name)+"\ttrue\tfalse\t[{\"x-queue-type\",\"quorum\"}]\tquorum")
 	if out, err = n.Ctl(t.Context(), "list_exchanges", "name", "type", "durable", "auto_delete", "arguments"); err != nil {
 		t.Fatal(err)

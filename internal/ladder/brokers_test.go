@@ -3,7 +3,6 @@ package ladder_test
 import (
 	"context"
 	"fmt"
-	"math/rand/v2"
 	"net"
 	"slices"
 	"testing"
@@ -15,6 +14,9 @@ import (
 	"github.com/magne-actors/magne-actors/internal/ladder"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 )
+
+// seeded makes the random choices of the tests.
+var seeded = testenv.Rand()
 
 // onBoth runs a test on RabbitMQ and on the embedded broker, each with the ladder.
 func onBoth(t *testing.T, run func(*testing.T, amqp.Dialer, broker.Session)) {
@@ -126,7 +128,7 @@ func TestDelays(t *testing.T) {
 		var list []delayed
 		begin := time.Now()
 		for i := range n {
-			delay := rand.N(longest)
+			delay := time.Duration(seeded.Int64N(int64(longest)))
 			m := delayed{due: begin.Add(delay), body: fmt.Sprint(i)}
 			m.exchange, m.key = ladder.Route(delay, queue)
 			if i%3 == 0 {

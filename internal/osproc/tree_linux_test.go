@@ -3,7 +3,6 @@ package osproc_test
 import (
 	"bufio"
 	"fmt"
-	"math/rand/v2"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -18,7 +17,11 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/internal/osproc"
+	"github.com/magne-actors/magne-actors/internal/test/testenv"
 )
+
+// seeded makes the random choices of the tests.
+var seeded = testenv.Rand()
 
 // families are ways to get out of a process group.
 func families() map[string]string {
@@ -108,7 +111,7 @@ func TestChains(t *testing.T) {
 					t.Error(err)
 					return
 				}
-				eventually(t, "it is at work", func() bool { return rand.IntN(4) == 0 })
+				eventually(t, "it is at work", func() bool { return seeded.IntN(4) == 0 })
 				if err := p.Signal(syscall.SIGKILL); err != nil { // alone: the others follow while they are looked for
 					t.Error(err)
 				}

@@ -14,10 +14,10 @@ import (
 	"slices"
 	"strings"
 	"syscall"
-	"time"
 
 	"github.com/magne-actors/magne-actors/internal/test/faults"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
+	"github.com/magne-actors/magne-actors/internal/test/testenv"
 )
 
 func main() {
@@ -44,7 +44,7 @@ func parse() (o options, err error) {
 	flag.BoolVar(&o.list, "list", false, "list the faults and run none")
 	flag.StringVar(&o.page, "page", "", "write the report to this file, too, as internal/test/faults/README.md has it")
 	flag.StringVar(&o.Program, "program", "", "the magne-actors to run; built when empty")
-	flag.Uint64Var(&o.Seed, "seed", uint64(time.Now().UnixNano()), "seed of what is random")
+	flag.Uint64Var(&o.Seed, "seed", testenv.Seed(), "seed of the random choices; MAGNE_TEST_SEED sets the default")
 	flag.IntVar(&o.Rate, "rate", 0, "messages a second (100, of a soak 500)")
 	flag.DurationVar(&o.Slack, "slack", 0, "added to each limit in time, on a machine that is busy with other things")
 	flag.IntVar(&o.soak, "soak", 0, "a soak of so many deliveries, under random faults, in place of a run")

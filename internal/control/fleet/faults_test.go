@@ -3,7 +3,6 @@ package fleet
 import (
 	"encoding/json"
 	"fmt"
-	"math/rand/v2"
 	"slices"
 	"strings"
 	"testing"
@@ -12,7 +11,11 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/internal/test/testenv"
 )
+
+// seeded makes the random choices of the tests.
+var seeded = testenv.Rand()
 
 // wantEachSecond holds the fires against all seconds since begin, and returns how many are doubles.
 func (r *rig) wantEachSecond(begin time.Time) (doubles int) {
@@ -63,8 +66,8 @@ func TestNoFireIsMissingWhileLeadersFail(t *testing.T) {
 		}
 		r.faults.DelayConfirms(100 * time.Millisecond) // so that faults come between a fire and its record
 		for i := range 60 {
-			r.pass(time.Until(begin.Add(time.Duration(i+1)*10*time.Second + rand.N(300*time.Millisecond))))
-			switch n, long := r.leader(), 2*time.Second+rand.N(16*time.Second); {
+			r.pass(time.Until(begin.Add(time.Duration(i+1)*10*time.Second + time.Duration(seeded.Int64N(int64(300*time.Millisecond))))))
+			switch n, long := r.leader(), 2*time.Second+time.Duration(seeded.Int64N(int64(16*time.Second))); {
 			case n == nil:
 			case i%4 == 0:
 				r.kill(n)

@@ -77,6 +77,7 @@ func TestCeleryQueues(t *testing.T) {
 // TestCeleryKills: processes that are killed at random moments lose no task with a late ack,
 // and none with an early one runs twice.
 func TestCeleryKills(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	a := runApplication(t, "celery, django", "testdata", "celery", "-A", "celery_kills", "-c", "2")
 	a.publisher("celery_kills.py", "all late ones ran; early ones at most 1 time; most of them: True\n")
@@ -99,7 +100,7 @@ func TestCeleryLife(t *testing.T) {
 // TestDramatiq runs the example with Dramatiq as its README does.
 func TestDramatiq(t *testing.T) {
 	t.Parallel()
-	if exec.Command(python, "-c", "import dramatiq").Run() != nil && os.Getenv("PYTHONPATH") == "" {
+	if exec.Command(python, "-c", "import dramatiq").Run() != nil {
 		t.Skip("Debian has no Dramatiq to install: name a directory that has it in PYTHONPATH")
 	}
 	a := runApplication(t, "dramatiq", testenv.File(t, "examples/dramatiq"), "dramatiq", "tasks", "--embedded", "-p", "1")

@@ -17,6 +17,7 @@ import (
 	amqp091 "github.com/rabbitmq/amqp091-go"
 
 	"github.com/magne-actors/magne-actors/internal/test/instance"
+	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
@@ -234,6 +235,7 @@ func holdNode(t *testing.T, n map[string]any, seen, ids map[string]bool) {
 
 // TestContractBench: the lines of the benchmark have the contract's fields.
 func TestContractBench(t *testing.T) {
+	testenv.Slow(t)
 	r, _ := instance.Begin(t)
 	path := filepath.Join(t.TempDir(), "bench")
 	if out, err := exec.Command("go", "build", "-o", path, "github.com/magne-actors/magne-actors/bench").CombinedOutput(); err != nil {

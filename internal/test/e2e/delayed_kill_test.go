@@ -143,6 +143,7 @@ func killTwice(t *testing.T, url, queue string, kill, again func()) {
 // twice. Its node has dead_letter_worker_publisher_confirm_timeout at 10 s, as
 // docs/delays.md says.
 func TestDelayedRabbitKilled(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	n := testenv.Private(t, testenv.Options{})
 	killTwice(t, n.URL, testenv.Name(t), func() {
@@ -158,6 +159,7 @@ func TestDelayedRabbitKilled(t *testing.T) {
 
 // TestDelayedEmbeddedKilled: the same of the embedded broker.
 func TestDelayedEmbeddedKilled(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	b := instance.StartBroker(t)
 	killTwice(t, b.URL, "work", func() {

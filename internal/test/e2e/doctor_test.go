@@ -39,6 +39,7 @@ func (d *diagnosis) says(t testing.TB, severity, check, what string) finding {
 // TestManagement: what has more to tell with RabbitMQ's management API, whose node takes
 // long to boot.
 func TestManagement(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	node := testenv.Private(t, testenv.Options{Management: true, Config: "consumer_timeout = 60000"})
 	t.Run("doctor", func(t *testing.T) { doctorOfRabbitMQ(t, node) })

@@ -14,6 +14,7 @@ import (
 // TestBrokerDies: an instance outlives its broker, comes up without one, and can
 // be stopped while there is none.
 func TestBrokerDies(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	node := testenv.Private(t, testenv.Options{})
 	e := instance.NewEndpoint(t)

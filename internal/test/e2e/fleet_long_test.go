@@ -3,7 +3,6 @@ package e2e_test
 import (
 	"flag"
 	"fmt"
-	"math/rand/v2"
 	"net/url"
 	"strings"
 	"testing"
@@ -57,7 +56,7 @@ func startFleet(t *testing.T, every string) (*instance.Queues, []*fleetMember) {
 // hurt does the nth fault. Those that last are mended before or after the broker has noticed them.
 func (m *fleetMember) hurt(t *testing.T, n int) (what string) {
 	t.Helper()
-	long := 2*time.Second + rand.N(16*time.Second)
+	long := 2*time.Second + time.Duration(seeded.Int64N(int64(16*time.Second)))
 	switch n % 4 {
 	case 0:
 		m.Kill()
@@ -90,7 +89,7 @@ func TestFleetUnderFaults(t *testing.T) {
 	r, members := startFleet(t, "1s")
 	begin, faults, leaders, n := time.Now().Truncate(time.Second), map[string]int{}, map[time.Time]bool{}, 0
 	for at := 10 * time.Second; at <= *fleetFor; at += 10 * time.Second {
-		<-time.After(time.Until(begin.Add(at + rand.N(2*time.Millisecond)))) // while it fires
+		<-time.After(time.Until(begin.Add(at + time.Duration(seeded.Int64N(int64(2*time.Millisecond)))))) // while it fires
 		for _, m := range members {
 			if time.Now().Before(m.mended) {
 				continue

@@ -14,6 +14,7 @@ import (
 // TestAckTimeout: RabbitMQ closes the channel of a delivery that is not settled in
 // its time. Nothing else may be run again for it, and it is told before.
 func TestAckTimeout(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	node := testenv.Private(t, testenv.Options{Config: "consumer_timeout = 20000"})
 	if _, err := node.Ctl(t.Context(), "eval", "application:set_env(rabbit, channel_tick_interval, 500)."); err != nil {

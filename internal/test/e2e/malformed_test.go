@@ -84,7 +84,7 @@ func badBodies() []bad {
 		{name: "not UTF-8", body: "{\"NAME\":\"hook\",\"args\":[\"\xff\xfe\"]}"},
 		{name: "pickle", body: "\x80\x04\x95\x10\x00\x00\x00\x00\x00\x00\x00]\x94K\x01a."},
 		{name: "gzip", body: "\x1f\x8b\x08\x00\x00\x00\x00\x00\x00\x03", more: func(p *amqp091.Publishing) { p.ContentEncoding = "gzip" }},
-		{name: "20 MiB", body: `{"NAME":"hook","args":["` + strings.Repeat("x", 20<<20) + `"]}`, reason: "oversize"},
+		{name: "15 MiB", body: `{"NAME":"hook","args":["` + strings.Repeat("x", 15<<20) + `"]}`, reason: "oversize"}, // RabbitMQ 4 accepts up to 16
 		{name: "unknown", body: `{"NAME":"no_such_task","args":[]}`, reason: "unknown_task"},
 		{name: "huge number", body: `{"NAME":"nap","args":[1e999]}`, reason: "discarded"},
 		{name: "long number", body: `{"NAME":"nap","args":[` + strings.Repeat("9", 100_000) + `]}`, reason: "discarded"},

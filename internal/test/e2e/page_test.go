@@ -12,6 +12,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/internal/test/browser"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
+	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
@@ -31,6 +32,7 @@ type visit struct {
 // TestPage goes through each view and each action. One browser does for all: to start it costs
 // more than any of the steps.
 func TestPage(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	web := instance.FreeAddress(t)
 	setup := instance.Setup{

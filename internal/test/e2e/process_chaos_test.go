@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"math"
-	"math/rand/v2"
 	"net"
 	"net/http"
 	"os"
@@ -20,6 +19,9 @@ import (
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
+
+// seeded makes the random choices of the tests.
+var seeded = testenv.Rand()
 
 // fromSocket is what the control socket says.
 func fromSocket(a *instance.App, path string) string {
@@ -268,7 +270,7 @@ func (c *chaos) killOne() bool {
 		line, err := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid))
 		return err != nil || !strings.Contains(string(line), "bad_worker.py")
 	})
-	return len(pids) > 0 && syscall.Kill(pids[rand.IntN(len(pids))], syscall.SIGKILL) == nil
+	return len(pids) > 0 && syscall.Kill(pids[seeded.IntN(len(pids))], syscall.SIGKILL) == nil
 }
 
 // TestProcessChaos: workers are killed at random while they run many tasks from

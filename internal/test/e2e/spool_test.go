@@ -64,6 +64,7 @@ func hopeless(t *testing.T, node *testenv.Node, n int) hopelessCase {
 // TestAlarm: what happens while RabbitMQ takes no messages. An alarm is one of the whole
 // node, which these tests have one after the other.
 func TestAlarm(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	node := testenv.Private(t, testenv.Options{})
 	for _, test := range []struct {
@@ -243,6 +244,7 @@ func TestRotation(t *testing.T) {
 // TestConnectTimeout: publish and queue agree that a broker which does not answer
 // the connect within --timeout is unreachable.
 func TestConnectTimeout(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	l, err := net.Listen("tcp", "127.0.0.1:0") // and never accept
 	if err != nil {

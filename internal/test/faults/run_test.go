@@ -14,7 +14,8 @@ import (
 // TestShort runs one fault of each kind. Its limits in time are for a machine that is
 // busy with other tests; `make chaos` runs all faults with the limits of the design.
 func TestShort(t *testing.T) {
-	o := faults.Options{Program: instance.Program(t), Seed: uint64(time.Now().UnixNano()), Slack: time.Minute}
+	testenv.Slow(t)
+	o := faults.Options{Program: instance.Program(t), Seed: testenv.Seed(), Slack: time.Minute}
 	o.Row = func(row faults.Row) {
 		t.Log(row.Line())
 		for _, problem := range row.Problems {

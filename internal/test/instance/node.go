@@ -20,12 +20,12 @@ func Connected(root *supervisor.Node, code int) bool {
 	return code == 0 && Find(root, "broker").State == "connected" && Find(root, "router:p").State == "consuming"
 }
 
-// KillNode kills a node with -9. What is declared there is on the disk before: RabbitMQ keeps
-// that in Mnesia, which writes a declaration some seconds later, and would forget a durable
-// queue with all that was confirmed in it.
+// KillNode kills a node with -9. It first flushes declarations to disk: Mnesia writes them some
+// seconds late, so the node would forget a durable queue and its confirmed messages.
+// RabbitMQ 4.2 does not run Mnesia, and the error of the flush is ignored.
 func KillNode(t testing.TB, n *testenv.Node) {
 	t.Helper()
-	if _, err := n.Eval(t.Context(), "catch mnesia:sync_log()"); err != nil {
+	if _, err := n.Eval(t.Context(), "catch mnesia:sync_log(), ok"); err != nil {
 		t.Fatal(err)
 	}
 	if err := n.Kill(); err != nil {

@@ -12,6 +12,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/magne-actors/magne-actors/internal/test/testenv"
 )
 
 // Environment is that of a user without any variable of ours, plus extra.
@@ -22,6 +24,8 @@ func Environment(extra ...string) []string {
 			env = append(env, kv)
 		}
 	}
+	// For the random choices of the Python programs in testdata.
+	env = append(env, fmt.Sprint("TEST_SEED=", testenv.Seed()))
 	return append(env, extra...)
 }
 

@@ -6,9 +6,11 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"os/signal"
 	"path/filepath"
 	"runtime"
 	"sync"
+	"syscall"
 	"testing"
 
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
@@ -31,6 +33,11 @@ func Main(m *testing.M) int {
 	flag.Visit(func(f *flag.Flag) { chosen = chosen || f.Name == "test.parallel" })
 	if !chosen && runtime.GOMAXPROCS(0) < 4 {
 		_ = flag.Set("test.parallel", "4")
+	}
+	// Under nohup SIGHUP is ignored, and the programs under test would inherit that. A signal
+	// that has a handler here has its default action there.
+	if signal.Ignored(syscall.SIGHUP) {
+		signal.Notify(make(chan os.Signal, 1), syscall.SIGHUP)
 	}
 	code := testenv.Main(m).Run()
 	if binary.dir != "" {

@@ -21,7 +21,7 @@ const URLVariable = "MAGNE_TEST_AMQP_URL"
 // that are neither durable nor exclusive. RabbitMQ 4.3 does so by default.
 const DenyTransientQueues = "deprecated_features.permit.transient_nonexcl_queues = false"
 
-// shared holds the nodes of this test binary. It is the one variable of the package:
+// shared holds the nodes of this test binary. It is a variable of the package because
 // tests of one binary have nothing else in common that could hold them.
 var shared sync.Map // from sharedKey to func() (*Node, error)
 
@@ -134,6 +134,15 @@ func Missing(t testing.TB, format string, args ...any) {
 		t.Fatalf(format+": run scripts/install-deps.sh", args...)
 	} else {
 		t.Skipf(format+": scripts/install-deps.sh installs it", args...)
+	}
+}
+
+// Slow skips t under -short, which `make test` uses. `make test-all` and CI run it. It is for
+// tests that take more than about ten seconds.
+func Slow(t testing.TB) {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("a slow test: make test-all runs it")
 	}
 }
 

@@ -94,6 +94,7 @@ func TestNames(t *testing.T) {
 
 // TestLife takes a node through all that its methods promise.
 func TestLife(t *testing.T) {
+	testenv.Slow(t)
 	ctx := t.Context()
 	n := testenv.Private(t, testenv.Options{})
 	addr := address(t, n.URL)
@@ -165,6 +166,7 @@ func TestLife(t *testing.T) {
 }
 
 func TestStartGivesUp(t *testing.T) {
+	testenv.Slow(t)
 	if _, err := testenv.Start(t.Context(), testenv.Options{Config: "no_such_key = 1"}); err == nil {
 		t.Error("started with a broken configuration")
 	}

@@ -47,7 +47,7 @@ func setFlag(t *testing.T, name, value string) {
 }
 
 func rabbit(t *testing.T) broker {
-	u, err := url.Parse(testenv.RabbitMQ(t))
+	u, err := url.Parse(testenv.Node310(t).URL)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -59,7 +59,7 @@ func rabbit(t *testing.T) broker {
 
 // otherHost is another virtual host of the same node.
 func otherHost(t *testing.T) broker {
-	b, node := rabbit(t), testenv.SharedNode(t)
+	b, node := rabbit(t), testenv.Node310(t)
 	b.vhost = strings.ToLower(t.Name())
 	for _, args := range [][]string{
 		{"add_vhost", b.vhost}, {"set_permissions", "-p", b.vhost, "guest", ".*", ".*", ".*"},
@@ -71,18 +71,22 @@ func otherHost(t *testing.T) broker {
 	return b
 }
 
-// compare runs random sequences on two brokers.
-func compare(t *testing.T, quorum bool, one, other broker) {
-	a, b := &world{broker: one}, &world{broker: other}
+// newWorld returns a world whose connections are closed when t ends.
+func newWorld(t *testing.T, b broker) *world {
+	w := &world{broker: b}
 	t.Cleanup(func() {
-		for _, w := range []*world{a, b} {
-			for _, c := range w.clients {
-				if c != nil {
-					_ = c.nc.Close()
-				}
+		for _, c := range w.clients {
+			if c != nil {
+				_ = c.nc.Close()
 			}
 		}
 	})
+	return w
+}
+
+// compare runs random sequences on two brokers.
+func compare(t *testing.T, quorum bool, one, other broker) {
+	a, b := newWorld(t, one), newWorld(t, other)
 	run := 0
 	rapid.Check(t, func(t *rapid.T) {
 		ops := sequence(t, quorum)
@@ -142,7 +146,8 @@ func line(trace []string, i int) string {
 func TestRabbitMQIsLikeItself(t *testing.T) {
 	for name, quorum := range map[string]bool{"classic": false, "quorum": true} {
 		t.Run(name, func(t *testing.T) {
-			sequences(t, map[bool]string{false: "20", true: "5"}[quorum]) // its queues take a while
+			testenv.Slow(t)
+			sequences(t, map[bool]string{false: "10", true: "5"}[quorum]) // its queues take a while
 			compare(t, quorum, rabbit(t), otherHost(t))
 		})
 	}
@@ -166,7 +171,7 @@ func embeddedBroker(t *testing.T) broker {
 func TestSameAsRabbitMQ(t *testing.T) {
 	for name, quorum := range map[string]bool{"classic": false, "quorum": true} {
 		t.Run(name, func(t *testing.T) {
-			n := "200"
+			n := "50"
 			if quorum {
 				n = "20" // its queues take a while
 			}

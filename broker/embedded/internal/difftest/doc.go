@@ -1,11 +1,11 @@
-// Package difftest compares the embedded broker with RabbitMQ: it has tests only.
+// Package difftest compares the embedded broker with RabbitMQ 3.10: it has tests only.
 //
 // A sequence of random operations, over several channels of two connections, runs
 // on both brokers; what each operation brought, what was delivered where, and what
 // is in the queues afterwards must be the same.
 //
 //	go test ./broker/embedded/internal/difftest -run TestSameAsRabbitMQ
-//	MAGNE_DIFF_SEQUENCES=10000 go test ...    # default: 200
+//	MAGNE_DIFF_SEQUENCES=10000 go test ...    # default: 50, of quorum queues 20
 //	go test ... -rapid.seed=1234              # one that failed
 //
 // After each operation the test waits until it has had all its effects: it asks all

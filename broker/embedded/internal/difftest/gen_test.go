@@ -19,8 +19,8 @@ var (
 
 // gen draws the operations of one sequence. For quorum queues it leaves out what
 // RabbitMQ does in another way there than with classic ones, of which the embedded
-// broker knows one kind only: where requeued messages go, when the expired go, and
-// what length limits count.
+// broker knows one kind only: where requeued messages go, when the expired go,
+// what length limits count, and which of two equal consumers is next.
 type gen struct {
 	t      *rapid.T
 	quorum bool
@@ -258,7 +258,10 @@ func (g *gen) consume() op {
 	} else {
 		g.consumers[at] = append(used, m.ConsumerTag)
 	}
-	if g.seldom("with priority", 4) {
+	switch {
+	case g.quorum && g.tags > 1: // no two with the same priority: see TestNextConsumerOfQuorumQueue
+		m.Arguments = wire.Table{"x-priority": from(g, "priority", []int32{int32(g.tags), -int32(g.tags)})}
+	case !g.quorum && g.seldom("with priority", 4):
 		m.Arguments = wire.Table{"x-priority": from(g, "priority", []any{int32(1), int32(2), int32(2), int32(-1), "x"})}
 	}
 	o.m = m

@@ -27,7 +27,7 @@ func TestDirectReplyTo(t *testing.T) {
 			}
 		})
 	})
-	t.Run("rabbitmq", func(t *testing.T) { testDirectReplyTo(t, testenv.RabbitMQ(t), nil, func() {}) })
+	t.Run("rabbitmq", func(t *testing.T) { testDirectReplyTo(t, testenv.Node310(t).URL, nil, func() {}) })
 }
 
 func testDirectReplyTo(t *testing.T, url string, dial func(network, addr string) (net.Conn, error), meanwhile func()) {

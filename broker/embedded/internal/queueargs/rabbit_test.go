@@ -24,7 +24,7 @@ type node struct {
 
 func connect(t testing.TB) *node {
 	t.Helper()
-	conn, err := amqp.Dial(testenv.RabbitMQ(t))
+	conn, err := amqp.Dial(testenv.Node310(t).URL)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -13,6 +13,7 @@ for fd in (3, 4):
 role = os.environ.get("ROLE", "")
 secret = os.environ.get("SECRET", "")
 nap = float(os.environ.get("NAP", "0"))
+random.seed(os.environ.get("TEST_SEED"))
 
 
 def say(body=b"", **head):

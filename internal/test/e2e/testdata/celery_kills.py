@@ -40,6 +40,7 @@ def notes(last: List[str]) -> List[List[str]]:
 
 
 def main() -> None:
+    random.seed(os.environ.get("TEST_SEED"))
     open(NOTES, "w").close()
     for first in range(0, ROUNDS * EACH, EACH):
         fatal = first + random.randrange(1, EACH)
