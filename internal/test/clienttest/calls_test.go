@@ -23,9 +23,13 @@ func TestCalls(t *testing.T) {
 		"sums": [1,2,3,4,5,6,7,8,9,10,11,12,13,14,15,16,17,18,19,20],
 		"late": ["TimeoutError", ""], "failed": ["JobFailed", "Discard"], "nothing": null
 	}`)
-	for name, url := range map[string]string{"embedded": "", "rabbitmq": testenv.RabbitMQ(t)} {
+	for name, address := range map[string]func(testing.TB) string{
+		"embedded": func(testing.TB) string { return "" },
+		"rabbitmq": testenv.RabbitMQ,
+		"denying":  func(t testing.TB) string { return testenv.DenyingNode(t).URL },
+	} {
 		t.Run(name, func(t *testing.T) {
-			queue := testenv.Name(t)
+			url, queue := address(t), testenv.Name(t)
 			a := instance.Start(t, instance.Setup{URL: url, Pools: strings.Replace(pool, "QUEUE", queue, 1)})
 			a.Healthy()
 			for language, client := range clients {

@@ -278,8 +278,8 @@ class Pool:
     def _error(self, job: Job, error: Exception, doubt: bool) -> SendError:
         where = f"{self._parameters.host}:{self._parameters.port}"
         if doubt:
-            text = f"job {job.id} may have arrived: no confirm within {self._timeout:g} s from {where}: {error}. If you send it again, use this id; it may run twice"
-            return Unknown(text, job.id)
+            text = f"job {job.id} may have arrived: no confirm within {self._timeout:g} s from {where}: {error}"
+            return Unknown(text + ". If you send it again, use this id; it may run twice", job.id)
         if isinstance(error, NoQueue):
             return Unroutable(f'no queue "{job.options.queue}" at {where}: job {job.id} was not sent', job.id)
         return Unsent(f"job {job.id} was not sent to {where}: {error}", job.id)
