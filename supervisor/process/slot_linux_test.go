@@ -161,6 +161,20 @@ func TestPipeline(t *testing.T) {
 	}
 }
 
+func TestOffer(t *testing.T) {
+	g := newRig(t, rigOptions{options: options("worker")})
+	g.ready()
+	m, begun := message("ok"), 0
+	count := func(time.Time) { begun++ }
+	if err := g.slots[0].Offer(t.Context(), m, count); err != nil || begun != 1 {
+		t.Errorf("got %v and %d begun, want no error and 1", err, begun)
+	}
+	m.Expires = time.Now()
+	if err := g.slots[0].Offer(t.Context(), m, count); !errors.Is(err, process.ErrTakenBack) || begun != 1 {
+		t.Errorf("an expired task: got %v and %d begun, want ErrTakenBack and still 1", err, begun)
+	}
+}
+
 func TestRecycleByTasks(t *testing.T) {
 	o := options("worker")
 	o.Recycle.MaxTasks = 10
