@@ -553,7 +553,11 @@ class Worker {
     try {
       const fn = this.#tasks.get(ctx.name)
       if (!fn) throw new Discard(`no task ${JSON.stringify(ctx.name)} here`)
-      succeed(channel, ctx, await storage.run(ctx, () => fn(...ctx.arguments())))
+      const result = await storage.run(ctx, () => fn(...ctx.arguments()))
+      if (util.types.isGeneratorObject(result)) { // calling a function* runs none of its code
+        throw new Discard(`the task ${ctx.name} has returned a generator, whose code has not run: remove its yield, or iterate over it in the task`)
+      }
+      succeed(channel, ctx, result)
     } catch (e) {
       try {
         fail(channel, ctx, e)

@@ -76,6 +76,8 @@ worker.step('importing')
 worker.task('echo', (...args) => args)
 worker.task('raw', (body) => body)
 worker.task(async function nothing() {})
+worker.task(function * generator() { yield 1 })
+worker.task(async function * asyncGenerator() { yield 1 })
 worker.task('fails', () => { throw new RangeError('no "width"') })
 worker.task('long', () => { throw new Error('\\u{1f600}'.repeat(1e6)) })
 worker.task('odd', () => { throw null })
@@ -166,6 +168,17 @@ test('outcomes', options, async (t) => {
     ['echo', [], { body: Buffer.from('[]'), ct: 'application/json' }]]) {
     [head] = await reply(...broken)
     assert.deepEqual([head.t, head.permanent], ['error', true], String(broken[0]))
+  }
+})
+
+test('a generator is no result', options, async (t) => {
+  const s = new Supervisor(t, SOURCE)
+  await s.hello()
+  for (const name of ['generator', 'asyncGenerator']) {
+    s.task(name)
+    const [head] = await s.read()
+    assert.deepEqual([head.t, head.permanent], ['error', true])
+    assert.match(head.msg, /has returned a generator/)
   }
 })
 

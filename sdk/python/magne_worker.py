@@ -34,6 +34,10 @@ as there is an async task, or concurrency is above 1, they run on an asyncio
 loop: async ones on it (cancelled as asyncio does it), plain functions in a
 thread each (they should look at current().cancelled).
 
+If a plain function returns something awaitable, as a decorator around an async
+function does, the worker awaits it. A function with yield cannot be a task: its
+message goes to the dead-letter queue.
+
 print() is a line in the log of magne-actors and nothing else; so is what goes to
 logging, with the id of the task and its fields. A decorated function stays what
 it was: call it in a unit test, where current() is an idle Context.
@@ -114,6 +118,7 @@ class Context:
     """The running task."""
 
     _sent = 0  # jobs
+    _interrupt: Optional[Callable[[], object]] = None  # cancels the task once it runs on an asyncio loop
 
     def __init__(self, head: Optional[Dict[str, Any]] = None, body: bytes = b"", channel: Optional[_Channel] = None) -> None:
         head = head or {}
@@ -506,6 +511,7 @@ class Worker:
         self._tasks: Dict[str, Callable[..., Any]] = {}
         self._schedules: List[str] = []  # as JSON
         self._running: Optional[Context] = None  # in the main thread
+        self._loop: Optional[asyncio.AbstractEventLoop] = None  # for what plain functions return there
         self._draining = False
         self._channel = _connect()
 
@@ -625,6 +631,10 @@ class Worker:
                 function, args, kwargs = _prepare(self._tasks, ctx)
                 self._running = ctx  # from here on the signal may raise Cancelled
                 result = _call(channel, function, args, kwargs)
+                if result is not None:
+                    if inspect.isawaitable(result):
+                        result = self._await_here(channel, ctx, result)
+                    _check_not_generator(ctx, result)
             finally:
                 self._running = None
         except BaseException as e:
@@ -638,6 +648,14 @@ class Worker:
         if isinstance(error, KeyboardInterrupt):
             raise error
 
+    def _await_here(self, channel: _Channel, ctx: Context, awaitable: Any) -> Any:
+        """All tasks share one loop, since clients that they keep are bound to it."""
+        ctx._interrupt = lambda: None  # an exception from the signal handler would break the loop
+        if self._loop is None:
+            _import_asyncio()
+            self._loop = asyncio.new_event_loop()
+        return _call(channel, self._loop.run_until_complete, [_await(ctx, awaitable)], {})
+
     def _cancel_signal(self, *_: Any) -> None:
         """SIGUSR1: a cancel frame is there. Only the running task is interrupted by it."""
         channel, ctx = self._channel, self._running
@@ -648,7 +666,12 @@ class Worker:
             return
         if ctx.cancelled is None:
             channel.poll()
-            _check_cancelled(channel, ctx)
+            if ctx._interrupt is None:
+                _check_cancelled(channel, ctx)
+                return
+            ctx.cancelled = channel.cancelled(ctx.id)
+            if ctx.cancelled is not None:
+                ctx._interrupt()
 
 
 def _import_asyncio() -> None:
@@ -656,6 +679,32 @@ def _import_asyncio() -> None:
     global asyncio, concurrent
     import asyncio
     import concurrent.futures
+
+
+async def _await(ctx: Context, result: Any) -> Any:
+    """Await what a task has returned, until it is a plain value. Raises Cancelled if the task is."""
+    loop, task = asyncio.get_running_loop(), asyncio.current_task()
+    assert task is not None
+    cancel = task.cancel
+    ctx._interrupt = lambda: loop.call_soon_threadsafe(cancel)  # a signal handler may call it
+    try:
+        while inspect.isawaitable(result):
+            if ctx.cancelled is not None:
+                if inspect.iscoroutine(result):
+                    result.close()
+                raise Cancelled(ctx.cancelled)
+            result = await result
+    except asyncio.CancelledError:
+        if ctx.cancelled is None:
+            raise
+        raise Cancelled(ctx.cancelled) from None
+    return result
+
+
+def _check_not_generator(ctx: Context, result: Any) -> None:
+    """Calling a function with yield runs none of its code, so the task must not count as done."""
+    if inspect.isasyncgen(result) and result.ag_code.co_name != "<genexpr>" or inspect.isgenerator(result) and result.gi_code.co_name != "<genexpr>":
+        raise Discard(f"the task {ctx.name} has returned a generator, whose code has not run: remove its yield, or iterate over it in the task")
 
 
 class _Loop:
@@ -722,10 +771,8 @@ class _Loop:
         running = self.running.get(head.get("id", 0))
         if running is not None:
             running[0].cancelled = reason
-            if not running[0].begun:
-                return  # cancelled now, it would not even begin, and never reply
-            if inspect.iscoroutinefunction(self.tasks.get(running[0].name)):
-                running[1].cancel()
+            if running[0]._interrupt is not None:  # else it has not begun, or runs in a thread
+                running[0]._interrupt()
 
     async def _run(self, ctx: Context) -> None:
         _current.set(ctx)  # in the context of this asyncio task alone
@@ -740,15 +787,16 @@ class _Loop:
                 raise Cancelled(ctx.cancelled)
             function, args, kwargs = _prepare(self.tasks, ctx)
             if inspect.iscoroutinefunction(function):
-                result = await function(*args, **kwargs)
-                if self.channel.forked:
-                    _end(None)
+                result = function(*args, **kwargs)
             else:
                 inside = contextvars.copy_context()
                 call = lambda: inside.run(_call, self.channel, function, args, kwargs)  # noqa: E731
                 result = await asyncio.get_running_loop().run_in_executor(self.pool, call)
-        except asyncio.CancelledError as e:
-            error = Cancelled(ctx.cancelled) if ctx.cancelled else e
+            result = await _await(ctx, result)
+            if self.channel.forked:
+                _end(None)
+            if result is not None:
+                _check_not_generator(ctx, result)
         except BaseException as e:
             if self.channel.forked:
                 _end(e)

@@ -150,6 +150,23 @@ def answer(s):
 
 
 class Tasks(CeleryCase):
+    def test_a_task_whose_code_has_not_run(self):
+        s = self.worker("""
+            @app.task(ignore_result=True)
+            async def coroutine(): note("ran")
+            @app.task(ignore_result=True)
+            def generator(): yield note("ran")
+            @app.task(ignore_result=True)
+            async def async_generator(): yield note("ran")
+            @app.task
+            async def stored(): note("ran")
+        """)
+        for name, said in ("coroutine", "a coroutine"), ("generator", "a generator"), ("async_generator", "a generator"), ("stored", "coroutine"):
+            send(s, name)
+            head = answer(s)[1]
+            self.assertEqual((head["t"], head.get("permanent"), said in head.get("msg", "")), ("error", True, True), head)
+        self.assertEqual(self.notes(), [])
+
     def test_delay(self):
         s = self.worker()
         task = send(s, "add", 2, 3)

@@ -93,6 +93,20 @@ class Dramatiq(unittest.TestCase):
         self.assertEqual(answer(s)[1]["kind"], "DecodeError")
         self.assertEqual(s.end()[0], 0)
 
+    def test_an_actor_whose_code_has_not_run(self):
+        s = self.worker("""
+            async def save(): note("saved")
+            @dramatiq.actor
+            def coroutine(): return save()
+            @dramatiq.actor
+            def generator(): yield note("ran")
+        """)
+        for name in "coroutine", "generator":
+            self.send(s, name)
+            head = answer(s)[1]
+            self.assertEqual((head["t"], head.get("permanent"), f"returned a {name}" in head.get("msg", "")), ("error", True, True))
+        self.assertEqual(self.notes(), [])
+
     def test_another_encoder(self):
         s = self.worker("dramatiq.set_encoder(dramatiq.PickleEncoder())")
         for options, want, noted in ({}, "ok", ["add 3"]), ({"eta": 1}, "ok", ["add 3"]), ({"eta": 1e13}, "retry", []):

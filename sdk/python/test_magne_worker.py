@@ -591,6 +591,82 @@ class Concurrent(unittest.TestCase):
             self.assertEqual(s.process.wait(PATIENCE), 0)
 
 
+class Deferred(unittest.TestCase):
+    """Tasks whose call only returns an object that would run their code."""
+
+    SOURCE = """
+        import asyncio, functools
+        worker = Worker(concurrency=%d)
+        loops = set()
+        def plain(f):
+            @functools.wraps(f)
+            def inner(*args, **kwargs): return f(*args, **kwargs)
+            return inner
+        async def double(n):
+            loops.add(asyncio.get_running_loop())
+            await asyncio.sleep(0)
+            return [2 * n, current().id, len(loops)]
+        class Callable:
+            async def __call__(self, n): return await double(n)
+        async def forgets_await(n): return double(n)
+        worker.add(plain(double), "decorated")
+        worker.add(Callable(), "object")
+        worker.add(plain(forgets_await), "nested")
+        @worker.task
+        @plain
+        async def fails(): raise Retry(after=2)
+        @worker.task
+        @plain
+        async def waits():
+            current().progress(1)
+            await asyncio.Event().wait()
+        @worker.task
+        def generator(): yield
+        @worker.task
+        async def async_generator(): yield
+        @worker.task
+        def expression(): return (n for n in range(3))
+        worker.run()
+    """
+
+    def test_awaitables_are_awaited(self):
+        for concurrency in 1, 2:
+            with self.subTest(concurrency), Supervisor(self.SOURCE % concurrency) as s:
+                s.hello()
+                for name in "decorated", "object", "nested":
+                    id = s.task(name, 21)
+                    self.assertEqual(s.read(), ({"t": "ok", "id": id, "len": 8}, b"[42,%d,1]" % id), name)
+                s.task("fails")
+                self.assertEqual(s.read()[0].get("after_ms"), 2000)
+                s.task("decorated")
+                self.assertTrue(s.read()[0].get("permanent"))
+                self.assertEqual(s.end(), (0, ""))
+
+    def test_they_can_be_cancelled(self):
+        for concurrency in 1, 2:
+            with self.subTest(concurrency), Supervisor(self.SOURCE % concurrency) as s:
+                caps = s.hello()["caps"]
+                for _ in range(2):
+                    id = s.task("waits")
+                    self.assertEqual(s.read()[0]["t"], "progress")
+                    s.send({"t": "cancel", "id": id, "reason": "timeout"})
+                    if "cancel-signal" in caps:
+                        s.process.send_signal(signal.SIGUSR1)
+                    head, _ = s.read()
+                    self.assertEqual((head["t"], head["kind"], head["msg"]), ("error", "Cancelled", "timeout"))
+
+    def test_generators_fail(self):
+        for concurrency in 1, 2:
+            with self.subTest(concurrency), Supervisor(self.SOURCE % concurrency) as s:
+                s.hello()
+                for name in "generator", "async_generator":
+                    s.task(name)
+                    head, _ = s.read()
+                    self.assertEqual((head["t"], head.get("permanent"), "yield" in head["msg"]), ("error", True, True), name)
+                s.task("expression")  # its function has run
+                self.assertEqual([s.read()[0]["t"] for _ in range(2)], ["log", "ok"])
+
+
 class Library(unittest.TestCase):
     def test_a_task_stays_a_function(self):
         sys.path.insert(0, HERE)

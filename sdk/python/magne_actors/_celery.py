@@ -27,7 +27,7 @@ from kombu.exceptions import ContentDisallowed, DecodeError
 from kombu.serialization import loads, prepare_accept_content, registry
 
 from magne_actors._events import Events
-from magne_actors._link import Alarm, Link, failure, later
+from magne_actors._link import Alarm, Link, failure, later, not_run
 
 _decode = json.JSONDecoder().raw_decode
 _log = logging.getLogger("celery.worker.strategy")  # where Celery says that a task has come
@@ -182,6 +182,10 @@ class Worker:
         if info is None:
             if runtime is None and isinstance(result, ExceptionInfo):  # arguments that are none
                 return self._failed(id, result.exception, result)
+            error = None if result is None else not_run(f"the task {task.task.name}", result)
+            if error is not None:  # Celery notices that only if it stores the result
+                _log.error("%s", error)
+                return failure(link, id, "TypeError", str(error))
             return self._ok(id, "SUCCESS", text, runtime)
         return self._not_done(id, task, request, result, info)
 

@@ -22,7 +22,7 @@ from dramatiq.common import q_name
 from dramatiq.middleware import Interrupt, Middleware, MiddlewareError, Pipelines, TimeLimitExceeded
 from dramatiq.worker import _ConsumerThread, _WorkerThread
 
-from magne_actors._link import Link, failure, later
+from magne_actors._link import Link, failure, later, not_run
 
 _here = threading.local()  # the task of this thread, for the log
 
@@ -197,6 +197,16 @@ def _if_piped(hook: Callable[..., None]) -> Callable[..., None]:
     return after_process_message
 
 
+class FailIfNotRun(Middleware):
+    """Dramatiq acks an actor that returns a generator, or a coroutine from behind a plain decorator."""
+
+    def after_process_message(self, broker: Any, message: Any, *, result: Any = None, exception: Optional[BaseException] = None) -> None:
+        error = None if result is None else not_run(f"the actor {message.actor_name}", result)
+        if error is not None:
+            message.stuff_exception(error)
+            message.fail()
+
+
 class Answers:
     """Stands where Dramatiq has the consumer of its broker."""
 
@@ -264,6 +274,7 @@ class Worker(dramatiq.Worker):
         self._announcing, self._announced = threading.Lock(), False
         link.busy = lambda: bool(self.open)
         link.interrupted = self._interrupt
+        broker.add_middleware(FailIfNotRun())  # as the last one, it sees the result first
         for when, usual in _EMIT.items():
             if getattr(getattr(broker, f"emit_{when}"), "__func__", None) is usual:
                 setattr(broker, f"emit_{when}", Hooks(broker, when).emit)

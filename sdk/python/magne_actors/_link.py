@@ -6,6 +6,7 @@ them. That module's channel is used, its private parts too: both are one distrib
 
 from __future__ import annotations
 
+import inspect
 import json
 import logging
 import math
@@ -135,6 +136,17 @@ def failure(link: Link, id: int, kind: str, message: str, trace: str = "", perma
     """The answer `error`."""
     head = {"t": "error", "id": id, "kind": kind[:256], "msg": message[: magne_worker._TEXT], "permanent": permanent}
     return link.channel.frame(head, trace[-magne_worker._TRACE :].encode(errors="replace")[-link.channel.max_body :])
+
+
+def not_run(name: str, result: Any) -> Optional[TypeError]:
+    """The error for a task that has only returned an object that would run its code; None for any other."""
+    if inspect.iscoroutine(result):
+        result.close()  # or Python warns that it was never awaited
+        return TypeError(f"{name} has returned a coroutine, whose code has not run: call it with asyncio.run in a plain function")
+    code = result.gi_code if inspect.isgenerator(result) else result.ag_code if inspect.isasyncgen(result) else None
+    if code is not None and code.co_name != "<genexpr>":
+        return TypeError(f"{name} has returned a generator, whose code has not run: remove its yield, or iterate over it in a plain function")
+    return None
 
 
 def on_term(handler: Callable[[], object]) -> None:
