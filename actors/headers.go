@@ -136,24 +136,55 @@ func shorten(c *broker.Publication) bool {
 	return len(c.Headers) < before
 }
 
-// strip removes all headers but ours, and reports whether there was any: RabbitMQ takes
-// larger header tables than leave room for ours in one frame.
+// maxKeptHeader is the length up to which strip keeps a header while there are longer ones.
+const maxKeptHeader = 1 << 10
+
+// strip removes publisher's headers from a copy that was refused, and reports whether there
+// were any: RabbitMQ accepts larger header tables than leave room for ours in one frame. Each
+// call removes the longest header, and all of them if none is long. Short headers are kept if
+// possible because they can be essential, as the task's name is for Celery.
 func strip(c *broker.Publication) bool {
-	before := len(c.Headers)
-	maps.DeleteFunc(c.Headers, func(k string, _ any) bool {
-		switch k {
-		case headerAttempt, headerReason, headerError, headerFirstSeen, headerNode, headerQueue, headerLost, headerAutopsy, headerTraceback,
-			headerSnoozes, headerKind, ladder.HeaderETA, ladder.HeaderQueue, headerCopies, headerReplays, headerReplayedAt, headerStripped,
-			job.HeaderNeeds, job.HeaderExpires:
-			return false
+	before, longest, size := len(c.Headers), "", maxKeptHeader
+	for k, v := range c.Headers {
+		if n := headerLength(v); n > size && !isOwnHeader(k) {
+			longest, size = k, n
 		}
-		return true
-	})
+	}
+	maps.DeleteFunc(c.Headers, func(k string, _ any) bool { return !isOwnHeader(k) && (size == maxKeptHeader || k == longest) })
 	if len(c.Headers) == before {
 		return false
 	}
 	c.Headers[headerStripped] = true
 	return true
+}
+
+// headerLength is roughly the number of bytes in a header's value.
+func headerLength(v any) (n int) {
+	switch v := v.(type) {
+	case string:
+		return len(v)
+	case []byte:
+		return len(v)
+	case []any:
+		for _, element := range v {
+			n += headerLength(element)
+		}
+	case map[string]any:
+		for k, element := range v {
+			n += len(k) + headerLength(element)
+		}
+	}
+	return n + 8
+}
+
+func isOwnHeader(name string) bool {
+	switch name {
+	case headerAttempt, headerReason, headerError, headerFirstSeen, headerNode, headerQueue, headerLost, headerAutopsy, headerTraceback,
+		headerSnoozes, headerKind, ladder.HeaderETA, ladder.HeaderQueue, headerCopies, headerReplays, headerReplayedAt, headerStripped,
+		job.HeaderNeeds, job.HeaderExpires:
+		return true
+	}
+	return false
 }
 
 // copyOf copies a message without what the broker has added to it: a

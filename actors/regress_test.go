@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -322,6 +323,30 @@ func TestHeadersThatCannotBeCopiedAreDropped(t *testing.T) {
 		d := r.broker.Ready("dead")[0]
 		if d.Headers["huge"] != nil || d.Headers["x-autopsy"] != nil || d.Headers["x-stripped"] != true || d.Headers["x-reason"] != "decode" {
 			t.Errorf("headers %v", d.Headers)
+		}
+		r.finish()
+	})
+}
+
+// TestOnlyOversizedHeadersAreDropped: a retry keeps the short headers. Celery has the task's
+// name in one of them.
+func TestOnlyOversizedHeadersAreDropped(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var retried atomic.Pointer[task.Message]
+		r := start(t, Pool{Mux: handlers(map[string]task.HandlerFunc{"flaky": func(_ context.Context, m *task.Message) error {
+			if m.Attempt == 1 {
+				return errFlaky
+			}
+			retried.Store(m)
+			return nil
+		}})}, func(o *Options) {
+			o.Dialer = wrapDialer{o.Dialer, func(s broker.Session) broker.Session { return pickySession{s} }}
+		})
+		headers := map[string]any{"huge": strings.Repeat("x", 100<<10), "long": strings.Repeat("x", 2<<10), "tenant": "acme"}
+		r.broker.Put("work", broker.Publication{Properties: broker.Properties{Headers: headers}, Body: []byte(`{"task":"flaky"}`)})
+		r.until("the retry has run", func() bool { return retried.Load() != nil })
+		if got := retried.Load().Headers; got["huge"] != "" || len(got["long"]) != 2<<10 || got["tenant"] != "acme" {
+			t.Errorf("got the headers %.20q, want long and tenant without huge", got)
 		}
 		r.finish()
 	})
