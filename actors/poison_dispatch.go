@@ -11,11 +11,18 @@ import (
 // beside them, since nothing else starts meanwhile and they may take hours.
 const aloneWait = 30 * time.Second
 
+// settleWait is how long the instance must have been idle before a suspect runs alone. In that time
+// the other suspects arrive, and the acks of those that were republished reach the broker. If the
+// instance died before that, their counts would rise with the poison message's, up to convictAfter.
+const settleWait = 500 * time.Millisecond
+
 // poisonQueues is where the suspects of a pool wait. It belongs to the dispatcher.
 type poisonQueues struct {
-	lines [runAlone + 1]line // by suspicion
-	ended int                // suspects that the instance has survived
-	since time.Time          // when the suspect that is to run alone began to wait
+	lines   [runAlone + 1]line // by suspicion
+	ended   int                // suspects that the instance has survived
+	since   time.Time          // when the suspect that is to run alone began to wait
+	busy    time.Time          // when that suspect last found a task running or a copy being published
+	unacked time.Time          // when a suspect that had run alone was last seen unsettled
 }
 
 func (q *poisonQueues) len() int { return q.lines[slowStart].n + q.lines[runAlone].n }
@@ -27,7 +34,7 @@ func (d *dispatcher) runPoison() (n int, open bool) {
 	if owner == d.pool {
 		if c := &d.ledger.suspects[runAlone]; c[waiting]+c[assigned] == 0 {
 			d.pool.crashes.alone.Store(nil)
-			d.poison.since, owner = time.Time{}, nil
+			d.poison.since, d.poison.unacked, owner = time.Time{}, time.Now(), nil
 		} else if d.startAlone() {
 			n++
 		}
@@ -35,6 +42,17 @@ func (d *dispatcher) runPoison() (n int, open bool) {
 	if owner != nil {
 		d.alarm.within(d.pool, lookAgain)
 		return n, false
+	}
+	// The next suspect may be the poison message. It waits for the ack of the one that ran alone,
+	// which comes late if that one has failed and is retried.
+	if d.poison.len() > 0 && !d.poison.unacked.IsZero() {
+		if c := &d.ledger.suspects[runAlone]; c[onHold]+c[publishing] > 0 {
+			d.poison.unacked = time.Now()
+		}
+		if time.Since(d.poison.unacked) < settleWait {
+			d.alarm.within(d.pool, lookAgain)
+			return n, true
+		}
 	}
 	// A suspect that was left to this router by the one before it has no claim to the instance.
 	for _, l := range []*line{&d.poison.lines[runAlone], &d.poison.lines[slowStart]} {
@@ -45,7 +63,8 @@ func (d *dispatcher) runPoison() (n int, open bool) {
 	return n, true
 }
 
-// startAlone starts the suspect that is to run alone, once the other tasks have ended.
+// startAlone starts the suspect that is to run alone, once the other tasks have ended and the
+// other suspects have been republished.
 func (d *dispatcher) startAlone() bool {
 	p, l := d.pool, &d.poison.lines[runAlone]
 	x := l.head
@@ -53,11 +72,14 @@ func (d *dispatcher) startAlone() bool {
 		return false
 	}
 	if d.poison.since.IsZero() {
-		d.poison.since = time.Now()
+		d.poison.since, d.poison.busy = time.Now(), time.Now()
 		p.log.Warn("a suspected poison message is to run alone: this instance starts no other task until it has ended",
 			p.named(x, "returns", x.message.Returns(), "dead_letter_at", convictAfter)...)
 	}
-	if time.Since(d.poison.since) < aloneWait && slices.ContainsFunc(p.pools.all(), hasTasks) || !d.startFirst(l) {
+	if slices.ContainsFunc(p.pools.all(), isBusy) {
+		d.poison.busy = time.Now()
+	}
+	if time.Since(d.poison.since) < aloneWait && time.Since(d.poison.busy) < settleWait || !d.startFirst(l) {
 		return false
 	}
 	p.counters.quarantined.Add(1)
@@ -65,8 +87,9 @@ func (d *dispatcher) startAlone() bool {
 	return true
 }
 
-func hasTasks(p *pool) bool {
-	return slices.ContainsFunc(p.workers.all(), func(w *workerRow) bool { return w.assigned.Load() > 0 })
+func isBusy(p *pool) bool {
+	copies, _ := p.openCopies.read()
+	return copies > 0 || slices.ContainsFunc(p.workers.all(), func(w *workerRow) bool { return w.assigned.Load() > 0 })
 }
 
 // startFirst gives the first run of a line to a worker with a free slot, if the throttle allows it.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/supervisor"
 	"github.com/magne-actors/magne-actors/task"
 )
 
@@ -138,6 +139,46 @@ func (d silent) Dial(ctx context.Context) (broker.Session, error) {
 }
 
 func (silentSession) Publish(context.Context, *broker.Publication, func(error)) error { return nil }
+
+// If the suspect killed the instance before its neighbour was republished, both would return
+// equally often, and both would become dead letters.
+func TestASuspectWaitsUntilItsNeighboursAreRepublished(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := start(t, Pool{Slots: 2, Mux: naps(0)}, func(o *Options) { o.Dialer = silent{o.Dialer} })
+		r.broker.Put("work", returnedMessage("nap", 1, true))
+		r.broker.Put("work", returnedMessage("nap", 1, true))
+		if wait(republishWithin / 2); r.stats().Acked != 0 {
+			t.Error("the suspect ran before the broker had confirmed the copy of its neighbour")
+		}
+		r.until("both have run", func() bool { return r.stats().Acked == 2 })
+		r.expect(r.finish())
+	})
+}
+
+// If the next suspect killed the instance earlier, the one that has just survived its run
+// would return again, and in the end become a dead letter.
+func TestASuspectWaitsForTheAckOfTheOneThatRanAlone(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var started atomic.Bool
+		retry := Retry{Delay: DelayMemory, Backoff: supervisor.Backoff{Initial: 5 * time.Second, Max: 5 * time.Second}}
+		r := start(t, Pool{Slots: 2, High: 20, Retry: retry, Mux: handlers(map[string]task.HandlerFunc{
+			"flaky": func(_ context.Context, m *task.Message) error {
+				if m.Attempt == 1 {
+					return errFlaky
+				}
+				return nil
+			},
+			"next": func(context.Context, *task.Message) error { started.Store(true); return nil },
+		})})
+		r.broker.Put("work", returnedMessage("flaky", 1, true))
+		r.broker.Put("work", returnedMessage("next", 0, true))
+		if wait(2 * time.Second); started.Load() {
+			t.Error("the next suspect started while the first was unsettled")
+		}
+		r.until("both have succeeded", func() bool { return r.stats().Acked == 2 })
+		r.expect(r.finish())
+	})
+}
 
 func TestAReturnedMessageRunsIfItCannotBeRepublished(t *testing.T) {
 	for _, refused := range []bool{true, false} {
