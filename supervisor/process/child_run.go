@@ -74,13 +74,13 @@ func (c *child) live() {
 	defer stop()
 	c.in.tell(evSpawned{c.key})
 	read, written := make(chan struct{}), make(chan struct{})
-	beside(func() { defer close(read); c.read(p.Out) }, func(err error) { c.in.tell(evClosed{c.key, err}) })
+	beside(func() { defer close(read); c.read(&replyPipe{file: p.Out}) }, func(err error) { c.in.tell(evClosed{c.key, err}) })
 	log := &sent{w: p.In}
 	beside(func() { defer close(written); c.write(p, log) }, func(err error) { c.in.tell(evBroken{key: c.key, err: err}) })
 	<-p.Done()
 	close(c.dead)
 	// All that had the pipe are dead, unless Spec.Scope lets them live.
-	_ = p.Out.SetReadDeadline(time.Now().Add(100 * time.Millisecond))
+	_ = p.Out.SetReadDeadline(time.Now().Add(readAfterExit))
 	<-read
 	unread := p.Unread()
 	p.In.Close()
@@ -89,6 +89,31 @@ func (c *child) live() {
 	exit := c.redact.exit(p.Exit())
 	c.lines.leftOut(exit.Dropped, int64(p.PID()))
 	c.in.tell(evExited{c.key, exit, log.from(unread)})
+}
+
+const (
+	// readAfterExit is how long the reader waits for a pipe that another process keeps open.
+	readAfterExit = 100 * time.Millisecond
+	// maxExtensions ends the reading if such a process keeps writing.
+	maxExtensions = 32
+)
+
+// replyPipe reads the frames of a process. After the deadline a read fails even if the pipe has
+// data, so a reader that was delayed tries again with a new deadline. Otherwise the last replies
+// of a process would be lost, and their tasks would run again.
+type replyPipe struct {
+	file       *os.File
+	extensions int
+}
+
+func (r *replyPipe) Read(b []byte) (int, error) {
+	n, err := r.file.Read(b)
+	if errors.Is(err, os.ErrDeadlineExceeded) && r.extensions < maxExtensions {
+		r.extensions++
+		_ = r.file.SetReadDeadline(time.Now().Add(readAfterExit))
+		return r.file.Read(b)
+	}
+	return n, err
 }
 
 // read passes on what the process says, until it says no more.
