@@ -21,7 +21,7 @@ type poisonQueues struct {
 	lines   [runAlone + 1]line // by suspicion
 	ended   int                // suspects that the instance has survived
 	since   time.Time          // when the suspect that is to run alone began to wait
-	busy    time.Time          // when that suspect last found a task running or a copy being published
+	busy    time.Time          // when that suspect last found a task running or a suspect being republished
 	unacked time.Time          // when a suspect that had run alone was last seen unsettled
 }
 
@@ -76,7 +76,8 @@ func (d *dispatcher) startAlone() bool {
 		p.log.Warn("a suspected poison message is to run alone: this instance starts no other task until it has ended",
 			p.named(x, "returns", x.message.Returns(), "dead_letter_at", convictAfter)...)
 	}
-	if slices.ContainsFunc(p.pools.all(), isBusy) {
+	// Other copies do not count: a pool with fair queuing defers tasks for as long as none starts.
+	if d.ledger.suspects[slowStart][publishing] > 0 || slices.ContainsFunc(p.pools.all(), hasTasks) {
 		d.poison.busy = time.Now()
 	}
 	if time.Since(d.poison.since) < aloneWait && time.Since(d.poison.busy) < settleWait || !d.startFirst(l) {
@@ -87,9 +88,8 @@ func (d *dispatcher) startAlone() bool {
 	return true
 }
 
-func isBusy(p *pool) bool {
-	copies, _ := p.openCopies.read()
-	return copies > 0 || slices.ContainsFunc(p.workers.all(), func(w *workerRow) bool { return w.assigned.Load() > 0 })
+func hasTasks(p *pool) bool {
+	return slices.ContainsFunc(p.workers.all(), func(w *workerRow) bool { return w.assigned.Load() > 0 })
 }
 
 // startFirst gives the first run of a line to a worker with a free slot, if the throttle allows it.
