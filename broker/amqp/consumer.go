@@ -311,9 +311,7 @@ func (c *consumer) Close(ctx context.Context) error {
 // queue's log behind the acks, so its answer comes when they have arrived; and
 // those that were kept follow in about the same time.
 func (c *consumer) quiesce(ctx context.Context) error {
-	select {
-	case <-c.started:
-	default:
+	if !c.awaitStart(ctx) {
 		return nil // the session is closed while the consumer starts: nobody has settled anything
 	}
 	err := c.settler.flush(ctx)
@@ -333,6 +331,19 @@ func (c *consumer) quiesce(ctx context.Context) error {
 		return nil // it has died: there is nothing to lose any more
 	}
 	return fmt.Errorf("amqp: flush the settlements of %q: %w", c.queue, err)
+}
+
+// awaitStart reports whether start has returned. A consumer that republishes waits a moment for
+// that, because the broker may already have sent it messages. A queue without a leader never answers.
+func (c *consumer) awaitStart(ctx context.Context) bool {
+	if c.settler.republisher != nil {
+		select {
+		case <-c.started:
+		case <-ctx.Done():
+		case <-time.After(maxGrace):
+		}
+	}
+	return isClosed(c.started)
 }
 
 // within does what talks to the broker until ctx ends: a write knows no context, and resign

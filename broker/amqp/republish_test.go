@@ -1,11 +1,14 @@
 package amqp_test
 
 import (
+	"bytes"
 	"context"
 	"errors"
+	"net"
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -156,4 +159,69 @@ func TestRequeueDuringAnAlarm(t *testing.T) {
 	}
 	instance.Alarm(t, node, false)
 	holdAll(t, dial(t, amqp.Dialer{URL: node.URL}), broker.Source{Queue: q}, n)
+}
+
+// TestRequeueWhileSubscribing ends a subscription that has got messages, but that Consume has
+// not returned yet.
+func TestRequeueWhileSubscribing(t *testing.T) {
+	url := testenv.RabbitMQ(t)
+	for _, way := range []string{"close the session", "give up"} {
+		const n = 5
+		q, a := limited(t, url, 1, n), admin(t, amqp.Dialer{URL: url})
+		ready := func(want int) {
+			until(t, way+": "+strconv.Itoa(want)+" messages are ready", func() bool {
+				counts, _ := a.Queue(t.Context(), q.Name)
+				return counts.Ready == want
+			})
+		}
+		for range 3 {
+			subscribed, release := make(chan struct{}), make(chan struct{})
+			s := dial(t, amqp.Dialer{URL: url, NetDial: func(ctx context.Context, network, address string) (net.Conn, error) {
+				c, err := new(net.Dialer).DialContext(ctx, network, address)
+				return newEdited(c, func(frame []byte) []byte {
+					if frame[0] == 1 && bytes.HasPrefix(frame[7:], []byte{0, 60, 0, 21}) { // basic.consume-ok
+						close(subscribed)
+						<-release
+					}
+					return frame
+				}), err
+			}})
+			ctx, giveUp := context.WithCancel(t.Context())
+			var wg sync.WaitGroup
+			wg.Go(func() { _, _ = s.Consume(ctx, broker.Source{Queue: q, Credit: 2 * n, Republish: &broker.Republish{}}) })
+			<-subscribed
+			ready(0)
+			if way == "give up" {
+				giveUp()
+				wg.Wait()
+			} else {
+				wg.Go(func() { _ = s.Close(t.Context()) })
+				until(t, "the session closes", func() bool {
+					return errors.Is(s.Publish(ctx, &broker.Publication{RoutingKey: "nowhere"}, func(error) {}), broker.ErrClosed)
+				})
+			}
+			close(release)
+			wg.Wait()
+			giveUp()
+			ready(n)
+			_ = s.Close(t.Context())
+		}
+	}
+}
+
+// TestRequeueRightAfterSubscribing cancels while the first deliveries may be on their way.
+func TestRequeueRightAfterSubscribing(t *testing.T) {
+	url := testenv.RabbitMQ(t)
+	const n = 20
+	q, s := limited(t, url, 1, n), dial(t, amqp.Dialer{URL: url})
+	for range 10 {
+		c, err := s.Consume(t.Context(), broker.Source{Queue: q, Credit: 2 * n, Republish: &broker.Republish{}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := c.Close(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	holdAll(t, s, broker.Source{Queue: q}, n)
 }

@@ -219,7 +219,9 @@ func (s *session) Consume(ctx context.Context, src broker.Source) (broker.Consum
 		case results <- result{c, err}:
 		case <-taken:
 			if err == nil {
-				c.abandon()
+				closing, cancel := context.WithTimeout(context.Background(), confirmPatience)
+				defer cancel()
+				_ = c.Close(closing) // it may have got messages that must not return in place
 			}
 		}
 	})
