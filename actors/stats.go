@@ -11,8 +11,9 @@ import (
 // PoolStats are the figures of one pool. Counters count from the start of the
 // pool.
 type PoolStats struct {
-	Pool  string
-	Queue string
+	Pool      string
+	Queue     string
+	DeadQueue string // the name of its dead-letter queue; "" if it has none
 
 	Consuming bool // its consumer is there
 	Paused    bool // by the watermark
@@ -169,6 +170,9 @@ func (p *pool) stats() PoolStats {
 		Answered: c.answered.Load(), Unanswered: c.unanswered.Load(), Sent: c.sent.Load(), Undelivered: c.undelivered.Load(),
 		Throttle: p.throttle.inspect(), PutOff: c.putOff.Load(),
 		Orphans: p.orphans.Load(), Durations: p.durations.read(),
+	}
+	if dead := p.Queue.Dead; dead != nil {
+		s.DeadQueue = dead.Name
 	}
 	limits := p.limits.Load()
 	s.Size = p.size.Load()

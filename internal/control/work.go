@@ -23,6 +23,7 @@ type Work struct {
 type PoolWork struct {
 	Pool      string    `json:"pool"`
 	Queue     string    `json:"queue"`
+	DeadQueue string    `json:"dead_queue,omitempty"` // the name of its dead-letter queue
 	Condition Condition `json:"condition"`
 	Sentence  string    `json:"sentence"`
 	StopsAt   Stage     `json:"stops_at,omitempty"`

@@ -23,7 +23,7 @@ const (
 // figures are those of a pool, without its condition.
 func figures(p *Pool, s *actors.PoolStats, h *history) control.PoolWork {
 	return control.PoolWork{
-		Pool: s.Pool, Queue: s.Queue, Nodes: []string{s.Pool},
+		Pool: s.Pool, Queue: s.Queue, DeadQueue: s.DeadQueue, Nodes: []string{s.Pool},
 		Messages: p.Messages, Queued: s.Queued, Running: s.Running, Workers: s.Workers, Size: s.Size, Throttle: s.Throttle,
 		Deferred: s.Deferred, DeferredUntil: s.DeferredUntil,
 		PerMinute: h.perMinute(), Usual: h.usual(s), LastFinished: h.finished, Hour: slices.Clone(h.hour),

@@ -1,6 +1,7 @@
 package page
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sync/atomic"
@@ -97,8 +98,11 @@ func deadQueues(pools []control.PoolWork) (all []deadQueue) {
 	for i := range pools {
 		if p := &pools[i]; !seen[p.Queue] {
 			seen[p.Queue] = true
-			all = append(all, deadQueue{amqp.DeadQueue(p.Queue), p.Pool, p.Queue})
+			all = append(all, deadQueue{deadQueueOf(p), p.Pool, p.Queue})
 		}
 	}
 	return append(all, deadQueue{Name: ladder.UndeliveredQueue})
 }
+
+// deadQueueOf names the dead-letter queue of a pool. Dramatiq's is not named after our scheme.
+func deadQueueOf(p *control.PoolWork) string { return cmp.Or(p.DeadQueue, amqp.DeadQueue(p.Queue)) }

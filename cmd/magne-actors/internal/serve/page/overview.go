@@ -9,7 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/serve/health"
 	"github.com/magne-actors/magne-actors/internal/control"
 )
@@ -44,7 +43,7 @@ type notice struct {
 }
 
 func rowOf(f *frame, w *control.PoolWork) poolRow {
-	dead, known := f.queues[amqp.DeadQueue(w.Queue)]
+	dead, known := f.queues[deadQueueOf(w)]
 	return poolRow{w, chartOf(w.Hour, f.Now), int64(math.Round(w.PerMinute)), int64(dead.Ready), known && dead.Err == nil}
 }
 
