@@ -54,7 +54,8 @@ type Sender interface {
 
 // Send sends a job and returns its id when the broker has it. It waits for a broker that is
 // away until ctx ends. The error says whether the job may have arrived: if it wraps
-// [broker.ErrUnknown], send it again with this id, see [ID].
+// [broker.ErrUnknown], the job may run: sent again with this id (see [ID]), it runs twice
+// unless the first is still waiting or running in the same instance.
 func (j Job[A]) Send(ctx context.Context, to Sender, a A, opts ...Option) (id string, err error) {
 	return j.With(a, opts...).Send(ctx, to)
 }

@@ -192,7 +192,10 @@ func TestAReturnedMessageRunsIfItCannotBeRepublished(t *testing.T) {
 			for range 5 {
 				r.broker.Put("work", returnedMessage("nap", suspectAfter, false))
 			}
-			if wait(republishWithin + time.Second); r.stats().Acked != 5 {
+			if !refused {
+				wait(republishWithin)
+			}
+			if wait(time.Second); r.stats().Acked != 5 {
 				t.Errorf("refused %v: got %d done, want 5", refused, r.stats().Acked)
 			}
 			r.expect(r.finish())
