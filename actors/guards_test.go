@@ -196,6 +196,7 @@ func TestTheCopyOfASuspectIsNotTakenForADuplicate(t *testing.T) {
 		r := start(t, Pool{High: 4, Mux: counted(time.Second, &runs, nil)}, b.install)
 		r.broker.Put("work", named("first"))
 		suspect := named("suspect")
+		suspect.RoutingKey = "work"
 		suspect.Headers = map[string]any{broker.HeaderSuspect: true, broker.HeaderReturns: int64(0), "x-delivery-count": int64(1)}
 		synctest.Wait()
 		r.broker.Put("work", suspect)

@@ -74,6 +74,7 @@ func (m *machine) onRun(c *call) {
 	}
 	c.pinned = !c.offered && held < w.opts.Pipeline
 	m.waiting = append(m.waiting, c)
+	m.dispatch() // before the timers are checked: a task changes when the next ping is due
 }
 
 // dispatch writes the waiting tasks, in their order, as far as the current worker can take
