@@ -111,7 +111,7 @@ func TestOneConnection(t *testing.T) {
 		return new(net.Dialer).DialContext(ctx, network, address)
 	}}
 	s := dial(t, d)
-	q := broker.Queue{Name: testenv.Name(t)}
+	q := broker.Queue{Name: testenv.Name(t), Durable: true} // a transient one is created on a connection of its own
 	c := consume(t, s, q, 10)
 	for range 20 {
 		if err := broker.PublishAndWait(t.Context(), s, &broker.Publication{RoutingKey: q.Name, Body: []byte("x")}); err != nil {
