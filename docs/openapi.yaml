@@ -295,6 +295,7 @@ components:
       properties:
         pool: {type: string}
         queue: {type: string}
+        dead_queue: {type: string, description: The name of the pool's dead-letter queue.}
         condition: {$ref: "#/components/schemas/Condition"}
         sentence: {type: string, description: For people.}
         stops_at: {enum: [broker, queue, workers, tasks], description: Where on the way of a task the cause is.}
