@@ -25,9 +25,7 @@ func buildPrevious(t *testing.T) release {
 	t.Helper()
 	root, dir := filepath.Dir(testenv.File(t, "go.mod")), t.TempDir()
 	if exec.Command("git", "-C", root, "cat-file", "-e", previousRelease+"^{commit}").Run() != nil {
-		// Also without -v, where go test shows the output of the package.
-		fmt.Printf("SKIPPED %s: this clone lacks the commit %s; `git fetch --unshallow` gets it\n", t.Name(), previousRelease)
-		t.SkipNow()
+		t.Skipf("this clone lacks the commit %s; `git fetch --unshallow` gets it", previousRelease)
 	}
 	archive := filepath.Join(dir, "source.tar")
 	for _, args := range [][]string{
@@ -129,6 +127,7 @@ func (d *deployment) pauseAndResume(a *instance.App, program release, times int)
 // TestUpgradeAndRollback moves waiting jobs, delayed jobs and dead letters from the previous
 // release to this version and back. On RabbitMQ both versions also run as one fleet.
 func TestUpgradeAndRollback(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	needModule(t, "pika")
 	old, current := buildPrevious(t), release{"new", instance.Program(t), testenv.File(t, "sdk")}

@@ -95,6 +95,7 @@ func wantBodies(t *testing.T, r *instance.Queues, queue string, want []string) {
 // TestReadingLosesNothing repeats each command by itself, so that no other command resets the
 // counts that it raises.
 func TestReadingLosesNothing(t *testing.T) {
+	testenv.Slow(t)
 	onLimitedPools(t, func(t *testing.T, r *instance.Queues, p limitedPool) {
 		const n = 6
 		web := instance.FreeAddress(t)
@@ -160,6 +161,7 @@ func awaitConsumers(t *testing.T, r *instance.Queues, queue string, n int) {
 
 // TestRequeueingLosesNothing has one task block the only worker while the others go back and forth.
 func TestRequeueingLosesNothing(t *testing.T) {
+	testenv.Slow(t)
 	onLimitedPools(t, func(t *testing.T, r *instance.Queues, p limitedPool) {
 		const n = 7
 		e := instance.NewEndpoint(t)
