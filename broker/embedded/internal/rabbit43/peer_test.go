@@ -446,7 +446,7 @@ func (p *peer) published(ch *channel) {
 	if q := p.queues[key]; q != nil {
 		q.ready = append(q.ready, &message{props: *props, body: string(ch.body)})
 		p.deliver(q)
-	} else {
+	} else if !strings.HasPrefix(key, "magne.v1.nobody.") { // the check before messages are republished
 		p.t.Errorf("published to %q, which is no queue", key)
 	}
 	ch.conn.write(wire.AppendAck(nil, ch.id, ch.published, false))
