@@ -31,7 +31,7 @@ func buildPrevious(t *testing.T) release {
 	for _, args := range [][]string{
 		{"git", "-C", root, "archive", "-o", archive, previousRelease},
 		{"tar", "-xf", archive},
-		{"go", "build", "-trimpath", "-buildvcs=false", "./cmd/magne-actors"}, // -trimpath lets the build cache serve it
+		{"go", "build", "-buildvcs=false", "./cmd/magne-actors"}, // -trimpath would compile all dependencies again
 	} {
 		cmd := exec.CommandContext(t.Context(), args[0], args[1:]...)
 		cmd.Dir = dir
