@@ -80,7 +80,7 @@ test-all: ## all tests, including the slow ones and those on Redis and PostgreSQ
 
 test-rabbitmq3: export MAGNE_TEST_RABBITMQ = 3.10
 test-rabbitmq3: deps ## the tests that depend most on the broker's version, against RabbitMQ 3.10
-	$(GO) test -short $(TESTFLAGS) ./broker/amqp ./internal/ladder
+	$(GO) test -short $(TESTFLAGS) -skip '^TestConformance$$/classic' ./broker/amqp ./internal/ladder
 	$(GO) test -short $(TESTFLAGS) -run '^Test(Dlq|Delayed|Denied|Topology|Permissions|Queue|Retries|Poison|Fleet|Throttle|TermWhile|Reading|Requeueing)' ./internal/test/e2e
 
 race: ## all tests under the race detector

@@ -341,7 +341,11 @@ func rescheduleKilled(t *testing.T, r *instance.Queues) {
 	}
 	instance.Eventually(t, "everything is back", func() (bool, any) {
 		left := map[string]bool{}
-		for _, m := range instance.Decode[[]waitingTask](t, delayedOf(t, r, "list", "--queue", queue, "-n", "10000", "-o", "json").Want(t, 0).Stdout) {
+		listed := delayedOf(t, r, "list", "--queue", queue, "-n", "10000", "-o", "json")
+		if listed.Code != 0 { // the broker has not yet noticed that the killed command is gone
+			return false, listed.Stderr
+		}
+		for _, m := range instance.Decode[[]waitingTask](t, listed.Stdout) {
 			left[m.ID] = true
 		}
 		return len(left) == n, len(left)
