@@ -11,7 +11,7 @@ import (
 
 // Apply implements [broker.Session].
 func (s *session) Apply(ctx context.Context, t broker.Topology) error {
-	result := make(chan error, 1) // amqp091-go's calls know no context
+	result := make(chan error, 1)                                                      // amqp091-go's calls know no context
 	err := s.spawn(func() { result <- s.explain((&applying{ctx: ctx, s: s}).run(t)) }) //nolint:contextcheck // a declaration ends with the session, not with this call
 	if err != nil {
 		return fmt.Errorf("amqp: declare a topology: %w", err)

@@ -254,7 +254,7 @@ func (s *session) consume(src broker.Source) (*consumer, error) {
 
 // Declare implements [broker.Session].
 func (s *session) Declare(ctx context.Context, q broker.Queue) error {
-	result := make(chan error, 1) // amqp091-go's calls know no context
+	result := make(chan error, 1)                                // amqp091-go's calls know no context
 	err := s.spawn(func() { result <- s.explain(s.declare(q)) }) //nolint:contextcheck // a declaration ends with the session, not with this call
 	if err != nil {
 		return fmt.Errorf("amqp: declare %q: %w", q.Name, err)

@@ -139,7 +139,7 @@ func webPage(t *testing.T, method, url string) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	response, err := http.DefaultClient.Do(request)
+	response, err := (&http.Client{Timeout: instance.Patience}).Do(request)
 	if err != nil {
 		t.Fatal(err)
 	}
