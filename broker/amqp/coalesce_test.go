@@ -92,6 +92,8 @@ func TestCoalescerStuckPeer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, _ := pipe(t, 3*time.Second)
 		start := time.Now()
+		write(t, w, []byte("x"))
+		synctest.Wait() // the writer is stuck now; a late one would take all that follows and leave room
 		for range 100 {
 			write(t, w, make([]byte, 10_000))
 		}
