@@ -287,6 +287,7 @@ components:
       properties:
         pools: {type: array, items: {$ref: "#/components/schemas/PoolWork"}}
         troubles: {type: array, items: {type: string}, description: What is wrong with the instance as a whole.}
+        warnings: {type: array, items: {$ref: "#/components/schemas/Warning"}, description: "Of all pools, schedules and throttles."}
         connected: {type: string, format: date-time, description: Since when there is a session with the broker.}
         asked: {type: string, format: date-time, description: When the broker last said what waits.}
     PoolWork:
@@ -308,10 +309,25 @@ components:
         throttle: {$ref: "#/components/schemas/Node/properties/throttle"}
         deferred: {type: integer, description: Tasks that fair queuing has put off and that are not yet back in the queue.}
         deferred_until: {type: string, format: date-time, description: When the last of them is due.}
+        consumers: {type: integer, description: "Of its queue, on all instances. Absent if not known."}
+        dead_letters: {type: integer, description: "In its dead-letter queue, from all instances. Absent if not known."}
+        retries_waiting: {type: integer, description: Retries that this instance has sent and that are not yet due.}
+        next_retry: {type: string, format: date-time, description: When the first of them is due.}
+        last_error: {type: string, description: The error of the last attempt that failed.}
+        crashes: {type: integer, description: Worker crashes since the pool started.}
+        last_crash: {type: string, description: How the last worker that crashed ended.}
         per_minute: {type: number, description: How fast tasks have finished in the last minute.}
         usual_ns: {type: integer, description: The mean time of a task.}
         last_finished: {type: string, format: date-time, description: Up to 10 s late.}
         hour: {type: array, items: {$ref: "#/components/schemas/Minute"}, description: The present minute last. Not in a status.}
+    Warning:
+      type: object
+      required: [kind, name, cause, remedy]
+      properties:
+        kind: {type: string, description: One of the kinds in liveness.md. Later releases may add more.}
+        name: {type: string, description: "The pool, schedule or throttle that it is about."}
+        cause: {type: string, description: What is wrong.}
+        remedy: {type: string, description: What to do.}
     Minute:
       type: object
       required: [start, finished, failed, retried, waiting]
@@ -369,6 +385,7 @@ components:
         since: {type: string, format: date-time, description: "When it last started. Of a slot, when its process did."}
         backoff_until: {type: string, format: date-time, description: "In the state backoff, when it is started again."}
         last_error: {type: string, description: "Why it last failed, in one line."}
+        warnings: {type: array, items: {$ref: "#/components/schemas/Warning"}}
         stack: {type: string, description: Of the panic in last_error. Only of the one node that is asked for.}
         pid: {type: integer}
         window: {$ref: "#/components/schemas/Window"}

@@ -57,6 +57,8 @@ type Node struct {
 
 	Spool *Spool `json:"spool,omitempty"` // of the node that has the connection to a broker
 
+	Warnings []Warning `json:"warnings,omitempty"`
+
 	Children []*Node `json:"children"`
 
 	// InDetail is for Child.Inspect: it may add what would be too much in a tree.

@@ -14,7 +14,10 @@ import (
 type Work struct {
 	Pools []PoolWork `json:"pools"`
 	// Troubles are what is wrong with the instance as a whole, one sentence each.
-	Troubles  []string  `json:"troubles,omitempty"`
+	Troubles []string `json:"troubles,omitempty"`
+	// Warnings are those of all pools, schedules and throttles.
+	Warnings []supervisor.Warning `json:"warnings,omitempty"`
+
 	Connected time.Time `json:"connected,omitzero"` // to the broker; zero: it is not
 	Asked     time.Time `json:"asked,omitzero"`     // when the broker last said what waits
 }
@@ -39,6 +42,16 @@ type PoolWork struct {
 
 	Deferred      int64     `json:"deferred,omitempty"`      // put off by fair queuing, and not yet back in the queue
 	DeferredUntil time.Time `json:"deferred_until,omitzero"` // when the last of them is due
+
+	Consumers   *int `json:"consumers,omitempty"`    // of its queue, on all instances; nil: not known
+	DeadLetters *int `json:"dead_letters,omitempty"` // in its dead-letter queue, from all instances; nil: not known
+
+	Retrying  int64     `json:"retries_waiting,omitempty"` // retries that this instance has sent and that are not yet due
+	NextRetry time.Time `json:"next_retry,omitzero"`       // when the first of them is due
+	LastError string    `json:"last_error,omitempty"`      // of the last attempt that failed
+
+	Crashes   int64  `json:"crashes,omitempty"`    // of its workers, since the pool started
+	LastCrash string `json:"last_crash,omitempty"` // how the last one ended
 
 	PerMinute    float64       `json:"per_minute"`         // tasks that finish, of late
 	Usual        time.Duration `json:"usual_ns,omitempty"` // the mean time of a task
