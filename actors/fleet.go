@@ -118,6 +118,7 @@ func (f *Fleet) inspect(n *supervisor.Node) {
 		n.State, n.LastError = "alone", problem
 	default:
 		n.Detail = fmt.Sprintf("one of %d, led by %s", members, cmp.Or(leader, "the next one"))
+		n.Warnings = append(n.Warnings, f.member.Overruled()...)
 		if why := f.member.Failing(f.schedules.offered(f.system.pools.all())); why != "" {
 			n.State, n.LastError = fleet.ScheduleFailing, why
 		}

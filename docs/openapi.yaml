@@ -553,6 +553,8 @@ components:
         per: {type: string}
         text: {type: string, description: The limit for people.}
         versions: {type: integer, description: "Above 1: the instances differ about it."}
+        defined_by: {type: string, description: "While the instances differ about it: those whose definition is in force."}
+        overruled: {type: string, description: "While the instances differ about it: those that have another definition."}
         parts: {type: array, items: {$ref: "#/components/schemas/Parts"}}
     Parts:
       type: object
@@ -593,6 +595,8 @@ components:
         error: {type: string, description: Why its task cannot be sent.}
         pause: {$ref: "#/components/schemas/Pause"}
         versions: {type: integer, description: How many different definitions of it the instances have.}
+        defined_by: {type: string, description: "While the instances differ about it: those whose definition is in force."}
+        overruled: {type: string, description: "While the instances differ about it: those that have another definition."}
     Pause:
       type: object
       required: [by, since]

@@ -108,5 +108,5 @@ func (l *leader) trigger(name string, answer func(result any, err error)) {
 	}
 	now := l.wall()
 	id := a.times.ID(now) + "/" + newID()[:8]
-	l.firing.send(a.schedule, id, now, func(err error) { answer(id, err) })
+	l.firing.send(name, a.schedule, id, now, func(err error) { answer(id, err) })
 }

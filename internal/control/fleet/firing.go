@@ -137,7 +137,7 @@ func (f *firing) resume(name string, end time.Time) {
 
 func (f *firing) fire(name string, a *active, due time.Time) {
 	a.sending = true
-	f.send(a.schedule, a.times.ID(due), due, func(err error) {
+	f.send(name, a.schedule, a.times.ID(due), due, func(err error) {
 		if a.sending = false; err != nil {
 			a.failed = time.Now()
 			f.fail(name, err)
@@ -149,7 +149,7 @@ func (f *firing) fire(name string, a *active, due time.Time) {
 }
 
 // send has then called when the broker has the task, or will not have it.
-func (f *firing) send(s *schedule, id string, due time.Time, then func(error)) {
+func (f *firing) send(key string, s *schedule, id string, due time.Time, then func(error)) {
 	l := f.leader
 	p, err := s.publication(id, due)
 	if err != nil {
@@ -159,8 +159,8 @@ func (f *firing) send(s *schedule, id string, due time.Time, then func(error)) {
 	l.out.send(p, func(err error) {
 		switch {
 		case err == nil:
-			l.note(func() { l.counts.Fires[s.Name]++ })
-			l.log.Debug("schedule fired", "schedule", s.Name, "task", s.Task, "task_id", id)
+			l.note(func() { l.counts.Fires[key]++ })
+			l.log.Debug("schedule fired", "schedule", key, "task", s.Task, "task_id", id)
 		case errors.Is(err, broker.ErrUnroutable):
 			err = fmt.Errorf("there is no queue %q: start an instance that consumes it, or correct the schedule", s.Queue)
 		}

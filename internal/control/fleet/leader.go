@@ -1,6 +1,7 @@
 package fleet
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -170,15 +171,14 @@ func (l *leader) muster() {
 			delete(l.state.Members, id)
 		}
 	}
-	var schedules, throttles []Definitions
 	for _, r := range l.roll.present() {
-		if _, known := l.state.Members[r.ID]; !known {
-			l.state.Members[r.ID] = presence{Identity: r.Identity, Joined: l.wall()}
-		}
-		schedules, throttles = append(schedules, r.Schedules), append(throttles, r.Throttles)
+		p := cmp.Or(l.state.Members[r.ID], presence{Identity: r.Identity, Joined: l.wall()})
+		p.Protocol = r.Protocol
+		l.state.Members[r.ID] = p
 	}
+	schedules, throttles := l.roll.takeProposals()
 	l.state.Throttles.merge(throttles, l.roll.complete(), l.wall())
-	l.firing.use(l.state.Schedules.merge(schedules, l.roll.complete(), l.wall()))
+	l.firing.use(l.state.Schedules.merge(l.state.Schedules.separate(schedules), l.roll.complete(), l.wall()))
 	l.dirty = true
 }
 

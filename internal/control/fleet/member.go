@@ -14,6 +14,7 @@ import (
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/internal/control/fleet/throttle"
 	"github.com/magne-actors/magne-actors/internal/restart"
+	"github.com/magne-actors/magne-actors/supervisor"
 )
 
 // Instance is what a Member speaks for.
@@ -48,10 +49,16 @@ type Member struct {
 	reports int64  // that were made
 	hearsay *state // the newest that other members have told of, or nil
 
+	offer       Offer // in the latest report
+	overrulings []overruling
+
 	mu      sync.Mutex // Run writes the rest under it, and reads it without
 	copy    *state     // the newest that was heard; never changed
 	problem string     // why it is not in touch with a leader
 	counts  Counts
+
+	warnings []supervisor.Warning // the overrulings that are raised
+	keys     map[string]string    // see keyOf
 }
 
 // Joining is the problem of a member that has had no other yet.
@@ -139,8 +146,12 @@ func (m *Member) refuse(reason string, d *broker.Delivery, err error) {
 
 func (m *Member) report() *report {
 	m.reports++
-	r := &report{ID: m.id, Identity: m.opts.Identity, Offer: m.opts.Instance.Offer(), Seq: m.reports, Heard: m.copy.Epoch}
+	r := &report{ID: m.id, Identity: m.opts.Identity, Offer: m.opts.Instance.Offer(), Seq: m.reports, Heard: m.copy.Epoch, Protocol: protocol}
 	m.addThrottles(r)
+	if !r.equal(m.offer) {
+		m.offer = r.Offer
+		m.compareDefinitions()
+	}
 	return r
 }
 
@@ -156,7 +167,7 @@ func (m *Member) Failing(schedules Definitions) string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, name := range slices.Sorted(maps.Keys(schedules)) {
-		if p := m.copy.Progress[name]; p.Error != "" && p.Pause == nil {
+		if p := m.copy.Progress[m.keyOf(name)]; p.Error != "" && p.Pause == nil {
 			return "schedule " + name + ": " + p.Error
 		}
 	}

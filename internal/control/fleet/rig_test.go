@@ -84,8 +84,13 @@ type node struct {
 	cut, frozen time.Time // until when
 }
 
-func (n *node) Offer() Offer { return n.offer }
-func (n *node) Keep(k Kept)  { n.kept.Store(&k) }
+func (n *node) Offer() Offer {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.offer
+}
+
+func (n *node) Keep(k Kept) { n.kept.Store(&k) }
 
 // Obey takes a second for each worker.
 func (n *node) Obey(_ context.Context, c Command) (any, error) {
@@ -102,10 +107,28 @@ func (r *rig) start(name string, schedules ...task.Schedule) *node {
 }
 
 func (r *rig) startWith(o Options, schedules ...task.Schedule) *node {
-	n := &node{ended: make(chan struct{}), offer: Offer{Queues: map[string]string{"pool": "work"}, Schedules: Definitions{}}}
+	return r.startOffering(o, Offer{Queues: map[string]string{"pool": "work"}, Schedules: define(schedules...)})
+}
+
+func define(schedules ...task.Schedule) Definitions {
+	all := Definitions{}
 	for _, s := range schedules {
-		n.offer.Schedules[s.Name] = must(Define(s, "json"))
+		all[s.Name] = must(Define(s, "json"))
 	}
+	return all
+}
+
+// reload replaces the schedules of a running member.
+func (n *node) reload(schedules ...task.Schedule) {
+	n.mu.Lock()
+	n.offer.Schedules = define(schedules...)
+	n.mu.Unlock()
+	n.Changed()
+	synctest.Wait()
+}
+
+func (r *rig) startOffering(o Options, offer Offer) *node {
+	n := &node{ended: make(chan struct{}), offer: offer}
 	o.Instance = n
 	o.Clock = func() time.Time {
 		n.await(&n.frozen)

@@ -1,21 +1,19 @@
 package fleet
 
-import (
-	"reflect"
-	"time"
-)
+import "time"
 
-// roll is what a leader has heard of each member, by its id. Its times are monotonic.
+// roll is what a leader has heard from each member, by the member's id. Its times are monotonic.
 type roll map[string]*attendance
 
 type attendance struct {
-	report  *report // nil: only the leader before has heard of it
-	heard   time.Time
-	awaited bool // it was a member of that leader, and has not answered this one yet
+	report   *report // nil: only the previous leader has heard from the member
+	previous Offer   // what the member offered before its report, until the leader has compared the two
+	heard    time.Time
+	awaited  bool // the member was known to the previous leader, and has not answered this one yet
 }
 
-// enter notes a report, unless a later one has overtaken it. It is news if it changes
-// who is there with what.
+// enter records a report, unless a later one has overtaken it. It returns true if the report
+// changes who is a member or what a member offers.
 func (r roll) enter(next *report, epoch int64, now time.Time) (news bool) {
 	a := r[next.ID]
 	if a == nil {
@@ -25,7 +23,10 @@ func (r roll) enter(next *report, epoch int64, now time.Time) (news bool) {
 	if a.report != nil && a.report.Seq >= next.Seq {
 		return false
 	}
-	news = a.report == nil || a.report.Bye != next.Bye || !reflect.DeepEqual(a.report.Offer, next.Offer)
+	news = a.report == nil || a.report.Bye != next.Bye
+	if a.report != nil && !a.report.equal(next.Offer) {
+		a.previous, news = a.report.Offer, true
+	}
 	if a.awaited && (next.Heard == epoch || next.Bye) {
 		a.awaited, news = false, true
 	}
@@ -33,7 +34,7 @@ func (r roll) enter(next *report, epoch int64, now time.Time) (news bool) {
 	return news
 }
 
-// await gives a member of the leader before its time to report.
+// await gives a member that the previous leader knew time to report.
 func (r roll) await(id string, now time.Time) {
 	if r[id] == nil {
 		r[id] = &attendance{}
@@ -43,14 +44,14 @@ func (r roll) await(id string, now time.Time) {
 
 func (a *attendance) left() bool { return a.report != nil && a.report.Bye }
 
-// excuse has the silence of all begin now.
+// excuse restarts every member's heartbeat timeout.
 func (r roll) excuse(now time.Time) {
 	for _, a := range r {
 		a.heard = now
 	}
 }
 
-// complete reports whether nobody is awaited.
+// complete reports whether no member is awaited.
 func (r roll) complete() bool {
 	for _, a := range r {
 		if a.awaited {
@@ -60,7 +61,7 @@ func (r roll) complete() bool {
 	return true
 }
 
-// present is the reports of those who are there.
+// present returns the reports of the members that have not left.
 func (r roll) present() (all []*report) {
 	for _, a := range r {
 		if a.report != nil && !a.left() {
@@ -68,4 +69,17 @@ func (r roll) present() (all []*report) {
 		}
 	}
 	return all
+}
+
+// takeProposals returns the definitions of the present members by name. Only the first call
+// after a member's reload marks its changed definitions as reloaded.
+func (r roll) takeProposals() (schedules, throttles proposals) {
+	schedules, throttles = proposals{}, proposals{}
+	for _, from := range r.present() {
+		a := r[from.ID]
+		schedules.add(from, from.Schedules, a.previous.Schedules)
+		throttles.add(from, from.Throttles, a.previous.Throttles)
+		a.previous = Offer{}
+	}
+	return schedules, throttles
 }

@@ -186,6 +186,7 @@ func (s *session) onCopy(body []byte) (err error) {
 	s.note(func() { s.copy, s.problem = next, "" })
 	if next != old {
 		s.opts.Instance.Keep(next.Kept)
+		s.compareDefinitions()
 	}
 	if !s.leaving && !s.stoodStill() {
 		s.holder.Heard(next.limits(), next.Parts)
@@ -213,6 +214,7 @@ func (s *session) onTick() {
 		return
 	}
 	s.askAround()
+	s.raiseWarnings()
 	if elapsed(s.reported, beat) {
 		s.tellLeader()
 	}

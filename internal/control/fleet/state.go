@@ -41,6 +41,8 @@ type presence struct {
 	Identity
 	Joined time.Time `json:"joined"`
 	Silent time.Time `json:"silent,omitzero"` // since when, if its reports are overdue
+
+	Protocol int `json:"protocol,omitempty"`
 }
 
 // Kept is what operators have ordered, for instances that come later as well.

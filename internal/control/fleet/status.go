@@ -64,12 +64,13 @@ type ScheduleStatus struct {
 	Error    string    `json:"error,omitempty"`
 	Pause    *Pause    `json:"pause,omitempty"`
 	Versions int       `json:"versions"` // above 1: the instances differ about it
+	Conflict
 }
 
 // Times is the part of the schedule that says when.
 func (s *ScheduleStatus) Times() task.Schedule {
 	return task.Schedule{
-		Name: s.Name, Cron: s.Cron, Timezone: s.Timezone,
+		Name: nameOf(s.Name), Cron: s.Cron, Timezone: s.Timezone,
 		Every: time.Duration(s.EverySeconds) * time.Second, Jitter: time.Duration(s.JitterSeconds) * time.Second,
 	}
 }
@@ -100,7 +101,7 @@ func (s *state) scheduleStatus(name string, now time.Time) ScheduleStatus {
 	out := ScheduleStatus{
 		Name: name, State: ScheduleActive, Task: def.Task, Queue: def.Queue, When: When(def.Schedule),
 		Cron: def.Cron, Timezone: def.Timezone, EverySeconds: int64(def.Every / time.Second), JitterSeconds: int64(def.Jitter / time.Second),
-		Last: p.Last, Error: p.Error, Pause: p.Pause, Versions: d.Versions,
+		Last: p.Last, Error: p.Error, Pause: p.Pause, Versions: d.Versions, Conflict: s.conflictOf(d),
 	}
 	from, comes := later(p.Done, now.Add(-def.Jitter)), true
 	switch {

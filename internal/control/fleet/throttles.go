@@ -73,6 +73,7 @@ type ThrottleStatus struct {
 	Text     string        `json:"text"`     // the limit for people
 	Versions int           `json:"versions"` // above 1: the instances differ about it
 	Parts    []PartsStatus `json:"parts"`
+	Conflict
 }
 
 // PartsStatus is what one pool of one instance may use; with Per, of all keys together.
@@ -88,7 +89,7 @@ func (s *state) throttleStatus() []ThrottleStatus {
 	all, limits := []ThrottleStatus{}, s.limits()
 	for _, name := range slices.Sorted(maps.Keys(limits)) {
 		if d, l := s.Throttles[name], limits[name]; d.Orphaned.IsZero() {
-			all = append(all, ThrottleStatus{name, l, l.String(), d.Versions, s.partsStatus(name)})
+			all = append(all, ThrottleStatus{name, l, l.String(), d.Versions, s.partsStatus(name), s.conflictOf(d)})
 		}
 	}
 	return all

@@ -1,8 +1,10 @@
 package fleet
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
+	"maps"
 	"time"
 
 	"github.com/magne-actors/magne-actors/broker"
@@ -40,6 +42,9 @@ const (
 	rewriteAfter = 5 * time.Minute  // or the broker's consumer_timeout takes the state away
 	forgetAfter  = 7 * 24 * time.Hour
 )
+
+// protocol is what this release reports about itself. Releases that report none have protocol 0.
+const protocol = 1
 
 // Topology is what all members share.
 func Topology() broker.Topology {
@@ -82,6 +87,14 @@ type Offer struct {
 	Throttles Definitions       `json:"throttles,omitempty"`
 }
 
+func (o Offer) equal(p Offer) bool {
+	return maps.Equal(o.Queues, p.Queues) && o.Schedules.equal(p.Schedules) && o.Throttles.equal(p.Throttles)
+}
+
+func (d Definitions) equal(e Definitions) bool {
+	return maps.EqualFunc(d, e, func(a, b json.RawMessage) bool { return bytes.Equal(a, b) })
+}
+
 // report is what a member tells the leader.
 type report struct {
 	V  format `json:"v"`
@@ -93,6 +106,8 @@ type report struct {
 	Parts throttle.Report `json:"parts,omitzero"`
 	Nonce string          `json:"nonce,omitempty"` // of a member that is about to lead
 	Bye   bool            `json:"bye,omitempty"`
+
+	Protocol int `json:"protocol,omitempty"`
 }
 
 // encode is JSON of what is made of texts, numbers, and JSON and times that were read before.
