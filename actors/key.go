@@ -28,39 +28,99 @@ func (k Key) valid() bool {
 	return k == "task"
 }
 
-// of is the key of a delivery of p. It is a hash, since other instances get to see it and the
-// value may be long, or a secret. It may decode the body, which is not for the router to do.
+// noKey is the key of the messages that lack a value: the hash of the empty text.
+const noKey = "47DEQpj8HBSa"
+
+// of returns the key of a delivery of p. It is a hash, because other instances see it and the
+// value may be long or secret. It may decode the body, so the router must not call it.
 func (k Key) of(p *pool, d *broker.Delivery) string {
-	sum := sha256.Sum256([]byte(k.value(p, d)))
+	value := k.value(p, d)
+	if value == "" {
+		return noKey
+	}
+	sum := sha256.Sum256([]byte(value))
 	return base64.RawURLEncoding.EncodeToString(sum[:9])
 }
 
+// value returns the value of k in d. If there is none, it records why for throttle_key_missing.
 func (k Key) value(p *pool, d *broker.Delivery) string {
-	where, name, _ := strings.Cut(string(k), ":")
-	if v, ok := d.Headers[name]; ok && where == "header" {
-		if b, ok := v.([]byte); ok {
-			return string(b)
-		}
-		return fmt.Sprint(v)
+	value, found := k.header(d)
+	var m *task.Message
+	if !found || value == "" {
+		m = peek(p, d)
 	}
-	switch m := peek(p, d); {
-	case m == nil:
-		return ""
-	case where == "task":
+	if !found && m != nil {
+		value = k.valueIn(m)
+	}
+	if value == "" {
+		p.throttle.keys.example.Store(new(k.whyMissing(m)))
+	}
+	return value
+}
+
+// header returns the value of k if k names an AMQP header that d has.
+func (k Key) header(d *broker.Delivery) (value string, found bool) {
+	name, isHeader := strings.CutPrefix(string(k), "header:")
+	v, found := d.Headers[name]
+	if !isHeader || !found {
+		return "", false
+	}
+	if b, ok := v.([]byte); ok {
+		return string(b), true
+	}
+	return fmt.Sprint(v), true
+}
+
+func (k Key) valueIn(m *task.Message) string {
+	switch where, name, _ := strings.Cut(string(k), ":"); where {
+	case "task":
 		return m.Name
-	case where == "header": // a codec may have headers in the body
+	case "header": // a codec may have headers in the body
 		return m.Headers[name]
-	case where == "kwarg":
-		var all map[string]json.RawMessage
-		_ = json.Unmarshal(m.Kwargs, &all) // there may be none
-		return unquoted(all[name])
+	case "kwarg":
+		return unquoted(namedArguments(m)[name])
 	default:
-		var all []json.RawMessage
-		if i, _ := strconv.Atoi(name); json.Unmarshal(m.Args, &all) == nil && i < len(all) {
+		all := positionalArguments(m)
+		if i, _ := strconv.Atoi(name); i < len(all) {
 			return unquoted(all[i])
 		}
 		return ""
 	}
+}
+
+// whyMissing describes a message that has no value for k, with the likely cause. m is nil if the
+// message cannot be decoded. The text contains no argument values, which may be secret.
+func (k Key) whyMissing(m *task.Message) string {
+	if m == nil {
+		return "The latest of them cannot be decoded."
+	}
+	where, name, _ := strings.Cut(string(k), ":")
+	named, cause := namedArguments(m), "does not send it"
+	_, isNamed := named[name]
+	_, isHeader := m.Headers[name]
+	switch {
+	case where == "kwarg" && isNamed, where == "header" && isHeader:
+		cause = "sends an empty value or null"
+	case where == "header" && isNamed:
+		cause = "sends it as a named argument (kwarg:" + name + "), not as a header"
+	case where == "kwarg" && isHeader:
+		cause = "sends it as a header (header:" + name + "), not as a named argument"
+	case where == "kwarg" && len(positionalArguments(m)) > 0:
+		cause = "probably passes it by position (arg:N), not by name"
+	case where == "arg" && len(named) > 0:
+		cause = "probably passes it by name (kwarg:NAME), not by position"
+	}
+	return fmt.Sprintf("The latest of them is for the task %.80q, whose sender %s.", m.Name, cause)
+}
+
+func namedArguments(m *task.Message) (all map[string]json.RawMessage) {
+	_ = json.Unmarshal(m.Kwargs, &all) // there may be none
+	return all
+}
+
+func positionalArguments(m *task.Message) (all []json.RawMessage) {
+	_ = json.Unmarshal(m.Args, &all) // there may be none
+	return all
 }
 
 // peek decodes a delivery, or returns nil. What is wrong with it, a worker will find again.

@@ -206,6 +206,7 @@ func (p *pool) inspectRouter(n *supervisor.Node) {
 		n.Abandoned = &abandoned
 	}
 	n.Throttle = p.throttle.inspect()
+	p.throttle.inspectWarnings(n)
 	p.inspectQuarantine(n)
 	p.inspectIntake(n, paused, w.PausedAt())
 }

@@ -187,6 +187,7 @@ func (r *router) onArrivals(m *arrivals) {
 			r.settle(x, broker.Requeue)
 			continue
 		}
+		r.pool.throttle.noteKey(x)
 		if r.copies.screen(x) {
 			r.workers.lineOf(x).push(x)
 		}

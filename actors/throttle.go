@@ -81,6 +81,7 @@ func (d *dispatcher) enter(l *line) bool {
 			again = lookAgain
 		}
 		d.alarm.within(d.pool, min(again, lookAgain))
+		d.pool.throttle.logExhausted()
 	}
 	return ok
 }
@@ -100,6 +101,10 @@ type poolThrottle struct {
 	gate    *throttle.Gate // nil: it has none
 	waiting atomic.Int64   // of the backlog: a worker is free, and the gate shut
 	ceiling atomic.Int64   // of the prefetch; 0: none
+	keys    keyCheck
+
+	// Owned by the router: when it last checked for throttle_exhausted, and last found it.
+	checked, lastExhausted time.Time
 }
 
 func (t *poolThrottle) open(f *Fleet) {
@@ -163,6 +168,6 @@ func (t *poolThrottle) inspect() *supervisor.Throttle {
 		return nil
 	}
 	seen := t.gate.Inspect()
-	seen.Waiting = t.waiting.Load()
+	seen.Waiting, seen.NextStart = t.waiting.Load(), t.gate.Delay().NextStart
 	return seen
 }

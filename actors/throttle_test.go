@@ -3,6 +3,7 @@ package actors
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"strings"
 	"sync"
 	"testing"
@@ -23,6 +24,7 @@ type throttled struct {
 	takes   time.Duration
 	session broker.Session
 	systems []*System
+	log     lockedLog
 
 	mu      sync.Mutex
 	began   map[string][]time.Time
@@ -44,7 +46,7 @@ func withThrottle(t *testing.T, systems int, limit Throttle, takes time.Duration
 		ctx, stop := context.WithCancel(t.Context())
 		defer stop()
 		for range systems {
-			s, err := New(Options{Dialer: amqp.Local(b.Dial), AckTimeout: 2 * time.Minute, Pools: []Pool{f.pool("work")}, Throttles: map[string]Throttle{"api": limit}})
+			s, err := New(Options{Logger: slog.New(slog.NewTextHandler(&f.log, nil)), Dialer: amqp.Local(b.Dial), AckTimeout: 2 * time.Minute, Pools: []Pool{f.pool("work")}, Throttles: map[string]Throttle{"api": limit}})
 			f.check(err)
 			ended.Go(func() { s.Run(ctx) })
 			<-s.Ready()

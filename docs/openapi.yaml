@@ -440,6 +440,7 @@ components:
         running_parts: {type: integer, description: The same of running.}
         waiting: {type: integer, description: Tasks that it holds back although a worker is free.}
         problem: {type: string, description: Why it lets less begin than the limit allows.}
+        next_start: {type: string, format: date-time, description: The earliest time at which the rate limit lets a waiting task start. Absent if none waits or the time is not known.}
     Quarantine:
       type: object
       description: Of a router or a slot. Suspects are tasks under which a worker process has died, and run alone.

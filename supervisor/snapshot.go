@@ -104,6 +104,10 @@ type Throttle struct {
 
 	Waiting int64  `json:"waiting"`           // tasks that it holds back although a worker is free
 	Problem string `json:"problem,omitempty"` // why it lets less begin than the limit allows
+
+	// NextStart is the earliest time at which the rate limit lets a waiting task start. It is zero
+	// if no task waits for the rate limit, or if the time is not known.
+	NextStart time.Time `json:"next_start,omitzero"`
 }
 
 // Quarantine is about suspects: tasks under which a worker process has died, and

@@ -9,8 +9,8 @@ import (
 )
 
 const (
-	// maxKeys bounds the keys of which a pool has parts at once: each is in the state of the fleet.
-	maxKeys = 5000
+	// MaxKeys bounds the keys of which a pool has parts at once: each is in the state of the fleet.
+	MaxKeys = 5000
 	// linger is how long a pool keeps the parts of a key that has no task.
 	linger = 2 * time.Second
 )
@@ -21,6 +21,8 @@ type Gate struct {
 	seat   Seat
 	wake   func()          // nil: it is closed
 	uses   map[string]*use // by key
+
+	turnedAway time.Time // when a task last had to wait because of MaxKeys
 }
 
 // limit is the one that counts.
@@ -41,10 +43,14 @@ func (g *Gate) Enter(key string, ready int) (ok bool, again time.Duration) {
 	if l.Per == "" {
 		key = ""
 	}
-	if h.lapsed(now) || g.uses[key] == nil && len(g.uses) >= maxKeys {
+	if h.lapsed(now) {
 		return false, 0
 	}
 	if g.uses[key] == nil {
+		if len(g.uses) >= MaxKeys {
+			g.turnedAway = now
+			return false, 0
+		}
 		g.uses[key] = new(use)
 	}
 	h.lookSoon()
@@ -117,8 +123,8 @@ func (g *Gate) Inspect() *supervisor.Throttle {
 			t.Problem = fmt.Sprintf("an instance that does not answer keeps its parts for %d s more", lostAfter+1-h.table.Unheard[hand.Member])
 		}
 	}
-	if len(g.uses) >= maxKeys {
-		t.Problem = fmt.Sprintf("the pool counts %d keys at once, and further ones wait", maxKeys)
+	if len(g.uses) >= MaxKeys {
+		t.Problem = fmt.Sprintf("the pool counts %d keys at once, and further ones wait", MaxKeys)
 	}
 	return t
 }

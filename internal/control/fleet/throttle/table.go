@@ -37,6 +37,7 @@ type Hand struct {
 	Held    Parts     `json:"held"`              // at least May: nobody else can have these
 	Lowered int64     `json:"lowered,omitempty"` // the round in which May last was
 	Until   time.Time `json:"until,omitzero"`    // the member is gone, and its parts are in use until then
+	FreeAt  int64     `json:"free_at,omitempty"` // copied from the member's Claim
 }
 
 // Report is what a member tells the leader.
@@ -54,6 +55,9 @@ type Claim struct {
 	Ticket int64 `json:"ticket,omitempty"`
 	// Busy is for how long Over stays in use after a goodbye.
 	Busy time.Duration `json:"busy_ns,omitempty"`
+	// FreeAt is the Unix time at which a pool that has used all its permits of a quota gets the
+	// first one back, or 0. It is only shown to operators, so the clocks need not agree.
+	FreeAt int64 `json:"free_at,omitempty"`
 }
 
 // Word is the last that a leader has heard of a member.
@@ -112,7 +116,7 @@ func (t *Table) follow(p *player, members map[string]Word) (gone bool) {
 		return true
 	}
 	delete(t.Unheard, p.Member)
-	p.heard, p.Until = true, time.Time{}
+	p.heard, p.Until, p.FreeAt = true, time.Time{}, p.claim.FreeAt
 	if w.Round >= p.Lowered {
 		p.Held = p.May
 	}

@@ -129,11 +129,11 @@ func TestKeysAreBoundedAndForgotten(t *testing.T) {
 		h := NewHolder("a", func() {})
 		g := h.Open("pool", "api", func() {})
 		h.Heard(map[string]Limit{"api": {Running: 1, Per: "task"}}, Table{})
-		for i := range maxKeys + 10 {
+		for i := range MaxKeys + 10 {
 			g.Enter(strconv.Itoa(i), 1)
 		}
-		if n, problem := len(h.Report().Claims), g.Inspect().Problem; n != maxKeys || !strings.Contains(problem, "further ones wait") {
-			t.Errorf("got %d claims and the problem %q, want %d and that keys wait", n, problem, maxKeys)
+		if n, problem := len(h.Report().Claims), g.Inspect().Problem; n != MaxKeys || !strings.Contains(problem, "further ones wait") {
+			t.Errorf("got %d claims and the problem %q, want %d and that keys wait", n, problem, MaxKeys)
 		}
 		<-time.After(2 * linger)
 		if n := len(h.Report().Claims); n != 0 {

@@ -22,6 +22,8 @@ type use struct {
 	asked  time.Time
 	shut   time.Time // since when it has asked in vain; zero: it has not
 	ticket int64
+
+	starved time.Time // since when it has had no free start permit for its waiting tasks
 }
 
 // used lets the time pass, and returns what is in use.
@@ -30,7 +32,7 @@ func (u *use) used(l Limit, now time.Time) Parts {
 		u.began = u.began[1:]
 	}
 	if now.Sub(u.asked) > 2*memory {
-		u.peaks, u.shut, u.ticket = [2]Parts{}, time.Time{}, 0
+		u.peaks, u.shut, u.starved, u.ticket = [2]Parts{}, time.Time{}, time.Time{}, 0
 	}
 	if now.Sub(u.turned) >= memory {
 		u.peaks, u.turned = [2]Parts{1: u.peaks[0]}, now
@@ -48,6 +50,11 @@ func (u *use) enter(l Limit, may Parts, ready int, round int64, now time.Time) (
 	}
 	for kind := range free { // parts of one kind are no good without the other
 		u.peaks[0][kind] = max(u.peaks[0][kind], used[kind]+min(ready, free[1-kind]+1))
+	}
+	if free[Starts] > 0 {
+		u.starved = time.Time{}
+	} else if u.starved.IsZero() {
+		u.starved = now
 	}
 	if min(free[Starts], free[Runs]) > 0 {
 		u.began, u.running, u.shut, u.ticket = append(u.began, now), u.running+1, time.Time{}, 0
@@ -80,7 +87,7 @@ func (u *use) claim(l Limit, may Parts, now time.Time) (c Claim) {
 			c.Over[kind] = used[kind]
 		}
 	}
-	c.Ticket = u.ticket
+	c.Ticket, c.FreeAt = u.ticket, u.freeAt(l, may, now)
 	return c
 }
 
