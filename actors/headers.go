@@ -20,13 +20,14 @@ const (
 	headerFirstSeen = "x-first-seen"    // RFC 3339, when its first failed attempt was over
 	headerNode      = "x-node"          // host name of the worker
 	headerQueue     = "x-queue"         // the queue that it was consumed from
-	headerCopies    = "x-magne-copies"  // how often a worker has published it again: two may be for the same attempt
 	headerLost      = "x-magne-lost"    // how many worker processes have died under it
 	headerSnoozes   = "x-magne-snoozes" // how often it was put off by task.Retry
 	headerKind      = "x-error-kind"    // of x-error, as task.ErrorKind has it
 	headerAutopsy   = "x-autopsy"       // how the last of them ended, at most maxAutopsyHeader bytes
 	headerTraceback = "x-traceback"     // where in the code of the worker x-error comes from, at most maxTracebackHeader bytes
 	headerStripped  = "x-stripped"      // true: the publisher's headers were too large to be kept
+
+	headerCopies = ladder.HeaderCopies // how often a worker has published it again: two may be for the same attempt
 )
 
 const (
@@ -67,6 +68,9 @@ func count(header any, least int) int {
 func nextAttempt(d *broker.Delivery, p *pool, v *verdict, now time.Time) *broker.Publication {
 	c := copyOf(d)
 	c.Headers[headerCopies] = int64(count(d.Headers[headerCopies], 0)) + 1
+	if v.reason == reasonTurn {
+		c.Headers[ladder.HeaderDeferred] = c.Headers[headerCopies]
+	}
 	offLadder(c, nextQueue(p), c.Expiration)
 	c.Headers[headerAttempt] = int64(v.attempt + 1)
 	if v.uncounted {
@@ -181,7 +185,7 @@ func isOwnHeader(name string) bool {
 	switch name {
 	case headerAttempt, headerReason, headerError, headerFirstSeen, headerNode, headerQueue, headerLost, headerAutopsy, headerTraceback,
 		headerSnoozes, headerKind, ladder.HeaderETA, ladder.HeaderQueue, headerCopies, headerReplays, headerReplayedAt, headerStripped,
-		job.HeaderNeeds, job.HeaderExpires:
+		ladder.HeaderDeferred, job.HeaderNeeds, job.HeaderExpires:
 		return true
 	}
 	return false
@@ -200,7 +204,7 @@ func copyOf(d *broker.Delivery) *broker.Publication {
 	}
 	maps.DeleteFunc(c.Headers, func(k string, _ any) bool {
 		switch strings.ToLower(k) {
-		case "cc", "bcc", broker.HeaderDropped, broker.HeaderReturns, broker.HeaderSuspect:
+		case "cc", "bcc", broker.HeaderDropped, broker.HeaderReturns, broker.HeaderSuspect, ladder.HeaderDeferred:
 			return true
 		}
 		return redelivery.ByBroker(k)

@@ -24,6 +24,11 @@ const (
 	HeaderETA = "x-magne-eta"
 	// HeaderQueue is the header of a delayed message that names the queue it is for.
 	HeaderQueue = "x-magne-queue"
+	// HeaderCopies counts how often a worker has published a message again.
+	HeaderCopies = "x-magne-copies"
+	// HeaderDeferred marks a message that fair queuing has deferred. It has the value of
+	// HeaderCopies, so the mark stops counting when an older release keeps it in a retry.
+	HeaderDeferred = "x-magne-deferred"
 
 	// ETAFormat is how HeaderETA is written, for [time.Time.Format] in UTC.
 	ETAFormat = "2006-01-02T15:04:05.000Z07:00"
@@ -34,6 +39,12 @@ const (
 	maxUnits = 1<<(4*Levels) - 1
 	maxKey   = 255 // bytes of an AMQP short string
 )
+
+// Deferred reports whether fair queuing has published the message with these headers.
+func Deferred(headers map[string]any) bool {
+	mark, marked := headers[HeaderDeferred].(int64)
+	return marked && headers[HeaderCopies] == mark
+}
 
 // Route returns where to publish a message that shall arrive in queue after delay,
 // rounded up to Unit. A delay of 0 or less arrives at once, one beyond Max after Max.

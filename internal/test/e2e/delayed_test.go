@@ -19,6 +19,8 @@ import (
 // waitingTask is what delayed list and show print with -o json.
 type waitingTask struct {
 	ID, Task, Queue string
+	Kind, Error     string
+	Attempt         int
 	Due             *time.Time
 	In              string `json:"waits_in"`
 	Message         struct {

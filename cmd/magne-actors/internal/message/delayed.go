@@ -17,13 +17,16 @@ import (
 func NewDelayedCmd(e *term.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "delayed",
-		Short: "Look at tasks that wait for their time, cancel and reschedule them",
-		Long: "delayed works on the tasks that `publish --in` and `--at` have sent and on retries that wait on the\n" +
-			"broker, by AMQP and so alike on RabbitMQ and the embedded broker.\n\n" +
-			"To look at a message is to take it and to give it back: the broker has it all the time, and a command\n" +
-			"that is killed loses nothing. What becomes due during a look is delivered after it, so that a look at\n" +
-			"very many messages can make some late; --limit bounds it, and the look ends when all ids were found. A message that moves on from one delay queue\n" +
-			"to the next is found in the next one; one that is due is no longer there.\n\n" +
+		Short: "List, cancel and reschedule delayed tasks and waiting retries",
+		Long: "delayed works on the messages in the broker's delay queues, on RabbitMQ and on the embedded broker.\n" +
+			"There are three kinds:\n\n" +
+			"  later      sent with a delay, for example by `publish --in` or `--at`\n" +
+			"  retry      has run and waits for its next attempt\n" +
+			"  deferred   deferred by fair queuing, because its key has a backlog\n\n" +
+			"These commands read a message by taking it from its queue and returning it, so a command that is killed\n" +
+			"loses nothing. A message that becomes due meanwhile is delivered when the command ends. Reading very many\n" +
+			"messages can therefore make some late. --limit bounds how many are read, and a command that was given\n" +
+			"ids stops when it has found them all.\n\n" +
 			"Exit status: 0 ok, 1 no such message, refused or interrupted, 2 usage,\n" +
 			"3 the broker cannot be reached, 75 temporary, try again.",
 		Example: "  magne-actors delayed list\n" +
@@ -42,9 +45,12 @@ func NewDelayedCmd(e *term.Env) *cobra.Command {
 type waiting struct {
 	ID       string     `json:"id"` // the message id, or one made from the content
 	Task     string     `json:"task,omitempty"`
-	Queue    string     `json:"queue"`              // that it is for
-	Due      *time.Time `json:"due"`                // null for a retry
-	Attempts int        `json:"attempts,omitempty"` // before it
+	Queue    string     `json:"queue"` // that it is for
+	Kind     DelayKind  `json:"kind"`
+	Due      *time.Time `json:"due"`                // null if the message does not say
+	Attempt  int        `json:"attempt"`            // the attempt that it waits for, counted from 1
+	Attempts int        `json:"attempts,omitempty"` // the header x-attempt
+	Error    string     `json:"error,omitempty"`    // of its last failed attempt
 	Bytes    int        `json:"body_bytes"`
 	In       string     `json:"waits_in"`         // the queue for a delay that has it now
 	Passed   *time.Time `json:"passed,omitempty"` // when it left the queue for a delay before that one
@@ -54,7 +60,8 @@ type waiting struct {
 // can publish to a queue.
 func readWaiting(d *broker.Delivery, l *dlq.Letter) (w waiting, ok bool) {
 	_, queue, ok := ladder.Parse(d.RoutingKey)
-	w = waiting{ID: l.ID, Task: l.Task, Queue: queue, Attempts: l.Attempts, Bytes: len(d.Body), In: d.Queue}
+	w = waiting{ID: l.ID, Task: l.Task, Queue: queue, Attempts: l.Attempts, Error: l.Error, Bytes: len(d.Body), In: d.Queue}
+	w.Kind, w.Attempt = delayKind(d, l)
 	if text, is := d.Headers[ladder.HeaderETA].(string); is {
 		if due, err := time.Parse(time.RFC3339, text); err == nil {
 			w.Due = new(due.UTC())
@@ -69,30 +76,34 @@ func readWaiting(d *broker.Delivery, l *dlq.Letter) (w waiting, ok bool) {
 // delayFilter says which of them are meant: those that fit all of what is set.
 type delayFilter struct {
 	ids, queues, tasks []string
+	kind               term.Choice
 	all                bool
 }
 
 func addDelayFilter(cmd *cobra.Command) *delayFilter {
-	f := &delayFilter{}
+	f := &delayFilter{kind: term.Choice{Words: []string{string(KindLater), string(KindRetry), string(KindDeferred)}}}
 	fs := cmd.Flags()
 	fs.StringArrayVar(&f.ids, "id", nil, "only the message with this `ID`; may be given again")
 	fs.StringSliceVar(&f.queues, "queue", nil, "only for this `QUEUE`; may be given again")
 	fs.StringSliceVar(&f.tasks, "task", nil, "only of this `TASK`; may be given again")
+	fs.Var(&f.kind, "kind", "only of this `KIND`: later, retry or deferred")
 	return f
 }
 
 func (f *delayFilter) match(w *waiting) bool {
 	fits := func(list []string, value string) bool { return len(list) == 0 || slices.Contains(list, value) }
-	return fits(f.ids, w.ID) && fits(f.queues, w.Queue) && fits(f.tasks, w.Task)
+	return fits(f.ids, w.ID) && fits(f.queues, w.Queue) && fits(f.tasks, w.Task) && (f.kind.Word == "" || f.kind.Word == string(w.Kind))
 }
 
-func (f *delayFilter) empty() bool { return len(f.ids)+len(f.queues)+len(f.tasks) == 0 }
+func (f *delayFilter) empty() bool {
+	return len(f.ids)+len(f.queues)+len(f.tasks)+len(f.kind.Word) == 0
+}
 
 // check refuses a filter by which something would be changed that nobody has named.
 func (f *delayFilter) check() error {
 	switch {
 	case f.empty() && !f.all:
-		return term.UsageError(errors.New("which messages?"), "name some by their ids, with --queue or --task, or all of them with --all")
+		return term.UsageError(errors.New("which messages?"), "name some by their ids, with --queue, --task or --kind, or all of them with --all")
 	case !f.empty() && f.all:
 		return term.UsageError(errors.New("all messages, and only some of them?"), "--all goes with nothing else")
 	}

@@ -60,7 +60,7 @@ func (f *changeFlags) ask(ctx context.Context, br *browser, what string) error {
 	if err != nil || s.matched == 0 {
 		return err
 	}
-	fmt.Fprintf(br.Env.Stderr, "%s %s? [y/N] ", what, term.Count(s.matched, "message"))
+	fmt.Fprintf(br.Env.Stderr, "%s %s? [y/N] ", what, s.kinds)
 	return term.Agreed(ctx, bufio.NewReader(br.Env.Stdin))
 }
 
@@ -87,12 +87,14 @@ func (c *delayChange) add(w *waiting) {
 func newDelayedCancelCmd(e *term.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "cancel [ID...]",
-		Short: "Remove tasks that wait for their time",
-		Long: "cancel removes messages from the broker, so that their tasks never run. There is no way back. Name them\n" +
-			"by their ids, or say which with --queue and --task: then it asks first on a terminal, with how many are\n" +
-			"meant, and elsewhere wants --yes. What is due by then runs: exit status 1 says that nothing fitted.",
+		Short: "Delete delayed tasks or waiting retries",
+		Long: "cancel deletes messages from the delay queues, so their tasks never run. A deleted retry does not become a\n" +
+			"dead letter. This cannot be undone.\n\n" +
+			"Name the messages by id, or select them with --queue, --task and --kind. For a selection, cancel says how\n" +
+			"many of each kind it would delete and asks first; without a terminal it needs --yes. A message that is\n" +
+			"already due cannot be cancelled here. The exit status is 1 if no message matched.",
 		Example: "  magne-actors delayed cancel 7c9e6679-7425-40de-944b-e07fc1f90ae7\n" +
-			"  magne-actors delayed cancel --task resize --dry-run\n" +
+			"  magne-actors delayed cancel --task resize --kind later --dry-run\n" +
 			"  magne-actors delayed cancel --all --yes -o json",
 	}
 	f := addChangeFlags(cmd)
@@ -111,7 +113,7 @@ func newDelayedCancelCmd(e *term.Env) *cobra.Command {
 }
 
 func (br *browser) cancelDelayed(ctx context.Context, f *changeFlags) error {
-	done := 0
+	done, kinds := 0, kindCounts{}
 	out := delayChange{Cancelled: &done, DryRun: f.dryRun, Messages: []waiting{}}
 	br.want(f.filter.ids)
 	s := &delayedScan{br: br, filter: f.filter, again: f.again(), show: term.NewProgress(br.Env.Stderr, "looking")}
@@ -123,6 +125,7 @@ func (br *browser) cancelDelayed(ctx context.Context, f *changeFlags) error {
 		err := t.Ack(d.Tag)
 		if err == nil {
 			done++
+			kinds[w.Kind]++
 		}
 		return err
 	}
@@ -131,9 +134,9 @@ func (br *browser) cancelDelayed(ctx context.Context, f *changeFlags) error {
 	if err == nil {
 		err = s.verdict()
 	}
-	text := fmt.Sprintf("cancelled %d, looked at %s\n", done, term.Count(s.seen, "message"))
+	text := fmt.Sprintf("cancelled %s; looked at %s\n", kinds, term.Count(s.seen, "message"))
 	if f.dryRun {
-		text = fmt.Sprintf("would cancel %d, looked at %s\n", s.matched, term.Count(s.seen, "message"))
+		text = fmt.Sprintf("would cancel %s; looked at %s\n", s.kinds, term.Count(s.seen, "message"))
 	}
 	return errors.Join(br.Env.Print(out, text), explainDelay(err))
 }

@@ -19,9 +19,10 @@ import (
 func newDelayedListCmd(e *term.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "list",
-		Short: "List tasks that wait for their time",
-		Long: "list shows what waits on the broker, what is due first at the top. DUE is - (null with -o json) for a\n" +
-			"retry, which says only how long it waits.",
+		Short: "List delayed tasks and waiting retries",
+		Long: "list shows the messages in the delay queues, the earliest first. KIND is later (sent with a delay), retry\n" +
+			"or deferred (by fair queuing). ATTEMPT is the attempt that the message waits for, and ERROR is the error\n" +
+			"of its last failed attempt.",
 		Example: "  magne-actors delayed list\n  magne-actors delayed list --task resize --limit 100000 -o json",
 		Args:    term.NoArgs,
 	}
@@ -91,9 +92,10 @@ func waitingTable(list []waiting, now time.Time) string {
 	if len(list) == 0 {
 		return "nothing waits\n"
 	}
-	t := term.NewTable("ID", "TASK", "QUEUE", "DUE", "IN", "ATTEMPTS", "WAITS IN")
+	t := term.NewTable("ID", "TASK", "QUEUE", "KIND", "DUE", "IN", "ATTEMPT", "ERROR")
 	for _, m := range list {
-		t.Row(term.Printable(m.ID), term.Word(m.Task), term.Word(m.Queue), term.When(m.Due), remaining(m.Due, now), m.Attempts, m.In)
+		t.Row(term.Printable(m.ID), term.Word(m.Task), term.Word(m.Queue), m.Kind, term.When(m.Due), remaining(m.Due, now),
+			m.Attempt, shortened(cmp.Or(m.Error, "-")))
 	}
 	return t.String()
 }
@@ -148,8 +150,8 @@ func (br *browser) showDelayed(ctx context.Context, filter *delayFilter, body in
 	var text strings.Builder
 	for i := range out {
 		m := &out[i]
-		fmt.Fprintf(&text, "%s: task %s for queue %s, due %s (in %s), waits in %s\n", term.Printable(m.ID), term.Word(m.Task), term.Word(m.Queue),
-			term.When(m.Due), remaining(m.Due, time.Now()), m.In)
+		fmt.Fprintf(&text, "%s: task %s for queue %s (%s, attempt %d), due %s (in %s), waits in %s\n", term.Printable(m.ID), term.Word(m.Task),
+			term.Word(m.Queue), m.Kind, m.Attempt, term.When(m.Due), remaining(m.Due, time.Now()), m.In)
 		m.Message.write(&text, i+1)
 	}
 	err := br.Env.Print(out, text.String())

@@ -40,8 +40,9 @@ type delayedScan struct {
 
 	total         int // that wait at first
 	seen, matched int
-	limited       bool // --limit has ended it
-	shared        bool // somebody else may have had some
+	kinds         kindCounts // of the matched messages
+	limited       bool       // --limit has ended it
+	shared        bool       // somebody else may have had some
 	known         map[string]bool
 }
 
@@ -52,6 +53,7 @@ const soon = 10_000
 // first when there is a limit.
 func (s *delayedScan) run(ctx context.Context) error {
 	defer s.show.End()
+	s.kinds = kindCounts{}
 	limit := s.br.limit
 	if s.br.wanted != nil && !s.br.limited {
 		limit = noLimit
@@ -141,6 +143,7 @@ func (s *delayedScan) look(t *amqp.Taking, d *broker.Delivery, l *dlq.Letter) er
 		return nil
 	}
 	s.matched++
+	s.kinds[w.Kind]++
 	if s.visit == nil {
 		return nil
 	}

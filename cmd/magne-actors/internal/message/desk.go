@@ -32,7 +32,10 @@ type Letters struct {
 // Delayed is a task that waits for its time.
 type Delayed struct {
 	ID, Task, Queue string
-	Due             time.Time // zero for a retry
+	Due             time.Time // zero if the message does not say
+	Kind            DelayKind
+	Attempt         int    // the attempt that it waits for
+	Error           string // of its last failed attempt
 }
 
 // Look is how far a look went.
@@ -121,7 +124,7 @@ func (k Desk) Export(ctx context.Context, which Letters, to io.Writer) (int, err
 }
 
 func (w *waiting) delayed() Delayed {
-	d := Delayed{ID: w.ID, Task: w.Task, Queue: w.Queue}
+	d := Delayed{ID: w.ID, Task: w.Task, Queue: w.Queue, Kind: w.Kind, Attempt: w.Attempt, Error: w.Error}
 	if w.Due != nil {
 		d.Due = *w.Due
 	}
