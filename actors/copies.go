@@ -63,6 +63,9 @@ func (c *copies) hold(x *run) {
 	if where == inProcess {
 		v.after = policy.inMemory(v.after)
 	}
+	if where != nowhere {
+		c.pool.outcomes.noteDelay(v, where == onBroker, now)
+	}
 	if v.err != nil {
 		c.pool.log.Info("attempt failed", v.attrs(c.pool.named(x, "attempt", v.attempt, "retry_in", v.after, "on_broker", where == onBroker)...)...)
 	} else {

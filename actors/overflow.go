@@ -46,7 +46,6 @@ func (o *overflow) thin() {
 			o.workers.alarm.within(o.pool, lookAgain)
 			return
 		}
-		o.pool.deferred.add(now.Add(wait))
 		o.putOff(l.tail, wait)
 	}
 }

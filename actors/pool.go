@@ -73,7 +73,6 @@ type pool struct {
 	orders   *orders
 	declared atomic.Pointer[timetable] // the schedules of its newest worker process
 	throttle poolThrottle
-	deferred *deferredTasks // nil without fair queuing
 
 	ladder  *delays
 	shares  *credit.Shares
@@ -86,6 +85,7 @@ type pool struct {
 
 	counters  counters
 	durations durations
+	outcomes  outcomes
 }
 
 // address is where an actor can be reached; its present incarnation's PID.
@@ -154,12 +154,11 @@ func (p *pool) setProblem(err error) {
 func (p *pool) workerID(i int) string { return fmt.Sprintf("%s/%d", p.Name, i+1) }
 
 func newPool(o Pool, log *slog.Logger) *pool {
-	p := &pool{Pool: o, log: log.With("pool", o.Name), drained: make(chan struct{}), durations: newDurations(), ladder: new(delays), shares: new(credit.Shares)}
+	p := &pool{Pool: o, log: log.With("pool", o.Name), drained: make(chan struct{}), ladder: new(delays), shares: new(credit.Shares)}
 	p.results, p.orders = newResults(o.High), new(orders)
 	p.throttle.pool, p.crashes = p, new(crashEvidence)
-	if o.Fair != "" {
-		p.deferred = new(deferredTasks)
-	}
+	p.durations.setBounds(bounds())
+	p.outcomes.waits.setBounds(waitBounds())
 	p.limits.Store(&limits{o.High, o.Low, o.High, o.Rise})
 	p.sizing.Store(o.Size)
 	p.latest.Store(o.Process)

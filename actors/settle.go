@@ -26,6 +26,7 @@ func (r *router) onFinished(x *run) {
 			r.pace.done(x)
 			r.overflow.done(x)
 			r.workers.survived(x)
+			r.pool.noteOutcome(x)
 		}
 		r.conclude(x)
 	}
@@ -75,6 +76,9 @@ func (r *router) abandon(x *run) {
 	}
 	r.pool.log.Error("task abandoned", r.pool.named(x, "worker", r.pool.workerID(x.worker), "err", err)...)
 	x.verdict = judge(r.pool.policyFor(x), pastOf(x.message), err, err, 0.5)
+	if x.verdict.failure() {
+		r.pool.outcomes.noteFailure(&x.verdict)
+	}
 	r.conclude(x)
 }
 

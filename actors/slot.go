@@ -79,11 +79,20 @@ func (p *pool) freshWorker(i int) *workerRow {
 	switch p.Mode {
 	case Process:
 		s.slot = process.NewSlot(p.workerID(i), *p.latest.Load())
+		s.slot.WatchCrashes(func(c process.Crash) { p.onCrash(p.workerID(i), c) })
 	case Oneshot:
 		s.oneshot = process.NewOneshot(*p.latest.Load())
 	case Coroutine, Thread: // nothing of theirs outlives the actor
 	}
 	return s
+}
+
+// onCrash counts the crash of a worker process. The supervisor reports one that ends its slot.
+func (p *pool) onCrash(worker string, c process.Crash) {
+	p.outcomes.noteCrash(c.Exit)
+	if c.Replaced && p.notify != nil {
+		p.notify(supervisor.Event{Time: time.Now(), Type: EventCrashed, ID: worker, Kind: "slot", Error: c.Exit})
+	}
 }
 
 // newWorker makes the actor of the worker with index i.

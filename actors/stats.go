@@ -66,10 +66,18 @@ type PoolStats struct {
 	Deferred      int64     // tasks that fair queuing has put off and that are not yet due
 	DeferredUntil time.Time // when the last of them is due
 
-	Durations Histogram
+	Reorders bool // it has fair queuing or priorities, so a new task may overtake the backlog
+
+	Retrying     int64     // retries that this pool has scheduled and that are not yet due
+	RetryingHere int64     // of Retrying: they wait in this process, not in the broker's delay queues
+	NextRetry    time.Time // when the first of Retrying is due
+
+	Outcomes  Outcomes
+	Durations Histogram // how long tasks ran
+	Waits     Histogram // how long tasks waited to start; only of messages that say when they were sent
 }
 
-// Histogram counts the durations of runs of handlers.
+// Histogram counts durations in buckets.
 type Histogram struct {
 	Bounds []float64 // seconds: upper bounds of all buckets but the last
 	Counts []int64   // one more than Bounds
@@ -85,16 +93,23 @@ func bounds() []time.Duration {
 	}
 }
 
+// waitBounds are the upper bounds of the buckets for the time spent in the queue.
+func waitBounds() []time.Duration {
+	return []time.Duration{
+		100 * time.Millisecond, time.Second, 2500 * time.Millisecond, 5 * time.Second, 10 * time.Second, 30 * time.Second,
+		time.Minute, 2 * time.Minute, 5 * time.Minute, 10 * time.Minute, 30 * time.Minute, time.Hour, 3 * time.Hour, 24 * time.Hour,
+	}
+}
+
 // durations is a histogram that any goroutine may add to.
 type durations struct {
 	bounds []time.Duration
 	counts []atomic.Int64
-	sum    atomic.Int64 // nanoseconds
+	sum    atomic.Int64 // microseconds: a million waits of three hours would overflow nanoseconds
 }
 
-func newDurations() durations {
-	b := bounds()
-	return durations{bounds: b, counts: make([]atomic.Int64, len(b)+1)}
+func (h *durations) setBounds(b []time.Duration) {
+	h.bounds, h.counts = b, make([]atomic.Int64, len(b)+1)
 }
 
 // add is a scan: most tasks are in the first buckets or take so long that the
@@ -105,11 +120,11 @@ func (h *durations) add(d time.Duration) {
 		i++
 	}
 	h.counts[i].Add(1)
-	h.sum.Add(int64(d))
+	h.sum.Add(int64((d + time.Microsecond/2) / time.Microsecond))
 }
 
 func (h *durations) read() Histogram {
-	r := Histogram{Sum: time.Duration(h.sum.Load()).Seconds()}
+	r := Histogram{Sum: float64(h.sum.Load()) / 1e6}
 	for _, b := range h.bounds {
 		r.Bounds = append(r.Bounds, b.Seconds())
 	}
@@ -188,7 +203,8 @@ func (p *pool) stats() PoolStats {
 	if owner := p.crashes.alone.Load(); owner != nil {
 		s.AloneIn = owner.Name
 	}
-	s.Deferred, s.DeferredUntil = p.deferred.read(time.Now())
+	s.Reorders = p.Fair != "" || p.Queue.MaxPriority() > 0
+	p.outcomes.fill(&s, time.Now())
 	s.Copies, s.CopiesSince = p.openCopies.read()
 	return s
 }

@@ -23,6 +23,8 @@ import (
 // System is a configured runtime: a supervision tree of a broker actor and, for
 // each pool, a router and its workers.
 type System struct {
+	warnings atomic.Pointer[[]supervisor.Warning] // see SetWarnings
+
 	opts    Options
 	system  *supervisor.System
 	pools   poolList
@@ -191,9 +193,16 @@ func (s *System) Tree() *supervisor.Node {
 	root := s.system.Snapshot()
 	if root != nil {
 		measure(root, &s.self)
+		if warnings := s.warnings.Load(); warnings != nil {
+			root.Warnings = slices.Clone(*warnings)
+		}
 	}
 	return root
 }
+
+// SetWarnings replaces the warnings on the root of the tree. It is for a health check that runs
+// beside the System, so that everybody who reads the tree sees what the check has found.
+func (s *System) SetWarnings(all []supervisor.Warning) { s.warnings.Store(&all) }
 
 // measure adds to the root what is known of this process.
 func measure(root *supervisor.Node, self *osproc.Self) {

@@ -43,6 +43,7 @@ func (w *worker) Receive(ctx actor.Context) {
 	case *abandon:
 		w.onAbandon()
 	case *crashed:
+		w.pool.outcomes.noteCrash(clip(m.err))
 		supervisor.Quit(ctx, m.err)
 	case *actor.Started:
 		w.self = ctx.Self()
@@ -180,6 +181,9 @@ func (w *worker) run(x *run) {
 		w.pool.throttle.leave(x)
 		x.ended = time.Now()
 		if x.task.Load() != nil && v.action != reassignIt && !x.waits.Load() {
+			if v.reason == reasonCancelled {
+				w.pool.outcomes.cancelled.Add(1)
+			}
 			w.pool.durations.add(x.ended.Sub(x.began))
 		}
 		x.context.release()

@@ -314,6 +314,10 @@ components:
         retries_waiting: {type: integer, description: Retries that this instance has sent and that are not yet due.}
         next_retry: {type: string, format: date-time, description: When the first of them is due.}
         last_error: {type: string, description: The error of the last attempt that failed.}
+        failed_in_a_row: {type: integer, description: Attempts that have failed since the last success.}
+        failing_since: {type: string, format: date-time, description: When the first of them ended.}
+        overdue: {type: integer, description: "Of running: tasks that have run far longer than usual."}
+        predictable: {type: boolean, description: The backlog is worked off in order and at a steady rate.}
         crashes: {type: integer, description: Worker crashes since the pool started.}
         last_crash: {type: string, description: How the last worker that crashed ended.}
         per_minute: {type: number, description: How fast tasks have finished in the last minute.}
@@ -337,6 +341,8 @@ components:
         failed: {type: integer, description: "Of finished: became dead letters."}
         retried: {type: integer, description: Attempts after which their task was not finished.}
         waiting: {type: integer, description: At its end.}
+        errors: {type: integer, description: "Attempts that failed, whether retried or not."}
+        crashes: {type: integer, description: Of workers.}
     Change:
       type: object
       required: [pool, action, keys, text]
@@ -508,6 +514,7 @@ components:
         dead_lettered: {type: integer, description: Of settled.}
         restarts: {type: integer, description: Sum over the nodes.}
         pools: {type: array, items: {$ref: "#/components/schemas/PoolWork"}}
+        warnings: {type: array, items: {$ref: "#/components/schemas/Warning"}, description: They do not change health.}
         problems: {type: array, items: {$ref: "#/components/schemas/Unhealthy"}, description: All nodes that are not healthy.}
         suspended: {type: array, description: Routers that take nothing because somebody wants it so., items: {$ref: "#/components/schemas/Unhealthy"}}
     Unhealthy:

@@ -24,6 +24,8 @@ type Status struct {
 
 	// Pools say whether each does its work; without their hours.
 	Pools []PoolWork `json:"pools,omitempty"`
+	// Warnings do not change Health, because restarting the instance would not help.
+	Warnings []supervisor.Warning `json:"warnings,omitempty"`
 	// Problems are the nodes that are not healthy, in the order of the tree.
 	Problems []Problem `json:"problems"`
 	// Suspended are the routers that take nothing because somebody wants it so: the
@@ -60,7 +62,7 @@ func (src Source) status() (Status, error) {
 // summary counts each figure at the kind of node that owns it, because the
 // nodes above may show sums of their own.
 func summary(version string, pid int, root *supervisor.Node) Status {
-	s := Status{Version: version, PID: pid, Since: root.Since, Health: TreeHealth(root), Problems: []Problem{}}
+	s := Status{Version: version, PID: pid, Since: root.Since, Health: TreeHealth(root), Problems: []Problem{}, Warnings: Distinct(supervisor.Warnings(root))}
 	s.add(root)
 	return s
 }

@@ -50,11 +50,17 @@ type PoolWork struct {
 	NextRetry time.Time `json:"next_retry,omitzero"`       // when the first of them is due
 	LastError string    `json:"last_error,omitempty"`      // of the last attempt that failed
 
+	FailedInARow int64     `json:"failed_in_a_row,omitempty"` // attempts since the last success
+	FailingSince time.Time `json:"failing_since,omitzero"`    // when the first of them ended
+
+	Overdue int64 `json:"overdue,omitempty"` // of Running: tasks that have run far longer than usual
+
 	Crashes   int64  `json:"crashes,omitempty"`    // of its workers, since the pool started
 	LastCrash string `json:"last_crash,omitempty"` // how the last one ended
 
-	PerMinute    float64       `json:"per_minute"`         // tasks that finish, of late
-	Usual        time.Duration `json:"usual_ns,omitempty"` // the mean time of a task
+	PerMinute    float64       `json:"per_minute"`            // tasks that finish, of late
+	Predictable  bool          `json:"predictable,omitempty"` // the backlog is worked off in order and at a steady PerMinute
+	Usual        time.Duration `json:"usual_ns,omitempty"`    // the mean time of a task
 	LastFinished time.Time     `json:"last_finished,omitzero"`
 	Hour         []Minute      `json:"hour,omitempty"` // the present minute last
 }
@@ -77,6 +83,9 @@ type Minute struct {
 	Failed   int64     `json:"failed"`  // of Finished: became dead letters
 	Retried  int64     `json:"retried"` // attempts after which their task was not finished
 	Waiting  int64     `json:"waiting"` // at its end
+
+	Errors  int64 `json:"errors,omitempty"`  // attempts that failed, whether retried or not
+	Crashes int64 `json:"crashes,omitempty"` // of workers
 }
 
 // Condition is the answer to "does this pool do its work?".
@@ -94,10 +103,13 @@ const (
 	Idle    Condition = "idle"
 )
 
-// Rank is lower for a condition that needs somebody sooner.
-func (c Condition) Rank() int {
-	return slices.Index([]Condition{Stopped, Stuck, Failing, Behind, Paused, Busy, Works, Idle}, c)
+// Conditions returns all conditions, the most urgent first.
+func Conditions() []Condition {
+	return []Condition{Stopped, Stuck, Failing, Behind, Paused, Busy, Works, Idle}
 }
+
+// Rank is lower for a condition that needs somebody sooner.
+func (c Condition) Rank() int { return slices.Index(Conditions(), c) }
 
 // Word is the condition at the beginning of a sentence: "Falling behind".
 func (c Condition) Word() string {
@@ -116,6 +128,18 @@ const (
 	AtWorkers Stage = "workers"
 	AtTasks   Stage = "tasks"
 )
+
+// Distinct keeps the first warning of each kind about each name. The replicas of an instance often
+// have the same ones.
+func Distinct(all []supervisor.Warning) (distinct []supervisor.Warning) {
+	seen := map[[2]string]bool{}
+	for _, w := range all {
+		if key := [2]string{w.Kind, w.Name}; !seen[key] {
+			seen[key], distinct = true, append(distinct, w)
+		}
+	}
+	return distinct
+}
 
 func (h *handlers) pools(w http.ResponseWriter, r *http.Request) {
 	if h.src.Work == nil {

@@ -195,6 +195,9 @@ func (in *incarnation) died(e effDied) {
 		in.fatal = a.line()
 	}
 	c.report(a, e.asked, e.fatal)
+	if s.crashed != nil && !e.asked && !slices.Contains([]string{WhyTimeout, WhyOperator, WhyShutdown, WhyNeighbour}, a.Why) {
+		s.crashed(Crash{Exit: a.line(), Replaced: !e.fatal})
+	}
 }
 
 // slotError is the error with which an actor ends: in words all that is known of

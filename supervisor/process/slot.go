@@ -20,12 +20,13 @@ import (
 )
 
 // Slot is the place of one worker process, which outlives it. Its actor keeps a process
-// running as long as the actor lives; Run gives a task to it. Everything but Available and
-// WatchCapacity is safe for concurrent use, in every state of the actor.
+// running as long as the actor lives; Run gives a task to it. Everything but Available,
+// WatchCapacity and WatchCrashes is safe for concurrent use, in every state of the actor.
 type Slot struct {
 	id        string
 	available func(bool)     // set before the first actor is started; may be nil
 	watcher   func(Capacity) // the same
+	crashed   func(Crash)    // the same
 
 	opts        atomic.Pointer[Options]     // with defaults; of the next process
 	incarnation atomic.Pointer[incarnation] // that is alive; nil: none
@@ -85,6 +86,17 @@ func (s *Slot) Available(f func(bool)) { s.available = f }
 // WatchCapacity has f called, on the actor's goroutine, whenever the Capacity changes. f must
 // not block. Call WatchCapacity before the actor is started.
 func (s *Slot) WatchCapacity(f func(Capacity)) { s.watcher = f }
+
+// Crash is the unexpected end of a worker process. A process that was killed by an operator, for
+// a task's timeout or at shutdown has not crashed.
+type Crash struct {
+	Exit     string // how it ended, in one line
+	Replaced bool   // the slot starts another process itself; otherwise its actor ends with an error
+}
+
+// WatchCrashes has f called, on the actor's goroutine, for each Crash. f must not block. Call
+// WatchCrashes before the actor is started.
+func (s *Slot) WatchCrashes(f func(Crash)) { s.crashed = f }
 
 // Capacity is how many tasks the slot wants now. It changes when the process is replaced, and
 // with the duration of the tasks.

@@ -7,6 +7,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/magne-actors/magne-actors/actors"
+	"github.com/magne-actors/magne-actors/internal/control"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
@@ -19,6 +20,7 @@ type Source struct {
 	Tree       func() *supervisor.Node // nil before the tree is there
 	Reconnects func() int64
 	Fleet      func() *actors.FleetStatus // nil while it is in none
+	Work       func() control.Work        // may wait some milliseconds for the broker
 }
 
 // Collector is a prometheus.Collector of one System. Make it with New.
@@ -59,6 +61,7 @@ func (c *Collector) Collect(out chan<- prometheus.Metric) {
 	if c.src.Reconnects != nil {
 		e.emit(c.fams.reconnects, float64(c.src.Reconnects()))
 	}
+	c.collectHealth(e)
 	c.collectTree(e)
 	if c.src.Fleet != nil {
 		c.fams.fleet.collect(e, c.src.Fleet())
@@ -95,6 +98,8 @@ func (c *Collector) collectPool(e emitter, s *actors.PoolStats) {
 	}
 	count, buckets := cumulate(s.Durations)
 	e <- prometheus.MustNewConstHistogram(c.fams.durations.desc, count, s.Durations.Sum, buckets, s.Pool)
+	count, buckets = cumulate(s.Waits)
+	e <- prometheus.MustNewConstHistogram(c.fams.health.waits.desc, count, s.Waits.Sum, buckets, s.Pool)
 }
 
 // cumulate turns counts by bucket into those of Prometheus, where each has all

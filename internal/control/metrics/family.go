@@ -41,6 +41,7 @@ type family struct {
 // that is read as it is.
 type families struct {
 	throttles throttleFamilies
+	health    healthFamilies
 
 	list    []*family
 	perPool []poolFamily
@@ -70,6 +71,7 @@ func newFamilies() *families {
 	f.ofBroker()
 	f.ofSpool()
 	f.ofPools()
+	f.ofHealth()
 	f.ofThrottles()
 	f.ofSlots()
 	f.addFleet()

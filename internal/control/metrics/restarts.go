@@ -7,6 +7,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/magne-actors/magne-actors/actors"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
@@ -46,6 +47,10 @@ func (r *restarts) observe(e supervisor.Event) {
 	switch e.Type {
 	case supervisor.EventRemoved:
 		r.remove(e.ID)
+		return
+	case actors.EventCrashed: // the slot has restarted the process itself
+		pool, _ := seat(e.ID)
+		r.count.WithLabelValues(e.Kind, pool, reasonError).Inc()
 		return
 	case supervisor.EventStarted, supervisor.EventEnded, supervisor.EventFailed, supervisor.EventAbandoned,
 		supervisor.EventGaveUp, supervisor.EventParked:

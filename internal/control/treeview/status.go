@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/internal/control"
+	"github.com/magne-actors/magne-actors/supervisor"
 )
 
 // suspended is what the first line says of an instance that does not do all that it
@@ -28,20 +29,41 @@ func deadLetters(n int64) string {
 // says is whether a pool does its work, in a line.
 func says(p *control.PoolWork) string { return clean(p.Pool + ": " + p.Says()) }
 
+// headline is the health of an instance in a word. One with warnings is not called healthy.
+func headline(s *control.Status, o Options) string {
+	warnings := paint(count(int64(len(s.Warnings)), "WARNING", "WARNINGS"), control.Degraded, o.Color)
+	health := paint(strings.ToUpper(s.Health.String()), s.Health, o.Color)
+	switch {
+	case len(s.Warnings) == 0:
+		return health
+	case s.Health == control.Healthy:
+		return warnings
+	}
+	return health + ", " + warnings
+}
+
+// warning is the cause of a warning, in a line.
+func warning(w supervisor.Warning) string {
+	return clean(fmt.Sprintf("Warning (%s, %s): %s", w.Name, w.Kind, w.Cause))
+}
+
 // Status returns a summary on one screen: figures of the whole instance, and one
 // line for each node that is not healthy.
 func Status(s *control.Status, now time.Time, o Options) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s%spid %d%sup %s%s%s%s\n", strings.TrimSpace("magne-actors "+clean(s.Version)), gap, s.PID, gap, since(s.Since, now), gap,
-		paint(strings.ToUpper(s.Health.String()), s.Health, o.Color), suspended(len(s.Suspended)))
+		headline(s, o), suspended(len(s.Suspended)))
 	fmt.Fprintf(&b, "%s, %s\n", count(int64(s.Nodes), "node", "nodes"), count(s.Restarts, "restart", "restarts"))
-	fmt.Fprintf(&b, "%d tasks run, %d deliveries in flight, %d settled%s\n", s.Running, s.InFlight, s.Settled, deadLetters(s.Dead))
+	fmt.Fprintf(&b, "%s running, %d deliveries in flight, %d settled%s\n", count(s.Running, "task", "tasks"), s.InFlight, s.Settled, deadLetters(s.Dead))
 	for i := range s.Pools {
 		fmt.Fprintln(&b, says(&s.Pools[i]))
 	}
 	for _, p := range s.Suspended {
 		pool := strings.TrimPrefix(p.ID, "router:")
 		fmt.Fprintf(&b, "%s takes no deliveries: paused (%s) until `magne-actors resume %s`\n", clean(pool), clean(p.LastError), clean(toResume(pool, p.LastError)))
+	}
+	for _, w := range s.Warnings {
+		fmt.Fprintf(&b, "\n%s\n  %s\n", warning(w), clean(w.Remedy))
 	}
 	if len(s.Problems) == 0 {
 		return b.String()

@@ -22,10 +22,11 @@ func Why(root *supervisor.Node, id string, now time.Time, judged ...control.Pool
 			w.pool(Find(root, "router:"+strings.TrimPrefix(id, "pool:")), judged)
 		}
 		for i := range judged {
-			if n == root && judged[i].StopsAt != "" {
+			if n == root {
 				w.say("%s", says(&judged[i]))
 			}
 		}
+		w.warnings(n)
 		w.node(n)
 	}
 	return w.lines
@@ -47,7 +48,30 @@ func (w *why) pool(router *supervisor.Node, judged []control.PoolWork) {
 	default:
 		w.say("The pool %s takes no messages from its queue.", name)
 	}
+	w.warnings(router)
 	w.node(router)
+}
+
+// warnings says the warnings of n and the nodes below it. For a part of a pool it adds those that
+// are about the pool or its throttle, wherever in the tree they are.
+func (w *why) warnings(n *supervisor.Node) {
+	all := supervisor.Warnings(n)
+	if n.Kind == "router" {
+		pool, _, _ := strings.Cut(poolOf(n), "@")
+		for _, x := range supervisor.Warnings(w.root) {
+			about := pool
+			if x.Kind == "throttle_overruled" && n.Throttle != nil {
+				about = n.Throttle.Name
+			}
+			if x.Name == about && !strings.HasPrefix(x.Kind, "schedule_") {
+				all = append(all, x)
+			}
+		}
+	}
+	for _, x := range control.Distinct(all) {
+		w.say("%s", warning(x))
+		w.say("%s", x.Remedy)
+	}
 }
 
 // maxCauses is how many of the unhealthy nodes below a node are followed.

@@ -164,7 +164,10 @@ func counted(r *instance.Queues, queue string, into map[string]int) {
 	r.T.Helper()
 	n := r.Ready(queue)
 	ch := r.Channel()
-	defer ch.Close() // puts them back
+	defer func() {
+		_ = ch.Close() // puts them back
+		r.Returned(queue, n)
+	}()
 	in, err := ch.Consume(queue, "", false, false, false, false, nil)
 	if err != nil {
 		r.T.Fatal(err)

@@ -148,6 +148,16 @@ func (r *Queues) Holds(queue string, n int) {
 	})
 }
 
+// Returned waits until a queue has at least n messages ready. A quorum queue takes back the
+// messages of a closed channel a moment after the close was confirmed.
+func (r *Queues) Returned(queue string, n int) {
+	r.T.Helper()
+	Eventually(r.T, fmt.Sprintf("%d messages back in %s", n, queue), func() (bool, any) {
+		got := r.Ready(queue)
+		return got >= n, got
+	})
+}
+
 // Publish sends a message to a queue and waits for the confirm.
 func (r *Queues) Publish(queue string, p amqp091.Publishing) {
 	r.T.Helper()

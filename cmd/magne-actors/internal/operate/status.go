@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
+	"github.com/magne-actors/magne-actors/internal/control"
 	"github.com/magne-actors/magne-actors/internal/control/treeview"
 )
 
@@ -14,11 +15,14 @@ func NewStatusCmd(e *term.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "status",
 		Short: "Show how a running instance is",
-		Long: "status sums a running instance up on one screen: its health, whether each pool does its work, and the nodes\n" +
-			"that are not healthy with their last errors. Its exit status is for health checks.\n\n" + healthText,
-		Example: "  magne-actors status\n  magne-actors status -o yaml\n  magne-actors status >/dev/null || alert",
+		Long: "status summarizes a running instance on one screen: its health, the condition of each pool, warnings with\n" +
+			"their causes and remedies, and the nodes that are not healthy with their last errors.\n\n" + healthText + "\n" +
+			"A warning, such as failing tasks, does not change the exit status, because a restart would not help.\n" +
+			"With --strict it counts as degraded.",
+		Example: "  magne-actors status\n  magne-actors status -o yaml\n  magne-actors status --strict >/dev/null || alert",
 		Args:    term.NoArgs,
 	}
+	strict := cmd.Flags().Bool("strict", false, "exit with status 1 if there is a warning")
 	look(e, cmd, func(ctx context.Context, l *looker, _ []string) error {
 		s, err := l.client.Status(ctx)
 		if err != nil {
@@ -26,6 +30,9 @@ func NewStatusCmd(e *term.Env) *cobra.Command {
 		}
 		if err := l.Print(s, treeview.Status(s, time.Now(), l.options())); err != nil {
 			return err
+		}
+		if *strict && len(s.Warnings) > 0 {
+			return healthStatus(max(s.Health, control.Degraded))
 		}
 		return healthStatus(s.Health)
 	}).orAll(cmd, statusOfAll).watched(cmd)

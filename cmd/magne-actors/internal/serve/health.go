@@ -2,16 +2,14 @@ package serve
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"net/http"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/magne-actors/magne-actors/actors"
-	"github.com/magne-actors/magne-actors/broker"
-	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/serve/health"
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/serve/sdnotify"
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
@@ -53,14 +51,18 @@ type watch struct {
 	figures   http.Handler
 	notify    *sdnotify.Notifier
 	quiet     quiet
+	log       *slog.Logger
+
+	drift  func() []supervisor.Warning // how the configuration in force differs from the file; set before it runs
+	warned []supervisor.Warning        // of the last report; guarded by judging
 }
 
 // newWatch adds to o what a watch needs. The System that is made of o becomes
 // its system. The error is ready to be returned by a command.
 func newWatch(ctx context.Context, f *config.File, o *actors.Options, log *slog.Logger) (*watch, error) {
-	w := &watch{judge: health.Judge{StuckAfter: f.Control.StuckAfter}}
+	w := &watch{judge: health.Judge{StuckAfter: f.Control.StuckAfter}, log: log}
 	w.prober = health.NewProber(health.ProberOptions{
-		Dial: askerOf(f, o.Dialer), Queues: w.queues, Told: w.told,
+		Dial: w.thrifty(askerOf(f, o.Dialer)), Queues: w.queues, Told: w.told,
 		Every: probeEvery, Idle: func() bool { return !w.quiet.due(time.Now(), w.system.Stats()) },
 		Fresh: probeEvery / 2, MaxRest: probeRest,
 	})
@@ -68,6 +70,7 @@ func newWatch(ctx context.Context, f *config.File, o *actors.Options, log *slog.
 		Version:    term.Version(),
 		Stats:      func() []actors.PoolStats { return w.system.Stats() },
 		Tree:       func() *supervisor.Node { return w.system.Tree() },
+		Work:       w.work,
 		Fleet:      func() *actors.FleetStatus { return w.system.Fleet().Status() },
 		Reconnects: func() int64 { return w.system.Reconnects() },
 	})
@@ -151,13 +154,32 @@ func (q *quiet) answered(a health.Answer, r health.Report) {
 	}
 }
 
-// queues are those of the pools that there are now.
+// queues returns the queues to ask the broker about. A dead-letter queue exists once its pool has
+// a consumer. The delay queues matter only while a pool does nothing but wait for them.
 func (w *watch) queues() []string {
 	var names []string
+	delayed := false
 	for _, s := range w.system.Stats() {
-		names = append(names, s.Queue)
+		if names = append(names, s.Queue); s.DeadQueue != "" && (s.Consuming || s.Suspended && s.Delivered > 0) {
+			names = append(names, s.DeadQueue)
+		}
+		delayed = delayed || s.InFlight == 0 && s.Deferred+s.Retrying > s.RetryingHere
+	}
+	if delayed {
+		names = append(names, health.Delayed)
 	}
 	return names
+}
+
+func (w *watch) thrifty(dial func(context.Context) (health.Asker, error)) func(context.Context) (health.Asker, error) {
+	known := map[string]health.Queue{}
+	consumed := func(queue string) bool {
+		return slices.ContainsFunc(w.system.Stats(), func(s actors.PoolStats) bool { return s.Queue == queue })
+	}
+	return func(ctx context.Context) (health.Asker, error) {
+		a, err := dial(ctx)
+		return thriftyAsker{a, consumed, known}, err
+	}
 }
 
 // report is whether the instance does its work.
@@ -179,10 +201,30 @@ func (w *watch) work() control.Work {
 	return r.Work
 }
 
+// judged makes a report, and has the tree and the log show its warnings.
 func (w *watch) judged(answer health.Answer) health.Report {
 	w.judging.Lock()
-	defer w.judging.Unlock()
-	return w.judge.Judge(health.Input{Now: time.Now(), Tree: w.system.Tree(), Pools: w.system.Stats(), Answer: answer})
+	r := w.judge.Judge(health.Input{Now: time.Now(), Tree: w.system.Tree(), Pools: w.system.Stats(), Answer: answer, Overdue: w.system.Overdue})
+	drift := w.drift()
+	r.Work.Warnings = append(r.Work.Warnings, drift...)
+	before, found := w.warned, slices.Concat(r.Found, drift)
+	w.warned = found
+	w.system.SetWarnings(found)
+	w.judging.Unlock() // a log that blocks must not block the probes
+	for _, x := range missing(found, before) {
+		w.log.Warn("warning raised", "kind", x.Kind, "name", x.Name, "cause", x.Cause, "remedy", x.Remedy)
+	}
+	for _, x := range missing(before, found) {
+		w.log.Info("warning cleared", "kind", x.Kind, "name", x.Name)
+	}
+	return r
+}
+
+// missing returns the warnings of all that others does not have.
+func missing(all, others []supervisor.Warning) []supervisor.Warning {
+	return slices.DeleteFunc(slices.Clone(all), func(w supervisor.Warning) bool {
+		return slices.ContainsFunc(others, func(o supervisor.Warning) bool { return o.Kind == w.Kind && o.Name == w.Name })
+	})
 }
 
 // told tells each pool what the broker has just said of its queue.
@@ -219,44 +261,6 @@ func livez(alive func(context.Context) error) http.Handler {
 		}
 		fmt.Fprintln(out, "ok")
 	})
-}
-
-// askerOf is how the prober reaches the broker of the pools.
-func askerOf(f *config.File, d broker.Dialer) func(context.Context) (health.Asker, error) {
-	own := map[string]bool{}
-	for i := range f.Pools {
-		q := f.Pools[i].BrokerQueue()
-		own[q.Name] = q.Declare == broker.DeclareCreate
-	}
-	return func(ctx context.Context) (health.Asker, error) {
-		dialer, ok := d.(amqp.Dialer)
-		if !ok {
-			return nil, fmt.Errorf("a broker of type %T cannot tell what waits", d)
-		}
-		admin, err := dialer.Admin(ctx)
-		if err != nil {
-			return nil, err
-		}
-		return asker{admin, own}, nil
-	}
-}
-
-// asker is an Admin as the prober sees it. Of a queue that is not our own we do not
-// know how it deals out its messages.
-type asker struct {
-	*amqp.Admin
-	own map[string]bool
-}
-
-// Queue implements health.Asker.
-func (a asker) Queue(ctx context.Context, name string) (health.Queue, error) {
-	counts, err := a.Admin.Queue(ctx, name)
-	for _, refusal := range []error{amqp.ErrNoQueue, amqp.ErrLocked, amqp.ErrConflict, broker.ErrDenied} {
-		if errors.Is(err, refusal) {
-			return health.Queue{Err: err}, nil
-		}
-	}
-	return health.Queue{Ready: counts.Ready, Consumers: counts.Consumers, Shared: !a.own[name]}, err
 }
 
 // newNotifier tells systemd, if it is there, how the instance is doing. The

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
+	"time"
 
 	"github.com/magne-actors/magne-actors/actors"
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/access"
@@ -53,6 +54,8 @@ type reloader struct {
 	// scheduled is the file whose schedules count; nil: first.
 	scheduled atomic.Pointer[config.File]
 	throttled atomic.Pointer[config.File] // the same of throttles
+
+	drift *drift // nil: nobody compares the file with what runs
 }
 
 // outcome is what became of a reload.
@@ -75,7 +78,7 @@ func newReloader(in *instance) *reloader {
 		running[in.config.Pools[i].Name] = in.config
 	}
 	r.running.Store(&running)
-	r.do = r.once
+	r.do, r.drift = r.once, newDrift(r, in.options.Pools)
 	return r
 }
 
@@ -92,10 +95,16 @@ func readAgain(file string) (*config.File, error) {
 func (r *reloader) start(life context.Context) {
 	// Goroutines: the reloads, one after the other; recovers, and ends when the System has.
 	go func() {
+		ticker := time.NewTicker(driftEvery)
+		defer ticker.Stop()
 		for {
 			select {
 			case answer := <-r.asked:
-				answer <- r.safely(life)
+				o := r.safely(life)
+				r.drift.check(true)
+				answer <- o
+			case <-ticker.C:
+				r.drift.check(false)
 			case <-life.Done():
 				return
 			}

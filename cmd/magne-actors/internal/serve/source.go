@@ -67,6 +67,7 @@ func runActors(ctx context.Context, e *term.Env, in *instance, socket string, tc
 	in.watch.system = in.system
 	in.remotes.use(in.system, in.signals.stop)
 	in.reloads = newReloader(in)
+	in.watch.drift = in.reloads.drift.warnings
 	in.offer(in.system)
 	if in.screen != nil {
 		told, over := context.WithCancel(ctx)

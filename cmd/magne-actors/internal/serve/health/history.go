@@ -15,6 +15,9 @@ const (
 	usualTimes = 10
 	// leastWait tells tasks that wait from one that was seen on its way to a free worker.
 	leastWait = 5 * time.Second
+	// leastSample is how many tasks must have finished in each half of the last minute for their
+	// rate to predict anything.
+	leastSample = 5
 )
 
 // history is what is remembered of a pool. It is made of the counters that the pool has
@@ -28,19 +31,31 @@ type history struct {
 	finished time.Time // when a task was last seen to have finished
 	silent   time.Time // since when tasks run, or lack a worker, and no run has ended
 	waits    time.Time // since when tasks wait
+	progress int64     // the highest mark.progress
+	delayed  time.Time // when the pool was last seen to send a message to the delay queues
+	stuck    time.Time // since when its condition is Stuck
+	consumed bool      // it has had a consumer
 }
 
 // mark is the counters of a pool at a moment.
 type mark struct {
 	at                              time.Time
 	finished, failed, retried, runs int64
+	errors, crashes, deferred       int64
+	// progress counts what shows that the pool does not hang. A task that an operator has
+	// cancelled shows nothing.
+	progress int64
 }
 
 func markOf(s *actors.PoolStats, now time.Time) mark {
-	m := mark{at: now, finished: s.Acked + s.Expired + s.DeadLettered, failed: s.DeadLettered, retried: s.Retried}
+	m := mark{
+		at: now, finished: s.Acked + s.Expired + s.DeadLettered, failed: s.DeadLettered, retried: s.Retried,
+		errors: s.Outcomes.Failed, crashes: s.Outcomes.Crashes, deferred: s.PutOff,
+	}
 	for _, n := range s.Durations.Counts {
 		m.runs += n
 	}
+	m.progress = m.runs - s.Outcomes.Cancelled + s.Acked + s.Expired
 	return m
 }
 
@@ -48,18 +63,24 @@ func markOf(s *actors.PoolStats, now time.Time) mark {
 func (h *history) note(s *actors.PoolStats, waiting int64, now time.Time) {
 	m := markOf(s, now)
 	if m.finished < h.last.finished || m.runs < h.last.runs { // a reload has replaced the pool
-		h.last, h.marks = mark{}, nil
+		h.last, h.marks, h.progress = mark{}, nil, 0
 	}
 	minute := h.minute(now)
 	minute.Finished += m.finished - h.last.finished
 	minute.Failed += max(0, m.failed-h.last.failed)
 	minute.Retried += max(0, m.retried-h.last.retried)
+	minute.Errors += max(0, m.errors-h.last.errors)
+	minute.Crashes += max(0, m.crashes-h.last.crashes)
 	minute.Waiting = waiting
+	if m.retried != h.last.retried || m.deferred != h.last.deferred || m.errors != h.last.errors || s.Copies > 0 {
+		h.delayed = now
+	}
+	h.consumed = h.consumed || s.Consuming
 	if m.finished > h.last.finished {
 		h.finished = now
 	}
-	if m.finished > h.last.finished || m.runs > h.last.runs {
-		h.silent = time.Time{}
+	if m.progress > h.progress {
+		h.silent, h.progress = time.Time{}, m.progress
 	}
 	h.silent = while(s.Running+s.Abandoned > 0 || s.Workers == 0 && s.Queued > 0, h.silent, now)
 	rationed := s.Throttle != nil && s.Throttle.Waiting > 0 && s.Throttle.Running == 0 // they wait for the clock, not for what runs
@@ -83,7 +104,7 @@ func (h *history) keep(m mark) {
 	if n := len(h.marks); n == 0 || m.at.Sub(h.marks[n-1].at) >= markEvery {
 		h.marks = append(h.marks, m)
 	}
-	for len(h.marks) > 1 && m.at.Sub(h.marks[1].at) >= time.Minute {
+	for len(h.marks) > 3 && m.at.Sub(h.marks[1].at) >= time.Minute {
 		h.marks = h.marks[1:]
 	}
 }
@@ -111,9 +132,38 @@ func (h *history) perMinute() float64 {
 	return float64(h.last.finished-first.finished) / max(h.last.at.Sub(first.at), markEvery).Minutes()
 }
 
-// usual is the mean time of a run, 0 before the first has ended.
+// steady reports whether a backlog has been worked off at an even rate: the two halves of the time
+// for which it is known differ by no more than half. After a burst, or with a few long tasks, they do.
+func (h *history) steady() bool {
+	i := slices.IndexFunc(h.marks, func(m mark) bool { return !m.at.Before(h.waits) })
+	if h.waits.IsZero() || i < 0 || len(h.marks)-i < 3 {
+		return false
+	}
+	first, middle := h.marks[i], h.marks[(i+len(h.marks)-1)/2]
+	before, after := middle.finished-first.finished, h.last.finished-middle.finished
+	ratio := float64(before) / middle.at.Sub(first.at).Seconds() / (float64(after) / h.last.at.Sub(middle.at).Seconds())
+	return min(before, after) >= leastSample && ratio <= 1.5 && ratio >= 1/1.5
+}
+
+// usual is the mean time of the tasks that succeeded. Until one has, it is that of the failed
+// attempts, and 0 before the first of those has ended.
 func (h *history) usual(s *actors.PoolStats) time.Duration {
-	return time.Duration(s.Durations.Sum / float64(max(1, h.last.runs)) * float64(time.Second))
+	switch o := &s.Outcomes; {
+	case o.Succeeded > 0:
+		return o.SuccessTime / time.Duration(o.Succeeded)
+	case h.last.runs <= o.Cancelled:
+		return 0
+	}
+	return time.Duration(s.Durations.Sum / float64(h.last.runs) * float64(time.Second))
+}
+
+// overdueAfter is how long a task may run before it counts as hanging. A pool may have a few long
+// tasks among many short ones, so the longest that succeeded counts as well as the mean.
+func (h *history) overdueAfter(s *actors.PoolStats, least time.Duration) time.Duration {
+	if s.Outcomes.Succeeded == 0 { // nothing is known yet about this pool's tasks
+		return usualTimes * least
+	}
+	return max(least, usualTimes*h.usual(s), 2*s.Outcomes.LongestTime)
 }
 
 // hung is for how long no run has ended, if tasks wait and that is too long; else 0. What

@@ -3,6 +3,7 @@ package health
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -29,6 +30,9 @@ const (
 	bareTime = 15 * time.Second
 	// oldAnswer is the age at which an answer says nothing any more.
 	oldAnswer = 30 * time.Second
+	// resubscribeTime is how long a working pool may be without a consumer while it replaces one,
+	// as it does to change its prefetch.
+	resubscribeTime = 2 * time.Second
 )
 
 // Input is what a Report is made of.
@@ -37,6 +41,9 @@ type Input struct {
 	Tree   *supervisor.Node // nil: not there yet
 	Pools  []actors.PoolStats
 	Answer Answer // of the broker
+
+	// Overdue is actors.System.Overdue. If it is nil, no task counts as hanging.
+	Overdue func(pool string, limit time.Duration) (count int, oldest actors.Task)
 }
 
 // Judge makes reports. It remembers an hour of each pool, and so wants its inputs in the
@@ -85,20 +92,34 @@ func (j *Judge) Judge(in Input) Report {
 		next[s.Pool] = cmp.Or(j.pools[s.Pool], new(history))
 		j.pool(&r, &in, s, next[s.Pool], nodes["router:"+s.Pool])
 	}
+	r.Work.Warnings = slices.Clone(r.Found)
+	if in.Tree != nil {
+		for _, n := range in.Tree.Children { // the root has what an earlier report found
+			r.Work.Warnings = append(r.Work.Warnings, supervisor.Warnings(n)...)
+		}
+	}
 	j.pools, r.Ready = next, len(r.Reasons) == 0
 	return r
 }
 
 // pool adds one pool to its history and to the report.
 func (j *Judge) pool(r *Report, in *Input, s *actors.PoolStats, h *history, router *supervisor.Node) {
-	q, known := in.Answer.Queues[s.Queue]
-	known = known && q.Err == nil
+	q, known := in.Answer.queue(s.Queue)
 	h.stall = h.stall.step(s, q, known, in.Answer.At)
 	h.note(s, s.Queued+int64(q.Ready), in.Now)
 	v := view{queue: q, known: known, at: in.Answer.At, stall: h.stall, now: in.Now, hung: h.hung(s, j.StuckAfter), offline: r.Work.Connected.IsZero()}
+	v.resubscribing = s.Delivered > 0 && s.Workers > 0 && !v.offline && s.Liveness.Cause == "" && in.Now.Sub(s.Liveness.Since) < resubscribeTime
 	p := aboutPool(s, router, v)
-	w := figures(&p, s, h)
+	w := figures(&p, s, h, &in.Answer)
+	f := facts{stats: s, work: &w, history: h, state: p.State, now: in.Now, stuckAfter: j.StuckAfter}
+	if in.Overdue != nil && j.StuckAfter > 0 && s.Running+s.Abandoned > 0 {
+		var n int
+		n, f.oldest = in.Overdue(s.Pool, h.overdueAfter(s, j.StuckAfter))
+		w.Overdue = int64(n)
+	}
 	w.Condition, w.StopsAt, w.Sentence = condition(&p, s, &w, v)
+	h.stuck = while(w.Condition == control.Stuck, h.stuck, in.Now)
+	r.Found = append(r.Found, f.warnings()...)
 	p.Condition, p.Sentence = w.Condition, w.Sentence
 	if !p.Ready {
 		r.Reasons = append(r.Reasons, "pool "+p.Pool+" "+p.Text)
@@ -189,6 +210,8 @@ type view struct {
 
 	hung    time.Duration // see history.hung
 	offline bool          // there is no session
+
+	resubscribing bool // it has worked until a moment ago, and nothing has gone wrong
 }
 
 // unconfirmed returns for how long a full pool has waited for the broker to confirm the
@@ -237,6 +260,8 @@ func decide(s *actors.PoolStats, v view, intake, lastError string, since time.Ti
 		return Suspended, true, "was paused by an operator; `magne-actors resume` ends it"
 	case intake == "failed":
 		return Failed, false, because(fmt.Sprintf("cannot consume queue %q", s.Queue), lastError)
+	case !s.Consuming && v.resubscribing:
+		return Connecting, true, "is replacing its consumer"
 	case !s.Consuming && v.known && v.queue.Ready == 0 && v.bare(lastError, since):
 		return Connecting, false, because(fmt.Sprintf("has had no consumer for %v, and whether its queue %q is empty is not certain", v.now.Sub(since).Round(time.Second), s.Queue), lastError)
 	case !s.Consuming && v.known && v.queue.Ready == 0:

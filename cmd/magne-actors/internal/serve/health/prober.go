@@ -15,6 +15,15 @@ type Answer struct {
 	Err    error            // why it could not be asked; Queues is empty then
 }
 
+// Delayed stands for all delay queues together, among the names of queues.
+const Delayed = "\x00delayed"
+
+// queue returns what the broker has said of a queue, and whether it has told.
+func (a *Answer) queue(name string) (Queue, bool) {
+	q, asked := a.Queues[name]
+	return q, asked && q.Err == nil
+}
+
 // Queue is what the broker says of one queue.
 type Queue struct {
 	Ready     int   // messages that wait
@@ -23,6 +32,8 @@ type Queue struct {
 	// Shared says that the queue may be such that a consumer gets nothing although
 	// messages wait: one with a single active consumer.
 	Shared bool
+	// At is when the broker was asked, if that was before Answer.At.
+	At time.Time
 }
 
 // Asker is a connection to the broker, used by one goroutine.

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/magne-actors/magne-actors/internal/control"
+	"github.com/magne-actors/magne-actors/supervisor"
 )
 
 // Report is whether an instance is ready, and why. Its JSON is the body of
@@ -22,6 +23,8 @@ type Report struct {
 
 	// Work is the same judgement with its figures, which a probe has no use for.
 	Work control.Work `json:"-"`
+	// Found are those of Work.Warnings that the Judge has raised itself. The others come from the tree.
+	Found []supervisor.Warning `json:"-"`
 }
 
 // Pool is the part of a Report about one pool.

@@ -46,3 +46,11 @@ func Clock(t, now time.Time) string {
 	}
 	return t.Format("15:04 on 2 Jan")
 }
+
+// precisely is Clock with seconds, for a moment that is near.
+func precisely(t, now time.Time) string {
+	if t.Sub(now).Abs() < time.Hour {
+		return t.In(now.Location()).Format(time.TimeOnly)
+	}
+	return Clock(t, now)
+}

@@ -1,10 +1,7 @@
 package health
 
 import (
-	"cmp"
-	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/magne-actors/magne-actors/actors"
@@ -21,13 +18,33 @@ const (
 )
 
 // figures are those of a pool, without its condition.
-func figures(p *Pool, s *actors.PoolStats, h *history) control.PoolWork {
-	return control.PoolWork{
+func figures(p *Pool, s *actors.PoolStats, h *history, a *Answer) control.PoolWork {
+	o := &s.Outcomes
+	w := control.PoolWork{
 		Pool: s.Pool, Queue: s.Queue, DeadQueue: s.DeadQueue, Nodes: []string{s.Pool},
 		Messages: p.Messages, Queued: s.Queued, Running: s.Running, Workers: s.Workers, Size: s.Size, Throttle: s.Throttle,
-		Deferred: s.Deferred, DeferredUntil: s.DeferredUntil,
-		PerMinute: h.perMinute(), Usual: h.usual(s), LastFinished: h.finished, Hour: slices.Clone(h.hour),
+		Deferred: s.Deferred, DeferredUntil: s.DeferredUntil, Retrying: s.Retrying, NextRetry: s.NextRetry,
+		LastError: o.LastError, FailedInARow: o.FailedInARow, FailingSince: o.FailingSince, Crashes: o.Crashes, LastCrash: o.LastCrash,
+		PerMinute: h.perMinute(), Predictable: h.steady() && !s.Reorders, Usual: h.usual(s), LastFinished: h.finished, Hour: slices.Clone(h.hour),
 	}
+	if q, known := a.queue(s.Queue); known {
+		w.Consumers = &q.Consumers
+	}
+	if q, known := a.queue(s.DeadQueue); known && s.DeadQueue != "" {
+		w.DeadLetters = &q.Ready
+	}
+	// The pool does not hear of a purge, but it cannot have more in the delay queues than they hold.
+	if q, known := a.queue(Delayed); known && q.At.After(h.delayed) {
+		w.Deferred = min(w.Deferred, int64(q.Ready))
+		w.Retrying = min(w.Retrying, s.RetryingHere+int64(q.Ready))
+	}
+	if w.Deferred == 0 {
+		w.DeferredUntil = time.Time{}
+	}
+	if w.Retrying == 0 {
+		w.NextRetry = time.Time{}
+	}
+	return w
 }
 
 // condition puts the state of a pool in the words of those who wait for its tasks. A pool
@@ -35,9 +52,9 @@ func figures(p *Pool, s *actors.PoolStats, h *history) control.PoolWork {
 func condition(p *Pool, s *actors.PoolStats, w *control.PoolWork, v view) (control.Condition, control.Stage, string) {
 	switch {
 	case p.State == Parked:
-		return control.Stopped, control.AtWorkers, "Its workers ended too often. Somebody must start it."
+		return control.Stopped, control.AtWorkers, "Its workers crashed too often, so it was given up."
 	case p.State == Draining:
-		return control.Stopped, control.AtQueue, "The instance stops. What runs may finish."
+		return control.Stopped, control.AtQueue, "The instance is shutting down. Running tasks may finish."
 	case p.State == Suspended:
 		return control.Paused, control.AtQueue, "By an operator, since " + Clock(s.Liveness.Since, v.now) + "."
 	case v.offline:
@@ -58,46 +75,111 @@ func condition(p *Pool, s *actors.PoolStats, w *control.PoolWork, v view) (contr
 
 // flow is the condition of a pool that nothing stops.
 func flow(w *control.PoolWork, now time.Time) (control.Condition, control.Stage, string) {
-	if share, since := failing(w.Hour); share != "" {
-		return control.Failing, control.AtTasks, share + " of its tasks have failed since " + Clock(since, now) + "."
+	if text := failure(w, now); text != "" {
+		return control.Failing, control.AtTasks, text + retries(w, now)
 	}
-	if attempts, since := fruitless(w.Hour); attempts >= leastFailed && now.Sub(since) >= time.Minute && w.Waiting()+w.Running > 0 {
-		return control.Failing, control.AtTasks, "None of " + Count(attempts, "attempt") + " since " + Clock(since, now) + " has succeeded."
-	}
+	condition, stage, text := throughput(w, now)
+	return condition, stage, text + retries(w, now)
+}
+
+// throughput is the condition of a pool that is not failing.
+func throughput(w *control.PoolWork, now time.Time) (control.Condition, control.Stage, string) {
 	switch grown := growth(w.Hour); {
 	case grown >= behindMinutes:
-		return control.Behind, control.AtWorkers, "More comes than it finishes, for " + Span(time.Duration(grown)*time.Minute) + "."
+		return control.Behind, control.AtWorkers, "For " + Span(time.Duration(grown)*time.Minute) + ", more tasks have arrived than it has finished."
+	case w.Overdue > 0:
+		return control.Busy, "", Count(w.Overdue, "task") + " may be hanging."
 	case w.Deferred > 0:
-		return control.Busy, "", "Fair queuing has put off " + Count(w.Deferred, "task") + " of keys with a backlog. The last returns at " +
-			w.DeferredUntil.In(now.Location()).Format(time.TimeOnly) + "."
+		return control.Busy, "", deferred(w, now)
 	case w.Waiting() > 0:
-		return control.Busy, "", busy(w)
+		return control.Busy, "", busy(w) + estimate(w)
 	case w.Running > 0 || w.PerMinute > 0:
 		return control.Works, "", "No task has to wait."
+	case w.Retrying > 0:
+		return control.Idle, "", "No task is due."
 	case w.LastFinished.IsZero():
 		return control.Idle, "", "Nothing to do."
 	}
 	return control.Idle, "", "Nothing to do. The last task finished at " + Clock(w.LastFinished, now) + "."
 }
 
+func deferred(w *control.PoolWork, now time.Time) string {
+	return "Fair queuing has deferred " + Count(w.Deferred, "task") + " of keys with a backlog. The last returns to the queue at " + precisely(w.DeferredUntil, now) + "."
+}
+
+// retries is the sentence about the retries that wait, with a space before it, or "".
+func retries(w *control.PoolWork, now time.Time) string {
+	switch w.Retrying {
+	case 0:
+		return ""
+	case 1:
+		return " 1 retry is due at " + precisely(w.NextRetry, now) + "."
+	}
+	return " " + Number(w.Retrying) + " retries are waiting; the next is due at " + precisely(w.NextRetry, now) + "."
+}
+
 func busy(w *control.PoolWork) string {
-	text := "All " + Count(w.Workers, "worker") + " have work."
 	switch {
 	case w.Throttle != nil && w.Throttle.Waiting > 0:
-		text = "Tasks wait for the throttle " + w.Throttle.Name + "."
+		return "Tasks wait for the throttle " + w.Throttle.Name + "."
 	case w.Running < w.Workers || w.Workers == 0:
-		text = "Tasks wait for their turn."
+		return "Tasks wait for their turn."
 	case w.Workers == 2:
-		text = "Both workers have work."
+		return "Both workers have work."
 	case w.Workers == 1:
-		text = "Its worker has work."
+		return "Its worker has work."
 	}
-	if w.PerMinute == 0 || w.Throttle != nil && w.Throttle.Per != "" { // then it depends on the key
-		return text
+	return "All " + Count(w.Workers, "worker") + " have work."
+}
+
+// estimate says when a new task would start, with a space before it. It is "" unless this
+// instance's recent rate is the rate at which the whole queue shrinks.
+func estimate(w *control.PoolWork) string {
+	alone := w.Consumers != nil && *w.Consumers == len(w.Nodes)
+	// A throttle whose burst is not used up yet lets tasks start faster than it will later.
+	bursting := w.Throttle != nil && w.Throttle.Rate > 0 && w.PerMinute > 1.25*60*w.Throttle.Rate
+	if !w.Predictable || !alone || bursting || w.PerMinute == 0 {
+		return ""
 	}
 	const year = 365 * 24 * 60 // minutes; keeps a Duration from overflowing
 	wait := time.Duration(min(float64(w.Waiting())/w.PerMinute, year) * float64(time.Minute))
-	return fmt.Sprintf("%s A new task starts in about %s.", text, Span(max(wait, time.Second)))
+	if wait < markEvery { // the figures are older than that
+		return ""
+	}
+	return " A new task starts in about " + Span(wait) + "."
+}
+
+// failure says how the tasks of a pool are failing, or "" if they are not.
+func failure(w *control.PoolWork, now time.Time) string {
+	if share, since := failing(w.Hour); share != "" {
+		return share + " of its tasks have failed since " + Clock(since, now) + "."
+	}
+	// One bad message causes many failed attempts, so several tasks or some time must be involved.
+	lasting := now.Sub(w.FailingSince) >= time.Minute && w.Waiting()+w.Running+w.Retrying > 0
+	if w.FailedInARow >= leastFailed && (w.Retrying >= leastFailed || lasting && (w.Retrying > 0 || recent(w.Hour).Errors >= leastFailed)) {
+		return "None of " + Count(w.FailedInARow, "attempt") + " since " + Clock(w.FailingSince, now) + " has succeeded."
+	}
+	if m := recent(w.Hour); w.Retrying >= leastFailed && m.Errors > 2*(m.Finished-m.Failed) && m.Errors >= leastFailed {
+		return "Most attempts of the last " + Span(failingMinutes*time.Minute) + " have failed."
+	}
+	return ""
+}
+
+// recent is the sum of the last minutes.
+func recent(hour []control.Minute) (sum control.Minute) {
+	for _, m := range hour[max(0, len(hour)-failingMinutes):] {
+		addMinute(&sum, m)
+	}
+	return sum
+}
+
+func addMinute(sum *control.Minute, m control.Minute) {
+	sum.Finished += m.Finished
+	sum.Failed += m.Failed
+	sum.Retried += m.Retried
+	sum.Errors += m.Errors
+	sum.Crashes += m.Crashes
+	sum.Waiting = max(sum.Waiting, m.Waiting)
 }
 
 // failing says how many of the last minutes' tasks became dead letters, if it is half or more.
@@ -120,20 +202,6 @@ func failing(hour []control.Minute) (share string, since time.Time) {
 	return "Half", since
 }
 
-// fruitless counts the attempts of the last minutes in which no task has succeeded. Workers that
-// hang until their timeout look so, long before the first dead letter.
-func fruitless(hour []control.Minute) (attempts int64, since time.Time) {
-	for _, m := range slices.Backward(hour[max(0, len(hour)-failingMinutes):]) {
-		if m.Finished > m.Failed {
-			break
-		}
-		if m.Retried > 0 {
-			attempts, since = attempts+m.Retried, m.Start
-		}
-	}
-	return attempts, since
-}
-
 // growth is for how many minutes the queue has grown. Less than a minute's work is no backlog.
 func growth(hour []control.Minute) (minutes int) {
 	last := len(hour) - 1
@@ -144,68 +212,4 @@ func growth(hour []control.Minute) (minutes int) {
 		minutes += stride
 	}
 	return minutes
-}
-
-// AddCopy adds the work of the copy with that number to that of the copies before it. A pool
-// that stands still in one copy is said to; otherwise the sums are judged.
-func AddCopy(all *control.Work, number int, one control.Work, now time.Time) {
-	all.Connected, all.Asked = cmp.Or(all.Connected, one.Connected), cmp.Or(all.Asked, one.Asked)
-	for _, trouble := range one.Troubles {
-		all.Troubles = append(all.Troubles, fmt.Sprintf("copy/%d: %s", number, trouble))
-	}
-	for _, p := range one.Pools {
-		p.Nodes = []string{control.At(p.Pool, number)}
-		if i := slices.IndexFunc(all.Pools, func(q control.PoolWork) bool { return q.Pool == p.Pool }); i >= 0 {
-			addFigures(&all.Pools[i], &p)
-			addCondition(&all.Pools[i], &p, now)
-		} else {
-			all.Pools = append(all.Pools, p)
-		}
-	}
-}
-
-func addCondition(sum, p *control.PoolWork, now time.Time) {
-	const partly = " That is not so in all copies."
-	still := func(c control.Condition) bool { return c.Rank() <= control.Stuck.Rank() || c == control.Paused }
-	if !still(sum.Condition) && !still(p.Condition) {
-		sum.Condition, sum.StopsAt, sum.Sentence = flow(sum, now)
-		return
-	}
-	if sum.Condition == p.Condition {
-		return
-	}
-	if p.Condition.Rank() < sum.Condition.Rank() {
-		sum.Condition, sum.StopsAt, sum.Sentence = p.Condition, p.StopsAt, p.Sentence
-	}
-	sum.Sentence = strings.TrimSuffix(sum.Sentence, partly) + partly
-}
-
-// addFigures counts the queue once: all copies look at the same one.
-func addFigures(sum, p *control.PoolWork) {
-	sum.Nodes = append(sum.Nodes, p.Nodes...)
-	sum.Messages, sum.Usual = cmp.Or(sum.Messages, p.Messages), max(sum.Usual, p.Usual)
-	sum.Queued += p.Queued
-	sum.Running += p.Running
-	sum.Deferred += p.Deferred
-	if p.DeferredUntil.After(sum.DeferredUntil) {
-		sum.DeferredUntil = p.DeferredUntil
-	}
-	sum.Workers += p.Workers
-	sum.Size += p.Size
-	sum.PerMinute += p.PerMinute
-	if sum.Throttle != nil && p.Throttle != nil {
-		sum.Throttle.Waiting += p.Throttle.Waiting
-	}
-	if p.LastFinished.After(sum.LastFinished) {
-		sum.LastFinished = p.LastFinished
-	}
-	for _, m := range p.Hour {
-		i, there := slices.BinarySearchFunc(sum.Hour, m, func(a, b control.Minute) int { return a.Start.Compare(b.Start) })
-		if !there {
-			sum.Hour = slices.Insert(sum.Hour, i, control.Minute{Start: m.Start})
-		}
-		to := &sum.Hour[i]
-		to.Finished, to.Failed, to.Retried = to.Finished+m.Finished, to.Failed+m.Failed, to.Retried+m.Retried
-		to.Waiting = max(to.Waiting, m.Waiting)
-	}
 }

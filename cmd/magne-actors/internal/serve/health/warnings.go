@@ -1,0 +1,151 @@
+package health
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/magne-actors/magne-actors/actors"
+	"github.com/magne-actors/magne-actors/internal/control"
+	"github.com/magne-actors/magne-actors/supervisor"
+)
+
+const (
+	// leastCrashes is how many workers must have crashed in the last failingMinutes. Surviving one
+	// crash is the supervisor's ordinary work.
+	leastCrashes = 3
+	// stuckGrace is how long a pool may be stuck without a warning, so that a reconnection or a
+	// restart of its workers raises none.
+	stuckGrace = 5 * time.Second
+	// startGrace replaces stuckGrace for a pool that is still starting and has had no error.
+	startGrace = time.Minute
+	// deferredGrace is how soon deferred tasks must be back in the queue to be no backlog.
+	deferredGrace = 10 * time.Second
+)
+
+// facts are what the warnings of a pool are decided by.
+type facts struct {
+	stats      *actors.PoolStats
+	work       *control.PoolWork // with its condition
+	history    *history
+	state      State
+	oldest     actors.Task // of the overdue tasks
+	now        time.Time
+	stuckAfter time.Duration
+}
+
+// warnings returns the reasons why the work of a pool is not getting done, the most urgent first.
+func (f *facts) warnings() (all []supervisor.Warning) {
+	for _, rule := range []struct {
+		kind  string
+		check func() (cause, remedy string)
+	}{
+		{"pool_stopped", f.stopped},
+		{"pool_stuck", f.stuck},
+		{"tasks_hanging", f.hanging},
+		{"workers_crashing", f.crashing},
+		{"tasks_failing", f.failing},
+		{"falling_behind", f.behind},
+		{"backlog_deferred", f.deferred},
+	} {
+		if cause, remedy := rule.check(); cause != "" {
+			all = append(all, supervisor.Warning{Kind: rule.kind, Name: f.work.Pool, Cause: cause, Remedy: remedy})
+		}
+	}
+	return all
+}
+
+func (f *facts) stopped() (cause, remedy string) {
+	if f.state != Parked {
+		return "", ""
+	}
+	return f.work.Sentence + detail("Last crash", f.work.LastCrash),
+		fmt.Sprintf("Fix the cause, which `magne-actors why %[1]s` shows, then run `magne-actors restart %[1]s`.", f.work.Pool)
+}
+
+func (f *facts) stuck() (cause, remedy string) {
+	w, grace := f.work, stuckGrace
+	if !f.history.consumed && w.Crashes == 0 && f.stats.Liveness.Cause == "" {
+		grace = startGrace
+	}
+	if w.Condition != control.Stuck || w.StopsAt == control.AtTasks || f.now.Sub(f.history.stuck) < grace {
+		return "", ""
+	}
+	switch w.StopsAt {
+	case control.AtBroker:
+		return w.Sentence, "Check the broker and the network. `magne-actors why broker` shows the last error. The pool continues by itself when the broker is back."
+	case control.AtWorkers:
+		return w.Sentence + detail("Last crash", w.LastCrash), fmt.Sprintf("Run `magne-actors logs %s` to see why the workers do not start.", w.Pool)
+	default:
+		return w.Sentence, "Run `magne-actors doctor` to check the queue and the permissions on the broker. The pool keeps trying."
+	}
+}
+
+func (f *facts) hanging() (cause, remedy string) {
+	w := f.work
+	switch {
+	case w.Overdue > 0:
+		cause = fmt.Sprintf("%s may be hanging. The oldest, %s (id %s), has been running for %s.", Count(w.Overdue, "task"), f.oldest.Name, f.oldest.ID, Span(f.now.Sub(f.oldest.Since)))
+	case w.StopsAt == control.AtTasks && w.Condition == control.Stuck:
+		cause = w.Sentence
+	default:
+		return "", ""
+	}
+	if w.Usual > 0 {
+		cause += " A task usually takes " + Span(w.Usual) + "."
+	}
+	return cause, "`magne-actors tasks` lists the running tasks and `magne-actors cancel ID` ends one. Give the pool a timeout. " +
+		"If tasks may take this long, raise control.stuck_after (now " + Span(f.stuckAfter) + ")."
+}
+
+func (f *facts) crashing() (cause, remedy string) {
+	crashes := recent(f.work.Hour).Crashes
+	if crashes < leastCrashes || f.state == Parked {
+		return "", ""
+	}
+	return fmt.Sprintf("Workers have crashed %s in the last %s.", Count(crashes, "time"), Span(failingMinutes*time.Minute)) + detail("Last crash", f.work.LastCrash),
+		fmt.Sprintf("Run `magne-actors logs %s` to see their last output. A worker killed by signal 9 has often run out of memory.", f.work.Pool)
+}
+
+func (f *facts) failing() (cause, remedy string) {
+	w := f.work
+	if cause = failure(w, f.now); cause == "" {
+		return "", ""
+	}
+	remedy = "Fix the cause of the error."
+	if w.Retrying > 0 {
+		remedy += fmt.Sprintf(" The retries run by themselves; `magne-actors delayed list --queue %s` shows them.", w.Queue)
+	}
+	if recent(w.Hour).Failed > 0 {
+		remedy += fmt.Sprintf(" `magne-actors dlq groups %[1]s` shows the dead letters, and `magne-actors dlq replay %[1]s --all` runs them again.", w.Queue)
+	}
+	return cause + retries(w, f.now) + detail("Last error", w.LastError), remedy
+}
+
+func (f *facts) behind() (cause, remedy string) {
+	w := f.work
+	if w.Condition != control.Behind {
+		return "", ""
+	}
+	remedy = fmt.Sprintf("Add workers with `magne-actors scale %s N`, or start more instances.", w.Pool)
+	if w.Throttle != nil && w.Throttle.Waiting > 0 {
+		remedy = "Raise the limit of the throttle " + w.Throttle.Name + ", or send fewer tasks."
+	}
+	return w.Sentence + " The backlog is " + Count(w.Waiting(), "task") + ".", remedy
+}
+
+func (f *facts) deferred() (cause, remedy string) {
+	w := f.work
+	if w.Deferred == 0 || w.DeferredUntil.Sub(f.now) < deferredGrace {
+		return "", ""
+	}
+	return deferred(w, f.now) + " They wait in the delay queues, so the length of the queue does not include them.",
+		fmt.Sprintf("They run when their turn comes; more workers make that sooner. `magne-actors queue purge %s` removes them together with the rest of the queue.", w.Queue)
+}
+
+// detail is a labelled text with a space before it, or "" if there is no text.
+func detail(label, text string) string {
+	if text == "" {
+		return ""
+	}
+	return " " + label + ": " + text
+}

@@ -1,0 +1,42 @@
+package duecount
+
+import (
+	"fmt"
+	"testing"
+	"time"
+)
+
+func Example() {
+	var c Counter
+	now := time.Unix(0, 0)
+	c.Add(now, 10*time.Second)
+	c.Add(now, time.Hour)
+	fmt.Println(c.Read(now).Count, c.Read(now.Add(time.Minute)).Count, c.Read(now.Add(2*time.Hour)).Count)
+	// Output: 2 1 0
+}
+
+func TestAMessageCountsUntilItIsDue(t *testing.T) {
+	now := time.Unix(1_000_003, 7)
+	for _, wait := range []time.Duration{0, time.Second, 63 * time.Second, 64 * time.Second, 17 * time.Minute, 30 * 24 * time.Hour} {
+		var c Counter
+		c.Add(now, wait)
+		due := now.Add(wait)
+		if got := c.Read(due); got.Count != 1 || got.First.Before(due) || got.First != got.Last {
+			t.Errorf("%v: got %+v when it is due", wait, got)
+		}
+		if got := c.Read(due.Add(max(time.Second, wait/32))); got != (Waiting{}) {
+			t.Errorf("%v: got %+v after it was due", wait, got)
+		}
+	}
+}
+
+func TestMemoryDoesNotGrowWithTheMessages(t *testing.T) {
+	var c Counter
+	now := time.Unix(0, 0)
+	for i := range 100_000 {
+		c.Add(now.Add(time.Duration(i)*time.Second), 48*time.Hour)
+	}
+	if got := c.Read(now.Add(100_000 * time.Second)); got.Count != 100_000 || len(c.buckets) > 100 {
+		t.Errorf("got %d messages in %d buckets", got.Count, len(c.buckets))
+	}
+}
