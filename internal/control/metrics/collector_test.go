@@ -210,7 +210,7 @@ func names() []string {
 
 // Labels that a message could fill would be without bound.
 func TestLabelsAreBounded(t *testing.T) {
-	allowed := []string{"pool", "slot", "kind", "child", "state", "reason", "type", "verdict", "result", "version", "goversion", "schedule", "throttle", "limit"}
+	allowed := []string{"pool", "slot", "kind", "child", "state", "reason", "type", "verdict", "result", "version", "goversion", "schedule", "throttle", "limit", "condition", "name"}
 	for _, m := range metrics.Describe() {
 		for _, l := range m.Labels {
 			if !slices.Contains(allowed, l) {

@@ -32,7 +32,7 @@ func TestLookWhileBlocked(t *testing.T) {
 	if err := json.Unmarshal([]byte(a.Look(0, "ps", "-o", "json")), &nodes); err != nil || nodes[0].ID != "root" || len(nodes) < 7 {
 		t.Errorf("ps -o json: %d nodes, %v", len(nodes), err)
 	}
-	instance.Contains(t, a.Look(0, "status"), "HEALTHY", "2 tasks run, 5 deliveries in flight, 0 settled")
+	instance.Contains(t, a.Look(0, "status"), "HEALTHY", "2 tasks running, 5 deliveries in flight, 0 settled")
 	instance.Contains(t, a.Look(0, "status", "-o", "yaml"), "health: healthy\n", "in_flight: 5\n", "problems: []\n")
 	if text := a.Look(0, "tree", "pool:p"); strings.Contains(text, "router:p") || !strings.Contains(text, "`- p/2") {
 		t.Errorf("tree pool:p:\n%s", text)

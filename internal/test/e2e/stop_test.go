@@ -23,7 +23,7 @@ func TestTermWhileTasksRun(t *testing.T) {
 	s := instance.Setup{URL: r.URL, Pools: instance.Hook(queue, e.URL, fmt.Sprintf("workers: 4\nslots: 250\nwatermarks: {high: %d}", high))}
 	a := instance.Start(t, s)
 	instance.PublishNumbers(t, a, "hook", 0, published)
-	a.UntilNode("router:p", "1,000 tasks run, 300 wait", func(n *supervisor.Node) bool {
+	a.UntilNode("router:p", "1,000 tasks running, 300 wait", func(n *supervisor.Node) bool {
 		return instance.Number(n.Running) == running && instance.Number(n.InFlight) == high
 	})
 	e.HasBegun(t, running)

@@ -20,7 +20,7 @@ func TestTreeWhileBlocked(t *testing.T) {
 	a := instance.Start(t, s)
 	instance.PublishNumbers(t, a, "hook", 0, 20)
 	e.HasBegun(t, 4)
-	a.UntilNode("router:p", "4 tasks run, 6 wait, paused", func(n *supervisor.Node) bool {
+	a.UntilNode("router:p", "4 tasks running, 6 wait, paused", func(n *supervisor.Node) bool {
 		return instance.Number(n.Running) == 4 && instance.Number(n.InFlight) == 10 && instance.Number(n.Queued) == 6 && *n.Paused && n.State == "paused"
 	})
 	root, code := a.Tree()
