@@ -110,6 +110,7 @@ func (f *Fleet) addWhenWanted(ctx context.Context, c supervisor.Child) error {
 }
 
 func (f *Fleet) inspect(n *supervisor.Node) {
+	n.Warnings = append(n.Warnings, f.scheduleWarnings()...)
 	switch leader, members, problem := f.member.Brief(); {
 	case n.State != "up":
 	case problem == fleet.Joining:
@@ -131,6 +132,7 @@ type instance struct{ *Fleet }
 // Offer implements fleet.Instance.
 func (in instance) Offer() fleet.Offer {
 	o := fleet.Offer{Queues: map[string]string{}, Schedules: in.schedules.offered(in.system.pools.all())}
+	o.ScheduleNotes = in.schedules.merge(in.system.pools.all()).notes
 	for _, p := range in.system.pools.all() {
 		o.Queues[p.Name] = p.Queue.Name
 	}

@@ -4,21 +4,25 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"maps"
 	"reflect"
 	"slices"
 	"sync/atomic"
 
 	"github.com/agext/levenshtein"
 
+	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/internal/control/fleet"
+	"github.com/magne-actors/magne-actors/supervisor"
 	"github.com/magne-actors/magne-actors/task"
 	"github.com/magne-actors/magne-actors/task/codec"
 )
 
-// schedules are those that a System was given. Those of its worker processes are with their pools.
+// schedules holds the schedules that a System was given. Those of its worker processes are with
+// their pools.
 type schedules struct {
-	given atomic.Pointer[timetable]
+	given  atomic.Pointer[timetable]
+	merged atomic.Pointer[mergedSchedules] // a cache
+	logged atomic.Pointer[[]supervisor.Warning]
 }
 
 // timetable is schedules that were checked. It is never changed.
@@ -28,6 +32,15 @@ type timetable struct {
 	tasks []string // of the worker program that it is from
 }
 
+// mergedSchedules is all schedules of a System. It is never changed.
+type mergedSchedules struct {
+	pools       []*pool
+	sources     []*timetable // one for each pool, then the given one; any may be nil
+	defs        fleet.Definitions
+	notes       fleet.ScheduleNotes
+	withOptions []string // the schedules that have Expires, Priority or Headers
+}
+
 // SetSchedules replaces Options.Schedules. If one is wrong, nothing is changed.
 func (f *Fleet) SetSchedules(list []task.Schedule) error {
 	t, err := newTimetable(list, f.system.pools.all())
@@ -35,9 +48,6 @@ func (f *Fleet) SetSchedules(list []task.Schedule) error {
 		return fmt.Errorf("actors: %w", err)
 	}
 	f.adopt(&f.schedules.given, t)
-	for _, p := range f.system.pools.all() {
-		f.schedules.doubt(p)
-	}
 	return nil
 }
 
@@ -55,50 +65,91 @@ func (in instance) Prepare(pool string, tasks []string, list []task.Schedule) (a
 		return nil, err
 	}
 	t.tasks = tasks
-	return func() {
-		if old := in.adopt(&p.declared, t); old == nil || !slices.Equal(old.tasks, tasks) {
-			in.schedules.doubt(p)
+	var unknown []error
+	for _, s := range t.list {
+		if cause := lacksTask(p, s, t); cause != "" {
+			unknown = append(unknown, fmt.Errorf("schedule %q: %s", s.Name, cause))
 		}
-	}, t.unknownTo(p, tasks)
+	}
+	return func() { in.adopt(&p.declared, t) }, errors.Join(unknown...)
 }
 
-// adopt has the fleet told of other schedules. A burst has none: it is to empty its queues.
-func (f *Fleet) adopt(in *atomic.Pointer[timetable], t *timetable) (old *timetable) {
+// adopt replaces a set of schedules and notifies the fleet. A burst has no schedules, because it
+// must empty its queues.
+func (f *Fleet) adopt(in *atomic.Pointer[timetable], t *timetable) {
 	if f.system.opts.Burst != nil {
-		return nil
+		return
 	}
-	if old = in.Swap(t); len(t.list) > 0 {
+	old := in.Swap(t)
+	if len(t.list) > 0 {
 		f.join()
 	}
-	if old == nil || !reflect.DeepEqual(old.defs, t.defs) {
+	if old == nil || !reflect.DeepEqual(old.defs, t.defs) || !slices.Equal(old.tasks, t.tasks) {
 		f.member.Changed()
-	}
-	return old
-}
-
-// doubt says now, and not at 02:30, that the program of a pool lacks the task of a given schedule.
-func (s *schedules) doubt(p *pool) {
-	if given, program := s.given.Load(), p.declared.Load(); given != nil && program != nil {
-		if err := given.unknownTo(p, program.tasks); err != nil {
-			p.log.Error("the tasks of a schedule will be dead letters", "err", err)
-		}
+		f.scheduleWarnings() // logs an unknown task now, before the schedule fires
 	}
 }
 
-// offered is all schedules. Of two with one name the given one counts, so that who runs a
-// program has the last word.
-func (s *schedules) offered(pools []*pool) fleet.Definitions {
-	all := fleet.Definitions{}
-	add := func(t *timetable) {
-		if t != nil {
-			maps.Copy(all, t.defs)
+// scheduleWarnings returns the current warnings about the System's schedules, and logs the new ones.
+func (f *Fleet) scheduleWarnings() []supervisor.Warning {
+	m := f.schedules.merge(f.system.pools.all())
+	all := f.member.ScheduleWarnings(m.defs, m.notes, m.withOptions)
+	logged := map[[2]string]bool{}
+	if before := f.schedules.logged.Swap(&all); before != nil {
+		for _, w := range *before {
+			logged[[2]string{w.Kind, w.Name}] = true
 		}
 	}
-	for _, p := range pools {
-		add(p.declared.Load())
+	for _, w := range all {
+		if !logged[[2]string{w.Kind, w.Name}] {
+			f.system.log.Warn("a schedule needs attention", "kind", w.Kind, "schedule", w.Name, "cause", w.Cause, "remedy", w.Remedy)
+		}
 	}
-	add(s.given.Load())
 	return all
+}
+
+// offered returns the definitions of all schedules. The caller must not change them.
+func (s *schedules) offered(pools []*pool) fleet.Definitions { return s.merge(pools).defs }
+
+// merge combines the schedules of the workers with the given ones. A given schedule overrides a
+// worker's schedule of the same name.
+func (s *schedules) merge(pools []*pool) *mergedSchedules {
+	m := &mergedSchedules{pools: pools}
+	for _, p := range pools {
+		m.sources = append(m.sources, p.declared.Load())
+	}
+	m.sources = append(m.sources, s.given.Load())
+	if cached := s.merged.Load(); cached != nil && slices.Equal(cached.pools, pools) && slices.Equal(cached.sources, m.sources) {
+		return cached
+	}
+	m.defs, m.notes = fleet.Definitions{}, fleet.ScheduleNotes{UnknownTasks: map[string]string{}, AllSchedules: true}
+	for i, t := range slices.Backward(m.sources) {
+		if t != nil {
+			m.add(t)
+		} else if i < len(pools) && pools[i].Mode == Process {
+			m.notes.AllSchedules = false
+		}
+	}
+	s.merged.Store(m)
+	return m
+}
+
+// add adds the schedules of t whose names are still free.
+func (m *mergedSchedules) add(t *timetable) {
+	for _, s := range t.list {
+		if m.defs[s.Name] != nil {
+			continue
+		}
+		m.defs[s.Name] = t.defs[s.Name]
+		if !s.Disabled && (s.Expires > 0 || s.Priority > 0 || len(s.Headers) > 0) {
+			m.withOptions = append(m.withOptions, s.Name)
+		}
+		for i, p := range m.pools {
+			if cause := lacksTask(p, s, m.sources[i]); cause != "" {
+				m.notes.UnknownTasks[s.Name] = cause
+			}
+		}
+	}
 }
 
 func newTimetable(list []task.Schedule, pools []*pool) (*timetable, error) {
@@ -117,19 +168,24 @@ func newTimetable(list []task.Schedule, pools []*pool) (*timetable, error) {
 	return t, errors.Join(errs...)
 }
 
-// unknownTo names the schedules that send a pool a task which its program has not. One that names
-// no task may have any.
-func (t *timetable) unknownTo(p *pool, tasks []string) error {
-	var errs []error
-	for _, s := range t.list {
-		if s.Queue == p.Queue.Name && len(tasks) > 0 && !slices.Contains(tasks, s.Task) {
-			near := slices.MinFunc(tasks, func(a, b string) int {
-				return levenshtein.Distance(a, s.Task, nil) - levenshtein.Distance(b, s.Task, nil)
-			})
-			errs = append(errs, fmt.Errorf("schedule %q: the worker has no task %q; the nearest is %q", s.Name, s.Task, near))
-		}
+// lacksTask describes the mistake if s sends p a task that p does not have, and otherwise returns
+// "". program is from the pool's newest worker process, or nil. A pool that names no tasks may have any.
+func lacksTask(p *pool, s task.Schedule, program *timetable) string {
+	var tasks []string
+	switch {
+	case s.Disabled || s.Queue != p.Queue.Name || p.Forward != "":
+	case program != nil:
+		tasks = program.tasks
+	case p.Mux != nil && !p.Mux.Has(s.Task):
+		tasks = p.Mux.Names()
 	}
-	return errors.Join(errs...)
+	if len(tasks) == 0 || slices.Contains(tasks, s.Task) {
+		return ""
+	}
+	near := slices.MinFunc(tasks, func(a, b string) int {
+		return levenshtein.Distance(a, s.Task, nil) - levenshtein.Distance(b, s.Task, nil)
+	})
+	return fmt.Sprintf("in pool %s, the worker has no task %q; the nearest is %q", p.Name, s.Task, near)
 }
 
 // aim gives a schedule without a queue that of the pool with its task, and returns the codec
@@ -147,6 +203,10 @@ func aim(s *task.Schedule, pools []*pool) (codecName string, err error) {
 	case len(pools) == 0:
 		return codec.JSON{}.Name(), nil
 	}
-	s.Queue = pools[0].Queue.Name
+	q := &pools[0].Queue
+	if err := q.CheckPriority(int(s.Priority)); err != nil && q.Declare != broker.DeclarePassive {
+		return "", fmt.Errorf("schedule %q: %w: lower it, or give the pool priorities", s.Name, err)
+	}
+	s.Queue = q.Name
 	return pools[0].Codec.Name(), nil
 }

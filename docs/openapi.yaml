@@ -590,7 +590,7 @@ components:
       required: [name, state, task, queue, when, versions]
       properties:
         name: {type: string}
-        state: {type: string, enum: [active, paused, failing, orphaned]}
+        state: {type: string, enum: [active, paused, failing, orphaned, disabled]}
         task: {type: string}
         queue: {type: string}
         when: {type: string, description: The times in words.}
@@ -605,6 +605,9 @@ components:
         versions: {type: integer, description: How many different definitions of it the instances have.}
         defined_by: {type: string, description: "While the instances differ about it: those whose definition is in force."}
         overruled: {type: string, description: "While the instances differ about it: those that have another definition."}
+        codec: {type: string, description: The format of its messages.}
+        missed: {type: string, format: date-time, description: The first run that was dropped since the last one was sent.}
+        unknown_task: {type: string, description: Which pool lacks its task.}
     Pause:
       type: object
       required: [by, since]

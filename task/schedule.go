@@ -29,22 +29,37 @@ type Schedule struct {
 	// SkipMissed drops the times that were missed by more than a minute. Otherwise the
 	// latest of them is made up for.
 	SkipMissed bool `json:"-"`
+
+	// Expires drops a run that has not started this long after its time (plus its jitter).
+	// It is whole seconds; zero means never.
+	Expires time.Duration `json:"-"`
+	// Priority is the priority of each task, in a queue that has priorities.
+	Priority uint8 `json:"priority,omitempty"`
+	// Headers are sent with each task; see [Message.Headers].
+	Headers map[string]string `json:"headers,omitempty"`
+	// Disabled keeps the schedule from sending anything. It is `enabled: false` in magne.yaml.
+	Disabled bool `json:"-"`
 }
 
 // scheduleJSON is a Schedule as workers in any language write it: with the keys of magne.yaml,
 // and times in seconds.
 type scheduleJSON struct {
 	scheduleFields
-	Every  float64 `json:"every,omitempty"`
-	Jitter float64 `json:"jitter,omitempty"`
-	Missed string  `json:"missed,omitempty"`
+	Every   float64 `json:"every,omitempty"`
+	Jitter  float64 `json:"jitter,omitempty"`
+	Missed  string  `json:"missed,omitempty"`
+	Expires float64 `json:"expires,omitempty"`
+	Enabled *bool   `json:"enabled,omitempty"`
 }
 
 type scheduleFields Schedule
 
 // MarshalJSON writes it as docs/worker-protocol.md has it.
 func (s Schedule) MarshalJSON() ([]byte, error) {
-	j := scheduleJSON{scheduleFields: scheduleFields(s), Every: s.Every.Seconds(), Jitter: s.Jitter.Seconds()}
+	j := scheduleJSON{scheduleFields: scheduleFields(s), Every: s.Every.Seconds(), Jitter: s.Jitter.Seconds(), Expires: s.Expires.Seconds()}
+	if s.Disabled {
+		j.Enabled = new(false)
+	}
 	if s.SkipMissed {
 		j.Missed = "skip"
 	}
@@ -60,10 +75,11 @@ func (s *Schedule) UnmarshalJSON(text []byte) error {
 		return err
 	case j.Missed != "" && j.Missed != "once" && j.Missed != "skip":
 		return fmt.Errorf("a schedule of the task %.60q: missed is %.20q: want once or skip", j.Task, j.Missed)
-	case min(j.Every, j.Jitter) < 0 || max(j.Every, j.Jitter) > year:
-		return fmt.Errorf("a schedule of the task %.60q: every and jitter are 0 to %d seconds", j.Task, year)
+	case min(j.Every, j.Jitter, j.Expires) < 0 || max(j.Every, j.Jitter, j.Expires) > year:
+		return fmt.Errorf("a schedule of the task %.60q: every, jitter and expires are 0 to %d seconds", j.Task, year)
 	}
 	*s = Schedule(j.scheduleFields)
 	s.Every, s.Jitter, s.SkipMissed = time.Duration(j.Every*1e6)*time.Microsecond, time.Duration(j.Jitter*1e6)*time.Microsecond, j.Missed == "skip"
+	s.Expires, s.Disabled = time.Duration(j.Expires*1e6)*time.Microsecond, j.Enabled != nil && !*j.Enabled
 	return nil
 }

@@ -24,7 +24,7 @@ func (l *leader) decree(c Command, by string, answer func(result any, err error)
 	case OpStatus:
 		answer(l.state.status(l.wall()), nil)
 	case OpTrigger:
-		l.trigger(c.On, answer)
+		l.firing.trigger(c.On, answer)
 	default:
 		result, err := l.amend(c, Pause{By: by, Reason: c.Reason, Since: l.wall(), Until: c.Until.UTC()})
 		if err != nil {
@@ -97,16 +97,4 @@ func (l *leader) mark(id string, m Mark) {
 		delete(marks, oldest)
 	}
 	marks[id] = m
-}
-
-// trigger sends the task of a schedule beside its times.
-func (l *leader) trigger(name string, answer func(result any, err error)) {
-	a := l.firing.active[name]
-	if a == nil {
-		answer(nil, missingError{"schedule", name})
-		return
-	}
-	now := l.wall()
-	id := a.times.ID(now) + "/" + newID()[:8]
-	l.firing.send(name, a.schedule, id, now, func(err error) { answer(id, err) })
 }

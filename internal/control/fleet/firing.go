@@ -2,6 +2,7 @@ package fleet
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -19,6 +20,19 @@ type progress struct {
 	Last  time.Time `json:"last,omitzero"` // the last one that was fired
 	Error string    `json:"error,omitempty"`
 	Pause *Pause    `json:"pause,omitempty"`
+
+	Missed      time.Time `json:"missed,omitzero"`        // the first run that was dropped since the last one was sent
+	UnknownTask string    `json:"unknown_task,omitempty"` // a sentence about the pool that lacks the task
+	Owner       owner     `json:"owner,omitzero"`
+}
+
+// missed returns the first dropped run, or the zero time. A legacy leader sends runs without
+// clearing Missed.
+func (p progress) missed() time.Time {
+	if p.Missed.After(p.Last) {
+		return p.Missed
+	}
+	return time.Time{}
 }
 
 // firing sends the tasks of the schedules, for one epoch.
@@ -26,6 +40,7 @@ type firing struct {
 	leader *leader
 	state  *state
 	active map[string]*active // those that a member has
+	hosts  []host             // the members, newest first
 }
 
 // active is a schedule that fires. It sends one task at a time, so that Done is never ahead of
@@ -51,6 +66,11 @@ func (f *firing) use(defs Definitions) {
 			f.active[name] = a
 		}
 	}
+	f.hosts = f.currentHosts()
+	for name := range f.state.Progress {
+		f.readNotes(name)
+	}
+	f.noteRemoved()
 }
 
 func (f *firing) load(name string, a *active, def json.RawMessage) bool {
@@ -61,8 +81,9 @@ func (f *firing) load(name string, a *active, def json.RawMessage) bool {
 	}
 	a.schedule, a.def = s, def
 	f.change(name, func(p *progress) {
-		if p.Error = ""; p.When != When(s.Schedule) { // it is new or has other times, and has missed none of them
-			p.When, p.Done = When(s.Schedule), later(p.Done, f.leader.wall())
+		// A schedule that is new, is enabled again or has other times has not missed any of them.
+		if p.Error = ""; p.When != s.when() {
+			p.When, p.Done, p.Missed = s.when(), later(p.Done, f.leader.wall()), time.Time{}
 		}
 	})
 	return true
@@ -93,41 +114,52 @@ func (f *firing) all() {
 	for name := range f.active {
 		f.advance(name)
 	}
+	f.noteRemoved()
 }
 
 // may reports whether a task may be sent now. Room is left for the messages of the fleet.
 func (f *firing) may(a *active) bool {
 	l := f.leader
-	return a != nil && !a.sending && elapsed(a.failed, beat) && l.firing == f && l.established() && !l.leaving && l.out.pending < maxPending/8
+	return a != nil && !a.Disabled && !a.sending && elapsed(a.failed, beat) && l.firing == f && l.established() && !l.leaving && l.out.pending < maxPending/8
 }
 
 func (f *firing) advance(name string) {
-	a, now, log := f.active[name], f.leader.wall(), f.leader.log
+	a, now := f.active[name], f.leader.wall()
 	if pause := f.state.Progress[name].Pause; pause != nil {
 		if !pause.over(now) {
 			return
 		}
 		f.resume(name, pause.Until.Add(-time.Nanosecond))
 	}
-	for f.may(a) {
-		done := f.state.Progress[name].Done
-		action, at := a.times.Decide(done, now)
-		switch action {
-		case calendar.Wait:
-			if f.state.Progress[name].Error != "" { // what could not be sent was skipped
-				f.change(name, func(p *progress) { p.Error = "" })
-			}
-			return
-		case calendar.Fire:
-			f.fire(name, a, at.UTC())
-			return
-		case calendar.Skip:
-			log.Warn("a schedule has missed times", "schedule", name, "first", a.times.Next(done), "until", at)
-		case calendar.Rewind:
-			log.Warn("the clock is more than an hour behind a schedule, which goes on from now", "schedule", name, "was", done)
+	if !f.may(a) {
+		return
+	}
+	if due, fire := f.skipPast(name, a, now); fire {
+		f.fire(name, a, due.UTC())
+	} else if f.state.Progress[name].Error != "" { // the run that could not be sent was dropped
+		f.change(name, func(p *progress) { p.Error = "" })
+	}
+}
+
+// skipPast drops the runs that are too late. It returns the next run, and whether to send it now.
+func (f *firing) skipPast(name string, a *active, now time.Time) (due time.Time, fire bool) {
+	var first, until time.Time // of the dropped runs
+	action, at := a.times.Decide(f.state.Progress[name].Done, now)
+	for ; action == calendar.Skip || action == calendar.Rewind; action, at = a.times.Decide(at, now) {
+		if done := f.state.Progress[name].Done; action == calendar.Skip {
+			first, until = cmp.Or(first, a.times.Next(done)), at
+		} else {
+			f.leader.log.Warn("the clock is more than an hour behind a schedule, which goes on from now", "schedule", name, "was", done)
 		}
 		f.change(name, func(p *progress) { p.Done = at.UTC() })
 	}
+	if !first.IsZero() {
+		f.leader.log.Warn("a schedule has missed times", "schedule", name, "first", first, "until", until)
+		if at.After(now) { // otherwise a later run is about to make up for them
+			f.change(name, func(p *progress) { p.Missed = cmp.Or(p.missed(), first.UTC()) })
+		}
+	}
+	return at, action == calendar.Fire
 }
 
 // resume ends a pause. The times in it are not made up for.
@@ -137,21 +169,21 @@ func (f *firing) resume(name string, end time.Time) {
 
 func (f *firing) fire(name string, a *active, due time.Time) {
 	a.sending = true
-	f.send(name, a.schedule, a.times.ID(due), due, func(err error) {
+	f.send(name, a.schedule, a.taskID(due), due, a.times.SentAt(due), func(err error) {
 		if a.sending = false; err != nil {
 			a.failed = time.Now()
 			f.fail(name, err)
 			return
 		}
-		f.change(name, func(p *progress) { p.Done, p.Last, p.Error = later(p.Done, due), due, "" })
+		f.change(name, func(p *progress) { p.Done, p.Last, p.Error, p.Missed = later(p.Done, due), due, "", time.Time{} })
 		f.advance(name)
 	})
 }
 
 // send has then called when the broker has the task, or will not have it.
-func (f *firing) send(key string, s *schedule, id string, due time.Time, then func(error)) {
+func (f *firing) send(key string, s *schedule, id string, due, sent time.Time, then func(error)) {
 	l := f.leader
-	p, err := s.publication(id, due)
+	p, err := s.publication(id, due, sent)
 	if err != nil {
 		then(err)
 		return
@@ -165,5 +197,22 @@ func (f *firing) send(key string, s *schedule, id string, due time.Time, then fu
 			err = fmt.Errorf("there is no queue %q: start an instance that consumes it, or correct the schedule", s.Queue)
 		}
 		then(err)
+	})
+}
+
+// trigger sends the task of a schedule now, in addition to its regular runs.
+func (f *firing) trigger(name string, answer func(result any, err error)) {
+	a := f.active[name]
+	if a == nil {
+		answer(nil, missingError{"schedule", name})
+		return
+	}
+	now := f.leader.wall()
+	id := TaskID(a.times.ID(now)+"/"+newID()[:8], a.codec)
+	f.send(name, a.schedule, id, now, now, func(err error) {
+		if err == nil && !f.state.Progress[name].Missed.IsZero() {
+			f.change(name, func(p *progress) { p.Missed = time.Time{} })
+		}
+		answer(id, err)
 	})
 }

@@ -44,15 +44,17 @@ const (
 	SchedulePaused   = "paused"
 	ScheduleFailing  = "failing"  // its task cannot be sent; the leader keeps trying
 	ScheduleOrphaned = "orphaned" // no instance has it any more
+	ScheduleDisabled = "disabled" // it has `enabled: false`
 )
 
-// ScheduleStatus is a schedule without its arguments, which may be secrets. Its times are in its zone.
+// ScheduleStatus is a schedule without its arguments and headers, which may be secrets. Its times are in its zone.
 type ScheduleStatus struct {
 	Name  string `json:"name"`
 	State string `json:"state"`
 	Task  string `json:"task"`
 	Queue string `json:"queue"`
 	When  string `json:"when"` // see When
+	Codec string `json:"codec,omitempty"`
 
 	Cron          string `json:"cron,omitempty"`
 	Timezone      string `json:"timezone,omitempty"`
@@ -65,6 +67,9 @@ type ScheduleStatus struct {
 	Pause    *Pause    `json:"pause,omitempty"`
 	Versions int       `json:"versions"` // above 1: the instances differ about it
 	Conflict
+
+	Missed      time.Time `json:"missed,omitzero"`        // the first run that was dropped since the last one was sent
+	UnknownTask string    `json:"unknown_task,omitempty"` // which pool lacks the task
 }
 
 // Times is the part of the schedule that says when.
@@ -101,12 +106,17 @@ func (s *state) scheduleStatus(name string, now time.Time) ScheduleStatus {
 	out := ScheduleStatus{
 		Name: name, State: ScheduleActive, Task: def.Task, Queue: def.Queue, When: When(def.Schedule),
 		Cron: def.Cron, Timezone: def.Timezone, EverySeconds: int64(def.Every / time.Second), JitterSeconds: int64(def.Jitter / time.Second),
-		Last: p.Last, Error: p.Error, Pause: p.Pause, Versions: d.Versions, Conflict: s.conflictOf(d),
+		Last: p.Last, Error: p.Error, Pause: p.Pause, Versions: d.Versions, Codec: def.codec, Conflict: s.conflictOf(d),
+	}
+	if !s.legacyLeader() {
+		out.UnknownTask = p.UnknownTask
 	}
 	from, comes := later(p.Done, now.Add(-def.Jitter)), true
 	switch {
 	case !d.Orphaned.IsZero():
 		out.State, comes = ScheduleOrphaned, false
+	case def.Disabled:
+		out.State, comes = ScheduleDisabled, false
 	case p.Pause != nil:
 		out.State, from, comes = SchedulePaused, later(from, p.Pause.Until.Add(-time.Nanosecond)), !p.Pause.Until.IsZero()
 	case p.Error != "":
@@ -116,6 +126,9 @@ func (s *state) scheduleStatus(name string, now time.Time) ScheduleStatus {
 		return out
 	}
 	next := def.times.Next(from)
+	if out.State == ScheduleActive {
+		out.Missed = p.missed().In(next.Location())
+	}
 	if out.Last = p.Last.In(next.Location()); comes {
 		out.Next = next
 	}

@@ -85,10 +85,11 @@ type Offer struct {
 	Queues    map[string]string `json:"queues,omitempty"` // by pool
 	Schedules Definitions       `json:"schedules,omitempty"`
 	Throttles Definitions       `json:"throttles,omitempty"`
+	ScheduleNotes
 }
 
 func (o Offer) equal(p Offer) bool {
-	return maps.Equal(o.Queues, p.Queues) && o.Schedules.equal(p.Schedules) && o.Throttles.equal(p.Throttles)
+	return o.equalNotes(p.ScheduleNotes) && maps.Equal(o.Queues, p.Queues) && o.Schedules.equal(p.Schedules) && o.Throttles.equal(p.Throttles)
 }
 
 func (d Definitions) equal(e Definitions) bool {

@@ -32,7 +32,7 @@ func Schedules(list []fleet.ScheduleStatus, o Options) string {
 		g.rows = append(g.rows, row{cells: []string{
 			clean(s.Name), clean(s.State), clean(s.When), inZone(s.Last, &s), inZone(s.Next, &s), clean(s.Queue), clean(s.Task),
 		}})
-		if s.State != fleet.ScheduleActive || s.Versions > 1 {
+		if s.State != fleet.ScheduleActive || s.Versions > 1 || len(s.Warnings()) > 0 {
 			notes.WriteString(WhySchedule(&s) + "\n")
 		}
 	}
@@ -74,10 +74,14 @@ func WhySchedule(s *fleet.ScheduleStatus) string {
 	switch {
 	case s.State == fleet.ScheduleOrphaned:
 		text = "does not fire: no instance that runs has it. It is forgotten after a week."
+	case s.State == fleet.ScheduleDisabled:
+		text = "is disabled. Remove `enabled: false` from its definition to run it again."
 	case s.Pause != nil:
 		text = fmt.Sprintf("is paused %s. End that with `magne-actors schedule resume %s`.", s.Pause.Told(), s.Name)
 	case s.Error != "":
 		text = "cannot send its task: " + s.Error + "."
+	case s.Last.IsZero() && len(s.Warnings()) > 0:
+		text = "fires next at " + inZone(s.Next, s) + "."
 	case s.Last.IsZero():
 		text = "fires first at " + inZone(s.Next, s) + "."
 	default:
@@ -85,6 +89,9 @@ func WhySchedule(s *fleet.ScheduleStatus) string {
 	}
 	if s.Versions > 1 {
 		text += fmt.Sprintf(" The instances have %d versions of it, and the newest counts: %s.", s.Versions, s.When)
+	}
+	for _, w := range s.Warnings() {
+		text += " " + w.Cause + " " + w.Remedy
 	}
 	return clean(s.Name + " " + text)
 }

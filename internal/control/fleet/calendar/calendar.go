@@ -21,6 +21,7 @@ type Calendar struct {
 	hourly        bool          // the hour of cron begins with *
 	zone          *time.Location
 	every, jitter time.Duration
+	expires       time.Duration // 0: never
 	skipMissed    bool
 }
 
@@ -82,6 +83,14 @@ const (
 // Decide says what to do now when all times up to done are dealt with. Unless that is to wait,
 // the time that it returns is the next done.
 func (c *Calendar) Decide(done, now time.Time) (Action, time.Time) {
+	action, at := c.decide(done, now)
+	if action == Fire && c.expires > 0 && !now.Before(c.SentAt(at).Add(c.expires)) {
+		return Skip, at // the pool would drop it
+	}
+	return action, at
+}
+
+func (c *Calendar) decide(done, now time.Time) (Action, time.Time) {
 	if done.Sub(now) > MaxAhead {
 		return Rewind, now
 	}

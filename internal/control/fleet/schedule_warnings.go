@@ -1,0 +1,90 @@
+package fleet
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/magne-actors/magne-actors/supervisor"
+)
+
+// legacyLeader reports whether the leader runs a release that ignores expires, priority and
+// headers, and does not update the notes in progress.
+func (s *state) legacyLeader() bool {
+	leader, present := s.Members[s.Leader]
+	return present && leader.Protocol == 0
+}
+
+// ScheduleWarnings returns the warnings about the schedules of an instance, sorted by name.
+// withOptions names those that have expires, priority or headers.
+func (m *Member) ScheduleWarnings(own Definitions, notes ScheduleNotes, withOptions []string) (all []supervisor.Warning) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	s := m.copy
+	for name, cause := range notes.UnknownTasks {
+		all = append(all, unknownTaskWarning(name, cause))
+	}
+	for name := range own {
+		switch p := s.Progress[m.keyOf(name)]; {
+		case p.Pause != nil:
+		case p.Error != "":
+			all = append(all, failingWarning(name, p.Error))
+		case !p.missed().IsZero():
+			all = append(all, missedWarning(name, p.Missed))
+		}
+	}
+	for _, name := range withOptions {
+		if s.legacyLeader() && bytes.Equal(s.Schedules[m.keyOf(name)].Def, own[name]) {
+			all = append(all, legacyWarning(name, s.Members[s.Leader].Name))
+		}
+	}
+	slices.SortStableFunc(all, func(a, b supervisor.Warning) int { return cmp.Compare(a.Name, b.Name) })
+	return all
+}
+
+// Warnings returns what a schedule's State does not tell: a missing task and a dropped run.
+func (s *ScheduleStatus) Warnings() (all []supervisor.Warning) {
+	if s.UnknownTask != "" {
+		all = append(all, unknownTaskWarning(s.Name, s.UnknownTask))
+	}
+	if !s.Missed.IsZero() {
+		all = append(all, missedWarning(s.Name, s.Missed))
+	}
+	return all
+}
+
+func unknownTaskWarning(name, cause string) supervisor.Warning {
+	return supervisor.Warning{
+		Kind: "schedule_task_unknown", Name: name,
+		Cause:  fmt.Sprintf("The runs of schedule %s become dead letters: %s.", name, cause),
+		Remedy: "Correct the schedule's task or queue, or deploy a worker that has the task.",
+	}
+}
+
+func failingWarning(name, why string) supervisor.Warning {
+	return supervisor.Warning{
+		Kind: "schedule_failing", Name: name,
+		Cause:  fmt.Sprintf("Schedule %s cannot send its task: %s.", name, why),
+		Remedy: "Make sure that its queue exists and accepts messages, or correct the schedule. The leader tries again every 5 s.",
+	}
+}
+
+func missedWarning(name string, first time.Time) supervisor.Warning {
+	return supervisor.Warning{
+		Kind: "schedule_missed", Name: name,
+		Cause: fmt.Sprintf("Schedule %s missed its run of %s and has sent nothing since. "+
+			"No instance could send it in time, and `missed: skip` or `expires` drops late runs.", name, first.Format("2006-01-02 15:04:05 MST")),
+		Remedy: fmt.Sprintf("Run `magne-actors schedule trigger %s` to send the task now, or wait for the next run.", name),
+	}
+}
+
+func legacyWarning(name, leader string) supervisor.Warning {
+	return supervisor.Warning{
+		Kind: WarnScheduleOverruled, Name: name,
+		Cause: fmt.Sprintf("Schedule %s is sent without its expires, priority and headers, because the leader %s runs an earlier release.",
+			name, cmp.Or(leader, "of the fleet")),
+		Remedy: "Upgrade all instances of the virtual host.",
+	}
+}
