@@ -9,7 +9,7 @@ import (
 	"regexp"
 	"slices"
 	"sort"
-	"strings"
+	"unicode/utf8"
 
 	"go.yaml.in/yaml/v3"
 )
@@ -25,6 +25,10 @@ func (r *reader) document(in io.Reader) *yaml.Node {
 		return nil
 	}
 	text = readable(decoded(text))
+	if e := r.encodingError(text); e != nil {
+		r.errs = append(r.errs, e)
+		return nil
+	}
 	r.most = maxAliased + len(text) // each value of its own has a byte at least
 	docs, err := documents(text)
 	switch {
@@ -80,18 +84,39 @@ func documents(text []byte) (docs []*yaml.Node, err error) {
 	return docs, nil
 }
 
+// splitLines splits text after each LF, CRLF or lone CR, as editors and the parser count lines.
+func splitLines(text []byte) [][]byte {
+	return regexp.MustCompile(`[^\r\n]*(\r\n|\r|\n)|[^\r\n]+`).FindAll(text, -1)
+}
+
+// encodingError reports the first byte that is not UTF-8 text, or returns nil. The parser cannot
+// say where that is: it reads a few bytes further, possibly into the next line, before it fails.
+func (r *reader) encodingError(text []byte) *FieldError {
+	if utf8.Valid(text) && !bytes.Contains(text, []byte{0}) {
+		return nil
+	}
+	for n, line := range splitLines(text) {
+		for column := 1; len(line) > 0; column++ {
+			c, size := utf8.DecodeRune(line)
+			if c == 0 || c == utf8.RuneError && size == 1 {
+				return &FieldError{Source: r.file, Line: n + 1, Column: column, Message: "not UTF-8 text: save the file as UTF-8"}
+			}
+			line = line[size:]
+		}
+	}
+	return nil
+}
+
 // syntaxError finds the line of a mistake: the parser names the one in which the section
 // around it begins, or none. It is the first line with which the text has that mistake.
 func (r *reader) syntaxError(text []byte, err error) *FieldError {
-	lines := slices.Collect(bytes.Lines(text))
+	lines := splitLines(text)
 	n := sort.Search(len(lines)-1, func(n int) bool {
 		_, first := documents(bytes.Join(lines[:n+1], nil))
 		return first != nil && first.Error() == err.Error()
 	})
 	message := regexp.MustCompile(`^yaml: (line \d+: )?`).ReplaceAllString(err.Error(), "")
 	switch {
-	case strings.Contains(message, "UTF-8"):
-		message = "not UTF-8: save the file as that"
 	case regexp.MustCompile(`^ *\t`).Match(lines[n]):
 		message = "not valid YAML: a tab at the beginning of the line: indent with spaces"
 	case regexp.MustCompile(`cron: *[*@]`).Match(lines[n]):

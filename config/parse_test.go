@@ -65,16 +65,21 @@ func TestAsItWasSaved(t *testing.T) {
 		environ      []string
 		want         string // in place of ok
 	}{
-		"UTF-8 with a mark":         {text: "\ufeff" + head + pools, secret: "\ufeffhunter2\r\n\n"},
-		"UTF-16":                    {text: utf16("\ufeff" + head + pools), secret: utf16("\ufeffhunter2\r\n")},
-		"lines of Windows":          {text: strings.ReplaceAll(head+pools, "\n", "\r\n"), environ: []string{"PW=hunter2\n", "W=2\r"}},
-		"a variable of its own key": {text: head + pools, environ: []string{"MAGNE_BROKER_AUTH_PASSWORD=hunter2\r\n", "PW=x"}},
-		"YAML 1.2":                  {text: "%YAML 1.2\n---\n" + head + pools, secret: "hunter2"},
-		"JSON of PHP":               {text: `{"version": 1, "broker": {"url": "amqp:\/\/localhost\/", "auth": {"password": "hunter2"}}, "pools": {"p": {"queue": "a\\/", "tasks": {"t": {"builtin": "echo"}}}}}`},
-		"Latin-1":                   {text: head + "# Z\xfcrich\n" + pools, want: "magne.yaml:3: not UTF-8: save the file as that"},
-		"a control character":       {text: head + "# \x01\n" + pools, want: "magne.yaml:3: not valid YAML: control characters are not allowed"},
-		"many values":               {text: head + pools + "x-list: &x [" + strings.Repeat("1,", 200_000) + "]\n", secret: "hunter2"},
-		"a secret with spaces":      {text: head + pools, secret: "hunter2 ", want: "ok\nwarning: magne.yaml:2:43: broker.auth.password: the secret begins or ends with a space, which counts: remove it if it does not belong there"},
+		"UTF-8 with a mark":          {text: "\ufeff" + head + pools, secret: "\ufeffhunter2\r\n\n"},
+		"UTF-16":                     {text: utf16("\ufeff" + head + pools), secret: utf16("\ufeffhunter2\r\n")},
+		"lines of Windows":           {text: strings.ReplaceAll(head+pools, "\n", "\r\n"), environ: []string{"PW=hunter2\n", "W=2\r"}},
+		"a variable of its own key":  {text: head + pools, environ: []string{"MAGNE_BROKER_AUTH_PASSWORD=hunter2\r\n", "PW=x"}},
+		"YAML 1.2":                   {text: "%YAML 1.2\n---\n" + head + pools, secret: "hunter2"},
+		"JSON of PHP":                {text: `{"version": 1, "broker": {"url": "amqp:\/\/localhost\/", "auth": {"password": "hunter2"}}, "pools": {"p": {"queue": "a\\/", "tasks": {"t": {"builtin": "echo"}}}}}`},
+		"Latin-1":                    {text: head + "# Z\xfcrich\n" + pools, want: "magne.yaml:3:4: not UTF-8 text: save the file as UTF-8"},
+		"Latin-1 at a line's end":    {text: head + "# caf\xe9\n" + pools, want: "magne.yaml:3:6: not UTF-8 text: save the file as UTF-8"},
+		"Latin-1 before blank lines": {text: head + "# \xf1\n\n\n" + pools, want: "magne.yaml:3:3: not UTF-8 text: save the file as UTF-8"},
+		"Latin-1 and CR":             {text: "version: 1\r\r# caf\xe9\r", want: "magne.yaml:3:6: not UTF-8 text: save the file as UTF-8"},
+		"a tab and CR":               {text: "version: 1\rpools:\r\tp: 1\r", want: "magne.yaml:3: not valid YAML: a tab at the beginning of the line: indent with spaces"},
+		"UTF-16 without a mark":      {text: utf16(head + pools), want: "magne.yaml:1:2: not UTF-8 text: save the file as UTF-8"},
+		"a control character":        {text: head + "# \x01\n" + pools, want: "magne.yaml:3: not valid YAML: control characters are not allowed"},
+		"many values":                {text: head + pools + "x-list: &x [" + strings.Repeat("1,", 200_000) + "]\n", secret: "hunter2"},
+		"a secret with spaces":       {text: head + pools, secret: "hunter2 ", want: "ok\nwarning: magne.yaml:2:43: broker.auth.password: the secret begins or ends with a space, which counts: remove it if it does not belong there"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			write(t, "secret", c.secret, 0o600)
