@@ -20,11 +20,11 @@ const (
 	secret                 // a string that is never shown; "file:/path" reads it from a file
 	whole                  // a whole number
 	number                 // a number with a fraction
-	duration               // time.ParseDuration
+	duration               // 30s, 1h30m, 7d
 	size                   // bytes: 65536, 64KiB, 1MB
 	list                   // a list of texts; a number in it is taken as it is written
 	percent                // 150%, of one CPU
-	rate                   // 500/s, 30/m
+	rate                   // 500/s, 100/15m, 1000/d
 	boolean                // true or false
 	argument               // a text, a whole number, true or false, each with the type that it has in YAML
 	jsonArray              // a list of any values

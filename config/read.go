@@ -30,6 +30,7 @@ type reader struct {
 	under    map[string]bool   // paths below which something is
 	hidden   map[string]bool   // paths whose value came from a variable or a file
 	files    map[string]string // by path: where a secret was read from
+	rates    map[string]string // by path: a rate as it was written
 	moved    map[string]moved  // by path: what was found beside the file
 	alone    bool              // for the embedded broker, without anything that uses it
 	poolless bool              // its pools do not matter
@@ -47,7 +48,7 @@ func newReader(file string, env environment, m machine) *reader {
 		file: file, root: newTree(), env: env, machine: m,
 		places: map[string]place{"": {source: file}}, bad: map[string]bool{}, under: map[string]bool{},
 		hidden: map[string]bool{}, chosen: map[string][]string{}, files: map[string]string{},
-		moved: map[string]moved{},
+		moved: map[string]moved{}, rates: map[string]string{},
 	}
 }
 
@@ -279,6 +280,8 @@ func (r *reader) parsed(n *node, p path, s scalar) (any, bool) {
 		r.hidden[p.String()], r.files[p.String()] = true, name
 	} else if err == nil && n.kind == secret {
 		r.warnSpace(s.text, p.String())
+	} else if n.kind == rate {
+		r.rates[p.String()] = s.text
 	}
 	if err != nil {
 		r.fail(p, "%v", err)

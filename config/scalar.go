@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/magne-actors/magne-actors/internal/units"
 )
 
 // scalar is a value as the user wrote it, after ${...} was replaced.
@@ -141,14 +143,14 @@ func parseNumber(k *key, s scalar) (any, error) {
 }
 
 func parseDuration(k *key, s scalar) (any, error) {
-	d, err := time.ParseDuration(s.text)
-	switch {
-	case err == nil && s.is("!!str"):
-		return bounded(k, s, d, time.ParseDuration)
+	d, ok := units.ParseDuration(s.text)
+	switch meant := units.SuggestDuration(s.text); {
+	case ok && s.is("!!str"):
+		return bounded(k, s, d, func(t string) (time.Duration, error) { d, _ := units.ParseDuration(t); return d, nil })
 	case digitsOnly(s.text):
 		return nil, fmt.Errorf("%s has no unit: write %ss for seconds, or use ms, m or h", s.show(), s.text)
-	case digitsOnly(strings.TrimRight(s.text, "dw")):
-		return nil, fmt.Errorf("%s is not a duration: the largest unit is h, so write 24h for a day and 168h for a week", s.show())
+	case meant != "" && !s.hidden:
+		return nil, fmt.Errorf("%s is not a duration: write %s", s.show(), meant)
 	default:
 		return nil, fmt.Errorf("%s is not a duration: write it like %s, 500ms or 1h30m", s.show(), k.example())
 	}
@@ -185,22 +187,20 @@ func percentage(s string) (float64, bool) {
 	return float64(n) / 100, found && err == nil && digitsOnly(digits)
 }
 
-// parseRate reads 500/s, 30/m or 10/h as a number a second.
+// parseRate reads a rate such as 500/s or 1000/d, and returns the number per second.
 func parseRate(k *key, s scalar) (any, error) {
-	if digitsOnly(s.text) && !s.hidden {
-		return nil, fmt.Errorf("%s has no unit: did you mean %s/s? There are also /m and /h", s.show(), s.text)
+	if _, err := strconv.ParseFloat(s.text, 64); err == nil && s.is("!!int", "!!float") && !s.hidden {
+		return nil, fmt.Errorf("%s has no unit: did you mean %s/s? There are also /m, /h and /d", s.show(), s.text)
 	}
-	if _, ok := perSecond(s.text); !ok || !s.is("!!str") {
-		return nil, fmt.Errorf("%s is not a rate: write it like %s, or with /m or /h", s.show(), k.example())
+	if _, err := units.ParseRate(s.text); err != nil {
+		return nil, fmt.Errorf("%s is not a rate: %w", s.show(), err)
 	}
 	return boundedBy(k, s, perSecond)
 }
 
 func perSecond(s string) (float64, bool) {
-	digits, unit, _ := strings.Cut(s, "/")
-	seconds, known := map[string]float64{"s": 1, "m": 60, "h": 3600}[unit]
-	n, err := strconv.Atoi(digits)
-	return float64(n) / seconds, known && err == nil && digitsOnly(digits)
+	r, err := units.ParseRate(s)
+	return r.PerSecond(), err == nil
 }
 
 // boundedBy is bounded with a function that cannot fail for the bounds.

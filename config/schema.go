@@ -3,6 +3,8 @@ package config
 import (
 	"encoding/json"
 	"strconv"
+
+	"github.com/magne-actors/magne-actors/internal/units"
 )
 
 // schema is a JSON Schema; the order of the fields is that of the output.
@@ -99,7 +101,7 @@ func (n *node) valueSchema(s *schema) {
 		v.Type = "number"
 		v.Minimum, v.Maximum = limit(n.lo), limit(n.hi)
 	case duration:
-		v.Type, v.Pattern = "string", `^\+?([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h)(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h))*$|^0$`
+		v.Type, v.Pattern = "string", units.DurationPattern
 	case size:
 		v.Type, v.Pattern = []string{"integer", "string"}, `^[0-9][0-9_]* *(B|KiB|MiB|GiB|kB|MB|GB)?$`
 	case list:
@@ -119,7 +121,7 @@ func (n *node) valueSchema(s *schema) {
 	case percent:
 		v.Type, v.Pattern = "string", `^[0-9]+%$`
 	case rate:
-		v.Type, v.Pattern = "string", `^[0-9]+/[smh]$`
+		v.Type, v.Pattern = "string", units.RatePattern
 	default:
 		v.Type, v.Enum, v.Pattern = "string", n.enum, n.pattern
 	}

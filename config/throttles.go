@@ -3,11 +3,13 @@ package config
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/magne-actors/magne-actors/actors"
+	"github.com/magne-actors/magne-actors/internal/units"
 )
 
 func throttleKeys() []key {
@@ -22,10 +24,10 @@ func throttleKeys() []key {
 			word: `^[A-Za-z0-9_][A-Za-z0-9_.-]{0,63}$`, wordDoc: "letters, digits, _ . and -, at most 64 of them",
 			doc: "A throttle has rate, running or both.",
 		},
-		{path: at + ".rate", kind: rate, rule: "none", shown: "100/s", lo: "1/h", hi: "1000000/s", doc: "How many tasks may start."},
+		{path: at + ".rate", kind: rate, rule: "none", shown: "100/s", lo: "1/31d", hi: "1000000/s", doc: "How many tasks may start."},
 		{
 			path: at + ".burst", kind: whole, rule: "what rate allows in a fifth of a second, at least 1", shown: "20", lo: "1", hi: "1000000",
-			doc: "How many of them may start at once.",
+			doc: "How many tasks may start without a pause. For a quota such as 1000/d, set it to the whole count; otherwise the starts are spread evenly.",
 		},
 		{
 			path: at + ".running", kind: whole, rule: "any number", shown: "10", lo: "1", hi: "1000000", others: []string{"concurrency"},
@@ -64,6 +66,7 @@ func (l *linter) throttles() {
 			l.read.warn(throttlePath(name), "no pool keeps to it: write throttle: %s in a pool", name)
 		}
 		l.burst(l.file.Throttles[name], throttlePath(name)+".burst")
+		l.quota(l.file.Throttles[name], throttlePath(name))
 	}
 }
 
@@ -71,6 +74,19 @@ func (l *linter) throttles() {
 func (l *linter) burst(t actors.Throttle, at string) {
 	if t.Rate > 0 && t.Period() < 20*time.Millisecond {
 		l.read.warn(at, "%d is what the rate allows in %v, too short a time to reach it: raise burst, or remove it", t.Burst, t.Period())
+	}
+}
+
+// quota warns about a rate such as 1000/d without a burst. Its author probably expects a quota
+// that can be used at any speed, but the starts are spread evenly over the day.
+func (l *linter) quota(t actors.Throttle, at string) {
+	r, err := units.ParseRate(l.read.rates[at+".rate"])
+	if err != nil || r.Period <= time.Minute || r.Count < 2 || l.read.given(at+".burst") {
+		return
+	}
+	if t.Burst = int(r.Count); t.Check() == nil {
+		l.read.warn(at+".rate", "without burst, tasks start evenly, one every %s: add burst: %d to let them start immediately until the quota is used up, or burst: %d to keep them spread",
+			short(time.Duration(float64(time.Second)/t.Rate)), t.Burst, int(math.Ceil(t.Rate/5)))
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/access"
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
 	"github.com/magne-actors/magne-actors/internal/outbox"
+	"github.com/magne-actors/magne-actors/internal/units"
 )
 
 // moveWindow is how many copies may wait for the broker's confirm.
@@ -145,19 +146,31 @@ func (p *pace) next(now time.Time) time.Duration {
 	return wait
 }
 
-// parsePace reads a rate: 10, 10/s, 600/m, 5/h. "" is without a limit.
+// parsePace reads the value of --rate. "" means no limit.
 func parsePace(text string) (*pace, error) {
 	if text == "" {
 		return &pace{}, nil
 	}
+	r, err := parseFlagRate(text)
+	if err != nil {
+		return nil, term.UsageError(fmt.Errorf("--rate %q", text), "%v", err)
+	}
+	if !(r.Count > 0) || float64(r.Period)/r.Count > float64(units.Day) {
+		return nil, term.UsageError(fmt.Errorf("--rate %q", text), "write a rate of at least 1/d, as in 10/s, 600/m or 1000/d")
+	}
+	return &pace{interval: time.Duration(float64(r.Period) / r.Count)}, nil
+}
+
+// parseFlagRate accepts more than the configuration does: a count without a period is per second,
+// and before /s, /m and /h the count may be any number, such as 1e3.
+func parseFlagRate(text string) (units.Rate, error) {
 	number, unit, given := strings.Cut(text, "/")
 	if !given {
 		unit = "s"
 	}
-	per, ok := map[string]time.Duration{"s": time.Second, "m": time.Minute, "h": time.Hour}[unit]
-	n, err := strconv.ParseFloat(number, 64)
-	if err != nil || !ok || !(n > 0) || float64(per)/n > float64(24*time.Hour) {
-		return nil, term.UsageError(fmt.Errorf("--rate %q", text), "write --rate 10/s, 600/m or 5/h")
+	period, known := map[string]time.Duration{"s": time.Second, "m": time.Minute, "h": time.Hour}[unit]
+	if count, err := strconv.ParseFloat(number, 64); err == nil && known {
+		return units.Rate{Count: count, Period: period}, nil
 	}
-	return &pace{interval: time.Duration(float64(per) / n)}, nil
+	return units.ParseRate(text)
 }

@@ -15,6 +15,7 @@ import (
 func TestParsePace(t *testing.T) {
 	for text, want := range map[string]time.Duration{
 		"": 0, "10": 100 * time.Millisecond, "10/s": 100 * time.Millisecond, "600/m": 100 * time.Millisecond, "0.5/s": 2 * time.Second, "1/h": time.Hour,
+		"1e3": time.Millisecond, "24/d": time.Hour, "100/15m": 9 * time.Second, "5 per minute": 12 * time.Second,
 	} {
 		if p, err := parsePace(text); err != nil || p.interval != want {
 			t.Errorf("%q: got %+v, %v, want %v", text, p, err, want)

@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strconv"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -14,6 +12,7 @@ import (
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/access"
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
 	"github.com/magne-actors/magne-actors/internal/ladder"
+	"github.com/magne-actors/magne-actors/internal/units"
 )
 
 // dueFlags are how one says when a task is due.
@@ -31,7 +30,7 @@ func (f *dueFlags) read(now time.Time) (*time.Time, error) {
 	var due time.Time
 	switch {
 	case f.in != "":
-		delay, ok := parseDuration(f.in)
+		delay, ok := units.ParseDuration(f.in)
 		if !ok {
 			return nil, term.UsageError(fmt.Errorf("--in %q is no time to wait", f.in), "write --in 90s, 10m, 1h30m, 7d or 2w")
 		}
@@ -51,26 +50,6 @@ func (f *dueFlags) read(now time.Time) (*time.Time, error) {
 	return &due, nil
 }
 
-// parseDuration reads a duration of Go, or one that begins with weeks or days: 2w, 7d12h.
-func parseDuration(text string) (d time.Duration, ok bool) {
-	rest, total := text, time.Duration(0)
-	for _, unit := range []struct {
-		letter string
-		long   time.Duration
-	}{{"w", 7 * 24 * time.Hour}, {"d", 24 * time.Hour}} {
-		number, after, found := strings.Cut(rest, unit.letter)
-		n, err := strconv.ParseUint(number, 10, 16)
-		if found && err == nil {
-			rest, total = after, total+time.Duration(n)*unit.long
-		}
-	}
-	if rest == "" {
-		return total, rest != text
-	}
-	d, err := time.ParseDuration(rest)
-	return total + d, err == nil && (d >= 0 || total == 0)
-}
-
 // parseBefore reads a moment as RFC 3339 or a date, in UTC, or how long ago it was.
 func parseBefore(text string, now time.Time) (time.Time, error) {
 	for _, layout := range []string{time.RFC3339, "2006-01-02T15:04Z07:00", time.DateOnly} {
@@ -78,7 +57,7 @@ func parseBefore(text string, now time.Time) (time.Time, error) {
 			return t, nil
 		}
 	}
-	if ago, ok := parseDuration(text); ok && ago >= 0 {
+	if ago, ok := units.ParseDuration(text); ok && ago >= 0 {
 		return now.Add(-ago), nil
 	}
 	return time.Time{}, term.UsageError(fmt.Errorf("--before %q is no moment", text), "write --before 2026-12-01T08:00:00Z, 2026-12-01, or how long ago: 24h, 7d")

@@ -28,7 +28,7 @@ func TestDueFlags(t *testing.T) {
 		{in: "99999w", want: "no time to wait"},
 		{in: "1d-2h", want: "no time to wait"},
 		{in: "d", want: "no time to wait"},
-		{in: "2d1w", want: "no time to wait"},
+		{in: "2d1y", want: "no time to wait"},
 		{in: "10", want: "no time to wait"},
 		{in: "soon", want: "no time to wait"},
 		{at: "2026-12-01T08:00Z", want: "2026-12-01T08:00:00Z"},

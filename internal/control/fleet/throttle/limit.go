@@ -6,6 +6,8 @@ import (
 	"math"
 	"strings"
 	"time"
+
+	"github.com/magne-actors/magne-actors/internal/units"
 )
 
 // Max bounds Rate, Burst and Running.
@@ -40,7 +42,7 @@ func (l Limit) Check() error {
 		return errors.New("a burst needs a rate: add one, such as 100/s, or limit the tasks that run at once with running")
 	case l.Rate == 0 && l.Running == 0:
 		return errors.New("it limits nothing: give it rate, running or both")
-	case l.Rate > 0 && float64(l.parts()[Starts])/l.Rate > maxPeriod:
+	case l.Rate > 0 && float64(l.parts()[Starts])/l.Rate > maxPeriod+0.5: // the division may round up
 		return errors.New("the burst is what the rate allows in more than 31 days: lower it")
 	}
 	return nil
@@ -66,11 +68,7 @@ func (l Limit) Period() time.Duration {
 func (l Limit) String() string {
 	var words []string
 	if l.Rate > 0 {
-		n, units := l.Rate, "smh"
-		for len(units) > 1 && math.Abs(n-math.Round(n)) > 1e-6 {
-			n, units = n*60, units[1:]
-		}
-		words = append(words, fmt.Sprintf("%.10g/%c, burst %d", n, units[0], l.parts()[Starts]))
+		words = append(words, fmt.Sprintf("%s, burst %d", units.FormatRate(l.Rate, l.Period().Round(time.Millisecond)), l.parts()[Starts]))
 	}
 	if l.Running > 0 {
 		words = append(words, fmt.Sprintf("%d running", l.Running))
