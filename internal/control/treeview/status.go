@@ -42,8 +42,8 @@ func headline(s *control.Status, o Options) string {
 	return health + ", " + warnings
 }
 
-// warning is the cause of a warning, in a line.
-func warning(w supervisor.Warning) string {
+// Warning is the cause of a warning, in a line.
+func Warning(w supervisor.Warning) string {
 	return clean(fmt.Sprintf("Warning (%s, %s): %s", w.Name, w.Kind, w.Cause))
 }
 
@@ -63,7 +63,7 @@ func Status(s *control.Status, now time.Time, o Options) string {
 		fmt.Fprintf(&b, "%s takes no deliveries: paused (%s) until `magne-actors resume %s`\n", clean(pool), clean(p.LastError), clean(toResume(pool, p.LastError)))
 	}
 	for _, w := range s.Warnings {
-		fmt.Fprintf(&b, "\n%s\n  %s\n", warning(w), clean(w.Remedy))
+		fmt.Fprintf(&b, "\n%s\n  %s\n", Warning(w), clean(w.Remedy))
 	}
 	if len(s.Problems) == 0 {
 		return b.String()

@@ -69,7 +69,7 @@ func (w *why) warnings(n *supervisor.Node) {
 		}
 	}
 	for _, x := range control.Distinct(all) {
-		w.say("%s", warning(x))
+		w.say("%s", Warning(x))
 		w.say("%s", x.Remedy)
 	}
 }

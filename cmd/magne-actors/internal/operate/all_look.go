@@ -17,7 +17,7 @@ import (
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
-func statusOfAll(ctx context.Context, l *looker, c *fleet.Client, _ []string) error {
+func statusOfAll(ctx context.Context, l *looker, c *fleet.Client, strict bool) error {
 	g, err := gather(ctx, c, fleet.Command{Op: fleet.OpTree}, func(i fleet.Identity, root supervisor.Node) *control.Status {
 		return new(control.StatusOf(i, &root))
 	})
@@ -28,13 +28,28 @@ func statusOfAll(ctx context.Context, l *looker, c *fleet.Client, _ []string) er
 	var notes strings.Builder
 	for _, r := range g.done() {
 		s, role := r.Result, map[bool]string{true: "leader", false: "member"}[r.Leads]
-		table.Row(who(r.Identity), role, s.Health, s.Running, s.InFlight, s.Settled, s.Dead, s.Restarts, term.Word(s.Version))
+		table.Row(who(r.Identity), role, healthCell(s), s.Running, s.InFlight, s.Settled, s.Dead, s.Restarts, term.Word(s.Version))
 		for _, p := range slices.Concat(s.Problems, s.Suspended) {
 			fmt.Fprintf(&notes, "%s: %s\n", who(r.Identity), treeview.Clean(strings.TrimSuffix(p.ID+" is "+p.State+": "+p.LastError, ": ")))
 		}
-		worst = max(worst, s.Health)
+		for _, w := range s.Warnings {
+			fmt.Fprintf(&notes, "%s: %s\n  %s\n", who(r.Identity), treeview.Warning(w), treeview.Clean(w.Remedy))
+		}
+		worst = max(worst, strictHealth(s, strict))
 	}
 	return cmp.Or(healthStatus(worst), g.print(l, table.String()+notes.String()))
+}
+
+// healthCell does not call an instance healthy while it has warnings.
+func healthCell(s *control.Status) string {
+	warnings := term.Count(len(s.Warnings), "warning")
+	switch {
+	case len(s.Warnings) == 0:
+		return s.Health.String()
+	case s.Health == control.Healthy:
+		return warnings
+	}
+	return s.Health.String() + ", " + warnings
 }
 
 func treeOfAll(ctx context.Context, l *looker, c *fleet.Client, args []string) error {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
 	"github.com/magne-actors/magne-actors/internal/control"
+	"github.com/magne-actors/magne-actors/internal/control/fleet"
 	"github.com/magne-actors/magne-actors/internal/control/treeview"
 )
 
@@ -31,10 +32,17 @@ func NewStatusCmd(e *term.Env) *cobra.Command {
 		if err := l.Print(s, treeview.Status(s, time.Now(), l.options())); err != nil {
 			return err
 		}
-		if *strict && len(s.Warnings) > 0 {
-			return healthStatus(max(s.Health, control.Degraded))
-		}
-		return healthStatus(s.Health)
-	}).orAll(cmd, statusOfAll).watched(cmd)
+		return healthStatus(strictHealth(s, *strict))
+	}).orAll(cmd, func(ctx context.Context, l *looker, c *fleet.Client, _ []string) error {
+		return statusOfAll(ctx, l, c, *strict)
+	}).watched(cmd)
 	return cmd
+}
+
+// strictHealth is the health that decides the exit status. With --strict, a warning counts as degraded.
+func strictHealth(s *control.Status, strict bool) control.Health {
+	if strict && len(s.Warnings) > 0 {
+		return max(s.Health, control.Degraded)
+	}
+	return s.Health
 }
