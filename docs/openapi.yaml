@@ -341,6 +341,7 @@ components:
         failed: {type: integer, description: "Of finished: became dead letters."}
         retried: {type: integer, description: Attempts after which their task was not finished.}
         waiting: {type: integer, description: At its end.}
+        messages: {type: integer, description: "Of waiting: in the broker's queue."}
         errors: {type: integer, description: "Attempts that failed, whether retried or not."}
         crashes: {type: integer, description: Of workers.}
     Change:

@@ -80,9 +80,10 @@ func (p *PoolWork) Says() string { return p.Condition.Word() + ". " + p.Sentence
 type Minute struct {
 	Start    time.Time `json:"start"`
 	Finished int64     `json:"finished"`
-	Failed   int64     `json:"failed"`  // of Finished: became dead letters
-	Retried  int64     `json:"retried"` // attempts after which their task was not finished
-	Waiting  int64     `json:"waiting"` // at its end
+	Failed   int64     `json:"failed"`             // of Finished: became dead letters
+	Retried  int64     `json:"retried"`            // attempts after which their task was not finished
+	Waiting  int64     `json:"waiting"`            // at its end
+	Messages int64     `json:"messages,omitempty"` // of Waiting: in the broker's queue
 
 	Errors  int64 `json:"errors,omitempty"`  // attempts that failed, whether retried or not
 	Crashes int64 `json:"crashes,omitempty"` // of workers

@@ -44,7 +44,7 @@ func TestPage(t *testing.T) {
 	v := visit{browser.Start(t), t, a, instance.Dial(t, "amqp://guest:guest@"+a.Listen+"/")}
 	instance.Eventually(t, "ui says the address", func() (bool, any) { return strings.HasSuffix(ui.Stdout.String(), "\n"), ui.Stderr })
 	v.Open(strings.TrimSpace(ui.Stdout.String()))
-	v.Sees("The pool mail does its work", "Idle. Nothing to do.")
+	v.Sees("The pool mail is healthy", "Idle. Nothing to do.")
 
 	v.hangingPool()
 	v.deadLetters()
@@ -53,7 +53,7 @@ func TestPage(t *testing.T) {
 
 	a.Stop()
 	v.glance()
-	v.Sees("No answer since", "Inside this pool")
+	v.Sees("No answer since", "Workers on this instance")
 	v.wants(`document.querySelector("main button").disabled`, "true")
 	a.Again(t, setup)
 	a.Healthy()
@@ -95,8 +95,8 @@ func (v visit) hangingPool() {
 	v.app.Ready(503, `"condition":"stuck","sentence":"Nothing has finished for`)
 	instance.Contains(v.t, v.app.Look(1, "status"), "mail: "+says)
 	instance.Contains(v.t, v.app.Look(1, "why", "mail"), "mail: "+says)
-	v.Sees("One pool is stuck: mail", says, "The task of mail has been in nap")
-	v.Click("See its tasks")
+	v.Sees("One pool is stuck: mail", says, "Pool mail: tasks hanging.", "magne-actors cancel ID")
+	v.Click("See the pool")
 	v.does("Cancel task", "Cancel the task", "The task was told to stop.")
 	v.app.Settled("mail", 2)
 	v.app.Look(0, "status")
@@ -112,7 +112,7 @@ func (v visit) deadLetters() {
 	v.app.Settled("mail", 10)
 	v.does("Pause", "Pause the pool", "Paused. By an operator, since")
 	v.Click("Dead letters")
-	v.Sees("9 dead letters", "6 times in fail of mail", "Letter 1 of 6", `"no such country"`)
+	v.Sees("9 dead letters", "6 times in fail of mail", "Message 1 of 6", `"no such country"`)
 
 	v.does("Save to a file", "Save 6 dead letters", "Saved as")
 	instance.Eventually(v.t, "the file has six letters", func() (bool, any) {
@@ -122,7 +122,7 @@ func (v visit) deadLetters() {
 	})
 
 	v.Click("Next")
-	v.Sees("Letter 2 of 6")
+	v.Sees("Message 2 of 6")
 	v.wants("document.activeElement.innerText", "Next")
 	id := v.Eval(`document.querySelector("#letter code").innerText`)
 	v.does("Replay this one", "Replay this task", "Replayed 1 dead letter.")
@@ -130,7 +130,7 @@ func (v visit) deadLetters() {
 		v.t.Errorf("replayed %s, want %s", got, id)
 	}
 	v.Click("Replay all 5")
-	v.Sees("Replay 5 tasks into mail?", "mail is paused.")
+	v.Sees("Replay 5 tasks into mail?", "mail is paused on this instance")
 	v.Click("Replay one first")
 	v.does("Replay all 4", "Replay 4 tasks", "Replayed 4 dead letters.", "2 times in "+markup)
 	v.queues.Take("mail", 5)
@@ -154,28 +154,28 @@ func (v visit) delayedTasks() {
 	v.app.PublishTo("mail", 3, "echo", "soon", "--at", day+"T08:00Z")
 	v.app.PublishTo("mail", 1, "echo", "later", "--at", day+"T09:00Z")
 	v.Click("Delayed")
-	v.Sees("4 tasks wait for their time", "The next 3 start at 08:00", `"soon"`)
+	v.Sees("4 delayed tasks", "4 tasks sent for later. The next is due at 08:00", `"soon"`)
 	v.Click("Change time")
-	for _, try := range [][2]string{{"2001-01-01", "That time is over"}, {day, "Rescheduled 3 tasks."}} {
+	for _, try := range [][2]string{{"2001-01-01", "That time is in the past"}, {day, "Rescheduled 3 tasks sent for later."}} {
 		v.Eval(`document.querySelector("[name=at]").value = "` + try[0] + `T10:00"`)
 		v.Click("Reschedule 3 tasks")
 		v.Sees(try[1])
 	}
-	v.does("Delete", "Delete 1 task", "Deleted 1 task.", "The next 3 start at 10:00")
-	v.does("Change time", "Start now", "Nothing waits for its time")
+	v.does("Delete", "Delete 1 task sent for later", "Deleted 1 task sent for later.", "The next is due at 10:00")
+	v.does("Change time", "Start now", "No delayed tasks")
 	v.app.Settled("mail", 14)
 }
 
 func (v visit) orders() {
 	v.app.Look(0, "pause", "mail")
 	v.Click("Pools")
-	v.Sees("One pool is paused: mail", "The last error: ")
+	v.Sees("One pool is paused: mail", "Last error: ")
 	v.Click("mail")
-	v.does("Resume", "Resume the pool", "The pool takes tasks again.")
+	v.does("Resume", "Resume the pool", "The pool is resumed.")
 	v.Click("Change workers")
 	v.Press(browser.Tab + "3" + browser.Enter)
 	v.Sees("mail/3")
-	v.does("Restart workers", "Start them anew", "The workers are started anew.", "ended.")
+	v.does("Restart workers", "Restart them", "The workers are restarted.", "ended.")
 }
 
 // onAPhone is somebody who may only look, at the instance's own address.
@@ -184,7 +184,7 @@ func (v visit) onAPhone(address string) {
 	v.Open("http://" + address + "/ui/dead")
 	v.Eval(`document.querySelector("[name=token]").focus()`)
 	v.Press(pageToken + browser.Enter)
-	v.Sees("2 dead letters", "You may only look.")
+	v.Sees("2 dead letters", "You have read-only access.")
 	v.Click("1\n")
 	v.Sees("All dead letters", "Body")
 	v.wants(`/By error|Replay|Delete/.test(document.body.innerText)`, "false")

@@ -1,6 +1,7 @@
 package serve
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 	"os"
@@ -13,6 +14,7 @@ import (
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/serve/page"
 	"github.com/magne-actors/magne-actors/config"
 	"github.com/magne-actors/magne-actors/internal/control"
+	"github.com/magne-actors/magne-actors/internal/control/fleet"
 )
 
 // webID is the node that serves the page where that has an address of its own.
@@ -52,6 +54,18 @@ func gateOf(f *config.File) *page.Gate {
 	return &page.Gate{Address: c.WebAddress(), TLS: c.TLS.ServerTLS(), Hosts: c.Web.Hosts, Token: c.Token.Reveal(), ReadToken: c.ReadToken.Reveal()}
 }
 
+// fleetTrees asks as `status --all` does, on a connection of its own.
+func fleetTrees(dialer amqp.Dialer) func(context.Context) (*fleet.Replies, error) {
+	return func(ctx context.Context) (*fleet.Replies, error) {
+		c, err := fleet.Dial(ctx, dialer)
+		if err != nil {
+			return nil, err
+		}
+		defer c.Close(ctx)
+		return c.All(ctx, fleet.Command{Op: fleet.OpTree})
+	}
+}
+
 func (in *instance) newPage() http.Handler {
 	f := in.config
 	dialer, _ := in.options.Dialer.(amqp.Dialer) // a configuration makes no other
@@ -61,7 +75,8 @@ func (in *instance) newPage() http.Handler {
 		Broker: f.Broker.Address(), HideBodies: f.Control.Web != nil && !f.Control.Web.Bodies,
 		Lengths: health.ProberOptions{Dial: askerOf(f, dialer), Fresh: lengthsFresh, MaxRest: lengthsFresh, Wait: glance},
 	}
-	o.Host, _ = os.Hostname() // the page does without
+	host, _ := os.Hostname() // the header then has no name
+	o.Instance, o.Trees = cmp.Or(f.Fleet.Name, host), fleetTrees(dialer)
 	p := page.New(o)
 	// Goroutines: counts messages while somebody looks; ends with the servers, one of which has
 	// called this.

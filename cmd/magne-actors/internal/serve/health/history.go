@@ -60,8 +60,8 @@ func markOf(s *actors.PoolStats, now time.Time) mark {
 }
 
 // note adds one look at the pool.
-func (h *history) note(s *actors.PoolStats, waiting int64, now time.Time) {
-	m := markOf(s, now)
+func (h *history) note(s *actors.PoolStats, messages int64, now time.Time) {
+	m, waiting := markOf(s, now), s.Queued+messages
 	if m.finished < h.last.finished || m.runs < h.last.runs { // a reload has replaced the pool
 		h.last, h.marks, h.progress = mark{}, nil, 0
 	}
@@ -71,7 +71,7 @@ func (h *history) note(s *actors.PoolStats, waiting int64, now time.Time) {
 	minute.Retried += max(0, m.retried-h.last.retried)
 	minute.Errors += max(0, m.errors-h.last.errors)
 	minute.Crashes += max(0, m.crashes-h.last.crashes)
-	minute.Waiting = waiting
+	minute.Waiting, minute.Messages = waiting, messages
 	if m.retried != h.last.retried || m.deferred != h.last.deferred || m.errors != h.last.errors || s.Copies > 0 {
 		h.delayed = now
 	}

@@ -106,7 +106,7 @@ func (j *Judge) Judge(in Input) Report {
 func (j *Judge) pool(r *Report, in *Input, s *actors.PoolStats, h *history, router *supervisor.Node) {
 	q, known := in.Answer.queue(s.Queue)
 	h.stall = h.stall.step(s, q, known, in.Answer.At)
-	h.note(s, s.Queued+int64(q.Ready), in.Now)
+	h.note(s, int64(q.Ready), in.Now)
 	v := view{queue: q, known: known, at: in.Answer.At, stall: h.stall, now: in.Now, hung: h.hung(s, j.StuckAfter), offline: r.Work.Connected.IsZero()}
 	v.resubscribing = s.Delivered > 0 && s.Workers > 0 && !v.offline && s.Liveness.Cause == "" && in.Now.Sub(s.Liveness.Since) < resubscribeTime
 	p := aboutPool(s, router, v)

@@ -179,7 +179,7 @@ func addMinute(sum *control.Minute, m control.Minute) {
 	sum.Retried += m.Retried
 	sum.Errors += m.Errors
 	sum.Crashes += m.Crashes
-	sum.Waiting = max(sum.Waiting, m.Waiting)
+	sum.Waiting, sum.Messages = max(sum.Waiting, m.Waiting), max(sum.Messages, m.Messages)
 }
 
 // failing says how many of the last minutes' tasks became dead letters, if it is half or more.

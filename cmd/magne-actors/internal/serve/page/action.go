@@ -28,7 +28,7 @@ type action func(w http.ResponseWriter, r *http.Request) (done string, err error
 func (p *Page) act(path string, least role, do action) {
 	p.mux.HandleFunc("POST "+root+path, func(w http.ResponseWriter, r *http.Request) {
 		if visitorOf(r).role < least {
-			http.Error(w, "You may only look. Sign in with control.token, or open the page with `magne-actors ui`.", http.StatusForbidden)
+			http.Error(w, "You have read-only access. Sign in with control.token, or open the page with `magne-actors ui`.", http.StatusForbidden)
 			return
 		}
 		if err := r.ParseForm(); err != nil {
@@ -79,9 +79,8 @@ func (p *Page) inTurn(do action) action {
 // lasting is the context of a change: a tab that is closed leaves nothing half done.
 func lasting(r *http.Request) context.Context { return context.WithoutCancel(r.Context()) }
 
-// outcome says what was done to how many of the messages that were meant.
-func outcome(did string, n, meant int, what string, err error) (string, error) {
-	all := health.Count(int64(meant), what)
+// outcome says what was done to n of the messages that were meant. all names them: "3 retries".
+func outcome(did string, n, meant int, all string, err error) (string, error) {
 	switch {
 	case err != nil && n == 0:
 		return "", err
@@ -99,25 +98,25 @@ func (p *Page) order(_ http.ResponseWriter, r *http.Request) (string, error) {
 	o.Workers, _ = strconv.Atoi(r.PostFormValue("workers"))
 	done, offered := map[string]string{
 		"pause":   "The pool is paused.",
-		"resume":  "The pool takes tasks again.",
+		"resume":  "The pool is resumed.",
 		"scale":   "The number of workers is changed.",
-		"restart": "The workers are started anew.",
+		"restart": "The workers are restarted.",
 		"cancel":  "The task was told to stop.",
 	}[o.Verb]
 	switch {
 	case !offered || r.PostFormValue("on") == "":
-		return "", errors.New("the page has no such order")
+		return "", errors.New("the web UI has no such action")
 	case o.Verb == "scale" && o.Workers < 1:
-		return "", errors.New("a pool has one worker or more; pause it to have it do nothing")
+		return "", errors.New("a pool needs at least one worker; to stop it, pause it")
 	}
 	ctx, cancel := context.WithTimeout(lasting(r), orderTimeout)
 	defer cancel()
 	for _, o.On = range r.PostForm["on"] {
 		switch _, err := p.o.Source.Operator.Do(ctx, o); {
 		case o.Verb == "cancel" && errors.Is(err, supervisor.ErrNotFound):
-			return "", errors.New("this task no longer runs")
+			return "", errors.New("this task is no longer running")
 		case errors.Is(err, context.DeadlineExceeded):
-			return "", errors.New("it is not done after a minute, and goes on")
+			return "", errors.New("the action has not finished after a minute; it continues in the background")
 		case err != nil:
 			return "", err
 		}

@@ -20,7 +20,7 @@ const (
 type chart struct {
 	Finished, Failed string // bars
 	Silent           string // minutes in which none finished, though tasks waited
-	Line, Area       string // of what waited
+	Line, Area       string // the length of the broker's queue
 
 	MostFinished, MostWaiting   int64
 	UsualFinished, UsualWaiting int64 // medians
@@ -34,7 +34,7 @@ func chartOf(hour []control.Minute, now time.Time) *chart {
 		return c
 	}
 	c.UsualFinished, c.MostFinished = spread(hour, func(m control.Minute) int64 { return m.Finished })
-	c.UsualWaiting, c.MostWaiting = spread(hour, func(m control.Minute) int64 { return m.Waiting })
+	c.UsualWaiting, c.MostWaiting = spread(hour, func(m control.Minute) int64 { return m.Messages })
 	left := func(m control.Minute) int { return (minutes - 1 - int(now.Sub(m.Start)/time.Minute)) * step }
 	var finished, failed, silent, line strings.Builder
 	for i, m := range hour {
@@ -44,10 +44,10 @@ func chartOf(hour []control.Minute, now time.Time) *chart {
 		if m.Finished == 0 && m.Waiting > 0 && i > 0 && (i < len(hour)-1 || hour[i-1].Finished == 0) {
 			fmt.Fprintf(&silent, "M%d %dh%d", left(m), height, step)
 		}
-		fmt.Fprintf(&line, "L%d %d", left(m)+step, height-scaled(m.Waiting, c.MostWaiting))
+		fmt.Fprintf(&line, "L%d %d", left(m)+step, height-scaled(m.Messages, c.MostWaiting))
 	}
 	c.Finished, c.Failed, c.Silent = finished.String(), failed.String(), silent.String()
-	c.Line = fmt.Sprintf("M%d %d%s", left(hour[0]), height-scaled(hour[0].Waiting, c.MostWaiting), &line)
+	c.Line = fmt.Sprintf("M%d %d%s", left(hour[0]), height-scaled(hour[0].Messages, c.MostWaiting), &line)
 	c.Area = fmt.Sprintf("%sV%dH%dz", c.Line, height, left(hour[0]))
 	return c
 }

@@ -14,7 +14,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/message"
-	"github.com/magne-actors/magne-actors/internal/control"
+	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/serve/health"
 	"github.com/magne-actors/magne-actors/internal/dlq"
 )
 
@@ -57,7 +57,7 @@ type deadView struct {
 
 	Open    *group
 	Chosen  bool              // by the visitor: a phone shows it alone
-	Pool    *control.PoolWork // that would get its tasks, or nil
+	Pool    *poolRow // that would get its tasks, or nil
 	Letter  *letter
 	Letters pager
 }
@@ -75,7 +75,9 @@ func (p *Page) deadLetters(f *frame, r *http.Request) any {
 	if i := slices.IndexFunc(read.groups, func(g *group) bool { return g.Key == chosen || pool != "" && g.In.Pool == pool }); i >= 0 {
 		v.Open, v.Chosen = read.groups[i], true
 	}
-	v.Pool = f.pool(v.Open.In.Pool)
+	if w := f.pool(v.Open.In.Pool); w != nil {
+		v.Pool = new(rowOf(f, w))
+	}
 	if from, to, v.Letters = pageOf(r, "letter", len(v.Open.letters), 1); from < to {
 		v.Letter = new(v.Open.letters[from])
 		v.Letter.Body = indented(v.Letter.Body)
@@ -105,9 +107,12 @@ func (p *Page) readDead(_ http.ResponseWriter, r *http.Request) (string, error) 
 
 func (p *Page) readQueue(ctx context.Context, read *deadReading, q deadQueue) error {
 	var groups dlq.Groups
-	letters := map[string][]letter{}
+	letters, differ := map[string][]letter{}, map[string]bool{}
 	look, err := p.o.Desk.ReadDead(ctx, q.Name, func(d *broker.Delivery, l *dlq.Letter) {
 		groups.Add(l)
+		if kept := letters[l.Group]; len(kept) > 0 && kept[0].Error != l.Error {
+			differ[l.Group] = true
+		}
 		if n := len(letters[l.Group]); n == 0 && read.bytes < keptBytes || n < keptLetters && read.bytes < keptBytes/2 {
 			letters[l.Group] = append(letters[l.Group], read.keep(d, l, !p.o.HideBodies))
 		}
@@ -118,10 +123,10 @@ func (p *Page) readQueue(ctx context.Context, read *deadReading, q deadQueue) er
 	}
 	for _, one := range groups.List() {
 		g := &group{Group: one, In: q, Key: key(q.Name, one.ID), Total: int64(one.Count), letters: letters[one.ID]}
-		if len(g.letters) > 0 {
+		if len(g.letters) > 0 && !differ[one.ID] { // otherwise the title is what their errors have in common
 			g.Title = g.letters[0].Error
 		}
-		g.Title = cmp.Or(g.Title, one.Error, one.Reason, "No reason is given")
+		g.Title = cmp.Or(g.Title, one.Error, one.Reason, "No error recorded")
 		read.groups, read.Total = append(read.groups, g), read.Total+g.Total
 	}
 	return err
@@ -148,7 +153,7 @@ func (p *Page) lettersOf(r *http.Request) (message.Letters, error) {
 			return which, nil
 		}
 	}
-	return which, errors.New("these are no dead letters of this instance: read them again")
+	return which, errors.New("these dead letters belong to no pool of this instance: read them again")
 }
 
 func (p *Page) replay(w http.ResponseWriter, r *http.Request) (string, error) {
@@ -168,7 +173,7 @@ func (p *Page) changeDead(w http.ResponseWriter, r *http.Request, did string, do
 	if _, unread := p.readDead(w, r); unread != nil && n > 0 {
 		p.dead.Store(nil) // it shows what is gone
 	}
-	return outcome(did, n, which.Most, "dead letter", err)
+	return outcome(did, n, which.Most, health.Count(int64(which.Most), "dead letter"), err)
 }
 
 func (p *Page) save(w http.ResponseWriter, r *http.Request) (string, error) {

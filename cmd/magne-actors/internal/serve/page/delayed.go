@@ -6,11 +6,14 @@ import (
 	"net/http"
 	"sort"
 	"strconv"
+	"strings"
 	"time"
 	"weak"
 
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/message"
+	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/serve/health"
+	"github.com/magne-actors/magne-actors/internal/dlq"
 	"github.com/magne-actors/magne-actors/internal/ladder"
 )
 
@@ -22,21 +25,41 @@ const (
 
 type delayedReading struct {
 	reading
-	batches []*batch // by their time, retries last
+	batches []*batch // by their time
+	kinds map[message.DelayKind]int
 }
 
-// batch is the tasks of one name and queue that are due in one minute.
+// batch is the tasks that are due in the same minute and have the same name, queue, kind, attempt
+// and error.
 type batch struct {
 	message.Delayed // the earliest
 	Key, Preview    string
+	LastError string // what the errors of its tasks have in common
 	tasks           []message.Delayed
 }
 
 // Total is how many they are.
 func (b *batch) Total() int64 { return int64(len(b.tasks)) }
 
+// Counted is their number and kind: "3 retries".
+func (b *batch) Counted() string { return counted(b.Kind, len(b.tasks)) }
+
+func counted(kind message.DelayKind, n int) string { return health.Number(int64(n)) + " " + kind.Noun(n) }
+
+// byKind is "2 retries, 25 tasks sent for later".
+func (r *delayedReading) byKind() string {
+	var parts []string
+	for _, kind := range message.DelayKinds() {
+		if n := r.kinds[kind]; n > 0 {
+			parts = append(parts, counted(kind, n))
+		}
+	}
+	return strings.Join(parts, ", ")
+}
+
 type delayedView struct {
 	reading
+	Kinds string
 	Due   bool
 	Next  *batch
 	Rows  []delayedRow
@@ -54,7 +77,7 @@ func (p *Page) delayedTasks(f *frame, r *http.Request) any {
 	f.Title = "Delayed"
 	read := cmp.Or(p.delayed.Load(), &delayedReading{})
 	from, to, pages := pageOf(r, "from", len(read.batches), batchesAtOnce)
-	v := &delayedView{reading: read.reading, Due: read.due(r, f.Now), Pager: pages}
+	v := &delayedView{reading: read.reading, Kinds: read.byKind(), Due: read.due(r, f.Now), Pager: pages}
 	for _, b := range read.batches {
 		if v.Next == nil && b.Due.After(f.Now) {
 			v.Next = b
@@ -76,24 +99,29 @@ func (p *Page) delayedTasks(f *frame, r *http.Request) any {
 
 func (b *batch) day(now time.Time) string {
 	if b.Due.IsZero() {
-		return "Retries that do not say their time"
+		return "Due time unknown"
 	}
 	return capital(day(b.Due, now))
 }
 
 func (p *Page) readDelayed(_ http.ResponseWriter, r *http.Request) (_ string, err error) {
-	read, byKey := &delayedReading{}, map[string]*batch{}
+	read, byKey := &delayedReading{kinds: map[message.DelayKind]int{}}, map[string]*batch{}
 	read.Look, err = p.o.Desk.ReadDelayed(lasting(r), func(d *broker.Delivery, t message.Delayed) {
-		k := key(t.Queue, t.Task, t.Due.Format(localTime))
+		common := dlq.Normalize(t.Error)
+		k := key(t.Queue, t.Task, t.Due.Format(localTime), string(t.Kind), strconv.Itoa(t.Attempt), common)
 		b := byKey[k]
 		if b == nil {
-			b = &batch{Delayed: t, Key: k, Preview: preview(d)}
+			b = &batch{Delayed: t, Key: k, Preview: preview(d), LastError: t.Error}
 			byKey[k], read.batches = b, append(read.batches, b)
 		}
 		if b.tasks = append(b.tasks, t); t.Due.Before(b.Due) {
 			b.Delayed = t
 		}
+		if t.Error != b.LastError {
+			b.LastError = common
+		}
 		read.Total++
+		read.kinds[t.Kind]++
 	})
 	if err != nil {
 		return "", err
@@ -120,15 +148,15 @@ func (p *Page) reschedule(w http.ResponseWriter, r *http.Request) (string, error
 	case r.PostForm.Has("now"):
 		due = now
 	case err != nil:
-		return "", errors.New("that is no time: give a day, an hour and a minute")
+		return "", errors.New("that is not a valid time: enter a day, an hour and a minute")
 	case due.Before(now):
-		return "", errors.New("that time is over: choose a later one, or “Start now”")
+		return "", errors.New("that time is in the past: choose a later one, or “Start now”")
 	case due.Sub(now) > ladder.MaxDelay:
 		return "", errors.New("a task can wait for 366 days at most")
 	}
 	return p.changeDelayed(w, r, "Rescheduled", func(tasks []message.Delayed) (int, error) {
 		if tasks[0].Due.Truncate(time.Minute).Equal(due) {
-			return 0, errors.New("that is the time already: choose another one")
+			return 0, errors.New("they are already due at that time: choose another one")
 		}
 		return p.o.Desk.Reschedule(lasting(r), tasks, due)
 	})
@@ -144,7 +172,7 @@ func (p *Page) changeDelayed(w http.ResponseWriter, r *http.Request, did string,
 		if _, unread := p.readDelayed(w, r); unread != nil && n > 0 {
 			p.delayed.Store(nil) // it shows what is gone
 		}
-		return outcome(did, n, len(b.tasks), "task", err)
+		return outcome(did, n, len(b.tasks), b.Counted(), err)
 	}
 	return "", errors.New("these tasks have changed since they were shown, so nothing was done: read them again")
 }

@@ -5,7 +5,6 @@ import (
 	"math"
 	"net/http"
 	"slices"
-	"sort"
 	"strings"
 	"time"
 
@@ -13,163 +12,150 @@ import (
 	"github.com/magne-actors/magne-actors/internal/control"
 )
 
-// mostNotices keeps the pools in sight when much is wrong.
+// mostNotices keeps the pools in sight when many of them have dead letters.
 const mostNotices = 5
 
 // overview answers "is the queue stuck?".
 type overview struct {
 	Tone, Headline, Rest string
-	Notices              []notice
+	Warnings             warningList
+	Notices              []deadNotice
 	Rows                 []poolRow // the worst first
 }
 
-// poolRow is a pool with what both views show of it.
+// poolRow is a pool with what the overview and the pool's view show of it.
 type poolRow struct {
 	*control.PoolWork
+	Tone       string
 	Chart      *chart
 	Rate, Dead int64
 	DeadKnown  bool
 }
 
-// notice is something that needs attention, with its cause.
-type notice struct {
-	Kind string // which sentence of the template
-	*control.PoolWork
-	Task, For string // of tasks that hang
-
-	Letters  int64 // dead ones, of the last hour
-	From, To time.Time
-	Error    string
+// deadNotice reports the dead letters that this instance has added to a pool in the last hour.
+type deadNotice struct {
+	Pool, Error string
+	Letters     int64
+	From, To    time.Time
 }
 
 func rowOf(f *frame, w *control.PoolWork) poolRow {
 	dead, known := f.queues[deadQueueOf(w)]
-	return poolRow{w, chartOf(w.Hour, f.Now), int64(math.Round(w.PerMinute)), int64(dead.Ready), known && dead.Err == nil}
+	return poolRow{w, poolTone(w, f.Warnings), chartOf(w.Hour, f.Now), int64(math.Round(w.PerMinute)), int64(dead.Ready), known && dead.Err == nil}
 }
 
-func (p *Page) overview(f *frame, _ *http.Request) any {
-	sort.SliceStable(f.Pools, func(a, b int) bool { return place(f.Pools[a].Condition) < place(f.Pools[b].Condition) })
-	v := &overview{}
-	v.Tone, v.Headline, v.Rest = headline(&f.Work)
-	f.Title = v.Headline
+// Backlog is the number of messages in the broker's queue, or 0 if that is not known.
+func (r poolRow) Backlog() int64 {
+	if r.Messages == nil {
+		return 0
+	}
+	return int64(*r.Messages)
+}
+
+// healthy reports whether neither the pool's condition nor a warning needs attention.
+func (r poolRow) healthy() bool { return r.Tone == "good" || r.Tone == "idle" }
+
+// place is the position of a row. Healthy pools keep their order: they go from idle to busy and
+// back all the time, and rows must not jump under the pointer.
+func (r poolRow) place() int {
+	if r.healthy() {
+		return control.Idle.Rank()
+	}
+	return min(r.Condition.Rank(), control.Busy.Rank())
+}
+
+func (p *Page) overview(f *frame, r *http.Request) any {
+	v := &overview{Warnings: listWarnings(r, f.Warnings, func(warning) bool { return true })}
 	for i := range f.Pools {
-		row := rowOf(f, &f.Pools[i])
-		v.Rows = append(v.Rows, row)
-		if len(v.Notices) < mostNotices && !f.Connected.IsZero() {
-			v.Notices = append(v.Notices, p.notices(row, f.Now)...)
+		v.Rows = append(v.Rows, rowOf(f, &f.Pools[i]))
+	}
+	slices.SortStableFunc(v.Rows, func(a, b poolRow) int { return a.place() - b.place() })
+	v.Tone, v.Headline, v.Rest = headline(&f.Work, v.Rows)
+	f.Title = v.Headline
+	for _, row := range v.Rows {
+		// With an empty dead-letter queue, somebody has already dealt with them.
+		if n := deadNoticeOf(row); n.Letters > 0 && row.Dead > 0 && len(v.Notices) < mostNotices {
+			n.Error = p.lastDeadLetter(row.Pool)
+			v.Notices = append(v.Notices, n)
 		}
 	}
 	return v
 }
 
-// place is where a pool stands. Those that do their work keep their order: they go from idle
-// to busy and back all the time, and rows must not jump under the pointer.
-func place(c control.Condition) int { return min(c.Rank(), control.Busy.Rank()) }
-
-// headline is about the worst of the pools, which come first.
-func headline(w *control.Work) (class, head, rest string) {
+// headline is about the worst of the pools, which come first in rows.
+func headline(w *control.Work, rows []poolRow) (class, head, rest string) {
 	switch {
-	case len(w.Pools) == 0:
-		return "bad", "No pool answers", ""
+	case len(rows) == 0:
+		return "bad", "No pool responds", ""
 	case w.Connected.IsZero():
-		return "bad", "The broker does not answer", "No pool gets tasks."
+		return "bad", "The broker is unreachable", "No pool of this instance receives tasks."
+	case rows[0].Condition.Rank() >= control.Busy.Rank():
+		return headlineOfWorking(w)
 	}
-	worst := w.Pools[0].Condition
+	worst := rows[0].Condition
 	var names []string
-	var well int64
-	for i := range w.Pools {
-		if p := &w.Pools[i]; p.Condition.Rank() >= control.Busy.Rank() {
-			well++
-		} else if p.Condition == worst {
-			names = append(names, p.Pool)
+	var healthy int64
+	for _, row := range rows {
+		if row.healthy() {
+			healthy++
+		} else if row.Condition == worst {
+			names = append(names, row.Pool)
 		}
-	}
-	if len(names) == 0 {
-		return allWell(w)
 	}
 	n := int64(len(names))
 	head = verb(n, "One pool is ", health.Number(n)+" pools are ") + strings.ToLower(worst.Word())
 	if n <= 3 {
 		head += ": " + strings.Join(names, ", ")
 	}
-	return tone(worst), head, others(int64(len(w.Pools))-n-well, well)
+	if class = tone(worst); class != "bad" && len(w.Warnings) > 0 {
+		class = "warn"
+	}
+	return class, head, others(int64(len(rows))-n-healthy, healthy)
 }
 
-func allWell(w *control.Work) (class, head, rest string) {
-	switch head = fmt.Sprintf("All %d pools do their work", len(w.Pools)); len(w.Pools) {
+// headlineOfWorking is the headline when all pools are busy, working or idle.
+func headlineOfWorking(w *control.Work) (class, head, rest string) {
+	if n := int64(len(w.Warnings)); n > 0 {
+		return "warn", verb(n, "One warning needs", health.Number(n)+" warnings need") + " attention", ""
+	}
+	switch head = fmt.Sprintf("All %d pools are healthy", len(w.Pools)); len(w.Pools) {
 	case 1:
-		head = "The pool " + w.Pools[0].Pool + " does its work"
+		head = "The pool " + w.Pools[0].Pool + " is healthy"
 	case 2:
-		head = "Both pools do their work"
+		head = "Both pools are healthy"
 	}
 	if len(w.Troubles) > 0 {
-		return "warn", "The instance needs attention", head + "."
+		return "warn", "This instance needs attention", head + "."
 	}
 	return "good", head, ""
 }
 
 // others is about the pools that the headline does not name.
-func others(unwell, well int64) (text string) {
-	if unwell > 0 {
-		text = verb(unwell, "One more needs", health.Number(unwell)+" more need") + " a look. "
+func others(unhealthy, healthy int64) (text string) {
+	if unhealthy > 0 {
+		text = verb(unhealthy, "One more needs", health.Number(unhealthy)+" more need") + " attention. "
 	}
-	if well > 0 {
-		text += "The other " + verb(well, "one does its work.", health.Number(well)+" do their work.")
+	if healthy > 0 {
+		text += "The other " + verb(healthy, "one is healthy.", health.Number(healthy)+" are healthy.")
 	}
 	return strings.TrimSpace(text)
 }
 
-func (p *Page) notices(row poolRow, now time.Time) (all []notice) {
-	switch {
-	case row.Condition == control.Stuck && row.StopsAt == control.AtTasks && row.Running > 0:
-		all = append(all, hanging(row.PoolWork, p.tasksOf(row.Pool), now))
-	case tone(row.Condition) == "bad":
-		all = append(all, notice{Kind: "still", PoolWork: row.PoolWork, Error: p.lastFailure(row.Pool, now)})
-	case row.Condition == control.Behind:
-		all = append(all, notice{Kind: "behind", PoolWork: row.PoolWork})
-	}
-	dead := notice{Kind: "dead", PoolWork: row.PoolWork}
+func deadNoticeOf(row poolRow) deadNotice {
+	n := deadNotice{Pool: row.Pool}
 	for _, m := range row.Hour {
-		if dead.Letters == 0 {
-			dead.From = m.Start
+		if n.Letters == 0 {
+			n.From = m.Start
 		}
-		if dead.Letters += m.Failed; m.Failed > 0 {
-			dead.To = m.Start
-		}
-	}
-	if dead.Letters > 0 && row.Dead > 0 { // or somebody has seen to them
-		dead.Error = p.lastDeadLetter(row.Pool)
-		all = append(all, dead)
-	}
-	return all
-}
-
-// hanging says in which task the workers are, if it is the same for all, and for how long.
-func hanging(w *control.PoolWork, tasks []control.Task, now time.Time) notice {
-	if len(tasks) == 0 {
-		return notice{Kind: "still", PoolWork: w}
-	}
-	n := notice{Kind: "hanging", PoolWork: w, Task: tasks[0].Name}
-	n.For = between(health.Span(now.Sub(tasks[len(tasks)-1].Since)), health.Span(now.Sub(tasks[0].Since)))
-	for i := range tasks {
-		if tasks[i].Name != n.Task {
-			n.Task = ""
+		if n.Letters += m.Failed; m.Failed > 0 {
+			n.To = m.Start
 		}
 	}
 	return n
 }
 
-// lastFailure is the newest error of the last hour in a pool's part of the tree.
-func (p *Page) lastFailure(pool string, now time.Time) string {
-	for _, e := range slices.Backward(p.o.Source.Events.About(pool)) {
-		if e.Type == "failed" && e.Error != "" && now.Sub(e.Time) < time.Hour {
-			return e.Error
-		}
-	}
-	return ""
-}
-
-// lastDeadLetter is the error of the newest one as the log has it, for which no letter is taken.
+// lastDeadLetter is the error of the pool's newest dead letter. It comes from the log, so that no
+// message has to be read.
 func (p *Page) lastDeadLetter(pool string) string {
 	for _, e := range slices.Backward(p.o.Source.Logs.After(0)) {
 		if e.Message != "dead-lettering a message" || !slices.Contains(e.Attrs, control.Attr{Key: "pool", Value: pool}) {

@@ -11,6 +11,7 @@ import (
 	"io"
 	"log/slog"
 	"net/http"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -48,13 +49,16 @@ type Desk interface {
 	Reschedule(ctx context.Context, tasks []message.Delayed, due time.Time) (int, error)
 }
 
-// Options are what a Page shows. The first three are needed.
+// Options are what a Page shows. The first four are required.
 type Options struct {
 	Source  control.Source // with Work, Inspect, Tasks and Operator
 	Desk    Desk
 	Lengths health.ProberOptions // how the broker is asked for the lengths of queues; the Page says which
+	// Trees asks all instances of the fleet for their supervision trees. It blocks until they have
+	// replied or ctx ends.
+	Trees func(ctx context.Context) (*fleet.Replies, error)
 
-	Host, Broker string // their names
+	Instance, Broker string // their names
 	HideBodies   bool
 	Now          func() time.Time // in the zone in which times are shown; nil is time.Now
 	Logger       *slog.Logger     // of what is changed; nil is silent
@@ -66,6 +70,7 @@ type Page struct {
 	mux       *http.ServeMux
 	templates *template.Template
 	lengths   *lengths
+	peers *peers
 
 	turn    chan struct{} // holds a token while messages are taken: two looks would each see a part
 	dead    atomic.Pointer[deadReading]
@@ -79,6 +84,7 @@ func New(o Options) *Page {
 	}
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	p := &Page{o: o, mux: http.NewServeMux(), templates: parse(o.Now, "*"), lengths: newLengths(o.Lengths), turn: make(chan struct{}, 1)}
+	p.peers = &peers{ask: o.Trees, wanted: make(chan struct{}, 1)}
 	p.mux.HandleFunc("GET "+root+"static/{name}", static)
 	p.show("{$}", "overview", p.overview)
 	p.show("pool", "pool", p.pool)
@@ -96,8 +102,17 @@ func New(o Options) *Page {
 	return p
 }
 
-// Run asks the broker for the lengths of queues while somebody looks. It returns nil when ctx ends.
-func (p *Page) Run(ctx context.Context) error { return p.lengths.prober.Run(ctx) }
+// Run fetches the lengths of queues and the health of the fleet's instances while somebody has a
+// view open. It returns nil when ctx ends.
+func (p *Page) Run(ctx context.Context) error {
+	ctx, cancel := context.WithCancel(ctx)
+	var background sync.WaitGroup
+	defer background.Wait()
+	defer cancel()
+	// Goroutines: ends with ctx, and is waited for.
+	background.Go(func() { p.peers.run(ctx) })
+	return p.lengths.prober.Run(ctx)
+}
 
 // ServeHTTP implements http.Handler.
 func (p *Page) ServeHTTP(w http.ResponseWriter, r *http.Request) { guarded(p.mux).ServeHTTP(w, r) }
@@ -122,7 +137,7 @@ type frame struct {
 	counts
 	Fleet                 *fleet.Status // nil: it is in none
 	Title, Tab            string
-	Host, Broker, Version string
+	Instance, Broker, Version string
 	Now                   time.Time
 	MayChange, Bodies     bool
 	SignedIn              bool
@@ -146,7 +161,7 @@ func (p *Page) show(path, name string, view func(*frame, *http.Request) any) {
 	p.mux.HandleFunc("GET "+root+path, func(w http.ResponseWriter, r *http.Request) {
 		who := visitorOf(r)
 		f := &frame{
-			Work: p.o.Source.Work(), Tab: name, Host: p.o.Host, Broker: p.o.Broker, Version: p.o.Source.Version, Now: p.o.Now(),
+			Work: p.o.Source.Work(), Tab: name, Instance: p.o.Instance, Broker: p.o.Broker, Version: p.o.Source.Version, Now: p.o.Now(),
 			MayChange: who.role >= operator, Bodies: who.role >= reader && !p.o.HideBodies, SignedIn: who.signedIn, status: http.StatusOK,
 		}
 		f.counts = p.lengths.of(r.Context(), f.Pools, len(p.turn) > 0)
@@ -173,7 +188,7 @@ func (f *frame) Rest() time.Duration {
 func render(w http.ResponseWriter, status int, t *template.Template, name string, data any) {
 	var b bytes.Buffer
 	if err := t.ExecuteTemplate(&b, name+".html", data); err != nil {
-		http.Error(w, "The page could not be made, which is a bug: "+err.Error(), http.StatusInternalServerError)
+		http.Error(w, "The page could not be rendered. This is a bug: "+err.Error(), http.StatusInternalServerError)
 		return
 	}
 	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(writeTimeout))

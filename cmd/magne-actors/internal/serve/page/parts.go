@@ -117,7 +117,7 @@ func (p part) Trouble() string {
 	if control.StateHealth(p.Node.State) == control.Healthy {
 		return ""
 	}
-	return sentence(cmp.Or(map[string]string{"backoff": "waits before its next start"}[p.Node.State], p.Node.State))
+	return sentence(cmp.Or(map[string]string{"backoff": "waiting to restart"}[p.Node.State], p.Node.State))
 }
 
 // Does is what a healthy node without a task does.
@@ -127,11 +127,11 @@ func (p part) Does() string {
 	case p.Depth == 0:
 		return "The whole pool"
 	case n.State == "suspended":
-		return "Takes no tasks from the queue."
+		return "Paused."
 	case n.Kind == "router" && n.InFlight != nil && n.High != nil:
 		return fmt.Sprintf("Takes tasks from the queue. It holds %s of at most %s.", health.Number(*n.InFlight), health.Number(*n.High))
 	case n.Kind == "pool":
-		return "Looks after " + health.Count(int64(len(n.Children)), "worker") + "."
+		return "Supervises " + health.Count(int64(len(n.Children)), "worker") + "."
 	}
-	return "Waits for a task."
+	return "Idle."
 }

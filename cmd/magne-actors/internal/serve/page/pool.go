@@ -19,7 +19,8 @@ const mostEvents = 12
 // poolView is one pool.
 type poolView struct {
 	poolRow
-	Each   int64 // workers of one copy
+	Warnings warningList
+	Each   int64 // workers of one replica
 	Stages []stage
 	Parts  []part
 	Pager  pager
@@ -48,6 +49,7 @@ func (p *Page) pool(f *frame, r *http.Request) any {
 	}
 	f.Title += ": " + w.Condition.Word()
 	v := &poolView{poolRow: rowOf(f, w), Each: w.Size / int64(len(w.Nodes)), Stages: stages(f, w), Events: happenings(p.o.Source.Events.About(w.Pool))}
+	v.Warnings = listWarnings(r, f.Warnings, func(one warning) bool { return one.concerns(w) })
 	v.Parts, v.Pager = p.parts(w, r)
 	return v
 }
@@ -63,7 +65,7 @@ func stages(f *frame, w *control.PoolWork) []stage {
 	all := []stage{
 		{at: control.AtBroker, Text: atBroker(f)},
 		{at: control.AtQueue, Text: atQueue(w)},
-		{at: control.AtWorkers, Text: fmt.Sprintf("%s of %s %s up.", health.Number(w.Workers), health.Number(w.Size), verb(w.Workers, "is", "are"))},
+		{at: control.AtWorkers, Text: fmt.Sprintf("%s of %s %s up on this instance.", health.Number(w.Workers), health.Number(w.Size), verb(w.Workers, "is", "are"))},
 		{at: control.AtTasks, Text: atTasks(w, f.Now)},
 	}
 	class := "good"
@@ -82,39 +84,45 @@ func stages(f *frame, w *control.PoolWork) []stage {
 func atBroker(f *frame) string {
 	switch {
 	case f.Connected.IsZero():
-		return "Does not answer."
+		return "Unreachable."
 	case f.Asked.IsZero():
-		return "Connected, but it has not said what waits."
+		return "Connected. It has not reported the length of the queue yet."
 	}
-	return "Answers. Asked " + health.Span(max(f.Now.Sub(f.Asked), time.Second)) + " ago."
+	return "Connected. It reported the length of the queue " + health.Span(max(f.Now.Sub(f.Asked), time.Second)) + " ago."
 }
 
+// atQueue uses the broker's figures only. Arrivals cannot be derived from them, because this
+// instance does not know how many tasks the others have taken.
 func atQueue(w *control.PoolWork) string {
-	n := w.Waiting()
 	switch {
 	case w.Messages == nil:
-		return "What waits there is not known."
-	case n == 0:
-		return "No task waits."
+		return "Its length is unknown."
+	case *w.Messages == 0:
+		return "Empty."
 	}
-	text := health.Count(n, "task") + verb(n, " waits.", " wait.")
+	n := int64(*w.Messages)
+	text := health.Count(n, "task") + verb(n, " waits", " wait") + " in the queue that all instances share."
 	if last := len(w.Hour) - 2; last > 0 { // the last whole minute
-		came := w.Hour[last].Finished + w.Hour[last].Waiting - w.Hour[last-1].Waiting
-		text += " " + health.Number(came) + " came in the last minute."
+		switch change := w.Hour[last].Messages - w.Hour[last-1].Messages; {
+		case change > 0:
+			text += " It grew by " + health.Number(change) + " in the last minute."
+		case change < 0:
+			text += " It shrank by " + health.Number(-change) + " in the last minute."
+		}
 	}
 	return text
 }
 
 func atTasks(w *control.PoolWork, now time.Time) string {
-	text := health.Number(w.Running) + verb(w.Running, " runs", " run")
+	text := health.Number(w.Running) + verb(w.Running, " is", " are") + " running on this instance"
 	if w.Running == 0 {
-		text = "None runs"
+		text = "None is running on this instance"
 	}
 	switch {
 	case w.LastFinished.IsZero():
 		return text + ", and none has finished yet."
 	case w.Condition == control.Stuck:
-		return fmt.Sprintf("%s, and none has finished since %s. Before, they took %s.", text, health.Clock(w.LastFinished, now), health.Span(w.Usual))
+		return fmt.Sprintf("%s, and none has finished since %s. They usually take %s.", text, health.Clock(w.LastFinished, now), health.Span(w.Usual))
 	}
 	return text + ". They usually take " + health.Span(w.Usual) + "."
 }
@@ -122,10 +130,10 @@ func atTasks(w *control.PoolWork, now time.Time) string {
 // happenings are the last events, the newest first. A hundred workers that start are one line.
 func happenings(events []control.Event) (all []happening) {
 	words := map[string]string{
-		"backoff": "waits before its next start", "killed": "was killed", "abandoned": "did not stop, and was left behind",
-		"parked": "was given up", "added": "was added", "removed": "was removed", "consuming": "takes tasks",
-		"not_consuming": "takes no tasks", "suspended": "was paused", "draining": "stops", "limited": "got other watermarks",
-		"starved": "gets nothing, though tasks wait", "flowing": "gets tasks again", "task_old": "has a very old task",
+		"backoff": "is waiting to restart", "killed": "was killed", "abandoned": "did not stop and was abandoned",
+		"parked": "was parked after too many restarts", "added": "was added", "removed": "was removed", "consuming": "started consuming",
+		"not_consuming": "stopped consuming", "suspended": "was paused", "draining": "is shutting down", "limited": "got new watermarks",
+		"starved": "receives no tasks although some are waiting", "flowing": "receives tasks again", "task_old": "has a very old task",
 	}
 	for _, e := range slices.Backward(events) {
 		h := happening{Time: e.Time, ID: e.ID, What: cmp.Or(words[string(e.Type)], strings.ReplaceAll(string(e.Type), "_", " ")), Error: e.Error}

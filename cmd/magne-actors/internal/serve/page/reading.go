@@ -44,7 +44,7 @@ func plainBody(d *broker.Delivery) []byte {
 		body = d.Body
 	}
 	if !utf8.Valid(body) {
-		return fmt.Appendf(nil, "(%d bytes that are no text)", len(d.Body))
+		return fmt.Appendf(nil, "(%d bytes of binary data)", len(d.Body))
 	}
 	return body
 }

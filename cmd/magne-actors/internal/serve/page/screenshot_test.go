@@ -43,6 +43,7 @@ func TestScreenshots(t *testing.T) {
 	b.Click("Change time")
 	picture("delayed")
 	b.Open(server.URL + root + "fleet")
+	b.Sees("health checked")
 	picture("fleet")
 	b.Open(server.URL + root + "pool?name=invoices")
 	picture("pool")

@@ -2,6 +2,7 @@ package page
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
@@ -30,6 +31,7 @@ type shop struct {
 	work    control.Work
 	workers int // of invoices
 	letters []failure
+	retries []message.Delayed
 	reads   atomic.Int64
 }
 
@@ -41,6 +43,8 @@ type failure struct {
 
 var afternoon = time.Date(2026, 12, 18, 14, 32, 47, 0, time.UTC)
 
+const smtpError = "SMTPServerDisconnected: Connection unexpectedly closed"
+
 const traceback = `Traceback (most recent call last):
   File "/srv/shop/worker.py", line 31, in create_invoice
     total = net * (1 + VAT[customer["country"]])
@@ -50,9 +54,11 @@ KeyError: 'SE'`
 func newShop() *shop {
 	s := &shop{work: anHour(), workers: 4, letters: []failure{
 		{324, "invoices", "create_invoice", "KeyError: 'SE'", 42 * time.Minute},
-		{17, "mail", "send_receipt", "SMTPServerDisconnected: Connection unexpectedly closed", 5 * time.Hour},
+		{17, "mail", "send_receipt", smtpError, 5 * time.Hour},
 		{5, "thumbnails", "thumbnail", "the worker died: killed by SIGSEGV", 16 * time.Hour},
 	}}
+	retry := message.Delayed{Task: "send_receipt", Queue: "mail", Due: afternoon.Add(90 * time.Second), Kind: message.KindRetry, Attempt: 3, Error: smtpError}
+	s.retries = []message.Delayed{retry, retry}
 	logs, events := control.NewLogs(slog.NewTextHandler(new(strings.Builder), nil)), new(control.Events)
 	slog.New(logs.Handler()).Warn("dead-lettering a message", "pool", "invoices", "err", "KeyError: 'SE'")
 	events.Add(supervisor.Event{Time: afternoon.Add(-330 * time.Minute), Type: "consuming", ID: "router:invoices"})
@@ -60,7 +66,7 @@ func newShop() *shop {
 		events.Add(supervisor.Event{Time: afternoon.Add(-43 * time.Minute), Type: "started", ID: fmt.Sprint("invoices/", i+1)})
 	}
 	s.Options = Options{
-		Host: "mq-worker-2", Broker: "mq.internal:5672", Now: func() time.Time { return afternoon }, Desk: s,
+		Instance: "mq-worker-2", Trees: s.trees, Broker: "mq.internal:5672", Now: func() time.Time { return afternoon }, Desk: s,
 		Source:  control.Source{Version: "1.4.0", Work: s.judged, Inspect: s.tree, Tasks: s.tasks, Events: events, Logs: logs, Fleet: s.fleet},
 		Lengths: health.ProberOptions{Dial: func(context.Context) (health.Asker, error) { return s, nil }, Wait: time.Minute},
 	}
@@ -78,6 +84,9 @@ func anHour() (work control.Work) {
 	tree := &supervisor.Node{State: "up", Children: []*supervisor.Node{{ID: "broker", State: "connected", Since: new(afternoon.Add(-330 * time.Minute))}}}
 	pools := []actors.PoolStats{{Pool: "thumbnails", Size: 8, Running: 8}, {Pool: "mail", Size: 4, Running: 1}, {Pool: "invoices", Size: 4, Running: 4}, {Pool: "nightly-export", Size: 1}}
 	pools[2].Throttle = &supervisor.Throttle{Name: "tax-office", Rate: 0.5, Running: 4}
+	pools[1].Retrying, pools[1].NextRetry = 2, afternoon.Add(90*time.Second)
+	pools[1].Outcomes.LastError, pools[2].Outcomes.LastError = smtpError, "KeyError: 'SE'"
+	pools[0].Queued = 8
 	for ago := 70; ago >= 0; ago-- {
 		waiting := []int{1240 + 9*ago, 0, max(dice.IntN(5), 386-27*ago), 0}
 		pools[0].Acked += 136 + dice.Int64N(12) - int64(ago/38*50)
@@ -94,11 +103,20 @@ func anHour() (work control.Work) {
 			p := &pools[i]
 			p.Queue, p.Workers, p.Consuming, p.Paused = p.Pool, p.Size, true, p.Running == p.Size
 			p.Durations = actors.Histogram{Counts: []int64{p.Acked}, Sum: 2 * float64(p.Acked)}
+			p.Outcomes.Succeeded, p.Outcomes.SuccessTime = p.Acked, 2*time.Second*time.Duration(p.Acked)
 			answer.Queues[p.Queue] = health.Queue{Ready: waiting[i], Consumers: 1}
 		}
-		work = judge.Judge(health.Input{Now: answer.At, Tree: tree, Pools: pools, Answer: answer}).Work
+		work = judge.Judge(health.Input{Now: answer.At, Tree: tree, Pools: pools, Answer: answer, Overdue: overdue}).Work
 	}
 	return work
+}
+
+// overdue has all tasks of invoices hang.
+func overdue(pool string, _ time.Duration) (int, actors.Task) {
+	if pool != "invoices" {
+		return 0, actors.Task{}
+	}
+	return 4, actors.Task{ID: "2026-11834", Name: "render_pdf", Since: afternoon.Add(-14 * time.Minute)}
 }
 
 func (s *shop) judged() control.Work {
@@ -144,6 +162,21 @@ func (s *shop) fleet() *fleet.Status {
 	return f
 }
 
+// trees are the replies of the two instances that are not silent.
+func (s *shop) trees(context.Context) (*fleet.Replies, error) {
+	return replies(&supervisor.Node{State: "up"}, &supervisor.Node{State: "up", Warnings: s.work.Warnings}), nil
+}
+
+// replies has the instances with the ids 0, 1 and so on reply with these trees.
+func replies(trees ...*supervisor.Node) *fleet.Replies {
+	all := &fleet.Replies{}
+	for i, tree := range trees {
+		result, _ := json.Marshal(tree)
+		all.Answers = append(all.Answers, fleet.Answer{ID: fmt.Sprint(i), Result: result})
+	}
+	return all
+}
+
 func (s *shop) Close(context.Context) {}
 
 func (s *shop) Queue(_ context.Context, name string) (q health.Queue, _ error) {
@@ -153,7 +186,7 @@ func (s *shop) Queue(_ context.Context, name string) (q health.Queue, _ error) {
 		}
 	}
 	if name == message.DelayQueues()[0] {
-		q.Ready = 27
+		q.Ready = 29
 	}
 	return q, nil
 }
@@ -168,6 +201,7 @@ func (s *shop) ReadDead(_ context.Context, queue string, see func(*broker.Delive
 		}
 		l := dlq.Letter{ID: "7c9e6679-7425-40de-944b-e07fc1f90ae7", Group: fmt.Sprint(g), Task: f.task, Reason: "max_attempts", Error: f.error, Traceback: traceback, Attempts: 5}
 		for i := range f.n {
+			l.Error = strings.ReplaceAll(f.error, "%d", fmt.Sprint(i))
 			l.FirstSeen = new(afternoon.Add(time.Duration(i)*5*time.Second - f.ago))
 			see(d, &l)
 		}
@@ -181,12 +215,15 @@ func (s *shop) ReadDelayed(_ context.Context, see func(*broker.Delivery, message
 		d := &broker.Delivery{}
 		d.Body = fmt.Appendf(nil, `{"args":[%q]}`, arg)
 		for range n {
-			see(d, message.Delayed{Task: task, Queue: queue, Due: afternoon.Add(in)})
+			see(d, message.Delayed{Task: task, Queue: queue, Due: afternoon.Add(in), Kind: message.KindLater, Attempt: 1})
 		}
 	}
 	add(8, "mail", "send_reminder", "How was your order?", 1048*time.Minute)
 	add(12, "mail", "send_reminder", "Your basket is waiting", 3*time.Minute)
 	add(6, "invoices", "create_invoice", "2026-11901", 148*time.Minute)
 	add(1, "nightly-export", "export_statements", "2026-12-18", 688*time.Minute)
+	for _, t := range s.retries {
+		see(&broker.Delivery{}, t)
+	}
 	return message.Look{}, nil
 }

@@ -26,11 +26,11 @@ import (
 func NewUICmd(e *term.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "ui",
-		Short: "Open the page of a running instance in the browser",
-		Long: "ui shows whether the pools do their work, the dead letters and the delayed tasks, and lets you change\n" +
-			"them. It brings the page from the instance's socket to a port of 127.0.0.1 until it is interrupted.\n" +
-			"The address that it prints lets anybody on this machine in: keep it to yourself. $BROWSER names the\n" +
-			"browser. With control.web the instance serves the page itself; see docs/page.md.\n\n" +
+		Short: "Open the web UI of a running instance in the browser",
+		Long: "ui opens the web UI, which shows pools, warnings, dead letters, delayed tasks and the fleet, and lets you\n" +
+			"change them. It forwards a port on 127.0.0.1 to the instance's control socket until you interrupt it.\n" +
+			"The address that it prints gives full access to anybody on this machine, so keep it private. $BROWSER\n" +
+			"names the browser. With control.web the instance serves the web UI itself; see docs/page.md.\n\n" +
 			"Exit status: 0 interrupted, 1 the port is taken, 3 no instance answers.",
 		Example: "  magne-actors ui\n  magne-actors ui --print --port 9700",
 		Args:    term.NoArgs,

@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"html/template"
+	"regexp"
 	"strings"
 	"time"
 	"unicode"
@@ -18,7 +19,7 @@ import (
 func parse(now func() time.Time, pattern string) *template.Template {
 	return template.Must(template.New("").Funcs(template.FuncMap{
 		"number": health.Number, "count": health.Count, "span": health.Span, "bytes": term.BytesText, "shell": term.ShellWord,
-		"tone": tone, "sentence": sentence, "clip": clip, "static": staticURL,
+		"tone": tone, "capital": capital, "marked": marked, "sentence": sentence, "clip": clip, "static": staticURL,
 		"clock":  func(t time.Time) string { return health.Clock(t, now()) },
 		"hhmm":   func(t time.Time) string { return t.In(now().Location()).Format("15:04") },
 		"since":  func(t time.Time) string { return brief(now().Sub(t)) },
@@ -97,6 +98,13 @@ func capital(text string) string {
 	first, size := utf8.DecodeRuneInString(text)
 	return string(unicode.ToUpper(first)) + text[size:]
 }
+
+// marked escapes a text, and sets what it has between backquotes as code.
+func marked(text string) template.HTML {
+	return template.HTML(backquoted.ReplaceAllString(template.HTMLEscapeString(clip(2000, text)), "<code>$1</code>")) //nolint:gosec // it is escaped first
+}
+
+var backquoted = regexp.MustCompile("`([^`]+)`")
 
 // sentence makes one of an error.
 func sentence(text string) string { return capital(strings.TrimSuffix(text, ".")) + "." }
