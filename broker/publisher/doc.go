@@ -46,7 +46,7 @@
 // by this Publisher, the next one of the directory, or `magne-actors run` and
 // `magne-actors spool flush`. What is delayed does not go there: its delay would begin
 // when the broker is back. What does not fit waits for the broker. See
-// docs/publishing.md.
+// docs/operations.md#disk-spool.
 //
 // # Inside
 //

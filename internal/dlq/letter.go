@@ -14,8 +14,7 @@ import (
 	"github.com/magne-actors/magne-actors/task/codec"
 )
 
-// The headers that are read and written here. Those of a worker are described in
-// docs/architecture.md, those of a replay in docs/dead-letters.md.
+// The headers that are read and written here. docs/dead-letters.md describes them.
 const (
 	headerAttempt   = "x-attempt"
 	headerReason    = "x-reason"

@@ -16,7 +16,7 @@ def price(items: list[str]) -> int:
 
 @worker.task
 def charge(customer: str, cents: int) -> None:
-    current().send("mail", customer, f"you have paid {cents}")  # leaves only if this task succeeds
+    current().send("mail", customer, f"you have paid {cents}")  # sent only if this task succeeds
 
 
 @worker.task

@@ -16,7 +16,7 @@ const (
 
 	// docs/worker-protocol.md: all headers of a task must fit into a frame header of this size.
 	maxWorkerHeader = 64 << 10
-	// docs/architecture.md, x-stripped: a longer header is removed when a message is republished.
+	// docs/dead-letters.md, x-stripped: a longer header is removed when a message is republished.
 	maxCopiedHeader = 96 << 10
 )
 

@@ -98,7 +98,7 @@ func receiver(d *ast.FuncDecl) string {
 // The way of a delivery that nothing is special about is told in steps, each of which
 // opens one file that no other opens; there are not more than 12.
 func TestWayOfADelivery(t *testing.T) {
-	_, way, _ := strings.Cut(read(t, "docs/architecture.md"), "\n## The way of one delivery\n")
+	_, way, _ := strings.Cut(read(t, "docs/architecture.md"), "\n## The life of a delivery\n")
 	steps := regexp.MustCompile(`(?m)^\d+\. .*$`).FindAllString(way, -1)
 	if len(steps) < 5 || len(steps) > 12 {
 		t.Errorf("%d steps, want at most 12", len(steps))
@@ -143,20 +143,17 @@ func TestWitnesses(t *testing.T) {
 	}
 }
 
-// The tables of headers and reasons in docs/architecture.md are the constants in
+// The tables of headers and reasons in docs/dead-letters.md are the constants in
 // the code.
 func TestTablesOfHeadersAndReasons(t *testing.T) {
-	doc := read(t, "docs/architecture.md")
-	for _, c := range []struct{ file, prefix, section string }{
-		{"actors/headers.go", "header", "## Retries and dead letters"},
-		{"actors/verdict.go", "reason", "### Reasons"},
+	doc := read(t, "docs/dead-letters.md")
+	for section, want := range map[string][]string{
+		"## Headers": slices.Concat(constants(t, "actors/headers.go", "header"), constants(t, "internal/ladder/ladder.go", "Header")),
+		"## Reasons": constants(t, "actors/verdict.go", "reason"),
 	} {
-		want := constants(t, c.file, c.prefix)
-		if len(want) == 0 {
-			t.Errorf("%s has no constant %s...", c.file, c.prefix)
-		}
-		if diff := cmp.Diff(want, firstColumn(t, doc, c.section)); diff != "" {
-			t.Errorf("docs/architecture.md, %s, and %s (-code +document):\n%s", c.section, c.file, diff)
+		slices.Sort(want)
+		if diff := cmp.Diff(want, firstColumn(t, doc, section)); diff != "" {
+			t.Errorf("docs/dead-letters.md, %s (-code +document):\n%s", section, diff)
 		}
 	}
 }

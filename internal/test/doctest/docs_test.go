@@ -4,7 +4,6 @@ import (
 	"context"
 	"os/exec"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 
@@ -255,24 +254,20 @@ func TestLandingPage(t *testing.T) {
 	}
 }
 
-// picture compares the first words of the lines with the tree of the service.
+// picture compares the node ids in a block with those that `tree` prints, in their order.
 func (r *reader) picture(f fence) {
-	var drawn []string
-	for line := range strings.Lines(f.text) {
-		if words := strings.Fields(strings.TrimLeft(line, "|`- ")); len(words) > 0 {
-			drawn = append(drawn, words[0])
-		}
-	}
-	if diff := cmp.Diff(ids(r.w.tree(r.t, quickstart)), drawn); diff != "" {
+	_, printed, _ := strings.Cut(r.w.run(r.t, "magne-actors", "tree", "-c", quickstart), "\nroot ")
+	if diff := cmp.Diff(ids("root "+printed), ids(f.text)); diff != "" {
 		r.t.Errorf("%s:%d is another tree (-running +document):\n%s", f.file, f.line, diff)
 	}
 }
 
-// ids are those of a tree from top to bottom.
-func ids(n *supervisor.Node) []string {
-	all := []string{n.ID}
-	for _, c := range n.Children {
-		all = slices.Concat(all, ids(c))
+// ids returns the first word of each line of a drawn tree.
+func ids(tree string) (all []string) {
+	for line := range strings.Lines(tree) {
+		if words := strings.Fields(strings.TrimLeft(line, "|`- ")); len(words) > 0 {
+			all = append(all, words[0])
+		}
 	}
 	return all
 }

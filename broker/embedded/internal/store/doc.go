@@ -66,5 +66,5 @@
 // The same happens, with ErrMissing, when the directory is deleted or another one is in
 // its place, until it is back.
 //
-// The format of the files is in docs/embedded.md.
+// The format of the files is in broker/embedded/README.md.
 package store

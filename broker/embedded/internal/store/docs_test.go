@@ -8,9 +8,9 @@ import (
 	"testing"
 )
 
-// TestDocs: docs/embedded.md has the format that the code writes.
+// TestDocs: broker/embedded/README.md has the format that the code writes.
 func TestDocs(t *testing.T) {
-	b, err := os.ReadFile(filepath.Join("..", "..", "..", "..", "docs", "embedded.md"))
+	b, err := os.ReadFile(filepath.Join("..", "..", "README.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -34,7 +34,7 @@ func TestDocs(t *testing.T) {
 	}
 	for _, w := range want {
 		if !strings.Contains(string(b), w) {
-			t.Errorf("docs/embedded.md does not have %q", w)
+			t.Errorf("broker/embedded/README.md does not have %q", w)
 		}
 	}
 }

@@ -8,7 +8,7 @@ import (
 	"math"
 )
 
-// FormatVersion is the version of the files; docs/embedded.md has them as
+// FormatVersion is the version of the files; broker/embedded/README.md has them as
 // tables.
 const FormatVersion = 1
 
