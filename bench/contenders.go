@@ -49,15 +49,15 @@ func goContenders() []*contender {
 		},
 		{
 			Contender: report.Contender{
-				Name: "bare", Label: "bare amqp091-go", Against: "magne-go",
-				About: "No task queue: a loop on one channel of a quorum queue that decodes the arguments; the number is its prefetch. It acks short tasks 50 at a time.",
+				Name: "bare", Label: "amqp091-go without a task queue", Against: "magne-go",
+				About: "A loop that consumes a quorum queue on one channel and decodes the arguments. The number is its prefetch count. It acks short jobs 50 at a time.",
 			},
 			pace: 60_000, store: quorum, most: math.MaxUint16, single: true, command: goCommand("bench worker bare", 1000),
 		},
 		{
 			Contender: report.Contender{
 				Name: "asynq", Label: "asynq", Against: "magne-go",
-				About: "Redis writes nothing to the disk. An empty queue is polled every 10 ms, not every second; the number is `Concurrency`.",
+				About: "Redis persistence is off. An empty queue is polled every 10 ms instead of every second. The number is `Concurrency`.",
 			},
 			pace: 8000, store: store{server: serverRedis, module: "github.com/hibiken/asynq"}, single: true, command: goCommand("peers asynq work", 100),
 		},
@@ -69,7 +69,7 @@ func goContenders() []*contender {
 			pace: 15_000, most: 10_000, store: store{server: serverPostgres, module: "github.com/riverqueue/river"}, single: true, command: goCommand("peers river work", 2000),
 		},
 		{
-			Contender: report.Contender{Name: "magne-embedded", Label: "magne-actors, Go, own broker", About: "As the first row, with `magne-actors broker` in place of RabbitMQ: over TCP, with fsync before each confirm."},
+			Contender: report.Contender{Name: "magne-embedded", Label: "magne-actors, Go, embedded broker", About: "As the first row, with `magne-actors broker` in place of RabbitMQ: over TCP, with fsync before each confirm."},
 			pace:      100_000, store: store{server: serverEmbedded, queue: amqp.QuorumQueue, codec: codec.JSON{}}, single: true, command: goCommand("bench worker magne", 1000),
 		},
 	}
@@ -85,24 +85,24 @@ func pythonContenders() []*contender {
 			pace:      20_000, most: most, modules: []string{"python"}, store: store{server: serverRabbit, queue: amqp.QuorumQueue, codec: codec.JSON{}}, command: magnePython,
 		},
 		{
-			Contender: report.Contender{Name: "magne-celery", Label: "magne-actors, Celery app", About: "The application and the queue of Celery's rows."},
+			Contender: report.Contender{Name: "magne-celery", Label: "magne-actors, Celery app", About: "The same application and queue as in the Celery rows."},
 			pace:      12_000, slots: 1, modules: []string{"celery"}, store: celery, command: magneCelery,
 		},
 		{
 			Contender: report.Contender{
 				Name: "celery-prefork", Label: "Celery prefork", Against: "magne-celery",
-				About: "A durable classic queue, no results, no gossip or heartbeat events. As its guide to optimizing says: a large prefetch for short tasks, one task a slot and `acks_late` for long ones.",
+				About: "A durable classic queue, no results, no gossip or heartbeat events. Following Celery's optimization guide, short jobs use a large prefetch, and long ones a prefetch of one and `acks_late`.",
 			},
 			pace: 2000, slots: 1, modules: []string{"celery"}, store: celery,
 			command: func(t *trial) string { return celeryWorker(t, fmt.Sprint("-c ", t.processes()), 128) },
 		},
 		{
-			Contender: report.Contender{Name: "celery-gevent", Label: "Celery gevent", Against: "magne-celery", About: "As prefork, with a worker for each core and one result backend for all greenlets. Short tasks have no limit of prefetch: at its limit this pool waits 2 s before it acks."},
+			Contender: report.Contender{Name: "celery-gevent", Label: "Celery gevent", Against: "magne-celery", About: "As prefork, with a worker for each core and one result backend for all greenlets. Short jobs use an unlimited prefetch, because this pool waits 2 s before it acks when it reaches the limit."},
 			pace:      3000, most: most, modules: []string{"celery", "gevent"}, store: celery, single: true,
 			command: func(t *trial) string { return celeryWorker(t, fmt.Sprint("-P gevent -c ", t.concurrency(100)), 0) },
 		},
 		{
-			Contender: report.Contender{Name: "magne-dramatiq", Label: "magne-actors, Dramatiq app", About: "The application and the queue of Dramatiq's rows."},
+			Contender: report.Contender{Name: "magne-dramatiq", Label: "magne-actors, Dramatiq app", About: "The same application and queue as in the Dramatiq rows."},
 			pace:      18_000, slots: 8, modules: []string{"dramatiq", "pika"}, store: dramatiq,
 			command: func(t *trial) string {
 				return fmt.Sprintf("magne-actors dramatiq app_dramatiq -p %d -t 8", t.processes())

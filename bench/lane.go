@@ -98,7 +98,7 @@ func (l *lane) prepare(ctx context.Context, v *venue) error {
 		}
 		l.commands = append(l.commands, cmd)
 	}
-	l.run.Machine, l.run.Broker, l.run.Versions = machine(), s.version, v.versions(c)
+	l.run.Build, l.run.Machine, l.run.Broker, l.run.Versions = v.build, machine(), s.version, v.versions(c)
 	if l.feed, err = v.feed(ctx, c, queue, env); err != nil {
 		return err
 	}

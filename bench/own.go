@@ -14,7 +14,7 @@ import (
 func ownScenarios() []ownScenario {
 	return []ownScenario{
 		{compareArg, "the same work on magne-actors, Celery, Dramatiq, asynq, River and the bare client", runCompare},
-		{reportArg, "writes what compare has measured into docs/benchmarks.md and README.md", runReport},
+		{reportArg, "writes what compare has measured into README.md, docs/benchmarks.md and bench/results", runReport},
 		{appsArg, "applications of Celery and Dramatiq: the framework's own worker beside magne-actors", runApps},
 		{brokersArg, "the embedded broker beside RabbitMQ: confirmed publishing, consuming, memory, start", runBrokers},
 		{delayArg, "what a delayed message costs RabbitMQ: our ladder beside the binary one", runDelay},

@@ -26,6 +26,7 @@ type venue struct {
 	log      io.Writer
 	dir      string
 	root     string // of the repository
+	build    string // the commit that is checked out there
 	url      string // of somebody else's RabbitMQ
 	servers  map[string]*server
 	programs map[string]string // paths, by the first word of a command
@@ -44,6 +45,7 @@ func newVenue(ctx context.Context, url string, log io.Writer) (*venue, error) {
 	if v.programs["bench"], err = os.Executable(); err != nil {
 		return nil, err
 	}
+	v.build = checkedOut(ctx, v.root)
 	v.findPython(ctx)
 	if v.dir, err = os.MkdirTemp("", "magne-bench-"); err != nil {
 		return nil, err
@@ -146,6 +148,13 @@ func (v *venue) versions(c *contender) []string {
 		}
 	}
 	return all
+}
+
+// checkedOut returns the short hash of the repository's HEAD, with "-dirty" if there are
+// uncommitted changes, or "" outside a git checkout.
+func checkedOut(ctx context.Context, root string) string {
+	out, _ := exec.CommandContext(ctx, "git", "-C", root, "describe", "--always", "--dirty", "--exclude=*").Output()
+	return strings.TrimSpace(string(out))
 }
 
 func machine() string {

@@ -14,10 +14,12 @@ type metric struct {
 	higher bool // is better
 }
 
-func rate() metric { return metric{"tasks a second", func(r Run) float64 { return r.TasksPerS }, true} }
+func rate() metric {
+	return metric{"jobs per second", func(r Run) float64 { return r.TasksPerS }, true}
+}
 
 func cpu() metric {
-	return metric{"CPU a task, µs", func(r Run) float64 { return r.CPUMicros }, false}
+	return metric{"CPU per job, µs", func(r Run) float64 { return r.CPUMicros }, false}
 }
 
 func memory() metric  { return metric{"memory, MiB", func(r Run) float64 { return r.PSSMiB }, false} }
@@ -73,6 +75,17 @@ func (c cell) String() string {
 		text += "; once " + c.failure
 	}
 	return text
+}
+
+// brief is the median alone, for the summary.
+func (c cell) brief() string {
+	switch {
+	case c.runs > 0:
+		return figure(c.median)
+	case c.failure != "":
+		return "too slow"
+	}
+	return "–"
 }
 
 // beats says whether every run of c is better than every run of other, by more than a fiftieth.

@@ -24,18 +24,18 @@ func invented() *report.Report {
 func ExampleReport_Tables() {
 	fmt.Print(invented().Tables())
 	// Output:
-	// ### Tasks that do nothing
+	// ### Empty jobs
 	//
-	// | | tasks a second | CPU a task, µs | memory, MiB | runs |
+	// | | jobs per second | CPU per job, µs | memory, MiB | runs |
 	// |---|--:|--:|--:|--:|
 	// | **Ours** | 100,000 (91,200–109,000) | 6.00 (5.00–7.00) | 20.0 | 2 |
 	// | B & B | 1,000 | 5.50 | 12.0 | 1 |
 	//
-	// Ahead of the bold row above them: B & B (memory).
+	// Ahead of the magne-actors row above them: B & B (memory).
 	//
-	// ### Tasks that sleep
+	// ### Sleeping jobs
 	//
-	// | | 100 tasks | 5,000 tasks | runs |
+	// | | 100 jobs | 5,000 jobs | runs |
 	// |---|--:|--:|--:|
 	// | **Ours** | 10.1 | not run: ≥ 200 s | 1, 0 |
 	// | B & B | 42 done in 60 s | – | 0 |

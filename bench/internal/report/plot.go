@@ -10,7 +10,7 @@ import (
 // The layout of a plot, in pixels.
 const (
 	plotWidth  = 880
-	labelWidth = 238
+	labelWidth = 262
 	valueWidth = 72 // behind the longest bar
 	headHeight = 76
 	rowHeight  = 22
@@ -58,7 +58,7 @@ func (r *Report) plot(title string, panels []series) string {
 	for i, s := range panels {
 		counts = append(counts, r.panel(c, s, rows, tops, labelWidth+i*width, width-valueWidth)...)
 	}
-	c.text(12, y+18, "note", fmt.Sprintf("Bars are medians, lines go from the lowest run to the highest. Runs of each: %s, on %s.", span(counts), r.machines()))
+	c.text(12, y+18, "note", fmt.Sprintf("Bars are medians of %s runs on %s. Lines go from the lowest run to the highest.", span(counts), r.machines()))
 	return fmt.Sprintf(`<svg xmlns="http://www.w3.org/2000/svg" width="%d" height="%d" viewBox="0 0 %[1]d %[2]d" role="img">
 <title>%s</title>
 %s<rect class="page" width="100%%" height="100%%" rx="6"/>
@@ -68,9 +68,9 @@ func (r *Report) plot(title string, panels []series) string {
 
 // panel draws bars that begin at zero, and returns how many runs each is of.
 func (r *Report) panel(c *canvas, s series, rows []Contender, tops []int, left, width int) (counts []int) {
-	better, most := "less is better", 1e-9
+	better, most := "lower is better", 1e-9
 	if s.metric.higher {
-		better = "more is better"
+		better = "higher is better"
 	}
 	c.text(left, headHeight-27, "head", s.title)
 	c.text(left, headHeight-12, "note", better)

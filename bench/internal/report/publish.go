@@ -1,28 +1,41 @@
 package report
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
+	"path"
 	"path/filepath"
 	"slices"
 	"strings"
 )
 
-// What is between these lines of a document is the report's.
+// Publish replaces the text between these lines of a document.
 const (
 	beginMark = "<!-- made by go run ./bench report -->\n"
 	endMark   = "<!-- end of the report -->\n"
 )
 
-// Publish writes the tables into docs/benchmarks.md below root, the plots into docs/benchmarks,
-// and the headline into README.md. It writes nothing if a document has no place for its part.
+// The files that Publish writes whole, relative to the repository.
+const (
+	detailsFile  = "bench/results/compare.md"
+	headlinePlot = "docs/benchmarks/headline.svg"
+)
+
+// Publish writes the report into the repository at root: the headline into README.md, the summary
+// into docs/benchmarks.md, and all tables and plots into bench/results. It writes nothing if a
+// document lacks the marks for its part, or if the runs are from more than one build.
 func (r *Report) Publish(root string) error {
 	if !slices.ContainsFunc(r.Runs, Run.Finished) {
 		return errors.New("no run has finished: measure with `go run ./bench compare` first")
 	}
+	if builds := r.builds(); strings.Contains(builds, ", ") {
+		return fmt.Errorf("the runs are from several builds (%s): delete the lines of the older ones, and run `go run ./bench compare` again", builds)
+	}
 	files := map[string]string{}
-	for name, part := range map[string]string{"docs/benchmarks.md": r.page(files), "README.md": r.headline(files)} {
+	files[detailsFile] = r.details(files)
+	for name, part := range map[string]string{"docs/benchmarks.md": r.summary(), "README.md": r.headline(files)} {
 		text, err := os.ReadFile(filepath.Join(root, name))
 		if err != nil {
 			return err
@@ -34,36 +47,91 @@ func (r *Report) Publish(root string) error {
 		}
 		files[name] = before + beginMark + "\n" + part + endMark + after
 	}
-	err := os.MkdirAll(filepath.Join(root, "docs", "benchmarks"), 0o755)
 	for name, text := range files {
-		if err == nil {
-			err = os.WriteFile(filepath.Join(root, name), []byte(text), 0o644)
+		file := filepath.Join(root, name)
+		if err := os.MkdirAll(filepath.Dir(file), 0o755); err != nil {
+			return err
+		}
+		if err := os.WriteFile(file, []byte(text), 0o644); err != nil {
+			return err
 		}
 	}
-	return err
+	return nil
 }
 
 func (r *Report) machines() string {
 	return r.distinct(func(run Run) []string { return only(run.Done > 0, run.Machine) })
 }
 
-// page returns the text for docs/benchmarks.md, and adds its plots to files.
-func (r *Report) page(files map[string]string) string {
+func (r *Report) builds() string {
+	return r.distinct(func(run Run) []string { return only(run.Done > 0, cmp.Or(run.Build, "unknown")) })
+}
+
+// origin says which build, machine and software the figures are from.
+func (r *Report) origin() string {
+	brokers := r.distinct(func(run Run) []string { return only(run.Done > 0, run.Broker) })
+	versions := r.distinct(func(run Run) []string { return only(run.Done > 0, run.Versions...) })
+	return fmt.Sprintf("Measured with `go run ./bench compare` at commit `%s`, on %s. Brokers: %s. Software: %s.\n\n", r.builds(), r.machines(), brokers, versions)
+}
+
+// summary returns the text for docs/benchmarks.md: one table of medians.
+func (r *Report) summary() string {
+	columns := r.measured([]series{
+		{"empty jobs per second", Empty, 0, rate()},
+		{"100 KB jobs per second", Large, 0, rate()},
+		{"CPU per empty job, µs", Empty, 0, cpu()},
+		{"memory with empty jobs, MiB", Empty, 0, memory()},
+		{"latency, ms", Start, 0, wait()},
+		{"10,000 sleeping jobs, s", Sleep, 10_000, seconds()},
+		{"100,000 sleeping jobs, s", Sleep, 100_000, seconds()},
+	})
 	var b strings.Builder
-	versions := r.distinct(func(run Run) []string { return only(run.Done > 0, append([]string{run.Broker}, run.Versions...)...) })
-	fmt.Fprintf(&b, "Measured on %s, with %s. A figure is the median of the runs, with the lowest and the highest. "+
-		"A peer is called ahead when each of its runs beats each of ours by 2 %% or more.\n\n%s", r.machines(), versions, r.absent())
+	var counts []int
+	b.WriteString(r.origin() + r.absent() + "| |")
+	for _, s := range columns {
+		b.WriteString(" " + s.title + " |")
+	}
+	b.WriteString("\n|---|" + strings.Repeat("--:|", len(columns)) + "\n")
+	for _, who := range r.present(columns) {
+		b.WriteString("| " + who.rowLabel() + " |")
+		for _, s := range columns {
+			c := r.cell(s, who.Name)
+			b.WriteString(" " + c.brief() + " |")
+			if c.runs > 0 {
+				counts = append(counts, c.runs)
+			}
+		}
+		b.WriteString("\n")
+	}
+	fmt.Fprintf(&b, "\nEach figure is the median of %s runs. *Too slow* means that the jobs did not finish, or could not have finished, within the time limit of a run. "+
+		"The [full results](../%s) have the spread of each figure, more workloads, and the command line of each system.\n\n", span(counts), detailsFile)
+	return b.String()
+}
+
+// measured returns the series for which some contender has a run.
+func (r *Report) measured(all []series) []series {
+	return slices.DeleteFunc(all, func(s series) bool { return len(r.present([]series{s})) == 0 })
+}
+
+// details returns the text of detailsFile, and adds its plots to files.
+func (r *Report) details(files map[string]string) string {
+	var b strings.Builder
+	b.WriteString("<!-- Generated by `go run ./bench report`. Do not edit. -->\n# Comparison with other task queues: full results\n\n" + r.origin() +
+		"Each figure is the median of the runs, with the lowest and the highest in parentheses. " +
+		"Another system counts as ahead when each of its runs beats each run of magne-actors by 2 % or more. " +
+		"[Benchmarks](../../docs/benchmarks.md) has the summary, and [the method](README.md#method) is described separately.\n\n" + r.absent())
 	for _, s := range r.sections() {
 		if len(r.present(s.columns)) == 0 {
 			continue
 		}
-		fmt.Fprintf(&b, "### %s\n\n", s.title)
+		fmt.Fprintf(&b, "## %s\n\n", s.title)
 		if s.about != "" {
 			b.WriteString(s.about + "\n\n")
 		}
 		if s.plot != "" {
-			files["docs/benchmarks/"+s.plot+".svg"] = r.plot(s.title, s.panels)
-			fmt.Fprintf(&b, "![%s, as bars](benchmarks/%s.svg)\n\n", s.title, s.plot)
+			plot := "plots/" + s.plot + ".svg"
+			files[path.Join(path.Dir(detailsFile), plot)] = r.plot(s.title, s.panels)
+			fmt.Fprintf(&b, "![%s, as a bar chart](%s)\n\n", s.title, plot)
 		}
 		b.WriteString(r.table(s.columns) + s.after)
 	}
@@ -72,15 +140,15 @@ func (r *Report) page(files map[string]string) string {
 
 // headline returns the text for the README, and adds its plot to files.
 func (r *Report) headline(files map[string]string) string {
-	const title, file = "magne-actors beside other task queues", "docs/benchmarks/headline.svg"
-	panels := slices.DeleteFunc([]series{
-		{"empty tasks a second", Empty, 0, rate()},
-		{"10,000 tasks that sleep, s", Sleep, 10_000, seconds()},
+	const title = "magne-actors compared with other task queues"
+	panels := r.measured([]series{
+		{"empty jobs per second", Empty, 0, rate()},
+		{"10,000 sleeping jobs, s", Sleep, 10_000, seconds()},
 		{"from publish to start, ms", Start, 0, wait()},
-	}, func(s series) bool { return len(r.present([]series{s})) == 0 })
+	})
 	if len(panels) == 0 {
 		return ""
 	}
-	files[file] = r.plot(title, panels)
-	return fmt.Sprintf("[![%s](%s)](docs/benchmarks.md)\n\n", title, file)
+	files[headlinePlot] = r.plot(title, panels)
+	return fmt.Sprintf("[![%s](%s)](docs/benchmarks.md)\n\n", title, headlinePlot)
 }

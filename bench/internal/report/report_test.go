@@ -33,10 +33,14 @@ func TestPublish(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	for name, plot := range map[string]string{"README.md": "docs/benchmarks/headline.svg", "docs/benchmarks.md": "benchmarks/empty.svg"} {
-		got := read(name)
-		if !strings.HasPrefix(got, "before\n") || !strings.HasSuffix(got, "after\n") || strings.Contains(got, "stale") || strings.Count(got, plot) != 1 {
-			t.Errorf("%s: want %s once, in place of the old report:\n%s", name, plot, got)
+	for _, name := range []string{"README.md", "docs/benchmarks.md"} {
+		if got := read(name); !strings.HasPrefix(got, "before\n") || !strings.HasSuffix(got, "after\n") || strings.Contains(got, "stale") {
+			t.Errorf("%s: want the old report replaced and the rest kept:\n%s", name, got)
+		}
+	}
+	for name, plot := range map[string]string{"README.md": "docs/benchmarks/headline.svg", "bench/results/compare.md": "plots/empty.svg"} {
+		if got := read(name); strings.Count(got, plot) != 1 {
+			t.Errorf("%s: want %s once:\n%s", name, plot, got)
 		}
 		var svg struct {
 			Rects []struct {
@@ -52,12 +56,49 @@ func TestPublish(t *testing.T) {
 	}
 }
 
+func TestSummaryHasOneFigurePerCell(t *testing.T) {
+	root, read := documents(t, document)
+	r := invented()
+	r.Runs = append(r.Runs,
+		report.Run{Work: report.Sleep, System: "a", N: 10_000, Done: 10_000, Seconds: 10.2},
+		report.Run{Work: report.Sleep, System: "b", N: 10_000, LeastSeconds: 400})
+	for i := range r.Runs {
+		r.Runs[i].Build = "abc1234"
+	}
+	if err := r.Publish(root); err != nil {
+		t.Fatal(err)
+	}
+	for name, wants := range map[string][]string{
+		"docs/benchmarks.md": {
+			"commit `abc1234`",
+			"| **Ours** | 100,000 | 6.00 | 20.0 | 10.2 |\n| B & B | 1,000 | 5.50 | 12.0 | too slow |\n",
+			"median of 1–2 runs",
+		},
+		"bench/results/compare.md": {"commit `abc1234`", "100,000 (91,200–109,000)", "not run: ≥ 400 s"},
+	} {
+		for _, want := range wants {
+			if got := read(name); !strings.Contains(got, want) {
+				t.Errorf("%s lacks %q:\n%s", name, want, got)
+			}
+		}
+	}
+}
+
+func TestPublishRefusesSeveralBuilds(t *testing.T) {
+	root, _ := documents(t, document)
+	r := invented()
+	r.Runs[0].Build = "abc1234"
+	if err := r.Publish(root); err == nil || !strings.Contains(err.Error(), "several builds (abc1234, unknown)") {
+		t.Errorf("got %v, want an error that names both builds", err)
+	}
+}
+
 func TestPublishWritesAllOrNothing(t *testing.T) {
 	root, read := documents(t, "no marks\n")
 	if err := invented().Publish(root); err == nil || !strings.Contains(err.Error(), "README.md has no place") {
 		t.Errorf("got %v, want that README.md has no place", err)
 	}
-	if read("docs/benchmarks.md") != document || read("docs/benchmarks/empty.svg") != "" {
+	if read("docs/benchmarks.md") != document || read("bench/results/compare.md") != "" {
 		t.Error("something was written")
 	}
 }

@@ -44,6 +44,7 @@ type Run struct {
 	Copies     int       `json:"copies,omitempty"` // of the command
 	Broker     string    `json:"broker,omitempty"`
 	Versions   []string  `json:"versions,omitempty"`
+	Build      string    `json:"build,omitempty"` // the commit of magne-actors
 	Machine    string    `json:"machine,omitempty"`
 	At         time.Time `json:"at,omitzero"`
 }

@@ -15,6 +15,14 @@ type Contender struct {
 	Against     string // the name of that of ours which would take its place; "": it is ours
 }
 
+// rowLabel is the label in Markdown: bold for the rows of magne-actors.
+func (c Contender) rowLabel() string {
+	if c.Against == "" {
+		return "**" + c.Label + "**"
+	}
+	return c.Label
+}
+
 // Report is runs, and who made them.
 type Report struct {
 	Contenders []Contender
@@ -31,9 +39,9 @@ type section struct {
 }
 
 // magneTable is the figures that magne has published for the work of Sleep.
-const magneTable = `[magne's own table](https://github.com/allenling/magne/blob/782d069ffd203f7f2f72541d44177755ad927646/README.rst), from another machine (Core i5-4250U, Python 3.6). Its sleeps are random; here every run has the same ones, of which the first 100 have none of 10 s.
+const magneTable = `For comparison, [magne's own results](https://github.com/allenling/magne/blob/782d069ffd203f7f2f72541d44177755ad927646/README.rst) in seconds, from another machine (Core i5-4250U, Python 3.6). Its sleep times are random. Our runs all use the same sequence, in which none of the first 100 jobs sleeps for 10 s.
 
-| | 100 tasks | 1,000 tasks | 5,000 tasks | 10,000 tasks |
+| | 100 jobs | 1,000 jobs | 5,000 jobs | 10,000 jobs |
 |---|--:|--:|--:|--:|
 | magne, coroutines | 5.33 | 10.55 | 11.15 | 11.96 |
 | magne, threads | 9.93 | 48.05 | | |
@@ -53,16 +61,16 @@ func (r *Report) sections() []section {
 		return s
 	}
 	all := []section{
-		plain("Tasks that do nothing", "", Empty, 0, rate(), cpu(), memory()),
-		plain("With 1 KB of arguments", "", Small, 0, rate(), cpu(), memory()),
-		plain("With 100 KB of arguments", "", Large, 0, rate(), cpu(), memory()),
-		plain("From publish to start", "A quorum queue and PostgreSQL have a task on the disk before they hand it out; a classic queue, our own broker and Redis do not.", Start, 0, wait(), longWait()),
+		plain("Empty jobs", "", Empty, 0, rate(), cpu(), memory()),
+		plain("Jobs with 1 KB of arguments", "", Small, 0, rate(), cpu(), memory()),
+		plain("Jobs with 100 KB of arguments", "", Large, 0, rate(), cpu(), memory()),
+		plain("Latency from publish to start", "A quorum queue and PostgreSQL write a job to disk before they deliver it. A classic queue, the embedded broker and Redis do not.", Start, 0, wait(), longWait()),
 		{
-			title: "Tasks that sleep", columns: r.columns(Sleep, "%s tasks"), after: magneTable,
-			about: "Seconds until all are done. *Not run* is where the sleeping alone, divided by the contender's slots, takes longer than a run may." + r.company(Sleep),
+			title: "Sleeping jobs", columns: r.columns(Sleep, "%s jobs"), after: magneTable,
+			about: "Seconds until all jobs are done. *Not run* means that the total sleep time, divided by the system's concurrency, exceeds the time limit of a run." + r.company(Sleep),
 		},
 	}
-	for _, c := range r.columns(Sleep, "%s tasks that sleep") {
+	for _, c := range r.columns(Sleep, "%s sleeping jobs") {
 		if c.column >= 10_000 { // with fewer, the cost is that of starting
 			s := plain("The cost of "+c.title, "", Sleep, c.column, seconds(), cpu(), memory())
 			s.columns, s.plot = s.columns[1:], fmt.Sprint(Sleep, "-", c.column)
@@ -71,8 +79,8 @@ func (r *Report) sections() []section {
 	}
 	sizes := r.distinct(func(run Run) []string { return only(run.Work == Processes, grouped(run.N)) })
 	return append(all, section{
-		title: "On several processes", columns: r.columns(Processes, "on %s"),
-		about: "Seconds for " + sizes + " tasks that sleep, at most 1,000 at once in a process." + r.company(Processes),
+		title: "Scaling with the number of processes", columns: r.columns(Processes, "on %s"),
+		about: "Seconds for " + sizes + " sleeping jobs, with at most 1,000 running concurrently in each process." + r.company(Processes),
 	})
 }
 
@@ -101,7 +109,7 @@ func (r *Report) company(work string) string {
 	if most == 0 {
 		return ""
 	}
-	return " Runs of up to " + grouped(most) + " tasks mostly wait and were made side by side, each starting when the one before had done a task."
+	return " Runs of up to " + grouped(most) + " jobs are mostly idle, so they ran concurrently. Each started when the previous one had finished its first job."
 }
 
 // distinct lists what the runs say, each thing once.
@@ -147,10 +155,7 @@ func (r *Report) table(columns []series) string {
 	}
 	b.WriteString(" runs |\n|---|" + strings.Repeat("--:|", len(columns)+1) + "\n")
 	for _, who := range r.present(columns) {
-		cells, counts := []string{who.Label}, []string{}
-		if who.Against == "" {
-			cells[0] = "**" + who.Label + "**"
-		}
+		cells, counts := []string{who.rowLabel()}, []string{}
 		for _, s := range columns {
 			c := r.cell(s, who.Name)
 			cells, counts = append(cells, cmp.Or(c.String(), "–")), append(counts, strconv.Itoa(c.runs))
@@ -181,7 +186,7 @@ func (r *Report) ahead(columns []series) string {
 	if peers == nil {
 		return ""
 	}
-	return "Ahead of the bold row above them: " + strings.Join(peers, ", ") + ".\n\n"
+	return "Ahead of the magne-actors row above them: " + strings.Join(peers, ", ") + ".\n\n"
 }
 
 // absent names the contenders without a run.
@@ -205,13 +210,13 @@ func (r *Report) absent() string {
 // setups says how each contender was run.
 func (r *Report) setups() string {
 	var b strings.Builder
-	b.WriteString("### How each was set up\n\n| | | tasks that do nothing | its largest run of tasks that sleep |\n|---|---|---|---|\n")
+	b.WriteString("## How each system was set up\n\n| system | setup | command for empty jobs | command for its largest run of sleeping jobs |\n|---|---|---|---|\n")
 	for _, who := range r.Contenders {
 		if slices.ContainsFunc(r.Runs, func(run Run) bool { return run.System == who.Name && run.Done > 0 }) {
 			fmt.Fprintf(&b, "| %s | %s | %s | %s |\n", who.Label, who.About, r.command(who, Empty), r.command(who, Sleep))
 		}
 	}
-	return b.String() + "\n"
+	return b.String()
 }
 
 func (r *Report) command(who Contender, work string) string {
