@@ -22,6 +22,7 @@ type taskContext struct {
 	inner atomic.Pointer[cancellable]
 
 	settled atomic.Bool // the task has asked for it
+	retried atomic.Pointer[ownRetry]
 	result  atomic.Pointer[result]
 	sent    atomic.Pointer[sentList]
 }

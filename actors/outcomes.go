@@ -39,8 +39,17 @@ type outcomes struct {
 
 	waits             durations        // in the queue
 	retries, deferred duecount.Counter // in the delay queues
-	heldRetries       duecount.Counter // in this process
+	heldRetries       duecount.Counter // in this process, or published by a worker
 }
+
+// ownRetry is a failed attempt whose retry the worker has published itself.
+type ownRetry struct {
+	err   error
+	after time.Duration
+}
+
+// Retried implements process.RetryObserver.
+func (t *taskContext) Retried(err error, after time.Duration) { t.retried.Store(&ownRetry{err, after}) }
 
 // failure reports whether the attempt itself went wrong. A task that asked to run again later, or
 // that was interrupted through no fault of its own, has not failed.
@@ -56,23 +65,26 @@ func (p *pool) noteOutcome(x *run) {
 	o, v := &p.outcomes, &x.verdict
 	if x.began.IsZero() { // it could not be decoded, has expired, or is not due
 		if v.failure() {
-			o.noteFailure(v)
+			o.noteFailure(v.err)
 		}
 		return
 	}
 	if since := waitingSince(x.message); !since.IsZero() {
-		wait := x.began.Sub(since)
+		wait := x.began.Sub(later(since, x.task.Load().NotBefore))
 		if len(x.deliveries) > 0 {
 			d := x.deliveries[0]
 			wait = max(wait, x.began.Sub(d.from.opened)-d.arrived)
 		}
 		o.waits.add(max(wait, 0))
 	}
-	switch {
+	switch own := x.context.retried.Load(); {
+	case own != nil:
+		o.noteFailure(own.err)
+		o.heldRetries.Add(x.ended, own.after) // it may not have reached the delay queues yet
 	case v.action == ackIt:
 		o.noteSuccess(x.ended.Sub(x.began))
 	case v.failure():
-		o.noteFailure(v)
+		o.noteFailure(v.err)
 		if p.Mode == Oneshot && v.deaths > 0 { // no slot reports these
 			o.noteCrash(clip(v.err))
 		}
@@ -90,11 +102,11 @@ func (o *outcomes) noteSuccess(took time.Duration) {
 	}
 }
 
-func (o *outcomes) noteFailure(v *verdict) {
+func (o *outcomes) noteFailure(err error) {
 	if o.failedInARow.Load() == 0 {
 		o.failingSince.Store(time.Now().UnixNano())
 	}
-	o.lastError.Store(new(clip(v.err)))
+	o.lastError.Store(new(clip(err)))
 	o.failed.Add(1)
 	o.failedInARow.Add(1)
 }
@@ -155,6 +167,9 @@ func waitingSince(d *broker.Delivery) (since time.Time) {
 		since = time.UnixMilli(ms)
 	}
 	due := headerTime(d, ladder.HeaderETA)
+	if ladder.Deferred(d.Headers) && d.Headers[headerError] == nil {
+		due = headerTime(d, headerFirstSeen) // the time for which fair queuing has deferred it is waiting time
+	}
 	if due.IsZero() && d.Headers[headerError] != nil {
 		return time.Time{} // a retry that did not wait in the delay queues has the timestamp of its first attempt
 	}

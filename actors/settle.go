@@ -77,7 +77,7 @@ func (r *router) abandon(x *run) {
 	r.pool.log.Error("task abandoned", r.pool.named(x, "worker", r.pool.workerID(x.worker), "err", err)...)
 	x.verdict = judge(r.pool.policyFor(x), pastOf(x.message), err, err, 0.5)
 	if x.verdict.failure() {
-		r.pool.outcomes.noteFailure(&x.verdict)
+		r.pool.outcomes.noteFailure(err)
 	}
 	r.conclude(x)
 }

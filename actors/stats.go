@@ -69,7 +69,7 @@ type PoolStats struct {
 	Reorders bool // it has fair queuing or priorities, so a new task may overtake the backlog
 
 	Retrying     int64     // retries that this pool has scheduled and that are not yet due
-	RetryingHere int64     // of Retrying: they wait in this process, not in the broker's delay queues
+	RetryingHere int64     // of Retrying: they wait in this process, or a worker has published them itself
 	NextRetry    time.Time // when the first of Retrying is due
 
 	Outcomes  Outcomes

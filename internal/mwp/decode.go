@@ -209,6 +209,7 @@ func (d *decoder) worker(f *Frame) {
 		f.SDK, f.PID = d.str(keySDK), d.count(keyPID, 0, 0)
 	case OK:
 		f.ID, f.Message = d.id(), d.str(keyMsg)
+		f.Kind, f.After = d.str(keyKind), d.millis(keyAfter)
 	case Error:
 		f.ID, f.Kind, f.Message = d.id(), d.str(keyKind), d.str(keyMsg)
 		f.Permanent = d.boolean(keyPermanent)

@@ -175,6 +175,8 @@ func (e *encoder) worker(f *Frame) {
 		e.hello(f)
 	case OK:
 		e.integer(keyID, f.ID)
+		e.str(keyKind, f.Kind)
+		e.millis(keyAfter, f.After)
 		e.str(keyMsg, f.Message)
 	case Error:
 		e.integer(keyID, f.ID)

@@ -64,7 +64,7 @@ const (
 const (
 	Step     Type = "step"     // Message
 	Hello    Type = "hello"    // Proto, Tasks, Concurrency, Caps, SDK, PID
-	OK       Type = "ok"       // ID, Body: the result, Message: why it is dropped
+	OK       Type = "ok"       // ID, Body: the result, Message: why it is dropped; Kind, After: the worker has published a retry itself
 	Error    Type = "error"    // ID, Kind, Message, Permanent, Body: a traceback
 	Retry    Type = "retry"    // ID, After, Message
 	Begin    Type = "begin"    // ID, Settle, Limit

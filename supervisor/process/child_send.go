@@ -3,6 +3,7 @@ package process
 import (
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/magne-actors/magne-actors/internal/mwp"
 	"github.com/magne-actors/magne-actors/task"
@@ -34,6 +35,16 @@ func (c *call) succeeded() error {
 	if err := c.unsendable.Load(); err != nil {
 		return task.Discard(err)
 	}
+	if r, ok := c.ctx.(RetryObserver); ok && c.result.Kind != "" {
+		r.Retried(&TaskError{Kind: c.result.Kind, Message: c.result.Message}, c.result.After)
+	}
 	c.giveResult()
 	return nil
+}
+
+// RetryObserver may be implemented by the context of a task. Celery and Dramatiq publish their
+// own retries, so the message of such a failed attempt is done, and Run returns nil for it.
+type RetryObserver interface {
+	// Retried is called before Run returns, with the error and the delay of the retry.
+	Retried(err error, after time.Duration)
 }

@@ -27,7 +27,7 @@ from kombu.exceptions import ContentDisallowed, DecodeError
 from kombu.serialization import loads, prepare_accept_content, registry
 
 from magne_actors._events import Events
-from magne_actors._link import Alarm, Link, failure, later, not_run
+from magne_actors._link import Alarm, Link, failure, later, not_run, retried
 
 _decode = json.JSONDecoder().raw_decode
 _log = logging.getLogger("celery.worker.strategy")  # where Celery says that a task has come
@@ -81,6 +81,18 @@ def _as_published(message: Dict[str, Any], headers: Dict[str, Any], queue: str) 
         del headers[name]
     if message["exchange"].startswith("magne."):
         message.update(exchange="", routing_key=queue)
+
+
+def _event(state: str, text: Optional[str], runtime: Optional[float] = None) -> bytes:
+    """The body of an `ok` from which magne-actors makes Celery's event."""
+    return json.dumps({"result": (text or "")[:1024], "runtime": runtime or 0, "state": state}).encode()
+
+
+def _seconds_until(when: Any) -> float:
+    """The delay of a retry, which Celery gives as a countdown or as a datetime."""
+    if isinstance(when, (int, float)):
+        return when
+    return float(when.timestamp()) - time.time() if hasattr(when, "timestamp") else 0
 
 
 class Worker:
@@ -193,6 +205,9 @@ class Worker:
         """The answer for a task that raised something. Celery has recorded it."""
         if task.task.Request != _REQUEST:
             self._request(task, request).on_failure(result, return_ok=True)
+        if info.state == "RETRY" and isinstance(getattr(info.retval, "exc", None), BaseException):
+            body = _event("RETRY", str(info.retval)) if self._events else b""
+            return retried(self._link, id, info.retval.exc, _seconds_until(info.retval.when), body)
         if info.state in ("RETRY", "IGNORED") or info.state == "REJECTED" and not task.late:
             return self._ok(id, "RETRY" if info.state == "RETRY" else "IGNORED", str(info.retval))
         if info.state == "REJECTED" and info.retval.requeue:
@@ -202,8 +217,7 @@ class Worker:
     def _ok(self, id: int, state: str, text: Optional[str] = None, runtime: Optional[float] = None) -> bytes:
         if not self._events:
             return b'{"t":"ok","id":%d}\n' % id
-        body = json.dumps({"result": (text or "")[:1024], "runtime": runtime or 0, "state": state})
-        return self._link.channel.frame({"t": "ok", "id": id}, body.encode())
+        return self._link.channel.frame({"t": "ok", "id": id}, _event(state, text, runtime))
 
     def _failed(self, id: int, error: BaseException, info: Any) -> bytes:
         error = getattr(error, "exc", None) or error  # billiard's ExceptionWithTraceback

@@ -22,7 +22,7 @@ from dramatiq.common import q_name
 from dramatiq.middleware import Interrupt, Middleware, MiddlewareError, Pipelines, TimeLimitExceeded
 from dramatiq.worker import _ConsumerThread, _WorkerThread
 
-from magne_actors._link import Link, failure, later, not_run
+from magne_actors._link import Link, failure, later, not_run, retried
 
 _here = threading.local()  # the task of this thread, for the log
 
@@ -207,6 +207,13 @@ class FailIfNotRun(Middleware):
             message.fail()
 
 
+class NoteDelay(Middleware):
+    """Remembers the delay of the message that this thread has sent last: that of a retry, when an actor has failed."""
+
+    def after_enqueue(self, broker: Any, message: Any, delay: Optional[int]) -> None:
+        _here.delay = (delay or 0) / 1000
+
+
 class Answers:
     """Stands where Dramatiq has the consumer of its broker."""
 
@@ -214,6 +221,9 @@ class Answers:
         self._worker, self._link = worker, worker.link
 
     def ack(self, message: Delivered) -> None:
+        error = message._exception
+        if error is not None and not isinstance(error, dramatiq.Retry):
+            return self._worker.answer(message.task, retried(self._link, message.task, error, getattr(_here, "delay", 0)))
         self._worker.answer(message.task, b'{"t":"ok","id":%d}\n' % message.task)
 
     def nack(self, message: Delivered) -> None:
@@ -274,6 +284,7 @@ class Worker(dramatiq.Worker):
         self._announcing, self._announced = threading.Lock(), False
         link.busy = lambda: bool(self.open)
         link.interrupted = self._interrupt
+        broker.add_middleware(NoteDelay())
         broker.add_middleware(FailIfNotRun())  # as the last one, it sees the result first
         for when, usual in _EMIT.items():
             if getattr(getattr(broker, f"emit_{when}"), "__func__", None) is usual:

@@ -138,6 +138,12 @@ def failure(link: Link, id: int, kind: str, message: str, trace: str = "", perma
     return link.channel.frame(head, trace[-magne_worker._TRACE :].encode(errors="replace")[-link.channel.max_body :])
 
 
+def retried(link: Link, id: int, error: BaseException, seconds: float, body: bytes = b"") -> bytes:
+    """The answer for a failed attempt whose retry the framework has published itself."""
+    kind, text = type(error).__name__[:256], magne_worker._text(error)[: magne_worker._TEXT]
+    return link.channel.frame({"t": "ok", "id": id, "kind": kind, "msg": text, "after_ms": math.ceil(min(max(seconds, 0), 1e9) * 1000)}, body)
+
+
 def not_run(name: str, result: Any) -> Optional[TypeError]:
     """The error for a task that has only returned an object that would run its code; None for any other."""
     if inspect.iscoroutine(result):

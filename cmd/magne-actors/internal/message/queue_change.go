@@ -15,29 +15,30 @@ import (
 	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/access"
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
+	"github.com/magne-actors/magne-actors/config"
 )
 
 // changed is what purge and delete print with -o json, one for each queue.
 type changed struct {
 	Name     string `json:"name"`
-	Messages int    `json:"messages"` // that were ready and are gone
+	Messages int    `json:"messages"`           // that were ready and are gone
+	Deferred int    `json:"deferred,omitempty"` // that fair queuing had deferred, and are gone
 }
 
 func newQueuePurgeCmd(e *term.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "purge QUEUE...",
 		Short: "Throw away the messages of queues",
-		Long: "purge removes the messages that are ready. Those that are delivered and not settled stay. There\n" +
-			"is no way back: it asks first on a terminal, and elsewhere wants --yes.",
+		Long: "purge removes the messages that are ready, and those that fair queuing has deferred. It leaves messages\n" +
+			"that a consumer holds, waiting retries and tasks sent for later; `delayed cancel --queue` removes the last two.\n" +
+			"It cannot be undone: it asks first on a terminal, and elsewhere needs --yes.",
 		Example: "  magne-actors queue purge magne.v1.dead.work\n  magne-actors queue purge --yes work -o json",
 		Args:    cobra.MinimumNArgs(1),
 	}
 	f := access.AddBrokerFlags(cmd, queueTimeout)
 	yes := term.AddYesFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		return changeQueues(e, cmd, f, *yes, "purge", args, func(ctx context.Context, q *access.Broker, name string) (int, error) {
-			return q.Admin.Purge(ctx, name)
-		})
+		return changeQueues(e, cmd, f, *yes, "purge", args, purge)
 	}
 	return cmd
 }
@@ -56,8 +57,12 @@ func newQueueDeleteCmd(e *term.Env) *cobra.Command {
 	ifEmpty := cmd.Flags().Bool("if-empty", false, "only a queue without ready messages")
 	ifUnused := cmd.Flags().Bool("if-unused", false, "only a queue without consumers")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		return changeQueues(e, cmd, f, *yes, "delete", args, func(ctx context.Context, q *access.Broker, name string) (int, error) {
-			return q.Admin.Delete(ctx, name, *ifUnused, *ifEmpty)
+		return changeQueues(e, cmd, f, *yes, "delete", args, func(ctx context.Context, q *access.Broker, name string) (*changed, error) {
+			n, err := q.Admin.Delete(ctx, name, *ifUnused, *ifEmpty)
+			if err != nil {
+				return nil, err
+			}
+			return &changed{Name: name, Messages: n}, nil
 		})
 	}
 	return cmd
@@ -66,7 +71,7 @@ func newQueueDeleteCmd(e *term.Env) *cobra.Command {
 // changeQueues does something to each queue, after it has asked whether to. What was
 // done before one of them failed is printed.
 func changeQueues(e *term.Env, cmd *cobra.Command, f *access.BrokerFlags, yes bool, verb string, names []string,
-	do func(context.Context, *access.Broker, string) (int, error),
+	do func(context.Context, *access.Broker, string) (*changed, error),
 ) error {
 	if !yes && !term.IsTerminal(e.Stdin) {
 		return term.UsageError(errors.New(verb+" asks before it does it, and there is no terminal to ask on"), "--yes does it at once")
@@ -81,15 +86,20 @@ func changeQueues(e *term.Env, cmd *cobra.Command, f *access.BrokerFlags, yes bo
 					break
 				}
 			}
-			var n int
-			if n, err = do(ctx, q, name); err != nil {
+			var c *changed // also with an error, if a part was done
+			if c, err = do(ctx, q, name); c != nil {
+				done = append(done, *c)
+			}
+			if err != nil {
 				break
 			}
-			done = append(done, changed{name, n})
 		}
 		var text strings.Builder
 		for _, c := range done {
 			fmt.Fprintf(&text, "%sd queue %s: %s gone\n", verb, term.Printable(c.Name), term.Count(c.Messages, "message"))
+			if c.Deferred > 0 {
+				fmt.Fprintf(&text, "also removed %s that fair queuing had deferred\n", term.Count(c.Deferred, "message"))
+			}
 		}
 		return errors.Join(e.Print(done, text.String()), access.Refused(err))
 	})
@@ -100,6 +110,9 @@ func askAbout(ctx context.Context, q *access.Broker, answers *bufio.Reader, verb
 	counts, err := q.Admin.Queue(ctx, name)
 	if err != nil {
 		return err
+	}
+	if own := poolOfQueue(q, name); verb == "purge" && own != nil && own.Fair != "" {
+		fmt.Fprintln(q.Env.Stderr, "Messages that fair queuing has deferred are removed too, and are not in this count.")
 	}
 	fmt.Fprintf(q.Env.Stderr, "%s queue %s with %s and %s? [y/N] ", verb, term.Printable(name),
 		term.Count(counts.Ready, "message"), term.Count(counts.Consumers, "consumer"))
@@ -131,12 +144,12 @@ func newQueueDeclareCmd(e *term.Env) *cobra.Command {
 		spec := amqp.QueueSpec{Name: args[0], Durable: *durable, AutoDelete: *autoDelete, Args: arguments}
 		return access.WithBroker(e, cmd, f, func(ctx context.Context, q *access.Broker) error {
 			declare := func() (amqp.Counts, error) { return q.Admin.Declare(ctx, spec) }
-			if own := queueOfPool(q, spec.Name); own != nil {
+			if own := poolOfQueue(q, spec.Name); own != nil {
 				if given := firstGiven(cmd, "type", "durable", "auto-delete", "arg"); given != "" {
 					return term.UsageError(fmt.Errorf("--%s: %s is the queue of a pool, which says itself how it is", given, term.Printable(spec.Name)),
 						"leave it out, or see pools.<pool>.declare")
 				}
-				declare = func() (amqp.Counts, error) { return declareLikeRun(ctx, q, own) }
+				declare = func() (amqp.Counts, error) { return declareLikeRun(ctx, q, new(own.BrokerQueue())) }
 			}
 			counts, err := declare()
 			if err != nil {
@@ -150,14 +163,14 @@ func newQueueDeclareCmd(e *term.Env) *cobra.Command {
 	return cmd
 }
 
-// queueOfPool is the queue of the configuration with that name; nil: there is none.
-func queueOfPool(q *access.Broker, name string) *broker.Queue {
+// poolOfQueue is the pool of the configuration that consumes that queue; nil: there is none.
+func poolOfQueue(q *access.Broker, name string) *config.Pool {
 	if q.File == nil {
 		return nil
 	}
 	for i := range q.File.Pools {
-		if own := q.File.Pools[i].BrokerQueue(); own.Name == name {
-			return &own
+		if p := &q.File.Pools[i]; p.BrokerQueue().Name == name {
+			return p
 		}
 	}
 	return nil
