@@ -102,7 +102,7 @@ func (f *Fleet) scheduleWarnings() []supervisor.Warning {
 	}
 	for _, w := range all {
 		if !logged[[2]string{w.Kind, w.Name}] {
-			f.system.log.Warn("a schedule needs attention", "kind", w.Kind, "schedule", w.Name, "cause", w.Cause, "remedy", w.Remedy)
+			f.system.log.Warn("a schedule needs attention", "kind", w.Kind, "name", w.Name, "cause", w.Cause, "remedy", w.Remedy)
 		}
 	}
 	return all

@@ -20,7 +20,7 @@ func (t *poolThrottle) inspectWarnings(n *supervisor.Node) {
 }
 
 func (t *poolThrottle) logWarning(message string, w supervisor.Warning) {
-	t.pool.log.Warn(message, "warning", w.Kind, "cause", w.Cause, "remedy", w.Remedy)
+	t.pool.log.Warn(message, "kind", w.Kind, "name", w.Name, "cause", w.Cause, "remedy", w.Remedy)
 }
 
 // logExhausted logs throttle_exhausted when it begins. The router calls it while tasks wait for

@@ -22,6 +22,12 @@ type application struct {
 // runApplication runs the command in dir, if Python has the modules.
 func runApplication(t *testing.T, modules, dir string, command ...string) application {
 	t.Helper()
+	return runApplicationWith(t, modules, dir, nil, command...)
+}
+
+// runApplicationWith gives the instance further environment variables.
+func runApplicationWith(t *testing.T, modules, dir string, more []string, command ...string) application {
+	t.Helper()
 	if out, err := exec.Command(python, "-c", "import "+modules).CombinedOutput(); err != nil {
 		testenv.Missing(t, "%s cannot import %s: %v %s", python, modules, err, out)
 	}
@@ -31,7 +37,7 @@ func runApplication(t *testing.T, modules, dir string, command ...string) applic
 		"MAGNE_CONTROL_SOCKET=" + a.Socket, "MAGNE_BROKER_EMBEDDED_LISTEN=" + a.Listen, "MAGNE_BROKER_EMBEDDED_DIR=" + a.Data(),
 		"NOTES=" + filepath.Join(a.Dir, "notes"), "AMQP_URL=amqp://guest:guest@" + a.Listen,
 	}
-	a.Process = instance.Spawn(t, dir, env, nil, command...)
+	a.Process = instance.Spawn(t, dir, append(more, env...), nil, command...)
 	a.Healthy()
 	return application{a, t, dir, env}
 }

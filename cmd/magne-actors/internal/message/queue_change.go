@@ -111,7 +111,7 @@ func askAbout(ctx context.Context, q *access.Broker, answers *bufio.Reader, verb
 	if err != nil {
 		return err
 	}
-	if own := poolOfQueue(q, name); verb == "purge" && own != nil && own.Fair != "" {
+	if own := poolOfQueue(q, name); verb == "purge" && own != nil && own.Fair.By != "" {
 		fmt.Fprintln(q.Env.Stderr, "Messages that fair queuing has deferred are removed too, and are not in this count.")
 	}
 	fmt.Fprintf(q.Env.Stderr, "%s queue %s with %s and %s? [y/N] ", verb, term.Printable(name),

@@ -27,7 +27,7 @@ func purge(ctx context.Context, q *access.Broker, name string) (*changed, error)
 		return nil, err
 	}
 	c := &changed{Name: name, Messages: n}
-	if own := poolOfQueue(q, name); own != nil && own.Fair == "" || strings.HasPrefix(name, amqp.DeadQueue("")) {
+	if own := poolOfQueue(q, name); own != nil && own.Fair.By == "" || strings.HasPrefix(name, amqp.DeadQueue("")) {
 		return c, nil
 	}
 	c.Deferred, err = dropDeferred(ctx, &browser{Broker: q, ctx: ctx}, name)
