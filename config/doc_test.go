@@ -86,7 +86,7 @@ func (w *referenceWriter) section(n *node) {
 		}
 	}
 	if like := w.like(values); like != nil {
-		fmt.Fprintf(w, "As in `%s`: %s.\n\n", like.path, strings.Join(each(values, (*node).written), ", "))
+		fmt.Fprintf(w, "These keys have the same meaning as in `%s`: %s.\n\n", like.path, strings.Join(each(values, (*node).written), ", "))
 	} else {
 		for _, c := range values {
 			fmt.Fprintf(w, "**%s**%s\\\n%s\n\n", c.written(), facts(c), c.about())
@@ -176,6 +176,8 @@ func facts(n *node) string {
 		add(n.lo != "", "only "+n.lo)
 	case n.lo[0] == '-':
 		add(true, n.lo+" to "+n.hi)
+	case n.hi == "":
+		add(true, "at least "+n.lo)
 	default:
 		add(true, n.lo+"–"+n.hi)
 	}

@@ -126,11 +126,11 @@ func keys() []key {
 		[]key{
 			{
 				path: "shutdown", kind: duration, def: "30s", lo: "1ms", hi: "24h",
-				doc: "How long running tasks may continue after the first TERM or INT. The messages of those that are left return to their queue.",
+				doc: "How long running tasks may continue in a graceful shutdown (SIGTERM or SIGINT). Jobs that have not finished by then return to their queue.",
 			},
 			{
 				path: "processes", kind: whole, def: "1", lo: "1", hi: "256",
-				doc: "Copies of the consumer, each an OS process with its own connections, pools and watermarks. A copy that ends is started again.",
+				doc: "The number of replicas to run. Each is an OS process with its own connections, pools and watermarks, and is restarted if it exits.",
 			},
 		},
 		supervisionKeys(),
@@ -152,22 +152,22 @@ func brokerKeys() []key {
 			},
 			{
 				path: "broker.urls", kind: list, private: true, shown: "[amqp://guest:guest@10.0.0.1:5672/, amqp://guest:guest@10.0.0.2:5672/]",
-				doc: "Addresses of more RabbitMQ nodes; url may then be missing. They are tried in random order, and after a lost connection another one first. " +
-					"The wait of reconnect begins when all have failed.",
+				doc: "Addresses of further nodes of a RabbitMQ cluster; url is then optional. Nodes are tried in random order, and a node whose connection was just lost is tried last. " +
+					"The reconnect backoff starts only when all nodes have failed.",
 			},
 			{
 				path: "broker.ack_timeout", kind: duration, def: "30m", lo: "0s", hi: "8760h",
-				doc: "RabbitMQ's consumer_timeout, within which each delivery must be settled; 0s if it has none. " +
-					"After half of it a task is logged, and kept apart so that the broker takes back no other delivery with it.",
+				doc: "Set this to RabbitMQ's consumer_timeout, the time within which each delivery must be acked, or to 0s if there is none. " +
+					"After half of this time, a slow job is logged and isolated, so that the broker does not redeliver other jobs along with it.",
 			},
 			{
 				path: "broker.management", kind: secret, shown: "http://guest:guest@127.0.0.1:15672/",
 				pattern: `^(https?://|file:|.*\$\{)`, patternDoc: "http://user:password@host:15672/ or file:/path",
-				doc: "Address of RabbitMQ's management API, for commands that ask what AMQP does not tell, such as which queues exist. Without a user it is that of broker.url.",
+				doc: "Address of RabbitMQ's management API. Commands use it for information that AMQP does not provide, such as the list of queues. If it has no user, the user of broker.url is used.",
 			},
 			{
 				path: "broker.heartbeat", kind: duration, def: "10s", lo: "1s", hi: "1h",
-				doc: "Interval of heartbeats, in whole seconds. A dead connection is noticed after 1.5 times this.",
+				doc: "The heartbeat interval, in whole seconds. A dead connection is noticed after 1.5 intervals.",
 			},
 		},
 		linkKeys(),
@@ -175,7 +175,7 @@ func brokerKeys() []key {
 		[]key{
 			{
 				path: "broker.reconnect", kind: section,
-				doc: "How long to wait between attempts to reach the broker. A lost connection never counts as a crash.",
+				doc: "The exponential backoff between attempts to connect to the broker. A lost connection never counts as a crash.",
 			},
 		},
 		backoff("broker.reconnect", "100ms", "30s", "0.5"),
@@ -205,12 +205,12 @@ func intakeKeys() []key {
 	return []key{
 		{
 			path: "pools", kind: names, required: true,
-			doc: "The pools by name. A pool is a queue and the workers that serve it.",
+			doc: "The pools, by name. A pool is a queue and the workers that consume it.",
 		},
 		{
 			path: "pools.<pool>", kind: section, sample: "hello", comment: []string{"resize"},
 			word: `^[A-Za-z0-9_][A-Za-z0-9_.-]{0,63}$`, wordDoc: "letters, digits, _ . and -, at most 64 of them",
-			doc: "Logs and the tree show the name of a pool.",
+			doc: "The name of a pool appears in logs and in the supervision tree.",
 		},
 		{
 			path: "pools.<pool>.queue", kind: text, rule: "the pool's name; in upper case with codec magne", shown: "hello",
@@ -219,37 +219,37 @@ func intakeKeys() []key {
 		},
 		{
 			path: "pools.<pool>.codec", kind: text, def: "json", enum: codec.Names(),
-			doc: `Format of the messages. json: {"task": "name", "args": [...], "kwargs": {...}}, in a durable quorum queue. ` +
-				`magne, celery, dramatiq: those of these frameworks, in queues as their own workers declare them.`,
+			doc: `The message format. json: {"task": "name", "args": [...], "kwargs": {...}}, in a durable quorum queue. ` +
+				"magne, celery, dramatiq: the format of that framework, in a queue declared as its own worker would declare it.",
 		},
 		{
 			path: "pools.<pool>.declare", kind: text, def: "create", enum: []string{"passive", "match", "create"},
-			doc: "What to do about the queue before consuming. create: create it if it is missing. match: require it with exactly these arguments. passive: take it as it is.",
+			doc: "How the queue is declared before consuming. create: create it if it is missing. match: it must exist with exactly these arguments. passive: use the existing queue as it is.",
 		},
 		{
 			path: "pools.<pool>.mode", kind: text, def: modeCoroutine, enum: []string{modeCoroutine, modeThread, modeProcess, modeOneshot}, per: map[string]string{"resize": modeProcess},
-			doc: "What runs a task. coroutine: a goroutine, for work that waits. thread: an OS thread, for blocking C libraries. " +
-				"process: an OS process in any language, one task after another. oneshot: a new OS process for each task.",
+			doc: "What runs a task. coroutine: a goroutine, for I/O-bound work. thread: an OS thread, for blocking C libraries. process: a long-running worker process in any language. " +
+				"oneshot: a new OS process for each job.",
 		},
 		{
 			path: "pools.<pool>.workers", kind: whole, reload: ActionScale, rule: "10 with mode coroutine when there are no slots, else 1", shown: "1", sample: "2", lo: "1", hi: "100000",
-			doc: "Number of workers. Not together with size.",
+			doc: "The number of workers. It cannot be combined with size.",
 		},
 		{
 			path: "pools.<pool>.slots", kind: whole, def: "1", sample: "50", lo: "1", hi: "1000000",
 			modes: []string{modeCoroutine, modeThread, modeOneshot}, hint: "a process runs as many tasks at once as concurrency says",
-			doc: "Tasks that one worker runs at once; always 1 with mode thread.",
+			doc: "How many tasks each worker runs concurrently. With mode thread it is always 1.",
 		},
-		{path: "pools.<pool>.watermarks", kind: section, reload: ActionLimit, doc: "How many unsettled deliveries the pool holds, running and waiting."},
+		{path: "pools.<pool>.watermarks", kind: section, reload: ActionLimit, doc: "Backpressure: how many unacked messages the pool holds, both running and waiting."},
 		{
-			path: "pools.<pool>.watermarks.high", kind: whole, rule: "what all workers can hold: workers * slots, with mode process size.max * pipeline; four times that for an app of Celery, and with fair, there at least 64", shown: "100", lo: "1", hi: "1000000",
-			doc: "At this many the pool takes no more. It is also the prefetch count. Unless it is set, it rises while tasks are short: " +
-				"the pool takes what it does in a tenth of a second, up to 1000 messages and about 8 MiB, and gives back what waits when tasks take longer. " +
-				"Not so with one worker and one slot, which keep the order of the queue.",
+			path: "pools.<pool>.watermarks.high", kind: whole, rule: "the capacity of all workers, which is workers * slots, or size.max * pipeline with mode process; four times that for a Celery app; with fair, four times that and at least 64", shown: "100", lo: "1", hi: "1000000",
+			doc: "The pool stops taking messages when it holds this many. This is also the prefetch count. " +
+				"If it is not set, it rises while tasks are short, to a tenth of a second's work but at most 1000 messages and about 8 MiB. " +
+				"When tasks get longer, waiting messages are requeued. It never rises in a pool with one worker and one slot, which therefore keeps the order of the queue.",
 		},
 		{
 			path: "pools.<pool>.watermarks.low", kind: whole, rule: "half of high, rounded up; 0 when high is 1", shown: "99", lo: "1", hi: "1000000",
-			doc: "At this many a pool that has stopped takes deliveries again. If neither is set, it does so at the latest when a slot is free.",
+			doc: "A pool that has reached high takes messages again when it holds this many. If neither watermark is set, it also resumes as soon as a slot is free.",
 		},
 	}
 }
@@ -257,20 +257,20 @@ func intakeKeys() []key {
 // queueKeys say how the queue is declared, where the codec does not.
 func queueKeys() []key {
 	return []key{
-		{path: "pools.<pool>.queue_arguments", kind: names, doc: "Arguments that the queue is declared with, beside those that the codec gives it."},
+		{path: "pools.<pool>.queue_arguments", kind: names, doc: "Arguments for declaring the queue, in addition to those that the codec sets."},
 		{
 			path: "pools.<pool>.queue_arguments.<argument>", kind: argument, sample: "x-max-length", shown: "100000",
 			word: `^[^\x00-\x1f]{1,255}$`, wordDoc: "1 to 255 bytes, all of which can be printed",
-			doc: "A text, a number, true or false.",
+			doc: "Each value is a string, a number, true or false.",
 		},
 		{path: "pools.<pool>.durable", kind: boolean, rule: "true; false with codec magne", shown: "true", doc: "Whether the queue survives a restart of the broker."},
 		{
-			path: "pools.<pool>.exchange", kind: section, alone: "name", optional: true, rule: "none; with codec magne or celery one with the name of the queue",
-			doc: "A durable exchange that is declared and leads to the queue.",
+			path: "pools.<pool>.exchange", kind: section, alone: "name", optional: true, rule: "none; with codec magne or celery, an exchange with the name of the queue",
+			doc: "A durable exchange to declare and to bind the queue to.",
 		},
-		{path: "pools.<pool>.exchange.name", kind: text, required: true, shown: "tasks", pattern: `^[^\x00-\x1f]{1,255}$`, patternDoc: "1 to 255 bytes, all of which can be printed", doc: "Its name."},
-		{path: "pools.<pool>.exchange.type", kind: text, def: "direct", enum: []string{"direct", "topic", "fanout"}, doc: "How it chooses queues: direct: by the routing key. topic: by its pattern. fanout: all."},
-		{path: "pools.<pool>.exchange.key", kind: text, rule: "the name of the queue", shown: "mail.#", doc: "The routing key, or pattern, that leads to the queue."},
+		{path: "pools.<pool>.exchange.name", kind: text, required: true, shown: "tasks", pattern: `^[^\x00-\x1f]{1,255}$`, patternDoc: "1 to 255 bytes, all of which can be printed", doc: "The name of the exchange."},
+		{path: "pools.<pool>.exchange.type", kind: text, def: "direct", enum: []string{"direct", "topic", "fanout"}, doc: "How the exchange routes messages. direct: by the routing key. topic: by a pattern. fanout: to all bound queues."},
+		{path: "pools.<pool>.exchange.key", kind: text, rule: "the name of the queue", shown: "mail.#", doc: "The routing key or pattern with which the queue is bound."},
 	}
 }
 
@@ -283,25 +283,25 @@ func attemptKeys() []key {
 		},
 		{
 			path: "pools.<pool>.timeout.hard", kind: duration, def: "0s", lo: "0s", hi: "720h",
-			doc: "The limit; 0s is none. The run has then failed and the context of the task is cancelled. " +
-				"A process gets dump_signal, then TERM, and after kill_after it is killed with all that it started.",
+			doc: "The time limit; 0s means no limit. At the limit, the attempt has failed and the task's context is cancelled. A worker process gets dump_signal and then SIGTERM. " +
+				"After kill_after it is killed, with everything that it started.",
 		},
 		{
 			path: "pools.<pool>.timeout.soft", kind: duration, def: "0s", lo: "0s", hi: "720h", modes: withProcess(), only: "resize",
-			doc: "After this long the worker is asked to cancel the task. With mode oneshot the process gets TERM, and is killed at hard. 0s is never.",
+			doc: "After this time, the worker is asked to cancel the task; 0s means never. With mode oneshot, the process gets SIGTERM, and is killed at the hard limit.",
 		},
 		{
 			path: "pools.<pool>.timeout.kill_after", kind: duration, reload: ActionRestart, def: "2s", lo: "1ms", hi: "24h", modes: withProcess(), only: "resize",
-			doc: "How long after TERM a process is killed.",
+			doc: "The time between SIGTERM and SIGKILL.",
 		},
 		{
 			path: "pools.<pool>.timeout.dump_signal", kind: text, def: "none", enum: []string{"none", "QUIT", "ABRT", "USR1", "USR2"}, modes: withProcess(), only: "resize",
-			doc: "Signal before TERM, for a worker that then writes its stacks to its log: QUIT for Go and Java, for Python the one given to faulthandler.register.",
+			doc: "A signal that is sent before SIGTERM, so that the worker can log its stack traces. Use QUIT for Go and Java, and for Python the signal passed to faulthandler.register.",
 		},
 		{
 			path: "pools.<pool>.abandon_after", kind: duration, def: "5s", lo: "1ms", hi: "24h",
 			modes: []string{modeCoroutine, modeThread}, hint: "a process that does not end is killed, see timeout.kill_after",
-			doc: "How long after its timeout a task that does not return is abandoned. Its slot is then free again; its goroutine is counted until it ends.",
+			doc: "How long to wait for a task that has timed out before abandoning it. Its slot is then reused, and its goroutine is counted as abandoned until it ends.",
 		},
 		{
 			path: "pools.<pool>.max_body", kind: size, def: "1MiB", lo: "1B", hi: "128MiB",
@@ -309,13 +309,12 @@ func attemptKeys() []key {
 		},
 		{
 			path: "pools.<pool>.send_to", kind: list, def: "[]",
-			doc: "Queues that the pool's tasks may send jobs to and its chains may go on in, beside those of the pools in this file. " +
-				"* stands for any text. See docs/chains.md.",
+			doc: "Queues to which the pool may send child jobs and chain steps, in addition to the queues of the pools in this file. * matches any characters. See docs/chains.md.",
 		},
 		{
 			path: "pools.<pool>.dedup", kind: text, def: "process", enum: []string{"process", "off"},
-			doc: "What to do when a message with a message-id is delivered again while its task runs or soon after, as after a lost connection. " +
-				"process: settle it with the result of that run. off: run it again. See docs/idempotency.md.",
+			doc: "What to do when a message that has an id is redelivered while its job is running or soon afterwards, for example after a lost connection. " +
+				"process: use the outcome of the first run. off: run the job again. See docs/idempotency.md.",
 		},
 	}
 }
@@ -325,8 +324,8 @@ func taskKeys() []key {
 		{
 			path: "pools.<pool>.tasks", kind: names,
 			modes: []string{modeCoroutine, modeThread}, hint: "the program of process.command says which tasks it knows",
-			rule: "the handlers that a Go program passes to File.Options; `magne-actors run` has none of its own and needs the key",
-			doc:  "The tasks that the pool knows, by name. A message for another task is dead-lettered.",
+			rule: "the handlers that a Go program passes to File.Options. `magne-actors run` has no such handlers, so it requires this key",
+			doc:  "The pool's tasks, by name. A job for any other task is dead-lettered.",
 		},
 		{
 			path: "pools.<pool>.tasks.<task>", kind: section, either: []string{"builtin", "http"}, sample: "hello", comment: []string{"notify"},
@@ -336,24 +335,23 @@ func taskKeys() []key {
 		{
 			path: "pools.<pool>.tasks.<task>.builtin", kind: text, sample: "echo", only: "hello",
 			enum: builtin.Names(),
-			doc: "A built-in handler. echo: log the task at level debug. sleep: wait as many seconds as the first argument says. fail: fail. " +
-				"latency_bench: wait like magne's benchmark.",
+			doc:  "A built-in task. echo: log the job at level debug. sleep: wait for the number of seconds in the first argument. fail: always fail. latency_bench: sleep like the task in magne's benchmark.",
 		},
 		{
 			path: "pools.<pool>.tasks.<task>.http", kind: section, optional: true, only: "notify",
-			doc: "Send the task to an HTTP endpoint. 2xx is success. After 429 and 503 it runs again after Retry-After, which uses up no attempt; after another 5xx or " +
-				"no answer it is retried; after any other status it is dead-lettered. Without a timeout of the pool the endpoint has 10 minutes.",
+			doc: "Send the job to an HTTP endpoint (a webhook). 2xx is success. After 429 or 503, the job runs again after Retry-After without using up an attempt. " +
+				"After any other 5xx or no response, it is retried. After any other status, it is dead-lettered. If the pool has no timeout, the request times out after 10 minutes.",
 		},
 		{
 			path: "pools.<pool>.tasks.<task>.http.url", kind: secret, required: true, shown: "http://127.0.0.1:8080/hooks/{task}",
 			pattern: `^(https?://|file:|.*\$\{)`, patternDoc: "http://host:port/path with {task}, {id} and {queue} where they are wanted, or file:/path",
-			doc: "Where to send it: {task} becomes the task's name, {id} the message-id, {queue} the queue, in path and query. User and password are sent as basic authentication.",
+			doc: "The endpoint's URL. In its path and query, {task} is replaced by the task's name, {id} by the job's id and {queue} by the queue. A user and password are sent as basic authentication.",
 		},
 		{
 			path: "pools.<pool>.tasks.<task>.http.method", kind: text, def: "POST",
 			enum: []string{"GET", "HEAD", "POST", "PUT", "PATCH", "DELETE"}, doc: "Request method. GET, HEAD and DELETE send no body.",
 		},
-		{path: "pools.<pool>.tasks.<task>.http.headers", kind: names, doc: "More request headers, by name."},
+		{path: "pools.<pool>.tasks.<task>.http.headers", kind: names, doc: "Additional request headers, by name."},
 		{
 			path: "pools.<pool>.tasks.<task>.http.headers.<header>", kind: secret, sample: "X-Token", shown: "${HOOK_TOKEN:-none}",
 			word: "^[!#$%&'*+.^_`|~0-9A-Za-z-]+$", wordDoc: "a header name: letters, digits and -",
@@ -365,12 +363,12 @@ func taskKeys() []key {
 // backoff returns the keys of a backoff with these defaults.
 func backoff(prefix, initial, longest, jitter string) []key {
 	return []key{
-		{path: prefix + ".initial", kind: duration, def: initial, lo: "1ms", hi: "24h", doc: "The first wait."},
-		{path: prefix + ".factor", kind: number, def: "2", lo: "1", hi: "100", doc: "Each wait is this many times the one before."},
-		{path: prefix + ".max", kind: duration, def: longest, lo: "1ms", hi: "24h", doc: "The longest wait."},
+		{path: prefix + ".initial", kind: duration, def: initial, lo: "1ms", hi: "24h", doc: "The first delay."},
+		{path: prefix + ".factor", kind: number, def: "2", lo: "1", hi: "100", doc: "Each delay is this many times as long as the previous one."},
+		{path: prefix + ".max", kind: duration, def: longest, lo: "1ms", hi: "24h", doc: "The longest delay."},
 		{
 			path: prefix + ".jitter", kind: number, def: jitter, lo: "0", hi: "1",
-			doc: "Each wait varies at random by up to this share of itself, so that not all end at once.",
+			doc: "Each delay varies at random by up to this fraction, so that delays do not all end at the same moment.",
 		},
 	}
 }
@@ -378,7 +376,7 @@ func backoff(prefix, initial, longest, jitter string) []key {
 func resetAfter(prefix, def string) key {
 	return key{
 		path: prefix + ".reset_after", kind: duration, def: def, lo: "1ms", hi: "24h",
-		doc: "After this long without a failure the waits start again with initial.",
+		doc: "After this time without a failure, the delay is reset to initial.",
 	}
 }
 
@@ -387,7 +385,7 @@ func intensity(prefix, def, doc string) key {
 }
 
 func period(prefix string) key {
-	return key{path: prefix + ".period", kind: duration, def: "60s", lo: "1ms", hi: "24h", doc: "The time in which restarts count for intensity."}
+	return key{path: prefix + ".period", kind: duration, def: "60s", lo: "1ms", hi: "24h", doc: "The time window in which restarts are counted for intensity."}
 }
 
 // pathKey is k as the key of a path.

@@ -20,13 +20,13 @@ func patience() map[string]any {
 func supervisionKeys() []key {
 	return slices.Concat(
 		[]key{
-			{path: "supervision", kind: section, doc: "What happens when a part of the program fails, in the words of Erlang/OTP."},
-			{path: "supervision.root", kind: section, doc: "The supervisor at the top, of broker, routers, pools and control."},
+			{path: "supervision", kind: section, doc: "How failed parts of the program are restarted. The terms are those of Erlang/OTP supervisors."},
+			{path: "supervision.root", kind: section, doc: "The root supervisor, which supervises the broker connection, the pools and the control socket."},
 			{
 				path: "supervision.root.strategy", kind: text, def: "rest_for_one", enum: strategies(),
 				doc: "What to restart when a child fails. one_for_one: that child. one_for_all: all. rest_for_one: that child and those started after it.",
 			},
-			intensity("supervision.root", "3", "After more restarts than this within period the program ends with exit status 70."),
+			intensity("supervision.root", "3", "If there are more restarts than this within period, the program exits with status 70."),
 			period("supervision.root"),
 			{
 				path:   "supervision.broker",
@@ -37,20 +37,20 @@ func supervisionKeys() []key {
 				path: "supervision.pools.strategy", kind: text, def: "one_for_one", enum: strategies(),
 				doc: "What to restart when a pool gives up. one_for_one: that pool. one_for_all: all. rest_for_one: that pool and those started after it.",
 			},
-			intensity("supervision.pools", "3", "After more restarts of pools than this within period the program ends with exit status 70."),
+			intensity("supervision.pools", "3", "If there are more pool restarts than this within period, the program exits with status 70."),
 			period("supervision.pools"),
 			{
 				path: "supervision.pools.shutdown", kind: text, def: "infinity", enum: []string{"infinity"},
-				doc: "Always infinity: each worker has its own time to stop.",
+				doc: "Always infinity, because each worker has its own shutdown time.",
 			},
-			{path: "supervision.defaults", kind: section, doc: "Defaults of all pools. The backoff applies to every supervisor."},
-			{path: "supervision.defaults.restart", kind: text, def: "permanent", enum: restarts(), doc: "The restart of all pools."},
+			{path: "supervision.defaults", kind: section, doc: "Defaults for all pools. The backoff applies to every supervisor."},
+			{path: "supervision.defaults.restart", kind: text, def: "permanent", enum: restarts(), doc: "The default for each pool's restart key."},
 			{
 				path: "supervision.defaults.shutdown", kind: duration, lo: "1ms", hi: "24h", words: patience(), shown: "5s",
 				rule: "5s; 30s for the workers of modes process and oneshot",
-				doc:  "The shutdown of all pools.",
+				doc:  "The default for each pool's shutdown key.",
 			},
-			{path: "supervision.defaults.backoff", kind: section, doc: "How long to wait before a failed part is restarted."},
+			{path: "supervision.defaults.backoff", kind: section, doc: "The exponential backoff before a failed part is restarted."},
 		},
 		backoff("supervision.defaults.backoff", "100ms", "30s", "0.2"),
 		[]key{resetAfter("supervision.defaults.backoff", "30s")},
@@ -60,12 +60,12 @@ func supervisionKeys() []key {
 // poolSupervisionKeys say what happens when a worker of a pool fails.
 func poolSupervisionKeys() []key {
 	return []key{
-		intensity("pools.<pool>", "5", "After more restarts of workers than this within period the pool gives up; see on_exhausted."),
+		intensity("pools.<pool>", "5", "If there are more worker restarts than this within period, the pool gives up; see on_exhausted."),
 		period("pools.<pool>"),
 		{
 			path: "pools.<pool>.on_panic", kind: text, def: "fail", enum: []string{"fail", "crash"},
 			modes: []string{modeCoroutine, modeThread}, hint: "a worker process that ends counts as a crash",
-			doc: "What a panic of a handler does. fail: the run has failed. crash: the worker crashes as well and is restarted, which counts for intensity; its other tasks continue.",
+			doc: "What happens when a Go handler panics. fail: the attempt fails. crash: the worker also crashes and is restarted, which counts towards intensity; its other tasks keep running.",
 		},
 		{
 			path: "pools.<pool>.on_exhausted", kind: text, def: "park", enum: []string{"park", "escalate"},
@@ -79,8 +79,8 @@ func poolSupervisionKeys() []key {
 		{
 			path: "pools.<pool>.shutdown", kind: duration, lo: "1ms", hi: "24h", words: patience(), shown: "5s",
 			rule: "supervision.defaults.shutdown",
-			doc: "How long a worker may take to stop when it is restarted, replaced or scaled away. " +
-				"A process finishes its tasks in this time, then gets TERM, and KILL after timeout.kill_after; with brutal_kill it gets KILL at once.",
+			doc: "How long a worker may take to stop when it is restarted, replaced or removed by scaling. A worker process has this long to finish its tasks. " +
+				"It then gets SIGTERM, and SIGKILL after timeout.kill_after. With brutal_kill, it gets SIGKILL immediately.",
 		},
 	}
 }
@@ -94,36 +94,36 @@ func controlKeys() []key {
 		{
 			path: "control.socket", kind: text, rule: "$XDG_RUNTIME_DIR/magne-actors/magne.sock, or magne.sock in the working directory without XDG_RUNTIME_DIR", shown: "./magne.sock",
 			pattern: `^[^@\x00][^\x00]{0,106}$`, patternDoc: "a path of at most 107 bytes that does not begin with @",
-			doc: "A unix socket that only its owner may open. Two instances of one user need different ones.",
+			doc: "The Unix socket of the control API, which only its owner can open. Two instances of the same user need different paths.",
 		},
 		{
 			path: "control.listen", kind: text, shown: "127.0.0.1:9671", pattern: addressPattern, patternDoc: "host:port",
-			doc: "Where to serve the control API over TCP too, with token.",
+			doc: "A TCP address at which to serve the control API as well. It requires token.",
 		},
 		{
 			path: "control.token", kind: secret, shown: "${CONTROL_TOKEN:-none-but-an-example}",
-			doc: "What requests over TCP must send as `Authorization: Bearer`. `openssl rand -hex 32` makes one.",
+			doc: "The token that requests over TCP must send as `Authorization: Bearer`. You can generate one with `openssl rand -hex 32`.",
 		},
 		{
 			path: "control.read_token", kind: secret, shown: "${CONTROL_READ_TOKEN:-another-example-only}",
-			doc: "A second token, for those who may look and change nothing.",
+			doc: "A second token that allows only reading.",
 		},
 		{
 			path: "control.stuck_after", kind: duration, def: "1m", lo: "0s",
-			doc: "A pool is stuck, and the instance not ready, when tasks wait and none has ended for this long and for ten times as long as its tasks usually take. 0s: never.",
+			doc: "A pool counts as stuck if jobs are waiting and none has finished for this long, and for ten times its usual task duration. The instance is then not ready. 0s turns this check off.",
 		},
 		{
 			path: "control.web", kind: section, alone: "enabled",
-			doc: "The page for browsers. `web: true` serves it; `magne-actors ui` opens it without that.",
+			doc: "The web UI. `web: true` serves it over TCP. `magne-actors ui` opens it even without this section.",
 		},
-		{path: "control.web.enabled", kind: boolean, rule: "true if another key of control.web is given", shown: "true", doc: "Whether the page is served over TCP."},
+		{path: "control.web.enabled", kind: boolean, rule: "true if another key of control.web is given", shown: "true", doc: "Whether the web UI is served over TCP."},
 		{
 			path: "control.web.listen", kind: text, rule: "control.listen, or " + webAddress + " without that", shown: "127.0.0.1:9672", pattern: addressPattern, patternDoc: "host:port",
-			doc: "Where the page is. An address that other machines can reach needs a token and control.tls.",
+			doc: "The address of the web UI. If other machines can reach it, a token and control.tls are required.",
 		},
-		{path: "control.web.hosts", kind: list, shown: "[queues.example.com]", doc: "Names by which browsers reach the page through a proxy. They need a token."},
-		{path: "control.web.bodies", kind: boolean, def: "true", doc: "Whether the page shows and saves the bodies of messages."},
-		{path: "control.tls", kind: section, doc: "For https at control.listen. Without it the token is not encrypted on the network."},
+		{path: "control.web.hosts", kind: list, shown: "[queues.example.com]", doc: "Host names under which browsers reach the web UI through a proxy. They require a token."},
+		{path: "control.web.bodies", kind: boolean, def: "true", doc: "Whether the web UI can show and export message bodies."},
+		{path: "control.tls", kind: section, doc: "TLS for control.listen. Without it, the token crosses the network unencrypted."},
 		pathKey(key{
 			path: "control.tls.cert_file",
 			doc:  "PEM file with the certificate and its intermediates, read again for each connection.",
@@ -132,7 +132,7 @@ func controlKeys() []key {
 			path: "control.tls.key_file",
 			doc:  "PEM file with the private key of cert_file.",
 		}),
-		{path: "metrics", kind: section, doc: "Metrics for Prometheus, which the control socket serves in any case."},
+		{path: "metrics", kind: section, doc: "Prometheus metrics. They are always available on the control socket."},
 		{
 			path: "metrics.listen", kind: text, shown: "127.0.0.1:9670", pattern: addressPattern, patternDoc: "host:port",
 			doc: "Where to serve /metrics, /livez and /readyz over TCP, without a token.",

@@ -17,23 +17,23 @@ func throttleKeys() []key {
 	return []key{
 		{
 			path: "throttles", kind: names, others: []string{"limits", "rate_limits"},
-			doc: "Limits by name, which all instances keep to together. See docs/throttles.md.",
+			doc: "Rate limits and concurrency limits, by name. Each applies to all instances together. See docs/throttles.md.",
 		},
 		{
 			path: at, kind: section, sample: "api",
 			word: `^[A-Za-z0-9_][A-Za-z0-9_.-]{0,63}$`, wordDoc: "letters, digits, _ . and -, at most 64 of them",
-			doc: "A throttle has rate, running or both.",
+			doc: "A throttle needs rate, running or both.",
 		},
-		{path: at + ".rate", kind: rate, rule: "none", shown: "100/s", lo: "1/31d", hi: "1000000/s", doc: "How many tasks may start."},
+		{path: at + ".rate", kind: rate, rule: "none", shown: "100/s", lo: "1/31d", hi: "1000000/s", doc: "The rate limit: how many jobs may start in a given time."},
 		{
 			path: at + ".burst", kind: whole, rule: "what rate allows in a fifth of a second, at least 1", shown: "20", lo: "1", hi: "1000000",
 			doc: "How many tasks may start without a pause. For a quota such as 1000/d, set it to the whole count; otherwise the starts are spread evenly.",
 		},
 		{
 			path: at + ".running", kind: whole, rule: "any number", shown: "10", lo: "1", hi: "1000000", others: []string{"concurrency"},
-			doc: "How many tasks may run at once.",
+			doc: "The concurrency limit: how many jobs may run at the same time.",
 		},
-		messageKey(at+".per", "one limit for all", "Gives each value of this key of a message the limit to itself."),
+		messageKey(at+".per", "one limit for all", "Applies the limit separately to each value of this field of a job, for example to each tenant."),
 	}
 }
 

@@ -17,14 +17,15 @@ func turnKeys() []key {
 	return []key{
 		{
 			path: "pools.<pool>.priorities", kind: whole, def: "0", lo: "0", hi: "255", others: []string{"priority", "max_priority"},
-			doc: "The highest priority that a message can have; higher ones begin first. Above 0 the queue is a classic one, and an existing queue cannot be changed. See docs/throttles.md.",
+			doc: "The highest priority that a job can have. Jobs with a higher priority start first. Above 0, the queue is a classic queue. " +
+				"The priorities of an existing queue cannot be changed. See docs/throttles.md.",
 		},
-		{path: "pools.<pool>.fair", kind: section, alone: "by", doc: "Has tenants take turns, so that the backlog of one does not hold up the others."},
-		messageKey("pools.<pool>.fair.by", "per of the pool's throttle, or none", "What in a message tells whose task it is."),
+		{path: "pools.<pool>.fair", kind: section, alone: "by", doc: "Fair queuing: tenants are served round-robin, so that one tenant's backlog does not hold up the others."},
+		messageKey("pools.<pool>.fair.by", "per of the pool's throttle, or none", "The field of a job that identifies its tenant."),
 		{
 			path: "pools.<pool>.throttle", kind: text, rule: "none", shown: "api", others: []string{"rate", "rate_limit", "limit"},
 			pattern: `^[A-Za-z0-9_][A-Za-z0-9_.-]{0,63}$`, patternDoc: "the name of one of throttles, as api with throttles: {api: {rate: 100/s}}",
-			doc: "The throttle that the tasks of the pool keep to.",
+			doc: "The throttle (rate limit) that applies to the pool's jobs.",
 		},
 	}
 }
