@@ -15,7 +15,7 @@ func authKeys() []key {
 		},
 		{
 			path: "broker.auth.user", kind: text, rule: "that of broker.url", pattern: `^[^\x00]{1,255}$`, patternDoc: "a user's name",
-			doc: "The user, not percent-encoded. With mechanism external, it must be the user in the certificate, and is needed only for commands with --all.",
+			doc: "The user, not percent-encoded. With mechanism external, it must be the user in the certificate, and is needed only for commands to the fleet, such as those with --all.",
 		},
 		{
 			path: "broker.auth.password", kind: secret, rule: "that of broker.url",

@@ -11,23 +11,23 @@
  *       const res = await fetch(path, { signal })
  *       if (res.status === 429) throw new Retry('rate limited', { after: 5 }) // later; no attempt is used up
  *       current().progress(50, 'downloaded')
- *       current().send('upload', path)                        // another job; it leaves if this task succeeds
+ *       current().send('upload', path)                        // a child job, sent if this task succeeds
  *       return { path }                                       // the result: JSON, or a Buffer as it is
  *     })
  *     worker.run()
  *
- * One file, no dependency, Node 18 or later. Copy it beside your program.
+ * This SDK is one file without dependencies, for Node 18 or later. Copy it beside
+ * your program.
  *
- * What a task gets: the args of the message; if it has kwargs, they are one more
- * argument, an object. If its content type is not application/json, one
- * argument: the body, a Buffer.
+ * A task is called with the job's args. If the job has kwargs, they follow as one
+ * more argument, an object. If the message's content type is not application/json,
+ * the only argument is the body, as a Buffer. The return value is sent to the
+ * caller, if one is waiting for it. The environment has only the variables named in
+ * process.env, process.secrets and process.env_inherit of magne.yaml.
  *
- * What it returns goes to whoever has called it and waits. process.env has the
- * variables that process.env and process.env_inherit of magne.yaml name, no others.
- *
- * What goes to console is a line in the log of magne-actors, with the id of the
- * task; what goes to process.stdout has it with concurrency 1. Keep the event loop
- * free: a task that blocks it sees no cancel and sends no beat.
+ * Output from console goes to the log of magne-actors, with the job's id. Output
+ * written to process.stdout gets the id only with concurrency 1. Do not block the
+ * event loop: a blocked worker cannot receive a cancellation or send heartbeats.
  */
 const { AsyncLocalStorage } = require('node:async_hooks')
 const fs = require('node:fs')

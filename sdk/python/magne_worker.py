@@ -10,37 +10,39 @@
             raise Discard("no width")               # dead-letter, do not try again
         for page in range(10):
             current().progress(10 * page, f"page {page}/10")
-        current().send("upload", path)              # another job; it leaves if this task succeeds
+        current().send("upload", path)              # a child job, sent if this task succeeds
         return {"path": path}                       # the result: JSON, or bytes as they are
 
     @worker.task("mail.send")
     async def send(to: str) -> None:
-        raise Retry("rate limited", after=5)        # later: the next attempt
+        raise Retry("rate limited", after=5)        # later; no attempt is used up
 
     if __name__ == "__main__":
         worker.run()
 
-One file, no dependency, Python 3.9 or later. Copy it beside your program.
+This SDK is one file without dependencies, for Python 3.9 or later. Copy it
+beside your program.
 
-What a task gets: the args and kwargs of the message. If its content type is not
-application/json, one argument: the body, as bytes.
+A task is called with the job's args and kwargs. If the message's content type is
+not application/json, the only argument is the body, as bytes. The return value
+is sent to the caller, if one is waiting for it. The environment has only the
+variables named in process.env, process.secrets and process.env_inherit.
 
-What it returns goes to whoever has called it and waits. The environment has
-the variables that process.env and process.env_inherit of magne.yaml name, no others.
-
-With concurrency 1 and plain functions, tasks run in the main thread, one after
-the other; a cancelled one gets the exception Cancelled wherever it is. As soon
-as there is an async task, or concurrency is above 1, they run on an asyncio
-loop: async ones on it (cancelled as asyncio does it), plain functions in a
-thread each (they should look at current().cancelled).
+With concurrency 1 and only plain functions, tasks run one after the other in the
+main thread, and cancelling a task raises Cancelled in it. If any task is async,
+or concurrency is above 1, the worker uses an asyncio loop. Async tasks run on the
+loop and are cancelled in asyncio's usual way. Plain functions each run in a
+thread, and should check current().cancelled.
 
 If a plain function returns something awaitable, as a decorator around an async
 function does, the worker awaits it. A function with yield cannot be a task: its
 message goes to the dead-letter queue.
 
-print() is a line in the log of magne-actors and nothing else; so is what goes to
-logging, with the id of the task and its fields. A decorated function stays what
-it was: call it in a unit test, where current() is an idle Context.
+Output from print() and logging goes to the log of magne-actors. Records from
+logging keep their fields and get the job's id.
+
+@worker.task returns the function unchanged, so a unit test can call it directly.
+current() then returns an idle Context.
 """
 
 from __future__ import annotations
