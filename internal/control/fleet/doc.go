@@ -1,29 +1,37 @@
-// Package fleet makes one of the instances that share a virtual host: they have a leader, a
-// state, schedules that fire once, and commands that reach all. It needs nothing but the broker.
+// Package fleet coordinates the instances that share a virtual host: it elects a leader, keeps a
+// shared state, fires each schedule once, and delivers commands to all instances. It needs nothing
+// but the broker.
 //
-// A [Member] is an instance in its fleet; a [Client] is an operator who gives commands.
+// A [Member] represents an instance in its fleet. An operator sends commands with a [Client].
 //
-// # The leader
+// # Leader election
 //
-// All members consume one queue with a single active consumer, and who gets a delivery from it
-// leads. It publishes on the connection that it leads by. The broker passes the queue on only
-// when that is dead, so a leader that wakes up after its time can do nothing.
+// All members consume one queue with a single active consumer, and the member that receives a
+// delivery from it is the leader. The leader publishes on the same connection. The broker passes
+// the queue on only when that connection is closed, so a leader that wakes up late can do nothing.
 //
-// The state is a message in the same queue, which the leader holds without an ack: the next
-// leader gets it with the queue. To change it, the leader publishes another and acks the old one
-// after the confirm. Then it sends all members a copy, from which they restore a state that the
-// broker has lost. Members report what they have every 5 s, and are gone after 25 s without.
+// # The state
 //
-// A task of a schedule is confirmed before the state says so. A leader that dies in between has
-// it sent twice, with the same id.
+// The state is stored as messages in the same queue. The leader holds them without an ack, so the
+// next leader receives them with the queue. To change the state, the leader publishes a new message,
+// waits for the confirm, acks the messages that it replaces, and only then notifies the members
+// (store.go). Each member keeps a copy (copy.go), from which it can restore a state that the
+// broker has lost. Members report to the leader at least every 5 s (report.go), and count as gone
+// after 25 s without a report.
+//
+// Both directions send only what has changed (update.go, edit.go). A receiver that has missed a
+// message asks for everything. Members of an older release get whole messages (rollback.go).
+//
+// The broker confirms the task of a schedule before the state records it. If the leader dies in
+// between, the next leader sends the task again with the same id.
 //
 // # What blocks
 //
-// [Member.Run] blocks until its context ends, and connects again by itself. Its one goroutine
-// owns all that a member and a leader know, and never waits for the broker: confirms come to it
-// as events. The other methods of a Member do not block. Who dials a Client closes it.
+// [Member.Run] blocks until its context ends, and reconnects by itself. Its one goroutine owns
+// everything that a member and a leader know, and never waits for the broker: confirms reach it
+// as events. The other methods of a Member do not block. Whoever dials a Client closes it.
 //
 // # Testing
 //
-// It runs with the embedded broker in a synctest bubble; see rig_test.go.
+// The package runs with the embedded broker in a synctest bubble; see rig_test.go.
 package fleet

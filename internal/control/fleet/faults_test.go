@@ -233,7 +233,7 @@ func TestALeaderKeepsWhatItDoesNotKnow(t *testing.T) {
 		r.start("a")
 		r.decree(Command{Op: OpRelease, On: "pool"})
 		for part, want := range map[string]bool{`"epoch":8`: true, `"locks":{"x":9007199254740993}`: true, `"ticket":"T-2"`: true, "T-1": false} {
-			r.want(part, strings.Contains(string(r.newest().body), part), want)
+			r.want(part, strings.Contains(string(r.newest().encoded()), part), want)
 		}
 	})
 }

@@ -50,6 +50,22 @@ type active struct {
 	def     json.RawMessage
 	sending bool
 	failed  time.Time // monotonic
+	waiting wait
+}
+
+// wait is a decision that nothing is due. It holds for the same Done between the times from and until.
+type wait struct{ done, from, until time.Time }
+
+// decide remembers a decision to wait, because the leader asks each second for every schedule.
+func (a *active) decide(done, now time.Time) (calendar.Action, time.Time) {
+	if w := a.waiting; done.Equal(w.done) && !now.Before(w.from) && now.Before(w.until) {
+		return calendar.Wait, w.until
+	}
+	action, at := a.times.Decide(done, now)
+	if action == calendar.Wait {
+		a.waiting = wait{done, now, at}
+	}
+	return action, at
 }
 
 // use has these schedules fire, and no others.
@@ -79,7 +95,7 @@ func (f *firing) load(name string, a *active, def json.RawMessage) bool {
 		f.fail(name, fmt.Errorf("the leader %s cannot read it: %w", f.leader.opts.Name, err))
 		return false
 	}
-	a.schedule, a.def = s, def
+	a.schedule, a.def, a.waiting = s, def, wait{}
 	f.change(name, func(p *progress) {
 		// A schedule that is new, is enabled again or has other times has not missed any of them.
 		if p.Error = ""; p.When != s.when() {
@@ -144,7 +160,7 @@ func (f *firing) advance(name string) {
 // skipPast drops the runs that are too late. It returns the next run, and whether to send it now.
 func (f *firing) skipPast(name string, a *active, now time.Time) (due time.Time, fire bool) {
 	var first, until time.Time // of the dropped runs
-	action, at := a.times.Decide(f.state.Progress[name].Done, now)
+	action, at := a.decide(f.state.Progress[name].Done, now)
 	for ; action == calendar.Skip || action == calendar.Rewind; action, at = a.times.Decide(at, now) {
 		if done := f.state.Progress[name].Done; action == calendar.Skip {
 			first, until = cmp.Or(first, a.times.Next(done)), at

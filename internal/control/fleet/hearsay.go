@@ -27,7 +27,7 @@ func (s *session) onQuestion(d *broker.Delivery) error {
 		return errors.New("it does not say whom to answer")
 	}
 	if s.copy.Epoch > 0 {
-		s.out.post(message(kindHearsay, d.ReplyTo, s.copy.body))
+		s.out.post(message(kindHearsay, d.ReplyTo, encode(&state{version: s.copy.version, Kept: s.copy.Kept})))
 	}
 	return nil
 }

@@ -2,42 +2,25 @@ package fleet
 
 import (
 	"cmp"
-	"encoding/json"
 	"errors"
-	"fmt"
-	"slices"
 	"time"
-
-	"github.com/magne-actors/magne-actors/broker"
 )
 
 // leader is what a session is besides, once the leader's queue delivers to it.
 type leader struct {
 	*session
+	store
 	nonce string // of the report behind all that was in the queue
-	found *state // the newest of that
 	roll  roll
 
 	state   *state // nil until the nonce is back
 	unknown *unknown
 	firing  *firing
-
-	held           []heldState
-	safe           version // the newest that the broker has confirmed
-	dirty, writing bool
-	waiting        []func() // for the next write
-	wrote, copied  time.Time
-}
-
-// heldState is a delivery of the state without an ack.
-type heldState struct {
-	tag uint64
-	version
 }
 
 // claim sends a nonce through the queue. When that is back, all stored states have been seen.
 func claim(s *session) *leader {
-	l := &leader{session: s, nonce: newID(), found: s.copy, roll: roll{}, wrote: time.Now()}
+	l := &leader{session: s, nonce: newID(), roll: roll{}, store: store{found: s.copy, wrote: time.Now()}}
 	r := s.report()
 	r.Nonce = l.nonce
 	s.knock(r)
@@ -46,8 +29,7 @@ func claim(s *session) *leader {
 
 // takeOver goes on from a state in a new epoch.
 func (l *leader) takeOver(from *state) {
-	l.state, _ = readState(from.body) // a copy of what was read before
-	l.unknown = unknownOf(from.body, encode(l.state))
+	l.state, l.unknown, l.found, l.updates = from.clone(), unknownIn(from.body), nil, nil
 	l.state.version, l.state.Leader, l.state.Since = version{Epoch: from.Epoch + 1}, l.id, l.wall()
 	l.firing = &firing{leader: l, state: l.state}
 	for id := range l.state.Members {
@@ -56,104 +38,6 @@ func (l *leader) takeOver(from *state) {
 	l.state.expire(l.wall())
 	l.log.Info("leading the fleet", "epoch", l.state.Epoch)
 	l.muster()
-}
-
-// established reports whether the broker has a state of this epoch. Before that the leader
-// tells nobody anything.
-func (l *leader) established() bool { return l.state != nil && l.safe.Epoch == l.state.Epoch }
-
-// onStored holds a state from the queue: one of ours, of a leader before, or a member's copy.
-func (l *leader) onStored(d *broker.Delivery) error {
-	s, err := readState(d.Body)
-	if err != nil {
-		return err
-	}
-	switch {
-	case l.state == nil:
-		if s.after(l.found.version) {
-			l.found = s
-		}
-	case s.Epoch > l.state.Epoch, s.Epoch == l.state.Epoch && s.Leader != l.id:
-		l.log.Warn("the broker had lost the state of the fleet: going on from a copy")
-		l.takeOver(s)
-	}
-	l.held = append(l.held, heldState{d.Tag, s.version})
-	l.release()
-	return nil
-}
-
-// release acks the states that the broker has a newer one of, or a second one.
-func (l *leader) release() {
-	seen := map[version]bool{}
-	l.held = slices.DeleteFunc(l.held, func(h heldState) bool {
-		spare := l.safe.after(h.version) || seen[h.version]
-		if seen[h.version] = true; spare {
-			_ = l.queue.Settle(h.tag, broker.Ack) // or the deliveries end
-		}
-		return spare
-	})
-}
-
-// write stores the state if it has changed. What changes meanwhile goes with the next write.
-func (l *leader) write() {
-	if !l.dirty || l.writing {
-		return
-	}
-	s, waiting := l.state, l.waiting
-	s.Seq++
-	body := l.unknown.addTo(encode(s))
-	l.dirty, l.writing, l.waiting, l.wrote = false, true, nil, time.Now()
-	l.out.send(message(kindState, keyLeader, body), func(err error) {
-		if err != nil {
-			l.out.err = fmt.Errorf("store the state: %w", err)
-			return
-		}
-		l.writing, l.safe, s.body = false, s.version, body
-		l.release()
-		l.copyTo(keyAll)
-		if s != l.state {
-			return // it was replaced, with what those who wait have changed in it
-		}
-		for _, then := range waiting {
-			then()
-		}
-		l.firing.all()
-	})
-}
-
-func (l *leader) copyTo(key string) {
-	if !l.established() {
-		return
-	}
-	if key == keyAll {
-		l.copied = time.Now()
-	}
-	l.out.post(message(kindState, key, l.state.body))
-}
-
-func (l *leader) onReport(d *broker.Delivery) error {
-	r := new(report)
-	if err := json.Unmarshal(d.Body, r); err != nil {
-		return err
-	}
-	if !isID(r.ID) {
-		return errors.New("it has no id of a member")
-	}
-	if d.Redelivered && !r.Bye {
-		return nil // it was for the leader before, and may be the last word of that very one
-	}
-	if l.state == nil {
-		l.roll.enter(r, 0, time.Now())
-		if r.Nonce == l.nonce {
-			l.takeOver(l.found)
-		}
-		return nil
-	}
-	if d.RoutingKey == keyLeader && !r.Bye {
-		l.copyTo(r.ID)
-	}
-	l.take(r)
-	return nil
 }
 
 // take acts on a report.
@@ -196,10 +80,10 @@ func (l *leader) onTick() {
 		l.dirty = true
 	}
 	if l.state.Parts.Tick(l.words()) {
-		l.dirty = true
+		l.permitsMoved = true
 	}
-	if elapsed(l.copied, beat) {
-		l.copyTo(keyAll)
+	if elapsed(l.copied, beat) && l.established() {
+		l.broadcast(encode(l.confirmed.heartbeat()))
 	}
 	l.firing.all()
 	l.deal()

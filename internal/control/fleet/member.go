@@ -7,8 +7,8 @@ import (
 	"log/slog"
 	"maps"
 	"math/rand/v2"
-	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/magne-actors/magne-actors/broker"
@@ -19,7 +19,7 @@ import (
 
 // Instance is what a Member speaks for.
 type Instance interface {
-	// Offer is asked for each report. It must not block.
+	// Offer is called after Changed, and about every 5 s. It must not block.
 	Offer() Offer
 	// Keep is told what is kept, with each new state; and nothing, if the first state does not
 	// come in time. It must not block, nor change k.
@@ -44,12 +44,15 @@ type Member struct {
 	opts    Options
 	id      string
 	log     *slog.Logger
-	changed chan struct{} // capacity 1: from Changed
+	changed chan struct{} // capacity 1: from reportSoon
 	holder  *throttle.Holder
 	reports int64  // that were made
 	hearsay *state // the newest that other members have told of, or nil
 
-	offer       Offer // in the latest report
+	offer       Offer       // in the latest report
+	offerSeq    int64       // of the report in which the offer last changed
+	offerAsked  time.Time   // when the instance was last asked for it
+	offerStale  atomic.Bool // set by Changed
 	overrulings []overruling
 
 	mu      sync.Mutex // Run writes the rest under it, and reads it without
@@ -59,6 +62,7 @@ type Member struct {
 
 	warnings []supervisor.Warning // the overrulings that are raised
 	keys     map[string]string    // see keyOf
+	troubled []string             // the keys of the copy's schedules that fail or have missed a run
 }
 
 // Joining is the problem of a member that has had no other yet.
@@ -74,12 +78,17 @@ func New(o Options) *Member {
 		copy: emptyState(), problem: Joining,
 		counts: Counts{Fires: map[string]int64{}, Refused: map[string]int64{refusedRoute: 0, refusedUser: 0, refusedFormat: 0}},
 	}
-	m.holder = throttle.NewHolder(m.id, m.Changed)
+	m.holder = throttle.NewHolder(m.id, m.reportSoon)
 	return m
 }
 
-// Changed has the leader told soon what the instance offers, has and wants.
+// Changed tells the member that the instance's Offer has changed.
 func (m *Member) Changed() {
+	m.offerStale.Store(true)
+	m.reportSoon()
+}
+
+func (m *Member) reportSoon() {
 	select {
 	case m.changed <- struct{}{}:
 	default:
@@ -144,17 +153,6 @@ func (m *Member) refuse(reason string, d *broker.Delivery, err error) {
 	}
 }
 
-func (m *Member) report() *report {
-	m.reports++
-	r := &report{ID: m.id, Identity: m.opts.Identity, Offer: m.opts.Instance.Offer(), Seq: m.reports, Heard: m.copy.Epoch, Protocol: protocol}
-	m.addThrottles(r)
-	if !r.equal(m.offer) {
-		m.offer = r.Offer
-		m.compareDefinitions()
-	}
-	return r
-}
-
 // Brief is who leads how many, and why the member is not in touch with it, if it is not.
 func (m *Member) Brief() (leader string, members int, problem string) {
 	m.mu.Lock()
@@ -166,12 +164,23 @@ func (m *Member) Brief() (leader string, members int, problem string) {
 func (m *Member) Failing(schedules Definitions) string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	for _, name := range slices.Sorted(maps.Keys(schedules)) {
-		if p := m.copy.Progress[m.keyOf(name)]; p.Error != "" && p.Pause == nil {
+	for _, name := range m.troubledAmong(schedules) {
+		if p := m.copy.Progress[m.keyOf(name)]; p.Error != "" {
 			return "schedule " + name + ": " + p.Error
 		}
 	}
 	return ""
+}
+
+// troubledAmong returns the names of those of the instance's schedules that fail or have missed a
+// run. It is called each second, so it does not look at the others. The caller holds m.mu.
+func (m *Member) troubledAmong(own Definitions) (names []string) {
+	for _, key := range m.troubled {
+		if name := nameOf(key); own[name] != nil && m.keyOf(name) == key {
+			names = append(names, name)
+		}
+	}
+	return names
 }
 
 // Status is the fleet as this member has last heard of it.

@@ -136,7 +136,7 @@ func (s *state) definers(d definition, self string) string {
 
 // conflictOf ignores the names that a leader of an older release has passed on without updating them.
 func (s *state) conflictOf(d definition) Conflict {
-	if s.Members[s.Leader].Protocol < protocol {
+	if !s.leaderIsCurrent() {
 		return Conflict{}
 	}
 	return d.Conflict

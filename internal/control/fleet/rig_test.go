@@ -78,6 +78,7 @@ type node struct {
 	kept  atomic.Pointer[Kept]
 	end   context.CancelFunc
 	ended chan struct{}
+	bytes atomic.Int64 // to and from the broker
 
 	mu          sync.Mutex
 	conns       []net.Conn
@@ -186,6 +187,7 @@ func (n *node) carry(from, to net.Conn) {
 		if err != nil {
 			return
 		}
+		n.bytes.Add(int64(size))
 		onTheWay <- slices.Clone(buffer[:size])
 	}
 }

@@ -24,7 +24,7 @@ func (r roll) enter(next *report, epoch int64, now time.Time) (news bool) {
 		return false
 	}
 	news = a.report == nil || a.report.Bye != next.Bye
-	if a.report != nil && !a.report.equal(next.Offer) {
+	if a.report != nil && next.Base == 0 && !a.report.equal(next.Offer) {
 		a.previous, news = a.report.Offer, true
 	}
 	if a.awaited && (next.Heard == epoch || next.Bye) {

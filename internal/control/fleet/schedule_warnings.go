@@ -26,12 +26,10 @@ func (m *Member) ScheduleWarnings(own Definitions, notes ScheduleNotes, withOpti
 	for name, cause := range notes.UnknownTasks {
 		all = append(all, unknownTaskWarning(name, cause))
 	}
-	for name := range own {
-		switch p := s.Progress[m.keyOf(name)]; {
-		case p.Pause != nil:
-		case p.Error != "":
+	for _, name := range m.troubledAmong(own) {
+		if p := s.Progress[m.keyOf(name)]; p.Error != "" {
 			all = append(all, failingWarning(name, p.Error))
-		case !p.missed().IsZero():
+		} else {
 			all = append(all, missedWarning(name, p.Missed))
 		}
 	}

@@ -1,11 +1,9 @@
 package fleet
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
-	"strconv"
 	"sync"
 	"time"
 
@@ -28,8 +26,11 @@ type session struct {
 	beside  sync.WaitGroup
 	obeying chan struct{} // a token for each command that is carried out
 
-	heard, reported, ticked time.Time
-	leaving                 bool
+	heard, reported, knocked, ticked time.Time
+	leaving                          bool
+
+	sent     *report // the base of the next short report, or nil
+	sentFull int64   // the Seq of the last full report
 }
 
 // attend connects, and returns why that has ended.
@@ -131,6 +132,10 @@ func (s *session) onInbox(life context.Context, d *broker.Delivery) error {
 		return s.onHearsay(d)
 	case d.Type == kindState:
 		return s.onCopy(d.Body)
+	case d.Type == kindUpdate:
+		return s.onUpdate(d.Body)
+	case d.Type == kindResend:
+		return s.onResend(d.Body)
 	case d.Type == kindReport && s.leader != nil:
 		return s.leader.onReport(d)
 	case d.Type == kindCommand:
@@ -155,46 +160,15 @@ func (s *session) onLeaderQueue(d *broker.Delivery) {
 		case kindState:
 			err = s.leader.onStored(d)
 			held = err == nil
+		case kindUpdate:
+			err = s.leader.onStoredUpdate(d)
+			held = err == nil
 		}
 		return err
 	})
 	if !held {
 		_ = s.queue.Settle(d.Tag, broker.Ack) // or the deliveries end
 	}
-}
-
-// onCopy hears a leader.
-func (s *session) onCopy(body []byte) (err error) {
-	old, next := s.copy, s.copy
-	if !bytes.Equal(body, old.body) {
-		if next, err = readState(body); err != nil {
-			return err
-		}
-	}
-	if next.Epoch < old.Epoch || next.Epoch == old.Epoch && next.Leader != old.Leader {
-		// The broker has lost the state, and a member leads that never had it.
-		s.out.post(message(kindState, keyLeader, old.body))
-		return nil
-	}
-	if old.after(next.version) {
-		return nil
-	}
-	if s.problem != "" {
-		s.log.Info("in the fleet", "name", s.opts.Name, "leader", next.Members[next.Leader].Name)
-	}
-	s.heard = time.Now()
-	s.note(func() { s.copy, s.problem = next, "" })
-	if next != old {
-		s.opts.Instance.Keep(next.Kept)
-		s.compareDefinitions()
-	}
-	if !s.leaving && !s.stoodStill() {
-		s.holder.Heard(next.limits(), next.Parts)
-	}
-	if next.Epoch != old.Epoch {
-		s.tellLeader()
-	}
-	return nil
 }
 
 func (s *session) onTick() {
@@ -225,36 +199,3 @@ func (s *session) onTick() {
 
 // elapsed is for those who look each second, and must not lose one by being a little early.
 func elapsed(since time.Time, d time.Duration) bool { return time.Since(since) > d-time.Second/2 }
-
-func (s *session) tellLeader() {
-	switch silence := time.Since(s.heard); {
-	case s.leaving || s.link.blocked():
-	case silence > knockAfter:
-		s.note(func() { s.problem = fmt.Sprintf("no leader has been heard for %v", silence.Round(time.Second)) })
-		s.knock(s.report())
-	case s.copy.Leader != "":
-		s.reported = time.Now()
-		s.out.post(message(kindReport, s.copy.Leader, encode(s.report())))
-	}
-}
-
-// knock sends a report to whoever leads or is next to.
-func (s *session) knock(r *report) {
-	p := message(kindReport, keyLeader, encode(r))
-	if !r.Bye { // a goodbye stays true
-		p.Expiration = strconv.FormatInt(goneAfter.Milliseconds(), 10)
-	}
-	s.reported = time.Now()
-	s.out.post(p)
-}
-
-func (s *session) goodbye() {
-	s.leaving = true
-	r := s.report()
-	r.Bye, r.Parts = true, s.holder.Goodbye()
-	if s.leads() {
-		s.leader.take(r)
-	} else {
-		s.knock(r)
-	}
-}

@@ -20,7 +20,8 @@ func (v version) after(w version) bool {
 	return cmp.Or(cmp.Compare(v.Epoch, w.Epoch), cmp.Compare(v.Seq, w.Seq)) > 0
 }
 
-// state is all that a fleet remembers. Only a leader changes one, its own.
+// state is all that a fleet remembers. Only a leader changes one, its own. A field
+// that changes during an epoch needs a counterpart in update.
 type state struct {
 	V format `json:"v"`
 	version
@@ -32,8 +33,9 @@ type state struct {
 	Throttles union               `json:"throttles"`
 	Parts     throttle.Table      `json:"parts"` // of the throttles
 	Kept
+	Actual *actualPermits `json:"actual,omitempty"` // only in a stored snapshot
 
-	body []byte // as it was read, or last written
+	body []byte // the snapshot that it was read from; it lacks the updates since then
 }
 
 // presence is a member in the state.
@@ -89,8 +91,22 @@ func readState(body []byte) (*state, error) {
 	err := json.Unmarshal(body, s)
 	s.Members, s.Schedules, s.Progress = made(s.Members), made(s.Schedules), made(s.Progress)
 	s.Throttles, s.Pauses, s.Cancelled = made(s.Throttles), made(s.Pauses), made(s.Cancelled)
+	s.restorePermits()
 	return s, err
 }
+
+// clone returns a copy that has no memory in common with s.
+func (s *state) clone() *state {
+	c, _ := readState(encode(s)) // it was just encoded
+	c.body = nil
+	return c
+}
+
+// encoded returns the JSON of a member's copy, with the fields that this release does not know.
+func (s *state) encoded() []byte { return unknownIn(s.body).addTo(encode(s)) }
+
+// leaderIsCurrent reports whether the leader has this release's protocol, or a later one.
+func (s *state) leaderIsCurrent() bool { return s.Members[s.Leader].Protocol >= protocol }
 
 func made[M ~map[string]V, V any](m M) M {
 	if m == nil {
@@ -112,6 +128,13 @@ func (k *Kept) expire(now time.Time) bool {
 type unknown struct {
 	fields map[string]json.RawMessage
 	below  map[string]*unknown
+}
+
+// unknownIn returns the fields of a snapshot that this release does not know, or nil.
+func unknownIn(body []byte) *unknown {
+	var known state
+	_ = json.Unmarshal(body, &known) // it was read before
+	return unknownOf(body, encode(&known))
 }
 
 // unknownOf is what the object all has and known has not, or nil.

@@ -62,7 +62,7 @@ func (l *leader) words() map[string]throttle.Word {
 
 func (l *leader) deal() {
 	if len(l.state.Throttles)+len(l.state.Parts.Hands) > 0 && l.state.Parts.Deal(l.state.limits(), l.words(), l.wall()) {
-		l.dirty = true
+		l.permitsMoved = true
 	}
 }
 

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/broker"
-	"github.com/magne-actors/magne-actors/internal/control/fleet/throttle"
 )
 
 // What a fleet has on the broker.
@@ -29,6 +28,8 @@ const (
 const (
 	kindReport  = "member"
 	kindState   = "state"
+	kindUpdate  = "update"
+	kindResend  = "resend"
 	kindCommand = "command"
 	kindAnswer  = "answer"
 )
@@ -43,7 +44,8 @@ const (
 	forgetAfter  = 7 * 24 * time.Hour
 )
 
-// protocol is what this release reports about itself. Releases that report none have protocol 0.
+// protocol tells which messages a member understands. Protocol 1 has updates and short reports.
+// Older releases report none, which reads as protocol 0. All use the format 1.
 const protocol = 1
 
 // Topology is what all members share.
@@ -94,21 +96,6 @@ func (o Offer) equal(p Offer) bool {
 
 func (d Definitions) equal(e Definitions) bool {
 	return maps.EqualFunc(d, e, func(a, b json.RawMessage) bool { return bytes.Equal(a, b) })
-}
-
-// report is what a member tells the leader.
-type report struct {
-	V  format `json:"v"`
-	ID string `json:"id"` // for the life of its process
-	Identity
-	Offer
-	Seq   int64           `json:"seq"`   // reports come by two queues, and may overtake each other
-	Heard int64           `json:"heard"` // the epoch of its copy of the state
-	Parts throttle.Report `json:"parts,omitzero"`
-	Nonce string          `json:"nonce,omitempty"` // of a member that is about to lead
-	Bye   bool            `json:"bye,omitempty"`
-
-	Protocol int `json:"protocol,omitempty"`
 }
 
 // encode is JSON of what is made of texts, numbers, and JSON and times that were read before.

@@ -132,7 +132,8 @@ func TestUpgradeAndRollback(t *testing.T) {
 	needModule(t, "pika")
 	old, current := buildPrevious(t), release{"new", instance.Program(t), testenv.File(t, "sdk")}
 	modules, app := amqplib(t), testenv.File(t, "internal/test/clienttest/testdata/upgrade")
-	for name, url := range map[string]string{"embedded": "", "rabbitmq": testenv.Private(t, testenv.Options{}).URL} {
+	rabbit := testenv.Private(t, testenv.Options{}).URL
+	for name, url := range map[string]string{"embedded": "", "rabbitmq": rabbit} {
 		t.Run(name, func(t *testing.T) {
 			d := &deployment{
 				t: t, modules: modules, done: filepath.Join(t.TempDir(), "done"), queues: map[string]string{"python": "py", "node": "js"},
@@ -141,6 +142,7 @@ func TestUpgradeAndRollback(t *testing.T) {
 			d.upgradeAndRollBack(url, old, current)
 		})
 	}
+	t.Run("fleet", func(t *testing.T) { mixedFleet(t, rabbit, old, current) })
 }
 
 func (d *deployment) upgradeAndRollBack(url string, old, current release) {
