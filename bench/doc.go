@@ -20,13 +20,15 @@
 //	go run ./bench latency [-n 10000] [-high 1000 -low 400]
 //	go run ./bench noop -vs plain [-runs 9]
 //	go run ./bench stop [-workers 8] [-runs 5]
+//	go run ./bench fleet [-instances 20] [-schedules 2000] [-for 1m]
 //
 // noop is what the runtime costs: N messages of 100 bytes in a durable quorum
 // queue and handlers that do nothing. latency is magne's benchmark: tasks that
 // wait 1, 3, 5 or 10 s, as many of them at once as the watermark allows.
 // With -vs plain magne-actors is measured beside itself: without retries and
 // dead-lettering, with both configured and unused, and with a spool as well. stop is
-// how long an instance with Python processes takes to end. -h lists the others.
+// how long an instance with Python processes takes to end. fleet is the CPU time and
+// the traffic of a throttled task, with one schedule and with many. -h lists the others.
 //
 // Each run has a fresh queue, which is full before the clock starts, and a fresh
 // process, so that processor time and memory are of one system only. The clock

@@ -228,6 +228,7 @@ func TestOwnFlagsRefuseNonsense(t *testing.T) {
 		{"brokers", "more"},
 		{"brokers", "-nonsense"},
 		{"delay", "-n", "0"},
+		{"fleet", "-instances", "0"},
 		{"stop", "-workers", "0"},
 		{"apps", "-n", "9"},
 		{"compare", "-n", "100,x"},

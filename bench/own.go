@@ -18,6 +18,7 @@ func ownScenarios() []ownScenario {
 		{appsArg, "applications of Celery and Dramatiq: the framework's own worker beside magne-actors", runApps},
 		{brokersArg, "the embedded broker beside RabbitMQ: confirmed publishing, consuming, memory, start", runBrokers},
 		{delayArg, "what a delayed message costs RabbitMQ: our ladder beside the binary one", runDelay},
+		{fleetArg, "what a throttled task costs a fleet with one schedule and with thousands", runFleet},
 		{sendArg, "what sending a job takes beside a confirmed publish with amqp091-go", runSend},
 		{stopArg, "how long an instance with idle Python processes takes to end", runStop},
 	}
