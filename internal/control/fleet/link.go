@@ -14,6 +14,7 @@ import (
 const (
 	credit     = 256  // of both consumers
 	maxPending = 4096 // publications without an answer
+	maxInbox   = 1000 // messages that wait in an inbox; the broker drops the oldest
 )
 
 func newID() string {
@@ -46,7 +47,7 @@ func dial(ctx context.Context, d broker.Dialer) (*link, error) {
 func (l *link) listen(ctx context.Context, keys ...string) (err error) {
 	q := broker.Queue{
 		Name: InboxPrefix + newID(), Exclusive: true, AutoDelete: true,
-		Args: map[string]any{"x-queue-type": "classic", "x-max-length": int32(1000)},
+		Args: map[string]any{"x-queue-type": "classic", "x-max-length": int32(maxInbox)},
 	}
 	if l.inbox, err = l.Consume(ctx, broker.Source{Queue: q, Credit: credit}); err != nil {
 		return err

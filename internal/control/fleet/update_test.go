@@ -131,30 +131,39 @@ func TestKeysInUseAreSentOnceAndOutliveTheLeader(t *testing.T) {
 	})
 }
 
+// loseMessages makes a member's inbox overflow, so that it loses what is sent to it during do.
+func (r *rig) loseMessages(n *node, do func()) {
+	fill := func(count int) {
+		for range count {
+			broker.PublishAndWait(r.Context(), r.session, message("filler", n.id, nil))
+		}
+	}
+	n.cutOff(2 * time.Second)
+	fill(credit)
+	do()
+	fill(maxInbox)
+}
+
 func TestAMemberThatHasMissedAnUpdateGetsTheWholeState(t *testing.T) {
 	inBubble(t, func(r *rig) {
-		a, b := r.start("a"), r.start("b")
+		_, b := r.start("a"), r.start("b")
 		r.pass(beat)
-		before := r.newest()
-		r.decree(Command{Op: OpKeep, On: "pool", Reason: "move"})
-		r.pass(time.Second / 2)
-		b.note(func() { b.copy = before })
-		r.pass(beat + time.Second)
-		r.want("pauses", b.Status().Pauses, a.Status().Pauses)
+		r.loseMessages(b, func() { r.decree(Command{Op: OpKeep, On: "pool", Reason: "move"}) })
+		r.pass(3 * time.Second)
+		r.want("pauses before the leader's next heartbeat", len(b.kept.Load().Pauses), 0)
+		r.pass(beat)
+		r.want("pauses after it", len(b.kept.Load().Pauses), 1)
 	})
 }
 
-func TestALeaderThatHasForgottenAMemberGetsAFullReport(t *testing.T) {
+func TestALeaderThatHasMissedAReportGetsAFullOne(t *testing.T) {
 	inBubble(t, func(r *rig) {
 		a, b := r.start("a"), r.start("b", every(time.Hour, ""))
-		r.pass(time.Second)
-		goodbye := report{ID: b.id, Seq: 3, Bye: true} // replaces the base of b's next short report
-		b.note(func() { goodbye.Seq, b.reports = b.reports+1, b.reports+1 })
-		broker.PublishAndWait(r.Context(), r.session, message(kindReport, a.id, encode(goodbye)))
-		r.pass(time.Second)
-		r.want("state without the member", a.Status().Schedules[0].State, ScheduleOrphaned)
+		r.loseMessages(a, func() { b.reload(every(time.Minute, "")) })
+		r.pass(3 * time.Second)
+		r.want("schedule before the member's next report", a.Status().Schedules[0].When, "every 1h")
 		r.pass(beat)
-		r.want("state after its next report", a.Status().Schedules[0].State, ScheduleActive)
+		r.want("schedule after it", a.Status().Schedules[0].When, "every 1m")
 	})
 }
 
