@@ -2,6 +2,7 @@
 # Installs what the tests and the demo need beside Go: RabbitMQ, the Python clients
 # pika, kombu and Celery, Node.js with npm, Chromium, systemd-analyze, with --race gcc as well.
 # Where micromamba is installed, also RabbitMQ 4.2 in the user's cache folder; tests prefer it.
+# It also unpacks promtool, which tests the alerting rules, into that folder.
 # With --bench also what the peers of the benchmark need: gevent, Redis, PostgreSQL.
 # With --all everything that any test needs: gcc, Redis and PostgreSQL.
 # With --lint also flake8 and mypy.
@@ -26,7 +27,8 @@ case "${1:-}" in
 esac
 
 # internal/test/testenv looks in this folder, and ignores it until the file "complete" exists.
-rabbitmq4=${XDG_CACHE_HOME:-$HOME/.cache}/magne-actors/rabbitmq-4.2
+cache=${XDG_CACHE_HOME:-$HOME/.cache}/magne-actors
+rabbitmq4=$cache/rabbitmq-4.2
 install_rabbitmq4() (
 	mkdir -p "$(dirname "$rabbitmq4")" || exit
 	# Two make targets may run concurrently.
@@ -73,6 +75,27 @@ if [ -n "$databases" ]; then
 	command -v redis-server >/dev/null || need+=(redis-server)
 	compgen -G '/usr/lib/postgresql/*/bin/postgres' >/dev/null || need+=(postgresql)
 fi
+
+# Installing the package prometheus would start a service, so only promtool is unpacked from it.
+unpack_promtool() (
+	mkdir -p "$cache" && work=$(mktemp -d "$cache/promtool.XXXXXX") || exit
+	trap 'rm -rf "$work"' EXIT
+	cd "$work" && apt-get -qq download prometheus 2>/dev/null || exit
+	dpkg-deb --fsys-tarfile ./*.deb | tar -x ./usr/bin/promtool && mv usr/bin/promtool "$cache/promtool"
+)
+get_promtool() {
+	if command -v promtool >/dev/null || [ -x "$cache/promtool" ] || ! command -v apt-get >/dev/null; then return; fi
+	echo "unpacking promtool into $cache" >&2
+	unpack_promtool && return
+	# The usual cause is that the package lists are missing or old.
+	local as_root=()
+	[ "$(id -u)" -eq 0 ] || as_root=(sudo -n)
+	"${as_root[@]}" apt-get -qq update 2>/dev/null && unpack_promtool && return
+	echo "could not download the package prometheus (try apt-get update): the test of the alerting rules is skipped" >&2
+	[ "${CI:-}" != true ]
+}
+get_promtool
+
 [ ${#need[@]} -gt 0 ] || exit 0
 
 if ! command -v apt-get >/dev/null; then

@@ -66,7 +66,7 @@ func TestSpoolIsShown(t *testing.T) {
 # HELP magne_spool_messages Spooled messages that are not confirmed yet.
 # TYPE magne_spool_messages gauge
 magne_spool_messages 3
-# HELP magne_spool_bytes Size of the spool, for all its processes.
+# HELP magne_spool_bytes Size of the spool, summed over all processes that use it.
 # TYPE magne_spool_bytes gauge
 magne_spool_bytes 4000
 # HELP magne_spool_max_bytes Limit of magne_spool_bytes.

@@ -156,7 +156,11 @@ func TestDashboard(t *testing.T) {
 	if queries < 15 {
 		t.Errorf("%d queries: is the file read right?", queries)
 	}
-	for _, want := range []string{"magne_up", "magne_deliveries_total", "magne_settlements_total", "magne_task_duration_seconds_bucket", "magne_restarts_total"} {
+	for _, want := range []string{
+		"magne_up", "magne_deliveries_total", "magne_settlements_total", "magne_task_duration_seconds_bucket", "magne_restarts_total",
+		"magne_queue_messages", "magne_tasks_deferred", "magne_queue_wait_seconds_bucket", "magne_retries_waiting", "magne_dead_letters",
+		"magne_worker_crashes_total", "magne_warning",
+	} {
 		if !asked[want] {
 			t.Errorf("no panel shows %s", want)
 		}
@@ -184,9 +188,8 @@ func knownLabels() map[string][]string {
 	return known
 }
 
-// checkLabels holds what is in braces against the metric before them, and what is
-// grouped by against all metrics of the query.
-func checkLabels(t *testing.T, known map[string][]string, where, query string) {
+// checkSelectors checks that each metric has the labels in the braces after it.
+func checkSelectors(t *testing.T, known map[string][]string, where, query string) {
 	t.Helper()
 	for _, m := range selector.FindAllStringSubmatch(query, -1) {
 		for _, l := range labelName.FindAllStringSubmatch(m[2], -1) {
@@ -195,6 +198,12 @@ func checkLabels(t *testing.T, known map[string][]string, where, query string) {
 			}
 		}
 	}
+}
+
+// checkLabels also checks that all metrics of the query have the labels that it groups by.
+func checkLabels(t *testing.T, known map[string][]string, where, query string) {
+	t.Helper()
+	checkSelectors(t, known, where, query)
 	for _, m := range grouping.FindAllStringSubmatch(query, -1) {
 		for l := range strings.SplitSeq(m[1], ",") {
 			l = strings.TrimSpace(l)

@@ -7,11 +7,11 @@ type fleetFamilies struct{ members, leader, refused, last, next, failing, fires 
 
 func (f *families) addFleet() {
 	f.fleet = fleetFamilies{
-		members: f.gauge("fleet_members", "Instances in the fleet; 0 while this one is not in touch with a leader."),
+		members: f.gauge("fleet_members", "Instances in the fleet; 0 while this instance has no contact with a leader."),
 		leader:  f.gauge("fleet_leader", "1 if this instance leads the fleet."),
-		refused: f.counter("fleet_refused_total", "Messages to the fleet that were not heeded because of their user, route or format.", "reason"),
-		last:    f.gauge("schedule_last_timestamp_seconds", "The last time that a schedule has fired for, on any instance; 0 before the first.", "schedule"),
-		next:    f.gauge("schedule_next_timestamp_seconds", "The next time of a schedule; 0 if it is paused without an end.", "schedule"),
+		refused: f.counter("fleet_refused_total", "Fleet messages that were refused because of their user, route or format.", "reason"),
+		last:    f.gauge("schedule_last_timestamp_seconds", "Unix time of a schedule's last run, on any instance; 0 before the first.", "schedule"),
+		next:    f.gauge("schedule_next_timestamp_seconds", "Unix time of a schedule's next run; 0 if none is planned.", "schedule"),
 		failing: f.gauge("schedule_failing", "1 while the task of a schedule cannot be sent.", "schedule"),
 		fires:   f.counter("schedule_fires_total", "Tasks of a schedule that this instance has sent as the leader.", "schedule"),
 	}

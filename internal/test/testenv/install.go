@@ -97,12 +97,18 @@ func installations() []installation {
 }
 
 // cachedPrefix is where scripts/install-deps.sh installs RabbitMQ 4.2.
-func cachedPrefix() string {
+func cachedPrefix() string { return cached("rabbitmq-4.2") }
+
+// PromtoolProgram returns the path of Prometheus's promtool, or "" when it is not installed.
+func PromtoolProgram() string { return firstProgram("promtool", cached("promtool")) }
+
+// cached is the path of something that scripts/install-deps.sh puts into the user's cache folder.
+func cached(name string) string {
 	cache := os.Getenv("XDG_CACHE_HOME")
 	if cache == "" {
 		cache = filepath.Join(os.Getenv("HOME"), ".cache")
 	}
-	return filepath.Join(cache, "magne-actors", "rabbitmq-4.2")
+	return filepath.Join(cache, "magne-actors", name)
 }
 
 // inPrefix returns the RabbitMQ of a conda prefix, if it has one.
