@@ -10,6 +10,7 @@ import (
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/serve/health"
 	"github.com/magne-actors/magne-actors/internal/control"
 	"github.com/magne-actors/magne-actors/internal/control/fleet"
+	"github.com/magne-actors/magne-actors/internal/units"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
@@ -104,8 +105,10 @@ func (m *member) report(h peerHealth, self bool) {
 	if n := int64(len(h.warnings)); n > 0 && h.health == control.Healthy {
 		m.Tone, m.Health = "warn", health.Count(n, "warning")
 	}
-	// This instance's warnings about schedules and throttles are at the top of the view.
 	warnings := selectWarnings(h.warnings, func(w warning) bool { return !self || !w.onFleetView() })
+	if above := int64(len(h.warnings) - len(warnings)); above > 0 {
+		m.Note = health.Count(above, "warning") + verb(above, " is", " are") + " shown at the top of this view."
+	}
 	m.Problems, m.Warnings = h.problems[:min(len(h.problems), mostFindings)], warnings[:min(len(warnings), mostFindings)]
 	m.More = int64(len(h.problems) + len(warnings) - len(m.Problems) - len(m.Warnings))
 }
@@ -150,13 +153,7 @@ func (v *fleetView) add(pool string, of *supervisor.Throttle) *throttle {
 func (t *throttle) Allows() string {
 	var parts []string
 	if t.Rate > 0 {
-		n, unit := t.Rate, "a second"
-		for _, longer := range []string{"a minute", "an hour"} {
-			if n < 1 {
-				n, unit = n*60, longer
-			}
-		}
-		parts = append(parts, fmt.Sprintf("%.6g %s", n, unit))
+		parts = append(parts, units.FormatRate(t.Rate, 0))
 	}
 	if t.Burst > 1 {
 		parts = append(parts, "bursts of "+health.Number(int64(t.Burst)))

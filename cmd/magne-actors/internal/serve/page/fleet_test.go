@@ -42,6 +42,9 @@ func TestFleetShowsTheHealthOfEachInstance(t *testing.T) {
 		"unhealthy": {replies: replies(warned, up, degraded), wants: []string{
 			"2 of 3 instances need attention", "leader 1 warning. Pool mail: tasks failing. The cause. The remedy.", "Degraded. mail/1 is backoff: exit status 3",
 		}},
+		"own schedule": {replies: replies(up, &supervisor.Node{State: "up", Warnings: []supervisor.Warning{{Kind: "schedule_missed"}}}, up), wants: []string{
+			"1 of 3 instances needs attention", "1 warning is shown at the top of this view.",
+		}},
 		"no reply":  {replies: replies(up, up), wants: []string{"The fleet has 3 instances", "Health unknown. It did not reply"}},
 		"refused":   {replies: refused, wants: []string{"The fleet has 3 instances", "Health unknown. Add it to fleet.operators."}},
 		"no broker": {err: errors.New("connection refused"), wants: []string{"The fleet has 3 instances", "could not be asked: connection refused."}},

@@ -61,7 +61,7 @@ func TestViews(t *testing.T) {
 		"dead":                     {"346 dead letters", "yesterday, 22:32 to 22:33", "behind the 386 in the queue", "invoices is stuck on this instance", "line 31, in create_invoice"},
 		"dead?pool=mail&letter=99": {"Replay 17 tasks into mail?", "Message 17 of 17"},
 		"delayed?from=-1":          {"The next is due at 14:34.", "Tomorrow 02:00 in 11 h export_statements"},
-		"fleet":                    {"Sends export_statements to nightly-export", "Paused by ada", "4 running at a time", "no heartbeat from it for 25 s"},
+		"fleet":                    {"Sends export_statements to nightly-export", "Paused by ada", "30/m, 4 running at a time", "no heartbeat from it for 25 s"},
 	} {
 		instance.Contains(t, text(p, view), wants...)
 	}

@@ -19,7 +19,7 @@ import (
 func parse(now func() time.Time, pattern string) *template.Template {
 	return template.Must(template.New("").Funcs(template.FuncMap{
 		"number": health.Number, "count": health.Count, "span": health.Span, "bytes": term.BytesText, "shell": term.ShellWord,
-		"tone": tone, "capital": capital, "marked": marked, "sentence": sentence, "clip": clip, "static": staticURL,
+		"capital": capital, "marked": marked, "sentence": sentence, "clip": clip, "static": staticURL,
 		"clock":  func(t time.Time) string { return health.Clock(t, now()) },
 		"hhmm":   func(t time.Time) string { return t.In(now().Location()).Format("15:04") },
 		"since":  func(t time.Time) string { return brief(now().Sub(t)) },
