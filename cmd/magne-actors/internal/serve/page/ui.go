@@ -39,11 +39,11 @@ func NewUICmd(e *term.Env) *cobra.Command {
 	for _, name := range []string{"address", "token-file", "ca-file"} {
 		cmd.Flags().Lookup(name).Hidden = true
 	}
-	quiet := cmd.Flags().Bool("print", false, "only say the address, and open no browser")
+	quiet := cmd.Flags().Bool("print", false, "print the address without opening a browser")
 	port := cmd.Flags().Uint16("port", 0, "the `port`, as for ssh -L (default: a free one)")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if cmd.Flags().Changed("address") {
-			return term.UsageError(errors.New("ui goes by the socket of an instance"), "with control.web: true that address has the page: open it in the browser")
+			return term.UsageError(errors.New("ui needs the control socket of an instance"), "with control.web: true, open that address in the browser instead")
 		}
 		client, err := instance()
 		if err != nil {
@@ -60,12 +60,12 @@ func ui(ctx context.Context, e *term.Env, client control.Client, port uint16, op
 	if _, err := client.Work(ctx); errors.Is(err, control.ErrUnreachable) || errors.Is(err, control.ErrAddress) {
 		return access.NoInstance(err)
 	} else if err != nil {
-		return term.Failed(term.ExitError, fmt.Errorf("this instance has no page: %w", err), "it may be of an earlier version, a broker alone, or a Go program of your own")
+		return term.Failed(term.ExitError, fmt.Errorf("this instance has no web UI: %w", err), "it may be an earlier version, a standalone broker, or a Go program that embeds the runtime")
 	}
 	g := &Gate{Address: fmt.Sprintf("127.0.0.1:%d", port), Token: rand.Text(), ticket: rand.Text()}
 	l, err := g.listen(ctx)
 	if err != nil {
-		return term.Failed(term.ExitError, err, "--port names another port; without it a free one is taken")
+		return term.Failed(term.ExitError, err, "--port names another port; without it, ui picks a free one")
 	}
 	defer l.Close()
 	g.Address = l.Addr().String()
@@ -73,7 +73,7 @@ func ui(ctx context.Context, e *term.Env, client control.Client, port uint16, op
 	if err := e.Print(map[string]string{"url": link + g.Token}, link+g.Token+"\n"); err != nil {
 		return err
 	}
-	fmt.Fprintln(e.Stderr, "the page is there until you press Ctrl-C")
+	fmt.Fprintln(e.Stderr, "serving the web UI until you press Ctrl-C")
 	if open {
 		// Goroutines: waits for the browser; ends with that, or with the process.
 		go browse(link+g.ticket, e.Stderr)
