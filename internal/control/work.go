@@ -131,12 +131,16 @@ const (
 )
 
 // Distinct keeps the first warning of each kind about each name. The replicas of an instance often
-// have the same ones.
+// have the same ones; if their figures differ, the warning that is kept says so.
 func Distinct(all []supervisor.Warning) (distinct []supervisor.Warning) {
-	seen := map[[2]string]bool{}
+	const others = " (These are the figures of one replica; others have this warning too.)"
+	index := map[[2]string]int{}
 	for _, w := range all {
-		if key := [2]string{w.Kind, w.Name}; !seen[key] {
-			seen[key], distinct = true, append(distinct, w)
+		key := [2]string{w.Kind, w.Name}
+		if i, seen := index[key]; !seen {
+			index[key], distinct = len(distinct), append(distinct, w)
+		} else if cause := strings.TrimSuffix(distinct[i].Cause, others); cause != w.Cause {
+			distinct[i].Cause = cause + others
 		}
 	}
 	return distinct

@@ -130,7 +130,10 @@ func (f *facts) behind() (cause, remedy string) {
 	if w.Throttle != nil && w.Throttle.Waiting > 0 {
 		remedy = "Raise the limit of the throttle " + w.Throttle.Name + ", or send fewer tasks."
 	}
-	return w.Sentence + " The backlog is " + Count(w.Waiting(), "task") + ".", remedy
+	if w.Messages == nil {
+		return w.Sentence, remedy
+	}
+	return w.Sentence + " The queue holds " + Count(int64(*w.Messages), "task") + ".", remedy
 }
 
 func (f *facts) deferred() (cause, remedy string) {

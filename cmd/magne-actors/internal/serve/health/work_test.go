@@ -172,7 +172,7 @@ func TestWarnings(t *testing.T) {
 			}
 		}, ""},
 		{"no broker", 1, func(d *day) { d.broker, d.Consuming = "connecting", false }, "pool_stuck: The broker does not answer."},
-		{"a growing queue", 25, func(d *day) { d.waiting += 20; d.finish(100, time.Second) }, "falling_behind: For 25 minutes, more tasks have arrived than it has finished. The backlog is 520 tasks."},
+		{"a growing queue", 25, func(d *day) { d.waiting += 20; d.finish(100, time.Second) }, "falling_behind: For 25 minutes, more tasks have arrived than it has finished. The queue holds 520 tasks."},
 		{"briefly deferred", 0, func(d *day) { d.Deferred, d.DeferredUntil = 5, noon.Add(time.Second) }, ""},
 		{"paused", 9, func(d *day) { d.waiting, d.Running, d.Suspended = 5, 0, true }, ""},
 	} {
