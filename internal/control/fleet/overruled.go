@@ -158,7 +158,7 @@ func scheduleOverruled(name, by string, winner, own json.RawMessage) supervisor.
 // describeSchedule leaves the arguments out, because they may be secrets.
 func describeSchedule(def json.RawMessage) string {
 	s, _ := readSchedule(def) // what could be read is enough here
-	text := fmt.Sprintf("task %q to queue %q, %s", s.Task, s.Queue, When(s.Schedule))
+	text := describeTask(s.Task, s.Queue, When(s.Schedule))
 	if s.Disabled {
 		text += ", disabled"
 	}

@@ -88,7 +88,8 @@ func WhySchedule(s *fleet.ScheduleStatus) string {
 		text = "fired for " + inZone(s.Last, s) + " and fires next at " + inZone(s.Next, s) + "."
 	}
 	if s.Versions > 1 {
-		text += fmt.Sprintf(" The instances have %d versions of it, and the newest counts: %s.", s.Versions, s.When)
+		text += fmt.Sprintf(" The instances have %d versions of it. The definition of %s is in force: %s. That of %s does not fire. "+
+			"Rename one of them, or give all instances the same definition.", s.Versions, s.Winners(), s.Definition(), cmp.Or(s.Overruled, "the others"))
 	}
 	for _, w := range s.Warnings() {
 		text += " " + w.Cause + " " + w.Remedy

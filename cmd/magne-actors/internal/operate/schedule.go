@@ -64,11 +64,18 @@ func scheduleOf(ctx context.Context, c *fleet.Client, name string) (*fleet.Sched
 	if err != nil {
 		return nil, err
 	}
+	var choices []string
+	found := fleet.SchedulesNamed(all, name)
+	for _, s := range found {
+		choices = append(choices, term.Printable(s.QualifiedName()))
+	}
+	if len(found) == 1 {
+		return &found[0], nil
+	} else if len(found) > 1 {
+		return nil, term.UsageError(errors.New("several applications have a schedule "+term.Printable(name)), "write %s", strings.Join(choices, " or "))
+	}
 	hint := schedulesHint
-	for i, s := range all {
-		if s.Name == name {
-			return &all[i], nil
-		}
+	for _, s := range all {
 		if levenshtein.Distance(s.Name, name, nil) <= 2 {
 			hint = "did you mean " + term.Printable(s.Name) + "?"
 		}
@@ -100,10 +107,11 @@ func newTriggerCmd(e *term.Env) *cobra.Command {
 		Example: "  magne-actors schedule trigger nightly",
 		Args:    term.Exactly("a schedule"),
 	}, func(ctx context.Context, c *fleet.Client, args []string) error {
-		if _, err := scheduleOf(ctx, c, args[0]); err != nil {
+		s, err := scheduleOf(ctx, c, args[0])
+		if err != nil {
 			return err
 		}
-		id, err := decree[string](ctx, c, fleet.Command{Op: fleet.OpTrigger, On: args[0]}, schedulesHint)
+		id, err := decree[string](ctx, c, fleet.Command{Op: fleet.OpTrigger, On: s.Name}, schedulesHint)
 		if err != nil {
 			return err
 		}
@@ -145,6 +153,7 @@ func newScheduleResumeCmd(e *term.Env) *cobra.Command {
 func changeSchedule(ctx context.Context, e *term.Env, c *fleet.Client, cmd fleet.Command) error {
 	s, err := scheduleOf(ctx, c, cmd.On)
 	if err == nil {
+		cmd.On = s.Name
 		*s, err = decree[fleet.ScheduleStatus](ctx, c, cmd, schedulesHint)
 	}
 	if err != nil {
@@ -196,6 +205,7 @@ func timesOf(ctx context.Context, e *term.Env, flags *access.BrokerFlags, name s
 		own = slices.Sorted(maps.Keys(b.File.Schedules))
 	}
 	if i := slices.Index(own, name); i >= 0 {
+		warnIfOverruled(ctx, b, name)
 		return b.File.TaskSchedules()[i], nil
 	}
 	err = access.WithFleet(ctx, e, flags, func(ctx context.Context, c *fleet.Client) error {
@@ -222,6 +232,15 @@ func preview(e *term.Env, s task.Schedule, from time.Time, count int) error {
 		table.Row(times.SentAt(due).Format("Mon "+treeview.ScheduleTime), times.ID(due))
 	}
 	return e.Print(list, table.String())
+}
+
+// warnIfOverruled says on stderr that the file's definition, whose times follow, is not in force.
+func warnIfOverruled(ctx context.Context, b *access.Broker, name string) {
+	for _, o := range b.Overruled(ctx) {
+		if o.Path == "schedules."+name {
+			fmt.Fprintf(b.Env.Stderr, "warning: %s\n  %s\n", term.Harmless(o.What), access.OverruledRemedy)
+		}
+	}
 }
 
 // whySchedules is `why schedules`.

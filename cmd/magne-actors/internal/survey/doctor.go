@@ -163,6 +163,9 @@ func (x *examination) ask(ctx context.Context) (reached bool, err error) {
 	x.questions.Progress = func(n int) { p.Show(n, len(x.questions.Want), "nothing is changed") }
 	err = x.facts.Ask(ctx, admin, x.questions)
 	p.End()
+	for _, o := range x.Overruled(ctx) {
+		x.facts.Overruled = append(x.facts.Overruled, doctor.Overruled{Path: o.Path, What: term.Harmless(o.What), Do: access.OverruledRemedy})
+	}
 	return true, err
 }
 

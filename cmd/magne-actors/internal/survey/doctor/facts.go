@@ -34,7 +34,11 @@ type Facts struct {
 	Remote    bool       // the broker is on another machine
 	Files     Files
 	Control   Control
+	Overruled []Overruled
 }
+
+// Overruled is a schedule or throttle of the configuration that another instance's has overruled.
+type Overruled struct{ Path, What, Do string }
 
 // Pool is what matters of a pool.
 type Pool struct {

@@ -31,6 +31,9 @@ func Judge(f Facts) []Finding {
 		out.timeouts(&f)
 		out.confirms(&f)
 	}
+	for _, o := range f.Overruled {
+		out.add(Warning, "overruled", o.Path, o.Do, "%s", o.What)
+	}
 	return out.sorted()
 }
 
