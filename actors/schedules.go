@@ -122,12 +122,17 @@ func (s *schedules) merge(pools []*pool) *mergedSchedules {
 	if cached := s.merged.Load(); cached != nil && slices.Equal(cached.pools, pools) && slices.Equal(cached.sources, m.sources) {
 		return cached
 	}
-	m.defs, m.notes = fleet.Definitions{}, fleet.ScheduleNotes{UnknownTasks: map[string]string{}, AllSchedules: true}
+	m.defs, m.notes = fleet.Definitions{}, fleet.ScheduleNotes{UnknownTasks: map[string]string{}, AllSchedules: true, Programs: map[string]string{}}
 	for i, t := range slices.Backward(m.sources) {
 		if t != nil {
 			m.add(t)
 		} else if i < len(pools) && pools[i].Mode == Process {
 			m.notes.AllSchedules = false
+		}
+	}
+	for i, p := range pools {
+		if t := m.sources[i]; t != nil && len(t.list) > 0 {
+			m.notes.Programs[p.Queue.Name] = fleet.ProgramID(t.tasks)
 		}
 	}
 	s.merged.Store(m)

@@ -45,17 +45,42 @@ type application struct {
 	targets   []string // the queues to which their definitions send the task
 	consumed  []string // the queues that they consume
 	foreign   bool     // one of them sends the task to a queue that it does not consume
+	programs  []string // the worker programs that consume the targets and declare schedules
+	older     bool     // one of them has protocol 0, and does not report its programs
 }
 
-// sameAs reports whether a and b may be one application. They are not if each sends the task to
-// a queue that the other neither consumes nor sends it to, and at least one to a queue of its own.
-// In a deployment that moves a schedule, the new instances usually still consume the old queue.
+// ProgramID identifies a worker program by the names of its tasks. A schedule in a worker's code
+// goes to the queue of the worker's pool by default. It must still fire only once if that program
+// consumes different queues on different instances.
+func ProgramID(tasks []string) string { return digest(encode(slices.Sorted(slices.Values(tasks)))) }
+
+func applicationOf(p proposal, target string) *application {
+	a := &application{proposals: []proposal{p}, targets: []string{target}, consumed: slices.Collect(maps.Values(p.from.Queues))}
+	a.foreign, a.older = !slices.Contains(a.consumed, target), p.from.Protocol < protocol
+	if program := p.from.Programs[target]; program != "" {
+		a.programs = []string{program}
+	}
+	return a
+}
+
+// with adds b's members to a, and returns a.
+func (a *application) with(b *application) *application {
+	a.proposals, a.programs = append(a.proposals, b.proposals...), append(a.programs, b.programs...)
+	a.targets, a.consumed = append(a.targets, b.targets...), append(a.consumed, b.consumed...)
+	a.foreign, a.older = a.foreign || b.foreign, a.older || b.older
+	return a
+}
+
+// sameAs reports whether a and b may be one application. In doubt they are, because an overruled
+// schedule raises a warning and one that fires twice does not. In a deployment that moves a
+// schedule, the new instances usually still consume the old queue.
 func (a *application) sameAs(b *application) bool {
-	return a.foreign && b.foreign || overlap(a.targets, b.targets) || overlap(a.targets, b.consumed) || overlap(a.consumed, b.targets)
+	return a.older || b.older || a.foreign && b.foreign || overlap(a.programs, b.programs) ||
+		overlap(a.targets, b.targets) || overlap(a.targets, b.consumed) || overlap(a.consumed, b.targets)
 }
 
 func overlap(a, b []string) bool {
-	return slices.ContainsFunc(a, func(queue string) bool { return slices.Contains(b, queue) })
+	return slices.ContainsFunc(a, func(item string) bool { return slices.Contains(b, item) })
 }
 
 // applications groups the proposals for one name. The result is sorted by queue.
@@ -65,20 +90,16 @@ func applications(all []proposal) (apps []*application) {
 		if i == 0 || !bytes.Equal(p.def, all[i-1].def) {
 			target = queueOf(p.def)
 		}
-		consumed := slices.Collect(maps.Values(p.from.Queues))
-		own := application{[]proposal{p}, []string{target}, consumed, !slices.Contains(consumed, target)}
+		own := applicationOf(p, target)
 		merged := own
 		apps = slices.DeleteFunc(apps, func(other *application) bool {
 			same := own.sameAs(other)
 			if same {
-				merged = application{
-					append(other.proposals, merged.proposals...), append(other.targets, merged.targets...),
-					append(other.consumed, merged.consumed...), other.foreign || merged.foreign,
-				}
+				merged = other.with(merged)
 			}
 			return same
 		})
-		apps = append(apps, &merged)
+		apps = append(apps, merged)
 	}
 	slices.SortFunc(apps, func(a, b *application) int { return strings.Compare(slices.Min(a.targets), slices.Min(b.targets)) })
 	return apps

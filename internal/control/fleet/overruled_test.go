@@ -102,6 +102,26 @@ func TestAMovedScheduleFiresOnce(t *testing.T) {
 	}
 }
 
+func TestWhichInstancesCountAsOneApplication(t *testing.T) {
+	member := func(queue string, protocol int, tasks ...string) proposal {
+		r := &report{Protocol: protocol, Offer: Offer{Queues: map[string]string{"pool": queue}}}
+		r.Programs = map[string]string{queue: ProgramID(tasks)}
+		return proposal{def: define(cleanup(queue))["cleanup"], from: r}
+	}
+	for name, c := range map[string]struct {
+		other proposal
+		want  int
+	}{
+		"another program":                 {member("low", protocol, "cleanup", "post"), 2},
+		"the same program":                {member("low", protocol, "sell", "cleanup"), 1},
+		"an instance of an older release": {member("low", 0, "cleanup", "post"), 1},
+	} {
+		if got := len(applications([]proposal{member("high", protocol, "cleanup", "sell"), c.other})); got != c.want {
+			t.Errorf("%s on another queue: got %d applications, want %d", name, got, c.want)
+		}
+	}
+}
+
 func TestAnOverruledScheduleRaisesAWarning(t *testing.T) {
 	inBubble(t, func(r *rig) {
 		var log bytes.Buffer

@@ -20,10 +20,12 @@ type ScheduleNotes struct {
 	UnknownTasks map[string]string `json:"unknown_tasks,omitempty"`
 	// AllSchedules is false while a worker process that is starting may still add schedules.
 	AllSchedules bool `json:"all_schedules,omitempty"`
+	// Programs has, by queue, the ProgramID of each worker program that declares schedules.
+	Programs map[string]string `json:"programs,omitempty"`
 }
 
 func (n ScheduleNotes) equalNotes(other ScheduleNotes) bool {
-	return n.AllSchedules == other.AllSchedules && maps.Equal(n.UnknownTasks, other.UnknownTasks)
+	return n.AllSchedules == other.AllSchedules && maps.Equal(n.UnknownTasks, other.UnknownTasks) && maps.Equal(n.Programs, other.Programs)
 }
 
 // owner identifies the newest instance that has had a schedule.
