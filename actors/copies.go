@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/internal/ladder"
 )
 
 // copies has the broker take the copies of messages that are retries and dead letters, and
@@ -62,6 +63,8 @@ func (c *copies) hold(x *run) {
 	where := s.place()
 	if where == inProcess {
 		v.after = policy.inMemory(v.after)
+	} else if where == onBroker && v.err != nil {
+		v.after = ladder.RetryDelay(v.after)
 	}
 	if where != nowhere {
 		c.pool.outcomes.noteDelay(v, where == onBroker, now)
@@ -77,7 +80,7 @@ func (c *copies) hold(x *run) {
 		return
 	case onBroker:
 		x.delayed = true
-		onLadder(x.outgoing, v.after, nextQueue(c.pool), now, v.err == nil)
+		onLadder(x.outgoing, v.after, nextQueue(c.pool), now)
 	case nowhere:
 	}
 	c.publish(x)

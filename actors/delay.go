@@ -95,15 +95,10 @@ func (r *Retry) inMemory(wait time.Duration) time.Duration {
 	return wait
 }
 
-// onLadder has a copy arrive in the queue after a wait, exact or as it is cheapest. An expiry
-// of the publisher would end the wait early.
-func onLadder(c *broker.Publication, wait time.Duration, queue string, now time.Time, exact bool) {
-	if exact {
-		c.Exchange, c.RoutingKey = ladder.Route(wait, queue)
-	} else {
-		c.Exchange, c.RoutingKey = ladder.RouteRetry(wait, queue)
-		wait = ladder.RetryDelay(wait)
-	}
+// onLadder routes a message through the delay queues, so that it arrives in the queue after wait.
+// It removes the publisher's expiration, which would end the wait early.
+func onLadder(c *broker.Publication, wait time.Duration, queue string, now time.Time) {
+	c.Exchange, c.RoutingKey = ladder.Route(wait, queue)
 	c.Expiration = ""
 	c.Headers[ladder.HeaderETA] = now.Add(wait).UTC().Format(ladder.ETAFormat)
 	c.Headers[ladder.HeaderQueue] = queue

@@ -117,6 +117,30 @@ func tenSeconds() Retry {
 
 func (r *rig) lastError() string { return find(r.system.Tree(), "router:work").LastError }
 
+// TestTheLoggedRetryTimeIsTheRealOne: the delay queues round 11m5s up, by a few seconds.
+func TestTheLoggedRetryTimeIsTheRealOne(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var log bytes.Buffer
+		retry := Retry{MaxAttempts: 2, Backoff: supervisor.Backoff{Initial: 665 * time.Second, Max: time.Hour}}
+		begin, waited := time.Now(), make(chan time.Duration, 1)
+		mux := handlers(map[string]task.HandlerFunc{"t": func(_ context.Context, m *task.Message) error {
+			if m.Attempt == 1 {
+				return errors.New("not yet")
+			}
+			waited <- time.Since(begin)
+			return nil
+		}})
+		r := start(t, Pool{Retry: retry, Mux: mux}, func(o *Options) { o.Logger = slog.New(slog.NewTextHandler(&log, nil)) })
+		r.put(1, "t")
+		got := <-waited
+		synctest.Wait()
+		r.expect(r.finish())
+		if got != 672*time.Second || !strings.Contains(log.String(), "retry_in=11m12s") {
+			t.Errorf("got a retry after %v and the log %s, want 11m12s in both", got, &log)
+		}
+	})
+}
+
 func TestALongWaitIsSpentOnTheBroker(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var faults ladderFaults
@@ -176,7 +200,7 @@ func TestADelayedCopy(t *testing.T) {
 			t.Errorf("the copy has the header %s", name)
 		}
 	}
-	onLadder(c, 9*time.Second, "work", now, false)
+	onLadder(c, 10*time.Second, "work", now)
 	delay, queue, ok := ladder.Parse(c.RoutingKey)
 	if !ok || queue != "work" || delay != 10*time.Second || c.Expiration != "" || c.Headers[ladder.HeaderETA] != "2026-11-23T08:00:10.000Z" {
 		t.Errorf("to %s with key %s, %v: %v", c.Exchange, c.RoutingKey, delay, c.Headers)

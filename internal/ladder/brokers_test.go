@@ -133,7 +133,7 @@ func TestDelays(t *testing.T) {
 			m.exchange, m.key = ladder.Route(delay, queue)
 			if i%3 == 0 {
 				m.due = begin.Add(ladder.RetryDelay(delay))
-				m.exchange, m.key = ladder.RouteRetry(delay, queue)
+				m.exchange, m.key = ladder.Route(ladder.RetryDelay(delay), queue)
 			}
 			list = append(list, m)
 		}

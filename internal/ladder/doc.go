@@ -16,7 +16,7 @@
 //	-> exchange magne.v1.deliver -> queue orders
 //
 // Guarantees: the times on the path of [Route] add up to the delay, rounded up to
-// Unit; that of [RouteRetry] has one queue. Each path ends at [DeliverExchange],
+// Unit; that of a [RetryDelay] has two queues. Each path ends at [DeliverExchange],
 // and what that leads nowhere, since the queue has no binding or was deleted, waits
 // in [UndeliveredQueue] and holds up nothing. Every queue is a quorum queue that
 // dead-letters at least once: a message that was confirmed survives the death of

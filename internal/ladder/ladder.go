@@ -53,36 +53,20 @@ func Route(delay time.Duration, queue string) (exchange, key string) {
 	return route(units(delay), queue)
 }
 
-// RouteRetry returns where to publish a message that shall arrive in queue after
-// RetryDelay(delay). It waits in one queue then, which is the cheapest.
-func RouteRetry(delay time.Duration, queue string) (exchange, key string) {
-	return route(oneDigit(units(delay)), queue)
-}
-
-// RetryDelay rounds a delay up to one digit, by less than its own length, and those
-// beyond 15/16 of Max down to that.
+// RetryDelay rounds a delay up to two digits, so that the message waits in at most two queues.
+// That adds less than a sixteenth, which keeps retries with jitter spread out.
 func RetryDelay(delay time.Duration) time.Duration {
-	return time.Duration(oneDigit(units(delay))) * Unit
+	u, scale := units(delay), 1
+	for u > base*base*scale {
+		scale *= base
+	}
+	return time.Duration(min((u+scale-1)/scale*scale, maxUnits)) * Unit
 }
 
 // units returns the delay in units, rounded up.
 func units(delay time.Duration) int {
 	delay = min(max(delay, 0), Max)
 	return int((delay + Unit - 1) / Unit)
-}
-
-// oneDigit rounds u up to a number with one digit that is not zero, or down to the
-// largest one.
-func oneDigit(u int) int {
-	for scale := 1; ; scale *= base {
-		digit := (u + scale - 1) / scale
-		switch {
-		case digit < base:
-			return digit * scale
-		case scale*base > maxUnits:
-			return (base - 1) * scale
-		}
-	}
 }
 
 func route(u int, queue string) (exchange, key string) {

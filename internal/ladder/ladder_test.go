@@ -125,19 +125,19 @@ func TestRoute(t *testing.T) {
 	})
 }
 
-// TestRouteRetry: one queue, none too early, and none by more than twice as late.
-func TestRouteRetry(t *testing.T) {
+// TestRetryDelay: two queues, never early, and less than a sixteenth late.
+func TestRetryDelay(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		delay, queue := genDelay().Draw(t, "delay"), genQueue().Draw(t, "queue")
+		delay, queue := min(genDelay().Draw(t, "delay"), MaxDelay), genQueue().Draw(t, "queue")
 		w := build(Topology(), Exit(queue))
-		exchange, key := RouteRetry(delay, queue)
+		exchange, key := Route(RetryDelay(delay), queue)
 		path, total := w.follow(t, exchange, key)
 		switch {
 		case total != RetryDelay(delay):
 			t.Errorf("%v: path takes %v, RetryDelay says %v", delay, total, RetryDelay(delay))
-		case len(path) > 2 || path[len(path)-1] != queue:
+		case len(path) > 3 || path[len(path)-1] != queue:
 			t.Errorf("%v: path %q", delay, path)
-		case total < delay && total != Wait(Levels-1, base-1) || total > 2*delay && total != Unit && delay > 0:
+		case total < delay || total > max(delay+delay/16, 0)+Unit:
 			t.Errorf("%v: waits %v", delay, total)
 		}
 	})
@@ -162,8 +162,8 @@ func TestRouteLimits(t *testing.T) {
 		}
 	}
 	for delay, want := range map[time.Duration]time.Duration{
-		-1: 0, 0: 0, 1: Unit, 15 * Unit: 15 * Unit, 15*Unit + 1: 16 * Unit, 17 * Unit: 32 * Unit,
-		(15*16 + 1) * Unit: 256 * Unit, Max: Wait(6, 15), 1<<63 - 1: Wait(6, 15),
+		-1: 0, 0: 0, 1: Unit, 15 * Unit: 15 * Unit, 15*Unit + 1: 16 * Unit, 17 * Unit: 17 * Unit,
+		257 * Unit: 272 * Unit, 665 * time.Second: 672 * time.Second, Max: Max, 1<<63 - 1: Max,
 	} {
 		if got := RetryDelay(delay); got != want {
 			t.Errorf("RetryDelay(%v) = %v, want %v", delay, got, want)
