@@ -73,7 +73,7 @@ func (f *celeryFlags) add(cmd *cobra.Command) {
 	fs.StringSliceVarP(&f.include, "include", "I", nil, "more `modules` with tasks")
 	fs.StringSliceVarP(&f.queues, "queues", "Q", nil, "the `queues` to consume from, in place of the application's")
 	fs.StringSliceVarP(&f.exclude, "exclude-queues", "X", nil, "`queues` of the application to leave alone")
-	fs.IntVarP(&w.Concurrency, "concurrency", "c", 0, "worker processes; 0: the application's setting, or the number of CPUs")
+	fs.IntVarP(&w.Concurrency, "concurrency", "c", 0, "worker processes; 0: the application's setting, or the number of CPUs within the container's quota")
 	fs.IntVar(&w.Prefetch, "prefetch-multiplier", -1, "messages for each process at once; 0 is no limit, -1 the application's setting")
 	fs.IntVar(&w.MaxTasks, "max-tasks-per-child", 0, "replace a process after so many tasks")
 	fs.IntVar(&w.MaxMemory, "max-memory-per-child", 0, "replace a process that has more memory than so many `KiB`")

@@ -78,7 +78,7 @@ func (w watched) Set(text string) error {
 func (f *dramatiqFlags) add(cmd *cobra.Command) {
 	fs, w := cmd.Flags(), &f.wishes
 	w.Prefetch = -1
-	fs.IntVarP(&w.Concurrency, "processes", "p", 0, "worker processes; 0: the number of CPUs")
+	fs.IntVarP(&w.Concurrency, "processes", "p", 0, "worker processes; 0: the number of CPUs within the container's quota")
 	fs.IntVarP(&w.Threads, "threads", "t", 8, "threads of each process")
 	fs.StringSliceVarP(&w.Queues, "queues", "Q", nil, "the `queues` to consume from, in place of all")
 	fs.StringArrayVarP(&f.paths, "path", "P", nil, "`directories` to import the modules from")

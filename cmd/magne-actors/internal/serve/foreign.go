@@ -45,10 +45,20 @@ func (f *foreign) run(ctx context.Context, e *term.Env, log *slog.Logger) error 
 		fmt.Fprintln(e.Stderr, warning, "(warning)")
 	}
 	if f.print {
-		return e.Print(map[string]string{"content": string(text)}, string(text))
+		return printDocument(e, string(text))
 	}
 	e.Stdin = bytes.NewReader(text)
 	return runSystem(ctx, e, "-", false, log, app)
+}
+
+// printDocument masks passwords on a terminal. A file or a pipe gets them, because the output must
+// work as a configuration.
+func printDocument(e *term.Env, text string) error {
+	if masked := framework.MaskPasswords(text); masked != text && term.IsTerminal(e.Stdout) {
+		text = masked
+		fmt.Fprintln(e.Stderr, "passwords are masked on a terminal: redirect the output to get a working file, as in --print >magne.yaml")
+	}
+	return e.Print(map[string]string{"content": text}, text)
 }
 
 // idle adds flags of the other program that ask for what is so in any case: commands that have

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"net/url"
 	"regexp"
-	"runtime"
 	"slices"
 	"strings"
 
@@ -140,7 +139,7 @@ func queuesOf(a *App, w Wishes) (queues []string) {
 	return queues
 }
 
-func processes(a *App, w Wishes) int { return first(w.Concurrency, a.Concurrency, runtime.NumCPU()) }
+func processes(a *App, w Wishes) int { return first(w.Concurrency, a.Concurrency, usableCPUs()) }
 
 // Warnings say where the document of an application does not do what its own worker would.
 func Warnings(a *App, w Wishes) []string {
@@ -247,6 +246,13 @@ func linkOf(a *App, w Wishes) (*link, error) {
 		urls[i] = literal(ours)
 	}
 	return &link{urls[0], urls[1:], a.TLS}, nil
+}
+
+var urlPassword = regexp.MustCompile(`(://[^\s:/@]*:)\S+@`)
+
+// MaskPasswords replaces the passwords in the URLs of a document.
+func MaskPasswords(document string) string {
+	return urlPassword.ReplaceAllString(document, "${1}xxxxx@")
 }
 
 // errNoURL quotes nothing, since any part of such a text may be the password.

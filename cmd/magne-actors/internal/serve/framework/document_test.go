@@ -88,3 +88,12 @@ func TestWarnings(t *testing.T) {
 		}
 	}
 }
+
+func TestMaskPasswords(t *testing.T) {
+	a := &App{Framework: "celery", Name: "proj", Queues: []Queue{{Name: "celery"}}}
+	text, err := Document(a, Wishes{Broker: "amqp://shop:s3cret@mq1//;amqp://shop:s3cret@mq2//", Backend: "redis://:s3@cret@cache/0"})
+	got := MaskPasswords(string(text))
+	if err != nil || strings.Contains(got, "cret") || !strings.Contains(got, "amqp://shop:xxxxx@mq1/") || !strings.Contains(got, "redis://:xxxxx@cache/0") {
+		t.Errorf("got %s, %v; want the URLs without their passwords", got, err)
+	}
+}
