@@ -2,6 +2,8 @@ package config
 
 import (
 	"cmp"
+	"errors"
+	"fmt"
 	"net"
 	"net/netip"
 	"strconv"
@@ -58,13 +60,41 @@ func (c *checker) control() {
 }
 
 func checkToken(r *reader, at string, token Secret) {
-	switch {
-	case token == "" || !r.usable(at):
-	case strings.ContainsFunc(token.Reveal(), func(c rune) bool { return c <= ' ' || c > '~' }):
-		r.complain(at, "it has characters that cannot stand in the header of a request: use letters and digits")
-	case len(token) < 16:
-		r.complain(at, "shorter than 16 characters, so that it could be guessed: `openssl rand -hex 32` makes one")
+	if err := tokenMistake(token); err != nil && token != "" && r.usable(at) {
+		r.complain(at, "%v", err)
 	}
+}
+
+func tokenMistake(token Secret) error {
+	switch {
+	case strings.ContainsFunc(token.Reveal(), func(c rune) bool { return c <= ' ' || c > '~' }):
+		return errors.New("it has characters that cannot stand in the header of a request: use letters and digits")
+	case len(token) < 16:
+		return errors.New("shorter than 16 characters, so that it could be guessed: `openssl rand -hex 32` makes one")
+	}
+	return nil
+}
+
+// CurrentToken returns control.token, reading its file again if it was given as file:PATH. It
+// fails if that file cannot be read or holds no valid token.
+func (f *File) CurrentToken() (Secret, error) {
+	return f.currentToken("control.token", f.Control.Token)
+}
+
+// CurrentReadToken is [File.CurrentToken] for control.read_token.
+func (f *File) CurrentReadToken() (Secret, error) {
+	return f.currentToken("control.read_token", f.Control.ReadToken)
+}
+
+func (f *File) currentToken(at string, loaded Secret) (Secret, error) {
+	if f.read == nil || f.read.files[at] == "" {
+		return loaded, nil
+	}
+	text, err := readSecret(f.read.files[at])
+	if err = cmp.Or(err, tokenMistake(Secret(text))); err != nil {
+		return "", fmt.Errorf("%s: %w", at, err)
+	}
+	return Secret(text), nil
 }
 
 // checkWeb refuses a page that others could reach without a token, or read on its way.

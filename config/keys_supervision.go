@@ -102,7 +102,7 @@ func controlKeys() []key {
 		},
 		{
 			path: "control.token", kind: secret, shown: "${CONTROL_TOKEN:-none-but-an-example}",
-			doc: "The token that requests over TCP must send as `Authorization: Bearer`. You can generate one with `openssl rand -hex 32`.",
+			doc: "The token that requests over TCP must send as `Authorization: Bearer`. You can generate one with `openssl rand -hex 32`. If it is read from a file, a change of the file takes effect with the next request.",
 		},
 		{
 			path: "control.read_token", kind: secret, shown: "${CONTROL_READ_TOKEN:-another-example-only}",

@@ -23,6 +23,11 @@ type setting struct {
 func (f *File) settings() []setting {
 	w := settingWriter{read: f.read}
 	w.structure(reflect.ValueOf(*f), "")
+	for i, s := range w.list {
+		if file := f.read.files[s.key]; file != "" && (s.key == "control.token" || s.key == "control.read_token") {
+			w.list[i].value = "file:" + file // a new content needs no restart; see CurrentToken
+		}
+	}
 	if f.read.given("fleet") { // which means something without a key in it
 		w.add("fleet", "", "set", false)
 	}

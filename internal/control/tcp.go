@@ -18,6 +18,8 @@ type TCP struct {
 	Token   string // that each request must bear
 	// ReadToken, if there is one, does for requests that change nothing.
 	ReadToken string
+	// Tokens, if not nil, is called for each request and replaces Token and ReadToken.
+	Tokens func() (token, read string)
 	// Page, if there is one, answers / and below PagePath. It has its own sign-in.
 	Page http.Handler
 	// TLS has the certificate. Without it the token and all else goes in plain text.
@@ -86,14 +88,18 @@ func isLoopback(a net.Addr) bool {
 func (t TCP) guard(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		scheme, given, _ := strings.Cut(r.Header.Get("Authorization"), " ")
+		token, read := t.Token, t.ReadToken
+		if t.Tokens != nil {
+			token, read = t.Tokens()
+		}
 		bears := func(token string) bool { return strings.EqualFold(scheme, "Bearer") && IsToken(given, token) }
 		reads := (r.Method == http.MethodGet || r.Method == http.MethodHead) && !strings.HasPrefix(r.URL.Path, "/debug/")
 		switch {
 		case t.Page != nil && (r.URL.Path == "/" || strings.HasPrefix(r.URL.Path+"/", PagePath)):
 			t.Page.ServeHTTP(w, r)
-		case bears(t.Token), bears(t.ReadToken) && reads:
+		case bears(token), bears(read) && reads:
 			h.ServeHTTP(w, r)
-		case bears(t.ReadToken):
+		case bears(read):
 			write(w, http.StatusForbidden, problem{Error: "this token may only look: control.token may change things and take profiles"})
 		default:
 			w.Header().Set("WWW-Authenticate", `Bearer realm="magne-actors"`)

@@ -28,7 +28,8 @@ const lengthsFresh = 15 * time.Second
 func (in *instance) serveControl(socket string, tcp control.TCP, serve func(id string, run func(context.Context) error)) {
 	made := sync.OnceValue(in.newPage) // who never opens it pays nothing
 	in.source.Page = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { made().ServeHTTP(w, r) })
-	gate := gateOf(in.config)
+	gate, tokens := gateOf(in.config), newTokenSource(in.config, in.log)
+	tcp.Tokens, gate.Tokens = tokens.current, tokens.current
 	if gate.Address != "" && gate.Address == tcp.Address {
 		tcp.Page = gate.Before(in.source.Page)
 	}

@@ -27,6 +27,8 @@ type Gate struct {
 	TLS              *tls.Config // nil: plain
 	Hosts            []string    // names of proxies before it
 	Token, ReadToken string
+	// Tokens, if not nil, is called for each request and replaces Token and ReadToken.
+	Tokens func() (token, read string)
 
 	// Of the command ui: Token may stand in a link, and so may ticket, once.
 	ticket string

@@ -56,8 +56,16 @@ func (g *Gate) cookie(r *http.Request) *http.Cookie {
 	return &http.Cookie{Name: "magne-actors-" + port, Path: root, HttpOnly: true, Secure: secure, SameSite: http.SameSiteLaxMode}
 }
 
+func (g *Gate) tokens() (token, read string) {
+	if g.Tokens != nil {
+		return g.Tokens()
+	}
+	return g.Token, g.ReadToken
+}
+
 func (g *Gate) visitor(r *http.Request) (who visitor, known bool) {
-	if g.Token == "" && g.ReadToken == "" {
+	full, read := g.tokens()
+	if full == "" && read == "" {
 		return visitor{role: guest}, true
 	}
 	c, err := r.Cookie(g.cookie(r).Name)
@@ -69,10 +77,10 @@ func (g *Gate) visitor(r *http.Request) (who visitor, known bool) {
 	by := func(token string) bool {
 		return token != "" && time.Now().Unix() < until && control.IsToken(c.Value, pass(token, until))
 	}
-	if by(g.Token) {
+	if by(full) {
 		return visitor{operator, true}, true
 	}
-	return visitor{reader, true}, by(g.ReadToken)
+	return visitor{reader, true}, by(read)
 }
 
 // given is the token that a request proves to have, or "".
@@ -81,11 +89,11 @@ func (g *Gate) given(r *http.Request) string {
 	if g.ticket != "" {
 		given = r.FormValue("token")
 	}
-	switch {
-	case control.IsToken(given, g.Token), control.IsToken(given, g.ticket) && !g.used.Swap(true):
-		return g.Token
-	case control.IsToken(given, g.ReadToken):
-		return g.ReadToken
+	switch full, read := g.tokens(); {
+	case control.IsToken(given, full), control.IsToken(given, g.ticket) && !g.used.Swap(true):
+		return full
+	case control.IsToken(given, read):
+		return read
 	}
 	return ""
 }
