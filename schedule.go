@@ -1,8 +1,10 @@
 package magne
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"time"
 
 	"github.com/magne-actors/magne-actors/task"
@@ -16,6 +18,26 @@ type Schedule struct {
 	Every      time.Duration
 	Jitter     time.Duration
 	SkipMissed bool
+	Expires    time.Duration // drops a run that has not started this long after its time
+	Priority   uint8         // at most Job.Priorities
+	Disabled   bool
+
+	headers string // a JSON object; a map would keep Schedules from being compared
+}
+
+// WithHeader returns s with a header that is sent with each job; see [Header].
+func (s Schedule) WithHeader(name, value string) Schedule {
+	headers := map[string]string{}
+	maps.Copy(headers, s.headerMap())
+	headers[name] = value
+	text, _ := json.Marshal(headers) // strings always encode
+	s.headers = string(text)
+	return s
+}
+
+func (s Schedule) headerMap() (headers map[string]string) {
+	_ = json.Unmarshal([]byte(s.headers), &headers) // it is empty, or from WithHeader
+	return headers
 }
 
 // On has the job sent with these arguments at the times of a schedule: by one process, however
@@ -27,6 +49,7 @@ func (j Job[A]) On(s Schedule, a A) Role {
 		return task.Schedule{
 			Name: s.Name, Task: j.Name, Queue: j.queue(), Args: args, Kwargs: kwargs,
 			Cron: s.Cron, Timezone: s.Timezone, Every: s.Every, Jitter: s.Jitter, SkipMissed: s.SkipMissed,
+			Expires: s.Expires, Priority: s.Priority, Headers: s.headerMap(), Disabled: s.Disabled,
 		}, err
 	}
 	return r

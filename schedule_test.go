@@ -12,6 +12,9 @@ import (
 	"github.com/magne-actors/magne-actors/actors"
 	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/internal/control/fleet"
+	"github.com/magne-actors/magne-actors/internal/control/treeview"
+	"github.com/magne-actors/magne-actors/supervisor"
+	"github.com/magne-actors/magne-actors/task"
 )
 
 var periodic = magne.Job[string]{Name: "report"}
@@ -106,10 +109,60 @@ func TestWrongSchedules(t *testing.T) {
 	for want, roles := range map[string][]magne.Role{
 		`schedule "report": cron: the minute (field 1) is "60"`: {do, periodic.On(magne.Schedule{Cron: "60 * * * *"}, "")},
 		`two schedules are called "report"`:                     {do, hourly, hourly},
+		`priority 3: the queue "report" has none`:               {do, periodic.On(magne.Schedule{Every: time.Hour, Priority: 3}, "")},
+		`the header "x-magne-due" is reserved`:                  {do, periodic.On(magne.Schedule{Every: time.Hour}.WithHeader("x-magne-due", "").WithHeader("a", "b"), "")},
 		"runs no job keeps no schedule":                         {hourly},
 	} {
 		if _, err := magne.Start(t.Context(), magne.Options{}, roles...); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %s", err, want)
 		}
 	}
+}
+
+func TestAScheduleThatIsPutBackStartsWithItsNextTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ran := make(chan string, 100)
+		f := reporting(t, nil, ran).System().Fleet()
+		list := []task.Schedule{{Task: "report", Every: 2 * time.Minute, Args: []byte(`["brief"]`)}}
+		for _, step := range []struct {
+			list []task.Schedule
+			wait time.Duration
+			want int
+		}{{list, 10 * time.Second, 0}, {nil, 3 * time.Minute, 0}, {list, 10 * time.Second, 0}, {list, time.Minute, 1}} {
+			if err := f.SetSchedules(step.list); err != nil {
+				t.Fatal(err)
+			}
+			if time.Sleep(step.wait); len(ran) != step.want {
+				t.Fatalf("got %d runs at %v, want %d", len(ran), time.Now(), step.want)
+			}
+		}
+	})
+}
+
+func TestSchedulesThatCannotRunAreWarnings(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := reporting(t, nil, nil).System()
+		warned := func(list ...task.Schedule) (kinds []string, listed string) {
+			if err := s.Fleet().SetSchedules(list); err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(3 * time.Second)
+			for _, w := range supervisor.Warnings(s.Tree()) {
+				kinds = append(kinds, w.Kind+" "+w.Name)
+			}
+			return kinds, treeview.Schedules(s.Fleet().Status().Schedules, treeview.Options{})
+		}
+		typo, lost := task.Schedule{Task: "reprot", Queue: "report", Every: time.Hour}, task.Schedule{Task: "lost", Queue: "none", Every: time.Second}
+		kinds, listed := warned(typo, lost)
+		if got, want := strings.Join(kinds, ", "), "schedule_failing lost, schedule_task_unknown reprot"; got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
+		if want := `the worker has no task "reprot"; the nearest is "report"`; !strings.Contains(listed, want) {
+			t.Errorf("got %s, want %s", listed, want)
+		}
+		typo.Disabled, lost.Disabled = true, true
+		if kinds, listed = warned(typo, lost); kinds != nil || strings.Count(listed, "is disabled") != 2 {
+			t.Errorf("got %v and %s, want two disabled schedules without warnings", kinds, listed)
+		}
+	})
 }

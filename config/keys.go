@@ -126,7 +126,7 @@ func keys() []key {
 		[]key{
 			{
 				path: "shutdown", kind: duration, def: "30s", lo: "1ms", hi: "24h",
-				doc: "How long running tasks may continue in a graceful shutdown (SIGTERM or SIGINT). Jobs that have not finished by then return to their queue.",
+				doc: "How long running tasks may continue in a graceful shutdown (SIGTERM or SIGINT). Jobs that have not finished by then return to their queue. In a container, set it 10 s below the grace period, which is 30 s by default in Kubernetes.",
 			},
 			{
 				path: "processes", kind: whole, def: "1", lo: "1", hi: "256",

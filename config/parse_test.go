@@ -246,7 +246,7 @@ func TestEveryKeyReachesTheFile(t *testing.T) {
 			Cron: "30 2 * * *", Timezone: "Europe/Berlin", Task: "send.Mail", Queue: "mail", Missed: "skip", Jitter: 30 * time.Second,
 			Args: `["daily",12345678901234567890,"2027-01-01",null]`, Kwargs: `{"To":{"all":true}}`,
 		},
-		"sweep": {Every: 15 * time.Minute, Task: "sweep", Queue: "elsewhere", Missed: "once"},
+		"sweep": {Every: 15 * time.Minute, Task: "sweep", Queue: "elsewhere", Missed: "once", Expires: 10 * time.Minute, Priority: 3, Headers: `{"shard":7,"tenant":"acme"}`, Enabled: new(false)},
 	}
 	want.Supervision.Root = config.Supervisor{Strategy: "one_for_all", Period: 10 * time.Second}
 	want.Supervision.Pools = config.Supervisor{Strategy: "one_for_all", Intensity: 2, Period: 20 * time.Second, Shutdown: "infinity"}

@@ -2,13 +2,16 @@ package config
 
 import (
 	"cmp"
+	"encoding/json"
 	"errors"
+	"fmt"
 	"reflect"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/magne-actors/magne-actors/actors"
+	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/internal/control/fleet"
 	"github.com/magne-actors/magne-actors/internal/control/fleet/calendar"
 	"github.com/magne-actors/magne-actors/task"
@@ -30,12 +33,16 @@ type Schedule struct {
 	Timezone     string
 	Every        time.Duration
 	Jitter       time.Duration
-	Missed       string // once or skip
+	Missed       string        // once or skip
+	Expires      time.Duration // 0: never
+	Priority     int
+	Headers      JSON  // an object whose values are strings, numbers or booleans
+	Enabled      *bool // nil: true
 }
 
 func fleetKeys() []key {
 	const each = "schedules.<schedule>"
-	return []key{
+	return append([]key{
 		{
 			path: "fleet", kind: section,
 			doc: "With this key, even an empty one, commands with --all reach the instance. An instance with a schedule is in the fleet without it. See docs/fleet.md.",
@@ -63,7 +70,7 @@ func fleetKeys() []key {
 		{path: each + ".timezone", kind: text, rule: "UTC", shown: "Europe/Berlin", others: []string{"tz", "zone"}, doc: "The zone of cron."},
 		{
 			path: each + ".every", kind: duration, lo: "1s", hi: "8760h", others: []string{"interval", "period"},
-			doc: "In place of cron: whole seconds, counted from 1970 in UTC, so that 15m is :00, :15, :30 and :45.",
+			doc: "An interval, in place of cron. It is counted from 1970 in UTC, so 15m is :00, :15, :30 and :45, and 1d is midnight UTC.",
 		},
 		{path: each + ".task", kind: text, rule: "the name of the schedule", shown: "hello", doc: "The task to send."},
 		{path: each + ".args", kind: jsonArray, shown: `["daily", 7]`, doc: "Its arguments by position: a list of any values."},
@@ -75,9 +82,27 @@ func fleetKeys() []key {
 		},
 		{
 			path: each + ".missed", kind: text, def: "once", enum: []string{"once", "skip"},
-			doc: "What becomes of times that were missed by more than a minute. once: the latest is made up for. skip: none is.",
+			doc: "What happens to runs that were missed by more than a minute. once: the latest one is sent late. skip: all are dropped.",
 		},
-		{path: each + ".jitter", kind: duration, def: "0s", lo: "0s", hi: "24h", doc: "Send each task up to so many whole seconds later."},
+		{path: each + ".jitter", kind: duration, def: "0s", lo: "0s", hi: "24h", doc: "Delay each run by a random number of whole seconds, up to this long."},
+	}, scheduleOptionKeys(each)...)
+}
+
+func scheduleOptionKeys(each string) []key {
+	return []key{
+		{
+			path: each + ".expires", kind: duration, rule: "never", shown: "10m", lo: "1s", hi: "8760h", others: []string{"expire", "expire_seconds", "expiration", "ttl"},
+			doc: "Drop a run that has not started this long after its time, so that old runs do not pile up during a pause or a backlog.",
+		},
+		{path: each + ".priority", kind: whole, def: "0", lo: "0", hi: "255", doc: "The priority of each task. The pool of its queue needs `priorities`."},
+		{
+			path: each + ".headers", kind: jsonObject, shown: `{"tenant": "acme"}`,
+			doc: "Headers for each task. Write a secret as ${VARIABLE}. Messages of the codec dramatiq have no headers.",
+		},
+		{
+			path: each + ".enabled", kind: boolean, rule: "true", shown: "true",
+			doc: "With false the schedule sends nothing. When it is enabled again, it starts with its next time.",
+		},
 	}
 }
 
@@ -100,10 +125,34 @@ func (f *File) TaskSchedules() (all []task.Schedule) {
 }
 
 func (s Schedule) named(name string) task.Schedule {
+	headers, _ := s.headers() // the checker has reported a mistake
 	return task.Schedule{
 		Name: name, Task: s.Task, Args: s.Args.raw(), Kwargs: s.Kwargs.raw(), Queue: s.Queue,
 		Cron: s.Cron, Timezone: s.Timezone, Every: s.Every, Jitter: s.Jitter, SkipMissed: s.Missed == "skip",
+		Expires: s.Expires, Priority: uint8(s.Priority), Headers: headers, Disabled: s.Enabled != nil && !*s.Enabled,
 	}
+}
+
+// headers takes numbers and booleans as they are written. Its errors never quote a value.
+func (s Schedule) headers() (map[string]string, error) {
+	var values map[string]json.RawMessage
+	if s.Headers == "" {
+		return nil, nil
+	} else if json.Unmarshal(s.Headers.raw(), &values) != nil {
+		return nil, errors.New(`this must be names with values: write it like {"tenant": "acme"}`)
+	}
+	headers := map[string]string{}
+	for _, name := range sortedNames(values) {
+		text := string(values[name])
+		switch text[0] {
+		case '[', '{', 'n':
+			return nil, fmt.Errorf("the header %.60q must be a text: write its value in quotes", name)
+		case '"':
+			_ = json.Unmarshal(values[name], &text) // it is a valid string
+		}
+		headers[name] = text
+	}
+	return headers, nil
 }
 
 func (c *checker) schedules() {
@@ -116,19 +165,45 @@ func (c *checker) schedules() {
 			continue
 		}
 		s.Task = cmp.Or(s.Task, name)
-		_, mistakes := calendar.Parse(s.named(name))
-		for _, m := range mistakes {
-			c.read.complain(at+"."+m.Key, "%v", m.Err)
+		if s.Enabled != nil && *s.Enabled {
+			s.Enabled = nil // so that writing the default is no change
 		}
+		c.scheduleTimes(s.named(name), at)
 		if len(c.file.Pools) == 0 || c.read.badBelow("pools") {
 			continue // nobody knows which tasks there are
 		}
-		if codecName := c.aim(&s, at); !c.read.badBelow(at) {
+		codecName := c.aim(&s, at)
+		if c.scheduleOptions(s, codecName, at); !c.read.badBelow(at) {
 			if _, err := fleet.Define(s.named(name), codecName); err != nil {
 				c.read.complain(at, "%v", errors.Unwrap(err))
 			}
 		}
 		c.file.Schedules[name] = s
+	}
+}
+
+func (c *checker) scheduleTimes(s task.Schedule, at string) {
+	_, mistakes := calendar.Parse(s)
+	for _, m := range mistakes {
+		c.read.complain(at+"."+m.Key, "%v", m.Err)
+	}
+	for _, m := range calendar.Pitfalls(s) {
+		c.read.warn(at+"."+m.Key, "%v", m.Err)
+	}
+}
+
+func (c *checker) scheduleOptions(s Schedule, codecName, at string) {
+	headers, err := s.headers()
+	if err = cmp.Or(err, fleet.CheckHeaders(headers, codecName)); err != nil {
+		c.read.complain(at+".headers", "%v", err)
+	}
+	for i := range c.file.Pools {
+		p := &c.file.Pools[i]
+		if q := p.BrokerQueue(); p.Queue == s.Queue && q.Declare != broker.DeclarePassive {
+			if err := q.CheckPriority(s.Priority); err != nil {
+				c.read.complain(at+".priority", "%v: remove it, or write `priorities: %d` in the pool %s", err, s.Priority, p.Name)
+			}
+		}
 	}
 }
 
@@ -177,7 +252,7 @@ func DiffSchedules(old, next *File) []Change {
 		was, had := old.Schedules[name]
 		is, has := next.Schedules[name]
 		switch {
-		case was == is:
+		case reflect.DeepEqual(was, is):
 			continue
 		case !had:
 			parts = append(parts, name+" is new")

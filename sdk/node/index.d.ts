@@ -126,15 +126,20 @@ export class Worker {
   run(options?: { close?: () => unknown }): Promise<void>
 }
 
-/** The keys of a schedule in magne.yaml, with times in seconds. */
-export type Schedule = ({ cron: string; timezone?: string; every?: never } | { every: number; cron?: never; timezone?: never }) & {
+/** The keys of a schedule in magne.yaml. A period is a number of seconds, or a text such as '15m' or '1d'. */
+export type Schedule = ({ cron: string; timezone?: string; every?: never } | { every: number | string; cron?: never; timezone?: never }) & {
   args?: unknown[]
   /** In the whole virtual host; by default that of the task. */
   name?: string
   /** By default that of the pool. */
   queue?: string
-  jitter?: number
+  jitter?: number | string
   missed?: 'once' | 'skip'
+  /** Drops a run that has not started this long after its time. */
+  expires?: number | string
+  priority?: number
+  headers?: Record<string, string>
+  enabled?: boolean
 }
 
 /** The running task. */

@@ -404,6 +404,22 @@ function connect() {
   return ours
 }
 
+/**
+ * The seconds of a period of a schedule, which may also be written as in magne.yaml.
+ * @param {string} name
+ * @param {number | string | undefined} value
+ * @returns {number | undefined}
+ */
+function period(name, value) {
+  if (typeof value === 'string' && /^(\d+[smhdw])+$/.test(value)) {
+    /** @type {Record<string, number>} */
+    const units = { s: 1, m: 60, h: 3600, d: 86400, w: 604800 }
+    return [...value.matchAll(/(\d+)(.)/g)].reduce((sum, [, n, unit]) => sum + Number(n) * units[unit], 0)
+  }
+  if (typeof value !== 'string' && Number.isInteger(value ?? 0)) return value
+  throw new RangeError(`${name} is a number of whole seconds, or a text like '90s', '15m', '1h30m' or '1d'`)
+}
+
 /** A set of tasks, and what runs them. */
 class Worker {
   /** @type {Map<string, Function>} */ #tasks = new Map()
@@ -448,19 +464,26 @@ class Worker {
 
   /**
    * Have a task sent at certain times: once, however many workers and instances run. The options
-   * are the keys of a schedule in magne.yaml, with times in seconds. A wrong schedule keeps the
-   * worker from starting.
+   * are the keys of a schedule in magne.yaml. A period is a number of seconds, or a text such as
+   * '15m' or '1d'. A wrong schedule keeps the worker from starting.
    * @param {string} task
-   * @param {{cron?: string, timezone?: string, every?: number, args?: unknown[], name?: string, queue?: string, jitter?: number, missed?: 'once' | 'skip'}} options
+   * @param {{cron?: string, timezone?: string, every?: number | string, args?: unknown[], name?: string, queue?: string,
+   *   jitter?: number | string, missed?: 'once' | 'skip', expires?: number | string, priority?: number,
+   *   headers?: Record<string, string>, enabled?: boolean}} options
    */
-  schedule(task, { cron, timezone, every, args = [], name, queue, jitter = 0, missed, ...rest }) {
+  schedule(task, { cron, timezone, every, args = [], name, queue, jitter = 0, missed, expires, priority = 0, headers, enabled = true, ...rest }) {
     checkName(task)
     const [unknown] = Object.keys(rest)
-    if (unknown) throw new TypeError(`no option ${unknown}: there are cron, timezone, every, args, name, queue, jitter, missed`)
+    if (unknown) throw new TypeError(`no option ${unknown}: there are cron, timezone, every, args, name, queue, jitter, missed, expires, priority, headers, enabled`)
     if ((cron === undefined) === (every === undefined)) throw new TypeError(`a schedule of ${task} needs either cron or every`)
-    if (![every ?? 0, jitter].every(Number.isInteger)) throw new RangeError('every and jitter are numbers of whole seconds')
     if (!Array.isArray(args)) throw new TypeError('args is an array')
-    this.#schedules.push({ task, cron, timezone, every, name, queue, jitter, missed, args: JSON.parse(`[${args.map(argument).join()}]`) })
+    if (!Number.isInteger(priority) || priority < 0 || priority > 255) throw new RangeError('priority is a number from 0 to 255')
+    if (!Object.values(headers ?? {}).every((value) => typeof value === 'string')) throw new TypeError('the values of headers are strings')
+    if (typeof enabled !== 'boolean') throw new TypeError('enabled is true or false')
+    this.#schedules.push({
+      task, cron, timezone, name, queue, missed, priority, headers, enabled, args: JSON.parse(`[${args.map(argument).join()}]`),
+      every: period('every', every), jitter: period('jitter', jitter), expires: period('expires', expires),
+    })
   }
 
   /** Say what the start of the worker is at: shown in the tree, and kept if it dies there. @param {string} message */

@@ -256,6 +256,16 @@ def _seconds(name: str, value: Seconds) -> float:
     return float(number)
 
 
+def _period(name: str, value: Union[Seconds, str]) -> float:
+    """Seconds of a period of a schedule, which may also be written as in magne.yaml."""
+    if not isinstance(value, str):
+        return _seconds(name, value)
+    if not re.fullmatch(r"([0-9]+[smhdw])+", value):
+        raise ValueError(f'{name} {value!r}: write it like "90s", "15m", "1h30m" or "1d", or give a number of seconds')
+    units = {"s": 1, "m": 60, "h": 3600, "d": 86400, "w": 604800}
+    return _seconds(name, sum(int(n) * units[unit] for n, unit in re.findall(r"([0-9]+)(.)", value)))
+
+
 def _short(name: str, value: Any) -> str:
     if not isinstance(value, str) or len(value.encode()) > 255:
         raise ValueError(f"{name} {value!r}: want a text of at most 255 bytes")
@@ -543,18 +553,23 @@ class Worker:
         *,
         cron: Optional[str] = None,
         timezone: Optional[str] = None,
-        every: Optional[Seconds] = None,
+        every: Union[Seconds, str, None] = None,
         args: Union[List[Any], Tuple[Any, ...]] = (),
         kwargs: Optional[Dict[str, Any]] = None,
         name: Optional[str] = None,
         queue: Optional[str] = None,
-        jitter: Seconds = 0,
+        jitter: Union[Seconds, str] = 0,
         missed: str = "once",
+        expires: Union[Seconds, str, None] = None,
+        priority: int = 0,
+        headers: Optional[Dict[str, str]] = None,
+        enabled: bool = True,
     ) -> None:
         """Have a task sent at certain times: once, however many workers and instances run.
 
         The options are the keys of a schedule in magne.yaml; name is by default that of the
-        task, and queue that of the pool. A wrong schedule keeps the worker from starting.
+        task, and queue that of the pool. A period is a number of seconds, a timedelta, or a text
+        such as "15m" or "1d". A wrong schedule keeps the worker from starting.
         """
         if callable(task):
             task = next((known for known, function in self._tasks.items() if function is task), task.__name__)
@@ -563,11 +578,19 @@ class Worker:
             raise TypeError(f"a schedule of {task!r} needs either cron or every")
         if not isinstance(args, (list, tuple)):
             raise TypeError(f"args {args!r}: want a list")
+        if not isinstance(priority, int) or not 0 <= priority <= 255:
+            raise ValueError(f"priority {priority!r}: want 0 to 255")
+        if not all(isinstance(part, str) for header in (headers or {}).items() for part in header):
+            raise TypeError("headers: want strings as names and values")
+        if not isinstance(enabled, bool):
+            raise TypeError(f"enabled {enabled!r}: want True or False")
         schedule = {
             "task": task, "name": name, "queue": queue, "args": args, "kwargs": kwargs, "cron": cron, "timezone": timezone and str(timezone),
-            "every": _seconds("every", every or 0), "jitter": _seconds("jitter", jitter), "missed": missed,
+            "every": _period("every", every or 0), "jitter": _period("jitter", jitter), "missed": missed,
+            "expires": _period("expires", expires or 0), "priority": priority, "headers": headers,
         }  # fmt: skip
-        self._schedules.append(_json(f"of the schedule {name or task!r}", {key: value for key, value in schedule.items() if value}))
+        given = {key: value for key, value in schedule.items() if value}
+        self._schedules.append(_json(f"of the schedule {name or task!r}", given if enabled else {**given, "enabled": False}))
 
     def step(self, message: str) -> None:
         """Say what the start of the worker is at: shown in the tree, and kept if it dies there."""

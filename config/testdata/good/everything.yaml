@@ -122,4 +122,4 @@ schedules:
     kwargs: {To: {all: true}}
     missed: skip
     jitter: 30s
-  sweep: {every: 15m, queue: elsewhere}
+  sweep: {every: 15m, queue: elsewhere, expires: 10m, priority: 3, headers: {tenant: acme, shard: 7}, enabled: false}

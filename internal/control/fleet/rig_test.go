@@ -26,6 +26,8 @@ type rig struct {
 	work    broker.Consumer
 	nodes   []*node
 	skew    atomic.Int64 // of all wall clocks
+
+	allSchedules bool // in the offers of the nodes that start from now on
 }
 
 func inBubble(t *testing.T, test func(*rig)) {
@@ -130,6 +132,7 @@ func (n *node) reload(schedules ...task.Schedule) {
 
 func (r *rig) startOffering(o Options, offer Offer) *node {
 	n := &node{ended: make(chan struct{}), offer: offer}
+	n.offer.AllSchedules = r.allSchedules
 	o.Instance = n
 	o.Clock = func() time.Time {
 		n.await(&n.frozen)

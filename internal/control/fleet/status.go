@@ -75,7 +75,7 @@ type ScheduleStatus struct {
 // Times is the part of the schedule that says when.
 func (s *ScheduleStatus) Times() task.Schedule {
 	return task.Schedule{
-		Name: nameOf(s.Name), Cron: s.Cron, Timezone: s.Timezone,
+		Name: nameOf(s.Name), Cron: s.Cron, Timezone: s.Timezone, Disabled: s.State == ScheduleDisabled,
 		Every: time.Duration(s.EverySeconds) * time.Second, Jitter: time.Duration(s.JitterSeconds) * time.Second,
 	}
 }

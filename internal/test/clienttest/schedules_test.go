@@ -29,7 +29,7 @@ func TestSchedulesOfWorkers(t *testing.T) {
 			instance.Contains(t, instance.Command(t, nil, "reload", "-c", a.Config).Want(t, 1).Stderr, `schedule "nightly": cron: the minute (field 1)`)
 			a.Says("the worker has no task")
 			list := instance.Command(t, nil, "schedule", "list", "-c", a.Config, "-o", "json").Want(t, 0).Stdout
-			instance.Contains(t, list, `"30 2 * * * Europe/Berlin"`, `"jitter_seconds": 30`, `"every 1s"`)
+			instance.Contains(t, list, `"30 2 * * * Europe/Berlin"`, `"jitter_seconds": 30`, `"every 1s"`, `"every 36h"`, `"state": "disabled"`)
 			a.Stop()
 		})
 	}

@@ -1,6 +1,7 @@
 package operate
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"time"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
 	"github.com/magne-actors/magne-actors/internal/control/fleet"
+	"github.com/magne-actors/magne-actors/internal/units"
 )
 
 // lasting is the flags of an order that the fleet keeps: until when, and why.
@@ -24,10 +26,33 @@ func lastingFlags() []string { return []string{"for", "until", "reason"} }
 // addLasting adds --for, of which 0 is no end, and --until.
 func addLasting(cmd *cobra.Command, usage string, usual time.Duration) *lasting {
 	f := &lasting{cmd: cmd}
-	cmd.Flags().DurationVar(&f.length, "for", usual, usage)
+	f.length = usual
+	cmd.Flags().Var((*period)(&f.length), "for", usage)
 	cmd.Flags().StringVar(&f.until, "until", "", "the same as a `time`: 18:00 by the clock of this machine, or 2027-01-31T18:00:00Z")
 	term.Exclusive(cmd, "for", "until")
 	return f
+}
+
+// period is a duration flag that also takes days and weeks.
+type period time.Duration
+
+func (*period) Type() string { return "duration" }
+
+// String returns "0" for zero, so that the help shows no default.
+func (p *period) String() string {
+	if *p == 0 {
+		return "0"
+	}
+	return time.Duration(*p).String()
+}
+
+func (p *period) Set(text string) error {
+	d, ok := units.ParseDuration(text)
+	if !ok {
+		return fmt.Errorf("write it like %s", cmp.Or(units.SuggestDuration(text), "90s, 30m, 2h or 7d"))
+	}
+	*p = period(d)
+	return nil
 }
 
 // withReason adds --reason.

@@ -15,6 +15,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/access"
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
+	"github.com/magne-actors/magne-actors/config"
 	"github.com/magne-actors/magne-actors/internal/control/fleet"
 	"github.com/magne-actors/magne-actors/internal/control/fleet/calendar"
 	"github.com/magne-actors/magne-actors/internal/control/treeview"
@@ -30,9 +31,9 @@ const (
 func NewScheduleCmd(e *term.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "schedule",
-		Short: "Look at the schedules of all instances, and pause or trigger one",
-		Long: "Schedules stand in magne.yaml or in the code of workers, and one of all instances sends their tasks.\n" +
-			"These commands reach that one by way of the broker.",
+		Short: "List, preview, pause or trigger periodic tasks",
+		Long: "Schedules are defined in magne.yaml or in the code of workers. One instance, the leader, sends their tasks.\n" +
+			"These commands reach the leader through the broker.",
 		Example: "  magne-actors schedule list\n  magne-actors schedule preview nightly",
 		Args:    term.NoSuchCommand,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
@@ -103,7 +104,7 @@ func newTriggerCmd(e *term.Env) *cobra.Command {
 	return onFleet(e, &cobra.Command{
 		Use:     "trigger NAME",
 		Short:   "Send the task of a schedule now",
-		Long:    "trigger sends the task once, also while the schedule is paused, and prints its id. The times stay as they are.",
+		Long:    "trigger sends the task once, even if the schedule is paused or disabled, and prints its id. The regular runs do not change.",
 		Example: "  magne-actors schedule trigger nightly",
 		Args:    term.Exactly("a schedule"),
 	}, func(ctx context.Context, c *fleet.Client, args []string) error {
@@ -122,8 +123,8 @@ func newTriggerCmd(e *term.Env) *cobra.Command {
 func newSchedulePauseCmd(e *term.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "pause NAME",
-		Short:   "Have a schedule send nothing",
-		Long:    "pause lasts until resume or its end, also when all instances restart. The times in it are not made up for.",
+		Short:   "Pause a schedule",
+		Long:    "pause stops a schedule until resume or the given time, even if all instances restart. Runs during the pause are dropped.",
 		Example: "  magne-actors schedule pause nightly --reason \"stock-taking\" --for 48h",
 		Args:    term.Exactly("a schedule"),
 	}
@@ -140,8 +141,8 @@ func newSchedulePauseCmd(e *term.Env) *cobra.Command {
 func newScheduleResumeCmd(e *term.Env) *cobra.Command {
 	return onFleet(e, &cobra.Command{
 		Use:     "resume NAME",
-		Short:   "Have a schedule go on with its next time",
-		Long:    "resume ends what pause began.",
+		Short:   "Resume a paused schedule",
+		Long:    "resume ends a pause. The schedule continues with its next time.",
 		Example: "  magne-actors schedule resume nightly",
 		Args:    term.Exactly("a schedule"),
 	}, func(ctx context.Context, c *fleet.Client, args []string) error {
@@ -185,20 +186,20 @@ func newPreviewCmd(e *term.Env) *cobra.Command {
 		if *count < 1 || *count > 1000 {
 			return term.UsageError(fmt.Errorf("--count %d is not possible", *count), "write a number from 1 to 1000")
 		}
-		s, err := timesOf(cmd.Context(), e, flags, args[0])
+		s, codecName, err := timesOf(cmd.Context(), e, flags, args[0])
 		if err != nil {
 			return err
 		}
-		return preview(e, s, cmp.Or(*from, time.Now()), *count)
+		return preview(e, s, codecName, cmp.Or(*from, time.Now()), *count)
 	}
 	return cmd
 }
 
 // timesOf finds a schedule in the configuration, or else in the fleet.
-func timesOf(ctx context.Context, e *term.Env, flags *access.BrokerFlags, name string) (times task.Schedule, err error) {
+func timesOf(ctx context.Context, e *term.Env, flags *access.BrokerFlags, name string) (times task.Schedule, codecName string, err error) {
 	b, err := access.BrokerOf(ctx, e, flags)
 	if err != nil {
-		return times, err
+		return times, "", err
 	}
 	var own []string
 	if b.File != nil {
@@ -206,30 +207,43 @@ func timesOf(ctx context.Context, e *term.Env, flags *access.BrokerFlags, name s
 	}
 	if i := slices.Index(own, name); i >= 0 {
 		warnIfOverruled(ctx, b, name)
-		return b.File.TaskSchedules()[i], nil
+		times = b.File.TaskSchedules()[i]
+		if j := slices.IndexFunc(b.File.Pools, func(p config.Pool) bool { return p.Queue == times.Queue }); j >= 0 {
+			codecName = b.File.Pools[j].Codec
+		}
+		return times, codecName, nil
 	}
 	err = access.WithFleet(ctx, e, flags, func(ctx context.Context, c *fleet.Client) error {
 		s, err := scheduleOf(ctx, c, name)
 		if err == nil {
-			times = s.Times()
+			times, codecName = s.Times(), s.Codec
 		}
 		return err
 	})
 	if term.Status(err) == term.ExitUnreachable && len(own) > 0 {
 		err = term.UsageError(fmt.Errorf("the configuration has no schedule %s, and no instance answers", term.Printable(name)), "it has %s", strings.Join(own, ", "))
 	}
-	return times, err
+	return times, codecName, err
 }
 
-func preview(e *term.Env, s task.Schedule, from time.Time, count int) error {
+func preview(e *term.Env, s task.Schedule, codecName string, from time.Time, count int) error {
 	times, mistakes := calendar.Parse(s)
 	if mistakes != nil {
 		return term.Failed(term.ExitError, mistakes[0], "the instances may be of a later release")
 	}
+	if s.Disabled {
+		fmt.Fprintf(e.Stderr, "%s is disabled: these are the times it would have if it were enabled (warning)\n", term.Printable(s.Name))
+	}
 	list, table := []previewed{}, term.NewTable("SENT", "ID")
-	for due := times.Next(from); !due.IsZero() && len(list) < count; due = times.Next(due) {
-		list = append(list, previewed{due, times.SentAt(due), times.ID(due)})
-		table.Row(times.SentAt(due).Format("Mon "+treeview.ScheduleTime), times.ID(due))
+	var sent time.Time // runs are sent in order, so one with a long jitter delays the next ones
+	for due := times.Next(from.Add(-s.Jitter)); !due.IsZero() && len(list) < count; due = times.Next(due) {
+		if at := times.SentAt(due); at.After(sent) {
+			sent = at
+		}
+		if id := fleet.TaskID(times.ID(due), codecName); due.After(from) {
+			list = append(list, previewed{due, sent, id})
+			table.Row(sent.Format("Mon "+treeview.ScheduleTime), id)
+		}
 	}
 	return e.Print(list, table.String())
 }

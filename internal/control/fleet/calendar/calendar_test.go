@@ -109,6 +109,10 @@ func TestMistakes(t *testing.T) {
 		`cron: "* * * * * *" is not five fields`:                  {Cron: "* * * * * *"},
 		`cron: " " is not five fields`:                            {Cron: " "},
 		`cron: "@reboot" is none of`:                              {Cron: "@reboot"},
+		"replace cron with `every: 90m`":                          {Cron: "*/90 * * * *"},
+		"replace cron with `every: 48h`":                          {Cron: "0 */48 * * *"},
+		`is "mondays": use 0 to 7`:                                {Cron: "0 0 * * mondays"},
+		`write "@daily"`:                                          {Cron: "Daily"},
 		`cron: missing`:                                           {},
 		`every: cron says when already`:                           {Cron: "@daily", Every: time.Hour},
 		`every: 1.5s is not a number of whole seconds`:            {Every: 1500 * time.Millisecond},
@@ -120,6 +124,36 @@ func TestMistakes(t *testing.T) {
 		s.Name = "s"
 		if _, got := Parse(s); len(got) != 1 || !strings.Contains(got[0].Error(), want) {
 			t.Errorf("got %v, want %s", got, want)
+		}
+	}
+}
+
+func TestNormalize(t *testing.T) {
+	for written, want := range map[string]string{
+		"*/60 * * * *":              "0 * * * *",
+		"0 */24 * * *":              "0 0 * * *",
+		"45/15 0-23/24 1 */12 *":    "45 0 1 1 *",
+		"0 8 * January,sept Monday": "0 8 * jan,sep mon",
+		"0 8 * * tues-thursday":     "0 8 * * tue-thu",
+		"0 8 * * 5L,mondayL,L3":     "0 8 * * 5#L,mon#L,3#L",
+		"0 8 * * friday#2":          "0 8 * * fri#2",
+		"*/15  8 L * MON":           "*/15  8 L * MON",
+	} {
+		parsed(t, task.Schedule{Cron: written})
+		if _, err := parser().Parse(want); err != nil || Normalize(written) != want {
+			t.Errorf("%s: got %s, want %s, which the parser must accept: %v", written, Normalize(written), want, err)
+		}
+	}
+}
+
+func TestOrdinarySchedulesHaveNoPitfalls(t *testing.T) {
+	for _, s := range []task.Schedule{
+		{Cron: "*/10 9-17 * * mon-fri", Jitter: 10 * time.Minute}, {Cron: "0 0 */2 * *"}, {Cron: "0 0 * * */2"}, {Cron: "0 0 15W * ?"},
+		{Cron: "0 0 * * 1-5/2"}, {Cron: "@weekly", Jitter: time.Hour}, {Every: 24 * time.Hour, Jitter: time.Hour},
+	} {
+		parsed(t, s)
+		if s.Name = "s"; Pitfalls(s) != nil {
+			t.Errorf("%+v: got %v, want no warning", s, Pitfalls(s))
 		}
 	}
 }

@@ -48,11 +48,11 @@ func bothDayFields(day, weekday string) string {
 		return fmt.Sprintf("it runs only on days that match both %q and %q, because one of them begins with *; "+
 			"some cron libraries run it when either matches. For that, write two schedules", day, weekday)
 	}
-	example := "for a day such as the first Monday, write mon#1"
+	example := "For a day such as the first Monday, write mon#1"
 	if week := slices.Index([]string{"1-7", "8-14", "15-21", "22-28"}, day); week >= 0 && validField(dayOfWeek, weekday+"#1") {
-		example = fmt.Sprintf(`for both, write * as the day of the month and %s#%d as the day of the week`, weekday, week+1)
+		example = fmt.Sprintf(`If you mean both, write * as the day of the month and %s#%d as the day of the week`, weekday, week+1)
 	}
-	return fmt.Sprintf("it runs on days that match either %q or %q, as in a crontab, but Celery beat requires both: %s; for either, write two schedules", day, weekday, example)
+	return fmt.Sprintf("it runs on days that match either %q or %q, as in a crontab, but Celery beat requires both. %s. If you mean either, write two schedules", day, weekday, example)
 }
 
 func stepToSunday(weekday string) string {
