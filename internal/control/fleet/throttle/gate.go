@@ -9,32 +9,32 @@ import (
 )
 
 const (
-	// MaxKeys bounds the keys of which a pool has parts at once: each is in the state of the fleet.
+	// MaxKeys is how many keys a pool tracks at a time. Each one adds to the fleet's state.
 	MaxKeys = 5000
-	// linger is how long a pool keeps the parts of a key that has no task.
+	// linger is how long a pool keeps the permits of a key that has no task.
 	linger = 2 * time.Second
 )
 
-// Gate lets the tasks of one pool begin as far as its parts allow.
+// Gate lets the tasks of one pool start as far as its permits allow.
 type Gate struct {
 	holder *Holder
 	seat   Seat
-	wake   func()          // nil: it is closed
+	wake   func()          // nil: the gate is closed
 	uses   map[string]*use // by key
 
 	turnedAway time.Time // when a task last had to wait because of MaxKeys
 }
 
-// limit is the one that counts.
+// limit returns the limit in force.
 func (g *Gate) limit() Limit {
 	return cmp.Or(g.holder.limits[g.seat.Throttle], g.holder.own[g.seat.Throttle])
 }
 
 func (g *Gate) seatOf(key string) Seat { return Seat{g.seat.Throttle, key, g.seat.Pool} }
 
-// Enter reports whether a task of that key may begin now, of so many that are ready to. If not,
-// again is when a part gets free, or 0. Who waits asks ten times a second, or is taken to want no
-// more.
+// Enter reports whether a task with that key may start now; ready is how many could. If not, again
+// is the time until a permit becomes free, or 0 if that is not known. A pool with waiting tasks must
+// call it ten times a second, or its demand is forgotten.
 func (g *Gate) Enter(key string, ready int) (ok bool, again time.Duration) {
 	h := g.holder
 	h.mu.Lock()
@@ -53,11 +53,11 @@ func (g *Gate) Enter(key string, ready int) (ok bool, again time.Duration) {
 		}
 		g.uses[key] = new(use)
 	}
-	h.lookSoon()
+	h.lookAt(now, now)
 	return g.uses[key].enter(l, h.may[g.seatOf(key)], ready, h.table.Round, now)
 }
 
-// Leave is called once for each task that has entered, when it runs no more.
+// Leave is called once for each task that has entered, when it has ended.
 func (g *Gate) Leave(key string) {
 	g.holder.mu.Lock()
 	defer g.holder.mu.Unlock()
@@ -67,7 +67,7 @@ func (g *Gate) Leave(key string) {
 	g.uses[key].running--
 }
 
-// Close says that the pool is gone. Its parts return as they get free.
+// Close is called when the pool is removed. Its permits are returned as they become free.
 func (g *Gate) Close() {
 	g.holder.mu.Lock()
 	defer g.holder.mu.Unlock()
@@ -75,33 +75,38 @@ func (g *Gate) Close() {
 	g.holder.changed()
 }
 
-// claims forgets the keys that are done with. Without keys a pool always has a claim.
-func (g *Gate) claims(now time.Time) (all []Claim) {
+// eachClaim calls visit for every key, and forgets the keys that are no longer used. The claim is
+// zero if the key needs no permits. A limit without Per always has a claim.
+func (g *Gate) eachClaim(now time.Time, visit func(u *use, c Claim, l Limit, may Parts)) {
 	l := g.limit()
 	always := l.Per == "" && g.wake != nil
 	if always && g.uses[""] == nil {
 		g.uses[""] = new(use)
 	}
 	for key, u := range g.uses {
-		c := u.claim(l, g.holder.may[g.seatOf(key)], now)
-		if c.Want == (Parts{}) && u.running == 0 && now.Sub(u.asked) > linger && (key != "" || !always) {
-			delete(g.uses, key)
-			continue
-		}
+		may := g.holder.may[g.seatOf(key)]
+		c := u.claim(l, may, now)
 		c.Seat = g.seatOf(key)
-		all = append(all, c)
+		switch {
+		case always && key == "":
+		case c.Want == (Parts{}) && u.running == 0 && now.Sub(u.asked) > linger:
+			delete(g.uses, key)
+			c = Claim{}
+		case u.usedOnce(): // most such keys never return, and would only fill the table
+			c = Claim{}
+		}
+		visit(u, c, l, may)
 	}
-	return all
 }
 
-// Limit is the one that counts in the fleet, with its defaults.
+// Limit returns the limit in force in the fleet, with its defaults filled in.
 func (g *Gate) Limit() Limit {
 	g.holder.mu.Lock()
 	defer g.holder.mu.Unlock()
 	return g.limit()
 }
 
-// Inspect describes the throttle, all but how many tasks wait.
+// Inspect describes the throttle, except for Waiting and NextStart.
 func (g *Gate) Inspect() *supervisor.Throttle {
 	h := g.holder
 	h.mu.Lock()
@@ -109,22 +114,29 @@ func (g *Gate) Inspect() *supervisor.Throttle {
 	l := g.limit()
 	t := &supervisor.Throttle{Name: g.seat.Throttle, Rate: l.Rate, Burst: l.Burst, Running: l.Running, Per: l.Per}
 	if h.lapsed(time.Now()) {
-		t.Problem = "the leader of the fleet is not heard, so nothing begins"
+		t.Problem = "the leader of the fleet is not heard, so no task starts"
 		return t
 	}
-	for _, hand := range h.table.Hands {
-		switch {
+	var until time.Time
+	unheard := 0
+	for i := range h.table.Hands {
+		switch hand := &h.table.Hands[i]; {
 		case hand.Throttle != t.Name:
 		case hand.Member == h.member && hand.Pool == g.seat.Pool:
 			t.BurstParts, t.RunningParts = t.BurstParts+hand.May[Starts], t.RunningParts+hand.May[Runs]
-		case !hand.Until.IsZero():
-			t.Problem = "the starts of an instance that is gone count until " + hand.Until.Format(time.RFC3339)
-		case h.table.Unheard[hand.Member] > 0:
-			t.Problem = fmt.Sprintf("an instance that does not answer keeps its parts for %d s more", lostAfter+1-h.table.Unheard[hand.Member])
+		case hand.Until.IsZero():
+			unheard = max(unheard, h.table.Unheard[hand.Member])
+		case hand.Until.After(until):
+			until = hand.Until
 		}
 	}
-	if len(g.uses) >= MaxKeys {
+	switch {
+	case len(g.uses) >= MaxKeys:
 		t.Problem = fmt.Sprintf("the pool counts %d keys at once, and further ones wait", MaxKeys)
+	case unheard > 0:
+		t.Problem = fmt.Sprintf("an instance that does not answer keeps its permits for %d s more", lostAfter+1-unheard)
+	case !until.IsZero():
+		t.Problem = "the starts of an instance that is gone count until " + until.Format(time.RFC3339)
 	}
 	return t
 }

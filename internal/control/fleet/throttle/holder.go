@@ -7,26 +7,29 @@ import (
 	"time"
 )
 
-// The leader is told of other wants at most this often, and less often the more there is to tell.
+// A change in demand is reported after pace at the earliest, and later the longer the report is.
 const pace, pacePerClaim = 20 * time.Millisecond, 100 * time.Microsecond
 
-// Holder has the parts of one instance.
+// Holder has the permits of one instance.
 type Holder struct {
 	member  string
-	changed func() // has Report called soon
+	changed func() // asks for a call of Report
 
-	mu      sync.Mutex // of its gates, too
-	own     map[string]Limit
-	limits  map[string]Limit // that count in the fleet
-	gates   map[Seat]*Gate   // without a key
-	table   Table
-	may     map[Seat]Parts
-	heard   time.Time
-	told    Report
-	looking bool // a look is due
+	mu     sync.Mutex // also guards the gates
+	own    map[string]Limit
+	limits map[string]Limit // in force in the fleet
+	gates  map[Seat]*Gate   // by a Seat without a key
+	table  Table
+	may    map[Seat]Parts
+	heard  time.Time // when the leader was last heard
+
+	reportedRound  int64
+	reportedClaims int
+	timer          *time.Timer // calls look
+	due            time.Time   // when the timer fires; zero: it is not set
 }
 
-// NewHolder makes that of a member. It calls changed, which must not block, when it has
+// NewHolder returns the Holder of a member. It calls changed, which must not block, when it has
 // something to report.
 func NewHolder(member string, changed func()) *Holder {
 	return &Holder{member: member, changed: changed, own: map[string]Limit{}, gates: map[Seat]*Gate{}}
@@ -51,7 +54,7 @@ func (h *Holder) Defined(name string) (Limit, bool) {
 	return l, ok
 }
 
-// Offer is those of the instance's own limits that a pool has.
+// Offer returns the instance's own limits that one of its pools uses.
 func (h *Holder) Offer() map[string]Limit {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -62,8 +65,8 @@ func (h *Holder) Offer() map[string]Limit {
 	return all
 }
 
-// Open returns the gate of a pool; one that replaces another goes on with what that has in use.
-// It calls wake, which must not block, when there may be more parts.
+// Open returns the gate of a pool. A pool that replaces another takes over its permits in use.
+// The gate calls wake, which must not block, when more permits may be available.
 func (h *Holder) Open(pool, throttle string, wake func()) *Gate {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -76,29 +79,52 @@ func (h *Holder) Open(pool, throttle string, wake func()) *Gate {
 	return h.gates[seat]
 }
 
-// Heard is told of each word of the leader. It keeps both arguments, and does not change them.
+// Heard is called for each message from the leader. It keeps both arguments without changing them.
 func (h *Holder) Heard(limits map[string]Limit, t Table) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.limits, h.table, h.heard, h.may = limits, t, time.Now(), map[Seat]Parts{}
-	for _, hand := range t.Hands {
-		if hand.Member != h.member {
-			continue
-		}
-		if h.may[hand.Seat] = hand.May; hand.Lowered > h.told.Round {
-			h.changed()
+	now := time.Now()
+	if h.may == nil {
+		h.may = map[Seat]Parts{}
+	}
+	clear(h.may)
+	h.limits, h.table, h.heard = limits, t, now
+	for i := range t.Hands {
+		if hand := &t.Hands[i]; hand.Member == h.member {
+			if h.may[hand.Seat] = hand.May; hand.Lowered > h.reportedRound {
+				h.changed()
+			}
 		}
 	}
 	for _, g := range h.gates {
 		if g.wake != nil {
 			g.wake()
 		}
-		h.lookSoon()
+		h.lookAt(now, now)
 	}
 }
 
-// Blocked is told each second while the broker blocks publishers. No leader can give the parts
-// to others then, and it takes running tasks for the broker to get well.
+// Reset forgets the instance's starts under a throttle, and returns how many they were. Running
+// tasks still count. found is false if no pool of the instance uses the throttle.
+func (h *Holder) Reset(throttle string) (starts int, found bool) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for seat, g := range h.gates {
+		if seat.Throttle != throttle {
+			continue
+		}
+		found = true
+		for _, u := range g.uses {
+			starts += u.used(g.limit(), time.Now())[Starts]
+			u.began, u.peaks, u.starved = nil, [2]Parts{}, time.Time{}
+		}
+	}
+	h.changed()
+	return starts, found
+}
+
+// Blocked is called every second while the broker blocks publishers, and extends the lease. No
+// leader can reallocate the permits then, and the broker needs running tasks to recover.
 func (h *Holder) Blocked() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -109,58 +135,82 @@ func (h *Holder) Blocked() {
 
 func (h *Holder) lapsed(now time.Time) bool { return now.Sub(h.heard) >= lease }
 
-// Report is what to tell the leader.
+// Report returns what to tell the leader.
 func (h *Holder) Report() Report {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.told = Report{h.table.Round, h.claims(time.Now())}
-	return h.told
+	return h.report(time.Now())
 }
 
-// Goodbye gives all parts up until the leader is heard again, and returns the last report.
+func (h *Holder) report(now time.Time) Report {
+	claims := slices.Grow([]Claim(nil), h.reportedClaims)
+	h.eachClaim(now, func(u *use, c Claim, _ Limit, _ Parts) {
+		if u.reported = c; c != (Claim{}) {
+			claims = append(claims, c)
+		}
+	})
+	slices.SortFunc(claims, func(a, b Claim) int { return a.compare(b.Seat) })
+	h.reportedRound, h.reportedClaims = h.table.Round, len(claims)
+	return Report{Round: h.table.Round, Claims: claims}
+}
+
+// Goodbye gives up all permits until the leader is heard again, and returns the last report.
 func (h *Holder) Goodbye() Report {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.may, h.heard = nil, time.Time{}
 	now := time.Now()
-	claims := h.claims(now)
-	for i, c := range claims {
+	r := h.report(now)
+	for i := range r.Claims {
+		c := &r.Claims[i]
 		g := h.gates[Seat{Throttle: c.Throttle, Pool: c.Pool}]
-		claims[i].Busy = g.uses[c.Key].busy(g.limit(), now)
+		c.Busy, c.Age = g.uses[c.Key].farewell(g.limit(), now)
+		r.Earlier = append(r.Earlier, g.uses[c.Key].earlier(c.Seat, g.limit(), now)...)
 	}
-	return Report{h.table.Round, claims}
+	return r
 }
 
-func (h *Holder) claims(now time.Time) (all []Claim) {
+// eachClaim is Gate.eachClaim for all gates. It also forgets closed gates that have no keys left.
+func (h *Holder) eachClaim(now time.Time, visit func(u *use, c Claim, l Limit, may Parts)) {
 	for _, g := range h.gates {
-		all = append(all, g.claims(now)...)
+		g.eachClaim(now, visit)
 	}
 	maps.DeleteFunc(h.gates, func(_ Seat, g *Gate) bool { return g.wake == nil && len(g.uses) == 0 })
-	slices.SortFunc(all, func(a, b Claim) int { return a.compare(b.Seat) })
-	return all
 }
 
-func (h *Holder) lookSoon() {
-	if !h.looking {
-		h.looking = true
-		time.AfterFunc(pace+time.Duration(len(h.told.Claims))*pacePerClaim, h.look)
+// lookAt has look called at that time, or earlier if that is planned already. It keeps to the pace.
+func (h *Holder) lookAt(at, now time.Time) {
+	wait := max(at.Sub(now), pace+time.Duration(h.reportedClaims)*pacePerClaim)
+	switch {
+	case h.timer == nil:
+		h.timer = time.AfterFunc(wait, h.look)
+	case !h.due.IsZero() && h.due.Sub(now) <= wait:
+		return
+	default:
+		h.timer.Reset(wait)
 	}
+	h.due = now.Add(wait)
 }
 
-// look reports what has changed, and goes on looking while parts are in use.
+// look asks for a report if the demand has changed, and plans the next look.
 func (h *Holder) look() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.looking = false
+	h.due = time.Time{}
 	now := time.Now()
 	if h.lapsed(now) {
 		return
 	}
-	claims := h.claims(now)
-	if !slices.Equal(claims, h.told.Claims) {
+	var next time.Time
+	urgent := false
+	h.eachClaim(now, func(u *use, c Claim, l Limit, may Parts) {
+		urgent = urgent || u.urgent(c, l, may)
+		next = earliest(next, u.nextChange(l, now))
+	})
+	if urgent {
 		h.changed()
 	}
-	if slices.ContainsFunc(claims, func(c Claim) bool { return c.Want != Parts{} }) {
-		h.lookSoon()
+	if !next.IsZero() {
+		h.lookAt(next, now)
 	}
 }

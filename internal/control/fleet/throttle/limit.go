@@ -16,7 +16,7 @@ const Max = 1_000_000
 // maxPeriod bounds Burst/Rate, in seconds.
 const maxPeriod = 31 * 24 * 3600
 
-// Limit is what all instances keep to together. It needs Rate or Running.
+// Limit is a limit that all instances share. It needs Rate or Running.
 type Limit struct {
 	Rate    float64 `json:"rate,omitempty"`    // starts a second
 	Burst   int     `json:"burst,omitempty"`   // starts at once; by default those of a fifth of a second, at least 1
@@ -24,10 +24,10 @@ type Limit struct {
 	Per     string  `json:"per,omitempty"`     // if not empty, each key has the limit to itself; it is the Fair of its pools
 }
 
-// Parts has a number for each kind of part.
+// Parts has a number for each kind of permit.
 type Parts [2]int
 
-// The kinds of part.
+// The kinds of permit.
 const (
 	Starts = iota // of Burst
 	Runs          // of Running
@@ -48,7 +48,7 @@ func (l Limit) Check() error {
 	return nil
 }
 
-// parts is how many there are; none of a kind that is not limited.
+// parts returns how many permits there are. A kind that is not limited has none.
 func (l Limit) parts() Parts {
 	if l.Burst == 0 {
 		l.Burst = int(math.Ceil(l.Rate / 5))
@@ -56,7 +56,7 @@ func (l Limit) parts() Parts {
 	return Parts{l.Burst, l.Running}
 }
 
-// Period is for how long a start uses its part.
+// Period is how long a start uses its permit.
 func (l Limit) Period() time.Duration {
 	if l.Rate == 0 {
 		return 0
@@ -64,7 +64,7 @@ func (l Limit) Period() time.Duration {
 	return time.Duration(math.Round(float64(l.parts()[Starts]) / l.Rate * float64(time.Second)))
 }
 
-// String is l for people, as in "30/m, burst 5, 10 running".
+// String describes l for people, as in "30/m, burst 5, 10 running".
 func (l Limit) String() string {
 	var words []string
 	if l.Rate > 0 {

@@ -7,95 +7,109 @@ import (
 )
 
 const (
-	// lease is for how long parts may be used after the leader's last word.
+	// lease is how long a member may use its permits after the leader's last message.
 	lease = 20 * time.Second
-	// lostAfter is how many seconds leaders wait for a member that none of them hears.
+	// lostAfter is how many seconds leaders wait for a member that none of them has heard.
 	lostAfter = 25
 )
 
-// Table says who has which parts. The zero value has dealt none.
+// Table says who has which permits. In the zero value nobody has any.
 type Table struct {
-	Round int64  `json:"round,omitempty"` // counts its changes
+	Round int64  `json:"round,omitempty"` // the number of changes so far
 	Hands []Hand `json:"hands,omitempty"`
-	// Unheard is for how many seconds leaders have waited for the first report of a member. Were
-	// each to count anew, a row of crashes would leave all parts with the dead.
+	// Unheard is how many seconds leaders have waited for the first report of a member. If each
+	// leader counted from zero, a series of crashes would leave all permits with dead members.
 	Unheard map[string]int `json:"unheard,omitempty"`
 }
 
-// Seat is where an instance uses parts.
+// Seat identifies what an instance uses permits for: one key of one throttle in one pool.
 type Seat struct {
 	Throttle string `json:"throttle"`
 	Key      string `json:"key,omitempty"`
 	Pool     string `json:"pool"`
 }
 
-// Hand is the parts at one seat of one member.
+// Hand is the permits that one member has for one Seat.
 type Hand struct {
 	Seat
-	Member  string    `json:"member"`
-	May     Parts     `json:"may"`
-	Held    Parts     `json:"held"`              // at least May: nobody else can have these
-	Lowered int64     `json:"lowered,omitempty"` // the round in which May last was
-	Until   time.Time `json:"until,omitzero"`    // the member is gone, and its parts are in use until then
-	FreeAt  int64     `json:"free_at,omitempty"` // copied from the member's Claim
+	Member  string `json:"member"`
+	May     Parts  `json:"may"`               // what the member may use
+	Held    Parts  `json:"held"`              // what nobody else can have; at least May
+	Lowered int64  `json:"lowered,omitempty"` // the last round in which May was lowered
+	FreeAt  int64  `json:"free_at,omitempty"` // copied from the member's Claim
+
+	// Until is set when the member is gone: its permits are in use until then. Last is the latest
+	// time at which it can have used one. Older releases neither write nor keep Last.
+	Until time.Time `json:"until,omitzero"`
+	Last  time.Time `json:"last,omitzero"`
 }
 
 // Report is what a member tells the leader.
 type Report struct {
-	Round  int64   `json:"round,omitempty"` // of the table that it keeps to
-	Claims []Claim `json:"claims,omitempty"`
+	Round   int64   `json:"round,omitempty"` // the round of the table that the member obeys
+	Claims  []Claim `json:"claims,omitempty"`
+	Earlier []Batch `json:"earlier,omitempty"` // only in a goodbye
 }
 
-// Claim is what a member needs at one seat.
+// Claim is what a member needs for one Seat.
 type Claim struct {
 	Seat
 	Want Parts `json:"want"`
-	Over Parts `json:"over,omitzero"` // what is in use, where that is more than may be
-	// Ticket is the place in line of a pool that has long begun nothing; the lowest is first.
+	Over Parts `json:"over,omitzero"` // the permits in use, if they are more than Hand.May
+	// Ticket is the place in the queue of a pool that has started nothing for a while. The lowest
+	// ticket is served first.
 	Ticket int64 `json:"ticket,omitempty"`
-	// Busy is for how long Over stays in use after a goodbye.
-	Busy time.Duration `json:"busy_ns,omitempty"`
 	// FreeAt is the Unix time at which a pool that has used all its permits of a quota gets the
 	// first one back, or 0. It is only shown to operators, so the clocks need not agree.
 	FreeAt int64 `json:"free_at,omitempty"`
+
+	// Only in a goodbye: how long Over stays in use, and how long ago the latest start was. Older
+	// releases do not send Age.
+	Busy time.Duration `json:"busy_ns,omitempty"`
+	Age  time.Duration `json:"age_ns,omitempty"`
 }
 
-// Word is the last that a leader has heard of a member.
+// Word is the latest report that a leader has from a member.
 type Word struct {
-	*Report // nil: nothing since it leads
+	*Report // nil: none since it became the leader
 	Bye     bool
 }
 
-// Tick is called each second in which members can be heard. It reports whether t has changed.
+// Tick is called every second in which members can be heard. It reports whether t has changed.
 func (t *Table) Tick(members map[string]Word) bool {
 	before := t.Unheard
 	t.Unheard = map[string]int{}
-	for _, h := range t.Hands {
-		if w, there := members[h.Member]; there && w.Report == nil {
-			t.Unheard[h.Member] = min(before[h.Member], lostAfter) + 1
+	for member, w := range members {
+		if w.Report == nil && slices.ContainsFunc(t.Hands, func(h Hand) bool { return h.Member == member }) {
+			t.Unheard[member] = min(before[member], lostAfter) + 1
 		}
 	}
 	return !maps.Equal(before, t.Unheard)
 }
 
-// Deal moves parts towards those who want them, as far as that is safe, and reports whether t has
-// changed. Who is not among the members has been silent for longer than its lease.
+// Deal moves permits to the pools that want them, as far as that is safe, and reports whether t
+// has changed. A member that is missing from members has been silent for longer than its lease.
 func (t *Table) Deal(limits map[string]Limit, members map[string]Word, now time.Time) bool {
-	var hands []Hand
-	for _, g := range t.games(members) {
-		limit, known := limits[g[0].Throttle]
-		for _, p := range g {
-			if t.follow(p, members) && p.Until.IsZero() {
-				p.bury(now.Add(limit.Period()), now)
+	all := t.entries(members)
+	hands := make([]Hand, 0, len(all))
+	for g := range groups(all) {
+		limit, known := limits[g[0].Throttle] // an unknown one is from a newer release, and stays as it is
+		for _, e := range g {
+			g = append(g, t.follow(e, members, limit, now)...)
+		}
+		g = slices.DeleteFunc(g, func(e *entry) bool {
+			if known {
+				e.recount(limit, now)
 			}
+			return e.expired(members, now)
+		})
+		if known {
+			g.allocate(limit, t.Round+1)
 		}
-		g = slices.DeleteFunc(g, func(p *player) bool { return !p.Until.IsZero() && !now.Before(p.Until) })
-		if known { // or it is of a newer release, and stays as it is
-			g.deal(limit.parts(), t.Round+1)
-		}
-		for _, p := range g {
-			if p.Held != (Parts{}) {
-				hands = append(hands, p.Hand)
+		slices.SortFunc(g, func(a, b *entry) int { return compareHands(a.Hand, b.Hand) })
+		for _, e := range g {
+			if e.Held != (Parts{}) {
+				hands = append(hands, e.Hand)
 			}
 		}
 	}
@@ -106,31 +120,25 @@ func (t *Table) Deal(limits map[string]Limit, members map[string]Word, now time.
 	return true
 }
 
-// follow brings a hand up to date with the word of its member, and reports whether that is gone.
-func (t *Table) follow(p *player, members map[string]Word) (gone bool) {
-	w, there := members[p.Member]
-	if w.Report == nil {
-		return !there || t.Unheard[p.Member] > lostAfter
+// follow updates an entry from the latest report of its member. It returns the entries that a
+// goodbye adds.
+func (t *Table) follow(e *entry, members map[string]Word, l Limit, now time.Time) (more group) {
+	switch w, there := members[e.Member]; {
+	case w.Report != nil && !w.Bye:
+		delete(t.Unheard, e.Member)
+		e.heard, e.Until, e.Last, e.FreeAt = true, time.Time{}, time.Time{}, 0
+		if w.Round >= e.Lowered {
+			e.Held = e.May
+		}
+		if e.claim != nil {
+			e.FreeAt = e.claim.FreeAt
+			e.Held = Parts{max(e.Held[Starts], e.claim.Over[Starts]), max(e.Held[Runs], e.claim.Over[Runs])}
+		}
+	case !e.Until.IsZero(): // its departure is recorded already
+	case w.Report != nil:
+		return e.leave(w.Report, l, now)
+	case !there || t.Unheard[e.Member] > lostAfter:
+		e.crash(l, now)
 	}
-	if p.left = w.Bye; p.left {
-		return true
-	}
-	delete(t.Unheard, p.Member)
-	p.heard, p.Until, p.FreeAt = true, time.Time{}, p.claim.FreeAt
-	if w.Round >= p.Lowered {
-		p.Held = p.May
-	}
-	for kind, n := range p.claim.Over {
-		p.Held[kind] = max(p.Held[kind], n)
-	}
-	return false
-}
-
-// bury leaves a member that is gone the parts that are still in use. Without a goodbye those may
-// be all that it had for starts, until the worst case; its tasks have presumably ended with it.
-func (p *player) bury(worst, now time.Time) {
-	p.May, p.Held[Runs], p.Until = Parts{}, 0, worst
-	if p.left {
-		p.Held, p.Until = p.claim.Over, now.Add(p.claim.Busy)
-	}
+	return nil
 }

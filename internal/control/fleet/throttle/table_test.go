@@ -31,7 +31,7 @@ func TestDividing(t *testing.T) {
 		for changed := true; changed; {
 			members := map[string]Word{}
 			for i, n := range c.wants {
-				members[strconv.Itoa(i)] = Word{Report: &Report{table.Round, []Claim{{Want: Parts{Runs: n}}}}}
+				members[strconv.Itoa(i)] = Word{Report: &Report{Round: table.Round, Claims: []Claim{{Want: Parts{Runs: n}}}}}
 			}
 			changed = table.Deal(map[string]Limit{"": {Running: c.total}}, members, time.Now())
 		}
@@ -48,7 +48,7 @@ func TestDividing(t *testing.T) {
 func TestPartsOfBothKindsComeTogether(t *testing.T) {
 	table := Table{Hands: []Hand{{Member: "a", May: Parts{1, 0}, Held: Parts{1, 0}}, {Member: "b", May: Parts{0, 1}, Held: Parts{0, 1}}}}
 	for changed := true; changed; {
-		same := Word{Report: &Report{table.Round, []Claim{{Want: Parts{1, 1}, Ticket: 1}}}}
+		same := Word{Report: &Report{Round: table.Round, Claims: []Claim{{Want: Parts{1, 1}, Ticket: 1}}}}
 		changed = table.Deal(map[string]Limit{"": {Rate: 1, Running: 1}}, map[string]Word{"a": same, "b": same}, time.Now())
 	}
 	if got := table.Hands[0].May; got != (Parts{1, 1}) {

@@ -3,30 +3,30 @@ package throttle
 import "time"
 
 const (
-	// memory is how long a want lasts at least, and half of how long at most.
+	// memory is how long a pool's demand is remembered at least. It is forgotten after twice that.
 	memory = 250 * time.Millisecond
-	// patience is how long a pool begins nothing before it draws a ticket. So pools take turns
-	// where there are more of them than parts.
+	// patience is how long a pool starts nothing before it takes a ticket. Tickets make pools take
+	// turns when there are more pools than permits.
 	patience = 2 * time.Second
-	// rejoin is how long tasks count that outlive a goodbye: only the member may be restarting.
-	rejoin = 2 * time.Second
 )
 
-// use is what a pool does with the parts of one key. It is told the time.
+// use is what one pool does with the permits of one key. It has no clock of its own.
 type use struct {
-	began   []time.Time // the starts whose parts are in use, oldest first
+	began   []time.Time // the starts whose permits are in use, oldest first
 	running int
+	starts  int // since the key was first seen
 
-	peaks  [2]Parts // of the wants since turned, and before
-	turned time.Time
-	asked  time.Time
-	shut   time.Time // since when it has asked in vain; zero: it has not
-	ticket int64
+	peaks   [2]Parts // the highest demand since turned, and in the interval before
+	turned  time.Time
+	asked   time.Time // when a task last tried to start
+	shut    time.Time // since when tasks have been refused; zero: the last one was not
+	starved time.Time // the same, but only for lack of a start permit
+	ticket  int64
 
-	starved time.Time // since when it has had no free start permit for its waiting tasks
+	reported Claim // in the last report; zero if it was left out
 }
 
-// used lets the time pass, and returns what is in use.
+// used forgets what has expired by now, and returns the permits in use.
 func (u *use) used(l Limit, now time.Time) Parts {
 	for period := l.Period(); len(u.began) > 0 && now.Sub(u.began[0]) >= period; {
 		u.began = u.began[1:]
@@ -48,7 +48,7 @@ func (u *use) enter(l Limit, may Parts, ready int, round int64, now time.Time) (
 			free[kind], served = max(may[kind]-used[kind], 0), served && may[kind] > 0
 		}
 	}
-	for kind := range free { // parts of one kind are no good without the other
+	for kind := range free { // permits of one kind are useless without the other
 		u.peaks[0][kind] = max(u.peaks[0][kind], used[kind]+min(ready, free[1-kind]+1))
 	}
 	if free[Starts] > 0 {
@@ -58,6 +58,7 @@ func (u *use) enter(l Limit, may Parts, ready int, round int64, now time.Time) (
 	}
 	if min(free[Starts], free[Runs]) > 0 {
 		u.began, u.running, u.shut, u.ticket = append(u.began, now), u.running+1, time.Time{}, 0
+		u.starts++
 		return true, 0
 	}
 	u.wait(served, round, now)
@@ -67,7 +68,7 @@ func (u *use) enter(l Limit, may Parts, ready int, round int64, now time.Time) (
 	return false, again
 }
 
-// wait draws a ticket in time. Of two in the same round, that of a pool with parts is behind.
+// wait takes a ticket after patience. Within one round, a pool that has permits comes second.
 func (u *use) wait(served bool, round int64, now time.Time) {
 	if u.shut.IsZero() {
 		u.shut = now
@@ -91,13 +92,43 @@ func (u *use) claim(l Limit, may Parts, now time.Time) (c Claim) {
 	return c
 }
 
-// busy is Claim.Busy.
-func (u *use) busy(l Limit, now time.Time) (d time.Duration) {
+// usedOnce reports whether the key has had a single task, which no longer uses a permit.
+func (u *use) usedOnce() bool {
+	return u.starts == 1 && u.running == 0 && len(u.began) == 0 && u.shut.IsZero()
+}
+
+// urgent reports whether the leader must hear of c now. Other changes wait for the periodic
+// report. So thousands of keys of a quota cost nothing as their starts expire one by one.
+func (u *use) urgent(c Claim, l Limit, may Parts) bool {
+	was := u.reported
+	if was.Seat != c.Seat && !l.isQuota() {
+		return true
+	}
+	if was.Seat = c.Seat; l.isQuota() && c.Want[Starts] <= may[Starts] {
+		was.Want[Starts] = c.Want[Starts]
+	}
+	return was != c
+}
+
+// nextChange returns when the claim may change without a call to the gate, or the zero time.
+func (u *use) nextChange(l Limit, now time.Time) time.Time {
+	switch {
+	case u.running > 0 || now.Sub(u.asked) <= 2*memory:
+		return now
+	case len(u.began) > 0:
+		return u.began[0].Add(l.Period())
+	}
+	return time.Time{}
+}
+
+// farewell returns Claim.Busy and Claim.Age.
+func (u *use) farewell(l Limit, now time.Time) (busy, age time.Duration) {
 	if n := len(u.began); n > 0 {
-		d = u.began[n-1].Add(l.Period()).Sub(now)
+		age = max(now.Sub(u.began[n-1]), 1) // 0 would mean unknown
+		busy = u.began[n-1].Add(l.Period()).Sub(now)
 	}
 	if u.running > 0 {
-		d = max(d, rejoin)
+		busy = max(busy, rejoin)
 	}
-	return d
+	return busy, age
 }
