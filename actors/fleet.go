@@ -165,6 +165,8 @@ func (in instance) Obey(ctx context.Context, c fleet.Command) (any, error) {
 			return nil, errors.New("it has not heard of the pause yet, and will with the next word of the leader")
 		}
 		return nil, s.intakeChanged(ctx, p)
+	case fleet.OpResetThrottle:
+		return in.resetThrottle(c.On)
 	case fleet.OpCancel:
 		return cancelRunning(s.pools.all(), func(x *run) bool { return x.givenID() == c.On }), nil
 	}

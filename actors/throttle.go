@@ -32,6 +32,15 @@ func (f *Fleet) SetThrottles(all map[string]Throttle) error {
 	return errors.Join(errs...)
 }
 
+// resetThrottle is this System's part of `throttle reset`.
+func (f *Fleet) resetThrottle(name string) (starts int, err error) {
+	starts, found := f.member.Throttles().Reset(name)
+	if !found {
+		return 0, fmt.Errorf("actors: throttle %q: %w", name, supervisor.ErrNotFound)
+	}
+	return starts, nil
+}
+
 func (f *Fleet) checkThrottle(p *Pool) error {
 	switch t, known := f.member.Throttles().Defined(p.Throttle); {
 	case p.Throttle == "":

@@ -67,7 +67,8 @@ func newRoot(e *term.Env) *cobra.Command {
 	group(root, "Look at a running instance", operate.NewStatusCmd(e), operate.NewWhyCmd(e), page.NewUICmd(e), operate.NewTreeCmd(e), operate.NewTopCmd(e),
 		operate.NewPsCmd(e), operate.NewTasksCmd(e), operate.NewLogsCmd(e), operate.NewEventsCmd(e), operate.NewInspectCmd(e))
 	group(root, "Change a running instance", operate.NewDiffCmd(e), operate.NewReloadCmd(e), operate.NewStopCmd(e), operate.NewRestartCmd(e),
-		operate.NewScaleCmd(e), operate.NewLimitCmd(e), operate.NewPauseCmd(e), operate.NewResumeCmd(e), operate.NewCancelCmd(e), operate.NewWorkerCmd(e))
+		operate.NewScaleCmd(e), operate.NewLimitCmd(e), operate.NewPauseCmd(e), operate.NewResumeCmd(e), operate.NewCancelCmd(e), operate.NewWorkerCmd(e),
+		operate.NewThrottleCmd(e))
 	group(root, "Messages", message.NewPublishCmd(e), operate.NewScheduleCmd(e), message.NewDelayedCmd(e), message.NewDlqCmd(e), message.NewQueueCmd(e), message.NewSpoolCmd(e))
 	root.AddCommand(survey.NewSchemaCmd(e), newVersionCmd(e), newCompletionCmd(e), newManCmd(e))
 	narrow(root)

@@ -34,6 +34,10 @@ const (
 	OpResumeSchedule = "resume_schedule"
 )
 
+// OpResetThrottle forgets the starts that count against a throttle; the result is their number.
+// Each instance forgets its own, and the leader those of the instances that are gone.
+const OpResetThrottle = "reset_throttle"
+
 const (
 	// MaxText bounds the names, ids and reasons of commands, in bytes.
 	MaxText    = 255

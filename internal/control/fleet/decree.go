@@ -60,6 +60,8 @@ func (l *leader) amend(c Command, p Pause) (result any, err error) {
 	case OpMark:
 		l.mark(c.On, Mark{At: p.Since, Until: p.Until})
 		return p, nil
+	case OpResetThrottle:
+		return l.resetThrottle(c.On)
 	case OpPauseSchedule, OpResumeSchedule:
 		err = l.amendSchedule(c, p)
 		return l.state.scheduleStatus(c.On, p.Since), err

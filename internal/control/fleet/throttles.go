@@ -66,6 +66,16 @@ func (l *leader) deal() {
 	}
 }
 
+// resetThrottle is the leader's part of OpResetThrottle.
+func (l *leader) resetThrottle(name string) (starts int, err error) {
+	if _, known := l.state.Throttles[name]; !known {
+		return 0, missingError{"throttle", name}
+	}
+	starts = l.state.Parts.Reset(name)
+	l.deal()
+	return starts, nil
+}
+
 // ThrottleStatus is a limit, and who has its parts.
 type ThrottleStatus struct {
 	Name string `json:"name"`

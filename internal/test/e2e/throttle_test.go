@@ -63,3 +63,25 @@ func TestThrottleAndPriorities(t *testing.T) {
 		t.Errorf("got the order %s (%v), want 00531", got, err)
 	}
 }
+
+// TestThrottleReset: a quota that a stopped instance and a running one have used up is freed by
+// the command.
+func TestThrottleReset(t *testing.T) {
+	t.Parallel()
+	setup := instance.Setup{Top: "throttles: {api: {rate: 3/d, burst: 3}}", Pools: "work: {throttle: api, tasks: {echo: {builtin: echo}}}"}
+	a := instance.Start(t, setup)
+	a.PublishTo("work", 2, "echo")
+	a.Settled("work", 2)
+	a.Stop()
+	a.Again(t, setup)
+	a.PublishTo("work", 5, "echo")
+	a.UntilNode("router:work", "the quota is used up", func(n *supervisor.Node) bool {
+		return instance.Number(n.Settled) == 1 && len(n.Warnings) > 0
+	})
+
+	refused := instance.Command(t, nil, "throttle", "reset", "-c", a.Config, "apj").Want(t, 2)
+	instance.Contains(t, refused.Stderr, "the throttles in use are: api")
+	reset := instance.Command(t, nil, "throttle", "reset", "-c", a.Config, "api").Want(t, 0)
+	instance.Contains(t, reset.Stdout, "api is reset: forgot 1 start on ", "and 2 of stopped instances")
+	a.UntilNode("router:work", "three more have run", func(n *supervisor.Node) bool { return instance.Number(n.Settled) == 4 })
+}

@@ -127,6 +127,15 @@ func (g *gathered[T]) where() string {
 
 // print adds to a text who has failed and who is silent, which makes the exit status 1.
 func (g *gathered[T]) print(l *looker, text string) error {
+	failures := g.failures()
+	if err := l.Print(g, text+failures); err != nil || failures == "" {
+		return err
+	}
+	return term.Silent(term.ExitError)
+}
+
+// failures returns a line for each instance that has failed or is silent.
+func (g *gathered[T]) failures() string {
 	var rest strings.Builder
 	for _, r := range g.Instances {
 		if r.Error != "" {
@@ -136,10 +145,7 @@ func (g *gathered[T]) print(l *looker, text string) error {
 	for _, silent := range g.Silent {
 		fmt.Fprintf(&rest, "%s: no answer within %v\n", who(silent), fleet.Patience)
 	}
-	if err := l.Print(g, text+rest.String()); err != nil || rest.Len() == 0 {
-		return err
-	}
-	return term.Silent(term.ExitError)
+	return rest.String()
 }
 
 // who has the pid, since instances of one machine have the same name.
