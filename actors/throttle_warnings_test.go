@@ -45,7 +45,7 @@ func (f *throttled) expectLogged(kind string, want int) {
 	f.Helper()
 	f.log.mu.Lock()
 	defer f.log.mu.Unlock()
-	if got := strings.Count(f.log.text.String(), "warning="+kind); got != want {
+	if got := strings.Count(f.log.text.String(), "kind="+kind); got != want {
 		f.Errorf("got %s logged %d times, want %d", kind, got, want)
 	}
 }

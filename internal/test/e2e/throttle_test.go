@@ -74,6 +74,7 @@ func TestThrottleReset(t *testing.T) {
 	a.Settled("work", 2)
 	a.Stop()
 	a.Again(t, setup)
+	a.Healthy()
 	a.PublishTo("work", 5, "echo")
 	a.UntilNode("router:work", "the quota is used up", func(n *supervisor.Node) bool {
 		return instance.Number(n.Settled) == 1 && len(n.Warnings) > 0
