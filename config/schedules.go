@@ -45,40 +45,40 @@ func fleetKeys() []key {
 	return append([]key{
 		{
 			path: "fleet", kind: section,
-			doc: "With this key, even an empty one, commands with --all reach the instance. An instance with a schedule is in the fleet without it. See docs/fleet.md.",
+			doc: "With this section, even if it is empty, the instance joins the fleet and receives commands with --all. An instance that has a schedule joins the fleet anyway. See docs/fleet.md.",
 		},
 		{
 			path: "fleet.name", kind: text, rule: "the host name", shown: "web-1", pattern: `^[^\x00-\x20\x7f]{1,100}$`, patternDoc: "at most 100 characters, no spaces",
-			doc: "What commands call this instance.",
+			doc: "The name by which commands refer to this instance.",
 		},
 		{
 			path: "fleet.operators", kind: list, rule: "the instance's own user", shown: "[ops]",
-			doc: "The users of the broker who may give commands with --all, and those of `magne-actors schedule`.",
+			doc: "The broker users who may send commands with --all and use `magne-actors schedule`.",
 		},
 		{
 			path: "schedules", kind: names, others: []string{"cron", "crontab", "beat", "beat_schedule", "periodic"},
-			doc: "Tasks that are sent at certain times, by one of all instances. See docs/schedules.md.",
+			doc: "Periodic tasks (cron). Only one of all instances sends each job. See docs/schedules.md.",
 		},
 		{
 			path: each, kind: section, sample: "nightly", word: calendar.NamePattern, wordDoc: calendar.NameRule, either: []string{"cron", "every"},
-			doc: "A name means one schedule in the whole virtual host.",
+			doc: "A name identifies one schedule across the whole virtual host.",
 		},
 		{
 			path: each + ".cron", kind: text, shown: `"30 2 * * *"`, others: []string{"schedule", "crontab", "at"},
-			doc: "Minute, hour, day of the month, month and day of the week, or a word such as @daily; in quotes.",
+			doc: "A cron expression in quotes: minute, hour, day of the month, month and day of the week, or a word such as @daily.",
 		},
-		{path: each + ".timezone", kind: text, rule: "UTC", shown: "Europe/Berlin", others: []string{"tz", "zone"}, doc: "The zone of cron."},
+		{path: each + ".timezone", kind: text, rule: "UTC", shown: "Europe/Berlin", others: []string{"tz", "zone"}, doc: "The time zone of the cron expression."},
 		{
 			path: each + ".every", kind: duration, lo: "1s", hi: "8760h", others: []string{"interval", "period"},
 			doc: "An interval, in place of cron. It is counted from 1970 in UTC, so 15m is :00, :15, :30 and :45, and 1d is midnight UTC.",
 		},
-		{path: each + ".task", kind: text, rule: "the name of the schedule", shown: "hello", doc: "The task to send."},
-		{path: each + ".args", kind: jsonArray, shown: `["daily", 7]`, doc: "Its arguments by position: a list of any values."},
-		{path: each + ".kwargs", kind: jsonObject, shown: `{"format": "pdf"}`, doc: "Its arguments by name."},
+		{path: each + ".task", kind: text, rule: "the name of the schedule", shown: "hello", doc: "The task to run."},
+		{path: each + ".args", kind: jsonArray, shown: `["daily", 7]`, doc: "The positional arguments: a list of any values."},
+		{path: each + ".kwargs", kind: jsonObject, shown: `{"format": "pdf"}`, doc: "The named arguments."},
 		{
 			path: each + ".queue", kind: text, rule: "that of the pool with the task", shown: "hello", others: []string{"pool"},
 			pattern: `^[^\x00]{1,255}$`, patternDoc: "the name of a queue",
-			doc: "Where it is sent. A queue that no pool of this file consumes gets the codec json.",
+			doc: "The queue to send the job to. For a queue that no pool in this file consumes, the json format is used.",
 		},
 		{
 			path: each + ".missed", kind: text, def: "once", enum: []string{"once", "skip"},
@@ -94,14 +94,14 @@ func scheduleOptionKeys(each string) []key {
 			path: each + ".expires", kind: duration, rule: "never", shown: "10m", lo: "1s", hi: "8760h", others: []string{"expire", "expire_seconds", "expiration", "ttl"},
 			doc: "Drop a run that has not started this long after its time, so that old runs do not pile up during a pause or a backlog.",
 		},
-		{path: each + ".priority", kind: whole, def: "0", lo: "0", hi: "255", doc: "The priority of each task. The pool of its queue needs `priorities`."},
+		{path: each + ".priority", kind: whole, def: "0", lo: "0", hi: "255", doc: "The priority of each job. The pool of its queue needs `priorities`."},
 		{
 			path: each + ".headers", kind: jsonObject, shown: `{"tenant": "acme"}`,
-			doc: "Headers for each task. Write a secret as ${VARIABLE}. Messages of the codec dramatiq have no headers.",
+			doc: "Headers for each job. Write a secret as ${VARIABLE}. Messages of the codec dramatiq have no headers.",
 		},
 		{
 			path: each + ".enabled", kind: boolean, rule: "true", shown: "true",
-			doc: "With false the schedule sends nothing. When it is enabled again, it starts with its next time.",
+			doc: "If false, the schedule sends nothing. When it is enabled again, it resumes at its next scheduled time.",
 		},
 	}
 }
