@@ -70,6 +70,9 @@ worker.run()
 	if n.State != "up" || n.Detail != "idle" || *n.TasksDone != 2 || *n.TasksFailed != 2 {
 		t.Errorf("node: got %+v", n)
 	}
+	if err := g.do("nosuch"); !errors.Is(err, task.ErrUnknown) || !strings.HasSuffix(err.Error(), "(the worker defines echo, fails, later, no)") {
+		t.Errorf("nosuch: got %v, want task.ErrUnknown with the tasks of the worker", err)
+	}
 	if err := g.stop(); err != nil {
 		t.Error(err)
 	}

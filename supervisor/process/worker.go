@@ -28,7 +28,8 @@ type worker struct {
 	err       error  // more about why
 	culprit   *call  // it had to be ended because of this one
 
-	step        string // that it was last at, on its way to the hello
+	step        string   // that it was last at, on its way to the hello
+	defined     []string // the task names in its hello
 	session     mwp.Session
 	tasks       pipeline
 	pulse       pulse
@@ -164,7 +165,7 @@ func (w *worker) hello(f *mwp.Frame) bool {
 		w.kill(WhyStart, supervisor.Fatal(err))
 		return false
 	}
-	w.phase, w.until.hello = ready, time.Time{}
+	w.phase, w.until.hello, w.defined = ready, time.Time{}, f.Tasks
 	w.tasks.slots = min(w.opts.Concurrency, w.opts.Pipeline, f.Concurrency)
 	w.pulse.beats = slices.Contains(f.Caps, mwp.CapBeat)
 	w.tasks.pull = slices.Contains(f.Caps, mwp.CapPull)
@@ -211,7 +212,11 @@ func (w *worker) settled(f *mwp.Frame) bool {
 	w.done++
 	c.result = f
 	w.tasks.noteEnd(c)
-	w.tasks.answer(c, answerOf(f, c.cancelled))
+	if isUnknownTask(&c.frame, f, w.defined) {
+		w.tasks.answer(c, unknownTask(&c.frame, f, w.defined))
+	} else {
+		w.tasks.answer(c, answerOf(f, c.cancelled))
+	}
 	w.limitExit()
 	if r := &w.opts.Recycle; r.Strict && r.MaxRSS > 0 { // before it gets the next one
 		w.do(effSample{w.key})

@@ -66,7 +66,7 @@ func TestCelery(t *testing.T) {
 	a := runApplication(t, "celery", testenv.File(t, "examples/celery"), "celery", "-A", "proj", "-c", "2")
 	a.publisher("proj.py", "add: 5\nchain: 13\nfetch: http://example.com/ after 2 retries\nbroken: ValueError\ncrash: WorkerLostError\na typo: NotRegistered\n")
 	a.Empty("celery")
-	instance.Contains(t, a.deadLetters("celery"), "no such customer", "killed by SIGKILL", "task proj.crash", "no task proj.brokn")
+	instance.Contains(t, a.deadLetters("celery"), "no such customer", "killed by SIGKILL", "task proj.crash", "no task proj.brokn", "unknown_task")
 	a.Stop()
 }
 

@@ -1,0 +1,50 @@
+package process
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/magne-actors/magne-actors/internal/mwp"
+	"github.com/magne-actors/magne-actors/task"
+)
+
+// unknownTaskError is a worker's error for a task that it does not define. It matches
+// task.ErrUnknown, so the dead letter gets the same reason as in a pool of Go handlers.
+type unknownTaskError struct{ *TaskError }
+
+func (e unknownTaskError) Unwrap() []error { return []error{e.TaskError, task.ErrUnknown} }
+
+// isUnknownTask reports whether reply rejects the task of request because the worker does not
+// define it. defined is the list of tasks in the worker's hello. Comparing with that list needs
+// nothing new from the worker, so it also works with SDK files copied from older releases.
+func isUnknownTask(request, reply *mwp.Frame, defined []string) bool {
+	if reply.Type != mwp.Error || !reply.Permanent || slices.Contains(defined, request.Name) {
+		return false
+	}
+	switch reply.Kind {
+	case "UnknownTask", "NotRegistered", "ActorNotFound": // sdk/child, Celery, Dramatiq
+		return true
+	}
+	// The list is optional. And a worker that decodes raw messages itself may find another
+	// task name in them than the one in the request.
+	return len(defined) > 0 && request.ContentType != mwp.ContentTypeRaw
+}
+
+// unknownTask is the error for a reply that isUnknownTask has recognized.
+func unknownTask(request, reply *mwp.Frame, defined []string) error {
+	err := &TaskError{Kind: reply.Kind, Message: reply.Message, Traceback: string(reply.Body)}
+	if len(defined) > 0 && request.ContentType != mwp.ContentTypeRaw { // the frameworks give their own advice
+		err.Message += " (the worker defines " + listTasks(defined) + ")"
+	}
+	return task.Discard(unknownTaskError{err})
+}
+
+// listTasks names the first tasks and counts the others.
+func listTasks(names []string) string {
+	const most = 10
+	if len(names) <= most {
+		return strings.Join(names, ", ")
+	}
+	return fmt.Sprintf("%s and %d more", strings.Join(names[:most], ", "), len(names)-most)
+}
