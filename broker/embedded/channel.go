@@ -139,7 +139,7 @@ func (ch *channel) end() {
 // fail closes the channel with an error; it ends with the client's close-ok.
 func (ch *channel) fail(f *failure) {
 	level := slog.LevelWarn
-	if ch.conn.nc.RemoteAddr() == (pipeAddr{}) { // a client in this process logs its errors itself
+	if f.expected || ch.conn.nc.RemoteAddr() == (pipeAddr{}) { // a client in this process logs its errors itself
 		level = slog.LevelDebug
 	}
 	ch.conn.log.Log(context.Background(), level, "channel closed with an error", "channel", ch.id, "user", ch.conn.user, "err", f)

@@ -17,6 +17,7 @@ type failure struct {
 	code          uint16
 	text          string // for wire.ReplyText
 	class, method uint16 // what failed; 0: nothing of the client's
+	expected      bool   // the answer to a question, which is not worth a warning in the log
 }
 
 func (f *failure) Error() string { return wire.ReplyText(f.code, f.text) }
@@ -27,8 +28,21 @@ func (f *failure) hard() bool { return wire.HardError(f.code) }
 func (f *failure) of(m wire.Method) *failure {
 	if f.class == 0 {
 		f.class, f.method = wire.ID(m)
+		f.expected = f.code == wire.CodeNotFound && isPassive(m)
 	}
 	return f
+}
+
+// isPassive reports whether m only asks if a queue or an exchange exists. AMQP has no other way
+// to answer "no" than to close the channel.
+func isPassive(m wire.Method) bool {
+	switch m := m.(type) {
+	case *wire.QueueDeclare:
+		return m.Passive
+	case *wire.ExchangeDeclare:
+		return m.Passive
+	}
+	return false
 }
 
 func (f *failure) closeConnection() *wire.ConnectionClose {
