@@ -1,5 +1,5 @@
-// Package actors is the runtime: it consumes queues, gives deliveries to workers
-// within watermarks, and settles each of them exactly once.
+// Package actors is the runtime: it consumes queues and gives deliveries to supervised
+// workers within watermarks. The guarantee is at-least-once delivery.
 //
 // A System is a supervision tree:
 //
@@ -12,10 +12,10 @@
 //	`- services            whatever Options.Services adds
 //
 // A delivery goes from the pump, which counts it in the watermark, to the router,
-// which gives it to the least loaded worker; the worker runs it on a goroutine of
-// its own (Coroutine) or on its OS thread (Thread), and what became of it goes
-// straight back to the router. docs/architecture.md follows one delivery through
-// the code.
+// which gives it to the least loaded worker. The worker runs the task on a goroutine
+// (Coroutine), on its OS thread (Thread), in a long-lived worker process (Process) or
+// in a new process for each task (Oneshot). The outcome goes straight back to the
+// router. docs/architecture.md follows one delivery through the code.
 //
 // # Guarantees
 //

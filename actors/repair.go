@@ -42,7 +42,7 @@ func (b *brokerActor) onRedeclared(m *redeclared) {
 }
 
 // The time between two consumers that are replaced because they get nothing doubles from
-// doubtRest to maxDoubtRest, as long as nothing comes.
+// replaceRest to maxReplaceRest, as long as nothing comes.
 const (
 	replaceRest    = 2 * time.Second
 	maxReplaceRest = 30 * time.Second

@@ -39,6 +39,7 @@
 //
 // # Testing
 //
-// Code that uses the seam is tested against package brokertest's fakes or a
-// private node of internal/test/testenv; this package passes brokertest.Run.
+// Test code that uses this package against package broker/embedded, which needs no
+// server: set Dialer.NetDial to a function that calls its Dial. This package passes
+// brokertest.Run.
 package amqp

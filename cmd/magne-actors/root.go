@@ -43,7 +43,9 @@ func newRoot(e *term.Env) *cobra.Command {
 		Use:   "magne-actors",
 		Short: "Run tasks from AMQP queues under a supervision tree",
 		Long: "magne-actors consumes tasks from its embedded broker or from RabbitMQ, runs them on supervised\n" +
-			"workers within watermarks, and settles each delivery exactly once.\n\n" +
+			"workers within watermarks. The guarantee is at-least-once\n" +
+			"delivery: after a crash or a lost connection a task can run again, so make\n" +
+			"tasks idempotent (docs/idempotency.md).\n\n" +
 			"Exit status: 0 ok, 1 error, 2 usage or configuration, 3 unreachable,\n" +
 			"70 the root supervisor gave up, 75 temporary failure, try again.",
 		Example: "  magne-actors init\n  magne-actors check\n  magne-actors run",
