@@ -13,6 +13,7 @@ FUZZTIME  ?= 20s
 COUNT     ?= 6
 N         ?= 2000
 SEEDS     ?= 100
+BROKER    := embedded
 BUILD     := .build
 
 # Randomized tests use the seed 1, or MAGNE_TEST_SEED: a number or "random", which is the
@@ -46,7 +47,7 @@ fmt: ## rewrite the files as gofumpt wants them
 # Packages with code of their own for macOS and the BSDs. To compile all others as well takes
 # minutes where nothing is cached: those are only vetted.
 NATIVE := ./internal/osproc ./sdk/child ./broker/embedded/internal/store ./cmd/magne-actors/internal/serve/sdnotify
-# What is compiled and never run need not be optimized.
+# Cross builds are only compile checks, so turn optimization off to speed them up.
 UNRUN := -gcflags='all=-dwarf=false -N -l'
 
 # Analyses make much garbage: they are quicker when it is collected less often.
@@ -90,7 +91,7 @@ race: ## all tests under the race detector
 portable: ## worker processes as macOS and the BSDs have them, tested on Linux
 	$(GO) test -tags portable $(TESTFLAGS) ./internal/osproc ./supervisor/process
 
-newcomer: deps ## the first commands of the README and of `init`, as an ordinary user in an empty home
+newcomer: deps ## the commands of the README and of `init`, as an ordinary user in an empty home
 	@scripts/newcomer.sh
 
 test-chaos: ## the chaos tests alone, under the race detector, three times
@@ -131,8 +132,14 @@ bench: deps ## micro benchmarks COUNT times (6) through benchstat, then noop and
 	$(GO) run ./bench stop -runs 5
 	$(GO) run ./bench apps
 
-demo: ## a private RabbitMQ, the latency example with N tasks (2000), its progress and its tree
-	@N=$(N) scripts/demo.sh
+demo: ## a retry, a worker crash and the supervision tree; needs only Go. BROKER=rabbitmq: N (2000) slow tasks on a private RabbitMQ
+ifeq ($(BROKER),rabbitmq)
+	@N=$(N) scripts/demo-rabbitmq.sh
+else ifeq ($(BROKER),embedded)
+	@$(GO) run ./scripts/demo
+else
+	$(error BROKER is embedded or rabbitmq, not "$(BROKER)")
+endif
 
 stat: ## size of each package against the budget
 	@$(GO) test -count=1 -v -run '^TestStat$$' ./internal/test/archtest
@@ -143,7 +150,7 @@ surface: ## is anything gone that programs and scripts could use in a release? S
 build: ## the binary, in .build
 	$(GO) build -trimpath -o $(BUILD)/ ./cmd/magne-actors
 
-release: ## archives and checksums for VERSION in dist (VERSION=0.1.0)
+release: ## archives and checksums for VERSION in dist (VERSION=x.y.z)
 	@scripts/release.sh "$(VERSION)"
 
 clean: ## remove what the targets above made

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# The demo: a private RabbitMQ, magne-actors with examples/latency/magne.yaml,
+# make demo BROKER=rabbitmq: a private RabbitMQ, magne-actors with examples/latency/magne.yaml,
 # N tasks of 1, 3, 5 or 10 seconds, a progress line, and the supervision tree while
 # they run and afterwards. Leaves nothing behind.
 set -euo pipefail
