@@ -6,8 +6,12 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 version=${1:-}
 if ! [[ $version =~ ^[0-9]+\.[0-9]+\.[0-9]+(-[0-9A-Za-z.]+)?$ ]]; then
-	echo "usage: make release VERSION=0.1.0" >&2
+	echo "usage: make release VERSION=x.y.z" >&2
 	exit 2
+fi
+if ! grep -qxF "const Number = \"$version\"" internal/version/version.go; then
+	echo "internal/version/version.go has another version than $version: change it, then run go test ./internal/version -update" >&2
+	exit 1
 fi
 if ! grep -q "^## \[$version\]" CHANGELOG.md; then
 	echo "CHANGELOG.md has no section for $version" >&2

@@ -5,17 +5,17 @@ import (
 	"errors"
 	"io"
 	"runtime"
-	"runtime/debug"
 	"time"
 
 	"github.com/magne-actors/magne-actors/broker/embedded/internal/wire"
+	"github.com/magne-actors/magne-actors/internal/version"
 )
 
 // refusedDelay is how long a client that failed to log in keeps its socket: it
 // makes guessing slow.
 const refusedDelay = 3 * time.Second
 
-// module finds our version in the build.
+// module is where clients find information about this broker.
 const module = "github.com/magne-actors/magne-actors"
 
 // errRefused ends a handshake after the client has been told why.
@@ -39,7 +39,7 @@ func capabilitiesOf(properties wire.Table) capabilities {
 func serverProperties() wire.Table {
 	return wire.Table{
 		"product":     "magne-actors embedded broker",
-		"version":     version(),
+		"version":     version.Current(),
 		"platform":    runtime.Version() + " " + runtime.GOOS + "/" + runtime.GOARCH,
 		"information": "https://" + module,
 		"capabilities": wire.Table{
@@ -54,20 +54,6 @@ func serverProperties() wire.Table {
 			pickCapability:                 true,
 		},
 	}
-}
-
-// version is the one of the module in the running program.
-func version() string {
-	info, ok := debug.ReadBuildInfo()
-	if !ok {
-		return "unknown"
-	}
-	for _, m := range append([]*debug.Module{&info.Main}, info.Deps...) {
-		if m.Path == module && m.Version != "" {
-			return m.Version
-		}
-	}
-	return "(devel)"
 }
 
 // handshake takes a new connection to where it is open. The error says that it

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/broker/embedded/internal/engine"
+	"github.com/magne-actors/magne-actors/internal/version"
 )
 
 // Status is a snapshot of a broker, for people and for JSON.
@@ -68,7 +69,7 @@ type QueueStatus struct {
 func (b *Broker) Status() Status {
 	e := b.engine.Stats()
 	s := Status{
-		Version: version(), Dir: b.o.Dir, Uptime: time.Since(b.opened),
+		Version: version.Current(), Dir: b.o.Dir, Uptime: time.Since(b.opened),
 		Connections: b.connectionStatus(), Consumers: e.Consumers,
 		Exchanges: e.Exchanges, Bindings: e.Bindings, Ready: e.Ready, Unacked: e.Unacked,
 		Published: e.Published, Delivered: e.Delivered, Acked: e.Acked,

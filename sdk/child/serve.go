@@ -12,11 +12,12 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/internal/mwp"
+	"github.com/magne-actors/magne-actors/internal/version"
 	"github.com/magne-actors/magne-actors/task"
 )
 
 // sdk is how the hello calls us.
-const sdk = "go/0.1"
+const sdk = "go/" + version.Number
 
 var (
 	// ErrByHand is wrapped by the error of Serve in a program that magne-actors has

@@ -34,7 +34,7 @@ const fs = require('node:fs')
 const net = require('node:net')
 const util = require('node:util')
 
-const VERSION = '0.1'
+const VERSION = '0.3.0-dev'
 const PROTO = 1
 const TEXT = 4096 // characters of a message: even all escaped they fit into a header
 const TRACE = 256 << 10 // bytes of a stack

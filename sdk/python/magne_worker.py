@@ -71,7 +71,7 @@ if TYPE_CHECKING:
     import asyncio
     import concurrent.futures
 
-__version__ = "0.1"
+__version__ = "0.3.0-dev"
 __all__ = ["Cancelled", "Context", "Discard", "LogHandler", "Retry", "Sender", "Worker", "current"]
 
 F = TypeVar("F", bound=Callable[..., Any])

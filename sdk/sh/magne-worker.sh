@@ -26,6 +26,7 @@
 # A shell waits for the commands it runs, so that it cannot be cancelled and sends
 # no beats: a pool of shell workers has a hard timeout and no watchdog.
 
+magne_version=0.3.0-dev
 magne_tasks= # lines of NAME=FUNCTION
 magne_names= # JSON strings with commas
 magne_pipe=/proc/$$/fd/4 # the way to the supervisor from inside a task, on Linux
@@ -128,7 +129,7 @@ magne_run() {
     trap 'exit 143' TERM # or dash would end without the line above
     set +e
     if [ ! -e "$magne_pipe" ]; then exec 5>&4; fi # which what a task runs inherits
-    magne_send "{\"t\":\"hello\",\"proto\":1,\"tasks\":[$magne_names],\"concurrency\":1,\"sdk\":\"sh/0.1\",\"pid\":$$}"
+    magne_send "{\"t\":\"hello\",\"proto\":1,\"tasks\":[$magne_names],\"concurrency\":1,\"sdk\":\"sh/$magne_version\",\"pid\":$$}"
     while IFS= read -r magne_line <&3; do
         magne_len=${magne_line##*\"len\":} # a len inside hdr is a string
         magne_len=${magne_len%%[!0-9]*}

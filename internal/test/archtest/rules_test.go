@@ -38,7 +38,8 @@ func Project() Rules {
 		Standard: map[string][]string{ // what a user's handlers and children link
 			"broker":                nil,
 			"internal/mwp":          nil,
-			"sdk/child":             {"internal/mwp", "task"},
+			"internal/version":      nil,
+			"sdk/child":             {"internal/mwp", "internal/version", "task"},
 			"task":                  {"task/internal/rawjson"},
 			"task/internal/rawjson": nil,
 			"task/builtin":          {"task"},
@@ -49,7 +50,7 @@ func Project() Rules {
 		},
 		Seams: map[string][]string{
 			"broker/amqp":     {"broker"},
-			"broker/embedded": nil,
+			"broker/embedded": {"internal/version"},
 			"supervisor":      {"internal/guard", "internal/mwp", "internal/osproc", "internal/restart", "task"},
 		},
 		ThirdParty: []ThirdParty{

@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"runtime/debug"
 	"slices"
 	"strings"
 
@@ -86,7 +87,10 @@ func module() string {
 	const path = "github.com/magne-actors/magne-actors"
 	_, file, _, _ := runtime.Caller(0) // relative with -trimpath, with @ in the cache of `go install`
 	root, _, _ := strings.Cut(file, "/cmd/magne-actors/")
-	version := term.Version()
+	version := "" // as Go has recorded it: only such a version can be downloaded
+	if info, ok := debug.ReadBuildInfo(); ok {
+		version = info.Main.Version
+	}
 	switch {
 	case filepath.IsAbs(file) && !strings.Contains(root, "@"):
 		return fmt.Sprintf("\nreplace %s => %q\n", path, root)

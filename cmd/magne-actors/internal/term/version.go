@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"runtime"
 	"runtime/debug"
+
+	"github.com/magne-actors/magne-actors/internal/version"
 )
 
 // Build is what version prints with -o json.
@@ -17,17 +19,14 @@ type Build struct {
 }
 
 // Version is the version that this program was built from.
-func Version() string { return BuildOf(debug.ReadBuildInfo()).Version }
+func Version() string { return version.Current() }
 
 // BuildOf reads what the Go tool has stamped into the program; a test binary has
 // no stamp.
 func BuildOf(info *debug.BuildInfo, ok bool) Build {
-	b := Build{Version: "(devel)", Go: runtime.Version(), OS: runtime.GOOS, Arch: runtime.GOARCH}
+	b := Build{Version: version.Of(info), Go: runtime.Version(), OS: runtime.GOOS, Arch: runtime.GOARCH}
 	if !ok {
 		return b
-	}
-	if info.Main.Version != "" {
-		b.Version = info.Main.Version
 	}
 	for _, s := range info.Settings {
 		switch s.Key {
