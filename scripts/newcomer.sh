@@ -1,28 +1,49 @@
 #!/usr/bin/env bash
-# Does what a new user does, as an ordinary user in an empty home: README's first commands
-# and the four apps of `magne-actors init`, with the program that `go install` leaves and
-# with that of the release archive. The tests run as root in a checkout, and see neither a
-# folder that they may not write nor a file that is not delivered.
+# Does what a new user does, as an ordinary user in an empty home: the commands of the README,
+# as typed and in order, and the apps of `magne-actors init`, both with the installed program
+# and with the release archive. The other tests run as root in a checkout, so they notice
+# neither a directory that a user cannot write nor a file that is missing from a clone.
+# It tests the last commit, not the working tree.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-home=$(mktemp -d)
+top=$(mktemp -d)
+home=$top/home
+mkdir -p "$home/.cache"
 running=
 end() {
 	code=$?
 	if [ -n "$running" ]; then kill "$running" 2>/dev/null || true; fi
 	if [ "$code" -ne 0 ] && [ -f "$home/log" ]; then cat "$home/log"; fi
-	rm -rf "$home"
+	chmod -R u+w "$home/go" 2>/dev/null || true # the module cache is read-only
+	rm -rf "$top"
 	exit "$code"
 }
 trap end EXIT
 
 port=$(python3 -c 'import socket; s = socket.socket(); s.bind(("127.0.0.1", 0)); print(s.getsockname()[1])')
-as_user=(env -i "HOME=$home" "PATH=$home/go/bin:$(dirname "$(command -v go)"):/usr/local/bin:/usr/bin:/bin"
-	"GOPROXY=$(go env GOPROXY)" "GOSUMDB=$(go env GOSUMDB)" "GOFLAGS=${GOFLAGS-}"
-	"MAGNE_BROKER_EMBEDDED_LISTEN=127.0.0.1:$port")
-if [ "$(id -u)" -eq 0 ]; then as_user=(setpriv --reuid=65534 --regid=65534 --clear-groups "${as_user[@]}"); fi
-own() { if [ "$(id -u)" -eq 0 ]; then chown -R 65534:65534 "$@"; fi }
+as_user=(env -i "HOME=$home" "PATH=$(dirname "$(command -v go)"):/usr/local/bin:/usr/bin:/bin"
+	"GOPROXY=$(go env GOPROXY)" "GOSUMDB=$(go env GOSUMDB)" "GOFLAGS=$(go env GOFLAGS)"
+	"MAGNE_BROKER_EMBEDDED_LISTEN=127.0.0.1:$port"
+	# The README's git clone gets this checkout.
+	GIT_CONFIG_COUNT=1 "GIT_CONFIG_KEY_0=url.file://$top/origin.insteadOf"
+	GIT_CONFIG_VALUE_0=https://github.com/magne-actors/magne-actors)
+
+# Compiling the dependencies again takes minutes, so the user gets Go's caches. Under root they
+# are in root's home: the user keeps the capability to read them, and cannot write to them.
+nobody=(setpriv --reuid=65534 --regid=65534 --clear-groups)
+reader=("${nobody[@]}" --inh-caps=+dac_read_search --ambient-caps=+dac_read_search)
+if [ "$(id -u)" -ne 0 ]; then
+	as_user+=("GOCACHE=$(go env GOCACHE)" "GOMODCACHE=$(go env GOMODCACHE)")
+elif "${reader[@]}" true 2>/dev/null; then
+	go list -deps ./cmd/magne-actors ./scripts/demo >/dev/null # downloads what is missing
+	cp -Rs "$(go env GOCACHE)" "$home/.cache/go-build"
+	as_user=("${reader[@]}" "${as_user[@]}" "GOMODCACHE=$(go env GOMODCACHE)")
+else
+	echo "-- Go's caches cannot be shared here, so everything is compiled again"
+	as_user=("${nobody[@]}" "${as_user[@]}")
+fi
+own() { if [ "$(id -u)" -eq 0 ]; then chown -hR 65534:65534 "$@"; fi }
 
 soon() { # COMMAND...: waits until it succeeds
 	for _ in $(seq 600); do
@@ -48,15 +69,29 @@ session() {
 }
 in_folder() { (cd "$1" && shift && exec "${as_user[@]}" "$@"); }
 
-# readme PLACE: what README begins with, but for the installation.
+# readme: types the README's blocks into two shells. The first ends with `magne-actors run`,
+# and the second begins when that has started.
 readme() {
-	echo "-- $1: README"
-	local blocks
-	blocks=$(sed -n '/^```sh newcomer$/,/^```$/p' README.md | grep -v -e '^```' -e '^go install')
-	mkdir "$home/$1"
-	own "$home/$1"
-	in_folder "$home/$1" sh -ec "$(head -n 1 <<<"$blocks")"
-	session "$home/$1" "$(sed -n 2p <<<"$blocks")" "$(sed 1,2d <<<"$blocks")" "hello, world"
+	echo "-- README"
+	awk -v file="$top/terminal1" -v second="$top/terminal2" '
+		/^```sh newcomer$/ { inside = 1; next }
+		/^```python save:/ { inside = 1; end = "EOF"; print "cat >" substr($2, 6) " <<\\EOF" >file; next }
+		/^```/ { if (end) print end >file; inside = 0; end = ""; next }
+		inside { print >file }
+		inside && $0 == "magne-actors run" { file = second }
+	' README.md
+	: >"$home/log"
+	in_folder "$home" bash -e "$top/terminal1" >"$home/log" 2>&1 &
+	running=$!
+	until grep -q '"msg":"consuming"' "$home/log"; do
+		kill -0 "$running"
+		sleep 0.2
+	done
+	in_folder "$home" bash -e "$top/terminal2" | tee "$top/output"
+	wait "$running"
+	running=
+	grep '^Summary: ' "$home/log"
+	grep -qx 5 "$top/output"
 }
 
 # apps PLACE LANGUAGE...: writes an app for each and does what init says.
@@ -73,27 +108,25 @@ apps() {
 # session goes to.
 command_of() { sed -n "s/^  (cd .* && \(.* $1.*\))\$/\1/p" <<<"$said"; }
 
-source=$home/magne-actors
-git clone -q --depth 1 "file://$PWD" "$source"
-(
-	cd "$source"
-	GOBIN=$home/go/bin go install ./cmd/magne-actors
-	# A release, but for its name and for flags that would compile everything again.
-	sed -i '0,/^## \[Unreleased\]/s//## [0.0.1]/' CHANGELOG.md
-	git -c user.name=ci -c user.email=ci@localhost commit -qam "release 0.0.1"
-	git tag v0.0.1
-	TARGETS=$(go env GOOS)/$(go env GOARCH) GOFLAGS=${GOFLAGS-} CGO_ENABLED=$(go env CGO_ENABLED) scripts/release.sh 0.0.1
-	tar -xzf dist/*.tar.gz -C "$home"
-)
-own "$home"
-readme installed
+git clone -q --bare --depth 1 "file://$PWD" "$top/origin"
+own "$top"
+readme
+as_user+=("PATH=$home/go/bin:$(dirname "$(command -v go)"):/usr/local/bin:/usr/bin:/bin")
 apps installed node shell go
 
-release=$(echo "$home"/magne-actors-0.0.1-*)
+# A release from the user's clone, with flags that do not compile everything again.
+version=$(sed -n 's/^const Number = "\(.*\)"$/\1/p' "$home/magne-actors/internal/version/version.go")
+in_folder "$home/magne-actors" "TARGETS=$(go env GOOS)/$(go env GOARCH)" "CGO_ENABLED=$(go env CGO_ENABLED)" bash -ec '
+	sed -i "0,/^## \[Unreleased\]/s//## [$0]/" CHANGELOG.md
+	git -c user.name=ci -c user.email=ci@localhost commit -qam "release $0"
+	git tag "v$0"
+	scripts/release.sh "$0"
+	tar -xzf dist/*.tar.gz -C ~' "$version"
+release=$(echo "$home/magne-actors-$version"-*)
 "${as_user[@]}" mv "$release/magne-actors" "$home/go/bin/"
-readme release
+"${as_user[@]}" magne-actors version | grep -F "magne-actors v$version,"
 # Its Go app would ask the proxy for a version that is not published.
-apps release node shell
+apps release python node shell
 echo "-- release: an example"
 session "$release" "magne-actors run -c examples/quickstart/magne.yaml --log-level debug" \
 	"magne-actors publish -c examples/quickstart/magne.yaml hello world" "world"

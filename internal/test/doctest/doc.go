@@ -1,4 +1,4 @@
-// Package doctest holds the documents to the truth; it has tests only.
+// Package doctest checks the documents against the program. It has only tests.
 //
 // The fenced blocks of docs/publishing.md and docs/delays.md are run, in their order,
 // with the embedded broker, those of docs/operations.md and docs/rabbitmq.md against a
@@ -12,7 +12,16 @@
 //   - python: without one, run. js: run where amqplib is installed, else its syntax is checked.
 //   - text tree: the ids of the tree that the service has.
 //   - text and others, and go without a file name: only looked at by people.
-//   - sh newcomer, in README.md: scripts/newcomer.sh runs it.
+//
+// scripts/newcomer.sh runs the blocks "sh newcomer" and "python save:FILE" of README.md.
+// TestTutorial runs docs/tutorial.md, which has these kinds besides sh and "sh service":
+//
+//   - save:FILE after any language: the block is written to that file.
+//   - diff FILE: the change is applied to that file.
+//   - text output, text log: each line must occur in the output of the last commands, or
+//     appear in the log of the service. "..." stands for any text.
+//   - sh until-output: repeated until it succeeds and prints the output that follows.
+//   - sh not-run: skipped.
 //
 // Links lead somewhere, and what is written as `dir/file.go:(*type).method` in any
 // document exists. The programs in examples are built and used.

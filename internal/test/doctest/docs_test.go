@@ -30,6 +30,7 @@ func TestYAMLOfDocuments(t *testing.T) {
 	for _, doc := range documents(t) {
 		for _, f := range fences(t, doc) {
 			switch {
+			case strings.HasPrefix(f.word, savePrefix): // run by TestTutorial or scripts/newcomer.sh
 			case f.lang == "yaml" && strings.HasPrefix(f.text, "version:"):
 				(&reader{t: t}).yaml(f)
 				checked++

@@ -19,5 +19,6 @@ def nap(seconds: float) -> None:
     time.sleep(seconds)
 
 
+# Define your tasks above this line: worker.run() serves jobs until the worker stops.
 if __name__ == "__main__":
     worker.run()
