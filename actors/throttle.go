@@ -12,13 +12,13 @@ import (
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
-// Throttle is a limit that all Systems of a fleet keep to together; see docs/throttles.md. Its
-// fields are Rate (starts a second), Burst (starts at once), Running (tasks at once) and Per (the
-// Fair of its pools, if each key is to have the limit to itself).
+// Throttle is a rate or concurrency limit that all Systems of a fleet share; see docs/throttles.md.
+// Its fields are Rate (starts per second), Burst (starts without a pause), Running (concurrent
+// tasks) and Per (the Fair of its pools, if each key gets the whole limit).
 type Throttle = throttle.Limit
 
-// SetThrottles adds to Options.Throttles or changes them, while their pools run on. If one is
-// wrong, nothing is changed.
+// SetThrottles adds to Options.Throttles or changes them, while their pools keep running. If one
+// is invalid, nothing is changed.
 func (f *Fleet) SetThrottles(all map[string]Throttle) error {
 	var errs []error
 	for _, name := range slices.Sorted(maps.Keys(all)) {
@@ -52,10 +52,10 @@ func (f *Fleet) checkThrottle(p *Pool) error {
 	return nil
 }
 
-// lookAgain is how soon the router looks at runs that wait for something else than a worker.
+// lookAgain is how soon the router rechecks runs that wait for something other than a worker.
 const lookAgain = 100 * time.Millisecond
 
-// turnDue has the router look whether a run can begin.
+// turnDue asks the router to check whether a run can start.
 type turnDue struct{}
 
 // alarm sends a router its turnDue. It has one timer, however often it is set.
@@ -64,7 +64,7 @@ type alarm struct {
 	at    time.Time
 }
 
-// within has it ring after that time, or earlier.
+// within makes the alarm fire after wait at the latest.
 func (a *alarm) within(p *pool, wait time.Duration) {
 	now := time.Now()
 	switch {
@@ -104,12 +104,12 @@ func (d *dispatcher) begun() int {
 	return count[assigned] + count[onHold] + count[publishing]
 }
 
-// poolThrottle is what the actors of a pool share of its throttle.
+// poolThrottle is the state of a pool's throttle and key that its actors share.
 type poolThrottle struct {
 	pool    *pool
 	gate    *throttle.Gate // nil: it has none
-	waiting atomic.Int64   // of the backlog: a worker is free, and the gate shut
-	ceiling atomic.Int64   // of the prefetch; 0: none
+	waiting atomic.Int64   // runs that the throttle holds back although a worker is free
+	ceiling atomic.Int64   // the highest prefetch; 0: no limit
 	keys    keyCheck
 
 	// Owned by the router: when it last checked for throttle_exhausted, and last found it.
@@ -149,10 +149,10 @@ func (t *poolThrottle) credit() int {
 	return high
 }
 
-// fit keeps a throttled pool from taking much more than the runs that have begun and those that
-// may within a second: the rest is better off in the queue, in its order and for any instance.
-// Each change takes a new consumer, hence the wide steps. A pool with keys has to look further
-// ahead, and has no ceiling.
+// fit limits the prefetch of a throttled pool to about twice the runs that have started or may
+// start within a second. The rest stay in the queue, in order and available to other instances.
+// Each change needs a new consumer, so the steps are large. A pool with keys has to read further
+// ahead, and has no such limit.
 func (t *poolThrottle) fit(begun int) {
 	if t.gate == nil || t.pool.Fair != "" {
 		return

@@ -23,6 +23,11 @@ type Gate struct {
 	uses   map[string]*use // by key
 
 	turnedAway time.Time // when a task last had to wait because of MaxKeys
+
+	// Most keys that had a single task never return, so their permits are given back without
+	// lingering. once remembers them for a while, so that those that do return keep theirs.
+	once    [2]map[string]bool // since rotated, and in the interval before
+	rotated time.Time
 }
 
 // limit returns the limit in force.
@@ -51,7 +56,7 @@ func (g *Gate) Enter(key string, ready int) (ok bool, again time.Duration) {
 			g.turnedAway = now
 			return false, 0
 		}
-		g.uses[key] = new(use)
+		g.uses[key] = &use{returned: g.once[0][key] || g.once[1][key]}
 	}
 	h.lookAt(now, now)
 	return g.uses[key].enter(l, h.may[g.seatOf(key)], ready, h.table.Round, now)
@@ -83,6 +88,9 @@ func (g *Gate) eachClaim(now time.Time, visit func(u *use, c Claim, l Limit, may
 	if always && g.uses[""] == nil {
 		g.uses[""] = new(use)
 	}
+	if now.Sub(g.rotated) > linger {
+		g.once, g.rotated = [2]map[string]bool{{}, g.once[0]}, now
+	}
 	for key, u := range g.uses {
 		may := g.holder.may[g.seatOf(key)]
 		c := u.claim(l, may, now)
@@ -92,8 +100,9 @@ func (g *Gate) eachClaim(now time.Time, visit func(u *use, c Claim, l Limit, may
 		case c.Want == (Parts{}) && u.running == 0 && now.Sub(u.asked) > linger:
 			delete(g.uses, key)
 			c = Claim{}
-		case u.usedOnce(): // most such keys never return, and would only fill the table
-			c = Claim{}
+		case u.usedOnce():
+			delete(g.uses, key)
+			c, g.once[0][key] = Claim{}, true
 		}
 		visit(u, c, l, may)
 	}

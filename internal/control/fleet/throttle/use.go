@@ -14,7 +14,9 @@ const (
 type use struct {
 	began   []time.Time // the starts whose permits are in use, oldest first
 	running int
-	starts  int // since the key was first seen
+
+	starts   int  // since the pool began to track the key
+	returned bool // the key had a task shortly before that
 
 	peaks   [2]Parts // the highest demand since turned, and in the interval before
 	turned  time.Time
@@ -94,7 +96,7 @@ func (u *use) claim(l Limit, may Parts, now time.Time) (c Claim) {
 
 // usedOnce reports whether the key has had a single task, which no longer uses a permit.
 func (u *use) usedOnce() bool {
-	return u.starts == 1 && u.running == 0 && len(u.began) == 0 && u.shut.IsZero()
+	return u.starts == 1 && !u.returned && u.running == 0 && len(u.began) == 0 && u.shut.IsZero()
 }
 
 // urgent reports whether the leader must hear of c now. Other changes wait for the periodic
