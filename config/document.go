@@ -115,6 +115,10 @@ func (r *reader) syntaxError(text []byte, err error) *FieldError {
 		_, first := documents(bytes.Join(lines[:n+1], nil))
 		return first != nil && first.Error() == err.Error()
 	})
+	// The parser takes a no-break space for a letter, and may fail only many lines later.
+	if i := slices.IndexFunc(lines[:n+1], regexp.MustCompile(`^ *([\w.-]+:)?\x{a0}`).Match); i >= 0 {
+		return &FieldError{Source: r.file, Line: i + 1, Message: "not valid YAML: a no-break space, as copied from a web page: replace it with a normal space"}
+	}
 	message := regexp.MustCompile(`^yaml: (line \d+: )?`).ReplaceAllString(err.Error(), "")
 	switch {
 	case regexp.MustCompile(`^ *\t`).Match(lines[n]):

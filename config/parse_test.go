@@ -75,6 +75,7 @@ func TestAsItWasSaved(t *testing.T) {
 		"Latin-1 at a line's end":    {text: head + "# caf\xe9\n" + pools, want: "magne.yaml:3:6: not UTF-8 text: save the file as UTF-8"},
 		"Latin-1 before blank lines": {text: head + "# \xf1\n\n\n" + pools, want: "magne.yaml:3:3: not UTF-8 text: save the file as UTF-8"},
 		"Latin-1 and CR":             {text: "version: 1\r\r# caf\xe9\r", want: "magne.yaml:3:6: not UTF-8 text: save the file as UTF-8"},
+		"a no-break space":           {text: "version: 1\nshutdown:\u00a05s\n\n" + pools, want: "magne.yaml:2: not valid YAML: a no-break space, as copied from a web page: replace it with a normal space"},
 		"a tab and CR":               {text: "version: 1\rpools:\r\tp: 1\r", want: "magne.yaml:3: not valid YAML: a tab at the beginning of the line: indent with spaces"},
 		"UTF-16 without a mark":      {text: utf16(head + pools), want: "magne.yaml:1:2: not UTF-8 text: save the file as UTF-8"},
 		"a control character":        {text: head + "# \x01\n" + pools, want: "magne.yaml:3: not valid YAML: control characters are not allowed"},
