@@ -11,18 +11,14 @@ import ctypes
 import gc
 import json
 import os
-import re
 import signal
 import socket
 import sys
-from typing import Any, Dict, List, Tuple
+from typing import Any, Dict, List
 
 _FD = "MAGNE_TEMPLATE_FD"
 _MARK = "MAGNE_SCOPE"  # by which the processes of a worker are found
 _PR_SET_PDEATHSIG = 1
-_MADV_DONTNEED = 4
-_FIGURES = rb"(?:[A-Z]\w+: +\d+ kB\n)+?"
-_UNCHANGED = re.compile(rb"(?m)^(\w+)-(\w+) r-.p .* /(?!dev/).*\n%bAnonymous: +0 kB\n%bSwap: +0 kB\n" % (_FIGURES, _FIGURES))
 
 
 def settle() -> None:
@@ -32,18 +28,6 @@ def settle() -> None:
     libc = ctypes.CDLL(None)
     if hasattr(libc, "malloc_trim"):  # glibc
         libc.malloc_trim(0)
-        for start, end in _libraries():
-            libc.madvise(ctypes.c_void_p(start), ctypes.c_size_t(end - start), _MADV_DONTNEED)
-
-
-def _libraries() -> List[Tuple[int, int]]:
-    """Where files are mapped privately and unchanged. Imports read much of them that is never needed again."""
-    try:
-        with open("/proc/self/smaps", "rb") as file:
-            found = _UNCHANGED.findall(file.read())
-    except OSError:
-        return []
-    return [(int(start, 16), int(end, 16)) for start, end in found]
 
 
 def share() -> bool:

@@ -13,7 +13,6 @@ import (
 	"github.com/magne-actors/magne-actors/config"
 	"github.com/magne-actors/magne-actors/internal/control"
 	"github.com/magne-actors/magne-actors/internal/control/operator"
-	"github.com/magne-actors/magne-actors/internal/osproc"
 )
 
 // The nodes of the control API. No pool can have such a name.
@@ -75,7 +74,6 @@ func runActors(ctx context.Context, e *term.Env, in *instance, socket string, tc
 		// Goroutines: the summaries for who looks at the terminal; ends with the System.
 		go in.screen.summarize(told, in.system.Stats)
 	}
-	osproc.Shed()
 	return in.signals.until(ctx, in.signalled(e.Stderr))
 }
 

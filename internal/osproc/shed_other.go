@@ -1,6 +1,0 @@
-//go:build !linux
-
-package osproc
-
-// Shed does nothing here.
-func Shed() {}
