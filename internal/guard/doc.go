@@ -1,4 +1,5 @@
-// Package guard notices when code does not return: a panic on a goroutine of its own
-// would end the program, and a runtime.Goexit would leave somebody waiting for ever.
-// Call blocks as long as the code does, and starts no goroutine.
+// Package guard detects that a function ended with a panic or runtime.Goexit instead of returning.
+// Without it, a panic on a background goroutine would crash the program, and a Goexit would leave
+// another goroutine waiting forever for a result. Call runs the function synchronously and starts no
+// goroutine.
 package guard

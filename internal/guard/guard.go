@@ -1,8 +1,8 @@
 package guard
 
-// Call calls f. If f does not return, failed is called on the same goroutine with what
-// was given to panic, or with nil for a runtime.Goexit: then the goroutine ends when
-// failed returns. In failed the stack is still that of the panic, for debug.Stack.
+// Call calls f. If f panics or calls runtime.Goexit, Call calls failed on the same goroutine, with
+// the panic value or with nil for Goexit. After a Goexit, the goroutine ends when failed returns.
+// Inside failed, debug.Stack still shows the stack of the panic.
 func Call(f func(), failed func(value any)) {
 	returned := false
 	defer func() {

@@ -5,38 +5,39 @@ import (
 	"time"
 )
 
-// Defaults of a Backoff that waits at all.
+// Defaults for a Backoff whose Initial is not zero.
 const (
 	DefaultFactor     = 2
 	DefaultResetAfter = 30 * time.Second
 )
 
-// Backoff is a schedule of waits: min(Max, Initial*Factor^(n-1)) before the n-th
-// attempt in a row, moved by up to Jitter of itself to either side. The zero
-// value does not wait. Its fields are those of supervisor.Backoff, so that one
-// converts to the other.
+// Backoff describes an exponential backoff. The delay before the n-th consecutive attempt is min(Max,
+// Initial*Factor^(n-1)), varied randomly by up to the fraction Jitter in either direction. The zero
+// value means no delay. The fields match those of supervisor.Backoff, so the two types convert to
+// each other.
 type Backoff struct {
-	Initial    time.Duration // 0: do not wait
-	Factor     float64       // below 1: DefaultFactor
-	Max        time.Duration // 0: no limit but that of a Duration
-	Jitter     float64       // share of the wait, clamped to 0..1
-	ResetAfter time.Duration // 0: DefaultResetAfter
+	Initial    time.Duration // first delay; 0 disables the backoff
+	Factor     float64       // growth per attempt; below 1 means DefaultFactor
+	Max        time.Duration // longest delay; 0 means no limit
+	Jitter     float64       // fraction of the delay, clamped to 0..1
+	ResetAfter time.Duration // uptime after which the delay returns to Initial; 0 means DefaultResetAfter
 }
 
-// base is the wait before the n-th attempt without jitter.
+// base returns the delay before the n-th attempt, without jitter.
 func (b Backoff) base(n int) time.Duration {
 	if b.Initial <= 0 || n < 1 {
 		return 0
 	}
 	factor := b.Factor
-	if !(factor >= 1) { // NaN too
+	if !(factor >= 1) { // also catches NaN
 		factor = DefaultFactor
 	}
-	limit := float64(1 << 61) // room for the jitter above it
+	limit := float64(1 << 61) // leaves room to add the jitter without overflow
 	if b.Max > 0 {
 		limit = min(limit, float64(b.Max))
 	}
-	// In floating point it overflows to +Inf, not to a negative wait.
+	// The product is computed in floating point so that an overflow gives +Inf instead of a negative
+	// delay.
 	return time.Duration(min(limit, float64(b.Initial)*math.Pow(factor, float64(n-1))))
 }
 
@@ -47,22 +48,22 @@ func (b Backoff) jitter() float64 {
 	return min(b.Jitter, 1)
 }
 
-// Bounds are the shortest and the longest wait before the n-th attempt in a row,
-// counted from 1.
+// Bounds returns the shortest and the longest delay before the n-th consecutive attempt. n starts at
+// 1.
 func (b Backoff) Bounds(n int) (shortest, longest time.Duration) {
 	base, j := float64(b.base(n)), b.jitter()
 	return time.Duration(base * (1 - j)), time.Duration(base * (1 + j))
 }
 
-// Delay is the wait before the n-th attempt in a row, counted from 1. random is
-// in [0, 1) and moves the wait evenly between its bounds; 0.5 is no jitter.
+// Delay returns the delay before the n-th consecutive attempt. n starts at 1. random, in [0, 1),
+// picks a point between the Bounds; 0.5 gives the delay without jitter.
 func (b Backoff) Delay(n int, random float64) time.Duration {
 	shortest, longest := b.Bounds(n)
 	return shortest + time.Duration(random*float64(longest-shortest))
 }
 
-// Series follows one thing through its failures. The zero value of everything
-// but Backoff is ready for use.
+// Series tracks the consecutive failures of one thing, such as a child or a connection, and computes
+// its backoff delays. Only Backoff needs to be set.
 type Series struct {
 	Backoff Backoff
 	n       int
@@ -70,12 +71,12 @@ type Series struct {
 	since   time.Time
 }
 
-// Up says that it works as of now.
+// Up records that the thing has been running since now.
 func (s *Series) Up(now time.Time) { s.up, s.since = true, now }
 
-// Next says that it failed at now and returns how long to wait before the next
-// attempt. A thing that had been up for ResetAfter starts over at Initial; one
-// that never came up, or not for so long, waits longer than the last time.
+// Next records a failure at now and returns how long to wait before the next attempt. If the thing
+// had been up for at least ResetAfter, the delay returns to Initial. Otherwise it is longer than the
+// previous one.
 func (s *Series) Next(now time.Time, random float64) time.Duration {
 	reset := s.Backoff.ResetAfter
 	if reset <= 0 {
@@ -91,8 +92,8 @@ func (s *Series) Next(now time.Time, random float64) time.Duration {
 	return s.Backoff.Delay(s.n, random)
 }
 
-// Reset has the series start over, as after a long life.
+// Reset clears the failures, so that the next delay is Initial again.
 func (s *Series) Reset() { s.n, s.up = 0, false }
 
-// Attempts is the number of failures in a row.
+// Attempts returns the number of consecutive failures.
 func (s *Series) Attempts() int { return s.n }

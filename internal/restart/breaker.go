@@ -1,29 +1,28 @@
 package restart
 
-// DefaultTrip is after how many failed starts in a row a Breaker opens.
+// DefaultTrip is the default number of consecutive failed starts that opens a Breaker.
 const DefaultTrip = 3
 
-// Breaker says how many of many equal things may be starting at the same time.
-// As long as starts succeed, that is Limit. After Trip failed starts in a row it
-// is open: one at a time is tried, as a probe, until one succeeds. What is wrong
-// with all of them, say a missing module, then fails once after the other and
-// not in a storm.
+// Breaker is a circuit breaker that limits how many identical things, such as workers, may be
+// starting concurrently. While starts succeed, the limit is Limit. After Trip consecutive failures
+// the breaker opens and allows one start at a time until one succeeds. A fault that affects all of
+// them, such as a missing module, then does not cause a burst of failures.
 type Breaker struct {
-	Limit int // below 1: no limit while it is closed
-	Trip  int // below 1: DefaultTrip
+	Limit int // concurrent starts while the breaker is closed; below 1 means no limit
+	Trip  int // consecutive failures that open it; below 1 means DefaultTrip
 	n     int
 }
 
-// Failed says that a start failed, and Succeeded that one did not.
+// Failed records a failed start.
 func (b *Breaker) Failed() { b.n = min(b.n+1, b.trip()) }
 
-// Succeeded closes the breaker.
+// Succeeded records a successful start, which closes the breaker.
 func (b *Breaker) Succeeded() { b.n = 0 }
 
-// Open reports whether only probes are allowed.
+// Open reports whether the breaker is open, so that only one start at a time is allowed.
 func (b *Breaker) Open() bool { return b.n >= b.trip() }
 
-// Allows reports whether one more may start while starting others are.
+// Allows reports whether another start may begin, given the number of starts in progress.
 func (b *Breaker) Allows(starting int) bool {
 	switch {
 	case b.Open():

@@ -1,14 +1,12 @@
-// Package restart decides when something that failed may be tried again and
-// when to give up: a [Window] is OTP's restart intensity, a [Series] is a
-// capped exponential backoff with jitter that starts over after a good while,
-// and a [Breaker] keeps many equal things from failing all at once.
+// Package restart decides when to retry something that has failed, and when to give up. A [Window]
+// limits the number of restarts in a period, like OTP's restart intensity. A [Series] is a capped
+// exponential backoff with jitter that resets after a period without failures. A [Breaker] is a
+// circuit breaker that limits how many identical things start concurrently.
 //
-// All are plain values without clock, timer, goroutine or lock. The caller says
-// what time it is and where random numbers come from, so that the same calls
-// give the same answers. A value belongs to one goroutine.
+// All three are plain values with no clock, timer, goroutine or lock. The caller passes in the time
+// and the random numbers, so the results are deterministic. They are not safe for concurrent use.
 //
-// Guarantees, each held by a property test: a Window never allows more than its
-// intensity within any period, and never grows; a delay is never negative and
-// never outside the bounds that [Backoff.Bounds] names; an open Breaker never
-// allows two starts at a time.
+// Property tests check these guarantees: a Window never allows more restarts than its intensity in
+// any period, and its memory does not grow; a delay is never negative and stays within
+// [Backoff.Bounds]; an open Breaker never allows two concurrent starts.
 package restart

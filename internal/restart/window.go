@@ -2,25 +2,24 @@ package restart
 
 import "time"
 
-// Window counts restarts within a sliding period. It remembers the newest
-// intensity of them and allocates once, in NewWindow: a child that fails slowly
-// for a year costs no more than one that never failed.
+// Window counts restarts in a sliding time window. It stores only the most recent intensity restarts,
+// in a buffer that NewWindow allocates, so its memory never grows.
 type Window struct {
 	period time.Duration
-	ring   []time.Time // the newest allowed restarts; next is the oldest once it is full
+	ring   []time.Time // times of the most recent allowed restarts; once full, ring[next] is the oldest
 	next   int
 	used   int
 }
 
-// NewWindow allows up to intensity restarts within any period. With an intensity
+// NewWindow returns a Window that allows up to intensity restarts in any period. With an intensity
 // below 1 it allows none.
 func NewWindow(intensity int, period time.Duration) *Window {
 	return &Window{period: period, ring: make([]time.Time, max(intensity, 0))}
 }
 
-// Add counts a restart at now and reports whether it is allowed. A restart that
-// is not allowed is not counted. Restarts exactly one period apart are within
-// the same period, as in OTP. A clock that goes backwards allows less, not more.
+// Add reports whether a restart at now is allowed, and counts it if so. Restarts exactly one period
+// apart are in the same period, as in OTP. If the clock goes backwards, fewer restarts are allowed,
+// never more.
 func (w *Window) Add(now time.Time) bool {
 	if len(w.ring) == 0 {
 		return false
@@ -34,7 +33,7 @@ func (w *Window) Add(now time.Time) bool {
 	return true
 }
 
-// Count is the number of counted restarts within the period that ends at now.
+// Count returns the number of restarts in the period that ends at now.
 func (w *Window) Count(now time.Time) int {
 	n := 0
 	for _, t := range w.ring[:w.used] {
