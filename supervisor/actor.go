@@ -9,26 +9,26 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 )
 
-// supervisor is the actor around a machine: it turns messages into events and
-// actions into calls. It decides nothing.
+// supervisor is the actor that drives a supervisor's state machine. It converts messages to events
+// for the machine and carries out the actions that the machine returns. It makes no decisions itself.
 type supervisor struct {
-	sys  *System
-	inc  *incarnation // its own
-	m    *machine
-	kids map[int]*running // by the machine's keys
-	tell func(any)        // given to the children
-	ctx  actor.Context
-	plan *time.Timer // the plan's backoff
+	sys    *System
+	inc    *incarnation // the supervisor's own incarnation
+	m      *machine
+	kids   map[int]*running // the children, by their key in the machine
+	notify func(any)        // sends a message to this supervisor; given to the children
+	ctx    actor.Context
+	plan   *time.Timer // timer for the backoff before a group of children is restarted
 
-	shown    *offspring // the children that its node shows, as this incarnation has put them there
-	changed  bool       // the children have changed since
-	removed  []*node
-	requests map[int]*request // not yet answered
-	replies  []actReply       // of the event that is being handled
-	asked    int              // how many requests there were
+	published   *childList // the list of children that this incarnation last published for snapshots
+	changed     bool       // the children have changed since that list was published
+	removed     []*node
+	requests    map[int]*request // operator requests that have no reply yet, by number
+	replies     []actReply       // replies to send after the current event has been handled
+	lastRequest int              // number of the most recent request
 }
 
-// running is a child and its current incarnation.
+// running is a child together with its current incarnation (one run of it, from start to exit).
 type running struct {
 	node  *node
 	inc   *incarnation
@@ -40,32 +40,32 @@ type running struct {
 
 func newSupervisor(s *System, inc *incarnation) *supervisor {
 	n := inc.node
-	o := *n.offspring.Load()
+	o := *n.children.Load()
 	sup := &supervisor{
-		sys: s, inc: inc, m: newMachine(n, rand.Float64), shown: &o, removed: o.removed,
+		sys: s, inc: inc, m: newMachine(n, rand.Float64), published: &o, removed: o.removed,
 		kids: make(map[int]*running), requests: make(map[int]*request),
 	}
-	n.offspring.Store(sup.shown) // an older incarnation cannot change them any more
-	n.restarts.Store(newRecent(sup.m.spec.Intensity))
+	n.children.Store(sup.published) // a new pointer, so that an older incarnation's compare-and-swap fails
+	n.restarts.Store(newRecentRestarts(sup.m.spec.Intensity))
 	for i, k := range sup.m.kids {
 		sup.kids[k.key] = &running{node: o.kids[i]}
 	}
 	return sup
 }
 
-// Drains makes it a Drainer: it ends when its children have.
+// Drains implements Drainer: a supervisor stops only after its children have stopped.
 func (s *supervisor) Drains() {}
 
-// Starts makes it a Starter: it is up when its children are.
+// Starts implements Starter: a supervisor is up only when its children are up.
 func (s *supervisor) Starts() {}
 
-// Receive never blocks.
+// Receive handles one message. It never blocks.
 func (s *supervisor) Receive(ctx actor.Context) {
 	s.ctx = ctx
 	switch m := ctx.Message().(type) {
 	case *actor.Started:
 		root, self := ctx.ActorSystem().Root, ctx.Self()
-		s.tell = func(m any) { root.Send(self, m) }
+		s.notify = func(m any) { root.Send(self, m) }
 		s.handle(evStart{})
 	case *Drain:
 		s.inc.node.set(s.inc.gen, stateStopping)
@@ -79,28 +79,29 @@ func (s *supervisor) Receive(ctx actor.Context) {
 	case timerFired:
 		s.fired(m)
 	case *request:
-		s.requested(m)
+		s.onRequest(m)
 	case *actor.Stopping:
 		s.abandonAll()
 	}
 }
 
-// timerFired is what a timer sends; inc is the child's at the time it was armed.
+// timerFired is the message that a timer sends. inc is the child's incarnation at the time the timer
+// was set.
 type timerFired struct {
 	evTimer
 	inc *incarnation
 }
 
 func (s *supervisor) fired(m timerFired) {
-	// A child whose end is already in the mailbox is not abandoned.
+	// Ignore the timeout of a child that has already exited: its childDown message is in the mailbox.
 	if p, found := s.m.find(m.i); found && m.inc.phase.Load() == incDown && s.m.kids[p].phase.alive() {
 		return
 	}
 	s.handle(m.evTimer)
 }
 
-// handle has the machine decide about an event, and carries out its actions. A spawn
-// that fails at once is a new event, which is handled after these actions.
+// handle passes an event to the machine and carries out the resulting actions. If a spawn fails
+// immediately, that becomes a new event, which is handled after the current actions.
 func (s *supervisor) handle(ev event) {
 	for pending := []event{ev}; len(pending) > 0; pending = pending[1:] {
 		for _, a := range s.m.step(pending[0], time.Now()) {
@@ -109,8 +110,8 @@ func (s *supervisor) handle(ev event) {
 			}
 		}
 	}
-	s.show()
-	for _, a := range s.replies { // last, so that whoever has asked finds the tree changed
+	s.publishChildren()
+	for _, a := range s.replies { // reply last, so that the caller sees the updated tree in a snapshot
 		s.reply(a.req, a.err)
 	}
 	s.replies = s.replies[:0]
@@ -146,7 +147,7 @@ func (s *supervisor) act(a action) event {
 		s.inc.node.restarts.Load().add(time.Now())
 	case actReady:
 		s.inc.node.set(s.inc.gen, stateUp)
-		s.inc.tell(childUp{s.inc})
+		s.inc.notify(childUp{s.inc})
 	case actAdd:
 		s.kids[a.i] = &running{node: a.node}
 		s.changed = true
@@ -167,14 +168,14 @@ func (s *supervisor) node(i int) *node { return s.kids[i].node }
 
 func (s *supervisor) spawn(a actSpawn) event {
 	n := s.node(a.i)
-	inc := &incarnation{node: n, gen: a.gen, key: a.i, tell: s.tell}
+	inc := &incarnation{node: n, gen: a.gen, key: a.i, notify: s.notify}
 	if n.spec.Supervisor != nil {
 		inc.gone = make(chan struct{})
 	}
 	pid, err := s.sys.spawn(inc)
 	*s.kids[a.i] = running{node: n, inc: inc, pid: pid}
 	if err != nil {
-		inc.over(incDown)
+		inc.end(incDown)
 		return evExit{a.i, a.gen, Exit{Reason: Abnormal, Err: fmt.Errorf("start: %w", err)}}
 	}
 	return nil
@@ -199,14 +200,14 @@ func (s *supervisor) kill(a actKill) {
 	s.call(k.node, func() { k.node.spec.Kill(k.pid, a.gen) })
 }
 
-// exited records and logs the end of an incarnation and tells the child's owner.
+// exited records and logs the exit of a child, and calls its Down callback.
 func (s *supervisor) exited(a actExit) {
 	k := s.kids[a.i]
 	n := k.node
 	if k.timer != nil {
 		k.timer.Stop()
 	}
-	a.exit.Abandoned = k.abandoned // false if it ended just as its time was up
+	a.exit.Abandoned = k.abandoned // false if the child exited just as its shutdown time ran out
 	n.set(a.gen, endState(a.exit))
 	n.parked.Store(a.exit.Parked)
 	if a.exit.Err != nil {
@@ -261,7 +262,7 @@ func (s *supervisor) arm(a actTimer) {
 	if *t != nil {
 		(*t).Stop()
 	}
-	*t = time.AfterFunc(a.d, func() { s.tell(m) })
+	*t = time.AfterFunc(a.d, func() { s.notify(m) })
 }
 
 func (s *supervisor) giveUp(err *ExhaustedError) {
@@ -279,8 +280,8 @@ func (s *supervisor) finish(err *ExhaustedError) {
 	quitWith(s.ctx, exit)
 }
 
-// abandonAll stops the timers. If the supervisor itself has failed, it also stops the
-// children and does not wait for them.
+// abandonAll stops the timers. If children are still running, which means that the supervisor itself
+// has failed, it asks them to stop without waiting for them.
 func (s *supervisor) abandonAll() {
 	if s.plan != nil {
 		s.plan.Stop()
@@ -298,8 +299,8 @@ func (s *supervisor) abandonAll() {
 	}
 }
 
-// call calls a function of a specification. If it panics, that is a mistake of
-// whoever wrote it, and no reason to take down the child's siblings.
+// call runs a user's callback and logs a panic in it. Such a panic is a bug in the callback, and
+// should not crash the supervisor and all its children.
 func (s *supervisor) call(n *node, fn func()) {
 	defer func() {
 		if v := recover(); v != nil {

@@ -2,14 +2,14 @@ package supervisor
 
 import "slices"
 
-// requested begins what an operator asks for.
-func (s *supervisor) requested(r *request) {
+// onRequest starts to carry out an operator's request, unless it was already taken or cancelled.
+func (s *supervisor) onRequest(r *request) {
 	if !r.taken.CompareAndSwap(false, true) {
 		return
 	}
-	s.asked++
-	s.requests[s.asked] = r
-	switch ev := r.event(s.asked).(type) {
+	s.lastRequest++
+	s.requests[s.lastRequest] = r
+	switch ev := r.event(s.lastRequest).(type) {
 	case scale:
 		s.scale(ev)
 	case onChild:
@@ -27,7 +27,7 @@ func (s *supervisor) requested(r *request) {
 	}
 }
 
-// scale makes the nodes that are missing, or has surplus children removed.
+// scale adds or removes children until the supervisor has the requested number.
 func (s *supervisor) scale(ev scale) {
 	missing := ev.size - len(s.m.slots())
 	if missing <= 0 {
@@ -35,7 +35,7 @@ func (s *supervisor) scale(ev scale) {
 		return
 	}
 	n := s.inc.node
-	kids, err := n.tree.fill(n, s.m.free(missing))
+	kids, err := n.tree.addFromTemplate(n, s.m.free(missing))
 	if err != nil {
 		s.reply(ev.req, err)
 		return
@@ -43,7 +43,8 @@ func (s *supervisor) scale(ev scale) {
 	s.add(evAdd{ev.req, kids})
 }
 
-// add has the machine take in nodes, which it refuses when it is ending.
+// add passes new children to the machine. A machine that is shutting down rejects them, so their
+// nodes are removed from the tree.
 func (s *supervisor) add(ev evAdd) {
 	if s.m.ending {
 		s.inc.node.tree.drop(ev.kids...)
@@ -56,8 +57,8 @@ func (s *supervisor) reply(req int, err error) {
 	delete(s.requests, req)
 }
 
-// remove forgets a child that is down. If an incarnation may still run, it is
-// counted for the supervisor from now on.
+// remove forgets a child that has stopped. If the child has an abandoned incarnation that may still
+// be running, that counts towards the supervisor's node from now on.
 func (s *supervisor) remove(key int) {
 	k := s.kids[key]
 	if k.timer != nil {
@@ -72,19 +73,19 @@ func (s *supervisor) remove(key int) {
 	s.report(k.node, Event{Type: EventRemoved, Generation: k.node.generation()})
 }
 
-// show makes the children known to snapshots, unless this incarnation was abandoned and has
-// a successor.
-func (s *supervisor) show() {
+// publishChildren makes the current list of children visible to snapshots. It has no effect if this
+// supervisor was abandoned and has been replaced.
+func (s *supervisor) publishChildren() {
 	if !s.changed {
 		return
 	}
 	s.changed = false
 	s.removed = slices.DeleteFunc(slices.Clone(s.removed), func(n *node) bool { return n.abandoned.Load() == 0 })
-	o := &offspring{kids: make([]*node, len(s.m.kids)), removed: s.removed}
+	o := &childList{kids: make([]*node, len(s.m.kids)), removed: s.removed}
 	for i, k := range s.m.kids {
 		o.kids[i] = s.kids[k.key].node
 	}
-	if s.inc.node.offspring.CompareAndSwap(s.shown, o) {
-		s.shown = o
+	if s.inc.node.children.CompareAndSwap(s.published, o) {
+		s.published = o
 	}
 }

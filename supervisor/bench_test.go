@@ -80,7 +80,7 @@ func BenchmarkHook(b *testing.B) {
 		sys := NewSystem(nil)
 		defer sys.Close()
 		inc := &incarnation{node: &node{}}
-		box := &mailbox{Mailbox: actor.Unbounded()(), system: sys.actors, inc: inc, clock: sys.clock}
+		box := &mailbox{Mailbox: actor.Unbounded()(), system: sys.actors, inc: inc}
 		run(b, &hook{inner: &counter{}, system: sys.actors, inc: inc, box: box})
 	})
 }

@@ -1,7 +1,7 @@
-// Package supervisor keeps a tree of actors alive in the way of Erlang/OTP's
-// supervisor: children are started in order and stopped in reverse order, a
-// failure restarts what the strategy says, and a supervisor that needs too many
-// restarts in too little time stops its children and fails upwards.
+// Package supervisor runs a tree of actors and restarts those that fail, like the supervisors of
+// Erlang/OTP. Children start in order and stop in reverse order. When a child fails, the supervisor's
+// strategy determines which children are restarted. A supervisor that exceeds its restart limit gives
+// up: it stops its children and fails, which its own supervisor then handles.
 //
 //	sys := supervisor.NewSystem(log)
 //	defer sys.Close()
@@ -10,32 +10,32 @@
 //		supervisor.Child{ID: "api", Producer: supervisor.Service(log, serve)},
 //	)
 //
+// An incarnation is one run of a child, from its start to its exit. The incarnations of a child are
+// numbered from 1, and that number is the generation.
+//
 // Guarantees:
-//   - A child is started when the one before it is up: it has handled Started
-//     without failing; a Starter has called Ready; a supervisor is up when all of
-//     its children are. Those of a Dynamic supervisor are started together, and
-//     it is up before them.
-//   - A child is stopped when the one after it is down, and waited for up to its
-//     Shutdown time. Nothing can kill a goroutine: after that time the child is
-//     abandoned. Its exit says so, it is counted in its node, and the tree goes
-//     on without it; its successor is another actor with another name.
-//   - Apart from abandoned ones, a child never has two incarnations at once. A
-//     message about an older one changes nothing.
-//   - However an actor ends, its supervisor learns of it: by a panic in Receive,
-//     by runtime.Goexit, by Quit, by protoactor's Stop. It handles Stopping and
-//     Stopped in each case. What is in its mailbox then is dropped; the message
-//     that was in Receive at a panic is in the Exit.
-//   - Snapshot and Inspect need no actor's cooperation.
-//   - More than Intensity restarts never happen within any Period. What an
-//     operator asks for by Add, Remove, Terminate, Restart or Scale is not counted.
-//   - Nothing here blocks but Run, and those calls until they are done or their
-//     context is; no supervisor waits for anything in its Receive. Functions in a
-//     Child are called one at a time on its supervisor's goroutine, Inspect on
-//     that of the snapshot.
+//   - A child is started after the previous one is up. An actor is up when it has handled Started
+//     without failing, a Starter when it has called Ready, and a supervisor when all its children are
+//     up. A Dynamic supervisor starts its children concurrently and does not wait for them.
+//   - A child is stopped after the next one has stopped, and gets its Shutdown time to do so. A
+//     goroutine cannot be killed, so after that time the child is abandoned: its Exit says so, its
+//     Node counts it, and the tree continues without it. Its replacement is a new actor with a
+//     different name.
+//   - A child never has two incarnations at the same time, except for abandoned ones. Messages about
+//     an older incarnation are ignored.
+//   - The supervisor learns of every exit, whether by a panic in Receive, runtime.Goexit, Quit or
+//     protoactor's Stop. The actor always handles Stopping and Stopped. Messages that are still in
+//     its mailbox are dropped. After a panic, the Exit contains the message that was being handled.
+//   - Snapshot and Inspect work even if every actor is blocked.
+//   - There are never more than Intensity restarts in any Period. Add, Remove, Terminate, Restart and
+//     Scale do not count as restarts.
+//   - Only Run, Ping and those five calls block, until they are done or their context ends. A
+//     supervisor never blocks in Receive. The callbacks in a Child are called one at a time on its
+//     supervisor's goroutine, except for Inspect, which is called on the goroutine that takes the
+//     snapshot.
 //
-// Close the system after Run has returned: its idle goroutines end then. Code
-// that uses this package can be tested in testing/synctest bubbles.
+// After Run has returned, call Close to end the system's idle goroutines. Code that uses this package
+// can be tested with testing/synctest.
 //
-// The words are compared with OTP's, sentence by sentence and test by test, in
-// README.md.
+// README.md compares the behaviour with OTP's documentation and tests.
 package supervisor

@@ -12,41 +12,41 @@ import (
 
 var (
 	errGoexit        = errors.New("runtime.Goexit ended the goroutine")
-	errReturnedEarly = errors.New("returned before it was told to stop")
+	errReturnedEarly = errors.New("the service returned before it was told to stop")
 )
 
-// PanicError is the error of something that panicked. Its text is one line; the
-// stack of the panic is apart, for a log's own attribute.
+// PanicError is the error for a panic. Its text is a single line. The stack is a separate field so
+// that it can be logged as its own attribute.
 type PanicError struct {
-	Value any    // what was given to panic
-	Stack []byte // not to be changed
+	Value any    // the value that was passed to panic
+	Stack []byte // must not be modified
 }
 
-// Error is "panic: " and the first line of the value.
+// Error returns "panic: " followed by the first line of the value.
 func (e *PanicError) Error() string { return "panic: " + firstLine(fmt.Sprint(e.Value)) }
 
-// Unwrap is the value if that is an error.
+// Unwrap returns the panic value if it is an error, and nil otherwise.
 func (e *PanicError) Unwrap() error {
 	err, _ := e.Value.(error)
 	return err
 }
 
-// ExhaustedError says that a supervisor gave up: a child needed one more restart
-// than its intensity allows within its period.
+// ExhaustedError means that a supervisor gave up, usually because its children needed more than
+// Intensity restarts within Period.
 type ExhaustedError struct {
-	Supervisor string // its id
+	Supervisor string // id of the supervisor
 	Intensity  int
 	Period     time.Duration
-	Last       Exit // the exit that was one too many, or that wraps a *FatalError
-	Toppled    bool // Last is of a supervisor with EscalateAtOnce
+	Last       Exit // the exit that exceeded the limit, or whose error wraps a *FatalError
+	Toppled    bool // Last is the exit of a child supervisor with EscalateAtOnce
 }
 
-// Error is one line.
+// Error returns a single line.
 func (e *ExhaustedError) Error() string {
 	s := fmt.Sprintf("supervisor: %s gave up: more than %d restarts in %v; last %s", e.Supervisor, e.Intensity, e.Period, e.Last.ID)
 	switch {
 	case e.Toppled:
-		s = fmt.Sprintf("supervisor: %s gave up with its child %s", e.Supervisor, e.Last.ID)
+		s = fmt.Sprintf("supervisor: %s gave up because of its child %s", e.Supervisor, e.Last.ID)
 	case fatal(e.Last.Err):
 		s = fmt.Sprintf("supervisor: %s gave up, as a restart would not help: %s", e.Supervisor, e.Last.ID)
 	}
@@ -56,30 +56,28 @@ func (e *ExhaustedError) Error() string {
 	return s + ": " + e.Last.Err.Error()
 }
 
-// Unwrap is the error of the last exit: of a supervisor whose own child was
-// exhausted, that one's ExhaustedError.
+// Unwrap returns the error of the last exit. If that child was itself a supervisor that gave up, this
+// is its ExhaustedError.
 func (e *ExhaustedError) Unwrap() error { return e.Last.Err }
 
-// FatalError says that a child has failed for a reason that a restart does not
-// remove, such as a mistake in its configuration. See Fatal.
+// FatalError means that a child failed for a reason that a restart cannot fix, such as a
+// configuration error. See Fatal.
 type FatalError struct{ Err error }
 
-// Fatal wraps the error with which a child exits so that it is not restarted: its
-// supervisor gives up at once, as if the intensity had been exceeded, and by
-// Spec.OnExhausted is parked or fails upwards. That failure is one like any other
-// to the supervisor above. A child that would not be restarted anyway, because it
-// is temporary or an operator has asked for its end, is not affected.
+// Fatal wraps a child's exit error to prevent a restart. The child's supervisor gives up immediately,
+// as if its restart limit had been exceeded, and is then parked or fails according to
+// Spec.OnExhausted. The next supervisor up treats that as an ordinary failure. Fatal has no effect on
+// a child that would not be restarted anyway, because it is temporary or an operator has stopped it.
 func Fatal(err error) error { return &FatalError{err} }
 
-// Error is the text of Err.
+// Error returns the text of Err.
 func (e *FatalError) Error() string { return e.Err.Error() }
 
-// Unwrap is Err.
+// Unwrap returns Err.
 func (e *FatalError) Unwrap() error { return e.Err }
 
-// fatal says that a restart of what failed with err would not help. A FatalError in
-// an ExhaustedError does not count: a supervisor further down has given up for it
-// already.
+// fatal reports whether err wraps a FatalError. One inside an ExhaustedError does not count, because
+// a supervisor further down has already given up for it.
 func fatal(err error) bool {
 	if _, below := errors.AsType[*ExhaustedError](err); below {
 		return false
@@ -88,9 +86,9 @@ func fatal(err error) bool {
 	return found
 }
 
-// caught turns what recover returned in a deferred function into an error. It
-// must be called before that one returns, or else the stack is not the panic's; nil
-// stands for runtime.Goexit, so call it only when the function did not return.
+// caught converts the result of recover to an error. Call it inside the deferred function, so that
+// the stack is still that of the panic. A nil value means runtime.Goexit, so call it only if the
+// function did not return normally.
 func caught(value any) error {
 	if value == nil {
 		return errGoexit
@@ -98,9 +96,9 @@ func caught(value any) error {
 	return &PanicError{Value: value, Stack: callers(nil).text}
 }
 
-// caught is the same for the node's actor. To put a stack into words takes a
-// quarter of the time of a restart, and what crashes again and again mostly does
-// so at the same place: the last stack is kept.
+// caught is like the function caught, but reuses the text of the node's previous stack trace if the
+// stack is the same. An actor that keeps crashing usually does so in the same place, and formatting
+// the trace takes a quarter of the time of a restart.
 func (n *node) caught(value any) error {
 	if value == nil {
 		return errGoexit
@@ -110,19 +108,19 @@ func (n *node) caught(value any) error {
 	return &PanicError{Value: value, Stack: t.text}
 }
 
-// trace is a stack.
+// trace is a stack trace, as program counters and as text.
 type trace struct {
 	pcs  []uintptr
-	text []byte // not to be changed
+	text []byte // must not be modified
 }
 
-// hooked is the function below which all stacks of actors are the same.
-const hooked = ".(*hook).InvokeUserMessage"
+// hookFunc is the function at which stack traces are cut off, because the frames below it are the
+// same for all actors.
+const hookFunc = ".(*hook).InvokeUserMessage"
 
-// callers is the stack of its caller's caller, one line for a function and one
-// for its place, as in runtime/debug. That package formats the arguments too,
-// which takes most of the time of a whole restart. If it is the same as last, it
-// is last.
+// callers returns the stack trace of its caller's caller, or last if that has the same frames. The
+// format is that of runtime/debug.Stack without the argument values, which would take most of the
+// time of a restart to format.
 func callers(last *trace) *trace {
 	var array [64]uintptr
 	pcs := array[:runtime.Callers(3, array[:])]
@@ -141,7 +139,7 @@ func callers(last *trace) *trace {
 			b = strconv.AppendInt(b, int64(f.Line), 10)
 			b = append(b, '\n')
 		}
-		more = more && !strings.HasSuffix(f.Function, hooked)
+		more = more && !strings.HasSuffix(f.Function, hookFunc)
 	}
 	return &trace{slices.Clone(pcs), b}
 }

@@ -12,38 +12,38 @@ type EventType string
 
 // Types of events.
 const (
-	EventStarted   EventType = "started"   // it is up
-	EventEnded     EventType = "ended"     // as asked, or because it had nothing more to do
-	EventFailed    EventType = "failed"    // it ended with an error
-	EventKilled    EventType = "killed"    // it did not stop in time; EventEnded or so follows
-	EventAbandoned EventType = "abandoned" // it did not stop in time and may still run
-	EventBackoff   EventType = "backoff"   // it will be restarted after Delay
-	EventGaveUp    EventType = "gave_up"   // a supervisor stops its children and then itself
-	EventParked    EventType = "parked"    // a supervisor gave up and waits for an operator
+	EventStarted   EventType = "started"   // the child is up
+	EventEnded     EventType = "ended"     // the child stopped on request or finished its work
+	EventFailed    EventType = "failed"    // the child exited with an error
+	EventKilled    EventType = "killed"    // the child did not stop in time and was killed; an event for its exit follows
+	EventAbandoned EventType = "abandoned" // the child did not stop in time and may still be running
+	EventBackoff   EventType = "backoff"   // the child will be restarted after Delay
+	EventGaveUp    EventType = "gave_up"   // a supervisor gave up, and is stopping its children and then itself
+	EventParked    EventType = "parked"    // a supervisor gave up and stays stopped until an operator restarts it
 	EventAdded     EventType = "added"
 	EventRemoved   EventType = "removed"
 )
 
-// Event is one thing that happened to a child.
+// Event describes a change in the state of a child.
 type Event struct {
 	Time       time.Time     `json:"time"`
 	Type       EventType     `json:"type"`
 	ID         string        `json:"id"`
-	Kind       string        `json:"-"` // of the child
+	Kind       string        `json:"-"` // the child's Child.Kind
 	Generation int           `json:"generation"`
-	Reason     string        `json:"reason,omitempty"` // of an end: normal, shutdown, abnormal
-	Error      string        `json:"error,omitempty"`  // Err in one line
+	Reason     string        `json:"reason,omitempty"` // for an exit: normal, shutdown or abnormal
+	Error      string        `json:"error,omitempty"`  // the first line of Err
 	Delay      time.Duration `json:"delay_ns,omitempty"`
 	Err        error         `json:"-"`
 }
 
-// Observe has f called for each event of the tree. Call it before Run, once. f is
-// called on the goroutines of the supervisors, several at the same time, and must
-// not block; for one child the events come in their order.
+// Observe registers f to be called for each event in the tree. Call Observe at most once, before Run.
+// f runs on the supervisors' goroutines, possibly concurrently, and must not block. The events of one
+// child arrive in order.
 func (s *System) Observe(f func(Event)) { s.observer = f }
 
-// words are the event in a log.
-func (t EventType) words() (slog.Level, string) {
+// logEntry returns the log level and the log message for an event type.
+func (t EventType) logEntry() (slog.Level, string) {
 	switch t {
 	case EventStarted:
 		return slog.LevelDebug, "child started"
@@ -69,18 +69,18 @@ func (t EventType) words() (slog.Level, string) {
 	return slog.LevelInfo, string(t)
 }
 
-// report logs an event and tells the observer.
+// report logs an event and passes it to the observer.
 func (s *supervisor) report(n *node, e Event) {
 	e.ID, e.Kind, e.Time = n.id, n.kind, time.Now()
 	if e.Err != nil {
 		e.Error = firstLine(e.Err.Error())
 	}
-	level, text := e.Type.words()
-	if e.Type == EventAbandoned && n.spec.Shutdown == BrutalKill { // that is what was asked for
-		level, text = EventEnded.words()
+	level, text := e.Type.logEntry()
+	if e.Type == EventAbandoned && n.spec.Shutdown == BrutalKill { // with BrutalKill, abandoning the child is the intended way to stop it
+		level, text = EventEnded.logEntry()
 	}
 	if ctx := context.Background(); s.sys.log.Enabled(ctx, level) {
-		s.sys.log.Log(ctx, level, text, e.attrs()...) //nolint:sloglint // one of the constants of words
+		s.sys.log.Log(ctx, level, text, e.attrs()...) //nolint:sloglint // logEntry returns only constant messages
 	}
 	if s.sys.observer != nil {
 		s.call(n, func() { s.sys.observer(e) })
@@ -95,13 +95,13 @@ func (e *Event) attrs() []any {
 	case EventBackoff:
 		attrs = append(attrs, "restart_in", e.Delay)
 	case EventParked:
-		attrs = append(attrs, "do", "mend the cause, then `magne-actors restart "+e.ID+"`")
-	default: // says it all
+		attrs = append(attrs, "do", "fix the cause, then run `magne-actors restart "+e.ID+"`")
+	default: // the other types need no extra attributes
 	}
 	return attrs
 }
 
-// withStack adds an error, and its stack if it has one, to a log's attributes.
+// withStack appends err to the log attributes, and its stack trace if it is a panic.
 func withStack(err error, attrs ...any) []any {
 	if err == nil {
 		return attrs

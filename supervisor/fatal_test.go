@@ -47,7 +47,7 @@ func TestEscalateAtOnce(t *testing.T) {
 		want(t, tr.tell("b", quit{errors.New("boom")}), "-b, b: abnormal, s: shutdown, -a, a: shutdown, p: shutdown")
 		_, err := tr.stop()
 		e, ok := errors.AsType[*supervisor.ExhaustedError](err)
-		if !ok || e.Toppled || !strings.Contains(err.Error(), "p gave up with its child s: supervisor: s gave up: more than 0 restarts") {
+		if !ok || e.Toppled || !strings.Contains(err.Error(), "p gave up because of its child s: supervisor: s gave up: more than 0 restarts") {
 			t.Errorf("Run: got %v", err)
 		}
 	})

@@ -7,20 +7,21 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 )
 
-// incarnation is one run of a child. Its supervisor and its hook share it.
+// incarnation is one run of a child, from its start to its exit. It is shared between the supervisor
+// and the child's hook.
 type incarnation struct {
-	node *node
-	gen  int
-	key  int       // of the child in its supervisor's machine
-	name string    // of the actor: the child's id and the generation
-	tell func(any) // tells the supervisor childUp, childEnding or childDown; never blocks
+	node   *node
+	gen    int
+	key    int       // the child's key in its supervisor's state machine
+	name   string    // the actor's name, made of the child's id and the generation
+	notify func(any) // sends childUp, childEnding or childDown to the supervisor; never blocks
 
-	starts bool // it says itself when it is up; set before it is started, as is drains
-	drains bool // it stops by Drain and Quit
+	starts bool // the actor is a Starter; set before the actor starts
+	drains bool // the actor is a Drainer; set before the actor starts
 
 	phase atomic.Int32  // incLive, incDown or incAbandoned
 	asked atomic.Bool   // the supervisor has asked it to stop
-	gone  chan struct{} // of a supervisor: closed when it is not live any more
+	gone  chan struct{} // only for a supervisor: closed when it has exited or been abandoned
 }
 
 const (
@@ -29,8 +30,8 @@ const (
 	incAbandoned
 )
 
-// over changes the phase of a live incarnation and reports whether it was live.
-func (inc *incarnation) over(phase int32) bool {
+// end moves a live incarnation to the given phase, and reports whether it was still live.
+func (inc *incarnation) end(phase int32) bool {
 	if !inc.phase.CompareAndSwap(incLive, phase) {
 		return false
 	}
@@ -40,16 +41,16 @@ func (inc *incarnation) over(phase int32) bool {
 	return true
 }
 
-// abandon reports whether the incarnation was still live.
+// abandon marks the incarnation as abandoned, and reports whether it was still live.
 func (inc *incarnation) abandon() bool {
-	if !inc.over(incAbandoned) {
+	if !inc.end(incAbandoned) {
 		return false
 	}
 	inc.node.abandoned.Add(1)
 	return true
 }
 
-// What a hook tells the supervisor of its actor.
+// Messages that a hook sends to the supervisor of its actor.
 type (
 	childUp     struct{ inc *incarnation }
 	childEnding struct {
@@ -62,39 +63,27 @@ type (
 	}
 )
 
-// mailbox is protoactor's unbounded mailbox with a hook between it and the
-// actor. A supervisor's children have no protoactor parent, because protoactor
-// stops children in parallel and waits for each without limit; the hook sees
-// what a parent would. It counts as well, for snapshots; only the hook writes.
+// mailbox wraps protoactor's unbounded mailbox and puts a hook between it and the actor. Supervised
+// actors have no protoactor parent, because protoactor stops children concurrently and waits for them
+// without a time limit. The hook observes the lifecycle events that a parent would see. The mailbox
+// also holds the counters for snapshots, which only the hook writes.
 type mailbox struct {
 	actor.Mailbox
 	system *actor.ActorSystem
 	inc    *incarnation
-	clock  *clock
 
-	before  int64        // messages that older incarnations had handled
-	handled atomic.Int64 // messages
-	// began is when the newest message came, in the clock's milliseconds, and
-	// below that the low 16 bits of its number. Thus the one store to handled, at
-	// the end of the message, says that it is over as well. 0: it failed.
-	began atomic.Int64
+	before  int64        // messages handled by earlier incarnations
+	handled atomic.Int64 // messages handled by this incarnation
+	began   atomic.Int64 // when the current message entered Receive, in Unix nanoseconds; 0 if idle
 }
 
-const numberBits = 16
-
-// begin is called before message n of the incarnation, counted from 1.
-func (b *mailbox) begin(n int64) { b.began.Store(b.clock.now()<<numberBits | n&(1<<numberBits-1)) }
-
-// busySince is when the message came that is in Receive, if one is.
+// busySince reports whether the actor is handling a message, and since when.
 func (b *mailbox) busySince() (since time.Time, busy bool) {
-	w := b.began.Load()
-	if next := b.handled.Load() + 1; w == 0 || (w^next)&(1<<numberBits-1) != 0 {
-		return time.Time{}, false
-	}
-	return b.clock.time(w >> numberBits), true
+	ns := b.began.Load()
+	return time.Unix(0, ns), ns != 0
 }
 
-// total is how many messages the child has handled.
+// total returns how many messages all incarnations of the child have handled.
 func (b *mailbox) total() int64 { return b.before + b.handled.Load() }
 
 // RegisterHandlers is called once, when the actor is spawned.
@@ -102,9 +91,9 @@ func (b *mailbox) RegisterHandlers(inner actor.MessageInvoker, d actor.Dispatche
 	b.Mailbox.RegisterHandlers(&hook{inner: inner, system: b.system, inc: b.inc, box: b}, d)
 }
 
-// hook runs on the goroutine of the actor's mailbox, and so do all its fields.
-// It turns whatever way an actor ends into one childDown, after the actor has
-// handled Stopping and Stopped.
+// hook intercepts every message on its way to the actor. However the actor exits, the hook sends
+// exactly one childDown, after the actor has handled Stopping and Stopped. Its fields are accessed
+// only on the mailbox's goroutine.
 type hook struct {
 	inner  actor.MessageInvoker
 	system *actor.ActorSystem
@@ -112,15 +101,15 @@ type hook struct {
 	box    *mailbox
 	exit   Exit
 
-	dead    bool // it failed: what is queued is dropped
+	dead    bool // the actor has failed, so queued messages are dropped
 	drained bool // Drain was delivered
-	ending  bool // Stop has been passed on
-	broken  bool // it failed in Stopping or Stopped, so that protoactor did not finish
-	down    bool // childDown was told
+	ending  bool // Stop was delivered
+	broken  bool // the actor failed in Stopping or Stopped, so protoactor did not finish stopping it
+	down    bool // childDown was sent
 }
 
-// InvokeUserMessage is the way of every message to the actor, so it reads no
-// clock but ours and allocates nothing.
+// InvokeUserMessage delivers a message to the actor, and turns a panic or runtime.Goexit into a
+// failure. It runs for every message and does not allocate.
 func (h *hook) InvokeUserMessage(m any) {
 	if h.dead {
 		return
@@ -131,14 +120,14 @@ func (h *hook) InvokeUserMessage(m any) {
 			h.failed(h.inc.node.caught(recover()), m)
 		}
 	}()
-	n := h.box.handled.Load() + 1
-	h.box.begin(n)
+	h.box.began.Store(time.Now().UnixNano())
 	h.inner.InvokeUserMessage(m)
 	returned = true
-	h.box.handled.Store(n)
+	h.box.began.Store(0)
+	h.box.handled.Add(1)
 }
 
-// InvokeSystemMessage follows the actor's life.
+// InvokeSystemMessage handles the lifecycle messages of the actor.
 func (h *hook) InvokeSystemMessage(m any) {
 	switch m := m.(type) {
 	case *actor.Started:
@@ -150,7 +139,7 @@ func (h *hook) InvokeSystemMessage(m any) {
 		h.up()
 	case *actor.Stop:
 		if h.inc.drains {
-			h.drain() // whoever stops it without its supervisor does not know that it is a Drainer
+			h.drain() // protoactor's Stop was called directly, but a Drainer must be drained first
 			return
 		}
 		h.stop(Exit{})
@@ -159,9 +148,9 @@ func (h *hook) InvokeSystemMessage(m any) {
 	case *Drain:
 		h.drain()
 	case *actor.Watch, *actor.Unwatch, *actor.Terminated:
-		defer h.checkDown() // this may be the end of the last child that the actor waits for
+		defer h.checkDown() // this may be the exit of the last protoactor child that the actor was waiting for
 		h.pass(m)
-	default: // a continuation; protoactor does not drop those that come after the end
+	default: // a continuation; protoactor would deliver it even after the actor has stopped
 		if !h.ending {
 			h.pass(m)
 		}
@@ -170,14 +159,15 @@ func (h *hook) InvokeSystemMessage(m any) {
 
 func (h *hook) up() {
 	if !h.ending {
-		h.inc.tell(childUp{h.inc})
+		h.inc.notify(childUp{h.inc})
 	}
 }
 
-// EscalateFailure is not called: the hook itself recovers from every panic.
+// EscalateFailure is required by actor.MessageInvoker. It is never called, because the hook recovers
+// from all panics itself.
 func (h *hook) EscalateFailure(reason, m any) { h.failed(caught(reason), m) }
 
-// pass passes a system message on.
+// pass delivers a system message to the actor, and turns a panic or runtime.Goexit into a failure.
 func (h *hook) pass(m any) {
 	returned := false
 	defer func() {
@@ -189,7 +179,7 @@ func (h *hook) pass(m any) {
 	returned = true
 }
 
-// drain has a Drainer begin to stop.
+// drain sends Drain to a Drainer, at most once.
 func (h *hook) drain() {
 	if !h.drained && !h.ending {
 		h.drained = true
@@ -197,21 +187,22 @@ func (h *hook) drain() {
 	}
 }
 
-// stop ends the actor, for the reason that exit gives unless it was asked to.
+// stop stops the actor. Unless the supervisor asked for the stop, it is notified first, with exit as
+// the reason.
 func (h *hook) stop(exit Exit) {
 	if h.ending {
 		return
 	}
 	h.exit = exit
 	if !h.inc.asked.Load() {
-		h.inc.tell(childEnding{h.inc, exit})
+		h.inc.notify(childEnding{h.inc, exit})
 	}
 	h.finish()
 }
 
-// failed is called in a deferred function after a panic or a runtime.Goexit. In
-// the latter case the goroutine ends when it returns and the mailbox is stuck
-// for ever, so everything has to happen in here.
+// failed stops the actor after a panic or runtime.Goexit. It is called from a deferred function.
+// After a Goexit, the goroutine ends when failed returns and the mailbox never runs again, so failed
+// must complete the whole stop itself.
 func (h *hook) failed(err error, m any) {
 	h.box.began.Store(0)
 	if h.ending {
@@ -225,16 +216,16 @@ func (h *hook) failed(err error, m any) {
 	h.stop(Exit{Reason: Abnormal, Err: err, Message: actor.UnwrapEnvelopeMessage(m)})
 }
 
-// finish has the actor handle Stopping and, unless it waits for children of its
-// own, Stopped.
+// finish makes the actor handle Stopping, and also Stopped unless it has protoactor children to wait
+// for.
 func (h *hook) finish() {
 	h.ending = true
-	defer h.checkDown() // deferred, because Stopping may call Goexit
+	defer h.checkDown() // deferred, because the actor may call Goexit while it handles Stopping
 	h.pass(&actor.Stop{})
 }
 
-// checkDown tells childDown once protoactor is done with the actor: it removes
-// an actor from its registry just before Stopped.
+// checkDown sends childDown once protoactor has finished stopping the actor. It detects that from the
+// process registry, from which protoactor removes an actor just before it delivers Stopped.
 func (h *hook) checkDown() {
 	if !h.ending || h.down {
 		return
@@ -249,9 +240,9 @@ func (h *hook) checkDown() {
 	if h.exit.Err == nil && h.inc.asked.Load() {
 		h.exit.Reason = Shutdown
 	}
-	if !h.inc.over(incDown) {
+	if !h.inc.end(incDown) {
 		h.inc.node.ended(h.inc.gen)
 		return
 	}
-	h.inc.tell(childDown{h.inc, h.exit})
+	h.inc.notify(childDown{h.inc, h.exit})
 }

@@ -7,63 +7,61 @@ import (
 	"github.com/magne-actors/magne-actors/internal/restart"
 )
 
-// machine is the whole of what a supervisor decides, as a function of its state,
-// an event and the time. It knows no actor, timer or clock; whoever drives it
-// carries out the actions in the order in which they come.
+// machine is the state machine that makes all of a supervisor's decisions. It is a pure function of
+// its state, an event and the time, and uses no actor, timer or clock. The caller carries out the
+// returned actions in order.
 //
-// At any time at most one plan is under way: children are stopped from the last
-// to the first, then perhaps a backoff, then they are started from the first to
-// the last. The start of the tree, the restart of a group and the stop of
-// everything are such plans. Under one_for_one a failed child goes through
-// backoff and start by itself, beside the plan; a dynamic supervisor has a plan
-// only for its own end.
+// At most one plan is in progress at a time. A plan stops children from last to first, may wait for a
+// backoff, and then starts them from first to last. Starting the tree, restarting a group and
+// shutting down are all plans. Under one_for_one, a failed child goes through its backoff and restart
+// on its own, independently of the plan. A dynamic supervisor uses a plan only to shut down.
 //
-// Outside, a child is known by its key, which it keeps; inside, by its position
-// p in kids, which changes when a child before it is removed.
+// Events and actions refer to a child by its key, which never changes. The methods refer to it by its
+// position p in kids, which changes when an earlier child is removed.
 type machine struct {
 	driver
 	children
 	id     string
-	spec   Spec // with defaults
-	window *restart.Window
-	rnd    func() float64 // in [0, 1)
+	spec   Spec            // with the defaults filled in
+	window *restart.Window // counts restarts against the restart limit
+	rnd    func() float64  // returns a random number in [0, 1)
 
 	plan     plan
 	ready    bool
-	ending   bool // all children are being stopped for good
+	ending   bool // the supervisor is shutting down
 	gaveUp   *ExhaustedError
 	requests requests
 
-	// Of a dynamic supervisor:
+	// Used only by a dynamic supervisor:
 	breaker restart.Breaker
-	queue   []int // keys of those that are to start
+	queue   []int // keys of the children that are waiting to start
 }
 
-// driver is what the machine shares with its children: the time of the event, the
-// actions that it leads to, and what is counted over all of them.
+// driver is the state that the machine shares with its children while it handles an event: the
+// current time, the resulting actions, and two counters.
 type driver struct {
 	now      time.Time
 	out      []action
-	token    int // the last one given to a timer
-	starting int // how many children are
+	token    int // the most recently issued timer token
+	starting int // number of children that are starting
 }
 
 func (d *driver) do(a action) { d.out = append(d.out, a) }
 
-// timer makes the timer of a child, or with -1 of the plan. The returned token is what
-// evTimer will bring; an older timer of the same child is void.
+// timer sets the timer of the child with key i, or that of the plan if i is -1. It returns the token
+// that the evTimer will carry, by which events from older timers are recognized and ignored.
 func (d *driver) timer(i int, after time.Duration) (token int) {
 	d.token++
 	d.do(actTimer{i, d.token, after})
 	return d.token
 }
 
-// plan is a walk over the children from position from on.
+// plan is a sequence that stops and then starts the children at positions from and above.
 type plan struct {
 	step   step
 	from   int
-	cursor int // the child at which the walk is
-	cause  int // the key of the child that is the reason
+	cursor int // position of the child that is currently being stopped or started
+	cause  int // key of the child whose failure or restart led to the plan
 	delay  time.Duration
 	token  int
 }
@@ -77,14 +75,15 @@ const (
 	startAll
 )
 
-// An event is something that happened to the supervisor.
+// An event is an input to the machine.
 type event interface{ isEvent() }
 
 type (
 	evStart struct{}
-	// evUp: generation gen of child i is up.
+	// evUp means that generation gen of child i is up.
 	evUp struct{ i, gen int }
-	// evEnding: it has begun to end by itself; evExit follows, unless it hangs.
+	// evEnding means that the child has begun to exit without being asked. evExit follows, unless the
+	// child hangs.
 	evEnding struct {
 		i, gen int
 		exit   Exit
@@ -93,12 +92,12 @@ type (
 		i, gen int
 		exit   Exit
 	}
-	// evTimer: the timer with that token has fired; i is -1 for the plan's.
+	// evTimer means that the timer with this token has fired. i is -1 for the plan's timer.
 	evTimer struct{ i, token int }
 	evStop  struct{}
 
-	// What an operator asks for. Each leads to one actReply with the same req,
-	// unless the supervisor ends before.
+	// Operator requests. Each results in one actReply with the same req, unless the supervisor exits
+	// first.
 	evAdd struct {
 		req  int
 		kids []*node
@@ -108,7 +107,7 @@ type (
 		remove bool
 	}
 	evRestart struct{ req, i int }
-	evShrink  struct{ req, size int } // those with the highest slots are removed
+	evShrink  struct{ req, size int } // remove the children with the highest slot numbers until size remain
 )
 
 func (evStart) isEvent()  {}
@@ -123,40 +122,40 @@ func (evTerminate) isEvent() {}
 func (evRestart) isEvent()   {}
 func (evShrink) isEvent()    {}
 
-// An action is something that the driver has to do.
+// An action is an output of the machine, which the supervisor actor must carry out.
 type action interface{ isAction() }
 
 type (
 	actSpawn struct{ i, gen int }
 	actUp    struct{ i, gen int }
-	actStop  struct{ i, gen int } // ask it to stop
-	// actEnding: it is ending by itself.
+	actStop  struct{ i, gen int } // ask the child to stop
+	// actEnding records that the child is exiting without having been asked.
 	actEnding  struct{ i, gen int }
-	actKill    struct{ i, gen int } // end it by force
-	actAbandon struct{ i, gen int } // wait for it no longer; actExit follows
+	actKill    struct{ i, gen int } // call the child's Kill function
+	actAbandon struct{ i, gen int } // stop waiting for the child; actExit follows
 	actExit    struct {
 		i, gen  int
 		exit    Exit
-		counted bool // it was not asked for
+		counted bool // the exit was not requested
 	}
-	actBackoff struct { // child i is restarted in delay
+	actBackoff struct { // child i will be restarted after delay
 		i, gen int
 		delay  time.Duration
 	}
-	actDown  struct{ i, gen int } // it waits no longer to be restarted, and is down
-	actTimer struct {             // send evTimer{i, token} after d; replaces the timer of i
+	actDown  struct{ i, gen int } // the child's pending restart is cancelled, and it stays down
+	actTimer struct {             // send evTimer{i, token} after d, replacing the current timer of i
 		i, token int
 		d        time.Duration
 	}
-	actCount  struct{} // one more restart within the period
+	actCount  struct{} // count one restart, for snapshots
 	actReady  struct{} // all children are up for the first time
 	actGiveUp struct{ err *ExhaustedError }
-	actFinish struct{ err *ExhaustedError } // all are down; nil: as asked
+	actFinish struct{ err *ExhaustedError } // all children have stopped; err is nil for an orderly shutdown
 	actAdd    struct {
-		i    int // the key from now on
+		i    int // the key of the new child
 		node *node
 	}
-	actRemove struct{ i int } // it is not among the children any more
+	actRemove struct{ i int } // the child has been removed
 	actReply  struct {
 		req int
 		err error
@@ -181,13 +180,13 @@ func (actRemove) isAction()  {}
 func (actReply) isAction()   {}
 func (actDown) isAction()    {}
 
-// Defaults of a Spec and a Child; intensity and period are OTP's.
+// Defaults for Spec and Child. The intensity and the period are those of OTP.
 const (
 	defaultIntensity = 1
 	defaultPeriod    = 5 * time.Second
 	defaultShutdown  = 5 * time.Second
 
-	// killTime is how long what was killed may take to be gone. A process can
+	// killTime is how long to wait for a killed child before abandoning it. Even a killed process can
 	// hang in the kernel.
 	killTime = 5 * time.Second
 )
@@ -215,9 +214,9 @@ func (c *Child) shutdown() time.Duration {
 	}
 }
 
-// newMachine makes the machine of a supervisor, with the children's keys from 0.
-// Their generations go on from the nodes', so that they are unique for the life
-// of the tree.
+// newMachine returns the state machine for the supervisor at node n. The children get keys starting
+// at 0. Their generations continue from those in their nodes, so a generation is never used twice in
+// the life of the tree.
 func newMachine(n *node, rnd func() float64) *machine {
 	spec := n.spec.Supervisor.withDefaults()
 	if spec.MaxStarting == 0 {
@@ -242,7 +241,8 @@ func (m *machine) add(n *node) *kid {
 	return k
 }
 
-// step decides. The returned actions are valid until the next call.
+// step handles one event and returns the actions to carry out. The slice is valid until the next
+// call.
 func (m *machine) step(ev event, now time.Time) []action {
 	m.out, m.now = m.out[:0], now
 	switch ev := ev.(type) {
@@ -271,7 +271,7 @@ func (m *machine) step(ev event, now time.Time) []action {
 	return m.out
 }
 
-// independent reports whether the failure of a child leaves the others alone.
+// independent reports whether a failed child is restarted without its siblings.
 func (m *machine) independent() bool {
 	return m.spec.Strategy == OneForOne || m.spec.Strategy == Dynamic
 }

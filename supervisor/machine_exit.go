@@ -8,12 +8,12 @@ func (m *machine) onUp(ev evUp) {
 		return
 	}
 	k := m.kids[p]
-	k.to(up)
-	k.ever, k.fresh = true, false
+	k.setPhase(up)
+	k.everUp, k.fresh = true, false
 	k.series.Up(m.now)
 	m.breaker.Succeeded()
 	m.do(actUp(ev))
-	m.requests.met(k, up, nil)
+	m.requests.reached(k, up, nil)
 }
 
 func (m *machine) onEnding(ev evEnding) {
@@ -45,17 +45,18 @@ func (m *machine) onTimer(ev evTimer) {
 	}
 	switch k := m.kids[p]; k.phase {
 	case starting:
-		k.tooLate()
+		k.onStartTimeout()
 	case stopping, ending:
-		m.hangs(p)
+		m.onShutdownTimeout(p)
 	case waiting:
 		m.begin(p)
-	case idle, over, gone, queued, up: // nothing waits for a timer
+	case idle, over, gone, queued, up: // these phases have no timer
 	}
 }
 
-// hangs is called when a child has not ended in time.
-func (m *machine) hangs(p int) {
+// onShutdownTimeout handles a child that has not exited in time. It kills the child if possible, and
+// otherwise abandons it.
+func (m *machine) onShutdownTimeout(p int) {
 	k := m.kids[p]
 	if k.kills && !k.killed {
 		k.killed = true
@@ -72,7 +73,7 @@ func (m *machine) hangs(p int) {
 	m.ended(p, exit)
 }
 
-// ended is called when an incarnation has ended or was abandoned.
+// ended decides what happens after a child has exited or been abandoned.
 func (m *machine) ended(p int, exit Exit) {
 	k := m.kids[p]
 	if k.late && k.phase == ending {
@@ -90,21 +91,21 @@ func (m *machine) ended(p int, exit Exit) {
 	k.exit, k.late, k.killed = Exit{}, false, false
 	switch {
 	case k.hold:
-		m.held(p)
-	case planned || asked && !k.again: // the plan decides what comes next
-		k.rest(idle)
+		m.terminated(p)
+	case planned || asked && !k.restartNow: // the plan will restart it if necessary
+		k.markStopped(idle)
 		if k.phase == gone {
-			m.requests.neverUp(k, errHeld)
+			m.requests.neverUp(k, errTerminated)
 		}
-	case k.again:
-		k.again = false
+	case k.restartNow:
+		k.restartNow = false
 		m.begin(p)
 	case k.fresh && early && exit.Reason == Abnormal:
 		m.requests.failed(k, exit)
 		m.remove(p)
 	case exit.Parked:
-		k.to(gone)
-		k.ever = true
+		k.setPhase(gone)
+		k.everUp = true
 		m.requests.failed(k, exit)
 	case k.needsRestart(exit.Reason):
 		m.requests.failed(k, exit)
@@ -114,16 +115,16 @@ func (m *machine) ended(p int, exit Exit) {
 	}
 }
 
-// endedForGood is called for a child that has ended of its own accord and is not
-// restarted. Like OTP's ignore: the others start without it.
+// endedForGood handles a child that exited by itself and will not be restarted. As with OTP's ignore,
+// the remaining children start without it.
 func (m *machine) endedForGood(p int, exit Exit) {
 	k := m.kids[p]
-	k.rest(over)
-	k.ever, k.fresh = true, false
+	k.markStopped(over)
+	k.everUp, k.fresh = true, false
 	if exit.Reason == Abnormal {
 		m.requests.failed(k, exit)
 	} else {
-		m.requests.met(k, up, nil)
+		m.requests.reached(k, up, nil)
 	}
 	significant := k.significant
 	if m.spec.Strategy == Dynamic {
@@ -134,12 +135,12 @@ func (m *machine) endedForGood(p int, exit Exit) {
 	}
 }
 
-// restart is called for a child that has ended and is to be started again.
+// restart schedules the restart of a child that has exited, or gives up if no restart is allowed.
 func (m *machine) restart(p int, exit Exit) {
 	k := m.kids[p]
-	k.to(idle)
+	k.setPhase(idle)
 	_, exhausted := errors.AsType[*ExhaustedError](exit.Err)
-	toppled := k.topples && exhausted
+	toppled := k.escalates && exhausted
 	if toppled || fatal(exit.Err) || !m.window.Add(m.now) {
 		m.end(&ExhaustedError{Supervisor: m.id, Intensity: m.spec.Intensity, Period: m.spec.Period, Last: exit, Toppled: toppled})
 		return
@@ -152,17 +153,17 @@ func (m *machine) restart(p int, exit Exit) {
 			m.begin(p)
 			return
 		}
-		k.to(waiting)
+		k.setPhase(waiting)
 		k.arm(delay)
 		return
 	}
-	if m.plan.step == stopAll || m.plan.step == pause { // an older failure waits as well
+	if m.plan.step == stopAll || m.plan.step == pause { // a restart is already pending; wait for the longer backoff
 		delay = max(delay, m.plan.delay)
 	}
 	m.stopFrom(m.group(p), k.key, delay)
 }
 
-// group is the first of those that are restarted with child p.
+// group returns the position of the first child that is restarted together with child p.
 func (m *machine) group(p int) int {
 	if m.spec.Strategy == OneForAll {
 		return 0
@@ -170,8 +171,9 @@ func (m *machine) group(p int) int {
 	return p
 }
 
-// end stops all children for good: as asked, because the significant ones have
-// ended, or because of err. What came first is the reason.
+// end shuts the supervisor down by stopping all its children. err is the reason for giving up, or nil
+// if the shutdown was requested or the significant children have exited. Only the first call has an
+// effect.
 func (m *machine) end(err *ExhaustedError) {
 	if m.ending {
 		return

@@ -5,41 +5,40 @@ import (
 	"fmt"
 )
 
-// What operators ask for. Nothing of it is counted as a restart, and nothing
-// waits for a backoff.
+// This file handles operator requests in the state machine. They do not count as restarts and do not
+// wait for a backoff.
 
 var (
-	errStopping  = errors.New("its supervisor is stopping")
-	errHeld      = errors.New("it was terminated")
-	errRestarted = errors.New("it was restarted")
-	errNoChild   = errors.New("it is no longer there")
+	errStopping   = errors.New("its supervisor is stopping")
+	errTerminated = errors.New("the child was terminated")
+	errRestarted  = errors.New("the child was restarted")
+	errNoChild    = errors.New("the child has been removed")
 )
 
-// requests are what operators have asked for and have no answer to yet.
+// requests tracks the operator requests that have no reply yet.
 type requests struct {
 	*driver
 	open map[int]*pending
 }
 
-// pending is a request under way.
+// pending is a request in progress.
 type pending struct {
-	left int   // how many things it waits for
-	err  error // the first error of those
+	left int   // number of steps that it still waits for
+	err  error // the first error from any step
 }
 
-// waiter is a request that waits for a child to be up or down, in generation gen
-// or a later one.
+// waiter is a request that waits for a child to come up or to stop, in generation gen or later.
 type waiter struct {
 	req  int
-	goal phase // up, or over for not running
+	goal phase // up, or over to wait until the child has stopped
 	gen  int
 }
 
-// begin opens a request. It is answered after as many calls of done as there were of begin
-// and await.
+// begin opens a request. The reply is sent once done has been called for the begin and for each
+// await.
 func (r *requests) begin(req int) { r.open[req] = &pending{left: 1} }
 
-// done says that one of the things is over that a request waits for.
+// done completes one step of a request, and sends the reply after the last one.
 func (r *requests) done(req int, err error) {
 	p := r.open[req]
 	if p.err == nil {
@@ -51,35 +50,35 @@ func (r *requests) done(req int, err error) {
 	}
 }
 
-// await has a request wait for a child.
+// await makes a request wait until a child reaches the phase goal.
 func (r *requests) await(k *kid, req int, goal phase, gen int) {
 	r.open[req].left++
 	k.waiters = append(k.waiters, waiter{req, goal, gen})
 }
 
-// met answers the requests that wait for a child to reach the phase goal: it has
-// reached it, or err says why it will not.
-func (r *requests) met(k *kid, goal phase, err error) {
-	r.answer(k, err, func(w waiter) bool { return w.goal == goal && w.gen <= k.gen })
+// reached completes the waits for a child to reach the phase goal. err is nil if it has, and
+// otherwise explains why it will not.
+func (r *requests) reached(k *kid, goal phase, err error) {
+	r.complete(k, err, func(w waiter) bool { return w.goal == goal && w.gen <= k.gen })
 }
 
-// neverUp answers all who wait for a child to be up.
+// neverUp fails every wait for the child to come up.
 func (r *requests) neverUp(k *kid, err error) {
-	r.answer(k, err, func(w waiter) bool { return w.goal == up })
+	r.complete(k, err, func(w waiter) bool { return w.goal == up })
 }
 
-// failed tells those who wait for a child to be up how it has ended.
+// failed fails the waits for this generation of the child to come up, with the reason for its exit.
 func (r *requests) failed(k *kid, exit Exit) {
 	switch {
-	case len(k.waiters) == 0: // nearly always
+	case len(k.waiters) == 0: // the usual case; no error needs to be built
 	case exit.Err == nil:
-		r.met(k, up, fmt.Errorf("%s ended: %v", exit.ID, exit.Reason))
+		r.reached(k, up, fmt.Errorf("%s ended: %v", exit.ID, exit.Reason))
 	default:
-		r.met(k, up, fmt.Errorf("%s: %w", exit.ID, exit.Err))
+		r.reached(k, up, fmt.Errorf("%s: %w", exit.ID, exit.Err))
 	}
 }
 
-func (r *requests) answer(k *kid, err error, which func(waiter) bool) {
+func (r *requests) complete(k *kid, err error, which func(waiter) bool) {
 	if len(k.waiters) == 0 {
 		return
 	}
@@ -94,7 +93,8 @@ func (r *requests) answer(k *kid, err error, which func(waiter) bool) {
 	k.waiters = rest
 }
 
-// on carries out a request about a child, if that can be done.
+// on opens a request about one child and calls f with the child's position. The request fails instead
+// if the supervisor is shutting down or the child has been removed.
 func (m *machine) on(req, key int, f func(p int)) {
 	m.requests.begin(req)
 	p, found := m.find(key)
@@ -109,7 +109,7 @@ func (m *machine) on(req, key int, f func(p int)) {
 	}
 }
 
-// onAdd adds children after all others, and starts each in its turn.
+// onAdd appends new children and starts them.
 func (m *machine) onAdd(ev evAdd) {
 	m.requests.begin(ev.req)
 	if m.ending {
@@ -118,9 +118,9 @@ func (m *machine) onAdd(ev evAdd) {
 	}
 	for _, n := range ev.kids {
 		k := m.add(n)
-		// If a child that was added fails to start, it is removed and the operator gets
-		// the error. One that was added by scaling is restarted like any other, so that
-		// there are as many as were asked for.
+		// A child from System.Add that fails to start is removed again, and the caller gets the
+		// error. A child that was added by scaling is restarted like any other, so that the requested
+		// size is reached.
 		k.fresh = m.spec.Strategy != Dynamic
 		m.do(actAdd{k.key, n})
 		m.requests.await(k, ev.req, up, k.gen+1)
@@ -138,33 +138,33 @@ func (m *machine) onTerminate(ev evTerminate) {
 	})
 }
 
-// terminate has a child end and stay down.
+// terminate stops a child and prevents its restart.
 func (m *machine) terminate(p int, remove bool) {
 	k := m.kids[p]
-	k.again, k.hold, k.forget = false, true, remove
-	m.requests.neverUp(k, errHeld)
+	k.restartNow, k.hold, k.forget = false, true, remove
+	m.requests.neverUp(k, errTerminated)
 	if !k.phase.alive() {
 		m.do(actDown{k.key, k.gen})
-		m.held(p)
+		m.terminated(p)
 		return
 	}
-	m.ask(p)
+	m.askToStop(p)
 }
 
-// held is called when a terminated child is down.
-func (m *machine) held(p int) {
+// terminated completes a terminate request once the child has stopped.
+func (m *machine) terminated(p int) {
 	k := m.kids[p]
 	if k.phase != gone {
-		k.rest(over)
+		k.markStopped(over)
 	}
-	k.hold, k.fresh, k.ever = false, false, true
+	k.hold, k.fresh, k.everUp = false, false, true
 	if k.forget {
 		m.remove(p)
 	}
-	m.requests.met(k, over, nil)
+	m.requests.reached(k, over, nil)
 }
 
-// onShrink removes the children with the highest slots.
+// onShrink removes the children with the highest slot numbers.
 func (m *machine) onShrink(ev evShrink) {
 	m.requests.begin(ev.req)
 	if m.ending {
@@ -180,12 +180,12 @@ func (m *machine) onShrink(ev evShrink) {
 	m.requests.done(ev.req, nil)
 }
 
-// onRestart restarts a running child as if it had failed, so that the children that depend on
-// it are restarted, too. One that is not running is started alone.
+// onRestart handles an operator's restart. A running child is restarted as if it had failed, so the
+// strategy may restart siblings too. A child that is not running is started alone.
 func (m *machine) onRestart(ev evRestart) {
 	m.on(ev.req, ev.i, func(p int) {
 		k := m.kids[p]
-		m.requests.met(k, over, errRestarted)
+		m.requests.reached(k, over, errRestarted)
 		k.hold = false
 		k.series.Reset()
 		m.requests.await(k, ev.req, up, k.gen+1)
@@ -201,8 +201,8 @@ func (m *machine) onRestart(ev evRestart) {
 func (m *machine) restartLive(p int) {
 	switch k := m.kids[p]; {
 	case m.independent():
-		k.again = true
-		m.ask(p)
+		k.restartNow = true
+		m.askToStop(p)
 	case m.planned(p):
 		m.plan.delay = 0
 	default:
@@ -214,13 +214,13 @@ func (m *machine) restartDead(p int) {
 	k := m.kids[p]
 	switch {
 	case m.plan.step == pause && p >= m.plan.from:
-		k.to(idle)
+		k.setPhase(idle)
 		m.startFrom(m.plan.from)
 	case m.planned(p):
 		m.plan.delay = 0
-		k.to(idle)
+		k.setPhase(idle)
 	case m.plan.step == startAll && p >= m.plan.cursor && k.phase != waiting:
-		k.to(idle) // the plan starts it in its turn
+		k.setPhase(idle) // the plan will start it when it gets there
 	default:
 		m.begin(p)
 	}

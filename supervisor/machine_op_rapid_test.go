@@ -350,7 +350,7 @@ func (w *plant) rested() {
 		if k.phase != up && k.phase != over && k.phase != gone {
 			w.t.Fatalf("at rest %s is in phase %d", k.id, k.phase)
 		}
-		if k.phase == over && k.restart == Permanent && !k.ever {
+		if k.phase == over && k.restart == Permanent && !k.everUp {
 			w.t.Fatalf("at rest %s has never been up", k.id)
 		}
 	}

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// advance goes on with the plan as far as it can. It is called after each event,
-// whatever that changed.
+// advance continues the current plan until it has to wait for a child or a timer. It is called after
+// every event.
 func (m *machine) advance() {
 	if m.plan.step == stopAll {
 		m.stopNext()
@@ -17,9 +17,9 @@ func (m *machine) advance() {
 	m.startQueued()
 }
 
-// startFrom begins to start the children from p on, each after the one before
-// it is up. Those of a dynamic supervisor are started together, and nothing waits
-// for them: docs/architecture.md#decisions.
+// startFrom starts the children at positions p and above, each after the previous one is up. A
+// dynamic supervisor starts its children concurrently and does not wait for them;
+// docs/architecture.md#decisions explains why.
 func (m *machine) startFrom(p int) {
 	if m.spec.Strategy != Dynamic {
 		m.plan = plan{step: startAll, from: p, cursor: p}
@@ -31,7 +31,7 @@ func (m *machine) startFrom(p int) {
 	m.allUp()
 }
 
-// startNext starts the next child and waits for it.
+// startNext starts the next child in the plan, unless the previous one is not up yet.
 func (m *machine) startNext() {
 	for ; m.plan.cursor < len(m.kids); m.plan.cursor++ {
 		switch m.kids[m.plan.cursor].phase {
@@ -54,17 +54,19 @@ func (m *machine) allUp() {
 	}
 }
 
-// begin starts a child that is not running, now or when there is room.
+// begin starts a child that is not running. Under a dynamic supervisor, it queues the child for
+// startQueued.
 func (m *machine) begin(p int) {
 	if m.spec.Strategy != Dynamic {
 		m.kids[p].spawn()
 		return
 	}
-	m.kids[p].to(queued)
+	m.kids[p].setPhase(queued)
 	m.queue = append(m.queue, m.kids[p].key)
 }
 
-// startQueued starts the children of a dynamic supervisor that there is room for.
+// startQueued starts as many queued children of a dynamic supervisor as the limit on concurrent
+// starts allows.
 func (m *machine) startQueued() {
 	if m.spec.Strategy != Dynamic || m.ending {
 		return
@@ -78,30 +80,30 @@ func (m *machine) startQueued() {
 	}
 }
 
-// stopFrom begins to stop the children from p on; what comes then depends on
-// m.ending and delay.
+// stopFrom begins a plan that stops the children at positions p and above. Unless the supervisor is
+// shutting down, they are started again after delay.
 func (m *machine) stopFrom(p, cause int, delay time.Duration) {
 	m.plan = plan{step: stopAll, from: p, cursor: len(m.kids) - 1, cause: cause, delay: delay}
 	for j := len(m.kids) - 1; j >= p; j-- {
 		switch k := m.kids[j]; k.phase {
-		case waiting, queued: // its turn may come long after its backoff, or never
+		case waiting, queued: // cancel its pending start; the plan decides when, or whether, it starts
 			m.do(actDown{k.key, k.gen})
-			k.to(idle)
+			k.setPhase(idle)
 		case over:
-			k.to(idle)
+			k.setPhase(idle)
 		default:
 			if m.spec.Parallel {
-				m.ask(j)
+				m.askToStop(j)
 			}
 		}
 	}
 }
 
-// stopNext stops the last child that is still alive, unless it has been asked
-// already. Once none is left it goes on to the plan's next step.
+// stopNext asks the last running child in the plan to stop, unless it has been asked already. When
+// all have stopped, it moves to the plan's next step.
 func (m *machine) stopNext() {
 	for ; m.plan.cursor >= m.plan.from; m.plan.cursor-- {
-		m.ask(m.plan.cursor)
+		m.askToStop(m.plan.cursor)
 		if m.kids[m.plan.cursor].phase.alive() {
 			return
 		}
@@ -122,32 +124,31 @@ func (m *machine) stopNext() {
 	m.startFrom(m.plan.from)
 }
 
-// ask asks a child to stop that is starting or up. One that is ending by itself needs
-// no request.
-func (m *machine) ask(p int) {
+// askToStop asks a child that is starting or up to stop, and sets its shutdown timer. It does nothing
+// for a child that is already exiting.
+func (m *machine) askToStop(p int) {
 	k := m.kids[p]
 	if k.phase != starting && k.phase != up {
 		return
 	}
-	k.to(stopping)
+	k.setPhase(stopping)
 	m.do(actStop{k.key, k.gen})
 	switch k.shutdown {
 	case Infinity:
 	case BrutalKill:
-		m.hangs(p)
+		m.onShutdownTimeout(p)
 	default:
 		k.arm(k.shutdown)
 	}
 }
 
-// planned reports whether the plan wants child p down, so that its end needs no
-// other answer.
+// planned reports whether the current plan is stopping child p, in which case its exit is expected.
 func (m *machine) planned(p int) bool { return m.plan.step == stopAll && p >= m.plan.from }
 
 // remove forgets a child that is not running.
 func (m *machine) remove(p int) {
 	k := m.kids[p]
-	k.to(gone)
+	k.setPhase(gone)
 	m.do(actRemove{k.key})
 	m.kids = slices.Delete(m.kids, p, p+1)
 	if p < m.plan.from {

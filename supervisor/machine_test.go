@@ -131,17 +131,17 @@ func parseChild(t *testing.T, s string) Child {
 // dynamic one is in slot 1.
 func machineOf(spec Spec, kids ...Child) *machine {
 	n := nodeOf(&Child{ID: "sup", Supervisor: &spec}, 0)
-	o := &offspring{}
+	o := &childList{}
 	for i := range kids {
 		o.kids = append(o.kids, nodeOf(&kids[i], i+1))
 	}
-	n.offspring.Store(o)
+	n.children.Store(o)
 	return newMachine(n, func() float64 { return 0.5 })
 }
 
 func nodeOf(c *Child, slot int) *node {
 	n := &node{id: c.ID, spec: c, slot: slot}
-	n.offspring.Store(&offspring{})
+	n.children.Store(&childList{})
 	return n
 }
 

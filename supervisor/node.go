@@ -5,15 +5,15 @@ import (
 	"time"
 )
 
-// state is what a node shows of its child.
+// state is the state of a child as shown in snapshots.
 type state uint8
 
 const (
-	stateDown     state = iota // not started yet, stopped, or ended and not to be started again
-	stateStarting              // spawned; a supervisor: not all of its children are up yet
+	stateDown     state = iota // not started yet, stopped, or exited and not going to be restarted
+	stateStarting              // spawned but not up yet; for a supervisor, some children are not up yet
 	stateUp
 	stateStopping
-	stateBackoff // down until it is restarted
+	stateBackoff // waiting to be restarted
 	stateFailed  // ended abnormally or gave up
 	stateAbandoned
 )
@@ -22,59 +22,62 @@ func (s state) String() string {
 	return [...]string{"down", "starting", "up", "stopping", "backoff", "failed", "abandoned"}[s]
 }
 
-// node is the record of one child specification, over all incarnations of the
-// child and of its supervisors. It lives until the child is removed. What
-// changes in it is atomic, so that a snapshot needs nobody's cooperation.
+// node is the record of one child in the tree. It survives restarts of the child and of its
+// supervisors, until the child is removed. All mutable fields are atomic, so a snapshot can read them
+// while the actors are blocked.
 type node struct {
 	id, kind string
 	spec     *Child
 	tree     *tree
 	parent   *node // nil for the root
-	slot     int   // below a dynamic supervisor: the template's n
+	slot     int   // under a dynamic supervisor, the number that was passed to Child.Template
 
-	offspring atomic.Pointer[offspring]
+	children atomic.Pointer[childList]
 
-	word      atomic.Uint64 // generation<<8 | state: written together, so that an old incarnation cannot speak for a new one
-	since     atomic.Int64  // of the state, in Unix nanoseconds; 0: never started
-	until     atomic.Int64  // of the backoff, the same
+	word      atomic.Uint64 // generation<<8 | state, in one word so that an old incarnation cannot overwrite the state of a newer one
+	since     atomic.Int64  // when the state was entered, in Unix nanoseconds; 0 if never started
+	until     atomic.Int64  // when the backoff ends, in Unix nanoseconds
 	failures  atomic.Int64
-	abandoned atomic.Int64 // incarnations that may still run
+	abandoned atomic.Int64 // abandoned incarnations that may still be running
 	parked    atomic.Bool
 	failure   atomic.Pointer[failure]
-	trace     atomic.Pointer[trace]   // of the last panic
-	box       atomic.Pointer[mailbox] // of the newest incarnation
-	restarts  atomic.Pointer[recent]  // of a supervisor
+	trace     atomic.Pointer[trace]          // stack trace of the last panic
+	box       atomic.Pointer[mailbox]        // mailbox of the latest incarnation
+	restarts  atomic.Pointer[recentRestarts] // recent restarts of its children, if it is a supervisor
 }
 
-// offspring are the children of a node. It is replaced, never changed.
-type offspring struct {
+// childList is the list of a node's children. It is immutable: a change replaces the whole list.
+type childList struct {
 	kids    []*node // in start order
-	removed []*node // removed, with an incarnation that may still run
+	removed []*node // removed children with an abandoned incarnation that may still be running
 }
 
-// failure keeps the last error with the line that a snapshot shows of it.
+// failure holds a child's last error and its first line, which snapshots show.
 type failure struct {
 	line string
 	err  error
 }
 
-// recent are the newest restarts of a supervisor's children, for a snapshot to
-// count. The machine's own window decides; this one is read by others.
-type recent struct {
-	times []atomic.Int64 // Unix nanoseconds, a ring
-	next  int            // the supervisor's
+// recentRestarts holds the times of the latest restarts under a supervisor, so that snapshots can
+// count them. The restart limit itself is enforced by the state machine, whose own window other
+// goroutines cannot read.
+type recentRestarts struct {
+	times []atomic.Int64 // ring buffer of Unix nanoseconds
+	next  int            // index to write next; only the supervisor accesses it
 }
 
-func newRecent(intensity int) *recent { return &recent{times: make([]atomic.Int64, intensity)} }
+func newRecentRestarts(intensity int) *recentRestarts {
+	return &recentRestarts{times: make([]atomic.Int64, intensity)}
+}
 
-func (r *recent) add(now time.Time) {
+func (r *recentRestarts) add(now time.Time) {
 	if len(r.times) > 0 {
 		r.times[r.next].Store(now.UnixNano())
 		r.next = (r.next + 1) % len(r.times)
 	}
 }
 
-func (r *recent) count(now time.Time, period time.Duration) int64 {
+func (r *recentRestarts) count(now time.Time, period time.Duration) int64 {
 	n := int64(0)
 	for i := range r.times {
 		if t := r.times[i].Load(); t != 0 && now.UnixNano()-t <= int64(period) {
@@ -84,11 +87,11 @@ func (r *recent) count(now time.Time, period time.Duration) int64 {
 	return n
 }
 
-func (n *node) kids() []*node { return n.offspring.Load().kids }
+func (n *node) kids() []*node { return n.children.Load().kids }
 
 func (n *node) generation() int { return int(n.word.Load() >> 8) }
 
-// set shows generation gen in state s, unless a newer one is shown already.
+// set records that generation gen is in state s, unless a newer generation has already been recorded.
 func (n *node) set(gen int, s state) {
 	word := uint64(gen)<<8 | uint64(s)
 	for {
@@ -103,7 +106,7 @@ func (n *node) set(gen int, s state) {
 	}
 }
 
-// ended is called when an abandoned incarnation has ended after all.
+// ended records that an abandoned incarnation has finally exited.
 func (n *node) ended(gen int) {
 	n.abandoned.Add(-1)
 	if n.word.CompareAndSwap(uint64(gen)<<8|uint64(stateAbandoned), uint64(gen)<<8|uint64(stateDown)) {

@@ -8,25 +8,24 @@ import (
 	"time"
 )
 
-// The calls by which an operator changes a running tree. Each blocks, at the
-// latest until its context is done; what it asked for goes on then. Do not call
-// one in Receive or in a function of a Child: it might wait for its caller. None
-// of them counts as a restart.
+// This file has the calls with which an operator changes a running tree. Each blocks until it is done
+// or its context ends. An operation that has begun continues even after the context has ended. Do not
+// make these calls from Receive or from a callback in a Child, because that can deadlock. None of
+// them counts as a restart.
 
-// ErrNotFound says that no child has the id.
+// ErrNotFound means that no child has the given id.
 var ErrNotFound = errors.New("no such child")
 
-// ErrNotRunning says that the supervisor of the child, or to be scaled or added
-// to, is not running, so that nobody is there to carry out what is asked for.
+// ErrNotRunning means that the supervisor that would have to carry out the operation is not running.
 var ErrNotRunning = errors.New("its supervisor is not running")
 
-// Add gives a supervisor one more child, the last in its start order, and returns
-// nil when it is up. If the child fails before it is up, or its specification is
-// wrong, it is not added and the error says why. A child that was added stays when
-// its supervisor is restarted. A Dynamic supervisor is scaled instead.
+// Add appends a child to a supervisor, as the last in start order, and returns nil when the child is
+// up. If the specification is invalid or the child fails before it is up, the child is not added and
+// Add returns the reason. An added child is kept when its supervisor restarts. For a Dynamic
+// supervisor, use Scale instead.
 func (s *System) Add(ctx context.Context, supervisor string, child Child) error {
 	err := s.add(ctx, supervisor, &child)
-	return about("add "+child.ID, err)
+	return wrapOp("add "+child.ID, err)
 }
 
 func (s *System) add(ctx context.Context, supervisor string, child *Child) error {
@@ -37,9 +36,9 @@ func (s *System) add(ctx context.Context, supervisor string, child *Child) error
 	case sup.spec.Supervisor == nil:
 		return fmt.Errorf("%s is not a supervisor", supervisor)
 	case sup.spec.Supervisor.Strategy == Dynamic:
-		return fmt.Errorf("%s is dynamic: scale it", supervisor)
+		return fmt.Errorf("%s is dynamic: scale it instead of adding a child", supervisor)
 	}
-	n, err := sup.tree.grow(sup, child, 0)
+	n, err := sup.tree.addNode(sup, child, 0)
 	if err != nil {
 		return err
 	}
@@ -50,34 +49,33 @@ func (s *System) add(ctx context.Context, supervisor string, child *Child) error
 	return err
 }
 
-// Terminate stops a child as its supervisor would, and returns nil when it is
-// down or abandoned. It stays down until Restart, or until a sibling's failure
-// restarts it. A child of a Dynamic supervisor is removed.
+// Terminate stops a child as its supervisor would, and returns nil when the child has stopped or been
+// abandoned. The child stays stopped until Restart is called or a sibling's failure restarts it. A
+// child of a Dynamic supervisor is removed.
 func (s *System) Terminate(ctx context.Context, id string) error {
-	return s.about(ctx, "terminate", id, func(req, key int) event { return evTerminate{req: req, i: key} })
+	return s.askParent(ctx, "terminate", id, func(req, key int) event { return evTerminate{req: req, i: key} })
 }
 
-// Remove is Terminate, and then the child is forgotten, with all below it.
+// Remove is like Terminate, but also removes the child and its subtree.
 func (s *System) Remove(ctx context.Context, id string) error {
-	return s.about(ctx, "remove", id, func(req, key int) event { return evTerminate{req, key, true} })
+	return s.askParent(ctx, "remove", id, func(req, key int) event { return evTerminate{req, key, true} })
 }
 
-// Restart has a child run anew and returns nil when it is up, or the error with
-// which it failed; it is then treated like any child that failed. A running child
-// is stopped first, and those siblings are restarted with it that its failure
-// would restart. One that is down, failed, parked or in backoff is started at
-// once, alone.
+// Restart restarts a child and returns nil when it is up. If the child fails instead, Restart returns
+// its error and the supervisor handles the failure as usual. A running child is stopped first, and
+// the strategy restarts the same siblings as it would after a failure. A child that is stopped,
+// failed, parked or in backoff is started immediately, without its siblings.
 func (s *System) Restart(ctx context.Context, id string) error {
-	return s.about(ctx, "restart", id, func(req, key int) event { return evRestart{req, key} })
+	return s.askParent(ctx, "restart", id, func(req, key int) event { return evRestart{req, key} })
 }
 
-// Scale gives a Dynamic supervisor the given number of children. It returns nil
-// when the new ones are up, or those with the highest numbers down and removed.
-// New ones take the lowest free numbers. If one fails at first the error says so,
-// but it belongs to the supervisor like the others. The size stays when the
-// supervisor is restarted.
+// Scale sets the number of children of a Dynamic supervisor. It returns nil when the new children are
+// up, or when the surplus ones have been stopped and removed. New children get the lowest free
+// numbers, and those with the highest numbers are removed first. If a new child fails to start, Scale
+// returns the error, but the child stays and is restarted like any other. The size is kept when the
+// supervisor restarts.
 func (s *System) Scale(ctx context.Context, id string, size int) error {
-	return about("scale "+id, s.scale(ctx, id, size))
+	return wrapOp("scale "+id, s.scale(ctx, id, size))
 }
 
 func (s *System) scale(ctx context.Context, id string, size int) error {
@@ -86,32 +84,32 @@ func (s *System) scale(ctx context.Context, id string, size int) error {
 	case sup == nil:
 		return ErrNotFound
 	case sup.spec.Template == nil:
-		return errors.New("it is not dynamic")
+		return errors.New("only a dynamic supervisor can be scaled")
 	case size < 0:
-		return fmt.Errorf("size of %d", size)
+		return fmt.Errorf("size of %d is negative", size)
 	}
 	_, err := s.ask(ctx, sup, func(req int) event { return scale{req, size} })
 	return err
 }
 
-func about(what string, err error) error {
+func wrapOp(what string, err error) error {
 	if err != nil {
 		return fmt.Errorf("supervisor: %s: %w", what, err)
 	}
 	return nil
 }
 
-// about asks the supervisor of a child.
-func (s *System) about(ctx context.Context, what, id string, ev func(req, key int) event) error {
+// askParent sends a request about a child to that child's supervisor and waits for the reply.
+func (s *System) askParent(ctx context.Context, what, id string, ev func(req, key int) event) error {
 	n := s.find(id)
 	if n == nil {
-		return about(what+" "+id, ErrNotFound)
+		return wrapOp(what+" "+id, ErrNotFound)
 	}
 	if n.parent == nil {
-		return about(what+" "+id, errors.New("the root has no supervisor"))
+		return wrapOp(what+" "+id, errors.New("the root has no supervisor"))
 	}
 	_, err := s.ask(ctx, n.parent, func(req int) event { return onChild{req, n, ev} })
-	return about(what+" "+id, err)
+	return wrapOp(what+" "+id, err)
 }
 
 func (s *System) find(id string) *node {
@@ -121,14 +119,14 @@ func (s *System) find(id string) *node {
 	return nil
 }
 
-// request is what an operator asks a supervisor for.
+// request is an operator's request to a supervisor.
 type request struct {
 	event func(req int) event
-	taken atomic.Bool // by the supervisor, or by the asker who gives up
-	reply chan error  // the supervisor sends one
+	taken atomic.Bool // set by the supervisor when it accepts the request, or by the caller when it gives up
+	reply chan error  // receives exactly one reply from the supervisor
 }
 
-// Requests that become an event of the machine when the supervisor knows more.
+// Requests that the supervisor actor must translate before its state machine can handle them.
 type (
 	scale   struct{ req, size int }
 	onChild struct {
@@ -141,20 +139,20 @@ type (
 func (scale) isEvent()   {}
 func (onChild) isEvent() {}
 
-// askAgain is how long a request waits until it is sent again. An incarnation is
-// known a moment before messages reach it, and what came in that moment is lost;
-// it takes a request once, however often that comes.
-const askAgain = 20 * time.Millisecond
+// resendInterval is how often a request is sent until the supervisor accepts it. A new incarnation
+// appears in its node shortly before it can receive messages, and a message sent in that gap is lost.
+// The supervisor ignores duplicates.
+const resendInterval = 20 * time.Millisecond
 
-// ask has the supervisor of a node handle an event and waits for the reply. It
-// reports as well whether the supervisor has begun to.
+// ask sends a request to the supervisor at node sup and waits for the reply. begun reports whether
+// the supervisor accepted the request.
 func (s *System) ask(ctx context.Context, sup *node, ev func(req int) event) (begun bool, err error) {
 	box := sup.box.Load()
 	if box == nil {
 		return false, ErrNotRunning
 	}
 	r := &request{event: ev, reply: make(chan error, 1)}
-	again := time.NewTicker(askAgain)
+	again := time.NewTicker(resendInterval)
 	defer again.Stop()
 	for err == nil {
 		if !r.taken.Load() {
@@ -177,7 +175,7 @@ func (s *System) ask(ctx context.Context, sup *node, ev func(req int) event) (be
 		return false, err
 	}
 	select {
-	case err = <-r.reply: // just in time
+	case err = <-r.reply: // the reply may have arrived at the last moment
 	default:
 	}
 	return true, err

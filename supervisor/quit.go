@@ -2,11 +2,10 @@ package supervisor
 
 import "github.com/asynkron/protoactor-go/actor"
 
-// Quit ends the calling actor once it has handled the message it is handling,
-// before any other that is queued. With a nil error the exit is Normal, and
-// Shutdown if the actor was asked to stop; with an error it is Abnormal. The
-// actor handles Stopping and Stopped as in any other stop. Only an actor that
-// was started by a supervisor may call it, and only in its Receive.
+// Quit stops the calling actor after the current message, before any queued message is handled. With
+// a nil error the exit reason is Normal, or Shutdown if the actor had been asked to stop. With an
+// error it is Abnormal. The actor handles Stopping and Stopped as usual. Only a supervised actor may
+// call Quit, and only from Receive.
 func Quit(ctx actor.Context, err error) {
 	exit := Exit{}
 	if err != nil {
@@ -19,41 +18,39 @@ func quitWith(ctx actor.Context, exit Exit) {
 	sendSystem(ctx.ActorSystem(), ctx.Self(), &quit{exit})
 }
 
-// quit is a system message, so that it overtakes what is queued.
+// quit is sent as a system message, so that it is handled before the queued messages.
 type quit struct{ exit Exit }
 
-// sendSystem puts a message of ours before all user messages. Only a hook
-// understands it.
+// sendSystem sends one of this package's messages as a system message, ahead of all user messages.
+// The receiver must be a supervised actor, because only its hook understands the message.
 func sendSystem(system *actor.ActorSystem, pid *actor.PID, m any) {
 	process, _ := system.ProcessRegistry.Get(pid)
 	process.SendSystemMessage(pid, m)
 }
 
-// Drainer is an actor that cannot stop at once without blocking, because it has
-// to wait for something: goroutines, confirmations, other actors. To stop it,
-// its supervisor sends it a Drain instead of stopping it; it goes on to receive
-// messages, and when it is done, or at once, it calls Quit. If it does not
-// within its shutdown time it is abandoned, but still receives messages.
+// Drainer is an actor that needs time to stop, for example to wait for goroutines, confirmations or
+// other actors. Its supervisor sends it Drain instead of stopping it. The actor keeps receiving
+// messages and calls Quit when it is done. If that takes longer than its shutdown time, it is
+// abandoned but still receives messages.
 type Drainer interface {
 	actor.Actor
 	Drains()
 }
 
-// Drain asks a Drainer to stop. It overtakes the messages that are queued and
-// comes at most once.
+// Drain asks a Drainer to stop. It is delivered at most once, ahead of the queued messages.
 type Drain struct{}
 
-// Starter is an actor that is not up as soon as it has handled Started: it waits
-// for something, say the first word of an OS process. It is up when it has
-// called Ready, for which Child.StartTimeout sets a limit.
+// Starter is an actor that needs time to start after it has handled Started, for example to wait
+// until an OS process is ready. It counts as up once it has called Ready. Child.StartTimeout limits
+// how long that may take.
 type Starter interface {
 	actor.Actor
 	Starts()
 }
 
-// Ready says that the calling Starter is up. It may be called more than once, and
-// only in Receive.
+// Ready reports that the calling Starter is up. It may be called more than once, but only from
+// Receive.
 func Ready(ctx actor.Context) { sendSystem(ctx.ActorSystem(), ctx.Self(), &ready{}) }
 
-// ready is a system message, so that only a hook sees it.
+// ready is the system message that Ready sends. The hook handles it, and the actor never sees it.
 type ready struct{}

@@ -10,13 +10,12 @@ import (
 	"github.com/magne-actors/magne-actors/internal/guard"
 )
 
-// Service makes the producer of an actor that owns one goroutine, in which it
-// calls run. To stop it, its context is cancelled, and the actor ends when run
-// has returned; if that takes longer than its shutdown time it is abandoned. If
-// run returns before that, panics, or calls runtime.Goexit, the actor exits
-// abnormally with that error, or with one that says so if the error is nil. An
-// error after the cancellation has nobody left to act on it and is logged; a nil
-// log drops it.
+// Service turns a blocking function into a supervised actor, and returns the value for
+// Child.Producer. The actor calls run on its own goroutine. To stop, it cancels the context and waits
+// for run to return; if that takes longer than the shutdown time, the actor is abandoned. If run
+// returns without having been cancelled, even with nil, or if it panics or calls runtime.Goexit, the
+// actor exits abnormally. An error that run returns after the cancellation is only logged. log may be
+// nil.
 func Service(log *slog.Logger, run func(context.Context) error) func() actor.Actor {
 	if log == nil {
 		log = slog.New(slog.DiscardHandler)
@@ -31,20 +30,21 @@ type service struct {
 	asked  bool
 }
 
-// returned is how the goroutine tells its actor that run has ended.
+// returned is the message with which the goroutine tells its actor that run has ended.
 type returned struct{ err error }
 
-// Drains makes it a Drainer.
+// Drains implements Drainer.
 func (s *service) Drains() {}
 
-// Receive never blocks.
+// Receive handles one message. It never blocks.
 func (s *service) Receive(ctx actor.Context) {
 	switch m := ctx.Message().(type) {
 	case *actor.Started:
 		c, cancel := context.WithCancel(context.Background())
 		s.cancel = cancel
 		root, self := ctx.ActorSystem().Root, ctx.Self()
-		// Goroutines: the blocking function of a service; recovers and reports by defer.
+		// Goroutines: one that calls run and ends with it. A panic or Goexit is reported to the actor
+		// as an error.
 		go guard.Call(func() { root.Send(self, returned{s.run(c)}) },
 			func(value any) { root.Send(self, returned{caught(value)}) })
 	case *Drain:

@@ -42,7 +42,7 @@ func TestAServiceThatEndsEarlyIsRestarted(t *testing.T) {
 		want string
 	}{
 		"error":  {func() error { return errBoom }, "boom"},
-		"nil":    {func() error { return nil }, "returned before it was told to stop"},
+		"nil":    {func() error { return nil }, "the service returned before it was told to stop"},
 		"panic":  {func() error { panic("x") }, "panic: x"},
 		"goexit": {func() error { runtime.Goexit(); return nil }, "runtime.Goexit ended the goroutine"},
 	} {

@@ -6,14 +6,13 @@ import (
 	"time"
 )
 
-// Node is a snapshot of one node of the supervision tree. Its JSON form is
-// the one that `magne-actors tree -o json` prints; fields that do not apply to a
-// kind are absent.
+// Node is a snapshot of one node in the supervision tree. `magne-actors tree -o json` prints its JSON
+// form. Fields that do not apply to the node's kind are omitted.
 type Node struct {
 	ID        string     `json:"id"`
 	Kind      string     `json:"kind"`
 	State     string     `json:"state"`
-	Detail    string     `json:"detail,omitempty"` // a word for people: "rest_for_one", the broker's address
+	Detail    string     `json:"detail,omitempty"` // short text for display, such as "rest_for_one" or the broker's address
 	Queued    *int64     `json:"queued,omitempty"`
 	Running   *int64     `json:"running,omitempty"`
 	InFlight  *int64     `json:"in_flight,omitempty"`
@@ -23,153 +22,156 @@ type Node struct {
 	Paused    *bool      `json:"paused,omitempty"`
 	Pauses    *int64     `json:"pauses,omitempty"`
 	Settled   *int64     `json:"settled,omitempty"`
-	Dead      *int64     `json:"dead_lettered,omitempty"` // of Settled: became dead letters
+	Dead      *int64     `json:"dead_lettered,omitempty"` // how many of Settled became dead letters
 	Abandoned *int64     `json:"abandoned,omitempty"`
-	Mailbox   *int64     `json:"mailbox,omitempty"`    // messages that wait
-	Handled   *int64     `json:"handled,omitempty"`    // messages
-	BusySince *time.Time `json:"busy_since,omitempty"` // of the message in Receive, up to 10 ms too early
+	Mailbox   *int64     `json:"mailbox,omitempty"`    // messages waiting in the actor's mailbox
+	Handled   *int64     `json:"handled,omitempty"`    // messages that the actor has handled
+	BusySince *time.Time `json:"busy_since,omitempty"` // when the actor began to handle its current message
 	Failures  *int64     `json:"failures,omitempty"`   // exits with an error
 	Restarts  *int64     `json:"restarts,omitempty"`
 	Since     *time.Time `json:"since,omitempty"`
 	Until     *time.Time `json:"backoff_until,omitempty"`
 	LastError string     `json:"last_error,omitempty"`
-	Stack     string     `json:"stack,omitempty"` // of the panic in LastError; only from System.Inspect
+	Stack     string     `json:"stack,omitempty"` // stack trace of the panic in LastError; set only by System.Inspect
 	PID       *int       `json:"pid,omitempty"`
 	Window    *Window    `json:"window,omitempty"`
 
-	Consumer   *Consumer   `json:"consumer,omitempty"`   // of a router
-	Quarantine *Quarantine `json:"quarantine,omitempty"` // of a router, or a slot
-	Throttle   *Throttle   `json:"throttle,omitempty"`   // of a router
+	Consumer   *Consumer   `json:"consumer,omitempty"`   // set for a router
+	Quarantine *Quarantine `json:"quarantine,omitempty"` // set for a router or a worker process slot
+	Throttle   *Throttle   `json:"throttle,omitempty"`   // set for a router
 
-	// Of the worker process of a slot, and of those before it; RSS and CPU of the root,
-	// too: of the program itself.
-	Task        string        `json:"task,omitempty"` // the id of the oldest that runs
+	// These fields describe the worker process of a slot and its predecessors. On the root node, RSS
+	// and CPU are those of the program itself.
+	Task        string        `json:"task,omitempty"` // id of the longest-running task
 	TaskSince   *time.Time    `json:"task_since,omitempty"`
 	RSS         int64         `json:"rss_bytes,omitempty"`
 	CPU         float64       `json:"cpu_percent,omitempty"` // 100 is one CPU
 	TasksDone   *int64        `json:"tasks_done,omitempty"`
 	TasksFailed *int64        `json:"tasks_failed,omitempty"`
-	Generation  int64         `json:"generation,omitempty"`  // how many processes there have been
-	LogDropped  int64         `json:"log_dropped,omitempty"` // lines and frames of the present process over logs.rate
-	Step        string        `json:"step,omitempty"`        // of its start, the last one that it told
-	LastExit    string        `json:"last_exit,omitempty"`   // in one line
-	Exits       []ProcessExit `json:"exits,omitempty"`       // the newest first; only from System.Inspect
+	Generation  int64         `json:"generation,omitempty"`  // number of processes started so far
+	LogDropped  int64         `json:"log_dropped,omitempty"` // log lines and frames of the current process that logs.rate dropped
+	Step        string        `json:"step,omitempty"`        // the last startup step that the process reported
+	LastExit    string        `json:"last_exit,omitempty"`   // one-line summary of the last exit
+	Exits       []ProcessExit `json:"exits,omitempty"`       // recent exits, newest first; set only by System.Inspect
 
-	Spool *Spool `json:"spool,omitempty"` // of the node that has the connection to a broker
+	Spool *Spool `json:"spool,omitempty"` // set on the node that owns the broker connection
 
 	Warnings []Warning `json:"warnings,omitempty"`
 
 	Children []*Node `json:"children"`
 
-	// InDetail is for Child.Inspect: it may add what would be too much in a tree.
-	// It is set by System.Inspect.
+	// InDetail is set by System.Inspect. It tells Child.Inspect to add details that would be too long
+	// for a view of the whole tree.
 	InDetail bool `json:"-"`
 }
 
-// Consumer is the state of a router's consumer and the evidence for it, by which
-// one that works is told from one that only believes so.
+// Consumer is the state of a router's consumer, with the evidence needed to tell a working consumer
+// from one that is subscribed but receives nothing.
 type Consumer struct {
-	State string    `json:"state"` // one of the words in docs/liveness.md
+	State string    `json:"state"` // one of the states listed in docs/liveness.md
 	Since time.Time `json:"since"`
-	Tag   string    `json:"tag,omitempty"` // by which the broker's tools know it
+	Tag   string    `json:"tag,omitempty"` // consumer tag, as shown by the broker's tools
 
 	LastDelivery time.Time `json:"last_delivery,omitzero"`
-	LastProbe    time.Time `json:"last_probe,omitzero"` // when the broker was last asked what waits
-	Probe        string    `json:"probe,omitempty"`     // what it has answered
-	Starved      bool      `json:"starved,omitempty"`   // messages wait, there is room, and none comes
-	Unready      string    `json:"unready,omitempty"`   // why the instance is not ready, by this pool
+	LastProbe    time.Time `json:"last_probe,omitzero"` // when the broker was last asked for the queue's length
+	Probe        string    `json:"probe,omitempty"`     // the broker's reply to that probe
+	Starved      bool      `json:"starved,omitempty"`   // messages are waiting and the pool has room, but none is delivered
+	Unready      string    `json:"unready,omitempty"`   // why this pool makes the instance not ready
 
-	Old      int64     `json:"old,omitempty"`            // deliveries unsettled for half of the broker's ack timeout
-	Oldest   time.Time `json:"oldest_delivery,omitzero"` // of Old
-	Isolated int64     `json:"isolated,omitempty"`       // consumers that are kept apart for such deliveries
+	Old      int64     `json:"old,omitempty"`            // deliveries that have been unsettled for half of the broker's ack timeout
+	Oldest   time.Time `json:"oldest_delivery,omitzero"` // when the oldest of those was delivered
+	Isolated int64     `json:"isolated,omitempty"`       // consumers that are kept open only to hold such deliveries
 
 	Cause   string    `json:"cause,omitempty"` // why it is not consuming
-	Fault   string    `json:"fault,omitempty"` // the same in a word, see broker.Fault
+	Fault   string    `json:"fault,omitempty"` // Cause as a single word; see broker.Fault
 	Code    int       `json:"code,omitempty"`  // AMQP's reply code
 	NextTry time.Time `json:"next_try,omitzero"`
-	Tries   int       `json:"tries,omitempty"` // that failed since it was consuming
+	Tries   int       `json:"tries,omitempty"` // failed attempts since it was last consuming
 }
 
-// Throttle is a limit over all instances, as one pool sees it.
+// Throttle is one pool's view of a rate or concurrency limit that all instances share.
 type Throttle struct {
 	Name    string  `json:"name"`
-	Rate    float64 `json:"rate,omitempty"`    // starts a second
-	Burst   int     `json:"burst,omitempty"`   // starts at once
-	Running int     `json:"running,omitempty"` // tasks at once
-	Per     string  `json:"per,omitempty"`     // the limit holds for each value of this key
+	Rate    float64 `json:"rate,omitempty"`    // task starts per second
+	Burst   int     `json:"burst,omitempty"`   // task starts allowed in a burst
+	Running int     `json:"running,omitempty"` // tasks allowed to run concurrently
+	Per     string  `json:"per,omitempty"`     // if set, the limit applies separately to each value of this key
 
-	// How many parts of Burst and of Running are this pool's; with Per, of all keys together.
+	// This pool's share of Burst and of Running. With Per, they are the sums over all values of the
+	// key.
 	BurstParts   int `json:"burst_parts"`
 	RunningParts int `json:"running_parts"`
 
-	Waiting int64  `json:"waiting"`           // tasks that it holds back although a worker is free
-	Problem string `json:"problem,omitempty"` // why it lets less begin than the limit allows
+	Waiting int64  `json:"waiting"`           // tasks that the limit holds back although a worker is free
+	Problem string `json:"problem,omitempty"` // why fewer tasks are starting than the limit allows
 
 	// NextStart is the earliest time at which the rate limit lets a waiting task start. It is zero
 	// if no task waits for the rate limit, or if the time is not known.
 	NextStart time.Time `json:"next_start,omitzero"`
 }
 
-// Quarantine is about suspects: tasks under which a worker process has died, and
-// which run alone.
+// Quarantine describes the handling of suspects. A suspect is a job that was running when a worker
+// process died. It runs alone the next time, to find out whether it was the cause.
 type Quarantine struct {
-	// Of a router: how many there are.
+	// For a router: the number of suspects that are waiting and running.
 	Waiting int64 `json:"waiting,omitempty"`
 	Running int64 `json:"running,omitempty"`
 
-	// Of a slot: it gets no other tasks. With Lost it runs a suspect (Node.Task), under
-	// which as many processes have died; without, it ends what it has first.
+	// For a worker process slot: Kept means that the slot is reserved for a suspect and gets no other
+	// tasks. If Lost is set, the slot is running the suspect (Node.Task), and Lost is how many
+	// processes have died while running it. Otherwise the slot is still finishing its other tasks.
 	Kept  bool       `json:"kept,omitempty"`
 	Lost  int        `json:"lost,omitempty"`
 	Since *time.Time `json:"since,omitempty"`
 }
 
-// Spool is what waits on the disk for a broker that takes nothing.
+// Spool describes the messages that are stored on disk because the broker is unreachable or rejects
+// publishes.
 type Spool struct {
-	Messages  int        `json:"messages"` // of this process, not confirmed yet
+	Messages  int        `json:"messages"` // this process's messages that the broker has not confirmed yet
 	Held      int        `json:"held,omitempty"`
-	Retrying  int        `json:"retrying,omitempty"` // that the broker has refused or returned
+	Retrying  int        `json:"retrying,omitempty"` // messages that the broker has rejected or returned
 	Oldest    *time.Time `json:"oldest,omitempty"`
-	Bytes     int64      `json:"bytes"` // on the disk, of all processes
+	Bytes     int64      `json:"bytes"` // size on disk, for all processes that share the spool
 	MaxBytes  int64      `json:"max_bytes"`
-	Published int64      `json:"published"` // since the start
+	Published int64      `json:"published"` // messages published since the process started
 	Refused   int64      `json:"refused,omitempty"`
 	Damaged   int64      `json:"damaged_bytes,omitempty"`
 	LastError string     `json:"last_error,omitempty"`
 }
 
-// ProcessExit is how one process has ended.
+// ProcessExit describes how a worker process ended.
 type ProcessExit struct {
 	Time   time.Time     `json:"time"`
 	PID    int           `json:"pid,omitempty"` // absent if it could not be started
 	Text   string        `json:"text"`          // such as "exit status 1 after 41ms"
-	Why    string        `json:"why,omitempty"` // as in process.LostError; absent if it was asked for
+	Why    string        `json:"why,omitempty"` // cause, as in process.LostError; absent if the exit was requested
 	Error  string        `json:"error,omitempty"`
 	Code   int           `json:"code"` // -1 if a signal ended it
 	Signal string        `json:"signal,omitempty"`
 	Core   bool          `json:"core,omitempty"`  // there is a core dump
 	Swept  int           `json:"swept,omitempty"` // processes that it left behind, and that were killed
-	Task   string        `json:"task,omitempty"`  // that it ran
+	Task   string        `json:"task,omitempty"`  // the task that it was running
 	For    time.Duration `json:"task_ns,omitempty"`
-	Step   string        `json:"step,omitempty"`  // of its start, if it did not get ready
-	Wchan  string        `json:"wchan,omitempty"` // where in the kernel it hung
+	Step   string        `json:"step,omitempty"`  // its last startup step, if it never became ready
+	Wchan  string        `json:"wchan,omitempty"` // the kernel function in which it hung
 	MaxRSS int64         `json:"max_rss_bytes,omitempty"`
 	User   time.Duration `json:"user_ns"`
 	System time.Duration `json:"system_ns"`
-	Log    []string      `json:"log,omitempty"` // its last lines
+	Log    []string      `json:"log,omitempty"` // its last lines of output
 }
 
-// Window is how close a supervisor is to giving up: Restarts within the last
-// Period, of Intensity that are allowed.
+// Window shows how close a supervisor is to giving up. Restarts is the number of restarts in the last
+// Period, and Intensity is the number allowed.
 type Window struct {
 	Restarts  int64         `json:"restarts"`
 	Intensity int64         `json:"intensity"`
 	Period    time.Duration `json:"period_ns"`
 }
 
-// Snapshot is the tree as it is now, or nil before Run. It reads atomics only
-// and asks no actor, so it answers while all of them are blocked. Nodes are read
-// one after the other: two of them may show different moments.
+// Snapshot returns the current state of the tree, or nil before Run. It reads only atomic variables,
+// so it works even while all actors are blocked. The nodes are read one after another, so they may
+// reflect slightly different moments.
 func (s *System) Snapshot() *Node {
 	root := s.root.Load()
 	if root == nil {
@@ -178,8 +180,8 @@ func (s *System) Snapshot() *Node {
 	return root.snapshot(time.Now(), false)
 }
 
-// Inspect is the part of a Snapshot below the node with that id, with stacks, or
-// nil if there is none.
+// Inspect returns a snapshot of the subtree at the given id, with details such as stack traces. It
+// returns nil if there is no such node.
 func (s *System) Inspect(id string) *Node {
 	root := s.root.Load()
 	if root == nil {
@@ -192,17 +194,18 @@ func (s *System) Inspect(id string) *Node {
 	return n.snapshot(time.Now(), true)
 }
 
-// gauges are the numbers of one snapshot node, in one allocation.
+// gauges holds the values that the pointer fields of a Node point to.
 type gauges struct {
 	mailbox, restarts, handled, failures, abandoned int64
 	since                                           time.Time
 }
 
-// snapshot reads atomics only, here and in Inspect.
+// snapshot returns the Node for n and its subtree. It reads only atomic variables, and so must
+// Child.Inspect.
 func (n *node) snapshot(now time.Time, stacks bool) *Node {
 	word := n.word.Load()
 	state := state(word & 0xff)
-	o := n.offspring.Load()
+	o := n.children.Load()
 	s := &Node{ID: n.id, Kind: n.kind, State: state.String(), Children: make([]*Node, len(o.kids)), InDetail: stacks}
 	g := &gauges{restarts: max(int64(word>>8)-1, 0), failures: n.failures.Load(), abandoned: n.abandoned.Load()}
 	s.Restarts, s.Handled = &g.restarts, &g.handled
@@ -270,8 +273,8 @@ func (n *node) readFailure(s *Node, stacks bool) {
 	}
 }
 
-// inspect lets the child add to its node. A panic in there must not take down
-// whoever looks at the tree.
+// inspect calls Child.Inspect. It recovers from a panic there, which would otherwise crash the caller
+// of Snapshot.
 func (n *node) inspect(s *Node) {
 	if n.spec.Inspect == nil {
 		return

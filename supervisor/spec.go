@@ -7,20 +7,20 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 )
 
-// Strategy says which children are restarted when one of them fails.
+// Strategy selects which children are restarted when one of them fails.
 type Strategy uint8
 
 const (
 	OneForOne  Strategy = iota // only the failed child
 	OneForAll                  // all children
 	RestForOne                 // the failed child and those started after it
-	// Dynamic is OTP's simple_one_for_one: the children are equal, come from
-	// Child.Template, and their number is changed by System.Scale. They are
-	// started and stopped together. Only the failed child is restarted.
+	// Dynamic is OTP's simple_one_for_one. All children are created from Child.Template, and
+	// System.Scale changes their number. They start and stop concurrently. Only the failed child is
+	// restarted.
 	Dynamic
 )
 
-// Restart says after which exits a child is started again.
+// Restart selects the exits after which a child is restarted.
 type Restart uint8
 
 const (
@@ -29,44 +29,45 @@ const (
 	Temporary                // never, not even when a sibling's failure would restart it
 )
 
-// AutoShutdown says when a supervisor stops by itself because its significant
-// children have. An exit counts if it is not followed by a restart and was not
-// asked for: not by an operator, and not because of a sibling.
+// AutoShutdown selects when a supervisor shuts down because its significant children have exited. An
+// exit counts only if the child is not restarted, and was not stopped by an operator or because of a
+// sibling.
 type AutoShutdown uint8
 
 const (
 	Never          AutoShutdown = iota
-	AnySignificant              // when one of them has ended
-	AllSignificant              // when the last one that was active has ended
+	AnySignificant              // when any significant child has exited
+	AllSignificant              // when the last running significant child has exited
 )
 
-// OnExhausted says what becomes of a supervisor that gave up.
+// OnExhausted selects what happens when a supervisor gives up, usually because it has exceeded its
+// restart limit.
 type OnExhausted uint8
 
 const (
-	// Escalate is OTP's way: it fails upwards, and that counts as a failure.
+	// Escalate makes the supervisor fail, which its parent handles like the failure of any child.
+	// This is what OTP does.
 	Escalate OnExhausted = iota
-	// Park leaves it failed until System.Restart or a restart of the supervisor
-	// above. It counts as no failure, and its siblings run on.
+	// Park leaves the supervisor stopped until System.Restart is called or its parent restarts. It
+	// does not count as a failure, and the supervisor's siblings keep running.
 	Park
-	// EscalateAtOnce has the supervisor above give up as well, without a restart: with
-	// Escalate each level tries as often as its intensity says, the tries multiply,
-	// and with a backoff they may take longer than the period above allows for.
+	// EscalateAtOnce makes the parent give up too, without trying a restart. With Escalate, each
+	// level retries up to its own limit, so the attempts multiply. With a backoff, they can also be
+	// spread so widely that the parent's limit is never reached.
 	EscalateAtOnce
 )
 
-// Values of Child.Shutdown with a meaning of their own. Zero means 5 s, and
-// Infinity for a supervisor.
+// Special values for Child.Shutdown. Zero means 5 s, or Infinity for a supervisor.
 const (
-	Infinity   time.Duration = -1 // wait for ever
-	BrutalKill time.Duration = -2 // do not wait: an actor is abandoned at once
+	Infinity   time.Duration = -1 // wait forever
+	BrutalKill time.Duration = -2 // do not wait: kill the child immediately, or abandon it if it has no Kill
 )
 
-// Backoff is how long a supervisor waits before it restarts a child.
-// The n-th restart in a row waits min(Max, Initial*Factor^(n-1)), moved by up to
-// Jitter of itself to either side; a child that was up for ResetAfter starts over.
-// The zero value restarts at once, as OTP does. If Initial is not zero, a zero
-// Factor is 2, a zero ResetAfter 30 s, and a zero Max no limit.
+// Backoff sets how long a supervisor waits before it restarts a child. The n-th consecutive restart
+// waits min(Max, Initial*Factor^(n-1)), varied randomly by up to the fraction Jitter in either
+// direction. The delay returns to Initial after the child has been up for ResetAfter. The zero value
+// restarts immediately, as OTP does. If Initial is set, Factor defaults to 2, ResetAfter to 30 s, and
+// Max to no limit.
 type Backoff struct {
 	Initial    time.Duration
 	Factor     float64
@@ -75,26 +76,27 @@ type Backoff struct {
 	ResetAfter time.Duration
 }
 
-// Spec configures a supervisor: OTP's supervisor flags plus a backoff.
-// When more than Intensity restarts happen within Period the supervisor stops
-// its children in reverse order and then itself with reason shutdown; its own
-// supervisor counts that as one failure of a child. The zero Intensity and
-// Period are 1 and 5 s, OTP's defaults; a negative Intensity is none at all.
+// Spec configures a supervisor. It has OTP's supervisor flags, plus a backoff.
+//
+// If more than Intensity restarts are needed within Period, the supervisor gives up: it stops its
+// children in reverse order and exits with the reason Shutdown. Its parent counts that as one
+// failure. Intensity defaults to 1 and Period to 5 s, as in OTP. A negative Intensity allows no
+// restarts.
 type Spec struct {
 	Strategy  Strategy
 	Intensity int
 	Period    time.Duration
 	Backoff   Backoff
-	// Parallel stops the children together instead of one by one in reverse
-	// order. Dynamic always does.
+	// Parallel stops the children concurrently instead of one by one in reverse order. A Dynamic
+	// supervisor always does that.
 	Parallel bool
 
 	AutoShutdown AutoShutdown
-	OnExhausted  OnExhausted // not for the root
+	OnExhausted  OnExhausted // the root cannot use Park
 
-	// MaxStarting is how many children of a Dynamic supervisor may be starting at
-	// the same time; zero is GOMAXPROCS. After three failed starts in a row it is
-	// one, until a child is up.
+	// MaxStarting is how many children of a Dynamic supervisor may be starting concurrently. The
+	// default is GOMAXPROCS. After three consecutive failed starts the limit drops to one, until a
+	// child comes up.
 	MaxStarting int
 }
 
@@ -112,11 +114,10 @@ func (s Strategy) String() string {
 	return "strategy(" + strconv.Itoa(int(s)) + ")"
 }
 
-// Child is a child specification. What is supervised is an actor, whatever
-// stands behind it: the actor of an OS process is a Drainer that ends its process
-// when it is told to, is a Starter if that takes a while to be ready, and has a
-// Kill. Functions in a Child are called on the supervisor's goroutine and must not
-// block.
+// Child is a child specification. A child is always an actor. To supervise an OS process, use an
+// actor that is a Drainer and stops the process when it is drained. Make it a Starter too if the
+// process takes time to become ready, and set Kill. Except for Inspect, the callbacks run on the
+// supervisor's goroutine. They must not block.
 type Child struct {
 	ID       string // unique in the whole tree: "router:mail", "mail/3"
 	Kind     string // broker, router, pool, worker, slot, control, sup
@@ -124,61 +125,56 @@ type Child struct {
 	Restart  Restart
 	Shutdown time.Duration
 
-	// StartTimeout is how long it may take to be up; longer is a failure. Zero is
-	// no limit, as in OTP.
+	// StartTimeout is how long the child may take to come up before that counts as a failure. Zero
+	// means no limit, as in OTP.
 	StartTimeout time.Duration
 
-	// Significant children are what AutoShutdown is about. They are transient or
-	// temporary.
+	// Significant marks a child whose exit can shut its supervisor down; see AutoShutdown. Such a
+	// child must be Transient or Temporary.
 	Significant bool
 
-	// Supervisor, when not nil, makes the child a supervisor of Children;
-	// Producer is not used then.
+	// Supervisor, if set, makes this child a supervisor of Children. Producer must then be nil.
 	Supervisor *Spec
 	Children   []Child
 
-	// Template makes the n-th child of a Dynamic supervisor, counted from 1, with
-	// an ID of its own: "mail/3". The supervisor starts with Size of them.
+	// Template returns the n-th child of a Dynamic supervisor. n starts at 1, and each child needs
+	// its own ID, such as "mail/3". The supervisor starts with Size children.
 	Template func(n int) Child
 	Size     int
 
-	// Up is called each time the child is up: its Started message was handled
-	// without a panic and, if it is a Starter, it called Ready. Generation counts
-	// incarnations from 1.
+	// Up is called each time the child comes up: it has handled Started without a panic and, if it is
+	// a Starter, has called Ready. generation counts the child's starts, from 1.
 	Up func(pid *actor.PID, generation int)
-	// Down is called after each end of an incarnation that had been spawned,
-	// before anything is done about a restart. It is called for an abandoned
-	// incarnation as well.
+	// Down is called each time a spawned child exits or is abandoned, before any restart.
 	Down func(Exit)
-	// Kill ends by force what has not stopped within its shutdown time, or with
-	// BrutalKill at once. Nil is for what cannot be killed, which is every
-	// goroutine. What has not ended 5 s after it is abandoned nevertheless.
+	// Kill forcibly ends a child that has not stopped within its shutdown time, or immediately with
+	// BrutalKill. Leave it nil for a child that cannot be killed, such as a goroutine. A child that
+	// has not exited 5 s after Kill is abandoned.
 	Kill func(pid *actor.PID, generation int)
 
-	// Inspect adds to the child's node what only it knows. It is called on the
-	// goroutine that takes a snapshot, also while the child is blocked or
-	// restarting: it may only read atomics.
+	// Inspect adds child-specific data to the child's Node. It runs on the goroutine that takes the
+	// snapshot, even while the child is blocked or restarting, so it may only read atomic variables.
 	Inspect func(*Node)
 }
 
-// Exit says how an incarnation of a child ended.
+// Exit describes how one run of a child ended.
 type Exit struct {
 	ID         string
 	Generation int
 	Reason     Reason
-	Err        error // why, for Abnormal; a *PanicError with the stack for a panic
-	Message    any   // the message that was in Receive at a panic
-	Abandoned  bool  // it did not stop within its shutdown time and may still run
-	Parked     bool  // a supervisor with Park that gave up; it stays down
+	Err        error // the cause of an Abnormal exit; a *PanicError after a panic
+	Message    any   // the message that the actor was handling when it panicked
+	Abandoned  bool  // it did not stop within its shutdown time and may still be running
+	Parked     bool  // it is a supervisor with Park that gave up, and stays stopped
 }
 
 // Reason classifies an exit.
 type Reason uint8
 
 const (
-	Normal   Reason = iota // it stopped by itself, having nothing more to do
-	Shutdown               // we asked for it
-	Abnormal               // panic, failure, failed start
+	Normal   Reason = iota // it finished its work and stopped by itself
+	Shutdown               // it was asked to stop
+	Abnormal               // it panicked, returned an error or failed to start
 )
 
 func (r Reason) String() string {

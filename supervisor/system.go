@@ -17,49 +17,47 @@ type System struct {
 	log        *slog.Logger
 	actors     *actor.ActorSystem
 	dispatcher *dispatcher
-	clock      *clock
 	observer   func(Event) // set before Run
 	root       atomic.Pointer[node]
 	closed     atomic.Bool
 }
 
-// NewSystem makes a system without a tree; nothing runs before Run. A nil logger
-// discards. It costs a few milliseconds and megabytes: make one for each process.
+// NewSystem returns a System without a tree. Nothing runs until Run is called. A nil logger discards
+// the logs. A System takes a few milliseconds and a few megabytes to create, so use one per process.
 func NewSystem(log *slog.Logger) *System {
 	if log == nil {
 		log = slog.New(slog.DiscardHandler)
 	}
-	// Whatever protoactor has to say below an error is said by us, once.
-	quiet := slog.New(atLeast{slog.LevelError, log.Handler()})
+	// Let only protoactor's errors through. This package logs the lifecycle events itself.
+	quiet := slog.New(minLevelHandler{slog.LevelError, log.Handler()})
 	as := actor.NewActorSystem(actor.WithLoggerFactory(func(*actor.ActorSystem) *slog.Logger { return quiet }))
 	muteDeadLetters(as)
-	return &System{log: log, actors: as, dispatcher: newDispatcher(), clock: newClock()}
+	return &System{log: log, actors: as, dispatcher: newDispatcher()}
 }
 
-// Send sends a message to an actor and does not wait. A message to an actor that
-// has ended is dropped, and so is one to a nil pid.
+// Send sends a message to an actor without waiting. The message is dropped if the actor has stopped
+// or pid is nil.
 func (s *System) Send(pid *actor.PID, msg any) {
 	if pid != nil {
 		s.actors.Root.Send(pid, msg)
 	}
 }
 
-// Run starts the tree whose root is a supervisor with the given id, and blocks
-// until the tree has ended. When ctx is done the children are stopped in reverse
-// order, each within its shutdown time, and Run returns nil; it does so as well
-// when the root shuts down by itself, see AutoShutdown. When the root gives up, Run
-// returns an *ExhaustedError; when the specification is wrong, or Run was called
-// before, another error, before anything has started.
+// Run starts a tree whose root supervisor has the given id, and blocks until the tree has stopped.
+// When ctx ends, Run stops the children in reverse order, each within its shutdown time, and returns
+// nil. It also returns nil if the root shuts down by itself; see AutoShutdown. If the root gives up,
+// Run returns an *ExhaustedError. If the specification is invalid or Run has been called before, it
+// returns an error without starting anything.
 func (s *System) Run(ctx context.Context, id string, spec Spec, children ...Child) error {
 	root, err := newTree(&Child{ID: id, Kind: "root", Supervisor: &spec, Children: children})
 	if err != nil {
 		return err
 	}
 	if !s.root.CompareAndSwap(nil, root) {
-		return errors.New("supervisor: run: the system has run before")
+		return errors.New("supervisor: run: Run has already been called on this System")
 	}
-	down := make(chan Exit, 1) // the root's hook sends one
-	inc := &incarnation{node: root, gen: 1, gone: make(chan struct{}), tell: func(m any) {
+	down := make(chan Exit, 1) // receives the root's exit, once
+	inc := &incarnation{node: root, gen: 1, gone: make(chan struct{}), notify: func(m any) {
 		if m, ok := m.(childDown); ok {
 			down <- m.exit
 		}
@@ -78,16 +76,16 @@ func (s *System) Run(ctx context.Context, id string, spec Spec, children ...Chil
 	return exit.Err
 }
 
-// Close releases the goroutines that the system keeps for its actors. Call it
-// after Run has returned; actors that were abandoned can still run after it.
+// Close ends the idle goroutines that the System keeps for its actors. Call it after Run has
+// returned. Abandoned actors can keep running after Close.
 func (s *System) Close() {
 	if s.closed.CompareAndSwap(false, true) {
 		s.dispatcher.close()
 	}
 }
 
-// spawn starts the actor of an incarnation. It has no protoactor parent, see
-// mailbox. A panic of the producer is an error.
+// spawn starts the actor for an incarnation, without a protoactor parent (see mailbox). A panic in
+// the producer is returned as an error.
 func (s *System) spawn(inc *incarnation) (pid *actor.PID, err error) {
 	defer func() {
 		if v := recover(); v != nil {
@@ -96,7 +94,7 @@ func (s *System) spawn(inc *incarnation) (pid *actor.PID, err error) {
 	}()
 	n := inc.node
 	inc.name = n.id + "#" + strconv.Itoa(inc.gen)
-	box := &mailbox{Mailbox: actor.Unbounded()(), system: s.actors, inc: inc, clock: s.clock}
+	box := &mailbox{Mailbox: actor.Unbounded()(), system: s.actors, inc: inc}
 	if old := n.box.Load(); old != nil {
 		box.before = old.total()
 	}
@@ -132,9 +130,8 @@ func (s *System) stop(pid *actor.PID, inc *incarnation) {
 	s.actors.Root.Stop(pid)
 }
 
-// abandon waits no longer for an actor and reports whether it was still running.
-// What is sent to it from now on is dropped, unless it is a Drainer: that one
-// needs its messages to come to its end.
+// abandon stops waiting for an actor, and reports whether it was still running. Later messages to the
+// actor are dropped, unless it is a Drainer, which needs them in order to finish.
 func (s *System) abandon(pid *actor.PID, inc *incarnation) bool {
 	if !inc.abandon() {
 		return false
