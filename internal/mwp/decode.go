@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// maxInt is the greatest integer of the protocol: every JSON library has it
+// maxInt is the largest integer in the protocol, and the largest that every JSON library represents
 // exactly.
 const maxInt = 1<<53 - 1
 
@@ -25,10 +25,10 @@ func (d *decoder) fail(k key, want string) {
 	}
 }
 
-// raw returns the value of a key, nil when it is absent.
+// raw returns the JSON text of a key's value, or nil if the key is absent.
 func (d *decoder) raw(k key) []byte {
 	if d.h.twice[k] && d.err == nil {
-		d.err = fmt.Errorf("%s stands there twice", k)
+		d.err = fmt.Errorf("%s appears twice in the header", k)
 	}
 	return d.h.values[k]
 }
@@ -48,7 +48,8 @@ func (d *decoder) str(k key) string {
 	return slowUnquote(v)
 }
 
-// typ returns the type, without an allocation for the frequent ones.
+// typ returns the frame type. It uses the constants for the common types, which saves one allocation
+// per frame.
 func (d *decoder) typ() Type {
 	for _, t := range [...]Type{OK, Begin, Beat, Progress, Task, Log, Error, Retry} {
 		if v := d.raw(keyT); len(v) == len(t)+2 && string(v[1:len(v)-1]) == string(t) {
@@ -58,7 +59,8 @@ func (d *decoder) typ() Type {
 	return Type(d.str(keyT))
 }
 
-// integer returns the value of a key from low to high, or absent.
+// integer returns the value of a key, which must be between low and high. It returns absent if the
+// key is missing or invalid.
 func (d *decoder) integer(k key, low, high, absent uint64) uint64 {
 	v := d.raw(k)
 	if v == nil {
@@ -72,7 +74,7 @@ func (d *decoder) integer(k key, low, high, absent uint64) uint64 {
 	return n
 }
 
-// digits parses a decimal integer of at most 18 digits, which hold maxInt.
+// digits parses a decimal integer of at most 18 digits, which is enough for maxInt.
 func digits(v []byte) (n uint64, ok bool) {
 	for _, c := range v {
 		if c < '0' || c > '9' || n >= 1e17 {
@@ -87,15 +89,15 @@ func (d *decoder) count(k key, low, absent uint64) int {
 	return int(d.integer(k, low, maxInt, absent))
 }
 
-// millis returns a duration. One that time.Duration cannot hold is the longest
-// one it can.
+// millis returns the value of a key in milliseconds as a duration, capped at the largest
+// time.Duration.
 func (d *decoder) millis(k key) time.Duration {
 	const longest = uint64(1<<63-1) / uint64(time.Millisecond)
 	return time.Duration(min(d.integer(k, 0, maxInt, 0), longest)) * time.Millisecond
 }
 
-// number returns the value of a key that is only shown to people: a text that is a number
-// will do, and what is none is 0 and ends no worker.
+// number returns a value that is only used for display, so it is lenient. It accepts a number in
+// quotes, and returns 0 for anything invalid instead of failing, which would get the worker killed.
 func (d *decoder) number(k key) float64 {
 	f, err := strconv.ParseFloat(strings.Trim(string(d.raw(k)), `"`), 64)
 	if err != nil || math.IsNaN(f) || math.IsInf(f, 0) {
@@ -151,17 +153,17 @@ func (d *decoder) object(k key) json.RawMessage {
 
 func (d *decoder) id() uint64 {
 	if d.raw(keyID) == nil && d.err == nil {
-		d.err = fmt.Errorf("no %s", keyID)
+		d.err = fmt.Errorf("the header has no key %s", keyID)
 	}
 	return d.integer(keyID, 1, maxInt, 0)
 }
 
-// decode turns a header into a frame without its body, and returns the length of
-// the body. maxBody is not looked at.
+// decode converts a header to a frame without its body, and returns the length of the body. The
+// caller checks that length against the limit.
 func decode(h *header) (f Frame, bodyLen uint64, err error) {
 	d := decoder{h: h}
 	if d.raw(keyT) == nil {
-		return f, 0, fmt.Errorf("no %s", keyT)
+		return f, 0, fmt.Errorf("the header has no key %s", keyT)
 	}
 	f.Type = d.typ()
 	bodyLen = d.integer(keyLen, 0, maxInt, 0)
@@ -171,7 +173,7 @@ func decode(h *header) (f Frame, bodyLen uint64, err error) {
 	return f, bodyLen, d.err
 }
 
-// supervisor decodes what a supervisor says; false for other types.
+// supervisor decodes the frame types that a supervisor sends. It returns false for other types.
 func (d *decoder) supervisor(f *Frame) bool {
 	switch f.Type {
 	case Welcome:
@@ -198,7 +200,7 @@ func (d *decoder) supervisor(f *Frame) bool {
 	return true
 }
 
-// worker decodes what a worker says.
+// worker decodes the frame types that a worker sends.
 func (d *decoder) worker(f *Frame) {
 	switch f.Type {
 	case Step:
@@ -229,10 +231,10 @@ func (d *decoder) worker(f *Frame) {
 	case Bye:
 		f.Reason = d.str(keyReason)
 	default:
-		// Beat has no fields, a type of a later version none that we know.
+		// Beat has no fields, and the fields of an unknown type are ignored.
 	}
 }
 
-// hasBody says whether the body of a frame is for its receiver. That of other
-// types is read and thrown away.
+// hasBody reports whether frames of this type have a body. If another type arrives with one, the body
+// is read and discarded.
 func (t Type) hasBody() bool { return t == Task || t == OK || t == Error || t == Send || t == Hello }

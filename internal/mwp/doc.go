@@ -1,16 +1,15 @@
-// Package mwp speaks MWP/1, the protocol between the supervisor and the worker
-// processes of process mode: frames, their limits, and the rules of a
-// conversation.
+// Package mwp implements MWP/1, the protocol between the supervisor and its worker processes: the
+// frames, their size limits, and the order in which they may be sent.
 //
-// A frame is one JSON object on a line of its own and, if the object has a len,
-// as many raw bytes after it:
+// A frame is a header, which is one line of JSON, followed by a body of raw bytes if the header has a
+// len key:
 //
 //	{"t":"task","id":17,"name":"resize","attempt":1,"len":2}
 //	[]{"t":"drain","deadline_ms":10000}
 //
-// A Reader and a Writer are the two ends of a pipe, the same for supervisor and
-// worker. A Session judges what a worker says: whether a frame may come now,
-// and what a reply settles.
+// Both the supervisor and the worker use a Reader and a Writer on their pipes. The supervisor also
+// uses a Session, which checks that each frame from the worker is allowed at that point and matches
+// replies to tasks.
 //
 //	r := mwp.NewReader(fromWorker, mwp.Limits{})
 //	var s mwp.Session
@@ -25,33 +24,28 @@
 //
 // # Guarantees
 //
-// Nothing that a peer sends can panic a Reader or a Session, make a Reader hold
-// more than a header, a body within the limit and twice what has arrived of it,
-// or make a call loop without reading: both are fuzzed. After an error a Reader
-// returns the same error for ever, because with it the boundary between frames
-// is lost.
+// No input can make a Reader or a Session panic, or loop without reading. Both are fuzzed. A Reader
+// holds at most one header and one body within the limits, and grows the buffer for the body only as
+// its bytes arrive. After an error a Reader keeps returning that error, because it no longer knows
+// where the next frame begins.
 //
-// Two frames of one type and content have one encoding, and what a Writer writes
-// a Reader with the same limits reads as the same Frame, but for what JSON and
-// the protocol cannot say: an empty slice or map is an absent one, a duration is
-// whole milliseconds, and text that is not UTF-8 has U+FFFD in the place of what
-// is not.
+// The encoding is deterministic, and a Reader with the same limits decodes the Frame that a Writer
+// encoded. The exceptions are values that the protocol cannot represent: an empty slice or map
+// becomes nil, a duration is rounded to milliseconds, and invalid UTF-8 becomes U+FFFD.
 //
-// A Writer puts t first, then id, n or deadline_ms, then name, and len last, with
-// no space between them, so that a worker without a JSON parser can read a header
-// (sdk/sh).
+// A Writer emits t first, then id, n or deadline_ms, then name, and len last, with no whitespace.
+// This lets a worker without a JSON parser, such as sdk/sh, read a header.
 //
-// Next blocks until a whole frame has arrived, Write until the frame is written;
-// set deadlines on the pipe itself. Reader, Writer and Session belong to one
-// goroutine at a time; a Reader and a Writer of one worker are independent of
-// each other. Nobody here closes anything or starts a goroutine.
+// Next blocks until a whole frame has arrived, and Write until the frame is written. For timeouts,
+// set deadlines on the pipe. A Reader, Writer or Session is not safe for concurrent use, but the
+// Reader and the Writer of one worker are independent. This package closes nothing and starts no
+// goroutines.
 //
-// # What MWP/1 leaves open
+// # Details that MWP/1 does not specify
 //
-// The body of a task with content type application/json is what AppendArgs
-// writes: an object with the positional arguments in args and the named ones in
-// kwargs. Every other content type is opaque to the SDKs, and the handler's only
-// argument. A len of 0 is no body. null is an absent key. A key that the frame
-// type does not use is ignored, whatever its value; one that it uses may stand
-// in a header once only.
+// The body of a task with content type application/json is what AppendArgs writes: an object with the
+// positional arguments in args and the named ones in kwargs. The SDKs pass a body of any other
+// content type to the handler unchanged, as its only argument. A len of 0 means no body. A key whose
+// value is null counts as absent. A key that the frame type does not use is ignored, whatever its
+// value. A key that it does use may appear only once.
 package mwp

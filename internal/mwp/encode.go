@@ -10,8 +10,8 @@ import (
 	"unicode/utf8"
 )
 
-// AppendHeader appends the header of f, LF included, with a len if f has a body.
-// It looks at no limit. Values that the protocol cannot say are left out.
+// AppendHeader appends the header of f, including the LF, and including len if f has a body. It does
+// not check the size limits. Values that the protocol cannot represent are omitted.
 func AppendHeader(dst []byte, f *Frame) []byte {
 	e := encoder{append(dst, `{"t":`...)}
 	e.quote(string(f.Type))
@@ -52,7 +52,7 @@ func (e *encoder) count(k key, n int) {
 	}
 }
 
-// millis rounds up, so that what is left of a deadline does not become none.
+// millis rounds up, because a remaining time of 0 ms would mean "no deadline".
 func (e *encoder) millis(k key, d time.Duration) {
 	if d > 0 {
 		e.count(k, int((d-1)/time.Millisecond)+1)
@@ -101,14 +101,14 @@ func (e *encoder) flag(k key, set bool) {
 	}
 }
 
-// object writes a JSON object on one line; something else is left out.
+// object writes v on a single line. It omits the key if v is not a valid JSON object.
 func (e *encoder) object(k key, v json.RawMessage) {
 	if i := skipSpace(v, 0); i == len(v) || v[i] != '{' || !json.Valid(v) || !utf8.Valid(v) {
 		return
 	}
 	e.key(k)
 	for _, c := range v {
-		if c == '\n' || c == '\r' { // between tokens: valid JSON has none in a string
+		if c == '\n' || c == '\r' { // safe to replace: valid JSON has no raw line break inside a string
 			c = ' '
 		}
 		e.buf = append(e.buf, c)
@@ -117,7 +117,7 @@ func (e *encoder) object(k key, v json.RawMessage) {
 
 func (e *encoder) quote(s string) { e.buf = AppendQuoted(e.buf, s) }
 
-// AppendQuoted appends a JSON string.
+// AppendQuoted appends s as a JSON string.
 func AppendQuoted(dst []byte, s string) []byte {
 	begin, from := len(dst), 0
 	dst = append(dst, '"')
@@ -127,14 +127,14 @@ func AppendQuoted(dst []byte, s string) []byte {
 			dst = append(append(dst, s[from:i]...), '\\')
 			from = i
 		case c < ' ' || c >= utf8.RuneSelf:
-			quoted, _ := json.Marshal(s) // it has no error for a string
+			quoted, _ := json.Marshal(s) // cannot fail for a string
 			return append(dst[:begin], quoted...)
 		}
 	}
 	return append(append(dst, s[from:]...), '"')
 }
 
-// supervisor encodes what a supervisor says; false for other types.
+// supervisor encodes the frame types that a supervisor sends. It returns false for other types.
 func (e *encoder) supervisor(f *Frame) bool {
 	switch f.Type {
 	case Welcome:
@@ -166,7 +166,7 @@ func (e *encoder) supervisor(f *Frame) bool {
 	return true
 }
 
-// worker encodes what a worker says.
+// worker encodes the frame types that a worker sends.
 func (e *encoder) worker(f *Frame) {
 	switch f.Type {
 	case Step:
@@ -207,7 +207,7 @@ func (e *encoder) worker(f *Frame) {
 	case Bye:
 		e.str(keyReason, f.Reason)
 	default:
-		// Beat, or a type that we do not know.
+		// Beat and unknown types have no fields.
 	}
 }
 

@@ -33,7 +33,7 @@ func Example() {
 	// Output:
 	// hello: ready ""
 	// ok: settled "640x480"
-	// wire: protocol violation: ok is a second reply to task 1
+	// worker protocol violation: ok is a second reply to task 1
 }
 
 func ExampleWriter() {

@@ -11,13 +11,13 @@ import (
 // Proto is the version of the protocol.
 const Proto = 1
 
-// Where the pipes of a worker are, in the worker.
+// File descriptors of the protocol pipes in the worker process.
 const (
-	FdIn  = 3 // it reads what the supervisor says
-	FdOut = 4 // it writes what it has to say
+	FdIn  = 3 // the worker reads the supervisor's frames here
+	FdOut = 4 // the worker writes its frames here
 )
 
-// Environment of a worker.
+// Environment variables that the supervisor sets for a worker.
 const (
 	EnvProto  = "MAGNE_PROTO"  // the version of the protocol
 	EnvFdIn   = "MAGNE_FD_IN"  // FdIn, or 0 with the stdio transport
@@ -25,33 +25,34 @@ const (
 	EnvPool   = "MAGNE_POOL"
 	EnvSlot   = "MAGNE_SLOT"
 	EnvGen    = "MAGNE_GEN"
-	EnvCookie = "MAGNE_COOKIE" // random; its absence tells a worker that it was run by hand
+	EnvCookie = "MAGNE_COOKIE" // a random value; if it is missing, the worker was started by hand
 )
 
-// Headers of a task that the supervisor adds to those of the message, or sets in
-// their place.
+// Headers that the supervisor adds to a task. They replace message headers of the same name.
 const (
-	HeaderID          = "magne-id"          // the publisher's id of the message; absent if it gave none
-	HeaderQueue       = "magne-queue"       // where the message came from
-	HeaderRedelivered = "magne-redelivered" // "true" if the broker has handed it out before, else absent
-	HeaderLost        = "magne-lost"        // how many workers have died under the task, else absent
-	HeaderLostOut     = "magne-lost-out"    // "true": too many, it is not to be run any more
-	HeaderLostWhy     = "magne-lost-why"    // the last death: "timeout" for a time limit, else in words
+	HeaderID          = "magne-id"          // the message id; absent if the publisher set none
+	HeaderQueue       = "magne-queue"       // the queue that the message came from
+	HeaderRedelivered = "magne-redelivered" // "true" if the broker has delivered the message before, otherwise absent
+	HeaderLost        = "magne-lost"        // how many workers have died while running the job; absent if none
+	HeaderLostOut     = "magne-lost-out"    // "true" if too many have died, so the job must not run again
+	HeaderLostWhy     = "magne-lost-why"    // cause of the last crash: "timeout", or a description
 )
 
-// ContentTypeRaw is that of a task whose body is the message as it was published, for a worker
-// that knows the format of its publishers: a line of JSON, and then the message's own body.
+// ContentTypeRaw marks a task whose body is the undecoded message, for workers that decode the
+// publisher's format themselves. The body is one line of JSON with the message's properties, followed
+// by the message body.
 const ContentTypeRaw = "application/vnd.magne.raw"
 
-// MarkPrefix is what a worker prints to stdout and stderr around a task that has a Mark: before
-// it with the mark and an LF, after it with an LF alone. The lines between are of that task.
+// MarkPrefix lets the supervisor attribute a worker's output to a task. If a task has a Mark, the
+// worker prints MarkPrefix, the mark and an LF to stdout and stderr before the task, and MarkPrefix
+// and an LF after it. The lines in between belong to that task.
 const MarkPrefix = "\x1emagne:"
 
-// Type is the t of a frame. A type that is not listed here is valid: a later
-// version of the protocol may have it.
+// Type is the frame type, the t key of the header. Types that are not listed here are valid, because
+// a later version of the protocol may add them.
 type Type string
 
-// What a supervisor says.
+// Frame types that a supervisor sends, each with the Frame fields that it uses.
 const (
 	Welcome Type = "welcome" // Proto, Slot, MaxHeader, MaxBody, Beat, Concurrency, Caps
 	Task    Type = "task"    // ID, Name, Attempt, Deadline, Mark, ContentType, Header, Body
@@ -60,11 +61,11 @@ const (
 	Drain   Type = "drain"   // Deadline
 )
 
-// What a worker says.
+// Frame types that a worker sends, each with the Frame fields that it uses.
 const (
 	Step     Type = "step"     // Message
 	Hello    Type = "hello"    // Proto, Tasks, Concurrency, Caps, SDK, PID
-	OK       Type = "ok"       // ID, Body: the result, Message: why it is dropped; Kind, After: the worker has published a retry itself
+	OK       Type = "ok"       // ID, Body (the result), Message (why the result was dropped); Kind and After if the worker published a retry itself
 	Error    Type = "error"    // ID, Kind, Message, Permanent, Body: a traceback
 	Retry    Type = "retry"    // ID, After, Message
 	Begin    Type = "begin"    // ID, Settle, Limit
@@ -76,60 +77,61 @@ const (
 	Bye      Type = "bye"      // Reason
 )
 
-// Capabilities that a hello may list.
+// Capabilities that a worker may list in its hello frame.
 const (
-	CapCancel       = "cancel"        // it reads cancel frames while a task runs
-	CapCancelSignal = "cancel-signal" // SIGUSR1 makes it look for one; without the capability the signal would kill
-	CapStopSignal   = "stop-signal"   // SIGINT tells it that its pool has begun to stop; its tasks may go on
-	CapBeat         = "beat"          // it sends beats while a task runs
-	CapPull         = "pull"          // it reads nothing while a task runs: what waits in its pipe can be taken back
-	CapSchedules    = "schedules"     // the body of the hello is a JSON array of them
+	CapCancel       = "cancel"        // the worker reads cancel frames while a task runs
+	CapCancelSignal = "cancel-signal" // SIGUSR1 makes the worker check for a cancel frame; the signal would kill other workers
+	CapStopSignal   = "stop-signal"   // the worker wants SIGINT when its pool begins to shut down; its tasks may continue
+	CapBeat         = "beat"          // the worker sends heartbeat frames while a task runs
+	CapPull         = "pull"          // the worker reads only when it can start a task, so unread tasks can be taken back from its pipe
+	CapSchedules    = "schedules"     // the body of the hello frame is a JSON array of schedules
 )
 
-// CapSend in a welcome says that the supervisor knows send frames. An older one skips them.
+// CapSend in a welcome frame tells the worker that the supervisor supports send frames. Older
+// supervisors ignore them.
 const CapSend = "send"
 
-// Frame is one message of either side. Which fields a type has is said at the
-// types; the others are ignored by a Writer and zero from a Reader.
+// Frame is one protocol message, in either direction. The Type constants list the fields that each
+// type uses. A Writer ignores the other fields, and a Reader leaves them zero.
 type Frame struct {
 	Type Type
 
-	ID   uint64 // of the task, from 1; in a log 0 says that it belongs to none
+	ID   uint64 // task id, starting at 1; 0 in a log frame that belongs to no task
 	Body []byte // owned by the receiver of the frame
 
-	Name        string            // which task
-	Attempt     int               // from 1
-	Deadline    time.Duration     // what is left; 0 for none
+	Name        string            // task name
+	Attempt     int               // attempt number, starting at 1
+	Deadline    time.Duration     // time that the task has left; 0 means no limit
 	Mark        string            // see MarkPrefix
-	ContentType string            // of the body
-	Header      map[string]string // of the message
+	ContentType string            // content type of Body
+	Header      map[string]string // message headers
 
 	Proto       int // version of the protocol
 	Tasks       []string
-	Concurrency int // tasks at a time; from a Reader at least 1
+	Concurrency int // number of concurrent tasks; a Reader returns at least 1
 	Caps        []string
-	SDK         string // name and version
-	PID         int    // as the worker sees it
+	SDK         string // name and version of the worker's SDK
+	PID         int    // process id as the worker sees it
 	Slot        string
-	MaxHeader   int           // bytes, LF included
-	MaxBody     int           // bytes
-	Beat        time.Duration // how often a beat is wanted; 0 for never
+	MaxHeader   int           // largest header in bytes, including the LF
+	MaxBody     int           // largest body in bytes
+	Beat        time.Duration // heartbeat interval; 0 means no heartbeats
 
-	Kind      string // class of an error
+	Kind      string // error class, such as ValueError
 	Message   string
-	Permanent bool          // trying again would not help
+	Permanent bool          // the task must not be retried
 	After     time.Duration // how long to wait before a retry
 	Percent   float64
-	Settle    bool          // acknowledge the message now: it is not to be run again
-	Limit     time.Duration // end the worker when the task takes longer; 0 for no limit
+	Settle    bool          // ack the message now, so that the job never runs again
+	Limit     time.Duration // stop the worker if the task runs longer than this; 0 means no limit
 	Reason    string
-	Level     string          // debug, info, warning, error or what the worker calls it
-	Fields    json.RawMessage // a JSON object, or nil
-	N         uint64          // a pong has the number of its ping
+	Level     string          // log level: debug, info, warning, error, or the worker's own name for it
+	Fields    json.RawMessage // log attributes as a JSON object, or nil
+	N         uint64          // ping number, which the pong repeats
 }
 
-// Limits bound what is read and written. The zero value has the defaults of
-// MWP/1.
+// Limits are the maximum sizes of the frames that are read and written. The zero value uses the
+// defaults of MWP/1.
 type Limits struct {
 	MaxHeader int // bytes of a header, LF included; default 65,536
 	MaxBody   int // bytes of a body; default 16 MiB
@@ -142,29 +144,29 @@ func (l Limits) withDefaults() Limits {
 	}
 }
 
-// ErrTooLarge is wrapped by the error of a Write whose frame exceeds the limits.
-// Nothing has been written then.
+// ErrTooLarge is wrapped by the error that Write returns for a frame that exceeds the limits. In that
+// case nothing has been written.
 var ErrTooLarge = errors.New("over the limit")
 
-// ProtocolError is a violation of MWP/1 by the peer. There is no way to go on
-// from it: the worker is to be killed.
+// ProtocolError means that the peer violated MWP/1. The connection cannot recover, so the worker must
+// be killed.
 type ProtocolError struct {
-	What string // is wrong
+	What string // description of the violation
 	Head []byte // the first bytes of the frame, at most 256; nil if it was well-formed
-	Err  error  // io.ErrUnexpectedEOF for an end within a frame, else nil
+	Err  error  // io.ErrUnexpectedEOF if the input ended in the middle of a frame, otherwise nil
 }
 
 func (e *ProtocolError) Error() string {
 	if e.Head == nil {
-		return "wire: protocol violation: " + e.What
+		return "worker protocol violation: " + e.What
 	}
-	return fmt.Sprintf("wire: protocol violation: %s: %q", e.What, e.Head)
+	return fmt.Sprintf("worker protocol violation: %s: %q", e.What, e.Head)
 }
 
 func (e *ProtocolError) Unwrap() error { return e.Err }
 
-// AppendArgs appends the body of a task with content type application/json: the
-// arguments, each valid JSON or nil.
+// AppendArgs appends the body of a task with content type application/json. args and kwargs must each
+// be valid JSON or nil.
 func AppendArgs(dst []byte, args, kwargs json.RawMessage) []byte {
 	dst = append(dst, '{')
 	if len(args) > 0 {

@@ -45,7 +45,7 @@ const (
 	numKeys
 )
 
-// keyNames are the keys as they are spelled.
+// keyNames holds the JSON name of each key.
 var keyNames = [numKeys]string{
 	"t", "len", "id", "name", "attempt", "deadline_ms", "ct", "hdr", "proto", "tasks", "concurrency", "caps", "sdk", "pid",
 	"slot", "max_header", "max_body", "beat_ms", "kind", "msg", "permanent", "after_ms", "pct", "reason", "level", "f", "n",
@@ -54,8 +54,7 @@ var keyNames = [numKeys]string{
 
 func (k key) String() string { return keyNames[k] }
 
-// keyOf looks one name after the other up; most differ in length, so that this
-// is faster than a map.
+// keyOf returns the key with the given JSON name.
 func keyOf(name []byte) (key, bool) {
 	for k := range keyNames {
 		if string(name) == keyNames[k] {
@@ -65,8 +64,8 @@ func keyOf(name []byte) (key, bool) {
 	return 0, false
 }
 
-// header is a scanned header line: for each key the JSON text of its value, nil
-// when it is absent or null. The texts are slices of the line.
+// header is a parsed header line. For each key it holds the JSON text of the value, or nil if the key
+// is absent or null. The values are subslices of the line.
 type header struct {
 	values [numKeys][]byte
 	twice  [numKeys]bool
@@ -77,9 +76,7 @@ var (
 	errNotObject = errors.New("the header is not a JSON object")
 )
 
-// scan finds the values in a line. It validates the whole line first, so that
-// the steps after that need no bounds of their own: in valid JSON every string
-// and every bracket is closed.
+// scan validates a header line and stores the value of each known key.
 func (h *header) scan(line []byte) error {
 	*h = header{}
 	if !utf8.Valid(line) {
@@ -102,7 +99,7 @@ func (h *header) scan(line []byte) error {
 	return nil
 }
 
-// put notes the value of a key, a quoted JSON string.
+// put stores the value of one key. quoted is the key as a JSON string, with its quotes.
 func (h *header) put(quoted, value []byte) {
 	name, plain := unquote(quoted)
 	if !plain {
@@ -186,7 +183,7 @@ func skipScalar(b []byte, i int) int {
 	}
 }
 
-// describe shortens a JSON text for an error.
+// describe shortens a JSON value for an error message.
 func describe(value []byte) string {
 	if len(value) > 40 {
 		return fmt.Sprintf("%s...", value[:40])

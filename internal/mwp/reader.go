@@ -11,19 +11,19 @@ import (
 type Reader struct {
 	r      *bufio.Reader
 	limits Limits
-	long   []byte // a header that is longer than the buffer of r
+	long   []byte // collects a header that is longer than the buffer of r
 	header header
 	err    error
 }
 
-// NewReader returns a Reader of what r has. It buffers 4 KiB.
+// NewReader returns a Reader that reads from r through a 4 KiB buffer.
 func NewReader(r io.Reader, l Limits) *Reader {
 	return &Reader{r: bufio.NewReaderSize(r, 4<<10), limits: l.withDefaults()}
 }
 
-// Next blocks until it has a whole frame and returns it. The error is io.EOF
-// when the peer has closed its end between two frames, a *ProtocolError when it
-// broke the rules, and that of the pipe, wrapped, otherwise. It is final.
+// Next blocks until a whole frame has arrived and returns it. The error is io.EOF if the peer closed
+// the pipe between two frames, a *ProtocolError if the peer violated the protocol, and otherwise
+// wraps the read error. After an error, every later call returns the same error.
 func (r *Reader) Next() (Frame, error) {
 	if r.err != nil {
 		return Frame{}, r.err
@@ -49,15 +49,15 @@ func (r *Reader) next() (Frame, error) {
 	case err != nil:
 		return Frame{}, violation(err.Error(), line, nil)
 	case n > uint64(r.limits.MaxBody):
-		return Frame{}, violation(fmt.Sprintf("a body of %d bytes, more than %d", n, r.limits.MaxBody), line, nil)
+		return Frame{}, violation(fmt.Sprintf("the body has %d bytes, but the maximum is %d", n, r.limits.MaxBody), line, nil)
 	case n == 0:
 		return f, nil
 	}
 	head := clip(line) // reading the body overwrites the line
 	if f.Body, err = r.body(int(n), f.Type.hasBody()); errors.Is(err, io.EOF) {
-		return Frame{}, violation("the end within a body", head, io.ErrUnexpectedEOF)
+		return Frame{}, violation("the pipe was closed in the middle of a body", head, io.ErrUnexpectedEOF)
 	} else if err != nil {
-		return Frame{}, fmt.Errorf("wire: read body: %w", err)
+		return Frame{}, fmt.Errorf("worker protocol: read frame body: %w", err)
 	}
 	return f, nil
 }
@@ -68,7 +68,7 @@ func (r *Reader) line() ([]byte, error) {
 	for {
 		part, err := r.r.ReadSlice('\n')
 		if len(r.long)+len(part) > r.limits.MaxHeader {
-			return nil, violation(fmt.Sprintf("a header of more than %d bytes", r.limits.MaxHeader), append(r.long, part...), nil)
+			return nil, violation(fmt.Sprintf("the header is longer than %d bytes", r.limits.MaxHeader), append(r.long, part...), nil)
 		}
 		switch {
 		case err == nil && len(r.long) == 0:
@@ -80,15 +80,15 @@ func (r *Reader) line() ([]byte, error) {
 		case errors.Is(err, io.EOF) && len(r.long)+len(part) == 0:
 			return nil, io.EOF
 		case errors.Is(err, io.EOF):
-			return nil, violation("the end within a header", append(r.long, part...), io.ErrUnexpectedEOF)
+			return nil, violation("the pipe was closed in the middle of a header", append(r.long, part...), io.ErrUnexpectedEOF)
 		default:
-			return nil, fmt.Errorf("wire: read header: %w", err)
+			return nil, fmt.Errorf("worker protocol: read frame header: %w", err)
 		}
 	}
 }
 
-// body reads n bytes. It believes in a long body only as it arrives: a peer that
-// announces 16 MiB and sends none gets 64 KiB.
+// body reads a body of n bytes, or discards it if keep is false. The buffer grows as the data
+// arrives, so a peer that announces 16 MiB and sends nothing costs only 64 KiB.
 func (r *Reader) body(n int, keep bool) ([]byte, error) {
 	if !keep {
 		_, err := r.r.Discard(n)
@@ -113,7 +113,7 @@ func violation(what string, head []byte, err error) *ProtocolError {
 	return &ProtocolError{What: what, Head: clip(head), Err: err}
 }
 
-// clip copies as much of a frame as an error shows.
+// clip copies the first bytes of a frame, for an error message.
 func clip(head []byte) []byte {
 	return append([]byte{}, head[:min(len(head), 256)]...)
 }

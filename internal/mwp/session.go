@@ -6,33 +6,32 @@ import (
 	"strings"
 )
 
-// Meaning is what a worker's frame is to its supervisor.
+// Meaning classifies a worker's frame for the supervisor.
 type Meaning uint8
 
 const (
-	Booting Meaning = iota // a step on the way to hello
-	Ready                  // the hello; see CheckHello
-	Settled                // the one reply to a task
-	Late                   // about a task that is settled already: no harm, count it
+	Booting Meaning = iota // startup progress, before the hello frame
+	Ready                  // the hello frame; see CheckHello
+	Settled                // the reply to a task
+	Late                   // a frame about a task that is already settled; harmless, and only counted
 	Note                   // begin, send, progress, beat, log, pong, bye
-	Unknown                // a type that this version does not know: count it
+	Unknown                // a frame type that this version does not know; only counted
 )
 
 func (m Meaning) String() string {
 	return [...]string{"booting", "ready", "settled", "late", "note", "unknown"}[m]
 }
 
-// Session holds the rules of the conversation with one incarnation of a worker:
-// who speaks when, and that each task gets exactly one reply. The zero value is
-// ready. It does no I/O.
+// Session tracks the protocol state of one worker process. It checks that frames arrive in a valid
+// order and that each task gets exactly one reply. It does no I/O. The zero value is ready to use.
 type Session struct {
 	ready     bool
 	last      uint64              // the last id that was issued
-	open      map[uint64]struct{} // issued, no reply yet
-	abandoned map[uint64]struct{} // settled without a reply, which may still come
+	open      map[uint64]struct{} // tasks that are waiting for a reply
+	abandoned map[uint64]struct{} // tasks that were settled without a reply; a late reply is still allowed
 }
 
-// Issue returns the id of the next task.
+// Issue returns the id for the next task and starts expecting a reply to it.
 func (s *Session) Issue() uint64 {
 	if s.open == nil {
 		s.open, s.abandoned = map[uint64]struct{}{}, map[uint64]struct{}{}
@@ -42,8 +41,8 @@ func (s *Session) Issue() uint64 {
 	return s.last
 }
 
-// Abandon says that the task is settled without a reply of the worker, because
-// it was cancelled or timed out. It reports whether the task was open.
+// Abandon records that a task was settled without the worker's reply, because it was cancelled or
+// timed out. It reports whether the task was still waiting for a reply.
 func (s *Session) Abandon(id uint64) bool {
 	if _, ok := s.open[id]; !ok {
 		return false
@@ -53,14 +52,14 @@ func (s *Session) Abandon(id uint64) bool {
 	return true
 }
 
-// Withdraw says that the worker never got the task: there will be no reply.
+// Withdraw records that the worker never received the task, so no reply is expected.
 func (s *Session) Withdraw(id uint64) { delete(s.open, id) }
 
-// Open is the number of tasks that have been issued and not settled.
+// Open returns the number of tasks that are waiting for a reply.
 func (s *Session) Open() int { return len(s.open) }
 
-// Receive judges a frame of the worker. The error is a *ProtocolError: the
-// worker is to be killed.
+// Receive checks and classifies a frame from the worker. An error is a *ProtocolError, and means that
+// the worker must be killed.
 func (s *Session) Receive(f *Frame) (Meaning, error) {
 	if !s.ready {
 		return s.boot(f)
@@ -90,7 +89,7 @@ func (s *Session) boot(f *Frame) (Meaning, error) {
 		s.ready = true
 		return Ready, nil
 	default:
-		return 0, &ProtocolError{What: fmt.Sprintf("%s before hello", word(string(f.Type)))}
+		return 0, &ProtocolError{What: fmt.Sprintf("%s before hello", quoteName(string(f.Type)))}
 	}
 }
 
@@ -109,32 +108,32 @@ func (s *Session) reply(f *Frame) (Meaning, error) {
 	return 0, &ProtocolError{What: fmt.Sprintf("%s is a second reply to task %d", f.Type, f.ID)}
 }
 
-// HelloError says why a worker that speaks MWP cannot be used. Starting it again
-// would not help.
+// HelloError means that the worker's hello frame shows it to be unusable. Restarting the worker would
+// not help.
 type HelloError struct{ What string }
 
-func (e *HelloError) Error() string { return "wire: hello: " + e.What }
+func (e *HelloError) Error() string { return "invalid hello frame: " + e.What }
 
-// CheckHello returns a *HelloError when the worker speaks another version of the
-// protocol or does not know one of the tasks.
+// CheckHello returns a *HelloError if the worker uses another protocol version or does not define all
+// of the given tasks.
 func CheckHello(hello *Frame, tasks []string) error {
 	if hello.Proto != Proto {
-		return &HelloError{fmt.Sprintf("the worker speaks version %d of the protocol, not %d", hello.Proto, Proto)}
+		return &HelloError{fmt.Sprintf("the worker uses version %d of the protocol, not %d", hello.Proto, Proto)}
 	}
 	var missing []string
 	for _, name := range tasks {
 		if !slices.Contains(hello.Tasks, name) {
-			missing = append(missing, word(name))
+			missing = append(missing, quoteName(name))
 		}
 	}
 	if missing != nil {
-		return &HelloError{"the worker does not know the tasks " + strings.Join(missing, ", ")}
+		return &HelloError{"the worker does not define the tasks " + strings.Join(missing, ", ")}
 	}
 	return nil
 }
 
-// word quotes and shortens a name for an error.
-func word(name string) string {
+// quoteName quotes and shortens a name for an error message.
+func quoteName(name string) string {
 	if len(name) > 64 {
 		name = name[:64] + "..."
 	}

@@ -4,8 +4,8 @@ package mwp
 
 import "syscall"
 
-// CancelSignal is none: there are no worker processes on this system.
+// CancelSignal is 0, because this operating system does not support worker processes.
 const CancelSignal syscall.Signal = 0
 
-// StopSignal is none either.
+// StopSignal is 0, because this operating system does not support worker processes.
 const StopSignal syscall.Signal = 0

@@ -4,8 +4,8 @@ package mwp
 
 import "syscall"
 
-// CancelSignal follows a cancel frame to a worker with CapCancelSignal.
+// CancelSignal is sent after a cancel frame to a worker that has CapCancelSignal.
 const CancelSignal = syscall.SIGUSR1
 
-// StopSignal is sent to a worker with CapStopSignal.
+// StopSignal is sent to a worker that has CapStopSignal when its pool begins to shut down.
 const StopSignal = syscall.SIGINT

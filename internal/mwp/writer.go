@@ -13,28 +13,28 @@ type Writer struct {
 	err    error
 }
 
-// NewWriter returns a Writer to w with the limits that the peer has.
+// NewWriter returns a Writer that writes to w. l must be the limits of the peer's Reader.
 func NewWriter(w io.Writer, l Limits) *Writer {
 	return &Writer{w: w, limits: l.withDefaults()}
 }
 
-// copied is the length of the longest body that is copied behind its header, so
-// that one write suffices.
-const copied = 16 << 10
+// maxCopiedBody is the size of the largest body that is copied into the header's buffer, so that the
+// frame goes out in one write. Taking a task back from a pipe relies on a small frame being a single
+// write.
+const maxCopiedBody = 16 << 10
 
-// Write blocks until f is written. An error that wraps ErrTooLarge concerns this
-// frame only: nothing was written. Every other error is final, because a part of
-// the frame may have been written.
+// Write blocks until f is written. If the error wraps ErrTooLarge, nothing was written and the Writer
+// is still usable. Any other error is permanent, because part of the frame may have been written.
 func (w *Writer) Write(f *Frame) error {
 	if w.err != nil {
 		return w.err
 	}
 	w.buf = AppendHeader(w.buf[:0], f)
 	if len(w.buf) > w.limits.MaxHeader {
-		return fmt.Errorf("wire: write %s frame: a header of %d bytes, more than %d: %w", f.Type, len(w.buf), w.limits.MaxHeader, ErrTooLarge)
+		return fmt.Errorf("worker protocol: write %s frame: the header has %d bytes, but the maximum is %d: %w", f.Type, len(w.buf), w.limits.MaxHeader, ErrTooLarge)
 	}
 	if f.Type.hasBody() && len(f.Body) > w.limits.MaxBody {
-		return fmt.Errorf("wire: write %s frame: a body of %d bytes, more than %d: %w", f.Type, len(f.Body), w.limits.MaxBody, ErrTooLarge)
+		return fmt.Errorf("worker protocol: write %s frame: the body has %d bytes, but the maximum is %d: %w", f.Type, len(f.Body), w.limits.MaxBody, ErrTooLarge)
 	}
 	w.err = w.send(f)
 	return w.err
@@ -43,7 +43,7 @@ func (w *Writer) Write(f *Frame) error {
 func (w *Writer) send(f *Frame) error {
 	var tail []byte
 	if f.Type.hasBody() {
-		if len(f.Body) <= copied {
+		if len(f.Body) <= maxCopiedBody {
 			w.buf = append(w.buf, f.Body...)
 		} else {
 			tail = f.Body
@@ -54,7 +54,7 @@ func (w *Writer) send(f *Frame) error {
 			continue
 		}
 		if _, err := w.w.Write(part); err != nil {
-			return fmt.Errorf("wire: write %s frame: %w", f.Type, err)
+			return fmt.Errorf("worker protocol: write %s frame: %w", f.Type, err)
 		}
 	}
 	return nil

@@ -16,14 +16,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// cgroup is the cgroup of one process. A nil one has no members.
+// cgroup is the cgroup that was created for one process. A nil cgroup has no members.
 type cgroup struct {
 	host *Host
 	path string
 	dir  *os.File
 }
 
-// checkCgroup says early what every Start would say.
+// checkCgroup verifies that cgroups can be created in dir, so that New fails instead of every Start.
 func checkCgroup(dir string) error {
 	if dir == "" {
 		return nil
@@ -39,9 +39,9 @@ func checkCgroup(dir string) error {
 	return nil
 }
 
-// DelegatedCgroup returns the directory of our own cgroup for Options.Cgroup, if
-// whoever started us has delegated it: it is of cgroup v2, belongs to us and not
-// to root, or systemd has marked it (Delegate=yes).
+// DelegatedCgroup returns the directory of this program's cgroup, for use as Options.Cgroup. It fails
+// unless that is a v2 cgroup that has been delegated to this program: either it is owned by the
+// current non-root user, or systemd has marked it (Delegate=yes).
 func DelegatedCgroup() (string, error) {
 	dir, err := ownCgroup()
 	if err != nil {
@@ -55,7 +55,7 @@ func DelegatedCgroup() (string, error) {
 	flag := make([]byte, 8)
 	n, err := unix.Getxattr(dir, "trusted.delegate", flag)
 	if marked := err == nil && string(flag[:n]) == "1"; !marked && (owner == 0 || int(owner) != os.Geteuid()) {
-		return "", fmt.Errorf("osproc: cgroup %s is not delegated to us", dir)
+		return "", fmt.Errorf("osproc: cgroup %s is not delegated to this program; with systemd, set Delegate=yes", dir)
 	}
 	if err := checkCgroup(dir); err != nil { // it may be read-only
 		return "", err
@@ -63,11 +63,11 @@ func DelegatedCgroup() (string, error) {
 	return dir, nil
 }
 
-// mainCgroup is the part of a delegated cgroup that we are in ourselves.
+// mainCgroup is the child of the delegated cgroup that this program moves itself into.
 const mainCgroup = "magne-main"
 
-// ownCgroup returns the directory of the cgroup that was given to this program, or to the
-// one of which it is a copy.
+// ownCgroup returns the directory of the cgroup that this program was started in. If the program, or
+// the parent of this replica, has moved into mainCgroup, it returns the parent directory.
 func ownCgroup() (string, error) {
 	own, err := os.ReadFile("/proc/self/cgroup")
 	if err != nil {
@@ -84,9 +84,8 @@ func ownCgroup() (string, error) {
 	return dir, err
 }
 
-// enableLimits has the cgroups of processes get the controllers that limits need. The
-// kernel gives them to the parts of a cgroup only if no process is in that itself: we
-// leave it first.
+// enableLimits enables the given controllers for the child cgroups of dir. The kernel refuses that
+// while dir itself contains a process, so this program moves into mainCgroup if necessary.
 func enableLimits(dir string, controllers ...string) error {
 	err := enableControllers(dir, controllers)
 	if own, ownErr := ownCgroup(); !errors.Is(err, unix.EBUSY) || ownErr != nil || own != dir {
@@ -102,7 +101,7 @@ func enableLimits(dir string, controllers ...string) error {
 	return enableControllers(dir, controllers)
 }
 
-// enableControllers enables those that the cgroup has.
+// enableControllers enables those of the named controllers that are available in dir.
 func enableControllers(dir string, names []string) error {
 	has, err := os.ReadFile(filepath.Join(dir, "cgroup.controllers"))
 	for _, name := range names {
@@ -113,8 +112,8 @@ func enableControllers(dir string, names []string) error {
 	return err
 }
 
-// cgroupDir finds our cgroup in /proc/self/cgroup and where the hierarchy is
-// mounted in /proc/self/mountinfo.
+// cgroupDir returns the directory of this program's cgroup, given the contents of /proc/self/cgroup
+// and /proc/self/mountinfo.
 func cgroupDir(own, mounts string) (string, error) {
 	path, found := "", false
 	for line := range strings.Lines(own) {
@@ -127,7 +126,7 @@ func cgroupDir(own, mounts string) (string, error) {
 		if found0 := strings.Contains(line, " - cgroup2 "); !found0 || len(fields) < 5 || !found {
 			continue
 		}
-		rel, err := filepath.Rel(fields[3], path) // the mount may show a part only
+		rel, err := filepath.Rel(fields[3], path) // the mount may expose only a subtree
 		if err == nil && !strings.HasPrefix(rel, "..") {
 			return filepath.Join(fields[4], rel), nil
 		}
@@ -135,7 +134,7 @@ func cgroupDir(own, mounts string) (string, error) {
 	return "", errors.New("osproc: no cgroup v2 hierarchy is mounted")
 }
 
-// newCgroup makes a cgroup with limits.
+// newCgroup creates a cgroup with the given limits.
 func newCgroup(h *Host, path string, l CgroupLimits) (*cgroup, error) {
 	c := &cgroup{host: h, path: path}
 	if err := os.Mkdir(path, 0o755); err != nil {
@@ -168,10 +167,10 @@ func (c *cgroup) limit(l CgroupLimits) error {
 		if !f.wanted {
 			continue
 		}
-		// Without O_CREATE: a file that is not there is a controller that is not.
+		// Open without O_CREATE: a missing file means that the controller is not enabled.
 		file, err := os.OpenFile(filepath.Join(c.path, f.name), os.O_WRONLY, 0)
 		if errors.Is(err, os.ErrNotExist) {
-			c.host.log.Warn("a limit is not in force, because the cgroup has no controller for it", "limit", f.name, "cgroup", c.path, "err", c.host.unlimited)
+			c.host.log.Warn("a resource limit is not enforced, because its cgroup controller is not enabled", "limit", f.name, "cgroup", c.path, "err", c.host.controllersErr)
 			continue
 		}
 		if err == nil {
@@ -185,7 +184,8 @@ func (c *cgroup) limit(l CgroupLimits) error {
 	return nil
 }
 
-// fd and closeDir are for the fork alone.
+// fd returns the descriptor of the cgroup's directory. It is only needed for the fork, after which
+// closeDir closes it.
 func (c *cgroup) fd() int { return int(c.dir.Fd()) }
 
 func (c *cgroup) closeDir() { c.dir.Close() }
@@ -208,8 +208,8 @@ func (c *cgroup) signal(sig syscall.Signal) {
 	}
 }
 
-// members are the processes in the cgroup, no zombies.
-func (c *cgroup) members() []ident {
+// members returns the processes in the cgroup, excluding zombies.
+func (c *cgroup) members() []procID {
 	if c == nil {
 		return nil
 	}
@@ -217,20 +217,20 @@ func (c *cgroup) members() []ident {
 	if err != nil {
 		return nil
 	}
-	var ids []ident
+	var ids []procID
 	for field := range bytes.FieldsSeq(data) {
 		pid, err := strconv.Atoi(string(field))
 		if err != nil {
 			continue
 		}
 		if s, err := readStat(pid); err == nil && s.state != 'Z' {
-			ids = append(ids, ident{pid, s.starttime})
+			ids = append(ids, procID{pid, s.starttime})
 		}
 	}
 	return ids
 }
 
-// oomKills is how many members the kernel has killed for memory.
+// oomKills returns how many members the kernel's OOM killer has killed.
 func (c *cgroup) oomKills() uint64 {
 	if c == nil {
 		return 0
@@ -248,10 +248,10 @@ func (c *cgroup) remove() {
 	}
 }
 
-// hostOOMs is how many processes the kernel has killed for memory since boot.
+// hostOOMs returns how many processes the OOM killer has killed on this machine since boot.
 func hostOOMs() uint64 { return counter("/proc/vmstat", "oom_kill") }
 
-// counter reads a line "name value" of a file; 0 if there is none.
+// counter returns the value from the line "name value" in a file, or 0 if there is no such line.
 func counter(file, name string) uint64 {
 	data, err := os.ReadFile(file)
 	if err != nil {

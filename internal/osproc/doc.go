@@ -1,5 +1,5 @@
-// Package osproc starts operating system processes, watches them and ends them
-// with everything they have started.
+// Package osproc starts operating system processes, monitors them, and stops them together with all
+// their descendants.
 //
 //	host, err := osproc.New(osproc.Options{})
 //	...
@@ -8,69 +8,68 @@
 //	<-p.Done()
 //	fmt.Println(p.Exit()) // killed by SIGSEGV (core dumped) after 1.2s
 //
-// A Host is meant for the whole life of a program. It knows nothing of tasks,
+// A program creates one Host and keeps it until it exits. This package knows nothing about tasks,
 // restarts or protocols.
 //
-// # Guarantees, on Linux
+// # Guarantees on Linux
 //
-// The scope of a process is what dies with it: its process group and every
-// descendant, also one that has left the group by setsid or that outlived its
-// parent; or its cgroup. When Done is closed, everything in the scope is dead and
-// reaped, the exit is classified and the log has been read to its end.
+// The scope of a process is the set of processes that are killed with it. It is either the process's
+// cgroup, or its process group and all its descendants, including those that called setsid or
+// outlived their parent. When Done is closed, every process in the scope has exited and been reaped,
+// the Exit is available, and all output has been read.
 //
-// When the program itself dies, by kill -9 as well, the kernel kills the
-// processes (PDEATHSIG) and a guard, a shell that waits for the end of a pipe,
-// kills what they have started. Processes are started from one OS thread that
-// lives as long as the Host, because PDEATHSIG is about the thread.
+// If this program dies, even by kill -9, the kernel kills the processes that it started (PDEATHSIG).
+// Their descendants are killed by the guard, a shell script that waits for a pipe from this program
+// to close. PDEATHSIG fires when the parent thread exits, so all processes are started from one OS
+// thread that lives as long as the Host.
 //
-// A process costs two file descriptors for its state, two for its log, up to
-// three for its pipes and three parked goroutines; no OS thread. It inherits the
-// descriptors that its Spec names and no other one of this program. Its session is its
-// own and has no terminal.
+// Each process costs two file descriptors for its state, two for its output, up to three for its
+// pipes, and three idle goroutines, but no OS thread. It inherits only the descriptors that its Spec
+// asks for. It runs in its own session, without a terminal.
 //
-// Signals reach the process that was started and never one that got its number
-// later.
+// A signal never reaches an unrelated process that has reused the PID.
 //
-// Start blocks until the program has been executed, a few milliseconds. Done,
-// Exit, Terminate, Kill, Signal, Stat and Tail do not wait for the process. Stop
-// waits for Done, Close for all of them. All are safe for concurrent use. In, Out
-// and Stdin of a Proc belong to the caller, who closes them.
+// Start blocks until the program has been executed, which takes a few milliseconds. Done, Exit,
+// Terminate, Kill, Signal, Stat and Tail do not wait for the process. Stop waits for Done, and Close
+// waits for all processes. All methods are safe for concurrent use. The caller must close the In, Out
+// and Stdin files of a Proc.
 //
-// Where a process can hide: it clears its environment, leaves the process group
-// and loses its parent, all three, before the scope is killed. A cgroup finds it;
-// without one it is found only by Close, and only with Options.ReapStrays.
+// Without a cgroup, a descendant escapes its scope if it clears its environment, leaves the process
+// group and loses its parent, all before the scope is killed. Only Close finds such a process, and
+// only with Options.ReapStrays.
 //
 // # Templates
 //
-// Processes that load much can share that memory: with Spec.Template the first one of a kind
-// leaves a copy of itself when it has loaded, and the others are forked from that. They are
-// processes like any other, and children of this program. The copy ends with the last of them.
+// Processes that load a large application can share its memory. With Spec.Template, the first process
+// forks an idle copy of itself, the template, once it has loaded. Later processes with the same Spec
+// are forked from the template. They become children of this program and behave like any other
+// process. The template exits with the last of them.
 //
-// # What a Host changes in its program
+// # Effects on the calling program
 //
-// New makes the program a child subreaper: orphans of its descendants become its
-// children. Those of a scope are reaped when they die, and with it. Daemons that have
-// made a session of their own, and orphans of children that the program has started in
-// another way, are reaped if Options.ReapStrays is set, which is for programs that start
-// processes with their Host only. With Options.Cgroup the program moves into a part of
-// that cgroup, because the kernel allows no limits beside it. Every Start marks the
-// descriptors of the program from 3 on close-on-exec.
+// New makes the program a child subreaper, so orphaned descendants become its children. Orphans that
+// belong to a scope are reaped when they exit, or killed with the scope. Other orphans are called
+// strays: daemons with their own session, and descendants of children that the Host did not start.
+// They are reaped if Options.ReapStrays is set, which is safe only if the program starts all its
+// processes through the Host. With Options.Cgroup, the program moves itself into a child cgroup,
+// because the kernel does not enable controllers below a cgroup that contains processes. Every Start
+// marks the program's descriptors from 3 upwards close-on-exec.
 //
-// # Other systems
+// # Other operating systems
 //
-// Linux has to be 5.14 or later. macOS and the BSDs have process groups, wait and ps,
-// and so less is promised there:
+// Linux must be version 5.14 or later. On macOS and the BSDs the package uses process groups, wait
+// and ps, so the guarantees are weaker:
 //
-//   - What has left the process group dies with the process only if ps has shown whose
-//     it was: Terminate and Kill ask it, and Stat does once a second. An orphan in a
-//     group of its own lives on.
-//   - When the program dies the guard kills the process groups, and nothing else does:
-//     with Options.NoGuard the processes have to notice that their pipes are closed.
-//     What has left its group lives on.
-//   - Terminate, Kill and TreeRSS wait for ps, some 10 ms. Stat is up to a second old.
-//   - No cgroups, OOMScoreAdj, Unread, Wchan, Waited and causes OOMCgroup and OOMHost. A shell
-//     sets Rlimits before the program starts.
+//   - A descendant that has left the process group is killed only if ps showed it while its parent
+//     was known. Terminate and Kill run ps, and Stat runs it once a second. An orphan in its own
+//     process group survives.
+//   - If this program dies, only the guard kills the process groups. With Options.NoGuard, the
+//     processes must notice that their pipes are closed. Descendants that have left the group
+//     survive.
+//   - Terminate, Kill and TreeRSS wait about 10 ms for ps. Stat is up to a second old.
+//   - Cgroups, OOMScoreAdj, Unread, Wchan, Waited and the causes OOMCgroup and OOMHost are not
+//     available. A shell sets the Rlimits before it executes the program.
 //
-// The build tag portable has Linux do the same, for the tests (make portable). On Windows
-// New returns ErrNotSupported.
+// The build tag portable selects this implementation on Linux, for testing (make portable). On
+// Windows, New returns ErrNotSupported.
 package osproc

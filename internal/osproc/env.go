@@ -10,20 +10,19 @@ import (
 	"strings"
 )
 
-// Env describes the environment of a process. Nothing is inherited that Inherit
-// does not name.
+// Env describes the environment of a process. Only the variables listed in Inherit are inherited.
 type Env struct {
-	Inherit []string          // names of our variables; those that are not set are left out
-	Set     map[string]string // these win over Inherit
-	Secrets map[string]string // variable -> file with its value; these win over Set
+	Inherit []string          // variables to copy from this program's environment, if they are set
+	Set     map[string]string // explicit values, which override Inherit
+	Secrets map[string]string // maps a variable to the file that holds its value; overrides Set
 }
 
-// maxSecret is the longest secret in bytes: the kernel takes no longer variable.
+// maxSecret is the maximum size of a secret in bytes, which is the kernel's limit for one environment
+// variable.
 const maxSecret = 128<<10 - 1
 
-// Build returns the environment as KEY=value, sorted. It reads the files of the
-// secrets; one LF at the end of a file does not belong to the value. No error
-// shows a value.
+// Build returns the environment as sorted KEY=value strings. It reads each secret from its file and
+// strips one trailing LF. Its errors never contain a value.
 func (e Env) Build() ([]string, error) {
 	all := map[string]string{}
 	for _, name := range e.Inherit {
@@ -42,10 +41,10 @@ func (e Env) Build() ([]string, error) {
 	list := make([]string, 0, len(all))
 	for name, value := range all {
 		if name == "" || strings.ContainsAny(name, "=\x00") {
-			return nil, fmt.Errorf("osproc: %q is no name for an environment variable", name)
+			return nil, fmt.Errorf("osproc: %q is not a valid name for an environment variable", name)
 		}
 		if strings.ContainsRune(value, 0) {
-			return nil, fmt.Errorf("osproc: environment variable %s: a NUL byte in its value", name)
+			return nil, fmt.Errorf("osproc: environment variable %s: the value contains a NUL byte", name)
 		}
 		list = append(list, name+"="+value)
 	}
@@ -53,7 +52,7 @@ func (e Env) Build() ([]string, error) {
 	return list, nil
 }
 
-// String lists the environment without the values of the secrets.
+// String lists the environment with the values of secrets redacted.
 func (e Env) String() string {
 	var list []string
 	for _, name := range e.Inherit {

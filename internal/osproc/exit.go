@@ -6,44 +6,44 @@ import (
 	"time"
 )
 
-// Cause says who ended a process.
+// Cause tells what ended a process.
 type Cause uint8
 
 const (
 	Exited    Cause = iota // it exited by itself
-	Signaled               // a signal that we did not send
-	Stopped                // we asked it to stop, and it did before the KILL
-	Killed                 // our KILL
-	OOMCgroup              // the kernel, because its cgroup was out of memory
-	OOMHost                // probably the kernel: a KILL of unknown origin, and the machine was out of memory
+	Signaled               // it was killed by a signal that this program did not send
+	Stopped                // it exited after Terminate, before SIGKILL was needed
+	Killed                 // this program sent it SIGKILL
+	OOMCgroup              // the kernel killed it because its cgroup ran out of memory
+	OOMHost                // probably the OOM killer: a SIGKILL of unknown origin, on a machine that ran out of memory
 )
 
 func (c Cause) String() string {
 	return [...]string{"exited", "signaled", "stopped", "killed", "oom (cgroup)", "oom (host)"}[c]
 }
 
-// Exit is how a process ended.
+// Exit describes how a process ended.
 type Exit struct {
 	PID    int
 	Cause  Cause
 	Code   int            // exit status; -1 when a signal ended it
-	Signal syscall.Signal // that ended it, or 0
+	Signal syscall.Signal // the signal that ended it, or 0
 	Core   bool           // it left a core dump
 
 	Started, Ended time.Time
-	// Stopping is the time from the first Terminate or Kill until everything in
-	// the scope was dead; 0 without one.
+	// Stopping is the time from the first Terminate or Kill until every process in the scope had
+	// exited. It is 0 if neither was called.
 	Stopping time.Duration
-	Swept    int // other processes of the scope that had to be killed after it
+	Swept    int // number of leftover processes in its scope that had to be killed
 
-	MaxRSS       int64         // bytes, of the process itself
-	User, System time.Duration // CPU time of it and of its children that it waited for
+	MaxRSS       int64         // peak resident memory in bytes, excluding descendants
+	User, System time.Duration // CPU time of the process and of the children that it waited for
 
-	Tail    []Line // the last lines of the log
-	Dropped int    // lines that exceeded the rate after the last one that Log.Func got
+	Tail    []Line // its last lines of output
+	Dropped int    // lines dropped by the rate limit after the last line that Log.Func received
 }
 
-// String says the exit in one line, such as "exit status 1 after 41ms".
+// String describes the exit in one line, such as "exit status 1 after 41ms".
 func (e Exit) String() string {
 	what := fmt.Sprintf("exit status %d", e.Code)
 	switch {
@@ -52,7 +52,7 @@ func (e Exit) String() string {
 	case e.Cause == OOMHost:
 		what = fmt.Sprintf("killed, probably out of memory (host), rss %d MiB", e.MaxRSS>>20)
 	case e.Cause == Killed:
-		what = "killed by us"
+		what = "killed by the supervisor"
 	case e.Cause == Stopped && e.Signal != 0:
 		what = "stopped by " + signalName(e.Signal)
 	case e.Signal != 0:
@@ -64,7 +64,7 @@ func (e Exit) String() string {
 	return fmt.Sprintf("%s after %v", what, round(e.Ended.Sub(e.Started)))
 }
 
-// round keeps three digits or so.
+// round rounds d to about three significant digits.
 func round(d time.Duration) time.Duration {
 	for unit := time.Microsecond; ; unit *= 10 {
 		if d < 1000*unit || unit > time.Hour {
@@ -73,19 +73,19 @@ func round(d time.Duration) time.Duration {
 	}
 }
 
-// circumstances are what classify looks at.
-type circumstances struct {
-	signal      syscall.Signal // that ended the process, or 0
-	terminated  bool           // Terminate was called
-	killed      bool           // our KILL was sent
-	cgroupOOM   bool           // the kernel killed in its cgroup
-	hostOOMs    uint64         // such kills on the machine during its life
-	signalSent  syscall.Signal // by Terminate or Signal, or 0
-	exitedByOwn bool           // an exit status and no signal
+// exitFacts is the input of classify.
+type exitFacts struct {
+	signal         syscall.Signal // the signal that ended the process, or 0
+	terminated     bool           // Terminate was called
+	killed         bool           // this program sent SIGKILL
+	cgroupOOM      bool           // the OOM killer killed a process in its cgroup
+	hostOOMs       uint64         // OOM kills on the machine during the life of the process
+	signalSent     syscall.Signal // the signal that Terminate sent, or 0
+	exitedNormally bool           // the process exited with a status, not by a signal
 }
 
-// classify says who ended a process.
-func classify(c circumstances) Cause {
+// classify determines what ended a process.
+func classify(c exitFacts) Cause {
 	switch {
 	case c.signal == syscall.SIGKILL && c.cgroupOOM:
 		return OOMCgroup
@@ -93,9 +93,9 @@ func classify(c circumstances) Cause {
 		return Killed
 	case c.signal == syscall.SIGKILL && c.hostOOMs > 0:
 		return OOMHost
-	case c.terminated && (c.exitedByOwn || c.signal == c.signalSent):
+	case c.terminated && (c.exitedNormally || c.signal == c.signalSent):
 		return Stopped
-	case c.exitedByOwn:
+	case c.exitedNormally:
 		return Exited
 	default:
 		return Signaled

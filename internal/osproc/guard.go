@@ -11,8 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// guardScript is told the groups that live, and when it is told no more, because
-// we are dead, kills them.
+// guardScript reads lines that add (+) or remove (-) a process group. When its input ends, which
+// means that this program has died, it kills the groups that remain.
 const guardScript = `
 while read -r op group; do
 	case $op in
@@ -25,25 +25,25 @@ for group in $(set | sed -n 's/^g\([0-9][0-9]*\)=.*/\1/p'); do
 done
 `
 
-// guard is the process that outlives us for a moment. A nil one does nothing. It
-// belongs to the Host's mutex.
+// guard is a shell process that kills all worker process groups if this program dies. Methods on a
+// nil guard do nothing. It is protected by Host.mu.
 type guard struct {
 	host *Host
 	pid  int
 	pipe *os.File
 }
 
-// startGuard starts a guard and tells it the groups that live. Without a shell
-// there is none.
+// startGuard starts a guard and sends it the existing process groups. It returns nil if the shell
+// cannot be started.
 func startGuard(h *Host) *guard {
 	g := &guard{host: h}
 	if err := g.start(); err != nil {
-		h.log.Warn("no guard: when this program is killed, what its processes have started lives on", "err", err)
+		h.log.Warn("cannot start the guard process: if this program is killed, the child processes of its workers will keep running", "err", err)
 		return nil
 	}
 	for pid := range h.procs {
 		if err := g.write("+", pid); err != nil {
-			h.log.Warn("guard", "err", err)
+			h.log.Warn("cannot register a process group with the guard process", "err", err)
 		}
 	}
 	return g
@@ -58,7 +58,7 @@ func (g *guard) start() error {
 	null := g.host.null.Fd()
 	g.pid, err = syscall.ForkExec("/bin/sh", []string{"magne-guard", "-c", guardScript + guardMarks, "magne-guard", g.host.id, g.host.opts.Cgroup}, &syscall.ProcAttr{
 		Dir: "/", Env: []string{"PATH=/usr/bin:/bin", "LC_ALL=C"}, Files: []uintptr{theirs.Fd(), null, null},
-		Sys: &syscall.SysProcAttr{Setsid: true}, // out of reach of a signal to our group
+		Sys: &syscall.SysProcAttr{Setsid: true}, // so that a signal to this program's process group does not kill the guard
 	})
 	if err != nil {
 		ours.Close()
@@ -68,15 +68,15 @@ func (g *guard) start() error {
 	return nil
 }
 
-// tell tells of a group that was born (+) or died (-). A guard that does not
-// listen is replaced.
-func (g *guard) tell(op string, pid int) {
+// notify tells the guard that a process group has started (+) or ended (-). If the write fails, it
+// replaces the guard.
+func (g *guard) notify(op string, pid int) {
 	if g == nil {
 		return
 	}
 	if err := g.write(op, pid); err != nil {
-		g.host.log.Warn("the guard does not answer and is replaced", "err", err)
-		g.bury()
+		g.host.log.Warn("cannot write to the guard process, which cleans up workers after a crash; starting a new one", "err", err)
+		g.kill()
 		g.host.guard = startGuard(g.host)
 	}
 }
@@ -89,16 +89,16 @@ func (g *guard) write(op string, pid int) error {
 	return err
 }
 
-// bury kills and reaps the guard.
-func (g *guard) bury() {
-	_ = unix.Kill(g.pid, unix.SIGKILL) // it is our child and not reaped: the number is its own
+// kill kills and reaps the guard process.
+func (g *guard) kill() {
+	_ = unix.Kill(g.pid, unix.SIGKILL) // the guard is not reaped yet, so its PID cannot have been reused
 	g.pipe.Close()
-	_, _ = g.host.reapChild(g.pid, nil) // there is nothing to learn from its end
+	_, _ = g.host.reapChild(g.pid, nil) // its exit status does not matter
 }
 
-// quit ends the guard without a kill.
+// quit stops the guard without letting it kill any process group.
 func (g *guard) quit() {
 	if g != nil {
-		g.bury()
+		g.kill()
 	}
 }

@@ -20,25 +20,25 @@ import (
 type Host struct {
 	opts     Options
 	log      *slog.Logger
-	id       string // random; the first half of every mark
+	id       string // random prefix of the scope marker of every process; see markName
 	null     *os.File
 	requests chan request
-	sigchld  chan os.Signal // nil where init reaps the orphans
+	sigchld  chan os.Signal // nil on systems where init reaps the orphans
 	stop     chan struct{}  // closed by Close when no process is left
 	stopped  chan struct{}  // closed by the spawner when it has ended
 
-	mu     sync.Mutex // held from a fork until the process is in procs
+	mu     sync.Mutex // held from a fork until the process has been added to procs
 	procs  map[int]*Proc
-	count  atomic.Uint64 // of the marks
+	count  atomic.Uint64 // number of scope markers issued
 	closed bool
-	guard  *guard // nil without one
+	guard  *guard // nil if there is no guard process
 
-	family // what the system knows of our processes and theirs
+	procTracker // platform-specific state for finding descendants
 }
 
 type request struct {
 	spec     *Spec
-	template *template      // that it is to leave; nil: none
+	template *template      // the template that the process should create, or nil
 	reply    chan<- started // buffered
 }
 
@@ -47,49 +47,49 @@ type started struct {
 	err  error
 }
 
-// New returns a Host, which lives until Close. A program needs one.
+// New returns a Host, which runs until Close is called. A program needs only one.
 func New(o Options) (*Host, error) {
 	id := make([]byte, 8)
-	_, _ = rand.Read(id) // it never fails
+	_, _ = rand.Read(id) // never fails
 	h := &Host{
 		opts: o, log: cmp.Or(o.Logger, slog.New(slog.DiscardHandler)), id: hex.EncodeToString(id),
 		requests: make(chan request), stop: make(chan struct{}), stopped: make(chan struct{}), procs: map[int]*Proc{},
 	}
-	err := h.adopt()
+	err := h.initPlatform()
 	if err != nil {
 		return nil, err
 	}
 	if h.null, err = os.OpenFile(os.DevNull, os.O_RDWR, 0); err != nil {
 		return nil, fmt.Errorf("osproc: %w", err)
 	}
-	// Goroutines: the spawner, which forks from one OS thread; ends at Close. Nothing of a
-	// user's runs on it.
+	// Goroutines: the spawner, which forks all processes from one OS thread and ends at Close. It
+	// runs no user code.
 	go h.spawner()
 	return h, nil
 }
 
-// strayDelay is how long a dead stray may be there before it is reaped.
+// strayDelay is how long an exited orphan may remain a zombie before it is reaped.
 const strayDelay = 100 * time.Millisecond
 
-// spawner forks all processes from one OS thread, which it gives back only when
-// none of them is left: their PDEATHSIG is about the thread that forked them.
+// spawner forks all processes from one OS thread, and keeps that thread until all of them have
+// exited. The kernel sends a process its PDEATHSIG when the thread that forked it exits.
 func (h *Host) spawner() {
 	defer close(h.stopped)
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
-	unblock()
-	var look <-chan time.Time
+	unblockSignals()
+	var scan <-chan time.Time
 	for {
 		select {
 		case r := <-h.requests:
 			p, err := h.spawn(r.spec, r.template)
 			r.reply <- started{p, err}
 		case <-h.sigchld:
-			if look == nil { // most of the dead are no strays, and one look is for many
-				look = time.After(strayDelay)
+			if scan == nil { // most exits are not of orphans, so let one scan cover many signals
+				scan = time.After(strayDelay)
 			}
-		case <-look:
-			look = nil
+		case <-scan:
+			scan = nil
 			h.reapStrays()
 		case <-h.stop:
 			return
@@ -97,9 +97,8 @@ func (h *Host) spawner() {
 	}
 }
 
-// Start starts a process. It blocks until its program has been executed or has
-// turned out not to be executable, a few milliseconds; ctx bounds the wait for
-// other Starts, not the life of the process.
+// Start starts a process. It blocks for a few milliseconds, until the exec has succeeded or failed.
+// ctx limits only the time spent waiting behind other calls to Start, not the life of the process.
 func (h *Host) Start(ctx context.Context, s Spec) (*Proc, error) {
 	if err := s.validate(); err != nil {
 		return nil, fmt.Errorf("osproc: %w", err)
@@ -110,7 +109,8 @@ func (h *Host) Start(ctx context.Context, s Spec) (*Proc, error) {
 	return h.start(ctx, &s, nil)
 }
 
-// start has the spawner start a process, which is to leave a template unless t is nil.
+// start asks the spawner goroutine to start a process. If t is not nil, the process is expected to
+// create that template.
 func (h *Host) start(ctx context.Context, s *Spec, t *template) (*Proc, error) {
 	reply := make(chan started, 1)
 	select {
@@ -127,7 +127,7 @@ func (h *Host) start(ctx context.Context, s *Spec, t *template) (*Proc, error) {
 	}
 }
 
-// Close kills every process with its scope and waits until all are dead. Call it
+// Close kills every process together with its scope, and waits until all have exited. Call it only
 // once.
 func (h *Host) Close() {
 	h.mu.Lock()
@@ -143,21 +143,20 @@ func (h *Host) Close() {
 	for _, p := range procs {
 		<-p.Done()
 	}
-	h.disown()
+	h.closePlatform()
 	close(h.stop)
 	<-h.stopped
 	h.guard.quit()
 	h.null.Close()
 }
 
-// forget removes a process that is reaped. Its number may be used again from now
-// on.
+// forget unregisters a process that has been reaped, and whose PID may therefore be reused.
 func (h *Host) forget(p *Proc) {
 	defer h.release(p.template)
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.procs[p.pid] == p {
 		delete(h.procs, p.pid)
-		h.guard.tell("-", p.pid)
+		h.guard.notify("-", p.pid)
 	}
 }

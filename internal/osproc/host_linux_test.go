@@ -243,7 +243,7 @@ func TestStartErrors(t *testing.T) {
 		{osproc.Spec{Command: []string{"true"}, Dir: "/no/such"}, fs.ErrNotExist, "working directory"},
 		{osproc.Spec{Command: []string{"true"}, User: "no-such-user"}, nil, `user "no-such-user": user: unknown user`},
 		{osproc.Spec{Command: []string{"true"}, Group: "no-such-group"}, nil, `group "no-such-group": group: unknown group`},
-		{osproc.Spec{Command: []string{"true"}, Scope: osproc.ScopeCgroup}, nil, "no cgroup"},
+		{osproc.Spec{Command: []string{"true"}, Scope: osproc.ScopeCgroup}, nil, "no delegated cgroup"},
 		{osproc.Spec{}, nil, "no command"},
 	} {
 		_, err := h.Start(t.Context(), c.spec)

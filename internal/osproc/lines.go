@@ -12,7 +12,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/mwp"
 )
 
-// Stream is where a line came from.
+// Stream identifies stdout or stderr.
 type Stream uint8
 
 const (
@@ -22,28 +22,29 @@ const (
 
 func (s Stream) String() string { return [...]string{"stdout", "stderr"}[s] }
 
-// Line is a line of the log of a process, without its LF. It may hold any bytes.
+// Line is one line of a process's output, without the LF. It may contain arbitrary bytes.
 type Line struct {
 	Stream  Stream
-	Time    time.Time // when its end was read
+	Time    time.Time // when the end of the line was read
 	Text    string
-	Cut     int // bytes that are missing at its end because it was too long
-	Dropped int // lines before it that exceeded the rate
-	// Mark is what has followed the last mwp.MarkPrefix in its stream. Marks are no lines: they
-	// count for neither the rate nor the tail.
+	Cut     int // bytes removed from the end because the line was too long
+	Dropped int // lines that the rate limit dropped just before this one
+	// Mark identifies the task that printed the line. It is the text after the last mwp.MarkPrefix in
+	// the same stream. Marks are not output lines: they do not count towards the rate limit or the
+	// tail.
 	Mark string
 }
 
-// Log says what becomes of stdout and stderr. The zero value keeps the last 64
-// lines for the Exit.
+// Log configures how a process's stdout and stderr are handled. The zero value keeps the last 64
+// lines for Exit.Tail.
 type Log struct {
-	// Func gets every line within the rate, one at a time. While it blocks
-	// nothing is read, and a process that prints much waits.
+	// Func is called with each line that passes the rate limit, one call at a time. No output is read
+	// while it blocks, so a process that prints a lot will block too.
 	Func    func(Line)
-	MaxLine int     // bytes; default 16 KiB
-	Rate    float64 // lines a second; default: no limit
-	Burst   int     // lines above the rate; default 1000
-	Tail    int     // lines for Proc.Tail and Exit.Tail; default 64, negative: none
+	MaxLine int     // longest line in bytes; default 16 KiB
+	Rate    float64 // rate limit in lines per second; default: no limit
+	Burst   int     // lines allowed in a burst above Rate; default 1000
+	Tail    int     // lines kept for Proc.Tail and Exit.Tail; default 64, negative for none
 }
 
 // sink receives the lines of both streams.
@@ -51,12 +52,12 @@ type sink struct {
 	mu      sync.Mutex
 	log     Log
 	now     func() time.Time
-	tail    []Line // a ring once it is full
-	next    int    // where the next line of the ring goes
+	tail    []Line // ring buffer of the last lines
+	next    int    // index in tail that is overwritten next, once it is full
 	tokens  float64
-	last    time.Time // when tokens was right
-	dropped int       // since the last line that Func got
-	marks   [2]string // by stream
+	last    time.Time // when tokens was last updated
+	dropped int       // lines dropped since the last one that Func received
+	marks   [2]string // the current mark of each stream
 	total   atomic.Int64
 }
 
@@ -70,7 +71,7 @@ func (s *sink) add(stream Stream, text []byte, cut int) {
 	defer s.mu.Unlock()
 	text, mark, marked := bytes.Cut(text, []byte(mwp.MarkPrefix))
 	line := Line{Stream: stream, Time: s.now(), Text: string(text), Cut: cut, Mark: s.marks[stream]}
-	if cut > 0 { // a mark may be in what is missing, and none is better than a wrong one
+	if cut > 0 { // the truncated part may have contained a mark, and no mark is better than a wrong one
 		s.marks[stream] = ""
 	} else if marked {
 		s.marks[stream] = string(mark)
@@ -78,7 +79,7 @@ func (s *sink) add(stream Stream, text []byte, cut int) {
 	if marked && len(text) == 0 {
 		return
 	}
-	s.remember(line) // also when it is dropped: an autopsy wants the end
+	s.addToTail(line) // even if the rate limit drops it, because a crash report needs the last lines
 	if !s.allow(line.Time) {
 		s.dropped++
 		s.total.Add(1)
@@ -90,7 +91,7 @@ func (s *sink) add(stream Stream, text []byte, cut int) {
 	}
 }
 
-// allow takes a token out of the bucket.
+// allow reports whether the rate limit, a token bucket, lets one more line pass.
 func (s *sink) allow(now time.Time) bool {
 	if s.log.Rate <= 0 {
 		return true
@@ -104,7 +105,7 @@ func (s *sink) allow(now time.Time) bool {
 	return true
 }
 
-func (s *sink) remember(line Line) {
+func (s *sink) addToTail(line Line) {
 	switch {
 	case s.log.Tail < 0:
 	case len(s.tail) < s.log.Tail:
@@ -115,22 +116,23 @@ func (s *sink) remember(line Line) {
 	}
 }
 
-// lines returns the tail, the oldest line first.
+// lines returns the last lines, oldest first.
 func (s *sink) lines() []Line {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slices.Concat(s.tail[s.next:], s.tail[:s.next])
 }
 
-// left returns how many lines exceeded the rate since the last one that Func got.
-func (s *sink) left() int {
+// pendingDropped returns how many lines the rate limit has dropped since the last one that Func
+// received.
+func (s *sink) pendingDropped() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.dropped
 }
 
-// pump reads a stream to its end, or to an error, which is the read deadline
-// after the death of the process.
+// pump reads a stream line by line until EOF or an error. The expected error is the read deadline
+// that is set after the process has exited.
 func (s *sink) pump(stream Stream, r io.Reader) {
 	var line []byte
 	cut := 0

@@ -27,7 +27,7 @@ func (*Host) Close() {}
 // DelegatedCgroup returns an error that wraps ErrNotSupported.
 func DelegatedCgroup() (string, error) { return "", fmt.Errorf("osproc: %w", ErrNotSupported) }
 
-// Proc is a process. There are none on this system.
+// Proc is a process. None can be started on this operating system.
 type Proc struct {
 	In, Out, Stdin *os.File
 }
@@ -59,8 +59,8 @@ func (*Proc) Kill() {}
 // Loaded does nothing.
 func (*Proc) Loaded() {}
 
-// Keep does nothing.
-func Keep(*Proc) (release func()) { return func() {} }
+// RetainTemplate does nothing.
+func RetainTemplate(*Proc) (release func()) { return func() {} }
 
 // Outdate does nothing.
 func (*Proc) Outdate() {}

@@ -18,30 +18,31 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// What other systems than Linux have is POSIX: a process group, wait, and ps. The tag
-// portable has Linux do with that, for the tests.
+// This file is the implementation for Unix systems other than Linux. It relies only on POSIX: process
+// groups, wait and ps. The build tag portable selects it on Linux too, for testing.
 
 var errNoCgroups = errors.New("osproc: only Linux has cgroups")
 
 // DelegatedCgroup returns an error.
 func DelegatedCgroup() (string, error) { return "", errNoCgroups }
 
-func (h *Host) adopt() error {
+func (h *Host) initPlatform() error {
 	if h.opts.Cgroup != "" {
 		return errNoCgroups
 	}
 	return nil
 }
 
-func (*Host) disown() {}
+func (*Host) closePlatform() {}
 
-// unblock does nothing: only Linux lets us.
-func unblock() {}
+// unblockSignals does nothing, because it is only possible on Linux.
+func unblockSignals() {}
 
-// reapStrays has nothing to do: orphans are the children of init.
+// reapStrays does nothing, because init reaps the orphans on these systems.
 func (*Host) reapStrays() {}
 
-// template: only Linux gives us the copy of a process as a child.
+// template is empty. Templates need Linux, where a process that was forked by another can become this
+// program's child.
 type template struct{}
 
 func (h *Host) startShared(ctx context.Context, s Spec) (*Proc, error) { return h.start(ctx, &s, nil) }
@@ -51,28 +52,29 @@ func (*Host) release(*template) {}
 // Loaded does nothing.
 func (*Proc) Loaded() {}
 
-// Keep does nothing.
-func Keep(*Proc) (release func()) { return func() {} }
+// RetainTemplate does nothing.
+func RetainTemplate(*Proc) (release func()) { return func() {} }
 
 // Outdate does nothing: every process loads its program itself.
 func (*Proc) Outdate() {}
 
-// grip is how we hold a process: as long as it is not reaped its number is its own.
-type grip struct {
+// handle holds the platform-specific state of a process. The PID is enough to identify it, because a
+// PID is not reused until the process has been reaped.
+type handle struct {
 	status unix.WaitStatus
 	usage  unix.Rusage
-	known  relatives // all that were ever seen
-	living relatives // those of the last look
+	known  knownProcs // every descendant that was ever seen
+	living knownProcs // the descendants in the latest output of ps
 }
 
-func newGrip() grip { return grip{known: relatives{}} }
+func newHandle() handle { return handle{known: knownProcs{}} }
 
-func (*Proc) letGo() {}
+func (*Proc) closeHandle() {}
 
 // exec starts the program.
 func (p *Proc) exec(s *Spec, path string, attr *syscall.ProcAttr) (int, error) {
-	// Whatever the program that started us has left open has a low number, and what we
-	// open is closed anyway.
+	// Do not leak inherited descriptors, which have low numbers. Those that Go opens are already
+	// close-on-exec.
 	for fd := 3; fd < 1024; fd++ {
 		unix.CloseOnExec(fd)
 	}
@@ -83,18 +85,18 @@ func (p *Proc) exec(s *Spec, path string, attr *syscall.ProcAttr) (int, error) {
 	if !filepath.IsAbs(path) {
 		full = filepath.Join(s.Dir, path)
 	}
-	if err := unix.Access(full, 1); err != nil { // the shell would say it in the log alone
+	if err := unix.Access(full, 1); err != nil { // check now, or the shell would report the error only in its output
 		return 0, explain(err, path, s.Dir)
 	}
-	return forkExec("/bin/sh", limited(s, path), attr)
+	return forkExec("/bin/sh", ulimitCommand(s, path), attr)
 }
 
-// limited is the command by way of a shell, which sets the limits: nobody can set those
-// of another process.
-func limited(s *Spec, path string) []string {
+// ulimitCommand wraps the command in a shell that sets the resource limits, because these systems
+// cannot set the limits of another process.
+func ulimitCommand(s *Spec, path string) []string {
 	steps := []string{"ulimit -c 0"}
 	if _, given := s.Rlimits["core"]; given {
-		steps = nil // who has none cannot have more again
+		steps = nil // a hard limit of 0 could not be raised again
 	}
 	for name, value := range s.Rlimits {
 		limit, most := ulimits()[name], "unlimited"
@@ -121,7 +123,7 @@ func ulimits() map[string]ulimit {
 
 func hasRlimit(name string) bool { _, ok := ulimits()[name]; return ok }
 
-// tune has nothing to set that others have, too.
+// tune does nothing, because the settings that it applies exist only on Linux.
 func tune(int, *Spec, *syscall.Credential) []error { return nil }
 
 // await waits until the process has exited, and reaps it.
@@ -136,8 +138,8 @@ func (p *Proc) await() error {
 	}
 }
 
-// tryReap reaps the process if it is dead. A group keeps its number as long as somebody is
-// in it, so that the KILL reaches nobody else.
+// tryReap reaps the process if it has exited, and kills the rest of its group. A group id is not
+// reused while the group has members, so the signal cannot reach other processes.
 func (p *Proc) tryReap() (ended bool, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -152,20 +154,20 @@ func (p *Proc) tryReap() (ended bool, err error) {
 	if p.scope != ScopeProcess {
 		p.signalScope(unix.SIGKILL)
 		p.known[p.pid] = p.started
-		if said := p.host.said.Load(); said != nil { // what it had started is somebody else's by now
-			maps.Copy(p.known, said.all.kin(p.pid, p.known))
+		if snapshot := p.host.lastPS.Load(); snapshot != nil { // use the previous ps output, because the children have a new parent by now
+			maps.Copy(p.known, snapshot.all.scopeMembers(p.pid, p.known))
 		}
 	}
 	return true, nil
 }
 
-// collect returns what await has found.
+// collect returns the status and usage that await has stored.
 func (p *Proc) collect() (unix.WaitStatus, unix.Rusage, error) { return p.status, p.usage, nil }
 
-// ooms: nobody says so.
+// ooms reports no OOM kills, because these systems do not expose them.
 func (*Proc) ooms() (cgroup bool, host uint64) { return false, 0 }
 
-// reapChild reaps a child of ours, and blocks until it is dead.
+// reapChild waits for a child process to exit and reaps it.
 func (*Host) reapChild(pid int, usage *unix.Rusage) (status unix.WaitStatus, err error) {
 	for err = unix.EINTR; errors.Is(err, unix.EINTR); {
 		_, err = unix.Wait4(pid, &status, 0, usage)
@@ -178,14 +180,14 @@ func (p *Proc) signalScope(sig syscall.Signal) {
 	if p.scope == ScopeProcess {
 		pid = p.pid
 	}
-	_ = unix.Kill(pid, sig) // it is dead, or it works
+	_ = unix.Kill(pid, sig) // fails only if the processes have already exited
 }
 
-// remember notes who is in the group, and who has left it and can still be told to come
-// from it.
-func (p *Proc) remember() {
+// trackDescendants records the members of the process group, and the descendants that have left it
+// but can still be traced to it.
+func (p *Proc) trackDescendants() {
 	if p.scope != ScopeProcess {
-		p.living = p.host.look(time.Now()).kin(p.pid, p.known)
+		p.living = p.host.processTable(time.Now()).scopeMembers(p.pid, p.known)
 		maps.Copy(p.known, p.living)
 	}
 }
@@ -196,26 +198,27 @@ func (p *Proc) killKnown() {
 	}
 }
 
-// sweep kills what the death of the process and of its group has left, and waits for its
-// end.
+// sweep kills the descendants that survived the process and its group, and waits for them to exit. It
+// returns how many it killed.
 func (p *Proc) sweep() int {
-	killed := relatives{}
+	killed := knownProcs{}
 	for range 100 {
-		if !p.known.mayLive() { // nearly always, and ps is not asked
+		if !p.known.mayLive() { // the usual case, which avoids running ps
 			return len(killed)
 		}
-		if p.remember(); len(p.living) == 0 {
+		if p.trackDescendants(); len(p.living) == 0 {
 			return len(killed)
 		}
 		p.killKnown()
 		maps.Copy(killed, p.living)
 	}
-	p.host.log.Error("a process does not die", "pid", p.pid)
+	p.host.log.Error("a process is still running after repeated SIGKILL; giving up on it", "pid", p.pid)
 	return len(killed)
 }
 
-// mayLive is false if none of them is there, nor anybody in a group of theirs.
-func (r relatives) mayLive() bool {
+// mayLive reports whether any of the processes, or any member of their process groups, may still
+// exist.
+func (r knownProcs) mayLive() bool {
 	for pid := range r {
 		if unix.Kill(pid, 0) == nil || unix.Kill(-pid, 0) == nil {
 			return true
@@ -224,5 +227,5 @@ func (r relatives) mayLive() bool {
 	return false
 }
 
-// guardMarks is empty: a process does not show its environment everywhere.
+// guardMarks is empty, because not every system lets the guard read the environment of a process.
 const guardMarks = ""

@@ -16,16 +16,16 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Proc is a process and its scope.
+// Proc is a started process, together with the descendants in its scope.
 type Proc struct {
-	// In is what the process reads, Out what it writes, by Spec.Transport; Stdin
-	// is its standard input, by Spec.Stdin. Nil where it has none. Deadlines
-	// work.
+	// In is the pipe that the process reads and Out the pipe that it writes; see Spec.Transport.
+	// Stdin is its standard input; see Spec.Stdin. Each is nil if the Spec did not ask for it. All
+	// three support deadlines.
 	In, Out, Stdin *os.File
 
 	host     *Host
-	template *template // that it shares memory with, or has left; nil without one
-	mark     string    // value of markName in all processes of the scope
+	template *template // the template that it created or was forked from, or nil
+	mark     string    // value of the environment variable markName in every process of the scope
 	scope    Scope
 	pid      int
 	logs     [2]*os.File
@@ -34,42 +34,43 @@ type Proc struct {
 	started  time.Time
 	done     chan struct{} // closed by finish
 
-	mu         sync.Mutex
-	reaped     bool // its number may be somebody else's
-	terminated bool
-	killed     bool
-	signalSent syscall.Signal
-	asked      time.Time   // of the first Terminate or Kill
-	kill       *time.Timer // at the end of a ladder
-	exit       Exit
+	mu            sync.Mutex
+	reaped        bool // once set, the PID may belong to another process
+	terminated    bool
+	killed        bool
+	signalSent    syscall.Signal
+	stopRequested time.Time   // time of the first Terminate or Kill
+	kill          *time.Timer // sends SIGKILL when the grace period ends
+	exit          Exit
 
-	grip // how the system lets us hold it
+	handle // platform-specific state
 }
 
-// PID is the number of the process. It may be somebody else's after Done.
+// PID returns the process id. After Done is closed, another process may have the same id.
 func (p *Proc) PID() int { return p.pid }
 
-// Scope is what dies with the process; never ScopeAuto.
+// Scope returns which processes are killed with this one. It is never ScopeAuto.
 func (p *Proc) Scope() Scope { return p.scope }
 
-// Done is closed when the scope is dead and the Exit known.
+// Done returns a channel that is closed when every process in the scope has exited and Exit is
+// available.
 func (p *Proc) Done() <-chan struct{} { return p.done }
 
-// Exit says how the process ended. It is the zero Exit before Done is closed.
+// Exit returns how the process ended. It returns the zero Exit until Done is closed.
 func (p *Proc) Exit() Exit {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.exit
 }
 
-// Tail returns the last lines of the log, the oldest first.
+// Tail returns the last lines of the process's output, oldest first.
 func (p *Proc) Tail() []Line { return p.sink.lines() }
 
-// Dropped is how many lines of the log have exceeded the rate so far. It never blocks.
+// Dropped returns how many lines of output the rate limit has dropped so far. It never blocks.
 func (p *Proc) Dropped() int64 { return p.sink.total.Load() }
 
-// Signal sends a signal to the process alone. The error wraps os.ErrProcessDone
-// when it is dead.
+// Signal sends a signal to the process, but not to its descendants. The error wraps os.ErrProcessDone
+// if the process has exited.
 func (p *Proc) Signal(sig syscall.Signal) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -84,9 +85,9 @@ func (p *Proc) Signal(sig syscall.Signal) error {
 	return nil
 }
 
-// Terminate starts down the ladder: the signal to every process of the scope, and
-// after the grace a Kill. Another Terminate starts again from its top. It does
-// nothing to a dead process.
+// Terminate sends l.Signal to every process in the scope, and calls Kill after l.Grace. Calling it
+// again sends the signal again and restarts the grace period. It does nothing if the process has
+// exited.
 func (p *Proc) Terminate(l Ladder) {
 	l = l.withDefaults()
 	if l.Grace < 0 {
@@ -99,17 +100,18 @@ func (p *Proc) Terminate(l Ladder) {
 		return
 	}
 	p.terminated, p.signalSent = true, l.Signal
-	p.ask()
-	p.remember()
+	p.noteStopRequest()
+	p.trackDescendants()
 	p.signalScope(l.Signal)
-	p.signalScope(syscall.SIGCONT) // a stopped process gets the signal only when it runs
+	p.signalScope(syscall.SIGCONT) // a suspended process handles the signal only after it is resumed
 	if p.kill != nil {
 		p.kill.Stop()
 	}
 	p.kill = time.AfterFunc(l.Grace, p.Kill)
 }
 
-// Kill kills the scope at once. It does nothing to a dead process.
+// Kill immediately sends SIGKILL to every process in the scope. It does nothing if the process has
+// exited.
 func (p *Proc) Kill() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -117,16 +119,16 @@ func (p *Proc) Kill() {
 		return
 	}
 	p.killed = true
-	p.ask()
-	p.remember()
+	p.noteStopRequest()
+	p.trackDescendants()
 	p.signalScope(unix.SIGKILL)
 	p.killKnown()
 }
 
-// ask notes the first request to stop. p.mu is held, as for the next ones.
-func (p *Proc) ask() {
-	if p.asked.IsZero() {
-		p.asked = time.Now()
+// noteStopRequest records the time of the first request to stop. The caller holds p.mu.
+func (p *Proc) noteStopRequest() {
+	if p.stopRequested.IsZero() {
+		p.stopRequested = time.Now()
 	}
 }
 
@@ -134,27 +136,27 @@ func (p *Proc) ask() {
 func (p *Proc) run() {
 	for stream, f := range p.logs {
 		if f != nil {
-			// Goroutines: the waiter and the readers of the log of a process; end with it.
-			// The readers run a function of a user's and recover.
+			// Goroutines: one reader for each output stream, and one that waits for the exit. All end
+			// with the process. The readers call Log.Func and recover from its panics.
 			p.pumps.Go(func() { p.pump(Stream(stream), f) })
 		}
 	}
 	go p.wait()
 }
 
-// pump reads a log to its end, even when the function that gets the lines panics:
-// a full pipe would stop the process.
+// pump reads one output stream to its end. It keeps reading even if Log.Func panics, because a full
+// pipe would block the process.
 func (p *Proc) pump(stream Stream, f *os.File) {
 	defer func() {
 		if r := recover(); r != nil {
-			p.host.log.Error("Log.Func panicked; the rest of the log is lost", "pid", p.pid, "panic", r, "stack", string(debug.Stack()))
+			p.host.log.Error("Log.Func panicked; the rest of the process's output is discarded", "pid", p.pid, "panic", r, "stack", string(debug.Stack()))
 			_, _ = io.Copy(io.Discard, f)
 		}
 	}()
-	p.sink.pump(stream, f)
+	p.sink.pump(stream, &PipeReader{File: f})
 }
 
-// wait waits until the process has exited, and buries it.
+// wait waits until the process has exited, and then cleans up after it.
 func (p *Proc) wait() {
 	if err := p.await(); err != nil {
 		p.host.log.Error("cannot wait for a process", "pid", p.pid, "err", err)
@@ -167,16 +169,16 @@ func (p *Proc) wait() {
 func (p *Proc) finish() {
 	e := p.reap()
 	e.Swept = p.sweep()
-	for _, f := range p.logs { // all writers are dead: what is left is in the pipe
+	for _, f := range p.logs { // a process outside the scope may hold the pipe open, so do not wait for EOF forever
 		if f != nil {
-			_ = f.SetReadDeadline(time.Now().Add(100 * time.Millisecond))
+			_ = f.SetReadDeadline(time.Now().Add(ReadAfterExit))
 		}
 	}
 	p.pumps.Wait()
-	e.Tail, e.Dropped = p.sink.lines(), p.sink.left()
+	e.Tail, e.Dropped = p.sink.lines(), p.sink.pendingDropped()
 	p.mu.Lock()
-	if !p.asked.IsZero() {
-		e.Stopping = time.Since(p.asked)
+	if !p.stopRequested.IsZero() {
+		e.Stopping = time.Since(p.stopRequested)
 	}
 	p.exit = e
 	p.mu.Unlock()
@@ -185,11 +187,11 @@ func (p *Proc) finish() {
 			f.Close()
 		}
 	}
-	p.letGo()
+	p.closeHandle()
 	close(p.done)
 }
 
-// reap reaps the process and kills what is left of its group.
+// reap reaps the process and kills the rest of its process group.
 func (p *Proc) reap() Exit {
 	p.mu.Lock()
 	if p.kill != nil {
@@ -211,14 +213,14 @@ func (p *Proc) describe(status unix.WaitStatus, usage *unix.Rusage) Exit {
 		PID: p.pid, Code: status.ExitStatus(), Core: status.CoreDump(), Started: p.started, Ended: time.Now(),
 		MaxRSS: usage.Maxrss, User: time.Duration(usage.Utime.Nano()), System: time.Duration(usage.Stime.Nano()),
 	}
-	if runtime.GOOS != "darwin" { // which counts bytes, and all others KiB
+	if runtime.GOOS != "darwin" { // Maxrss is in bytes on macOS and in KiB elsewhere
 		e.MaxRSS <<= 10
 	}
 	if status.Signaled() {
 		e.Signal = status.Signal()
 	}
-	c := circumstances{
-		signal: e.Signal, exitedByOwn: e.Signal == 0,
+	c := exitFacts{
+		signal: e.Signal, exitedNormally: e.Signal == 0,
 		terminated: p.terminated, killed: p.killed, signalSent: p.signalSent,
 	}
 	if e.Signal == syscall.SIGKILL {

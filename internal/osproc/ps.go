@@ -16,46 +16,46 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// family is what ps has said of all processes.
-type family struct {
-	asking sync.Mutex // held while ps runs
-	said   atomic.Pointer[census]
+// procTracker caches the latest output of ps.
+type procTracker struct {
+	psMu   sync.Mutex // held while ps runs
+	lastPS atomic.Pointer[psSnapshot]
 }
 
-type census struct {
+type psSnapshot struct {
 	begun time.Time
-	all   table // empty if ps failed
+	all   table // nil if ps failed
 }
 
-// look asks ps, unless it was asked since then. It blocks for some 10 ms, and never for
-// more than 5 s.
-func (h *Host) look(since time.Time) table {
-	h.asking.Lock()
-	defer h.asking.Unlock()
-	said := h.said.Load()
-	if said != nil && !said.begun.Before(since) {
-		return said.all
+// processTable returns a list of all processes that is no older than since, running ps if necessary.
+// That usually takes about 10 ms, and at most 5 s.
+func (h *Host) processTable(since time.Time) table {
+	h.psMu.Lock()
+	defer h.psMu.Unlock()
+	snapshot := h.lastPS.Load()
+	if snapshot != nil && !snapshot.begun.Before(since) {
+		return snapshot.all
 	}
 	begun := time.Now()
 	all, err := ps()
-	if err != nil && (said == nil || said.all != nil) { // once, and not each second
-		h.log.Warn("what has left the process group of a worker lives on after it, and its memory is not known", "err", err)
+	if err != nil && (snapshot == nil || snapshot.all != nil) { // warn at the first failure only, not every second
+		h.log.Warn("cannot track processes that leave a worker's process group: they outlive the worker and their memory is not counted", "err", err)
 	}
-	h.said.Store(&census{begun, all})
+	h.lastPS.Store(&psSnapshot{begun, all})
 	return all
 }
 
-// table has the living processes by their numbers.
+// table maps the PID of each live process to its row in the output of ps.
 type table map[int]row
 
 type row struct {
 	ppid, pgrp int
-	start      time.Time // to the second or two
+	start      time.Time // accurate to a second or two
 	stat       Stat
 }
 
-// relatives are processes of a scope, with their start: a number is used again.
-type relatives map[int]time.Time
+// knownProcs maps the PIDs in a scope to their start times, which are needed to detect a reused PID.
+type knownProcs map[int]time.Time
 
 // ps lists all processes.
 func ps() (table, error) {
@@ -106,16 +106,16 @@ func parseCPU(s string) time.Duration {
 	return time.Duration(n)*24*time.Hour + time.Duration(seconds*float64(time.Second))
 }
 
-// kin are the processes of a group, those that are known, and all that they have
-// started: whose parents live, or which are in a group of theirs.
-func (t table) kin(pgrp int, known relatives) relatives {
-	found := relatives{}
+// scopeMembers returns the members of process group pgrp, the processes in known, and their
+// descendants. A process counts as a descendant if its parent or its group leader is in the result.
+func (t table) scopeMembers(pgrp int, known knownProcs) knownProcs {
+	found := knownProcs{}
 	for before := -1; before < len(found); {
 		before = len(found)
 		for pid, r := range t {
 			_, child := found[r.ppid]
 			_, member := found[r.pgrp]
-			if _, led := t[r.pgrp]; !led { // a group keeps its number when its first process is gone
+			if _, led := t[r.pgrp]; !led { // a group keeps its id after its leader has exited
 				_, member = known[r.pgrp]
 			}
 			if child || member || r.pgrp == pgrp || r.start.Sub(known[pid]).Abs() <= 2*time.Second {
@@ -126,44 +126,44 @@ func (t table) kin(pgrp int, known relatives) relatives {
 	return found
 }
 
-// Stat is what ps said of the process when it was last asked, zero at first. It does not
-// wait: ps is asked beside it, once a second for all processes.
+// Stat returns the usage of the process from the latest output of ps, or zero if there is none yet.
+// It does not block: ps runs in the background, at most once a second for all processes.
 func (p *Proc) Stat() (Stat, error) {
 	select {
 	case <-p.done:
 		return Stat{}, fmt.Errorf("osproc: stat: %w", os.ErrProcessDone)
 	default:
 	}
-	said := p.host.said.Load()
-	if now := time.Now(); said == nil || now.Sub(said.begun) >= selfEvery {
-		// Goroutines: one that asks ps; ends with it, or after 5 s.
-		go p.host.look(now.Add(-selfEvery))
+	snapshot := p.host.lastPS.Load()
+	if now := time.Now(); snapshot == nil || now.Sub(snapshot.begun) >= sampleInterval {
+		// Goroutines: one that runs ps. It ends when ps does, or after 5 s.
+		go p.host.processTable(now.Add(-sampleInterval))
 	}
-	if said == nil {
+	if snapshot == nil {
 		return Stat{}, nil
 	}
-	return said.all[p.pid].stat, nil
+	return snapshot.all[p.pid].stat, nil
 }
 
-// TreeRSS is the memory of the process and its descendants in bytes; pages that
-// they share count for each. It waits for ps.
+// TreeRSS returns the resident memory of the process and its descendants in bytes. Shared pages are
+// counted once for each process. It may wait for ps.
 func (p *Proc) TreeRSS() (int64, error) {
-	all := p.host.look(time.Now().Add(-selfEvery))
+	all := p.host.processTable(time.Now().Add(-sampleInterval))
 	sum := int64(0)
-	for pid := range all.kin(p.pid, nil) {
+	for pid := range all.scopeMembers(p.pid, nil) {
 		sum += all[pid].stat.RSS
 	}
 	return sum, nil
 }
 
-// Wchan returns "": only Linux says it.
+// Wchan returns "", because only Linux reports it.
 func (*Proc) Wchan() string { return "" }
 
-// Waited returns 0: only Linux says it.
+// Waited returns 0, because only Linux reports it.
 func (*Proc) Waited() time.Duration { return 0 }
 
-// statSelf is what this program uses. Its memory is what the Go runtime has of the
-// system, which is nearly all.
+// statSelf returns the resource usage of this program. The memory is what the Go runtime has obtained
+// from the operating system, which is nearly all that the program uses.
 func statSelf() (Stat, error) {
 	var usage unix.Rusage
 	if err := unix.Getrusage(unix.RUSAGE_SELF, &usage); err != nil {

@@ -18,21 +18,21 @@ func TestClassify(t *testing.T) {
 	const kill, term = syscall.SIGKILL, syscall.SIGTERM
 	for _, c := range []struct {
 		name string
-		in   circumstances
+		in   exitFacts
 		want Cause
 	}{
-		{"exit", circumstances{exitedByOwn: true}, Exited},
-		{"exit after TERM", circumstances{exitedByOwn: true, terminated: true, signalSent: term}, Stopped},
-		{"TERM", circumstances{signal: term, terminated: true, signalSent: term}, Stopped},
-		{"a crash while stopping", circumstances{signal: syscall.SIGSEGV, terminated: true, signalSent: term}, Signaled},
-		{"KILL after TERM", circumstances{signal: kill, terminated: true, killed: true, signalSent: term}, Killed},
-		{"crash", circumstances{signal: syscall.SIGSEGV}, Signaled},
-		{"somebody's KILL", circumstances{signal: kill}, Signaled},
-		{"OOM of the cgroup", circumstances{signal: kill, cgroupOOM: true, hostOOMs: 1}, OOMCgroup},
-		{"OOM of the cgroup while we killed", circumstances{signal: kill, cgroupOOM: true, killed: true}, OOMCgroup},
-		{"OOM of the machine", circumstances{signal: kill, hostOOMs: 1}, OOMHost},
-		{"an exit while the machine was short", circumstances{exitedByOwn: true, hostOOMs: 1}, Exited},
-		{"our KILL while the machine was short", circumstances{signal: kill, killed: true, hostOOMs: 1}, Killed},
+		{"exit", exitFacts{exitedNormally: true}, Exited},
+		{"exit after TERM", exitFacts{exitedNormally: true, terminated: true, signalSent: term}, Stopped},
+		{"TERM", exitFacts{signal: term, terminated: true, signalSent: term}, Stopped},
+		{"a crash while stopping", exitFacts{signal: syscall.SIGSEGV, terminated: true, signalSent: term}, Signaled},
+		{"KILL after TERM", exitFacts{signal: kill, terminated: true, killed: true, signalSent: term}, Killed},
+		{"crash", exitFacts{signal: syscall.SIGSEGV}, Signaled},
+		{"somebody's KILL", exitFacts{signal: kill}, Signaled},
+		{"OOM of the cgroup", exitFacts{signal: kill, cgroupOOM: true, hostOOMs: 1}, OOMCgroup},
+		{"OOM of the cgroup while we killed", exitFacts{signal: kill, cgroupOOM: true, killed: true}, OOMCgroup},
+		{"OOM of the machine", exitFacts{signal: kill, hostOOMs: 1}, OOMHost},
+		{"an exit while the machine was short", exitFacts{exitedNormally: true, hostOOMs: 1}, Exited},
+		{"our KILL while the machine was short", exitFacts{signal: kill, killed: true, hostOOMs: 1}, Killed},
 	} {
 		if got := classify(c.in); got != c.want {
 			t.Errorf("%s: got %v, want %v", c.name, got, c.want)
@@ -50,7 +50,7 @@ func TestExitString(t *testing.T) {
 		"exit status 1 after 41.2ms":                                exit(41*time.Millisecond+213*time.Microsecond, Exit{Code: 1}),
 		"exit status 0 after 1.23s":                                 exit(1234567*time.Microsecond, Exit{Cause: Stopped}),
 		"killed by SIGSEGV (core dumped) after 900µs":               exit(900*time.Microsecond, Exit{Cause: Signaled, Code: -1, Signal: syscall.SIGSEGV, Core: true}),
-		"killed by us after 2h0m0s":                                 exit(2*time.Hour, Exit{Cause: Killed, Code: -1, Signal: syscall.SIGKILL}),
+		"killed by the supervisor after 2h0m0s":                     exit(2*time.Hour, Exit{Cause: Killed, Code: -1, Signal: syscall.SIGKILL}),
 		"stopped by SIGTERM after 5s":                               exit(5*time.Second, Exit{Cause: Stopped, Code: -1, Signal: syscall.SIGTERM}),
 		"out of memory (cgroup), rss 512 MiB after 1s":              exit(time.Second, Exit{Cause: OOMCgroup, Code: -1, Signal: syscall.SIGKILL, MaxRSS: 512 << 20}),
 		"killed, probably out of memory (host), rss 1 MiB after 0s": exit(0, Exit{Cause: OOMHost, Code: -1, Signal: syscall.SIGKILL, MaxRSS: 1 << 20}),
@@ -90,11 +90,11 @@ func TestEnv(t *testing.T) {
 		t.Fatal(err)
 	}
 	for want, e := range map[string]Env{
-		"no such file":        {Secrets: map[string]string{"X": filepath.Join(dir, "none")}},
-		"more than":           {Secrets: map[string]string{"X": big}},
-		`"A=B" is no name`:    {Set: map[string]string{"A=B": ""}},
-		`"" is no name`:       {Set: map[string]string{"": ""}},
-		"X: a NUL byte in it": {Set: map[string]string{"X": "hunter2\x00"}},
+		"no such file":                     {Secrets: map[string]string{"X": filepath.Join(dir, "none")}},
+		"more than":                        {Secrets: map[string]string{"X": big}},
+		`"A=B" is not a valid name`:                 {Set: map[string]string{"A=B": ""}},
+		`"" is not a valid name`:                    {Set: map[string]string{"": ""}},
+		"X: the value contains a NUL byte": {Set: map[string]string{"X": "hunter2\x00"}},
 	} {
 		_, err := e.Build()
 		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "hunter2") {
@@ -111,8 +111,8 @@ func TestSink(t *testing.T) {
 	now = now.Add(time.Second)
 	s.pump(Stderr, strings.NewReader("abcdefghi\nxyz"))
 	s.pump(Stdout, strings.NewReader("over\nover\n"))
-	if s.left() != 2 || s.total.Load() != 5 {
-		t.Errorf("%d lines left out at the end, %d in all", s.left(), s.total.Load())
+	if s.pendingDropped() != 2 || s.total.Load() != 5 {
+		t.Errorf("%d lines left out at the end, %d in all", s.pendingDropped(), s.total.Load())
 	}
 	want := []Line{
 		{Text: "a"},

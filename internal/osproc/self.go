@@ -10,9 +10,10 @@ import (
 	"time"
 )
 
-// Astray adds to an error about a path that the directory which this program was started in
-// is no more, if that is why: a deployment has deleted or replaced it.
-func Astray(err error, path string) error {
+// ExplainMissingCwd adds a hint to a "not found" error for a relative path if the cause is that this
+// program's working directory no longer exists. That happens when a deployment deletes or replaces
+// the directory.
+func ExplainMissingCwd(err error, path string) error {
 	if !errors.Is(err, fs.ErrNotExist) || filepath.IsAbs(path) {
 		return err
 	}
@@ -22,33 +23,33 @@ func Astray(err error, path string) error {
 	return fmt.Errorf("%w: the working directory of this program was deleted or replaced; restart it from the new one", err)
 }
 
-// selfEvery is how often this program is measured at most: the kernel counts its
-// processor time in ticks of 10 ms.
-const selfEvery = time.Second
+// sampleInterval is the shortest time between two measurements. The kernel counts CPU time in ticks
+// of 10 ms, so shorter intervals would be inaccurate.
+const sampleInterval = time.Second
 
-// Self measures what this program itself uses, without the processes that it has
-// started. The zero value is usable, by any number of goroutines.
+// Self measures the resource usage of this program, excluding its child processes. The zero value is
+// ready to use, and it is safe for concurrent use.
 type Self struct{ last atomic.Pointer[selfUsage] }
 
 type selfUsage struct {
 	at  time.Time
-	cpu time.Duration // since the start of the program
+	cpu time.Duration // CPU time since the program started
 	Usage
 }
 
-// Usage is what a program uses; zero where that cannot be told.
+// Usage is the resource usage of a program. It is zero on systems where it cannot be measured.
 type Usage struct {
 	RSS int64   // bytes
-	CPU float64 // in percent of one processor
+	CPU float64 // percent of one CPU
 }
 
-// Usage asks the kernel, or returns what it has found less than a second ago. The
-// processor time is that since the measurement before, and 0 in the first one.
+// Usage returns the current usage, cached for up to a second. CPU is the average since the previous
+// measurement, and 0 in the first one.
 func (s *Self) Usage() Usage { return s.usage(time.Now(), statSelf) }
 
 func (s *Self) usage(now time.Time, read func() (Stat, error)) Usage {
 	old := s.last.Load()
-	if old != nil && now.Sub(old.at) < selfEvery {
+	if old != nil && now.Sub(old.at) < sampleInterval {
 		return old.Usage
 	}
 	stat, err := read()

@@ -15,10 +15,11 @@ import (
 	"time"
 )
 
-// markName is the environment variable that every process of a scope inherits.
+// markName is the environment variable that holds the scope marker. Its value is unique to each
+// started process and is inherited by the descendants, which is how they can be found later.
 const markName = "MAGNE_SCOPE"
 
-// spawn runs on the spawner's thread.
+// spawn starts a process and applies its limits. It runs on the spawner's OS thread.
 func (h *Host) spawn(s *Spec, t *template) (*Proc, error) {
 	path, err := s.program()
 	if err != nil {
@@ -28,7 +29,7 @@ func (h *Host) spawn(s *Spec, t *template) (*Proc, error) {
 	if err != nil {
 		return nil, err
 	}
-	pl, err := newPlumbing(s, h.null, cred)
+	pl, err := newPipeSet(s, h.null, cred)
 	if err != nil {
 		return nil, err
 	}
@@ -38,7 +39,7 @@ func (h *Host) spawn(s *Spec, t *template) (*Proc, error) {
 		pl.closeOurs()
 		return nil, err
 	}
-	err = p.tune(s, cred) // before run, which may reap it
+	err = p.tune(s, cred) // must come before run, which may reap the process
 	if err != nil {
 		p.Kill()
 	}
@@ -52,7 +53,7 @@ func (h *Host) spawn(s *Spec, t *template) (*Proc, error) {
 }
 
 // fork starts the program and registers it.
-func (h *Host) fork(s *Spec, t *template, path string, cred *syscall.Credential, pl *plumbing) (*Proc, error) {
+func (h *Host) fork(s *Spec, t *template, path string, cred *syscall.Credential, pl *pipeSet) (*Proc, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.closed {
@@ -64,32 +65,32 @@ func (h *Host) fork(s *Spec, t *template, path string, cred *syscall.Credential,
 	p := newProc(h, s, pl, h.newMark())
 	p.template = t
 	if p.scope == ScopeCgroup && h.opts.Cgroup == "" {
-		return nil, errors.New("the scope is cgroup, and there is no cgroup")
+		return nil, errors.New("the process scope is cgroup, but no delegated cgroup is available")
 	}
 	attr := &syscall.ProcAttr{
 		Dir: s.Dir, Env: slices.Concat(s.Env, s.Own, []string{markName + "=" + p.mark}), Files: pl.files,
-		// A session of its own is a process group, too, and has no terminal: whoever asks for
-		// a password there fails, in place of being stopped for ever.
+		// A new session is also a new process group, and has no terminal. A process that prompts for
+		// a password then fails instead of being suspended forever.
 		Sys: &syscall.SysProcAttr{Setsid: true, Credential: cred},
 	}
 	pid, err := p.exec(s, path, attr)
 	if err != nil {
-		p.letGo()
+		p.closeHandle()
 		return nil, err
 	}
 	h.add(p, pid)
 	return p, nil
 }
 
-// newMark returns the mark of the next process. All are of the same length: a copy writes its
-// own over that of its template.
+// newMark returns the scope marker for the next process. All markers have the same length, because a
+// process that is forked from a template overwrites the template's marker in place.
 func (h *Host) newMark() string { return fmt.Sprintf("%s.%010d", h.id, h.count.Add(1)) }
 
 // add registers a process. h.mu is held.
 func (h *Host) add(p *Proc, pid int) {
 	p.pid, p.started = pid, time.Now()
 	h.procs[pid] = p
-	h.guard.tell("+", pid)
+	h.guard.notify("+", pid)
 }
 
 // forkExec starts a program.
@@ -101,17 +102,17 @@ func forkExec(path string, argv []string, attr *syscall.ProcAttr) (int, error) {
 	return pid, nil
 }
 
-// explain tells a missing directory from a missing program, and a directory or a file
-// that is no program from one that must not be run: the kernel has one error for each
-// two.
+// explain makes an exec error more specific. The kernel returns ENOENT for both a missing working
+// directory and a missing program. It returns EACCES for a directory, for a file that is not
+// executable, and for a file that the user may not run.
 func explain(err error, path, dir string) error {
 	if errors.Is(err, os.ErrNotExist) && dir != "" {
 		if _, dirErr := os.Stat(dir); dirErr != nil {
-			return fmt.Errorf("working directory: %w", Astray(dirErr, dir))
+			return fmt.Errorf("working directory: %w", ExplainMissingCwd(dirErr, dir))
 		}
 	}
 	if !filepath.IsAbs(dir) {
-		err = Astray(err, path)
+		err = ExplainMissingCwd(err, path)
 	}
 	if !errors.Is(err, os.ErrPermission) {
 		return err
@@ -130,12 +131,12 @@ func explain(err error, path, dir string) error {
 	return err
 }
 
-// newProc returns a Proc that has no process yet.
-func newProc(h *Host, s *Spec, pl *plumbing, mark string) *Proc {
+// newProc returns a Proc whose process has not been started yet.
+func newProc(h *Host, s *Spec, pl *pipeSet, mark string) *Proc {
 	p := &Proc{
 		In: pl.in, Out: pl.out, Stdin: pl.stdin,
 		host: h, mark: mark, scope: s.Scope, logs: pl.logs, sink: newSink(s.Log, time.Now),
-		done: make(chan struct{}), grip: newGrip(),
+		done: make(chan struct{}), handle: newHandle(),
 	}
 	if p.scope == ScopeAuto {
 		p.scope = ScopeGroup
@@ -146,18 +147,18 @@ func newProc(h *Host, s *Spec, pl *plumbing, mark string) *Proc {
 	return p
 }
 
-// plumbing is the descriptors of a process, and our ends of them.
-type plumbing struct {
-	files  []uintptr  // of the process, by number
-	theirs []*os.File // to be closed after the fork
+// pipeSet holds both ends of the pipes to a new process.
+type pipeSet struct {
+	files  []uintptr  // the child's descriptors, indexed by their number in the child
+	theirs []*os.File // the child's ends, which are closed here after the fork
 	cred   *syscall.Credential
 
 	in, out, stdin *os.File
-	logs           [2]*os.File // stdout, nil if it is the transport; stderr
+	logs           [2]*os.File // read ends of stdout and stderr; stdout is nil with the Stdio transport
 }
 
-func newPlumbing(s *Spec, null *os.File, cred *syscall.Credential) (*plumbing, error) {
-	pl := &plumbing{cred: cred, files: make([]uintptr, 3)}
+func newPipeSet(s *Spec, null *os.File, cred *syscall.Credential) (*pipeSet, error) {
+	pl := &pipeSet{cred: cred, files: make([]uintptr, 3)}
 	pl.files[0] = null.Fd()
 	err := pl.connect(s)
 	if err != nil {
@@ -168,7 +169,7 @@ func newPlumbing(s *Spec, null *os.File, cred *syscall.Credential) (*plumbing, e
 	return pl, nil
 }
 
-func (pl *plumbing) connect(s *Spec) (err error) {
+func (pl *pipeSet) connect(s *Spec) (err error) {
 	if s.Transport == Frames {
 		pl.files = append(pl.files, 0, 0)
 	}
@@ -194,9 +195,9 @@ func (pl *plumbing) connect(s *Spec) (err error) {
 	return err
 }
 
-// pipe makes a pipe for a descriptor of the process and returns our end, which
-// is in the poller, so that deadlines work and no thread waits.
-func (pl *plumbing) pipe(fd int, writes bool) (*os.File, error) {
+// pipe creates a pipe for descriptor fd of the child and returns the parent's end. That end uses the
+// runtime's poller, so it supports deadlines and does not block an OS thread.
+func (pl *pipeSet) pipe(fd int, writes bool) (*os.File, error) {
 	theirs, ours, err := os.Pipe()
 	if err != nil {
 		return nil, err
@@ -205,8 +206,8 @@ func (pl *plumbing) pipe(fd int, writes bool) (*os.File, error) {
 		ours, theirs = theirs, ours
 	}
 	pl.theirs = append(pl.theirs, theirs)
-	pl.files[fd] = theirs.Fd()                     // which makes it block, as programs expect
-	if pl.cred != nil && runtime.GOOS == "linux" { // or it could not open /dev/stdout
+	pl.files[fd] = theirs.Fd()                     // Fd switches the child's end to blocking mode, which programs expect
+	if pl.cred != nil && runtime.GOOS == "linux" { // a child that runs as another user could not open /dev/stdout otherwise
 		if err := theirs.Chown(int(pl.cred.Uid), int(pl.cred.Gid)); err != nil {
 			ours.Close()
 			return nil, err
@@ -215,14 +216,14 @@ func (pl *plumbing) pipe(fd int, writes bool) (*os.File, error) {
 	return ours, nil
 }
 
-func (pl *plumbing) closeTheirs() {
+func (pl *pipeSet) closeTheirs() {
 	for _, f := range pl.theirs {
 		f.Close()
 	}
 }
 
-// closeOurs is for a start that failed: nobody else knows of them.
-func (pl *plumbing) closeOurs() {
+// closeOurs closes the parent's ends after a failed start, when no caller has received them.
+func (pl *pipeSet) closeOurs() {
 	for _, f := range []*os.File{pl.in, pl.out, pl.stdin, pl.logs[0], pl.logs[1]} {
 		if f != nil {
 			f.Close()
@@ -230,7 +231,8 @@ func (pl *plumbing) closeOurs() {
 	}
 }
 
-// credential resolves names; nil is ours.
+// credential looks up a user and a group by name or id. It returns nil if both are empty, so that the
+// child runs as the current user.
 func credential(name, group string) (*syscall.Credential, error) {
 	if name == "" && group == "" {
 		return nil, nil
@@ -240,7 +242,7 @@ func credential(name, group string) (*syscall.Credential, error) {
 		u, err := user.Lookup(name)
 		if err != nil {
 			byID, idErr := user.LookupId(name)
-			if idErr != nil { // which says of a name that it is no number
+			if idErr != nil { // report the first error: for a name, idErr only says that it is not a number
 				return nil, fmt.Errorf("user %q: %w", name, err)
 			}
 			u = byID
@@ -268,11 +270,11 @@ func credential(name, group string) (*syscall.Credential, error) {
 	return c, nil
 }
 
-// parseID reads a number that the user database has given us.
+// parseID parses a numeric id from the user database.
 func parseID(s string) uint32 {
 	n, err := strconv.ParseUint(s, 10, 32)
 	if err != nil {
-		return 65534 // nobody; such an entry is not possible on Linux
+		return 65534 // the user "nobody"; Linux has no ids that are not numbers
 	}
 	return uint32(n)
 }

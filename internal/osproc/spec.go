@@ -13,73 +13,75 @@ import (
 )
 
 var (
-	// ErrNotSupported is wrapped by the error of New on Windows and its like.
+	// ErrNotSupported is wrapped by the error that New returns on Windows and other non-Unix systems.
 	ErrNotSupported = errors.New("worker processes need Linux, macOS or a BSD; on Windows run the program in WSL")
-	// ErrClosed is wrapped by the error of a Start after Close.
+	// ErrClosed is wrapped by the error that Start returns after Close.
 	ErrClosed = errors.New("the host is closed")
 )
 
 // Options configure a Host. The zero value is usable.
 type Options struct {
 	Logger *slog.Logger // default: none
-	// Cgroup is a directory of a cgroup v2 hierarchy in which the Host may make
-	// one cgroup for each process; see DelegatedCgroup. Default: no cgroups.
+	// Cgroup is a cgroup v2 directory in which the Host creates one cgroup for each process; see
+	// DelegatedCgroup. By default no cgroups are used.
 	Cgroup string
-	// ReapStrays reaps every child that the Host did not start. A program that
-	// sets it must not start processes in another way, or it loses their status.
+	// ReapStrays makes the Host reap every child process, including those that it did not start. A
+	// program that sets it must start all its processes through the Host, or it will lose their exit
+	// statuses.
 	ReapStrays bool
-	// NoGuard starts no guard: when the program is killed, the processes die with
-	// it (on Linux), but not what they have started.
+	// NoGuard disables the guard, a helper process that cleans up if this program is killed. On Linux
+	// the started processes still die with the program, but their descendants survive.
 	NoGuard bool
 }
 
-// Scope says what is killed with a process.
+// Scope selects which processes are killed together with a process.
 type Scope uint8
 
 const (
-	ScopeAuto    Scope = iota // ScopeCgroup if the Host has a directory for it, else ScopeGroup
+	ScopeAuto    Scope = iota // ScopeCgroup if Options.Cgroup is set, otherwise ScopeGroup
 	ScopeCgroup               // its cgroup; needs Options.Cgroup
 	ScopeGroup                // its process group and its descendants
-	ScopeProcess              // itself only; its descendants live on
+	ScopeProcess              // only the process itself; its descendants survive
 )
 
 func (s Scope) String() string {
 	return [...]string{"auto", "cgroup", "group", "process"}[s]
 }
 
-// Transport says which pipes a process gets for talking to us.
+// Transport selects the pipes through which a process communicates with this program.
 type Transport uint8
 
 const (
 	NoTransport Transport = iota
 	Frames                // In at fd 3, Out at fd 4
-	Stdio                 // In at fd 0, Out at fd 1; the log is stderr alone
+	Stdio                 // In at fd 0, Out at fd 1; only stderr is logged
 )
 
 // Spec describes a process. Only Command is required.
 type Spec struct {
-	Command []string // program, looked up in our PATH, and arguments
-	Dir     string   // working directory; default: ours
-	Env     []string // its environment, KEY=value; see Env. One variable, the mark, is added
-	Own     []string // the same, what only this process has
+	Command []string // the program, looked up in this program's PATH, and its arguments
+	Dir     string   // working directory; default: that of this program
+	Env     []string // environment as KEY=value; see Env. MAGNE_SCOPE is added to it
+	Own     []string // further variables that differ between processes that share a template
 
-	// Template says that the program can leave a template of itself, and go on from a copy
-	// of it: sdk/python/magne_actors/_template.py. Processes whose Specs differ in Own and
-	// Log alone then share the memory of what they have loaded. Only on Linux.
+	// Template is set if the program supports templates, as sdk/python/magne_actors/_template.py
+	// does: after loading, it forks an idle copy of itself, from which later processes are forked.
+	// Processes whose Specs differ only in Own and Log then share the memory of what was loaded.
+	// Linux only.
 	Template bool
-	Waiting  func() // called when Start waits for the first of them to load; may be nil
+	Waiting  func() // called when Start has to wait for the first process to load; may be nil
 
 	Transport Transport
-	Stdin     bool // a pipe at fd 0; else it is /dev/null. Not with Stdio
+	Stdin     bool // connect a pipe to fd 0 instead of /dev/null; not allowed with Stdio
 
-	User  string // name or number; needs root. Default: ours
-	Group string // name or number; default: that of User
-	Nice  int    // added to ours, -20..19
-	// OOMScoreAdj is -1000..1000; 0 leaves ours. Only Linux has it.
+	User  string // user name or id; requires root. Default: the current user
+	Group string // group name or id; default: the primary group of User
+	Nice  int    // added to this program's nice value; -20..19
+	// OOMScoreAdj sets oom_score_adj, from -1000 to 1000. With 0 the process inherits this program's
+	// value. Linux only.
 	OOMScoreAdj int
-	// Rlimits are soft and hard limits by name: nofile, core, as, ... Default for
-	// core: 0, on Linux, where they apply from a moment after the start of the
-	// program on.
+	// Rlimits sets soft and hard resource limits by name: nofile, core, as and so on. On Linux, core
+	// defaults to 0, and the limits take effect shortly after the program has started.
 	Rlimits map[string]uint64
 
 	Scope  Scope
@@ -88,32 +90,32 @@ type Spec struct {
 	Log Log
 }
 
-// CgroupLimits are the limits of the cgroup of a process; 0 is none. Those whose
-// controller the hierarchy does not have are left out and logged.
+// CgroupLimits are the limits for the cgroup of a process. Zero means no limit. A limit whose
+// controller is not available is skipped with a warning.
 type CgroupLimits struct {
 	Memory int64   // bytes
 	PIDs   int64   // processes and threads
 	CPU    float64 // CPUs
 }
 
-// Ladder is how a process is stopped. The zero value is TERM, and KILL after 2
-// seconds.
+// Ladder describes how to stop a process: first a signal, then SIGKILL after a grace period. The zero
+// value sends SIGTERM, and SIGKILL after 2 seconds.
 type Ladder struct {
-	Signal syscall.Signal // default TERM
-	Grace  time.Duration  // from Signal to KILL; default 2 s; negative: KILL at once
+	Signal syscall.Signal // default SIGTERM
+	Grace  time.Duration  // time from Signal to SIGKILL; default 2 s; if negative, SIGKILL is sent immediately
 }
 
 func (l Ladder) withDefaults() Ladder {
 	return Ladder{Signal: cmp.Or(l.Signal, syscall.SIGTERM), Grace: cmp.Or(l.Grace, 2*time.Second)}
 }
 
-// validate checks what the kernel would refuse without a word about the cause.
+// validate rejects values for which the kernel would only return an unhelpful error.
 func (s *Spec) validate() error {
 	switch {
 	case len(s.Command) == 0 || s.Command[0] == "":
 		return errors.New("no command")
 	case s.Stdin && s.Transport == Stdio:
-		return errors.New("stdin is taken by the transport stdio")
+		return errors.New("stdin is taken by the stdio transport, so it cannot also be a separate pipe")
 	case s.Nice < -20 || s.Nice > 19:
 		return fmt.Errorf("nice %d, want -20..19", s.Nice)
 	case s.OOMScoreAdj < -1000 || s.OOMScoreAdj > 1000:
@@ -121,7 +123,7 @@ func (s *Spec) validate() error {
 	}
 	for _, arg := range s.Command {
 		if strings.ContainsRune(arg, 0) {
-			return errors.New("a NUL byte in the command")
+			return errors.New("the command contains a NUL byte")
 		}
 	}
 	for name := range s.Rlimits {
@@ -132,8 +134,8 @@ func (s *Spec) validate() error {
 	return nil
 }
 
-// program returns the path to execute. One with a slash is relative to the
-// working directory of the process, as a shell has it.
+// program returns the path to execute. As in a shell, a path that contains a slash is not looked up
+// in PATH, and is relative to the working directory of the new process.
 func (s *Spec) program() (string, error) {
 	if strings.Contains(s.Command[0], "/") {
 		return s.Command[0], nil
@@ -141,8 +143,8 @@ func (s *Spec) program() (string, error) {
 	return exec.LookPath(s.Command[0])
 }
 
-// Stop ends the scope of the process by the ladder and waits until it is dead.
-// The end of ctx is a KILL at once.
+// Stop calls Terminate and waits until every process in the scope has exited. If ctx ends first, it
+// kills them immediately.
 func (p *Proc) Stop(ctx context.Context, l Ladder) Exit {
 	p.Terminate(l)
 	select {

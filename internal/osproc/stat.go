@@ -6,15 +6,15 @@ import (
 	"time"
 )
 
-// Stat is what a process uses at a moment.
+// Stat is a sample of a process's state and resource usage.
 type Stat struct {
-	State   byte          // of /proc: R running, S sleeping, D in the kernel, T stopped, Z dead
-	CPU     time.Duration // user and system, since its start
+	State   byte          // as in /proc: R running, S sleeping, D uninterruptible, T stopped, Z zombie
+	CPU     time.Duration // user and system time since the process started
 	RSS     int64         // bytes
 	Threads int
 }
 
-// procStat are the fields of /proc/PID/stat that we use.
+// procStat holds the fields of /proc/PID/stat that this package uses.
 type procStat struct {
 	state     byte
 	ppid      int
@@ -23,14 +23,15 @@ type procStat struct {
 	utime     int64 // ticks of 10 ms
 	stime     int64
 	threads   int
-	starttime int64 // ticks since boot: with the PID the identity of a process
+	starttime int64 // ticks since boot; together with the PID it identifies a process
 	rss       int64 // pages
 }
 
-var errStat = errors.New("osproc: /proc/PID/stat is not as expected")
+var errStat = errors.New("osproc: /proc/PID/stat has an unexpected format")
 
-// parseStat parses /proc/PID/stat without an allocation. The second field is the
-// name of the program in parentheses and may hold anything, parentheses too.
+// parseStat parses /proc/PID/stat without allocating. The second field is the program name in
+// parentheses. It may contain any character, including parentheses, so parsing starts after the last
+// one.
 func parseStat(b []byte) (procStat, error) {
 	var s procStat
 	i := bytes.LastIndexByte(b, ')')
@@ -38,7 +39,7 @@ func parseStat(b []byte) (procStat, error) {
 		return s, errStat
 	}
 	s.state = b[i+2]
-	fields := 3 // of proc(5), that b[i] is behind
+	fields := 3 // number of the current field, as counted in proc(5)
 	for i += 3; i < len(b); i++ {
 		if b[i] == ' ' {
 			fields++
@@ -57,8 +58,8 @@ func parseStat(b []byte) (procStat, error) {
 	return s, nil
 }
 
-// parseSchedstat parses /proc/PID/schedstat: how long it had a processor, and how
-// long it waited for one, in nanoseconds.
+// parseSchedstat parses /proc/PID/schedstat and returns how long the process has run on a CPU and how
+// long it has waited for one.
 func parseSchedstat(b []byte) (ran, waited time.Duration) {
 	fields := bytes.Fields(b)
 	if len(fields) < 2 {
@@ -90,7 +91,7 @@ func (s *procStat) set(field int, n int64) {
 	}
 }
 
-// number parses an integer at i and returns where it ends.
+// number parses the integer that starts at b[i] and also returns the index after it.
 func number(b []byte, i int) (n int64, end int) {
 	negative := b[i] == '-'
 	end = i

@@ -16,28 +16,30 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A template is a process that has loaded what all processes of a kind have in common. The
-// others are copies of it, made by fork, and so they share that memory.
+// A template is an idle process that has loaded an application. Workers are forked from it so that
+// they share that memory.
 //
-// The first process of a kind is started as any other one. When it has loaded, it says so and
-// is asked for a copy of itself: the template. That is asked for all further ones. Copies are
-// made by forking twice, so that they become our children, and wait until we know them.
+// The first process of a kind (see Spec.kind) is started normally. When it reports that it has
+// loaded, the Host asks it to fork a copy of itself, which becomes the template. The Host asks the
+// template for all later processes. Each copy is made with a double fork, so that it becomes a child
+// of this program, and it waits until the Host has registered it.
 type template struct {
 	kind    string
-	control *net.UnixConn // where it is asked
-	theirs  *os.File      // the other end, until the first process has it
-	raised  chan struct{} // closed when proc is known
-	proc    *Proc         // nil: the first process has left none
-	users   int           // processes of its kind and starts of them; of the Host's mutex
+	control *net.UnixConn // socket on which forks are requested
+	theirs  *os.File      // the other end of control, until the first process has inherited it
+	ready   chan struct{} // closed once proc has its final value
+	proc    *Proc         // the template process; nil if the first process did not create one
+	users   int           // running and starting processes of this kind; protected by Host.mu
 }
 
-// templateFD is the variable that names the descriptor of a template to the first process.
+// templateFD is the environment variable that tells the first process the descriptor of the control
+// socket.
 const templateFD = "MAGNE_TEMPLATE_FD"
 
-var errNoTemplate = errors.New("the first process of its kind has left no template")
+var errNoTemplate = errors.New("the first worker did not create a template process")
 
-// startShared starts a process as a copy of the template of its kind. Where there is none, the
-// process is the first one of that kind.
+// startShared starts a process by forking the template of its kind. If there is no template yet, it
+// starts the process normally and lets it create one.
 func (h *Host) startShared(ctx context.Context, s Spec) (*Proc, error) {
 	kind := s.kind()
 	for {
@@ -56,29 +58,29 @@ func (h *Host) startShared(ctx context.Context, s Spec) (*Proc, error) {
 		if ctx.Err() != nil {
 			return nil, fmt.Errorf("osproc: start %q: %w", s.Command[0], err)
 		}
-		h.log.Debug("no copy of a template: the next process loads its program itself", "command", s.Command, "err", err)
+		h.log.Debug("cannot fork a worker from the template process; the worker will load its program itself", "command", s.Command, "err", err)
 		h.retire(t)
 	}
 }
 
-// kind is equal for processes that differ in nothing but Own. A directory that was replaced,
-// as by a deployment, is another one.
+// kind returns a key that is equal for processes that can share a template. It includes the inode of
+// the working directory, so a directory that a deployment has replaced gets a new template.
 func (s *Spec) kind() string {
 	like := *s
 	like.Own, like.Log, like.Limits, like.Waiting = nil, Log{}, CgroupLimits{}, nil
 	var dir unix.Stat_t
-	_ = unix.Stat(s.Dir, &dir) // the start tells what is wrong
+	_ = unix.Stat(s.Dir, &dir) // if this fails, the start reports the error
 	return fmt.Sprintf("%q %d %d", fmt.Sprint(like), dir.Dev, dir.Ino)
 }
 
-// templateOf returns the template of a kind, and whether the caller has to start the process
-// that leaves it. The caller is one of its users.
+// templateOf returns the template for a kind and counts the caller as one of its users. first is true
+// if the template is new, and the caller must start the process that creates it.
 func (h *Host) templateOf(kind string) (t *template, first bool, err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	t = h.templates[kind]
 	if t == nil {
-		first, t = true, &template{kind: kind, raised: make(chan struct{})}
+		first, t = true, &template{kind: kind, ready: make(chan struct{})}
 		if t.control, t.theirs, err = socketPair(); err != nil {
 			return nil, false, err
 		}
@@ -91,24 +93,24 @@ func (h *Host) templateOf(kind string) (t *template, first bool, err error) {
 	return t, first, nil
 }
 
-// startFirst starts the process that leaves the template.
+// startFirst starts the process that will create the template.
 func (h *Host) startFirst(ctx context.Context, t *template, s Spec) (*Proc, error) {
 	p, err := h.start(ctx, &s, t)
 	t.theirs.Close()
 	if err != nil {
-		close(t.raised)
+		close(t.ready)
 		h.retire(t)
 		return nil, err
 	}
-	// Goroutines: waits until the process has loaded and left its template; ends with the
-	// process at the latest.
-	go h.raise(t, s) //nolint:contextcheck // the context is of the start
+	// Goroutines: one that waits until the process has loaded and created the template. It ends when
+	// the process exits, at the latest.
+	go h.createTemplate(t, s) //nolint:contextcheck // ctx only covers the start, and the template outlives it
 	return p, nil
 }
 
-// raise has the first process leave the template.
-func (h *Host) raise(t *template, s Spec) {
-	defer close(t.raised)
+// createTemplate waits until the first process has loaded, and asks it to fork the template.
+func (h *Host) createTemplate(t *template, s Spec) {
+	defer close(t.ready)
 	if n, err := t.control.Read(make([]byte, 64)); n == 0 || err != nil {
 		return
 	}
@@ -116,23 +118,23 @@ func (h *Host) raise(t *template, s Spec) {
 	s.Transport, s.Stdin = NoTransport, false
 	p, err := h.copy(context.Background(), t, nil, &s)
 	if err != nil {
-		h.log.Debug("a process has left no template", "command", s.Command, "err", err)
+		h.log.Debug("a worker did not create a template process to fork other workers from", "command", s.Command, "err", err)
 		return
 	}
 	t.proc = p
 }
 
-// startCopy waits for the template and has it make a copy.
+// startCopy waits until the template is ready and asks it to fork a new process.
 func (h *Host) startCopy(ctx context.Context, t *template, s Spec) (*Proc, error) {
 	select {
-	case <-t.raised:
+	case <-t.ready:
 	default:
 		if s.Waiting != nil {
 			s.Waiting()
 		}
 	}
 	select {
-	case <-t.raised:
+	case <-t.ready:
 	case <-ctx.Done():
 		return nil, context.Cause(ctx)
 	}
@@ -141,51 +143,51 @@ func (h *Host) startCopy(ctx context.Context, t *template, s Spec) (*Proc, error
 	}
 	p, err := h.copy(ctx, t, t, &s)
 	if err != nil {
-		t.proc.Kill() // it is dead, hangs, or has noticed that its program has changed
+		t.proc.Kill() // the template has exited, hangs, or has noticed that its source files have changed
 		h.retire(t)
 	}
 	return p, err
 }
 
-// copy asks for a copy and makes it one of our processes, before it does anything. user is the
-// template again if the copy is one of its users, and not the template itself.
+// copy requests a fork on t's control socket and registers the new process before that starts to run.
+// user is t if the new process is a worker, and nil if it is the template itself.
 func (h *Host) copy(ctx context.Context, t, user *template, s *Spec) (*Proc, error) {
 	cred, err := credential(s.User, s.Group)
 	if err != nil {
 		return nil, err
 	}
-	birth, theirs, err := socketPair()
+	handshake, theirs, err := socketPair()
 	if err != nil {
 		return nil, err
 	}
-	defer func() { _ = birth.Close() }()
-	pl, err := newPlumbing(s, h.null, cred)
+	defer func() { _ = handshake.Close() }()
+	pl, err := newPipeSet(s, h.null, cred)
 	if err != nil {
 		theirs.Close()
 		return nil, err
 	}
 	p := newProc(h, s, pl, h.newMark())
 	p.template = user
-	err = t.ask(append(s.Own, markName+"="+p.mark), append(pl.files, theirs.Fd()))
+	err = t.requestFork(append(s.Own, markName+"="+p.mark), append(pl.files, theirs.Fd()))
 	pl.closeTheirs()
 	theirs.Close()
 	if err == nil {
-		stop := context.AfterFunc(ctx, func() { _ = birth.SetReadDeadline(time.Now()) })
-		err = h.receive(p, birth, s.Limits)
+		stop := context.AfterFunc(ctx, func() { _ = handshake.SetReadDeadline(time.Now()) })
+		err = h.receive(p, handshake, s.Limits)
 		stop()
 	}
 	if err != nil {
-		p.letGo()
+		p.closeHandle()
 		pl.closeOurs()
 		return nil, err
 	}
 	p.run()
-	_, _ = birth.Write([]byte("begin")) // it is dead, or it gets it
+	_, _ = handshake.Write([]byte("begin")) // fails only if the process has already exited
 	return p, nil
 }
 
-// ask has the template make a copy with these variables and descriptors.
-func (t *template) ask(env []string, files []uintptr) error {
+// requestFork asks the template to fork a process with these environment variables and descriptors.
+func (t *template) requestFork(env []string, files []uintptr) error {
 	text, err := json.Marshal(env)
 	if err != nil {
 		return err
@@ -198,18 +200,18 @@ func (t *template) ask(env []string, files []uintptr) error {
 	return err
 }
 
-// receive takes hold of a copy that tells its number.
-func (h *Host) receive(p *Proc, birth *net.UnixConn, l CgroupLimits) error {
+// receive reads the PID that a newly forked process reports, and registers the process.
+func (h *Host) receive(p *Proc, handshake *net.UnixConn, l CgroupLimits) error {
 	text := make([]byte, 64)
-	n, err := birth.Read(text)
+	n, err := handshake.Read(text)
 	if err != nil {
-		return fmt.Errorf("no copy of the template: %w", err)
+		return fmt.Errorf("the template process did not fork a worker: %w", err)
 	}
 	pid, err := strconv.Atoi(string(text[:n]))
 	if err != nil {
-		return fmt.Errorf("no copy of the template: %w", err)
+		return fmt.Errorf("the template process did not fork a worker: %w", err)
 	}
-	if err = p.hold(pid, l); err == nil {
+	if err = p.attachForked(pid, l); err == nil {
 		h.mu.Lock()
 		if h.closed {
 			err = ErrClosed
@@ -219,14 +221,15 @@ func (h *Host) receive(p *Proc, birth *net.UnixConn, l CgroupLimits) error {
 		h.mu.Unlock()
 	}
 	if err != nil {
-		_ = unix.Kill(pid, unix.SIGKILL) // our child, and it waits for us
+		_ = unix.Kill(pid, unix.SIGKILL) // the PID is safe to use: the process is an unreaped child
 		_, _ = h.reapChild(pid, nil)
 	}
 	return err
 }
 
-// hold is exec for a process that is there already.
-func (p *Proc) hold(pid int, l CgroupLimits) (err error) {
+// attachForked opens the handle of a process that was forked from a template and moves it into its
+// cgroup, as exec does for other processes.
+func (p *Proc) attachForked(pid int, l CgroupLimits) (err error) {
 	if p.pidfdNumber, err = unix.PidfdOpen(pid, 0); err != nil {
 		return err
 	}
@@ -240,8 +243,8 @@ func (p *Proc) hold(pid int, l CgroupLimits) (err error) {
 	return os.WriteFile(filepath.Join(p.cgroup.path, "cgroup.procs"), []byte(strconv.Itoa(pid)), 0)
 }
 
-// release is called when a user of a template is no more. With the last one it ends: nobody
-// needs what it has loaded, and who comes later may find another program.
+// release removes one user from a template, and stops the template with the last one. Its memory is
+// then no longer needed, and the application may have changed by the next start.
 func (h *Host) release(t *template) {
 	if t == nil {
 		return
@@ -255,26 +258,27 @@ func (h *Host) release(t *template) {
 	}
 }
 
-// retire has no more processes made from a template. It ends when its socket does.
+// retire stops using a template for new processes. Closing its control socket makes the template
+// exit.
 func (h *Host) retire(t *template) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.templates[t.kind] == t {
 		delete(h.templates, t.kind)
 	}
-	_ = t.control.Close() // once more, maybe
+	_ = t.control.Close() // may already be closed
 }
 
-// Loaded says that the process has begun with its work: if it has left no template by now, it
-// leaves none.
+// Loaded records that the process has finished starting. If it has not created a template by now, the
+// Host stops waiting for one.
 func (p *Proc) Loaded() {
 	if t := p.template; t != nil {
-		_ = t.control.SetReadDeadline(time.Now()) // only the wait for a template reads
+		_ = t.control.SetReadDeadline(time.Now()) // only createTemplate reads from this socket
 	}
 }
 
-// Keep has the template of a process stay, also when that has ended, until release is called.
-func Keep(p *Proc) (release func()) {
+// RetainTemplate keeps the template of p alive until release is called, even after p has exited.
+func RetainTemplate(p *Proc) (release func()) {
 	if t := p.template; t != nil {
 		p.host.mu.Lock()
 		t.users++
@@ -283,26 +287,28 @@ func Keep(p *Proc) (release func()) {
 	return func() { p.host.release(p.template) }
 }
 
-// Outdate has the next process of this kind load its program anew.
+// Outdate discards the template of the process, so that the next process of the same kind loads its
+// program from disk again.
 func (p *Proc) Outdate() {
 	if p.template != nil {
 		p.host.retire(p.template)
 	}
 }
 
-// socketPair returns two ends that keep messages apart: ours, and one for another process.
+// socketPair returns a connected pair of sockets that preserve message boundaries: one for this
+// program and one for a child.
 func socketPair() (ours *net.UnixConn, theirs *os.File, err error) {
 	fds, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_SEQPACKET|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
 		return nil, nil, fmt.Errorf("socketpair: %w", err)
 	}
 	end := os.NewFile(uintptr(fds[0]), "template")
-	defer end.Close() // net has its own
+	defer end.Close() // net.FileConn duplicates the descriptor
 	theirs = os.NewFile(uintptr(fds[1]), "template")
 	c, err := net.FileConn(end)
 	if err != nil {
 		theirs.Close()
 		return nil, nil, err
 	}
-	return c.(*net.UnixConn), theirs, nil //nolint:forcetypeassert // it is one
+	return c.(*net.UnixConn), theirs, nil //nolint:forcetypeassert // an AF_UNIX socket gives a *net.UnixConn
 }

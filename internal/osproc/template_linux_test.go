@@ -74,7 +74,7 @@ func TestTemplate(t *testing.T) {
 	if s, err := first.Stat(); err != nil || s.State == 'Z' {
 		t.Errorf("the end of a copy has ended the first process, too: %v, %v", s, err)
 	}
-	release := osproc.Keep(first)
+	release := osproc.RetainTemplate(first)
 	first.Kill()
 	wait(t, first)
 	last, l := begin("exit")

@@ -16,18 +16,20 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// family is how a Host keeps track of its processes and theirs.
-type family struct {
-	session   int                  // ours; every process that we start has its own
-	templates map[string]*template // by kind; of the Host's mutex
+// procTracker is the Linux-specific state with which a Host tracks its processes and their
+// descendants.
+type procTracker struct {
+	session   int                  // this program's session id; every started process has its own session
+	templates map[string]*template // by Spec.kind; protected by Host.mu
 
-	unlimited error      // why cgroups have no controllers for limits, if we know
-	sweeping  sync.Mutex // one sweep at a time: it may hold an OS thread for a moment
-	reaping   sync.Mutex // held while a child is reaped, and while they are listed
+	controllersErr error      // why the cgroup controllers could not be enabled, if known
+	sweeping       sync.Mutex // allows one sweep at a time, because each may briefly block an OS thread
+	reaping        sync.Mutex // held while a child is reaped and while the children are listed
 }
 
-// adopt makes the orphans of our descendants our children.
-func (h *Host) adopt() error {
+// initPlatform makes this program a subreaper, so that orphaned descendants become its children, and
+// prepares the cgroup.
+func (h *Host) initPlatform() error {
 	if err := unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0); err != nil {
 		return fmt.Errorf("osproc: become a subreaper: %w", err)
 	}
@@ -35,7 +37,7 @@ func (h *Host) adopt() error {
 		return err
 	}
 	if h.opts.Cgroup != "" {
-		h.unlimited = enableLimits(h.opts.Cgroup, "cpu", "memory", "pids")
+		h.controllersErr = enableLimits(h.opts.Cgroup, "cpu", "memory", "pids")
 	}
 	var err error
 	if h.session, err = unix.Getsid(0); err != nil {
@@ -46,26 +48,26 @@ func (h *Host) adopt() error {
 	return nil
 }
 
-// unblock has the processes of this thread begin with no signal blocked. They inherit its
-// mask, which is that of whoever has started us.
-func unblock() { _ = unix.PthreadSigmask(unix.SIG_SETMASK, new(unix.Sigset_t), nil) }
+// unblockSignals clears the signal mask of the current thread. Otherwise the processes that it forks
+// would inherit the mask of this program's parent.
+func unblockSignals() { _ = unix.PthreadSigmask(unix.SIG_SETMASK, new(unix.Sigset_t), nil) }
 
-// disown kills what is left of them.
-func (h *Host) disown() {
+// closePlatform kills the orphans that are still running.
+func (h *Host) closePlatform() {
 	h.sweep(h.strays)
 	signal.Stop(h.sigchld)
 }
 
-// registered says whether the child is one that we started, the guard included.
+// registered reports whether the Host started the child with this PID. That includes the guard.
 func (h *Host) registered(pid int) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.procs[pid] != nil || h.guard != nil && h.guard.pid == pid
 }
 
-// reapStrays reaps dead children that are nobody's. A child that the program itself has
-// started is in our session or leads its own; whoever is in that of another came to us as
-// an orphan.
+// reapStrays reaps the exited children that the Host did not start. Without Options.ReapStrays it
+// reaps only those that must be orphans. A child that this program started in another way is in this
+// program's session or leads its own, so a child in any other session is an orphan.
 func (h *Host) reapStrays() {
 	for _, pid := range h.ourChildren() {
 		s, err := readStat(pid)
@@ -73,34 +75,36 @@ func (h *Host) reapStrays() {
 			continue
 		}
 		if h.opts.ReapStrays || s.session != h.session && s.session != pid {
-			_, _ = h.reapChild(pid, nil) // what else could be done
+			_, _ = h.reapChild(pid, nil) // an error cannot be handled here
 		}
 	}
 }
 
-// strays are the processes that came from us and outlived their scope. What is in our
-// session may be older than this program, which a script has called by exec.
-func (h *Host) strays() []ident {
-	return h.orphans(func(id ident, s procStat) bool {
+// strays returns the descendants of started processes that have outlived their scope. A child in this
+// program's own session is included only if it has the Host's marker, because it may belong to a
+// script that started this program with exec.
+func (h *Host) strays() []procID {
+	return h.orphans(func(id procID, s procStat) bool {
 		return h.opts.ReapStrays && s.session != h.session || marked(id.pid, markName+"="+h.id+".")
 	})
 }
 
-// ident is a process for ever: a number is used again, with another start.
-type ident struct {
+// procID identifies a process uniquely. A PID alone does not, because PIDs are reused.
+type procID struct {
 	pid   int
 	start int64 // ticks since boot
 }
 
-// kill kills the process if it is still the same one and alive, waits for its end
-// up to the given time, and says whether there was something to kill.
-func (id ident) kill(wait time.Duration) bool {
+// kill kills the process if it is still running, and waits up to wait for it to exit. It reports
+// whether it sent the signal.
+func (id procID) kill(wait time.Duration) bool {
 	fd, err := unix.PidfdOpen(id.pid, 0)
 	if err != nil {
 		return false
 	}
 	defer func() { _ = unix.Close(fd) }()
-	// The pidfd is of whoever has the number now; so is what stat says after.
+	// The pidfd refers to whichever process has the PID now. Check the start time after opening it,
+	// to make sure that it is the intended one.
 	if s, err := readStat(id.pid); err != nil || s.starttime != id.start || s.state == 'Z' {
 		return false
 	}
@@ -123,7 +127,7 @@ func readStat(pid int) (procStat, error) {
 	return parseStat(data)
 }
 
-// children returns the children of a process, or of ours with "self".
+// children returns the PIDs of the children of a process, which is given as a PID or as "self".
 func children(process string) []int {
 	files, err := filepath.Glob("/proc/" + process + "/task/*/children")
 	if err != nil {
@@ -144,15 +148,15 @@ func children(process string) []int {
 	return pids
 }
 
-// ourChildren returns our children. The kernel skips one of a list that another is
-// taken from while it is read, so that nobody may be reaped meanwhile.
+// ourChildren returns the children of this program. No child may be reaped meanwhile, because the
+// kernel can skip an entry if the list changes while it is being read.
 func (h *Host) ourChildren() []int {
 	h.reaping.Lock()
 	defer h.reaping.Unlock()
 	return children("self")
 }
 
-// reapChild reaps a child of ours, and blocks until it is dead.
+// reapChild waits for a child process to exit and reaps it.
 func (h *Host) reapChild(pid int, usage *unix.Rusage) (unix.WaitStatus, error) {
 	var info unix.Siginfo
 	err := error(unix.EINTR)
@@ -169,42 +173,42 @@ func (h *Host) reapChild(pid int, usage *unix.Rusage) (unix.WaitStatus, error) {
 	return status, err
 }
 
-// descendants returns all processes below one.
-func descendants(pid int) []ident {
-	var all []ident
+// descendants returns all descendants of a process.
+func descendants(pid int) []procID {
+	var all []procID
 	for queue := children(strconv.Itoa(pid)); len(queue) > 0; queue = queue[1:] {
 		if s, err := readStat(queue[0]); err == nil {
-			all = append(all, ident{queue[0], s.starttime})
+			all = append(all, procID{queue[0], s.starttime})
 			queue = append(queue, children(strconv.Itoa(queue[0]))...)
 		}
 	}
 	return all
 }
 
-// marked says whether the environment that a process was started with has a
-// variable that starts with the text, a name and (the start of) its value.
+// marked reports whether the initial environment of a process has an entry that starts with text,
+// which has the form NAME=prefix.
 func marked(pid int, text string) bool {
 	env, err := os.ReadFile(procFile(pid, "environ"))
 	return err == nil && (bytes.HasPrefix(env, []byte(text)) || bytes.Contains(env, []byte("\x00"+text)))
 }
 
-// orphans returns those of our children that nobody registered and that ours
-// accepts, with all their descendants. It reaps the dead ones, which are among
-// them: their children have become ours, maybe after we had looked.
-func (h *Host) orphans(ours func(ident, procStat) bool) []ident {
-	var found []ident
+// orphans returns the unregistered children of this program for which ours returns true, together
+// with their descendants. It reaps those that have exited but still returns them. That makes the
+// caller scan again, which finds any of their children that were reparented during this scan.
+func (h *Host) orphans(ours func(procID, procStat) bool) []procID {
+	var found []procID
 	for _, pid := range h.ourChildren() {
-		if h.registered(pid) { // nearly all
+		if h.registered(pid) { // true for nearly all children
 			continue
 		}
 		s, err := readStat(pid)
-		id := ident{pid, s.starttime}
+		id := procID{pid, s.starttime}
 		if err != nil || !ours(id, s) {
 			continue
 		}
 		found = append(found, id)
 		if s.state == 'Z' {
-			_, _ = h.reapChild(pid, nil) // what else could be done
+			_, _ = h.reapChild(pid, nil) // an error cannot be handled here
 			continue
 		}
 		found = append(found, descendants(pid)...)
@@ -212,12 +216,12 @@ func (h *Host) orphans(ours func(ident, procStat) bool) []ident {
 	return found
 }
 
-// sweep kills what find returns until that is nothing, and says how many it has
-// killed. A process that the kernel does not let die ends the search.
-func (h *Host) sweep(find func() []ident) int {
+// sweep repeatedly kills the processes that find returns until there are none, and returns how many
+// it killed. It gives up if a process survives 20 attempts.
+func (h *Host) sweep(find func() []procID) int {
 	h.sweeping.Lock()
 	defer h.sweeping.Unlock()
-	rounds, killed := map[ident]int{}, map[ident]bool{}
+	rounds, killed := map[procID]int{}, map[procID]bool{}
 	for {
 		victims := find()
 		if len(victims) == 0 {
@@ -225,7 +229,7 @@ func (h *Host) sweep(find func() []ident) int {
 		}
 		for _, id := range victims {
 			if rounds[id]++; rounds[id] > 20 {
-				h.log.Error("a process does not die", "pid", id.pid)
+				h.log.Error("a process is still running after repeated SIGKILL; giving up on it", "pid", id.pid)
 				return len(killed)
 			}
 			if id.kill(100 * time.Millisecond) {
@@ -235,33 +239,34 @@ func (h *Host) sweep(find func() []ident) int {
 	}
 }
 
-// sweep kills what the death of the process and of its group has left.
+// sweep kills the descendants that survived the process and its group, and returns how many it
+// killed.
 func (p *Proc) sweep() int {
 	if p.scope == ScopeProcess {
 		return 0
 	}
-	return p.host.sweep(func() []ident {
-		found := p.host.orphans(func(id ident, s procStat) bool {
-			return p.known[id] || s.pgrp == p.pid || s.session == p.pid || p.known.related(s) || s.state != 'Z' && marked(id.pid, markName+"="+p.mark+"\x00")
+	return p.host.sweep(func() []procID {
+		found := p.host.orphans(func(id procID, s procStat) bool {
+			return p.known[id] || s.pgrp == p.pid || s.session == p.pid || p.known.sharesGroup(s) || s.state != 'Z' && marked(id.pid, markName+"="+p.mark+"\x00")
 		})
 		found = append(found, p.cgroup.members()...)
-		found = append(found, p.known.alive()...) // those that are not orphans yet
+		found = append(found, p.known.alive()...) // descendants that have not been orphaned yet
 		p.known.add(found)
 		return found
 	})
 }
 
-// relatives are the descendants of a process that were seen as long as it was there.
-// They become our children when it dies, and nothing else tells whose they were.
-type relatives map[ident]bool
+// knownProcs is the set of descendants that were seen while a process was running. When it exits they
+// become children of this program, and may have no other link to it.
+type knownProcs map[procID]bool
 
-func (r relatives) add(ids []ident) {
+func (r knownProcs) add(ids []procID) {
 	for _, id := range ids {
 		r[id] = true
 	}
 }
 
-func (r relatives) alive() (all []ident) {
+func (r knownProcs) alive() (all []procID) {
 	for id := range r {
 		if s, err := readStat(id.pid); err == nil && s.starttime == id.start && s.state != 'Z' {
 			all = append(all, id)
@@ -270,10 +275,10 @@ func (r relatives) alive() (all []ident) {
 	return all
 }
 
-// related says whether a process is in the group or session of one of them: its child,
-// then, which was born after we had looked. It may have no environment to show, because
-// it is dead or in the middle of an exec.
-func (r relatives) related(s procStat) bool {
+// sharesGroup reports whether a process is in the process group or session of a known process. If so,
+// it is a descendant that started after the last scan. Its scope marker cannot be relied on, because
+// the environment is unreadable for a zombie and during an exec.
+func (r knownProcs) sharesGroup(s procStat) bool {
 	for id := range r {
 		if id.pid == s.pgrp || id.pid == s.session {
 			return true
@@ -282,7 +287,8 @@ func (r relatives) related(s procStat) bool {
 	return false
 }
 
-// guardMarks has the guard kill whatever has our mark, and remove our cgroups.
+// guardMarks is the Linux part of the guard's script. It kills every process that has this Host's
+// scope marker, and removes the Host's cgroups.
 const guardMarks = `
 for round in 1 2 3 4 5 6 7 8 9 10; do
 	found=$(grep -l "` + markName + `=$1[.]" /proc/[0-9]*/environ 2>/dev/null | sed 's/[^0-9]//g')

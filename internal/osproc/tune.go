@@ -13,8 +13,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// tune sets what SysProcAttr has no field for, from outside: the program has just
-// been started. One that is dead already needs no tuning.
+// tune applies the settings that SysProcAttr does not support to a process that has just started. It
+// is not an error if the process has already exited.
 func (p *Proc) tune(s *Spec, cred *syscall.Credential) error {
 	for _, err := range append(tune(p.pid, s, cred), setNice(p.pid, s)) {
 		if err != nil && !errors.Is(err, unix.ESRCH) && !errors.Is(err, os.ErrNotExist) {
@@ -29,7 +29,7 @@ func setNice(pid int, s *Spec) error {
 		return nil
 	}
 	ours, err := unix.Getpriority(unix.PRIO_PROCESS, 0)
-	if runtime.GOOS == "linux" { // whose system call returns 20 minus the nice value
+	if runtime.GOOS == "linux" { // the Linux system call returns 20 minus the nice value
 		ours = 20 - ours
 	}
 	if err == nil {

@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// tune sets what only Linux can set from outside.
+// tune applies the settings that only Linux allows to be changed on another process.
 func tune(pid int, s *Spec, cred *syscall.Credential) []error {
 	return []error{setRlimits(pid, s, cred), setOOMScore(pid, s)}
 }
@@ -37,10 +37,10 @@ func setRlimits(pid int, s *Spec, cred *syscall.Credential) error {
 	return nil
 }
 
-// asUser calls f with the real IDs of a user: prlimit compares them, unless we
-// have CAP_SYS_RESOURCE, which containers do not give to root. IDs are a
-// thread's own in Linux, and the spawner's thread runs nothing else; the
-// effective ones, and so the right to change back, stay.
+// asUser calls f with the real user and group ids temporarily set to those in cred. prlimit requires
+// them to match the target process unless the caller has CAP_SYS_RESOURCE, which root usually lacks
+// in a container. This is safe because Linux keeps the ids per thread and the spawner's thread runs
+// nothing else. The effective ids do not change, so the thread is allowed to switch back.
 func asUser(cred *syscall.Credential, f func() error) error {
 	uid, gid := os.Getuid(), os.Getgid()
 	defer func() {
@@ -56,7 +56,7 @@ func asUser(cred *syscall.Credential, f func() error) error {
 	return f()
 }
 
-// keepID is -1, for an ID that is not to change.
+// keepID is -1, which tells setresuid and setresgid to leave an id unchanged.
 const keepID = ^uintptr(0)
 
 func setOOMScore(pid int, s *Spec) error {

@@ -7,14 +7,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Packet is the longest write that TakeBack can find whole.
+// Packet is the size in bytes of the largest write that TakeBack can return in one piece.
 const Packet = 4096
 
-// PipePackets is how many packets fit into a pipe after Packets.
+// PipePackets is how many packets the pipe holds after Packets has been called.
 const PipePackets = 64
 
-// Unread is how many bytes of what was written to In nobody has read. It is of use when the
-// process is dead, and as long as In is open.
+// Unread returns how many of the bytes written to In are still in the pipe. It is meant to be called
+// after the process has exited and before In is closed.
 func (p *Proc) Unread() (n int64) {
 	_ = p.withIn(func(fd int) error {
 		got, err := unix.IoctlGetInt(fd, unix.TIOCINQ)
@@ -24,13 +24,14 @@ func (p *Proc) Unread() (n int64) {
 	return n
 }
 
-// Packets has the process read each write of up to Packet bytes by itself from now on, never
-// half of it and never two at once, so that TakeBack can have it instead. It reports whether
-// that is possible. A process that reads less at once than there is would lose the rest.
+// Packets switches the In pipe to packet mode and reports whether that succeeded. In packet mode,
+// each read returns exactly one write of up to Packet bytes, so either the process or TakeBack gets
+// the whole write. The process must read with a large enough buffer, or it loses the rest of the
+// packet.
 func (p *Proc) Packets() bool {
 	return p.withIn(func(fd int) error {
 		if _, err := unix.FcntlInt(uintptr(fd), unix.F_SETPIPE_SZ, PipePackets*Packet); err != nil {
-			return err // a user with very many pipes gets small ones
+			return err // the kernel limits the pipe size for a user who has very many pipes
 		}
 		other, err := reopen(fd)
 		if err != nil {
@@ -46,8 +47,8 @@ func (p *Proc) Packets() bool {
 	}) == nil
 }
 
-// TakeBack returns the writes that the process has not read, and will not. Nothing may be
-// written meanwhile, and none of them may be longer than Packet.
+// TakeBack removes the unread writes from the In pipe and returns them. The caller must not write
+// concurrently, and no unread write may be longer than Packet.
 func (p *Proc) TakeBack() (packets [][]byte) {
 	_ = p.withIn(func(fd int) error {
 		other, err := reopen(fd)
@@ -67,8 +68,7 @@ func (p *Proc) TakeBack() (packets [][]byte) {
 	return packets
 }
 
-// reopen opens the end of a pipe that is read, which the process has as well; reading from
-// this one never waits.
+// reopen opens a second, non-blocking read end of the pipe whose write end is fd.
 func reopen(fd int) (int, error) {
 	return unix.Open(fmt.Sprintf("/proc/self/fd/%d", fd), unix.O_RDONLY|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
 }

@@ -15,43 +15,43 @@ import (
 	"github.com/magne-actors/magne-actors/internal/osproc"
 )
 
-// child is one process of a slot: what its actor and the goroutines around the
-// process share. The actor calls the methods in here, none of which blocks; the
-// goroutines are in child_run.go.
+// child is the runtime state of one worker process, shared between the slot's actor and the
+// goroutines that serve the process. The actor calls the methods in this file, none of which blocks.
+// The goroutines are in child_run.go.
 type child struct {
 	in         *incarnation
 	key        int
 	generation int64
 	opts       *Options
-	began      time.Time // when it was asked for
+	began      time.Time // when the start was requested
 	redact     *redactor
 	marks      marks
 	lines      *lineLog
 	log        *slog.Logger
 
-	ctx    context.Context // its end is a KILL, also before there is a process
+	ctx    context.Context // cancelling it kills the process, or aborts its start
 	cancel context.CancelFunc
-	out    chan outgoing   // to the writer; never closed
-	credit chan *mwp.Frame // room for a frame in the actor's mailbox: the reader receives, the actor sends it back
-	dead   chan struct{}   // closed when the process is: the writer has nothing left to do
+	out    chan outgoing   // frames for the writer goroutine; never closed
+	credit chan *mwp.Frame // free frame buffers: the reader takes one for each frame, and the actor returns it
+	dead   chan struct{}   // closed when the process has exited, which stops the writer
 
 	proc     atomic.Pointer[osproc.Proc]
-	head     atomic.Pointer[call] // the oldest task that runs; nil: none
+	head     atomic.Pointer[call] // the longest-running task, or nil
 	tasks    []atomic.Pointer[call]
 	step     atomic.Pointer[string]
 	progress atomic.Pointer[mwp.Frame]
 	wchan    atomic.Pointer[string]
 	phase    atomic.Int32 // childBooting, ...
 	rss      atomic.Int64
-	cpu      atomic.Int64 // in tenths of a percent
-	unlogged atomic.Int64 // log frames over the rate
+	cpu      atomic.Int64 // CPU usage in tenths of a percent
+	unlogged atomic.Int64 // log frames that the rate limit dropped
 
-	// The actor's own.
-	sampled time.Time // when the last sample was taken
-	used    time.Duration
+	// Accessed only by the actor.
+	sampled time.Time     // when the last sample was taken
+	used    time.Duration // CPU time at the last sample
 }
 
-// What a child shows of its life.
+// Phases of a child, as shown by Inspect.
 const (
 	childBooting int32 = iota
 	childReady
@@ -59,29 +59,29 @@ const (
 	childStopping
 )
 
-// outgoing is a frame for a process, and a signal to follow it. Without a frame it asks the
-// writer to take back the tasks that the process has not read.
+// outgoing is a frame to write to a process, with an optional signal to send after it. A nil frame
+// asks the writer to take the unread tasks back out of the pipe.
 type outgoing struct {
 	frame  *mwp.Frame
 	signal syscall.Signal
 }
 
-// mailboxShare is how many frames of a process may wait in the actor's mailbox.
-// Then nothing more is read, and a process that floods us waits in its write.
-const mailboxShare = 64
+// maxQueuedFrames is how many frames from one process may wait in the actor's mailbox. At that limit
+// the reader pauses, so a process that sends too much blocks in its write.
+const maxQueuedFrames = 64
 
-// newChild makes a child without a process.
+// newChild returns a child whose process has not been started yet.
 func newChild(in *incarnation, key int, o *Options) *child {
 	s := in.slot
 	c := &child{
 		in: in, key: key, generation: s.generation.Add(1), opts: o, began: time.Now(), redact: newRedactor(o.Secrets),
 		log:    o.Logger.With("pool", o.Pool, "slot", s.id),
 		out:    make(chan outgoing, 2*(o.Pipeline+o.Ahead)+16),
-		credit: make(chan *mwp.Frame, mailboxShare),
+		credit: make(chan *mwp.Frame, maxQueuedFrames),
 		dead:   make(chan struct{}),
 		tasks:  make([]atomic.Pointer[call], o.Pipeline+o.Ahead),
 	}
-	for range mailboxShare {
+	for range maxQueuedFrames {
 		c.credit <- new(mwp.Frame)
 	}
 	c.lines = newLineLog(c.log, c.redact, o.Log.Parse)
@@ -92,8 +92,9 @@ func newChild(in *incarnation, key int, o *Options) *child {
 	return c
 }
 
-// task is the id of the task that has printed a line. Not every worker marks its lines, but
-// those of the task before have been read when the next one has run for a while.
+// task returns the id of the task that printed a line with the given mark. Not every worker marks its
+// output. An unmarked line is attributed to the running task if that has run long enough for the
+// previous task's output to have been read.
 func (c *child) task(mark string) string {
 	id := c.marks.printed(mark)
 	if t := c.head.Load(); id == "" && t != nil && time.Since(t.began) > linesRead {
@@ -102,7 +103,8 @@ func (c *child) task(mark string) string {
 	return id
 }
 
-// spec is the process with what the protocol needs.
+// spec returns the Spec for the process, with the protocol's environment variables and the log
+// handler added.
 func (c *child) spec() osproc.Spec {
 	s := c.opts.Spec
 	in, out := mwp.FdIn, mwp.FdOut
@@ -110,7 +112,7 @@ func (c *child) spec() osproc.Spec {
 		in, out = 0, 1
 	}
 	cookie := make([]byte, 16)
-	_, _ = rand.Read(cookie) // it never fails
+	_, _ = rand.Read(cookie) // never fails
 	ours := []string{
 		mwp.EnvProto + "=" + strconv.Itoa(mwp.Proto), mwp.EnvFdIn + "=" + strconv.Itoa(in), mwp.EnvFdOut + "=" + strconv.Itoa(out),
 		mwp.EnvPool + "=" + c.opts.Pool, mwp.EnvSlot + "=" + c.in.slot.id,
@@ -123,13 +125,13 @@ func (c *child) spec() osproc.Spec {
 		}
 	}
 	s.Env, s.Own = env, ours
-	s.Waiting = func() { c.in.tell(evWaits{c.key, errLoads}) }
+	s.Waiting = func() { c.in.notify(evStartDelayed{c.key, errLoads}) }
 	s.Log = c.opts.Log.limits(c.lines.add)
 	return s
 }
 
-// reserved says that a variable is one that the protocol sets: programs differ in
-// which of two with the same name they see.
+// reserved reports whether v is a variable that the protocol sets. A configured variable with the
+// same name must be removed, because programs differ in which of two duplicates they use.
 func reserved(v string) bool {
 	name, _, _ := strings.Cut(v, "=")
 	switch name {
@@ -139,22 +141,22 @@ func reserved(v string) bool {
 	return false
 }
 
-// send queues a frame. A process that reads so little that there is no room left
-// hangs.
+// send queues a frame for the writer. If the queue is full, the process is not reading and is
+// reported as hung.
 func (c *child) send(o outgoing) {
 	select {
 	case c.out <- o:
 	default:
-		c.in.tell(evBroken{key: c.key, hung: true, err: errFull})
+		c.in.notify(evBroken{key: c.key, hung: true, err: errFull})
 	}
 }
 
-func (c *child) welcome(concurrency, said int) {
+func (c *child) welcome(concurrency, announced int) {
 	c.phase.Store(childReady)
 	c.proc.Load().Loaded()
-	if said != c.opts.Concurrency {
-		c.log.Warn("the program of the workers runs another number of tasks at once than the pool's concurrency: the lower one is used",
-			"program", said, "concurrency", c.opts.Concurrency)
+	if announced != c.opts.Concurrency {
+		c.log.Warn("the worker program's concurrency differs from the pool's; using the lower of the two",
+			"program", announced, "concurrency", c.opts.Concurrency)
 	}
 	c.send(outgoing{frame: &mwp.Frame{
 		Type: mwp.Welcome, Proto: mwp.Proto, Slot: c.in.slot.id, MaxHeader: 64 << 10, MaxBody: c.opts.MaxBody,
@@ -165,7 +167,7 @@ func (c *child) welcome(concurrency, said int) {
 func (c *child) sendTask(e effTask, now time.Time) {
 	e.call.frame.Deadline = e.left
 	if c.opts.Concurrency == 1 && e.call.id != "" {
-		e.call.frame.Mark = c.marks.of(e.call.id, now)
+		e.call.frame.Mark = c.marks.forTask(e.call.id, now)
 	}
 	c.tasks[e.call.place].Store(e.call)
 	c.send(outgoing{frame: &e.call.frame})
@@ -186,27 +188,29 @@ func (c *child) drain(left time.Duration) {
 	c.send(outgoing{frame: &mwp.Frame{Type: mwp.Drain, Deadline: left}})
 }
 
-// stopping is a signal, since a worker whose tasks all run reads no frame.
+// stopping tells the worker that its pool is shutting down. It uses a signal, because a busy worker
+// does not read frames.
 func (c *child) stopping() {
-	_ = c.proc.Load().Signal(mwp.StopSignal) // it is dead, or it works
+	_ = c.proc.Load().Signal(mwp.StopSignal) // fails only if the process has already exited
 }
 
-// dump notes where the process hangs and has it write its stacks.
+// dump records the kernel function in which the process hangs. If sig is not 0, it also sends that
+// signal to make the process print its stacks.
 func (c *child) dump(sig syscall.Signal) {
 	p := c.proc.Load()
 	if p == nil {
 		return
 	}
-	beside(func() {
+	goSafe(func() {
 		where := p.Wchan()
 		c.wchan.Store(&where)
 	}, func(error) {})
 	if sig != 0 {
-		_ = p.Signal(sig) // it is dead, or it works
+		_ = p.Signal(sig) // fails only if the process has already exited
 	}
 }
 
-// term ends the process by TERM and, after a while, KILL.
+// term sends SIGTERM, followed by SIGKILL after Timeout.KillAfter.
 func (c *child) term() {
 	c.phase.Store(childStopping)
 	if p := c.proc.Load(); p != nil {
@@ -221,16 +225,18 @@ func (c *child) kill() {
 	c.cancel()
 }
 
-// abandon ends the process without the actor, which is ending itself.
+// abandon kills the process when the actor is exiting and will not wait for it.
 func (c *child) abandon() { c.cancel() }
 
-// pulls has the process read one task at a time, so that the next ones can be taken back.
-func (c *child) pulls() bool {
+// enablePackets switches the process's input pipe to packet mode, in which unread tasks can be taken
+// back. It reports whether that succeeded.
+func (c *child) enablePackets() bool {
 	p := c.proc.Load()
 	return p != nil && p.Packets()
 }
 
-// sample reads what the process uses: one read, no allocation.
+// sample reads the CPU and memory usage of the process. It returns an event if a memory limit needs
+// to be checked.
 func (c *child) sample(now time.Time) event {
 	p := c.proc.Load()
 	if p == nil {
@@ -238,9 +244,9 @@ func (c *child) sample(now time.Time) event {
 	}
 	stat, err := p.Stat()
 	if err != nil {
-		return nil // it is dead
+		return nil // the process has exited
 	}
-	if since := now.Sub(c.sampled); since >= samplePace/2 { // processor time is counted in ticks
+	if since := now.Sub(c.sampled); since >= sampleInterval/2 { // CPU time is counted in 10 ms ticks, so a short interval would be inaccurate
 		if !c.sampled.IsZero() {
 			c.cpu.Store(int64((stat.CPU - c.used) * 1000 / since))
 		}
@@ -253,7 +259,7 @@ func (c *child) sample(now time.Time) event {
 	return evSampled{c.key, stat.RSS}
 }
 
-// waited is how long the process has waited for a processor; 0 if nobody knows.
+// waited returns how long the process has waited for a CPU, or 0 if that is unknown.
 func (c *child) waited() time.Duration {
 	if p := c.proc.Load(); p != nil {
 		return p.Waited()
@@ -261,19 +267,19 @@ func (c *child) waited() time.Duration {
 	return 0
 }
 
-// tree looks at the memory of the process and its descendants, which takes a
-// while if there are many.
-func (c *child) tree() {
+// sampleTree measures the memory of the process and its descendants. It does so in the background,
+// because that is slow if there are many.
+func (c *child) sampleTree() {
 	p := c.proc.Load()
 	if p == nil {
 		return
 	}
-	beside(func() {
+	goSafe(func() {
 		own, err := p.Stat()
 		all, err2 := p.TreeRSS()
 		if err != nil || err2 != nil {
 			all = 0
 		}
-		c.in.tell(evTree{c.key, all, own.RSS})
-	}, func(error) { c.in.tell(evTree{key: c.key}) })
+		c.in.notify(evTree{c.key, all, own.RSS})
+	}, func(error) { c.in.notify(evTree{key: c.key}) })
 }

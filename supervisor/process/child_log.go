@@ -12,16 +12,16 @@ import (
 	"github.com/magne-actors/magne-actors/internal/mwp"
 )
 
-// frameLog writes the log frames of one process to the logger, with the same
-// limits as its lines. It belongs to the goroutine that reads the frames.
+// frameLog writes the log frames of one process to the logger, with the same rate limit as its output
+// lines. Only the goroutine that reads the frames uses it.
 type frameLog struct {
-	c       *child
-	rate    float64 // a second; 0: no limit
-	burst   float64
-	tokens  float64
-	last    time.Time // when tokens was right
-	dropped int
-	said    time.Time // when it was last said how many
+	c        *child
+	rate     float64 // frames per second; 0 means no limit
+	burst    float64
+	tokens   float64
+	last     time.Time // when tokens was last updated
+	dropped  int
+	reported time.Time // when dropped frames were last reported
 }
 
 func (c *child) newFrameLog() *frameLog {
@@ -37,9 +37,9 @@ func (l *frameLog) write(f *mwp.Frame) {
 		l.c.unlogged.Add(1)
 		return
 	}
-	if now.Sub(l.said) >= sayEvery {
-		l.said = now
-		l.leftOut()
+	if now.Sub(l.reported) >= dropReportInterval {
+		l.reported = now
+		l.reportDropped()
 	}
 	level := levelOf(f.Level)
 	if !l.c.log.Enabled(ctx, level) {
@@ -51,21 +51,20 @@ func (l *frameLog) write(f *mwp.Frame) {
 		r.AddAttrs(slog.String("task", t.name), slog.String("task_id", t.id))
 	}
 	r.AddAttrs(l.fields(f.Fields)...)
-	_ = l.c.log.Handler().Handle(ctx, r) // as slog.Logger does with the error
+	_ = l.c.log.Handler().Handle(ctx, r) // slog.Logger ignores this error too
 }
 
 func (l *frameLog) pid() slog.Attr { return slog.Int64("pid", l.c.lines.pid.Load()) }
 
-// leftOut says how many frames are not in the log and not yet said to be
-// missing, if there are any.
-func (l *frameLog) leftOut() {
+// reportDropped logs how many frames the rate limit has dropped since the last report, if any.
+func (l *frameLog) reportDropped() {
 	if l.dropped > 0 {
-		l.c.log.LogAttrs(context.Background(), slog.LevelWarn, "log frames of a process were left out: over logs.rate", l.pid(), slog.Int("frames", l.dropped))
+		l.c.log.LogAttrs(context.Background(), slog.LevelWarn, "dropped log frames of a worker process, because they exceeded logs.rate", l.pid(), slog.Int("frames", l.dropped))
 		l.dropped = 0
 	}
 }
 
-// allow takes a token out of the bucket.
+// allow reports whether the rate limit, a token bucket, lets one more frame pass.
 func (l *frameLog) allow(now time.Time) bool {
 	if l.rate <= 0 {
 		return true
@@ -79,7 +78,8 @@ func (l *frameLog) allow(now time.Time) bool {
 	return true
 }
 
-// fields are a group, so that no name of the process's passes for one of ours.
+// fields returns the frame's log attributes inside a "fields" group, so that the worker cannot
+// override attributes such as pool or pid.
 func (l *frameLog) fields(raw json.RawMessage) []slog.Attr {
 	var fields map[string]any
 	if len(raw) == 0 || json.Unmarshal([]byte(l.c.redact.text(string(raw))), &fields) != nil || len(fields) == 0 {
@@ -93,7 +93,7 @@ func (l *frameLog) fields(raw json.RawMessage) []slog.Attr {
 	return []slog.Attr{slog.GroupAttrs("fields", group...)}
 }
 
-// find is the task with a wire id, if it is shown.
+// find returns the open task with the given frame id, or nil.
 func (c *child) find(id uint64) *call {
 	if id == 0 {
 		return nil

@@ -16,26 +16,27 @@ import (
 	"github.com/magne-actors/magne-actors/internal/osproc"
 )
 
-// A process has three goroutines beside its actor: one waits for its end, one
-// reads what it says, one writes. They tell the actor, and end with the process.
+// Each process is served by three goroutines: one waits for its exit, one reads its frames and one
+// writes frames to it. They send events to the slot's actor, and end with the process.
 
 var (
-	errFull   = errors.New("it does not read what it is told")
-	errLoads  = errors.New("another process loads what they share")
+	errFull   = errors.New("the worker is not reading from its pipe")
+	errLoads  = errors.New("another worker is still loading the application that this one will be forked from")
 	errGoexit = errors.New("runtime.Goexit ended the goroutine")
 )
 
-// said is a frame on its way to the actor. It is of the credit, and nobody keeps it.
-type said struct {
+// frameReceived carries a frame to the actor. The frame is a buffer from child.credit that will be
+// reused, so the actor must not keep it.
+type frameReceived struct {
 	from *child
 	evFrame
 }
 
-// beside runs f on a goroutine of its own. If f fails, which would be a mistake in
-// here, failed is called instead of taking down the program.
-func beside(f func(), failed func(error)) {
-	// Goroutines: the life, the reader and the writer of one process; end with it. A
-	// panic or Goexit ends the process.
+// goSafe runs f on a new goroutine. If f panics or calls runtime.Goexit, which would be a bug in this
+// package, goSafe calls failed instead of crashing the program.
+func goSafe(f func(), failed func(error)) {
+	// Goroutines: the waiter, the reader and the writer of one process, which end with it. A panic or
+	// Goexit in them gets the process killed.
 	go guard.Call(f, func(value any) {
 		err := errGoexit
 		if value != nil {
@@ -45,90 +46,66 @@ func beside(f func(), failed func(error)) {
 	})
 }
 
-// start starts the process, which the actor hears of.
+// start starts the process in the background. The actor gets evSpawned or evSpawnFailed.
 func (c *child) start() {
-	beside(c.live, func(err error) {
+	goSafe(c.run, func(err error) {
 		c.cancel()
 		if p := c.proc.Load(); p != nil {
 			p.Kill()
 		}
-		c.in.tell(evUnborn{c.key, err})
+		c.in.notify(evSpawnFailed{c.key, err})
 	})
 }
 
-// live is the life of a process. The actor is told of the end last, when it has been
-// told all that the process had said.
-func (c *child) live() {
+// run starts the process, waits for it to exit and cleans up. It sends evExited last, after all the
+// frames that the process wrote.
+func (c *child) run() {
 	defer c.cancel()
 	p, err := start(c.ctx, c.opts.Host, c.spec(), func(err error) {
-		c.log.Warn("a worker process cannot be started now, and is tried again: raise the limit of open files, or of processes", "err", err)
-		c.in.tell(evWaits{c.key, err})
+		c.log.Warn("a worker process cannot be started now and will be retried; raise the limit on open files or processes", "err", err)
+		c.in.notify(evStartDelayed{c.key, err})
 	})
 	if err != nil {
-		c.in.tell(evUnborn{c.key, err})
+		c.in.notify(evSpawnFailed{c.key, err})
 		return
 	}
 	c.lines.started(p.PID())
 	c.proc.Store(p)
 	stop := context.AfterFunc(c.ctx, p.Kill)
 	defer stop()
-	c.in.tell(evSpawned{c.key})
+	c.in.notify(evSpawned{c.key})
 	read, written := make(chan struct{}), make(chan struct{})
-	beside(func() { defer close(read); c.read(&replyPipe{file: p.Out}) }, func(err error) { c.in.tell(evClosed{c.key, err}) })
-	log := &sent{w: p.In}
-	beside(func() { defer close(written); c.write(p, log) }, func(err error) { c.in.tell(evBroken{key: c.key, err: err}) })
+	goSafe(func() { defer close(read); c.read(&osproc.PipeReader{File: p.Out}) }, func(err error) { c.in.notify(evClosed{c.key, err}) })
+	log := &pipeWriter{w: p.In}
+	goSafe(func() { defer close(written); c.write(p, log) }, func(err error) { c.in.notify(evBroken{key: c.key, err: err}) })
 	<-p.Done()
 	close(c.dead)
-	// All that had the pipe are dead, unless Spec.Scope lets them live.
-	_ = p.Out.SetReadDeadline(time.Now().Add(readAfterExit))
+	// With some values of Spec.Scope a descendant may survive and hold the pipe open, so do not wait
+	// for EOF forever.
+	_ = p.Out.SetReadDeadline(time.Now().Add(osproc.ReadAfterExit))
 	<-read
 	unread := p.Unread()
 	p.In.Close()
 	<-written
 	p.Out.Close()
 	exit := c.redact.exit(p.Exit())
-	c.lines.leftOut(exit.Dropped, int64(p.PID()))
-	c.in.tell(evExited{c.key, exit, log.from(unread)})
+	c.lines.reportDropped(exit.Dropped, int64(p.PID()))
+	c.in.notify(evExited{c.key, exit, log.firstUnread(unread)})
 }
 
-const (
-	// readAfterExit is how long the reader waits for a pipe that another process keeps open.
-	readAfterExit = 100 * time.Millisecond
-	// maxExtensions ends the reading if such a process keeps writing.
-	maxExtensions = 32
-)
-
-// replyPipe reads the frames of a process. After the deadline a read fails even if the pipe has
-// data, so a reader that was delayed tries again with a new deadline. Otherwise the last replies
-// of a process would be lost, and their tasks would run again.
-type replyPipe struct {
-	file       *os.File
-	extensions int
-}
-
-func (r *replyPipe) Read(b []byte) (int, error) {
-	n, err := r.file.Read(b)
-	if errors.Is(err, os.ErrDeadlineExceeded) && r.extensions < maxExtensions {
-		r.extensions++
-		_ = r.file.SetReadDeadline(time.Now().Add(readAfterExit))
-		return r.file.Read(b)
-	}
-	return n, err
-}
-
-// read passes on what the process says, until it says no more.
+// read forwards the frames of the process to the actor, until EOF or an error.
 func (c *child) read(pipe io.Reader) {
 	r := mwp.NewReader(pipe, mwp.Limits{MaxBody: c.opts.MaxBody})
 	logs := c.newFrameLog()
-	defer logs.leftOut()
+	defer logs.reportDropped()
 	greeted := false
 	for {
 		f, err := r.Next()
 		if err != nil {
-			c.in.tell(evClosed{c.key, c.readError(err)})
+			c.in.notify(evClosed{c.key, c.readError(err)})
 			return
 		}
-		c.clean(&f)
+		c.redactFrame(&f)
 		if f.Type == mwp.Log && greeted {
 			logs.write(&f)
 		}
@@ -136,31 +113,26 @@ func (c *child) read(pipe io.Reader) {
 			c.takeJob(&f)
 		}
 		greeted = greeted || f.Type == mwp.Hello
-		room := c.room()
-		if room == nil {
+		buf := c.nextBuffer()
+		if buf == nil {
 			return
 		}
-		*room = f
-		c.in.tell(said{c, evFrame{c.key, room}})
+		*buf = f
+		c.in.notify(frameReceived{c, evFrame{c.key, buf}})
 	}
 }
 
-// room blocks until the actor has some for a frame; nil if it is gone.
-func (c *child) room() *mwp.Frame {
+// nextBuffer blocks until a frame buffer is free. It returns nil if the actor has exited.
+func (c *child) nextBuffer() *mwp.Frame {
 	select {
-	case room := <-c.credit: // quicker than to wait for two
-		return room
-	default:
-	}
-	select {
-	case room := <-c.credit:
-		return room
+	case buf := <-c.credit:
+		return buf
 	case <-c.in.gone:
 		return nil
 	}
 }
 
-// readError is nil for a pipe that was closed between two frames.
+// readError redacts secrets in a read error. It returns nil if the pipe ended between two frames.
 func (c *child) readError(err error) error {
 	if errors.Is(err, io.EOF) || errors.Is(err, os.ErrDeadlineExceeded) {
 		return nil
@@ -171,8 +143,8 @@ func (c *child) readError(err error) error {
 	return err
 }
 
-// clean takes secrets out of what a process says for people.
-func (c *child) clean(f *mwp.Frame) {
+// redactFrame removes secrets from the human-readable fields of a frame.
+func (c *child) redactFrame(f *mwp.Frame) {
 	if len(c.redact.words) == 0 {
 		return
 	}
@@ -182,8 +154,9 @@ func (c *child) clean(f *mwp.Frame) {
 	}
 }
 
-// sent knows where in its pipe the last tasks end that were written to a process.
-type sent struct {
+// pipeWriter counts the bytes written to a process, and remembers the offset at which each recent
+// task frame ends.
+type pipeWriter struct {
 	w     io.Writer
 	bytes int64
 	tasks []sentTask
@@ -194,22 +167,23 @@ type sentTask struct {
 	end int64
 }
 
-func (s *sent) Write(data []byte) (int, error) {
+func (s *pipeWriter) Write(data []byte) (int, error) {
 	n, err := s.w.Write(data)
 	s.bytes += int64(n)
 	return n, err
 }
 
-// note is called when a frame has been written. A process has no more open tasks than most.
-func (s *sent) note(f *mwp.Frame, most int) {
+// record is called after a frame has been written. It keeps the offsets of the last most tasks, which
+// is as many as the process can have open.
+func (s *pipeWriter) record(f *mwp.Frame, most int) {
 	if f.Type == mwp.Task {
 		s.tasks = append(s.tasks[max(0, len(s.tasks)+1-most):], sentTask{f.ID, s.bytes})
 	}
 }
 
-// from is the first task of which the process has left something unread, so that it cannot
-// have begun; 0: none.
-func (s *sent) from(unread int64) uint64 {
+// firstUnread returns the id of the first task whose frame the process has not read completely, or 0
+// if there is none. The process cannot have started that task or any later one.
+func (s *pipeWriter) firstUnread(unread int64) uint64 {
 	for _, t := range s.tasks {
 		if t.end > s.bytes-unread {
 			return t.id
@@ -218,28 +192,29 @@ func (s *sent) from(unread int64) uint64 {
 	return 0
 }
 
-// write writes what is queued until the process is dead or reads no more.
-func (c *child) write(p *osproc.Proc, log *sent) {
+// write writes the queued frames until the process exits or stops reading.
+func (c *child) write(p *osproc.Proc, log *pipeWriter) {
 	w := mwp.NewWriter(log, mwp.Limits{MaxBody: c.opts.MaxBody})
 	for {
 		select {
 		case o := <-c.out:
 			if o.frame == nil {
-				c.in.tell(evTakenBack{c.key, c.takeBack(p, log)})
+				c.in.notify(evTakenBack{c.key, c.takeBack(p, log)})
 				continue
 			}
 			if !c.writeOne(p, w, o) {
 				return
 			}
-			log.note(o.frame, c.opts.Pipeline+c.opts.Ahead)
+			log.record(o.frame, c.opts.Pipeline+c.opts.Ahead)
 		case <-c.dead:
 			return
 		}
 	}
 }
 
-// takeBack empties the pipe and returns the tasks that were in it. Other frames are written again.
-func (c *child) takeBack(p *osproc.Proc, log *sent) (ids []uint64) {
+// takeBack empties the pipe and returns the ids of the tasks that were in it. Frames of other types
+// are written back.
+func (c *child) takeBack(p *osproc.Proc, log *pipeWriter) (ids []uint64) {
 	for _, packet := range p.TakeBack() {
 		f, err := mwp.NewReader(bytes.NewReader(packet), mwp.Limits{}).Next()
 		if err == nil && f.Type == mwp.Task {
@@ -247,13 +222,13 @@ func (c *child) takeBack(p *osproc.Proc, log *sent) (ids []uint64) {
 			continue
 		}
 		_ = p.In.SetWriteDeadline(time.Now().Add(c.opts.WriteTimeout))
-		_, _ = log.Write(packet) // the next frame would fail as well
+		_, _ = log.Write(packet) // if this fails, so will the next frame, which reports the error
 	}
 	return ids
 }
 
 func (c *child) writeOne(p *osproc.Proc, w *mwp.Writer, o outgoing) bool {
-	_ = p.In.SetWriteDeadline(time.Now().Add(c.opts.WriteTimeout)) // a pipe has them
+	_ = p.In.SetWriteDeadline(time.Now().Add(c.opts.WriteTimeout)) // cannot fail for an open pipe
 	err := w.Write(o.frame)
 	id := uint64(0)
 	if o.frame.Type == mwp.Task {
@@ -262,22 +237,22 @@ func (c *child) writeOne(p *osproc.Proc, w *mwp.Writer, o outgoing) bool {
 	switch {
 	case err == nil:
 		if o.signal != 0 {
-			_ = p.Signal(o.signal) // it is dead, or it works
+			_ = p.Signal(o.signal) // fails only if the process has already exited
 		}
 		return true
 	case errors.Is(err, mwp.ErrTooLarge):
 		if id != 0 {
-			c.in.tell(evRefused{c.key, id, err})
+			c.in.notify(evRefused{c.key, id, err})
 		}
 		return true
 	default:
-		c.in.tell(evBroken{c.key, id, errors.Is(err, os.ErrDeadlineExceeded), err})
+		c.in.notify(evBroken{c.key, id, errors.Is(err, os.ErrDeadlineExceeded), err})
 		return false
 	}
 }
 
-// report logs the end of a process, unless the slot ends with it: then the error
-// goes to the supervisor, who logs it.
+// report logs the exit of a process. If the exit makes the slot fail, the supervisor logs the error
+// instead.
 func (c *child) report(a Autopsy, asked, fatal bool) {
 	attrs := []slog.Attr{slog.Int("pid", a.Exit.PID), slog.Int64("generation", c.generation), slog.String("exit", a.line())}
 	switch {

@@ -9,8 +9,9 @@ import (
 	"github.com/magne-actors/magne-actors/task"
 )
 
-// takeJob hands the job of a send frame to whoever runs the task. The reader does that, since a
-// job may be large, and so it is there before the reply is.
+// takeJob passes the child job in a send frame to the context of the task that sent it. It runs on
+// the reader goroutine, so that decoding a large job does not delay the actor, and so that the job is
+// registered before the task's reply is handled.
 func (c *child) takeJob(f *mwp.Frame) {
 	t, err := c.find(f.ID), task.ErrNotRunning
 	if t != nil {
@@ -21,16 +22,17 @@ func (c *child) takeJob(f *mwp.Frame) {
 	}
 	f.Body = nil
 	if errors.Is(err, task.ErrNotRunning) {
-		c.log.Error("a job is dropped: it was sent after the end of its task", "pid", c.lines.pid.Load())
+		c.log.Error("dropped a child job, because it was sent after its task had ended", "pid", c.lines.pid.Load())
 	}
 	if t != nil && err != nil {
-		// The worker cannot be told, so its task must not pass for done.
+		// The protocol cannot report this error to the worker, so fail the task when it ends.
 		why := c.redact.text(fmt.Sprintf("the task has succeeded, but none of its jobs is sent: %v", err))
 		t.unsendable.CompareAndSwap(nil, &TaskError{Kind: task.KindUnsent, Message: why})
 	}
 }
 
-// succeeded is the answer to a task that its worker has called done.
+// succeeded returns the result of Run for a task that the worker reported as successful. That is an
+// error if one of its child jobs could not be sent.
 func (c *call) succeeded() error {
 	if err := c.unsendable.Load(); err != nil {
 		return task.Discard(err)

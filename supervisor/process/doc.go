@@ -1,5 +1,5 @@
-// Package process runs the tasks of a pool in OS processes: a Slot keeps one
-// worker process that speaks MWP/1 (package internal/mwp), a Oneshot starts a
+// Package process runs the tasks of a pool in OS processes. A Slot keeps one long-running worker
+// process, which uses the worker protocol MWP/1 (package internal/mwp). A Oneshot starts a new
 // process for each task.
 //
 //	host, err := process.NewHost(process.HostOptions{})
@@ -15,48 +15,43 @@
 //	...
 //	err = slot.Run(ctx, message)
 //
-// A Slot outlives its processes and the actors that keep them. Its actor ends,
-// with an error, when a process dies that has not done a single task; the
-// supervisor restarts it with its backoff, and parks the pool if that does not
-// help, at once for what cannot help, such as a worker that does not know the
-// tasks of the pool. A process that dies later, or under a task that ran too
-// long, is replaced without a word to the supervisor.
+// A Slot survives restarts of both its process and its actor. If a process dies before it has
+// completed a task, the actor exits with an error. The supervisor then restarts the actor with a
+// backoff, and parks the pool if the failures continue. It parks the pool immediately if a restart
+// cannot help, for example because the worker does not define the pool's tasks. If a process dies
+// later, or is killed for a task's timeout, the slot replaces it without involving the supervisor.
 //
-// Child.Shutdown should be longer than DrainTimeout and Timeout.KillAfter
-// together.
+// Child.Shutdown should be longer than DrainTimeout plus Timeout.KillAfter.
 //
 // # Guarantees
 //
-//   - Each Run of a Slot returns once, with the answer of the process or what became of
-//     it, and no earlier than it is certain that the task runs no more. The one
-//     exception is a mistake in here that makes the actor panic: its processes are
-//     killed, and the answers do not wait for that.
-//   - A process has at most Pipeline plus Ahead tasks, gets them only between its hello
-//     and the drain frame, and in the order in which they came.
-//   - A task is written to a busy process only if it can be taken back from the pipe.
-//     Any other task waits in the slot.
-//   - At most one process of a slot gets tasks. Another one may be starting to take
-//     its place, and older ones may be finishing what they have.
-//   - Nothing that a process writes, and nothing that it does not, harms the program.
-//     What breaks the protocol is killed with everything that it has started.
-//   - Memory for what a process says is bounded: 64 frames and a body each. One that
-//     says more waits in its write.
-//   - When a slot's actor has ended, its processes are dead and reaped, unless the
-//     actor panicked or was abandoned.
-//   - Secrets are in no error, log or inspection, as long as the process does not
-//     change them before it prints them.
+//   - Slot.Run returns the worker's reply or the reason why there is none, and does not return while
+//     the task may still be running. The exception is a bug that makes the actor panic: its processes
+//     are killed, but Run does not wait for them to exit.
+//   - A process holds at most Pipeline plus Ahead tasks. It gets them in order, and only between its
+//     hello frame and the drain frame.
+//   - A task is written to a busy process only if it can be taken back from the pipe. Any other task
+//     waits in the slot.
+//   - At most one process of a slot gets new tasks. Its replacement may be starting, and older
+//     processes may be finishing their tasks.
+//   - A misbehaving or unresponsive process cannot harm this program. A process that violates the
+//     protocol is killed with all its descendants.
+//   - At most 64 frames from a process, each with one body, are buffered. A process that sends more
+//     blocks in its write.
+//   - When a slot's actor has exited, its processes have exited and been reaped, unless the actor
+//     panicked or was abandoned.
+//   - Secrets are redacted from errors, logs and inspections, unless the process transforms them
+//     before it prints them.
 //
-// # What blocks
+// # Blocking
 //
-// Run and Offer block until the task is settled, Recycle and Replace until there is a new
-// process or ctx is done. Signal, Kill and Inspect do not block; Inspect reads
-// atomics only.
+// Run and Offer block until the task has ended. Recycle and Replace block until the new process is
+// ready or ctx ends. Signal, Kill and Inspect do not block.
 //
 // # Testing
 //
-// What a slot decides is a pure function of events and the time, tested as such;
-// code that uses a Slot is tested with a real process, which may be a shell script
-// (sdk/sh) or the test binary itself.
+// A slot's decisions are made by a pure state machine, which is tested on its own. Test code that
+// uses a Slot with a real process, such as a shell script (sdk/sh) or the test binary itself.
 //
-// docs/workers.md is the whole of it for operators.
+// docs/workers.md describes worker processes for operators.
 package process

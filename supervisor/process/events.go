@@ -8,24 +8,24 @@ import (
 	"github.com/magne-actors/magne-actors/internal/osproc"
 )
 
-// An event is something that happened to the slot.
+// An event is an input to the slot's state machine.
 type event interface{ isEvent() }
 
-// A workerEvent is about one worker, whose key it has.
+// A workerEvent is an event about one worker process, identified by its key.
 type workerEvent interface {
 	event
 	worker() int
 }
 
 type (
-	evStart   struct{}
-	evTime    struct{} // wake has passed
-	evSpawned struct{ key int }
-	evWaits   struct { // the system has no room for it now
+	evStart        struct{}
+	evTime         struct{} // the time that machine.wake returned has passed
+	evSpawned      struct{ key int }
+	evStartDelayed struct { // the start of the process is delayed, for example by a lack of resources
 		key int
 		err error
 	}
-	evUnborn struct { // there is no process
+	evSpawnFailed struct { // the process could not be started
 		key int
 		err error
 	}
@@ -33,54 +33,55 @@ type (
 		key   int
 		frame *mwp.Frame
 	}
-	// evClosed: nothing more comes from the worker: its pipe is closed, or with a
-	// *mwp.ProtocolError it broke the rules.
+	// evClosed means that no more frames can be read from the worker. Either its pipe is closed, or
+	// err is a *mwp.ProtocolError.
 	evClosed struct {
 		key int
 		err error
 	}
-	// evBroken: nothing more can be written, from the task with that wire id on.
+	// evBroken means that no more frames can be written to the worker. id is the first task that was
+	// not written, or 0.
 	evBroken struct {
 		key  int
 		id   uint64
-		hung bool // it does not read
+		hung bool // the worker is not reading its pipe
 		err  error
 	}
-	evRefused struct { // the frame of a task is over the limits
+	evRefused struct { // the frame of a task exceeds the size limits
 		key int
 		id  uint64
 		err error
 	}
-	evExited struct { // the last event of a worker
+	evExited struct { // the process has exited; always its last event
 		key    int
 		exit   osproc.Exit
-		unread uint64 // the first task that it has not read; 0: none
+		unread uint64 // id of the first task that it never read, or 0
 	}
 	evSampled struct {
 		key int
 		rss int64
 	}
-	evTree struct { // memory with its descendants; 0: unknown
+	evTree struct { // memory of the worker with its descendants (rss, 0 if unknown) and without (own)
 		key      int
 		rss, own int64
 	}
-	evTakenBack struct { // the tasks that the worker had not read, in their order
+	evTakenBack struct { // the unread tasks that were removed from the worker's pipe, in order
 		key int
 		ids []uint64
 	}
 	evRun    struct{ call *call }
-	evRevoke struct { // the context of a call is done
+	evRevoke struct { // the context of a call has ended
 		call   *call
 		reason string
 	}
-	evStopping         struct{} // the pool has begun to stop
+	evStopping         struct{} // the pool has begun to shut down
 	evDrain            struct{}
 	evKill             struct{}
 	evRequest          struct{ req *request }
-	evRequestCancelled struct{ req *request } // nobody waits for it any more
+	evRequestCancelled struct{ req *request } // the caller has stopped waiting for the request
 )
 
-// An effect is something that the driver has to do.
+// An effect is an output of the state machine, which the slot's actor must carry out.
 type effect interface{ isEffect() }
 
 type (
@@ -90,16 +91,16 @@ type (
 	}
 	effWelcome struct {
 		key, concurrency int
-		ahead            int // tasks that can be taken back from it
-		said             int // by the worker
+		ahead            int // how many extra tasks may be queued in its pipe
+		announced        int // the concurrency that the worker announced
 	}
 	effTask struct {
 		key  int
 		call *call
-		left time.Duration // until it is ended; 0: no limit
+		left time.Duration // time until the task is stopped; 0 means no limit
 	}
 	effBegin struct{ call *call } // the task has begun to run
-	effRun   struct {             // the oldest task that runs; nil: none does
+	effRun   struct {             // show call as the worker's longest-running task; nil if it is idle
 		key  int
 		call *call
 	}
@@ -117,34 +118,34 @@ type (
 		key  int
 		left time.Duration
 	}
-	effDump struct { // note where it hangs, and with a signal have it write its stacks
+	effDump struct { // record where the worker hangs, and send signal, if set, to make it print its stacks
 		key    int
 		signal syscall.Signal
 	}
-	effStopping struct{ key int } // tell it so
-	effTerm     struct{ key int } // TERM, later KILL
+	effStopping struct{ key int } // tell the worker that its pool is shutting down
+	effTerm     struct{ key int } // send SIGTERM, and SIGKILL later
 	effKill     struct{ key int }
-	effTakeBack struct{ key int } // the tasks that the worker has not read
+	effTakeBack struct{ key int } // remove the unread tasks from the worker's pipe
 	effSample   struct{ key int }
 	effTree     struct{ key int }
 	effStep     struct {
 		key  int
 		text string
 	}
-	effSettle   struct{ call *call } // acknowledge its message before it has ended
+	effSettle   struct{ call *call } // ack the task's message before the task has ended
 	effProgress struct {
 		key   int
 		frame *mwp.Frame
 	}
-	effLateFrame struct{} // a frame that came too late or that nobody knows
-	effDied      struct { // it is dead: what is to be remembered
+	effLateFrame struct{} // count a frame that came too late or has an unknown type
+	effDied      struct { // record and log the exit of a worker
 		key     int
 		autopsy Autopsy
 		asked   bool
-		fatal   bool // the slot ends with it
+		fatal   bool // the slot's actor fails because of this exit
 	}
-	effAnswer struct {
-		key  int // the worker that had it; 0: none
+	effResult struct {
+		key  int // the worker that had the task, or 0
 		call *call
 		err  error
 	}
@@ -152,18 +153,18 @@ type (
 		req *request
 		err error
 	}
-	effCurrent  struct{ key int } // it is the one that gets the tasks; 0: none
+	effCurrent  struct{ key int } // this worker now gets the new tasks; 0 if none does
 	effReady    struct{}
 	effCapacity struct{ capacity Capacity }
-	effCommit   struct{ opts *Options } // later incarnations have these options
+	effCommit   struct{ opts *Options } // keep these options for later incarnations of the actor
 	effQuit     struct{ err error }
 )
 
 func (evStart) isEvent()            {}
 func (evTime) isEvent()             {}
 func (evSpawned) isEvent()          {}
-func (evWaits) isEvent()            {}
-func (evUnborn) isEvent()           {}
+func (evStartDelayed) isEvent()     {}
+func (evSpawnFailed) isEvent()      {}
 func (evFrame) isEvent()            {}
 func (evClosed) isEvent()           {}
 func (evBroken) isEvent()           {}
@@ -180,17 +181,17 @@ func (evKill) isEvent()             {}
 func (evRequest) isEvent()          {}
 func (evRequestCancelled) isEvent() {}
 
-func (e evSpawned) worker() int   { return e.key }
-func (e evWaits) worker() int     { return e.key }
-func (e evUnborn) worker() int    { return e.key }
-func (e evFrame) worker() int     { return e.key }
-func (e evClosed) worker() int    { return e.key }
-func (e evBroken) worker() int    { return e.key }
-func (e evRefused) worker() int   { return e.key }
-func (e evExited) worker() int    { return e.key }
-func (e evSampled) worker() int   { return e.key }
-func (e evTree) worker() int      { return e.key }
-func (e evTakenBack) worker() int { return e.key }
+func (e evSpawned) worker() int      { return e.key }
+func (e evStartDelayed) worker() int { return e.key }
+func (e evSpawnFailed) worker() int  { return e.key }
+func (e evFrame) worker() int        { return e.key }
+func (e evClosed) worker() int       { return e.key }
+func (e evBroken) worker() int       { return e.key }
+func (e evRefused) worker() int      { return e.key }
+func (e evExited) worker() int       { return e.key }
+func (e evSampled) worker() int      { return e.key }
+func (e evTree) worker() int         { return e.key }
+func (e evTakenBack) worker() int    { return e.key }
 
 func (effSpawn) isEffect()     {}
 func (effWelcome) isEffect()   {}
@@ -211,7 +212,7 @@ func (effStep) isEffect()      {}
 func (effSettle) isEffect()    {}
 func (effProgress) isEffect()  {}
 func (effDied) isEffect()      {}
-func (effAnswer) isEffect()    {}
+func (effResult) isEffect()    {}
 func (effReply) isEffect()     {}
 func (effCurrent) isEffect()   {}
 func (effReady) isEffect()     {}

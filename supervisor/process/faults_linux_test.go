@@ -34,22 +34,22 @@ func TestFaultsInATask(t *testing.T) {
 	}{
 		{task: "garbage", why: process.WhyProtocol, text: `what is this`},
 		{task: "not JSON", why: process.WhyProtocol, text: "Traceback"},
-		{task: "long header", why: process.WhyProtocol, text: "a header of more than 65536 bytes"},
-		{task: "long body", why: process.WhyProtocol, text: "a body of 1073741824 bytes"},
-		{task: "half a frame", why: process.WhyProtocol, text: "the end within a header"},
-		{task: "half a body", why: process.WhyProtocol, text: "the end within a body"},
+		{task: "long header", why: process.WhyProtocol, text: "the header is longer than 65536 bytes"},
+		{task: "long body", why: process.WhyProtocol, text: "the body has 1073741824 bytes"},
+		{task: "half a frame", why: process.WhyProtocol, text: "the pipe was closed in the middle of a header"},
+		{task: "half a body", why: process.WhyProtocol, text: "the pipe was closed in the middle of a body"},
 		{task: "unknown id", why: process.WhyProtocol, text: "was never issued"},
 		{task: "second hello", why: process.WhyProtocol, text: "a second hello"},
 		{task: "two replies"},
 		{task: "closes its pipe", why: process.WhyProtocol, text: "closed its pipe"},
 		{task: "stops", why: process.WhyTimeout, text: "stopped by", soon: hardTimeout},
-		{task: "stops", why: process.WhyWatchdog, text: "said nothing for", soon: func(o *process.Options) { o.Watchdog = 100 * time.Millisecond }},
+		{task: "stops", why: process.WhyWatchdog, text: "sent no heartbeat or other frame for", soon: func(o *process.Options) { o.Watchdog = 100 * time.Millisecond }},
 		{task: "dies", why: process.WhyExit, text: "killed by SIGKILL"},
 		{task: "exits", why: process.WhyExit, text: "exit status 0"},
 		{task: "says a half", why: process.WhyExit, text: "exit status 1"},
-		{task: "hangs", why: process.WhyTimeout, text: "killed by us", soon: hardTimeout},
-		{task: "hangs with a family", why: process.WhyTimeout, text: "killed by us", soon: hardTimeout},
-		{task: "grows and grows", why: process.WhyMemory, text: "more than 100", soon: func(o *process.Options) { o.Recycle.MaxRSSHard = 100 << 20 }},
+		{task: "hangs", why: process.WhyTimeout, text: "killed by the supervisor", soon: hardTimeout},
+		{task: "hangs with a family", why: process.WhyTimeout, text: "killed by the supervisor", soon: hardTimeout},
+		{task: "grows and grows", why: process.WhyMemory, text: "hard limit of 100 MiB", soon: func(o *process.Options) { o.Recycle.MaxRSSHard = 100 << 20 }},
 		{task: "print"},
 		{task: "progress"},
 	} {
@@ -125,7 +125,7 @@ func TestATaskThatDoesNotFit(t *testing.T) {
 	m := message("ok")
 	m.Headers = map[string]string{"trace": strings.Repeat("x", 70_000)}
 	err = g.slots[0].Run(t.Context(), m)
-	if task.OutcomeOf(err).Kind != task.KindDiscard || !strings.Contains(err.Error(), "a header of") {
+	if task.OutcomeOf(err).Kind != task.KindDiscard || !strings.Contains(err.Error(), "the header has") {
 		t.Errorf("header: got %v", err)
 	}
 	if err := g.do("ok"); err != nil {

@@ -9,15 +9,15 @@ import (
 	"github.com/magne-actors/magne-actors/task"
 )
 
-// frameHeader returns the hdr of the task frame of a message: its headers and
-// what else a handler may look at.
+// frameHeader returns the headers for a task frame: those of the message, plus the magne-* headers
+// that describe the delivery.
 func frameHeader(m *task.Message, maxLost int) map[string]string {
 	h := make(map[string]string, len(m.Headers)+6)
 	maps.Copy(h, m.Headers)
 	set := func(name, value string) {
 		if value != "" {
 			h[name] = value
-		} else if len(m.Headers) > 0 { // a publisher's own must not pass for ours
+		} else if len(m.Headers) > 0 { // do not let a publisher forge one of these headers
 			delete(h, name)
 		}
 	}
@@ -32,7 +32,7 @@ func frameHeader(m *task.Message, maxLost int) map[string]string {
 	set(mwp.HeaderLostOut, "")
 	if m.Lost > 0 {
 		set(mwp.HeaderLost, strconv.Itoa(m.Lost))
-		set(mwp.HeaderLostWhy, lastDeath(m))
+		set(mwp.HeaderLostWhy, lastCrash(m))
 		if m.Lost >= maxLost {
 			set(mwp.HeaderLostOut, "true")
 		}
@@ -40,8 +40,9 @@ func frameHeader(m *task.Message, maxLost int) map[string]string {
 	return h
 }
 
-// lastDeath is what the runtime has noted in the message of the last worker that died under it.
-func lastDeath(m *task.Message) string {
+// lastCrash returns the cause of the last worker crash during this job, which the runtime has
+// recorded in the message's headers.
+func lastCrash(m *task.Message) string {
 	header := func(name string) string {
 		if m.Published != nil {
 			text, _ := m.Published.Headers[name].(string)

@@ -5,45 +5,46 @@ import (
 	"time"
 )
 
-// pulse shows whether a worker lives: a busy one sends a frame now and then, if it can
-// (beats), an idle one answers pings.
-type pulse struct {
-	beats  bool
-	busy   time.Time // since the last time that it had no task
-	heard  time.Time // the last frame
-	pinged time.Time // of the ping without an answer
-	pings  uint64
-	missed int
+// liveness tracks whether a worker is responsive. A busy worker must send a frame regularly, if it
+// supports heartbeats. An idle worker must reply to pings.
+type liveness struct {
+	beats     bool
+	busy      time.Time // when the worker last went from idle to busy
+	lastFrame time.Time // when the last frame arrived
+	pinged    time.Time // when the unanswered ping was sent; zero if there is none
+	pings     uint64
+	missed    int
 }
 
-// heardOf notes a frame. Any frame is as good as the answer to a ping.
-func (p *pulse) heardOf(now time.Time) { p.heard, p.pinged, p.missed = now, time.Time{}, 0 }
+// onFrame records that a frame has arrived. Any frame counts as a reply to a ping.
+func (p *liveness) onFrame(now time.Time) { p.lastFrame, p.pinged, p.missed = now, time.Time{}, 0 }
 
-// gotBusy forgets the ping to a worker that was idle.
-func (p *pulse) gotBusy(now time.Time) { p.busy, p.pinged, p.missed = now, time.Time{}, 0 }
+// onBusy records that an idle worker got a task, and stops waiting for a reply to a ping.
+func (p *liveness) onBusy(now time.Time) { p.busy, p.pinged, p.missed = now, time.Time{}, 0 }
 
-// beatBy is when a busy worker must have said something; zero: never.
-func (p *pulse) beatBy(watchdog time.Duration) time.Time {
+// heartbeatDeadline returns the time by which a busy worker must send a frame, or zero if there is no
+// limit.
+func (p *liveness) heartbeatDeadline(watchdog time.Duration) time.Time {
 	switch {
 	case watchdog <= 0 || !p.beats:
 		return time.Time{}
-	case p.busy.After(p.heard):
+	case p.busy.After(p.lastFrame):
 		return p.busy.Add(watchdog)
 	default:
-		return p.heard.Add(watchdog)
+		return p.lastFrame.Add(watchdog)
 	}
 }
 
-// pingAt is when the next ping is due, or the answer to one is overdue.
-func (p *pulse) pingAt(interval time.Duration) time.Time {
+// pingAt returns when the next ping is due, which is also when the previous one counts as missed.
+func (p *liveness) pingAt(interval time.Duration) time.Time {
 	if !p.pinged.IsZero() {
 		return p.pinged.Add(interval)
 	}
-	return p.heard.Add(interval)
+	return p.lastFrame.Add(interval)
 }
 
-// ping counts one more ping. It is false if two have had no answer.
-func (p *pulse) ping(now time.Time) bool {
+// ping records that another ping is sent. It returns false instead if the worker has missed two.
+func (p *liveness) ping(now time.Time) bool {
 	if !p.pinged.IsZero() {
 		p.missed++
 	}
@@ -59,55 +60,55 @@ func (w *worker) watchdogAt() time.Time {
 	if w.tasks.empty() {
 		return time.Time{}
 	}
-	return w.pulse.beatBy(w.opts.Watchdog)
+	return w.liveness.heartbeatDeadline(w.opts.Watchdog)
 }
 
 func (w *worker) pingAt() time.Time {
-	if w.leaving || w.tasks.deaf() {
+	if w.leaving || w.tasks.notReading() {
 		return time.Time{}
 	}
-	return w.pulse.pingAt(w.opts.PingInterval)
+	return w.liveness.pingAt(w.opts.PingInterval)
 }
 
-// checkPulse ends a worker that says nothing.
-func (w *worker) checkPulse() {
+// checkLiveness sends a ping if one is due, and stops a worker that is unresponsive.
+func (w *worker) checkLiveness() {
 	switch {
 	case w.due(w.watchdogAt()):
-		w.force(WhyWatchdog, fmt.Errorf("it said nothing for %v", w.opts.Watchdog))
+		w.force(WhyWatchdog, fmt.Errorf("the worker sent no heartbeat or other frame for %v", w.opts.Watchdog))
 	case !w.due(w.pingAt()):
-	case w.pulse.ping(w.now):
-		w.do(effPing{w.key, w.pulse.pings})
+	case w.liveness.ping(w.now):
+		w.do(effPing{w.key, w.liveness.pings})
 	default:
 		w.force(WhyHung, errNoPong)
 	}
 }
 
-// descendants is what is known of the memory of the processes that a worker has
-// started. They are looked at less often than the worker, as long as it has room.
+// descendants tracks the memory of the processes that a worker has started. It is sampled less often
+// than the worker's own memory, unless the total is close to the limit.
 type descendants struct {
-	rss     int64 // in bytes, when they were last looked at
-	looking bool  // a look is under way
-	lookAt  time.Time
+	rss      int64 // bytes at the last sample
+	sampling bool  // a sample is in progress
+	sampleAt time.Time
 }
 
-// sampled looks at the memory of a worker, and reports whether it should be replaced
-// because that is too much.
+// sampled handles a sample of the worker's own memory, and reports whether the worker should be
+// replaced for using too much.
 func (w *worker) sampled(rss int64) bool {
 	r, d := &w.opts.Recycle, &w.descendants
 	limit := min(orMax(r.MaxRSS), orMax(r.MaxRSSHard))
 	if limit == orMax(0) {
 		return false
 	}
-	if !d.looking && (w.due(d.lookAt) || d.lookAt.IsZero() || rss+d.rss > limit/5*4) {
-		d.looking, d.lookAt = true, w.now.Add(treePace)
+	if !d.sampling && (w.due(d.sampleAt) || d.sampleAt.IsZero() || rss+d.rss > limit/5*4) {
+		d.sampling, d.sampleAt = true, w.now.Add(treeSampleInterval)
 		w.do(effTree{w.key})
 	}
 	return w.checkMemory(rss + d.rss)
 }
 
-// treeSampled is sampled with the memory of all descendants.
+// treeSampled is like sampled, for a sample that includes the worker's descendants.
 func (w *worker) treeSampled(ev evTree) bool {
-	w.descendants.looking = false
+	w.descendants.sampling = false
 	if ev.rss <= 0 {
 		return false
 	}
@@ -115,19 +116,19 @@ func (w *worker) treeSampled(ev evTree) bool {
 	return w.checkMemory(ev.rss)
 }
 
-// checkMemory kills a worker with more memory than MaxRSSHard, and reports whether one
-// with more than MaxRSS should be replaced. A worker that has too much before its first
-// task stays, since its successor would have as much.
+// checkMemory kills a worker that exceeds MaxRSSHard, and reports whether it should be replaced for
+// exceeding MaxRSS. A worker is not replaced before it has completed a task, because its replacement
+// would use just as much memory.
 func (w *worker) checkMemory(rss int64) bool {
 	r := &w.opts.Recycle
 	if rss > orMax(r.MaxRSSHard) && w.phase < ended {
-		w.kill(WhyMemory, fmt.Errorf("%d MiB, more than %d", rss>>20, r.MaxRSSHard>>20))
+		w.kill(WhyMemory, fmt.Errorf("the worker uses %d MiB, above its hard limit of %d MiB", rss>>20, r.MaxRSSHard>>20))
 		return false
 	}
 	return rss > orMax(r.MaxRSS) && w.phase == ready && w.done > 0
 }
 
-// orMax is the limit, or none.
+// orMax returns limit, or the largest int64 if no limit is set.
 func orMax(limit int64) int64 {
 	if limit <= 0 {
 		return 1<<63 - 1

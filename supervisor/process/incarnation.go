@@ -14,33 +14,33 @@ import (
 	"github.com/magne-actors/magne-actors/task"
 )
 
-// incarnation is the actor around a machine: it turns messages into events and
-// effects into calls. It decides nothing.
+// incarnation is one run of a slot's actor. It converts messages to events for the state machine and
+// carries out the effects that the machine returns. It makes no decisions itself.
 type incarnation struct {
-	slot *Slot
-	m    *machine
-	kids map[int]*child
-	tell func(any)     // sends to itself; never blocks
-	gone chan struct{} // closed when it answers no more
+	slot   *Slot
+	m      *machine
+	kids   map[int]*child
+	notify func(any)     // sends a message to this actor; never blocks
+	gone   chan struct{} // closed when the actor has exited and will send no more replies
 
-	ctx     actor.Context // of the message
-	pending []event       // of handle, kept for its room
-	fatal   string        // the end of the process with which the slot ends
-	release func()        // the template of the last process that got ready, of which its successor is a copy
+	ctx     actor.Context // context of the current message
+	pending []event       // event queue of handle; a field so that its memory is reused
+	fatal   string        // description of the process exit that makes the slot fail
+	release func()        // releases the template of the last ready process, which is kept so that a replacement can be forked from it
 	timer   *time.Timer
-	armed   time.Time // when it fires; zero: it does not
+	armed   time.Time // when timer fires; zero if it is not set
 }
 
-// Starts makes it a supervisor.Starter: it is up when its process has said hello.
+// Starts implements supervisor.Starter: the actor is up when its process has sent its hello frame.
 func (in *incarnation) Starts() {}
 
-// Drains makes it a supervisor.Drainer: it ends when its processes have.
+// Drains implements supervisor.Drainer: the actor exits only after its processes have.
 func (in *incarnation) Drains() {}
 
-// tick is what the timer sends.
+// tick is the message that the timer sends.
 type tick struct{}
 
-// Receive never blocks.
+// Receive handles one message. It never blocks.
 func (in *incarnation) Receive(ctx actor.Context) {
 	in.ctx = ctx
 	switch m := ctx.Message().(type) {
@@ -53,9 +53,9 @@ func (in *incarnation) Receive(ctx actor.Context) {
 	case tick:
 		in.armed = time.Time{}
 		in.handle(evTime{})
-	case said:
+	case frameReceived:
 		in.handle(m.evFrame)
-		*m.frame = mwp.Frame{} // its body may be large
+		*m.frame = mwp.Frame{} // release the body, which may be large
 		m.from.credit <- m.frame
 	case event:
 		in.handle(m)
@@ -64,20 +64,20 @@ func (in *incarnation) Receive(ctx actor.Context) {
 
 func (in *incarnation) started() {
 	root, self := in.ctx.ActorSystem().Root, in.ctx.Self()
-	in.tell = func(m any) { root.Send(self, m) }
+	in.notify = func(m any) { root.Send(self, m) }
 	in.gone, in.release = make(chan struct{}), func() {}
 	in.kids = make(map[int]*child)
-	in.timer = time.AfterFunc(time.Hour, func() { in.tell(tick{}) })
+	in.timer = time.AfterFunc(time.Hour, func() { in.notify(tick{}) })
 	in.timer.Stop()
-	in.slot.incarnation.Store(in) // before the options are read: see Slot.Replace
+	in.slot.incarnation.Store(in) // must happen before the options are read; see Slot.Replace
 	in.m = newMachine(in.slot.opts.Load(), rand.Float64)
-	in.m.pulls = func(key int) bool { return in.kids[key].pulls() }
+	in.m.enablePackets = func(key int) bool { return in.kids[key].enablePackets() }
 	in.m.waited = func(key int) time.Duration { return in.kids[key].waited() }
 	in.handle(evStart{})
 }
 
-// handle has the machine decide about an event, and carries out the effects. An effect
-// that has a result at once returns it as a new event, which is handled next.
+// handle passes an event to the machine and carries out the resulting effects. An effect with an
+// immediate result returns it as a new event, which is handled afterwards.
 func (in *incarnation) handle(ev event) {
 	in.pending = append(in.pending[:0], ev)
 	for i := 0; i < len(in.pending); i++ {
@@ -90,8 +90,8 @@ func (in *incarnation) handle(ev event) {
 	in.arm()
 }
 
-// arm sets the timer. One that fires too early costs less than to set it for each
-// task.
+// arm sets the timer for the machine's next deadline, unless it is already set to fire earlier. An
+// early tick is harmless.
 func (in *incarnation) arm() {
 	at := in.m.wake()
 	if at.IsZero() || !in.armed.IsZero() && !at.Before(in.armed) {
@@ -105,8 +105,8 @@ func (in *incarnation) act(e effect) event {
 	switch e := e.(type) {
 	case effTask:
 		in.kids[e.key].sendTask(e, in.m.now)
-	case effAnswer:
-		in.answer(e)
+	case effResult:
+		in.finishCall(e)
 	case effSettle:
 		task.Settle(e.call.ctx)
 	case effBegin:
@@ -130,24 +130,24 @@ func (in *incarnation) act(e effect) event {
 	case effCommit:
 		in.slot.opts.Store(e.opts)
 	case effQuit:
-		supervisor.Quit(in.ctx, in.epitaph(e.err))
+		supervisor.Quit(in.ctx, in.exitError(e.err))
 	default:
 		in.actChild(e)
 	}
 	return nil
 }
 
-// actChild is for the effects on one process that are rare.
+// actChild carries out the less frequent effects, most of which concern one process.
 func (in *incarnation) actChild(e effect) {
 	switch e := e.(type) {
 	case effAdopt:
 		e.adopt()
 	case effWelcome:
 		old := in.release
-		in.release = osproc.Keep(in.kids[e.key].proc.Load())
+		in.release = osproc.RetainTemplate(in.kids[e.key].proc.Load())
 		old()
 		in.slot.ahead.Store(int64(e.ahead))
-		in.kids[e.key].welcome(e.concurrency, e.said)
+		in.kids[e.key].welcome(e.concurrency, e.announced)
 	case effCancel:
 		in.kids[e.key].sendCancel(e)
 	case effTakeBack:
@@ -165,7 +165,7 @@ func (in *incarnation) actChild(e effect) {
 	case effKill:
 		in.kids[e.key].kill()
 	case effTree:
-		in.kids[e.key].tree()
+		in.kids[e.key].sampleTree()
 	case effStep:
 		in.kids[e.key].step.Store(&e.text)
 	case effLateFrame:
@@ -190,7 +190,7 @@ func (in *incarnation) died(e effDied) {
 	list := slices.DeleteFunc(slices.Clone(*s.children.Load()), func(o *child) bool { return o == c })
 	s.children.Store(&list)
 	a := c.autopsy(e.autopsy)
-	s.remember(a)
+	s.recordExit(a)
 	if e.fatal {
 		in.fatal = a.line()
 	}
@@ -200,8 +200,7 @@ func (in *incarnation) died(e effDied) {
 	}
 }
 
-// slotError is the error with which an actor ends: in words all that is known of
-// the end of its last process.
+// slotError wraps an error with a one-line description of the process exit that caused it.
 type slotError struct {
 	text string
 	err  error
@@ -210,7 +209,7 @@ type slotError struct {
 func (e *slotError) Error() string { return e.text }
 func (e *slotError) Unwrap() error { return e.err }
 
-func (in *incarnation) epitaph(err error) error {
+func (in *incarnation) exitError(err error) error {
 	if err == nil {
 		return nil
 	}
@@ -224,8 +223,9 @@ func (in *incarnation) begin(c *call) {
 	}
 }
 
-// answer gives a task its one answer.
-func (in *incarnation) answer(e effAnswer) {
+// finishCall updates the counters and returns the result to the caller of Run. It is called once for
+// each task.
+func (in *incarnation) finishCall(e effResult) {
 	if !e.call.began.IsZero() {
 		in.slot.running.Add(-1)
 	}
@@ -246,11 +246,11 @@ func (in *incarnation) answer(e effAnswer) {
 	e.call.reply <- e.err
 }
 
-// stopping is the end of the actor, in order or because it failed: then what it
-// has is killed, and every call gets its answer nevertheless.
+// stopping cleans up when the actor exits. If the actor has failed, processes and calls may remain.
+// It kills those processes and returns an error to every waiting caller.
 func (in *incarnation) stopping() {
 	if in.m == nil {
-		return // it was not started
+		return // the actor never started
 	}
 	s := in.slot
 	s.incarnation.CompareAndSwap(in, nil)
@@ -262,12 +262,12 @@ func (in *incarnation) stopping() {
 	}
 	s.setCapacity(Capacity{})
 	for _, c := range in.m.calls() {
-		in.answer(effAnswer{call: c, err: &LostError{Why: WhyExit, Err: errActorFailed}})
+		in.finishCall(effResult{call: c, err: &LostError{Why: WhyExit, Err: errActorFailed}})
 	}
 	for _, c := range in.m.waiting {
-		in.answer(effAnswer{call: c, err: ErrNotStarted})
+		in.finishCall(effResult{call: c, err: ErrNotStarted})
 	}
-	s.running.Store(0) // a panic may have left effects undone
+	s.running.Store(0) // a panic may have skipped the effects that decrement it
 	if r := in.m.replace; r != nil {
 		for _, req := range r.requests {
 			req.done <- errEnding
@@ -276,4 +276,4 @@ func (in *incarnation) stopping() {
 	close(in.gone)
 }
 
-var errActorFailed = errors.New("the actor of the worker failed")
+var errActorFailed = errors.New("the actor that manages the worker process crashed")

@@ -9,9 +9,8 @@ import (
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
-// Inspect adds to the node of the slot what only it knows; it is for
-// supervisor.Child.Inspect and reads atomics only. The last exits with all that is
-// known of them are added for System.Inspect.
+// Inspect adds the state of the slot and its process to n. Use it as supervisor.Child.Inspect. It
+// reads only atomic variables. For System.Inspect, it also adds the details of the last exits.
 func (s *Slot) Inspect(n *supervisor.Node) {
 	done, failed := s.done.Load(), s.failed.Load()
 	n.TasksDone, n.TasksFailed, n.Generation = &done, &failed, s.generation.Load()
@@ -20,12 +19,12 @@ func (s *Slot) Inspect(n *supervisor.Node) {
 	if c == nil {
 		return
 	}
-	n.Since = &c.began // the slot itself is older
+	n.Since = &c.began // show the age of the process, not that of the slot
 	if p := c.proc.Load(); p != nil {
 		pid := p.PID()
 		n.PID = &pid
 	}
-	n.RSS, n.CPU, n.LogDropped = c.rss.Load(), float64(c.cpu.Load())/10, c.leftOut()
+	n.RSS, n.CPU, n.LogDropped = c.rss.Load(), float64(c.cpu.Load())/10, c.droppedLogs()
 	if t := c.head.Load(); t != nil {
 		began := t.began
 		n.Task, n.TaskSince = t.label(), &began
@@ -38,8 +37,8 @@ func (s *Slot) Inspect(n *supervisor.Node) {
 	s.inspectState(n, c, phase)
 }
 
-// inspectState puts into words what the process does. The state is the supervisor's,
-// with one exception: a slot that is up may have a new process that is still starting.
+// inspectState describes what the process is doing in n.Detail. It changes n.State in one case only:
+// a slot that is up while its new process is still starting is shown as starting.
 func (s *Slot) inspectState(n *supervisor.Node, c *child, phase int32) {
 	switch phase {
 	case childBooting:
@@ -54,18 +53,18 @@ func (s *Slot) inspectState(n *supervisor.Node, c *child, phase int32) {
 	case childStopping:
 		n.Detail = "ending its process"
 	default:
-		n.Detail = c.doing()
+		n.Detail = c.activity()
 	}
 	if others := len(*s.children.Load()) - 1; others > 0 {
-		n.Detail += fmt.Sprintf(", %d more on the way in or out", others)
+		n.Detail += fmt.Sprintf(", %d more starting or exiting", others)
 	}
 	if late := s.lateFrames.Load(); late > 0 && n.InDetail {
 		n.Detail += fmt.Sprintf(", %d frames late or unknown", late)
 	}
 }
 
-// leftOut is how many lines and log frames of the process are not in the log.
-func (c *child) leftOut() int64 {
+// droppedLogs returns how many output lines and log frames of the process the rate limit has dropped.
+func (c *child) droppedLogs() int64 {
 	n := c.unlogged.Load()
 	if p := c.proc.Load(); p != nil {
 		n += p.Dropped()
@@ -73,8 +72,8 @@ func (c *child) leftOut() int64 {
 	return n
 }
 
-// doing is what a process that is ready does, in words.
-func (c *child) doing() string {
+// activity describes what a ready process is doing.
+func (c *child) activity() string {
 	t := c.head.Load()
 	if t == nil {
 		return "idle"
@@ -115,27 +114,28 @@ func (s *Slot) inspectExits(n *supervisor.Node) {
 	}
 }
 
-// remember keeps the last exits. Only one actor at a time writes.
-func (s *Slot) remember(a Autopsy) {
+// recordExit adds an exit to the list of recent exits. It needs no lock, because a slot has one actor
+// at a time.
+func (s *Slot) recordExit(a Autopsy) {
 	old := *s.exits.Load()
 	list := append(slices.Clone(old[max(0, len(old)-maxExits+1):]), a)
 	s.exits.Store(&list)
 }
 
-// autopsy adds what only the child knows of its end.
+// autopsy completes a crash report with the data that the state machine does not have.
 func (c *child) autopsy(a Autopsy) Autopsy {
 	if where := c.wchan.Load(); where != nil {
 		a.Wchan = *where
 	}
-	if a.Exit.Ended.IsZero() { // there was no process
+	if a.Exit.Ended.IsZero() { // the process never started
 		a.Exit.Ended = time.Now()
 		a.Exit.Started = a.Exit.Ended
 	}
 	return a
 }
 
-// line says the end of a process in one line: how, why, doing what, and its last
-// word.
+// line summarizes the exit in one line: the status, the cause, the task or startup step, and the
+// error or the last line of output.
 func (a Autopsy) line() string {
 	text := a.Exit.String()
 	if a.Exit.PID == 0 {

@@ -8,77 +8,77 @@ import (
 	"github.com/magne-actors/magne-actors/internal/osproc"
 )
 
-// machine is the whole of what a slot decides, as a function of its state, an
-// event and the time. It knows no actor, process, pipe or clock; whoever drives
-// it carries out the effects in the order in which they come, and sends evTime
-// when wake says so.
+// machine is the state machine that makes all of a slot's decisions. It is a pure function of its
+// state, an event and the time, and uses no actor, process, pipe or clock. The caller carries out the
+// returned effects in order, and sends evTime at the time that wake returns.
 //
-// At most one worker is current: it gets the tasks, or will once it is ready. A
-// second one may be next: it starts to take the place of the current one. All
-// others are on their way out, with the tasks that they still have.
+// At most one worker is current: it gets the new tasks, or will when it is ready. A second one may be
+// next: it is starting in order to replace the current one. Any others are finishing their tasks
+// before they exit.
 //
-// A worker decides how it lives and ends itself; a call has what is known of one task.
+// The type worker handles the lifecycle of one process, and the type call holds the state of one
+// task.
 type machine struct {
 	driver
-	opts    *Options     // of the next worker, with defaults
-	keys    int          // of the last worker
-	workers []*worker    // that are not dead, the oldest first
-	current *worker      // nil: the slot is ending
-	next    *worker      // nil: none is about to take over
-	replace *replacement // why there is a next; nil if there is none
-	waiting []*call      // accepted and not written yet, in their order
+	opts    *Options     // options for the next worker, with the defaults filled in
+	keys    int          // key of the most recent worker
+	workers []*worker    // the workers that have not exited, oldest first
+	current *worker      // nil while the slot is shutting down
+	next    *worker      // the worker that will replace current, or nil
+	replace *replacement // the replacement in progress, or nil
+	waiting []*call      // accepted tasks that have not been written to a worker yet, in order
 
-	retryAt  time.Time // after a failed replacement that nobody has asked for
-	stopping bool      // the pool does: a worker that says bye needs no successor
+	retryAt  time.Time // earliest time for automatic recycling after a replacement has failed
+	stopping bool      // the pool is shutting down, so a worker that sends bye is not replaced
 	ending   bool
-	fatal    error // why it ends; nil: as asked
+	fatal    error // why the slot is exiting; nil if it was asked to
 	quit     bool
-	reported Capacity // by the last effCapacity
+	reported Capacity // the value in the last effCapacity
 }
 
-// driver is what the machine and its workers get from the actor, and where they put the
-// effects of an event.
+// driver is shared by the machine and its workers. It holds the inputs from the actor, and collects
+// the effects of the current event.
 type driver struct {
-	now    time.Time
-	out    []effect
-	rnd    func() float64              // in [0, 1)
-	waited func(key int) time.Duration // how long a worker has waited for a processor; nil: unknown
-	pulls  func(key int) bool          // whether tasks can be taken back from a worker; nil: no
+	now           time.Time
+	out           []effect
+	rnd           func() float64              // returns a random number in [0, 1)
+	waited        func(key int) time.Duration // returns how long a worker has waited for a CPU; may be nil
+	enablePackets func(key int) bool          // enables taking tasks back from a worker's pipe, and reports success; may be nil
 }
 
 func (d *driver) do(e effect) { d.out = append(d.out, e) }
 
-// due reports whether a moment is over. Zero never is.
+// due reports whether time t has been reached. The zero time is never due.
 func (d *driver) due(t time.Time) bool { return !t.IsZero() && !d.now.Before(t) }
 
-// jittered lowers a limit by up to the share of jitter.
+// jittered reduces a limit by a random fraction of up to jitter.
 func (d *driver) jittered(limit, jitter float64) float64 {
 	return limit * (1 - min(max(jitter, 0), 1)*d.rnd())
 }
 
 const (
-	dumpTime   = 500 * time.Millisecond // for a worker to write its stacks
-	closedTime = time.Second            // from the end of its pipe to its exit
-	exitTime   = 5 * time.Second        // for a worker without tasks that was told to finish
-	cancelTime = 5 * time.Second        // for a cancelled task, if there are not both timeouts
-	samplePace = time.Second
-	treePace   = 5 * time.Second
-	retryPace  = 30 * time.Second // between replacements that fail
+	dumpTime           = 500 * time.Millisecond // time that a worker gets to print its stacks
+	closedTime         = time.Second            // time that a worker gets to exit after closing its pipe
+	exitTime           = 5 * time.Second        // time that an idle worker gets to exit after the drain frame
+	cancelTime         = 5 * time.Second        // time that a cancelled task gets to end, unless both timeouts are set
+	sampleInterval     = time.Second            // how often a worker's CPU and memory are sampled
+	treeSampleInterval = 5 * time.Second        // how often the memory of its descendants is sampled
+	recycleRetryDelay  = 30 * time.Second       // delay before recycling is tried again after a failed replacement
 
-	// starvation is up to how many times its start timeout a worker may take to say
-	// hello that is kept waiting for a processor.
-	starvation = 6
+	// maxStartFactor limits how far the start timeout is extended for a worker that has to wait for a
+	// CPU: to at most this multiple.
+	maxStartFactor = 6
 )
 
 func newMachine(o *Options, rnd func() float64) *machine {
 	return &machine{opts: o, driver: driver{rnd: rnd}}
 }
 
-// on decides. The returned effects are valid until the next call.
+// on handles one event and returns the effects to carry out. The slice is valid until the next call.
 func (m *machine) on(ev event, now time.Time) []effect {
 	m.out, m.now = m.out[:0], now
 	if m.quit {
-		m.late(ev)
+		m.afterQuit(ev)
 		return m.out
 	}
 	switch ev := ev.(type) {
@@ -112,30 +112,30 @@ func (m *machine) on(ev event, now time.Time) []effect {
 	return m.out
 }
 
-// late answers what comes after the end.
-func (m *machine) late(ev event) {
+// afterQuit rejects the tasks and requests that arrive after the slot has quit.
+func (m *machine) afterQuit(ev event) {
 	switch ev := ev.(type) {
 	case evRun:
-		m.do(effAnswer{0, ev.call, ErrNotStarted})
+		m.do(effResult{0, ev.call, ErrNotStarted})
 	case evRequest:
 		m.do(effReply{ev.req, errEnding})
-	default: // it is about a worker or a task that is over
+	default: // other events concern workers or tasks that have already ended
 	}
 }
 
-// check does what is due.
+// check handles the deadlines and periodic work that are due.
 func (m *machine) check() {
-	for _, w := range m.workers { // for those that are spawned meanwhile nothing is due
+	for _, w := range m.workers { // a worker that is added during the loop has nothing due yet
 		w.checkPhase()
 		if w.phase == ready {
 			m.recycle(w, w.tooOld())
-			w.checkPulse()
+			w.checkLiveness()
 			w.checkTasks()
 		}
 	}
 }
 
-// wake is when the next evTime is due; zero: not before another event.
+// wake returns when the next evTime is due, or zero if nothing is scheduled.
 func (m *machine) wake() time.Time {
 	var at time.Time
 	if m.quit {
@@ -147,7 +147,7 @@ func (m *machine) wake() time.Time {
 	return at
 }
 
-// earliest is the first of some moments; those that are zero do not count.
+// earliest returns the earliest of the given times, ignoring zero values.
 func earliest(moments ...time.Time) time.Time {
 	var first time.Time
 	for _, t := range moments {
@@ -158,7 +158,7 @@ func earliest(moments ...time.Time) time.Time {
 	return first
 }
 
-// finish moves the waiting tasks on, and ends the slot when no worker is left.
+// finish dispatches the waiting tasks, and quits if the slot is shutting down and no worker is left.
 func (m *machine) finish() {
 	m.dispatch()
 	if m.ending && len(m.workers) == 0 {
@@ -167,7 +167,7 @@ func (m *machine) finish() {
 	}
 }
 
-// find is nil for a worker that is dead.
+// find returns the worker with the given key, or nil if it has exited.
 func (m *machine) find(key int) *worker {
 	for _, w := range m.workers {
 		if w.key == key {
@@ -177,7 +177,8 @@ func (m *machine) find(key int) *worker {
 	return nil
 }
 
-// calls are those that were written and have no answer, for a driver that fails.
+// calls returns the tasks that have been written to a worker and have no result yet. The actor needs
+// them when it fails.
 func (m *machine) calls() []*call {
 	var all []*call
 	for _, w := range m.workers {
@@ -186,7 +187,8 @@ func (m *machine) calls() []*call {
 	return all
 }
 
-// onRevoke has the worker that has the task give it up.
+// onRevoke cancels a task whose context has ended, whether it is waiting in the slot or held by a
+// worker.
 func (m *machine) onRevoke(ev evRevoke) {
 	if m.withdraw(ev.call) {
 		return
@@ -204,12 +206,12 @@ func (m *machine) onRevoke(ev evRevoke) {
 	}
 }
 
-// onStopping tells the workers that want to know.
+// onStopping notifies the workers that have asked to be told when their pool shuts down.
 func (m *machine) onStopping() {
 	m.stopping = true
 	for _, w := range m.workers {
-		if w.phase == ready && w.hearsStop {
-			w.hearsStop = false
+		if w.phase == ready && w.wantsStopSignal {
+			w.wantsStopSignal = false
 			m.do(effStopping{w.key})
 		}
 	}
@@ -230,15 +232,15 @@ func (m *machine) spawn(o *Options) *worker {
 	return w
 }
 
-// onWorker is for the events of one worker.
+// onWorker handles an event about one worker.
 func (m *machine) onWorker(w *worker, ev workerEvent) {
 	switch ev := ev.(type) {
 	case evSpawned:
 		w.spawned()
-	case evWaits:
-		w.waits(ev.err)
-	case evUnborn:
-		w.blame(WhyStart, ev.err) // it may have been killed meanwhile
+	case evStartDelayed:
+		w.startDelayed(ev.err)
+	case evSpawnFailed:
+		w.setCause(WhyStart, ev.err) // keeps an earlier cause, if the worker was killed while it was being started
 		m.workerDied(w, osproc.Exit{})
 	case evFrame:
 		m.onFrame(w, ev.frame)
@@ -260,8 +262,8 @@ func (m *machine) onWorker(w *worker, ev workerEvent) {
 	}
 }
 
-// onFrame is about what a worker says. A reply counts as long as the worker has
-// not been found to break the rules.
+// onFrame handles a frame from a worker. Frames are accepted even while the worker is being stopped,
+// unless it has violated the protocol.
 func (m *machine) onFrame(w *worker, f *mwp.Frame) {
 	if w.why == WhyProtocol {
 		return
@@ -271,7 +273,7 @@ func (m *machine) onFrame(w *worker, f *mwp.Frame) {
 		w.kill(WhyProtocol, err)
 		return
 	}
-	w.pulse.heardOf(m.now)
+	w.liveness.onFrame(m.now)
 	switch meaning {
 	case mwp.Booting:
 		w.step = f.Message
@@ -285,12 +287,12 @@ func (m *machine) onFrame(w *worker, f *mwp.Frame) {
 	case mwp.Note:
 		switch f.Type {
 		case mwp.Begin:
-			w.tasks.begun(f)
+			w.tasks.onBeginFrame(f)
 		case mwp.Progress:
 			m.do(effProgress{w.key, f})
 		case mwp.Bye:
 			m.onBye(w)
-		default: // a sign of life, noted above
+		default: // the other types only show that the worker is alive, which was recorded above
 		}
 	case mwp.Late, mwp.Unknown:
 		m.do(effLateFrame{})
@@ -307,16 +309,17 @@ func (m *machine) onReady(w *worker) {
 	}
 }
 
-// workerDied answers the tasks of a dead worker, and has it replaced.
+// workerDied returns an error for each task of a worker that has exited, and replaces the worker if
+// necessary.
 func (m *machine) workerDied(w *worker, exit osproc.Exit) {
 	m.workers = slices.DeleteFunc(m.workers, func(o *worker) bool { return o == w })
 	why := w.cause(exit)
 	a, blameless := w.autopsy(why, exit), w.blameless(why)
 	w.phase = ended
-	m.reportCapacity() // before the answers: who gets one may have the next task ready
+	m.reportCapacity() // before the results, because a caller may offer its next task as soon as it gets one
 	m.do(effRun{w.key, nil})
 	for _, c := range w.tasks.open {
-		m.do(effAnswer{w.key, c, w.loss(c, why, exit)})
+		m.do(effResult{w.key, c, w.loss(c, why, exit)})
 	}
 	lost := &LostError{Why: why, Exit: exit, Err: w.err}
 	m.do(effDied{w.key, a, a.Why == "", w == m.current && !m.ending && m.next == nil && !blameless})
@@ -327,19 +330,20 @@ func (m *machine) workerDied(w *worker, exit osproc.Exit) {
 		m.failed(&slotError{a.line(), lost})
 	case m.current:
 		m.replaceDead(blameless, lost)
-	default: // it was leaving, and nothing waits for it
+	default: // the worker had already been replaced
 	}
 }
 
-// replaceDead finds a successor for the current worker, which is dead, or ends the slot.
+// replaceDead replaces the current worker after its exit. If the exit suggests that the worker
+// program is broken, it makes the slot fail instead.
 func (m *machine) replaceDead(blameless bool, lost *LostError) {
 	m.current = nil
 	switch {
 	case m.ending:
-	case m.next != nil: // it was about to take over anyway
+	case m.next != nil: // a replacement was already starting
 		m.current, m.next = m.next, nil
 	case blameless:
-		m.cancelReplacement(lost) // it may have been the promoted one
+		m.cancelReplacement(lost) // the dead worker may itself have been a replacement that was not ready yet
 		m.current = m.spawn(m.opts)
 	default:
 		m.cancelReplacement(lost)
@@ -352,7 +356,7 @@ func (m *machine) replaceDead(blameless bool, lost *LostError) {
 	m.do(effCurrent{})
 }
 
-// end ends the slot: its workers finish what they have.
+// end begins to shut the slot down. Its workers finish the tasks that they have.
 func (m *machine) end(err error) {
 	if m.ending {
 		return

@@ -73,7 +73,7 @@ func newSlotWorld(t *rapid.T) *slotWorld {
 	w.m.waited = func(int) time.Duration {
 		return time.Duration(rapid.Int64Range(0, int64(time.Minute)).Draw(t, "waited"))
 	}
-	w.m.pulls = func(key int) bool {
+	w.m.enablePackets = func(key int) bool {
 		w.proc(key).packets = rapid.Bool().Draw(t, "pulls")
 		return w.proc(key).packets
 	}
@@ -132,7 +132,7 @@ func (w *slotWorld) alive(key int, e effect) *modelProc {
 }
 
 func (w *slotWorld) do(e effect) {
-	if _, answer := e.(effAnswer); w.quit && !answer {
+	if _, answer := e.(effResult); w.quit && !answer {
 		if _, reply := e.(effReply); !reply {
 			w.t.Fatalf("after the end: %T", e)
 		}
@@ -181,7 +181,7 @@ func (w *slotWorld) do(e effect) {
 			w.t.Fatalf("died with tasks: %+v", p)
 		}
 		w.procs = slices.DeleteFunc(w.procs, func(p *modelProc) bool { return p.key == e.key })
-	case effAnswer:
+	case effResult:
 		w.answer(e)
 	case effReply:
 		w.requests[e.req]++
@@ -242,7 +242,7 @@ func (w *slotWorld) model(c *call) *modelCall {
 	return w.calls[i]
 }
 
-func (w *slotWorld) answer(e effAnswer) {
+func (w *slotWorld) answer(e effResult) {
 	c := w.model(e.call)
 	if c.answers++; c.answers > 1 {
 		w.t.Fatalf("a second answer: %v", e.err)
@@ -340,7 +340,7 @@ func (w *slotWorld) worker(p *modelProc) {
 	frame := func(f mwp.Frame) { w.feed(evFrame{p.key, &f}) }
 	if !p.spawned {
 		if rapid.IntRange(0, 9).Draw(w.t, "unborn") == 0 {
-			w.feed(evUnborn{p.key, errors.New("no such file")})
+			w.feed(evSpawnFailed{p.key, errors.New("no such file")})
 			return
 		}
 		p.spawned = true

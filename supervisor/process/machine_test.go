@@ -93,7 +93,7 @@ func newGolden(t *testing.T, d *datadriven.TestData) *golden {
 	g.m = newMachine(g.opts, func() float64 { return 0.5 })
 	g.m.waited = func(int) time.Duration { return g.waits }
 	packets := !d.HasArg("no-packets")
-	g.m.pulls = func(int) bool { return packets }
+	g.m.enablePackets = func(int) bool { return packets }
 	return g
 }
 
@@ -210,7 +210,7 @@ func eventOf(t *testing.T, d *datadriven.TestData, verb, arg string) event {
 	case "spawned":
 		return evSpawned{key}
 	case "unborn":
-		return evUnborn{key, errors.New("no such file")}
+		return evSpawnFailed{key, errors.New("no such file")}
 	case "hello":
 		return frame(helloOf(words[1:]))
 	case "ok":
@@ -326,7 +326,7 @@ func (g *golden) format(e effect) string {
 		return fmt.Sprintf("step %d %s", e.key, e.text)
 	case effDied:
 		return g.formatBuried(e)
-	case effAnswer:
+	case effResult:
 		return fmt.Sprintf("%s: %s", e.call.name, formatAnswer(e.err))
 	case effReply:
 		return fmt.Sprintf("reply %s: %v", g.reqName(e.req), e.err)

@@ -10,7 +10,7 @@ func TestMarksAreFewWhileNothingIsPrinted(t *testing.T) {
 	now := time.Now()
 	count := func(tasks int, each time.Duration) (n int) {
 		for range tasks {
-			if now = now.Add(each); m.of("id", now) != "" {
+			if now = now.Add(each); m.forTask("id", now) != "" {
 				n++
 			}
 		}
@@ -24,7 +24,7 @@ func TestMarksAreFewWhileNothingIsPrinted(t *testing.T) {
 	}
 	m.printed("")
 	const id = "a/1 \"%\n"
-	if got := m.printed(m.of(id, now)); got != id {
+	if got := m.printed(m.forTask(id, now)); got != id {
 		t.Errorf("after a line: got the id %q, want %q", got, id)
 	}
 }

@@ -16,37 +16,37 @@ import (
 	"github.com/magne-actors/magne-actors/task"
 )
 
-// MaxResult is how many bytes of the result of a oneshot process are kept. It may
-// write more; that is read and thrown away.
+// MaxResult is the maximum size of a oneshot process's result, in bytes. Anything that the process
+// writes beyond that is read and discarded.
 const MaxResult = 64 << 10
 
-// Oneshot runs each task in a process of its own, a shell script for example.
+// Oneshot runs each task in a new process, such as a shell script.
 //
-// The command is Options.Spec.Command, the same for all tasks; nothing of a
-// message becomes an argument. The process gets
+// The command is Options.Spec.Command for every task. No part of a message becomes a command-line
+// argument. The process receives:
 //
-//   - on stdin the arguments, {"args":[...],"kwargs":{...}}, or nothing if the
-//     message has none;
-//   - in its environment MAGNE_TASK, MAGNE_TASK_ID, MAGNE_ATTEMPT, MAGNE_QUEUE,
-//     MAGNE_POOL, MAGNE_DEADLINE_MS (what is left until it gets TERM, absent for no
-//     limit) and MAGNE_HDR_* for the headers: the name in upper case, with _ for
-//     what is neither letter nor digit. Headers with a NUL byte or more than 4 KiB,
-//     and those beyond 64 KiB in all, are left out there;
-//   - on fd 3 all of that as one JSON object and a LF, with all headers as they
-//     are: task, id, queue, pool, attempt, redelivered, deadline_ms, headers.
+//   - On stdin, the arguments as {"args":[...],"kwargs":{...}}, or nothing if the message has none.
+//   - In its environment, MAGNE_TASK, MAGNE_TASK_ID, MAGNE_ATTEMPT, MAGNE_QUEUE, MAGNE_POOL and
+//     MAGNE_DEADLINE_MS (the time until SIGTERM; absent if there is no limit). Each header becomes a
+//     variable MAGNE_HDR_NAME, with the name in upper case and _ for every character that is not a
+//     letter or digit. Headers that contain a NUL byte, are larger than 4 KiB or exceed 64 KiB in
+//     total are omitted.
+//   - On fd 3, the same metadata with all headers unchanged, as one line of JSON with the keys task,
+//     id, queue, pool, attempt, redelivered, deadline_ms and headers.
 //
-// It need not read any of it. What it prints is logged line by line. What it
-// writes to fd 4 is its result, of which MaxResult bytes are kept: whoever
-// has called the task gets them, and they are logged at level debug.
+// The process does not have to read any of this. Its output is logged line by line. What it writes to
+// fd 4, up to MaxResult bytes, is the task's result. The result is returned to a caller that waits
+// for it, and is logged at debug level.
 //
-// Its exit status is the verdict: 0 done, 75 (EX_TEMPFAIL) run it again later, 65
-// (EX_DATAERR) or 78 (EX_CONFIG) never again, any other one a failed attempt with
-// the last lines of stderr. One that a signal ended is lost.
+// The exit status determines the outcome. 0 means success, 75 (EX_TEMPFAIL) requests a retry, and 65
+// (EX_DATAERR) and 78 (EX_CONFIG) are permanent failures. Any other status is a failed attempt, with
+// the last lines of stderr as the error. A process that is killed by a signal counts as a lost
+// worker.
 //
-// At Timeout.Soft the process and everything in its scope get DumpSignal, if there
-// is one, and TERM, and at Timeout.Hard KILL; without Hard, KILL comes KillAfter
-// after TERM. With Hard alone TERM comes then, and KILL KillAfter later. A process
-// that exits in between by itself has said its verdict.
+// At Timeout.Soft the process gets DumpSignal, if that is set, and then it and its descendants get
+// SIGTERM. They get SIGKILL at Timeout.Hard, or KillAfter later if Hard is not set. If only Hard is
+// set, SIGTERM is sent at Hard and SIGKILL follows after KillAfter. If the process exits by itself
+// before SIGKILL, its exit status counts as usual.
 type Oneshot struct {
 	o      Options
 	redact *redactor
@@ -56,15 +56,15 @@ type Oneshot struct {
 	started      atomic.Int64 // processes
 	done, failed atomic.Int64 // tasks
 	newest       atomic.Pointer[oneshotRun]
-	exits        atomic.Pointer[[]Autopsy] // the newest last, at most maxExits; replaced, never changed
+	exits        atomic.Pointer[[]Autopsy] // the last maxExits exits, newest last; copied on write
 }
 
 const maxExits = 5
 
-// oneshotRun is a process that runs.
+// oneshotRun describes a running process.
 type oneshotRun struct {
 	pid         int
-	name, label string // of its task
+	name, label string // name and display label of its task
 	since       time.Time
 }
 
@@ -78,30 +78,31 @@ func NewOneshot(o Options) *Oneshot {
 	return s
 }
 
-// Run runs a task and blocks until its process is dead and all that it has
-// started. The end of ctx is TERM at once and KILL after Timeout.KillAfter.
+// Run runs a task and blocks until its process and all descendants have exited. When ctx ends, they
+// get SIGTERM immediately and SIGKILL after Timeout.KillAfter.
 //
-// The result is nil, an error of task.Retry or task.Discard or a plain *TaskError
-// by the exit status, or a *LostError, which wraps the cause of ctx if that ended
-// the process. It wraps ErrNotStarted if ctx or the Host ended before there was a
-// process, and ErrCannotStart if the program cannot be executed. A task that is too
-// large for an environment (E2BIG) is a failed attempt. Run is safe for concurrent
-// use; how many processes run at once is up to the callers.
+// Depending on the exit status, Run returns nil, an error from task.Retry or task.Discard, or a plain
+// *TaskError. If the process was killed, it returns a *LostError, which wraps the cause of ctx if
+// that was the reason. The error wraps ErrNotStarted if ctx ended or the Host was closed before the
+// process started, and ErrCannotStart if the program cannot be executed. A task that is too large for
+// the environment (E2BIG) is a failed attempt.
+//
+// Run is safe for concurrent use, and does not limit the number of concurrent processes.
 func (s *Oneshot) Run(ctx context.Context, m *task.Message) error {
 	job := s.newJob(m, deadline(ctx, m, s.o.Timeout, time.Now()))
 	p, err := start(ctx, s.o.Host, job.spec, func(err error) {
-		s.log.WarnContext(ctx, "the process of a task cannot be started now, and is tried again: raise the limit of open files, or of processes",
+		s.log.WarnContext(ctx, "the process of a task cannot be started now and will be retried; raise the limit on open files or processes",
 			"task_id", m.ID, "err", err)
 	})
 	switch {
 	case err == nil:
 	case ctx.Err() != nil, errors.Is(err, osproc.ErrClosed):
 		return fmt.Errorf("pool %q: %w: %w", s.o.Pool, ErrNotStarted, err)
-	case errors.Is(err, syscall.E2BIG): // what the task has put into its environment
+	case errors.Is(err, syscall.E2BIG): // the task's own data made the environment too large
 		s.failed.Add(1)
 		return fmt.Errorf("pool %q: %w", s.o.Pool, err)
 	default:
-		return fmt.Errorf("pool %q: %w: %w (see its process)", s.o.Pool, ErrCannotStart, err)
+		return fmt.Errorf("pool %q: %w: %w (check the pool's process settings)", s.o.Pool, ErrCannotStart, err)
 	}
 	s.running.Add(1)
 	s.started.Add(1)
@@ -111,22 +112,22 @@ func (s *Oneshot) Run(ctx context.Context, m *task.Message) error {
 	pipes := job.feed(p)
 	why := s.await(ctx, p)
 	exit := s.redact.exit(p.Exit())
-	job.lines.leftOut(exit.Dropped, int64(run.pid))
+	job.lines.reportDropped(exit.Dropped, int64(run.pid))
 	result := pipes.close()
-	err = verdict(exit, why)
+	err = outcomeOf(exit, why)
 	s.newest.CompareAndSwap(run, nil)
-	s.note(run, exit, why, err)
+	s.recordExit(run, exit, why, err)
 	if r, ok := ctx.Value(task.ResultKey{}).(task.Returner); ok && err == nil {
 		r.Return(result, nil)
 	}
 	if len(result) > 0 {
-		job.lines.log.DebugContext(ctx, "the task has a result", "pid", p.PID(), "result", s.redact.text(string(result)))
+		job.lines.log.DebugContext(ctx, "the task returned a result", "pid", p.PID(), "result", s.redact.text(string(result)))
 	}
 	return err
 }
 
-// await blocks until the process is dead, and stops it when it must not go on.
-func (s *Oneshot) await(ctx context.Context, p *osproc.Proc) ending {
+// await blocks until the process has exited. It stops the process at its timeout or when ctx ends.
+func (s *Oneshot) await(ctx context.Context, p *osproc.Proc) stopCause {
 	at, ladder := stopPlan(s.o.Timeout)
 	var late <-chan time.Time
 	if at > 0 {
@@ -134,16 +135,16 @@ func (s *Oneshot) await(ctx context.Context, p *osproc.Proc) ending {
 		defer timer.Stop()
 		late = timer.C
 	}
-	var why ending
+	var why stopCause
 	cancelled := ctx.Done()
 	for {
 		select {
 		case <-p.Done():
 			return why
 		case <-late:
-			why = ending{why: "timeout", after: at}
+			why = stopCause{why: "timeout", after: at}
 			if sig := s.o.Timeout.DumpSignal; sig != 0 {
-				_ = p.Signal(sig) // it is dead, or it works
+				_ = p.Signal(sig) // fails only if the process has already exited
 			}
 			p.Terminate(ladder)
 		case <-cancelled:
@@ -154,7 +155,8 @@ func (s *Oneshot) await(ctx context.Context, p *osproc.Proc) ending {
 	}
 }
 
-// stopPlan says when a process gets TERM, 0 for never, and when KILL follows.
+// stopPlan returns after how long a process gets SIGTERM (0 for never), and the grace period until
+// SIGKILL.
 func stopPlan(t Timeout) (time.Duration, osproc.Ladder) {
 	switch {
 	case t.Soft <= 0:
@@ -166,7 +168,7 @@ func stopPlan(t Timeout) (time.Duration, osproc.Ladder) {
 	}
 }
 
-// deadline is when the process of a task gets TERM; zero for never.
+// deadline returns when the process of a task will get SIGTERM, or zero if there is no limit.
 func deadline(ctx context.Context, m *task.Message, t Timeout, now time.Time) time.Time {
 	end := m.Deadline
 	if d, ok := ctx.Deadline(); ok && (end.IsZero() || d.Before(end)) {
@@ -178,8 +180,8 @@ func deadline(ctx context.Context, m *task.Message, t Timeout, now time.Time) ti
 	return end
 }
 
-// note counts a run and keeps its end.
-func (s *Oneshot) note(run *oneshotRun, exit osproc.Exit, why ending, err error) {
+// recordExit updates the counters and adds the exit to the list of recent exits.
+func (s *Oneshot) recordExit(run *oneshotRun, exit osproc.Exit, why stopCause, err error) {
 	s.running.Add(-1)
 	a := Autopsy{Exit: exit, Why: why.why, Task: run.label, For: exit.Ended.Sub(exit.Started)}
 	if err == nil {
@@ -197,9 +199,9 @@ func (s *Oneshot) note(run *oneshotRun, exit osproc.Exit, why ending, err error)
 	}
 }
 
-// Inspect adds to the node of a worker what it does: how many processes run and
-// which task the newest has, how many there have been, and how the last one ended;
-// for System.Inspect the last few. It reads atomics only.
+// Inspect adds to n the number of running and of started processes, the task of the newest one, and
+// the last exit. For System.Inspect, it also adds the details of the last few exits. It reads only
+// atomic variables.
 func (s *Oneshot) Inspect(n *supervisor.Node) {
 	running, done, failed := s.running.Load(), s.done.Load(), s.failed.Load()
 	n.Running, n.TasksDone, n.TasksFailed, n.Generation = &running, &done, &failed, s.started.Load()

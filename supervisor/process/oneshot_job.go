@@ -14,23 +14,23 @@ import (
 	"github.com/magne-actors/magne-actors/task"
 )
 
-// Bounds for headers in an environment: the kernel takes 128 KiB for one
-// variable, and some runtimes copy all of them for each process they start.
+// Size limits for headers that are passed as environment variables. The kernel allows 128 KiB for one
+// variable, and some runtimes copy the whole environment for each process that they start.
 const (
 	maxHeaderEnv  = 4 << 10
 	maxHeadersEnv = 64 << 10
 )
 
-// job is one task as its process sees it.
+// job holds everything that is passed to the process of one task.
 type job struct {
-	spec  osproc.Spec
-	lines *lineLog
-	body  []byte // for stdin
-	about []byte // for fd 3
+	spec     osproc.Spec
+	lines    *lineLog
+	body     []byte // the arguments, written to stdin
+	metadata []byte // the metadata, written to fd 3
 }
 
-// about is the JSON of fd 3.
-type about struct {
+// metadata is the JSON object that the process can read from fd 3.
+type metadata struct {
 	Task        string            `json:"task"`
 	ID          string            `json:"id,omitempty"`
 	Queue       string            `json:"queue"`
@@ -42,30 +42,30 @@ type about struct {
 }
 
 func (s *Oneshot) newJob(m *task.Message, deadline time.Time) *job {
-	a := about{
+	a := metadata{
 		Task: m.Name, ID: m.ID, Queue: m.Queue, Pool: s.o.Pool, Attempt: m.Attempt, Redelivered: m.Redelivered, Headers: m.Headers,
 	}
 	if a.Headers == nil {
-		a.Headers = map[string]string{} // a reader may index it
+		a.Headers = map[string]string{} // encode as {} instead of null, so that the script can index it
 	}
 	if !deadline.IsZero() {
 		a.DeadlineMS = max(1, time.Until(deadline).Milliseconds())
 	}
-	text, _ := json.Marshal(a) // of strings and numbers it cannot fail
+	text, _ := json.Marshal(a) // cannot fail for strings and numbers
 	j := &job{
-		spec: s.o.Spec, about: append(text, '\n'),
+		spec: s.o.Spec, metadata: append(text, '\n'),
 		lines: newLineLog(s.log.With("task", m.Name, "task_id", m.ID), s.redact, s.o.Log.Parse),
 	}
 	if len(m.Args)+len(m.Kwargs) > 0 {
 		j.body = mwp.AppendArgs(nil, m.Args, m.Kwargs)
 	}
-	j.spec.Env = append(slices.DeleteFunc(slices.Clone(s.o.Spec.Env), ofTask), a.environment()...)
+	j.spec.Env = append(slices.DeleteFunc(slices.Clone(s.o.Spec.Env), isTaskVariable), a.environment()...)
 	j.spec.Log = s.o.Log.limits(j.lines.add)
 	return j
 }
 
 // environment returns the variables of a task.
-func (a *about) environment() []string {
+func (a *metadata) environment() []string {
 	env := headersEnv(a.Headers)
 	add := func(name, value string) {
 		if !strings.ContainsRune(value, 0) {
@@ -83,9 +83,9 @@ func (a *about) environment() []string {
 	return env
 }
 
-// ofTask says that a variable is one that environment may set: programs differ in
-// which of two with the same name they see.
-func ofTask(variable string) bool {
+// isTaskVariable reports whether environment may set this variable. A configured variable with the
+// same name must be removed, because programs differ in which of two duplicates they use.
+func isTaskVariable(variable string) bool {
 	name, _, _ := strings.Cut(variable, "=")
 	switch name {
 	case "MAGNE_TASK", "MAGNE_TASK_ID", "MAGNE_ATTEMPT", "MAGNE_QUEUE", "MAGNE_POOL", "MAGNE_DEADLINE_MS":
@@ -94,14 +94,14 @@ func ofTask(variable string) bool {
 	return strings.HasPrefix(name, "MAGNE_HDR_")
 }
 
-// headersEnv makes variables of headers, in the order of their names: of two that
-// become one variable the first wins.
+// headersEnv converts headers to environment variables, in order of their names. If two headers map
+// to the same variable, the first one wins.
 func headersEnv(headers map[string]string) []string {
 	var env []string
 	seen, size := map[string]bool{}, 0
 	for _, name := range slices.Sorted(maps.Keys(headers)) {
 		value, variable := headers[name], "MAGNE_HDR_"+strings.Map(variableChar, name)
-		n := len(variable) + len(value) + 2 // = and NUL
+		n := len(variable) + len(value) + 2 // 2 for the "=" and the terminating NUL
 		if seen[variable] || n > maxHeaderEnv || size+n > maxHeadersEnv || strings.ContainsRune(value, 0) {
 			continue
 		}
@@ -122,27 +122,26 @@ func variableChar(r rune) rune {
 	}
 }
 
-// pipes are the three ends that a process may use or not.
+// pipes serves the stdin, fd 3 and fd 4 of a process, which the process is free to ignore.
 type pipes struct {
 	p       *osproc.Proc
-	written chan struct{} // one for each of stdin and fd 3
+	written chan struct{} // receives one value when stdin is done and one when fd 3 is
 	result  chan []byte
 }
 
-// feed starts to write what the process may read, and to read its result. A pipe
-// takes 64 KiB, so that none of them may wait for another.
+// feed starts writing the arguments and the metadata, and reading the result. Each pipe gets its own
+// goroutine, because a pipe holds only 64 KiB and the process may use them in any order.
 func (j *job) feed(p *osproc.Proc) *pipes {
 	x := &pipes{p: p, written: make(chan struct{}, 2), result: make(chan []byte, 1)}
-	// Goroutines: the pipes of one process, until it is dead; nothing of a user's runs
-	// there.
+	// Goroutines: one for each pipe. They end when the process has exited, and run no user code.
 	go x.write(p.Stdin, j.body)
-	go x.write(p.In, j.about)
+	go x.write(p.In, j.metadata)
 	go x.read()
 	return x
 }
 
-// write ends with the text, or with the process: an error says that it does not
-// want to know more.
+// write writes text and closes the pipe. An error only means that the process exited or closed the
+// pipe without reading everything, which is allowed.
 func (x *pipes) write(w io.WriteCloser, text []byte) {
 	defer func() {
 		_ = w.Close()
@@ -151,20 +150,22 @@ func (x *pipes) write(w io.WriteCloser, text []byte) {
 	_, _ = w.Write(text)
 }
 
-// read reads all that the process writes to fd 4, or it would wait.
+// read collects the result from fd 4. It keeps reading beyond MaxResult, so that the process does not
+// block.
 func (x *pipes) read() {
 	var kept []byte
 	defer func() { x.result <- kept }()
-	kept, _ = io.ReadAll(io.LimitReader(x.p.Out, MaxResult)) // what came before an error counts
-	_, _ = io.Copy(io.Discard, x.p.Out)
+	out := &osproc.PipeReader{File: x.p.Out}
+	kept, _ = io.ReadAll(io.LimitReader(out, MaxResult)) // keep what was read before an error
+	_, _ = io.Copy(io.Discard, out)
 }
 
-// close is called when the process is dead, and returns its result. Somebody who
-// has outlived the scope may hold an end of a pipe and is not waited for.
+// close returns the result of a process that has exited. It sets deadlines on the pipes, because a
+// surviving descendant may hold them open.
 func (x *pipes) close() []byte {
-	soon := time.Now().Add(100 * time.Millisecond)
+	soon := time.Now().Add(osproc.ReadAfterExit)
 	_ = x.p.Out.SetReadDeadline(soon)
-	_ = x.p.In.SetWriteDeadline(soon) // closed already, as a rule
+	_ = x.p.In.SetWriteDeadline(soon) // usually closed already
 	_ = x.p.Stdin.SetWriteDeadline(soon)
 	result := <-x.result
 	<-x.written

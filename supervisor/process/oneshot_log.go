@@ -14,57 +14,55 @@ import (
 	"github.com/magne-actors/magne-actors/internal/osproc"
 )
 
-// lineLog writes what one process prints to a logger. Its add is an
-// osproc.Log.Func: called for one line at a time, on a goroutine of osproc. Make
-// it with newLineLog, and call started when the process is.
+// lineLog writes the output of one process to a logger. Its add method is an osproc.Log.Func, which
+// osproc calls for one line at a time. Create it with newLineLog, and call started once the process
+// has started.
 type lineLog struct {
-	log    *slog.Logger // with pool, and slot or task
+	log    *slog.Logger // has the attribute pool, and either slot or task
 	redact *redactor
 	parse  Parse
-	task   func(mark string) string // the id of the task that a line belongs to, "" for none; may be nil
+	task   func(mark string) string // returns the id of the task that printed a line, or ""; may be nil
 
-	pid   atomic.Int64
-	known chan struct{} // closed when pid is set
-	sure  bool          // there is no need to wait for known; of add
+	pid    atomic.Int64
+	known  chan struct{} // closed when pid is set
+	waited bool          // add has already waited for known; accessed only by add
 
-	missed atomic.Int64 // lines that are not in the log, and of which that has not been said
-	said   time.Time    // when it was; of add
+	missed   atomic.Int64 // dropped lines that have not been reported yet
+	reported time.Time    // when dropped lines were last reported; accessed only by add
 }
 
-// sayEvery is the shortest time between two notes on how many lines of a process are
-// not in the log. Without it a process above the rate would cause a note for each line
-// that is let through.
-const sayEvery = time.Second
+// dropReportInterval is the shortest time between two warnings about dropped lines. Without it, a
+// process that exceeds the rate limit would cause a warning for every line that passes.
+const dropReportInterval = time.Second
 
 func newLineLog(log *slog.Logger, redact *redactor, parse Parse) *lineLog {
 	return &lineLog{log: log, redact: redact, parse: parse, known: make(chan struct{})}
 }
 
-// started tells the number of the process. Call it once.
+// started sets the PID of the process. Call it once.
 func (l *lineLog) started(pid int) {
 	l.pid.Store(int64(pid))
 	close(l.known)
 }
 
-// limits translates the bounds for osproc, whose zero is no limit.
+// limits converts the log options to those of osproc, where a Rate of zero means no limit.
 func (l Log) limits(f func(osproc.Line)) osproc.Log {
 	return osproc.Log{
 		Func: f, MaxLine: l.MaxLine, Rate: max(0, cmp.Or(l.Rate, 500)), Burst: l.Burst, Tail: l.Tail,
 	}
 }
 
-// add logs a line. A process can print before Start has returned and its number is
-// known, so the first line waits for the number; not for long, since a Start that fails
-// brings none.
+// add logs a line. A process can print before Start has returned its PID, so the first line waits for
+// the PID. It waits at most a second, because a Start that fails never provides one.
 func (l *lineLog) add(line osproc.Line) {
-	if !l.sure {
+	if !l.waited {
 		timer := time.NewTimer(time.Second)
 		select {
 		case <-l.known:
 		case <-timer.C:
 		}
 		timer.Stop()
-		l.sure = true
+		l.waited = true
 	}
 	l.write(line, l.pid.Load())
 }
@@ -72,9 +70,9 @@ func (l *lineLog) add(line osproc.Line) {
 func (l *lineLog) write(line osproc.Line, pid int64) {
 	ctx := context.Background()
 	level, message, attrs := l.read(l.redact.line(line))
-	if l.missed.Add(int64(line.Dropped)) > 0 && line.Time.Sub(l.said) >= sayEvery {
-		l.said = line.Time
-		l.leftOut(0, pid)
+	if l.missed.Add(int64(line.Dropped)) > 0 && line.Time.Sub(l.reported) >= dropReportInterval {
+		l.reported = line.Time
+		l.reportDropped(0, pid)
 	}
 	if !l.log.Enabled(ctx, level) {
 		return
@@ -90,18 +88,19 @@ func (l *lineLog) write(line osproc.Line, pid int64) {
 		r.AddAttrs(slog.Int("cut_bytes", line.Cut))
 	}
 	r.AddAttrs(attrs...)
-	_ = l.log.Handler().Handle(ctx, r) // as slog.Logger does with the error
+	_ = l.log.Handler().Handle(ctx, r) // slog.Logger ignores this error too
 }
 
-// leftOut says how many lines are not in the log, if there are any. At the end of a
-// process it is called with those that no line has followed.
-func (l *lineLog) leftOut(lines int, pid int64) {
+// reportDropped logs how many lines the rate limit has dropped since the last report, if any. When
+// the process exits, lines is the number that were dropped after its last logged line.
+func (l *lineLog) reportDropped(lines int, pid int64) {
 	if n := l.missed.Swap(0) + int64(lines); n > 0 {
-		l.log.Warn("lines of a process were left out: over logs.rate", "pid", pid, "lines", n)
+		l.log.Warn("dropped output lines of a worker process, because they exceeded logs.rate", "pid", pid, "lines", n)
 	}
 }
 
-// read takes a line apart.
+// read parses a line into a level, a message and attributes if it is a JSON log record. Any other
+// line becomes the message, at level info.
 func (l *lineLog) read(text string) (slog.Level, string, []slog.Attr) {
 	var fields map[string]any
 	if l.parse != ParseAuto || !strings.HasPrefix(text, "{") || json.Unmarshal([]byte(text), &fields) != nil {
@@ -110,10 +109,10 @@ func (l *lineLog) read(text string) (slog.Level, string, []slog.Attr) {
 	l.redact.fields(fields)
 	message, ok := take(fields, "msg", "message", "event").(string)
 	if !ok {
-		return slog.LevelInfo, text, nil // some object, not a record of a logger
+		return slog.LevelInfo, text, nil // a JSON object, but not a log record
 	}
 	level := levelOf(take(fields, "level", "levelname", "severity", "lvl"))
-	take(fields, "time", "ts", "timestamp") // the line has its own
+	take(fields, "time", "ts", "timestamp") // the time at which the line was read is used instead
 	if len(fields) == 0 {
 		return level, message, nil
 	}
@@ -121,10 +120,10 @@ func (l *lineLog) read(text string) (slog.Level, string, []slog.Attr) {
 	for _, name := range slices.Sorted(maps.Keys(fields)) {
 		group = append(group, slog.Any(name, fields[name]))
 	}
-	return level, message, []slog.Attr{slog.GroupAttrs("fields", group...)} // no name of theirs can pass for one of ours
+	return level, message, []slog.Attr{slog.GroupAttrs("fields", group...)} // grouped, so that the worker cannot override attributes such as pool or pid
 }
 
-// take removes the first key that is there and returns its value.
+// take removes the first of the keys that is present in fields, and returns its value.
 func take(fields map[string]any, keys ...string) any {
 	for _, k := range keys {
 		if v, ok := fields[k]; ok {
@@ -135,8 +134,7 @@ func take(fields map[string]any, keys ...string) any {
 	return nil
 }
 
-// levelOf reads a level as the usual loggers write it: a word, or the numbers of
-// pino and bunyan.
+// levelOf converts a log level from a worker: either a name, or a number as used by pino and bunyan.
 func levelOf(v any) slog.Level {
 	switch v := v.(type) {
 	case string:

@@ -19,29 +19,29 @@ import (
 )
 
 func TestVerdict(t *testing.T) {
-	timeout, stopped := ending{why: "timeout", after: time.Minute}, cancelledBy(context.Canceled)
+	timeout, stopped := stopCause{why: "timeout", after: time.Minute}, cancelledBy(context.Canceled)
 	for _, tt := range []struct {
 		name string
 		exit osproc.Exit
-		end  ending
+		end  stopCause
 		kind task.Kind
 		why  string // of a LostError, or empty
 	}{
-		{"ok", osproc.Exit{}, ending{}, task.KindDone, ""},
+		{"ok", osproc.Exit{}, stopCause{}, task.KindDone, ""},
 		{"ok after all", osproc.Exit{Cause: osproc.Stopped}, timeout, task.KindDone, ""},
-		{"failed", osproc.Exit{Code: 1}, ending{}, task.KindFailed, ""},
+		{"failed", osproc.Exit{Code: 1}, stopCause{}, task.KindFailed, ""},
 		{"failed late", osproc.Exit{Code: 1}, timeout, task.KindFailed, ""},
 		{"stopped", osproc.Exit{Code: 143}, stopped, task.KindFailed, "operator"},
 		{"the pool's timeout", osproc.Exit{Code: 143}, cancelledBy(context.DeadlineExceeded), task.KindFailed, "timeout"},
 		{"discard while stopped", osproc.Exit{Code: 65}, stopped, task.KindDiscard, ""},
-		{"retry", osproc.Exit{Code: 75}, ending{}, task.KindRetry, ""},
-		{"config", osproc.Exit{Code: 78}, ending{}, task.KindDiscard, ""},
-		{"crash", osproc.Exit{Code: -1, Signal: syscall.SIGSEGV, Cause: osproc.Signaled}, ending{}, task.KindFailed, "exit"},
+		{"retry", osproc.Exit{Code: 75}, stopCause{}, task.KindRetry, ""},
+		{"config", osproc.Exit{Code: 78}, stopCause{}, task.KindDiscard, ""},
+		{"crash", osproc.Exit{Code: -1, Signal: syscall.SIGSEGV, Cause: osproc.Signaled}, stopCause{}, task.KindFailed, "exit"},
 		{"memory", osproc.Exit{Code: -1, Signal: syscall.SIGKILL, Cause: osproc.OOMCgroup}, timeout, task.KindFailed, "memory"},
 		{"killed", osproc.Exit{Code: -1, Signal: syscall.SIGKILL, Cause: osproc.Killed}, timeout, task.KindFailed, "timeout"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			err := verdict(tt.exit, tt.end)
+			err := outcomeOf(tt.exit, tt.end)
 			if got := task.OutcomeOf(err).Kind; got != tt.kind {
 				t.Errorf("got %v, want %v: %v", got, tt.kind, err)
 			}
@@ -174,7 +174,7 @@ func TestLeftOutIsSaidOnceASecond(t *testing.T) {
 	for i := range 3000 { // one a millisecond, each after three that were dropped
 		l.add(osproc.Line{Time: begin.Add(time.Duration(i) * time.Millisecond), Text: "x", Dropped: 3})
 	}
-	l.leftOut(5, 7)
+	l.reportDropped(5, 7)
 	var said, left int
 	for line := range bytes.Lines(buf.Bytes()) {
 		var r struct{ Lines int }

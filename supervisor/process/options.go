@@ -8,124 +8,124 @@ import (
 	"github.com/magne-actors/magne-actors/internal/osproc"
 )
 
-// DefaultMaxLost is Options.MaxLost where nobody sets it.
+// DefaultMaxLost is the default for Options.MaxLost.
 const DefaultMaxLost = 3
 
-// Options describe the worker processes of a pool. Command and Host are
-// required; the zero value of every other field is a usable default.
+// Options configure the worker processes of a pool. Spec.Command and Host are required. Every other
+// field has a usable default.
 type Options struct {
-	Pool string       // its name, for the environment and the logs
+	Pool string       // pool name, for the environment and the logs
 	Host *osproc.Host // starts the processes; shared by all pools
 
-	// Spec is the process: command, directory, environment, user, limits, scope.
-	// Its Transport is Frames unless it says Stdio. What the protocol needs is
-	// added to its Env.
+	// Spec describes the process: its command, directory, environment, user, limits and scope. Its
+	// Transport is Frames unless it is set to Stdio. The protocol's variables are added to its Env.
 	Spec osproc.Spec
-	// Secrets are the values in Spec.Env that must not be shown: they are replaced
-	// in log lines, autopsies and inspections.
+	// Secrets are the values in Spec.Env that must not be shown. They are redacted from log lines,
+	// crash reports and inspections.
 	Secrets []string
 
-	// Tasks are the names that a worker must know; one that does not is not
-	// started again. Empty: whatever it says it knows.
+	// Tasks are the task names that a worker must define. A worker that lacks one fails and is not
+	// restarted. If Tasks is empty, any worker is accepted.
 	Tasks []string
-	// Scheduler takes the schedules of the workers; nil: nobody does. An actors.System sets it.
+	// Scheduler receives the schedules that the workers declare. If it is nil, they are ignored. An
+	// actors.System sets it.
 	Scheduler Scheduler
 
-	// Concurrency is how many tasks a worker runs at once; 1 by default. Pipeline
-	// is how many it may hold, those that wait for it included; by default
-	// as many as it runs.
+	// Concurrency is how many tasks a worker runs concurrently; 1 by default. Pipeline is how many it
+	// may hold, including those that are waiting to run; by default it equals Concurrency.
 	Concurrency, Pipeline int
 
-	// Ahead is how many more tasks may wait for a worker that leaves them in its pipe
-	// until it begins them (on Linux, with the capability pull). Those behind a task that
-	// takes long are taken back: Run returns ErrTakenBack. 0 by default.
+	// Ahead is how many additional tasks may wait in a worker's pipe; 0 by default. It requires Linux
+	// and a worker with the capability pull, which reads a task only when it can start it. Tasks that
+	// wait behind a slow task are taken back, and Run returns ErrTakenBack for them.
 	Ahead int
 
-	StartTimeout time.Duration // from the spawn to the hello; 10 s by default
-	DrainTimeout time.Duration // for a worker that is told to finish; 30 s by default
-	PingInterval time.Duration // of an idle worker, two misses and it is hung; 30 s by default
-	WriteTimeout time.Duration // for one frame to a worker that does not read; 5 s by default
-	Watchdog     time.Duration // a busy worker that can beat must say something so often; 0: no limit
+	StartTimeout time.Duration // time from the start of the process to its hello frame; 10 s by default
+	DrainTimeout time.Duration // time that a worker gets to finish its tasks at shutdown; 30 s by default
+	PingInterval time.Duration // how often an idle worker is pinged; after two missed pings it is hung; 30 s by default
+	WriteTimeout time.Duration // time allowed for writing one frame to a worker; 5 s by default
+	Watchdog     time.Duration // longest silence of a busy worker that supports heartbeats; 0 means no limit
 	Timeout      Timeout
 	Recycle      Recycle
-	MaxBody      int // of a frame in bytes; 16 MiB by default
-	// MaxLost is after how many deaths of a worker under it a task is
-	// dead-lettered; 3 by default.
+	MaxBody      int // largest frame body in bytes; 16 MiB by default
+	// MaxLost is how many workers may die while running a job before the job becomes a dead letter; 3
+	// by default.
 	MaxLost int
 
 	Log Log
 
-	Logger *slog.Logger // nil: silent
+	Logger *slog.Logger // nil disables logging
 }
 
-// Timeout is how long one task may run in a worker, counted from when it is sent
-// or, in a pipeline, from when it is at its head.
+// Timeout limits how long one task may run in a worker. The time counts from when the task is sent to
+// the worker or, if it has to wait behind other tasks, from when its turn comes.
 type Timeout struct {
-	Soft time.Duration // then the task is cancelled by a frame; 0: never
-	Hard time.Duration // then the worker is stopped; 0: never
-	// KillAfter is how long after TERM the KILL follows; 2 s by default.
+	Soft time.Duration // time until the task is cancelled with a cancel frame; 0 means never
+	Hard time.Duration // time until the worker is stopped; 0 means never
+	// KillAfter is the time between SIGTERM and SIGKILL; 2 s by default.
 	KillAfter time.Duration
-	// DumpSignal, if not 0, is sent before TERM so that the worker writes its
-	// stacks to its log: SIGQUIT for Go and Java, SIGABRT for Python's faulthandler.
+	// DumpSignal, if not 0, is sent before SIGTERM to make the worker print its stacks to its log:
+	// SIGQUIT for Go and Java, SIGABRT for Python's faulthandler.
 	DumpSignal syscall.Signal
 }
 
-// Recycle says when a worker is replaced: the new one is started first, and the
-// old one takes no more tasks once that is ready. It counts as no restart. Zero is
-// no limit.
+// Recycle sets the limits at which a worker is replaced. The new worker starts first, and the old one
+// stops getting tasks once the new one is ready. Recycling does not count as a restart. Zero means no
+// limit.
 type Recycle struct {
 	MaxTasks int
-	MaxRSS   int64 // bytes, of the worker and its descendants; looked at between tasks
-	// MaxRSSHard kills the worker in the middle of its task.
+	MaxRSS   int64 // bytes, for the worker and its descendants; the running task is allowed to finish
+	// MaxRSSHard is a memory limit at which the worker is killed, even in the middle of a task.
 	MaxRSSHard int64
 	Lifetime   time.Duration
-	Jitter     float64 // 0..1: moves MaxTasks and Lifetime, so that not all are replaced at once
-	// Strict has a worker that is worn out get no more tasks, and end before the next one starts.
-	// Without it, it goes on until that is ready. MaxRSS is then looked at after each task.
+	Jitter     float64 // 0..1: randomly lowers MaxTasks and Lifetime, so that workers are not all replaced together
+	// Strict stops giving tasks to a worker as soon as it reaches a limit, and starts the replacement
+	// only after it has exited. MaxRSS is then checked after every task. Without Strict, the worker
+	// continues until its replacement is ready.
 	Strict bool
 }
 
-// Log says what becomes of what a worker prints.
+// Log configures how a worker's output is logged.
 type Log struct {
-	MaxLine int     // bytes; 16 KiB by default
-	Rate    float64 // lines a second; 500 by default, negative: no limit
-	Burst   int     // 1000 by default
-	Tail    int     // lines kept for an autopsy; 64 by default
-	// Parse says how a line is read: ParseAuto takes a JSON object apart into
-	// level, message and attributes.
+	MaxLine int     // longest line in bytes; 16 KiB by default
+	Rate    float64 // rate limit in lines per second; 500 by default, negative for no limit
+	Burst   int     // lines allowed in a burst above Rate; 1000 by default
+	Tail    int     // lines kept for a crash report; 64 by default
+	// Parse selects how lines are parsed. ParseAuto splits a JSON log record into its level, message
+	// and attributes.
 	Parse Parse
 }
 
-// Parse is how a log line is read.
+// Parse selects how a line of a worker's output is parsed.
 type Parse uint8
 
 const (
-	ParseAuto Parse = iota // a JSON object is taken apart, another line is text
-	ParseText              // a line is text
+	ParseAuto Parse = iota // parse JSON log records, and log other lines as text
+	ParseText              // log every line as text
 )
 
 type (
-	// Host starts processes; see package osproc, as for the next ones.
+	// Host starts processes. It and the following types are documented in package osproc.
 	Host = osproc.Host
 	// HostOptions configure a Host.
 	HostOptions = osproc.Options
-	// Spec describes a process.
-	// Command is the program with its arguments and Dir its directory. Env is all of its
-	// environment, as KEY=value: unlike with exec.Cmd, nil inherits nothing.
+	// Spec describes a process. Command is the program with its arguments, and Dir is its working
+	// directory. Env is its complete environment, as KEY=value. Unlike with exec.Cmd, a nil Env
+	// inherits nothing.
 	Spec = osproc.Spec
 	// CgroupLimits are the limits of the cgroup of a process.
 	CgroupLimits = osproc.CgroupLimits
 )
 
-// The values of Spec.Transport: where a worker has the pipes of the protocol.
+// Values for Spec.Transport, which selects the file descriptors that a worker uses for the protocol.
 const (
 	Frames = osproc.Frames // fd 3 and 4, the default
 	Stdio  = osproc.Stdio  // fd 0 and 1
 )
 
-// ErrNotSupported says that this system has no worker processes.
+// ErrNotSupported means that this operating system does not support worker processes.
 var ErrNotSupported = osproc.ErrNotSupported
 
-// NewHost makes what starts processes; a program needs one. Close it when the
-// program ends. The error wraps ErrNotSupported on Windows and its like.
+// NewHost returns a Host, which starts processes. A program needs only one, and should close it
+// before it exits. On Windows and other non-Unix systems, the error wraps ErrNotSupported.
 func NewHost(o HostOptions) (*Host, error) { return osproc.New(o) }

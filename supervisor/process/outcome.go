@@ -9,12 +9,12 @@ import (
 	"github.com/magne-actors/magne-actors/task"
 )
 
-// ErrNotStarted says that a task was not given to a worker, or certainly not
-// begun by it, so that it costs no attempt to run it elsewhere.
+// ErrNotStarted means that no worker has begun the task, so it can run elsewhere without using up an
+// attempt.
 var ErrNotStarted = errors.New("the task was not started")
 
-// ErrTakenBack is ErrNotStarted for a task that waited for a busy process: a task before it
-// takes long, it has expired, or its context has ended.
+// ErrTakenBack wraps ErrNotStarted. It is returned for a task that was waiting for a busy process
+// when an earlier task turned out to be slow, the task expired, or its context ended.
 var ErrTakenBack error = takenBackError{}
 
 type takenBackError struct{}
@@ -24,11 +24,10 @@ func (takenBackError) Error() string {
 }
 func (takenBackError) Unwrap() error { return ErrNotStarted }
 
-// ErrCannotStart says that there is no process for the task, by the fault of the
-// program or of the machine and not of the task: the program, its interpreter, its
-// directory or its user is missing, or the system has no process, descriptor or
-// memory left. It wraps ErrNotStarted. Who ran the task should fail as well: the
-// next one would fare the same.
+// ErrCannotStart means that no process could be started for the task, for a reason unrelated to the
+// task. The program, its interpreter, its directory or its user is missing, or the system is out of
+// processes, descriptors or memory. It wraps ErrNotStarted. The caller should treat it as its own
+// failure, because the next task would fail in the same way.
 var ErrCannotStart error = cannotStartError{}
 
 type cannotStartError struct{}
@@ -39,29 +38,29 @@ func (cannotStartError) Unwrap() error { return ErrNotStarted }
 // The causes in LostError.Why and Autopsy.Why.
 const (
 	WhyTimeout  = "timeout"  // the task reached Timeout.Hard
-	WhyWatchdog = "watchdog" // the worker said nothing for Options.Watchdog
-	WhyHung     = "hung"     // it did not read, or did not answer pings
-	WhyProtocol = "protocol" // it broke the protocol
-	WhyExit     = "exit"     // it ended by itself or by a signal of somebody else
-	WhyMemory   = "memory"   // it exceeded Recycle.MaxRSSHard, or the kernel found it out of memory
-	WhyOperator = "operator" // an operator killed it
-	// The next ones are no fault of the task.
-	WhyStart     = "start"     // it did not get ready
-	WhyShutdown  = "shutdown"  // it was told to finish and had not when its time was up
-	WhyNeighbour = "neighbour" // it was ended because of another task that it ran
+	WhyWatchdog = "watchdog" // the worker sent no frame for Options.Watchdog
+	WhyHung     = "hung"     // the worker did not read its pipe, or did not reply to pings
+	WhyProtocol = "protocol" // the worker violated the protocol
+	WhyExit     = "exit"     // the worker exited by itself, or was killed by a signal from elsewhere
+	WhyMemory   = "memory"   // the worker exceeded Recycle.MaxRSSHard, or the OOM killer killed it
+	WhyOperator = "operator" // an operator killed the worker
+	// The following causes are not the task's fault.
+	WhyStart     = "start"     // the worker did not become ready
+	WhyShutdown  = "shutdown"  // the worker did not finish its tasks in time when it was asked to stop
+	WhyNeighbour = "neighbour" // the worker was stopped because of another task that it was running
 )
 
-// LostError says that a worker died, or had to be killed, while it ran a task. It
-// may have been the task's fault: see Options.MaxLost.
+// LostError means that a worker died or was killed while it was running the task. The task may have
+// caused that; see Options.MaxLost.
 type LostError struct {
-	Why  string      // one of the constants above
-	Exit osproc.Exit // of the worker; its log's last lines are in Tail
-	Err  error       // more about Why, for example the protocol error; may be nil
-	// Company is how many other tasks it ran then; any of them may be to blame.
+	Why  string      // one of the Why constants
+	Exit osproc.Exit // how the worker ended; Exit.Tail has its last lines of output
+	Err  error       // details of the cause, such as the protocol error; may be nil
+	// Company is how many other tasks the worker was running. Any of them may have been the cause.
 	Company int
 }
 
-// Error is one line.
+// Error returns a single line.
 func (e *LostError) Error() string {
 	s := fmt.Sprintf("the worker was lost (%s): %v", e.Why, e.Exit)
 	if e.Err != nil {
@@ -70,10 +69,10 @@ func (e *LostError) Error() string {
 	return s
 }
 
-// Unwrap is Err.
+// Unwrap returns Err.
 func (e *LostError) Unwrap() error { return e.Err }
 
-// ErrorKind is timeout or worker_lost, see task.ErrorKind.
+// ErrorKind returns timeout or worker_lost; see task.ErrorKind.
 func (e *LostError) ErrorKind() string {
 	if e.Why == WhyTimeout {
 		return task.KindTimeout
@@ -81,18 +80,17 @@ func (e *LostError) ErrorKind() string {
 	return task.KindWorkerLost
 }
 
-// TaskError is what a worker answered for a failed attempt.
+// TaskError is the error that a worker reported for a failed attempt.
 type TaskError struct {
-	Kind      string // the worker's class of error, such as ValueError
+	Kind      string // the error class in the worker, such as ValueError
 	Message   string
 	Traceback string // may be empty
-	// Timeout says that the task failed because it was told to end, for its time was
-	// over: by Timeout.Soft, the deadline of its context, or a TERM at Timeout.Hard.
+	// Timeout reports that the task failed because it was cancelled for running too long: at
+	// Timeout.Soft, at the deadline of its context, or by SIGTERM at Timeout.Hard.
 	Timeout bool
 }
 
-// ErrorKind is timeout for a task whose time was over, and else Kind; see
-// task.ErrorKind.
+// ErrorKind returns timeout if the task timed out, and Kind otherwise; see task.ErrorKind.
 func (e *TaskError) ErrorKind() string {
 	if e.Timeout {
 		return task.KindTimeout
@@ -100,7 +98,7 @@ func (e *TaskError) ErrorKind() string {
 	return e.Kind
 }
 
-// Error is the kind and the message.
+// Error returns the kind and the message.
 func (e *TaskError) Error() string {
 	if e.Kind == "" {
 		return e.Message
@@ -108,13 +106,13 @@ func (e *TaskError) Error() string {
 	return e.Kind + ": " + e.Message
 }
 
-// Autopsy is what is known about the end of a worker.
+// Autopsy is a crash report: what is known about the exit of a worker.
 type Autopsy struct {
 	Exit  osproc.Exit
-	Why   string // as in LostError; empty for an end that was asked for
+	Why   string // cause, as in LostError; empty if the exit was requested
 	Error string
-	Task  string        // the id of the task that it ran, if any
-	For   time.Duration // how long it had run that
-	Step  string        // the last boot step that it told, if it died before its hello
-	Wchan string        // where in the kernel it was when it was found hung
+	Task  string        // id of the task that the worker was running, if any
+	For   time.Duration // how long that task had been running
+	Step  string        // the last startup step that the worker reported, if it died before its hello frame
+	Wchan string        // the kernel function in which the worker hung, if it did
 }

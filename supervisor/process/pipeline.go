@@ -14,44 +14,45 @@ import (
 	"github.com/magne-actors/magne-actors/task"
 )
 
-// Reasons of a cancel frame.
+// Values for the reason in a cancel frame.
 const (
 	cancelTimeout  = "timeout"
 	cancelRevoked  = "revoked"
 	cancelShutdown = "shutdown"
 )
 
-// call is one task that was given to the slot. Goroutines beside the actor may read what is
-// constant.
+// call is one task that was passed to Slot.Run or Slot.Offer. Goroutines other than the actor may
+// read only the fields that do not change.
 type call struct {
-	ctx      context.Context // of the message
-	name, id string          // of the message
-	deadline time.Time       // of the message; zero: none
+	ctx      context.Context // the caller's context
+	name, id string          // task name and message id
+	deadline time.Time       // zero if the message has no deadline
 	frame    mwp.Frame
-	reply    chan error // buffered, gets one
-	suspect  bool       // a worker has died under it before
-	large    bool       // its frame may need more than one packet
+	reply    chan error // buffered; receives exactly one result
+	suspect  bool       // a worker has died while running this job before
+	large    bool       // its frame may not fit in one pipe packet
 
 	// Set by Offer only.
 	offered bool
-	expires time.Time       // it must not begin from then on; zero: never
+	expires time.Time       // the task must not start after this time; zero means no limit
 	onBegin func(time.Time) // may be nil
 
-	unsendable atomic.Pointer[TaskError] // the first of its jobs that is wrong; set by the reader
+	unsendable atomic.Pointer[TaskError] // error for the first child job that could not be sent; set by the reader goroutine
 
-	// Of the machine; wire id, place and began are constant once it is shown.
-	pinned    bool       // it waits in the slot for as long as it takes, see Slot.Run
-	place     int        // among the tasks of its worker that are shown
-	began     time.Time  // when it was among those that run
-	soft      time.Time  // when it is cancelled; zero: never, or it has been
-	hard      time.Time  // when the worker is ended; zero: never
-	cancelled string     // the reason
-	revoked   bool       // nobody wants it any more
-	unsent    bool       // its frame was not written
-	result    *mwp.Frame // the worker's reply, until the call has its answer; nil: it has died, or not begun it
+	// The state machine owns these fields. frame.ID, place and began do not change after other
+	// goroutines can see them.
+	pinned    bool       // it waits in the slot until the worker is free, and is not taken back; see Slot.Run
+	place     int        // its index in child.tasks
+	began     time.Time  // when it started to run
+	soft      time.Time  // when it will be cancelled; zero if never, or if it already was
+	hard      time.Time  // when its worker will be stopped; zero if never
+	cancelled string     // the reason for its cancellation, or ""
+	revoked   bool       // its caller's context has ended
+	unsent    bool       // the worker never received its frame
+	result    *mwp.Frame // the worker's reply, valid until the result is returned; nil if there was none
 }
 
-// label is how a task is called for people and in an autopsy.
+// label returns the name of the task for display and for crash reports.
 func (c *call) label() string {
 	if c.id != "" {
 		return c.id
@@ -59,7 +60,7 @@ func (c *call) label() string {
 	return fmt.Sprintf("%s (without id)", c.name)
 }
 
-// begin starts the clock of a task that its worker runs now.
+// begin records that the task has started to run, and sets its timeouts.
 func (c *call) begin(now time.Time, o *Options) {
 	c.began = now
 	if o.Timeout.Soft > 0 && c.cancelled == "" {
@@ -68,12 +69,13 @@ func (c *call) begin(now time.Time, o *Options) {
 	if o.Timeout.Hard > 0 {
 		c.hard = now.Add(o.Timeout.Hard)
 	}
-	if c.revoked { // while it waited in the pipe
+	if c.revoked { // it was revoked while it waited in the pipe
 		c.hard = earliest(c.hard, now.Add(o.grace()))
 	}
 }
 
-// revoke gives the task little more time, also if it has no hard timeout.
+// revoke records that the caller's context has ended. It limits the task to a short grace period,
+// even if the task has no hard timeout.
 func (c *call) revoke(now time.Time, o *Options) {
 	if !c.revoked && !c.began.IsZero() {
 		c.hard = earliest(c.hard, now.Add(o.grace()))
@@ -81,7 +83,7 @@ func (c *call) revoke(now time.Time, o *Options) {
 	c.revoked = true
 }
 
-// left is what a worker is told of how long a task may run; 0 is no limit.
+// left returns the time limit that is sent to the worker with the task, or 0 if there is none.
 func (c *call) left(now time.Time, o *Options) time.Duration {
 	left := cmp.Or(o.Timeout.Hard, o.Timeout.Soft)
 	if !c.deadline.IsZero() {
@@ -93,7 +95,7 @@ func (c *call) left(now time.Time, o *Options) time.Duration {
 	return left
 }
 
-// grace is how long a task that is cancelled has to end.
+// grace returns how long a cancelled task gets to end before its worker is stopped.
 func (o *Options) grace() time.Duration {
 	if t := o.Timeout; t.Soft > 0 && t.Hard > t.Soft {
 		return t.Hard - t.Soft
@@ -101,34 +103,35 @@ func (o *Options) grace() time.Duration {
 	return cancelTime
 }
 
-// pipeline is the tasks that were written to a worker. It runs the first ones, as far as one
-// can tell; the others wait in its pipe, by the rules in queue.go.
+// pipeline holds the tasks that have been written to a worker. The worker is assumed to be running as
+// many of the first ones as it has slots. The others wait in its pipe, under the rules in queue.go.
 type pipeline struct {
 	*driver
-	worker    int // its key
+	worker    int // key of the worker
 	opts      *Options
-	open      []*call // without an answer, in the order of their ids
-	free      []int   // places that tasks have left
-	slots     int     // how many of them run; 0 before the hello
-	pull      bool    // it reads only while it has a free slot
-	canCancel bool    // it reads a cancel frame although it is busy
-	canSignal bool    // a cancel frame may come with a signal
+	open      []*call // tasks without a result, ordered by frame id
+	free      []int   // unused values for call.place
+	slots     int     // how many tasks the worker runs concurrently; 0 before its hello frame
+	pull      bool    // the worker reads its pipe only when it has a free slot
+	canCancel bool    // the worker reads cancel frames even while it is busy
+	canSignal bool    // the worker accepts a signal after a cancel frame
 	packets   bool    // tasks can be taken back from its pipe
 	ahead     int     // Options.Ahead if packets is set
-	fast      bool    // tasks may be queued for it
-	large     int     // open tasks whose frames may need more than one packet
+	fast      bool    // the worker's tasks are short, so further ones may be queued for it
+	large     int     // number of open tasks whose frames may not fit in one pipe packet
 
-	// No task reaches a timeout before this; zero: none has one. A worker may run 10,000 at once,
-	// too many to look at for each event.
-	lookAt time.Time
+	// nextTimeout is a time before which no task reaches a timeout, or zero if no task has one. It
+	// avoids scanning all tasks for every event, since a worker may run 10,000 concurrently.
+	nextTimeout time.Time
 }
 
-// deaf reports whether the worker reads nothing until one of its tasks has ended.
-func (p *pipeline) deaf() bool { return (p.slots == 1 || p.pull) && p.busy() }
+// notReading reports whether the worker will read no frame until one of its tasks has ended.
+func (p *pipeline) notReading() bool { return (p.slots == 1 || p.pull) && p.busy() }
 
 func (p *pipeline) empty() bool { return len(p.open) == 0 }
 
-// running leaves out what the worker has not read before its end: the last ones.
+// running returns the tasks that the worker is running. That excludes tasks whose frames it never
+// received, which are always the last ones.
 func (p *pipeline) running() []*call {
 	return p.open[:sort.Search(min(p.slots, len(p.open)), func(i int) bool { return p.open[i].unsent })]
 }
@@ -144,9 +147,9 @@ func (p *pipeline) find(id uint64) *call {
 	return nil
 }
 
-// unwanted says that nobody waits for any of the tasks: they were handed back, and may
-// be running elsewhere.
-func (p *pipeline) unwanted() bool {
+// allRevoked reports whether the worker has tasks and the callers have cancelled all of them. Those
+// jobs have been requeued and may already be running elsewhere.
+func (p *pipeline) allRevoked() bool {
 	return !p.empty() && !slices.ContainsFunc(p.open, func(c *call) bool { return !c.revoked })
 }
 
@@ -163,7 +166,8 @@ func (p *pipeline) add(c *call) {
 	}
 }
 
-// freePlace is one that no task has: there are no more places than tasks at once.
+// freePlace returns an unused index for call.place. Indexes are reused, so they stay below the
+// highest number of open tasks.
 func (p *pipeline) freePlace() int {
 	n := len(p.free)
 	if n == 0 {
@@ -181,13 +185,13 @@ func (p *pipeline) begin(c *call) {
 	if c == p.open[0] {
 		p.do(effRun{p.worker, c})
 	}
-	if c.cancelled != "" { // too late to take it back
+	if c.cancelled != "" { // it was cancelled while it waited, and started before it could be taken back
 		p.sendCancel(c)
 	}
 }
 
-// begun is what the worker wants of the task that it begins.
-func (p *pipeline) begun(f *mwp.Frame) {
+// onBeginFrame applies the requests in a begin frame: an early ack, and a time limit for the task.
+func (p *pipeline) onBeginFrame(f *mwp.Frame) {
 	c := p.find(f.ID)
 	if f.Settle {
 		p.do(effSettle{c})
@@ -198,9 +202,9 @@ func (p *pipeline) begun(f *mwp.Frame) {
 	}
 }
 
-// answer takes a task from the worker, which goes on with the next one. The answer
-// is given last: whoever gets it must not find the task in an inspection any more.
-func (p *pipeline) answer(c *call, err error) {
+// finishCall removes a task from the worker, which lets the next one start, and returns err as its
+// result. The result is the last effect, so that Inspect no longer shows the task when Run returns.
+func (p *pipeline) finishCall(c *call, err error) {
 	first := p.open[0]
 	at, _ := p.index(c.frame.ID)
 	p.open, p.free = slices.Delete(p.open, at, at+1), append(p.free, c.place)
@@ -212,15 +216,16 @@ func (p *pipeline) answer(c *call, err error) {
 	}
 	switch {
 	case p.empty():
-		p.lookAt = time.Time{}
+		p.nextTimeout = time.Time{}
 		p.do(effRun{p.worker, nil})
-	case p.open[0] != first && p.slots > 1: // with one slot, begin has told it
+	case p.open[0] != first && p.slots > 1: // with a single slot, begin has already emitted this effect
 		p.do(effRun{p.worker, p.open[0]})
 	}
-	p.do(effAnswer{p.worker, c, err})
+	p.do(effResult{p.worker, c, err})
 }
 
-// cancel asks the worker to give a task up, once. A task that waits in the pipe is taken back.
+// cancel asks the worker to cancel a task, at most once. If the task is still waiting in the pipe, it
+// is taken back instead.
 func (p *pipeline) cancel(c *call, reason string) {
 	c.soft = time.Time{}
 	if c.cancelled != "" {
@@ -234,25 +239,25 @@ func (p *pipeline) cancel(c *call, reason string) {
 	p.sendCancel(c)
 }
 
-// sendCancel empties the pipe first: a worker that looks for the cancel frame would read the
-// tasks before it too, and those could not be taken back any more.
+// sendCancel sends a cancel frame, after taking back the tasks in the pipe. Otherwise the worker
+// would read those tasks on its way to the cancel frame, and they could no longer be taken back.
 func (p *pipeline) sendCancel(c *call) {
 	p.stopQueueing()
-	if p.canCancel { // frames that nobody reads would fill the pipe
+	if p.canCancel { // frames that the worker never reads would fill the pipe
 		p.do(effCancel{p.worker, c, c.cancelled, p.canSignal && c == p.open[0]})
 	}
 }
 
-// watch is called when a task has got a timeout.
-func (p *pipeline) watch(c *call) { p.lookAt = earliest(p.lookAt, c.soft, c.hard) }
+// watch updates nextTimeout after a timeout of c has been set.
+func (p *pipeline) watch(c *call) { p.nextTimeout = earliest(p.nextTimeout, c.soft, c.hard) }
 
 // overdue cancels the tasks that have reached their soft timeout, and returns one that has
 // reached its hard timeout, or nil.
 func (p *pipeline) overdue() *call {
-	if !p.due(p.lookAt) {
+	if !p.due(p.nextTimeout) {
 		return nil
 	}
-	p.lookAt = time.Time{}
+	p.nextTimeout = time.Time{}
 	for _, c := range p.running() {
 		if p.due(c.soft) {
 			p.cancel(c, cancelTimeout)
@@ -265,7 +270,7 @@ func (p *pipeline) overdue() *call {
 	return nil
 }
 
-// giveResult hands on what the task has returned, if somebody wants to know it.
+// giveResult passes the task's return value to the caller, if the caller has asked for it.
 func (c *call) giveResult() {
 	if r, ok := c.ctx.Value(task.ResultKey{}).(task.Returner); ok && len(c.result.Body)+len(c.result.Message) > 0 {
 		var missing error
@@ -276,12 +281,12 @@ func (c *call) giveResult() {
 	}
 }
 
-// kindCancelled is the kind of the answer to a cancel frame.
+// kindCancelled is the error kind with which a worker replies to a cancel frame.
 const kindCancelled = "Cancelled"
 
-// answerOf is the error that a reply stands for; cancelled is why the task was told
-// to end, if it was.
-func answerOf(f *mwp.Frame, cancelled string) error {
+// replyError converts a worker's reply to the error that Run returns. cancelled is the reason why the
+// task was cancelled, or "".
+func replyError(f *mwp.Frame, cancelled string) error {
 	switch f.Type {
 	case mwp.Error:
 		late := cancelled == cancelTimeout && f.Kind == kindCancelled

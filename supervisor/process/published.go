@@ -10,8 +10,10 @@ import (
 	"github.com/magne-actors/magne-actors/task"
 )
 
-// published is a message as it came: a line of JSON, and its body. Each task of an application of
-// Celery has about twenty headers: encoding/json took a tenth of the time for all of it.
+// published builds the body of a task frame for a worker that decodes the message itself: one line of
+// JSON with the properties and headers, followed by the message body. The JSON is written by hand,
+// because a Celery task has about twenty headers, and encoding/json took a tenth of the total time
+// per task for them.
 func published(m *task.Message) []byte {
 	r, more := m.Published, cmp.Or(m.Published.Properties, new(task.Properties))
 	mode, at := 1, ""
@@ -57,7 +59,7 @@ func published(m *task.Message) []byte {
 	return append(append(o, "}}\n"...), r.Body...)
 }
 
-// object is JSON that is being written.
+// object is a buffer to which JSON is appended.
 type object []byte
 
 func (o object) key(name string) object {
@@ -87,7 +89,7 @@ func (o object) value(v any) object {
 		return append(o, ']')
 	}
 	text, err := json.Marshal(v)
-	if err != nil { // a number that JSON does not have
+	if err != nil { // NaN or infinity, which JSON cannot represent
 		return append(o, "null"...)
 	}
 	return append(o, text...)

@@ -39,7 +39,7 @@ type Capacity struct {
 	Queued  int // further tasks that may wait for those; 0 unless its tasks are short
 }
 
-// capacity is that of the current worker.
+// capacity returns the Capacity of the current worker.
 func (m *machine) capacity() Capacity {
 	w := m.current
 	if w == nil || !w.takesTasks() {
@@ -64,27 +64,27 @@ func (m *machine) reportCapacity() {
 func (m *machine) onRun(c *call) {
 	w := m.current
 	if w == nil || !w.takesTasks() {
-		m.do(effAnswer{0, c, ErrNotStarted})
+		m.do(effResult{0, c, ErrNotStarted})
 		return
 	}
 	held := len(w.tasks.open) + len(m.waiting)
 	if held >= w.opts.Pipeline+w.tasks.ahead {
-		m.do(effAnswer{0, c, ErrNotStarted})
+		m.do(effResult{0, c, ErrNotStarted})
 		return
 	}
 	c.pinned = !c.offered && held < w.opts.Pipeline
 	m.waiting = append(m.waiting, c)
-	m.dispatch() // before the timers are checked: a task changes when the next ping is due
+	m.dispatch() // now, before the timers are checked, because a new task changes when the next ping is due
 }
 
-// dispatch writes the waiting tasks, in their order, as far as the current worker can take
-// them. It returns those that should not wait any longer to their callers.
+// dispatch writes waiting tasks to the current worker, in order, for as long as it can take them.
+// Tasks that should not wait any longer are returned to their callers.
 func (m *machine) dispatch() {
 	w, n := m.current, 0
 	for ; n < len(m.waiting) && w != nil && w.takesTasks(); n++ {
 		c := m.waiting[n]
 		if m.due(c.expires) {
-			m.do(effAnswer{0, c, ErrTakenBack})
+			m.do(effResult{0, c, ErrTakenBack})
 			continue
 		}
 		if w.tasks.busy() && !w.tasks.fitsPipe(c) {
@@ -93,18 +93,18 @@ func (m *machine) dispatch() {
 		w.run(c)
 	}
 	m.waiting = slices.Delete(m.waiting, 0, n)
-	m.reportCapacity() // before the answers, so that the caller does not send the tasks here again
+	m.reportCapacity() // before the tasks are returned, so that the caller does not offer them to this slot again
 	if m.reported.Queued > 0 {
 		return
 	}
 	m.waiting = slices.DeleteFunc(m.waiting, func(c *call) bool {
 		switch {
 		case m.reported.Running == 0:
-			m.do(effAnswer{0, c, ErrNotStarted})
+			m.do(effResult{0, c, ErrNotStarted})
 		case c.pinned:
 			return false
 		default:
-			m.do(effAnswer{0, c, ErrTakenBack})
+			m.do(effResult{0, c, ErrTakenBack})
 		}
 		return true
 	})
@@ -115,20 +115,20 @@ func (m *machine) withdraw(c *call) bool {
 	i := slices.Index(m.waiting, c)
 	if i >= 0 {
 		m.waiting = slices.Delete(m.waiting, i, i+1)
-		m.do(effAnswer{0, c, ErrTakenBack})
+		m.do(effResult{0, c, ErrTakenBack})
 	}
 	return i >= 0
 }
 
-// busy reports whether the worker runs as many tasks as it can.
+// busy reports whether the worker is running as many tasks as it can.
 func (p *pipeline) busy() bool { return len(p.open) >= p.slots }
 
 // queueSize is how many tasks may wait for the worker while it is fast.
 func (p *pipeline) queueSize() int { return max(p.opts.Pipeline-p.opts.Concurrency, 0) + p.ahead }
 
-// fitsPipe reports whether c may be written to the worker although that is busy. Taking tasks
-// back empties the pipe packet by packet, so the pipe must hold no frame of several packets:
-// the worker could be in the middle of it.
+// fitsPipe reports whether c may be written to the worker while that is busy. Tasks are taken back
+// packet by packet, so the pipe must not hold a frame that spans several packets: the worker might
+// have read part of it.
 func (p *pipeline) fitsPipe(c *call) bool {
 	switch {
 	case !p.packets || !p.fast || c.pinned:
@@ -139,7 +139,8 @@ func (p *pipeline) fitsPipe(c *call) bool {
 	return c.expires.IsZero() || c.expires.Sub(p.now) > expiryMargin
 }
 
-// stallAt is when the worker stops being fast unless it begins another task; zero: never.
+// stallAt returns when the worker stops counting as fast unless it starts another task, or zero if
+// that does not apply.
 func (p *pipeline) stallAt() time.Time {
 	if !p.fast || !p.busy() {
 		return time.Time{}
@@ -147,7 +148,7 @@ func (p *pipeline) stallAt() time.Time {
 	return p.open[p.slots-1].began.Add(stallTime)
 }
 
-// noteEnd is called when the worker has replied to c.
+// noteEnd is called when the worker has replied to c. If c was short, the worker counts as fast.
 func (p *pipeline) noteEnd(c *call) {
 	if p.queueSize() > 0 && c.cancelled == "" && p.now.Sub(c.began) < stallTime {
 		p.fast = true
@@ -162,8 +163,8 @@ func (p *pipeline) stopQueueing() {
 	p.fast = false
 }
 
-// isLarge reports whether the frame of the task with that id may need more than one packet. The
-// fields that are set only when it is written count with their longest values.
+// isLarge reports whether the frame of the task with the given message id may need more than one pipe
+// packet. Fields that are set later, when the frame is written, are counted at their maximum length.
 func isLarge(f mwp.Frame, id string) bool {
 	f.ID, f.Deadline, f.Mark = 1<<53-1, 1<<63-1, url.PathEscape(id)
 	var header [512]byte

@@ -33,7 +33,7 @@ func TestTakingBackKeepsOtherFrames(t *testing.T) {
 	}
 	var again bytes.Buffer
 	c := &child{opts: withDefaults(Options{})}
-	if diff := cmp.Diff([]uint64{4, 5}, c.takeBack(p, &sent{w: &again})); diff != "" {
+	if diff := cmp.Diff([]uint64{4, 5}, c.takeBack(p, &pipeWriter{w: &again})); diff != "" {
 		t.Error(diff)
 	}
 	if got, want := again.String(), string(mwp.AppendHeader(nil, &drain)); got != want {

@@ -14,7 +14,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/osproc"
 )
 
-// redactor replaces secrets. The zero value knows none.
+// redactor replaces secrets with "[redacted]". The zero value replaces nothing.
 type redactor struct {
 	words    []string
 	replacer *strings.Replacer
@@ -22,7 +22,8 @@ type redactor struct {
 
 const redacted = "[redacted]"
 
-// newRedactor knows each secret, and each line of one that has several.
+// newRedactor returns a redactor for the given secrets. It also redacts each line of a multi-line
+// secret on its own.
 func newRedactor(secrets []string) *redactor {
 	r := &redactor{}
 	for _, s := range secrets {
@@ -31,7 +32,7 @@ func newRedactor(secrets []string) *redactor {
 		}
 	}
 	r.words = slices.DeleteFunc(r.words, func(s string) bool { return s == "" })
-	slices.SortFunc(r.words, func(a, b string) int { // the longest one that fits is replaced
+	slices.SortFunc(r.words, func(a, b string) int { // longest first, so that the longest match is replaced
 		return cmp.Or(cmp.Compare(len(b), len(a)), strings.Compare(a, b))
 	})
 	r.words = slices.Compact(r.words)
@@ -43,14 +44,13 @@ func newRedactor(secrets []string) *redactor {
 	return r
 }
 
-// spellings are a text as it is, and as encoders of JSON write it in a string: they
-// differ in what they escape besides quotes. Python's leaves no letter beyond
-// ASCII, Go's no <, PHP's no slash.
+// spellings returns s and the forms that it can take inside a JSON string. Encoders differ in what
+// they escape: Python's escapes non-ASCII characters, Go's escapes <, and PHP's escapes /.
 func spellings(s string) []string {
 	var plain bytes.Buffer
 	e := json.NewEncoder(&plain)
 	e.SetEscapeHTML(false)
-	_ = e.Encode(s) // of a string it cannot fail
+	_ = e.Encode(s) // cannot fail for a string
 	html, _ := json.Marshal(s)
 	all := []string{s}
 	for _, quoted := range [][]byte{bytes.TrimSuffix(plain.Bytes(), []byte("\n")), html} {
@@ -62,7 +62,7 @@ func spellings(s string) []string {
 	return all
 }
 
-// ascii writes what is beyond ASCII in the format of an escape of a JSON string.
+// ascii replaces the non-ASCII characters in s with JSON escapes in the given format.
 func ascii(s, format string) string {
 	var b strings.Builder
 	for _, c := range s {
@@ -77,8 +77,8 @@ func ascii(s, format string) string {
 	return b.String()
 }
 
-// fields replaces the secrets in a JSON object, names included. Its text may have
-// written them in a way that nobody thought of.
+// fields redacts the keys and values of a decoded JSON object. This catches secrets that were escaped
+// in a way that spellings does not cover.
 func (r *redactor) fields(object map[string]any) {
 	if len(r.words) == 0 {
 		return
@@ -111,8 +111,8 @@ func (r *redactor) text(s string) string {
 	return r.replacer.Replace(s)
 }
 
-// line returns the text of a line. The end of one that was too long may be the
-// beginning of a secret.
+// line returns the redacted text of a line. If the line was truncated, a partial secret at its end is
+// redacted too.
 func (r *redactor) line(l osproc.Line) string {
 	text := r.text(l.Text)
 	if l.Cut == 0 {
@@ -128,7 +128,7 @@ func (r *redactor) line(l osproc.Line) string {
 	return text
 }
 
-// exit returns e with the secrets in its log replaced.
+// exit returns e with its last lines of output redacted.
 func (r *redactor) exit(e osproc.Exit) osproc.Exit {
 	if len(r.words) == 0 {
 		return e

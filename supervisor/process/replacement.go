@@ -7,45 +7,45 @@ import (
 	"time"
 )
 
-// replacement is a change of the current worker that is under way.
+// replacement is a replacement of the current worker that is in progress.
 type replacement struct {
-	requests []*request // who waits for it
+	requests []*request // the requests that are waiting for it
 }
 
-// request is an operator's Recycle or, with options, Replace.
+// request is a call to Slot.Recycle or, if opts is set, to Slot.Replace.
 type request struct {
 	opts *Options
-	done chan error // buffered, gets one
+	done chan error // buffered; receives exactly one result
 }
 
 var (
-	errEnding     = errors.New("the worker is stopping")
-	errSuperseded = errors.New("another replacement came before it was done")
-	errForgone    = errors.New("nobody waits for the replacement any more")
-	errEarlyBye   = errors.New("it asked to be replaced before it had done a task")
+	errEnding           = errors.New("the worker is stopping")
+	errSuperseded       = errors.New("this replacement was superseded by a newer one")
+	errRequestCancelled = errors.New("the replacement was cancelled by its caller")
+	errEarlyBye         = errors.New("the worker asked to be replaced before it had run any task")
 )
 
-// recycle replaces a worker that is worn out, unless a replacement is under way or has
-// failed a moment ago.
+// recycle replaces w if it has reached a recycling limit, unless a replacement is in progress or has
+// recently failed.
 func (m *machine) recycle(w *worker, wornOut bool) {
 	if !wornOut || w != m.current || w.leaving || m.ending || m.next != nil || m.now.Before(m.retryAt) {
 		return
 	}
 	if w.opts.Recycle.Strict {
-		w.leave() // its death starts the next one
+		w.leave() // the next worker is started when this one has exited
 		return
 	}
 	m.startNext(m.opts)
 }
 
-// startNext starts the worker that will take over.
+// startNext starts the worker that will replace the current one.
 func (m *machine) startNext(o *Options, requests ...*request) {
 	m.replace = &replacement{requests}
 	m.next = m.spawn(o)
 }
 
-// onRequest is an operator's wish for a new worker. A recycling joins one that is
-// under way; new options supersede one, unless that has new options too.
+// onRequest handles a call to Recycle or Replace. If a replacement is already in progress, Recycle
+// waits for that one, while Replace cancels it and starts a new one.
 func (m *machine) onRequest(r *request) {
 	switch {
 	case m.ending:
@@ -60,15 +60,15 @@ func (m *machine) onRequest(r *request) {
 	m.startNext(cmp.Or(r.opts, m.opts), r)
 }
 
-// onRequestCancelled ends a replacement that nobody waits for any more.
+// onRequestCancelled cancels the replacement if its only caller has stopped waiting.
 func (m *machine) onRequestCancelled(r *request) {
 	if m.replace == nil || len(m.replace.requests) != 1 || m.replace.requests[0] != r {
 		return
 	}
-	m.cancelReplacement(errForgone)
+	m.cancelReplacement(errRequestCancelled)
 }
 
-// cancelReplacement ends a replacement that is under way. The current worker stays.
+// cancelReplacement cancels the replacement in progress, if any. The current worker keeps running.
 func (m *machine) cancelReplacement(err error) {
 	r, w := m.replace, m.next
 	m.replace, m.next = nil, nil
@@ -90,10 +90,10 @@ func (m *machine) takeOver() {
 	m.completed(m.current)
 }
 
-// completed is called when the current worker is ready.
+// completed finishes the replacement in progress, if any, once the current worker w is ready.
 func (m *machine) completed(w *worker) {
 	r := m.replace
-	if r == nil || m.next != nil { // the replacement is still starting
+	if r == nil || m.next != nil { // there is no replacement, or its worker is still starting
 		return
 	}
 	m.replace, m.retryAt = nil, time.Time{}
@@ -104,11 +104,11 @@ func (m *machine) completed(w *worker) {
 	m.reply(r, nil)
 }
 
-// failed is called when the next worker has died. The current one stays.
+// failed ends a replacement whose new worker has died. The current worker keeps running.
 func (m *machine) failed(err error) {
 	r := m.replace
-	m.replace, m.retryAt = nil, m.now.Add(retryPace)
-	m.reply(r, fmt.Errorf("the new worker did not get ready, the old one stays: %w", err))
+	m.replace, m.retryAt = nil, m.now.Add(recycleRetryDelay)
+	m.reply(r, fmt.Errorf("the new worker did not become ready, so the old one keeps running: %w", err))
 }
 
 func (m *machine) reply(r *replacement, err error) {
@@ -117,9 +117,9 @@ func (m *machine) reply(r *replacement, err error) {
 	}
 }
 
-// onBye lets a worker go that asks for it, and starts its successor at once. A worker
-// that asks before it has had a task counts as failed: its successors might all do the
-// same, for ever.
+// onBye drains a worker that asks to exit, and starts its replacement immediately. If the worker asks
+// before it has had a task, that counts as a failure. Otherwise every replacement might do the same,
+// in an endless loop.
 func (m *machine) onBye(w *worker) {
 	if w.leaving || w.phase != ready || m.stopping {
 		return

@@ -9,19 +9,21 @@ import (
 	"github.com/magne-actors/magne-actors/task"
 )
 
-// Scheduler takes the schedules that workers have in their code.
+// Scheduler receives the schedules that workers declare in their code.
 type Scheduler interface {
-	// Prepare checks what a worker of a pool has said in its hello, and changes nothing. An error
-	// keeps the worker from starting; otherwise adopt is called. Neither may block.
+	// Prepare validates the tasks and schedules in a worker's hello frame, without changing anything.
+	// If it returns an error, the worker fails to start. Otherwise adopt is called to activate the
+	// schedules. Neither function may block.
 	Prepare(pool string, tasks []string, schedules []task.Schedule) (adopt func(), err error)
 }
 
-// effAdopt has the schedules of a worker count.
+// effAdopt activates the schedules of a worker.
 type effAdopt struct{ adopt func() }
 
 func (effAdopt) isEffect() {}
 
-// checkHello returns what is to be done about the schedules of a hello, or why the worker is of no use.
+// checkHello validates a hello frame. It returns the function that activates the worker's schedules,
+// or the reason why the worker cannot be used.
 func checkHello(f *mwp.Frame, o *Options) (adopt func(), err error) {
 	if err = mwp.CheckHello(f, o.Tasks); err != nil || o.Scheduler == nil {
 		return nil, err
@@ -29,7 +31,7 @@ func checkHello(f *mwp.Frame, o *Options) (adopt func(), err error) {
 	var schedules []task.Schedule
 	if slices.Contains(f.Caps, mwp.CapSchedules) {
 		if err = json.Unmarshal(f.Body, &schedules); err != nil {
-			return nil, fmt.Errorf("the schedules of the worker: %w", err)
+			return nil, fmt.Errorf("cannot decode the worker's schedules: %w", err)
 		}
 	}
 	return o.Scheduler.Prepare(o.Pool, f.Tasks, schedules)

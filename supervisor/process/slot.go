@@ -19,31 +19,32 @@ import (
 	"github.com/magne-actors/magne-actors/task"
 )
 
-// Slot is the place of one worker process, which outlives it. Its actor keeps a process
-// running as long as the actor lives; Run gives a task to it. Everything but Available,
-// WatchCapacity and WatchCrashes is safe for concurrent use, in every state of the actor.
+// Slot manages one worker process and replaces it when necessary. The slot's actor keeps a process
+// running for as long as the actor lives, and Run sends a task to that process. All methods except
+// Available, WatchCapacity and WatchCrashes are safe for concurrent use, whatever the state of the
+// actor.
 type Slot struct {
 	id        string
-	available func(bool)     // set before the first actor is started; may be nil
-	watcher   func(Capacity) // the same
-	crashed   func(Crash)    // the same
+	available func(bool)     // callback, set before the first actor starts; may be nil
+	watcher   func(Capacity) // callback, set before the first actor starts; may be nil
+	crashed   func(Crash)    // callback, set before the first actor starts; may be nil
 
-	opts        atomic.Pointer[Options]     // with defaults; of the next process
-	incarnation atomic.Pointer[incarnation] // that is alive; nil: none
-	generation  atomic.Int64                // of the last process
-	current     atomic.Pointer[child]       // the one that gets the tasks; nil: none
-	children    atomic.Pointer[[]*child]    // that may be alive; replaced, never changed
-	done        atomic.Int64                // tasks with an answer other than failed
+	opts        atomic.Pointer[Options]     // options for the next process, with the defaults filled in
+	incarnation atomic.Pointer[incarnation] // the running actor, or nil
+	generation  atomic.Int64                // number of processes started so far
+	current     atomic.Pointer[child]       // the process that gets new tasks, or nil
+	children    atomic.Pointer[[]*child]    // all processes that may still be running; copied on write
+	done        atomic.Int64                // tasks that succeeded or requested a retry
 	failed      atomic.Int64
 	ahead       atomic.Int64              // see Ahead
 	running     atomic.Int64              // see Running
 	capacity    atomic.Pointer[Capacity]  // see Capacity
-	lateFrames  atomic.Int64              // frames that came too late or that nobody knows
-	exits       atomic.Pointer[[]Autopsy] // the newest last, at most maxExits; replaced, never changed
+	lateFrames  atomic.Int64              // frames that came too late or had an unknown type
+	exits       atomic.Pointer[[]Autopsy] // the last maxExits exits, newest last; copied on write
 }
 
-// NewSlot returns a slot. It starts nothing: Actor does. id is that of the
-// supervisor's child, such as "mail/3".
+// NewSlot returns a Slot. No process is started until a supervisor starts the slot's Actor. id is the
+// ID of the supervisor.Child, such as "mail/3".
 func NewSlot(id string, o Options) *Slot {
 	s := &Slot{id: id}
 	s.opts.Store(withDefaults(o))
@@ -72,19 +73,19 @@ func withDefaults(o Options) *Options {
 	return &o
 }
 
-// Actor returns one incarnation of the slot's actor, for supervisor.Child.Producer.
-// It is a supervisor.Starter, up when its process has said hello, and a
-// supervisor.Drainer, which lets the process finish what it has. A slot has one
-// living actor at a time; that is what a supervisor sees to.
+// Actor returns a new actor for the slot. Use it as supervisor.Child.Producer. The actor is a
+// supervisor.Starter that is up when its process has sent its hello frame, and a supervisor.Drainer
+// that lets the process finish its tasks. A slot must have only one running actor at a time, which a
+// supervisor ensures.
 func (s *Slot) Actor() actor.Actor { return &incarnation{slot: s} }
 
-// Available has f told, on the actor's goroutine, whenever the slot begins to be
-// able to take tasks, and whenever it is not able to any more: because its process
-// starts, ends or has to go. f must not block. Call it before the actor is started.
+// Available registers f to be called whenever the slot becomes able or unable to take tasks, for
+// example because its process has started or is exiting. f runs on the actor's goroutine and must not
+// block. Call Available before the actor is started.
 func (s *Slot) Available(f func(bool)) { s.available = f }
 
-// WatchCapacity has f called, on the actor's goroutine, whenever the Capacity changes. f must
-// not block. Call WatchCapacity before the actor is started.
+// WatchCapacity registers f to be called whenever the Capacity changes. f runs on the actor's
+// goroutine and must not block. Call WatchCapacity before the actor is started.
 func (s *Slot) WatchCapacity(f func(Capacity)) { s.watcher = f }
 
 // Crash is the unexpected end of a worker process. A process that was killed by an operator, for
@@ -94,11 +95,11 @@ type Crash struct {
 	Replaced bool   // the slot starts another process itself; otherwise its actor ends with an error
 }
 
-// WatchCrashes has f called, on the actor's goroutine, for each Crash. f must not block. Call
-// WatchCrashes before the actor is started.
+// WatchCrashes registers f to be called for each Crash. f runs on the actor's goroutine and must not
+// block. Call WatchCrashes before the actor is started.
 func (s *Slot) WatchCrashes(f func(Crash)) { s.crashed = f }
 
-// Capacity is how many tasks the slot wants now. It changes when the process is replaced, and
+// Capacity returns how many tasks the slot can take now. It changes when the process is replaced, and
 // with the duration of the tasks.
 func (s *Slot) Capacity() Capacity { return *s.capacity.Load() }
 
@@ -112,35 +113,34 @@ func (s *Slot) setCapacity(c Capacity) {
 	}
 }
 
-// Running is how many tasks the slot's processes run. Tasks that wait are not counted.
+// Running returns how many tasks the slot's processes are running. Waiting tasks are not counted.
 func (s *Slot) Running() int { return int(s.running.Load()) }
 
-// Ahead is how many tasks beyond its Pipeline the process may get: Options.Ahead, or none if
-// they could not be taken back from it.
+// Ahead returns how many tasks the process may hold beyond Options.Pipeline. That is Options.Ahead,
+// or 0 if tasks cannot be taken back from its pipe.
 func (s *Slot) Ahead() int { return int(s.ahead.Load()) }
 
-// Run has the process run a task, and blocks until it has answered or is dead.
+// Run runs a task in the worker process, and blocks until the worker has replied or died.
 //
-// The error is nil; one of task.Retry or task.Discard, or a plain *TaskError, as
-// the process says; a *LostError if the process ended before it answered;
-// ErrNotStarted if there is no process that can take the task, or it has taken
-// Options.Pipeline, or it died before it came to it. A task that does not fit into
-// a frame is discarded. Up to Options.Pipeline tasks wait for a busy process for as
-// long as it takes; further ones, up to Ahead, are treated as by Offer.
+// Depending on the reply, Run returns nil, an error from task.Retry or task.Discard, or a plain
+// *TaskError. It returns a *LostError if the process died before it replied. It returns ErrNotStarted
+// if no process is ready, if the process already holds as many tasks as it may, or if it died before
+// it got to this task. A task that does not fit in a frame is discarded. Up to Options.Pipeline tasks
+// wait for a busy process without a time limit. Further tasks, up to Ahead, are treated as in Offer.
 //
-// The end of ctx cancels the task: the process is told so, and if it does not
-// answer within Hard-Soft of its Timeout, or 5 s, it is ended as for a timeout.
-// Run returns no earlier than it is certain that the task runs no more.
+// When ctx ends, the worker is asked to cancel the task. If it does not reply within Timeout.Hard
+// minus Timeout.Soft, or 5 s if those are not both set, it is stopped as after a timeout. Run never
+// returns while the task may still be running.
 func (s *Slot) Run(ctx context.Context, m *task.Message) error {
 	return s.run(ctx, newCall(ctx, m, s.opts.Load().MaxLost))
 }
 
-// Offer is Run for a caller that has other slots and keeps to their Capacity. The task waits
-// only behind short tasks. The error is ErrTakenBack if it has not begun when a task before it
-// takes longer than 10 ms, when it expires, or when ctx ends.
+// Offer is like Run, for a caller that has several slots and respects their Capacity. The task waits
+// only behind short tasks. If it has not started when an earlier task exceeds 10 ms, when it expires
+// or when ctx ends, Offer returns ErrTakenBack.
 //
-// onBegin, unless nil, is called on the actor's goroutine when the task begins, and before
-// Offer returns. It must not block.
+// onBegin, if not nil, is called on the actor's goroutine when the task starts, and before Offer
+// returns. It must not block.
 func (s *Slot) Offer(ctx context.Context, m *task.Message, onBegin func(time.Time)) error {
 	c := newCall(ctx, m, s.opts.Load().MaxLost)
 	c.offered, c.expires, c.onBegin = true, m.Expires, onBegin
@@ -152,20 +152,20 @@ func (s *Slot) run(ctx context.Context, c *call) error {
 	if in == nil || ctx.Err() != nil {
 		return ErrNotStarted
 	}
-	in.tell(evRun{c})
+	in.notify(evRun{c})
 	select {
 	case err := <-c.reply:
 		return err
 	case <-in.gone:
 	case <-ctx.Done():
-		in.tell(evRevoke{c, reasonOf(context.Cause(ctx))})
+		in.notify(evRevoke{c, reasonOf(context.Cause(ctx))})
 		select {
 		case err := <-c.reply:
 			return err
 		case <-in.gone:
 		}
 	}
-	select { // what an actor was given it has answered before it is gone
+	select { // the actor replies to every task that it received before it closes gone
 	case err := <-c.reply:
 		return err
 	default:
@@ -173,7 +173,7 @@ func (s *Slot) run(ctx context.Context, c *call) error {
 	}
 }
 
-// reasonOf is that of the cancel frame for a task whose context has ended.
+// reasonOf returns the reason for the cancel frame of a task whose context ended with cause.
 func reasonOf(cause error) string {
 	if errors.Is(cause, context.DeadlineExceeded) {
 		return cancelTimeout
@@ -202,43 +202,43 @@ func newCall(ctx context.Context, m *task.Message, maxLost int) *call {
 	return c
 }
 
-// Recycle replaces the process: the new one is started, and when it is ready the
-// old one finishes what it has. It blocks until the new one is ready or has failed
-// at it, or ctx is done.
+// Recycle replaces the worker process. It starts a new process and, once that is ready, lets the old
+// one finish its tasks and exit. It blocks until the new process is ready or has failed to start, or
+// until ctx ends.
 func (s *Slot) Recycle(ctx context.Context) error {
 	return s.request(ctx, &request{done: make(chan error, 1)})
 }
 
-// Replace is Recycle with a process of other options, those of the slot from then
-// on. If the new one does not get ready, or ctx is done before, the old one stays,
-// and so do the old options. A slot without an actor just takes the new ones.
+// Replace is like Recycle, but starts the new process with the given options, which the slot then
+// keeps. If the new process does not become ready, or ctx ends first, the old process and the old
+// options remain. If the slot has no running actor, Replace only stores the options.
 func (s *Slot) Replace(ctx context.Context, o Options) error {
 	with := withDefaults(o)
 	if s.incarnation.Load() == nil {
 		s.opts.Store(with)
 		if s.incarnation.Load() == nil {
 			return nil
-		} // an actor was started meanwhile, and may have read the old ones
+		} // an actor has started meanwhile, and may have read the old options
 	}
 	return s.request(ctx, &request{opts: with, done: make(chan error, 1)})
 }
 
-// Has reports whether the slot has these options, as after a Replace with them.
+// Has reports whether the slot's current options equal o.
 func (s *Slot) Has(o Options) bool { return reflect.DeepEqual(s.opts.Load(), withDefaults(o)) }
 
-var errNoProcess = errors.New("it has no process")
+var errNoProcess = errors.New("no worker process is running")
 
 func (s *Slot) request(ctx context.Context, r *request) error {
 	in := s.incarnation.Load()
 	if in == nil {
 		return fmt.Errorf("worker %s: %w", s.id, errNoProcess)
 	}
-	if c := s.current.Load(); c != nil { // an operator expects the program as it is now
+	if c := s.current.Load(); c != nil { // an operator expects the new process to load the current code, not to be forked from the old template
 		if p := c.proc.Load(); p != nil {
 			p.Outdate()
 		}
 	}
-	in.tell(evRequest{r})
+	in.notify(evRequest{r})
 	var err error
 	select {
 	case err = <-r.done:
@@ -249,7 +249,7 @@ func (s *Slot) request(ctx context.Context, r *request) error {
 			err = errEnding
 		}
 	case <-ctx.Done():
-		in.tell(evRequestCancelled{r})
+		in.notify(evRequestCancelled{r})
 		err = context.Cause(ctx)
 	}
 	if err != nil {
@@ -258,16 +258,16 @@ func (s *Slot) request(ctx context.Context, r *request) error {
 	return nil
 }
 
-// Stopping tells the processes that want to know it that their pool has begun to stop, so that
-// their tasks can end early. It does not block, and ends nothing.
+// Stopping tells the worker processes that support it that their pool is shutting down, so that their
+// tasks can finish early. It does not block, and does not stop anything itself.
 func (s *Slot) Stopping() {
 	if in := s.incarnation.Load(); in != nil {
-		in.tell(evStopping{})
+		in.notify(evStopping{})
 	}
 }
 
-// Signal sends a signal to the process that gets the tasks. The error wraps
-// os.ErrProcessDone if there is none.
+// Signal sends a signal to the current worker process. The error wraps os.ErrProcessDone if there is
+// none.
 func (s *Slot) Signal(sig syscall.Signal) error {
 	if c := s.current.Load(); c != nil {
 		if p := c.proc.Load(); p != nil {
@@ -277,13 +277,13 @@ func (s *Slot) Signal(sig syscall.Signal) error {
 	return fmt.Errorf("worker %s: signal %v: %w", s.id, sig, os.ErrProcessDone)
 }
 
-// Kill kills all processes of the slot at once, with everything that they have
-// started, also while the actor is blocked; it does not wait for their end. The
-// slot gets a new one, unless it is stopping. Its error wraps os.ErrProcessDone if
-// there is none. It does what supervisor.Child.Kill is for.
+// Kill immediately kills all processes of the slot and their descendants, without waiting for them to
+// exit. It works even while the actor is blocked, and is meant for supervisor.Child.Kill. The slot
+// starts a new process unless it is stopping. The error wraps os.ErrProcessDone if there was no
+// process.
 func (s *Slot) Kill() error {
 	if in := s.incarnation.Load(); in != nil {
-		in.tell(evKill{}) // so that it knows why, and for those that are being started
+		in.notify(evKill{}) // records the cause, and also kills processes that are still being started
 	}
 	found := false
 	for _, c := range *s.children.Load() {

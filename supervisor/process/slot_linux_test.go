@@ -65,11 +65,11 @@ func TestWorkersThatDoNotGetReady(t *testing.T) {
 		spawns int64 // 1: parked at once
 	}{
 		{"too old", process.WhyStart, "version 99 of the protocol", 1},
-		{"knows nothing", process.WhyStart, `does not know the tasks "ok"`, 1},
+		{"knows nothing", process.WhyStart, `does not define the tasks "ok"`, 1},
 		{"talks too early", process.WhyProtocol, `"log" before hello`, 2},
 		{"no hello", process.WhyStart, "(start_timeout is 1s)", 2},
 		{"dies at import", process.WhyStart, "ImportError: smtplib2", 2},
-		{"early bye", process.WhyExit, "before it had done a task", 2},
+		{"early bye", process.WhyExit, "before it had run any task", 2},
 	} {
 		t.Run(tt.role, func(t *testing.T) {
 			t.Parallel()
@@ -239,7 +239,7 @@ func TestRecycleAndReplace(t *testing.T) {
 	pid := g.pid()
 	bad := options("too old")
 	bad.Host = g.host
-	if err := g.slots[0].Replace(t.Context(), bad); err == nil || !strings.Contains(err.Error(), "version 99") || !strings.Contains(err.Error(), "the old one stays") {
+	if err := g.slots[0].Replace(t.Context(), bad); err == nil || !strings.Contains(err.Error(), "version 99") || !strings.Contains(err.Error(), "the old one keeps running") {
 		t.Errorf("got %v", err)
 	}
 	never := options("no hello")

@@ -11,9 +11,9 @@ import (
 
 const maxStartPause = 2 * time.Second
 
-// start starts a process. When this program has no descriptor left for it, or the machine no
-// process or memory, its program is not to blame: that is tried again until ctx ends, and
-// waits is told once.
+// start starts a process. If that fails because descriptors, processes or memory have run out, the
+// worker program is not at fault, so start retries until ctx ends. It calls waits once, at the first
+// such failure.
 func start(ctx context.Context, host *Host, spec osproc.Spec, waits func(error)) (*osproc.Proc, error) {
 	for pause := 50 * time.Millisecond; ; pause = min(2*pause, maxStartPause) {
 		p, err := host.Start(ctx, spec)
@@ -34,7 +34,7 @@ func start(ctx context.Context, host *Host, spec osproc.Spec, waits func(error))
 	}
 }
 
-// isShortage says that an error is about what the whole program or machine has too little of.
+// isShortage reports whether err means that this program or the machine has run out of a resource.
 func isShortage(err error) bool {
 	for _, e := range []error{syscall.EMFILE, syscall.ENFILE, syscall.EAGAIN, syscall.ENOMEM} {
 		if errors.Is(err, e) {

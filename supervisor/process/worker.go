@@ -14,57 +14,57 @@ import (
 	"github.com/magne-actors/magne-actors/task"
 )
 
-// worker is what the machine knows of one process, and decides how it lives and
-// ends. Whether it should be replaced it can only report: that is the machine's.
+// worker is the state of one process in the slot's state machine, and handles its lifecycle. Its
+// methods only report that it should be replaced. The machine decides whether it is.
 type worker struct {
 	*driver
-	key       int
-	opts      *Options
-	phase     phase
-	hearsStop bool   // it wants to be told that its pool stops, and has not been
-	leaving   bool   // it gets no more tasks
-	asked     bool   // its end is no failure
-	why       string // it had to be ended; as in LostError
-	err       error  // more about why
-	culprit   *call  // it had to be ended because of this one
+	key             int
+	opts            *Options
+	phase           phase
+	wantsStopSignal bool   // it wants a signal when its pool shuts down, and has not had it yet
+	leaving         bool   // it is being drained and gets no more tasks
+	asked           bool   // it was asked to exit, so its exit is not a failure
+	why             string // why it was stopped by force, as in LostError; otherwise ""
+	err             error  // details of why
+	culprit         *call  // the task that caused it to be stopped, or nil
 
-	step        string   // that it was last at, on its way to the hello
-	defined     []string // the task names in its hello
+	step        string   // the last startup step that it reported
+	defined     []string // the task names in its hello frame
 	session     mwp.Session
 	tasks       pipeline
-	pulse       pulse
+	liveness    liveness
 	descendants descendants
-	done        int // answers
-	limit       int // answers until it is replaced, 0: no limit
+	done        int // number of tasks that it has replied to
+	limit       int // number of tasks after which it is replaced; 0 means no limit
 
-	// Moments; zero: none.
-	born     time.Time // when it began to be a process
-	until    limits
+	// The following times are zero when they do not apply.
+	born     time.Time // when the process started
+	until    deadlines
 	expires  time.Time
 	sampleAt time.Time
 }
 
-// limits are the moments at which a worker is ended by force. Zero is none.
-type limits struct {
-	hello time.Time // it must be ready
-	leave time.Time // it must have finished, as it was told to
-	exit  time.Time // its pipe is closed
-	dump  time.Time // it has had the time to write its stacks
+// deadlines are the times at which a worker is stopped by force. Zero means no deadline.
+type deadlines struct {
+	hello time.Time // deadline for its hello frame
+	leave time.Time // deadline for exiting after it was drained
+	exit  time.Time // deadline for exiting after its pipe was closed
+	dump  time.Time // deadline for printing its stacks
 }
 
 type phase uint8
 
 const (
-	spawning phase = iota // not yet a process
-	booting               // no hello yet
+	spawning phase = iota // the process has not started yet
+	booting               // the process has not sent its hello frame yet
 	ready
-	dumping // it writes its stacks, TERM follows
-	ended   // TERM or KILL was sent; only its exit is waited for
+	dumping // it is printing its stacks; SIGTERM follows
+	ended   // SIGTERM or SIGKILL was sent, and only its exit is still to come
 )
 
 var (
-	errClosedPipe = errors.New("it closed its pipe and lived on")
-	errNoPong     = errors.New("it did not answer two pings")
+	errClosedPipe = errors.New("the worker closed its pipe but did not exit")
+	errNoPong     = errors.New("the worker did not reply to two pings")
 
 	errIgnoredCancel = errors.New("the task was cancelled and did not end")
 )
@@ -74,17 +74,18 @@ func (w *worker) takesTasks() bool {
 	return w.phase == ready && !w.leaving && w.until.exit.IsZero() && !spent
 }
 
-// wake is when the next of its moments comes; zero: none does.
+// wake returns the worker's next deadline or periodic check, or zero if it has none.
 func (w *worker) wake() time.Time {
 	u := &w.until
 	at := earliest(w.sampleAt, u.hello, u.leave, u.exit, u.dump)
 	if w.phase != ready {
 		return at
 	}
-	return earliest(at, w.expires, w.watchdogAt(), w.pingAt(), w.tasks.stallAt(), w.tasks.lookAt)
+	return earliest(at, w.expires, w.watchdogAt(), w.pingAt(), w.tasks.stallAt(), w.tasks.nextTimeout)
 }
 
-// checkPhase ends a worker that has been in a phase for too long.
+// checkPhase stops a worker that has missed one of its deadlines, and requests a sample of its usage
+// if one is due.
 func (w *worker) checkPhase() {
 	switch {
 	case w.due(w.until.hello):
@@ -98,15 +99,16 @@ func (w *worker) checkPhase() {
 		w.term()
 	}
 	if w.due(w.sampleAt) {
-		w.sampleAt = w.now.Add(samplePace)
+		w.sampleAt = w.now.Add(sampleInterval)
 		w.do(effSample{w.key})
 	}
 }
 
-// waits is called when the system has no room for the process, which is no fault of it.
-func (w *worker) waits(err error) {
+// startDelayed suspends the start timeout while the process cannot be started for a reason that is
+// not its fault, such as a lack of resources.
+func (w *worker) startDelayed(err error) {
 	if w.phase == spawning {
-		w.until.hello, w.step = time.Time{}, "waits to be started: "+err.Error()
+		w.until.hello, w.step = time.Time{}, "waiting to start: "+err.Error()
 		w.do(effStep{w.key, w.step})
 	}
 }
@@ -118,26 +120,26 @@ func (w *worker) spawned() {
 			w.do(effStep{w.key, ""})
 		}
 		w.phase, w.born, w.until.hello = booting, w.now, w.now.Add(w.opts.StartTimeout)
-		w.sampleAt = w.now.Add(samplePace)
+		w.sampleAt = w.now.Add(sampleInterval)
 	}
 }
 
-// helloOverdue is called when a worker should have said hello. It gets the time back for which
-// it has waited for a processor. On a busy machine it would be killed again and again before
-// it is ready otherwise, and in the end its pool would be parked.
+// helloOverdue handles the start timeout. Time that the worker spent waiting for a CPU does not
+// count. Otherwise, on a busy machine, it would be killed repeatedly before it was ready, and its
+// pool would end up parked.
 func (w *worker) helloOverdue() {
 	limit := w.opts.StartTimeout
 	if w.phase == spawning {
 		w.until.hello = time.Time{}
-		w.force(WhyStart, fmt.Errorf("the system did not start it within %v (start_timeout)", limit))
+		w.force(WhyStart, fmt.Errorf("the worker process could not be started within %v (start_timeout)", limit))
 		return
 	}
 	var waited time.Duration
 	if w.waited != nil {
 		waited = w.waited(w.key)
 	}
-	by := w.born.Add(limit + min(waited, (starvation-1)*limit))
-	if by.Sub(w.now) >= limit/16 { // else it would get a little more again and again
+	by := w.born.Add(limit + min(waited, (maxStartFactor-1)*limit))
+	if by.Sub(w.now) >= limit/16 { // skip tiny extensions, which would repeat many times
 		w.until.hello = by
 		return
 	}
@@ -145,19 +147,19 @@ func (w *worker) helloOverdue() {
 	w.force(WhyStart, noHello(w.now.Sub(w.born), waited, limit))
 }
 
-// noHello is the error of a worker that has not said hello in time.
+// noHello returns the error for a worker that has not sent its hello frame in time.
 func noHello(lived, waited, limit time.Duration) error {
 	lived, waited = lived.Round(limit/100), waited.Round(limit/100)
 	if waited > lived/2 {
-		return fmt.Errorf("no hello within %v, of which it waited %v for a processor: the machine is too busy for it (start_timeout is %v)", lived, waited, limit)
+		return fmt.Errorf("the worker sent no hello frame within %v, of which it waited %v for a CPU: the machine is overloaded (start_timeout is %v)", lived, waited, limit)
 	}
-	return fmt.Errorf("no hello within %v (start_timeout is %v)", lived, limit)
+	return fmt.Errorf("the worker sent no hello frame within %v (start_timeout is %v)", lived, limit)
 }
 
-// hello makes a worker ready, or ends one that can never be. It reports whether it
-// is ready now.
+// hello handles the hello frame. It marks the worker as ready, or kills it if the frame shows that it
+// is unusable. It reports whether the worker is now ready.
 func (w *worker) hello(f *mwp.Frame) bool {
-	if w.phase != booting { // it is being ended
+	if w.phase != booting { // the worker is already being stopped
 		return false
 	}
 	adopt, err := checkHello(f, w.opts)
@@ -167,13 +169,13 @@ func (w *worker) hello(f *mwp.Frame) bool {
 	}
 	w.phase, w.until.hello, w.defined = ready, time.Time{}, f.Tasks
 	w.tasks.slots = min(w.opts.Concurrency, w.opts.Pipeline, f.Concurrency)
-	w.pulse.beats = slices.Contains(f.Caps, mwp.CapBeat)
+	w.liveness.beats = slices.Contains(f.Caps, mwp.CapBeat)
 	w.tasks.pull = slices.Contains(f.Caps, mwp.CapPull)
 	queues := w.opts.Ahead > 0 || w.opts.Pipeline > w.opts.Concurrency
-	if queues && w.tasks.pull && w.pulls != nil && w.pulls(w.key) {
+	if queues && w.tasks.pull && w.enablePackets != nil && w.enablePackets(w.key) {
 		w.tasks.packets, w.tasks.ahead = true, w.opts.Ahead
 	}
-	w.hearsStop = slices.Contains(f.Caps, mwp.CapStopSignal)
+	w.wantsStopSignal = slices.Contains(f.Caps, mwp.CapStopSignal)
 	w.tasks.canSignal = slices.Contains(f.Caps, mwp.CapCancelSignal)
 	w.tasks.canCancel = !w.tasks.pull || w.tasks.canSignal || slices.Contains(f.Caps, mwp.CapCancel)
 	if life := w.opts.Recycle.Lifetime; life > 0 {
@@ -186,51 +188,50 @@ func (w *worker) hello(f *mwp.Frame) bool {
 	return true
 }
 
-// tooOld reports whether a worker should be replaced because it has lived for as
-// long as it may.
+// tooOld reports whether the worker has reached its maximum lifetime and should be replaced.
 func (w *worker) tooOld() bool {
 	if !w.due(w.expires) {
 		return false
 	}
-	w.expires = w.now.Add(retryPace) // if the new one does not get ready
+	w.expires = w.now.Add(recycleRetryDelay) // try again then, in case the replacement fails to start
 	return true
 }
 
 // run writes a task to the worker.
 func (w *worker) run(c *call) {
 	if w.tasks.empty() {
-		w.pulse.gotBusy(w.now)
+		w.liveness.onBusy(w.now)
 	}
 	c.frame.ID = w.session.Issue()
 	w.tasks.add(c)
 }
 
-// settled answers a task with what the worker said. It reports whether the worker
-// should be replaced because that was its last one.
+// settled handles the worker's reply to a task. It reports whether the worker has reached its task
+// limit and should be replaced.
 func (w *worker) settled(f *mwp.Frame) bool {
 	c := w.tasks.find(f.ID)
 	w.done++
 	c.result = f
 	w.tasks.noteEnd(c)
 	if isUnknownTask(&c.frame, f, w.defined) {
-		w.tasks.answer(c, unknownTask(&c.frame, f, w.defined))
+		w.tasks.finishCall(c, unknownTask(&c.frame, f, w.defined))
 	} else {
-		w.tasks.answer(c, answerOf(f, c.cancelled))
+		w.tasks.finishCall(c, replyError(f, c.cancelled))
 	}
 	w.limitExit()
-	if r := &w.opts.Recycle; r.Strict && r.MaxRSS > 0 { // before it gets the next one
+	if r := &w.opts.Recycle; r.Strict && r.MaxRSS > 0 { // check its memory before it gets the next task
 		w.do(effSample{w.key})
 	}
 	return w.limit > 0 && w.done >= w.limit
 }
 
-// takenBack returns the tasks that the worker had not read to their callers. It begins with the
-// last one, so that none of them moves up and counts as begun.
+// takenBack returns the tasks that the worker had not read to their callers. It goes from last to
+// first, so that none of them moves up in the pipeline and is counted as started.
 func (w *worker) takenBack(ids []uint64) {
 	for _, id := range slices.Backward(ids) {
 		if c := w.tasks.find(id); c != nil {
 			w.session.Withdraw(id)
-			w.tasks.answer(c, ErrTakenBack)
+			w.tasks.finishCall(c, ErrTakenBack)
 		}
 	}
 	w.limitExit()
@@ -240,13 +241,13 @@ func (w *worker) takenBack(ids []uint64) {
 func (w *worker) refused(ev evRefused) {
 	if c := w.tasks.find(ev.id); c != nil {
 		w.session.Abandon(ev.id)
-		w.tasks.answer(c, task.Discard(ev.err))
+		w.tasks.finishCall(c, task.Discard(ev.err))
 		w.limitExit()
 	}
 }
 
-// checkTasks notices a worker that has stalled, and ends one whose task was cancelled and has
-// not ended in time.
+// checkTasks stops queueing tasks for a worker that has stalled, and stops a worker whose task has
+// reached its hard timeout or has ignored a cancellation.
 func (w *worker) checkTasks() {
 	if w.due(w.tasks.stallAt()) {
 		w.tasks.stopQueueing()
@@ -266,19 +267,19 @@ func (w *worker) checkTasks() {
 	}
 }
 
-// closed is called when nothing more can come from a worker.
+// closed is called when no more frames can be read from the worker.
 func (w *worker) closed(err error) {
 	if err != nil && !errors.Is(err, io.ErrUnexpectedEOF) {
 		w.kill(WhyProtocol, err)
 		return
 	}
-	w.cutOff(err)
-	if !w.tasks.empty() { // leaving or not, it cannot answer them any more
+	w.pipeClosed(err)
+	if !w.tasks.empty() { // it can no longer reply to its tasks, so do not wait for them even if it is being drained
 		w.expectExit()
 	}
 }
 
-// broken is called when nothing more can be written to a worker.
+// broken is called when no more frames can be written to the worker.
 func (w *worker) broken(ev evBroken) {
 	if ev.hung {
 		w.force(WhyHung, ev.err)
@@ -287,11 +288,12 @@ func (w *worker) broken(ev evBroken) {
 	for _, c := range w.tasks.open {
 		c.unsent = ev.id != 0 && c.frame.ID >= ev.id
 	}
-	w.cutOff(ev.err)
+	w.pipeClosed(ev.err)
 }
 
-// exited says that the tasks from one on were not begun. That counts for a worker that has
-// ended by itself: one that reads nothing until it is ended would be given them for ever.
+// exited marks the tasks from id unread onwards as never started. It does so only if the worker
+// exited by itself. Otherwise a program that never reads its pipe would be given the same tasks
+// forever, at no cost in attempts.
 func (w *worker) exited(unread uint64) {
 	if w.why != "" || unread == 0 {
 		return
@@ -301,9 +303,9 @@ func (w *worker) exited(unread uint64) {
 	}
 }
 
-// cutOff bounds how long a worker lives whose pipe is closed. One that was told
-// to finish has its own limit.
-func (w *worker) cutOff(err error) {
+// pipeClosed limits how long a worker may live after one of its pipes has closed. A worker that is
+// being drained already has its own deadline.
+func (w *worker) pipeClosed(err error) {
 	w.err = cmp.Or(w.err, err)
 	if !w.leaving {
 		w.expectExit()
@@ -317,20 +319,21 @@ func (w *worker) expectExit() {
 	}
 }
 
-// kill ends a worker at once.
+// kill kills the worker immediately.
 func (w *worker) kill(why string, err error) {
-	w.blame(why, err)
-	w.phase, w.until = ended, limits{}
+	w.setCause(why, err)
+	w.phase, w.until = ended, deadlines{}
 	w.do(effKill{w.key})
 }
 
-// force ends a worker that hangs, step by step: it may write its stacks, then TERM, then KILL.
+// force stops a hung worker in steps: the dump signal if one is configured, then SIGTERM, then
+// SIGKILL.
 func (w *worker) force(why string, err error) {
 	if w.phase >= dumping {
 		return
 	}
-	w.blame(why, err)
-	if w.phase == spawning { // there is nothing to look at yet
+	w.setCause(why, err)
+	if w.phase == spawning { // there is no process to dump yet
 		w.term()
 		return
 	}
@@ -339,31 +342,31 @@ func (w *worker) force(why string, err error) {
 		w.term()
 		return
 	}
-	w.phase, w.until = dumping, limits{dump: w.now.Add(dumpTime)}
+	w.phase, w.until = dumping, deadlines{dump: w.now.Add(dumpTime)}
 }
 
 func (w *worker) term() {
-	w.phase, w.until = ended, limits{}
+	w.phase, w.until = ended, deadlines{}
 	w.do(effTerm{w.key})
 }
 
-// blame notes why a worker is ended. What came first is the reason, except that
-// nothing it says counts after it broke the protocol.
-func (w *worker) blame(why string, err error) {
+// setCause records why the worker is being stopped. The first cause is kept, except that a protocol
+// violation overrides it, because later frames must then be ignored.
+func (w *worker) setCause(why string, err error) {
 	if w.why == "" || why == WhyProtocol {
 		w.why, w.err = why, err
 	}
 }
 
-// leave makes room for another worker. This one finishes the tasks that it has and
-// then ends; it has as long as its tasks may take.
+// leave drains a worker that is being replaced. It finishes its tasks, limited only by their
+// timeouts, and then exits.
 func (w *worker) leave() { w.drain(w.opts.Timeout.Hard) }
 
-// endWithSlot is leave at the end of the slot: the worker has as long as the drain
-// may take, and no time for tasks that nobody waits for.
+// endWithSlot drains the worker when the slot shuts down. The worker gets DrainTimeout to finish, but
+// is stopped immediately if all its tasks have been cancelled.
 func (w *worker) endWithSlot() {
 	if w.phase == ready {
-		if w.tasks.unwanted() {
+		if w.tasks.allRevoked() {
 			w.leaving, w.asked = true, true
 			w.term()
 			return
@@ -377,10 +380,10 @@ func (w *worker) drain(left time.Duration) {
 	switch {
 	case w.phase >= dumping:
 		w.leaving, w.asked = true, w.asked || w.why == ""
-	case w.phase < ready: // it has no tasks
+	case w.phase < ready: // it is still starting, so it has no tasks
 		w.leaving, w.asked = true, true
 		w.term()
-	case !w.leaving: // one that is leaving has been told
+	case !w.leaving: // a worker that is leaving has already been sent the drain frame
 		w.leaving, w.asked = true, true
 		if w.tasks.empty() {
 			w.until.exit = time.Time{}
@@ -390,14 +393,14 @@ func (w *worker) drain(left time.Duration) {
 	}
 }
 
-// limitExit bounds how long a leaving worker lives that has nothing left to finish.
+// limitExit limits how long a drained worker may live after its last task has ended.
 func (w *worker) limitExit() {
 	if w.leaving && w.phase == ready && w.tasks.empty() {
 		w.until.leave = earliest(w.until.leave, w.now.Add(exitTime))
 	}
 }
 
-// cause is the word for the end of a worker.
+// cause returns the Why constant that explains the worker's exit.
 func (w *worker) cause(exit osproc.Exit) string {
 	switch {
 	case w.why != "":
@@ -413,10 +416,10 @@ func (w *worker) cause(exit osproc.Exit) string {
 	}
 }
 
-// autopsy is what is to be remembered of a dead worker.
+// autopsy returns the crash report for a worker that has exited.
 func (w *worker) autopsy(why string, exit osproc.Exit) Autopsy {
 	a := Autopsy{Exit: exit, Why: why}
-	if w.tasks.slots == 0 { // no hello
+	if w.tasks.slots == 0 { // it never sent its hello frame
 		a.Step = w.step
 	}
 	if w.err != nil {
@@ -431,7 +434,7 @@ func (w *worker) autopsy(why string, exit osproc.Exit) Autopsy {
 	return a
 }
 
-// loss is the answer for a task of a dead worker.
+// loss returns the error for a task whose worker has died.
 func (w *worker) loss(c *call, why string, exit osproc.Exit) error {
 	running := w.tasks.running()
 	switch at, _ := w.tasks.index(c.frame.ID); {
@@ -443,9 +446,9 @@ func (w *worker) loss(c *call, why string, exit osproc.Exit) error {
 	return &LostError{Why: why, Exit: exit, Err: w.err, Company: len(running) - 1}
 }
 
-// blameless says that the end of the worker does not speak against its program:
-// it was asked for, or a task is to blame, or the worker has been of use. A task
-// under which another one has died already is to blame rather than the program.
+// blameless reports whether the exit gives no reason to think that the worker program is broken. That
+// is so if the exit was requested, if a task was the likely cause, or if the worker had already
+// completed a task. A job during which another worker has died before counts as the likely cause.
 func (w *worker) blameless(why string) bool {
 	switch {
 	case slices.ContainsFunc(w.tasks.running(), func(c *call) bool { return c.suspect }):

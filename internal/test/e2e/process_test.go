@@ -80,15 +80,15 @@ func TestProcessFaults(t *testing.T) {
 	t.Parallel()
 	faults := []struct{ task, reason, autopsy string }{
 		{"garbage", "worker_lost", "the header is not UTF-8"},
-		{"half", "worker_lost", "the end within a header"},
-		{"half_body", "worker_lost", "the end within a body"},
-		{"long_header", "worker_lost", "a header of more than 65536 bytes"},
+		{"half", "worker_lost", "the pipe was closed in the middle of a header"},
+		{"half_body", "worker_lost", "the pipe was closed in the middle of a body"},
+		{"long_header", "worker_lost", "the header is longer than 65536 bytes"},
 		{"unknown_id", "worker_lost", "which was never issued"},
 		{"second_hello", "worker_lost", "a second hello"},
-		{"closes", "worker_lost", "it closed its pipe and lived on"},
+		{"closes", "worker_lost", "the worker closed its pipe but did not exit"},
 		{"exits", "worker_lost", "exit status 0"},
 		{"stops", "timeout", "stopped by SIGTERM"},
-		{"family", "timeout", "killed by us"},
+		{"family", "timeout", "killed by the supervisor"},
 	}
 	mark := newMark(t)
 	const limits = "max_lost: 1\nintensity: 100\nretry: {max_attempts: 1}\ntimeout: {hard: 3s, kill_after: 200ms}\n"

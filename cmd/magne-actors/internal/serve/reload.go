@@ -88,7 +88,7 @@ func readAgain(file string) (*config.File, error) {
 		return nil, &control.InvalidError{Mistakes: []string{"the configuration was read from stdin, which cannot be read again, or comes from an application: run -c FILE can reload, and restart POOL loads new code"}}
 	}
 	f, err := config.Load(file)
-	return f, osproc.Astray(err, file)
+	return f, osproc.ExplainMissingCwd(err, file)
 }
 
 // start carries out what is asked for until life ends.

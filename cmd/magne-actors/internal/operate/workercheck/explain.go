@@ -16,7 +16,7 @@ import (
 func (s *script) explain(err error) string {
 	text := strings.TrimPrefix(err.Error(), "osproc: ")
 	if v, ok := errors.AsType[*mwp.ProtocolError](err); ok {
-		text = strings.TrimPrefix(text, "wire: protocol violation: ")
+		text = strings.TrimPrefix(text, "worker protocol violation: ")
 		if len(v.Head) > 0 && v.Head[0] != '{' {
 			text += "; fd 4 is for frames only, what a task prints belongs to stdout"
 		}

@@ -389,7 +389,7 @@ func TestBurstEndsWithTheLastCopy(t *testing.T) {
 func TestStubbornCopiesAreKilled(t *testing.T) {
 	r := begin(t, 2, "stubborn", func(o *copies.Options) { o.Grace = 50 * time.Millisecond }).up()
 	r.stop()
-	if err := r.end(); err == nil || !strings.Contains(err.Error(), "copy/1 was told to stop: killed by us") || !strings.Contains(err.Error(), "copy/2") {
+	if err := r.end(); err == nil || !strings.Contains(err.Error(), "copy/1 was told to stop: killed by the supervisor") || !strings.Contains(err.Error(), "copy/2") {
 		t.Errorf("got %v", err)
 	}
 }

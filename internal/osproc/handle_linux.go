@@ -16,19 +16,20 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// grip is how we hold a process: by descriptors that are its own for ever.
-type grip struct {
+// handle holds the Linux resources of a process. Its descriptors keep referring to that process even
+// if the PID is reused.
+type handle struct {
 	pidfd       *os.File
 	pidfdNumber int
 	stat        *os.File
-	cgroup      *cgroup // nil without one
-	hostOOMs    uint64  // at its start
-	known       relatives
+	cgroup      *cgroup // nil if cgroups are not used
+	hostOOMs    uint64  // the machine's count of OOM kills when the process started
+	known       knownProcs
 }
 
-func newGrip() grip { return grip{pidfdNumber: -1, hostOOMs: hostOOMs(), known: relatives{}} }
+func newHandle() handle { return handle{pidfdNumber: -1, hostOOMs: hostOOMs(), known: knownProcs{}} }
 
-// exec starts the program and takes hold of it.
+// exec starts the program and opens the descriptors of its handle.
 func (p *Proc) exec(s *Spec, path string, attr *syscall.ProcAttr) (pid int, err error) {
 	attr.Sys.Pdeathsig, attr.Sys.PidFD = syscall.SIGKILL, &p.pidfdNumber
 	if p.scope == ScopeCgroup {
@@ -42,7 +43,7 @@ func (p *Proc) exec(s *Spec, path string, attr *syscall.ProcAttr) (pid int, err 
 		attr.Env = append(attr.Env, templateFD+"="+strconv.Itoa(len(attr.Files)))
 		attr.Files = append(attr.Files, p.template.theirs.Fd())
 	}
-	// Whatever a library or the program that started us has left open.
+	// Do not leak descriptors that a library or this program's parent has left open.
 	if err := unix.CloseRange(3, math.MaxUint32, unix.CLOSE_RANGE_CLOEXEC); err != nil {
 		return 0, fmt.Errorf("close_range: %w", err)
 	}
@@ -57,13 +58,13 @@ func (p *Proc) exec(s *Spec, path string, attr *syscall.ProcAttr) (pid int, err 
 	return pid, nil
 }
 
-// attach opens what we watch the process by.
+// attach opens the descriptors that are used to monitor the process.
 func (p *Proc) attach(pid int) error {
 	if p.pidfdNumber < 0 {
-		return errors.New("no pidfd: Linux 5.14 or later is needed")
+		return errors.New("the kernel does not support pidfd: Linux 5.14 or later is required")
 	}
-	// Only so does os.NewFile put it into the poller. The description is ours
-	// alone.
+	// os.NewFile adds a descriptor to the runtime's poller only if it is non-blocking. No other
+	// process shares this one, so changing the flag is safe.
 	if err := unix.SetNonblock(p.pidfdNumber, true); err != nil {
 		return err
 	}
@@ -73,14 +74,15 @@ func (p *Proc) attach(pid int) error {
 	return err
 }
 
-// letGo is for a process that is dead, or was never born.
-func (p *Proc) letGo() {
+// closeHandle releases the resources of a process that has exited or failed to start.
+func (p *Proc) closeHandle() {
 	p.cgroup.remove()
-	p.pidfd.Close() // nil has a Close, too
+	p.pidfd.Close() // Close is safe on a nil *os.File
 	p.stat.Close()
 }
 
-// await parks on the poller until the process is a zombie.
+// await blocks until the process has exited, without reaping it. It waits in the runtime's poller, so
+// it does not occupy an OS thread.
 func (p *Proc) await() error {
 	conn, err := p.pidfd.SyscallConn()
 	if err != nil {
@@ -93,44 +95,45 @@ func (p *Proc) await() error {
 	})
 }
 
-// collect kills what is left of the group, while its number is held by the zombie,
-// and then reaps that.
+// collect kills the rest of the process group and then reaps the process. The order matters: until
+// the zombie is reaped, its PID, which is also the group id, cannot be reused.
 func (p *Proc) collect() (status unix.WaitStatus, usage unix.Rusage, err error) {
 	if p.scope != ScopeProcess {
-		p.known.add(p.cgroup.members()) // a zombie of a cgroup does not say whose it was
+		p.known.add(p.cgroup.members()) // note the members now: once they are zombies, the cgroup no longer lists them
 		p.signalScope(unix.SIGKILL)
 	}
 	status, err = p.host.reapChild(p.pid, &usage)
 	return status, usage, err
 }
 
-// ooms says whether the kernel has killed in the cgroup of the process for memory, and
-// how often on the machine.
+// ooms reports whether the OOM killer has killed a process in this process's cgroup, and how many it
+// has killed on the machine since this process started.
 func (p *Proc) ooms() (cgroup bool, host uint64) {
 	return p.cgroup.oomKills() > 0, hostOOMs() - p.hostOOMs
 }
 
-// remember notes the descendants as long as one can tell that they are.
-func (p *Proc) remember() {
+// trackDescendants records the current descendants of the process. Once the process has exited, they
+// can no longer be found through their parent.
+func (p *Proc) trackDescendants() {
 	if p.scope != ScopeProcess {
 		p.known.add(descendants(p.pid))
 		p.known.add(p.cgroup.members())
 	}
 }
 
-// killKnown kills what may have left the group.
+// killKnown kills the recorded descendants, which may have left the process group.
 func (p *Proc) killKnown() {
 	for id := range p.known {
 		id.kill(0)
 	}
 }
 
-// signalScope needs the leader not to be reaped, so that the number of its group
-// is its own.
+// signalScope sends a signal to the processes in the scope. The process must not have been reaped
+// yet, because its group id could then belong to another group.
 func (p *Proc) signalScope(sig syscall.Signal) {
 	switch p.scope {
 	case ScopeProcess:
-		_ = unix.Kill(p.pid, sig) // it is dead, or it works
+		_ = unix.Kill(p.pid, sig) // fails only if the process has already exited
 	case ScopeCgroup:
 		p.cgroup.signal(sig)
 	case ScopeAuto, ScopeGroup:
@@ -138,11 +141,12 @@ func (p *Proc) signalScope(sig syscall.Signal) {
 	}
 }
 
-// Stat samples the process: a read of a file that is kept open, no allocation.
+// Stat returns the current resource usage of the process. It reads a file that is kept open, and does
+// not allocate.
 func (p *Proc) Stat() (Stat, error) {
 	var buf [1024]byte
 	n, err := p.stat.ReadAt(buf[:], 0)
-	if n == 0 { // io.EOF comes with what was read
+	if n == 0 { // a successful read also returns io.EOF, so check n
 		return Stat{}, fmt.Errorf("osproc: stat: %w", err)
 	}
 	s, err := parseStat(buf[:n])
@@ -156,14 +160,14 @@ func (s *procStat) stat() Stat {
 	return Stat{State: s.state, CPU: time.Duration(s.utime+s.stime) * tick, RSS: s.rss * pageSize(), Threads: s.threads}
 }
 
-// statSelf is the Stat of this program.
+// statSelf returns the resource usage of this program.
 func statSelf() (Stat, error) {
 	s, err := readStat(os.Getpid())
 	return s.stat(), err
 }
 
-// TreeRSS is the memory of the process and its descendants in bytes; pages that
-// they share count for each.
+// TreeRSS returns the resident memory of the process and its descendants in bytes. Shared pages are
+// counted once for each process.
 func (p *Proc) TreeRSS() (int64, error) {
 	s, err := p.Stat()
 	if err != nil {
@@ -178,8 +182,8 @@ func (p *Proc) TreeRSS() (int64, error) {
 	return sum, nil
 }
 
-// Wchan is the function of the kernel that the process sleeps in, for an autopsy;
-// "" if it runs, is dead or the kernel does not say.
+// Wchan returns the kernel function in which the process is sleeping, for a crash report. It returns
+// "" if the process is running or has exited, or if the kernel does not report it.
 func (p *Proc) Wchan() string {
 	data, err := os.ReadFile(procFile(p.pid, "wchan"))
 	if name := strings.TrimSpace(string(data)); err == nil && name != "0" {
@@ -188,11 +192,12 @@ func (p *Proc) Wchan() string {
 	return ""
 }
 
-// Waited is how long the process was able to run and was kept waiting for a
-// processor, or the one of its descendants that waited longest: it may be a script
-// that waits for the program. It is of their first threads; 0 if the kernel does not
-// say. The kernel counts a wait when it is over: one that is able to run at this
-// moment has waited whenever it did not run, although it may have slept, too.
+// Waited returns how long the process has been runnable but waiting for a CPU. The process may be a
+// wrapper script, so Waited returns the maximum over the process and its descendants. Only main
+// threads count. It returns 0 if the kernel does not report the figure.
+//
+// The kernel counts a wait only after it has ended. For a process that is runnable right now, Waited
+// therefore counts all the time that it did not run, which may include time asleep.
 func (p *Proc) Waited() time.Duration {
 	longest := waited(p.pid, p.started)
 	for _, id := range descendants(p.pid) {
@@ -201,7 +206,7 @@ func (p *Proc) Waited() time.Duration {
 	return longest
 }
 
-// waited is for one process, which was started then or later.
+// waited implements Waited for one process, which began no earlier than started.
 func waited(pid int, started time.Time) time.Duration {
 	data, err := os.ReadFile(procFile(pid, "schedstat"))
 	if err != nil {
@@ -214,7 +219,7 @@ func waited(pid int, started time.Time) time.Duration {
 	return waited
 }
 
-// tick is the unit of time in /proc: USER_HZ, which is 100 for every program.
+// tick is the unit of CPU time in /proc. USER_HZ is always 100.
 const tick = 10 * time.Millisecond
 
 func pageSize() int64 { return int64(os.Getpagesize()) }

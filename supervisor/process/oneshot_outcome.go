@@ -11,30 +11,30 @@ import (
 	"github.com/magne-actors/magne-actors/task"
 )
 
-// Exit statuses of sysexits.h that say more than that a task failed.
+// Exit statuses from sysexits.h that select an outcome other than an ordinary failure.
 const (
-	exitData      = 65 // EX_DATAERR: the message is wrong
+	exitData      = 65 // EX_DATAERR: the message is invalid
 	exitTemporary = 75 // EX_TEMPFAIL: try again later
-	exitConfig    = 78 // EX_CONFIG: the worker is
+	exitConfig    = 78 // EX_CONFIG: the worker is misconfigured
 )
 
-// ending is why we have stopped a process; the zero value: we have not.
-type ending struct {
+// stopCause is the reason why this program stopped a process. The zero value means that it did not.
+type stopCause struct {
 	why   string        // as in LostError
-	after time.Duration // for a timeout
-	cause error         // for the end of a context
+	after time.Duration // the timeout that was reached, if any
+	cause error         // the cause of the context, if that ended
 }
 
-func cancelledBy(cause error) ending {
+func cancelledBy(cause error) stopCause {
 	if errors.Is(cause, context.DeadlineExceeded) {
-		return ending{why: "timeout", cause: cause}
+		return stopCause{why: "timeout", cause: cause}
 	}
-	return ending{why: "operator", cause: cause}
+	return stopCause{why: "operator", cause: cause}
 }
 
-// verdict turns the end of a process into the outcome of its task. exit has no
-// secrets any more.
-func verdict(exit osproc.Exit, end ending) error {
+// outcomeOf converts the exit of a process to the result of its task. The secrets in exit must
+// already be redacted.
+func outcomeOf(exit osproc.Exit, end stopCause) error {
 	switch {
 	case exit.Signal != 0:
 		return lost(exit, end)
@@ -45,13 +45,13 @@ func verdict(exit osproc.Exit, end ending) error {
 	case exit.Code == exitData, exit.Code == exitConfig:
 		return task.Discard(taskError(exit, end))
 	case end.cause != nil:
-		return lost(exit, end) // how programs end at TERM: it says nothing about the task
+		return lost(exit, end) // many programs exit with an error status on SIGTERM, which does not mean that the task failed
 	default:
 		return taskError(exit, end)
 	}
 }
 
-func lost(exit osproc.Exit, end ending) *LostError {
+func lost(exit osproc.Exit, end stopCause) *LostError {
 	e := &LostError{Why: end.why, Exit: exit, Err: end.cause}
 	switch {
 	case exit.Cause == osproc.OOMCgroup || exit.Cause == osproc.OOMHost:
@@ -64,8 +64,8 @@ func lost(exit osproc.Exit, end ending) *LostError {
 	return e
 }
 
-// taskError says what a process said at its end.
-func taskError(exit osproc.Exit, end ending) *TaskError {
+// taskError builds the error for a failed task from the exit status and the last lines of stderr.
+func taskError(exit osproc.Exit, end stopCause) *TaskError {
 	e := &TaskError{Kind: fmt.Sprintf("exit status %d", exit.Code), Traceback: lastLines(exit.Tail, 20, 8<<10)}
 	if end.after > 0 {
 		e.Kind, e.Timeout = fmt.Sprintf("TERM after %v, %s", end.after, e.Kind), true
@@ -77,8 +77,7 @@ func taskError(exit osproc.Exit, end ending) *TaskError {
 	return e
 }
 
-// lastLines joins the last lines of stderr that are not blank, at most n of them
-// and about as many bytes.
+// lastLines joins the last n non-blank lines of stderr, limited to about the given number of bytes.
 func lastLines(tail []osproc.Line, n, bytes int) string {
 	var last []string
 	for i := len(tail) - 1; i >= 0 && len(last) < n && bytes > 0; i-- {
