@@ -131,7 +131,7 @@ linters:
     generated: strict
     rules:
       # Programs and examples talk to a terminal.
-      - path: ^(cmd|bench|examples|scripts)/
+      - path: ^(cmd|bench|examples|scripts|tools|test/(chaos|surface))/
         linters: [forbidigo]
         text: fmt\.Print
       - path: _test\.go$ # examples, and test binaries that talk to their parent
@@ -160,7 +160,7 @@ linters:
         text: "exported: comment on exported (const|var) .* should be of the form"
       - path: _test\.go$
         linters: [errcheck, contextcheck, revive, exhaustive]
-      - path: ^(bench|examples|scripts)/
+      - path: ^(bench|examples|scripts|tools|test/(chaos|surface))/
         linters: [contextcheck]
       # Not helpers: the bodies of datadriven's tests, functions in a table, a
       # whole conformance suite.

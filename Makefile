@@ -5,8 +5,9 @@
 
 GO        ?= go
 TOOL      := $(GO) tool -modfile=tools/go.mod
+GOTEST    := GO=$(GO) scripts/gotest.sh
 TESTFLAGS ?=
-PACKAGES  ?= ./...
+PACKAGES  ?= ./... ./test/...
 CHAOS     ?=
 SURFACE   ?=
 FUZZTIME  ?= 20s
@@ -32,6 +33,9 @@ override TESTFLAGS += -count=1
 endif
 export RAPID_SEED ?= $(or $(MAGNE_TEST_SEED),1)
 
+# suite builds a program of the module in test/ and runs it in the root of the repository.
+suite = $(GO) -C test build -o ../$(BUILD)/ ./$(1) && $(BUILD)/$(1)
+
 .DEFAULT_GOAL := help
 .PHONY: help check fmt cross fix lint-scripts lint deps test test-all test-rabbitmq3 race portable newcomer test-chaos chaos chaos-docs soak fuzz bench-smoke bench-deps bench demo stat surface build release clean
 
@@ -46,7 +50,7 @@ fmt: ## rewrite the files as gofumpt wants them
 
 # Packages with code of their own for macOS and the BSDs. To compile all others as well takes
 # minutes where nothing is cached: those are only vetted.
-NATIVE := ./internal/osproc ./sdk/child ./broker/embedded/internal/store ./cmd/magne-actors/internal/serve/sdnotify
+NATIVE := ./internal/osproc ./sdk/child ./broker/embedded/internal/store ./internal/server/sdnotify
 # Cross builds are only compile checks, so turn optimization off to speed them up.
 UNRUN := -gcflags='all=-dwarf=false -N -l'
 
@@ -55,12 +59,14 @@ cross lint: export GOGC = 400
 cross lint: export GOMEMLIMIT = 4GiB
 
 cross: ## go vet for the systems that nobody here has, and go build of what has code for them
-	$(GO) run ./scripts/cross darwin/arm64 freebsd/amd64 windows/amd64
+	$(GO) -C tools build -o ../$(BUILD)/ ./cross
+	$(BUILD)/cross darwin/arm64 freebsd/amd64 windows/amd64
 	CGO_ENABLED=0 GOOS=darwin GOARCH=arm64 $(GO) build $(UNRUN) $(NATIVE)
 	CGO_ENABLED=0 GOOS=freebsd GOARCH=amd64 $(GO) build $(UNRUN) $(NATIVE)
 
 fix: ## rewrite the files as `go fix` wants them
 	$(GO) fix ./...
+	$(GO) -C test fix ./...
 
 lint-scripts: ## flake8 and mypy for all Python, eslint and tsc for all JavaScript; installs them
 	@scripts/lint-scripts.sh
@@ -68,25 +74,26 @@ lint-scripts: ## flake8 and mypy for all Python, eslint and tsc for all JavaScri
 lint: cross lint-scripts ## linters alone, which also tell what make fmt and make fix would change; nothing is rewritten
 	$(TOOL) golangci-lint run
 	$(TOOL) golangci-lint run --build-tags portable ./internal/osproc
+	linter=$$($(TOOL) -n golangci-lint) && (cd test && $$linter run) && (cd tools && $$linter run)
 
 deps:
 	@scripts/install-deps.sh
 
 test: deps ## the tests except the slow ones, against a private RabbitMQ; installs what is missing
-	$(GO) test -short -timeout=20m $(TESTFLAGS) $(PACKAGES)
+	$(GOTEST) -short -timeout=20m $(TESTFLAGS) -- $(PACKAGES)
 
 test-all: ## all tests, including the slow ones and those on Redis and PostgreSQL
 	@scripts/install-deps.sh --all
-	$(GO) test -timeout=30m $(TESTFLAGS) $(PACKAGES)
+	$(GOTEST) -timeout=30m $(TESTFLAGS) -- $(PACKAGES)
 
 test-rabbitmq3: export MAGNE_TEST_RABBITMQ = 3.10
 test-rabbitmq3: deps ## the tests that depend most on the broker's version, against RabbitMQ 3.10
 	$(GO) test -short $(TESTFLAGS) -skip '^TestConformance$$/classic' ./broker/amqp ./internal/ladder
-	$(GO) test -short $(TESTFLAGS) -run '^Test(Dlq|Delayed|Denied|Topology|Permissions|Queue|Retries|Poison|Fleet|Throttle|TermWhile|Reading|Requeueing)' ./internal/test/e2e
+	$(GOTEST) -short $(TESTFLAGS) -run '^Test(Dlq|Delayed|Denied|Topology|Permissions|Queue|Retries|Poison|Fleet|Throttle|TermWhile|Reading|Requeueing)' -- ./test/e2e
 
 race: ## all tests under the race detector
 	@scripts/install-deps.sh --race
-	$(GO) test -race -timeout=30m $(TESTFLAGS) ./...
+	$(GOTEST) -race -timeout=30m $(TESTFLAGS) -- $(PACKAGES)
 
 portable: ## worker processes as macOS and the BSDs have them, tested on Linux
 	$(GO) test -tags portable $(TESTFLAGS) ./internal/osproc ./supervisor/process
@@ -96,25 +103,25 @@ newcomer: deps ## the commands of the README and of `init`, as an ordinary user 
 
 test-chaos: ## the chaos tests alone, under the race detector, three times
 	@scripts/install-deps.sh --race
-	$(GO) test -race -count=3 -run Chaos -v $(TESTFLAGS) ./...
+	$(GOTEST) -race -count=3 -run Chaos -v $(TESTFLAGS) -- $(PACKAGES)
 
 chaos: deps ## all faults against a RabbitMQ of its own, a table on stdout; CHAOS='-run queue -o json' for other flags
-	$(GO) run ./scripts/chaos $(CHAOS)
+	$(call suite,chaos) $(CHAOS)
 
-chaos-docs: deps ## make chaos, and internal/test/faults/README.md made from it
-	$(GO) run ./scripts/chaos -page internal/test/faults/README.md $(CHAOS)
+chaos-docs: deps ## make chaos, and test/faults/README.md made from it
+	$(call suite,chaos) -page test/faults/README.md $(CHAOS)
 
 soak: deps ## with a new seed: SEEDS (100) combinations of features, then N deliveries (1000000) under random faults, which resume from .build/soak.json after Ctrl-C
-	MAGNE_COMBINATION_SEEDS=$(SEEDS) $(GO) test -timeout=0 $(TESTFLAGS) ./internal/test/combination
+	MAGNE_COMBINATION_SEEDS=$(SEEDS) $(GOTEST) -timeout=0 $(TESTFLAGS) -- ./test/combination
 	@mkdir -p $(BUILD)
-	$(GO) run ./scripts/chaos -soak $(if $(filter 2000,$(N)),1000000,$(N)) -state $(BUILD)/soak.json $(CHAOS)
+	$(call suite,chaos) -soak $(if $(filter 2000,$(N)),1000000,$(N)) -state $(BUILD)/soak.json $(CHAOS)
 
 fuzz: deps ## the packages that have randomized tests, with a new seed; then each fuzz test for FUZZTIME (20s)
-	MAGNE_DIFF_SEQUENCES=$${MAGNE_DIFF_SEQUENCES:-200} $(GO) test -timeout=0 $(TESTFLAGS) $$(grep -rlE --include='*_test.go' 'rapid\.Check|testenv\.(Rand|Seed)\(' . | xargs -n 1 dirname | sort -u)
+	MAGNE_DIFF_SEQUENCES=$${MAGNE_DIFF_SEQUENCES:-200} $(GOTEST) -timeout=0 $(TESTFLAGS) -- $$(grep -rlE --include='*_test.go' 'rapid\.Check|testenv\.(Rand|Seed)\(' . | xargs -n 1 dirname | sort -u)
 	@scripts/fuzz.sh $(FUZZTIME)
 
 bench-smoke: deps ## every micro benchmark once, so that they keep working; the tests of ./bench run the others
-	$(GO) test -vet=off -short -ldflags=-w -run '^$$' -bench . -skip '^Benchmark(Due|Refused)$$/00000' -benchtime 1x $$(grep -rl --include='*_test.go' '^func Benchmark' . | xargs -n 1 dirname | sort -u)
+	$(GOTEST) -vet=off -short -ldflags=-w -run '^$$' -bench . -skip '^Benchmark(Due|Refused)$$/00000' -benchtime 1x -- $$(grep -rl --include='*_test.go' '^func Benchmark' . | xargs -n 1 dirname | sort -u)
 
 bench-deps: ## the peers of `go run ./bench compare` that Debian and the Go modules have; Dramatiq is from pip
 	@scripts/install-deps.sh --bench
@@ -145,7 +152,7 @@ stat: ## size of each package against the budget
 	@$(GO) test -count=1 -v -run '^TestStat$$' ./internal/test/archtest
 
 surface: ## is anything gone that programs and scripts could use in a release? SURFACE=-exact: is every byte the same?
-	@$(GO) run ./scripts/surface $(SURFACE)
+	@$(call suite,surface) $(SURFACE)
 
 build: ## the binary, in .build
 	$(GO) build -trimpath -o $(BUILD)/ ./cmd/magne-actors

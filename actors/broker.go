@@ -8,7 +8,7 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 
 	"github.com/magne-actors/magne-actors/broker"
-	"github.com/magne-actors/magne-actors/internal/outbox"
+	"github.com/magne-actors/magne-actors/internal/sendqueue"
 )
 
 const (
@@ -26,7 +26,7 @@ const (
 type brokerActor struct {
 	connection
 	ackTimeout ackTimeout
-	outbox     *outbox.Outbox
+	outbox     *sendqueue.Outbox
 	intakes    map[*pool]*intake
 	retired    map[broker.Consumer]*closingConsumer
 	ready      func() // is told of each new consumer
@@ -97,7 +97,7 @@ func (b *brokerActor) onStarted(self *actor.PID) {
 	b.intakes = map[*pool]*intake{}
 	b.retired = map[broker.Consumer]*closingConsumer{}
 	b.dials.Backoff, b.offline = b.reconnect, b.tellOffline
-	b.outbox = outbox.New(outbox.Options{Once: true, Spool: b.spool, SpoolAfter: spoolAfter, ErrClosed: broker.ErrClosed})
+	b.outbox = sendqueue.New(sendqueue.Options{Once: true, Spool: b.spool, SpoolAfter: spoolAfter, ErrClosed: broker.ErrClosed})
 	b.onDial(&dial{})
 	b.checkAgesLater()
 }

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/broker"
-	"github.com/magne-actors/magne-actors/internal/outbox"
+	"github.com/magne-actors/magne-actors/internal/sendqueue"
 )
 
 // This file is how the copies of messages (retries, dead letters) and the jobs of tasks get to
@@ -15,16 +15,16 @@ import (
 
 // onPublish never blocks.
 func (b *brokerActor) onPublish(m *publish) {
-	answer := func(a outbox.Answer) {
+	answer := func(a sendqueue.Answer) {
 		m.pool.toRouter(&published{run: m.run, err: a.Err, errs: a.Errs, release: a.Release})
 	}
-	err := b.outbox.Put(context.Background(), outbox.Batch{
+	err := b.outbox.Put(context.Background(), sendqueue.Batch{
 		Publications: m.what, Pave: m.pave, Refused: m.run.tries, NoSpool: m.reply,
 		Before: func(ctx context.Context, s broker.Session) error { return b.prepare(ctx, s, m) },
 		Done:   answer,
 	})
 	if err != nil {
-		answer(outbox.Answer{Err: err, Errs: slices.Repeat([]error{err}, len(m.what))})
+		answer(sendqueue.Answer{Err: err, Errs: slices.Repeat([]error{err}, len(m.what))})
 	}
 }
 

@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/magne-actors/magne-actors/internal/control/fleet/throttle"
+	"github.com/magne-actors/magne-actors/internal/fleet/throttle"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 

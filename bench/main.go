@@ -11,7 +11,7 @@ import (
 	"os/signal"
 	"syscall"
 
-	"github.com/mattn/go-isatty"
+	"golang.org/x/term"
 )
 
 // Exit statuses, as those of magne-actors.
@@ -82,7 +82,7 @@ func status(err error, stderr io.Writer) int {
 
 func isTerminal(w io.Writer) bool {
 	f, ok := w.(*os.File)
-	return ok && isatty.IsTerminal(f.Fd())
+	return ok && term.IsTerminal(int(f.Fd()))
 }
 
 // print writes the rows as output says. The table is for people in any case.

@@ -17,7 +17,7 @@ fi
 export MYPYPATH=sdk/python
 files() { git ls-files --cached --others --exclude-standard -z -- "$@"; }
 types() { xargs -0 "$python" -m mypy --no-error-summary "$@"; }
-templates=cmd/magne-actors/internal/survey/apps # of init: no package has such a path
+templates=cmd/magne-actors/internal/setupcmd/apps # of init: no package has such a path
 
 status=0
 files '*.py' | xargs -0 "$python" -m flake8 --config tools/flake8.ini || status=1

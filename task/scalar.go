@@ -10,7 +10,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"github.com/magne-actors/magne-actors/task/internal/rawjson"
+	"github.com/magne-actors/magne-actors/internal/rawjson"
 )
 
 // Most arguments are numbers and plain texts, and this file sets those without encoding/json.

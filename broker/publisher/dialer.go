@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/broker"
-	"github.com/magne-actors/magne-actors/internal/outbox"
 	"github.com/magne-actors/magne-actors/internal/restart"
+	"github.com/magne-actors/magne-actors/internal/sendqueue"
 	"github.com/magne-actors/magne-actors/internal/spool"
 )
 
@@ -20,7 +20,7 @@ import (
 type dialer struct {
 	broker broker.Dialer
 	queues []broker.Queue // to declare
-	out    *outbox.Outbox
+	out    *sendqueue.Outbox
 	spool  *spool.Spool // nil: none
 	log    *slog.Logger
 	tries  restart.Series // of run
@@ -35,7 +35,7 @@ type dialer struct {
 	replies  *replies
 }
 
-func newDialer(o Options, out *outbox.Outbox, s *spool.Spool, backoff restart.Backoff) *dialer {
+func newDialer(o Options, out *sendqueue.Outbox, s *spool.Spool, backoff restart.Backoff) *dialer {
 	d := &dialer{
 		broker: o.Dialer, queues: o.Declare, out: out, spool: s, log: o.Logger, tries: restart.Series{Backoff: backoff},
 		closing: make(chan context.Context, 1), ended: make(chan struct{}), goal: newGoal(), replies: newReplies(o.Logger),
@@ -102,7 +102,7 @@ func (d *dialer) serve(session broker.Session) {
 	alive, cancel := context.WithCancel(context.Background())
 	if d.spool != nil {
 		// Goroutines: ends with the session.
-		go outbox.Guard(func() { d.spool.Flush(alive, session) }, func(err error) {
+		go sendqueue.Guard(func() { d.spool.Flush(alive, session) }, func(err error) {
 			d.log.Error("the spool is not published any more on this session", "err", err)
 		})
 	}
@@ -110,7 +110,7 @@ func (d *dialer) serve(session broker.Session) {
 	// Goroutines: ends with the session, which is waited for.
 	go func() {
 		defer close(answered)
-		outbox.Guard(func() { d.replies.serve(alive, session) }, func(err error) {
+		sendqueue.Guard(func() { d.replies.serve(alive, session) }, func(err error) {
 			d.log.Error("answers to calls are not taken any more on this session", "err", err)
 		})
 	}()
@@ -133,7 +133,7 @@ func (d *dialer) guarded(f func() error) (err error) {
 	// Goroutines: waited for at once.
 	go func() {
 		defer close(over)
-		outbox.Guard(func() { err = f() }, func(failure error) { err = failure })
+		sendqueue.Guard(func() { err = f() }, func(failure error) { err = failure })
 	}()
 	<-over
 	return err

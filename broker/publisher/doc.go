@@ -51,7 +51,7 @@
 // # Inside
 //
 // One goroutine owns all publications and the session. What it decides is a pure
-// function of what has happened and when (internal/outbox). It never blocks: a second
+// function of what has happened and when (internal/sendqueue). It never blocks: a second
 // goroutine hands the publications to the session, which blocks when its window is full
 // or the broker has stopped reading, and is interrupted when the context of a publication
 // ends. No code of the caller runs on either. Panics of a dialer or session cost the

@@ -12,8 +12,8 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/magne-actors/magne-actors/broker"
-	"github.com/magne-actors/magne-actors/internal/outbox"
 	"github.com/magne-actors/magne-actors/internal/restart"
+	"github.com/magne-actors/magne-actors/internal/sendqueue"
 	"github.com/magne-actors/magne-actors/internal/spool"
 	"github.com/magne-actors/magne-actors/task"
 	"github.com/magne-actors/magne-actors/task/codec"
@@ -110,7 +110,7 @@ var (
 // concurrent use.
 type Publisher struct {
 	o      Options
-	out    *outbox.Outbox
+	out    *sendqueue.Outbox
 	spool  *spool.Spool // nil: none
 	dialer *dialer
 	counts counts
@@ -127,7 +127,7 @@ func New(o Options) (*Publisher, error) {
 		return nil, err
 	}
 	backoff := restart.Backoff{Initial: o.MinBackoff, Max: o.MaxBackoff, Jitter: 0.5, ResetAfter: resetAfter}
-	with := outbox.Options{
+	with := sendqueue.Options{
 		Window: o.Window, Backoff: backoff, FailBlocked: o.FailBlocked, SpoolAfter: o.SpoolAfter,
 		ErrBlocked: ErrBlocked, ErrClosed: ErrClosed, Logger: o.Logger,
 	}
@@ -139,7 +139,7 @@ func New(o Options) (*Publisher, error) {
 		}
 		with.Spool = p.spool
 	}
-	p.out = outbox.New(with)
+	p.out = sendqueue.New(with)
 	p.dialer = newDialer(o, p.out, p.spool, backoff)
 	if p.spool != nil {
 		p.dialer.begin()
@@ -188,9 +188,9 @@ func (p *Publisher) Async(ctx context.Context, m *broker.Publication) (*Receipt,
 		with.MessageID = uuid.NewString()
 	}
 	r := &Receipt{id: with.MessageID, done: make(chan struct{})}
-	if err := p.out.Put(ctx, outbox.Batch{
+	if err := p.out.Put(ctx, sendqueue.Batch{
 		Publications: []*broker.Publication{&with},
-		Done:         func(a outbox.Answer) { p.answer(r, a) },
+		Done:         func(a sendqueue.Answer) { p.answer(r, a) },
 	}); err != nil {
 		return nil, &Error{MessageID: r.id, Err: err}
 	}
@@ -198,7 +198,7 @@ func (p *Publisher) Async(ctx context.Context, m *broker.Publication) (*Receipt,
 }
 
 // answer tells the caller.
-func (p *Publisher) answer(r *Receipt, a outbox.Answer) {
+func (p *Publisher) answer(r *Receipt, a sendqueue.Answer) {
 	switch {
 	case a.Err != nil:
 		r.err = &Error{MessageID: r.id, Tries: a.Tries, Err: a.Err}

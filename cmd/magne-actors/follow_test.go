@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
 	"github.com/magne-actors/magne-actors/internal/control"
+	"github.com/magne-actors/magne-actors/internal/exit"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
@@ -92,7 +92,7 @@ func TestFollowLogs(t *testing.T) {
 	if err := json.Unmarshal([]byte(line), &e); err != nil || e.Message != "now" {
 		t.Errorf("got %s, %v", line, err)
 	}
-	if code, stderr := end(); code != term.ExitUnreachable || !strings.Contains(stderr, "no instance answers") {
+	if code, stderr := end(); code != exit.CodeUnreachable || !strings.Contains(stderr, "no instance answers") {
 		t.Errorf("at the end: got %d, %s", code, stderr)
 	}
 }
@@ -110,8 +110,8 @@ func TestFollowEvents(t *testing.T) {
 	if !strings.Contains(line, "parked") {
 		t.Errorf("got %q, want parked", line)
 	}
-	if code, _ := end(); code != term.ExitUnreachable {
-		t.Errorf("exit status: got %d, want %d", code, term.ExitUnreachable)
+	if code, _ := end(); code != exit.CodeUnreachable {
+		t.Errorf("exit status: got %d, want %d", code, exit.CodeUnreachable)
 	}
 }
 
@@ -131,8 +131,8 @@ func TestWatchWakes(t *testing.T) {
 	if took := time.Since(begun); took > 8*time.Second || took < 900*time.Millisecond {
 		t.Errorf("%d looks took %v, want some tenths of a second each", n, took)
 	}
-	if code, _ := end(); code != term.ExitUnreachable {
-		t.Errorf("exit status: got %d, want %d", code, term.ExitUnreachable)
+	if code, _ := end(); code != exit.CodeUnreachable {
+		t.Errorf("exit status: got %d, want %d", code, exit.CodeUnreachable)
 	}
 }
 

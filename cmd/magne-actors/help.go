@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra/doc"
 
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
+	"github.com/magne-actors/magne-actors/internal/version"
 )
 
 // helpWidth is the columns of a terminal that nobody has made wider.
@@ -87,7 +88,7 @@ func newManCmd(e *term.Env) *cobra.Command {
 				return fmt.Errorf("man: %w", err)
 			}
 			each(cmd.Root(), func(c *cobra.Command) { c.DisableAutoGenTag = true })
-			if err := doc.GenManTree(cmd.Root(), &doc.GenManHeader{Source: "magne-actors " + term.Version()}, args[0]); err != nil {
+			if err := doc.GenManTree(cmd.Root(), &doc.GenManHeader{Source: "magne-actors " + version.Current()}, args[0]); err != nil {
 				return fmt.Errorf("man: %w", err)
 			}
 			return e.Print(map[string]string{"dir": args[0]}, "wrote the manual pages into "+args[0]+"\n")

@@ -8,12 +8,13 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/message"
-	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/operate"
-	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/serve"
-	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/serve/page"
-	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/survey"
+	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/instancecmd"
+	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/queuecmd"
+	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/runcmd"
+	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/runcmd/web"
+	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/setupcmd"
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
+	"github.com/magne-actors/magne-actors/internal/exit"
 )
 
 // run is the program. It blocks until the command has ended, and returns the exit
@@ -32,7 +33,7 @@ func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.
 		err = term.NoSuchCommand(root, args) // rather than that its flags are unknown
 	}
 	if err != nil && !started {
-		err = term.UsageError(err, "try: %s --help", cmd.CommandPath())
+		err = exit.UsageError(err, "try: %s --help", cmd.CommandPath())
 	}
 	return e.Report(err)
 }
@@ -64,15 +65,15 @@ func newRoot(e *term.Env) *cobra.Command {
 	root.SetVersionTemplate("{{.Version}}\n")
 	root.PersistentFlags().VarP(&e.Output, "output", "o", "form of the output: "+e.Output.List())
 	term.Complete(root, "output", e.Output.Words)
-	group(root, "Set up and run", survey.NewInitCmd(e), survey.NewCheckCmd(e), serve.NewRunCmd(e), serve.NewCeleryCmd(e), serve.NewDramatiqCmd(e), serve.NewBrokerCmd(e),
-		survey.NewDoctorCmd(e), survey.NewTopologyCmd(e))
-	group(root, "Look at a running instance", operate.NewStatusCmd(e), operate.NewWhyCmd(e), page.NewUICmd(e), operate.NewTreeCmd(e), operate.NewTopCmd(e),
-		operate.NewPsCmd(e), operate.NewTasksCmd(e), operate.NewLogsCmd(e), operate.NewEventsCmd(e), operate.NewInspectCmd(e))
-	group(root, "Change a running instance", operate.NewDiffCmd(e), operate.NewReloadCmd(e), operate.NewStopCmd(e), operate.NewRestartCmd(e),
-		operate.NewScaleCmd(e), operate.NewLimitCmd(e), operate.NewPauseCmd(e), operate.NewResumeCmd(e), operate.NewCancelCmd(e), operate.NewWorkerCmd(e),
-		operate.NewThrottleCmd(e))
-	group(root, "Messages", message.NewPublishCmd(e), operate.NewScheduleCmd(e), message.NewDelayedCmd(e), message.NewDlqCmd(e), message.NewQueueCmd(e), message.NewSpoolCmd(e))
-	root.AddCommand(survey.NewSchemaCmd(e), newVersionCmd(e), newCompletionCmd(e), newManCmd(e))
+	group(root, "Set up and run", setupcmd.NewInitCmd(e), setupcmd.NewCheckCmd(e), runcmd.NewRunCmd(e), runcmd.NewCeleryCmd(e), runcmd.NewDramatiqCmd(e), runcmd.NewBrokerCmd(e),
+		setupcmd.NewDoctorCmd(e), setupcmd.NewTopologyCmd(e))
+	group(root, "Look at a running instance", instancecmd.NewStatusCmd(e), instancecmd.NewWhyCmd(e), web.NewUICmd(e), instancecmd.NewTreeCmd(e), instancecmd.NewTopCmd(e),
+		instancecmd.NewPsCmd(e), instancecmd.NewTasksCmd(e), instancecmd.NewLogsCmd(e), instancecmd.NewEventsCmd(e), instancecmd.NewInspectCmd(e))
+	group(root, "Change a running instance", instancecmd.NewDiffCmd(e), instancecmd.NewReloadCmd(e), instancecmd.NewStopCmd(e), instancecmd.NewRestartCmd(e),
+		instancecmd.NewScaleCmd(e), instancecmd.NewLimitCmd(e), instancecmd.NewPauseCmd(e), instancecmd.NewResumeCmd(e), instancecmd.NewCancelCmd(e), instancecmd.NewWorkerCmd(e),
+		instancecmd.NewThrottleCmd(e))
+	group(root, "Messages", queuecmd.NewPublishCmd(e), instancecmd.NewScheduleCmd(e), queuecmd.NewDelayedCmd(e), queuecmd.NewDlqCmd(e), queuecmd.NewQueueCmd(e), queuecmd.NewSpoolCmd(e))
+	root.AddCommand(setupcmd.NewSchemaCmd(e), newVersionCmd(e), newCompletionCmd(e), newManCmd(e))
 	narrow(root)
 	each(root, completeNames)
 	return root

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
+	"github.com/magne-actors/magne-actors/internal/exit"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 )
 
@@ -33,7 +34,7 @@ func TestFlagsThatAreRefused(t *testing.T) {
 	} {
 		var stderr strings.Builder
 		code := run(t.Context(), strings.Fields(c.args), strings.NewReader(""), io.Discard, &stderr)
-		if code != term.ExitUsage || !strings.HasPrefix(stderr.String(), c.want) {
+		if code != exit.CodeUsage || !strings.HasPrefix(stderr.String(), c.want) {
 			t.Errorf("%s: got %d %q, want %q", c.args, code, stderr.String(), c.want)
 		}
 	}
@@ -50,7 +51,7 @@ func TestHelp(t *testing.T) {
 	each(root, func(c *cobra.Command) {
 		var help strings.Builder
 		args := append(strings.Fields(c.CommandPath())[1:], "--help")
-		if code := run(t.Context(), args, strings.NewReader(""), &help, io.Discard); code != term.ExitOK || !strings.Contains(help.String(), "Examples:\n") {
+		if code := run(t.Context(), args, strings.NewReader(""), &help, io.Discard); code != exit.CodeOK || !strings.Contains(help.String(), "Examples:\n") {
 			t.Errorf("%s: %d, or no example", args, code)
 		}
 		for line := range strings.Lines(help.String()) {
@@ -93,7 +94,7 @@ func TestPublishDuringAlarm(t *testing.T) {
 		code := run(t.Context(), []string{"publish", "--url", n.URL, "--queue", "alarm", "--codec", "magne", "--timeout", "1s", "-n", number, "t"}, strings.NewReader(""), &out, &out)
 		return code, out.String()
 	}
-	if code, out := publish("1"); code != term.ExitError || !strings.Contains(out, "1 unroutable") {
+	if code, out := publish("1"); code != exit.CodeError || !strings.Contains(out, "1 unroutable") {
 		t.Fatalf("without the queue: exit status %d\n%s", code, out)
 	}
 	if _, err := n.Ctl(t.Context(), "set_vm_memory_high_watermark", "0.00000001"); err != nil {
@@ -102,7 +103,7 @@ func TestPublishDuringAlarm(t *testing.T) {
 	for _, number := range []string{"1", "2000"} {
 		begin := time.Now()
 		code, out := publish(number)
-		if code != term.ExitTemporary || !strings.Contains(out, "the broker blocks publishers (memory or disk alarm?)") || !strings.Contains(out, "stopped after 0 confirmed") {
+		if code != exit.CodeTemporary || !strings.Contains(out, "the broker blocks publishers (memory or disk alarm?)") || !strings.Contains(out, "stopped after 0 confirmed") {
 			t.Errorf("%s during an alarm: exit status %d\n%s", number, code, out)
 		}
 		if took := time.Since(begin); took > 10*time.Second {
@@ -112,7 +113,7 @@ func TestPublishDuringAlarm(t *testing.T) {
 	if _, err := n.Ctl(t.Context(), "set_vm_memory_high_watermark", "0.4"); err != nil {
 		t.Fatal(err)
 	}
-	if code, out := publish("1"); code != term.ExitError {
+	if code, out := publish("1"); code != exit.CodeError {
 		t.Errorf("after the alarm: exit status %d\n%s", code, out)
 	}
 }
@@ -120,7 +121,7 @@ func TestPublishDuringAlarm(t *testing.T) {
 func TestExportAllOrSome(t *testing.T) {
 	var stderr strings.Builder
 	code := run(t.Context(), strings.Fields("dlq export work - --all --reason decode"), strings.NewReader(""), io.Discard, &stderr)
-	if code != term.ExitUsage || !strings.Contains(stderr.String(), "only some of them") {
+	if code != exit.CodeUsage || !strings.Contains(stderr.String(), "only some of them") {
 		t.Errorf("got %d %q", code, stderr.String())
 	}
 }

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"net/http"
 
-	"github.com/magne-actors/magne-actors/internal/control/fleet"
+	"github.com/magne-actors/magne-actors/internal/fleet"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 

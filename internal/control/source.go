@@ -6,7 +6,7 @@ import (
 	"net"
 	"net/http"
 
-	"github.com/magne-actors/magne-actors/internal/control/fleet"
+	"github.com/magne-actors/magne-actors/internal/fleet"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 

@@ -120,7 +120,7 @@ func next(t *testing.T, c broker.Consumer) *broker.Delivery {
 }
 
 // TestDelays sends messages by one to four queues of the ladder. None may come early,
-// and none twice. How late they are is logged: internal/test/e2e compares it.
+// and none twice. How late they are is logged: test/e2e compares it.
 func TestDelays(t *testing.T) {
 	onBoth(t, func(t *testing.T, _ amqp.Dialer, s broker.Session) {
 		const n, longest = 300, 6 * time.Second

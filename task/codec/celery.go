@@ -7,8 +7,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/magne-actors/magne-actors/internal/rawjson"
 	"github.com/magne-actors/magne-actors/task"
-	"github.com/magne-actors/magne-actors/task/internal/rawjson"
 )
 
 // Celery is the format of Celery's publishers, protocols 1 and 2. Handlers that are not

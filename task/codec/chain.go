@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/magne-actors/magne-actors/internal/rawjson"
 	"github.com/magne-actors/magne-actors/task"
-	"github.com/magne-actors/magne-actors/task/internal/rawjson"
 )
 
 // A release that knows no chains would run the first step and drop the others. So a chain says

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/magne-actors/magne-actors/internal/rawjson"
 	"github.com/magne-actors/magne-actors/task"
-	"github.com/magne-actors/magne-actors/task/internal/rawjson"
 )
 
 // Dramatiq is the format of Dramatiq's publishers. Handlers that are not Dramatiq's own code get

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"unicode/utf8"
 
+	"github.com/magne-actors/magne-actors/internal/rawjson"
 	"github.com/magne-actors/magne-actors/task"
-	"github.com/magne-actors/magne-actors/task/internal/rawjson"
 )
 
 // field is one of the keys that a format has.

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/magne-actors/magne-actors/internal/rawjson"
 	"github.com/magne-actors/magne-actors/task"
-	"github.com/magne-actors/magne-actors/task/internal/rawjson"
 )
 
 // Magne is the format of magne's publishers: {"func": "name", "args": [...]}.

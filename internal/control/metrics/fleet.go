@@ -1,6 +1,6 @@
 package metrics
 
-import "github.com/magne-actors/magne-actors/internal/control/fleet"
+import "github.com/magne-actors/magne-actors/internal/fleet"
 
 // fleetFamilies have values where the instance is in a fleet.
 type fleetFamilies struct{ members, leader, refused, last, next, failing, fires *family }

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/internal/control"
-	"github.com/magne-actors/magne-actors/internal/control/fleet"
+	"github.com/magne-actors/magne-actors/internal/fleet"
 )
 
 // ScheduleTime is the layout of the times of schedules.

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/magne-actors/magne-actors/internal/control/fleet/throttle"
+	"github.com/magne-actors/magne-actors/internal/fleet/throttle"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 

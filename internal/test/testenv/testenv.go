@@ -165,11 +165,11 @@ func File(t testing.TB, name string) string {
 		t.Fatal(err)
 	}
 	for {
-		if _, err := os.Stat(filepath.Join(root, "go.mod")); err == nil {
+		if _, err := os.Stat(filepath.Join(root, "cmd", "magne-actors")); err == nil {
 			return filepath.Join(root, filepath.FromSlash(name))
 		}
 		if root == filepath.Dir(root) {
-			t.Fatalf("%s: no go.mod above the test", name)
+			t.Fatalf("%s: the test does not run inside the repository", name)
 		}
 		root = filepath.Dir(root)
 	}

@@ -10,6 +10,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
+
+	"github.com/magne-actors/magne-actors/internal/exit"
 )
 
 // AddYesFlag adds the flag by which a command does not ask before it does something.
@@ -42,7 +44,7 @@ func (e *Env) ReadPassword() (string, error) {
 	if !ok || !IsTerminal(f) {
 		line, err := bufio.NewReader(Text(e.Stdin)).ReadString('\n')
 		if err != nil && line == "" {
-			return "", UsageError(errors.New("no password"), "the password is the first line of standard input")
+			return "", exit.UsageError(errors.New("no password"), "the password is the first line of standard input")
 		}
 		return strings.TrimRight(line, "\r\n"), nil
 	}

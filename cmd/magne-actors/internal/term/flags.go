@@ -8,6 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"github.com/magne-actors/magne-actors/internal/exit"
 )
 
 // Choice is a flag that takes one of some words.
@@ -76,7 +78,7 @@ func Filled(cmd *cobra.Command) (err error) {
 		}
 		_, fine := f.Annotations[mayBeEmpty]
 		if err == nil && !fine && (len(texts) == 0 || slices.Contains(texts, "")) {
-			err = UsageError(fmt.Errorf("--%s is empty", f.Name), "leave it out for its default, or give it a value: is a variable not set?")
+			err = exit.UsageError(fmt.Errorf("--%s is empty", f.Name), "leave it out for its default, or give it a value: is a variable not set?")
 		}
 	})
 	return err

@@ -7,6 +7,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"go.yaml.in/yaml/v3"
+
+	"github.com/magne-actors/magne-actors/internal/display"
 )
 
 // forms is the flag -o of the commands that show a running instance.
@@ -37,7 +39,7 @@ func (f *forms) Set(word string) error {
 
 // AsYAML writes v as block-style YAML with the names and the order of its JSON.
 func AsYAML(v any) (string, error) {
-	text, err := encode(v, "")
+	text, err := display.EncodeJSON(v, "")
 	if err != nil {
 		return "", fmt.Errorf("write JSON: %w", err)
 	}
@@ -57,7 +59,7 @@ func AsYAML(v any) (string, error) {
 
 // yamlEscaped is Escaped for YAML, which has no pairs of escapes.
 func yamlEscaped(text []byte) []byte {
-	return escaped(text, func(r rune) string { return fmt.Sprintf(`\U%08x`, r) })
+	return display.EscapeWith(text, func(r rune) string { return fmt.Sprintf(`\U%08x`, r) })
 }
 
 // plain takes away the braces and the quotes of JSON; the encoder quotes what
@@ -66,7 +68,7 @@ func plain(n *yaml.Node) {
 	if len(n.Content) > 0 || n.Kind == yaml.ScalarNode {
 		n.Style = 0
 	}
-	if n.Kind == yaml.ScalarNode && strings.ContainsFunc(n.Value, invisible) {
+	if n.Kind == yaml.ScalarNode && strings.ContainsFunc(n.Value, display.Invisible) {
 		n.Style = yaml.DoubleQuotedStyle // where there are escapes
 	}
 	for _, c := range n.Content {

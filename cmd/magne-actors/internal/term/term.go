@@ -5,6 +5,8 @@ import (
 	"os"
 
 	"golang.org/x/term"
+
+	"github.com/magne-actors/magne-actors/internal/display"
 )
 
 // Env is what the commands have of the world. There is one for each call of run.
@@ -30,7 +32,7 @@ func (e *Env) Print(v any, text string) error {
 		_, err := io.WriteString(e.Stdout, text)
 		return err
 	}
-	return WriteJSON(e.Stdout, v, "  ")
+	return display.WriteJSON(e.Stdout, v, "  ")
 }
 
 // IsTerminal reports whether a reader or writer is one.

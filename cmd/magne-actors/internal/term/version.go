@@ -18,9 +18,6 @@ type Build struct {
 	Arch     string `json:"arch"`
 }
 
-// Version is the version that this program was built from.
-func Version() string { return version.Current() }
-
 // BuildOf reads what the Go tool has stamped into the program; a test binary has
 // no stamp.
 func BuildOf(info *debug.BuildInfo, ok bool) Build {

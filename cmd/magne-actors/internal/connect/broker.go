@@ -1,0 +1,156 @@
+package connect
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/signal"
+	"syscall"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/broker/amqp"
+	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
+	"github.com/magne-actors/magne-actors/config"
+	"github.com/magne-actors/magne-actors/internal/control"
+	"github.com/magne-actors/magne-actors/internal/exit"
+)
+
+// BrokerFlags say which broker is meant.
+type BrokerFlags struct {
+	File, URL, management, Socket string
+	Timeout                       time.Duration
+
+	mayAsk bool // an instance, where no configuration is in reach
+	given  func(flag string) bool
+	only   bool // the broker is reached by Socket only
+}
+
+// AddBrokerFlags adds the flags of a command for any broker; timeout is the default.
+func AddBrokerFlags(cmd *cobra.Command, timeout time.Duration) *BrokerFlags {
+	f := &BrokerFlags{mayAsk: true}
+	cmd.Flags().StringVar(&f.Socket, "socket", "", "control socket of the instance whose broker is meant (default: where no configuration is, as run without one)")
+	f.Add(cmd, "`url` of the broker, instead of a configuration", timeout)
+	term.Exclusive(cmd, "url", "config")
+	return f
+}
+
+// Beside is for a command that has flags of its own for the configuration, the broker and the
+// time, and adds --socket.
+func Beside(cmd *cobra.Command) *BrokerFlags {
+	f := &BrokerFlags{mayAsk: true, given: cmd.Flags().Changed}
+	cmd.Flags().StringVar(&f.Socket, "socket", "", "control socket of the instance whose broker is meant (default: where no configuration is, as run without one)")
+	return f
+}
+
+// Add adds -c, --url, of which url says what it does, and --timeout.
+func (f *BrokerFlags) Add(cmd *cobra.Command, url string, timeout time.Duration) {
+	file := AddConfigFlag(cmd)
+	f.given = cmd.Flags().Changed
+	fs := cmd.Flags()
+	fs.StringVar(&f.URL, "url", "", url)
+	fs.DurationVar(&f.Timeout, "timeout", timeout, "how long the whole command may take")
+	cmd.PreRunE = func(*cobra.Command, []string) error {
+		f.File = *file
+		if f.Timeout <= 0 {
+			return fmt.Errorf("--timeout %v: want more than 0", f.Timeout)
+		}
+		return nil
+	}
+}
+
+// AddDetailFlags adds those of the commands that show what AMQP cannot tell.
+func (f *BrokerFlags) AddDetailFlags(cmd *cobra.Command) {
+	cmd.Flags().StringVar(&f.management, "management", "", "`url` of RabbitMQ's management API (default: broker.management)")
+	if !f.mayAsk {
+		cmd.Flags().StringVar(&f.Socket, "socket", "", "control socket of the instance whose broker is meant (default: as run and broker with the same -c)")
+	}
+}
+
+// Broker is a broker, and what the configuration says of its queues.
+type Broker struct {
+	Env    *term.Env
+	Flags  *BrokerFlags
+	File   *config.File // nil with --url
+	Dialer amqp.Dialer
+	Admin  *amqp.Admin
+}
+
+// WithBroker connects to the broker for the time of do.
+func WithBroker(e *term.Env, cmd *cobra.Command, f *BrokerFlags, do func(context.Context, *Broker) error) error {
+	ctx, stop := signal.NotifyContext(cmd.Context(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	ctx, cancel := context.WithTimeout(ctx, f.Timeout)
+	defer cancel()
+	q, err := BrokerOf(ctx, e, f)
+	if err != nil {
+		return err
+	}
+	return Within(ctx, f.Timeout, func(ctx context.Context) error {
+		if err := q.Connect(ctx); err != nil {
+			return err
+		}
+		defer q.Admin.Close(ctx)
+		return do(ctx, q)
+	})
+}
+
+// BrokerOf finds the broker, by asking a running instance where no configuration says it. It
+// does not connect to it.
+func BrokerOf(ctx context.Context, e *term.Env, f *BrokerFlags) (*Broker, error) {
+	q := &Broker{Env: e, Flags: f}
+	if f.URL != "" {
+		if !PlausibleURL(f.URL) {
+			return nil, BadURL()
+		}
+		q.Dialer = amqp.Dialer{URL: f.URL}
+	} else {
+		var err error
+		if f.asks() {
+			q.File, err = f.ask(ctx, e)
+		} else {
+			q.File, err = Read(e, f.File)
+		}
+		if err != nil {
+			return nil, err
+		}
+		if q.Dialer, err = q.File.AMQP(nil); err != nil {
+			return nil, err
+		}
+		if b := &q.File.Broker; f.Socket != "" && b.IsEmbedded() && (f.only || len(b.Embedded.Users) > 0) { // there is no listener, or it shuts guest out
+			q.Dialer.URL, q.Dialer.NetDial = "amqp://guest:guest@"+b.Embedded.Listen+"/", control.Client{Socket: f.Socket}.DialBroker
+		}
+	}
+	q.Dialer.ConnectionName = "magne-actors queue"
+	return q, nil
+}
+
+// Connect sets Admin, which the caller closes.
+func (q *Broker) Connect(ctx context.Context) (err error) {
+	if q.Admin, err = q.Dialer.Admin(ctx); err != nil {
+		return Unreachable(q.File, err)
+	}
+	return nil
+}
+
+// Refused gives what the broker has against an operation a hint.
+func Refused(err error) error {
+	switch {
+	case err == nil:
+		return nil
+	case errors.Is(err, amqp.ErrNoQueue):
+		return exit.Failed(exit.CodeError, err, "`magne-actors run` declares the queues of its pools, `magne-actors queue declare` any other; or check the name")
+	case errors.Is(err, amqp.ErrLocked):
+		return exit.Failed(exit.CodeError, err, "it belongs to another connection alone and ends with it, or only its single active consumer may read it")
+	case errors.Is(err, amqp.ErrConflict):
+		return exit.Failed(exit.CodeError, err, "`magne-actors queue show` shows how it is")
+	case errors.Is(err, amqp.ErrLost):
+		return exit.Failed(exit.CodeTemporary, err, "try again: the broker may have done it or not")
+	case errors.Is(err, broker.ErrDenied):
+		return exit.Failed(exit.CodeError, err, "the user of the broker's URL lacks a permission; --url or MAGNE_BROKER_URL names another")
+	}
+	return err
+}

@@ -1,0 +1,55 @@
+package connect
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
+	"github.com/magne-actors/magne-actors/internal/exit"
+	"github.com/magne-actors/magne-actors/internal/fleet"
+)
+
+// AddFleetFlags adds --url to a command with the flags of an instance, and returns how to get
+// those of the broker by which it reaches all instances.
+func AddFleetFlags(cmd *cobra.Command) func() *BrokerFlags {
+	fs := cmd.Flags()
+	url := fs.String("url", "", "with --all: `url` of the broker, instead of a configuration")
+	term.Exclusive(cmd, "url", "config")
+	return func() *BrokerFlags {
+		return &BrokerFlags{
+			URL: *url, File: fs.Lookup("config").Value.String(), Socket: fs.Lookup("socket").Value.String(),
+			Timeout: 2 * time.Minute, mayAsk: true, given: fs.Changed, // the client's own limits come first
+		}
+	}
+}
+
+// WithFleet connects to the fleet of a broker for the time of do.
+func WithFleet(ctx context.Context, e *term.Env, f *BrokerFlags, do func(context.Context, *fleet.Client) error) error {
+	ctx, cancel := context.WithTimeout(ctx, f.Timeout)
+	defer cancel()
+	b, err := BrokerOf(ctx, e, f)
+	if err != nil {
+		return err
+	}
+	b.Dialer.ConnectionName = "magne-actors operator"
+	c, err := fleet.Dial(ctx, b.Dialer)
+	if err == nil {
+		defer c.Close(ctx)
+		err = Within(ctx, f.Timeout, func(ctx context.Context) error { return do(ctx, c) })
+	} else if !errors.Is(err, fleet.ErrNobody) && !errors.Is(err, broker.ErrForbidden) {
+		return Unreachable(b.File, err)
+	}
+	switch _, told := errors.AsType[*exit.StatusError](err); {
+	case told:
+		return err
+	case errors.Is(err, fleet.ErrNobody):
+		return exit.Failed(exit.CodeUnreachable, err, "is `magne-actors run` running on this broker? It is in the fleet when it has a schedule, or `fleet: {}` in magne.yaml")
+	case errors.Is(err, fleet.ErrNoLeader):
+		return exit.Failed(exit.CodeTemporary, err, "try again: another instance takes over from one that hangs within 15 s")
+	}
+	return Refused(err)
+}

@@ -1,0 +1,138 @@
+package connect
+
+import (
+	"bytes"
+	"cmp"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
+	"github.com/magne-actors/magne-actors/config"
+	"github.com/magne-actors/magne-actors/internal/control"
+	"github.com/magne-actors/magne-actors/internal/exit"
+)
+
+// tokenVariable is the environment variable of control.token, which clients read,
+// too.
+const tokenVariable = "MAGNE_CONTROL_TOKEN"
+
+// instanceFlags say where a running instance is.
+type instanceFlags struct {
+	file, socket, address, tokenFile, caFile string
+
+	given func(flag string) bool
+}
+
+// AddInstanceFlags adds the flags that find a running instance, and returns how to
+// get its client.
+func AddInstanceFlags(cmd *cobra.Command) func() (control.Client, error) {
+	f := &instanceFlags{given: cmd.Flags().Changed}
+	fs := cmd.Flags()
+	fs.StringVar(&f.socket, "socket", "", "control socket of the instance (default: as run with the same -c)")
+	fs.StringVar(&f.address, "address", "", "control.listen of the instance in place of its socket: host:port or https://host:port;\nthe token is in $"+tokenVariable)
+	fs.StringVar(&f.tokenFile, "token-file", "", "`file` with the token for --address")
+	fs.StringVar(&f.caFile, "ca-file", "", "PEM `file` of the authority that has signed the certificate of --address")
+	term.Exclusive(cmd, "socket", "address")
+	file := AddConfigFlag(cmd)
+	return func() (control.Client, error) {
+		f.file = *file
+		if f.address != "" {
+			return f.remote()
+		}
+		for _, flag := range []string{"token-file", "ca-file"} {
+			if f.given(flag) {
+				return control.Client{}, exit.UsageError(fmt.Errorf("--%s is for --address", flag), "--address names the host and the port")
+			}
+		}
+		socket, err := f.local()
+		return control.Client{Socket: socket}, err
+	}
+}
+
+// local is the control socket of an instance on this machine.
+func (f *instanceFlags) local() (string, error) {
+	if f.socket != "" {
+		return f.socket, nil
+	}
+	if f.file == "-" {
+		return "", exit.UsageError(errors.New("stdin does not say where the instance is"), "--socket or --address does")
+	}
+	file, err := config.LoadControl(f.file)
+	switch {
+	case file != nil: // its mistakes are the business of check and run
+		return FindSocket(file), nil
+	case errors.Is(err, fs.ErrNotExist) && !f.given("config"):
+		return usualSocket(), nil
+	}
+	return "", exit.UsageError(err, "--socket names the control socket, -c the configuration it is in")
+}
+
+// usualSocket is where an instance listens whose configuration is not in reach, such as one of
+// `magne-actors celery`.
+func usualSocket() string {
+	return cmp.Or(os.Getenv("MAGNE_CONTROL_SOCKET"), control.DefaultSocket(os.Getenv))
+}
+
+// remote is the client of an instance that listens on TCP.
+func (f *instanceFlags) remote() (control.Client, error) {
+	c := control.Client{Address: f.address, Token: os.Getenv(tokenVariable)}
+	if f.tokenFile != "" {
+		text, err := os.ReadFile(f.tokenFile)
+		if err == nil {
+			text, err = io.ReadAll(term.Text(bytes.NewReader(text)))
+		}
+		if err != nil {
+			return c, exit.UsageError(err, "--token-file names a file with the token and nothing else")
+		}
+		c.Token = strings.TrimSpace(strings.TrimPrefix(string(text), "\ufeff"))
+	}
+	if c.Token == "" {
+		return c, exit.UsageError(errors.New("there is no token for --address"), "set %s, or name a file with --token-file", tokenVariable)
+	}
+	if f.caFile == "" {
+		return c, nil
+	}
+	pem, err := os.ReadFile(f.caFile)
+	if err != nil {
+		return c, exit.UsageError(err, "--ca-file names a file of certificates")
+	}
+	c.CAs = x509.NewCertPool()
+	if !c.CAs.AppendCertsFromPEM(bytes.TrimPrefix(pem, []byte("\ufeff"))) {
+		return c, exit.UsageError(fmt.Errorf("%s has no certificate in it", f.caFile), "--ca-file names a file of certificates in PEM")
+	}
+	return c, nil
+}
+
+// NoInstance gives the errors of a client their exit status.
+func NoInstance(err error) error {
+	switch {
+	case errors.Is(err, control.ErrDenied):
+		return exit.Failed(exit.CodeUnreachable, err, "the token is control.token of the instance: set %s or --token-file", tokenVariable)
+	case errors.Is(err, control.ErrUnreachable):
+		return exit.Failed(exit.CodeUnreachable, err, "is `magne-actors run` running? --socket, --address or -c says where it listens")
+	case errors.Is(err, control.ErrAddress):
+		return exit.UsageError(err, "--socket names the control socket of an instance, --address its control.listen")
+	case errors.Is(err, control.ErrNotOffered):
+		return exit.Failed(exit.CodeError, err, "the instance may be of an earlier version, or a broker alone")
+	}
+	return err
+}
+
+// FindSocket is where an instance with this configuration answers that was started here
+// or beside the configuration.
+func FindSocket(f *config.File) string { return f.Locate(SocketOf(f)) }
+
+// SocketOf is where an instance with this configuration listens that is started here.
+func SocketOf(f *config.File) string {
+	if f.Control.Socket != "" {
+		return f.Control.Socket
+	}
+	return control.DefaultSocket(os.Getenv)
+}

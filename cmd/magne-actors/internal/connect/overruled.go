@@ -1,0 +1,65 @@
+package connect
+
+import (
+	"context"
+	"encoding/json"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/magne-actors/magne-actors/internal/control"
+	"github.com/magne-actors/magne-actors/internal/fleet"
+)
+
+// OverruledRemedy is what to do about an Overruling.
+const OverruledRemedy = "rename one of them if they are meant to differ, or give all instances the same definition"
+
+// Overruling is a definition in the configuration that another instance's has overruled.
+type Overruling struct {
+	Path string // as schedules.NAME or throttles.NAME
+	What string
+}
+
+// Overruled compares the configuration's schedules and throttles with those in force. It blocks
+// for at most 3 s, and returns nothing if no running instance answers in that time.
+func (q *Broker) Overruled(ctx context.Context) (all []Overruling) {
+	f := q.File
+	if f == nil || len(f.Schedules)+len(f.Throttles) == 0 {
+		return nil
+	}
+	s := q.fleetStatus(ctx)
+	if s == nil {
+		return nil
+	}
+	var queues []string
+	for i := range f.Pools {
+		queues = append(queues, f.Pools[i].Queue)
+	}
+	for _, own := range f.TaskSchedules() {
+		all = append(all, Overruling{"schedules." + own.Name, s.ScheduleDifference(own, queues)})
+	}
+	for _, name := range slices.Sorted(maps.Keys(f.Throttles)) {
+		all = append(all, Overruling{"throttles." + name, s.ThrottleDifference(name, f.Throttles[name])})
+	}
+	return slices.DeleteFunc(all, func(o Overruling) bool { return o.What == "" })
+}
+
+// fleetStatus asks the leader. It asks the local instance instead if the broker runs inside that
+// instance, or if the fleet has its own operators and would log our command as refused.
+func (q *Broker) fleetStatus(ctx context.Context) (s *fleet.Status) {
+	ctx, cancel := context.WithTimeout(ctx, fleet.Patience+time.Second)
+	defer cancel()
+	if q.File.Broker.IsEmbedded() || len(q.File.Fleet.Operators) > 0 {
+		s, _ = control.Client{Socket: FindSocket(q.File)}.Fleet(ctx) // no instance needs to run
+		return s
+	}
+	c, err := fleet.Dial(ctx, q.Dialer)
+	if err != nil {
+		return nil
+	}
+	defer c.Close(ctx)
+	if a, err := c.Leader(ctx, fleet.Command{Op: fleet.OpStatus}); err != nil || json.Unmarshal(a.Result, &s) != nil {
+		return nil
+	}
+	return s
+}

@@ -1,0 +1,156 @@
+package connect
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/url"
+	"path/filepath"
+	"strings"
+
+	"github.com/magne-actors/magne-actors/config"
+	"github.com/magne-actors/magne-actors/internal/admin/management"
+	"github.com/magne-actors/magne-actors/internal/control"
+	"github.com/magne-actors/magne-actors/internal/exit"
+)
+
+// Queue is what a queue is and has. What is not known is nil: AMQP tells
+// only the name, how many messages are ready, and the consumers.
+type Queue struct {
+	Name      string `json:"name"`
+	Ready     *int   `json:"ready"`
+	Unacked   *int   `json:"unacked"`
+	Consumers *int   `json:"consumers"`
+
+	Type       string         `json:"type,omitempty"`
+	State      string         `json:"state,omitempty"`
+	Durable    *bool          `json:"durable,omitempty"`
+	AutoDelete *bool          `json:"auto_delete,omitempty"`
+	Exclusive  *bool          `json:"exclusive,omitempty"`
+	Arguments  map[string]any `json:"arguments,omitempty"`
+}
+
+// ErrNobodyToAsk: neither a management API nor a control socket is there.
+var ErrNobodyToAsk = errors.New("AMQP cannot list the queues of a broker")
+
+// All asks for all queues those who know: the control socket for an embedded
+// broker, the management API for RabbitMQ.
+func (q *Broker) All(ctx context.Context) ([]Queue, error) {
+	switch {
+	case q.Flags.Socket != "" && (q.File == nil || q.File.Broker.IsEmbedded()):
+		return q.fromSocket(ctx, q.Flags.Socket)
+	case q.ManagementURL() != "":
+		return q.fromManagement(ctx)
+	case q.File != nil && q.File.Broker.IsEmbedded():
+		return q.fromSocket(ctx, "")
+	}
+	return nil, ErrNobodyToAsk
+}
+
+// ManagementURL is where RabbitMQ's management API is, "" where none is named.
+func (q *Broker) ManagementURL() string {
+	if q.Flags.management == "" && q.File != nil && !q.File.Broker.IsEmbedded() {
+		return q.File.Broker.Management.Reveal()
+	}
+	return q.Flags.management
+}
+
+// API is the client of the management API, and the virtual host to ask for.
+func (q *Broker) API() (c *management.Client, vhost string, err error) {
+	if c, err = management.New(q.ManagementURL()); err != nil {
+		return nil, "", exit.UsageError(err, "--management or broker.management names the API")
+	}
+	u, err := url.Parse(q.Dialer.URL)
+	if err != nil {
+		return nil, "", BadURL()
+	}
+	if !c.HasUser() && u.User != nil {
+		password, _ := u.User.Password()
+		c = c.As(u.User.Username(), password)
+	}
+	return c, q.Vhost(), nil
+}
+
+func (q *Broker) fromManagement(ctx context.Context) ([]Queue, error) {
+	c, vhost, err := q.API()
+	if err != nil {
+		return nil, err
+	}
+	list, err := c.Queues(ctx, vhost)
+	if err != nil {
+		return nil, exit.Failed(exit.CodeUnreachable, err, "--management or broker.management names the API; on the broker, `rabbitmq-plugins enable rabbitmq_management` switches it on")
+	}
+	all := make([]Queue, len(list))
+	for i, m := range list {
+		all[i] = Queue{
+			Name: m.Name, Ready: m.Ready, Unacked: m.Unacked, Consumers: m.Consumers, Type: m.Type, State: m.State,
+			Durable: &m.Durable, AutoDelete: &m.AutoDelete, Exclusive: &m.Exclusive, Arguments: m.Arguments,
+		}
+	}
+	return all, nil
+}
+
+// fromSocket asks the process that has the embedded broker; with "" where run and
+// broker have their sockets.
+func (q *Broker) fromSocket(ctx context.Context, socket string) ([]Queue, error) {
+	var status brokerStatus
+	var err error
+	if socket != "" {
+		err = control.Client{Socket: socket}.Broker(ctx, &status)
+	} else {
+		_, err = FindEmbedded(ctx, q.File, &status)
+	}
+	if err != nil {
+		return nil, exit.Failed(exit.CodeUnreachable, err, "--socket names the control socket of `magne-actors run` or `magne-actors broker`")
+	}
+	return status.Queues, nil
+}
+
+// brokerStatus is what the commands need of an embedded broker's status.
+type brokerStatus struct {
+	Dir    string  `json:"dir"`
+	Queues []Queue `json:"queues"`
+}
+
+// SoloSocket is where `magne-actors broker` has its control socket.
+func SoloSocket(dir string) string { return filepath.Join(dir, "broker.sock") }
+
+// FindEmbedded asks for the status of the embedded broker of f where run and broker
+// have their sockets, and returns the socket that answered. A broker with another
+// directory is another one.
+func FindEmbedded(ctx context.Context, f *config.File, status any) (socket string, err error) {
+	dir, err := filepath.Abs(f.Broker.Embedded.Dir)
+	if err != nil {
+		return "", fmt.Errorf("find the embedded broker: %w", err)
+	}
+	var errs []error
+	for _, socket := range []string{FindSocket(f), SoloSocket(f.Broker.Embedded.Dir)} {
+		var who brokerStatus
+		err := control.Client{Socket: socket}.Broker(ctx, &who)
+		if err == nil && who.Dir != dir {
+			err = fmt.Errorf("control: socket %q: %w with the directory %s", socket, control.ErrNoBroker, dir)
+		}
+		if err == nil {
+			return socket, control.Client{Socket: socket}.Broker(ctx, status)
+		}
+		errs = append(errs, err)
+	}
+	return "", errors.Join(errs...)
+}
+
+// Vhost is the virtual host of the broker's URL.
+func (q *Broker) Vhost() string {
+	u, err := url.Parse(q.Dialer.URL)
+	if err != nil || strings.Trim(u.Path, "/") == "" {
+		return "/"
+	}
+	return strings.TrimPrefix(u.Path, "/")
+}
+
+// Where is the broker, without user and password.
+func (q *Broker) Where() string {
+	if q.File != nil && (len(q.Dialer.URLs) > 0 || q.File.Broker.URL.Reveal() == q.Dialer.URL || q.Dialer.Product != "") {
+		return q.File.Broker.Address()
+	}
+	return WithoutLogin(q.Dialer.URL)
+}

@@ -1,0 +1,59 @@
+package instancecmd
+
+import (
+	"context"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/magne-actors/magne-actors/internal/control/treeview"
+	"github.com/magne-actors/magne-actors/supervisor"
+)
+
+// completeTimeout bounds what somebody waits for who has pressed the tabulator.
+const completeTimeout = time.Second
+
+// complete is for shells: the first argument of a command is a node, pool, worker or task of
+// the running instance, as its Use says.
+func (l *looker) complete(cmd *cobra.Command, args []string, _ string) (names []cobra.Completion, files cobra.ShellCompDirective) {
+	files = cobra.ShellCompDirectiveNoFileComp
+	words := strings.Fields(cmd.Use)
+	client, err := l.instance()
+	if err != nil || len(args) > 0 || len(words) < 2 {
+		return nil, files
+	}
+	ctx, cancel := context.WithTimeout(cmd.Context(), completeTimeout)
+	defer cancel()
+	if words[1] == "TASK" {
+		tasks, _ := client.Tasks(ctx) // without an instance there is nothing to offer
+		for _, t := range tasks {
+			names = append(names, cobra.CompletionWithDesc(t.ID, t.Name))
+		}
+		return names, files
+	}
+	root, err := client.Tree(ctx)
+	if err != nil {
+		return nil, files
+	}
+	for _, n := range treeview.Flat(root) {
+		if name, ok := named(n, strings.Trim(words[1], "[]")); ok {
+			names = append(names, cobra.CompletionWithDesc(name, n.State))
+		}
+	}
+	return names, files
+}
+
+// named returns what a node is called where a command wants a NODE, a POOL, a WORKER or one
+// of both.
+func named(n *supervisor.Node, wanted string) (string, bool) {
+	for word := range strings.SplitSeq(wanted, "|") {
+		switch pool, ok := strings.CutPrefix(n.ID, "pool:"); {
+		case word == "NODE", word == "WORKER" && n.Kind == "slot":
+			return n.ID, true
+		case word == "POOL" && ok:
+			return pool, true
+		}
+	}
+	return "", false
+}

@@ -1,0 +1,191 @@
+package instancecmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
+	"github.com/magne-actors/magne-actors/internal/control"
+	"github.com/magne-actors/magne-actors/internal/control/treeview"
+	"github.com/magne-actors/magne-actors/internal/display"
+	"github.com/magne-actors/magne-actors/internal/exit"
+)
+
+const poolStatus = "Exit status: 0 it is done, 1 it is not, 2 no such pool, 3 no instance answers."
+
+// pooled is what the commands that change a pool print with -o json.
+type pooled struct {
+	Pool    string `json:"pool"`
+	Workers *int   `json:"workers,omitempty"`
+	Paused  *bool  `json:"paused,omitempty"`
+	High    *int   `json:"high,omitempty"`
+	Low     *int   `json:"low,omitempty"`
+}
+
+// poolOrder reads the arguments after the pool, and returns what to print when the order is
+// done, which begins with the pool.
+type poolOrder func(args []string) (control.Order, pooled, string, error)
+
+// onPool makes cmd one that gives an order about a pool.
+func onPool(e *term.Env, cmd *cobra.Command, order poolOrder) *cobra.Command {
+	l := look(e, cmd, func(ctx context.Context, l *looker, args []string) error {
+		o, done, text, err := order(args[1:])
+		if err != nil {
+			return err
+		}
+		o.On = poolName(args[0])
+		if _, err := l.client.Do(ctx, o); err != nil {
+			return l.poolError(ctx, err, o.On)
+		}
+		done.Pool = o.On
+		return l.Print(done, display.Printable(o.On)+" "+text+"\n")
+	})
+	switch cmd.Name() {
+	case "pause":
+		keep := addLasting(cmd, "with --keep: how long the pause lasts", 24*time.Hour).withReason()
+		cmd.Flags().BoolVar(&keep.wanted, "keep", false, "with --all: pause the pool's queue for instances that start later, too")
+		l.orAll(cmd, poolOfAll(order, keep), append(lastingFlags(), "keep")...)
+	case "resume", "scale":
+		l.orAll(cmd, poolOfAll(order, nil))
+	}
+	return cmd
+}
+
+func NewScaleCmd(e *term.Env) *cobra.Command {
+	return onPool(e, &cobra.Command{
+		Use:   "scale POOL WORKERS",
+		Short: "Give a pool of a running instance another number of workers",
+		Long: "scale starts workers, or ends those with the highest numbers, and waits until the new ones are up or\n" +
+			"the others down. What runs on them may end first. It lasts until a reload changes the pool, or the next start.\n\n" + poolStatus,
+		Example: "  magne-actors scale mail 16",
+		Args:    term.Exactly("a pool", "a number of workers"),
+	}, func(args []string) (o control.Order, done pooled, text string, err error) {
+		n, err := strconv.Atoi(args[0])
+		if err != nil || n < 1 {
+			err = exit.UsageError(fmt.Errorf("%s is no number of workers", display.Printable(args[0])), "write a number from 1; pause has a pool take nothing")
+		}
+		return control.Order{Verb: "scale", Workers: n}, pooled{Workers: &n}, "has " + display.Count(n, "worker"), err
+	})
+}
+
+func NewPauseCmd(e *term.Env) *cobra.Command {
+	return onPool(e, &cobra.Command{
+		Use:   "pause POOL",
+		Short: "Have a pool of a running instance take no more tasks",
+		Long: "pause has a pool consume nothing until resume: what has not started goes back to its queue, tasks\n" +
+			"that run go on. A reload leaves it paused, a start of the instance does not.\n\n" + poolStatus,
+		Example: "  magne-actors pause mail\n  magne-actors resume mail\n  magne-actors pause mail --all --keep --reason \"database move\" --until 18:00",
+		Args:    term.Exactly("a pool"),
+	}, func([]string) (control.Order, pooled, string, error) {
+		return control.Order{Verb: "pause"}, pooled{Paused: new(true)}, "is paused", nil
+	})
+}
+
+func NewResumeCmd(e *term.Env) *cobra.Command {
+	return onPool(e, &cobra.Command{
+		Use:     "resume POOL",
+		Short:   "Have a pool of a running instance take tasks again",
+		Long:    "resume ends what pause began: the pool consumes again as its watermarks allow.\n\n" + poolStatus,
+		Example: "  magne-actors resume mail",
+		Args:    term.Exactly("a pool"),
+	}, func([]string) (control.Order, pooled, string, error) {
+		return control.Order{Verb: "resume"}, pooled{Paused: new(false)}, "takes tasks again", nil
+	})
+}
+
+func NewLimitCmd(e *term.Env) *cobra.Command {
+	return onPool(e, &cobra.Command{
+		Use:   "limit POOL high=N [low=N]",
+		Short: "Change the watermarks of a pool of a running instance",
+		Long: "limit sets at how many unsettled deliveries a pool takes no more (high), and at how many it does\n" +
+			"again (low; half of high if it is not given). It lasts until a reload changes the pool, or the next start.\n\n" + poolStatus,
+		Example: "  magne-actors limit mail high=2000\n  magne-actors limit mail high=2000 low=500",
+		Args: func(_ *cobra.Command, args []string) error {
+			switch {
+			case len(args) == 0:
+				return errors.New("a pool is missing")
+			case len(args) > 3:
+				return fmt.Errorf("unexpected argument %q", args[3])
+			}
+			_, _, err := watermarks(args[1:])
+			return err
+		},
+	}, func(args []string) (control.Order, pooled, string, error) {
+		high, low, err := watermarks(args)
+		return control.Order{Verb: "limit", High: high, Low: low}, pooled{High: &high, Low: &low}, fmt.Sprintf("takes no more at %d unsettled deliveries, and does again at %d", high, low), err
+	})
+}
+
+// watermarks reads high=N and low=N, in any order.
+func watermarks(args []string) (high, low int, err error) {
+	high, low = -1, -1
+	for _, arg := range args {
+		name, text, _ := strings.Cut(arg, "=")
+		n, err := strconv.Atoi(text)
+		switch {
+		case name != "high" && name != "low":
+			return 0, 0, fmt.Errorf("unexpected argument %q: want high=N and low=N", arg)
+		case err != nil || n < 0:
+			return 0, 0, fmt.Errorf("%s is no number: %q", name, text)
+		case name == "high":
+			high = n
+		default:
+			low = n
+		}
+	}
+	switch {
+	case high < 0:
+		return 0, 0, errors.New("high is missing: write high=N with N from 1")
+	case high == 0:
+		return 0, 0, errors.New("high is at least 1: pause has a pool take nothing")
+	}
+	if low < 0 {
+		low = min((high+1)/2, high-1) // as in a configuration without it
+	}
+	if low >= high {
+		return 0, 0, fmt.Errorf("low=%d is not below high=%d", low, high)
+	}
+	return high, low, nil
+}
+
+// poolName is the pool that an argument names; the ids of its nodes do, too.
+func poolName(arg string) string {
+	for _, kind := range []string{"pool:", "router:"} {
+		if name, ok := strings.CutPrefix(arg, kind); ok {
+			return name
+		}
+	}
+	return arg
+}
+
+// poolError says which pools there are, if that was the error.
+func (l *looker) poolError(ctx context.Context, err error, pool string) error {
+	if !errors.Is(err, control.ErrNotFound) {
+		return l.refused(err, "pool:"+pool)
+	}
+	root, treeErr := l.client.Tree(ctx)
+	if treeErr != nil {
+		return treeErr
+	}
+	var names []string
+	for _, n := range treeview.Flat(root) {
+		if name, ok := strings.CutPrefix(n.ID, "pool:"); ok {
+			names = append(names, display.Printable(name))
+		}
+	}
+	return exit.UsageError(errors.New("there is no pool "+display.Printable(pool)), "the pools are %s", strings.Join(names, ", "))
+}
+
+// refused is an error that the instance has answered, with where to look further.
+func (l *looker) refused(err error, node string) error {
+	if errors.Is(err, control.ErrUnreachable) || errors.Is(err, control.ErrNotOffered) {
+		return err
+	}
+	return exit.Failed(exit.CodeError, err, "magne-actors why %s says more", node)
+}

@@ -1,0 +1,51 @@
+package instancecmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
+	"github.com/magne-actors/magne-actors/internal/control"
+	"github.com/magne-actors/magne-actors/internal/display"
+	"github.com/magne-actors/magne-actors/internal/exit"
+)
+
+// restarted is what restart prints with -o json.
+type restarted struct {
+	ID        string `json:"id"`
+	Restarted bool   `json:"restarted"`
+}
+
+func NewRestartCmd(e *term.Env) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "restart NODE",
+		Short: "Restart one node of a running instance",
+		Long: "restart stops a node as its supervisor would and starts it again, with the siblings that its failure\n" +
+			"would restart; one that is down, failed, parked or in backoff is started at once, alone. It waits until\n" +
+			"the node is up. It counts as no restart. The unsettled deliveries of a router return to its queue.\n\n" +
+			"Exit status: 0 it is up, 1 it is not, 2 no such node, 3 no instance answers.",
+		Example: "  magne-actors restart pool:mail\n  magne-actors restart mail/3",
+		Args:    oneNode,
+	}
+	look(e, cmd, func(ctx context.Context, l *looker, args []string) error {
+		id := args[0]
+		_, err := l.client.Do(ctx, control.Order{Verb: "restart", On: id})
+		switch {
+		case errors.Is(err, control.ErrNotFound):
+			return l.notFound(ctx, err, id)
+		case errors.Is(err, control.ErrUnreachable):
+			return err
+		case err != nil:
+			return exit.Failed(exit.CodeError, err, "magne-actors why %s says more", id)
+		}
+		text := display.Printable(id) + " is up\n"
+		if n, err := l.client.Inspect(ctx, id); err == nil && control.TreeHealth(n) != control.Healthy {
+			text = fmt.Sprintf("%[1]s is up, but not all of it is healthy yet: `magne-actors why %[1]s` says more\n", display.Printable(id))
+		}
+		return l.Print(restarted{id, true}, text)
+	})
+	return cmd
+}

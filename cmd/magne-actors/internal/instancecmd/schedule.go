@@ -1,0 +1,270 @@
+package instancecmd
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/agext/levenshtein"
+	"github.com/spf13/cobra"
+
+	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/connect"
+	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
+	"github.com/magne-actors/magne-actors/config"
+	"github.com/magne-actors/magne-actors/internal/control/treeview"
+	"github.com/magne-actors/magne-actors/internal/display"
+	"github.com/magne-actors/magne-actors/internal/exit"
+	"github.com/magne-actors/magne-actors/internal/fleet"
+	"github.com/magne-actors/magne-actors/internal/fleet/calendar"
+	"github.com/magne-actors/magne-actors/task"
+)
+
+const (
+	scheduleStatus  = "\n\nExit status: 0 ok, 1 refused, 2 no such schedule, 3 no broker or no instance answers, 75 the leader does not."
+	schedulesHint   = "magne-actors schedule list shows the schedules"
+	scheduleTimeout = 30 * time.Second
+)
+
+func NewScheduleCmd(e *term.Env) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "schedule",
+		Short: "List, preview, pause or trigger periodic tasks",
+		Long: "Schedules are defined in magne.yaml or in the code of workers. One instance, the leader, sends their tasks.\n" +
+			"These commands reach the leader through the broker.",
+		Example: "  magne-actors schedule list\n  magne-actors schedule preview nightly",
+		Args:    term.NoSuchCommand,
+		RunE:    func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
+	}
+	cmd.AddCommand(newScheduleListCmd(e), newPreviewCmd(e), newTriggerCmd(e), newSchedulePauseCmd(e), newScheduleResumeCmd(e))
+	return cmd
+}
+
+// onFleet makes cmd one that talks to the leader.
+func onFleet(e *term.Env, cmd *cobra.Command, do func(ctx context.Context, c *fleet.Client, args []string) error) *cobra.Command {
+	flags := connect.AddBrokerFlags(cmd, scheduleTimeout)
+	cmd.Long += scheduleStatus
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if err := fits(args...); err != nil {
+			return err
+		}
+		return connect.WithFleet(cmd.Context(), e, flags, func(ctx context.Context, c *fleet.Client) error { return do(ctx, c, args) })
+	}
+	return cmd
+}
+
+func schedulesOf(ctx context.Context, c *fleet.Client) ([]fleet.ScheduleStatus, error) {
+	s, err := decree[fleet.Status](ctx, c, fleet.Command{Op: fleet.OpStatus}, "")
+	return s.Schedules, err
+}
+
+func scheduleOf(ctx context.Context, c *fleet.Client, name string) (*fleet.ScheduleStatus, error) {
+	all, err := schedulesOf(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+	var choices []string
+	found := fleet.SchedulesNamed(all, name)
+	for _, s := range found {
+		choices = append(choices, display.Printable(s.QualifiedName()))
+	}
+	if len(found) == 1 {
+		return &found[0], nil
+	} else if len(found) > 1 {
+		return nil, exit.UsageError(errors.New("several applications have a schedule "+display.Printable(name)), "write %s", strings.Join(choices, " or "))
+	}
+	hint := schedulesHint
+	for _, s := range all {
+		if levenshtein.Distance(s.Name, name, nil) <= 2 {
+			hint = "did you mean " + display.Printable(s.Name) + "?"
+		}
+	}
+	return nil, exit.UsageError(errors.New("no instance has a schedule "+display.Printable(name)), "%s", hint)
+}
+
+func newScheduleListCmd(e *term.Env) *cobra.Command {
+	return onFleet(e, &cobra.Command{
+		Use:     "list",
+		Short:   "List the schedules with their last and next times",
+		Long:    "list shows each schedule of the virtual host, with its times in its own zone.",
+		Example: "  magne-actors schedule list -o json",
+		Args:    term.NoArgs,
+	}, func(ctx context.Context, c *fleet.Client, _ []string) error {
+		all, err := schedulesOf(ctx, c)
+		if err != nil {
+			return err
+		}
+		return e.Print(all, treeview.Schedules(all, treeview.Options{}))
+	})
+}
+
+func newTriggerCmd(e *term.Env) *cobra.Command {
+	return onFleet(e, &cobra.Command{
+		Use:     "trigger NAME",
+		Short:   "Send the task of a schedule now",
+		Long:    "trigger sends the task once, even if the schedule is paused or disabled, and prints its id. The regular runs do not change.",
+		Example: "  magne-actors schedule trigger nightly",
+		Args:    term.Exactly("a schedule"),
+	}, func(ctx context.Context, c *fleet.Client, args []string) error {
+		s, err := scheduleOf(ctx, c, args[0])
+		if err != nil {
+			return err
+		}
+		id, err := decree[string](ctx, c, fleet.Command{Op: fleet.OpTrigger, On: s.Name}, schedulesHint)
+		if err != nil {
+			return err
+		}
+		return e.Print(map[string]string{"name": args[0], "id": id}, display.Printable(id)+"\n")
+	})
+}
+
+func newSchedulePauseCmd(e *term.Env) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:     "pause NAME",
+		Short:   "Pause a schedule",
+		Long:    "pause stops a schedule until resume or the given time, even if all instances restart. Runs during the pause are dropped.",
+		Example: "  magne-actors schedule pause nightly --reason \"stock-taking\" --for 48h",
+		Args:    term.Exactly("a schedule"),
+	}
+	flags := addLasting(cmd, "how long the pause lasts (default: until resume)", 0).withReason()
+	return onFleet(e, cmd, func(ctx context.Context, c *fleet.Client, args []string) error {
+		pause, err := flags.command(fleet.OpPauseSchedule, args[0], time.Now())
+		if err != nil {
+			return err
+		}
+		return changeSchedule(ctx, e, c, pause)
+	})
+}
+
+func newScheduleResumeCmd(e *term.Env) *cobra.Command {
+	return onFleet(e, &cobra.Command{
+		Use:     "resume NAME",
+		Short:   "Resume a paused schedule",
+		Long:    "resume ends a pause. The schedule continues with its next time.",
+		Example: "  magne-actors schedule resume nightly",
+		Args:    term.Exactly("a schedule"),
+	}, func(ctx context.Context, c *fleet.Client, args []string) error {
+		return changeSchedule(ctx, e, c, fleet.Command{Op: fleet.OpResumeSchedule, On: args[0]})
+	})
+}
+
+// changeSchedule prints the schedule as it is afterwards.
+func changeSchedule(ctx context.Context, e *term.Env, c *fleet.Client, cmd fleet.Command) error {
+	s, err := scheduleOf(ctx, c, cmd.On)
+	if err == nil {
+		cmd.On = s.Name
+		*s, err = decree[fleet.ScheduleStatus](ctx, c, cmd, schedulesHint)
+	}
+	if err != nil {
+		return err
+	}
+	return e.Print(s, treeview.WhySchedule(s)+"\n")
+}
+
+// previewed is one element of what preview prints with -o json.
+type previewed struct {
+	Due  time.Time `json:"due"`
+	Sent time.Time `json:"sent"` // with jitter
+	ID   string    `json:"id"`
+}
+
+func newPreviewCmd(e *term.Env) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "preview NAME",
+		Short: "Show the next times of a schedule",
+		Long: "preview shows when the tasks of a schedule will be sent, and with which ids. For one in the configuration\n" +
+			"nothing need run; for any other it asks the instances." + scheduleStatus,
+		Example: "  magne-actors schedule preview nightly\n  magne-actors schedule preview nightly --from 2027-03-27T00:00:00Z -n 3",
+		Args:    term.Exactly("a schedule"),
+	}
+	flags := connect.AddBrokerFlags(cmd, scheduleTimeout)
+	count := cmd.Flags().IntP("count", "n", 10, "how many times")
+	from := cmd.Flags().Time("from", time.Time{}, []string{time.RFC3339, time.DateOnly}, "the times after this one, as 2027-03-27T00:00:00Z (default: now)")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if *count < 1 || *count > 1000 {
+			return exit.UsageError(fmt.Errorf("--count %d is not possible", *count), "write a number from 1 to 1000")
+		}
+		s, codecName, err := timesOf(cmd.Context(), e, flags, args[0])
+		if err != nil {
+			return err
+		}
+		return preview(e, s, codecName, cmp.Or(*from, time.Now()), *count)
+	}
+	return cmd
+}
+
+// timesOf finds a schedule in the configuration, or else in the fleet.
+func timesOf(ctx context.Context, e *term.Env, flags *connect.BrokerFlags, name string) (times task.Schedule, codecName string, err error) {
+	b, err := connect.BrokerOf(ctx, e, flags)
+	if err != nil {
+		return times, "", err
+	}
+	var own []string
+	if b.File != nil {
+		own = slices.Sorted(maps.Keys(b.File.Schedules))
+	}
+	if i := slices.Index(own, name); i >= 0 {
+		warnIfOverruled(ctx, b, name)
+		times = b.File.TaskSchedules()[i]
+		if j := slices.IndexFunc(b.File.Pools, func(p config.Pool) bool { return p.Queue == times.Queue }); j >= 0 {
+			codecName = b.File.Pools[j].Codec
+		}
+		return times, codecName, nil
+	}
+	err = connect.WithFleet(ctx, e, flags, func(ctx context.Context, c *fleet.Client) error {
+		s, err := scheduleOf(ctx, c, name)
+		if err == nil {
+			times, codecName = s.Times(), s.Codec
+		}
+		return err
+	})
+	if exit.Status(err) == exit.CodeUnreachable && len(own) > 0 {
+		err = exit.UsageError(fmt.Errorf("the configuration has no schedule %s, and no instance answers", display.Printable(name)), "it has %s", strings.Join(own, ", "))
+	}
+	return times, codecName, err
+}
+
+func preview(e *term.Env, s task.Schedule, codecName string, from time.Time, count int) error {
+	times, mistakes := calendar.Parse(s)
+	if mistakes != nil {
+		return exit.Failed(exit.CodeError, mistakes[0], "the instances may be of a later release")
+	}
+	if s.Disabled {
+		fmt.Fprintf(e.Stderr, "%s is disabled: these are the times it would have if it were enabled (warning)\n", display.Printable(s.Name))
+	}
+	list, table := []previewed{}, term.NewTable("SENT", "ID")
+	var sent time.Time // runs are sent in order, so one with a long jitter delays the next ones
+	for due := times.Next(from.Add(-s.Jitter)); !due.IsZero() && len(list) < count; due = times.Next(due) {
+		if at := times.SentAt(due); at.After(sent) {
+			sent = at
+		}
+		if id := fleet.TaskID(times.ID(due), codecName); due.After(from) {
+			list = append(list, previewed{due, sent, id})
+			table.Row(sent.Format("Mon "+treeview.ScheduleTime), id)
+		}
+	}
+	return e.Print(list, table.String())
+}
+
+// warnIfOverruled says on stderr that the file's definition, whose times follow, is not in force.
+func warnIfOverruled(ctx context.Context, b *connect.Broker, name string) {
+	for _, o := range b.Overruled(ctx) {
+		if o.Path == "schedules."+name {
+			fmt.Fprintf(b.Env.Stderr, "warning: %s\n  %s\n", display.Harmless(o.What), connect.OverruledRemedy)
+		}
+	}
+}
+
+// whySchedules is `why schedules`.
+func whySchedules(ctx context.Context, l *looker) error {
+	s, err := l.client.Fleet(ctx)
+	if err != nil {
+		return err
+	}
+	lines, health := treeview.WhySchedules(s, time.Now())
+	return cmp.Or(l.Print(explained{ID: "schedules", State: health.String(), Why: lines}, strings.Join(lines, "\n")+"\n"), healthStatus(health))
+}

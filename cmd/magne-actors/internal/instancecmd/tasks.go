@@ -1,0 +1,31 @@
+package instancecmd
+
+import (
+	"context"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
+	"github.com/magne-actors/magne-actors/internal/control/treeview"
+)
+
+func NewTasksCmd(e *term.Env) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "tasks",
+		Short: "List the tasks that a running instance runs",
+		Long: "tasks lists the tasks that run: their names, the ids of their messages, on which worker, for how long,\n" +
+			"and which attempt it is. Those that wait are counted by ps and tree. It asks no actor.\n\n" +
+			"Exit status: 0 ok, 3 no instance answers.",
+		Example: "  magne-actors tasks\n  magne-actors tasks -w\n  magne-actors tasks -o json",
+		Args:    term.NoArgs,
+	}
+	look(e, cmd, func(ctx context.Context, l *looker, _ []string) error {
+		list, err := l.client.Tasks(ctx)
+		if err != nil {
+			return err
+		}
+		return l.Print(list, treeview.Tasks(list, time.Now(), l.options()))
+	}).orAll(cmd, tasksOfAll).watched(cmd)
+	return cmd
+}

@@ -1,0 +1,134 @@
+package instancecmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
+	"github.com/magne-actors/magne-actors/internal/control"
+	"github.com/magne-actors/magne-actors/internal/control/treeview"
+	"github.com/magne-actors/magne-actors/internal/display"
+	"github.com/magne-actors/magne-actors/internal/exit"
+	"github.com/magne-actors/magne-actors/supervisor"
+)
+
+const workerStatus = "Exit status: 0 it is done, 1 it is not, 2 no such worker or signal, 3 no instance answers."
+
+// operated is what the commands for worker processes print with -o json.
+type operated struct {
+	Slot   string   `json:"slot"` // or the pool of Slots
+	Done   string   `json:"done"` // signal, restart or kill
+	Signal string   `json:"signal,omitempty"`
+	Slots  []string `json:"slots,omitempty"`
+}
+
+func newWorkerSignalCmd(e *term.Env) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "signal WORKER SIGNAL",
+		Short: "Send a signal to a worker process",
+		Long: "signal sends a signal, by its name or number, to the process of a worker: to make it dump its stacks,\n" +
+			"or open its log again. To end one, use restart or kill.\n\n" + workerStatus,
+		Example: "  magne-actors worker signal mail/3 USR1",
+		Args:    term.Exactly("a worker", "a signal"),
+	}
+	look(e, cmd, func(ctx context.Context, l *looker, args []string) error {
+		if _, err := control.ParseSignal(args[1]); err != nil {
+			return exit.UsageError(err, "kill -l lists them")
+		}
+		if _, err := l.client.Do(ctx, control.Order{Verb: "signal", On: args[0], Signal: args[1]}); err != nil {
+			return l.slotError(ctx, err, args[0])
+		}
+		return l.Print(operated{Slot: args[0], Done: "signal", Signal: args[1]}, display.Printable(args[0])+" got "+display.Printable(args[1])+"\n")
+	})
+	return cmd
+}
+
+func newWorkerRestartCmd(e *term.Env) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "restart WORKER|POOL",
+		Short: "Replace worker processes one by one, without a gap",
+		Long: "restart starts another process for a worker such as mail/3 and waits until it is ready; then the old one\n" +
+			"ends its tasks and exits. It counts as no restart. With the name of a pool it does so for each of its\n" +
+			"workers, one after the other, and stops at the first one whose new process does not get ready: the old\n" +
+			"ones stay. This is how a pool gets a new version of its program. For a worker that is down, or whose\n" +
+			"process hangs, there are `magne-actors restart WORKER` and `worker kill`.\n\n" + workerStatus,
+		Example: "  magne-actors worker restart mail/3\n  magne-actors worker restart mail",
+		Args:    term.Exactly("a worker or a pool"),
+	}
+	look(e, cmd, func(ctx context.Context, l *looker, args []string) error {
+		root, err := l.client.Tree(ctx)
+		if err != nil {
+			return err
+		}
+		if slots := slotsOf(root, poolName(args[0])); len(slots) > 0 {
+			return l.roll(ctx, poolName(args[0]), slots)
+		}
+		if _, err := l.client.Do(ctx, control.Order{Verb: "recycle", On: args[0]}); err != nil {
+			return l.slotError(ctx, err, args[0])
+		}
+		return l.Print(operated{Slot: args[0], Done: "restart"}, display.Printable(args[0])+" has another process\n")
+	})
+	return cmd
+}
+
+// slotsOf are the slots of a pool with mode process, in all copies of it; nil if the
+// pool is none.
+func slotsOf(root *supervisor.Node, pool string) []string {
+	var ids []string
+	for _, p := range treeview.Flat(root) {
+		if base, _ := control.CutCopy(p.ID); p.Kind != "pool" || p.ID != "pool:"+pool && base != "pool:"+pool {
+			continue
+		}
+		for _, n := range treeview.Flat(p) {
+			if n.Kind == "slot" {
+				ids = append(ids, n.ID)
+			}
+		}
+	}
+	return ids
+}
+
+// roll replaces the processes of a pool. A slot that the load has taken away
+// meanwhile is none any more.
+func (l *looker) roll(ctx context.Context, pool string, slots []string) error {
+	done := operated{Slot: pool, Done: "restart"}
+	for _, id := range slots {
+		switch _, err := l.client.Do(ctx, control.Order{Verb: "recycle", On: id}); {
+		case errors.Is(err, control.ErrNotFound):
+		case err != nil:
+			return l.refused(fmt.Errorf("%d of %d processes were replaced: %w", len(done.Slots), len(slots), err), id)
+		default:
+			done.Slots = append(done.Slots, id)
+		}
+	}
+	return l.Print(done, display.Printable(pool)+": "+display.Count(len(done.Slots), "worker")+" with another process\n")
+}
+
+func newWorkerKillCmd(e *term.Env) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "kill WORKER",
+		Short: "Kill a worker process, with all that it has started",
+		Long: "kill ends the process of a worker, and those that it has started, at once. Its supervisor starts another\n" +
+			"one, and the tasks that it ran run again, as after a crash.\n\n" + workerStatus,
+		Example: "  magne-actors worker kill mail/3",
+		Args:    term.Exactly("a worker"),
+	}
+	look(e, cmd, func(ctx context.Context, l *looker, args []string) error {
+		if _, err := l.client.Do(ctx, control.Order{Verb: "kill", On: args[0]}); err != nil {
+			return l.slotError(ctx, err, args[0])
+		}
+		return l.Print(operated{Slot: args[0], Done: "kill"}, display.Printable(args[0])+" is killed\n")
+	})
+	return cmd
+}
+
+// slotError says which slots there are, if that was the error.
+func (l *looker) slotError(ctx context.Context, err error, slot string) error {
+	if errors.Is(err, control.ErrNotFound) {
+		return l.notFound(ctx, err, slot)
+	}
+	return l.refused(err, slot)
+}

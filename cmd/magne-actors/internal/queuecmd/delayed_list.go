@@ -1,0 +1,164 @@
+package queuecmd
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/broker/amqp"
+	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
+	"github.com/magne-actors/magne-actors/internal/display"
+	"github.com/magne-actors/magne-actors/internal/exit"
+)
+
+func newDelayedListCmd(e *term.Env) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "list",
+		Short: "List delayed tasks and waiting retries",
+		Long: "list shows the messages in the delay queues, the earliest first. KIND is later (sent with a delay), retry\n" +
+			"or deferred (by fair queuing). ATTEMPT is the attempt that the message waits for, and ERROR is the error\n" +
+			"of its last failed attempt.",
+		Example: "  magne-actors delayed list\n  magne-actors delayed list --task resize --limit 100000 -o json",
+		Args:    term.NoArgs,
+	}
+	f, filter := addScanFlags(cmd, lookLimit, lookTimeout), addDelayFilter(cmd)
+	n := cmd.Flags().IntP("number", "n", 100, "how many messages to show, at most")
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		if *n < 1 {
+			return exit.UsageError(fmt.Errorf("-n %d", *n), "-n takes a number from 1 up")
+		}
+		return browse(e, cmd, f, func(ctx context.Context, br *browser) error { return br.listDelayed(ctx, filter, *n) })
+	}
+	return cmd
+}
+
+func (br *browser) listDelayed(ctx context.Context, filter *delayFilter, n int) error {
+	list := []waiting{}
+	br.want(filter.ids)
+	s := &delayedScan{br: br, filter: filter, show: term.NewProgress(br.Env.Stderr, "looking")}
+	s.visit = eachOnce(func(_ *broker.Delivery, w *waiting) { list = append(list, *w) })
+	if err := s.run(ctx); err != nil {
+		return explainDelay(err)
+	}
+	slices.SortStableFunc(list, func(a, b waiting) int { return cmp.Compare(a.order(), b.order()) })
+	if len(list) > n {
+		fmt.Fprintf(br.Env.Stderr, "%d of %d shown: -n shows more\n", n, len(list))
+		list = list[:n]
+	}
+	text := waitingTable(list, time.Now())
+	if len(list) == 0 && (s.limited || s.shared) {
+		text = ""
+	}
+	err := br.Env.Print(list, text)
+	if len(list) == 0 && s.limited {
+		return errors.Join(err, s.none())
+	}
+	return errors.Join(err, s.whole())
+}
+
+// eachOnce is the visit of a look that changes nothing.
+func eachOnce(see func(*broker.Delivery, *waiting)) func(*amqp.Taking, *broker.Delivery, *waiting) error {
+	seen := map[moment]string{}
+	return func(_ *amqp.Taking, d *broker.Delivery, w *waiting) error {
+		// One that has moved on meanwhile is seen again, in another queue.
+		if at, twice := seen[moment{w.ID, w.order()}]; !twice || at == w.In {
+			seen[moment{w.ID, w.order()}] = w.In
+			see(d, w)
+		}
+		return nil
+	}
+}
+
+// moment is what a message that moves on to another queue keeps.
+type moment struct {
+	id  string
+	due int64
+}
+
+// order sorts by when it is due; what does not say comes last.
+func (w *waiting) order() int64 {
+	if w.Due == nil {
+		return 1<<63 - 1
+	}
+	return w.Due.UnixMilli()
+}
+
+func waitingTable(list []waiting, now time.Time) string {
+	if len(list) == 0 {
+		return "nothing waits\n"
+	}
+	t := term.NewTable("ID", "TASK", "QUEUE", "KIND", "DUE", "IN", "ATTEMPT", "ERROR")
+	for _, m := range list {
+		t.Row(display.Printable(m.ID), display.Word(m.Task), display.Word(m.Queue), m.Kind, display.When(m.Due), remaining(m.Due, now),
+			m.Attempt, shortened(cmp.Or(m.Error, "-")))
+	}
+	return t.String()
+}
+
+// remaining is how long it is until then.
+func remaining(due *time.Time, now time.Time) string {
+	if due == nil {
+		return "-"
+	}
+	return max(0, due.Sub(now)).Round(time.Second).String()
+}
+
+func newDelayedShowCmd(e *term.Env) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "show ID...",
+		Short: "Show tasks that wait, with their headers and bodies",
+		Long: "show prints messages with all that they say. ID is the message id; a message without one has an id made\n" +
+			"from its content, which list shows.",
+		Example: "  magne-actors delayed show 7c9e6679-7425-40de-944b-e07fc1f90ae7 -o json",
+		Args:    cobra.MinimumNArgs(1),
+	}
+	f := addScanFlags(cmd, lookLimit, lookTimeout)
+	body := cmd.Flags().Int("body", 1024, "how many bytes of each body to show, at most")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if *body < 0 {
+			return exit.UsageError(fmt.Errorf("--body %d", *body), "--body takes a number from 0 up")
+		}
+		return browse(e, cmd, f, func(ctx context.Context, br *browser) error {
+			return br.showDelayed(ctx, &delayFilter{ids: args}, *body)
+		})
+	}
+	return cmd
+}
+
+// shownWaiting is a message that waits as `delayed show -o json` shows it.
+type shownWaiting struct {
+	waiting
+	Message peeked `json:"message"`
+}
+
+func (br *browser) showDelayed(ctx context.Context, filter *delayFilter, body int) error {
+	out := []shownWaiting{}
+	br.want(filter.ids)
+	s := &delayedScan{br: br, filter: filter, again: true, show: term.NewProgress(br.Env.Stderr, "looking")}
+	s.visit = func(_ *amqp.Taking, d *broker.Delivery, w *waiting) error {
+		out = append(out, shownWaiting{waiting: *w, Message: bounded(d, body)})
+		return nil
+	}
+	if err := s.run(ctx); err != nil {
+		return explainDelay(err)
+	}
+	var text strings.Builder
+	for i := range out {
+		m := &out[i]
+		fmt.Fprintf(&text, "%s: task %s for queue %s (%s, attempt %d), due %s (in %s), waits in %s\n", display.Printable(m.ID), display.Word(m.Task),
+			display.Word(m.Queue), m.Kind, m.Attempt, display.When(m.Due), remaining(m.Due, time.Now()), m.In)
+		m.Message.write(&text, i+1)
+	}
+	err := br.Env.Print(out, text.String())
+	if len(out) == 0 {
+		err = errors.Join(err, s.none())
+	}
+	return err
+}

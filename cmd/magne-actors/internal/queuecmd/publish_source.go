@@ -1,0 +1,179 @@
+package queuecmd
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"iter"
+	"unicode/utf8"
+
+	"github.com/google/uuid"
+
+	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
+	"github.com/magne-actors/magne-actors/internal/exit"
+	"github.com/magne-actors/magne-actors/task"
+)
+
+// messages are the tasks to publish, and how many; -1 where that is not known. What can be
+// checked before anything is published is.
+func (t *target) messages(ctx context.Context, e *term.Env, f *publishFlags, name string, args []string) (iter.Seq2[*task.Raw, error], int, func(), error) {
+	if f.from != "" && len(args) > 0 {
+		return nil, 0, nil, exit.UsageError(errors.New("arguments beside --from"), "the arguments are in the file")
+	}
+	list, err := argList(args)
+	if err != nil {
+		return nil, 0, nil, err
+	}
+	if _, err := t.encode(name, list); err != nil {
+		return nil, 0, nil, exit.UsageError(err, "nothing was published")
+	}
+	if f.from == "" {
+		return t.repeat(f.n, name, list), f.n, func() {}, nil
+	}
+	s, err := openSource(e, f.from)
+	if err != nil {
+		return nil, 0, nil, exit.UsageError(err, "--from names a file with a JSON array on each line")
+	}
+	total := -1
+	if s.start >= 0 {
+		if total, err = t.check(ctx, e, s, name); err != nil {
+			s.close()
+			return nil, 0, nil, err
+		}
+	}
+	return t.each(s, name), total, s.close, nil
+}
+
+// encode makes a message of a task.
+func (t *target) encode(name string, args json.RawMessage) (*task.Raw, error) {
+	raw, err := t.codec.Encode(&task.Message{Name: name, ID: uuid.NewString(), Args: args})
+	if err == nil && t.maxBody > 0 && len(raw.Body) > t.maxBody {
+		return nil, fmt.Errorf("the message has %d bytes, the pool takes %d (max_body)", len(raw.Body), t.maxBody)
+	}
+	return raw, err
+}
+
+// argList makes a JSON array of arguments, of which those that are not JSON are
+// strings.
+func argList(args []string) (json.RawMessage, error) {
+	list := make([]json.RawMessage, len(args))
+	for i, a := range args {
+		if !utf8.ValidString(a) { // JSON would have other letters in its place
+			return nil, exit.UsageError(fmt.Errorf("argument %d of the task is not UTF-8", i+1), "the terminal or the script has another character set")
+		}
+		if !json.Valid([]byte(a)) {
+			quoted, err := json.Marshal(a)
+			if err != nil {
+				return nil, err
+			}
+			a = string(quoted)
+		}
+		list[i] = json.RawMessage(a)
+	}
+	return json.Marshal(list)
+}
+
+func (t *target) repeat(n int, name string, args json.RawMessage) iter.Seq2[*task.Raw, error] {
+	return func(yield func(*task.Raw, error) bool) {
+		for range n {
+			if !yield(t.encode(name, args)) {
+				return
+			}
+		}
+	}
+}
+
+// maxLine bounds a line of --from.
+const maxLine = 16 << 20
+
+// fromLine makes a task of a line, a JSON array.
+func (t *target) fromLine(s *source, l line, name string) (*task.Raw, error) {
+	l.text = bytes.TrimSpace(l.text)
+	if l.text[0] != '[' {
+		return nil, s.at(l, errors.New(`not a JSON array of arguments, as ["cat.png", 640]`))
+	}
+	raw, err := t.encode(name, l.text)
+	if err != nil {
+		return nil, s.at(l, err)
+	}
+	return raw, nil
+}
+
+// each makes a task of each line while they are published.
+func (t *target) each(s *source, name string) iter.Seq2[*task.Raw, error] {
+	return func(yield func(*task.Raw, error) bool) {
+		for l, err := range s.lines(maxLine) {
+			var raw *task.Raw
+			if err == nil {
+				raw, err = t.fromLine(s, l, name)
+			}
+			if err != nil {
+				yield(nil, exit.UsageError(err, "the lines before it were published: mend it, and go on from line %d", l.number))
+				return
+			}
+			if !yield(raw, nil) {
+				return
+			}
+		}
+	}
+}
+
+// check reads a file to its end, before anything of it is published, and counts its tasks.
+func (t *target) check(ctx context.Context, e *term.Env, s *source, name string) (tasks int, err error) {
+	var lists [][]json.RawMessage // in the first line
+	for l, err := range s.lines(maxLine) {
+		if err == nil {
+			_, err = t.fromLine(s, l, name)
+		}
+		if err != nil {
+			return 0, exit.UsageError(err, "nothing was published")
+		}
+		if ctx.Err() != nil {
+			return 0, exit.Failed(exit.CodeError, errors.New("interrupted"), "nothing was published")
+		}
+		if tasks++; tasks == 1 && json.Unmarshal(l.text, &lists) != nil {
+			lists = nil
+		}
+	}
+	if tasks == 1 && len(lists) > 1 {
+		fmt.Fprintf(e.Stderr, "%s is one task with %d lists as its arguments: for %[2]d tasks write each list on a line of its own\n", s.name, len(lists))
+	}
+	return tasks, s.rewind()
+}
+
+// interruptible ends the messages with an error when ctx ends, although reading
+// the next one from a terminal or a pipe may block for ever.
+func interruptible(ctx context.Context, messages iter.Seq2[*task.Raw, error]) iter.Seq2[*task.Raw, error] {
+	type next struct {
+		m   *task.Raw
+		err error
+	}
+	return func(yield func(*task.Raw, error) bool) {
+		read := make(chan next)
+		// Goroutines: reads --from, which may block; ends with the context of the command,
+		// or with the process.
+		go func() {
+			for m, err := range messages {
+				select {
+				case read <- next{m, err}:
+				case <-ctx.Done():
+					return // without a close, which would say that these were all
+				}
+			}
+			close(read)
+		}()
+		for {
+			select {
+			case n, ok := <-read:
+				if !ok || !yield(n.m, n.err) {
+					return
+				}
+			case <-ctx.Done():
+				yield(nil, ctx.Err())
+				return
+			}
+		}
+	}
+}

@@ -1,0 +1,189 @@
+package queuecmd
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"iter"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/broker/publisher"
+	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
+	"github.com/magne-actors/magne-actors/internal/display"
+	"github.com/magne-actors/magne-actors/internal/exit"
+	"github.com/magne-actors/magne-actors/internal/sendqueue"
+	"github.com/magne-actors/magne-actors/task"
+)
+
+// waitFlag is --wait, or --wait=TIME.
+type waitFlag struct {
+	on    bool
+	limit time.Duration // 0: none
+}
+
+func (w *waitFlag) add(cmd *cobra.Command) {
+	flag := cmd.Flags().VarPF(w, "wait", "", "wait for the task and print its result; --wait=10s: at most that long")
+	flag.NoOptDefVal = forEver
+	for _, other := range []string{"number", "from", "spool", "flush"} {
+		term.Exclusive(cmd, "wait", other)
+	}
+}
+
+const waitHelp = "With --wait it waits until the task has ended, and prints its result as JSON. The exit status is 4 when\n" +
+	"the task has failed for good, was cancelled or has expired, and 5 when no answer came in time: it may still run."
+
+// forEver is --wait alone.
+const forEver = "for ever"
+
+func (w *waitFlag) Type() string { return "time" }
+
+func (w *waitFlag) String() string {
+	switch {
+	case !w.on:
+		return ""
+	case w.limit == 0:
+		return forEver
+	}
+	return w.limit.String()
+}
+
+func (w *waitFlag) Set(text string) (err error) {
+	if w.on = true; text != forEver {
+		if w.limit, err = time.ParseDuration(text); err == nil && w.limit <= 0 {
+			err = errors.New("want a time above 0, such as 10s")
+		}
+	}
+	return err
+}
+
+// check finds --wait 10s, where the time is taken for the task.
+func (w *waitFlag) check(name string) error {
+	if _, err := time.ParseDuration(name); w.on && err == nil {
+		return exit.UsageError(fmt.Errorf("%q is no task", name), "a time for --wait follows an equals sign: --wait=%s", name)
+	}
+	return nil
+}
+
+// called is what publish --wait prints with -o json.
+type called struct {
+	ID      string          `json:"id"`
+	State   string          `json:"state"` // done, failed, cancelled, expired; waiting: no answer yet
+	Result  json.RawMessage `json:"result"`
+	Kind    string          `json:"kind,omitempty"` // of the error
+	Error   string          `json:"error,omitempty"`
+	Reason  string          `json:"reason,omitempty"` // of the dead letter
+	Seconds float64         `json:"seconds"`
+}
+
+// call publishes the one task that there is and waits for its result.
+func (t *target) call(ctx context.Context, e *term.Env, f *publishFlags, messages iter.Seq2[*task.Raw, error]) error {
+	if t.codec.Name() == "celery" {
+		return exit.UsageError(errors.New("--wait and codec celery"), "the workers of Celery answer in their own way: ask its result backend")
+	}
+	session, err := t.open(ctx, e, f)
+	if err != nil {
+		return err
+	}
+	if err := t.prepare(ctx, session); err != nil {
+		_ = session.Close(ctx) // nothing was published
+		return err
+	}
+	p, err := publisher.New(publisher.Options{Dialer: &opened{Dialer: t.dialer, session: session}}) //nolint:contextcheck // Close ends it
+	if err != nil {
+		return err
+	}
+	defer func() {
+		closing, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
+		defer cancel()
+		_ = p.Close(closing) // what was published is confirmed
+	}()
+	for raw, err := range messages {
+		if err != nil {
+			return err
+		}
+		return t.await(ctx, e, f.wait.limit, p, t.publication(raw))
+	}
+	return nil
+}
+
+// opened is a Dialer that has its first session.
+type opened struct {
+	broker.Dialer
+	session broker.Session // nil: it was taken
+}
+
+// Dial is called by one goroutine of the Publisher.
+func (o *opened) Dial(ctx context.Context) (broker.Session, error) {
+	if s := o.session; s != nil {
+		o.session = nil
+		return s, nil
+	}
+	return o.Dialer.Dial(ctx)
+}
+
+func (t *target) await(ctx context.Context, e *term.Env, limit time.Duration, p *publisher.Publisher, m *broker.Publication) error {
+	begin := time.Now()
+	if limit > 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, limit)
+		defer cancel()
+	}
+	publishing, cancel := context.WithTimeout(ctx, t.timeout)
+	defer cancel()
+	call, err := p.Begin(publishing, m)
+	if err != nil {
+		return t.notCalled(e, err)
+	}
+	result, err := call.Result(ctx)
+	if errors.Is(err, context.DeadlineExceeded) {
+		err = fmt.Errorf("no answer to task %s in %v", m.MessageID, limit)
+	}
+	out := called{ID: m.MessageID, State: "done", Result: result, Seconds: time.Since(begin).Seconds()}
+	failed, ended := errors.AsType[*publisher.TaskError](err)
+	switch {
+	case ended:
+		out.State, out.Kind, out.Error, out.Reason = failed.State, failed.Kind, failed.Message, failed.Reason
+	case err != nil:
+		out.State, out.Error = "waiting", err.Error()
+	}
+	text := ""
+	if len(result) > 0 {
+		var line bytes.Buffer
+		_ = json.Compact(&line, result) // it was read before
+		text = string(display.Escaped(line.Bytes())) + "\n"
+	}
+	return errors.Join(e.Print(out, text), t.ended(err, failed))
+}
+
+// notCalled is about a task that was not published: as without --wait.
+func (t *target) notCalled(e *term.Env, err error) error {
+	tally := newTally(e.Stderr, 1)
+	tally.answer(sendqueue.Answer{Err: err})
+	counts, first, unsent := tally.end()
+	if errors.Is(unsent, context.DeadlineExceeded) {
+		unsent = fmt.Errorf("%w: %w", errStalled, unsent)
+	}
+	return counts.failure(unsent, first)
+}
+
+// ended is the exit status of a task that was published.
+func (t *target) ended(err error, failed *publisher.TaskError) error {
+	switch {
+	case err == nil:
+		return nil
+	case failed == nil && errors.Is(err, context.Canceled):
+		return exit.Failed(exit.CodeError, errors.New("interrupted"), "the task was published: it runs all the same")
+	case failed == nil:
+		return exit.Failed(exit.CodeNoAnswer, err, "it waits or runs: `magne-actors tasks` shows it, and `why POOL` what holds it up;\n  workers of a release before this one answer nothing")
+	case failed.State == "done":
+		return exit.Failed(exit.CodeError, failed, "its result must be JSON and not larger than the pool's max_body")
+	case failed.State == "expired":
+		return exit.Failed(exit.CodeTaskFailed, failed, "no worker was free in time")
+	}
+	return exit.Failed(exit.CodeTaskFailed, failed, "its message is a dead letter of the queue %s: `magne-actors dlq show` has all of it", t.queue.Name)
+}

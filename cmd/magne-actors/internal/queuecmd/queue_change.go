@@ -1,0 +1,265 @@
+package queuecmd
+
+import (
+	"bufio"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/spf13/cobra"
+
+	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/broker/amqp"
+	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/connect"
+	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
+	"github.com/magne-actors/magne-actors/config"
+	"github.com/magne-actors/magne-actors/internal/display"
+	"github.com/magne-actors/magne-actors/internal/exit"
+)
+
+// changed is what purge and delete print with -o json, one for each queue.
+type changed struct {
+	Name     string `json:"name"`
+	Messages int    `json:"messages"`           // that were ready and are gone
+	Deferred int    `json:"deferred,omitempty"` // that fair queuing had deferred, and are gone
+}
+
+func newQueuePurgeCmd(e *term.Env) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "purge QUEUE...",
+		Short: "Throw away the messages of queues",
+		Long: "purge removes the messages that are ready, and those that fair queuing has deferred. It leaves messages\n" +
+			"that a consumer holds, waiting retries and tasks sent for later; `delayed cancel --queue` removes the last two.\n" +
+			"It cannot be undone: it asks first on a terminal, and elsewhere needs --yes.",
+		Example: "  magne-actors queue purge magne.v1.dead.work\n  magne-actors queue purge --yes work -o json",
+		Args:    cobra.MinimumNArgs(1),
+	}
+	f := connect.AddBrokerFlags(cmd, queueTimeout)
+	yes := term.AddYesFlag(cmd)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		return changeQueues(e, cmd, f, *yes, "purge", args, purge)
+	}
+	return cmd
+}
+
+func newQueueDeleteCmd(e *term.Env) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "delete QUEUE...",
+		Short: "Delete queues with all that is in them",
+		Long: "delete removes queues, their messages and bindings. There is no way back: it asks first on a\n" +
+			"terminal, and elsewhere wants --yes. RabbitMQ's quorum queues know neither --if-empty nor --if-unused.",
+		Example: "  magne-actors queue delete old\n  magne-actors queue delete --if-empty --if-unused --yes old",
+		Args:    cobra.MinimumNArgs(1),
+	}
+	f := connect.AddBrokerFlags(cmd, queueTimeout)
+	yes := term.AddYesFlag(cmd)
+	ifEmpty := cmd.Flags().Bool("if-empty", false, "only a queue without ready messages")
+	ifUnused := cmd.Flags().Bool("if-unused", false, "only a queue without consumers")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		return changeQueues(e, cmd, f, *yes, "delete", args, func(ctx context.Context, q *connect.Broker, name string) (*changed, error) {
+			n, err := q.Admin.Delete(ctx, name, *ifUnused, *ifEmpty)
+			if err != nil {
+				return nil, err
+			}
+			return &changed{Name: name, Messages: n}, nil
+		})
+	}
+	return cmd
+}
+
+// changeQueues does something to each queue, after it has asked whether to. What was
+// done before one of them failed is printed.
+func changeQueues(e *term.Env, cmd *cobra.Command, f *connect.BrokerFlags, yes bool, verb string, names []string,
+	do func(context.Context, *connect.Broker, string) (*changed, error),
+) error {
+	if !yes && !term.IsTerminal(e.Stdin) {
+		return exit.UsageError(errors.New(verb+" asks before it does it, and there is no terminal to ask on"), "--yes does it at once")
+	}
+	return connect.WithBroker(e, cmd, f, func(ctx context.Context, q *connect.Broker) error {
+		done := []changed{}
+		answers := bufio.NewReader(e.Stdin)
+		var err error
+		for _, name := range names {
+			if !yes {
+				if err = askAbout(ctx, q, answers, verb, name); err != nil {
+					break
+				}
+			}
+			var c *changed // also with an error, if a part was done
+			if c, err = do(ctx, q, name); c != nil {
+				done = append(done, *c)
+			}
+			if err != nil {
+				break
+			}
+		}
+		var text strings.Builder
+		for _, c := range done {
+			fmt.Fprintf(&text, "%sd queue %s: %s gone\n", verb, display.Printable(c.Name), display.Count(c.Messages, "message"))
+			if c.Deferred > 0 {
+				fmt.Fprintf(&text, "also removed %s that fair queuing had deferred\n", display.Count(c.Deferred, "message"))
+			}
+		}
+		return errors.Join(e.Print(done, text.String()), connect.Refused(err))
+	})
+}
+
+// askAbout shows what is at stake and waits for y.
+func askAbout(ctx context.Context, q *connect.Broker, answers *bufio.Reader, verb, name string) error {
+	counts, err := q.Admin.Queue(ctx, name)
+	if err != nil {
+		return err
+	}
+	if own := poolOfQueue(q, name); verb == "purge" && own != nil && own.Fair.By != "" {
+		fmt.Fprintln(q.Env.Stderr, "Messages that fair queuing has deferred are removed too, and are not in this count.")
+	}
+	fmt.Fprintf(q.Env.Stderr, "%s queue %s with %s and %s? [y/N] ", verb, display.Printable(name),
+		display.Count(counts.Ready, "message"), display.Count(counts.Consumers, "consumer"))
+	return term.Agreed(ctx, answers)
+}
+
+func newQueueDeclareCmd(e *term.Env) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "declare QUEUE",
+		Short: "Declare a queue",
+		Long: "declare makes a queue, or checks that the one that is there has the same properties. That of a pool of\n" +
+			"the configuration is declared as run would, with its dead letters, and takes none of the flags below.",
+		Example: "  magne-actors queue declare mail --type quorum --arg x-delivery-limit=20\n" +
+			"  magne-actors queue declare scratch --durable=false --arg x-max-length=1000",
+		Args: term.Exactly("a queue"),
+	}
+	f := connect.AddBrokerFlags(cmd, queueTimeout)
+	fs := cmd.Flags()
+	kind := fs.String("type", "", "quorum|classic (default: the broker's)")
+	durable := fs.Bool("durable", true, "survive a restart of the broker")
+	autoDelete := fs.Bool("auto-delete", false, "delete it with its last consumer")
+	given := fs.StringArray("arg", nil, "further argument `NAME=VALUE`; numbers, true, false and JSON are taken for what they are")
+	term.Complete(cmd, "type", []string{"quorum", "classic"})
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		arguments, err := queueArguments(*kind, *given)
+		if err != nil {
+			return exit.UsageError(err, "write --arg x-max-length=1000")
+		}
+		spec := amqp.QueueSpec{Name: args[0], Durable: *durable, AutoDelete: *autoDelete, Args: arguments}
+		return connect.WithBroker(e, cmd, f, func(ctx context.Context, q *connect.Broker) error {
+			declare := func() (amqp.Counts, error) { return q.Admin.Declare(ctx, spec) }
+			if own := poolOfQueue(q, spec.Name); own != nil {
+				if given := firstGiven(cmd, "type", "durable", "auto-delete", "arg"); given != "" {
+					return exit.UsageError(fmt.Errorf("--%s: %s is the queue of a pool, which says itself how it is", given, display.Printable(spec.Name)),
+						"leave it out, or see pools.<pool>.declare")
+				}
+				declare = func() (amqp.Counts, error) { return declareLikeRun(ctx, q, new(own.BrokerQueue())) }
+			}
+			counts, err := declare()
+			if err != nil {
+				return connect.Refused(err)
+			}
+			out := connect.Queue{Name: counts.Name, Ready: &counts.Ready, Consumers: &counts.Consumers}
+			return e.Print(out, fmt.Sprintf("declared queue %s: %s, %s\n", display.Printable(counts.Name),
+				display.Count(counts.Ready, "message"), display.Count(counts.Consumers, "consumer")))
+		})
+	}
+	return cmd
+}
+
+// poolOfQueue is the pool of the configuration that consumes that queue; nil: there is none.
+func poolOfQueue(q *connect.Broker, name string) *config.Pool {
+	if q.File == nil {
+		return nil
+	}
+	for i := range q.File.Pools {
+		if p := &q.File.Pools[i]; p.BrokerQueue().Name == name {
+			return p
+		}
+	}
+	return nil
+}
+
+// firstGiven is the first of the flags that were given.
+func firstGiven(cmd *cobra.Command, flags ...string) string {
+	for _, name := range flags {
+		if cmd.Flags().Changed(name) {
+			return name
+		}
+	}
+	return ""
+}
+
+// declareLikeRun declares the queue of a pool with what belongs to it.
+func declareLikeRun(ctx context.Context, q *connect.Broker, own *broker.Queue) (amqp.Counts, error) {
+	session, err := q.Dialer.Dial(ctx)
+	if err != nil {
+		return amqp.Counts{}, err
+	}
+	if err := errors.Join(session.Declare(ctx, *own), session.Close(ctx)); err != nil {
+		return amqp.Counts{}, err
+	}
+	return q.Admin.Queue(ctx, own.Name)
+}
+
+// queueArguments reads --type and the --arg flags.
+func queueArguments(kind string, given []string) (map[string]any, error) {
+	args := map[string]any{}
+	if kind != "" {
+		args["x-queue-type"] = kind
+	}
+	for _, text := range given {
+		name, value, ok := strings.Cut(text, "=")
+		if !ok || name == "" {
+			return nil, fmt.Errorf("--arg %q has no name and value", text)
+		}
+		if _, twice := args[name]; twice {
+			return nil, fmt.Errorf("the argument %q is given twice", name)
+		}
+		v, err := argument(value)
+		if err != nil {
+			return nil, fmt.Errorf("--arg %s: %w", name, err)
+		}
+		args[name] = v
+	}
+	return args, nil
+}
+
+// argument is what a value looks like: a whole number, true or false, a JSON object,
+// list, string or fraction, or else a string.
+func argument(text string) (any, error) {
+	d := json.NewDecoder(strings.NewReader(text))
+	d.UseNumber()
+	var v any
+	if !json.Valid([]byte(text)) || d.Decode(&v) != nil || v == nil {
+		return text, nil
+	}
+	if !utf8.ValidString(text) {
+		return nil, errors.New("not UTF-8") // Decode has put other letters in their place
+	}
+	return numbered(v)
+}
+
+// numbered makes integers of JSON's numbers where they are some.
+func numbered(v any) (any, error) {
+	switch v := v.(type) {
+	case json.Number:
+		if n, err := v.Int64(); err == nil {
+			return n, nil
+		}
+		return v.Float64()
+	case []any:
+		for i := range v {
+			var err error
+			if v[i], err = numbered(v[i]); err != nil {
+				return nil, err
+			}
+		}
+	case map[string]any:
+		for k := range v {
+			var err error
+			if v[k], err = numbered(v[k]); err != nil {
+				return nil, err
+			}
+		}
+	}
+	return v, nil
+}

@@ -1,0 +1,51 @@
+package queuecmd
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/internal/exit"
+	"github.com/magne-actors/magne-actors/internal/sendqueue"
+	"github.com/magne-actors/magne-actors/internal/spool"
+)
+
+// Who lacks a right is told which one: for delays it is that of the ladder.
+func TestForbiddenHint(t *testing.T) {
+	for name, c := range map[string]struct {
+		due  *time.Time
+		want string
+	}{"now": {nil, "--exchange"}, "later": {new(time.Now()), "^magne\\.v1\\.delay\\."}} {
+		err := (&published{Due: c.due}).failure(nil, broker.ErrForbidden)
+		if told, ok := errors.AsType[*exit.StatusError](err); !ok || !strings.Contains(told.Hint, c.want) {
+			t.Errorf("%s: got %v, want a hint with %q", name, err, c.want)
+		}
+	}
+}
+
+// Nothing is gained by trying again what the broker takes in no case.
+func TestTooLargeHint(t *testing.T) {
+	counts := &tally{shown: time.Now()}
+	counts.answer(sendqueue.Answer{Err: broker.ErrTooLarge})
+	err := counts.counts.failure(nil, counts.err)
+	if told, ok := errors.AsType[*exit.StatusError](err); counts.failed() || !ok || told.Status != exit.CodeError || !strings.Contains(told.Hint, "max_message_size") {
+		t.Errorf("got %v, want a hint about max_message_size, and the others to go on", err)
+	}
+}
+
+// What the spool does not take is not for the broker to answer for.
+func TestSpoolHint(t *testing.T) {
+	for _, first := range []error{
+		fmt.Errorf("%w: %w: %w", broker.ErrRefused, sendqueue.ErrSpool, spool.ErrFull),
+		fmt.Errorf("%w: %w", sendqueue.ErrSpool, syscall.EROFS),
+	} {
+		err := (&published{Refused: 1}).failure(nil, first)
+		if told, ok := errors.AsType[*exit.StatusError](err); !ok || told.Status != exit.CodeTemporary || !strings.Contains(told.Hint, "the spool's directory") {
+			t.Errorf("%v: got %v, want a hint about the spool", first, err)
+		}
+	}
+}

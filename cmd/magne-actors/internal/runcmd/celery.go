@@ -1,0 +1,176 @@
+package runcmd
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
+	"github.com/magne-actors/magne-actors/internal/exit"
+)
+
+func NewCeleryCmd(e *term.Env) *cobra.Command {
+	f := celeryFlags{foreign: foreign{module: "magne_actors.celery"}}
+	cmd := &cobra.Command{
+		Use:   "celery -A APP",
+		Short: "Run a Celery application as it is, in place of `celery worker`",
+		Long: "celery runs the tasks of a Celery application, which stays as it is: broker, queues, concurrency\n" +
+			"and time limits come from its settings, and its tasks run by Celery's own code in supervised\n" +
+			"processes. Where its settings name no broker, the embedded one serves it.\n\n" +
+			"`celery status`, `celery inspect`, `celery control` and monitors such as Flower see it as a worker.\n\n" +
+			"It has those flags of `celery worker` that make sense here, with their names and meaning.",
+		Example: "  magne-actors celery -A proj\n  magne-actors celery -A proj -Q mail,video -c 8 -l info\n  magne-actors celery -A proj --print >magne.yaml",
+		Args: func(_ *cobra.Command, args []string) error {
+			if len(args) > 1 || len(args) == 1 && args[0] != "worker" {
+				return fmt.Errorf("unexpected argument %q: the application is named by -A", args[0])
+			}
+			return nil
+		},
+	}
+	f.add(cmd)
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		if f.name == "" {
+			return exit.UsageError(errors.New("-A is missing: which application?"), "-A proj is proj.py, or the package proj with celery.py in it")
+		}
+		if err := f.settle(); err != nil {
+			return exit.UsageError(err, "the flags mean what they mean for `celery worker`")
+		}
+		least := "info" // the workers leave out what is below -l; what they print has this level
+		if strings.EqualFold(f.level, "debug") {
+			least = "debug"
+		}
+		return logging(e, &least, func(ctx context.Context, log *slog.Logger) error { return f.run(ctx, e, log) })(cmd, nil)
+	}
+	return cmd
+}
+
+// celeryFlags are those of `celery worker`.
+type celeryFlags struct {
+	foreign
+	name, host, level        string
+	config                   string
+	include, queues, exclude []string
+	pool                     string
+	autoscale                string  // most, least
+	hard, soft               float64 // seconds
+	events                   bool
+}
+
+func (f *celeryFlags) add(cmd *cobra.Command) {
+	fs, w := cmd.Flags(), &f.wishes
+	fs.StringVarP(&f.name, "app", "A", "", "the `application`, as celery -A is given it")
+	fs.StringVar(&w.Dir, "workdir", "", "the `directory` to import it from")
+	fs.StringVarP(&w.Broker, "broker", "b", "", "`URL` of RabbitMQ, in place of the application's")
+	fs.StringVar(&w.Backend, "result-backend", "", "`URL` of the result backend, in place of the application's")
+	fs.StringVar(&f.config, "config", "", "the `module` with its settings")
+	fs.StringSliceVarP(&f.include, "include", "I", nil, "more `modules` with tasks")
+	fs.StringSliceVarP(&f.queues, "queues", "Q", nil, "the `queues` to consume from, in place of the application's")
+	fs.StringSliceVarP(&f.exclude, "exclude-queues", "X", nil, "`queues` of the application to leave alone")
+	fs.IntVarP(&w.Concurrency, "concurrency", "c", 0, "worker processes; 0: the application's setting, or the number of CPUs within the container's quota")
+	fs.IntVar(&w.Prefetch, "prefetch-multiplier", -1, "messages for each process at once; 0 is no limit, -1 the application's setting")
+	fs.IntVar(&w.MaxTasks, "max-tasks-per-child", 0, "replace a process after so many tasks")
+	fs.IntVar(&w.MaxMemory, "max-memory-per-child", 0, "replace a process that has more memory than so many `KiB`")
+	fs.Float64Var(&f.hard, "time-limit", 0, "end a task after so many `seconds`")
+	fs.Float64Var(&f.soft, "soft-time-limit", 0, "raise SoftTimeLimitExceeded in a task after so many `seconds`")
+	fs.StringVarP(&f.host, "hostname", "n", "", "the worker's `name`, such as w1@%h")
+	fs.BoolVarP(&f.events, "task-events", "E", false, "send events about tasks, for monitors")
+	fs.StringVarP(&f.level, "loglevel", "l", "", "lowest `level` of the application's log: debug|info|warning|error")
+	fs.StringVar(&f.autoscale, "autoscale", "", "let the processes follow the load: `MOST,LEAST`")
+	f.addIdle(fs)
+	const beat = "run `celery beat` beside it: it is a publisher and works as it is"
+	refuse(cmd, map[string]string{
+		"detach,D":            "a service manager starts it in the background: see docs/deploy.md",
+		"logfile,f":           "the log goes to stderr: redirect it",
+		"pidfile":             "`magne-actors status` finds the instance",
+		"statedb,S":           "what is revoked is remembered as long as one worker of the application runs",
+		"uid":                 "a service manager runs it as another user: see docs/deploy.md",
+		"gid":                 "a service manager runs it as another group: see docs/deploy.md",
+		"purge":               "`magne-actors queue purge` empties a queue",
+		"beat,B":              beat,
+		"schedule-filename,s": beat,
+		"scheduler":           beat,
+	})
+	f.addFlags(cmd)
+}
+
+// addIdle adds flags that ask for what is so in any case: commands that have them go on working.
+func (f *celeryFlags) addIdle(fs *pflag.FlagSet) {
+	fs.StringVarP(&f.pool, "pool", "P", "prefork", "")
+	fs.StringP("optimization", "O", "fair", "")
+	idle(fs, "without-gossip", "without-mingle", "without-heartbeat")
+	_, _ = fs.MarkHidden("pool"), fs.MarkHidden("optimization")
+}
+
+// check refuses values that Celery refuses, and a pool that is none of processes.
+func (f *celeryFlags) check() error {
+	if !slices.Contains([]string{"prefork", "processes", "solo"}, f.pool) {
+		return fmt.Errorf("-P %s: worker processes are all there is: leave it out, and set -c to as many tasks as are to run at once", f.pool)
+	}
+	if f.wishes.Concurrency < 0 {
+		return fmt.Errorf("-c %d: want the number of processes", f.wishes.Concurrency)
+	}
+	known := []string{"", "debug", "info", "warning", "error", "critical", "fatal"}
+	if !slices.Contains(known, strings.ToLower(f.level)) {
+		return fmt.Errorf("-l %s: want %s", f.level, strings.Join(known[1:], ", "))
+	}
+	if f.autoscale == "" {
+		return nil
+	}
+	most, least, _ := strings.Cut(f.autoscale, ",")
+	low, err := strconv.Atoi(cmp.Or(least, "1"))
+	high, bad := strconv.Atoi(most)
+	if err != nil || bad != nil || low < 0 || high < max(low, 1) {
+		return fmt.Errorf("--autoscale %s: want the most and the fewest processes, such as 8,2", f.autoscale)
+	}
+	f.wishes.Concurrency, f.wishes.Least = high, max(low, 1)
+	return nil
+}
+
+// settle is what the flags say to the application, and to its workers beyond their usual command.
+func (f *celeryFlags) settle() error {
+	if err := f.check(); err != nil {
+		return err
+	}
+	w := &f.wishes
+	if f.pool == "solo" {
+		w.Concurrency = 1
+	}
+	number := func(n float64) string { return strconv.FormatFloat(max(n, 0), 'f', -1, 64) }
+	f.app = []string{"-A", f.name}
+	for _, flag := range [][2]string{
+		{"--config", f.config},
+		{"-I", strings.Join(f.include, ",")},
+		{"-Q", strings.Join(f.queues, ",")},
+		{"-X", strings.Join(f.exclude, ",")},
+		{"-c", strconv.Itoa(w.Concurrency)},
+		{"-n", f.host},
+		{"-l", f.level},
+		{"--time-limit", number(f.hard)},
+		{"--soft-time-limit", number(f.soft)},
+	} {
+		if flag[1] != "" && flag[1] != "0" {
+			f.app = append(f.app, flag[:]...)
+		}
+	}
+	if f.events {
+		f.app = append(f.app, "-E")
+	}
+	if len(f.app) > 2 {
+		w.Command = append([]string{"python3", "-m", f.module, "worker"}, f.app...)
+	}
+	if w.Dir != "" { // the workers start there
+		f.app = append(f.app, "--workdir", w.Dir)
+	}
+	if w.Backend != "" { // it may have a password, which a command line would show
+		f.env = []string{"CELERY_RESULT_BACKEND=" + w.Backend}
+	}
+	return nil
+}

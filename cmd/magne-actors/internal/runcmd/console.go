@@ -1,0 +1,134 @@
+package runcmd
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"log/slog"
+	"os"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/lmittmann/tint"
+
+	"github.com/magne-actors/magne-actors/actors"
+	"github.com/magne-actors/magne-actors/internal/display"
+)
+
+// console is the log for somebody who looks at a terminal: besides what every log has, a
+// line for each task that is done while there are few, and their number when there are
+// many. Tracebacks are whole lines.
+type console struct {
+	slog.Handler
+	out   io.Writer // for tracebacks; nil: they stay what they are
+	tasks *doneTasks
+}
+
+// screenFlag is the hidden flag of run for a copy whose log is shown on a terminal: it picks
+// the lines for that itself, so that not each of its tasks costs one.
+const screenFlag = "for-terminal"
+
+// newRemoteConsole is the console of such a copy. It writes JSON.
+func newRemoteConsole(out io.Writer) *console {
+	return &console{tasks: &doneTasks{}, Handler: newLogger(out, true, slog.LevelDebug).Handler()}
+}
+
+// doneTasks are those of which there were lines since the last summary.
+type doneTasks struct {
+	mu    sync.Mutex
+	lines int
+}
+
+const (
+	summaryEvery = 5 * time.Second
+	fewTasks     = 20 // in that time
+)
+
+func newConsole(out io.Writer) *console {
+	return &console{out: out, tasks: &doneTasks{}, Handler: tint.NewHandler(out, &tint.Options{
+		Level: slog.LevelDebug, TimeFormat: time.TimeOnly, NoColor: os.Getenv("NO_COLOR") != "",
+	})}
+}
+
+// Enabled implements slog.Handler. At level debug it is asked for each task.
+func (c *console) Enabled(_ context.Context, level slog.Level) bool {
+	return level >= slog.LevelInfo || level == slog.LevelDebug && c.tasks.few()
+}
+
+func (d *doneTasks) few() bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.lines < fewTasks
+}
+
+// Handle implements slog.Handler.
+func (c *console) Handle(ctx context.Context, r slog.Record) error {
+	if r.Level < slog.LevelInfo {
+		if r.Message != actors.TaskDone {
+			return nil
+		}
+		c.tasks.mu.Lock()
+		c.tasks.lines++
+		c.tasks.mu.Unlock()
+		r.Level = slog.LevelInfo
+	}
+	if c.out == nil {
+		return c.Handler.Handle(ctx, r)
+	}
+	short, long := slog.NewRecord(r.Time, r.Level, r.Message, r.PC), ""
+	r.Attrs(func(a slog.Attr) bool {
+		if a.Key == "traceback" || a.Key == "stack" {
+			long += strings.TrimRight(a.Value.String(), "\n") + "\n"
+		} else {
+			short.AddAttrs(a)
+		}
+		return true
+	})
+	err := c.Handler.Handle(ctx, short)
+	for line := range strings.Lines(long) {
+		_, _ = fmt.Fprintf(c.out, "    %s\n", display.Harmless(strings.TrimRight(line, "\r\n")))
+	}
+	return err
+}
+
+// WithAttrs implements slog.Handler.
+func (c *console) WithAttrs(attrs []slog.Attr) slog.Handler {
+	with := *c
+	with.Handler = c.Handler.WithAttrs(attrs)
+	return &with
+}
+
+// WithGroup implements slog.Handler.
+func (c *console) WithGroup(name string) slog.Handler {
+	with := *c
+	with.Handler = c.Handler.WithGroup(name)
+	return &with
+}
+
+// summarize tells until ctx ends how many tasks were done of which there was no line.
+func (c *console) summarize(ctx context.Context, stats func() []actors.PoolStats) {
+	tick := time.NewTicker(summaryEvery)
+	defer tick.Stop()
+	var before int64
+	for {
+		select {
+		case <-tick.C:
+		case <-ctx.Done():
+			return
+		}
+		var done, running int64
+		for _, s := range stats() {
+			done += s.Acked
+			running += s.Running
+		}
+		c.tasks.mu.Lock()
+		lines := int64(c.tasks.lines)
+		c.tasks.lines = 0
+		c.tasks.mu.Unlock()
+		if n := done - before; n > lines {
+			slog.New(c.Handler).Info("tasks done", "in", summaryEvery, "tasks", n, "running", running)
+		}
+		before = done
+	}
+}

@@ -1,0 +1,149 @@
+package runcmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
+	"github.com/magne-actors/magne-actors/internal/exit"
+)
+
+func NewDramatiqCmd(e *term.Env) *cobra.Command {
+	f := &dramatiqFlags{foreign: foreign{module: "magne_actors.dramatiq"}}
+	cmd := &cobra.Command{
+		Use:   "dramatiq MODULE...",
+		Short: "Run a Dramatiq application as it is, in place of `dramatiq`",
+		Long: "dramatiq runs the actors of a Dramatiq application, which stays as it is: the broker comes from\n" +
+			"the application, and its actors run by Dramatiq's own code in supervised processes. Where it sets\n" +
+			"no broker, the embedded one serves it.\n\n" +
+			"It has those flags of `dramatiq` that make sense here, with their names and meaning.",
+		Example: "  magne-actors dramatiq proj.tasks\n  magne-actors dramatiq proj.tasks -p 4 -t 8 -Q mail video\n  magne-actors dramatiq proj.tasks --print >magne.yaml",
+		Args: func(_ *cobra.Command, args []string) error {
+			if len(args) == 0 {
+				return errors.New("name the modules of the application, as for the command dramatiq")
+			}
+			return nil
+		},
+	}
+	f.add(cmd)
+	cmd.RunE = func(cmd *cobra.Command, words []string) error {
+		if err := f.settle(f.modules(words, cmd.ArgsLenAtDash())); err != nil {
+			return exit.UsageError(err, "the flags mean what they mean for `dramatiq`")
+		}
+		least := "info"
+		if f.verbose > 0 {
+			least = "debug"
+		}
+		return logging(e, &least, func(ctx context.Context, log *slog.Logger) error { return f.run(ctx, e, log) })(cmd, nil)
+	}
+	return cmd
+}
+
+// dramatiqFlags are those of `dramatiq`.
+type dramatiqFlags struct {
+	foreign
+	paths       []string
+	verbose     int
+	shutdown    int // milliseconds
+	skipLogging bool
+	given       []givenFlag
+}
+
+// givenFlag is a flag of the command line.
+type givenFlag struct {
+	after int       // so many words that are no flags
+	list  *[]string // takes the words that follow it; nil: they are modules
+}
+
+// watched is the value of a flag that tells when it is given.
+type watched struct {
+	pflag.Value
+	given func()
+}
+
+// Set implements pflag.Value.
+func (w watched) Set(text string) error {
+	w.given()
+	return w.Value.Set(text)
+}
+
+func (f *dramatiqFlags) add(cmd *cobra.Command) {
+	fs, w := cmd.Flags(), &f.wishes
+	w.Prefetch = -1
+	fs.IntVarP(&w.Concurrency, "processes", "p", 0, "worker processes; 0: the number of CPUs within the container's quota")
+	fs.IntVarP(&w.Threads, "threads", "t", 8, "threads of each process")
+	fs.StringSliceVarP(&w.Queues, "queues", "Q", nil, "the `queues` to consume from, in place of all")
+	fs.StringArrayVarP(&f.paths, "path", "P", nil, "`directories` to import the modules from")
+	fs.IntVar(&f.shutdown, "worker-shutdown-timeout", 600_000, "for so many `milliseconds` actors may go on after TERM")
+	fs.BoolVar(&f.skipLogging, "skip-logging", false, "leave it to the application to set up Python's logging")
+	fs.CountVarP(&f.verbose, "verbose", "v", "log more")
+	idle(fs, "use-spawn")
+	f.addFlags(cmd)
+	lists := map[string]*[]string{"queues": &w.Queues, "path": &f.paths}
+	fs.VisitAll(func(flag *pflag.Flag) {
+		flag.DefValue = strings.TrimSuffix(flag.DefValue, "[]") // the help would show it
+		flag.Value = watched{flag.Value, func() { f.given = append(f.given, givenFlag{fs.NArg(), lists[flag.Name]}) }}
+	})
+	refuse(cmd, map[string]string{
+		"watch":           "`magne-actors restart pools` replaces the processes",
+		"fork-function,f": "run it as a program of its own",
+		"pid-file":        "`magne-actors status` finds the instance",
+		"log-file":        "the log goes to stderr: redirect it",
+	})
+}
+
+// modules sorts the words that are no flags as Python's argparse does: those that follow -Q or -P
+// belong to it, up to the next flag or to --. If that leaves no module, the last word is one.
+func (f *dramatiqFlags) modules(words []string, dash int) (modules []string) {
+	for i, word := range words {
+		into := &modules
+		for _, g := range f.given {
+			if g.after <= i {
+				into = g.list
+			}
+		}
+		if into == nil || dash >= 0 && i >= dash || modules == nil && i == len(words)-1 {
+			into = &modules
+		}
+		*into = append(*into, word)
+	}
+	return modules
+}
+
+// settle is what the flags say to the application and to its workers.
+func (f *dramatiqFlags) settle(modules []string) error {
+	w := &f.wishes
+	shutdown := time.Duration(f.shutdown) * time.Millisecond
+	switch w.Shutdown = shutdown.String(); {
+	case w.Concurrency < 0:
+		return fmt.Errorf("-p %d: want the number of processes", w.Concurrency)
+	case w.Threads < 1:
+		return fmt.Errorf("-t %d: want at least 1 thread", w.Threads)
+	case f.shutdown < 1 || shutdown > 24*time.Hour:
+		return fmt.Errorf("--worker-shutdown-timeout %d: want milliseconds, at most those of a day", f.shutdown)
+	}
+	for _, path := range f.paths {
+		modules = append(modules, "--path="+path)
+	}
+	f.app = slices.Clone(modules)
+	for _, queue := range w.Queues {
+		f.app = append(f.app, "--queue="+queue)
+	}
+	w.Command = append([]string{"python3", "-m", f.module, "worker", "-t", strconv.Itoa(w.Threads)}, modules...)
+	if f.verbose > 0 {
+		w.Command = append(w.Command, "-v")
+	}
+	if f.skipLogging {
+		w.Command = append(w.Command, "--skip-logging")
+	}
+	return nil
+}

@@ -1,0 +1,76 @@
+package runcmd
+
+import (
+	"context"
+	"io"
+	"log/slog"
+
+	"github.com/spf13/cobra"
+
+	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
+	"github.com/magne-actors/magne-actors/internal/control"
+	"github.com/magne-actors/magne-actors/internal/exit"
+)
+
+// addLogLevel adds the flag of the commands that log.
+func addLogLevel(cmd *cobra.Command) *string {
+	level := cmd.Flags().String("log-level", "info", "least level that is logged: debug|info|warn|error")
+	term.Complete(cmd, "log-level", []string{"debug", "info", "warn", "error"})
+	return level
+}
+
+// logging is a command that runs until it is told to end, and writes all that it says,
+// its last words too, to a log that nobody has to read.
+func logging(e *term.Env, level *string, run func(ctx context.Context, log *slog.Logger) error) func(*cobra.Command, []string) error {
+	return func(cmd *cobra.Command, _ []string) error {
+		logger, err := loggers(e, cmd, *level)
+		if err != nil {
+			return err
+		}
+		out := newUnread(e.Stderr, func(out io.Writer, lines int) {
+			logger(out).Error("lines of the log are missing here: nobody read it; `magne-actors logs` shows the latest", "lines", lines)
+		})
+		defer out.close()
+		e.Stderr = out
+		return exit.Silent(e.Report(run(cmd.Context(), logger(out))))
+	}
+}
+
+// loggers returns how to log to what is stderr now: text on a terminal, JSON lines
+// otherwise, or as -o says.
+func loggers(e *term.Env, cmd *cobra.Command, word string) (func(io.Writer) *slog.Logger, error) {
+	var level slog.Level
+	if err := level.UnmarshalText([]byte(word)); err != nil {
+		return nil, exit.UsageError(err, "--log-level takes debug, info, warn or error")
+	}
+	if remote, _ := cmd.Flags().GetBool(screenFlag); remote { // broker has no such flag
+		return func(out io.Writer) *slog.Logger { return slog.New(newRemoteConsole(out)) }, nil
+	}
+	onTerminal := term.IsTerminal(e.Stderr)
+	if onTerminal && !cmd.Flags().Changed("output") && !cmd.Flags().Changed("log-level") {
+		return func(out io.Writer) *slog.Logger { return slog.New(newConsole(out)) }, nil
+	}
+	asJSON := e.JSON() || !cmd.Flags().Changed("output") && !onTerminal
+	return func(out io.Writer) *slog.Logger { return newLogger(out, asJSON, level) }, nil
+}
+
+func newLogger(w io.Writer, asJSON bool, level slog.Level) *slog.Logger {
+	o := &slog.HandlerOptions{Level: level}
+	if asJSON {
+		// Durations as "1m30s": nanoseconds without a unit help nobody.
+		o.ReplaceAttr = func(_ []string, a slog.Attr) slog.Attr {
+			if a.Value.Kind() == slog.KindDuration {
+				a.Value = slog.StringValue(a.Value.Duration().String())
+			}
+			return a
+		}
+		return slog.New(slog.NewJSONHandler(w, o))
+	}
+	return slog.New(slog.NewTextHandler(w, o))
+}
+
+// remember has the log kept for `magne-actors logs`, too.
+func remember(log *slog.Logger) (*control.Logs, *slog.Logger) {
+	logs := control.NewLogs(log.Handler())
+	return logs, slog.New(logs.Handler())
+}

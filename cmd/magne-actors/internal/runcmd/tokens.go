@@ -1,0 +1,48 @@
+package runcmd
+
+import (
+	"cmp"
+	"errors"
+	"log/slog"
+	"sync"
+
+	"github.com/magne-actors/magne-actors/config"
+)
+
+// tokenSource gives the control API and the web UI their tokens. It reads token files for each
+// request, so a replaced token stops working immediately.
+type tokenSource struct {
+	file *config.File
+	log  *slog.Logger
+
+	mu          sync.Mutex
+	token, read config.Secret // the last valid ones
+	problem     string        // the last one that was logged
+}
+
+func newTokenSource(f *config.File, log *slog.Logger) *tokenSource {
+	return &tokenSource{file: f, log: log, token: f.Control.Token, read: f.Control.ReadToken}
+}
+
+// current keeps the previous token while its file is unusable, as it is while it is being written.
+func (t *tokenSource) current() (token, read string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	next, err := t.file.CurrentToken()
+	nextRead, readErr := t.file.CurrentReadToken()
+	next, nextRead, err = cmp.Or(next, t.token), cmp.Or(nextRead, t.read), errors.Join(err, readErr)
+	if next != "" && next == nextRead {
+		next, nextRead, err = t.token, t.read, errors.New("control.read_token is the same as control.token: give it another value")
+	}
+	if next != t.token || nextRead != t.read {
+		t.token, t.read = next, nextRead
+		t.log.Info("a token file has changed: the previous token is no longer valid")
+	}
+	if err == nil {
+		t.problem = ""
+	} else if t.problem != err.Error() {
+		t.problem = err.Error()
+		t.log.Error("cannot use a token file: the previous token stays valid until the file is corrected", "err", err)
+	}
+	return t.token.Reveal(), t.read.Reveal()
+}

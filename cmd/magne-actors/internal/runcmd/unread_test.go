@@ -1,0 +1,64 @@
+package runcmd
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"testing"
+)
+
+// TestUnread: who writes waits for no reader, who reads again is told what is missing, and
+// the end gets the rest.
+func TestUnread(t *testing.T) {
+	read, write := io.Pipe()
+	u := newUnread(write, func(out io.Writer, lines int) { fmt.Fprintf(out, "%d missing\n", lines) })
+	line := strings.Repeat("x", 1<<20-1) + "\n"
+	const lines = 20
+	for range lines {
+		if n, err := io.WriteString(u, line); n != len(line) || err != nil {
+			t.Fatalf("write: got %d, %v", n, err)
+		}
+	}
+	text := make(chan string)
+	go func() {
+		all, _ := io.ReadAll(read)
+		text <- string(all)
+	}()
+	u.close()
+	_ = write.Close()
+	got := <-text
+	whole := strings.Count(got, line)
+	if want := fmt.Sprintf("%d missing\n", lines-whole); whole == lines || !strings.HasSuffix(got, want) {
+		t.Errorf("got %d lines and %.40q at the end, want some, and %q", whole, got[strings.LastIndex(got, "x")+1:], want)
+	}
+}
+
+// TestUnreadByNobody: what a reader that is gone has not got is missing, and that is said to
+// the next one.
+func TestUnreadByNobody(t *testing.T) {
+	out := &away{told: make(chan string)}
+	u := newUnread(out, func(out io.Writer, lines int) { fmt.Fprintf(out, "%d missing\n", lines) })
+	for _, c := range []struct{ line, want string }{{"a\n", ""}, {"b\n", ""}, {"c\n", "c\n2 missing\n"}} {
+		_, _ = io.WriteString(u, c.line)
+		if got := <-out.told; got != c.want {
+			t.Errorf("after %q: got %q, want %q", c.line, got, c.want)
+		}
+	}
+	u.close()
+}
+
+// away is a writer whose reader comes for the third line.
+type away struct {
+	writes int
+	told   chan string
+}
+
+func (a *away) Write(b []byte) (int, error) {
+	if a.writes++; a.writes < 3 {
+		a.told <- ""
+		return 0, errors.New("broken pipe")
+	}
+	a.told <- string(b)
+	return len(b), nil
+}

@@ -1,0 +1,125 @@
+package web
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"strconv"
+	"time"
+
+	"github.com/magne-actors/magne-actors/internal/control"
+	"github.com/magne-actors/magne-actors/internal/exit"
+	"github.com/magne-actors/magne-actors/internal/server/health"
+	"github.com/magne-actors/magne-actors/supervisor"
+)
+
+const (
+	maxForm      = 64 << 10
+	orderTimeout = time.Minute
+	// actionTimeout is longer than the Desk takes for a change and the reading after it.
+	actionTimeout = 31 * time.Minute
+)
+
+// action does what a form asks for, and says in a sentence what it has done, if that is news.
+type action func(w http.ResponseWriter, r *http.Request) (done string, err error)
+
+// act answers the forms that are posted to a path, in plain text.
+func (p *Page) act(path string, least role, do action) {
+	p.mux.HandleFunc("POST "+root+path, func(w http.ResponseWriter, r *http.Request) {
+		if visitorOf(r).role < least {
+			http.Error(w, "You have read-only access. Sign in with control.token, or open the page with `magne-actors ui`.", http.StatusForbidden)
+			return
+		}
+		if err := r.ParseForm(); err != nil {
+			http.Error(w, "The form cannot be read: "+err.Error(), http.StatusBadRequest)
+			return
+		}
+		patient(w)
+		w.Header().Set("Content-Type", "text/plain; charset=utf-8")
+		done, err := do(w, r)
+		if least > guest {
+			p.o.Logger.Info("asked on the page", "action", path, "form", r.PostForm.Encode(), "from", r.RemoteAddr, "done", done, "err", err)
+		}
+		if unreachable(err) {
+			err = fmt.Errorf("the broker cannot be reached: %w", err)
+		}
+		if err != nil {
+			http.Error(w, sentence(err.Error()), http.StatusConflict)
+			return
+		}
+		fmt.Fprint(w, done)
+	})
+}
+
+func unreachable(err error) bool { return exit.Status(err) == exit.CodeUnreachable }
+
+// patient gives a request the time that an action may take.
+func patient(w http.ResponseWriter) {
+	c, until := http.NewResponseController(w), time.Now().Add(actionTimeout)
+	_, _ = c.SetReadDeadline(until), c.SetWriteDeadline(until) // only a test's writer has none
+}
+
+// inTurn is for actions that take messages.
+func (p *Page) inTurn(do action) action {
+	return func(w http.ResponseWriter, r *http.Request) (string, error) {
+		select {
+		case p.turn <- struct{}{}:
+		case <-r.Context().Done():
+			return "", r.Context().Err()
+		}
+		defer func() {
+			p.lengths.prober.Outdate()
+			<-p.turn
+		}()
+		return do(w, r)
+	}
+}
+
+// lasting is the context of a change: a tab that is closed leaves nothing half done.
+func lasting(r *http.Request) context.Context { return context.WithoutCancel(r.Context()) }
+
+// outcome says what was done to n of the messages that were meant. all names them: "3 retries".
+func outcome(did string, n, meant int, all string, err error) (string, error) {
+	switch {
+	case err != nil && n == 0:
+		return "", err
+	case err != nil:
+		return "", fmt.Errorf("%s %s of %s, and the others stay: %w", did, health.Number(int64(n)), all, err)
+	case n < meant:
+		return fmt.Sprintf("%s %s of %s. The others were no longer there.", did, health.Number(int64(n)), all), nil
+	}
+	return did + " " + all + ".", nil
+}
+
+// order hands an order to the instance, once for each thing that it is on.
+func (p *Page) order(_ http.ResponseWriter, r *http.Request) (string, error) {
+	o := control.Order{Verb: r.PostFormValue("verb")}
+	o.Workers, _ = strconv.Atoi(r.PostFormValue("workers"))
+	done, offered := map[string]string{
+		"pause":   "The pool is paused.",
+		"resume":  "The pool is resumed.",
+		"scale":   "The number of workers is changed.",
+		"restart": "The workers are restarted.",
+		"cancel":  "The task was told to stop.",
+	}[o.Verb]
+	switch {
+	case !offered || r.PostFormValue("on") == "":
+		return "", errors.New("the web UI has no such action")
+	case o.Verb == "scale" && o.Workers < 1:
+		return "", errors.New("a pool needs at least one worker; to stop it, pause it")
+	}
+	ctx, cancel := context.WithTimeout(lasting(r), orderTimeout)
+	defer cancel()
+	for _, o.On = range r.PostForm["on"] {
+		switch _, err := p.o.Source.Operator.Do(ctx, o); {
+		case o.Verb == "cancel" && errors.Is(err, supervisor.ErrNotFound):
+			return "", errors.New("this task is no longer running")
+		case errors.Is(err, context.DeadlineExceeded):
+			return "", errors.New("the action has not finished after a minute; it continues in the background")
+		case err != nil:
+			return "", err
+		}
+	}
+	return done, nil
+}

@@ -1,0 +1,180 @@
+package web
+
+import (
+	"cmp"
+	"errors"
+	"net/http"
+	"sort"
+	"strconv"
+	"strings"
+	"time"
+	"weak"
+
+	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/queuecmd"
+	"github.com/magne-actors/magne-actors/internal/dlq"
+	"github.com/magne-actors/magne-actors/internal/ladder"
+	"github.com/magne-actors/magne-actors/internal/server/health"
+)
+
+const (
+	batchesAtOnce = 50
+	// localTime is how a browser's field for a time is written.
+	localTime = "2006-01-02T15:04"
+)
+
+type delayedReading struct {
+	reading
+	batches []*batch // by their time
+	kinds   map[queuecmd.DelayKind]int
+}
+
+// batch is the tasks that are due in the same minute and have the same name, queue, kind, attempt
+// and error.
+type batch struct {
+	queuecmd.Delayed // the earliest
+	Key, Preview     string
+	LastError        string // what the errors of its tasks have in common
+	tasks            []queuecmd.Delayed
+}
+
+// Total is how many they are.
+func (b *batch) Total() int64 { return int64(len(b.tasks)) }
+
+// Counted is their number and kind: "3 retries".
+func (b *batch) Counted() string { return counted(b.Kind, len(b.tasks)) }
+
+func counted(kind queuecmd.DelayKind, n int) string {
+	return health.Number(int64(n)) + " " + kind.Noun(n)
+}
+
+// byKind is "2 retries, 25 tasks sent for later".
+func (r *delayedReading) byKind() string {
+	var parts []string
+	for _, kind := range queuecmd.DelayKinds() {
+		if n := r.kinds[kind]; n > 0 {
+			parts = append(parts, counted(kind, n))
+		}
+	}
+	return strings.Join(parts, ", ")
+}
+
+type delayedView struct {
+	reading
+	Kinds string
+	Due   bool
+	Next  *batch
+	Rows  []delayedRow
+	Pager pager
+}
+
+type delayedRow struct {
+	*batch
+	Heading string // of the first row of a day
+	Pool    string // "": none of this instance has its queue
+	Field   string // its time, to be changed
+}
+
+func (p *Page) delayedTasks(f *frame, r *http.Request) any {
+	f.Title = "Delayed"
+	read := cmp.Or(p.delayed.Load(), &delayedReading{})
+	from, to, pages := pageOf(r, "from", len(read.batches), batchesAtOnce)
+	v := &delayedView{reading: read.reading, Kinds: read.byKind(), Due: read.due(r, f.Now), Pager: pages}
+	for _, b := range read.batches {
+		if v.Next == nil && b.Due.After(f.Now) {
+			v.Next = b
+		}
+	}
+	pools, above := map[string]string{}, ""
+	for i := range f.Pools {
+		pools[f.Pools[i].Queue] = f.Pools[i].Pool
+	}
+	for _, b := range read.batches[from:to] {
+		row := delayedRow{batch: b, Pool: pools[b.Queue], Field: cmp.Or(b.Due, f.Now).In(f.Now.Location()).Format(localTime)}
+		if heading := b.day(f.Now); heading != above {
+			row.Heading, above = heading, heading
+		}
+		v.Rows = append(v.Rows, row)
+	}
+	return v
+}
+
+func (b *batch) day(now time.Time) string {
+	if b.Due.IsZero() {
+		return "Due time unknown"
+	}
+	return capital(day(b.Due, now))
+}
+
+func (p *Page) readDelayed(_ http.ResponseWriter, r *http.Request) (_ string, err error) {
+	read, byKey := &delayedReading{kinds: map[queuecmd.DelayKind]int{}}, map[string]*batch{}
+	read.Look, err = p.o.Desk.ReadDelayed(lasting(r), func(d *broker.Delivery, t queuecmd.Delayed) {
+		common := dlq.Normalize(t.Error)
+		k := key(t.Queue, t.Task, t.Due.Format(localTime), string(t.Kind), strconv.Itoa(t.Attempt), common)
+		b := byKey[k]
+		if b == nil {
+			b = &batch{Delayed: t, Key: k, Preview: preview(d), LastError: t.Error}
+			byKey[k], read.batches = b, append(read.batches, b)
+		}
+		if b.tasks = append(b.tasks, t); t.Due.Before(b.Due) {
+			b.Delayed = t
+		}
+		if t.Error != b.LastError {
+			b.LastError = common
+		}
+		read.Total++
+		read.kinds[t.Kind]++
+	})
+	if err != nil {
+		return "", err
+	}
+	sort.SliceStable(read.batches, func(i, j int) bool {
+		a, b := read.batches[i].Due, read.batches[j].Due
+		return !a.IsZero() && (b.IsZero() || a.Before(b))
+	})
+	read.At = p.o.Now()
+	p.delayed.Store(read)
+	kept := weak.Make(read)
+	time.AfterFunc(keptFor, func() { p.delayed.CompareAndSwap(kept.Value(), nil) })
+	return "", nil
+}
+
+func (p *Page) cancelDelayed(w http.ResponseWriter, r *http.Request) (string, error) {
+	return p.changeDelayed(w, r, "Deleted", func(tasks []queuecmd.Delayed) (int, error) { return p.o.Desk.Cancel(lasting(r), tasks) })
+}
+
+func (p *Page) reschedule(w http.ResponseWriter, r *http.Request) (string, error) {
+	now := p.o.Now()
+	due, err := time.ParseInLocation(localTime, r.PostFormValue("at"), now.Location())
+	switch {
+	case r.PostForm.Has("now"):
+		due = now
+	case err != nil:
+		return "", errors.New("that is not a valid time: enter a day, an hour and a minute")
+	case due.Before(now):
+		return "", errors.New("that time is in the past: choose a later one, or “Start now”")
+	case due.Sub(now) > ladder.MaxDelay:
+		return "", errors.New("a task can wait for 366 days at most")
+	}
+	return p.changeDelayed(w, r, "Rescheduled", func(tasks []queuecmd.Delayed) (int, error) {
+		if tasks[0].Due.Truncate(time.Minute).Equal(due) {
+			return 0, errors.New("they are already due at that time: choose another one")
+		}
+		return p.o.Desk.Reschedule(lasting(r), tasks, due)
+	})
+}
+
+// changeDelayed does something to the tasks of a row, if they are as many as the question said.
+func (p *Page) changeDelayed(w http.ResponseWriter, r *http.Request, did string, do func([]queuecmd.Delayed) (int, error)) (string, error) {
+	for _, b := range cmp.Or(p.delayed.Load(), &delayedReading{}).batches {
+		if b.Key != r.PostFormValue("batch") || strconv.Itoa(len(b.tasks)) != r.PostFormValue("count") {
+			continue
+		}
+		n, err := do(b.tasks)
+		if _, unread := p.readDelayed(w, r); unread != nil && n > 0 {
+			p.delayed.Store(nil) // it shows what is gone
+		}
+		return outcome(did, n, len(b.tasks), b.Counted(), err)
+	}
+	return "", errors.New("these tasks have changed since they were shown, so nothing was done: read them again")
+}

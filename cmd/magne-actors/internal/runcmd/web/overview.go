@@ -1,0 +1,171 @@
+package web
+
+import (
+	"fmt"
+	"math"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/magne-actors/magne-actors/internal/control"
+	"github.com/magne-actors/magne-actors/internal/server/health"
+)
+
+// mostNotices keeps the pools in sight when many of them have dead letters.
+const mostNotices = 5
+
+// overview answers "is the queue stuck?".
+type overview struct {
+	Tone, Headline, Rest string
+	Warnings             warningList
+	Notices              []deadNotice
+	Rows                 []poolRow // the worst first
+}
+
+// poolRow is a pool with what the overview and the pool's view show of it.
+type poolRow struct {
+	*control.PoolWork
+	Tone       string
+	Chart      *chart
+	Rate, Dead int64
+	DeadKnown  bool
+}
+
+// deadNotice reports the dead letters that this instance has added to a pool in the last hour.
+type deadNotice struct {
+	Pool, Error string
+	Letters     int64
+	From, To    time.Time
+}
+
+func rowOf(f *frame, w *control.PoolWork) poolRow {
+	dead, known := f.queues[deadQueueOf(w)]
+	return poolRow{w, poolTone(w, f.Warnings), chartOf(w.Hour, f.Now), int64(math.Round(w.PerMinute)), int64(dead.Ready), known && dead.Err == nil}
+}
+
+// Backlog is the number of messages in the broker's queue, or 0 if that is not known.
+func (r poolRow) Backlog() int64 {
+	if r.Messages == nil {
+		return 0
+	}
+	return int64(*r.Messages)
+}
+
+// healthy reports whether neither the pool's condition nor a warning needs attention.
+func (r poolRow) healthy() bool { return r.Tone == "good" || r.Tone == "idle" }
+
+// place is the position of a row. Healthy pools keep their order: they go from idle to busy and
+// back all the time, and rows must not jump under the pointer.
+func (r poolRow) place() int {
+	if r.healthy() {
+		return control.Idle.Rank()
+	}
+	return min(r.Condition.Rank(), control.Busy.Rank())
+}
+
+func (p *Page) overview(f *frame, r *http.Request) any {
+	v := &overview{Warnings: listWarnings(r, f.Warnings, func(warning) bool { return true })}
+	for i := range f.Pools {
+		v.Rows = append(v.Rows, rowOf(f, &f.Pools[i]))
+	}
+	slices.SortStableFunc(v.Rows, func(a, b poolRow) int { return a.place() - b.place() })
+	v.Tone, v.Headline, v.Rest = headline(&f.Work, v.Rows)
+	f.Title = v.Headline
+	for _, row := range v.Rows {
+		// With an empty dead-letter queue, somebody has already dealt with them.
+		if n := deadNoticeOf(row); n.Letters > 0 && row.Dead > 0 && len(v.Notices) < mostNotices {
+			n.Error = p.lastDeadLetter(row.Pool)
+			v.Notices = append(v.Notices, n)
+		}
+	}
+	return v
+}
+
+// headline is about the worst of the pools, which come first in rows.
+func headline(w *control.Work, rows []poolRow) (class, head, rest string) {
+	switch {
+	case len(rows) == 0:
+		return "bad", "No pool responds", ""
+	case w.Connected.IsZero():
+		return "bad", "The broker is unreachable", "No pool of this instance receives tasks."
+	case rows[0].Condition.Rank() >= control.Busy.Rank():
+		return headlineOfWorking(w)
+	}
+	worst := rows[0].Condition
+	var names []string
+	var healthy int64
+	for _, row := range rows {
+		if row.healthy() {
+			healthy++
+		} else if row.Condition == worst {
+			names = append(names, row.Pool)
+		}
+	}
+	n := int64(len(names))
+	head = verb(n, "One pool is ", health.Number(n)+" pools are ") + strings.ToLower(worst.Word())
+	if n <= 3 {
+		head += ": " + strings.Join(names, ", ")
+	}
+	if class = tone(worst); class != "bad" && len(w.Warnings) > 0 {
+		class = "warn"
+	}
+	return class, head, others(int64(len(rows))-n-healthy, healthy)
+}
+
+// headlineOfWorking is the headline when all pools are busy, working or idle.
+func headlineOfWorking(w *control.Work) (class, head, rest string) {
+	if n := int64(len(w.Warnings)); n > 0 {
+		return "warn", verb(n, "One warning needs", health.Number(n)+" warnings need") + " attention", ""
+	}
+	switch head = fmt.Sprintf("All %d pools are healthy", len(w.Pools)); len(w.Pools) {
+	case 1:
+		head = "The pool " + w.Pools[0].Pool + " is healthy"
+	case 2:
+		head = "Both pools are healthy"
+	}
+	if len(w.Troubles) > 0 {
+		return "warn", "This instance needs attention", head + "."
+	}
+	return "good", head, ""
+}
+
+// others is about the pools that the headline does not name.
+func others(unhealthy, healthy int64) (text string) {
+	if unhealthy > 0 {
+		text = verb(unhealthy, "One more needs", health.Number(unhealthy)+" more need") + " attention. "
+	}
+	if healthy > 0 {
+		text += "The other " + verb(healthy, "one is healthy.", health.Number(healthy)+" are healthy.")
+	}
+	return strings.TrimSpace(text)
+}
+
+func deadNoticeOf(row poolRow) deadNotice {
+	n := deadNotice{Pool: row.Pool}
+	for _, m := range row.Hour {
+		if n.Letters == 0 {
+			n.From = m.Start
+		}
+		if n.Letters += m.Failed; m.Failed > 0 {
+			n.To = m.Start
+		}
+	}
+	return n
+}
+
+// lastDeadLetter is the error of the pool's newest dead letter. It comes from the log, so that no
+// message has to be read.
+func (p *Page) lastDeadLetter(pool string) string {
+	for _, e := range slices.Backward(p.o.Source.Logs.After(0)) {
+		if e.Message != "dead-lettering a message" || !slices.Contains(e.Attrs, control.Attr{Key: "pool", Value: pool}) {
+			continue
+		}
+		for _, a := range e.Attrs {
+			if a.Key == "err" {
+				return fmt.Sprint(a.Value)
+			}
+		}
+	}
+	return ""
+}

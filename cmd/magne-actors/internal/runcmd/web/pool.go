@@ -1,0 +1,173 @@
+package web
+
+import (
+	"cmp"
+	"fmt"
+	"net/http"
+	"slices"
+	"sort"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/magne-actors/magne-actors/internal/control"
+	"github.com/magne-actors/magne-actors/internal/server/health"
+)
+
+const mostEvents = 12
+
+// poolView is one pool.
+type poolView struct {
+	poolRow
+	Warnings warningList
+	Each     int64 // workers of one replica
+	Stages   []stage
+	Parts    []part
+	Pager    pager
+	Events   []happening
+}
+
+// stage is a part of the way of a task.
+type stage struct {
+	at               control.Stage
+	Name, Text, Tone string
+}
+
+// happening is an event, and those like it right before.
+type happening struct {
+	Time            time.Time
+	ID, What, Error string
+	More            int64
+}
+
+func (p *Page) pool(f *frame, r *http.Request) any {
+	f.Title = r.FormValue("name")
+	w := f.pool(f.Title)
+	if w == nil {
+		f.status = http.StatusNotFound
+		return nil
+	}
+	f.Title += ": " + w.Condition.Word()
+	v := &poolView{poolRow: rowOf(f, w), Each: w.Size / int64(len(w.Nodes)), Stages: stages(f, w), Events: happenings(p.o.Source.Events.About(w.Pool))}
+	v.Warnings = listWarnings(r, f.Warnings, func(one warning) bool { return one.concerns(w) })
+	v.Parts, v.Pager = p.parts(w, r)
+	return v
+}
+
+// tasksOf are those that run in a pool, the oldest first.
+func (p *Page) tasksOf(pool string) []control.Task {
+	tasks := slices.DeleteFunc(p.o.Source.Tasks(), func(t control.Task) bool { return t.Pool != pool })
+	sort.Slice(tasks, func(a, b int) bool { return tasks[a].Since.Before(tasks[b].Since) })
+	return tasks
+}
+
+func stages(f *frame, w *control.PoolWork) []stage {
+	all := []stage{
+		{at: control.AtBroker, Text: atBroker(f)},
+		{at: control.AtQueue, Text: atQueue(w)},
+		{at: control.AtWorkers, Text: fmt.Sprintf("%s of %s %s up on this instance.", health.Number(w.Workers), health.Number(w.Size), verb(w.Workers, "is", "are"))},
+		{at: control.AtTasks, Text: atTasks(w, f.Now)},
+	}
+	class := "good"
+	for i := range all {
+		s := &all[i]
+		if s.Name, s.Tone = capital(string(s.at)), class; s.at != w.StopsAt {
+			continue
+		}
+		if s.Tone = tone(w.Condition); s.Tone != "warn" {
+			class = "idle" // no task gets further
+		}
+	}
+	return all
+}
+
+func atBroker(f *frame) string {
+	switch {
+	case f.Connected.IsZero():
+		return "Unreachable."
+	case f.Asked.IsZero():
+		return "Connected. It has not reported the length of the queue yet."
+	}
+	return "Connected. It reported the length of the queue " + health.Span(max(f.Now.Sub(f.Asked), time.Second)) + " ago."
+}
+
+// atQueue uses the broker's figures only. Arrivals cannot be derived from them, because this
+// instance does not know how many tasks the others have taken.
+func atQueue(w *control.PoolWork) string {
+	switch {
+	case w.Messages == nil:
+		return "Its length is unknown."
+	case *w.Messages == 0:
+		return "Empty."
+	}
+	n := int64(*w.Messages)
+	text := health.Count(n, "task") + verb(n, " waits", " wait") + " in the queue that all instances share."
+	if last := len(w.Hour) - 2; last > 0 { // the last whole minute
+		switch change := w.Hour[last].Messages - w.Hour[last-1].Messages; {
+		case change > 0:
+			text += " It grew by " + health.Number(change) + " in the last minute."
+		case change < 0:
+			text += " It shrank by " + health.Number(-change) + " in the last minute."
+		}
+	}
+	return text
+}
+
+func atTasks(w *control.PoolWork, now time.Time) string {
+	text := health.Number(w.Running) + verb(w.Running, " is", " are") + " running on this instance"
+	if w.Running == 0 {
+		text = "None is running on this instance"
+	}
+	switch {
+	case w.LastFinished.IsZero():
+		return text + ", and none has finished yet."
+	case w.Condition == control.Stuck:
+		return fmt.Sprintf("%s, and none has finished since %s. They usually take %s.", text, health.Clock(w.LastFinished, now), health.Span(w.Usual))
+	}
+	return text + ". They usually take " + health.Span(w.Usual) + "."
+}
+
+// happenings are the last events, the newest first. A hundred workers that start are one line.
+func happenings(events []control.Event) (all []happening) {
+	words := map[string]string{
+		"backoff": "is waiting to restart", "killed": "was killed", "abandoned": "did not stop and was abandoned",
+		"parked": "was parked after too many restarts", "added": "was added", "removed": "was removed", "consuming": "started consuming",
+		"not_consuming": "stopped consuming", "suspended": "was paused", "draining": "is shutting down", "limited": "got new watermarks",
+		"starved": "receives no tasks although some are waiting", "flowing": "receives tasks again", "task_old": "has a very old task",
+	}
+	for _, e := range slices.Backward(events) {
+		h := happening{Time: e.Time, ID: e.ID, What: cmp.Or(words[string(e.Type)], strings.ReplaceAll(string(e.Type), "_", " ")), Error: e.Error}
+		switch n := len(all); {
+		case e.Type == "gave_up": // what follows from it has the same error
+		case n > 0 && all[n-1].What == h.What && all[n-1].Error == h.Error && all[n-1].Time.Sub(h.Time) < time.Minute:
+			all[n-1].More++
+		case n == mostEvents:
+			return all
+		default:
+			all = append(all, h)
+		}
+	}
+	return all
+}
+
+// pager is the part of a long list that is shown, and the addresses of its neighbours.
+type pager struct {
+	First, Last, Total int64 // counted from 1
+	Previous, Next     string
+}
+
+// pageOf reads from a parameter of the request where the part begins.
+func pageOf(r *http.Request, parameter string, total, size int) (from, to int, p pager) {
+	from, _ = strconv.Atoi(r.FormValue(parameter))
+	from = max(0, min(from, total-1)) / size * size
+	to = min(from+size, total)
+	link := func(n int) string {
+		if n < 0 || n >= total {
+			return ""
+		}
+		q := r.URL.Query()
+		q.Set(parameter, strconv.Itoa(n))
+		return "?" + q.Encode()
+	}
+	return from, to, pager{int64(from + 1), int64(to), int64(total), link(from - size), link(to)}
+}

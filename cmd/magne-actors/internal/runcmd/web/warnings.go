@@ -1,0 +1,103 @@
+package web
+
+import (
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+
+	"github.com/magne-actors/magne-actors/internal/control"
+	"github.com/magne-actors/magne-actors/internal/fleet"
+	"github.com/magne-actors/magne-actors/supervisor"
+)
+
+// warningsAtOnce keeps the rest of a view in sight when there are many warnings.
+const warningsAtOnce = 10
+
+// What the name of a warning can refer to.
+const (
+	aboutPool     = "pool"
+	aboutSchedule = "schedule"
+	aboutThrottle = "throttle"
+	aboutFile     = "file"
+)
+
+// warning is a supervisor.Warning with the methods that the templates need.
+type warning supervisor.Warning
+
+// About says what Name refers to. A used-up quota and a missing key are reported for the pool.
+func (w warning) About() string {
+	switch {
+	case strings.HasPrefix(w.Kind, "schedule_"):
+		return aboutSchedule
+	case w.Kind == fleet.WarnThrottleOverruled:
+		return aboutThrottle
+	case strings.HasPrefix(w.Kind, "config_"):
+		return aboutFile
+	}
+	return aboutPool
+}
+
+// Title is the kind in words: "tasks failing", or "overruled" for a schedule.
+func (w warning) Title() string {
+	return strings.ReplaceAll(strings.TrimPrefix(w.Kind, w.About()+"_"), "_", " ")
+}
+
+// Link is the address of the view that the warning concerns, or "" if there is none.
+func (w warning) Link() string {
+	switch w.About() {
+	case aboutPool:
+		return root + "pool?name=" + url.QueryEscape(w.Name)
+	case aboutFile:
+		return ""
+	}
+	return root + "fleet"
+}
+
+func (w warning) is(about, name string) bool { return w.Name == name && w.About() == about }
+
+// concerns reports whether the warning is about the pool or about its throttle.
+func (w warning) concerns(p *control.PoolWork) bool {
+	return w.is(aboutPool, p.Pool) || p.Throttle != nil && w.is(aboutThrottle, p.Throttle.Name)
+}
+
+// onFleetView reports whether the warning is about something that the Fleet view lists.
+func (w warning) onFleetView() bool {
+	return w.About() == aboutSchedule || w.About() == aboutThrottle || w.Kind == "throttle_exhausted"
+}
+
+// warningList is one page of warnings.
+type warningList struct {
+	Shown []warning
+	Pager pager
+}
+
+// selectWarnings returns the warnings for which keep is true.
+func selectWarnings(all []supervisor.Warning, keep func(warning) bool) (kept []warning) {
+	for _, w := range all {
+		if keep(warning(w)) {
+			kept = append(kept, warning(w))
+		}
+	}
+	return kept
+}
+
+// listWarnings returns the requested page of those warnings for which keep is true.
+func listWarnings(r *http.Request, all []supervisor.Warning, keep func(warning) bool) warningList {
+	kept := selectWarnings(all, keep)
+	from, to, pages := pageOf(r, "warning", len(kept), warningsAtOnce)
+	return warningList{kept[from:to], pages}
+}
+
+// ScheduleWarned reports whether this instance has a warning about that schedule.
+func (f *frame) ScheduleWarned(name string) bool {
+	return slices.ContainsFunc(f.Warnings, func(w supervisor.Warning) bool { return warning(w).is(aboutSchedule, name) })
+}
+
+// poolTone is the tone of a pool's condition, but at least "warn" while a warning concerns the pool.
+func poolTone(p *control.PoolWork, all []supervisor.Warning) string {
+	if tone(p.Condition) != "bad" && slices.ContainsFunc(all, func(w supervisor.Warning) bool { return warning(w).concerns(p) }) {
+		return "warn"
+	}
+	return tone(p.Condition)
+}

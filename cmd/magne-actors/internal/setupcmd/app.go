@@ -1,0 +1,118 @@
+package setupcmd
+
+import (
+	"embed"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"runtime"
+	"runtime/debug"
+	"slices"
+	"strings"
+
+	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
+	"github.com/magne-actors/magne-actors/internal/display"
+	"github.com/magne-actors/magne-actors/internal/exit"
+	"github.com/magne-actors/magne-actors/sdk"
+)
+
+//go:embed apps/*/magne.yaml apps/*/worker.*
+var apps embed.FS
+
+// language is one in which init writes an app.
+type language struct {
+	flag, name string // the flag names the directory in apps, too
+	sdk        string // the directory in sdk.Files; Go gets a go.mod in its place
+}
+
+func languages() []language {
+	return []language{{"go", "Go", ""}, {"node", "JavaScript", "node"}, {"python", "Python", "python"}, {"shell", "shell", "sh"}}
+}
+
+// writeApp writes all files of an app into a directory, or none.
+func (l language) writeApp(e *term.Env, dir string) error {
+	if strings.HasPrefix(dir, "-") {
+		return exit.UsageError(fmt.Errorf("init: an app is a folder, and %s is none", dir), "name another FOLDER")
+	}
+	files, err := l.files()
+	if err == nil {
+		err = os.MkdirAll(dir, 0o755)
+	}
+	var wrote []string
+	for _, name := range slices.Sorted(maps.Keys(files)) {
+		if err != nil {
+			break
+		}
+		file := filepath.Join(dir, name)
+		if err = write(file, files[name], os.O_EXCL); !errors.Is(err, fs.ErrExist) {
+			wrote = append(wrote, file)
+		}
+	}
+	if err != nil {
+		for _, file := range wrote {
+			_ = os.Remove(file) // the first error says what is wrong
+		}
+		if errors.Is(err, fs.ErrExist) {
+			return exit.UsageError(fmt.Errorf("init: nothing was written: %w", err), "name another FOLDER, or move that file away")
+		}
+		return fmt.Errorf("init: nothing was written: %w", err)
+	}
+	run, publish := commands(dir)
+	return e.Print(map[string]any{"files": wrote, "run": run, "publish": publish},
+		fmt.Sprintf("wrote %s\nrun it, and send it a task from another terminal:\n  %s\n  %s\n", strings.Join(wrote, ", "), run, publish))
+}
+
+// files are those of the app, by their names.
+func (l language) files() (map[string][]byte, error) {
+	files := map[string][]byte{}
+	add := func(from fs.FS, dir string) error {
+		names, err := fs.Glob(from, dir+"/*")
+		for _, name := range names {
+			text, readErr := fs.ReadFile(from, name)
+			files[filepath.Base(name)], err = text, errors.Join(err, readErr)
+		}
+		return err
+	}
+	if err := add(apps, "apps/"+l.flag); err != nil || l.sdk != "" {
+		return files, errors.Join(err, add(sdk.Files, l.sdk))
+	}
+	files["go.mod"] = []byte("module worker\n\ngo 1.26\n" + module())
+	return files, nil
+}
+
+// module says where Go finds this module: in the checkout that this program was built from, or
+// at its version. Where neither is known, `go run -mod=mod` takes the latest.
+func module() string {
+	const path = "github.com/magne-actors/magne-actors"
+	_, file, _, _ := runtime.Caller(0) // relative with -trimpath, with @ in the cache of `go install`
+	root, _, _ := strings.Cut(file, "/cmd/magne-actors/")
+	version := "" // as Go has recorded it: only such a version can be downloaded
+	if info, ok := debug.ReadBuildInfo(); ok {
+		version = info.Main.Version
+	}
+	switch {
+	case filepath.IsAbs(file) && !strings.Contains(root, "@"):
+		return fmt.Sprintf("\nreplace %s => %q\n", path, root)
+	case strings.HasPrefix(version, "v") && !strings.Contains(version, "+"):
+		return fmt.Sprintf("\nrequire %s %s\n", path, version)
+	}
+	return ""
+}
+
+// commands run the app in a directory and send it a task, for the shell and the directory
+// in which init was called, and with the program as it was called.
+func commands(dir string) (run, publish string) {
+	program := os.Args[0]
+	if full, err := filepath.Abs(program); err == nil && strings.ContainsRune(program, filepath.Separator) {
+		program = full
+	}
+	run, publish = display.ShellWord(program)+" run", display.ShellWord(program)+" publish hello world"
+	if filepath.Clean(dir) == "." {
+		return run, publish
+	}
+	in := "(cd " + display.ShellWord(dir) + " && "
+	return in + run + ")", in + publish + ")"
+}

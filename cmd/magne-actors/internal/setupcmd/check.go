@@ -1,0 +1,135 @@
+package setupcmd
+
+import (
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/connect"
+	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
+	"github.com/magne-actors/magne-actors/config"
+	"github.com/magne-actors/magne-actors/internal/display"
+	"github.com/magne-actors/magne-actors/internal/exit"
+)
+
+func NewCheckCmd(e *term.Env) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "check",
+		Short: "Check a configuration, say all that is wrong with it",
+		Long: "check reads a configuration as run does, with the environment and the files of its secrets,\n" +
+			"and connects to nothing. It prints every error and warning with its place, or the pools.\n\n" +
+			"Exit status: 0 when run would take the configuration, 2 when not.",
+		Example: "  magne-actors check -c magne.yaml\n  magne-actors check -c - -o json < magne.yaml",
+		Args:    connect.NoFile,
+	}
+	file := connect.AddConfigFlag(cmd)
+	cmd.RunE = func(*cobra.Command, []string) error { return runCheck(e, *file) }
+	return cmd
+}
+
+// checked is what check prints with -o json.
+type checked struct {
+	File     string               `json:"file"`
+	OK       bool                 `json:"ok"`
+	Errors   []*config.FieldError `json:"errors"`
+	Warnings []*config.FieldError `json:"warnings"`
+	Broker   string               `json:"broker,omitempty"`
+	Shutdown string               `json:"shutdown,omitempty"`
+	Pools    []checkedPool        `json:"pools"`
+}
+
+type checkedPool struct {
+	Name    string   `json:"name"`
+	Queue   string   `json:"queue"`
+	Codec   string   `json:"codec"`
+	Mode    string   `json:"mode"`
+	Workers int      `json:"workers"`               // at most
+	Min     *int     `json:"min_workers,omitempty"` // when there may be fewer
+	Slots   int      `json:"slots"`
+	High    int      `json:"high"`
+	Low     int      `json:"low"`
+	Timeout string   `json:"timeout"`
+	Tasks   []string `json:"tasks"`
+	Command string   `json:"command,omitempty"` // of a process, without its arguments
+}
+
+func runCheck(e *term.Env, file string) error {
+	if !e.JSON() {
+		f, err := connect.Load(e, file)
+		if err != nil {
+			return err
+		}
+		connect.Warn(e, f)
+		return e.Print(nil, summary(file, f))
+	}
+	f, err := connect.Parse(e, file)
+	if f == nil {
+		return err
+	}
+	_, err = f.Options(nil, nil)
+	out := describe(file, f)
+	if err != nil {
+		out.OK, out.Pools = false, []checkedPool{}
+		if !errors.As(err, (*config.Errors)(&out.Errors)) {
+			return err
+		}
+	}
+	if err := e.Print(out, ""); err != nil {
+		return err
+	}
+	if !out.OK {
+		return exit.Silent(exit.CodeUsage)
+	}
+	return nil
+}
+
+func describe(file string, f *config.File) checked {
+	out := checked{
+		File: connect.FileName(file), OK: true, Errors: []*config.FieldError{}, Warnings: append([]*config.FieldError{}, f.Warnings()...),
+		Broker: f.Broker.Address(), Shutdown: f.Shutdown.String(),
+	}
+	for _, p := range f.Pools {
+		c := checkedPool{
+			Name: p.Name, Queue: p.Queue, Codec: p.Codec, Mode: p.Mode, Workers: p.MaxWorkers(), Slots: p.PerWorker(),
+			High: p.Watermarks.High, Low: p.Watermarks.Low, Timeout: p.Timeout.Hard.String(), Tasks: p.TaskNames(), Command: command(&p),
+		}
+		if low := p.MinWorkers(); low < c.Workers {
+			c.Min = &low
+		}
+		out.Pools = append(out.Pools, c)
+	}
+	return out
+}
+
+// command is the program that runs a pool's tasks; its arguments may be secret.
+func command(p *config.Pool) string {
+	if p.Process == nil || len(p.Process.Command) == 0 { // the file may be wrong
+		return ""
+	}
+	return p.Process.Command[0]
+}
+
+// summary is what check prints about a file that is right.
+func summary(file string, f *config.File) string {
+	head := fmt.Sprintf("%s: ok, %s, broker %s\n", connect.FileName(file), display.Count(len(f.Pools), "pool"), f.Broker.Address())
+	t := term.NewTable("POOL", "QUEUE", "CODEC", "MODE", "WORKERS", "SLOTS", "HIGH", "LOW", "TIMEOUT", "TASKS")
+	for _, p := range describe(file, f).Pools {
+		timeout := p.Timeout
+		if timeout == "0s" {
+			timeout = "none"
+		}
+		workers := strconv.Itoa(p.Workers)
+		if p.Min != nil {
+			workers = fmt.Sprintf("%d..%d", *p.Min, p.Workers)
+		}
+		tasks := strings.Join(p.Tasks, ",")
+		if p.Command != "" {
+			tasks = "by " + p.Command
+		}
+		t.Row(p.Name, p.Queue, p.Codec, p.Mode, workers, p.Slots, p.High, p.Low, timeout, tasks)
+	}
+	return head + t.String()
+}

@@ -1,0 +1,77 @@
+package setupcmd
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+
+	"github.com/spf13/cobra"
+
+	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/connect"
+	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
+	"github.com/magne-actors/magne-actors/config"
+	"github.com/magne-actors/magne-actors/internal/exit"
+)
+
+func NewInitCmd(e *term.Env) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "init [FILE|FOLDER]",
+		Short: "Write a commented configuration, or a first app, to start from",
+		Long: "init writes a valid configuration that shows every key with its default and what it means.\n" +
+			"FILE is ./magne.yaml by default; - is stdout. A file that exists is not changed without --force.\n\n" +
+			"With a language it writes an app into FOLDER, by default this one: a short magne.yaml, a worker\n" +
+			"with two tasks and what that needs. It prints the commands that run it and send it a task.",
+		Example: "  magne-actors init --python mailer\n  magne-actors init\n  magne-actors init - | less",
+		Args:    cobra.MaximumNArgs(1),
+	}
+	force := cmd.Flags().Bool("force", false, "overwrite FILE")
+	exclusive := []string{"force"}
+	for _, l := range languages() {
+		cmd.Flags().Bool(l.flag, false, "write an app with a worker in "+l.name)
+		exclusive = append(exclusive, l.flag)
+	}
+	term.Exclusive(cmd, exclusive...)
+	cmd.RunE = func(_ *cobra.Command, args []string) error {
+		for _, l := range languages() {
+			if on, err := cmd.Flags().GetBool(l.flag); on || err != nil {
+				return errors.Join(err, l.writeApp(e, append(args, ".")[0]))
+			}
+		}
+		file := connect.DefaultConfig
+		if len(args) > 0 {
+			file = args[0]
+		}
+		return writeConfig(e, file, *force)
+	}
+	return cmd
+}
+
+func writeConfig(e *term.Env, file string, force bool) error {
+	if file == "-" {
+		return e.Print(map[string]string{"content": string(config.Example())}, string(config.Example()))
+	}
+	flag := os.O_EXCL
+	if force {
+		flag = os.O_TRUNC
+	}
+	err := write(file, config.Example(), flag)
+	switch {
+	case errors.Is(err, fs.ErrExist):
+		return exit.UsageError(fmt.Errorf("init: %s exists and was not changed", file), "--force overwrites it, or name another FILE")
+	case err != nil:
+		return fmt.Errorf("init: %w", err)
+	}
+	return e.Print(map[string]string{"file": file},
+		fmt.Sprintf("wrote %s\nnext: edit it, then `magne-actors check -c %s` and `magne-actors run -c %s`\n", file, file, file))
+}
+
+// write makes a file. There may be a password in it some day.
+func write(file string, text []byte, flag int) error {
+	f, err := os.OpenFile(file, os.O_WRONLY|os.O_CREATE|flag, 0o600)
+	if err != nil {
+		return err
+	}
+	_, err = f.Write(text)
+	return errors.Join(err, f.Close())
+}

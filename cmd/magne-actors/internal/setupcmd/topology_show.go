@@ -1,0 +1,149 @@
+package setupcmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/connect"
+	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
+	"github.com/magne-actors/magne-actors/internal/admin/topology"
+	"github.com/magne-actors/magne-actors/internal/display"
+	"github.com/magne-actors/magne-actors/internal/exit"
+)
+
+func newTopologyShowCmd(e *term.Env) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "show [POOL...]",
+		Short: "Show what exists of it, with arguments",
+		Long: "show prints the exchanges, queues and bindings of the pools that the broker has. Arguments are those that\n" +
+			"the management API or an embedded broker tells; else those of the configuration where the broker has said\n" +
+			"that they are equal, and - (null with -o json) where it has not. --all shows everything of the virtual\n" +
+			"host, whoever made it, and needs the management API.",
+		Example: "  magne-actors topology show\n  magne-actors topology show --all --management http://mq:15672/",
+	}
+	f := addTopologyFlags(cmd)
+	cmd.Flags().BoolVarP(&f.all, "all", "a", false, "everything of the virtual host")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if f.all && len(args) > 0 {
+			return exit.UsageError(errors.New("pools beside --all"), "one or the other")
+		}
+		return survey(e, cmd, f, args, func(_ context.Context, s *surveyed) error { return s.show(f.all) })
+	}
+	return cmd
+}
+
+// shown is an object as show prints it with -o json.
+type shown struct {
+	Kind      topology.Kind  `json:"kind"`
+	Name      string         `json:"name"`
+	Type      string         `json:"type,omitempty"`
+	Durable   *bool          `json:"durable"`   // null: not known
+	Arguments map[string]any `json:"arguments"` // null: not known
+	Exchange  string         `json:"exchange,omitempty"`
+	Key       string         `json:"key,omitempty"`
+	Ready     *int           `json:"ready,omitempty"`
+	Consumers *int           `json:"consumers,omitempty"`
+	State     topology.State `json:"state,omitempty"` // as in plan; missing with --all
+}
+
+func (s *surveyed) show(all bool) error {
+	rows := []shown{}
+	switch {
+	case !all:
+		for i := range s.plan.Changes {
+			if c := &s.plan.Changes[i]; c.State != topology.Create && c.State != topology.Forbidden {
+				rows = append(rows, s.row(c))
+			}
+		}
+	case s.facts.Listed == nil:
+		return exit.UsageError(connect.ErrNobodyToAsk, "for RabbitMQ name its management API: --management http://user:password@host:15672/ or broker.management")
+	default:
+		for _, o := range s.facts.Listed.Objects {
+			rows = append(rows, shown{Kind: o.Kind, Name: o.Name, Type: o.Type, Durable: &o.Durable, Arguments: arguments(o.Args), Exchange: o.Exchange, Key: o.Key})
+		}
+	}
+	t := term.NewTable("KIND", "NAME", "READY", "CONSUMERS", "PROPERTIES")
+	for _, r := range rows {
+		t.Row(r.Kind, display.Printable(r.Name), display.Known(r.Ready), display.Known(r.Consumers), r.properties())
+	}
+	return s.Env.Print(rows, t.String())
+}
+
+// row is a change with what is known of what exists.
+func (s *surveyed) row(c *topology.Change) shown {
+	r := shown{Kind: c.Kind, Name: c.Name, Type: c.Type, Exchange: c.Exchange, Key: c.Key, Ready: c.Ready, Consumers: c.Consumers, State: c.State}
+	if c.State == topology.Same {
+		r.Durable, r.Arguments = &c.Durable, arguments(c.Args)
+	}
+	if s.facts.Listed == nil || c.Kind == topology.KindBinding {
+		return r
+	}
+	i := slices.IndexFunc(s.facts.Listed.Objects, func(o topology.Object) bool { return o.Kind == c.Kind && o.Name == c.Name })
+	if i >= 0 {
+		o := s.facts.Listed.Objects[i]
+		r.Type, r.Durable, r.Arguments = o.Type, &o.Durable, arguments(o.Args)
+	}
+	return r
+}
+
+// arguments is never nil: what is known to be none is not unknown.
+func arguments(args map[string]any) map[string]any {
+	if args == nil {
+		return map[string]any{}
+	}
+	return args
+}
+
+func (r *shown) properties() string {
+	c := topology.Change{Object: topology.Object{Kind: r.Kind, Name: r.Name, Type: r.Type, Args: r.Arguments, Exchange: r.Exchange, Key: r.Key}}
+	c.Durable = r.Durable != nil && *r.Durable
+	text := detail(&c)
+	switch {
+	case r.Kind == topology.KindBinding && r.State == topology.Unknown:
+		return text + ", if it is there: AMQP does not tell"
+	case r.Kind != topology.KindBinding && r.Arguments == nil:
+		return "- (AMQP does not tell, and they are not those of the configuration)"
+	}
+	return text
+}
+
+func newTopologyPermissionsCmd(e *term.Env) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "permissions [POOL...]",
+		Short: "Print the least permissions that each kind of user needs",
+		Long: "permissions prints the commands that give RabbitMQ users just the rights they need for the pools: a deployer\n" +
+			"makes exchanges and queues, a worker consumes (declare: passive), a producer publishes, an operator looks\n" +
+			"into queues and handles dead letters. It connects to nothing.",
+		Example: "  magne-actors topology permissions\n  magne-actors topology permissions --prefix prod- --delays -o json",
+	}
+	f := addTopologyFlags(cmd)
+	prefix := cmd.Flags().String("prefix", "magne-", "what the names of the users begin with")
+	term.MayBeEmpty(cmd, "prefix")
+	for _, name := range []string{"management", "socket", "timeout"} { // of no use where nobody is asked; scripts may have them
+		cmd.Flags().Lookup(name).Hidden = true
+	}
+	cmd.RunE = func(_ *cobra.Command, args []string) error {
+		q, want, err := wanted(e, f, args)
+		if err != nil {
+			return err
+		}
+		list := topology.Permissions(want)
+		return e.Print(list, permissionsText(list, q.Vhost(), *prefix))
+	}
+	return cmd
+}
+
+func permissionsText(list []topology.Permission, vhost, prefix string) string {
+	var b strings.Builder
+	for _, p := range list {
+		fmt.Fprintf(&b, "# %s: %s\n", p.Identity, p.For)
+		quoted := func(s string) string { return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'" }
+		fmt.Fprintf(&b, "rabbitmqctl set_permissions -p %s %s %s %s %s\n", quoted(vhost), quoted(prefix+p.Identity), quoted(p.Configure), quoted(p.Write), quoted(p.Read))
+	}
+	return b.String()
+}

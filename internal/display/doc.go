@@ -1,0 +1,3 @@
+// Package display formats values for people. It escapes characters that a terminal would
+// interpret as commands, because names and errors come from messages that anybody may publish.
+package display

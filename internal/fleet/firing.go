@@ -1,0 +1,234 @@
+package fleet
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"time"
+
+	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/internal/fleet/calendar"
+)
+
+// progress is how far a schedule is.
+type progress struct {
+	When  string    `json:"when"`          // the times that Done is about
+	Done  time.Time `json:"done"`          // all times up to it were fired or skipped
+	Last  time.Time `json:"last,omitzero"` // the last one that was fired
+	Error string    `json:"error,omitempty"`
+	Pause *Pause    `json:"pause,omitempty"`
+
+	Missed      time.Time `json:"missed,omitzero"`        // the first run that was dropped since the last one was sent
+	UnknownTask string    `json:"unknown_task,omitempty"` // a sentence about the pool that lacks the task
+	Owner       owner     `json:"owner,omitzero"`
+}
+
+// missed returns the first dropped run, or the zero time. A legacy leader sends runs without
+// clearing Missed.
+func (p progress) missed() time.Time {
+	if p.Missed.After(p.Last) {
+		return p.Missed
+	}
+	return time.Time{}
+}
+
+// firing sends the tasks of the schedules, for one epoch.
+type firing struct {
+	leader *leader
+	state  *state
+	active map[string]*active // those that a member has
+	hosts  []host             // the members, newest first
+}
+
+// active is a schedule that fires. It sends one task at a time, so that Done is never ahead of
+// a task that the broker refuses.
+type active struct {
+	*schedule
+	def     json.RawMessage
+	sending bool
+	failed  time.Time // monotonic
+	waiting wait
+}
+
+// wait is a decision that nothing is due. It holds for the same Done between the times from and until.
+type wait struct{ done, from, until time.Time }
+
+// decide remembers a decision to wait, because the leader asks each second for every schedule.
+func (a *active) decide(done, now time.Time) (calendar.Action, time.Time) {
+	if w := a.waiting; done.Equal(w.done) && !now.Before(w.from) && now.Before(w.until) {
+		return calendar.Wait, w.until
+	}
+	action, at := a.times.Decide(done, now)
+	if action == calendar.Wait {
+		a.waiting = wait{done, now, at}
+	}
+	return action, at
+}
+
+// use has these schedules fire, and no others.
+func (f *firing) use(defs Definitions) {
+	maps.DeleteFunc(f.state.Progress, func(name string, _ progress) bool { return f.state.Schedules[name].Def == nil })
+	before := f.active
+	f.active = map[string]*active{}
+	for name, def := range defs {
+		a := before[name]
+		if a == nil {
+			a = new(active)
+		}
+		if bytes.Equal(a.def, def) || f.load(name, a, def) {
+			f.active[name] = a
+		}
+	}
+	f.hosts = f.currentHosts()
+	for name := range f.state.Progress {
+		f.readNotes(name)
+	}
+	f.noteRemoved()
+}
+
+func (f *firing) load(name string, a *active, def json.RawMessage) bool {
+	s, err := readSchedule(def)
+	if err != nil {
+		f.fail(name, fmt.Errorf("the leader %s cannot read it: %w", f.leader.opts.Name, err))
+		return false
+	}
+	a.schedule, a.def, a.waiting = s, def, wait{}
+	f.change(name, func(p *progress) {
+		// A schedule that is new, is enabled again or has other times has not missed any of them.
+		if p.Error = ""; p.When != s.when() {
+			p.When, p.Done, p.Missed = s.when(), later(p.Done, f.leader.wall()), time.Time{}
+		}
+	})
+	return true
+}
+
+func later(a, b time.Time) time.Time {
+	if a.After(b) {
+		return a
+	}
+	return b
+}
+
+func (f *firing) change(name string, change func(*progress)) {
+	p := f.state.Progress[name]
+	change(&p)
+	f.state.Progress[name], f.leader.dirty = p, true
+}
+
+func (f *firing) fail(name string, err error) {
+	if f.state.Progress[name].Error != err.Error() {
+		f.leader.log.Error("a schedule cannot send its task", "schedule", name, "err", err)
+		f.change(name, func(p *progress) { p.Error = err.Error() })
+	}
+}
+
+// all does what is due.
+func (f *firing) all() {
+	for name := range f.active {
+		f.advance(name)
+	}
+	f.noteRemoved()
+}
+
+// may reports whether a task may be sent now. Room is left for the messages of the fleet.
+func (f *firing) may(a *active) bool {
+	l := f.leader
+	return a != nil && !a.Disabled && !a.sending && elapsed(a.failed, beat) && l.firing == f && l.established() && !l.leaving && l.out.pending < maxPending/8
+}
+
+func (f *firing) advance(name string) {
+	a, now := f.active[name], f.leader.wall()
+	if pause := f.state.Progress[name].Pause; pause != nil {
+		if !pause.over(now) {
+			return
+		}
+		f.resume(name, pause.Until.Add(-time.Nanosecond))
+	}
+	if !f.may(a) {
+		return
+	}
+	if due, fire := f.skipPast(name, a, now); fire {
+		f.fire(name, a, due.UTC())
+	} else if f.state.Progress[name].Error != "" { // the run that could not be sent was dropped
+		f.change(name, func(p *progress) { p.Error = "" })
+	}
+}
+
+// skipPast drops the runs that are too late. It returns the next run, and whether to send it now.
+func (f *firing) skipPast(name string, a *active, now time.Time) (due time.Time, fire bool) {
+	var first, until time.Time // of the dropped runs
+	action, at := a.decide(f.state.Progress[name].Done, now)
+	for ; action == calendar.Skip || action == calendar.Rewind; action, at = a.times.Decide(at, now) {
+		if done := f.state.Progress[name].Done; action == calendar.Skip {
+			first, until = cmp.Or(first, a.times.Next(done)), at
+		} else {
+			f.leader.log.Warn("the clock is more than an hour behind a schedule, which goes on from now", "schedule", name, "was", done)
+		}
+		f.change(name, func(p *progress) { p.Done = at.UTC() })
+	}
+	if !first.IsZero() {
+		f.leader.log.Warn("a schedule has missed times", "schedule", name, "first", first, "until", until)
+		if at.After(now) { // otherwise a later run is about to make up for them
+			f.change(name, func(p *progress) { p.Missed = cmp.Or(p.missed(), first.UTC()) })
+		}
+	}
+	return at, action == calendar.Fire
+}
+
+// resume ends a pause. The times in it are not made up for.
+func (f *firing) resume(name string, end time.Time) {
+	f.change(name, func(p *progress) { p.Pause, p.Done = nil, later(p.Done, end) })
+}
+
+func (f *firing) fire(name string, a *active, due time.Time) {
+	a.sending = true
+	f.send(name, a.schedule, a.taskID(due), due, a.times.SentAt(due), func(err error) {
+		if a.sending = false; err != nil {
+			a.failed = time.Now()
+			f.fail(name, err)
+			return
+		}
+		f.change(name, func(p *progress) { p.Done, p.Last, p.Error, p.Missed = later(p.Done, due), due, "", time.Time{} })
+		f.advance(name)
+	})
+}
+
+// send has then called when the broker has the task, or will not have it.
+func (f *firing) send(key string, s *schedule, id string, due, sent time.Time, then func(error)) {
+	l := f.leader
+	p, err := s.publication(id, due, sent)
+	if err != nil {
+		then(err)
+		return
+	}
+	l.out.send(p, func(err error) {
+		switch {
+		case err == nil:
+			l.note(func() { l.counts.Fires[key]++ })
+			l.log.Debug("schedule fired", "schedule", key, "task", s.Task, "task_id", id)
+		case errors.Is(err, broker.ErrUnroutable):
+			err = fmt.Errorf("there is no queue %q: start an instance that consumes it, or correct the schedule", s.Queue)
+		}
+		then(err)
+	})
+}
+
+// trigger sends the task of a schedule now, in addition to its regular runs.
+func (f *firing) trigger(name string, answer func(result any, err error)) {
+	a := f.active[name]
+	if a == nil {
+		answer(nil, missingError{"schedule", name})
+		return
+	}
+	now := f.leader.wall()
+	id := TaskID(a.times.ID(now)+"/"+newID()[:8], a.codec)
+	f.send(name, a.schedule, id, now, now, func(err error) {
+		if err == nil && !f.state.Progress[name].Missed.IsZero() {
+			f.change(name, func(p *progress) { p.Missed = time.Time{} })
+		}
+		answer(id, err)
+	})
+}

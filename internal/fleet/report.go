@@ -1,0 +1,157 @@
+package fleet
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strconv"
+	"time"
+
+	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/internal/fleet/throttle"
+)
+
+// report is what a member tells the leader. A member sends a full report to a new leader and when
+// its definitions have changed. All other reports are short: they have a Base, no Offer, and
+// only the changes of the claims.
+type report struct {
+	V  format `json:"v"`
+	ID string `json:"id"` // for the life of the member's process
+	Identity
+	Offer
+	Seq      int64           `json:"seq"`   // reports arrive through two queues, and may overtake each other
+	Heard    int64           `json:"heard"` // the epoch of the member's copy of the state
+	Parts    throttle.Report `json:"parts,omitzero"`
+	Nonce    string          `json:"nonce,omitempty"` // set by a member that is about to lead
+	Bye      bool            `json:"bye,omitempty"`
+	Protocol int             `json:"protocol,omitempty"`
+
+	Base   int64                      `json:"base,omitempty"` // the Seq of the report that a short one continues
+	Claims []listEdit[throttle.Claim] `json:"claims,omitempty"`
+}
+
+// resend asks a member for a full report, because the leader lacks the base of a short one.
+type resend struct {
+	V   format `json:"v"`
+	Seq int64  `json:"seq"` // of the short report
+}
+
+// report makes the member's next full report. The instance may have thousands of schedules, so
+// it is asked for them only after Changed, and once in a while in case its pools have changed.
+func (m *Member) report() *report {
+	m.reports++
+	r := &report{ID: m.id, Identity: m.opts.Identity, Offer: m.offer, Seq: m.reports, Heard: m.copy.Epoch, Protocol: protocol}
+	ask := m.offerStale.Swap(false) || elapsed(m.offerAsked, beat)
+	if ask {
+		r.Offer, m.offerAsked = m.opts.Instance.Offer(), time.Now()
+	}
+	r.Throttles = nil
+	m.addThrottles(r)
+	if !r.Throttles.equal(m.offer.Throttles) || ask && !r.equal(m.offer) {
+		m.offer, m.offerSeq = r.Offer, r.Seq
+		m.compareDefinitions()
+	}
+	return r
+}
+
+// shortened returns r as a short report that continues base.
+func (r *report) shortened(base *report) *report {
+	short := *r
+	short.Offer, short.Parts.Claims = Offer{}, nil
+	short.Base, short.Claims = base.Seq, diffList(base.Parts.Claims, r.Parts.Claims)
+	return &short
+}
+
+// expand completes the short report r from the report that it continues.
+func (r *report) expand(base *report) (err error) {
+	r.Offer = base.Offer
+	r.Parts.Claims, err = editList(base.Parts.Claims, r.Claims)
+	return err
+}
+
+func (s *session) tellLeader() {
+	switch silence := time.Since(s.heard); {
+	case s.leaving || s.link.blocked():
+	case silence > knockAfter:
+		s.note(func() { s.problem = fmt.Sprintf("no leader has been heard for %v", silence.Round(time.Second)) })
+		s.knock(s.report())
+	case s.copy.Leader != "":
+		r, base := s.report(), s.sent
+		s.sent, s.reported = r, time.Now()
+		if base != nil && base.Heard == r.Heard && base.Seq >= s.offerSeq && s.copy.leaderIsCurrent() {
+			r = r.shortened(base)
+		} else {
+			s.sentFull = r.Seq
+		}
+		s.out.post(message(kindReport, s.copy.Leader, encode(r)))
+	}
+}
+
+// knock sends a full report through the leader's queue, to the member that leads or is next to.
+// The leader replies with the whole state.
+func (s *session) knock(r *report) {
+	p := message(kindReport, keyLeader, encode(r))
+	if !r.Bye { // a goodbye stays true
+		p.Expiration = strconv.FormatInt(goneAfter.Milliseconds(), 10)
+	}
+	s.sent, s.reported, s.knocked = nil, time.Now(), time.Now()
+	s.out.post(p)
+}
+
+func (s *session) goodbye() {
+	s.leaving = true
+	r := s.report()
+	r.Bye, r.Parts, r.Schedules = true, s.holder.Goodbye(), nil
+	if s.leads() {
+		s.leader.take(r)
+	} else {
+		s.knock(r)
+	}
+}
+
+// onResend sends one full report, however many short ones the leader has rejected before it.
+func (s *session) onResend(body []byte) error {
+	var r resend
+	if err := json.Unmarshal(body, &r); err != nil {
+		return err
+	}
+	if r.Seq > s.sentFull {
+		s.sent = nil
+		s.tellLeader()
+	}
+	return nil
+}
+
+func (l *leader) onReport(d *broker.Delivery) error {
+	r := new(report)
+	if err := json.Unmarshal(d.Body, r); err != nil {
+		return err
+	}
+	if !isID(r.ID) {
+		return errors.New("it has no id of a member")
+	}
+	if d.Redelivered && !r.Bye {
+		return nil // it was meant for the previous leader, and may be the last report of that very member
+	}
+	if r.Base != 0 {
+		a := l.roll[r.ID]
+		if a == nil || a.report == nil || a.report.Seq != r.Base || r.expand(a.report) != nil {
+			l.out.post(message(kindResend, r.ID, encode(resend{Seq: r.Seq})))
+			return nil
+		}
+	}
+	if l.state == nil {
+		l.roll.enter(r, 0, time.Now())
+		if r.Nonce == l.nonce {
+			l.takeOver(l.found.replay(l.updates))
+		}
+		return nil
+	}
+	// A new member of protocol 0 gets the state with the next snapshot. An earlier copy would miss
+	// the updates until then, and the member would prefer that copy if it became the leader.
+	if d.RoutingKey == keyLeader && !r.Bye && l.established() && (r.Protocol >= protocol || l.confirmed.hasOlderMember()) {
+		l.copyTo(r.ID)
+	}
+	l.take(r)
+	return nil
+}

@@ -1,0 +1,170 @@
+package fleet
+
+import (
+	"cmp"
+	"encoding/json"
+	"maps"
+	"strconv"
+	"time"
+
+	"github.com/magne-actors/magne-actors/internal/fleet/throttle"
+)
+
+// version orders states. Each leader has an epoch of its own.
+type version struct {
+	Epoch int64 `json:"epoch"`
+	Seq   int64 `json:"seq"`
+}
+
+func (v version) after(w version) bool {
+	return cmp.Or(cmp.Compare(v.Epoch, w.Epoch), cmp.Compare(v.Seq, w.Seq)) > 0
+}
+
+// state is all that a fleet remembers. Only a leader changes one, its own. A field
+// that changes during an epoch needs a counterpart in update.
+type state struct {
+	V format `json:"v"`
+	version
+	Leader    string              `json:"leader"`
+	Since     time.Time           `json:"since"` // it leads
+	Members   map[string]presence `json:"members"`
+	Schedules union               `json:"schedules"`
+	Progress  map[string]progress `json:"progress"` // of the schedules
+	Throttles union               `json:"throttles"`
+	Parts     throttle.Table      `json:"parts"` // of the throttles
+	Kept
+	Actual *actualPermits `json:"actual,omitempty"` // only in a stored snapshot
+
+	body []byte // the snapshot that it was read from; it lacks the updates since then
+}
+
+// presence is a member in the state.
+type presence struct {
+	Identity
+	Joined time.Time `json:"joined"`
+	Silent time.Time `json:"silent,omitzero"` // since when, if its reports are overdue
+
+	Protocol int `json:"protocol,omitempty"`
+}
+
+// Kept is what operators have ordered, for instances that come later as well.
+type Kept struct {
+	Pauses    map[string]Pause `json:"pauses"`    // by queue
+	Cancelled map[string]Mark  `json:"cancelled"` // by the id of a task
+}
+
+// Pause says who has paused a queue or a schedule, why, and for how long.
+type Pause struct {
+	By     string    `json:"by"` // a user of the broker
+	Reason string    `json:"reason,omitempty"`
+	Since  time.Time `json:"since"`
+	Until  time.Time `json:"until,omitzero"` // zero: until it is resumed
+}
+
+// Told is what follows the word "paused" in a sentence.
+func (p Pause) Told() string {
+	text := "by " + p.By
+	if !p.Until.IsZero() {
+		text += " until " + p.Until.UTC().Format(time.RFC3339)
+	}
+	if p.Reason != "" {
+		text += ": " + strconv.Quote(p.Reason)
+	}
+	return text
+}
+
+func (p Pause) over(now time.Time) bool { return !p.Until.IsZero() && !now.Before(p.Until) }
+
+// Mark says that a task is not to run.
+type Mark struct {
+	At    time.Time `json:"at"`
+	Until time.Time `json:"until"`
+}
+
+func emptyState() *state {
+	s, _ := readState([]byte("{}")) // which is JSON
+	return s
+}
+
+func readState(body []byte) (*state, error) {
+	s := &state{body: body}
+	err := json.Unmarshal(body, s)
+	s.Members, s.Schedules, s.Progress = made(s.Members), made(s.Schedules), made(s.Progress)
+	s.Throttles, s.Pauses, s.Cancelled = made(s.Throttles), made(s.Pauses), made(s.Cancelled)
+	s.restorePermits()
+	return s, err
+}
+
+// clone returns a copy that has no memory in common with s.
+func (s *state) clone() *state {
+	c, _ := readState(encode(s)) // it was just encoded
+	c.body = nil
+	return c
+}
+
+// encoded returns the JSON of a member's copy, with the fields that this release does not know.
+func (s *state) encoded() []byte { return unknownIn(s.body).addTo(encode(s)) }
+
+// leaderIsCurrent reports whether the leader has this release's protocol, or a later one.
+func (s *state) leaderIsCurrent() bool { return s.Members[s.Leader].Protocol >= protocol }
+
+func made[M ~map[string]V, V any](m M) M {
+	if m == nil {
+		return M{}
+	}
+	return m
+}
+
+// expire removes the orders whose time is over, and reports whether there were any.
+func (k *Kept) expire(now time.Time) bool {
+	before := len(k.Pauses) + len(k.Cancelled)
+	maps.DeleteFunc(k.Pauses, func(_ string, p Pause) bool { return p.over(now) })
+	maps.DeleteFunc(k.Cancelled, func(_ string, m Mark) bool { return !now.Before(m.Until) })
+	return len(k.Pauses)+len(k.Cancelled) < before
+}
+
+// unknown is the fields of a state that a newer release has written. A leader writes them back,
+// or each takeover during a deployment would delete them.
+type unknown struct {
+	fields map[string]json.RawMessage
+	below  map[string]*unknown
+}
+
+// unknownIn returns the fields of a snapshot that this release does not know, or nil.
+func unknownIn(body []byte) *unknown {
+	var known state
+	_ = json.Unmarshal(body, &known) // it was read before
+	return unknownOf(body, encode(&known))
+}
+
+// unknownOf is what the object all has and known has not, or nil.
+func unknownOf(all, known json.RawMessage) *unknown {
+	u, ours := &unknown{fields: fieldsOf(all), below: map[string]*unknown{}}, fieldsOf(known)
+	for name, value := range ours {
+		if below := unknownOf(u.fields[name], value); below != nil {
+			u.below[name] = below
+		}
+		delete(u.fields, name)
+	}
+	if len(u.fields)+len(u.below) == 0 {
+		return nil
+	}
+	return u
+}
+
+// addTo puts the fields back into those objects that are still there.
+func (u *unknown) addTo(object json.RawMessage) json.RawMessage {
+	if u == nil {
+		return object
+	}
+	all := maps.Clone(u.fields)
+	for name, value := range fieldsOf(object) {
+		all[name] = u.below[name].addTo(value)
+	}
+	return encode(all)
+}
+
+func fieldsOf(object json.RawMessage) (fields map[string]json.RawMessage) {
+	_ = json.Unmarshal(object, &fields) // what is no object has none
+	return fields
+}

@@ -1,0 +1,106 @@
+package combination
+
+import (
+	"fmt"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/magne-actors/magne-actors/internal/test/instance"
+	"github.com/magne-actors/magne-actors/internal/test/testenv"
+)
+
+func TestMain(m *testing.M) { os.Exit(instance.Main(m)) }
+
+// shortRun has the seeds that run by default.
+func shortRun() []uint64 { return []uint64{1559, 2249, 324, 1209, 2704, 2870} }
+
+// seeds returns the seeds that the environment selects.
+func seeds(t *testing.T) []uint64 {
+	t.Helper()
+	text, n := os.Getenv("MAGNE_COMBINATION_SEEDS"), uint64(len(shortRun()))
+	if text == "" && os.Getenv(testenv.SeedVariable) == "" {
+		return shortRun()
+	}
+	if text != "" {
+		var err error
+		if n, err = strconv.ParseUint(text, 10, 64); err != nil {
+			t.Fatalf("MAGNE_COMBINATION_SEEDS=%s: want a number", text)
+		}
+	}
+	var list []uint64
+	for i := range n {
+		list = append(list, testenv.Seed()+i)
+	}
+	return list
+}
+
+func TestCombinations(t *testing.T) {
+	monitor, hosts := &loadMonitor{}, &virtualHosts{}
+	go monitor.run(t.Context())
+	for _, seed := range seeds(t) {
+		t.Run(fmt.Sprint("seed-", seed), func(t *testing.T) {
+			t.Parallel()
+			s := generate(seed)
+			t.Cleanup(func() {
+				if t.Failed() || testing.Verbose() {
+					t.Logf("seed %d\n%v\nTo repeat it and keep the journal and the logs:\n%s", seed, s, repeatCommand(seed))
+				}
+			})
+			report(t, check(s, newDriver(newCluster(t, s, hosts), monitor).play()))
+		})
+	}
+}
+
+func repeatCommand(seed uint64) string {
+	var command strings.Builder
+	for _, name := range []string{"MAGNE_TEST_RABBITMQ", "MAGNE_COMBINATION_PROGRAM", "MAGNE_COMBINATION_SDK"} {
+		if value := os.Getenv(name); value != "" {
+			fmt.Fprintf(&command, "%s=%q ", name, value)
+		}
+	}
+	fmt.Fprintf(&command, "MAGNE_TEST_SEED=%d MAGNE_COMBINATION_SEEDS=1 go -C test test ./combination -run TestCombinations -count 1 -v -artifacts", seed)
+	if instance.Race {
+		command.WriteString(" -race")
+	}
+	return command.String()
+}
+
+// report prints the first violations of each rule.
+func report(t *testing.T, violations []violation) {
+	t.Helper()
+	const shown = 4
+	seen := map[string]int{}
+	for _, v := range violations {
+		if seen[v.rule]++; seen[v.rule] <= shown {
+			t.Errorf("rule %s: %s", v.rule, v.text)
+		}
+	}
+	for rule, n := range seen {
+		if n > shown {
+			t.Errorf("rule %s: %d more violations", rule, n-shown)
+		}
+	}
+}
+
+func TestShortRunCoversEveryFeature(t *testing.T) {
+	var covered []string
+	for _, seed := range shortRun() {
+		covered = append(covered, generate(seed).features...)
+	}
+	for _, f := range features() {
+		if slices.Contains(covered, f.name) {
+			continue
+		}
+		advice := "no seed below 1000 has it: check its needs and excludes"
+		for seed := range uint64(1000) {
+			if generate(seed).has(f.name) {
+				advice = fmt.Sprintf("add seed %d to shortRun", seed)
+				break
+			}
+		}
+		t.Errorf("no seed of the short run has the feature %q; %s", f.name, advice)
+	}
+}

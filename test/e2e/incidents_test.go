@@ -1,0 +1,327 @@
+package e2e_test
+
+import (
+	"fmt"
+	"html"
+	"io"
+	"net/http"
+	"os/exec"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+
+	"github.com/magne-actors/magne-actors/internal/control"
+	"github.com/magne-actors/magne-actors/internal/test/instance"
+	"github.com/magne-actors/magne-actors/internal/test/testenv"
+	"github.com/magne-actors/magne-actors/supervisor"
+)
+
+// incident is something that keeps work from getting done, caused on a real instance.
+type incident struct {
+	name  string
+	cause func(s *scene)
+	kind  string   // of the warning
+	says  []string // in its cause
+	then  func(s *scene)
+}
+
+// scene is the instance that has an incident, with its web UI and its metrics.
+type scene struct {
+	*instance.App
+	t     *testing.T
+	web   string
+	queue string
+}
+
+// run starts the instance. Its one pool, work, has the given options and runs incident_worker.py.
+func (s *scene) run(setup instance.Setup, options string) {
+	s.launch(setup, fmt.Sprintf("mode: process, workers: 2, shutdown: 100ms, process: {command: [%q, -B, %q], env: {PYTHONPATH: %q}}, %s",
+		python, testenv.File(s.t, "test/e2e/testdata/incident_worker.py"), testenv.File(s.t, "sdk/python"), options))
+	s.Healthy()
+}
+
+func (s *scene) launch(setup instance.Setup, options string) {
+	setup.Pools, setup.HTTP = fmt.Sprintf("work: {queue: %q, %s}", s.queue, options), true
+	setup.Env = append(setup.Env, "MAGNE_CONTROL_WEB_LISTEN="+s.web)
+	s.App = instance.Launch(s.t, setup)
+}
+
+// rabbitMQ has the instance use a queue of its own on the shared RabbitMQ.
+func (s *scene) rabbitMQ() instance.Setup {
+	r := instance.Dial(s.t, testenv.RabbitMQ(s.t))
+	s.queue = r.Name("incident")
+	return instance.Setup{URL: r.URL}
+}
+
+// another starts a second instance on the embedded broker of the first.
+func (s *scene) another(top string) {
+	instance.Eventually(s.t, "the first instance leads", func() (bool, any) {
+		_, text := s.Get("/metrics")
+		return strings.Contains(text, "\nmagne_fleet_leader 1\n"), text
+	})
+	instance.Start(s.t, instance.Setup{URL: "amqp://guest:guest@" + s.Listen, Top: top, Pools: "work: {throttle: api, tasks: {quick: {builtin: echo}}}"})
+}
+
+// framework runs an application of testdata whose downstream service is down.
+func (s *scene) framework(module string, command ...string) {
+	http := instance.FreeAddress(s.t)
+	a := runApplicationWith(s.t, module, "testdata", []string{"MAGNE_CONTROL_WEB_LISTEN=" + s.web, "MAGNE_METRICS_LISTEN=" + http}, command...)
+	s.App, a.HTTP = a.App, http
+	a.publisher(module+"_down.py", "")
+}
+
+func (s *scene) send(n int, words ...string) { s.PublishTo(s.queue, n, words...) }
+
+// metrics waits until /metrics has all the lines.
+func (s *scene) metrics(lines ...string) {
+	s.t.Helper()
+	instance.Eventually(s.t, fmt.Sprint("the metrics ", lines), func() (bool, any) {
+		_, text := s.Get("/metrics")
+		return !slices.ContainsFunc(lines, func(line string) bool { return !strings.Contains(text, "\n"+line+"\n") }), text
+	})
+}
+
+func (s *scene) warnings() []supervisor.Warning {
+	s.t.Helper()
+	status, err := control.Client{Socket: s.Socket}.Status(s.t.Context())
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	return status.Warnings
+}
+
+func (s *scene) cleared() {
+	s.t.Helper()
+	instance.Eventually(s.t, "no warning is left", func() (bool, any) { return len(s.warnings()) == 0, s.warnings() })
+}
+
+func (s *scene) command(args ...string) instance.Result {
+	return instance.CommandIn(s.t, s.Dir, nil, nil, append(args, "--socket", s.Socket)...)
+}
+
+func (s *scene) overview() string {
+	answer, err := http.Get("http://" + s.web + "/ui/")
+	if err != nil {
+		return err.Error()
+	}
+	defer answer.Body.Close()
+	page, _ := io.ReadAll(answer.Body)
+	return strings.NewReplacer("<code>", "`", "</code>", "`").Replace(html.UnescapeString(string(page)))
+}
+
+// reported checks the rule: the log, status, why, the web UI and a metric all report the incident,
+// and all but the metric give its cause and its remedy. The log comes first, because it must not
+// depend on somebody looking.
+func (s *scene) reported(c incident) {
+	s.Says(`"kind":"` + c.kind + `"`)
+	var w supervisor.Warning
+	instance.Eventually(s.t, fmt.Sprintf("the warning %s says %q", c.kind, c.says), func() (bool, any) {
+		all := s.warnings()
+		i := slices.IndexFunc(all, func(w supervisor.Warning) bool { return w.Kind == c.kind })
+		if i >= 0 {
+			w = all[i]
+		}
+		return i >= 0 && !slices.ContainsFunc(c.says, func(text string) bool { return !strings.Contains(w.Cause, text) }), all
+	})
+	if w.Remedy == "" {
+		s.t.Errorf("%+v has no remedy", w)
+	}
+	_, logged, _ := strings.Cut(s.Stderr.String(), `"kind":"`+c.kind+`"`)
+	logged, _, _ = strings.Cut(logged, "\n")
+	instance.Contains(s.t, logged, `"cause":"`, `"remedy":"`)
+
+	wants := append([]string{w.Remedy}, c.says...)
+	status := s.command("status", "--strict")
+	if status.Code == 0 || strings.Contains(status.Stdout, "HEALTHY") {
+		s.t.Errorf("status --strict ends with %d and says:\n%s", status.Code, status.Stdout)
+	}
+	instance.Contains(s.t, status.Stdout, wants...)
+	instance.Contains(s.t, s.command("why").Stdout, wants...)
+	if w.Name == "work" {
+		instance.Contains(s.t, s.command("why", "work").Stdout, wants...)
+	}
+	instance.Eventually(s.t, fmt.Sprintf("the web UI says %q", wants), func() (bool, any) {
+		page := s.overview()
+		return !slices.ContainsFunc(wants, func(text string) bool { return !strings.Contains(page, text) }), page
+	})
+	s.metrics(fmt.Sprintf(`magne_warning{kind=%q,name=%q} 1`, w.Kind, w.Name))
+}
+
+const refused = "ConnectionError: the billing service refuses connections"
+
+var impatient = instance.Setup{Env: []string{"MAGNE_CONTROL_STUCK_AFTER=1s"}}
+
+var incidents = []incident{
+	{"a service is down, with long retry delays", func(s *scene) {
+		s.run(s.rabbitMQ(), "retry: {initial: 10m, max: 1h}")
+		s.send(200, "call_service")
+	}, "tasks_failing", []string{"None of 200 attempts", "200 retries are waiting", refused}, func(s *scene) {
+		s.metrics(`magne_retries_waiting{pool="work"} 200`, `magne_pool_condition{condition="failing",pool="work"} 1`, `magne_queue_wait_seconds_count{pool="work"} 200`)
+		s.Look(0, "status") // a restart would not help, so health checks still pass
+		s.Ready(200, `"condition":"failing"`)
+	}},
+	{"a service is down, without retries", func(s *scene) {
+		s.run(instance.Setup{}, "retry: {max_attempts: 1}")
+		s.send(7, "call_service")
+	}, "tasks_failing", []string{"All of its tasks have failed", refused}, func(s *scene) { s.metrics(`magne_dead_letters{pool="work"} 7`) }},
+	{"Celery retries by itself", func(s *scene) {
+		s.framework("celery", "celery", "-A", "celery_down", "-c", "1")
+	}, "tasks_failing", []string{"5 retries are waiting", refused}, nil},
+	{"Dramatiq retries by itself", func(s *scene) {
+		if exec.Command(python, "-c", "import dramatiq").Run() != nil {
+			s.t.Skip("Debian has no Dramatiq to install: name a directory that has it in PYTHONPATH")
+		}
+		s.framework("dramatiq", "dramatiq", "dramatiq_down", "--embedded", "-p", "1")
+	}, "tasks_failing", []string{"5 retries are waiting", refused}, nil},
+	{"workers crash between good tasks", func(s *scene) {
+		s.run(instance.Setup{}, "retry: {initial: 1h, max: 1h}")
+		s.Look(0, "scale", "work", "1")
+		for i := range 3 {
+			s.send(1, "quick")
+			s.send(1, "die")
+			s.Settled("work", 2*i+2)
+		}
+	}, "workers_crashing", []string{"crashed 3 times", "SIGKILL"}, func(s *scene) {
+		s.metrics(`magne_worker_crashes_total{pool="work"} 3`, `magne_restarts_total{child="work",kind="slot",reason="error"} 3`)
+		instance.Contains(s.t, s.Look(0, "events"), "crashed")
+	}},
+	{"workers cannot start", func(s *scene) {
+		s.launch(instance.Setup{}, `mode: process, workers: 1, process: {command: ["false"]}, intensity: 1, on_exhausted: park`)
+	}, "pool_stopped", []string{"crashed too often"}, nil},
+	{"workers hang, with a backlog", func(s *scene) {
+		s.run(impatient, "timeout: 1h")
+		s.send(192, "nap", "3600")
+	}, "tasks_hanging", nil, func(s *scene) {
+		s.metrics(`magne_tasks_waiting{pool="work"} 190`, `magne_pool_condition{condition="stuck",pool="work"} 1`)
+	}},
+	{"workers hang, without a backlog", func(s *scene) {
+		s.run(impatient, "timeout: 1h")
+		s.send(20, "quick")
+		s.Settled("work", 20)
+		s.send(2, "nap", "3600")
+	}, "tasks_hanging", []string{"2 tasks may be hanging", "nap"}, nil},
+	{"the quota is used up", func(s *scene) {
+		s.run(instance.Setup{Top: "throttles: {api: {rate: 3/h, burst: 3}}"}, "throttle: api")
+		s.send(10, "quick")
+	}, "throttle_exhausted", []string{"api"}, nil},
+	{"fair queuing defers a flood", func(s *scene) {
+		s.run(s.rabbitMQ(), "fair: task")
+		s.send(300, "nap", "1")
+	}, "backlog_deferred", []string{"Fair queuing has deferred"}, func(s *scene) {
+		s.Look(0, "pause", "work")
+		s.Empty("work")
+		instance.Contains(s.t, s.command("queue", "purge", s.queue, "--yes").Want(s.t, 0).Stdout, "that fair queuing had deferred")
+		instance.Eventually(s.t, "nothing waits after a purge", func() (bool, any) {
+			s.command("queue", "purge", s.queue, "--yes").Want(s.t, 0) // a message between two delay queues was in neither
+			_, text := s.Get("/metrics")
+			return strings.Contains(text, "\n"+`magne_queue_messages{pool="work"} 0`), text
+		})
+	}},
+	{"no message has the throttle's key", func(s *scene) {
+		s.run(instance.Setup{Top: `throttles: {api: {rate: 100/s, per: "kwarg:tenant"}}`}, "throttle: api")
+		s.send(40, "quick", "acme")
+	}, "throttle_key_missing", []string{"kwarg:tenant"}, nil},
+	{"another instance overrules a throttle", func(s *scene) {
+		s.run(instance.Setup{Top: "throttles: {api: {rate: 2/s}}"}, "throttle: api")
+		s.another("throttles: {api: {rate: 100/s}}\nfleet: {name: blog}")
+	}, "throttle_overruled", []string{"blog", "100/s", "2/s"}, nil},
+	{"another instance overrules a schedule", func(s *scene) {
+		s.run(instance.Setup{Top: "throttles: {api: {rate: 2/s}}\nschedules: {cleanup: {every: 1h, task: quick}}"}, "throttle: api")
+		s.another("throttles: {api: {rate: 2/s}}\nschedules: {cleanup: {every: 2h, task: quick}}\nfleet: {name: blog}")
+	}, "schedule_overruled", []string{"blog", "every 2h"}, nil},
+	{"no worker has a schedule's task", func(s *scene) {
+		s.run(instance.Setup{Top: "schedules: {nightly: {every: 24h, task: quik}}"}, "timeout: 1h")
+	}, "schedule_task_unknown", []string{"quik"}, nil},
+	{"a schedule's queue does not exist", func(s *scene) {
+		s.launch(instance.Setup{Top: "schedules: {report: {every: 1s, task: report, queue: elsewhere}}"}, "tasks: {quick: {builtin: echo}}")
+	}, "schedule_failing", []string{"report"}, nil},
+	{"the broker is down", func(s *scene) {
+		b := instance.StartBroker(s.t)
+		s.run(instance.Setup{URL: b.URL}, "timeout: 1h")
+		b.Kill()
+	}, "pool_stuck", []string{"broker"}, nil},
+	{"the queue does not exist", func(s *scene) {
+		s.launch(instance.Setup{}, "declare: passive, tasks: {quick: {builtin: echo}}")
+	}, "pool_stuck", []string{"cannot consume"}, nil},
+	{"the file was edited and not reloaded", func(s *scene) {
+		s.run(instance.Setup{}, "timeout: 1h")
+		s.Rewrite("workers: 2", "workers: 1")
+	}, "config_differs", []string{"workers"}, func(s *scene) {
+		s.Look(0, "reload")
+		s.cleared()
+		s.Says("warning cleared")
+	}},
+	{"a reload was refused", func(s *scene) {
+		s.run(instance.Setup{}, "timeout: 1h")
+		s.Rewrite("workers: 2", "wrokers: 2")
+		s.Signal(syscall.SIGHUP)
+	}, "config_differs", []string{"not valid", "wrokers"}, nil},
+	{"an operator has scaled a pool", func(s *scene) {
+		s.run(instance.Setup{}, "timeout: 1h")
+		s.Look(0, "scale", "work", "1")
+	}, "pool_overridden", []string{"the file says 2"}, func(s *scene) {
+		s.Rewrite("workers: 2", "workers: 1")
+		s.Look(0, "reload")
+		s.cleared()
+	}},
+}
+
+// TestIncidents runs several incidents at a time, outside the limit on parallel tests, because
+// each spends most of its time waiting for a warning's grace period.
+func TestIncidents(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
+	var wg sync.WaitGroup
+	room := make(chan struct{}, 7)
+	for _, c := range incidents {
+		room <- struct{}{}
+		wg.Go(func() {
+			defer func() { <-room }()
+			t.Run(c.name, func(t *testing.T) {
+				s := &scene{t: t, web: instance.FreeAddress(t), queue: "work"}
+				c.cause(s)
+				s.reported(c)
+				if c.then != nil {
+					c.then(s)
+				}
+			})
+		})
+	}
+	wg.Wait()
+}
+
+// TestNoAlarmWhenHealthy works off a backlog behind a throttle, with a schedule and a task that asks
+// to run later, through a restart of the workers, a reload and a restart of the instance.
+func TestNoAlarmWhenHealthy(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
+	s := &scene{t: t, web: instance.FreeAddress(t), queue: "work"}
+	setup := instance.Setup{Top: "throttles: {api: {rate: 20/s}}\nschedules: {tick: {every: 1h, task: quick}}", Env: []string{"MAGNE_CONTROL_WEB_LISTEN=" + s.web}}
+	s.run(setup, "throttle: api")
+	quietUntil := func(settled int) {
+		t.Helper()
+		s.UntilNode("router:work", fmt.Sprint(settled, " tasks are done"), func(n *supervisor.Node) bool {
+			s.warnings() // the log has each one that a look finds
+			return instance.Number(n.Settled) >= settled
+		})
+		if log := s.Stderr.String(); strings.Contains(log, `"remedy"`) {
+			t.Fatalf("got a warning:\n%s", log)
+		}
+	}
+	s.send(5, "later")
+	s.send(5000, "quick")
+	quietUntil(20)
+	s.Look(0, "worker", "restart", "work")
+	s.Look(0, "restart", "work")
+	s.Rewrite("20/s", "25/s")
+	s.Look(0, "reload")
+	quietUntil(150)
+	s.Stop()
+	s.Again(t, setup)
+	s.Healthy()
+	quietUntil(150)
+	instance.Contains(t, s.Look(0, "status", "--strict"), "HEALTHY", "work: Busy.")
+	s.metrics(`magne_worker_crashes_total{pool="work"} 0`, `magne_attempts_failed_total{pool="work"} 0`)
+}
