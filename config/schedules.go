@@ -271,6 +271,8 @@ func DiffSchedules(old, next *File) []Change {
 
 func (f *File) scheduleSettings(name string) []setting {
 	w := settingWriter{read: f.read, around: "schedules" + component(name) + "."}
-	w.structure(reflect.ValueOf(f.Schedules[name]), "")
+	s := f.Schedules[name]
+	s.Enabled = cmp.Or(s.Enabled, new(true))
+	w.structure(reflect.ValueOf(s), "")
 	return w.list
 }
