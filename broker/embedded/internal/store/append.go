@@ -7,39 +7,41 @@ import (
 	"slices"
 )
 
-// maxPending is how much may wait for the disk. It keeps offsets in 32 bits: a
-// segment is at most its size, a group being written and one that fills.
+// maxPending is the maximum number of bytes waiting to be written. It keeps offsets within 32 bits: a
+// segment grows to at most its configured size, plus the group being written and the group being
+// filled.
 const maxPending = 1 << 30
 
-// pending is what waits for the next group. The committer takes it whole.
+// pending collects the records for the next group, which the committer writes with one fsync.
 type pending struct {
 	segment uint32
 	salt    uint32
-	base    uint32 // offset in the segment of buf[0]
-	buf     []byte // room for the mark, then messages
+	base    uint32 // offset in the segment at which buf will be written
+	buf     []byte // space for the group's mark record, followed by message records
 	waiters []Waiter
 
-	runs   []run
-	counts []count
+	runs   []ackRun
+	counts []deliveryCount
 
 	journal []metaOp
 	syncs   []chan error
 }
 
-// urgent reports whether somebody waits.
+// urgent reports whether a caller is waiting for something in p, so that it must be written without
+// delay.
 func (p *pending) urgent() bool {
 	return len(p.buf) > markBytes || len(p.journal) > 0 || len(p.syncs) > 0
 }
 
 func (p *pending) lazy() bool { return len(p.runs) > 0 || len(p.counts) > 0 }
 
-// Append buffers a message for all of refs, of which there is at least one, and
-// returns where it will be. The message is copied: m and refs may be reused. w,
-// unless nil, is told when it is durable. Append does not wait for the disk.
+// Append buffers a message for the queues in refs, which must not be empty, and returns the position
+// that it will have in the log. It does not wait for the disk. The message is copied, so m and refs
+// may be reused. If w is not nil, it is notified when the message is durable.
 //
-// Each ref is to be given to Ack or AckRange exactly once, also if w is told of
-// an error. If Append itself returns one (ErrFull, ErrMissing, ErrBacklog,
-// ErrTooBig, ErrClosed, or what made the store fail), nothing is stored and w is not called.
+// The caller must later pass each ref to Ack or AckRange exactly once, even if w receives an error.
+// If Append itself returns an error (ErrFull, ErrMissing, ErrBacklog, ErrTooBig, ErrClosed, or the
+// error that made the store fail), nothing is stored and w is not called.
 func (s *Store) Append(m *Record, refs []Ref, w Waiter) (Loc, error) {
 	n := messageBytes(m, len(refs), refBytes)
 	if len(m.Exchange) > maxName || len(m.Key) > maxName || n > maxRecord {
@@ -47,7 +49,7 @@ func (s *Store) Append(m *Record, refs []Ref, w Waiter) (Loc, error) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if err := s.refuses(); err != nil {
+	if err := s.writeError(); err != nil {
 		return Loc{}, err
 	}
 	p := &s.next
@@ -55,7 +57,7 @@ func (s *Store) Append(m *Record, refs []Ref, w Waiter) (Loc, error) {
 		return Loc{}, ErrBacklog
 	}
 	if cap(p.buf)-len(p.buf) < n {
-		p.buf = slices.Grow(p.buf, len(p.buf)+n) // append grows what is large by a quarter, and copies it again and again
+		p.buf = slices.Grow(p.buf, len(p.buf)+n) // double; append grows large slices by only a quarter
 	}
 	loc := Loc{Segment: p.segment, Offset: p.base + uint32(len(p.buf))}
 	p.buf = appendMessage(p.buf, p.salt, m, refs, nil)
@@ -67,8 +69,8 @@ func (s *Store) Append(m *Record, refs []Ref, w Waiter) (Loc, error) {
 	return loc, nil
 }
 
-// refuses says why nothing new is taken.
-func (s *Store) refuses() error {
+// writeError returns the reason why the store currently rejects new data, or nil.
+func (s *Store) writeError() error {
 	switch {
 	case s.err != nil:
 		return s.err
@@ -82,9 +84,9 @@ func (s *Store) refuses() error {
 	return nil
 }
 
-// Ack says that a message is gone from its queue: settled, expired, dropped. It
-// is written with the next group. After Close, or when the store has failed, it does
-// nothing: the message is delivered again after the next Open.
+// Ack records that a message has left its queue, because it was settled, expired or was dropped. The
+// record is written with the next group. After Close, or if the store has failed, Ack does nothing,
+// and the message is delivered again after the next Open.
 func (s *Store) Ack(ref Ref, loc Loc) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -96,8 +98,8 @@ func (s *Store) Ack(ref Ref, loc Loc) {
 	s.wakeLocked(false)
 }
 
-// AckRange is Ack for the messages first to last of a queue, and for each of
-// them in locs. It takes 20 bytes in the log, however many they are.
+// AckRange acks the messages of a queue with sequence numbers from first to last. locs must yield the
+// position of each of them. The range takes 20 bytes in the log, whatever its length.
 func (s *Store) AckRange(queue uint32, first, last uint64, locs iter.Seq[Loc]) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -111,8 +113,8 @@ func (s *Store) AckRange(queue uint32, first, last uint64, locs iter.Seq[Loc]) {
 	s.wakeLocked(false)
 }
 
-// ack adds to the newest run if it goes on there. A queue with one consumer
-// that acknowledges in order needs one run in a group.
+// ack adds a range of acks, extending the previous range if the two are adjacent. A queue whose
+// single consumer acks in order therefore needs one range per group.
 func (p *pending) ack(queue uint32, first, last uint64) {
 	if len(p.runs) > 0 {
 		r := &p.runs[len(p.runs)-1]
@@ -121,31 +123,31 @@ func (p *pending) ack(queue uint32, first, last uint64) {
 			return
 		}
 	}
-	p.runs = append(p.runs, run{queue: queue, first: first, last: last})
+	p.runs = append(p.runs, ackRun{queue: queue, first: first, last: last})
 }
 
-// Redelivered sets the delivery count of a message, which only rises. It is
-// written with the next group.
+// Redelivered sets the delivery count of a message, which must only increase. The count is written
+// with the next group.
 func (s *Store) Redelivered(ref Ref, n uint32) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.err != nil || s.closing {
 		return
 	}
-	s.next.counts = append(s.next.counts, count{ref: ref, n: n})
+	s.next.counts = append(s.next.counts, deliveryCount{ref: ref, n: n})
 	s.wakeLocked(false)
 }
 
-// PutMeta sets a key of the journal: a queue, an exchange, a binding. Key and
-// value are copied. w, unless nil, is told when it is durable. If PutMeta returns
-// an error (as Append does), nothing is stored and w is not called.
+// PutMeta sets a key in the journal, which holds the queues, exchanges and bindings. The value is
+// copied. If w is not nil, it is notified when the change is durable. PutMeta can fail for the same
+// reasons as Append; then nothing is stored and w is not called.
 func (s *Store) PutMeta(key string, value []byte, w Waiter) error {
 	if n := len(key) + len(value); n > maxRecord/2 {
 		return fmt.Errorf("%w: %d bytes", ErrTooBig, n)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if err := s.refuses(); err != nil {
+	if err := s.writeError(); err != nil {
 		return err
 	}
 	s.next.journal = append(s.next.journal, metaOp{key: key, value: append([]byte{}, value...), w: w})
@@ -153,12 +155,12 @@ func (s *Store) PutMeta(key string, value []byte, w Waiter) error {
 	return nil
 }
 
-// DeleteMeta removes a key of the journal. Unlike PutMeta it goes on when the
-// disk is full or the files are missing.
+// DeleteMeta removes a key from the journal. Unlike PutMeta, it is accepted even when the disk is
+// full or the data directory is missing.
 func (s *Store) DeleteMeta(key string, w Waiter) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if err := s.refuses(); err != nil && !errors.Is(err, ErrFull) && !errors.Is(err, ErrMissing) {
+	if err := s.writeError(); err != nil && !errors.Is(err, ErrFull) && !errors.Is(err, ErrMissing) {
 		return err
 	}
 	s.next.journal = append(s.next.journal, metaOp{key: key, w: w})
@@ -166,13 +168,14 @@ func (s *Store) DeleteMeta(key string, w Waiter) error {
 	return nil
 }
 
-// wakeLocked makes the committer look, at most once for each kind of work until
-// it takes the group. A signal that it has not yet received will do as well.
+// wakeLocked wakes the committer. Until the committer takes the pending group, it signals at most
+// once for urgent work and once for acks and counts. If an earlier signal has not been received yet,
+// that one is enough.
 func (s *Store) wakeLocked(urgent bool) {
-	if s.woken || !urgent && s.dozing {
+	if s.wokenUrgent || !urgent && s.wokenLazy {
 		return
 	}
-	s.woken, s.dozing = urgent, true
+	s.wokenUrgent, s.wokenLazy = urgent, true
 	select {
 	case s.wake <- struct{}{}:
 	default:

@@ -8,12 +8,12 @@ import (
 	"time"
 )
 
-// benchRecord is what most of magne-actors' figures are about: 100 bytes.
+// benchRecord is a message of 100 bytes, the size used in most of the project's benchmarks.
 func benchRecord() *Record {
 	return &Record{Time: 1, Exchange: "magne.v1.x", Key: "thumbnails", Props: []byte{0x10, 0, 2}, Body: make([]byte, 100)}
 }
 
-// locIndex is the least that an index can hold: a Loc for each message of one queue.
+// locIndex is a minimal index: one Loc for each message of a single queue.
 type locIndex struct {
 	*memIndex
 	locs  []Loc

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// finish writes the rest, and that it was written: no later damage can then be
-// taken for an interrupted write.
+// finish writes all pending data at Close, followed by marks that record a clean shutdown. With those
+// marks, later damage cannot be mistaken for an interrupted write.
 func (c *committer) finish() error {
 	now := time.Now()
 	for {
@@ -16,7 +16,7 @@ func (c *committer) finish() error {
 		if c.space.stalled {
 			return ErrFull
 		}
-		if !c.pendingAnything() {
+		if !c.hasPending() {
 			break
 		}
 	}
@@ -32,7 +32,7 @@ func (c *committer) finish() error {
 	return c.sync()
 }
 
-func (c *committer) pendingAnything() bool {
+func (c *committer) hasPending() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.next.urgent() || c.next.lazy()
@@ -57,7 +57,8 @@ func (w *writer) writeCleanMarks() error {
 	return nil
 }
 
-// closeFiles ends reading too. Whoever reads at the moment may finish.
+// closeFiles closes all files and releases the directory lock. A read in progress may finish; its
+// segment is closed when it does.
 func (c *committer) closeFiles() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -65,7 +66,7 @@ func (c *committer) closeFiles() {
 		c.err = ErrClosed
 	}
 	for _, seg := range c.segs.list {
-		seg.gone = true
+		seg.deleted = true
 		if seg.file != nil && seg.readers == 0 {
 			seg.file.Close()
 		}

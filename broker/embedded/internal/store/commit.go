@@ -2,42 +2,42 @@ package store
 
 import "time"
 
-// How large the buffers of a group may stay when it is written. That for messages stays
-// larger as long as groups fill it.
+// The largest capacities at which a group's message buffer and waiter list are reused for the next
+// group. A larger message buffer is also reused while groups fill at least a quarter of it.
 const (
 	keepBuffer  = 4 << 20
 	keepWaiters = 64 << 10
 )
 
-// committer is the one goroutine of a store, which writes what has come together.
-// Nobody else touches what is in here once Open has returned.
+// committer is the state of the store's only goroutine, which writes the pending records in groups.
+// Once Open has returned, only that goroutine uses these fields.
 type committer struct {
 	writer
-	space  space
-	moving mover
+	space     space
+	compactor compactor
 
-	spare   []byte   // the buffer of the last group, for the next
-	waiters []Waiter // as well
+	spare   []byte   // the previous group's message buffer, kept for reuse
+	waiters []Waiter // the previous group's waiter list, kept for reuse
 
-	ackDue  time.Time // zero: none waits
-	lookDue time.Time // whether the files are still there
-	more    bool      // there is work without waiting
+	ackDue   time.Time // when pending acks must be written; zero if there are none
+	checkDue time.Time // when to check again that the files still exist
+	more     bool      // cleanup or compaction has more work, so do not wait
 }
 
-// group is what is written and synced at once.
+// group is a batch of records that are written and synced together.
 type group struct {
 	pending
 	moves    []move
-	messages bool // there are some
-	force    bool // sync it, whatever the interval
+	messages bool // the group contains newly appended messages
+	force    bool // sync the group immediately, regardless of Options.Interval
 }
 
-// run goes on from Open to Close.
+// run is the committer's loop. It runs from Open until Close.
 func (c *committer) run() {
 	defer close(c.done)
 	now := time.Now()
-	c.lookDue = now.Add(ProbeInterval)
-	c.space.refill(now)
+	c.checkDue = now.Add(ProbeInterval)
+	c.space.restoreReserve(now)
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for c.wait(timer) {
@@ -56,7 +56,7 @@ func (c *committer) run() {
 	c.closeFiles()
 }
 
-// wait returns when there is something to do, false when that is to close.
+// wait blocks until there is work to do. It returns false when the store is being closed.
 func (c *committer) wait(timer *time.Timer) bool {
 	for {
 		at, ok := c.due(time.Now())
@@ -83,7 +83,7 @@ func (c *committer) wait(timer *time.Timer) bool {
 	}
 }
 
-// due returns when the next step is to be made, if anything waits for one.
+// due returns the time of the next step, or false if none is scheduled.
 func (c *committer) due(now time.Time) (at time.Time, ok bool) {
 	c.mu.Lock()
 	urgent, lazy := c.next.urgent(), c.next.lazy()
@@ -94,7 +94,7 @@ func (c *committer) due(now time.Time) (at time.Time, ok bool) {
 	if lazy && c.ackDue.IsZero() {
 		c.ackDue = now.Add(AckDelay)
 	}
-	times := []time.Time{c.lookDue, c.syncDue, c.space.probeDue, c.ackDue}
+	times := []time.Time{c.checkDue, c.syncDue, c.space.probeDue, c.ackDue}
 	if c.space.stalled {
 		times = times[:3]
 	}
@@ -106,13 +106,14 @@ func (c *committer) due(now time.Time) (at time.Time, ok bool) {
 	return at, !at.IsZero()
 }
 
-// step writes what is pending and looks after space. An error ends the store.
+// step writes the pending records and then reclaims disk space. An error makes the store fail
+// permanently.
 func (c *committer) step(now time.Time) error {
-	c.look(now)
+	c.checkFiles(now)
 	if !c.space.probeDue.IsZero() && !now.Before(c.space.probeDue) {
-		c.space.refill(now)
+		c.space.restoreReserve(now)
 	}
-	if err := c.commit(now, c.moving.prepareMoves()); err != nil {
+	if err := c.commit(now, c.compactor.prepareMoves()); err != nil {
 		return err
 	}
 	if !c.syncDue.IsZero() && !now.Before(c.syncDue) {
@@ -120,16 +121,16 @@ func (c *committer) step(now time.Time) error {
 			return err
 		}
 	}
-	return c.tidy(now)
+	return c.reclaim(now)
 }
 
-// commit writes one group and tells those who wait for it.
+// commit writes one group and notifies its waiters.
 func (c *committer) commit(now time.Time, moves []move) error {
 	g := c.take(moves)
 	c.ackDue = time.Time{}
 	err := c.write(g, now)
 	if isFull(err) {
-		if err = c.takeBack(); err == nil {
+		if err = c.rollBack(); err == nil {
 			c.abandon(g, ErrFull)
 			return nil
 		}
@@ -138,7 +139,7 @@ func (c *committer) commit(now time.Time, moves []move) error {
 	c.mu.Lock()
 	c.writing = nil
 	c.mu.Unlock()
-	c.settle(g, err)
+	c.complete(g, err)
 	if 0 < cap(g.buf) && (cap(g.buf) <= keepBuffer || len(g.buf) >= cap(g.buf)/4) {
 		c.spare = g.buf[:0]
 	}
@@ -149,19 +150,19 @@ func (c *committer) commit(now time.Time, moves []move) error {
 	return err
 }
 
-// take makes a group of what is pending: mark, messages, copies, delivery
-// counts, acknowledgements. Behind it a new one begins to fill.
+// take turns the pending records into a group and starts collecting the next one. The group contains,
+// in order: a mark, new messages, messages copied by compaction, delivery counts and acks.
 func (c *committer) take(moves []move) *group {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	g := &group{pending: c.next, moves: moves, force: len(moves) > 0 || len(c.next.syncs) > 0}
 	g.messages = len(g.buf) > markBytes
-	c.woken, c.dozing = false, false
+	c.wokenUrgent, c.wokenLazy = false, false
 	if len(g.buf) == markBytes && !g.lazy() && len(moves) == 0 {
-		if cap(g.buf) > keepBuffer || cap(c.spare) > keepBuffer { // groups were larger
+		if cap(g.buf) > keepBuffer || cap(c.spare) > keepBuffer { // free buffers left over from larger groups
 			c.next.buf, c.spare = make([]byte, markBytes), nil
 		}
-		g.buf = nil // nothing for the log, so the buffer stays where it is
+		g.buf = nil // nothing to write to the log, so the next group keeps the buffer
 		c.next = pending{segment: g.segment, salt: g.salt, base: g.base, buf: c.next.buf}
 		return g
 	}
@@ -176,12 +177,12 @@ func (c *committer) take(moves []move) *group {
 	return g
 }
 
-// begin starts to fill a group that will stand at the given place, or at the
-// beginning of the next segment if this one is full. s.mu is held.
+// begin starts a new pending group at the given position, or at the start of the next segment if this
+// one is full. The caller must hold mu.
 func (c *committer) begin(number, salt, base uint32) {
 	if int64(base) >= c.opts.SegmentBytes && !c.missing {
 		number, base = number+1, fileHeader
-		salt = c.segs.need(number, newSalt()).salt
+		salt = c.segs.getOrAdd(number, newSalt()).salt
 	}
 	c.next = pending{
 		segment: number, salt: salt, base: base,
@@ -190,8 +191,8 @@ func (c *committer) begin(number, salt, base uint32) {
 	c.spare, c.waiters = nil, nil
 }
 
-// write brings a group to the disk, first the journal's part. If the error is a
-// full disk, nothing of what is still in the group is there.
+// write writes a group to disk, the journal records first. If it fails because the disk is full, the
+// records that remain in g have not been stored.
 func (c *committer) write(g *group, now time.Time) error {
 	if len(g.journal) > 0 {
 		if err := c.writeJournal(g, now); err != nil {
@@ -212,10 +213,10 @@ func (c *committer) write(g *group, now time.Time) error {
 	return nil
 }
 
-// writeJournal also settles what it writes: from here on only the log can fail
-// for want of space.
+// writeJournal writes the group's journal records, notifies their waiters and removes the records
+// from g. If the disk then fills up, only the log records of the group fail.
 func (c *committer) writeJournal(g *group, now time.Time) error {
-	if err := c.space.withRoom(func() error { return c.journal.write(g.journal) }, now); err != nil {
+	if err := c.space.withReserve(func() error { return c.journal.write(g.journal) }, now); err != nil {
 		return err
 	}
 	if c.opts.Interval == 0 || g.force {
@@ -225,7 +226,7 @@ func (c *committer) writeJournal(g *group, now time.Time) error {
 	}
 	written := &group{pending: pending{journal: g.journal}}
 	g.journal = nil
-	c.settle(written, nil)
+	c.complete(written, nil)
 	return nil
 }
 
@@ -233,8 +234,8 @@ func (w *writer) dirty() bool {
 	return w.synced < w.active.size || w.journal.synced < w.journal.size
 }
 
-// settle tells everybody what became of a group that was written, or failed.
-func (c *committer) settle(g *group, err error) {
+// complete notifies the waiters of a group that it was written, or that it failed with err.
+func (c *committer) complete(g *group, err error) {
 	for _, w := range g.waiters {
 		w.Stored(err)
 	}
@@ -247,11 +248,11 @@ func (c *committer) settle(g *group, err error) {
 		done <- err
 	}
 	if err == nil {
-		c.moving.moved(g.moves)
+		c.compactor.moved(g.moves)
 	}
 }
 
-// fail ends the store: everything pending is refused, and all that comes.
+// fail puts the store in a permanent error state. All pending and future writes fail with err.
 func (c *committer) fail(err error) {
 	c.mu.Lock()
 	c.err = err
@@ -259,7 +260,7 @@ func (c *committer) fail(err error) {
 	g := &group{pending: c.next}
 	c.next = pending{segment: g.segment, salt: g.salt, base: g.base}
 	c.mu.Unlock()
-	c.opts.Logger.Error("store failed", "err", err)
-	c.tell(err)
-	c.settle(g, err)
+	c.opts.Logger.Error("the message store has failed and accepts no more writes", "err", err)
+	c.notify(err)
+	c.complete(g, err)
 }

@@ -5,48 +5,48 @@ import (
 	"io"
 )
 
-// How much of a segment one group of compaction copies at most, and reads.
+// The maximum number of bytes that compaction copies, and scans, for one group.
 const (
 	moveBytes = 1 << 20
 	moveScan  = 8 << 20
 )
 
-// mover copies what is live from the oldest segment to the end of the log. It belongs
-// to the committer and works between the groups, so no acknowledgement gets lost: after
-// an Ack the index says no when Live asks it, and an Ack that comes later is written
-// behind the copy.
-type mover struct {
+// compactor copies the live messages of the oldest segment to the end of the log, so that the segment
+// can be deleted. It runs on the committer's goroutine between groups, so it cannot undo an ack:
+// Index.Live reports false for a message that is already acked, and a later ack is written after the
+// copy.
+type compactor struct {
 	*Store
-	seg  *segment // nil: nothing to do
+	seg  *segment // the segment being compacted; nil if there is none
 	scan scanner
-	buf  []byte // what the moves of one group point into
+	buf  []byte // holds the encoded copies for one group
 }
 
-// move is a message that is copied to the end of the log.
+// move is a message that compaction copies to the end of the log.
 type move struct {
 	refs  []Ref
 	from  Loc
-	to    Loc // set when its group is taken
+	to    Loc // the new position; set when the group is taken
 	bytes []byte
 }
 
-// plan decides whether there is something to compact in front of the active segment,
-// and reports it.
-func (m *mover) plan(active *segment) bool {
-	if m.seg != nil && !m.seg.gone {
+// plan chooses a segment older than active to compact, unless one is already in progress. It reports
+// whether there is compaction work to do.
+func (m *compactor) plan(active *segment) bool {
+	if m.seg != nil && !m.seg.deleted {
 		return true
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	seg := m.segs.victim(active.number, m.full)
+	seg := m.segs.toCompact(active.number, m.full)
 	if seg != nil && m.full && seg.liveBytes() > m.opts.ReserveBytes/4 {
-		seg = nil // the reserve is for acknowledgements
+		seg = nil // the copies would use up the reserved space that acks need
 	}
 	if seg == nil {
-		*m = mover{Store: m.Store}
+		*m = compactor{Store: m.Store}
 		return false
 	}
-	*m = mover{
+	*m = compactor{
 		Store: m.Store,
 		seg:   seg,
 		scan:  scanner{f: seg.file, size: seg.size, salt: seg.salt, off: fileHeader},
@@ -54,9 +54,10 @@ func (m *mover) plan(active *segment) bool {
 	return true
 }
 
-// prepareMoves returns the copies for the next group, encoded for its place.
-func (m *mover) prepareMoves() []move {
-	if m.seg == nil || m.seg.gone {
+// prepareMoves scans the next part of the segment and returns copies of its live messages, encoded
+// for the segment that the next group goes to.
+func (m *compactor) prepareMoves() []move {
+	if m.seg == nil || m.seg.deleted {
 		return nil
 	}
 	m.mu.Lock()
@@ -81,13 +82,13 @@ func (m *mover) prepareMoves() []move {
 	return moves
 }
 
-// endMove marks the segment: all that is live in it has been copied, once the
-// next group is written. What is left is acknowledgements on their way, or
-// damage; then the segment stays, and nothing is lost.
-func (m *mover) endMove(err error) {
+// endMove stops compacting the segment when the scan ends with err. After io.EOF, all its live
+// messages have been copied once the next group is written. If the segment still counts as live after
+// that, acks are outstanding or it is damaged. It is then kept, so nothing is lost.
+func (m *compactor) endMove(err error) {
 	seg := m.seg
 	if !errors.Is(err, io.EOF) {
-		m.opts.Logger.Error("cannot compact", "file", segmentName(seg.number), "offset", m.scan.off, "err", err)
+		m.opts.Logger.Error("cannot compact a log segment; it is kept as it is", "file", segmentName(seg.number), "offset", m.scan.off, "err", err)
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -95,11 +96,12 @@ func (m *mover) endMove(err error) {
 	m.seg = nil
 }
 
-// copyLive encodes a copy of a message for those of its refs that are live.
-func (m *mover) copyLive(kind byte, payload []byte, from Loc, salt uint32) (move, bool) {
+// copyLive encodes a copy of a message for the queues that still hold it. It reports false if none
+// does.
+func (m *compactor) copyLive(kind byte, payload []byte, from Loc, salt uint32) (move, bool) {
 	raw, err := parseMessage(kind, payload)
 	if err != nil {
-		return move{}, false // not possible: the scanner has checked it
+		return move{}, false // cannot happen: the scanner has validated the record
 	}
 	mv := move{from: from}
 	counts := []uint32{}
@@ -121,9 +123,10 @@ func (m *mover) copyLive(kind byte, payload []byte, from Loc, salt uint32) (move
 	return mv, true
 }
 
-// moved tells the index, after the copies are on disk. A ref that is gone by now
-// has been, or will be, counted off in the old segment: its copy was never live.
-func (m *mover) moved(moves []move) {
+// moved reports the new positions to the index once the copies are on disk, and updates the segments'
+// live counts. A message that was acked in the meantime is subtracted from the old segment by its
+// Ack, so its copy never counts as live.
+func (m *compactor) moved(moves []move) {
 	for _, mv := range moves {
 		n := 0
 		for _, ref := range mv.refs {

@@ -43,7 +43,7 @@ func TestSegmentsGo(t *testing.T) {
 	})
 }
 
-// TestOldMessage: one old message does not keep everything behind it.
+// TestOldMessage checks that one old message does not keep all later segments on disk.
 func TestOldMessage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := newPowerFS()
@@ -88,7 +88,8 @@ func TestOldMessage(t *testing.T) {
 	})
 }
 
-// TestSpaceBound: a log of random deaths takes about twice what lives in it.
+// TestSpaceBound checks that, with random acks, the log stays within about twice the size of the live
+// messages.
 func TestSpaceBound(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		rng := newRand(1)
@@ -129,8 +130,8 @@ func (x *ackOnLive) Live(ref Ref, loc Loc) (uint32, bool) {
 	return n, ok
 }
 
-// TestAckWhileMoving: the acknowledgement is behind the copy in the log, and
-// counts where the message was.
+// TestAckWhileMoving checks that an ack during compaction is written after the copy, and is counted
+// in the message's old segment.
 func TestAckWhileMoving(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := &ackOnLive{memIndex: newIndex(), asked: map[Ref]bool{}}
@@ -171,8 +172,7 @@ func TestAckWhileMoving(t *testing.T) {
 	})
 }
 
-// TestReadWhileDeleting: a segment that goes while it is read from is read to
-// the end.
+// TestReadWhileDeleting checks that a read finishes even if its segment is deleted meanwhile.
 func TestReadWhileDeleting(t *testing.T) {
 	s, x := open(t, Options{Dir: t.TempDir(), SegmentBytes: MinSegmentBytes, ReserveBytes: 1})
 	if err := x.put(s, "old", nil, Ref{1, 0}); err != nil {
@@ -209,5 +209,5 @@ func TestReadWhileDeleting(t *testing.T) {
 func gone(s *Store, seg *segment) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return seg.gone
+	return seg.deleted
 }

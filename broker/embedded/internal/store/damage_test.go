@@ -172,7 +172,7 @@ func TestTornIsLogged(t *testing.T) {
 	var log bytes.Buffer
 	s, _ := open(t, Options{Dir: dir + ".unclean", SegmentBytes: MinSegmentBytes, Logger: slog.New(slog.NewTextHandler(&log, nil))})
 	closeStore(t, s)
-	for _, want := range []string{"level=WARN", "file=" + newest, "offset=", "bytes=", "cut off"} {
+	for _, want := range []string{"level=WARN", "file=" + newest, "offset=", "bytes=", "truncated an incomplete write"} {
 		if !strings.Contains(log.String(), want) {
 			t.Errorf("log does not have %q: %s", want, &log)
 		}

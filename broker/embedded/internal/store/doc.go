@@ -1,70 +1,69 @@
-// Package store keeps the messages and the topology of the embedded broker in a
-// directory: an append-only log of segments for messages, acknowledgements and
-// delivery counts, and a small journal for everything else.
+// Package store keeps the messages and topology of the embedded broker in a directory. Messages, acks
+// and delivery counts go to an append-only log, which is split into segment files. Everything else
+// goes to a small key-value journal.
 //
-//	s, err := store.Open(store.Options{Dir: dir}, index) // locks, replays into index
-//	loc, err := s.Append(&rec, refs, waiter)             // waiter.Stored(nil): on disk
-//	s.Ack(ref, loc)                                      // gone, within the next commit
+//	s, err := store.Open(store.Options{Dir: dir}, index) // locks the directory, replays it into index
+//	loc, err := s.Append(&rec, refs, waiter)             // calls waiter.Stored(nil) once on disk
+//	s.Ack(ref, loc)                                      // written with the next commit
 //	err = s.Close()
 //
-// The store holds nothing per message. What is in which queue, and where its
-// bytes are, is known to the Index, which Open fills and compaction asks.
+// The store keeps no state per message. The caller's Index knows which messages are in which queue
+// and where they are in the log. Open fills the index, and compaction consults it. A message is live
+// until it has been acked.
 //
-// # What is durable when
+// # Durability
 //
-//   - One goroutine, the committer, writes what has been buffered as one group
-//     and calls fsync once for it; what arrives meanwhile is the next group.
-//     Stored(nil) is called after that fsync: the record survives the loss of
-//     the process and of power. The same holds for PutMeta and DeleteMeta.
-//   - With Options.Interval above 0, Stored(nil) is called after the write and
-//     before the fsync, which follows within Interval. The record survives the
-//     loss of the process, not of power: up to Interval of confirmed records is
-//     then lost, always the newest.
-//   - An acknowledgement and a delivery count wait for the next group, at most
-//     AckDelay when nothing else is written. Those not yet written when the
-//     process dies are as if never made, so the message is delivered again; those
+//   - One goroutine, the committer, writes everything that has been buffered as one group and calls
+//     fsync once for it (group commit). Records that arrive meanwhile form the next group.
+//     Stored(nil) is called after the fsync, so the record survives a crash or a power failure. The
+//     same holds for PutMeta and DeleteMeta.
+//   - With Options.Interval above 0, Stored(nil) is called after the write, and the fsync follows
+//     within Interval. The record survives a crash of the process, but a power failure loses the
+//     records confirmed in the last Interval.
+//   - Acks and delivery counts are written with the next group, and wait at most AckDelay if nothing
+//     else is written. A crash loses those not yet written, so the message is delivered again. Those
 //     on disk are never undone.
-//   - Stored(err) means that the store does not promise the record. After ErrFull
-//     it is not in the log. After another error it may be there at the next Open.
+//   - Stored(err) means that the record is not guaranteed to be stored. After ErrFull it is not in
+//     the log. After any other error it may be there at the next Open.
 //
-// # Order and concurrency
+// # Ordering and concurrency
 //
-// All methods of Store may be called concurrently, also with a lock of the index
-// held: none of them waits for the disk or for a callback, except Read (one
-// read), Sync and Close. Waiters, Index.Live, Index.Moved and Options.OnChange are
-// called by the committer, one at a time and without a lock of the store; they
-// must not wait for the disk, that is not for a Waiter, nor call Sync or Close.
-// Waiters are called in the order of Append.
+// All methods of Store are safe for concurrent use, and may be called while holding a lock of the
+// index. None of them waits for the disk or for a callback, except Read (one disk read), Sync and
+// Close.
 //
-// The log has the order of the calls of Append. The acknowledgements and delivery
-// counts of a group stand behind its messages, so an Ack always follows its Append.
+// The committer calls waiters, Index.Live, Index.Moved and Options.OnChange one at a time, without
+// holding the store's lock. They must not wait for another Waiter, or call Sync or Close. Waiters are
+// called in the order of Append.
+//
+// Messages are written in the order of the Append calls. Within a group, acks and delivery counts
+// come after the messages, so an ack always follows its message.
 //
 // # Recovery
 //
-// Open reads the journal, then every segment in order. A record that is not whole
-// in the newest segment, or in the journal, is the end of an interrupted write if
-// nothing says that it was once on disk: it is cut off with all that follows it,
-// and a warning says where and how much. Each group begins with a mark that says
-// how much of the file was on disk when the group was written. If such a mark
-// follows, or a newer segment, or a clean Close, then the record was once whole:
-// Open changes nothing and returns a *CorruptError with file and offset. Fsck
-// reports all such places, Repair gives up what is in them.
+// Open reads the journal and then every segment in order. An incomplete record in the newest segment
+// or the journal is treated as an interrupted (torn) write, unless there is evidence that it had been
+// synced. Open truncates the file there and logs a warning with the offset and size.
 //
-// # Space
+// Each group begins with a mark record that says how much of the file had been synced when the group
+// was written. A later mark that covers the bad record, a newer segment, or a clean Close proves that
+// the record was once complete. Open then changes nothing and returns a *CorruptError with the file
+// and offset. Fsck lists all such damage, and Repair discards it.
 //
-// A segment is deleted when nothing in it is live and no older one is left. If
-// more than half of the bytes in full segments are dead, what is live in the
-// oldest one is copied to the end of the log, under the same Refs. So the log
-// takes at most about twice the room of the live messages, and two segments.
+// # Disk space
 //
-// When the disk is full, the store gives up a reserve that it allocated before:
-// the group at hand and later acknowledgements are written there. Append and
-// PutMeta return ErrFull, Options.OnChange is called, and the committer tries to
-// allocate the reserve again, each ProbeInterval and whenever a segment was
-// deleted. Once it succeeds, the store takes messages again.
+// The oldest segment is deleted when it has no live messages. If less than half of the bytes in
+// closed segments are live, compaction copies the live messages of the oldest segment to the end of
+// the log, with the same Refs. The log therefore needs at most about twice the size of the live
+// messages, plus two segments.
 //
-// The same happens, with ErrMissing, when the directory is deleted or another one is in
-// its place, until it is back.
+// The store allocates a reserve file in advance. When the disk is full, it deletes that file to make
+// room for the current group and for later acks. Append and PutMeta then return ErrFull, and
+// Options.OnChange is called. The committer tries to allocate the reserve again every ProbeInterval
+// and after deleting a segment. Once that succeeds, the store accepts messages again.
 //
-// The format of the files is in broker/embedded/README.md.
+// If the directory is deleted or replaced, the store rejects messages in the same way, with
+// ErrMissing, until the directory is back.
+//
+// broker/embedded/README.md describes the file format.
 package store

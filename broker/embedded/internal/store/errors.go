@@ -5,17 +5,17 @@ import (
 	"fmt"
 )
 
-// Errors to compare with errors.Is.
+// Errors returned by the store. Compare them with errors.Is.
 var (
 	ErrFull    = errors.New("store: disk is full")
-	ErrMissing = errors.New("store: the files are gone from their directory")
+	ErrMissing = errors.New("store: the data directory was deleted or replaced")
 	ErrClosed  = errors.New("store: closed")
-	ErrMoved   = errors.New("store: segment is gone") // Read: ask the index for the Loc again
-	ErrBacklog = errors.New("store: disk does not keep up")
+	ErrMoved   = errors.New("store: the message was moved by compaction") // from Read: get the message's new Loc from the index
+	ErrBacklog = errors.New("store: too much data is waiting to be written to disk")
 	ErrTooBig  = errors.New("store: record is too big")
 )
 
-// LockedError says that another process uses the directory.
+// LockedError means that another process is using the directory.
 type LockedError struct {
 	Dir string
 	PID int // 0 if unknown
@@ -29,7 +29,8 @@ func (e *LockedError) Error() string {
 	return fmt.Sprintf("store: %s is in use by process %d", e.Dir, e.PID)
 }
 
-// VersionError says that the directory was written by another version of this program.
+// VersionError means that the directory was written in a format version that this program cannot
+// read.
 type VersionError struct {
 	File      string
 	Got, Want int
@@ -37,18 +38,18 @@ type VersionError struct {
 
 // Error names both versions.
 func (e *VersionError) Error() string {
-	return fmt.Sprintf("store: %s has format version %d, this program reads %d", e.File, e.Got, e.Want)
+	return fmt.Sprintf("store: %s has format version %d, but this program supports only version %d", e.File, e.Got, e.Want)
 }
 
-// CorruptError says that something that was once on disk cannot be read.
+// CorruptError means that data that had been written to disk can no longer be read.
 type CorruptError struct {
-	File    string // name in the directory
-	Segment uint32 // 0 in the journal
+	File    string // file name within the directory
+	Segment uint32 // segment number; 0 for the journal
 	Offset  int64  // where the damaged record begins
 	Reason  string
 }
 
-// Error names the place.
+// Error names the file and offset of the damage.
 func (e *CorruptError) Error() string {
 	return fmt.Sprintf("store: %s is damaged at offset %d: %s", e.File, e.Offset, e.Reason)
 }

@@ -8,24 +8,23 @@ import (
 	"math"
 )
 
-// FormatVersion is the version of the files; broker/embedded/README.md has them as
-// tables.
+// FormatVersion is the version of the file format, which broker/embedded/README.md describes.
 const FormatVersion = 1
 
 const (
 	magic      = "MAGNELOG"
 	fileHeader = 32
-	recHeader  = 9  // crc, length of the payload, kind
-	msgHeader  = 18 // time, counts and lengths
-	refBytes   = 12 // queue, seq
-	copyBytes  = 16 // queue, seq, delivery count
-	runBytes   = 20 // queue, first seq, last seq
+	recHeader  = 9  // size of a record header: checksum, payload length, kind
+	msgHeader  = 18 // size of a message's fixed fields: time, ref count, lengths
+	refBytes   = 12 // size of a ref: queue, seq
+	copyBytes  = 16 // size of a ref with its delivery count
+	runBytes   = 20 // size of an ack range: queue, first seq, last seq
 	markBytes  = recHeader + 12
 	endBytes   = recHeader + 4
 
-	maxName    = math.MaxUint8 // AMQP short strings
-	maxRecord  = 768 << 20     // payload
-	maxEntries = 4096          // acknowledgements or counts in one record
+	maxName    = math.MaxUint8 // maximum length of an exchange or routing key (an AMQP short string)
+	maxRecord  = 768 << 20     // maximum size of a record
+	maxEntries = 4096          // maximum number of ack ranges or delivery counts in one record
 )
 
 // Kinds of files.
@@ -34,32 +33,32 @@ const (
 	kindMeta    = 2
 )
 
-// Kinds of records. 0 is none: zeros are not a record.
+// Kinds of records. 0 is unused, so that zero-filled space is never a valid record.
 const (
-	recMark    = 1 // begins a group: number of the group, bytes of the file known to be on disk
+	recMark    = 1 // starts a group: the group's number, and how many bytes of the file are synced
 	recMessage = 2 // a message and its refs
-	recCopy    = 3 // a message from an older segment, its refs with delivery counts
+	recCopy    = 3 // a message copied by compaction; its refs include delivery counts
 	recCounts  = 4 // delivery counts
-	recAcks    = 5 // runs of acknowledged messages
-	recEnd     = 6 // the segment is full: number of the next one
-	recPut     = 7 // journal: key and value
-	recDelete  = 8 // journal: key
-	recLost    = 9 // Repair gave up what is here
+	recAcks    = 5 // ranges of acked messages
+	recEnd     = 6 // ends a segment: the number of the next segment
+	recPut     = 7 // sets a journal key to a value
+	recDelete  = 8 // deletes a journal key
+	recLost    = 9 // covers damaged bytes that Repair has discarded
 )
 
 var errRecord = errors.New("malformed record")
 
-// A constant table of the hardware's checksum.
+// castagnoli is the table for CRC-32C, which CPUs compute in hardware. It is never modified.
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 var le = binary.LittleEndian
 
-// header is the first bytes of a file. Salt goes into the checksum of each
-// record: nothing that a publisher can write, nor another file, has records that
-// this one could be thought to have.
+// header is the start of a segment or journal file. The random salt seeds the checksum of every
+// record in the file, so that neither a message body nor data from another file can pass as one of
+// its records.
 type header struct {
 	kind   uint16
-	number uint32 // of the segment, or of the rewrite of the journal
+	number uint32 // the segment's number, or how often the journal has been rewritten
 	salt   uint32
 }
 
@@ -76,10 +75,10 @@ func (h header) append(dst []byte) []byte {
 
 func parseHeader(b []byte, name string) (header, error) {
 	if len(b) < fileHeader {
-		return header{}, errors.New("header is cut off")
+		return header{}, errors.New("the file header is truncated")
 	}
 	if string(b[:len(magic)]) != magic {
-		return header{}, errors.New("not a file of this store")
+		return header{}, errors.New("not a data file of the embedded broker")
 	}
 	if v := int(le.Uint16(b[8:])); v != FormatVersion && crc32.Checksum(b[:fileHeader-4], castagnoli) == le.Uint32(b[28:]) {
 		return header{}, &VersionError{File: name, Got: v, Want: FormatVersion}
@@ -90,7 +89,8 @@ func parseHeader(b []byte, name string) (header, error) {
 	return header{kind: le.Uint16(b[10:]), number: le.Uint32(b[12:]), salt: le.Uint32(b[16:])}, nil
 }
 
-// beginRecord appends room for a record's header, endRecord fills it in.
+// beginRecord appends a placeholder for a record header. endRecord fills it in after the payload has
+// been appended.
 func beginRecord(dst []byte, kind byte) []byte {
 	return append(dst, 0, 0, 0, 0, 0, 0, 0, 0, kind)
 }
@@ -119,7 +119,8 @@ func appendEnd(dst []byte, salt, next uint32) []byte {
 	return dst
 }
 
-// appendMessage appends a message, as recCopy if counts is not nil.
+// appendMessage appends a message record. Its kind is recCopy if counts is not nil, and otherwise
+// recMessage.
 func appendMessage(dst []byte, salt uint32, m *Record, refs []Ref, counts []uint32) []byte {
 	start := len(dst)
 	kind := byte(recMessage)
@@ -146,15 +147,15 @@ func appendMessage(dst []byte, salt uint32, m *Record, refs []Ref, counts []uint
 	return dst
 }
 
-// messageBytes is what appendMessage appends.
+// messageBytes returns the size of the record that appendMessage writes.
 func messageBytes(m *Record, refs, refSize int) int {
 	return recHeader + msgHeader + refs*refSize + len(m.Exchange) + len(m.Key) + len(m.Props) + len(m.Body)
 }
 
-// rawMessage is a message's payload, taken apart and not copied.
+// rawMessage is a parsed message record. Its slices point into the record's payload.
 type rawMessage struct {
 	time          int64
-	refs          []byte // of copyBytes each in a copy, else of refBytes
+	refs          []byte // encoded refs: copyBytes each in a recCopy, otherwise refBytes
 	exchange, key []byte
 	props, body   []byte
 }
@@ -187,13 +188,13 @@ func parseMessage(kind byte, p []byte) (rawMessage, error) {
 
 func parseRef(p []byte) Ref { return Ref{Queue: le.Uint32(p), Seq: le.Uint64(p[4:])} }
 
-// run is acknowledged messages of a queue that follow each other.
-type run struct {
+// ackRun is a range of acked messages with consecutive sequence numbers in one queue.
+type ackRun struct {
 	queue       uint32
 	first, last uint64
 }
 
-func appendRuns(dst []byte, salt uint32, runs []run) []byte {
+func appendRuns(dst []byte, salt uint32, runs []ackRun) []byte {
 	for len(runs) > 0 {
 		n := min(len(runs), maxEntries)
 		start := len(dst)
@@ -209,13 +210,13 @@ func appendRuns(dst []byte, salt uint32, runs []run) []byte {
 	return dst
 }
 
-// count is a delivery count.
-type count struct {
+// deliveryCount records how often a message has been delivered from a queue.
+type deliveryCount struct {
 	ref Ref
 	n   uint32
 }
 
-func appendCounts(dst []byte, salt uint32, counts []count) []byte {
+func appendCounts(dst []byte, salt uint32, counts []deliveryCount) []byte {
 	for len(counts) > 0 {
 		n := min(len(counts), maxEntries)
 		start := len(dst)
@@ -248,8 +249,8 @@ func appendDelete(dst []byte, salt uint32, key string) []byte {
 	return dst
 }
 
-// checkPayload reports whether a payload with a good checksum is one of its
-// kind. It is not, only if a program with an error wrote it.
+// checkPayload returns an error if a payload is malformed for its kind of record. The checksum has
+// already been verified, so such an error means a bug in the program that wrote it.
 func checkPayload(kind byte, p []byte) error {
 	ok := true
 	switch kind {

@@ -9,15 +9,15 @@ import (
 	"syscall"
 )
 
-// fsys is what the store asks of a file system; the tests lose power below it.
-// What a file holds is durable after sync, what a directory names after syncDir.
+// fsys is the file system interface that the store uses. Tests replace it to simulate power failures.
+// A file's contents are durable after sync, and a directory's entries after syncDir.
 type fsys interface {
 	open(name string, flag int) (file, error)
 	rename(from, to string) error
 	remove(name string) error
 	syncDir(dir string) error
 	list(dir string) ([]string, error)
-	makeDir(dir string) error // with its parents, durable
+	makeDir(dir string) error // also creates parent directories, and syncs them
 	lock(dir string) (io.Closer, error)
 }
 
@@ -27,9 +27,9 @@ type file interface {
 	io.Closer
 	Truncate(size int64) error
 	size() (int64, error)
-	at(name string) bool // whether name still leads to this file
+	hasPath(name string) bool // reports whether the path name still refers to this file
 	sync() error
-	allocate(size int64) error // like writing zeros: the space is there or there is an error
+	allocate(size int64) error // reserves disk space as writing zeros would, or fails
 }
 
 // isFull reports whether an operation failed because there is no space.
@@ -102,8 +102,9 @@ func (f osFile) size() (int64, error) {
 	return info.Size(), nil
 }
 
-// at says no only if it is certain: a file system that does not answer is no reason.
-func (f osFile) at(name string) bool {
+// hasPath reports false only if the file is certainly no longer at name. Any other error from the
+// file system counts as true.
+func (f osFile) hasPath(name string) bool {
 	there, err := os.Stat(name)
 	if err != nil {
 		return !errors.Is(err, fs.ErrNotExist)
@@ -115,7 +116,7 @@ func (f osFile) at(name string) bool {
 func (f osFile) sync() error               { return datasync(f.File) }
 func (f osFile) allocate(size int64) error { return allocate(f.File, size) }
 
-// writeZeros takes space on file systems that cannot allocate it.
+// writeZeros reserves disk space on file systems that do not support fallocate.
 func writeZeros(f io.WriterAt, size int64) error {
 	zeros := make([]byte, min(size, 1<<20))
 	for off := int64(0); off < size; off += int64(len(zeros)) {
@@ -126,7 +127,8 @@ func writeZeros(f io.WriterAt, size int64) error {
 	return nil
 }
 
-// faultFS asks before each operation that changes the disk.
+// faultFS injects errors for tests. It calls fault before each operation that changes the disk, and
+// fails the operation if fault returns an error.
 type faultFS struct {
 	fsys
 	fault func(Op, string) error
@@ -175,7 +177,7 @@ func (f faultFS) syncDir(dir string) error {
 
 func (f faultFile) WriteAt(p []byte, off int64) (int, error) {
 	if err := f.fault(OpWrite, f.name); err != nil {
-		// Half of it arrives, as on a disk that fills up.
+		// Write half of the data, as a disk that fills up might.
 		n, _ := f.file.WriteAt(p[:len(p)/2], off)
 		return n, err
 	}

@@ -6,7 +6,8 @@ import (
 	"syscall"
 )
 
-// datasync leaves out the times of the file, which nobody reads.
+// datasync calls fdatasync, which unlike fsync does not flush the file's timestamps. The store never
+// reads them.
 func datasync(f *os.File) error {
 	for {
 		if err := syscall.Fdatasync(int(f.Fd())); !errors.Is(err, syscall.EINTR) {

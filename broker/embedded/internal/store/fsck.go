@@ -7,27 +7,27 @@ import (
 	"path/filepath"
 )
 
-// Report is what Fsck found.
+// Report is the result of Fsck or Repair.
 type Report struct {
 	Files    int
 	Bytes    int64
 	Segments int
-	Keys     int // in the journal
-	Messages int // in segments, copies and dead ones too
-	Live     int // refs
+	Keys     int // number of keys in the journal
+	Messages int // number of message records, including copied and acked ones
+	Live     int // number of messages still queued, counted once per queue
 
-	// Torn is what Open would cut off: ends of interrupted writes. No promise was
-	// made for what is there.
+	// Torn lists the ends of interrupted writes, which Open truncates. Nothing in them had been
+	// confirmed.
 	Torn []Problem
-	// Problems are what keeps Open from reading the directory.
+	// Problems lists the damage that prevents Open from reading the directory.
 	Problems []Problem
 }
 
-// Problem is a part of a file that cannot be read.
+// Problem describes a part of a file that cannot be read.
 type Problem struct {
 	File   string
 	Offset int64
-	Bytes  int64 // 0: unknown, or something that should follow is missing
+	Bytes  int64 // size of the damage; 0 if it is unknown or data is missing
 	Reason string
 }
 
@@ -36,22 +36,22 @@ func (p Problem) String() string {
 	return fmt.Sprintf("%s: offset %d, %d bytes: %s", p.File, p.Offset, p.Bytes, p.Reason)
 }
 
-// Fsck reads a whole directory and changes nothing. It needs memory for the live
-// messages. The error is a *LockedError if a process uses the directory, or what
-// kept Fsck from reading; what is wrong with the contents is in the report.
+// Fsck checks all files in a directory without changing them. It needs memory in proportion to the
+// number of queued messages. Damaged data is listed in the report. The error is a *LockedError if a
+// process is using the directory, or else the error that prevented reading it.
 func Fsck(dir string) (Report, error) { return check(&checker{fs: osFS{}, dir: dir}, lockShared) }
 
-// checker goes through the files of a directory.
+// checker holds the state of one run of Fsck or Repair.
 type checker struct {
 	fs     fsys
 	dir    string
 	report Report
 	live   map[Ref]struct{}
 	keys   map[string]struct{}
-	fix    bool // Repair
+	fix    bool // repair the damage that is found
 }
 
-// check goes through all files, the journal last.
+// check locks the directory and checks every segment, and then the journal.
 func check(c *checker, lock locker) (Report, error) {
 	if _, err := c.fs.list(c.dir); err != nil {
 		return Report{}, fmt.Errorf("store: %w", err)
@@ -81,7 +81,8 @@ func check(c *checker, lock locker) (Report, error) {
 	return c.report, nil
 }
 
-// gap reports the segments that are missing before the i-th.
+// gap reports any segments missing between numbers[i-1] and numbers[i]. A repair replaces them with
+// empty ones.
 func (c *checker) gap(numbers []uint32, i int) error {
 	if i == 0 {
 		return nil
@@ -151,7 +152,8 @@ func (c *checker) segment(n uint32, newest bool) error {
 	return nil
 }
 
-// open returns nil for a file with a bad header, which is reported.
+// open opens a file for checking. If the file's header is invalid, it adds that to the report and
+// returns a nil walker.
 func (c *checker) open(name string, kind uint16, n uint32, newest bool) (*walker, file, error) {
 	flag := os.O_RDONLY
 	if c.fix {
@@ -172,7 +174,7 @@ func (c *checker) open(name string, kind uint16, n uint32, newest bool) (*walker
 			return nil, nil, nil
 		}
 		c.problem(p)
-		return nil, nil, c.setAside(name)
+		return nil, nil, c.renameDamaged(name)
 	}
 	if err != nil {
 		f.Close()
@@ -187,7 +189,7 @@ func (c *checker) open(name string, kind uint16, n uint32, newest bool) (*walker
 		}
 		c.problem(p)
 		if c.fix {
-			return w.giveUp(f, d)
+			return w.markLost(f, d)
 		}
 		return nil
 	}
@@ -199,7 +201,7 @@ func (c *checker) record(kind byte, p []byte) error {
 	case recMessage, recCopy:
 		raw, err := parseMessage(kind, p)
 		if err != nil {
-			return err // not possible: the scanner has checked it
+			return err // cannot happen: the scanner has validated the record
 		}
 		c.report.Messages++
 		for b := raw.refs; len(b) > 0; b = b[refSize(kind):] {
@@ -213,7 +215,8 @@ func (c *checker) record(kind byte, p []byte) error {
 	return nil
 }
 
-// acked goes through the shorter one: a range may be longer than all there is.
+// acked removes a range of messages from c.live. It iterates over the range or over the map,
+// whichever is smaller, because a range can be far longer than the number of messages.
 func (c *checker) acked(first Ref, last uint64) {
 	if last-first.Seq >= uint64(len(c.live)) {
 		for r := range c.live {

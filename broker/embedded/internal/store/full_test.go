@@ -63,7 +63,7 @@ func fullDisk(t *testing.T, o Options) {
 	if err := s.PutMeta("key", nil, nil); !errors.Is(err, ErrFull) {
 		t.Errorf("put on a full disk: %v", err)
 	}
-	// The newest half first, so that no segment gets free, and no run goes on.
+	// Ack the newest half first, so that no segment becomes free and no ack ranges merge.
 	for i := len(confirmed) - 1; i > len(confirmed)/2; i -= 2 {
 		x.ack(s, Ref{1, uint64(i)})
 	}
@@ -110,8 +110,8 @@ func TestFullSmallDisk(t *testing.T) {
 	})
 }
 
-// TestFullAndPowerLoss: what was confirmed before the disk was full, and what was
-// acknowledged afterwards, outlives the power.
+// TestFullAndPowerLoss checks that messages confirmed before the disk was full, and acks made
+// afterwards, survive a power failure.
 func TestFullAndPowerLoss(t *testing.T) {
 	for seed := range rounds("MAGNE_STORE_POWER", 8) {
 		disk := newPowerFS()

@@ -14,8 +14,8 @@ func FuzzRecord(f *testing.F) {
 	f.Add(appendMessage(nil, 1, &m, []Ref{{1, 2}}, []uint32{9}), uint32(1))
 	f.Add(appendMark(nil, 2, 3, 4), uint32(2))
 	f.Add(appendEnd(nil, 2, 3), uint32(2))
-	f.Add(appendRuns(nil, 1, []run{{1, 2, 3}}), uint32(1))
-	f.Add(appendCounts(nil, 1, []count{{Ref{1, 2}, 3}}), uint32(1))
+	f.Add(appendRuns(nil, 1, []ackRun{{1, 2, 3}}), uint32(1))
+	f.Add(appendCounts(nil, 1, []deliveryCount{{Ref{1, 2}, 3}}), uint32(1))
 	f.Add(appendPut(nil, 1, "key", []byte("value")), uint32(1))
 	f.Add(appendDelete(nil, 1, "key"), uint32(1))
 	f.Fuzz(func(t *testing.T, b []byte, salt uint32) {
@@ -57,7 +57,7 @@ func FuzzOpen(f *testing.F) {
 	salted := header{kind: kindSegment, number: 1, salt: 1}.append(nil)
 	m := Record{Key: "key", Body: []byte("body")}
 	good := appendMessage(appendMark(nil, 1, 1, fileHeader), 1, &m, []Ref{{1, 1}}, nil)
-	good = appendMark(appendRuns(good, 1, []run{{1, 1, 1}}), 1, 2, uint32(fileHeader+len(good)))
+	good = appendMark(appendRuns(good, 1, []ackRun{{1, 1, 1}}), 1, 2, uint32(fileHeader+len(good)))
 	f.Add(good, []byte{}, true)
 	f.Add(good[:len(good)-3], appendPut(nil, 1, "key", nil), false)
 	f.Add(append(good, good...), appendDelete(nil, 1, "key"), true)

@@ -13,11 +13,12 @@ const (
 	journalName = "journal"
 	journalNew  = "journal.new"
 
-	// The journal is rewritten when it is twice what is in it, and worth it.
+	// The journal is rewritten when the file is more than twice the size of its current keys and
+	// values, and also larger than this.
 	defaultJournalMin = 1 << 20
 )
 
-// metaOp sets a key, or deletes it if value is nil.
+// metaOp sets a journal key, or deletes it if value is nil.
 type metaOp struct {
 	key   string
 	value []byte
@@ -26,8 +27,8 @@ type metaOp struct {
 
 func newSalt() uint32 { return rand.Uint32() }
 
-// journal is the file of what PutMeta and DeleteMeta did. It is small, and all
-// of it is in memory for the next rewrite.
+// journal is the file that records the PutMeta and DeleteMeta calls. It is small, so all current keys
+// and values are also kept in memory for the next rewrite.
 type journal struct {
 	fs  fsys
 	dir string
@@ -38,15 +39,15 @@ type journal struct {
 	synced int64
 	groups uint64
 	clean  bool
-	limit  int64 // rewrite beyond it
-	min    int64 // but not before
+	limit  int64 // file size above which the journal is rewritten
+	min    int64 // lower bound for limit
 
 	live      map[string][]byte
 	liveBytes int64
 }
 
-// write appends a group. If it fails for want of space, the file is as before,
-// on disk too.
+// write appends ops to the file as one group. If the write fails, it truncates the file to its
+// previous size and syncs it.
 func (j *journal) write(ops []metaOp) error {
 	buf := appendMark(nil, j.header.salt, j.groups+1, uint32(j.synced))
 	for _, op := range ops {
@@ -57,7 +58,7 @@ func (j *journal) write(ops []metaOp) error {
 		}
 	}
 	if _, err := j.f.WriteAt(buf, j.size); err != nil {
-		if err := j.takeBack(); err != nil {
+		if err := j.rollBack(); err != nil {
 			return err
 		}
 		return fmt.Errorf("store: write the journal: %w", err)
@@ -71,9 +72,9 @@ func (j *journal) write(ops []metaOp) error {
 	return nil
 }
 
-func (j *journal) takeBack() error {
+func (j *journal) rollBack() error {
 	if err := j.f.Truncate(j.size); err != nil {
-		return fmt.Errorf("store: truncate the journal: %v", err) //nolint:errorlint // no going on, see syncFile
+		return fmt.Errorf("store: truncate the journal: %v", err) //nolint:errorlint // must not look like a full disk; see syncFile
 	}
 	if err := syncFile(j.f, journalName); err != nil {
 		return err
@@ -82,7 +83,7 @@ func (j *journal) takeBack() error {
 	return nil
 }
 
-// set does to the map what a record does.
+// set updates the in-memory keys: it stores value, or deletes the key if value is nil.
 func (j *journal) set(key string, value []byte) {
 	if old, ok := j.live[key]; ok {
 		j.liveBytes -= putBytes(key, old)
@@ -98,11 +99,11 @@ func putBytes(key string, value []byte) int64 {
 	return recHeader + 4 + int64(len(key)) + int64(len(value))
 }
 
-// crowded reports whether a rewrite is worth it.
-func (j *journal) crowded() bool { return j.size > j.limit }
+// needsRewrite reports whether the file has grown enough to be worth compacting.
+func (j *journal) needsRewrite() bool { return j.size > j.limit }
 
-// rewrite replaces the file by one with the live keys alone. The old one stays
-// in force until the new one, whole and on disk, has its name.
+// rewrite compacts the journal by replacing the file with one that has only the current keys. The old
+// file remains valid until the new one has been synced and renamed over it.
 func (j *journal) rewrite() error {
 	h := header{kind: kindMeta, number: j.header.number + 1, salt: newSalt()}
 	buf := appendMark(nil, h.salt, j.groups+1, fileHeader)
@@ -145,8 +146,8 @@ func (j *journal) replace(f file, buf []byte) error {
 	return syncDir(j.fs, j.dir)
 }
 
-// createFile makes a file with a header, durable in its directory. A full disk
-// leaves nothing behind.
+// createFile creates a file with a header and syncs both the file and its directory. If the header
+// cannot be written, as on a full disk, it removes the file.
 func createFile(fs fsys, dir, name string, h header) (file, error) {
 	path := filepath.Join(dir, name)
 	f, err := fs.open(path, os.O_RDWR|os.O_CREATE|os.O_TRUNC)
@@ -171,7 +172,8 @@ func createFile(fs fsys, dir, name string, h header) (file, error) {
 	return f, nil
 }
 
-// syncDir, as syncFile, cannot be a full disk to go on from.
+// syncDir syncs a directory. Like syncFile it does not wrap the error, so that a failed sync is never
+// treated as a recoverable full disk.
 func syncDir(fs fsys, dir string) error {
 	if err := fs.syncDir(dir); err != nil {
 		return fmt.Errorf("store: sync directory: %v", err) //nolint:errorlint // see syncFile

@@ -8,7 +8,8 @@ import (
 	"io"
 )
 
-// Without flock nothing keeps two processes from one directory.
+// lockDir always fails on this system. Without flock, nothing could stop two processes from using the
+// same directory.
 func lockDir(dir string) (io.Closer, error) {
 	return nil, fmt.Errorf("store: lock %s: %w", dir, errors.ErrUnsupported)
 }

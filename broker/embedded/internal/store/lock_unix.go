@@ -15,8 +15,8 @@ import (
 
 const lockName = "lock"
 
-// lockDir takes the directory for this process. The kernel gives it back when
-// the process is gone, however it went; the file stays.
+// lockDir locks the directory exclusively and writes this process's id to the lock file. The kernel
+// releases the lock when the process exits, even after a crash. The file is never removed.
 func lockDir(dir string) (io.Closer, error) {
 	f, err := os.OpenFile(filepath.Join(dir, lockName), os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
@@ -28,14 +28,15 @@ func lockDir(dir string) (io.Closer, error) {
 	}
 	pid := strconv.Itoa(os.Getpid()) + "\n"
 	if err := errors.Join(f.Truncate(0), writeString(f, pid)); err != nil && !isFull(err) {
-		// A full disk is no reason not to start: the lock holds without the number.
+		// A full disk is tolerated, because the lock works without the process id.
 		f.Close()
 		return nil, fmt.Errorf("store: lock: %w", err)
 	}
 	return f, nil
 }
 
-// lockShared keeps a process that writes from starting, and changes nothing.
+// lockShared takes a shared lock on the directory, which keeps a broker from opening it. It does not
+// create or change any file.
 func lockShared(dir string) (io.Closer, error) {
 	f, err := os.Open(filepath.Join(dir, lockName))
 	if errors.Is(err, os.ErrNotExist) {

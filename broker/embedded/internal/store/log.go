@@ -5,27 +5,28 @@ import (
 	"time"
 )
 
-// writer has the files that are written: the journal, and the newest segment of the log.
+// writer holds the files that are being written: the journal and the newest segment of the log.
 type writer struct {
 	*Store
 	journal *journal
-	active  *segment // the newest that has a file
+	active  *segment // the newest segment whose file has been created
 	groups  uint64
-	synced  int64     // bytes of active known to be on disk
-	clean   bool      // the last thing in active is a mark that says so
-	syncDue time.Time // zero: nothing waits for one
+	synced  int64     // bytes of active that have been synced
+	clean   bool      // active ends with a mark that says all before it is synced
+	syncDue time.Time // when the next fsync is due; zero if none is pending
 }
 
-// writeLog writes the log's part of a group, which was encoded for its place.
+// writeLog writes a group's log records at the position that they were encoded for, starting a new
+// segment if necessary.
 func (c *committer) writeLog(g *group, now time.Time) error {
 	if g.segment != c.active.number {
-		if err := c.space.withRoom(func() error { return c.roll(g.segment) }, now); err != nil {
+		if err := c.space.withReserve(func() error { return c.roll(g.segment) }, now); err != nil {
 			return err
 		}
 	}
 	c.groups++
 	copy(g.buf, appendMark(nil, g.salt, c.groups, uint32(c.synced)))
-	err := c.space.withRoom(func() error {
+	err := c.space.withReserve(func() error {
 		_, err := c.active.file.WriteAt(g.buf, int64(g.base))
 		return err
 	}, now)
@@ -40,9 +41,9 @@ func (c *committer) writeLog(g *group, now time.Time) error {
 	return nil
 }
 
-// takeBack removes what a write that failed has left in the active segment. It is
-// on disk before the messages are refused: power loss does not bring them back.
-func (w *writer) takeBack() error {
+// rollBack truncates what a failed write has left in the active segment. It syncs the truncation
+// before the messages are rejected, so that they cannot reappear after a power failure.
+func (w *writer) rollBack() error {
 	if err := w.active.file.Truncate(w.active.size); err != nil {
 		return fmt.Errorf("store: truncate %s: %w", segmentName(w.active.number), err)
 	}
@@ -54,7 +55,7 @@ func (w *writer) takeBack() error {
 	return nil
 }
 
-// sync makes durable what was written.
+// sync calls fsync on the journal and the active segment, if they have unsynced data.
 func (w *writer) sync() error {
 	w.syncDue = time.Time{}
 	if err := w.syncJournal(); err != nil {
@@ -89,9 +90,9 @@ func (w *writer) countSyncs(n uint64) {
 	w.stats.Syncs += n
 }
 
-// syncFile hides the kind of an error, so that nobody takes it for a full disk and goes
-// on. After a failed fsync nobody knows what is on the disk, and a later one would not
-// tell.
+// syncFile syncs a file. It deliberately does not wrap the error, so that callers cannot mistake it
+// for a full disk and continue. After a failed fsync the contents of the file are unknown, even if a
+// later fsync succeeds.
 func syncFile(f file, name string) error {
 	if err := f.sync(); err != nil {
 		return fmt.Errorf("store: sync %s: %v", name, err) //nolint:errorlint // see above
@@ -99,8 +100,8 @@ func syncFile(f file, name string) error {
 	return nil
 }
 
-// roll closes the active segment and makes the next one. The end is on disk
-// before the new file is in the directory: only the newest segment can be torn.
+// roll closes the active segment and creates the next one. It syncs the end record before it creates
+// the new file, so only the newest segment can end in an interrupted write.
 func (w *writer) roll(number uint32) error {
 	old := w.active
 	end := appendEnd(nil, old.salt, number)

@@ -5,15 +5,17 @@ import (
 	"time"
 )
 
-// look finds out, before each group and each ProbeInterval, whether the files still have
-// their names. What is written to files that were deleted, or that another file system
-// hides, is gone with the process, and the disk says nothing: so messages are refused.
-// All else goes on in the files as they are, which is right again if they come back.
-func (c *committer) look(now time.Time) {
-	c.lookDue = now.Add(ProbeInterval)
+// checkFiles checks that the open files are still in the data directory. It runs before each group
+// and every ProbeInterval.
+//
+// Writes to files that were deleted, or hidden by another mount, succeed but are lost when the
+// process exits. The store therefore rejects messages while the files are missing. It keeps writing
+// acks and deletions to the open files, which are then up to date if the directory is put back.
+func (c *committer) checkFiles(now time.Time) {
+	c.checkDue = now.Add(ProbeInterval)
 	dir := c.opts.Dir
-	missing := !c.active.file.at(filepath.Join(dir, segmentName(c.active.number))) ||
-		!c.journal.f.at(filepath.Join(dir, journalName))
+	missing := !c.active.file.hasPath(filepath.Join(dir, segmentName(c.active.number))) ||
+		!c.journal.f.hasPath(filepath.Join(dir, journalName))
 	if missing == c.missing {
 		return
 	}
@@ -21,22 +23,22 @@ func (c *committer) look(now time.Time) {
 	c.missing = missing
 	c.mu.Unlock()
 	if missing {
-		c.opts.Logger.Error("the data directory was deleted, or another one is in its place: no messages are taken. "+
-			"What is in the queues is delivered, but gone when this process ends. "+
-			"Put the directory back, or let the queues run empty and restart", "dir", dir)
-		c.tell(ErrMissing)
+		c.opts.Logger.Error("the data directory was deleted or replaced: no messages are accepted. "+
+			"Queued messages are still delivered, but are lost when this process exits. "+
+			"Put the directory back, or let the queues drain and then restart", "dir", dir)
+		c.notify(ErrMissing)
 		c.abandon(c.take(nil), ErrMissing)
 		c.space.stalled = false
 		return
 	}
 	c.opts.Logger.Info("the data directory is back", "dir", dir)
-	c.space.refill(now)
+	c.space.restoreReserve(now)
 	if !c.full {
-		c.tell(nil)
+		c.notify(nil)
 	}
 }
 
-func (s *Store) tell(err error) {
+func (s *Store) notify(err error) {
 	if s.opts.OnChange != nil {
 		s.opts.OnChange(err)
 	}

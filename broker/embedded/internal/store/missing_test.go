@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// TestFilesTakenAway: what is written to files that no name leads to any more is not
-// confirmed, until they are back.
+// TestFilesTakenAway checks that no message is confirmed while the files are missing from the
+// directory.
 func TestFilesTakenAway(t *testing.T) {
 	for name, take := range map[string]func(dir, aside string) error{
 		"moved": os.Rename,
@@ -61,7 +61,7 @@ func TestFilesTakenAway(t *testing.T) {
 			if err := os.Rename(aside, dir); err != nil {
 				t.Fatal(err)
 			}
-			if err := <-told; err != nil { // by the look that nothing asks for
+			if err := <-told; err != nil { // noticed by the periodic check
 				t.Errorf("back, and told %v", err)
 			}
 			if err := put("after", 4); err != nil {

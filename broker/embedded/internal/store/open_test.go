@@ -62,20 +62,20 @@ func TestMissingFiles(t *testing.T) {
 	}
 }
 
-// TestBadHeaders: what is no file of this store is said to be none, and kept.
+// TestBadHeaders checks that a file with an invalid header is reported and kept.
 func TestBadHeaders(t *testing.T) {
 	for name, damage := range map[string]func(b []byte) []byte{
-		"not a file of this store":              func(b []byte) []byte { return append([]byte("PK"), b[2:]...) },
-		"header is cut off":                     func(b []byte) []byte { return b[:20] },
-		"checksum of the header does not match": func(b []byte) []byte { b[13] ^= 1; return b },
-		"header is that of another file, 1.7":   func([]byte) []byte { return header{kindSegment, 7, 1}.append(nil) },
-		"header is that of another file, 2.1":   func([]byte) []byte { return header{kindMeta, 1, 1}.append(nil) },
-		"segment is cut off: it has no end":     func(b []byte) []byte { return b[:fileHeader] },
-		"segment goes on behind its end":        func(b []byte) []byte { return appendMark(b, le.Uint32(b[16:]), 9, 32) },
-		"record is cut off":                     func(b []byte) []byte { return append(b[:len(b)-endBytes], 1, 2, 3) },
-		"record of kind 7 does not belong here": func(b []byte) []byte { return appendPut(b[:fileHeader], le.Uint32(b[16:]), "k", nil) },
-		"record of unknown kind 77":             func(b []byte) []byte { return unknownRecord(b) },
-		"malformed record":                      func(b []byte) []byte { return malformedRecord(b) },
+		"not a data file of the embedded broker":                func(b []byte) []byte { return append([]byte("PK"), b[2:]...) },
+		"the file header is truncated":                          func(b []byte) []byte { return b[:20] },
+		"checksum of the header does not match":                 func(b []byte) []byte { b[13] ^= 1; return b },
+		"the header belongs to another file (type 1, number 7)": func([]byte) []byte { return header{kindSegment, 7, 1}.append(nil) },
+		"the header belongs to another file (type 2, number 1)": func([]byte) []byte { return header{kindMeta, 1, 1}.append(nil) },
+		"segment is truncated: its end record is missing":       func(b []byte) []byte { return b[:fileHeader] },
+		"segment has data after its end record":                 func(b []byte) []byte { return appendMark(b, le.Uint32(b[16:]), 9, 32) },
+		"record is truncated":                                   func(b []byte) []byte { return append(b[:len(b)-endBytes], 1, 2, 3) },
+		"record of kind 7 does not belong here":                 func(b []byte) []byte { return appendPut(b[:fileHeader], le.Uint32(b[16:]), "k", nil) },
+		"record of unknown kind 77":                             func(b []byte) []byte { return unknownRecord(b) },
+		"malformed record":                                      func(b []byte) []byte { return malformedRecord(b) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir := filepath.Join(t.TempDir(), "d")
@@ -131,7 +131,7 @@ func TestVersion(t *testing.T) {
 		_, openErr := Open(Options{Dir: dir}, newIndex())
 		_, fsckErr := Fsck(dir)
 		_, repairErr := Repair(dir)
-		want := fmt.Sprintf("store: %s has format version 2, this program reads 1", name)
+		want := fmt.Sprintf("store: %s has format version 2, but this program supports only version 1", name)
 		for _, err := range []error{openErr, fsckErr, repairErr} {
 			if _, ok := errors.AsType[*VersionError](err); !ok || err.Error() != want {
 				t.Errorf("got %v, want %s", err, want)
@@ -223,7 +223,7 @@ func TestInterval(t *testing.T) {
 	})
 }
 
-// TestAckDelay: acknowledgements wait for company, but not for long.
+// TestAckDelay checks that acks wait for other records, but at most for AckDelay.
 func TestAckDelay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, x := open(t, Options{Dir: "d", ReserveBytes: 1, fs: newPowerFS()})

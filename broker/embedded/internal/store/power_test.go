@@ -14,7 +14,7 @@ import (
 	"time"
 )
 
-// rounds is n, or more where somebody has the time.
+// rounds returns the number in the environment variable env, or n if that is not set.
 func rounds(env string, n int) int {
 	if v, err := strconv.Atoi(os.Getenv(env)); err == nil {
 		return v
@@ -22,7 +22,7 @@ func rounds(env string, n int) int {
 	return n
 }
 
-// ledger is what was promised about a store, by its documentation.
+// ledger records what the store has guaranteed so far, according to its documentation.
 type ledger struct {
 	mu        sync.Mutex
 	appended  map[Ref]string // ever
@@ -257,8 +257,8 @@ func (d *driver) sync() {
 	}
 }
 
-// TestPowerLoss pulls the plug, or kills the process, at a random operation of the
-// disk, again and again over the life of one store.
+// TestPowerLoss simulates a power failure or a crash at a random disk operation, many times over the
+// life of one store.
 func TestPowerLoss(t *testing.T) {
 	for _, interval := range []time.Duration{0, time.Millisecond} {
 		t.Run(interval.String(), func(t *testing.T) {

@@ -285,7 +285,7 @@ func (h *powerFile) size() (int64, error) {
 	return int64(len(h.n.data)), nil
 }
 
-func (h *powerFile) at(name string) bool {
+func (h *powerFile) hasPath(name string) bool {
 	h.fs.mu.Lock()
 	defer h.fs.mu.Unlock()
 	return h.fs.names[name] == h.n

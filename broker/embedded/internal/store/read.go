@@ -2,13 +2,12 @@ package store
 
 import "fmt"
 
-// readAhead is what Read asks for before it knows how much there is.
+// readAhead is how many bytes Read fetches first, before it knows the record's length.
 const readAhead = 4 << 10
 
-// Read reads the message at loc into m, also if it is still on its way to the
-// disk. Props and Body point into memory that the next Read into m reuses. It
-// returns ErrMoved if compaction took the message away meanwhile: the index then
-// has another Loc. Read waits for the disk.
+// Read reads the message at loc into m, even if it has not been written to disk yet. It may block for
+// a disk read. m.Props and m.Body point into a buffer that the next Read into m reuses. If compaction
+// has moved the message, Read returns ErrMoved, and the index has the new Loc.
 func (s *Store) Read(loc Loc, m *Record) error {
 	s.mu.Lock()
 	if b := s.buffered(loc); b != nil {
@@ -33,8 +32,8 @@ func (s *Store) Read(loc Loc, m *Record) error {
 	return m.read(seg, loc, size)
 }
 
-// buffered returns the bytes of a record that is not yet written, with what
-// follows it in its buffer.
+// buffered returns the bytes of the record at loc if it is still in a write buffer, and otherwise
+// nil. The caller must hold mu.
 func (s *Store) buffered(loc Loc) []byte {
 	p := &s.next
 	if s.writing != nil && (loc.Segment != p.segment || loc.Offset < p.base) {
@@ -51,7 +50,7 @@ func (s *Store) release(seg *segment) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	seg.readers--
-	if seg.gone && seg.readers == 0 {
+	if seg.deleted && seg.readers == 0 {
 		seg.file.Close()
 	}
 }
@@ -81,7 +80,7 @@ func (m *Record) read(seg *segment, loc Loc, size int64) error {
 	return m.decode(loc, seg.salt, m.buf[:n])
 }
 
-// grow makes m.buf n bytes long; what was in it may be lost.
+// grow resizes m.buf to n bytes. Its previous contents may be lost.
 func (m *Record) grow(n int64) {
 	if int64(cap(m.buf)) < n {
 		m.buf = make([]byte, n)
@@ -95,7 +94,7 @@ func (m *Record) decode(loc Loc, salt uint32, b []byte) error {
 		return corrupt(loc.Segment, int64(loc.Offset), err.Error())
 	}
 	if kind != recMessage && kind != recCopy {
-		return corrupt(loc.Segment, int64(loc.Offset), "not a message")
+		return corrupt(loc.Segment, int64(loc.Offset), "the record is not a message")
 	}
 	raw, err := parseMessage(kind, p)
 	if err != nil {

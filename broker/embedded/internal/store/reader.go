@@ -5,28 +5,29 @@ import (
 	"slices"
 )
 
-// stretch is how much a Reader asks the system for at once, at most.
-const stretch = 64 << 10
+// maxReadAhead is the most that a Reader reads with one system call.
+const maxReadAhead = 64 << 10
 
-// Reader is for records that mostly lie one after the other: it reads many of them with one
-// call of the system, and the more the longer that goes on. The zero value is usable. It is
-// for one goroutine.
+// Reader reads records that are mostly consecutive in the log. It fetches many records with one
+// system call, and doubles its read-ahead while access stays sequential. The zero value is ready to
+// use. A Reader is not safe for concurrent use.
 type Reader struct {
 	record  Record
 	segment uint32
 	salt    uint32
-	from    int64 // where buf begins
+	from    int64 // offset in the segment at which buf begins
 	buf     []byte
-	ahead   int64 // how much it has read at last
+	ahead   int64 // size of the last read-ahead
 }
 
-// Read is Store.Read. The record is good until the next call.
+// Read is like Store.Read. The record is valid until the next call.
 func (r *Reader) Read(s *Store, loc Loc) (*Record, error) {
 	return r.ReadIf(s, loc, func([]byte) bool { return true })
 }
 
-// ReadIf is Store.Read for a record whose bytes may fit; it returns nil for one whose bytes
-// do not, which costs much less. The record is good until the next call.
+// ReadIf is like Read, but first passes the record's raw bytes to may. If may returns false, ReadIf
+// returns nil without verifying or decoding the record. A record that does not fit in the buffer is
+// returned without calling may.
 func (r *Reader) ReadIf(s *Store, loc Loc, may func(raw []byte) bool) (*Record, error) {
 	b := r.within(loc)
 	if b == nil {
@@ -36,15 +37,15 @@ func (r *Reader) ReadIf(s *Store, loc Loc, may func(raw []byte) bool) (*Record, 
 		b = r.within(loc)
 	}
 	switch {
-	case b == nil: // it is not written yet, or longer than the stretch
+	case b == nil: // the record is not yet on disk, or is larger than the read-ahead
 		return &r.record, s.Read(loc, &r.record)
 	case !may(b):
-		return nil, nil //nolint:nilnil // as it says
+		return nil, nil //nolint:nilnil // nil means that may rejected the record
 	}
 	return &r.record, r.record.decode(loc, r.salt, b)
 }
 
-// within returns a record that is in the buffer as a whole.
+// within returns the record at loc if it is completely in the buffer, and otherwise nil.
 func (r *Reader) within(loc Loc) []byte {
 	at := int64(loc.Offset) - r.from
 	if r.segment != loc.Segment || at < 0 || at+recHeader > int64(len(r.buf)) {
@@ -57,10 +58,11 @@ func (r *Reader) within(loc Loc) []byte {
 	return nil
 }
 
-// fill reads what is written of a segment from a record on; nothing where none of it is.
+// fill reads part of the segment into the buffer, starting at loc. It leaves the buffer empty if the
+// record is not on disk.
 func (r *Reader) fill(s *Store, loc Loc) error {
 	gap := int64(loc.Offset) - r.from - int64(len(r.buf))
-	goesOn := r.segment == loc.Segment && int64(loc.Offset) >= r.from && gap < stretch/4
+	goesOn := r.segment == loc.Segment && int64(loc.Offset) >= r.from && gap < maxReadAhead/4
 	r.buf = r.buf[:0]
 	s.mu.Lock()
 	seg := s.segs.get(loc.Segment)
@@ -69,10 +71,10 @@ func (r *Reader) fill(s *Store, loc Loc) error {
 		return nil
 	}
 	seg.readers++
-	written := seg.size - int64(loc.Offset) // what is behind it may be half of a record
+	written := seg.size - int64(loc.Offset) // data beyond seg.size may be a partly written record
 	s.mu.Unlock()
 	defer s.release(seg)
-	if r.ahead = min(2*r.ahead, stretch); !goesOn {
+	if r.ahead = min(2*r.ahead, maxReadAhead); !goesOn {
 		r.ahead = readAhead
 	}
 	n := max(min(r.ahead, written), 0)

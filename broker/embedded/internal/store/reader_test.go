@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// TestReaderAtTheEnd: what is behind the last group, as half of the next one, is not read
-// ahead.
+// TestReaderAtTheEnd checks that read-ahead stops at the last complete group, and does not include
+// part of the next one.
 func TestReaderAtTheEnd(t *testing.T) {
 	dir := t.TempDir()
 	s, _ := open(t, Options{Dir: dir})

@@ -11,10 +11,9 @@ import (
 	"slices"
 )
 
-// Open takes the directory, made if it is missing, replays what is in it into
-// index and starts the committer. It returns a *LockedError if another process
-// has the directory, a *CorruptError or *VersionError if it cannot be read; then
-// nothing in it was changed.
+// Open creates the directory if necessary, locks it, replays its contents into index and starts the
+// committer. It returns a *LockedError if another process is using the directory, and a *CorruptError
+// or *VersionError if the data cannot be read. In those cases the data is left unchanged.
 func Open(o Options, index Index) (*Store, error) {
 	o = o.withDefaults()
 	if err := o.validate(); err != nil {
@@ -32,21 +31,20 @@ func Open(o Options, index Index) (*Store, error) {
 		wake: make(chan struct{}, 1), quit: make(chan struct{}), done: make(chan struct{}),
 	}
 	j := &journal{fs: o.fs, dir: o.Dir, min: o.journalMin, live: map[string][]byte{}}
-	c := &committer{writer: writer{Store: s, journal: j}, space: space{Store: s}, moving: mover{Store: s}}
+	c := &committer{writer: writer{Store: s, journal: j}, space: space{Store: s}, compactor: compactor{Store: s}}
 	if err := c.recover(); err != nil {
 		c.closeFiles()
 		return nil, err
 	}
 	c.begin(c.active.number, c.active.salt, uint32(c.active.size))
-	// Goroutines: the committer of a store; ends at Close, or when the disk fails and then
-	// Close comes.
+	// Goroutines: the store's committer. It ends at Close, also if the store has failed before.
 	go c.run()
 	return s, nil
 }
 
-// layout is the names in a directory, sorted out.
+// layout lists the store's files that are present in a directory.
 type layout struct {
-	segments []uint32 // in order
+	segments []uint32 // segment numbers in ascending order
 	journal  bool
 }
 
@@ -66,8 +64,8 @@ func readLayout(fsys fsys, dir string) (layout, error) {
 	return l, nil
 }
 
-// check finds files that are missing. Those before the first segment are not:
-// they were deleted.
+// check returns an error if the journal is missing or the segment numbers have a gap. The numbers
+// need not start at 1, because old segments are deleted.
 func (l layout) check() error {
 	if !l.journal && len(l.segments) > 0 {
 		return &CorruptError{File: journalName, Reason: "file is missing"}
@@ -80,7 +78,7 @@ func (l layout) check() error {
 	return nil
 }
 
-// recover reads everything, and cuts off what was not finished.
+// recover replays the journal and all segments into the index, and truncates interrupted writes.
 func (w *writer) recover() error {
 	l, err := readLayout(w.opts.fs, w.opts.Dir)
 	if err != nil {
@@ -104,42 +102,42 @@ func (w *writer) recover() error {
 		}
 		seg.live++
 	}
-	// Only now is it clear that all can be read, so that it may be changed.
+	// Change the files only now that all of them have been read successfully.
 	for _, cut := range append(cuts, more...) {
-		if err := w.cut(cut); err != nil {
+		if err := w.truncateTail(cut); err != nil {
 			return err
 		}
 	}
-	return w.ready()
+	return w.prepareFiles()
 }
 
-// cut is the torn end of a file.
-type cut struct {
-	f      file // nil: the file has not even a header and goes as a whole
+// tornTail is the end of a file that was left by an interrupted write.
+type tornTail struct {
+	f      file // nil if even the header is incomplete; the whole file is then removed
 	name   string
 	damage damage
 }
 
-func (w *writer) cut(c cut) error {
+func (w *writer) truncateTail(c tornTail) error {
 	w.stats.Torn += c.damage.to - c.damage.from
-	w.opts.Logger.Warn("cut off the end of an interrupted write", "file", c.name, "offset", c.damage.from,
+	w.opts.Logger.Warn("truncated an incomplete write left by a crash", "file", c.name, "offset", c.damage.from,
 		"bytes", c.damage.to-c.damage.from, "err", c.damage.reason)
 	if c.f == nil {
 		if err := w.opts.fs.remove(filepath.Join(w.opts.Dir, c.name)); err != nil {
-			return fmt.Errorf("store: remove the torn file: %w", err)
+			return fmt.Errorf("store: remove an incomplete file: %w", err)
 		}
 		return syncDir(w.opts.fs, w.opts.Dir)
 	}
 	if err := c.f.Truncate(c.damage.from); err != nil {
-		return fmt.Errorf("store: cut %s: %w", c.name, err)
+		return fmt.Errorf("store: truncate %s: %w", c.name, err)
 	}
 	return nil
 }
 
-// ready syncs what was read, names included: it may be what a process left that
-// died before its fsync, and neither what the index makes of it nor a newer segment
-// may be on disk before it. Then it makes the files that are missing.
-func (w *writer) ready() error {
+// prepareFiles syncs the recovered files and the directory, and then creates any missing files. The
+// previous process may have crashed before its last fsync. Its data must reach the disk before
+// anything that depends on it, such as new acks or a newer segment.
+func (w *writer) prepareFiles() error {
 	if w.journal.f != nil {
 		if err := syncFile(w.journal.f, journalName); err != nil {
 			return err
@@ -173,7 +171,7 @@ func (w *writer) makeFiles() error {
 		return fmt.Errorf("store: remove %s: %w", journalNew, err)
 	}
 	if w.active == nil {
-		w.active = w.segs.need(1, newSalt())
+		w.active = w.segs.getOrAdd(1, newSalt())
 	}
 	a := w.active
 	if a.file != nil {
@@ -187,7 +185,7 @@ func (w *writer) makeFiles() error {
 	return nil
 }
 
-// openLog opens a file of the store and reads its header.
+// openLog opens a segment or the journal, and returns the file, its header and its size.
 func openLog(fsys fsys, dir, name string, kind uint16, number uint32) (file, header, int64, error) {
 	f, err := fsys.open(filepath.Join(dir, name), os.O_RDWR)
 	if err != nil {
@@ -212,7 +210,7 @@ func readHeader(f file, name string, kind uint16, number uint32) (header, int64,
 	}
 	h, err := parseHeader(b, name)
 	if err == nil && (h.kind != kind || kind == kindSegment && h.number != number) {
-		err = fmt.Errorf("header is that of another file, %d.%d", h.kind, h.number)
+		err = fmt.Errorf("the header belongs to another file (type %d, number %d)", h.kind, h.number)
 	}
 	if _, ok := errors.AsType[*VersionError](err); err != nil && !ok {
 		err = &CorruptError{File: name, Segment: number, Reason: err.Error()}
@@ -220,7 +218,7 @@ func readHeader(f file, name string, kind uint16, number uint32) (header, int64,
 	return h, size, err
 }
 
-func (w *writer) replayJournal(exists bool) ([]cut, error) {
+func (w *writer) replayJournal(exists bool) ([]tornTail, error) {
 	if !exists {
 		return nil, nil
 	}
@@ -247,14 +245,14 @@ func (w *writer) replayJournal(exists bool) ([]cut, error) {
 	return r.cuts, nil
 }
 
-func (w *writer) replaySegments(numbers []uint32) ([]cut, error) {
+func (w *writer) replaySegments(numbers []uint32) ([]tornTail, error) {
 	r := replay{index: w.index}
-	headless, err := w.headless(numbers)
+	headerless, err := w.headerlessSegment(numbers)
 	if err != nil {
 		return nil, err
 	}
-	if headless != nil {
-		r.cuts = append(r.cuts, *headless)
+	if headerless != nil {
+		r.cuts = append(r.cuts, *headerless)
 		numbers = numbers[:len(numbers)-1]
 	}
 	for i, n := range numbers {
@@ -266,10 +264,10 @@ func (w *writer) replaySegments(numbers []uint32) ([]cut, error) {
 	return r.cuts, nil
 }
 
-// headless returns the newest segment if it was not finished making. Nothing is
-// written to one before its header is on disk, so there is nothing in it, and the
-// one before it may still be the newest.
-func (w *writer) headless(numbers []uint32) (*cut, error) {
+// headerlessSegment returns the newest segment as a tornTail if a crash interrupted the writing of
+// its header, and otherwise nil. Records are written only after the header is synced, so such a file
+// holds no data, and the segment before it must be treated as the newest.
+func (w *writer) headerlessSegment(numbers []uint32) (*tornTail, error) {
 	if len(numbers) == 0 {
 		return nil, nil
 	}
@@ -279,7 +277,7 @@ func (w *writer) headless(numbers []uint32) (*cut, error) {
 		return nil, f.Close()
 	}
 	if bad, ok := errors.AsType[*CorruptError](err); ok && size <= fileHeader {
-		return &cut{name: bad.File, damage: damage{to: size, reason: bad.Reason}}, nil
+		return &tornTail{name: bad.File, damage: damage{to: size, reason: bad.Reason}}, nil
 	}
 	return nil, err
 }
@@ -290,7 +288,7 @@ func (w *writer) replaySegment(r *replay, n uint32, newest bool) error {
 	if err != nil {
 		return err
 	}
-	seg := w.segs.need(n, h.salt)
+	seg := w.segs.getOrAdd(n, h.salt)
 	seg.file = f
 	r.file, r.seg, r.f, r.mark.end = name, seg, f, -1
 	wk := walker{
@@ -303,7 +301,7 @@ func (w *writer) replaySegment(r *replay, n uint32, newest bool) error {
 	r.buf = wk.buf[:0]
 	w.active, w.clean = seg, r.mark.clean(seg.size)
 	if wk.ended && newest {
-		w.active, w.clean = w.segs.need(n+1, newSalt()), false
+		w.active, w.clean = w.segs.getOrAdd(n+1, newSalt()), false
 	}
 	return nil
 }

@@ -6,22 +6,24 @@ import (
 	"path/filepath"
 )
 
-// locker takes a directory.
+// locker locks a directory until the result is closed.
 type locker func(dir string) (io.Closer, error)
 
 // damagedSuffix is appended to the name of a file that Repair replaces.
 const damagedSuffix = ".damaged"
 
-// Repair makes a directory readable for Open by giving up what cannot be read,
-// and returns what that was. Messages in it are lost; messages that were
-// acknowledged in it are live again. A file without a usable header is kept,
-// under its name with ".damaged" behind it. Make a copy first.
+// Repair discards the unreadable parts of a directory so that Open succeeds, and reports what it
+// discarded. Messages in those parts are lost, and messages whose acks were in them are delivered
+// again. A file without a valid header is kept, with ".damaged" appended to its name. Copy the
+// directory first.
 func Repair(dir string) (Report, error) {
 	return check(&checker{fs: osFS{}, dir: dir, fix: true}, lockDir)
 }
 
-// giveUp makes a damaged part of a file one record that says so.
-func (w *walker) giveUp(f file, d damage) error {
+// markLost turns a damaged part of a file into a single recLost record, which readers skip. It
+// truncates the file instead if the part is too short for a record or follows the segment's end
+// record.
+func (w *walker) markLost(f file, d damage) error {
 	if d.from == d.to {
 		return nil
 	}
@@ -29,7 +31,7 @@ func (w *walker) giveUp(f file, d damage) error {
 		if err := f.Truncate(d.from); err != nil {
 			return fmt.Errorf("store: repair: %w", err)
 		}
-		return syncFile(f, "what was repaired")
+		return syncFile(f, "the repaired file")
 	}
 	b := make([]byte, d.to-d.from)
 	if _, err := f.ReadAt(b, d.from); err != nil {
@@ -40,10 +42,10 @@ func (w *walker) giveUp(f file, d damage) error {
 	if _, err := f.WriteAt(b[:recHeader], d.from); err != nil {
 		return fmt.Errorf("store: repair: %w", err)
 	}
-	return syncFile(f, "what was repaired")
+	return syncFile(f, "the repaired file")
 }
 
-// endSegment gives a closed segment the end that it lacks.
+// endSegment appends the end record to a closed segment that lacks one.
 func endSegment(f file, salt, n uint32) error {
 	size, err := f.size()
 	if err != nil {
@@ -55,7 +57,7 @@ func endSegment(f file, salt, n uint32) error {
 	return syncFile(f, segmentName(n))
 }
 
-// emptySegment makes one in the place of a segment that is missing.
+// emptySegment creates an empty segment in place of a missing one. It does nothing unless repairing.
 func (c *checker) emptySegment(n uint32) error {
 	if !c.fix {
 		return nil
@@ -69,7 +71,7 @@ func (c *checker) emptySegment(n uint32) error {
 	return endSegment(f, salt, n)
 }
 
-// emptyJournal makes one in the place of a journal that is missing.
+// emptyJournal creates an empty journal in place of a missing one. It does nothing unless repairing.
 func (c *checker) emptyJournal() error {
 	if !c.fix {
 		return nil
@@ -81,8 +83,9 @@ func (c *checker) emptyJournal() error {
 	return j.f.Close()
 }
 
-// setAside renames a file that has no usable header.
-func (c *checker) setAside(name string) error {
+// renameDamaged appends damagedSuffix to the name of a file that has no valid header. It does nothing
+// unless repairing.
+func (c *checker) renameDamaged(name string) error {
 	if !c.fix {
 		return nil
 	}

@@ -1,13 +1,13 @@
 package store
 
-// internMax is how many names replay remembers, so that a million messages with
-// the same routing key have one string.
+// internMax is the maximum number of exchange names and routing keys that replay interns. Interning
+// avoids allocating the same string for every message.
 const internMax = 4096
 
-// markState is what the marks of a file said.
+// markState tracks the mark records seen while a file is replayed.
 type markState struct {
 	group uint64
-	end   int64 // of the last mark, if that said that all before it is on disk
+	end   int64 // end offset of the last mark if it says all before it is synced; else -1
 }
 
 func (m *markState) see(p []byte, off int64) {
@@ -18,27 +18,28 @@ func (m *markState) see(p []byte, off int64) {
 	}
 }
 
-// clean reports whether a file of that size ends with such a mark.
+// clean reports whether a file of this size ends with a mark that says everything before it is
+// synced, as after a clean shutdown.
 func (m *markState) clean(size int64) bool { return m.end == size }
 
-// replay hands the records of a file to the index.
+// replay passes the records of the store's files to the index during Open.
 type replay struct {
 	index Index
 	file  string
 	f     file
-	seg   *segment // nil for the journal
+	seg   *segment // the segment being replayed; nil for the journal
 	mark  markState
-	cuts  []cut
+	cuts  []tornTail
 
-	buf   []byte // the scanner's, from file to file
+	buf   []byte // the scanner's buffer, reused for the next file
 	refs  []Ref
 	names map[string]string
-	last  [2]string // exchange and key of the message before
+	last  [2]string // the previous message's exchange and routing key
 }
 
 func (r *replay) damage(d damage) error {
 	if d.torn {
-		r.cuts = append(r.cuts, cut{f: r.f, name: r.file, damage: d})
+		r.cuts = append(r.cuts, tornTail{f: r.f, name: r.file, damage: d})
 		return nil
 	}
 	e := &CorruptError{File: r.file, Offset: d.from, Reason: d.reason}
@@ -112,7 +113,7 @@ func (r *replay) message(kind byte, p []byte, off int64) error {
 	return nil
 }
 
-// name returns b as a string, the same one as before if it can.
+// name returns b as an interned string. which is 0 for an exchange name and 1 for a routing key.
 func (r *replay) name(which int, b []byte) string {
 	if string(b) == r.last[which] {
 		return r.last[which]

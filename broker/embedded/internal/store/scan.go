@@ -7,13 +7,13 @@ import (
 	"io"
 )
 
-// What can be wrong with the bytes of a record.
+// The reasons why bytes are not a valid record.
 var (
-	errShort    = errors.New("record is cut off")
+	errShort    = errors.New("record is truncated")
 	errChecksum = errors.New("checksum does not match")
 )
 
-// checkRecord takes a record apart that begins at b[0]; b may go on behind it.
+// checkRecord validates and parses the record at the start of b. b may contain more data after it.
 func checkRecord(b []byte, salt uint32) (kind byte, payload []byte, err error) {
 	if len(b) < recHeader {
 		return 0, nil, errShort
@@ -30,21 +30,21 @@ func checkRecord(b []byte, salt uint32) (kind byte, payload []byte, err error) {
 	return b[8], payload, checkPayload(b[8], payload)
 }
 
-// scanner reads the records of a file one after the other.
+// scanner reads the records of a file sequentially.
 type scanner struct {
 	f    io.ReaderAt
 	size int64
 	salt uint32
 
-	off int64 // of the next record
+	off int64 // file offset of the next record
 
-	buf   []byte // what was read of the file
-	start int64  // where in the file buf begins
+	buf   []byte // the part of the file that is currently loaded
+	start int64  // file offset of buf[0]
 }
 
 const scanBuffer = 1 << 20
 
-// fill returns at least n bytes from s.off on, fewer only at the end of the file.
+// fill returns at least n bytes starting at s.off, or fewer at the end of the file.
 func (s *scanner) fill(n int64) ([]byte, error) {
 	if have := s.start + int64(len(s.buf)) - s.off; s.off < s.start || have < min(n, s.size-s.off) {
 		if err := s.load(max(n, scanBuffer)); err != nil {
@@ -54,7 +54,7 @@ func (s *scanner) fill(n int64) ([]byte, error) {
 	return s.buf[s.off-s.start:], nil
 }
 
-// load reads n bytes from s.off on into buf.
+// load reads up to n bytes starting at s.off into buf.
 func (s *scanner) load(n int64) error {
 	n = min(n, s.size-s.off)
 	if int64(cap(s.buf)) < n {
@@ -68,13 +68,13 @@ func (s *scanner) load(n int64) error {
 	return nil
 }
 
-// badRecordError: what is at the scanner's offset is not a record.
+// badRecordError means that the bytes at the scanner's offset are not a valid record.
 type badRecordError struct{ reason error }
 
 func (e *badRecordError) Error() string { return e.reason.Error() }
 
-// next returns the record at s.off and goes on behind it. The payload is valid
-// until the following call. The error is io.EOF, a *badRecordError, or of the disk.
+// next returns the record at s.off and advances past it. The payload is valid until the next call.
+// The error is io.EOF, a *badRecordError or an I/O error.
 func (s *scanner) next() (kind byte, payload []byte, err error) {
 	if s.off >= s.size {
 		return 0, nil, io.EOF
@@ -98,10 +98,10 @@ func (s *scanner) next() (kind byte, payload []byte, err error) {
 	return kind, payload, nil
 }
 
-// markAfter returns where the first mark at or behind from begins that says that
-// more than synced bytes of the file were once on disk; -1 if there is none.
+// markAfter searches from the offset from for a mark record that says more than synced bytes of the
+// file had been synced. It returns the offset of the first one, or -1.
 func (s *scanner) markAfter(from, synced int64) (int64, error) {
-	pattern := []byte{markBytes - recHeader, 0, 0, 0, recMark} // length and kind
+	pattern := []byte{markBytes - recHeader, 0, 0, 0, recMark} // the length and kind fields of every mark
 	back := s.off
 	defer func() { s.off = back }()
 	for s.off = from; s.off+markBytes <= s.size; {
@@ -126,29 +126,30 @@ func (s *scanner) markAfter(from, synced int64) (int64, error) {
 	return -1, nil
 }
 
-// damage is a part of a file that is not records.
+// damage is a range of a file that does not contain valid records.
 type damage struct {
 	from, to int64
 	reason   string
-	torn     bool // nothing says that it was ever on disk
+	torn     bool // an interrupted write: there is no evidence that it was ever synced
 }
 
-// walker reads a whole file.
+// walker reads all records of a file and reports damaged parts.
 type walker struct {
 	scanner
-	kind   uint16 // of file
-	newest bool   // it may end in an interrupted write
-	ended  bool   // set by walk: it has its end record
+	kind   uint16 // kindSegment or kindMeta
+	newest bool   // the file may end in an interrupted write
+	ended  bool   // set by walk once it has read the segment's end record
 
 	record func(kind byte, payload []byte, off int64) error
-	damage func(damage) error // nil to go on behind it
+	damage func(damage) error // called for each damaged part; returning nil continues the walk
 }
 
-// walk calls record for each record. It returns where the file's good part ends.
+// walk calls w.record for each record and w.damage for each damaged part. It returns the offset at
+// which the valid data ends.
 func (w *walker) walk() (int64, error) {
 	for {
 		off := w.off
-		kind, payload, err := w.nextOwn()
+		kind, payload, err := w.nextAllowed()
 		bad, isBad := errors.AsType[*badRecordError](err)
 		switch {
 		case errors.Is(err, io.EOF):
@@ -163,7 +164,7 @@ func (w *walker) walk() (int64, error) {
 			return off, err
 		}
 		if w.ended {
-			if err := w.damage(damage{from: off, to: w.size, reason: "segment goes on behind its end"}); err != nil {
+			if err := w.damage(damage{from: off, to: w.size, reason: "segment has data after its end record"}); err != nil {
 				return off, err
 			}
 			return off, nil
@@ -175,9 +176,9 @@ func (w *walker) walk() (int64, error) {
 	}
 }
 
-// nextOwn is next for records that may be in such a file. Another one is only
-// there if a program with an error wrote it.
-func (w *walker) nextOwn() (byte, []byte, error) {
+// nextAllowed is like next, but treats a record as bad if its kind does not belong in this kind of
+// file. Only a bug could have written such a record.
+func (w *walker) nextAllowed() (byte, []byte, error) {
 	off := w.off
 	kind, payload, err := w.next()
 	if err == nil && !belongs(w.kind, kind) {
@@ -202,10 +203,11 @@ func (w *walker) eof() error {
 	if w.newest || w.ended {
 		return nil
 	}
-	return w.damage(damage{from: w.size, to: w.size, reason: "segment is cut off: it has no end"})
+	return w.damage(damage{from: w.size, to: w.size, reason: "segment is truncated: its end record is missing"})
 }
 
-// skip decides what the bad record at w.off is, and goes behind it.
+// skip reports the bad record at w.off to w.damage, as an interrupted write or as corruption. After
+// corruption, it advances to the next valid record.
 func (w *walker) skip(reason string) (torn bool, err error) {
 	d := damage{from: w.off, to: w.size, reason: reason}
 	mark, err := w.markAfter(d.from, d.from)
@@ -226,8 +228,8 @@ func (w *walker) skip(reason string) (torn bool, err error) {
 	return false, nil
 }
 
-// resync finds where records begin again behind the bad one at w.off: at the end
-// that its length gives, if there is a record, else at the next mark.
+// resync returns the offset at which valid records resume after the bad one at w.off. It first tries
+// the end given by the bad record's length field, and otherwise searches for the next mark.
 func (w *walker) resync() (int64, error) {
 	bad := w.off
 	defer func() { w.off = bad }()

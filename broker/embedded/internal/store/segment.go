@@ -19,20 +19,20 @@ func segmentNumber(name string) (uint32, bool) {
 	return uint32(n), err == nil && n > 0
 }
 
-// segment is what the store knows of a segment: sums, nothing per message.
+// segment is one file of the log. The store keeps only totals for it, nothing per message.
 type segment struct {
 	number uint32
 	salt   uint32
-	file   file // nil until the committer has made it
+	file   file // nil until the committer has created the file
 
-	size     int64 // written
-	messages int64 // bytes of messages in it
-	refs     int64 // ever in it
-	live     int64 // not acknowledged
+	size     int64 // bytes written to the file
+	messages int64 // total size of the message records in it
+	refs     int64 // number of refs (a message in one queue) ever written to it
+	live     int64 // number of those refs that have not been acked
 
-	readers int  // of file, outside the lock
-	gone    bool // deleted; the last reader closes the file
-	stuck   bool // compaction found nothing more to move
+	readers int  // number of reads in progress outside the lock
+	deleted bool // the segment has been deleted; the last reader closes the file
+	stuck   bool // compaction cannot move anything more out of it for now
 }
 
 // liveBytes estimates what compaction would have to copy.
@@ -43,10 +43,10 @@ func (g *segment) liveBytes() int64 {
 	return int64(float64(g.messages) * float64(g.live) / float64(g.refs))
 }
 
-// segments are in order, without holes. Store.mu guards them.
+// segments lists the log's segments, numbered consecutively, oldest first. Store.mu protects it.
 type segments struct{ list []*segment }
 
-// get returns nil for a segment that is gone, or not there yet.
+// get returns segment n, or nil if it has been deleted or does not exist yet.
 func (s *segments) get(n uint32) *segment {
 	if len(s.list) == 0 || n < s.list[0].number {
 		return nil
@@ -57,9 +57,9 @@ func (s *segments) get(n uint32) *segment {
 	return nil
 }
 
-// need returns a segment, a new one with the given salt behind the last if it is
-// not there yet. A roll that failed for want of space leaves one to be used again.
-func (s *segments) need(n, salt uint32) *segment {
+// getOrAdd returns segment n, appending a new one with the given salt if it is not in the list. It
+// may already be there from a roll that failed because the disk was full.
+func (s *segments) getOrAdd(n, salt uint32) *segment {
 	if g := s.get(n); g != nil {
 		return g
 	}
@@ -81,20 +81,19 @@ func (s *segments) acked(n uint32) {
 	}
 }
 
-// dead returns the oldest segment if nothing in it is live. active and what is
-// behind it stays.
-func (s *segments) dead(active uint32) *segment {
+// deletable returns the oldest segment if it has no live messages and is older than the active one.
+// Otherwise it returns nil.
+func (s *segments) deletable(active uint32) *segment {
 	if len(s.list) == 0 || s.list[0].number >= active || s.list[0].live > 0 {
 		return nil
 	}
 	return s.list[0]
 }
 
-// victim returns the oldest segment if more than half of what is in the closed
-// ones is dead. Copying what lives from the front to the end then costs, over a
-// whole turn of the log, less than what it frees. A single one is left for later
-// unless the disk is full.
-func (s *segments) victim(active uint32, full bool) *segment {
+// toCompact returns the oldest segment if less than half of the data in the closed segments is live,
+// and otherwise nil. Below that ratio, compacting the whole log frees more space than it copies. A
+// single closed segment is compacted only if the disk is full.
+func (s *segments) toCompact(active uint32, full bool) *segment {
 	var closed, live int64
 	n := 0
 	for _, g := range s.list {

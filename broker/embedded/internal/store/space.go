@@ -11,21 +11,22 @@ import (
 
 const reserveName = "reserve"
 
-// tidyAtOnce is how many segments are deleted between two groups: each takes an
-// fsync of the directory.
-const tidyAtOnce = 4
+// maxDeletesPerStep limits how many segments are deleted between two groups, because each deletion
+// needs an fsync of the directory.
+const maxDeletesPerStep = 4
 
-// space is what the store does about a full disk.
+// space handles a full disk. It keeps a reserve file, which it deletes to make room for acks when the
+// disk fills up.
 type space struct {
 	*Store
-	reserve  bool      // it is there to be given up
-	probeDue time.Time // for the next look for room; zero: none
-	stalled  bool      // not even acknowledgements fit: wait for the probe
+	reserve  bool      // the reserve file exists
+	probeDue time.Time // when to try allocating the reserve again; zero if not needed
+	stalled  bool      // not even acks fit on the disk, so writing waits until probeDue
 }
 
-// withRoom does something that writes. If the disk is full it gives up the
-// reserve and does it again; so f must be repeatable.
-func (sp *space) withRoom(f func() error, now time.Time) error {
+// withReserve calls the write operation f. If the disk is full, it deletes the reserve file and calls
+// f again, so f must be safe to repeat.
+func (sp *space) withReserve(f func() error, now time.Time) error {
 	err := f()
 	if !isFull(err) {
 		return err
@@ -52,13 +53,13 @@ func (sp *space) becomeFull(now time.Time) {
 	if was {
 		return
 	}
-	sp.opts.Logger.Warn("disk is full: no messages are taken", "dir", sp.opts.Dir)
-	sp.tell(ErrFull)
+	sp.opts.Logger.Warn("disk is full: no messages are accepted until space is freed", "dir", sp.opts.Dir)
+	sp.notify(ErrFull)
 }
 
-// refill allocates the reserve. That is also how a full disk is found to have
-// room again: only when there is enough for the next time.
-func (sp *space) refill(now time.Time) {
+// restoreReserve tries to allocate the reserve file. If it succeeds, the disk no longer counts as
+// full. The store thus accepts messages again only once it could handle another full disk.
+func (sp *space) restoreReserve(now time.Time) {
 	if sp.probeDue = (time.Time{}); sp.missing {
 		sp.probeDue = now.Add(ProbeInterval)
 		return
@@ -67,7 +68,7 @@ func (sp *space) refill(now time.Time) {
 		if isFull(err) {
 			sp.becomeFull(now)
 		} else {
-			sp.opts.Logger.Warn("no reserve for a full disk", "err", err)
+			sp.opts.Logger.Warn("cannot allocate the disk space that is reserved for acks when the disk is full", "err", err)
 		}
 		sp.probeDue = now.Add(ProbeInterval)
 		return
@@ -76,13 +77,13 @@ func (sp *space) refill(now time.Time) {
 	sp.mu.Lock()
 	was := sp.full
 	sp.full = false
-	sp.segs.list[0].stuck = false // compaction may have been, for want of space
+	sp.segs.list[0].stuck = false // compaction may have stopped for lack of space
 	sp.mu.Unlock()
 	if !was {
 		return
 	}
-	sp.opts.Logger.Info("disk has room again", "dir", sp.opts.Dir)
-	sp.tell(nil)
+	sp.opts.Logger.Info("disk space is available again; accepting messages", "dir", sp.opts.Dir)
+	sp.notify(nil)
 }
 
 func (sp *space) allocateReserve() error {
@@ -98,9 +99,9 @@ func (sp *space) allocateReserve() error {
 	return f.Close()
 }
 
-// abandon gives up a group that cannot be written, and the messages that were to
-// stand behind it: they are refused. Acknowledgements, delivery counts
-// and deletions wait for the next try, which has only them.
+// abandon rejects the messages and journal puts in a group that cannot be written, and those pending
+// behind it. Acks, delivery counts and journal deletions are kept, and retried as a group of their
+// own.
 func (c *committer) abandon(g *group, why error) {
 	refused := &group{}
 	c.mu.Lock()
@@ -118,16 +119,17 @@ func (c *committer) abandon(g *group, why error) {
 			refused.journal = append(refused.journal, op)
 		}
 	}
-	if len(g.moves) > 0 { // not again before there is room
-		c.segs.list[0].stuck, c.moving.seg = true, nil
+	if len(g.moves) > 0 { // do not retry compaction until there is space
+		c.segs.list[0].stuck, c.compactor.seg = true, nil
 	}
-	c.space.stalled = g.least()
+	c.space.stalled = g.onlyRemovals()
 	c.mu.Unlock()
-	c.settle(refused, why)
+	c.complete(refused, why)
 }
 
-// least reports whether a group had nothing that could be left out.
-func (g *group) least() bool {
+// onlyRemovals reports whether the group holds nothing but acks, delivery counts and journal
+// deletions. If such a group does not fit, there is nothing left to drop from it.
+func (g *group) onlyRemovals() bool {
 	for _, op := range g.journal {
 		if op.value != nil {
 			return false
@@ -136,22 +138,23 @@ func (g *group) least() bool {
 	return !g.messages && len(g.moves) == 0
 }
 
-// tidy deletes what is dead, and finds out whether there is more to do.
-func (c *committer) tidy(now time.Time) error {
+// reclaim frees disk space: it deletes segments without live messages, rewrites the journal if
+// necessary and plans compaction. It sets c.more if work remains.
+func (c *committer) reclaim(now time.Time) error {
 	if c.more = false; c.missing {
 		return nil
 	}
 	if err := c.rollEarly(now); err != nil {
 		return err
 	}
-	for i := range tidyAtOnce + 1 {
+	for i := range maxDeletesPerStep + 1 {
 		c.mu.Lock()
-		seg := c.segs.dead(c.active.number)
+		seg := c.segs.deletable(c.active.number)
 		c.mu.Unlock()
 		if seg == nil {
 			break
 		}
-		if i == tidyAtOnce {
+		if i == maxDeletesPerStep {
 			c.more = true
 			break
 		}
@@ -159,37 +162,37 @@ func (c *committer) tidy(now time.Time) error {
 			return err
 		}
 		if c.Full() {
-			c.space.refill(now)
+			c.space.restoreReserve(now)
 		}
 	}
-	if c.journal.crowded() {
+	if c.journal.needsRewrite() {
 		if err := c.rewriteJournal(); err != nil {
 			return err
 		}
 	}
-	c.more = c.moving.plan(c.active) || c.more
+	c.more = c.compactor.plan(c.active) || c.more
 	return nil
 }
 
-// rollEarly closes the active segment before it has its size, when the disk is full
-// and most of what is in it is dead: so it can be deleted, or what lives in it
-// copied, which on a small disk is all there is to gain.
+// rollEarly closes the active segment before it reaches its size limit, if the disk is full and most
+// of its messages have been acked. Only closed segments can be deleted or compacted, and on a small
+// disk this may be the only space to reclaim.
 func (c *committer) rollEarly(now time.Time) error {
 	c.mu.Lock()
 	old, next := c.active, &c.next
 	wanted := c.full && 2*old.liveBytes() < old.size && old.size > c.opts.ReserveBytes/8
-	// A full disk takes no messages, so next has at most some from before. Then the
-	// segment is closed another time.
+	// A full disk accepts no messages, but next may hold some from before. In that case, try again in
+	// a later step.
 	if !wanted || next.segment != old.number || len(next.buf) > markBytes {
 		c.mu.Unlock()
 		return nil
 	}
 	number := old.number + 1
-	c.segs.need(number, newSalt())
+	c.segs.getOrAdd(number, newSalt())
 	c.mu.Unlock()
-	if err := c.space.withRoom(func() error { return c.roll(number) }, now); err != nil {
+	if err := c.space.withReserve(func() error { return c.roll(number) }, now); err != nil {
 		if isFull(err) {
-			return c.takeBack()
+			return c.rollBack()
 		}
 		return err
 	}
@@ -199,9 +202,9 @@ func (c *committer) rollEarly(now time.Time) error {
 	return nil
 }
 
-// deleteSegment removes the oldest segment. The directory is synced before the
-// next one goes: what a newer segment says of an older one's messages must not
-// vanish before them.
+// deleteSegment removes the oldest segment. It syncs the directory before the next segment can be
+// deleted. Otherwise a power failure could bring back this segment's messages without the acks that
+// the next one holds for them.
 func (c *committer) deleteSegment(seg *segment) error {
 	path := filepath.Join(c.opts.Dir, segmentName(seg.number))
 	if err := c.opts.fs.remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -213,14 +216,15 @@ func (c *committer) deleteSegment(seg *segment) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.segs.list = c.segs.list[1:]
-	seg.gone = true
+	seg.deleted = true
 	if seg.readers == 0 {
 		seg.file.Close()
 	}
 	return nil
 }
 
-// rewriteJournal tries again later when there is no room.
+// rewriteJournal compacts the journal. If the disk is full, it postpones that until the journal has
+// doubled in size.
 func (c *committer) rewriteJournal() error {
 	err := c.journal.rewrite()
 	if isFull(err) {

@@ -11,47 +11,48 @@ import (
 	"time"
 )
 
-// Defaults and fixed times.
+// The defaults and limits of Options, and the store's fixed intervals.
 const (
 	DefaultSegmentBytes = 64 << 20
 	DefaultReserveBytes = 16 << 20
 	MinSegmentBytes     = 4 << 10
 	MaxSegmentBytes     = 1 << 30
 
-	AckDelay      = 10 * time.Millisecond // an Ack waits at most this long for company
-	ProbeInterval = time.Second           // between looks for space on a full disk
+	AckDelay      = 10 * time.Millisecond // the longest that an ack waits to be written with other records
+	ProbeInterval = time.Second           // how often to check for free space and for missing files
 )
 
-// Options configure a store. Only Dir is needed.
+// Options configures a store. Only Dir is required.
 type Options struct {
-	Dir string // made if missing, with mode 0700
+	Dir string // the data directory; created with mode 0700 if it does not exist
 
-	// Interval is how long a record may be confirmed before it is on disk. 0: never.
+	// Interval is the longest time that a confirmed record may remain unsynced. With 0, records are
+	// confirmed only after an fsync.
 	Interval time.Duration
 
-	SegmentBytes int64 // a segment that has as much is closed; DefaultSegmentBytes
-	ReserveBytes int64 // kept for a full disk; DefaultReserveBytes
+	SegmentBytes int64 // size at which a segment is closed; 0 means DefaultSegmentBytes
+	ReserveBytes int64 // disk space reserved for acks on a full disk; 0 means DefaultReserveBytes
 
-	// OnChange is called with ErrFull when the disk is full, with ErrMissing when the
-	// files are not where they were, with nil when messages are taken again, and with
-	// the error that made the store refuse everything from then on. It must not wait.
+	// OnChange is called when the store stops or resumes accepting messages. The argument is ErrFull
+	// if the disk is full, ErrMissing if the directory was deleted or replaced, nil when messages are
+	// accepted again, or else the error that made the store fail permanently. It must not block.
 	OnChange func(err error)
 
-	// Fault, for tests, is called before each operation that changes the disk, with
-	// the name of the file in Dir. If it returns an error, the operation fails
-	// with it: syscall.ENOSPC is a full disk.
+	// Fault lets tests inject errors. It is called before each operation that changes the disk, with
+	// the file's name within Dir. If it returns an error, the operation fails with that error;
+	// syscall.ENOSPC simulates a full disk.
 	Fault func(op Op, file string) error
 
-	Logger *slog.Logger // nil: none
+	Logger *slog.Logger // nil disables logging
 
-	fs         fsys  // nil: the operating system's
-	journalMin int64 // the journal is not rewritten before; defaultJournalMin
+	fs         fsys  // nil means the operating system's file system
+	journalMin int64 // a smaller journal is never rewritten; 0 means defaultJournalMin
 }
 
 // Op is an operation that changes the disk.
 type Op string
 
-// The operations that Options.Fault is asked for.
+// The operations that are passed to Options.Fault.
 const (
 	OpCreate   Op = "create"
 	OpWrite    Op = "write"
@@ -82,13 +83,13 @@ func (o Options) withDefaults() Options {
 func (o Options) validate() error {
 	var errs []error
 	if o.Dir == "" {
-		errs = append(errs, errors.New("store: no directory"))
+		errs = append(errs, errors.New("store: no directory is configured"))
 	}
 	if o.Interval < 0 {
 		errs = append(errs, fmt.Errorf("store: interval %v is negative", o.Interval))
 	}
 	if o.SegmentBytes < MinSegmentBytes || o.SegmentBytes > MaxSegmentBytes {
-		errs = append(errs, fmt.Errorf("store: segments of %d bytes, want %d to %d", o.SegmentBytes, int64(MinSegmentBytes), int64(MaxSegmentBytes)))
+		errs = append(errs, fmt.Errorf("store: the segment size is %d bytes: want %d to %d", o.SegmentBytes, int64(MinSegmentBytes), int64(MaxSegmentBytes)))
 	}
 	if o.ReserveBytes < 0 {
 		errs = append(errs, fmt.Errorf("store: reserve of %d bytes is negative", o.ReserveBytes))
@@ -96,47 +97,47 @@ func (o Options) validate() error {
 	return errors.Join(errs...)
 }
 
-// Store is an open store. Close ends it. In here is what its callers share with the
-// committer.
+// Store is an open data directory, which the caller must Close. Its fields are the state that callers
+// share with the committer goroutine.
 type Store struct {
 	opts  Options
 	index Index
 	lock  io.Closer
 
-	mu      sync.Mutex
-	next    pending // fills
-	writing *group  // the committer's, for Read; nil between groups
-	segs    segments
-	woken   bool // wake has been sent for somebody who waits
-	dozing  bool // wake has been sent for acknowledgements
-	closing bool
-	full    bool
-	missing bool  // the files are not where they were
-	err     error // the store has failed, or is closed
-	stats   Stats
+	mu          sync.Mutex
+	next        pending // the group currently being filled
+	writing     *group  // the group being written, so that Read can find its messages; may be nil
+	segs        segments
+	wokenUrgent bool // the committer has been woken for records that a caller is waiting for
+	wokenLazy   bool // the committer has been woken at least for acks and counts
+	closing     bool
+	full        bool
+	missing     bool  // the data directory was deleted or replaced
+	err         error // set once the store has failed or is closed
+	stats       Stats
 
-	wake chan struct{} // to the committer; room for one
+	wake chan struct{} // wakes the committer; has a buffer of one
 	quit chan struct{} // closed by Close
-	done chan struct{} // closed by the committer at its end
+	done chan struct{} // closed when the committer exits
 
-	closeErr error // of the committer; to be read after done
+	closeErr error // the committer's final error; read it only after done is closed
 }
 
-// Stats is what a store has and did since Open.
+// Stats holds a store's current size and its counters since Open.
 type Stats struct {
 	Segments     int
-	Bytes        int64 // of the log, without what is pending
-	Live         int64 // refs
-	PendingBytes int   // waiting for the disk
+	Bytes        int64 // size of the log on disk
+	Live         int64 // number of queued messages, counted once per queue
+	PendingBytes int   // bytes waiting to be written
 	Full         bool
 
-	Groups uint64 // written
-	Syncs  uint64 // fsyncs of the log and the journal
+	Groups uint64 // number of groups written
+	Syncs  uint64 // number of fsyncs of the log and the journal
 	Copied uint64 // messages moved by compaction
-	Torn   int64  // bytes cut off by Open
+	Torn   int64  // bytes of interrupted writes that Open truncated
 }
 
-// Stats returns a snapshot.
+// Stats returns a snapshot of the store's statistics.
 func (s *Store) Stats() Stats {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -161,15 +162,15 @@ func (s *Store) Full() bool {
 	return s.full
 }
 
-// Err returns what made the store fail, ErrClosed after Close, or nil.
+// Err returns the error that made the store fail, ErrClosed after Close, or nil.
 func (s *Store) Err() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.err
 }
 
-// Sync waits until all that was handed over before is on disk, whatever
-// Options.Interval says. It returns ErrFull if some of it did not fit on the disk.
+// Sync waits until everything passed to the store so far has been synced to disk, regardless of
+// Options.Interval. It returns ErrFull if some of it did not fit on the disk.
 func (s *Store) Sync(ctx context.Context) error {
 	done := make(chan error, 1)
 	s.mu.Lock()
@@ -189,8 +190,8 @@ func (s *Store) Sync(ctx context.Context) error {
 	}
 }
 
-// Close writes what is pending, calls the waiters and gives the directory back.
-// It returns what kept it from writing. A second Close returns the same.
+// Close writes all pending records, notifies their waiters and unlocks the directory. It returns any
+// error that prevented writing. Further calls return the same result.
 func (s *Store) Close() error {
 	s.mu.Lock()
 	if !s.closing {

@@ -140,7 +140,7 @@ func TestRefused(t *testing.T) {
 
 func TestOptions(t *testing.T) {
 	_, err := Open(Options{Interval: -1, SegmentBytes: 1, ReserveBytes: -1}, newIndex())
-	for _, want := range []string{"no directory", "interval -1ns", "segments of 1 bytes", "reserve of -1"} {
+	for _, want := range []string{"no directory", "interval -1ns", "segment size is 1 bytes", "reserve of -1"} {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("error %v does not have %q", err, want)
 		}
