@@ -8,23 +8,25 @@ import (
 	"github.com/magne-actors/magne-actors/broker/embedded/internal/wire"
 )
 
-// Who can say that publishers have to wait.
+// The sources of an alarm, which blocks publishers: the engine (low memory or a disk problem) and an
+// injected fault.
 const (
 	alarmEngine = iota
 	alarmFault
 	alarmKinds
 )
 
-// throttledLook is how often a client is looked for whose connection is not read.
-const throttledLook = time.Second
+// hangupCheckInterval is how often a blocked connection, which is not being read, checks whether its
+// client has disconnected.
+const hangupCheckInterval = time.Second
 
-// alarms says whether publishers have to wait. The Broker's mutex protects it,
-// but for on.
+// alarms records why publishers are blocked, if they are. Broker.mu protects every field except
+// active.
 type alarms struct {
-	on      atomic.Bool
+	active  atomic.Bool
 	since   time.Time
-	reasons [alarmKinds]string // "": no
-	changed chan struct{}      // closed by the next change; nil: nobody waits for it
+	reasons [alarmKinds]string // by source; "" means no alarm
+	changed chan struct{}      // closed on the next change; nil if nobody is waiting
 }
 
 func (a *alarms) reason() string {
@@ -36,13 +38,13 @@ func (a *alarms) reason() string {
 	return ""
 }
 
-// alarm sets a reason why publishers have to wait, or takes it back with "". It
-// does not wait.
-func (b *Broker) alarm(kind int, reason string) {
+// setAlarm blocks publishers for the given reason, or clears this kind of alarm if reason is "". It
+// returns without waiting.
+func (b *Broker) setAlarm(kind int, reason string) {
 	b.mu.Lock()
 	before, a := b.alarms.reason(), &b.alarms
 	a.reasons[kind] = reason
-	if a.on.Store(a.reason() != ""); before == "" {
+	if a.active.Store(a.reason() != ""); before == "" {
 		a.since = time.Now()
 	}
 	if a.changed != nil {
@@ -54,13 +56,14 @@ func (b *Broker) alarm(kind int, reason string) {
 	switch {
 	case before == after:
 	case after == "":
-		b.log.Info("publishers may go on")
+		b.log.Info("publishers are no longer blocked")
 	default:
 		b.log.Warn("publishers are blocked", "reason", after)
 	}
 }
 
-// Blocked returns why publishers have to wait, and since when, or zeros.
+// Blocked returns why publishers are blocked and since when. Both results are zero if they are not
+// blocked.
 func (b *Broker) Blocked() (reason string, since time.Time) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -70,8 +73,7 @@ func (b *Broker) Blocked() (reason string, since time.Time) {
 	return reason, b.alarms.since
 }
 
-// blocked returns why publishers wait, and a channel that is closed when that
-// changes.
+// blocked returns why publishers are blocked, and a channel that is closed when the reason changes.
 func (b *Broker) blocked() (reason string, changed <-chan struct{}) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -81,30 +83,31 @@ func (b *Broker) blocked() (reason string, changed <-chan struct{}) {
 	return b.alarms.reason(), b.alarms.changed
 }
 
-// throttle holds up the reader of a connection that has published since
-// publishers are to wait, as RabbitMQ does: what it sends from then on stays in
-// its socket, acknowledgements too. So it must look itself whether the client is still
-// there, whose queues and deliveries may be what the others wait for.
+// throttle pauses the reader of a connection that has published during an alarm, until the alarm
+// clears. As in RabbitMQ, everything the client sends meanwhile stays in the socket, including acks.
+//
+// Because nothing is read, throttle polls for a disconnect. Other clients may be waiting for this
+// client's queues and deliveries to be released.
 func (c *conn) throttle() error {
 	if !c.throttled {
 		return nil
 	}
-	look := time.NewTicker(throttledLook)
-	defer look.Stop()
-	told := false
+	ticker := time.NewTicker(hangupCheckInterval)
+	defer ticker.Stop()
+	notified := false
 	for waits := true; waits; {
 		reason, changed := c.b.blocked()
 		if reason == "" {
 			break
 		}
 		c.state.CompareAndSwap(stateRunning, stateBlocked)
-		if c.caps.blocked && !told {
+		if c.caps.blocked && !notified {
 			c.out.method(0, &wire.ConnectionBlocked{Reason: reason})
-			told = true
+			notified = true
 		}
 		select {
 		case <-changed:
-		case <-look.C:
+		case <-ticker.C:
 			if hungUp(c.nc) {
 				return io.EOF
 			}
@@ -115,7 +118,7 @@ func (c *conn) throttle() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.throttled = false
-	if c.state.CompareAndSwap(stateBlocked, stateRunning) && told {
+	if c.state.CompareAndSwap(stateBlocked, stateRunning) && notified {
 		c.out.method(0, &wire.ConnectionUnblocked{})
 	}
 	return nil

@@ -10,36 +10,36 @@ import (
 	"github.com/magne-actors/magne-actors/broker/embedded/internal/wire"
 )
 
-// guest may log in from this machine when no users are configured.
+// guest is the default user. It may log in from this machine when no users are configured.
 const guest = "guest"
 
-// mechanisms is what connection.start offers, in RabbitMQ's order.
+// mechanisms lists the SASL mechanisms offered in connection.start, in RabbitMQ's order.
 const mechanisms = "AMQPLAIN PLAIN"
 
-// logins is how many passwords are checked at the same time: each may take all
-// of a processor and 256 MiB for a moment.
-const logins = 2
+// maxConcurrentLogins limits how many passwords are hashed concurrently. Each hash can briefly use a
+// whole CPU and 256 MiB.
+const maxConcurrentLogins = 2
 
-// authenticator says who may log in.
+// authenticator checks user names and passwords.
 type authenticator struct {
-	users   map[string]Hash // nil: guest from this machine; else guest only by Dial
-	decoy   Hash            // for users that do not exist, who shall take as long
-	slots   chan struct{}   // logins that are being checked
-	known   *judged
-	matches func(Hash, string) bool
+	users     map[string]Hash // if nil, only a local guest may log in; otherwise guest needs Dial
+	dummyHash Hash            // checked for unknown users, so that their logins take equally long
+	slots     chan struct{}   // semaphore that limits concurrent password checks
+	cache     *loginCache
+	matches   func(Hash, string) bool
 }
 
 func newAuthenticator(users map[string]Hash) *authenticator {
-	a := &authenticator{users: maps.Clone(users), slots: make(chan struct{}, logins), known: newJudged(), matches: Hash.matches}
+	a := &authenticator{users: maps.Clone(users), slots: make(chan struct{}, maxConcurrentLogins), cache: newLoginCache(), matches: Hash.matches}
 	for _, user := range slices.Sorted(maps.Keys(users)) {
-		a.decoy = users[user]
+		a.dummyHash = users[user]
 	}
 	return a
 }
 
-// check returns why the user is refused, or "". A password that nobody has tried in the
-// last minute waits for a free slot and then as long as the hash takes, the same for all
-// outcomes; gone is asked in between, so that only those who still wait cost a hash.
+// check returns the reason why a login is refused, or "" if it is accepted. Credentials that are not
+// in the cache wait for a free slot and are then hashed, which takes equally long for every outcome.
+// check calls gone before hashing, so that no work is spent on a client that has given up.
 func (a *authenticator) check(user, password string, from net.Addr, gone func() bool) (refused string) {
 	_, inside := from.(pipeAddr)
 	if _, ok := a.users[guest]; !ok && user == guest && password == guest && (a.users == nil || inside) {
@@ -48,34 +48,34 @@ func (a *authenticator) check(user, password string, from net.Addr, gone func() 
 		}
 		return ""
 	}
-	right, known := a.known.recall(user, password)
+	valid, known := a.cache.get(user, password)
 	if !known {
 		a.slots <- struct{}{}
 		defer func() { <-a.slots }()
-		if right, known = a.known.recall(user, password); !known { // somebody else has tried it meanwhile
+		if valid, known = a.cache.get(user, password); !known { // another login may have cached the result meanwhile
 			if gone() {
-				return fmt.Sprintf("user '%s' has gone before the password was checked", user)
+				return fmt.Sprintf("user '%s' disconnected or timed out before the password was checked", user)
 			}
-			right = a.isRight(user, password)
-			a.known.note(user, password, right)
+			valid = a.verify(user, password)
+			a.cache.put(user, password, valid)
 		}
 	}
-	if !right {
+	if !valid {
 		return fmt.Sprintf("user '%s' - invalid credentials", user)
 	}
 	return ""
 }
 
-func (a *authenticator) isRight(user, password string) bool {
+func (a *authenticator) verify(user, password string) bool {
 	hash, known := a.users[user]
 	if !known {
-		hash = a.decoy
+		hash = a.dummyHash
 	}
 	return hash != "" && a.matches(hash, password) && known
 }
 
-// isLocal reports whether an address is this machine's: loopback, a unix socket
-// or Dial.
+// isLocal reports whether an address belongs to this machine: loopback, a Unix socket or an
+// in-process connection from Dial.
 func isLocal(a net.Addr) bool {
 	switch a := a.(type) {
 	case *net.TCPAddr:
@@ -86,8 +86,8 @@ func isLocal(a net.Addr) bool {
 	return false
 }
 
-// credentials reads the response of a SASL mechanism. The failure quotes
-// nothing of it.
+// credentials extracts the user and password from a SASL response. The error never includes any part
+// of the response.
 func credentials(mechanism string, response []byte) (user, password string, f *failure) {
 	switch mechanism {
 	case "PLAIN":
@@ -98,7 +98,8 @@ func credentials(mechanism string, response []byte) (user, password string, f *f
 	return "", "", failf(wire.CodeCommandInvalid, "unknown authentication mechanism '%s'", mechanism)
 }
 
-// plain reads "\0user\0password"; RabbitMQ takes no other identity.
+// plain parses a PLAIN response, "\0user\0password". Like RabbitMQ, it rejects an authorization
+// identity before the first \0.
 func plain(response []byte) (user, password string, f *failure) {
 	parts := bytes.Split(response, []byte{0})
 	if len(parts) != 3 || len(parts[0]) > 0 {
@@ -107,7 +108,7 @@ func plain(response []byte) (user, password string, f *failure) {
 	return string(parts[1]), string(parts[2]), nil
 }
 
-// amqplain reads a field table.
+// amqplain parses an AMQPLAIN response, which is a field table with LOGIN and PASSWORD.
 func amqplain(response []byte) (user, password string, f *failure) {
 	t, err := wire.ParseTable(response)
 	if err != nil {

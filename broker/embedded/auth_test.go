@@ -32,7 +32,8 @@ func (l *log) String() string {
 	return l.b.String()
 }
 
-// TestUsers: users with hashes, from anywhere; guest only from inside then.
+// TestUsers checks that users with password hashes can log in from anywhere, and that guest then
+// works only through Dial.
 func TestUsers(t *testing.T) {
 	const secret, hash = "U*U", "$2y$05$CCCCCCCCCCCCCCCCCCCCC.E5YPO9kmyuRGyh0XouQYb4YMJKvyOeW" // cheap; HashPassword's are not
 	var l log
@@ -66,8 +67,7 @@ func TestUsers(t *testing.T) {
 	}
 }
 
-// TestGuestIsLocal: not from another machine, which is the case for an address
-// that is not loopback.
+// TestGuestIsLocal checks that guest cannot log in from an address other than loopback.
 func TestGuestIsLocal(t *testing.T) {
 	b := open(t, embedded.Options{})
 	addr := ownAddress(t)
@@ -82,7 +82,7 @@ func TestGuestIsLocal(t *testing.T) {
 	}
 }
 
-// ownAddress is one of this machine's that is not loopback.
+// ownAddress returns an address of this machine that is not loopback.
 func ownAddress(t *testing.T) string {
 	t.Helper()
 	addrs, err := net.InterfaceAddrs()
@@ -100,13 +100,13 @@ func ownAddress(t *testing.T) string {
 
 func TestInvalidOptions(t *testing.T) {
 	for want, o := range map[string]embedded.Options{
-		`password hash of user "ann": neither`:      {Users: map[string]embedded.Hash{"ann": "plain"}},
-		"user without a name":                       {Users: map[string]embedded.Hash{"": "x"}},
-		"heartbeat of 500ms":                        {Heartbeat: 500e6},
-		"limit of channels is 70000":                {Limits: embedded.Limits{Channels: 70000}},
-		"limit of frame bytes is 100":               {Limits: embedded.Limits{FrameBytes: 100}},
-		"limit of connections is -1":                {Limits: embedded.Limits{Connections: -1}},
-		"limit of handshake is -1s: want more than": {Limits: embedded.Limits{Handshake: -1e9}},
+		`password hash of user "ann": neither`:     {Users: map[string]embedded.Hash{"ann": "plain"}},
+		"user name is empty":                       {Users: map[string]embedded.Hash{"": "x"}},
+		"heartbeat interval is 500ms":              {Heartbeat: 500e6},
+		"limit on channels is 70000":               {Limits: embedded.Limits{Channels: 70000}},
+		"limit on frame bytes is 100":              {Limits: embedded.Limits{FrameBytes: 100}},
+		"limit on connections is -1":               {Limits: embedded.Limits{Connections: -1}},
+		"handshake timeout is -1s: want more than": {Limits: embedded.Limits{Handshake: -1e9}},
 	} {
 		if _, err := embedded.Open(o); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %s", err, want)

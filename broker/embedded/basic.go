@@ -5,7 +5,8 @@ import (
 	"github.com/magne-actors/magne-actors/broker/embedded/internal/wire"
 )
 
-// basic does what is asked less often than once per message.
+// basic handles the methods of the basic class other than publish, ack, nack and reject.
+// channel.method handles those four itself, because they occur for every message.
 func (ch *channel) basic(m wire.Method) error {
 	switch m := m.(type) {
 	case *wire.BasicQos:
@@ -32,8 +33,8 @@ func (ch *channel) basic(m wire.Method) error {
 	case *wire.BasicRecoverAsync:
 		return ch.engine.Recover(m.Requeue)
 	case *wire.BasicRecover:
-		return ch.done(ch.engine.Recover(m.Requeue), false, &wire.BasicRecoverOk{})
-	case *wire.BasicCancelOk: // a client that answers our basic.cancel
+		return ch.replyIfOK(ch.engine.Recover(m.Requeue), false, &wire.BasicRecoverOk{})
+	case *wire.BasicCancelOk: // the client's reply to a basic.cancel from the broker
 		return nil
 	}
 	return unimplemented()
@@ -44,19 +45,21 @@ func (ch *channel) consume(m *wire.BasicConsume) error {
 	if err != nil {
 		return err
 	}
-	if most := ch.conn.b.o.Limits.Consumers; ch.consumerCount() >= most {
-		return failf(wire.CodeNotAllowed, "reached maximum (%d) of consumers per channel", most)
+	if limit := ch.conn.b.o.Limits.Consumers; ch.consumerCount() >= limit {
+		return failf(wire.CodeNotAllowed, "reached maximum (%d) of consumers per channel", limit)
 	}
 	if ids, ok := m.Arguments[pickArgument].([]any); ok {
 		return ch.pick(m, queue, ids)
 	}
+	// As in RabbitMQ, m.NoLocal is ignored.
 	noWait := m.NoWait
 	return ch.engine.Consume(engine.ConsumeSpec{
-		Queue: queue, Tag: m.ConsumerTag, NoAck: m.NoAck, Exclusive: m.Exclusive, NoLocal: m.NoLocal, Args: m.Arguments,
+		Queue: queue, Tag: m.ConsumerTag, NoAck: m.NoAck, Exclusive: m.Exclusive, Args: m.Arguments,
 	}, func(tag string) { ch.started(tag, noWait) })
 }
 
-// started is called by the engine before the first delivery.
+// started records a new consumer and sends basic.consume-ok. The engine calls it before the
+// consumer's first delivery.
 func (ch *channel) started(tag string, noWait bool) {
 	w := ch.conn.out
 	w.mu.Lock()
@@ -88,7 +91,7 @@ func (ch *channel) get(m *wire.BasicGet) error {
 		before := len(w.buf)
 		w.buf = wire.AppendGetOk(w.buf, ch.id, d.Tag, d.Redelivered, d.Exchange, d.Key, d.Remaining)
 		w.buf = wire.AppendContent(w.buf, ch.id, wire.ClassBasic, d.Props, d.Body, ch.conn.frameMax)
-		w.replied(before)
+		w.countReply(before)
 	})
 	if err == nil && !ok {
 		ch.reply(false, &wire.BasicGetEmpty{})

@@ -66,8 +66,8 @@ func BenchmarkConsumeAck(b *testing.B) {
 	b.ReportMetric(float64(n)/b.Elapsed().Seconds(), "msg/s")
 }
 
-// BenchmarkServer is the broker's share of publish and confirm: the client writes
-// frames that it made before, 1000 messages at a time, and counts the acks.
+// BenchmarkServer measures only the broker's part of publishing with confirms. The client writes
+// pre-encoded frames, 1000 messages at a time, and counts the acks.
 func BenchmarkServer(b *testing.B) {
 	broker := open(b, embedded.Options{Dir: b.TempDir()})
 	nc, err := net.Dial("tcp", listen(b, broker))
@@ -87,7 +87,7 @@ func BenchmarkServer(b *testing.B) {
 	}
 	b.ReportAllocs()
 	var sent, confirmed uint64
-	for b.Loop() { // of batches
+	for b.Loop() { // each iteration is one batch
 		r.write(frames)
 		for sent += batch; confirmed+batch < sent; {
 			_, m := r.recv()
@@ -117,7 +117,7 @@ func fill(b *testing.B, ch *amqp.Channel, n int) {
 			b.Fatal(err)
 		}
 	}
-	if _, err := ch.QueueDeclarePassive("bench", true, false, false, false, nil); err != nil { // after all of them
+	if _, err := ch.QueueDeclarePassive("bench", true, false, false, false, nil); err != nil { // the reply comes after all publishes are handled
 		b.Fatal(err)
 	}
 }

@@ -14,7 +14,7 @@ import (
 // ErrClosed is returned by Serve and Dial after Close.
 var ErrClosed = errors.New("embedded: broker is closed")
 
-// Broker is an open broker. Its methods may be called concurrently.
+// Broker is a running embedded broker. Its methods are safe for concurrent use.
 type Broker struct {
 	o      Options
 	log    *slog.Logger
@@ -22,24 +22,25 @@ type Broker struct {
 	auth   *authenticator
 	opened time.Time
 
-	ctx    context.Context // ends with Close
+	ctx    context.Context // cancelled by Close
 	cancel context.CancelFunc
 
 	mu        sync.Mutex
 	closed    bool
 	conns     map[*conn]struct{}
-	pending   int // of conns: without connection.open so far
+	pending   int // number of conns that are still in their handshake
 	accepted  uint64
 	listeners map[net.Listener]struct{}
 	alarms    alarms
 
-	running sync.WaitGroup // goroutines of connections, and the sweeper
+	running sync.WaitGroup // the connections' goroutines and the consumer timeout loop
 }
 
-// Open takes Options.Dir, replays what is in it and returns a broker that
-// nobody can reach yet: Serve and Dial let clients in. The error is a
-// *LockedError if another process uses the directory, a *CorruptError or
-// *VersionError if it cannot be read, or says which option is wrong.
+// Open locks Options.Dir, recovers the data in it and returns a broker. Clients cannot connect until
+// Serve or Dial is called.
+//
+// The error is a *LockedError if another process is using the directory, and a *CorruptError or
+// *VersionError if the data cannot be read. An invalid option gives an error that names the option.
 func Open(o Options) (*Broker, error) {
 	o, err := o.withDefaults()
 	if err != nil {
@@ -54,7 +55,7 @@ func Open(o Options) (*Broker, error) {
 		Dir: o.Dir, Fsync: o.Fsync, BodyMemory: o.BodyMemory,
 		Limits:          engine.Limits{Queues: o.Limits.Queues, TransientBytes: o.Limits.TransientBytes},
 		ConsumerTimeout: o.ConsumerTimeout,
-		OnBlocked:       func(reason string) { b.alarm(alarmEngine, reason) },
+		OnBlocked:       func(reason string) { b.setAlarm(alarmEngine, reason) },
 		Logger:          o.Logger,
 	})
 	if err != nil {
@@ -62,7 +63,7 @@ func Open(o Options) (*Broker, error) {
 		return nil, err
 	}
 	o.Faults.attach(b)
-	// Goroutines: Close of all connections at once; each ends with its deadline.
-	b.running.Go(b.sweep)
+	// Goroutines: the consumer timeout loop. It ends at Close, which waits for it.
+	b.running.Go(b.enforceConsumerTimeout)
 	return b, nil
 }

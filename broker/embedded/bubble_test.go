@@ -11,8 +11,8 @@ import (
 	"github.com/magne-actors/magne-actors/broker/embedded"
 )
 
-// TestBubble is the example of docs/embedded.md: a program on amqp091-go, whose broker is
-// low on memory for an hour that takes no time.
+// TestBubble is the example in docs/embedded.md: the broker of an amqp091-go client is low on memory
+// for one simulated hour.
 func TestBubble(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var faults embedded.Faults

@@ -8,27 +8,28 @@ import (
 	"github.com/magne-actors/magne-actors/broker/embedded/internal/wire"
 )
 
-// channel is a channel that the client has opened. The connection's mutex
-// protects it, but for what says otherwise. It is the engine's Out.
+// channel is an AMQP channel that a client has opened. It implements engine.Out. conn.mu protects its
+// fields unless noted otherwise.
 type channel struct {
 	conn   *conn
 	id     uint16
 	engine *engine.Channel
 
-	closing  bool // channel.close is on its way to the client
-	content  content
-	message  engine.Publish // for the engine, during a call
-	lastName string         // of the queue declared last
-	confirms *confirmer     // nil: not in confirm mode
-	seq      uint64         // of the message published last, in confirm mode
+	closing   bool // the broker has sent channel.close and awaits close-ok
+	content   content
+	message   engine.Publish // reused as the argument of Engine.Publish
+	lastQueue string         // name of the queue most recently declared on this channel
+	confirms  *confirmer     // nil unless the channel is in confirm mode
+	seq       uint64         // in confirm mode, the sequence number of the last publish
 
-	// Under the mutex of the connection's out.
-	mute      bool                // nothing more may be said
-	stalled   bool                // in out.stalled
-	consumers map[string]struct{} // by tag
+	// The following fields are protected by conn.out.mu.
+	ended     bool                // no more deliveries, confirms or cancels may be sent
+	stalled   bool                // the channel is listed in conn.out.stalled
+	consumers map[string]struct{} // set of consumer tags
 }
 
-// channelFrame handles a frame of a channel.
+// channelFrame handles a frame on any channel other than 0. An error that it returns closes the
+// connection; it handles channel errors itself.
 func (c *conn) channelFrame(f wire.Frame) error {
 	ch := c.channels[f.Channel]
 	if ch == nil {
@@ -43,7 +44,7 @@ func (c *conn) channelFrame(f wire.Frame) error {
 	}
 	fail, internal := failureOf(err)
 	if m != nil {
-		fail = fail.of(m)
+		fail = fail.withMethod(m)
 	}
 	if internal {
 		c.log.Error("internal error", "channel", ch.id, "err", err)
@@ -55,7 +56,7 @@ func (c *conn) channelFrame(f wire.Frame) error {
 	return nil
 }
 
-// openChannel takes the first frame on a number.
+// openChannel handles the first frame on an unused channel number, which must be channel.open.
 func (c *conn) openChannel(f wire.Frame) error {
 	if f.Type == wire.FrameHeartbeat {
 		return failf(wire.CodeUnexpectedFrame, "heartbeat on channel %d", f.Channel)
@@ -71,7 +72,7 @@ func (c *conn) openChannel(f wire.Frame) error {
 		return atMethod(err, f.Payload)
 	}
 	if _, ok := m.(*wire.ChannelOpen); !ok {
-		return failf(wire.CodeChannelError, "expected 'channel.open'").of(m)
+		return failf(wire.CodeChannelError, "expected 'channel.open'").withMethod(m)
 	}
 	ch := &channel{conn: c, id: f.Channel}
 	ch.engine = c.b.engine.NewChannel(c.owner, ch)
@@ -81,7 +82,8 @@ func (c *conn) openChannel(f wire.Frame) error {
 	return nil
 }
 
-// closingFrame ignores everything but the end of the channel.
+// closingFrame handles a frame after the broker has sent channel.close. It ignores everything except
+// channel.close and channel.close-ok.
 func (ch *channel) closingFrame(f wire.Frame) error {
 	if f.Type != wire.FrameMethod {
 		return nil
@@ -91,16 +93,16 @@ func (ch *channel) closingFrame(f wire.Frame) error {
 		return atMethod(err, f.Payload)
 	}
 	switch m.(type) {
-	case *wire.ChannelClose: // the client closes the channel as well
+	case *wire.ChannelClose: // the client closed the channel at the same time
 		ch.conn.out.method(ch.id, &wire.ChannelCloseOk{})
 	case *wire.ChannelCloseOk:
-		ch.forget()
+		ch.unregister()
 	}
 	return nil
 }
 
-// frame handles a frame of an open channel. With an error it returns the method
-// that failed, if there is one.
+// frame handles a frame on an open channel. If it fails, it also returns the method that caused the
+// error, when there is one.
 func (ch *channel) frame(f wire.Frame) (wire.Method, error) {
 	switch {
 	case ch.content.expected():
@@ -108,7 +110,7 @@ func (ch *channel) frame(f wire.Frame) (wire.Method, error) {
 		if err == nil && whole {
 			err = ch.publish()
 		}
-		if err == nil { // mostly: allocate nothing
+		if err == nil { // the common case: avoid allocating a BasicPublish
 			return nil, nil
 		}
 		return &wire.BasicPublish{}, err
@@ -124,22 +126,23 @@ func (ch *channel) frame(f wire.Frame) (wire.Method, error) {
 	return m, ch.method(m)
 }
 
-// end takes what the channel has back into the queues. Nothing is said on it
-// from then on.
+// end cancels the channel's consumers and requeues its unacked deliveries. No deliveries or confirms
+// are sent on the channel afterwards.
 func (ch *channel) end() {
 	ch.engine.Close()
-	ch.conn.assembled -= ch.content.size()
+	ch.conn.partialBytes -= ch.content.size()
 	ch.content = content{}
 	w := ch.conn.out
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	ch.mute = true
+	ch.ended = true
 }
 
-// fail closes the channel with an error; it ends with the client's close-ok.
+// fail closes the channel with an error. The channel stays registered until the client replies with
+// channel.close-ok.
 func (ch *channel) fail(f *failure) {
 	level := slog.LevelWarn
-	if f.expected || ch.conn.nc.RemoteAddr() == (pipeAddr{}) { // a client in this process logs its errors itself
+	if f.expected || ch.conn.nc.RemoteAddr() == (pipeAddr{}) { // an in-process client logs the error itself
 		level = slog.LevelDebug
 	}
 	ch.conn.log.Log(context.Background(), level, "channel closed with an error", "channel", ch.id, "user", ch.conn.user, "err", f)
@@ -148,30 +151,31 @@ func (ch *channel) fail(f *failure) {
 	ch.conn.out.method(ch.id, f.closeChannel())
 }
 
-// close answers channel.close.
+// close handles channel.close from the client.
 func (ch *channel) close() {
 	if ch.confirms != nil {
 		ch.flushConfirms()
 	}
 	ch.end()
 	ch.conn.out.method(ch.id, &wire.ChannelCloseOk{})
-	ch.forget()
+	ch.unregister()
 }
 
-func (ch *channel) forget() {
+func (ch *channel) unregister() {
 	delete(ch.conn.channels, ch.id)
 	ch.conn.open.Add(-1)
 }
 
-// reply answers a method, unless the client does not want that.
+// reply sends the reply m, unless the client set the no-wait flag.
 func (ch *channel) reply(noWait bool, m wire.Method) {
 	if !noWait {
 		ch.conn.out.method(ch.id, m)
 	}
 }
 
-// sweep closes the channels on which a delivery has waited for too long.
-func (c *conn) sweep() {
+// closeOverdueChannels closes every channel that has a delivery unacked for longer than the consumer
+// timeout.
+func (c *conn) closeOverdueChannels() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, ch := range c.channels {
@@ -186,12 +190,12 @@ func (c *conn) sweep() {
 	}
 }
 
-// Deliver is the engine's: it must neither wait nor call the engine.
+// Deliver implements engine.Out. It must not block or call the engine.
 func (ch *channel) Deliver(d *engine.Delivery) {
 	w := ch.conn.out
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if ch.mute || w.dead {
+	if ch.ended || w.stopped {
 		return
 	}
 	w.buf = wire.AppendDeliver(w.buf, ch.id, d.ConsumerTag, d.Tag, d.Redelivered, d.Exchange, d.Key)
@@ -199,16 +203,18 @@ func (ch *channel) Deliver(d *engine.Delivery) {
 	w.work.Signal()
 }
 
-// Writable is the engine's.
+// Writable implements engine.Out. It reports whether the connection's send buffer has room for more
+// deliveries.
 func (ch *channel) Writable() bool { return !ch.conn.out.full(ch) }
 
-// Cancelled is the engine's.
+// Cancelled implements engine.Out. It sends basic.cancel if the client supports consumer cancel
+// notifications.
 func (ch *channel) Cancelled(tag string) {
 	w := ch.conn.out
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	delete(ch.consumers, tag)
-	if ch.conn.caps.cancelNotify && !ch.mute {
+	if ch.conn.caps.cancelNotify && !ch.ended {
 		w.methodLocked(ch.id, &wire.BasicCancel{ConsumerTag: tag, NoWait: true})
 	}
 }

@@ -7,28 +7,28 @@ import (
 	"github.com/magne-actors/magne-actors/broker/embedded/internal/wire"
 )
 
-// What became of a published message.
+// The states of a published message in a confirmWindow.
 const (
 	confirmPending byte = iota
 	confirmAck
 	confirmNack
-	confirmSent // told already, while an older one was pending
+	confirmSent // already confirmed to the client, ahead of an older pending message
 )
 
-// window has the messages that were published and not confirmed: those from
-// first on, by their sequence number less first. It decides which acks and nacks
-// tell a client what it does not know yet, in as few methods as possible.
-type window struct {
-	first uint64
-	state []byte   // of first, first+1, ...
-	late  []uint64 // settled out of order and not told: there was an older one
+// confirmWindow tracks the published messages that have not yet been confirmed to the client. It
+// combines their results into as few acks and nacks as possible.
+type confirmWindow struct {
+	first      uint64
+	state      []byte   // state[i] belongs to sequence number first+i
+	outOfOrder []uint64 // sequence numbers settled out of order and not yet confirmed
 }
 
-// publish adds the next message.
-func (w *window) publish() { w.state = append(w.state, confirmPending) }
+// publish adds the next sequence number to the window as pending.
+func (w *confirmWindow) publish() { w.state = append(w.state, confirmPending) }
 
-// settle notes what became of seq. A message that is not pending is ignored.
-func (w *window) settle(seq uint64, ok bool) {
+// settle records whether message seq is to be acked or nacked. It ignores a message that is not
+// pending.
+func (w *confirmWindow) settle(seq uint64, ok bool) {
 	i := seq - w.first
 	if seq < w.first || i >= uint64(len(w.state)) || w.state[i] != confirmPending {
 		return
@@ -38,40 +38,40 @@ func (w *window) settle(seq uint64, ok bool) {
 		w.state[i] = confirmAck
 	}
 	if i > 0 {
-		w.late = append(w.late, seq)
+		w.outOfOrder = append(w.outOfOrder, seq)
 	}
 }
 
-// flush calls tell for what was settled since the last flush. multiple means all
-// up to seq that were not told yet; a run never includes a number that was told
-// alone, as some clients would take it for told again.
-func (w *window) flush(tell func(seq uint64, ok, multiple bool)) {
-	n := 0 // settled from first on
+// flush calls send for the messages settled since the last flush. If multiple is true, the call
+// covers all unconfirmed messages up to seq. Such a range never includes a message that was already
+// confirmed individually, because some clients would treat that as a duplicate confirm.
+func (w *confirmWindow) flush(send func(seq uint64, ok, multiple bool)) {
+	n := 0 // number of consecutive settled messages at the start
 	for n < len(w.state) && w.state[n] != confirmPending {
 		run := n
 		for run < len(w.state) && w.state[run] == w.state[n] {
 			run++
 		}
 		if s := w.state[n]; s != confirmSent {
-			tell(w.first+uint64(run)-1, s == confirmAck, run-n > 1)
+			send(w.first+uint64(run)-1, s == confirmAck, run-n > 1)
 		}
 		n = run
 	}
 	w.advance(n)
-	for _, seq := range w.late {
+	for _, seq := range w.outOfOrder {
 		if seq < w.first {
 			continue
 		}
 		s := &w.state[seq-w.first]
-		tell(seq, *s == confirmAck, false)
+		send(seq, *s == confirmAck, false)
 		*s = confirmSent
 	}
-	w.late = w.late[:0]
+	w.outOfOrder = w.outOfOrder[:0]
 }
 
-// advance forgets the n oldest. The memory is used again, and given back when a
-// burst is over.
-func (w *window) advance(n int) {
+// advance removes the n oldest messages from the window. When the window becomes empty, it reuses its
+// memory, or frees it if a burst has made it large.
+func (w *confirmWindow) advance(n int) {
 	const keep = 64 << 10
 	w.first += uint64(n)
 	if n == len(w.state) {
@@ -83,29 +83,30 @@ func (w *window) advance(n int) {
 	w.state = w.state[n:]
 }
 
-// confirmer is the window of a channel in confirm mode, told by the engine from
-// any goroutine and asked by the writer.
+// confirmer is the confirmWindow of a channel in confirm mode, with a lock. The engine reports
+// results to it from any goroutine, and the connection's writer flushes them.
 type confirmer struct {
 	ch    *channel
-	delay func() time.Duration // a fault
+	delay func() time.Duration // the delay injected by Faults.DelayConfirms
 
 	mu     sync.Mutex
-	window window
-	queued bool // the writer knows
+	window confirmWindow
+	queued bool // the writer has been asked to flush this channel
 }
 
 func newConfirmer(ch *channel, delay func() time.Duration) *confirmer {
-	return &confirmer{ch: ch, delay: delay, window: window{first: 1}}
+	return &confirmer{ch: ch, delay: delay, window: confirmWindow{first: 1}}
 }
 
-// publish adds the next message, before the engine hears of it.
+// publish adds the next message to the window. It must be called before the message is passed to the
+// engine.
 func (c *confirmer) publish() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.window.publish()
 }
 
-// Confirmed is the engine's: it must neither wait nor call the engine.
+// Confirmed implements engine.Confirmer. It must not block or call the engine.
 func (c *confirmer) Confirmed(seq uint64, ok bool) {
 	if d := c.delay(); d > 0 {
 		time.AfterFunc(d, func() { c.settle(seq, ok) })
@@ -117,16 +118,16 @@ func (c *confirmer) Confirmed(seq uint64, ok bool) {
 func (c *confirmer) settle(seq uint64, ok bool) {
 	c.mu.Lock()
 	c.window.settle(seq, ok)
-	tell := !c.queued
+	notify := !c.queued
 	c.queued = true
 	c.mu.Unlock()
-	if tell {
+	if notify {
 		c.ch.conn.out.confirm(c.ch)
 	}
 }
 
-// flushConfirms appends the acks and nacks that are due, unless the channel is
-// closed.
+// flushConfirms appends the channel's outstanding acks and nacks to the send buffer, unless the
+// channel has ended.
 func (ch *channel) flushConfirms() {
 	c := ch.confirms
 	if c == nil {
@@ -138,7 +139,7 @@ func (ch *channel) flushConfirms() {
 	w := ch.conn.out
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if ch.mute {
+	if ch.ended {
 		return
 	}
 	before := len(w.buf)
@@ -149,5 +150,5 @@ func (ch *channel) flushConfirms() {
 			w.buf = wire.AppendNack(w.buf, ch.id, seq, multiple)
 		}
 	})
-	w.replied(before)
+	w.countReply(before)
 }

@@ -6,11 +6,11 @@ import (
 	"pgregory.net/rapid"
 )
 
-// TestWindow: whatever the order in which messages are settled and told, a
-// client that counts as amqp091-go and pika do learns each outcome once.
+// TestWindow checks that a client that tracks confirms as amqp091-go and pika do gets each result
+// exactly once, in whatever order messages are settled and flushed.
 func TestWindow(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		w := window{first: 1}
+		w := confirmWindow{first: 1}
 		var published uint64
 		settled, told := map[uint64]bool{}, map[uint64]bool{}
 		pending := []uint64{}
@@ -18,7 +18,7 @@ func TestWindow(t *testing.T) {
 			w.flush(func(seq uint64, ok, multiple bool) {
 				first := seq
 				if multiple {
-					for first = 1; ; first++ { // what is not told yet up to seq
+					for first = 1; ; first++ { // every unconfirmed message up to seq
 						if _, done := told[first]; !done {
 							break
 						}
@@ -45,7 +45,7 @@ func TestWindow(t *testing.T) {
 				i := rapid.IntRange(0, min(len(pending), 5)-1).Draw(t, "which")
 				ok := rapid.IntRange(0, 3).Draw(t, "ok") > 0
 				w.settle(pending[i], ok)
-				w.settle(pending[i], !ok) // a second time means nothing
+				w.settle(pending[i], !ok) // settling again has no effect
 				settled[pending[i]] = ok
 				pending = append(pending[:i], pending[i+1:]...)
 			},
@@ -55,9 +55,10 @@ func TestWindow(t *testing.T) {
 	})
 }
 
-// TestWindowCoalesces: a run in order is one method, and the memory comes back.
+// TestWindowCoalesces checks that consecutive confirms are sent as one method, and that the window
+// frees its memory.
 func TestWindowCoalesces(t *testing.T) {
-	w := window{first: 1}
+	w := confirmWindow{first: 1}
 	for range 100_000 {
 		w.publish()
 	}
@@ -73,7 +74,7 @@ func TestWindowCoalesces(t *testing.T) {
 	if calls != 1 || w.state != nil || w.first != 100_001 {
 		t.Errorf("%d calls, %d left, first %d", calls, len(w.state), w.first)
 	}
-	w.settle(7, false)       // long told
+	w.settle(7, false)       // already confirmed
 	w.settle(100_001, false) // not published
 	w.flush(func(seq uint64, _, _ bool) { t.Errorf("told %d", seq) })
 }

@@ -13,36 +13,37 @@ import (
 	"github.com/magne-actors/magne-actors/broker/embedded/internal/wire"
 )
 
-// What a connection is doing. It only rises, but for running and blocked.
+// The states of a connection. The state only moves forward, except that it can alternate between
+// running and blocked.
 const (
 	stateOpening int32 = iota
 	stateRunning
-	stateBlocked // not read until publishers may go on
-	stateClosing // one of both said close
+	stateBlocked // not read until the alarm that blocks publishers clears
+	stateClosing // either side has sent connection.close
 )
 
-// closeWait is how long a client may take to answer connection.close, and to
-// close its socket after connection.close-ok.
+// closeWait is how long a client may take to reply to connection.close, and to close its socket after
+// connection.close-ok.
 const closeWait = 2 * time.Second
 
-// conn is a connection. Its reader goroutine, which is run, does what the client
-// asks; its writer goroutine is out's. mu makes room for the others between two
-// frames: the sweeper, Close and the faults.
+// conn is a client connection. It has two goroutines: the reader (conn.run) handles the client's
+// frames, and the writer (sendBuffer.run) writes to the socket. The reader holds mu while it handles
+// a frame, so the consumer timeout loop, Close and Faults act only between frames.
 type conn struct {
 	b    *Broker
 	id   uint64
 	nc   net.Conn
 	log  *slog.Logger
-	out  *out
+	out  *sendBuffer
 	in   *wire.Reader
-	read atomic.Uint64 // reads that returned something
-	busy atomic.Bool   // the reader is not at the socket
+	read atomic.Uint64 // number of socket reads that returned data
+	busy atomic.Bool   // the reader is doing something other than reading the socket
 
-	pending bool // counts in b.pending; under the mutex of b
+	pending bool // counted in b.pending; protected by b.mu
 
 	since time.Time
 	state atomic.Int32
-	user  string // as the next ones, from the handshake on
+	user  string // this and the next five fields are set during the handshake
 	name  string
 	caps  capabilities
 
@@ -50,22 +51,22 @@ type conn struct {
 	channelMax int
 	heartbeat  *heartbeat
 
-	mu        sync.Mutex
-	parser    wire.Parser
-	owner     *engine.Owner
-	channels  map[uint16]*channel
-	assembled int  // bytes of contents that are not whole
-	throttled bool // has published while publishers are to wait
+	mu           sync.Mutex
+	parser       wire.Parser
+	owner        *engine.Owner
+	channels     map[uint16]*channel
+	partialBytes int  // body bytes held for partly received messages
+	throttled    bool // the client has published while publishers are blocked
 
-	open  atomic.Int32  // channels
-	stop  chan struct{} // closed when the connection is about to end
-	ended bool          // stop is closed; under mu, as the next one
-	kill  *time.Timer   // for a client that does not let us end it
+	open      atomic.Int32  // number of open channels
+	stop      chan struct{} // closed when the connection is about to end
+	ended     bool          // stop has been closed; protected by mu
+	killTimer *time.Timer   // closes the socket if closing takes too long; protected by mu
 }
 
 func newConn(b *Broker, nc net.Conn) *conn {
 	c := &conn{
-		b: b, nc: nc, since: time.Now(), out: newOut(b.o.Limits.BufferBytes),
+		b: b, nc: nc, since: time.Now(), out: newSendBuffer(b.o.Limits.BufferBytes),
 		channels: map[uint16]*channel{}, stop: make(chan struct{}),
 		log: b.log.With("remote", remote(nc)),
 	}
@@ -73,7 +74,8 @@ func newConn(b *Broker, nc net.Conn) *conn {
 	return c
 }
 
-// countingReader notes for the heartbeats that something came.
+// countingReader counts the reads that return data, so that the heartbeat check can tell that the
+// client is alive.
 type countingReader struct{ c *conn }
 
 func (r countingReader) Read(p []byte) (int, error) {
@@ -84,13 +86,13 @@ func (r countingReader) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// run serves the connection until it ends, and leaves nothing behind.
+// run serves the connection until it ends, and then releases all its resources.
 func (c *conn) run() {
 	var writer sync.WaitGroup
-	// Goroutines: the writer of a connection, counted in it; ends with it.
+	// Goroutines: the connection's writer. It ends after c.out.end, and run waits for it.
 	writer.Go(func() {
 		if err := c.out.run(c.nc, c.writeTimeout); err != nil {
-			c.drop() // so that the reader hears of it, wherever it waits
+			c.drop() // wakes the reader, wherever it is blocked
 		}
 	})
 	err := c.handshake()
@@ -104,12 +106,12 @@ func (c *conn) run() {
 	if f, _ := failureOf(err); err == nil || f != nil {
 		c.linger()
 	}
-	c.kill.Stop()
+	c.killTimer.Stop()
 	c.nc.Close()
 }
 
-// writeTimeout is short when the connection is closing: then nobody waits for a client
-// that does not read.
+// writeTimeout returns the timeout for one write. It is short while the connection is closing, so
+// that a client that does not read cannot delay the close.
 func (c *conn) writeTimeout() time.Duration {
 	if c.state.Load() == stateClosing {
 		return closeWait
@@ -117,18 +119,18 @@ func (c *conn) writeTimeout() time.Duration {
 	return c.b.o.Limits.Write
 }
 
-// serve does what the client asks until the connection is to be closed. The
-// error is nil if both agreed on that.
+// serve reads and handles frames until the connection must be closed. It returns nil if both sides
+// completed the close handshake.
 func (c *conn) serve() error {
 	c.busy.Store(true)
 	for {
-		c.out.drained()
+		c.out.waitForRoom()
 		if err := c.throttle(); err != nil {
 			return err
 		}
 		c.busy.Store(false)
 		f, err := c.in.ReadFrame()
-		c.busy.Store(true) // to write a journal, or to wait for dead letters, takes time
+		c.busy.Store(true) // handling the frame may wait for the disk or for dead-lettering
 		if err != nil {
 			return err
 		}
@@ -139,10 +141,10 @@ func (c *conn) serve() error {
 	}
 }
 
-// errClosed ends serve when the client has answered or sent connection.close.
+// errClosed ends serve when the client has sent connection.close or connection.close-ok.
 var errClosed = errors.New("embedded: connection closed")
 
-// frame handles one frame, and says whether it was the last.
+// frame handles one frame and reports whether the connection is finished.
 func (c *conn) frame(f wire.Frame) (done bool, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -168,7 +170,8 @@ func (c *conn) frame(f wire.Frame) (done bool, err error) {
 	return false, nil
 }
 
-// frame0 handles a frame of channel 0.
+// frame0 handles a frame on channel 0, which carries heartbeats and the methods of the connection
+// class.
 func (c *conn) frame0(f wire.Frame) error {
 	closing := c.state.Load() == stateClosing
 	switch f.Type {
@@ -204,12 +207,12 @@ func (c *conn) frame0(f wire.Frame) error {
 		return nil
 	}
 	if _, ok := m.(*wire.ConnectionUpdateSecret); ok {
-		return failf(wire.CodeNotAllowed, "New secret was refused by one of the backends").of(m)
+		return failf(wire.CodeNotAllowed, "New secret was refused by one of the backends").withMethod(m)
 	}
-	return failf(wire.CodeChannelError, "unexpected method in connection state running").of(m)
+	return failf(wire.CodeChannelError, "unexpected method in connection state running").withMethod(m)
 }
 
-// fail closes the connection with an error of AMQP. mu is held.
+// fail logs an AMQP error and closes the connection with it. The caller must hold mu.
 func (c *conn) fail(f *failure) {
 	if c.state.Load() == stateClosing {
 		return
@@ -218,20 +221,20 @@ func (c *conn) fail(f *failure) {
 	c.close(f)
 }
 
-// close says connection.close, after which the client may only answer. mu is
-// held.
+// close sends connection.close. From then on, the broker accepts only the client's reply. The caller
+// must hold mu.
 func (c *conn) close(f *failure) {
 	c.closeChannels()
-	c.owner.Close() // exclusive queues are gone when the client hears of it
+	c.owner.Close() // delete exclusive queues before the client sees the close
 	c.state.Store(stateClosing)
 	c.out.method(0, f.closeConnection())
 	c.endLocked()
-	c.lastReads()
+	c.setCloseDeadline()
 }
 
-// force closes a connection from outside. It reports false if the connection is
-// ending already.
-func (c *conn) force(f *failure) bool {
+// forceClose closes the connection from a goroutine other than its reader. It reports false if the
+// connection is already ending.
+func (c *conn) forceClose(f *failure) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	switch {
@@ -246,8 +249,8 @@ func (c *conn) force(f *failure) bool {
 	return true
 }
 
-// drop closes the socket without a word. It reports false if the connection was
-// ending already.
+// drop closes the socket without sending connection.close. It reports false if the connection was
+// already ending.
 func (c *conn) drop() bool {
 	c.nc.Close()
 	c.mu.Lock()
@@ -261,7 +264,7 @@ func (c *conn) endLocked() {
 	if !c.ended {
 		c.ended = true
 		close(c.stop)
-		c.kill = time.AfterFunc(2*closeWait, func() { c.nc.Close() })
+		c.killTimer = time.AfterFunc(2*closeWait, func() { c.nc.Close() })
 	}
 }
 
@@ -271,16 +274,17 @@ func (c *conn) closeChannels() {
 	}
 	clear(c.channels)
 	c.open.Store(0)
-	c.assembled = 0
+	c.partialBytes = 0
 }
 
-// finish says farewell after err, and gives back what the client had.
+// finish cleans up after the reader has stopped with err. It tells the client about a protocol error,
+// and releases the client's channels and exclusive queues.
 func (c *conn) finish(err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	opened := c.owner != nil
 	if f, _ := failureOf(err); err != nil && f != nil && opened {
-		c.fail(f) // the bytes were no frames: no answer can be read
+		c.fail(f) // malformed frame: the client's close-ok cannot be read
 	}
 	if opened {
 		clean := err == nil || c.state.Load() == stateClosing
@@ -290,7 +294,7 @@ func (c *conn) finish(err error) {
 		switch {
 		case clean:
 			c.log.Debug("connection closed", "user", c.user)
-		case errors.Is(err, io.EOF) && !c.heartbeat.missed(): // many a program just ends
+		case errors.Is(err, io.EOF) && !c.heartbeat.missed(): // many clients exit without closing, so do not warn
 			c.log.Info("connection lost", "user", c.user, "err", c.reason(err))
 		default:
 			c.log.Warn("connection lost", "user", c.user, "err", c.reason(err))
@@ -298,16 +302,16 @@ func (c *conn) finish(err error) {
 	}
 	c.state.Store(stateClosing)
 	c.endLocked()
-	c.lastReads()
+	c.setCloseDeadline()
 }
 
-// lastReads lets the client read and answer for closeWait. A socket that does not
-// take a deadline is closed: then there is nothing to wait for.
-func (c *conn) lastReads() {
+// setCloseDeadline gives the client closeWait to read the last frames and reply. The error is
+// ignored: it means that the socket is already closed, so there is nothing to wait for.
+func (c *conn) setCloseDeadline() {
 	_ = c.nc.SetReadDeadline(time.Now().Add(closeWait))
 }
 
-// reason says why a connection was lost.
+// reason describes for the log why the connection was lost.
 func (c *conn) reason(err error) string {
 	switch {
 	case c.heartbeat.missed():
@@ -318,15 +322,15 @@ func (c *conn) reason(err error) string {
 	return err.Error()
 }
 
-// linger reads until the client has closed its side, so that it finds what was
-// written last: closing a socket with unread input would destroy that.
+// linger discards input until the client closes its side. Closing a socket that has unread input
+// resets the connection, and the client could then lose the last frames sent to it.
 func (c *conn) linger() {
 	if w, ok := c.nc.(interface{ CloseWrite() error }); ok {
 		if w.CloseWrite() != nil {
 			return
 		}
 	}
-	_, _ = io.Copy(io.Discard, c.nc) // ends with the deadline of finish
+	_, _ = io.Copy(io.Discard, c.nc) // ends at the read deadline that finish has set
 }
 
 func (c *conn) status() ConnectionStatus {
@@ -336,13 +340,13 @@ func (c *conn) status() ConnectionStatus {
 	}
 	state := c.state.Load()
 	s.State = [...]string{"opening", "running", "blocked", "closing"}[state]
-	if state != stateOpening { // the handshake does not change them any more
+	if state != stateOpening { // after the handshake these fields no longer change
 		s.User, s.Name = c.user, c.name
 	}
 	return s
 }
 
-// remote is the address of a client as it is logged.
+// remote returns the client's address for logs and status.
 func remote(nc net.Conn) string {
 	if a := nc.RemoteAddr(); a != nil && a.String() != "" {
 		return a.String()

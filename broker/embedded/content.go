@@ -6,20 +6,21 @@ import (
 	"github.com/magne-actors/magne-actors/broker/embedded/internal/wire"
 )
 
-// firstBody is how much memory a content header alone can make us take.
-const firstBody = 4 << 10
+// initialBodySize is the initial size of the buffer for a large body. The buffer grows only as data
+// arrives, so a client cannot reserve memory just by announcing a large body.
+const initialBodySize = 4 << 10
 
-// content puts a message together: a header frame and body frames follow
-// basic.publish.
+// content assembles a published message from basic.publish and the header frame and body frames that
+// follow it.
 type content struct {
 	state contentState
 
 	exchange, key        string
 	mandatory, immediate bool
 
-	props []byte // shared with the message before if they are the same
-	body  []byte
-	left  uint64 // bytes of the body that have not come
+	props     []byte // encoded properties; shared with the previous message if identical
+	body      []byte
+	remaining uint64 // body bytes not yet received
 }
 
 type contentState uint8
@@ -30,35 +31,36 @@ const (
 	contentBody
 )
 
-// begin keeps what m says of the message. Its content follows in the next frames.
+// begin starts a new message with the exchange, routing key and flags of m. The header and body
+// follow in the next frames.
 func (c *content) begin(m *wire.BasicPublish) {
 	c.state = contentHeader
 	c.exchange, c.key = m.Exchange, m.RoutingKey
 	c.mandatory, c.immediate = m.Mandatory, m.Immediate
 }
 
-// expected reports whether the next frame must be one of the content.
+// expected reports whether the next frame must be a content header or body frame.
 func (c *content) expected() bool { return c.state != contentNone }
 
-// size is how much of a body is held.
+// size returns the number of body bytes received so far.
 func (c *content) size() int { return len(c.body) }
 
-// add takes a frame and reports whether the message is whole then.
+// add consumes a header or body frame and reports whether the message is now complete.
 func (c *content) add(ch *channel, f wire.Frame) (whole bool, err error) {
 	if c.state == contentHeader {
-		err = c.header(ch, f)
+		err = c.addHeader(ch, f)
 	} else {
-		err = c.more(ch, f)
+		err = c.addBody(ch, f)
 	}
-	if err != nil || c.left > 0 {
+	if err != nil || c.remaining > 0 {
 		return false, err
 	}
 	c.state = contentNone
-	ch.conn.assembled -= c.size()
+	ch.conn.partialBytes -= c.size()
 	return true, nil
 }
 
-func (c *content) header(ch *channel, f wire.Frame) error {
+func (c *content) addHeader(ch *channel, f wire.Frame) error {
 	if f.Type != wire.FrameHeader {
 		return failf(wire.CodeUnexpectedFrame, "expected content header for class %d, got non content header frame instead", wire.ClassBasic)
 	}
@@ -69,39 +71,39 @@ func (c *content) header(ch *channel, f wire.Frame) error {
 	if h.Class != wire.ClassBasic {
 		return failf(wire.CodeUnexpectedFrame, "expected content header for class %d, got one for class %d instead", wire.ClassBasic, h.Class)
 	}
-	if most := ch.conn.b.o.Limits.MessageBytes; h.BodySize > uint64(most) {
-		c.state, c.left = contentNone, 0
-		return failf(wire.CodePreconditionFailed, "message size %d is larger than configured max size %d", h.BodySize, most)
+	if limit := ch.conn.b.o.Limits.MessageBytes; h.BodySize > uint64(limit) {
+		c.state, c.remaining = contentNone, 0
+		return failf(wire.CodePreconditionFailed, "message size %d is larger than configured max size %d", h.BodySize, limit)
 	}
-	if ch.conn.b.alarms.on.Load() {
+	if ch.conn.b.alarms.active.Load() {
 		ch.conn.throttled = true
 	}
 	if !bytes.Equal(c.props, h.Raw) {
 		c.props = bytes.Clone(h.Raw)
 	}
-	c.state, c.left, c.body = contentBody, h.BodySize, nil
+	c.state, c.remaining, c.body = contentBody, h.BodySize, nil
 	return nil
 }
 
-// more takes a body frame. The body is allocated at once if it is small or all
-// here; else memory doubles with what has come, up to what the header says.
-func (c *content) more(ch *channel, f wire.Frame) error {
+// addBody appends a body frame. A body that is small, or fits in one frame, needs a single
+// allocation. Otherwise the buffer doubles as data arrives, up to the size announced in the header.
+func (c *content) addBody(ch *channel, f wire.Frame) error {
 	if f.Type != wire.FrameBody {
 		return failf(wire.CodeUnexpectedFrame, "expected content body, got non content body frame instead")
 	}
 	n := uint64(len(f.Payload))
-	if n > c.left {
+	if n > c.remaining {
 		return failf(wire.CodeUnexpectedFrame, "content body is longer than its header says")
 	}
-	if most := 2 * ch.conn.b.o.Limits.MessageBytes; ch.conn.assembled+len(f.Payload) > most {
-		return failf(wire.CodeResourceError, "incomplete messages on this connection are larger than %d bytes together", most)
+	if limit := 2 * ch.conn.b.o.Limits.MessageBytes; ch.conn.partialBytes+len(f.Payload) > limit {
+		return failf(wire.CodeResourceError, "incomplete messages on this connection are larger than %d bytes together", limit)
 	}
 	if have := uint64(len(c.body)); have+n > uint64(cap(c.body)) {
-		room := max(2*have, have+n, firstBody)
-		c.body = append(make([]byte, 0, min(room, have+c.left)), c.body...)
+		room := max(2*have, have+n, initialBodySize)
+		c.body = append(make([]byte, 0, min(room, have+c.remaining)), c.body...)
 	}
 	c.body = append(c.body, f.Payload...)
-	c.left -= n
-	ch.conn.assembled += len(f.Payload)
+	c.remaining -= n
+	ch.conn.partialBytes += len(f.Payload)
 	return nil
 }

@@ -7,15 +7,15 @@ import (
 	"github.com/magne-actors/magne-actors/broker/embedded/internal/wire"
 )
 
-// TestBodyMemory: a body that comes in many frames takes at most three times its size, and never
-// by what its header alone says.
+// TestBodyMemory checks that a body sent in many frames allocates at most three times its size, and
+// that the size in the header alone causes no large allocation.
 func TestBodyMemory(t *testing.T) {
 	const size, frame = 15_000_000, 128<<10 - 8
 	ch := &channel{conn: &conn{b: &Broker{o: Options{Limits: Limits{MessageBytes: size}}}}}
-	c := content{state: contentBody, left: size}
+	c := content{state: contentBody, remaining: size}
 	all, last := 0, 0
-	for c.left > 0 {
-		f := wire.Frame{Type: wire.FrameBody, Payload: bytes.Repeat([]byte("x"), int(min(frame, c.left)))}
+	for c.remaining > 0 {
+		f := wire.Frame{Type: wire.FrameBody, Payload: bytes.Repeat([]byte("x"), int(min(frame, c.remaining)))}
 		if _, err := c.add(ch, f); err != nil {
 			t.Fatal(err)
 		}

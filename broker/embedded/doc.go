@@ -1,53 +1,49 @@
-// Package embedded is an AMQP 0-9-1 broker inside the process: what
-// magne-actors run uses when no broker is configured. It speaks as RabbitMQ
-// 3.10 does, so that any client of RabbitMQ can use it and a program moves to
-// RabbitMQ by another URL.
+// Package embedded is an in-process AMQP 0-9-1 broker. `magne-actors run` starts it when no broker is
+// configured. It behaves like RabbitMQ 3.10, so any RabbitMQ client can use it, and a program can
+// switch to RabbitMQ by changing the URL.
 //
 //	b, err := embedded.Open(embedded.Options{Dir: dir})
 //	defer b.Close()
 //	go b.Serve(ctx, listener) // for any client in any language
-//	nc, err := b.Dial(ctx)    // for a client in this process: no socket
+//	nc, err := b.Dial(ctx)    // for a client in this process, without a socket
 //
-// It is one process on one machine. There is no cluster, no management HTTP API,
-// no policy, no stream; queues of type quorum are accepted and are queues as
-// the others. Transactions are refused (540), and so is every vhost but "/".
-// docs/embedded.md has the list.
+// The broker is a single process on one machine. It has no clustering, management HTTP API, policies
+// or streams. Quorum queues can be declared, but are not replicated. Transactions are refused (reply
+// code 540), and the only virtual host is "/". docs/embedded.md lists all differences.
 //
-// # What holds
+// # Guarantees
 //
-//   - A persistent message in a durable queue is confirmed after the fsync of
-//     all queues that it reached. Options.Fsync above 0 gives up the newest of
-//     them when power is lost, for speed.
-//   - A message that is returned is returned before its confirm.
-//   - Confirms come as few basic.ack and basic.nack, multiple where they can be.
-//     No number is told twice.
-//   - Errors have RabbitMQ's code, and its words where clients read them. An
-//     error of a channel closes that channel alone.
-//   - What a connection had unacknowledged when it ended is in its queues again,
-//     in order, as is everything after the next Open.
-//   - No client can make the broker hold more than Options.Limits say: a
-//     consumer that does not read is sent nothing more once its connection's
-//     buffer is full, a requester that does not read is not read either, and
-//     contents that are not whole count. Publishers are held up when messages in
-//     memory or the disk reach their limit, as by RabbitMQ's alarms.
+//   - A persistent message in a durable queue is confirmed only after it has been synced to disk for
+//     every queue it was routed to. With Options.Fsync above 0, confirms are faster, but a power
+//     failure loses the newest messages.
+//   - An unroutable mandatory message is returned before it is confirmed.
+//   - Confirms are combined into as few basic.ack and basic.nack frames as possible. No sequence
+//     number is confirmed twice.
+//   - Errors have RabbitMQ's reply codes, and its texts where clients depend on them. A channel error
+//     closes only that channel.
+//   - When a connection ends, its unacked messages return to their queues in their original order.
+//     The same holds for stored messages after a restart.
+//   - Options.Limits bounds the memory that a client can make the broker use. A consumer that stops
+//     reading gets no more deliveries once its connection's send buffer is full. The broker stops
+//     reading from a client that does not read its replies. Partly received messages are limited too.
+//     Publishers are blocked when memory or disk space runs out, as with RabbitMQ's alarms.
 //
 // # Goroutines
 //
-// A connection has two, one that reads and does what is asked and one that
-// writes, and a timer for its heartbeats. Queues, channels and consumers have
-// none. Serve and Close wait for those of their connections; Close takes some
-// seconds at most, however clients behave.
+// Each connection has a reader goroutine, which handles the client's requests, a writer goroutine,
+// and a heartbeat timer. Queues, channels and consumers have no goroutines. Serve and Close wait for
+// the goroutines of their connections. Close takes at most a few seconds, however the clients behave.
 //
-// # Who may connect
+// # Authentication
 //
-// Without Options.Users only guest, with the password guest, from this machine,
-// as with RabbitMQ. Passwords are kept as argon2id or bcrypt hashes, which
-// HashPassword makes; a login that fails is logged with user and address and
-// takes three seconds. TLS is the business of the listener: tls.NewListener.
+// Without Options.Users, only the user guest with the password guest can connect, and only from this
+// machine, as with RabbitMQ. Passwords are given as argon2id or bcrypt hashes; see HashPassword. A
+// failed login is logged with the user and address, and the socket is kept open for up to three
+// seconds to slow down guessing. For TLS, wrap the listener with tls.NewListener.
 //
-// # Tests
+// # Testing
 //
-// Faults hurts the clients of a broker: it drops connections, cancels consumers,
-// blocks publishers, delays confirms and closes channels. A test that needs a
-// broker opens one without a Dir, which takes a millisecond.
+// A test that needs a broker can open one without a Dir, which takes about a millisecond. Faults
+// injects failures: it can drop connections, cancel consumers, block publishers, delay confirms and
+// close channels.
 package embedded

@@ -8,8 +8,8 @@ import (
 	"github.com/magne-actors/magne-actors/broker/embedded/internal/wire"
 )
 
-// TestChannelErrors: RabbitMQ's code, text and method; the connection lives on,
-// and so does the number of the channel.
+// TestChannelErrors checks that channel errors have RabbitMQ's code, text and method. The connection
+// stays open, and the channel number can be reused.
 func TestChannelErrors(t *testing.T) {
 	b := open(t, embedded.Options{})
 	for _, c := range []struct {
@@ -39,7 +39,7 @@ func TestChannelErrors(t *testing.T) {
 	}
 }
 
-// TestConnectionErrors: a connection.close that says what was wrong.
+// TestConnectionErrors checks that connection.close describes each protocol error.
 func TestConnectionErrors(t *testing.T) {
 	b := open(t, embedded.Options{})
 	method := func(channel uint16, m wire.Method) []byte { return wire.AppendMethodFrame(nil, channel, m) }
@@ -91,7 +91,7 @@ func TestConnectionErrors(t *testing.T) {
 	}
 }
 
-// TestChannelLimit: the negotiated one.
+// TestChannelLimit checks that the negotiated channel limit is enforced.
 func TestChannelLimit(t *testing.T) {
 	b := open(t, embedded.Options{Limits: embedded.Limits{Channels: 2}})
 	r := rawDial(t, b)
@@ -123,8 +123,7 @@ func TestMessageSize(t *testing.T) {
 	}
 }
 
-// TestIncompleteMessages: many messages that are never whole do not fill the
-// memory.
+// TestIncompleteMessages checks that many partly sent messages cannot exhaust memory.
 func TestIncompleteMessages(t *testing.T) {
 	b := open(t, embedded.Options{Limits: embedded.Limits{MessageBytes: 100}})
 	r := rawDial(t, b)
@@ -149,7 +148,7 @@ func TestConsumerLimit(t *testing.T) {
 	r.want(0, connectionClose(530, "NOT_ALLOWED - reached maximum (2) of consumers per channel", &wire.BasicConsume{}))
 }
 
-// TestUserID: nobody publishes as somebody else.
+// TestUserID checks that the user-id property must match the logged-in user.
 func TestUserID(t *testing.T) {
 	r := rawChannel(t, open(t, embedded.Options{}))
 	r.publish(1, &wire.BasicPublish{RoutingKey: "q"}, wire.Properties{UserID: "guest"}, "")

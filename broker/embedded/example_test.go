@@ -48,7 +48,7 @@ func Example() {
 	// messages left: 0
 }
 
-// A test of a client makes the broker misbehave.
+// A client's test can inject faults into the broker.
 func ExampleFaults() {
 	f := &embedded.Faults{}
 	b, err := embedded.Open(embedded.Options{Faults: f})

@@ -11,21 +11,21 @@ import (
 	"github.com/magne-actors/magne-actors/broker/embedded/internal/wire"
 )
 
-// failure is an error of AMQP: it closes a channel or, by its code, the
-// connection.
+// failure is an AMQP error to send to the client. Its reply code determines whether it closes the
+// channel or the whole connection.
 type failure struct {
 	code          uint16
-	text          string // for wire.ReplyText
-	class, method uint16 // what failed; 0: nothing of the client's
-	expected      bool   // the answer to a question, which is not worth a warning in the log
+	text          string // explanation, without the code's name that wire.ReplyText adds
+	class, method uint16 // ids of the method that failed; 0 if no method caused the error
+	expected      bool   // a passive declaration found nothing, which is logged only at debug level
 }
 
 func (f *failure) Error() string { return wire.ReplyText(f.code, f.text) }
 
 func (f *failure) hard() bool { return wire.HardError(f.code) }
 
-// of says which method failed, unless that is known.
-func (f *failure) of(m wire.Method) *failure {
+// withMethod records m as the method that failed, unless one is already recorded.
+func (f *failure) withMethod(m wire.Method) *failure {
 	if f.class == 0 {
 		f.class, f.method = wire.ID(m)
 		f.expected = f.code == wire.CodeNotFound && isPassive(m)
@@ -34,7 +34,7 @@ func (f *failure) of(m wire.Method) *failure {
 }
 
 // isPassive reports whether m only asks if a queue or an exchange exists. AMQP has no other way
-// to answer "no" than to close the channel.
+// to reply "no" than to close the channel.
 func isPassive(m wire.Method) bool {
 	switch m := m.(type) {
 	case *wire.QueueDeclare:
@@ -57,7 +57,8 @@ func failf(code uint16, format string, args ...any) *failure {
 	return &failure{code: code, text: fmt.Sprintf(format, args...)}
 }
 
-// atMethod adds to the error of a parser which method it was about.
+// atMethod converts a parse error to a failure, and records the class and method ids found at the
+// start of the payload.
 func atMethod(err error, payload []byte) error {
 	f, _ := failureOf(err)
 	if f != nil && f.class == 0 && len(payload) >= 4 {
@@ -66,9 +67,9 @@ func atMethod(err error, payload []byte) error {
 	return f
 }
 
-// failureOf makes a failure of what the engine or the parsers return, or nil if
-// err is about the network. internal tells that err is a mistake of ours, to be
-// logged: the client learns nothing of it.
+// failureOf converts an error from the engine or the parser to the failure that the client gets. It
+// returns nil for a network error. If internal is true, err is unexpected: the caller must log it,
+// because the client gets no details.
 func failureOf(err error) (f *failure, internal bool) {
 	if f, ok := errors.AsType[*failure](err); ok {
 		return f, false
@@ -94,12 +95,12 @@ func failureOf(err error) (f *failure, internal bool) {
 	return failf(wire.CodeInternalError, "see the log of the broker"), true
 }
 
-// isNetwork reports whether err says that the client is gone.
+// isNetwork reports whether err means that the connection to the client is broken or closed.
 func isNetwork(err error) bool {
 	_, ok := errors.AsType[net.Error](err)
 	return ok || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) ||
 		errors.Is(err, io.ErrClosedPipe) || errors.Is(err, net.ErrClosed)
 }
 
-// shutdownText is RabbitMQ's.
+// shutdownText is the text that RabbitMQ sends to its clients when it shuts down.
 const shutdownText = "broker forced connection closure with reason 'shutdown'"

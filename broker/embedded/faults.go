@@ -9,16 +9,15 @@ import (
 	"github.com/magne-actors/magne-actors/broker/embedded/internal/wire"
 )
 
-// Faults hurts a broker, for tests of its clients. Its zero value goes into
-// Options.Faults of one broker at a time; its methods may be called at any time.
-// While no broker is open they do nothing, but DelayConfirms and BlockPublishers
-// hold for the next one.
+// Faults injects failures into a broker, for testing its clients. Pass a pointer to a zero Faults in
+// Options.Faults, to one broker at a time. Its methods may be called at any time. While no broker is
+// open they do nothing, except that DelayConfirms and BlockPublishers take effect on the next broker.
 type Faults struct {
-	delay atomic.Int64 // time.Duration
+	delay atomic.Int64 // confirm delay, as a time.Duration
 
 	mu     sync.Mutex
 	broker *Broker
-	block  uint64 // number of the BlockPublishers in force
+	block  uint64 // counts calls of BlockPublishers; only the latest call can unblock
 	reason string
 }
 
@@ -27,7 +26,7 @@ func (f *Faults) attach(b *Broker) {
 	defer f.mu.Unlock()
 	f.broker = b
 	if f.reason != "" {
-		b.alarm(alarmFault, f.reason)
+		b.setAlarm(alarmFault, f.reason)
 	}
 }
 
@@ -37,7 +36,7 @@ func (f *Faults) detach() {
 	f.broker = nil
 }
 
-// target is the broker, or nil.
+// target returns the attached broker, or nil if none is open.
 func (f *Faults) target() *Broker {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -51,8 +50,8 @@ func (f *Faults) connections() []*conn {
 	return nil
 }
 
-// DropConnections closes the sockets of all connections without a word and
-// returns how many there were.
+// DropConnections closes the socket of every connection without sending connection.close. It returns
+// the number of connections dropped.
 func (f *Faults) DropConnections() int {
 	n := 0
 	for _, c := range f.connections() {
@@ -63,21 +62,21 @@ func (f *Faults) DropConnections() int {
 	return n
 }
 
-// CloseConnections closes the connections that match with 320 CONNECTION_FORCED
-// and reason, as an administrator would, and returns how many. match must not
-// call the broker.
+// CloseConnections closes the connections for which match returns true, with 320 CONNECTION_FORCED
+// and the given reason, as an administrator would. It returns the number of connections closed. match
+// must not call the broker.
 func (f *Faults) CloseConnections(reason string, match func(ConnectionStatus) bool) int {
 	n := 0
 	for _, c := range f.connections() {
-		if match(c.status()) && c.force(failf(wire.CodeConnectionForced, "%s", reason)) {
+		if match(c.status()) && c.forceClose(failf(wire.CodeConnectionForced, "%s", reason)) {
 			n++
 		}
 	}
 	return n
 }
 
-// CancelConsumers ends all consumers of a queue, as its deletion would, and
-// returns how many. Clients with the capability are told.
+// CancelConsumers cancels all consumers of a queue, as deleting the queue would, and returns their
+// number. Clients that support consumer cancel notifications receive basic.cancel.
 func (f *Faults) CancelConsumers(queue string) int {
 	if b := f.target(); b != nil {
 		return b.engine.CancelConsumers(queue)
@@ -85,9 +84,9 @@ func (f *Faults) CancelConsumers(queue string) int {
 	return 0
 }
 
-// BlockPublishers does what a full disk does: connections that publish are told
-// the reason and not read any more, until unblock or the next BlockPublishers,
-// which replaces the reason.
+// BlockPublishers blocks publishers as a full disk would: a connection that publishes is sent the
+// reason and is no longer read. The block lasts until unblock is called. A later call of
+// BlockPublishers replaces the reason, and the earlier unblock function then does nothing.
 func (f *Faults) BlockPublishers(reason string) (unblock func()) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -106,18 +105,18 @@ func (f *Faults) BlockPublishers(reason string) (unblock func()) {
 func (f *Faults) setReason(reason string) {
 	f.reason = reason
 	if f.broker != nil {
-		f.broker.alarm(alarmFault, reason)
+		f.broker.setAlarm(alarmFault, reason)
 	}
 }
 
-// DelayConfirms makes each confirm from now on wait for d. 0: no more.
+// DelayConfirms delays every later publisher confirm by d. A d of 0 turns the delay off.
 func (f *Faults) DelayConfirms(d time.Duration) { f.delay.Store(int64(d)) }
 
 func (f *Faults) confirmDelay() time.Duration { return time.Duration(f.delay.Load()) }
 
-// CloseChannels closes all channels of all connections with a code and a text,
-// such as 406 and "by a test", and returns how many. A code that is one of
-// connections, such as 541, closes those.
+// CloseChannels closes every channel of every connection with a reply code and text, such as 406 and
+// "by a test", and returns the number of channels. If the code is a connection error, such as 541, it
+// closes their connections instead.
 func (f *Faults) CloseChannels(code uint16, text string) int {
 	n := 0
 	for _, c := range f.connections() {

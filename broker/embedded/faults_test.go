@@ -11,8 +11,8 @@ import (
 	"github.com/magne-actors/magne-actors/broker/embedded/internal/wire"
 )
 
-// TestBlockPublishers: a connection that publishes is told and not read; one
-// that does not goes on; then all is as before.
+// TestBlockPublishers checks that a connection that publishes is notified and no longer read, that
+// other connections keep working, and that unblocking restores everything.
 func TestBlockPublishers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := &embedded.Faults{}
@@ -40,7 +40,7 @@ func TestBlockPublishers(t *testing.T) {
 		if s := b.Status(); s.Blocked != "" || s.Connections[0].State != "running" {
 			t.Errorf("status %+v", s)
 		}
-		unblock() // means nothing any more
+		unblock() // a second call has no effect
 	})
 }
 
@@ -65,9 +65,9 @@ func TestBlockedClose(t *testing.T) {
 	})
 }
 
-// TestBlockedClientDies: what a client had is given back when it dies while it is blocked,
-// though nobody reads its socket and it has no heartbeats: the memory of its exclusive
-// queue, which is what blocks the others, and its deliveries.
+// TestBlockedClientDies checks that a client's exclusive queue and deliveries are released if it dies
+// while blocked, although its socket is not being read and it has no heartbeats. The memory of that
+// queue is what blocks the other publishers.
 func TestBlockedClientDies(t *testing.T) {
 	b := open(t, embedded.Options{Limits: embedded.Limits{TransientBytes: 10_000}})
 	address := listen(t, b)
@@ -112,9 +112,9 @@ func TestDelayConfirms(t *testing.T) {
 		start := time.Now()
 		f.DelayConfirms(time.Hour)
 		r.publish(1, &wire.BasicPublish{RoutingKey: "nowhere", Mandatory: true}, wire.Properties{}, "")
-		r.want(1, &wire.BasicReturn{ReplyCode: 312, ReplyText: "NO_ROUTE", RoutingKey: "nowhere"}) // at once
+		r.want(1, &wire.BasicReturn{ReplyCode: 312, ReplyText: "NO_ROUTE", RoutingKey: "nowhere"}) // arrives immediately
 		r.content()
-		synctest.Wait() // the confirm is put off after the return is written
+		synctest.Wait() // the confirm's delay starts after the return is written
 		f.DelayConfirms(0)
 		r.publish(1, &wire.BasicPublish{RoutingKey: "nowhere"}, wire.Properties{}, "")
 		r.want(1, &wire.BasicAck{DeliveryTag: 2})
@@ -128,7 +128,8 @@ func TestDelayConfirms(t *testing.T) {
 	})
 }
 
-// TestCancelConsumers: the client is told if it can be; its channel lives.
+// TestCancelConsumers checks that a client that supports cancel notifications gets one, and that its
+// channel stays open.
 func TestCancelConsumers(t *testing.T) {
 	f := &embedded.Faults{}
 	b := open(t, embedded.Options{Faults: f})
@@ -145,7 +146,7 @@ func TestCancelConsumers(t *testing.T) {
 	r.want(1, &wire.BasicCancel{ConsumerTag: "c", NoWait: true}, &wire.QueueDeleteOk{})
 }
 
-// TestNoCancelNotify: a client that did not ask for it is not told.
+// TestNoCancelNotify checks that a client without that capability gets no basic.cancel.
 func TestNoCancelNotify(t *testing.T) {
 	r := rawDial(t, open(t, embedded.Options{}))
 	r.write([]byte(wire.ProtocolHeader))
@@ -166,7 +167,7 @@ func TestCloseChannels(t *testing.T) {
 		t.Errorf("closed %d", n)
 	}
 	r.want(1, channelClose(406, "PRECONDITION_FAILED - by a test", nil))
-	r.send(1, &wire.ChannelClose{}) // crosses it
+	r.send(1, &wire.ChannelClose{}) // crosses the broker's channel.close
 	r.want(1, &wire.ChannelCloseOk{})
 	r.send(1, &wire.ChannelCloseOk{})
 	r.channel(1)
@@ -191,7 +192,7 @@ func TestDropConnections(t *testing.T) {
 	r.want(0, connectionClose(320, "CONNECTION_FORCED - by a test", nil))
 }
 
-// TestIdleFaults: without a broker they do nothing.
+// TestIdleFaults checks that Faults does nothing while no broker is open.
 func TestIdleFaults(t *testing.T) {
 	f := &embedded.Faults{}
 	all := func(embedded.ConnectionStatus) bool { return true }

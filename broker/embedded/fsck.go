@@ -2,27 +2,27 @@ package embedded
 
 import "github.com/magne-actors/magne-actors/broker/embedded/internal/store"
 
-// What the log says of itself, for a command that has no broker.
+// The results and errors of checking or opening a data directory.
 type (
-	// Report is what Fsck found in a directory, or what Repair gave up.
+	// Report describes what Fsck found in a directory, or what Repair discarded.
 	Report = store.Report
-	// Problem is a part of a file that cannot be read.
+	// Problem describes a part of a file that cannot be read.
 	Problem = store.Problem
-	// LockedError says that another process uses the directory.
+	// LockedError means that another process is using the directory.
 	LockedError = store.LockedError
-	// CorruptError says that something that was once on disk cannot be read.
+	// CorruptError means that data that had been written to disk can no longer be read.
 	CorruptError = store.CorruptError
-	// VersionError says that the files are of another version of the format.
+	// VersionError means that the files have a different format version.
 	VersionError = store.VersionError
 )
 
-// Fsck reads a whole directory and changes nothing. It needs memory for the
-// live messages. The error is a *LockedError if a process uses the directory, or
-// what kept Fsck from reading; what is wrong with the contents is in the report.
+// Fsck checks all files in a data directory without changing them. It needs memory in proportion to
+// the number of queued messages. Damaged data is listed in the report. The error is a *LockedError if
+// a process is using the directory, or else the error that prevented reading it.
 func Fsck(dir string) (Report, error) { return store.Fsck(dir) }
 
-// Repair makes a directory readable for Open by giving up what cannot be read,
-// and returns what that was. Messages in it are lost; messages that were
-// acknowledged in it are live again. A file without a usable header is kept,
-// under its name with ".damaged" behind it. Make a copy first.
+// Repair discards the unreadable parts of a data directory so that Open succeeds, and reports what it
+// discarded. Messages in those parts are lost, and messages whose acks were in them are delivered
+// again. A file without a valid header is kept, with ".damaged" appended to its name. Copy the
+// directory first.
 func Repair(dir string) (Report, error) { return store.Repair(dir) }

@@ -33,7 +33,7 @@ func FuzzConnection(f *testing.F) {
 			_, _ = io.Copy(io.Discard, r.nc)
 		}()
 		_ = r.nc.SetWriteDeadline(time.Now().Add(10 * time.Second))
-		_, _ = r.nc.Write(data) // fails when the broker has had enough
+		_, _ = r.nc.Write(data) // fails once the broker has closed the connection
 		r.nc.Close()
 		<-read
 		settled(t, func() bool { return len(b.Status().Connections) == 0 })

@@ -11,17 +11,17 @@ import (
 	"github.com/magne-actors/magne-actors/internal/version"
 )
 
-// refusedDelay is how long a client that failed to log in keeps its socket: it
-// makes guessing slow.
+// refusedDelay is the longest that the broker waits before it closes the socket after a failed login.
+// The wait slows down password guessing.
 const refusedDelay = 3 * time.Second
 
-// module is where clients find information about this broker.
+// module is this module's path. Clients get it as the URL for information about the broker.
 const module = "github.com/magne-actors/magne-actors"
 
-// errRefused ends a handshake after the client has been told why.
+// errRefused ends a handshake when nothing more needs to be sent to the client or logged.
 var errRefused = errors.New("embedded: handshake refused")
 
-// capabilities are those of a client that change what we send.
+// capabilities holds the client capabilities that affect what the broker sends.
 type capabilities struct {
 	authFailureClose, cancelNotify, blocked bool
 }
@@ -56,8 +56,8 @@ func serverProperties() wire.Table {
 	}
 }
 
-// handshake takes a new connection to where it is open. The error says that it
-// is not; the client has been told then as far as it can be.
+// handshake runs the AMQP handshake, from the protocol header to connection.open-ok. If it fails, it
+// tells the client why, where possible, and returns the error.
 func (c *conn) handshake() error {
 	if err := c.nc.SetDeadline(time.Now().Add(c.b.o.Limits.Handshake)); err != nil {
 		return err
@@ -92,14 +92,14 @@ func (c *conn) negotiate() error {
 		return err
 	}
 	if open.VirtualHost != "/" {
-		return failf(wire.CodeNotAllowed, "vhost %s not found", open.VirtualHost).of(open)
+		return failf(wire.CodeNotAllowed, "vhost %s not found", open.VirtualHost).withMethod(open)
 	}
 	if limit, ok := c.b.admit(c); !ok {
-		return failf(wire.CodeNotAllowed, "access to vhost '/' refused for user '%s': connection limit (%d) is reached", c.user, limit).of(open)
+		return failf(wire.CodeNotAllowed, "access to vhost '/' refused for user '%s': connection limit (%d) is reached", c.user, limit).withMethod(open)
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.ended { // closed from outside meanwhile
+	if c.ended { // another goroutine closed the connection during the handshake
 		return errRefused
 	}
 	c.owner = c.b.engine.NewOwner()
@@ -108,7 +108,7 @@ func (c *conn) negotiate() error {
 	return nil
 }
 
-// expect reads the next method, which must be an M. Heartbeats are welcome.
+// expect reads the next method, which must be of type M. It skips heartbeats.
 func expect[M wire.Method](c *conn, state string) (M, error) {
 	var none M
 	for {
@@ -129,11 +129,11 @@ func expect[M wire.Method](c *conn, state string) (M, error) {
 		switch m := m.(type) {
 		case M:
 			return m, nil
-		case *wire.ConnectionClose: // a client that gives up
+		case *wire.ConnectionClose: // the client aborts the handshake
 			c.out.method(0, &wire.ConnectionCloseOk{})
 			return none, errRefused
 		}
-		return none, failf(wire.CodeChannelError, "unexpected method in connection state %s", state).of(m)
+		return none, failf(wire.CodeChannelError, "unexpected method in connection state %s", state).withMethod(m)
 	}
 }
 
@@ -149,7 +149,7 @@ func (c *conn) login() error {
 	}
 	user, password, f := credentials(m.Mechanism, []byte(m.Response))
 	if f != nil {
-		return f.of(m)
+		return f.withMethod(m)
 	}
 	refused := c.b.auth.check(user, password, c.nc.RemoteAddr(), func() bool {
 		return time.Since(c.since) > c.b.o.Limits.Handshake || hungUp(c.nc)
@@ -167,7 +167,7 @@ func (c *conn) login() error {
 	return errRefused
 }
 
-// tune negotiates the limits of the connection.
+// tune negotiates the connection's maximum frame size, channel limit and heartbeat interval.
 func (c *conn) tune() error {
 	l, beat := c.b.o.Limits, max(c.b.o.Heartbeat, 0)
 	c.out.method(0, &wire.ConnectionTune{
@@ -189,8 +189,8 @@ func (c *conn) tune() error {
 	return nil
 }
 
-// negotiated checks what a client chose, as RabbitMQ does: 0 would be no limit,
-// and there is one.
+// negotiated checks that a limit chosen by the client is between lo and hi. As in RabbitMQ, 0 means
+// unlimited and is therefore refused as too high.
 func negotiated(field, zero string, got, lo, hi uint32) *failure {
 	detail, bound, what, value := "", "higher", "maximum", hi
 	switch {
@@ -202,17 +202,18 @@ func negotiated(field, zero string, got, lo, hi uint32) *failure {
 		return nil
 	}
 	f := failf(wire.CodeNotAllowed, "negotiated %s = %d%s is %s than the %s allowed value (%d)", field, got, detail, bound, what, value)
-	return f.of(&wire.ConnectionTune{})
+	return f.withMethod(&wire.ConnectionTune{})
 }
 
-// handshakeFailed tells the client why, if it can be told, and the log.
+// handshakeFailed logs why a handshake failed, and tells the client if the connection still allows
+// it.
 func (c *conn) handshakeFailed(err error) {
 	c.heartbeat.stop()
 	f, _ := failureOf(err)
 	switch {
 	case errors.Is(err, errRefused):
 		return
-	case errors.Is(err, io.EOF): // a look whether the port is open
+	case errors.Is(err, io.EOF): // probably just a check that the port is open
 		c.log.Debug("connection closed before the handshake was complete")
 		return
 	case f == nil || errors.Is(err, wire.ErrProtocolHeader):
@@ -224,10 +225,10 @@ func (c *conn) handshakeFailed(err error) {
 	c.awaitEnd(closeWait)
 }
 
-// awaitEnd reads until the client answers connection.close or is gone, or wait
-// is over.
+// awaitEnd discards frames until the client sends connection.close-ok or disconnects, for at most
+// wait.
 func (c *conn) awaitEnd(wait time.Duration) {
-	_ = c.nc.SetReadDeadline(time.Now().Add(wait)) // a socket that is closed takes none
+	_ = c.nc.SetReadDeadline(time.Now().Add(wait)) // fails only if the socket is closed
 	for {
 		f, err := c.in.ReadFrame()
 		if err != nil {

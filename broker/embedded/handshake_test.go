@@ -50,7 +50,7 @@ func TestServerProperties(t *testing.T) {
 	}
 }
 
-// TestHandshakeErrors: what is wrong in a handshake is said in connection.close.
+// TestHandshakeErrors checks that connection.close describes each handshake error.
 func TestHandshakeErrors(t *testing.T) {
 	tuneOk := func(channels uint16, frame uint32) wire.Method {
 		return &wire.ConnectionTuneOk{ChannelMax: channels, FrameMax: frame}
@@ -129,8 +129,8 @@ func TestAMQPLAIN(t *testing.T) {
 	}
 }
 
-// TestSilentRefusal: a client without authentication_failure_close is told
-// nothing, and only after a while.
+// TestSilentRefusal checks that a failed login of a client without authentication_failure_close
+// closes the socket after a delay, without any message.
 func TestSilentRefusal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := open(t, embedded.Options{})
@@ -146,7 +146,8 @@ func TestSilentRefusal(t *testing.T) {
 	})
 }
 
-// TestHandshakeDeadline: who does not come to connection.open is cut off.
+// TestHandshakeDeadline checks that a client that does not reach connection.open in time is
+// disconnected.
 func TestHandshakeDeadline(t *testing.T) {
 	for name, say := range map[string]string{"nothing": "", "some": wire.ProtocolHeader, "slow": wire.ProtocolHeader + "\x01\x00"} {
 		t.Run(name, func(t *testing.T) {
@@ -177,7 +178,8 @@ func TestGiveUp(t *testing.T) {
 	r.wantEOF()
 }
 
-// TestConnectionLimit: the one too many is told so, and the next is welcome.
+// TestConnectionLimit checks that a connection beyond the limit is refused with a reason, and that a
+// later one is accepted when there is room.
 func TestConnectionLimit(t *testing.T) {
 	b := open(t, embedded.Options{Limits: embedded.Limits{Connections: 1}})
 	first := rawDial(t, b)
@@ -195,8 +197,8 @@ func TestConnectionLimit(t *testing.T) {
 	rawDial(t, b).open(0)
 }
 
-// TestPendingLimit: those that never log in make way for others, the oldest first,
-// and Dial is not their concern.
+// TestPendingLimit checks that connections that never log in are dropped, oldest first, to make room
+// for new ones, and that they do not affect Dial.
 func TestPendingLimit(t *testing.T) {
 	b := open(t, embedded.Options{})
 	addr := listen(t, b)

@@ -5,11 +5,11 @@ import (
 	"syscall"
 )
 
-// hungUp reports whether the client has closed its side of a connection that nobody
-// reads at the moment: what it has sent before may lie in front of the end. It reports
-// false where that cannot be known; then the next heartbeat that cannot be written tells.
+// hungUp reports whether the client has closed its side of the connection. It does not read, so it
+// also works while unread data is waiting in the socket. Where the system cannot tell, it reports
+// false; the broker then notices the disconnect when writing a heartbeat fails.
 func hungUp(nc net.Conn) (gone bool) {
-	if secure, ok := nc.(interface{ NetConn() net.Conn }); ok { // of TLS
+	if secure, ok := nc.(interface{ NetConn() net.Conn }); ok { // unwrap a TLS connection
 		nc = secure.NetConn()
 	}
 	switch nc := nc.(type) {
@@ -21,7 +21,7 @@ func hungUp(nc net.Conn) (gone bool) {
 			return false
 		}
 		err = raw.Control(func(fd uintptr) { gone = peerClosed(fd) })
-		return gone || err != nil // it is closed on our side
+		return gone || err != nil // an error means that the broker has closed the socket
 	}
 	return false
 }

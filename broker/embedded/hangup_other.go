@@ -2,5 +2,6 @@
 
 package embedded
 
-// peerClosed cannot tell the end from what is unread before it.
+// peerClosed always reports false. Without Linux's POLLRDHUP, it cannot see that the peer has closed
+// a socket that still has unread data.
 func peerClosed(uintptr) bool { return false }

@@ -13,22 +13,22 @@ import (
 	"golang.org/x/crypto/bcrypt"
 )
 
-// Hash is the hash of a password, in one of two forms:
+// Hash is a password hash in one of two formats:
 //
-//	$2a$10$...                                    bcrypt, cost 4 to 15; also $2b$, $2y$
-//	$argon2id$v=19$m=65536,t=3,p=2$salt$hash      argon2id; both parts base64 without padding
+//	$2a$10$...                                bcrypt, cost 4 to 15; also $2b$, $2y$
+//	$argon2id$v=19$m=65536,t=3,p=2$salt$hash  argon2id; salt and hash in unpadded base64
 //
-// HashPassword makes one.
+// HashPassword creates one.
 type Hash string
 
-// Bounds of what one login may cost: somebody who knows no password can ask for
-// it as well. At the upper ends it is about a second of one processor.
+// Limits on the cost of verifying a hash, because any client can trigger a verification without
+// knowing a password. At these limits, one login takes about a second of CPU time.
 const (
 	maxBcryptCost   = 15
 	maxArgonMemory  = 256 << 10 // KiB
 	maxArgonTime    = 16
 	maxArgonThreads = 16
-	maxArgonWork    = 1 << 20 // memory times time
+	maxArgonWork    = 1 << 20 // limit on the memory parameter times the time parameter
 )
 
 // The parameters of HashPassword: the second recommended option of RFC 9106.
@@ -40,22 +40,22 @@ const (
 	argonKey     = 32
 )
 
-// HashPassword returns an argon2id hash of a password. It takes some 100 ms and
-// 64 MiB.
+// HashPassword returns an argon2id hash of a password. It takes about 100 ms and 64 MiB of memory.
 func HashPassword(password string) (Hash, error) {
 	if password == "" {
 		return "", errors.New("embedded: empty password")
 	}
 	salt := make([]byte, argonSalt)
 	if _, err := rand.Read(salt); err != nil {
-		return "", fmt.Errorf("embedded: salt: %w", err)
+		return "", fmt.Errorf("embedded: cannot generate a random salt: %w", err)
 	}
 	a := argon{memory: argonMemory, time: argonTime, threads: argonThreads, salt: salt}
 	a.key = a.derive(password, argonKey)
 	return a.hash(), nil
 }
 
-// Validate says what is wrong with the form of a hash, and quotes nothing of it.
+// Validate returns an error if the hash is malformed or too expensive to verify. The error never
+// includes the hash.
 func (h Hash) Validate() error {
 	if strings.HasPrefix(string(h), argonPrefix) {
 		_, err := parseArgon(string(h))
@@ -64,8 +64,8 @@ func (h Hash) Validate() error {
 	return validateBcrypt(string(h))
 }
 
-// matches reports whether h is the hash of the password. It takes the same time
-// whether it is or not.
+// matches reports whether h is the hash of the password. It takes equally long for a right and a
+// wrong password.
 func (h Hash) matches(password string) bool {
 	if !strings.HasPrefix(string(h), argonPrefix) {
 		return bcrypt.CompareHashAndPassword([]byte(h), []byte(password)) == nil
@@ -85,14 +85,14 @@ func validateBcrypt(h string) error {
 	}
 	cost, err := bcrypt.Cost([]byte(h))
 	if err != nil {
-		return errors.New("bcrypt: no cost from 4 to 31")
+		return errors.New("bcrypt: the cost in the hash is not a number from 4 to 31")
 	}
 	if cost > maxBcryptCost {
-		return fmt.Errorf("bcrypt: a cost of %d makes each login too dear: at most %d", cost, maxBcryptCost)
+		return fmt.Errorf("bcrypt: a cost of %d makes logins too slow; the maximum is %d", cost, maxBcryptCost)
 	}
 	for _, c := range []byte(h[7:]) {
 		if !strings.ContainsRune("./ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789", rune(c)) {
-			return errors.New("bcrypt: characters that are not of its alphabet")
+			return errors.New("bcrypt: the hash contains invalid characters")
 		}
 	}
 	return nil
@@ -124,7 +124,7 @@ func parseArgon(h string) (argon, error) {
 	var a argon
 	params := strings.Split(parts[3], ",")
 	if len(params) != 3 {
-		return argon{}, errors.New("argon2id: want m, t and p as m=...,t=...,p=... for parameters")
+		return argon{}, errors.New("argon2id: want three parameters in the form m=...,t=...,p=...")
 	}
 	var values [3]uint32
 	for i, p := range []struct {

@@ -28,7 +28,7 @@ func TestHashPassword(t *testing.T) {
 	}
 }
 
-// TestForeignHashes: bcrypt by htpasswd, argon2id by the argon2 program.
+// TestForeignHashes checks hashes made by other programs: bcrypt by htpasswd, and argon2id by argon2.
 func TestForeignHashes(t *testing.T) {
 	for h, password := range map[Hash]string{
 		"$2a$05$CCCCCCCCCCCCCCCCCCCCC.E5YPO9kmyuRGyh0XouQYb4YMJKvyOeW":                         "U*U",
@@ -80,7 +80,7 @@ func TestInvalidHashes(t *testing.T) {
 	}
 }
 
-// TestUnknownUser takes as long as a wrong password.
+// TestUnknownUser checks that an unknown user's login takes as long as a wrong password.
 func TestUnknownUser(t *testing.T) {
 	a := newAuthenticator(map[string]Hash{"ann": "$2y$05$CCCCCCCCCCCCCCCCCCCCC.E5YPO9kmyuRGyh0XouQYb4YMJKvyOeW"})
 	cost := func(user string) time.Duration {
@@ -102,8 +102,8 @@ func TestUnknownUser(t *testing.T) {
 
 func waits() bool { return false }
 
-// TestOldPasswords: a fleet with an old password, and clients that have hung up, cost next
-// to nothing, so that the right password is looked at soon.
+// TestOldPasswords checks that many clients with the same wrong password, and clients that have
+// disconnected, cost almost no hashing and so do not delay a valid login.
 func TestOldPasswords(t *testing.T) {
 	a := newAuthenticator(map[string]Hash{"ann": "of new"})
 	var hashed atomic.Int32
@@ -120,7 +120,7 @@ func TestOldPasswords(t *testing.T) {
 		})
 	}
 	fleet.Wait()
-	if n := hashed.Swap(0); n < 1 || n > logins {
+	if n := hashed.Swap(0); n < 1 || n > maxConcurrentLogins {
 		t.Errorf("%d hashes for one password", n)
 	}
 	for i := range 10 {

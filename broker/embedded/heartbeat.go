@@ -8,19 +8,19 @@ import (
 	"github.com/magne-actors/magne-actors/broker/embedded/internal/wire"
 )
 
-// heartbeat looks twice in each interval whether something was written, and
-// writes a heartbeat if nothing was; and whether something came: if nothing did
-// for two intervals the client counts as dead. A nil one does nothing.
+// heartbeat sends heartbeats on a connection and detects a dead client. It checks twice per interval.
+// If nothing was written since the last check, it sends a heartbeat. If nothing was received for two
+// intervals, it closes the socket. A nil *heartbeat does nothing.
 type heartbeat struct {
 	c    *conn
 	half time.Duration
 	dead atomic.Bool
 
-	mu      sync.Mutex
-	timer   *time.Timer // nil after stop
-	sent    uint64      // out.sent when looked at last
-	read    uint64
-	silence int // looks since something came
+	mu         sync.Mutex
+	timer      *time.Timer // nil after stop
+	sent       uint64      // the send buffer's write count at the last check
+	read       uint64
+	idleChecks int // consecutive checks at which nothing had been received
 }
 
 func startHeartbeat(c *conn, interval time.Duration) *heartbeat {
@@ -30,11 +30,11 @@ func startHeartbeat(c *conn, interval time.Duration) *heartbeat {
 	h := &heartbeat{c: c, half: interval / 2}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.timer = time.AfterFunc(h.half, h.look)
+	h.timer = time.AfterFunc(h.half, h.check)
 	return h
 }
 
-func (h *heartbeat) look() {
+func (h *heartbeat) check() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.timer == nil {
@@ -44,24 +44,24 @@ func (h *heartbeat) look() {
 	if sent := h.c.out.sent.Load(); sent != h.sent {
 		h.sent = sent
 	} else {
-		h.sent++ // by this one
+		h.sent++ // count the write of this heartbeat in advance
 		h.c.out.raw(wire.AppendHeartbeat(nil))
 	}
 	read := h.c.read.Load()
-	// A client that we do not read cannot be heard, and does not count as silent. We do
-	// not read while publishers have to wait, or while it does not take our answers; in
-	// the second case the write timeout ends the connection.
+	// A client does not count as silent while the broker is not reading from it. That happens while
+	// publishers are blocked, or while the client does not read its replies. In the second case, the
+	// write timeout ends the connection.
 	if read != h.read || h.c.busy.Load() {
-		h.read, h.silence = read, 0
+		h.read, h.idleChecks = read, 0
 		return
 	}
-	if h.silence++; h.silence >= 4 {
+	if h.idleChecks++; h.idleChecks >= 4 {
 		h.dead.Store(true)
 		h.c.nc.Close()
 	}
 }
 
-// missed reports whether the client counts as dead.
+// missed reports whether the connection was closed because the client's heartbeats stopped.
 func (h *heartbeat) missed() bool { return h != nil && h.dead.Load() }
 
 func (h *heartbeat) stop() {

@@ -22,15 +22,15 @@ import (
 	"github.com/magne-actors/magne-actors/broker/embedded"
 )
 
-// settledFor is how long ago an ack must have been sent to a broker that is
-// killed for it to be durable: what is promised is store.AckDelay and an fsync
-// after the broker has read it, and the machine may be busy.
+// settledFor is how long before the kill an ack must have been sent to count as durable. The broker
+// guarantees store.AckDelay plus one fsync after reading the ack; the rest is a margin for a busy
+// machine.
 const settledFor = 500 * time.Millisecond
 
-// TestKill kills the broker's process again and again while a publisher and a
-// consumer work: no confirmed message is lost, and none that was acked some time
-// before comes again. MAGNE_KILLS and MAGNE_KILL_MESSAGES make it longer: 50 and
-// 200000 is what is meant by the word of the documentation.
+// TestKill repeatedly kills the broker's process while a publisher and a consumer are working. No
+// confirmed message may be lost, and none that was acked at least settledFor earlier may be
+// redelivered. MAGNE_KILLS and MAGNE_KILL_MESSAGES make the test longer; the documented guarantee is
+// tested with 50 and 200000.
 func TestKill(t *testing.T) {
 	r := newKillRun(t, fromEnv(t, "MAGNE_KILL_MESSAGES", 20_000))
 	kills := fromEnv(t, "MAGNE_KILLS", 5)
@@ -55,14 +55,14 @@ func fromEnv(t *testing.T, name string, otherwise int) int {
 	return n
 }
 
-// killRun is what publisher and consumer know of each message, which is its
-// number.
+// killRun records what the publisher and the consumer know about each message. Messages are
+// identified by number.
 type killRun struct {
 	t     *testing.T
 	dir   string
 	total int
 
-	next      int // to publish; those before it are confirmed, or were on their way at a kill
+	next      int // next to publish; earlier ones are confirmed or were in flight at a kill
 	confirmed []atomic.Bool
 	received  []atomic.Int32
 	acked     []atomic.Int64 // unix nanoseconds of the last ack; 0: none
@@ -189,7 +189,7 @@ func (r *killRun) publish(conn *amqp091.Connection, until int, reached chan stru
 	}()
 	r.publishAll(ch, room, lost)
 	<-lost
-	// Those on their way at the kill may be there or not.
+	// Messages that were in flight at the kill may or may not have been stored.
 	r.done.Add(int64(r.next - first - heard))
 }
 
@@ -306,10 +306,10 @@ func (b *killable) dial(t *testing.T) *amqp091.Connection {
 
 func (b *killable) kill() {
 	_ = b.cmd.Process.Kill()
-	_ = b.cmd.Wait() // it was killed: that is what it says
+	_ = b.cmd.Wait() // the error only reports the kill
 }
 
-// stop lets it end by itself.
+// stop lets the broker shut down gracefully.
 func (b *killable) stop() {
 	_ = b.in.Close()
 	_ = b.cmd.Wait()

@@ -18,8 +18,8 @@ import (
 
 const shutdown = "CONNECTION_FORCED - broker forced connection closure with reason 'shutdown'"
 
-// TestHeartbeats: the broker writes one in each half interval, and a client that
-// says nothing for two intervals is cut off without a word.
+// TestHeartbeats checks that the broker sends a heartbeat every half interval, and closes the socket
+// of a client that is silent for two intervals.
 func TestHeartbeats(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := open(t, embedded.Options{})
@@ -58,7 +58,8 @@ func TestNoHeartbeats(t *testing.T) {
 	})
 }
 
-// TestClose: clients are told, and what is not acknowledged is there again.
+// TestClose checks that clients get connection.close, and that unacked messages are back after a
+// restart.
 func TestClose(t *testing.T) {
 	dir := t.TempDir()
 	b := open(t, embedded.Options{Dir: dir})
@@ -96,7 +97,7 @@ func TestClose(t *testing.T) {
 	}
 }
 
-// TestCloseDeafClient: one that neither reads nor answers does not hold Close up.
+// TestCloseDeafClient checks that a client that neither reads nor replies does not delay Close.
 func TestCloseDeafClient(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := open(t, embedded.Options{})
@@ -115,7 +116,7 @@ func TestCloseDeafClient(t *testing.T) {
 	})
 }
 
-// TestServe: it ends with its context, its connections are told, others live on.
+// TestServe checks that Serve ends with its context and closes only its own connections.
 func TestServe(t *testing.T) {
 	b := open(t, embedded.Options{})
 	other := rawChannel(t, b)
@@ -194,8 +195,8 @@ func TestSlowConsumer(t *testing.T) {
 	}
 }
 
-// TestDeafRequester: who asks for answers and does not take them is not read any
-// more, and cut off in the end.
+// TestDeafRequester checks that the broker stops reading from a client that does not read its
+// replies, and eventually disconnects it.
 func TestDeafRequester(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := open(t, embedded.Options{Limits: embedded.Limits{BufferBytes: 64 << 10, Write: time.Minute}})
@@ -218,7 +219,7 @@ func TestDeafRequester(t *testing.T) {
 	})
 }
 
-// TestConsumerTimeout closes the channel in RabbitMQ's words.
+// TestConsumerTimeout checks that the channel is closed with RabbitMQ's error text.
 func TestConsumerTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := open(t, embedded.Options{ConsumerTimeout: time.Minute})
@@ -258,7 +259,7 @@ func TestAbruptEnd(t *testing.T) {
 	}
 }
 
-// TestDialContext: one that has ended dials nothing.
+// TestDialContext checks that Dial fails if its context has ended.
 func TestDialContext(t *testing.T) {
 	b := open(t, embedded.Options{})
 	ctx, cancel := context.WithCancel(t.Context())
@@ -279,8 +280,8 @@ func TestDialContext(t *testing.T) {
 	}
 }
 
-// TestHeartbeatsBehindAnswers: a client that does not take its answers is not read,
-// so its heartbeats are not heard: that it is slow does not make it dead.
+// TestHeartbeatsBehindAnswers checks that a client that reads its replies slowly does not count as
+// dead, although the broker is not reading its heartbeats.
 func TestHeartbeatsBehindAnswers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := open(t, embedded.Options{})
@@ -295,7 +296,7 @@ func TestHeartbeatsBehindAnswers(t *testing.T) {
 				f := wire.AppendMethodFrame(nil, 1, &wire.BasicPublish{RoutingKey: "nobody", Mandatory: true})
 				f = wire.AppendContent(f, 1, wire.ClassBasic, []byte{0, 0}, []byte(big), 131072)
 				if _, err := r.nc.Write(f); err != nil {
-					return // with the test
+					return // the test has ended
 				}
 			}
 		}()

@@ -90,7 +90,7 @@ func channel(t testing.TB, conn *amqp.Connection) *amqp.Channel {
 	return ch
 }
 
-// settled waits until ok, which nothing announces.
+// settled polls until ok reports true, for conditions that have no notification.
 func settled(t testing.TB, ok func() bool) {
 	t.Helper()
 	tick := time.NewTicker(time.Millisecond)

@@ -1,13 +1,11 @@
 package embedded
 
 import (
-	"strings"
-
 	"github.com/magne-actors/magne-actors/broker/embedded/internal/engine"
 	"github.com/magne-actors/magne-actors/broker/embedded/internal/wire"
 )
 
-// method does what the client asks on an open channel.
+// method handles a method that the client has sent on an open channel.
 func (ch *channel) method(m wire.Method) error {
 	switch m := m.(type) {
 	case *wire.BasicPublish:
@@ -36,7 +34,7 @@ func (ch *channel) method(m wire.Method) error {
 	case *wire.ChannelClose:
 		ch.close()
 		return nil
-	case *wire.ChannelCloseOk: // of a close that crossed another one
+	case *wire.ChannelCloseOk: // both sides sent channel.close at the same time
 		return nil
 	case *wire.ChannelFlow:
 		return ch.flow(m)
@@ -46,10 +44,10 @@ func (ch *channel) method(m wire.Method) error {
 	return unimplemented()
 }
 
-// unimplemented is the answer to methods that only a server may send.
+// unimplemented returns the error for a method that only a server may send.
 func unimplemented() error { return failf(wire.CodeCommandInvalid, "unimplemented method") }
 
-// flow is refused if it would stop deliveries, as RabbitMQ does.
+// flow handles channel.flow. Like RabbitMQ, it refuses a request to pause deliveries.
 func (ch *channel) flow(m *wire.ChannelFlow) error {
 	if !m.Active {
 		return failf(wire.CodeNotImplemented, "active=false")
@@ -68,40 +66,40 @@ func (ch *channel) queue(m wire.Method) error {
 		if err == nil {
 			err = e.BindQueue(owner, queue, m.Exchange, key, m.Arguments)
 		}
-		return ch.done(err, m.NoWait, &wire.QueueBindOk{})
+		return ch.replyIfOK(err, m.NoWait, &wire.QueueBindOk{})
 	case *wire.QueueUnbind:
 		queue, key, err := ch.bindNames(m.Queue, m.RoutingKey)
 		if err == nil {
 			err = e.UnbindQueue(owner, queue, m.Exchange, key, m.Arguments)
 		}
-		return ch.done(err, false, &wire.QueueUnbindOk{})
+		return ch.replyIfOK(err, false, &wire.QueueUnbindOk{})
 	case *wire.QueuePurge:
 		queue, err := ch.queueName(m.Queue)
 		if err != nil {
 			return err
 		}
 		n, err := e.Purge(owner, queue)
-		return ch.done(err, m.NoWait, &wire.QueuePurgeOk{MessageCount: uint32(n)})
+		return ch.replyIfOK(err, m.NoWait, &wire.QueuePurgeOk{MessageCount: uint32(n)})
 	case *wire.QueueDelete:
 		queue, err := ch.queueName(m.Queue)
 		if err != nil {
 			return err
 		}
 		n, err := e.DeleteQueue(owner, queue, m.IfUnused, m.IfEmpty)
-		return ch.done(err, m.NoWait, &wire.QueueDeleteOk{MessageCount: uint32(n)})
+		return ch.replyIfOK(err, m.NoWait, &wire.QueueDeleteOk{MessageCount: uint32(n)})
 	}
 	return unimplemented()
 }
 
-// declare takes line ends out of the name, as RabbitMQ does.
+// declare handles queue.declare.
 func (ch *channel) declare(m *wire.QueueDeclare) error {
 	ok, err := ch.conn.b.engine.DeclareQueue(ch.conn.owner, engine.QueueSpec{
-		Name: stripLines(m.Queue), Durable: m.Durable, Exclusive: m.Exclusive, AutoDelete: m.AutoDelete, Args: m.Arguments,
+		Name: m.Queue, Durable: m.Durable, Exclusive: m.Exclusive, AutoDelete: m.AutoDelete, Args: m.Arguments,
 	}, m.Passive)
 	if err != nil {
 		return err
 	}
-	ch.lastName = ok.Name
+	ch.lastQueue = ok.Name
 	ch.reply(m.NoWait, &wire.QueueDeclareOk{
 		Queue: ok.Name, MessageCount: uint32(ok.Messages), ConsumerCount: uint32(ok.Consumers),
 	})
@@ -112,32 +110,33 @@ func (ch *channel) exchange(m wire.Method) error {
 	e := ch.conn.b.engine
 	switch m := m.(type) {
 	case *wire.ExchangeDeclare:
-		return ch.done(e.DeclareExchange(engine.ExchangeSpec{
-			Name: stripLines(m.Exchange), Type: m.Type, Durable: m.Durable,
+		return ch.replyIfOK(e.DeclareExchange(engine.ExchangeSpec{
+			Name: m.Exchange, Type: m.Type, Durable: m.Durable,
 			AutoDelete: m.AutoDelete, Internal: m.Internal, Args: m.Arguments,
 		}, m.Passive), m.NoWait, &wire.ExchangeDeclareOk{})
 	case *wire.ExchangeDelete:
-		return ch.done(e.DeleteExchange(stripLines(m.Exchange), m.IfUnused), m.NoWait, &wire.ExchangeDeleteOk{})
+		return ch.replyIfOK(e.DeleteExchange(m.Exchange, m.IfUnused), m.NoWait, &wire.ExchangeDeleteOk{})
 	case *wire.ExchangeBind:
-		return ch.done(e.BindExchange(m.Destination, m.Source, m.RoutingKey, m.Arguments), m.NoWait, &wire.ExchangeBindOk{})
+		return ch.replyIfOK(e.BindExchange(m.Destination, m.Source, m.RoutingKey, m.Arguments), m.NoWait, &wire.ExchangeBindOk{})
 	case *wire.ExchangeUnbind:
-		return ch.done(e.UnbindExchange(m.Destination, m.Source, m.RoutingKey, m.Arguments), m.NoWait, &wire.ExchangeUnbindOk{})
+		return ch.replyIfOK(e.UnbindExchange(m.Destination, m.Source, m.RoutingKey, m.Arguments), m.NoWait, &wire.ExchangeUnbindOk{})
 	}
 	return unimplemented()
 }
 
-// done replies unless there is an error.
-func (ch *channel) done(err error, noWait bool, m wire.Method) error {
+// replyIfOK sends the reply m if err is nil, and returns err.
+func (ch *channel) replyIfOK(err error, noWait bool, m wire.Method) error {
 	if err == nil {
 		ch.reply(noWait, m)
 	}
 	return err
 }
 
-// queueName is the name itself, or for "" that of the queue declared last.
+// queueName resolves the queue name in a method. An empty name means the queue most recently declared
+// on the channel.
 func (ch *channel) queueName(name string) (string, error) {
 	if name == "" {
-		name = ch.lastName
+		name = ch.lastQueue
 	}
 	if name == "" {
 		return "", failf(wire.CodeNotFound, "no previously declared queue")
@@ -145,7 +144,8 @@ func (ch *channel) queueName(name string) (string, error) {
 	return name, nil
 }
 
-// bindNames is queueName; with neither a name nor a key the queue's name is both.
+// bindNames resolves the queue name and routing key of a binding. If both are empty, the name of the
+// most recently declared queue is used for both.
 func (ch *channel) bindNames(queue, key string) (string, string, error) {
 	name, err := ch.queueName(queue)
 	if queue == "" && key == "" {
@@ -153,7 +153,3 @@ func (ch *channel) bindNames(queue, key string) (string, string, error) {
 	}
 	return name, key, err
 }
-
-var lineEnds = strings.NewReplacer("\r", "", "\n", "")
-
-func stripLines(name string) string { return lineEnds.Replace(name) }

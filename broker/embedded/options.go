@@ -6,60 +6,60 @@ import (
 	"time"
 )
 
-// Options configure a broker. The zero value is one that keeps everything in
-// memory and lets guest in, with the password guest, from this machine only.
+// Options configures a broker. With the zero value, the broker keeps everything in memory and accepts
+// only the user guest, with the password guest, from this machine.
 type Options struct {
-	// Dir holds durable queues and persistent messages; it is made if missing. "":
-	// everything is in memory and gone after Close.
+	// Dir is the directory for durable queues and persistent messages. It is created if it does not
+	// exist. If Dir is "", everything is kept in memory and lost at Close.
 	Dir string
 
-	// Fsync is how long a confirmed message may be without an fsync. 0: never, each
-	// confirm follows the fsync, one for all messages that wait.
+	// Fsync is the longest time that a confirmed message may remain unsynced. With 0, messages are
+	// confirmed only after an fsync, which all waiting messages share.
 	Fsync time.Duration
 
-	// BodyMemory is how many bytes of bodies are kept in memory of messages that
-	// are on disk as well. 0: 64 MiB; negative: none.
+	// BodyMemory is how many bytes of memory are used to cache the bodies of messages that are also
+	// on disk. 0 means 64 MiB, and a negative value turns the cache off.
 	BodyMemory int64
 
-	// Users are who may connect, from anywhere. nil: only guest with the password
-	// guest, over the loopback interface, a unix socket or Dial, as with RabbitMQ.
-	// Over Dial guest may connect in any case, unless Users has another guest: who
-	// can call it needs no password.
+	// Users maps the users who may connect, from any address, to their password hashes. If it is nil,
+	// only guest with the password guest may connect, and only over loopback, a Unix socket or Dial,
+	// as with RabbitMQ. Code that can call Dial is trusted, so guest can always connect through Dial,
+	// unless Users defines its own guest.
 	Users map[string]Hash
 
 	Limits Limits
 
-	// ConsumerTimeout is how long a delivery may be without an acknowledgement until
-	// its channel is closed. 0: 30 minutes; negative: for ever.
+	// ConsumerTimeout is how long a delivery may remain unacked before the broker closes its channel.
+	// 0 means 30 minutes, and a negative value means no limit.
 	ConsumerTimeout time.Duration
 
-	// Heartbeat is the interval that is proposed to clients, of whole seconds, at
-	// most 65535. 0: 60 s; negative: none is proposed.
+	// Heartbeat is the heartbeat interval proposed to clients, in whole seconds up to 65535. 0 means
+	// 60 s, and a negative value proposes no heartbeats.
 	Heartbeat time.Duration
 
-	// Faults, for tests, gets a hold of the broker. nil: none.
+	// Faults lets a test inject failures into the broker. It may be nil.
 	Faults *Faults
 
-	Logger *slog.Logger // nil: none
+	Logger *slog.Logger // nil disables logging
 }
 
-// Limits bound what clients can make the broker hold. For each of them 0 is the
-// default.
+// Limits bounds the resources that clients can use. A field that is 0 gets the default shown in
+// parentheses.
 type Limits struct {
-	Connections    int   // 1024; more are refused by connection.open
-	Channels       int   // of a connection, 2047; at most 65535
-	Consumers      int   // of a channel, 10000
-	FrameBytes     int   // 131072; at least 4096
-	MessageBytes   int   // of a body, 128 MiB; larger ones close the channel
-	Queues         int   // 100000
-	TransientBytes int64 // of messages that are in memory only, 512 MiB; more block publishers
-	BufferBytes    int   // of a connection, for what is to be written, 512 KiB; deliveries wait above it
+	Connections    int   // open connections (1024); connection.open fails beyond it
+	Channels       int   // channels per connection (2047); at most 65535
+	Consumers      int   // consumers per channel (10000)
+	FrameBytes     int   // frame size (131072); at least 4096
+	MessageBytes   int   // body size (128 MiB); a larger message closes the channel
+	Queues         int   // number of queues (100000)
+	TransientBytes int64 // size of all memory-only messages (512 MiB); more blocks publishers
+	BufferBytes    int   // send buffer per connection (512 KiB); deliveries pause while it is full
 
-	Handshake time.Duration // for connection.open from the first byte on, 10 s
-	Write     time.Duration // a client that takes nothing for so long is cut off, 5 minutes
+	Handshake time.Duration // time from connecting until connection.open (10 s)
+	Write     time.Duration // time after which a client that does not read is disconnected (5 minutes)
 }
 
-// The defaults are RabbitMQ's where it has one.
+// The default limits. They match RabbitMQ's where it has the same setting.
 const (
 	defaultConnections  = 1024
 	defaultChannels     = 2047
@@ -83,11 +83,11 @@ func (o Options) withDefaults() (Options, error) {
 	case o.Heartbeat == 0:
 		o.Heartbeat = defaultHeartbeat
 	case o.Heartbeat > 65535*time.Second || o.Heartbeat > 0 && o.Heartbeat < time.Second:
-		return o, fmt.Errorf("embedded: heartbeat of %v: want 1 s to 65535 s", o.Heartbeat)
+		return o, fmt.Errorf("embedded: the heartbeat interval is %v: want 1 s to 65535 s", o.Heartbeat)
 	}
 	for user, h := range o.Users {
 		if user == "" {
-			return o, fmt.Errorf("embedded: a user without a name")
+			return o, fmt.Errorf("embedded: a user name is empty")
 		}
 		if err := h.Validate(); err != nil {
 			return o, fmt.Errorf("embedded: password hash of user %q: %w", user, err)
@@ -115,7 +115,7 @@ func (l Limits) withDefaults() (Limits, error) {
 			*f.value = f.def
 		}
 		if *f.value < f.lo || *f.value > f.hi {
-			return l, fmt.Errorf("embedded: limit of %s is %d: want %d to %d", f.name, *f.value, f.lo, f.hi)
+			return l, fmt.Errorf("embedded: the limit on %s is %d: want %d to %d", f.name, *f.value, f.lo, f.hi)
 		}
 	}
 	for _, f := range []struct {
@@ -127,7 +127,7 @@ func (l Limits) withDefaults() (Limits, error) {
 			*f.value = f.def
 		}
 		if *f.value < 0 {
-			return l, fmt.Errorf("embedded: limit of %s is %v: want more than 0", f.name, *f.value)
+			return l, fmt.Errorf("embedded: the %s timeout is %v: want more than 0", f.name, *f.value)
 		}
 	}
 	return l, nil

@@ -5,15 +5,16 @@ import (
 	"github.com/magne-actors/magne-actors/broker/embedded/internal/wire"
 )
 
-// pickArgument of basic.consume is a list of message ids. Such a consumer gets those of the
-// messages that are ready which have one of them, before the answer to what its client asks
-// next, and nothing more. pickCapability tells clients of it.
+// An extension of AMQP for fetching messages by id. pickArgument is an argument of basic.consume that
+// holds a list of message ids. Such a consumer receives the ready messages with those ids and nothing
+// else. They all arrive before the reply to the client's next request. The server capability
+// pickCapability advertises the extension.
 const (
 	pickArgument   = "x-magne-message-ids"
 	pickCapability = "magne_message_ids"
 )
 
-// pick answers a basic.consume that has ids.
+// pick handles a basic.consume that has a list of message ids.
 func (ch *channel) pick(m *wire.BasicConsume, queue string, list []any) error {
 	ids := make([]string, 0, len(list))
 	for _, v := range list {
@@ -30,6 +31,6 @@ func (ch *channel) pick(m *wire.BasicConsume, queue string, list []any) error {
 		before := len(w.buf)
 		w.buf = wire.AppendDeliver(w.buf, ch.id, m.ConsumerTag, d.Tag, d.Redelivered, d.Exchange, d.Key)
 		w.buf = wire.AppendContent(w.buf, ch.id, wire.ClassBasic, d.Props, d.Body, ch.conn.frameMax)
-		w.replied(before)
+		w.countReply(before)
 	})
 }

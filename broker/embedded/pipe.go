@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// pipeBuffer is how much one direction of a pipe holds, at most.
+// pipeBuffer is the maximum number of bytes buffered in each direction of a pipe.
 const pipeBuffer = 256 << 10
 
 // pipeAddr is the address of both ends of a pipe.
@@ -17,15 +17,14 @@ type pipeAddr struct{}
 func (pipeAddr) Network() string { return "pipe" }
 func (pipeAddr) String() string  { return "in-process" }
 
-// newPipe returns the ends of a connection within the process. It behaves as a
-// socket: each direction buffers, and what was written before Close can still be
-// read.
+// newPipe returns the two ends of an in-process connection. Unlike net.Pipe it behaves like a socket:
+// each direction is buffered, and data written before Close can still be read.
 func newPipe() (client, server *pipe) {
 	up, down := newHalf(), newHalf()
 	return &pipe{in: down, out: up}, &pipe{in: up, out: down}
 }
 
-// pipe is one end.
+// pipe is one end of an in-process connection. It implements net.Conn.
 type pipe struct {
 	in, out *half
 }
@@ -33,21 +32,21 @@ type pipe struct {
 func (p *pipe) Read(b []byte) (int, error)  { return p.in.read(b) }
 func (p *pipe) Write(b []byte) (int, error) { return p.out.write(b) }
 
-// Close ends both directions: the peer reads what is buffered, then io.EOF, and
-// cannot write.
+// Close closes both directions. The peer can read the buffered data and then gets io.EOF, and its
+// writes fail.
 func (p *pipe) Close() error {
 	p.in.close(true)
 	p.out.close(false)
 	return nil
 }
 
-// CloseWrite ends the direction to the peer.
+// CloseWrite closes the sending direction only.
 func (p *pipe) CloseWrite() error {
 	p.out.end()
 	return nil
 }
 
-// hungUp reports whether the peer will send no more, also while something is unread.
+// hungUp reports whether the peer has closed its sending direction, even if unread data remains.
 func (p *pipe) hungUp() bool {
 	p.in.mu.Lock()
 	defer p.in.mu.Unlock()
@@ -66,23 +65,24 @@ func (p *pipe) SetDeadline(t time.Time) error {
 func (p *pipe) SetReadDeadline(t time.Time) error  { p.in.reading.set(t); return nil }
 func (p *pipe) SetWriteDeadline(t time.Time) error { p.out.writing.set(t); return nil }
 
-// half is one direction: a ring that grows up to pipeBuffer.
+// half is one direction of a pipe: a ring buffer that grows up to pipeBuffer bytes.
 type half struct {
 	mu               sync.Mutex
 	ring             []byte
 	start, n         int
-	eof              bool // the writer has ended
+	eof              bool // the writer has closed this direction
 	readerGone       bool
 	writerGone       bool
 	reading, writing side
 }
 
-// side is who reads or who writes: it waits for the other, or its deadline.
+// side holds the deadline of the reader or the writer of a half, and the condition variable on which
+// it waits.
 type side struct {
 	h       *half
 	changed sync.Cond
 	timer   *time.Timer
-	at      time.Time // zero: no deadline
+	at      time.Time // the deadline; zero if there is none
 }
 
 func newHalf() *half {
@@ -93,7 +93,7 @@ func newHalf() *half {
 	return h
 }
 
-// set is SetReadDeadline or SetWriteDeadline.
+// set changes the deadline and wakes a blocked read or write, so that it sees the new one.
 func (s *side) set(t time.Time) {
 	s.h.mu.Lock()
 	defer s.h.mu.Unlock()
@@ -108,15 +108,15 @@ func (s *side) set(t time.Time) {
 	s.changed.Broadcast()
 }
 
-// wake takes the lock, so that a waiter that has just looked at the time is
-// waiting by now.
+// wake is called at the deadline. It takes the lock so that a goroutine that has just checked the
+// deadline, but is not yet waiting, does not miss the broadcast.
 func (s *side) wake() {
 	s.h.mu.Lock()
 	defer s.h.mu.Unlock()
 	s.changed.Broadcast()
 }
 
-func (s *side) late() bool { return !s.at.IsZero() && !time.Now().Before(s.at) }
+func (s *side) expired() bool { return !s.at.IsZero() && !time.Now().Before(s.at) }
 
 func (h *half) read(b []byte) (int, error) {
 	h.mu.Lock()
@@ -125,7 +125,7 @@ func (h *half) read(b []byte) (int, error) {
 		switch {
 		case h.readerGone:
 			return 0, net.ErrClosed
-		case h.reading.late():
+		case h.reading.expired():
 			return 0, os.ErrDeadlineExceeded
 		case h.n > 0:
 			return h.take(b), nil
@@ -148,7 +148,7 @@ func (h *half) write(b []byte) (int, error) {
 			return written, net.ErrClosed
 		case h.readerGone, h.eof:
 			return written, io.ErrClosedPipe
-		case h.writing.late():
+		case h.writing.expired():
 			return written, os.ErrDeadlineExceeded
 		case written == len(b):
 			return written, nil
@@ -162,7 +162,7 @@ func (h *half) write(b []byte) (int, error) {
 	}
 }
 
-// take moves bytes from the ring, and wakes the writer.
+// take moves bytes from the ring buffer to b and wakes the writer.
 func (h *half) take(b []byte) int {
 	total := 0
 	for total < len(b) && h.n > 0 {
@@ -173,7 +173,7 @@ func (h *half) take(b []byte) int {
 	return total
 }
 
-// put moves bytes into the ring, as many as there is room for.
+// put copies as much of b into the ring buffer as fits, and returns the number of bytes copied.
 func (h *half) put(b []byte) int {
 	h.grow(min(h.n+len(b), pipeBuffer))
 	total := 0
@@ -189,7 +189,7 @@ func (h *half) put(b []byte) int {
 	return total
 }
 
-// grow makes the ring at least want long.
+// grow enlarges the ring buffer to at least want bytes.
 func (h *half) grow(want int) {
 	if want <= len(h.ring) {
 		return
@@ -212,7 +212,7 @@ func (h *half) end() {
 	h.writing.changed.Broadcast()
 }
 
-// close is Close of the end that reads, or of the one that writes.
+// close closes the reading end of this direction if reader is true, and otherwise the writing end.
 func (h *half) close(reader bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -56,7 +56,7 @@ func TestPipe(t *testing.T) {
 	})
 }
 
-// TestPipeDeadlines: they wake who waits, and can be taken back.
+// TestPipeDeadlines checks that a deadline wakes a blocked call and can be cleared.
 func TestPipeDeadlines(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, b := newPipe()

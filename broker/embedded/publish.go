@@ -5,8 +5,9 @@ import (
 	"github.com/magne-actors/magne-actors/broker/embedded/internal/wire"
 )
 
-// publish gives the message that is whole now to the engine. It answers what the
-// engine does not: a return comes before the confirm of its message.
+// publish passes a completely received message to the engine. The engine confirms the messages that
+// it routes. If no queue matched, publish itself returns the message, if it is mandatory, and then
+// confirms it.
 func (ch *channel) publish() error {
 	c := &ch.content
 	body := c.body
@@ -21,14 +22,14 @@ func (ch *channel) publish() error {
 		ch.confirms.publish()
 	}
 	p := &ch.message
-	*p = engine.Publish{Exchange: c.exchange, Key: c.key, Mandatory: c.mandatory, Props: c.props, Body: body, Channel: ch.engine}
+	*p = engine.Publish{Exchange: c.exchange, Key: c.key, Props: c.props, Body: body, Channel: ch.engine}
 	routed, err := ch.conn.b.engine.Publish(p, confirms, ch.seq, ch.conn.user)
-	defer func() { p.Body = nil }() // the engine's, or nobody's
+	defer func() { p.Body = nil }() // do not keep the body alive through the reused struct
 	if err != nil || routed {
 		return err
 	}
 	if c.mandatory {
-		ch.giveBack(p)
+		ch.returnMessage(p)
 	}
 	if ch.confirms != nil {
 		ch.confirms.Confirmed(ch.seq, true)
@@ -36,18 +37,18 @@ func (ch *channel) publish() error {
 	return nil
 }
 
-// giveBack returns a message that went nowhere, as the engine left it.
-func (ch *channel) giveBack(p *engine.Publish) {
+// returnMessage sends an unroutable message back to its publisher with basic.return.
+func (ch *channel) returnMessage(p *engine.Publish) {
 	w := ch.conn.out
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	before := len(w.buf)
 	w.buf = wire.AppendReturn(w.buf, ch.id, wire.CodeNoRoute, "NO_ROUTE", p.Exchange, p.Key)
 	w.buf = wire.AppendContent(w.buf, ch.id, wire.ClassBasic, p.Props, p.Body, ch.conn.frameMax)
-	w.replied(before)
+	w.countReply(before)
 }
 
-// confirmSelect turns on confirms.
+// confirmSelect puts the channel in publisher confirm mode.
 func (ch *channel) confirmSelect(m *wire.ConfirmSelect) error {
 	if ch.confirms == nil {
 		ch.confirms = newConfirmer(ch, ch.conn.b.o.Faults.confirmDelay)

@@ -13,7 +13,7 @@ import (
 	"github.com/magne-actors/magne-actors/broker/embedded/internal/wire"
 )
 
-// raw is a client that says what it likes.
+// raw is a test client that can send arbitrary frames.
 type raw struct {
 	t  testing.TB
 	nc net.Conn

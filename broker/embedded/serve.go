@@ -11,22 +11,23 @@ import (
 	"github.com/magne-actors/magne-actors/broker/embedded/internal/wire"
 )
 
-// pendingConnections is how many connections may be in their handshake beside
-// the open ones; of more the oldest are closed.
+// pendingConnections is how many connections may be in their handshake at the same time, in addition
+// to the open ones. Beyond that, the oldest is closed.
 const pendingConnections = 256
 
-// Serve accepts connections from l, which it closes, until ctx ends, l fails or
-// the broker is closed. TLS is the listener's. When it returns, the connections
-// that it accepted have been told (320 CONNECTION_FORCED) and are closed. It
-// returns nil if ctx ended, ErrClosed after Close, and else what l said.
+// Serve accepts connections from l until ctx ends, l fails or the broker is closed. It then closes l,
+// and closes the connections that it accepted with 320 CONNECTION_FORCED. For TLS, pass a TLS
+// listener.
+//
+// Serve returns nil if ctx ended, ErrClosed after Close, and otherwise the listener's error.
 func (b *Broker) Serve(ctx context.Context, l net.Listener) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	defer context.AfterFunc(b.ctx, cancel)() //nolint:contextcheck // either of the two ends it
+	defer context.AfterFunc(b.ctx, cancel)() //nolint:contextcheck // Serve ends when either context does
 	defer context.AfterFunc(ctx, func() { l.Close() })()
 
-	var mine served
-	err := b.accept(l, &mine) //nolint:contextcheck // connections outlive their accept, and end with b
+	var mine connGroup
+	err := b.accept(l, &mine) //nolint:contextcheck // connections belong to the broker's context, not to ctx
 	mine.end()
 	switch {
 	case b.ctx.Err() != nil:
@@ -37,17 +38,17 @@ func (b *Broker) Serve(ctx context.Context, l net.Listener) error {
 	return fmt.Errorf("embedded: accept: %w", err)
 }
 
-// accept serves connections until l fails for good.
-func (b *Broker) accept(l net.Listener, s *served) error {
+// accept accepts and starts connections until l returns a permanent error.
+func (b *Broker) accept(l net.Listener, s *connGroup) error {
 	for pause := time.Duration(0); ; {
 		nc, err := l.Accept()
 		if err != nil {
 			if !isTemporary(err) {
 				return err
 			}
-			// No file descriptor is free, for example: more will be in a moment.
+			// A temporary error, such as running out of file descriptors: retry with backoff.
 			pause = min(max(2*pause, 5*time.Millisecond), time.Second)
-			b.log.Warn("accept failed", "err", err, "retry", pause)
+			b.log.Warn("cannot accept a client connection; retrying", "err", err, "retry", pause)
 			select {
 			case <-time.After(pause):
 				continue
@@ -71,42 +72,42 @@ func isTemporary(err error) bool {
 	return ok && t.Temporary() && !errors.Is(err, net.ErrClosed)
 }
 
-// served has the connections of one Serve.
-type served struct {
+// connGroup holds the connections accepted by one call of Serve.
+type connGroup struct {
 	mu      sync.Mutex
 	conns   map[*conn]struct{}
 	running sync.WaitGroup
 }
 
-// end closes them and waits.
-func (s *served) end() {
+// end closes all connections in the group and waits until they have ended.
+func (s *connGroup) end() {
 	s.mu.Lock()
 	for c := range s.conns {
-		// Goroutines: connections and the sweeper, counted in the broker's WaitGroup, and
-		// the end of one Serve; end at Close.
-		s.running.Go(func() { c.force(failf(wire.CodeConnectionForced, shutdownText)) })
+		// Goroutines: one per connection, and a short one to close each connection. All are counted
+		// in a WaitGroup that Serve or Close waits for.
+		s.running.Go(func() { c.forceClose(failf(wire.CodeConnectionForced, shutdownText)) })
 	}
 	s.mu.Unlock()
 	s.running.Wait()
 }
 
-// Dial connects to the broker within the process: amqp091.Config.Dial takes the
-// result. The connection buffers as a socket does and has deadlines. Its
-// address counts as this machine's. Dial does not wait; it returns ErrClosed
-// after Close, or the error of ctx.
+// Dial returns an in-process connection to the broker, for example for amqp091.Config.Dial. Like a
+// socket, the connection is buffered and supports deadlines. It counts as a connection from this
+// machine. Dial does not block. It returns ErrClosed after Close, or the error of ctx if that has
+// ended.
 func (b *Broker) Dial(ctx context.Context) (net.Conn, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
 	client, server := newPipe()
-	if err := b.start(server, nil); err != nil { //nolint:contextcheck // ctx is for the dialling only
+	if err := b.start(server, nil); err != nil { //nolint:contextcheck // ctx applies only to dialling
 		return nil, err
 	}
 	return client, nil
 }
 
-// start serves nc in goroutines of its own.
-func (b *Broker) start(nc net.Conn, s *served) error {
+// start registers nc and serves it in a new goroutine. s is nil for a connection from Dial.
+func (b *Broker) start(nc net.Conn, s *connGroup) error {
 	c := newConn(b, nc)
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -117,7 +118,7 @@ func (b *Broker) start(nc net.Conn, s *served) error {
 	c.id = b.accepted
 	if s != nil {
 		if b.pending >= pendingConnections {
-			b.evict()
+			b.evictOldestHandshake()
 		}
 		c.pending = true
 		b.pending++
@@ -125,15 +126,15 @@ func (b *Broker) start(nc net.Conn, s *served) error {
 	}
 	b.conns[c] = struct{}{}
 	b.running.Go(func() {
-		defer b.gone(c, s)
+		defer b.removeConn(c, s)
 		c.run()
 	})
 	return nil
 }
 
-// evict ends the connection that has been in its handshake for longest, so that
-// those who say nothing do not keep out those who do. b.mu is held.
-func (b *Broker) evict() {
+// evictOldestHandshake drops the connection that has been in its handshake the longest, so that idle
+// sockets cannot lock out real clients. The caller must hold b.mu.
+func (b *Broker) evictOldestHandshake() {
 	var oldest *conn
 	for c := range b.conns {
 		if c.pending && (oldest == nil || c.id < oldest.id) {
@@ -142,11 +143,11 @@ func (b *Broker) evict() {
 	}
 	oldest.pending = false
 	b.pending--
-	oldest.log.Warn("connection ended in its handshake: too many others are in theirs", "limit", pendingConnections)
+	oldest.log.Warn("dropped a connection during its handshake: too many handshakes are in progress", "limit", pendingConnections)
 	b.running.Go(func() { oldest.drop() })
 }
 
-func (s *served) add(c *conn) {
+func (s *connGroup) add(c *conn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.conns == nil {
@@ -156,7 +157,7 @@ func (s *served) add(c *conn) {
 	s.running.Add(1)
 }
 
-func (b *Broker) gone(c *conn, s *served) {
+func (b *Broker) removeConn(c *conn, s *connGroup) {
 	b.mu.Lock()
 	delete(b.conns, c)
 	if c.pending {
@@ -171,14 +172,15 @@ func (b *Broker) gone(c *conn, s *served) {
 	}
 }
 
-// admit counts a connection as open, unless there are too many.
+// admit counts a connection as open after its handshake. It reports false if the connection limit has
+// been reached.
 func (b *Broker) admit(c *conn) (limit int, ok bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	limit = b.o.Limits.Connections
 	others := len(b.conns) - b.pending
 	if !c.pending {
-		others-- // one of Dial
+		others-- // c came from Dial and was never pending, so the count includes it
 	}
 	if others >= limit {
 		return limit, false
@@ -190,7 +192,7 @@ func (b *Broker) admit(c *conn) (limit int, ok bool) {
 	return limit, true
 }
 
-// connections returns those that there are now.
+// connections returns a snapshot of the current connections.
 func (b *Broker) connections() []*conn {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -201,9 +203,9 @@ func (b *Broker) connections() []*conn {
 	return all
 }
 
-// Close tells all connections (320 CONNECTION_FORCED), waits a moment for their
-// last words, closes them, and writes what is pending to the log. Deliveries in
-// flight return to their queues. A second Close does nothing.
+// Close shuts the broker down. It closes all connections with 320 CONNECTION_FORCED, waits briefly
+// for the clients to reply, and writes pending data to disk. Unacked deliveries return to their
+// queues. Further calls do nothing.
 func (b *Broker) Close() error {
 	b.mu.Lock()
 	if b.closed {
@@ -215,14 +217,15 @@ func (b *Broker) Close() error {
 	b.o.Faults.detach()
 	b.cancel()
 	for _, c := range b.connections() {
-		b.running.Go(func() { c.force(failf(wire.CodeConnectionForced, shutdownText)) })
+		b.running.Go(func() { c.forceClose(failf(wire.CodeConnectionForced, shutdownText)) })
 	}
 	b.running.Wait()
 	return b.engine.Close()
 }
 
-// sweep looks for deliveries that nobody acknowledges, until Close.
-func (b *Broker) sweep() {
+// enforceConsumerTimeout periodically closes the channels that have exceeded the consumer timeout. It
+// runs until Close.
+func (b *Broker) enforceConsumerTimeout() {
 	if b.o.ConsumerTimeout < 0 {
 		return
 	}
@@ -234,7 +237,7 @@ func (b *Broker) sweep() {
 			return
 		case <-ticker.C:
 			for _, c := range b.connections() {
-				c.sweep()
+				c.closeOverdueChannels()
 			}
 		}
 	}

@@ -1,56 +1,56 @@
 package embedded
 
 import (
+	"cmp"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/magne-actors/magne-actors/broker/embedded/internal/engine"
 	"github.com/magne-actors/magne-actors/internal/version"
 )
 
-// Status is a snapshot of a broker, for people and for JSON.
+// Status is a snapshot of a broker's state, for display or for encoding as JSON.
 type Status struct {
 	Version string        `json:"version"`
-	Dir     string        `json:"dir"` // "": in memory
+	Dir     string        `json:"dir"` // data directory; "" if the broker is in memory only
 	Uptime  time.Duration `json:"uptime_ns"`
-	Blocked string        `json:"blocked"` // why publishers wait, "": they do not
+	Blocked string        `json:"blocked"` // why publishers are blocked; "" if they are not
 
-	Connections []ConnectionStatus `json:"connections"` // in the order of their beginning
-	Accepted    uint64             `json:"accepted"`    // connections since Open
+	Connections []ConnectionStatus `json:"connections"` // oldest first
+	Accepted    uint64             `json:"accepted"`    // connections accepted since Open
 	Channels    int                `json:"channels"`
 	Consumers   int                `json:"consumers"`
 
 	Exchanges int           `json:"exchanges"`
 	Bindings  int           `json:"bindings"`
-	Ready     int           `json:"ready"`   // messages in all queues
-	Unacked   int           `json:"unacked"` // delivered and not settled
-	Queues    []QueueStatus `json:"queues"`  // by name
+	Ready     int           `json:"ready"`   // messages waiting for delivery, in all queues
+	Unacked   int           `json:"unacked"` // messages delivered and not yet settled
+	Queues    []QueueStatus `json:"queues"`  // sorted by name
 
-	Published uint64 `json:"published"` // since Open, as the next two
+	Published uint64 `json:"published"` // Published, Delivered and Acked count messages since Open
 	Delivered uint64 `json:"delivered"`
 	Acked     uint64 `json:"acked"`
 
-	MemoryBytes    int64  `json:"memory_bytes"`    // of messages in memory
-	TransientBytes int64  `json:"transient_bytes"` // of those that are nowhere else
+	MemoryBytes    int64  `json:"memory_bytes"`    // size of the messages held in memory
+	TransientBytes int64  `json:"transient_bytes"` // the part of MemoryBytes that is not also on disk
 	LogBytes       int64  `json:"log_bytes"`
 	Segments       int    `json:"segments"`
 	Syncs          uint64 `json:"syncs"` // fsyncs since Open
 }
 
-// ConnectionStatus is a connection.
+// ConnectionStatus is a snapshot of one client connection.
 type ConnectionStatus struct {
 	ID       uint64    `json:"id"`
 	Remote   string    `json:"remote"`
 	User     string    `json:"user"`
-	Name     string    `json:"name"`  // connection_name of the client, or its product
+	Name     string    `json:"name"`  // the client's connection_name, or else its product name
 	State    string    `json:"state"` // opening, running, blocked, closing
 	Since    time.Time `json:"since"`
 	Channels int       `json:"channels"`
-	Buffered int       `json:"buffered_bytes"` // waiting to be written
+	Buffered int       `json:"buffered_bytes"` // bytes waiting to be written to the client
 }
 
-// QueueStatus is a queue.
+// QueueStatus is a snapshot of one queue.
 type QueueStatus struct {
 	Name       string         `json:"name"`
 	Type       string         `json:"type"` // classic or quorum
@@ -61,11 +61,11 @@ type QueueStatus struct {
 	Ready      int            `json:"ready"`
 	Unacked    int            `json:"unacked"`
 	Consumers  int            `json:"consumers"`
-	Persistent int            `json:"persistent"` // messages on disk
+	Persistent int            `json:"persistent"` // number of messages stored on disk
 	BodyBytes  int64          `json:"body_bytes"`
 }
 
-// Status returns a snapshot. It does not wait for the disk or a client.
+// Status returns a snapshot of the broker. It does not wait for the disk or for any client.
 func (b *Broker) Status() Status {
 	e := b.engine.Stats()
 	s := Status{
@@ -101,11 +101,6 @@ func (b *Broker) connectionStatus() []ConnectionStatus {
 	for _, c := range b.connections() {
 		all = append(all, c.status())
 	}
-	slices.SortFunc(all, func(x, y ConnectionStatus) int {
-		if x.ID != y.ID {
-			return int(min(max(int64(x.ID)-int64(y.ID), -1), 1))
-		}
-		return strings.Compare(x.Remote, y.Remote)
-	})
+	slices.SortFunc(all, func(x, y ConnectionStatus) int { return cmp.Compare(x.ID, y.ID) })
 	return all
 }

@@ -124,7 +124,7 @@ func manage(t *testing.T, s suiteBroker) {
 	})
 }
 
-// script writes a shell script that has do run in this process.
+// script writes a shell script that calls do in this process.
 func script(t *testing.T, do func(args string)) string {
 	t.Helper()
 	dir := t.TempDir()

@@ -13,7 +13,7 @@ import (
 	"github.com/magne-actors/magne-actors/broker/embedded"
 )
 
-// TestTLS: TLS is the listener's, and guest is local over it too.
+// TestTLS checks that a TLS listener works, and that guest counts as local through it.
 func TestTLS(t *testing.T) {
 	pki := httptest.NewTLSServer(nil) // for its certificate
 	defer pki.Close()
@@ -31,7 +31,7 @@ func TestTLS(t *testing.T) {
 	roundTrip(t, conn)
 }
 
-// TestUnixSocket: as this machine's.
+// TestUnixSocket checks that a client on a Unix socket counts as local.
 func TestUnixSocket(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "s")
 	l, err := net.Listen("unix", path)

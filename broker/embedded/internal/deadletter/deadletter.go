@@ -8,10 +8,10 @@ import (
 	"github.com/magne-actors/magne-actors/broker/embedded/internal/wire"
 )
 
-// Reason is why a queue has no more use for a message.
+// Reason is why a message is dead-lettered.
 type Reason string
 
-// The reasons, as x-death names them.
+// The reasons, as they appear in the x-death header.
 const (
 	Rejected      Reason = "rejected"
 	Expired       Reason = "expired"
@@ -19,31 +19,31 @@ const (
 	DeliveryLimit Reason = "delivery_limit"
 )
 
-// Death is the end of a message in a queue.
+// Death describes a message that is being dead-lettered, and where, when and why that happens.
 type Death struct {
 	Reason Reason
 	Queue  string
-	Time   time.Time // whole seconds of it are told
+	Time   time.Time // recorded in x-death in whole seconds
 
-	Exchange string   // that the message had been published to
-	Key      string   // that it had been published with
-	More     []string // its further routing keys, from the headers CC and BCC
-	Props    []byte   // wire.ContentHeader.Raw, without BCC
+	Exchange  string   // the exchange that the message was published to
+	Key       string   // the routing key that it was published with
+	ExtraKeys []string // its additional routing keys from the CC and BCC headers
+	Props     []byte   // its encoded properties, without the BCC header
 }
 
-// Target is where a queue sends its dead letters.
+// Target is a queue's dead-letter exchange and dead-letter routing key.
 type Target struct {
 	Exchange string
-	Key      *string // nil: that of the message
+	Key      *string // if nil, the message keeps its own routing keys
 }
 
-// Letter is a dead letter. Its body is that of the message.
+// Letter is the dead letter to publish. Its body is the body of the original message.
 type Letter struct {
-	Exchange string
-	Key      string
-	More     []string // further routing keys
-	Props    []byte   // wire.ContentHeader.Raw
-	View     wire.PropertyView
+	Exchange  string
+	Key       string
+	ExtraKeys []string // additional routing keys
+	Props     []byte   // encoded properties, including x-death
+	View      wire.PropertyView
 
 	reason Reason
 	deaths []any
@@ -53,33 +53,32 @@ const (
 	deathHeader = "x-death"
 	ccHeader    = "CC"
 
-	deathBytes = 384 // of a first death, about
+	deathBytes = 384 // approximate size of the headers added on first dead-lettering
 )
 
-// New returns the dead letter of a message. The error says that the properties are
-// not what a client could have sent, or that there is no room for another header:
-// there is no letter then, and the message should be dropped.
+// New builds the dead letter for a message. It fails if the properties are malformed, or if the added
+// headers would exceed the limits of a field table. The caller should then drop the message.
 func New(d Death, to Target) (*Letter, error) {
 	props, err := wire.ParseProperties(d.Props)
 	if err != nil {
 		return nil, fmt.Errorf("deadletter: message in queue %q: %w", d.Queue, err)
 	}
-	l := &Letter{Exchange: to.Exchange, Key: d.Key, More: d.More, reason: d.Reason}
+	l := &Letter{Exchange: to.Exchange, Key: d.Key, ExtraKeys: d.ExtraKeys, reason: d.Reason}
 	if props.Headers == nil {
 		props.Headers = wire.Table{}
 	}
-	l.deaths = mark(props.Headers, d.event(props))
+	l.deaths = recordDeath(props.Headers, d.event(props))
 	props.Present |= wire.PropHeaders
-	// The letter is not to expire where it goes, whatever the reason.
+	// Remove the per-message TTL, so that the dead letter does not expire in its new queue.
 	props.Expiration = ""
 	props.Present &^= wire.PropExpiration
 	if to.Key != nil {
-		l.Key, l.More = *to.Key, nil
+		l.Key, l.ExtraKeys = *to.Key, nil
 		delete(props.Headers, ccHeader)
 	}
 	l.Props, err = props.AppendRaw(make([]byte, 0, len(d.Props)+deathBytes))
 	if err == nil {
-		// There may be more fields now than can be parsed.
+		// This fails if the added headers exceed the limit on the number of fields.
 		l.View, err = wire.ViewProperties(l.Props)
 	}
 	if err != nil {
@@ -88,10 +87,10 @@ func New(d Death, to Target) (*Letter, error) {
 	return l, nil
 }
 
-// event returns the element of x-death for a first death.
+// event returns a new x-death entry for this death, with a count of 1.
 func (d *Death) event(props *wire.Properties) wire.Table {
 	keys := []any{d.Key}
-	// Not More: keys of BCC are nobody's business.
+	// Use the CC header rather than d.More, because BCC keys must stay hidden.
 	cc, _ := props.Headers[ccHeader].([]any)
 	for _, key := range cc {
 		if key, ok := key.(string); ok {
@@ -112,8 +111,9 @@ func (d *Death) event(props *wire.Properties) wire.Table {
 	return e
 }
 
-// mark sets x-death in headers and returns it, the latest death first.
-func mark(headers wire.Table, e wire.Table) []any {
+// recordDeath adds the entry e to the x-death header and returns the header's entries, most recent
+// first.
+func recordDeath(headers wire.Table, e wire.Table) []any {
 	had, ok := headers[deathHeader]
 	deaths, valid := had.([]any)
 	switch {
@@ -123,18 +123,18 @@ func mark(headers wire.Table, e wire.Table) []any {
 		headers["x-first-death-exchange"] = e["exchange"]
 		deaths = []any{e}
 	case !valid:
-		// A header of the client's making: RabbitMQ begins anew.
+		// The client set x-death to something other than an array. RabbitMQ replaces it.
 		deaths = []any{e}
 	default:
-		deaths = latest(grouped(deaths), e)
+		deaths = prependDeath(mergeDeaths(deaths), e)
 	}
 	headers[deathHeader] = deaths
 	return deaths
 }
 
-// latest puts the death first: the one of the same queue and reason, if there is
-// one, with its count increased and all else as it was.
-func latest(deaths []any, e wire.Table) []any {
+// prependDeath returns deaths with e as the first entry. If an entry with the same queue and reason
+// exists, that entry is moved to the front instead, and only its count changes.
+func prependDeath(deaths []any, e wire.Table) []any {
 	result := make([]any, 1, len(deaths)+1)
 	result[0] = e
 	key := causeOf(e)
@@ -151,15 +151,15 @@ func latest(deaths []any, e wire.Table) []any {
 	return result
 }
 
-// grouped returns deaths with one element of each queue and reason. Two or more
-// come out in the reverse of their order: so RabbitMQ has it.
-func grouped(deaths []any) []any {
+// mergeDeaths returns deaths with only one entry for each queue and reason. Like RabbitMQ, it
+// reverses their order.
+func mergeDeaths(deaths []any) []any {
 	groups := make([]any, 0, len(deaths))
 	times := make(map[cause]int64, len(deaths))
 	for _, d := range deaths {
 		t, ok := d.(wire.Table)
 		if !ok {
-			continue // of the client's making, too
+			continue // not an entry that a broker wrote
 		}
 		key := causeOf(t)
 		if times[key]++; times[key] == 1 {
@@ -179,12 +179,13 @@ func grouped(deaths []any) []any {
 	return groups
 }
 
-// cause is the same for deaths in one queue for one reason.
+// cause identifies an x-death entry by its queue and reason.
 type cause struct{ queue, reason string }
 
 func causeOf(t wire.Table) cause { return cause{text(t["queue"]), text(t["reason"])} }
 
-// text is a string as it is, and whatever else a client may have written there as text.
+// text converts a value in an x-death entry to a string. A client may have put a value of any type
+// there.
 func text(v any) string {
 	switch v := v.(type) {
 	case string:
@@ -195,8 +196,9 @@ func text(v any) string {
 	return wire.Term(v)
 }
 
-// Cycle reports whether the letter must not go to a queue: it died there before,
-// and went round since without a consumer having rejected it.
+// Cycle reports whether sending the dead letter to queue would form an endless cycle: the message was
+// dead-lettered from that queue before, and no consumer has rejected it since. The caller must then
+// skip that queue.
 func (l *Letter) Cycle(queue string) bool {
 	if l.reason == Rejected {
 		return false

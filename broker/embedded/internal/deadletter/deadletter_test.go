@@ -53,7 +53,7 @@ func TestFirstDeath(t *testing.T) {
 	}
 	d := deadletter.Death{
 		Reason: deadletter.Expired, Queue: "q", Time: at.Add(time.Second / 2),
-		Exchange: "x", Key: "k", More: []string{"c1", "c2", "b"}, Props: raw(t, props),
+		Exchange: "x", Key: "k", ExtraKeys: []string{"c1", "c2", "b"}, Props: raw(t, props),
 	}
 	want := wire.Table{
 		"mine":                   "yes",
@@ -70,8 +70,8 @@ func TestFirstDeath(t *testing.T) {
 	if diff := cmp.Diff(want, p.Headers); diff != "" {
 		t.Errorf("headers (-want +got):\n%s", diff)
 	}
-	if l.Exchange != "dlx" || l.Key != "k" || len(l.More) != 3 {
-		t.Errorf("goes to %q, %q, %q", l.Exchange, l.Key, l.More)
+	if l.Exchange != "dlx" || l.Key != "k" || len(l.ExtraKeys) != 3 {
+		t.Errorf("goes to %q, %q, %q", l.Exchange, l.Key, l.ExtraKeys)
 	}
 	if p.Expiration != "" || p.Present&wire.PropExpiration != 0 || p.ContentType != "text/plain" || p.DeliveryMode != 2 {
 		t.Errorf("properties %+v", p)
@@ -81,8 +81,8 @@ func TestFirstDeath(t *testing.T) {
 	if diff := cmp.Diff(want, p.Headers); diff != "" {
 		t.Errorf("with a key: headers (-want +got):\n%s", diff)
 	}
-	if l.Key != key || l.More != nil {
-		t.Errorf("with a key: goes to %q, %q", l.Key, l.More)
+	if l.Key != key || l.ExtraKeys != nil {
+		t.Errorf("with a key: goes to %q, %q", l.Key, l.ExtraKeys)
 	}
 }
 

@@ -1,19 +1,18 @@
-// Package deadletter makes the dead letter of a message: what a queue publishes to
-// its dead-letter exchange in place of a message that was rejected, that expired,
-// or for which it had no room.
+// Package deadletter builds dead letters: the messages that a queue publishes to its dead-letter
+// exchange when a message is rejected, expires, or exceeds a length or delivery limit.
 //
 //	letter, err := deadletter.New(deadletter.Death{
 //		Reason: deadletter.Expired, Queue: "work", Time: now,
 //		Exchange: "tasks", Key: "a.b", Props: props,
 //	}, deadletter.Target{Exchange: "dead"})
-//	for _, q := range route(letter.Exchange, letter.Key, letter.More) {
+//	for _, q := range route(letter.Exchange, letter.Key, letter.ExtraKeys) {
 //		if !letter.Cycle(q.Name) {
 //			enqueue(q, letter.Props)
 //		}
 //	}
 //
-// It is pure, and as RabbitMQ 3.10 does it: the header x-death says where the
-// message died, why and how often, x-first-death-reason, -queue and -exchange where
-// it did first. New does not change the properties it is given, and what it returns
-// shares no memory with them.
+// The package has no state and does no I/O. It sets the same headers as RabbitMQ 3.10: x-death
+// records in which queues, why and how often the message was dead-lettered, and x-first-death-reason,
+// x-first-death-queue and x-first-death-exchange record the first time. New does not modify the
+// properties passed to it, and its result shares no memory with them.
 package deadletter

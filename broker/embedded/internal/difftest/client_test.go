@@ -9,7 +9,7 @@ import (
 	"github.com/magne-actors/magne-actors/broker/embedded/internal/wire"
 )
 
-// patience is how long a broker may take for an answer.
+// patience is how long the test waits for a broker's reply.
 const patience = 20 * time.Second
 
 // client is one connection, read when an answer is expected and not otherwise.
@@ -216,7 +216,7 @@ func (c *client) command() (uint16, command, error) {
 	return id, cmd, nil
 }
 
-// close ends the connection in good order.
+// close closes the connection gracefully.
 func (c *client) close() error {
 	defer c.nc.Close()
 	if c.closed != "" {

@@ -26,7 +26,7 @@ func sequences(t *testing.T, byDefault string) {
 	if n == "" {
 		n = byDefault
 	}
-	// The seed says what failed; files would have to be cleared away.
+	// The seed is enough to repeat a failure, and failure files would need cleaning up.
 	setFlag(t, "rapid.nofailfile", "true")
 	set := false
 	flag.Visit(func(f *flag.Flag) { set = set || f.Name == "rapid.checks" })
@@ -105,8 +105,8 @@ func compare(t *testing.T, quorum bool, one, other broker) {
 			return x, <-results
 		}
 		x, y := once()
-		// On a busy machine RabbitMQ differs from itself now and then: something
-		// comes an operation later. What is a difference is one each time.
+		// On a busy machine, RabbitMQ occasionally produces an event one operation later. Only a
+		// difference that occurs every time counts.
 		for again := 0; again < 3 && x.err == nil && y.err == nil && difference(x.trace, y.trace) >= 0; again++ {
 			x, y = once()
 		}
@@ -142,7 +142,8 @@ func line(trace []string, i int) string {
 	return strings.Join(trace[i:end], "\n        ")
 }
 
-// TestRabbitMQIsLikeItself proves the test: what differs here is not decided.
+// TestRabbitMQIsLikeItself validates the test by comparing RabbitMQ with itself. Any difference here
+// is nondeterministic behaviour.
 func TestRabbitMQIsLikeItself(t *testing.T) {
 	for name, quorum := range map[string]bool{"classic": false, "quorum": true} {
 		t.Run(name, func(t *testing.T) {
@@ -167,7 +168,7 @@ func embeddedBroker(t *testing.T) broker {
 	return broker{vhost: "/", dial: func() (net.Conn, error) { return b.Dial(context.Background()) }}
 }
 
-// TestSameAsRabbitMQ is what this package is for.
+// TestSameAsRabbitMQ compares the embedded broker with RabbitMQ.
 func TestSameAsRabbitMQ(t *testing.T) {
 	for name, quorum := range map[string]bool{"classic": false, "quorum": true} {
 		t.Run(name, func(t *testing.T) {

@@ -1,19 +1,19 @@
-// Package difftest compares the embedded broker with RabbitMQ 3.10: it has tests only.
+// Package difftest contains only tests, which compare the embedded broker with RabbitMQ 3.10.
 //
-// A sequence of random operations, over several channels of two connections, runs
-// on both brokers; what each operation brought, what was delivered where, and what
-// is in the queues afterwards must be the same.
+// Each test runs a random sequence of operations against both brokers, on several channels of two
+// connections. The result of each operation, the deliveries, and the final contents of the queues
+// must be the same.
 //
 //	go test ./broker/embedded/internal/difftest -run TestSameAsRabbitMQ
-//	MAGNE_DIFF_SEQUENCES=10000 go test ...    # default: 50, of quorum queues 20
-//	go test ... -rapid.seed=1234              # one that failed
+//	MAGNE_DIFF_SEQUENCES=10000 go test ...       # default: 50, or 20 for quorum queues
+//	go test ... -rapid.seed=1234                 # repeat a failed sequence
 //
-// After each operation the test waits until it has had all its effects: it asks all
-// channels for an answer and all queues for their counts until both stay the same.
-// It has a client of its own, on package wire, because with one that reads in
-// another goroutine the order of what came on a channel is lost.
+// After each operation, the test waits for all its effects: it makes a round trip on every channel
+// and reads the counts of every queue, until nothing changes any more. It uses its own client, built
+// on package wire, because a client that reads in a separate goroutine loses the order of the frames
+// on a channel.
 //
-// Only what is decided is compared. Consumers of one channel are all on the same
-// queue, because RabbitMQ's queues run beside one another: the order in which
-// deliveries of two of them come on one channel is anybody's guess.
+// Only deterministic behaviour is compared. All consumers on a channel use the same queue, because
+// RabbitMQ's queues run concurrently, and deliveries from two queues can reach a channel in any
+// order.
 package difftest

@@ -9,7 +9,7 @@ import (
 	"github.com/magne-actors/magne-actors/broker/embedded/internal/wire"
 )
 
-// finish looks at what is left, and leaves nothing behind.
+// finish records the final state of the broker and cleans up.
 func (w *world) finish() error {
 	for i := range w.state {
 		for j, st := range w.state[i] {

@@ -9,7 +9,7 @@ import (
 	"github.com/magne-actors/magne-actors/broker/embedded/internal/wire"
 )
 
-// Names are few, so that operations meet.
+// There are few names, so that operations often affect the same queue or exchange.
 var (
 	queueNames    = []string{"q0", "q1", "q2"}
 	exchangeNames = []string{"x0", "x1", "x2"}
@@ -17,26 +17,25 @@ var (
 	bindingKeys   = []string{"q0", "q1", "a", "a.b", "a.*", "#", "*.b.#", ""}
 )
 
-// gen draws the operations of one sequence. For quorum queues it leaves out what
-// RabbitMQ does in another way there than with classic ones, of which the embedded
-// broker knows one kind only: where requeued messages go, when the expired go,
-// what length limits count, and which of two equal consumers is next.
+// gen generates the operations of one sequence. For quorum queues, it avoids the behaviour in which
+// RabbitMQ's quorum queues differ from its classic queues and from the embedded broker: the position
+// of requeued messages, when expired messages are removed, what length limits count, and which of two
+// equal consumers is served next.
 type gen struct {
 	t      *rapid.T
 	quorum bool
 	bodies int
 	there  []string // exchanges that were declared
 	tags   int
-	// priorities says that queues may have them, and then nothing expires at once:
-	// RabbitMQ looks for the expired in all lanes of such a queue at other times.
+	// priorities allows queues with priorities. Messages then never expire immediately, because
+	// RabbitMQ checks the priorities of such a queue for expired messages at other times.
 	priorities bool
-	expiry     bool // something expires at once
-	// global says that there are limits of channels, and then what is got is not to be
-	// settled: RabbitMQ counts what is unsettled when the limit is set, and does not
-	// uncount what was got.
+	expiry     bool // messages may expire immediately
+	// global allows prefetch limits on channels. basic.get then uses no-ack, because RabbitMQ counts
+	// all unacked messages when the limit is set, and does not subtract those from basic.get when
+	// they are settled.
 	global bool
-	// What the generator believes of the channels: errors close some of them, and
-	// then it is wrong.
+	// The generator's view of the channels. It becomes inaccurate when an error closes a channel.
 	consumers map[[2]int][]string // tags by channel
 	busy      [][2]int            // channels that were given something to settle
 	weights   []string

@@ -15,7 +15,7 @@ import (
 const (
 	connections = 2
 	channels    = 2
-	observer    = 9 // the channel by which queues are looked at
+	observer    = 9 // the channel used to inspect queues
 )
 
 // broker is where to find one.
@@ -24,7 +24,7 @@ type broker struct {
 	vhost string
 }
 
-// world is a broker in which sequences run, one after the other.
+// world is a broker against which sequences run, one after the other.
 type world struct {
 	broker
 	clients [connections]*client
@@ -35,7 +35,7 @@ type world struct {
 	queues    map[string]int // all there are, and to which connection they are exclusive, or -1
 	exchanges map[string]bool
 	letters   bool     // there may be dead letters
-	undecided bool     // what comes of the last operation
+	undecided bool     // the result of the last operation is nondeterministic
 	generated []string // names that the broker chose
 	counts    string
 	trace     []string
@@ -54,7 +54,7 @@ type state struct {
 // delivery is one that is not settled.
 type delivery struct {
 	tag      uint64
-	consumer string // "" if it was got
+	consumer string // "" if it was fetched with basic.get
 }
 
 // run runs a sequence and returns its trace, for comparison.
@@ -318,8 +318,8 @@ func (w *world) countAll(ch *channel, queues []string, counts *[]string) ([]stri
 	return nil, nil
 }
 
-// consumers returns the number of consumers. RabbitMQ counts those who got from a
-// quorum queue among them: nothing is said of these.
+// consumers returns the number of consumers. For a quorum queue, RabbitMQ also counts clients that
+// used basic.get, so those counts are not compared.
 func (w *world) consumers(ok *wire.QueueDeclareOk) string {
 	if w.patient {
 		return "?"

@@ -1,77 +1,72 @@
 package engine
 
 import (
-	"time"
-
 	"github.com/magne-actors/magne-actors/broker/embedded/internal/routing"
 	"github.com/magne-actors/magne-actors/broker/embedded/internal/wire"
 )
 
-// ExchangeSpec is an exchange to declare.
+// ExchangeSpec describes an exchange to declare.
 type ExchangeSpec = routing.Exchange
 
-// QueueSpec is a queue to declare.
+// QueueSpec describes a queue to declare.
 type QueueSpec struct {
-	Name                           string // "": amq.gen- and 22 characters
+	Name                           string // if "", the engine generates a name starting with "amq.gen-"
 	Durable, Exclusive, AutoDelete bool
 	Args                           wire.Table
 }
 
-// QueueOK is the answer to DeclareQueue.
+// QueueOK is the result of DeclareQueue.
 type QueueOK struct {
 	Name      string
-	Messages  int // ready
+	Messages  int // number of ready messages
 	Consumers int
 }
 
-// Publish is a message on its way in. The engine keeps Props and Body: the
-// caller gives them away.
+// Publish is a message to publish. The engine takes ownership of Props and Body, so the caller must
+// not modify them afterwards.
 type Publish struct {
 	Exchange, Key string
-	Mandatory     bool
-	Props         []byte // wire.ContentHeader.Raw
+	Props         []byte // encoded properties, as in wire.ContentHeader.Raw
 	Body          []byte
-	Channel       *Channel // of the publisher, who may ask for answers on it; may be nil
+	Channel       *Channel // the publisher's channel, needed for direct reply-to; may be nil
 }
 
-// Confirmer is told what became of published messages.
+// Confirmer receives the results of publishes, for publisher confirms.
 type Confirmer interface {
-	// Confirmed says that message seq is safe in all queues it was routed to, or,
-	// with ok false, that it is not. It is called from any goroutine, also before
-	// Publish has returned, with locks of the engine held: it must neither wait nor
-	// call the engine.
+	// Confirmed reports whether message seq was accepted, and stored if necessary, by all queues it
+	// was routed to. It may be called from any goroutine, even before Publish returns. Engine locks
+	// are held during the call, so it must not block or call the engine.
 	Confirmed(seq uint64, ok bool)
 }
 
-// Out is where the deliveries of a channel go. The engine calls it from any
-// goroutine with its locks held: it must neither wait nor call the engine.
+// Out receives the deliveries of a channel. The engine calls its methods from any goroutine while
+// holding locks, so they must not block or call the engine.
 type Out interface {
-	// Deliver sends d, which is valid during the call only.
+	// Deliver sends d to the client. d is valid only during the call.
 	Deliver(d *Delivery)
-	// Cancelled says that the broker ended a consumer: its queue is gone.
+	// Cancelled reports that the broker has cancelled a consumer, because its queue was deleted.
 	Cancelled(tag string)
-	// Writable reports whether there is room for more deliveries. Once it has said
-	// no, nothing more comes until Channel.Resume.
+	// Writable reports whether there is room for more deliveries. After it has returned false,
+	// deliveries pause until Channel.Resume is called.
 	Writable() bool
 }
 
-// Delivery is a message on its way out.
+// Delivery is a message being delivered to a client.
 type Delivery struct {
 	ConsumerTag   string // "" for Get
-	Tag           uint64 // for Ack
+	Tag           uint64 // delivery tag, to pass to Ack, Nack or Reject
 	Redelivered   bool
 	Exchange, Key string
 	Props, Body   []byte
-	Remaining     uint32 // for Get: messages still ready
+	Remaining     uint32 // for Get only: the number of messages still ready in the queue
 }
 
-// ConsumeSpec is a consumer to start.
+// ConsumeSpec describes a consumer to start.
 type ConsumeSpec struct {
 	Queue     string
-	Tag       string // "": amq.ctag- and 22 characters
+	Tag       string // if "", the engine generates a tag starting with "amq.ctag-"
 	NoAck     bool
 	Exclusive bool
-	NoLocal   bool // ignored, as RabbitMQ does
 	Args      wire.Table
 }
 
@@ -84,10 +79,9 @@ type QueueInfo struct {
 
 	Ready, Unacked int
 	Consumers      int
-	Persistent     int   // messages that are on disk, ready and unacked
-	InMemory       int   // messages whose bodies are in memory
-	BodyBytes      int64 // of all messages, ready and unacked
-	IdleSince      time.Time
+	Persistent     int   // number of messages on disk, ready or unacked
+	InMemory       int   // number of messages whose bodies are in memory
+	BodyBytes      int64 // total size of the bodies, ready or unacked
 }
 
 // Stats is a snapshot of an engine.
@@ -95,13 +89,13 @@ type Stats struct {
 	Queues, Exchanges, Bindings int
 	Channels, Consumers         int
 	Ready, Unacked              int
-	MemoryBytes                 int64  // bodies and properties in memory
-	TransientBytes              int64  // those of them that are nowhere else
-	Blocked                     string // as OnBlocked was told last
+	MemoryBytes                 int64  // size of the bodies and properties in memory
+	TransientBytes              int64  // the part of MemoryBytes that is not also on disk
+	Blocked                     string // the reason most recently passed to Options.OnBlocked
 
-	Published, Delivered, Acked uint64 // since Open
-	LogBytes                    int64  // store.Stats: zero without a Dir
+	Published, Delivered, Acked uint64 // numbers of messages since Open
+	LogBytes                    int64  // this and the rest come from store.Stats; zero without a Dir
 	Segments                    int
 	Syncs                       uint64
-	Copied                      uint64 // messages, by compaction
+	Copied                      uint64 // number of messages copied by compaction
 }

@@ -120,9 +120,8 @@ func BenchmarkDeliverAck(b *testing.B) {
 	})
 }
 
-// BenchmarkDue has messages become due at one moment, and is the time from then on until
-// the last of them is in the queue that it is for. For each message it should be the same,
-// however many they are.
+// BenchmarkDue lets many messages expire at the same moment, and measures the time until the last one
+// has reached its destination queue. The time per message should not depend on their number.
 func BenchmarkDue(b *testing.B) {
 	for _, n := range []int{50_000, 200_000} {
 		b.Run(fmt.Sprint(n), func(b *testing.B) {

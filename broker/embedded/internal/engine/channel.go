@@ -7,9 +7,9 @@ import (
 	"time"
 )
 
-// Channel has the consumers and the unsettled deliveries of a channel. Its
-// methods may be called concurrently; those of a client's methods come from one
-// goroutine.
+// Channel holds the consumers and unacked deliveries of an AMQP channel. Its methods are safe for
+// concurrent use, except that those that carry out client requests, such as Ack, must all be called
+// from one goroutine.
 type Channel struct {
 	e     *Engine
 	owner *Owner
@@ -17,27 +17,27 @@ type Channel struct {
 
 	mu          sync.Mutex
 	closed      bool
-	prefetch    int // of consumers to come; 0: no limit
-	limit       int // of the channel; 0: none
-	outstanding int // unsettled deliveries to consumers
+	prefetch    int // prefetch count for consumers started from now on; 0 is unlimited
+	limit       int // prefetch count shared by the whole channel; 0 is unlimited
+	outstanding int // number of unacked deliveries to consumers, excluding Get
 	nextTag     uint64
-	unsettled   unsettled
+	unacked     unackedList
 	consumers   map[string]*consumer
-	replies     *consumer   // the latest of repliesName
-	waiting     []*consumer // refused because of the channel, not of themselves
-	delivery    Delivery    // reused
+	replies     *consumer   // the most recent direct reply-to consumer
+	waiting     []*consumer // consumers paused by the channel's prefetch limit or a full Out
+	delivery    Delivery    // reused for every delivery
 
-	scratch []pending // of the client's goroutine
+	scratch []unackedDelivery // buffer reused by settle, on the client's goroutine
 }
 
-// NewChannel returns a channel of a connection. Close ends it.
+// NewChannel returns a new channel for the connection o. The caller must close it.
 func (e *Engine) NewChannel(o *Owner, out Out) *Channel {
 	e.channels.Add(1)
 	return &Channel{e: e, owner: o, out: out, nextTag: 1, consumers: make(map[string]*consumer)}
 }
 
-// Close ends the consumers and requeues what is not settled, in order. A second
-// Close does nothing.
+// Close cancels the channel's consumers and requeues its unacked deliveries in order. Further calls
+// do nothing.
 func (ch *Channel) Close() {
 	ch.mu.Lock()
 	if ch.closed {
@@ -45,14 +45,14 @@ func (ch *Channel) Close() {
 		return
 	}
 	ch.closed = true
-	items := ch.unsettled.takeAll(nil)
+	items := ch.unacked.takeAll(nil)
 	consumers := ch.consumers
 	ch.consumers, ch.waiting, ch.outstanding = nil, nil, 0
 	ch.mu.Unlock()
 	ch.e.channels.Add(-1)
 	ch.e.consumers.Add(int64(-len(consumers)))
 
-	slices.SortStableFunc(items, func(a, b pending) int { return cmp.Compare(a.q.id, b.q.id) })
+	slices.SortStableFunc(items, func(a, b unackedDelivery) int { return cmp.Compare(a.q.id, b.q.id) })
 	var queues []*Queue
 	for _, c := range consumers {
 		queues = append(queues, c.q)
@@ -66,16 +66,16 @@ func (ch *Channel) Close() {
 		for n < len(items) && items[n].q == q {
 			n++
 		}
-		if q.leave(ch, items[:n]) {
-			ch.e.unlist(q)
+		if q.closeChannel(ch, items[:n]) {
+			ch.e.unregisterQueue(q)
 		}
 		items = items[n:]
 	}
 }
 
-// Qos sets how many deliveries may be unsettled: of each consumer started from
-// now on, or, if global, of the channel. 0 is no limit. As in RabbitMQ, one that is
-// not global takes the limit of the channel away.
+// Qos sets the prefetch count, the maximum number of unacked deliveries; 0 is unlimited. If global is
+// true, the limit applies to the whole channel. Otherwise it applies to each consumer started from
+// now on and, as in RabbitMQ, removes the channel's limit.
 func (ch *Channel) Qos(count uint16, global bool) {
 	ch.mu.Lock()
 	if global {
@@ -87,8 +87,8 @@ func (ch *Channel) Qos(count uint16, global bool) {
 	ch.Resume()
 }
 
-// Resume says that Out.Writable is true again. Like all methods that deliver, it
-// must be called without the locks that the methods of Out take.
+// Resume restarts deliveries after Out.Writable has become true again. Like every method that can
+// deliver, it must be called without holding the locks that Out's methods take.
 func (ch *Channel) Resume() {
 	ch.mu.Lock()
 	waiting, _ := ch.takeWaiting(nil)
@@ -96,12 +96,13 @@ func (ch *Channel) Resume() {
 	ch.e.wake(waiting)
 }
 
-// takeWaiting empties waiting, whose consumers are then to be woken: own are those of
-// the queues of items. It is called under the lock.
-func (ch *Channel) takeWaiting(items []pending) (others, own []*consumer) {
+// takeWaiting empties ch.waiting and returns its consumers, which the caller must wake. own holds
+// those that consume from the queue of one of the items, and others holds the rest. The caller must
+// hold ch.mu.
+func (ch *Channel) takeWaiting(items []unackedDelivery) (others, own []*consumer) {
 	for _, c := range ch.waiting {
 		c.waiting = false
-		if slices.ContainsFunc(items, func(p pending) bool { return p.q == c.q }) {
+		if slices.ContainsFunc(items, func(p unackedDelivery) bool { return p.q == c.q }) {
 			own = append(own, c)
 		} else {
 			others = append(others, c)
@@ -111,33 +112,34 @@ func (ch *Channel) takeWaiting(items []pending) (others, own []*consumer) {
 	return others, own
 }
 
-// wake gives consumers turns again.
+// wake unblocks the consumers and delivers messages to them.
 func (e *Engine) wake(consumers []*consumer) {
 	for _, c := range consumers {
 		c.q.wake(c, e.now())
 	}
 }
 
-// wake gives a consumer turns again.
+// wake unblocks a consumer and delivers the messages that it can now take.
 func (q *Queue) wake(c *consumer, now int64) {
 	q.mu.Lock()
-	q.roster.unblock(c)
-	q.run(now)
+	q.consumers.unblock(c)
+	q.process(now)
 	q.unlock()
 }
 
-type verdict uint8
+type deliveryResult uint8
 
 const (
-	delivered verdict = iota
+	delivered deliveryResult = iota
 	refused
 	unreadable
 )
 
-// deliver sends a message to a consumer of the channel, under the lock of the
-// queue. If it refuses, the consumer is in ch.waiting. As in RabbitMQ, the limit of the
-// channel stops consumers without acknowledgements too, though these do not count.
-func (ch *Channel) deliver(c *consumer, h handout, now int64) verdict {
+// deliver sends a message to one of the channel's consumers. The caller must hold the queue's lock.
+// If the channel cannot take the message, deliver adds the consumer to ch.waiting and returns
+// refused. As in RabbitMQ, the channel's prefetch limit also pauses no-ack consumers, although their
+// deliveries do not count towards it.
+func (ch *Channel) deliver(c *consumer, h queuedMessage, now int64) deliveryResult {
 	ch.mu.Lock()
 	defer ch.mu.Unlock()
 	if ch.closed || ch.limit > 0 && ch.outstanding >= ch.limit && c != ch.replies || !ch.out.Writable() {
@@ -155,15 +157,15 @@ func (ch *Channel) deliver(c *consumer, h handout, now int64) verdict {
 	ch.nextTag++
 	if !c.noAck {
 		ch.outstanding++
-		ch.unsettled.add(pending{tag: d.Tag, at: now, q: c.q, l: h.l, seq: h.seq, c: c})
+		ch.unacked.add(unackedDelivery{tag: d.Tag, at: now, q: c.q, pq: h.pq, seq: h.seq, c: c})
 	}
 	ch.out.Deliver(d)
 	*d = Delivery{}
 	return delivered
 }
 
-// Overdue reports whether the oldest delivery that is not settled is older than
-// the timeout: the server then closes the channel with 406.
+// Overdue reports whether the oldest unacked delivery has exceeded the consumer timeout. The server
+// then closes the channel with 406 PRECONDITION_FAILED.
 func (ch *Channel) Overdue() (timeout time.Duration, late bool) {
 	timeout = ch.e.options.ConsumerTimeout
 	if timeout < 0 {
@@ -171,6 +173,6 @@ func (ch *Channel) Overdue() (timeout time.Duration, late bool) {
 	}
 	ch.mu.Lock()
 	defer ch.mu.Unlock()
-	oldest := ch.unsettled.oldest()
+	oldest := ch.unacked.oldest()
 	return timeout, oldest != nil && ch.e.now()-oldest.at > timeout.Microseconds()
 }

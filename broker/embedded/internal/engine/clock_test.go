@@ -9,8 +9,8 @@ import (
 	"github.com/magne-actors/magne-actors/broker/embedded/internal/wire"
 )
 
-// TestClockThatIsSet has the machine's clock set by a day, forward and back, while
-// messages wait for their time and a delivery for its acknowledgement.
+// TestClockThatIsSet moves the system clock forward and back by a day while messages wait to expire
+// and a delivery waits for its ack.
 func TestClockThatIsSet(t *testing.T) {
 	for _, by := range []time.Duration{24 * time.Hour, -24 * time.Hour} {
 		t.Run(by.String(), func(t *testing.T) {
@@ -44,8 +44,8 @@ func TestClockThatIsSet(t *testing.T) {
 	}
 }
 
-// TestClockThatWasSetBack has a message in the log from a time that is not yet: it
-// waits for as long as its time to live, not until then.
+// TestClockThatWasSetBack recovers a message whose stored time is in the future. It must expire after
+// its TTL, not at that future time.
 func TestClockThatWasSetBack(t *testing.T) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
@@ -55,8 +55,8 @@ func TestClockThatWasSetBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) { awaitLate(t, dir) })
 }
 
-// TestClockThatWasWrong has the clock set right after a start that found it a day
-// behind: a message that was published then is not too old at the next start.
+// TestClockThatWasWrong starts with a clock that is a day behind and is then corrected. A message
+// published after that must not count as expired at the next start.
 func TestClockThatWasWrong(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dir := t.TempDir()

@@ -6,8 +6,8 @@ import (
 	"github.com/magne-actors/magne-actors/broker/embedded/internal/wire"
 )
 
-// Consume starts a consumer. started is called with the tag after the consumer
-// is registered and before its first delivery, as the methods of Out are.
+// Consume starts a consumer. It calls started with the consumer tag after registering the consumer
+// and before the first delivery. Like the methods of Out, started must not block or call the engine.
 func (ch *Channel) Consume(s ConsumeSpec, started func(tag string)) error {
 	ch.mu.Lock()
 	_, used := ch.consumers[s.Tag]
@@ -16,7 +16,7 @@ func (ch *Channel) Consume(s ConsumeSpec, started func(tag string)) error {
 	if used {
 		return errorf(wire.CodeNotAllowed, "attempt to reuse consumer tag '%s'", s.Tag)
 	}
-	if s.Queue == repliesName {
+	if s.Queue == directReplyTo {
 		return ch.consumeReplies(s, started)
 	}
 	q, err := ch.e.queueFor(ch.owner, s.Queue)
@@ -27,7 +27,7 @@ func (ch *Channel) Consume(s ConsumeSpec, started func(tag string)) error {
 	if err != nil {
 		return err
 	}
-	if limited && q.set.quorum {
+	if limited && q.settings.quorum {
 		return errorf(wire.CodeNotImplemented, "%s does not support global qos", routing.QueueText(q.name))
 	}
 	if s.Tag == "" {
@@ -37,15 +37,15 @@ func (ch *Channel) Consume(s ConsumeSpec, started func(tag string)) error {
 		tag: s.Tag, ch: ch, q: q, noAck: s.NoAck, exclusive: s.Exclusive,
 		priority: args.Priority, prefetch: prefetch,
 	}
-	return q.enlist(c, started)
+	return q.addConsumer(c, started)
 }
 
-// enlist registers a consumer and gives it what there is.
-func (q *Queue) enlist(c *consumer, started func(tag string)) error {
+// addConsumer registers a consumer and delivers ready messages to it.
+func (q *Queue) addConsumer(c *consumer, started func(tag string)) error {
 	now := q.e.now()
 	q.mu.Lock()
 	defer q.unlock()
-	r := &q.roster
+	r := &q.consumers
 	switch {
 	case q.deleted:
 		return routing.NoQueue(q.name)
@@ -56,7 +56,7 @@ func (q *Queue) enlist(c *consumer, started func(tag string)) error {
 		return nil // the channel was closed meanwhile
 	}
 	r.add(c)
-	q.run(now)
+	q.process(now)
 	return nil
 }
 
@@ -72,8 +72,7 @@ func (ch *Channel) register(c *consumer, started func(tag string)) bool {
 	return true
 }
 
-// Cancel ends a consumer. What it has not settled remains so. An unknown tag is
-// no error.
+// Cancel cancels a consumer. Its unacked deliveries stay unacked. An unknown tag is ignored.
 func (ch *Channel) Cancel(tag string) {
 	ch.mu.Lock()
 	c := ch.consumers[tag]
@@ -81,30 +80,31 @@ func (ch *Channel) Cancel(tag string) {
 	ch.mu.Unlock()
 	if c != nil {
 		ch.e.consumers.Add(-1)
-		if c.q.dismiss(c) {
-			ch.e.unlist(c.q)
+		if c.q.removeConsumer(c) {
+			ch.e.unregisterQueue(c.q)
 		}
 	}
 }
 
-// dismiss takes a consumer away and reports whether that deleted the queue.
-func (q *Queue) dismiss(c *consumer) (deleted bool) {
+// removeConsumer removes a consumer. It reports whether that deleted the queue, which happens when an
+// auto-delete queue loses its last consumer.
+func (q *Queue) removeConsumer(c *consumer) (deleted bool) {
 	q.mu.Lock()
 	defer q.unlock()
-	if !q.roster.remove(c) || q.deleted {
+	if !q.consumers.remove(c) || q.deleted {
 		return false
 	}
 	now := q.e.now()
-	if q.auto && len(q.roster.all) == 0 {
-		q.end()
+	if q.autoDelete && len(q.consumers.all) == 0 {
+		q.markDeleted()
 		return true
 	}
-	q.used(now)
-	q.run(now) // there may be another active consumer
+	q.touch(now)
+	q.process(now) // with x-single-active-consumer, another consumer may now be active
 	return false
 }
 
-// cancelled takes a consumer away whose queue has ended it.
+// cancelled removes a consumer that its queue has cancelled, and notifies Out.
 func (ch *Channel) cancelled(c *consumer) {
 	ch.mu.Lock()
 	defer ch.mu.Unlock()
@@ -115,13 +115,14 @@ func (ch *Channel) cancelled(c *consumer) {
 	}
 }
 
-// Get delivers one message, if there is one ready: got is called as Out.Deliver.
+// Get delivers one ready message by calling got, and reports false if there is none. The rules for
+// Out.Deliver apply to got.
 func (ch *Channel) Get(queue string, noAck bool, got func(*Delivery)) (ok bool, err error) {
 	q, err := ch.e.queueFor(ch.owner, queue)
 	if err != nil {
 		return false, err
 	}
-	if q.set.quorum && q.set.single {
+	if q.settings.quorum && q.settings.single {
 		return false, errorf(wire.CodeResourceLocked, "cannot obtain access to locked %s. basic.get operations "+
 			"are not supported by quorum queues with single active consumer", routing.QueueText(q.name))
 	}
@@ -131,28 +132,29 @@ func (ch *Channel) Get(queue string, noAck bool, got func(*Delivery)) (ok bool, 
 	if q.deleted {
 		return false, routing.NoQueue(q.name)
 	}
-	q.used(now)
+	q.touch(now)
 	q.trim(now)
-	l, seq, ent := q.head()
-	if ent == nil || ent.due(now) {
+	pq, seq, ent := q.head()
+	if ent == nil || ent.isExpired(now) {
 		return false, nil
 	}
-	// What is behind it and expired is gone before the count, as in RabbitMQ.
-	q.take(l, seq, ent, out)
+	// As in RabbitMQ, expired messages behind this one are dropped before the remaining messages are
+	// counted.
+	q.take(pq, seq, ent, stateUnacked)
 	q.trim(now)
-	h := handout{l, seq, ent, ent.msg}
+	h := queuedMessage{pq, seq, ent, ent.msg}
 	switch ok, err = ch.get(q, h, noAck, now, got); {
 	case !ok:
-		q.comeBack(l, seq, ent)
+		q.requeue(pq, seq, ent)
 	case noAck:
-		q.done(l, seq, ent, gone)
+		q.finish(pq, seq, ent, stateGone)
 	default:
-		q.begun(l, seq, ent)
+		q.recordDelivery(pq, seq, ent)
 	}
 	return ok, err
 }
 
-func (ch *Channel) get(q *Queue, h handout, noAck bool, now int64, got func(*Delivery)) (bool, error) {
+func (ch *Channel) get(q *Queue, h queuedMessage, noAck bool, now int64, got func(*Delivery)) (bool, error) {
 	ch.mu.Lock()
 	defer ch.mu.Unlock()
 	var d Delivery
@@ -165,7 +167,7 @@ func (ch *Channel) get(q *Queue, h handout, noAck bool, now int64, got func(*Del
 	d.Tag, d.Remaining = ch.nextTag, uint32(q.ready)
 	ch.nextTag++
 	if !noAck {
-		ch.unsettled.add(pending{tag: d.Tag, at: now, q: q, l: h.l, seq: h.seq})
+		ch.unacked.add(unackedDelivery{tag: d.Tag, at: now, q: q, pq: h.pq, seq: h.seq})
 	}
 	got(&d)
 	q.e.delivered.Add(1)

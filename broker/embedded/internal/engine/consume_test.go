@@ -41,7 +41,7 @@ func TestPrefetchAndAcks(t *testing.T) {
 	refused(t, c.ch.Ack(2, false), "406 unknown delivery tag 2")
 	refused(t, c.ch.Ack(9, true), "406 unknown delivery tag 9")
 	c.must(c.ch.Ack(0, true))
-	c.must(c.ch.Ack(0, true)) // nothing is no error
+	c.must(c.ch.Ack(0, true)) // acking all is not an error when nothing is unacked
 	refused(t, c.ch.Ack(0, false), "406 unknown delivery tag 0")
 }
 
@@ -63,8 +63,8 @@ func TestGlobalPrefetch(t *testing.T) {
 	c.expect("c")
 }
 
-// A place that the channel's limit has left goes to who waits, not to the queue that
-// had it.
+// A prefetch slot that becomes free on the channel goes to a waiting consumer, not back to the queue
+// that used it.
 func TestGlobalPrefetchIsShared(t *testing.T) {
 	c := connect(t, open(t, engine.Options{}))
 	c.ch.Qos(1, true)

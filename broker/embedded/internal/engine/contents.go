@@ -2,80 +2,83 @@ package engine
 
 import "github.com/magne-actors/magne-actors/broker/embedded/internal/store"
 
-// contents are the messages of a queue, and what they add up to. They know nothing of
-// consumers, limits or time. The lock of the queue is theirs.
+// contents holds the messages of a queue and their totals. It knows nothing about consumers, limits
+// or expiry. The queue's lock protects it.
 type contents struct {
-	e        *Engine
-	lanes    []lane // by priority, the lowest first
-	ready    int
-	unacked  int
-	bytes    int64 // of bodies that are ready
-	outBytes int64 // of those that are not settled
-	disk     int   // entries on disk
-	inMemory int   // entries with a message
+	e            *Engine
+	byPriority   []priorityQueue // indexed by message priority, lowest first
+	ready        int
+	unacked      int
+	readyBytes   int64 // total body size of the ready messages
+	unackedBytes int64 // total body size of the unacked messages
+	onDisk       int   // number of messages stored on disk
+	inMemory     int   // number of messages held in memory
 }
 
-// lane returns the lane of a message's priority.
-func (c *contents) lane(priority uint8) *lane {
-	return &c.lanes[min(int(priority), len(c.lanes)-1)]
+// forPriority returns the priorityQueue for a message priority. A priority above the queue's maximum
+// counts as the maximum.
+func (c *contents) forPriority(priority uint8) *priorityQueue {
+	return &c.byPriority[min(int(priority), len(c.byPriority)-1)]
 }
 
-// head returns the first message that is ready of the highest priority.
-func (c *contents) head() (*lane, uint64, *entry) {
-	for i := len(c.lanes) - 1; i >= 0; i-- {
-		if l := &c.lanes[i]; l.ready > 0 {
-			seq, ent := l.head()
-			return l, seq, ent
+// head returns the next message to deliver: the first ready message of the highest priority.
+func (c *contents) head() (*priorityQueue, uint64, *entry) {
+	for i := len(c.byPriority) - 1; i >= 0; i-- {
+		if pq := &c.byPriority[i]; pq.ready > 0 {
+			seq, ent := pq.head()
+			return pq, seq, ent
 		}
 	}
 	return nil, 0, nil
 }
 
-// count is told that an entry is put into a lane.
-func (c *contents) count(ent *entry) {
+// countAdded updates the totals for a ready entry that is being added to the queue.
+func (c *contents) countAdded(ent *entry) {
 	if ent.msg != nil {
 		c.inMemory++
 		c.e.memory.hold(ent.msg)
 	}
 	if ent.onDisk() {
-		c.disk++
+		c.onDisk++
 	}
 	c.ready++
-	c.bytes += int64(ent.size)
+	c.readyBytes += int64(ent.size)
 }
 
-// take removes the head from what is ready.
-func (c *contents) take(l *lane, seq uint64, ent *entry, to state) {
+// take moves the message at the head of pq from the ready state to the state to.
+func (c *contents) take(pq *priorityQueue, seq uint64, ent *entry, to state) {
 	size := int64(ent.size)
 	c.ready--
-	c.bytes -= size
-	if to == out {
+	c.readyBytes -= size
+	if to == stateUnacked {
 		c.unacked++
-		c.outBytes += size
+		c.unackedBytes += size
 	}
-	if to == gone {
-		c.settled(l, seq, ent)
+	if to == stateGone {
+		c.ackEntry(pq, seq, ent)
 	}
-	l.leave(seq, ent, to)
+	pq.takeHead(seq, ent, to)
 }
 
-// settled tells the store and the accounts that an entry is about to go.
-func (c *contents) settled(l *lane, seq uint64, ent *entry) {
+// ackEntry acks an entry in the store, if it is on disk, and releases it. The caller then removes the
+// entry.
+func (c *contents) ackEntry(pq *priorityQueue, seq uint64, ent *entry) {
 	if ent.onDisk() {
-		c.e.store.Ack(store.Ref{Queue: l.id, Seq: seq}, ent.loc)
+		c.e.store.Ack(store.Ref{Queue: pq.id, Seq: seq}, ent.loc)
 	}
-	c.dropped(ent)
+	c.releaseEntry(ent)
 }
 
-// dropped is settled when the store has been told already.
-func (c *contents) dropped(ent *entry) {
+// releaseEntry updates the disk and memory totals for an entry that is being removed. It does not
+// notify the store.
+func (c *contents) releaseEntry(ent *entry) {
 	if ent.onDisk() {
-		c.disk--
+		c.onDisk--
 	}
-	c.forgetMessage(ent)
+	c.releaseMessage(ent)
 }
 
-func (c *contents) forgetMessage(ent *entry) {
+func (c *contents) releaseMessage(ent *entry) {
 	if ent.msg != nil {
 		c.inMemory--
 		c.e.memory.release(ent.msg)
@@ -83,83 +86,87 @@ func (c *contents) forgetMessage(ent *entry) {
 	}
 }
 
-// comeBack makes a message that was delivered ready again, in its place.
-func (c *contents) comeBack(l *lane, seq uint64, ent *entry) {
+// requeue makes an unacked message ready again, at its original position.
+func (c *contents) requeue(pq *priorityQueue, seq uint64, ent *entry) {
 	c.unacked--
-	c.outBytes -= int64(ent.size)
+	c.unackedBytes -= int64(ent.size)
 	c.ready++
-	c.bytes += int64(ent.size)
-	l.giveBack(seq, ent)
+	c.readyBytes += int64(ent.size)
+	pq.requeue(seq, ent)
 }
 
-// done takes away a message that was delivered, to a state in which it is not counted.
-func (c *contents) done(l *lane, seq uint64, ent *entry, to state) {
+// finish moves an unacked message to stateGone or stateDead. Messages in those states count as
+// neither ready nor unacked.
+func (c *contents) finish(pq *priorityQueue, seq uint64, ent *entry, to state) {
 	c.unacked--
-	c.outBytes -= int64(ent.size)
-	if ent.setState(to); to == gone {
-		c.forget(l, seq, ent)
+	c.unackedBytes -= int64(ent.size)
+	if ent.setState(to); to == stateGone {
+		c.remove(pq, seq, ent)
 	}
 }
 
-// forget removes a message that is not counted any more.
-func (c *contents) forget(l *lane, seq uint64, ent *entry) {
-	c.settled(l, seq, ent)
-	l.remove(seq)
+// remove deletes a message that already counts as neither ready nor unacked, and acks it in the
+// store.
+func (c *contents) remove(pq *priorityQueue, seq uint64, ent *entry) {
+	c.ackEntry(pq, seq, ent)
+	pq.remove(seq)
 }
 
-// purge drops what is ready and returns how much that was.
+// purge drops all ready messages and returns their number.
 func (c *contents) purge() int {
 	n := c.ready
-	for i := range c.lanes {
-		l := &c.lanes[i]
-		for len(l.back) > 0 {
-			seq, ent := l.head()
-			c.take(l, seq, ent, gone)
+	for i := range c.byPriority {
+		pq := &c.byPriority[i]
+		for len(pq.requeued) > 0 {
+			seq, ent := pq.head()
+			c.take(pq, seq, ent, stateGone)
 		}
-		if l.ready == 0 {
+		if pq.ready == 0 {
 			continue
 		}
-		first, _ := l.head()
-		c.ackRange(l, first, func(e *entry) bool { return e.state() == ready })
-		for l.ready > 0 {
-			seq, ent := l.head()
-			c.dropped(ent)
-			l.leave(seq, ent, gone)
+		first, _ := pq.head()
+		c.ackRange(pq, first, func(e *entry) bool { return e.state() == stateReady })
+		for pq.ready > 0 {
+			seq, ent := pq.head()
+			c.releaseEntry(ent)
+			pq.takeHead(seq, ent, stateGone)
 		}
 	}
-	c.ready, c.bytes = 0, 0
+	c.ready, c.readyBytes = 0, 0
 	return n
 }
 
-// ackRange tells the store that what keep accepts is gone, from first on.
-func (c *contents) ackRange(l *lane, first uint64, keep func(*entry) bool) {
-	if c.e.store != nil && c.disk > 0 && l.next > first {
-		c.e.store.AckRange(l.id, first, l.next-1, l.locs(keep))
+// ackRange writes one ack to the store for all sequence numbers from first on. keep selects the
+// entries whose disk space the store can release.
+func (c *contents) ackRange(pq *priorityQueue, first uint64, keep func(*entry) bool) {
+	if c.e.store != nil && c.onDisk > 0 && pq.next > first {
+		c.e.store.AckRange(pq.id, first, pq.next-1, pq.locs(keep))
 	}
 }
 
-// clear drops everything, for a queue that is deleted, but what is dead: that goes when
-// its dead letter is sent.
+// clear drops the messages of a queue that is being deleted. Messages that are waiting to be
+// dead-lettered stay until they have been sent.
 func (c *contents) clear() {
-	for i := range c.lanes {
-		l := &c.lanes[i]
-		alive := func(e *entry) bool { return e.state() != dead }
-		c.ackRange(l, 1, alive)
-		for _, ent := range l.all() {
+	for i := range c.byPriority {
+		pq := &c.byPriority[i]
+		alive := func(e *entry) bool { return e.state() != stateDead }
+		c.ackRange(pq, 1, alive)
+		for _, ent := range pq.all() {
 			if alive(ent) {
-				c.dropped(ent)
+				c.releaseEntry(ent)
 				*ent = entry{}
 			}
 		}
-		l.ready, l.back = 0, nil
+		pq.ready, pq.requeued = 0, nil
 	}
-	c.ready, c.unacked, c.bytes, c.outBytes = 0, 0, 0, 0
+	c.ready, c.unacked, c.readyBytes, c.unackedBytes = 0, 0, 0, 0
 }
 
-// begun writes down that a delivery has begun, so that it is a redelivery after
-// the loss of the process: a message that kills it counts towards its limit.
-func (c *contents) begun(l *lane, seq uint64, ent *entry) {
+// recordDelivery stores the increased delivery count as soon as a message is delivered. After a
+// crash, the message is then marked as redelivered, and a message that keeps crashing the process
+// eventually reaches its delivery limit.
+func (c *contents) recordDelivery(pq *priorityQueue, seq uint64, ent *entry) {
 	if ent.onDisk() {
-		c.e.store.Redelivered(store.Ref{Queue: l.id, Seq: seq}, ent.count()+1)
+		c.e.store.Redelivered(store.Ref{Queue: pq.id, Seq: seq}, ent.count()+1)
 	}
 }

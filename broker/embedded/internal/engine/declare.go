@@ -8,11 +8,11 @@ import (
 	"github.com/magne-actors/magne-actors/broker/embedded/internal/wire"
 )
 
-// DeclareQueue declares a queue; passive only asks whether it is there. It waits
-// for the disk if the queue is durable and new.
+// DeclareQueue declares a queue or, if passive is true, only checks that it exists. For a new durable
+// queue, it waits until the declaration is on disk.
 func (tp *topology) DeclareQueue(o *Owner, spec QueueSpec, passive bool) (QueueOK, error) {
 	spec.Name = routing.CleanName(spec.Name)
-	if isReplies(spec.Name) {
+	if isDirectReplyTo(spec.Name) {
 		return tp.declareReplies(spec.Name)
 	}
 	if passive {
@@ -20,7 +20,7 @@ func (tp *topology) DeclareQueue(o *Owner, spec QueueSpec, passive bool) (QueueO
 		if err != nil {
 			return QueueOK{}, err
 		}
-		return q.asked()
+		return q.declareOK()
 	}
 	if err := nameQueue(&spec); err != nil {
 		return QueueOK{}, err
@@ -28,18 +28,18 @@ func (tp *topology) DeclareQueue(o *Owner, spec QueueSpec, passive bool) (QueueO
 	for {
 		q, wait, err := tp.declareQueue(o, spec)
 		if err == nil {
-			err = tp.saved(wait, func() { tp.takeBack(q) })
+			err = tp.awaitJournal(wait, func() { tp.rollBackQueue(q) })
 		}
 		if err != nil {
 			return QueueOK{}, err
 		}
-		if ok, err := q.asked(); err == nil {
-			return ok, nil // otherwise it was deleted meanwhile
+		if ok, err := q.declareOK(); err == nil {
+			return ok, nil // on an error, the queue was deleted meanwhile: declare it again
 		}
 	}
 }
 
-// nameQueue checks the name, or chooses one if the client leaves that to the broker.
+// nameQueue validates the queue's name, or generates one if the name is empty.
 func nameQueue(spec *QueueSpec) error {
 	if spec.Name != "" {
 		return routing.ReservedName("queue", spec.Name)
@@ -53,7 +53,7 @@ func nameQueue(spec *QueueSpec) error {
 
 const generatedPrefix = "amq.gen-"
 
-func (tp *topology) declareQueue(o *Owner, spec QueueSpec) (*Queue, *journaled, error) {
+func (tp *topology) declareQueue(o *Owner, spec QueueSpec) (*Queue, *journalWrite, error) {
 	tp.mu.Lock()
 	defer tp.mu.Unlock()
 	d := queueargs.Declaration{
@@ -65,11 +65,11 @@ func (tp *topology) declareQueue(o *Owner, spec QueueSpec) (*Queue, *journaled, 
 			if err := queueargs.Equivalent(q.declaration(), d, q.owner == o); err != nil || tp.journal.unsaved[queueKey(q.name)] == nil {
 				return q, nil, err
 			}
-			wait := &journaled{what: "cannot declare " + routing.QueueText(q.name)}
+			wait := &journalWrite{what: "cannot declare " + routing.QueueText(q.name)}
 			tp.journal.putQueue(q, wait)
 			return q, wait, nil
 		}
-		tp.unlistLocked(q)
+		tp.unregisterQueueLocked(q)
 		table = tp.table.Load()
 	}
 	switch limit := tp.e.options.Limits.Queues; {
@@ -84,61 +84,62 @@ func (tp *topology) declareQueue(o *Owner, spec QueueSpec) (*Queue, *journaled, 
 		return nil, nil, err
 	}
 	q := newQueue(tp.e, tp.nextID, d.Stored(), settingsOf(policy))
-	wait := &journaled{what: "cannot declare " + routing.QueueText(q.name)}
+	wait := &journalWrite{what: "cannot declare " + routing.QueueText(q.name)}
 	if q.durable {
 		tp.journal.putQueue(q, wait)
 	}
-	if wait.refused() {
-		return nil, nil, wait.done()
+	if wait.failed() {
+		return nil, nil, wait.await()
 	}
 	if spec.Exclusive {
 		if q.owner = o; !o.add(q) {
 			return nil, nil, ErrClosed
 		}
 	}
-	tp.nextID += uint32(len(q.lanes))
-	tp.enroll(q)
+	tp.nextID += uint32(len(q.byPriority))
+	tp.indexQueue(q)
 	tp.table.Store(table.AddQueue(q.name, q, q.durable))
 	return q, wait, nil
 }
 
-// takeBack undoes a declaration that is not in the journal, with the lock of the
-// topology: nobody was told that the queue is there.
-func (tp *topology) takeBack(q *Queue) {
+// rollBackQueue removes a new queue whose declaration could not be written to the journal. That is
+// safe because no client has been told that the queue exists. The caller must hold tp.mu.
+func (tp *topology) rollBackQueue(q *Queue) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.end()
-	tp.unlistLocked(q)
-	delete(tp.journal.unsaved, queueKey(q.name)) // also if the journal takes nothing
+	q.markDeleted()
+	tp.unregisterQueueLocked(q)
+	delete(tp.journal.unsaved, queueKey(q.name)) // needed even if the journal rejected the deletion
 }
 
-// enroll makes the lanes of a queue known to the store's index.
-func (tp *topology) enroll(q *Queue) {
+// indexQueue adds a durable queue to tp.byStoreID, so that the store can look up its messages.
+func (tp *topology) indexQueue(q *Queue) {
 	if !q.durable || tp.e.options.Dir == "" {
 		return
 	}
-	for i := range q.lanes {
-		tp.lanes.Store(q.lanes[i].id, laneRef{q, &q.lanes[i]})
+	for i := range q.byPriority {
+		tp.byStoreID.Store(q.byPriority[i].id, queueRef{q, &q.byPriority[i]})
 	}
 }
 
-// unlist removes a queue that is deleted from the topology, if it is still there.
-func (tp *topology) unlist(q *Queue) *journaled {
+// unregisterQueue removes a deleted queue from the topology and the journal, unless that has already
+// happened.
+func (tp *topology) unregisterQueue(q *Queue) *journalWrite {
 	tp.mu.Lock()
 	defer tp.mu.Unlock()
-	return tp.unlistLocked(q)
+	return tp.unregisterQueueLocked(q)
 }
 
-func (tp *topology) unlistLocked(q *Queue) *journaled {
-	wait := &journaled{what: "cannot delete " + routing.QueueText(q.name)}
+func (tp *topology) unregisterQueueLocked(q *Queue) *journalWrite {
+	wait := &journalWrite{what: "cannot delete " + routing.QueueText(q.name)}
 	table := tp.table.Load()
 	if now, ok := table.Queue(q.name); !ok || now != q {
 		return wait
 	}
 	table, change := table.DeleteQueue(q.name)
 	tp.table.Store(table)
-	for i := range q.lanes {
-		tp.lanes.Delete(q.lanes[i].id)
+	for i := range q.byPriority {
+		tp.byStoreID.Delete(q.byPriority[i].id)
 	}
 	if q.owner != nil {
 		q.owner.remove(q)
@@ -146,12 +147,12 @@ func (tp *topology) unlistLocked(q *Queue) *journaled {
 	if q.durable {
 		tp.journal.delete(queueKey(q.name), wait)
 	}
-	tp.undo(change, wait)
+	tp.journalRemovals(change, wait)
 	return wait
 }
 
-// DeleteQueue deletes a queue and returns how many messages were ready in it.
-// One that does not exist is no error, as in RabbitMQ.
+// DeleteQueue deletes a queue and returns the number of ready messages that it held. As in RabbitMQ,
+// deleting a queue that does not exist succeeds.
 func (tp *topology) DeleteQueue(o *Owner, name string, ifUnused, ifEmpty bool) (int, error) {
 	q, ok := tp.table.Load().Queue(routing.CleanName(name))
 	if !ok {
@@ -164,10 +165,10 @@ func (tp *topology) DeleteQueue(o *Owner, name string, ifUnused, ifEmpty bool) (
 	if err != nil {
 		return 0, err
 	}
-	return n, tp.unlist(q).done()
+	return n, tp.unregisterQueue(q).await()
 }
 
-// Purge drops the messages of a queue that are ready and returns how many.
+// Purge drops the ready messages of a queue and returns their number.
 func (e *Engine) Purge(o *Owner, name string) (int, error) {
 	q, err := e.queueFor(o, name)
 	if err != nil {
@@ -181,8 +182,8 @@ func (e *Engine) Purge(o *Owner, name string) (int, error) {
 	return q.purge(), nil
 }
 
-// CancelConsumers ends all consumers of a queue, as its deletion would, and
-// returns how many: a fault for tests.
+// CancelConsumers cancels all consumers of a queue, as deleting the queue would, and returns their
+// number. Tests use it to inject a fault.
 func (e *Engine) CancelConsumers(queue string) int {
 	q, ok := e.table.Load().Queue(queue)
 	if !ok {
@@ -190,18 +191,19 @@ func (e *Engine) CancelConsumers(queue string) int {
 	}
 	q.mu.Lock()
 	defer q.unlock()
-	consumers := slices.Clone(q.roster.all)
-	for len(q.roster.all) > 0 {
-		q.roster.remove(q.roster.all[0])
+	consumers := slices.Clone(q.consumers.all)
+	for len(q.consumers.all) > 0 {
+		q.consumers.remove(q.consumers.all[0])
 	}
 	for _, c := range consumers {
 		c.ch.cancelled(c)
 	}
-	q.used(q.e.now())
+	q.touch(q.e.now())
 	return len(consumers)
 }
 
-// queueFor returns the queue of a name that an owner may use.
+// queueFor returns the named queue. It fails if the queue does not exist or is exclusive to another
+// owner.
 func (tp *topology) queueFor(o *Owner, name string) (*Queue, error) {
 	q, ok := tp.table.Load().Queue(name)
 	if !ok {

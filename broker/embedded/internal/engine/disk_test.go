@@ -270,7 +270,7 @@ func TestLocked(t *testing.T) {
 	}
 }
 
-// A publisher who does not wait for confirms is held up by a slow disk.
+// A slow disk throttles a publisher that does not wait for confirms.
 func TestPace(t *testing.T) {
 	slow := make(chan struct{})
 	var hold atomic.Bool

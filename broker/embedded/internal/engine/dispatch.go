@@ -6,78 +6,78 @@ import (
 	"github.com/magne-actors/magne-actors/broker/embedded/internal/store"
 )
 
-// fresh is a message that came just now: it goes to a consumer who is ready even
-// if its time is up, and it may be in memory though its entry says that it is not.
-// The zero fresh is none.
-type fresh struct {
-	l   *lane
+// justPublished identifies the message whose publish triggered a dispatch. It is delivered to an
+// available consumer even if its TTL is 0. Its contents are taken from msg, even if its entry does
+// not keep them in memory. The zero value means no such message.
+type justPublished struct {
+	pq  *priorityQueue
 	seq uint64
 	msg *message
 }
 
-func (f *fresh) is(l *lane, seq uint64) bool { return f.l == l && f.seq == seq }
+func (f *justPublished) is(pq *priorityQueue, seq uint64) bool { return f.pq == pq && f.seq == seq }
 
-// dispatch gives messages to consumers until there is no message left, or no consumer
-// that can take one.
-func (q *Queue) dispatch(now int64, f fresh) {
+// dispatch delivers ready messages until none are left or no consumer can take more.
+func (q *Queue) dispatch(now int64, f justPublished) {
 	for q.ready > 0 {
-		c := q.roster.turn()
+		c := q.consumers.current()
 		if c == nil {
 			return
 		}
 		if !c.hasCredit() {
-			q.roster.block(c)
+			q.consumers.block(c)
 			continue
 		}
-		l, seq, ent := q.head()
+		pq, seq, ent := q.head()
 		msg := ent.msg
 		switch {
-		case f.is(l, seq):
+		case f.is(pq, seq):
 			msg = f.msg
-		case ent.due(now):
+		case ent.isExpired(now):
 			if !q.expire(now) {
-				return // until what has died is buried
+				return // the dead-letter batch is full; sendBatch resumes dispatching
 			}
 			continue
 		}
-		switch c.ch.deliver(c, handout{l, seq, ent, msg}, now) {
+		switch c.ch.deliver(c, queuedMessage{pq, seq, ent, msg}, now) {
 		case delivered:
-			q.handedOut(l, seq, ent, c)
+			q.markDelivered(pq, seq, ent, c)
 		case refused:
-			q.roster.block(c)
+			q.consumers.block(c)
 		case unreadable:
 			return
 		}
 	}
 }
 
-func (q *Queue) handedOut(l *lane, seq uint64, ent *entry, c *consumer) {
-	q.roster.served()
+func (q *Queue) markDelivered(pq *priorityQueue, seq uint64, ent *entry, c *consumer) {
+	q.consumers.advance()
 	q.e.delivered.Add(1)
 	if c.noAck {
-		q.take(l, seq, ent, gone)
+		q.take(pq, seq, ent, stateGone)
 		return
 	}
 	c.unacked++
-	q.begun(l, seq, ent)
-	q.take(l, seq, ent, out)
+	q.recordDelivery(pq, seq, ent)
+	q.take(pq, seq, ent, stateUnacked)
 }
 
-// handout is a message and its place. msg is nil if it must be read.
-type handout struct {
-	l   *lane
+// queuedMessage is a message together with its position in a queue. msg is nil if the message must be
+// read from disk.
+type queuedMessage struct {
+	pq  *priorityQueue
 	seq uint64
 	ent *entry
 	msg *message
 }
 
-// fill writes the message into d, whose slices are then valid until the lock of
-// the queue is released. It reports false if it cannot be read.
-func (q *Queue) fill(d *Delivery, h handout) bool {
+// fill copies the message into d, reading it from disk if necessary. The slices in d are valid until
+// the queue's lock is released. fill reports false if the read fails.
+func (q *Queue) fill(d *Delivery, h queuedMessage) bool {
 	d.Redelivered = h.ent.count() > 0
-	var blind bool
+	var hasBCC bool
 	if h.msg != nil {
-		blind = h.msg.blind
+		hasBCC = h.msg.hasBCC
 		d.Exchange, d.Key, d.Props, d.Body = h.msg.exchange, h.msg.key, h.msg.props, h.msg.body
 	} else {
 		if !q.read(h.ent) {
@@ -85,28 +85,28 @@ func (q *Queue) fill(d *Delivery, h handout) bool {
 		}
 		r := q.record
 		d.Exchange, d.Key, d.Props, d.Body = r.Exchange, r.Key, r.Props, r.Body
-		_, blind = copies(r.Props)
+		_, hasBCC = extraKeysOf(r.Props)
 	}
-	if blind {
-		d.Props = withoutBlind(d.Props)
+	if hasBCC {
+		d.Props = withoutBCC(d.Props)
 	}
-	if d.Redelivered && q.set.quorum {
+	if d.Redelivered && q.settings.quorum {
 		d.Props = withDeliveryCount(d.Props, h.ent.count())
 	}
 	return true
 }
 
-// read reads a message into q.record.
+// read loads a message from the store into q.record and reports whether it succeeded.
 func (q *Queue) read(ent *entry) bool {
-	// Compaction calls Moved before a segment goes, and waits there for the lock of
-	// the queue, so that the place is good as long as it is held.
+	// ent.loc stays valid while the queue's lock is held: compaction calls index.Moved, which needs
+	// that lock, before it deletes a segment.
 	var err error
 	if q.record, err = q.reader.Read(q.e.store, ent.loc); err == nil {
 		q.unreadable = false
 		return true
 	}
 	if !q.unreadable && !errors.Is(err, store.ErrClosed) {
-		q.e.log.Error("cannot read a message; the queue is tried again with its next event",
+		q.e.log.Error("cannot read a message from disk; the read is retried at the next operation on the queue",
 			"queue", q.name, "place", ent.loc.String(), "err", err)
 	}
 	q.unreadable = true

@@ -1,72 +1,69 @@
-// Package engine is the embedded broker without the network: exchanges, queues,
-// consumers, acknowledgements, and what becomes of messages that nobody wants. It
-// does what RabbitMQ 3.10 does, and refuses in its words.
+// Package engine is the core of the embedded broker, without any networking. It implements exchanges,
+// queues, consumers, acks, expiry and dead-lettering. Its behaviour and error texts follow RabbitMQ
+// 3.10.
 //
 //	e, err := engine.Open(engine.Options{Dir: dir})
-//	owner := e.NewOwner()              // of a connection
-//	ch := e.NewChannel(owner, out)     // out encodes deliveries for the client
+//	owner := e.NewOwner()          // one per connection
+//	ch := e.NewChannel(owner, out) // out encodes deliveries for the client
 //	ok, err := e.DeclareQueue(owner, engine.QueueSpec{Name: "q", Durable: true}, false)
 //	err = ch.Consume(engine.ConsumeSpec{Queue: "q"}, started)
 //	routed, err := e.Publish(&engine.Publish{Key: "q", Props: props, Body: body}, confirmer, 1, user)
 //	err = ch.Ack(1, false)
 //
-// Whoever made an Owner, a Channel or an Engine closes it, in the order channels,
-// owner, engine.
+// The caller must close the channels first, then their owner, then the engine.
 //
 // # Guarantees
 //
-// A message is in one of three states in each of its queues: ready, delivered, or
-// gone. It leaves the second by Ack, by Nack and its like, or when its channel is
-// closed, and comes back to the place that it had.
+// In each of its queues, a message is ready, unacked or gone. It stays unacked until it is acked,
+// nacked or rejected, or its channel closes. A requeued message returns to its original position.
 //
-// Confirmed(seq, true) follows when a message is on disk for all queues that store it,
-// by the rules of package store: durable ones if it is persistent, and quorum queues; for a message that is not to be
-// stored, at once. A message that has been confirmed is delivered until it is
-// acknowledged, dead-lettered or dropped by what its queue's arguments say, also
-// after the loss of the process. An acknowledgement that was not yet on disk then is
-// lost: the message is delivered again, marked as redelivered. A dead letter is
-// stored before the message that it stands for is removed: it may be there twice
-// after the loss of the process, never not at all.
+// A persistent message is stored for durable queues, and every message is stored for quorum queues.
+// Confirmed(seq, true) is called when the message is on disk for all those queues, as defined by
+// package store. A message that is not stored is confirmed immediately.
 //
-// What a delivery begins is written down, so that after the loss of the process
-// what was out is marked as redelivered, and counts towards x-delivery-limit: a
-// message that kills the process is not delivered for ever.
+// A confirmed, stored message is delivered until it is acked, dead-lettered or dropped because of its
+// queue's arguments, even after a crash. An ack that had not reached the disk at the time of a crash
+// is lost, and the message is delivered again, marked as redelivered. A dead letter is stored before
+// the original is removed, so a crash may duplicate it but never loses it.
 //
-// # Order
+// Each delivery is recorded on disk. After a crash, messages that were unacked are marked as
+// redelivered, and the delivery counts towards x-delivery-limit. A message that crashes the process
+// is therefore not delivered forever.
 //
-// Messages that one goroutine publishes to a queue are delivered in that order, of
-// each priority. What is requeued comes before what is behind it in the queue.
-// Dead letters keep the order in which they died. Consumers of the highest priority
-// that can take a message take turns.
+// # Ordering
 //
-// # Concurrency, memory, time
+// Messages of the same priority that one goroutine publishes to a queue are delivered in publishing
+// order. A requeued message is delivered before the messages behind it. Dead letters keep the order
+// in which they left the queue. The highest-priority consumers that can take a message are served
+// round-robin.
 //
-// There is no goroutine for a queue, a channel or a consumer. Messages move in
-// whatever call made that possible: Publish, Ack, Consume, Resume; only time has a
-// timer, one for each queue that needs it, and dead letters beyond a batch get a
-// goroutine until they are sent. Publish waits for it if a queue has too many; Close
-// waits for all. Out and Confirmer are called with locks
-// held, first that of the queue, then that of the channel, and must neither wait nor
-// call the engine.
+// # Concurrency and memory
 //
-// Methods that change something durable in the topology wait for the disk, Publish
-// only if the disk is far behind. A delivery of a message whose body is not in memory
-// waits for one read.
+// Queues, channels and consumers have no goroutines. Messages are delivered during whichever call
+// makes that possible: Publish, Ack, Consume or Resume. There are two exceptions. A queue with expiry
+// has a timer. A queue with more than one batch of dead letters has a goroutine until they are sent;
+// Publish waits if too many are pending, and Close waits for all such goroutines.
 //
-// A message on disk takes 32 bytes of memory, and its contents up to
-// Options.BodyMemory for all of them; the newest are dropped first, as they are
-// wanted last. A message that is in memory only counts towards
-// Limits.TransientBytes, where OnBlocked asks publishers to stop: it is for the
-// server to stop reading from them.
+// Out and Confirmer are called with locks held, first the queue's and then the channel's. They must
+// not block or call the engine.
 //
-// Code that uses the engine is best tested with one in memory, in a bubble of
-// testing/synctest if it depends on time.
+// Methods that change the durable topology wait for the disk. Publish waits only if the disk is far
+// behind. Delivering a message whose body is not in memory takes one disk read.
 //
-// # Different from RabbitMQ
+// A message on disk needs 32 bytes of memory. Its contents are also cached, up to Options.BodyMemory
+// for all messages together. When the cache is full, new messages are not cached, because they are
+// needed last. Messages that exist only in memory count towards Limits.TransientBytes. Above that
+// limit the engine calls OnBlocked, and the server must stop reading from publishers.
 //
-// Quorum queues are classic ones with a delivery count and limit: what comes back to
-// one goes to its old place, not behind what came back before it, and one that
-// rejects publishes does so at its limit, not one message later, and takes them
-// again as soon as there is room. Answers by direct reply-to wait for a consumer that is
-// slow, where RabbitMQ may drop them.
+// To test code that uses the engine, open an in-memory engine, inside a testing/synctest bubble if
+// the test depends on time.
+//
+// # Differences from RabbitMQ
+//
+// A quorum queue is a classic queue with a delivery count and a delivery limit. A requeued message
+// returns to its original position, not behind the messages requeued before it. With reject-publish,
+// the queue rejects messages exactly at its limit, not one message later, and accepts them again as
+// soon as there is room.
+//
+// Replies sent through direct reply-to wait for a slow consumer, whereas RabbitMQ may drop them.
 package engine

@@ -12,36 +12,37 @@ import (
 	"github.com/magne-actors/magne-actors/broker/embedded/internal/store"
 )
 
-// Engine is an open broker. Its methods may be called concurrently.
+// Engine holds the exchanges, queues and messages of a broker. Its methods are safe for concurrent
+// use.
 type Engine struct {
 	options  Options
 	log      *slog.Logger
-	store    *store.Store // nil: memory only
+	store    *store.Store // nil if the engine is in memory only
 	memory   memory
 	pressure pressure
-	began    int64     // the time of Open by the machine's clock, in microseconds
-	opened   time.Time // the same moment, for what has passed since
+	began    int64     // wall-clock time of Open, in Unix microseconds
+	opened   time.Time // the time of Open, for measuring elapsed monotonic time
 	closed   atomic.Bool
-	closing  sync.RWMutex   // to set closed, or add to senders
-	senders  sync.WaitGroup // of dead letters
+	closing  sync.RWMutex   // write-locked to set closed, read-locked to add to senders
+	senders  sync.WaitGroup // goroutines that are sending dead letters
 
 	topology
 
-	unpaced atomic.Int64 // bytes for the log since pace looked
+	bytesSinceCheck atomic.Int64 // bytes published since throttle last checked the store's backlog
 
 	channels, consumers         atomic.Int64
 	published, delivered, acked atomic.Uint64
 }
 
-// Open replays Options.Dir and returns an engine. Its errors are the store's.
+// Open recovers the data in Options.Dir and returns an engine. It returns the errors of store.Open.
 func Open(o Options) (*Engine, error) {
 	o.defaults()
 	e := &Engine{options: o, log: o.Logger}
 	e.memory = memory{limit: o.Limits.TransientBytes, pressure: &e.pressure}
-	e.topology.e, e.nextID, e.journal.unsaved = e, 1, make(map[string]*unsaved)
+	e.topology.e, e.nextID, e.journal.unsaved = e, 1, make(map[string]*unsavedKey)
 	e.opened = time.Now()
 	e.began = e.opened.UnixMicro()
-	e.pressure.tell = o.OnBlocked
+	e.pressure.notify = o.OnBlocked
 	e.table.Store(routing.New[*Queue]())
 	if o.Dir == "" {
 		return e, nil
@@ -49,37 +50,37 @@ func Open(o Options) (*Engine, error) {
 	return e, e.openStore()
 }
 
-// Close stops timers and writes what is pending. Channels should be closed before:
-// what they hold is delivered again after the next Open.
+// Close stops the timers and writes pending data to disk. Close all channels first. Stored messages
+// that are still unacked are delivered again after the next Open.
 func (e *Engine) Close() error {
 	e.closing.Lock()
 	e.closed.Store(true)
 	e.closing.Unlock()
 	for _, q := range e.table.Load().Queues() {
 		q.mu.Lock()
-		q.alarm.stop()
+		q.timer.stop()
 		q.mu.Unlock()
 	}
-	e.senders.Wait() // what has a dead letter must be gone before the log ends
+	e.senders.Wait() // dead-lettered originals must be acked before the store closes
 	if e.store == nil {
 		return nil
 	}
 	return e.store.Close()
 }
 
-// now is the time of the engine's clocks, in microseconds. The machine's clock is read
-// by Open alone: one that is set later makes no message wait longer, or come earlier.
+// now returns the engine's time in Unix microseconds. It reads the wall clock only at Open and adds
+// monotonic time, so setting the system clock later does not change when messages expire.
 func (e *Engine) now() int64 { return e.began + time.Since(e.opened).Microseconds() }
 
-// randomName returns prefix and 22 characters that nobody can guess, as RabbitMQ
-// names queues and consumers.
+// randomName returns prefix followed by 22 random characters, which is how RabbitMQ generates queue
+// names and consumer tags.
 func randomName(prefix string) string {
 	var b [16]byte
 	rand.Read(b[:])
 	return prefix + base64.RawURLEncoding.EncodeToString(b[:])
 }
 
-// Owner owns exclusive queues: one for each connection.
+// Owner represents a connection as the owner of exclusive queues.
 type Owner struct {
 	e *Engine
 
@@ -88,13 +89,12 @@ type Owner struct {
 	queues map[*Queue]struct{}
 }
 
-// NewOwner returns a new owner.
+// NewOwner returns an owner for a new connection. The caller must close it.
 func (e *Engine) NewOwner() *Owner {
 	return &Owner{e: e, queues: make(map[*Queue]struct{})}
 }
 
-// Close deletes the exclusive queues of the owner. Its channels are to be closed
-// before.
+// Close deletes the owner's exclusive queues. Close the owner's channels first.
 func (o *Owner) Close() {
 	o.mu.Lock()
 	o.closed = true
@@ -103,13 +103,13 @@ func (o *Owner) Close() {
 	o.mu.Unlock()
 	for q := range queues {
 		q.mu.Lock()
-		q.end()
+		q.markDeleted()
 		q.unlock()
-		o.e.unlist(q)
+		o.e.unregisterQueue(q)
 	}
 }
 
-// add makes a queue exclusive. It reports false if the owner is closed.
+// add records q as an exclusive queue of the owner. It reports false if the owner is closed.
 func (o *Owner) add(q *Queue) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()

@@ -9,20 +9,20 @@ import (
 	"github.com/magne-actors/magne-actors/broker/embedded/internal/wire"
 )
 
-// ErrClosed is what Publish returns after Close.
+// ErrClosed is returned by Publish, and by declarations that cannot be completed, after Close.
 var ErrClosed = errors.New("engine: closed")
 
-// Error is an error of AMQP: wire.HardError(Code) says whether it ends the
-// connection or the channel. Every error that the engine returns to a client's
-// method is one, but ErrClosed.
+// Error is an AMQP error. wire.HardError(Code) reports whether it closes the connection or only the
+// channel. Every error that the engine returns for a client's request is an *Error, except ErrClosed.
 type Error = routing.Error
 
 func errorf(code uint16, format string, args ...any) error {
 	return &Error{Code: code, Text: fmt.Sprintf(format, args...)}
 }
 
-// refusal is what a client is told when the store does not take its topology.
-func refusal(what string, err error) error {
+// storeError converts an error from writing a topology change to the AMQP error for the client. The
+// text begins with what.
+func storeError(what string, err error) error {
 	switch {
 	case err == nil:
 		return nil

@@ -2,14 +2,14 @@ package engine
 
 import "time"
 
-// SetClock sets the engine's clock by d, as if the machine's had been wrong at Open
-// and was set right after it.
+// SetClock shifts the engine's clock by d, as if the system clock had been wrong at Open and was
+// corrected afterwards.
 func (e *Engine) SetClock(d time.Duration) { e.began += d.Microseconds() }
 
-// Alarms returns how often the alarm of a queue rang.
+// Alarms returns how often the expiry timer of a queue has fired.
 func (e *Engine) Alarms(queue string) int {
 	q, _ := e.table.Load().Queue(queue)
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return q.alarm.rang
+	return q.timer.fired
 }

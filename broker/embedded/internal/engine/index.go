@@ -11,24 +11,26 @@ import (
 	"github.com/magne-actors/magne-actors/broker/embedded/internal/wire"
 )
 
-// index is what the store knows of the queues.
+// index implements store.Index. It rebuilds the queues when the store is opened, and tells compaction
+// which messages are still in use.
 type index struct {
 	e        *Engine
-	bindings []routing.Binding // from the journal, until all of it is read
+	bindings []routing.Binding // bindings read from the journal; added once recovery has finished
 
-	// What the log has for numbers that no queue has, until all of it is read.
-	nobody *Queue
-	lost   map[uint32]*lane
+	// During recovery, these collect the messages of queues that are no longer in the journal. The
+	// messages are dropped afterwards.
+	orphanQueue *Queue
+	orphans     map[uint32]*priorityQueue
 }
 
-// laneRef is where a number of the store leads.
-type laneRef struct {
-	q *Queue
-	l *lane
+// queueRef is the queue and priority that a queue id in the store refers to.
+type queueRef struct {
+	q  *Queue
+	pq *priorityQueue
 }
 
 func (e *Engine) openStore() error {
-	x := &index{e: e, nobody: &Queue{contents: contents{e: e}}, lost: make(map[uint32]*lane)}
+	x := &index{e: e, orphanQueue: &Queue{contents: contents{e: e}}, orphans: make(map[uint32]*priorityQueue)}
 	s, err := store.Open(store.Options{
 		Dir: e.options.Dir, Interval: e.options.Fsync, SegmentBytes: e.options.SegmentBytes, Fault: e.options.Fault, Logger: e.options.Logger,
 		OnChange: e.diskChanged,
@@ -37,65 +39,67 @@ func (e *Engine) openStore() error {
 		return err
 	}
 	e.store, e.journal.store = s, s
-	if n := x.nobody.ready; n > 0 {
-		e.log.Warn("the log has messages of queues that are not in the journal; they are dropped", "messages", n)
+	if n := x.orphanQueue.ready; n > 0 {
+		e.log.Warn("dropping stored messages that belong to queues that no longer exist", "messages", n)
 	}
-	x.nobody, x.lost = nil, nil
+	x.orphanQueue, x.orphans = nil, nil
 	for _, b := range x.bindings {
 		t, _, err := e.table.Load().Bind(b, nil)
 		if err != nil {
-			// The journal is written key by key, so that a loss of the process can leave a
-			// binding of what is deleted.
-			e.log.Warn("a binding leads nowhere; it is deleted", "exchange", b.Source, "destination", b.Destination)
-			e.journal.delete(bindingKey(b), &journaled{})
+			// The journal is written one key at a time, so a crash can leave a binding whose queue or
+			// exchange has been deleted.
+			e.log.Warn("deleting a stored binding whose exchange or queue no longer exists", "exchange", b.Source, "destination", b.Destination)
+			e.journal.delete(bindingKey(b), &journalWrite{})
 		}
 		e.table.Store(t)
 	}
 	for _, q := range e.table.Load().Queues() {
-		for _, at := range q.worn() {
+		for _, at := range q.overDeliveryLimit() {
 			q.mu.Lock()
-			q.wornOut(at)
+			q.discardOverLimit(at)
 			q.unlock()
 		}
 		q.mu.Lock()
-		q.run(e.now())
+		q.process(e.now())
 		q.unlock()
 	}
 	return nil
 }
 
-// worn returns what was delivered too often before the process ended.
-func (q *Queue) worn() (all []handout) {
-	if q.set.deliveryLimit < 0 {
+// overDeliveryLimit returns the recovered messages whose delivery count already exceeds the queue's
+// x-delivery-limit.
+func (q *Queue) overDeliveryLimit() (all []queuedMessage) {
+	if q.settings.deliveryLimit < 0 {
 		return nil
 	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	for i := range q.lanes {
-		l := &q.lanes[i]
-		for seq, ent := range l.all() {
-			if ent.state() == ready && int64(ent.count()) > q.set.deliveryLimit {
-				all = append(all, handout{l: l, seq: seq})
+	for i := range q.byPriority {
+		pq := &q.byPriority[i]
+		for seq, ent := range pq.all() {
+			if ent.state() == stateReady && int64(ent.count()) > q.settings.deliveryLimit {
+				all = append(all, queuedMessage{pq: pq, seq: seq})
 			}
 		}
 	}
 	return all
 }
 
-// wornOut kills one of those, wherever in the queue it is, if it is still there.
-func (q *Queue) wornOut(at handout) {
-	ent := at.l.at(at.seq)
-	if ent == nil || ent.state() != ready {
+// discardOverLimit dead-letters or drops a message returned by overDeliveryLimit, if it is still
+// ready. The message need not be at the head of the queue.
+func (q *Queue) discardOverLimit(at queuedMessage) {
+	ent := at.pq.at(at.seq)
+	if ent == nil || ent.state() != stateReady {
 		return
 	}
 	size := int64(ent.size)
 	q.ready--
-	q.bytes -= size
+	q.readyBytes -= size
 	q.unacked++
-	q.outBytes += size
-	at.l.ready--
-	ent.setState(out) // kill takes only the head from what is ready
-	q.kill(at.l, at.seq, ent, deliveryLimit)
+	q.unackedBytes += size
+	at.pq.ready--
+	ent.setState(stateUnacked) // discard accepts a ready message only at the head
+	q.discard(at.pq, at.seq, ent, deliveryLimit)
 }
 
 func (e *Engine) diskChanged(err error) {
@@ -107,35 +111,35 @@ func (e *Engine) diskChanged(err error) {
 	case errors.Is(err, store.ErrMissing):
 		now = dirMissing
 	default:
-		e.log.Error("the store has failed; nothing persistent is taken until a restart", "err", err)
+		e.log.Error("the message store has failed; persistent messages are rejected until the broker is restarted", "err", err)
 		now = diskFailed
 	}
 	e.pressure.set(lowDisk|dirMissing|diskFailed, now)
 }
 
-func (x *index) lane(number uint32) (laneRef, bool) {
-	v, ok := x.e.lanes.Load(number)
+func (x *index) lookup(number uint32) (queueRef, bool) {
+	v, ok := x.e.byStoreID.Load(number)
 	if !ok {
-		return laneRef{}, false
+		return queueRef{}, false
 	}
-	return v.(laneRef), true
+	return v.(queueRef), true
 }
 
-// replayed is lane for what the log says, which is true also of a queue that the
-// journal has lost: its number must not be used again.
-func (x *index) replayed(number uint32) laneRef {
-	if at, ok := x.lane(number); ok {
+// lookupOrOrphan is lookup for an id found in the log during recovery. If no queue has the id, it
+// returns a placeholder in orphanQueue, and makes sure that the id is never assigned to a new queue.
+func (x *index) lookupOrOrphan(number uint32) queueRef {
+	if at, ok := x.lookup(number); ok {
 		return at
 	}
 	if number >= x.e.nextID {
 		x.e.nextID = number + 1
 	}
-	l := x.lost[number]
-	if l == nil {
-		l = &lane{id: number, next: 1}
-		x.lost[number] = l
+	pq := x.orphans[number]
+	if pq == nil {
+		pq = &priorityQueue{id: number, next: 1}
+		x.orphans[number] = pq
 	}
-	return laneRef{x.nobody, l}
+	return queueRef{x.orphanQueue, pq}
 }
 
 // Meta implements store.Index.
@@ -144,24 +148,24 @@ func (x *index) Meta(key string, value []byte) error { return x.restore(key, val
 // Message implements store.Index.
 func (x *index) Message(m *store.Record, refs []store.Ref, loc store.Loc) {
 	for _, ref := range refs {
-		at := x.replayed(ref.Queue)
-		if ent := at.l.at(ref.Seq); ent != nil {
+		at := x.lookupOrOrphan(ref.Queue)
+		if ent := at.pq.at(ref.Seq); ent != nil {
 			ent.loc = loc
 			continue
 		}
-		a := arrival{ttl: ownTTL(m.Props), now: min(m.Time, x.e.now())} // it has come before now, whatever the clock was then
-		at.q.restored(at.l, ref.Seq, entry{loc: loc, size: uint32(len(m.Body)), expires: at.q.expiry(&a)})
+		a := arrival{ttl: ownTTL(m.Props), now: min(m.Time, x.e.now())} // the stored time is in the future if the clock was set back
+		at.q.restoreEntry(at.pq, ref.Seq, entry{loc: loc, size: uint32(len(m.Body)), expires: at.q.expiry(&a)})
 	}
 }
 
-func (q *Queue) restored(l *lane, seq uint64, ent entry) {
-	q.count(&ent)
-	l.put(seq, ent)
-	q.timed = q.timed || ent.expires != 0
+func (q *Queue) restoreEntry(pq *priorityQueue, seq uint64, ent entry) {
+	q.countAdded(&ent)
+	pq.put(seq, ent)
+	q.hasExpiry = q.hasExpiry || ent.expires != 0
 }
 
-// ownTTL returns the TTL in the properties of a message, in microseconds, or -1. Most
-// have none, and then only the flags are read.
+// ownTTL returns the TTL from a message's expiration property, in microseconds, or -1 if it has none.
+// In that common case it reads only the property flags.
 func ownTTL(props []byte) int64 {
 	if len(props) < 2 || wire.Property(binary.BigEndian.Uint16(props))&wire.PropExpiration == 0 {
 		return -1
@@ -179,26 +183,26 @@ func ownTTL(props []byte) int64 {
 
 // Acked implements store.Index.
 func (x *index) Acked(queue uint32, first, last uint64) {
-	at := x.replayed(queue)
-	l, q := at.l, at.q
-	l.next = max(l.next, last+1)
-	for seq := max(first, l.base); seq <= last && len(l.chunks) > 0 && seq < l.base+uint64(len(l.chunks))*chunkLen; seq++ {
-		ent := l.at(seq)
+	at := x.lookupOrOrphan(queue)
+	pq, q := at.pq, at.q
+	pq.next = max(pq.next, last+1)
+	for seq := max(first, pq.base); seq <= last && len(pq.chunks) > 0 && seq < pq.base+uint64(len(pq.chunks))*chunkLen; seq++ {
+		ent := pq.at(seq)
 		if ent == nil {
 			continue
 		}
 		q.ready--
-		q.disk--
-		q.bytes -= int64(ent.size)
-		l.ready--
-		l.remove(seq)
+		q.onDisk--
+		q.readyBytes -= int64(ent.size)
+		pq.ready--
+		pq.remove(seq)
 	}
 }
 
 // Redelivered implements store.Index.
 func (x *index) Redelivered(ref store.Ref, count uint32) {
-	if at, ok := x.lane(ref.Queue); ok {
-		if ent := at.l.at(ref.Seq); ent != nil {
+	if at, ok := x.lookup(ref.Queue); ok {
+		if ent := at.pq.at(ref.Seq); ent != nil {
 			ent.setCount(max(ent.count(), count))
 		}
 	}
@@ -207,8 +211,8 @@ func (x *index) Redelivered(ref store.Ref, count uint32) {
 // Locs implements store.Index.
 func (x *index) Locs() iter.Seq[store.Loc] {
 	return func(yield func(store.Loc) bool) {
-		x.e.lanes.Range(func(_, v any) bool {
-			for _, ent := range v.(laneRef).l.all() {
+		x.e.byStoreID.Range(func(_, v any) bool {
+			for _, ent := range v.(queueRef).pq.all() {
 				if !yield(ent.loc) {
 					return false
 				}
@@ -220,32 +224,32 @@ func (x *index) Locs() iter.Seq[store.Loc] {
 
 // Live implements store.Index.
 func (x *index) Live(ref store.Ref, loc store.Loc) (count uint32, ok bool) {
-	at, ok := x.lane(ref.Queue)
+	at, ok := x.lookup(ref.Queue)
 	if !ok {
 		return 0, false
 	}
 	at.q.mu.Lock()
 	defer at.q.mu.Unlock()
-	ent := at.l.at(ref.Seq)
+	ent := at.pq.at(ref.Seq)
 	if ent == nil || ent.loc != loc {
 		return 0, false
 	}
 	count = ent.count()
-	if ent.state() == out {
-		count++ // see begun
+	if ent.state() == stateUnacked {
+		count++ // include the current delivery, as recordDelivery does
 	}
 	return count, true
 }
 
 // Moved implements store.Index.
 func (x *index) Moved(ref store.Ref, from, to store.Loc) bool {
-	at, ok := x.lane(ref.Queue)
+	at, ok := x.lookup(ref.Queue)
 	if !ok {
 		return false
 	}
 	at.q.mu.Lock()
 	defer at.q.mu.Unlock()
-	ent := at.l.at(ref.Seq)
+	ent := at.pq.at(ref.Seq)
 	if ent == nil || ent.loc != from {
 		return false
 	}

@@ -3,10 +3,9 @@ package engine
 import (
 	"cmp"
 	"slices"
-	"time"
 )
 
-// Queues returns a snapshot of each queue, by name.
+// Queues returns a snapshot of every queue, sorted by name.
 func (e *Engine) Queues() []QueueInfo {
 	var all []QueueInfo
 	for _, q := range e.table.Load().Queues() {
@@ -22,14 +21,13 @@ func (q *Queue) info() (QueueInfo, bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return QueueInfo{
-		Name: q.name, Type: q.typeName(), Durable: q.durable, AutoDelete: q.auto, Exclusive: q.owner != nil, Args: q.args,
-		Ready: q.ready, Unacked: q.unacked, Consumers: len(q.roster.all),
-		Persistent: q.disk, InMemory: q.inMemory, BodyBytes: q.bytes + q.outBytes,
-		IdleSince: time.UnixMicro(q.idleSince),
-	}, !q.deleted && !isReplies(q.name)
+		Name: q.name, Type: q.typeName(), Durable: q.durable, AutoDelete: q.autoDelete, Exclusive: q.owner != nil, Args: q.args,
+		Ready: q.ready, Unacked: q.unacked, Consumers: len(q.consumers.all),
+		Persistent: q.onDisk, InMemory: q.inMemory, BodyBytes: q.readyBytes + q.unackedBytes,
+	}, !q.deleted && !isDirectReplyTo(q.name)
 }
 
-// Stats returns a snapshot of all.
+// Stats returns a snapshot of the engine's totals.
 func (e *Engine) Stats() Stats {
 	s := Stats{
 		Channels: int(e.channels.Load()), Consumers: int(e.consumers.Load()),

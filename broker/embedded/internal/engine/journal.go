@@ -15,42 +15,43 @@ import (
 	"github.com/magne-actors/magne-actors/broker/embedded/internal/wire"
 )
 
-// The topology is in the store's journal under these keys. The name of a queue or
-// an exchange follows, a hash of a binding.
+// The keys under which the topology is stored in the journal. A prefix is followed by the name of the
+// queue or exchange, or by a hash of the binding.
 const (
 	queuePrefix    = "q/"
 	exchangePrefix = "x/"
 	bindingPrefix  = "b/"
-	nextKey        = "next" // number of the next queue: they are never used twice
+	nextKey        = "next" // the next unused queue id; ids are never reused
 
-	metaVersion = 1 // first byte of each value
+	metaVersion = 1 // format version, the first byte of every value
 )
 
-// journal writes the topology down, under the lock of that.
+// journal writes topology changes to the store's journal. topology.mu protects it.
 type journal struct {
-	store   *store.Store // nil: memory only
-	unsaved map[string]*unsaved
+	store   *store.Store // nil if the engine is in memory only
+	unsaved map[string]*unsavedKey
 }
 
-// journaled waits for what is written to the journal.
-type journaled struct {
-	what string // cannot be done
-	wait sync.WaitGroup
+// journalWrite tracks the journal writes of one topology change, so that the caller can wait until
+// they are on disk.
+type journalWrite struct {
+	what    string // start of the error text, such as "cannot declare queue ..."
+	pending sync.WaitGroup
 
-	key  string // of what is declared; empty: nothing is
-	mark *unsaved
+	key  string // journal key of the declaration; "" if nothing was declared
+	mark *unsavedKey
 
 	mu  sync.Mutex
 	err error
 }
 
 // Stored implements store.Waiter.
-func (j *journaled) Stored(err error) {
+func (j *journalWrite) Stored(err error) {
 	j.fail(err)
-	j.wait.Done()
+	j.pending.Done()
 }
 
-func (j *journaled) fail(err error) {
+func (j *journalWrite) fail(err error) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	if j.err == nil {
@@ -58,37 +59,38 @@ func (j *journaled) fail(err error) {
 	}
 }
 
-// refused reports whether the journal did not even take something.
-func (j *journaled) refused() bool {
+// failed reports whether a write has already failed. It does not wait for the disk.
+func (j *journalWrite) failed() bool {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	return j.err != nil
 }
 
-// done waits until all is on disk. j may be nil.
-func (j *journaled) done() error {
+// await waits until all writes are on disk and returns the first error as an AMQP error. j may be
+// nil.
+func (j *journalWrite) await() error {
 	if j == nil {
 		return nil
 	}
-	j.wait.Wait()
-	return refusal(j.what, j.err)
+	j.pending.Wait()
+	return storeError(j.what, j.err)
 }
 
-func (jr *journal) put(key string, value []byte, j *journaled) {
+func (jr *journal) put(key string, value []byte, j *journalWrite) {
 	if jr.store == nil {
 		return
 	}
-	j.wait.Add(1)
+	j.pending.Add(1)
 	if err := jr.store.PutMeta(key, value, j); err != nil {
 		j.Stored(err)
 	}
 }
 
-func (jr *journal) delete(key string, j *journaled) {
+func (jr *journal) delete(key string, j *journalWrite) {
 	if jr.store == nil {
 		return
 	}
-	j.wait.Add(1)
+	j.pending.Add(1)
 	if err := jr.store.DeleteMeta(key, j); err != nil {
 		j.Stored(err)
 		return
@@ -96,41 +98,42 @@ func (jr *journal) delete(key string, j *journaled) {
 	delete(jr.unsaved, key)
 }
 
-// unsaved marks what is in the topology but perhaps not in the journal: an equal
-// declaration writes it again instead of answering for a disk that has not got it.
-type unsaved struct {
-	last *journaled // who wrote it last
+// unsavedKey marks a declaration that is in the topology but may not be on disk yet. Repeating such a
+// declaration writes it again, so that the client never gets a reply before it is on disk.
+type unsavedKey struct {
+	last *journalWrite // the most recent write of the key
 }
 
-// declare writes what is declared.
-func (jr *journal) declare(key string, value []byte, j *journaled) {
+// declare writes a declaration to the journal and marks its key as unsaved.
+func (jr *journal) declare(key string, value []byte, j *journalWrite) {
 	if jr.store == nil {
 		return
 	}
 	jr.put(key, value, j)
-	if j.refused() {
-		return // it is not there, or as it was
+	if j.failed() {
+		return // the store rejected the write, so nothing has changed
 	}
 	mark := jr.unsaved[key]
 	if mark == nil {
-		mark = &unsaved{}
+		mark = &unsavedKey{}
 		jr.unsaved[key] = mark
 	}
 	mark.last = j
 	j.key, j.mark = key, mark
 }
 
-// saved waits for the journal. If that fails, it leaves the mark, and calls
-// undo, with the lock of the topology, unless an equal declaration was written since.
-func (tp *topology) saved(j *journaled, undo func()) error {
-	err := j.done()
+// awaitJournal waits for the writes of j and, if they succeed, clears the key's unsaved mark. If they
+// fail, it keeps the mark and calls undo while holding tp.mu, unless the same declaration has been
+// written again since.
+func (tp *topology) awaitJournal(j *journalWrite, undo func()) error {
+	err := j.await()
 	if j == nil || j.mark == nil {
 		return err
 	}
 	tp.mu.Lock()
 	defer tp.mu.Unlock()
 	switch {
-	case tp.journal.unsaved[j.key] != j.mark: // somebody has saved it, or it is deleted
+	case tp.journal.unsaved[j.key] != j.mark: // another call has saved or deleted the key
 	case err == nil:
 		delete(tp.journal.unsaved, j.key)
 	case j.mark.last == j && undo != nil:
@@ -147,21 +150,21 @@ func bindingKey(b routing.Binding) string {
 	return bindingPrefix + hex.EncodeToString(h[:])
 }
 
-func (jr *journal) putQueue(q *Queue, j *journaled) {
-	jr.put(nextKey, binary.BigEndian.AppendUint32([]byte{metaVersion}, q.id+uint32(len(q.lanes))), j)
-	v := appendFlags([]byte{metaVersion}, q.auto)
+func (jr *journal) putQueue(q *Queue, j *journalWrite) {
+	jr.put(nextKey, binary.BigEndian.AppendUint32([]byte{metaVersion}, q.id+uint32(len(q.byPriority))), j)
+	v := appendFlags([]byte{metaVersion}, q.autoDelete)
 	v = binary.BigEndian.AppendUint32(v, q.id)
-	v = binary.BigEndian.AppendUint16(v, uint16(len(q.lanes)))
+	v = binary.BigEndian.AppendUint16(v, uint16(len(q.byPriority)))
 	jr.declare(queueKey(q.name), appendArgs(v, q.args), j)
 }
 
-func (jr *journal) putExchange(x ExchangeSpec, j *journaled) {
+func (jr *journal) putExchange(x ExchangeSpec, j *journalWrite) {
 	v := appendFlags([]byte{metaVersion}, x.AutoDelete, x.Internal)
 	v = appendString(v, x.Type)
 	jr.declare(exchangeKey(x.Name), appendArgs(v, x.Args), j)
 }
 
-func (jr *journal) putBinding(b routing.Binding, j *journaled) {
+func (jr *journal) putBinding(b routing.Binding, j *journalWrite) {
 	jr.declare(bindingKey(b), encodeBinding(b), j)
 }
 
@@ -187,32 +190,33 @@ func appendString(dst []byte, s string) []byte {
 	return append(binary.AppendUvarint(dst, uint64(len(s))), s...)
 }
 
-// appendArgs appends arguments as the last part of a value.
+// appendArgs appends the encoded arguments. They have no length prefix, so they must be the last part
+// of a value.
 func appendArgs(dst []byte, args wire.Table) []byte {
 	dst, err := wire.AppendTable(dst, args)
 	if err != nil {
-		panic(err) // they were parsed, so they can be written
+		panic(err) // arguments that were parsed can always be encoded
 	}
 	return dst
 }
 
-var errMeta = errors.New("not what this version writes")
+var errMeta = errors.New("the value is malformed or was written by another version")
 
-// meta reads a value of the journal. After an error it yields zeros.
-type meta struct {
+// metaReader decodes a journal value. After an error, its methods return zero values.
+type metaReader struct {
 	rest []byte
 	err  error
 }
 
-func readMeta(value []byte) *meta {
-	m := &meta{rest: value}
+func readMeta(value []byte) *metaReader {
+	m := &metaReader{rest: value}
 	if m.byte() != metaVersion {
 		m.err = errMeta
 	}
 	return m
 }
 
-func (m *meta) bytes(n uint64) []byte {
+func (m *metaReader) bytes(n uint64) []byte {
 	if m.err != nil || n > uint64(len(m.rest)) {
 		m.err = errMeta
 		return make([]byte, 8)[:min(n, 8)]
@@ -222,12 +226,12 @@ func (m *meta) bytes(n uint64) []byte {
 	return b
 }
 
-func (m *meta) byte() byte              { return m.bytes(1)[0] }
-func (m *meta) flag(b byte, i int) bool { return b>>i&1 != 0 }
-func (m *meta) uint32() uint32          { return binary.BigEndian.Uint32(m.bytes(4)) }
-func (m *meta) uint16() uint16          { return binary.BigEndian.Uint16(m.bytes(2)) }
+func (m *metaReader) byte() byte              { return m.bytes(1)[0] }
+func (m *metaReader) flag(b byte, i int) bool { return b>>i&1 != 0 }
+func (m *metaReader) uint32() uint32          { return binary.BigEndian.Uint32(m.bytes(4)) }
+func (m *metaReader) uint16() uint16          { return binary.BigEndian.Uint16(m.bytes(2)) }
 
-func (m *meta) string() string {
+func (m *metaReader) string() string {
 	n, used := binary.Uvarint(m.rest)
 	if used <= 0 {
 		m.err = errMeta
@@ -241,7 +245,7 @@ func (m *meta) string() string {
 	return string(m.bytes(n))
 }
 
-func (m *meta) args() wire.Table {
+func (m *metaReader) args() wire.Table {
 	if m.err != nil || len(m.rest) == 0 {
 		return nil
 	}
@@ -252,8 +256,8 @@ func (m *meta) args() wire.Table {
 	return t
 }
 
-// restore takes one key of the journal. Bindings wait until all that they bind is
-// there.
+// restore applies one journal entry to the topology during recovery. Bindings are only collected,
+// because their queues and exchanges may not have been restored yet.
 func (x *index) restore(key string, value []byte) error {
 	m := readMeta(value)
 	e := x.e
@@ -284,10 +288,10 @@ func (x *index) restore(key string, value []byte) error {
 	return nil
 }
 
-func (tp *topology) restoreQueue(name string, m *meta) error {
+func (tp *topology) restoreQueue(name string, m *metaReader) error {
 	d := queueargs.Declaration{Name: name, Durable: true}
 	d.AutoDelete = m.flag(m.byte(), 0)
-	id, lanes := m.uint32(), m.uint16()
+	id, priorities := m.uint32(), m.uint16()
 	d.Args = m.args()
 	if m.err != nil {
 		return fmt.Errorf("engine: queue %q in the journal: %w", name, m.err)
@@ -297,10 +301,10 @@ func (tp *topology) restoreQueue(name string, m *meta) error {
 		return fmt.Errorf("engine: queue %q in the journal: %w", name, err)
 	}
 	set := settingsOf(policy)
-	set.lanes = int(lanes)
+	set.priorities = int(priorities)
 	q := newQueue(tp.e, id, d, set)
-	tp.enroll(q)
-	tp.nextID = max(tp.nextID, id+uint32(lanes))
+	tp.indexQueue(q)
+	tp.nextID = max(tp.nextID, id+uint32(priorities))
 	tp.table.Store(tp.table.Load().AddQueue(name, q, true))
 	return nil
 }

@@ -15,7 +15,8 @@ import (
 	"github.com/magne-actors/magne-actors/broker/embedded/internal/wire"
 )
 
-// What could not be written to the journal is not there for the next that declares it.
+// A declaration that could not be written to the journal must not count as existing when it is
+// repeated.
 func TestDeclareOnFullDisk(t *testing.T) {
 	declare := map[string]func(*engine.Engine, *engine.Owner) error{
 		"queue": func(e *engine.Engine, o *engine.Owner) error {
@@ -42,7 +43,7 @@ func TestDeclareOnFullDisk(t *testing.T) {
 			c.must(e.DeclareExchange(engine.ExchangeSpec{Name: "x", Type: "direct", Durable: true}, false))
 			full.Store(true)
 			errs := make(chan error)
-			for range 4 { // at once: nobody may be told that it is there
+			for range 4 { // concurrently: none of them may succeed
 				go func() { errs <- do(e, c.owner) }()
 			}
 			for range 4 {
@@ -56,7 +57,7 @@ func TestDeclareOnFullDisk(t *testing.T) {
 			full.Store(false)
 			tick := time.NewTicker(20 * time.Millisecond)
 			defer tick.Stop()
-			for begin := time.Now(); ; <-tick.C { // until the store has looked for room
+			for begin := time.Now(); ; <-tick.C { // until the store has checked for free space
 				err := do(e, c.owner)
 				if err == nil {
 					break
@@ -116,16 +117,16 @@ func TestDeliveryLimitAfterCrash(t *testing.T) {
 	c.expectQueue("dead", "poison")
 }
 
-// A queue whose declaration is lost leaves its messages to nobody.
+// If a queue's declaration is lost, its messages must not appear in another queue.
 func TestJournalLost(t *testing.T) {
-	for _, lanes := range []int32{0, 3} {
+	for _, maxPriority := range []int32{0, 3} {
 		var log strings.Builder
 		o := engine.Options{Dir: t.TempDir(), Logger: slog.New(slog.NewTextHandler(&log, nil))}
 		e := open(t, o)
 		c := connect(t, e)
 		empty, err := os.ReadFile(filepath.Join(o.Dir, "journal"))
 		c.must(err)
-		c.declare("lost", wire.Table{"x-max-priority": lanes})
+		c.declare("lost", wire.Table{"x-max-priority": maxPriority})
 		c.declare("deleted", nil)
 		c.publish("deleted", "a", "b")
 		c.publish("lost", "a", "b", "c")
@@ -151,8 +152,8 @@ func TestJournalLost(t *testing.T) {
 		c.confirmed()
 		c.close()
 		c.must(e.Close())
-		// Three of the queue that was lost, one of settled.
-		const want = `msg="the log has messages of queues that are not in the journal; they are dropped" messages=4`
+		// Three messages from the lost queue, and one published by settled.
+		const want = `msg="dropping stored messages that belong to queues that no longer exist" messages=4`
 		if n := strings.Count(log.String(), want); n != 1 {
 			t.Errorf("got the log\n%s\nwant once: %s", &log, want)
 		}

@@ -2,44 +2,46 @@ package engine
 
 import "sync/atomic"
 
-// message is a message in memory, shared by the entries of all queues that have
-// it. Only held changes.
+// message is a message in memory, shared by the entries of all queues it was routed to. Once it is
+// enqueued, only held changes.
 type message struct {
 	exchange, key string
 	props, body   []byte
 
-	held      atomic.Int32 // entries
-	transient bool         // some entry is nowhere else
-	blind     bool         // props has the header BCC
+	held      atomic.Int32 // number of entries that refer to the message
+	transient bool         // at least one of its queues does not store it on disk
+	hasBCC    bool         // props contains a BCC header
 }
 
-// overhead is what a message takes in memory beside its contents.
+// overhead is the estimated memory, in bytes, that a message needs in addition to its contents.
 const overhead = 128
 
 func (m *message) cost() int64 {
 	return int64(len(m.exchange)+len(m.key)+len(m.props)+len(m.body)) + overhead
 }
 
-// memory is what the messages in memory take.
+// memory tracks the memory used by messages, and blocks publishers when messages that are not on disk
+// use too much.
 type memory struct {
-	all       atomic.Int64 // bytes
-	transient atomic.Int64 // those that are nowhere else
-	limit     int64        // of transient
+	all       atomic.Int64 // bytes of all messages in memory
+	transient atomic.Int64 // bytes of the messages that are only in memory
+	limit     int64        // publishers are blocked when transient exceeds this
 	pressure  *pressure
 }
 
-// hold is told that one more entry has a message.
+// hold adds a reference to msg. The first reference adds the message's size to the totals.
 func (m *memory) hold(msg *message) {
 	if msg.held.Add(1) != 1 {
 		return
 	}
 	m.all.Add(msg.cost())
 	if msg.transient && m.transient.Add(msg.cost()) > m.limit {
-		m.pressure.update(lowMemory, m.crowded)
+		m.pressure.update(lowMemory, m.overLimit)
 	}
 }
 
-// release is told that an entry has a message no longer.
+// release removes a reference to msg. Removing the last one subtracts the message's size from the
+// totals.
 func (m *memory) release(msg *message) {
 	if msg.held.Add(-1) != 0 {
 		return
@@ -48,14 +50,15 @@ func (m *memory) release(msg *message) {
 	if msg.transient {
 		m.transient.Add(-msg.cost())
 		if m.pressure.has(lowMemory) {
-			m.pressure.update(lowMemory, m.crowded)
+			m.pressure.update(lowMemory, m.overLimit)
 		}
 	}
 }
 
-// crowded reports whether there is too much in memory only. It ends a little below
-// the limit, or publishers would be stopped for each message.
-func (m *memory) crowded(was bool) bool {
+// overLimit reports whether memory-only messages exceed their limit. If they did before (was), usage
+// must fall to 15/16 of the limit, so that publishers are not blocked and unblocked for every
+// message.
+func (m *memory) overLimit(was bool) bool {
 	limit := m.limit
 	if was {
 		limit -= limit / 16

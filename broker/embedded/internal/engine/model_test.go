@@ -14,8 +14,8 @@ import (
 	"github.com/magne-actors/magne-actors/broker/embedded/internal/wire"
 )
 
-// model is what a broker is said to do, in the plainest way: each message is ready,
-// out or gone, and what is ready is in the order of priority and publishing.
+// model is a minimal reference implementation of a broker. Each message is ready, unacked or gone,
+// and ready messages are ordered by priority and then by publishing order.
 type model struct {
 	t       *rapid.T
 	tb      *testing.T
@@ -51,7 +51,7 @@ func (q *modelQueue) add(m *modelMessage) {
 	q.ready = slices.Insert(q.ready, i, m)
 }
 
-// modelChannel is an Out that holds what it is sent against the model.
+// modelChannel is an Out that checks each delivery against the model.
 type modelChannel struct {
 	m         *model
 	ch        *engine.Channel
@@ -297,7 +297,7 @@ func (m *model) Purge() {
 	q.ready = nil
 }
 
-// Restart ends the process, in good order or without notice.
+// Restart simulates a graceful shutdown or a crash.
 func (m *model) Restart() {
 	if m.options.Dir == "" || rapid.IntRange(0, 3).Draw(m.t, "really") != 0 {
 		return

@@ -16,45 +16,46 @@ const (
 	DefaultConsumerTimeout = 30 * time.Minute
 )
 
-// Options configure an engine. The zero value is one in memory only.
+// Options configures an engine. With the zero value, the engine keeps everything in memory.
 type Options struct {
-	// Dir holds durable queues and persistent messages. "": everything is in
-	// memory and gone after Close.
+	// Dir is the directory for durable queues and persistent messages. If it is "", everything is
+	// kept in memory and lost at Close.
 	Dir string
 
-	// Fsync is how long a confirmed message may be without an fsync. 0: never.
+	// Fsync is the longest time that a confirmed message may remain unsynced. With 0, messages are
+	// confirmed only after an fsync.
 	Fsync time.Duration
 
-	// BodyMemory is how many bytes of bodies are kept in memory of messages that
-	// are on disk as well. 0: DefaultBodyMemory; negative: none.
+	// BodyMemory is how many bytes of memory are used to cache the bodies of messages that are also
+	// on disk. 0 means DefaultBodyMemory, and a negative value turns the cache off.
 	BodyMemory int64
 
 	Limits Limits
 
-	// ConsumerTimeout is how long a delivery may be without an acknowledgement. 0:
-	// DefaultConsumerTimeout; negative: for ever. Channel.Overdue tells.
+	// ConsumerTimeout is how long a delivery may remain unacked before Channel.Overdue reports it. 0
+	// means DefaultConsumerTimeout, and a negative value means no limit.
 	ConsumerTimeout time.Duration
 
-	// OnBlocked is called when publishers should stop, with the reason, and with ""
-	// when they may go on. It must neither wait nor call the engine.
+	// OnBlocked is called with a reason when publishers must be blocked, and with "" when they may
+	// continue. It must not block or call the engine.
 	OnBlocked func(reason string)
 
-	// SegmentBytes is the size of the log's files. 0: store.DefaultSegmentBytes.
+	// SegmentBytes is the size of each log file. 0 means store.DefaultSegmentBytes.
 	SegmentBytes int64
 
-	// Fault is the store's, for tests.
+	// Fault lets tests inject disk errors; see store.Options.Fault.
 	Fault func(op store.Op, file string) error
 
-	Logger *slog.Logger // nil: none
+	Logger *slog.Logger // nil disables logging
 }
 
-// Limits bound what clients can make the engine hold. 0 is the default, a
-// negative one is no limit.
+// Limits bounds the resources that clients can use. 0 selects the default, and a negative value means
+// no limit.
 type Limits struct {
-	Queues int // DefaultQueues
+	Queues int // maximum number of queues; the default is DefaultQueues
 
-	// TransientBytes bounds the bodies and properties that are in memory only; above
-	// it OnBlocked is called. DefaultTransientBytes.
+	// TransientBytes limits the total size of the messages that are only in memory. Above it,
+	// OnBlocked is called. The default is DefaultTransientBytes.
 	TransientBytes int64
 }
 

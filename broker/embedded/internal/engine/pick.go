@@ -9,13 +9,15 @@ import (
 	"github.com/magne-actors/magne-actors/broker/embedded/internal/wire"
 )
 
-// pickAtOnce is how many messages Pick looks at before it lets others have the queue.
-const pickAtOnce = 10_000
+// pickBatch is how many messages Pick examines before it releases the queue's lock for other
+// goroutines.
+const pickBatch = 10_000
 
-// Pick delivers those of the messages that are ready which have one of these message ids,
-// wherever they are in the queue: got is called for each, as Out.Deliver is. All others stay
-// where they are, and so do these when they come back. started is called before the first,
-// and not if there is an error.
+// Pick delivers the ready messages that have one of the given message ids, wherever they are in the
+// queue. Other messages keep their positions, and so do picked messages that are requeued.
+//
+// Pick calls started before the first delivery, unless the queue cannot be used, and then got for
+// each message. The rules for Out.Deliver apply to got.
 func (ch *Channel) Pick(queue string, ids []string, started func(), got func(*Delivery)) error {
 	q, err := ch.e.queueFor(ch.owner, queue)
 	if err != nil {
@@ -25,57 +27,58 @@ func (ch *Channel) Pick(queue string, ids []string, started func(), got func(*De
 		return routing.NoQueue(q.name)
 	}
 	started()
-	p := picking{ch: ch, q: q, ids: make(map[string]bool, len(ids)), got: got}
+	p := picker{ch: ch, q: q, ids: make(map[string]bool, len(ids)), got: got}
 	for _, id := range ids {
 		p.ids[id] = true
-		p.words = append(p.words, []byte(id))
+		p.idBytes = append(p.idBytes, []byte(id))
 	}
-	for i := len(q.lanes) - 1; i >= 0; i-- {
+	for i := len(q.byPriority) - 1; i >= 0; i-- {
 		for seq := uint64(1); seq > 0 && err == nil; {
-			seq, err = p.some(&q.lanes[i], seq)
+			seq, err = p.scanBatch(&q.byPriority[i], seq)
 		}
 	}
 	return err
 }
 
-// picking is one Pick.
-type picking struct {
-	ch     *Channel
-	q      *Queue
-	ids    map[string]bool
-	words  [][]byte // the ids
-	got    func(*Delivery)
-	reader store.Reader
+// picker holds the state of one call of Pick.
+type picker struct {
+	ch      *Channel
+	q       *Queue
+	ids     map[string]bool
+	idBytes [][]byte // the ids as byte slices, for mayMatch
+	got     func(*Delivery)
+	reader  store.Reader
 }
 
-// fewWords are looked for one by one in the bytes of each message, before it is read.
-const fewWords = 8
+// maxPrefilterIDs is the largest number of ids for which mayMatch searches the raw bytes of a stored
+// message, so that messages without any of the ids need not be decoded.
+const maxPrefilterIDs = 8
 
-func (p *picking) may(raw []byte) bool {
-	return len(p.words) > fewWords || slices.ContainsFunc(p.words, func(w []byte) bool { return bytes.Contains(raw, w) })
+func (p *picker) mayMatch(raw []byte) bool {
+	return len(p.idBytes) > maxPrefilterIDs || slices.ContainsFunc(p.idBytes, func(w []byte) bool { return bytes.Contains(raw, w) })
 }
 
-// some looks at the messages of a lane from a number on, and returns where to go on; 0 at
-// the end.
-func (p *picking) some(l *lane, seq uint64) (next uint64, err error) {
+// scanBatch examines up to pickBatch messages, starting at seq, and delivers those that match. It
+// returns the sequence number to continue from, or 0 at the end.
+func (p *picker) scanBatch(pq *priorityQueue, seq uint64) (next uint64, err error) {
 	now := p.q.e.now()
 	p.q.mu.Lock()
 	defer p.q.unlock()
 	if p.q.deleted {
 		return 0, nil
 	}
-	seq = max(seq, l.base)
-	for end := seq + pickAtOnce; seq < l.next; seq++ {
+	seq = max(seq, pq.base)
+	for end := seq + pickBatch; seq < pq.next; seq++ {
 		if seq == end {
 			return seq, nil
 		}
-		ent := l.at(seq)
-		if ent == nil || ent.state() != ready || ent.due(now) {
+		ent := pq.at(seq)
+		if ent == nil || ent.state() != stateReady || ent.isExpired(now) {
 			continue
 		}
-		meant, err := p.meant(ent)
-		if err == nil && meant {
-			err = p.deliver(l, seq, ent, now)
+		match, err := p.matches(ent)
+		if err == nil && match {
+			err = p.deliver(pq, seq, ent, now)
 		}
 		if err != nil {
 			return 0, err
@@ -84,13 +87,13 @@ func (p *picking) some(l *lane, seq uint64) (next uint64, err error) {
 	return 0, nil
 }
 
-// meant reports whether a message has one of the ids.
-func (p *picking) meant(ent *entry) (bool, error) {
+// matches reports whether a message has one of the requested ids.
+func (p *picker) matches(ent *entry) (bool, error) {
 	var props []byte
 	if ent.msg != nil {
 		props = ent.msg.props
 	} else {
-		r, err := p.reader.ReadIf(p.q.e.store, ent.loc, p.may)
+		r, err := p.reader.ReadIf(p.q.e.store, ent.loc, p.mayMatch)
 		if err != nil {
 			return false, errorf(wire.CodeInternalError, "Cannot get a message from %s: %v", routing.QueueText(p.q.name), err)
 		}
@@ -103,29 +106,29 @@ func (p *picking) meant(ent *entry) (bool, error) {
 	return err == nil && p.ids[string(v.MessageID)], nil
 }
 
-func (p *picking) deliver(l *lane, seq uint64, ent *entry, now int64) error {
+func (p *picker) deliver(pq *priorityQueue, seq uint64, ent *entry, now int64) error {
 	q := p.q
-	q.used(now)
-	q.pluck(l, seq, ent)
-	ok, err := p.ch.get(q, handout{l, seq, ent, ent.msg}, false, now, p.got)
+	q.touch(now)
+	q.takeAnywhere(pq, seq, ent)
+	ok, err := p.ch.get(q, queuedMessage{pq, seq, ent, ent.msg}, false, now, p.got)
 	if ok {
-		q.begun(l, seq, ent)
+		q.recordDelivery(pq, seq, ent)
 	} else {
-		q.comeBack(l, seq, ent)
+		q.requeue(pq, seq, ent)
 	}
 	return err
 }
 
-// pluck is take for a message that need not be the head.
-func (c *contents) pluck(l *lane, seq uint64, ent *entry) {
+// takeAnywhere marks a ready message as unacked. Unlike take, it works for any position in the queue.
+func (c *contents) takeAnywhere(pq *priorityQueue, seq uint64, ent *entry) {
 	c.ready--
-	c.bytes -= int64(ent.size)
+	c.readyBytes -= int64(ent.size)
 	c.unacked++
-	c.outBytes += int64(ent.size)
-	if i := slices.Index(l.back, seq); i >= 0 {
-		l.back = slices.Delete(l.back, i, i+1)
-		slices.Sort(l.back) // which is a heap
+	c.unackedBytes += int64(ent.size)
+	if i := slices.Index(pq.requeued, seq); i >= 0 {
+		pq.requeued = slices.Delete(pq.requeued, i, i+1)
+		slices.Sort(pq.requeued) // a sorted slice is a valid heap
 	}
-	l.ready--
-	ent.setState(out)
+	pq.ready--
+	ent.setState(stateUnacked)
 }

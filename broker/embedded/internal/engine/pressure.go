@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 )
 
-// cause is why publishers should stop; several may hold at once.
+// cause is a bit set of the reasons why publishers are blocked.
 type cause uint32
 
 const (
@@ -15,8 +15,8 @@ const (
 	diskFailed
 )
 
-// String is what connection.blocked gives for the reason, in RabbitMQ's words where
-// it has some.
+// String returns the reason sent in connection.blocked. It uses RabbitMQ's text where RabbitMQ has
+// the same cause.
 func (c cause) String() string {
 	switch {
 	case c&diskFailed != 0:
@@ -33,16 +33,16 @@ func (c cause) String() string {
 	return ""
 }
 
-// pressure tells when publishers should stop.
+// pressure tracks why publishers are blocked, and reports each change.
 type pressure struct {
-	tell func(reason string) // nil: nobody
+	notify func(reason string) // Options.OnBlocked; may be nil
 
-	now atomic.Uint32 // cause; changed under mu
-	mu  sync.Mutex    // so that the changes are told in order
+	causes atomic.Uint32 // the current cause bits; written only while holding mu
+	mu     sync.Mutex    // keeps notifications in the order of the changes
 }
 
-// update sets or clears c as decide says, which is asked under the lock, so that
-// the last to change something decides by what all have changed.
+// update sets or clears the cause c according to decide. It calls decide while holding the lock, so
+// that the last of several concurrent updates sees the effects of all of them.
 func (p *pressure) update(c cause, decide func(was bool) bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -53,7 +53,7 @@ func (p *pressure) update(c cause, decide func(was bool) bool) {
 	p.replace(c, now)
 }
 
-// set replaces those of mask by now.
+// set replaces the cause bits selected by mask with those in now.
 func (p *pressure) set(mask, now cause) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -62,12 +62,12 @@ func (p *pressure) set(mask, now cause) {
 
 func (p *pressure) replace(mask, now cause) {
 	before := p.reason()
-	p.now.Store(uint32(cause(p.now.Load())&^mask | now))
-	if after := p.reason(); p.tell != nil && after != before {
-		p.tell(after)
+	p.causes.Store(uint32(cause(p.causes.Load())&^mask | now))
+	if after := p.reason(); p.notify != nil && after != before {
+		p.notify(after)
 	}
 }
 
-func (p *pressure) has(c cause) bool { return cause(p.now.Load())&c != 0 }
+func (p *pressure) has(c cause) bool { return cause(p.causes.Load())&c != 0 }
 
-func (p *pressure) reason() string { return cause(p.now.Load()).String() }
+func (p *pressure) reason() string { return cause(p.causes.Load()).String() }

@@ -6,19 +6,19 @@ import (
 	"github.com/magne-actors/magne-actors/broker/embedded/internal/wire"
 )
 
-// Headers by which a publisher routes to more keys; consumers do not see that of
-// blind copies.
+// The headers in which a publisher lists additional routing keys. The BCC header is removed before
+// delivery.
 const (
-	copyHeader  = "CC"
-	blindHeader = "BCC"
+	ccHeader  = "CC"
+	bccHeader = "BCC"
 )
 
-// moreKeys reads the routing keys in the headers.
-func (in *inbound) moreKeys() error {
-	if !bytes.Contains(in.headers, []byte(copyHeader)) { // nor has it the other one; most have neither
+// parseExtraKeys reads the additional routing keys from the CC and BCC headers.
+func (in *inbound) parseExtraKeys() error {
+	if !bytes.Contains(in.headers, []byte(ccHeader)) { // "CC" is part of "BCC", so this rules out both
 		return nil
 	}
-	for _, name := range []string{copyHeader, blindHeader} {
+	for _, name := range []string{ccHeader, bccHeader} {
 		v, ok := wire.FindField(in.headers, name)
 		if !ok {
 			continue
@@ -28,8 +28,8 @@ func (in *inbound) moreKeys() error {
 			return errorf(wire.CodePreconditionFailed,
 				"invalid message: {unacceptable_type_in_header,\"%s\",%s}", name, wire.TypeName(v))
 		}
-		in.more = appendStrings(in.more, keys)
-		in.blind = in.blind || name == blindHeader
+		in.extraKeys = appendStrings(in.extraKeys, keys)
+		in.hasBCC = in.hasBCC || name == bccHeader
 	}
 	return nil
 }
@@ -43,10 +43,10 @@ func appendStrings(dst []string, values []any) []string {
 	return dst
 }
 
-// copies returns the further routing keys of a message that has been accepted, and
-// whether some of them are blind.
-func copies(props []byte) (keys []string, blind bool) {
-	if !bytes.Contains(props, []byte(copyHeader)) {
+// extraKeysOf returns the CC and BCC routing keys of an enqueued message, and whether it has a BCC
+// header.
+func extraKeysOf(props []byte) (keys []string, hasBCC bool) {
+	if !bytes.Contains(props, []byte(ccHeader)) {
 		return nil, false
 	}
 	view, err := wire.ViewProperties(props)
@@ -54,28 +54,28 @@ func copies(props []byte) (keys []string, blind bool) {
 		return nil, false
 	}
 	in := inbound{headers: view.Headers}
-	_ = in.moreKeys() // it was accepted
-	return in.more, in.blind
+	_ = in.parseExtraKeys() // the headers were validated when the message was published
+	return in.extraKeys, in.hasBCC
 }
 
-// withoutBlind takes out the header of blind copies. It is there as long as the
-// message is in a queue: a dead letter goes to its keys again.
-func withoutBlind(props []byte) []byte {
-	return editHeaders(props, func(h wire.Table) { delete(h, blindHeader) })
+// withoutBCC returns the properties without the BCC header. The header is kept while the message is
+// in a queue, because a dead letter is routed by those keys again.
+func withoutBCC(props []byte) []byte {
+	return editHeaders(props, func(h wire.Table) { delete(h, bccHeader) })
 }
 
-// withDeliveryCount sets the header by which quorum queues tell how often a message
-// came back.
+// withDeliveryCount sets x-delivery-count, the header in which quorum queues report how often a
+// message was requeued.
 func withDeliveryCount(props []byte, n uint32) []byte {
 	return editHeaders(props, func(h wire.Table) { h["x-delivery-count"] = int64(n) })
 }
 
-// editHeaders returns a copy of properties with other headers, or props itself if
-// there is no room for another one.
+// editHeaders returns a copy of the encoded properties with the headers changed by edit. It returns
+// props unchanged if the result cannot be encoded.
 func editHeaders(props []byte, edit func(wire.Table)) []byte {
 	p, err := wire.ParseProperties(props)
 	if err != nil {
-		return props // not possible: they were read when the message was accepted
+		return props // cannot happen: the properties were parsed at publish time
 	}
 	if p.Headers == nil {
 		p.Headers = wire.Table{}

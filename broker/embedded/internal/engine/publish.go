@@ -12,12 +12,15 @@ import (
 	"github.com/magne-actors/magne-actors/broker/embedded/internal/wire"
 )
 
-// Publish routes a message. If routed is false, no queue got it, and the caller
-// returns it if it is mandatory, then confirms it; p.Props are then without the
-// header BCC. Otherwise c, unless nil, is
-// told once when the message is safe. An error ends the channel of the publisher
-// (or its connection), and c is not called. user is who is logged in, for the
-// property user-id. Publish waits for the disk only if more than 32 MiB wait for it.
+// Publish routes a message to its queues. user is the logged-in user, which the user-id property must
+// match.
+//
+// If routed is true, c (unless nil) is called once with the result. If routed is false, no queue
+// matched and c is not called: the caller must return the message if it is mandatory, and then
+// confirm it. In that case the BCC header has been removed from p.Props. After an error c is not
+// called either, and the caller must close the channel or connection.
+//
+// Publish waits for the disk only if more than 32 MiB are waiting to be written.
 func (e *Engine) Publish(p *Publish, c Confirmer, seq uint64, user string) (routed bool, err error) {
 	if e.closed.Load() {
 		return false, ErrClosed
@@ -30,7 +33,7 @@ func (e *Engine) Publish(p *Publish, c Confirmer, seq uint64, user string) (rout
 	if err != nil {
 		return false, errorf(wire.CodeSyntaxError, "%v", err)
 	}
-	if string(view.ReplyTo) == repliesName {
+	if string(view.ReplyTo) == directReplyTo {
 		if p.Props, err = p.Channel.withReplyTo(p.Props); err != nil {
 			return false, err
 		}
@@ -48,55 +51,57 @@ func (e *Engine) Publish(p *Publish, c Confirmer, seq uint64, user string) (rout
 	}
 	e.published.Add(1)
 	var room [4]*Queue
-	queues, _ := table.Route(room[:0], routing.Message{Exchange: p.Exchange, Key: p.Key, More: in.more, Headers: in.headers})
+	queues, _ := table.Route(room[:0], routing.Message{Exchange: p.Exchange, Key: p.Key, ExtraKeys: in.extraKeys, Headers: in.headers})
 	if len(queues) == 0 {
-		if in.blind {
-			p.Props = withoutBlind(p.Props)
+		if in.hasBCC {
+			p.Props = withoutBCC(p.Props)
 		}
 		return false, nil
 	}
-	in.msg = &message{exchange: p.Exchange, key: p.Key, props: p.Props, body: p.Body, blind: in.blind}
+	in.msg = &message{exchange: p.Exchange, key: p.Key, props: p.Props, body: p.Body, hasBCC: in.hasBCC}
 	var w *confirm
 	if c != nil {
-		w = newConfirm(c, seq)
+		w = &confirm{c, seq}
 	}
 	for _, q := range queues {
 		q.dead.waitForRoom()
 	}
 	n, _ := e.enqueue(&in, queues, w, false)
 	if e.store != nil {
-		e.pace(len(p.Props) + len(p.Body))
+		e.throttle(len(p.Props) + len(p.Body))
 	}
 	return n > 0, nil
 }
 
 const (
-	paceStep    = 1 << 20
-	maxUnsynced = 32 << 20
+	throttleStep = 1 << 20
+	maxUnsynced  = 32 << 20
 )
 
-// pace holds up publishers who are faster than the disk. Those who ask for confirms
-// wait for them, but nothing else stops the others from filling the memory.
-func (e *Engine) pace(n int) {
-	if e.unpaced.Add(int64(n)) < paceStep {
+// throttle slows down publishers that are faster than the disk. After every throttleStep bytes, it
+// waits for a sync if more than maxUnsynced bytes are pending. Without it, publishers that do not
+// wait for confirms could fill the memory.
+func (e *Engine) throttle(n int) {
+	if e.bytesSinceCheck.Add(int64(n)) < throttleStep {
 		return
 	}
-	e.unpaced.Store(0)
+	e.bytesSinceCheck.Store(0)
 	if e.store.Stats().PendingBytes > maxUnsynced {
-		_ = e.store.Sync(context.Background()) // whoever asked for a confirm is told of an error
+		_ = e.store.Sync(context.Background()) // an error reaches publishers through their confirms
 	}
 }
 
-// inbound is a message on its way in, and what its properties say of it.
+// inbound is a message being published, with the values read from its properties.
 type inbound struct {
 	arrival
 	persistent bool
 	headers    []byte
-	more       []string // further routing keys
-	blind      bool     // some of them
+	extraKeys  []string // routing keys from the CC and BCC headers
+	hasBCC     bool     // the message has a BCC header
 }
 
-// inspect reads the properties of a message. Its errors come in RabbitMQ's order.
+// inspect validates and reads the properties of a message. It checks them in RabbitMQ's order, so
+// that it reports the same error.
 func (e *Engine) inspect(view *wire.PropertyView) (inbound, error) {
 	in := inbound{headers: view.Headers, persistent: view.DeliveryMode == wire.Persistent}
 	in.priority, in.ttl, in.now = view.Priority, -1, e.now()
@@ -108,7 +113,7 @@ func (e *Engine) inspect(view *wire.PropertyView) (inbound, error) {
 		in.ttl = ttl.Microseconds()
 	}
 	if len(view.Headers) > 0 {
-		if err := in.moreKeys(); err != nil {
+		if err := in.parseExtraKeys(); err != nil {
 			return inbound{}, err
 		}
 	}
@@ -118,25 +123,22 @@ func (e *Engine) inspect(view *wire.PropertyView) (inbound, error) {
 	return in, nil
 }
 
-// confirm is what is told when a message is on disk.
+// confirm is a store.Waiter that confirms a publish once the message is on disk.
 type confirm struct {
 	c   Confirmer
 	seq uint64
 }
 
-func newConfirm(c Confirmer, seq uint64) *confirm { return &confirm{c, seq} }
-
 // Stored implements store.Waiter.
 func (w *confirm) Stored(err error) { w.c.Confirmed(w.seq, err == nil) }
 
-// enqueue puts a message into queues and returns how many of them are left, as one
-// may have been deleted meanwhile; what refuses the message counts. All of them are
-// locked, so that the log has one record with the place in each of them, and no
-// queue shows it before.
+// enqueue adds a message to queues. It returns how many of them still exist, including any that
+// reject the message because they are full. It locks all the queues together, so that one log record
+// can hold the message's position in each, and no queue delivers it before that record is appended.
 //
-// An error says that the message could not be stored. With anyway it is in the
-// queues nevertheless, in memory only.
-func (e *Engine) enqueue(in *inbound, queues []*Queue, w *confirm, anyway bool) (n int, err error) {
+// An error means that the message could not be stored. If evenIfUnstored is true, the message is then
+// enqueued in memory only.
+func (e *Engine) enqueue(in *inbound, queues []*Queue, w *confirm, evenIfUnstored bool) (n int, err error) {
 	if len(queues) > 1 {
 		slices.SortFunc(queues, func(a, b *Queue) int { return cmp.Compare(a.id, b.id) })
 	}
@@ -148,10 +150,10 @@ func (e *Engine) enqueue(in *inbound, queues []*Queue, w *confirm, anyway bool) 
 		}
 		live = append(live, q)
 	}
-	refused, err := e.enterAll(in, live, w, anyway)
+	refused, err := e.enqueueLocked(in, live, w, evenIfUnstored)
 	var senders []*Queue
 	for _, q := range live {
-		if q.dead.begin() {
+		if q.dead.claimSending() {
 			senders = append(senders, q)
 		}
 		q.mu.Unlock()
@@ -165,46 +167,46 @@ func (e *Engine) enqueue(in *inbound, queues []*Queue, w *confirm, anyway bool) 
 	return len(live), err
 }
 
-// enterAll is enqueue under the locks. It reports whether some queue refused the
-// message.
-func (e *Engine) enterAll(in *inbound, queues []*Queue, w *confirm, anyway bool) (refused bool, err error) {
+// enqueueLocked does the work of enqueue while all queues are locked. It reports whether any queue
+// rejected the message.
+func (e *Engine) enqueueLocked(in *inbound, queues []*Queue, w *confirm, evenIfUnstored bool) (refused bool, err error) {
 	var room [4]*Queue
-	takers := room[:0]
+	accepting := room[:0]
 	for _, q := range queues {
-		if q.refuses(in) {
+		if q.rejects(in) {
 			refused = true
 		} else {
-			takers = append(takers, q)
+			accepting = append(accepting, q)
 		}
 	}
 	if refused {
-		w = nil // the publisher hears of the refusal at once, and is told only once
+		w = nil // enqueue sends a nack, so the store must not confirm as well
 	}
-	loc, stored, err := e.save(in, takers, w)
-	if err != nil && !anyway {
+	loc, stored, err := e.save(in, accepting, w)
+	if err != nil && !evenIfUnstored {
 		return refused, err
 	}
-	in.msg.transient = stored < len(takers)
+	in.msg.transient = stored < len(accepting)
 	in.keep = in.msg.transient || e.memory.all.Load() < e.options.BodyMemory
-	for _, q := range takers {
+	for _, q := range accepting {
 		at := store.Loc{}
 		if stored > 0 && q.stores(in) {
 			at = loc
 		}
 		q.push(&in.arrival, at)
 	}
-	if w != nil && stored == 0 && len(takers) > 0 && err == nil {
+	if w != nil && stored == 0 && len(accepting) > 0 && err == nil {
 		w.Stored(nil)
 	}
 	return refused, err
 }
 
-// stores reports whether a message is to be on disk for the queue. Quorum queues have
-// everything there, as in RabbitMQ.
-func (q *Queue) stores(in *inbound) bool { return q.durable && (in.persistent || q.set.quorum) }
+// stores reports whether the queue keeps this message on disk. As in RabbitMQ, quorum queues also
+// store non-persistent messages.
+func (q *Queue) stores(in *inbound) bool { return q.durable && (in.persistent || q.settings.quorum) }
 
-// save appends a message to the log for those queues that store it, and returns how many
-// they are.
+// save appends a message to the log once for all queues that store it, and returns the number of
+// those queues.
 func (e *Engine) save(in *inbound, queues []*Queue, w *confirm) (loc store.Loc, n int, err error) {
 	if e.store == nil {
 		return store.Loc{}, 0, nil
@@ -213,15 +215,16 @@ func (e *Engine) save(in *inbound, queues []*Queue, w *confirm) (loc store.Loc, 
 	refs := room[:0]
 	for _, q := range queues {
 		if q.stores(in) {
-			l := q.lane(in.priority)
-			refs = append(refs, store.Ref{Queue: l.id, Seq: l.next})
+			pq := q.forPriority(in.priority)
+			refs = append(refs, store.Ref{Queue: pq.id, Seq: pq.next})
 		}
 	}
 	if len(refs) == 0 {
 		return store.Loc{}, 0, nil
 	}
 	m := in.msg
-	// The machine's clock, for a later life of the broker: by then it may have been set right.
+	// Store wall-clock time, not the engine's time: the clock may have been corrected since Open, and
+	// the value is read only after a restart.
 	r := store.Record{Time: time.Now().UnixMicro(), Exchange: m.exchange, Key: m.key, Props: m.props, Body: m.body}
 	var waiter store.Waiter
 	if w != nil {
@@ -233,14 +236,14 @@ func (e *Engine) save(in *inbound, queues []*Queue, w *confirm) (loc store.Loc, 
 	return loc, len(refs), nil
 }
 
-// refuses reports whether the queue is full and takes no more. The message may be
-// dead-lettered for it.
-func (q *Queue) refuses(in *inbound) bool {
-	if q.set.overflow == queueargs.DropHead || !q.tooLong(1, int64(len(in.msg.body))) {
+// rejects reports whether the queue is full and rejects the message. With x-overflow set to
+// reject-publish-dlx, it also dead-letters the message.
+func (q *Queue) rejects(in *inbound) bool {
+	if q.settings.overflow == queueargs.DropHead || !q.tooLong(1, int64(len(in.msg.body))) {
 		return false
 	}
-	if q.set.overflow == queueargs.RejectPublishDLX {
-		q.dead.refused(in.msg)
+	if q.settings.overflow == queueargs.RejectPublishDLX {
+		q.dead.addRejected(in.msg)
 	}
 	return true
 }

@@ -11,69 +11,69 @@ import (
 	"github.com/magne-actors/magne-actors/broker/embedded/internal/wire"
 )
 
-// Queue is a queue. Its lock comes before those of channels; of several queues,
-// the one with the lower id comes first.
+// Queue is an AMQP queue. Lock order: queues are locked before channels, and several queues in
+// ascending order of id.
 type Queue struct {
-	id      uint32 // of the first lane; the others follow
-	name    string
-	owner   *Owner // of an exclusive queue
-	durable bool
-	auto    bool // auto-delete
-	args    wire.Table
-	set     settings
+	id         uint32 // store id of priority 0; higher priorities use the following ids
+	name       string
+	owner      *Owner // nil unless the queue is exclusive
+	durable    bool
+	autoDelete bool
+	args       wire.Table
+	settings   settings
 
 	mu      sync.Mutex
 	deleted bool
 	contents
-	roster roster
-	dead   deadLetters
+	consumers consumerSet
+	dead      deadLetters
 
-	timed     bool  // something in it has a time
-	idleSince int64 // in microseconds: nobody asked for the queue since
-	alarm     alarm
+	hasExpiry bool  // the queue has x-expires, or has held a message with a TTL
+	idleSince int64 // when the queue was last used, in Unix microseconds
+	timer     expiryTimer
 
 	reader     store.Reader
-	record     *store.Record // that was read last
-	unreadable bool          // the head cannot be read, and the log says so
+	record     *store.Record // the message most recently read from disk
+	unreadable bool          // the last read failed and was logged; suppresses repeated log lines
 }
 
 func newQueue(e *Engine, id uint32, d queueargs.Declaration, set settings) *Queue {
 	q := &Queue{
-		id: id, name: d.Name, durable: d.Durable, auto: d.AutoDelete, args: d.Args,
-		set: set, contents: contents{e: e, lanes: make([]lane, set.lanes)},
+		id: id, name: d.Name, durable: d.Durable, autoDelete: d.AutoDelete, args: d.Args,
+		settings: set, contents: contents{e: e, byPriority: make([]priorityQueue, set.priorities)},
 	}
-	for i := range q.lanes {
-		q.lanes[i].id = id + uint32(i)
-		q.lanes[i].next = 1
+	for i := range q.byPriority {
+		q.byPriority[i].id = id + uint32(i)
+		q.byPriority[i].next = 1
 	}
 	q.dead = deadLetters{q: q, room: sync.Cond{L: &q.mu}}
-	q.roster.single = set.single
-	q.timed = set.expires > 0
+	q.consumers.single = set.single
+	q.hasExpiry = set.expires > 0
 	q.idleSince = e.now()
 	return q
 }
 
-// arrival is a message on its way into queues.
+// arrival is a message that is being added to its queues.
 type arrival struct {
 	msg      *message
-	keep     bool // in memory, though it is on disk
+	keep     bool // cache the message in memory even if it is on disk
 	priority uint8
-	ttl      int64 // the message's own, in microseconds; -1: none
+	ttl      int64 // the message's own TTL in microseconds; -1 if it has none
 	now      int64
 }
 
-// push puts a message into the queue, and gives it, or messages before it, to
-// consumers. With a TTL of 0 it expires when nobody takes it at once.
+// push adds a message to the queue and delivers ready messages to consumers. A message with a TTL of
+// 0 expires unless a consumer takes it immediately.
 func (q *Queue) push(a *arrival, loc store.Loc) {
 	ent := entry{loc: loc, size: uint32(len(a.msg.body)), expires: q.expiry(a)}
 	if a.keep || loc.IsZero() {
 		ent.msg = a.msg
 	}
-	q.timed = q.timed || ent.expires != 0
-	l := q.lane(a.priority)
-	q.count(&ent)
-	seq := l.add(ent)
-	q.dispatch(a.now, fresh{l, seq, a.msg})
+	q.hasExpiry = q.hasExpiry || ent.expires != 0
+	pq := q.forPriority(a.priority)
+	q.countAdded(&ent)
+	seq := pq.add(ent)
+	q.dispatch(a.now, justPublished{pq, seq, a.msg})
 	q.trim(a.now)
 }
 
@@ -85,35 +85,36 @@ func (q *Queue) delete(ifUnused, ifEmpty bool) (int, error) {
 		return 0, nil
 	case ifEmpty && q.ready > 0:
 		return 0, errorf(wire.CodePreconditionFailed, "%s not empty", routing.QueueText(q.name))
-	case ifUnused && len(q.roster.all) > 0:
+	case ifUnused && len(q.consumers.all) > 0:
 		return 0, errorf(wire.CodePreconditionFailed, "%s in use", routing.QueueText(q.name))
 	}
 	n := q.ready
-	q.end()
+	q.markDeleted()
 	return n, nil
 }
 
-// end ends the queue. The topology still has it: unlist removes it from there, when the
-// lock of the queue is released.
-func (q *Queue) end() {
+// markDeleted marks the queue as deleted, drops its messages and cancels its consumers. After
+// releasing the queue's lock, the caller must remove the queue from the topology with
+// unregisterQueue.
+func (q *Queue) markDeleted() {
 	if q.deleted {
 		return
 	}
 	q.deleted = true
-	q.alarm.stop()
+	q.timer.stop()
 	q.clear()
-	consumers := q.roster.all
-	q.roster = roster{}
-	// RabbitMQ tells each channel in the order of the tags.
+	consumers := q.consumers.all
+	q.consumers = consumerSet{}
+	// RabbitMQ cancels the consumers in the order of their tags.
 	slices.SortFunc(consumers, func(a, b *consumer) int { return strings.Compare(a.tag, b.tag) })
 	for _, c := range consumers {
-		c.left = true
+		c.removed = true
 		c.ch.cancelled(c)
 	}
 }
 
 func (q *Queue) checkOwner(o *Owner) error {
-	if isReplies(q.name) {
+	if isDirectReplyTo(q.name) {
 		return routing.NoQueue(q.name)
 	}
 	if q.owner != nil && q.owner != o {
@@ -128,36 +129,37 @@ func (q *Queue) isDeleted() bool {
 	return q.deleted
 }
 
-// asked answers a declaration.
-func (q *Queue) asked() (QueueOK, error) {
+// declareOK returns the reply to queue.declare. The declaration counts as a use of the queue for
+// x-expires.
+func (q *Queue) declareOK() (QueueOK, error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.deleted {
 		return QueueOK{}, routing.NoQueue(q.name)
 	}
-	q.used(q.e.now())
-	return QueueOK{Name: q.name, Messages: q.ready, Consumers: len(q.roster.all) + q.borrowers()}, nil
+	q.touch(q.e.now())
+	return QueueOK{Name: q.name, Messages: q.ready, Consumers: len(q.consumers.all) + q.heldByGet()}, nil
 }
 
-// borrowers is how many messages are with somebody who is no consumer, as by Get. Each
-// counts as a consumer of a quorum queue, as in RabbitMQ.
-func (q *Queue) borrowers() int {
-	if !q.set.quorum {
+// heldByGet returns the number of unacked messages of a quorum queue that no current consumer holds,
+// such as those fetched with Get. RabbitMQ counts each of them as a consumer.
+func (q *Queue) heldByGet() int {
+	if !q.settings.quorum {
 		return 0
 	}
 	n := q.unacked
-	for _, c := range q.roster.all {
+	for _, c := range q.consumers.all {
 		n -= c.unacked
 	}
 	return n
 }
 
 func (q *Queue) declaration() queueargs.Declaration {
-	return queueargs.Declaration{Name: q.name, Durable: q.durable, Exclusive: q.owner != nil, AutoDelete: q.auto, Args: q.args}
+	return queueargs.Declaration{Name: q.name, Durable: q.durable, Exclusive: q.owner != nil, AutoDelete: q.autoDelete, Args: q.args}
 }
 
 func (q *Queue) typeName() string {
-	if q.set.quorum {
+	if q.settings.quorum {
 		return queueargs.Quorum
 	}
 	return queueargs.Classic

@@ -6,16 +6,15 @@ import (
 	"github.com/magne-actors/magne-actors/broker/embedded/internal/queueargs"
 )
 
-// settings are a queue's arguments, as its hot paths want them: negative numbers
-// are no limit.
+// settings holds a queue's arguments as plain values. A negative number means no limit.
 type settings struct {
 	quorum        bool
-	ttl           time.Duration // of messages
-	expires       time.Duration // of the queue
+	ttl           time.Duration // x-message-ttl: how long a message may wait
+	expires       time.Duration // x-expires: how long the queue may be unused before it is deleted
 	maxLength     int64
 	maxBytes      int64
 	overflow      queueargs.Overflow
-	lanes         int
+	priorities    int
 	single        bool
 	deliveryLimit int64
 
@@ -32,7 +31,7 @@ func settingsOf(p *queueargs.Policy) settings {
 		maxLength:     valueOr(p.MaxLength, -1),
 		maxBytes:      valueOr(p.MaxBytes, -1),
 		overflow:      p.Overflow,
-		lanes:         p.MaxPriority + 1,
+		priorities:    p.MaxPriority + 1,
 		single:        p.SingleActive,
 		deliveryLimit: valueOr(p.DeliveryLimit, -1),
 		deadLetters:   p.DeadLetterExchange != nil,

@@ -7,7 +7,7 @@ import (
 	"github.com/magne-actors/magne-actors/broker/embedded/internal/wire"
 )
 
-// outcome is what a client makes of a delivery.
+// outcome is how a client settles a delivery.
 type outcome uint8
 
 const (
@@ -16,13 +16,14 @@ const (
 	reject
 )
 
-// Ack settles a delivery, or all up to tag. An unknown tag is an error (406).
+// Ack acknowledges a delivery or, if multiple is true, all deliveries up to tag. An unknown tag gives
+// 406 PRECONDITION_FAILED.
 func (ch *Channel) Ack(tag uint64, multiple bool) error {
 	return ch.settle(tag, multiple, accept)
 }
 
-// Nack refuses a delivery, or all up to tag: they return to their queue, or are
-// dead-lettered.
+// Nack rejects a delivery or, if multiple is true, all deliveries up to tag. If again is true, the
+// messages are requeued. Otherwise they are dead-lettered or dropped.
 func (ch *Channel) Nack(tag uint64, multiple, again bool) error {
 	if again {
 		return ch.settle(tag, multiple, requeue)
@@ -30,11 +31,11 @@ func (ch *Channel) Nack(tag uint64, multiple, again bool) error {
 	return ch.settle(tag, multiple, reject)
 }
 
-// Reject is Nack of one delivery.
+// Reject is Nack for a single delivery.
 func (ch *Channel) Reject(tag uint64, again bool) error { return ch.Nack(tag, false, again) }
 
-// Recover requeues all that is not settled. Without requeue it is refused (540),
-// as RabbitMQ does.
+// Recover requeues all unacked deliveries. Like RabbitMQ, it fails with 540 NOT_IMPLEMENTED if again
+// (the requeue flag) is false.
 func (ch *Channel) Recover(again bool) error {
 	if !again {
 		return errorf(wire.CodeNotImplemented, "requeue=false")
@@ -44,7 +45,7 @@ func (ch *Channel) Recover(again bool) error {
 
 func (ch *Channel) settle(tag uint64, multiple bool, how outcome) error {
 	ch.mu.Lock()
-	items, ok := ch.unsettled.take(ch.scratch[:0], tag, multiple)
+	items, ok := ch.unacked.take(ch.scratch[:0], tag, multiple)
 	for i := range items {
 		if items[i].c != nil {
 			ch.outstanding--
@@ -58,20 +59,21 @@ func (ch *Channel) settle(tag uint64, multiple bool, how outcome) error {
 	if !ok {
 		return errorf(wire.CodePreconditionFailed, "unknown delivery tag %d", tag)
 	}
-	ch.e.wake(others) // first, or the queues that are settled would take every free place
+	ch.e.wake(others) // first, or the settled queues would use up the freed prefetch slots
 	ch.e.settle(items, how)
 	ch.e.wake(own)
 	if ch.scratch = items; cap(items) > 4096 {
 		ch.scratch = nil
 	}
-	clear(ch.scratch) // queues that are deleted must not be kept
+	clear(ch.scratch) // do not keep deleted queues alive through the buffer
 	return nil
 }
 
-// settle settles deliveries, those of a queue in one step.
-func (e *Engine) settle(items []pending, how outcome) {
+// settle applies an outcome to deliveries. It groups them by queue, so that each queue is locked
+// once.
+func (e *Engine) settle(items []unackedDelivery, how outcome) {
 	if len(items) > 1 {
-		slices.SortStableFunc(items, func(a, b pending) int { return cmp.Compare(a.q.id, b.q.id) })
+		slices.SortStableFunc(items, func(a, b unackedDelivery) int { return cmp.Compare(a.q.id, b.q.id) })
 	}
 	now := e.now()
 	for len(items) > 0 {
@@ -84,34 +86,34 @@ func (e *Engine) settle(items []pending, how outcome) {
 	}
 }
 
-func (q *Queue) settleAll(items []pending, how outcome, now int64) {
+func (q *Queue) settleAll(items []unackedDelivery, how outcome, now int64) {
 	q.mu.Lock()
 	if !q.deleted {
 		q.settle(items, how)
-		q.run(now)
+		q.process(now)
 	}
 	q.unlock()
 }
 
-func (q *Queue) settle(items []pending, how outcome) {
+func (q *Queue) settle(items []unackedDelivery, how outcome) {
 	for i := range items {
 		p := &items[i]
 		if p.c != nil {
 			p.c.unacked--
-			q.roster.unblock(p.c)
+			q.consumers.unblock(p.c)
 		}
-		switch ent := p.l.at(p.seq); how {
+		switch ent := p.pq.at(p.seq); how {
 		case accept:
-			q.done(p.l, p.seq, ent, gone)
+			q.finish(p.pq, p.seq, ent, stateGone)
 		case reject:
-			q.kill(p.l, p.seq, ent, rejected)
+			q.discard(p.pq, p.seq, ent, rejected)
 		case requeue:
 			n := ent.count() + 1
 			ent.setCount(n)
-			if q.set.deliveryLimit >= 0 && int64(n) > q.set.deliveryLimit {
-				q.kill(p.l, p.seq, ent, deliveryLimit)
+			if q.settings.deliveryLimit >= 0 && int64(n) > q.settings.deliveryLimit {
+				q.discard(p.pq, p.seq, ent, deliveryLimit)
 			} else {
-				q.comeBack(p.l, p.seq, ent)
+				q.requeue(p.pq, p.seq, ent)
 			}
 		}
 	}
@@ -120,23 +122,23 @@ func (q *Queue) settle(items []pending, how outcome) {
 	}
 }
 
-// leave ends the consumers of a channel and takes back what is not settled. It
-// reports whether that deleted the queue.
-func (q *Queue) leave(ch *Channel, items []pending) (deleted bool) {
+// closeChannel removes the consumers of a closed channel and requeues its unacked deliveries. It
+// reports whether that deleted an auto-delete queue.
+func (q *Queue) closeChannel(ch *Channel, items []unackedDelivery) (deleted bool) {
 	q.mu.Lock()
 	defer q.unlock()
 	if q.deleted {
 		return false
 	}
 	now := q.e.now()
-	if q.roster.removeAll(ch) {
+	if q.consumers.removeAll(ch) {
 		q.idleSince = now
-		if q.auto && len(q.roster.all) == 0 {
-			q.end()
+		if q.autoDelete && len(q.consumers.all) == 0 {
+			q.markDeleted()
 			return true
 		}
 	}
 	q.settle(items, requeue)
-	q.run(now)
+	q.process(now)
 	return false
 }

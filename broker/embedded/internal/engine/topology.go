@@ -8,25 +8,25 @@ import (
 	"github.com/magne-actors/magne-actors/broker/embedded/internal/wire"
 )
 
-// topology is the exchanges, queues and bindings that there are. Its lock comes before
-// those of queues, and is for changes: publishers read table without it.
+// topology holds the exchanges, queues and bindings. mu serializes changes and is locked before any
+// queue's lock. Publishers read table without locking.
 type topology struct {
-	e       *Engine
-	mu      sync.Mutex
-	table   atomic.Pointer[routing.Table[*Queue]]
-	nextID  uint32   // of the next queue
-	lanes   sync.Map // of durable queues: store number to laneRef
-	journal journal
+	e         *Engine
+	mu        sync.Mutex
+	table     atomic.Pointer[routing.Table[*Queue]]
+	nextID    uint32   // store id for the next new queue
+	byStoreID sync.Map // maps the store ids of durable queues to a queueRef
+	journal   journal
 }
 
-// DeclareExchange declares an exchange; passive only asks whether it is there.
-// It waits for the disk if the exchange is durable and new.
+// DeclareExchange declares an exchange or, if passive is true, only checks that it exists. For a new
+// durable exchange, it waits until the declaration is on disk.
 func (tp *topology) DeclareExchange(spec ExchangeSpec, passive bool) error {
 	if passive {
 		return tp.table.Load().Passive(spec.Name)
 	}
 	spec.Name = routing.CleanName(spec.Name)
-	wait := &journaled{what: "cannot declare " + routing.ExchangeText(spec.Name)}
+	wait := &journalWrite{what: "cannot declare " + routing.ExchangeText(spec.Name)}
 	err := tp.change(wait, func(t *routing.Table[*Queue]) (*routing.Table[*Queue], error) {
 		t, created, err := t.Declare(spec)
 		if err == nil && spec.Durable && (created || tp.journal.unsaved[exchangeKey(spec.Name)] != nil) {
@@ -37,28 +37,29 @@ func (tp *topology) DeclareExchange(spec ExchangeSpec, passive bool) error {
 	return err
 }
 
-// change changes the topology and waits for the journal, unless that refuses.
-func (tp *topology) change(wait *journaled, do func(*routing.Table[*Queue]) (*routing.Table[*Queue], error)) error {
+// change applies do to the routing table and waits until the journal writes are on disk. If the store
+// rejects a write immediately, the table stays unchanged.
+func (tp *topology) change(wait *journalWrite, do func(*routing.Table[*Queue]) (*routing.Table[*Queue], error)) error {
 	tp.mu.Lock()
 	t, err := do(tp.table.Load())
-	if err == nil && !wait.refused() {
+	if err == nil && !wait.failed() {
 		tp.table.Store(t)
 	}
 	tp.mu.Unlock()
 	if err != nil {
 		return err
 	}
-	return tp.saved(wait, nil)
+	return tp.awaitJournal(wait, nil)
 }
 
-// DeleteExchange deletes an exchange and its bindings. One that does not exist
-// is no error, as in RabbitMQ.
+// DeleteExchange deletes an exchange and its bindings. As in RabbitMQ, deleting an exchange that does
+// not exist succeeds.
 func (tp *topology) DeleteExchange(name string, ifUnused bool) error {
-	wait := &journaled{what: "cannot delete " + routing.ExchangeText(name)}
+	wait := &journalWrite{what: "cannot delete " + routing.ExchangeText(routing.CleanName(name))}
 	return tp.change(wait, func(t *routing.Table[*Queue]) (*routing.Table[*Queue], error) {
 		t, gone, err := t.DeleteExchange(name, ifUnused)
 		if err == nil {
-			tp.undo(gone, wait)
+			tp.journalRemovals(gone, wait)
 		}
 		return t, err
 	})
@@ -69,7 +70,7 @@ func (tp *topology) BindExchange(dst, src, key string, args wire.Table) error {
 	return tp.bind(nil, routing.Binding{Source: src, Destination: dst, ToExchange: true, Key: key, Args: args})
 }
 
-// UnbindExchange undoes BindExchange. A binding that does not exist is no error.
+// UnbindExchange removes a binding between exchanges. It succeeds if the binding does not exist.
 func (tp *topology) UnbindExchange(dst, src, key string, args wire.Table) error {
 	return tp.unbind(nil, routing.Binding{Source: src, Destination: dst, ToExchange: true, Key: key, Args: args})
 }
@@ -79,17 +80,17 @@ func (tp *topology) BindQueue(o *Owner, queue, exchange, key string, args wire.T
 	return tp.bind(o, routing.Binding{Source: exchange, Destination: queue, Key: key, Args: args})
 }
 
-// UnbindQueue undoes BindQueue. A binding that does not exist is no error.
+// UnbindQueue removes a queue's binding. It succeeds if the binding does not exist.
 func (tp *topology) UnbindQueue(o *Owner, queue, exchange, key string, args wire.Table) error {
 	return tp.unbind(o, routing.Binding{Source: exchange, Destination: queue, Key: key, Args: args})
 }
 
 func (tp *topology) bind(o *Owner, b routing.Binding) error {
 	b.Source, b.Destination = routing.CleanName(b.Source), routing.CleanName(b.Destination)
-	wait := &journaled{what: "cannot bind to " + routing.ExchangeText(b.Source)}
+	wait := &journalWrite{what: "cannot bind to " + routing.ExchangeText(b.Source)}
 	return tp.change(wait, func(t *routing.Table[*Queue]) (*routing.Table[*Queue], error) {
 		next, added, err := t.Bind(b, func(q *Queue) error { return q.checkOwner(o) })
-		if err == nil && outlives(next, b) && (added || tp.journal.unsaved[bindingKey(b)] != nil) {
+		if err == nil && isDurableBinding(next, b) && (added || tp.journal.unsaved[bindingKey(b)] != nil) {
 			tp.journal.putBinding(b, wait)
 		}
 		return next, err
@@ -97,18 +98,18 @@ func (tp *topology) bind(o *Owner, b routing.Binding) error {
 }
 
 func (tp *topology) unbind(o *Owner, b routing.Binding) error {
-	wait := &journaled{what: "cannot unbind from " + routing.ExchangeText(b.Source)}
+	wait := &journalWrite{what: "cannot unbind from " + routing.ExchangeText(b.Source)}
 	return tp.change(wait, func(t *routing.Table[*Queue]) (*routing.Table[*Queue], error) {
 		t, gone, err := t.Unbind(b, func(q *Queue) error { return q.checkOwner(o) })
 		if err == nil {
-			tp.undo(gone, wait)
+			tp.journalRemovals(gone, wait)
 		}
 		return t, err
 	})
 }
 
-// outlives reports whether both ends of a binding are durable.
-func outlives(t *routing.Table[*Queue], b routing.Binding) bool {
+// isDurableBinding reports whether both ends of a binding are durable.
+func isDurableBinding(t *routing.Table[*Queue], b routing.Binding) bool {
 	src, _ := t.Lookup(b.Source)
 	if b.ToExchange {
 		dst, _ := t.Lookup(b.Destination)
@@ -118,8 +119,8 @@ func outlives(t *routing.Table[*Queue], b routing.Binding) bool {
 	return src.Durable && q.durable
 }
 
-// undo takes out of the journal what is gone.
-func (tp *topology) undo(gone routing.Change, wait *journaled) {
+// journalRemovals deletes the removed durable bindings and exchanges from the journal.
+func (tp *topology) journalRemovals(gone routing.Change, wait *journalWrite) {
 	for _, b := range gone.Unbound {
 		if b.Durable {
 			tp.journal.delete(bindingKey(b), wait)

@@ -6,40 +6,40 @@ import (
 	"github.com/magne-actors/magne-actors/broker/embedded/internal/queueargs"
 )
 
-// alarm is a timer for the first of several moments. One that comes too early does no
-// harm, so it is set again only for an earlier time.
-type alarm struct {
-	timer *time.Timer // nil until it is needed first
-	at    int64       // 0: not set
-	rang  int
+// expiryTimer fires at the earliest of the times it is set to. Firing too early is harmless, so set
+// only ever moves it to an earlier time.
+type expiryTimer struct {
+	timer *time.Timer // created on first use
+	at    int64       // when it fires, in Unix microseconds; 0 if it is not set
+	fired int
 }
 
-func (a *alarm) set(now, at int64, ring func()) {
+func (a *expiryTimer) set(now, at int64, fire func()) {
 	if a.at != 0 && a.at <= at {
 		return
 	}
 	a.at = at
 	if d := time.Duration(max(at-now, 0)) * time.Microsecond; a.timer == nil {
-		a.timer = time.AfterFunc(d, ring)
+		a.timer = time.AfterFunc(d, fire)
 	} else {
 		a.timer.Reset(d)
 	}
 }
 
-func (a *alarm) stop() {
+func (a *expiryTimer) stop() {
 	if a.timer != nil {
 		a.timer.Stop()
 	}
 }
 
-// due reports whether the time of a message is up.
-func (e *entry) due(now int64) bool { return e.expires != 0 && e.expires <= now }
+// isExpired reports whether the message's TTL has passed.
+func (e *entry) isExpired(now int64) bool { return e.expires != 0 && e.expires <= now }
 
-// expiry returns when a message that comes now expires, by its own TTL and the
-// queue's; 0 is never.
+// expiry returns when a newly arrived message expires, using the shorter of its own TTL and the
+// queue's. 0 means never.
 func (q *Queue) expiry(a *arrival) int64 {
 	ttl := a.ttl
-	if t := q.set.ttl; t >= 0 && (ttl < 0 || t.Microseconds() < ttl) {
+	if t := q.settings.ttl; t >= 0 && (ttl < 0 || t.Microseconds() < ttl) {
 		ttl = t.Microseconds()
 	}
 	if ttl < 0 {
@@ -48,101 +48,105 @@ func (q *Queue) expiry(a *arrival) int64 {
 	return a.now + ttl
 }
 
-// trim drops from the head what is too much and what is too old.
+// trim discards messages at the head of the queue that exceed the length limit or have expired, and
+// sets the expiry timer.
 func (q *Queue) trim(now int64) {
-	if q.set.overflow == queueargs.DropHead {
+	if q.settings.overflow == queueargs.DropHead {
 		for q.ready > 0 && q.tooLong(0, 0) && !q.dead.full() {
-			l, seq, ent := q.head()
-			q.kill(l, seq, ent, maxLength)
+			pq, seq, ent := q.head()
+			q.discard(pq, seq, ent, maxLength)
 		}
 	}
-	if q.timed {
+	if q.hasExpiry {
 		q.expire(now)
 		q.arm(now)
 	}
 }
 
-// run does all that a change may have made possible.
-func (q *Queue) run(now int64) {
+// process brings the queue up to date after a change: it discards excess and expired messages and
+// delivers ready ones.
+func (q *Queue) process(now int64) {
 	if q.deleted {
 		return
 	}
 	q.trim(now)
-	if q.dispatch(now, fresh{}); q.timed {
-		q.trim(now) // there is another head
+	if q.dispatch(now, justPublished{}); q.hasExpiry {
+		q.trim(now) // the messages now at the head may have expired too
 	}
 }
 
-// tooLong reports whether the queue is longer than allowed with some more.
+// tooLong reports whether the queue would exceed x-max-length or x-max-length-bytes after adding the
+// given number of messages and bytes.
 func (q *Queue) tooLong(messages int, bytes int64) bool {
-	return q.set.maxLength >= 0 && int64(q.ready+messages) > q.set.maxLength ||
-		q.set.maxBytes >= 0 && q.bytes+bytes > q.set.maxBytes
+	return q.settings.maxLength >= 0 && int64(q.ready+messages) > q.settings.maxLength ||
+		q.settings.maxBytes >= 0 && q.readyBytes+bytes > q.settings.maxBytes
 }
 
-// expire drops what is too old from the head of each lane. What is behind a message
-// that is not waits there, as in RabbitMQ. It reports whether it dropped any.
+// expire discards expired messages at the head of each priority and reports whether there were any.
+// As in RabbitMQ, an expired message behind an unexpired one stays until it reaches the head.
 func (q *Queue) expire(now int64) (any bool) {
-	for i := range q.lanes {
-		l := &q.lanes[i]
+	for i := range q.byPriority {
+		pq := &q.byPriority[i]
 		for !q.dead.full() {
-			seq, ent := l.head()
-			if ent == nil || !ent.due(now) {
+			seq, ent := pq.head()
+			if ent == nil || !ent.isExpired(now) {
 				break
 			}
-			q.kill(l, seq, ent, expired)
+			q.discard(pq, seq, ent, expired)
 			any = true
 		}
 	}
 	return any
 }
 
-// arm sets the alarm for the head that expires first and the end of an unused
-// queue. While as many are dead as may be at once nothing more can expire: an alarm would
-// ring in vain, and at once again, until sendBatch goes on with what is due.
+// arm sets the timer for the next expiry of a message at the head, or of the unused queue itself. It
+// does nothing while the dead-letter batch is full: no message can be discarded then, so the timer
+// would fire in a busy loop. sendBatch resumes expiry when there is room.
 func (q *Queue) arm(now int64) {
 	if q.dead.full() {
 		return
 	}
 	at := int64(0)
-	for i := range q.lanes {
-		if _, ent := q.lanes[i].head(); ent != nil && ent.expires != 0 && (at == 0 || ent.expires < at) {
+	for i := range q.byPriority {
+		if _, ent := q.byPriority[i].head(); ent != nil && ent.expires != 0 && (at == 0 || ent.expires < at) {
 			at = ent.expires
 		}
 	}
-	if q.set.expires > 0 && len(q.roster.all) == 0 {
-		if end := q.idleSince + q.set.expires.Microseconds(); at == 0 || end < at {
+	if q.settings.expires > 0 && len(q.consumers.all) == 0 {
+		if end := q.idleSince + q.settings.expires.Microseconds(); at == 0 || end < at {
 			at = end
 		}
 	}
 	if at != 0 && !q.deleted {
-		q.alarm.set(now, at, q.tick)
+		q.timer.set(now, at, q.onTimer)
 	}
 }
 
-// tick is the alarm.
-func (q *Queue) tick() {
+// onTimer runs when the expiry timer fires. It deletes the queue if it has been unused for x-expires,
+// and otherwise discards expired messages.
+func (q *Queue) onTimer() {
 	q.mu.Lock()
-	q.alarm.at = 0
-	q.alarm.rang++
+	q.timer.at = 0
+	q.timer.fired++
 	now := q.e.now()
 	if q.deleted || q.e.closed.Load() {
 		q.mu.Unlock()
 		return
 	}
-	if x := q.set.expires; x > 0 && len(q.roster.all) == 0 && q.idleSince+x.Microseconds() <= now {
-		q.end()
+	if x := q.settings.expires; x > 0 && len(q.consumers.all) == 0 && q.idleSince+x.Microseconds() <= now {
+		q.markDeleted()
 		q.mu.Unlock()
-		q.e.unlist(q)
+		q.e.unregisterQueue(q)
 		return
 	}
-	q.run(now)
+	q.process(now)
 	q.unlock()
 }
 
-// used says that somebody asked for the queue.
-func (q *Queue) used(now int64) {
+// touch records that the queue was used, which restarts its x-expires period.
+func (q *Queue) touch(now int64) {
 	q.idleSince = now
-	if q.timed {
+	if q.hasExpiry {
 		q.arm(now)
 	}
 }

@@ -36,8 +36,8 @@ func TestMessageTTL(t *testing.T) {
 	})
 }
 
-// TestManyExpireAtOnce: the alarm rings for what it can do something about, and not while
-// the dead letters of those before are on their way.
+// TestManyExpireAtOnce checks that the expiry timer does not keep firing while earlier dead letters
+// are still being sent.
 func TestManyExpireAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const n = 10_000
@@ -224,7 +224,8 @@ func testDeadLetters(t *testing.T, o engine.Options) {
 func TestDeadLetterCycle(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := connect(t, open(t, engine.Options{}))
-		// q -> r -> q, by TTL: nobody rejects, so that the second round is the last.
+		// q -> r -> q by TTL. No consumer rejects the message, so the cycle is broken in the second
+		// round.
 		for _, q := range [][2]string{{"q", "r"}, {"r", "q"}} {
 			c.declare(q[0], wire.Table{
 				"x-dead-letter-exchange": "", "x-dead-letter-routing-key": q[1], "x-message-ttl": int32(10),
@@ -241,7 +242,7 @@ func TestDeadLetterCycle(t *testing.T) {
 				t.Errorf("got %d messages in %s, want none", q.Ready, q.Name)
 			}
 		}
-		// By rejecting it goes round for ever.
+		// A message that is rejected can cycle forever.
 		c.declare("retry", wire.Table{"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "wait"})
 		c.declare("wait", wire.Table{
 			"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "retry", "x-message-ttl": int32(10),

@@ -7,14 +7,14 @@ import (
 	"github.com/magne-actors/magne-actors/broker/embedded/internal/wire"
 )
 
-// check is of the value of one argument. It returns what is wrong as RabbitMQ
-// prints the Erlang term, "{value_negative,-1}", or "".
+// check validates the value of one argument. wrong returns "" for a valid value, and otherwise the
+// problem in the Erlang syntax that RabbitMQ uses, such as "{value_negative,-1}".
 type check struct {
 	name  string
 	wrong func(v any, args wire.Table) string
 }
 
-// checksOf returns the checks of a queue's arguments, in RabbitMQ's order.
+// checksOf returns the checks for the arguments of a queue type, in RabbitMQ's order.
 func checksOf(k *kind) []check {
 	var checks []check
 	for _, c := range []check{
@@ -60,11 +60,11 @@ func term(name string, v any) string { return "{" + name + "," + wire.Term(v) + 
 
 func unacceptable(v any) string { return "{unacceptable_type," + wire.TypeName(v) + "}" }
 
-// quote is for the errors that RabbitMQ has formatted before: it prints the text as
-// an Erlang string.
+// quote puts text in double quotes. RabbitMQ prints some problems as Erlang strings rather than as
+// tuples.
 func quote(text string) string { return `"` + text + `"` }
 
-// ofInteger returns a check of an integer's value.
+// ofInteger returns a check that the value is an integer and passes wrong.
 func ofInteger(wrong func(n int64) string) func(any, wire.Table) string {
 	return func(v any, _ wire.Table) string {
 		n, ok := wire.Integer(v)
@@ -82,7 +82,7 @@ func negative(n int64) string {
 	return ""
 }
 
-// maxExpiry is ten years.
+// maxExpiry is the longest TTL that RabbitMQ accepts: ten years, in milliseconds.
 const maxExpiry = 315_360_000_000
 
 func tooLong(n int64) string {
@@ -157,7 +157,8 @@ func deadLetterKey(v any, args wire.Table) string {
 	return ""
 }
 
-// oneOf returns a check that a value is one of some strings.
+// oneOf returns a check that the value is one of the given strings. It reports any other string as
+// wrong.
 func oneOf(wrong string, values ...string) func(any, wire.Table) string {
 	allowed := set(values)
 	return func(v any, _ wire.Table) string {

@@ -11,12 +11,12 @@ import (
 	"github.com/magne-actors/magne-actors/broker/embedded/internal/wire"
 )
 
-// Consumer is what the arguments of basic.consume mean.
+// Consumer holds the parsed arguments of basic.consume.
 type Consumer struct {
-	Priority int64 // higher ones get messages first
+	Priority int64 // consumers with a higher priority get messages first
 }
 
-// Consume checks the arguments of basic.consume on a queue of the type.
+// Consume validates and parses the arguments of basic.consume for a queue of the given type.
 func Consume(queueName, queueType string, args wire.Table) (Consumer, error) {
 	k := classic
 	if queueType == Quorum {
@@ -40,8 +40,7 @@ func Consume(queueName, queueType string, args wire.Table) (Consumer, error) {
 	return Consumer{Priority: n}, nil
 }
 
-// Expiration reads the property expiration of a message, a number of milliseconds in
-// decimal digits.
+// Expiration parses the expiration property of a message, which is a decimal number of milliseconds.
 func Expiration(s []byte) (time.Duration, error) {
 	digits := s
 	if len(s) > 0 && (s[0] == '+' || s[0] == '-') {
@@ -73,7 +72,7 @@ func expirationError(s []byte, wrong string) error {
 	return refuse("invalid expiration '%s': %s", s, wrong)
 }
 
-// trimNumber writes a number as Erlang does.
+// trimNumber removes a plus sign and leading zeros, to print a number as RabbitMQ does.
 func trimNumber(s string) string {
 	digits := strings.TrimLeft(s, "+-0")
 	if s[0] == '-' {

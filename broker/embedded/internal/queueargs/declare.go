@@ -16,18 +16,18 @@ const (
 	Quorum  = "quorum"
 )
 
-// Overflow is what happens to a message for which a queue has no room.
+// Overflow is what a full queue does with a new message (x-overflow).
 type Overflow uint8
 
-// What may happen: the oldest message goes, the new one is refused, or refused and
-// dead-lettered.
+// A full queue drops its oldest message, rejects the new one, or rejects and dead-letters the new
+// one.
 const (
 	DropHead Overflow = iota
 	RejectPublish
 	RejectPublishDLX
 )
 
-// Declaration is what queue.declare says of a queue.
+// Declaration holds the properties of a queue, as given in queue.declare.
 type Declaration struct {
 	Name       string
 	Durable    bool
@@ -36,33 +36,32 @@ type Declaration struct {
 	Args       wire.Table
 }
 
-// Policy is what the arguments of a queue mean. A nil pointer is no such argument.
+// Policy holds the parsed arguments of a queue. A nil pointer means that the argument is not set.
 type Policy struct {
 	Type string // Classic or Quorum
 
-	Expires    *time.Duration // of the queue, when it is not used; more than 0
-	MessageTTL *time.Duration // of its messages; may be 0
-	MaxLength  *int64         // messages
-	MaxBytes   *int64         // of bodies
+	Expires    *time.Duration // how long the queue may be unused before it is deleted; above 0
+	MessageTTL *time.Duration // how long a message may wait in the queue; may be 0
+	MaxLength  *int64         // maximum number of ready messages
+	MaxBytes   *int64         // maximum total body size of the ready messages
 	Overflow   Overflow
 
 	DeadLetterExchange *string
 	DeadLetterKey      *string
 	DeliveryLimit      *int64 // quorum queues only
 
-	MaxPriority  int // classic queues only; 0 to 255, 0 is no priorities
+	MaxPriority  int // classic queues only; 0 to 255, where 0 turns priorities off
 	SingleActive bool
 }
 
-// Stored returns the declaration as the queue has it: an exclusive queue is not
-// durable.
+// Stored returns the declaration as it takes effect: an exclusive queue is never durable.
 func (d Declaration) Stored() Declaration {
 	d.Durable = d.Durable && !d.Exclusive
 	return d
 }
 
-// Declare checks the declaration of a new queue. The name of the queue, which may be
-// one that the broker chose, is for the texts.
+// Declare validates the declaration of a new queue and parses its arguments. The queue's name, which
+// the broker may have generated, is used only in error texts.
 func Declare(d Declaration) (*Policy, error) {
 	d = d.Stored()
 	if v, ok := d.Args["x-dead-letter-exchange"]; ok {
@@ -89,8 +88,8 @@ func Declare(d Declaration) (*Policy, error) {
 	return policy(t.name, d.Args), nil
 }
 
-// ServerNamed returns an error if the broker may not choose the name of a queue with
-// such arguments. It comes before all other checks.
+// ServerNamed returns an error if a queue with these arguments cannot have a generated name. Only
+// classic queues can. Call it before all other checks.
 func ServerNamed(args wire.Table) error {
 	if t := typeOf(args); t != nil && t.name != Classic {
 		return refuse("Cannot declare a server-named queue for type %s", t.module)
@@ -102,7 +101,7 @@ func refuse(format string, args ...any) *routing.Error {
 	return &routing.Error{Code: wire.CodePreconditionFailed, Text: fmt.Sprintf(format, args...)}
 }
 
-// properties refuses what quorum queues cannot be.
+// properties rejects a quorum queue that is auto-delete, exclusive or not durable.
 func (t *kind) properties(d *Declaration) error {
 	if t.name != Quorum {
 		return nil
@@ -122,7 +121,7 @@ func (t *kind) properties(d *Declaration) error {
 	return nil
 }
 
-// policy takes the values of arguments that have been checked.
+// policy builds the Policy from arguments that have already been validated.
 func policy(name string, args wire.Table) *Policy {
 	p := &Policy{
 		Type:               name,
@@ -138,13 +137,14 @@ func policy(name string, args wire.Table) *Policy {
 	case "reject-publish":
 		p.Overflow = RejectPublish
 	case "reject-publish-dlx":
-		// A quorum queue accepts it, logs that it is invalid, and drops the head.
+		// In RabbitMQ, a quorum queue accepts this value, logs that it is invalid, and uses
+		// drop-head.
 		if name == Classic {
 			p.Overflow = RejectPublishDLX
 		}
 	}
 	if name == Quorum {
-		// It is not checked: what is no number is no limit.
+		// Like RabbitMQ, do not validate this argument: a value that is not a number means no limit.
 		p.DeliveryLimit = number(args, "x-delivery-limit")
 	} else if n := number(args, "x-max-priority"); n != nil {
 		p.MaxPriority = int(*n)
@@ -175,9 +175,9 @@ func text(args wire.Table, name string) *string {
 	return nil
 }
 
-// Equivalent returns an error if a queue that exists cannot be the one that is
-// declared. sameOwner says that the declaration comes from the connection to which
-// the existing queue is exclusive.
+// Equivalent returns an error if a repeated declaration does not match the existing queue. sameOwner
+// reports whether the declaration comes from the connection that owns the existing queue, if that is
+// exclusive.
 func Equivalent(existing, received Declaration, sameOwner bool) error {
 	existing, received = existing.Stored(), received.Stored()
 	if existing.Exclusive != received.Exclusive || existing.Exclusive && !sameOwner {
@@ -203,8 +203,8 @@ func Equivalent(existing, received Declaration, sameOwner bool) error {
 	return nil
 }
 
-// Locked is the error about a queue that is exclusive to another connection, with
-// wire.CodeResourceLocked.
+// Locked returns the wire.CodeResourceLocked error for a queue that is exclusive to another
+// connection.
 func Locked(name string) *routing.Error {
 	return &routing.Error{Code: wire.CodeResourceLocked, Text: "cannot obtain exclusive access to locked " +
 		routing.QueueText(name) + ". It could be originally declared on another connection or the " +

@@ -1,14 +1,14 @@
-// Package queueargs reads what clients say of queues, consumers and messages in
-// arguments: x-message-ttl, x-max-length, x-priority, the property expiration.
+// Package queueargs validates and parses the optional arguments of queues and consumers, such as
+// x-message-ttl, x-max-length and x-priority, and the expiration property of messages.
 //
 //	policy, err := queueargs.Declare(queueargs.Declaration{Name: "q", Durable: true, Args: args})
 //	...
-//	err = queueargs.Equivalent(&existing, &received) // a second declaration
+//	err = queueargs.Equivalent(existing, received, false) // for a repeated declaration
 //
-// It is pure. It accepts and refuses what RabbitMQ 3.10 does, in its words, but for
-// streams, which are refused as a type that nobody knows. Errors are
-// *routing.Error, with wire.CodePreconditionFailed if nothing else is said.
+// The package has no state and does no I/O. It accepts and rejects the same values as RabbitMQ 3.10,
+// with the same error texts, except that it rejects streams as an unknown queue type. Errors have the
+// type *routing.Error and, unless documented otherwise, the code wire.CodePreconditionFailed.
 //
-// Arguments that RabbitMQ does not know are ignored, as it does; those that it
-// knows for another type of queue are refused.
+// As in RabbitMQ, unknown arguments are ignored, and arguments that belong to another queue type are
+// rejected.
 package queueargs

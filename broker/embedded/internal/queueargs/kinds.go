@@ -2,14 +2,14 @@ package queueargs
 
 import "github.com/magne-actors/magne-actors/broker/embedded/internal/wire"
 
-// kind is a type of queue: what RabbitMQ calls it in texts, and the arguments that
-// it has, in the order in which they are compared.
+// kind describes a queue type. module is its name in RabbitMQ's error texts. names lists its
+// arguments in the order in which Equivalent compares them, and args holds them as a set.
 type kind struct {
 	name   string
 	module string
 	names  []string
 	args   map[string]bool
-	// consumer is the arguments of consumers.
+	// consumer is the set of arguments that this type accepts in basic.consume.
 	consumer map[string]bool
 }
 
@@ -32,11 +32,11 @@ var (
 		"x-initial-cluster-size", "x-queue-leader-locator",
 	}, []string{"x-stream-offset", "x-credit"})
 
-	// known and knownConsumer are the arguments that some type of queue has.
+	// known and knownConsumer are the queue and consumer arguments of all queue types together.
 	known         = union(classic.args, quorum.args, stream.args)
 	knownConsumer = union(classic.consumer, quorum.consumer, stream.consumer)
 
-	// declareChecks are the checks of a type, in the order in which they are made.
+	// declareChecks holds the argument checks of each queue type, in the order in which they run.
 	declareChecks = map[string][]check{
 		Classic: checksOf(classic),
 		Quorum:  checksOf(quorum),
@@ -65,8 +65,7 @@ func union(sets ...map[string]bool) map[string]bool {
 	return all
 }
 
-// typeOf returns the kind of queue that the arguments ask for, nil for one that does
-// not exist.
+// typeOf returns the queue type selected by x-queue-type, or nil if it is not supported.
 func typeOf(args wire.Table) *kind {
 	switch v, ok := args["x-queue-type"]; {
 	case !ok || v == Classic:

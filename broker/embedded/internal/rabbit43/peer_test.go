@@ -34,8 +34,8 @@ type peer struct {
 	wrong    []string // what no client may do
 }
 
-// start starts a peer with the queue "work", which ends with the test, and that with
-// an error when a client has done what it may not.
+// start starts a fake broker with the queue "work". It stops when the test ends, and fails the test
+// if a client has broken a rule.
 func start(t *testing.T, cancelOK bool) *peer {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -76,7 +76,7 @@ func (p *peer) dialer() amqp.Dialer {
 	return amqp.Dialer{URL: "amqp://guest:guest@" + p.address + "/"}
 }
 
-// change wakes who waits for something.
+// change wakes the goroutines that wait for a change of state.
 func (p *peer) change() {
 	close(p.changed)
 	p.changed = make(chan struct{})
@@ -290,7 +290,7 @@ func (c *conn) connection(m wire.Method) {
 	}
 }
 
-// fail closes the connection for what no client may do.
+// fail closes the connection because the client has broken a rule.
 func (c *conn) fail(code uint16, text string) {
 	c.p.wrong = append(c.p.wrong, text)
 	c.send(0, &wire.ConnectionClose{ReplyCode: code, ReplyText: wire.ReplyText(code, text)})

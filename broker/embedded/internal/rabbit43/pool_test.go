@@ -16,9 +16,8 @@ import (
 	"github.com/magne-actors/magne-actors/task/codec"
 )
 
-// TestPoolGoesOn: a task that is too slow for the broker costs its pool the consumer and
-// nothing else. The cause is told, what runs is run once, and its result settles the
-// delivery that has come again.
+// TestPoolGoesOn checks that a task that exceeds the broker's consumer timeout only cancels the
+// pool's consumer. The cause is reported, the task runs once, and its result settles the redelivery.
 func TestPoolGoesOn(t *testing.T) {
 	const n = 4
 	p := start(t, true)

@@ -93,7 +93,7 @@ func (p *peer) back(ch *channel, tags []uint64, failed bool) {
 	}
 }
 
-// end is that of a channel: what is unsettled on it was not, by its consumer's failure.
+// end closes a channel and requeues its unacked deliveries, counting them as failed.
 func (p *peer) end(ch *channel) {
 	delete(ch.conn.channels, ch.id)
 	tags := slices.Sorted(maps.Keys(ch.unsettled))
@@ -132,7 +132,7 @@ func (p *peer) forget(ch *channel, tags []uint64) {
 	}
 }
 
-// late has the delivery of a message be too late.
+// late makes a message's delivery exceed the consumer timeout.
 func (p *peer) late(body string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

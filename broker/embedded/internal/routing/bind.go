@@ -2,9 +2,9 @@ package routing
 
 import "github.com/magne-actors/magne-actors/broker/embedded/internal/wire"
 
-// Bind adds a binding; added is false when there is the same one. If access is not
-// nil it decides, by its error, whether the queue that is the destination may be
-// bound; it is called when all else is in order.
+// Bind adds a binding. added is false if an identical binding exists. If access is not nil and the
+// destination is a queue, Bind calls it after validating the request, and an error from it refuses
+// the binding.
 func (t *Table[Q]) Bind(b Binding, access func(Q) error) (_ *Table[Q], added bool, err error) {
 	x, to, err := t.ends(&b)
 	switch {
@@ -37,9 +37,9 @@ func (t *Table[Q]) Bind(b Binding, access func(Q) error) (_ *Table[Q], added boo
 	return &c, true, nil
 }
 
-// Unbind removes a binding, and the exchange that is its source if that is
-// auto-delete and has no other. It is no error if there is no such binding, or not
-// even what it would bind. access is as in Bind, and called only if there is one.
+// Unbind removes a binding. It also deletes the source exchange if that is auto-delete and has no
+// other bindings. Unbind succeeds if the binding, its source or its destination does not exist.
+// access works as in Bind, and is called only if the binding exists.
 func (t *Table[Q]) Unbind(b Binding, access func(Q) error) (*Table[Q], Change, error) {
 	x, to, err := t.ends(&b)
 	if err != nil || x == nil || to == nil {
@@ -61,8 +61,8 @@ func (t *Table[Q]) Unbind(b Binding, access func(Q) error) (*Table[Q], Change, e
 	return &c, change, nil
 }
 
-// ends cleans the names of a binding and finds what it binds, nil if that does not
-// exist.
+// ends removes line breaks from the names in b, and looks up its source exchange and its destination.
+// Either is nil if it does not exist.
 func (t *Table[Q]) ends(b *Binding) (x *exchange[Q], to *target[Q], err error) {
 	b.Source, b.Destination = CleanName(b.Source), CleanName(b.Destination)
 	if b.ToExchange {
@@ -102,7 +102,7 @@ func allowed[Q comparable](b *Binding, to *target[Q], access func(Q) error) erro
 	return access(to.queue)
 }
 
-// durable reports whether the destination is.
+// durable reports whether the binding's destination is durable.
 func (t *Table[Q]) durable(b *Binding) bool {
 	if b.ToExchange {
 		x, ok := t.exchanges.get(b.Destination)
@@ -117,12 +117,12 @@ func (x *exchange[Q]) bindingOf(id string) Binding {
 	return b
 }
 
-// The methods below change the Table, which must be the caller's own copy.
+// The following methods modify the Table in place, so they may be called only on a private copy.
 
-// setSource notes at the destination of a binding that it is there, or is not.
-func (t *Table[Q]) setSource(b *Binding, id string, there bool) {
+// setSource adds the binding to the sources of its destination, or removes it if present is false.
+func (t *Table[Q]) setSource(b *Binding, id string, present bool) {
 	set := func(m pmap[Binding]) pmap[Binding] {
-		if there {
+		if present {
 			return m.with(id, *b)
 		}
 		return m.without(id)
@@ -140,9 +140,9 @@ func (t *Table[Q]) setSource(b *Binding, id string, there bool) {
 	}
 }
 
-// unbind removes a binding that is there from both of its ends.
+// unbind removes an existing binding from both its source and its destination.
 func (t *Table[Q]) unbind(b Binding, change *Change) {
-	id, _ := bindingID(&b) // it could be made when the binding was
+	id, _ := bindingID(&b) // cannot fail: it succeeded when the binding was added
 	if to := t.target(&b); to != nil {
 		if x, ok := t.exchanges.get(b.Source); ok {
 			t.exchanges = t.exchanges.with(b.Source, x.without(id, b, *to))

@@ -2,9 +2,9 @@ package routing
 
 import "github.com/magne-actors/magne-actors/broker/embedded/internal/wire"
 
-// DeleteExchange removes an exchange with its bindings, and the exchanges that are
-// auto-delete and were bound to it only. With ifUnused it is an error if it is the
-// source of a binding. It is none if there is no such exchange.
+// DeleteExchange removes an exchange and its bindings, and any auto-delete exchanges that were bound
+// only to it. With ifUnused, it fails if the exchange is the source of a binding. Deleting an
+// exchange that does not exist succeeds.
 func (t *Table[Q]) DeleteExchange(name string, ifUnused bool) (*Table[Q], Change, error) {
 	name = CleanName(name)
 	if err := notDefault(name); err != nil {
@@ -28,8 +28,8 @@ func (t *Table[Q]) DeleteExchange(name string, ifUnused bool) (*Table[Q], Change
 	return &c, change, nil
 }
 
-// DeleteQueue removes a queue with its bindings, and the exchanges that are
-// auto-delete and were bound to it only.
+// DeleteQueue removes a queue and its bindings, and any auto-delete exchanges that were bound only to
+// it.
 func (t *Table[Q]) DeleteQueue(name string) (*Table[Q], Change) {
 	q, ok := t.queues.get(name)
 	if !ok {
@@ -42,9 +42,9 @@ func (t *Table[Q]) DeleteQueue(name string) (*Table[Q], Change) {
 	return &c, change
 }
 
-// remove removes an exchange that is the source of no binding.
+// remove deletes an exchange that is no longer the source of any binding.
 func (t *Table[Q]) remove(name string, change *Change) {
-	x, ok := t.exchanges.get(name) // without the bindings to itself
+	x, ok := t.exchanges.get(name) // look it up again: its bindings to itself have been removed
 	if !ok {
 		return
 	}
@@ -66,8 +66,7 @@ func (t *Table[Q]) autoDeleteSources(bindings pmap[Binding], change *Change) {
 	}
 }
 
-// autoDelete removes an exchange if it is auto-delete and a binding was the last
-// of those of which it is the source.
+// autoDelete deletes an auto-delete exchange if it is no longer the source of any binding.
 func (t *Table[Q]) autoDelete(name string, change *Change) {
 	if x, ok := t.exchanges.get(name); ok && x.AutoDelete && x.bindings.n == 0 {
 		t.remove(name, change)

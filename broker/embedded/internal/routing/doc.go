@@ -1,5 +1,5 @@
-// Package routing decides which queues a message goes to: exchanges, bindings,
-// and the rules of RabbitMQ 3.10 for declaring, binding and deleting them.
+// Package routing decides which queues a message goes to. It holds the exchanges and bindings, and
+// follows RabbitMQ 3.10's rules for declaring, binding and deleting them.
 //
 //	t := routing.New[*Queue]()
 //	t, _, err := t.Declare(routing.Exchange{Name: "logs", Type: "topic", Durable: true})
@@ -9,16 +9,15 @@
 //
 // # Guarantees
 //
-// A Table never changes. Each change returns another Table that shares with the
-// first what is the same in both, so that a publisher may route by the Table it
-// has while others declare and bind; nothing here blocks, locks or starts a
-// goroutine. Whoever keeps the current Table lets one change be made at a time.
+// A Table is immutable. Each change returns a new Table that shares its unchanged parts with the old
+// one, so publishers can route messages while other clients declare and bind. Nothing in this package
+// blocks, locks or starts a goroutine. The owner of the current Table must serialize changes.
 //
-// A change costs the logarithm of what the Table holds: some 20 µs for a binding
-// when there are 10,000, whatever the type of the exchange.
+// A change takes time logarithmic in the size of the Table. Adding a binding to 10,000 existing ones
+// takes about 20 µs, for every exchange type.
 //
-// Route yields no queue twice. It allocates nothing for a message that a direct
-// exchange, the default exchange included, sends to queues only.
+// Route returns each queue at most once. It does not allocate when a direct exchange, including the
+// default exchange, routes a message only to queues.
 //
-// Errors are *Error. Texts and reply codes are RabbitMQ's.
+// Errors have the type *Error, with RabbitMQ's reply codes and texts.
 package routing

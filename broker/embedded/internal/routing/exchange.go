@@ -6,20 +6,20 @@ import (
 	"github.com/magne-actors/magne-actors/broker/embedded/internal/wire"
 )
 
-// exchange is an exchange with its bindings, and with what finds them for a
-// message: the one of keys, all, words and matches that is for its type.
+// exchange is an exchange with its bindings and an index for matching messages against them. Only the
+// index for the exchange's type is used: keys, all, words or matches.
 type exchange[Q comparable] struct {
 	Exchange
 	alternate    string
 	hasAlternate bool
 
-	bindings pmap[Binding] // by id
-	sources  pmap[Binding] // those of which it is the destination, by source and id
+	bindings pmap[Binding] // bindings from this exchange, by bindingID
+	sources  pmap[Binding] // bindings to this exchange, by sourceID
 
-	keys    pmap[targets[Q]]      // direct, by routing key
-	all     targets[Q]            // fanout
-	words   *topicNode[Q]         // topic
-	matches pmap[headersMatch[Q]] // headers, by id
+	keys    pmap[targets[Q]]      // for a direct exchange: targets by routing key
+	all     targets[Q]            // for a fanout exchange: all targets
+	words   *topicNode[Q]         // for a topic exchange: a trie of the binding keys
+	matches pmap[headersMatch[Q]] // for a headers exchange: conditions by bindingID
 }
 
 func newExchange[Q comparable](x Exchange) *exchange[Q] {
@@ -28,18 +28,18 @@ func newExchange[Q comparable](x Exchange) *exchange[Q] {
 	return n
 }
 
-// target is where a binding leads to.
+// target is the destination of a binding: a queue or an exchange.
 type target[Q comparable] struct {
 	queue Q
-	name  string // "q" or "x", for exchange, and the name
+	name  string // the name, prefixed with "q" for a queue or "x" for an exchange
 }
 
 func (t *target[Q]) toExchange() (name string, ok bool) {
 	return strings.CutPrefix(t.name, "x")
 }
 
-// targets are destinations, each once, with the number of bindings that lead to it
-// from the same place.
+// targets is a set of destinations. It counts the bindings that lead to each, so that a destination
+// is removed only with its last binding.
 type targets[Q comparable] struct{ pmap[counted[Q]] }
 
 type counted[Q comparable] struct {
@@ -63,7 +63,7 @@ func (ts targets[Q]) without(to target[Q]) targets[Q] {
 	return targets[Q]{ts.pmap.without(to.name)}
 }
 
-// with returns the exchange with a binding that it does not have.
+// with returns a copy of the exchange with a new binding added.
 func (x *exchange[Q]) with(id string, b Binding, to target[Q]) *exchange[Q] {
 	c := *x
 	c.bindings = x.bindings.with(id, b)
@@ -81,7 +81,7 @@ func (x *exchange[Q]) with(id string, b Binding, to target[Q]) *exchange[Q] {
 	return &c
 }
 
-// without returns the exchange without a binding that it has.
+// without returns a copy of the exchange with an existing binding removed.
 func (x *exchange[Q]) without(id string, b Binding, to target[Q]) *exchange[Q] {
 	c := *x
 	c.bindings = x.bindings.without(id)
@@ -103,7 +103,7 @@ func (x *exchange[Q]) without(id string, b Binding, to target[Q]) *exchange[Q] {
 	return &c
 }
 
-// bindingID is different for two bindings of an exchange if they are not the same.
+// bindingID returns a key that identifies a binding among those of its source exchange.
 func bindingID(b *Binding) (string, error) {
 	id := make([]byte, 0, 64)
 	kind := byte('q')
@@ -115,13 +115,14 @@ func bindingID(b *Binding) (string, error) {
 	return string(id), err
 }
 
-// appendName appends a name so that it is clear where it ends. Names come from
-// short strings, of up to 255 bytes.
+// appendName appends a name, prefixed with its length. One byte is enough, because names are AMQP
+// short strings.
 func appendName(dst []byte, name string) []byte {
 	return append(append(dst, byte(len(name))), name...)
 }
 
-// sourceID is bindingID among the bindings of all exchanges to one destination.
+// sourceID returns a key that identifies a binding among all bindings to one destination. id is its
+// bindingID.
 func sourceID(source, id string) string {
 	return string(appendName(nil, source)) + id
 }

@@ -9,19 +9,19 @@ import (
 
 const matchArg = "x-match"
 
-// headersMatch is a binding of a headers exchange.
+// headersMatch is the condition and destination of one binding of a headers exchange.
 type headersMatch[Q comparable] struct {
 	to     target[Q]
-	any    bool // one header is enough
+	any    bool // x-match is "any": one matching header is enough
 	fields []headerField
 }
 
 type headerField struct {
 	name  string
-	value any // nil, the void: of any value
+	value any // nil (the AMQP void type) matches any value
 }
 
-// validateMatch checks the arguments of a binding of a headers exchange.
+// validateMatch checks the x-match argument of a binding to a headers exchange.
 func validateMatch(args wire.Table) error {
 	switch v, ok := args[matchArg]; v := v.(type) {
 	case string:
@@ -40,8 +40,8 @@ func validateMatch(args wire.Table) error {
 	}
 }
 
-// newHeadersMatch makes a binding's match of its arguments. Those that begin with
-// "x-" count only if x-match says so.
+// newHeadersMatch builds the condition from a binding's arguments. Arguments that begin with "x-" are
+// included only if x-match ends in "-with-x".
 func newHeadersMatch[Q comparable](args wire.Table, to target[Q]) headersMatch[Q] {
 	m := headersMatch[Q]{to: to}
 	mode, _ := args[matchArg].(string)
@@ -56,7 +56,7 @@ func newHeadersMatch[Q comparable](args wire.Table, to target[Q]) headersMatch[Q
 	return m
 }
 
-// match compares with the encoded headers of a message.
+// match reports whether the encoded headers of a message satisfy the condition.
 func (m *headersMatch[Q]) match(headers []byte) bool {
 	for i := range m.fields {
 		f := &m.fields[i]
@@ -68,8 +68,8 @@ func (m *headersMatch[Q]) match(headers []byte) bool {
 	return !m.any
 }
 
-// equalHeader compares two values as Erlang's == does what RabbitMQ parsed: other
-// than in arguments, an integer may equal a float.
+// equalHeader compares two header values as RabbitMQ does, with Erlang's == operator. Unlike in
+// wire.Equal, an integer can equal a float.
 func equalHeader(a, b any) bool {
 	x, ok := number(a)
 	if ok {
@@ -91,26 +91,15 @@ func (x numeric) equal(y numeric) bool {
 	if x.float {
 		x, y = y, x
 	}
-	// Exactly, as Erlang: y.f is an integer, and the same one.
+	// Compare exactly, as Erlang does: y.f must be a whole number equal to x.i.
 	return y.f == float64(x.i) && y.f < 1<<63 && int64(y.f) == x.i
 }
 
 func number(v any) (numeric, bool) {
+	if n, ok := wire.Integer(v); ok {
+		return numeric{i: n}, true
+	}
 	switch v := v.(type) {
-	case int8:
-		return numeric{i: int64(v)}, true
-	case uint8:
-		return numeric{i: int64(v)}, true
-	case int16:
-		return numeric{i: int64(v)}, true
-	case uint16:
-		return numeric{i: int64(v)}, true
-	case int32:
-		return numeric{i: int64(v)}, true
-	case uint32:
-		return numeric{i: int64(v)}, true
-	case int64:
-		return numeric{i: v}, true
 	case time.Time:
 		return numeric{i: v.Unix()}, true
 	case float32:

@@ -7,22 +7,22 @@ import (
 	"slices"
 )
 
-// pmap is a map that never changes: with and without return another one, which
-// shares all but the path to the key. It is a hash trie of 32 branches. The zero
-// value is empty.
+// pmap is a persistent (immutable) map, implemented as a hash trie with 32 branches per node. with
+// and without return a new map that shares all nodes except those on the path to the key. The zero
+// value is an empty map.
 type pmap[V any] struct {
 	root *node[V]
 	n    int
 }
 
-// node has one slot for each bit set in used, in the order of the bits. Below
-// maxShift the bits of the hash are used up: there slots are in any order.
+// node is a node of the trie. It has one slot for each bit set in used, in bit order. At depth
+// maxShift the hash bits are used up, and the slots form an unordered list.
 type node[V any] struct {
 	used  uint32
 	slots []slot[V]
 }
 
-// slot is an entry, or a node of entries if down is not nil.
+// slot holds a key and value, or a child node if down is not nil.
 type slot[V any] struct {
 	down *node[V]
 	key  string
@@ -35,14 +35,14 @@ const (
 	maxShift   = 60
 )
 
-// seed makes the hashes of names unpredictable to those who choose the names.
+// seed is random, so that clients cannot choose names whose hashes collide.
 var seed = maphash.MakeSeed()
 
 func hash(key string) uint64 { return maphash.String(seed, key) }
 
 func bit(h uint64, shift uint) uint32 { return 1 << (h >> shift & branchMask) }
 
-// at returns the place of a bit among the slots.
+// at returns the index in slots that corresponds to the bit b.
 func (n *node[V]) at(b uint32) int { return bits.OnesCount32(n.used & (b - 1)) }
 
 func (n *node[V]) find(key string) int {
@@ -82,7 +82,7 @@ func (m pmap[V]) has(key string) bool {
 	return ok
 }
 
-// with returns the map with the key's value set.
+// with returns a copy of the map in which key has the value val.
 func (m pmap[V]) with(key string, val V) pmap[V] {
 	root, added := m.root.with(hash(key), 0, key, val)
 	if added {
@@ -112,7 +112,7 @@ func (n *node[V]) with(h uint64, shift uint, key string, val V) (*node[V], bool)
 		if old.key == key {
 			return n.replace(i, leaf), false
 		}
-		// Two keys in one place: both go one level down.
+		// Two keys share this slot, so move both into a new child node.
 		old.down, _ = (*node[V])(nil).with(hash(old.key), shift+branchBits, old.key, old.val)
 	}
 	down, added := old.down.with(h, shift+branchBits, key, val)
@@ -131,7 +131,7 @@ func (n *node[V]) insert(i int, b uint32, s slot[V]) *node[V] {
 	return &node[V]{used: n.used | b, slots: slots}
 }
 
-// without returns the map without the key.
+// without returns a copy of the map with key removed.
 func (m pmap[V]) without(key string) pmap[V] {
 	if !m.has(key) {
 		return m
@@ -139,7 +139,8 @@ func (m pmap[V]) without(key string) pmap[V] {
 	return pmap[V]{root: m.root.without(hash(key), 0, key), n: m.n - 1}
 }
 
-// without takes out a key that is there. It returns nil when nothing is left.
+// without returns a copy of the node with key removed, or nil if the copy would be empty. The key
+// must be present.
 func (n *node[V]) without(h uint64, shift uint, key string) *node[V] {
 	var b uint32
 	var i int
@@ -162,7 +163,7 @@ func (n *node[V]) without(h uint64, shift uint, key string) *node[V] {
 	return c
 }
 
-// all yields the entries in no order.
+// all yields the entries in unspecified order.
 func (m pmap[V]) all() iter.Seq2[string, V] {
 	return func(yield func(string, V) bool) {
 		if m.root != nil {

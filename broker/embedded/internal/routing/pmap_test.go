@@ -28,7 +28,7 @@ func TestMapIsLikeAMap(t *testing.T) {
 			}
 			versions = append(versions, next)
 		}
-		// Older versions have stayed what they were.
+		// Older versions of the map must be unchanged.
 		for _, v := range versions {
 			if got := maps.Collect(v.m.all()); !maps.Equal(got, v.want) || v.m.n != len(v.want) {
 				t.Fatalf("got %v (%d), want %v", got, v.m.n, v.want)
@@ -44,7 +44,7 @@ func TestMapIsLikeAMap(t *testing.T) {
 	})
 }
 
-// Where the bits of their hashes are used up keys are beside one another.
+// Keys whose hash bits are used up are stored in one list.
 func TestMapWithEqualHashes(t *testing.T) {
 	var root *node[int]
 	keys := []string{"a", "b", "c"}

@@ -6,15 +6,16 @@ import (
 	"github.com/magne-actors/magne-actors/broker/embedded/internal/wire"
 )
 
-// Message is what a message is routed by.
+// Message holds the parts of a message that routing depends on.
 type Message struct {
-	Exchange string
-	Key      string
-	More     []string // further routing keys, from the headers CC and BCC
-	Headers  []byte   // the encoded fields of its headers
+	Exchange  string
+	Key       string
+	ExtraKeys []string // additional routing keys from the CC and BCC headers
+	Headers   []byte   // the encoded header table, without its length prefix
 }
 
-// Publishable returns why clients may not publish to an exchange, or nil.
+// Publishable returns an error if the exchange does not exist or is internal, so that clients cannot
+// publish to it.
 func (t *Table[Q]) Publishable(name string) error {
 	x, ok := t.exchanges.get(name)
 	switch {
@@ -26,8 +27,8 @@ func (t *Table[Q]) Publishable(name string) error {
 	return nil
 }
 
-// Route appends the queues that a message goes to, each once, to dst. It reports
-// false if there is no such exchange.
+// Route appends the queues that a message is routed to, without duplicates, to dst. It reports false
+// if the exchange does not exist.
 func (t *Table[Q]) Route(dst []Q, m Message) ([]Q, bool) {
 	if m.Exchange == "" {
 		return t.routeDefault(dst, m), true
@@ -38,23 +39,24 @@ func (t *Table[Q]) Route(dst []Q, m Message) ([]Q, bool) {
 	}
 	w := walk[Q]{table: t, message: m, base: len(dst), dst: dst}
 	w.visit(x)
-	for len(w.ahead) > 0 {
-		last := len(w.ahead) - 1
-		x := w.ahead[last]
-		w.ahead = w.ahead[:last]
+	for len(w.toVisit) > 0 {
+		last := len(w.toVisit) - 1
+		x := w.toVisit[last]
+		w.toVisit = w.toVisit[:last]
 		w.visit(x)
 	}
 	return w.dst, true
 }
 
-// routeDefault routes by the name of the queue. RabbitMQ does so only for what is
-// published to the default exchange: as an alternate exchange it has no bindings.
+// routeDefault routes for the default exchange, where each routing key names a queue. As in RabbitMQ,
+// this applies only to messages published directly to it. Used as an alternate exchange, the default
+// exchange routes nothing.
 func (t *Table[Q]) routeDefault(dst []Q, m Message) []Q {
 	base := len(dst)
 	if q, ok := t.queues.get(m.Key); ok {
 		dst = append(dst, q.value)
 	}
-	for _, key := range m.More {
+	for _, key := range m.ExtraKeys {
 		if q, ok := t.queues.get(key); ok && !slices.Contains(dst[base:], q.value) {
 			dst = append(dst, q.value)
 		}
@@ -62,16 +64,16 @@ func (t *Table[Q]) routeDefault(dst []Q, m Message) []Q {
 	return dst
 }
 
-// walk is the way of one message through exchanges that are bound to one another.
+// walk holds the state of routing one message through exchanges that may be bound to each other.
 type walk[Q comparable] struct {
 	table   *Table[Q]
 	message Message
 	dst     []Q
-	base    int // what is before it in dst is the caller's
+	base    int // the original length of dst; routed queues start at this index
 
-	ahead []*exchange[Q] // to be visited
-	seen  []string       // all that were in ahead
-	has   map[Q]struct{} // the queues in dst, when they are many
+	toVisit []*exchange[Q] // exchanges still to visit
+	seen    []string       // names of all exchanges ever added to toVisit
+	has     map[Q]struct{} // the routed queues as a set, once there are more than fewQueues
 }
 
 func (w *walk[Q]) visit(x *exchange[Q]) {
@@ -99,7 +101,7 @@ func (w *walk[Q]) visit(x *exchange[Q]) {
 func (w *walk[Q]) direct(x *exchange[Q]) (matched bool) {
 	ts, _ := x.keys.get(w.message.Key)
 	matched = w.follow(ts)
-	for _, key := range w.message.More {
+	for _, key := range w.message.ExtraKeys {
 		ts, _ := x.keys.get(key)
 		matched = w.follow(ts) || matched
 	}
@@ -109,7 +111,7 @@ func (w *walk[Q]) direct(x *exchange[Q]) (matched bool) {
 func (w *walk[Q]) topic(x *exchange[Q]) (matched bool) {
 	var space [8]targets[Q]
 	found := x.words.match(space[:0], w.message.Key)
-	for _, key := range w.message.More {
+	for _, key := range w.message.ExtraKeys {
 		found = x.words.match(found, key)
 	}
 	for _, ts := range found {
@@ -118,13 +120,13 @@ func (w *walk[Q]) topic(x *exchange[Q]) (matched bool) {
 	return matched
 }
 
-// follow goes to all targets, and reports whether there are any.
+// follow routes the message to all targets and reports whether there are any.
 func (w *walk[Q]) follow(ts targets[Q]) bool {
 	if ts.root == nil {
 		return false
 	}
-	// The targets are different ones: if they are the first there is no need to look
-	// whether a queue is in dst already.
+	// A targets set has no duplicates, so if no queue has been routed yet, its queues can be appended
+	// without checking for duplicates.
 	w.followNode(ts.root, len(w.dst) == w.base)
 	return true
 }
@@ -150,21 +152,22 @@ func (w *walk[Q]) reach(t *target[Q]) {
 	}
 }
 
-// exchange puts an exchange ahead if it is new to the message.
+// exchange schedules a visit to the named exchange, unless the message has already reached it.
 func (w *walk[Q]) exchange(name string) {
 	if name == w.message.Exchange || slices.Contains(w.seen, name) {
 		return
 	}
 	if x, ok := w.table.exchanges.get(name); ok {
 		w.seen = append(w.seen, name)
-		w.ahead = append(w.ahead, x)
+		w.toVisit = append(w.toVisit, x)
 	}
 }
 
-// fewQueues is up to how many queues comparing with each is quicker than a map.
+// fewQueues is the largest number of routed queues for which reached searches linearly. For more, it
+// uses a map, so that routing to many queues does not take quadratic time.
 const fewQueues = 32
 
-// reached reports whether a queue is in dst. If it is not it is put there next.
+// reached reports whether the queue is already in dst. If not, the caller must append it.
 func (w *walk[Q]) reached(q Q) bool {
 	queues := w.dst[w.base:]
 	if len(queues) <= fewQueues {
@@ -173,7 +176,7 @@ func (w *walk[Q]) reached(q Q) bool {
 	if w.has == nil {
 		w.has = make(map[Q]struct{}, 2*len(queues))
 	}
-	// What follow appended since is not in the map yet.
+	// Add the queues that were appended to dst since the last call.
 	for i := len(w.has); i < len(queues); i++ {
 		w.has[queues[i]] = struct{}{}
 	}

@@ -18,51 +18,50 @@ const (
 	Headers = "headers"
 )
 
-// Exchange is what exchange.declare says of an exchange.
+// Exchange holds the properties of an exchange, as given in exchange.declare.
 type Exchange struct {
 	Name       string
 	Type       string
 	Durable    bool
-	AutoDelete bool // goes when its last binding as a source goes
-	Internal   bool // takes messages from other exchanges only
+	AutoDelete bool // deleted when the last binding from it is removed
+	Internal   bool // receives messages only from other exchanges, not from publishers
 	Args       wire.Table
 }
 
-// Alternate returns the name in the argument alternate-exchange, and whether there
-// is one.
+// Alternate returns the value of the alternate-exchange argument, and whether it is set.
 func (x Exchange) Alternate() (name string, ok bool) {
 	name, ok = x.Args[alternateArg].(string)
 	return name, ok
 }
 
-// Binding leads from an exchange to a queue or an exchange. Two bindings are the
-// same when all that a client says of them is: Key and Args too.
+// Binding routes messages from an exchange to a queue or to another exchange. Two bindings are
+// identical if they have the same source, destination, Key and Args.
 type Binding struct {
 	Source      string
 	Destination string
 	ToExchange  bool // Destination is an exchange
 	Key         string
 	Args        wire.Table
-	// Durable says whether it outlives the broker, which it does when both ends do.
-	// A Table sets it in what it returns and ignores it in what it is given.
+	// Durable reports whether the binding survives a restart, which requires both ends to be durable.
+	// A Table sets it in results and ignores it in arguments.
 	Durable bool
 }
 
-// Change is what went together with what was taken away.
+// Change lists everything that a deletion or unbind has removed.
 type Change struct {
-	Unbound []Binding  // all bindings that are no more, in no order
-	Deleted []Exchange // the exchanges, auto-deleted ones too
+	Unbound []Binding  // the removed bindings, in unspecified order
+	Deleted []Exchange // the deleted exchanges, including auto-deleted ones
 }
 
-// Table has the exchanges, queues and bindings of a broker. Q is what stands for a
-// queue. The methods which change it return the Table after the change, and the
-// same Table when there is an error or nothing to change.
+// Table holds the exchanges, queues and bindings of a broker. Q is the caller's type for a queue. A
+// Table is immutable: a method that changes it returns a new Table, or the same one if it fails or
+// changes nothing.
 type Table[Q comparable] struct {
 	exchanges pmap[*exchange[Q]]
 	queues    pmap[*queue[Q]]
 }
 
-// queue is the destination of its bindings, which are by source and id.
+// queue is a queue together with the bindings to it, which are keyed by sourceID.
 type queue[Q comparable] struct {
 	value   Q
 	durable bool
@@ -71,7 +70,7 @@ type queue[Q comparable] struct {
 
 const alternateArg = "alternate-exchange"
 
-// New returns a Table with the exchanges that every broker has.
+// New returns a Table with the default exchange and the predeclared amq.* exchanges.
 func New[Q comparable]() *Table[Q] {
 	t := &Table[Q]{}
 	for _, x := range []Exchange{
@@ -89,14 +88,14 @@ func New[Q comparable]() *Table[Q] {
 	return t
 }
 
-// Predeclared reports whether every broker has an exchange of that name, so that
-// it need not be stored.
+// Predeclared reports whether the name is reserved for the exchanges that every broker has. They
+// cannot be deleted and need not be stored.
 func Predeclared(name string) bool {
 	return name == "" || strings.HasPrefix(name, "amq.")
 }
 
-// Declare adds an exchange. When there is one of that name, it reports created
-// false, and an error unless the two are equivalent.
+// Declare adds an exchange. If one with that name exists, created is false, and Declare fails unless
+// the two are equivalent.
 func (t *Table[Q]) Declare(x Exchange) (_ *Table[Q], created bool, err error) {
 	switch x.Type {
 	case Direct, Fanout, Topic, Headers:
@@ -129,7 +128,8 @@ func notDefault(name string) error {
 	return nil
 }
 
-// equivalent compares in RabbitMQ's order: the text is about the first difference.
+// equivalent returns an error that describes the first difference between two declarations. It
+// compares in RabbitMQ's order, so that it reports the same difference.
 func equivalent(old, now *Exchange) error {
 	refuse := func(field, difference string) error {
 		return errorf(wire.CodePreconditionFailed, "inequivalent arg '%s' for %s: %s",
@@ -156,8 +156,7 @@ func equivalent(old, now *Exchange) error {
 	return nil
 }
 
-// Passive returns what exchange.declare does that is passive: nil if there is an
-// exchange of that name.
+// Passive implements a passive exchange.declare. It returns nil if the exchange exists.
 func (t *Table[Q]) Passive(name string) error {
 	name = CleanName(name)
 	if err := notDefault(name); err != nil {
@@ -169,7 +168,7 @@ func (t *Table[Q]) Passive(name string) error {
 	return nil
 }
 
-// Lookup returns the exchange of that name.
+// Lookup returns the exchange with the given name.
 func (t *Table[Q]) Lookup(name string) (Exchange, bool) {
 	if x, ok := t.exchanges.get(name); ok {
 		return x.Exchange, true
@@ -177,7 +176,7 @@ func (t *Table[Q]) Lookup(name string) (Exchange, bool) {
 	return Exchange{}, false
 }
 
-// Exchanges yields all exchanges in the order of their names.
+// Exchanges yields all exchanges, sorted by name.
 func (t *Table[Q]) Exchanges() iter.Seq[Exchange] {
 	return func(yield func(Exchange) bool) {
 		xs := maps.Collect(t.exchanges.all())
@@ -189,8 +188,8 @@ func (t *Table[Q]) Exchanges() iter.Seq[Exchange] {
 	}
 }
 
-// Bindings yields the bindings of which the exchange is the source, in no order.
-// Those of every queue to the default exchange are not among them.
+// Bindings yields the bindings from the exchange source, in unspecified order. It omits the implicit
+// bindings of the default exchange.
 func (t *Table[Q]) Bindings(source string) iter.Seq[Binding] {
 	return func(yield func(Binding) bool) {
 		x, ok := t.exchanges.get(source)
@@ -205,23 +204,7 @@ func (t *Table[Q]) Bindings(source string) iter.Seq[Binding] {
 	}
 }
 
-// BindingsTo yields the bindings of which the queue is the destination, in no
-// order, but not the one to the default exchange.
-func (t *Table[Q]) BindingsTo(name string) iter.Seq[Binding] {
-	return func(yield func(Binding) bool) {
-		q, ok := t.queues.get(name)
-		if !ok {
-			return
-		}
-		for _, b := range q.sources.all() {
-			if !yield(b) {
-				return
-			}
-		}
-	}
-}
-
-// Queue returns what stands for the queue of that name.
+// Queue returns the queue with the given name.
 func (t *Table[Q]) Queue(name string) (q Q, ok bool) {
 	if n, ok := t.queues.get(name); ok {
 		return n.value, true
@@ -229,7 +212,7 @@ func (t *Table[Q]) Queue(name string) (q Q, ok bool) {
 	return q, false
 }
 
-// Queues yields all queues in no order.
+// Queues yields all queues in unspecified order.
 func (t *Table[Q]) Queues() iter.Seq2[string, Q] {
 	return func(yield func(string, Q) bool) {
 		for name, n := range t.queues.all() {
@@ -243,8 +226,7 @@ func (t *Table[Q]) Queues() iter.Seq2[string, Q] {
 // QueueCount returns the number of queues.
 func (t *Table[Q]) QueueCount() int { return t.queues.n }
 
-// AddQueue adds a queue, which the default exchange routes to from then on. It
-// must not be there already.
+// AddQueue adds a queue, which must not exist yet. The default exchange routes to it from then on.
 func (t *Table[Q]) AddQueue(name string, q Q, durable bool) *Table[Q] {
 	return &Table[Q]{exchanges: t.exchanges, queues: t.queues.with(name, &queue[Q]{value: q, durable: durable})}
 }

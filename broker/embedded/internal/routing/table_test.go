@@ -161,17 +161,17 @@ func TestRoute(t *testing.T) {
 		want string
 	}{
 		{routing.Message{Key: "a"}, "a"},
-		{routing.Message{Key: "a", More: []string{"b", "a", "nix"}}, "a b"},
+		{routing.Message{Key: "a", ExtraKeys: []string{"b", "a", "nix"}}, "a b"},
 		{routing.Message{Key: "nix"}, ""},
 		{routing.Message{Exchange: "nix"}, "no exchange"},
 		{routing.Message{Exchange: "d", Key: "k"}, "a"},
 		{routing.Message{Exchange: "d", Key: "K"}, ""},
-		{routing.Message{Exchange: "d", Key: "k", More: []string{"k", "k2"}}, "a b"},
+		{routing.Message{Exchange: "d", Key: "k", ExtraKeys: []string{"k", "k2"}}, "a b"},
 		{routing.Message{Exchange: "f", Key: "any"}, "a b c"},
 		{routing.Message{Exchange: "loop"}, "a b c"},
 		{routing.Message{Exchange: "alt", Key: "k"}, "c"},
 		{routing.Message{Exchange: "alt", Key: "other"}, "a b c"},
-		{routing.Message{Exchange: "alt", Key: "other", More: []string{"k"}}, "c"},
+		{routing.Message{Exchange: "alt", Key: "other", ExtraKeys: []string{"k"}}, "c"},
 		{routing.Message{Exchange: "toDefault", Key: "a"}, ""},
 		{routing.Message{Exchange: "toNothing", Key: "a"}, ""},
 	} {
@@ -267,8 +267,8 @@ func TestDeleting(t *testing.T) {
 	if got, change := tb.DeleteQueue("nix"); got != tb || change.Unbound != nil {
 		t.Errorf("a queue that is not there: %v", change)
 	}
-	// What was made of a table has not changed it.
-	if n := len(slices.Collect(tb.BindingsTo("q"))); n != 3 {
+	// Deriving new tables must not change the original.
+	if n := len(tb.QueueBindings("q")); n != 3 {
 		t.Errorf("the first table has %d bindings to q, want 3", n)
 	}
 }
@@ -333,7 +333,7 @@ func TestBothEndsAgree(t *testing.T) {
 			t.Fatalf("got %v, want %v", got, all)
 		}
 		for _, q := range []string{"p", "q"} {
-			for b := range tb.BindingsTo(q) {
+			for _, b := range tb.QueueBindings(q) {
 				if !all[text(b)] {
 					t.Fatalf("queue %s has %v", q, b)
 				}

@@ -5,17 +5,17 @@ import (
 	"strings"
 )
 
-// topicNode is what the binding keys of a topic exchange have in common up to some
-// word. nil is an empty one.
+// topicNode is a node in the trie of a topic exchange's binding keys, which has one level per word.
+// nil is an empty trie.
 type topicNode[Q comparable] struct {
-	ends  targets[Q]          // of the keys that end here
-	words pmap[*topicNode[Q]] // by the next word; "*" and "#" are such, too
-	star  *topicNode[Q]       // words at "*"
-	hash  *topicNode[Q]       // words at "#"
+	ends  targets[Q]          // targets of the binding keys that end at this node
+	words pmap[*topicNode[Q]] // children by next word, including "*" and "#"
+	star  *topicNode[Q]       // shortcut to the child for "*"
+	hash  *topicNode[Q]       // shortcut to the child for "#"
 }
 
-// splitKey returns the words of a routing or binding key. As in RabbitMQ an empty
-// key has none, and "a." has two.
+// splitKey splits a routing or binding key into its dot-separated words. As in RabbitMQ, an empty key
+// has no words, and "a." has two.
 func splitKey(key string) []string {
 	if key == "" {
 		return nil
@@ -31,8 +31,8 @@ func (n *topicNode[Q]) next(word string) *topicNode[Q] {
 	return down
 }
 
-// set returns the node with another one, nil for none, at the next word; nil if it
-// is empty then.
+// set returns a copy of the node in which down is the child for word. A nil down removes the child.
+// set returns nil if the copy would be empty.
 func (n *topicNode[Q]) set(word string, down *topicNode[Q]) *topicNode[Q] {
 	c := topicNode[Q]{}
 	if n != nil {
@@ -83,19 +83,18 @@ func (n *topicNode[Q]) without(words []string, to target[Q]) *topicNode[Q] {
 	return c.orNil()
 }
 
-// match appends the targets of the binding keys that match a routing key: "*" for
-// one word, "#" for any number of words.
+// match appends the targets of all binding keys that match a routing key. In a binding key, "*"
+// matches one word and "#" matches any number of words.
 //
-// It goes through the words once, with all nodes that the words so far can lead to.
-// Trying one "#" after the other instead takes time that grows exponentially with
-// their number.
+// match makes a single pass over the words, tracking every node that the words so far can reach.
+// Backtracking would take time exponential in the number of "#" wildcards.
 func (n *topicNode[Q]) match(dst []targets[Q], key string) []targets[Q] {
 	if n == nil {
 		return dst
 	}
 	var space [2][16]*topicNode[Q]
 	now, then := space[0][:0], space[1][:0]
-	// Words after "#" may be skipped, so once its node is reached it stays.
+	// A "#" node can consume any number of words, so once reached it stays in the set.
 	var hashes []*topicNode[Q]
 	reach := func(set []*topicNode[Q], n *topicNode[Q]) []*topicNode[Q] {
 		for set = append(set, n); n.hash != nil && !slices.Contains(hashes, n.hash); n = n.hash {

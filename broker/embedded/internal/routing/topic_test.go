@@ -10,7 +10,7 @@ import (
 	"github.com/magne-actors/magne-actors/broker/embedded/internal/routing"
 )
 
-// naive is the definition of a match.
+// naive is the reference implementation of topic matching.
 func naive(binding, key []string) bool {
 	switch {
 	case len(binding) == 0:
@@ -109,7 +109,7 @@ func TestTopicExchange(t *testing.T) {
 	})
 }
 
-// A key made to keep a matcher busy that tries one way after the other.
+// This key would take a backtracking matcher exponential time.
 func TestTopicTakesNoExponentialTime(t *testing.T) {
 	binding := strings.Repeat("#.a.", 60) + "b"
 	key := strings.Repeat("a.", 120) + "c"

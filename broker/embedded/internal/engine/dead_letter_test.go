@@ -32,8 +32,8 @@ func connectGated(t *testing.T, e *engine.Engine, queue string) *gated {
 	return g
 }
 
-// Publishers are held up by the dead letters that they make, but none has to send
-// those of all the others.
+// Publishers are slowed down by the dead letters that they cause, but no publisher has to send those
+// of all the others.
 func TestBurialsUnderLoad(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const n = 1000
@@ -116,7 +116,7 @@ func TestDeleteWhilePublishersWait(t *testing.T) {
 	})
 }
 
-// A clean Close in the middle of a burial doubles nothing and loses nothing.
+// A clean Close during dead-lettering neither duplicates nor loses messages.
 func TestCloseDuringBurial(t *testing.T) {
 	const n = 2000
 	dir := t.TempDir()

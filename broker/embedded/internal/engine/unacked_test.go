@@ -7,11 +7,11 @@ import (
 	"pgregory.net/rapid"
 )
 
-// A plain slice does the same.
+// This test compares an unackedList with a plain slice.
 func TestUnsettled(t *testing.T) {
 	q := &Queue{}
 	rapid.Check(t, func(t *rapid.T) {
-		var u unsettled
+		var u unackedList
 		var want []uint64
 		tag := uint64(0)
 		t.Repeat(map[string]func(*rapid.T){
@@ -26,7 +26,7 @@ func TestUnsettled(t *testing.T) {
 			"add": func(t *rapid.T) {
 				for range rapid.IntRange(1, 100).Draw(t, "n") {
 					tag += rapid.Uint64Range(1, 2).Draw(t, "step")
-					u.add(pending{tag: tag, q: q})
+					u.add(unackedDelivery{tag: tag, q: q})
 					want = append(want, tag)
 				}
 			},
@@ -65,10 +65,10 @@ func TestUnsettled(t *testing.T) {
 }
 
 func TestUnsettledDoesNotGrow(t *testing.T) {
-	var u unsettled
-	u.add(pending{tag: 1, q: &Queue{}}) // stays
+	var u unackedList
+	u.add(unackedDelivery{tag: 1, q: &Queue{}}) // stays
 	for tag := uint64(2); tag < 100_000; tag++ {
-		u.add(pending{tag: tag, q: &Queue{}})
+		u.add(unackedDelivery{tag: tag, q: &Queue{}})
 		if tag > 10 {
 			if _, ok := u.take(nil, tag-5, false); !ok {
 				t.Fatal("not there")

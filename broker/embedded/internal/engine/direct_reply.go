@@ -7,13 +7,13 @@ import (
 	"github.com/magne-actors/magne-actors/broker/embedded/internal/wire"
 )
 
-// repliesName is RabbitMQ's direct reply-to. A client consumes from it as if it were a
-// queue, and names it as reply_to of the messages that it publishes on the same channel:
-// they get the name of a queue of that consumer alone, to which whoever answers publishes.
-// Nobody else sees that queue, and it ends with the consumer.
-const repliesName = "amq.rabbitmq.reply-to"
+// directReplyTo is the pseudo-queue of RabbitMQ's direct reply-to feature. A client consumes from it,
+// and sets it as reply_to on messages that it publishes on the same channel. The engine replaces that
+// value with the name of a private queue for the consumer, and the responder publishes its reply
+// there. The private queue is hidden from other clients and is deleted with the consumer.
+const directReplyTo = "amq.rabbitmq.reply-to"
 
-// consumeReplies is Consume for repliesName.
+// consumeReplies starts a direct reply-to consumer and creates its private queue.
 func (ch *Channel) consumeReplies(s ConsumeSpec, started func(tag string)) error {
 	switch {
 	case !s.NoAck:
@@ -21,7 +21,7 @@ func (ch *Channel) consumeReplies(s ConsumeSpec, started func(tag string)) error
 	case ch.replyTo() != "":
 		return errorf(wire.CodePreconditionFailed, "reply consumer already set")
 	}
-	q, _, err := ch.e.declareQueue(nil, QueueSpec{Name: randomName(repliesName + "."), AutoDelete: true})
+	q, _, err := ch.e.declareQueue(nil, QueueSpec{Name: randomName(directReplyTo + "."), AutoDelete: true})
 	if err != nil {
 		return err
 	}
@@ -32,15 +32,15 @@ func (ch *Channel) consumeReplies(s ConsumeSpec, started func(tag string)) error
 	ch.mu.Lock()
 	ch.replies = c
 	ch.mu.Unlock()
-	if err = q.enlist(c, started); ch.replyTo() == "" { // the channel was closed meanwhile
+	if err = q.addConsumer(c, started); ch.replyTo() == "" { // the channel was closed meanwhile
 		_, _ = q.delete(false, false)
-		ch.e.unlist(q)
+		ch.e.unregisterQueue(q)
 	}
 	return err
 }
 
-// replyTo is the name that answers to this channel are published to, "" if it does not
-// consume them. ch may be nil.
+// replyTo returns the name of the channel's private reply queue, or "" if the channel has no direct
+// reply-to consumer. ch may be nil.
 func (ch *Channel) replyTo() string {
 	if ch == nil {
 		return ""
@@ -53,7 +53,7 @@ func (ch *Channel) replyTo() string {
 	return ""
 }
 
-// withReplyTo returns the properties of a message that asks for an answer to ch.
+// withReplyTo returns the properties with reply_to set to the channel's private reply queue.
 func (ch *Channel) withReplyTo(props []byte) ([]byte, error) {
 	name := ch.replyTo()
 	if name == "" {
@@ -67,14 +67,14 @@ func (ch *Channel) withReplyTo(props []byte) ([]byte, error) {
 	return p.AppendRaw(nil)
 }
 
-func isReplies(name string) bool {
-	return name == repliesName || strings.HasPrefix(name, repliesName+".")
+func isDirectReplyTo(name string) bool {
+	return name == directReplyTo || strings.HasPrefix(name, directReplyTo+".")
 }
 
-// declareReplies answers whether somebody waits for answers, which is all that can be
-// declared.
+// declareReplies handles queue.declare for a direct reply-to name. It creates nothing, and only
+// reports whether the reply consumer still exists.
 func (tp *topology) declareReplies(name string) (QueueOK, error) {
-	if q, ok := tp.table.Load().Queue(name); name != repliesName && (!ok || q.isDeleted()) {
+	if q, ok := tp.table.Load().Queue(name); name != directReplyTo && (!ok || q.isDeleted()) {
 		return QueueOK{}, routing.NoQueue(name)
 	}
 	return QueueOK{Name: name, Consumers: 1}, nil

@@ -7,10 +7,10 @@ import (
 	"pgregory.net/rapid"
 )
 
-// A sorted slice of what is ready does the same.
-func TestLane(t *testing.T) {
+// TestPriorityQueue compares a priorityQueue with a sorted slice of the ready messages.
+func TestPriorityQueue(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		l := lane{next: 1}
+		l := priorityQueue{next: 1}
 		var wanted, away []uint64
 		t.Repeat(map[string]func(*rapid.T){
 			"": func(t *rapid.T) {
@@ -32,13 +32,13 @@ func TestLane(t *testing.T) {
 				}
 			},
 			"leave": func(t *rapid.T) {
-				to := rapid.SampledFrom([]state{gone, out}).Draw(t, "to")
+				to := rapid.SampledFrom([]state{stateGone, stateUnacked}).Draw(t, "to")
 				for range rapid.IntRange(1, 100).Draw(t, "n") {
 					seq, ent := l.head()
 					if ent == nil {
 						return
 					}
-					if l.leave(seq, ent, to); to == out {
+					if l.takeHead(seq, ent, to); to == stateUnacked {
 						away = append(away, seq)
 					}
 					wanted = wanted[1:]
@@ -52,11 +52,11 @@ func TestLane(t *testing.T) {
 				seq := away[i]
 				away = slices.Delete(away, i, i+1)
 				if rapid.Bool().Draw(t, "remove") {
-					l.at(seq).setState(gone)
+					l.at(seq).setState(stateGone)
 					l.remove(seq)
 					return
 				}
-				l.giveBack(seq, l.at(seq))
+				l.requeue(seq, l.at(seq))
 				at, _ := slices.BinarySearch(wanted, seq)
 				wanted = slices.Insert(wanted, at, seq)
 			},
@@ -64,13 +64,13 @@ func TestLane(t *testing.T) {
 	})
 }
 
-func TestLaneGivesMemoryBack(t *testing.T) {
-	l := lane{next: 1}
+func TestPriorityQueueFreesMemory(t *testing.T) {
+	l := priorityQueue{next: 1}
 	seq := l.add(entry{}) // stays long
-	l.leave(seq, l.at(seq), out)
+	l.takeHead(seq, l.at(seq), stateUnacked)
 	for range 100_000 {
 		seq := l.add(entry{})
-		l.leave(seq, l.at(seq), gone)
+		l.takeHead(seq, l.at(seq), stateGone)
 	}
 	n := 0
 	for _, c := range l.chunks {
@@ -81,15 +81,15 @@ func TestLaneGivesMemoryBack(t *testing.T) {
 	if n != 2 {
 		t.Errorf("got %d chunks, want that of the old message and the last", n)
 	}
-	l.at(seq).setState(gone)
+	l.at(seq).setState(stateGone)
 	if l.remove(seq); len(l.chunks) != 1 {
 		t.Errorf("got %d places for chunks, want 1", len(l.chunks))
 	}
 }
 
 // The log may have an old message behind newer ones.
-func TestLaneTakesAnOldMessage(t *testing.T) {
-	l := lane{next: 1}
+func TestPriorityQueueInsertsAnOldMessage(t *testing.T) {
+	l := priorityQueue{next: 1}
 	for _, seq := range []uint64{1000, 1001, 3, 500} {
 		l.put(seq, entry{})
 	}
@@ -98,7 +98,7 @@ func TestLaneTakesAnOldMessage(t *testing.T) {
 		if seq != want {
 			t.Fatalf("got %d, want %d", seq, want)
 		}
-		l.leave(seq, ent, gone)
+		l.takeHead(seq, ent, stateGone)
 	}
 	if seq := l.add(entry{}); seq != 1002 {
 		t.Errorf("got %d for the next message, want 1002", seq)
