@@ -6,14 +6,14 @@ import (
 	"unicode/utf8"
 )
 
-// arguments reads the arguments of any method, field by field. Bits that follow one
-// another share an octet, of which the first has the lowest.
+// arguments decodes the arguments of a method into the fields of m, using reflection. Consecutive
+// booleans are packed into one byte, lowest bit first.
 func (d *decoder) arguments(m Method) {
 	v := reflect.ValueOf(m).Elem()
 	var bits uint8
 	place := 0
 	for _, f := range v.Fields() {
-		if !f.CanSet() { // reserved: it is read for nobody
+		if !f.CanSet() { // a reserved argument: decode it and discard the value
 			f = reflect.New(f.Type()).Elem()
 		}
 		if f.Kind() != reflect.Bool {
@@ -47,8 +47,8 @@ func (d *decoder) arguments(m Method) {
 	}
 }
 
-// hasContent reports whether a message follows the method. RabbitMQ asks of the strings
-// of all others that they are UTF-8.
+// hasContent reports whether a message follows the method. RabbitMQ requires the short strings of all
+// other methods to be valid UTF-8.
 func hasContent(m Method) bool {
 	switch m.(type) {
 	case *BasicPublish, *BasicReturn, *BasicDeliver, *BasicGetOk:
@@ -57,9 +57,10 @@ func hasContent(m Method) bool {
 	return false
 }
 
-var errNotUTF8 error = &FrameError{Text: "Malformed UTF-8 in shortstr"} // RabbitMQ's words
+var errNotUTF8 error = &FrameError{Text: "Malformed UTF-8 in shortstr"} // RabbitMQ's text
 
-// appendArguments writes what arguments reads.
+// appendArguments encodes the fields of m as the method's arguments. It is the inverse of
+// decoder.arguments.
 func appendArguments(b []byte, m Method) []byte {
 	v := reflect.ValueOf(m).Elem()
 	place := 0

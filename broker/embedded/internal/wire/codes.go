@@ -1,6 +1,6 @@
 package wire
 
-// Numbers of the classes.
+// The ids of the AMQP method classes.
 const (
 	ClassConnection uint16 = 10
 	ClassChannel    uint16 = 20
@@ -11,7 +11,7 @@ const (
 	ClassConfirm    uint16 = 85
 )
 
-// Reply codes, in the close methods and in basic.return.
+// Reply codes, used in connection.close, channel.close and basic.return.
 const (
 	CodeReplySuccess       uint16 = 200
 	CodeContentTooLarge    uint16 = 311
@@ -34,7 +34,7 @@ const (
 	CodeInternalError      uint16 = 541
 )
 
-// codeNames are how RabbitMQ begins its reply texts.
+// codeNames holds the name with which RabbitMQ begins the reply text for each code.
 var codeNames = map[uint16]string{
 	CodeContentTooLarge:    "CONTENT_TOO_LARGE",
 	CodeNoRoute:            "NO_ROUTE",
@@ -56,12 +56,11 @@ var codeNames = map[uint16]string{
 	CodeInternalError:      "INTERNAL_ERROR",
 }
 
-// CodeName returns the name of a reply code as RabbitMQ begins its reply texts,
-// "NOT_FOUND"; "" of an unknown one.
+// CodeName returns the name of a reply code, such as "NOT_FOUND", or "" if the code is unknown.
 func CodeName(code uint16) string { return codeNames[code] }
 
-// HardError reports whether a reply code closes the connection rather than the
-// channel; so does an unknown one.
+// HardError reports whether a reply code closes the whole connection rather than one channel. An
+// unknown code closes the connection.
 func HardError(code uint16) bool {
 	switch code {
 	case CodeContentTooLarge, CodeNoRoute, CodeNoConsumers,

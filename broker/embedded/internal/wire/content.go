@@ -8,14 +8,14 @@ import (
 // ContentHeader is the payload of a header frame.
 type ContentHeader struct {
 	Class    uint16
-	BodySize uint64 // of all body frames together, in bytes
-	// Raw is the property flags and the property list as they came, so that they
-	// can go out unchanged. It has not been checked: ViewProperties does.
+	BodySize uint64 // total size of the body in bytes, across all body frames
+	// Raw holds the property flags and property list exactly as received, so that they can be
+	// forwarded unchanged. It has not been validated; ViewProperties does that.
 	Raw []byte
 }
 
-// ParseContentHeader parses the payload of a header frame. Raw is the payload's
-// memory. The error is a *SyntaxError.
+// ParseContentHeader parses the payload of a header frame. The result's Raw points into payload. The
+// error is a *SyntaxError.
 func ParseContentHeader(payload []byte) (ContentHeader, error) {
 	d := decoder{b: payload}
 	h := ContentHeader{Class: d.short()}
@@ -31,18 +31,18 @@ func ParseContentHeader(payload []byte) (ContentHeader, error) {
 	return h, nil
 }
 
-// AppendContentHeader appends a header frame. The header cannot be divided: raw
-// may make the frame longer than frame-max, as it does with RabbitMQ.
+// AppendContentHeader appends a header frame. A header cannot be split across frames, so a large raw
+// can make the frame exceed frame-max, as it does in RabbitMQ.
 func AppendContentHeader(dst []byte, channel, class uint16, raw []byte, bodySize uint64) []byte {
 	start := len(dst)
 	dst = beginFrame(dst, FrameHeader, channel)
-	dst = binary.BigEndian.AppendUint32(dst, uint32(class)<<16) // and weight 0
+	dst = binary.BigEndian.AppendUint32(dst, uint32(class)<<16) // the class id, followed by a weight of 0
 	dst = binary.BigEndian.AppendUint64(dst, bodySize)
 	return endFrame(append(dst, raw...), start)
 }
 
-// AppendBody appends the body frames of a body, none for an empty one, each no
-// longer than frameMax; a frameMax of FrameOverhead or less, 0 too, is no limit.
+// AppendBody appends body as a sequence of body frames of at most frameMax bytes each. An empty body
+// needs no frames. A frameMax of FrameOverhead or less, including 0, means no limit.
 func AppendBody(dst []byte, channel uint16, body []byte, frameMax uint32) []byte {
 	most := len(body)
 	if frameMax > FrameOverhead {
@@ -68,9 +68,9 @@ func AppendContent(dst []byte, channel, class uint16, raw, body []byte, frameMax
 	return AppendBody(dst, channel, body, frameMax)
 }
 
-// AppendDeliver appends the method frame of basic.deliver, which AppendContent
-// should follow. This and the functions below say what AppendMethodFrame does, and take
-// no memory.
+// AppendDeliver appends a basic.deliver frame. Follow it with AppendContent. Like AppendGetOk,
+// AppendReturn, AppendAck and AppendNack, it produces the same bytes as AppendMethodFrame, but
+// without reflection or allocation.
 func AppendDeliver(dst []byte, channel uint16, tag string, deliveryTag uint64, redelivered bool, exchange, key string) []byte {
 	start := len(dst)
 	dst = appendShortstr(beginBasic(dst, channel, 60), tag)
@@ -78,8 +78,7 @@ func AppendDeliver(dst []byte, channel uint16, tag string, deliveryTag uint64, r
 	return endFrame(appendShortstr(appendShortstr(dst, exchange), key), start)
 }
 
-// AppendGetOk appends the method frame of basic.get-ok, which AppendContent
-// should follow.
+// AppendGetOk appends a basic.get-ok frame. Follow it with AppendContent.
 func AppendGetOk(dst []byte, channel uint16, deliveryTag uint64, redelivered bool, exchange, key string, messages uint32) []byte {
 	start := len(dst)
 	dst = appendTag(beginBasic(dst, channel, 71), deliveryTag, redelivered)
@@ -87,8 +86,7 @@ func AppendGetOk(dst []byte, channel uint16, deliveryTag uint64, redelivered boo
 	return endFrame(binary.BigEndian.AppendUint32(dst, messages), start)
 }
 
-// AppendReturn appends the method frame of basic.return, which AppendContent
-// should follow.
+// AppendReturn appends a basic.return frame. Follow it with AppendContent.
 func AppendReturn(dst []byte, channel, code uint16, text, exchange, key string) []byte {
 	start := len(dst)
 	dst = binary.BigEndian.AppendUint16(beginBasic(dst, channel, 50), code)
@@ -101,8 +99,7 @@ func AppendAck(dst []byte, channel uint16, deliveryTag uint64, multiple bool) []
 	return endFrame(appendTag(beginBasic(dst, channel, 80), deliveryTag, multiple), start)
 }
 
-// AppendNack appends the method frame of basic.nack as a broker sends it, without
-// requeue.
+// AppendNack appends a basic.nack frame as a broker sends it, with the requeue flag off.
 func AppendNack(dst []byte, channel uint16, deliveryTag uint64, multiple bool) []byte {
 	start := len(dst)
 	return endFrame(appendTag(beginBasic(dst, channel, 120), deliveryTag, multiple), start)
@@ -113,7 +110,7 @@ func beginBasic(dst []byte, channel, method uint16) []byte {
 	return binary.BigEndian.AppendUint32(dst, uint32(ClassBasic)<<16|uint32(method))
 }
 
-// appendTag appends a delivery tag and the bit that follows it.
+// appendTag appends a delivery tag and the flag that follows it (redelivered or multiple).
 func appendTag(dst []byte, deliveryTag uint64, set bool) []byte {
 	return append(binary.BigEndian.AppendUint64(dst, deliveryTag), bit(set, 0))
 }

@@ -2,14 +2,15 @@ package wire
 
 import "encoding/binary"
 
-// decoder takes values from the front of b. After the first error it returns
-// zero values; err says what was wrong.
+// decoder reads AMQP values from the front of b. It records the first error in err, and returns zero
+// values from then on.
 type decoder struct {
 	b   []byte
 	err error
 }
 
-// errShort is one value, so that failing takes no memory.
+// errShort means that the input is truncated. It is preallocated, so that a failure does not
+// allocate.
 var errShort error = &SyntaxError{Text: "ends too early"}
 
 func (d *decoder) fail(err error) {
@@ -19,7 +20,7 @@ func (d *decoder) fail(err error) {
 	d.b = nil
 }
 
-// take returns the next n bytes, which are the input's memory.
+// take returns the next n bytes, without copying them.
 func (d *decoder) take(n int) []byte {
 	if n < 0 || n > len(d.b) {
 		d.fail(errShort)
@@ -70,15 +71,15 @@ func (d *decoder) longlong() uint64 {
 	return v
 }
 
-// shortBytes returns a short string as the input's memory.
+// shortBytes returns the bytes of a short string (8-bit length), without copying them.
 func (d *decoder) shortBytes() []byte { return d.take(int(d.octet())) }
 
-// longBytes returns a long string as the input's memory. Lengths that an int
-// of 32 bits cannot hold are negative and refused by take.
+// longBytes returns the bytes of a long string (32-bit length), without copying them. On a 32-bit
+// system, a huge length becomes negative, and take rejects it.
 func (d *decoder) longBytes() []byte { return d.take(int(d.long())) }
 
-// shortstr leaves *s alone if it has the same text already: a publisher's
-// exchange and key are mostly those of its message before.
+// shortstr decodes a short string into *s. It avoids the allocation if *s already has that value,
+// which is common for a publisher's exchange and routing key.
 func (d *decoder) shortstr(s *string) {
 	if b := d.shortBytes(); string(b) != *s {
 		*s = string(b)

@@ -1,40 +1,36 @@
-// Package wire reads and writes AMQP 0-9-1 as RabbitMQ speaks it: frames,
-// methods, field tables and message properties.
+// Package wire encodes and decodes RabbitMQ's dialect of AMQP 0-9-1: frames, methods, field tables
+// and message properties.
 //
 //	r := wire.NewReader(conn)
 //	err := r.ReadProtocolHeader()
-//	f, err := r.ReadFrame()            // one frame
-//	m, err := wire.ParseMethod(f.Payload) // of a method frame
+//	f, err := r.ReadFrame()
+//	m, err := wire.ParseMethod(f.Payload) // if f is a method frame
 //	switch m := m.(type) {
 //	case *wire.QueueDeclare:
 //		out = wire.AppendMethodFrame(out, f.Channel, &wire.QueueDeclareOk{Queue: m.Queue})
 //	}
 //
-// It is pure: no goroutine, no lock, no clock, no network but the io.Reader of a
-// Reader. Only a Reader blocks, and only as its io.Reader does. A Reader or a
-// Parser belongs to one goroutine; everything else may be called by many.
+// The package uses no goroutines, locks or clocks. Its only I/O is a Reader reading from its
+// io.Reader. A Reader or Parser must be used by one goroutine at a time; everything else is safe for
+// concurrent use.
+//
+// Each method is a struct whose fields are its arguments. Methods are encoded and decoded by
+// reflection, except for those that occur with every message.
 //
 // # Guarantees
 //
-// What is parsed comes from outside and is not trusted. No input makes a parser
-// panic, recurse deeper than MaxTableDepth, or allocate more than a small
-// multiple of the input's length; the length of a frame is checked against the
-// limit before memory is taken for it. Bytes that are left over are an error as
-// well as bytes that are missing.
+// Input is untrusted. No input can make a parser panic, recurse deeper than MaxTableDepth, or
+// allocate more than a small multiple of the input's length. A frame's length is checked against the
+// limit before memory is allocated for it. Both missing and leftover bytes are errors.
 //
-// Errors of the peer are a *FrameError, a *SyntaxError or an
-// *UnknownMethodError; each has the reply code for connection.close as Code.
-// Their texts quote nothing of the input but numbers.
+// Invalid input gives a *FrameError, *SyntaxError or *UnknownMethodError. Their Code method returns
+// the reply code for connection.close. Their texts include numbers from the input, but never its
+// strings.
 //
-// What ParseMethod, ParseTable and ParseProperties return shares no memory with
-// the input. The Payload of a Frame, the Raw of a ContentHeader and what a
-// PropertyView has do.
+// The results of ParseMethod, ParseTable and ParseProperties share no memory with the input.
+// Frame.Payload, ContentHeader.Raw and the slices in a PropertyView do point into it.
 //
-// Append functions append to a slice, as append does, and what they append, the
-// parsers read back to the same value. A short string that is longer than the
-// 255 bytes which the protocol allows is cut, between two characters, by the
-// functions that return no error.
-//
-// A method is a struct with its arguments, and they are read and written by reflection,
-// but for those that come with each message.
+// The Append functions extend a slice like the built-in append, and parsing their output gives the
+// original value. Those that return no error truncate a short string that exceeds the protocol's 255
+// bytes, at a character boundary.
 package wire

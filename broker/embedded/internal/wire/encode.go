@@ -7,7 +7,7 @@ import (
 	"unicode/utf8"
 )
 
-// maxShort is the length of the longest short string, in bytes.
+// maxShort is the maximum length of a short string, in bytes.
 const maxShort = math.MaxUint8
 
 func bit(set bool, place int) byte {
@@ -17,8 +17,8 @@ func bit(set bool, place int) byte {
 	return 0
 }
 
-// appendShortstr cuts a string that is too long. Those from the wire never are;
-// what may be are reply texts, and a routing key in a queue's arguments.
+// appendShortstr appends a short string, truncating it to maxShort bytes. Only reply texts, and
+// routing keys taken from queue arguments, can be longer than that.
 func appendShortstr(b []byte, s string) []byte {
 	if len(s) > maxShort {
 		s = cut(s, maxShort)
@@ -27,8 +27,8 @@ func appendShortstr(b []byte, s string) []byte {
 	return append(b, s...)
 }
 
-// cut returns at most the first n bytes of s, less when that would part a
-// character: some clients refuse to decode half of one.
+// cut truncates s to at most n bytes without splitting a UTF-8 character, because some clients reject
+// invalid UTF-8.
 func cut(s string, n int) string {
 	end := n
 	for end > n-utf8.UTFMax && !utf8.RuneStart(s[end]) {
@@ -42,7 +42,9 @@ func appendLongstr(b []byte, s string) []byte {
 	return append(b, s...)
 }
 
-// appendTable is for methods, the tables of which are ours or were parsed.
+// appendTable appends a table argument of a method, with its length. It panics if the table cannot be
+// encoded. That would be a bug, because such tables are either built by this program or were parsed
+// before.
 func appendTable(b []byte, t Table) []byte {
 	b, err := appendSized(b, func(b []byte) ([]byte, error) { return AppendTable(b, t) })
 	if err != nil {
@@ -51,7 +53,7 @@ func appendTable(b []byte, t Table) []byte {
 	return b
 }
 
-// appendSized appends what fill appends, behind its length in four bytes.
+// appendSized calls fill to append data, and prefixes that data with its 4-byte length.
 func appendSized(b []byte, fill func([]byte) ([]byte, error)) ([]byte, error) {
 	start := len(b)
 	b, err := fill(append(b, 0, 0, 0, 0))

@@ -10,16 +10,16 @@ import (
 	"time"
 )
 
-// Equal reports whether two values of tables are equivalent as arguments, by
-// RabbitMQ's rule: integers of any width and sign are compared by value, so are
-// times (as seconds), floats by value, and a binary with a string byte by byte.
-// In tables and arrays the types must be the same as well.
+// Equal reports whether two table values are equivalent as queue or exchange arguments, by RabbitMQ's
+// rules. Integers of any width and signedness are compared by value, and timestamps count as integers
+// of seconds. Floats of either width are compared by value. A byte slice equals a string with the
+// same bytes. Inside nested tables and arrays, the types must match too.
 func Equal(a, b any) bool {
 	return same(normal(a), normal(b))
 }
 
-// Integer returns the value of an integer of any of the types that a Table has, and
-// false for what is none.
+// Integer converts a table value of any integer type to int64. It reports false if v is not an
+// integer.
 func Integer(v any) (int64, bool) {
 	switch v := v.(type) {
 	case int8:
@@ -40,8 +40,8 @@ func Integer(v any) (int64, bool) {
 	return 0, false
 }
 
-// normal returns the value as Erlang has it after parsing: types of which the
-// values do not differ there become one.
+// normal converts v to int64, float64 or string where possible, because RabbitMQ does not distinguish
+// the original types after parsing.
 func normal(v any) any {
 	if n, ok := Integer(v); ok {
 		return n
@@ -79,13 +79,13 @@ func same(a, b any) bool {
 	}
 	switch b.(type) {
 	case []byte, []any, Table:
-		return false // not comparable with ==
+		return false // == would panic on these types
 	}
 	return a == b
 }
 
-// TypeName returns RabbitMQ's name of the type of a value in a table: "longstr",
-// "signedint"; "" of a type that Table does not allow.
+// TypeName returns RabbitMQ's name for the type of a table value, such as "longstr" or "signedint".
+// It returns "" for a type that Table does not allow.
 func TypeName(v any) string {
 	switch v.(type) {
 	case nil:
@@ -132,12 +132,13 @@ func numberName(v any) string {
 	return ""
 }
 
-// Inequivalence compares one argument of what is declared with that of what
-// exists, by Equal. It returns "" if they are equivalent, otherwise RabbitMQ's
-// words for the difference: "received '10' but current is '5'", or, if one lacks
-// the argument, "received none but current is the value '5' of type 'signedint'".
-// They follow "inequivalent arg 'x-expires' for queue 'q' in vhost '/': ". As in
-// RabbitMQ no x-queue-type is the same as classic.
+// Inequivalence compares one argument of a repeated declaration with that of the existing queue or
+// exchange, using Equal. As in RabbitMQ, a missing x-queue-type equals "classic".
+//
+// It returns "" if they are equivalent. Otherwise it returns RabbitMQ's description of the
+// difference, such as "received '10' but current is '5'" or "received none but current is the value
+// '5' of type 'signedint'". The caller puts it after "inequivalent arg 'x-expires' for queue 'q' in
+// vhost '/': ".
 func Inequivalence(name string, current, received Table) string {
 	old, had := current[name]
 	now, has := received[name]
@@ -166,7 +167,8 @@ func described(v any, ok bool) string {
 	return fmt.Sprintf("the value '%s' of type '%s'", erlang(v), TypeName(v))
 }
 
-// erlang writes a value as io:format does with ~p, strings with ~s.
+// erlang formats a value for RabbitMQ's error texts, as Erlang's io:format does with ~p, or with ~s
+// for strings.
 func erlang(v any) string {
 	switch v := v.(type) {
 	case nil:
@@ -187,8 +189,9 @@ func erlang(v any) string {
 	return fmt.Sprint(v)
 }
 
-// erlangFloat writes a float in the shorter of two ways, 0.5 or 1.0e-7, both with
-// a decimal point; in the second one where floats are too far apart for the first.
+// erlangFloat formats a float as Erlang does: in fixed (0.5) or scientific (1.0e-7) notation,
+// whichever is shorter, and always with a decimal point. Values of 2^53 and above are always
+// scientific.
 func erlangFloat(f float64) string {
 	fixed := strconv.FormatFloat(f, 'f', -1, 64)
 	if !strings.Contains(fixed, ".") {

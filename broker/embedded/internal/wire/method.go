@@ -10,19 +10,19 @@ import (
 // Method is a pointer to one of the structs of methods.go, such as *QueueDeclare.
 type Method interface{ spec() spec }
 
-// spec is what the protocol calls a method.
+// spec holds a method's ids and name from the AMQP specification.
 type spec struct {
 	class, method uint16
-	name          string // "queue.declare"
+	name          string // for example "queue.declare"
 }
 
-// ID returns the numbers of a method.
+// ID returns the class id and method id of a method.
 func ID(m Method) (class, method uint16) { return m.spec().class, m.spec().method }
 
 // Name returns the name of a method, such as "queue.declare".
 func Name(m Method) string { return m.spec().name }
 
-// newMethod returns an empty method, nil if there is none with these numbers.
+// newMethod returns a new zero value of the method with these ids, or nil if there is no such method.
 func newMethod(class, method uint16) Method {
 	i := slices.IndexFunc(methods, func(m Method) bool { s := m.spec(); return s.class == class && s.method == method })
 	if i < 0 {
@@ -31,9 +31,8 @@ func newMethod(class, method uint16) Method {
 	return reflect.New(reflect.TypeOf(methods[i]).Elem()).Interface().(Method)
 }
 
-// ParseMethod parses the payload of a method frame. The error is a *SyntaxError,
-// a *FrameError (a name that is not UTF-8) or an *UnknownMethodError. An empty
-// table is nil in the method.
+// ParseMethod parses the payload of a method frame. An empty table argument becomes nil. The error is
+// a *SyntaxError, an *UnknownMethodError, or a *FrameError for a name that is not valid UTF-8.
 func ParseMethod(payload []byte) (Method, error) {
 	class, method, err := methodID(payload)
 	if err != nil {
@@ -58,9 +57,8 @@ func methodID(payload []byte) (class, method uint16, err error) {
 	return binary.BigEndian.Uint16(payload), binary.BigEndian.Uint16(payload[2:]), nil
 }
 
-// AppendMethod appends the payload of a method frame. It panics when a table in
-// m holds what Table does not allow, which is a mistake of the program: tables
-// that were parsed never do.
+// AppendMethod appends the payload of a method frame. It panics if a table in m holds a value that
+// Table does not allow. That is a programming error, because parsed tables never do.
 func AppendMethod(dst []byte, m Method) []byte {
 	class, method := ID(m)
 	dst = binary.BigEndian.AppendUint16(dst, class)
@@ -68,9 +66,8 @@ func AppendMethod(dst []byte, m Method) []byte {
 	return appendArguments(dst, m)
 }
 
-// Parser parses methods as ParseMethod does, and keeps one struct of each method
-// that comes once per message (basic.publish, ack, nack, reject). The zero value
-// is ready for use.
+// Parser parses methods like ParseMethod, but reuses one struct for each of the methods that occur
+// with every message: basic.publish, ack, nack and reject. The zero value is ready to use.
 type Parser struct {
 	publish BasicPublish
 	ack     BasicAck
@@ -78,9 +75,9 @@ type Parser struct {
 	reject  BasicReject
 }
 
-// Parse is ParseMethod without an allocation for the frequent methods. Such a
-// method is valid until the next Parse; its strings are for good, and are the
-// ones of the method before when they are the same.
+// Parse is like ParseMethod, but does not allocate a struct for basic.publish, ack, nack and reject.
+// Such a result is valid only until the next Parse. Its strings may be kept, and are shared with the
+// previous result if they are equal.
 func (p *Parser) Parse(payload []byte) (Method, error) {
 	if class, method, err := methodID(payload); err == nil && class == ClassBasic {
 		d := decoder{b: payload[4:]}
@@ -114,7 +111,7 @@ func frequent(m Method, d *decoder) (Method, error) {
 	return m, nil
 }
 
-// finish returns what was wrong with the arguments of a method.
+// finish returns an error if the arguments of m were malformed or followed by extra bytes.
 func (d *decoder) finish(m Method) error {
 	switch {
 	case d.err != nil:

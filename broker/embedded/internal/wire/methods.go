@@ -1,13 +1,14 @@
 package wire
 
-// The methods of the specification, amqp0-9-1.stripped.extended.xml of amqp091-go:
-// the fields of a struct are the arguments, in their order on the wire. Those that the
-// protocol reserves have no name.
+// This file defines the methods of the AMQP specification (amqp0-9-1.stripped.extended.xml in
+// amqp091-go). The fields of each struct are the method's arguments in wire order. Reserved arguments
+// are blank fields.
 
-// LongString has a length of 32 bits on the wire; a string has one of 8.
+// LongString is a string argument that is encoded with a 32-bit length. A plain string is encoded
+// with an 8-bit length.
 type LongString string
 
-// methods has each of them once.
+// methods holds one value of every method type, for looking up a method by its ids.
 var methods = []Method{
 	new(ConnectionStart), new(ConnectionStartOk), new(ConnectionSecure), new(ConnectionSecureOk),
 	new(ConnectionTune), new(ConnectionTuneOk), new(ConnectionOpen), new(ConnectionOpenOk),
@@ -28,7 +29,7 @@ var methods = []Method{
 	new(ConfirmSelect), new(ConfirmSelectOk),
 }
 
-// ConnectionStart is connection.start, from the server; ConnectionStartOk answers.
+// ConnectionStart is connection.start, from the server. The reply is ConnectionStartOk.
 type ConnectionStart struct {
 	VersionMajor     uint8
 	VersionMinor     uint8
@@ -49,7 +50,7 @@ type ConnectionStartOk struct {
 
 func (*ConnectionStartOk) spec() spec { return spec{10, 11, "connection.start-ok"} }
 
-// ConnectionSecure is connection.secure, from the server; ConnectionSecureOk answers.
+// ConnectionSecure is connection.secure, from the server. The reply is ConnectionSecureOk.
 type ConnectionSecure struct {
 	Challenge LongString
 }
@@ -63,7 +64,7 @@ type ConnectionSecureOk struct {
 
 func (*ConnectionSecureOk) spec() spec { return spec{10, 21, "connection.secure-ok"} }
 
-// ConnectionTune is connection.tune, from the server; ConnectionTuneOk answers.
+// ConnectionTune is connection.tune, from the server. The reply is ConnectionTuneOk.
 type ConnectionTune struct {
 	ChannelMax uint16
 	FrameMax   uint32
@@ -81,7 +82,7 @@ type ConnectionTuneOk struct {
 
 func (*ConnectionTuneOk) spec() spec { return spec{10, 31, "connection.tune-ok"} }
 
-// ConnectionOpen is connection.open, from the client; ConnectionOpenOk answers.
+// ConnectionOpen is connection.open, from the client. The reply is ConnectionOpenOk.
 type ConnectionOpen struct {
 	VirtualHost string
 	_           string
@@ -97,7 +98,7 @@ type ConnectionOpenOk struct {
 
 func (*ConnectionOpenOk) spec() spec { return spec{10, 41, "connection.open-ok"} }
 
-// ConnectionClose is connection.close, from either side; ConnectionCloseOk answers.
+// ConnectionClose is connection.close, from either side. The reply is ConnectionCloseOk.
 type ConnectionClose struct {
 	ReplyCode uint16
 	ReplyText string
@@ -124,7 +125,8 @@ type ConnectionUnblocked struct{}
 
 func (*ConnectionUnblocked) spec() spec { return spec{10, 61, "connection.unblocked"} }
 
-// ConnectionUpdateSecret is connection.update-secret, from the server; ConnectionUpdateSecretOk answers.
+// ConnectionUpdateSecret is connection.update-secret, from the client. The reply is
+// ConnectionUpdateSecretOk.
 type ConnectionUpdateSecret struct {
 	NewSecret LongString
 	Reason    string
@@ -132,12 +134,12 @@ type ConnectionUpdateSecret struct {
 
 func (*ConnectionUpdateSecret) spec() spec { return spec{10, 70, "connection.update-secret"} }
 
-// ConnectionUpdateSecretOk is connection.update-secret-ok, from the client.
+// ConnectionUpdateSecretOk is connection.update-secret-ok, from the server.
 type ConnectionUpdateSecretOk struct{}
 
 func (*ConnectionUpdateSecretOk) spec() spec { return spec{10, 71, "connection.update-secret-ok"} }
 
-// ChannelOpen is channel.open, from the client; ChannelOpenOk answers.
+// ChannelOpen is channel.open, from the client. The reply is ChannelOpenOk.
 type ChannelOpen struct {
 	_ string
 }
@@ -151,7 +153,7 @@ type ChannelOpenOk struct {
 
 func (*ChannelOpenOk) spec() spec { return spec{20, 11, "channel.open-ok"} }
 
-// ChannelFlow is channel.flow, from either side; ChannelFlowOk answers.
+// ChannelFlow is channel.flow, from either side. The reply is ChannelFlowOk.
 type ChannelFlow struct {
 	Active bool
 }
@@ -165,7 +167,7 @@ type ChannelFlowOk struct {
 
 func (*ChannelFlowOk) spec() spec { return spec{20, 21, "channel.flow-ok"} }
 
-// ChannelClose is channel.close, from either side; ChannelCloseOk answers.
+// ChannelClose is channel.close, from either side. The reply is ChannelCloseOk.
 type ChannelClose struct {
 	ReplyCode uint16
 	ReplyText string
@@ -180,7 +182,7 @@ type ChannelCloseOk struct{}
 
 func (*ChannelCloseOk) spec() spec { return spec{20, 41, "channel.close-ok"} }
 
-// ExchangeDeclare is exchange.declare, from the client; ExchangeDeclareOk answers.
+// ExchangeDeclare is exchange.declare, from the client. The reply is ExchangeDeclareOk.
 type ExchangeDeclare struct {
 	_          uint16
 	Exchange   string
@@ -200,7 +202,7 @@ type ExchangeDeclareOk struct{}
 
 func (*ExchangeDeclareOk) spec() spec { return spec{40, 11, "exchange.declare-ok"} }
 
-// ExchangeDelete is exchange.delete, from the client; ExchangeDeleteOk answers.
+// ExchangeDelete is exchange.delete, from the client. The reply is ExchangeDeleteOk.
 type ExchangeDelete struct {
 	_        uint16
 	Exchange string
@@ -215,7 +217,7 @@ type ExchangeDeleteOk struct{}
 
 func (*ExchangeDeleteOk) spec() spec { return spec{40, 21, "exchange.delete-ok"} }
 
-// ExchangeBind is exchange.bind, from the client; ExchangeBindOk answers.
+// ExchangeBind is exchange.bind, from the client. The reply is ExchangeBindOk.
 type ExchangeBind struct {
 	_           uint16
 	Destination string
@@ -232,7 +234,7 @@ type ExchangeBindOk struct{}
 
 func (*ExchangeBindOk) spec() spec { return spec{40, 31, "exchange.bind-ok"} }
 
-// ExchangeUnbind is exchange.unbind, from the client; ExchangeUnbindOk answers.
+// ExchangeUnbind is exchange.unbind, from the client. The reply is ExchangeUnbindOk.
 type ExchangeUnbind struct {
 	_           uint16
 	Destination string
@@ -249,7 +251,7 @@ type ExchangeUnbindOk struct{}
 
 func (*ExchangeUnbindOk) spec() spec { return spec{40, 51, "exchange.unbind-ok"} }
 
-// QueueDeclare is queue.declare, from the client; QueueDeclareOk answers.
+// QueueDeclare is queue.declare, from the client. The reply is QueueDeclareOk.
 type QueueDeclare struct {
 	_          uint16
 	Queue      string
@@ -272,7 +274,7 @@ type QueueDeclareOk struct {
 
 func (*QueueDeclareOk) spec() spec { return spec{50, 11, "queue.declare-ok"} }
 
-// QueueBind is queue.bind, from the client; QueueBindOk answers.
+// QueueBind is queue.bind, from the client. The reply is QueueBindOk.
 type QueueBind struct {
 	_          uint16
 	Queue      string
@@ -289,7 +291,7 @@ type QueueBindOk struct{}
 
 func (*QueueBindOk) spec() spec { return spec{50, 21, "queue.bind-ok"} }
 
-// QueueUnbind is queue.unbind, from the client; QueueUnbindOk answers.
+// QueueUnbind is queue.unbind, from the client. The reply is QueueUnbindOk.
 type QueueUnbind struct {
 	_          uint16
 	Queue      string
@@ -305,7 +307,7 @@ type QueueUnbindOk struct{}
 
 func (*QueueUnbindOk) spec() spec { return spec{50, 51, "queue.unbind-ok"} }
 
-// QueuePurge is queue.purge, from the client; QueuePurgeOk answers.
+// QueuePurge is queue.purge, from the client. The reply is QueuePurgeOk.
 type QueuePurge struct {
 	_      uint16
 	Queue  string
@@ -321,7 +323,7 @@ type QueuePurgeOk struct {
 
 func (*QueuePurgeOk) spec() spec { return spec{50, 31, "queue.purge-ok"} }
 
-// QueueDelete is queue.delete, from the client; QueueDeleteOk answers.
+// QueueDelete is queue.delete, from the client. The reply is QueueDeleteOk.
 type QueueDelete struct {
 	_        uint16
 	Queue    string
@@ -339,7 +341,7 @@ type QueueDeleteOk struct {
 
 func (*QueueDeleteOk) spec() spec { return spec{50, 41, "queue.delete-ok"} }
 
-// BasicQos is basic.qos, from the client; BasicQosOk answers.
+// BasicQos is basic.qos, from the client. The reply is BasicQosOk.
 type BasicQos struct {
 	PrefetchSize  uint32
 	PrefetchCount uint16
@@ -353,7 +355,7 @@ type BasicQosOk struct{}
 
 func (*BasicQosOk) spec() spec { return spec{60, 11, "basic.qos-ok"} }
 
-// BasicConsume is basic.consume, from the client; BasicConsumeOk answers.
+// BasicConsume is basic.consume, from the client. The reply is BasicConsumeOk.
 type BasicConsume struct {
 	_           uint16
 	Queue       string
@@ -374,7 +376,7 @@ type BasicConsumeOk struct {
 
 func (*BasicConsumeOk) spec() spec { return spec{60, 21, "basic.consume-ok"} }
 
-// BasicCancel is basic.cancel, from either side; BasicCancelOk answers.
+// BasicCancel is basic.cancel, from either side. The reply is BasicCancelOk.
 type BasicCancel struct {
 	ConsumerTag string
 	NoWait      bool
@@ -389,7 +391,7 @@ type BasicCancelOk struct {
 
 func (*BasicCancelOk) spec() spec { return spec{60, 31, "basic.cancel-ok"} }
 
-// BasicPublish is basic.publish, from the client; content follows.
+// BasicPublish is basic.publish, from the client. The message follows it.
 type BasicPublish struct {
 	_          uint16
 	Exchange   string
@@ -400,7 +402,7 @@ type BasicPublish struct {
 
 func (*BasicPublish) spec() spec { return spec{60, 40, "basic.publish"} }
 
-// BasicReturn is basic.return, from the server; content follows.
+// BasicReturn is basic.return, from the server. The message follows it.
 type BasicReturn struct {
 	ReplyCode  uint16
 	ReplyText  string
@@ -410,7 +412,7 @@ type BasicReturn struct {
 
 func (*BasicReturn) spec() spec { return spec{60, 50, "basic.return"} }
 
-// BasicDeliver is basic.deliver, from the server; content follows.
+// BasicDeliver is basic.deliver, from the server. The message follows it.
 type BasicDeliver struct {
 	ConsumerTag string
 	DeliveryTag uint64
@@ -421,7 +423,7 @@ type BasicDeliver struct {
 
 func (*BasicDeliver) spec() spec { return spec{60, 60, "basic.deliver"} }
 
-// BasicGet is basic.get, from the client; BasicGetOk or BasicGetEmpty answers.
+// BasicGet is basic.get, from the client. The reply is BasicGetOk or BasicGetEmpty.
 type BasicGet struct {
 	_     uint16
 	Queue string
@@ -430,7 +432,7 @@ type BasicGet struct {
 
 func (*BasicGet) spec() spec { return spec{60, 70, "basic.get"} }
 
-// BasicGetOk is basic.get-ok, from the server; content follows.
+// BasicGetOk is basic.get-ok, from the server. The message follows it.
 type BasicGetOk struct {
 	DeliveryTag  uint64
 	Redelivered  bool
@@ -492,7 +494,7 @@ type BasicNack struct {
 
 func (*BasicNack) spec() spec { return spec{60, 120, "basic.nack"} }
 
-// TxSelect is tx.select, from the client; TxSelectOk answers.
+// TxSelect is tx.select, from the client. The reply is TxSelectOk.
 type TxSelect struct{}
 
 func (*TxSelect) spec() spec { return spec{90, 10, "tx.select"} }
@@ -502,7 +504,7 @@ type TxSelectOk struct{}
 
 func (*TxSelectOk) spec() spec { return spec{90, 11, "tx.select-ok"} }
 
-// TxCommit is tx.commit, from the client; TxCommitOk answers.
+// TxCommit is tx.commit, from the client. The reply is TxCommitOk.
 type TxCommit struct{}
 
 func (*TxCommit) spec() spec { return spec{90, 20, "tx.commit"} }
@@ -512,7 +514,7 @@ type TxCommitOk struct{}
 
 func (*TxCommitOk) spec() spec { return spec{90, 21, "tx.commit-ok"} }
 
-// TxRollback is tx.rollback, from the client; TxRollbackOk answers.
+// TxRollback is tx.rollback, from the client. The reply is TxRollbackOk.
 type TxRollback struct{}
 
 func (*TxRollback) spec() spec { return spec{90, 30, "tx.rollback"} }
@@ -522,7 +524,7 @@ type TxRollbackOk struct{}
 
 func (*TxRollbackOk) spec() spec { return spec{90, 31, "tx.rollback-ok"} }
 
-// ConfirmSelect is confirm.select, from the client; ConfirmSelectOk answers.
+// ConfirmSelect is confirm.select, from the client. The reply is ConfirmSelectOk.
 type ConfirmSelect struct {
 	NoWait bool
 }

@@ -6,10 +6,10 @@ import (
 	"time"
 )
 
-// Property names one property of a message, by its bit in the property flags.
+// Property identifies a message property by its bit in the property flags.
 type Property uint16
 
-// The properties, in the order of the property list.
+// The message properties, in wire order.
 const (
 	PropContentType Property = 1 << (15 - iota)
 	PropContentEncoding
@@ -27,16 +27,17 @@ const (
 	PropClusterID
 )
 
-// Delivery modes. RabbitMQ takes all but Persistent for transient.
+// The values of the delivery-mode property. Only Persistent asks the broker to store the message on
+// disk.
 const (
 	Transient  uint8 = 1
 	Persistent uint8 = 2
 )
 
-// Properties are the properties of a message. AppendRaw writes those that are
-// not the zero value, and those in Present in any case.
+// Properties holds the decoded properties of a message. AppendRaw encodes every property that has a
+// non-zero value or whose bit is set in Present.
 type Properties struct {
-	Present Property // the bits of those that the message has
+	Present Property // one bit for each property that the message has
 
 	ContentType     string
 	ContentEncoding string
@@ -45,17 +46,17 @@ type Properties struct {
 	Priority        uint8
 	CorrelationID   string
 	ReplyTo         string
-	Expiration      string // milliseconds as decimal digits
+	Expiration      string // TTL as a decimal number of milliseconds
 	MessageID       string
-	Timestamp       time.Time // seconds, UTC
+	Timestamp       time.Time // in UTC, with a precision of one second
 	Type            string
 	UserID          string
 	AppID           string
-	ClusterID       string // reserved by the specification, in use nevertheless
+	ClusterID       string // reserved by the specification, but used in practice
 }
 
-// ParseProperties parses the Raw of a ContentHeader. What it returns shares no
-// memory with raw. The error is a *SyntaxError.
+// ParseProperties decodes ContentHeader.Raw. The result shares no memory with raw. The error is a
+// *SyntaxError.
 func ParseProperties(raw []byte) (*Properties, error) {
 	if _, err := ViewProperties(raw); err != nil {
 		return nil, err
@@ -82,7 +83,7 @@ func ParseProperties(raw []byte) (*Properties, error) {
 	return p, nil
 }
 
-// text returns the field of a property that is a short string.
+// text returns a pointer to the field of p for a string property.
 func (p *Properties) text(bit Property) *string {
 	switch bit {
 	case PropContentType:
@@ -108,9 +109,8 @@ func (p *Properties) text(bit Property) *string {
 	}
 }
 
-// AppendRaw appends the property flags and the property list, as they are in the
-// Raw of a ContentHeader. The error is one of AppendTable's, or about a string of
-// more than 255 bytes.
+// AppendRaw appends the properties in the encoding of ContentHeader.Raw. It fails if AppendTable
+// rejects the headers, or if a string is longer than 255 bytes.
 func (p *Properties) AppendRaw(dst []byte) ([]byte, error) {
 	start, flags := len(dst), Property(0)
 	dst = append(dst, 0, 0)
@@ -162,8 +162,8 @@ func (p *Properties) appendProperty(b []byte, bit Property) ([]byte, error) {
 	}
 }
 
-// PropertyView is what a broker asks of every message. Its slices are memory of
-// the input.
+// PropertyView holds the properties that a broker needs for every message. Its slices point into the
+// encoded input.
 type PropertyView struct {
 	Present      Property
 	DeliveryMode uint8
@@ -172,12 +172,11 @@ type PropertyView struct {
 	Expiration   []byte
 	UserID       []byte
 	MessageID    []byte
-	Headers      []byte // the fields of the table, for FindField and ParseTable
+	Headers      []byte // the encoded header table, to pass to FindField or ParseTable
 }
 
-// ViewProperties reads the Raw of a ContentHeader without allocating. It checks
-// all of it, the headers too, so that ParseProperties cannot fail afterwards. The
-// error is a *SyntaxError.
+// ViewProperties reads ContentHeader.Raw without allocating. It validates all properties, including
+// the headers, so ParseProperties cannot fail on the same input. The error is a *SyntaxError.
 func ViewProperties(raw []byte) (PropertyView, error) {
 	d := decoder{b: raw}
 	v := PropertyView{Present: Property(d.short()) &^ 3}

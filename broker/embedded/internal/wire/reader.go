@@ -8,36 +8,35 @@ import (
 	"slices"
 )
 
-// readBuffer is the size of a Reader's buffer: small messages come many to a
-// read, and a connection that does nothing holds no more than this.
+// readBuffer is the size of a Reader's buffer. It is large enough to fetch many small messages with
+// one read, and small enough to keep idle connections cheap.
 const readBuffer = 32 << 10
 
-// Reader reads frames. It belongs to one goroutine, and is of no use after an
-// error.
+// Reader reads frames from a stream. It is not safe for concurrent use, and must not be used after it
+// has returned an error.
 type Reader struct {
 	in  *bufio.Reader
-	max int    // of a payload
-	big []byte // payload of the last frame that did not fit into the buffer
+	max int    // maximum payload size
+	big []byte // holds the last frame that was too large for the buffer
 }
 
-// NewReader returns a Reader that takes frames of up to MinFrameSize. It reads
-// ahead.
+// NewReader returns a buffered Reader that accepts frames of up to MinFrameSize until SetFrameMax is
+// called.
 func NewReader(r io.Reader) *Reader {
 	return &Reader{in: bufio.NewReaderSize(r, readBuffer), max: MinFrameSize}
 }
 
-// SetFrameMax sets the limit for the frames that come, in bytes, once it has
-// been negotiated. Limits below MinFrameSize, 0 too, count as MinFrameSize: there
-// are no frames without a limit. Like RabbitMQ, a Reader takes the limit for the
-// one of the payload, as some clients do.
+// SetFrameMax sets the negotiated size limit for incoming frames, in bytes. There is always a limit:
+// values below MinFrameSize, including 0, count as MinFrameSize. Like RabbitMQ, a Reader applies the
+// limit to the payload rather than the whole frame, because some clients interpret it that way.
 func (r *Reader) SetFrameMax(n uint32) { r.max = int(min(max(n, MinFrameSize), 1<<30)) }
 
 // Buffered returns the number of bytes that have been read ahead. When it is 0,
 // ReadFrame is likely to block.
 func (r *Reader) Buffered() int { return r.in.Buffered() }
 
-// ReadProtocolHeader reads what a client sends first. It returns
-// ErrProtocolHeader when that is something else, or an error of the io.Reader.
+// ReadProtocolHeader reads the protocol header with which a client starts. It returns
+// ErrProtocolHeader if the client sends anything else, or the error of the io.Reader.
 func (r *Reader) ReadProtocolHeader() error {
 	header, err := r.in.Peek(len(ProtocolHeader))
 	if err != nil {
@@ -50,9 +49,9 @@ func (r *Reader) ReadProtocolHeader() error {
 	return err
 }
 
-// ReadFrame reads one frame. It blocks as the io.Reader does. The error is a
-// *FrameError, io.EOF at the end of the input between two frames,
-// io.ErrUnexpectedEOF within one, or the error of the io.Reader.
+// ReadFrame reads the next frame, blocking until it has arrived. The error is a *FrameError, io.EOF
+// if the input ends between frames, io.ErrUnexpectedEOF if it ends inside one, or the error of the
+// io.Reader.
 func (r *Reader) ReadFrame() (Frame, error) {
 	header, err := r.in.Peek(frameHeader)
 	if err != nil {
@@ -75,7 +74,7 @@ func (r *Reader) ReadFrame() (Frame, error) {
 	return f, nil
 }
 
-// check refuses a frame by its header, before memory is taken for it.
+// check validates a frame's type and size before any memory is allocated for it.
 func (r *Reader) check(f Frame, size uint32) error {
 	switch f.Type {
 	case FrameMethod, FrameHeader, FrameBody:
@@ -92,7 +91,7 @@ func (r *Reader) check(f Frame, size uint32) error {
 	return nil
 }
 
-// whole returns the next n bytes: in place if the buffer can hold them.
+// whole returns the next n bytes. It does not copy them if they fit in the buffer.
 func (r *Reader) whole(n int) ([]byte, error) {
 	if n > readBuffer {
 		return r.large(n)
@@ -101,12 +100,12 @@ func (r *Reader) whole(n int) ([]byte, error) {
 	if err != nil {
 		return nil, unexpected(err)
 	}
-	_, err = r.in.Discard(n) // the bytes stay where they are until the next read
+	_, err = r.in.Discard(n) // b stays valid until the next read
 	return b, err
 }
 
-// large reads into memory that grows with what has arrived, at most to twice as
-// much: a size in a header takes none.
+// large reads n bytes that do not fit in the buffer. It allocates as the data arrives, at most
+// doubling each time, so a peer cannot reserve memory just by announcing a large frame.
 func (r *Reader) large(n int) ([]byte, error) {
 	b := r.big[:0]
 	for len(b) < n {
@@ -120,7 +119,7 @@ func (r *Reader) large(n int) ([]byte, error) {
 	return b, nil
 }
 
-// end is unexpected unless nothing was read.
+// end converts io.EOF to io.ErrUnexpectedEOF if the input ended in the middle of a header.
 func (r *Reader) end(err error) error {
 	if r.in.Buffered() == 0 {
 		return err

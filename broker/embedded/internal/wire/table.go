@@ -7,34 +7,34 @@ import (
 	"time"
 )
 
-// Limits of field tables, with all that is nested in them.
+// Limits on a field table, including everything nested in it.
 const (
-	MaxTableDepth  = 32   // tables and arrays in one another, the outermost included
-	MaxTableFields = 8192 // fields and array elements together
+	MaxTableDepth  = 32   // nesting depth of tables and arrays, counting the outermost table
+	MaxTableFields = 8192 // total number of fields and array elements
 )
 
-// Table is a field table. Its values are of these types, others are not allowed:
+// Table is an AMQP field table. Its values must have one of these Go types, shown with their type
+// tags on the wire:
 //
-//	t bool       s int16    f float32          S string
-//	b int8       u uint16   d float64          x []byte
-//	B uint8      I int32    T time.Time (UTC)  A []any
-//	             i uint32   D Decimal          F Table
-//	             l int64                       V nil
+//	t bool    s int16    f float32          S string
+//	b int8    u uint16   d float64          x []byte
+//	B uint8   I int32    T time.Time (UTC)  A []any
+//	          i uint32   D Decimal          F Table
+//	          l int64    V nil
 //
-// The letters are RabbitMQ's. L is read as l, which is what RabbitMQ does. A
-// time has seconds only.
+// The tags are those that RabbitMQ uses. Like RabbitMQ, the parser reads L as l. Timestamps have a
+// precision of one second.
 type Table map[string]any
 
-// Decimal is Value divided by Scale powers of ten.
+// Decimal is the number Value / 10^Scale.
 type Decimal struct {
 	Scale uint8
 	Value int32
 }
 
-// ParseTable parses the fields of a table, without the four bytes of length that
-// precede it in a method; the response of AMQPLAIN has none either. The table is
-// not nil when there is no error, and shares no memory with fields. Of fields
-// with the same name the first counts. The error is a *SyntaxError.
+// ParseTable decodes the fields of a table. The input must not include the 4-byte length that
+// precedes a table in a method. On success the result is not nil and shares no memory with the input.
+// If a name occurs more than once, the first value is used. The error is a *SyntaxError.
 func ParseTable(fields []byte) (Table, error) {
 	if err := checkTable(fields); err != nil {
 		return nil, err
@@ -43,8 +43,8 @@ func ParseTable(fields []byte) (Table, error) {
 	return d.fields(), nil
 }
 
-// checkTable reports whether fields can be parsed, without allocating: memory is
-// taken only for what is known to be good.
+// checkTable validates an encoded table without allocating, so that memory is allocated only for
+// valid input.
 func checkTable(fields []byte) error {
 	d := decoder{b: fields}
 	budget := MaxTableFields
@@ -58,8 +58,8 @@ var (
 	errNoType error = &SyntaxError{Text: "a table has a value of an unknown type"}
 )
 
-// skipFields reads to the end: the fields of a table or, without names, the
-// elements of an array.
+// skipFields validates and skips the rest of the input: the fields of a table or, if names is false,
+// the elements of an array. budget is how many more fields are allowed.
 func (d *decoder) skipFields(names bool, depth int, budget *int) {
 	if depth > MaxTableDepth {
 		d.fail(errDeep)
@@ -102,7 +102,7 @@ func (d *decoder) skipValue(depth int, budget *int) {
 	}
 }
 
-// fields and value read what skipFields has found good.
+// fields decodes a table that skipFields has already validated.
 func (d *decoder) fields() Table {
 	t := Table{}
 	for len(d.b) > 0 {
@@ -157,14 +157,13 @@ func (d *decoder) value() any {
 	case 'F':
 		return (&decoder{b: d.longBytes()}).fields()
 	}
-	return nil // V
+	return nil // the tag V (void)
 }
 
 func (d *decoder) timestamp() time.Time { return time.Unix(int64(d.longlong()), 0).UTC() }
 
-// FindField returns the value of one field in the encoded fields of a table, and
-// whether the table has it, without parsing the others. The table must be one
-// that ParseTable or ViewProperties accepts.
+// FindField looks up one field in an encoded table without decoding the others. The table must have
+// been validated by ParseTable or ViewProperties.
 func FindField(fields []byte, name string) (value any, ok bool) {
 	d := decoder{b: fields}
 	budget := math.MaxInt

@@ -9,10 +9,9 @@ import (
 	"time"
 )
 
-// AppendTable appends the fields of a table as ParseTable reads them, without a
-// length. They are sorted by name, so that equal tables are equal bytes. The
-// error is about a value of a type that Table does not allow, a name of more
-// than 255 bytes, or nesting beyond MaxTableDepth.
+// AppendTable encodes the fields of a table without a length prefix, as ParseTable expects them. It
+// sorts them by name, so equal tables have equal encodings. It fails on a value of a type that Table
+// does not allow, a name longer than 255 bytes, or nesting deeper than MaxTableDepth.
 func AppendTable(dst []byte, t Table) ([]byte, error) {
 	b, err := appendFields(dst, t, 1)
 	if err != nil {

@@ -6,9 +6,8 @@ import (
 	"strings"
 )
 
-// Term writes a value of a table as RabbitMQ's texts have it where they show a
-// value of any type, by Erlang's ~p: <<"text">>, 5, [{<<"name">>,bool,true}]. Unlike
-// Erlang it does not break lines.
+// Term formats a table value as an Erlang term, as RabbitMQ does in error texts with the ~p format:
+// <<"text">>, 5, [{<<"name">>,bool,true}]. Unlike Erlang, it does not wrap long lines.
 func Term(v any) string {
 	switch v := v.(type) {
 	case string:
@@ -31,8 +30,8 @@ func Term(v any) string {
 	return erlang(v)
 }
 
-// binaryTerm writes a binary as text if all of it can be printed as Latin-1, which
-// is what Erlang asks even of UTF-8, otherwise as numbers.
+// binaryTerm formats an Erlang binary: as text if every byte is printable in Latin-1, and otherwise
+// as a list of numbers. Erlang applies that test even to UTF-8 data.
 func binaryTerm(s string) string {
 	var b strings.Builder
 	b.WriteString(`<<"`)
