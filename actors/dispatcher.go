@@ -44,6 +44,16 @@ func (w *workerRow) runs() int64 {
 	return w.running.Load()
 }
 
+// mailboxSize returns the most jobs that the router assigns to the worker at a time. A worker
+// process reports its own capacity, which is 0 until it is ready and grows while tasks are short.
+func (w *workerRow) mailboxSize(slots int) int {
+	if w.slot == nil {
+		return slots
+	}
+	c := w.slot.Capacity()
+	return min(c.Running, slots) + c.Queued
+}
+
 // suspect is what inspections tell of one that runs alone.
 type suspect struct {
 	deaths int

@@ -214,8 +214,9 @@ func (p *pool) inspectWorker(i int) func(*supervisor.Node) {
 	return func(n *supervisor.Node) {
 		s := p.workers.all()[i]
 		running, abandoned := s.runs(), s.abandoned.Load()
-		queued := max(0, s.assigned.Load()-running)
-		n.Queued, n.Running = &queued, &running
+		fill, size := s.assigned.Load(), int64(s.mailboxSize(p.Slots))
+		queued := max(0, fill-running)
+		n.Queued, n.Running, n.MailboxFill, n.MailboxSize = &queued, &running, &fill, &size
 		if abandoned > 0 {
 			n.Abandoned = &abandoned
 		}

@@ -468,3 +468,24 @@ func TestAbandonedTasksAreBounded(t *testing.T) {
 		r.finish()
 	})
 }
+
+func TestWorkersReportTheirMailboxes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := start(t, Pool{Workers: 2, Slots: 3, Mux: handlers(map[string]task.HandlerFunc{"slow": sleeper(time.Second)})})
+		for _, step := range []struct{ put, fill int64 }{{0, 0}, {4, 2}, {10, 3}} {
+			r.put(int(step.put), "slow")
+			synctest.Wait()
+			for _, id := range []string{"work/1", "work/2"} {
+				if n := r.system.Inspect(id); *n.MailboxFill != step.fill || *n.MailboxSize != 3 {
+					t.Errorf("%s has a mailbox of %d/%d, want %d/3", id, *n.MailboxFill, *n.MailboxSize, step.fill)
+				}
+			}
+		}
+		if high := *r.system.Inspect("router:work").High; high != 6 {
+			t.Errorf("the high watermark is %d, want 6, the sum of the mailbox sizes", high)
+		}
+		if err := r.finish(); err != nil {
+			t.Error(err)
+		}
+	})
+}

@@ -385,6 +385,8 @@ components:
         dead_lettered: {type: integer, description: Of settled.}
         abandoned: {type: integer, description: Tasks that were given up after their timeout and still run.}
         mailbox: {type: integer, description: Messages that wait for the actor.}
+        mailbox_fill: {type: integer, description: "Jobs assigned to a worker, waiting or running."}
+        mailbox_size: {type: integer, description: "The most jobs that the router assigns to a worker at a time. For a worker process it is 0 until the process is ready, and grows while tasks are short."}
         handled: {type: integer, description: Messages that the actor has handled.}
         busy_since: {type: string, format: date-time, description: When the message came that the actor handles now.}
         failures: {type: integer, description: How often it ended with an error.}

@@ -36,6 +36,10 @@ type Node struct {
 	PID       *int       `json:"pid,omitempty"`
 	Window    *Window    `json:"window,omitempty"`
 
+	// These fields are set for the workers of a pool, and count jobs. Mailbox counts actor messages.
+	MailboxFill *int64 `json:"mailbox_fill,omitempty"` // jobs assigned to the worker, waiting or running
+	MailboxSize *int64 `json:"mailbox_size,omitempty"` // the most jobs that the router assigns to the worker at a time
+
 	Consumer   *Consumer   `json:"consumer,omitempty"`   // set for a router
 	Quarantine *Quarantine `json:"quarantine,omitempty"` // set for a router or a worker process slot
 	Throttle   *Throttle   `json:"throttle,omitempty"`   // set for a router
