@@ -1,7 +1,5 @@
-# None by default, then by name: a linter is here because it finds what we care
-# about, and a new release of golangci-lint brings no surprises. What depends on
-# the layout (who may import whom, where a go statement may stand, sizes) is a Go
-# test: internal/test/archtest.
+# Linters are enabled one by one, so that a new release of golangci-lint adds none unexpectedly.
+# Rules about the layout, such as imports, go statements and sizes, are in internal/test/archtest.
 version: "2"
 
 run:
@@ -11,7 +9,7 @@ run:
 linters:
   default: none
   enable:
-    # Wrong, or about to be.
+    # Likely bugs.
     - bodyclose # an HTTP body that is not closed keeps its connection
     - contextcheck # a context that is dropped on the way
     - copyloopvar
@@ -26,7 +24,7 @@ linters:
     - staticcheck
     - unused
     - wastedassign
-    # How we write.
+    # Style.
     - depguard
     - forbidigo
     - intrange
@@ -36,7 +34,7 @@ linters:
     - thelper # t.Helper, and helpers that start with t
     - unconvert
     - usetesting # t.Context, t.TempDir, t.Setenv
-    # Not testifylint: no test library here, depguard keeps it so.
+    # testifylint is not needed, because depguard forbids assertion libraries.
 
   settings:
     depguard:
@@ -58,7 +56,7 @@ linters:
             - {pkg: testing$, desc: "a test package in a binary; internal/test/testenv, internal/test/deduptest broker/brokertest and magnetest are for tests"}
 
     errcheck:
-      # What can fail at the end and has nowhere to go.
+      # Errors of cleanup calls, which nobody could handle.
       exclude-functions:
         - (net.Conn).Close
         - (net.Listener).Close
@@ -121,7 +119,7 @@ linters:
       # ST: revive has these. QF: rewrites that are a matter of taste.
       checks: [all, -ST1000, -ST1003, -ST1016, -ST1020, -ST1021, -ST1022, -QF1001, -QF1008]
 
-    thelper: # function literals that helpers are given are no helpers; t is as good a name as tb
+    thelper: # do not treat function literals as helpers, and allow the name t for a testing.TB
       test: {begin: false}
       benchmark: {begin: false}
       fuzz: {begin: false}
@@ -130,17 +128,17 @@ linters:
   exclusions:
     generated: strict
     rules:
-      # Programs and examples talk to a terminal.
+      # Programs and examples may print to the terminal.
       - path: ^(cmd|bench|examples|scripts|tools|test/(chaos|surface))/
         linters: [forbidigo]
         text: fmt\.Print
       - path: _test\.go$ # examples, and test binaries that talk to their parent
         linters: [forbidigo]
         text: fmt\.Print
-      - path: _test\.go$ # internal/test/archtest knows where a bubble of synctest is
+      - path: _test\.go$ # internal/test/archtest checks that tests sleep only under synctest
         linters: [forbidigo]
         text: time\.Sleep
-      # The first program of a reader logs in the shortest way.
+      # The introductory examples use the default logger to stay short.
       - path: ^examples/(go-first|go-web|shop)/
         linters: [depguard, sloglint]
         text: (import 'log'|default logger)
@@ -151,7 +149,7 @@ linters:
       # A constant block that one comment explains is documented.
       - linters: [revive]
         text: "exported: exported (const|var) .* should have comment"
-      # A command says what it is in its Short and Long.
+      # A command is documented by its Short and Long help.
       - path: ^cmd/magne-actors/internal/
         linters: [revive]
         text: "exported: exported function New.*Cmd should have comment"
@@ -162,8 +160,8 @@ linters:
         linters: [errcheck, contextcheck, revive, exhaustive]
       - path: ^(bench|examples|scripts|tools|test/(chaos|surface))/
         linters: [contextcheck]
-      # Not helpers: the bodies of datadriven's tests, functions in a table, a
-      # whole conformance suite.
+      # These functions take a t but are not helpers: the bodies of datadriven tests, functions in a
+      # table, and the conformance suite.
       - linters: [thelper]
         source: '(datadriven\.|: +func\(t )'
       - linters: [thelper]

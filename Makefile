@@ -1,7 +1,6 @@
-# Everything a developer runs. `make` alone lists the targets.
-# Needs Go and a shell; what else is missing (RabbitMQ, python3-pika, gcc for the
-# race detector) scripts/install-deps.sh installs on Debian. With micromamba it also
-# installs RabbitMQ 4.2.
+# Targets for developers. `make` alone lists them. They need Go and a shell. On Debian,
+# scripts/install-deps.sh installs what else is missing, such as RabbitMQ, python3-pika and gcc. With
+# micromamba it also installs RabbitMQ 4.2.
 
 GO        ?= go
 TOOL      := $(GO) tool -modfile=tools/go.mod
@@ -45,33 +44,33 @@ help: ## list the targets
 
 check: lint race portable ## what every change must pass: format, linters, other systems, tests under -race
 
-fmt: ## rewrite the files as gofumpt wants them
+fmt: ## format all Go files with gofumpt
 	$(TOOL) gofumpt -w .
 
-# Packages with code of their own for macOS and the BSDs. To compile all others as well takes
-# minutes where nothing is cached: those are only vetted.
+# These packages have separate code for macOS and the BSDs, so `make cross` compiles them. The others
+# are only vetted, because compiling them takes minutes with an empty cache.
 NATIVE := ./internal/osproc ./sdk/child ./broker/embedded/internal/store ./internal/server/sdnotify
 # Cross builds are only compile checks, so turn optimization off to speed them up.
 UNRUN := -gcflags='all=-dwarf=false -N -l'
 
-# Analyses make much garbage: they are quicker when it is collected less often.
+# The linters allocate a lot, and run faster when garbage is collected less often.
 cross lint: export GOGC = 400
 cross lint: export GOMEMLIMIT = 4GiB
 
-cross: ## go vet for the systems that nobody here has, and go build of what has code for them
+cross: ## go vet for macOS, FreeBSD and Windows, and go build of the packages with code for them
 	$(GO) -C tools build -o ../$(BUILD)/ ./cross
 	$(BUILD)/cross darwin/arm64 freebsd/amd64 windows/amd64
 	CGO_ENABLED=0 GOOS=darwin GOARCH=arm64 $(GO) build $(UNRUN) $(NATIVE)
 	CGO_ENABLED=0 GOOS=freebsd GOARCH=amd64 $(GO) build $(UNRUN) $(NATIVE)
 
-fix: ## rewrite the files as `go fix` wants them
+fix: ## apply the rewrites of `go fix`
 	$(GO) fix ./...
 	$(GO) -C test fix ./...
 
 lint-scripts: ## flake8 and mypy for all Python, eslint and tsc for all JavaScript; installs them
 	@scripts/lint-scripts.sh
 
-lint: cross lint-scripts ## linters alone, which also tell what make fmt and make fix would change; nothing is rewritten
+lint: cross lint-scripts ## run all linters; they also report what make fmt and make fix would change
 	$(TOOL) golangci-lint run
 	$(TOOL) golangci-lint run --build-tags portable ./internal/osproc
 	linter=$$($(TOOL) -n golangci-lint) && (cd test && $$linter run) && (cd tools && $$linter run)
@@ -95,7 +94,7 @@ race: ## all tests under the race detector
 	@scripts/install-deps.sh --race
 	$(GOTEST) -race -timeout=30m $(TESTFLAGS) -- $(PACKAGES)
 
-portable: ## worker processes as macOS and the BSDs have them, tested on Linux
+portable: ## test the process code for macOS and the BSDs, on Linux
 	$(GO) test -tags portable $(TESTFLAGS) ./internal/osproc ./supervisor/process
 
 newcomer: deps ## the commands of the README and of `init`, as an ordinary user in an empty home
@@ -105,10 +104,10 @@ test-chaos: ## the chaos tests alone, under the race detector, three times
 	@scripts/install-deps.sh --race
 	$(GOTEST) -race -count=3 -run Chaos -v $(TESTFLAGS) -- $(PACKAGES)
 
-chaos: deps ## all faults against a RabbitMQ of its own, a table on stdout; CHAOS='-run queue -o json' for other flags
+chaos: deps ## inject all faults into a private RabbitMQ and print a table; CHAOS='-run queue -o json' passes flags
 	$(call suite,chaos) $(CHAOS)
 
-chaos-docs: deps ## make chaos, and test/faults/README.md made from it
+chaos-docs: deps ## make chaos, and write the results to test/faults/README.md
 	$(call suite,chaos) -page test/faults/README.md $(CHAOS)
 
 soak: deps ## with a new seed: SEEDS (100) combinations of features, then N deliveries (1000000) under random faults, which resume from .build/soak.json after Ctrl-C
@@ -123,11 +122,11 @@ fuzz: deps ## the packages that have randomized tests, with a new seed; then eac
 bench-smoke: deps ## every micro benchmark once, so that they keep working; the tests of ./bench run the others
 	$(GOTEST) -vet=off -short -ldflags=-w -run '^$$' -bench . -skip '^Benchmark(Due|Refused)$$/00000' -benchtime 1x -- $$(grep -rl --include='*_test.go' '^func Benchmark' . | xargs -n 1 dirname | sort -u)
 
-bench-deps: ## the peers of `go run ./bench compare` that Debian and the Go modules have; Dramatiq is from pip
+bench-deps: ## install the other task queues that `go run ./bench compare` measures; install Dramatiq with pip yourself
 	@scripts/install-deps.sh --bench
 	$(GO) build -C bench/peers -o /dev/null
 
-bench: deps ## micro benchmarks COUNT times (6) through benchstat, then noop and latency against the raw client, Python workers, the brokers, delays, a stop and applications of Celery
+bench: deps ## the micro benchmarks COUNT times (6) through benchstat, then the whole-program benchmarks of ./bench
 	@mkdir -p $(BUILD)
 	$(GO) test -run '^$$' -bench . -count $(COUNT) ./... | tee $(BUILD)/micro.txt
 	$(TOOL) benchstat $(wildcard bench/results/micro.txt) $(BUILD)/micro.txt
@@ -148,10 +147,10 @@ else
 	$(error BROKER is embedded or rabbitmq, not "$(BROKER)")
 endif
 
-stat: ## size of each package against the budget
+stat: ## the sizes of files and functions in each package
 	@$(GO) test -count=1 -v -run '^TestStat$$' ./internal/test/archtest
 
-surface: ## is anything gone that programs and scripts could use in a release? SURFACE=-exact: is every byte the same?
+surface: ## check that nothing of a release was removed or changed incompatibly; SURFACE=-exact shows every difference
 	@$(call suite,surface) $(SURFACE)
 
 build: ## the binary, in .build

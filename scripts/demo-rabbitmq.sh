@@ -37,8 +37,8 @@ MAGNE_CONTROL_SOCKET=$tmp/magne.sock
 export MAGNE_BROKER_URL MAGNE_CONTROL_SOCKET
 
 magne() { "$tmp/magne-actors" "$@"; }
-# settled prints how many deliveries the router has settled. tree's exit code
-# says how healthy the tree is, which is no matter here.
+# settled prints how many deliveries the router has settled. It ignores the exit code of tree, which
+# reports health.
 settled() { { magne tree --socket "$MAGNE_CONTROL_SOCKET" -o json || true; } | grep -o '"settled": *[0-9]*' | grep -o '[0-9]*$' | head -n 1; }
 
 echo "starting magne-actors run -c $config"

@@ -57,7 +57,7 @@ for program in python3 bash; do
 done
 command -v node >/dev/null || need+=(nodejs)
 command -v npm >/dev/null || need+=(npm)
-# The page is tested in a browser.
+# The web UI is tested in a browser.
 command -v chromium >/dev/null || need+=(chromium)
 command -v chromedriver >/dev/null || need+=(chromium-driver)
 # systemd-analyze looks at the unit that we ship.

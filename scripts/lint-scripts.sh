@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# Linters and type checkers for all Python and JavaScript of the repository: flake8 and mypy of
-# Debian, eslint and tsc as tools/node pins them. What is shipped is checked strictly. Elsewhere
-# than on Debian, PYTHON names an interpreter that has the first two.
+# Runs linters and type checkers on all Python and JavaScript in the repository: Debian's flake8 and
+# mypy, and the versions of eslint and tsc that tools/node pins. The SDKs are checked strictly. On
+# other systems, set PYTHON to an interpreter that has flake8 and mypy.
 set -euo pipefail
 cd "$(dirname "$0")/.."
-unset PYTHONPATH # the findings are not to depend on what else is installed
+unset PYTHONPATH # results must not depend on other installed packages
 
 python=${PYTHON:-/usr/bin/python3}
 { "$python" -c "import flake8, mypy" && command -v npm; } >/dev/null 2>&1 || scripts/install-deps.sh --lint
@@ -17,7 +17,7 @@ fi
 export MYPYPATH=sdk/python
 files() { git ls-files --cached --others --exclude-standard -z -- "$@"; }
 types() { xargs -0 "$python" -m mypy --no-error-summary "$@"; }
-templates=cmd/magne-actors/internal/setupcmd/apps # of init: no package has such a path
+templates=cmd/magne-actors/internal/setupcmd/apps # the templates of `init`, which belong to no package
 
 status=0
 files '*.py' | xargs -0 "$python" -m flake8 --config tools/flake8.ini || status=1

@@ -54,8 +54,8 @@ soon() { # COMMAND...: waits until it succeeds
 	return 1
 }
 
-# session FOLDER RUN SEND TEXT: runs both commands as they are printed, and wants the text
-# in what the first one says.
+# session FOLDER RUN SEND TEXT: runs the commands RUN and SEND in FOLDER, and expects TEXT in the
+# output of RUN.
 session() {
 	local folder=$1 run=$2 send=$3 text=$4
 	in_folder "$folder" sh -c "$run" >"$home/log" 2>&1 &
@@ -94,7 +94,8 @@ readme() {
 	grep -qx 5 "$top/output"
 }
 
-# apps PLACE LANGUAGE...: writes an app for each and does what init says.
+# apps PLACE LANGUAGE...: creates an application for each language, and runs the commands that init
+# prints.
 apps() {
 	local place=$1 language said
 	shift
@@ -104,8 +105,7 @@ apps() {
 		session "$home/$place/my $language" "$(command_of run)" "$(command_of publish)" "hello, world"
 	done
 }
-# command_of VERB: the command in what init has said. It has a folder in front, which
-# session goes to.
+# command_of VERB: extracts a command from the output of init, without the `cd` before it.
 command_of() { sed -n "s/^  (cd .* && \(.* $1.*\))\$/\1/p" <<<"$said"; }
 
 git clone -q --bare --depth 1 "file://$PWD" "$top/origin"
@@ -114,7 +114,7 @@ readme
 as_user+=("PATH=$home/go/bin:$(dirname "$(command -v go)"):/usr/local/bin:/usr/bin:/bin")
 apps installed node shell go
 
-# A release from the user's clone, with flags that do not compile everything again.
+# Build a release from the user's clone, with flags that reuse the build cache.
 version=$(sed -n 's/^const Number = "\(.*\)"$/\1/p' "$home/magne-actors/internal/version/version.go")
 in_folder "$home/magne-actors" "TARGETS=$(go env GOOS)/$(go env GOARCH)" "CGO_ENABLED=$(go env CGO_ENABLED)" bash -ec '
 	sed -i "0,/^## \[Unreleased\]/s//## [$0]/" CHANGELOG.md
@@ -125,7 +125,7 @@ in_folder "$home/magne-actors" "TARGETS=$(go env GOOS)/$(go env GOARCH)" "CGO_EN
 release=$(echo "$home/magne-actors-$version"-*)
 "${as_user[@]}" mv "$release/magne-actors" "$home/go/bin/"
 "${as_user[@]}" magne-actors version | grep -F "magne-actors v$version,"
-# Its Go app would ask the proxy for a version that is not published.
+# Skip Go here: its application would require a module version that is not published.
 apps release python node shell
 echo "-- release: an example"
 session "$release" "magne-actors run -c examples/quickstart/magne.yaml --log-level debug" \

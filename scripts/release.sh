@@ -34,7 +34,7 @@ for target in ${TARGETS:-linux/amd64 linux/arm64 darwin/amd64 darwin/arm64}; do
 		go build -buildvcs=true -ldflags "-s -w" -o "dist/$name/" ./cmd/magne-actors
 	git archive HEAD LICENSE README.md CHANGELOG.md docs examples sdk deploy | tar -x -C "dist/$name"
 	mkdir "dist/$name/man" && cp -r dist/man1 "dist/$name/man/"
-	# The same commit gives the same bytes.
+	# Make the archive reproducible: the same commit gives the same bytes.
 	tar --sort=name --owner=0 --group=0 --numeric-owner --mtime="@$(git log -1 --format=%ct)" \
 		-C dist -cf - "$name" | gzip -n >"dist/$name.tar.gz"
 	rm -r "dist/$name"

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Pictures each view of the page, with made-up figures, into .build/screenshots: light, dark
-# and on a phone. The first becomes docs/page.png, which the README shows. The type is Inter
-# where that is installed (Debian: fonts-inter).
+# Takes screenshots of each view of the web UI, with made-up data, into .build/screenshots: light,
+# dark and at phone size. The first becomes docs/page.png, which the README shows. The font is Inter
+# if it is installed (Debian: fonts-inter).
 set -euo pipefail
 cd "$(dirname "$0")/.."
 

@@ -1,11 +1,9 @@
-// Command cross finds what does not compile on systems that nobody here has, and what
-// go vet would say of it there:
+// Command cross reports compile errors and go vet findings for other operating systems:
 //
 //	cross darwin/arm64 freebsd/amd64 windows/amd64
 //
-// It reads this module and all that it imports from their sources. `go vet` itself
-// compiles a standard library and all dependencies for each system, which takes minutes
-// where nothing is cached.
+// It type-checks the module in the current folder from source. `go vet` would compile the standard
+// library and all dependencies for each system, which takes minutes with an empty cache.
 package main
 
 import (
@@ -32,7 +30,7 @@ func main() {
 	}
 }
 
-// check prints all that is wrong on a system, which is GOOS/GOARCH.
+// check prints the problems for one system, given as GOOS/GOARCH.
 func check(system string) error {
 	goos, goarch, _ := strings.Cut(system, "/")
 	all, err := packages.Load(&packages.Config{
@@ -51,7 +49,7 @@ func check(system string) error {
 	}
 	for _, r := range found.Roots {
 		if r.Err != nil || len(r.Diagnostics) > 0 {
-			return errors.Join(errors.New("go vet finds faults"), found.PrintText(os.Stderr, -1))
+			return errors.Join(errors.New("go vet has findings"), found.PrintText(os.Stderr, -1))
 		}
 	}
 	return nil
