@@ -34,7 +34,7 @@ func TestLookWhileBlocked(t *testing.T) {
 	}
 	instance.Contains(t, a.Look(0, "status"), "HEALTHY", "2 tasks running, 5 deliveries in flight, 0 settled")
 	instance.Contains(t, a.Look(0, "status", "-o", "yaml"), "health: healthy\n", "in_flight: 5\n", "problems: []\n")
-	if text := a.Look(0, "tree", "pool:p"); strings.Contains(text, "router:p") || !strings.Contains(text, "`- p/2") {
+	if text := a.Look(0, "tree", "pool:p"); strings.Contains(text, "router:p") || !strings.Contains(text, "`- p/2") || !strings.Contains(text, "mailbox ") {
 		t.Errorf("tree pool:p:\n%s", text)
 	}
 	a.Look(2, "tree", "nobody")

@@ -53,7 +53,7 @@ func TestPage(t *testing.T) {
 
 	a.Stop()
 	v.glance()
-	v.Sees("No answer since", "Workers on this instance")
+	v.Sees("No answer since", "Workers on this instance", "Mailbox")
 	v.wants(`document.querySelector("main button").disabled`, "true")
 	a.Again(t, setup)
 	a.Healthy()

@@ -35,6 +35,9 @@ func Inspect(n *supervisor.Node, now time.Time, o Options) string {
 		field("window", fmt.Sprintf("%d of %d restarts within %s", n.Window.Restarts, n.Window.Intensity, age(n.Window.Period)))
 	}
 	field("last error", clean(n.LastError))
+	for _, x := range n.Warnings {
+		field("warning", clean(x.Cause+" "+x.Remedy))
+	}
 	quarantineFields(n.Quarantine, now, field)
 	spoolFields(n.Spool, now, field)
 	_ = w.Flush() // into memory
@@ -68,6 +71,8 @@ func figures(n *supervisor.Node, field func(name, text string)) {
 	}{
 		{"queued", n.Queued},
 		{"running", n.Running},
+		{"mailbox fill", n.MailboxFill},
+		{"mailbox size", n.MailboxSize},
 		{"in flight", n.InFlight},
 		{"peak", n.Peak},
 		{"high", n.High},

@@ -68,8 +68,7 @@ func title(root *supervisor.Node, now time.Time, o Options) string {
 	if root != nil && root.Since != nil {
 		parts = append(parts, "up "+age(now.Sub(*root.Since)))
 	}
-	h := control.TreeHealth(root)
-	parts = append(parts, paint(strings.ToUpper(h.String()), h, o.Color))
+	parts = append(parts, headline(&control.Status{Health: control.TreeHealth(root), Warnings: control.Distinct(supervisor.Warnings(root))}, o))
 	return strings.Join(parts, gap) + "\n"
 }
 
@@ -147,7 +146,11 @@ func figure(p *int64) string {
 	return strconv.FormatInt(*p, 10)
 }
 
+// inFlight shows a router's deliveries against its watermarks, and a worker's against its mailbox.
 func inFlight(n *supervisor.Node) string {
+	if n.MailboxSize != nil {
+		return "mailbox " + figure(n.MailboxFill) + "/" + figure(n.MailboxSize)
+	}
 	if n.High == nil && n.Low == nil {
 		return figure(n.InFlight)
 	}

@@ -190,3 +190,13 @@ func TestSteady(t *testing.T) {
 		}
 	}
 }
+
+func TestWorkersShowTheirMailboxes(t *testing.T) {
+	n := &supervisor.Node{ID: "p/1", Kind: "worker", State: "up", MailboxFill: new(int64(2)), MailboxSize: new(int64(3))}
+	if got := Render(n, now, Options{}); !strings.Contains(got, "mailbox 2/3") {
+		t.Errorf("tree shows:\n%s", got)
+	}
+	if got := Inspect(n, now, Options{}); !strings.Contains(got, "mailbox fill  2\nmailbox size  3\n") {
+		t.Errorf("inspect shows:\n%s", got)
+	}
+}
