@@ -204,7 +204,7 @@ func TestSendMistakes(t *testing.T) {
 			{anything, make(chan int), nil, "are no JSON"},
 			{anything, 1, magne.In(-time.Second), "a delay of -1s is in the past"},
 			{anything, 1, magne.In(9000 * time.Hour), "more than a year"},
-			{anything, 1, magne.Until(time.Now()), "expires before that"},
+			{anything, 1, magne.Until(time.Now()), "but it expires at"},
 			{anything, 1, magne.ID(strings.Repeat("x", 300)), "at most 255 bytes"},
 			{magne.Job[any]{Name: "other"}, 1, nil, `there is no queue "other"`},
 			{magne.Job[any]{Name: "send mail", Queue: "anything"}, 1, nil, "want a task name"},

@@ -54,14 +54,14 @@ func (x *run) reply() *broker.Publication {
 }
 
 // outcomeOf is what the caller of x is told, nil if a later step of the chain will tell.
-func outcomeOf(x *run, id string) *job.Answer {
+func outcomeOf(x *run, id string) *job.Reply {
 	v, r := &x.verdict, x.context.result.Load()
 	if s := v.sequel; s != nil {
 		if r = s.result; s.goesOn {
 			return s.broken
 		}
 	}
-	a := &job.Answer{ID: id, State: job.Done}
+	a := &job.Reply{ID: id, State: job.Done}
 	if v.action == deadLetterIt || v.err != nil {
 		a.State, a.Error = stateOf(v), failureOf(v)
 	} else if r != nil {

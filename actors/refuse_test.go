@@ -34,7 +34,7 @@ func TestRefuse(t *testing.T) {
 		"in time":            {headers: func() h { return h{job.HeaderExpires: stamp(time.Minute)} }, runs: 1},
 		"late":               {headers: func() h { return h{job.HeaderExpires: stamp(-time.Minute)} }, expired: 1},
 		"late after a run":   {headers: func() h { return h{job.HeaderExpires: stamp(-time.Minute), headerError: "boom"} }, reason: "expired", text: "its last run: boom"},
-		"late is no time":    {headers: func() h { return h{job.HeaderExpires: "tomorrow"} }, reason: "decode", text: `x-magne-expires: want a time as 2006-01-02T15:04:05Z, got "tomorrow"`},
+		"late is no time":    {headers: func() h { return h{job.HeaderExpires: "tomorrow"} }, reason: "decode", text: `x-magne-expires: want a time such as 2006-01-02T15:04:05Z, got "tomorrow"`},
 		"late, and has none": {headers: func() h { return h{job.HeaderExpires: ""} }, runs: 1},
 	} {
 		t.Run(name, func(t *testing.T) {

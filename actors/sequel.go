@@ -18,7 +18,7 @@ type sequel struct {
 	jobs   []sentJob   // those that the broker does not have yet
 	result *result     // for the caller, who is answered after them
 	goesOn bool        // the chain does, and a later step answers
-	broken *job.Answer // it cannot: this is the answer
+	broken *job.Reply // it cannot: this is the answer
 }
 
 // sentJob is a job on its way to its queue, or to the dead letters of the pool that has sent it.
@@ -59,7 +59,7 @@ func (c *copies) undelivered(x *run, j *sentJob, err error) {
 	j.Headers[headerQueue] = j.queue
 	c.pool.counters.undelivered.Add(1)
 	if j.ReplyTo != "" {
-		x.verdict.sequel.broken = &job.Answer{ID: j.MessageID, State: job.Failed, Error: failureOf(&v)}
+		x.verdict.sequel.broken = &job.Reply{ID: j.MessageID, State: job.Failed, Error: failureOf(&v)}
 	}
 }
 

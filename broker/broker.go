@@ -10,145 +10,145 @@ import (
 
 // Dialer opens sessions to one broker.
 type Dialer interface {
-	// Dial connects, authenticates and returns a live session. It makes one
-	// attempt: backoff and retries are the caller's. It blocks until the
-	// handshake is done or ctx ends. The error wraps ErrDenied when the broker
-	// refused the credentials or the virtual host; it never contains a password.
+	// Dial connects, authenticates and returns a live session. It makes one attempt and leaves
+	// retries and backoff to the caller. It blocks until the handshake is done or ctx ends. The error
+	// wraps ErrDenied if the broker refused the credentials or the virtual host, and never contains a
+	// password.
 	Dial(ctx context.Context) (Session, error)
 }
 
-// Session is one connection (or pair of connections) to a broker. Everything
-// made from it dies with it. All methods are safe for concurrent use.
+// Session is one connection (or pair of connections) to a broker. When a session ends, all its
+// consumers end too. All methods are safe for concurrent use.
 type Session interface {
-	// Consume declares src.Queue as src.Queue.Declare asks for and starts
-	// consuming from it with a window of src.Credit unsettled deliveries. It
-	// blocks until the broker has confirmed the consumers or ctx ends. The error
-	// wraps ErrTopology when the queue is missing or differs from src.Queue; the
-	// session and its other consumers stay alive then.
+	// Consume declares src.Queue according to src.Queue.Declare and starts consuming from it, with at
+	// most src.Credit unsettled deliveries. It blocks until the broker has confirmed the consumer or
+	// ctx ends. If the queue is missing or differs from src.Queue, the error wraps ErrTopology, and
+	// the session and its other consumers are unaffected.
 	Consume(ctx context.Context, src Source) (Consumer, error)
 
-	// Declare does what Consume does about a queue before it consumes, and no more:
-	// so that messages have where to wait until somebody does. A passive queue it
-	// leaves alone. It blocks and fails as Consume does.
+	// Declare declares a queue the way Consume does, without consuming from it, so that the queue can
+	// receive messages before it has a consumer. It does not check a queue with DeclarePassive. It
+	// blocks and fails like Consume.
 	Declare(ctx context.Context, q Queue) error
 
-	// Apply declares the exchanges of t, then its queues as each of them asks for,
-	// then its bindings, on channels of its own. What exists as described is left as
-	// it is, so that Apply may be repeated. It blocks until the broker has done all of
-	// it or ctx ends. It stops at the first refusal: what came before is declared, and
-	// the session stays alive. The error names the object and wraps ErrTopology when
-	// that exists with other arguments or leads to one that is missing, and
-	// ErrForbidden when the user has no right to it.
+	// Apply declares the exchanges of t, then its queues (each according to its Declare field), then
+	// its bindings, on separate channels. Objects that already exist as described are left unchanged,
+	// so Apply can be repeated. It blocks until the broker has declared everything or ctx ends.
+	//
+	// Apply stops at the first declaration that the broker refuses. Earlier declarations remain, and
+	// the session stays usable. The error names the object. It wraps ErrTopology if the object exists
+	// with different arguments or refers to a missing object, and ErrForbidden if the user lacks the
+	// permission.
 	Apply(ctx context.Context, t Topology) error
 
-	// Publish hands p to the broker, persistent and mandatory as p says. It
-	// blocks while the confirm window is full or the broker has blocked the
-	// connection, at most until ctx ends; a non-nil error means that p was not
-	// accepted and done is never called; it wraps ErrInvalid when p itself is why.
-	// Otherwise done is called exactly once, from a goroutine of the session that
-	// it must not block: with nil after the broker's confirm, or with an error that
-	// wraps ErrUnroutable, ErrRefused, ErrTooLarge or ErrUnknown; one that wraps ErrUnroutable
-	// wraps ErrTopology as well when there is no such exchange, and one that wraps
-	// ErrRefused wraps ErrForbidden when the user may not publish to it. Neither
-	// disturbs other publications.
+	// Publish sends p to the broker as a mandatory message, persistent if p.Persistent is set. It
+	// blocks while the confirm window is full or the broker has blocked the connection, at most until
+	// ctx ends. If it returns an error, p was not sent and done is never called. That error wraps
+	// ErrInvalid if p itself is invalid.
+	//
+	// Otherwise done is called exactly once, on a goroutine of the session, and must not block. It
+	// receives nil after the broker's confirm, or an error that wraps ErrUnroutable, ErrRefused,
+	// ErrTooLarge or ErrUnknown. A missing exchange is reported as both ErrUnroutable and
+	// ErrTopology, and a missing permission as both ErrRefused and ErrForbidden. Neither of these two
+	// failures affects other publications.
 	Publish(ctx context.Context, p *Publication, done func(error)) error
 
-	// Blocked returns since when, and in its own words why, the broker takes no
-	// publications from this session (connection.blocked, in an alarm about memory
-	// or disk), or the zero time when it does. Publish waits meanwhile, and
-	// consumers go on. It does not block.
+	// Blocked reports why and since when the broker has blocked publishing on this session
+	// (connection.blocked, sent during a memory or disk alarm). since is zero if the session is not
+	// blocked. While it is blocked, Publish waits and consumers keep running. Blocked itself never
+	// blocks.
 	Blocked() (reason string, since time.Time)
 
-	// Done is closed when the session is dead; Err then says why (nil after a
-	// Close of ours). See [FaultOf].
+	// Done is closed when the session has ended. Err then returns the cause, or nil after Close. See
+	// [FaultOf].
 	Done() <-chan struct{}
 	Err() error
 
-	// Close waits for outstanding confirms and settlements until ctx ends, then
-	// closes the connections. Deliveries that are still unsettled return to
-	// their queues.
+	// Close waits for outstanding confirms and settlements until ctx ends, then closes the
+	// connections. The broker requeues deliveries that are still unsettled.
 	Close(ctx context.Context) error
 }
 
-// Addressed is a Session that knows which of several brokers it is connected to.
+// Addressed is implemented by a Session that can report which of several brokers it is connected to.
 type Addressed interface {
-	// Address names the broker as a URL without user and password.
+	// Address returns the broker's URL without the user and password.
 	Address() string
 }
 
-// Identified is a Session that knows who it is to the broker.
+// Identified is implemented by a Session that can report the user it logged in as.
 type Identified interface {
-	// User is the one that a publication may name, or "" if only the broker knows it.
+	// User returns the user name that is valid in Properties.User of a publication, or "" if the
+	// client does not know it.
 	User() string
 }
 
-// SingleDialer is a Dialer that can have sessions consume and publish on one connection, so
-// that one whose consumers the broker has given up cannot publish either.
+// SingleDialer is implemented by a Dialer whose sessions can consume and publish on a single
+// connection. Once the broker has dropped the consumers of such a session, the session cannot publish
+// either.
 type SingleDialer interface {
-	// Single returns such a Dialer. purpose is for the broker's tools, the heartbeat is at most
-	// the given one, and a publication without an answer for confirm ends with ErrUnknown.
+	// Single returns a Dialer for single-connection sessions. purpose labels the connection in the
+	// broker's tools, and heartbeat is an upper limit for the heartbeat interval. A publication that
+	// is not confirmed within the duration confirm fails with ErrUnknown.
 	Single(purpose string, heartbeat, confirm time.Duration) Dialer
 }
 
-// Source says what to consume.
+// Source describes the queue to consume and how to consume it.
 type Source struct {
 	Queue  Queue
-	Credit int // deliveries that may be unsettled at once (AMQP prefetch); at least 1
+	Credit int // maximum number of unsettled deliveries (AMQP prefetch); at least 1
 
-	// Settled, when not nil, is called with the number of settlements that have
-	// been written to the broker, or dropped because the consumer died. Each
-	// Settle that returned nil is counted in exactly one call. It is called from
-	// a goroutine of the consumer and must not block.
+	// Settled, if not nil, is called with the number of settlements that were written to the broker,
+	// or dropped because the consumer ended. Each Settle call that returned nil is counted exactly
+	// once. Settled runs on a goroutine of the consumer and must not block.
 	Settled func(n int)
 
-	// Republish, when not nil, keeps requeueing from using up the delivery limit of the queue.
+	// Republish, if not nil, prevents requeueing from using up the queue's delivery limit.
 	Republish *Republish
 }
 
-// Republish has a consumer return a message in place only if [Delivery.Returns] is 0 and
-// the message has no [HeaderSuspect]. For any other message that is settled with Requeue, or
-// is unsettled at Close, the consumer publishes [Delivery.Republication] and acks the
-// original after the confirm.
+// Republish makes a consumer replace repeatedly requeued messages with copies, so that they do not
+// reach the queue's delivery limit.
+//
+// A message is requeued in place (with basic.nack) only if [Delivery.Returns] is 0 and it has no
+// [HeaderSuspect]. When any other message is settled with Requeue or is unsettled at Close, the
+// consumer publishes [Delivery.Republication] and acks the original after the confirm.
 type Republish struct {
-	// Failed, when not nil, is called when n messages return in place because they could
-	// not be republished. It is called from a goroutine of the consumer and must not block.
+	// Failed, if not nil, is called when n messages are requeued in place because republishing them
+	// failed. It runs on a goroutine of the consumer and must not block.
 	Failed func(n int, err error)
 }
 
-// Consumer is one subscription to a queue: one epoch. Its deliveries can be
-// settled on it and nowhere else.
+// Consumer is one subscription to a queue. A delivery can be settled only on the Consumer that it
+// came from.
 type Consumer interface {
-	// Tag is the name by which the broker's tools know the consumer; of one that is
-	// spread over several channels it is the beginning of each one's.
+	// Tag returns the consumer tag that the broker's tools show. If the consumer uses several
+	// channels, it is the common prefix of their tags.
 	Tag() string
 
-	// Deliveries yields what the broker delivers. It is closed after Cancel,
-	// once everything that was already in flight to us has been read, and when
-	// the consumer dies.
+	// Deliveries returns the channel of incoming messages. The channel is closed when the consumer
+	// ends, or after Cancel once all deliveries in flight have been read.
 	Deliveries() <-chan *Delivery
 
-	// Settle queues the settlement of a delivery of this consumer. It never
-	// blocks. The caller settles each delivery at most once. It returns ErrStale
-	// when the consumer is dead: nothing is sent then, the broker gives the
-	// delivery to somebody else.
+	// Settle queues an ack, requeue or reject for a delivery of this consumer, and never blocks. The
+	// caller must settle each delivery at most once. If the consumer has ended, Settle sends nothing
+	// and returns ErrStale, and the broker redelivers the message.
 	Settle(tag uint64, v Verdict) error
 
-	// Cancel tells the broker to send no more deliveries; settling goes on. It
-	// blocks until the broker has agreed or ctx ends.
+	// Cancel tells the broker to stop sending deliveries. Deliveries already received can still be
+	// settled. Cancel blocks until the broker has replied or ctx ends.
 	Cancel(ctx context.Context) error
 
-	// Done is closed when the consumer is dead; Err then says why (nil after
-	// Close).
+	// Done is closed when the consumer has ended. Err then returns the cause, or nil after Close.
 	Done() <-chan struct{}
 	Err() error
 
-	// Close flushes the queued settlements until ctx ends and ends the
-	// subscription; what is unsettled returns to the queue.
+	// Close flushes the queued settlements until ctx ends, and ends the subscription. Unsettled
+	// deliveries are requeued.
 	Close(ctx context.Context) error
 }
 
-// Properties are the AMQP basic properties, without those that only a broker
-// sets. The zero value of a field means absent.
+// Properties are the AMQP basic properties, except those that only a broker sets. A field with the
+// zero value is absent from the message.
 type Properties struct {
 	ContentType, ContentEncoding     string
 	MessageID, CorrelationID, Type   string
@@ -159,15 +159,14 @@ type Properties struct {
 	Headers                          map[string]any // AMQP field table; values as amqp091-go decodes them
 }
 
-// HeaderDropped is the only header of a [Delivery] whose own headers the client
-// cannot take: tables nested deeper than 32, more than 8192 elements in a table or
-// list, or what is no table at all. Its value says which. The rest of the message
-// is as it was sent, and the broker has it whole. Anybody can send a header of
-// this name: it is no proof.
+// HeaderDropped replaces all headers of a [Delivery] when the client cannot decode them: tables
+// nested more than 32 deep, more than 8192 elements in a table or list, or a malformed table. Its
+// value gives the reason. The rest of the delivery is unchanged, and the broker still has the
+// complete message. Any publisher can set a header with this name, so do not treat it as proof.
 const HeaderDropped = "x-magne-headers"
 
-// Delivery is one message that the broker has handed to a consumer. It is not
-// changed after it was received.
+// Delivery is one message that the broker has delivered to a consumer. It is not modified after it
+// has been received.
 type Delivery struct {
 	Properties
 	Tag                  uint64 // identifies the delivery within its Consumer; opaque
@@ -177,105 +176,105 @@ type Delivery struct {
 	Body                 []byte
 }
 
-// Publication is a message to publish. Its fields must not be changed until its
-// done function was called.
+// Publication is a message to publish. Do not modify it until the done function passed to Publish has
+// been called.
 type Publication struct {
 	Properties
-	Exchange, RoutingKey string // Exchange "" is the default exchange: the key is a queue's name
+	Exchange, RoutingKey string // Exchange "" is the default exchange, where the key is a queue name
 	Body                 []byte
 }
 
-// Verdict is what the broker shall do with a delivery.
+// Verdict tells the broker what to do with a delivery.
 type Verdict uint8
 
 const (
-	Ack     Verdict = iota + 1 // done: forget it (basic.ack)
-	Requeue                    // not tried, or taken away while it was: give it to somebody else (basic.nack, requeue)
-	Reject                     // drop it, or dead-letter it by the queue's own arguments (basic.reject)
-	Failed                     // tried and failed: give it to somebody else, and count it (basic.reject, requeue)
+	Ack     Verdict = iota + 1 // finished: remove the message (basic.ack)
+	Requeue                    // not started, or interrupted: redeliver it (basic.nack with requeue)
+	Reject                     // drop it, or dead-letter it if the queue's arguments say so (basic.reject)
+	Failed                     // attempted and failed: redeliver it and count the failure (basic.reject with requeue)
 )
 
-// Returns reports whether v has the broker give the delivery out again. From
-// RabbitMQ 4.3 on, a quorum queue counts Failed towards x-delivery-limit and Requeue
-// not (its documentation of quorum queues, "When is delivery count incremented?");
-// before, and in the embedded broker, both count.
+// Returns reports whether v makes the broker deliver the message again. From RabbitMQ 4.3 on, a
+// quorum queue counts Failed towards x-delivery-limit but does not count Requeue (see "When is
+// delivery count incremented?" in its documentation of quorum queues). Earlier versions and the
+// embedded broker count both.
 func (v Verdict) Returns() bool { return v == Requeue || v == Failed }
 
-// Declare says what a consumer does about a queue before it consumes.
+// Declare selects whether a consumer creates its queue or only checks it.
 type Declare uint8
 
 const (
-	DeclareCreate  Declare = iota // create it when it is missing; a difference is ErrTopology
-	DeclareMatch                  // it must exist, with exactly these arguments
-	DeclarePassive                // it must exist, with whatever arguments
+	DeclareCreate  Declare = iota // create the queue if it is missing; different arguments are ErrTopology
+	DeclareMatch                  // the queue must exist, with exactly these arguments
+	DeclarePassive                // the queue must exist, with any arguments
 )
 
-// Queue describes a queue and what belongs to it.
+// Queue describes a queue, with its exchange and its dead-letter queue.
 type Queue struct {
 	Name    string
 	Declare Declare
-	Durable bool           // survives a broker restart; the exchange, if any, too
-	Args    map[string]any // x-queue-type and the like
-	// AutoDelete has the broker delete it when its last consumer is gone.
+	Durable bool           // the queue and its exchange survive a broker restart
+	Args    map[string]any // queue arguments, such as x-queue-type
+	// AutoDelete makes the broker delete the queue when its last consumer is gone.
 	AutoDelete bool
-	// Exclusive makes it the session's own: no other may consume it, and it ends with the session.
+	// Exclusive restricts the queue to the session that declares it. The broker deletes the queue
+	// when that session ends.
 	Exclusive bool
-	// Priorities is the highest priority of its messages, for a queue whose Args do not tell.
-	// It declares nothing.
+	// Priorities is the highest message priority, for a queue whose Args do not specify it. It is not
+	// part of the declaration that is sent to the broker.
 	Priorities uint8
 
-	// Exchange, when not empty, is an exchange to declare and to bind the queue to
-	// with Key, or with its own name where Key is empty. It is direct and as durable
-	// as the queue, unless ExchangeKind is set: then it is durable and of that kind.
+	// Exchange, if not empty, names an exchange to declare. The queue is bound to it with Key, or
+	// with the queue's name if Key is empty. If ExchangeKind is set, the exchange is of that kind and
+	// durable. Otherwise it is a direct exchange, and durable only if the queue is.
 	Exchange     string
 	ExchangeKind string // direct, topic, fanout or headers
 	Key          string
 
-	// Dead, when not nil, is where dead letters of the queue go. It is declared
-	// in the same way (never for DeclarePassive, where it must exist).
+	// Dead, if not nil, is the dead-letter queue. It is declared in the same mode as this queue. With
+	// DeclarePassive it is not created and must already exist.
 	Dead *Queue
 }
 
-// BindingKey returns the routing key that leads from q.Exchange to q.
+// BindingKey returns the routing key that binds q to q.Exchange.
 func (q *Queue) BindingKey() string { return cmp.Or(q.Key, q.Name) }
 
-// Source returns q.Exchange as it is declared.
+// Source returns the declaration of q.Exchange.
 func (q *Queue) Source() Exchange {
 	return Exchange{Name: q.Exchange, Kind: cmp.Or(q.ExchangeKind, "direct"), Durable: q.Durable || q.ExchangeKind != ""}
 }
 
 var (
-	// ErrDenied: the broker refused the credentials or the virtual host.
-	// Trying again without a change of configuration does not help.
+	// ErrDenied means that the broker refused the credentials or the virtual host. Retrying does not
+	// help until the configuration changes.
 	ErrDenied = errors.New("access refused by the broker")
-	// ErrTopology: a queue or exchange is missing or has other arguments.
+	// ErrTopology means that a queue or exchange is missing or has different arguments.
 	ErrTopology = errors.New("topology mismatch")
-	// ErrForbidden: the user may not do that to this queue or exchange. Errors that
-	// wrap it wrap ErrDenied, too.
+	// ErrForbidden means that the user lacks a permission on a queue or exchange. It wraps ErrDenied.
 	ErrForbidden = fmt.Errorf("no permission: %w", ErrDenied)
-	// ErrStale: the consumer of that delivery is dead.
+	// ErrStale means that the consumer of a delivery has ended.
 	ErrStale = errors.New("consumer is gone")
-	// ErrUnroutable: the message reached no queue (basic.return).
+	// ErrUnroutable means that the message was not routed to any queue (basic.return).
 	ErrUnroutable = errors.New("unroutable")
-	// ErrInvalid: no broker takes such a publication: its headers are too large,
-	// nested too deeply or of a type that AMQP does not have, or a short string, such
-	// as a key or a property, is longer than 255 bytes. Publishing the same again
-	// cannot help.
+	// ErrInvalid means that no broker can accept the publication, so retrying does not help. Either
+	// its headers are too large, are nested too deeply or contain a type that AMQP lacks, or a short
+	// string, such as a routing key or a property, exceeds 255 bytes.
 	ErrInvalid = errors.New("message cannot be sent")
-	// ErrTooLarge: the body is larger than this broker takes (max_message_size of
-	// RabbitMQ). Errors that wrap it wrap ErrInvalid, too.
+	// ErrTooLarge means that the body exceeds the broker's size limit (max_message_size in RabbitMQ).
+	// It wraps ErrInvalid.
 	ErrTooLarge = fmt.Errorf("%w: too large for the broker", ErrInvalid)
-	// ErrRefused: the broker answered basic.nack (queue full, alarm, failure).
+	// ErrRefused means that the broker replied with basic.nack, because of a full queue, an alarm or
+	// an internal failure.
 	ErrRefused = errors.New("refused by the broker")
-	// ErrUnknown: the session was lost before the confirm came; the message may
-	// or may not have arrived. Publish it again with the same message id.
+	// ErrUnknown means that the session was lost before the confirm arrived, so the message may or
+	// may not be in the queue. Publish it again with the same message id.
 	ErrUnknown = errors.New("outcome unknown: connection lost before the confirm")
-	// ErrClosed: the session was closed by us.
+	// ErrClosed means that Close was called on the session.
 	ErrClosed = errors.New("session closed")
 )
 
-// PublishAndWait publishes p and waits for the broker's answer or the end of ctx.
-// When ctx ends first the error wraps both ErrUnknown and ctx's error.
+// PublishAndWait publishes p and waits for the broker's confirm. If ctx ends first, the error wraps
+// both ErrUnknown and ctx's error.
 func PublishAndWait(ctx context.Context, s Session, p *Publication) error {
 	answer := make(chan error, 1)
 	if err := s.Publish(ctx, p, func(err error) { answer <- err }); err != nil {

@@ -1,9 +1,9 @@
-// Package broker is the seam between the runtime and a message broker: what a
-// worker needs of AMQP 0-9-1, and nothing else.
+// Package broker defines the interface between the runtime and a message broker. It covers only the
+// part of AMQP 0-9-1 that a worker needs.
 //
-// A [Dialer] opens a [Session], one life of a connection. A session yields
-// consumers, which hand out deliveries and take their settlements, and publishes
-// with confirms:
+// A [Dialer] opens a [Session], which lasts as long as its connection. A session publishes messages
+// with confirms, and starts consumers. A consumer yields deliveries, and the caller settles (acks,
+// requeues or rejects) each of them:
 //
 //	s, err := dialer.Dial(ctx)
 //	...
@@ -17,25 +17,22 @@
 //
 // # Guarantees
 //
-// Delivery is at least once. A [Delivery] can be settled on the [Consumer] that
-// it came from and nowhere else; when that is dead, Settle answers [ErrStale],
-// sends nothing, and the broker delivers the message again, to whomever. So a
-// late settlement never hits somebody else's message.
+// Delivery is at least once. A [Delivery] can be settled only on the [Consumer] that it came from. If
+// that consumer has ended, Settle sends nothing and returns [ErrStale], and the broker redelivers the
+// message. A late settlement therefore never applies to a different message.
 //
-// At most Source.Credit deliveries are unsettled at any time. Deliveries may be
-// settled in any order.
+// At most Source.Credit deliveries are unsettled at any time. Deliveries may be settled in any order.
 //
-// A session is not repaired. When it is lost, it is closed with all that was made
-// from it, and the caller dials again, at its own pace: implementations have no
-// retry and no backoff.
+// A session never reconnects. When its connection is lost, the session and its consumers end, and the
+// caller dials again. Implementations have no retries and no backoff.
 //
-// # Who closes what
+// # Closing
 //
-// The implementation closes the channels that Deliveries and Done return. The
-// caller closes the session, and by it all consumers, also when it is dead.
+// The implementation closes the channels that Deliveries and Done return. The caller must close the
+// session, even after it has failed. Closing a session closes all its consumers.
 //
 // # Testing
 //
-// An implementation passes the suite of package brokertest. Package broker/amqp
-// is the one for RabbitMQ.
+// Every implementation must pass the tests in package brokertest. Package broker/amqp is the
+// implementation for RabbitMQ.
 package broker

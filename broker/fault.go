@@ -5,50 +5,47 @@ import (
 	"fmt"
 )
 
-// These are why sessions cannot be opened, and why sessions and consumers end. An
-// error wraps as many of them as apply, besides those of broker.go; [FaultOf] is
-// the one word for it.
+// These errors say why a session could not be opened, or why a session or consumer ended. An error
+// wraps all of them that apply, and may also wrap errors such as [ErrDenied]. [FaultOf] reduces it to
+// a single category.
 var (
-	// ErrUnreachable: nobody answers at the broker's address: refused, no route, no
-	// such host, or silence until the end of the dial's time.
+	// ErrUnreachable means that no connection could be made: it was refused, there is no route or no
+	// such host, or the dial timed out.
 	ErrUnreachable = errors.New("broker unreachable")
-	// ErrSilent: the peer of a live connection has been silent for one and a half
-	// heartbeats, or has taken no byte for the write timeout, as when a network
-	// swallows all packets.
-	ErrSilent = errors.New("the broker has gone silent")
-	// ErrVhost: the virtual host does not exist, or the user has no access to it.
-	// It comes with ErrDenied.
+	// ErrSilent means that the broker has sent nothing for one and a half heartbeat intervals, or has
+	// read nothing for the write timeout. This happens when the network drops all packets.
+	ErrSilent = errors.New("the broker has stopped responding")
+	// ErrVhost means that the virtual host does not exist or the user has no access to it. The error
+	// also wraps ErrDenied.
 	ErrVhost = errors.New("virtual host not available")
-	// ErrCancelled: the broker has ended a consumer (basic.cancel) and nothing
-	// else: its queue was deleted, the node or leader of its queue is gone, or, from
-	// RabbitMQ 4.3 on, a delivery was not settled within the consumer timeout. The
-	// broker does not say which.
+	// ErrCancelled means that the broker has cancelled a consumer (basic.cancel) and left the
+	// connection open. The broker gives no reason. The queue may have been deleted, its node or
+	// leader may be down, or, from RabbitMQ 4.3 on, a delivery may have exceeded the consumer
+	// timeout.
 	ErrCancelled = errors.New("consumer cancelled by the broker")
-	// ErrChannelClosed: the broker has closed the channel of a consumer. Its code
-	// is in the same chain, see [ErrorCode].
+	// ErrChannelClosed means that the broker has closed a consumer's channel. [ErrorCode] returns the
+	// reply code.
 	ErrChannelClosed = errors.New("channel closed by the broker")
-	// ErrUnknownTag: the broker has closed a channel because of a settlement of a
-	// delivery that it does not know, or that was settled before. It is always a
-	// fault of a program, and comes with ErrChannelClosed.
-	ErrUnknownTag = errors.New("settlement of an unknown delivery")
-	// ErrAckTimeout: the broker has closed a channel because one delivery on it was
-	// not settled within its consumer timeout (RabbitMQ up to 4.2). It comes with
+	// ErrUnknownTag means that the broker has closed a channel because the client settled an unknown
+	// or already settled delivery. This is always a bug in the client. The error also wraps
 	// ErrChannelClosed.
-	ErrAckTimeout = errors.New("a delivery was not settled in the broker's time")
+	ErrUnknownTag = errors.New("settlement of an unknown delivery")
+	// ErrAckTimeout means that the broker has closed a channel because a delivery was not settled
+	// within the consumer timeout (RabbitMQ up to 4.2). The error also wraps ErrChannelClosed.
+	ErrAckTimeout = errors.New("a delivery was not acked within the broker's consumer timeout")
 )
 
-// ReplyError is the broker's own answer to what it refuses: AMQP's reply code and
-// text. It comes wrapped in an error that says what was refused.
+// ReplyError is the AMQP reply code and text with which the broker refused an operation. It is
+// wrapped in an error that names the operation.
 type ReplyError struct {
-	Code int // such as 404
+	Code int // AMQP reply code, such as 404
 	Text string
 }
 
 // Error returns the code and the text.
 func (e *ReplyError) Error() string { return fmt.Sprintf("%d %s", e.Code, e.Text) }
 
-// ErrorCode returns the reply code of the [ReplyError] in err, or 0 when the
-// broker has said nothing.
+// ErrorCode returns the reply code of the [ReplyError] in err, or 0 if err does not contain one.
 func ErrorCode(err error) int {
 	if reply, ok := errors.AsType[*ReplyError](err); ok {
 		return reply.Code
@@ -56,14 +53,14 @@ func ErrorCode(err error) int {
 	return 0
 }
 
-// Fault is a word for why there is no session or no consumer. The words are stable:
-// events and metrics have them.
+// Fault is the category of a failure of a dial, a session or a consumer. The values appear in events
+// and metrics, so they do not change.
 type Fault string
 
-// The faults. Those of a channel have the reply code besides, see [ErrorCode].
+// The values of Fault. Errors from a closed channel also have a reply code, see [ErrorCode].
 const (
 	FaultNone          Fault = ""
-	FaultLost          Fault = "connection_lost" // ended by the peer, or below AMQP
+	FaultLost          Fault = "connection_lost" // closed by the broker, or a network error
 	FaultUnreachable   Fault = "unreachable"
 	FaultSilent        Fault = "blackholed"
 	FaultDenied        Fault = "auth_failed"
@@ -71,14 +68,13 @@ const (
 	FaultCancelled     Fault = "consumer_cancelled"
 	FaultUnknownTag    Fault = "unknown_tag"
 	FaultAckTimeout    Fault = "ack_timeout"
-	FaultTopology      Fault = "topology" // a queue is missing, or has other arguments
+	FaultTopology      Fault = "topology" // a queue is missing or has different arguments
 	FaultForbidden     Fault = "forbidden"
 	FaultChannelClosed Fault = "channel_closed"
 )
 
-// FaultOf returns the word for why a dial, a session or a consumer has failed with
-// err: the most particular one that applies. An error that says nothing of the kind
-// is FaultLost, and nil is FaultNone.
+// FaultOf returns the most specific category for an error from a dial, a session or a consumer. It
+// returns FaultLost if no other category matches, and FaultNone for nil.
 func FaultOf(err error) Fault {
 	if err == nil {
 		return FaultNone

@@ -6,8 +6,8 @@ import (
 	"reflect"
 )
 
-// MaxPriority returns the highest priority that q tells from others: q.Priorities, or else its
-// argument x-max-priority. It is 0 for a queue without priorities.
+// MaxPriority returns the highest priority that q supports: q.Priorities if it is set, and otherwise
+// the argument x-max-priority. It returns 0 for a queue without priorities.
 func (q *Queue) MaxPriority() uint8 {
 	switch v := reflect.ValueOf(q.Args["x-max-priority"]); {
 	case q.Priorities > 0:
@@ -20,8 +20,8 @@ func (q *Queue) MaxPriority() uint8 {
 	return 0
 }
 
-// CheckPriority returns an error unless q has that priority. A broker would say nothing, and
-// treat the message as one of the highest priority that there is.
+// CheckPriority returns an error if q does not support the priority. A broker would report no error,
+// and silently treat the message as having the queue's highest priority.
 func (q *Queue) CheckPriority(priority int) error {
 	switch most := int(q.MaxPriority()); {
 	case priority >= 0 && priority <= most:

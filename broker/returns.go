@@ -5,36 +5,36 @@ import (
 	"strings"
 )
 
-// Headers that concern messages which return to their queue.
+// Headers of messages that have been requeued or republished.
 const (
-	// HeaderReturns is the number of returns that the broker no longer counts, because
-	// the message was published again since.
+	// HeaderReturns counts the times a message was requeued before it was republished. Republishing
+	// resets the broker's own count.
 	HeaderReturns = "x-magne-returns"
-	// HeaderSuspect marks a message that may have killed an instance. A consumer with
-	// [Source.Republish] never returns such a message in place.
+	// HeaderSuspect marks a message that may have crashed an instance. A consumer with
+	// [Source.Republish] always republishes such a message instead of requeueing it.
 	HeaderSuspect = "x-magne-suspect"
-	// HeaderRoute holds the exchange and the routing key, as the first two strings of a list,
-	// with which a republished message first reached its queue. See [Delivery.RestoreRoute].
+	// HeaderRoute preserves the original exchange and routing key of a republished message, as the
+	// first two strings of a list. See [Delivery.RestoreRoute].
 	HeaderRoute = "x-magne-route"
 )
 
-// The counters that a quorum queue adds to a message it delivers again.
+// Counters that a quorum queue adds to a redelivered message.
 const (
 	headerDeliveryCount = "x-delivery-count"
 	headerAcquiredCount = "x-acquired-count" // RabbitMQ 4.3 and later
 )
 
-// Returns is how often the message has returned to its queue: [HeaderReturns] plus the
-// broker's own count. On a queue that does not count, a redelivery counts as one.
+// Returns reports how often the message has been requeued: [HeaderReturns] plus the broker's own
+// count. If the queue keeps no count, a redelivery counts as one.
 func (d *Delivery) Returns() int {
 	n := counter(d.Headers[HeaderReturns])
-	if d.Redelivered { // on a first delivery, a counter was copied from another message
+	if d.Redelivered { // on a first delivery, any counter was copied from another message
 		n += max(1, counter(d.Headers[headerDeliveryCount]), counter(d.Headers[headerAcquiredCount]))
 	}
 	return n
 }
 
-// counter reads a header that counts something. Anything but a positive integer is 0.
+// counter returns the value of a counter header, or 0 if it is not a positive integer.
 func counter(header any) int {
 	var n int64
 	switch v := header.(type) {
@@ -48,14 +48,14 @@ func counter(header any) int {
 	return int(max(0, min(n, 1<<29)))
 }
 
-// Republication returns a copy of the message for the end of its queue, where the broker
-// counts its deliveries from zero. The copy goes through the default exchange and has the
-// route of the original in [HeaderRoute]. It keeps the body, properties and headers, except
-// for the user id (the broker refuses another user's), CC and BCC (they would route the
-// copy to other queues too), the broker's counters and [HeaderReturns].
+// Republication returns a copy of the message to publish to the end of its queue, where the broker
+// counts its deliveries from zero. The copy goes through the default exchange and has the original
+// route in [HeaderRoute]. It keeps the body, properties and headers, except for the user id (the
+// broker refuses another user's id), CC and BCC (they would route the copy to other queues too), the
+// broker's counters and [HeaderReturns].
 //
-// Its Headers are never nil, and the caller may change them. The copy of a delivery with
-// [HeaderDropped] lacks the headers of the original.
+// The copy's Headers are never nil, and the caller may modify them. If the delivery has
+// [HeaderDropped], the copy lacks the original headers.
 func (d *Delivery) Republication() *Publication {
 	p := &Publication{Properties: d.Properties, RoutingKey: d.Queue, Body: d.Body}
 	p.User = ""
@@ -74,9 +74,9 @@ func (d *Delivery) Republication() *Publication {
 	return p
 }
 
-// RestoreRoute gives a republished message the exchange and routing key of the original,
-// and removes [HeaderRoute]. A broker's client calls it before it hands the delivery on.
-// Any publisher can set that header, so the result does not prove where a message came from.
+// RestoreRoute sets the exchange and routing key of a republished message back to those of the
+// original, and removes [HeaderRoute]. A broker client calls it before passing the delivery on. Any
+// publisher can set that header, so the result does not prove where a message came from.
 func (d *Delivery) RestoreRoute() {
 	route, _ := d.Headers[HeaderRoute].([]any)
 	if len(route) < 2 {

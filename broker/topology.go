@@ -13,18 +13,18 @@ type Exchange struct {
 	Name    string
 	Kind    string         // direct, topic, fanout or headers
 	Durable bool           // survives a broker restart
-	Args    map[string]any // alternate-exchange and the like
+	Args    map[string]any // exchange arguments, such as alternate-exchange
 }
 
-// Binding leads the messages of an exchange whose routing key Key matches to a
-// queue or to another exchange: exactly one of Queue and ToExchange is set.
+// Binding routes messages whose routing key matches Key from an exchange to a queue or to another
+// exchange. Exactly one of Queue and ToExchange is set.
 type Binding struct {
 	Exchange, Key     string
 	Queue, ToExchange string
 	Args              map[string]any
 }
 
-// Destination returns the name of what the binding leads to.
+// Destination returns the name of the queue or exchange that the binding routes to.
 func (b *Binding) Destination() string {
 	if b.ToExchange != "" {
 		return b.ToExchange

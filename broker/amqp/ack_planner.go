@@ -6,60 +6,60 @@ import (
 	"github.com/magne-actors/magne-actors/broker"
 )
 
-// How long a finished delivery may wait for others that are acked by the same
-// frame. Together with settleTick, the longest sleep of the settler, an ack is
-// held for no more than 5 ms, and in a rush for no more than 21 ms.
+// These constants limit how long an ack is held back so that it can share a frame with other acks.
+// Including settleTick, the longest time the settler sleeps, an ack is delayed by at most 5 ms, or 21
+// ms during a burst.
 const (
 	prefixHold = time.Millisecond
 	lateHold   = 4 * time.Millisecond
 	settleTick = time.Millisecond
-	// It is a rush when rushSize acks wait. What they wait for is then mostly a short task whose
-	// process is kept from a processor, for some of the kernel's time slices.
-	rushHold = 20 * time.Millisecond
-	rushSize = 16
-	// prefixBatch deliveries in a row are worth a frame at once.
+	// A burst is when at least burstSize acks are held. They are then usually waiting for a short
+	// task whose process has had no CPU for a few scheduler time slices. Without the longer hold, a
+	// third of all acks needed their own frame when there were more worker processes than cores.
+	burstHold = 20 * time.Millisecond
+	burstSize = 16
+	// prefixBatch is the number of consecutive acks that are sent without further waiting.
 	prefixBatch = 64
 )
 
-// ackPlanner decides which frames settle the deliveries of one channel. It is pure:
-// settle says what happened, plan what to send.
+// ackPlanner decides which frames to send to settle the deliveries of one channel. It does no I/O:
+// settle records an outcome, and plan returns the frames that are due.
 //
-// Finished deliveries whose predecessors are all settled form the prefix; one
-// multiple-ack settles it whole. A delivery that finishes before an older one
-// waits a little for that one, and is then acked alone: waiting for ever would
-// let one slow task stop all others at the prefetch limit. In either case fewer
-// than half of the prefetch wait, so that the broker always has room to deliver.
-// When more would wait, the oldest are acked alone until there is room again. The
-// newer ones go on waiting, since their predecessors may still end in time for one
-// multiple-ack. (Measured with 100,000 empty tasks, some of which the kernel held up
-// for milliseconds: 6 % of them cost a frame of their own. It is 14 % when all that
-// wait are acked at once at that limit. For RabbitMQ each such frame is an entry in a
-// quorum queue's log.)
+// The prefix is the finished deliveries that have no unfinished delivery before them. One
+// multiple-ack settles the whole prefix. A delivery that finishes before an older one waits briefly
+// for it and is then acked individually. Waiting indefinitely would let one slow task stall the
+// channel at the prefetch limit.
 //
-// RabbitMQ closes the channel when a tag is settled twice, even as the target of
-// a multiple-ack. So the target is always a delivery that this very frame acks.
+// Held acks always stay below half of the prefetch count, so that the broker can keep delivering. At
+// that limit, only the oldest are acked individually. The newer ones keep waiting, because they may
+// still join a multiple-ack. (Measured with 100,000 empty tasks, some of which the kernel delayed for
+// milliseconds: 6 % needed their own frame, against 14 % when all held acks are sent at the limit.
+// Each frame costs RabbitMQ an entry in a quorum queue's log.)
+//
+// RabbitMQ closes the channel if a tag is settled twice, even as the target of a multiple-ack. The
+// target is therefore always a delivery that the same frame acks.
 type ackPlanner struct {
 	prefetch int
 
-	// base is the lowest tag that states knows; states[i] is that of base+i.
-	// Tags below base are settled, but for the strays.
+	// states[i] is the state of the tag base+i. All tags below base are settled, except for those in
+	// stragglers.
 	base   uint64
 	states []state
-	// strays are tags below base that are not settled: tasks that have run for so
-	// long that states would have grown without bound. While there is one, a
-	// multiple-ack would ack it, so everything is acked alone.
-	strays map[uint64]state
+	// stragglers holds the unsettled tags below base. Their tasks have run for so long that keeping
+	// them in states would make it grow without bound. A multiple-ack would also ack a straggler, so
+	// while there is one, every delivery is acked individually.
+	stragglers map[uint64]state
 
-	run      int       // states[:run] has no open one
-	runHeld  int       // held acks in states[:run]
+	run      int       // length of the prefix: no delivery in states[:run] is open
+	runHeld  int       // number of held acks in states[:run]
 	runSince time.Time // when runHeld became positive
-	held     int       // held acks in all
-	late     []heldAck // held acks in the order of completion; others have been acked since
-	urgent   []frame   // nacks and rejects: not held
+	held     int       // total number of held acks
+	late     []heldAck // held acks in order of completion; may include acks that were sent since
+	urgent   []frame   // nacks and rejects, which are sent without delay
 }
 
-// state is what we know of a delivery. The zero value is a task that runs, or
-// a tag that the broker has not used yet.
+// state is the settlement state of a delivery. The zero value, open, means that its task is still
+// running or that the broker has not used the tag yet.
 type state uint8
 
 const (
@@ -78,15 +78,15 @@ type frame struct {
 	verdict  broker.Verdict
 	tag      uint64
 	multiple bool
-	n        int // deliveries that it settles
+	n        int // number of deliveries that the frame settles
 }
 
 func newAckPlanner(prefetch int) *ackPlanner {
-	return &ackPlanner{prefetch: prefetch, base: 1, strays: map[uint64]state{}}
+	return &ackPlanner{prefetch: prefetch, base: 1, stragglers: map[uint64]state{}}
 }
 
-// settle notes that the task of tag ended with v. It returns false when it had
-// ended before; nothing is changed then.
+// settle records the verdict for a delivery. If the delivery already has one, settle changes nothing
+// and returns false.
 func (p *ackPlanner) settle(tag uint64, v broker.Verdict, now time.Time) bool {
 	if p.state(tag) != open {
 		return false
@@ -103,8 +103,8 @@ func (p *ackPlanner) settle(tag uint64, v broker.Verdict, now time.Time) bool {
 	return true
 }
 
-// plan appends to out the frames that are due at now, in the order in which they
-// must be sent, or all that there are when flush is set.
+// plan appends the frames that are due at now to out, in the order in which they must be sent. With
+// flush, it appends all pending frames.
 func (p *ackPlanner) plan(now time.Time, flush bool, out []frame) []frame {
 	out = append(out, p.urgent...)
 	p.urgent = p.urgent[:0]
@@ -118,22 +118,23 @@ func (p *ackPlanner) plan(now time.Time, flush bool, out []frame) []frame {
 	return out
 }
 
-// waiting says whether plan has something to do later, without a new settle.
+// waiting reports whether acks are held, so that plan must be called again later.
 func (p *ackPlanner) waiting() bool { return p.held > 0 }
 
 func (p *ackPlanner) crowded() bool { return 2*p.held >= p.prefetch }
 
-// hold is how long an ack waits for older ones now. A rush holds less than a quarter of the
-// prefetch, or each task that does take long would slow all others down.
+// hold returns how long an ack currently waits for older deliveries. The longer burstHold applies
+// only while less than a quarter of the prefetch count is held. Otherwise every slow task would slow
+// down all the others.
 func (p *ackPlanner) hold() time.Duration {
-	if p.held >= rushSize && 4*p.held < p.prefetch {
-		return rushHold
+	if p.held >= burstSize && 4*p.held < p.prefetch {
+		return burstHold
 	}
 	return lateHold
 }
 
 func (p *ackPlanner) planPrefix(now time.Time, flush bool) (frame, bool) {
-	if p.runHeld == 0 || len(p.strays) > 0 {
+	if p.runHeld == 0 || len(p.stragglers) > 0 {
 		return frame{}, false
 	}
 	if !flush && p.runHeld < prefixBatch && !p.crowded() && now.Sub(p.runSince) < prefixHold {
@@ -170,7 +171,7 @@ func (p *ackPlanner) planLate(now time.Time, flush bool, out []frame) []frame {
 
 func (p *ackPlanner) state(tag uint64) state {
 	if tag < p.base {
-		st, isStray := p.strays[tag]
+		st, isStray := p.stragglers[tag]
 		if !isStray {
 			return sent
 		}
@@ -184,8 +185,8 @@ func (p *ackPlanner) state(tag uint64) state {
 
 func (p *ackPlanner) set(tag uint64, st state) {
 	if tag < p.base {
-		if p.strays[tag] = st; st == sent {
-			delete(p.strays, tag)
+		if p.stragglers[tag] = st; st == sent {
+			delete(p.stragglers, tag)
 		}
 		return
 	}
@@ -193,13 +194,13 @@ func (p *ackPlanner) set(tag uint64, st state) {
 	for len(p.states) <= i {
 		p.states = append(p.states, open)
 	}
-	if i < p.run { // only held to sent can happen there
+	if i < p.run { // within the prefix, the only transition is from held to sent
 		p.runHeld--
 	}
 	p.states[i] = st
 }
 
-// extend moves the end of the run over what has finished.
+// extend grows the prefix to include deliveries that have finished.
 func (p *ackPlanner) extend(now time.Time) {
 	for p.run < len(p.states) && p.states[p.run] != open {
 		if p.states[p.run] == held {
@@ -212,20 +213,20 @@ func (p *ackPlanner) extend(now time.Time) {
 	}
 }
 
-// trim forgets what is settled.
+// trim removes settled deliveries from the front of states.
 func (p *ackPlanner) trim() {
 	n := 0
 	for n < p.run && p.states[n] == sent {
 		n++
 	}
 	p.forget(n)
-	// An open delivery at the front keeps all later ones. When they have become
-	// many, it and its like are kept apart.
+	// An open delivery at the front keeps all later entries in states. If there are too many, drop
+	// the older half and move its unsettled deliveries to stragglers.
 	if limit := 8*p.prefetch + 4096; len(p.states) > limit && p.run == 0 {
 		half := len(p.states) / 2
 		for i, st := range p.states[:half] {
 			if st != sent {
-				p.strays[p.base+uint64(i)] = st
+				p.stragglers[p.base+uint64(i)] = st
 			}
 		}
 		p.forget(half)

@@ -80,7 +80,7 @@ func showFrames(frames []frame) string {
 }
 
 func showWindow(w *ackPlanner) string {
-	return fmt.Sprintf("held %d, strays %d\n", w.held, len(w.strays))
+	return fmt.Sprintf("held %d, strays %d\n", w.held, len(w.stragglers))
 }
 
 // channelModel is a channel of RabbitMQ: what it does with frames.
@@ -215,12 +215,12 @@ func (r *plannerRun) plan(flush bool) {
 // TestAckPlannerInARush: many acks wait longer for an older one than a few, but not too many.
 func TestAckPlannerInARush(t *testing.T) {
 	began := time.Unix(0, 0)
-	for _, tt := range []struct{ done, soon, later int }{{rushSize - 1, rushSize - 1, 0}, {100, 0, 100}, {300, 51, 249}} {
+	for _, tt := range []struct{ done, soon, later int }{{burstSize - 1, burstSize - 1, 0}, {100, 0, 100}, {300, 51, 249}} {
 		p := newAckPlanner(1000)
 		for i := range tt.done {
 			p.settle(uint64(i+2), broker.Ack, began)
 		}
-		soon, later := len(p.plan(began.Add(lateHold), false, nil)), len(p.plan(began.Add(rushHold), false, nil))
+		soon, later := len(p.plan(began.Add(lateHold), false, nil)), len(p.plan(began.Add(burstHold), false, nil))
 		if soon != tt.soon || later != tt.later {
 			t.Errorf("of %d acks got %d soon and %d later, want %d and %d", tt.done, soon, later, tt.soon, tt.later)
 		}
@@ -239,7 +239,7 @@ func TestAckPlannerIsBounded(t *testing.T) {
 				t.Fatalf("a multiple-ack of %d would ack 1, which runs", f.tag)
 			}
 		}
-		most = max(most, len(w.states)+len(w.strays)+len(w.late))
+		most = max(most, len(w.states)+len(w.stragglers)+len(w.late))
 	}
 	if limit := 10*prefetch + 4096; most > limit {
 		t.Errorf("the planner grew to %d entries, want at most %d", most, limit)

@@ -10,45 +10,45 @@ import (
 	"github.com/magne-actors/magne-actors/broker"
 )
 
-// What the broker may have against an operation of an [Admin], to compare with
-// errors.Is. The error's text has the broker's own words as well.
+// Errors that [Admin] operations wrap, for use with errors.Is. The error text also includes the
+// broker's reply.
 var (
-	// ErrNoQueue: there is no queue of that name.
+	// ErrNoQueue means that the queue does not exist.
 	ErrNoQueue = errors.New("no such queue")
-	// ErrLocked: the queue belongs to another connection (exclusive), or only its
-	// single active consumer may read it.
+	// ErrLocked means that the queue is exclusive to another connection, or that only its single
+	// active consumer may read it.
 	ErrLocked = errors.New("the queue is locked")
-	// ErrConflict: the queue exists with other arguments, or is not as unused or
-	// empty as was asked for.
-	ErrConflict = errors.New("the queue is not as asked for")
-	// ErrLost: the connection ended before the broker had answered. What was asked for
-	// may be done or not; an Admin that is made anew can ask again.
+	// ErrConflict means that the queue exists with different arguments, or that it is in use or not
+	// empty when the operation forbids that.
+	ErrConflict = errors.New("the queue's arguments or state conflict with the request")
+	// ErrLost means that the connection ended before the broker replied. The operation may or may not
+	// have taken effect. Retry it with a new Admin.
 	ErrLost = errors.New("the connection was lost")
 )
 
-// Admin looks at queues and changes them, by AMQP alone and so alike on every
-// broker. It has one connection of its own, and a second one for the copies that a [Taking]
-// publishes. It is for one goroutine at a time, but
-// several may call LookExchange, LookQueue, and May with the permission configure. Each
-// method blocks until the broker has answered, and when ctx ends first, the connection
-// is cut and the Admin is of no more use.
+// Admin inspects and modifies queues. It uses only AMQP, so it works the same way on every broker. It
+// has its own connection, and opens a second one when a [Taking] republishes messages.
+//
+// An Admin is not safe for concurrent use, except for LookExchange, LookQueue, and May with the
+// permission configure. Each method blocks until the broker has replied. If ctx ends first, the
+// connection is closed and the Admin can no longer be used.
 type Admin struct {
-	d       Dialer
-	link    *link
-	blocked string // why the broker reads nothing from us any more; see Blocked
+	d          Dialer
+	connection *connection
+	blocked    string // the broker's reason for blocking the connection; see Blocked
 
 	inPlace bool     // see ReturnInPlace
-	copies  *session // publishes the copies of messages that are read; nil before the first
+	copies  *session // publishes copies of messages that were read; nil until it is needed
 }
 
-// Counts is what AMQP tells about a queue. There is no number of unsettled
-// deliveries in it.
+// Counts holds the numbers that AMQP reports for a queue. AMQP does not report the number of
+// unsettled deliveries.
 type Counts struct {
 	Name             string
 	Ready, Consumers int
 }
 
-// QueueSpec is a queue to declare as it is, without dead letters and bindings.
+// QueueSpec describes a single queue to declare, without a dead-letter queue or bindings.
 type QueueSpec struct {
 	Name       string
 	Durable    bool
@@ -56,40 +56,41 @@ type QueueSpec struct {
 	Args       map[string]any
 }
 
-// Admin connects as Dial does, and with its errors.
+// Admin connects to the broker for administrative operations. It returns the same errors as Dial.
 func (d Dialer) Admin(ctx context.Context) (*Admin, error) {
 	d = d.withDefaults()
 	d, l, err := d.open(ctx, "admin", false)
 	if err != nil {
 		return nil, err
 	}
-	return &Admin{d: d, link: l}, nil
+	return &Admin{d: d, connection: l}, nil
 }
 
-// Product returns what the broker calls itself, and its version.
+// Product returns the product name and version that the broker reports.
 func (a *Admin) Product() (name, version string) {
-	name, _ = a.link.Properties["product"].(string)
-	version, _ = a.link.Properties["version"].(string)
+	name, _ = a.connection.Properties["product"].(string)
+	version, _ = a.connection.Properties["version"].(string)
 	return name, version
 }
 
-// Close closes the connection within some two seconds, or at once when ctx ends.
+// Close closes the connection. It takes at most about two seconds, and returns immediately when ctx
+// ends.
 func (a *Admin) Close(ctx context.Context) {
 	if a.copies != nil {
 		closePublisher(ctx, a.copies)
 	}
 	if a.blocked != "" {
-		a.link.wire.abort()
+		a.connection.socket.abort()
 		return
 	}
-	a.link.close(ctx)
+	a.connection.close(ctx)
 }
 
-// Blocked is why, in its own words, the broker takes no publications, as far as [Admin.May]
-// has met with that; it answers nothing on this connection then.
+// Blocked returns the broker's reason for blocking publishers, if [Admin.May] has run into a block,
+// and otherwise "". The broker does not reply on a blocked connection.
 func (a *Admin) Blocked() string { return a.blocked }
 
-// Queue returns the counts of a queue that exists.
+// Queue returns the message and consumer counts of an existing queue.
 func (a *Admin) Queue(ctx context.Context, name string) (Counts, error) {
 	var q amqp091.Queue
 	err := a.step(ctx, fmt.Sprintf("look at queue %q", name), func(ch *amqp091.Channel) (err error) {
@@ -99,8 +100,8 @@ func (a *Admin) Queue(ctx context.Context, name string) (Counts, error) {
 	return Counts{Name: name, Ready: q.Messages, Consumers: q.Consumers}, err
 }
 
-// Declare creates a queue, or checks that the one that exists is equal. The name
-// "" is replaced by one that the broker makes up.
+// Declare creates a queue, or checks that the existing queue matches spec. If the name is empty, the
+// broker generates one.
 func (a *Admin) Declare(ctx context.Context, spec QueueSpec) (Counts, error) {
 	args, err := toTable(spec.Args)
 	if err != nil {
@@ -114,9 +115,9 @@ func (a *Admin) Declare(ctx context.Context, spec QueueSpec) (Counts, error) {
 	return Counts{Name: q.Name, Ready: q.Messages, Consumers: q.Consumers}, err
 }
 
-// Delete deletes a queue with all that is in it, and returns how many messages
-// were ready. With ifUnused it must have no consumer, with ifEmpty no message.
-// That one is missing is an error, although the broker takes it for none.
+// Delete deletes a queue and its messages, and returns how many messages were ready. With ifUnused,
+// the queue must have no consumers. With ifEmpty, it must have no messages. Unlike the broker, Delete
+// treats a missing queue as an error.
 func (a *Admin) Delete(ctx context.Context, name string, ifUnused, ifEmpty bool) (messages int, err error) {
 	if _, err := a.Queue(ctx, name); err != nil {
 		return 0, err
@@ -128,8 +129,8 @@ func (a *Admin) Delete(ctx context.Context, name string, ifUnused, ifEmpty bool)
 	return messages, err
 }
 
-// Purge removes the messages that are ready, and returns how many. Those that
-// are delivered and not settled stay.
+// Purge removes the ready messages of a queue and returns their number. Unsettled deliveries are not
+// removed.
 func (a *Admin) Purge(ctx context.Context, name string) (messages int, err error) {
 	err = a.step(ctx, fmt.Sprintf("purge queue %q", name), func(ch *amqp091.Channel) (err error) {
 		messages, err = ch.QueuePurge(name, false)
@@ -138,16 +139,16 @@ func (a *Admin) Purge(ctx context.Context, name string) (messages int, err error
 	return messages, err
 }
 
-// step is try with the meaning of what the broker has against it.
+// step calls try and translates its error with explain.
 func (a *Admin) step(ctx context.Context, what string, f func(*amqp091.Channel) error) error {
 	return a.explain(what, a.try(ctx, f))
 }
 
-// try runs f with a channel of its own: the broker answers a refusal by closing
-// it. Closing it waits until the broker has done all before.
+// try runs f on a new channel, because the broker closes the channel when it refuses an operation.
+// Closing the channel afterwards waits until the broker has processed all earlier commands.
 func (a *Admin) try(ctx context.Context, f func(*amqp091.Channel) error) error {
-	release := context.AfterFunc(ctx, a.link.wire.abort)
-	ch, err := a.link.Channel()
+	release := context.AfterFunc(ctx, a.connection.socket.abort)
+	ch, err := a.connection.Channel()
 	if err == nil {
 		if err = f(ch); err == nil {
 			err = ch.Close()
@@ -159,37 +160,37 @@ func (a *Admin) try(ctx context.Context, f func(*amqp091.Channel) error) error {
 	return err
 }
 
-// explain gives an error of the broker its meaning.
+// explain adds the name of the operation to err, and wraps the matching sentinel error.
 func (a *Admin) explain(what string, err error) error {
 	if err == nil {
 		return nil
 	}
 	reply, ok := replyOf(err)
 	if !ok {
-		if _, client := errors.AsType[*amqp091.Error](err); !client || !a.link.IsClosed() {
+		if _, client := errors.AsType[*amqp091.Error](err); !client || !a.connection.IsClosed() {
 			return fmt.Errorf("amqp: %s: %w", what, err)
 		}
-		if lost := a.link.wire.failure(); lost != nil {
+		if lost := a.connection.socket.failure(); lost != nil {
 			return fmt.Errorf("amqp: %s: %w: %w", what, ErrLost, lost)
 		}
 		return fmt.Errorf("amqp: %s: %w", what, ErrLost)
 	}
-	var meaning error
+	var sentinel error
 	switch {
 	case deniesTransient(reply):
 		return transientDenied(what, reply)
 	case isExclusiveUse(reply):
-		meaning = ErrLocked
+		sentinel = ErrLocked
 	case reply.Code == amqp091.NotFound:
-		meaning = ErrNoQueue
+		sentinel = ErrNoQueue
 	case reply.Code == amqp091.PreconditionFailed:
-		meaning = ErrConflict
+		sentinel = ErrConflict
 	case reply.Code == amqp091.AccessRefused:
-		return fmt.Errorf("amqp: %s: %w: %s%s", what, broker.ErrForbidden, tell(err), lacks(what))
-	case a.link.IsClosed():
-		meaning = ErrLost
+		return fmt.Errorf("amqp: %s: %w: %s%s", what, broker.ErrForbidden, errorText(err), permissionHint(what))
+	case a.connection.IsClosed():
+		sentinel = ErrLost
 	default:
-		return fmt.Errorf("amqp: %s: %s", what, tell(err))
+		return fmt.Errorf("amqp: %s: %s", what, errorText(err))
 	}
-	return fmt.Errorf("amqp: %s: %w: %s", what, meaning, tell(err))
+	return fmt.Errorf("amqp: %s: %w: %s", what, sentinel, errorText(err))
 }

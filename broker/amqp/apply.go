@@ -11,8 +11,8 @@ import (
 
 // Apply implements [broker.Session].
 func (s *session) Apply(ctx context.Context, t broker.Topology) error {
-	result := make(chan error, 1)                                                      // amqp091-go's calls know no context
-	err := s.spawn(func() { result <- s.explain((&applying{ctx: ctx, s: s}).run(t)) }) //nolint:contextcheck // a declaration ends with the session, not with this call
+	result := make(chan error, 1)                                                     // amqp091-go's calls take no context
+	err := s.spawn(func() { result <- s.explain((&applier{ctx: ctx, s: s}).run(t)) }) //nolint:contextcheck // a declaration ends with the session, not with this call
 	if err != nil {
 		return fmt.Errorf("amqp: declare a topology: %w", err)
 	}
@@ -24,14 +24,14 @@ func (s *session) Apply(ctx context.Context, t broker.Topology) error {
 	}
 }
 
-// applying declares one topology, on one channel as long as nothing is refused.
-type applying struct {
+// applier declares one topology. It reuses one channel until the broker refuses a declaration.
+type applier struct {
 	ctx context.Context
 	s   *session
-	ch  *amqp091.Channel // nil: open one
+	ch  *amqp091.Channel // nil if a new channel has to be opened
 }
 
-func (a *applying) run(t broker.Topology) error {
+func (a *applier) run(t broker.Topology) error {
 	for i := range t.Exchanges {
 		if err := a.exchange(&t.Exchanges[i]); err != nil {
 			return err
@@ -56,13 +56,13 @@ func (a *applying) run(t broker.Topology) error {
 	return nil
 }
 
-// step makes one declaration. A refusal closes the channel.
-func (a *applying) step(what string, f func(*amqp091.Channel) error) error {
+// step runs one declaration. If the broker refuses it, the broker also closes the channel.
+func (a *applier) step(what string, f func(*amqp091.Channel) error) error {
 	if err := a.ctx.Err(); err != nil {
 		return fmt.Errorf("amqp: %s: %w", what, err)
 	}
 	if a.ch == nil {
-		ch, err := a.s.link.Channel()
+		ch, err := a.s.connection.Channel()
 		if err != nil {
 			return fmt.Errorf("amqp: %s: %w", what, err)
 		}
@@ -72,10 +72,10 @@ func (a *applying) step(what string, f func(*amqp091.Channel) error) error {
 	if err != nil {
 		a.ch = nil
 	}
-	return refused(what, err)
+	return classifyDeclare(what, err)
 }
 
-func (a *applying) exchange(x *broker.Exchange) error {
+func (a *applier) exchange(x *broker.Exchange) error {
 	args, err := toTable(x.Args)
 	if err != nil {
 		return fmt.Errorf("amqp: arguments of exchange %q: %w", x.Name, err)
@@ -85,13 +85,13 @@ func (a *applying) exchange(x *broker.Exchange) error {
 	})
 }
 
-// queue declares q as a consumer would. The common case, a queue that is to be
-// created with nothing beside it, needs no channel of its own.
-func (a *applying) queue(q *broker.Queue) error {
+// queue declares q the way a consumer would. The common case, creating a queue without an exchange or
+// dead-letter queue, reuses the applier's channel.
+func (a *applier) queue(q *broker.Queue) error {
 	if err := a.ctx.Err(); err != nil {
 		return fmt.Errorf("amqp: declare queue %q: %w", q.Name, err)
 	}
-	if q.Dead != nil || q.Exchange != "" || q.Declare != broker.DeclareCreate || mayDenyTransient(q, a.s.link.Properties) {
+	if q.Dead != nil || q.Exchange != "" || q.Declare != broker.DeclareCreate || mayDenyTransient(q, a.s.connection.Properties) {
 		return a.s.declare(*q)
 	}
 	args, err := toTable(q.Args)
@@ -104,7 +104,7 @@ func (a *applying) queue(q *broker.Queue) error {
 	})
 }
 
-func (a *applying) bind(b *broker.Binding) error {
+func (a *applier) bind(b *broker.Binding) error {
 	args, err := toTable(b.Args)
 	if err != nil {
 		return fmt.Errorf("amqp: arguments of a binding of exchange %q: %w", b.Exchange, err)
@@ -119,9 +119,9 @@ func (a *applying) bind(b *broker.Binding) error {
 	})
 }
 
-// refused gives an error of a declaration its meaning, as classify does, for those
-// who declare and do not consume.
-func refused(what string, err error) error {
+// classifyDeclare is like classify, but its advice is for callers that declare a topology without
+// consuming from it.
+func classifyDeclare(what string, err error) error {
 	if err == nil {
 		return nil
 	}
@@ -131,9 +131,9 @@ func refused(what string, err error) error {
 	}
 	switch reply.Code {
 	case amqp091.NotFound:
-		return fmt.Errorf("amqp: %s: %w: %s; declare it first", what, broker.ErrTopology, tell(err))
+		return fmt.Errorf("amqp: %s: %w: %s; declare it first", what, broker.ErrTopology, errorText(err))
 	case amqp091.PreconditionFailed, amqp091.CommandInvalid:
-		return fmt.Errorf("amqp: %s: %w: %s; it exists with other arguments: delete it, or choose another name", what, broker.ErrTopology, tell(err))
+		return fmt.Errorf("amqp: %s: %w: %s; it exists with other arguments: delete it, or choose another name", what, broker.ErrTopology, errorText(err))
 	}
 	return classify(what, err)
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/magne-actors/magne-actors/broker"
 )
 
-// TestCloseEndsWithItsContext although somebody else is ending the lanes, and does not
+// TestCloseEndsWithItsContext although somebody else is ending the channels, and does not
 // get on with it.
 func TestCloseEndsWithItsContext(t *testing.T) {
 	s := &session{d: Dialer{ChannelSpan: 1}, consumers: map[*consumer]struct{}{}}
@@ -18,7 +18,7 @@ func TestCloseEndsWithItsContext(t *testing.T) {
 	c.cancelled = make(chan struct{})
 	close(c.cancelled) // the broker has agreed
 	s.wg.Go(func() { c.settler.run(c.done) })
-	c.last.Lock()
+	c.teardown.Lock()
 	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 	defer cancel()
 	closed := make(chan error, 1)
@@ -31,6 +31,6 @@ func TestCloseEndsWithItsContext(t *testing.T) {
 	case <-time.After(time.Minute):
 		t.Error("it outlasts its context")
 	}
-	c.last.Unlock()
+	c.teardown.Unlock()
 	s.wg.Wait()
 }

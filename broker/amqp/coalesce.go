@@ -10,39 +10,38 @@ import (
 )
 
 const (
-	// roomyBytes is how much may wait for the socket before publishers wait.
-	roomyBytes = 256 << 10
-	// chunkBytes is what one system call is given; the write deadline is per
-	// chunk, so that a slow but moving peer is not cut off.
+	// maxBufferedBytes is the buffer size at which publishers have to wait.
+	maxBufferedBytes = 256 << 10
+	// chunkBytes is the most that one system call writes. The write deadline applies per chunk, so
+	// that a slow peer is not disconnected while it makes progress.
 	chunkBytes = 256 << 10
-	// keepBytes is the largest buffer that is kept for the next use.
+	// keepBytes is the capacity of the largest buffer that is kept for reuse.
 	keepBytes = 1 << 20
 )
 
-// coalescer is the net.Conn below amqp091-go. Its Write never blocks: it appends
-// to a buffer, and one goroutine writes what has gathered.
+// coalescer is the net.Conn that amqp091-go writes to. Write never blocks: it appends to a buffer,
+// which a separate goroutine writes to the socket.
 //
-// amqp091-go flushes after every frame, which costs a system call per ack; and it
-// holds the channel's and the connection's mutex while it writes, so that a peer
-// that stops reading would block Publish, Ack and even Close for ever.
-// Both end here: writes gather, and the goroutine's
-// write deadline turns a stuck peer into an error and a closed socket.
+// This solves two problems. amqp091-go flushes after every frame, which costs one system call per
+// ack. It also holds the channel's and the connection's mutex while it writes, so a peer that stops
+// reading would block Publish, Ack and even Close forever. Here, the goroutine's write deadline turns
+// a stuck peer into an error and closes the socket.
 //
-// The buffer is bounded by those who fill it: publishers wait for room, acks are
-// bounded by the prefetch, and all else is small.
+// The writers keep the buffer bounded: publishers call awaitRoom, acks are limited by the prefetch
+// count, and all other frames are small.
 type coalescer struct {
 	net.Conn
 	timeout time.Duration
 
-	mu      sync.Mutex
-	buf     []byte        // waits for the goroutine
-	err     error         // why nothing can be written any more
-	closing bool          // Close was called: write what is left and end
-	patient bool          // the broker told us that it does not read: no deadline
-	roomy   chan struct{} // not nil: somebody waits for room; closed when there is some
+	mu          sync.Mutex
+	buf         []byte        // data that the goroutine has not written yet
+	err         error         // the error that broke the connection
+	closing     bool          // Close was called: write the remaining data and stop
+	peerBlocked bool          // the broker has blocked the connection: ignore write timeouts
+	hasRoom     chan struct{} // non-nil while a publisher waits; closed when the buffer has room
 
-	wake    chan struct{} // capacity 1: buf is not empty, or closing
-	flushed chan struct{} // closed at the end of the goroutine
+	wake    chan struct{} // capacity 1; signals that buf has data or that closing is set
+	flushed chan struct{} // closed when the goroutine exits
 }
 
 func newCoalescer(c net.Conn, timeout time.Duration) *coalescer {
@@ -55,7 +54,7 @@ func newCoalescer(c net.Conn, timeout time.Duration) *coalescer {
 	return w
 }
 
-// Write takes p over and returns. An error is that of an earlier write.
+// Write appends p to the buffer without blocking. Any error comes from an earlier write.
 func (w *coalescer) Write(p []byte) (int, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -79,7 +78,7 @@ func (w *coalescer) signal() {
 	}
 }
 
-// loop writes what has gathered until an error or the end.
+// loop writes the buffered data until a write fails or the connection is closed.
 func (w *coalescer) loop() {
 	defer close(w.flushed)
 	var spare []byte
@@ -87,9 +86,9 @@ func (w *coalescer) loop() {
 		w.mu.Lock()
 		out, closing, broken := w.buf, w.closing, w.err != nil
 		w.buf = spare[:0]
-		if w.roomy != nil {
-			close(w.roomy)
-			w.roomy = nil
+		if w.hasRoom != nil {
+			close(w.hasRoom)
+			w.hasRoom = nil
 		}
 		w.mu.Unlock()
 		if broken {
@@ -116,76 +115,75 @@ func (w *coalescer) writeAll(out []byte) error {
 		}
 		n, err := w.Conn.Write(out[:min(len(out), chunkBytes)])
 		out = out[n:]
-		if err != nil && !(errors.Is(err, os.ErrDeadlineExceeded) && w.isPatient()) {
+		if err != nil && !(errors.Is(err, os.ErrDeadlineExceeded) && w.isPeerBlocked()) {
 			return err
 		}
 	}
 	return nil
 }
 
-// fail makes err the result of all later writes and closes the socket, which
-// wakes amqp091-go's reader: nobody else would notice.
+// fail makes all later writes return err, and closes the socket. That wakes amqp091-go's reader,
+// which would not notice the failure otherwise.
 func (w *coalescer) fail(err error) {
 	w.mu.Lock()
 	if w.err == nil {
 		w.err = err
 	}
 	w.buf = nil
-	if w.roomy != nil {
-		close(w.roomy)
-		w.roomy = nil
+	if w.hasRoom != nil {
+		close(w.hasRoom)
+		w.hasRoom = nil
 	}
 	w.mu.Unlock()
-	w.Conn.Close() // it is broken already
+	w.Conn.Close() // the connection is already broken, so the error does not matter
 }
 
-// failure returns why the connection is broken, as far as writing told.
+// failure returns the write error that broke the connection, if there was one.
 func (w *coalescer) failure() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if errors.Is(w.err, net.ErrClosed) {
-		return nil // our own doing
+		return nil // the client closed the socket itself, which is not a failure
 	}
 	return w.err
 }
 
-// awaitRoom blocks while too much waits for the socket, until ctx ends.
+// awaitRoom blocks until the buffer is below maxBufferedBytes or ctx ends.
 func (w *coalescer) awaitRoom(ctx context.Context) error {
 	for {
 		w.mu.Lock()
-		if w.err != nil || len(w.buf) < roomyBytes {
+		if w.err != nil || len(w.buf) < maxBufferedBytes {
 			defer w.mu.Unlock()
 			return w.err
 		}
-		if w.roomy == nil {
-			w.roomy = make(chan struct{})
+		if w.hasRoom == nil {
+			w.hasRoom = make(chan struct{})
 		}
-		roomy := w.roomy
+		hasRoom := w.hasRoom
 		w.mu.Unlock()
 		select {
-		case <-roomy:
+		case <-hasRoom:
 		case <-ctx.Done():
 			return ctx.Err()
 		}
 	}
 }
 
-// setPatient says whether the peer may stop reading for as long as it likes, as
-// RabbitMQ does while it blocks a connection. Its death is still noticed by the
-// missing heartbeats.
-func (w *coalescer) setPatient(on bool) {
+// setPeerBlocked turns the write timeout off (true) or back on (false). RabbitMQ stops reading for as
+// long as it blocks a connection. A dead peer is still detected by its missing heartbeats.
+func (w *coalescer) setPeerBlocked(on bool) {
 	w.mu.Lock()
-	w.patient = on
+	w.peerBlocked = on
 	w.mu.Unlock()
 }
 
-func (w *coalescer) isPatient() bool {
+func (w *coalescer) isPeerBlocked() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.patient && !w.closing
+	return w.peerBlocked && !w.closing
 }
 
-// Close writes what has gathered, within the write timeout, and closes the socket.
+// Close waits at most the write timeout for the buffered data to be written, and closes the socket.
 func (w *coalescer) Close() error {
 	w.mu.Lock()
 	w.closing = true
@@ -200,14 +198,14 @@ func (w *coalescer) Close() error {
 	return w.Conn.Close()
 }
 
-// abort closes the socket at once.
+// abort closes the socket immediately and discards the buffered data.
 func (w *coalescer) abort() {
 	w.fail(net.ErrClosed)
-	w.signal() // the goroutine ends with the error
+	w.signal() // wakes the goroutine, which sees the error and exits
 }
 
-// SetDeadline sets the read deadline: the write deadline is ours.
+// SetDeadline sets only the read deadline, because the coalescer manages the write deadline.
 func (w *coalescer) SetDeadline(t time.Time) error { return w.Conn.SetReadDeadline(t) }
 
-// SetWriteDeadline does nothing: the write deadline is ours.
+// SetWriteDeadline does nothing, because the coalescer manages the write deadline.
 func (w *coalescer) SetWriteDeadline(time.Time) error { return nil }

@@ -121,7 +121,7 @@ func TestCoalescerStuckPeer(t *testing.T) {
 func TestCoalescerPatience(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, peer := pipe(t, 3*time.Second)
-		w.setPatient(true)
+		w.setPeerBlocked(true)
 		write(t, w, []byte("patience"))
 		<-time.After(time.Hour)
 		got := make([]byte, 8)
@@ -139,7 +139,7 @@ func TestCoalescerRoom(t *testing.T) {
 		if err := w.awaitRoom(t.Context()); err != nil {
 			t.Errorf("awaitRoom of an empty buffer: %v", err)
 		}
-		write(t, w, make([]byte, roomyBytes))
+		write(t, w, make([]byte, maxBufferedBytes))
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		if err := w.awaitRoom(ctx); !errors.Is(err, context.DeadlineExceeded) {

@@ -13,50 +13,50 @@ import (
 	"github.com/magne-actors/magne-actors/broker"
 )
 
-// confirmChannel is a channel in confirm mode for the publications to one exchange.
+// confirmChannel is an AMQP channel in confirm mode that publishes to one exchange.
 type confirmChannel struct {
-	l        *publishLink
-	exchange string // its key in l.channels
+	l        *publishConn
+	exchange string // this channel's key in l.channels
 
-	opened   chan struct{} // closed when the following are set
-	err      error         // why it could not be opened
+	opened   chan struct{} // closed once the following fields are set
+	err      error         // error from opening the channel
 	ch       *amqp091.Channel
 	confirms chan amqp091.Confirmation
 	returns  chan amqp091.Return
 	closed   chan *amqp091.Error
 
-	done chan struct{} // closed when nothing can be published by it any more
+	done chan struct{} // closed when the channel can no longer publish
 
-	// Of collect alone.
+	// These fields are used only by the goroutine that runs collect.
 	began   time.Time
-	refused int       // answers in a row that were basic.nack
-	blocked time.Time // when the broker last held up publishers
+	refused int       // number of consecutive basic.nack replies
+	blocked time.Time // when the connection was last seen blocked
 
 	mu      sync.Mutex
-	retired bool      // another channel is to be used; this one ends with its last confirm
-	pending []pending // in the order of publishing, unconfirmed
+	retired bool      // accepts no new publications, and closes after its last confirm
+	pending []pending // unconfirmed publications, in publishing order
 	first   uint64    // sequence number of pending[0]
-	next    uint64    // sequence number after that of the newest return
+	next    uint64    // sequence number after that of the latest returned message
 }
 
-// pending is a publication that waits for its confirm.
+// pending is a publication that is waiting for its confirm.
 type pending struct {
 	p        *broker.Publication
-	at       time.Time // of publishing
+	at       time.Time // when it was published
 	confirm  *amqp091.DeferredConfirmation
 	done     func(error)
-	returned string // the broker's reason, when it came back
-	acked    bool   // at the end of the channel: although an earlier one was not answered
+	returned string // the broker's reason, if it returned the message as unroutable
+	acked    bool   // set when the channel ends: acked while an earlier one was unconfirmed
 }
 
-// errChannelEnded says that the publication may be tried on another channel.
+// errChannelEnded tells the caller to retry the publication on another channel.
 var errChannelEnded = errors.New("the channel has ended")
 
-func newConfirmChannel(l *publishLink, exchange string) *confirmChannel {
+func newConfirmChannel(l *publishConn, exchange string) *confirmChannel {
 	return &confirmChannel{l: l, exchange: exchange, opened: make(chan struct{}), done: make(chan struct{}), first: 1}
 }
 
-// run opens the channel and settles what is published by it, until it ends.
+// run opens the channel and processes its confirms until it closes.
 func (o *confirmChannel) run() {
 	if o.err = o.open(); o.err != nil {
 		close(o.done)
@@ -72,17 +72,17 @@ func (o *confirmChannel) run() {
 func (o *confirmChannel) open() error {
 	ch, err := o.l.Channel()
 	if err != nil {
-		return fmt.Errorf("%w: %w", errPublishLink, err)
+		return fmt.Errorf("%w: %w", errPublishConnLost, err)
 	}
 	window := cap(o.l.slots)
-	// Each has room for all publications that may be unconfirmed: the library waits for a
-	// slow listener only for a while, and then drops what it had for it.
+	// The buffers have room for every unconfirmed publication, because amqp091-go drops notifications
+	// if a listener is too slow.
 	o.confirms = ch.NotifyPublish(make(chan amqp091.Confirmation, window))
 	o.returns = ch.NotifyReturn(make(chan amqp091.Return, window))
 	o.closed = ch.NotifyClose(make(chan *amqp091.Error, 1))
 	o.ch = ch
 	if err := ch.Confirm(false); err != nil {
-		return fmt.Errorf("%w: %w", errPublishLink, err)
+		return fmt.Errorf("%w: %w", errPublishConnLost, err)
 	}
 	return nil
 }
@@ -101,24 +101,24 @@ func (o *confirmChannel) send(m *broker.Publication, out amqp091.Publishing, don
 	const mandatory, immediate = true, false
 	confirm, err := o.ch.PublishWithDeferredConfirm(m.Exchange, m.RoutingKey, mandatory, immediate, out)
 	if err != nil {
-		// The broker has not got the whole message, so no confirm will come.
+		// The broker did not receive the whole message, so it will send no confirm.
 		o.pending = o.pending[:len(o.pending)-1]
 		if errors.Is(err, amqp091.ErrClosed) && !o.l.IsClosed() {
-			o.l.forget(o) // only the channel has ended, and collect has not noticed yet
+			o.l.forget(o) // only the channel has closed, and collect has not noticed yet
 			return errChannelEnded
 		}
-		return fmt.Errorf("%w: %w", errPublishLink, err)
+		return fmt.Errorf("%w: %w", errPublishConnLost, err)
 	}
 	o.pending[len(o.pending)-1].confirm = confirm
 	return nil
 }
 
-// collect settles the confirms in the order of publishing. The broker sends the
-// return of a message before its confirm, but the library hands them over in two
-// channels: so all returns that have arrived are taken before each confirm.
+// collect processes the confirms in publishing order. The broker sends a message's basic.return
+// before its confirm, but amqp091-go delivers the two on separate Go channels. collect therefore
+// reads all available returns before each confirm.
 func (o *confirmChannel) collect() {
-	look := time.NewTicker(max(o.l.s.d.ConfirmTimeout/8, time.Millisecond))
-	defer look.Stop()
+	ticker := time.NewTicker(max(o.l.s.d.ConfirmTimeout/8, time.Millisecond))
+	defer ticker.Stop()
 	for open := true; open; {
 		select {
 		case c, ok := <-o.confirms:
@@ -126,24 +126,24 @@ func (o *confirmChannel) collect() {
 			if open = ok; ok {
 				o.settle(c.DeliveryTag)
 			}
-		case now := <-look.C:
+		case now := <-ticker.C:
 			o.giveUpUnconfirmed(now)
 		}
 	}
-	said := <-o.closed
-	if most, known := sizeLimit(said); known {
+	reply := <-o.closed
+	if most, known := sizeLimit(reply); known {
 		o.l.sizeLimit.Store(int64(most))
 	}
 	rest := o.end()
-	cause := o.l.cause(said)
-	if said != nil && !o.l.IsClosed() {
-		cause = errors.New("the broker has closed the channel: " + tell(said))
+	cause := o.l.cause(reply)
+	if reply != nil && !o.l.IsClosed() {
+		cause = errors.New("the broker has closed the channel: " + errorText(reply))
 	}
-	o.fail(rest, said, cause)
+	o.fail(rest, reply, cause)
 }
 
-// end takes what is unconfirmed, or whose confirm is held back by the library. Nothing is
-// published by this channel from then on.
+// end stops publishing on this channel. It removes and returns the pending publications, including
+// those whose confirms amqp091-go is holding back.
 func (o *confirmChannel) end() (rest []pending) {
 	o.noteLateAcks()
 	o.mu.Lock()
@@ -156,10 +156,9 @@ func (o *confirmChannel) end() (rest []pending) {
 	return rest
 }
 
-// noteLateAcks notes which publications were acked although an earlier one was not answered.
-// Then it notes the returns, since that of an acked publication has arrived by now.
-// Of a publication that is not acked, the confirmation does not say whether the broker has
-// refused it or the channel ended first.
+// noteLateAcks marks the publications that were acked while an earlier one was still unconfirmed. It
+// then reads the returns, because a return always arrives before the ack. For a publication without
+// an ack, amqp091-go does not say whether the broker refused it or the channel closed first.
 func (o *confirmChannel) noteLateAcks() {
 	o.mu.Lock()
 	for i := range o.pending {
@@ -169,22 +168,21 @@ func (o *confirmChannel) noteLateAcks() {
 	o.takeReturns()
 }
 
-func (o *confirmChannel) fail(rest []pending, said *amqp091.Error, cause error) {
+func (o *confirmChannel) fail(rest []pending, reply *amqp091.Error, cause error) {
 	for i := range rest {
 		x := &rest[i]
 		if x.acked {
 			x.done(x.outcome(true))
 		} else {
-			x.done(x.lost(said, cause))
+			x.done(x.lost(reply, cause))
 		}
 		<-o.l.slots
 	}
 }
 
-// giveUpUnconfirmed gives a channel up whose oldest publication has not been answered in time.
-// RabbitMQ (3.10.8) can lose a publication that reached it just before it blocked
-// publishers. The library hands confirms over in order, so it would hold back those of
-// all later publications of the channel for ever.
+// giveUpUnconfirmed abandons the channel if its oldest publication has exceeded ConfirmTimeout.
+// RabbitMQ (3.10.8) can lose a publication that arrives just before it blocks publishers. amqp091-go
+// delivers confirms in order, so it would hold back all later confirms of the channel forever.
 func (o *confirmChannel) giveUpUnconfirmed(now time.Time) {
 	limit := o.l.s.d.ConfirmTimeout
 	if o.l.isBlocked() {
@@ -196,7 +194,7 @@ func (o *confirmChannel) giveUpUnconfirmed(now time.Time) {
 	if !late {
 		return
 	}
-	o.fail(o.end(), nil, fmt.Errorf("the broker has not confirmed it in %v", limit))
+	o.fail(o.end(), nil, fmt.Errorf("the broker has not confirmed the message within %v", limit))
 	o.l.abandon(o.ch)
 }
 
@@ -205,7 +203,7 @@ func (o *confirmChannel) takeReturns() {
 		select {
 		case r, ok := <-o.returns:
 			if !ok {
-				o.returns = nil // closed with the channel
+				o.returns = nil // amqp091-go closes it when the AMQP channel closes
 				return
 			}
 			o.noteReturn(&r)
@@ -215,10 +213,10 @@ func (o *confirmChannel) takeReturns() {
 	}
 }
 
-// noteReturn notes with a publication that it came back. A return has no sequence
-// number; returns come in the order of publishing, so the one that is looked for
-// comes after those that were found before. Of several that are equal in all
-// that is compared, any may fail: they are interchangeable.
+// noteReturn marks the pending publication that the broker has returned. A basic.return has no
+// sequence number, so it is matched by content. Returns arrive in publishing order, so the search
+// starts after the previous match. If several publications are equal in all compared fields, it does
+// not matter which one is marked.
 func (o *confirmChannel) noteReturn(r *amqp091.Return) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -240,16 +238,18 @@ func (x *pending) equals(r *amqp091.Return) bool {
 		bytes.Equal(p.Body, r.Body)
 }
 
-// settle ends the publication with that sequence number. What the broker has said of it
-// is in its own confirmation. The library (1.16.0) calls its listeners in order, and one
-// that was refused alone while an earlier one was still open is acked there when an ack
-// of several covers it (confirms.Multiple): RabbitMQ sends exactly that when a queue is
-// full for a moment, and the message would be taken for published.
+// settle reports the outcome of the publication with the given sequence number.
+//
+// It takes the outcome from the publication's DeferredConfirmation, because the listener's value can
+// be wrong in amqp091-go 1.16.0. If a publication is nacked while an earlier one is unconfirmed, and
+// a multiple-ack then covers both, the listener sees an ack (confirms.Multiple). RabbitMQ sends
+// exactly that sequence when a queue is briefly full, and the refused message would count as
+// published.
 func (o *confirmChannel) settle(number uint64) {
 	o.mu.Lock()
 	if len(o.pending) == 0 || o.first != number {
 		o.mu.Unlock()
-		return // the library hands confirms over in order: this one is for the oldest, or for none
+		return // confirms arrive in order, so this one matches no pending publication
 	}
 	x := o.pending[0]
 	o.pending[0] = pending{}
@@ -262,16 +262,16 @@ func (o *confirmChannel) settle(number uint64) {
 	o.retireIfRefused(ack)
 }
 
-// RabbitMQ (3.10.8) does not tell a channel that a full queue with reject-publish
-// takes messages again when its limit was removed: it refuses those of that channel for
-// ever, and takes those of another one. So another channel is used after some refusals, but
-// not a new one for each message as long as the queue is really full.
+// RabbitMQ (3.10.8) does not notify a channel when the length limit of a full reject-publish queue is
+// removed. It keeps refusing that channel's messages but accepts those of a new channel. A channel is
+// therefore replaced after maxRefused consecutive refusals. It must be at least refusedAfter old, so
+// that a queue that is still full does not cause a new channel for every message.
 const (
 	maxRefused   = 3
 	refusedAfter = time.Second
 )
 
-// retireIfRefused has another channel used when this one gets nothing but refusals.
+// retireIfRefused replaces this channel if the broker keeps refusing its publications.
 func (o *confirmChannel) retireIfRefused(ack bool) {
 	if o.refused++; ack {
 		o.refused = 0
@@ -284,7 +284,7 @@ func (o *confirmChannel) retireIfRefused(ack bool) {
 	over := o.retired && len(o.pending) == 0
 	o.mu.Unlock()
 	if over {
-		_ = o.ch.Close() // or the connection is lost, which ends it as well
+		_ = o.ch.Close() // an error means that the connection is lost, which also closes the channel
 	}
 }
 
@@ -298,30 +298,30 @@ func (x *pending) outcome(ack bool) error {
 	return nil
 }
 
-// What a closed channel says about the publications to the exchange that it names.
+// Errors for publications whose channel the broker closed because of their exchange.
 var (
 	errNoExchange = fmt.Errorf("%w: no such exchange: %w", broker.ErrUnroutable, broker.ErrTopology)
 	errForbidden  = fmt.Errorf("%w: %w", broker.ErrRefused, broker.ErrForbidden)
 )
 
-// lost is the outcome of a publication whose confirm cannot come any more. When
-// the broker closed the channel because of its exchange or its size, that is known.
-func (x *pending) lost(said *amqp091.Error, cause error) error {
-	meaning := broker.ErrUnknown
-	if most, known := sizeLimit(said); known && len(x.p.Body) > most {
+// lost returns the error for a publication whose channel closed before the confirm. The outcome is
+// unknown, unless the broker closed the channel because of this publication's exchange or size.
+func (x *pending) lost(reply *amqp091.Error, cause error) error {
+	sentinel := broker.ErrUnknown
+	if most, known := sizeLimit(reply); known && len(x.p.Body) > most {
 		return fmt.Errorf("amqp: publish to exchange %q, key %q: %w", x.p.Exchange, x.p.RoutingKey, tooLarge(len(x.p.Body), most))
 	}
-	if said != nil && said.Server && concerns(said.Reason, x.p.Exchange, x.p.RoutingKey) {
-		switch said.Code {
+	if reply != nil && reply.Server && refusalMatches(reply.Reason, x.p.Exchange, x.p.RoutingKey) {
+		switch reply.Code {
 		case amqp091.NotFound:
-			meaning = errNoExchange
+			sentinel = errNoExchange
 		case amqp091.AccessRefused:
-			meaning = errForbidden
+			sentinel = errForbidden
 		}
 	}
 	text := "closed"
 	if cause != nil {
 		text = strings.TrimPrefix(cause.Error(), "amqp: ")
 	}
-	return fmt.Errorf("amqp: publish to exchange %q, key %q: %w: %s", x.p.Exchange, x.p.RoutingKey, meaning, text)
+	return fmt.Errorf("amqp: publish to exchange %q, key %q: %w: %s", x.p.Exchange, x.p.RoutingKey, sentinel, text)
 }

@@ -14,76 +14,77 @@ import (
 )
 
 const (
-	maxLanes    = 128
-	usualSpan   = 1000  // of a Dialer that has no ChannelSpan
-	maxPrefetch = 65535 // of one channel: 16 bits
-	// laneShift splits a Delivery.Tag: the lane above, AMQP's delivery tag below.
-	laneShift = 56
-	// Bounds of the wait between the last ack and the end of its channel.
+	maxConsumerChannels = 128
+	defaultSpan         = 1000  // default of Dialer.ChannelSpan
+	maxPrefetch         = 65535 // limit per channel, because the AMQP field has 16 bits
+	// channelShift splits a Delivery.Tag into the channel index (high bits) and the AMQP delivery tag
+	// (low bits).
+	channelShift = 56
+	// Limits for the wait between sending the last ack and closing its channel.
 	minGrace, maxGrace = 200 * time.Millisecond, 2 * time.Second
 )
 
-// consumer is one subscription, spread over lanes.
+// consumer is one subscription to a queue, spread over one or more AMQP channels.
 type consumer struct {
-	s       *session
-	queue   string
-	name    string // the beginning of the lanes' tags
-	lanes   []*lane
-	out     chan *broker.Delivery // closed by the goroutine that waits for the pumps
-	settler *settler
-	pumps   sync.WaitGroup
+	s        *session
+	queue    string
+	name     string // prefix of the channels' consumer tags
+	channels []*consumerChannel
+	out      chan *broker.Delivery // closed when all pumps have exited
+	settler  *settler
+	pumps    sync.WaitGroup
 
-	started chan struct{} // closed at the end of start: the lanes are all there
-	drained chan struct{} // closed when the pumps have ended
+	started chan struct{} // closed when start has returned
+	drained chan struct{} // closed when all pumps have exited
 	done    <-chan struct{}
-	ctx     context.Context // ends when the consumer dies; done is its channel
+	ctx     context.Context // cancelled when the consumer ends; done is its Done channel
 	kill    context.CancelFunc
 
 	mu        sync.Mutex
 	err       error
 	dead      bool
-	cancelled chan struct{} // made by the first Cancel; closed with the broker's answer
-	// Written before cancelled is closed.
+	cancelled chan struct{} // created by the first Cancel; closed when the broker has replied
+	// These two fields are written before cancelled is closed.
 	cancelErr  error
 	cancelTook time.Duration
 
-	last sync.RWMutex // held while lanes are cancelled or hand back; they are closed afterwards
-	over bool         // under last: lanes are not cancelled any more, and hand nothing back
+	teardown sync.RWMutex // held while cancelling or requeueing, so that the channels are not closed meanwhile
+	tornDown bool         // guarded by teardown; once set, nothing more is cancelled or requeued
 }
 
-// lane is one AMQP channel of a consumer and its share of the prefetch.
-type lane struct {
-	conn     *link
+// consumerChannel is one AMQP channel of a consumer, with its share of the prefetch count.
+type consumerChannel struct {
+	conn     *connection
 	ch       *amqp091.Channel // nil until it is opened
 	prefetch int
 	index    uint64
 	tag      string              // consumer tag
 	closed   chan *amqp091.Error // capacity 1
 	cancels  chan string         // capacity 1
-	last     atomic.Uint64       // newest delivery tag
+	last     atomic.Uint64       // latest delivery tag received
 	ended    atomic.Bool         // the broker has closed the channel or cancelled the consumer
 
-	// Of the settler's goroutine.
+	// These fields are used only by the settler's goroutine.
 	acks   *ackPlanner
-	broken bool // an ack failed: the channel is closed
-	dirty  bool // in settler.dirty
+	broken bool // an ack failed, which means that the channel is closed
+	dirty  bool // this channel is listed in settler.dirty
 }
 
 var _ broker.Consumer = (*consumer)(nil)
 
-// MaxChannels is how many channels a connection to RabbitMQ has, and so a session for all
-// of its consumers.
+// MaxChannels is RabbitMQ's default limit of channels per connection. All consumers of a session
+// share one connection.
 const MaxChannels = 2047
 
-// Channels is how many of them a consumer with that credit takes, with the default
-// ChannelSpan.
-func Channels(credit int) int { return len(spread(credit, usualSpan)) }
+// Channels returns how many channels a consumer with the given credit (prefetch count) uses with the
+// default ChannelSpan.
+func Channels(credit int) int { return len(spread(credit, defaultSpan)) }
 
-// spread divides a prefetch of credit deliveries among as few channels as the span
-// allows, as evenly as possible.
+// spread divides a prefetch count evenly among as few channels as possible. Each channel gets at most
+// span, unless that would need more than maxConsumerChannels.
 func spread(credit, span int) []int {
 	span = min(span, maxPrefetch)
-	n := min((credit+span-1)/span, maxLanes)
+	n := min((credit+span-1)/span, maxConsumerChannels)
 	shares := make([]int, n)
 	for i := range shares {
 		shares[i] = credit / n
@@ -97,8 +98,8 @@ func spread(credit, span int) []int {
 func newConsumer(s *session, src broker.Source) *consumer {
 	c := &consumer{
 		s: s, queue: src.Queue.Name,
-		name: fmt.Sprintf("%s-%d", s.d.ConnectionName, s.made.Add(1)),
-		// There is room for the whole prefetch, so that the pumps never wait for the reader.
+		name: fmt.Sprintf("%s-%d", s.d.ConnectionName, s.consumerCount.Add(1)),
+		// The buffer holds the whole prefetch count, so the pumps never wait for the reader.
 		out:     make(chan *broker.Delivery, src.Credit),
 		started: make(chan struct{}),
 		drained: make(chan struct{}),
@@ -106,44 +107,43 @@ func newConsumer(s *session, src broker.Source) *consumer {
 	c.ctx, c.kill = context.WithCancel(context.Background())
 	c.done = c.ctx.Done()
 	for i, prefetch := range spread(src.Credit, s.d.ChannelSpan) {
-		c.lanes = append(c.lanes, &lane{
-			conn: s.link, prefetch: prefetch, index: uint64(i),
+		c.channels = append(c.channels, &consumerChannel{
+			conn: s.connection, prefetch: prefetch, index: uint64(i),
 			tag:  fmt.Sprintf("%s-%d", c.name, i),
 			acks: newAckPlanner(prefetch),
 		})
 	}
-	c.settler = newSettler(c.lanes, src.Settled)
+	c.settler = newSettler(c.channels, src.Settled)
 	c.settler.republisher = newRepublisher(src.Republish)
 	return c
 }
 
-// start opens all lanes and subscribes on them. After an error the caller
-// abandons c.
+// start opens all channels and subscribes on each. If it fails, the caller must call abandon.
 func (c *consumer) start() error {
 	defer close(c.started)
-	if err := c.s.enlist(c); err != nil {
+	if err := c.s.register(c); err != nil {
 		return fmt.Errorf("amqp: consume %q: %w", c.queue, err)
 	}
-	// Goroutines: pumps, watchers and the settler of one consumer, counted in its session's
-	// WaitGroup; end when it dies.
+	// Goroutines: the consumer's pumps, watchers and settler. They are counted in the session's
+	// WaitGroup and exit when the consumer ends.
 	c.s.wg.Go(func() { c.settler.run(c.done) })
 	if c.settler.republisher != nil {
 		c.s.wg.Go(c.runRepublisher)
 	}
-	c.pumps.Add(1) // until all lanes are there, out must not be closed
+	c.pumps.Add(1) // keeps out open until all channels have subscribed
 	defer c.pumps.Done()
 	c.s.wg.Go(func() {
 		c.pumps.Wait()
 		close(c.out)
 		close(c.drained)
 	})
-	err := c.each(c.lanes, (*lane).open)
+	err := c.each(c.channels, (*consumerChannel).open)
 	if err == nil {
-		// One first: when the queue is missing, one refusal is enough.
-		err = c.subscribe(c.lanes[0])
+		// Subscribe on one channel first, so that a missing queue causes only one refusal.
+		err = c.subscribe(c.channels[0])
 	}
 	if err == nil {
-		err = c.each(c.lanes[1:], c.subscribe)
+		err = c.each(c.channels[1:], c.subscribe)
 	}
 	if err != nil {
 		return classify(fmt.Sprintf("consume %q", c.queue), err)
@@ -151,25 +151,25 @@ func (c *consumer) start() error {
 	return nil
 }
 
-// each runs f for all lanes at once. f waits for answers of the broker, and one lane
-// after the other these answers would come behind the deliveries of earlier lanes.
-func (c *consumer) each(lanes []*lane, f func(*lane) error) error {
-	errs := make([]error, len(lanes))
+// each runs f for all given channels concurrently. f waits for a reply from the broker. If the calls
+// ran in sequence, each reply would queue up behind the deliveries of the earlier channels.
+func (c *consumer) each(channels []*consumerChannel, f func(*consumerChannel) error) error {
+	errs := make([]error, len(channels))
 	var wg sync.WaitGroup
-	for i, l := range lanes {
+	for i, l := range channels {
 		wg.Go(func() { errs[i] = f(l) })
 	}
 	wg.Wait()
 	for _, err := range errs {
 		if err != nil {
-			return err // the errors of the other lanes say the same
+			return err // the other channels fail for the same reason
 		}
 	}
 	return nil
 }
 
-// open opens the lane's channel and tells the broker its prefetch.
-func (l *lane) open() error {
+// open opens the AMQP channel and sets its prefetch count.
+func (l *consumerChannel) open() error {
 	ch, err := l.conn.Channel()
 	if err != nil {
 		return err
@@ -180,7 +180,7 @@ func (l *lane) open() error {
 	return ch.Qos(l.prefetch, 0, false)
 }
 
-func (c *consumer) subscribe(l *lane) error {
+func (c *consumer) subscribe(l *consumerChannel) error {
 	box := l.conn.in.expect(l.tag)
 	ended, err := l.ch.Consume(c.queue, l.tag, false, false, false, false, nil)
 	if err != nil {
@@ -192,32 +192,32 @@ func (c *consumer) subscribe(l *lane) error {
 	return nil
 }
 
-// watch waits for the end of one lane, and ends the others with it. A deleted
-// queue shows as a cancel only: the channel stays open.
-func (c *consumer) watch(l *lane) {
+// watch waits until the broker closes or cancels one channel, and then ends the whole consumer. When
+// a queue is deleted, the broker sends only basic.cancel and leaves the channel open.
+func (c *consumer) watch(l *consumerChannel) {
 	select {
-	case said := <-l.closed:
-		c.resign(l)
-		c.die(ended(c.queue, said))
+	case reply := <-l.closed:
+		c.onChannelEnded(l)
+		c.terminate(channelClosedError(c.queue, reply))
 	case _, ok := <-l.cancels:
 		if ok {
-			c.resign(l)
-			c.die(fmt.Errorf("amqp: consume %q: %w: the queue was deleted, or its node is down, or a delivery was not settled in time", c.queue, broker.ErrCancelled))
+			c.onChannelEnded(l)
+			c.terminate(fmt.Errorf("amqp: consume %q: %w: the queue was deleted, or its node is down, or a delivery was not settled in time", c.queue, broker.ErrCancelled))
 			return
 		}
-		// Closed with the channel; closed says why.
-		if said := <-l.closed; said != nil {
-			c.resign(l)
-			c.die(ended(c.queue, said))
+		// l.cancels was closed because the AMQP channel closed. l.closed has the reason.
+		if reply := <-l.closed; reply != nil {
+			c.onChannelEnded(l)
+			c.terminate(channelClosedError(c.queue, reply))
 		}
 	case <-c.done:
 	}
 }
 
-// die ends the consumer; cause is nil when we end it. Only the first call counts.
-// What is unsettled returns to the queue with the end of the channels, which is
-// left to a goroutine: it needs the broker's answers.
-func (c *consumer) die(cause error) {
+// terminate ends the consumer. cause is nil for a deliberate close, and only the first call has an
+// effect. The channels are closed on a separate goroutine, because that waits for the broker. Closing
+// them requeues the unsettled deliveries.
+func (c *consumer) terminate(cause error) {
 	c.mu.Lock()
 	if c.dead {
 		c.mu.Unlock()
@@ -226,23 +226,22 @@ func (c *consumer) die(cause error) {
 	c.dead, c.err = true, cause
 	c.settler.stop()
 	c.kill()
-	c.s.wg.Go(c.closeLanes)
+	c.s.wg.Go(c.closeChannels)
 	c.mu.Unlock()
 	c.s.forget(c)
 }
 
-// abandon ends a consumer that nobody has got yet.
-func (c *consumer) abandon() { c.die(broker.ErrClosed) }
+// abandon ends a consumer that was never returned to a caller.
+func (c *consumer) abandon() { c.terminate(broker.ErrClosed) }
 
-// closeLanes closes the channels; those of a dead connection are closed already. It
-// waits until nobody sends on them any more: RabbitMQ closes the whole connection (504)
-// when something follows a channel.close.
-func (c *consumer) closeLanes() {
+// closeChannels closes the consumer's AMQP channels. It first waits until no goroutine sends on them,
+// because RabbitMQ closes the whole connection (504) if a frame follows channel.close.
+func (c *consumer) closeChannels() {
 	<-c.started
-	c.last.Lock()
-	c.over = true
-	c.last.Unlock()
-	_ = c.each(c.lanes, func(l *lane) error {
+	c.teardown.Lock()
+	c.tornDown = true
+	c.teardown.Unlock()
+	_ = c.each(c.channels, func(l *consumerChannel) error {
 		if l.ch == nil {
 			return nil // never opened
 		}
@@ -270,7 +269,7 @@ func (c *consumer) Cancel(ctx context.Context) error {
 			defer close(c.cancelled)
 			start := time.Now()
 			defer func() { c.cancelTook = time.Since(start) }()
-			c.cancelErr = c.cancelLanes()
+			c.cancelErr = c.cancelChannels()
 		})
 	}
 	c.mu.Unlock()
@@ -298,43 +297,43 @@ func (c *consumer) Err() error {
 // Close implements [broker.Consumer].
 func (c *consumer) Close(ctx context.Context) error {
 	err := c.quiesce(ctx)
-	c.die(nil)
+	c.terminate(nil)
 	return err
 }
 
-// quiesce returns when the queue has the acks, so that the channels can be closed.
+// quiesce waits until the acks have reached the queue, so that the channels can be closed.
 //
-// To have written them is not enough. For a quorum queue, RabbitMQ's channel
-// has at most 32 acks on the way to the queue, keeps later ones back until it
-// hears of those, and drops what it keeps when it is closed: the deliveries come
-// again. An ack has no answer to wait for. But basic.cancel goes through the
-// queue's log behind the acks, so its answer comes when they have arrived; and
-// those that were kept follow in about the same time.
+// Writing the acks to the socket is not enough. A RabbitMQ channel has at most 32 acks in flight to a
+// quorum queue and buffers the rest. If the channel closes, it drops the buffered acks and the
+// messages are redelivered. Acks have no reply to wait for. However, basic.cancel goes through the
+// queue's log after the acks in flight, so its reply proves that they have arrived. The buffered acks
+// take about as long again.
 func (c *consumer) quiesce(ctx context.Context) error {
 	if !c.awaitStart(ctx) {
-		return nil // the session is closed while the consumer starts: nobody has settled anything
+		return nil // the session is closing while the consumer starts, so nothing was settled
 	}
 	err := c.settler.flush(ctx)
 	if err == nil {
 		err = c.Cancel(ctx)
 	}
 	if err == nil {
-		err = c.flush(ctx) // what was settled meanwhile
+		err = c.flush(ctx) // settlements that were queued during Cancel
 	}
 	if err == nil {
-		err = c.grace(ctx)
+		err = c.awaitLastAck(ctx)
 	}
 	if err == nil {
-		err = c.within(ctx, func() error { return c.handBack(ctx) })
+		err = c.callWithContext(ctx, func() error { return c.requeueUnsettled(ctx) })
 	}
 	if err == nil || errors.Is(err, broker.ErrStale) || c.isDead() {
-		return nil // it has died: there is nothing to lose any more
+		return nil // either flushed, or the consumer has already ended and cannot flush
 	}
 	return fmt.Errorf("amqp: flush the settlements of %q: %w", c.queue, err)
 }
 
-// awaitStart reports whether start has returned. A consumer that republishes waits a moment for
-// that, because the broker may already have sent it messages. A queue without a leader never answers.
+// awaitStart reports whether start has returned. A consumer that republishes waits up to maxGrace for
+// that, because the broker may already have sent it messages. The wait is limited because a queue
+// without a leader never replies.
 func (c *consumer) awaitStart(ctx context.Context) bool {
 	if c.settler.republisher != nil {
 		select {
@@ -346,12 +345,12 @@ func (c *consumer) awaitStart(ctx context.Context) bool {
 	return isClosed(c.started)
 }
 
-// within does what talks to the broker until ctx ends: a write knows no context, and resign
-// may be doing the same.
-func (c *consumer) within(ctx context.Context, do func() error) error {
+// callWithContext runs do on a goroutine and waits for it until ctx ends. do can block regardless of
+// ctx: in a call to the broker, or while onChannelEnded does the same work.
+func (c *consumer) callWithContext(ctx context.Context, do func() error) error {
 	result := make(chan error, 1)
 	c.mu.Lock()
-	if c.dead { // then the session may be waiting for its last goroutine
+	if c.dead { // the session may already be waiting for its goroutines, so start no new one
 		c.mu.Unlock()
 		return broker.ErrStale
 	}
@@ -365,17 +364,17 @@ func (c *consumer) within(ctx context.Context, do func() error) error {
 	}
 }
 
-// grace gives the newest ack time to reach the queue: a few times what basic.cancel
-// took, which goes the same way. It may have been long ago, and the broker is busier now:
-// so is how long it takes to answer a request that changes nothing.
-func (c *consumer) grace(ctx context.Context) error {
+// awaitLastAck gives the latest ack time to reach the queue. It waits for a multiple of the time that
+// basic.cancel took, because that follows the same path. The broker may have become busier since
+// then, so it also times a basic.qos that changes nothing, and uses the longer duration.
+func (c *consumer) awaitLastAck(ctx context.Context) error {
 	last := c.settler.lastSent.Load()
 	if last == nil {
 		return nil
 	}
 	asked := time.Now()
-	err := c.within(ctx, func() error {
-		return c.each(c.lanes, func(l *lane) error { return l.ch.Qos(l.prefetch, 0, false) })
+	err := c.callWithContext(ctx, func() error {
+		return c.each(c.channels, func(l *consumerChannel) error { return l.ch.Qos(l.prefetch, 0, false) })
 	})
 	if err != nil {
 		return err

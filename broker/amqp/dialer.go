@@ -22,80 +22,77 @@ import (
 	"github.com/magne-actors/magne-actors/broker"
 )
 
-// Dialer opens sessions to RabbitMQ 3.10 or later, or to another broker that
-// speaks AMQP 0-9-1 with RabbitMQ's extensions. Only URL is required. It may be
-// used by several goroutines, and must not be changed meanwhile.
+// Dialer opens sessions to RabbitMQ 3.10 or later, or to another broker that implements AMQP 0-9-1
+// with RabbitMQ's extensions. Only URL is required. A Dialer is safe for concurrent use as long as
+// its fields are not modified.
 type Dialer struct {
-	// URL is amqp://user:password@host:port/vhost, or amqps:// for TLS. Special
-	// characters are percent-encoded. It is never shown in an error or a log.
+	// URL is amqp://user:password@host:port/vhost, or amqps:// for TLS. Special characters must be
+	// percent-encoded. The URL never appears in an error or a log.
 	URL string
-	// URLs, when there are any, take the place of URL: brokers of which one is as good
-	// as another, such as the nodes of a cluster. A Dial tries them all, one after the
-	// other, in random order; the session stays with the one that it has got.
+	// URLs, if not empty, replaces URL with a list of equivalent brokers, such as the nodes of a
+	// cluster. Dial tries them one at a time in random order. The session stays with the first broker
+	// that accepts it.
 	URLs []string
-	// Rotation, when not nil, has a Dial try the broker of the session before last.
+	// Rotation, if not nil, makes Dial try the previous session's broker after all the others.
 	Rotation *Rotation
-	// ConnectionName is what the broker's tools show for our connections, with
-	// "consume" or "publish" appended. Default: the program's name and pid.
+	// ConnectionName is the name that the broker's tools show for the connections, with "consume" or
+	// "publish" appended. Default: the program's name and pid.
 	ConnectionName string
-	// Heartbeat is how often either side shows that it lives; a peer that is
-	// silent for one and a half times as long is dead. Whole seconds.
-	// Default: 10 s.
+	// Heartbeat is the AMQP heartbeat interval, in whole seconds. A peer that sends nothing for one
+	// and a half intervals is considered dead. Default: 10 s.
 	Heartbeat time.Duration
-	// WriteTimeout is how long the broker may take no byte from us before the
-	// connection is given up. Default: Heartbeat.
+	// WriteTimeout is how long a write to the broker may make no progress before the connection is
+	// closed. Default: Heartbeat.
 	WriteTimeout time.Duration
-	// TLS configures amqps. Default: what the query of URL says (cacertfile,
-	// certfile, keyfile), the system's authorities, TLS 1.3.
+	// TLS configures amqps connections. Default: TLS 1.3 with the system's root certificates, or with
+	// the files named in the URL's query (cacertfile, certfile, keyfile).
 	TLS *tls.Config
-	// RequireTLS refuses a URL that is not amqps.
+	// RequireTLS rejects any URL whose scheme is not amqps.
 	RequireTLS bool
-	// Login, when not nil, is asked at each dial for the user and password, which
-	// take the place of those in URL: so they may change while the program runs.
+	// Login, if not nil, is called for each connection to get the user and password, which override
+	// those in URL. This lets credentials change while the program runs.
 	Login func(ctx context.Context) (user, password string, err error)
-	// External has the broker take the user from our certificate (SASL EXTERNAL)
-	// rather than ask for a password. RabbitMQ needs its plugin
-	// rabbitmq_auth_mechanism_ssl and EXTERNAL among its auth_mechanisms for that.
+	// External authenticates with the client certificate (SASL EXTERNAL) instead of a password.
+	// RabbitMQ needs the plugin rabbitmq_auth_mechanism_ssl for this, and EXTERNAL in its
+	// auth_mechanisms.
 	External bool
-	// ExternalUser is the user that the broker finds in the certificate, for messages that
-	// name their sender.
+	// ExternalUser is the user name that the broker derives from the client certificate. It is used
+	// for messages that carry their sender's user id.
 	ExternalUser string
-	// OneConnection has the sessions use one connection for everything, for a
-	// program that only publishes, or only consumes. A broker that blocks publishers
-	// holds up settlements on it, too.
+	// OneConnection makes a session use a single connection for consuming and publishing. It suits a
+	// program that does only one of the two. If the broker blocks publishers, settlements on that
+	// connection are blocked too.
 	OneConnection bool
-	// ChannelSpan is how many unsettled deliveries one AMQP channel carries; a
-	// larger prefetch is spread over several channels, at most 128. RabbitMQ walks
-	// the list of a channel's unsettled deliveries on every ack that is out of
-	// order, so one long list makes it slow. Default: 1000.
+	// ChannelSpan is the number of unsettled deliveries per AMQP channel. A larger prefetch count is
+	// spread over up to 128 channels. RabbitMQ scans a channel's list of unsettled deliveries for
+	// every out-of-order ack, so a long list makes it slow. Default: 1000.
 	ChannelSpan int
-	// PublishWindow is how many publications may wait for the broker's confirm at
-	// once. Default: 1000.
+	// PublishWindow is the maximum number of unconfirmed publications. Default: 1000.
 	PublishWindow int
-	// ConfirmTimeout is how long the broker may leave a publication unanswered while
-	// it does not block publishers. Then its channel is given up, and the outcome of
-	// all that is unconfirmed on it is unknown. Default: 30 s.
+	// ConfirmTimeout is how long to wait for a confirm while the broker is not blocking publishers.
+	// After that, the channel is abandoned and its unconfirmed publications fail with
+	// broker.ErrUnknown. Default: 30 s.
 	ConfirmTimeout time.Duration
-	// NetDial opens the connection below AMQP in place of net.Dialer: to a broker
-	// in this process, or through a proxy. address is the host and port of URL.
+	// NetDial replaces net.Dialer for opening the network connection, for example to reach a broker
+	// in this process or to use a proxy. address is the host and port from URL.
 	NetDial func(ctx context.Context, network, address string) (net.Conn, error)
-	// Product, when not empty, is what the broker must call itself: Dial refuses
-	// another one, for an address at which something else may listen.
+	// Product, if not empty, is the product name that the broker must report, or Dial fails. Use it
+	// when a different broker could be listening at the address.
 	Product string
-	// Logger gets what is neither an error nor visible elsewhere. Default: none.
+	// Logger receives warnings that are not reported as errors. Default: no logging.
 	Logger *slog.Logger
 }
 
 var _ broker.Dialer = Dialer{}
 
-// oldest is the first release of RabbitMQ that is supported.
+// oldest is the oldest supported RabbitMQ release, as major and minor version.
 var oldest = [2]int{3, 10}
 
 func (d Dialer) withDefaults() Dialer {
 	d.ConnectionName = cmp.Or(d.ConnectionName, fmt.Sprintf("%s[%d]", filepath.Base(os.Args[0]), os.Getpid()))
 	d.Heartbeat = cmp.Or(d.Heartbeat, 10*time.Second)
 	d.WriteTimeout = cmp.Or(d.WriteTimeout, d.Heartbeat)
-	d.ChannelSpan = cmp.Or(d.ChannelSpan, usualSpan)
+	d.ChannelSpan = cmp.Or(d.ChannelSpan, defaultSpan)
 	d.PublishWindow = cmp.Or(d.PublishWindow, 1000)
 	d.ConfirmTimeout = cmp.Or(d.ConfirmTimeout, 30*time.Second)
 	d.Logger = cmp.Or(d.Logger, slog.New(slog.DiscardHandler))
@@ -105,7 +102,7 @@ func (d Dialer) withDefaults() Dialer {
 	return d
 }
 
-// validate reports all that is wrong with the options.
+// validate returns all errors in the Dialer's fields.
 func (d Dialer) validate() error {
 	var errs []error
 	check := func(ok bool, text string) {
@@ -128,15 +125,16 @@ func (d Dialer) validate() error {
 	return errors.Join(errs...)
 }
 
-// Validate returns what is wrong with the fields of d, which is what Dial would return, too.
+// Validate checks the fields of d without connecting. It returns the error that Dial would return for
+// them.
 func (d Dialer) Validate() error { return d.withDefaults().validate() }
 
-// Dial implements [broker.Dialer]. It opens the connection for consuming; that
-// for publishing is opened by the first Publish, unless OneConnection is set.
+// Dial implements [broker.Dialer]. It opens the connection for consuming. Unless OneConnection is
+// set, the first Publish opens a second connection for publishing.
 //
-// A broker that closes the socket during the login, as RabbitMQ does some
-// seconds after a wrong password, is asked a second time: when it does so again,
-// the error wraps [broker.ErrDenied].
+// RabbitMQ can close the socket without a reply a few seconds after a wrong password. If the socket
+// closes during the login, Dial therefore tries once more. If it closes again, the error wraps
+// [broker.ErrDenied].
 func (d Dialer) Dial(ctx context.Context) (broker.Session, error) {
 	d = d.withDefaults()
 	role := "consume"
@@ -156,16 +154,16 @@ func (d Dialer) Single(purpose string, heartbeat, confirm time.Duration) broker.
 	d.ConnectionName += " " + purpose
 	d.OneConnection, d.Heartbeat, d.ConfirmTimeout = true, min(d.Heartbeat, heartbeat), confirm
 	if d.Rotation != nil {
-		d.Rotation = new(Rotation) // which broker has failed the other sessions is their matter
+		d.Rotation = new(Rotation) // do not share the failover history with the other sessions
 	}
 	return d
 }
 
-// errSilence: the broker ended the connection during the login and did not say
-// why.
-var errSilence = errors.New("the broker closed the connection during the login (wrong user or password?)")
+// errLoginClosed means that the broker closed the connection during the login without giving a
+// reason.
+var errLoginClosed = errors.New("the broker closed the connection during the login (wrong user or password?)")
 
-// where names the broker without user and password.
+// where returns the broker's address and virtual host for error messages, without credentials.
 func (d Dialer) where() string {
 	u, err := parse(d.URL)
 	if err != nil {
@@ -174,7 +172,7 @@ func (d Dialer) where() string {
 	return u.address() + " vhost " + strconv.Quote(u.Vhost)
 }
 
-// address is the URL without user, password and query.
+// address returns the URL without the user, password and query.
 func (d Dialer) address() string {
 	u, err := parse(d.URL)
 	if err != nil {
@@ -187,27 +185,27 @@ func (d Dialer) address() string {
 	return shown.String()
 }
 
-// link is one connection and the socket below it.
-type link struct {
+// connection is an AMQP connection together with its socket.
+type connection struct {
 	*amqp091.Connection
-	user   string // that has logged in
-	wire   *coalescer
+	user   string // the user that logged in
+	socket *coalescer
 	in     *receiver
-	closed chan *amqp091.Error   // from amqp091-go, capacity 1; closed by it
-	blocks chan amqp091.Blocking // from amqp091-go; closed by it
-	block  atomic.Pointer[block] // not nil: the broker blocks the connection
+	closed chan *amqp091.Error   // capacity 1; amqp091-go sends on it and closes it
+	blocks chan amqp091.Blocking // amqp091-go sends on it and closes it
+	block  atomic.Pointer[block] // non-nil while the broker blocks the connection
 }
 
-// block is a connection.blocked.
+// block records a connection.blocked notification.
 type block struct {
 	reason string
 	since  time.Time
 }
 
-// note remembers what the broker has said about blocking. One that does not read
-// may take as long as it likes; see coalescer.setPatient.
-func (l *link) note(b amqp091.Blocking) {
-	l.wire.setPatient(b.Active)
+// noteBlocking records connection.blocked or connection.unblocked. The write timeout is suspended
+// while the connection is blocked, because the broker does not read then.
+func (l *connection) noteBlocking(b amqp091.Blocking) {
+	l.socket.setPeerBlocked(b.Active)
 	switch {
 	case !b.Active:
 		l.block.Store(nil)
@@ -216,14 +214,14 @@ func (l *link) note(b amqp091.Blocking) {
 	}
 }
 
-// connect opens one connection to URL for role. It blocks until the handshake is
-// done, ctx ends or 30 s have passed, 10 s where there are other URLs.
-func (d Dialer) connect(ctx context.Context, role string) (*link, error) {
-	patience := dialPatience
+// connect opens one connection to d.URL, with role appended to its name. It blocks until the
+// handshake is done or ctx ends, for at most 30 s, or 10 s if there are other URLs to try.
+func (d Dialer) connect(ctx context.Context, role string) (*connection, error) {
+	timeout := dialTimeout
 	if len(d.URLs) > 1 {
-		patience = roundPatience
+		timeout = failoverDialTimeout
 	}
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	u, err := parse(d.URL)
 	if err != nil {
@@ -234,7 +232,7 @@ func (d Dialer) connect(ctx context.Context, role string) (*link, error) {
 		return nil, err
 	}
 	var (
-		wire    *coalescer
+		socket  *coalescer
 		filter  *headerFilter
 		in      *receiver
 		release func() bool
@@ -242,18 +240,17 @@ func (d Dialer) connect(ctx context.Context, role string) (*link, error) {
 	config := amqp091.Config{
 		Heartbeat: d.Heartbeat,
 		SASL:      login,
-		// A table of our own for every dial: the library writes to it.
+		// Each dial needs its own table, because amqp091-go modifies it.
 		Properties: amqp091.Table{"product": "magne-actors", "connection_name": d.ConnectionName + " " + role},
 		Dial: func(network, _ string) (net.Conn, error) {
 			c, err := d.NetDial(ctx, network, u.address())
 			if err != nil {
 				return nil, err
 			}
-			wire = newCoalescer(c, d.WriteTimeout)
-			// The library has no context: what ends its handshake is the end of
-			// the socket.
-			release = context.AfterFunc(ctx, wire.abort)
-			filter, err = d.secure(ctx, wire, u)
+			socket = newCoalescer(c, d.WriteTimeout)
+			// amqp091-go takes no context, so interrupt its handshake by closing the socket.
+			release = context.AfterFunc(ctx, socket.abort)
+			filter, err = d.secure(ctx, socket, u)
 			in = newReceiver(filter)
 			return in, err
 		},
@@ -266,47 +263,47 @@ func (d Dialer) connect(ctx context.Context, role string) (*link, error) {
 		err = d.supported(conn.Properties)
 	}
 	if err != nil {
-		if wire != nil {
-			wire.abort()
+		if socket != nil {
+			socket.abort()
 		}
 		return nil, withoutSecrets(dialError(ctx, err), login)
 	}
 	filter.frame.Store(int64(conn.Config.FrameSize))
 	closed := conn.NotifyClose(make(chan *amqp091.Error, 1))
 	blocks := conn.NotifyBlocked(make(chan amqp091.Blocking, 16))
-	return &link{Connection: conn, user: d.userOf(u, login), wire: wire, in: in, closed: closed, blocks: blocks}, nil
+	return &connection{Connection: conn, user: d.userOf(u, login), socket: socket, in: in, closed: closed, blocks: blocks}, nil
 }
 
-// dialError gives a failed handshake its meaning.
+// dialError wraps the error of a failed handshake with the matching sentinel error.
 func dialError(ctx context.Context, err error) error {
 	reply, isReply := errors.AsType[*amqp091.Error](err)
 	switch {
 	case isReply && reply == amqp091.ErrSASL:
 		return fmt.Errorf("%w: %w", broker.ErrDenied, errMechanism)
 	case ctx.Err() != nil:
-		return &meant{context.Cause(ctx), broker.ErrUnreachable}
+		return &taggedError{context.Cause(ctx), broker.ErrUnreachable}
 	case isDenied(err):
-		denied := fmt.Errorf("%w: %w", broker.ErrDenied, replied(reply))
+		denied := fmt.Errorf("%w: %w", broker.ErrDenied, toReplyError(reply))
 		if reply.Code == amqp091.NotAllowed {
-			return &meant{denied, broker.ErrVhost}
+			return &taggedError{denied, broker.ErrVhost}
 		}
 		return denied
 	case isReply && !reply.Server && reply.Code == amqp091.AccessRefused:
-		return errSilence
+		return errLoginClosed
 	case isReply && reply.Server:
-		return replied(reply)
+		return toReplyError(reply)
 	}
-	if _, ok := errors.AsType[net.Error](err); ok { // refused, no route, no such host, a timeout
-		return &meant{err, broker.ErrUnreachable}
+	if _, ok := errors.AsType[net.Error](err); ok { // connection refused, no route, no such host, or a timeout
+		return &taggedError{err, broker.ErrUnreachable}
 	}
 	return err
 }
 
-// ErrProduct: the broker is another one than Dialer.Product.
+// ErrProduct means that the broker's product name differs from Dialer.Product.
 var ErrProduct = errors.New("another broker than expected listens there")
 
-// supported refuses another product than was asked for, and a RabbitMQ that is
-// too old. Other products are taken at their word.
+// supported returns an error if the broker is not d.Product, or is a RabbitMQ release that is too
+// old. The versions of other products are not checked.
 func (d Dialer) supported(server amqp091.Table) error {
 	product, _ := server["product"].(string)
 	version, _ := server["version"].(string)
@@ -321,7 +318,8 @@ func (d Dialer) supported(server amqp091.Table) error {
 
 const rabbitMQ = "RabbitMQ"
 
-// atLeast compares a version with a release. What is not a number is older than all.
+// atLeast reports whether version is the given major and minor release or a later one. A part of the
+// version that is not a number counts as 0.
 func atLeast(version string, release [2]int) bool {
 	var have [2]int
 	for i, part := range strings.SplitN(version, ".", 3) {
@@ -332,36 +330,36 @@ func atLeast(version string, release [2]int) bool {
 	return slices.Compare(have[:], release[:]) >= 0
 }
 
-// close ends the connection in good order within some two seconds, or at once
-// when ctx ends.
-func (l *link) close(ctx context.Context) {
-	const patience = 2 * time.Second
-	l.wire.setPatient(false)
+// close closes the connection gracefully. It closes the socket after about two seconds at the latest,
+// or immediately when ctx ends.
+func (l *connection) close(ctx context.Context) {
+	const timeout = 2 * time.Second
+	l.socket.setPeerBlocked(false)
 	closed := make(chan struct{})
-	// Goroutines: closes a connection, which the library does with a deadline only in its
-	// own time.
+	// Goroutines: runs CloseDeadline, which can return later than its deadline. It exits once the
+	// socket is closed below.
 	go func() {
 		defer close(closed)
-		// An error means that it is closed already. Close would never time out.
-		_ = l.CloseDeadline(time.Now().Add(patience))
+		// Close would never time out. An error means that the connection is already closed.
+		_ = l.CloseDeadline(time.Now().Add(timeout))
 	}()
-	t := time.NewTimer(patience)
+	t := time.NewTimer(timeout)
 	defer t.Stop()
 	select {
 	case <-closed:
 	case <-t.C:
 	case <-ctx.Done():
 	}
-	l.wire.abort()
+	l.socket.abort()
 }
 
-// cause returns why the link died, given what amqp091-go said about it. It is
-// nil when it said nothing: then it was closed by us.
-func (l *link) cause(reply *amqp091.Error) error {
-	if err := l.wire.failure(); err != nil {
+// cause returns the reason why the connection ended, given amqp091-go's close notification. It
+// returns nil if the client closed the connection itself.
+func (l *connection) cause(reply *amqp091.Error) error {
+	if err := l.socket.failure(); err != nil {
 		lost := fmt.Errorf("amqp: connection lost: %w", err)
 		if errors.Is(err, os.ErrDeadlineExceeded) {
-			return &meant{lost, broker.ErrSilent}
+			return &taggedError{lost, broker.ErrSilent}
 		}
 		return lost
 	}
@@ -369,13 +367,12 @@ func (l *link) cause(reply *amqp091.Error) error {
 	case reply == nil:
 		return nil
 	case reply.Server:
-		return fmt.Errorf("amqp: connection lost: %w", replied(reply))
+		return fmt.Errorf("amqp: connection lost: %w", toReplyError(reply))
 	}
-	lost := fmt.Errorf("amqp: connection lost: %s", tell(reply))
-	// All that amqp091-go leaves of a read that took longer than the heartbeats is
-	// its text.
+	lost := fmt.Errorf("amqp: connection lost: %s", errorText(reply))
+	// amqp091-go reports a heartbeat timeout only as text, so compare the text.
 	if strings.HasSuffix(reply.Reason, os.ErrDeadlineExceeded.Error()) {
-		return &meant{lost, broker.ErrSilent}
+		return &taggedError{lost, broker.ErrSilent}
 	}
 	return lost
 }

@@ -1,4 +1,4 @@
-// Package amqp connects the seam of package broker to RabbitMQ.
+// Package amqp implements the interfaces of package broker for RabbitMQ.
 //
 //	var d broker.Dialer = amqp.Dialer{URL: "amqp://guest:guest@127.0.0.1:5672/"}
 //	s, err := d.Dial(ctx)
@@ -8,38 +8,36 @@
 //		err = c.Settle(m.Tag, broker.Ack)
 //	}
 //
-// # Lives and deaths
+// # Connection failures
 //
-// A session is never repaired. When its connection is lost, it is dead with all
-// of its consumers, and the caller dials a new one. This is why: delivery tags
-// start anew on a new channel, and a late ack of an old delivery would settle
-// somebody else's message. The recovery that amqp091-go offers does that; it is
-// not used. There is no retry and no backoff in this package.
+// A session never reconnects. When its connection is lost, the session and all its consumers end, and
+// the caller dials a new one. Delivery tags restart at 1 on a new channel, so a late ack for an old
+// delivery would settle a different message. amqp091-go's automatic recovery has this problem and is
+// not used. This package has no retries and no backoff.
 //
-// A consumer dies alone when its queue is deleted or the broker closes one of
-// its channels; the session stays. The connection for publishing is a second one,
-// opened by the first Publish. When it is lost, the outstanding publications end
-// with [broker.ErrUnknown], consumers are not disturbed, and the next Publish
-// opens it again.
+// If a queue is deleted or the broker closes one of a consumer's channels, only that consumer ends.
+// The first Publish opens a second connection for publishing. If that connection is lost, the
+// unconfirmed publications fail with [broker.ErrUnknown], consumers are unaffected, and the next
+// Publish opens it again.
 //
-// A message with odd headers does not end a connection. Those that RabbitMQ takes
-// and amqp091-go does not, which would end every connection that the message is
-// delivered to, are replaced on the way in by the header [broker.HeaderDropped].
-// On the way out Publish refuses them with [broker.ErrInvalid].
+// RabbitMQ accepts some headers that amqp091-go rejects by closing the connection, so one such
+// message could disconnect every consumer that receives it. This package replaces such headers in
+// incoming messages with [broker.HeaderDropped]. Publish refuses them with [broker.ErrInvalid].
 //
 // # Order and blocking
 //
-// Deliveries of one consumer come in the order in which RabbitMQ sends them on
-// each channel; a prefetch that needs several channels has no order among them.
-// Settle never blocks: one goroutine per consumer writes the settlements, acks of
-// neighbours in one frame, none later than 5 ms, or 21 ms while many wait. Publish blocks
-// while its window is full, or while RabbitMQ blocks publishers; confirms are reported in the order
-// of publishing to an exchange. No call waits for longer than Dialer.WriteTimeout for
-// a peer that has stopped reading.
+// Deliveries keep the order in which RabbitMQ sends them on each channel. If a consumer's prefetch
+// count needs several channels, there is no order between channels.
+//
+// Settle never blocks. One goroutine per consumer writes the settlements and combines consecutive
+// acks into one frame. It delays an ack by at most 5 ms, or 21 ms while many acks are waiting.
+//
+// Publish blocks while the confirm window is full or RabbitMQ blocks publishers. For each exchange,
+// confirms are reported in publishing order. No call waits longer than Dialer.WriteTimeout for a peer
+// that has stopped reading.
 //
 // # Testing
 //
-// Test code that uses this package against package broker/embedded, which needs no
-// server: set Dialer.NetDial to a function that calls its Dial. This package passes
-// brokertest.Run.
+// This package passes brokertest.Run. To test code that uses it, connect to an embedded broker with
+// [Local].
 package amqp

@@ -12,16 +12,17 @@ import (
 	"github.com/magne-actors/magne-actors/broker"
 )
 
-// replyOf returns the broker's reply in err. A reply that amqp091-go made up
-// (Server false) does not count: it reports a connection that ended during the
-// handshake as "403 username or password not allowed".
+// replyOf returns the broker's reply in err. ok is false for errors that amqp091-go generates itself
+// (Server is false), because they can mislead: it reports a disconnect during the handshake as "403
+// username or password not allowed".
 func replyOf(err error) (reply *amqp091.Error, ok bool) {
 	reply, ok = errors.AsType[*amqp091.Error](err)
 	return reply, ok && reply.Server
 }
 
-// tell renders err for people: the broker's own text, or what went wrong here.
-func tell(err error) string {
+// errorText formats err for a message: the broker's reply code and text, or the text of a local
+// error.
+func errorText(err error) string {
 	if reply, ok := replyOf(err); ok {
 		return fmt.Sprintf("%d %s", reply.Code, reply.Reason)
 	}
@@ -31,9 +32,9 @@ func tell(err error) string {
 	return err.Error()
 }
 
-// isDenied says whether the broker refused the login or the virtual host for a
-// reason that lasts. RabbitMQ also answers 530 when a limit of connections is
-// reached, which passes. Names that users have given are in the middle of its texts.
+// isDenied reports whether the broker refused the login or the virtual host permanently. RabbitMQ
+// also replies 530 when a connection limit is reached, which is temporary. Only the end of the text
+// is compared, because the middle contains names that users choose.
 func isDenied(err error) bool {
 	reply, ok := replyOf(err)
 	if !ok {
@@ -48,42 +49,42 @@ func isDenied(err error) bool {
 	return false
 }
 
-// isExclusiveUse says whether err only means that somebody else is using the
-// queue alone at the moment.
+// isExclusiveUse reports whether the reply means that another connection currently has exclusive use
+// of the queue.
 func isExclusiveUse(reply *amqp091.Error) bool {
 	return reply.Code == amqp091.ResourceLocked ||
 		reply.Code == amqp091.AccessRefused && strings.HasSuffix(reply.Reason, "' in exclusive use")
 }
 
-// classify gives an error of a declaration or of basic.consume its meaning: what
-// names the operation and its object. The broker's text is always shown.
+// classify wraps an error from a declaration or basic.consume with the matching sentinel error, and
+// adds advice. what names the operation and its object. The result always includes the broker's text.
 func classify(what string, err error) error {
 	reply, ok := replyOf(err)
 	if !ok {
 		return fmt.Errorf("amqp: %s: %w", what, err)
 	}
-	meaning, advice := error(nil), ""
+	sentinel, advice := error(nil), ""
 	switch {
 	case deniesTransient(reply):
 		return transientDenied(what, reply)
 	case isExclusiveUse(reply):
 	case reply.Code == amqp091.NotFound:
-		meaning, advice = broker.ErrTopology, "; create it, or use declare: create"
+		sentinel, advice = broker.ErrTopology, "; create it, or use declare: create"
 	case reply.Code == amqp091.PreconditionFailed:
-		meaning, advice = broker.ErrTopology, "; it exists with other arguments: `magne-actors doctor` tells whether it is one of Celery or Dramatiq; otherwise use declare: passive to take it as it is, or delete it"
+		sentinel, advice = broker.ErrTopology, "; it exists with other arguments: `magne-actors doctor` shows whether it is a Celery or Dramatiq queue; otherwise use declare: passive to accept its arguments, or delete it"
 	case reply.Code == amqp091.AccessRefused:
-		meaning, advice = broker.ErrForbidden, lacks(what)
+		sentinel, advice = broker.ErrForbidden, permissionHint(what)
 	}
-	// Whatever the broker refuses, it closes the channel for it.
-	if meaning == nil {
-		return &meant{fmt.Errorf("amqp: %s: %w", what, replied(reply)), broker.ErrChannelClosed}
+	// The broker closes the channel whenever it refuses an operation.
+	if sentinel == nil {
+		return &taggedError{fmt.Errorf("amqp: %s: %w", what, toReplyError(reply)), broker.ErrChannelClosed}
 	}
-	return &meant{fmt.Errorf("amqp: %s: %w: %w%s", what, meaning, replied(reply), advice), broker.ErrChannelClosed}
+	return &taggedError{fmt.Errorf("amqp: %s: %w: %w%s", what, sentinel, toReplyError(reply), advice), broker.ErrChannelClosed}
 }
 
-// lacks names the permission that an operation takes, for whom the broker has
-// refused it. RabbitMQ up to 3.x says only whose name does not match.
-func lacks(what string) string {
+// permissionHint returns advice that names the permission needed for a refused operation, based on
+// the first word of what. RabbitMQ up to 3.x does not say which permission is missing.
+func permissionHint(what string) string {
 	verb, _, _ := strings.Cut(what, " ")
 	var permission string
 	switch verb {
@@ -101,41 +102,42 @@ func lacks(what string) string {
 	return "; the user needs the permission " + permission + " for that name: `magne-actors topology permissions` prints what each kind of user needs"
 }
 
-// replied is a reply of the broker without amqp091-go's type.
-func replied(reply *amqp091.Error) *broker.ReplyError {
+// toReplyError converts amqp091-go's error type to that of package broker.
+func toReplyError(reply *amqp091.Error) *broker.ReplyError {
 	return &broker.ReplyError{Code: reply.Code, Text: reply.Reason}
 }
 
-// precondition begins the texts of code 406.
+// precondition is the prefix of reply texts with code 406.
 const precondition = "PRECONDITION_FAILED - "
 
-// ended gives the end of a consumer's channel its meaning; reply is nil when
-// nobody has said why. The texts are those of rabbit_channel.erl.
-func ended(queue string, reply *amqp091.Error) error {
+// channelClosedError returns the error for a consumer whose channel has closed. reply is nil if no
+// reason was given. The texts compared here come from RabbitMQ's rabbit_channel.erl.
+func channelClosedError(queue string, reply *amqp091.Error) error {
 	if reply == nil {
 		return fmt.Errorf("amqp: consume %q: channel closed", queue)
 	}
 	if !reply.Server {
-		return fmt.Errorf("amqp: consume %q: channel closed: %s", queue, tell(reply))
+		return fmt.Errorf("amqp: consume %q: channel closed: %s", queue, errorText(reply))
 	}
-	err := fmt.Errorf("amqp: consume %q: %w: %w", queue, broker.ErrChannelClosed, replied(reply))
-	var meaning error
+	err := fmt.Errorf("amqp: consume %q: %w: %w", queue, broker.ErrChannelClosed, toReplyError(reply))
+	var sentinel error
 	switch {
 	case strings.HasPrefix(reply.Reason, precondition+"delivery acknowledgement on channel"):
-		meaning = broker.ErrAckTimeout
+		sentinel = broker.ErrAckTimeout
 	case strings.HasPrefix(reply.Reason, precondition+"unknown delivery tag"):
-		meaning = broker.ErrUnknownTag
+		sentinel = broker.ErrUnknownTag
 	default:
 		return err
 	}
-	if meaning == broker.ErrAckTimeout { //nolint:errorlint // it is that very value
-		err = fmt.Errorf("%w; give broker.ack_timeout that time, or have consumer_timeout raised on the broker", err)
+	if sentinel == broker.ErrAckTimeout { //nolint:errorlint // it is that very value
+		err = fmt.Errorf("%w; set broker.ack_timeout to the broker's timeout, or raise consumer_timeout on the broker", err)
 	}
-	return &meant{err, meaning}
+	return &taggedError{err, sentinel}
 }
 
-// sizeLimit returns how many bytes the body of a message may have, when that is why the
-// broker has closed a channel. The text is that of rabbit_channel.erl, of all releases.
+// sizeLimit returns the broker's maximum body size in bytes, if the broker closed the channel because
+// a message exceeded it. The text comes from rabbit_channel.erl and is the same in all RabbitMQ
+// releases.
 func sizeLimit(reply *amqp091.Error) (most int, known bool) {
 	if reply == nil || !reply.Server || !strings.HasPrefix(reply.Reason, precondition+"message size ") {
 		return 0, false
@@ -144,21 +146,22 @@ func sizeLimit(reply *amqp091.Error) (most int, known bool) {
 	return most, err == nil
 }
 
-// concerns reports whether the broker has refused publications with that exchange and key
-// for the exchange, or for the key there, and not others of the same channel.
-func concerns(reason, exchange, key string) bool {
+// refusalMatches reports whether the broker's reason for closing a channel applies to publications
+// with this exchange and routing key, and not only to others on the same channel.
+func refusalMatches(reason, exchange, key string) bool {
 	before, _, found := strings.Cut(reason, "exchange '"+cmp.Or(exchange, "amq.default")+"' in vhost '")
 	return found && (!strings.Contains(before, "'") || strings.HasSuffix(before, " topic '"+key+"' in "))
 }
 
 func tooLarge(size, most int) error {
-	return fmt.Errorf("%w: its body has %d bytes, and max_message_size there is %d", broker.ErrTooLarge, size, most)
+	return fmt.Errorf("%w: the body has %d bytes, and the broker's max_message_size is %d", broker.ErrTooLarge, size, most)
 }
 
-// meant is an error with a meaning that its text has already.
-type meant struct {
+// taggedError makes errors.Is match a sentinel error without adding the sentinel's text to the
+// message.
+type taggedError struct {
 	error
-	meaning error
+	sentinel error
 }
 
-func (e *meant) Unwrap() []error { return []error{e.error, e.meaning} }
+func (e *taggedError) Unwrap() []error { return []error{e.error, e.sentinel} }

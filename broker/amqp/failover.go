@@ -13,19 +13,17 @@ import (
 	"github.com/magne-actors/magne-actors/broker"
 )
 
-// How long one connection may take to be opened: alone, and where there is another
-// broker to try.
+// Time limits for opening one connection. The shorter one applies if there are other brokers to try.
 const (
-	dialPatience  = 30 * time.Second
-	roundPatience = 10 * time.Second
+	dialTimeout         = 30 * time.Second
+	failoverDialTimeout = 10 * time.Second
 )
 
-// Rotation remembers to which of Dialer.URLs the newest session went, so that the
-// next one tries the others first. The zero value is ready for use. Copies of a
-// Dialer share it.
+// Rotation remembers which of Dialer.URLs the latest session connected to, so that the next session
+// tries the others first. The zero value is ready for use. Copies of a Dialer share it.
 type Rotation struct{ last atomic.Pointer[string] }
 
-// urls are those to try.
+// urls returns the broker URLs to try.
 func (d Dialer) urls() []string {
 	if len(d.URLs) > 0 {
 		return d.URLs
@@ -33,11 +31,11 @@ func (d Dialer) urls() []string {
 	return []string{d.URL}
 }
 
-// round is the order in which a dial tries the URLs. It is random, so that many
-// programs do not all go to the same broker. Only the broker of the newest session has
-// a fixed place: a new session tries it last, since the session before has failed there;
-// a connection that only looks on beside a session, as an Admin's, tries it first.
-func (d Dialer) round(session bool) []string {
+// dialOrder returns the URLs in the order in which to try them. The order is random, to spread
+// clients over the brokers. Only the latest session's broker has a fixed position. A new session
+// tries it last, because the previous session failed there. An auxiliary connection, such as an
+// Admin's, tries it first.
+func (d Dialer) dialOrder(session bool) []string {
 	list := slices.Clone(d.urls())
 	rand.Shuffle(len(list), func(i, j int) { list[i], list[j] = list[j], list[i] })
 	if d.Rotation == nil {
@@ -56,15 +54,14 @@ func (d Dialer) round(session bool) []string {
 	return list
 }
 
-// open checks the options and opens the first connection, to one of the URLs, which
-// the returned Dialer then has as its only one. session says that a session is made
-// of it.
-func (d Dialer) open(ctx context.Context, role string, session bool) (Dialer, *link, error) {
+// open validates the options and connects to the first URL that works. The returned Dialer has that
+// URL in its URL field. session is true if the connection is for a new session.
+func (d Dialer) open(ctx context.Context, role string, session bool) (Dialer, *connection, error) {
 	if err := d.validate(); err != nil {
 		return d, nil, err
 	}
-	var failed roundError
-	for _, u := range d.round(session) {
+	var failed failoverError
+	for _, u := range d.dialOrder(session) {
 		d.URL = u
 		l, err := d.openOne(ctx, role)
 		if err == nil {
@@ -84,12 +81,13 @@ func (d Dialer) open(ctx context.Context, role string, session bool) (Dialer, *l
 	return d, nil, failed
 }
 
-// openOne makes one attempt at URL, or two where the broker has said nothing.
-func (d Dialer) openOne(ctx context.Context, role string) (*link, error) {
+// openOne connects to d.URL. It tries a second time if the broker closes the connection during the
+// login without a reply.
+func (d Dialer) openOne(ctx context.Context, role string) (*connection, error) {
 	l, err := d.connect(ctx, role)
-	if errors.Is(err, errSilence) && ctx.Err() == nil {
+	if errors.Is(err, errLoginClosed) && ctx.Err() == nil {
 		l, err = d.connect(ctx, role)
-		if errors.Is(err, errSilence) {
+		if errors.Is(err, errLoginClosed) {
 			err = fmt.Errorf("%w: %w", broker.ErrDenied, err)
 		}
 	}
@@ -99,19 +97,19 @@ func (d Dialer) openOne(ctx context.Context, role string) (*link, error) {
 	return l, nil
 }
 
-// roundError is why none of several brokers could be reached. It wraps
-// broker.ErrDenied only when all of them deny: another one may still come back.
-type roundError []error
+// failoverError holds the connection error of each broker that was tried. It wraps broker.ErrDenied
+// only if all of them denied access, because a retry may still reach one of the others.
+type failoverError []error
 
-func (e roundError) Error() string {
+func (e failoverError) Error() string {
 	texts := make([]string, len(e))
 	for i, err := range e {
 		texts[i] = strings.TrimPrefix(err.Error(), "amqp: ")
 	}
-	return fmt.Sprintf("amqp: none of %d brokers: %s", len(e), strings.Join(texts, "; "))
+	return fmt.Sprintf("amqp: cannot connect to any of %d brokers: %s", len(e), strings.Join(texts, "; "))
 }
 
-func (e roundError) Unwrap() []error {
+func (e failoverError) Unwrap() []error {
 	others := slices.DeleteFunc(slices.Clone(e), func(err error) bool { return errors.Is(err, broker.ErrDenied) })
 	if len(others) > 0 {
 		return others

@@ -27,7 +27,7 @@ func TestEnded(t *testing.T) {
 		{&amqp091.Error{Code: 406, Reason: "PRECONDITION_FAILED - unknown delivery tag 7", Server: true}, broker.FaultUnknownTag},
 		{&amqp091.Error{Code: 406, Reason: "PRECONDITION_FAILED - delivery acknowledgement on channel 1 timed out. Timeout value used: 3000 ms.", Server: true}, broker.FaultAckTimeout},
 	} {
-		err := ended("q", c.reply)
+		err := channelClosedError("q", c.reply)
 		if got := broker.FaultOf(err); got != c.fault {
 			t.Errorf("%v: got %q, want %q", err, got, c.fault)
 		}
@@ -65,7 +65,7 @@ func TestAckTimeout(t *testing.T) {
 // TestUnknownTag settles behind the back of the settler, which would not do it.
 func TestUnknownTag(t *testing.T) {
 	s, c := subscribed(t, testenv.RabbitMQ(t))
-	if err := c.(*consumer).lanes[0].ch.Ack(77, false); err != nil {
+	if err := c.(*consumer).channels[0].ch.Ack(77, false); err != nil {
 		t.Fatal(err)
 	}
 	wantEnd(t, c, broker.FaultUnknownTag, 406)

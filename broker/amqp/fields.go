@@ -15,11 +15,11 @@ import (
 	amqp091 "github.com/rabbitmq/amqp091-go"
 )
 
-// base64Mark begins, in JSON, a string that is no text.
+// base64Mark is the prefix of a JSON string that holds base64-encoded bytes.
 const base64Mark = "base64:"
 
-// TextToJSON is a string of a message, which need not be text, as JSON can carry it:
-// what is not UTF-8, or begins as such a string does, is "base64:..." .
+// TextToJSON makes a string from a message safe for JSON. A string that is not valid UTF-8, or that
+// itself begins with "base64:", is encoded as "base64:...". Other strings are unchanged.
 func TextToJSON(s string) string {
 	if utf8.ValidString(s) && !strings.HasPrefix(s, base64Mark) {
 		return s
@@ -27,7 +27,7 @@ func TextToJSON(s string) string {
 	return base64Mark + base64.StdEncoding.EncodeToString([]byte(s))
 }
 
-// TextFromJSON reads what TextToJSON has written.
+// TextFromJSON is the inverse of [TextToJSON].
 func TextFromJSON(s string) (string, error) {
 	encoded, marked := strings.CutPrefix(s, base64Mark)
 	if !marked {
@@ -40,16 +40,15 @@ func TextFromJSON(s string) (string, error) {
 	return string(b), nil
 }
 
-// HeadersToJSON writes headers with the AMQP types of all values, so that
-// HeadersFromJSON makes the same of it. Strings, booleans, null and lists are what
-// they are in JSON; all else is an object with one key, the type:
+// HeadersToJSON encodes headers as JSON and preserves the AMQP type of every value, so that
+// HeadersFromJSON can restore them exactly. Strings, booleans, null and lists are plain JSON values.
+// Any other value is an object whose only key is the type:
 //
 //	{"int32": 5}  {"double": 0.5}  {"time": "2026-12-01T08:00:00Z"}
 //	{"time": 1797628676000}  (seconds since 1970, beyond the year 9999)
 //	{"bytes": "base64"}  {"decimal": "2:314"}  {"table": {...}}
 //
-// The types of numbers are int8, uint8, int16, uint16, int32, uint32, int64, float
-// and double.
+// The number types are int8, uint8, int16, uint16, int32, uint32, int64, float and double.
 func HeadersToJSON(h map[string]any) (json.RawMessage, error) {
 	v, err := tableToJSON(h)
 	if err != nil {
@@ -118,8 +117,8 @@ func fieldToJSON(v any) (any, error) {
 	return nil, fmt.Errorf("AMQP has no type for a %T", v)
 }
 
-// TimeToJSON is a time of a message in RFC 3339, or, when it has a year for which that has no
-// room, as by a publisher who counts in milliseconds, the number of seconds since 1970.
+// TimeToJSON formats a message's timestamp as RFC 3339. If the year is outside 0 to 9999, it returns
+// the number of seconds since 1970 instead. That happens when a publisher sends milliseconds.
 func TimeToJSON(t time.Time) any {
 	if t = t.UTC(); t.Year() < 0 || t.Year() > 9999 {
 		return t.Unix()
@@ -127,7 +126,7 @@ func TimeToJSON(t time.Time) any {
 	return t.Format(time.RFC3339)
 }
 
-// TimeFromJSON reads the text of what TimeToJSON has written.
+// TimeFromJSON parses the text of a value from [TimeToJSON].
 func TimeFromJSON(text string) (time.Time, error) {
 	if seconds, err := strconv.ParseInt(text, 10, 64); err == nil {
 		return time.Unix(seconds, 0).UTC(), nil
@@ -136,7 +135,7 @@ func TimeFromJSON(text string) (time.Time, error) {
 	return t.UTC(), err
 }
 
-// floatToJSON is a number, or the text of what JSON has no number for.
+// floatToJSON returns v as a JSON number, or as a string for NaN and infinity, which JSON lacks.
 func floatToJSON(v float64, bits int) any {
 	text := strconv.FormatFloat(v, 'g', -1, bits)
 	if math.IsNaN(v) || math.IsInf(v, 0) {
@@ -145,8 +144,8 @@ func floatToJSON(v float64, bits int) any {
 	return json.Number(text)
 }
 
-// HeadersFromJSON reads what HeadersToJSON has written, and what a person has changed
-// in it: a number without a type is an int32 or int64 if it is whole, else a double.
+// HeadersFromJSON is the inverse of [HeadersToJSON]. For hand-edited input it also accepts a number
+// without a type: an integer becomes int32 or int64, and any other number a double.
 func HeadersFromJSON(text json.RawMessage) (map[string]any, error) {
 	d := json.NewDecoder(bytes.NewReader(text))
 	d.UseNumber()
@@ -191,7 +190,7 @@ func fieldFromJSON(v any) (any, error) {
 		return out, nil
 	case map[string]any:
 		if len(v) != 1 {
-			return nil, errors.New(`want an object with one key, the type, as {"int32": 5} or {"table": {...}}`)
+			return nil, errors.New(`want an object whose only key is the type, such as {"int32": 5} or {"table": {...}}`)
 		}
 		for kind, value := range v {
 			return typedFromJSON(kind, value)
@@ -265,5 +264,5 @@ func integerFromJSON(kind, text string) (any, error) {
 		n, err := parseUnsigned(32)
 		return uint32(n), err
 	}
-	return nil, errors.New("there is no such type")
+	return nil, errors.New("unknown AMQP type")
 }

@@ -12,44 +12,45 @@ import (
 
 const (
 	filterBytes = 64 << 10
-	// maxFrame is the largest frame that amqp091-go reads: it offers 128 KiB.
+	// maxFrame is the largest frame that amqp091-go reads, the 128 KiB that it offers in the
+	// handshake.
 	maxFrame = 128 << 10
-	// maxHeader is the largest content header that is looked at. RabbitMQ keeps to no limit
-	// with those that it sends.
+	// maxHeader is the size of the largest content header that the filter inspects. RabbitMQ can send
+	// content headers that exceed the negotiated frame size.
 	maxHeader = 64 << 20
 
-	frameHead   = 7 // type, channel, size
-	frameRim    = frameHead + 1
-	headerFrame = 2 // frame type: content header
+	frameHead     = 7 // bytes of the frame type, channel and size
+	frameOverhead = frameHead + 1
+	headerFrame   = 2 // frame type: content header
 
-	// Of a content header's payload: class, weight, body size; then the flags of
-	// the properties that are present, in the order of their bits from the top.
+	// A content header's payload begins with the class, weight and body size. The property flags
+	// follow at offset flagsAt, and then the properties in the order of their flags, highest bit
+	// first.
 	flagsAt             = 2 + 2 + 8
 	flagContentType     = 1 << 15
 	flagContentEncoding = 1 << 14
 	flagHeaders         = 1 << 13
 )
 
-// headerFilter is the net.Conn between TLS and the receiver. It replaces the headers for
-// which amqp091-go would end the connection.
+// headerFilter is a net.Conn between the TLS layer and the receiver. It replaces message headers that
+// would make amqp091-go close the connection.
 //
-// amqp091-go answers headers that it does not like (see checkTable) by closing
-// the whole connection. RabbitMQ likes them, and delivers the message again to
-// the next connection, which dies of it too, and so on: one message stops every
-// consumer for ever. It does the same about a frame that is larger than was agreed on,
-// and what RabbitMQ adds to a message that it delivers again can make its headers that
-// large. So the filter reads ahead and puts the marker [broker.HeaderDropped] in the
-// place of such headers. All else passes as it is.
+// amqp091-go closes the whole connection when it receives headers that it cannot decode (see
+// checkTable). RabbitMQ accepts such headers and redelivers the message to the next connection, so
+// one message could stop every consumer forever. amqp091-go also closes the connection for a frame
+// above the negotiated size, which can result from the headers that RabbitMQ adds to a redelivery.
+// The filter reads ahead and replaces such headers with [broker.HeaderDropped]. All other data passes
+// unchanged.
 //
-// It costs a look at the header of each frame and at the headers of each message.
+// The cost is one check of each frame header and one scan of each message's headers.
 type headerFilter struct {
 	net.Conn
 	buf              []byte
-	next, safe, fill int   // buf[next:safe] is ready; buf[safe:fill] was not looked at
-	pass             int64 // so many bytes after safe need no look
-	err              error // of Conn; it is returned after what was read
+	next, safe, fill int   // buf[next:safe] is ready for Read; buf[safe:fill] is not inspected yet
+	pass             int64 // number of bytes after safe that need no inspection
+	err              error // read error of Conn, returned after the buffered data
 
-	frame atomic.Int64 // largest frame that the library takes
+	frame atomic.Int64 // largest frame that amqp091-go accepts on this connection
 }
 
 func newHeaderFilter(c net.Conn) *headerFilter {
@@ -58,7 +59,8 @@ func newHeaderFilter(c net.Conn) *headerFilter {
 	return f
 }
 
-// Read waits for more than some bytes only where a content header is incomplete.
+// Read returns data as soon as it has been inspected. It holds back only an incomplete frame header
+// or content header.
 func (f *headerFilter) Read(p []byte) (int, error) {
 	for f.next == f.safe {
 		if f.err != nil {
@@ -72,13 +74,13 @@ func (f *headerFilter) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// refill reads once. Nothing is ready when it is called.
+// refill reads from the connection once. It is called only when no data is ready for Read.
 func (f *headerFilter) refill() {
 	if f.safe > 0 {
 		f.fill = copy(f.buf, f.buf[f.safe:f.fill])
 		f.next, f.safe = 0, 0
 	}
-	if f.fill == len(f.buf) { // less than a frame: this hardly happens more than twice
+	if f.fill == len(f.buf) { // a content header exceeds the buffer; it rarely has to grow more than twice
 		f.buf = append(f.buf, make([]byte, len(f.buf))...)
 	}
 	n, err := f.Conn.Read(f.buf[f.fill:])
@@ -86,7 +88,7 @@ func (f *headerFilter) refill() {
 	f.err = err
 }
 
-// inspect makes ready what is complete.
+// inspect checks the buffered frames and advances safe past the data that is ready.
 func (f *headerFilter) inspect() {
 	for {
 		n := min(f.pass, int64(f.fill-f.safe))
@@ -97,7 +99,7 @@ func (f *headerFilter) inspect() {
 			break
 		}
 		size := int64(binary.BigEndian.Uint32(rest[3:]))
-		whole := frameHead + size + 1 // the end of a frame is one byte
+		whole := frameHead + size + 1 // a frame ends with one marker byte
 		if rest[0] == headerFrame && size <= maxHeader {
 			if int64(len(rest)) < whole {
 				break
@@ -107,19 +109,19 @@ func (f *headerFilter) inspect() {
 		f.pass = whole
 	}
 	if f.err != nil {
-		f.safe = f.fill // it stays incomplete
+		f.safe = f.fill // no more data will arrive, so pass the incomplete frame on
 	}
 }
 
-// correct replaces the headers in the payload of the frame at safe, if it has to,
-// and returns by how much the frame has grown.
+// correct replaces the headers in the content header frame at f.safe if amqp091-go would reject them.
+// It returns the change in the frame's size.
 func (f *headerFilter) correct(payload []byte) int {
 	from, to := headersOf(payload)
 	if from == to {
 		return 0
 	}
 	refused := checkTable(payload[from+4 : to])
-	if most := f.frame.Load(); int64(len(payload)) > most-frameRim {
+	if most := f.frame.Load(); int64(len(payload)) > most-frameOverhead {
 		refused = fmt.Sprintf("larger than a frame of %d bytes", most)
 	}
 	if refused == "" {
@@ -135,9 +137,8 @@ func (f *headerFilter) correct(payload []byte) int {
 	return grown
 }
 
-// headersOf returns where the headers are in the payload of a content header,
-// their length included. It returns 0, 0 when there are none, or when the payload
-// is so broken that nobody can say.
+// headersOf returns the position of the header table, including its length prefix, in the payload of
+// a content header. It returns 0, 0 if there is no table or the payload is too malformed to find it.
 func headersOf(payload []byte) (from, to int) {
 	if len(payload) < flagsAt+2 {
 		return 0, 0
@@ -162,7 +163,7 @@ func headersOf(payload []byte) (from, to int) {
 	return at, at + 4 + int(size)
 }
 
-// droppedTable is the table that says that the headers were dropped, and why.
+// droppedTable encodes a table whose only entry is broker.HeaderDropped, with the reason.
 func droppedTable(why string) []byte {
 	const key = broker.HeaderDropped
 	value := "dropped: " + why
@@ -175,15 +176,17 @@ func droppedTable(why string) []byte {
 	return append(t, value...)
 }
 
-// container is a table or an array that is being walked through.
+// container is a table or array that checkTable is currently scanning.
 type container struct {
 	end, elements int
 	table         bool
 }
 
-// checkTable returns why amqp091-go would refuse a table whose entries are b, or
-// "". It is at least as strict. RabbitMQ writes a number of 64 bits as l or as L,
-// as the publisher did; the library knows only l, so each L is made one.
+// checkTable returns the reason why amqp091-go would reject the table with the encoded entries b, or
+// "" if it is valid. It is at least as strict as amqp091-go.
+//
+// It also changes each type tag 'L' in b to 'l'. RabbitMQ keeps whichever of the two the publisher
+// used for a 64-bit integer, and amqp091-go knows only 'l'.
 func checkTable(b []byte) (refused string) {
 	var open [maxDepth + 1]container
 	open[0] = container{end: len(b), table: true}
@@ -226,8 +229,8 @@ func checkTable(b []byte) (refused string) {
 
 const notWellFormed = "not well formed"
 
-// fieldSize returns how many bytes the field at the start of b takes, its type
-// included, and whether they are there.
+// fieldSize returns the size of the field at the start of b, including its type tag. ok is false if
+// the type is unknown or b is too short.
 func fieldSize(b []byte) (size int, ok bool) {
 	switch b[0] {
 	case 'V':

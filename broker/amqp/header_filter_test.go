@@ -274,7 +274,7 @@ func corrected(stream []byte) (out []byte) {
 		stream = stream[frameHead+size+1:]
 		if from, to := headersOf(payload); head[0] == headerFrame && size <= maxHeader && to > 0 {
 			refused := checkTable(payload[from+4 : to])
-			if size > maxFrame-frameRim {
+			if size > maxFrame-frameOverhead {
 				refused = "larger than a frame of 131072 bytes"
 			}
 			if refused != "" {

@@ -12,17 +12,17 @@ import (
 )
 
 const (
-	maxShort = 255 // bytes of a short string: names, keys, most properties
-	// maxTableBytes bounds the encoded headers: they must fit one frame, which
-	// RabbitMQ limits to 128 KiB, together with the other properties.
+	maxShort = 255 // maximum bytes in an AMQP short string: names, keys and most properties
+	// maxTableBytes limits the size of the encoded headers. Together with the other properties they
+	// must fit in one frame, which RabbitMQ limits to 128 KiB.
 	maxTableBytes = 96 << 10
-	// What amqp091-go accepts when it receives; more ends its connection.
-	maxDepth    = 32   // of tables and arrays, below the headers
-	maxElements = 8192 // of one table or array
+	// amqp091-go closes the connection if it receives headers that exceed these limits.
+	maxDepth    = 32   // nesting depth of tables and arrays, not counting the header table itself
+	maxElements = 8192 // elements in one table or array
 )
 
-// fromTable turns a table from the wire, in place, into what the seam promises:
-// nested tables are map[string]any.
+// fromTable converts a received table in place to the types that package broker uses: nested tables
+// become map[string]any.
 func fromTable(t amqp091.Table) map[string]any {
 	for k, v := range t {
 		switch v := v.(type) {
@@ -45,8 +45,8 @@ func fromField(v any) any {
 	return v
 }
 
-// toTable copies m into a table that amqp091-go can encode. It refuses what has
-// no representation, and what the broker would close the connection for.
+// toTable copies m into a table that amqp091-go can encode. It returns an error for values that AMQP
+// cannot represent, and for tables that would make the broker close the connection.
 func toTable(m map[string]any) (amqp091.Table, error) {
 	if len(m) == 0 {
 		return nil, nil
@@ -54,13 +54,12 @@ func toTable(m map[string]any) (amqp091.Table, error) {
 	var e encoder
 	t, err := e.table(m, 0)
 	if err == nil && e.bytes > maxTableBytes {
-		err = fmt.Errorf("%d bytes are too many, at most %d", e.bytes, maxTableBytes)
+		err = fmt.Errorf("the table has %d bytes, and the limit is %d", e.bytes, maxTableBytes)
 	}
 	return t, err
 }
 
-// encoder converts fields and counts the bytes that they will take, roughly and
-// never too few.
+// encoder converts fields and computes an upper bound for their encoded size.
 type encoder struct{ bytes int }
 
 func fits(elements, depth int) error {
@@ -140,7 +139,8 @@ func (e *encoder) field(v any, depth int) (any, error) {
 	return nil, fmt.Errorf("AMQP has no type for a %T", v)
 }
 
-// fitInt exists because amqp091-go encodes an int in 32 bits, whatever its value.
+// fitInt returns v as an int32 if it fits, and as an int64 otherwise. amqp091-go would encode any int
+// in 32 bits, whatever its value.
 func fitInt(v int64) any {
 	if v >= math.MinInt32 && v <= math.MaxInt32 {
 		return int32(v)
@@ -150,21 +150,22 @@ func fitInt(v int64) any {
 
 func fitUint(v uint64) (any, error) {
 	if v > math.MaxInt64 {
-		return nil, fmt.Errorf("%d does not fit 64 bits with a sign", v)
+		return nil, fmt.Errorf("%d does not fit in a signed 64-bit integer", v)
 	}
 	return fitInt(int64(v)), nil
 }
 
-// delayExchanges is what the names of the exchanges begin with that lead to queues in which
-// messages wait for their time.
+// delayExchanges is the name prefix of the delay exchanges and delay queues.
 const delayExchanges = "magne.v1.delay."
 
-// normalPriority is the highest one of the normal lane of a quorum queue of RabbitMQ 4.
+// normalPriority is the highest priority that a quorum queue of RabbitMQ 4.0 to 4.2 treats as normal
+// and not as high.
 const normalPriority = 4
 
-// priorityFor is the priority that a message is published with. Quorum queues of RabbitMQ 4.0
-// to 4.2 have two lanes, and messages expire at the head only: one of the other lane that
-// waits would hold up those that are due.
+// priorityFor returns the priority to publish a message with. It caps the priority of delayed
+// messages on RabbitMQ 4.0 to 4.2. There a quorum queue has two internal queues, normal and high, and
+// messages expire only at the head. A waiting high-priority message would hold up normal messages
+// that are already due.
 func priorityFor(exchange string, priority uint8, server amqp091.Table) uint8 {
 	product, _ := server["product"].(string)
 	version, _ := server["version"].(string)
@@ -174,8 +175,9 @@ func priorityFor(exchange string, priority uint8, server amqp091.Table) uint8 {
 	return priority
 }
 
-// fitsFrame refuses headers for which a broker with a low frame_max would close the
-// connection. For the usual one maxTableBytes is enough.
+// fitsFrame returns an error if the properties exceed the frame size of a broker with a low
+// frame_max, which would close the connection. With the default frame_max, the maxTableBytes check is
+// sufficient.
 func fitsFrame(p *broker.Properties, frame int) error {
 	if frame >= maxFrame {
 		return nil
@@ -184,18 +186,18 @@ func fitsFrame(p *broker.Properties, frame int) error {
 	if _, err := e.table(p.Headers, 0); err != nil {
 		return fmt.Errorf("%w: headers: %w", broker.ErrInvalid, err)
 	}
-	const fixed = 64 // class, size, flags, lengths, and the properties that are numbers
+	const fixed = 64 // bytes for the class, size, flags, length prefixes and numeric properties
 	size := fixed + e.bytes
 	for _, s := range [...]string{p.ContentType, p.ContentEncoding, p.MessageID, p.CorrelationID, p.Type, p.ReplyTo, p.Expiration, p.AppID, p.User} {
 		size += len(s)
 	}
-	if size > frame-frameRim {
-		return fmt.Errorf("%w: headers and properties of %d bytes are too many, a frame of this broker has %d (frame_max)", broker.ErrInvalid, size, frame)
+	if size > frame-frameOverhead {
+		return fmt.Errorf("%w: the headers and properties have %d bytes, and the broker's frame size limit is %d (frame_max)", broker.ErrInvalid, size, frame)
 	}
 	return nil
 }
 
-// fromDelivery converts a delivery; its body and headers are taken over.
+// fromDelivery converts amqp091-go's delivery. The result shares d's body and headers.
 func fromDelivery(d *amqp091.Delivery, tag uint64, queue string) *broker.Delivery {
 	return &broker.Delivery{
 		Properties: broker.Properties{
@@ -212,8 +214,8 @@ func fromDelivery(d *amqp091.Delivery, tag uint64, queue string) *broker.Deliver
 	}
 }
 
-// Check returns what Publish would refuse of p without a broker: an error that
-// wraps [broker.ErrInvalid], or nil.
+// Check validates p the way Publish does, without contacting a broker. It returns nil or an error
+// that wraps [broker.ErrInvalid].
 func Check(p *broker.Publication) error {
 	if _, err := toPublishing(p); err != nil {
 		return fmt.Errorf("amqp: %w: %w", broker.ErrInvalid, err)
@@ -221,8 +223,8 @@ func Check(p *broker.Publication) error {
 	return nil
 }
 
-// toPublishing converts and checks p. amqp091-go and the broker answer most of
-// what is refused here by closing the whole connection.
+// toPublishing validates p and converts it to amqp091-go's type. Without these checks, most invalid
+// values would make amqp091-go or the broker close the whole connection.
 func toPublishing(p *broker.Publication) (amqp091.Publishing, error) {
 	for _, s := range [...]struct{ name, value string }{
 		{"Exchange", p.Exchange},

@@ -72,11 +72,11 @@ func TestInvalid(t *testing.T) {
 		want string // "" is: not invalid
 	}{
 		"good":              {headers("x"), ""},
-		"large headers":     {headers(strings.Repeat("x", 100<<10)), "bytes are too many, at most 98304"},
+		"large headers":     {headers(strings.Repeat("x", 100<<10)), "bytes, and the limit is 98304"},
 		"nested headers":    {headers(nested), "nested deeper than 32"},
 		"a long list":       {headers(make([]any, maxElements+1)), "more than 8192 elements"},
 		"no such type":      {headers(struct{}{}), "AMQP has no type for a struct {}"},
-		"number too large":  {headers(uint64(math.MaxUint64)), "does not fit 64 bits with a sign"},
+		"number too large":  {headers(uint64(math.MaxUint64)), "does not fit in a signed 64-bit integer"},
 		"long header name":  {broker.Publication{Properties: broker.Properties{Headers: map[string]any{long: 1}}}, "key of 256 bytes"},
 		"long key":          {broker.Publication{RoutingKey: long}, "RoutingKey of 256 bytes"},
 		"long exchange":     {broker.Publication{Exchange: long}, "Exchange of 256 bytes"},

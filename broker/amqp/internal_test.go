@@ -15,7 +15,7 @@ import (
 
 func TestSpread(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		credit := rapid.IntRange(1, maxLanes*maxPrefetch).Draw(t, "credit")
+		credit := rapid.IntRange(1, maxConsumerChannels*maxPrefetch).Draw(t, "credit")
 		span := rapid.IntRange(1, 100_000).Draw(t, "span")
 		shares := spread(credit, span)
 		sum, least, most := 0, credit, 0
@@ -27,9 +27,9 @@ func TestSpread(t *testing.T) {
 			t.Errorf("the prefetches add up to %d", sum)
 		case least < 1 || most > maxPrefetch || most-least > 1:
 			t.Errorf("the prefetches are between %d and %d", least, most)
-		case len(shares) > maxLanes:
+		case len(shares) > maxConsumerChannels:
 			t.Errorf("%d channels", len(shares))
-		case most > span && len(shares) < maxLanes:
+		case most > span && len(shares) < maxConsumerChannels:
 			t.Errorf("%d on a channel, with %d channels", most, len(shares))
 		case credit <= min(span, maxPrefetch) && len(shares) != 1:
 			t.Errorf("a small window is on %d channels", len(shares))
@@ -102,7 +102,7 @@ func TestDeniedOnlyByTheBroker(t *testing.T) {
 	}
 }
 
-// TestPriorityFor: what waits in a quorum queue with two lanes waits in one of them.
+// TestPriorityFor: what waits in a quorum queue with two priority levels waits in one of them.
 func TestPriorityFor(t *testing.T) {
 	for _, c := range []struct {
 		version, exchange string
@@ -130,7 +130,7 @@ func TestConcerns(t *testing.T) {
 		"ACCESS_REFUSED - access to topic 'key' in exchange 'x' in vhost '/' refused for user 'u'":    true,
 		"ACCESS_REFUSED - access to topic 'others' in exchange 'x' in vhost '/' refused for user 'u'": false,
 	} {
-		if got := concerns(reason, "x", "key"); got != want {
+		if got := refusalMatches(reason, "x", "key"); got != want {
 			t.Errorf("%s: got %v", reason, got)
 		}
 	}

@@ -5,12 +5,12 @@ import (
 	"net"
 )
 
-// Local is the Dialer for a broker in this process, by its own way to connect:
+// Local returns a Dialer for a broker in the same process, given that broker's dial function:
 //
 //	b, err := embedded.Open(embedded.Options{})
 //	dialer := amqp.Local(b.Dial)
 //
-// It is the user guest.
+// It logs in as the user guest.
 func Local(dial func(context.Context) (net.Conn, error)) Dialer {
 	return Dialer{
 		URL:     "amqp://guest:guest@embedded/",

@@ -9,12 +9,12 @@ import (
 	amqp091 "github.com/rabbitmq/amqp091-go"
 )
 
-// errMechanism: we and the broker know no login in common.
-var errMechanism = errors.New("the broker does not offer our way to log in: for SASL EXTERNAL, RabbitMQ needs the plugin " +
+// errMechanism means that the client and the broker have no SASL mechanism in common.
+var errMechanism = errors.New("the broker does not offer the configured authentication mechanism: for SASL EXTERNAL, RabbitMQ needs the plugin " +
 	"rabbitmq_auth_mechanism_ssl and EXTERNAL among its auth_mechanisms; for a password, PLAIN")
 
-// login is how we say who we are. It is made anew for each dial: the library
-// wipes the password after the handshake.
+// login returns the credentials for one dial. They cannot be reused, because amqp091-go wipes the
+// password after the handshake.
 func (d Dialer) login(ctx context.Context, u uri) ([]amqp091.Authentication, error) {
 	if d.External {
 		return []amqp091.Authentication{&amqp091.ExternalAuth{}}, nil
@@ -23,16 +23,16 @@ func (d Dialer) login(ctx context.Context, u uri) ([]amqp091.Authentication, err
 	if d.Login != nil {
 		user, password, err := d.Login(ctx)
 		if err != nil {
-			return nil, fmt.Errorf("user and password: %w", err)
+			return nil, fmt.Errorf("get the user and password: %w", err)
 		}
 		plain = &amqp091.PlainAuth{Username: user, Password: password}
 	} else if len(u.AuthMechanism) > 0 {
-		return nil, nil // what the query of the URL asks for
+		return nil, nil // amqp091-go uses the mechanisms named in the URL's query
 	}
 	return []amqp091.Authentication{plain}, nil
 }
 
-// userOf is who a login says that we are.
+// userOf returns the user name that the given credentials log in as.
 func (d Dialer) userOf(u uri, login []amqp091.Authentication) string {
 	if len(login) == 0 {
 		return u.Username
@@ -44,9 +44,9 @@ func (d Dialer) userOf(u uri, login []amqp091.Authentication) string {
 }
 
 // User implements [broker.Identified].
-func (s *session) User() string { return s.link.user }
+func (s *session) User() string { return s.connection.user }
 
-// secretError is an error whose text has contained a password.
+// secretError wraps an error whose text contains a password, and shows a redacted text instead.
 type secretError struct {
 	error
 	text string
@@ -55,11 +55,10 @@ type secretError struct {
 func (e *secretError) Error() string { return e.text }
 func (e *secretError) Unwrap() error { return e.error }
 
-// withoutSecrets makes sure that err does not show the password, whoever has
-// quoted it. What we say ourselves stays as it is: a gap in it would show a password
-// that is one of its words.
+// withoutSecrets redacts the password from the text of err. It leaves this package's fixed messages
+// unchanged: if the password were one of their words, the redaction would reveal it.
 func withoutSecrets(err error, login []amqp091.Authentication) error {
-	if errors.Is(err, errSilence) || errors.Is(err, errMechanism) {
+	if errors.Is(err, errLoginClosed) || errors.Is(err, errMechanism) {
 		return err
 	}
 	for _, a := range login {

@@ -8,13 +8,14 @@ import (
 	"github.com/magne-actors/magne-actors/broker"
 )
 
-// peekGrace is how long Peek has to return its messages after its context has ended.
+// peekGrace is how long Peek may take to requeue its messages after its context has ended.
 const peekGrace = 5 * time.Second
 
-// Peek returns up to n messages from the head of a queue and leaves them in the queue, as a
-// [Taking] does that acks nothing. Their Tag says nothing.
+// Peek returns up to n messages from the head of a queue and leaves them in the queue, like a
+// [Taking] that acks nothing. The Tag of the returned deliveries cannot be used.
 func (a *Admin) Peek(ctx context.Context, name string, n int) ([]*broker.Delivery, error) {
-	// Cutting the connection at once would return the messages in place.
+	// Delay the cancellation. Closing the connection immediately would requeue the messages in place,
+	// which counts towards their delivery limit.
 	hard, cut := context.WithCancelCause(context.WithoutCancel(ctx))
 	defer cut(nil)
 	defer context.AfterFunc(ctx, func() { time.AfterFunc(peekGrace, func() { cut(context.Cause(ctx)) }) })()

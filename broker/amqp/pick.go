@@ -6,22 +6,22 @@ import (
 	amqp091 "github.com/rabbitmq/amqp091-go"
 )
 
-// What the embedded broker understands, and RabbitMQ does not: a consumer that gets the
-// messages with certain ids, wherever they are in the queue, and nothing else.
+// The embedded broker has an extension that RabbitMQ lacks: a consumer with pickArgument receives
+// only the messages with the given ids, wherever they are in the queue.
 const (
 	pickArgument   = "x-magne-message-ids"
 	pickCapability = "magne_message_ids"
 )
 
-// Picks reports whether the broker finds messages by their ids.
+// Picks reports whether the broker can select messages by id, see [Admin.Pick].
 func (a *Admin) Picks() bool {
-	capabilities, _ := a.link.Properties["capabilities"].(amqp091.Table)
+	capabilities, _ := a.connection.Properties["capabilities"].(amqp091.Table)
 	able, _ := capabilities[pickCapability].(bool)
 	return able
 }
 
-// Pick is Take for the messages that have one of these message ids, on a broker that
-// [Admin.Picks]: no other is taken, so that none is held up.
+// Pick is like Take, but reads only the messages with the given message ids. Other messages stay
+// available to consumers. It requires a broker for which [Admin.Picks] is true.
 func (a *Admin) Pick(ctx context.Context, queue string, ids []string) (*Taking, error) {
 	t, err := a.begin(ctx, queue)
 	if err != nil {

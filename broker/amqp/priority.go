@@ -6,15 +6,16 @@ import (
 	"github.com/magne-actors/magne-actors/broker"
 )
 
-// PriorityQueue describes a durable work queue with the priorities 0 to most, of which the
-// highest goes first. It is a classic queue, the one kind that does so on every broker: it is
-// not replicated and has no delivery limit. With most 0 it is a [QuorumQueue].
+// PriorityQueue describes a durable work queue with priorities from 0 to most, where higher
+// priorities are delivered first. It is a classic queue, the only type that supports this on every
+// broker, so it is not replicated and has no delivery limit. If most is 0, the result is a
+// [QuorumQueue].
 func PriorityQueue(name string, most uint8) broker.Queue {
 	q := QuorumQueue(name)
 	if most > 0 {
 		q.Priorities = most
 		q.Args = map[string]any{
-			"x-queue-type":              "classic", // the virtual host may have another default
+			"x-queue-type":              "classic", // explicit, because the virtual host may have a different default
 			"x-max-priority":            int32(most),
 			"x-dead-letter-exchange":    DeadExchange,
 			"x-dead-letter-routing-key": name,
@@ -23,8 +24,9 @@ func PriorityQueue(name string, most uint8) broker.Queue {
 	return q
 }
 
-// lackingPriorities says how a broker falls short of the priorities of q, or is empty. It
-// would not say so itself: a quorum queue has no argument for them.
+// lackingPriorities describes how the broker fails to support the priorities of q, or returns "" if
+// it supports them. The broker would report no error, because a quorum queue has no argument for
+// priorities.
 func lackingPriorities(q *broker.Queue, server amqp091.Table) string {
 	product, _ := server["product"].(string)
 	version, _ := server["version"].(string)
@@ -32,9 +34,9 @@ func lackingPriorities(q *broker.Queue, server amqp091.Table) string {
 	case q.Priorities == 0 || q.Args["x-queue-type"] != "quorum":
 		return ""
 	case product != rabbitMQ || !atLeast(version, [2]int{4, 0}):
-		return "its quorum queues have none"
+		return "this broker's quorum queues have no priorities"
 	case !atLeast(version, [2]int{4, 3}):
-		return "its quorum queues have two: for each message of 0 to 4 they deliver two of 5 and above"
+		return "this broker's quorum queues have two priority levels: they deliver two messages of priority 5 or above for each message of priority 0 to 4"
 	}
-	return "its quorum queues give a message without a priority 4, and priority 0 is sent as none: such a message goes before those with 1 to 3"
+	return "this broker's quorum queues treat a missing priority as 4, and priority 0 is sent as missing, so such a message is delivered before priorities 1 to 3"
 }

@@ -10,7 +10,7 @@ import (
 func TestLackingPriorities(t *testing.T) {
 	classic, quorum := PriorityQueue("q", 5), QuorumQueue("q")
 	quorum.Priorities = 5
-	for version, want := range map[string]string{"3.13.7": "have none", "4.0.0": "have two", "4.2.5": "have two", "4.3.0": "goes before those with 1 to 3"} {
+	for version, want := range map[string]string{"3.13.7": "have no priorities", "4.0.0": "have two", "4.2.5": "have two", "4.3.0": "is delivered before priorities 1 to 3"} {
 		server := amqp091.Table{"product": rabbitMQ, "version": version}
 		if got := lackingPriorities(&quorum, server); !strings.Contains(got, want) {
 			t.Errorf("a quorum queue of %s: got %q, want %q", version, got, want)

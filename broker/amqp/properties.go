@@ -9,7 +9,8 @@ import (
 	"github.com/magne-actors/magne-actors/broker"
 )
 
-// cursor reads the fields of a payload. Beyond its end they are zero, and it is broken.
+// cursor reads the fields of a frame payload. Reading past the end returns zero values and sets
+// broken.
 type cursor[T string | []byte] struct {
 	rest   T
 	broken bool
@@ -35,8 +36,8 @@ func (c *cursor[T]) number(size uint64) (n uint64) {
 func (c *cursor[T]) short() T { return c.bytes(c.number(1)) }
 func (c *cursor[T]) long() T  { return c.bytes(c.number(4)) }
 
-// readProperties reads the payload of a content header that the headerFilter has passed, and
-// returns the size of the body.
+// readProperties decodes the payload of a content header into p, and returns the body size. The
+// payload must have passed the headerFilter.
 func readProperties(payload []byte, p *broker.Properties) (int64, error) {
 	c := cursor[[]byte]{rest: payload}
 	c.bytes(4) // class and weight
@@ -70,7 +71,8 @@ func readProperties(payload []byte, p *broker.Properties) (int64, error) {
 	return size, nil
 }
 
-// readTable reads the entries of a table. Their names and texts share the memory of entries.
+// readTable decodes the entries of a field table. Keys and string values are substrings of entries,
+// which avoids copying each of them.
 func readTable(entries string, broken *bool) map[string]any {
 	type entry struct {
 		name  string
@@ -81,14 +83,14 @@ func readTable(entries string, broken *bool) map[string]any {
 		list = append(list, entry{c.short(), readField(&c)})
 	}
 	*broken = *broken || c.broken
-	table := make(map[string]any, len(list)) // one that grows is hashed several times
+	table := make(map[string]any, len(list)) // sized in advance, because a growing map rehashes its keys
 	for _, e := range list {
 		table[e.name] = e.value
 	}
 	return table
 }
 
-// readField reads a value, as the type that amqp091-go has for it.
+// readField decodes one field value to the same Go type that amqp091-go uses.
 func readField(c *cursor[string]) any {
 	switch kind := c.number(1); kind {
 	case 'V':

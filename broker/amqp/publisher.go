@@ -13,23 +13,23 @@ import (
 	"github.com/magne-actors/magne-actors/broker"
 )
 
-// publisher owns the connection for publishing of a session. It is opened by the
-// first Publish, and again by the first one after it was lost: one attempt each.
+// publisher manages a session's connection for publishing. The first Publish opens the connection,
+// and the first Publish after a disconnect reopens it. Each makes one attempt.
 type publisher struct {
-	s    *session
-	turn chan struct{} // capacity 1: held while dialling
+	s        *session
+	dialLock chan struct{} // capacity 1; a lock that is held while dialling
 
-	// copies is how many unconfirmed publications are republished messages. Closing does not
-	// wait for them: the consumer has already done so, for as long as it was of use.
+	// copies counts the unconfirmed publications that are republished messages. close does not wait
+	// for them, because the consumer has already waited for as long as was useful.
 	copies atomic.Int64
 
-	mu   sync.Mutex
-	link *publishLink // nil before the first
-	dead bool         // opens no more
+	mu         sync.Mutex
+	connection *publishConn // nil until the first Publish
+	dead       bool         // closed; no new connection is opened
 }
 
 func newPublisher(s *session) *publisher {
-	return &publisher{s: s, turn: make(chan struct{}, 1)}
+	return &publisher{s: s, dialLock: make(chan struct{}, 1)}
 }
 
 func (p *publisher) publish(ctx context.Context, m *broker.Publication, done func(error)) error {
@@ -44,10 +44,10 @@ func (p *publisher) publish(ctx context.Context, m *broker.Publication, done fun
 	return l.publish(ctx, m, out, done)
 }
 
-// current returns the live link, if there is one.
-func (p *publisher) current() (*publishLink, error) {
+// current returns the open connection, or nil if there is none.
+func (p *publisher) current() (*publishConn, error) {
 	p.mu.Lock()
-	l, dead := p.link, p.dead
+	l, dead := p.connection, p.dead
 	p.mu.Unlock()
 	if dead {
 		return nil, cmp.Or(p.s.usable(), broker.ErrClosed)
@@ -58,43 +58,43 @@ func (p *publisher) current() (*publishLink, error) {
 	return l, nil
 }
 
-func (p *publisher) open(ctx context.Context) (*publishLink, error) {
+func (p *publisher) open(ctx context.Context) (*publishConn, error) {
 	if l, err := p.current(); l != nil || err != nil {
 		return l, err
 	}
 	select {
-	case p.turn <- struct{}{}:
-		defer func() { <-p.turn }()
+	case p.dialLock <- struct{}{}:
+		defer func() { <-p.dialLock }()
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
 	if l, err := p.current(); l != nil || err != nil {
-		return l, err // somebody else has opened it meanwhile
+		return l, err // another goroutine has opened it in the meantime
 	}
 	conn, err := p.dial(ctx)
 	if err != nil {
 		return nil, err
 	}
-	l := newPublishLink(p.s, conn)
+	l := newPublishConn(p.s, conn)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.dead {
-		conn.wire.abort()
+		conn.socket.abort()
 		return nil, broker.ErrClosed
 	}
-	p.link = l
-	// Goroutines: confirms and blocked connections of one session, counted in its
-	// WaitGroup; end when it dies.
+	p.connection = l
+	// Goroutines: watchBlocked and the confirm channels. They are counted in the session's WaitGroup
+	// and exit when the connection closes.
 	p.s.wg.Go(l.watchBlocked)
 	return l, nil
 }
 
 // dial returns the connection to publish on.
-func (p *publisher) dial(ctx context.Context) (*link, error) {
-	if l := p.s.link; p.s.d.OneConnection {
-		// Whoever listens for blocks needs a channel of his own. The broker says
-		// that it blocks a connection after something was published on it.
-		return &link{Connection: l.Connection, wire: l.wire, blocks: l.NotifyBlocked(make(chan amqp091.Blocking, 16))}, nil
+func (p *publisher) dial(ctx context.Context) (*connection, error) {
+	if l := p.s.connection; p.s.d.OneConnection {
+		// Each listener for connection.blocked needs its own Go channel. Registering it now is early
+		// enough, because the broker blocks a connection only after it has published.
+		return &connection{Connection: l.Connection, socket: l.socket, blocks: l.NotifyBlocked(make(chan amqp091.Blocking, 16))}, nil
 	}
 	l, err := p.s.d.connect(ctx, "publish")
 	if err != nil {
@@ -103,13 +103,13 @@ func (p *publisher) dial(ctx context.Context) (*link, error) {
 	return l, nil
 }
 
-// die cuts the connection; what is unconfirmed ends with ErrUnknown.
-func (p *publisher) die() {
+// terminate closes the socket. Unconfirmed publications fail with ErrUnknown.
+func (p *publisher) terminate() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.dead = true
-	if p.link != nil {
-		p.link.wire.abort()
+	if p.connection != nil {
+		p.connection.socket.abort()
 	}
 }
 
@@ -117,50 +117,51 @@ func (p *publisher) die() {
 func (p *publisher) close(ctx context.Context) error {
 	p.mu.Lock()
 	p.dead = true
-	l := p.link
+	l := p.connection
 	p.mu.Unlock()
 	if l == nil {
 		return nil
 	}
 	err := l.drain(ctx, int(p.copies.Load()))
-	if !p.s.d.OneConnection { // or consumers still settle on it
+	if !p.s.d.OneConnection { // consumers still need a shared connection to settle
 		l.close(ctx)
 	}
 	return err
 }
 
-// publishLink is one connection, and the channels on it that messages are published
-// by: one for each exchange, since the broker answers a publication to an exchange that
-// is missing or not for us by closing its channel, with all that is unconfirmed there.
-type publishLink struct {
-	*link
+// publishConn is a connection for publishing, with one channel per exchange. If an exchange is
+// missing or forbidden, the broker closes the channel, and all unconfirmed publications on it fail.
+// Separate channels limit that to one exchange.
+type publishConn struct {
+	*connection
 	s     *session
-	slots chan struct{} // capacity: the confirm window
-	done  chan struct{} // closed when nothing can be published any more
+	slots chan struct{} // semaphore with one slot per unconfirmed publication
+	done  chan struct{} // closed when the connection has ended
 
-	// sizeLimit is how many bytes a body may have, or 0 while the broker has refused none.
-	// It closes the channel for a larger one, with all that is unconfirmed there, so it
-	// gets only one.
+	// sizeLimit is the broker's maximum body size in bytes, or 0 until the broker has refused a body.
+	// An oversized message closes the channel and fails all unconfirmed publications on it, so later
+	// ones are refused without sending them.
 	sizeLimit atomic.Int64
 
 	mu       sync.Mutex
-	channels map[string]*confirmChannel // by exchange; those that have ended are not in it
-	blocked  chan struct{}              // not nil: the broker blocks us; closed when it ends
+	channels map[string]*confirmChannel // open channels, by exchange
+	blocked  chan struct{}              // non-nil while the broker blocks publishers; closed when it unblocks
 }
 
-// maxConfirmChannels is how many exchanges have a channel of their own. The others share one.
+// maxConfirmChannels is the number of exchanges that get their own channel. Further exchanges share
+// one.
 const maxConfirmChannels = 64
 
-// sharedChannel is the key of that one: no exchange has such a name.
+// sharedChannel is the map key of the shared channel. It is not a valid exchange name.
 const sharedChannel = "\x00"
 
-func newPublishLink(s *session, conn *link) *publishLink {
-	return &publishLink{
-		link: conn, s: s, slots: make(chan struct{}, s.d.PublishWindow), done: make(chan struct{}), channels: map[string]*confirmChannel{},
+func newPublishConn(s *session, conn *connection) *publishConn {
+	return &publishConn{
+		connection: conn, s: s, slots: make(chan struct{}, s.d.PublishWindow), done: make(chan struct{}), channels: map[string]*confirmChannel{},
 	}
 }
 
-func (l *publishLink) isDone() bool { return isClosed(l.done) }
+func (l *publishConn) isDone() bool { return isClosed(l.done) }
 
 func isClosed(done <-chan struct{}) bool {
 	select {
@@ -171,10 +172,10 @@ func isClosed(done <-chan struct{}) bool {
 	}
 }
 
-var errPublishLink = errors.New("the connection for publishing was lost")
+var errPublishConnLost = errors.New("the connection for publishing was lost")
 
-// publish hands m to the broker. An error means that it did not.
-func (l *publishLink) publish(ctx context.Context, m *broker.Publication, out amqp091.Publishing, done func(error)) error {
+// publish sends m to the broker. If it returns an error, m was not sent.
+func (l *publishConn) publish(ctx context.Context, m *broker.Publication, out amqp091.Publishing, done func(error)) error {
 	if most := int(l.sizeLimit.Load()); most > 0 && len(m.Body) > most {
 		return tooLarge(len(m.Body), most)
 	}
@@ -185,13 +186,13 @@ func (l *publishLink) publish(ctx context.Context, m *broker.Publication, out am
 	select {
 	case l.slots <- struct{}{}:
 	case <-l.done:
-		return errPublishLink
+		return errPublishConnLost
 	case <-ctx.Done():
 		return fmt.Errorf("confirm window is full: %w", ctx.Err())
 	}
 	err := l.awaitUnblocked(ctx)
 	if err == nil {
-		err = l.wire.awaitRoom(ctx)
+		err = l.socket.awaitRoom(ctx)
 	}
 	if err == nil {
 		err = l.send(ctx, m, out, done)
@@ -202,9 +203,9 @@ func (l *publishLink) publish(ctx context.Context, m *broker.Publication, out am
 	return err
 }
 
-// send publishes m by the channel of its exchange. One that has ended meanwhile is
-// replaced.
-func (l *publishLink) send(ctx context.Context, m *broker.Publication, out amqp091.Publishing, done func(error)) error {
+// send publishes m on the channel for its exchange. If that channel has closed, it retries on a new
+// one.
+func (l *publishConn) send(ctx context.Context, m *broker.Publication, out amqp091.Publishing, done func(error)) error {
 	for {
 		o, err := l.channelFor(m.Exchange)
 		if err != nil {
@@ -213,9 +214,9 @@ func (l *publishLink) send(ctx context.Context, m *broker.Publication, out amqp0
 		select {
 		case <-o.opened:
 		case <-l.done:
-			return errPublishLink
+			return errPublishConnLost
 		case <-ctx.Done():
-			return fmt.Errorf("the broker opens no channel: %w", ctx.Err())
+			return fmt.Errorf("waiting for the broker to open a channel: %w", ctx.Err())
 		}
 		err = o.send(m, out, done)
 		if !errors.Is(err, errChannelEnded) || l.isDone() {
@@ -224,12 +225,12 @@ func (l *publishLink) send(ctx context.Context, m *broker.Publication, out amqp0
 	}
 }
 
-// channelFor returns the channel of an exchange, which may still be opening.
-func (l *publishLink) channelFor(exchange string) (*confirmChannel, error) {
+// channelFor returns the channel for an exchange. The channel may still be opening.
+func (l *publishConn) channelFor(exchange string) (*confirmChannel, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.isDone() {
-		return nil, errPublishLink
+		return nil, errPublishConnLost
 	}
 	o := l.channels[exchange]
 	if o == nil && len(l.channels) >= maxConfirmChannels {
@@ -239,13 +240,13 @@ func (l *publishLink) channelFor(exchange string) (*confirmChannel, error) {
 	if o == nil {
 		o = newConfirmChannel(l, exchange)
 		l.channels[exchange] = o
-		l.s.wg.Go(o.run) // watchBlocked is counted as long as the link is not done
+		l.s.wg.Go(o.run) // safe, because watchBlocked keeps the WaitGroup above zero until l is done
 	}
 	return o, nil
 }
 
-// forget makes the next publication to the exchange open a channel.
-func (l *publishLink) forget(o *confirmChannel) {
+// forget removes o, so that the next publication to its exchange opens a new channel.
+func (l *publishConn) forget(o *confirmChannel) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.channels[o.exchange] == o {
@@ -253,15 +254,15 @@ func (l *publishLink) forget(o *confirmChannel) {
 	}
 }
 
-// abandon closes a channel of which nothing is expected any more. The broker may not
-// answer that either: then it ends with the connection.
-func (l *publishLink) abandon(ch *amqp091.Channel) {
+// abandon closes an unresponsive channel in the background. If the broker does not reply to that
+// either, the goroutine exits when the connection closes.
+func (l *publishConn) abandon(ch *amqp091.Channel) {
 	l.s.wg.Go(func() { _ = ch.Close() })
 }
 
-// awaitUnblocked blocks while the broker blocks the connection. To write then would
-// fill the socket and stop the heartbeats.
-func (l *publishLink) awaitUnblocked(ctx context.Context) error {
+// awaitUnblocked waits while the broker blocks the connection. Writing during that time would fill
+// the socket's buffer and stop the heartbeats.
+func (l *publishConn) awaitUnblocked(ctx context.Context) error {
 	for {
 		l.mu.Lock()
 		blocked := l.blocked
@@ -272,24 +273,24 @@ func (l *publishLink) awaitUnblocked(ctx context.Context) error {
 		select {
 		case <-blocked:
 		case <-l.done:
-			return errPublishLink
+			return errPublishConnLost
 		case <-ctx.Done():
 			return fmt.Errorf("the broker blocks publishers (memory or disk alarm): %w", ctx.Err())
 		}
 	}
 }
 
-func (l *publishLink) isBlocked() bool {
+func (l *publishConn) isBlocked() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.blocked != nil
 }
 
-// watchBlocked follows connection.blocked and connection.unblocked, until the connection ends.
-func (l *publishLink) watchBlocked() {
+// watchBlocked handles connection.blocked and connection.unblocked until the connection ends.
+func (l *publishConn) watchBlocked() {
 	defer l.end()
 	for b := range l.blocks {
-		l.note(b)
+		l.noteBlocking(b)
 		l.mu.Lock()
 		switch {
 		case b.Active && l.blocked == nil:
@@ -302,16 +303,16 @@ func (l *publishLink) watchBlocked() {
 	}
 }
 
-// end is called when the connection has ended, before its channels have.
-func (l *publishLink) end() {
+// end marks the connection as ended. It runs before the confirm channels have finished.
+func (l *publishConn) end() {
 	l.mu.Lock()
 	close(l.done)
 	l.mu.Unlock()
-	l.wire.abort()
+	l.socket.abort()
 }
 
-// drain waits until at most except publications are unconfirmed, by taking all other slots.
-func (l *publishLink) drain(ctx context.Context, except int) error {
+// drain waits until at most except publications are unconfirmed, by acquiring all other slots.
+func (l *publishConn) drain(ctx context.Context, except int) error {
 	for range cap(l.slots) - except {
 		select {
 		case l.slots <- struct{}{}:

@@ -18,56 +18,59 @@ const (
 	methodFrame, bodyFrame = 1, 3 // frame types
 	frameEnd               = 0xCE
 
-	basicDeliver   = 60<<16 | 60                // class and method
-	maxDeliver     = 4 + 3*(1+maxShort) + 8 + 1 // its longest payload
+	basicDeliver   = 60<<16 | 60                // class id and method id
+	maxDeliver     = 4 + 3*(1+maxShort) + 8 + 1 // maximum payload size of basic.deliver
 	heartbeatFrame = "\x08\x00\x00\x00\x00\x00\x00\xCE"
 
-	// trustedBody is how much room a body gets before it has arrived.
+	// trustedBody is the most memory that is allocated for a body before its data has arrived.
 	trustedBody = 1 << 20
 )
 
-var errFrame = errors.New("the broker has sent a delivery that is not well formed")
+var errFrame = errors.New("the broker has sent a malformed delivery")
 
-// receiver is the net.Conn that amqp091-go reads from. It takes the deliveries of our consumers
-// out of the stream, and leaves all other frames to the library.
+// receiver is the net.Conn that amqp091-go reads from. It decodes the deliveries for our consumers
+// itself, and passes all other frames on to amqp091-go.
 //
-// The library allocates for each field of a frame, moves the read deadline for each frame and
-// hands a delivery through two goroutines. That costs more than all that a pool does with it.
+// amqp091-go allocates for each field of a frame, resets the read deadline for each frame, and passes
+// each delivery through two goroutines. That took more CPU time than everything else a pool does with
+// a delivery.
 type receiver struct {
 	net.Conn
 
 	mu      sync.Mutex
 	inboxes map[string]*inbox // by consumer tag
 
-	// Of the library's goroutine that reads.
-	in       *bufio.Reader
-	pass     int64             // so many bytes of in are the library's
-	beat     string            // what it has not read of a heartbeat
-	heard    bool              // something has come since the last of those
-	arriving map[uint16]*inbox // by channel: a delivery has begun, and is not whole
-	filled   []*inbox          // whose pumps have not been woken
-	header   []byte            // room for one
+	// These fields are used only by amqp091-go's reader goroutine.
+	in        *bufio.Reader
+	pass      int64             // number of upcoming bytes to pass on to amqp091-go
+	heartbeat string            // unread rest of a synthetic heartbeat frame
+	gotData   bool              // data has arrived since the last synthetic heartbeat
+	arriving  map[uint16]*inbox // incomplete deliveries, by channel number
+	filled    []*inbox          // inboxes with new deliveries whose pumps have not been woken yet
+	header    []byte            // reusable buffer for a content header
 }
 
-// inbox is where the deliveries of a lane wait for its pump, so that the connection never waits.
+// inbox buffers the deliveries of one channel for its pump, so that reading from the connection never
+// blocks.
 type inbox struct {
 	mu   sync.Mutex
 	list []*broker.Delivery
 	wake chan struct{} // capacity 1; the receiver sends; never closed
 
-	// Of the receiver.
+	// These fields are used only by the receiver, while it assembles the delivery in next.
 	next          *broker.Delivery
-	missing       int64  // bytes of its body; -1 before its content header
-	exchange, key string // of the last delivery, as the next one is likely to have them
+	missing       int64  // body bytes still to read; -1 before the content header
+	exchange, key string // route of the previous delivery, reused to avoid allocations
 }
 
 func newReceiver(c net.Conn) *receiver {
 	r := &receiver{Conn: c, inboxes: map[string]*inbox{}, arriving: map[uint16]*inbox{}}
-	r.in = bufio.NewReaderSize((*socket)(r), filterBytes)
+	r.in = bufio.NewReaderSize((*wakingReader)(r), filterBytes)
 	return r
 }
 
-// expect has the deliveries with that consumer tag go to an inbox, until forget.
+// expect returns a new inbox that receives the deliveries with the given consumer tag, until forget
+// is called.
 func (r *receiver) expect(tag string) *inbox {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -81,11 +84,13 @@ func (r *receiver) forget(tag string) {
 	delete(r.inboxes, tag)
 }
 
-// socket is what a receiver reads from.
-type socket receiver
+// wakingReader is the receiver's view of the underlying connection. It wakes the pumps before each
+// read.
+type wakingReader receiver
 
-// Read wakes the pumps before it waits, so that they get at once all that came at once.
-func (s *socket) Read(p []byte) (int, error) {
+// Read wakes the pumps just before it may block, so that deliveries that arrived together are handed
+// over as one batch.
+func (s *wakingReader) Read(p []byte) (int, error) {
 	for _, box := range s.filled {
 		select {
 		case box.wake <- struct{}{}:
@@ -93,24 +98,25 @@ func (s *socket) Read(p []byte) (int, error) {
 		}
 	}
 	clear(s.filled)
-	s.filled, s.heard = s.filled[:0], true
+	s.filled, s.gotData = s.filled[:0], true
 	return s.Conn.Read(p)
 }
 
-// Read blocks until there is something for the library. That includes heartbeats in place of
-// deliveries: a broker that delivers sends none, and the library would take it for dead.
+// Read blocks until there is data for amqp091-go. It inserts heartbeat frames in place of the
+// deliveries it removes. A broker sends no heartbeats while it delivers, so amqp091-go would
+// otherwise consider the connection dead.
 func (r *receiver) Read(p []byte) (int, error) {
-	for r.pass == 0 && r.beat == "" {
+	for r.pass == 0 && r.heartbeat == "" {
 		if err := r.frame(); err != nil {
 			return 0, err
 		}
-		if r.pass == 0 && r.heard {
-			r.beat, r.heard = heartbeatFrame, false
+		if r.pass == 0 && r.gotData {
+			r.heartbeat, r.gotData = heartbeatFrame, false
 		}
 	}
-	if r.beat != "" {
-		n := copy(p, r.beat)
-		r.beat = r.beat[n:]
+	if r.heartbeat != "" {
+		n := copy(p, r.heartbeat)
+		r.heartbeat = r.heartbeat[n:]
 		return n, nil
 	}
 	n, err := r.in.Read(p[:min(int64(len(p)), r.pass)])
@@ -118,7 +124,8 @@ func (r *receiver) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// frame reads the next frame if it is of a delivery, and lets it pass otherwise.
+// frame consumes the next frame if it belongs to one of our deliveries. Otherwise it marks the frame
+// to be passed on to amqp091-go.
 func (r *receiver) frame() error {
 	head, err := r.in.Peek(frameHead)
 	if err != nil {
@@ -129,10 +136,10 @@ func (r *receiver) frame() error {
 		if kind != methodFrame {
 			return r.content(box, kind, channel, size)
 		}
-		delete(r.arriving, channel) // by AMQP's rules a method ends a content that is not whole
+		delete(r.arriving, channel) // in AMQP, a method frame aborts an incomplete message
 	}
 	if kind == methodFrame && size <= maxDeliver {
-		whole, err := r.in.Peek(int(size) + frameRim)
+		whole, err := r.in.Peek(int(size) + frameOverhead)
 		if err != nil {
 			return err
 		}
@@ -142,11 +149,12 @@ func (r *receiver) frame() error {
 			return err
 		}
 	}
-	r.pass = size + frameRim
+	r.pass = size + frameOverhead
 	return nil
 }
 
-// deliver begins a delivery and returns its inbox, if the method is a basic.deliver for one.
+// deliver starts a new delivery and returns its inbox, if method is a basic.deliver for one of our
+// consumers. Otherwise it returns nil.
 func (r *receiver) deliver(method []byte) *inbox {
 	f := cursor[[]byte]{rest: method}
 	if f.number(4) != basicDeliver {
@@ -166,7 +174,7 @@ func (r *receiver) deliver(method []byte) *inbox {
 	return box
 }
 
-// content reads the content header of a delivery, or a part of its body.
+// content reads the content header of a delivery, or one frame of its body.
 func (r *receiver) content(box *inbox, kind byte, channel uint16, size int64) (err error) {
 	switch d := box.next; {
 	case size > maxHeader:
@@ -194,9 +202,9 @@ func (r *receiver) content(box *inbox, kind byte, channel uint16, size int64) (e
 	return nil
 }
 
-// payload reads a frame and appends its payload.
+// payload reads one frame and appends its payload to the given slice.
 func (r *receiver) payload(to []byte, size int) ([]byte, error) {
-	_, _ = r.in.Discard(frameHead) // it was peeked at
+	_, _ = r.in.Discard(frameHead) // cannot fail, because these bytes were already peeked
 	to = slices.Grow(to, size)[:len(to)+size]
 	if _, err := io.ReadFull(r.in, to[len(to)-size:]); err != nil {
 		return nil, err
@@ -208,7 +216,7 @@ func (r *receiver) payload(to []byte, size int) ([]byte, error) {
 	return to, err
 }
 
-// take returns what waits, and keeps the room of what it returned before.
+// take returns the buffered deliveries. before is the previous result, which becomes the new buffer.
 func (b *inbox) take(before []*broker.Delivery) []*broker.Delivery {
 	clear(before)
 	b.mu.Lock()
@@ -218,9 +226,10 @@ func (b *inbox) take(before []*broker.Delivery) []*broker.Delivery {
 	return list
 }
 
-// pump hands on what one lane receives. The library sees none of its deliveries: it only closes
-// ended, when it has read the frame that comes after the last one.
-func (c *consumer) pump(l *lane, box *inbox, ended <-chan amqp091.Delivery) {
+// pump forwards the deliveries of one channel to c.out. amqp091-go never sees them, so it sends
+// nothing on ended. It only closes ended when the subscription is over, which is after the last
+// delivery has reached the inbox.
+func (c *consumer) pump(l *consumerChannel, box *inbox, ended <-chan amqp091.Delivery) {
 	defer l.conn.in.forget(l.tag)
 	var list []*broker.Delivery
 	for more := true; more; {
@@ -231,12 +240,12 @@ func (c *consumer) pump(l *lane, box *inbox, ended <-chan amqp091.Delivery) {
 		list = box.take(list)
 		for _, d := range list {
 			l.last.Store(d.Tag)
-			d.Tag, d.Queue = l.index<<laneShift|d.Tag, c.queue
+			d.Tag, d.Queue = l.index<<channelShift|d.Tag, c.queue
 			if c.settler.republisher != nil {
 				c.settler.track(d)
 			}
 			select {
-			case c.out <- d: // there is room: the broker keeps to the prefetch
+			case c.out <- d: // never blocks, because the broker respects the prefetch count
 			case <-c.done:
 				return
 			}

@@ -80,9 +80,9 @@ func TestLimitsOfTheBroker(t *testing.T) {
 		text          string
 	}{
 		{50_000, 8000, nil, ""},
-		{50_001, 0, broker.ErrTooLarge, "its body has 50001 bytes, and max_message_size there is 50000"},
-		{60_000, 0, broker.ErrTooLarge, "its body has 60000 bytes, and max_message_size there is 50000"},
-		{1, 9000, broker.ErrInvalid, "a frame of this broker has 8192 (frame_max)"},
+		{50_001, 0, broker.ErrTooLarge, "the body has 50001 bytes, and the broker's max_message_size is 50000"},
+		{60_000, 0, broker.ErrTooLarge, "the body has 60000 bytes, and the broker's max_message_size is 50000"},
+		{1, 9000, broker.ErrInvalid, "the broker's frame size limit is 8192 (frame_max)"},
 		{50_000, 8000, nil, ""},
 	} {
 		if err := publish(x.size, x.headers); !errors.Is(err, x.want) || err != nil && !strings.Contains(err.Error(), x.text) {

@@ -11,22 +11,22 @@ import (
 	"github.com/magne-actors/magne-actors/broker"
 )
 
-// A quorum queue drops or dead-letters a message that has returned more often than its
-// delivery limit allows. A client cannot ask for the limit, and a policy may set it to 1.
-// So only the first return of a message is in place. Instead of the second one, a copy is
-// published to the end of the queue, and the original is acked when the copy is confirmed.
+// A quorum queue drops or dead-letters a message that has been requeued more often than its delivery
+// limit allows. A client cannot query the limit, and a policy may set it to 1. A message is therefore
+// requeued in place only once. After that, a copy is published to the end of the queue, and the
+// original is acked when the copy is confirmed.
 
 const (
-	// confirmPatience is how long republishing waits for the next confirm.
-	confirmPatience = 5 * time.Second
-	// blockedCheck is how often it checks meanwhile whether the broker blocks publishers.
+	// republishTimeout is how long republishing waits for the next confirm.
+	republishTimeout = 5 * time.Second
+	// blockedCheck is the interval at which republishing checks whether the broker blocks publishers.
 	blockedCheck = 20 * time.Millisecond
 )
 
-var errHeadersDropped = errors.New("its headers cannot be read, so a copy would lack them")
+var errHeadersDropped = errors.New("the message's headers cannot be decoded, so a copy would lack them")
 
-// republish publishes a copy of each delivery, in order. For each it returns nil if the
-// broker has confirmed the copy, and otherwise the reason.
+// republish publishes a copy of each delivery, in order. It returns one error per delivery, which is
+// nil if the broker has confirmed the copy.
 func (s *session) republish(ctx context.Context, list []*broker.Delivery) []error {
 	errs := make([]error, len(list))
 	refusal := s.probe(ctx)
@@ -47,10 +47,10 @@ func (s *session) republish(ctx context.Context, list []*broker.Delivery) []erro
 	return errs
 }
 
-// probe checks that the broker accepts publications to the default exchange, with messages
-// that reach no queue. During an alarm RabbitMQ accepts the first publication of a connection.
-// It leaves the second one unanswered and delivers it after the alarm, which would make a
-// real copy a duplicate.
+// probe checks that the broker accepts publications to the default exchange, by sending two
+// unroutable messages. Two are needed because during an alarm RabbitMQ still accepts the first
+// publication of a connection. It leaves the second one unconfirmed and delivers it after the alarm.
+// A real copy sent at that point would become a duplicate.
 func (s *session) probe(ctx context.Context) error {
 	for range 2 {
 		err := s.publishAll(ctx, []*broker.Publication{{RoutingKey: "magne.v1.nobody." + rand.Text()}})[0]
@@ -70,7 +70,7 @@ func (s *session) publishAll(ctx context.Context, list []*broker.Publication) []
 	ctx, giveUp := context.WithCancelCause(ctx)
 	var confirmed atomic.Int64
 	watched := make(chan struct{})
-	// Goroutines: the watch over one call; it ends with the call.
+	// Goroutines: watches the progress of this call, and exits before the call returns.
 	go func() {
 		defer close(watched)
 		giveUp(s.watchConfirms(ctx, &confirmed))
@@ -107,7 +107,8 @@ func (s *session) publishAll(ctx context.Context, list []*broker.Publication) []
 	return errs
 }
 
-// watchConfirms returns why it is useless to wait for more confirms, or nil when ctx ends.
+// watchConfirms returns an error when the broker blocks publishers or stops confirming, and nil when
+// ctx ends.
 func (s *session) watchConfirms(ctx context.Context, confirmed *atomic.Int64) error {
 	tick := time.NewTicker(blockedCheck)
 	defer tick.Stop()
@@ -123,8 +124,8 @@ func (s *session) watchConfirms(ctx context.Context, confirmed *atomic.Int64) er
 		}
 		if n := confirmed.Load(); n != seen {
 			seen, progress = n, time.Now()
-		} else if time.Since(progress) > confirmPatience {
-			return fmt.Errorf("the broker has confirmed nothing for %v", confirmPatience)
+		} else if time.Since(progress) > republishTimeout {
+			return fmt.Errorf("the broker has confirmed nothing for %v", republishTimeout)
 		}
 	}
 }

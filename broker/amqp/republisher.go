@@ -9,16 +9,16 @@ import (
 	"github.com/magne-actors/magne-actors/broker"
 )
 
-// republisher is the goroutine of a consumer that replaces requeued deliveries by copies.
-// Its state is guarded by the settler's mutex, which each settlement takes anyway.
+// republisher holds the state of the goroutine that replaces a consumer's requeued deliveries with
+// copies. It is guarded by the settler's mutex, which each settlement takes anyway.
 type republisher struct {
 	onFailure func(n int, err error)
 
-	unsettled map[uint64]*broker.Delivery // by Tag: the deliveries that must not return in place
-	requeued  []*broker.Delivery          // waiting for the goroutine
+	unsettled map[uint64]*broker.Delivery // deliveries that must not be requeued in place, by Tag
+	requeued  []*broker.Delivery          // deliveries waiting to be republished
 
 	wake    chan struct{}      // capacity 1; Settle sends; never closed
-	flushes chan chan struct{} // a flush; closed when done
+	flushes chan chan struct{} // flush requests; the goroutine closes each when it is done
 }
 
 func newRepublisher(r *broker.Republish) *republisher {
@@ -35,7 +35,8 @@ func newRepublisher(r *broker.Republish) *republisher {
 	}
 }
 
-// track remembers a new delivery if it must not return in place.
+// track restores the route of a new delivery, and remembers the delivery if requeueing it would need
+// a copy.
 func (s *settler) track(d *broker.Delivery) {
 	d.RestoreRoute()
 	if _, suspect := d.Headers[broker.HeaderSuspect]; suspect || d.Returns() > 0 {
@@ -45,12 +46,12 @@ func (s *settler) track(d *broker.Delivery) {
 	}
 }
 
-// intercept reports whether the republisher takes over a settlement.
+// intercept takes over a Requeue of a tracked delivery, and reports whether it did.
 func (r *republisher) intercept(x settlement) bool {
 	if r == nil || len(r.unsettled) == 0 {
 		return false
 	}
-	tag := uint64(x.lane)<<laneShift | x.tag
+	tag := uint64(x.channel)<<channelShift | x.tag
 	d := r.unsettled[tag]
 	delete(r.unsettled, tag)
 	if d == nil || x.verdict != broker.Requeue {
@@ -64,7 +65,7 @@ func (r *republisher) intercept(x settlement) bool {
 	return true
 }
 
-// runRepublisher republishes requeued deliveries until the consumer dies.
+// runRepublisher republishes requeued deliveries until the consumer ends.
 func (c *consumer) runRepublisher() {
 	s, r := c.settler, c.settler.republisher
 	for alive := true; alive; {
@@ -86,16 +87,16 @@ func (c *consumer) runRepublisher() {
 	}
 }
 
-// republish publishes copies and returns how to settle the originals: with an ack where the
-// copy is confirmed, and otherwise by returning them in place.
+// republish publishes copies and returns the settlements for the originals: Ack if the copy was
+// confirmed, and Requeue otherwise.
 func (c *consumer) republish(ctx context.Context, list []*broker.Delivery) []settlement {
 	var (
 		result []settlement
 		held   []*broker.Delivery
 	)
 	for _, d := range list {
-		// The broker has already taken back the deliveries of a lane that has ended.
-		if x := settlementOf(d.Tag, broker.Requeue); c.isDead() || c.lanes[x.lane].ended.Load() {
+		// The broker has already requeued the deliveries of a channel that has ended.
+		if x := settlementOf(d.Tag, broker.Requeue); c.isDead() || c.channels[x.channel].ended.Load() {
 			result = append(result, x)
 		} else {
 			held = append(held, d)
@@ -121,7 +122,7 @@ func (c *consumer) republish(ctx context.Context, list []*broker.Delivery) []set
 	return result
 }
 
-// flush returns when all that was settled before has been republished and written.
+// flush waits until all earlier settlements have been republished, if needed, and written.
 func (c *consumer) flush(ctx context.Context) error {
 	if r := c.settler.republisher; r != nil {
 		if err := awaitFlush(ctx, r.flushes, c.done); err != nil {
@@ -131,8 +132,8 @@ func (c *consumer) flush(ctx context.Context) error {
 	return c.settler.flush(ctx)
 }
 
-// takeTracked returns, in the order of delivery, the unsettled deliveries that must not
-// return in place. The settler has been stopped.
+// takeTracked removes and returns the unsettled deliveries that must not be requeued in place, in
+// delivery order. The settler must already be stopped.
 func (s *settler) takeTracked() []*broker.Delivery {
 	if s.republisher == nil {
 		return nil

@@ -14,13 +14,13 @@ import (
 	"github.com/magne-actors/magne-actors/broker"
 )
 
-// session is one connection for consuming, and one for publishing once there was
-// something to publish. It is never repaired: see the package comment.
+// session implements [broker.Session] with one connection for consuming, and a second one that the
+// first Publish opens. It never reconnects; the package comment explains why.
 type session struct {
-	d    Dialer
-	link *link // for consuming and declaring
-	pub  *publisher
-	made atomic.Int64 // consumers
+	d             Dialer
+	connection    *connection // for consuming and declaring
+	pub           *publisher
+	consumerCount atomic.Int64 // number of consumers created, used to name them
 
 	transientDenial atomic.Pointer[amqp091.Error] // the broker's reply, once it has denied a transient queue
 
@@ -39,24 +39,24 @@ var (
 	_ broker.Addressed = (*session)(nil)
 )
 
-func newSession(d Dialer, l *link) *session {
-	s := &session{d: d, link: l, done: make(chan struct{}), consumers: map[*consumer]struct{}{}}
+func newSession(d Dialer, l *connection) *session {
+	s := &session{d: d, connection: l, done: make(chan struct{}), consumers: map[*consumer]struct{}{}}
 	s.pub = newPublisher(s)
-	// Goroutines: the watch over one connection, counted in the session's WaitGroup; ends
-	// when it dies.
+	// Goroutines: watch the connection for closing and blocking. They are counted in the session's
+	// WaitGroup and exit when the connection closes.
 	s.wg.Go(func() {
-		s.die(l.cause(<-l.closed))
+		s.terminate(l.cause(<-l.closed))
 	})
 	s.wg.Go(func() {
 		for b := range l.blocks {
-			l.note(b)
+			l.noteBlocking(b)
 		}
 	})
 	return s
 }
 
-// die ends the session and everything of it. Only the first call counts.
-func (s *session) die(cause error) {
+// terminate ends the session, its consumers and its publisher. Only the first call has an effect.
+func (s *session) terminate(cause error) {
 	s.mu.Lock()
 	if s.dead {
 		s.mu.Unlock()
@@ -74,10 +74,10 @@ func (s *session) die(cause error) {
 	s.mu.Unlock()
 
 	for c := range consumers {
-		c.die(err)
+		c.terminate(err)
 	}
-	s.link.wire.abort()
-	s.pub.die()
+	s.connection.socket.abort()
+	s.pub.terminate()
 	close(s.done)
 }
 
@@ -94,13 +94,13 @@ func (s *session) Err() error {
 	return s.err
 }
 
-// Blocked implements [broker.Session]. The broker blocks connections that publish;
-// ours for consuming does not, but what it says is heard.
+// Blocked implements [broker.Session]. The broker normally blocks only connections that publish, but
+// Blocked checks the connection for consuming too.
 func (s *session) Blocked() (reason string, since time.Time) {
-	links := []*link{s.link}
+	links := []*connection{s.connection}
 	s.pub.mu.Lock()
-	if s.pub.link != nil && !s.pub.link.isDone() {
-		links = append(links, s.pub.link.link)
+	if s.pub.connection != nil && !s.pub.connection.isDone() {
+		links = append(links, s.pub.connection.connection)
 	}
 	s.pub.mu.Unlock()
 	for _, l := range links {
@@ -111,14 +111,15 @@ func (s *session) Blocked() (reason string, since time.Time) {
 	return reason, since
 }
 
-// usable returns why nothing can be started on the session any more.
+// usable returns an error if the session is closing or has ended.
 func (s *session) usable() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.usableLocked()
 }
 
-// spawn runs f in a goroutine of the session, while it lives.
+// spawn runs f on a goroutine that the session waits for. It returns an error if the session is
+// closing or has ended.
 func (s *session) spawn(f func()) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -139,8 +140,8 @@ func (s *session) usableLocked() error {
 	return nil
 }
 
-// enlist makes c die with the session.
-func (s *session) enlist(c *consumer) error {
+// register adds c to the consumers that end with the session.
+func (s *session) register(c *consumer) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err := s.usableLocked(); err != nil {
@@ -156,8 +157,8 @@ func (s *session) forget(c *consumer) {
 	delete(s.consumers, c)
 }
 
-// Close implements [broker.Session]. When ctx ends first it returns an error
-// that says what was cut off; the session is closed all the same.
+// Close implements [broker.Session]. If ctx ends first, Close still closes the session, and returns
+// an error that says what was left unfinished.
 func (s *session) Close(ctx context.Context) error {
 	s.mu.Lock()
 	again := s.closing
@@ -179,16 +180,16 @@ func (s *session) Close(ctx context.Context) error {
 	wg.Wait()
 	errs[len(consumers)] = s.pub.close(ctx) // after the consumers, which may republish
 	for _, c := range consumers {
-		c.die(nil)
+		c.terminate(nil)
 	}
-	s.link.close(ctx)
-	s.die(nil)
+	s.connection.close(ctx)
+	s.terminate(nil)
 	s.await(ctx)
 	return errors.Join(errs...)
 }
 
-// await waits for the goroutines of the session, at most until ctx ends: a
-// callback may break its promise not to block.
+// await waits for the session's goroutines, but only until ctx ends, in case a user's callback
+// blocks.
 func (s *session) await(ctx context.Context) {
 	ended := make(chan struct{})
 	go func() {
@@ -203,11 +204,11 @@ func (s *session) await(ctx context.Context) {
 
 // Consume implements [broker.Session].
 func (s *session) Consume(ctx context.Context, src broker.Source) (broker.Consumer, error) {
-	if src.Credit < 1 || src.Credit > maxLanes*maxPrefetch {
-		return nil, fmt.Errorf("amqp: consume %q: credit %d is not in 1..%d", src.Queue.Name, src.Credit, maxLanes*maxPrefetch)
+	if src.Credit < 1 || src.Credit > maxConsumerChannels*maxPrefetch {
+		return nil, fmt.Errorf("amqp: consume %q: credit %d is not in 1..%d", src.Queue.Name, src.Credit, maxConsumerChannels*maxPrefetch)
 	}
-	// amqp091-go's calls know no context: they end with the broker's answer or
-	// with the connection. When ctx is faster, what they made is thrown away.
+	// amqp091-go's calls take no context and return only when the broker replies or the connection
+	// closes. Run them on a goroutine, and close the new consumer if ctx ends first.
 	type result struct {
 		c   *consumer
 		err error
@@ -219,9 +220,9 @@ func (s *session) Consume(ctx context.Context, src broker.Source) (broker.Consum
 		case results <- result{c, err}:
 		case <-taken:
 			if err == nil {
-				closing, cancel := context.WithTimeout(context.Background(), confirmPatience)
+				closing, cancel := context.WithTimeout(context.Background(), republishTimeout)
 				defer cancel()
-				_ = c.Close(closing) // it may have got messages that must not return in place
+				_ = c.Close(closing) // it may have received messages that need to be republished
 			}
 		}
 	})
@@ -254,7 +255,7 @@ func (s *session) consume(src broker.Source) (*consumer, error) {
 
 // Declare implements [broker.Session].
 func (s *session) Declare(ctx context.Context, q broker.Queue) error {
-	result := make(chan error, 1)                                // amqp091-go's calls know no context
+	result := make(chan error, 1)                                // amqp091-go's calls take no context
 	err := s.spawn(func() { result <- s.explain(s.declare(q)) }) //nolint:contextcheck // a declaration ends with the session, not with this call
 	if err != nil {
 		return fmt.Errorf("amqp: declare %q: %w", q.Name, err)
@@ -267,23 +268,23 @@ func (s *session) Declare(ctx context.Context, q broker.Queue) error {
 	}
 }
 
-// unanswered is the error of a call that ctx has ended. RabbitMQ keeps what is asked of
-// a quorum queue without a leader until it has one, on a connection that is well.
+// unanswered returns the error for a call whose context ended before the broker replied. While a
+// quorum queue has no leader, RabbitMQ delays requests for it even though the connection is healthy.
 func unanswered(ctx context.Context, what, queue string) error {
 	if err := ctx.Err(); !errors.Is(err, context.DeadlineExceeded) {
 		return fmt.Errorf("amqp: %s %q: %w", what, queue, err)
 	}
-	return fmt.Errorf("amqp: %s %q: no answer of the broker (%w): a quorum queue gives none while it has no leader; `rabbitmq-queues quorum_status %s` tells",
+	return fmt.Errorf("amqp: %s %q: no reply from the broker (%w): a quorum queue does not reply while it has no leader; check with `rabbitmq-queues quorum_status %s`",
 		what, queue, ctx.Err(), queue)
 }
 
-// explain replaces an error that only says "closed" by why the session died.
-// amqp091-go tells callers first, and us a moment later. It says of a broker with a low
-// channel_max what to do.
+// explain improves two errors of amqp091-go. It adds advice to ErrChannelMax, and replaces ErrClosed
+// with the reason why the session ended. It waits briefly for that reason, because amqp091-go fails
+// pending calls before it notifies the session.
 func (s *session) explain(err error) error {
 	if errors.Is(err, amqp091.ErrChannelMax) {
 		return fmt.Errorf("%w: all pools consume on one connection, and the broker allows it %d channels (channel_max): raise that in rabbitmq.conf, "+
-			"lower watermarks.high, or spread the pools over several instances", err, s.link.Config.ChannelMax)
+			"lower watermarks.high, or spread the pools over several instances", err, s.connection.Config.ChannelMax)
 	}
 	if !errors.Is(err, amqp091.ErrClosed) {
 		return err

@@ -11,49 +11,48 @@ import (
 	"github.com/magne-actors/magne-actors/broker"
 )
 
-// settler is the one goroutine that settles the deliveries of a consumer, and
-// the queue to it. Two goroutines that ack on one channel could overtake each
-// other, and a multiple-ack must not be overtaken.
+// settler queues the settlements of a consumer and writes them from a single goroutine. With several
+// goroutines, acks on one channel could be reordered, and the order matters for a multiple-ack.
 type settler struct {
-	lanes   []*lane
-	settled func(int)
+	channels []*consumerChannel
+	settled  func(int)
 
 	republisher *republisher // nil without Source.Republish
 
 	mu     sync.Mutex
 	queue  []settlement
-	wakeAt int  // length of queue that is worth waking the goroutine
-	dead   bool // takes nothing any more from Settle
-	gone   bool // the goroutine has counted what it drops
+	wakeAt int  // queue length at which add wakes the goroutine
+	dead   bool // stopped: Settle returns ErrStale
+	gone   bool // the goroutine has exited and reported the dropped settlements
 
 	wake    chan struct{}      // capacity 1
-	flushes chan chan struct{} // a flush; closed when done
-	ended   chan struct{}      // closed at the end of run
+	flushes chan chan struct{} // flush requests; the goroutine closes each when it is done
+	ended   chan struct{}      // closed when run returns
 
-	lastSent atomic.Pointer[time.Time] // when the newest frame was written; nil: never
+	lastSent atomic.Pointer[time.Time] // when the latest frame was written; nil if none was
 
-	// Of the goroutine.
+	// These fields are used only by the settler's goroutine.
 	spare  []settlement
 	frames []frame
-	dirty  []*lane // with something to plan
+	dirty  []*consumerChannel // channels with settlements that are not sent yet
 }
 
 type settlement struct {
-	lane    int
+	channel int
 	tag     uint64
 	verdict broker.Verdict
 }
 
 func settlementOf(tag uint64, v broker.Verdict) settlement {
-	return settlement{lane: int(tag >> laneShift), tag: tag & (1<<laneShift - 1), verdict: v}
+	return settlement{channel: int(tag >> channelShift), tag: tag & (1<<channelShift - 1), verdict: v}
 }
 
-func newSettler(lanes []*lane, settled func(int)) *settler {
+func newSettler(channels []*consumerChannel, settled func(int)) *settler {
 	if settled == nil {
 		settled = func(int) {}
 	}
 	return &settler{
-		lanes: lanes, settled: settled, wakeAt: 1,
+		channels: channels, settled: settled, wakeAt: 1,
 		wake:    make(chan struct{}, 1),
 		flushes: make(chan chan struct{}),
 		ended:   make(chan struct{}),
@@ -63,7 +62,7 @@ func newSettler(lanes []*lane, settled func(int)) *settler {
 // Settle implements [broker.Consumer].
 func (c *consumer) Settle(tag uint64, v broker.Verdict) error {
 	x := settlementOf(tag, v)
-	if x.lane >= len(c.lanes) || x.tag == 0 || x.tag > c.lanes[x.lane].last.Load() {
+	if x.channel >= len(c.channels) || x.tag == 0 || x.tag > c.channels[x.channel].last.Load() {
 		return fmt.Errorf("amqp: settle: %#x is not a delivery of this consumer", tag)
 	}
 	if v < broker.Ack || v > broker.Failed {
@@ -72,7 +71,7 @@ func (c *consumer) Settle(tag uint64, v broker.Verdict) error {
 	return c.settler.add(x)
 }
 
-// add queues x. It never blocks; the queue is bounded by the credit.
+// add queues x without blocking. The prefetch count limits the length of the queue.
 func (s *settler) add(x settlement) error {
 	s.mu.Lock()
 	if s.dead {
@@ -92,7 +91,7 @@ func (s *settler) add(x settlement) error {
 	return nil
 }
 
-// resume queues settlements that the republisher had taken over.
+// resume queues settlements that the republisher had intercepted.
 func (s *settler) resume(list []settlement) {
 	if len(list) == 0 {
 		return
@@ -114,15 +113,16 @@ func (s *settler) signal() {
 	}
 }
 
-// stop lets add refuse. The goroutine ends by its done channel.
+// stop makes add refuse further settlements. The goroutine keeps running until its done channel is
+// closed.
 func (s *settler) stop() {
 	s.mu.Lock()
 	s.dead = true
 	s.mu.Unlock()
 }
 
-// run settles until done is closed, and then counts what it drops. The caller
-// has called stop before it closes done.
+// run writes settlements until done is closed, and then reports the unsent ones as dropped. The
+// caller must call stop before it closes done.
 func (s *settler) run(done <-chan struct{}) {
 	defer close(s.ended)
 	timer := time.NewTimer(time.Hour)
@@ -152,23 +152,23 @@ func (s *settler) run(done <-chan struct{}) {
 	}
 }
 
-// pass takes the queue and sends what is due.
+// pass gives the queued settlements to the ack planners and sends the frames that are due.
 func (s *settler) pass(flush bool) {
 	s.mu.Lock()
 	batch := s.queue
 	s.queue = s.spare[:0]
-	s.wakeAt = math.MaxInt // awake
+	s.wakeAt = math.MaxInt // the goroutine is awake, so add need not wake it
 	s.mu.Unlock()
 
 	now, n := time.Now(), 0
 	for _, x := range batch {
-		l := s.lanes[x.lane]
+		l := s.channels[x.channel]
 		if !l.dirty {
 			l.dirty = true
 			s.dirty = append(s.dirty, l)
 		}
 		if !l.acks.settle(x.tag, x.verdict, now) {
-			n++ // settled twice: sending it again would close the channel
+			n++ // a duplicate: count it, but sending it would close the channel
 		}
 	}
 	s.spare = batch
@@ -192,9 +192,9 @@ func (s *settler) pass(flush bool) {
 	}
 }
 
-// sleep prepares for waiting: with nothing held, the first settlement wakes the
-// goroutine; with something held, its timer does, or a queue that is worth it.
-// It returns true when there is no reason to sleep.
+// sleep sets the queue length at which add wakes the goroutine. If no acks are held, that is the
+// first settlement. Otherwise the timer will wake the goroutine anyway, so it is a full batch. sleep
+// returns true if the queue is already that long.
 func (s *settler) sleep() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -205,15 +205,15 @@ func (s *settler) sleep() bool {
 	return len(s.queue) >= s.wakeAt
 }
 
-// batch is how many new settlements are worth a wake-up: enough for a frame, and
-// never so many that the broker runs out of room.
+// batch returns how many new settlements justify waking the goroutine: enough for a multiple-ack, but
+// at most half the prefetch count so that the broker can keep delivering.
 func (s *settler) batch() int {
-	return max(1, min(prefixBatch, s.lanes[0].prefetch/2))
+	return max(1, min(prefixBatch, s.channels[0].prefetch/2))
 }
 
-// send writes f. A failure means that the channel is dead: the lane's watcher
-// knows why, and the broker gives the deliveries to somebody else.
-func (l *lane) send(f frame) {
+// send writes f. An error means that the channel is closed. In that case consumer.watch reports the
+// reason, and the broker redelivers the messages.
+func (l *consumerChannel) send(f frame) {
 	if l.broken {
 		return
 	}
@@ -225,19 +225,19 @@ func (l *lane) send(f frame) {
 		err = l.ch.Nack(f.tag, false, true)
 	case broker.Reject:
 		err = l.ch.Reject(f.tag, false)
-	case broker.Failed: // RabbitMQ tells it from Requeue by the method
+	case broker.Failed: // RabbitMQ distinguishes Failed from Requeue by the AMQP method
 		err = l.ch.Reject(f.tag, true)
 	}
 	l.broken = err != nil
 }
 
-// drop counts what was queued or held when the consumer died.
+// drop reports to Source.Settled the settlements that were still unsent when the consumer ended.
 func (s *settler) drop() {
 	s.mu.Lock()
 	n := len(s.queue)
 	s.queue, s.gone = nil, true
 	s.mu.Unlock()
-	for _, l := range s.lanes {
+	for _, l := range s.channels {
 		n += l.acks.held + len(l.acks.urgent)
 	}
 	if n > 0 {
@@ -245,7 +245,7 @@ func (s *settler) drop() {
 	}
 }
 
-// flush returns when all that was queued before has been written.
+// flush waits until all previously queued settlements have been written.
 func (s *settler) flush(ctx context.Context) error {
 	return awaitFlush(ctx, s.flushes, s.ended)
 }

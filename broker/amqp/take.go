@@ -10,66 +10,68 @@ import (
 	"github.com/magne-actors/magne-actors/broker"
 )
 
-// Taking is a look at the messages of a queue from its head on, on a channel of its
-// own. The broker keeps each of them until it is acked: what is not, is back in the
-// queue after Close, or when the connection or the process ends, however that happens.
-// It is for one goroutine at a time.
+// Taking reads the messages of a queue from its head, on its own channel. The broker keeps each
+// message until it is acked. Unacked messages are requeued by Close, or when the connection or the
+// process ends for any reason. A Taking is not safe for concurrent use.
 //
-// A quorum queue counts each return towards its delivery limit. So a message that has
-// returned before is replaced by a copy at the end of the queue, as [broker.Republish]
-// describes. Call Pass for each message that stays, and KeepOrder after the last one.
+// A quorum queue counts each requeue towards its delivery limit. A message that has been requeued
+// before is therefore replaced with a copy at the end of the queue, as [broker.Republish] describes.
+// Call Pass for each message that stays in the queue, and KeepOrder after the last one.
 type Taking struct {
-	// Ready is how many messages were there at first.
+	// Ready is the number of ready messages in the queue when reading began.
 	Ready int
-	// Shared: at first the queue had consumers, who may have more. In a quorum queue
-	// everybody is one who has a message.
+	// Shared is true if the queue had consumers when reading began. They may hold messages that Ready
+	// does not count. A quorum queue counts every client that holds a message as a consumer.
 	Shared bool
-	// Most is how many of them Next is going to be called for, at most. What is not
-	// looked at is not taken: it would count as delivered. It is Ready at first.
+	// Most is the maximum number of messages that the caller will read with Next, and is initially
+	// Ready. It limits reading ahead, because a message that is fetched counts as delivered even if
+	// it is never read.
 	Most int
 
-	admin   *Admin
-	ch      *amqp091.Channel
-	queue   string
-	held    tags
-	batches []uint64 // the first tag of each
-	begins  bool     // the next one taken is the first of a batch
-	newest  uint64   // the tag of the last delivery
-	taken   int
-	bytes   int
-	picked  bool               // by Pick: there is nothing more to take
-	single  bool               // by basic.get only: a consumer has not got what it was to get
-	unsure  int                // acks since the last answer of the queue
-	next    []*broker.Delivery // taken, for Next
-	release func() bool
-	ctx     context.Context
+	admin           *Admin
+	ch              *amqp091.Channel
+	queue           string
+	held            tags
+	batches         []uint64 // first delivery tag of each batch
+	begins          bool     // the next delivery starts a new batch
+	newest          uint64   // tag of the latest delivery
+	taken           int
+	bytes           int
+	picked          bool               // created by Pick, so there is nothing more to fetch
+	single          bool               // use only basic.get, because a consumer received fewer messages than expected
+	unconfirmedAcks int                // number of acks sent since the last reply from the queue
+	next            []*broker.Delivery // fetched messages that Next has not returned yet
+	release         func() bool
+	ctx             context.Context
 
 	prepared bool
-	copier   *copier             // nil: all messages return in place
-	uncopied map[uint64]struct{} // tags; see Uncopied
+	copier   *copier             // nil if all messages are requeued in place
+	uncopied map[uint64]struct{} // tags of the messages that Uncopied counts
 }
 
 const (
-	// A basic.get of a quorum queue waits for its log, and RabbitMQ keeps a consumer for
-	// each message that it gave. So all but the first few come by consumers, each of which
-	// gets so many messages and is cancelled. They are in the memory of both sides.
+	// On a quorum queue, each basic.get waits for the queue's log, and RabbitMQ keeps a consumer for
+	// each message that it returns. Only the first firstByGet messages are therefore read that way.
+	// The rest is fetched in batches, each by a short-lived consumer. mostAhead and bytesAhead limit
+	// a batch, because both the client and the broker hold it in memory.
 	firstByGet = 16
 	mostAhead  = 1000
 	bytesAhead = 16 << 20
 )
 
-// Take begins to take messages. When ctx ends, the connection is cut and the Admin
-// is of no more use; the messages are back in the queue then. The error wraps
-// ErrCannotRepublish if reading is not safe.
+// Take starts reading the messages of a queue. When ctx ends, the connection is closed, the messages
+// are requeued, and the Admin can no longer be used. The error wraps ErrCannotRepublish if reading
+// could make the broker drop messages.
 func (a *Admin) Take(ctx context.Context, queue string) (*Taking, error) {
 	t, err := a.begin(ctx, queue)
 	if err != nil {
 		return nil, err
 	}
 	if t.Ready == 0 {
-		// A quorum queue without a leader says that it has none. A basic.get fails there.
+		// A quorum queue without a leader reports 0 messages. Detect that with basic.get, which fails
+		// in that case.
 		if err := t.get(); err != nil {
-			_ = t.Close() // err says more
+			_ = t.Close() // err is the more useful error
 			return nil, err
 		}
 		t.Ready = t.taken
@@ -78,15 +80,15 @@ func (a *Admin) Take(ctx context.Context, queue string) (*Taking, error) {
 	return t, nil
 }
 
-// begin opens the channel of a Taking, and decides how its messages return.
+// begin opens the channel of a Taking, and decides whether its messages need republishing.
 func (a *Admin) begin(ctx context.Context, queue string) (*Taking, error) {
 	t := &Taking{admin: a, queue: queue, ctx: ctx, uncopied: map[uint64]struct{}{}}
-	t.release = context.AfterFunc(ctx, a.link.wire.abort)
+	t.release = context.AfterFunc(ctx, a.connection.socket.abort)
 	var (
 		q   amqp091.Queue
 		err error
 	)
-	if t.ch, err = a.link.Channel(); err == nil {
+	if t.ch, err = a.connection.Channel(); err == nil {
 		q, err = t.ch.QueueDeclarePassive(queue, false, false, false, false, nil)
 	}
 	if err != nil {
@@ -96,14 +98,15 @@ func (a *Admin) begin(ctx context.Context, queue string) (*Taking, error) {
 	t.Ready, t.Shared = q.Messages, q.Consumers > 0
 	if t.Ready > 0 {
 		if err := t.prepare(); err != nil {
-			_ = t.Close() // nothing was taken
+			_ = t.Close() // no message was fetched
 			return nil, err
 		}
 	}
 	return t, nil
 }
 
-// prepare decides how messages return. An empty queue does without the connection that this takes.
+// prepare decides, once, whether messages are republished or requeued in place. That can open a
+// second connection, so it is not called while the queue is empty.
 func (t *Taking) prepare() (err error) {
 	if !t.prepared {
 		t.prepared = true
@@ -119,7 +122,7 @@ func (t *Taking) Next() (*broker.Delivery, error) {
 			return nil, err
 		}
 	}
-	for len(t.next) == 0 { // again if only copies of this Taking have come
+	for len(t.next) == 0 { // repeat if all fetched messages were this Taking's own copies
 		before := t.newest
 		if err := t.more(); err != nil || t.newest == before {
 			return nil, err
@@ -130,7 +133,7 @@ func (t *Taking) Next() (*broker.Delivery, error) {
 	return d, nil
 }
 
-// more takes at least one message, if one is ready.
+// more fetches at least one message, if the queue has one ready.
 func (t *Taking) more() error {
 	if n := t.ahead(); n > 1 && !t.picked {
 		if err := t.fetch(n); err != nil || len(t.next) > 0 {
@@ -140,8 +143,8 @@ func (t *Taking) more() error {
 	return t.get()
 }
 
-// ahead is how many messages to take at once: as many as were taken before, so that a
-// short look takes few, within what the memory has room for.
+// ahead returns the size of the next batch. It is at most the number of messages fetched so far, so
+// that a short read fetches few extra messages, and it stays within the memory limits.
 func (t *Taking) ahead() int {
 	if t.single || t.taken < firstByGet {
 		return 1
@@ -149,8 +152,8 @@ func (t *Taking) ahead() int {
 	return min(t.taken, t.Most-t.taken, mostAhead, bytesAhead*t.taken/(t.bytes+1))
 }
 
-// fetch takes n messages by a consumer, or fewer where somebody else has taken the rest
-// or it has expired.
+// fetch receives n messages through a short-lived consumer. It receives fewer if other consumers have
+// taken the rest or they have expired.
 func (t *Taking) fetch(n int) error {
 	what := "get messages of"
 	if err := t.ch.Qos(n, 0, false); err != nil {
@@ -166,13 +169,14 @@ func (t *Taking) fetch(n int) error {
 	if err != nil {
 		return t.failed(what, err)
 	}
-	// It has no credit left, so that nothing is on its way when it is cancelled. If fewer
-	// have come, one may be: it goes back with the others, and nobody has seen it.
+	// After n messages the consumer has reached its prefetch count, so no delivery is in flight when
+	// it is cancelled. After fewer, one may be in flight and may never be read. It is then requeued
+	// with the others.
 	t.single = got < n
 	if err := t.ch.Cancel(tag, false); err != nil {
 		return t.failed(what, err)
 	}
-	t.unsure = 0 // the cancel has gone through the queue's log, as a basic.get does
+	t.unconfirmedAcks = 0 // like basic.get, the cancel went through the queue's log after the acks
 	for d := range in {
 		t.take(&d)
 	}
@@ -180,15 +184,15 @@ func (t *Taking) fetch(n int) error {
 }
 
 const (
-	lull     = 50 * time.Millisecond // without a message, until the queue is asked how many it has
-	lulls    = 4                     // that it must have none
-	patience = 100                   // lulls, however many it has
+	idleInterval   = 50 * time.Millisecond // time without a delivery before the queue's length is checked
+	maxEmptyChecks = 4                     // stop waiting after this many checks found the queue empty
+	maxIdleChecks  = 100                   // stop waiting after this many checks, even if it has messages
 )
 
 func (t *Taking) receive(in <-chan amqp091.Delivery, n int) (got int, err error) {
-	silence := time.NewTimer(lull)
+	silence := time.NewTimer(idleInterval)
 	defer silence.Stop()
-	for quiet, empty := 0, 0; got < n && quiet < patience && empty < lulls; {
+	for quiet, empty := 0, 0; got < n && quiet < maxIdleChecks && empty < maxEmptyChecks; {
 		select {
 		case d, ok := <-in:
 			if !ok {
@@ -205,12 +209,12 @@ func (t *Taking) receive(in <-chan amqp091.Delivery, n int) (got int, err error)
 				empty++
 			}
 		}
-		silence.Reset(lull)
+		silence.Reset(idleInterval)
 	}
 	return got, nil
 }
 
-// get takes a message, if one is ready.
+// get fetches one message with basic.get, if the queue has one ready.
 func (t *Taking) get() error {
 	if t.picked {
 		return nil
@@ -219,8 +223,8 @@ func (t *Taking) get() error {
 	if err != nil {
 		return t.failed("get a message of", err)
 	}
-	if t.unsure = 0; ok {
-		err = t.prepare() // if the queue was empty at first
+	if t.unconfirmedAcks = 0; ok {
+		err = t.prepare() // needed if the queue was empty when reading began
 		t.begins = true
 		t.take(&d)
 	}
@@ -235,7 +239,7 @@ func (t *Taking) take(d *amqp091.Delivery) {
 	t.newest = d.DeliveryTag
 	m := fromDelivery(d, d.DeliveryTag, t.queue)
 	if t.copier.isOwn(m) {
-		return // it was read as the original, and returns in place
+		return // the caller has already read the original; this copy is requeued in place
 	}
 	m.RestoreRoute()
 	t.track(m)
@@ -244,12 +248,13 @@ func (t *Taking) take(d *amqp091.Delivery) {
 	t.next = append(t.next, m)
 }
 
-// Ack removes a message from the queue. It is certain that the broker has done so
-// when Close returns no error; otherwise the message may be back in the queue.
+// Ack removes a message from the queue. The removal is certain only once Close has returned nil.
+// Otherwise the message may be requeued.
 //
-// A channel of RabbitMQ keeps back what it has for a quorum queue beyond 32 commands on
-// their way, and forgets it when it is closed: messages that were acked come back. A
-// basic.get goes through the same log, and when it is answered, all before it is done.
+// A RabbitMQ channel has at most 32 commands in flight to a quorum queue. It buffers the rest and
+// drops them when it is closed, so acked messages could reappear. Ack therefore sends a basic.get at
+// intervals. That goes through the same log, so its reply proves that the earlier acks were
+// processed.
 func (t *Taking) Ack(tag uint64) error {
 	if t.copier != nil {
 		delete(t.copier.tracked, tag)
@@ -258,7 +263,8 @@ func (t *Taking) Ack(tag uint64) error {
 	return t.ack(tag)
 }
 
-// ack acks one message, or with one command the first few that are held.
+// ack acks the given tags with one command. If there are several, they must be the lowest tags that
+// are held.
 func (t *Taking) ack(list ...uint64) error {
 	if err := t.ch.Ack(list[len(list)-1], len(list) > 1); err != nil {
 		return t.failed("ack a message of", err)
@@ -266,36 +272,35 @@ func (t *Taking) ack(list ...uint64) error {
 	for _, tag := range list {
 		t.held.remove(tag)
 	}
-	if t.unsure++; t.unsure < returnedAtOnce {
+	if t.unconfirmedAcks++; t.unconfirmedAcks < requeueBatch {
 		return nil
 	}
 	return t.get()
 }
 
-// Close puts back what was not acked, in the order in which it was taken. A classic
-// queue and the embedded broker have each message in its old place then. A quorum
-// queue of RabbitMQ has them behind all that was not taken, when it has no
-// delivery limit. Messages that are republished are at the end of the queue; if that
-// fails, they return in place and Close returns the error.
+// Close requeues the unacked messages in the order in which they were read. In a classic queue and in
+// the embedded broker, each message returns to its old position. A RabbitMQ quorum queue without a
+// delivery limit puts them behind the unread messages. Republished messages go to the end of the
+// queue. If republishing fails, they are requeued in place and Close returns the error.
 func (t *Taking) Close() error {
 	defer t.release()
 	copying := t.copier != nil && t.copier.begun
-	if t.unsure > 0 && !copying { // or it would take a copy, and return it out of order
+	if t.unconfirmedAcks > 0 && !copying { // while copying, get could fetch a copy and requeue it out of order
 		if err := t.get(); err != nil {
 			return err
 		}
 	}
 	var notCopied error
-	for again := true; again; { // acks take further messages
+	for again := true; again; { // acking can fetch more messages, which may need copies too
 		notCopied = t.republishRest()
 		again = notCopied == nil && t.copier != nil && len(t.copier.tracked) > 0
 	}
-	err := t.putBack()
-	if err == nil && t.unsure > 0 {
+	err := t.requeueHeld()
+	if err == nil && t.unconfirmedAcks > 0 {
 		err = t.awaitAcks()
 	}
 	if err == nil {
-		err = t.ch.Close() // waits until the broker has done all before
+		err = t.ch.Close() // waits until the broker has processed all earlier commands
 	}
 	if err != nil {
 		return t.failed("put messages back in", err)

@@ -14,27 +14,27 @@ import (
 )
 
 const (
-	// KeepOrder republishes the unread rest of a queue only up to this size. The bytes are
+	// KeepOrder republishes the unread rest of a queue only up to this size. The size in bytes is
 	// estimated from the messages that were read.
 	maxRest      = 10_000
 	maxRestBytes = 256 << 20
 )
 
-// copier is the part of a Taking that replaces messages by copies, so that reading them does
-// not use up the queue's delivery limit.
+// copier is the part of a Taking that replaces messages with copies, so that reading them does not
+// use up the queue's delivery limit.
 type copier struct {
 	session *session
-	// id marks the copies. A queue with priorities delivers them before older messages, and
-	// the Taking must not read them again.
+	// id marks this Taking's copies so that it does not read them again. A priority queue can deliver
+	// them before older messages.
 	id string
 
-	tracked map[uint64]*broker.Delivery // by tag: need a copy, unless the caller acks them
-	passed  []*broker.Delivery          // need a copy now
-	// begun is set by the first message that needs a copy. All later ones get a copy too,
-	// or they would return ahead of it.
+	tracked map[uint64]*broker.Delivery // messages that need a copy unless the caller acks them, by tag
+	passed  []*broker.Delivery          // messages that are ready to be republished
+	// begun is set by the first message that needs a copy. All later messages get a copy too, because
+	// they would otherwise end up ahead of it in the queue.
 	begun bool
-	// full is set when the queue has refused a copy. The rest waits for Close, because each
-	// message that is held makes room.
+	// full is set when the queue has refused a copy. Further copies wait until Close, because each
+	// message that is fetched in the meantime frees space under the queue's length limit.
 	full bool
 }
 
@@ -42,13 +42,14 @@ func newCopier(s *session) *copier {
 	return &copier{session: s, id: rand.Text(), tracked: map[uint64]*broker.Delivery{}}
 }
 
-// isOwn reports whether a delivery, as it came from the broker, is a copy that c has published.
+// isOwn reports whether d is a copy that c has published. Call it before RestoreRoute, which removes
+// the mark.
 func (c *copier) isOwn(d *broker.Delivery) bool {
 	route, _ := d.Headers[broker.HeaderRoute].([]any)
 	return c != nil && len(route) == 3 && route[2] == c.id
 }
 
-// track remembers a delivery if it must not return in place.
+// track remembers a delivery if it needs a copy and must not be requeued in place.
 func (t *Taking) track(d *broker.Delivery) {
 	c := t.copier
 	if c == nil {
@@ -67,8 +68,8 @@ func (t *Taking) track(d *broker.Delivery) {
 	}
 }
 
-// Pass says that a message will not be acked, so that it can be republished before Close.
-// A message that needs a copy stays in memory until it is acked or passed.
+// Pass declares that a message will not be acked, so that it can be republished before Close. A
+// message that needs a copy stays in memory until it is acked or passed.
 func (t *Taking) Pass(tag uint64) {
 	if c := t.copier; c != nil && c.tracked[tag] != nil {
 		c.passed = append(c.passed, c.tracked[tag])
@@ -76,13 +77,13 @@ func (t *Taking) Pass(tag uint64) {
 	}
 }
 
-// Uncopied is how many messages return in place although they have returned before, because
-// their headers cannot be read or sent. It is complete after Close.
+// Uncopied returns how many messages needed a copy but were requeued in place, because their headers
+// cannot be decoded or sent. The count is final after Close.
 func (t *Taking) Uncopied() int { return len(t.uncopied) }
 
-// KeepOrder passes the unread messages if those before them are republished, so that the queue
-// keeps its order. It does nothing if the rest is large or the queue has consumers. It ends
-// early when ctx does. Call it after the last Next.
+// KeepOrder reads and republishes the rest of the queue if earlier messages were republished, so that
+// the queue keeps its order. It does nothing if the rest is large or the queue has consumers. It
+// stops early if ctx ends. Call it after the last Next.
 func (t *Taking) KeepOrder(ctx context.Context) error {
 	rest := t.Ready - t.taken
 	if t.copier == nil || !t.copier.begun || t.Shared || rest > maxRest || rest*(t.bytes/t.taken) > maxRestBytes {
@@ -99,8 +100,8 @@ func (t *Taking) KeepOrder(ctx context.Context) error {
 	return nil
 }
 
-// republishPassed republishes what was passed before more is taken, so that a process that is
-// killed holds few messages that have returned before.
+// republishPassed republishes the passed messages before more are fetched. If the process is killed,
+// only a few messages that needed a copy are then requeued in place.
 func (t *Taking) republishPassed() error {
 	c := t.copier
 	if c == nil || c.full {
@@ -113,7 +114,7 @@ func (t *Taking) republishPassed() error {
 	return err
 }
 
-// republishRest republishes all that needs a copy and was not acked.
+// republishRest republishes all unacked messages that need a copy.
 func (t *Taking) republishRest() error {
 	c := t.copier
 	if c == nil {
@@ -125,8 +126,8 @@ func (t *Taking) republishRest() error {
 	return t.republish()
 }
 
-// republish publishes copies of what was passed and acks the originals. A message whose copy
-// was not confirmed stays in the list.
+// republish publishes copies of the passed messages and acks the originals. A message whose copy was
+// not confirmed stays in the list.
 func (t *Taking) republish() error {
 	c := t.copier
 	if len(c.passed) == 0 {
@@ -137,7 +138,7 @@ func (t *Taking) republish() error {
 		copies[i] = d.Republication()
 		copies[i].Headers[broker.HeaderRoute] = []any{d.Exchange, d.RoutingKey, c.id}
 		if n, ok := d.Headers[broker.HeaderReturns]; ok {
-			copies[i].Headers[broker.HeaderReturns] = n // reading must not clear a pool's suspicion
+			copies[i].Headers[broker.HeaderReturns] = n // pools use this count to detect crashes, so reading must not reset it
 		}
 	}
 	var (
@@ -165,7 +166,8 @@ func (t *Taking) republish() error {
 	return nil
 }
 
-// ackAll acks messages, with one command if no other message before them is held.
+// ackAll acks the given tags. It uses a single multiple-ack for those that have no other held message
+// before them.
 func (t *Taking) ackAll(list []uint64) error {
 	slices.Sort(list)
 	n := 0
@@ -189,11 +191,12 @@ func (t *Taking) ackAll(list []uint64) error {
 }
 
 // awaitAcks waits until a quorum queue no longer counts this Taking as a consumer, which it does
-// until the last ack has arrived. Otherwise the next reader would report somebody else.
+// until the last ack has arrived. Otherwise the next reader would wrongly report that the queue has
+// another consumer.
 func (t *Taking) awaitAcks() error {
 	tick := time.NewTicker(time.Millisecond)
 	defer tick.Stop()
-	for end := time.Now().Add(returnTime); !t.Shared && time.Now().Before(end); <-tick.C {
+	for end := time.Now().Add(requeueTimeout); !t.Shared && time.Now().Before(end); <-tick.C {
 		q, err := t.ch.QueueDeclarePassive(t.queue, false, false, false, false, nil)
 		if err != nil || q.Consumers == 0 {
 			return err

@@ -11,19 +11,21 @@ import (
 	"github.com/magne-actors/magne-actors/broker"
 )
 
-// ErrCannotRepublish means that a queue was not read: it may have a delivery limit, and the
-// broker accepts no copies from this user now. See [Admin.ReturnInPlace].
+// ErrCannotRepublish means that a queue was not read, because it may have a delivery limit and this
+// user cannot currently publish copies of its messages. See [Admin.ReturnInPlace].
 var ErrCannotRepublish = errors.New("reading could make the broker drop messages at their delivery limit, because they cannot be republished")
 
-// ReturnInPlace has later calls of Take, Pick and Peek return all messages in place. That needs
-// no permission to publish, but each read counts towards the delivery limit of a quorum queue.
+// ReturnInPlace makes later calls of Take, Pick and Peek requeue all messages instead of republishing
+// them. That needs no permission to publish, but each read counts towards the delivery limit of a
+// quorum queue.
 func (a *Admin) ReturnInPlace() { a.inPlace = true }
 
-// copierFor returns what keeps the messages of a queue below its delivery limit, or nil if
-// they can return in place. The decision comes before reading: a message shows its count only
-// when it is delivered, and by then it may be at the limit.
+// copierFor returns a copier that keeps a queue's messages below its delivery limit, or nil if they
+// can be requeued in place. This must be decided before reading: a message's delivery count is
+// visible only once it is delivered, and by then it may be at the limit.
 func (a *Admin) copierFor(ctx context.Context, queue string) (*copier, error) {
-	// A copy would start its delay again, and delay queues allow 1,000,000 deliveries.
+	// Delay queues need no copier: they allow 1,000,000 deliveries, and a copy would restart its
+	// delay.
 	if a.inPlace || strings.HasPrefix(queue, delayExchanges) || a.isPlainEmbedded(ctx, queue) {
 		return nil, nil //nolint:nilnil // no copier is needed
 	}
@@ -40,8 +42,8 @@ func (a *Admin) copierFor(ctx context.Context, queue string) (*copier, error) {
 	return nil, fmt.Errorf("amqp: read queue %q: %w: %w", queue, ErrCannotRepublish, err)
 }
 
-// publisher returns a session that the broker accepts publications from. It is a second
-// connection, so that an alarm cannot keep the first one from returning messages.
+// publisher returns a session on which the broker accepts publications. It uses a second connection,
+// so that an alarm cannot stop the first one from requeueing messages.
 func (a *Admin) publisher(ctx context.Context) (*session, error) {
 	if a.copies != nil {
 		return a.copies, nil
@@ -63,19 +65,20 @@ func (a *Admin) publisher(ctx context.Context) (*session, error) {
 
 func closePublisher(ctx context.Context, s *session) {
 	if _, since := s.Blocked(); !since.IsZero() {
-		s.link.wire.abort() // the broker would not answer
+		s.connection.socket.abort() // a blocked connection would get no reply to its close
 	}
-	_ = s.Close(ctx) // no confirm matters any more
+	_ = s.Close(ctx) // outstanding confirms no longer matter
 }
 
-// isPlainEmbedded reports whether a queue is a dead-letter queue of the embedded broker with
-// our arguments. That broker has neither policies nor a default limit.
+// isPlainEmbedded reports whether a queue is a dead-letter queue on the embedded broker with our
+// default arguments. Such a queue has no delivery limit, because that broker has neither policies nor
+// a default limit.
 func (a *Admin) isPlainEmbedded(ctx context.Context, queue string) bool {
 	work, isDead := strings.CutPrefix(queue, DeadQueue(""))
 	if !isDead || !a.Picks() {
 		return false
 	}
-	for _, q := range []*broker.Queue{deadQueue(work), forgetful(work)} {
+	for _, q := range []*broker.Queue{deadQueue(work), expiringDeadQueue(work)} {
 		if seen, err := a.LookQueue(ctx, QueueSpec{Name: queue, Durable: true, Args: q.Args}); err == nil && seen.Presence == Same {
 			return true
 		}
@@ -83,9 +86,9 @@ func (a *Admin) isPlainEmbedded(ctx context.Context, queue string) bool {
 	return false
 }
 
-// isClassic reports whether RabbitMQ says that a queue is a classic one, which has no delivery
-// limit. It names the type when it refuses a consumer with an argument for streams. Unlike a
-// declaration, that needs only the permission to read.
+// isClassic reports whether RabbitMQ identifies a queue as a classic queue, which has no delivery
+// limit. RabbitMQ names the queue type when it refuses a consumer with a stream argument. Unlike a
+// declaration, this needs only the read permission.
 func (a *Admin) isClassic(ctx context.Context, queue string) bool {
 	if product, _ := a.Product(); product != rabbitMQ {
 		return false

@@ -16,16 +16,16 @@ import (
 	amqp091 "github.com/rabbitmq/amqp091-go"
 )
 
-// uri is a broker's URL.
+// uri is a parsed broker URL.
 type uri struct {
 	amqp091.URI
-	plain string // the URL as amqp://, for the library: TLS is ours, below the filter
+	plain string // the URL with the scheme amqp, so that amqp091-go does no TLS; see secure
 }
 
 var errURL = errors.New("amqp: the broker URL is not valid: it must look like amqp://user:password@host:5672/vhost, special characters percent-encoded")
 
-// parse reads a URL. Its error does not quote it, password and all, as that of
-// the library does.
+// parse parses a broker URL. Unlike amqp091-go's error, its error does not quote the URL, which may
+// contain a password.
 func parse(text string) (uri, error) {
 	u, err := amqp091.ParseURI(text)
 	if err != nil || !wellFormed(text) {
@@ -35,12 +35,12 @@ func parse(text string) (uri, error) {
 	return uri{URI: u, plain: "amqp:" + rest}, nil
 }
 
-// ValidURL reports whether a session can be dialled with the URL: an error of Dial that
-// nothing but another URL mends is known before it.
+// ValidURL reports whether text is a valid broker URL. Use it to detect a malformed URL before
+// calling Dial.
 func ValidURL(text string) bool { _, err := parse(text); return err == nil }
 
-// wellFormed refuses what is most likely the end of a password that is not
-// percent-encoded: what stands before it would be taken for a host, and shown.
+// wellFormed rejects URLs that probably contain a password that is not percent-encoded. Part of that
+// password would be parsed as the host and shown in error messages.
 func wellFormed(text string) bool {
 	u, err := url.Parse(text)
 	if err != nil || u.Fragment != "" {
@@ -52,11 +52,11 @@ func wellFormed(text string) bool {
 
 func (u *uri) address() string { return net.JoinHostPort(u.Host, strconv.Itoa(u.Port)) }
 
-// secure does the TLS handshake over wire, where the URL asks for it, and puts
-// the filter on top.
-func (d Dialer) secure(ctx context.Context, wire *coalescer, u uri) (*headerFilter, error) {
+// secure performs the TLS handshake if the scheme is amqps, and wraps the result in a headerFilter.
+// TLS is done here and not by amqp091-go because the filter needs the decrypted data.
+func (d Dialer) secure(ctx context.Context, socket *coalescer, u uri) (*headerFilter, error) {
 	if u.Scheme != "amqps" {
-		return newHeaderFilter(wire), nil
+		return newHeaderFilter(socket), nil
 	}
 	config := d.TLS.Clone()
 	if config == nil {
@@ -68,28 +68,28 @@ func (d Dialer) secure(ctx context.Context, wire *coalescer, u uri) (*headerFilt
 	if config.ServerName == "" {
 		config.ServerName = u.Host
 	}
-	client := tls.Client(wire, config)
+	client := tls.Client(socket, config)
 	if err := client.HandshakeContext(ctx); err != nil {
 		if strings.Contains(err.Error(), "protocol version") {
-			err = fmt.Errorf("%w: the broker may know no newer TLS than 1.2 (broker.tls.min_version, tls.Config.MinVersion)", err)
+			err = fmt.Errorf("%w: the broker may not support TLS 1.3; try allowing TLS 1.2 (broker.tls.min_version, tls.Config.MinVersion)", err)
 		}
 		return nil, err
 	}
 	return newHeaderFilter(client), nil
 }
 
-// tlsConfig is what the query of the URL asks for: cacertfile, certfile, keyfile
-// and server_name_indication, as in other clients of RabbitMQ.
+// tlsConfig builds a TLS configuration from the URL's query parameters cacertfile, certfile, keyfile
+// and server_name_indication, as other RabbitMQ clients do.
 func (u *uri) tlsConfig() (*tls.Config, error) {
 	config := &tls.Config{ServerName: u.ServerName, MinVersion: tls.VersionTLS13}
 	if u.CACertFile != "" {
 		pem, err := os.ReadFile(u.CACertFile)
 		if err != nil {
-			return nil, fmt.Errorf("authorities: %w", err)
+			return nil, fmt.Errorf("read the CA certificates: %w", err)
 		}
 		config.RootCAs = x509.NewCertPool()
 		if !config.RootCAs.AppendCertsFromPEM(bytes.TrimPrefix(pem, []byte("\ufeff"))) {
-			return nil, fmt.Errorf("authorities: no certificate in %s", u.CACertFile)
+			return nil, fmt.Errorf("read the CA certificates: no certificate in %s", u.CACertFile)
 		}
 	}
 	if u.CertFile != "" && u.KeyFile != "" {

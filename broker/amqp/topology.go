@@ -11,17 +11,17 @@ import (
 	"github.com/magne-actors/magne-actors/broker"
 )
 
-// DeadExchange is the durable direct exchange that dead letters go to, from
-// RabbitMQ by the arguments of a [QuorumQueue] and from a worker that quarantines
-// a message. The routing key is the name of the queue that the message was in.
+// DeadExchange is the durable direct exchange for dead letters. RabbitMQ dead-letters to it because
+// of the arguments of a [QuorumQueue], and workers publish dead letters to it themselves. The routing
+// key is the name of the message's original queue.
 const DeadExchange = "magne.v1.dead"
 
-// DeadQueue returns the name of the queue that holds the dead letters of a queue.
+// DeadQueue returns the name of a queue's dead-letter queue.
 func DeadQueue(queue string) string { return DeadExchange + "." + queue }
 
-// QuorumQueue describes a durable work queue of ours: replicated, its dead
-// letters forwarded at least once, and a delivery limit as a safety net against
-// a message that kills its worker. Dead is the quorum queue of its dead letters.
+// QuorumQueue describes the default work queue. It is durable and replicated, dead-letters at least
+// once, and has a delivery limit as a last protection against messages that crash their worker. Its
+// dead-letter queue is a quorum queue too.
 func QuorumQueue(name string) broker.Queue {
 	return broker.Queue{
 		Name: name, Durable: true,
@@ -37,22 +37,22 @@ func QuorumQueue(name string) broker.Queue {
 	}
 }
 
-// MagneQueue describes a queue as magne declares it: direct exchange, queue and
-// routing key have one name, nothing is durable, no arguments. RabbitMQ does not
-// dead-letter from it; Dead is for what a worker quarantines.
+// MagneQueue describes a queue as magne declares it: not durable, without arguments, and with the
+// same name for the queue, its direct exchange and the routing key. RabbitMQ does not dead-letter
+// from it, so its dead-letter queue receives only what workers publish there.
 func MagneQueue(name string) broker.Queue {
 	return broker.Queue{Name: name, Exchange: name, Dead: deadQueue(name)}
 }
 
-// CeleryQueue describes a queue as Celery's workers and publishers declare it unless their
-// settings say otherwise: durable, classic, without arguments, bound to a direct exchange of
-// its name. Its dead letters are forgotten after a week: the framework has noted what failed.
+// CeleryQueue describes a queue as Celery declares it by default: durable, classic, without
+// arguments, and bound to a direct exchange of the same name. Its dead letters expire after a week,
+// because Celery records failures itself.
 func CeleryQueue(name string) broker.Queue {
-	return broker.Queue{Name: name, Durable: true, Exchange: name, Dead: forgetful(name)}
+	return broker.Queue{Name: name, Durable: true, Exchange: name, Dead: expiringDeadQueue(name)}
 }
 
-// DramatiqQueue describes a queue as Dramatiq declares it: durable, with the queue NAME.XQ for
-// its dead letters, which forgets them after a week.
+// DramatiqQueue describes a queue as Dramatiq declares it: durable, with the dead-letter queue
+// NAME.XQ, in which messages expire after a week.
 func DramatiqQueue(name string) broker.Queue {
 	dead := strings.TrimSuffix(name, ".DQ") + ".XQ"
 	return broker.Queue{
@@ -64,8 +64,8 @@ func DramatiqQueue(name string) broker.Queue {
 
 const week = 7 * 24 * time.Hour
 
-// forgetful is a queue for dead letters that keeps them for a week.
-func forgetful(name string) *broker.Queue {
+// expiringDeadQueue describes a dead-letter queue whose messages expire after a week.
+func expiringDeadQueue(name string) *broker.Queue {
 	q := deadQueue(name)
 	q.Args["x-message-ttl"] = int64(week / time.Millisecond)
 	return q
@@ -79,27 +79,28 @@ func deadQueue(name string) *broker.Queue {
 	}
 }
 
-// declare does what q.Declare asks for, dead letters first: a work queue must
-// not lead into the void.
+// declare creates or checks q according to q.Declare. The dead-letter queue comes first, so that the
+// work queue never exists without it.
 func (s *session) declare(q broker.Queue) error {
-	if why := lackingPriorities(&q, s.link.Properties); why != "" {
-		s.d.Logger.Warn("the broker does not keep to the priorities of the queue", "queue", q.Name, "why", why, "do", "use a classic queue")
+	if why := lackingPriorities(&q, s.connection.Properties); why != "" {
+		s.d.Logger.Warn("the broker does not fully support the priorities of the queue", "queue", q.Name, "why", why, "do", "use a classic queue")
 	}
 	if q.Dead != nil {
 		dead := *q.Dead
 		dead.Declare = q.Declare
 		err := s.declareOne(dead)
 		if dead.Declare == broker.DeclarePassive && errors.Is(err, broker.ErrDenied) {
-			// RabbitMQ 4.2.6 and 4.3.0 want the permission configure for this check, later versions any permission.
+			// This check needs the configure permission on RabbitMQ 4.2.6 and 4.3.0, and any
+			// permission on later versions.
 			s.d.Logger.Warn("cannot check the dead-letter queue", "queue", dead.Name, "err", err)
 			err = nil
 		}
 		if err != nil {
-			return fmt.Errorf("amqp: dead letters of %q: %w", q.Name, err)
+			return fmt.Errorf("amqp: dead-letter queue of %q: %w", q.Name, err)
 		}
 	}
 	if q.Declare == broker.DeclarePassive {
-		return nil // basic.consume fails when it is missing, and needs fewer rights
+		return nil // basic.consume fails if the queue is missing, and needs fewer permissions
 	}
 	return s.declareOne(q)
 }
@@ -126,8 +127,8 @@ func (s *session) declareOne(q broker.Queue) error {
 	}
 }
 
-// declaration declares one queue and its exchange. Every step has a channel of
-// its own: the broker answers a refusal by closing it.
+// declaration declares one queue and its exchange. Each step uses a new channel, because the broker
+// closes the channel when it refuses an operation.
 type declaration struct {
 	s    *session
 	q    broker.Queue
@@ -135,7 +136,7 @@ type declaration struct {
 }
 
 func (d declaration) step(what string, f func(*amqp091.Channel) error) error {
-	ch, err := d.s.link.Channel()
+	ch, err := d.s.connection.Channel()
 	if err != nil {
 		return classify(what, err)
 	}
@@ -148,7 +149,7 @@ func (d declaration) step(what string, f func(*amqp091.Channel) error) error {
 	return nil
 }
 
-// exist checks that the exchange and the queue are there.
+// exist checks that the exchange and the queue exist.
 func (d declaration) exist() error {
 	if x := d.q.Source(); x.Name != "" {
 		err := d.step(fmt.Sprintf("check exchange %q", x.Name), func(ch *amqp091.Channel) error {
@@ -164,8 +165,8 @@ func (d declaration) exist() error {
 	})
 }
 
-// create declares the exchange and the queue, which checks the arguments of
-// those that exist.
+// create declares the exchange and the queue. If they already exist, the broker checks that their
+// arguments match.
 func (d declaration) create() error {
 	if x := d.q.Source(); x.Name != "" {
 		err := d.step(fmt.Sprintf("declare exchange %q", x.Name), func(ch *amqp091.Channel) error {
@@ -175,7 +176,7 @@ func (d declaration) create() error {
 			return err
 		}
 	}
-	if mayDenyTransient(&d.q, d.s.link.Properties) {
+	if mayDenyTransient(&d.q, d.s.connection.Properties) {
 		if err := d.createTransient(); err != nil {
 			return err
 		}

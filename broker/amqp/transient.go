@@ -32,7 +32,7 @@ func deniesTransient(reply *amqp091.Error) bool {
 // first line of the reply: the rest is a general text, cut off after 255 bytes.
 func transientDenied(what string, reply *amqp091.Error) error {
 	text, _, _ := strings.Cut(reply.Reason, "\n")
-	return &meant{fmt.Errorf("amqp: %s: %w (%w); set %s in rabbitmq.conf and restart the broker, or use a durable queue",
+	return &taggedError{fmt.Errorf("amqp: %s: %w (%w); set %s in rabbitmq.conf and restart the broker, or use a durable queue",
 		what, ErrTransientDenied, &broker.ReplyError{Code: reply.Code, Text: text}, PermitTransient), broker.ErrTopology}
 }
 
@@ -54,12 +54,13 @@ func (d declaration) createTransient() error {
 	if broker.ErrorCode(err) != amqp091.NotFound {
 		return nil
 	}
-	// The setting lasts until the node restarts, which ends the session: asking once is enough.
+	// The setting cannot change until the node restarts, which ends the session, so a denial is
+	// cached.
 	denial := d.s.transientDenial.Load()
 	if denial == nil {
-		ctx, cancel := context.WithTimeout(context.Background(), dialPatience)
+		ctx, cancel := context.WithTimeout(context.Background(), dialTimeout)
 		defer cancel()
-		// Goroutines: cancels the declaration when the session dies; ends with this call.
+		// Goroutines: cancels the declaration if the session ends; exits when this call returns.
 		go func() {
 			select {
 			case <-d.s.done:
@@ -67,7 +68,7 @@ func (d declaration) createTransient() error {
 			case <-ctx.Done():
 			}
 		}()
-		reply, ok := replyOf(d.s.d.declareApart(ctx, QueueSpec{Name: d.q.Name, AutoDelete: d.q.AutoDelete}, d.args))
+		reply, ok := replyOf(d.s.d.declareOnNewConn(ctx, QueueSpec{Name: d.q.Name, AutoDelete: d.q.AutoDelete}, d.args))
 		if !ok || !deniesTransient(reply) {
 			return nil
 		}
@@ -77,13 +78,13 @@ func (d declaration) createTransient() error {
 	return transientDenied(fmt.Sprintf("declare queue %q", d.q.Name), denial)
 }
 
-// declareApart declares a queue on a new connection to d.URL, and closes that connection.
-func (d Dialer) declareApart(ctx context.Context, q QueueSpec, args amqp091.Table) error {
+// declareOnNewConn declares a queue on a new connection to d.URL, and closes that connection.
+func (d Dialer) declareOnNewConn(ctx context.Context, q QueueSpec, args amqp091.Table) error {
 	l, err := d.connect(ctx, "declare")
 	if err != nil {
 		return err
 	}
-	a := &Admin{d: d, link: l}
+	a := &Admin{d: d, connection: l}
 	defer a.Close(ctx)
 	return a.try(ctx, func(ch *amqp091.Channel) error {
 		_, err := ch.QueueDeclare(q.Name, q.Durable, q.AutoDelete, false, false, args)
@@ -105,7 +106,7 @@ func (a *Admin) MayDeclareTransient(ctx context.Context, name string) Grant {
 	if name == "" {
 		name = "magne.v1.nobody." + rand.Text()
 	}
-	switch reply, ok := replyOf(a.d.declareApart(ctx, QueueSpec{Name: name}, amqp091.Table{"x-queue-type": "quorum"})); {
+	switch reply, ok := replyOf(a.d.declareOnNewConn(ctx, QueueSpec{Name: name}, amqp091.Table{"x-queue-type": "quorum"})); {
 	case ok && deniesTransient(reply):
 		return Refused
 	case ok && reply.Code == amqp091.PreconditionFailed:

@@ -14,7 +14,7 @@ var applyCases = []testCase{
 	{name: "ApplyEnded", run: testApplyEnded},
 }
 
-// exchange returns an exchange that no other case uses. It stays in the broker.
+// exchange describes an exchange with a unique name. It is not deleted after the test.
 func (e *env) exchange(kind string) broker.Exchange {
 	return broker.Exchange{Name: e.queue().Name + "." + kind, Kind: kind}
 }
@@ -35,7 +35,7 @@ func (e *env) send(s broker.Session, exchange, key, body string) {
 	}
 }
 
-// testApply routes by topic, from exchange to exchange, and by the alternate exchange.
+// testApply checks topic routing, exchange-to-exchange bindings and alternate exchanges.
 func testApply(e *env) {
 	s, known, unknown := e.dial(), e.queue(), e.queue()
 	entry, topic, rest := e.exchange("direct"), e.exchange("topic"), e.exchange("fanout")
@@ -52,7 +52,7 @@ func testApply(e *env) {
 		},
 	}
 	e.apply(s, t)
-	e.apply(s, t) // all is there, nothing changes
+	e.apply(s, t) // applying the same topology again changes nothing
 	e.send(s, entry.Name, "0.go", "by two")
 	e.send(s, topic.Name, "1.go", "once, although two bindings match")
 	e.send(s, topic.Name, "1.go.on", "by the rest")
@@ -64,7 +64,8 @@ func testApply(e *env) {
 	e.wantOnly(s, unknown, "stray by two", "stray")
 }
 
-// testApplyRefused: the error says what differs, and the session goes on.
+// testApplyRefused checks that a conflicting or incomplete topology fails with ErrTopology, and that
+// the session stays usable.
 func testApplyRefused(e *env) {
 	s, q, neighbour := e.dial(), e.queue(), e.queue()
 	c := e.consume(s, broker.Source{Queue: neighbour, Credit: 1})
@@ -97,7 +98,8 @@ func testApplyRefused(e *env) {
 	e.settle(c, broker.Ack, e.receive(c, 1)...)
 }
 
-// testApplyDelay lets messages expire into another queue, with the key they came with.
+// testApplyDelay checks that expired messages are dead-lettered to another queue with their original
+// routing key.
 func testApplyDelay(e *env) {
 	const ttl = 300 * time.Millisecond
 	s, work := e.dial(), e.queue()

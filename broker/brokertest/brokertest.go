@@ -12,32 +12,32 @@ import (
 	"github.com/magne-actors/magne-actors/broker"
 )
 
-// Features says what the broker under test can do, and how the suite may hurt
-// it. The zero value is a broker that cannot be disturbed from outside; the cases
-// that need more are skipped.
+// Features describes what the broker under test supports, and provides hooks for injecting faults.
+// Test cases that need a missing hook are skipped.
 type Features struct {
-	// Queue describes a queue of that name to use. Default: a transient queue
-	// that RabbitMQ deletes when it was not used for ten minutes.
+	// Queue returns the description of a test queue with the given name. Default: a transient queue
+	// that RabbitMQ deletes after ten minutes without use.
 	Queue func(name string) broker.Queue
-	// Credit is a window that is large for the implementation, in that it needs
-	// whatever it does for large windows. Default: 2500.
+	// Credit is a prefetch count that is large enough to exercise the implementation's handling of
+	// large counts, such as using several channels. Default: 2500.
 	Credit int
-	// Durable: a durable queue keeps its persistent messages over a Restart.
+	// Durable is true if a durable queue keeps its persistent messages across a Restart.
 	Durable bool
-	// DeleteQueue deletes a queue behind the consumers' back.
+	// DeleteQueue deletes a queue while it has consumers.
 	DeleteQueue func(t *testing.T, name string)
-	// DropConnections ends all connections to the broker, from its side.
+	// DropConnections closes all connections from the broker's side.
 	DropConnections func(t *testing.T)
 	// Restart restarts the broker and returns when it accepts connections again.
 	Restart func(t *testing.T)
-	// Block makes the broker refuse to read from publishers until unblock.
+	// Block makes the broker stop reading from publishers until unblock is called.
 	Block func(t *testing.T) (unblock func())
 }
 
-// timeout is how long a case may wait for one thing to happen.
+// timeout is the time limit of one test case.
 const timeout = 60 * time.Second
 
-// Run runs the suite against the broker that dial's dialer reaches.
+// Run runs the conformance tests. Each test case calls dial to get a Dialer for the broker under
+// test.
 func Run(t *testing.T, f Features, dial func(*testing.T) broker.Dialer) {
 	if f.Queue == nil {
 		f.Queue = func(name string) broker.Queue {
@@ -64,21 +64,20 @@ func Run(t *testing.T, f Features, dial func(*testing.T) broker.Dialer) {
 type testCase struct {
 	name string
 	run  func(*env)
-	skip func(Features) bool // nil: never
+	skip func(Features) bool // nil if the case always runs
 }
 
-// env is what a case works with. Its methods fail the test instead of returning
-// errors.
+// env is the environment of one test case. Its methods fail the test instead of returning errors.
 type env struct {
 	*testing.T
 	f      Features
 	dialer broker.Dialer
-	ctx    context.Context // of this case
+	ctx    context.Context // ends with the test case or at its timeout
 }
 
 var names atomic.Int64
 
-// queue returns a queue that no other case uses.
+// queue describes a queue with a unique name.
 func (e *env) queue() broker.Queue {
 	return e.f.Queue(fmt.Sprintf("test.brokertest.%d.%d", time.Now().UnixNano(), names.Add(1)))
 }
@@ -91,7 +90,7 @@ func (e *env) dial() broker.Session {
 		e.Fatal(err)
 	}
 	e.Cleanup(func() {
-		// Not e.ctx: that may have ended with the case.
+		// e.ctx may already have ended, so use a new context.
 		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 		defer cancel()
 		if err := s.Close(ctx); err != nil {
@@ -166,9 +165,9 @@ func (e *env) receive(c broker.Consumer, n int) []*broker.Delivery {
 	return got
 }
 
-// wantOnly checks that q holds exactly these messages, in any order, and empties
-// it. A message that is published now and comes last shows that there are no
-// others; a quarter of a queue's messages may be on the way back to it.
+// wantOnly checks that q holds exactly the given messages, in any order, and empties it. It publishes
+// a sentinel message last, and expects to receive only the given messages and the sentinel. The
+// sentinel need not arrive last, because some messages may still be in the process of being requeued.
 func (e *env) wantOnly(s broker.Session, q broker.Queue, bodies ...string) []*broker.Delivery {
 	e.Helper()
 	const sentinel = "the sentinel of wantOnly"
@@ -189,8 +188,8 @@ func (e *env) wantOnly(s broker.Session, q broker.Queue, bodies ...string) []*br
 	return got
 }
 
-// dead waits for the end of a consumer or session and returns its cause.
-func (e *env) dead(x interface {
+// awaitEnd waits until a consumer or session has ended, and returns its Err.
+func (e *env) awaitEnd(x interface {
 	Done() <-chan struct{}
 	Err() error
 }, what string,
@@ -200,8 +199,8 @@ func (e *env) dead(x interface {
 	return x.Err()
 }
 
-// ended reads what is left of the deliveries until their channel is closed.
-func (e *env) ended(c broker.Consumer) []*broker.Delivery {
+// drainDeliveries reads deliveries until their channel is closed, and returns them.
+func (e *env) drainDeliveries(c broker.Consumer) []*broker.Delivery {
 	e.Helper()
 	var rest []*broker.Delivery
 	for {

@@ -21,7 +21,7 @@ var deliveryCases = []testCase{
 	{name: "CreditReturns", run: testCreditReturns},
 }
 
-// testProperties sends everything that a message can carry.
+// testProperties checks that message properties and headers of various types arrive unchanged.
 func testProperties(e *env) {
 	s, q := e.dial(), e.queue()
 	c := e.consume(s, broker.Source{Queue: q, Credit: 10})
@@ -44,7 +44,7 @@ func testProperties(e *env) {
 	}
 	got := e.receive(c, 1)[0]
 	e.settle(c, broker.Ack, got)
-	bothEmpty := func(x, y []any) bool { return len(x) == 0 && len(y) == 0 } // nil or not
+	bothEmpty := func(x, y []any) bool { return len(x) == 0 && len(y) == 0 } // treats nil and empty lists as equal
 	options := cmp.Options{
 		cmp.FilterValues(bothEmpty, cmp.Ignore()),
 		cmp.Comparer(func(x, y time.Time) bool { return x.Equal(y) }),
@@ -75,7 +75,7 @@ func testNoProperties(e *env) {
 	}
 }
 
-// testExchange routes by a declared exchange and a binding key of its own.
+// testExchange checks routing through the queue's own exchange with a custom binding key.
 func testExchange(e *env) {
 	s, q := e.dial(), e.queue()
 	q.Exchange, q.Key = q.Name+".x", "the key"
@@ -108,7 +108,7 @@ func testBodies(e *env) {
 	}
 }
 
-// testOrder checks that a small window is first in, first out.
+// testOrder checks that a consumer with a small prefetch count receives messages in publishing order.
 func testOrder(e *env) {
 	s, q := e.dial(), e.queue()
 	e.declare(s, q)
@@ -125,8 +125,8 @@ func testOrder(e *env) {
 	}
 }
 
-// testCredit shows that a consumer gets its window and not one delivery more: a
-// second consumer gets all the others.
+// testCredit checks that a consumer receives exactly its prefetch count of messages, by showing that
+// a second consumer receives all the others.
 func testCredit(e *env) {
 	for _, credit := range []int{1, 7, e.f.Credit} {
 		s, q := e.dial(), e.queue()
@@ -147,7 +147,7 @@ func testCredit(e *env) {
 	}
 }
 
-// testCreditReturns shows that each settlement makes room, for every verdict.
+// testCreditReturns checks that both acks and rejects free a prefetch slot.
 func testCreditReturns(e *env) {
 	for _, credit := range []int{1, 10} {
 		s, q := e.dial(), e.queue()

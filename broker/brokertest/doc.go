@@ -1,5 +1,5 @@
-// Package brokertest holds the tests that every implementation of package broker
-// must pass. A test of the implementation calls [Run]:
+// Package brokertest holds the conformance tests that every implementation of package broker must
+// pass. A test of the implementation calls [Run]:
 //
 //	func TestConformance(t *testing.T) {
 //		brokertest.Run(t, brokertest.Features{Durable: true}, func(t *testing.T) broker.Dialer {
@@ -7,7 +7,6 @@
 //		})
 //	}
 //
-// The suite makes its own queues under names that nobody else uses and leaves
-// them empty. It sleeps nowhere: that something does not happen is shown by what
-// happens instead.
+// The tests create queues with unique names and leave them empty. They never sleep. To show that
+// something does not happen, they wait for a later event that rules it out.
 package brokertest

@@ -10,9 +10,9 @@ var faultCases = []testCase{
 	{name: "Restart", run: testRestart, skip: func(f Features) bool { return f.Restart == nil }},
 }
 
-// testConnectionsDropped loses the connection under deliveries in progress. The
-// session and all of it must die, late settlements must be refused, and a new
-// session must get every unsettled delivery and no settled one.
+// testConnectionsDropped drops the connection while deliveries are unsettled. The session and its
+// consumer must end, late settlements must fail, and a new session must receive exactly the unsettled
+// messages.
 func testConnectionsDropped(e *env) {
 	for _, credit := range []int{50, e.f.Credit} {
 		s, q := e.dial(), e.queue()
@@ -24,18 +24,18 @@ func testConnectionsDropped(e *env) {
 		for n := 20; n > 0; {
 			n -= wait(e, settled, "a call of Settled")
 		}
-		// They are written. The broker has read them when it answers what follows.
+		// The acks have been written. The reply to Cancel proves that the broker has read them.
 		if err := c.Cancel(e.ctx); err != nil {
 			e.Fatal(err)
 		}
 		e.f.DropConnections(e.T)
-		if err := e.dead(s, "the session"); err == nil {
+		if err := e.awaitEnd(s, "the session"); err == nil {
 			e.Error("the session does not say why it ended")
 		}
-		if err := e.dead(c, "the consumer"); err == nil {
+		if err := e.awaitEnd(c, "the consumer"); err == nil {
 			e.Error("the consumer does not say why it ended")
 		}
-		e.ended(c)
+		e.drainDeliveries(c)
 		for _, d := range got[20:] {
 			e.wantError(c.Settle(d.Tag, broker.Ack), broker.ErrStale)
 		}
@@ -43,14 +43,13 @@ func testConnectionsDropped(e *env) {
 	}
 }
 
-// testDroppedWhilePublishing drops the connections three times under a publisher
-// that publishes again what was refused or has an unknown outcome. Everything
-// that it published must be in the queue, some of it more than once.
+// testDroppedWhilePublishing drops the connections three times while a publisher resends every
+// message that fails. All messages must reach the queue; duplicates are allowed.
 func testDroppedWhilePublishing(e *env) {
 	s, q := e.dial(), e.queue()
 	e.declare(s, q)
 	dropped := make(chan struct{})
-	// Goroutines: faults beside the traffic; each test waits for its goroutines.
+	// Goroutines: injects the faults while the test publishes; the test waits for it.
 	go func() {
 		defer close(dropped)
 		for range 3 {
@@ -60,7 +59,7 @@ func testDroppedWhilePublishing(e *env) {
 	published, failures := 0, 0
 	for again := true; again; {
 		var failed int
-		s, failed = e.publishStubbornly(s, q, published, 200)
+		s, failed = e.publishUntilConfirmed(s, q, published, 200)
 		published, failures = published+200, failures+failed
 		select {
 		case <-dropped:
@@ -70,7 +69,7 @@ func testDroppedWhilePublishing(e *env) {
 	}
 	e.Logf("%d messages, %d failed at first", published, failures)
 	seen := map[string]bool{}
-	// Not on s: its connection for consuming may be one of those that were dropped.
+	// Use a new session, because the consuming connection of s may have been dropped.
 	c := e.consume(e.dial(), broker.Source{Queue: q, Credit: e.f.Credit})
 	for len(seen) < published {
 		d := e.receive(c, 1)[0]
@@ -79,9 +78,9 @@ func testDroppedWhilePublishing(e *env) {
 	}
 }
 
-// publishStubbornly publishes n messages, numbered from first, until each is
-// confirmed. It returns the last session that it needed and how often one failed.
-func (e *env) publishStubbornly(s broker.Session, q broker.Queue, first, n int) (broker.Session, int) {
+// publishUntilConfirmed publishes n messages, numbered from first, and resends each until it is
+// confirmed. It returns the last session that it used and the number of failed attempts.
+func (e *env) publishUntilConfirmed(s broker.Session, q broker.Queue, first, n int) (broker.Session, int) {
 	todo, failures := numbered(first + n)[first:], 0
 	for len(todo) > 0 {
 		select {
@@ -111,7 +110,7 @@ func (e *env) publishStubbornly(s broker.Session, q broker.Queue, first, n int) 
 	return s, failures
 }
 
-// testRestart restarts the broker under a consumer.
+// testRestart restarts the broker while a consumer has unsettled deliveries.
 func testRestart(e *env) {
 	s, q := e.dial(), e.queue()
 	q.Durable = true
@@ -123,7 +122,7 @@ func testRestart(e *env) {
 	c = e.consume(s, broker.Source{Queue: q, Credit: 50})
 	e.receive(c, 40)
 	e.f.Restart(e.T)
-	if err := e.dead(s, "the session"); err == nil {
+	if err := e.awaitEnd(s, "the session"); err == nil {
 		e.Error("the session does not say why it ended")
 	}
 	next(e, c.Done(), "the end of the consumer")

@@ -26,20 +26,20 @@ func testBadCredit(e *env) {
 	}
 }
 
-// testCancelThenSettle stops a consumer and finishes what it had.
+// testCancelThenSettle checks that deliveries can still be settled after Cancel.
 func testCancelThenSettle(e *env) {
 	for _, credit := range []int{5, e.f.Credit} {
 		s, q := e.dial(), e.queue()
 		c := e.consume(s, broker.Source{Queue: q, Credit: credit})
 		e.publish(s, q, numbered(2*credit)...)
 		got := e.receive(c, credit)
-		for range 2 { // the second changes nothing
+		for range 2 { // the second Cancel has no effect
 			if err := c.Cancel(e.ctx); err != nil {
 				e.Fatal(err)
 			}
 		}
 		e.settle(c, broker.Ack, got...)
-		if rest := e.ended(c); len(rest) > 0 {
+		if rest := e.drainDeliveries(c); len(rest) > 0 {
 			e.Errorf("%d deliveries beyond the window", len(rest))
 		}
 		select {
@@ -59,13 +59,13 @@ func testCloseRequeues(e *env) {
 	got := e.receive(c, 5)
 	e.settle(c, broker.Ack, got[1], got[3])
 	e.close(c)
-	if err := e.dead(c, "the consumer"); err != nil {
+	if err := e.awaitEnd(c, "the consumer"); err != nil {
 		e.Errorf("Err after Close: got %v, want nil", err)
 	}
 	e.wantError(c.Settle(got[0].Tag, broker.Ack), broker.ErrStale)
 	e.wantError(c.Cancel(e.ctx), broker.ErrStale)
-	e.ended(c)
-	e.close(c) // again
+	e.drainDeliveries(c)
+	e.close(c) // a second Close is harmless
 	for _, d := range e.wantOnly(s, q, texts([]*broker.Delivery{got[0], got[2], got[4]})...) {
 		if !d.Redelivered {
 			e.Errorf("%q came back and is not marked as redelivered", d.Body)
@@ -80,24 +80,24 @@ func testCloseSession(e *env) {
 	got := e.receive(c, 2)
 	e.settle(c, broker.Ack, got[1])
 	e.close(s)
-	if err := e.dead(s, "the session"); err != nil {
+	if err := e.awaitEnd(s, "the session"); err != nil {
 		e.Errorf("Err after Close: got %v, want nil", err)
 	}
-	if err := e.dead(c, "the consumer"); err != nil {
+	if err := e.awaitEnd(c, "the consumer"); err != nil {
 		e.Errorf("Err of the consumer after Close: got %v, want nil", err)
 	}
-	e.ended(c)
+	e.drainDeliveries(c)
 	e.wantError(c.Settle(got[0].Tag, broker.Ack), broker.ErrStale)
 	_, err := s.Consume(e.ctx, broker.Source{Queue: q, Credit: 1})
 	e.wantError(err, broker.ErrClosed)
 	err = s.Publish(e.ctx, &broker.Publication{RoutingKey: q.Name}, func(error) { e.Error("done was called after Close") })
 	e.wantError(err, broker.ErrClosed)
-	e.close(s) // again
+	e.close(s) // a second Close is harmless
 	e.wantOnly(e.dial(), q, "one")
 }
 
-// testCloseFlushes closes the session at once after work: what was settled stays
-// settled, what was published has its answer.
+// testCloseFlushes closes the session immediately after settling and publishing. No settlement may be
+// lost, and every publication must be confirmed.
 func testCloseFlushes(e *env) {
 	const n = 2000
 	s, q := e.dial(), e.queue()
@@ -127,8 +127,8 @@ func testCloseFlushes(e *env) {
 	e.wantOnly(e.dial(), q, append(want, string(got[0].Body))...)
 }
 
-// testEndedContext calls what blocks with a context that has ended: nothing may
-// be left over from it.
+// testEndedContext calls Dial and Consume with a cancelled context, and checks that no consumer is
+// left behind.
 func testEndedContext(e *env) {
 	s, q := e.dial(), e.queue()
 	ctx, cancel := context.WithCancel(e.ctx)
@@ -146,5 +146,5 @@ func testEndedContext(e *env) {
 	} else {
 		e.wantError(err, context.Canceled)
 	}
-	e.wantOnly(s, q) // no forgotten consumer takes the message
+	e.wantOnly(s, q) // a leaked consumer would take the sentinel message
 }

@@ -21,8 +21,8 @@ var publishCases = []testCase{
 	{name: "Blocked", run: testBlocked, skip: func(f Features) bool { return f.Block == nil }},
 }
 
-// testUnroutable mixes messages that reach a queue with others that do not. Each
-// must get its own answer, whatever the order of returns and confirms.
+// testUnroutable mixes routable and unroutable messages. Each must get the correct result, regardless
+// of the order of returns and confirms.
 func testUnroutable(e *env) {
 	const n = 3000
 	s, q := e.dial(), e.queue()
@@ -58,8 +58,8 @@ func testUnroutable(e *env) {
 	e.wantOnly(s, q)
 }
 
-// testMissingExchange publishes to nowhere. RabbitMQ closes the channel for it;
-// that must not spoil the session.
+// testMissingExchange publishes to an exchange that does not exist. RabbitMQ closes the channel, and
+// the session must stay usable.
 func testMissingExchange(e *env) {
 	s, q := e.dial(), e.queue()
 	c := e.consume(s, broker.Source{Queue: q, Credit: 1})
@@ -78,8 +78,8 @@ func testMissingExchange(e *env) {
 	}
 }
 
-// testMissingExchangeBeside publishes to nowhere among many others: all of those
-// arrive, and once.
+// testMissingExchangeBeside mixes messages for missing exchanges with valid ones. Each valid message
+// must arrive exactly once.
 func testMissingExchangeBeside(e *env) {
 	const n = 1000
 	s, q := e.dial(), e.queue()
@@ -119,7 +119,7 @@ func testMissingExchangeBeside(e *env) {
 	e.wantOnly(s, q)
 }
 
-// testManyConfirms publishes from many goroutines, more than fit any window.
+// testManyConfirms publishes more messages than fit in the confirm window, from several goroutines.
 func testManyConfirms(e *env) {
 	const n, publishers = 1000, 8
 	s, q := e.dial(), e.queue()
@@ -127,7 +127,7 @@ func testManyConfirms(e *env) {
 	var calls atomic.Int64
 	var wg sync.WaitGroup
 	for range publishers {
-		// Goroutines: publishers; each test waits for them.
+		// Goroutines: publishers; the test waits for them.
 		wg.Go(func() {
 			for _, body := range numbered(n) {
 				wg.Add(1)
@@ -167,8 +167,8 @@ func testPublishAfterCtx(e *env) {
 	e.wantOnly(s, q)
 }
 
-// testBadPublication publishes what cannot be encoded. It is refused at once, and
-// the connection is not touched.
+// testBadPublication publishes messages that cannot be encoded. Publish must refuse them immediately
+// and leave the connection usable.
 func testBadPublication(e *env) {
 	s, q := e.dial(), e.queue()
 	c := e.consume(s, broker.Source{Queue: q, Credit: 1})
@@ -195,8 +195,8 @@ func testBadPublication(e *env) {
 	e.settle(c, broker.Ack, e.receive(c, 1)...)
 }
 
-// testBlocked blocks publishers. Publish must wait and give up with its context;
-// consumers must not notice.
+// testBlocked makes the broker block publishers. Publish must wait until its context ends, and
+// consumers must be unaffected.
 func testBlocked(e *env) {
 	s, q := e.dial(), e.queue()
 	c := e.consume(s, broker.Source{Queue: q, Credit: 5})
@@ -204,8 +204,8 @@ func testBlocked(e *env) {
 	unblock := e.f.Block(e.T)
 	defer unblock()
 
-	// RabbitMQ blocks a connection when it publishes; so some may still be
-	// accepted, and get their confirms when it is over.
+	// RabbitMQ blocks a connection only after it has published, so the first few messages may be
+	// accepted. They are confirmed after the unblock.
 	accepted, answers := 0, make(chan error, 10_000)
 	var refused error
 	for refused == nil {

@@ -38,9 +38,9 @@ func testVerdicts(e *env) {
 	e.wantOnly(s, q, "requeued", "failed", "kept")
 }
 
-// testOutOfOrder settles backwards, all but some, closes at once, and checks that
-// what was settled stays so and what was not comes back: with a consumer that
-// was cancelled before, as a graceful stop does it, and without.
+// testOutOfOrder acks most deliveries in reverse order and closes the consumer immediately. Exactly
+// the unacked messages must be requeued. It runs both with a Cancel first, as in a graceful shutdown,
+// and without.
 func testOutOfOrder(e *env) {
 	s, q := e.dial(), e.queue()
 	for _, cancel := range []bool{false, true} {
@@ -54,7 +54,7 @@ func testOutOfOrder(e *env) {
 				}
 			}
 			slices.Reverse(got)
-			e.settle(c, broker.Ack, got[:450]...) // the younger ones
+			e.settle(c, broker.Ack, got[:450]...) // the newer deliveries
 			e.close(c)
 			e.wantOnly(s, q, texts(got[450:])...)
 		}
@@ -75,15 +75,15 @@ func testOneSlow(e *env) {
 	e.wantOnly(s, q, string(slow.Body))
 }
 
-// testRandom settles thousands of deliveries in random order with random
-// verdicts, and counts: each message must be finished exactly once.
+// testRandom settles thousands of deliveries in random order with random verdicts. Each message must
+// be acked or rejected exactly once.
 func testRandom(e *env) {
 	const n = 6000
 	s, q := e.dial(), e.queue()
 	for _, credit := range []int{50, e.f.Credit} {
 		c := e.consume(s, broker.Source{Queue: q, Credit: credit})
 		published := make(chan error, n)
-		// Goroutines: consumers beside a publisher; each test waits for them.
+		// Goroutines: publishes while the test consumes; the test waits for all its confirms.
 		go func() {
 			for _, body := range numbered(n) {
 				p := &broker.Publication{RoutingKey: q.Name, Body: []byte(body)}
@@ -96,7 +96,7 @@ func testRandom(e *env) {
 		random := rand.New(rand.NewPCG(1, uint64(credit)))
 		var running []*broker.Delivery
 		for len(finished) < n {
-			// Take one, or settle a random one; settle when there is none to take.
+			// Randomly either receive a delivery or settle one. Always settle if no more can arrive.
 			if len(running) == 0 || len(running) < credit/2 && len(finished)+len(running) < n && random.IntN(2) == 0 {
 				running = append(running, e.receive(c, 1)...)
 				continue
@@ -125,7 +125,7 @@ func testRandom(e *env) {
 	}
 }
 
-// testSettleConcurrently settles from many goroutines, in whatever order comes.
+// testSettleConcurrently settles deliveries from many goroutines, in no particular order.
 func testSettleConcurrently(e *env) {
 	const n = 20_000
 	s, q := e.dial(), e.queue()
@@ -157,8 +157,8 @@ func testSettleConcurrently(e *env) {
 	e.wantOnly(s, q)
 }
 
-// testNotADelivery settles what it never got. That is an error of the caller and
-// must not harm the consumer.
+// testNotADelivery calls Settle with invalid tags and verdicts. Settle must return an error and leave
+// the consumer usable.
 func testNotADelivery(e *env) {
 	s, q := e.dial(), e.queue()
 	c := e.consume(s, broker.Source{Queue: q, Credit: 2})
@@ -180,7 +180,7 @@ func testNotADelivery(e *env) {
 	e.wantOnly(s, q)
 }
 
-// testSettledIsExact checks the count after a flush.
+// testSettledIsExact checks that Source.Settled has counted every settlement once after Close.
 func testSettledIsExact(e *env) {
 	s, q := e.dial(), e.queue()
 	var settled atomic.Int64
@@ -201,8 +201,8 @@ func testSettledIsExact(e *env) {
 	e.wantOnly(s, q, texts(left)...)
 }
 
-// testSettledAtDeath closes consumers while they are settled: every Settle that
-// was accepted must be counted, every other must have been refused as stale.
+// testSettledAtDeath closes consumers while Settle is being called. Every successful Settle must be
+// counted, and every other must return ErrStale.
 func testSettledAtDeath(e *env) {
 	s, q := e.dial(), e.queue()
 	e.declare(s, q)

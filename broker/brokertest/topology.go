@@ -13,8 +13,9 @@ var topologyCases = []testCase{
 	{name: "QueueDeleted", run: testQueueDeleted, skip: func(f Features) bool { return f.DeleteQueue == nil }},
 }
 
-// refuses consumes and wants ErrTopology, and a session that can go on.
-func (e *env) refuses(s broker.Session, q broker.Queue) {
+// wantTopologyError checks that consuming from q fails with ErrTopology and that the session stays
+// usable.
+func (e *env) wantTopologyError(s broker.Session, q broker.Queue) {
 	e.Helper()
 	c, err := s.Consume(e.ctx, broker.Source{Queue: q, Credit: 1})
 	if err == nil {
@@ -35,9 +36,9 @@ func testDeclareMissing(e *env) {
 	for _, mode := range []broker.Declare{broker.DeclarePassive, broker.DeclareMatch} {
 		q := other
 		q.Declare = mode
-		e.refuses(s, q)
+		e.wantTopologyError(s, q)
 	}
-	// Nobody has created it on the way, and the neighbour is alive.
+	// The failed attempts did not create the queue, and the other consumer still works.
 	p := &broker.Publication{RoutingKey: other.Name}
 	e.wantError(broker.PublishAndWait(e.ctx, s, p), broker.ErrUnroutable)
 	e.publish(s, neighbour, "alive")
@@ -49,10 +50,10 @@ func testDeclareDifferent(e *env) {
 	e.declare(s, q)
 	different := q
 	different.Args = map[string]any{"x-message-ttl": int32(600_000)}
-	e.refuses(s, different)
+	e.wantTopologyError(s, different)
 	different.Declare = broker.DeclareMatch
-	e.refuses(s, different)
-	different.Declare = broker.DeclarePassive // takes it as it is
+	e.wantTopologyError(s, different)
+	different.Declare = broker.DeclarePassive // accepts the existing arguments
 	e.declare(s, different)
 }
 
@@ -65,8 +66,8 @@ func testDeclareAgain(e *env) {
 	}
 }
 
-// testDeclareDead checks that the queue of the dead letters comes with the queue,
-// under the same rules.
+// testDeclareDead checks that the dead-letter queue is declared together with its queue, in the same
+// mode.
 func testDeclareDead(e *env) {
 	s, q, dead := e.dial(), e.queue(), e.queue()
 	dead.Exchange, dead.Key = dead.Name+".x", "dead key"
@@ -74,9 +75,9 @@ func testDeclareDead(e *env) {
 	withDead.Dead = &dead
 	e.declare(s, q)
 	withDead.Declare = broker.DeclarePassive
-	e.refuses(s, withDead) // the queue is there, that of its dead letters is not
+	e.wantTopologyError(s, withDead) // the queue exists, but its dead-letter queue does not
 	withDead.Declare = broker.DeclareMatch
-	e.refuses(s, withDead)
+	e.wantTopologyError(s, withDead)
 	withDead.Declare = broker.DeclareCreate
 	e.declare(s, withDead)
 	p := &broker.Publication{Exchange: dead.Exchange, RoutingKey: "dead key", Body: []byte("a dead letter")}
@@ -88,7 +89,8 @@ func testDeclareDead(e *env) {
 	e.declare(s, withDead)
 }
 
-// testDeclareAlone: a queue for those who publish, before anybody consumes.
+// testDeclareAlone checks that Declare creates a queue that accepts messages before it has a
+// consumer.
 func testDeclareAlone(e *env) {
 	s, q, dead := e.dial(), e.queue(), e.queue()
 	q.Dead = &dead
@@ -106,7 +108,7 @@ func testDeclareAlone(e *env) {
 	different := q
 	different.Args = map[string]any{"x-message-ttl": int32(600_000)}
 	e.wantError(s.Declare(e.ctx, different), broker.ErrTopology)
-	e.declare(s, q) // the session lives
+	e.declare(s, q) // the session is still usable
 }
 
 func testQueueDeleted(e *env) {
@@ -117,8 +119,8 @@ func testQueueDeleted(e *env) {
 		e.publish(s, q, "one")
 		got := e.receive(c, 1)[0]
 		e.f.DeleteQueue(e.T, q.Name)
-		e.wantError(e.dead(c, "the consumer of a deleted queue"), broker.ErrCancelled)
-		e.ended(c)
+		e.wantError(e.awaitEnd(c, "the consumer of a deleted queue"), broker.ErrCancelled)
+		e.drainDeliveries(c)
 		e.wantError(c.Settle(got.Tag, broker.Ack), broker.ErrStale)
 		e.publish(s, neighbour, "alive")
 		e.settle(other, broker.Ack, e.receive(other, 1)...)

@@ -13,18 +13,18 @@ import (
 	"github.com/magne-actors/magne-actors/task"
 )
 
-// TaskError is why a task that was called has no result.
+// TaskError is returned by Call when the task ended without a result.
 type TaskError struct {
-	ID string // of the task's message
-	// State is failed or cancelled: the message is a dead letter; expired: the task was not
-	// run; or done: the result could not be sent.
+	ID string // message id of the job
+	// State is "failed" or "cancelled" if the message became a dead letter, "expired" if the task was
+	// not run, or "done" if the task succeeded but its result could not be sent.
 	State string
-	// Kind is that of the error, as task.ErrorKind has it, Message its text, and Reason that of
-	// the dead letter.
+	// Kind is the error's kind (see task.ErrorKind), Message is its text, and Reason is the
+	// dead-letter reason.
 	Kind, Message, Reason string
 }
 
-// Error has the kind and the message.
+// Error returns the job's id and state, with the error's kind and message.
 func (e *TaskError) Error() string {
 	text := e.Kind
 	if e.Message != "" && e.Message != e.Kind {
@@ -46,21 +46,22 @@ func past(state string) string {
 	return "has failed"
 }
 
-// Call publishes a task as Send does and waits until it has ended for good, after all its
-// retries, as long as ctx allows. It returns what the task has returned, or nil. The error is
-//   - a [*TaskError] when the task has no result;
-//   - an [*Error], as of [Publisher.Publish], when it was not published, or may not have been;
-//   - one that wraps that of ctx, or [ErrClosed], when it was, and no answer came.
+// Call publishes a job like Send, and waits until it has finished, including all retries, or ctx
+// ends. It returns the task's result, which may be nil. The error is one of:
+//   - a [*TaskError], if the task ended without a result;
+//   - an [*Error], as from [Publisher.Publish], if the job was not published or may not have been;
+//   - an error that wraps ctx's error or [ErrClosed], if the job was published but no reply arrived.
 //
-// After the last one the task may still run: m.Expires has it dropped if it has not begun by
-// then. The first Call makes a queue for the answers, magne.v1.reply.*, which lasts a minute
-// longer than the Publisher. Do not call a task from one of the same pool: the pool stands still
-// once all its workers wait.
+// In the last case the task may still run. Set m.Expires to drop a job that has not started in time.
+//
+// The first Call creates a reply queue, magne.v1.reply.*, which expires a minute after the Publisher
+// is closed. Do not use Call inside a task to run another task of the same pool: the pool deadlocks
+// once all its workers are waiting.
 func (p *Publisher) Call(ctx context.Context, queue string, m *task.Message, opts ...TaskOption) (json.RawMessage, error) {
 	return p.CallTo(ctx, broker.Queue{Name: queue}, m, opts...)
 }
 
-// CallTo is Call for a queue with an exchange, as SendTo is Send.
+// CallTo is like Call, but routes the job through the exchange of q, as SendTo does.
 func (p *Publisher) CallTo(ctx context.Context, q broker.Queue, m *task.Message, opts ...TaskOption) (json.RawMessage, error) {
 	out, err := p.Task(q, m, opts...)
 	if err != nil {
@@ -73,16 +74,16 @@ func (p *Publisher) CallTo(ctx context.Context, q broker.Queue, m *task.Message,
 	return c.Result(ctx)
 }
 
-// Call is a task that was published by [Publisher.Begin]. Result ends it.
+// Call is a request that [Publisher.Begin] has published. Use Result to wait for its reply.
 type Call struct {
 	id     string
-	answer <-chan *broker.Delivery
+	reply  <-chan *broker.Delivery
 	forget func()
 	closed <-chan struct{}
 }
 
-// Begin is the first half of Call: it publishes m, a task, as Publish does. ReplyTo and
-// CorrelationID are set for it.
+// Begin publishes the job m like Publish, with ReplyTo and CorrelationID set, and does not wait for
+// the reply.
 func (p *Publisher) Begin(ctx context.Context, m *broker.Publication) (*Call, error) {
 	with := *m
 	with.MessageID = cmp.Or(m.MessageID, uuid.NewString())
@@ -90,11 +91,11 @@ func (p *Publisher) Begin(ctx context.Context, m *broker.Publication) (*Call, er
 	replies := p.dialer.replies
 	replies.want()
 	if err := replies.await(ctx, p.out.Done()); err != nil {
-		return nil, &Error{MessageID: with.MessageID, Err: fmt.Errorf("not published, there is no queue for the answer: %w", err)}
+		return nil, &Error{MessageID: with.MessageID, Err: fmt.Errorf("not published, because the reply queue is not available: %w", err)}
 	}
 	with.ReplyTo, with.CorrelationID = replies.queue, uuid.NewString()
 	c := &Call{id: with.MessageID, closed: p.out.Done()}
-	c.answer, c.forget = replies.expect(with.CorrelationID)
+	c.reply, c.forget = replies.expect(with.CorrelationID)
 	if err := p.Publish(ctx, &with); err != nil {
 		c.forget()
 		return nil, err
@@ -102,21 +103,21 @@ func (p *Publisher) Begin(ctx context.Context, m *broker.Publication) (*Call, er
 	return c, nil
 }
 
-// Result is the second half of Call: it waits for the answer. Call it once.
+// Result waits for the reply and returns the task's result. Call it exactly once.
 func (c *Call) Result(ctx context.Context) (json.RawMessage, error) {
 	defer c.forget()
 	select {
-	case d := <-c.answer:
+	case d := <-c.reply:
 		return resultOf(c.id, d)
 	case <-ctx.Done():
-		return nil, fmt.Errorf("publisher: no answer to task %s: it waits, runs, or its worker is of a release that sends none: %w", c.id, ctx.Err())
+		return nil, fmt.Errorf("publisher: no reply to task %s: it is still queued or running, or its worker runs an older release that does not reply: %w", c.id, ctx.Err())
 	case <-c.closed:
-		return nil, fmt.Errorf("publisher: no answer to task %s: %w", c.id, ErrClosed)
+		return nil, fmt.Errorf("publisher: no reply to task %s: %w", c.id, ErrClosed)
 	}
 }
 
 func resultOf(id string, d *broker.Delivery) (json.RawMessage, error) {
-	a, err := job.ReadAnswer(d.Body)
+	a, err := job.ReadReply(d.Body)
 	if err != nil {
 		return nil, fmt.Errorf("publisher: task %s: %w", id, err)
 	}

@@ -15,38 +15,38 @@ import (
 	"github.com/magne-actors/magne-actors/internal/spool"
 )
 
-// dialer has an Outbox connected, from the first need on: it dials again when a session
-// is lost.
+// dialer keeps the send queue connected to the broker. It connects on first use, and reconnects
+// whenever the session is lost.
 type dialer struct {
 	broker broker.Dialer
-	queues []broker.Queue // to declare
+	queues []broker.Queue // declared on each new session
 	out    *sendqueue.Outbox
-	spool  *spool.Spool // nil: none
+	spool  *spool.Spool // nil if no spool is configured
 	log    *slog.Logger
-	tries  restart.Series // of run
+	tries  restart.Series // reconnect backoff; used only by run
 
-	once     sync.Once
-	ctx      context.Context //nolint:containedctx // of the dials
-	stop     context.CancelFunc
-	closing  chan context.Context // capacity 1; how long the last session may take to end
-	ended    chan struct{}        // closed when run has ended
-	*goal                         // reached while there is a session
-	connects atomic.Int64
-	replies  *replies
+	once       sync.Once
+	ctx        context.Context //nolint:containedctx // cancels dialling when the Publisher is closed
+	stop       context.CancelFunc
+	closing    chan context.Context // capacity 1; receives the context that limits closing the last session
+	ended      chan struct{}        // closed when run has returned
+	*readiness                      // ready while there is a session
+	connects   atomic.Int64
+	replies    *replies
 }
 
 func newDialer(o Options, out *sendqueue.Outbox, s *spool.Spool, backoff restart.Backoff) *dialer {
 	d := &dialer{
 		broker: o.Dialer, queues: o.Declare, out: out, spool: s, log: o.Logger, tries: restart.Series{Backoff: backoff},
-		closing: make(chan context.Context, 1), ended: make(chan struct{}), goal: newGoal(), replies: newReplies(o.Logger),
+		closing: make(chan context.Context, 1), ended: make(chan struct{}), readiness: newReadiness(), replies: newReplies(o.Logger),
 	}
 	d.ctx, d.stop = context.WithCancel(context.Background())
 	return d
 }
 
-// begin dials, if nobody has needed a session before.
+// begin starts the connection loop, unless it is already running.
 func (d *dialer) begin() {
-	// Goroutines: run ends at Close, which waits for it.
+	// Goroutines: run exits at Close, which waits for it.
 	d.once.Do(func() { go d.run() })
 }
 
@@ -64,7 +64,7 @@ func (d *dialer) run() {
 			d.serve(session)
 		} else {
 			d.out.Apart(err)
-			d.tell(err)
+			d.finishAttempt(err)
 		}
 		wait := d.tries.Next(time.Now(), rand.Float64())
 		if err != nil && d.ctx.Err() == nil {
@@ -77,8 +77,8 @@ func (d *dialer) run() {
 	}
 }
 
-// declareTimeout bounds the declaration of one queue: a cluster that elects a leader may
-// take long.
+// declareTimeout limits the declaration of one queue. It is generous because a cluster may be
+// electing a leader.
 const declareTimeout = 30 * time.Second
 
 func (d *dialer) declare(s broker.Session) {
@@ -91,46 +91,48 @@ func (d *dialer) declare(s broker.Session) {
 	}
 }
 
-// serve returns when the session has ended. The last one has the time of Close for the
-// rest of its confirms: of publications that were given up.
+// serve lets the send queue use a session until the session ends or the Publisher is closed. In the
+// second case, the session gets the rest of Close's time to receive confirms for abandoned
+// publications.
 func (d *dialer) serve(session broker.Session) {
 	d.connects.Add(1)
 	d.tries.Up(time.Now())
-	d.reached.Store(true)
+	d.ready.Store(true)
 	over := d.out.Use(session)
-	d.tell(nil)
+	d.finishAttempt(nil)
 	alive, cancel := context.WithCancel(context.Background())
 	if d.spool != nil {
-		// Goroutines: ends with the session.
+		// Goroutines: flushes the spool, and exits when the session ends.
 		go sendqueue.Guard(func() { d.spool.Flush(alive, session) }, func(err error) {
-			d.log.Error("the spool is not published any more on this session", "err", err)
+			d.log.Error("flushing the spool has failed, and resumes only after a reconnect", "err", err)
 		})
 	}
 	answered := make(chan struct{})
-	// Goroutines: ends with the session, which is waited for.
+	// Goroutines: receives replies until the session ends; serve waits for it.
 	go func() {
 		defer close(answered)
 		sendqueue.Guard(func() { d.replies.serve(alive, session) }, func(err error) {
-			d.log.Error("answers to calls are not taken any more on this session", "err", err)
+			d.log.Error("receiving replies to calls has failed, and resumes only after a reconnect", "err", err)
 		})
 	}()
 	<-over
 	cancel()
-	d.reached.Store(false)
+	d.ready.Store(false)
 	ctx := alive
 	select {
 	case <-d.out.Done():
 		ctx = <-d.closing
-	default: // it is dead
+	default: // the session was lost, so close it without waiting
 	}
-	_ = d.guarded(func() error { return session.Close(ctx) }) // what was with it is unknown now
+	_ = d.guarded(func() error { return session.Close(ctx) }) // unconfirmed publications already count as unknown
 	<-answered
 }
 
-// guarded calls f, which is somebody else's code, and survives its panic or Goexit.
+// guarded calls f, which runs code from the user's Dialer or Session, and turns a panic or Goexit
+// into an error.
 func (d *dialer) guarded(f func() error) (err error) {
 	over := make(chan struct{})
-	// Goroutines: waited for at once.
+	// Goroutines: runs f; guarded waits for it.
 	go func() {
 		defer close(over)
 		sendqueue.Guard(func() { err = f() }, func(failure error) { err = failure })
@@ -139,17 +141,18 @@ func (d *dialer) guarded(f func() error) (err error) {
 	return err
 }
 
-// await returns when there is a session, or none is to be expected.
+// await blocks until there is a session, ctx ends, or connecting fails permanently.
 func (d *dialer) await(ctx context.Context) error {
 	d.begin() //nolint:contextcheck // a session outlasts the call that needs it first
-	err := d.goal.await(ctx, d.out.Done())
+	err := d.readiness.await(ctx, d.out.Done())
 	if err != nil && ctx.Err() != nil {
 		return fmt.Errorf("connect: %w", err)
 	}
 	return err
 }
 
-// close ends the last session, within ctx.
+// close stops reconnecting and closes the current session. ctx limits how long that session may wait
+// for confirms.
 func (d *dialer) close(ctx context.Context) {
 	d.closing <- ctx
 	d.stop()

@@ -1,59 +1,61 @@
-// Package publisher publishes to a broker that comes and goes, from Go programs.
+// Package publisher publishes messages from Go programs. It reconnects and resends when the
+// connection to the broker is lost.
 //
 //	p, err := publisher.New(publisher.Options{Dialer: amqp.Dialer{URL: url, OneConnection: true}})
 //	...
 //	defer p.Close(ctx)
 //	err = p.Send(ctx, "orders", &task.Message{Name: "ship", Args: args})
 //
-// [Publisher.Publish] waits for the broker's answer, [Publisher.Async] only for room in
-// the window of unanswered publications, which is what makes it fast. A task is made and
-// sent by [Publisher.Send], at once or after a delay ([In], [At]).
-//
-// [Publisher.Call] waits until a task has ended and returns its result.
+// [Publisher.Publish] waits for the broker's confirm. [Publisher.Async] is faster, because it waits
+// only for room in the window of pending publications. [Publisher.Send] encodes and publishes a job,
+// immediately or after a delay ([In], [At]). [Publisher.Call] also waits for the task to finish and
+// returns its result.
 //
 // # Guarantees
 //
-// Each publication is answered once: it was accepted, or an [*Error] says why not. Every
-// message is mandatory and confirmed. Accepted means that the broker has confirmed it
-// and not returned it: at least one queue has it; or, with Options.SpoolDir, that it is
-// fsynced. An error that wraps [broker.ErrUnknown] says that the message may have
-// arrived, and any other one that it has not.
+// Each publication gets exactly one result: it was accepted, or an [*Error] says why not. All
+// messages are published as mandatory and with confirms. Accepted means that the broker has confirmed
+// the message and routed it to at least one queue, or, with Options.SpoolDir, that it is fsynced to
+// disk. After an error that wraps [broker.ErrUnknown], the message may have arrived. After any other
+// error it has not.
 //
-// A session that is lost is replaced, after 100 ms at first, at last after 30 s. What was
-// unanswered is published again, with the same message-id; a publication without one
-// gets a UUID. So a message may arrive twice, and consumers drop it by its id. The same
-// with a message that the broker has refused (a full queue): after the same waits, until
-// its context ends. One that reaches no queue, or cannot be sent, is answered at once.
+// The Publisher replaces a lost session, with a backoff that grows from 100 ms to 30 s. It then
+// resends the unconfirmed messages with the same message id, and gives a UUID to any message that has
+// no id. A message can therefore arrive twice, and consumers can detect duplicates by the id. A
+// message that the broker refuses, for example because a queue is full, is retried with the same
+// backoff until its context ends. An unroutable or invalid message fails immediately.
 //
-// Messages to one exchange arrive in the order in which Async has returned, those that
-// are published again in their place. It is not kept for what was refused, by messages
-// that pass while the session lives and its connection for publishing is opened again,
-// by what goes through the spool, and from the fourth loss of a connection under one
-// message on: from then on that is published alone, so that a message that makes the
-// broker close connections holds up no others.
+// Messages to one exchange arrive in the order in which Async returned, even if they are resent. The
+// order is not kept:
+//   - for messages that the broker has refused;
+//   - for messages sent while a live session reopens its connection for publishing;
+//   - for messages that go through the spool;
+//   - for a message that was in flight during four lost connections. It is then sent on its own, so
+//     that a message that makes the broker disconnect cannot block the others.
 //
-// At most Options.Window publications are unanswered. Publish and Async wait for room, and
-// that is the back pressure, as long as their context allows. While the broker blocks
-// publishers (an alarm about memory or disk) they wait, too, or fail at once with
-// [ErrBlocked] if Options.FailBlocked is set.
+// At most Options.Window publications are pending. When the window is full, Publish and Async wait
+// until there is room or their context ends, which provides backpressure. They also wait while the
+// broker blocks publishers during a memory or disk alarm, or fail immediately with [ErrBlocked] if
+// Options.FailBlocked is set.
 //
 // # The spool
 //
-// With Options.SpoolDir, what the broker does not take is written to that directory,
-// fsynced, and accepted as [Spooled]: while there is no session, or the broker blocks
-// publishers, for longer than Options.SpoolAfter; what it has refused twice; and what is
-// unanswered when the time for Close is over. It is published while there is a session,
-// by this Publisher, the next one of the directory, or `magne-actors run` and
-// `magne-actors spool flush`. What is delayed does not go there: its delay would begin
-// when the broker is back. What does not fit waits for the broker. See
-// docs/operations.md#disk-spool.
+// With Options.SpoolDir, a message that the broker cannot accept is written to that directory,
+// fsynced, and reported as [Spooled]. This happens:
+//   - when the broker is unreachable or blocks publishers for longer than Options.SpoolAfter;
+//   - when the broker has refused the message twice;
+//   - when the message is still pending as the context of Close ends.
 //
-// # Inside
+// Spooled messages are published once there is a session: by this Publisher, by the next one that
+// uses the directory, or by `magne-actors run` or `magne-actors spool flush`. Delayed messages are
+// not spooled, because their delay would only start when the broker is back. Messages that do not fit
+// in the spool wait for the broker. See docs/operations.md#disk-spool.
 //
-// One goroutine owns all publications and the session. What it decides is a pure
-// function of what has happened and when (internal/sendqueue). It never blocks: a second
-// goroutine hands the publications to the session, which blocks when its window is full
-// or the broker has stopped reading, and is interrupted when the context of a publication
-// ends. No code of the caller runs on either. Panics of a dialer or session cost the
-// session.
+// # Implementation
+//
+// One goroutine owns the session and all pending publications, and makes its decisions in a pure
+// state machine (internal/sendqueue). It never blocks. A second goroutine passes publications to the
+// session, which can block while its window is full or the broker is not reading. That call is
+// interrupted when the publication's context ends. Neither goroutine runs the caller's code. If a
+// dialer or session panics, only that session is lost.
 package publisher

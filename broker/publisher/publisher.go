@@ -21,52 +21,49 @@ import (
 
 // Defaults of Options.
 const (
-	DefaultWindow     = 1000 // that of broker/amqp
+	DefaultWindow     = 1000 // same as the default of amqp.Dialer.PublishWindow
 	DefaultMinBackoff = 100 * time.Millisecond
 	DefaultMaxBackoff = 30 * time.Second
 	DefaultSpoolAfter = 2 * time.Second
 )
 
-// resetAfter is how long a session lives after which the next one is dialled as after
-// the first loss. It is that of the runtime.
+// resetAfter is how long a session must last for the reconnect backoff to reset. The runtime uses the
+// same value.
 const resetAfter = 2 * time.Second
 
-// Options configures a Publisher. Dialer is needed.
+// Options configures a Publisher. Only Dialer is required.
 type Options struct {
-	// Dialer connects, to one broker or to several of which one is as good as another,
-	// such as amqp.Dialer with OneConnection.
+	// Dialer connects to the broker, or to one of several equivalent brokers. It is usually an
+	// amqp.Dialer with OneConnection set.
 	Dialer broker.Dialer
-	// Declare are queues that are declared on each new session, before anything is
-	// published: so that messages arrive although no worker was ever there, as
-	// amqp.QuorumQueue("orders") does for the workers' default. A queue that cannot be
-	// declared is logged, and published to all the same.
+	// Declare lists queues to declare on each new session before publishing, so that messages arrive
+	// even if no worker has run yet. amqp.QuorumQueue("orders") matches the workers' default. If a
+	// declaration fails, the Publisher logs the error and publishes anyway.
 	Declare []broker.Queue
-	// Window is how many publications may be unanswered at once; Publish and Async wait
-	// for room. It should not be larger than the confirm window of the sessions
-	// (amqp.Dialer.PublishWindow, 1000 as this). Default: 1000.
+	// Window is the maximum number of pending publications. When it is reached, Publish and Async
+	// wait. It should not exceed the session's confirm window (amqp.Dialer.PublishWindow, also 1000
+	// by default). Default: 1000.
 	Window int
-	// MinBackoff and MaxBackoff are the shortest and the longest wait before another
-	// attempt to connect, and before a refused message is published again. It doubles
-	// from one to the other, and each is moved by up to a half to either side.
-	// Defaults: 100 ms, 30 s.
+	// MinBackoff and MaxBackoff limit the wait before reconnecting and before resending a refused
+	// message. The wait doubles from MinBackoff up to MaxBackoff, with a jitter of up to 50 % in
+	// either direction. Defaults: 100 ms and 30 s.
 	MinBackoff, MaxBackoff time.Duration
-	// FailBlocked has what is not sent yet answered with ErrBlocked at once while the
-	// broker blocks publishers, with a spool, too. Otherwise it waits: that is the back
-	// pressure.
+	// FailBlocked makes unsent publications fail immediately with ErrBlocked while the broker blocks
+	// publishers, even if there is a spool. By default they wait.
 	FailBlocked bool
-	// Codec makes the bodies of tasks. Default: codec.JSON.
+	// Codec encodes the bodies of jobs. Default: codec.JSON.
 	Codec task.Codec
-	// AppID is the app-id of tasks. Default: magne-actors.
+	// AppID is the app-id property of jobs. Default: magne-actors.
 	AppID string
-	// SpoolDir, when not empty, is a directory for what the broker does not take, see
-	// the package comment. It is made when it is missing.
+	// SpoolDir, if not empty, is a directory that stores messages while the broker cannot accept
+	// them, see the package comment. It is created if it is missing.
 	SpoolDir string
-	// SpoolMaxBytes bounds all files of SpoolDir together. Default: 256 MiB.
+	// SpoolMaxBytes limits the total size of the files in SpoolDir. Default: 256 MiB.
 	SpoolMaxBytes int64
-	// SpoolAfter is how long the broker may be away, or block publishers, before what is
-	// published goes into the spool. Default: 2 s.
+	// SpoolAfter is how long the broker may be unreachable or block publishers before messages are
+	// written to the spool. Default: 2 s.
 	SpoolAfter time.Duration
-	// Logger gets lost sessions and failed attempts to connect. Default: none.
+	// Logger receives reports of lost sessions and failed connection attempts. Default: no logging.
 	Logger *slog.Logger
 }
 
@@ -90,28 +87,27 @@ func (o *Options) validate() error {
 			errs = append(errs, errors.New("publisher: "+text))
 		}
 	}
-	check(o.Dialer != nil, "Dialer is needed, such as amqp.Dialer")
+	check(o.Dialer != nil, "Dialer is required, for example an amqp.Dialer")
 	check(o.Window > 0, "Window must be positive")
 	check(o.MinBackoff > 0 && o.MaxBackoff >= o.MinBackoff, "want 0 < MinBackoff <= MaxBackoff")
 	check(o.SpoolAfter >= 0, "SpoolAfter must not be negative")
-	check(o.SpoolDir != "" || o.SpoolMaxBytes == 0, "SpoolMaxBytes without SpoolDir is no spool")
+	check(o.SpoolDir != "" || o.SpoolMaxBytes == 0, "SpoolMaxBytes requires SpoolDir")
 	return errors.Join(errs...)
 }
 
 var (
-	// ErrBlocked: the broker blocks publishers, in an alarm about memory or disk, and
-	// Options.FailBlocked says not to wait for its end; or the wait was too long.
+	// ErrBlocked means that the broker blocks publishers because of a memory or disk alarm, and
+	// either Options.FailBlocked is set or the context ended during the wait.
 	ErrBlocked = errors.New("the broker blocks publishers")
-	// ErrClosed: the Publisher was closed.
+	// ErrClosed means that the Publisher was closed.
 	ErrClosed = errors.New("publisher closed")
 )
 
-// Publisher publishes, over as many sessions as it takes. All methods are safe for
-// concurrent use.
+// Publisher publishes messages and reconnects as needed. All methods are safe for concurrent use.
 type Publisher struct {
 	o      Options
 	out    *sendqueue.Outbox
-	spool  *spool.Spool // nil: none
+	spool  *spool.Spool // nil if no spool is configured
 	dialer *dialer
 	counts counts
 
@@ -119,8 +115,8 @@ type Publisher struct {
 	closeErr  error
 }
 
-// New returns a Publisher, which connects when it is first needed, or at once with a
-// spool, in which something may wait. Close it.
+// New returns a Publisher, which the caller must close. It connects on first use. With a spool it
+// connects immediately, because the spool may already contain messages.
 func New(o Options) (*Publisher, error) {
 	o = o.withDefaults()
 	if err := o.validate(); err != nil {
@@ -147,9 +143,9 @@ func New(o Options) (*Publisher, error) {
 	return p, nil
 }
 
-// Connect blocks until there is a session or ctx ends. It returns at once when the
-// broker has refused the credentials ([broker.ErrDenied]): another attempt would not
-// help; publications wait for one all the same, as the credentials may be mended.
+// Connect blocks until there is a session or ctx ends. It returns immediately if the broker refuses
+// the credentials ([broker.ErrDenied]). The Publisher still keeps reconnecting and publications keep
+// waiting, because the credentials may be corrected.
 func (p *Publisher) Connect(ctx context.Context) error {
 	if err := p.dialer.await(ctx); err != nil {
 		return fmt.Errorf("publisher: %w", err)
@@ -157,17 +153,16 @@ func (p *Publisher) Connect(ctx context.Context) error {
 	return nil
 }
 
-// Publish publishes m and waits until it is accepted: confirmed by the broker, or safe
-// in the spool. It waits for as long as ctx allows, over lost connections and refusals.
-// The error is an [*Error]; it wraps
-//   - [broker.ErrUnroutable], [broker.ErrForbidden] or [broker.ErrInvalid]: publishing
-//     the same again cannot help;
-//   - [broker.ErrUnknown] and ctx's error (or [ErrClosed]): it may have arrived;
-//   - ctx's error (or [ErrClosed], [ErrBlocked]) without broker.ErrUnknown: it has not.
-//     It wraps what was in the way, too, such as [broker.ErrRefused] or
+// Publish publishes m and waits until the broker has confirmed it or it is stored in the spool. It
+// retries after lost connections and refusals until ctx ends. The error is an [*Error] that wraps one
+// of:
+//   - [broker.ErrUnroutable], [broker.ErrForbidden] or [broker.ErrInvalid]: retrying does not help;
+//   - [broker.ErrUnknown] and ctx's error (or [ErrClosed]): the message may have arrived;
+//   - ctx's error (or [ErrClosed], [ErrBlocked]) without broker.ErrUnknown: the message has not
+//     arrived. The error also wraps the cause, such as [broker.ErrRefused] or
 //     [broker.ErrUnreachable].
 //
-// The headers and the body of m must not be changed before it returns.
+// Do not modify the headers or the body of m until Publish returns.
 func (p *Publisher) Publish(ctx context.Context, m *broker.Publication) error {
 	r, err := p.Async(ctx, m)
 	if err != nil {
@@ -177,10 +172,10 @@ func (p *Publisher) Publish(ctx context.Context, m *broker.Publication) error {
 	return err
 }
 
-// Async hands m over, and blocks only while the window is full. The error, an [*Error],
-// says that m was not accepted, and nothing was published; otherwise the receipt gets
-// the answer that Publish would return. ctx is that of the publication, until there is
-// an answer. The headers and the body of m must not be changed until then.
+// Async queues m for publishing, and blocks only while the window is full. If it returns an error,
+// which is an [*Error], nothing was published. Otherwise the Receipt later provides the result that
+// Publish would return. ctx applies to the publication until that result is available. Do not modify
+// the headers or the body of m until then.
 func (p *Publisher) Async(ctx context.Context, m *broker.Publication) (*Receipt, error) {
 	p.dialer.begin() //nolint:contextcheck // a session outlasts the call that needs it first
 	with := *m
@@ -190,15 +185,15 @@ func (p *Publisher) Async(ctx context.Context, m *broker.Publication) (*Receipt,
 	r := &Receipt{id: with.MessageID, done: make(chan struct{})}
 	if err := p.out.Put(ctx, sendqueue.Batch{
 		Publications: []*broker.Publication{&with},
-		Done:         func(a sendqueue.Answer) { p.answer(r, a) },
+		Done:         func(a sendqueue.Answer) { p.complete(r, a) },
 	}); err != nil {
 		return nil, &Error{MessageID: r.id, Err: err}
 	}
 	return r, nil
 }
 
-// answer tells the caller.
-func (p *Publisher) answer(r *Receipt, a sendqueue.Answer) {
+// complete stores the result of a publication in its Receipt and wakes the waiting caller.
+func (p *Publisher) complete(r *Receipt, a sendqueue.Answer) {
 	switch {
 	case a.Err != nil:
 		r.err = &Error{MessageID: r.id, Tries: a.Tries, Err: a.Err}
@@ -212,15 +207,14 @@ func (p *Publisher) answer(r *Receipt, a sendqueue.Answer) {
 	close(r.done)
 }
 
-// Blocked returns since when, and in its own words why, the broker takes no
-// publications, or the zero time when it does. It does not block.
+// Blocked reports why and since when the broker has blocked publishers. since is zero if they are not
+// blocked. Blocked itself never blocks.
 func (p *Publisher) Blocked() (reason string, since time.Time) { return p.out.Blocked() }
 
-// Close takes nothing new, waits until all that was taken is answered, and closes the
-// session and the spool. When ctx ends first, the rest goes into the spool, if there is
-// one, and is answered otherwise: with [ErrClosed], and [broker.ErrUnknown] where it may
-// have arrived. Then Close returns an error that says how many. Nothing is unanswered
-// when it returns.
+// Close stops accepting publications, waits for the pending ones, and closes the session and the
+// spool. If ctx ends first, the remaining publications are spooled if there is a spool. Otherwise
+// they fail with [ErrClosed], and also with [broker.ErrUnknown] if they may have arrived, and Close
+// returns an error with their number. Every publication has its result when Close returns.
 func (p *Publisher) Close(ctx context.Context) error {
 	late := p.out.Close(ctx)
 	p.closeOnce.Do(func() {

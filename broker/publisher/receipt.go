@@ -2,17 +2,17 @@ package publisher
 
 import "fmt"
 
-// Outcome says who has an accepted publication. The zero value says that it was not
+// Outcome says where an accepted publication is stored. The zero value means that it was not
 // accepted.
 type Outcome uint8
 
 // The outcomes.
 const (
-	Confirmed Outcome = iota + 1 // it is in a queue of the broker
-	Spooled                      // it is on the disk, fsynced, and will be published
+	Confirmed Outcome = iota + 1 // the message is in a queue on the broker
+	Spooled                      // the message is fsynced to disk and will be published later
 )
 
-// String returns a word.
+// String returns "confirmed", "spooled" or "not accepted".
 func (o Outcome) String() string {
 	switch o {
 	case Confirmed:
@@ -24,7 +24,7 @@ func (o Outcome) String() string {
 	}
 }
 
-// Receipt is for the answer to one publication.
+// Receipt provides the result of one call of [Publisher.Async].
 type Receipt struct {
 	id      string
 	done    chan struct{}
@@ -32,26 +32,26 @@ type Receipt struct {
 	err     error
 }
 
-// MessageID is the message-id that is published: the publication's own, or one that was
-// made for it.
+// MessageID returns the id of the published message. It is a generated id if the publication had
+// none.
 func (r *Receipt) MessageID() string { return r.id }
 
-// Done is closed when there is an answer: it comes when the publication's context or
-// the Publisher ends at the latest.
+// Done is closed when the result is available. That happens at the latest when the publication's
+// context ends or the Publisher is closed.
 func (r *Receipt) Done() <-chan struct{} { return r.done }
 
-// Result waits for the answer. The error is that of [Publisher.Publish].
+// Result waits for the result of the publication. It returns the same errors as [Publisher.Publish].
 func (r *Receipt) Result() (Outcome, error) {
 	<-r.done
 	return r.outcome, r.err
 }
 
-// Error is why a publication was not accepted, or whether it was is unknown.
+// Error describes a publication that was not accepted, or whose outcome is unknown.
 type Error struct {
-	// MessageID is that of the message. To publish it again with the same one is safe
-	// where consumers drop duplicates.
+	// MessageID is the id of the message. Publishing it again with the same id is safe if consumers
+	// drop duplicates.
 	MessageID string
-	// Tries is how often it was handed to the broker.
+	// Tries is how often the message was sent to the broker.
 	Tries int
 	// Err is the reason, see [Publisher.Publish].
 	Err error

@@ -12,23 +12,24 @@ import (
 )
 
 const (
-	// replyPrefix begins the names of queues for answers.
+	// replyPrefix is the name prefix of reply queues.
 	replyPrefix = "magne.v1.reply."
-	// replyExpires is how long such a queue waits for its Publisher to come back: longer than
-	// the longest wait before another attempt to connect.
+	// replyExpires is how long the broker keeps a reply queue that has no consumer. It is longer than
+	// the longest reconnect backoff.
 	replyExpires = time.Minute
-	// replyCredit is how many answers may be on their way at once.
+	// replyCredit is the prefetch count of the reply consumer.
 	replyCredit = 100
 )
 
-// replies is the queue for the answers to calls, and who waits for them. There is none before
-// the first call. It outlasts a lost session, with the answers that come meanwhile.
+// replies consumes the Publisher's reply queue and passes each reply to the waiting call. The first
+// call creates the queue. The queue survives a lost session, so replies that arrive during a
+// reconnect are kept.
 type replies struct {
-	*goal  // reached once there was a queue
-	queue  string
-	log    *slog.Logger
-	once   sync.Once
-	wanted chan struct{} // closed by the first call
+	*readiness // ready once the queue has been declared for the first time
+	queue      string
+	log        *slog.Logger
+	once       sync.Once
+	wanted     chan struct{} // closed by the first call
 
 	mu      sync.Mutex
 	waiting map[string]chan *broker.Delivery // by correlation id
@@ -36,15 +37,16 @@ type replies struct {
 
 func newReplies(log *slog.Logger) *replies {
 	return &replies{
-		goal: newGoal(), queue: replyPrefix + uuid.NewString(), log: log,
+		readiness: newReadiness(), queue: replyPrefix + uuid.NewString(), log: log,
 		wanted: make(chan struct{}), waiting: map[string]chan *broker.Delivery{},
 	}
 }
 
-// want has a queue made on this session and the ones that follow.
+// want makes serve declare and consume the reply queue, on this and all later sessions.
 func (r *replies) want() { r.once.Do(func() { close(r.wanted) }) }
 
-// expect returns where the answer comes, until forget.
+// expect registers a correlation id. It returns the channel that receives the reply, and a function
+// that removes the registration.
 func (r *replies) expect(id string) (answer <-chan *broker.Delivery, forget func()) {
 	c := make(chan *broker.Delivery, 1)
 	r.mu.Lock()
@@ -57,7 +59,7 @@ func (r *replies) expect(id string) (answer <-chan *broker.Delivery, forget func
 	}
 }
 
-// serve takes answers from a session until that is dead, once they are wanted.
+// serve waits for the first call, and then consumes replies from s until ctx ends.
 func (r *replies) serve(ctx context.Context, s broker.Session) {
 	select {
 	case <-r.wanted:
@@ -69,8 +71,8 @@ func (r *replies) serve(ctx context.Context, s broker.Session) {
 		if ctx.Err() != nil {
 			return
 		}
-		r.tell(err)
-		r.log.Warn("no queue for the answers to calls", "queue", r.queue, "err", err, "again_in", again)
+		r.finishAttempt(err)
+		r.log.Warn("cannot consume the reply queue for calls, retrying", "queue", r.queue, "err", err, "again_in", again)
 		select {
 		case <-time.After(again):
 		case <-ctx.Done():
@@ -78,7 +80,8 @@ func (r *replies) serve(ctx context.Context, s broker.Session) {
 	}
 }
 
-// consume returns why it has ended.
+// consume declares the reply queue and dispatches replies until the consumer or ctx ends. It returns
+// the cause.
 func (r *replies) consume(ctx context.Context, s broker.Session) error {
 	c, err := s.Consume(ctx, broker.Source{Credit: replyCredit, Queue: broker.Queue{
 		Name: r.queue, Durable: true,
@@ -87,8 +90,8 @@ func (r *replies) consume(ctx context.Context, s broker.Session) error {
 	if err != nil {
 		return err
 	}
-	r.reached.Store(true)
-	r.tell(nil)
+	r.ready.Store(true)
+	r.finishAttempt(nil)
 	for {
 		select {
 		case d, ok := <-c.Deliveries():
@@ -96,14 +99,14 @@ func (r *replies) consume(ctx context.Context, s broker.Session) error {
 				return c.Err()
 			}
 			r.deliver(d)
-			_ = c.Settle(d.Tag, broker.Ack) // or it comes again, and nobody waits for it
+			_ = c.Settle(d.Tag, broker.Ack) // if this fails, the reply is redelivered and then dropped
 		case <-ctx.Done():
 			return ctx.Err()
 		}
 	}
 }
 
-// deliver drops what nobody waits for any more.
+// deliver passes a reply to the call that is waiting for it, or drops it if there is none.
 func (r *replies) deliver(d *broker.Delivery) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

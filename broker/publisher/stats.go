@@ -7,31 +7,31 @@ import (
 	"github.com/magne-actors/magne-actors/broker"
 )
 
-// Stats are the figures of a Publisher. The counters count from New.
+// Stats are the statistics of a Publisher. Counters start at zero when it is created.
 type Stats struct {
-	Confirmed int64 // answered with Confirmed
-	Spooled   int64 // answered with Spooled
-	Returned  int64 // answered with broker.ErrUnroutable
-	Unknown   int64 // answered with broker.ErrUnknown
-	Failed    int64 // answered with another error
+	Confirmed int64 // publications with the outcome Confirmed
+	Spooled   int64 // publications with the outcome Spooled
+	Returned  int64 // publications that failed with broker.ErrUnroutable
+	Unknown   int64 // publications that failed with broker.ErrUnknown
+	Failed    int64 // publications that failed with any other error
 
-	Refused     int64 // answers of the broker that were basic.nack; most are tried again
-	Republished int64 // tries after a refusal or a lost connection
+	Refused     int64 // basic.nack replies from the broker; most lead to a retry
+	Republished int64 // retries after a refusal or a lost connection
 	Reconnects  int64 // sessions after the first
 
-	InFlight  int // with the broker, unanswered
-	Open      int // taken, unanswered; those in flight are among them
+	InFlight  int // publications sent to the broker and not yet confirmed
+	Open      int // publications without a result yet, including those in flight
 	Connected bool
 	Spool     broker.SpoolStats // zero without a spool
 }
 
-// Stats does not block.
+// Stats returns the current statistics without blocking.
 func (p *Publisher) Stats() Stats {
 	c, out := &p.counts, p.out.Stats()
 	s := Stats{
 		Confirmed: c.confirmed.Load(), Spooled: c.spooled.Load(), Returned: c.returned.Load(), Unknown: c.unknown.Load(), Failed: c.failed.Load(),
 		Refused: out.Refused, Republished: out.Republished, Reconnects: max(0, p.dialer.connects.Load()-1),
-		InFlight: out.InFlight, Open: out.Open, Connected: p.dialer.reached.Load(),
+		InFlight: out.InFlight, Open: out.Open, Connected: p.dialer.ready.Load(),
 	}
 	if p.spool != nil {
 		s.Spool = p.spool.Stats()
@@ -39,10 +39,10 @@ func (p *Publisher) Stats() Stats {
 	return s
 }
 
-// counts are those of the answers.
+// counts holds the number of publications with each kind of result.
 type counts struct{ confirmed, spooled, returned, unknown, failed atomic.Int64 }
 
-// note counts an answer.
+// note counts the result of one publication.
 func (c *counts) note(outcome Outcome, err error) {
 	switch {
 	case outcome == Confirmed:

@@ -13,14 +13,14 @@ import (
 	"github.com/magne-actors/magne-actors/task"
 )
 
-// MaxDelay is the longest wait of a delayed task: a leap year.
+// MaxDelay is the longest delay of a job: 366 days.
 const MaxDelay = ladder.MaxDelay
 
 // TaskOption is [In] or [At].
 type TaskOption func(due *time.Time, now time.Time)
 
-// In has a task run after a time, at most MaxDelay, counted from the call of Task or
-// Send. It waits on the broker, see docs/delays.md. 0 and less is no delay.
+// In delays a job by the given duration, at most MaxDelay, counted from the call of Task or Send. The
+// job waits on the broker, see docs/delays.md. Zero or a negative duration means no delay.
 func In(after time.Duration) TaskOption {
 	return func(due *time.Time, now time.Time) {
 		if *due = now.Add(after); after <= 0 {
@@ -29,18 +29,19 @@ func In(after time.Duration) TaskOption {
 	}
 }
 
-// At has a task run at a moment, by the clock of this machine. It waits on the broker.
-// What is due already is published at once.
+// At delays a job until the given time, by this machine's clock. The job waits on the broker. If the
+// time has passed, the job is published without a delay.
 func At(moment time.Time) TaskOption {
 	return func(due *time.Time, _ time.Time) { *due = moment }
 }
 
-// Task makes the publication that brings m to a queue: by the exchange and key of q, if
-// it has one, and by its name otherwise, as where the exchange has an ExchangeKind and may
-// lead to other queues, too. The publication is persistent. A missing id is
-// made up; m is not changed. A delayed task has the ladder of delays declared when it
-// is published, where that is missing and the user may. The error says what cannot be
-// sent: it wraps [broker.ErrInvalid].
+// Task encodes m as a persistent publication for q, without publishing it. It does not modify m, and
+// generates an id if m has none. The error wraps [broker.ErrInvalid].
+//
+// If q has an Exchange and no ExchangeKind, the message is routed through that exchange. Otherwise it
+// is routed by the queue's name, because an exchange with an ExchangeKind may route to other queues
+// too. Publishing a delayed job declares the delay queues if they are missing and the user has the
+// permission.
 func (p *Publisher) Task(q broker.Queue, m *task.Message, opts ...TaskOption) (*broker.Publication, error) {
 	if err := p.checkPriority(q, m.Priority); err != nil {
 		return nil, fmt.Errorf("publisher: %w: task %q: %w", broker.ErrInvalid, m.Name, err)
@@ -63,7 +64,7 @@ func (p *Publisher) Task(q broker.Queue, m *task.Message, opts ...TaskOption) (*
 		option(&due, now)
 	}
 	if begin := later(due, now); !m.Expires.IsZero() && !begin.Before(m.Expires) {
-		return nil, fmt.Errorf("publisher: %w: task %q may begin at %s, and expires before that, at %s", broker.ErrInvalid, m.Name,
+		return nil, fmt.Errorf("publisher: %w: task %q cannot start until %s, but it expires at %s", broker.ErrInvalid, m.Name,
 			begin.UTC().Format(time.RFC3339), m.Expires.UTC().Format(time.RFC3339))
 	}
 	if due.IsZero() {
@@ -75,8 +76,8 @@ func (p *Publisher) Task(q broker.Queue, m *task.Message, opts ...TaskOption) (*
 	return out, nil
 }
 
-// checkPriority holds a priority against what q or Options.Declare say of the queue. Of one
-// that is only named, or taken as it is, nothing is known.
+// checkPriority checks a priority against the queue's description in q or Options.Declare. It accepts
+// any priority if the queue's arguments are unknown, as when only its name is given or it is passive.
 func (p *Publisher) checkPriority(q broker.Queue, priority uint8) error {
 	if priority == 0 {
 		return nil
@@ -96,14 +97,13 @@ func later(a, b time.Time) time.Time {
 	return b
 }
 
-// Send publishes a task to the queue of that name and waits as Publish does. It is for
-// queues that the default exchange leads to, which are all; see Task for another way.
+// Send publishes a job to the named queue through the default exchange, and waits like Publish. Use
+// SendTo to route it through the queue's own exchange.
 func (p *Publisher) Send(ctx context.Context, queue string, m *task.Message, opts ...TaskOption) error {
 	return p.SendTo(ctx, broker.Queue{Name: queue}, m, opts...)
 }
 
-// SendTo publishes a task to a queue by its exchange, as Task does, and waits as
-// Publish does.
+// SendTo publishes a job to q, routed as Task describes, and waits like Publish.
 func (p *Publisher) SendTo(ctx context.Context, q broker.Queue, m *task.Message, opts ...TaskOption) error {
 	out, err := p.Task(q, m, opts...)
 	if err != nil {

@@ -60,7 +60,7 @@ func TestExpires(t *testing.T) {
 		t.Errorf("got %v, %v, want %v", out.Headers, err, soon.Expires)
 	}
 	for _, late := range []publisher.TaskOption{publisher.In(time.Hour), publisher.At(soon.Expires)} {
-		if _, err := p.Task(broker.Queue{Name: "work"}, &soon, late); !errors.Is(err, broker.ErrInvalid) || !strings.Contains(err.Error(), "expires before that") {
+		if _, err := p.Task(broker.Queue{Name: "work"}, &soon, late); !errors.Is(err, broker.ErrInvalid) || !strings.Contains(err.Error(), "but it expires at") {
 			t.Errorf("due after its end: %v", err)
 		}
 	}

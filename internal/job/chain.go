@@ -10,9 +10,9 @@ import (
 	"github.com/magne-actors/magne-actors/task"
 )
 
-// Next is the job that follows m, which has steps and has succeeded with that result: the next
-// step, with the others behind it. Queues and ids that the sender has left out are filled in for
-// all steps at once, so that they come from the first one.
+// Next returns the next job of a chain after m has succeeded with the given result. m must have at
+// least one step, and the returned job carries the remaining steps. Missing queues and ids are filled
+// in for all steps now, so that they are derived from the chain's first job.
 func Next(m *task.Message, result json.RawMessage) (task.Job, error) {
 	steps := slices.Clone(m.Then)
 	for i := range steps {
@@ -20,13 +20,14 @@ func Next(m *task.Message, result json.RawMessage) (task.Job, error) {
 		steps[i].ID = cmp.Or(steps[i].ID, task.StepID(m.ID, i+2))
 	}
 	next := steps[0]
-	err := fill(&next, bytes.TrimSpace(result))
+	err := insertResult(&next, bytes.TrimSpace(result))
 	next.Into, next.Then = "", steps[1:]
 	return next, err
 }
 
-// fill puts a result among the arguments of a step that has passed task.CheckSteps.
-func fill(j *task.Job, result json.RawMessage) (err error) {
+// insertResult inserts the previous step's result into the arguments of j, at the position that
+// j.Into names. j must have passed task.CheckSteps.
+func insertResult(j *task.Job, result json.RawMessage) (err error) {
 	if len(result) == 0 || string(result) == "null" {
 		result = nil
 	}
@@ -47,12 +48,12 @@ func fill(j *task.Job, result json.RawMessage) (err error) {
 
 func whole(result json.RawMessage, begins byte, want string) (json.RawMessage, error) {
 	if result != nil && result[0] != begins {
-		return nil, fmt.Errorf("its arguments are the result of the step before, which is not %s", want)
+		return nil, fmt.Errorf("the step takes the previous step's result as its arguments, but that result is not %s", want)
 	}
 	return result, nil
 }
 
-// edit reads text into v, and returns v as it is after the change.
+// edit decodes text into v, applies change, and returns v encoded as JSON.
 func edit[T any](text json.RawMessage, v T, change func(T)) (json.RawMessage, error) {
 	if len(text) > 0 {
 		if err := json.Unmarshal(text, &v); err != nil {

@@ -1,10 +1,11 @@
-// Package job says what a message may ask of whoever runs it, beside the function and its
-// arguments, and what the answer to its caller looks like. docs/publishing.md has it for those who send.
+// Package job encodes jobs and replies as messages. It defines the options that a message can carry
+// besides the task name and arguments. docs/publishing.md describes the format for publishers.
 //
-// What an instance may overlook is an AMQP property or a header of its own. What it must not
-// overlook is also named in [HeaderNeeds], and the message has the content type [ContentType]:
-// releases that do not know the header refuse that, and keep the message as a dead letter.
+// An option that a worker may safely ignore is an AMQP property or a header. An option that it must
+// not ignore is also listed in [HeaderNeeds], and the message then has the content type
+// [ContentType]. Older releases do not know that content type, so they dead-letter the message
+// instead of running it incorrectly.
 //
-// [Publication] makes the message, for applications and tasks alike, and [Next] the step of a
-// chain that follows it. Nothing here blocks or keeps anything.
+// [Publication] builds the message for a job, whether an application or a task sends it. [Next]
+// builds the next step of a chain. The package has no state and never blocks.
 package job

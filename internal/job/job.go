@@ -10,36 +10,37 @@ import (
 )
 
 const (
-	// ContentType is that of a body in our own format whose message has needs.
+	// ContentType is the content type of a message in our own format that has a HeaderNeeds.
 	ContentType = codec.ContentTypeNeeds
-	// HeaderNeeds has the words, with spaces between them, for what whoever runs the message
-	// must know.
+	// HeaderNeeds lists, separated by spaces, the features that a worker must support to run the
+	// message.
 	HeaderNeeds = codec.HeaderNeeds
-	// HeaderExpires is the time from which on the message is not begun any more: RFC 3339.
+	// HeaderExpires holds the time, in RFC 3339, after which the job is no longer started.
 	HeaderExpires = "x-magne-expires"
-	// HeaderParent is the id of the task that has sent the message, or of the step before it.
+	// HeaderParent holds the id of the job that sent the message, or of the previous step of its
+	// chain.
 	HeaderParent = "x-magne-parent"
-	// HeaderDepth counts the tasks that led to a job: 1 if its parent was sent from outside. It
-	// keeps a job that a task sends under its own id from being taken for a duplicate of that task.
+	// HeaderDepth counts a job's ancestors, so it is 1 if the parent was sent by an application. It
+	// prevents a child job that has the same id as its parent from being treated as a duplicate.
 	HeaderDepth = "x-magne-depth"
 	// AppID is the app-id of the messages that the clients and commands of magne-actors send.
 	AppID = "magne-actors"
 )
 
-// Needs returns the words of HeaderNeeds that this release does not know.
+// Needs returns the features in HeaderNeeds that this release does not support.
 func Needs(headers map[string]any) ([]string, error) {
 	text, err := textOf(headers, HeaderNeeds)
 	return slices.DeleteFunc(strings.Fields(text), func(word string) bool { return word == codec.NeedsThen }), err
 }
 
-// Expires returns the time of HeaderExpires, or the zero time.
+// Expires returns the time in HeaderExpires, or the zero time if the header is absent.
 func Expires(headers map[string]any) (at time.Time, err error) {
 	text, err := textOf(headers, HeaderExpires)
 	if err != nil || text == "" {
 		return at, err
 	}
 	if at, err = time.Parse(time.RFC3339, text); err != nil {
-		return at, fmt.Errorf("the header %s: want a time as 2006-01-02T15:04:05Z, got %.40q", HeaderExpires, text)
+		return at, fmt.Errorf("the header %s: want a time such as 2006-01-02T15:04:05Z, got %.40q", HeaderExpires, text)
 	}
 	return at, nil
 }

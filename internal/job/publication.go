@@ -11,21 +11,22 @@ import (
 	"github.com/magne-actors/magne-actors/task"
 )
 
-// Message is j as a codec takes it.
+// Message converts j to the type that codecs encode.
 func Message(j *task.Job) *task.Message {
 	return &task.Message{
 		ID: j.ID, Name: j.Name, Args: j.Args, Kwargs: j.Kwargs, Headers: j.Headers, Expires: j.Expires, Priority: j.Priority, Then: j.Then,
 	}
 }
 
-// Publication brings m to a queue by the default exchange, in the format of c. It is persistent.
+// Publication encodes m with c and returns a persistent publication that is routed to queue through
+// the default exchange.
 func Publication(c task.Codec, queue string, m *task.Message, now time.Time) (*broker.Publication, error) {
 	raw, err := c.Encode(m)
 	if err != nil {
 		return nil, err
 	}
 	if len(m.Then) > 0 && raw.ContentType != ContentType {
-		return nil, fmt.Errorf("the codec %s has no chains: they take json", c.Name())
+		return nil, fmt.Errorf("the codec %s does not support chains: use the codec json", c.Name())
 	}
 	for i := range m.Then {
 		if step := &m.Then[i]; step.Delay > 0 {
@@ -43,7 +44,8 @@ func Publication(c task.Codec, queue string, m *task.Message, now time.Time) (*b
 	return p, nil
 }
 
-// Postpone makes p one that arrives in a queue when it is due, if it can.
+// Postpone routes p through the delay queues so that it arrives in queue at the due time. It returns
+// an error if the delay is too long or the queue's name cannot be used with delays.
 func Postpone(p *broker.Publication, queue string, due, now time.Time) error {
 	err := canWait(queue, due, now)
 	if err == nil {
@@ -54,14 +56,14 @@ func Postpone(p *broker.Publication, queue string, due, now time.Time) error {
 
 func canWait(queue string, due, now time.Time) error {
 	if due.Sub(now) > ladder.MaxDelay {
-		return fmt.Errorf("due %s, which is more than a year from now", due.UTC().Format(time.RFC3339))
+		return fmt.Errorf("the due time %s is more than a year from now", due.UTC().Format(time.RFC3339))
 	}
 	return ladder.Routable(queue)
 }
 
-// Inherit notes in p which task has sent it, and has it go on with the trace of that.
+// Inherit sets the parent's id in the headers of p, and propagates the parent's trace context.
 func Inherit(p *broker.Publication, parent *task.Message) {
-	const longest = 512 // of a tracestate that has to be passed on
+	const longest = 512 // length up to which a tracestate must be propagated
 	setHeader(p, HeaderParent, parent.ID)
 	for _, name := range []string{"traceparent", "tracestate"} {
 		if value := parent.Headers[name]; len(value) <= longest {

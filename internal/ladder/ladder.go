@@ -9,46 +9,44 @@ import (
 )
 
 const (
-	// Unit is the step in which delays are counted.
+	// Unit is the resolution of delays.
 	Unit = 125 * time.Millisecond
-	// Max is the longest delay, 388 days.
+	// Max is the longest delay that the delay queues can represent, 388 days.
 	Max = (1<<(4*Levels) - 1) * Unit
-	// MaxDelay is the longest delay that people may ask for: a leap year, which may be
-	// as much longer as their clocks are wrong.
+	// MaxDelay is the longest delay that users may request, 366 days. The margin up to Max allows for
+	// clock differences.
 	MaxDelay = 366 * 24 * time.Hour
-	// Levels is the number of digits of a delay, and of exchanges of the ladder.
+	// Levels is the number of hexadecimal digits in a delay. Each level has one exchange.
 	Levels = 7
 
-	// HeaderETA is the header of a delayed message that says when it is due: RFC 3339
-	// in UTC with milliseconds.
+	// HeaderETA holds the due time of a delayed message, as RFC 3339 in UTC with milliseconds.
 	HeaderETA = "x-magne-eta"
-	// HeaderQueue is the header of a delayed message that names the queue it is for.
+	// HeaderQueue names the destination queue of a delayed message.
 	HeaderQueue = "x-magne-queue"
-	// HeaderCopies counts how often a worker has published a message again.
+	// HeaderCopies counts how often workers have republished a message.
 	HeaderCopies = "x-magne-copies"
-	// HeaderDeferred marks a message that fair queuing has deferred. It has the value of
-	// HeaderCopies, so the mark stops counting when an older release keeps it in a retry.
+	// HeaderDeferred marks a message that fair queuing has deferred. The mark is valid only while it
+	// equals HeaderCopies, so it becomes invalid if an older release copies it into a retry.
 	HeaderDeferred = "x-magne-deferred"
 
-	// ETAFormat is how HeaderETA is written, for [time.Time.Format] in UTC.
+	// ETAFormat is the layout of HeaderETA, for [time.Time.Format] in UTC.
 	ETAFormat = "2006-01-02T15:04:05.000Z07:00"
 )
 
 const (
 	base     = 16
 	maxUnits = 1<<(4*Levels) - 1
-	maxKey   = 255 // bytes of an AMQP short string
+	maxKey   = 255 // maximum bytes in a routing key, which is an AMQP short string
 )
 
-// Deferred reports whether fair queuing has published the message with these headers.
+// Deferred reports whether the message with these headers was deferred by fair queuing.
 func Deferred(headers map[string]any) bool {
 	mark, marked := headers[HeaderDeferred].(int64)
 	return marked && headers[HeaderCopies] == mark
 }
 
-// Route returns where to publish a message that shall arrive in queue after delay,
-// rounded up to Unit. A delay of 0 or less arrives at once, one beyond Max after Max.
-// The name of the queue must be [Routable].
+// Route returns the exchange and routing key that deliver a message to queue after delay, rounded up
+// to Unit. The delay is clamped to the range from 0 to Max. The queue's name must be [Routable].
 func Route(delay time.Duration, queue string) (exchange, key string) {
 	return route(units(delay), queue)
 }
@@ -84,7 +82,8 @@ func route(u int, queue string) (exchange, key string) {
 	return DelayExchange(level), b.String()
 }
 
-// Parse takes a routing key of the ladder apart. ok is false when it is none.
+// Parse returns the delay and the destination queue in a routing key from Route. ok is false for any
+// other key.
 func Parse(key string) (delay time.Duration, queue string, ok bool) {
 	const digits = 2 * Levels
 	if len(key) <= digits {
@@ -101,12 +100,12 @@ func Parse(key string) (delay time.Duration, queue string, ok bool) {
 	return time.Duration(u) * Unit, key[digits:], true
 }
 
-// ErrName: a queue's name cannot be part of a routing key of the ladder.
-var ErrName = errors.New("the queue's name does not fit a delay")
+// ErrName means that a queue's name cannot be used in the routing key of a delayed message.
+var ErrName = errors.New("the queue's name cannot be used for delayed messages")
 
-// Routable returns an error that wraps [ErrName] when messages for a queue of that
-// name cannot be delayed: its name is compared word by word, where a * or a # would
-// stand for other words.
+// Routable returns an error that wraps [ErrName] if messages for the named queue cannot be delayed.
+// The name becomes part of a topic binding key, so it must be short enough, and none of its
+// dot-separated words may be empty or a wildcard (* or #).
 func Routable(queue string) error {
 	const longest = maxKey - 2*Levels
 	if queue == "" {
@@ -120,7 +119,7 @@ func Routable(queue string) error {
 		case "":
 			return fmt.Errorf("%w: %q begins or ends with a dot or has two in a row", ErrName, queue)
 		case "*", "#":
-			return fmt.Errorf("%w: %q has the word %s, which stands for other words in a routing key", ErrName, queue, word)
+			return fmt.Errorf("%w: %q has the word %s, which is a wildcard in a routing key", ErrName, queue, word)
 		}
 	}
 	return nil

@@ -9,27 +9,27 @@ import (
 )
 
 const (
-	// DeliverExchange is the end of the ladder: a topic exchange that leads to the
-	// work queues, see [Exit].
+	// DeliverExchange is the topic exchange that routes due messages to their work queues, see
+	// [Exit].
 	DeliverExchange = "magne.v1.deliver"
-	// UndeliveredExchange gets what DeliverExchange can lead to no queue.
+	// UndeliveredExchange receives the messages that DeliverExchange cannot route.
 	UndeliveredExchange = "magne.v1.undelivered"
-	// UndeliveredQueue keeps it: it is named as the queue of the dead letters of a
-	// queue that were called as DeliverExchange is.
+	// UndeliveredQueue stores the messages from UndeliveredExchange. Its name follows the pattern of
+	// dead-letter queues.
 	UndeliveredQueue = "magne.v1.dead." + DeliverExchange
 
-	// QueuePrefix is what the names of all delay exchanges and queues begin with.
+	// QueuePrefix is the name prefix of all delay exchanges and delay queues.
 	QueuePrefix = "magne.v1.delay."
 
-	// lookLimit is how often a message may be looked at while it waits, which counts as
-	// a delivery. Without a limit RabbitMQ before 4.0 puts what comes back at the end of
-	// its queue, as 4.0 does with a limit of -1, and it would be due only with what was
-	// published after it; 4.0's own limit of 20 would remove it.
-	lookLimit = 1_000_000
+	// deliveryLimit is the x-delivery-limit of the delay queues. Each inspection of a waiting message
+	// counts as a delivery, so RabbitMQ 4.0's default of 20 would drop messages. Having no limit (the
+	// default before 4.0, and -1 since) does not work either: RabbitMQ then requeues to the end of
+	// the queue, where a message expires only after the newer ones.
+	deliveryLimit = 1_000_000
 )
 
-// DelayExchange returns the name of the exchange for delays whose highest digit that
-// is not zero is at level, from 0, the lowest, to Levels-1.
+// DelayExchange returns the name of the exchange for a level, from 0 (shortest delays) to Levels-1. A
+// message is published to the exchange of its highest non-zero digit.
 func DelayExchange(level int) string { return QueuePrefix + strconv.Itoa(level) }
 
 // DelayQueue returns the name of the queue for a digit from 1 to 15 at a level.
@@ -40,8 +40,8 @@ func DelayQueue(level, digit int) string {
 // Wait returns how long a message stays in DelayQueue(level, digit).
 func Wait(level, digit int) time.Duration { return time.Duration(digit<<(4*level)) * Unit }
 
-// Topology returns the ladder: seven delay exchanges with 105 queues and 420 bindings
-// to them, the exchange that they end at, and where that leaves what has no queue.
+// Topology returns the seven delay exchanges with their 105 queues and 420 queue bindings, together
+// with DeliverExchange, UndeliveredExchange and UndeliveredQueue.
 func Topology() broker.Topology {
 	t := broker.Topology{Exchanges: []broker.Exchange{
 		{Name: UndeliveredExchange, Kind: "fanout", Durable: true},
@@ -54,7 +54,7 @@ func Topology() broker.Topology {
 		for digit := 1; digit < base; digit++ {
 			t.Queues = append(t.Queues, delayQueue(level, digit))
 		}
-		t.Bindings = append(t.Bindings, jumps(level)...)
+		t.Bindings = append(t.Bindings, levelBindings(level)...)
 	}
 	return t
 }
@@ -72,15 +72,15 @@ func delayQueue(level, digit int) broker.Queue {
 			"x-dead-letter-exchange": next, // the routing key is kept
 			"x-dead-letter-strategy": "at-least-once",
 			"x-overflow":             "reject-publish", // at-least-once requires it
-			"x-delivery-limit":       lookLimit,
+			"x-delivery-limit":       deliveryLimit,
 		},
 	}
 }
 
-// jumps returns the bindings of the exchange of a level: to the queue of the first
-// digit from there down that is not zero, whatever zeros are passed over, and to the
-// end when there is none. Digits above were waited for already.
-func jumps(level int) []broker.Binding {
+// levelBindings returns the bindings of one level's exchange. They route a message to the queue for
+// its highest non-zero digit at or below this level, or to DeliverExchange if all those digits are
+// zero. Higher digits are ignored, because the message has already waited for them.
+func levelBindings(level int) []broker.Binding {
 	from := DelayExchange(level)
 	above := strings.Repeat("*.", Levels-1-level)
 	var list []broker.Binding
@@ -94,8 +94,8 @@ func jumps(level int) []broker.Binding {
 	return append(list, broker.Binding{Exchange: from, Key: above + strings.Repeat("0.", level+1) + "#", ToExchange: DeliverExchange})
 }
 
-// Exit returns the binding that leads what is delayed for a queue into it. The queue
-// must exist, and so must the ladder. The name must be [Routable].
+// Exit returns the binding that routes due messages out of the delay queues and into queue. The queue
+// and the exchanges of [Topology] must already exist. The queue's name must be [Routable].
 func Exit(queue string) broker.Topology {
 	return broker.Topology{Bindings: []broker.Binding{
 		{Exchange: DeliverExchange, Key: strings.Repeat("*.", Levels) + queue, Queue: queue},

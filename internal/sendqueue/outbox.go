@@ -60,7 +60,7 @@ type Outbox struct {
 	box  *mailbox
 	book *book // of the owner
 	line *line // of the owner; nil: no session
-	way  ladder.Way
+	way  ladder.Declarer
 
 	slots     chan struct{} // capacity: the window; nil without one
 	closing   chan struct{} // closed by Close
@@ -268,7 +268,7 @@ func (o *Outbox) heard(e *entry, err error) {
 		o.counts.refused.Add(1)
 	case errors.Is(err, broker.ErrUnroutable):
 		if e.delayed != "" {
-			o.way.Doubt(e.delayed)
+			o.way.Invalidate(e.delayed)
 		}
 	default:
 		o.seeDeath()

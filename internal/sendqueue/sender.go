@@ -130,7 +130,7 @@ func (o *Outbox) before(ctx context.Context, session broker.Session, e *entry) e
 	if e.delayed == "" {
 		return nil
 	}
-	if err := o.way.Pave(ctx, session, e.delayed); err != nil {
+	if err := o.way.Declare(ctx, session, e.delayed); err != nil {
 		return noQueue(err)
 	}
 	reroute(e.pub, e.delayed, time.Now())

@@ -8,18 +8,18 @@ import (
 )
 
 const (
-	// maxBatch bounds what is written before one fsync, in bytes.
+	// maxBatch limits the number of bytes that are written per fsync.
 	maxBatch = 4 << 20
-	// maxSegment is where the next segment begins, in bytes. A message that cannot
-	// be published keeps its whole segment on the disk.
+	// maxSegment is the size in bytes at which a new segment is started. One message that cannot be
+	// published keeps its whole segment on disk.
 	maxSegment = 4 << 20
 )
 
-// commit is the goroutine that changes the files. It ends after Close. Should it
-// end otherwise, whoever waits is answered.
+// commit runs the committer, the only goroutine that modifies the files. It exits after Close. If it
+// panics, the queued Put calls fail with an error.
 func (s *Spool) commit() {
 	defer close(s.done)
-	defer s.giveUp()
+	defer s.shutdown()
 	for {
 		<-s.wake
 		for {
@@ -31,16 +31,16 @@ func (s *Spool) commit() {
 				break
 			}
 			if orphans {
-				s.seek()
+				s.adoptOrLog()
 			}
 			s.writePuts(puts)
 			s.writeMarks(marks)
-			s.count()
+			s.updateSize()
 		}
 	}
 }
 
-// take returns what is to be written next.
+// take removes and returns the committer's next batch of work.
 func (s *Spool) take() (puts []*put, marks []*entry, orphans, closed bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -55,9 +55,10 @@ func (s *Spool) take() (puts []*put, marks []*entry, orphans, closed bool) {
 	return puts, marks, orphans, closed
 }
 
-// giveUp is the end of the committer, by Close or by a panic.
-func (s *Spool) giveUp() {
-	r := recover() // of a function that somebody gave to Put
+// shutdown runs when the committer exits, after Close or a panic. It fails the queued Put calls and
+// closes the segments.
+func (s *Spool) shutdown() {
+	r := recover() // a callback passed to Put may have panicked
 	err := ErrClosed
 	if r != nil {
 		err = fmt.Errorf("%w: %v", ErrClosed, r)
@@ -77,29 +78,29 @@ func (s *Spool) giveUp() {
 		if g.open == 0 {
 			s.retire(g)
 		} else {
-			_ = g.file.Close() // all that counts was fsynced
+			_ = g.file.Close() // every accepted message was already fsynced
 		}
 	}
 }
 
-// room is how many bytes may still be written.
+// room returns how many more bytes may be written before MaxBytes is reached.
 func (s *Spool) room() int64 {
 	segments, damaged, err := segmentsOf(s.o.Dir)
-	if err != nil && !errors.Is(err, os.ErrNotExist) { // activate makes one that is missing
+	if err != nil && !errors.Is(err, os.ErrNotExist) { // activate recreates a missing directory
 		return 0
 	}
 	return s.o.MaxBytes - sizeOf(segments, damaged)
 }
 
-// count notes the size of the directory.
-func (s *Spool) count() {
+// updateSize stores the current size of the directory in the statistics.
+func (s *Spool) updateSize() {
 	used := s.o.MaxBytes - s.room()
 	s.mu.Lock()
 	s.stats.Bytes = used
 	s.mu.Unlock()
 }
 
-// writePuts makes messages durable, as many as there is room for, and answers.
+// writePuts writes and fsyncs as many messages as fit, and calls the callback of every message.
 func (s *Spool) writePuts(puts []*put) {
 	if len(puts) == 0 {
 		return
@@ -116,7 +117,7 @@ func (s *Spool) writePuts(puts []*put) {
 		case err != nil:
 			s.refuse(p, err)
 		case i >= fit:
-			s.refuse(p, fmt.Errorf("%w: %d bytes are its bound", ErrFull, s.o.MaxBytes))
+			s.refuse(p, fmt.Errorf("%w: its size limit is %d bytes", ErrFull, s.o.MaxBytes))
 		default:
 			s.accept(p, entries[i])
 		}
@@ -142,8 +143,8 @@ func (s *Spool) write(puts []*put) ([]*entry, error) {
 	err := g.append(text, s.disk)
 	if err == nil {
 		if err = s.disk.sync(g.file); err != nil {
-			// What the kernel could not write it may forget: this file is trusted no
-			// more. Nothing of text is accepted.
+			// After a failed fsync the kernel may discard the data, so stop using this file and
+			// accept none of these messages.
 			err = errors.Join(err, g.file.Truncate(start))
 			g.end = start
 		}
@@ -156,8 +157,9 @@ func (s *Spool) write(puts []*put) ([]*entry, error) {
 	return entries, nil
 }
 
-// activate makes sure that there is a segment for the next message, which has its name:
-// what is written to a file that was deleted is gone with this process.
+// activate makes sure that there is an active segment with room for more messages. It also checks
+// that the file has not been deleted, because data written to a deleted file is lost when the process
+// exits.
 func (s *Spool) activate() error {
 	if g := s.active; g != nil {
 		there, err := leadsTo(g.path, g.file)
@@ -165,8 +167,8 @@ func (s *Spool) activate() error {
 		case err != nil:
 			return err
 		case !there:
-			s.o.Logger.Error("the files of the spool were deleted: what waited in them is published by this process or lost with it; "+
-				"what comes from now on is kept in new ones", "dir", s.o.Dir, "file", g.path, "waiting", g.open)
+			s.o.Logger.Error("the spool's files were deleted: their messages are lost if this process exits before it has published them; "+
+				"new messages are written to new files", "dir", s.o.Dir, "file", g.path, "waiting", g.open)
 		case g.end < maxSegment:
 			return nil
 		}
@@ -184,7 +186,7 @@ func (s *Spool) activate() error {
 	return nil
 }
 
-// seal has the next message begin a new segment.
+// seal stops adding messages to the active segment, so that the next message starts a new one.
 func (s *Spool) seal() {
 	g := s.active
 	s.active = nil
@@ -216,8 +218,8 @@ func (s *Spool) refuse(p *put, err error) {
 	p.done(nil, err)
 }
 
-// writeMarks says on the disk which messages are done, and removes the segments
-// that have no other. There is no fsync: a mark that is lost costs a copy.
+// writeMarks appends a "done" record for each finished message, and removes segments whose messages
+// are all done. It does not fsync, because a lost record only causes a duplicate.
 func (s *Spool) writeMarks(marks []*entry) {
 	texts := map[*segment][]byte{}
 	for _, e := range marks {
@@ -233,7 +235,7 @@ func (s *Spool) writeMarks(marks []*entry) {
 			s.retire(g)
 		case !g.damaged:
 			if err := g.append(text, s.disk); err != nil {
-				s.o.Logger.Warn("what is published cannot be marked in the spool: after a crash it is published again", "file", g.path, "err", err)
+				s.o.Logger.Warn("cannot mark published messages in the spool: they would be published again after a crash", "file", g.path, "err", err)
 			}
 		}
 	}
@@ -242,18 +244,18 @@ func (s *Spool) writeMarks(marks []*entry) {
 func (s *Spool) retire(g *segment) {
 	delete(s.segments, g)
 	if err := g.retire(); err != nil {
-		s.o.Logger.Warn("cannot remove a segment of the spool: what is in it is published again by the next start", "file", g.path, "err", err)
+		s.o.Logger.Warn("cannot remove a spool file: its messages will be published again at the next start", "file", g.path, "err", err)
 	}
 }
 
-// seek is adopt beside the running work.
-func (s *Spool) seek() {
+// adoptOrLog calls adopt and logs any error, for use while the spool is running.
+func (s *Spool) adoptOrLog() {
 	if err := s.adopt(); err != nil {
-		s.o.Logger.Warn("cannot take over what another process has left in the spool", "err", err)
+		s.o.Logger.Warn("cannot take over the messages that another process left in the spool", "err", err)
 	}
 }
 
-// adopt takes over the segments that nobody owns.
+// adopt takes over the segments that no running process has locked.
 func (s *Spool) adopt() error {
 	paths, _, err := segmentsOf(s.o.Dir)
 	if err != nil {
@@ -273,15 +275,15 @@ func (s *Spool) adopt() error {
 		}
 		s.takeOver(g, &found)
 	}
-	s.clear()
-	s.count()
+	s.removeStale()
+	s.updateSize()
 	return nil
 }
 
-func (s *Spool) takeOver(g *segment, found *survey) {
+func (s *Spool) takeOver(g *segment, found *scanResult) {
 	s.segments[g] = struct{}{}
 	if found.damaged > 0 {
-		s.o.Logger.Error("a segment of the spool is damaged: what can be read of it is published, the file is kept",
+		s.o.Logger.Error("a spool file is damaged: its readable messages are published, and the file is kept",
 			"file", g.path, "damaged_bytes", found.damaged, "readable", g.open)
 	}
 	s.mu.Lock()
@@ -290,7 +292,7 @@ func (s *Spool) takeOver(g *segment, found *survey) {
 		if !f.done {
 			e := &entry{in: g, at: f.at, size: f.size, put: f.put}
 			s.entries[e] = struct{}{}
-			s.enlist(e)
+			s.addReady(e)
 		}
 	}
 	s.mu.Unlock()

@@ -1,40 +1,39 @@
-// Package spool keeps messages on the disk that a broker does not take for the
-// time being, and publishes them when it does again: the copies of failed tasks
-// while the broker blocks publishers, and what `magne-actors publish --spool`
-// was given while there was no broker at all.
+// Package spool stores messages on disk while the broker cannot accept them, and publishes them
+// later. It holds retries and dead letters while the broker blocks publishers, and the messages of
+// `magne-actors publish --spool` while the broker is unreachable.
 //
-// # What it guarantees
+// # Guarantees
 //
-// A message that [Spool.Put] has reported as accepted was written and fsynced. It
-// is published until the broker has confirmed it, by this process or by another
-// one that opens the same directory after this one is gone, kill -9 or not.
+// A message that [Spool.Put] reports as accepted has been written and fsynced. It is published until
+// the broker confirms it, either by this process or by the next one that opens the directory, even
+// after kill -9.
 //
-// At least once: one whose confirm is unknown is published again, with the same
-// message id and headers, and so is one that was confirmed just before a crash.
-// Consumers tell such copies from others by message id and attempt.
+// Delivery is at least once. A message is published again, with the same id and headers, if its
+// confirm was lost or arrived just before a crash. Consumers can detect such duplicates by the
+// message id and attempt number.
 //
-// What is written is bounded by Options.MaxBytes for all processes together; a
-// message that does not fit, or that a full disk does not take, is refused, and
-// nothing before it is lost.
+// Options.MaxBytes limits the total size for all processes that share the directory. If a message
+// exceeds the limit or the disk is full, the message is refused and no earlier message is lost.
 //
-// # Two steps
+// # Put and release
 //
-// The copy of a delivery must be durable before the delivery is acked, and must
-// not be published when the ack fails: then the broker delivers the original again,
-// which makes a copy of its own. So an accepted message is held back until its
-// owner says what became of the delivery: release(true) lets it go, release(false)
-// withdraws it. A process that dies between the two leaves it to be published.
-// What an owner has withdrawn is not published again, unless the machine stops
-// within the moments until that, too, is on the disk.
+// A retry or dead letter must be durable before the original delivery is acked. It must not be
+// published if that ack fails, because the broker then redelivers the original, which produces its
+// own retry. An accepted message is therefore held back until the caller releases it: release(true)
+// publishes it, and release(false) withdraws it. If the process crashes between the two steps, the
+// message is published. A withdrawn message is published only if the machine fails before the
+// withdrawal reaches the disk.
 //
 // # Files
 //
-// The directory holds segments named TIME-PID.seg, to which records are appended,
-// each with a checksum: a message, or the place of one that is done. A segment
-// is removed when all of its messages are. Each has one owner, who has locked it
-// (flock): so several processes share a directory, and whoever finds a segment
-// without an owner takes it over. A record that was cut short at the end of a
-// segment was never accepted, and is dropped. Other damage costs the records that
-// it has hit; the segment is kept as TIME-PID.damaged for people to look at. A file
-// that is none of a spool's, by name and content, is named in the log and left alone.
+// The directory holds append-only segment files named TIME-PID.seg. Each record has a checksum, and
+// contains either a message or the offset of a message that is done. A segment is removed when all
+// its messages are done.
+//
+// Each segment is locked (flock) by the process that owns it. Several processes can therefore share a
+// directory, and any of them takes over a segment that is not locked.
+//
+// A truncated record at the end of a segment was never accepted, and is dropped. Other damage loses
+// only the affected records, and the segment is kept as TIME-PID.damaged for inspection. A file that
+// matches neither the name nor the format of a segment is logged and left alone.
 package spool

@@ -19,7 +19,7 @@ func Lock(f *os.File) error { return lock(f) }
 // Bounds of records in the text of a segment, for tests that damage one.
 func Bounds(text []byte) [][2]int64 {
 	var b [][2]int64
-	for _, f := range read(text).puts {
+	for _, f := range scan(text).puts {
 		b = append(b, [2]int64{f.at, f.at + f.size})
 	}
 	return b

@@ -13,23 +13,22 @@ import (
 )
 
 const (
-	// adoptEvery is how often Flush looks for segments that others have left.
+	// adoptEvery is how often Flush looks for segments left by other processes.
 	adoptEvery = 5 * time.Second
-	// pauseAfter is how long Flush waits after the session took nothing.
+	// pauseAfter is how long Flush waits after Session.Publish has returned an error.
 	pauseAfter = time.Second
-	// A message that was refused or returned is tried again after retryFirst, then
-	// twice as long, up to retryMost.
-	retryFirst, retryMost = time.Second, 30 * time.Second
+	// A refused or returned message is retried after retryFirst. The delay then doubles, up to
+	// retryMax.
+	retryFirst, retryMax = time.Second, 30 * time.Second
 )
 
-// Flush publishes what waits in the spool, and what comes, until ctx ends or
-// session is dead. Messages that the broker refuses or returns are tried again
-// after a while and delay no others. It also takes over what other processes have
-// left. Several calls may run at once.
+// Flush publishes current and future messages of the spool until ctx or the session ends. Messages
+// that the broker refuses or returns are retried with a backoff and do not delay the others. Flush
+// also takes over segments left by other processes. Several calls may run concurrently.
 func (s *Spool) Flush(ctx context.Context, session broker.Session) {
 	adopt := time.NewTicker(adoptEvery)
 	defer adopt.Stop()
-	s.seekOrphans()
+	s.requestAdopt()
 	for ctx.Err() == nil && !isDone(session.Done()) && !isDone(s.done) {
 		e, wait, changed := s.next(time.Now(), false)
 		if e != nil {
@@ -43,7 +42,7 @@ func (s *Spool) Flush(ctx context.Context, session broker.Session) {
 		case <-due.C:
 		case <-changedUnless(e != nil, changed):
 		case <-adopt.C:
-			s.seekOrphans()
+			s.requestAdopt()
 		case <-session.Done():
 		case <-s.done:
 		case <-ctx.Done():
@@ -52,7 +51,7 @@ func (s *Spool) Flush(ctx context.Context, session broker.Session) {
 	}
 }
 
-// changedUnless is changed, or nothing that ever happens during a pause.
+// changedUnless returns changed, or during a pause a nil channel, which is never ready.
 func changedUnless(pause bool, changed <-chan struct{}) <-chan struct{} {
 	if pause {
 		return nil
@@ -69,11 +68,11 @@ func isDone(c <-chan struct{}) bool {
 	}
 }
 
-// Drain tries each message that waits once, and returns when the broker has
-// answered for all of them, how many are left: zero when it has them all. The
-// error says why it ended before that. It takes no part in a Flush beside it.
+// Drain makes one publish attempt for each waiting message, waits for the results, and returns how
+// many messages are left. It returns an error if it has to stop early. It does not coordinate with a
+// concurrent Flush.
 func (s *Spool) Drain(ctx context.Context, session broker.Session) (left int, err error) {
-	s.again()
+	s.retryAllNow()
 	for {
 		e, _, changed := s.next(time.Now(), true)
 		switch {
@@ -97,16 +96,15 @@ func (s *Spool) Drain(ctx context.Context, session broker.Session) (left int, er
 	}
 }
 
-// waiters are messages that wait for another try, as a heap: what is due first is the
-// first. There can be hundreds of thousands, and each message that is published looks
-// for what is due.
-type waiters []*entry
+// retryHeap holds the messages that are waiting for a retry, ordered by due time. It is a heap
+// because it can hold hundreds of thousands of messages and is checked before every publish.
+type retryHeap []*entry
 
-func (w waiters) Len() int           { return len(w) }
-func (w waiters) Less(i, j int) bool { return w[i].due.Before(w[j].due) }
-func (w waiters) Swap(i, j int)      { w[i], w[j] = w[j], w[i] }
-func (w *waiters) Push(e any)        { *w = append(*w, e.(*entry)) }
-func (w *waiters) Pop() any {
+func (w retryHeap) Len() int           { return len(w) }
+func (w retryHeap) Less(i, j int) bool { return w[i].due.Before(w[j].due) }
+func (w retryHeap) Swap(i, j int)      { w[i], w[j] = w[j], w[i] }
+func (w *retryHeap) Push(e any)        { *w = append(*w, e.(*entry)) }
+func (w *retryHeap) Pop() any {
 	last := len(*w) - 1
 	e := (*w)[last]
 	(*w)[last] = nil
@@ -117,29 +115,29 @@ func (w *waiters) Pop() any {
 func (s *Spool) inFlight() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.flying
+	return s.unconfirmed
 }
 
-// again makes all that wait for another try ready.
-func (s *Spool) again() {
+// retryAllNow moves all messages that are waiting for a retry to the ready list.
+func (s *Spool) retryAllNow() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, e := range s.later {
-		s.enlist(e)
+		s.addReady(e)
 	}
 	s.later = nil
 }
 
-// next takes the next message to publish. Without one it says how long at most
-// nothing is due, and what is closed when something changes. With once, those that
-// have been tried stay where they are.
+// next removes and returns the next message to publish. If there is none, the caller should wait for
+// the returned duration or until changed is closed. With once, messages that have already failed are
+// not retried.
 func (s *Spool) next(now time.Time, once bool) (e *entry, wait time.Duration, changed <-chan struct{}) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	wait = time.Minute
 	if !once {
 		for len(s.later) > 0 && !s.later[0].due.After(now) {
-			s.enlist(heap.Pop(&s.later).(*entry))
+			s.addReady(heap.Pop(&s.later).(*entry))
 		}
 		if len(s.later) > 0 {
 			wait = min(wait, s.later[0].due.Sub(now))
@@ -147,97 +145,99 @@ func (s *Spool) next(now time.Time, once bool) (e *entry, wait time.Duration, ch
 	}
 	if front := s.ready.Front(); front != nil {
 		s.ready.Remove(front)
-		s.flying++
+		s.unconfirmed++
 		e = front.Value.(*entry)
 	}
 	return e, wait, s.changed
 }
 
-// publish hands one message to the session. An error says that the session took
-// nothing; the message is where it was.
+// publish passes one message to the session. If it returns an error, the message was not sent and is
+// back at the front of the ready list.
 func (s *Spool) publish(ctx context.Context, session broker.Session, e *entry) error {
 	p, err := e.in.read(e.at, e.size)
 	switch {
-	case errors.Is(err, os.ErrClosed): // after Close
+	case errors.Is(err, os.ErrClosed): // the spool has been closed
 	case err != nil:
-		s.lose(e, err)
+		s.dropUnreadable(e, err)
 		return nil
 	default:
 		queue, delayed := ladder.Delayed(p)
 		if delayed {
-			// Whoever has put it here may have had no broker to do so.
-			err = s.way.Pave(ctx, session, queue)
+			// The process that spooled the message may not have been able to declare the delay
+			// queues.
+			err = s.delays.Declare(ctx, session, queue)
 		}
 		if err != nil {
-			s.answered(e, err)
+			s.onResult(e, err)
 			return nil
 		}
 		err = session.Publish(ctx, p, func(err error) {
 			if delayed && errors.Is(err, broker.ErrUnroutable) {
-				s.way.Doubt(queue)
+				s.delays.Invalidate(queue)
 			}
-			s.answered(e, err)
+			s.onResult(e, err)
 		})
 	}
 	switch {
 	case err == nil:
 	case errors.Is(err, broker.ErrInvalid):
-		s.answered(e, err)
+		s.onResult(e, err)
 		err = nil
 	default:
-		s.back(e, err)
+		s.putBack(e, err)
 	}
 	return err
 }
 
-// back returns a message that nobody took to where it was.
-func (s *Spool) back(e *entry, err error) {
+// putBack returns an unsent message to the front of the ready list.
+func (s *Spool) putBack(e *entry, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.flying--
+	s.unconfirmed--
 	s.ready.PushFront(e)
 	s.stats.LastError = err.Error()
 }
 
-// answered is the broker's answer.
-func (s *Spool) answered(e *entry, err error) {
+// onResult records the result of a publish attempt. It marks the message as done, or schedules a
+// retry.
+func (s *Spool) onResult(e *entry, err error) {
 	if errors.Is(err, broker.ErrInvalid) && e.tries == 0 {
-		s.o.Logger.Error("the broker does not take a message of the spool: it stays there, and the others go on", "file", e.in.path, "at", e.at, "err", err)
+		s.o.Logger.Error("a spooled message is invalid for this broker: it stays in the spool, and the other messages are still published", "file", e.in.path, "at", e.at, "err", err)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.flying--
+	s.unconfirmed--
 	if err == nil {
 		s.stats.Published++
 		s.stats.LastError = ""
 		s.markLocked(e)
-		s.poke()
+		s.wakeCommitter()
 	} else {
 		s.stats.LastError = err.Error()
-		e.due = time.Now().Add(min(retryFirst<<min(e.tries, 10), retryMost))
+		e.due = time.Now().Add(min(retryFirst<<min(e.tries, 10), retryMax))
 		e.tries++
 		heap.Push(&s.later, e)
 	}
 	s.changedLocked()
 }
 
-// lose gives up a message that cannot be read any more.
-func (s *Spool) lose(e *entry, err error) {
-	s.o.Logger.Error("a message of the spool cannot be read, its file is kept", "file", e.in.path, "at", e.at, "err", err)
+// dropUnreadable gives up on a message that can no longer be read from its segment.
+func (s *Spool) dropUnreadable(e *entry, err error) {
+	s.o.Logger.Error("cannot read a spooled message: it is skipped, and its file is kept", "file", e.in.path, "at", e.at, "err", err)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.flying--
+	s.unconfirmed--
 	s.stats.Damaged += e.size
 	e.lost = true
 	s.markLocked(e)
 	s.changedLocked()
-	s.poke()
+	s.wakeCommitter()
 }
 
-// seekOrphans has the committer take over what others have left.
-func (s *Spool) seekOrphans() {
+// requestAdopt asks the committer to take over segments left by other processes.
+func (s *Spool) requestAdopt() {
 	s.mu.Lock()
 	s.orphans = true
 	s.mu.Unlock()
-	s.poke()
+	s.wakeCommitter()
 }

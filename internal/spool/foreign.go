@@ -9,18 +9,17 @@ import (
 	"time"
 )
 
-// errForeign: the file is none of the spool's.
-var errForeign = errors.New("it is no file of a spool")
+// errForeign means that a file was not written by a spool.
+var errForeign = errors.New("not a spool file")
 
-// isOurs reports whether a segment may be one that this package has written: by its
-// name, or by how it begins, whoever has renamed it. Anything else is somebody's file,
-// which is neither changed nor removed.
+// isOurs reports whether a file may be a segment written by this package, judging by its name or, in
+// case it was renamed, by its first bytes. The spool never modifies or removes any other file.
 func isOurs(path string, text []byte) bool {
 	return regexp.MustCompile(`^\d{19}-\d+\`+segmentSuffix+`$`).MatchString(filepath.Base(path)) ||
 		len(text) >= segmentHead && string(text[:len(magic)]) == magic
 }
 
-// readable refuses what is no plain file before it is opened, which a pipe would hold up.
+// readable returns errForeign unless path is a regular file. Opening a named pipe would block.
 func readable(path string) error {
 	info, err := os.Lstat(path)
 	if err == nil && !info.Mode().IsRegular() {
@@ -29,18 +28,19 @@ func readable(path string) error {
 	return err
 }
 
-// unborn is how long a process may take between making a file and owning it.
-const unborn = time.Minute
+// staleAfter is the age at which an unlocked .new file counts as left by a crash. A running process
+// locks the file right after creating it.
+const staleAfter = time.Minute
 
-// clear removes what a crash has left of a segment that was being made: nothing was
-// put into it yet.
-func (s *Spool) clear() {
+// removeStale removes .new files left by a process that crashed while creating a segment. They
+// contain no messages.
+func (s *Spool) removeStale() {
 	ours := regexp.MustCompile(`^\d{19}-\d+\` + segmentSuffix + `\` + newSuffix + `$`)
-	entries, _ := os.ReadDir(s.o.Dir) // adopt has just read it
+	entries, _ := os.ReadDir(s.o.Dir) // adopt has just read the directory without an error
 	for _, e := range entries {
 		path := filepath.Join(s.o.Dir, e.Name())
 		info, err := e.Info()
-		if err != nil || !ours.MatchString(e.Name()) || !info.Mode().IsRegular() || time.Since(info.ModTime()) < unborn {
+		if err != nil || !ours.MatchString(e.Name()) || !info.Mode().IsRegular() || time.Since(info.ModTime()) < staleAfter {
 			continue
 		}
 		taken, err := owned(path)
@@ -48,16 +48,16 @@ func (s *Spool) clear() {
 			err = os.Remove(path)
 		}
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			s.o.Logger.Warn("cannot remove what a crash has left in the spool: it holds no message, remove it", "file", path, "err", err)
+			s.o.Logger.Warn("cannot remove a temporary file that a crash left in the spool: it holds no messages, so you can delete it", "file", path, "err", err)
 		}
 	}
 }
 
-// ignore says once which file is left alone.
+// ignore logs a warning about a foreign file, once per file.
 func (s *Spool) ignore(path string) {
 	if s.foreign[path] {
 		return
 	}
 	s.foreign[path] = true
-	s.o.Logger.Warn("a file in the directory of the spool is none of its own and is left alone: move it elsewhere", "file", path)
+	s.o.Logger.Warn("the spool directory contains a file that is not a spool file and is ignored: move it elsewhere", "file", path)
 }

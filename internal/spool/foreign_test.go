@@ -45,7 +45,7 @@ func TestForeignFiles(t *testing.T) {
 		t.Errorf("published %v", ids(got))
 	}
 	shut(t, s)
-	if n := strings.Count(log.String(), "left alone"); n != 4 || !strings.Contains(log.String(), "video.seg") {
+	if n := strings.Count(log.String(), "is not a spool file"); n != 4 || !strings.Contains(log.String(), "video.seg") {
 		t.Errorf("%d files named:\n%s", n, &log)
 	}
 	for name, text := range foreign {

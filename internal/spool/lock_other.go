@@ -7,7 +7,7 @@ import (
 	"os"
 )
 
-// Without flock nothing keeps two processes from one segment.
+// lock always fails, because without flock two processes could write to the same segment.
 func lock(*os.File) error { return errors.ErrUnsupported }
 
 func isFull(error) bool { return false }

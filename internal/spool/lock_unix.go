@@ -8,8 +8,8 @@ import (
 	"syscall"
 )
 
-// lock takes the file for this process without waiting. The kernel gives it back
-// when the process is gone, however it went.
+// lock takes an exclusive lock on the file without waiting. The kernel releases the lock when the
+// process exits for any reason.
 func lock(f *os.File) error {
 	for {
 		err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
@@ -23,7 +23,8 @@ func lock(f *os.File) error {
 	}
 }
 
-// isFull reports whether the disk, or what this user may have of it, is full.
+// isFull reports whether err means that the disk is full, or that a quota or file size limit was
+// reached.
 func isFull(err error) bool {
 	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) || errors.Is(err, syscall.EFBIG)
 }

@@ -10,28 +10,29 @@ import (
 	"github.com/magne-actors/magne-actors/internal/dlq"
 )
 
-// magic begins each segment. The last byte is the version of the format. Eight
-// random bytes follow, which the checksums of the segment begin with: so no body
-// can contain what would be taken for a record of it.
+// Each segment begins with magic, whose last byte is the format version. Eight random bytes follow,
+// which seed the segment's checksums. A message body therefore cannot contain data that would be
+// mistaken for a valid record.
 const (
 	magic       = "MGSPOOL1"
 	segmentHead = len(magic) + 8
 )
 
-// A record is its length (4 bytes, of the payload), its checksum (4 bytes, of
-// the head of its segment and of the rest), its kind (1 byte) and the payload. Numbers are big-endian.
+// A record consists of the payload length (4 bytes), a checksum (4 bytes), the kind (1 byte) and the
+// payload. The checksum covers the segment's header, the kind and the payload. Numbers are
+// big-endian.
 const (
 	recordHead = 4 + 4 + 1
 
 	kindPut  = 'P' // payload: time, length of the properties, properties, body
-	kindDone = 'D' // payload: where in this segment the message begins that is done
+	kindDone = 'D' // payload: offset in this segment of the message that is done
 )
 
-// maxPayload bounds what is believed about a length: a body of RabbitMQ's limit
-// of 128 MiB, and its properties.
+// maxPayload is the largest valid payload length: a body at RabbitMQ's limit of 128 MiB, plus its
+// properties.
 const maxPayload = 129 << 20
 
-// seed is what the checksums of a segment begin with.
+// seed is the initial value of a segment's checksums.
 type seed uint32
 
 func seedOf(head []byte) seed { return seed(crc32.Checksum(head, castagnoli())) }
@@ -40,7 +41,7 @@ func castagnoli() *crc32.Table { return crc32.MakeTable(crc32.Castagnoli) }
 
 func (s seed) sum(b []byte) uint32 { return crc32.Update(uint32(s), castagnoli(), b) }
 
-// appendRecord appends a record with what payload appends.
+// appendRecord appends a record to b. The function payload appends the record's payload.
 func (s seed) appendRecord(b []byte, kind byte, payload func([]byte) []byte) []byte {
 	start := len(b)
 	b = append(b, 0, 0, 0, 0, 0, 0, 0, 0, kind)
@@ -50,7 +51,7 @@ func (s seed) appendRecord(b []byte, kind byte, payload func([]byte) []byte) []b
 	return b
 }
 
-// encode is a message as the payload of a record. Its headers keep their types.
+// encode returns the record payload for a message. Header values keep their AMQP types.
 func encode(p *broker.Publication, now time.Time) ([]byte, error) {
 	properties, err := dlq.Encode(&broker.Delivery{Properties: p.Properties, Exchange: p.Exchange, RoutingKey: p.RoutingKey})
 	if err != nil {
@@ -62,7 +63,7 @@ func encode(p *broker.Publication, now time.Time) ([]byte, error) {
 	return append(append(b, properties...), p.Body...), nil
 }
 
-// decode reads what encode has written; the body is a part of b.
+// decode is the inverse of encode. The returned body shares memory with b.
 func decode(b []byte) (*broker.Publication, time.Time, error) {
 	if len(b) < 8+4 {
 		return nil, time.Time{}, errShort
@@ -79,19 +80,19 @@ func decode(b []byte) (*broker.Publication, time.Time, error) {
 	return &broker.Publication{Properties: d.Properties, Exchange: d.Exchange, RoutingKey: d.RoutingKey, Body: rest[n:]}, at, nil
 }
 
-// putAt is the time in the payload of a message.
+// putAt returns the time at which a message was stored, given its record payload.
 func putAt(payload []byte) time.Time {
 	return time.Unix(0, int64(binary.BigEndian.Uint64(payload)))
 }
 
 var (
 	errShort = errors.New("record too short")
-	// errTorn: the file ends within the record.
+	// errTorn means that the file ends in the middle of a record.
 	errTorn = errors.New("record cut short")
 	errSum  = errors.New("not a record: the checksum does not match")
 )
 
-// parse reads the record at the start of b; size is where the next one begins.
+// parse reads the record at the start of b. size is the length of the whole record.
 func (s seed) parse(b []byte) (kind byte, payload []byte, size int, err error) {
 	if len(b) < recordHead {
 		return 0, nil, 0, errTorn
@@ -110,22 +111,22 @@ func (s seed) parse(b []byte) (kind byte, payload []byte, size int, err error) {
 	return b[8], b[recordHead:size], size, nil
 }
 
-// found is a message in a segment.
-type found struct {
-	at, size int64 // of the record
+// scannedMessage is a message that was found while scanning a segment.
+type scannedMessage struct {
+	at, size int64 // offset and length of the record
 	put      time.Time
 	done     bool
 }
 
-// survey is what a segment holds.
-type survey struct {
-	puts    []found
-	end     int64 // where the next record goes
-	damaged int64 // bytes that cannot be read, without those of a record cut short at the end
+// scanResult describes the contents of a segment.
+type scanResult struct {
+	puts    []scannedMessage
+	end     int64 // offset at which the next record is written
+	damaged int64 // unreadable bytes, not counting a truncated record at the end
 }
 
-// open is how many messages are not done.
-func (s *survey) open() int {
+// open returns the number of messages that are not done.
+func (s *scanResult) open() int {
 	n := 0
 	for i := range s.puts {
 		if !s.puts[i].done {
@@ -135,11 +136,10 @@ func (s *survey) open() int {
 	return n
 }
 
-// read goes through the text of a segment. After what is no record it looks for
-// the next one.
-func read(text []byte) survey {
-	var s survey
-	if len(text) < segmentHead { // its owner has died before it put anything
+// scan parses the contents of a segment. After damaged data, it continues at the next valid record.
+func scan(text []byte) scanResult {
+	var s scanResult
+	if len(text) < segmentHead { // the owner crashed before it stored any message
 		return s
 	}
 	if string(text[:len(magic)]) != magic {
@@ -147,7 +147,7 @@ func read(text []byte) survey {
 		return s
 	}
 	sum := seedOf(text[:segmentHead])
-	numbers := map[int64]int{} // by place
+	numbers := map[int64]int{} // index in s.puts, by record offset
 	at := segmentHead
 	for at < len(text) {
 		kind, payload, size, err := sum.parse(text[at:])
@@ -170,7 +170,7 @@ func read(text []byte) survey {
 	return s
 }
 
-// search returns where in b the next record begins, 0 if there is none.
+// search returns the offset of the next valid record in b, or 0 if there is none.
 func (s seed) search(b []byte) int {
 	for i := 1; i < len(b); i++ {
 		if _, _, _, err := s.parse(b[i:]); err == nil {
@@ -180,11 +180,11 @@ func (s seed) search(b []byte) int {
 	return 0
 }
 
-func (s *survey) take(kind byte, payload []byte, at, size int64, numbers map[int64]int) {
+func (s *scanResult) take(kind byte, payload []byte, at, size int64, numbers map[int64]int) {
 	switch {
 	case kind == kindPut && len(payload) >= 8:
 		numbers[at] = len(s.puts)
-		s.puts = append(s.puts, found{at: at, size: size, put: putAt(payload)})
+		s.puts = append(s.puts, scannedMessage{at: at, size: size, put: putAt(payload)})
 	case kind == kindDone && len(payload) == 8:
 		if n, ok := numbers[int64(binary.BigEndian.Uint64(payload))]; ok {
 			s.puts[n].done = true

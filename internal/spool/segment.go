@@ -19,38 +19,39 @@ import (
 const (
 	segmentSuffix = ".seg"
 	damagedSuffix = ".damaged"
-	newSuffix     = ".new" // of a segment that is being made
+	newSuffix     = ".new" // added to the name of a segment while it is being created
 )
 
-// errOwned: another process has the segment.
+// errOwned means that another process has locked the segment.
 var errOwned = errors.New("another process owns the segment")
 
-// segment is a file of the spool that this process owns. Only the committer
-// changes it; open, which counts its messages that are not done, is the Spool's.
+// segment is a spool file that this process owns. Only the committer goroutine modifies it. The field
+// open counts its messages that are not done.
 type segment struct {
 	path string
 	file *os.File
 	seed seed
-	end  int64 // where the next record goes
+	end  int64 // offset at which the next record is written
 	open int
 
-	damaged bool // takes no marks either, and is kept when all of its messages are done
+	damaged bool // nothing more is appended, and the file is kept when all its messages are done
 }
 
-// segmentName is unique as long as a process has one clock, and sorts by age.
+// segmentName returns a file name that sorts by age. It is unique as long as the process's clock does
+// not go back.
 func segmentName(at time.Time, pid int) string {
 	return fmt.Sprintf("%019d-%d%s", at.UnixNano(), pid, segmentSuffix)
 }
 
-// ownerOf is the pid in a segment's name, for people.
+// ownerOf returns the pid in a segment's name. It is used only for display.
 func ownerOf(path string) int {
 	_, rest, _ := strings.Cut(strings.TrimSuffix(filepath.Base(path), segmentSuffix), "-")
 	pid, _ := strconv.Atoi(rest)
 	return pid
 }
 
-// segmentsOf lists the segments of a directory, the oldest first, and what was
-// kept of damaged ones.
+// segmentsOf lists the segments in a directory, oldest first, and the damaged segments that were
+// kept.
 func segmentsOf(dir string) (segments, damaged []string, err error) {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
@@ -68,7 +69,7 @@ func segmentsOf(dir string) (segments, damaged []string, err error) {
 	return segments, damaged, nil
 }
 
-// sizeOf is how many bytes files have together. One that is gone by now has none.
+// sizeOf returns the total size of the files in bytes. It skips files that no longer exist.
 func sizeOf(files ...[]string) (n int64) {
 	for _, file := range slices.Concat(files...) {
 		if info, err := os.Stat(file); err == nil {
@@ -78,10 +79,10 @@ func sizeOf(files ...[]string) (n int64) {
 	return n
 }
 
-// create makes an empty segment and makes its name durable.
+// create creates and locks an empty segment, and fsyncs the directory.
 func create(dir string, now time.Time, d disk) (*segment, error) {
 	path := filepath.Join(dir, segmentName(now, os.Getpid()))
-	fresh := path + newSuffix // a name that nobody looks at until it is locked
+	fresh := path + newSuffix // a temporary name, so that no other process adopts the file before it is locked
 	f, err := os.OpenFile(fresh, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return nil, err
@@ -98,7 +99,7 @@ func create(dir string, now time.Time, d disk) (*segment, error) {
 		err = syncDir(dir)
 	}
 	if err != nil {
-		_, _ = os.Remove(fresh), os.Remove(path) // one of them is there
+		_, _ = os.Remove(fresh), os.Remove(path) // the file has one of the two names
 		return nil, errors.Join(err, f.Close())
 	}
 	return &segment{path: path, file: f, seed: seedOf(head), end: int64(segmentHead)}, nil
@@ -112,27 +113,27 @@ func syncDir(dir string) error {
 	return errors.Join(f.Sync(), f.Close())
 }
 
-// adopt takes a segment over whose owner is gone, with what is in it. The error is
-// errOwned when it is not, errForeign when nobody's spool has written it.
-func adopt(path string) (*segment, survey, error) {
+// adopt takes over a segment whose owner has exited, and returns it with its contents. The error is
+// errOwned if another process still owns it, and errForeign if it is not a spool file.
+func adopt(path string) (*segment, scanResult, error) {
 	if err := readable(path); err != nil {
-		return nil, survey{}, err
+		return nil, scanResult{}, err
 	}
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {
-		return nil, survey{}, err
+		return nil, scanResult{}, err
 	}
 	if err := lockSame(f, path); err != nil {
-		return nil, survey{}, errors.Join(err, f.Close())
+		return nil, scanResult{}, errors.Join(err, f.Close())
 	}
 	text, err := os.ReadFile(path)
 	if err == nil && !isOurs(path, text) {
 		err = errForeign
 	}
 	if err != nil {
-		return nil, survey{}, errors.Join(err, f.Close())
+		return nil, scanResult{}, errors.Join(err, f.Close())
 	}
-	s := read(text)
+	s := scan(text)
 	g := &segment{path: path, file: f, seed: seedOf(text[:min(segmentHead, len(text))]), end: s.end, open: s.open(), damaged: s.damaged > 0}
 	if !g.damaged && s.end >= int64(segmentHead) && s.end < int64(len(text)) {
 		err = f.Truncate(s.end)
@@ -144,19 +145,19 @@ func adopt(path string) (*segment, survey, error) {
 		}
 	}
 	if err != nil {
-		return nil, survey{}, errors.Join(err, f.Close())
+		return nil, scanResult{}, errors.Join(err, f.Close())
 	}
 	return g, s, nil
 }
 
-// renamed is the name of a segment that is ours now.
+// renamed returns the segment's file name with this process's pid.
 func renamed(path string) string {
 	at, _, _ := strings.Cut(filepath.Base(path), "-")
 	return fmt.Sprintf("%s-%d%s", at, os.Getpid(), segmentSuffix)
 }
 
-// lockSame locks f, which was opened as path, and makes sure that it still is
-// that: its owner may have removed it, or somebody else taken it, in between.
+// lockSame locks f and checks that path still refers to it. Between opening and locking, the owner
+// may have removed the file or another process may have adopted it.
 func lockSame(f *os.File, path string) error {
 	if err := lock(f); err != nil {
 		return err
@@ -168,7 +169,7 @@ func lockSame(f *os.File, path string) error {
 	return err
 }
 
-// leadsTo reports whether a file still has its name.
+// leadsTo reports whether path still refers to the open file f.
 func leadsTo(path string, f *os.File) (bool, error) {
 	mine, err := f.Stat()
 	if err != nil {
@@ -181,22 +182,23 @@ func leadsTo(path string, f *os.File) (bool, error) {
 	return err == nil && os.SameFile(mine, there), err
 }
 
-// append writes records. After an error the segment is as it was before.
+// append writes records to the end of the segment. After an error, the segment's valid contents are
+// unchanged.
 func (g *segment) append(b []byte, d disk) error {
 	if _, err := d.writeAt(g.file, b, g.end); err != nil {
-		_ = g.file.Truncate(g.end) // what stays there is cut short, or overwritten by the next record
+		_ = g.file.Truncate(g.end) // if this fails, the leftover is a truncated record or is overwritten later
 		return err
 	}
 	g.end += int64(len(b))
 	return nil
 }
 
-// mark appends the record that says that the message at a place is done.
+// mark appends to b a record that marks the message at the given offset as done.
 func (g *segment) mark(b []byte, at int64) []byte {
 	return g.seed.appendRecord(b, kindDone, func(b []byte) []byte { return binary.BigEndian.AppendUint64(b, uint64(at)) })
 }
 
-// read returns the message that begins at a place.
+// read returns the message whose record is at the given offset.
 func (g *segment) read(at, size int64) (*broker.Publication, error) {
 	b := make([]byte, size)
 	if _, err := g.file.ReadAt(b, at); err != nil {
@@ -204,7 +206,7 @@ func (g *segment) read(at, size int64) (*broker.Publication, error) {
 	}
 	kind, payload, _, err := g.seed.parse(b)
 	if err == nil && kind != kindPut {
-		err = fmt.Errorf("a record of kind %q", kind)
+		err = fmt.Errorf("expected a message, found a record of kind %q", kind)
 	}
 	if err != nil {
 		return nil, err
@@ -213,7 +215,8 @@ func (g *segment) read(at, size int64) (*broker.Publication, error) {
 	return p, err
 }
 
-// retire ends a segment whose messages are all done.
+// retire closes a segment whose messages are all done. It removes the file, or renames it if it is
+// damaged.
 func (g *segment) retire() error {
 	var err error
 	if g.damaged {
@@ -222,12 +225,12 @@ func (g *segment) retire() error {
 		err = os.Remove(g.path)
 	}
 	if errors.Is(err, fs.ErrNotExist) {
-		err = nil // somebody has deleted it, which is as good now
+		err = nil // already deleted, which is fine because no message is left
 	}
 	return errors.Join(err, g.file.Close())
 }
 
-// disk is how the bytes get there; tests have theirs.
+// disk holds the file operations that tests replace to inject faults.
 type disk struct {
 	writeAt func(f *os.File, b []byte, at int64) (int, error)
 	sync    func(*os.File) error

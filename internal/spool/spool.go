@@ -18,77 +18,77 @@ import (
 // DefaultMaxBytes is the default of Options.MaxBytes.
 const DefaultMaxBytes = 256 << 20
 
-// Options configures a Spool. Dir is needed.
+// Options configures a Spool. Only Dir is required.
 type Options struct {
-	// Dir is the directory; it is made, for this user alone, when it is missing.
+	// Dir is the spool directory. If it is missing, it is created with mode 0700.
 	Dir string
-	// MaxBytes bounds all files of the directory together. Default: 256 MiB.
+	// MaxBytes limits the total size of the directory's files. Default: 256 MiB.
 	MaxBytes int64
-	// Logger gets what is damaged. Default: none.
+	// Logger receives reports of damaged files and disk errors. Default: no logging.
 	Logger *slog.Logger
 }
 
 var (
-	// ErrFull: there is no room for the message, in the bounds or on the disk.
+	// ErrFull means that the message would exceed MaxBytes or that the disk is full.
 	ErrFull = errors.New("the spool is full")
-	// ErrClosed: the Spool was closed, or has failed for good.
+	// ErrClosed means that the Spool was closed or has failed permanently.
 	ErrClosed = errors.New("the spool is closed")
 )
 
-// Spool is this process's part of a directory of messages. All methods are safe
-// for concurrent use.
+// Spool manages the messages that this process owns in a spool directory. All methods are safe for
+// concurrent use.
 type Spool struct {
 	o    Options
 	disk disk
-	wake chan struct{} // capacity 1: there is something to commit
-	done chan struct{} // closed when the committer has ended
+	wake chan struct{} // capacity 1; signals that the committer has work
+	done chan struct{} // closed when the committer has exited
 
-	mu      sync.Mutex
-	changed chan struct{} // closed and replaced when a message is ready
-	failure error         // why nothing is accepted any more
-	puts    []*put        // to be written
-	marks   []*entry      // done, to be marked as such
-	orphans bool          // others may have left segments
-	ready   list.List     // of *entry, the oldest first
-	later   waiters       // tried, and to be tried again
-	held    int
-	flying  int // with the broker, unconfirmed
-	stats   broker.SpoolStats
-	entries map[*entry]struct{} // all that are not done, for their age
+	mu          sync.Mutex
+	changed     chan struct{} // closed and replaced when a message is ready
+	failure     error         // non-nil once Put accepts no more messages
+	puts        []*put        // messages waiting to be written
+	marks       []*entry      // finished messages waiting for their "done" record
+	orphans     bool          // the committer should look for segments left by other processes
+	ready       list.List     // *entry values that are ready to publish, oldest first
+	later       retryHeap     // messages waiting for a retry
+	held        int
+	unconfirmed int // number of messages published and not yet confirmed
+	stats       broker.SpoolStats
+	entries     map[*entry]struct{} // all messages that are not done; Stats finds the oldest here
 
-	way ladder.Way // of delayed messages
+	delays ladder.Declarer // declares the delay queues for delayed messages
 
-	active   *segment              // the committer's: takes the next message
-	foreign  map[string]bool       // the committer's: files that were named once
-	segments map[*segment]struct{} // the committer's
+	active   *segment              // receives the next message; used only by the committer
+	foreign  map[string]bool       // foreign files that were already logged; used only by the committer
+	segments map[*segment]struct{} // all segments that this process owns; used only by the committer
 }
 
 var _ broker.Spool = (*Spool)(nil)
 
-// put is a message that waits to be written.
+// put is a message that is waiting to be written.
 type put struct {
 	payload []byte
 	at      time.Time
 	done    func(func(bool), error)
 }
 
-// entry is a message on the disk.
+// entry is a message that is stored on disk.
 type entry struct {
 	in       *segment
 	at, size int64
 	put      time.Time
 	tries    int
-	due      time.Time // after a failed try
-	lost     bool      // it could not be read
+	due      time.Time // time of the next retry
+	lost     bool      // the record could not be read
 }
 
-// Open opens a directory and takes over what processes that are gone have left in
-// it. Close it.
+// Open opens a spool directory and takes over the messages left by processes that have exited. The
+// caller must close the Spool.
 func Open(o Options) (*Spool, error) {
 	o.MaxBytes = cmp.Or(o.MaxBytes, DefaultMaxBytes)
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	if o.Dir == "" || o.MaxBytes < minBytes {
-		return nil, fmt.Errorf("spool: want a directory and at least %d bytes", minBytes)
+		return nil, fmt.Errorf("spool: a directory and a size limit of at least %d bytes are required", minBytes)
 	}
 	if err := os.MkdirAll(o.Dir, 0o700); err != nil {
 		return nil, fmt.Errorf("spool: %w", err)
@@ -101,20 +101,21 @@ func Open(o Options) (*Spool, error) {
 	if err := s.adopt(); err != nil {
 		return nil, err
 	}
-	// Goroutines: the committer, which alone changes the files; ends at Close, and answers
-	// whoever waits however it ends.
+	// Goroutines: the committer, which alone modifies the files. It exits at Close, and fails all
+	// queued Put calls however it exits.
 	go s.commit()
 	return s, nil
 }
 
-// minBytes is the least bound that makes sense.
+// minBytes is the smallest allowed value of Options.MaxBytes.
 const minBytes = 64 << 10
 
-// Put writes p to the disk and calls done once: with an error, which may wrap
-// [ErrFull], [ErrClosed] or [broker.ErrInvalid], or with release, when p is durable.
-// Nobody publishes it before release was called, once: with true when p shall be
-// published, with false when it shall not. Put does not block; done is called on a
-// goroutine of the Spool and must not block. p must not be changed until then.
+// Put writes p to disk and calls done once. done receives either a release function, once p is
+// durable, or an error, which may wrap [ErrFull], [ErrClosed] or [broker.ErrInvalid]. p is held back
+// until the caller calls release: with true to publish it, or with false to discard it.
+//
+// Put does not block. done runs on a goroutine of the Spool and must not block. Do not modify p until
+// done is called.
 func (s *Spool) Put(p *broker.Publication, done func(release func(keep bool), err error)) {
 	now := time.Now()
 	payload, err := encode(p, now)
@@ -138,34 +139,34 @@ func (s *Spool) Put(p *broker.Publication, done func(release func(keep bool), er
 		done(nil, failure)
 		return
 	}
-	s.poke()
+	s.wakeCommitter()
 }
 
-// poke wakes the committer.
-func (s *Spool) poke() {
+// wakeCommitter signals the committer without blocking.
+func (s *Spool) wakeCommitter() {
 	select {
 	case s.wake <- struct{}{}:
 	default:
 	}
 }
 
-// Pending is how many messages of this process wait to be published or confirmed,
-// those that are held back not among them.
+// Pending returns how many of this process's messages are waiting to be published or confirmed. It
+// does not count messages that have not been released.
 func (s *Spool) Pending() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.ready.Len() + len(s.later) + s.flying
+	return s.ready.Len() + len(s.later) + s.unconfirmed
 }
 
-// Behind reports whether messages wait that were not tried yet: what is published
-// beside them would overtake them, and fare no better.
+// Behind reports whether messages are waiting for their first publish attempt. A message sent
+// directly to the broker would overtake them, and would be no more likely to succeed.
 func (s *Spool) Behind() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.ready.Len() > 0
 }
 
-// Stats does not touch the disk.
+// Stats returns the current statistics without accessing the disk.
 func (s *Spool) Stats() broker.SpoolStats {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -180,28 +181,29 @@ func (s *Spool) Stats() broker.SpoolStats {
 	return st
 }
 
-// Close writes what it was told and gives the segments back, for the next one who
-// opens the directory. What Put was given before is accepted or refused when it
-// returns; Flush ends. What is confirmed later is published again by the next one:
-// so close the session first.
+// Close finishes the pending writes and unlocks the segments for the next process. When it returns,
+// every earlier Put has been accepted or refused. Close also makes Flush return.
+//
+// Close the session first. A message that is confirmed after Close is published again by the next
+// process.
 func (s *Spool) Close() error {
 	s.fail(ErrClosed)
 	<-s.done
 	return nil
 }
 
-// fail has nothing more accepted.
+// fail makes all later Put calls fail with err.
 func (s *Spool) fail(err error) {
 	s.mu.Lock()
 	if s.failure == nil {
 		s.failure = err
 	}
 	s.mu.Unlock()
-	s.poke()
+	s.wakeCommitter()
 }
 
-// enlist has e published. The mutex is held.
-func (s *Spool) enlist(e *entry) {
+// addReady appends e to the messages that are ready to publish. The caller holds s.mu.
+func (s *Spool) addReady(e *entry) {
 	s.ready.PushBack(e)
 	s.changedLocked()
 }
@@ -211,7 +213,7 @@ func (s *Spool) changedLocked() {
 	s.changed = make(chan struct{})
 }
 
-// release is what Put's done gets.
+// release returns the release function for e that Put passes to its callback.
 func (s *Spool) release(e *entry) func(bool) {
 	var once sync.Once
 	return func(keep bool) {
@@ -219,18 +221,18 @@ func (s *Spool) release(e *entry) func(bool) {
 			s.mu.Lock()
 			s.held--
 			if keep {
-				s.enlist(e)
+				s.addReady(e)
 			} else {
 				s.stats.Withdrawn++
 				s.markLocked(e)
 			}
 			s.mu.Unlock()
-			s.poke()
+			s.wakeCommitter()
 		})
 	}
 }
 
-// markLocked says that e is done.
+// markLocked queues a "done" record for e. The caller holds s.mu.
 func (s *Spool) markLocked(e *entry) {
 	delete(s.entries, e)
 	s.marks = append(s.marks, e)

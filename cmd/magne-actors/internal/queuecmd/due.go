@@ -113,7 +113,7 @@ func declareDelay(ctx context.Context, session broker.Session, queue string, tim
 	timeout = max(timeout, declareTime)
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	err := new(ladder.Way).Pave(ctx, session, queue)
+	err := new(ladder.Declarer).Declare(ctx, session, queue)
 	switch {
 	case err == nil:
 		return nil

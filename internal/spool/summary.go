@@ -8,25 +8,25 @@ import (
 	"time"
 )
 
-// Summary is what a directory holds, whoever owns it.
+// Summary describes the contents of a spool directory, for all processes that use it.
 type Summary struct {
-	Messages int       // not done
-	Bytes    int64     // of all files
-	Oldest   time.Time // when the oldest message was put; zero: there is none
-	Owners   []Owner   // of the segments with messages
+	Messages int       // messages that are still to be published
+	Bytes    int64     // total size of all files
+	Oldest   time.Time // when the oldest message was stored; zero if there is none
+	Owners   []Owner   // processes whose segments contain messages
 	Damaged  int64     // bytes that cannot be read
-	Kept     []string  // files that were kept because something in them could not be read
-	Foreign  []string  // files with the names of segments that no spool has written
+	Kept     []string  // damaged segments that were kept for inspection
+	Foreign  []string  // files with the segment suffix that no spool has written
 }
 
-// Owner is a process that has written, or taken over, some of the messages.
+// Owner is a process that has written or taken over some of the messages.
 type Owner struct {
 	PID      int
-	Alive    bool // it runs, and has them
+	Alive    bool // the process is running and has locked its segments
 	Messages int
 }
 
-// Look reads a directory and changes nothing. A directory that is missing is empty.
+// Look summarizes a spool directory without modifying it. A missing directory counts as empty.
 func Look(dir string) (Summary, error) {
 	var sum Summary
 	segments, damaged, err := segmentsOf(dir)
@@ -51,7 +51,7 @@ func Look(dir string) (Summary, error) {
 			sum.Foreign = append(sum.Foreign, path)
 			continue
 		}
-		if err != nil && !errors.Is(err, fs.ErrNotExist) { // done meanwhile
+		if err != nil && !errors.Is(err, fs.ErrNotExist) { // a finished segment may have been removed meanwhile
 			return sum, fmt.Errorf("spool: %w", err)
 		}
 	}
@@ -69,7 +69,7 @@ func (sum *Summary) count(path string, who Owner, owners map[Owner]int) error {
 	if !isOurs(path, text) {
 		return errForeign
 	}
-	s := read(text)
+	s := scan(text)
 	sum.Damaged += s.damaged
 	n := s.open()
 	if n == 0 {
@@ -88,13 +88,13 @@ func (sum *Summary) count(path string, who Owner, owners map[Owner]int) error {
 	return nil
 }
 
-// owned reports whether a process has the segment.
+// owned reports whether a process has locked the segment.
 func owned(path string) (bool, error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return false, err
 	}
-	defer f.Close() // and with it the lock
+	defer f.Close() // also releases the lock
 	err = lock(f)
 	if errors.Is(err, errOwned) {
 		return true, nil
@@ -102,8 +102,8 @@ func owned(path string) (bool, error) {
 	return false, err
 }
 
-// Drop gives up all messages that wait in s, and the files that were kept because
-// of damage, and returns how many messages it were. It is for nobody who flushes.
+// Drop discards all waiting messages of s and deletes the damaged segments that were kept. It returns
+// the number of messages. Do not call it while Flush or Drain is running.
 func (s *Spool) Drop() (int, error) {
 	s.mu.Lock()
 	n := s.ready.Len() + len(s.later)
@@ -117,7 +117,7 @@ func (s *Spool) Drop() (int, error) {
 	s.later = nil
 	s.stats.Withdrawn += int64(n)
 	s.mu.Unlock()
-	s.poke()
+	s.wakeCommitter()
 	_, damaged, err := segmentsOf(s.o.Dir)
 	for _, path := range damaged {
 		err = errors.Join(err, os.Remove(path))

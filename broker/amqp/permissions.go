@@ -9,20 +9,19 @@ import (
 	amqp091 "github.com/rabbitmq/amqp091-go"
 )
 
-// Right is one of RabbitMQ's permissions on one exchange or queue.
+// Right is one RabbitMQ permission on one exchange or queue.
 type Right struct {
 	Permission string `json:"permission"` // configure, write or read
 	Kind       string `json:"kind"`       // exchange or queue
-	Name       string `json:"name"`       // "" is the default exchange, amq.default in permissions
+	Name       string `json:"name"`       // "" is the default exchange, which permissions call amq.default
 }
 
-// String is "write on exchange \"amq.default\"", with the name that permissions
-// are compared with.
+// String describes the permission, for example: write on exchange "amq.default".
 func (r Right) String() string {
 	return fmt.Sprintf("%s on %s %q", r.Permission, r.Kind, r.Resource())
 }
 
-// Resource is the name that the patterns of permissions are compared with.
+// Resource returns the name that RabbitMQ matches against permission patterns.
 func (r Right) Resource() string {
 	if r.Kind == "exchange" && r.Name == "" {
 		return "amq.default"
@@ -30,25 +29,28 @@ func (r Right) Resource() string {
 	return r.Name
 }
 
-// Grant is the broker's answer to whether somebody has a right.
+// Grant is the result of a permission check.
 type Grant string
 
 const (
 	Granted Grant = "granted"
 	Refused Grant = "refused"
-	Unclear Grant = "unclear" // the broker is no RabbitMQ, or has answered something else
+	Unclear Grant = "unclear" // the broker is not RabbitMQ, or its reply was unexpected
 )
 
-// May finds out whether the user of the connection has a right, and changes
-// nothing: it asks for something that RabbitMQ refuses in any case, for want of
-// the right (403) or because the request is wrong (406). To configure is asked for
-// with an argument of a wrong type, to read with a consumer that has one, and to
-// write with a message that names another user and would reach no queue. The
-// order of these checks is that of RabbitMQ 3.10.8. Words are the broker's own. Ask for
-// write last: in an alarm the broker says nothing more after it, see [Admin.Blocked].
+// May checks whether the connection's user has a permission, without changing anything. words is the
+// broker's reply text.
+//
+// May sends a request that RabbitMQ always refuses: with 403 if the permission is missing, and
+// otherwise with 406 because the request is invalid. It tests configure with an argument of the wrong
+// type, read with a consumer that has such an argument, and write with an unroutable message that
+// names another user. This relies on RabbitMQ checking the permission first, as 3.10.8 does.
+//
+// Check write permissions last. During an alarm, the broker stops replying after that check, see
+// [Admin.Blocked].
 func (a *Admin) May(ctx context.Context, r Right) (g Grant, words string, err error) {
 	if product, _ := a.Product(); product != "RabbitMQ" {
-		return Unclear, product + " has no permissions that this knows of", nil
+		return Unclear, product + " is not RabbitMQ, so its permissions cannot be checked", nil
 	}
 	ask, ok := map[Right]func(*amqp091.Channel, string) error{
 		{Permission: "configure", Kind: "queue"}:    askConfigureQueue,
@@ -57,7 +59,7 @@ func (a *Admin) May(ctx context.Context, r Right) (g Grant, words string, err er
 		{Permission: "read", Kind: "queue"}:         askRead,
 	}[Right{Permission: r.Permission, Kind: r.Kind}]
 	if !ok {
-		return Unclear, "cannot be asked for without doing it", nil
+		return Unclear, "this permission cannot be checked without using it", nil
 	}
 	if a.blocked != "" {
 		return Unclear, a.blocked, nil
@@ -68,21 +70,22 @@ func (a *Admin) May(ctx context.Context, r Right) (g Grant, words string, err er
 	case a.blocked != "":
 		return Unclear, a.blocked, nil
 	case err == nil:
-		return Unclear, "the broker has refused nothing", nil
+		return Unclear, "the broker unexpectedly accepted the test request", nil
 	case !isReply:
-		return Unclear, "", a.explain("ask for "+r.String(), err)
+		return Unclear, "", a.explain("check the permission "+r.String(), err)
 	case reply.Code == amqp091.AccessRefused && !isExclusiveUse(reply):
-		return Refused, tell(err), nil
+		return Refused, errorText(err), nil
 	case reply.Code == amqp091.PreconditionFailed, reply.Code == amqp091.NotFound, isExclusiveUse(reply):
-		return Granted, tell(err), nil
+		return Granted, errorText(err), nil
 	}
-	return Unclear, tell(err), nil
+	return Unclear, errorText(err), nil
 }
 
-// wrongType is no value of the arguments that it is used for.
+// wrongType is an invalid value for the string arguments that it is used for.
 const wrongType = int32(0)
 
-// askConfigureQueue could at most make a queue that goes with the connection.
+// askConfigureQueue declares a queue with an invalid argument. The queue is exclusive, so if the
+// broker did create it, it would be deleted with the connection.
 func askConfigureQueue(ch *amqp091.Channel, name string) error {
 	_, err := ch.QueueDeclare(name, false, true, true, false, amqp091.Table{"x-dead-letter-exchange": wrongType})
 	return err
@@ -97,8 +100,8 @@ func askRead(ch *amqp091.Channel, name string) error {
 	return err
 }
 
-// askWrite waits until the channel is closed, or the message returned to us, or the broker
-// says that it reads no publications now.
+// askWrite publishes an invalid message and waits until the broker closes the channel, returns the
+// message, or blocks the connection.
 func (a *Admin) askWrite(ch *amqp091.Channel, exchange string) error {
 	if err := ch.Confirm(false); err != nil {
 		return err
@@ -115,10 +118,10 @@ func (a *Admin) askWrite(ch *amqp091.Channel, exchange string) error {
 			return amqp091.ErrClosed
 		}
 		return reason
-	case b := <-a.link.blocks:
-		a.blocked = cmp.Or(b.Reason, "it does not say why")
+	case b := <-a.connection.blocks:
+		a.blocked = cmp.Or(b.Reason, "no reason given")
 		return nil
-	case <-returned: // this user may write, and under other names
-		return &amqp091.Error{Code: amqp091.PreconditionFailed, Reason: "the message was taken and returned", Server: true}
+	case <-returned: // the user may write, and may also publish under other user names
+		return &amqp091.Error{Code: amqp091.PreconditionFailed, Reason: "the test message was accepted and returned as unroutable", Server: true}
 	}
 }

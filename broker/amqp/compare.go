@@ -9,37 +9,36 @@ import (
 	"github.com/magne-actors/magne-actors/broker"
 )
 
-// Presence is how an exchange or a queue that exists compares with one that is
-// wanted.
+// Presence is the result of comparing an exchange or queue on the broker with the wanted declaration.
 type Presence string
 
 const (
-	// Missing: there is none of that name.
+	// Missing means that no object has that name.
 	Missing Presence = "missing"
-	// Same: it exists, and declaring it would change nothing.
+	// Same means that the object exists and declaring it would change nothing.
 	Same Presence = "same"
-	// Differs: it exists otherwise, and declaring it would fail (406).
+	// Differs means that the object exists with different settings, so declaring it would fail (406).
 	Differs Presence = "differs"
-	// Hidden: the broker does not say, for want of permissions or because the queue
-	// is locked.
+	// Hidden means that the comparison was not possible, because the user lacks a permission or the
+	// queue is locked.
 	Hidden Presence = "hidden"
 )
 
-// Seen is what the broker has said of an exchange or a queue.
+// Seen is what the broker has reported about an exchange or a queue.
 type Seen struct {
 	Presence Presence
-	// Exists: it does, whatever Presence says. With Hidden it may or may not when
-	// this is false.
+	// Exists is true if the object is known to exist. If it is false and Presence is Hidden, the
+	// object may still exist.
 	Exists bool
-	// Words are the broker's own when Presence is Differs or Hidden.
+	// Words is the broker's reply text when Presence is Differs or Hidden.
 	Words string
-	// Ready and Consumers are those of a queue that exists.
+	// Ready and Consumers are the message and consumer counts of an existing queue.
 	Ready, Consumers int
 }
 
-// LookQueue compares a queue with one that is wanted. Nothing is changed: it is
-// declared only after the broker has said that it exists. One that somebody
-// deletes between these two would be made again, as it is wanted.
+// LookQueue compares a queue on the broker with want. It changes nothing, because it declares the
+// queue only after the broker has confirmed that it exists. If someone deletes the queue between
+// these two steps, it is created again as want describes.
 func (a *Admin) LookQueue(ctx context.Context, want QueueSpec) (Seen, error) {
 	args, err := toTable(want.Args)
 	if err != nil {
@@ -58,7 +57,7 @@ func (a *Admin) LookQueue(ctx context.Context, want QueueSpec) (Seen, error) {
 	})
 }
 
-// LookExchange is LookQueue for an exchange.
+// LookExchange is like LookQueue, for an exchange.
 func (a *Admin) LookExchange(ctx context.Context, want broker.Exchange) (Seen, error) {
 	args, err := toTable(want.Args)
 	if err != nil {
@@ -72,7 +71,8 @@ func (a *Admin) LookExchange(ctx context.Context, want broker.Exchange) (Seen, e
 	})
 }
 
-// compare takes the answer to whether something exists, and declares what does.
+// compare determines the Presence of an object. exists is the result of a passive declaration. If the
+// object exists, compare calls declare to check its settings.
 func (a *Admin) compare(ctx context.Context, what string, seen Seen, exists error, declare func(*amqp091.Channel) error) (Seen, error) {
 	err := exists
 	if err == nil {
@@ -86,7 +86,7 @@ func (a *Admin) compare(ctx context.Context, what string, seen Seen, exists erro
 	if !ok {
 		return Seen{}, a.explain(what, err)
 	}
-	seen.Words = tell(err)
+	seen.Words = errorText(err)
 	switch reply.Code {
 	case amqp091.NotFound:
 		seen = Seen{Presence: Missing, Words: seen.Words}
@@ -102,7 +102,7 @@ func (a *Admin) compare(ctx context.Context, what string, seen Seen, exists erro
 	return seen, nil
 }
 
-// DeclareExchange creates an exchange, or checks that the one that exists is equal.
+// DeclareExchange creates an exchange, or checks that the existing exchange matches e.
 func (a *Admin) DeclareExchange(ctx context.Context, e broker.Exchange) error {
 	args, err := toTable(e.Args)
 	if err != nil {
@@ -113,8 +113,8 @@ func (a *Admin) DeclareExchange(ctx context.Context, e broker.Exchange) error {
 	})
 }
 
-// Bind makes bindings, one after the other on one channel, and returns how many
-// were made before the first that was refused. One that is there stays as it is.
+// Bind creates bindings in order on one channel, and stops at the first one that the broker refuses.
+// It returns how many succeeded. Existing bindings are left unchanged.
 func (a *Admin) Bind(ctx context.Context, list []broker.Binding) (made int, err error) {
 	what := "bind"
 	err = a.try(ctx, func(ch *amqp091.Channel) error {

@@ -26,10 +26,10 @@ func TestLaneClosed(t *testing.T) {
 			t.Fatal(err)
 		}
 		c, ok := sub.(*consumer)
-		if !ok || len(c.lanes) != 3 {
-			t.Fatalf("got %T with %d lanes, want 3", sub, len(c.lanes))
+		if !ok || len(c.channels) != 3 {
+			t.Fatalf("got %T with %d channels, want 3", sub, len(c.channels))
 		}
-		if err := c.lanes[1].ch.Ack(4711, false); err != nil {
+		if err := c.channels[1].ch.Ack(4711, false); err != nil {
 			t.Fatal(err)
 		}
 		select {

@@ -33,8 +33,8 @@ func (g *ground) Apply(_ context.Context, t broker.Topology) error {
 	return g.exit
 }
 
-// TestWay: what is missing is declared, once for each session.
-func TestWay(t *testing.T) {
+// TestDeclarer: what is missing is declared, once for each session.
+func TestDeclarer(t *testing.T) {
 	for name, tt := range map[string]struct {
 		ground ground
 		doubt  bool
@@ -51,15 +51,15 @@ func TestWay(t *testing.T) {
 		"something misses": {doubt: true, queues: "a a b", want: "ladder a b"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			var w ladder.Way
+			var d ladder.Declarer
 			for range 2 { // a new session begins anew
 				g := tt.ground
 				if tt.doubt {
-					w.Doubt("a")
+					d.Invalidate("a")
 				}
 				var err error
 				for queue := range strings.FieldsSeq(tt.queues) {
-					err = w.Pave(t.Context(), &g, queue)
+					err = d.Declare(t.Context(), &g, queue)
 				}
 				if !errors.Is(err, tt.err) {
 					t.Errorf("%v, want %v", err, tt.err)

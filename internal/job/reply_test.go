@@ -10,7 +10,7 @@ import (
 )
 
 func TestAppendRead(t *testing.T) {
-	for want, a := range map[string]job.Answer{
+	for want, a := range map[string]job.Reply{
 		`{"id":"a","state":"done"}`:                                         {ID: "a", State: job.Done},
 		`{"id":"a","state":"done","result":{"n": [1]}}`:                     {ID: "a", State: job.Done, Result: []byte(`{"n": [1]}`)},
 		`{"id":"","state":"failed","error":{"kind":"E","message":"\"<\n"}}`: {State: job.Failed, Error: &job.Failure{Kind: "E", Message: "\"<\n"}},
@@ -19,7 +19,7 @@ func TestAppendRead(t *testing.T) {
 		if want = strings.ReplaceAll(want, "<", `\u003c`); string(got) != want || err != nil {
 			t.Errorf("got %s, %v, want %s", got, err, want)
 		}
-		back, err := job.ReadAnswer(got)
+		back, err := job.ReadReply(got)
 		if err != nil {
 			t.Error(err)
 		} else if diff := cmp.Diff(a, *back); diff != "" {
@@ -27,7 +27,7 @@ func TestAppendRead(t *testing.T) {
 		}
 	}
 	for _, body := range []string{"", "null", "[]", `{"id":"a"}`, `{"state":1}`} {
-		if a, err := job.ReadAnswer([]byte(body)); err == nil {
+		if a, err := job.ReadReply([]byte(body)); err == nil {
 			t.Errorf("%s: got %+v", body, a)
 		}
 	}
