@@ -26,7 +26,7 @@ const (
 type brokerActor struct {
 	connection
 	ackTimeout ackTimeout
-	outbox     *sendqueue.Outbox
+	outbox     *sendqueue.Queue
 	intakes    map[*pool]*intake
 	retired    map[broker.Consumer]*closingConsumer
 	ready      func() // is told of each new consumer

@@ -15,16 +15,16 @@ import (
 
 // onPublish never blocks.
 func (b *brokerActor) onPublish(m *publish) {
-	answer := func(a sendqueue.Answer) {
+	answer := func(a sendqueue.Result) {
 		m.pool.toRouter(&published{run: m.run, err: a.Err, errs: a.Errs, release: a.Release})
 	}
 	err := b.outbox.Put(context.Background(), sendqueue.Batch{
-		Publications: m.what, Pave: m.pave, Refused: m.run.tries, NoSpool: m.reply,
+		Publications: m.what, DeclareDelays: m.pave, Refused: m.run.tries, NoSpool: m.reply,
 		Before: func(ctx context.Context, s broker.Session) error { return b.prepare(ctx, s, m) },
 		Done:   answer,
 	})
 	if err != nil {
-		answer(sendqueue.Answer{Err: err, Errs: slices.Repeat([]error{err}, len(m.what))})
+		answer(sendqueue.Result{Err: err, Errs: slices.Repeat([]error{err}, len(m.what))})
 	}
 }
 

@@ -20,7 +20,7 @@ import (
 type dialer struct {
 	broker broker.Dialer
 	queues []broker.Queue // declared on each new session
-	out    *sendqueue.Outbox
+	out    *sendqueue.Queue
 	spool  *spool.Spool // nil if no spool is configured
 	log    *slog.Logger
 	tries  restart.Series // reconnect backoff; used only by run
@@ -35,7 +35,7 @@ type dialer struct {
 	replies    *replies
 }
 
-func newDialer(o Options, out *sendqueue.Outbox, s *spool.Spool, backoff restart.Backoff) *dialer {
+func newDialer(o Options, out *sendqueue.Queue, s *spool.Spool, backoff restart.Backoff) *dialer {
 	d := &dialer{
 		broker: o.Dialer, queues: o.Declare, out: out, spool: s, log: o.Logger, tries: restart.Series{Backoff: backoff},
 		closing: make(chan context.Context, 1), ended: make(chan struct{}), readiness: newReadiness(), replies: newReplies(o.Logger),
@@ -63,7 +63,7 @@ func (d *dialer) run() {
 		if err == nil {
 			d.serve(session)
 		} else {
-			d.out.Apart(err)
+			d.out.DialFailed(err)
 			d.finishAttempt(err)
 		}
 		wait := d.tries.Next(time.Now(), rand.Float64())

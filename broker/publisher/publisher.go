@@ -106,7 +106,7 @@ var (
 // Publisher publishes messages and reconnects as needed. All methods are safe for concurrent use.
 type Publisher struct {
 	o      Options
-	out    *sendqueue.Outbox
+	out    *sendqueue.Queue
 	spool  *spool.Spool // nil if no spool is configured
 	dialer *dialer
 	counts counts
@@ -185,7 +185,7 @@ func (p *Publisher) Async(ctx context.Context, m *broker.Publication) (*Receipt,
 	r := &Receipt{id: with.MessageID, done: make(chan struct{})}
 	if err := p.out.Put(ctx, sendqueue.Batch{
 		Publications: []*broker.Publication{&with},
-		Done:         func(a sendqueue.Answer) { p.complete(r, a) },
+		Done:         func(a sendqueue.Result) { p.complete(r, a) },
 	}); err != nil {
 		return nil, &Error{MessageID: r.id, Err: err}
 	}
@@ -193,7 +193,7 @@ func (p *Publisher) Async(ctx context.Context, m *broker.Publication) (*Receipt,
 }
 
 // complete stores the result of a publication in its Receipt and wakes the waiting caller.
-func (p *Publisher) complete(r *Receipt, a sendqueue.Answer) {
+func (p *Publisher) complete(r *Receipt, a sendqueue.Result) {
 	switch {
 	case a.Err != nil:
 		r.err = &Error{MessageID: r.id, Tries: a.Tries, Err: a.Err}

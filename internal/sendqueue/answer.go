@@ -8,121 +8,125 @@ import (
 	"github.com/magne-actors/magne-actors/broker"
 )
 
-// This file is how publications end: answered by the broker or the spool, at the end of
-// their context, and at that of the Outbox.
+// This file handles how publications finish: with a result from the broker or the spool, because
+// their context ended, or because the Queue was closed.
 
-// cancel says that the time of e is over.
-func (b *book) cancel(e *entry, cause error) {
+// cancel fails e with cause, for example because its context has ended.
+func (t *tracker) cancel(e *entry, cause error) {
 	switch {
-	case e.answered:
-	case e.seq == 0: // it is on its way to add
-		e.ended = cause
-	case e.place == sending: // it goes no further
-		e.ended = cause
-		b.cut()
-	default: // one that is being stored is withdrawn when that is done
-		b.take(e)
-		b.fail(e, cause)
+	case e.finished:
+	case e.seq == 0: // add has not seen e yet, and will fail it
+		e.cancelled = cause
+	case e.place == sending: // fail it once the sender has reported back
+		e.cancelled = cause
+		t.interruptSender()
+	default: // if e is being written to the spool, onSpooled withdraws it
+		t.take(e)
+		t.fail(e, cause)
 	}
 }
 
-// cut has the sender give back what it has.
-func (b *book) cut() {
-	if !b.recalled && b.sending > 0 {
-		b.recalled = true
-		b.order(order{kind: orderCut})
+// interruptSender makes the sender return all publications that it has not sent yet.
+func (t *tracker) interruptSender() {
+	if !t.interrupted && t.sending > 0 {
+		t.interrupted = true
+		t.emit(effect{kind: effectInterrupt})
 	}
 }
 
-// fail answers e with why it goes no further, and what that says of its fate.
-func (b *book) fail(e *entry, cause error) {
-	switch why := b.why(e); {
-	case e.place == flying || e.maybe || e.stored == storing:
-		b.answer(e, fmt.Errorf("%w: %w", broker.ErrUnknown, cause))
-	case why != nil && !errors.Is(cause, b.errBlocked):
-		b.answer(e, fmt.Errorf("not published: %w: %w", cause, why))
+// fail finishes e with cause. The error says whether e may have reached the broker, and otherwise why
+// it was still waiting.
+func (t *tracker) fail(e *entry, cause error) {
+	switch why := t.waitReason(e); {
+	case e.place == inFlight || e.maybeArrived || e.stored == storing:
+		t.finish(e, fmt.Errorf("%w: %w", broker.ErrUnknown, cause))
+	case why != nil && !errors.Is(cause, t.errBlocked):
+		t.finish(e, fmt.Errorf("not published: %w: %w", cause, why))
 	default:
-		b.answer(e, fmt.Errorf("not published: %w", cause))
+		t.finish(e, fmt.Errorf("not published: %w", cause))
 	}
 }
 
-// reject answers e with an error that no other try can help.
-func (b *book) reject(e *entry, err error) {
-	if no, ok := errors.AsType[*barred](err); ok {
+// reject finishes e with a permanent error, which a retry cannot fix.
+func (t *tracker) reject(e *entry, err error) {
+	if no, ok := errors.AsType[*beforeError](err); ok {
 		err = no.error
 	}
-	if e.maybe {
-		err = fmt.Errorf("%w; of an earlier try: %w", err, broker.ErrUnknown)
+	if e.maybeArrived {
+		err = fmt.Errorf("%w; an earlier attempt: %w", err, broker.ErrUnknown)
 	}
-	b.answer(e, err)
+	t.finish(e, err)
 }
 
-// why is what e has waited for.
-func (b *book) why(e *entry) error {
+// waitReason returns the error that has kept e from being published, if any.
+func (t *tracker) waitReason(e *entry) error {
 	switch {
-	case e.last != nil:
-		return e.last
-	case !b.link.blocked.IsZero():
-		return b.blockedError()
+	case e.lastErr != nil:
+		return e.lastErr
+	case !t.session.blocked.IsZero():
+		return t.blockedError()
 	}
-	return b.link.trouble
+	return t.session.failure
 }
 
-func (b *book) blockedError() error { return fmt.Errorf("%w: %s", b.errBlocked, b.link.blockedBy) }
+func (t *tracker) blockedError() error { return fmt.Errorf("%w: %s", t.errBlocked, t.session.blockedReason) }
 
-func (b *book) answer(e *entry, err error) {
-	e.answered = true
-	b.open--
-	b.order(order{kind: orderAnswer, e: e, err: err})
-	b.forget(e)
+func (t *tracker) finish(e *entry, err error) {
+	e.finished = true
+	t.open--
+	t.emit(effect{kind: effectFinish, e: e, err: err})
+	t.forget(e)
 }
 
-// forget ends the book's interest in e, when nothing of it is under way.
-func (b *book) forget(e *entry) {
-	if e.answered && e.place == aside && e.stored != storing && e.stored != held {
-		delete(b.live, e)
+// forget stops tracking e once it has its result and no send or spool operation for it is in
+// progress.
+func (t *tracker) forget(e *entry) {
+	if e.finished && e.place == unqueued && e.stored != storing && e.stored != held {
+		delete(t.live, e)
 	}
 }
 
-// close takes nothing new.
-func (b *book) close() { b.closing = true }
+// close makes add fail all further publications.
+func (t *tracker) close() { t.closing = true }
 
-// expire gives up what is unanswered: it goes into the spool, or fails.
-func (b *book) expire(now time.Time) {
-	b.closing, b.final, b.link.up = true, true, false
-	b.abandon(b.errClosed, now)
+// expire handles the end of Close's context: each pending publication is spooled or fails.
+func (t *tracker) expire(now time.Time) {
+	t.closing, t.final, t.session.up = true, true, false
+	t.abandon(t.errClosed, now)
 }
 
-// stalled reports whether the session has taken and answered nothing for too long.
-func (b *book) stalled(now time.Time) bool {
-	return b.patience > 0 && b.open > 0 && b.link.up && now.Sub(b.moved) >= b.patience
+// stalled reports whether the session has neither accepted nor confirmed a publication for the stall
+// timeout.
+func (t *tracker) stalled(now time.Time) bool {
+	return t.stallTimeout > 0 && t.open > 0 && t.session.up && now.Sub(t.lastProgress) >= t.stallTimeout
 }
 
-// stall gives up the session.
-func (b *book) stall(now time.Time) {
-	b.link.up, b.link.trouble = false, ErrStalled
-	b.abandon(ErrStalled, now)
+// stall abandons a session that has stalled.
+func (t *tracker) stall(now time.Time) {
+	t.session.up, t.session.failure = false, ErrStalled
+	t.abandon(ErrStalled, now)
 }
 
-// abandon has nothing wait for the session that there was.
-func (b *book) abandon(cause error, now time.Time) {
-	for _, e := range b.live.inOrder() {
+// abandon stops waiting for the current session. Each pending publication is spooled, fails, or is
+// queued for the next session.
+func (t *tracker) abandon(cause error, now time.Time) {
+	for _, e := range t.live.inOrder() {
 		switch {
-		case e.answered || e.stored == storing:
+		case e.finished || e.stored == storing:
 		case e.place == sending:
-			b.cut()
-			if !b.storable(e) {
-				e.ended = cause
+			t.interruptSender()
+			if !t.storable(e) {
+				e.cancelled = cause
 			}
-		case e.place == flying && b.store(e): // the end of the session says whether it counts
-		case e.place == flying:
-			b.fail(e, cause)
+		case e.place == inFlight && t.store(e): // the spooled copy is withdrawn if the broker still confirms e
+		case e.place == inFlight:
+			t.fail(e, cause)
 		default:
-			b.take(e)
-			b.place(e, now)
+			t.take(e)
+			t.place(e, now)
 		}
 	}
 }
 
-// closed reports whether all is answered, after close.
-func (b *book) closed() bool { return b.closing && b.open == 0 && b.storing == 0 && b.sending == 0 }
+// closed reports whether close was called and all publications have finished.
+func (t *tracker) closed() bool { return t.closing && t.open == 0 && t.storing == 0 && t.sending == 0 }

@@ -9,332 +9,336 @@ import (
 	"github.com/magne-actors/magne-actors/internal/restart"
 )
 
-// settings are what a book goes by.
+// settings configures a tracker. Most fields come from Options.
 type settings struct {
 	backoff               restart.Backoff
 	once                  bool
 	failBlocked           bool
 	spool                 bool
 	spoolAfter            time.Duration
-	patience              time.Duration  // 0: for ever
-	burst                 int            // what the sender may have at once
+	stallTimeout              time.Duration // 0 means that a session never counts as stalled
+	burst                 int // maximum number of publications that the sender holds
 	random                func() float64 // in [0, 1)
 	errBlocked, errClosed error
 }
 
 const (
-	// pollEvery is how often the session is asked whether the broker blocks us, where
-	// somebody wants to know, and how exactly SpoolAfter is kept.
+	// pollEvery is how often the session is checked for connection.blocked, if there is a spool or
+	// FailBlocked is set. It is also the resolution of SpoolAfter.
 	pollEvery = 100 * time.Millisecond
-	// refusedTwice: then a publication goes into the spool.
-	refusedTwice = 2
-	// maxLost is how often a publication may be lost with others. Then it goes alone: a
-	// message that makes the broker close the connection would have all others that are
-	// with the broker published again and again.
+	// spoolAfterRefusals is the number of refusals after which a publication is spooled.
+	spoolAfterRefusals = 2
+	// maxLost is how often a publication may be lost with its connection before it is sent on its
+	// own. Otherwise a message that makes the broker disconnect would cause all other messages in
+	// flight to be resent again and again.
 	maxLost = 3
 )
 
-// orderKind is what the owner has to do for a book.
-type orderKind uint8
+// effectKind is the kind of action that the tracker asks the event loop to perform.
+type effectKind uint8
 
 const (
-	orderAnswer  orderKind = iota + 1 // tell e's owner
-	orderPut                          // put e into the spool
-	orderRelease                      // tell the spool of e, to keep it or not
-	orderCut                          // end the call of the sender
+	effectFinish  effectKind = iota + 1 // report the result of e to the caller of Put
+	effectSpool // write e to the spool
+	effectRelease // tell the spool whether to publish or withdraw its copy of e
+	effectInterrupt // interrupt the sender's current call
 )
 
-type order struct {
-	kind orderKind
+type effect struct {
+	kind effectKind
 	e    *entry
-	err  error // of the answer: nil when the broker or the spool has e
+	err  error // for effectFinish: nil if the broker or the spool has accepted e
 	keep bool
 }
 
-// book says what becomes of each publication. It is pure: its methods say what
-// happened at which time, orders collects what is to be done about it.
-type book struct {
+// tracker is the state machine that decides what happens to each publication. It does no I/O. Its
+// methods receive events with their time, and append the resulting actions to effects.
+type tracker struct {
 	settings
-	shelf
-	link   link
-	orders []order
+	backlog
+	session   sessionState
+	effects []effect
 
 	seq      uint64
-	live     entries   // not answered, or with the broker, or being stored
-	open     int       // not answered
-	storing  int       // being written to the spool
-	sending  int       // with the sender, until it says what became of them
-	fedAt    time.Time // since when it has the first of them
-	recalled bool      // it gives them back: until then it gets no others
-	out      int       // sending or flying
-	settling bool      // some were lost: the others are waited for, so that the order is kept
-	alone    bool      // a suspect is with the broker
-	poll     time.Time // of the next look at what takes long
-	moved    time.Time // when something was last taken or answered
+	live     entries // entries that are pending, in flight or being spooled
+	open     int // number of entries without a result
+	storing  int // number of entries being written to the spool
+	sending  int // number of entries that the sender has not reported back on
+	sendingSince    time.Time // when the sender got its current entry
+	interrupted bool // the sender is returning its entries, and gets no new ones until it is done
+	outstanding      int // number of entries that are sending or inFlight
+	settling bool // an entry was lost; wait for the others in flight, so that resending keeps the order
+	alone    bool // an entry that must be sent on its own is in flight
+	poll     time.Time // when checkBlocked runs next
+	lastProgress    time.Time // when the session last accepted or confirmed an entry
 	closing  bool
-	final    bool // the time for closing is over
+	final    bool // the context of Close has ended
 }
 
-func newBook(s settings, now time.Time) *book {
-	return &book{settings: s, live: entries{}, link: link{tries: restart.Series{Backoff: s.backoff}, away: now}}
+func newTracker(s settings, now time.Time) *tracker {
+	return &tracker{settings: s, live: entries{}, session: sessionState{tries: restart.Series{Backoff: s.backoff}, outageSince: now}}
 }
 
-func (b *book) order(o order) { b.orders = append(b.orders, o) }
+func (t *tracker) emit(o effect) { t.effects = append(t.effects, o) }
 
-// add takes a new publication.
-func (b *book) add(e *entry, now time.Time) {
-	b.seq++
-	e.seq = b.seq
-	b.live[e] = struct{}{}
-	if b.open++; b.open == 1 {
-		b.moved = now
+// add starts tracking a new publication.
+func (t *tracker) add(e *entry, now time.Time) {
+	t.seq++
+	e.seq = t.seq
+	t.live[e] = struct{}{}
+	if t.open++; t.open == 1 {
+		t.lastProgress = now
 	}
 	switch {
-	case b.closing:
-		b.fail(e, b.errClosed)
-	case e.ended != nil: // before it came here
-		b.fail(e, e.ended)
-	case b.failBlocked && !b.link.blocked.IsZero():
-		b.fail(e, b.blockedError())
+	case t.closing:
+		t.fail(e, t.errClosed)
+	case e.cancelled != nil: // its context ended before it was added
+		t.fail(e, e.cancelled)
+	case t.failBlocked && !t.session.blocked.IsZero():
+		t.fail(e, t.blockedError())
 	default:
-		b.place(e, now)
+		t.place(e, now)
 	}
 }
 
-// place puts e where it goes next: into the spool while the broker takes nothing.
-func (b *book) place(e *entry, now time.Time) {
+// place queues e for sending. If the broker is unavailable, it may spool or fail e instead.
+func (t *tracker) place(e *entry, now time.Time) {
 	switch {
-	case b.diverts(now) && b.store(e):
-	case b.final, b.once && !b.link.up:
-		b.fail(e, b.errClosed)
+	case t.shouldSpool(now) && t.store(e):
+	case t.final, t.once && !t.session.up:
+		t.fail(e, t.errClosed)
 	default:
-		b.wait(e)
+		t.wait(e)
 	}
 }
 
-// offer returns what is to be published next, if now is the time.
-func (b *book) offer(now time.Time) *entry {
-	if !b.link.up || b.sending >= b.burst || b.recalled || b.settling || b.alone || len(b.waiting) == 0 || now.Before(b.link.resume) {
+// nextToSend returns the entry to pass to the sender next, or nil if none may be sent now.
+func (t *tracker) nextToSend(now time.Time) *entry {
+	if !t.session.up || t.sending >= t.burst || t.interrupted || t.settling || t.alone || len(t.waiting) == 0 || now.Before(t.session.resume) {
 		return nil
 	}
-	if e := b.waiting[0]; !e.suspect() || b.out == 0 {
+	if e := t.waiting[0]; !e.mustSendAlone() || t.outstanding == 0 {
 		return e
 	}
 	return nil
 }
 
-func (e *entry) suspect() bool { return e.lost >= maxLost }
+func (e *entry) mustSendAlone() bool { return e.lost >= maxLost }
 
-// fed says that the sender has e.
-func (b *book) fed(e *entry, now time.Time) {
-	b.take(e)
+// markSending records that e was passed to the sender.
+func (t *tracker) markSending(e *entry, now time.Time) {
+	t.take(e)
 	e.place = sending
 	e.tries++
-	if b.sending++; b.sending == 1 {
-		b.fedAt = now
+	if t.sending++; t.sending == 1 {
+		t.sendingSince = now
 	}
-	b.alone = e.suspect()
-	b.out++
+	t.alone = e.mustSendAlone()
+	t.outstanding++
 }
 
-// errInterrupted: the sender has not handed it over, or not to the end.
+// errInterrupted means that the sender was interrupted before the session had accepted the
+// publication.
 var errInterrupted = errors.New("interrupted")
 
-// sent says whether the session has taken what the sender had.
-func (b *book) sent(e *entry, err error, now time.Time) {
-	b.sending--
-	b.fedAt = now
-	b.recalled = b.sending > 0 && (b.recalled || err != nil && !isFinal(err))
+// onSent handles the sender's report on e. err is nil if the session has accepted it.
+func (t *tracker) onSent(e *entry, err error, now time.Time) {
+	t.sending--
+	t.sendingSince = now
+	t.interrupted = t.sending > 0 && (t.interrupted || err != nil && !isFinal(err))
 	switch {
 	case err != nil && !e.early:
-		b.landed(e)
-		b.untaken(e, err, now)
+		t.leaveFlight(e)
+		t.onNotSent(e, err, now)
 		return
-	case e.ended != nil && !e.early:
-		e.place = flying
-		b.fail(e, e.ended)
+	case e.cancelled != nil && !e.early:
+		e.place = inFlight
+		t.fail(e, e.cancelled)
 	default:
-		e.place = flying
+		e.place = inFlight
 	}
-	b.moved = now
+	t.lastProgress = now
 	if e.early {
 		e.early = false
-		b.heard(e, e.answer, now)
+		t.onConfirm(e, e.earlyErr, now)
 	}
 }
 
-// untaken: the session has not taken e, or ended before.
-func (b *book) untaken(e *entry, err error, now time.Time) {
-	interrupted, leaves := errors.Is(err, errInterrupted), e.leaves
-	e.leaves = false
+// onNotSent handles an entry that the session did not accept. It fails, spools or requeues e.
+func (t *tracker) onNotSent(e *entry, err error, now time.Time) {
+	interrupted, leaves := errors.Is(err, errInterrupted), e.spoolOnReturn
+	e.spoolOnReturn = false
 	switch {
 	case isFinal(err):
-		b.reject(e, err)
-	case e.ended != nil:
-		b.fail(e, e.ended)
-	case leaves && b.store(e):
-	case b.once && !interrupted:
-		b.refusal(e, err, now)
+		t.reject(e, err)
+	case e.cancelled != nil:
+		t.fail(e, e.cancelled)
+	case leaves && t.store(e):
+	case t.once && !interrupted:
+		t.onRefused(e, err, now)
 	default:
 		e.tries--
 		if !interrupted {
-			b.link.failed(err, now, b.random())
+			t.session.failed(err, now, t.random())
 		}
-		b.place(e, now)
+		t.place(e, now)
 	}
 }
 
-// isFinal reports whether publishing the same again cannot help. It is better kept where it
-// comes from, where people see it, than in the spool.
+// isFinal reports whether err is permanent, so that retrying cannot help. Such a message is not
+// spooled, because it is easier to notice if it stays with its sender.
 func isFinal(err error) bool {
-	_, no := errors.AsType[*barred](err)
+	_, no := errors.AsType[*beforeError](err)
 	return no || slices.ContainsFunc([]error{broker.ErrInvalid, broker.ErrUnroutable, broker.ErrTopology, broker.ErrStale, broker.ErrForbidden},
 		func(is error) bool { return errors.Is(err, is) })
 }
 
-// landed: e is not with the session any more.
-func (b *book) landed(e *entry) {
-	e.place = aside
-	b.alone = false
-	if b.out--; b.out == 0 {
-		b.settling = false
+// leaveFlight records that e is no longer with the sender or the broker.
+func (t *tracker) leaveFlight(e *entry) {
+	e.place = unqueued
+	t.alone = false
+	if t.outstanding--; t.outstanding == 0 {
+		t.settling = false
 	}
 }
 
-// heard is the broker's answer, or that none can come.
-func (b *book) heard(e *entry, err error, now time.Time) {
-	if e.place == sending { // the sender has not said yet that the session has it
-		e.early, e.answer = true, err
+// onConfirm handles the outcome that the session reports for e: a confirm, a refusal, a return, or a
+// lost connection.
+func (t *tracker) onConfirm(e *entry, err error, now time.Time) {
+	if e.place == sending { // the confirm overtook the sender's report; onSent handles it
+		e.early, e.earlyErr = true, err
 		return
 	}
-	b.landed(e)
-	b.moved = now
+	t.leaveFlight(e)
+	t.lastProgress = now
 	unknown := err != nil && !isFinal(err) && !errors.Is(err, broker.ErrRefused)
 	if unknown {
-		b.unknown(e, err, now)
+		t.onUnknown(e, err, now)
 	} else {
-		b.link.well(now)
+		t.session.endOutage(now)
 	}
 	switch {
 	case e.stored == held && err == nil:
-		b.decide(e, false)
+		t.releaseCopy(e, false)
 	case e.stored == held && e.released:
-		b.decide(e, true)
-	case e.answered:
-		b.forget(e)
+		t.releaseCopy(e, true)
+	case e.finished:
+		t.forget(e)
 	case err == nil:
-		b.answer(e, nil)
-	case errors.Is(err, broker.ErrUnroutable) && e.delayed != "" && !e.strayed && !b.final:
-		e.strayed = true // and the ladder is declared once more
-		b.wait(e)
+		t.finish(e, nil)
+	case errors.Is(err, broker.ErrUnroutable) && e.delayed != "" && !e.returnedOnce && !t.final:
+		e.returnedOnce = true // retry once, after the delay queues have been declared again
+		t.wait(e)
 	case isFinal(err):
-		b.reject(e, err)
-	case e.stored == storing: // that decides
-		e.last = err
-	case unknown && !b.once:
-		b.again(e, now)
+		t.reject(e, err)
+	case e.stored == storing: // the spool's result decides what happens to e
+		e.lastErr = err
+	case unknown && !t.once:
+		t.resend(e, now)
 	default:
-		b.refusal(e, err, now)
+		t.onRefused(e, err, now)
 	}
 }
 
-// unknown: what is with the broker beside e may share its fate, so that it is waited for.
-func (b *book) unknown(e *entry, err error, now time.Time) {
-	e.maybe, e.last = true, err
+// onUnknown records that e may or may not have arrived. Other entries in flight are probably affected
+// too, so sending pauses until they have all been reported.
+func (t *tracker) onUnknown(e *entry, err error, now time.Time) {
+	e.maybeArrived, e.lastErr = true, err
 	e.lost++
-	if b.link.up && !b.once && !b.settling && !now.Before(b.link.resume) { // else it was told by another one
-		b.link.failed(err, now, b.random())
+	if t.session.up && !t.once && !t.settling && !now.Before(t.session.resume) { // otherwise another entry has already reported this failure
+		t.session.failed(err, now, t.random())
 	}
-	b.settling = b.out > 0
+	t.settling = t.outstanding > 0
 }
 
-// again publishes e again, in its place. One that was lost alone lets others pass, for
-// longer each time.
-func (b *book) again(e *entry, now time.Time) {
-	if e.lost > maxLost && !b.diverts(now) && !b.final {
+// resend queues e again at its original position. An entry that was lost even when sent on its own
+// waits for a growing backoff instead, so that other entries can pass it.
+func (t *tracker) resend(e *entry, now time.Time) {
+	if e.lost > maxLost && !t.shouldSpool(now) && !t.final {
 		begin := now
-		if b.link.resume.After(now) {
-			begin = b.link.resume
+		if t.session.resume.After(now) {
+			begin = t.session.resume
 		}
-		b.waitUntil(e, begin.Add(b.backoff.Delay(e.lost-maxLost, b.random())))
+		t.waitUntil(e, begin.Add(t.backoff.Delay(e.lost-maxLost, t.random())))
 		return
 	}
-	b.place(e, now)
+	t.place(e, now)
 }
 
-// refusal: another try may help, if there is one.
-func (b *book) refusal(e *entry, err error, now time.Time) {
+// onRefused handles a temporary failure of e. It schedules a retry, or spools or fails e.
+func (t *tracker) onRefused(e *entry, err error, now time.Time) {
 	e.refused++
-	e.last = err
+	e.lastErr = err
 	switch {
-	case e.refused >= refusedTwice && b.store(e):
-	case b.once:
-		b.answer(e, err)
-	case b.final:
-		b.place(e, now)
+	case e.refused >= spoolAfterRefusals && t.store(e):
+	case t.once:
+		t.finish(e, err)
+	case t.final:
+		t.place(e, now)
 	default:
-		b.waitUntil(e, now.Add(b.backoff.Delay(e.refused, b.random())))
+		t.waitUntil(e, now.Add(t.backoff.Delay(e.refused, t.random())))
 	}
 }
 
-// ended: the session is dead.
-func (b *book) ended(err error, now time.Time) {
-	if !b.link.up {
+// onSessionEnded handles the loss of the session.
+func (t *tracker) onSessionEnded(err error, now time.Time) {
+	if !t.session.up {
 		return
 	}
-	b.link.ended(err, now)
-	b.settling = b.out > 0
-	if !b.once {
+	t.session.ended(err, now)
+	t.settling = t.outstanding > 0
+	if !t.once {
 		return
 	}
-	for _, e := range b.live.inOrder() { // no other session comes for what waits
+	for _, e := range t.live.inOrder() { // with Once, queued entries do not wait for another session
 		if e.place == waiting || e.place == later {
-			b.take(e)
-			b.place(e, now)
+			t.take(e)
+			t.place(e, now)
 		}
 	}
 }
 
-// tick does what is due.
-func (b *book) tick(now time.Time) {
-	b.ripen(now)
-	if !now.Before(b.poll) {
-		b.poll = now.Add(pollEvery)
-		b.look(now)
+// tick performs the time-based work that is due.
+func (t *tracker) tick(now time.Time) {
+	t.promoteDue(now)
+	if !now.Before(t.poll) {
+		t.poll = now.Add(pollEvery)
+		t.checkBlocked(now)
 	}
 }
 
-// look is about what takes long.
-func (b *book) look(now time.Time) {
-	if b.failBlocked && !b.link.blocked.IsZero() {
-		for _, e := range b.live.inOrder() {
-			if e.place != flying && e.stored != storing {
-				b.cancel(e, b.blockedError())
+// checkBlocked fails or spools pending entries if the broker is blocked or has been unavailable for
+// too long.
+func (t *tracker) checkBlocked(now time.Time) {
+	if t.failBlocked && !t.session.blocked.IsZero() {
+		for _, e := range t.live.inOrder() {
+			if e.place != inFlight && e.stored != storing {
+				t.cancel(e, t.blockedError())
 			}
 		}
 	}
-	if b.diverts(now) {
-		b.divert()
+	if t.shouldSpool(now) {
+		t.spoolPending()
 	}
 }
 
-// watches reports whether look has to be called again and again.
-func (b *book) watches() bool { return (b.spool || b.failBlocked) && b.open > 0 }
+// needsPolling reports whether checkBlocked has to run periodically.
+func (t *tracker) needsPolling() bool { return (t.spool || t.failBlocked) && t.open > 0 }
 
-// wake is when tick has something to do, if nothing happens before.
-func (b *book) wake(now time.Time) time.Time {
+// nextTick returns the time at which tick next has work to do, unless another event comes first.
+func (t *tracker) nextTick(now time.Time) time.Time {
 	next := now.Add(time.Hour)
-	if len(b.later) > 0 {
-		next = earlier(next, b.later[0].due)
+	if len(t.later) > 0 {
+		next = earlier(next, t.later[0].due)
 	}
-	if len(b.waiting) > 0 && now.Before(b.link.resume) {
-		next = earlier(next, b.link.resume)
+	if len(t.waiting) > 0 && now.Before(t.session.resume) {
+		next = earlier(next, t.session.resume)
 	}
-	if b.watches() {
-		next = earlier(next, b.poll)
+	if t.needsPolling() {
+		next = earlier(next, t.poll)
 	}
-	if b.patience > 0 && b.open > 0 && b.link.up {
-		next = earlier(next, b.moved.Add(b.patience))
+	if t.stallTimeout > 0 && t.open > 0 && t.session.up {
+		next = earlier(next, t.lastProgress.Add(t.stallTimeout))
 	}
 	return next
 }

@@ -26,22 +26,22 @@ var answers = map[string]error{
 	"full": errors.New("full"),
 }
 
-// desk is a book with names for its publications.
-type desk struct {
-	*book
+// harness is a tracker with names for its publications.
+type harness struct {
+	*tracker
 	now   time.Time
 	names map[string]*entry
 }
 
-func newDesk(s settings) *desk {
+func newHarness(s settings) *harness {
 	s.backoff = restart.Backoff{Initial: 100 * time.Millisecond, Max: 30 * time.Second, ResetAfter: resetAfter}
 	s.spoolAfter, s.random = 2*time.Second, func() float64 { return 0.5 }
 	s.errBlocked, s.errClosed = ErrBlocked, ErrClosed
 	s.burst = max(s.burst, 1)
-	return &desk{newBook(s, epoch), epoch, map[string]*entry{}}
+	return &harness{newTracker(s, epoch), epoch, map[string]*entry{}}
 }
 
-func (d *desk) nameOf(e *entry) string {
+func (d *harness) nameOf(e *entry) string {
 	for name, other := range d.names {
 		if other == e {
 			return name
@@ -51,7 +51,7 @@ func (d *desk) nameOf(e *entry) string {
 }
 
 // do is one line of a test: what happens, to which publication, how.
-func (d *desk) do(line string) {
+func (d *harness) do(line string) {
 	words := append(strings.Fields(line), "", "")
 	e, err := d.names[words[1]], answers[words[len(words)-3]]
 	switch words[0] {
@@ -65,25 +65,25 @@ func (d *desk) do(line string) {
 	case "cancel":
 		d.cancel(e, errors.New("its time is over"))
 	case "connected":
-		d.link.connected(d.now)
+		d.session.connected(d.now)
 	case "apart":
-		d.link.apart(err)
+		d.session.dialFailed(err)
 	case "ended":
-		d.ended(err, d.now)
+		d.onSessionEnded(err, d.now)
 	case "fed":
-		d.fed(d.offer(d.now), d.now)
+		d.markSending(d.nextToSend(d.now), d.now)
 	case "sent":
-		d.sent(e, err, d.now)
+		d.onSent(e, err, d.now)
 	case "heard":
-		d.heard(e, err, d.now)
+		d.onConfirm(e, err, d.now)
 	case "kept":
-		d.kept(e, err, d.now)
+		d.onSpooled(e, err, d.now)
 	case "released", "withdrawn":
 		d.released(e, words[0] == "released")
 	case "block":
-		d.link.block("low on memory", d.now)
+		d.session.block("low on memory", d.now)
 	case "unblock":
-		d.link.block("", time.Time{})
+		d.session.block("", time.Time{})
 	case "after":
 		wait, _ := time.ParseDuration(words[1])
 		d.now = d.now.Add(wait)
@@ -101,11 +101,11 @@ func (d *desk) do(line string) {
 }
 
 // said takes the orders, and what is next.
-func (d *desk) said() string {
+func (d *harness) said() string {
 	var out []string
-	for _, o := range d.orders {
+	for _, o := range d.effects {
 		switch o.kind {
-		case orderAnswer:
+		case effectFinish:
 			switch {
 			case o.err != nil:
 				out = append(out, fmt.Sprintf("answer %s: %v", d.nameOf(o.e), o.err))
@@ -114,16 +114,16 @@ func (d *desk) said() string {
 			default:
 				out = append(out, fmt.Sprintf("answer %s: confirmed", d.nameOf(o.e)))
 			}
-		case orderPut:
+		case effectSpool:
 			out = append(out, "spool "+d.nameOf(o.e))
-		case orderRelease:
+		case effectRelease:
 			out = append(out, "release "+d.nameOf(o.e)+" "+strconv.FormatBool(o.keep))
-		case orderCut:
+		case effectInterrupt:
 			out = append(out, "cut")
 		}
 	}
-	d.orders = d.orders[:0]
-	if e := d.offer(d.now); e != nil {
+	d.effects = d.effects[:0]
+	if e := d.nextToSend(d.now); e != nil {
 		out = append(out, "next: "+d.nameOf(e))
 	}
 	if d.closed() {
@@ -132,13 +132,13 @@ func (d *desk) said() string {
 	return strings.Join(out, "; ")
 }
 
-// TestBook: what becomes of publications, event by event. After each comes what it
+// TestTracker: what becomes of publications, event by event. After each comes what it
 // leads to.
-func TestBook(t *testing.T) {
-	datadriven.RunTest(t, "testdata/golden/book.txt", func(t *testing.T, c *datadriven.TestData) string {
-		d := newDesk(settings{spool: c.HasArg("spool"), failBlocked: c.HasArg("fail-blocked"), once: c.HasArg("once")})
+func TestTracker(t *testing.T) {
+	datadriven.RunTest(t, "testdata/golden/tracker.txt", func(t *testing.T, c *datadriven.TestData) string {
+		d := newHarness(settings{spool: c.HasArg("spool"), failBlocked: c.HasArg("fail-blocked"), once: c.HasArg("once")})
 		if c.HasArg("patience") {
-			d.patience = 3 * time.Second
+			d.stallTimeout = 3 * time.Second
 		}
 		var b strings.Builder
 		for line := range strings.Lines(c.Input) {
@@ -150,17 +150,17 @@ func TestBook(t *testing.T) {
 	})
 }
 
-// TestBookForgetsNothing: whatever happens in whatever order, each publication is
+// TestTrackerForgetsNothing: whatever happens in whatever order, each publication is
 // answered once, nothing of it is left, and those of which nothing was lost and nothing
 // refused are published in order.
-func TestBookForgetsNothing(t *testing.T) {
+func TestTrackerForgetsNothing(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
-		d := newDesk(settings{
+		d := newHarness(settings{
 			spool: rapid.Bool().Draw(rt, "spool"), failBlocked: rapid.Bool().Draw(rt, "fail blocked"), once: rapid.Bool().Draw(rt, "once"),
-			patience: time.Duration(rapid.IntRange(0, 1).Draw(rt, "patience")) * 3 * time.Second,
+			stallTimeout: time.Duration(rapid.IntRange(0, 1).Draw(rt, "patience")) * 3 * time.Second,
 			burst:    rapid.IntRange(1, 4).Draw(rt, "burst"),
 		})
-		m := &machine{desk: d, answered: map[*entry]int{}}
+		m := &machine{harness: d, answered: map[*entry]int{}}
 		for range rapid.IntRange(1, 80).Draw(rt, "steps") {
 			m.step(rt)
 		}
@@ -170,8 +170,8 @@ func TestBookForgetsNothing(t *testing.T) {
 			m.take()
 			m.settle(rt)
 		}
-		if !d.closed() || len(d.live) > 0 || d.out != 0 {
-			rt.Fatalf("closed: %t, live: %d, with the broker: %d", d.closed(), len(d.live), d.out)
+		if !d.closed() || len(d.live) > 0 || d.outstanding != 0 {
+			rt.Fatalf("closed: %t, live: %d, with the broker: %d", d.closed(), len(d.live), d.outstanding)
 		}
 		for name, e := range d.names {
 			if m.answered[e] != 1 {
@@ -183,7 +183,7 @@ func TestBookForgetsNothing(t *testing.T) {
 
 // machine is a world that keeps the promises of sessions and the spool.
 type machine struct {
-	*desk
+	*harness
 	answered map[*entry]int
 	sender   []*entry
 	cut      bool     // the sender gives back what it has
@@ -194,20 +194,20 @@ type machine struct {
 
 // take does the orders.
 func (m *machine) take() {
-	for _, o := range m.orders {
+	for _, o := range m.effects {
 		switch o.kind {
-		case orderAnswer:
+		case effectFinish:
 			if m.answered[o.e]++; o.e.stored == held {
 				m.held = append(m.held, o.e)
 			}
-		case orderPut:
+		case effectSpool:
 			m.storing = append(m.storing, o.e)
-		case orderRelease:
-		case orderCut:
+		case effectRelease:
+		case effectInterrupt:
 			m.cut = true
 		}
 	}
-	m.orders = m.orders[:0]
+	m.effects = m.effects[:0]
 }
 
 func (m *machine) step(rt *rapid.T) {
@@ -229,8 +229,8 @@ func (m *machine) step(rt *rapid.T) {
 	case 5:
 		m.do(rapid.SampledFrom([]string{"connected", "connected", "ended", "block", "unblock"}).Draw(rt, "session"))
 	case 6, 7:
-		if e := m.offer(m.now); e != nil {
-			m.fed(e, m.now)
+		if e := m.nextToSend(m.now); e != nil {
+			m.markSending(e, m.now)
 			m.sender, m.cut = append(m.sender, e), false
 		}
 	default:
@@ -259,17 +259,17 @@ func (m *machine) settle(rt *rapid.T) {
 		if err == nil {
 			m.with = append(m.with, e)
 			if rapid.Bool().Draw(rt, "early") {
-				m.heard(pick(&m.with), word("ok", "refused", "unknown"), m.now)
+				m.onConfirm(pick(&m.with), word("ok", "refused", "unknown"), m.now)
 			}
 		}
 		m.cut = m.cut || err != nil && !isFinal(err)
-		m.sent(e, err, m.now)
+		m.onSent(e, err, m.now)
 	case len(m.storing) > 0:
-		m.kept(pick(&m.storing), word("ok", "ok", "full"), m.now)
+		m.onSpooled(pick(&m.storing), word("ok", "ok", "full"), m.now)
 	case len(m.held) > 0 && rapid.Bool().Draw(rt, "release"):
 		m.released(pick(&m.held), rapid.Bool().Draw(rt, "keep"))
 	case len(m.with) > 0:
-		m.heard(pick(&m.with), word("ok", "ok", "returned", "refused", "unknown", "unknown", "forbidden"), m.now)
+		m.onConfirm(pick(&m.with), word("ok", "ok", "returned", "refused", "unknown", "unknown", "forbidden"), m.now)
 	}
 }
 
@@ -285,23 +285,23 @@ func TestSpoolable(t *testing.T) {
 		{broker.ErrRefused, 0, false}, // it may have passed at the next try
 		{broker.ErrRefused, 1, true},
 		{broker.ErrUnknown, 1, true},
-		{broker.ErrUnroutable, 9, false}, // people look for it in its queue
+		{broker.ErrUnroutable, 9, false}, // people ticker for it in its queue
 		{broker.ErrInvalid, 9, false},
 		{broker.ErrTopology, 9, false},
 		{broker.ErrStale, 9, false},
 		{broker.ErrForbidden, 9, false}, // it will be so tomorrow
 	} {
 		for _, taken := range []bool{true, false} {
-			d := newDesk(settings{once: true, spool: true})
+			d := newHarness(settings{once: true, spool: true})
 			e := &entry{refused: c.tries}
-			d.link.connected(d.now)
+			d.session.connected(d.now)
 			d.add(e, d.now)
-			d.fed(e, d.now)
+			d.markSending(e, d.now)
 			if taken {
-				d.sent(e, nil, d.now)
-				d.heard(e, c.err, d.now)
+				d.onSent(e, nil, d.now)
+				d.onConfirm(e, c.err, d.now)
 			} else if c.err != nil {
-				d.sent(e, c.err, d.now)
+				d.onSent(e, c.err, d.now)
 			}
 			if got := e.stored == storing; got != c.want {
 				t.Errorf("%v, taken %t, %d tries before: got %v, want %v", c.err, taken, c.tries, got, c.want)

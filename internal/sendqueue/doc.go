@@ -1,33 +1,34 @@
-// Package sendqueue hands messages to a broker that may be away, and says of each what has
-// become of it.
+// Package sendqueue publishes messages to a broker that may be temporarily unavailable, and reports
+// the result of each.
 //
-//	out := outbox.New(outbox.Options{Window: 1000, Backoff: backoff})
-//	over := out.Use(session) // and the next session, when that is dead
+//	q := sendqueue.New(sendqueue.Options{Window: 1000, Backoff: backoff})
+//	over := q.Use(session) // call Use again with a new session when this one ends
 //	...
-//	err := out.Put(ctx, outbox.Batch{Publications: messages, Done: func(a outbox.Answer) { ... }})
+//	err := q.Put(ctx, sendqueue.Batch{Publications: messages, Done: func(r sendqueue.Result) { ... }})
 //	...
-//	late := out.Close(ctx)
+//	late := q.Close(ctx)
 //	err = session.Close(ctx)
 //
-// [Outbox.Put] takes one publication, or several that belong together, such as the copies
-// that must be with the broker before a delivery is acked: they are answered once, when
-// the last of them is confirmed or in the spool, or with an error.
+// [Queue.Put] takes a batch of one or more publications, such as all the messages that the broker
+// must confirm before a delivery is acked. A batch gets one result, when each of its publications has
+// been confirmed, has been spooled or has failed.
 //
-// Sessions are given to it, and belong to whoever dials them. What is unanswered when one
-// is lost is published again on the next one, in its order and with the same message-id,
-// and what was refused after a wait. With [Options].Once each has one try: for those who
-// have a better answer to a refusal.
+// The caller dials and closes the sessions. When a session is lost, the unconfirmed messages are
+// resent on the next one, in their original order and with the same message ids. Refused messages are
+// retried after a backoff. With [Options].Once, each message gets a single attempt, for callers that
+// handle failures themselves.
 //
-// What the broker does not take goes into the spool, if there is one. The broker may have
-// it all the same, if it was sent before an alarm: then the spool's copy is held back
-// until the broker has confirmed the other one, or cannot any more. It is held back, too,
-// until [Answer].Release has said what became of the original.
+// If there is a spool, it stores the messages that the broker does not accept. A message that was
+// sent just before an alarm may still reach the broker. Its spooled copy is therefore held back until
+// the broker has confirmed the message or no longer can. A spooled copy is also held back until the
+// caller calls [Result].Release.
 //
-// # Inside
+// # Implementation
 //
-// One goroutine owns all publications. What it decides is a pure function of what has
-// happened and when (book.go, link.go). It never blocks: a second goroutine hands the
-// publications to the session, which blocks when its window is full or the broker has
-// stopped reading, and is interrupted when the context of a publication ends. To test code
-// that uses an Outbox, give it a session of internal/test/fakebroker.
+// One goroutine, the event loop, owns all publications. It makes its decisions in a pure state
+// machine (tracker.go, session_state.go) and never blocks. A second goroutine, the sender, passes
+// publications to the session, which can block while its window is full or the broker is not reading.
+// The sender is interrupted when a publication's context ends.
+//
+// To test code that uses a Queue, give it a session from internal/test/fakebroker.
 package sendqueue

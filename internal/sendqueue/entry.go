@@ -10,55 +10,55 @@ import (
 	"github.com/magne-actors/magne-actors/broker"
 )
 
-// place is where a publication is.
+// place is the stage that a publication has reached on its way to the broker.
 type place uint8
 
 const (
-	aside   place = iota // nowhere: answered, or on its way to the spool
-	waiting              // for its turn
-	later                // refused, or suspect: for its next try
-	sending              // handed to the sender, which may be blocked
-	flying               // with the broker, unanswered
+	unqueued   place = iota // not queued: finished, or being moved to the spool
+	waiting // queued until it can be sent
+	later // waiting for a retry after a refusal or repeated losses
+	sending // passed to the sender, which may be blocked
+	inFlight // sent to the broker and not yet confirmed
 )
 
-// stored is how far a publication is in the spool.
-type stored uint8
+// spoolState says whether a publication has a copy in the spool.
+type spoolState uint8
 
 const (
-	notStored  stored = iota
-	storing           // being written
-	held              // on the disk, and held back: until its owner has released it, and the broker cannot confirm it any more
-	unstorable        // the spool has refused it, or it does not belong there
+	notStored  spoolState = iota
+	storing // being written to the spool
+	held // on disk, and held back until the caller has released it and no confirm can arrive
+	unstorable // the spool has refused it, or the batch has NoSpool
 )
 
-// entry is one publication, until it is answered and nothing of it is under way.
+// entry tracks one publication until it has its result and no operation on it is in progress.
 type entry struct {
-	pub     *broker.Publication // of the sender alone
-	delayed string              // the queue that it is for, if it is to wait on the broker
+	pub     *broker.Publication // only the sender may modify it
+	delayed string // destination queue, if the message goes through the delay queues
 	batch   *batch
-	nth     int         // in batch
-	seq     uint64      // order of acceptance
-	heard   func(error) // gets the broker's answers
+	batchIndex     int // index in batch.entries
+	seq     uint64 // position in the order in which publications were added
+	onConfirm   func(error) // callback that is passed to Session.Publish
 
 	place    place
-	index    int       // in the heap of its place
-	due      time.Time // while later
-	stored   stored
-	release  func(keep bool) // while held
-	released bool            // its owner wants it published
-	answered bool
+	index    int // position in the waiting or later heap
+	due      time.Time // time of the next attempt, while place is later
+	stored   spoolState
+	release  func(keep bool) // releases the spooled copy; set while stored is held
+	released bool // the caller has asked for the spooled copy to be published
+	finished bool
 
 	tries, refused, lost int
-	strayed              bool  // it came back from the ladder
-	maybe                bool  // an earlier try may have arrived
-	ended                error // why it shall go no further, while it is with the sender
-	leaves               bool  // from there into the spool
-	early                bool  // the broker's answer came while it was there
-	answer               error // that
-	last                 error // the newest answer that was no confirm
+	returnedOnce              bool // the delay queues have returned it as unroutable once
+	maybeArrived                bool // an earlier attempt may have reached the broker
+	cancelled                error // why it was cancelled, if that could not take effect immediately
+	spoolOnReturn               bool // spool it when the sender returns it
+	early                bool // the broker's outcome arrived before the sender's report
+	earlyErr               error // that outcome, while early is set
+	lastErr                 error // error of the latest failed attempt
 }
 
-// bySeq are entries with the oldest first.
+// bySeq is a heap of entries with the oldest on top.
 type bySeq []*entry
 
 func (q bySeq) Len() int           { return len(q) }
@@ -67,7 +67,7 @@ func (q bySeq) Swap(i, j int)      { swap(q, i, j) }
 func (q *bySeq) Push(x any)        { *q = push(*q, x) }
 func (q *bySeq) Pop() (x any)      { *q, x = pop(*q); return x }
 
-// byDue are entries with what is due first at the top.
+// byDue is a heap of entries with the earliest due time on top.
 type byDue []*entry
 
 func (q byDue) Len() int           { return len(q) }
@@ -94,26 +94,26 @@ func pop(q []*entry) ([]*entry, any) {
 	return q[:last], e
 }
 
-// shelf is where publications wait to be published.
-type shelf struct {
+// backlog holds the publications that are waiting to be sent.
+type backlog struct {
 	waiting bySeq
 	later   byDue
 }
 
-// wait puts e among those that wait for their turn.
-func (s *shelf) wait(e *entry) {
+// wait queues e to be sent as soon as possible.
+func (s *backlog) wait(e *entry) {
 	e.place = waiting
 	heap.Push(&s.waiting, e)
 }
 
-// waitUntil puts e among those that wait for their next try.
-func (s *shelf) waitUntil(e *entry, due time.Time) {
+// waitUntil schedules a retry of e at the given time.
+func (s *backlog) waitUntil(e *entry, due time.Time) {
 	e.place, e.due = later, due
 	heap.Push(&s.later, e)
 }
 
-// take removes e from where it waits.
-func (s *shelf) take(e *entry) {
+// take removes e from the backlog, if it is in it.
+func (s *backlog) take(e *entry) {
 	switch e.place {
 	case waiting:
 		heap.Remove(&s.waiting, e.index)
@@ -122,11 +122,11 @@ func (s *shelf) take(e *entry) {
 	default:
 		return
 	}
-	e.place = aside
+	e.place = unqueued
 }
 
-// ripen has those whose next try is due wait for their turn.
-func (s *shelf) ripen(now time.Time) {
+// promoteDue moves the entries whose retry is due to the waiting heap.
+func (s *backlog) promoteDue(now time.Time) {
 	for len(s.later) > 0 && !s.later[0].due.After(now) {
 		e := s.later[0]
 		s.take(e)
@@ -134,10 +134,10 @@ func (s *shelf) ripen(now time.Time) {
 	}
 }
 
-// entries is a set of them.
+// entries is a set of entries.
 type entries map[*entry]struct{}
 
-// inOrder are all of them, the oldest first.
+// inOrder returns all entries, oldest first.
 func (s entries) inOrder() []*entry {
 	return slices.SortedFunc(maps.Keys(s), func(x, y *entry) int { return cmp.Compare(x.seq, y.seq) })
 }

@@ -20,7 +20,7 @@ func Example() {
 	out.Use(session)
 	err = out.Put(ctx, sendqueue.Batch{
 		Publications: []*broker.Publication{message("work"), message("result")},
-		Done:         func(a sendqueue.Answer) { fmt.Println("both are confirmed:", a.Err == nil) },
+		Done:         func(a sendqueue.Result) { fmt.Println("both are confirmed:", a.Err == nil) },
 	})
 	if err != nil {
 		panic(err)

@@ -8,68 +8,68 @@ import (
 	"github.com/magne-actors/magne-actors/internal/restart"
 )
 
-// resetAfter is how long a session lives that is no part of the trouble before it.
+// resetAfter is how long a session must last for its loss to count as a new outage.
 const resetAfter = 2 * time.Second
 
-// link is what a book knows of the session.
-type link struct {
+// sessionState is the tracker's view of the current session and of any outage.
+type sessionState struct {
 	up        bool
-	since     time.Time // of up
+	since     time.Time // when the current session was connected
 	tries     restart.Series
-	trouble   error     // why nothing is published; nil: nothing is wrong
-	away      time.Time // since when there is trouble, or no session
-	resume    time.Time // nothing is published before
-	blockedBy string    // the broker's words
-	blocked   time.Time // since when it blocks us; zero: it does not
+	failure   error // why publishing currently fails; nil if it works
+	outageSince      time.Time // when the current outage began; zero if there is none
+	resume    time.Time // nothing is sent before this time
+	blockedReason string // the broker's reason for blocking publishers
+	blocked   time.Time // when the broker began to block publishers; zero if it does not
 }
 
-// connected: there is a session.
-func (l *link) connected(now time.Time) {
-	l.up, l.since, l.trouble = true, now, nil
-	l.tries.Up(now)
+// connected records that there is a new session.
+func (s *sessionState) connected(now time.Time) {
+	s.up, s.since, s.failure = true, now, nil
+	s.tries.Up(now)
 }
 
-// apart: there is no session, for that reason.
-func (l *link) apart(err error) {
-	if !l.up {
-		l.trouble = err
+// dialFailed records why there is no session.
+func (s *sessionState) dialFailed(err error) {
+	if !s.up {
+		s.failure = err
 	}
 }
 
-// ended: the session is dead.
-func (l *link) ended(err error, now time.Time) {
-	l.up, l.blocked = false, time.Time{}
-	l.depart(now)
+// ended records that the session was lost.
+func (s *sessionState) ended(err error, now time.Time) {
+	s.up, s.blocked = false, time.Time{}
+	s.beginOutage(now)
 	if err == nil {
 		err = broker.ErrClosed
 	}
-	l.trouble = fmt.Errorf("the connection was lost: %w", err)
+	s.failure = fmt.Errorf("the connection was lost: %w", err)
 }
 
-// failed: the session lives, and what it was given was not taken, or is lost.
-func (l *link) failed(err error, now time.Time, random float64) {
-	if l.up {
-		l.depart(now)
-		l.trouble, l.resume = err, now.Add(l.tries.Next(now, random))
+// failed records that a publication was not accepted or was lost although the session is still up,
+// and pauses sending for a backoff.
+func (s *sessionState) failed(err error, now time.Time, random float64) {
+	if s.up {
+		s.beginOutage(now)
+		s.failure, s.resume = err, now.Add(s.tries.Next(now, random))
 	}
 }
 
-// depart notes since when there is trouble. A session that lives for a moment only is
-// no end of it.
-func (l *link) depart(now time.Time) {
-	if l.away.IsZero() || l.trouble == nil && now.Sub(l.since) >= resetAfter {
-		l.away = now
+// beginOutage records the start of an outage. If the latest session was only short-lived, the
+// previous outage continues instead.
+func (s *sessionState) beginOutage(now time.Time) {
+	if s.outageSince.IsZero() || s.failure == nil && now.Sub(s.since) >= resetAfter {
+		s.outageSince = now
 	}
 }
 
-// well: the broker has answered.
-func (l *link) well(now time.Time) {
-	if !l.away.IsZero() && l.up {
-		l.trouble, l.away = nil, time.Time{}
-		l.tries.Up(now)
+// endOutage records that the broker has replied, which ends any outage.
+func (s *sessionState) endOutage(now time.Time) {
+	if !s.outageSince.IsZero() && s.up {
+		s.failure, s.outageSince = nil, time.Time{}
+		s.tries.Up(now)
 	}
 }
 
-// block notes what the session says of itself: since when, and why, the broker takes
-// nothing.
-func (l *link) block(reason string, since time.Time) { l.blockedBy, l.blocked = reason, since }
+// block records why and since when the broker has blocked publishers, as Session.Blocked reports it.
+func (s *sessionState) block(reason string, since time.Time) { s.blockedReason, s.blocked = reason, since }

@@ -2,12 +2,14 @@ package sendqueue
 
 import "sync"
 
-// mailbox is what the owner is told. To post never blocks: sessions and the spool are
-// promised that. After the end of the owner's goroutine whoever posts does its work:
-// the last answers of a session decide about copies in the spool.
+// mailbox queues functions for the event loop to run. Posting never blocks, because the callbacks of
+// sessions and of the spool must not block.
+//
+// After the event loop has exited, a goroutine that posts a function runs it itself. This is needed
+// because a session's late confirms still decide whether spooled copies are published.
 type mailbox struct {
 	wake  chan struct{} // capacity 1
-	after func()        // called after what was posted is done
+	after func() // called after drain has run a batch of functions
 
 	mu    sync.Mutex
 	list  []func()
@@ -17,16 +19,16 @@ type mailbox struct {
 type mailboxState uint8
 
 const (
-	attended   mailboxState = iota // somebody takes what is posted, or will
-	unattended                     // whoever posts takes it
-	failed                         // nobody does
+	attended   mailboxState = iota // the event loop or a posting goroutine will run what is posted
+	unattended // the next goroutine that posts runs the functions itself
+	failed // the event loop has panicked; posted functions are dropped
 )
 
 func newMailbox(after func()) *mailbox {
 	return &mailbox{wake: make(chan struct{}, 1), after: after}
 }
 
-// post has the owner call f. It returns false when there is none any more.
+// post queues f for the event loop. It returns false if the event loop has panicked.
 func (m *mailbox) post(f func()) bool {
 	m.mu.Lock()
 	state := m.state
@@ -44,13 +46,13 @@ func (m *mailbox) post(f func()) bool {
 		default:
 		}
 	case unattended:
-		m.leave()
+		m.drain()
 	case failed:
 	}
 	return state != failed
 }
 
-// take returns what was posted, in its order; spare becomes the next list.
+// take returns the posted functions in order. spare is reused as the new list.
 func (m *mailbox) take(spare []func()) []func() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -59,8 +61,8 @@ func (m *mailbox) take(spare []func()) []func() {
 	return list
 }
 
-// leave does what is left, and has whoever posts do the rest.
-func (m *mailbox) leave() {
+// drain runs the remaining functions, and then leaves later ones to the goroutines that post them.
+func (m *mailbox) drain() {
 	for {
 		m.mu.Lock()
 		list := m.list
@@ -79,7 +81,7 @@ func (m *mailbox) leave() {
 	}
 }
 
-// fail drops what is left.
+// fail drops the posted functions and refuses new ones.
 func (m *mailbox) fail() {
 	m.mu.Lock()
 	defer m.mu.Unlock()

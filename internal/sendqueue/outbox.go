@@ -16,312 +16,319 @@ import (
 	"github.com/magne-actors/magne-actors/internal/restart"
 )
 
-// Options configures an Outbox. The zero value works.
+// Options configures a Queue. The zero value is valid.
 type Options struct {
-	// Window is how many calls of Put may be unanswered at once. 0: any number.
+	// Window is the maximum number of batches without a result. 0 means no limit.
 	Window int
-	// Once gives each publication one try, on the session that there is: a refusal and a
-	// lost session are answers. Otherwise it is published until it has another answer.
+	// Once gives each publication a single attempt on the current session, so that a refusal or a
+	// lost session is its result. By default, a publication is retried until it succeeds, fails
+	// permanently or its context ends.
 	Once bool
-	// Backoff is the wait before another try.
+	// Backoff is the wait before a retry.
 	Backoff restart.Backoff
-	// FailBlocked has what is not sent yet answered with ErrBlocked at once while the
-	// broker blocks publishers, with a spool, too.
+	// FailBlocked makes unsent publications fail immediately with ErrBlocked while the broker blocks
+	// publishers, even if there is a spool.
 	FailBlocked bool
-	// Spool, when not nil, gets what the broker does not take: while there is no session,
-	// or that takes nothing, for longer than SpoolAfter; what was refused twice; and what
-	// is unanswered when the time for Close is over. The owner closes it after the last
-	// session.
+	// Spool, if not nil, stores publications when the broker has been unreachable or has accepted
+	// nothing for longer than SpoolAfter, when they were refused twice, and when they are still
+	// pending as the context of Close ends. The caller closes the Spool after the last session.
 	Spool      broker.Spool
 	SpoolAfter time.Duration
-	// Patience is how long a session may take and answer nothing while something is
-	// unanswered. Then it is given up; errors wrap ErrStalled. 0: for ever.
-	Patience time.Duration
-	// ErrBlocked and ErrClosed are what errors wrap that say so.
+	// StallTimeout is how long a session may neither accept nor confirm anything while publications
+	// are pending. After that, the session is abandoned and errors wrap ErrStalled. 0 means no limit.
+	StallTimeout time.Duration
+	// ErrBlocked and ErrClosed replace this package's errors of the same names, so that a caller can
+	// expose its own.
 	ErrBlocked, ErrClosed error
-	// Logger gets lost sessions. Default: none.
+	// Logger receives reports of lost sessions. Default: no logging.
 	Logger *slog.Logger
 }
 
 var (
-	// ErrBlocked and ErrClosed are the defaults of Options.
+	// ErrBlocked and ErrClosed are the defaults for the fields of the same names in Options.
 	ErrBlocked = errors.New("the broker blocks publishers")
-	ErrClosed  = errors.New("outbox closed")
-	// ErrStalled: see Options.Patience.
-	ErrStalled = errors.New("the broker answers nothing")
-	// ErrSpool is in each error of the spool.
+	ErrClosed  = errors.New("the send queue is closed")
+	// ErrStalled means that the session exceeded Options.StallTimeout.
+	ErrStalled = errors.New("the broker is not responding")
+	// ErrSpool is wrapped by every error that comes from the spool.
 	ErrSpool = errors.New("the spool failed")
 )
 
-// Outbox hands messages to a broker, over one session after the other. All methods are
-// safe for concurrent use.
-type Outbox struct {
-	o    Options
+// Queue publishes messages to a broker, over a series of sessions. All methods are safe for
+// concurrent use.
+type Queue struct {
+	opts Options
 	box  *mailbox
-	book *book // of the owner
-	line *line // of the owner; nil: no session
-	way  ladder.Declarer
+	tracker *tracker // used only by the event loop
+	sender *sender // used only by the event loop; nil if there is no session
+	delays  ladder.Declarer
 
-	slots     chan struct{} // capacity: the window; nil without one
+	slots     chan struct{} // semaphore with one slot per pending batch; nil without a Window
 	closing   chan struct{} // closed by Close
 	closeOnce sync.Once
-	ended     chan struct{} // closed when the owner has ended
+	ended     chan struct{} // closed when the event loop has exited
 
-	session atomic.Pointer[broker.Session] // nil: none
+	session atomic.Pointer[broker.Session] // the current session, or nil
 	counts  counts
 }
 
-// counts are written by the owner alone.
+// counts holds the statistics. Only the event loop writes them.
 type counts struct{ refused, republished, inFlight, open, late atomic.Int64 }
 
-// Stats are the figures of an Outbox. The counters count from New.
+// Stats are the statistics of a Queue. Counters start at zero when it is created.
 type Stats struct {
-	Refused     int64 // answers of the broker that were basic.nack
-	Republished int64 // tries after a refusal or a lost session
-	InFlight    int   // publications with the broker, unanswered
-	Open        int   // taken, unanswered; those in flight are among them
+	Refused     int64 // basic.nack replies from the broker
+	Republished int64 // retries after a refusal or a lost session
+	InFlight    int // publications sent to the broker and not yet confirmed
+	Open        int // publications without a result yet, including those in flight
 }
 
-// New returns an Outbox, which has a goroutine until it is closed.
-func New(o Options) *Outbox {
+// New returns a Queue and starts its event loop, which runs until the Queue is closed.
+func New(o Options) *Queue {
 	o.ErrBlocked, o.ErrClosed = cmp.Or(o.ErrBlocked, ErrBlocked), cmp.Or(o.ErrClosed, ErrClosed)
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
-	out := &Outbox{o: o, closing: make(chan struct{}), ended: make(chan struct{})}
-	out.box = newMailbox(out.perform)
-	out.book = newBook(settings{
-		backoff: o.Backoff, once: o.Once, failBlocked: o.FailBlocked, spool: o.Spool != nil, spoolAfter: o.SpoolAfter, patience: o.Patience, burst: maxBurst, random: rand.Float64,
+	q := &Queue{opts: o, closing: make(chan struct{}), ended: make(chan struct{})}
+	q.box = newMailbox(q.perform)
+	q.tracker = newTracker(settings{
+		backoff: o.Backoff, once: o.Once, failBlocked: o.FailBlocked, spool: o.Spool != nil, spoolAfter: o.SpoolAfter, stallTimeout: o.StallTimeout, burst: maxBurst, random: rand.Float64,
 		errBlocked: o.ErrBlocked, errClosed: o.ErrClosed,
 	}, time.Now())
 	if o.Window > 0 {
-		out.slots = make(chan struct{}, o.Window)
+		q.slots = make(chan struct{}, o.Window)
 	}
-	// Goroutines: the owner, which ends at Close, and answers whoever waits however it ends.
-	go out.run()
-	return out
+	// Goroutines: the event loop. It exits at Close, and gives every pending batch a result even if
+	// it panics.
+	go q.run()
+	return q
 }
 
-// Stats does not block.
-func (o *Outbox) Stats() Stats {
-	c := &o.counts
+// Stats returns the current statistics without blocking.
+func (q *Queue) Stats() Stats {
+	c := &q.counts
 	return Stats{Refused: c.refused.Load(), Republished: c.republished.Load(), InFlight: int(c.inFlight.Load()), Open: int(c.open.Load())}
 }
 
-// Blocked returns since when, and in its own words why, the broker takes no publications,
-// or the zero time when it does. It does not block.
-func (o *Outbox) Blocked() (reason string, since time.Time) {
-	if s := o.session.Load(); s != nil {
+// Blocked reports why and since when the broker has blocked publishers. since is zero if they are not
+// blocked. Blocked itself never blocks.
+func (q *Queue) Blocked() (reason string, since time.Time) {
+	if s := q.session.Load(); s != nil {
 		return (*s).Blocked()
 	}
 	return "", time.Time{}
 }
 
-// Apart says why there is no session: the errors of what waits for one tell it.
-func (o *Outbox) Apart(why error) { o.box.post(func() { o.book.link.apart(why) }) }
+// DialFailed records why there is no session. The errors of publications that time out while waiting
+// for one include this reason.
+func (q *Queue) DialFailed(why error) { q.box.post(func() { q.tracker.session.dialFailed(why) }) }
 
-// Close takes nothing new and returns when all that was taken is answered. When ctx ends
-// first, the rest goes into the spool, if there is one, and is answered otherwise: with
-// ErrClosed, and [broker.ErrUnknown] where it may have arrived. late is how many were
-// answered so.
-func (o *Outbox) Close(ctx context.Context) (late int) {
-	o.closeOnce.Do(func() { close(o.closing) })
-	o.box.post(func() { o.book.close() })
+// Close stops accepting publications and waits until all pending ones have a result. If ctx ends
+// first, the rest is spooled if there is a spool. Otherwise it fails with ErrClosed, and also with
+// [broker.ErrUnknown] if it may have arrived. late is the number of publications that failed this
+// way.
+func (q *Queue) Close(ctx context.Context) (late int) {
+	q.closeOnce.Do(func() { close(q.closing) })
+	q.box.post(func() { q.tracker.close() })
 	stop := context.AfterFunc(ctx, func() {
-		o.box.post(func() { o.book.expire(time.Now()) })
+		q.box.post(func() { q.tracker.expire(time.Now()) })
 	})
 	defer stop()
-	<-o.ended
-	return int(o.counts.late.Load())
+	<-q.ended
+	return int(q.counts.late.Load())
 }
 
-// Done is closed when the Outbox was closed and all is answered, or when it has failed.
-func (o *Outbox) Done() <-chan struct{} { return o.ended }
+// Done is closed when the Queue has been closed and all publications have a result, or when its event
+// loop has panicked.
+func (q *Queue) Done() <-chan struct{} { return q.ended }
 
-// run is the owner's life: it owns all publications, and says which session they take.
-func (o *Outbox) run() {
-	defer o.end()
+// run is the event loop. It owns all publications and the current session.
+func (q *Queue) run() {
+	defer q.end()
 	timer := time.NewTimer(time.Hour)
 	defer timer.Stop()
 	var list []func()
 	for {
-		list = o.box.take(list)
+		list = q.box.take(list)
 		for _, f := range list {
 			f()
 		}
 		clear(list)
 		now := time.Now()
-		if o.book.watches() && !now.Before(o.book.poll) {
-			o.ask()
+		if q.tracker.needsPolling() && !now.Before(q.tracker.poll) {
+			q.pollBlocked()
 		}
-		if o.book.stalled(now) {
-			o.book.stall(now)
-			o.leaveSession()()
+		if q.tracker.stalled(now) {
+			q.tracker.stall(now)
+			q.detachSession()()
 		}
-		o.book.tick(now)
-		o.perform()
-		if o.book.closed() {
+		q.tracker.tick(now)
+		q.perform()
+		if q.tracker.closed() {
 			return
 		}
-		o.feed(now)
-		timer.Reset(time.Until(o.book.wake(now)))
-		o.await(timer.C)
+		q.feed(now)
+		timer.Reset(time.Until(q.tracker.nextTick(now)))
+		q.await(timer.C)
 	}
 }
 
-// feed hands the sender what is to be published next.
-func (o *Outbox) feed(now time.Time) {
-	if o.line == nil {
+// feed passes the sender all publications that may be sent now.
+func (q *Queue) feed(now time.Time) {
+	if q.sender == nil {
 		return
 	}
-	for e := o.book.offer(now); e != nil; e = o.book.offer(now) {
+	for e := q.tracker.nextToSend(now); e != nil; e = q.tracker.nextToSend(now) {
 		if e.lost+e.refused > 0 {
-			o.counts.republished.Add(1)
+			q.counts.republished.Add(1)
 		}
-		o.book.fed(e, now)
-		o.line.feed(e)
+		q.tracker.markSending(e, now)
+		q.sender.feed(e)
 	}
-	o.counts.inFlight.Store(int64(o.book.out))
+	q.counts.inFlight.Store(int64(q.tracker.outstanding))
 }
 
-// await blocks until something happens.
-func (o *Outbox) await(due <-chan time.Time) {
+// await blocks until a function is posted, the session ends, or the timer fires.
+func (q *Queue) await(due <-chan time.Time) {
 	var dead <-chan struct{}
-	if o.line != nil {
-		dead = o.line.session.Done()
+	if q.sender != nil {
+		dead = q.sender.session.Done()
 	}
 	select {
-	case <-o.box.wake:
+	case <-q.box.wake:
 	case <-dead:
-		o.lose(o.line.session.Err())
+		q.onSessionLost(q.sender.session.Err())
 	case <-due:
 	}
 }
 
-// ask hears whether the broker blocks us. What comes before a publication may take its
-// time.
-func (o *Outbox) ask() {
-	if o.line == nil {
+// pollBlocked updates the tracker with whether the broker blocks publishers. Time that the sender
+// spends in Batch.Before or declaring delay queues does not count as being stuck.
+func (q *Queue) pollBlocked() {
+	if q.sender == nil {
 		return
 	}
-	o.book.link.block(o.line.session.Blocked())
-	if o.line.prepare.Load() {
-		o.book.fedAt = time.Now()
+	q.tracker.session.block(q.sender.session.Blocked())
+	if q.sender.preparing.Load() {
+		q.tracker.sendingSince = time.Now()
 	}
 }
 
-// connected has publications take a new session.
-func (o *Outbox) connected(l *line) {
-	if o.line != nil {
-		o.lose(o.line.session.Err())
+// connected switches to a new session.
+func (q *Queue) connected(s *sender) {
+	if q.sender != nil {
+		q.onSessionLost(q.sender.session.Err())
 	}
-	if o.book.final || o.book.closed() {
-		l.giveUp()
+	if q.tracker.final || q.tracker.closed() {
+		s.stop()
 		return
 	}
-	o.line = l
-	o.session.Store(&l.session)
-	o.book.link.connected(time.Now())
+	q.sender = s
+	q.session.Store(&s.session)
+	q.tracker.session.connected(time.Now())
 }
 
-// lose ends a session that is dead.
-func (o *Outbox) lose(err error) {
-	o.book.ended(err, time.Now())
-	o.o.Logger.Warn("lost the session for publishing", "fault", broker.FaultOf(err), "err", err, "unanswered", o.book.out)
-	o.leaveSession()()
+// onSessionLost informs the tracker that the session has ended, and stops its sender.
+func (q *Queue) onSessionLost(err error) {
+	q.tracker.onSessionEnded(err, time.Now())
+	q.opts.Logger.Warn("lost the session for publishing", "fault", broker.FaultOf(err), "err", err, "unanswered", q.tracker.outstanding)
+	q.detachSession()()
 }
 
-// leaveSession is the end of the session for us, and giveUp tells it.
-func (o *Outbox) leaveSession() (giveUp func()) {
-	l := o.line
-	if l == nil {
+// detachSession stops using the current session. The returned function stops its sender and closes
+// the channel that Use returned.
+func (q *Queue) detachSession() (stop func()) {
+	s := q.sender
+	if s == nil {
 		return func() {}
 	}
-	o.line = nil
-	o.session.Store(nil)
-	return l.giveUp
+	q.sender = nil
+	q.session.Store(nil)
+	return s.stop
 }
 
-// seeDeath takes note of the end of the session before what follows from it.
-func (o *Outbox) seeDeath() {
-	if o.line != nil {
+// checkSession handles the end of the session, if it has ended. It is called before handling a
+// publish error, so that the tracker sees the cause before its effects.
+func (q *Queue) checkSession() {
+	if q.sender != nil {
 		select {
-		case <-o.line.session.Done():
-			o.lose(o.line.session.Err())
+		case <-q.sender.session.Done():
+			q.onSessionLost(q.sender.session.Err())
 		default:
 		}
 	}
 }
 
-func (o *Outbox) sent(e *entry, err error) {
+func (q *Queue) onSent(e *entry, err error) {
 	if err != nil {
-		o.seeDeath()
-		if o.line != nil && !isFinal(err) {
-			o.line.cut() // as the sender has done
+		q.checkSession()
+		if q.sender != nil && !isFinal(err) {
+			q.sender.interrupt() // the sender has already cancelled this context, so replace it
 		}
 	}
-	o.book.sent(e, err, time.Now())
+	q.tracker.onSent(e, err, time.Now())
 }
 
-func (o *Outbox) heard(e *entry, err error) {
+func (q *Queue) onConfirm(e *entry, err error) {
 	switch {
 	case err == nil:
 	case errors.Is(err, broker.ErrRefused):
-		o.counts.refused.Add(1)
+		q.counts.refused.Add(1)
 	case errors.Is(err, broker.ErrUnroutable):
 		if e.delayed != "" {
-			o.way.Invalidate(e.delayed)
+			q.delays.Invalidate(e.delayed)
 		}
 	default:
-		o.seeDeath()
+		q.checkSession()
 	}
-	o.book.heard(e, err, time.Now())
+	q.tracker.onConfirm(e, err, time.Now())
 }
 
-// perform does what the book has decided.
-func (o *Outbox) perform() {
-	o.counts.inFlight.Store(int64(o.book.out))
-	for _, d := range o.book.orders {
+// perform carries out the effects that the tracker has produced.
+func (q *Queue) perform() {
+	q.counts.inFlight.Store(int64(q.tracker.outstanding))
+	for _, d := range q.tracker.effects {
 		switch d.kind {
-		case orderAnswer:
-			if d.err != nil && o.book.final {
-				o.counts.late.Add(1)
+		case effectFinish:
+			if d.err != nil && q.tracker.final {
+				q.counts.late.Add(1)
 			}
-			o.answer(d.e, d.err)
-		case orderPut:
-			o.o.Spool.Put(d.e.pub, func(release func(bool), err error) {
-				o.box.post(func() {
+			q.finish(d.e, d.err)
+		case effectSpool:
+			q.opts.Spool.Put(d.e.pub, func(release func(bool), err error) {
+				q.box.post(func() {
 					if d.e.release = release; err != nil {
 						err = fmt.Errorf("%w: %w", ErrSpool, err)
 					}
-					o.book.kept(d.e, err, time.Now())
+					q.tracker.onSpooled(d.e, err, time.Now())
 				})
 			})
-		case orderRelease:
+		case effectRelease:
 			d.e.release(d.keep)
-		case orderCut:
-			if o.line != nil {
-				o.line.cut()
+		case effectInterrupt:
+			if q.sender != nil {
+				q.sender.interrupt()
 			}
 		}
 	}
-	clear(o.book.orders)
-	o.book.orders = o.book.orders[:0]
+	clear(q.tracker.effects)
+	q.tracker.effects = q.tracker.effects[:0]
 }
 
-// end is the end of the owner, by Close or by a panic, which is answered as Close.
-func (o *Outbox) end() {
+// end runs when the event loop exits. After a panic, it fails all pending publications with
+// ErrClosed.
+func (q *Queue) end() {
 	failure := recover()
-	o.closeOnce.Do(func() { close(o.closing) })
-	defer o.leaveSession()() // after ended, for its owner to know why
-	if o.book.closed() {
-		o.box.leave()
+	q.closeOnce.Do(func() { close(q.closing) })
+	defer q.detachSession()() // after ended is closed, so that the caller of Use can tell why the session was released
+	if q.tracker.closed() {
+		q.box.drain()
 	} else {
-		o.o.Logger.Error("the outbox has failed", "panic", failure)
-		o.box.fail()
-		for e := range o.book.live {
-			if !e.answered {
-				o.answer(e, errors.Join(broker.ErrUnknown, fmt.Errorf("%w: it has failed, see its log", o.o.ErrClosed)))
+		q.opts.Logger.Error("the send queue has crashed", "panic", failure)
+		q.box.fail()
+		for e := range q.tracker.live {
+			if !e.finished {
+				q.finish(e, errors.Join(broker.ErrUnknown, fmt.Errorf("%w: it has crashed, see the log", q.opts.ErrClosed)))
 			}
 		}
 	}
-	close(o.ended)
+	close(q.ended)
 }

@@ -65,8 +65,8 @@ func TestTogether(t *testing.T) {
 				for _, queue := range tt.queues {
 					list = append(list, message(queue))
 				}
-				answers := make(chan sendqueue.Answer, 2)
-				if err := out.Put(t.Context(), sendqueue.Batch{Publications: list, Done: func(a sendqueue.Answer) { answers <- a }}); err != nil {
+				answers := make(chan sendqueue.Result, 2)
+				if err := out.Put(t.Context(), sendqueue.Batch{Publications: list, Done: func(a sendqueue.Result) { answers <- a }}); err != nil {
 					t.Fatal(err)
 				}
 				a := <-answers

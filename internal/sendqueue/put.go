@@ -9,173 +9,175 @@ import (
 	"github.com/magne-actors/magne-actors/internal/ladder"
 )
 
-// Batch is what has one answer.
+// Batch is a group of publications that get one Result.
 type Batch struct {
-	// Publications are the Outbox's until the broker has them.
+	// Publications must not be modified until the broker has received them.
 	Publications []*broker.Publication
-	// Done is called once, when the last of them is answered, on the goroutine of the
-	// Outbox, which it must not block.
-	Done func(Answer)
-	// Refused is how often they were refused before: the spool takes what was refused
-	// twice.
+	// Done is called once, when all publications have finished. It runs on the Queue's event loop and
+	// must not block.
+	Done func(Result)
+	// Refused is how often the broker has already refused these publications. A publication is
+	// spooled after its second refusal.
 	Refused int
-	// Before, when not nil, is called before each try, may block as Publish of the session
-	// does, and sees to delays. Its error is the answer.
+	// Before, if not nil, is called before each attempt and may block, like Session.Publish. If it
+	// returns an error, the publication fails with that error. A Before is responsible for declaring
+	// the delay queues, unless DeclareDelays is set.
 	Before func(context.Context, broker.Session) error
-	// Pave has the Outbox see to delays although there is a Before.
-	Pave bool
-	// NoSpool keeps the publications out of the spool, because they are useless when they are late.
+	// DeclareDelays makes the Queue declare the delay queues even though Before is set.
+	DeclareDelays bool
+	// NoSpool keeps the publications out of the spool. Use it for messages that are useless if they
+	// arrive late.
 	NoSpool bool
 }
 
-// Answer is what has become of a Batch.
-type Answer struct {
-	// Err is nil when each publication is in a queue of the broker, or in the spool. Else
-	// it is the first error there was.
+// Result is the outcome of a Batch.
+type Result struct {
+	// Err is nil if every publication is in a queue on the broker or in the spool. Otherwise it is
+	// the first error that occurred.
 	Err error
-	// Errs has an error or nil for each of the publications, unless Err is nil.
+	// Errs holds one error, or nil, per publication. It is set only if Err is not nil.
 	Errs []error
-	// Tries is how often one of them was handed to the broker, at most.
+	// Tries is the highest number of times that any of the publications was sent.
 	Tries int
-	// Release is not nil when some of them are in the spool. They are held back there
-	// until it is called, once: with true when the broker may have them, and with false
-	// when not, as the delivery that they are copies of comes again. A process that dies
-	// before leaves them to be published. It does not block.
+	// Release is not nil if some of the publications are in the spool, which holds them back until
+	// Release is called. Call it once: with true to publish them, or with false to withdraw them
+	// because the delivery that produced them will be redelivered. If the process crashes first, they
+	// are published. Release does not block.
 	Release func(keep bool)
 }
 
-// batch is a Batch until it is answered.
+// batch tracks a Batch until it has its Result.
 type batch struct {
 	Batch
 	entries []entry
-	open    int // not answered
-	answer  Answer
+	open    int // number of entries that have not finished
+	result  Result
 	spooled bool
-	unwatch func() bool // ends the watch over the context
+	unwatch func() bool // stops watching the context
 }
 
-// Put publishes what belongs together. It blocks while the window is full; an error says
-// that nothing was or will be published, and Done is not called. ctx is that of the
-// publications, too, until they are answered.
-func (o *Outbox) Put(ctx context.Context, with Batch) error {
-	if err := o.enter(ctx); err != nil {
+// Put queues a batch for publishing, and blocks while the window is full. If it returns an error,
+// nothing is published and Done is not called. ctx also applies to the publications until they have
+// finished.
+func (q *Queue) Put(ctx context.Context, with Batch) error {
+	if err := q.acquire(ctx); err != nil {
 		return err
 	}
 	b := &batch{Batch: with, entries: make([]entry, len(with.Publications)), open: len(with.Publications)}
 	for i, p := range with.Publications {
 		e := &b.entries[i]
-		e.pub, e.batch, e.nth, e.refused = p, b, i, with.Refused
+		e.pub, e.batch, e.batchIndex, e.refused = p, b, i, with.Refused
 		if with.NoSpool {
 			e.stored = unstorable
 		}
-		e.heard = func(err error) { o.box.post(func() { o.heard(e, err) }) }
-		if queue, delayed := ladder.Delayed(p); delayed && (with.Before == nil || with.Pave) {
+		e.onConfirm = func(err error) { q.box.post(func() { q.onConfirm(e, err) }) }
+		if queue, delayed := ladder.Delayed(p); delayed && (with.Before == nil || with.DeclareDelays) {
 			e.delayed = queue
 		}
 	}
 	if ctx.Done() != nil {
-		b.unwatch = context.AfterFunc(ctx, func() { o.box.post(func() { o.cancel(b, ctx.Err()) }) })
+		b.unwatch = context.AfterFunc(ctx, func() { q.box.post(func() { q.cancel(b, ctx.Err()) }) })
 	}
-	if !o.box.post(func() { o.add(b) }) {
-		o.leave(b)
-		return o.o.ErrClosed
+	if !q.box.post(func() { q.add(b) }) {
+		q.releaseSlot(b)
+		return q.opts.ErrClosed
 	}
 	return nil
 }
 
-// enter waits for room in the window.
-func (o *Outbox) enter(ctx context.Context) error {
+// acquire waits for a free slot in the window.
+func (q *Queue) acquire(ctx context.Context) error {
 	select {
-	case <-o.closing:
-		return o.o.ErrClosed
+	case <-q.closing:
+		return q.opts.ErrClosed
 	default:
 	}
 	if err := ctx.Err(); err != nil {
 		return fmt.Errorf("not published: %w", err)
 	}
-	if o.slots == nil {
+	if q.slots == nil {
 		return nil
 	}
 	select {
-	case o.slots <- struct{}{}:
+	case q.slots <- struct{}{}:
 		return nil
 	default:
 	}
-	return o.enterLater(ctx)
+	return q.awaitSlot(ctx)
 }
 
-func (o *Outbox) enterLater(ctx context.Context) error {
-	look := time.NewTicker(pollEvery)
-	defer look.Stop()
+func (q *Queue) awaitSlot(ctx context.Context) error {
+	ticker := time.NewTicker(pollEvery)
+	defer ticker.Stop()
 	for {
 		select {
-		case o.slots <- struct{}{}:
+		case q.slots <- struct{}{}:
 			return nil
-		case <-o.closing:
-			return o.o.ErrClosed
+		case <-q.closing:
+			return q.opts.ErrClosed
 		case <-ctx.Done():
-			return fmt.Errorf("not published: the window of %d is full: %w", o.o.Window, ctx.Err())
-		case <-look.C:
-			if reason, since := o.Blocked(); o.o.FailBlocked && !since.IsZero() {
-				return fmt.Errorf("not published: %w: %s", o.o.ErrBlocked, reason)
+			return fmt.Errorf("not published: the limit of %d pending publications is reached: %w", q.opts.Window, ctx.Err())
+		case <-ticker.C:
+			if reason, since := q.Blocked(); q.opts.FailBlocked && !since.IsZero() {
+				return fmt.Errorf("not published: %w: %s", q.opts.ErrBlocked, reason)
 			}
 		}
 	}
 }
 
-// leave is the end of what enter began.
-func (o *Outbox) leave(b *batch) {
+// releaseSlot frees the batch's slot in the window and stops watching its context.
+func (q *Queue) releaseSlot(b *batch) {
 	if b.unwatch != nil {
 		b.unwatch()
 	}
-	if o.slots != nil {
-		<-o.slots
+	if q.slots != nil {
+		<-q.slots
 	}
 }
 
-func (o *Outbox) add(b *batch) {
-	if o.o.FailBlocked || !o.book.link.blocked.IsZero() {
-		o.ask()
+func (q *Queue) add(b *batch) {
+	if q.opts.FailBlocked || !q.tracker.session.blocked.IsZero() {
+		q.pollBlocked()
 	}
 	now := time.Now()
 	for i := range b.entries {
-		o.counts.open.Add(1)
-		o.book.add(&b.entries[i], now)
+		q.counts.open.Add(1)
+		q.tracker.add(&b.entries[i], now)
 	}
 }
 
-func (o *Outbox) cancel(b *batch, cause error) {
-	o.ask() // for the error to say it
+func (q *Queue) cancel(b *batch, cause error) {
+	q.pollBlocked() // so that the error can mention a blocked connection
 	for i := range b.entries {
-		o.book.cancel(&b.entries[i], cause)
+		q.tracker.cancel(&b.entries[i], cause)
 	}
 }
 
-// answer notes what has become of e, and tells it when that was the last one.
-func (o *Outbox) answer(e *entry, err error) {
-	o.counts.open.Add(-1)
+// finish records the result of e, and calls Done if e was the last unfinished entry of its batch.
+func (q *Queue) finish(e *entry, err error) {
+	q.counts.open.Add(-1)
 	b := e.batch
 	b.open--
-	b.answer.Tries = max(b.answer.Tries, e.tries)
+	b.result.Tries = max(b.result.Tries, e.tries)
 	b.spooled = b.spooled || e.stored == held
 	if err != nil {
-		if b.answer.Err == nil {
-			b.answer.Err, b.answer.Errs = err, make([]error, len(b.entries))
+		if b.result.Err == nil {
+			b.result.Err, b.result.Errs = err, make([]error, len(b.entries))
 		}
-		b.answer.Errs[e.nth] = err
+		b.result.Errs[e.batchIndex] = err
 	}
 	if b.open > 0 {
 		return
 	}
 	if b.spooled {
-		b.answer.Release = func(keep bool) { o.box.post(func() { o.release(b, keep) }) }
+		b.result.Release = func(keep bool) { q.box.post(func() { q.release(b, keep) }) }
 	}
-	o.leave(b)
-	b.Done(b.answer)
+	q.releaseSlot(b)
+	b.Done(b.result)
 }
 
-func (o *Outbox) release(b *batch, keep bool) {
+func (q *Queue) release(b *batch, keep bool) {
 	for i := range b.entries {
-		o.book.released(&b.entries[i], keep)
+		q.tracker.released(&b.entries[i], keep)
 	}
 }

@@ -12,138 +12,140 @@ import (
 	"github.com/magne-actors/magne-actors/internal/ladder"
 )
 
-// maxBurst is how much the sender may have at once: enough that it need not wait for the
-// owner after each.
+// maxBurst is how many publications the sender may hold, so that it need not wait for the event loop
+// after each one.
 const maxBurst = 64
 
-// line is the owner's side of one session.
-type line struct {
+// sender is the event loop's handle on one session and on the goroutine that publishes through it.
+type sender struct {
 	session broker.Session
-	calls   chan call       // has room for a burst; closed when the session is given up
-	prepare atomic.Bool     // the sender does what comes before a publication
-	ctx     context.Context //nolint:containedctx // ends when the session is given up
+	calls   chan call // capacity maxBurst; closed by stop
+	preparing atomic.Bool // the goroutine is running Batch.Before or declaring delay queues
+	ctx     context.Context //nolint:containedctx // cancelled by stop
 	end     context.CancelFunc
 
-	callCtx context.Context //nolint:containedctx // of the sender's calls until the next cut
-	cutCall context.CancelFunc
+	callCtx context.Context //nolint:containedctx // context of the queued calls; cancelled by interrupt
+	cancelCalls context.CancelFunc
 }
 
-// call is what the sender is to publish.
+// call asks the sender to publish one entry.
 type call struct {
-	ctx context.Context //nolint:containedctx // of all calls until the next cut
-	cut context.CancelFunc
+	ctx context.Context //nolint:containedctx // shared by all calls until the next interrupt
+	cancel context.CancelFunc
 	e   *entry
 }
 
-// feed never blocks.
-func (l *line) feed(e *entry) {
-	if l.callCtx == nil {
-		l.callCtx, l.cutCall = context.WithCancel(l.ctx)
+// feed queues e for the sender's goroutine. It never blocks.
+func (s *sender) feed(e *entry) {
+	if s.callCtx == nil {
+		s.callCtx, s.cancelCalls = context.WithCancel(s.ctx)
 	}
-	l.calls <- call{l.callCtx, l.cutCall, e}
+	s.calls <- call{s.callCtx, s.cancelCalls, e}
 }
 
-// cut has all calls come back.
-func (l *line) cut() {
-	if l.callCtx != nil {
-		l.cutCall()
-		l.callCtx = nil
+// interrupt cancels all queued calls, so that the sender returns their entries unsent.
+func (s *sender) interrupt() {
+	if s.callCtx != nil {
+		s.cancelCalls()
+		s.callCtx = nil
 	}
 }
 
-// giveUp ends what uses the session.
-func (l *line) giveUp() {
-	close(l.calls)
-	l.end()
+// stop ends the sender's goroutine and signals that the session is no longer used.
+func (s *sender) stop() {
+	close(s.calls)
+	s.end()
 }
 
-// Use publishes over session from now on, until that is dead or the Outbox is closed.
-// Then over is closed, and the owner of the session closes it, which has its last answers
-// come. A panic or Goexit in it counts as its death. Use does not block.
+// Use makes the Queue publish through session until that session ends or the Queue is closed. The
+// channel over is then closed, and the caller must close the session, which delivers its last
+// confirms. A panic or Goexit in the session counts as a lost session. Use does not block.
 //
-// What is in the spool is not published: that is for its owner to begin.
-func (o *Outbox) Use(session broker.Session) (over <-chan struct{}) {
-	l := &line{session: session, calls: make(chan call, maxBurst)}
-	l.ctx, l.end = context.WithCancel(context.Background())
-	// Goroutines: the sender ends with its session. A panic or Goexit is the end of that.
-	go o.send(l)
-	if !o.box.post(func() { o.connected(l) }) {
-		l.giveUp()
+// Use does not publish the messages in the spool. The caller flushes the spool itself.
+func (q *Queue) Use(session broker.Session) (over <-chan struct{}) {
+	s := &sender{session: session, calls: make(chan call, maxBurst)}
+	s.ctx, s.end = context.WithCancel(context.Background())
+	// Goroutines: the sender, which exits with its session. A panic or Goexit in it ends the session.
+	go q.send(s)
+	if !q.box.post(func() { q.connected(s) }) {
+		s.stop()
 	}
-	return l.ctx.Done()
+	return s.ctx.Done()
 }
 
-// send publishes one after the other, and may block: it is what the owner must not do.
-// When one is not taken, those behind it come back, too, and keep their order.
-func (o *Outbox) send(l *line) {
+// send is the sender's goroutine. It publishes one entry at a time and may block, which the event
+// loop must not. If the session does not accept an entry, the entries behind it are returned too, so
+// that they keep their order.
+func (q *Queue) send(s *sender) {
 	var now *entry
 	Guard(func() {
-		for c := range l.calls {
+		for c := range s.calls {
 			now = c.e
-			err := o.publish(c.ctx, l, c.e)
+			err := q.publish(c.ctx, s, c.e)
 			if err != nil && c.ctx.Err() != nil {
 				err = fmt.Errorf("%w: %w", errInterrupted, err)
 			} else if err != nil && !isFinal(err) {
-				c.cut()
+				c.cancel()
 			}
 			now = nil
-			o.box.post(func() { o.sent(c.e, err) })
+			q.box.post(func() { q.onSent(c.e, err) })
 		}
 	}, func(err error) {
-		o.box.post(func() {
+		q.box.post(func() {
 			if now != nil {
-				o.book.sent(now, err, time.Now())
+				q.tracker.onSent(now, err, time.Now())
 			}
-			if o.line == l {
-				o.lose(err)
+			if q.sender == s {
+				q.onSessionLost(err)
 			}
 		})
-		for c := range l.calls {
-			o.box.post(func() { o.sent(c.e, errInterrupted) })
+		for c := range s.calls {
+			q.box.post(func() { q.onSent(c.e, errInterrupted) })
 		}
 	})
 }
 
-// publish hands a publication to the session, after what comes before.
-func (o *Outbox) publish(ctx context.Context, l *line, e *entry) error {
+// publish prepares a publication, if needed, and passes it to the session.
+func (q *Queue) publish(ctx context.Context, s *sender, e *entry) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
 	if e.delayed != "" || e.batch.Before != nil {
-		l.prepare.Store(true)
-		err := o.before(ctx, l.session, e)
-		l.prepare.Store(false)
+		s.preparing.Store(true)
+		err := q.before(ctx, s.session, e)
+		s.preparing.Store(false)
 		if err != nil {
 			return err
 		}
 	}
-	return l.session.Publish(ctx, e.pub, e.heard)
+	return s.session.Publish(ctx, e.pub, e.onConfirm)
 }
 
-// before has one that waits on the broker by the way for it, and for as long as is left.
-func (o *Outbox) before(ctx context.Context, session broker.Session, e *entry) error {
+// before runs Batch.Before. For a delayed message, it also declares the delay queues and recomputes
+// the remaining delay.
+func (q *Queue) before(ctx context.Context, session broker.Session, e *entry) error {
 	if e.batch.Before != nil {
 		if err := e.batch.Before(ctx, session); err != nil {
-			return &barred{err}
+			return &beforeError{err}
 		}
 	}
 	if e.delayed == "" {
 		return nil
 	}
-	if err := o.way.Declare(ctx, session, e.delayed); err != nil {
+	if err := q.delays.Declare(ctx, session, e.delayed); err != nil {
 		return noQueue(err)
 	}
 	reroute(e.pub, e.delayed, time.Now())
 	return nil
 }
 
-// barred is an error of Batch.Before.
-type barred struct{ error }
+// beforeError marks an error that Batch.Before returned.
+type beforeError struct{ error }
 
-func (b *barred) Unwrap() error { return b.error }
+func (b *beforeError) Unwrap() error { return b.error }
 
-// reroute has a delayed publication wait for what is left of its time: it may have
-// waited here for the broker.
+// reroute recomputes the route of a delayed publication from its due time, because it may have waited
+// for the broker since it was created.
 func reroute(p *broker.Publication, queue string, now time.Time) {
 	text, _ := p.Headers[ladder.HeaderETA].(string)
 	if due, err := time.Parse(ladder.ETAFormat, text); err == nil {
@@ -151,7 +153,8 @@ func reroute(p *broker.Publication, queue string, now time.Time) {
 	}
 }
 
-// noQueue is what it means that the way to a queue cannot be declared.
+// noQueue marks a failed declaration as ErrUnroutable if its cause is a missing or conflicting queue
+// or exchange.
 func noQueue(err error) error {
 	if errors.Is(err, broker.ErrTopology) {
 		return fmt.Errorf("%w: %w", broker.ErrUnroutable, err)
@@ -159,10 +162,10 @@ func noQueue(err error) error {
 	return err
 }
 
-var errGoexit = errors.New("runtime.Goexit ended it")
+var errGoexit = errors.New("the dialer or session called runtime.Goexit")
 
-// Guard calls work, and failed with an error if that panics or calls runtime.Goexit:
-// dialers and sessions are somebody else's code.
+// Guard calls work. If work panics or calls runtime.Goexit, Guard calls failed with an error. It
+// protects against dialers and sessions that users provide.
 func Guard(work func(), failed func(error)) {
 	guard.Call(work, func(value any) {
 		if value == nil {

@@ -7,106 +7,107 @@ import (
 	"github.com/magne-actors/magne-actors/broker"
 )
 
-// This file is what goes into the spool, and what becomes of it there.
+// This file decides which publications go to the spool, and when their spooled copies are published
+// or withdrawn.
 
-// diverts reports whether what there is to publish goes into the spool.
-func (b *book) diverts(now time.Time) bool {
-	switch l := &b.link; {
-	case !b.spool:
+// shouldSpool reports whether publications currently go to the spool instead of the broker.
+func (t *tracker) shouldSpool(now time.Time) bool {
+	switch l := &t.session; {
+	case !t.spool:
 		return false
-	case b.final, b.once && !l.up:
+	case t.final, t.once && !l.up:
 		return true
-	case b.sending > 0 && now.Sub(b.fedAt) >= b.spoolAfter: // the session does not take it
+	case t.sending > 0 && now.Sub(t.sendingSince) >= t.spoolAfter: // the sender is stuck in Session.Publish
 		return true
-	case !b.link.blocked.IsZero():
-		return now.Sub(b.link.blocked) >= b.spoolAfter
-	case l.up && b.out == 0 && !now.Before(b.link.resume): // one has to find out whether it is over
+	case !t.session.blocked.IsZero():
+		return now.Sub(t.session.blocked) >= t.spoolAfter
+	case l.up && t.outstanding == 0 && !now.Before(t.session.resume): // send one publication to test whether the outage is over
 		return false
 	default:
-		return (!l.up || l.trouble != nil) && now.Sub(l.away) >= b.spoolAfter
+		return (!l.up || l.failure != nil) && now.Sub(l.outageSince) >= t.spoolAfter
 	}
 }
 
-// divert puts into the spool what the broker does not take: what it has been sent, too,
-// while it blocks us, and its copy is held back until the broker has answered.
-func (b *book) divert() {
-	for _, e := range b.live.inOrder() {
+// spoolPending moves the unsent publications to the spool. While the broker blocks publishers, it
+// also spools those in flight, whose copies are held back until the broker has replied.
+func (t *tracker) spoolPending() {
+	for _, e := range t.live.inOrder() {
 		switch {
-		case e.answered || !b.storable(e):
+		case e.finished || !t.storable(e):
 		case e.place == sending:
-			e.leaves = true
-			b.cut()
-		case e.place != flying || !b.link.blocked.IsZero():
-			b.take(e)
-			b.store(e)
+			e.spoolOnReturn = true
+			t.interruptSender()
+		case e.place != inFlight || !t.session.blocked.IsZero():
+			t.take(e)
+			t.store(e)
 		}
 	}
 }
 
-// storable reports whether e may be put into the spool: a delay there would begin when
-// the broker is back.
-func (b *book) storable(e *entry) bool {
-	return b.spool && e.stored == notStored && e.delayed == ""
+// storable reports whether e may be spooled. Delayed messages may not, because their delay would only
+// start when the broker is back.
+func (t *tracker) storable(e *entry) bool {
+	return t.spool && e.stored == notStored && e.delayed == ""
 }
 
-// store puts e into the spool, if it may be.
-func (b *book) store(e *entry) bool {
-	if !b.storable(e) {
+// store starts writing e to the spool if that is allowed, and reports whether it did.
+func (t *tracker) store(e *entry) bool {
+	if !t.storable(e) {
 		return false
 	}
 	e.stored = storing
-	b.storing++
-	b.order(order{kind: orderPut, e: e})
+	t.storing++
+	t.emit(effect{kind: effectSpool, e: e})
 	return true
 }
 
-// kept is the spool's answer. e.release is set when there is no error.
-func (b *book) kept(e *entry, err error, now time.Time) {
-	b.storing--
+// onSpooled handles the result of writing e to the spool. If err is nil, e.release is set.
+func (t *tracker) onSpooled(e *entry, err error, now time.Time) {
+	t.storing--
 	e.stored = notStored
 	switch {
 	case err != nil:
-		b.unkept(e, err, now)
-	case e.answered: // meanwhile: confirmed, or given up
-		b.decide(e, false)
+		t.onSpoolFailed(e, err, now)
+	case e.finished: // e was confirmed or cancelled in the meantime, so withdraw the copy
+		t.releaseCopy(e, false)
 	default:
 		e.stored = held
-		b.answer(e, nil)
+		t.finish(e, nil)
 	}
 }
 
-// unkept: the spool has no room for e, or cannot keep it.
-func (b *book) unkept(e *entry, err error, now time.Time) {
-	why := e.last
-	e.stored, e.last = unstorable, err
+// onSpoolFailed handles an entry that the spool could not store, for example because it is full.
+func (t *tracker) onSpoolFailed(e *entry, err error, now time.Time) {
+	why := e.lastErr
+	e.stored, e.lastErr = unstorable, err
 	switch {
-	case e.answered:
-		b.forget(e)
-	case e.place != aside:
+	case e.finished:
+		t.forget(e)
+	case e.place != unqueued:
 	case errors.Is(err, broker.ErrInvalid):
-		b.reject(e, err)
-	case b.once && why != nil:
-		b.answer(e, errors.Join(why, err))
+		t.reject(e, err)
+	case t.once && why != nil:
+		t.finish(e, errors.Join(why, err))
 	default:
-		b.place(e, now)
+		t.place(e, now)
 	}
 }
 
-// released says whether the owner of e, which is in the spool, wants it published. The
-// broker may still have it, and confirm it.
-func (b *book) released(e *entry, keep bool) {
+// released handles the caller's decision to publish or withdraw the spooled copy of e. While e is
+// still in flight, publishing the copy is postponed, because the broker may yet confirm e.
+func (t *tracker) released(e *entry, keep bool) {
 	switch {
-	case e.stored != held: // the broker has confirmed it
-	case keep && e.place != aside:
+	case e.stored != held: // e was not spooled, or the broker has confirmed it since
+	case keep && e.place != unqueued:
 		e.released = true
 	default:
-		b.decide(e, keep)
+		t.releaseCopy(e, keep)
 	}
 }
 
-// decide tells the spool what becomes of its copy.
-func (b *book) decide(e *entry, keep bool) {
-	b.order(order{kind: orderRelease, e: e, keep: keep})
+// releaseCopy tells the spool to publish (keep) or withdraw its copy of e.
+func (t *tracker) releaseCopy(e *entry, keep bool) {
+	t.emit(effect{kind: effectRelease, e: e, keep: keep})
 	e.stored = notStored
-	b.forget(e)
+	t.forget(e)
 }

@@ -23,7 +23,7 @@ const moveWindow = 256
 // mover publishes copies, and does what is to be done after each confirm. It is for
 // one goroutine, as the queue is from which the originals are removed.
 type mover struct {
-	outbox    *sendqueue.Outbox
+	outbox    *sendqueue.Queue
 	pace      *pace
 	confirmed func(tag uint64) error // called in the goroutine of publish and finish
 	close     func()
@@ -46,7 +46,7 @@ func (br *browser) mover(ctx context.Context, p *pace, confirmed func(tag uint64
 	if err != nil {
 		return nil, connect.Unreachable(br.File, err)
 	}
-	m := &mover{outbox: sendqueue.New(sendqueue.Options{Once: true, Patience: grace}), pace: p, confirmed: confirmed, answers: make(chan answer, moveWindow)}
+	m := &mover{outbox: sendqueue.New(sendqueue.Options{Once: true, StallTimeout: grace}), pace: p, confirmed: confirmed, answers: make(chan answer, moveWindow)}
 	m.outbox.Use(session)
 	m.close = func() {
 		m.outbox.Close(br.ctx)
@@ -63,7 +63,7 @@ func (m *mover) publish(ctx context.Context, tag uint64, p *broker.Publication) 
 	}
 	err := m.outbox.Put(context.WithoutCancel(ctx), sendqueue.Batch{
 		Publications: []*broker.Publication{p},
-		Done:         func(a sendqueue.Answer) { m.answers <- answer{tag, a.Err} },
+		Done:         func(a sendqueue.Result) { m.answers <- answer{tag, a.Err} },
 	})
 	if err == nil {
 		m.open++

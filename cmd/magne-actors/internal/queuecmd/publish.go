@@ -292,7 +292,7 @@ const publishWindow = 1000
 // the messages go into the spool.
 func (t *target) run(ctx context.Context, session broker.Session, messages iter.Seq2[*task.Raw, error], tally *tally) (published, error) {
 	begin, lasting := time.Now(), context.WithoutCancel(ctx)
-	o := sendqueue.Options{Window: publishWindow, Once: true, Patience: t.timeout}
+	o := sendqueue.Options{Window: publishWindow, Once: true, StallTimeout: t.timeout}
 	if t.spool != nil {
 		o.Spool, o.SpoolAfter = t.spool, t.timeout-t.timeout/10
 	}
@@ -329,7 +329,7 @@ func (t *target) stalled(what string) error {
 }
 
 // send publishes the messages; what becomes of each goes to the tally.
-func (t *target) send(ctx context.Context, out *sendqueue.Outbox, messages iter.Seq2[*task.Raw, error], tally *tally) error {
+func (t *target) send(ctx context.Context, out *sendqueue.Queue, messages iter.Seq2[*task.Raw, error], tally *tally) error {
 	for raw, err := range messages {
 		if err != nil {
 			return err

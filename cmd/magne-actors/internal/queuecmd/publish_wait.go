@@ -163,7 +163,7 @@ func (t *target) await(ctx context.Context, e *term.Env, limit time.Duration, p 
 // notCalled is about a task that was not published: as without --wait.
 func (t *target) notCalled(e *term.Env, err error) error {
 	tally := newTally(e.Stderr, 1)
-	tally.answer(sendqueue.Answer{Err: err})
+	tally.answer(sendqueue.Result{Err: err})
 	counts, first, unsent := tally.end()
 	if errors.Is(unsent, context.DeadlineExceeded) {
 		unsent = fmt.Errorf("%w: %w", errStalled, unsent)

@@ -44,7 +44,7 @@ func newTally(out io.Writer, total int) *tally {
 }
 
 // answer counts one answer; it is called by the outbox.
-func (t *tally) answer(a sendqueue.Answer) {
+func (t *tally) answer(a sendqueue.Result) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if errors.Is(a.Err, sendqueue.ErrStalled) && t.stalled == "" {
