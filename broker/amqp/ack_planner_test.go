@@ -212,8 +212,8 @@ func (r *plannerRun) plan(flush bool) {
 	}
 }
 
-// TestAckPlannerInARush: many acks wait longer for an older one than a few, but not too many.
-func TestAckPlannerInARush(t *testing.T) {
+// TestAckPlannerInABurst: many acks wait longer for an older one than a few, but not too many.
+func TestAckPlannerInABurst(t *testing.T) {
 	began := time.Unix(0, 0)
 	for _, tt := range []struct{ done, soon, later int }{{burstSize - 1, burstSize - 1, 0}, {100, 0, 100}, {300, 51, 249}} {
 		p := newAckPlanner(1000)

@@ -116,9 +116,9 @@ func TestCoalescerStuckPeer(t *testing.T) {
 	})
 }
 
-// TestCoalescerPatience: a peer that has announced that it does not read may do
+// TestCoalescerBlockedPeer: a peer that has announced that it does not read may do
 // so for as long as it likes.
-func TestCoalescerPatience(t *testing.T) {
+func TestCoalescerBlockedPeer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, peer := pipe(t, 3*time.Second)
 		w.setPeerBlocked(true)

@@ -10,10 +10,10 @@ import (
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 )
 
-// TestLaneClosed lets the broker close one channel of a consumer that has three,
+// TestChannelClosed lets the broker close one channel of a consumer that has three,
 // by an ack that nobody but a bug would send. The consumer must end whole, say
 // why, and give everything back; the session must live.
-func TestLaneClosed(t *testing.T) {
+func TestChannelClosed(t *testing.T) {
 	s, err := Dialer{URL: testenv.RabbitMQ(t), ChannelSpan: 10}.Dial(t.Context())
 	if err != nil {
 		t.Fatal(err)

@@ -13,8 +13,8 @@ import (
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 )
 
-// TestEnded: what RabbitMQ 3.10 cannot be brought to say by a test.
-func TestEnded(t *testing.T) {
+// TestChannelClosedError: what RabbitMQ 3.10 cannot be brought to say by a test.
+func TestChannelClosedError(t *testing.T) {
 	for _, c := range []struct {
 		reply *amqp091.Error
 		fault broker.Fault

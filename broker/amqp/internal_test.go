@@ -120,8 +120,8 @@ func TestPriorityFor(t *testing.T) {
 	}
 }
 
-// TestConcerns: names are whatever people have called things.
-func TestConcerns(t *testing.T) {
+// TestRefusalMatches: names are whatever people have called things.
+func TestRefusalMatches(t *testing.T) {
 	for reason, want := range map[string]bool{
 		"NOT_FOUND - no exchange 'x' in vhost '/'":                                                    true,
 		"NOT_FOUND - no exchange 'xx' in vhost '/'":                                                   false,

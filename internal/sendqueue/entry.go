@@ -14,11 +14,11 @@ import (
 type place uint8
 
 const (
-	unqueued   place = iota // not queued: finished, or being moved to the spool
-	waiting // queued until it can be sent
-	later // waiting for a retry after a refusal or repeated losses
-	sending // passed to the sender, which may be blocked
-	inFlight // sent to the broker and not yet confirmed
+	unqueued place = iota // not queued: finished, or being moved to the spool
+	waiting               // queued until it can be sent
+	later                 // waiting for a retry after a refusal or repeated losses
+	sending               // passed to the sender, which may be blocked
+	inFlight              // sent to the broker and not yet confirmed
 )
 
 // spoolState says whether a publication has a copy in the spool.
@@ -26,36 +26,36 @@ type spoolState uint8
 
 const (
 	notStored  spoolState = iota
-	storing // being written to the spool
-	held // on disk, and held back until the caller has released it and no confirm can arrive
-	unstorable // the spool has refused it, or the batch has NoSpool
+	storing               // being written to the spool
+	held                  // on disk, and held back until the caller has released it and no confirm can arrive
+	unstorable            // the spool has refused it, or the batch has NoSpool
 )
 
 // entry tracks one publication until it has its result and no operation on it is in progress.
 type entry struct {
-	pub     *broker.Publication // only the sender may modify it
-	delayed string // destination queue, if the message goes through the delay queues
-	batch   *batch
-	batchIndex     int // index in batch.entries
-	seq     uint64 // position in the order in which publications were added
-	onConfirm   func(error) // callback that is passed to Session.Publish
+	pub        *broker.Publication // only the sender may modify it
+	delayed    string              // destination queue, if the message goes through the delay queues
+	batch      *batch
+	batchIndex int         // index in batch.entries
+	seq        uint64      // position in the order in which publications were added
+	onConfirm  func(error) // callback that is passed to Session.Publish
 
 	place    place
-	index    int // position in the waiting or later heap
+	index    int       // position in the waiting or later heap
 	due      time.Time // time of the next attempt, while place is later
 	stored   spoolState
 	release  func(keep bool) // releases the spooled copy; set while stored is held
-	released bool // the caller has asked for the spooled copy to be published
+	released bool            // the caller has asked for the spooled copy to be published
 	finished bool
 
 	tries, refused, lost int
-	returnedOnce              bool // the delay queues have returned it as unroutable once
-	maybeArrived                bool // an earlier attempt may have reached the broker
-	cancelled                error // why it was cancelled, if that could not take effect immediately
-	spoolOnReturn               bool // spool it when the sender returns it
-	early                bool // the broker's outcome arrived before the sender's report
-	earlyErr               error // that outcome, while early is set
-	lastErr                 error // error of the latest failed attempt
+	returnedOnce         bool  // the delay queues have returned it as unroutable once
+	maybeArrived         bool  // an earlier attempt may have reached the broker
+	cancelled            error // why it was cancelled, if that could not take effect immediately
+	spoolOnReturn        bool  // spool it when the sender returns it
+	early                bool  // the broker's outcome arrived before the sender's report
+	earlyErr             error // that outcome, while early is set
+	lastErr              error // error of the latest failed attempt
 }
 
 // bySeq is a heap of entries with the oldest on top.

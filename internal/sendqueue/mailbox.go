@@ -9,7 +9,7 @@ import "sync"
 // because a session's late confirms still decide whether spooled copies are published.
 type mailbox struct {
 	wake  chan struct{} // capacity 1
-	after func() // called after drain has run a batch of functions
+	after func()        // called after drain has run a batch of functions
 
 	mu    sync.Mutex
 	list  []func()
@@ -20,8 +20,8 @@ type mailboxState uint8
 
 const (
 	attended   mailboxState = iota // the event loop or a posting goroutine will run what is posted
-	unattended // the next goroutine that posts runs the functions itself
-	failed // the event loop has panicked; posted functions are dropped
+	unattended                     // the next goroutine that posts runs the functions itself
+	failed                         // the event loop has panicked; posted functions are dropped
 )
 
 func newMailbox(after func()) *mailbox {

@@ -18,21 +18,21 @@ const maxBurst = 64
 
 // sender is the event loop's handle on one session and on the goroutine that publishes through it.
 type sender struct {
-	session broker.Session
-	calls   chan call // capacity maxBurst; closed by stop
-	preparing atomic.Bool // the goroutine is running Batch.Before or declaring delay queues
-	ctx     context.Context //nolint:containedctx // cancelled by stop
-	end     context.CancelFunc
+	session   broker.Session
+	calls     chan call       // capacity maxBurst; closed by stop
+	preparing atomic.Bool     // the goroutine is running Batch.Before or declaring delay queues
+	ctx       context.Context //nolint:containedctx // cancelled by stop
+	end       context.CancelFunc
 
-	callCtx context.Context //nolint:containedctx // context of the queued calls; cancelled by interrupt
+	callCtx     context.Context //nolint:containedctx // context of the queued calls; cancelled by interrupt
 	cancelCalls context.CancelFunc
 }
 
 // call asks the sender to publish one entry.
 type call struct {
-	ctx context.Context //nolint:containedctx // shared by all calls until the next interrupt
+	ctx    context.Context //nolint:containedctx // shared by all calls until the next interrupt
 	cancel context.CancelFunc
-	e   *entry
+	e      *entry
 }
 
 // feed queues e for the sender's goroutine. It never blocks.

@@ -57,10 +57,10 @@ var (
 // Queue publishes messages to a broker, over a series of sessions. All methods are safe for
 // concurrent use.
 type Queue struct {
-	opts Options
-	box  *mailbox
+	opts    Options
+	box     *mailbox
 	tracker *tracker // used only by the event loop
-	sender *sender // used only by the event loop; nil if there is no session
+	sender  *sender  // used only by the event loop; nil if there is no session
 	delays  ladder.Declarer
 
 	slots     chan struct{} // semaphore with one slot per pending batch; nil without a Window
@@ -79,8 +79,8 @@ type counts struct{ refused, republished, inFlight, open, late atomic.Int64 }
 type Stats struct {
 	Refused     int64 // basic.nack replies from the broker
 	Republished int64 // retries after a refusal or a lost session
-	InFlight    int // publications sent to the broker and not yet confirmed
-	Open        int // publications without a result yet, including those in flight
+	InFlight    int   // publications sent to the broker and not yet confirmed
+	Open        int   // publications without a result yet, including those in flight
 }
 
 // New returns a Queue and starts its event loop, which runs until the Queue is closed.

@@ -69,7 +69,9 @@ func (t *tracker) waitReason(e *entry) error {
 	return t.session.failure
 }
 
-func (t *tracker) blockedError() error { return fmt.Errorf("%w: %s", t.errBlocked, t.session.blockedReason) }
+func (t *tracker) blockedError() error {
+	return fmt.Errorf("%w: %s", t.errBlocked, t.session.blockedReason)
+}
 
 func (t *tracker) finish(e *entry, err error) {
 	e.finished = true

@@ -13,14 +13,14 @@ const resetAfter = 2 * time.Second
 
 // sessionState is the tracker's view of the current session and of any outage.
 type sessionState struct {
-	up        bool
-	since     time.Time // when the current session was connected
-	tries     restart.Series
-	failure   error // why publishing currently fails; nil if it works
-	outageSince      time.Time // when the current outage began; zero if there is none
-	resume    time.Time // nothing is sent before this time
-	blockedReason string // the broker's reason for blocking publishers
-	blocked   time.Time // when the broker began to block publishers; zero if it does not
+	up            bool
+	since         time.Time // when the current session was connected
+	tries         restart.Series
+	failure       error     // why publishing currently fails; nil if it works
+	outageSince   time.Time // when the current outage began; zero if there is none
+	resume        time.Time // nothing is sent before this time
+	blockedReason string    // the broker's reason for blocking publishers
+	blocked       time.Time // when the broker began to block publishers; zero if it does not
 }
 
 // connected records that there is a new session.
@@ -72,4 +72,6 @@ func (s *sessionState) endOutage(now time.Time) {
 }
 
 // block records why and since when the broker has blocked publishers, as Session.Blocked reports it.
-func (s *sessionState) block(reason string, since time.Time) { s.blockedReason, s.blocked = reason, since }
+func (s *sessionState) block(reason string, since time.Time) {
+	s.blockedReason, s.blocked = reason, since
+}

@@ -158,7 +158,7 @@ func TestTrackerForgetsNothing(t *testing.T) {
 		d := newHarness(settings{
 			spool: rapid.Bool().Draw(rt, "spool"), failBlocked: rapid.Bool().Draw(rt, "fail blocked"), once: rapid.Bool().Draw(rt, "once"),
 			stallTimeout: time.Duration(rapid.IntRange(0, 1).Draw(rt, "patience")) * 3 * time.Second,
-			burst:    rapid.IntRange(1, 4).Draw(rt, "burst"),
+			burst:        rapid.IntRange(1, 4).Draw(rt, "burst"),
 		})
 		m := &machine{harness: d, answered: map[*entry]int{}}
 		for range rapid.IntRange(1, 80).Draw(rt, "steps") {

@@ -16,8 +16,8 @@ type settings struct {
 	failBlocked           bool
 	spool                 bool
 	spoolAfter            time.Duration
-	stallTimeout              time.Duration // 0 means that a session never counts as stalled
-	burst                 int // maximum number of publications that the sender holds
+	stallTimeout          time.Duration  // 0 means that a session never counts as stalled
+	burst                 int            // maximum number of publications that the sender holds
 	random                func() float64 // in [0, 1)
 	errBlocked, errClosed error
 }
@@ -38,10 +38,10 @@ const (
 type effectKind uint8
 
 const (
-	effectFinish  effectKind = iota + 1 // report the result of e to the caller of Put
-	effectSpool // write e to the spool
-	effectRelease // tell the spool whether to publish or withdraw its copy of e
-	effectInterrupt // interrupt the sender's current call
+	effectFinish    effectKind = iota + 1 // report the result of e to the caller of Put
+	effectSpool                           // write e to the spool
+	effectRelease                         // tell the spool whether to publish or withdraw its copy of e
+	effectInterrupt                       // interrupt the sender's current call
 )
 
 type effect struct {
@@ -56,23 +56,23 @@ type effect struct {
 type tracker struct {
 	settings
 	backlog
-	session   sessionState
+	session sessionState
 	effects []effect
 
-	seq      uint64
-	live     entries // entries that are pending, in flight or being spooled
-	open     int // number of entries without a result
-	storing  int // number of entries being written to the spool
-	sending  int // number of entries that the sender has not reported back on
-	sendingSince    time.Time // when the sender got its current entry
-	interrupted bool // the sender is returning its entries, and gets no new ones until it is done
-	outstanding      int // number of entries that are sending or inFlight
-	settling bool // an entry was lost; wait for the others in flight, so that resending keeps the order
-	alone    bool // an entry that must be sent on its own is in flight
-	poll     time.Time // when checkBlocked runs next
-	lastProgress    time.Time // when the session last accepted or confirmed an entry
-	closing  bool
-	final    bool // the context of Close has ended
+	seq          uint64
+	live         entries   // entries that are pending, in flight or being spooled
+	open         int       // number of entries without a result
+	storing      int       // number of entries being written to the spool
+	sending      int       // number of entries that the sender has not reported back on
+	sendingSince time.Time // when the sender got its current entry
+	interrupted  bool      // the sender is returning its entries, and gets no new ones until it is done
+	outstanding  int       // number of entries that are sending or inFlight
+	settling     bool      // an entry was lost; wait for the others in flight, so that resending keeps the order
+	alone        bool      // an entry that must be sent on its own is in flight
+	poll         time.Time // when checkBlocked runs next
+	lastProgress time.Time // when the session last accepted or confirmed an entry
+	closing      bool
+	final        bool // the context of Close has ended
 }
 
 func newTracker(s settings, now time.Time) *tracker {
