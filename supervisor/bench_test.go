@@ -9,7 +9,7 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 )
 
-// sink counts down and tells when it is through.
+// sink is an actor that signals when it has received a given number of messages.
 type sink struct {
 	left int
 	done chan<- struct{}
@@ -24,8 +24,7 @@ func (s *sink) Receive(ctx actor.Context) {
 	}
 }
 
-// BenchmarkSend is a message to an actor, sent and handled, with and without
-// the instrumented mailbox.
+// BenchmarkSend measures sending and handling one message, with and without the instrumented mailbox.
 func BenchmarkSend(b *testing.B) {
 	msg := any(1)
 	b.Run("plain", func(b *testing.B) {
@@ -58,15 +57,15 @@ func BenchmarkSend(b *testing.B) {
 	})
 }
 
-// counter is the least that an actor can do.
+// counter is a minimal actor.
 type counter struct{ n int }
 
 func (c *counter) InvokeUserMessage(any)    { c.n++ }
 func (c *counter) InvokeSystemMessage(any)  {}
 func (c *counter) EscalateFailure(any, any) {}
 
-// BenchmarkHook is what the instrumentation adds to each message, without the
-// noise of a queue and its goroutines.
+// BenchmarkHook measures what the hook adds to each message, without the noise of a queue and its
+// goroutines.
 func BenchmarkHook(b *testing.B) {
 	msg := any(1)
 	run := func(b *testing.B, invoker actor.MessageInvoker) {
@@ -85,8 +84,7 @@ func BenchmarkHook(b *testing.B) {
 	})
 }
 
-// BenchmarkRestart is from the message at which an actor panics until its
-// successor is up.
+// BenchmarkRestart measures the time from an actor's panic until its replacement is up.
 func BenchmarkRestart(b *testing.B) {
 	pids := make(chan *actor.PID, 1)
 	sys := benchRun(b, Spec{Intensity: 1 << 10, Period: time.Nanosecond}, Child{
@@ -107,7 +105,7 @@ func BenchmarkRestart(b *testing.B) {
 	<-pids
 }
 
-// BenchmarkSnapshot is a tree of 10,000 actors.
+// BenchmarkSnapshot measures a snapshot of a tree of 10,000 actors.
 func BenchmarkSnapshot(b *testing.B) {
 	up := make(chan struct{}, 1)
 	var pools []Child

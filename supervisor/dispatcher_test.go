@@ -11,7 +11,7 @@ func TestDispatcherKeepsABoundedNumberOfGoroutines(t *testing.T) {
 		d := newDispatcher()
 		var running sync.WaitGroup
 		release := make(chan struct{})
-		const n = 3 * maxIdle // all at once: nobody waits for somebody else's goroutine
+		const n = 3 * maxIdle // all run concurrently, so none may wait for another's goroutine
 		running.Add(n)
 		for range n {
 			d.Schedule(func() { running.Done(); <-release })
@@ -29,6 +29,6 @@ func TestDispatcherKeepsABoundedNumberOfGoroutines(t *testing.T) {
 		}
 		done := make(chan struct{})
 		d.Schedule(func() { close(done) })
-		<-done // it still works; and the bubble ends, so nothing is parked
+		<-done // Schedule still works after close; synctest fails if an idle goroutine remains
 	})
 }

@@ -11,8 +11,8 @@ import (
 	"testing"
 )
 
-// Each test that README.md names exists, and each test of a sentence
-// of OTP is named there.
+// Every test that README.md names must exist, and README.md must name every test of OTP's documented
+// behaviour.
 func TestTheTableOfSentencesIsTrue(t *testing.T) {
 	text, err := os.ReadFile("README.md")
 	if err != nil {

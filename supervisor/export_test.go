@@ -1,5 +1,4 @@
 package supervisor
 
-// Malformed is a message at which a supervisor panics, as it would at a mistake
-// in its own code.
+// Malformed is a message that makes a supervisor panic, to simulate a bug in its own code.
 var Malformed any = childUp{}

@@ -10,7 +10,7 @@ import (
 
 func TestAFatalErrorIsNotRetried(t *testing.T) {
 	noTask := errors.New("no such task")
-	inBubble(t, func(tr *tree) { // parked at once
+	inBubble(t, func(tr *tree) { // the supervisor is parked immediately
 		park := supervisor.Spec{Intensity: 100, OnExhausted: supervisor.Park}
 		tr.run(supervisor.Spec{Intensity: -1}, tr.child("a"), tr.sup("s", park, tr.child("b"), tr.child("c")))
 		want(t, tr.tell("b", quit{supervisor.Fatal(noTask)}), "-b, b: abnormal, -c, c: shutdown, s: shutdown")
@@ -25,7 +25,7 @@ func TestAFatalErrorIsNotRetried(t *testing.T) {
 		ok(t, tr.sys.Restart(tr.t.Context(), "s"))
 		want(t, tr.rest(), "+b, +c")
 	})
-	inBubble(t, func(tr *tree) { // or upwards, where it is one failure
+	inBubble(t, func(tr *tree) { // or it escalates, which counts as one failure
 		spec := supervisor.Spec{Intensity: 100}
 		tr.run(supervisor.Spec{Intensity: 1}, tr.sup("s", spec, tr.child("b")))
 		want(t, tr.tell("b", quit{supervisor.Fatal(noTask)}), "-b, b: abnormal, s: shutdown, +b")
@@ -36,8 +36,8 @@ func TestAFatalErrorIsNotRetried(t *testing.T) {
 	})
 }
 
-// TestEscalateAtOnce: a supervisor takes those above with it, however much of their
-// intensity is left, up to the first that is not told so.
+// TestEscalateAtOnce checks that the supervisors above give up too, whatever their restart limit, up
+// to the first one without EscalateAtOnce.
 func TestEscalateAtOnce(t *testing.T) {
 	inBubble(t, func(tr *tree) {
 		spec := supervisor.Spec{Intensity: -1, OnExhausted: supervisor.EscalateAtOnce}

@@ -78,7 +78,7 @@ func TestGoexitInReceiveIsNoticed(t *testing.T) {
 	})
 }
 
-// ends is an actor that fails in its last two messages.
+// ends is an actor that can fail while it handles Stopping and Stopped.
 func ends(tr *tree, id string, stopping, stopped func()) func() actor.Actor {
 	return func() actor.Actor {
 		return actor.ReceiveFunc(func(ctx actor.Context) {
@@ -252,7 +252,7 @@ func TestAPanicOfTheProducerIsAFailedStart(t *testing.T) {
 			}
 			return ok()
 		}
-		want(t, tr.run(supervisor.Spec{}, c), "+a") // Down is for what had been spawned
+		want(t, tr.run(supervisor.Spec{}, c), "+a") // Down is called only for a child that was spawned
 		if n := tr.node("a"); n.LastError != "start: panic: no actor" || *n.Restarts != 1 {
 			t.Errorf("node: got %q, %d restarts", n.LastError, *n.Restarts)
 		}
@@ -313,7 +313,7 @@ func TestMessagesToTheDeadAreQuiet(t *testing.T) {
 		if after := len(tr.logs.lines()); after != before {
 			t.Errorf("%d lines were logged", after-before)
 		}
-		// Who asks or watches still gets an answer.
+		// A request to a stopped actor, or a Watch on it, still gets a reply.
 		want(t, tr.tell("b", call(func(ctx actor.Context) {
 			ctx.Watch(old)
 			if _, err := ctx.RequestFuture(old, "hello", time.Second).Result(); !errors.Is(err, actor.ErrDeadLetter) {
@@ -378,5 +378,5 @@ func TestAnEmptyTreeIsUpAndStops(t *testing.T) {
 	})
 }
 
-// pass lets the bubble's time pass.
+// pass advances the synctest clock.
 func pass(d time.Duration) { <-time.After(d) }

@@ -11,8 +11,8 @@ import (
 	"pgregory.net/rapid"
 )
 
-// plant is what a machine drives while operators change it. Unlike a world it
-// does not foresee what the machine does; it only knows what must never be.
+// plant simulates the children of a machine while operators change the tree. Unlike world, it does
+// not predict the machine's actions, and only checks invariants.
 type plant struct {
 	t        *rapid.T
 	spec     Spec
@@ -21,9 +21,9 @@ type plant struct {
 	kids     map[int]*plantKid // by key
 	timers   []evTimer
 	counts   []time.Time
-	requests map[int]bool // open
+	requests map[int]bool // requests without a reply
 	reqs     int
-	made     int // children so far
+	made     int // number of children created so far
 	ending   bool
 	finished bool
 }
@@ -155,7 +155,7 @@ func (w *plant) starting() int {
 	return n
 }
 
-// count holds the intensity: never more restarts in any period.
+// count checks that no period has more restarts than the intensity allows.
 func (w *plant) count() {
 	w.counts = append(w.counts, w.now)
 	n := 0
@@ -178,7 +178,7 @@ func (w *plant) finish() {
 	}
 }
 
-// keys are those of the children that pred holds for, in order.
+// keys returns the keys of the children that match pred, in order.
 func (w *plant) keys(pred func(*plantKid) bool) []int {
 	var keys []int
 	for key, k := range w.kids {
@@ -289,7 +289,7 @@ func (w *plant) resize() {
 	}
 }
 
-// settle has everybody do what is expected of him until nothing moves.
+// settle lets every child behave normally until the machine has nothing left to do.
 func (w *plant) settle() {
 	for range 500 {
 		w.now = w.now.Add(time.Minute)
@@ -337,8 +337,8 @@ func TestWhateverOperatorsAskForTheMachineKeepsItsPromises(t *testing.T) {
 	})
 }
 
-// rested checks a plant at rest: nobody waits for an answer, and each child is
-// up or down for a reason.
+// rested checks the final state: every request has a reply, and every child that is down has a reason
+// to be.
 func (w *plant) rested() {
 	if len(w.requests) > 0 {
 		w.t.Fatalf("at rest requests are open: %v", w.requests)
@@ -356,9 +356,8 @@ func (w *plant) rested() {
 	}
 }
 
-// However the children are ordered and however far the start has come, those
-// that were started are the first of them, in their order, and they are stopped
-// in the reverse of it.
+// At any point during startup, the started children are a prefix of the list, and they are stopped in
+// reverse order.
 func TestStartOrderIsAPrefixAndStopOrderItsReverse(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		ids := rapid.Permutation([]string{"a", "b", "c", "d", "e", "f"}).Draw(t, "order")

@@ -9,20 +9,19 @@ import (
 	"pgregory.net/rapid"
 )
 
-// world is a model of what a machine drives: it carries out the actions, keeps
-// its own books of what is alive, and fails the test when an action breaks a
-// promise of the package.
+// world simulates the children of a machine. It carries out the actions, tracks which children are
+// running, and fails the test if an action violates a guarantee of the package.
 type world struct {
 	t        *rapid.T
 	spec     Spec
 	m        *machine
 	now      time.Time
 	kids     []modelKid
-	timers   map[evTimer]bool // armed and not fired; stale ones as well
+	timers   map[evTimer]bool // timers that have not fired, including stale ones
 	firing   evTimer
 	restarts []time.Time
 	ready    bool
-	stopping bool // asked to, or it gave up
+	stopping bool // the supervisor was asked to stop, or gave up
 	finished bool
 	err      *ExhaustedError
 }
@@ -34,8 +33,8 @@ type modelKid struct {
 	up    bool
 	asked bool
 	dying bool // it has begun to end by itself
-	ever  bool // was up, or ended for good, once
-	done  bool // it ended and is not to be restarted on its own account
+	ever  bool // it has come up, or has ended permanently, at least once
+	done  bool // it has exited, and that exit does not cause a restart
 	limit int  // token of its newest timer
 }
 
@@ -180,7 +179,7 @@ func (w *world) exit(i int, reason Reason) {
 	w.feed(evExit{i, k.gen, e})
 }
 
-// asked says whether the end of a child was asked for, or is about to be.
+// asked reports whether the child has been, or is about to be, asked to stop.
 func (w *world) asked(i int) bool { return w.m.kids[i].phase == stopping || w.m.planned(i) }
 
 // count checks a failure that needs a restart against the intensity.
@@ -192,7 +191,7 @@ func (w *world) count() {
 		}
 	}
 	if in >= max(w.spec.Intensity, 0) {
-		w.stopping = true // the machine has to give up now; do and spawn hold it to that
+		w.stopping = true // the machine must give up now, which do and spawn verify
 		return
 	}
 	w.restarts = append(w.restarts, w.now)
@@ -208,7 +207,7 @@ func (w *world) live(pred func(*modelKid) bool) []int {
 	return is
 }
 
-// with calls fn with one of the live children that pred holds for, if any.
+// with calls fn with one of the running children that match pred, if there is any.
 func (w *world) with(t *rapid.T, pred func(*modelKid) bool, fn func(i int)) {
 	w.t = t
 	if is := w.live(pred); len(is) > 0 && !w.finished {
@@ -224,7 +223,7 @@ func (w *world) cameUp(i int) {
 
 func (w *world) fire(ev evTimer) {
 	delete(w.timers, ev)
-	// Who hangs in its own end is abandoned, and that counts as its failure.
+	// A child that hangs while exiting is abandoned, which counts as its failure.
 	if ev.i >= 0 && w.m.kids[ev.i].token == ev.token && !w.asked(ev.i) {
 		if k := &w.kids[ev.i]; k.alive && k.dying && k.Restart != Temporary {
 			w.count()
@@ -235,7 +234,7 @@ func (w *world) fire(ev evTimer) {
 	w.firing = evTimer{}
 }
 
-// settle plays a well-behaved world until nothing happens any more.
+// settle lets every child behave normally until the machine has nothing left to do.
 func (w *world) settle() {
 	for range 200 {
 		w.now = w.now.Add(time.Minute)
@@ -272,8 +271,8 @@ func TestMachineKeepsItsPromises(t *testing.T) {
 	})
 }
 
-// end lets everything come to rest and checks that what should run runs, and
-// that it can be stopped.
+// end waits for a stable state, and checks that the right children are running and that they can be
+// stopped.
 func (w *world) end() {
 	w.settle()
 	if !w.stopping {

@@ -12,8 +12,8 @@ import (
 	"github.com/cockroachdb/datadriven"
 )
 
-// The files hold one machine each time "new" is called and then feed it events,
-// one a line; the output is the actions that each of them leads to.
+// In the test files, "new" creates a machine and each following line is an event. The expected output
+// is the actions that each event causes.
 func TestMachine(t *testing.T) {
 	datadriven.Walk(t, "testdata/machine", func(t *testing.T, path string) {
 		var g *golden
@@ -127,8 +127,7 @@ func parseChild(t *testing.T, s string) Child {
 	return c
 }
 
-// machineOf makes a machine without a tree around it. The first child of a
-// dynamic one is in slot 1.
+// machineOf returns a machine without a tree. The first child of a dynamic supervisor gets slot 1.
 func machineOf(spec Spec, kids ...Child) *machine {
 	n := nodeOf(&Child{ID: "sup", Supervisor: &spec}, 0)
 	o := &childList{}

@@ -23,13 +23,13 @@ func TestScaleChangesTheNumberOfChildren(t *testing.T) {
 		want(t, tr.rest(), "+p/3, +p/4")
 		ok(t, tr.sys.Scale(tr.t.Context(), "p", 4))
 		ok(t, tr.sys.Terminate(tr.t.Context(), "p/1"))
-		ok(t, tr.sys.Scale(tr.t.Context(), "p", 1)) // those with the highest numbers go
+		ok(t, tr.sys.Scale(tr.t.Context(), "p", 1)) // the children with the highest numbers are removed
 		tr.rest()
 		if got := tr.ids("p"); got != "p/2" {
 			t.Errorf("children: got %s", got)
 		}
 		ok(t, tr.sys.Scale(tr.t.Context(), "p", 3))
-		want(t, tr.rest(), "+p/1, +p/3") // the lowest that are free
+		want(t, tr.rest(), "+p/1, +p/3") // new children get the lowest free numbers
 		if got := tr.ids("p"); got != "p/2 p/1 p/3" {
 			t.Errorf("children: got %s", got)
 		}
@@ -104,7 +104,7 @@ func TestAfterFailedStartsOneChildAtATimeIsTried(t *testing.T) {
 		if got := starting(); got != 4 {
 			t.Errorf("at first %d are starting, want 4", got)
 		}
-		pass(20 * time.Millisecond) // they fail, and the two that the first failures let in
+		pass(20 * time.Millisecond) // they fail, as do the two that could start after the first failures
 		for range 300 {
 			synctest.Wait()
 			if got := starting(); got > 1 {
@@ -161,7 +161,7 @@ func TestAStarterIsUpWhenItSaysSo(t *testing.T) {
 	})
 }
 
-// never is a Starter that is never up.
+// never is a Starter that never calls Ready.
 type never struct{ probe }
 
 func (n *never) Starts() {}
@@ -200,7 +200,7 @@ func TestAChildWithAKillIsKilled(t *testing.T) {
 		began := time.Now()
 		tr.cancel()
 		<-tr.done
-		// b does not end even so; it is abandoned after 5 s. a is killed after 1 s.
+		// a is killed after 1 s. b survives its kill and is abandoned 5 s later.
 		if got := time.Since(began); got != 6*time.Second {
 			t.Errorf("got %v, want 6s", got)
 		}
@@ -279,14 +279,14 @@ func TestACallReturnsWhenItsContextIsDone(t *testing.T) {
 			t.Errorf("got %v", err)
 		}
 		tr.release()
-		want(t, tr.rest(), "-a, a: shutdown, +a") // it goes on nevertheless
+		want(t, tr.rest(), "-a, a: shutdown, +a") // the restart continues although the caller has stopped waiting
 	})
 }
 
 func TestACallThatWasGivenUpInTimeLeavesNoTrace(t *testing.T) {
 	inBubble(t, func(tr *tree) {
 		tr.run(supervisor.Spec{}, tr.child("a", func(c *supervisor.Child) {
-			c.Down = func(supervisor.Exit) { <-tr.held } // it must not block; thus the supervisor is busy
+			c.Down = func(supervisor.Exit) { <-tr.held } // block the supervisor, which a real callback must not do
 		}))
 		tr.tell("a", crash{"x"})
 		ctx, cancel := context.WithTimeout(tr.t.Context(), time.Second)
@@ -369,7 +369,7 @@ func TestAnAbandonedChildThatIsRemovedIsCountedAboveIt(t *testing.T) {
 	})
 }
 
-// Operators who do not know of each other, and children that fail meanwhile.
+// Several operators act concurrently while children fail.
 func TestManyOperatorsAtTheSameTime(t *testing.T) {
 	inBubble(t, func(tr *tree) {
 		tr.run(supervisor.Spec{Intensity: 100_000}, tr.sup("s", supervisor.Spec{Strategy: supervisor.RestForOne, Intensity: 100_000}, tr.child("fixed")), tr.pool("p", 2, nil))
@@ -381,8 +381,8 @@ func TestManyOperatorsAtTheSameTime(t *testing.T) {
 					ok(t, tr.sys.Add(tr.t.Context(), "s", tr.child(id)))
 					tr.sys.Send(tr.pid(id), crash{"x"})
 					tr.sys.Snapshot()
-					tr.sys.Restart(tr.t.Context(), id)     // may meet the crash
-					tr.sys.Scale(tr.t.Context(), "p", n%4) // another may take back what it adds
+					tr.sys.Restart(tr.t.Context(), id)     // may coincide with the crash
+					tr.sys.Scale(tr.t.Context(), "p", n%4) // another operator may undo this
 					ok(t, tr.sys.Remove(tr.t.Context(), id))
 				}
 			})

@@ -13,8 +13,8 @@ import (
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
-// start_child, terminate_child, restart_child, delete_child and
-// simple_one_for_one, sentence by sentence; see otp_test.go.
+// Tests for OTP's start_child, terminate_child, restart_child, delete_child and simple_one_for_one,
+// following its documentation; see otp_test.go.
 
 func ok(t *testing.T, err error) {
 	t.Helper()
@@ -56,7 +56,7 @@ func TestStartChildWithAnIdentifierThatExistsIsDiscarded(t *testing.T) {
 				t.Errorf("%s was added", c.ID)
 			}
 		}
-		ok(t, tr.sys.Add(tr.t.Context(), "root", tr.child("c"))) // what was refused left no trace
+		ok(t, tr.sys.Add(tr.t.Context(), "root", tr.child("c"))) // the rejected child left nothing behind
 	})
 }
 
@@ -132,7 +132,7 @@ func TestTerminateChildStopsItAndKeepsItsSpecification(t *testing.T) {
 		tr.run(supervisor.Spec{Strategy: supervisor.OneForAll, Intensity: -1}, tr.child("a"), tr.child("b"))
 		ok(t, tr.sys.Terminate(tr.t.Context(), "a"))
 		want(t, tr.rest(), "-a, a: shutdown")
-		ok(t, tr.sys.Terminate(tr.t.Context(), "a")) // the process, if there is one
+		ok(t, tr.sys.Terminate(tr.t.Context(), "a")) // terminating a stopped child is not an error
 		if got := tr.ids("root") + " " + tr.state("a"); got != "a b down" {
 			t.Errorf("got %s", got)
 		}

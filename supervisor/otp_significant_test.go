@@ -7,7 +7,7 @@ import (
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
-// Automatic shutdown, sentence by sentence; see otp_test.go.
+// Tests for OTP's automatic shutdown, following its documentation; see otp_test.go.
 
 func significant(r supervisor.Restart) func(*supervisor.Child) {
 	return func(c *supervisor.Child) { c.Restart, c.Significant = r, true }
@@ -101,7 +101,8 @@ func TestTheReasonOfAnAutoShutdownIsShutdown(t *testing.T) {
 		if e := tr.lastExit(); e.Err != nil {
 			t.Errorf("exit: got %v, want no error", e.Err)
 		}
-		// As OTP warns, a permanent one is restarted.
+		// As OTP's documentation warns, a permanent supervisor is restarted after its automatic
+		// shutdown.
 		want(t, tr.tell("p1", quit{}), "-p1, p1: normal, p: shutdown, +p1")
 	})
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
-// One test for each sentence of OTP's supervisor that applies; the sentences
-// are in README.md.
+// There is one test for each applicable statement in the documentation of OTP's supervisor. README.md
+// lists the statements.
 
 var errBoom = errors.New("boom")
 

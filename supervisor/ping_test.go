@@ -15,7 +15,7 @@ func TestPingIsAnsweredByTheRoot(t *testing.T) {
 			t.Errorf("before Run: got %v, want ErrNotRunning", err)
 		}
 		tr.run(supervisor.Spec{}, tr.child("a"))
-		tr.tell("a", block{}) // of no concern to the root
+		tr.tell("a", block{}) // a blocked child does not affect the root
 		ok(t, tr.sys.Ping(tr.t.Context()))
 		tr.release()
 		tr.stop()
@@ -33,7 +33,7 @@ func TestPingOfARootThatHangsEndsWithItsContext(t *testing.T) {
 				if e.Kind != "worker" {
 					t.Errorf("kind of %s: got %q, want worker", e.ID, e.Kind)
 				}
-				<-hold // on the root's goroutine, as an observer must not
+				<-hold // block the root supervisor, which a real observer must not do
 			}
 		})
 		a := tr.child("a")

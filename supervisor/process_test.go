@@ -16,9 +16,8 @@ import (
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
-// process is the actor of an OS process, as short as it can be: it is up when
-// the process has written a line, ends when the process has, and stops it with
-// SIGTERM.
+// process is a minimal actor for an OS process. It is up when the process has written a line, exits
+// when the process does, and stops it with SIGTERM.
 type process struct {
 	script string
 	pid    *atomic.Int64 // also for Kill, which may come while the actor is blocked

@@ -102,7 +102,7 @@ func TestInspectShowsTheStackOfThePanic(t *testing.T) {
 		}
 		tr.run(supervisor.Spec{}, tr.sup("s", supervisor.Spec{}, tr.child("a")))
 		tr.tell("a", crash{"x"})
-		tr.tell("a", block{}) // nobody is asked
+		tr.tell("a", block{}) // a snapshot must work while the actor is blocked
 		if n := tr.sys.Inspect("a"); n == nil || n.LastError != "panic: x" || !strings.Contains(n.Stack, "(*probe).Receive") {
 			t.Errorf("got %+v", n)
 		}
@@ -133,7 +133,7 @@ func TestASupervisorSaysHowCloseItIsToGivingUp(t *testing.T) {
 		check(1)
 		pass(40 * time.Second)
 		tr.tell("a", crash{"x"})
-		ok(t, tr.sys.Restart(tr.t.Context(), "a")) // is not counted
+		ok(t, tr.sys.Restart(tr.t.Context(), "a")) // an operator's restart is not counted
 		check(2)
 		pass(21 * time.Second)
 		check(1)

@@ -18,8 +18,8 @@ import (
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
-// tree is a running system in a synctest bubble, and the diary of its children:
-// "+a" when a has started, "-a" when it has stopped, "a: reason" for each exit.
+// tree is a running System in a synctest bubble. Its diary records what the children do: "+a" when a
+// starts, "-a" when it stops, and "a: reason" for each exit.
 type tree struct {
 	t      *testing.T
 	sys    *supervisor.System
@@ -59,8 +59,7 @@ func (tr *tree) release() {
 	}
 }
 
-// run starts the tree, waits until it has come to rest and returns what the
-// diary says.
+// run starts the tree, waits until it is idle and returns the diary.
 func (tr *tree) run(spec supervisor.Spec, children ...supervisor.Child) []string {
 	ctx, cancel := context.WithCancel(tr.t.Context())
 	tr.cancel = cancel
@@ -68,7 +67,7 @@ func (tr *tree) run(spec supervisor.Spec, children ...supervisor.Child) []string
 	return tr.rest()
 }
 
-// rest waits until nothing moves and returns the diary since the last call.
+// rest waits until all goroutines are idle and returns the diary entries since the last call.
 func (tr *tree) rest() []string {
 	synctest.Wait()
 	tr.mu.Lock()

@@ -8,7 +8,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/mwp"
 )
 
-// again is a Reader's source that repeats a text without end.
+// again is an io.Reader that repeats a text forever.
 type again struct {
 	text []byte
 	rest []byte

@@ -9,8 +9,8 @@ import (
 	"testing"
 )
 
-// TestDocument: the frames in docs/worker-protocol.md are frames, of every type and
-// with every key.
+// TestDocument checks that the examples in docs/worker-protocol.md are valid frames, and that they
+// cover every type and key.
 func TestDocument(t *testing.T) {
 	text, err := os.ReadFile("../../docs/worker-protocol.md")
 	if err != nil {

@@ -8,7 +8,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/mwp"
 )
 
-// A supervisor hears a worker out.
+// A supervisor reads all the frames of a worker.
 func Example() {
 	worker := strings.NewReader(`{"t":"hello","proto":1,"tasks":["resize"],"pid":4242}
 {"t":"ok","id":1,"len":7}

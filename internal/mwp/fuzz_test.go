@@ -11,9 +11,9 @@ import (
 	"github.com/magne-actors/magne-actors/internal/mwp"
 )
 
-// FuzzReader feeds a Reader what a broken or hostile worker may send. Whatever
-// it is: no panic, an end, an error that is final and of a known kind, the same
-// frames for every division into reads, and frames that can be said again.
+// FuzzReader feeds a Reader arbitrary input. The Reader must not panic or loop, and must end with a
+// permanent error of a known type. It must return the same frames however the input is split into
+// reads, and those frames must survive a round trip.
 func FuzzReader(f *testing.F) {
 	for _, s := range seeds() {
 		f.Add([]byte(s))
@@ -55,8 +55,7 @@ func checkError(t *testing.T, r *mwp.Reader, err error) {
 	}
 }
 
-// checkHeader holds our scanner against encoding/json and returns the length of
-// the body.
+// checkHeader compares the header scanner with encoding/json and returns the length of the body.
 func checkHeader(t *testing.T, line []byte, typ mwp.Type) int {
 	t.Helper()
 	var m map[string]any
@@ -80,8 +79,8 @@ func checkAgain(t *testing.T, frame mwp.Frame) {
 	}
 }
 
-// FuzzSession plays a supervisor and a worker that says anything: no task is
-// settled twice, and none that was abandoned.
+// FuzzSession feeds a Session arbitrary frames. No task may be settled twice, or after it was
+// abandoned.
 func FuzzSession(f *testing.F) {
 	f.Add([]byte("h0o1"))
 	f.Add([]byte("sh00a1o1o2"))

@@ -18,8 +18,8 @@ import (
 	"github.com/magne-actors/magne-actors/internal/mwp"
 )
 
-// TestGolden holds every sentence of the protocol that is about frames and their
-// order against the texts in testdata/golden.
+// TestGolden checks the protocol's rules for frames and their order against the files in
+// testdata/golden.
 func TestGolden(t *testing.T) {
 	datadriven.Walk(t, "testdata/golden", func(t *testing.T, path string) {
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
@@ -63,7 +63,7 @@ func readAll(r *mwp.Reader) string {
 	}
 }
 
-// each reads every line as the only one and shows its error.
+// each parses every line of the input separately and shows its error.
 func each(input string) string {
 	var out strings.Builder
 	for line := range strings.Lines(input + "\n") {
@@ -76,8 +76,7 @@ func each(input string) string {
 	return out.String()
 }
 
-// converse shows what a Session makes of a worker's headers, and of the
-// supervisor's acts between them.
+// converse shows how a Session classifies a worker's headers, with the supervisor's calls in between.
 func converse(input string) string {
 	var out strings.Builder
 	var s mwp.Session
@@ -140,7 +139,7 @@ func show(f *mwp.Frame) string {
 	return out.String()
 }
 
-// frames draws frames with the fields that their type has.
+// frames generates frames that have only the fields of their type.
 func frames() *rapid.Generator[mwp.Frame] {
 	text := rapid.String()
 	texts := rapid.SliceOf(text)
@@ -193,7 +192,7 @@ func frames() *rapid.Generator[mwp.Frame] {
 	})
 }
 
-// equal compares frames as the protocol does: what is empty is absent.
+// equal compares frames, treating empty values as absent, as the protocol does.
 func equal(a, b mwp.Frame) string {
 	return cmp.Diff(a, b, cmp.FilterValues(func(x, y any) bool { return empty(x) && empty(y) }, cmp.Ignore()))
 }
@@ -203,7 +202,7 @@ func empty(x any) bool {
 	return (v.Kind() == reflect.Slice || v.Kind() == reflect.Map) && v.Len() == 0
 }
 
-// TestRoundTrip: what a Writer writes, a Reader reads.
+// TestRoundTrip checks that a Reader decodes what a Writer encodes.
 func TestRoundTrip(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		sent := rapid.SliceOfN(frames(), 1, 5).Draw(t, "frames")
@@ -234,7 +233,7 @@ func TestRoundTrip(t *testing.T) {
 	})
 }
 
-// TestLargeBody crosses every buffer.
+// TestLargeBody uses a body that is larger than every buffer.
 func TestLargeBody(t *testing.T) {
 	for _, n := range []int{1, 16 << 10, 16<<10 + 1, 64 << 10, 64<<10 + 1, 3 << 20, 16 << 20} {
 		sent := mwp.Frame{Type: mwp.OK, ID: 1, Body: bytes.Repeat([]byte("\n{0}"), n/4+1)[:n]}
@@ -249,8 +248,8 @@ func TestLargeBody(t *testing.T) {
 	}
 }
 
-// TestTooLarge: a frame over the limits is refused before a byte is written, and
-// the Writer goes on.
+// TestTooLarge checks that a frame over the limits is rejected before anything is written, and that
+// the Writer remains usable.
 func TestTooLarge(t *testing.T) {
 	var pipe bytes.Buffer
 	w := mwp.NewWriter(&pipe, mwp.Limits{MaxHeader: 40, MaxBody: 3})
@@ -270,7 +269,7 @@ func TestTooLarge(t *testing.T) {
 	}
 }
 
-// TestPipeErrors: an error of the pipe is passed on, and final.
+// TestPipeErrors checks that an I/O error is returned and is permanent.
 func TestPipeErrors(t *testing.T) {
 	broken := errors.New("broken")
 	for _, sent := range []string{"", `{"t":`, `{"t":"ok","id":1,"len":9}` + "\n123"} {
@@ -303,7 +302,7 @@ func (w *failingWriter) Write([]byte) (int, error) {
 	return 0, w.err
 }
 
-// TestAnnouncedBody: a body is held only as it arrives.
+// TestAnnouncedBody checks that memory for a body is allocated only as its bytes arrive.
 func TestAnnouncedBody(t *testing.T) {
 	const text = `{"t":"ok","id":1,"len":16000000}` + "\nx"
 	result := testing.Benchmark(func(b *testing.B) {
@@ -332,7 +331,7 @@ func TestAppendArgs(t *testing.T) {
 	}
 }
 
-// TestOrder: what sdk/sh relies on.
+// TestOrder checks the order of the header keys, which sdk/sh relies on.
 func TestOrder(t *testing.T) {
 	for want, f := range map[string]mwp.Frame{
 		`{"t":"task","id":7,"name":"n","attempt":2,"deadline_ms":3,"ct":"c","hdr":{"a":"b","id":"9"},"len":1}`: {

@@ -7,8 +7,8 @@ import (
 	"github.com/magne-actors/magne-actors/internal/mwp"
 )
 
-// BenchmarkWorkers sends empty tasks to n workers, one at a time to each, and
-// reports the rate of all together: the path of the frames alone.
+// BenchmarkWorkers sends empty tasks to n workers, one at a time to each, and reports their total
+// rate. It measures only the protocol and the SDK.
 func BenchmarkWorkers(b *testing.B) {
 	for _, s := range sdks()[:3] {
 		for _, n := range []int{1, 8} {

@@ -18,7 +18,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 )
 
-// patience is how long a worker may take for anything.
+// patience is the timeout for every wait on a worker.
 const patience = 30 * time.Second
 
 // sdk is a worker written with one of the SDKs; see testdata/workers.
@@ -38,16 +38,16 @@ func sdks() []sdk {
 	}
 }
 
-// peer is a running worker, and this process its supervisor.
+// peer is a running worker, for which the test acts as the supervisor.
 type peer struct {
 	*mwp.Reader
 	*mwp.Writer
 	session mwp.Session
 	in      *os.File // what the worker reads
 	cmd     *exec.Cmd
-	inodes  []string // of the pipes of the protocol
+	inodes  []string // inodes of the protocol pipes
 	stdout  *bytes.Buffer
-	exited  chan error // cap 1; sent to when the worker has
+	exited  chan error // buffered; receives a value when the worker has exited
 }
 
 // start starts a worker.
@@ -142,7 +142,7 @@ func (p *peer) hello(tb testing.TB) mwp.Frame {
 	return f
 }
 
-// task sends a task with JSON arguments, or a body that is none.
+// task sends a task with either JSON arguments or a raw body.
 func (p *peer) task(tb testing.TB, name, args string, body []byte) uint64 {
 	tb.Helper()
 	f := mwp.Frame{
@@ -156,7 +156,7 @@ func (p *peer) task(tb testing.TB, name, args string, body []byte) uint64 {
 	return f.ID
 }
 
-// exit waits for the end of a worker that was told to, and wants status 0.
+// exit waits for a worker that was told to stop, and expects exit status 0.
 func (p *peer) exit(tb testing.TB) {
 	tb.Helper()
 	select {
@@ -246,8 +246,8 @@ func TestSDKOutcomes(t *testing.T) {
 	})
 }
 
-// TestSDKStdout: what a task prints is a line of the log and nothing else, and
-// progress and logs have the id of the task.
+// TestSDKStdout checks that a task's output goes only to the log, and that progress and log frames
+// carry the task's id.
 func TestSDKStdout(t *testing.T) {
 	eachSDK(t, func(t *testing.T, _ sdk, p *peer) {
 		p.hello(t)
@@ -270,7 +270,7 @@ func TestSDKStdout(t *testing.T) {
 	})
 }
 
-// TestSDKDescriptors: what a task starts does not hold the pipes of the protocol.
+// TestSDKDescriptors checks that a task's child processes do not inherit the protocol pipes.
 func TestSDKDescriptors(t *testing.T) {
 	eachSDK(t, func(t *testing.T, s sdk, p *peer) {
 		if s.name == "posix" {
@@ -290,7 +290,7 @@ func TestSDKDescriptors(t *testing.T) {
 	})
 }
 
-// TestSDKControl: ping while idle, types of a later version, a drain.
+// TestSDKControl checks a ping to an idle worker, unknown frame types, and draining.
 func TestSDKControl(t *testing.T) {
 	eachSDK(t, func(t *testing.T, _ sdk, p *peer) {
 		p.hello(t)
@@ -344,7 +344,7 @@ func TestSDKCancel(t *testing.T) {
 	})
 }
 
-// TestSDKByHand: a worker that somebody runs in a shell says what it is.
+// TestSDKByHand checks that a worker that is run from a shell explains what it is.
 func TestSDKByHand(t *testing.T) {
 	for _, s := range sdks() {
 		t.Run(s.name, func(t *testing.T) {

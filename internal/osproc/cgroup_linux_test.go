@@ -14,8 +14,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// TestDelegatedCgroup: a program that was given a cgroup, as by Delegate=yes of systemd,
-// has each process in a part of it, with its limits.
+// TestDelegatedCgroup checks that a program with a delegated cgroup, as with systemd's Delegate=yes,
+// puts each process in its own child cgroup with its limits.
 func TestDelegatedCgroup(t *testing.T) {
 	const inside = "OSPROC_TEST_CGROUP"
 	if dir := os.Getenv(inside); dir != "" {
@@ -35,7 +35,7 @@ func TestDelegatedCgroup(t *testing.T) {
 		t.Skipf("no cgroup can be made here: %v", err)
 	}
 	defer func() {
-		_ = unix.Rmdir(filepath.Join(dir, mainCgroup)) // the next line says if it is left
+		_ = unix.Rmdir(filepath.Join(dir, mainCgroup)) // the next line reports it if this fails
 		if err := unix.Rmdir(dir); err != nil {
 			t.Errorf("a cgroup is left: %v", err)
 		}
@@ -59,11 +59,12 @@ func TestDelegatedCgroup(t *testing.T) {
 }
 
 func testInCgroup(t *testing.T, dir string) {
-	// hugetlb stands for the others: it is with cgroup v2 where they are still with v1.
+	// Use hugetlb in place of the real controllers, because it is in cgroup v2 even on hosts where
+	// they are still in v1.
 	if err := enableLimits(dir, "hugetlb"); err != nil {
 		t.Errorf("we are in the way: %v", err)
 	}
-	got, err := DelegatedCgroup() // also for a copy of this program, which begins where we are now
+	got, err := DelegatedCgroup() // must also work for a replica, which starts in the cgroup that this program has moved to
 	if err != nil || got != dir {
 		t.Fatalf("got %q, %v, want %q", got, err, dir)
 	}

@@ -97,8 +97,8 @@ func TestTransport(t *testing.T) {
 	}
 }
 
-// TestWriteDeadline: a stopped worker takes what fits into the pipe, and then the
-// write ends at its deadline.
+// TestWriteDeadline checks that a write to a suspended process fills the pipe and then fails at its
+// deadline.
 func TestWriteDeadline(t *testing.T) {
 	h := newHost(t, osproc.Options{})
 	p, _ := shell(t, h, "kill -STOP $$", func(s *osproc.Spec) { s.Transport = osproc.Frames })
@@ -111,8 +111,8 @@ func TestWriteDeadline(t *testing.T) {
 	}
 }
 
-// TestDescriptors: a process has what its Spec gives it and nothing that somebody
-// has left open here, and we keep none of it.
+// TestDescriptors checks that a process inherits only the descriptors in its Spec, and that the Host
+// leaks none.
 func TestDescriptors(t *testing.T) {
 	h := newHost(t, osproc.Options{})
 	leak, err := unix.Dup(1) // not close-on-exec
@@ -151,8 +151,7 @@ func TestDescriptors(t *testing.T) {
 	}
 }
 
-// TestTerminal: a process has no terminal, at which what it runs could ask for a password
-// and be stopped for it.
+// TestTerminal checks that a process has no terminal, where a password prompt would suspend it.
 func TestTerminal(t *testing.T) {
 	h := newHost(t, osproc.Options{})
 	p, l := shell(t, h, `read -r _ _ _ _ group session terminal _ </proc/$$/stat; echo $((group - $$)) $((session - $$)) $terminal`)
@@ -161,8 +160,8 @@ func TestTerminal(t *testing.T) {
 	}
 }
 
-// TestBlockedSignals: whoever has started this program may have blocked signals. A process
-// would never see the one that cancels a task.
+// TestBlockedSignals checks that a process does not inherit signals that this program's parent has
+// blocked. Otherwise it would never see the signal that cancels a task.
 func TestBlockedSignals(t *testing.T) {
 	if portable {
 		t.Skip("only Linux lets us")
@@ -346,7 +345,7 @@ func TestClose(t *testing.T) {
 	}
 }
 
-// TestLogPanic: a panic in Log.Func does not end us, nor stop the process.
+// TestLogPanic checks that a panic in Log.Func neither crashes the program nor blocks the process.
 func TestLogPanic(t *testing.T) {
 	h := newHost(t, osproc.Options{})
 	p := start(t, h, osproc.Spec{
@@ -370,7 +369,7 @@ func TestStat(t *testing.T) {
 		}
 		return s.State == 'S'
 	})
-	if portable { // ps of Linux counts seconds, and no threads
+	if portable { // Linux's ps reports whole seconds, and no thread count
 		s.CPU, s.Threads = s.CPU+time.Second, 1
 	}
 	if s.CPU < 10*time.Millisecond || s.RSS < 100<<10 || s.Threads != 1 {

@@ -17,7 +17,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/osproc"
 )
 
-// roleVariable makes the test binary a program of a test instead.
+// roleVariable makes the test binary act as a helper program instead of running tests.
 const roleVariable = "OSPROC_TEST_ROLE"
 
 func TestMain(m *testing.M) {
@@ -31,10 +31,10 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// patience is how long anything may take on a busy machine.
+// patience is the timeout for every wait. It is long enough for a busy machine.
 const patience = 60 * time.Second
 
-// mark is a variable in the environment of all processes of one test.
+// mark returns an environment variable that identifies all processes of one test.
 func mark(t testing.TB) string {
 	return fmt.Sprintf("OSPROC_TEST=%s.%d", strings.ReplaceAll(t.Name(), "/", "."), os.Getpid())
 }
@@ -83,7 +83,7 @@ func zombies() []int {
 	return found
 }
 
-// eventually polls until ok, which has no event to wait for, says so.
+// eventually polls until ok returns true. It is for conditions that have no event to wait for.
 func eventually(t testing.TB, what string, ok func() bool) {
 	t.Helper()
 	tick := time.NewTicker(time.Millisecond)
@@ -124,7 +124,7 @@ func (l *log) add(line osproc.Line) {
 	}
 }
 
-// wait waits for a line with the text at its start and returns the rest of it.
+// wait waits for a line that begins with start, and returns the rest of it.
 func (l *log) wait(t testing.TB, start string) string {
 	t.Helper()
 	deadline := time.After(patience)
@@ -152,7 +152,7 @@ func (l *log) text() string {
 	for _, line := range l.lines {
 		out = append(out, line.Stream.String()+": "+line.Text)
 	}
-	slices.Sort(out) // of the two streams none is first
+	slices.Sort(out) // the order between stdout and stderr is undefined
 	return strings.Join(out, "\n")
 }
 
@@ -172,7 +172,7 @@ func start(t testing.TB, h *osproc.Host, s osproc.Spec) *osproc.Proc {
 	return p
 }
 
-// shell starts a script whose lines the log gets.
+// shell starts a shell script and collects its output.
 func shell(t testing.TB, h *osproc.Host, script string, more ...func(*osproc.Spec)) (*osproc.Proc, *log) {
 	t.Helper()
 	l := newLog()
@@ -213,8 +213,8 @@ func signals() error {
 	return nil
 }
 
-// play is what the test binary does in a role: it is the program that is killed,
-// or one that loses OS threads.
+// play runs the test binary as a helper program: one that the test kills, or one whose OS threads
+// exit.
 func play(role string) error {
 	if role == "signals" {
 		return signals()
@@ -233,7 +233,7 @@ func play(role string) error {
 		"(setsid sleep 600 &) ; exec sleep 600",
 		"setsid sh -c 'sleep 600 & sleep 600' & exec sleep 600",
 	}
-	if portable { // what has left its group lives on
+	if portable { // in the portable build, descendants that leave the process group survive
 		scripts = append(scripts[:2], scripts[:2]...)
 	}
 	for range 3 {

@@ -2,5 +2,5 @@
 
 package osproc_test
 
-// portable says that Linux does with what POSIX has.
+// portable reports that the tests use the POSIX implementation instead of the Linux one.
 const portable = true

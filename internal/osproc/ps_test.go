@@ -9,7 +9,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// TestParsePS: each system has its own way to write the time.
+// TestParsePS covers the time formats of the different systems.
 func TestParsePS(t *testing.T) {
 	day := time.Date(2026, 12, 1, 9, 5, 7, 0, time.UTC)
 	got := parsePS("    1     0     1 Ss    12345   12:34.56 Tue Dec  1 09:05:07 2026    \n" + // macOS

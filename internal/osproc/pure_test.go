@@ -92,8 +92,8 @@ func TestEnv(t *testing.T) {
 	for want, e := range map[string]Env{
 		"no such file":                     {Secrets: map[string]string{"X": filepath.Join(dir, "none")}},
 		"more than":                        {Secrets: map[string]string{"X": big}},
-		`"A=B" is not a valid name`:                 {Set: map[string]string{"A=B": ""}},
-		`"" is not a valid name`:                    {Set: map[string]string{"": ""}},
+		`"A=B" is not a valid name`:        {Set: map[string]string{"A=B": ""}},
+		`"" is not a valid name`:           {Set: map[string]string{"": ""}},
 		"X: the value contains a NUL byte": {Set: map[string]string{"X": "hunter2\x00"}},
 	} {
 		_, err := e.Build()
@@ -132,8 +132,7 @@ func TestSink(t *testing.T) {
 	}
 }
 
-// TestLines: whatever the pieces in which it arrives, a log is divided at its
-// line feeds.
+// TestLines checks that output is split at line feeds, however it is divided into reads.
 func TestLines(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		text := rapid.SliceOf(rapid.SampledFrom([]byte("ab\n\xff"))).Draw(t, "text")
@@ -211,7 +210,8 @@ func TestValidate(t *testing.T) {
 	}
 }
 
-// TestSelf: measured once a second at most, and what was used since the time before.
+// TestSelf checks that usage is measured at most once a second, and that CPU covers the time since
+// the previous measurement.
 func TestSelf(t *testing.T) {
 	var s Self
 	at, reads := time.Unix(0, 0), 0

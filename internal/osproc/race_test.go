@@ -2,5 +2,5 @@
 
 package osproc_test
 
-// raceEnabled says that the race detector is on: it allocates.
+// raceEnabled reports whether the race detector is on, which causes extra allocations.
 const raceEnabled = true

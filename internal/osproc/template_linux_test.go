@@ -14,7 +14,8 @@ import (
 	"github.com/magne-actors/magne-actors/internal/osproc"
 )
 
-// sharing is a program that leaves a template, says what it is, and does what its OWN says.
+// sharing is a program that creates a template, prints whether it was forked, and runs the command in
+// its OWN variable.
 const sharing = `
 import os, subprocess, sys, time
 import shared
@@ -27,7 +28,7 @@ print("up", flush=True)
 time.sleep(600)
 `
 
-// sharer returns the Spec of such a program and the file of its module.
+// sharer returns a function that starts the program sharing, and the file of its module.
 func sharer(t *testing.T) (begin func(own string) (*osproc.Proc, *log), module string) {
 	t.Helper()
 	sdk, err := filepath.Abs("../../sdk/python")
@@ -50,8 +51,8 @@ func sharer(t *testing.T) (begin func(own string) (*osproc.Proc, *log), module s
 	}, module
 }
 
-// TestTemplate: a copy is a process like any other. Its parent are we, its exit is known, and what
-// it has started dies with it.
+// TestTemplate checks that a forked process behaves like any other: this program is its parent, its
+// exit is reported, and its descendants are killed with it.
 func TestTemplate(t *testing.T) {
 	begin, _ := sharer(t)
 	first, l := begin("stay")
@@ -78,13 +79,14 @@ func TestTemplate(t *testing.T) {
 	first.Kill()
 	wait(t, first)
 	last, l := begin("exit")
-	l.wait(t, "copy") // of a template that was kept
+	l.wait(t, "copy") // forked from the retained template
 	wait(t, last)
 	release()
 	eventually(t, "the template ends with the last process", func() bool { return len(alive(mark(t))) == 0 })
 }
 
-// TestTemplateIsReplaced: whoever starts a process gets the program as it is.
+// TestTemplateIsReplaced checks that a new process runs the current code, not that of an outdated
+// template.
 func TestTemplateIsReplaced(t *testing.T) {
 	begin, module := sharer(t)
 	first, l := begin("stay")
@@ -119,7 +121,8 @@ func TestTemplateIsReplaced(t *testing.T) {
 	}
 }
 
-// TestTemplateThatNeverComes: who waits for it starts as soon as that is clear.
+// TestTemplateThatNeverComes checks that a waiting Start proceeds as soon as it is clear that there
+// will be no template.
 func TestTemplateThatNeverComes(t *testing.T) {
 	for name, script := range map[string]string{"fails": "exit 1", "begins": "exec sleep 600"} {
 		t.Run(name, func(t *testing.T) {

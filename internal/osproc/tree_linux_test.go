@@ -23,7 +23,7 @@ import (
 // seeded makes the random choices of the tests.
 var seeded = testenv.Rand()
 
-// families are ways to get out of a process group.
+// families returns scripts whose descendants escape the process group in different ways.
 func families() map[string]string {
 	all := map[string]string{
 		"children":             "sleep 600 & sleep 600 & echo up; wait",
@@ -34,14 +34,13 @@ func families() map[string]string {
 		"ignores every signal": "trap '' TERM HUP INT; (trap '' TERM HUP INT; setsid sh -c 'while :; do sleep 1; done') & echo up; wait",
 		"leader gone":          "setsid sleep 600 & sleep 600 & echo up; read x <&3",
 	}
-	if portable { // whose parent was gone before anybody looked
+	if portable { // the portable build cannot find a descendant whose parent exited before ps ran
 		delete(all, "double fork")
 	}
 	return all
 }
 
-// TestTree: after a kill nothing of a process is left, whatever it has started:
-// RoadRunner and go-plugin leave the grandchildren.
+// TestTree checks that killing a process also kills all its descendants, including grandchildren.
 func TestTree(t *testing.T) {
 	for _, scope := range []osproc.Scope{osproc.ScopeGroup, osproc.ScopeCgroup} {
 		o := osproc.Options{}
@@ -83,8 +82,8 @@ func TestTree(t *testing.T) {
 	}
 }
 
-// unmarked finds children of ours in the group of a dead leader, and sleeps that
-// are orphans of it: no other test of this binary starts one without a mark.
+// unmarked finds this program's children in the group of an exited leader, and orphaned sleep
+// processes. No other test starts one without a mark.
 func unmarked(t *testing.T, pgrp int) []string {
 	t.Helper()
 	var found []string
@@ -97,8 +96,8 @@ func unmarked(t *testing.T, pgrp int) []string {
 	return found
 }
 
-// TestChains: processes that are killed while each of them starts the next one leave
-// no zombie, though one may become ours at the moment that we look.
+// TestChains kills a chain of processes in which each starts the next. No zombie may remain, even if
+// a process is reparented during a scan.
 func TestChains(t *testing.T) {
 	h := newHost(t, osproc.Options{NoGuard: true})
 	const chain = `sh -c 'sh -c "(sh -c \"true; true\"; true); (true); true"; (true); true'; true`
@@ -112,7 +111,7 @@ func TestChains(t *testing.T) {
 					return
 				}
 				eventually(t, "it is at work", func() bool { return seeded.IntN(4) == 0 })
-				if err := p.Signal(syscall.SIGKILL); err != nil { // alone: the others follow while they are looked for
+				if err := p.Signal(syscall.SIGKILL); err != nil { // kill only the first, so that the others are still being started during the sweep
 					t.Error(err)
 				}
 				<-p.Done()
@@ -169,8 +168,8 @@ func TestScopeProcess(t *testing.T) {
 	eventually(t, "it is reaped", func() bool { return syscall.Kill(pid, 0) != nil })
 }
 
-// TestKilledSupervisor: kill -9 of the program leaves nothing of its processes
-// after a second, neither children nor setsid grandchildren.
+// TestKilledSupervisor checks that a second after kill -9 of the program, none of its children or
+// setsid grandchildren is left.
 func TestKilledSupervisor(t *testing.T) {
 	self, err := os.Executable()
 	if err != nil {
@@ -201,18 +200,18 @@ func TestKilledSupervisor(t *testing.T) {
 	eventually(t, "all dead", func() bool { return len(alive(mark(t))) == 0 })
 	t.Logf("%d processes were gone after %v", before, time.Since(killed))
 	eventually(t, "the guard to end", func() bool {
-		for _, pid := range zombies() { // we are the subreaper of all that
+		for _, pid := range zombies() { // the test process is their subreaper
 			_, _ = syscall.Wait4(pid, nil, syscall.WNOHANG, nil)
 		}
 		return len(children()) == 0
 	})
 }
 
-// TestThreads: 200 processes do not take 200 OS threads, three goroutines each,
-// and leave nothing of either.
+// TestThreads checks that 200 processes use three goroutines each but not 200 OS threads, and leak
+// neither.
 func TestThreads(t *testing.T) {
 	h := newHost(t, osproc.Options{})
-	wait(t, start(t, h, osproc.Spec{Command: []string{"true"}})) // Go has a goroutine for signals from then on
+	wait(t, start(t, h, osproc.Spec{Command: []string{"true"}})) // the first start makes Go create its goroutine for signals
 	goroutines := runtime.NumGoroutine()
 	var procs []*osproc.Proc
 	for range 200 {
@@ -248,8 +247,8 @@ func TestThreads(t *testing.T) {
 	}
 }
 
-// TestThreadChurn: processes survive the end of OS threads, which is what
-// PDEATHSIG is about. Goroutines that end with a locked thread end the thread.
+// TestThreadChurn checks that processes survive when OS threads exit, which could trigger PDEATHSIG.
+// A goroutine that ends while locked to its thread ends that thread.
 func TestThreadChurn(t *testing.T) {
 	h := newHost(t, osproc.Options{})
 	var procs []*osproc.Proc
@@ -288,7 +287,7 @@ func TestThreadChurn(t *testing.T) {
 	}
 }
 
-// guards are our children that are guards.
+// guards returns the PIDs of this program's guard processes.
 func guards() []int {
 	var found []int
 	for pid, line := range children() {
@@ -314,7 +313,7 @@ func TestGuardReplaced(t *testing.T) {
 	h := newHost(t, osproc.Options{})
 	p, _ := shell(t, h, "exec sleep 600")
 	var first []int
-	eventually(t, "a guard", func() bool { first = guards(); return len(first) == 1 }) // its exec may go on
+	eventually(t, "a guard", func() bool { first = guards(); return len(first) == 1 }) // its exec may not have finished yet
 	if err := syscall.Kill(first[0], syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
@@ -327,8 +326,8 @@ func TestGuardReplaced(t *testing.T) {
 	wait(t, q)
 }
 
-// TestStrays: what a process has left behind is reaped when it dies, although the process
-// lives on; a child that the program has started in another way is not.
+// TestStrays checks that an orphaned descendant is reaped when it exits while its ancestor still
+// runs, and that a child that the Host did not start is not reaped.
 func TestStrays(t *testing.T) {
 	for name, c := range map[string]struct {
 		options osproc.Options

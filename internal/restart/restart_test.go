@@ -197,7 +197,7 @@ func TestDelayNeverShrinksFromAttemptToAttempt(t *testing.T) {
 	})
 }
 
-// The series starts over exactly when the last life was as long as ResetAfter.
+// The backoff resets exactly when the last uptime was at least ResetAfter.
 func TestSeriesStartsOverAfterALongLifeOnly(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		reset := time.Duration(rapid.IntRange(1, 10).Draw(t, "reset"))
@@ -220,8 +220,8 @@ func TestSeriesStartsOverAfterALongLifeOnly(t *testing.T) {
 	})
 }
 
-// A breaker is open exactly after as many failures in a row as trip it, and then
-// allows a start only when no other is under way.
+// A breaker opens after exactly Trip consecutive failures, and then allows a start only when no other
+// is in progress.
 func TestBreakerAllowsOneAtATimeAfterFailuresInARow(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		b := restart.Breaker{Limit: rapid.IntRange(-1, 5).Draw(t, "limit"), Trip: rapid.IntRange(-1, 4).Draw(t, "trip")}

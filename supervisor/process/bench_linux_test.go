@@ -11,7 +11,7 @@ import (
 	"github.com/magne-actors/magne-actors/supervisor/process"
 )
 
-// One task there and back, through a worker in Go.
+// BenchmarkSlotRun measures the round trip of one task through a Go worker.
 func BenchmarkSlotRun(b *testing.B) {
 	for _, pipeline := range []int{1, 8} {
 		b.Run("pipeline="+strconv.Itoa(pipeline), func(b *testing.B) {
@@ -45,7 +45,7 @@ func BenchmarkSlotRun(b *testing.B) {
 	}
 }
 
-// What a sample of a worker costs: one each second.
+// BenchmarkSample measures the cost of sampling a worker's usage, which happens once a second.
 func BenchmarkSample(b *testing.B) {
 	host, err := process.NewHost(process.HostOptions{})
 	if err != nil {
@@ -64,8 +64,8 @@ func BenchmarkSample(b *testing.B) {
 	}
 }
 
-// A rolling replacement of all slots while one of them runs a task of 4 s: the
-// longest wait of short tasks on the others.
+// BenchmarkReplaceBesideALongTask replaces all slots in turn while one of them runs a 4 s task, and
+// reports the longest wait of short tasks on the others.
 func BenchmarkReplaceBesideALongTask(b *testing.B) {
 	o := options("worker")
 	g := newRig(b, rigOptions{slots: 4, options: o})
@@ -93,7 +93,7 @@ func BenchmarkReplaceBesideALongTask(b *testing.B) {
 			default:
 			}
 			began := time.Now()
-			for { // what a pool does with a refused task: another slot
+			for { // like a pool, offer a rejected task to another slot
 				err := g.slots[1+n%3].Run(context.Background(), message("ok"))
 				if err == nil {
 					break

@@ -17,8 +17,8 @@ import (
 	"github.com/magne-actors/magne-actors/supervisor/process"
 )
 
-// Workers are killed at random, by somebody else, while they run thousands of
-// tasks. Every task is done in the end, and nothing is left.
+// Workers are killed at random from outside while they run thousands of tasks. Every task must
+// complete, and nothing may leak.
 func TestChaos(t *testing.T) {
 	const tasks = 5000
 	descriptorsBefore, threadsBefore := descriptors(t), threads(t)
@@ -70,7 +70,7 @@ func TestChaos(t *testing.T) {
 			}
 		})
 	}
-	wg.Go(func() { // the killer comes after every so many tasks, so that some get done
+	wg.Go(func() { // kill only after a number of tasks, so that there is progress
 		random := rand.New(rand.NewPCG(1, 2))
 		for {
 			select {
@@ -127,7 +127,7 @@ func threads(t *testing.T) int {
 	return len(list)
 }
 
-// zombies are our dead children that nobody has reaped.
+// zombies returns this program's children that have exited but were not reaped.
 func zombies(t *testing.T) []string {
 	t.Helper()
 	var found []string

@@ -14,7 +14,7 @@ import (
 	"github.com/magne-actors/magne-actors/task"
 )
 
-// A worker in shell: it says hello, and that each task is done.
+// script is a minimal worker in shell. It sends a hello frame and replies ok to every task.
 const script = `
 printf '{"t":"hello","proto":1,"tasks":["greet"]}\n' >&4
 while IFS= read -r line <&3; do

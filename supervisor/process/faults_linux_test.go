@@ -21,15 +21,14 @@ import (
 	"github.com/magne-actors/magne-actors/task"
 )
 
-// What a worker can do wrong with a task. Each time the task gets its answer, the
-// process is dead with all that it has started, and the slot has another one that
-// works.
+// A worker misbehaves in various ways during a task. Each time, Run must return, the process and its
+// descendants must be gone, and the slot must have a new process that works.
 func TestFaultsInATask(t *testing.T) {
 	before := descriptors(t)
 	for _, tt := range []struct {
 		task string
-		why  string // of the LostError; "": the task is done
-		text string // in the error
+		why  string // expected LostError.Why; "" if the task succeeds
+		text string // expected in the error
 		soon func(*process.Options)
 	}{
 		{task: "garbage", why: process.WhyProtocol, text: `what is this`},
@@ -97,7 +96,7 @@ func TestFaultsInATask(t *testing.T) {
 
 func hardTimeout(o *process.Options) { o.Timeout.Hard = 200 * time.Millisecond }
 
-// marked are the living processes with a variable in their environment.
+// marked returns the running processes that have the variable in their environment.
 func marked(variable string) []string {
 	var found []string
 	dirs, _ := filepath.Glob("/proc/[0-9]*")
@@ -111,7 +110,7 @@ func marked(variable string) []string {
 	return found
 }
 
-// What does not reach the worker at all.
+// A task that is too large for a frame never reaches the worker.
 func TestATaskThatDoesNotFit(t *testing.T) {
 	o := options("worker")
 	o.MaxBody = 1000
@@ -136,7 +135,8 @@ func TestATaskThatDoesNotFit(t *testing.T) {
 	}
 }
 
-// A worker that exits after its reply: the next task is in its pipe, and was not begun.
+// If a worker exits after a reply while the next task is unread in its pipe, that task counts as not
+// started.
 func TestAnUnreadTask(t *testing.T) {
 	o := options("several")
 	o.Concurrency = 2
@@ -153,8 +153,8 @@ func TestAnUnreadTask(t *testing.T) {
 	}
 }
 
-// This program has no descriptor left for a process: it is started when there is one again,
-// and nobody is to blame.
+// If this program has no descriptors left, the start is retried until it has, and that does not count
+// as a failure.
 func TestNoDescriptors(t *testing.T) {
 	log := newLogBuffer()
 	o := options("worker")
@@ -190,8 +190,8 @@ func TestNoDescriptors(t *testing.T) {
 	}
 }
 
-// A worker that reads nothing: what was written to it when its pipe was full is
-// lost after the write timeout, and not after the hard one.
+// A worker that does not read its full pipe is stopped after the write timeout, without waiting for
+// the hard timeout.
 func TestASlowReader(t *testing.T) {
 	o := options("deaf")
 	o.WriteTimeout = 100 * time.Millisecond
@@ -204,7 +204,7 @@ func TestASlowReader(t *testing.T) {
 	}
 }
 
-// An idle worker that does not answer pings.
+// An idle worker that does not reply to pings is stopped.
 func TestADeafWorker(t *testing.T) {
 	o := options("deaf")
 	o.PingInterval = 50 * time.Millisecond

@@ -8,8 +8,8 @@ import (
 	"github.com/magne-actors/magne-actors/internal/mwp"
 )
 
-// A task costs about the same however many others its worker runs. If it did not, the slot
-// would fall behind a worker with thousands of them, and take it for hung.
+// The cost of a task should not depend on how many others its worker runs. Otherwise the slot would
+// fall behind a worker with thousands of tasks, and mistake it for hung.
 func BenchmarkTaskBesideOthers(b *testing.B) {
 	for _, others := range []int{10, 10_000} {
 		n := others + 1

@@ -13,32 +13,31 @@ import (
 	"github.com/magne-actors/magne-actors/internal/osproc"
 )
 
-// slotWorld is a model of what a machine drives: it carries out the effects, keeps
-// its own books of what lives and of who has which task, and fails the test when
-// an effect breaks a promise.
+// slotWorld simulates the processes of a slot's machine. It carries out the effects, tracks which
+// processes run and which tasks they hold, and fails the test if an effect violates a guarantee.
 type slotWorld struct {
 	t        *rapid.T
 	m        *machine
 	opts     *Options
 	now      time.Time
-	procs    []*modelProc // that live, the oldest first
+	procs    []*modelProc // running processes, oldest first
 	calls    []*modelCall
-	requests map[*request]int // replies
+	requests map[*request]int // number of replies to each request
 	asked    []*request
-	heads    []*call // the oldest ones before the event
+	heads    []*call // the longest-running tasks before the current event
 	current  int
 	capacity Capacity
 	draining bool
 	quit     bool
 }
 
-// modelProc is a process, in the order in which it can be.
+// modelProc is the simulated state of one process.
 type modelProc struct {
 	key               int
 	spawned, hello    bool
 	drained           bool     // it was told to finish
 	dumped, term, end bool     // TERM was sent, KILL was
-	closed            bool     // its pipe
+	closed            bool     // its pipe is closed
 	slots             int      // tasks that it runs concurrently
 	packets           bool     // tasks can be taken back from its pipe
 	taking            []uint64 // for each request to take back: the last task that was written before it
@@ -48,7 +47,7 @@ type modelProc struct {
 
 type modelCall struct {
 	*call
-	proc    int // 0: none has it
+	proc    int // key of the process that has it, or 0
 	answers int
 	revoked bool
 }
@@ -122,7 +121,7 @@ func (w *slotWorld) proc(key int) *modelProc {
 	return nil
 }
 
-// alive is a process that an effect may be about.
+// alive returns the process that an effect refers to, which must be running.
 func (w *slotWorld) alive(key int, e effect) *modelProc {
 	p := w.proc(key)
 	if p == nil {
@@ -261,7 +260,7 @@ func (w *slotWorld) answer(e effResult) {
 	p.open = slices.Delete(p.open, i, i+1)
 }
 
-// step is one thing that can happen.
+// step makes one random thing happen.
 func (w *slotWorld) step() {
 	pick := func(ps []*modelProc) *modelProc { return rapid.SampledFrom(ps).Draw(w.t, "worker") }
 	switch n := rapid.IntRange(0, 99).Draw(w.t, "event"); {
@@ -317,7 +316,7 @@ func (w *slotWorld) checkQueues() {
 	}
 }
 
-// pass lets the time pass, from one timer to the next.
+// pass advances the time, firing each timer on the way.
 func (w *slotWorld) pass(d time.Duration) {
 	for end := w.now.Add(d); ; {
 		at := w.m.wake()
@@ -335,7 +334,7 @@ func (w *slotWorld) drain() {
 	w.feed(evDrain{})
 }
 
-// worker has a process do something that it can.
+// worker makes a process take a random action that is possible in its state.
 func (w *slotWorld) worker(p *modelProc) {
 	frame := func(f mwp.Frame) { w.feed(evFrame{p.key, &f}) }
 	if !p.spawned {
@@ -387,7 +386,7 @@ func (w *slotWorld) worker(p *modelProc) {
 	}
 }
 
-// finish drains the slot. Processes that hear of their end by a signal die.
+// finish drains the slot. Processes that are sent SIGTERM or SIGKILL exit.
 func (w *slotWorld) finish() {
 	if !w.draining {
 		w.drain()
@@ -415,8 +414,8 @@ func (w *slotWorld) finish() {
 	}
 }
 
-// Each task gets exactly one answer, a worker has never more than it may, and
-// never one that it must not have, whatever happens in whatever order.
+// For any sequence of events, each task gets exactly one result, and a worker never gets too many
+// tasks or one that it must not have.
 func TestMachineProperties(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := newSlotWorld(t)

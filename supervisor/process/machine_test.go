@@ -17,8 +17,8 @@ import (
 	"github.com/magne-actors/magne-actors/task"
 )
 
-// The files hold one machine each time "new" is called and then feed it events,
-// one a line; the output is the effects that each of them leads to.
+// In the test files, "new" creates a machine and each following line is an event. The expected output
+// is the effects that each event causes.
 func TestMachine(t *testing.T) {
 	datadriven.Walk(t, "testdata/machine", func(t *testing.T, path string) {
 		var g *golden
@@ -48,7 +48,7 @@ type golden struct {
 	calls map[string]*call
 	reqs  map[string]*request
 	opts  *Options
-	waits time.Duration // of every worker, for a processor
+	waits time.Duration // how long every worker has waited for a CPU
 
 	capacity Capacity // as last reported
 }
@@ -167,7 +167,7 @@ func (g *golden) offer(t *testing.T, arg string) string {
 	return g.on(evRun{c})
 }
 
-// wait lets the time pass, from one timer to the next.
+// wait advances the time, firing each timer on the way.
 func (g *golden) wait(d time.Duration) string {
 	end := g.now.Add(d)
 	var out []string
@@ -288,7 +288,8 @@ func (g *golden) on(ev event) string {
 	return strings.Join(out, "; ")
 }
 
-// format leaves out what the tests of the driver see to: samples and who is head.
+// format describes an effect. It omits those that the actor's tests cover: samples, and which task is
+// the longest-running.
 func (g *golden) format(e effect) string {
 	switch e := e.(type) {
 	case effSpawn:

@@ -19,7 +19,8 @@ import (
 	"github.com/magne-actors/magne-actors/task"
 )
 
-// roleVariable makes the test binary a worker of a test instead; see roles.
+// roleVariable makes the test binary act as a worker instead of running tests; see
+// roles_linux_test.go.
 const roleVariable = "PROCESS_TEST_ROLE"
 
 func TestMain(m *testing.M) {
@@ -33,18 +34,18 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m)
 }
 
-// patience is how long anything may take on a busy machine.
+// patience is the timeout for every wait. It is long enough for a busy machine.
 const patience = 60 * time.Second
 
-// rig is a pool of slots below a supervisor, without the rest of a program.
+// rig is a pool of slots under a supervisor, without the rest of the runtime.
 type rig struct {
 	t     testing.TB
 	sys   *supervisor.System
 	host  *process.Host
 	slots []*process.Slot
 	able  []atomic.Bool
-	note  chan struct{} // something changed: ask again
-	stop  func() error  // and wait; may be called twice
+	note  chan struct{} // signals that something has changed
+	stop  func() error  // stops the tree and waits for it; may be called twice
 }
 
 type rigOptions struct {
@@ -53,7 +54,7 @@ type rigOptions struct {
 	options process.Options
 }
 
-// options are those of a pool whose workers play a role.
+// options returns the options for a pool whose workers are the test binary in the given role.
 func options(role string, args ...string) process.Options {
 	return process.Options{
 		Pool: "mail",
@@ -134,8 +135,8 @@ func (g *rig) changed() {
 	}
 }
 
-// await blocks until something is so. It is asked at every event, and now and
-// then for what no event tells of.
+// await blocks until so returns true. It checks after every event, and also periodically, for changes
+// that cause no event.
 func (g *rig) await(what string, so func() bool) {
 	g.t.Helper()
 	late := time.After(patience)
@@ -185,7 +186,7 @@ func (g *rig) do(name string, args ...string) error {
 	return g.slots[0].Run(context.Background(), message(name, args...))
 }
 
-// persist runs a task in the first slot when that can take one.
+// persist runs a task in the first slot, retrying until the slot accepts it.
 func (g *rig) persist(name string, args ...string) error {
 	g.t.Helper()
 	for {

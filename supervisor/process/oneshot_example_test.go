@@ -9,8 +9,7 @@ import (
 	"github.com/magne-actors/magne-actors/task"
 )
 
-// A shell script is a worker: a process for each task, whose exit status is the
-// verdict.
+// A shell script as a worker: each task gets its own process, whose exit status is the outcome.
 func ExampleOneshot() {
 	host, err := process.NewHost(process.HostOptions{})
 	if errors.Is(err, process.ErrNotSupported) {

@@ -20,7 +20,7 @@ import (
 	"github.com/magne-actors/magne-actors/task"
 )
 
-// oneshotPatience is how long anything may take on a busy machine.
+// oneshotPatience is the timeout for every wait. It is long enough for a busy machine.
 const oneshotPatience = 60 * time.Second
 
 // logBuffer is a log that a test reads while others write.
@@ -157,12 +157,12 @@ func TestOneshotEmptyMessage(t *testing.T) {
 	}
 }
 
-// TestOneshotVerdict: the exit status decides.
+// TestOneshotVerdict checks that the exit status determines the outcome.
 func TestOneshotVerdict(t *testing.T) {
 	for _, tt := range []struct {
 		script string
 		kind   task.Kind
-		err    string // the start of it
+		err    string // expected prefix of the error
 		lost   bool
 	}{
 		{"exit 0", task.KindDone, "", false},
@@ -192,8 +192,8 @@ func TestOneshotVerdict(t *testing.T) {
 	}
 }
 
-// TestOneshotPipes: a process that reads nothing, writes more than is kept, or
-// closes its pipes is none the worse for it.
+// TestOneshotPipes checks that a process may ignore its input, write more than MaxResult, or close
+// its pipes.
 func TestOneshotPipes(t *testing.T) {
 	big := json.RawMessage(`["` + strings.Repeat("x", 1<<20) + `"]`)
 	for _, script := range []string{
@@ -256,8 +256,8 @@ func TestOneshotRate(t *testing.T) {
 	}
 }
 
-// counted is how many lines, or frames, of a process are in the log, and how many of them
-// it says were left out.
+// counted returns how many lines or frames of a process are in the log, and how many the log reports
+// as dropped.
 func counted(records []map[string]any, what string) (logged, left int) {
 	for _, r := range records {
 		switch n, ok := r[what].(float64); {
@@ -270,8 +270,8 @@ func counted(records []map[string]any, what string) (logged, left int) {
 	return logged, left
 }
 
-// TestOneshotTimeout: TERM at the soft timeout, KILL at the hard one, for the
-// whole tree.
+// TestOneshotTimeout checks that the process and its descendants get SIGTERM at the soft timeout and
+// SIGKILL at the hard one.
 func TestOneshotTimeout(t *testing.T) {
 	const ms = time.Millisecond
 	for _, tt := range []struct {
@@ -302,8 +302,7 @@ func TestOneshotTimeout(t *testing.T) {
 	}
 }
 
-// scale makes a short timeout one that a shell on a busy machine has set its
-// traps in.
+// scale lengthens a short timeout so that a shell on a busy machine has time to set its traps.
 func scale(d time.Duration) time.Duration {
 	if d < time.Hour {
 		return d * 10
@@ -349,7 +348,7 @@ func TestOneshotNotStarted(t *testing.T) {
 	s, _ := oneshot(t, "exit 0")
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	// Either the process is never started, or TERM ends it or it was quicker.
+	// The process may never start, be stopped by SIGTERM, or finish first.
 	err := s.Run(ctx, &task.Message{Name: "x", Attempt: 1})
 	if err != nil && !errors.Is(err, process.ErrNotStarted) && !errors.Is(err, context.Canceled) {
 		t.Errorf("got %v", err)
@@ -374,7 +373,8 @@ func TestOneshotNotStarted(t *testing.T) {
 	}
 }
 
-// TestOneshotMany: many at once; afterwards nothing is left and the counts are right.
+// TestOneshotMany runs many tasks concurrently, and checks that nothing leaks and that the counters
+// are right.
 func TestOneshotMany(t *testing.T) {
 	s, _ := oneshot(t, `exit $(($MAGNE_TASK_ID % 2))`)
 	before := descriptors(t)

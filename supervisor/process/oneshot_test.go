@@ -104,7 +104,7 @@ func TestLastLines(t *testing.T) {
 	}
 }
 
-// TestRedactor: whatever the secrets and the text, none of them is left.
+// TestRedactor checks, for arbitrary secrets and text, that no secret remains.
 func TestRedactor(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		secrets := rapid.SliceOfN(rapid.StringMatching(`[a-c"\n]{2,6}`), 1, 4).Draw(t, "secrets")
@@ -164,8 +164,8 @@ func TestReadLine(t *testing.T) {
 	}
 }
 
-// TestLeftOutIsSaidOnceASecond: a process that floods its log does not have half of
-// what is let through be about what is not, and nothing of it goes uncounted.
+// TestLeftOutIsSaidOnceASecond checks that dropped lines are reported at most once a second, so that
+// the warnings do not flood the log themselves, and that every dropped line is counted.
 func TestLeftOutIsSaidOnceASecond(t *testing.T) {
 	var buf bytes.Buffer
 	l := newLineLog(slog.New(slog.NewJSONHandler(&buf, nil)), newRedactor(nil), ParseAuto)

@@ -11,7 +11,8 @@ import (
 	"github.com/magne-actors/magne-actors/task"
 )
 
-// TestPublished: a worker that knows the format of the publishers gets all but the body.
+// TestPublished checks that a worker that decodes messages itself gets all their properties and
+// headers.
 func TestPublished(t *testing.T) {
 	m := &task.Message{Redelivered: true, Published: &task.Raw{
 		ContentType: "application/json", MessageID: `a"b`,

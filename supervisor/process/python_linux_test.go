@@ -78,8 +78,8 @@ worker.run()
 	}
 }
 
-// TestTakenBack: what waits in the pipe behind a task that takes long is handed back, and the
-// worker runs on.
+// TestTakenBack checks that tasks that wait in the pipe behind a slow task are returned to their
+// callers, and that the worker keeps running.
 func TestTakenBack(t *testing.T) {
 	testenv.Program(t, "python3")
 	sdk, err := filepath.Abs("../../sdk/python")

@@ -30,7 +30,7 @@ func TestQueuedTasksCannotFillThePipe(t *testing.T) {
 	}
 }
 
-// A frame is large by its size in the pipe, whichever part of the message has made it so.
+// Whether a frame is large depends on its total size in the pipe, not only on its body.
 func TestLargeFrames(t *testing.T) {
 	for name, with := range map[string]func(text string) *task.Message{
 		"argument": func(text string) *task.Message { return &task.Message{Args: []byte(`["` + text + `"]`)} },

@@ -10,8 +10,8 @@ import (
 	"github.com/magne-actors/magne-actors/internal/osproc"
 )
 
-// A secret that a process logs as JSON is not shown, whatever its encoder escapes:
-// letters beyond ASCII, the slash, < and >, or what nobody needs to.
+// A secret in a JSON log line is redacted whatever the encoder escapes: non-ASCII letters, the slash,
+// < and >, or every character.
 func TestSecretsInJSON(t *testing.T) {
 	for _, secret := range []string{"pässwört-geheim", "amqp://me:geheim@host/v", `a"b<c>&geheim`, "geheim\U0001F511"} {
 		redact := newRedactor([]string{secret})
@@ -36,7 +36,7 @@ func TestSecretsInJSON(t *testing.T) {
 	}
 }
 
-// logged is what becomes of a line in the log.
+// logged returns the text that is logged for a line.
 func logged(redact *redactor, line string) string {
 	var b bytes.Buffer
 	l := newLineLog(slog.New(slog.NewTextHandler(&b, nil)), redact, ParseAuto)

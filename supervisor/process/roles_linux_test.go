@@ -17,7 +17,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/mwp"
 )
 
-// play makes this process a worker, which is as good or as bad as its role says.
+// play runs this process as a worker, which behaves or misbehaves according to its role.
 func play(role string) error {
 	w := &badWorker{faults: faults(), in: os.NewFile(mwp.FdIn, "in"), out: os.NewFile(mwp.FdOut, "out")}
 	w.w = mwp.NewWriter(w.out, mwp.Limits{})
@@ -42,11 +42,11 @@ func play(role string) error {
 	case "dies at import":
 		w.say(mwp.Frame{Type: mwp.Step, Message: "import"})
 		fmt.Fprintln(os.Stderr, "ImportError: smtplib2")
-		syscall.Exit(1) // os.Exit has a last word with -cover
+		syscall.Exit(1) // os.Exit would print an extra line with -cover
 	case "dies after hello":
 		w.say(hello)
 		os.Exit(3)
-	case "deaf": // it reads nothing any more
+	case "deaf": // it stops reading its pipe
 		w.say(hello)
 		select {}
 	case "early bye":
@@ -63,7 +63,7 @@ func play(role string) error {
 	return w.serve()
 }
 
-// badWorker does to the protocol what the names of its tasks say.
+// badWorker violates the protocol in the way that each task's name describes.
 type badWorker struct {
 	in, out  *os.File
 	w        *mwp.Writer
@@ -149,7 +149,7 @@ func grow() {
 	}
 }
 
-// faults are what tasks do wrong.
+// faults maps task names to ways of misbehaving.
 func faults() map[string]func(w *badWorker, ok mwp.Frame) {
 	hang := func() { select {} }
 	raw := func(text string) func(*badWorker, mwp.Frame) {
@@ -196,7 +196,7 @@ func faults() map[string]func(w *badWorker, ok mwp.Frame) {
 		"stops": func(*badWorker, mwp.Frame) { _ = syscall.Kill(os.Getpid(), syscall.SIGSTOP) },
 		"dies":  func(*badWorker, mwp.Frame) { _ = syscall.Kill(os.Getpid(), syscall.SIGKILL); hang() },
 		"exits": func(*badWorker, mwp.Frame) { os.Exit(0) },
-		"is done and exits": func(w *badWorker, ok mwp.Frame) { // when the next task is there
+		"is done and exits": func(w *badWorker, ok mwp.Frame) { // exits once the next task is in its pipe
 			w.say(mwp.Frame{Type: mwp.Progress, ID: ok.ID, Message: "it is read"})
 			for n := 0; n == 0; n, _ = unix.IoctlGetInt(mwp.FdIn, unix.TIOCINQ) {
 				runtime.Gosched()

@@ -20,7 +20,7 @@ import (
 	"github.com/magne-actors/magne-actors/task"
 )
 
-// parks is the supervisor of a pool as magne.yaml has it by default.
+// parks returns the supervisor Spec that a pool in magne.yaml gets by default.
 func parks() supervisor.Spec {
 	return supervisor.Spec{
 		Intensity: 5, Period: time.Minute, OnExhausted: supervisor.Park,
@@ -33,8 +33,7 @@ func (g *rig) parked() bool {
 	return n != nil && n.State == "failed" && n.Detail == "parked"
 }
 
-// A worker that dies right after its handshake: RoadRunner starts it 66 times in 3
-// seconds.
+// A worker that dies right after its handshake must not be restarted in a tight loop.
 func TestACrashLoopIsBounded(t *testing.T) {
 	g := newRig(t, rigOptions{options: options("dies after hello"), spec: parks()})
 	began := time.Now()
@@ -62,7 +61,7 @@ func TestWorkersThatDoNotGetReady(t *testing.T) {
 		role   string
 		why    string
 		text   string
-		spawns int64 // 1: parked at once
+		spawns int64 // expected number of starts; 1 means that the pool is parked immediately
 	}{
 		{"too old", process.WhyStart, "version 99 of the protocol", 1},
 		{"knows nothing", process.WhyStart, `does not define the tasks "ok"`, 1},
@@ -105,8 +104,8 @@ func TestACommandThatDoesNotExist(t *testing.T) {
 	}
 }
 
-// A death under a task that was not the first is the task's affair: there is a new
-// process at once, and the supervisor counts nothing.
+// If a worker dies after it has completed a task, it is replaced immediately and the supervisor
+// counts no restart.
 func TestADeathAfterATaskIsNotCounted(t *testing.T) {
 	spec := parks()
 	spec.Intensity = 1
@@ -235,7 +234,7 @@ func TestRecycleAndReplace(t *testing.T) {
 		t.Errorf("the slow one: got %v", err)
 	}
 
-	// One that does not get ready changes nothing.
+	// A replacement that never becomes ready changes nothing.
 	pid := g.pid()
 	bad := options("too old")
 	bad.Host = g.host
@@ -253,7 +252,7 @@ func TestRecycleAndReplace(t *testing.T) {
 		t.Errorf("after it: got %v, and another process: %v", err, g.pid() != pid)
 	}
 
-	// A good one has the new environment, and so have those after it.
+	// A successful replacement has the new environment, and so do later processes.
 	good := options("worker")
 	good.Host = g.host
 	good.Spec.Env = append(good.Spec.Env, "VERSION=2")
@@ -268,8 +267,7 @@ func TestRecycleAndReplace(t *testing.T) {
 	}
 }
 
-// A worker that is told to finish may finish what it runs, and one that does not
-// is ended by force.
+// A drained worker may finish its tasks, and is stopped by force if it does not.
 func TestDrain(t *testing.T) {
 	g := newRig(t, rigOptions{options: options("worker")})
 	g.ready()
@@ -393,8 +391,8 @@ func TestLogs(t *testing.T) {
 	}
 }
 
-// TestFloods: what is over the rate is counted to the last line, in the tree while the
-// process runs and in the log when it has ended.
+// TestFloods checks that every line dropped by the rate limit is counted: in the tree while the
+// process runs, and in the log after it has exited.
 func TestFloods(t *testing.T) {
 	const prints, times = 2000, 10 // lines of one "print"; "logs", a line and a frame each
 	log := newLogBuffer()
