@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/magne-actors/magne-actors/internal/rawjson"
 )
 
 // maxInt is the largest integer in the protocol, and the largest that every JSON library represents
@@ -42,10 +44,7 @@ func (d *decoder) str(k key) string {
 		d.fail(k, "a string")
 		return ""
 	}
-	if text, plain := unquote(v); plain {
-		return string(text)
-	}
-	return slowUnquote(v)
+	return rawjson.Text(v)
 }
 
 // typ returns the frame type. It uses the constants for the common types, which saves one allocation

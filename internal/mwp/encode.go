@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"time"
 	"unicode/utf8"
+
+	"github.com/magne-actors/magne-actors/internal/rawjson"
 )
 
 // AppendHeader appends the header of f, including the LF, and including len if f has a body. It does
@@ -103,7 +105,7 @@ func (e *encoder) flag(k key, set bool) {
 
 // object writes v on a single line. It omits the key if v is not a valid JSON object.
 func (e *encoder) object(k key, v json.RawMessage) {
-	if i := skipSpace(v, 0); i == len(v) || v[i] != '{' || !json.Valid(v) || !utf8.Valid(v) {
+	if rawjson.Check(v, '{', maxDepth) != nil {
 		return
 	}
 	e.key(k)

@@ -14,8 +14,8 @@ import (
 	"github.com/magne-actors/magne-actors/internal/osproc"
 )
 
-// sharing is a program that creates a template, prints whether it was forked, and runs the command in
-// its OWN variable.
+// sharing is a program that creates a template and prints whether it was forked. It exits if its
+// variable OWN is "exit".
 const sharing = `
 import os, subprocess, sys, time
 import shared

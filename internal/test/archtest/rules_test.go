@@ -37,7 +37,7 @@ func Project() Rules {
 		Module: "github.com/magne-actors/magne-actors",
 		Standard: map[string][]string{ // what a user's handlers and children link
 			"broker":              nil,
-			"internal/mwp":        nil,
+			"internal/mwp":        {"internal/rawjson"},
 			"internal/version":    nil,
 			"sdk/child":           {"internal/mwp", "internal/version", "task"},
 			"task":                {"internal/rawjson"},
