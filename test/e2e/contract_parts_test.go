@@ -238,7 +238,7 @@ func TestContractBench(t *testing.T) {
 	testenv.Slow(t)
 	r, _ := instance.Begin(t)
 	path := filepath.Join(t.TempDir(), "bench")
-	if out, err := exec.Command("go", "build", "-o", path, "github.com/magne-actors/magne-actors/bench").CombinedOutput(); err != nil {
+	if out, err := exec.Command("go", "build", "-C", testenv.File(t, "."), "-o", path, "./bench").CombinedOutput(); err != nil {
 		t.Fatalf("build bench: %v\n%s", err, out)
 	}
 	cmd := instance.Prepare(t.TempDir(), path, "noop", "-n", "200", "-vs", "raw", "-runs", "1", "-url", r.URL, "-o", "json")

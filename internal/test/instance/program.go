@@ -73,7 +73,11 @@ func Program(t testing.TB) string {
 // its path. It blocks for as long as the compiler takes.
 func Build(ctx context.Context, dir string, flags ...string) (string, error) {
 	path := filepath.Join(dir, "magne-actors")
-	args := append([]string{"build", "-o", path}, flags...)
+	root, err := testenv.Root() // the module of the whole-program tests lacks the dependencies of cmd
+	if err != nil {
+		return "", err
+	}
+	args := append([]string{"build", "-C", root, "-o", path}, flags...)
 	out, err := exec.CommandContext(ctx, "go", append(args, "github.com/magne-actors/magne-actors/cmd/magne-actors")...).CombinedOutput()
 	if err != nil {
 		return "", fmt.Errorf("instance: build magne-actors: %w\n%s", err, out)

@@ -160,19 +160,22 @@ func Program(t testing.TB, name string) string {
 // File returns the path of a file or folder of this repository, named from its root.
 func File(t testing.TB, name string) string {
 	t.Helper()
-	root, err := os.Getwd()
+	root, err := Root()
 	if err != nil {
 		t.Fatal(err)
 	}
-	for {
-		if _, err := os.Stat(filepath.Join(root, "cmd", "magne-actors")); err == nil {
-			return filepath.Join(root, filepath.FromSlash(name))
+	return filepath.Join(root, filepath.FromSlash(name))
+}
+
+// Root returns the root folder of this repository, which has the main module.
+func Root() (string, error) {
+	dir, err := os.Getwd()
+	for ; err == nil && dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
+		if _, err := os.Stat(filepath.Join(dir, "cmd", "magne-actors")); err == nil {
+			return dir, nil
 		}
-		if root == filepath.Dir(root) {
-			t.Fatalf("%s: the test does not run inside the repository", name)
-		}
-		root = filepath.Dir(root)
 	}
+	return "", errors.Join(errors.New("testenv: the working directory is not inside the repository"), err)
 }
 
 // M runs the tests of a binary and then stops the nodes that they shared.
