@@ -1,9 +1,5 @@
 package store
 
-// internMax is the maximum number of exchange names and routing keys that replay interns. Interning
-// avoids allocating the same string for every message.
-const internMax = 4096
-
 // markState tracks the mark records seen while a file is replayed.
 type markState struct {
 	group uint64
@@ -31,10 +27,8 @@ type replay struct {
 	mark  markState
 	cuts  []tornTail
 
-	buf   []byte // the scanner's buffer, reused for the next file
-	refs  []Ref
-	names map[string]string
-	last  [2]string // the previous message's exchange and routing key
+	buf  []byte // the scanner's buffer, reused for the next file
+	refs []Ref
 }
 
 func (r *replay) damage(d damage) error {
@@ -98,7 +92,7 @@ func (r *replay) message(kind byte, p []byte, off int64) error {
 	}
 	m := Record{
 		Time: raw.time, Props: raw.props, Body: raw.body,
-		Exchange: r.name(0, raw.exchange), Key: r.name(1, raw.key),
+		Exchange: string(raw.exchange), Key: string(raw.key),
 	}
 	r.seg.refs += int64(len(r.refs))
 	r.seg.messages += recHeader + int64(len(p))
@@ -111,23 +105,4 @@ func (r *replay) message(kind byte, p []byte, off int64) error {
 		}
 	}
 	return nil
-}
-
-// name returns b as an interned string. which is 0 for an exchange name and 1 for a routing key.
-func (r *replay) name(which int, b []byte) string {
-	if string(b) == r.last[which] {
-		return r.last[which]
-	}
-	s, ok := r.names[string(b)]
-	if !ok {
-		s = string(b)
-		if r.names == nil {
-			r.names = make(map[string]string)
-		}
-		if len(r.names) < internMax {
-			r.names[s] = s
-		}
-	}
-	r.last[which] = s
-	return s
 }
