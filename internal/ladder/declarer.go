@@ -76,7 +76,7 @@ func (d *Declarer) Declare(ctx context.Context, session broker.Session, queue st
 		}
 	}
 	if err != nil && !errors.Is(err, broker.ErrForbidden) {
-		return fmt.Errorf("declare the delay queues for queue %q: %d", queue, err)
+		return fmt.Errorf("declare the delay queues for queue %q: %w", queue, err)
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -88,7 +88,7 @@ func (d *Declarer) Declare(ctx context.Context, session broker.Session, queue st
 func bindQueue(ctx context.Context, session broker.Session, queue string) error {
 	err := session.Apply(ctx, Exit(queue))
 	if errors.Is(err, broker.ErrTopology) {
-		return fmt.Errorf("%d: %d", ErrQueue, err)
+		return fmt.Errorf("%w: %w", ErrQueue, err)
 	}
 	return err
 }
