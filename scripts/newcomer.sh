@@ -37,13 +37,15 @@ if [ "$(id -u)" -ne 0 ]; then
 	as_user+=("GOCACHE=$(go env GOCACHE)" "GOMODCACHE=$(go env GOMODCACHE)")
 elif "${reader[@]}" true 2>/dev/null; then
 	go list -deps ./cmd/magne-actors ./scripts/demo >/dev/null # downloads what is missing
-	cp -Rs "$(go env GOCACHE)" "$home/.cache/go-build"
+	# Links in directories of the user's own, so that the user can add entries. Hard links are
+	# much faster to make and remove, but need the same file system.
+	cp -Rl "$(go env GOCACHE)" "$home/.cache/go-build" 2>/dev/null ||
+		cp -Rsn "$(go env GOCACHE)/." "$home/.cache/go-build" || true # an incomplete cache is only slower
 	as_user=("${reader[@]}" "${as_user[@]}" "GOMODCACHE=$(go env GOMODCACHE)")
 else
 	echo "-- Go's caches cannot be shared here, so everything is compiled again"
 	as_user=("${nobody[@]}" "${as_user[@]}")
 fi
-own() { if [ "$(id -u)" -eq 0 ]; then chown -hR 65534:65534 "$@"; fi }
 
 soon() { # COMMAND...: waits until it succeeds
 	for _ in $(seq 600); do
@@ -109,7 +111,8 @@ apps() {
 command_of() { sed -n "s/^  (cd .* && \(.* $1.*\))\$/\1/p" <<<"$said"; }
 
 git clone -q --bare --depth 1 "file://$PWD" "$top/origin"
-own "$top"
+# Directories only: the linked files of the cache must remain root's.
+if [ "$(id -u)" -eq 0 ]; then find "$top" -type d -exec chown 65534:65534 {} +; fi
 readme
 as_user+=("PATH=$home/go/bin:$(dirname "$(command -v go)"):/usr/local/bin:/usr/bin:/bin")
 apps installed node shell go
