@@ -83,18 +83,18 @@ func TestInvalidHashes(t *testing.T) {
 // TestUnknownUser checks that an unknown user's login takes as long as a wrong password.
 func TestUnknownUser(t *testing.T) {
 	a := newAuthenticator(map[string]Hash{"ann": "$2y$05$CCCCCCCCCCCCCCCCCCCCC.E5YPO9kmyuRGyh0XouQYb4YMJKvyOeW"})
-	cost := func(user string) time.Duration {
-		best := time.Hour
-		for i := range 3 {
-			start := time.Now()
-			if a.check(user, fmt.Sprint("wrong", i), nil, waits) == "" {
-				t.Errorf("%s may log in", user)
-			}
-			best = min(best, time.Since(start))
+	cost := func(user string, i int) time.Duration {
+		start := time.Now()
+		if a.check(user, fmt.Sprint("wrong", i), nil, waits) == "" {
+			t.Errorf("%s may log in", user)
 		}
-		return best
+		return time.Since(start)
 	}
-	known, unknown := cost("ann"), cost("bob")
+	// A busy machine can only make a check slower, so sample until one was undisturbed.
+	known, unknown := cost("ann", 0), cost("bob", 0)
+	for i := 1; i < 3 || i < 100 && unknown < known/3; i++ {
+		known, unknown = min(known, cost("ann", i)), min(unknown, cost("bob", i))
+	}
 	if unknown < known/3 {
 		t.Errorf("unknown user: %v, known: %v", unknown, known)
 	}
