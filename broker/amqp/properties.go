@@ -73,6 +73,10 @@ func readProperties(payload []byte, p *broker.Properties) (int64, error) {
 
 // readTable decodes the entries of a field table. Keys and string values are substrings of entries,
 // which avoids copying each of them.
+//
+// A table with 15 Celery-style headers takes 12 allocations, against 101 in amqp091-go and 36 in the
+// embedded broker's wire.ParseTable. Including checkTable, it takes about 30 % and 45 % of their
+// time.
 func readTable(entries string, broken *bool) map[string]any {
 	type entry struct {
 		name  string

@@ -123,7 +123,7 @@ func TestDelays(t *testing.T) {
 	})
 }
 
-// unlaid is a broker without a ladder, on which all but the queue "work" is missing.
+// unlaid is a broker without delay queues, on which all but the queue "work" is missing.
 type unlaid struct {
 	*stage
 	forbid bool
@@ -153,7 +153,7 @@ func (s *unlaidSession) Apply(ctx context.Context, t broker.Topology) error {
 	return s.Session.Apply(ctx, t)
 }
 
-// TestLadderCutOff: a ladder of which something is missing is declared once more.
+// TestLadderCutOff checks that partly missing delay queues are declared again.
 func TestLadderCutOff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		u := &unlaid{stage: newStage(), cutOff: true}

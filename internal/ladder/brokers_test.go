@@ -18,7 +18,7 @@ import (
 // seeded makes the random choices of the tests.
 var seeded = testenv.Rand()
 
-// onBoth runs a test on RabbitMQ and on the embedded broker, each with the ladder.
+// onBoth runs a test on RabbitMQ and on the embedded broker, each with the delay queues.
 func onBoth(t *testing.T, run func(*testing.T, amqp.Dialer, broker.Session)) {
 	dialers := map[string]func(*testing.T) amqp.Dialer{
 		"rabbitmq": func(t *testing.T) amqp.Dialer { return amqp.Dialer{URL: testenv.RabbitMQ(t)} },
@@ -63,7 +63,7 @@ func session(t *testing.T, d amqp.Dialer) broker.Session {
 	return s
 }
 
-// work declares a queue that the ladder leads to and consumes from it.
+// work declares a queue that is bound to the delay queues and consumes from it.
 func work(t *testing.T, s broker.Session, suffix string) (string, broker.Consumer) {
 	t.Helper()
 	q := broker.Queue{Name: testenv.Name(t) + suffix, Args: map[string]any{"x-expires": int32(600_000)}}
@@ -77,7 +77,7 @@ func work(t *testing.T, s broker.Session, suffix string) (string, broker.Consume
 	return q.Name, c
 }
 
-// delayed is a message on the ladder.
+// delayed is a message in the delay queues.
 type delayed struct {
 	due time.Time
 	body,
@@ -119,7 +119,7 @@ func next(t *testing.T, c broker.Consumer) *broker.Delivery {
 	}
 }
 
-// TestDelays sends messages by one to four queues of the ladder. None may come early,
+// TestDelays sends messages through one to four delay queues. None may come early,
 // and none twice. How late they are is logged: test/e2e compares it.
 func TestDelays(t *testing.T) {
 	onBoth(t, func(t *testing.T, _ amqp.Dialer, s broker.Session) {

@@ -13,7 +13,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/ladder"
 )
 
-// ground is a session that says what was declared, and answers as it is told.
+// ground is a fake session that records declarations and returns preset errors.
 type ground struct {
 	broker.Session
 	did  []string
@@ -72,7 +72,7 @@ func TestDeclarer(t *testing.T) {
 	}
 }
 
-// TestPostpone: what is due is not sent on the ladder, and no map is changed.
+// TestPostpone checks that a due message skips the delay queues, and that no map is modified.
 func TestPostpone(t *testing.T) {
 	now := time.Now()
 	headers := map[string]any{"x": "y"}

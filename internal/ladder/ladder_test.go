@@ -12,7 +12,7 @@ import (
 	"github.com/magne-actors/magne-actors/broker"
 )
 
-// world is the ladder as a broker would have it.
+// world simulates the delay queues of a broker.
 type world struct {
 	bindings map[string][]broker.Binding // by exchange
 	queues   map[string]broker.Queue
