@@ -8,6 +8,6 @@ cd "$(dirname "$0")/.."
 out=$PWD/.build/screenshots
 mkdir -p "$out"
 # With CI=true a browser that is missing is an error.
-CI=true go test -vet=off -count=1 ./cmd/magne-actors/internal/runcmd/web -run TestScreenshots -screenshots "$out"
+CI=true go test -vet=off -count=1 ./internal/server/web -run TestScreenshots -screenshots "$out"
 cp "$out/pools.png" docs/page.png
 echo "wrote docs/page.png and $out"

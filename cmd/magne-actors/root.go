@@ -11,7 +11,6 @@ import (
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/instancecmd"
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/queuecmd"
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/runcmd"
-	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/runcmd/web"
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/setupcmd"
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
 	"github.com/magne-actors/magne-actors/internal/exit"
@@ -67,7 +66,7 @@ func newRoot(e *term.Env) *cobra.Command {
 	term.Complete(root, "output", e.Output.Words)
 	group(root, "Set up and run", setupcmd.NewInitCmd(e), setupcmd.NewCheckCmd(e), runcmd.NewRunCmd(e), runcmd.NewCeleryCmd(e), runcmd.NewDramatiqCmd(e), runcmd.NewBrokerCmd(e),
 		setupcmd.NewDoctorCmd(e), setupcmd.NewTopologyCmd(e))
-	group(root, "Look at a running instance", instancecmd.NewStatusCmd(e), instancecmd.NewWhyCmd(e), web.NewUICmd(e), instancecmd.NewTreeCmd(e), instancecmd.NewTopCmd(e),
+	group(root, "Look at a running instance", instancecmd.NewStatusCmd(e), instancecmd.NewWhyCmd(e), instancecmd.NewUICmd(e), instancecmd.NewTreeCmd(e), instancecmd.NewTopCmd(e),
 		instancecmd.NewPsCmd(e), instancecmd.NewTasksCmd(e), instancecmd.NewLogsCmd(e), instancecmd.NewEventsCmd(e), instancecmd.NewInspectCmd(e))
 	group(root, "Change a running instance", instancecmd.NewDiffCmd(e), instancecmd.NewReloadCmd(e), instancecmd.NewStopCmd(e), instancecmd.NewRestartCmd(e),
 		instancecmd.NewScaleCmd(e), instancecmd.NewLimitCmd(e), instancecmd.NewPauseCmd(e), instancecmd.NewResumeCmd(e), instancecmd.NewCancelCmd(e), instancecmd.NewWorkerCmd(e),

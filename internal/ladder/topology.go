@@ -37,6 +37,18 @@ func DelayQueue(level, digit int) string {
 	return DelayExchange(level) + "." + strconv.FormatInt(int64(digit), base)
 }
 
+// DelayQueues returns the names of all delay queues, from the longest delay to the shortest. A
+// scan in this order misses no message, because a message only moves to a later queue of the list.
+func DelayQueues() []string {
+	var names []string
+	for level := Levels - 1; level >= 0; level-- {
+		for digit := base - 1; digit > 0; digit-- {
+			names = append(names, DelayQueue(level, digit))
+		}
+	}
+	return names
+}
+
 // Wait returns how long a message stays in DelayQueue(level, digit).
 func Wait(level, digit int) time.Duration { return time.Duration(digit<<(4*level)) * Unit }
 

@@ -2,17 +2,12 @@ package queuecmd
 
 import (
 	"errors"
-	"slices"
-	"time"
 
 	"github.com/spf13/cobra"
 
-	"github.com/magne-actors/magne-actors/broker"
-	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
-	"github.com/magne-actors/magne-actors/internal/dlq"
+	"github.com/magne-actors/magne-actors/internal/admin/messages"
 	"github.com/magne-actors/magne-actors/internal/exit"
-	"github.com/magne-actors/magne-actors/internal/ladder"
 )
 
 func NewDelayedCmd(e *term.Env) *cobra.Command {
@@ -42,79 +37,36 @@ func NewDelayedCmd(e *term.Env) *cobra.Command {
 	return cmd
 }
 
-// waiting is a message that waits for its time, as -o json shows it.
-type waiting struct {
-	ID       string     `json:"id"` // the message id, or one made from the content
-	Task     string     `json:"task,omitempty"`
-	Queue    string     `json:"queue"` // that it is for
-	Kind     DelayKind  `json:"kind"`
-	Due      *time.Time `json:"due"`                // null if the message does not say
-	Attempt  int        `json:"attempt"`            // the attempt that it waits for, counted from 1
-	Attempts int        `json:"attempts,omitempty"` // the header x-attempt
-	Error    string     `json:"error,omitempty"`    // of its last failed attempt
-	Bytes    int        `json:"body_bytes"`
-	In       string     `json:"waits_in"`         // the queue for a delay that has it now
-	Passed   *time.Time `json:"passed,omitempty"` // when it left the queue for a delay before that one
-}
-
-// readWaiting reads a message of the ladder. ok is false for one that is none: anybody
-// can publish to a queue.
-func readWaiting(d *broker.Delivery, l *dlq.Letter) (w waiting, ok bool) {
-	_, queue, ok := ladder.Parse(d.RoutingKey)
-	w = waiting{ID: l.ID, Task: l.Task, Queue: queue, Attempts: l.Attempts, Error: l.Error, Bytes: len(d.Body), In: d.Queue}
-	w.Kind, w.Attempt = delayKind(d, l)
-	if text, is := d.Headers[ladder.HeaderETA].(string); is {
-		if due, err := time.Parse(time.RFC3339, text); err == nil {
-			w.Due = new(due.UTC())
-		}
-	}
-	if len(l.Deaths) > 0 {
-		w.Passed = l.Deaths[0].Time
-	}
-	return w, ok
-}
-
-// delayFilter says which of them are meant: those that fit all of what is set.
+// delayFilter holds the flags that select delayed messages.
 type delayFilter struct {
-	ids, queues, tasks []string
-	kind               term.Choice
-	all                bool
+	messages.DelayedFilter
+	kind term.Choice
+	all  bool
+}
+
+// filter returns the filter that the parsed flags describe.
+func (f *delayFilter) filter() *messages.DelayedFilter {
+	f.Kind = messages.DelayKind(f.kind.Word)
+	return &f.DelayedFilter
 }
 
 func addDelayFilter(cmd *cobra.Command) *delayFilter {
-	f := &delayFilter{kind: term.Choice{Words: []string{string(KindLater), string(KindRetry), string(KindDeferred)}}}
+	f := &delayFilter{kind: term.Choice{Words: []string{string(messages.KindLater), string(messages.KindRetry), string(messages.KindDeferred)}}}
 	fs := cmd.Flags()
-	fs.StringArrayVar(&f.ids, "id", nil, "only the message with this `ID`; may be given again")
-	fs.StringSliceVar(&f.queues, "queue", nil, "only for this `QUEUE`; may be given again")
-	fs.StringSliceVar(&f.tasks, "task", nil, "only of this `TASK`; may be given again")
+	fs.StringArrayVar(&f.IDs, "id", nil, "only the message with this `ID`; may be given again")
+	fs.StringSliceVar(&f.Queues, "queue", nil, "only for this `QUEUE`; may be given again")
+	fs.StringSliceVar(&f.Tasks, "task", nil, "only of this `TASK`; may be given again")
 	fs.Var(&f.kind, "kind", "only of this `KIND`: later, retry or deferred")
 	return f
-}
-
-func (f *delayFilter) match(w *waiting) bool {
-	fits := func(list []string, value string) bool { return len(list) == 0 || slices.Contains(list, value) }
-	return fits(f.ids, w.ID) && fits(f.queues, w.Queue) && fits(f.tasks, w.Task) && (f.kind.Word == "" || f.kind.Word == string(w.Kind))
-}
-
-func (f *delayFilter) empty() bool {
-	return len(f.ids)+len(f.queues)+len(f.tasks)+len(f.kind.Word) == 0
 }
 
 // check refuses a filter by which something would be changed that nobody has named.
 func (f *delayFilter) check() error {
 	switch {
-	case f.empty() && !f.all:
+	case f.filter().Empty() && !f.all:
 		return exit.UsageError(errors.New("which messages?"), "name some by their ids, with --queue, --task or --kind, or all of them with --all")
-	case !f.empty() && f.all:
+	case !f.filter().Empty() && f.all:
 		return exit.UsageError(errors.New("all messages, and only some of them?"), "--all goes with nothing else")
 	}
 	return nil
-}
-
-// explainDelay gives an error of these commands its exit status and a hint.
-func explainDelay(err error) error {
-	if errors.Is(err, amqp.ErrNoQueue) {
-		return exit.Failed(exit.CodeError, err, "the queues for delays are only there in part: `magne-actors publish --in 1s` declares them")
-	}
-	return explainMove(err)
 }

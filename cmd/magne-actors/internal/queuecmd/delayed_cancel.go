@@ -8,9 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/magne-actors/magne-actors/broker"
-	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
+	"github.com/magne-actors/magne-actors/internal/admin/messages"
 	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/exit"
 )
@@ -18,15 +17,15 @@ import (
 // changeFlags are the flags of the commands that change what waits.
 type changeFlags struct {
 	*deadFlags
-	filter *delayFilter
+	*delayFilter
 	dryRun bool
 	yes    *bool
 }
 
 func addChangeFlags(cmd *cobra.Command) *changeFlags {
-	f := &changeFlags{deadFlags: addScanFlags(cmd, noLimit, moveTimeout), filter: addDelayFilter(cmd)}
+	f := &changeFlags{deadFlags: addScanFlags(cmd, messages.NoLimit, messages.MaxTimeout), delayFilter: addDelayFilter(cmd)}
 	fs := cmd.Flags()
-	fs.BoolVar(&f.filter.all, "all", false, "all of them")
+	fs.BoolVar(&f.all, "all", false, "all of them")
 	fs.BoolVar(&f.dryRun, "dry-run", false, "say what would be done, and do nothing")
 	f.yes = term.AddYesFlag(cmd)
 	return f
@@ -35,11 +34,11 @@ func addChangeFlags(cmd *cobra.Command) *changeFlags {
 // check completes the flags with the arguments, which are ids. What names single
 // messages needs no question.
 func (f *changeFlags) check(e *term.Env, args []string) error {
-	f.filter.ids = append(f.filter.ids, args...)
-	if err := f.filter.check(); err != nil {
+	f.IDs = append(f.IDs, args...)
+	if err := f.delayFilter.check(); err != nil {
 		return err
 	}
-	if len(f.filter.ids) > 0 || f.dryRun {
+	if len(f.IDs) > 0 || f.dryRun {
 		*f.yes = true
 	}
 	if !*f.yes && !term.IsTerminal(e.Stdin) {
@@ -48,42 +47,17 @@ func (f *changeFlags) check(e *term.Env, args []string) error {
 	return nil
 }
 
-// again reports whether a message that was looked at may be looked at once more: it is gone
-// by then, or known by its id.
-func (f *changeFlags) again() bool { return !f.dryRun || len(f.filter.ids) > 0 }
-
 // ask counts what is meant and asks whether to go on.
 func (f *changeFlags) ask(ctx context.Context, br *browser, what string) error {
 	if *f.yes {
 		return nil
 	}
-	s := &delayedScan{br: br, filter: f.filter, show: term.NewProgress(br.Env.Stderr, "looking")}
-	err := s.run(ctx)
-	if err != nil || s.matched == 0 {
+	s, err := br.CountDelayed(ctx, f.filter())
+	if err != nil || s.Matched == 0 {
 		return err
 	}
-	fmt.Fprintf(br.Env.Stderr, "%s %s? [y/N] ", what, s.kinds)
+	fmt.Fprintf(br.Env.Stderr, "%s %s? [y/N] ", what, s.Kinds)
 	return term.Agreed(ctx, bufio.NewReader(br.Env.Stdin))
-}
-
-// delayChange is what delayed cancel and reschedule print with -o json.
-type delayChange struct {
-	LookedAt    int       `json:"looked_at"`
-	Matched     int       `json:"matched"`
-	Cancelled   *int      `json:"cancelled,omitempty"`
-	Rescheduled *int      `json:"rescheduled,omitempty"`
-	Failed      int       `json:"failed"` // not confirmed, and as before
-	DryRun      bool      `json:"dry_run"`
-	Messages    []waiting `json:"messages"` // that are meant, at most so many as a list shows
-}
-
-// maxTold is how many messages are listed by a command that changes them.
-const maxTold = 100
-
-func (c *delayChange) add(w *waiting) {
-	if len(c.Messages) < maxTold {
-		c.Messages = append(c.Messages, *w)
-	}
 }
 
 func newDelayedCancelCmd(e *term.Env) *cobra.Command {
@@ -115,30 +89,11 @@ func newDelayedCancelCmd(e *term.Env) *cobra.Command {
 }
 
 func (br *browser) cancelDelayed(ctx context.Context, f *changeFlags) error {
-	done, kinds := 0, kindCounts{}
-	out := delayChange{Cancelled: &done, DryRun: f.dryRun, Messages: []waiting{}}
-	br.want(f.filter.ids)
-	s := &delayedScan{br: br, filter: f.filter, again: f.again(), show: term.NewProgress(br.Env.Stderr, "looking")}
-	s.visit = func(t *amqp.Taking, d *broker.Delivery, w *waiting) error {
-		out.add(w)
-		if f.dryRun {
-			return nil
-		}
-		err := t.Ack(d.Tag)
-		if err == nil {
-			done++
-			kinds[w.Kind]++
-		}
-		return err
-	}
-	err := s.run(ctx)
-	out.LookedAt, out.Matched = s.seen, s.matched
-	if err == nil {
-		err = s.verdict()
-	}
-	text := fmt.Sprintf("cancelled %s; looked at %s\n", kinds, display.Count(s.seen, "message"))
+	out, err := br.Cancel(ctx, f.filter(), f.dryRun)
+	verb := "cancelled"
 	if f.dryRun {
-		text = fmt.Sprintf("would cancel %s; looked at %s\n", s.kinds, display.Count(s.seen, "message"))
+		verb = "would cancel"
 	}
+	text := fmt.Sprintf("%s %s; looked at %s\n", verb, out.Kinds, display.Count(out.LookedAt, "message"))
 	return errors.Join(br.Env.Print(out, text), explainDelay(err))
 }

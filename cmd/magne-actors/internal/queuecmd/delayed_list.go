@@ -12,8 +12,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/magne-actors/magne-actors/broker"
-	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
+	"github.com/magne-actors/magne-actors/internal/admin/messages"
 	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/exit"
 )
@@ -40,57 +40,28 @@ func newDelayedListCmd(e *term.Env) *cobra.Command {
 }
 
 func (br *browser) listDelayed(ctx context.Context, filter *delayFilter, n int) error {
-	list := []waiting{}
-	br.want(filter.ids)
-	s := &delayedScan{br: br, filter: filter, show: term.NewProgress(br.Env.Stderr, "looking")}
-	s.visit = eachOnce(func(_ *broker.Delivery, w *waiting) { list = append(list, *w) })
-	if err := s.run(ctx); err != nil {
+	list := []messages.DelayedMessage{}
+	s, err := br.ListDelayed(ctx, filter.filter(), func(_ *broker.Delivery, m *messages.DelayedMessage) { list = append(list, *m) })
+	if err != nil {
 		return explainDelay(err)
 	}
-	slices.SortStableFunc(list, func(a, b waiting) int { return cmp.Compare(a.order(), b.order()) })
+	slices.SortStableFunc(list, func(a, b messages.DelayedMessage) int { return cmp.Compare(a.SortKey(), b.SortKey()) })
 	if len(list) > n {
 		fmt.Fprintf(br.Env.Stderr, "%d of %d shown: -n shows more\n", n, len(list))
 		list = list[:n]
 	}
 	text := waitingTable(list, time.Now())
-	if len(list) == 0 && (s.limited || s.shared) {
+	if len(list) == 0 && (s.Limited || s.Shared) {
 		text = ""
 	}
-	err := br.Env.Print(list, text)
-	if len(list) == 0 && s.limited {
-		return errors.Join(err, s.none())
+	err = br.Env.Print(list, text)
+	if len(list) == 0 && s.Limited {
+		return errors.Join(err, s.NotFound())
 	}
-	return errors.Join(err, s.whole())
+	return errors.Join(err, s.Incomplete())
 }
 
-// eachOnce is the visit of a look that changes nothing.
-func eachOnce(see func(*broker.Delivery, *waiting)) func(*amqp.Taking, *broker.Delivery, *waiting) error {
-	seen := map[moment]string{}
-	return func(_ *amqp.Taking, d *broker.Delivery, w *waiting) error {
-		// One that has moved on meanwhile is seen again, in another queue.
-		if at, twice := seen[moment{w.ID, w.order()}]; !twice || at == w.In {
-			seen[moment{w.ID, w.order()}] = w.In
-			see(d, w)
-		}
-		return nil
-	}
-}
-
-// moment is what a message that moves on to another queue keeps.
-type moment struct {
-	id  string
-	due int64
-}
-
-// order sorts by when it is due; what does not say comes last.
-func (w *waiting) order() int64 {
-	if w.Due == nil {
-		return 1<<63 - 1
-	}
-	return w.Due.UnixMilli()
-}
-
-func waitingTable(list []waiting, now time.Time) string {
+func waitingTable(list []messages.DelayedMessage, now time.Time) string {
 	if len(list) == 0 {
 		return "nothing waits\n"
 	}
@@ -126,7 +97,7 @@ func newDelayedShowCmd(e *term.Env) *cobra.Command {
 			return exit.UsageError(fmt.Errorf("--body %d", *body), "--body takes a number from 0 up")
 		}
 		return browse(e, cmd, f, func(ctx context.Context, br *browser) error {
-			return br.showDelayed(ctx, &delayFilter{ids: args}, *body)
+			return br.showDelayed(ctx, args, *body)
 		})
 	}
 	return cmd
@@ -134,19 +105,16 @@ func newDelayedShowCmd(e *term.Env) *cobra.Command {
 
 // shownWaiting is a message that waits as `delayed show -o json` shows it.
 type shownWaiting struct {
-	waiting
+	messages.DelayedMessage
 	Message peeked `json:"message"`
 }
 
-func (br *browser) showDelayed(ctx context.Context, filter *delayFilter, body int) error {
+func (br *browser) showDelayed(ctx context.Context, ids []string, body int) error {
 	out := []shownWaiting{}
-	br.want(filter.ids)
-	s := &delayedScan{br: br, filter: filter, again: true, show: term.NewProgress(br.Env.Stderr, "looking")}
-	s.visit = func(_ *amqp.Taking, d *broker.Delivery, w *waiting) error {
-		out = append(out, shownWaiting{waiting: *w, Message: bounded(d, body)})
-		return nil
-	}
-	if err := s.run(ctx); err != nil {
+	s, err := br.FindDelayed(ctx, ids, func(d *broker.Delivery, m *messages.DelayedMessage) {
+		out = append(out, shownWaiting{DelayedMessage: *m, Message: bounded(d, body)})
+	})
+	if err != nil {
 		return explainDelay(err)
 	}
 	var text strings.Builder
@@ -156,9 +124,9 @@ func (br *browser) showDelayed(ctx context.Context, filter *delayFilter, body in
 			display.Word(m.Queue), m.Kind, m.Attempt, display.When(m.Due), remaining(m.Due, time.Now()), m.In)
 		m.Message.write(&text, i+1)
 	}
-	err := br.Env.Print(out, text.String())
+	err = br.Env.Print(out, text.String())
 	if len(out) == 0 {
-		err = errors.Join(err, s.none())
+		err = errors.Join(err, s.NotFound())
 	}
 	return err
 }

@@ -12,11 +12,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/connect"
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
-	"github.com/magne-actors/magne-actors/internal/dlq"
+	"github.com/magne-actors/magne-actors/config"
+	"github.com/magne-actors/magne-actors/internal/admin/messages"
 	"github.com/magne-actors/magne-actors/internal/exit"
 	"github.com/magne-actors/magne-actors/internal/ladder"
 )
@@ -52,9 +52,6 @@ type deadFlags struct {
 	inPlace bool
 }
 
-// noLimit is the default of --limit for what is to be done to all that fits.
-const noLimit = 0
-
 // addDeadFlags adds them; limit and timeout are the defaults.
 func addDeadFlags(cmd *cobra.Command, limit int, timeout time.Duration) *deadFlags {
 	f := addScanFlags(cmd, limit, timeout)
@@ -68,7 +65,7 @@ func addDeadFlags(cmd *cobra.Command, limit int, timeout time.Duration) *deadFla
 func addScanFlags(cmd *cobra.Command, limit int, timeout time.Duration) *deadFlags {
 	f := &deadFlags{BrokerFlags: connect.AddBrokerFlags(cmd, timeout)}
 	usage := "how many messages to look at, at most"
-	if limit == noLimit {
+	if limit == messages.NoLimit {
 		usage += " (default: all)"
 	}
 	cmd.Flags().IntVar(&f.limit, "limit", limit, usage)
@@ -77,42 +74,14 @@ func addScanFlags(cmd *cobra.Command, limit int, timeout time.Duration) *deadFla
 	return f
 }
 
-// deadQueue is a queue of dead letters.
-type deadQueue struct {
-	Pool string // "" with --url and --as-is
-	Work string // the queue whose dead letters they are; "" where that is not known
-	Name string
-}
-
-// browser is a connection to a broker whose messages are looked at: taken, and given back.
+// browser is the connection of a command that scans queues, with the command's terminal and
+// configuration.
 type browser struct {
-	*connect.Broker
-	limit   int             // noLimit: all
-	limited bool            // --limit was given, and is for ids, too
-	inPlace bool            // --in-place
-	ctx     context.Context // outlasts that of the command, for what must be put in order
-
-	// wanted are ids that are looked for and were not found yet. When the last one is, the
-	// look ends. Nil: it is not for ids.
-	wanted map[string]struct{}
-	ids    []string // all of them
-
-	meant func(*broker.Delivery, *dlq.Letter) bool // what it refuses is passed over; nil: nothing is
+	*messages.Client
+	Env   *term.Env
+	File  *config.File // nil with --url
+	limit int          // the value of --limit
 }
-
-// want has the looks that follow be for these messages alone; without ids, for all.
-func (br *browser) want(ids []string) {
-	br.wanted, br.ids = nil, ids
-	for _, id := range ids {
-		if br.wanted == nil {
-			br.wanted = map[string]struct{}{}
-		}
-		br.wanted[id] = struct{}{}
-	}
-}
-
-// grace is how long that is.
-const grace = 10 * time.Second
 
 // browse connects for the time of do. The context of do ends when the command is
 // interrupted or its --timeout is over, the connection some time later.
@@ -130,46 +99,35 @@ func browse(e *term.Env, cmd *cobra.Command, f *deadFlags, do func(context.Conte
 		return err
 	}
 	q.Dialer.ConnectionName = cmd.Parent().CommandPath()
-	return (&browser{Broker: q, limit: f.limit, limited: limited, inPlace: f.inPlace}).open(ctx, f.Timeout, do)
-}
-
-// open connects for the time of do; timeout is that of ctx.
-func (br *browser) open(ctx context.Context, timeout time.Duration, do func(context.Context, *browser) error) error {
-	hard, cut := context.WithCancelCause(context.WithoutCancel(ctx))
-	defer cut(nil)
-	defer context.AfterFunc(ctx, func() {
-		time.AfterFunc(grace, func() { cut(errors.New("the broker has not answered in time")) })
-	})()
-	if err := connect.Within(ctx, timeout, br.Connect); err != nil {
+	err = messages.Open(ctx, messages.Options{
+		Dialer: q.Dialer, Limit: f.limit, LimitIDs: limited, InPlace: f.inPlace,
+		DialError:   func(err error) error { return connect.Unreachable(q.File, err) },
+		Warn:        func(text string) { fmt.Fprintln(e.Stderr, text) },
+		NewProgress: func(title string) messages.Progress { return term.NewProgress(e.Stderr, title) },
+	}, func(c *messages.Client) error {
+		return do(ctx, &browser{Client: c, Env: e, File: q.File, limit: f.limit})
+	})
+	if _, hasStatus := errors.AsType[*exit.StatusError](err); hasStatus {
 		return err
 	}
-	defer br.Admin.Close(hard)
-	if br.inPlace {
-		br.Admin.ReturnInPlace()
-	}
-	br.ctx = hard
-	err := do(ctx, br)
-	if _, told := errors.AsType[*exit.StatusError](err); told {
-		return err
-	}
-	return connect.Within(ctx, timeout, func(context.Context) error { return err })
+	return connect.Within(ctx, f.Timeout, func(context.Context) error { return err })
 }
 
 // find returns the queue of dead letters that an argument means.
-func (br *browser) find(name string, asIs bool) (deadQueue, error) {
+func (br *browser) find(name string, asIs bool) (messages.DeadQueue, error) {
 	if asIs {
 		work, _ := strings.CutPrefix(name, amqp.DeadQueue(""))
 		if work == name || work == ladder.DeliverExchange {
 			work = "" // each says of itself what it was for
 		}
-		return deadQueue{Work: work, Name: name}, nil
+		return messages.DeadQueue{Work: work, Name: name}, nil
 	}
 	if name == ladder.DeliverExchange || name == ladder.UndeliveredQueue {
-		return deadQueue{Name: ladder.UndeliveredQueue}, nil
+		return messages.DeadQueue{Name: ladder.UndeliveredQueue}, nil
 	}
 	if br.File == nil || len(br.File.Pools) == 0 {
 		name = strings.TrimPrefix(name, amqp.DeadQueue(""))
-		return deadQueue{Work: name, Name: amqp.DeadQueue(name)}, nil
+		return messages.DeadQueue{Work: name, Name: amqp.DeadQueue(name)}, nil
 	}
 	var known []string
 	for _, q := range br.deadQueues() {
@@ -178,13 +136,13 @@ func (br *browser) find(name string, asIs bool) (deadQueue, error) {
 		}
 		known = append(known, q.Pool)
 	}
-	return deadQueue{}, exit.UsageError(fmt.Errorf("no pool %q in the configuration, and none with such a queue", name),
+	return messages.DeadQueue{}, exit.UsageError(fmt.Errorf("no pool %q in the configuration, and none with such a queue", name),
 		"the pools are %s; --as-is names any queue", strings.Join(known, ", "))
 }
 
 // deadQueues are those of the pools of the configuration, each once.
-func (br *browser) deadQueues() []deadQueue {
-	var all []deadQueue
+func (br *browser) deadQueues() []messages.DeadQueue {
+	var all []messages.DeadQueue
 	seen := map[string]bool{}
 	for i := range br.File.Pools {
 		pool := &br.File.Pools[i]
@@ -193,7 +151,12 @@ func (br *browser) deadQueues() []deadQueue {
 			continue
 		}
 		seen[own.Dead.Name] = true
-		all = append(all, deadQueue{Pool: pool.Name, Work: own.Name, Name: own.Dead.Name})
+		all = append(all, messages.DeadQueue{Pool: pool.Name, Work: own.Name, Name: own.Dead.Name})
 	}
 	return all
+}
+
+// addInPlaceFlag adds the flag that turns republishing off.
+func addInPlaceFlag(cmd *cobra.Command, to *bool) {
+	cmd.Flags().BoolVar(to, "in-place", false, "never republish messages; each read then counts towards the queue's delivery limit")
 }

@@ -8,22 +8,12 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/magne-actors/magne-actors/broker"
-	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
+	"github.com/magne-actors/magne-actors/internal/admin/messages"
 	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/dlq"
 	"github.com/magne-actors/magne-actors/internal/exit"
 )
-
-// dropped is what dlq drop prints with -o json.
-type dropped struct {
-	Queue    string `json:"queue"`
-	Ready    int    `json:"ready"` // at first
-	LookedAt int    `json:"looked_at"`
-	Dropped  int    `json:"dropped"`
-	DryRun   bool   `json:"dry_run"` // Dropped are those that would be
-}
 
 func newDlqDropCmd(e *term.Env) *cobra.Command {
 	cmd := &cobra.Command{
@@ -34,7 +24,7 @@ func newDlqDropCmd(e *term.Env) *cobra.Command {
 		Example: "  magne-actors dlq drop work --group 1f0c9a3e\n  magne-actors dlq drop work --reason decode --before 720h --yes -o json",
 		Args:    term.Exactly("a pool"),
 	}
-	f, filter := addDeadFlags(cmd, noLimit, moveTimeout), addFilterFlags(cmd)
+	f, filter := addDeadFlags(cmd, messages.NoLimit, messages.MaxTimeout), addFilterFlags(cmd)
 	cmd.Flags().BoolVar(&filter.All, "all", false, "all of them")
 	yes := term.AddYesFlag(cmd)
 	dryRun := cmd.Flags().Bool("dry-run", false, "say what would be done, and do nothing")
@@ -59,63 +49,20 @@ func newDlqDropCmd(e *term.Env) *cobra.Command {
 	return cmd
 }
 
-// drop takes the letters that are meant, asks, and acks them; a dry run counts them.
-func (br *browser) drop(ctx context.Context, q deadQueue, filter *dlq.Filter, yes, dryRun bool) error {
-	out := dropped{Queue: q.Name, DryRun: dryRun}
-	var meant []uint64
-	ack := func(t *amqp.Taking, tag uint64) error {
-		err := t.Ack(tag)
-		if err == nil {
-			out.Dropped++
+// drop deletes the matching dead letters and prints the result. It asks first unless yes is set.
+func (br *browser) drop(ctx context.Context, q messages.DeadQueue, filter *dlq.Filter, yes, dryRun bool) error {
+	o := messages.DropOptions{DryRun: dryRun}
+	if !yes {
+		o.Confirm = func(matched, ready int) error {
+			fmt.Fprintf(br.Env.Stderr, "drop %s of %s in %s? [y/N] ", display.Count(matched, "dead letter"), display.Count(ready, "message"), display.Printable(q.Name))
+			return term.Agreed(ctx, bufio.NewReader(br.Env.Stdin))
 		}
-		return err
 	}
-	br.want(filter.IDs)
-	show := term.NewProgress(br.Env.Stderr, "looking")
-	s, err := br.scan(ctx, q.Name, func(t *amqp.Taking, d *broker.Delivery, l *dlq.Letter) error {
-		out.LookedAt++
-		defer func() { show.Show(out.LookedAt, t.Ready, "%d fit", out.Dropped+len(meant)) }()
-		switch {
-		case !filter.Match(l):
-			t.Pass(d.Tag)
-		case dryRun:
-			t.Pass(d.Tag)
-			out.Dropped++
-		case yes: // held until the end, they could fill the memory
-			return ack(t, d.Tag)
-		default:
-			meant = append(meant, d.Tag)
-		}
-		return nil
-	}, func(t *amqp.Taking, err error) error {
-		show.End()
-		if err == nil && len(meant) > 0 {
-			fmt.Fprintf(br.Env.Stderr, "drop %s of %s in %s? [y/N] ", display.Count(len(meant), "dead letter"), display.Count(t.Ready, "message"), display.Printable(q.Name))
-			err = term.Agreed(ctx, bufio.NewReader(br.Env.Stdin))
-		}
-		for _, tag := range meant {
-			if err == nil {
-				err = ack(t, tag)
-			}
-		}
-		return err
-	})
-	out.Ready, out.LookedAt = s.Ready, s.Seen
-	return br.reportDrop(&out, &s, filter, err)
-}
-
-// reportDrop prints the result of a drop, and returns its error.
-func (br *browser) reportDrop(out *dropped, s *scanned, filter *dlq.Filter, err error) error {
-	switch {
-	case err != nil:
-	case out.Dropped == 0 && !filter.Empty():
-		err = s.none()
-	default:
-		err = s.whole()
-	}
+	out, err := br.Drop(ctx, q.Name, filter, o)
 	verb := "dropped"
-	if out.DryRun {
+	if dryRun {
 		verb = "would drop"
 	}
-	return errors.Join(br.Env.Print(out, fmt.Sprintf("%s %d of %s in %s\n", verb, out.Dropped, display.Count(out.Ready, "message"), display.Printable(out.Queue))), explainMove(err))
+	text := fmt.Sprintf("%s %d of %s in %s\n", verb, out.Dropped, display.Count(out.Ready, "message"), display.Printable(out.Queue))
+	return errors.Join(br.Env.Print(out, text), explainMove(err))
 }

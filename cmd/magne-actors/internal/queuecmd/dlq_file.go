@@ -1,7 +1,6 @@
 package queuecmd
 
 import (
-	"bufio"
 	"cmp"
 	"context"
 	"errors"
@@ -16,24 +15,13 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/magne-actors/magne-actors/broker"
-	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/connect"
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
+	"github.com/magne-actors/magne-actors/internal/admin/messages"
 	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/dlq"
 	"github.com/magne-actors/magne-actors/internal/exit"
 )
-
-// exported is what dlq export prints with -o json.
-type exported struct {
-	Queue    string `json:"queue"`
-	Ready    int    `json:"ready"`
-	LookedAt int    `json:"looked_at"`
-	Exported int    `json:"exported"`
-	Refused  int    `json:"refused"` // headers that cannot be read
-
-	limited bool // more are there, and --limit is in the way
-}
 
 func newDlqExportCmd(e *term.Env) *cobra.Command {
 	cmd := &cobra.Command{
@@ -45,7 +33,7 @@ func newDlqExportCmd(e *term.Env) *cobra.Command {
 		Example: "  magne-actors dlq export work work.jsonl\n  magne-actors dlq export work - --reason decode | jq -r .body_base64",
 		Args:    term.Exactly("a pool", "a file"),
 	}
-	f, filter := addDeadFlags(cmd, noLimit, moveTimeout), addFilterFlags(cmd)
+	f, filter := addDeadFlags(cmd, messages.NoLimit, messages.MaxTimeout), addFilterFlags(cmd)
 	cmd.Flags().BoolVar(&filter.All, "all", false, "all of them, as without a filter")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if err := filter.read(); err != nil {
@@ -66,14 +54,14 @@ func newDlqExportCmd(e *term.Env) *cobra.Command {
 }
 
 // export writes the file, and removes it again when it is not whole.
-func (br *browser) export(ctx context.Context, q deadQueue, filter *dlq.Filter, name string) error {
+func (br *browser) export(ctx context.Context, q messages.DeadQueue, filter *dlq.Filter, name string) error {
 	if name == "-" {
 		// A reader such as `head` may close the pipe. The signal would kill the command while it holds messages.
 		_, stop := signal.NotifyContext(ctx, syscall.SIGPIPE)
 		defer stop()
 		out, err := br.write(ctx, q, filter, br.Env.Stdout)
-		fmt.Fprint(br.Env.Stderr, out.text("standard output"))
-		return errors.Join(err, out.verdict())
+		fmt.Fprint(br.Env.Stderr, exportText(&out, "standard output"))
+		return errors.Join(err, out.RefusedError())
 	}
 	file, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if errors.Is(err, fs.ErrExist) {
@@ -86,66 +74,25 @@ func (br *browser) export(ctx context.Context, q deadQueue, filter *dlq.Filter, 
 	if err = errors.Join(err, file.Sync(), file.Close()); err != nil {
 		return errors.Join(err, os.Remove(name))
 	}
-	return errors.Join(br.Env.Print(out, out.text(display.Printable(name))), out.verdict())
+	return errors.Join(br.Env.Print(out, exportText(&out, display.Printable(name))), out.RefusedError())
 }
 
-func (br *browser) write(ctx context.Context, q deadQueue, filter *dlq.Filter, to io.Writer) (exported, error) {
-	out := exported{Queue: q.Name}
-	w := bufio.NewWriter(to)
-	show := term.NewProgress(br.Env.Stderr, "looking")
-	br.want(filter.IDs)
-	s, err := br.scan(ctx, q.Name, func(t *amqp.Taking, d *broker.Delivery, l *dlq.Letter) error {
-		t.Pass(d.Tag)
-		out.LookedAt++
-		show.Show(out.LookedAt, t.Ready, "%d written", out.Exported)
-		if !filter.Match(l) {
-			return nil
-		}
-		if l.Unreadable {
-			out.Refused++
-			return nil
-		}
-		line, err := dlq.Encode(d)
-		if err != nil {
-			return fmt.Errorf("message %q: %w", l.ID, err)
-		}
-		out.Exported++
-		_, err = w.Write(display.Escaped(line)) // it may be read on a terminal
-		return err
-	}, nil)
-	show.End()
-	out.Ready, out.LookedAt, out.limited = s.Ready, s.Seen, s.Limited
-	switch err = errors.Join(err, w.Flush()); {
-	case errors.Is(err, context.DeadlineExceeded):
-		return out, exit.Failed(exit.CodeTemporary, fmt.Errorf("stopped after %d of %s, because --timeout is over", s.Seen, display.Count(s.Ready, "message")),
+// write exports the matching dead letters to a writer, and adds advice to any error.
+func (br *browser) write(ctx context.Context, q messages.DeadQueue, filter *dlq.Filter, to io.Writer) (messages.ExportResult, error) {
+	out, err := br.Export(ctx, q.Name, filter, to)
+	if errors.Is(err, context.DeadlineExceeded) {
+		return out, exit.Failed(exit.CodeTemporary, fmt.Errorf("stopped after %d of %s, because --timeout is over", out.LookedAt, display.Count(out.Ready, "message")),
 			"that is no export: a longer --timeout gives it the time for all")
-	case err != nil:
-		return out, explainMove(err)
 	}
-	return out, s.whole()
+	return out, explainMove(err)
 }
 
-func (o *exported) text(file string) string {
+func exportText(o *messages.ExportResult, file string) string {
 	text := fmt.Sprintf("exported %d of %s in %s to %s\n", o.Exported, display.Count(o.Ready, "message"), display.Printable(o.Queue), file)
-	if o.limited {
+	if o.Limited {
 		text += fmt.Sprintf("   %d were not looked at: --limit looks at more\n", o.Ready-o.LookedAt)
 	}
 	return text
-}
-
-func (o *exported) verdict() error {
-	if o.Refused == 0 {
-		return nil
-	}
-	return exit.Failed(exit.CodeError, fmt.Errorf("%s not exported: %w", display.Count(o.Refused, "message"), dlq.ErrUnreadable), "they are in the queue as before")
-}
-
-// imported is what dlq import prints with -o json.
-type imported struct {
-	Lines    int            `json:"lines"`
-	Imported int            `json:"imported"` // confirmed
-	Failed   int            `json:"failed"`
-	To       map[string]int `json:"to"`
 }
 
 func newDlqImportCmd(e *term.Env) *cobra.Command {
@@ -159,12 +106,12 @@ func newDlqImportCmd(e *term.Env) *cobra.Command {
 		Example: "  magne-actors dlq import work.jsonl\n  magne-actors dlq import work.jsonl --to magne.v1.dead.other --rate 100/s",
 		Args:    term.Exactly("a file"),
 	}
-	f := connect.AddBrokerFlags(cmd, moveTimeout)
+	f := connect.AddBrokerFlags(cmd, messages.MaxTimeout)
 	fs := cmd.Flags()
 	to := fs.String("to", "", "the `queue` to publish to (default: the one that they were in)")
 	rate := fs.String("rate", "", "at most so many, as 10/s, 600/m or 5/h")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		p, err := parsePace(*rate)
+		interval, err := parseRate(*rate)
 		if err != nil {
 			return err
 		}
@@ -186,8 +133,14 @@ func newDlqImportCmd(e *term.Env) *cobra.Command {
 		if err := s.rewind(); err != nil {
 			return err
 		}
-		dead := &deadFlags{BrokerFlags: f, limit: noLimit}
-		return browse(e, cmd, dead, func(ctx context.Context, br *browser) error { return br.importAll(ctx, s.letters(*to), total, p) })
+		dead := &deadFlags{BrokerFlags: f, limit: messages.NoLimit}
+		return browse(e, cmd, dead, func(ctx context.Context, br *browser) error {
+			out, err := br.Import(ctx, s.letters(*to), total, interval)
+			if out == nil {
+				return err
+			}
+			return errors.Join(e.Print(out, fmt.Sprintf("imported %d of %s\n", out.Imported, display.Count(out.Lines, "message"))), explainMove(err))
+		})
 	}
 	return cmd
 }
@@ -222,36 +175,4 @@ func imports(text []byte, to string) (*broker.Publication, error) {
 		return nil, fmt.Errorf("message %q does not say which queue it was in: --to says it", dlq.IDOf(d))
 	}
 	return dlq.Copy(d, queue)
-}
-
-// importAll publishes letters, of which there are total, and waits for the confirms.
-func (br *browser) importAll(ctx context.Context, letters iter.Seq2[*broker.Publication, error], total int, p *pace) error {
-	out := imported{Lines: total, To: map[string]int{}}
-	open := map[uint64]string{} // the queues of those that are not confirmed
-	m, err := br.mover(ctx, p, func(tag uint64) error {
-		out.To[open[tag]]++
-		delete(open, tag)
-		return nil
-	})
-	if err != nil {
-		return err
-	}
-	defer m.close()
-	show := term.NewProgress(br.Env.Stderr, "importing")
-	tag := uint64(0)
-	for c, bad := range letters {
-		if err = bad; err != nil {
-			break
-		}
-		tag++
-		open[tag] = c.RoutingKey
-		if err = m.publish(ctx, tag, c); err != nil {
-			break
-		}
-		show.Show(int(tag), total, "%d confirmed", m.done)
-	}
-	err = m.finish(err)
-	show.End()
-	out.Imported, out.Failed = m.done, m.bad
-	return errors.Join(br.Env.Print(out, fmt.Sprintf("imported %d of %s\n", out.Imported, display.Count(out.Lines, "message"))), explainMove(err))
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
+	"github.com/magne-actors/magne-actors/internal/admin/messages"
 	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/dlq"
 	"github.com/magne-actors/magne-actors/internal/exit"
@@ -63,7 +64,7 @@ func newDlqListCmd(e *term.Env) *cobra.Command {
 func (br *browser) list(ctx context.Context) error {
 	rows := []deadRow{}
 	// Delayed tasks whose queue was gone are of no pool, and nobody would look for them.
-	for _, q := range append(br.deadQueues(), deadQueue{Name: ladder.UndeliveredQueue}) {
+	for _, q := range append(br.deadQueues(), messages.DeadQueue{Name: ladder.UndeliveredQueue}) {
 		row := deadRow{Pool: q.Pool, Queue: q.Work, Name: q.Name}
 		err := br.fill(ctx, &row)
 		if errors.Is(err, amqp.ErrCannotRepublish) { // the number is known without reading
@@ -91,23 +92,23 @@ func (br *browser) list(ctx context.Context) error {
 
 // fill looks at a queue; at all of it or at nothing, which keeps its order.
 func (br *browser) fill(ctx context.Context, row *deadRow) error {
-	counts, err := br.Admin.Queue(ctx, row.Name)
+	counts, err := br.Counts(ctx, row.Name)
 	row.Ready = counts.Ready
 	if err != nil || counts.Ready > br.limit {
 		return explainLook(err)
 	}
 	var groups dlq.Groups
-	s, err := br.look(ctx, row.Name, func(_ *broker.Delivery, l *dlq.Letter) {
+	s, err := br.ListDead(ctx, row.Name, &dlq.Filter{}, func(_ *broker.Delivery, l *dlq.Letter) {
 		groups.Add(l)
 		if l.FirstSeen != nil && (row.Oldest == nil || l.FirstSeen.Before(*row.Oldest)) {
 			row.Oldest = l.FirstSeen
 		}
 	})
 	if err != nil {
-		return err
+		return explainLook(err)
 	}
 	row.Ready, row.Groups = s.Ready, new(len(groups.List()))
-	if more := s.whole(); more != nil {
+	if more := s.Incomplete(); more != nil {
 		row.Oldest, row.Groups = nil, nil
 		fmt.Fprintln(br.Env.Stderr, more)
 	}
@@ -132,11 +133,11 @@ func newDlqGroupsCmd(e *term.Env) *cobra.Command {
 				return err
 			}
 			var groups dlq.Groups
-			s, err := br.look(ctx, q.Name, func(_ *broker.Delivery, l *dlq.Letter) { groups.Add(l) })
+			s, err := br.ListDead(ctx, q.Name, &dlq.Filter{}, func(_ *broker.Delivery, l *dlq.Letter) { groups.Add(l) })
 			if err != nil {
-				return err
+				return explainLook(err)
 			}
-			return errors.Join(e.Print(groups.List(), groupTable(groups.List())), s.whole())
+			return errors.Join(e.Print(groups.List(), groupTable(groups.List())), s.Incomplete())
 		})
 	}
 	return cmd

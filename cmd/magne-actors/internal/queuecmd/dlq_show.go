@@ -14,6 +14,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
+	"github.com/magne-actors/magne-actors/internal/admin/messages"
 	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/dlq"
 	"github.com/magne-actors/magne-actors/internal/exit"
@@ -81,19 +82,15 @@ func newDlqShowCmd(e *term.Env) *cobra.Command {
 	return cmd
 }
 
-func (br *browser) show(ctx context.Context, q deadQueue, filter *dlq.Filter, n, body int) error {
+func (br *browser) show(ctx context.Context, q messages.DeadQueue, filter *dlq.Filter, n, body int) error {
 	out, found := []shownLetter{}, 0
-	br.want(filter.IDs)
-	s, err := br.look(ctx, q.Name, func(d *broker.Delivery, l *dlq.Letter) {
-		if !filter.Match(l) {
-			return
-		}
+	s, err := br.ListDead(ctx, q.Name, filter, func(d *broker.Delivery, l *dlq.Letter) {
 		if found++; len(out) < n {
 			out = append(out, shownLetter{Letter: *l, Message: bounded(d, body), Bytes: len(d.Body)})
 		}
 	})
 	if err != nil {
-		return err
+		return explainLook(err)
 	}
 	var text strings.Builder
 	for i := range out {
@@ -101,13 +98,13 @@ func (br *browser) show(ctx context.Context, q deadQueue, filter *dlq.Filter, n,
 	}
 	switch {
 	case found == 0 && !filter.Empty():
-		return errors.Join(br.Env.Print(out, ""), s.none())
-	case found == 0 && s.whole() == nil:
+		return errors.Join(br.Env.Print(out, ""), s.NotFound())
+	case found == 0 && s.Incomplete() == nil:
 		fmt.Fprintf(&text, "no dead letters in %s\n", display.Printable(q.Name))
 	case found > len(out):
 		fmt.Fprintf(&text, "%d of %d shown: -n shows more\n", len(out), found)
 	}
-	return errors.Join(br.Env.Print(out, text.String()), s.whole())
+	return errors.Join(br.Env.Print(out, text.String()), s.Incomplete())
 }
 
 // shownLetter is a dead letter as -o json shows it.

@@ -12,41 +12,18 @@ import (
 	"github.com/magne-actors/magne-actors/internal/dlq"
 )
 
-func TestParsePace(t *testing.T) {
+func TestParseRate(t *testing.T) {
 	for text, want := range map[string]time.Duration{
 		"": 0, "10": 100 * time.Millisecond, "10/s": 100 * time.Millisecond, "600/m": 100 * time.Millisecond, "0.5/s": 2 * time.Second, "1/h": time.Hour,
 		"1e3": time.Millisecond, "24/d": time.Hour, "100/15m": 9 * time.Second, "5 per minute": 12 * time.Second,
 	} {
-		if p, err := parsePace(text); err != nil || p.interval != want {
+		if p, err := parseRate(text); err != nil || p != want {
 			t.Errorf("%q: got %+v, %v, want %v", text, p, err, want)
 		}
 	}
 	for _, text := range []string{"0", "-1/s", "fast", "10/x", "NaN", "/s", "0.000001/h", "10/"} {
-		if p, err := parsePace(text); err == nil {
+		if p, err := parseRate(text); err == nil {
 			t.Errorf("%q: got %+v", text, p)
-		}
-	}
-}
-
-// TestPace: each waits for its turn; what was late is not caught up.
-func TestPace(t *testing.T) {
-	now := time.Unix(0, 0)
-	p := &pace{interval: time.Second}
-	for i, want := range []time.Duration{0, time.Second, 2 * time.Second} {
-		if got := p.next(now); got != want {
-			t.Errorf("%d: got %v, want %v", i, got, want)
-		}
-	}
-	if got := p.next(now.Add(time.Minute)); got != 0 {
-		t.Errorf("late: got %v", got)
-	}
-	if got := p.next(now.Add(time.Minute)); got != time.Second {
-		t.Errorf("after that: got %v, want 1s", got)
-	}
-	var fast pace
-	for range 3 {
-		if got := fast.next(now); got != 0 {
-			t.Errorf("without a limit: got %v", got)
 		}
 	}
 }

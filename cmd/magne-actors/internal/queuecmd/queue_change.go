@@ -16,15 +16,16 @@ import (
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/connect"
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
 	"github.com/magne-actors/magne-actors/config"
+	"github.com/magne-actors/magne-actors/internal/admin/messages"
 	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/exit"
 )
 
-// changed is what purge and delete print with -o json, one for each queue.
-type changed struct {
-	Name     string `json:"name"`
-	Messages int    `json:"messages"`           // that were ready and are gone
-	Deferred int    `json:"deferred,omitempty"` // that fair queuing had deferred, and are gone
+// purge empties a queue. It skips the search for deferred messages if the queue cannot have any.
+func purge(ctx context.Context, q *connect.Broker, name string) (*messages.PurgeResult, error) {
+	own := poolOfQueue(q, name)
+	noneDeferred := own != nil && own.Fair.By == "" || strings.HasPrefix(name, amqp.DeadQueue(""))
+	return messages.Purge(ctx, q.Admin, name, !noneDeferred, func(text string) { fmt.Fprintln(q.Env.Stderr, text) })
 }
 
 func newQueuePurgeCmd(e *term.Env) *cobra.Command {
@@ -59,12 +60,12 @@ func newQueueDeleteCmd(e *term.Env) *cobra.Command {
 	ifEmpty := cmd.Flags().Bool("if-empty", false, "only a queue without ready messages")
 	ifUnused := cmd.Flags().Bool("if-unused", false, "only a queue without consumers")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		return changeQueues(e, cmd, f, *yes, "delete", args, func(ctx context.Context, q *connect.Broker, name string) (*changed, error) {
+		return changeQueues(e, cmd, f, *yes, "delete", args, func(ctx context.Context, q *connect.Broker, name string) (*messages.PurgeResult, error) {
 			n, err := q.Admin.Delete(ctx, name, *ifUnused, *ifEmpty)
 			if err != nil {
 				return nil, err
 			}
-			return &changed{Name: name, Messages: n}, nil
+			return &messages.PurgeResult{Name: name, Messages: n}, nil
 		})
 	}
 	return cmd
@@ -73,13 +74,13 @@ func newQueueDeleteCmd(e *term.Env) *cobra.Command {
 // changeQueues does something to each queue, after it has asked whether to. What was
 // done before one of them failed is printed.
 func changeQueues(e *term.Env, cmd *cobra.Command, f *connect.BrokerFlags, yes bool, verb string, names []string,
-	do func(context.Context, *connect.Broker, string) (*changed, error),
+	do func(context.Context, *connect.Broker, string) (*messages.PurgeResult, error),
 ) error {
 	if !yes && !term.IsTerminal(e.Stdin) {
 		return exit.UsageError(errors.New(verb+" asks before it does it, and there is no terminal to ask on"), "--yes does it at once")
 	}
 	return connect.WithBroker(e, cmd, f, func(ctx context.Context, q *connect.Broker) error {
-		done := []changed{}
+		done := []messages.PurgeResult{}
 		answers := bufio.NewReader(e.Stdin)
 		var err error
 		for _, name := range names {
@@ -88,7 +89,7 @@ func changeQueues(e *term.Env, cmd *cobra.Command, f *connect.BrokerFlags, yes b
 					break
 				}
 			}
-			var c *changed // also with an error, if a part was done
+			var c *messages.PurgeResult // also with an error, if a part was done
 			if c, err = do(ctx, q, name); c != nil {
 				done = append(done, *c)
 			}

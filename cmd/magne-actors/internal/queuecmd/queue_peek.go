@@ -18,6 +18,7 @@ import (
 	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/connect"
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
+	"github.com/magne-actors/magne-actors/internal/admin/messages"
 	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/dlq"
 	"github.com/magne-actors/magne-actors/internal/exit"
@@ -76,7 +77,7 @@ func printPeeked(e *term.Env, queue string, list []*broker.Delivery) error {
 		fmt.Fprintf(&text, "no message is ready in queue %s\n", display.Printable(queue))
 	}
 	if uncopied > 0 {
-		fmt.Fprintln(e.Stderr, uncopiedWarning(queue, uncopied))
+		fmt.Fprintln(e.Stderr, messages.UncopiedWarning(queue, uncopied))
 	}
 	return e.Print(out, text.String())
 }

@@ -9,12 +9,12 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/broker/amqp"
-	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/queuecmd"
-	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/runcmd/web"
 	"github.com/magne-actors/magne-actors/config"
+	"github.com/magne-actors/magne-actors/internal/admin/messages"
 	"github.com/magne-actors/magne-actors/internal/control"
 	"github.com/magne-actors/magne-actors/internal/fleet"
 	"github.com/magne-actors/magne-actors/internal/server/health"
+	"github.com/magne-actors/magne-actors/internal/server/web"
 )
 
 // webID is the node that serves the page where that has an address of its own.
@@ -72,7 +72,7 @@ func (in *instance) newPage() http.Handler {
 	dialer, _ := in.options.Dialer.(amqp.Dialer) // a configuration makes no other
 	dialer.ConnectionName = "magne-actors page"
 	o := web.Options{
-		Source: in.source, Desk: queuecmd.Desk{Dialer: dialer}, Logger: in.log,
+		Source: in.source, Messages: messages.Service{Dialer: dialer}, Logger: in.log,
 		Broker: f.Broker.Address(), HideBodies: f.Control.Web != nil && !f.Control.Web.Bodies,
 		Lengths: health.ProberOptions{Dial: askerOf(f, dialer), Fresh: lengthsFresh, MaxRest: lengthsFresh, Wait: glance},
 	}

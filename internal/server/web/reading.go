@@ -9,7 +9,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/magne-actors/magne-actors/broker"
-	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/queuecmd"
+	"github.com/magne-actors/magne-actors/internal/admin/messages"
 	"github.com/magne-actors/magne-actors/task"
 	"github.com/magne-actors/magne-actors/task/codec"
 )
@@ -24,7 +24,7 @@ const (
 // reading is what was seen when somebody had messages read. Views show it as often as they
 // like; nobody changes it.
 type reading struct {
-	queuecmd.Look
+	messages.Coverage
 	At       time.Time // zero: there is none
 	Total    int64
 	Failures []string

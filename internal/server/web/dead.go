@@ -13,7 +13,7 @@ import (
 	"weak"
 
 	"github.com/magne-actors/magne-actors/broker"
-	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/queuecmd"
+	"github.com/magne-actors/magne-actors/internal/admin/messages"
 	"github.com/magne-actors/magne-actors/internal/dlq"
 	"github.com/magne-actors/magne-actors/internal/server/health"
 )
@@ -108,7 +108,7 @@ func (p *Page) readDead(_ http.ResponseWriter, r *http.Request) (string, error) 
 func (p *Page) readQueue(ctx context.Context, read *deadReading, q deadQueue) error {
 	var groups dlq.Groups
 	letters, differ := map[string][]letter{}, map[string]bool{}
-	look, err := p.o.Desk.ReadDead(ctx, q.Name, func(d *broker.Delivery, l *dlq.Letter) {
+	look, err := p.o.Messages.ReadDead(ctx, q.Name, func(d *broker.Delivery, l *dlq.Letter) {
 		groups.Add(l)
 		if kept := letters[l.Group]; len(kept) > 0 && kept[0].Error != l.Error {
 			differ[l.Group] = true
@@ -144,11 +144,11 @@ func (read *deadReading) keep(d *broker.Delivery, l *dlq.Letter, withBody bool) 
 }
 
 // lettersOf are those that a form means. It can name no other queue than one of dead letters.
-func (p *Page) lettersOf(r *http.Request) (queuecmd.Letters, error) {
-	which := queuecmd.Letters{Queue: r.PostFormValue("queue"), Group: r.PostFormValue("group"), ID: r.PostFormValue("letter")}
-	which.Most, _ = strconv.Atoi(r.PostFormValue("count"))
+func (p *Page) lettersOf(r *http.Request) (messages.Selection, error) {
+	which := messages.Selection{Queue: r.PostFormValue("queue"), Group: r.PostFormValue("group"), ID: r.PostFormValue("letter")}
+	which.Max, _ = strconv.Atoi(r.PostFormValue("count"))
 	for _, q := range deadQueues(p.o.Source.Work().Pools) {
-		if q.Name == which.Queue && which.Group != "" && which.Most > 0 {
+		if q.Name == which.Queue && which.Group != "" && which.Max > 0 {
 			which.Work = q.Work
 			return which, nil
 		}
@@ -157,14 +157,14 @@ func (p *Page) lettersOf(r *http.Request) (queuecmd.Letters, error) {
 }
 
 func (p *Page) replay(w http.ResponseWriter, r *http.Request) (string, error) {
-	return p.changeDead(w, r, "Replayed", p.o.Desk.Replay)
+	return p.changeDead(w, r, "Replayed", p.o.Messages.Replay)
 }
 
 func (p *Page) drop(w http.ResponseWriter, r *http.Request) (string, error) {
-	return p.changeDead(w, r, "Deleted", p.o.Desk.Drop)
+	return p.changeDead(w, r, "Deleted", p.o.Messages.Drop)
 }
 
-func (p *Page) changeDead(w http.ResponseWriter, r *http.Request, did string, do func(context.Context, queuecmd.Letters) (int, error)) (string, error) {
+func (p *Page) changeDead(w http.ResponseWriter, r *http.Request, did string, do func(context.Context, messages.Selection) (int, error)) (string, error) {
 	which, err := p.lettersOf(r)
 	if err != nil {
 		return "", err
@@ -173,7 +173,7 @@ func (p *Page) changeDead(w http.ResponseWriter, r *http.Request, did string, do
 	if _, unread := p.readDead(w, r); unread != nil && n > 0 {
 		p.dead.Store(nil) // it shows what is gone
 	}
-	return outcome(did, n, which.Most, health.Count(int64(which.Most), "dead letter"), err)
+	return outcome(did, n, which.Max, health.Count(int64(which.Max), "dead letter"), err)
 }
 
 func (p *Page) save(w http.ResponseWriter, r *http.Request) (string, error) {
@@ -185,7 +185,7 @@ func (p *Page) save(w http.ResponseWriter, r *http.Request) (string, error) {
 		return "", err
 	}
 	w.Header().Set("Content-Type", "application/jsonl")
-	switch n, err := p.o.Desk.Export(r.Context(), which, w); {
+	switch n, err := p.o.Messages.Export(r.Context(), which, w); {
 	case n == 0:
 		return "", cmp.Or(err, errors.New("they are no longer there: read them again"))
 	case err != nil:

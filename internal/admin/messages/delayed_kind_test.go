@@ -1,4 +1,4 @@
-package queuecmd
+package messages
 
 import (
 	"maps"

@@ -15,10 +15,11 @@ import (
 	"github.com/magne-actors/magne-actors/actors"
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/broker/amqp"
-	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/queuecmd"
+	"github.com/magne-actors/magne-actors/internal/admin/messages"
 	"github.com/magne-actors/magne-actors/internal/control"
 	"github.com/magne-actors/magne-actors/internal/dlq"
 	"github.com/magne-actors/magne-actors/internal/fleet"
+	"github.com/magne-actors/magne-actors/internal/ladder"
 	"github.com/magne-actors/magne-actors/internal/server/health"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
@@ -26,13 +27,13 @@ import (
 // shop is a made-up instance on a bad afternoon: its invoices have failed for half an hour, and
 // now they hang. Its counters are invented; what is said of them is the real judge's.
 type shop struct {
-	Desk    // nil: a test that changes messages has a real broker
-	Options Options
-	work    control.Work
-	workers int // of invoices
-	letters []failure
-	retries []queuecmd.Delayed
-	reads   atomic.Int64
+	Messages // nil: a test that changes messages has a real broker
+	Options  Options
+	work     control.Work
+	workers  int // of invoices
+	letters  []failure
+	retries  []messages.DelayedJob
+	reads    atomic.Int64
 }
 
 type failure struct {
@@ -57,8 +58,8 @@ func newShop() *shop {
 		{17, "mail", "send_receipt", smtpError, 5 * time.Hour},
 		{5, "thumbnails", "thumbnail", "the worker died: killed by SIGSEGV", 16 * time.Hour},
 	}}
-	retry := queuecmd.Delayed{Task: "send_receipt", Queue: "mail", Due: afternoon.Add(90 * time.Second), Kind: queuecmd.KindRetry, Attempt: 3, Error: smtpError}
-	s.retries = []queuecmd.Delayed{retry, retry}
+	retry := messages.DelayedJob{Task: "send_receipt", Queue: "mail", Due: afternoon.Add(90 * time.Second), Kind: messages.KindRetry, Attempt: 3, Error: smtpError}
+	s.retries = []messages.DelayedJob{retry, retry}
 	logs, events := control.NewLogs(slog.NewTextHandler(new(strings.Builder), nil)), new(control.Events)
 	slog.New(logs.Handler()).Warn("dead-lettering a message", "pool", "invoices", "err", "KeyError: 'SE'")
 	events.Add(supervisor.Event{Time: afternoon.Add(-330 * time.Minute), Type: "consuming", ID: "router:invoices"})
@@ -66,7 +67,7 @@ func newShop() *shop {
 		events.Add(supervisor.Event{Time: afternoon.Add(-43 * time.Minute), Type: "started", ID: fmt.Sprint("invoices/", i+1)})
 	}
 	s.Options = Options{
-		Instance: "mq-worker-2", Trees: s.trees, Broker: "mq.internal:5672", Now: func() time.Time { return afternoon }, Desk: s,
+		Instance: "mq-worker-2", Trees: s.trees, Broker: "mq.internal:5672", Now: func() time.Time { return afternoon }, Messages: s,
 		Source:  control.Source{Version: "1.4.0", Work: s.judged, Inspect: s.tree, Tasks: s.tasks, Events: events, Logs: logs, Fleet: s.fleet},
 		Lengths: health.ProberOptions{Dial: func(context.Context) (health.Asker, error) { return s, nil }, Wait: time.Minute},
 	}
@@ -186,13 +187,13 @@ func (s *shop) Queue(_ context.Context, name string) (q health.Queue, _ error) {
 			q.Ready += f.n
 		}
 	}
-	if name == queuecmd.DelayQueues()[0] {
+	if name == ladder.DelayQueues()[0] {
 		q.Ready = 29
 	}
 	return q, nil
 }
 
-func (s *shop) ReadDead(_ context.Context, queue string, see func(*broker.Delivery, *dlq.Letter)) (queuecmd.Look, error) {
+func (s *shop) ReadDead(_ context.Context, queue string, see func(*broker.Delivery, *dlq.Letter)) (messages.Coverage, error) {
 	s.reads.Add(1)
 	d := &broker.Delivery{}
 	d.Body = []byte(`{"task":"create_invoice","args":["2026-11702",{"name":"Example AB","country":"SE"}]}`)
@@ -207,16 +208,16 @@ func (s *shop) ReadDead(_ context.Context, queue string, see func(*broker.Delive
 			see(d, &l)
 		}
 	}
-	return queuecmd.Look{}, nil
+	return messages.Coverage{}, nil
 }
 
-func (s *shop) ReadDelayed(_ context.Context, see func(*broker.Delivery, queuecmd.Delayed)) (queuecmd.Look, error) {
+func (s *shop) ReadDelayed(_ context.Context, see func(*broker.Delivery, messages.DelayedJob)) (messages.Coverage, error) {
 	s.reads.Add(1)
 	add := func(n int, queue, task, arg string, in time.Duration) {
 		d := &broker.Delivery{}
 		d.Body = fmt.Appendf(nil, `{"args":[%q]}`, arg)
 		for range n {
-			see(d, queuecmd.Delayed{Task: task, Queue: queue, Due: afternoon.Add(in), Kind: queuecmd.KindLater, Attempt: 1})
+			see(d, messages.DelayedJob{Task: task, Queue: queue, Due: afternoon.Add(in), Kind: messages.KindLater, Attempt: 1})
 		}
 	}
 	add(8, "mail", "send_reminder", "How was your order?", 1048*time.Minute)
@@ -226,5 +227,5 @@ func (s *shop) ReadDelayed(_ context.Context, see func(*broker.Delivery, queuecm
 	for _, t := range s.retries {
 		see(&broker.Delivery{}, t)
 	}
-	return queuecmd.Look{}, nil
+	return messages.Coverage{}, nil
 }

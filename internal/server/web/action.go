@@ -17,7 +17,7 @@ import (
 const (
 	maxForm      = 64 << 10
 	orderTimeout = time.Minute
-	// actionTimeout is longer than the Desk takes for a change and the reading after it.
+	// actionTimeout is longer than the Messages takes for a change and the reading after it.
 	actionTimeout = 31 * time.Minute
 )
 

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/queuecmd"
+	"github.com/magne-actors/magne-actors/internal/admin/messages"
 	"github.com/magne-actors/magne-actors/internal/control"
 	"github.com/magne-actors/magne-actors/internal/fleet"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
@@ -95,9 +95,9 @@ func TestPoolShowsRetriesAndCrashes(t *testing.T) {
 
 func TestDelayedTellsKindsApart(t *testing.T) {
 	s := newShop()
-	later := queuecmd.Delayed{Task: "send_receipt", Queue: "mail", Due: s.retries[0].Due, Kind: queuecmd.KindLater, Attempt: 1}
+	later := messages.DelayedJob{Task: "send_receipt", Queue: "mail", Due: s.retries[0].Due, Kind: messages.KindLater, Attempt: 1}
 	deferred := later
-	deferred.Kind = queuecmd.KindDeferred
+	deferred.Kind = messages.KindDeferred
 	s.retries[0].Error, s.retries[1].Error = "no mailbox user1@example.com", "no mailbox user2@example.com"
 	s.retries = append(s.retries, later, deferred)
 	instance.Contains(t, text(read(s.page(t)), "delayed"), "For all instances: 2 retries, 1 deferred task, 28 tasks sent for later.",

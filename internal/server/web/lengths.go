@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/broker/amqp"
-	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/queuecmd"
 	"github.com/magne-actors/magne-actors/internal/control"
 	"github.com/magne-actors/magne-actors/internal/ladder"
 	"github.com/magne-actors/magne-actors/internal/server/health"
@@ -31,10 +30,10 @@ type lengths struct {
 func newLengths(o health.ProberOptions) *lengths {
 	l, dial := &lengths{}, o.Dial
 	l.last.Store(&counts{})
-	o.Queues = func() []string { return append(queuecmd.DelayQueues(), *l.dead.Load()...) }
+	o.Queues = func() []string { return append(ladder.DelayQueues(), *l.dead.Load()...) }
 	o.Dial = func(ctx context.Context) (health.Asker, error) {
 		a, err := dial(ctx)
-		return &ladderAsker{Asker: a, queues: append(queuecmd.DelayQueues(), ladder.UndeliveredQueue)}, err
+		return &ladderAsker{Asker: a, queues: append(ladder.DelayQueues(), ladder.UndeliveredQueue)}, err
 	}
 	l.prober = health.NewProber(o)
 	return l
@@ -59,7 +58,7 @@ func (l *lengths) of(ctx context.Context, pools []control.PoolWork, taken bool) 
 	for _, name := range dead {
 		c.Dead += int64(c.queues[name].Ready)
 	}
-	for _, name := range queuecmd.DelayQueues() {
+	for _, name := range ladder.DelayQueues() {
 		c.Delayed += int64(c.queues[name].Ready)
 	}
 	l.last.Store(&c)

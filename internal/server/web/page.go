@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/broker"
-	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/queuecmd"
+	"github.com/magne-actors/magne-actors/internal/admin/messages"
 	"github.com/magne-actors/magne-actors/internal/control"
 	"github.com/magne-actors/magne-actors/internal/dlq"
 	"github.com/magne-actors/magne-actors/internal/fleet"
@@ -38,22 +38,22 @@ const (
 	writeTimeout = 30 * time.Second
 )
 
-// Desk reads and changes messages; see message.Desk.
-type Desk interface {
-	ReadDead(ctx context.Context, queue string, see func(*broker.Delivery, *dlq.Letter)) (queuecmd.Look, error)
-	Replay(ctx context.Context, which queuecmd.Letters) (int, error)
-	Drop(ctx context.Context, which queuecmd.Letters) (int, error)
-	Export(ctx context.Context, which queuecmd.Letters, to io.Writer) (int, error)
-	ReadDelayed(ctx context.Context, see func(*broker.Delivery, queuecmd.Delayed)) (queuecmd.Look, error)
-	Cancel(ctx context.Context, tasks []queuecmd.Delayed) (int, error)
-	Reschedule(ctx context.Context, tasks []queuecmd.Delayed, due time.Time) (int, error)
+// Messages reads and changes messages; see messages.Service.
+type Messages interface {
+	ReadDead(ctx context.Context, queue string, see func(*broker.Delivery, *dlq.Letter)) (messages.Coverage, error)
+	Replay(ctx context.Context, which messages.Selection) (int, error)
+	Drop(ctx context.Context, which messages.Selection) (int, error)
+	Export(ctx context.Context, which messages.Selection, to io.Writer) (int, error)
+	ReadDelayed(ctx context.Context, see func(*broker.Delivery, messages.DelayedJob)) (messages.Coverage, error)
+	Cancel(ctx context.Context, tasks []messages.DelayedJob) (int, error)
+	Reschedule(ctx context.Context, tasks []messages.DelayedJob, due time.Time) (int, error)
 }
 
 // Options are what a Page shows. The first four are required.
 type Options struct {
-	Source  control.Source // with Work, Inspect, Tasks and Operator
-	Desk    Desk
-	Lengths health.ProberOptions // how the broker is asked for the lengths of queues; the Page says which
+	Source   control.Source // with Work, Inspect, Tasks and Operator
+	Messages Messages
+	Lengths  health.ProberOptions // how the broker is asked for the lengths of queues; the Page says which
 	// Trees asks all instances of the fleet for their supervision trees. It blocks until they have
 	// replied or ctx ends.
 	Trees func(ctx context.Context) (*fleet.Replies, error)

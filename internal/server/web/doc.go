@@ -1,7 +1,7 @@
 // Package web is the web UI of an instance. It shows the pools with their warnings, the dead
 // letters, the delayed tasks and the fleet.
 //
-//	p := page.New(page.Options{Source: source, Desk: desk, Lengths: lengths, Trees: trees})
+//	p := page.New(page.Options{Source: source, Messages: desk, Lengths: lengths, Trees: trees})
 //	go p.Run(ctx)
 //	err := (&page.Gate{Address: address, Token: token}).Serve(ctx, p, log)
 //

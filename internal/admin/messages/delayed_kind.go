@@ -1,4 +1,4 @@
-package queuecmd
+package messages
 
 import (
 	"encoding/json"
@@ -39,11 +39,11 @@ func (k DelayKind) Noun(n int) string {
 	return many
 }
 
-// kindCounts counts delayed messages by kind.
-type kindCounts map[DelayKind]int
+// KindCounts counts delayed messages by kind.
+type KindCounts map[DelayKind]int
 
-// String is "3 retries, 1 task sent for later".
-func (c kindCounts) String() string {
+// String returns a summary such as "3 retries, 1 task sent for later".
+func (c KindCounts) String() string {
 	var parts []string
 	for _, k := range DelayKinds() {
 		if n := c[k]; n > 0 {

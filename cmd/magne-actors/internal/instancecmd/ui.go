@@ -1,15 +1,11 @@
-package web
+package instancecmd
 
 import (
 	"cmp"
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
-	"log/slog"
-	"maps"
-	"net/http"
 	"os"
 	"os/exec"
 	"os/signal"
@@ -22,8 +18,10 @@ import (
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
 	"github.com/magne-actors/magne-actors/internal/control"
 	"github.com/magne-actors/magne-actors/internal/exit"
+	"github.com/magne-actors/magne-actors/internal/server/web"
 )
 
+// NewUICmd returns the command `ui`.
 func NewUICmd(e *term.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "ui",
@@ -52,39 +50,37 @@ func NewUICmd(e *term.Env) *cobra.Command {
 		}
 		ctx, stop := signal.NotifyContext(cmd.Context(), os.Interrupt, syscall.SIGTERM)
 		defer stop()
-		return ui(ctx, e, client, *port, !*quiet)
+		return serveUI(ctx, e, client, *port, !*quiet)
 	}
 	return cmd
 }
 
-func ui(ctx context.Context, e *term.Env, client control.Client, port uint16, open bool) error {
+func serveUI(ctx context.Context, e *term.Env, client control.Client, port uint16, open bool) error {
 	if _, err := client.Work(ctx); errors.Is(err, control.ErrUnreachable) || errors.Is(err, control.ErrAddress) {
 		return connect.NoInstance(err)
 	} else if err != nil {
 		return exit.Failed(exit.CodeError, fmt.Errorf("this instance has no web UI: %w", err), "it may be an earlier version, a standalone broker, or a Go program that embeds the runtime")
 	}
-	g := &Gate{Address: fmt.Sprintf("127.0.0.1:%d", port), Token: rand.Text(), ticket: rand.Text()}
-	l, err := g.listen(ctx)
+	proxy, err := web.NewProxy(ctx, port)
 	if err != nil {
 		return exit.Failed(exit.CodeError, err, "--port names another port; without it, ui picks a free one")
 	}
-	defer l.Close()
-	g.Address = l.Addr().String()
-	link := g.URL() + "sign-in?token="
-	if err := e.Print(map[string]string{"url": link + g.Token}, link+g.Token+"\n"); err != nil {
+	defer proxy.Close()
+	link, singleUse := proxy.Links()
+	if err := e.Print(map[string]string{"url": link}, link+"\n"); err != nil {
 		return err
 	}
 	fmt.Fprintln(e.Stderr, "serving the web UI until you press Ctrl-C")
 	if open {
-		// Goroutines: waits for the browser; ends with that, or with the process.
-		go browse(link+g.ticket, e.Stderr)
+		// Goroutines: runs the browser command; ends when that exits, or with the process.
+		go openBrowser(singleUse, e.Stderr)
 	}
-	return control.AnswerOn(ctx, l, &http.Server{Handler: g.Before(relay(client))}, slog.New(slog.DiscardHandler))
+	return proxy.Serve(ctx, client)
 }
 
-// browse opens a link. Every user of the machine can read a command line, so it is the one that
-// works once.
-func browse(link string, stderr io.Writer) {
+// openBrowser opens a link. Pass a single-use link, because every user of the machine can read
+// the command line of the browser.
+func openBrowser(link string, stderr io.Writer) {
 	opener := "xdg-open"
 	if runtime.GOOS == "darwin" {
 		opener = "open"
@@ -92,26 +88,4 @@ func browse(link string, stderr io.Writer) {
 	if err := exec.Command(cmp.Or(os.Getenv("BROWSER"), opener), link).Run(); err != nil {
 		fmt.Fprintf(stderr, "no browser could be opened (%v): open the address yourself\n", err)
 	}
-}
-
-// relay has the instance answer. httputil.ReverseProxy would add a tenth of a megabyte to the
-// program for what the page does not use.
-func relay(client control.Client) http.Handler {
-	transport := client.Transport()
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		patient(w)
-		out := r.Clone(r.Context())
-		out.URL.Scheme, out.URL.Host, out.RequestURI = "http", r.Host, ""
-		answer, err := transport.RoundTrip(out)
-		if err != nil {
-			http.Error(w, "The instance does not answer. Is `magne-actors run` running?", http.StatusBadGateway)
-			return
-		}
-		defer answer.Body.Close()
-		maps.Copy(w.Header(), answer.Header)
-		w.WriteHeader(answer.StatusCode)
-		if _, err := io.Copy(w, answer.Body); err != nil {
-			panic(http.ErrAbortHandler) // half a file must not look whole
-		}
-	})
 }

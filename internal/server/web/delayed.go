@@ -11,7 +11,7 @@ import (
 	"weak"
 
 	"github.com/magne-actors/magne-actors/broker"
-	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/queuecmd"
+	"github.com/magne-actors/magne-actors/internal/admin/messages"
 	"github.com/magne-actors/magne-actors/internal/dlq"
 	"github.com/magne-actors/magne-actors/internal/ladder"
 	"github.com/magne-actors/magne-actors/internal/server/health"
@@ -26,16 +26,16 @@ const (
 type delayedReading struct {
 	reading
 	batches []*batch // by their time
-	kinds   map[queuecmd.DelayKind]int
+	kinds   map[messages.DelayKind]int
 }
 
 // batch is the tasks that are due in the same minute and have the same name, queue, kind, attempt
 // and error.
 type batch struct {
-	queuecmd.Delayed // the earliest
-	Key, Preview     string
-	LastError        string // what the errors of its tasks have in common
-	tasks            []queuecmd.Delayed
+	messages.DelayedJob // the earliest
+	Key, Preview        string
+	LastError           string // what the errors of its tasks have in common
+	tasks               []messages.DelayedJob
 }
 
 // Total is how many they are.
@@ -44,14 +44,14 @@ func (b *batch) Total() int64 { return int64(len(b.tasks)) }
 // Counted is their number and kind: "3 retries".
 func (b *batch) Counted() string { return counted(b.Kind, len(b.tasks)) }
 
-func counted(kind queuecmd.DelayKind, n int) string {
+func counted(kind messages.DelayKind, n int) string {
 	return health.Number(int64(n)) + " " + kind.Noun(n)
 }
 
 // byKind is "2 retries, 25 tasks sent for later".
 func (r *delayedReading) byKind() string {
 	var parts []string
-	for _, kind := range queuecmd.DelayKinds() {
+	for _, kind := range messages.DelayKinds() {
 		if n := r.kinds[kind]; n > 0 {
 			parts = append(parts, counted(kind, n))
 		}
@@ -107,17 +107,17 @@ func (b *batch) day(now time.Time) string {
 }
 
 func (p *Page) readDelayed(_ http.ResponseWriter, r *http.Request) (_ string, err error) {
-	read, byKey := &delayedReading{kinds: map[queuecmd.DelayKind]int{}}, map[string]*batch{}
-	read.Look, err = p.o.Desk.ReadDelayed(lasting(r), func(d *broker.Delivery, t queuecmd.Delayed) {
+	read, byKey := &delayedReading{kinds: map[messages.DelayKind]int{}}, map[string]*batch{}
+	read.Coverage, err = p.o.Messages.ReadDelayed(lasting(r), func(d *broker.Delivery, t messages.DelayedJob) {
 		common := dlq.Normalize(t.Error)
 		k := key(t.Queue, t.Task, t.Due.Format(localTime), string(t.Kind), strconv.Itoa(t.Attempt), common)
 		b := byKey[k]
 		if b == nil {
-			b = &batch{Delayed: t, Key: k, Preview: preview(d), LastError: t.Error}
+			b = &batch{DelayedJob: t, Key: k, Preview: preview(d), LastError: t.Error}
 			byKey[k], read.batches = b, append(read.batches, b)
 		}
 		if b.tasks = append(b.tasks, t); t.Due.Before(b.Due) {
-			b.Delayed = t
+			b.DelayedJob = t
 		}
 		if t.Error != b.LastError {
 			b.LastError = common
@@ -140,7 +140,7 @@ func (p *Page) readDelayed(_ http.ResponseWriter, r *http.Request) (_ string, er
 }
 
 func (p *Page) cancelDelayed(w http.ResponseWriter, r *http.Request) (string, error) {
-	return p.changeDelayed(w, r, "Deleted", func(tasks []queuecmd.Delayed) (int, error) { return p.o.Desk.Cancel(lasting(r), tasks) })
+	return p.changeDelayed(w, r, "Deleted", func(tasks []messages.DelayedJob) (int, error) { return p.o.Messages.Cancel(lasting(r), tasks) })
 }
 
 func (p *Page) reschedule(w http.ResponseWriter, r *http.Request) (string, error) {
@@ -156,16 +156,16 @@ func (p *Page) reschedule(w http.ResponseWriter, r *http.Request) (string, error
 	case due.Sub(now) > ladder.MaxDelay:
 		return "", errors.New("a task can wait for 366 days at most")
 	}
-	return p.changeDelayed(w, r, "Rescheduled", func(tasks []queuecmd.Delayed) (int, error) {
+	return p.changeDelayed(w, r, "Rescheduled", func(tasks []messages.DelayedJob) (int, error) {
 		if tasks[0].Due.Truncate(time.Minute).Equal(due) {
 			return 0, errors.New("they are already due at that time: choose another one")
 		}
-		return p.o.Desk.Reschedule(lasting(r), tasks, due)
+		return p.o.Messages.Reschedule(lasting(r), tasks, due)
 	})
 }
 
 // changeDelayed does something to the tasks of a row, if they are as many as the question said.
-func (p *Page) changeDelayed(w http.ResponseWriter, r *http.Request, did string, do func([]queuecmd.Delayed) (int, error)) (string, error) {
+func (p *Page) changeDelayed(w http.ResponseWriter, r *http.Request, did string, do func([]messages.DelayedJob) (int, error)) (string, error) {
 	for _, b := range cmp.Or(p.delayed.Load(), &delayedReading{}).batches {
 		if b.Key != r.PostFormValue("batch") || strconv.Itoa(len(b.tasks)) != r.PostFormValue("count") {
 			continue

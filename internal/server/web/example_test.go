@@ -5,7 +5,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 
-	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/runcmd/web"
+	"github.com/magne-actors/magne-actors/internal/server/web"
 )
 
 // A Gate with a token asks a stranger to sign in, and the page behind it is not asked at all.

@@ -1,11 +1,11 @@
-package queuecmd
+package messages
 
 import (
 	"slices"
 	"testing"
 )
 
-// TestShares: a queue with few messages is looked at as a whole, and one with very many
+// TestShares: a queue with few messages is read completely, and one with very many
 // leaves room for the others.
 func TestShares(t *testing.T) {
 	for _, waits := range [][]int{{1_000_000, 0, 3, 1_000_000}, {5, 1000}, {0, 0, 0}} {

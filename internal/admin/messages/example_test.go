@@ -1,0 +1,12 @@
+package messages_test
+
+import (
+	"fmt"
+
+	"github.com/magne-actors/magne-actors/internal/admin/messages"
+)
+
+func ExampleKindCounts() {
+	fmt.Println(messages.KindCounts{messages.KindRetry: 3, messages.KindLater: 1})
+	// Output: 3 retries, 1 task sent for later
+}
