@@ -76,3 +76,12 @@ func ShellWord(word string) string {
 	}
 	return "'" + strings.ReplaceAll(Harmless(word), "'", `'\''`) + "'"
 }
+
+// FileName is how messages call a configuration file.
+func FileName(file string) string {
+	if file == "-" {
+		return "stdin"
+	}
+	return file
+}
+

@@ -13,6 +13,7 @@ import (
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
 	"github.com/magne-actors/magne-actors/config"
 	"github.com/magne-actors/magne-actors/internal/control"
+	"github.com/magne-actors/magne-actors/internal/display"
 )
 
 // asks reports whether a running instance is to say where its broker is: when a socket is
@@ -57,7 +58,7 @@ func (f *BrokerFlags) ask(ctx context.Context, e *term.Env) (*config.File, error
 // variables that it can use. There need be no file for a broker alone. stdin is what has come
 // from there, if the file is -.
 func Told(file string, stdin []byte, environ []string, brokerOnly bool) func() (*control.Configuration, error) {
-	path, bad := filepath.Abs(FileName(file))
+	path, bad := filepath.Abs(display.FileName(file))
 	return func() (*control.Configuration, error) {
 		text, err := []byte("version: 1"), bad
 		if file == "-" {

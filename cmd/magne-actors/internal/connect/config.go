@@ -12,6 +12,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
 	"github.com/magne-actors/magne-actors/config"
+	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/exit"
 )
 
@@ -62,7 +63,7 @@ func Warn(e *term.Env, f *config.File) {
 // it could not be opened.
 func Parse(e *term.Env, file string) (*config.File, error) {
 	if file == "-" {
-		return config.Parse(e.Stdin, FileName(file), os.Environ())
+		return config.Parse(e.Stdin, display.FileName(file), os.Environ())
 	}
 	f, err := config.Load(file)
 	switch {
@@ -87,14 +88,6 @@ func Stdin(e *term.Env, file string) ([]byte, error) {
 
 // maxConfig is more than a configuration may have: reading it says so.
 const maxConfig = 2 << 20
-
-// FileName is how messages call a configuration file.
-func FileName(file string) string {
-	if file == "-" {
-		return "stdin"
-	}
-	return file
-}
 
 // NoFile is term.NoArgs with a hint for those who leave -c out.
 func NoFile(cmd *cobra.Command, args []string) error {

@@ -11,7 +11,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/connect"
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
 	"github.com/magne-actors/magne-actors/internal/control"
 	"github.com/magne-actors/magne-actors/internal/control/treeview"
@@ -88,7 +87,7 @@ func NewDiffCmd(e *term.Env) *cobra.Command {
 		}
 		r, err := l.client.Do(ctx, control.Order{Verb: "diff", YAML: text})
 		if err != nil {
-			return l.invalid(err, connect.FileName(file))
+			return l.invalid(err, display.FileName(file))
 		}
 		return l.Print(r.Changes, treeview.Changes(r.Changes, l.options()))
 	})

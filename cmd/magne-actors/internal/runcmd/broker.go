@@ -1,9 +1,9 @@
 package runcmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"os"
 	"os/signal"
@@ -16,11 +16,9 @@ import (
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/connect"
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
 	"github.com/magne-actors/magne-actors/config"
-	"github.com/magne-actors/magne-actors/internal/control"
+	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/exit"
-	"github.com/magne-actors/magne-actors/internal/gcballast"
-	"github.com/magne-actors/magne-actors/internal/version"
-	"github.com/magne-actors/magne-actors/supervisor"
+	"github.com/magne-actors/magne-actors/internal/server"
 )
 
 func NewBrokerCmd(e *term.Env) *cobra.Command {
@@ -108,7 +106,7 @@ func (f *brokerFlags) parse(e *term.Env, environ []string) (*config.File, error)
 	case "":
 		return config.ParseBroker(strings.NewReader("version: 1"), "defaults", environ)
 	case "-":
-		return config.ParseBroker(e.Stdin, connect.FileName(f.file), environ)
+		return config.ParseBroker(e.Stdin, display.FileName(f.file), environ)
 	}
 	in, err := os.Open(f.file)
 	if err != nil {
@@ -123,9 +121,6 @@ func runBroker(ctx context.Context, e *term.Env, f *brokerFlags, log *slog.Logge
 	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	defer context.AfterFunc(ctx, stop)() // a second signal ends it at once: the log bears that
-	defer gcballast.Program()()
-	logs := control.NewLogs(log.Handler())
-	log = slog.New(logs.Handler())
 	stdin, err := connect.Stdin(e, f.file)
 	if err != nil {
 		return err
@@ -135,59 +130,6 @@ func runBroker(ctx context.Context, e *term.Env, f *brokerFlags, log *slog.Logge
 		return err
 	}
 	connect.Warn(e, file)
-	own, err := openBroker(ctx, file, log)
-	if err != nil {
-		return err
-	}
-	socket := f.socket
-	if socket == "" {
-		socket = connect.SoloSocket(file.Broker.Embedded.Dir)
-	}
-	log.Info("broker listening", "version", version.Current(), "pid", os.Getpid(), "address", own.address, "dir", own.Status().Dir, "control", socket)
-	err = own.serveAlone(ctx, socket, logs, connect.Told(f.file, stdin, f.environ, true))
-	if closing := own.close(); err == nil && closing != nil {
-		err = fmt.Errorf("close the embedded broker: %w", closing)
-	}
-	if err == nil {
-		log.Info("stopped")
-	}
-	return err
-}
-
-// serveAlone serves AMQP and the control socket until ctx ends or one of them
-// fails.
-func (o *ownBroker) serveAlone(ctx context.Context, socket string, logs *control.Logs, told func() (*control.Configuration, error)) error {
-	if err := control.Check(socket); err != nil {
-		return exit.Failed(exit.CodeError, err, "--socket names another path")
-	}
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	started := time.Now()
-	source := control.Source{
-		Version: version.Current(), Logs: logs, Configuration: told,
-		Tree: func() *supervisor.Node { return o.soloTree(started) },
-	}
-	o.offer(&source)
-	ended := make(chan error, 2)
-	// Goroutines: the listener and the control socket; both end with the context, and are
-	// waited for.
-	go func() { ended <- o.serve(ctx) }()
-	go func() { ended <- control.Serve(ctx, socket, source, slog.New(logs.Handler())) }()
-	first := <-ended
-	cancel()
-	return errors.Join(first, <-ended)
-}
-
-// soloTree is the tree of a process that is a broker and nothing else.
-func (o *ownBroker) soloTree(started time.Time) *supervisor.Node {
-	node := func(id, kind string, children ...*supervisor.Node) *supervisor.Node {
-		if children == nil {
-			children = []*supervisor.Node{}
-		}
-		return &supervisor.Node{ID: id, Kind: kind, State: "up", Restarts: new(int64(0)), Since: &started, Children: children}
-	}
-	root := node("root", "root", node(embeddedID, "broker"), node("control", "control"))
-	root.PID = new(os.Getpid())
-	o.inspect(root.Children[0])
-	return root
+	socket := cmp.Or(f.socket, connect.SoloSocket(file.Broker.Embedded.Dir))
+	return server.RunBroker(ctx, file, socket, connect.Told(f.file, stdin, f.environ, true), log)
 }

@@ -25,10 +25,6 @@ type console struct {
 	tasks *doneTasks
 }
 
-// screenFlag is the hidden flag of run for a copy whose log is shown on a terminal: it picks
-// the lines for that itself, so that not each of its tasks costs one.
-const screenFlag = "for-terminal"
-
 // newRemoteConsole is the console of such a copy. It writes JSON.
 func newRemoteConsole(out io.Writer) *console {
 	return &console{tasks: &doneTasks{}, Handler: newLogger(out, true, slog.LevelDebug).Handler()}

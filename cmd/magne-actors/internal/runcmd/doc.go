@@ -1,9 +1,3 @@
-// Package runcmd has the commands that are an instance: run, and broker, which is the
-// embedded broker alone.
-//
-// run makes an actors.System of a configuration ([NewRunCmd]) and puts around it what
-// others see of it: the control API, metrics, probes and systemd's watchdog. With
-// `processes` above 1 it starts copies of itself and shows them as one. It opens the
-// embedded broker first and closes it last, when all is settled. A command blocks until a
-// signal ends it, or its context, which is a warm stop.
+// Package runcmd has the commands that run until they are stopped: run, celery, dramatiq and broker.
+// It parses their flags and writes their logs. The work is done by package server.
 package runcmd

@@ -13,6 +13,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
 	"github.com/magne-actors/magne-actors/internal/exit"
+	"github.com/magne-actors/magne-actors/internal/server"
 	"github.com/magne-actors/magne-actors/internal/server/framework"
 )
 
@@ -49,7 +50,7 @@ func (f *foreign) run(ctx context.Context, e *term.Env, log *slog.Logger) error 
 		return printDocument(e, string(text))
 	}
 	e.Stdin = bytes.NewReader(text)
-	return runSystem(ctx, e, "-", false, log, app)
+	return runInstance(ctx, e, server.Options{File: "-", Logger: log, App: app})
 }
 
 // printDocument masks passwords on a terminal. A file or a pipe gets them, because the output must

@@ -8,8 +8,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
-	"github.com/magne-actors/magne-actors/internal/control"
 	"github.com/magne-actors/magne-actors/internal/exit"
+	"github.com/magne-actors/magne-actors/internal/server"
 )
 
 // addLogLevel adds the flag of the commands that log.
@@ -43,7 +43,7 @@ func loggers(e *term.Env, cmd *cobra.Command, word string) (func(io.Writer) *slo
 	if err := level.UnmarshalText([]byte(word)); err != nil {
 		return nil, exit.UsageError(err, "--log-level takes debug, info, warn or error")
 	}
-	if remote, _ := cmd.Flags().GetBool(screenFlag); remote { // broker has no such flag
+	if remote, _ := cmd.Flags().GetBool(server.ScreenFlag); remote { // broker has no such flag
 		return func(out io.Writer) *slog.Logger { return slog.New(newRemoteConsole(out)) }, nil
 	}
 	onTerminal := term.IsTerminal(e.Stderr)
@@ -67,10 +67,4 @@ func newLogger(w io.Writer, asJSON bool, level slog.Level) *slog.Logger {
 		return slog.New(slog.NewJSONHandler(w, o))
 	}
 	return slog.New(slog.NewTextHandler(w, o))
-}
-
-// remember has the log kept for `magne-actors logs`, too.
-func remember(log *slog.Logger) (*control.Logs, *slog.Logger) {
-	logs := control.NewLogs(log.Handler())
-	return logs, slog.New(logs.Handler())
 }

@@ -88,7 +88,7 @@ func runCheck(e *term.Env, file string) error {
 
 func describe(file string, f *config.File) checked {
 	out := checked{
-		File: connect.FileName(file), OK: true, Errors: []*config.FieldError{}, Warnings: append([]*config.FieldError{}, f.Warnings()...),
+		File: display.FileName(file), OK: true, Errors: []*config.FieldError{}, Warnings: append([]*config.FieldError{}, f.Warnings()...),
 		Broker: f.Broker.Address(), Shutdown: f.Shutdown.String(),
 	}
 	for _, p := range f.Pools {
@@ -114,7 +114,7 @@ func command(p *config.Pool) string {
 
 // summary is what check prints about a file that is right.
 func summary(file string, f *config.File) string {
-	head := fmt.Sprintf("%s: ok, %s, broker %s\n", connect.FileName(file), display.Count(len(f.Pools), "pool"), f.Broker.Address())
+	head := fmt.Sprintf("%s: ok, %s, broker %s\n", display.FileName(file), display.Count(len(f.Pools), "pool"), f.Broker.Address())
 	t := term.NewTable("POOL", "QUEUE", "CODEC", "MODE", "WORKERS", "SLOTS", "HIGH", "LOW", "TIMEOUT", "TASKS")
 	for _, p := range describe(file, f).Pools {
 		timeout := p.Timeout

@@ -84,7 +84,7 @@ func runDoctor(e *term.Env, cmd *cobra.Command, f *doctorFlags) error {
 		if err != nil {
 			return err
 		}
-		d := x.diagnosis(connect.FileName(f.File))
+		d := x.diagnosis(display.FileName(f.File))
 		if err := e.Print(d, d.text(f.verbose)); err != nil {
 			return err
 		}

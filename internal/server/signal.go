@@ -1,4 +1,4 @@
-package runcmd
+package server
 
 import (
 	"bytes"
@@ -15,21 +15,22 @@ import (
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
-// signals are those that this process gets, from its start on: one that comes while there is
+// Signals are those that this process gets, from its start on: one that comes while there is
 // nothing to stop yet must not end it as a stranger.
-type signals struct {
+type Signals struct {
 	got     chan os.Signal
 	watched bool // whoever started it looks at a terminal, whose end is that of the instance
 }
 
-func catchSignals() signals {
-	s := signals{got: make(chan os.Signal, 8), watched: !signal.Ignored(syscall.SIGHUP) && hasTerminal()} // nohup has it ignored
+// CatchSignals starts to collect the signals that Run will handle.
+func CatchSignals() Signals {
+	s := Signals{got: make(chan os.Signal, 8), watched: !signal.Ignored(syscall.SIGHUP) && hasTerminal()} // nohup has it ignored
 	signal.Notify(s.got, syscall.SIGTERM, syscall.SIGINT, syscall.SIGQUIT, syscall.SIGHUP)
 	return s
 }
 
 // stop does what TERM does.
-func (in signals) stop() {
+func (in Signals) stop() {
 	select {
 	case in.got <- syscall.SIGTERM:
 	default: // as many wait as anybody could send
@@ -48,7 +49,7 @@ type signalled struct {
 }
 
 // until runs s, and stops it as the signals say.
-func (in signals) until(ctx context.Context, s signalled) error {
+func (in Signals) until(ctx context.Context, s signalled) error {
 	life, over := context.WithCancel(context.WithoutCancel(ctx))
 	defer over()
 	s.reloads.start(life)

@@ -1,4 +1,4 @@
-package runcmd
+package server
 
 import (
 	"bytes"
@@ -14,9 +14,9 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/actors"
-	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/connect"
 	"github.com/magne-actors/magne-actors/config"
 	"github.com/magne-actors/magne-actors/internal/control"
+	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/osproc"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
@@ -45,6 +45,8 @@ type reloader struct {
 	attach func([]actors.Pool) // to what the pools of all configurations have to do with
 	do     func(ctx context.Context) outcome
 
+	changes <-chan struct{} // of the file; nil without --watch
+
 	asked chan chan<- outcome // holds one that waits
 	first *config.File        // by which all runs that a reload cannot change
 	none  *config.File        // the same without its pools
@@ -69,7 +71,7 @@ func newReloader(in *instance) *reloader {
 	none.Pools = nil
 	r := &reloader{
 		system: in.system, fleet: in.system.Fleet, log: in.log, begin: in.watch.notify.Reloading, attach: in.remotes.attach,
-		file:  in.file,
+		file: in.file, changes: in.changes,
 		read:  func() (*config.File, error) { return readAgain(in.file) },
 		asked: make(chan chan<- outcome, 1), first: in.config, none: &none,
 	}
@@ -103,6 +105,9 @@ func (r *reloader) start(life context.Context) {
 				o := r.safely(life)
 				r.drift.check(true)
 				answer <- o
+			case <-r.changes:
+				r.log.Info("reloading, because the configuration file has changed")
+				r.signal()
 			case <-ticker.C:
 				r.drift.check(false)
 			case <-life.Done():
@@ -250,12 +255,12 @@ func invalid(err error) error {
 // diff says what a reload of a text would change. The text stands in for the file: its
 // relative paths lead where those of the file do. Whoever has sent it knows it as stdin.
 func (r *reloader) diff(_ context.Context, yaml []byte) ([]control.Change, error) {
-	name := connect.FileName(r.file)
+	name := display.FileName(r.file)
 	next, options, err := r.next(config.Parse(bytes.NewReader(yaml), name, os.Environ()))
 	if wrong, ok := errors.AsType[*control.InvalidError](err); ok {
 		for i, each := range wrong.Mistakes {
 			if place, ok := strings.CutPrefix(each, name+":"); ok {
-				wrong.Mistakes[i] = connect.FileName("-") + ":" + place
+				wrong.Mistakes[i] = display.FileName("-") + ":" + place
 			}
 		}
 	}

@@ -1,4 +1,4 @@
-package runcmd
+package server
 
 import (
 	"cmp"
@@ -51,7 +51,7 @@ func (d *drift) check(reloaded bool) {
 	}
 	if name := d.reloads.file; name != "-" {
 		file, _ := os.Stat(name) // reading it reports the error
-		if reloaded || !unchanged(d.file, file) {
+		if reloaded || !config.Unchanged(d.file, file) {
 			d.file, d.ofFile = file, d.compareFile()
 		}
 	}
@@ -62,10 +62,6 @@ func (d *drift) check(reloaded bool) {
 	}
 	d.seen = found
 	d.shown.Store(&shown)
-}
-
-func unchanged(before, now os.FileInfo) bool {
-	return before != nil && now != nil && os.SameFile(before, now) && before.ModTime().Equal(now.ModTime()) && before.Size() == now.Size()
 }
 
 // compareFile returns a warning if a reload or a restart would change something.

@@ -1,4 +1,4 @@
-package runcmd
+package server
 
 import (
 	"context"
@@ -8,7 +8,6 @@ import (
 	"os"
 
 	"github.com/magne-actors/magne-actors/actors"
-	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
 	"github.com/magne-actors/magne-actors/config"
 	"github.com/magne-actors/magne-actors/internal/control"
 	"github.com/magne-actors/magne-actors/internal/control/operator"
@@ -23,16 +22,18 @@ const (
 
 // instance is a System that is about to run, with what belongs to it.
 type instance struct {
-	file    string
-	config  *config.File
-	options actors.Options
-	source  control.Source
-	watch   *watch
-	log     *slog.Logger
-	screen  *console // nil: nobody looks at the log
-	signals signals
-	app     *framework.App // nil: it was not asked
-	remotes remotes
+	file      string
+	config    *config.File
+	options   actors.Options
+	source    control.Source
+	watch     *watch
+	log       *slog.Logger
+	stderr    io.Writer
+	changes   <-chan struct{}                                  // of the file; nil without --watch
+	summarize func(context.Context, func() []actors.PoolStats) // nil without a terminal
+	signals   Signals
+	app       *framework.App // nil: it was not asked
+	remotes   remotes
 
 	system  *actors.System // set before it runs
 	reloads *reloader
@@ -49,7 +50,7 @@ func tcpOf(f *config.File) control.TCP {
 }
 
 // runActors runs the system with its control API until it has stopped.
-func runActors(ctx context.Context, e *term.Env, in *instance, socket string, tcp control.TCP) error {
+func runActors(ctx context.Context, in *instance, socket string, tcp control.TCP) error {
 	in.source.Events = new(control.Events)
 	in.options.Observe = in.source.Events.Add
 	in.options.HostOptions = hostOptions(ctx, in.log)
@@ -68,13 +69,13 @@ func runActors(ctx context.Context, e *term.Env, in *instance, socket string, tc
 	in.reloads = newReloader(in)
 	in.watch.drift = in.reloads.drift.warnings
 	in.offer(in.system)
-	if in.screen != nil {
+	if in.summarize != nil {
 		told, over := context.WithCancel(ctx)
 		defer over()
 		// Goroutines: the summaries for who looks at the terminal; ends with the System.
-		go in.screen.summarize(told, in.system.Stats)
+		go in.summarize(told, in.system.Stats)
 	}
-	return in.signals.until(ctx, in.signalled(e.Stderr))
+	return in.signals.until(ctx, in.signalled(in.stderr))
 }
 
 func (in *instance) signalled(dump io.Writer) signalled {

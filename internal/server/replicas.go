@@ -1,4 +1,4 @@
-package runcmd
+package server
 
 import (
 	"bytes"
@@ -13,11 +13,10 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/actors"
-	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/connect"
-	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
 	"github.com/magne-actors/magne-actors/config"
 	"github.com/magne-actors/magne-actors/internal/control"
 	"github.com/magne-actors/magne-actors/internal/control/metrics"
+	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/exit"
 	"github.com/magne-actors/magne-actors/internal/server/health"
 	"github.com/magne-actors/magne-actors/internal/server/multiproc"
@@ -26,6 +25,9 @@ import (
 	"github.com/magne-actors/magne-actors/supervisor"
 	"github.com/magne-actors/magne-actors/supervisor/process"
 )
+
+// ScreenFlag is the hidden flag of `run` that tells a replica that its parent logs to a terminal.
+const ScreenFlag = "for-terminal"
 
 // copyGrace is how much longer than `shutdown` a copy may take to stop.
 const copyGrace = 5 * time.Second
@@ -41,7 +43,7 @@ type several struct {
 }
 
 // runSeveral runs as many copies as the configuration says until they have stopped.
-func runSeveral(ctx context.Context, e *term.Env, in *instance, burst bool, socket string, tcp control.TCP) error {
+func runSeveral(ctx context.Context, in *instance, burst bool, socket string, tcp control.TCP) error {
 	if in.file == "-" {
 		return exit.UsageError(fmt.Errorf("processes: %d, and the configuration comes from stdin", in.config.Processes), "each copy reads it: -c names a file")
 	}
@@ -70,7 +72,7 @@ func runSeveral(ctx context.Context, e *term.Env, in *instance, burst bool, sock
 	s.api = newServers(ctx)
 	err = s.serve(ctx, socket, tcp)
 	if err == nil {
-		err = s.signals.until(ctx, s.signalled(e.Stderr))
+		err = s.signals.until(ctx, s.signalled(s.stderr))
 	}
 	if closing := closeBroker(); err == nil && closing != nil {
 		err = fmt.Errorf("close the embedded broker: %w", closing)
@@ -88,8 +90,8 @@ func copyCommand(ctx context.Context, in *instance, burst bool) ([]string, error
 		return nil, fmt.Errorf("find this program, to start copies of it: %w", err)
 	}
 	command := []string{program, "run", "-c", in.file, "-o", "json", "--log-level", leastLevel(ctx, in.log)}
-	if in.screen != nil {
-		command = append(command, "--"+screenFlag)
+	if in.summarize != nil {
+		command = append(command, "--"+ScreenFlag)
 	}
 	if burst {
 		command = append(command, "--burst")
@@ -211,7 +213,7 @@ func (s *several) do(ctx context.Context, o control.Order) (r control.Result, er
 // reloader reads the configuration first, so that a wrong one reaches no copy.
 func (s *several) reloader() *reloader {
 	r := &reloader{
-		log: s.log, begin: s.notify.Reloading, asked: make(chan chan<- outcome, 1), first: s.config,
+		log: s.log, begin: s.notify.Reloading, asked: make(chan chan<- outcome, 1), first: s.config, changes: s.changes,
 		read: func() (*config.File, error) { return readAgain(s.file) },
 	}
 	r.do = func(ctx context.Context) (o outcome) {
@@ -235,7 +237,7 @@ func (s *several) reloader() *reloader {
 
 // diff says what a reload of a text would change.
 func (s *several) diff(ctx context.Context, o control.Order) ([]control.Change, error) {
-	next, _, err := s.reloads.next(config.Parse(bytes.NewReader(o.YAML), connect.FileName("-"), os.Environ()))
+	next, _, err := s.reloads.next(config.Parse(bytes.NewReader(o.YAML), display.FileName("-"), os.Environ()))
 	if err != nil {
 		return nil, err
 	}

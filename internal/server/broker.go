@@ -1,0 +1,75 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"time"
+
+	"github.com/magne-actors/magne-actors/config"
+	"github.com/magne-actors/magne-actors/internal/control"
+	"github.com/magne-actors/magne-actors/internal/exit"
+	"github.com/magne-actors/magne-actors/internal/gcballast"
+	"github.com/magne-actors/magne-actors/internal/version"
+	"github.com/magne-actors/magne-actors/supervisor"
+)
+
+// RunBroker runs only the embedded broker and its control socket, until ctx ends. source is as
+// in Options.
+func RunBroker(ctx context.Context, f *config.File, socket string, source func() (*control.Configuration, error), log *slog.Logger) error {
+	defer gcballast.Program()()
+	logs, log := remember(log)
+	own, err := openBroker(ctx, f, log)
+	if err != nil {
+		return err
+	}
+	log.Info("broker listening", "version", version.Current(), "pid", os.Getpid(), "address", own.address, "dir", own.Status().Dir, "control", socket)
+	err = own.serveAlone(ctx, socket, logs, source)
+	if closing := own.close(); err == nil && closing != nil {
+		err = fmt.Errorf("close the embedded broker: %w", closing)
+	}
+	if err == nil {
+		log.Info("stopped")
+	}
+	return err
+}
+
+// serveAlone serves AMQP and the control socket until ctx ends or one of them
+// fails.
+func (o *ownBroker) serveAlone(ctx context.Context, socket string, logs *control.Logs, told func() (*control.Configuration, error)) error {
+	if err := control.Check(socket); err != nil {
+		return exit.Failed(exit.CodeError, err, "--socket names another path")
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	started := time.Now()
+	source := control.Source{
+		Version: version.Current(), Logs: logs, Configuration: told,
+		Tree: func() *supervisor.Node { return o.soloTree(started) },
+	}
+	o.offer(&source)
+	ended := make(chan error, 2)
+	// Goroutines: the listener and the control socket; both end with the context, and are
+	// waited for.
+	go func() { ended <- o.serve(ctx) }()
+	go func() { ended <- control.Serve(ctx, socket, source, slog.New(logs.Handler())) }()
+	first := <-ended
+	cancel()
+	return errors.Join(first, <-ended)
+}
+
+// soloTree is the tree of a process that is a broker and nothing else.
+func (o *ownBroker) soloTree(started time.Time) *supervisor.Node {
+	node := func(id, kind string, children ...*supervisor.Node) *supervisor.Node {
+		if children == nil {
+			children = []*supervisor.Node{}
+		}
+		return &supervisor.Node{ID: id, Kind: kind, State: "up", Restarts: new(int64(0)), Since: &started, Children: children}
+	}
+	root := node("root", "root", node(embeddedID, "broker"), node("control", "control"))
+	root.PID = new(os.Getpid())
+	o.inspect(root.Children[0])
+	return root
+}

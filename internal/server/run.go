@@ -1,0 +1,208 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/magne-actors/magne-actors/actors"
+	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/config"
+	"github.com/magne-actors/magne-actors/internal/admin/doctor"
+	"github.com/magne-actors/magne-actors/internal/control"
+	"github.com/magne-actors/magne-actors/internal/exit"
+	"github.com/magne-actors/magne-actors/internal/gcballast"
+	"github.com/magne-actors/magne-actors/internal/osproc"
+	"github.com/magne-actors/magne-actors/internal/server/framework"
+	"github.com/magne-actors/magne-actors/internal/server/multiproc"
+	"github.com/magne-actors/magne-actors/internal/version"
+	"github.com/magne-actors/magne-actors/supervisor"
+	"github.com/magne-actors/magne-actors/supervisor/process"
+)
+
+// Options describe the instance that Run runs.
+type Options struct {
+	File   string       // the path of the configuration, or "-" if it came from stdin
+	Config *config.File // the configuration, already validated
+	Socket string       // the path of the control socket
+	// Source returns the configuration's text for commands that ask the instance for it.
+	Source func() (*control.Configuration, error)
+
+	Burst   bool            // exit when the queues are empty
+	Changes <-chan struct{} // each value causes a reload; may be nil
+	App     *framework.App  // the Celery or Dramatiq application, if it has been inspected already
+	Signals Signals         // from CatchSignals
+
+	Logger *slog.Logger
+	Stderr io.Writer // receives the dump after SIGQUIT, and errors of the application
+	// Summarize prints the progress of the pools for a terminal until ctx ends. It may be nil.
+	Summarize func(ctx context.Context, stats func() []actors.PoolStats)
+}
+
+// Run runs an instance until a signal or the end of ctx has shut it down.
+func Run(ctx context.Context, o Options) error {
+	f := o.Config
+	logs, log := remember(o.Logger)
+	options, err := f.Options(log, nil)
+	if err != nil {
+		return err
+	}
+	if !onlyFeeds(f, &options) {
+		defer gcballast.Program()()
+	}
+	tcp := tcpOf(f)
+	if err := checkControl(ctx, o.Socket, tcp); err != nil {
+		return err
+	}
+	if err := gateOf(f).Check(ctx); err != nil {
+		return exit.Failed(exit.CodeError, err, "control.web.listen must be a free address of this machine")
+	}
+	announce(f, o.File, o.Socket, log)
+	in := &instance{
+		file: o.File, config: f, options: options, source: control.Source{Version: version.Current(), Logs: logs, Configuration: o.Source},
+		log: log, stderr: o.Stderr, summarize: o.Summarize, signals: o.Signals, changes: o.Changes, app: o.App,
+	}
+	if f.Processes > 1 {
+		return runSeveral(ctx, in, o.Burst, o.Socket, tcp)
+	}
+	return runOne(ctx, in, o.Burst, o.Socket, tcp)
+}
+
+// remember has the log kept for `magne-actors logs`, too.
+func remember(log *slog.Logger) (*control.Logs, *slog.Logger) {
+	logs := control.NewLogs(log.Handler())
+	return logs, slog.New(logs.Handler())
+}
+
+// onlyFeeds reports whether this process runs neither tasks nor a broker but hands the tasks to
+// worker processes. Their work is many times its own, and collections are not what it spends its
+// time on.
+func onlyFeeds(f *config.File, o *actors.Options) bool {
+	return !f.Broker.IsEmbedded() && !slices.ContainsFunc(o.Pools, func(p actors.Pool) bool { return p.Process == nil && p.Forward == "" })
+}
+
+// runOne runs an instance of one process until it has stopped.
+func runOne(ctx context.Context, in *instance, burst bool, socket string, tcp control.TCP) error {
+	f, o, log := in.config, &in.options, in.log
+	closeBroker := func() error { return nil }
+	if f.Broker.IsEmbedded() && !isCopy() {
+		own, err := openBroker(ctx, f, log)
+		if err != nil {
+			return err
+		}
+		closeBroker = own.close
+		own.offer(&in.source)
+		o.Services = append(o.Services, own.service())
+		if o.Dialer, err = inProcess(f, own, log); err != nil {
+			return errors.Join(err, own.close())
+		}
+	}
+	if burst {
+		untilEmpty(f, o)
+	}
+	in.remotes = findRemotes(ctx, in.stderr, in)
+	closeSpool, err := spoolFor(f, o, log)
+	if err != nil {
+		return errors.Join(err, closeBroker())
+	}
+	defer closeSpool()
+	if in.watch, err = newWatch(ctx, f, o, log); err != nil {
+		return errors.Join(err, closeBroker())
+	}
+	err = runActors(ctx, in, socket, tcp)
+	// Last of all: what was settled while the actors stopped is flushed here.
+	if closing := closeBroker(); err == nil && closing != nil {
+		err = fmt.Errorf("close the embedded broker: %w", closing)
+	}
+	if err == nil {
+		log.Info("stopped")
+	}
+	return stopped(err)
+}
+
+// hostOptions are for worker processes and copies, the only ones that this program starts.
+func hostOptions(ctx context.Context, log *slog.Logger) process.HostOptions {
+	cgroup, err := osproc.DelegatedCgroup()
+	log.DebugContext(ctx, "cgroups of worker processes", "below", cgroup, "err", err)
+	return process.HostOptions{Logger: log, ReapStrays: true, Cgroup: cgroup}
+}
+
+// announce says what starts, and what it may not have enough of.
+func announce(f *config.File, file, socket string, log *slog.Logger) {
+	log.Info("starting", about(f, file, socket)...)
+	for _, x := range doctor.FewFiles(f) {
+		log.Warn(x.What, "do", x.Do) //nolint:sloglint // the finding is the message
+	}
+}
+
+// about is what the log says of an instance that starts.
+func about(f *config.File, file, socket string) []any {
+	all := []any{"version", version.Current(), "pid", os.Getpid(), "config", file, "broker", f.Broker.Address(), "control", socket}
+	if f.Broker.IsEmbedded() {
+		dir, _ := filepath.Abs(f.Broker.Embedded.Dir) // openBroker returns the error
+		all = append(all, "data", dir)
+	}
+	return all
+}
+
+// checkControl finds out before anything is started whether the control API can be
+// served.
+func checkControl(ctx context.Context, socket string, tcp control.TCP) error {
+	if err := control.Check(socket); err != nil {
+		if s, asked := (control.Client{Socket: socket}).Status(ctx); asked == nil {
+			return exit.Failed(exit.CodeError, fmt.Errorf("%w, with pid %d", err, s.PID),
+				"`magne-actors stop --socket %s` stops it; or set control.socket to another path", socket)
+		}
+		return exit.Failed(exit.CodeError, err, "stop the other instance, or set control.socket to another path")
+	}
+	if tcp.Address == "" {
+		return nil
+	}
+	if err := control.CheckTCP(ctx, tcp); err != nil {
+		return exit.Failed(exit.CodeError, err, "control.listen must be a free address of this machine, and control.tls a certificate with its key")
+	}
+	return nil
+}
+
+// inProcess reaches the broker of this process without a socket.
+func inProcess(f *config.File, own *ownBroker, log *slog.Logger) (broker.Dialer, error) {
+	d, err := f.AMQP(log)
+	d.NetDial, d.TLS = own.dialNet, nil
+	d.URL = "amqp://guest:guest@" + f.Broker.Embedded.Listen + "/"
+	return d, err
+}
+
+// stopped gives the end of a System its exit status.
+func stopped(err error) error {
+	if _, ok := errors.AsType[*supervisor.ExhaustedError](err); ok {
+		return exit.Failed(exit.CodeGaveUp, err, "the log above says what kept failing; deliveries in flight return to their queues")
+	}
+	switch {
+	case err == nil:
+		return nil
+	case errors.Is(err, actors.ErrAborted):
+		return exit.Failed(exit.CodeError, err, "what was running returns to its queue")
+	case errors.Is(err, broker.ErrDenied):
+		return exit.Failed(exit.CodeUnreachable, err, "check user, password and virtual host of broker.url")
+	}
+	return err
+}
+
+// isCopy reports whether this process is one of the copies of an instance of several
+// processes, which has its own broker, listens for all of them, and watches it.
+func isCopy() bool { return multiproc.Number() > 0 }
+
+// spoolFor opens the spool of the configuration, if there is one, for a System.
+func spoolFor(f *config.File, o *actors.Options, log *slog.Logger) (closeSpool func(), err error) {
+	s, closing, err := f.OpenSpool(log)
+	if err != nil {
+		return nil, exit.Failed(exit.CodeError, err, "broker.spool.dir names the directory; is it yours?")
+	}
+	o.Spool = s
+	return func() { _ = closing() }, nil // what is in it was fsynced before it counted
+}
