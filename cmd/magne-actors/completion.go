@@ -48,8 +48,8 @@ func writeCompletion(root *cobra.Command, shell string, w io.Writer) error {
 	}
 }
 
-// completeNames has a shell offer what magne.yaml names where a command wants a POOL, a
-// QUEUE or a TASK. The commands of a running instance ask that.
+// completeNames completes POOL, QUEUE and TASK arguments with the names in magne.yaml. Commands that
+// work on a running instance get their completions from that instance instead.
 func completeNames(cmd *cobra.Command) {
 	words := strings.Fields(cmd.Use)
 	if len(words) < 2 || cmd.ValidArgsFunction != nil || cmd.Flags().Lookup("config") == nil {
@@ -57,7 +57,7 @@ func completeNames(cmd *cobra.Command) {
 	}
 	wanted := strings.Trim(words[1], "[].")
 	cmd.ValidArgsFunction = func(cmd *cobra.Command, args []string, _ string) (names []cobra.Completion, files cobra.ShellCompDirective) {
-		f, _ := config.Load(cmd.Flag("config").Value.String()) // its mistakes are the business of check
+		f, _ := config.Load(cmd.Flag("config").Value.String()) // `check` reports its errors
 		if f == nil || len(args) > 0 {
 			return nil, cobra.ShellCompDirectiveDefault
 		}

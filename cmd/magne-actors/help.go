@@ -13,10 +13,10 @@ import (
 	"github.com/magne-actors/magne-actors/internal/version"
 )
 
-// helpWidth is the columns of a terminal that nobody has made wider.
+// helpWidth is the default width of a terminal, in columns.
 const helpWidth = 80
 
-// group adds commands under a title of the help.
+// group adds commands under a heading in the help.
 func group(root *cobra.Command, title string, commands ...*cobra.Command) {
 	root.AddGroup(&cobra.Group{ID: title, Title: title + ":"})
 	for _, c := range commands {
@@ -25,7 +25,7 @@ func group(root *cobra.Command, title string, commands ...*cobra.Command) {
 	root.AddCommand(commands...)
 }
 
-// narrow has the help of all commands fit a terminal.
+// narrow wraps the help of all commands to helpWidth.
 func narrow(root *cobra.Command) {
 	root.SetUsageTemplate(strings.NewReplacer(
 		"Flags.FlagUsages ", fmt.Sprintf("Flags.FlagUsagesWrapped %d ", helpWidth),
@@ -35,7 +35,7 @@ func narrow(root *cobra.Command) {
 	each(root, func(c *cobra.Command) { c.Long = fill(c.Long, helpWidth) })
 }
 
-// each calls f for a command and all below it.
+// each calls f for a command and all its subcommands.
 func each(cmd *cobra.Command, f func(*cobra.Command)) {
 	f(cmd)
 	for _, c := range cmd.Commands() {
@@ -43,11 +43,11 @@ func each(cmd *cobra.Command, f func(*cobra.Command)) {
 	}
 }
 
-// fill breaks the paragraphs of a text anew, between words: a library would break --flags
-// as well. A line that is indented stays as it is.
+// fill wraps the paragraphs of a text at spaces only; a library would also break --flags at their
+// hyphens. Indented lines stay as they are.
 func fill(text string, width int) string {
 	var b strings.Builder
-	used := 0 // columns of the paragraph's last line; 0: there is no paragraph
+	used := 0 // the width of the paragraph's last line; 0 between paragraphs
 	for line := range strings.Lines(text) {
 		line = strings.TrimSuffix(line, "\n")
 		if line == "" || line[0] == ' ' {
@@ -75,7 +75,7 @@ func fill(text string, width int) string {
 	return strings.TrimSuffix(b.String(), "\n")
 }
 
-// newManCmd is for those who pack the program.
+// newManCmd writes manual pages, mainly for packagers.
 func newManCmd(e *term.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:     "man DIR",

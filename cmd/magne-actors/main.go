@@ -1,24 +1,27 @@
-// Command magne-actors consumes tasks from its embedded broker or from RabbitMQ and
-// runs them under a supervision tree. `magne-actors --help` lists its commands.
+// Command magne-actors consumes jobs from its embedded broker or from RabbitMQ and runs them under a
+// supervision tree. `magne-actors --help` lists its commands.
 //
-// root.go puts the commands together, a line for each, and run is the whole program as a
-// function. The commands lie in rooms below internal: serve is an instance, operate asks a
-// running one, message handles messages that lie somewhere, survey holds a configuration
-// against its broker. access finds what they work on, term is what they print with, and
-// has the exit codes.
+// root.go assembles the commands. They are in packages below internal, which handle only flags and
+// output:
+//
+//   - runcmd: run, celery, dramatiq and broker
+//   - instancecmd: commands that inspect or change a running instance
+//   - queuecmd: commands for queues, dead letters, delayed jobs and the spool
+//   - setupcmd: init, check, doctor and topology
+//   - connect finds the configuration, the instance and the broker, and term prints.
 package main
 
 import (
 	"context"
 	"os"
-	_ "time/tzdata" // for schedules: containers have no zones
+	_ "time/tzdata" // schedules need time zones, and containers often have no zone database
 
 	cmap "github.com/orcaman/concurrent-map"
 )
 
 func main() {
-	// protoactor spreads its actors over 1024 of these maps: they need no parts themselves, which
-	// would take more memory than all else that is kept here.
+	// protoactor spreads its actors over 1024 of these maps, so each map needs only one shard. With
+	// the default, the empty shards would be the largest part of an idle instance's heap.
 	cmap.SHARD_COUNT = 1
 	os.Exit(run(context.Background(), os.Args[1:], os.Stdin, os.Stdout, os.Stderr))
 }

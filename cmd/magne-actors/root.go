@@ -16,12 +16,12 @@ import (
 	"github.com/magne-actors/magne-actors/internal/exit"
 )
 
-// run is the program. It blocks until the command has ended, and returns the exit
-// status. The end of ctx stops the command as the first TERM does.
+// run is the whole program. It blocks until the command has ended, and returns the exit status. The
+// end of ctx starts a graceful shutdown, as SIGTERM does.
 func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.Writer) int {
 	e := &term.Env{Stdin: stdin, Stdout: stdout, Stderr: stderr, Output: term.Choice{Words: []string{"text", "json"}, Word: "text"}}
-	root := newRoot(e) //nolint:contextcheck // the commands ask cmd.Context() when they run
-	started := false   // a command was found, its flags and arguments are right, and it runs
+	root := newRoot(e) //nolint:contextcheck // the commands use cmd.Context() when they run
+	started := false   // set once the flags and arguments are valid and the command runs
 	noteStart(root, &started)
 	root.SetArgs(args)
 	root.SetIn(stdin)
@@ -29,7 +29,7 @@ func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.
 	root.SetErr(stderr)
 	cmd, err := root.ExecuteContextC(ctx)
 	if err != nil && cmd == root && len(args) > 0 && !strings.HasPrefix(args[0], "-") {
-		err = term.NoSuchCommand(root, args) // rather than that its flags are unknown
+		err = term.NoSuchCommand(root, args) // an unknown command matters more than its unknown flags
 	}
 	if err != nil && !started {
 		err = exit.UsageError(err, "try: %s --help", cmd.CommandPath())
@@ -37,7 +37,7 @@ func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.
 	return e.Report(err)
 }
 
-// newRoot puts the commands together.
+// newRoot assembles the commands.
 func newRoot(e *term.Env) *cobra.Command {
 	root := &cobra.Command{
 		Use:   "magne-actors",
@@ -57,10 +57,10 @@ func newRoot(e *term.Env) *cobra.Command {
 		SilenceUsage:  true,
 
 		SuggestionsMinimumDistance: 2,
-		// Its place is taken by a command of ours, with -o and an example.
+		// Our own completion command replaces cobra's, to have -o and an example.
 		CompletionOptions: cobra.CompletionOptions{DisableDefaultCmd: true},
 	}
-	cobra.EnableCommandSorting = false // what one needs first is at the top
+	cobra.EnableCommandSorting = false // list the most common commands first
 	root.SetVersionTemplate("{{.Version}}\n")
 	root.PersistentFlags().VarP(&e.Output, "output", "o", "form of the output: "+e.Output.List())
 	term.Complete(root, "output", e.Output.Words)
@@ -78,8 +78,8 @@ func newRoot(e *term.Env) *cobra.Command {
 	return root
 }
 
-// noteStart has every command note that it has started: an error before that is one
-// of usage. No command starts with a flag that is empty.
+// noteStart makes every command record that it has started, because any error before that is a usage
+// error. It also refuses flags with an empty value.
 func noteStart(cmd *cobra.Command, started *bool) {
 	if runE := cmd.RunE; runE != nil {
 		cmd.RunE = func(cmd *cobra.Command, args []string) error {

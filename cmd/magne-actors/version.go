@@ -12,7 +12,7 @@ func newVersionCmd(e *term.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:     "version",
 		Short:   "Print the version of this program",
-		Long:    "version prints the version and commit that this program was built from, and with which Go.",
+		Long:    "version prints the version and commit that this program was built from, and the Go version.",
 		Example: "  magne-actors version -o json",
 		Args:    term.NoArgs,
 		RunE: func(*cobra.Command, []string) error {

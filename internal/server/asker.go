@@ -13,7 +13,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/server/health"
 )
 
-// askerOf is how the prober reaches the broker of the pools.
+// askerOf returns the function with which the prober connects to the broker.
 func askerOf(f *config.File, d broker.Dialer) func(context.Context) (health.Asker, error) {
 	own := map[string]bool{}
 	for i := range f.Pools {
@@ -23,7 +23,7 @@ func askerOf(f *config.File, d broker.Dialer) func(context.Context) (health.Aske
 	return func(ctx context.Context) (health.Asker, error) {
 		dialer, ok := d.(amqp.Dialer)
 		if !ok {
-			return nil, fmt.Errorf("a broker of type %T cannot tell what waits", d)
+			return nil, fmt.Errorf("a broker of type %T cannot report queue lengths", d)
 		}
 		admin, err := dialer.Admin(ctx)
 		if err != nil {
@@ -33,8 +33,8 @@ func askerOf(f *config.File, d broker.Dialer) func(context.Context) (health.Aske
 	}
 }
 
-// asker is an Admin as the prober sees it. Of a queue that is not our own we do not
-// know how it deals out its messages.
+// asker adapts an amqp.Admin to the prober. own has the queues that we declare; any other queue may
+// have a single active consumer, so it is reported as shared.
 type asker struct {
 	*amqp.Admin
 	own map[string]bool

@@ -36,11 +36,10 @@ func RunBroker(ctx context.Context, f *config.File, socket string, source func()
 	return err
 }
 
-// serveAlone serves AMQP and the control socket until ctx ends or one of them
-// fails.
+// serveAlone serves AMQP and the control socket until ctx ends or either fails.
 func (o *ownBroker) serveAlone(ctx context.Context, socket string, logs *control.Logs, told func() (*control.Configuration, error)) error {
 	if err := control.Check(socket); err != nil {
-		return exit.Failed(exit.CodeError, err, "--socket names another path")
+		return exit.Failed(exit.CodeError, err, "choose another path with --socket")
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -60,7 +59,7 @@ func (o *ownBroker) serveAlone(ctx context.Context, socket string, logs *control
 	return errors.Join(first, <-ended)
 }
 
-// soloTree is the tree of a process that is a broker and nothing else.
+// soloTree returns the supervision tree to show for a process that runs only the broker.
 func (o *ownBroker) soloTree(started time.Time) *supervisor.Node {
 	node := func(id, kind string, children ...*supervisor.Node) *supervisor.Node {
 		if children == nil {

@@ -13,12 +13,12 @@ import (
 
 const (
 	burstID = "control:burst"
-	// burstFresh is how old the broker's word that a queue is empty may be.
+	// burstFresh is how long the broker's report that a queue is empty stays valid.
 	burstFresh = 100 * time.Millisecond
 )
 
-// untilEmpty has run end when the queues are empty, and not before the broker has said
-// so of each.
+// untilEmpty configures `run --burst`: the instance exits once the broker has reported each queue as
+// empty.
 func untilEmpty(f *config.File, o *actors.Options) {
 	names := make([]string, len(f.Pools))
 	for i := range f.Pools {
@@ -28,7 +28,7 @@ func untilEmpty(f *config.File, o *actors.Options) {
 		Dial: askerOf(f, o.Dialer), Queues: func() []string { return names }, Fresh: burstFresh, MaxRest: time.Second,
 	})
 	o.Services = append(o.Services, actors.Service{ID: burstID, Kind: "control", Run: p.Run})
-	for i := range o.Pools { // one that is parked would never be done
+	for i := range o.Pools { // a parked pool would never finish
 		if o.Pools[i].Supervise != nil {
 			o.Pools[i].Supervise.OnExhausted = supervisor.Escalate
 		}
@@ -43,9 +43,10 @@ func untilEmpty(f *config.File, o *actors.Options) {
 		case !ok:
 			return 0, fmt.Errorf("queue %q: the broker has not been asked yet", queue)
 		case q.Err == nil && q.Ready == 0 && q.Consumers == 0:
-			// We consume it. RabbitMQ says 0 of both when the leader of a quorum queue
-			// does not answer within 250 ms (rabbit_quorum_queue:stat/2).
-			return 0, fmt.Errorf("queue %q: the broker knows nothing of it for now", queue)
+			// We are a consumer, so 0 consumers cannot be true. RabbitMQ reports 0 messages and 0
+			// consumers when a quorum queue's leader does not answer within 250 ms
+			// (rabbit_quorum_queue:stat/2).
+			return 0, fmt.Errorf("queue %q: the broker cannot report its length at the moment", queue)
 		}
 		return q.Ready, q.Err
 	}

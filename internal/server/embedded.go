@@ -22,27 +22,28 @@ import (
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
-// embeddedID is the node of the embedded broker in the tree. No pool can have it.
+// embeddedID is the id of the embedded broker's node in the supervision tree. No pool can have this
+// name.
 const embeddedID = "broker:embedded"
 
 // ownBroker is the embedded broker of this process with its listener.
 type ownBroker struct {
 	*embedded.Broker
 	address string
-	tls     *tls.Config // nil: plain
+	tls     *tls.Config // nil without TLS
 	first   atomic.Pointer[net.Listener]
 }
 
-// openBroker opens the embedded broker of f and binds its address; nothing is
-// served yet. The error is ready to be returned by a command.
+// openBroker opens the embedded broker and binds its address, but does not accept connections yet.
+// Its errors carry an exit status and advice.
 func openBroker(ctx context.Context, f *config.File, log *slog.Logger) (*ownBroker, error) {
 	e := &f.Broker.Embedded
 	options := f.EmbeddedOptions(log)
 	var err error
-	if options.Dir, err = filepath.Abs(e.Dir); err != nil { // whoever asks for the status may be elsewhere
+	if options.Dir, err = filepath.Abs(e.Dir); err != nil { // `broker status` may be run from another directory
 		return nil, fmt.Errorf("directory of the embedded broker: %w", err)
 	}
-	before, _ := os.ReadDir(options.Dir) // one that cannot be read cannot be opened either
+	before, _ := os.ReadDir(options.Dir) // opening the broker reports the error
 	b, err := embedded.Open(options)
 	if err != nil {
 		return nil, explainOpen(err, e.Dir)
@@ -67,8 +68,8 @@ func (o *ownBroker) listen(ctx context.Context) (net.Listener, error) {
 	return l, err
 }
 
-// serve takes connections until ctx ends. Started again after a failure, it binds
-// the address again.
+// serve accepts connections until ctx ends. When it is restarted after a failure, it binds the
+// address again.
 func (o *ownBroker) serve(ctx context.Context) error {
 	if l := o.first.Swap(nil); l != nil {
 		return o.Serve(ctx, *l)
@@ -80,17 +81,17 @@ func (o *ownBroker) serve(ctx context.Context) error {
 	return o.Serve(ctx, l)
 }
 
-// service is the listener as a child of the root. It ends before the sessions of
-// the pools do, which need none.
+// service returns the listener as a child of the root supervisor. It may stop before the pools do,
+// because they connect in memory.
 func (o *ownBroker) service() actors.Service {
 	return actors.Service{ID: embeddedID, Kind: "broker", Run: o.serve, Inspect: o.inspect}
 }
 
-// blockedTime is how long publishers must have been blocked to be a fault: while there
-// are more messages than memory for them, they are for a moment each.
+// blockedTime is how long publishers must be blocked before that is reported. Short blocks are normal
+// while a backlog exceeds the broker's memory.
 const blockedTime = 2 * time.Second
 
-// inspect says so in the broker's node when it takes no messages.
+// inspect marks the broker's node as blocked while the broker refuses publishes.
 func (o *ownBroker) inspect(n *supervisor.Node) {
 	if reason, since := o.Blocked(); n.State == "up" && reason != "" && time.Since(since) >= blockedTime {
 		n.State, n.Since = health.Blocked, &since
@@ -98,12 +99,12 @@ func (o *ownBroker) inspect(n *supervisor.Node) {
 	}
 }
 
-// offer has the control API show the broker, and lead to it.
+// offer lets the control API report the broker's status and forward connections to it.
 func (o *ownBroker) offer(src *control.Source) {
 	src.Broker, src.DialBroker = func() any { return o.Status() }, o.Dial
 }
 
-// dialNet connects within the process, wherever the URL leads.
+// dialNet connects to the broker in memory, whatever the address.
 func (o *ownBroker) dialNet(ctx context.Context, _, _ string) (net.Conn, error) { return o.Dial(ctx) }
 
 // close closes the listener, if it was never served, and the broker.
@@ -114,7 +115,7 @@ func (o *ownBroker) close() error {
 	return o.Close()
 }
 
-// explainOpen says what to do about a directory that cannot be opened.
+// explainOpen adds advice to an error from opening the data directory.
 func explainOpen(err error, dir string) error {
 	if locked, ok := errors.AsType[*embedded.LockedError](err); ok {
 		who := "another process"
@@ -125,15 +126,15 @@ func explainOpen(err error, dir string) error {
 			"  (`magne-actors publish` and `queue` reach a broker that runs; several instances share one by broker.url)", who)
 	}
 	if _, ok := errors.AsType[*embedded.CorruptError](err); ok {
-		return exit.Failed(exit.CodeError, err, "`magne-actors broker fsck %s` says what is readable, --repair gives up what is not", dir)
+		return exit.Failed(exit.CodeError, err, "`magne-actors broker fsck %s` shows what is readable; with --repair it discards the rest", dir)
 	}
 	if _, ok := errors.AsType[*embedded.VersionError](err); ok {
 		return exit.Failed(exit.CodeError, err, "use the magne-actors that wrote it, or another directory")
 	}
-	return exit.Failed(exit.CodeError, err, "broker.embedded.dir names the directory")
+	return exit.Failed(exit.CodeError, err, "check broker.embedded.dir")
 }
 
-// explainListen says what to do about an address that cannot be listened on.
+// explainListen adds advice to an error from binding the address.
 func explainListen(err error, address string) error {
 	err = fmt.Errorf("embedded broker: %w", err)
 	switch {

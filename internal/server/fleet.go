@@ -11,15 +11,16 @@ import (
 	"github.com/magne-actors/magne-actors/internal/version"
 )
 
-// introduce adds what only the program knows of itself. Each copy is a member of its own.
+// introduce sets the version and the name by which the instance appears in the fleet. Each replica is
+// a separate member.
 func introduce(o *actors.FleetOptions) {
 	if o.Version = version.Current(); isCopy() {
-		host, _ := os.Hostname() // then its number must do
+		host, _ := os.Hostname() // without a host name, the replica's number is enough
 		o.Name = control.At(cmp.Or(o.Name, host), multiproc.Number())
 	}
 }
 
-// planSchedules is what a reload does about the schedules.
+// planSchedules lists the changes that a reload would make to the schedules.
 func (r *reloader) planSchedules(next *config.File) (all []control.Change) {
 	for _, c := range config.DiffSchedules(cmp.Or(r.scheduled.Load(), r.first), next) {
 		all = append(all, shownChange(c))
@@ -27,8 +28,8 @@ func (r *reloader) planSchedules(next *config.File) (all []control.Change) {
 	return all
 }
 
-// reschedule follows the reload of the pools, since a schedule takes the codec of its pool. That
-// may have changed although the schedule has not.
+// reschedule applies the schedules of next. It runs after the pools are reloaded, and even if no
+// schedule has changed, because a schedule uses its pool's codec.
 func (r *reloader) reschedule(next *config.File) ([]control.Change, error) {
 	changes := r.planSchedules(next)
 	if len(changes)+len(next.Schedules) == 0 {

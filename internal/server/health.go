@@ -20,7 +20,7 @@ import (
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
-// The nodes of what looks at the instance. No pool can have such a name.
+// The ids of the monitoring nodes in the supervision tree. No pool can have these names.
 const (
 	proberID  = "control:prober"
 	metricsID = "control:metrics"
@@ -29,24 +29,24 @@ const (
 
 const (
 	liveTimeout = 2 * time.Second
-	// probeEvery is how often the broker is asked what waits when a pool gets nothing any
-	// more, and probeAnyway how often in any case.
+	// probeEvery is how often the broker is asked for queue lengths after a pool has stopped
+	// receiving messages. probeAnyway is the interval at other times.
 	probeEvery  = time.Second
 	probeAnyway = 10 * time.Second
-	// probeRest is the longest time without an attempt to ask a broker that does not
-	// answer: a consumer may be forgotten by one that comes back.
+	// probeRest is the longest backoff when the broker does not answer. It is short because a broker
+	// that comes back may have forgotten a consumer.
 	probeRest = 5 * time.Second
-	// glance is how long somebody who looks waits for the broker; then its last answer will do.
+	// glance is how long a status request waits for fresh queue lengths before it uses the last ones.
 	glance = 30 * time.Millisecond
 	// stuckAfter is how long an actor of the runtime may handle one message.
 	stuckAfter = 10 * time.Second
 )
 
-// watch is what tells others how a System is doing: Prometheus, probes, systemd.
+// watch checks the health of a System, and reports it to Prometheus, the probes and systemd.
 type watch struct {
 	system    *actors.System // set before it runs
 	judge     health.Judge
-	judging   sync.Mutex // counters that came out of order would look like a pool that has begun anew
+	judging   sync.Mutex // keeps samples in order; a counter that went back would look like a replaced pool
 	prober    *health.Prober
 	collector *metrics.Collector
 	figures   http.Handler
@@ -55,11 +55,11 @@ type watch struct {
 	log       *slog.Logger
 
 	drift  func() []supervisor.Warning // how the configuration in force differs from the file; set before it runs
-	warned []supervisor.Warning        // of the last report; guarded by judging
+	warned []supervisor.Warning        // the warnings of the last report; guarded by judging
 }
 
-// newWatch adds to o what a watch needs. The System that is made of o becomes
-// its system. The error is ready to be returned by a command.
+// newWatch creates a watch and adds its services to o. The caller must set w.system to the System
+// that it makes from o.
 func newWatch(ctx context.Context, f *config.File, o *actors.Options, log *slog.Logger) (*watch, error) {
 	w := &watch{judge: health.Judge{StuckAfter: f.Control.StuckAfter}, log: log}
 	w.prober = health.NewProber(health.ProberOptions{
@@ -91,8 +91,8 @@ func newWatch(ctx context.Context, f *config.File, o *actors.Options, log *slog.
 	return w, nil
 }
 
-// attach gives a control socket what it shows of w, and w what it counts. It comes
-// after whatever else is set in src and o.
+// attach adds the health reports and metrics to the control API, and has supervision events counted.
+// Call it after everything else in src and o is set.
 func (w *watch) attach(src *control.Source, o *actors.Options) {
 	src.Metrics, src.Work = w.figures, w.work
 	src.Report = func(ctx context.Context) (any, error) {
@@ -108,23 +108,23 @@ func (w *watch) attach(src *control.Source, o *actors.Options) {
 	}
 }
 
-// quiet decides when the broker is asked. It is the prober's.
+// quiet decides when to ask the broker for queue lengths. Only the prober's goroutine uses it.
 type quiet struct {
 	asked time.Time
-	waits bool             // by the last answer, some pool has something to get
-	stuck bool             // by the last one, a pool is not ready: the tree says so until the next answer
-	pools map[string]still // by name
+	waits bool             // the last answer showed waiting messages
+	stuck bool             // a pool was not ready at the last answer, so check again soon
+	pools map[string]still // by pool name
 }
 
-// still is how much a pool had got at the last look, and since when.
+// still is a pool's count of deliveries, and the time since which it has not changed.
 type still struct {
 	delivered int64
 	since     time.Time
 }
 
-// due is whether the broker must be asked: a pool that consumes and has room has got
-// nothing since the last look, after it got something not long ago or while something
-// waits; or nobody has asked for a while. A fleet of idle pools asks seldom.
+// due reports whether to ask the broker now. That is so every probeAnyway, and when a consuming pool
+// with room has received nothing since the last check although it recently did or messages are
+// waiting. Idle pools therefore put little load on the broker.
 func (q *quiet) due(now time.Time, pools []actors.PoolStats) bool {
 	due := now.Sub(q.asked) >= probeAnyway || q.stuck
 	next := make(map[string]still, len(pools))
@@ -144,7 +144,7 @@ func (q *quiet) due(now time.Time, pools []actors.PoolStats) bool {
 	return due
 }
 
-// answered notes what the broker has said.
+// answered records the broker's answer and the report made from it.
 func (q *quiet) answered(a health.Answer, r health.Report) {
 	q.waits, q.stuck = false, false
 	for _, queue := range a.Queues {
@@ -183,13 +183,13 @@ func (w *watch) thrifty(dial func(context.Context) (health.Asker, error)) func(c
 	}
 }
 
-// report is whether the instance does its work.
+// report checks the instance's health with fresh queue lengths.
 func (w *watch) report(ctx context.Context) health.Report {
 	return w.judged(w.prober.Ask(ctx))
 }
 
-// work is the report for people. The tree learns at once that a pool hangs, or no longer
-// does, so that status does not contradict itself.
+// work returns the report for status and the web UI. It updates the tree immediately when a pool
+// starts or stops hanging, so that the two agree in the output of status.
 func (w *watch) work() control.Work {
 	ctx, cancel := context.WithTimeout(context.Background(), glance)
 	defer cancel()
@@ -228,7 +228,7 @@ func missing(all, others []supervisor.Warning) []supervisor.Warning {
 	})
 }
 
-// told tells each pool what the broker has just said of its queue.
+// told handles each answer of the broker: it checks health and tells each pool the result.
 func (w *watch) told(answer health.Answer) {
 	report := w.judged(answer)
 	w.quiet.answered(answer, report)
@@ -239,8 +239,7 @@ func (w *watch) told(answer health.Answer) {
 	}
 }
 
-// alive returns nil when the runtime has handled a message, and none of its actors
-// hangs in one.
+// alive returns nil if the runtime responds to a message and none of its actors hangs.
 func (w *watch) alive(ctx context.Context) error {
 	if err := w.system.Ping(ctx); err != nil {
 		return err
@@ -264,9 +263,8 @@ func livez(alive func(context.Context) error) http.Handler {
 	})
 }
 
-// newNotifier tells systemd, if it is there, how the instance is doing. The
-// watchdog is fed when the root supervisor has handled a message and no actor of
-// the runtime hangs; not by a timer alone.
+// newNotifier returns the notifier for systemd. It pings the watchdog only while alive succeeds, so
+// systemd restarts an instance that hangs.
 func (w *watch) newNotifier(log *slog.Logger) *sdnotify.Notifier {
 	return sdnotify.New(sdnotify.Options{
 		Up:     func() bool { return health.Started(w.system.Tree(), w.system.Stats()) },

@@ -14,13 +14,13 @@ import (
 	"github.com/magne-actors/magne-actors/internal/server/framework"
 )
 
-// The nodes of the control API. No pool can have such a name.
+// The ids of the control API's nodes in the supervision tree. No pool can have these names.
 const (
 	controlID = "control"
 	tcpID     = "control:tcp"
 )
 
-// instance is a System that is about to run, with what belongs to it.
+// instance holds a System and the services around it.
 type instance struct {
 	file      string
 	config    *config.File
@@ -32,15 +32,15 @@ type instance struct {
 	changes   <-chan struct{}                                  // of the file; nil without --watch
 	summarize func(context.Context, func() []actors.PoolStats) // nil without a terminal
 	signals   Signals
-	app       *framework.App // nil: it was not asked
+	app       *framework.App // nil if no Celery or Dramatiq application has been inspected
 	remotes   remotes
 
 	system  *actors.System // set before it runs
 	reloads *reloader
-	api     *servers // of the control API
+	api     *servers // the control API's servers
 }
 
-// tcpOf is where an instance with this configuration listens besides its socket.
+// tcpOf returns the TCP settings of the control API. A replica has none.
 func tcpOf(f *config.File) control.TCP {
 	if isCopy() {
 		return control.TCP{}
@@ -72,7 +72,7 @@ func runActors(ctx context.Context, in *instance, socket string, tcp control.TCP
 	if in.summarize != nil {
 		told, over := context.WithCancel(ctx)
 		defer over()
-		// Goroutines: the summaries for who looks at the terminal; ends with the System.
+		// Goroutines: prints progress summaries on the terminal; ends with the System.
 		go in.summarize(told, in.system.Stats)
 	}
 	return in.signals.until(ctx, in.signalled(in.stderr))
@@ -82,27 +82,27 @@ func (in *instance) signalled(dump io.Writer) signalled {
 	return signalled{
 		run: in.api.around(in.system.Run), tree: in.system.Tree,
 		abort: func(os.Signal) {
-			in.api.stop() // or a request that takes long would add its second to those of the stop
+			in.api.stop() // otherwise a slow request would delay the forced shutdown by a second
 			in.system.Abort()
 		},
 		reloads: in.reloads, stopping: in.watch.notify.Stopping, log: in.log, dump: dump,
 	}
 }
 
-// isControl reports whether the node serves the control API: a restart of it would
-// wait for the call that asks for it to end.
+// isControl reports whether a node serves the control API. Restarting such a node would deadlock,
+// because the restart waits for the request that asked for it.
 func isControl(id string) bool { return id == controlID || id == tcpID }
 
-var errOwnEnd = errors.New("the control API cannot be restarted by way of itself")
+var errOwnEnd = errors.New("the control API cannot restart itself")
 
-// offer fills the source with what the system can do.
+// offer connects the control API to the System.
 func (in *instance) offer(s *actors.System) {
 	src, of := &in.source, operator.Source(s)
 	src.Fleet = of.Fleet
 	src.Tree, src.Inspect, src.Tasks, src.Operator = of.Tree, of.Inspect, of.Tasks, control.OperatorFunc(in.do)
 }
 
-// do carries out what an operator asks for.
+// do carries out an operator's command.
 func (in *instance) do(ctx context.Context, o control.Order) (r control.Result, err error) {
 	switch {
 	case o.Verb == "reload":

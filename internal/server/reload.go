@@ -21,7 +21,7 @@ import (
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
-// pools are what a reload changes: an actors.System.
+// pools is the part of actors.System that a reload uses.
 type pools interface {
 	Scale(ctx context.Context, pool string, workers int) error
 	Limit(ctx context.Context, pool string, high, low int) error
@@ -32,35 +32,34 @@ type pools interface {
 	Stats() []actors.PoolStats
 }
 
-// reloader brings a running System to a configuration that has changed. One
-// goroutine does it, one reload after the other, because a pool that is replaced
-// may take longer than whoever has asked for it waits.
+// reloader applies a changed configuration to a running System. One goroutine runs all reloads in
+// order, because replacing a pool can take longer than the caller is willing to wait.
 type reloader struct {
 	system pools
 	fleet  func() *actors.Fleet
-	file   string                       // of the configuration
-	read   func() (*config.File, error) // the configuration as it is now
+	file   string                       // the path of the configuration
+	read   func() (*config.File, error) // reads the current configuration
 	log    *slog.Logger
-	begin  func() (end func()) // told of each reload
-	attach func([]actors.Pool) // to what the pools of all configurations have to do with
+	begin  func() (end func()) // called at the start of each reload; end is called after it
+	attach func([]actors.Pool) // connects reloaded pools to Celery's remote control
 	do     func(ctx context.Context) outcome
 
 	changes <-chan struct{} // of the file; nil without --watch
 
-	asked chan chan<- outcome // holds one that waits
-	first *config.File        // by which all runs that a reload cannot change
-	none  *config.File        // the same without its pools
-	// running is by which file each pool runs. It is nil for one of which a reload
-	// has failed: nobody knows how much of it was done. The map is never written to.
+	asked chan chan<- outcome // requests for a reload; one may wait
+	first *config.File        // the configuration at startup, which governs all that a reload cannot change
+	none  *config.File        // first, without its pools
+	// running maps each pool to the configuration that it runs with. The value is nil if the pool's
+	// last reload failed, since it may be partly applied. The map is replaced, never modified.
 	running atomic.Pointer[map[string]*config.File]
-	// scheduled is the file whose schedules count; nil: first.
+	// scheduled is the configuration whose schedules are in force; nil means first.
 	scheduled atomic.Pointer[config.File]
-	throttled atomic.Pointer[config.File] // the same of throttles
+	throttled atomic.Pointer[config.File] // the same for throttles
 
-	drift *drift // nil: nobody compares the file with what runs
+	drift *drift // nil in the parent of replicas, which compare the file themselves
 }
 
-// outcome is what became of a reload.
+// outcome is the result of a reload.
 type outcome struct {
 	changes []control.Change
 	err     error
@@ -93,9 +92,9 @@ func readAgain(file string) (*config.File, error) {
 	return f, osproc.ExplainMissingCwd(err, file)
 }
 
-// start carries out what is asked for until life ends.
+// start begins to process reload requests, until life ends.
 func (r *reloader) start(life context.Context) {
-	// Goroutines: the reloads, one after the other; recovers, and ends when the System has.
+	// Goroutines: runs the reloads in order; recovers from panics, and ends with the System.
 	go func() {
 		ticker := time.NewTicker(driftEvery)
 		defer ticker.Stop()
@@ -117,8 +116,8 @@ func (r *reloader) start(life context.Context) {
 	}()
 }
 
-// signal asks for a reload and does not wait. One that waits already does for
-// both.
+// signal requests a reload without waiting for it. If a request is already waiting, that one is
+// enough.
 func (r *reloader) signal() {
 	select {
 	case r.asked <- make(chan outcome, 1):
@@ -126,13 +125,13 @@ func (r *reloader) signal() {
 	}
 }
 
-// reload asks for a reload and waits for it. It goes on when ctx ends.
+// reload requests a reload and waits for it. The reload continues if ctx ends first.
 func (r *reloader) reload(ctx context.Context) ([]control.Change, error) {
 	answer := make(chan outcome, 1)
 	select {
 	case r.asked <- answer:
 	case <-ctx.Done():
-		return nil, fmt.Errorf("other reloads are not done: %w", context.Cause(ctx))
+		return nil, fmt.Errorf("earlier reloads have not finished: %w", context.Cause(ctx))
 	}
 	select {
 	case o := <-answer:
@@ -142,7 +141,7 @@ func (r *reloader) reload(ctx context.Context) ([]control.Change, error) {
 	}
 }
 
-// safely is once, of which a panic is an error.
+// safely runs one reload, turns a panic into an error, and logs failures.
 func (r *reloader) safely(life context.Context) (o outcome) {
 	defer func() {
 		if v := recover(); v != nil {
@@ -160,7 +159,7 @@ func (r *reloader) safely(life context.Context) (o outcome) {
 	return r.do(life)
 }
 
-// once reads the configuration and does what is different.
+// once reads the configuration and applies the differences.
 func (r *reloader) once(ctx context.Context) (o outcome) {
 	next, options, err := r.next(r.read())
 	if err != nil {
@@ -209,7 +208,7 @@ func (r *reloader) once(ctx context.Context) (o outcome) {
 	return o
 }
 
-// joined is all errors in one line.
+// joined combines errors into one line.
 func joined(errs []error) error {
 	if len(errs) < 2 {
 		return errors.Join(errs...)
@@ -217,8 +216,7 @@ func joined(errs []error) error {
 	return fmt.Errorf("%w; %w", errs[0], joined(errs[1:]))
 }
 
-// next holds a configuration to all that is needed for running it, and returns the
-// pools that it gives.
+// next validates that a configuration can be run, and returns the options of its pools by name.
 func (r *reloader) next(f *config.File, err error) (*config.File, map[string]actors.Pool, error) {
 	if f == nil {
 		return nil, nil, invalid(err)
@@ -237,7 +235,7 @@ func (r *reloader) next(f *config.File, err error) (*config.File, map[string]act
 	return f, options, nil
 }
 
-// invalid lists what is wrong with a configuration.
+// invalid converts err into a list of configuration errors.
 func invalid(err error) error {
 	if _, ok := errors.AsType[*control.InvalidError](err); ok {
 		return err
@@ -252,8 +250,8 @@ func invalid(err error) error {
 	return &control.InvalidError{Mistakes: mistakes}
 }
 
-// diff says what a reload of a text would change. The text stands in for the file: its
-// relative paths lead where those of the file do. Whoever has sent it knows it as stdin.
+// diff returns what reloading the given text would change. Relative paths in the text are resolved
+// against the real file. Errors call the text "stdin", because the caller knows it by that name.
 func (r *reloader) diff(_ context.Context, yaml []byte) ([]control.Change, error) {
 	name := display.FileName(r.file)
 	next, options, err := r.next(config.Parse(bytes.NewReader(yaml), name, os.Environ()))
@@ -270,8 +268,8 @@ func (r *reloader) diff(_ context.Context, yaml []byte) ([]control.Change, error
 	return slices.Concat(r.planThrottles(next), r.plan(next, options), r.planSchedules(next)), nil
 }
 
-// plan is what has to be done: first what cannot be, then the pools of next in
-// their order, then those that are gone.
+// plan lists the steps of a reload: first the changes that need a restart, then the pools of next in
+// order, then the pools that were removed.
 func (r *reloader) plan(next *config.File, options map[string]actors.Pool) []control.Change {
 	var all []control.Change
 	for _, c := range config.Diff(r.first, next) {
@@ -296,15 +294,15 @@ func (r *reloader) plan(next *config.File, options map[string]actors.Pool) []con
 	return all
 }
 
-// byOperator is what an operator has changed of a pool that stays as it is, and so
-// stays as well.
+// byOperator describes what `scale` or `limit` has changed in a pool, or returns "". Such a change
+// stays in force while the pool's configuration is unchanged.
 func (r *reloader) byOperator(want actors.Pool) string {
 	for _, s := range r.system.Stats() {
 		switch {
 		case s.Pool != want.Name:
 		case want.Size == nil && s.Size != int64(want.Workers):
 			return fmt.Sprintf("; it keeps the %d workers of `scale`, the file says %d", s.Size, want.Workers)
-		case want.Rise > 0 && s.Rise > 0: // they follow its speed
+		case want.Rise > 0 && s.Rise > 0: // the watermarks adapt to the pool's speed, so they may differ
 		case want.Size == nil && (s.High != int64(want.High) || s.Low != int64(want.Low)):
 			return fmt.Sprintf("; it keeps the watermarks %d/%d of `limit`, the file says %d/%d", s.High, s.Low, want.High, want.Low)
 		}
@@ -312,7 +310,7 @@ func (r *reloader) byOperator(want actors.Pool) string {
 	return ""
 }
 
-// stillParked is what the change of a pool that was given up does not do: start it.
+// stillParked returns a note for a parked pool, because a reload does not start it again.
 func (r *reloader) stillParked(pool string) string {
 	for _, s := range r.system.Stats() {
 		if s.Pool == pool && s.Parked {
@@ -322,7 +320,7 @@ func (r *reloader) stillParked(pool string) string {
 	return ""
 }
 
-// planPool is what has to be done about one pool.
+// planPool returns the step of a reload for one pool.
 func (r *reloader) planPool(running map[string]*config.File, next *config.File, name string) control.Change {
 	old, there := running[name]
 	failed := there && old == nil
@@ -350,7 +348,7 @@ func (r *reloader) limit(ctx context.Context, pool string, p *actors.Pool) error
 	return r.system.Limit(ctx, pool, p.High, p.Low)
 }
 
-// apply does what a change says. What failed before may have been done in part.
+// apply carries out one change. It tolerates a pool that an earlier, failed reload has left missing.
 func (r *reloader) apply(ctx context.Context, c control.Change, p actors.Pool) error {
 	switch c.Action {
 	case config.ActionAdd:
@@ -363,13 +361,13 @@ func (r *reloader) apply(ctx context.Context, c control.Change, p actors.Pool) e
 	case config.ActionLimit:
 		return r.limit(ctx, c.Pool, &p)
 	case config.ActionScale:
-		if p.Size != nil { // it follows the load, between other bounds
+		if p.Size != nil { // the pool scales automatically, and its bounds have changed
 			return r.system.ReplacePool(ctx, p)
 		}
 		if err := r.system.Scale(ctx, c.Pool, p.Workers); err != nil {
 			return err
 		}
-		return r.limit(ctx, c.Pool, &p) // scaling may have moved them
+		return r.limit(ctx, c.Pool, &p) // scaling may have changed the watermarks
 	}
 	err := r.system.ReplacePool(ctx, p)
 	if errors.Is(err, supervisor.ErrNotFound) {

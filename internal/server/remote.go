@@ -15,19 +15,19 @@ import (
 	"github.com/magne-actors/magne-actors/task/codec"
 )
 
-// remote is a Celery application of this instance, as its remote control sees it.
+// remote is a Celery application of this instance, with its node for Celery's remote control.
 type remote struct {
-	command   []string          // of its workers
-	pools     []string          // at the start: a reload may change their command
-	node      *pidbox.Node      // nil: remote control does not reach it
-	companion *actors.Companion // of the first pool; nil: there is nothing to do for one
+	command   []string          // the command that starts its workers
+	pools     []string          // its pools at startup; a reload may change their commands
+	node      *pidbox.Node      // nil if remote control is not available
+	companion *actors.Companion // the sidecar process of its first pool, or nil if none is needed
 }
 
 type remotes []*remote
 
-// findRemotes asks the applications of the pools how they are controlled, and adds the services
-// that answer. It is called before worker processes are started: whoever looks after those takes
-// the exit status of all others, too.
+// findRemotes asks each Celery application for its remote control settings, and adds the services
+// that answer Celery's commands. It must run before worker processes start, because their host then
+// reaps every child process, including the one that is asked here.
 func findRemotes(ctx context.Context, stderr io.Writer, in *instance) remotes {
 	var found remotes
 	for i := range in.options.Pools {
@@ -58,7 +58,7 @@ func runsCelery(p *actors.Pool) bool {
 	return codec.Celery{App: true} == p.Codec && p.Mode == actors.Process
 }
 
-// of is the application of a pool, or nil.
+// of returns the application of a pool, or nil.
 func (r remotes) of(p *actors.Pool) *remote {
 	for _, each := range r {
 		if slices.Contains(each.pools, p.Name) || slices.Equal(each.command, p.Process.Spec.Command) {
@@ -68,7 +68,7 @@ func (r remotes) of(p *actors.Pool) *remote {
 	return nil
 }
 
-// newRemote is one more application. n is nil for one that has not said what it needs.
+// newRemote creates a remote. n is nil if the application did not report its settings.
 func (r remotes) newRemote(n *pidbox.Node, log *slog.Logger) *remote {
 	next := &remote{node: n}
 	if n == nil || n.App.Remote.Companion {
@@ -93,10 +93,10 @@ func (r remotes) nodes() (nodes []*pidbox.Node) {
 	return nodes
 }
 
-// node is that of the application of a pool, or nil.
+// node returns the remote control node for a pool's application, or nil.
 func (in *instance) node(ctx context.Context, stderr io.Writer, p *actors.Pool) *pidbox.Node {
 	app := in.app
-	if s := &p.Process.Spec; app == nil && s.User+s.Group != "" { // its code is not to run with our rights
+	if s := &p.Process.Spec; app == nil && s.User+s.Group != "" { // inspecting it would run its code with our privileges
 		in.log.Warn("Celery's remote control will not reach this pool: its workers run as another user", "pool", p.Name,
 			"do", "run magne-actors itself as that user, without process.user and process.group")
 	} else if app == nil {
@@ -104,7 +104,7 @@ func (in *instance) node(ctx context.Context, stderr io.Writer, p *actors.Pool) 
 		defer cancel()
 		var err error
 		if app, err = framework.AskWorker(ctx, stderr, s.Command, s.Dir, s.Env); err != nil {
-			in.log.Warn("Celery's remote control will not reach this pool: its application does not say how", "pool", p.Name, "err", err)
+			in.log.Warn("Celery's remote control will not reach this pool: its application did not report its settings", "pool", p.Name, "err", err)
 		}
 	}
 	if app == nil || app.Remote.Node == "" {
@@ -117,7 +117,7 @@ func (in *instance) node(ctx context.Context, stderr io.Writer, p *actors.Pool) 
 	return n
 }
 
-// use is called before the system runs. stop has the instance end warm.
+// use connects the nodes to the System before it runs. stop starts a graceful shutdown.
 func (r remotes) use(s *actors.System, stop func()) {
 	for _, n := range r.nodes() {
 		if n.System = s; !isCopy() {
@@ -126,15 +126,16 @@ func (r remotes) use(s *actors.System, stop func()) {
 	}
 }
 
-// revoke has the nodes know of a task that an operator cancels: if its worker has to be killed,
-// the next one notes that it was revoked.
+// revoke tells the nodes that an operator has cancelled a task. If its worker has to be killed, the
+// next worker then records the task as revoked.
 func (r remotes) revoke(id string) {
 	for _, n := range r.nodes() {
 		n.Revoke(id)
 	}
 }
 
-// attach has the nodes see the tasks of their pools, and the first of these keep the companion.
+// attach lets each node observe the tasks of its pools, and gives the application's first pool the
+// sidecar process.
 func (r remotes) attach(pools []actors.Pool) {
 	accompanied := map[*remote]bool{}
 	for i := range pools {

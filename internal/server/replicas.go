@@ -29,11 +29,11 @@ import (
 // ScreenFlag is the hidden flag of `run` that tells a replica that its parent logs to a terminal.
 const ScreenFlag = "for-terminal"
 
-// copyGrace is how much longer than `shutdown` a copy may take to stop.
+// copyGrace is how much longer than `shutdown` a replica may take to stop.
 const copyGrace = 5 * time.Second
 
-// several is an instance of several processes: this one, and the copies that it
-// starts of itself, each of which is an instance of its own.
+// several is an instance with `processes` above 1: this parent process and the replicas that it
+// starts, each of which runs all pools.
 type several struct {
 	*instance
 	group     *multiproc.Group
@@ -42,10 +42,10 @@ type several struct {
 	notify    *sdnotify.Notifier
 }
 
-// runSeveral runs as many copies as the configuration says until they have stopped.
+// runSeveral starts the replicas and runs until they have shut down.
 func runSeveral(ctx context.Context, in *instance, burst bool, socket string, tcp control.TCP) error {
 	if in.file == "-" {
-		return exit.UsageError(fmt.Errorf("processes: %d, and the configuration comes from stdin", in.config.Processes), "each copy reads it: -c names a file")
+		return exit.UsageError(fmt.Errorf("processes: %d, and the configuration comes from stdin", in.config.Processes), "each replica reads the configuration, so name a file with -c")
 	}
 	host, err := process.NewHost(hostOptions(ctx, in.log))
 	if err != nil {
@@ -54,9 +54,9 @@ func runSeveral(ctx context.Context, in *instance, burst bool, socket string, tc
 	defer host.Close()
 	dir, err := multiproc.MakeDir(os.Getenv("XDG_RUNTIME_DIR"), os.TempDir(), "/tmp")
 	if err != nil {
-		return exit.Failed(exit.CodeError, fmt.Errorf("directory for the sockets of the copies: %w", err), "TMPDIR names a directory that may be written to")
+		return exit.Failed(exit.CodeError, fmt.Errorf("create a directory for the sockets of the replicas: %w", err), "set TMPDIR to a writable directory")
 	}
-	defer func() { _ = dir.Close() }() // the next start removes it otherwise
+	defer func() { _ = dir.Close() }() // if this fails, the next start removes the directory
 	s := &several{instance: in, options: multiproc.Options{
 		N: in.config.Processes, Environ: os.Environ(), Dir: dir.Path, Host: host, Burst: burst,
 		Grace: in.config.Shutdown + copyGrace,
@@ -80,14 +80,14 @@ func runSeveral(ctx context.Context, in *instance, burst bool, socket string, tc
 	return s.stopped(err)
 }
 
-// instanceRoot is supervision.root, which the copies are restarted by, too.
+// instanceRoot returns the settings of supervision.root, which also govern restarts of replicas.
 func (in *instance) instanceRoot() *supervisor.Spec { return in.options.Root }
 
-// copyCommand is this program again.
+// copyCommand returns the command line that starts a replica.
 func copyCommand(ctx context.Context, in *instance, burst bool) ([]string, error) {
 	program, err := os.Executable()
 	if err != nil {
-		return nil, fmt.Errorf("find this program, to start copies of it: %w", err)
+		return nil, fmt.Errorf("find this program's path to start replicas: %w", err)
 	}
 	command := []string{program, "run", "-c", in.file, "-o", "json", "--log-level", leastLevel(ctx, in.log)}
 	if in.summarize != nil {
@@ -99,7 +99,7 @@ func copyCommand(ctx context.Context, in *instance, burst bool) ([]string, error
 	return command, nil
 }
 
-// leastLevel is the --log-level of a logger.
+// leastLevel returns the lowest level that log has enabled, as a value for --log-level.
 func leastLevel(ctx context.Context, log *slog.Logger) string {
 	for _, level := range []slog.Level{slog.LevelDebug, slog.LevelInfo, slog.LevelWarn} {
 		if log.Enabled(ctx, level) {
@@ -109,8 +109,8 @@ func leastLevel(ctx context.Context, log *slog.Logger) string {
 	return slog.LevelError.String()
 }
 
-// broker opens the embedded broker, if it is to be, as a child that the copies
-// need. They connect to its listener.
+// broker opens the embedded broker, if one is configured, and has it start before the replicas. They
+// connect to it over TCP.
 func (s *several) broker(ctx context.Context) (closeBroker func() error, err error) {
 	if !s.config.Broker.IsEmbedded() {
 		return func() error { return nil }, nil
@@ -130,7 +130,7 @@ func (s *several) child(id, kind string, run func(context.Context) error) superv
 	return supervisor.Child{ID: id, Kind: kind, Producer: supervisor.Service(s.log, run)}
 }
 
-// serve makes the Group, and what shows it to others.
+// serve creates the group of replicas, and the control API, metrics and probes that report on it.
 func (s *several) serve(ctx context.Context, socket string, tcp control.TCP) (err error) {
 	after := func(id string, run func(context.Context) error) {
 		s.options.After = append(s.options.After, s.child(id, "control", run))
@@ -147,7 +147,7 @@ func (s *several) serve(ctx context.Context, socket string, tcp control.TCP) (er
 	s.source.Metrics = figures
 	s.notify = sdnotify.New(sdnotify.Options{
 		Up: func() bool { return s.group.Up() }, Alive: s.alive, Logger: s.log,
-		Status: func() string { return multiproc.Summary(s.group.Tree()) }, //nolint:contextcheck // Tree bounds itself
+		Status: func() string { return multiproc.Summary(s.group.Tree()) }, //nolint:contextcheck // Tree has its own timeout
 	})
 	s.serveControl(socket, tcp, after)
 	if address := s.config.Metrics.Listen; address != "" {
@@ -168,8 +168,7 @@ func (s *several) serve(ctx context.Context, socket string, tcp control.TCP) (er
 	return nil
 }
 
-// alive returns nil when the root has handled a message, and nothing above the
-// copies hangs in one.
+// alive returns nil if the root supervisor responds and none of the parent's actors hangs.
 func (s *several) alive(ctx context.Context) error {
 	if err := s.group.Ping(ctx); err != nil {
 		return err
@@ -183,7 +182,7 @@ func (s *several) readyz(w http.ResponseWriter, r *http.Request) {
 	s.group.Report(ctx).ServeHTTP(w, r)
 }
 
-// offer fills the source with what the copies can do.
+// offer connects the control API to the group of replicas.
 func (s *several) offer() {
 	src, g := &s.source, s.group
 	src.Tree, src.Inspect, src.Tasks, src.Work = g.Tree, g.Inspect, g.Tasks, g.Work
@@ -195,7 +194,7 @@ func (s *several) offer() {
 	src.Operator = control.OperatorFunc(s.do)
 }
 
-// do has the copies carry out what an operator asks for.
+// do forwards an operator's command to the replicas.
 func (s *several) do(ctx context.Context, o control.Order) (r control.Result, err error) {
 	switch {
 	case o.Verb == "restart" && isControl(o.On):
@@ -210,7 +209,7 @@ func (s *several) do(ctx context.Context, o control.Order) (r control.Result, er
 	return s.group.Do(ctx, o)
 }
 
-// reloader reads the configuration first, so that a wrong one reaches no copy.
+// reloader returns a reloader that validates the file first, so that no replica gets an invalid one.
 func (s *several) reloader() *reloader {
 	r := &reloader{
 		log: s.log, begin: s.notify.Reloading, asked: make(chan chan<- outcome, 1), first: s.config, changes: s.changes,
@@ -235,7 +234,7 @@ func (s *several) reloader() *reloader {
 	return r
 }
 
-// diff says what a reload of a text would change.
+// diff returns what reloading the given configuration text would change.
 func (s *several) diff(ctx context.Context, o control.Order) ([]control.Change, error) {
 	next, _, err := s.reloads.next(config.Parse(bytes.NewReader(o.YAML), display.FileName("-"), os.Environ()))
 	if err != nil {
@@ -245,7 +244,7 @@ func (s *several) diff(ctx context.Context, o control.Order) ([]control.Change, 
 	return append(byHand(s.config, next), r.Changes...), err
 }
 
-// byHand is what only a restart of the program changes.
+// byHand returns the changes that need a restart of the program.
 func byHand(old, next *config.File) []control.Change {
 	var all []control.Change
 	for _, c := range config.Diff(old, next) {
@@ -256,14 +255,14 @@ func byHand(old, next *config.File) []control.Change {
 	return all
 }
 
-// signalled is what signals do.
+// signalled returns the actions that signals trigger.
 func (s *several) signalled(dump io.Writer) signalled {
 	return signalled{
 		run: s.api.around(s.group.Run), tree: s.group.Tree, reloads: s.reloads, stopping: s.notify.Stopping, log: s.log, dump: dump,
 		abort: func(sig os.Signal) {
-			cold := syscall.SIGINT // to a copy that is stopping
+			cold := syscall.SIGINT // a second SIGINT forces a replica's shutdown
 			if sig == syscall.SIGQUIT {
-				cold = syscall.SIGQUIT // it has a dump of its own
+				cold = syscall.SIGQUIT // the replica then writes its own dump
 			}
 			s.api.stop()
 			s.group.Abort(cold)
@@ -271,7 +270,7 @@ func (s *several) signalled(dump io.Writer) signalled {
 	}
 }
 
-// stopped gives the end of the copies its exit status.
+// stopped adds an exit status to the error with which the replicas have ended.
 func (s *several) stopped(err error) error {
 	if ended, ok := errors.AsType[*multiproc.ExitError](err); ok {
 		return exit.Failed(ended.Code, ended, "%s", ended.Hint)

@@ -73,20 +73,19 @@ func Run(ctx context.Context, o Options) error {
 	return runOne(ctx, in, o.Burst, o.Socket, tcp)
 }
 
-// remember has the log kept for `magne-actors logs`, too.
+// remember wraps log so that recent records are also kept for `magne-actors logs`.
 func remember(log *slog.Logger) (*control.Logs, *slog.Logger) {
 	logs := control.NewLogs(log.Handler())
 	return logs, slog.New(logs.Handler())
 }
 
-// onlyFeeds reports whether this process runs neither tasks nor a broker but hands the tasks to
-// worker processes. Their work is many times its own, and collections are not what it spends its
-// time on.
+// onlyFeeds reports whether this process only passes jobs to worker processes, and runs neither tasks
+// nor a broker itself. Garbage collection is then a small part of the total work.
 func onlyFeeds(f *config.File, o *actors.Options) bool {
 	return !f.Broker.IsEmbedded() && !slices.ContainsFunc(o.Pools, func(p actors.Pool) bool { return p.Process == nil && p.Forward == "" })
 }
 
-// runOne runs an instance of one process until it has stopped.
+// runOne runs a single-process instance until it has shut down.
 func runOne(ctx context.Context, in *instance, burst bool, socket string, tcp control.TCP) error {
 	f, o, log := in.config, &in.options, in.log
 	closeBroker := func() error { return nil }
@@ -115,7 +114,7 @@ func runOne(ctx context.Context, in *instance, burst bool, socket string, tcp co
 		return errors.Join(err, closeBroker())
 	}
 	err = runActors(ctx, in, socket, tcp)
-	// Last of all: what was settled while the actors stopped is flushed here.
+	// Close the broker last, so that it flushes the acks sent during the shutdown.
 	if closing := closeBroker(); err == nil && closing != nil {
 		err = fmt.Errorf("close the embedded broker: %w", closing)
 	}
@@ -125,14 +124,15 @@ func runOne(ctx context.Context, in *instance, burst bool, socket string, tcp co
 	return stopped(err)
 }
 
-// hostOptions are for worker processes and copies, the only ones that this program starts.
+// hostOptions configure how worker processes and replicas are started. The program starts no other
+// processes, so it may reap any child.
 func hostOptions(ctx context.Context, log *slog.Logger) process.HostOptions {
 	cgroup, err := osproc.DelegatedCgroup()
 	log.DebugContext(ctx, "cgroups of worker processes", "below", cgroup, "err", err)
 	return process.HostOptions{Logger: log, ReapStrays: true, Cgroup: cgroup}
 }
 
-// announce says what starts, and what it may not have enough of.
+// announce logs the start of the instance, and warns if the limit on open files is too low.
 func announce(f *config.File, file, socket string, log *slog.Logger) {
 	log.Info("starting", about(f, file, socket)...)
 	for _, x := range doctor.FewFiles(f) {
@@ -140,7 +140,7 @@ func announce(f *config.File, file, socket string, log *slog.Logger) {
 	}
 }
 
-// about is what the log says of an instance that starts.
+// about returns the attributes of the log line that announces the start.
 func about(f *config.File, file, socket string) []any {
 	all := []any{"version", version.Current(), "pid", os.Getpid(), "config", file, "broker", f.Broker.Address(), "control", socket}
 	if f.Broker.IsEmbedded() {
@@ -150,8 +150,8 @@ func about(f *config.File, file, socket string) []any {
 	return all
 }
 
-// checkControl finds out before anything is started whether the control API can be
-// served.
+// checkControl verifies that the control API's socket and address are free, before anything is
+// started.
 func checkControl(ctx context.Context, socket string, tcp control.TCP) error {
 	if err := control.Check(socket); err != nil {
 		if s, asked := (control.Client{Socket: socket}).Status(ctx); asked == nil {
@@ -169,7 +169,7 @@ func checkControl(ctx context.Context, socket string, tcp control.TCP) error {
 	return nil
 }
 
-// inProcess reaches the broker of this process without a socket.
+// inProcess returns a dialer that connects to the embedded broker in memory, without a socket.
 func inProcess(f *config.File, own *ownBroker, log *slog.Logger) (broker.Dialer, error) {
 	d, err := f.AMQP(log)
 	d.NetDial, d.TLS = own.dialNet, nil
@@ -177,7 +177,7 @@ func inProcess(f *config.File, own *ownBroker, log *slog.Logger) (broker.Dialer,
 	return d, err
 }
 
-// stopped gives the end of a System its exit status.
+// stopped adds an exit status and advice to the error with which a System has ended.
 func stopped(err error) error {
 	if _, ok := errors.AsType[*supervisor.ExhaustedError](err); ok {
 		return exit.Failed(exit.CodeGaveUp, err, "the log above says what kept failing; deliveries in flight return to their queues")
@@ -186,23 +186,23 @@ func stopped(err error) error {
 	case err == nil:
 		return nil
 	case errors.Is(err, actors.ErrAborted):
-		return exit.Failed(exit.CodeError, err, "what was running returns to its queue")
+		return exit.Failed(exit.CodeError, err, "the tasks that were running return to their queues")
 	case errors.Is(err, broker.ErrDenied):
 		return exit.Failed(exit.CodeUnreachable, err, "check user, password and virtual host of broker.url")
 	}
 	return err
 }
 
-// isCopy reports whether this process is one of the copies of an instance of several
-// processes, which has its own broker, listens for all of them, and watches it.
+// isCopy reports whether this process is a replica. The parent process of the replicas runs the
+// embedded broker and owns the TCP listeners.
 func isCopy() bool { return multiproc.Number() > 0 }
 
-// spoolFor opens the spool of the configuration, if there is one, for a System.
+// spoolFor opens the spool, if one is configured, and adds it to o.
 func spoolFor(f *config.File, o *actors.Options, log *slog.Logger) (closeSpool func(), err error) {
 	s, closing, err := f.OpenSpool(log)
 	if err != nil {
-		return nil, exit.Failed(exit.CodeError, err, "broker.spool.dir names the directory; is it yours?")
+		return nil, exit.Failed(exit.CodeError, err, "check that this user may write to broker.spool.dir")
 	}
 	o.Spool = s
-	return func() { _ = closing() }, nil // what is in it was fsynced before it counted
+	return func() { _ = closing() }, nil // its messages were already synced to disk
 }

@@ -8,19 +8,19 @@ import (
 	"sync"
 )
 
-// server outlives its node of the tree: a node that is restarted only because one before
-// it was, as rest_for_one has it, finds the server as it was, and who has asked for just
-// that gets an answer.
+// server is an HTTP server that keeps running when its node in the supervision tree is restarted.
+// Under rest_for_one, restarting an earlier node restarts this one too, and the operator who
+// requested that restart must still get a response.
 type server struct {
-	life  context.Context //nolint:containedctx // of the server, which no call bounds
+	life  context.Context //nolint:containedctx // the server's lifetime, which is longer than any call
 	serve func(ctx context.Context) error
-	all   *sync.WaitGroup // of what end waits for
-	ended chan error      // of the server that runs; nil: none does
+	all   *sync.WaitGroup // the goroutines that servers.end waits for
+	ended chan error      // receives the result of the running server; nil if none is running
 }
 
-// servers are those of one instance.
+// servers holds all servers of one instance.
 type servers struct {
-	life context.Context //nolint:containedctx // of all of them
+	life context.Context //nolint:containedctx // the lifetime of all servers
 	stop context.CancelFunc
 	all  sync.WaitGroup
 }
@@ -31,20 +31,20 @@ func newServers(ctx context.Context) *servers {
 	return k
 }
 
-// keep returns the service of a server. serve blocks until its context ends.
+// keep wraps serve as a service whose server survives restarts. serve blocks until its context ends.
 func (k *servers) keep(serve func(ctx context.Context) error) func(ctx context.Context) error {
 	s := &server{life: k.life, serve: serve, all: &k.all}
 	return s.run
 }
 
-// end ends the servers and waits for them.
+// end stops the servers and waits for them.
 func (k *servers) end() {
 	k.stop()
 	k.all.Wait()
 }
 
-// around has run return when the servers have ended as well: until then there is
-// somebody to hear signals.
+// around wraps run so that it returns only after the servers have stopped too. Signals are still
+// handled until then.
 func (k *servers) around(run func(ctx context.Context) error) func(ctx context.Context) error {
 	return func(ctx context.Context) error {
 		defer k.end()
@@ -52,12 +52,12 @@ func (k *servers) around(run func(ctx context.Context) error) func(ctx context.C
 	}
 }
 
-// run is the service: one of it runs at a time. It fails with its server.
+// run is the supervised service. It starts the server unless that is running, and fails if the server
+// fails.
 func (s *server) run(ctx context.Context) error {
 	if s.ended == nil && s.life.Err() == nil {
 		s.ended = make(chan error, 1)
-		// Goroutines: a server that outlives its node of the tree; recovers, ends with the
-		// instance, and is waited for.
+		// Goroutines: the server; recovers from panics, ends with the instance, and end waits for it.
 		s.all.Go(s.guarded(s.ended))
 	}
 	select {
@@ -69,14 +69,14 @@ func (s *server) run(ctx context.Context) error {
 	case <-ctx.Done():
 		return nil
 	}
-	<-ctx.Done() // the server was told to end, and the tree will be
+	<-ctx.Done() // the server was stopped on purpose, and the tree will stop next
 	return nil
 }
 
-// guarded calls serve and tells ended how that went, whatever happens in it.
+// guarded calls serve and sends its result to ended, even after a panic or runtime.Goexit.
 func (s *server) guarded(ended chan<- error) func() {
 	return func() {
-		err := errors.New("its goroutine has ended")
+		err := errors.New("the server's goroutine exited unexpectedly")
 		defer func() {
 			if v := recover(); v != nil {
 				err = fmt.Errorf("panic: %v\n%s", v, debug.Stack())

@@ -15,40 +15,40 @@ import (
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
-// Signals are those that this process gets, from its start on: one that comes while there is
-// nothing to stop yet must not end it as a stranger.
+// Signals collects the signals that this process receives. Collection begins early, so that a signal
+// during startup causes an orderly shutdown instead of killing the process.
 type Signals struct {
 	got     chan os.Signal
-	watched bool // whoever started it looks at a terminal, whose end is that of the instance
+	watched bool // the process has a terminal, and shuts down when that is closed
 }
 
 // CatchSignals starts to collect the signals that Run will handle.
 func CatchSignals() Signals {
-	s := Signals{got: make(chan os.Signal, 8), watched: !signal.Ignored(syscall.SIGHUP) && hasTerminal()} // nohup has it ignored
+	s := Signals{got: make(chan os.Signal, 8), watched: !signal.Ignored(syscall.SIGHUP) && hasTerminal()} // nohup ignores SIGHUP
 	signal.Notify(s.got, syscall.SIGTERM, syscall.SIGINT, syscall.SIGQUIT, syscall.SIGHUP)
 	return s
 }
 
-// stop does what TERM does.
+// stop starts a graceful shutdown, as SIGTERM does.
 func (in Signals) stop() {
 	select {
 	case in.got <- syscall.SIGTERM:
-	default: // as many wait as anybody could send
+	default: // the buffer is already full of signals
 	}
 }
 
-// signalled is what runs, as signals see it.
+// signalled holds the actions that signals trigger.
 type signalled struct {
-	run      func(ctx context.Context) error // blocks; the end of ctx is a warm stop
-	abort    func(sig os.Signal)             // a cold one
+	run      func(ctx context.Context) error // blocks; the end of ctx starts a graceful shutdown
+	abort    func(sig os.Signal)             // starts a forced shutdown
 	tree     func() *supervisor.Node
 	reloads  *reloader
-	stopping func() // told when the stop begins
+	stopping func() // called when the shutdown begins
 	log      *slog.Logger
-	dump     io.Writer // for what QUIT asks for
+	dump     io.Writer // receives the dump after SIGQUIT
 }
 
-// until runs s, and stops it as the signals say.
+// until runs s and handles signals until it has ended.
 func (in Signals) until(ctx context.Context, s signalled) error {
 	life, over := context.WithCancel(context.WithoutCancel(ctx))
 	defer over()
@@ -57,7 +57,7 @@ func (in Signals) until(ctx context.Context, s signalled) error {
 	defer warm()
 	defer context.AfterFunc(ctx, s.stopping)()
 	ended, answered := make(chan struct{}), make(chan struct{})
-	// Goroutines: answers the signals; ends when the System has.
+	// Goroutines: handles the signals; ends with the System.
 	go func() {
 		defer close(answered)
 		var last lastSignal
@@ -68,7 +68,7 @@ func (in Signals) until(ctx context.Context, s signalled) error {
 					continue
 				}
 				if sig == syscall.SIGHUP && in.watched && !hasTerminal() {
-					sig = syscall.SIGTERM // the window was closed: nobody has asked for a reload
+					sig = syscall.SIGTERM // the terminal was closed, so this is not a request to reload
 				}
 				onSignal(ctx, sig, s, warm)
 			case <-ended:
@@ -83,7 +83,7 @@ func (in Signals) until(ctx context.Context, s signalled) error {
 	return err
 }
 
-// hasTerminal reports whether this process belongs to a terminal that is open.
+// hasTerminal reports whether this process has a controlling terminal that is still open.
 func hasTerminal() bool {
 	f, err := os.Open("/dev/tty")
 	if err == nil {
@@ -92,14 +92,14 @@ func hasTerminal() bool {
 	return err == nil
 }
 
-// lastSignal is the latest one, and when it came.
+// lastSignal is the most recent signal and the time at which it arrived.
 type lastSignal struct {
 	os.Signal
 	at time.Time
 }
 
-// repeats reports whether sig is only the echo of the one before it: timeout(1) sends each
-// signal twice, to the process and to its group. A reload may well be asked for again.
+// repeats reports whether sig is a duplicate of the previous signal: timeout(1) sends each signal
+// twice, to the process and to its group. SIGHUP is never treated as a duplicate.
 func (l *lastSignal) repeats(sig os.Signal, now time.Time) bool {
 	if l.Signal == sig && sig != syscall.SIGHUP && now.Sub(l.at) < 10*time.Millisecond {
 		return true
@@ -108,32 +108,32 @@ func (l *lastSignal) repeats(sig os.Signal, now time.Time) bool {
 	return false
 }
 
-// onSignal does what the signal asks for.
+// onSignal handles one signal.
 func onSignal(ctx context.Context, sig os.Signal, s signalled, warm func()) {
 	switch {
 	case sig == syscall.SIGHUP:
 		s.log.Info("reloading", "signal", sig.String())
 		s.reloads.signal()
 	case sig == syscall.SIGQUIT:
-		s.log.Warn("stopping cold with a dump", "signal", sig.String())
+		s.log.Warn("starting a forced shutdown and writing a dump", "signal", sig.String())
 		dump := dumpOf(s.tree())
 		s.abort(sig)
 		_, _ = dump.WriteTo(s.dump)
 	case ctx.Err() != nil && sig == syscall.SIGTERM && isCopy():
-		// whoever ends a whole group of processes sends it a second one
+		// A replica gets SIGTERM from its parent, and again if the whole process group is signalled.
 	case ctx.Err() != nil:
-		s.log.Warn("stopping cold", "signal", sig.String())
+		s.log.Warn("starting a forced shutdown", "signal", sig.String())
 		s.abort(sig)
 	default:
-		s.log.Info("stopping warm, the same signal again stops cold", "signal", sig.String())
+		s.log.Info("starting a graceful shutdown; send the signal again to force it", "signal", sig.String())
 		warm()
 	}
 }
 
-// dumpOf is the tree and the stacks of all goroutines.
+// dumpOf returns the supervision tree and the stacks of all goroutines.
 func dumpOf(tree *supervisor.Node) *bytes.Buffer {
 	text := new(bytes.Buffer)
-	_ = display.WriteJSON(text, tree, "  ")        // into memory
-	_ = pprof.Lookup("goroutine").WriteTo(text, 2) // this, too
+	_ = display.WriteJSON(text, tree, "  ") // writing to memory cannot fail
+	_ = pprof.Lookup("goroutine").WriteTo(text, 2)
 	return text
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/control"
 )
 
-// planThrottles is what a reload does about the throttles.
+// planThrottles lists the changes that a reload would make to the throttles.
 func (r *reloader) planThrottles(next *config.File) []control.Change {
 	if c, differ := config.DiffThrottles(cmp.Or(r.throttled.Load(), r.first), next); differ {
 		return []control.Change{shownChange(c)}
@@ -15,7 +15,8 @@ func (r *reloader) planThrottles(next *config.File) []control.Change {
 	return nil
 }
 
-// rethrottle comes before the reload of the pools, which may name a new throttle.
+// rethrottle applies the throttles of next. It runs before the pools are reloaded, because a pool may
+// refer to a new throttle.
 func (r *reloader) rethrottle(next *config.File) ([]control.Change, error) {
 	changes := r.planThrottles(next)
 	for _, c := range changes {

@@ -16,8 +16,8 @@ type tokenSource struct {
 	log  *slog.Logger
 
 	mu          sync.Mutex
-	token, read config.Secret // the last valid ones
-	problem     string        // the last one that was logged
+	token, read config.Secret // the last valid tokens
+	problem     string        // the last problem that was logged
 }
 
 func newTokenSource(f *config.File, log *slog.Logger) *tokenSource {

@@ -59,7 +59,7 @@ func TestBrokerDies(t *testing.T) {
 		instance.KillNode(t, node)
 		a.Until("connecting", instance.Broken)
 		a.Signal(syscall.SIGTERM)
-		a.Says("stopping warm")
+		a.Says("graceful shutdown")
 		e.Release()
 		if code := a.Wait(); code != 0 {
 			t.Errorf("exit code: got %d, want 0", code)

@@ -100,12 +100,12 @@ func TestSecondSignal(t *testing.T) {
 				instance.CommandIn(t, a.Dir, nil, nil, "publish", "-c", a.Config, "-n", fmt.Sprint(published), "nap", "600").Want(t, 0)
 				a.UntilNode("router:p", "100 tasks run", func(n *supervisor.Node) bool { return instance.Number(n.Running) == running })
 				a.Signal(sig)
-				a.Says("stopping warm")
+				a.Says("graceful shutdown")
 				a.Running()
 				begun := time.Now()
 				instance.Eventually(t, "it takes the next one for no echo of the first", func() (bool, any) {
 					_ = a.Cmd.Process.Signal(sig) // it may have ended
-					return strings.Contains(a.Stderr.String(), "stopping cold"), nil
+					return strings.Contains(a.Stderr.String(), "starting a forced shutdown"), nil
 				})
 				if code := a.Wait(); code != 1 {
 					t.Errorf("exit code: got %d, want 1", code)

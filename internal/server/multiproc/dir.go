@@ -14,7 +14,7 @@ const (
 	lockName  = "lock" // in a directory; held as long as its Group lives
 )
 
-// Dir is a directory for the sockets of the copies, which only this user may enter.
+// Dir is a directory for the sockets of the replicas, which only this user may enter.
 type Dir struct {
 	Path string
 	lock *os.File

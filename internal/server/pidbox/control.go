@@ -100,7 +100,7 @@ func (n panel) autoscale(context.Context, *request) any {
 }
 
 func (n panel) restart(context.Context, *request) any {
-	return failed("`magne-actors restart pools` replaces the processes")
+	return failed("`magne-actors worker restart POOL` replaces the processes")
 }
 
 // addConsumer ends what cancelConsumer has begun.
@@ -161,7 +161,7 @@ func (n panel) shutdown(context.Context, *request) any {
 	if n.Stop == nil {
 		return failed("this process is one of several of its instance: `magne-actors stop` ends all of them")
 	}
-	n.Log.Warn("stopping warm, as Celery's remote control asks")
+	n.Log.Warn("starting a graceful shutdown, as Celery's remote control has requested")
 	n.Stop()
 	return nil
 }

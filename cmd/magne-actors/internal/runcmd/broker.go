@@ -25,11 +25,11 @@ func NewBrokerCmd(e *term.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "broker",
 		Short: "Run the embedded broker alone",
-		Long: "broker runs the broker that is embedded in run as a program of its own, for several instances on one\n" +
-			"machine or for publishers that must not wait for run. It speaks AMQP 0-9-1; `magne-actors run` uses it\n" +
-			"with broker.url: amqp://guest:guest@127.0.0.1:5672/. Users, TLS and limits are those of broker.embedded\n" +
-			"in the configuration that -c names. It is one process on one machine: beyond that use RabbitMQ.\n\n" +
-			"Signals: TERM or INT closes the connections, writes everything to the disk and ends with exit status 0.",
+		Long: "broker runs the embedded broker as a separate program. Use it for several instances on one machine, or\n" +
+			"so that publishers do not depend on `run`. It speaks AMQP 0-9-1; `magne-actors run` connects with\n" +
+			"broker.url: amqp://guest:guest@127.0.0.1:5672/. Users, TLS and limits come from broker.embedded in the\n" +
+			"file that -c names. It is one process on one machine; for replication, use RabbitMQ.\n\n" +
+			"On SIGTERM or SIGINT it closes the connections, writes everything to disk and exits with 0.",
 		Example: "  magne-actors broker --listen 127.0.0.1:5672 --dir ./magne-data\n  magne-actors broker -c magne.yaml",
 		Args:    term.NoSuchCommand,
 	}
@@ -40,28 +40,28 @@ func NewBrokerCmd(e *term.Env) *cobra.Command {
 	return cmd
 }
 
-// brokerFlags are the flags of broker. Those that are not given are as the
-// configuration has them.
+// brokerFlags are the flags of `broker`. The configuration supplies the values of those that are not
+// given.
 type brokerFlags struct {
 	file, listen, dir, socket string
 	fsync                     time.Duration
 	given                     func(flag string) bool
-	environ                   []string // that counts, with the flags
+	environ                   []string // the effective environment, including the flags as variables
 }
 
 func addBrokerFlags(cmd *cobra.Command) *brokerFlags {
 	f := &brokerFlags{given: cmd.Flags().Changed}
 	fs := cmd.Flags()
-	fs.StringVarP(&f.file, "config", "c", "", "configuration `file` whose broker.embedded counts (default: none)")
+	fs.StringVarP(&f.file, "config", "c", "", "configuration `file` to take broker.embedded from (default: none)")
 	fs.StringVar(&f.listen, "listen", "127.0.0.1:5672", "`address` to listen at")
 	fs.StringVar(&f.dir, "dir", "./magne-data", "`directory` of its queues and messages")
-	fs.DurationVar(&f.fsync, "fsync", 0, "how long a confirmed message may wait for the disk; 0 confirms after that")
+	fs.DurationVar(&f.fsync, "fsync", 0, "how long a confirmed message may stay unsynced; 0 confirms only after fsync")
 	fs.StringVar(&f.socket, "socket", "", "control socket (default: broker.sock in the directory)")
 	return f
 }
 
-// variables are the flags as the environment variables of their keys: these are
-// read and checked already, and win over the file.
+// variables returns the flags that were given. They are passed on as environment variables, which the
+// configuration already validates and ranks above the file.
 func (f *brokerFlags) variables() map[string]string {
 	all := map[string]string{"listen": f.listen, "dir": f.dir, "fsync": f.fsync.String()}
 	given := map[string]string{}
@@ -75,8 +75,7 @@ func (f *brokerFlags) variables() map[string]string {
 
 const brokerVariables = "MAGNE_BROKER_EMBEDDED_"
 
-// load reads the configuration of the broker; its errors name flags where those
-// are what is wrong.
+// load reads the broker's configuration. An error in a value that came from a flag names the flag.
 func (f *brokerFlags) load(e *term.Env) (*config.File, error) {
 	var environ []string
 	for _, kv := range os.Environ() {
@@ -116,11 +115,11 @@ func (f *brokerFlags) parse(e *term.Env, environ []string) (*config.File, error)
 	return config.ParseBroker(in, f.file, environ)
 }
 
-// runBroker runs the broker until it is told to stop.
+// runBroker runs the broker until SIGTERM or SIGINT.
 func runBroker(ctx context.Context, e *term.Env, f *brokerFlags, log *slog.Logger) error {
 	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	defer context.AfterFunc(ctx, stop)() // a second signal ends it at once: the log bears that
+	defer context.AfterFunc(ctx, stop)() // a second signal kills the process; the broker's log survives that
 	stdin, err := connect.Stdin(e, f.file)
 	if err != nil {
 		return err

@@ -19,15 +19,15 @@ func newBrokerFsckCmd(e *term.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "fsck DIR",
 		Short: "Check the files of an embedded broker that is not running",
-		Long: "fsck reads every record in the directory of an embedded broker and says what is wrong with it, and\n" +
-			"changes nothing. The torn end of a write that a crash has interrupted is no damage: nothing in it was\n" +
-			"confirmed, and the next start cuts it off. --repair gives up what cannot be read, so that the broker\n" +
-			"starts again: messages in it are lost. Make a copy of the directory first.\n\n" +
-			"Exit status: 0 all is readable, or is so after --repair, 1 something is not.",
+		Long: "fsck reads every record in the data directory of an embedded broker and reports damage, without changing\n" +
+			"anything. A last write that a crash has interrupted is not damage: it was never confirmed, and the next\n" +
+			"start removes it. --repair discards what cannot be read so that the broker can start again; the messages\n" +
+			"in those parts are lost. Back up the directory first.\n\n" +
+			"Exit status: 0 if everything is readable or was repaired, otherwise 1.",
 		Example: "  magne-actors broker fsck ./magne-data\n  magne-actors broker fsck ./magne-data --repair --yes",
 		Args:    term.Exactly("a directory"),
 	}
-	repair := cmd.Flags().Bool("repair", false, "give up what cannot be read")
+	repair := cmd.Flags().Bool("repair", false, "discard what cannot be read")
 	yes := term.AddYesFlag(cmd)
 	cmd.RunE = func(_ *cobra.Command, args []string) error {
 		if *repair {
@@ -41,7 +41,7 @@ func newBrokerFsckCmd(e *term.Env) *cobra.Command {
 			return err
 		}
 		if len(r.Problems) > 0 {
-			return exit.Failed(exit.CodeError, fmt.Errorf("%s cannot be read", display.Count(len(r.Problems), "part")), "`magne-actors broker fsck %s --repair` gives it up; make a copy of the directory first", args[0])
+			return exit.Failed(exit.CodeError, fmt.Errorf("%s cannot be read", display.Count(len(r.Problems), "part")), "`magne-actors broker fsck %s --repair` discards it; back up the directory first", args[0])
 		}
 		return nil
 	}
@@ -50,11 +50,11 @@ func newBrokerFsckCmd(e *term.Env) *cobra.Command {
 
 func repairFiles(e *term.Env, dir string, yes bool) error {
 	if !yes && !term.IsTerminal(e.Stdin) {
-		return exit.UsageError(errors.New("--repair asks before it does it, and there is no terminal to ask on"), "--yes does it at once")
+		return exit.UsageError(errors.New("--repair needs a confirmation, and there is no terminal"), "confirm with --yes")
 	}
 	if !yes {
-		fmt.Fprintf(e.Stderr, "give up what cannot be read in %s? Is there a copy? [y/N] ", dir)
-		line, _ := bufio.NewReader(e.Stdin).ReadString('\n') // its end is a no
+		fmt.Fprintf(e.Stderr, "Discard what cannot be read in %s? Back it up first. [y/N] ", dir)
+		line, _ := bufio.NewReader(e.Stdin).ReadString('\n') // the end of input means no
 		if word := strings.ToLower(strings.TrimSpace(line)); word != "y" && word != "yes" {
 			return errors.New("not done")
 		}
@@ -63,7 +63,7 @@ func repairFiles(e *term.Env, dir string, yes bool) error {
 	if err != nil {
 		return inUse(err)
 	}
-	return e.Print(newFsckReport(dir, &r), "repaired, and this was given up where a problem is named\n"+fsckText(dir, &r))
+	return e.Print(newFsckReport(dir, &r), "repaired; any parts listed below were discarded\n"+fsckText(dir, &r))
 }
 
 // fsckReport is what fsck prints with -o json.
@@ -73,7 +73,7 @@ type fsckReport struct {
 	Files    int           `json:"files"`
 	Bytes    int64         `json:"bytes"`
 	Segments int           `json:"segments"`
-	Records  int           `json:"records"` // messages in the log, also those that are done
+	Records  int           `json:"records"` // messages in the log, including acked ones
 	Live     int           `json:"live"`    // messages in queues
 	Torn     []fsckProblem `json:"torn"`
 	Problems []fsckProblem `json:"problems"`

@@ -19,11 +19,11 @@ import (
 func newBrokerStatusCmd(e *term.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "status",
-		Short: "Show what an embedded broker does",
-		Long: "status asks the embedded broker of a running `magne-actors run` or `magne-actors broker` for its\n" +
-			"connections, queues, messages and files: with --socket at that control socket, with --dir in that\n" +
-			"directory, else where the configuration says.\n\n" +
-			"Exit status: 0 healthy, 1 it blocks publishers, 3 none answers.",
+		Short: "Show the status of an embedded broker",
+		Long: "status shows the connections, queues, messages and files of the embedded broker in a running\n" +
+			"`magne-actors run` or `magne-actors broker`. It finds the broker by --socket, by --dir, or from the\n" +
+			"configuration.\n\n" +
+			"Exit status: 0 healthy, 1 it blocks publishers, 3 unreachable.",
 		Example: "  magne-actors broker status\n  magne-actors broker status --dir ./magne-data -o json",
 		Args:    term.NoArgs,
 	}
@@ -60,8 +60,8 @@ func newBrokerStatusCmd(e *term.Env) *cobra.Command {
 	return cmd
 }
 
-// embeddedFile reads a configuration for where the embedded broker is; without one
-// that is where the defaults say.
+// embeddedFile reads the configuration to locate the embedded broker. Without a file it uses the
+// defaults.
 func embeddedFile(e *term.Env, file string, given bool) (*config.File, error) {
 	f := &brokerFlags{given: func(string) bool { return false }, file: file}
 	if !given && !exists(file) {
@@ -85,7 +85,7 @@ func statusText(s *embedded.Status) string {
 	t.Row("publishers blocked", blocked)
 	t.Row("messages", fmt.Sprintf("%d ready, %d unacked", s.Ready, s.Unacked))
 	t.Row("since the start", fmt.Sprintf("%d published, %d delivered, %d acked", s.Published, s.Delivered, s.Acked))
-	t.Row("memory", fmt.Sprintf("%s of messages, %s of them nowhere else", display.BytesText(s.MemoryBytes), display.BytesText(s.TransientBytes)))
+	t.Row("memory", fmt.Sprintf("%s of messages, %s of them not on disk", display.BytesText(s.MemoryBytes), display.BytesText(s.TransientBytes)))
 	t.Row("log", fmt.Sprintf("%s in %s, %s", display.BytesText(s.LogBytes), display.Count(s.Segments, "segment"), display.Count(int(s.Syncs), "fsync")))
 	t.Row("clients", fmt.Sprintf("%s, %s, %s", display.Count(len(s.Connections), "connection"), display.Count(s.Channels, "channel"), display.Count(s.Consumers, "consumer")))
 	text := t.String()
@@ -106,10 +106,10 @@ func statusText(s *embedded.Status) string {
 	return text
 }
 
-// inUse is what fsck says of a directory that a broker has open.
+// inUse adds advice to an error from opening a data directory for fsck.
 func inUse(err error) error {
 	if locked, ok := errors.AsType[*embedded.LockedError](err); ok {
-		return exit.Failed(exit.CodeError, err, "it cannot be read beside the broker that uses it (process %d): stop that first, or ask it: magne-actors broker status", locked.PID)
+		return exit.Failed(exit.CodeError, err, "a broker (process %d) is using the directory: stop it first, or run magne-actors broker status", locked.PID)
 	}
 	return exit.Failed(exit.CodeError, err, "name the directory of an embedded broker: broker.embedded.dir, ./magne-data by default")
 }

@@ -22,11 +22,11 @@ func NewCeleryCmd(e *term.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "celery -A APP",
 		Short: "Run a Celery application as it is, in place of `celery worker`",
-		Long: "celery runs the tasks of a Celery application, which stays as it is: broker, queues, concurrency\n" +
-			"and time limits come from its settings, and its tasks run by Celery's own code in supervised\n" +
-			"processes. Where its settings name no broker, the embedded one serves it.\n\n" +
+		Long: "celery runs the tasks of an unchanged Celery application. The broker, queues, concurrency and time limits\n" +
+			"come from the application's settings, and Celery's own code runs the tasks in supervised processes. If\n" +
+			"the settings name no broker, the embedded broker is used.\n\n" +
 			"`celery status`, `celery inspect`, `celery control` and monitors such as Flower see it as a worker.\n\n" +
-			"It has those flags of `celery worker` that make sense here, with their names and meaning.",
+			"The flags have the same names and meanings as those of `celery worker`.",
 		Example: "  magne-actors celery -A proj\n  magne-actors celery -A proj -Q mail,video -c 8 -l info\n  magne-actors celery -A proj --print >magne.yaml",
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) > 1 || len(args) == 1 && args[0] != "worker" {
@@ -43,7 +43,7 @@ func NewCeleryCmd(e *term.Env) *cobra.Command {
 		if err := f.settle(); err != nil {
 			return exit.UsageError(err, "the flags mean what they mean for `celery worker`")
 		}
-		least := "info" // the workers leave out what is below -l; what they print has this level
+		least := "info" // the workers filter by -l themselves, and their printed output is logged at info
 		if strings.EqualFold(f.level, "debug") {
 			least = "debug"
 		}
@@ -52,38 +52,38 @@ func NewCeleryCmd(e *term.Env) *cobra.Command {
 	return cmd
 }
 
-// celeryFlags are those of `celery worker`.
+// celeryFlags are the supported flags of `celery worker`.
 type celeryFlags struct {
 	foreign
 	name, host, level        string
 	config                   string
 	include, queues, exclude []string
 	pool                     string
-	autoscale                string  // most, least
+	autoscale                string  // "MAX,MIN"
 	hard, soft               float64 // seconds
 	events                   bool
 }
 
 func (f *celeryFlags) add(cmd *cobra.Command) {
 	fs, w := cmd.Flags(), &f.wishes
-	fs.StringVarP(&f.name, "app", "A", "", "the `application`, as celery -A is given it")
+	fs.StringVarP(&f.name, "app", "A", "", "the `application`, as for celery -A")
 	fs.StringVar(&w.Dir, "workdir", "", "the `directory` to import it from")
 	fs.StringVarP(&w.Broker, "broker", "b", "", "`URL` of RabbitMQ, in place of the application's")
 	fs.StringVar(&w.Backend, "result-backend", "", "`URL` of the result backend, in place of the application's")
 	fs.StringVar(&f.config, "config", "", "the `module` with its settings")
 	fs.StringSliceVarP(&f.include, "include", "I", nil, "more `modules` with tasks")
 	fs.StringSliceVarP(&f.queues, "queues", "Q", nil, "the `queues` to consume from, in place of the application's")
-	fs.StringSliceVarP(&f.exclude, "exclude-queues", "X", nil, "`queues` of the application to leave alone")
+	fs.StringSliceVarP(&f.exclude, "exclude-queues", "X", nil, "`queues` of the application not to consume")
 	fs.IntVarP(&w.Concurrency, "concurrency", "c", 0, "worker processes; 0: the application's setting, or the number of CPUs within the container's quota")
-	fs.IntVar(&w.Prefetch, "prefetch-multiplier", -1, "messages for each process at once; 0 is no limit, -1 the application's setting")
-	fs.IntVar(&w.MaxTasks, "max-tasks-per-child", 0, "replace a process after so many tasks")
-	fs.IntVar(&w.MaxMemory, "max-memory-per-child", 0, "replace a process that has more memory than so many `KiB`")
-	fs.Float64Var(&f.hard, "time-limit", 0, "end a task after so many `seconds`")
-	fs.Float64Var(&f.soft, "soft-time-limit", 0, "raise SoftTimeLimitExceeded in a task after so many `seconds`")
+	fs.IntVar(&w.Prefetch, "prefetch-multiplier", -1, "messages that each process may prefetch; 0 is no limit, -1 the application's setting")
+	fs.IntVar(&w.MaxTasks, "max-tasks-per-child", 0, "replace a process after this many tasks")
+	fs.IntVar(&w.MaxMemory, "max-memory-per-child", 0, "replace a process that uses more than this many `KiB`")
+	fs.Float64Var(&f.hard, "time-limit", 0, "end a task after this many `seconds`")
+	fs.Float64Var(&f.soft, "soft-time-limit", 0, "raise SoftTimeLimitExceeded in a task after this many `seconds`")
 	fs.StringVarP(&f.host, "hostname", "n", "", "the worker's `name`, such as w1@%h")
 	fs.BoolVarP(&f.events, "task-events", "E", false, "send events about tasks, for monitors")
 	fs.StringVarP(&f.level, "loglevel", "l", "", "lowest `level` of the application's log: debug|info|warning|error")
-	fs.StringVar(&f.autoscale, "autoscale", "", "let the processes follow the load: `MOST,LEAST`")
+	fs.StringVar(&f.autoscale, "autoscale", "", "scale the number of processes with the load: `MAX,MIN`")
 	f.addIdle(fs)
 	const beat = "run `celery beat` beside it: it is a publisher and works as it is"
 	refuse(cmd, map[string]string{
@@ -101,7 +101,8 @@ func (f *celeryFlags) add(cmd *cobra.Command) {
 	f.addFlags(cmd)
 }
 
-// addIdle adds flags that ask for what is so in any case: commands that have them go on working.
+// addIdle accepts flags that ask for what magne-actors does anyway, so existing command lines keep
+// working.
 func (f *celeryFlags) addIdle(fs *pflag.FlagSet) {
 	fs.StringVarP(&f.pool, "pool", "P", "prefork", "")
 	fs.StringP("optimization", "O", "fair", "")
@@ -109,10 +110,10 @@ func (f *celeryFlags) addIdle(fs *pflag.FlagSet) {
 	_, _ = fs.MarkHidden("pool"), fs.MarkHidden("optimization")
 }
 
-// check refuses values that Celery refuses, and a pool that is none of processes.
+// check refuses values that Celery refuses, and any pool type but prefork.
 func (f *celeryFlags) check() error {
 	if !slices.Contains([]string{"prefork", "processes", "solo"}, f.pool) {
-		return fmt.Errorf("-P %s: worker processes are all there is: leave it out, and set -c to as many tasks as are to run at once", f.pool)
+		return fmt.Errorf("-P %s: only the prefork pool is supported: omit -P, and set -c to the number of concurrent tasks", f.pool)
 	}
 	if f.wishes.Concurrency < 0 {
 		return fmt.Errorf("-c %d: want the number of processes", f.wishes.Concurrency)
@@ -134,7 +135,7 @@ func (f *celeryFlags) check() error {
 	return nil
 }
 
-// settle is what the flags say to the application, and to its workers beyond their usual command.
+// settle turns the flags into arguments for the application and for its workers.
 func (f *celeryFlags) settle() error {
 	if err := f.check(); err != nil {
 		return err
@@ -166,10 +167,10 @@ func (f *celeryFlags) settle() error {
 	if len(f.app) > 2 {
 		w.Command = append([]string{"python3", "-m", f.module, "worker"}, f.app...)
 	}
-	if w.Dir != "" { // the workers start there
+	if w.Dir != "" { // the workers start in this directory
 		f.app = append(f.app, "--workdir", w.Dir)
 	}
-	if w.Backend != "" { // it may have a password, which a command line would show
+	if w.Backend != "" { // pass it in the environment, because a command line would expose its password
 		f.env = []string{"CELERY_RESULT_BACKEND=" + w.Backend}
 	}
 	return nil

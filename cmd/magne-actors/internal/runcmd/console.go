@@ -16,21 +16,20 @@ import (
 	"github.com/magne-actors/magne-actors/internal/display"
 )
 
-// console is the log for somebody who looks at a terminal: besides what every log has, a
-// line for each task that is done while there are few, and their number when there are
-// many. Tracebacks are whole lines.
+// console is the log handler for a terminal. It adds a line for each finished task while there are
+// few, and a periodic count when there are many. It prints tracebacks on separate lines.
 type console struct {
 	slog.Handler
-	out   io.Writer // for tracebacks; nil: they stay what they are
+	out   io.Writer // receives tracebacks; if nil, they stay attributes of the record
 	tasks *doneTasks
 }
 
-// newRemoteConsole is the console of such a copy. It writes JSON.
+// newRemoteConsole returns the console of a replica, which writes JSON for its parent to display.
 func newRemoteConsole(out io.Writer) *console {
 	return &console{tasks: &doneTasks{}, Handler: newLogger(out, true, slog.LevelDebug).Handler()}
 }
 
-// doneTasks are those of which there were lines since the last summary.
+// doneTasks counts the finished tasks that were logged individually since the last summary.
 type doneTasks struct {
 	mu    sync.Mutex
 	lines int
@@ -38,7 +37,7 @@ type doneTasks struct {
 
 const (
 	summaryEvery = 5 * time.Second
-	fewTasks     = 20 // in that time
+	fewTasks     = 20 // the most that are logged individually between two summaries
 )
 
 func newConsole(out io.Writer) *console {
@@ -47,7 +46,7 @@ func newConsole(out io.Writer) *console {
 	})}
 }
 
-// Enabled implements slog.Handler. At level debug it is asked for each task.
+// Enabled implements slog.Handler. It is called at level debug for every finished task.
 func (c *console) Enabled(_ context.Context, level slog.Level) bool {
 	return level >= slog.LevelInfo || level == slog.LevelDebug && c.tasks.few()
 }
@@ -102,7 +101,7 @@ func (c *console) WithGroup(name string) slog.Handler {
 	return &with
 }
 
-// summarize tells until ctx ends how many tasks were done of which there was no line.
+// summarize periodically logs how many tasks finished without a line of their own, until ctx ends.
 func (c *console) summarize(ctx context.Context, stats func() []actors.PoolStats) {
 	tick := time.NewTicker(summaryEvery)
 	defer tick.Stop()

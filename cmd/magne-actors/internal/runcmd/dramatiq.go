@@ -22,10 +22,9 @@ func NewDramatiqCmd(e *term.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "dramatiq MODULE...",
 		Short: "Run a Dramatiq application as it is, in place of `dramatiq`",
-		Long: "dramatiq runs the actors of a Dramatiq application, which stays as it is: the broker comes from\n" +
-			"the application, and its actors run by Dramatiq's own code in supervised processes. Where it sets\n" +
-			"no broker, the embedded one serves it.\n\n" +
-			"It has those flags of `dramatiq` that make sense here, with their names and meaning.",
+		Long: "dramatiq runs the actors of an unchanged Dramatiq application. Dramatiq's own code runs them in supervised\n" +
+			"processes. The broker comes from the application; if it sets none, the embedded broker is used.\n\n" +
+			"The flags have the same names and meanings as those of `dramatiq`.",
 		Example: "  magne-actors dramatiq proj.tasks\n  magne-actors dramatiq proj.tasks -p 4 -t 8 -Q mail video\n  magne-actors dramatiq proj.tasks --print >magne.yaml",
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) == 0 {
@@ -48,7 +47,7 @@ func NewDramatiqCmd(e *term.Env) *cobra.Command {
 	return cmd
 }
 
-// dramatiqFlags are those of `dramatiq`.
+// dramatiqFlags are the supported flags of `dramatiq`.
 type dramatiqFlags struct {
 	foreign
 	paths       []string
@@ -58,13 +57,13 @@ type dramatiqFlags struct {
 	given       []givenFlag
 }
 
-// givenFlag is a flag of the command line.
+// givenFlag records where a flag appeared on the command line.
 type givenFlag struct {
-	after int       // so many words that are no flags
-	list  *[]string // takes the words that follow it; nil: they are modules
+	after int       // the number of positional arguments before it
+	list  *[]string // receives the arguments that follow it; if nil, they are modules
 }
 
-// watched is the value of a flag that tells when it is given.
+// watched wraps a flag's value to report each time that the flag is set.
 type watched struct {
 	pflag.Value
 	given func()
@@ -83,26 +82,27 @@ func (f *dramatiqFlags) add(cmd *cobra.Command) {
 	fs.IntVarP(&w.Threads, "threads", "t", 8, "threads of each process")
 	fs.StringSliceVarP(&w.Queues, "queues", "Q", nil, "the `queues` to consume from, in place of all")
 	fs.StringArrayVarP(&f.paths, "path", "P", nil, "`directories` to import the modules from")
-	fs.IntVar(&f.shutdown, "worker-shutdown-timeout", 600_000, "for so many `milliseconds` actors may go on after TERM")
+	fs.IntVar(&f.shutdown, "worker-shutdown-timeout", 600_000, "`milliseconds` for which actors may keep running after SIGTERM")
 	fs.BoolVar(&f.skipLogging, "skip-logging", false, "leave it to the application to set up Python's logging")
 	fs.CountVarP(&f.verbose, "verbose", "v", "log more")
 	idle(fs, "use-spawn")
 	f.addFlags(cmd)
 	lists := map[string]*[]string{"queues": &w.Queues, "path": &f.paths}
 	fs.VisitAll(func(flag *pflag.Flag) {
-		flag.DefValue = strings.TrimSuffix(flag.DefValue, "[]") // the help would show it
+		flag.DefValue = strings.TrimSuffix(flag.DefValue, "[]") // the help would otherwise show "[]"
 		flag.Value = watched{flag.Value, func() { f.given = append(f.given, givenFlag{fs.NArg(), lists[flag.Name]}) }}
 	})
 	refuse(cmd, map[string]string{
-		"watch":           "`magne-actors restart pools` replaces the processes",
+		"watch":           "run `magne-actors worker restart POOL` to load new code",
 		"fork-function,f": "run it as a program of its own",
 		"pid-file":        "`magne-actors status` finds the instance",
 		"log-file":        "the log goes to stderr: redirect it",
 	})
 }
 
-// modules sorts the words that are no flags as Python's argparse does: those that follow -Q or -P
-// belong to it, up to the next flag or to --. If that leaves no module, the last word is one.
+// modules returns the positional arguments that are modules. As in Python's argparse, the arguments
+// after -Q or -P belong to that flag, up to the next flag or --. If no module is left, the last
+// argument is the module.
 func (f *dramatiqFlags) modules(words []string, dash int) (modules []string) {
 	for i, word := range words {
 		into := &modules
@@ -119,7 +119,7 @@ func (f *dramatiqFlags) modules(words []string, dash int) (modules []string) {
 	return modules
 }
 
-// settle is what the flags say to the application and to its workers.
+// settle turns the flags into arguments for the application and for its workers.
 func (f *dramatiqFlags) settle(modules []string) error {
 	w := &f.wishes
 	shutdown := time.Duration(f.shutdown) * time.Millisecond
@@ -129,7 +129,7 @@ func (f *dramatiqFlags) settle(modules []string) error {
 	case w.Threads < 1:
 		return fmt.Errorf("-t %d: want at least 1 thread", w.Threads)
 	case f.shutdown < 1 || shutdown > 24*time.Hour:
-		return fmt.Errorf("--worker-shutdown-timeout %d: want milliseconds, at most those of a day", f.shutdown)
+		return fmt.Errorf("--worker-shutdown-timeout %d: want milliseconds, up to one day", f.shutdown)
 	}
 	for _, path := range f.paths {
 		modules = append(modules, "--path="+path)

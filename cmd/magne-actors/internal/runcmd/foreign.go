@@ -17,22 +17,22 @@ import (
 	"github.com/magne-actors/magne-actors/internal/server/framework"
 )
 
-// foreign is what the commands have in common that take the place of another framework's worker.
+// foreign has what the celery and dramatiq commands share.
 type foreign struct {
-	module string   // our side of the framework
-	app    []string // how it is told the application
-	env    []string // and more variables for it
+	module string   // our Python adapter for the framework
+	app    []string // the adapter's arguments, which name the application
+	env    []string // additional environment variables for the adapter
 	wishes framework.Wishes
 	print  bool
 }
 
-// addFlags adds the flags that are ours.
+// addFlags adds the flags that the framework's own command does not have.
 func (f *foreign) addFlags(cmd *cobra.Command) {
 	cmd.Flags().BoolVar(&f.wishes.Embedded, "embedded", false, "use the embedded broker, whatever the application says")
-	cmd.Flags().BoolVar(&f.print, "print", false, "print the magne.yaml that says the same, and run nothing")
+	cmd.Flags().BoolVar(&f.print, "print", false, "print the equivalent magne.yaml and exit")
 }
 
-// run asks the application and runs what it says.
+// run derives a configuration from the application's settings and runs it.
 func (f *foreign) run(ctx context.Context, e *term.Env, log *slog.Logger) error {
 	f.wishes.Listen = os.Getenv("MAGNE_BROKER_EMBEDDED_LISTEN")
 	app, err := framework.Ask(ctx, e.Stderr, f.env, f.module, f.app...)
@@ -63,17 +63,17 @@ func printDocument(e *term.Env, text string) error {
 	return e.Print(map[string]string{"content": text}, text)
 }
 
-// idle adds flags of the other program that ask for what is so in any case: commands that have
-// them go on working.
+// idle accepts and ignores flags of the framework's command that ask for what magne-actors does
+// anyway, so existing command lines keep working.
 func idle(fs *pflag.FlagSet, names ...string) {
 	for _, name := range names {
 		fs.Bool(name, false, "")
-		_ = fs.MarkHidden(name) // it is there
+		_ = fs.MarkHidden(name) // the flag was just defined
 	}
 }
 
-// refuse has flags of the other program say what to do in their place. After a comma is the
-// short one.
+// refuse rejects flags of the framework's command, with advice on what to do instead. A key of flags
+// is "name" or "name,shorthand".
 func refuse(cmd *cobra.Command, flags map[string]string) {
 	fs, args, instead := cmd.Flags(), cmd.Args, map[string]string{}
 	for names, do := range flags {
@@ -81,7 +81,7 @@ func refuse(cmd *cobra.Command, flags map[string]string) {
 		fs.StringP(name, short, "", "")
 		fs.Lookup(name).NoOptDefVal, fs.Lookup(name).Hidden, instead[name] = "given", true, do
 	}
-	cmd.Args = func(cmd *cobra.Command, words []string) (err error) { // the flag's value may be among the words
+	cmd.Args = func(cmd *cobra.Command, words []string) (err error) { // check this first, because the flag's value may look like an argument
 		fs.Visit(func(f *pflag.Flag) {
 			if do := instead[f.Name]; do != "" {
 				err = fmt.Errorf("there is no --%s here: %s", f.Name, do)

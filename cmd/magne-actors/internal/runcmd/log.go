@@ -12,15 +12,15 @@ import (
 	"github.com/magne-actors/magne-actors/internal/server"
 )
 
-// addLogLevel adds the flag of the commands that log.
+// addLogLevel adds --log-level.
 func addLogLevel(cmd *cobra.Command) *string {
-	level := cmd.Flags().String("log-level", "info", "least level that is logged: debug|info|warn|error")
+	level := cmd.Flags().String("log-level", "info", "lowest level that is logged: debug|info|warn|error")
 	term.Complete(cmd, "log-level", []string{"debug", "info", "warn", "error"})
 	return level
 }
 
-// logging is a command that runs until it is told to end, and writes all that it says,
-// its last words too, to a log that nobody has to read.
+// logging wraps a long-running command. All its output, including its final error, goes through a
+// buffer, so the command never blocks when nobody reads stderr.
 func logging(e *term.Env, level *string, run func(ctx context.Context, log *slog.Logger) error) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, _ []string) error {
 		logger, err := loggers(e, cmd, *level)
@@ -28,7 +28,7 @@ func logging(e *term.Env, level *string, run func(ctx context.Context, log *slog
 			return err
 		}
 		out := newUnread(e.Stderr, func(out io.Writer, lines int) {
-			logger(out).Error("lines of the log are missing here: nobody read it; `magne-actors logs` shows the latest", "lines", lines)
+			logger(out).Error("log lines were dropped because nobody was reading the log; `magne-actors logs` shows the latest", "lines", lines)
 		})
 		defer out.close()
 		e.Stderr = out
@@ -36,14 +36,14 @@ func logging(e *term.Env, level *string, run func(ctx context.Context, log *slog
 	}
 }
 
-// loggers returns how to log to what is stderr now: text on a terminal, JSON lines
-// otherwise, or as -o says.
+// loggers returns a function that makes loggers in the right format: text on a terminal and JSON
+// lines otherwise, unless -o says which.
 func loggers(e *term.Env, cmd *cobra.Command, word string) (func(io.Writer) *slog.Logger, error) {
 	var level slog.Level
 	if err := level.UnmarshalText([]byte(word)); err != nil {
 		return nil, exit.UsageError(err, "--log-level takes debug, info, warn or error")
 	}
-	if remote, _ := cmd.Flags().GetBool(server.ScreenFlag); remote { // broker has no such flag
+	if remote, _ := cmd.Flags().GetBool(server.ScreenFlag); remote { // `broker` has no such flag
 		return func(out io.Writer) *slog.Logger { return slog.New(newRemoteConsole(out)) }, nil
 	}
 	onTerminal := term.IsTerminal(e.Stderr)
@@ -57,7 +57,7 @@ func loggers(e *term.Env, cmd *cobra.Command, word string) (func(io.Writer) *slo
 func newLogger(w io.Writer, asJSON bool, level slog.Level) *slog.Logger {
 	o := &slog.HandlerOptions{Level: level}
 	if asJSON {
-		// Durations as "1m30s": nanoseconds without a unit help nobody.
+		// Write durations as "1m30s" instead of as nanoseconds without a unit.
 		o.ReplaceAttr = func(_ []string, a slog.Attr) slog.Attr {
 			if a.Value.Kind() == slog.KindDuration {
 				a.Value = slog.StringValue(a.Value.Duration().String())

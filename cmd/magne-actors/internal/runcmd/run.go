@@ -20,24 +20,24 @@ func NewRunCmd(e *term.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "run",
 		Short: "Consume tasks and run them",
-		Long: "run consumes the queues of a configuration and runs their tasks until it is told to stop.\n" +
-			"With `processes` above 1 it runs so many copies of itself, and shows them as one instance.\n" +
-			"The log goes to stderr: text on a terminal, JSON lines otherwise, or as -o says.\n\n" +
-			"Signals: TERM or INT stops warm (no new deliveries, running tasks may finish for `shutdown`,\n" +
-			"the rest returns to its queue, exit 0); a second one stops cold (everything is cancelled and\n" +
-			"handed back, exit 1 within 2 s); QUIT stops cold at once with a dump of the tree and the goroutines;\n" +
-			"HUP reads the configuration again, as `magne-actors reload` does; when the terminal that run was\n" +
-			"started on is closed, it stops warm.\n\n" +
-			"Without broker.url the broker is embedded in this process: it keeps its queues in broker.embedded.dir,\n" +
-			"listens at broker.embedded.listen for other programs, and ends last. With broker.url, a broker that is\n" +
-			"not there yet is waited for; one that refuses the credentials ends run.",
+		Long: "run consumes the queues of a configuration and runs their tasks until it is stopped. With `processes`\n" +
+			"above 1 it starts that many replicas of itself and presents them as one instance. The log goes to\n" +
+			"stderr: text on a terminal and JSON lines otherwise, unless -o says which.\n\n" +
+			"SIGTERM or SIGINT starts a graceful shutdown: run stops consuming, gives running tasks up to `shutdown`\n" +
+			"to finish, requeues the rest and exits with 0. Closing its terminal does the same.\n\n" +
+			"A second signal forces the shutdown: run cancels and requeues all tasks, and exits with 1 within 2 s.\n" +
+			"SIGQUIT forces it immediately, and prints the supervision tree and all goroutines.\n\n" +
+			"SIGHUP reloads the configuration, as `magne-actors reload` does.\n\n" +
+			"Without broker.url, run uses the embedded broker, which stores its queues in broker.embedded.dir and\n" +
+			"accepts other programs at broker.embedded.listen. With broker.url, run waits for a broker that is\n" +
+			"unreachable, and exits if the broker refuses the credentials.",
 		Example: "  magne-actors run -c magne.yaml\n  MAGNE_BROKER_URL=amqp://mq:5672/ magne-actors run -o json",
 		Args:    connect.NoFile,
 	}
 	file := connect.AddConfigFlag(cmd)
 	level := addLogLevel(cmd)
 	cmd.Flags().Bool(server.ScreenFlag, false, "")
-	_ = cmd.Flags().MarkHidden(server.ScreenFlag) // it is there
+	_ = cmd.Flags().MarkHidden(server.ScreenFlag) // the flag was just defined
 	burst := cmd.Flags().Bool("burst", false, "end with exit status 0 when the queues are empty and nothing is running")
 	watch := cmd.Flags().Bool("watch", false, "reload when the configuration file changes; an invalid file changes nothing")
 	cmd.RunE = logging(e, level, func(ctx context.Context, log *slog.Logger) error {

@@ -11,41 +11,42 @@ import (
 )
 
 const (
-	// unreadLimit is how many bytes of the log wait for a reader at most, and the line that
-	// exceeds it.
+	// unreadLimit is how many bytes of the log are buffered. One more line may exceed it.
 	unreadLimit = 4 << 20
-	// unreadWait is how long the end of the program waits for whoever reads its log.
+	// unreadWait is how long the program waits at exit for its log to be read.
 	unreadWait = time.Second
 )
 
-// unread is the log of an instance as far as nobody has read it: nothing that works waits
-// for a pipe that is full, for a terminal that is held or for a disk. Lines that find no
-// room are counted, and the log says later how many they were.
+// unread is a non-blocking buffer for the log, so that work never waits for a full pipe, a paused
+// terminal or a slow disk. Lines that do not fit are dropped and counted, and the count is logged
+// later.
 type unread struct {
 	out io.Writer
-	gap func(out io.Writer, lines int) // says that lines are missing
+	gap func(out io.Writer, lines int) // logs how many lines were dropped
 
 	mu      sync.Mutex
-	some    sync.Cond // there is text, or an end
+	some    sync.Cond // signalled when there is text or the buffer is closed
 	text    []byte
-	lines   int // in text
+	lines   int // the number of lines in text
 	missing int
 	closed  bool
-	written chan struct{} // closed when all is, after the end
+	written chan struct{} // closed when everything has been written after close
 }
 
 func newUnread(out io.Writer, gap func(out io.Writer, lines int)) *unread {
-	// Whoever has SIGPIPE delivered gets an error for a log whose reader is gone; others are
-	// ended. Ignoring it would do as well, but processes inherit that, and so tasks.
+	// With a handler for SIGPIPE, writing to a log without a reader returns an error instead of
+	// killing the program. Ignoring the signal would also work, but worker processes would inherit
+	// that.
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
 	u := &unread{out: out, gap: gap, written: make(chan struct{})}
 	u.some.L = &u.mu
-	// Goroutines: the only one that waits for the reader; ends after close, or with the program.
+	// Goroutines: the only one that blocks on the log's reader; ends after close, or with the
+	// program.
 	go u.pass()
 	return u
 }
 
-// Write implements io.Writer. It takes whole lines, waits for nobody and never fails.
+// Write implements io.Writer. It expects whole lines, and never blocks or fails.
 func (u *unread) Write(text []byte) (int, error) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -59,8 +60,8 @@ func (u *unread) Write(text []byte) (int, error) {
 	return len(text), nil
 }
 
-// pass hands the log to its reader. What that does not take is missing, and the next line
-// is the next attempt: a pipe may have another reader by then.
+// pass writes the buffered lines to the output. Lines that cannot be written count as dropped, and it
+// tries again with the next ones, because a named pipe may have a new reader by then.
 func (u *unread) pass() {
 	defer close(u.written)
 	for text, lines := u.take(); len(text) > 0; text, lines = u.take() {
@@ -72,7 +73,8 @@ func (u *unread) pass() {
 	}
 }
 
-// take waits for text and returns all that there is; none is the end.
+// take waits for buffered text and returns all of it. It returns nothing once the buffer is closed
+// and empty.
 func (u *unread) take() (text []byte, lines int) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -90,7 +92,7 @@ func (u *unread) take() (text []byte, lines int) {
 	return text, lines
 }
 
-// close waits until the log is written, if somebody reads it.
+// close waits until the log is written, for at most unreadWait.
 func (u *unread) close() {
 	u.mu.Lock()
 	u.closed = true
