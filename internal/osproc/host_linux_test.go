@@ -146,9 +146,8 @@ func TestDescriptors(t *testing.T) {
 			t.Fatal("no error")
 		}
 	}
-	if after := count(); after != before {
-		t.Errorf("%d descriptors after 50 processes, %d before", after, before)
-	}
+	// A descriptor of the last process may be closed a moment after its exit was reported.
+	eventually(t, "no more descriptors than before the 50 processes", func() bool { return count() <= before })
 }
 
 // TestTerminal checks that a process has no terminal, where a password prompt would suspend it.
