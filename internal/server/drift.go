@@ -2,6 +2,7 @@ package server
 
 import (
 	"cmp"
+	"fmt"
 	"os"
 	"slices"
 	"strings"
@@ -49,6 +50,11 @@ func (d *drift) check(reloaded bool) {
 	if d == nil {
 		return
 	}
+	defer func() { // a comparison is not worth ending the instance
+		if v := recover(); v != nil {
+			d.reloads.log.Error("cannot compare the configuration file with what is running", "err", fmt.Errorf("panic: %v", v))
+		}
+	}()
 	if name := d.reloads.file; name != "-" {
 		file, _ := os.Stat(name) // reading it reports the error
 		if reloaded || !config.Unchanged(d.file, file) {

@@ -11,8 +11,8 @@ import (
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
-// TestWatch changes the configuration as an editor does and as Kubernetes does for a ConfigMap.
-func TestWatch(t *testing.T) {
+// TestRunWatch changes the configuration as an editor does and as Kubernetes does for a ConfigMap.
+func TestRunWatch(t *testing.T) {
 	t.Parallel()
 	for name, worker := range map[string]string{"processes: 1": "p/%d", "processes: 2": "p/%d@2"} {
 		t.Run(name, func(t *testing.T) {
