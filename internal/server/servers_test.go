@@ -85,7 +85,7 @@ func TestAKeptServerThatFailsIsStartedAgain(t *testing.T) {
 	}{
 		"error":  {func() error { return errors.New("address in use") }, "address in use"},
 		"panic":  {func() error { panic("boom") }, "panic: boom"},
-		"goexit": {func() error { runtime.Goexit(); return nil }, "goroutine has ended"},
+		"goexit": {func() error { runtime.Goexit(); return nil }, "exited unexpectedly"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
