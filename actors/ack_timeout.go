@@ -8,48 +8,47 @@ import (
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
-// RabbitMQ wants each delivery settled within its consumer timeout, 30 minutes by
-// default. When one is late it closes the channel (up to 4.2) or cancels the consumer
-// (from 4.3), and delivers all that is unsettled there again. This file keeps one slow task
-// from doing that to others: after half of the limit its consumer is retired, and a new one
-// with channels of its own takes the next deliveries. What runs on the old one has the
-// other half of the limit left; what has not started is handed back.
+// RabbitMQ requires each delivery to be settled within its consumer timeout, 30 minutes by default.
+// If one is late, it closes the channel (up to 4.2) or cancels the consumer (from 4.3), and
+// redelivers all unsettled messages there. This file keeps one slow task from doing that to other
+// tasks. After half of the timeout, the slow task's consumer is isolated: it is cancelled, and a new
+// consumer with its own channels receives further deliveries. Tasks running on the old consumer have
+// the other half of the timeout left. Jobs that have not started are requeued.
 
 // DefaultAckTimeout is RabbitMQ's own default of consumer_timeout.
 const DefaultAckTimeout = 30 * time.Minute
 
-// Bounds of the time between two looks at the ages of deliveries.
+// The shortest and longest interval between two checks of the deliveries' ages.
 const minAgeTick, maxAgeTick = 50 * time.Millisecond, 30 * time.Second
 
-// maxWarned is how many old tasks of a pool are named in one look.
+// maxWarned is how many old tasks of a pool are logged individually in one check.
 const maxWarned = 10
 
-// ackTimeout is the broker's limit for a settlement. Nobody looks at ages where it is zero or
-// negative.
+// ackTimeout is the broker's time limit for settling a delivery. If it is zero or negative, ages are
+// not checked.
 type ackTimeout struct{ limit time.Duration }
 
 func (a ackTimeout) on() bool { return a.limit > 0 }
 
-// every is the time between two looks: a delivery is found old at most a fiftieth of
-// the limit too late.
+// every returns the interval between two checks, normally a fiftieth of the limit.
 func (a ackTimeout) every() time.Duration { return min(max(a.limit/50, minAgeTick), maxAgeTick) }
 
-// half is the age at which a delivery is warned about and kept apart.
+// half returns the age at which a delivery is logged and its consumer is isolated.
 func (a ackTimeout) half() time.Duration { return a.limit / 2 }
 
 // Messages about the ages of deliveries.
 type (
-	// ageTick has the broker actor look.
+	// ageTick tells the broker actor to start a check.
 	ageTick struct{}
-	// checkAges has the router look: what is unsettled for longer than old?
+	// checkAges tells the router to find the deliveries that have been unsettled for longer than old.
 	checkAges struct{ old time.Duration }
-	// isolate asks for another consumer, because of old deliveries of from.
+	// isolate asks the broker actor to replace the consumer of from, which has old deliveries.
 	isolate struct {
 		pool   *pool
 		from   *subscription
 		oldest time.Duration
 	}
-	// isolatedEnded says that the broker has ended a consumer that was kept apart.
+	// isolatedEnded says that an isolated consumer has ended.
 	isolatedEnded struct {
 		pool *pool
 		err  error
@@ -62,8 +61,8 @@ func (b *brokerActor) checkAgesLater() {
 	}
 }
 
-// onAgeTick asks the routers, and looks itself at what they have not seen: while
-// the watermark pauses a pool, deliveries wait in the consumer.
+// onAgeTick asks the routers to check their deliveries. It checks the ones that they have not seen
+// itself: while the watermark pauses a pool, deliveries wait in the consumer's buffer.
 func (b *brokerActor) onAgeTick() {
 	b.checkAgesLater()
 	for _, in := range b.intakes {
@@ -81,7 +80,7 @@ func (b *brokerActor) onAgeTick() {
 	}
 }
 
-// onIsolate retires a consumer, unless that was done, and subscribes anew.
+// onIsolate cancels a consumer, unless that has already happened, and subscribes again.
 func (b *brokerActor) onIsolate(m *isolate) {
 	in := b.intakes[m.pool]
 	if in == nil || in.consumer == nil || in.from != m.from || m.pool.isDraining() {
@@ -90,34 +89,33 @@ func (b *brokerActor) onIsolate(m *isolate) {
 	consumer, pool := in.consumer, in.pool
 	pool.log.Warn("deliveries near the broker's ack timeout: keeping them apart, consuming anew",
 		"queue", pool.Queue.Name, "oldest", m.oldest, "ack_timeout", b.ackTimeout.limit, "tag", consumer.Tag())
-	pool.tell(supervisor.Event{Type: EventIsolated, Error: "consumer " + consumer.Tag() + ": its oldest delivery is unsettled for " + m.oldest.Round(time.Millisecond).String()})
+	pool.emit(supervisor.Event{Type: EventIsolated, Error: "consumer " + consumer.Tag() + ": its oldest delivery is unsettled for " + m.oldest.Round(time.Millisecond).String()})
 	m.from.isolated.Store(true)
 	pool.isolated.Add(1)
 	b.retire(in, liveEvent{kind: liveRetired}, nil)
 	b.own(func() {
-		<-consumer.Done() // at the latest with the session
+		<-consumer.Done() // closed when the session ends, at the latest
 		pool.isolated.Add(-1)
 		b.tell(&isolatedEnded{pool, consumer.Err()})
 	})
 	b.reconcile(in)
 }
 
-// onIsolatedEnded tells what became of a consumer that was kept apart, unless we
-// have closed it, or all is lost with the session.
+// onIsolatedEnded reports an isolated consumer that the broker has ended because of its timeout.
 func (b *brokerActor) onIsolatedEnded(m *isolatedEnded) {
 	fault := broker.FaultOf(m.err)
 	switch fault {
 	case broker.FaultAckTimeout, broker.FaultCancelled:
 		m.pool.log.Warn("the broker has given old deliveries to somebody else; their tasks run on, and what is new is not affected",
 			"queue", m.pool.Queue.Name, "err", m.err)
-		m.pool.tell(supervisor.Event{Type: supervisor.EventType(fault), Error: m.err.Error()})
-	default: // told by others
+		m.pool.emit(supervisor.Event{Type: supervisor.EventType(fault), Error: m.err.Error()})
+	default: // we closed it, or the lost session is reported elsewhere
 	}
 }
 
-// check counts what is unsettled for too long, warns once of each, and asks for
-// their consumer to be kept apart. What a dead consumer delivered is not counted: it
-// is somebody else's.
+// check counts the deliveries that have been unsettled for too long, warns once about each, and asks
+// for their consumers to be isolated. It skips the deliveries of dead consumers, which the broker
+// redelivers.
 func (m *checkAges) check(p *pool, l *ledger) {
 	var old, named int64
 	oldest := map[*subscription]time.Duration{}
@@ -165,5 +163,5 @@ func (m *checkAges) warn(p *pool, x *run, age time.Duration) {
 	}
 	age = age.Round(time.Millisecond)
 	p.log.Warn("a delivery is unsettled for half of the broker's ack timeout", "task", name, "task_id", id, "age", age, "limit", p.ackTimeout)
-	p.tell(supervisor.Event{Type: EventTaskOld, Error: fmt.Sprintf("task %s %s is unsettled for %v of %v", name, id, age, p.ackTimeout)})
+	p.emit(supervisor.Event{Type: EventTaskOld, Error: fmt.Sprintf("task %s %s is unsettled for %v of %v", name, id, age, p.ackTimeout)})
 }

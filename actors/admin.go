@@ -11,14 +11,15 @@ import (
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
-// This file is what an operator may do to a running System. All of it is safe for
-// concurrent use; one change at a time is carried out.
+// This file has the operations that change a running System. They are safe for concurrent use, and
+// are carried out one at a time.
 
-// turn holds a token while a change is carried out. Its capacity is 1.
-type turn chan struct{}
+// changeLock serializes changes. It is a channel of capacity 1, so that waiting for it can be
+// cancelled.
+type changeLock chan struct{}
 
-// lock waits for the turn of a change.
-func (t turn) lock(ctx context.Context) error {
+// lock waits until no other change is in progress, or ctx ends.
+func (t changeLock) lock(ctx context.Context) error {
 	select {
 	case t <- struct{}{}:
 		return nil
@@ -27,14 +28,13 @@ func (t turn) lock(ctx context.Context) error {
 	}
 }
 
-func (t turn) unlock() { <-t }
+func (t changeLock) unlock() { <-t }
 
-// Scale gives a pool another number of workers, at least 1, and blocks until the
-// new ones are up, or the surplus ones, those with the highest numbers, are down;
-// what they had not started goes to others. Where the high watermark was just what
-// the workers can run at once it follows, and so does low. The pool keeps its size
-// when it is restarted. One that was given up is not scaled: the error wraps
-// supervisor.ErrNotRunning.
+// Scale sets the number of workers of a pool, which must be at least 1. It blocks until the new
+// workers are up or the surplus ones are down. The workers with the highest numbers are removed, and
+// their waiting jobs move to others. If the high watermark was equal to the pool's total slots, both
+// watermarks are adjusted. The size survives a restart of the pool. A parked pool is not scaled, and
+// the error wraps supervisor.ErrNotRunning.
 func (s *System) Scale(ctx context.Context, name string, workers int) error {
 	p, err := s.pools.find(name)
 	if err != nil {
@@ -46,15 +46,15 @@ func (s *System) Scale(ctx context.Context, name string, workers int) error {
 	if err := checkWorkers(&p.Pool, workers); err != nil {
 		return fmt.Errorf("actors: scale %s: %w", p.Name, err)
 	}
-	if err := s.turn.lock(ctx); err != nil {
+	if err := s.changes.lock(ctx); err != nil {
 		return err
 	}
-	defer s.turn.unlock()
+	defer s.changes.unlock()
 	l := p.limits.Load()
 	if l.base == int(p.size.Load())*p.Slots {
 		newLimits(workers*p.Slots, l.rise, workers*p.Slots).set(p)
 	}
-	p.workers.grow(workers, p.freshWorker) // at once: one at a time it takes minutes for 100,000
+	p.workers.grow(workers, p.freshWorker) // in one step: adding 100,000 rows one at a time takes minutes
 	err = p.scale(ctx, workers)
 	if errors.Is(err, supervisor.ErrNotRunning) && p.limits.Load() != l {
 		l.set(p)
@@ -62,8 +62,8 @@ func (s *System) Scale(ctx context.Context, name string, workers int) error {
 	return err
 }
 
-// scale has the supervisor of the workers have so many. One that does not run,
-// because it was given up, keeps those that it had.
+// scale tells the workers' supervisor the new number of workers. A supervisor that has given up keeps
+// the old number.
 func (p *pool) scale(ctx context.Context, workers int) error {
 	old := p.size.Swap(int64(workers))
 	err := p.system.Scale(ctx, "pool:"+p.Name, workers)
@@ -74,7 +74,7 @@ func (p *pool) scale(ctx context.Context, workers int) error {
 	return err
 }
 
-// checkWorkers holds a number of workers against the bounds of a pool.
+// checkWorkers validates a number of workers against the limits for the pool's mode.
 func checkWorkers(p *Pool, workers int) error {
 	switch {
 	case workers < 1:
@@ -89,9 +89,9 @@ func checkWorkers(p *Pool, workers int) error {
 	return nil
 }
 
-// Pause stops the intake of a pool until Resume: its consumer is cancelled and what
-// has not started returns to the queue; what runs goes on and is settled. It blocks
-// until that is so, or ctx ends. It is kept when the pool is restarted.
+// Pause stops a pool from consuming until Resume. It cancels the consumer and requeues the jobs that
+// have not started. Running tasks continue and are settled. Pause blocks until the jobs are requeued
+// or ctx ends. The pause survives a restart of the pool.
 func (s *System) Pause(ctx context.Context, name string) error {
 	p, err := s.pools.find(name)
 	if err != nil {
@@ -102,8 +102,8 @@ func (s *System) Pause(ctx context.Context, name string) error {
 	return s.intakeChanged(ctx, p)
 }
 
-// Resume ends a Pause. It does not wait for the consumer. A pool that was given up
-// takes nothing after it either, and that is an error.
+// Resume ends a Pause, without waiting for the new consumer. It returns an error if the pool still
+// cannot consume because it is parked or paused on all instances.
 func (s *System) Resume(ctx context.Context, name string) error {
 	p, err := s.pools.find(name)
 	if err != nil {
@@ -115,7 +115,7 @@ func (s *System) Resume(ctx context.Context, name string) error {
 	if err := s.intakeChanged(ctx, p); err != nil {
 		return err
 	}
-	if pause := p.orders.pauseOf(p); pause != nil {
+	if pause := p.overrides.pauseOf(p); pause != nil {
 		return fmt.Errorf("actors: resume %s: it is paused on all instances %s; resume it with --all", p.Name, pause.Told())
 	}
 	if p.parked.Load() {
@@ -124,8 +124,8 @@ func (s *System) Resume(ctx context.Context, name string) error {
 	return nil
 }
 
-// Limit changes the watermarks of a pool, 0 <= low < high. Its consumer is replaced
-// by one with the new prefetch; nothing of what is in flight is given back.
+// Limit sets the watermarks of a pool, with 0 <= low < high. The consumer is replaced by one with the
+// new prefetch count. No delivery in flight is requeued.
 func (s *System) Limit(ctx context.Context, name string, high, low int) error {
 	p, err := s.pools.find(name)
 	if err != nil {
@@ -134,43 +134,43 @@ func (s *System) Limit(ctx context.Context, name string, high, low int) error {
 	if high < 1 || high > MaxHigh || low < 0 || low >= high {
 		return fmt.Errorf("actors: limit %s: high %d, low %d: high is from 1 to %d and low is below it", p.Name, high, low, MaxHigh)
 	}
-	if err := s.turn.lock(ctx); err != nil {
+	if err := s.changes.lock(ctx); err != nil {
 		return err
 	}
-	defer s.turn.unlock()
+	defer s.changes.unlock()
 	(&limits{high: high, low: low, base: high}).set(p)
 	return nil
 }
 
-// Unlimit ends a Limit: the high watermark is high again, and follows the speed of the pool up
-// to rise, as Pool.Rise says.
+// Unlimit undoes Limit. It sets the high watermark to high, and lets adaptive prefetch raise it up to
+// rise; see Pool.Rise.
 func (s *System) Unlimit(ctx context.Context, name string, high, rise int) error {
 	p, err := s.pools.find(name)
 	if err != nil {
 		return err
 	}
-	if err := s.turn.lock(ctx); err != nil {
+	if err := s.changes.lock(ctx); err != nil {
 		return err
 	}
-	defer s.turn.unlock()
+	defer s.changes.unlock()
 	newLimits(high, rise, slotsOf(p)).set(p)
 	return nil
 }
 
-// set puts them in place of the pool's.
+// set makes l the pool's limits, and logs and reports the change.
 func (l *limits) set(p *pool) {
 	p.limits.Store(l)
 	l.tell(p)
 	p.log.Info("watermarks changed", "high", l.high, "low", l.low)
-	p.tell(supervisor.Event{Type: EventLimited})
+	p.emit(supervisor.Event{Type: EventLimited})
 }
 
-// intakeChanged has the broker actor look at the pool again and waits until it has
-// done what it found.
+// intakeChanged asks the broker actor to apply the pool's current settings to its consumer, and waits
+// until it has.
 func (s *System) intakeChanged(ctx context.Context, p *pool) error {
 	limit := time.NewTimer(intakeTimeout)
 	defer limit.Stop()
-	again := time.NewTicker(askAgain) // a crash may have taken the message with it
+	again := time.NewTicker(askAgain) // the message is lost if the broker actor crashes
 	defer again.Stop()
 	for {
 		done := make(chan struct{})
@@ -188,23 +188,22 @@ func (s *System) intakeChanged(ctx context.Context, p *pool) error {
 }
 
 const (
-	// intakeTimeout is longer than a consumer takes to be cancelled.
+	// intakeTimeout is longer than it takes to cancel a consumer.
 	intakeTimeout = cancelTimeout + 5*time.Second
-	// askAgain is how often a question is repeated, for the case that who was asked
-	// was just being restarted.
+	// askAgain is how often a request is repeated, in case the receiving actor was restarting.
 	askAgain = 500 * time.Millisecond
 )
 
 // AddPool starts one more pool and returns nil when it is up.
 func (s *System) AddPool(ctx context.Context, o Pool) error {
-	if err := s.turn.lock(ctx); err != nil {
+	if err := s.changes.lock(ctx); err != nil {
 		return err
 	}
-	defer s.turn.unlock()
+	defer s.changes.unlock()
 	return s.add(ctx, o, nil)
 }
 
-// add starts a pool, which may follow one that has ended.
+// add starts a pool. old is the removed pool that it replaces, or nil.
 func (s *System) add(ctx context.Context, o Pool, old *pool) error {
 	o = o.withDefaults()
 	if err := errors.Join(append(o.problems(), s.nameTaken(o.Name))...); err != nil {
@@ -214,7 +213,7 @@ func (s *System) add(ctx context.Context, o Pool, old *pool) error {
 	if err != nil {
 		return err
 	}
-	if old != nil && old.Queue.Name == p.Queue.Name { // what it remembers is of the same messages
+	if old != nil && old.Queue.Name == p.Queue.Name { // the stored results apply to the same messages
 		p.results = old.results
 		p.results.memory.Resize(redelivery.RecentFor(p.High))
 	}
@@ -228,8 +227,7 @@ func (s *System) add(ctx context.Context, o Pool, old *pool) error {
 	return nil
 }
 
-// addChild adds a pool's part of the tree; a supervisor that is just being restarted
-// is waited for.
+// addChild adds a pool's subtree. If the supervisor of the pools is restarting, it waits.
 func (s *System) addChild(ctx context.Context, c supervisor.Child) error {
 	again := time.NewTicker(askAgain / 10)
 	defer again.Stop()
@@ -253,18 +251,18 @@ func (s *System) nameTaken(name string) error {
 	return nil
 }
 
-// RemovePool ends a pool: no new deliveries, what has not started returns to the
-// queue, what runs may go on for Options.Shutdown and is cancelled and handed back
-// then. It blocks until that is done. When ctx ends, what runs is cancelled at once.
+// RemovePool shuts a pool down gracefully, and blocks until that is done. The pool stops consuming
+// and requeues the jobs that have not started. Running tasks get Options.Shutdown to finish, and are
+// then cancelled and requeued. If ctx ends, they are cancelled immediately.
 func (s *System) RemovePool(ctx context.Context, name string) error {
 	p, err := s.pools.find(name)
 	if err != nil {
 		return err
 	}
-	if err := s.turn.lock(ctx); err != nil {
+	if err := s.changes.lock(ctx); err != nil {
 		return err
 	}
-	defer s.turn.unlock()
+	defer s.changes.unlock()
 	return s.remove(ctx, p)
 }
 
@@ -273,8 +271,8 @@ func (s *System) remove(ctx context.Context, p *pool) error {
 	s.tellBroker(&drainPool{p})
 	if !p.awaitDrained(ctx.Done(), s.opts.Shutdown) {
 		p.log.Warn("cancelling the running tasks of a pool that is removed", "cause", ErrShutdown)
-		p.toRouter(&cancelTasks{ErrShutdown, warmGrace})
-		p.awaitDrained(nil, 2*warmGrace)
+		p.toRouter(&cancelTasks{ErrShutdown, gracefulCancelWait})
+		p.awaitDrained(nil, 2*gracefulCancelWait)
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), s.opts.Shutdown+forceLimit)
 	defer cancel()
@@ -288,8 +286,8 @@ func (s *System) remove(ctx context.Context, p *pool) error {
 	return nil
 }
 
-// forceLimit is longer than it takes to end processes that have to be forced, with
-// the usual timeout.kill_after.
+// forceLimit is longer than it takes to kill processes that do not stop, with the default
+// timeout.kill_after.
 const forceLimit = 10 * time.Second
 
 // awaitDrained reports whether the pool was drained in time.
@@ -305,11 +303,10 @@ func (p *pool) awaitDrained(abort <-chan struct{}, within time.Duration) bool {
 	return false
 }
 
-// ReplacePool has a pool run with other options: it is removed as RemovePool does,
-// and then added. One of mode Process that differs in its processes, their number
-// and the watermarks only keeps its slots, which replace their processes one after
-// the other: see process.Slot. When the new ones do not get ready nothing is changed,
-// and the error wraps ErrKept.
+// ReplacePool gives a pool new options. Normally it removes the pool as RemovePool does, and adds it
+// again. If the pool has mode Process and only its process options, number of workers or watermarks
+// change, it keeps running and its processes are replaced one at a time; see process.Slot. If the new
+// processes do not become ready, nothing is changed and the error wraps ErrKept.
 func (s *System) ReplacePool(ctx context.Context, o Pool) error {
 	o = o.withDefaults()
 	p, err := s.pools.find(o.Name)
@@ -319,12 +316,12 @@ func (s *System) ReplacePool(ctx context.Context, o Pool) error {
 	if err := errors.Join(append(o.problems(), s.fleet.checkThrottle(&o))...); err != nil {
 		return fmt.Errorf("actors: replace pool %q: %w", o.Name, err)
 	}
-	if err := s.turn.lock(ctx); err != nil {
+	if err := s.changes.lock(ctx); err != nil {
 		return err
 	}
-	defer s.turn.unlock()
-	if p.canTurnInto(o) {
-		return s.turnInto(ctx, p, o)
+	defer s.changes.unlock()
+	if p.canUpdateInPlace(o) {
+		return s.updateInPlace(ctx, p, o)
 	}
 	suspended := p.suspended.Load()
 	if err := s.remove(ctx, p); err != nil {

@@ -23,7 +23,7 @@ type result struct {
 	missing string
 }
 
-// Return is for task.Return.
+// Return implements task.Return.
 func (t *taskContext) Return(raw []byte, err error) {
 	r := &result{raw: raw}
 	if err != nil {
@@ -32,15 +32,16 @@ func (t *taskContext) Return(raw []byte, err error) {
 	t.result.Store(r)
 }
 
-// checkResult makes JSON of the result, on the goroutine of the task, since it may be large.
+// checkResult converts the result to JSON. It runs on the task's goroutine, because the result may be
+// large.
 func (t *taskContext) checkResult(limit int) {
 	if r := t.result.Load(); r != nil && r.missing == "" {
 		t.Return(job.Result(r.raw, limit))
 	}
 }
 
-// isCall reports whether somebody waits for the answer to x. Celery's clients name a queue in
-// each message, and only its workers know what they want to find there.
+// isCall reports whether a caller waits for a reply to x. Celery messages are excluded: they always
+// name a reply queue, and only a Celery worker knows what to send there.
 func (x *run) isCall() bool {
 	return x.message.ReplyTo != "" && x.generation.pool.Codec.Name() != "celery"
 }
@@ -50,14 +51,14 @@ func (x *run) reply() *broker.Publication {
 	if !x.isCall() || x.verdict.action == retryIt {
 		return nil
 	}
-	return answerTo(x)
+	return replyFor(x)
 }
 
-// outcomeOf is what the caller of x is told, nil if a later step of the chain will tell.
+// outcomeOf returns the reply for the caller of x, or nil if a later step of the chain will send it.
 func outcomeOf(x *run, id string) *job.Reply {
 	v, r := &x.verdict, x.context.result.Load()
-	if s := v.sequel; s != nil {
-		if r = s.result; s.goesOn {
+	if s := v.followUps; s != nil {
+		if r = s.result; s.continues {
 			return s.broken
 		}
 	}
@@ -76,8 +77,9 @@ func failureOf(v *verdict) *job.Failure {
 	return &job.Failure{Kind: cmp.Or(v.kind, v.reason), Message: strings.TrimPrefix(clip(v.err), v.kind+": "), Reason: v.reason}
 }
 
-// answerTo is the answer to the caller of x, nil if there is none or it cannot be written.
-func answerTo(x *run) *broker.Publication {
+// replyFor builds the reply message for x. It returns nil if there is no reply or it cannot be
+// encoded.
+func replyFor(x *run) *broker.Publication {
 	d, id := x.message, x.message.MessageID
 	if m := x.task.Load(); m != nil {
 		id = cmp.Or(m.ID, id)
@@ -96,7 +98,7 @@ func answerTo(x *run) *broker.Publication {
 	return p
 }
 
-// stateOf is that of a task without a result.
+// stateOf returns the state to report for a task that did not succeed.
 func stateOf(v *verdict) string {
 	switch v.reason {
 	case reasonCancelled:
@@ -123,7 +125,7 @@ type refusal struct{ first, last time.Time }
 
 // replyEnded takes the outcome of publishing the reply to x. It returns nil if the reply was
 // delivered or dropped, and the error if it should be published again.
-func (c *copies) replyEnded(x *run, err error) error {
+func (c *republisher) replyEnded(x *run, err error) error {
 	queue := x.verdict.reply.RoutingKey
 	switch {
 	case err == nil, errors.Is(err, broker.ErrUnroutable) && strings.HasPrefix(queue, directReplies):
@@ -131,12 +133,12 @@ func (c *copies) replyEnded(x *run, err error) error {
 		c.pool.counters.answered.Add(1)
 		x.verdict.reply = nil
 	case errors.Is(err, broker.ErrUnroutable):
-		c.pool.log.Debug("the answer to a call is dropped", c.pool.named(x, "reply_to", queue, "err", err)...)
+		c.pool.log.Debug("the answer to a call is dropped", c.pool.logAttrs(x, "reply_to", queue, "err", err)...)
 		c.pool.counters.unanswered.Add(1)
 		x.verdict.reply = nil
 	case !x.early && (len(x.deliveries) == 0 || x.deliveries[0].lost()):
 		return err // the reply is sent when the call is delivered again
-	case hasNoWay(err), errors.Is(err, broker.ErrInvalid), c.draining, c.refusedFor(queue, time.Now()) >= replyPatience:
+	case isUndeliverable(err), errors.Is(err, broker.ErrInvalid), c.draining, c.refusedFor(queue, time.Now()) >= replyPatience:
 		x.dropReply(err)
 	default:
 		return err
@@ -145,7 +147,7 @@ func (c *copies) replyEnded(x *run, err error) error {
 }
 
 // refusedFor records a refusal, and returns how long the queue has been refusing replies.
-func (c *copies) refusedFor(queue string, now time.Time) time.Duration {
+func (c *republisher) refusedFor(queue string, now time.Time) time.Duration {
 	r, known := c.refusals[queue]
 	if !known || now.Sub(r.last) > replyPatience {
 		maps.DeleteFunc(c.refusals, func(_ string, r refusal) bool { return now.Sub(r.last) > replyPatience })
@@ -162,7 +164,7 @@ func (c *copies) refusedFor(queue string, now time.Time) time.Duration {
 func (x *run) dropReply(err error) {
 	p := x.generation.pool
 	p.log.Warn("dropping the reply to a call: check that the caller reads its reply queue, and that this user may publish to it",
-		p.named(x, "reply_to", x.verdict.reply.RoutingKey, "correlation_id", x.verdict.reply.CorrelationID, "err", err)...)
+		p.logAttrs(x, "reply_to", x.verdict.reply.RoutingKey, "correlation_id", x.verdict.reply.CorrelationID, "err", err)...)
 	p.counters.unanswered.Add(1)
 	x.verdict.reply = nil
 }

@@ -16,22 +16,22 @@ const (
 	// Quorum queues are slow to be declared while a cluster elects leaders.
 	subscribeTimeout = 30 * time.Second
 	cancelTimeout    = 5 * time.Second
-	// blockedEvery is how often a session is asked whether the broker blocks it.
+	// blockedEvery is how often the broker actor checks whether the broker blocks publishers.
 	blockedEvery = 500 * time.Millisecond
 )
 
-// brokerActor owns the session with the broker and the consumers on it. It dials
-// again when the session is lost and subscribes again when a consumer is lost;
-// neither is a crash, and neither counts towards a restart intensity.
+// brokerActor owns the session with the broker and the consumers on it. It reconnects when the
+// session is lost and resubscribes when a consumer is lost. Neither is a crash, so neither counts
+// towards a restart limit.
 type brokerActor struct {
 	connection
 	ackTimeout ackTimeout
 	outbox     *sendqueue.Queue
 	intakes    map[*pool]*intake
 	retired    map[broker.Consumer]*closingConsumer
-	ready      func() // is told of each new consumer
+	ready      func() // called when a pool starts consuming or is paused
 
-	unprepared atomic.Pointer[failedPrepare] // the newest; of the goroutine that publishes
+	unprepared atomic.Pointer[failedPrepare] // the latest failure; written by the goroutine that publishes
 }
 
 func (b *brokerActor) Receive(ctx actor.Context) {
@@ -120,14 +120,14 @@ func (b *brokerActor) onConnected(m *connected) {
 // tellOffline tells the pools that there is no session, and why.
 func (b *brokerActor) tellOffline(err error) {
 	for _, in := range b.intakes {
-		if in.consumer == nil { // else the end of its consumer is told
+		if in.consumer == nil { // a pool with a consumer is notified when that consumer ends
 			b.offlineIntake(in, err)
 		}
 	}
 }
 
-// onDrain cancels the consumers. Their pumps hand back what is still in our
-// hands; the session stays for the settlements of what runs.
+// onDrain cancels all consumers. Their pumps requeue the buffered deliveries. The session stays open
+// so that running tasks can be acked.
 func (b *brokerActor) onDrain() {
 	for _, in := range b.intakes {
 		b.drain(in)
@@ -145,11 +145,11 @@ func (b *brokerActor) onStopping() {
 	b.own(func() { b.outbox.Close(b.ctx) })
 }
 
-// closeSoon closes something that nobody waits for.
+// closeSoon calls a close function with a short timeout, and ignores its error.
 func closeSoon(f func(context.Context) error) {
 	ctx, cancel := context.WithTimeout(context.Background(), cancelTimeout)
 	defer cancel()
-	_ = f(ctx) // it is given up anyway; what is unsettled returns to the queue
+	_ = f(ctx) // unsettled deliveries return to the queue even if closing fails
 }
 
 func isDone(c <-chan struct{}) bool {

@@ -9,11 +9,11 @@ import (
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
-// brokerStatus is what an inspection reads.
+// brokerStatus is the state of the connection as inspections read it. The broker actor writes it.
 type brokerStatus struct {
 	reached    atomic.Bool // a session has been opened once
 	state      atomic.Pointer[sessionState]
-	session    atomic.Pointer[broker.Session] // not nil: the live one
+	session    atomic.Pointer[broker.Session] // the live session, or nil
 	reconnects atomic.Int64
 	spool      broker.Spool // nil: none
 }
@@ -23,8 +23,8 @@ type sessionState struct {
 	word    string // connecting or connected
 	since   time.Time
 	address string    // without a password; "" if it is not known
-	err     string    // why it is connecting
-	next    time.Time // of the next dial; zero: it is under way
+	err     string    // why there is no connection
+	next    time.Time // time of the next connection attempt; zero while one is in progress
 }
 
 func (s *brokerStatus) set(st sessionState) {
@@ -36,7 +36,7 @@ func (s *brokerStatus) set(st sessionState) {
 	s.state.Store(&st)
 }
 
-// blocked is since when and why the broker takes no publications, or zero.
+// blocked returns why and since when the broker has been blocking publishers, or zero values.
 func (s *brokerStatus) blocked() (reason string, since time.Time) {
 	if session := s.session.Load(); session != nil {
 		return (*session).Blocked()

@@ -125,7 +125,7 @@ func oddChaos(t *testing.T, mode Mode, n int) {
 		var state strings.Builder
 		fmt.Fprintf(&state, "%d unsettled, %d ready, depth %d, router %+v", b.Unsettled(), b.Len("work"), held(p), find(s.Tree(), "router:work"))
 		for i, w := range p.workers.all() {
-			fmt.Fprintf(&state, "; w%d assigned %d running %d abandoned %d", i, w.assigned.Load(), w.running.Load(), w.abandoned.Load())
+			fmt.Fprintf(&state, "; w%d assigned %d running %d abandoned %d", i, w.mailboxFill.Load(), w.running.Load(), w.abandoned.Load())
 		}
 		return state.String()
 	})
@@ -133,7 +133,7 @@ func oddChaos(t *testing.T, mode Mode, n int) {
 	breaker.Wait()
 	wait(200 * time.Millisecond)
 	for i := range p.workers.all() {
-		if a, r, ab := p.workers.all()[i].assigned.Load(), p.workers.all()[i].running.Load(), p.workers.all()[i].abandoned.Load(); a != 0 || r != 0 || ab != 0 {
+		if a, r, ab := p.workers.all()[i].mailboxFill.Load(), p.workers.all()[i].running.Load(), p.workers.all()[i].abandoned.Load(); a != 0 || r != 0 || ab != 0 {
 			t.Errorf("w%d assigned %d running %d abandoned %d", i, a, r, ab)
 		}
 	}

@@ -15,19 +15,19 @@ import (
 	"github.com/magne-actors/magne-actors/task"
 )
 
-// Companion is one more process of the program of a pool, which gets no tasks of its queue and
-// is not recycled: for what an application does once, however many workers it has, and for what
-// it is asked while all of them are busy. Its MAGNE_SLOT begins with "companion:".
-// The zero value is ready for Pool.Companion of one pool at a time.
+// Companion is a sidecar process that runs the same program as a pool's workers. It gets no jobs from
+// the queue and is not recycled. It is for work that an application does once, however many workers
+// it has, and for requests that must be served while all workers are busy. Its MAGNE_SLOT begins with
+// "companion:". The zero value is ready to use as Pool.Companion of one pool at a time.
 type Companion struct {
-	slot atomic.Pointer[process.Slot] // of the present incarnation; nil before the first
+	slot atomic.Pointer[process.Slot] // slot of the current incarnation; nil before the first start
 }
 
-// askCompanionAgain is the wait for a companion that is not ready.
+// askCompanionAgain is how often Call retries while the process is not ready.
 const askCompanionAgain = 50 * time.Millisecond
 
-// Call has the companion run a task and returns its result. It blocks until then, also while the
-// process starts, or until ctx ends. Calls take turns.
+// Call runs a task in the companion and returns its result. It blocks until the task or ctx ends, and
+// waits if the process is still starting. Calls run one at a time.
 func (c *Companion) Call(ctx context.Context, name string, args json.RawMessage) ([]byte, error) {
 	var r returned
 	ctx = context.WithValue(ctx, task.ResultKey{}, &r)
@@ -56,9 +56,9 @@ func (r *returned) Return(result []byte, err error) { r.result, r.err = result, 
 
 func companionID(pool string) string { return "companion:" + pool + "/1" }
 
-// child is its place in the tree, below a supervisor of its own that never gives up: tasks can run
-// without it. Each incarnation has a slot of its own, with the options that the pool has by then.
-// So a new process never runs beside the old one, whose ports it may want.
+// child returns the companion's subtree. Its supervisor never gives up, because the pool can run
+// tasks without it. Each incarnation gets a new slot with the pool's current options, so a new
+// process never overlaps with the old one, whose ports it may need.
 func (c *Companion) child(p *pool) supervisor.Child {
 	with := func(f func(*process.Slot)) {
 		if s := p.companion.Load(); s != nil {
@@ -68,7 +68,7 @@ func (c *Companion) child(p *pool) supervisor.Child {
 	one := supervisor.Child{
 		ID: companionID(p.Name), Kind: "control", Shutdown: companionDrain + 10*time.Second,
 		Producer: func() actor.Actor {
-			o := p.latest.Load()
+			o := p.processOptions.Load()
 			s := process.NewSlot(companionID(p.Name), process.Options{
 				Pool: o.Pool, Host: o.Host, Spec: o.Spec, Secrets: o.Secrets, Log: o.Log, Logger: o.Logger,
 				StartTimeout: o.StartTimeout, DrainTimeout: companionDrain,
@@ -77,22 +77,22 @@ func (c *Companion) child(p *pool) supervisor.Child {
 			c.slot.Store(s)
 			return unawaited{s.Actor()}
 		},
-		Kill:    func(*actor.PID, int) { with(func(s *process.Slot) { _ = s.Kill() }) }, // it has ended otherwise
+		Kill:    func(*actor.PID, int) { with(func(s *process.Slot) { _ = s.Kill() }) }, // Kill fails only if the process has already exited
 		Inspect: func(n *supervisor.Node) { with(func(s *process.Slot) { s.Inspect(n) }) },
 	}
-	patient := &supervisor.Spec{ // its backoff keeps it below the intensity
+	patient := &supervisor.Spec{ // the backoff keeps the restarts below the limit
 		Intensity: 20, Period: time.Second,
 		Backoff: supervisor.Backoff{Initial: 100 * time.Millisecond, Factor: 2, Max: 30 * time.Second, ResetAfter: time.Minute},
 	}
 	return supervisor.Child{ID: "companion:" + p.Name, Kind: "sup", Supervisor: patient, Children: []supervisor.Child{one}}
 }
 
-// companionDrain is how long a companion has to answer the call that it has when it is to end.
+// companionDrain is how long a stopping companion has to finish its current call.
 const companionDrain = 5 * time.Second
 
-// unawaited is the actor of a slot that is no supervisor.Starter: an application that loads for a
-// minute must not hold up the pools that start after its own.
+// unawaited hides that a slot's actor is a supervisor.Starter. An application that takes a minute to
+// load must not delay the pools that start after it.
 type unawaited struct{ actor.Actor }
 
-// Drains makes it a Drainer: it ends when its process has.
+// Drains implements supervisor.Drainer: the actor ends when its process has exited.
 func (unawaited) Drains() {}

@@ -14,46 +14,45 @@ import (
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
-// connection is the broker actor's session, and the way to the next one.
+// connection holds the broker actor's session, and reconnects when it is lost.
 type connection struct {
 	dialer    broker.Dialer
 	reconnect restart.Backoff
 	log       *slog.Logger
 	system    *supervisor.System
-	stop      *stopping
+	stop      *shutdownState
 	status    *brokerStatus
-	denied    func(error) // called when the first dial ever is denied
+	denied    func(error) // called if the broker refuses the login before any connection has succeeded
 	offline   func(error) // called when there is no session
 	notify    func(supervisor.Event)
 	spool     broker.Spool // nil: none
 
 	self    *actor.PID
-	ctx     context.Context // ends with the actor; for the goroutines it owns
+	ctx     context.Context // ends when the actor stops; used by the actor's goroutines
 	cancel  context.CancelFunc
-	epoch   int // of the session; fences messages about older ones
+	epoch   int // number of the current session; messages about older sessions are ignored
 	session broker.Session
 	cause   string // why there is no session
 	closing bool   // closeSession is being carried out
-	blocked bool   // the broker takes no publications
+	blocked bool   // the broker blocks publishers
 	dials   restart.Series
 }
 
 func (c *connection) tell(message any) { c.system.Send(c.self, message) }
 
-// own runs f on a goroutine that belongs to the actor: a panic there is a panic
-// of the actor.
+// own runs f on a goroutine that belongs to the actor: a panic in f crashes the actor.
 func (c *connection) own(f func()) {
-	beside(f, func(err error) { c.tell(&crashed{err}) })
+	goSafe(f, func(err error) { c.tell(&crashed{err}) })
 }
 
-// after sends the message when the next wait of the series is over.
+// after sends the message to the actor after the next backoff delay of s, and returns that delay.
 func (c *connection) after(s *restart.Series, message any) time.Duration {
 	wait := s.Next(time.Now(), rand.Float64())
 	time.AfterFunc(wait, func() { c.tell(message) })
 	return wait
 }
 
-// report tells an event of the connection.
+// report emits an event about the connection.
 func (c *connection) report(e supervisor.Event) {
 	if c.notify != nil {
 		e.Time, e.ID, e.Kind = time.Now(), "broker", "broker"
@@ -61,7 +60,7 @@ func (c *connection) report(e supervisor.Event) {
 	}
 }
 
-// reportLost tells that there is no session, by the name of the fault first.
+// reportLost emits an event for the specific fault, if there is one, and then EventConnectionLost.
 func (c *connection) reportLost(err error, wait time.Duration) {
 	e := supervisor.Event{Type: supervisor.EventType(broker.FaultOf(err)), Delay: wait}
 	if err != nil {
@@ -111,7 +110,7 @@ func (c *connection) onConnected(m *connected) bool {
 	return true
 }
 
-// addressOf is whom a session is connected to, "" if it does not know.
+// addressOf returns the address of the session's broker, or "" if it is unknown.
 func addressOf(s broker.Session) string {
 	if a, ok := s.(broker.Addressed); ok {
 		return a.Address()
@@ -119,8 +118,8 @@ func addressOf(s broker.Session) string {
 	return ""
 }
 
-// watchSession tells the actor when the session is over, and when the broker begins or
-// ceases to block it.
+// watchSession notifies the actor when the session ends, and when the broker starts or stops blocking
+// publishers.
 func (c *connection) watchSession(ctx context.Context, s broker.Session, epoch int, over <-chan struct{}) {
 	tick := time.NewTicker(blockedEvery)
 	defer tick.Stop()
@@ -176,7 +175,8 @@ func (c *connection) onSessionLost(m *sessionLost) {
 	c.log.Warn("connection to the broker lost", "err", m.err, "fault", string(broker.FaultOf(m.err)), "retry_in", wait)
 }
 
-// redial dials when the backoff is over. err is why there is no session.
+// redial schedules the next connection attempt, and returns the delay. err is why there is no
+// session.
 func (c *connection) redial(err error) time.Duration {
 	wait := c.after(&c.dials, &dial{c.epoch})
 	c.cause = ""
@@ -192,18 +192,18 @@ func (c *connection) redial(err error) time.Duration {
 
 func (c *connection) onCloseSession(m *closeSession) {
 	if c.closing {
-		return // asked again; the answer comes when it is done
+		return // a repeated request; the first one is still in progress
 	}
 	c.closing = true
 	session := c.session
 	c.session = nil
 	c.status.session.Store(nil)
-	c.epoch++ // nothing about the old session matters any more
+	c.epoch++ // ignore all further messages about the old session
 	c.own(func() {
 		defer func() {
 			select {
 			case m.done <- struct{}{}:
-			default: // it was told before
+			default: // done has been signalled already
 			}
 		}()
 		ctx, cancel := context.WithTimeout(context.Background(), m.within)

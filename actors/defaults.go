@@ -12,27 +12,28 @@ import (
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
-// DefaultMaxBody is the default of Pool.MaxBody in bytes. RabbitMQ itself takes
-// 16 MiB (4.0 and later) or 128 MiB.
+// DefaultMaxBody is the default of Pool.MaxBody in bytes. RabbitMQ's own limit is 16 MiB since 4.0,
+// and 128 MiB before.
 const DefaultMaxBody = 1 << 20
 
 // MaxHigh bounds Pool.High: 2047 channels of 65,535 unsettled deliveries are
 // AMQP's own limit, and RabbitMQ keeps unsettled deliveries in memory.
 const MaxHigh = 1_000_000
 
-// MaxName bounds the names of queues, in bytes: AMQP's short strings have no more,
-// and a longer one ends the connection that all pools share.
+// MaxName is the longest queue name in bytes, which is the limit of an AMQP short string. A longer
+// name would close the connection that all pools share.
 const MaxName = 255
 
-// MaxThreads bounds Pool.Workers with mode Thread. Go ends a program that has
-// 10,000 threads, and a worker may have two for a time, see Pool.Timeout.
+// MaxThreads is the upper limit of Pool.Workers in mode Thread. Go ends a program that has 10,000
+// threads, and a worker has two while it has an abandoned task; see Pool.Timeout.
 const MaxThreads = 4000
 
-// MaxProcesses bounds Pool.Workers with mode Process, and Workers*Slots with mode
-// Oneshot: a slip of the hand is not to take the machine down.
+// MaxProcesses is the upper limit of Pool.Workers in mode Process, and of Workers*Slots in mode
+// Oneshot. It keeps a typo from overloading the machine.
 const MaxProcesses = 10_000
 
-// FairHigh is the default of Pool.High with Pool.Fair, for a pool that runs so many tasks at once.
+// FairHigh returns the default of Pool.High for a pool that has Pool.Fair and runs that many tasks
+// concurrently.
 func FairHigh(tasks int) int { return min(max(4*tasks, 64), MaxHigh) }
 
 func (o Options) withDefaults() Options {
@@ -90,7 +91,7 @@ func (p Pool) withDefaults() Pool {
 	return p
 }
 
-// validate joins everything that is wrong with options that have defaults.
+// validate returns all errors in the options, joined. Defaults must have been applied.
 func (o Options) validate() error {
 	var errs []error
 	if o.Dialer == nil {

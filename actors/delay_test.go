@@ -200,12 +200,12 @@ func TestADelayedCopy(t *testing.T) {
 			t.Errorf("the copy has the header %s", name)
 		}
 	}
-	onLadder(c, 10*time.Second, "work", now)
+	routeDelayed(c, 10*time.Second, "work", now)
 	delay, queue, ok := ladder.Parse(c.RoutingKey)
 	if !ok || queue != "work" || delay != 10*time.Second || c.Expiration != "" || c.Headers[ladder.HeaderETA] != "2026-11-23T08:00:10.000Z" {
 		t.Errorf("to %s with key %s, %v: %v", c.Exchange, c.RoutingKey, delay, c.Headers)
 	}
-	if offLadder(c, "work", "5000"); c.Exchange != "" || c.RoutingKey != "work" || c.Headers[ladder.HeaderETA] != nil || c.Expiration != "5000" {
+	if routeDirect(c, "work", "5000"); c.Exchange != "" || c.RoutingKey != "work" || c.Headers[ladder.HeaderETA] != nil || c.Expiration != "5000" {
 		t.Errorf("back in the queue: %q %q %v", c.Exchange, c.RoutingKey, c.Headers)
 	}
 }

@@ -16,27 +16,30 @@ import (
 	"github.com/magne-actors/magne-actors/supervisor/process"
 )
 
-// workerRow is what is known of a worker. It lasts as long as the pool.
+// workerRow is the state of one worker. It outlives restarts of the worker's actor.
+//
+// A worker's mailbox is the set of jobs that the router has assigned to it, waiting or running. The
+// router enforces its size; protoactor's message queue is unbounded.
 type workerRow struct {
-	assigned, running, abandoned atomic.Int64            // tasks
-	kept                         atomic.Bool             // for suspects
-	alone                        atomic.Pointer[suspect] // that it runs
+	mailboxFill, running, abandoned atomic.Int64            // numbers of jobs
+	kept                            atomic.Bool             // the worker is reserved for suspects
+	alone                           atomic.Pointer[suspect] // the suspect that the worker is running, or nil
 
-	// starts counts how often the worker came up. The supervisor's own count begins
-	// anew when a worker was removed and is added again.
+	// starts counts how often the worker has come up. The supervisor's own count restarts at zero
+	// when a worker is removed and added again.
 	starts atomic.Int64
 
 	slot    *process.Slot    // mode process
 	oneshot *process.Oneshot // mode oneshot
 
-	// Owned by the router, which begins anew with them.
+	// Only the router uses these fields. A new router resets them.
 	up    bool
 	pid   *actor.PID
-	start int64 // of the worker
-	stuck int   // slots that abandoned tasks keep
+	start int64 // value of starts for the current incarnation
+	stuck int   // slots that abandoned tasks still occupy
 }
 
-// runs is how many tasks the worker runs. Those that wait for its process do not count.
+// runs returns how many tasks the worker is running, not counting those that wait for its process.
 func (w *workerRow) runs() int64 {
 	if w.slot != nil {
 		return int64(w.slot.Running())
@@ -54,7 +57,7 @@ func (w *workerRow) mailboxSize(slots int) int {
 	return min(c.Running, slots) + c.Queued
 }
 
-// suspect is what inspections tell of one that runs alone.
+// suspect describes, for inspections, a task that runs alone after its worker process crashed.
 type suspect struct {
 	deaths int
 	since  time.Time
@@ -72,7 +75,7 @@ func (t *workerTable) all() []*workerRow {
 	return nil
 }
 
-// grow adds the rows up to n-1, as fresh makes them.
+// grow extends the table to n rows, and calls fresh to create each new row.
 func (t *workerTable) grow(n int, fresh func(i int) *workerRow) {
 	for {
 		old := t.list.Load()
@@ -93,33 +96,32 @@ func (t *workerTable) grow(n int, fresh func(i int) *workerRow) {
 	}
 }
 
-// dispatcher gives waiting runs to workers: to the one that runs least. A suspect is a run
-// under which a worker process has died: it gets a worker that runs nothing else. The
-// dispatcher belongs to the router.
+// dispatcher assigns waiting runs to the least loaded worker. A suspect, which is a run whose worker
+// process has crashed before, gets a worker to itself. Only the router uses the dispatcher.
 type dispatcher struct {
 	pool       *pool
 	ledger     *ledger
-	balance    *credit.Balancer
-	ahead      int // tasks that are worth queueing at each worker
-	waiting    line
-	turns      *turns // in place of waiting, if not nil
+	mailboxes  *credit.Balancer
+	ahead      int // how many jobs may wait at a busy worker process
+	waiting    waitQueue
+	fair       *fairQueue // replaces waiting in a pool with priorities, fair queuing or a throttle
 	alarm      alarm
-	refreshing bool // copies are under way of runs that have not begun
-	suspects   line
+	refreshing bool // waiting runs are being republished to avoid the ack timeout
+	suspects   waitQueue
 	poison     poisonQueues
 	quarantine *quarantine.Planner
-	view       []quarantine.Worker // room for one
+	view       []quarantine.Worker // buffer that runSuspects reuses
 }
 
 func newDispatcher(p *pool, l *ledger) *dispatcher {
-	d := &dispatcher{pool: p, ledger: l, balance: credit.NewBalancer(0, p.Slots), quarantine: quarantine.New(p.Quarantine.Slots, p.Slots)}
-	d.turns = newTurns(&p.Pool)
+	d := &dispatcher{pool: p, ledger: l, mailboxes: credit.NewBalancer(0, p.Slots), quarantine: quarantine.New(p.Quarantine.Slots, p.Slots)}
+	d.fair = newFairQueue(&p.Pool)
 	for i, w := range p.workers.all() {
-		w.assigned.Store(0)
+		w.mailboxFill.Store(0)
 		w.kept.Store(false)
 		w.alone.Store(nil)
 		w.up, w.pid, w.start, w.stuck = false, nil, 0, 0
-		d.balance.Grow(i + 1)
+		d.mailboxes.Grow(i + 1)
 		for range d.excess(w) {
 			d.take(i)
 			w.stuck++
@@ -128,21 +130,21 @@ func newDispatcher(p *pool, l *ledger) *dispatcher {
 	return d
 }
 
-// worker is the row with that index, which may be new.
+// worker returns the row of worker i, and creates it if necessary.
 func (d *dispatcher) worker(i int) *workerRow {
 	w := d.pool.grow(i)
-	d.balance.Grow(i + 1)
+	d.mailboxes.Grow(i + 1)
 	return w
 }
 
-// hear takes what a worker says of itself.
-func (d *dispatcher) hear(message any) {
+// onWorkerMessage handles a change of a worker's state.
+func (d *dispatcher) onWorkerMessage(message any) {
 	switch m := message.(type) {
 	case *workerUp:
 		d.onUp(m)
 	case *workerDown:
 		d.onDown(m)
-	case *workerAble:
+	case *capacityChanged:
 		d.onAble(m)
 	}
 }
@@ -152,7 +154,7 @@ func (d *dispatcher) onUp(m *workerUp) {
 	if m.start <= w.start {
 		return
 	}
-	d.takeBack(m.worker) // in case its end was never told
+	d.takeBack(m.worker) // in case the workerDown of the previous incarnation never arrived
 	w.pid, w.start = m.pid, m.start
 	d.open(m.worker)
 }
@@ -164,9 +166,9 @@ func (d *dispatcher) onDown(m *workerDown) {
 }
 
 // onAble handles a change of the capacity of a slot.
-func (d *dispatcher) onAble(m *workerAble) {
+func (d *dispatcher) onAble(m *capacityChanged) {
 	switch w := d.worker(m.worker); {
-	case w.pid == nil || !w.pid.Equal(m.pid): // of an earlier generation, or before it is up
+	case w.pid == nil || !w.pid.Equal(m.pid): // from an earlier incarnation, or the worker is not up yet
 	case m.able:
 		d.open(m.worker)
 	default:
@@ -179,7 +181,7 @@ func (d *dispatcher) open(i int) {
 	if w.slot != nil {
 		// Read from the slot: it may have reported a change before the worker was up.
 		c := w.slot.Capacity()
-		d.balance.SetCapacity(i, c.Running, c.Queued)
+		d.mailboxes.SetCapacity(i, c.Running, c.Queued)
 	}
 	if w.up {
 		return
@@ -187,7 +189,7 @@ func (d *dispatcher) open(i int) {
 	w.up = true
 	d.pool.up.Add(1)
 	if !d.quarantine.Keeps(i) {
-		d.balance.Up(i)
+		d.mailboxes.Up(i)
 	}
 	if d.pool.noWorkers.CompareAndSwap(true, false) {
 		d.pool.send(d.pool.broker, &intakeChanged{pool: d.pool})
@@ -198,13 +200,13 @@ func (d *dispatcher) close(i int) {
 	if w := d.worker(i); w.up {
 		w.up = false
 		d.pool.up.Add(-1)
-		d.balance.Down(i)
+		d.mailboxes.Down(i)
 	}
 	d.takeBack(i)
 }
 
-// takeBack puts what a worker has not begun at the head of the line. What it has begun
-// reports by itself.
+// takeBack moves the runs that worker i has not started to the front of the wait queue. Runs that
+// have started report their own end.
 func (d *dispatcher) takeBack(i int) {
 	d.ledger.each(func(x *run) {
 		if x.stage == assigned && x.worker == i && d.revoke(x) {
@@ -213,7 +215,7 @@ func (d *dispatcher) takeBack(i int) {
 	})
 }
 
-// revoke takes a run back from its worker unless its task has begun.
+// revoke takes a run back from its worker, and reports false if its task has already started.
 func (d *dispatcher) revoke(x *run) bool {
 	if !x.state.CompareAndSwap(stateQueued, stateRevoked) {
 		return false
@@ -223,31 +225,31 @@ func (d *dispatcher) revoke(x *run) bool {
 	return true
 }
 
-// renew puts the deliveries of x, which is with no worker any more, at the head of the line.
+// renew puts a new run with the deliveries of x at the front of the wait queue. No worker may hold x.
 func (d *dispatcher) renew(x *run) {
 	fresh := x.renewed(d.pool.generation.Load())
 	d.ledger.replace(x, fresh)
-	d.lineOf(fresh).pushFront(fresh)
+	d.queueFor(fresh).pushFront(fresh)
 }
 
-// lineOf is where x waits for a worker.
-func (d *dispatcher) lineOf(x *run) *line {
+// queueFor returns the queue in which x waits for a worker.
+func (d *dispatcher) queueFor(x *run) *waitQueue {
 	if x.suspicion != unsuspected {
-		return &d.poison.lines[x.suspicion]
+		return &d.poison.queues[x.suspicion]
 	}
 	if x.deaths > 0 && d.pool.quarantines() {
 		return &d.suspects
 	}
-	if d.turns != nil {
-		return d.turns.lineOf(x)
+	if d.fair != nil {
+		return d.fair.queueFor(x)
 	}
 	return &d.waiting
 }
 
-// others is how many runs wait that are no suspects.
+// others returns how many waiting runs are not suspects.
 func (d *dispatcher) others() int { return d.ledger.count[waiting] - d.suspects.n - d.poison.len() }
 
-// next gives runs to workers as long as there are both, and returns how many.
+// next assigns runs to workers until it runs out of either, and returns how many it assigned.
 func (d *dispatcher) next() (n int) {
 	n, open := d.runPoison()
 	if !open {
@@ -255,11 +257,11 @@ func (d *dispatcher) next() (n int) {
 		return n
 	}
 	n += d.runSuspects()
-	for d.turns != nil && d.takeTurn() {
+	for d.fair != nil && d.assignFair() {
 		n++
 	}
 	for d.waiting.n > 0 {
-		i, ok := d.balance.Acquire(d.maxQueued())
+		i, ok := d.mailboxes.Acquire(d.maxQueued())
 		if !ok {
 			break
 		}
@@ -271,20 +273,21 @@ func (d *dispatcher) next() (n int) {
 	return n
 }
 
-// takeTurn gives a worker the first run in the order of turns that may begin, if it can.
-func (d *dispatcher) takeTurn() bool {
+// assignFair assigns the first run in the fair queue that the throttle lets start, and reports
+// whether it assigned one.
+func (d *dispatcher) assignFair() bool {
 	throttled := 0
-	for l := range d.turns.all {
-		i, ok := d.balance.Acquire(d.maxQueued())
+	for l := range d.fair.all {
+		i, ok := d.mailboxes.Acquire(d.maxQueued())
 		if !ok {
 			break
 		}
-		if d.enter(&l.line) {
+		if d.enter(&l.waitQueue) {
 			d.quarantine.Assigned()
-			d.assign(d.turns.take(l), i)
+			d.assign(d.fair.take(l), i)
 			return true
 		}
-		d.balance.Release(i)
+		d.mailboxes.Release(i)
 		throttled += l.n
 	}
 	d.pool.throttle.waiting.Store(int64(throttled))
@@ -300,7 +303,7 @@ func (d *dispatcher) maxQueued() int {
 	return d.ahead
 }
 
-// setAhead divides the tasks that the pool finishes in a moment among its workers.
+// setAhead divides the number of jobs that may wait at busy workers among the workers that are up.
 func (d *dispatcher) setAhead(all int) {
 	d.ahead = all / max(int(d.pool.up.Load()), 1)
 }
@@ -310,21 +313,21 @@ func (d *dispatcher) count() {
 	d.pool.backlog.Store(int64(d.ledger.count[waiting]))
 }
 
-// take notes that a slot of a worker is taken, which may be down.
+// take occupies a place in the mailbox of worker i, even if the worker is down.
 func (d *dispatcher) take(i int) {
-	d.balance.Take(i)
-	d.pool.workers.all()[i].assigned.Add(1)
+	d.mailboxes.Take(i)
+	d.pool.workers.all()[i].mailboxFill.Add(1)
 }
 
 func (d *dispatcher) release(i int) {
-	d.balance.Release(i)
-	d.pool.workers.all()[i].assigned.Add(-1)
+	d.mailboxes.Release(i)
+	d.pool.workers.all()[i].mailboxFill.Add(-1)
 }
 
-// assign sends x to a worker of which it has taken a slot.
+// assign sends x to worker i. The caller has already taken a place in its mailbox from the balancer.
 func (d *dispatcher) assign(x *run, i int) {
 	w := d.pool.workers.all()[i]
-	w.assigned.Add(1)
+	w.mailboxFill.Add(1)
 	x.worker = i
 	d.ledger.move(x, assigned)
 	if d.pool.Timeout > 0 {
@@ -333,15 +336,16 @@ func (d *dispatcher) assign(x *run, i int) {
 	d.pool.system.Send(w.pid, (*assign)(x))
 }
 
-// free is called when a worker has done with x, before the verdict on it is carried out.
+// free releases the place of x in its worker's mailbox. It is called before the verdict is carried
+// out.
 func (d *dispatcher) free(x *run) {
 	d.release(x.worker)
 	d.leaveQuarantine(x)
 }
 
-// abandon frees the slot of a task that is not waited for any more, unless the worker has
-// lost as many goroutines as it has slots already: then the slot stays taken, so that a
-// pool of stuck handlers cannot grow without bound.
+// abandon frees the slot of a task that the router no longer waits for. If the worker already has
+// maxAbandoned such tasks, the slot stays occupied, so that stuck handlers cannot pile up without
+// limit.
 func (d *dispatcher) abandon(x *run) {
 	w := d.pool.workers.all()[x.worker]
 	d.leaveQuarantine(x)
@@ -353,8 +357,8 @@ func (d *dispatcher) abandon(x *run) {
 	d.pool.system.Send(w.pid, &abandon{x})
 }
 
-// maxAbandoned is how many abandoned tasks of a worker do not keep their slots. A process has
-// no room for another task until the abandoned one has ended, at the latest with the process.
+// maxAbandoned returns how many abandoned tasks of a worker give up their slots. In mode Process none
+// does: the process has no room for another task until the abandoned one ends or the process exits.
 func (d *dispatcher) maxAbandoned() int {
 	if d.pool.Mode == Process {
 		return 0
@@ -362,46 +366,49 @@ func (d *dispatcher) maxAbandoned() int {
 	return d.pool.Slots
 }
 
-// excess is how many slots the abandoned tasks of w should keep and do not.
+// excess returns how many more slots the abandoned tasks of w should occupy than they do. It is
+// negative if they occupy too many.
 func (d *dispatcher) excess(w *workerRow) int {
 	return max(int(w.abandoned.Load())-d.maxAbandoned(), 0) - w.stuck
 }
 
-// over is called when an abandoned task has ended: the slot that it has kept is free.
+// over is called when an abandoned task has finally ended. It frees the slot that the task occupied.
 func (d *dispatcher) over(x *run) {
 	w := d.worker(x.worker)
 	for d.excess(w) < 0 {
 		w.stuck--
 		d.release(x.worker)
-		// The thread that x has freed may be an old one, and the present one stuck.
+		// Replace the worker's thread: x may have run on an older thread, while the current one is
+		// still stuck.
 		d.pool.system.Send(w.pid, &abandon{x})
 	}
 }
 
-// runSuspects carries out what the quarantine decides, and returns how many suspects run.
+// runSuspects carries out the quarantine planner's decisions, and returns how many suspects it
+// started.
 func (d *dispatcher) runSuspects() (n int) {
 	if d.suspects.n == 0 && d.quarantine.Idle() {
 		return 0
 	}
 	d.view = d.view[:0]
 	rows := d.pool.workers.all()
-	d.balance.Grow(len(rows))
+	d.mailboxes.Grow(len(rows))
 	for i, w := range rows {
-		// What runs although it was abandoned counts as well.
-		d.view = append(d.view, quarantine.Worker{Up: w.up, Busy: max(d.balance.Depth(i), int(w.running.Load()))})
+		// Abandoned tasks that are still running also make a worker busy.
+		d.view = append(d.view, quarantine.Worker{Up: w.up, Busy: max(d.mailboxes.Depth(i), int(w.running.Load()))})
 	}
 	for _, a := range d.quarantine.Next(quarantine.View{Suspects: d.suspects.n, Others: d.others(), Workers: d.view}) {
 		w := rows[a.Worker]
 		w.kept.Store(a.Do != quarantine.Free)
 		switch a.Do {
 		case quarantine.Keep:
-			d.balance.Down(a.Worker)
+			d.mailboxes.Down(a.Worker)
 		case quarantine.Free:
 			if w.up {
-				d.balance.Up(a.Worker)
+				d.mailboxes.Up(a.Worker)
 			}
 		case quarantine.RunAlone:
-			d.balance.Down(a.Worker)
+			d.mailboxes.Down(a.Worker)
 			if !d.enter(&d.suspects) {
 				d.quarantine.Postponed(a.Worker)
 				continue
@@ -413,19 +420,19 @@ func (d *dispatcher) runSuspects() (n int) {
 	return n
 }
 
-// runAlone gives a suspect to a worker that has nothing else.
+// runAlone assigns a suspect to an idle worker that is reserved for it.
 func (d *dispatcher) runAlone(x *run, i int) {
 	x.alone = true
 	d.pool.workers.all()[i].alone.Store(&suspect{x.deaths, time.Now()})
 	d.pool.counters.quarantined.Add(1)
 	d.pool.log.Info("a suspect runs alone", "task_id", x.name(d.pool), "worker", d.pool.workerID(i), "lost", x.deaths)
-	d.tell(EventQuarantined, x.name(d.pool), fmt.Sprintf("runs alone in %s: its worker died %s", d.pool.workerID(i), times(x.deaths)))
-	d.balance.Take(i)
+	d.emit(EventQuarantined, x.name(d.pool), fmt.Sprintf("runs alone in %s: its worker died %s", d.pool.workerID(i), times(x.deaths)))
+	d.mailboxes.Take(i)
 	d.assign(x, i)
 }
 
-// leaveQuarantine tells what the run of a suspect has shown. A run that was taken over from
-// the router before us is not in this quarantine.
+// leaveQuarantine reports the outcome of a suspect that ran alone. It ignores runs taken over from
+// the previous router, which this planner does not know.
 func (d *dispatcher) leaveQuarantine(x *run) {
 	if !x.alone || x.generation != d.pool.generation.Load() {
 		return
@@ -438,28 +445,28 @@ func (d *dispatcher) leaveQuarantine(x *run) {
 	switch v := &x.verdict; {
 	case v.action == ackIt:
 		d.pool.counters.cleared.Add(1)
-		d.tell(EventCleared, d.pool.id(x), fmt.Sprintf("has succeeded, alone; its worker had died %s", times(x.deaths)))
+		d.emit(EventCleared, d.pool.id(x), fmt.Sprintf("has succeeded, alone; its worker had died %s", times(x.deaths)))
 	case v.action == deadLetterIt && v.reason == reasonLost:
 		d.pool.counters.convicted.Add(1)
-		d.tell(EventConvicted, d.pool.id(x), fmt.Sprintf("is a dead letter: its worker died %s, the last time with nothing else in it", times(v.deaths)))
+		d.emit(EventConvicted, d.pool.id(x), fmt.Sprintf("is a dead letter: its worker died %s, the last time with nothing else in it", times(v.deaths)))
 	}
 }
 
-func (d *dispatcher) tell(t supervisor.EventType, id, what string) {
-	d.pool.tell(supervisor.Event{Type: t, Error: "task " + id + " " + what})
+func (d *dispatcher) emit(t supervisor.EventType, id, what string) {
+	d.pool.emit(supervisor.Event{Type: t, Error: "task " + id + " " + what})
 }
 
-// quarantines reports whether suspects of the pool run alone. With one task at a
-// time all do.
+// quarantines reports whether the pool reserves workers for suspects. That is unnecessary when each
+// process runs one task at a time.
 func (p *pool) quarantines() bool {
 	if p.Mode != Process || p.Quarantine.Slots < 0 {
 		return false
 	}
-	o := p.latest.Load()
+	o := p.processOptions.Load()
 	return o != nil && o.Concurrency > 1
 }
 
-// deathsUnder is how many worker processes have died under the task of a delivery.
+// deathsUnder returns how many worker processes have died while running the task of a delivery.
 func (p *pool) deathsUnder(d *broker.Delivery) int {
 	if p.Process == nil {
 		return 0
@@ -467,7 +474,7 @@ func (p *pool) deathsUnder(d *broker.Delivery) int {
 	return count(d.Headers[headerLost], 0)
 }
 
-// name is the id of a run whose message has not been decoded.
+// name returns an id for the run that does not require decoding its message.
 func (x *run) name(p *pool) string {
 	return cmp.Or(x.message.MessageID, p.Name+"#"+strconv.FormatInt(x.number, 10))
 }
@@ -479,7 +486,7 @@ func times(n int) string {
 	return strconv.Itoa(n) + " times"
 }
 
-// inspectQuarantine tells of a worker what it has to do with suspects.
+// inspectQuarantine adds to a worker's node whether the worker is reserved for suspects.
 func (w *workerRow) inspectQuarantine(n *supervisor.Node) {
 	if !w.kept.Load() {
 		return
@@ -490,7 +497,7 @@ func (w *workerRow) inspectQuarantine(n *supervisor.Node) {
 	}
 }
 
-// inspectQuarantine tells of a router how many suspects there are.
+// inspectQuarantine adds the numbers of waiting and running suspects to the router's node.
 func (p *pool) inspectQuarantine(n *supervisor.Node) {
 	q := supervisor.Quarantine{Waiting: p.suspects.Load()}
 	for _, w := range p.workers.all() {

@@ -5,41 +5,40 @@ import (
 )
 
 const (
-	// warmGrace is how long tasks may take to return once Options.Shutdown is
-	// over and their contexts are cancelled, coldGrace the same after Abort.
-	warmGrace = time.Second
-	coldGrace = 500 * time.Millisecond
-	// warmClose and coldClose bound the last flush of settlements.
-	warmClose = 5 * time.Second
-	coldClose = 700 * time.Millisecond
-	// coldStop is how long after Abort Run returns at the latest, whatever still
-	// goes on: what is unsettled then returns to its queue with the connection.
-	coldStop = 1900 * time.Millisecond
-	// drainReport is how often the log says what a drain is waiting for.
+	// gracefulCancelWait is how long tasks have to return after Options.Shutdown has passed and their
+	// contexts are cancelled. forcedCancelWait is the same after Abort.
+	gracefulCancelWait = time.Second
+	forcedCancelWait   = 500 * time.Millisecond
+	// gracefulClose and forcedClose limit the time for flushing the last acks.
+	gracefulClose = 5 * time.Second
+	forcedClose   = 700 * time.Millisecond
+	// forcedStop is the longest time from Abort until Run returns. Deliveries that are still
+	// unsettled return to their queues when the connection closes.
+	forcedStop = 1900 * time.Millisecond
+	// drainReport is how often a shutdown logs that it is waiting for tasks.
 	drainReport = 2 * time.Second
 )
 
-// drainer ends a System whose supervision tree sends to ended when it is over.
+// drainer shuts a System down. ended receives the result of the supervision tree when that stops.
 type drainer struct {
 	*System
 	ended <-chan error
 }
 
-// run stops the flow in the order of a delivery's way: consumers, then routers
-// with their tasks, then the settlements. over says that the supervision tree
-// ended by itself meanwhile, with err.
+// run stops the consumers, then waits for the routers and their tasks, then flushes the acks. over
+// reports that the supervision tree stopped by itself meanwhile, with err.
 func (s drainer) run() (over bool, err error) {
 	s.log.Info("draining", "in_flight", s.pools.inFlight(), "shutdown", s.opts.Shutdown)
 	s.stop.draining.Store(true)
 	s.tellBroker(&drain{})
 	why, err := s.awaitDrained(s.abort, s.opts.Shutdown)
 	if why == drainLate && !isDone(s.abort) {
-		s.cancelTasks(ErrShutdown, warmGrace)
-		why, err = s.awaitDrained(s.abort, 2*warmGrace)
+		s.cancelTasks(ErrShutdown, gracefulCancelWait)
+		why, err = s.awaitDrained(s.abort, 2*gracefulCancelWait)
 	}
 	if why == drainLate && isDone(s.abort) {
-		s.cancelTasks(ErrAborted, coldGrace)
-		why, err = s.awaitDrained(nil, 2*coldGrace)
+		s.cancelTasks(ErrAborted, forcedCancelWait)
+		why, err = s.awaitDrained(nil, 2*forcedCancelWait)
 	}
 	if why == drainOver {
 		return true, err
@@ -54,19 +53,19 @@ func (s drainer) cancelTasks(cause error, grace time.Duration) {
 	}
 }
 
-// closeSession closes the session with the broker, which flushes what is settled.
+// closeSession closes the session with the broker, which flushes the pending acks.
 func (s drainer) closeSession() (over bool, err error) {
 	closed, abort := make(chan struct{}, 1), s.abort
-	limit := time.NewTimer(warmClose + time.Second/2)
+	limit := time.NewTimer(gracefulClose + time.Second/2)
 	defer limit.Stop()
 	again := time.NewTicker(askAgain)
 	defer again.Stop()
 	for {
-		s.tellBroker(&closeSession{warmClose, closed})
+		s.tellBroker(&closeSession{gracefulClose, closed})
 		select {
 		case <-again.C:
 		case <-abort:
-			limit.Reset(coldClose)
+			limit.Reset(forcedClose)
 			abort = nil
 		case <-closed:
 			s.log.Info("drained", "unsettled", s.pools.inFlight())
@@ -85,19 +84,19 @@ type drainEnd uint8
 
 const (
 	drainDone drainEnd = iota
-	drainLate          // the time was over, or an abort was asked for
+	drainLate          // the time ran out, or Abort was called
 	drainOver          // the supervision tree has ended
 )
 
-// awaitDrained blocks until every pool is drained or something else happens, and
-// reports the progress.
+// awaitDrained blocks until every pool is drained, the time runs out, abort is closed or the tree
+// stops. It logs the progress.
 func (s drainer) awaitDrained(abort <-chan struct{}, within time.Duration) (drainEnd, error) {
 	limit := time.NewTimer(within)
 	defer limit.Stop()
 	report := time.NewTicker(drainReport)
 	defer report.Stop()
 	for _, p := range s.pools.all() {
-		for drained := p.gaveUp.Load() != nil; !drained; { // then it has no router
+		for drained := p.gaveUp.Load() != nil; !drained; { // a pool that gave up has no router to wait for
 			select {
 			case <-p.drained:
 				drained = true
@@ -115,15 +114,14 @@ func (s drainer) awaitDrained(abort <-chan struct{}, within time.Duration) (drai
 	return drainDone, nil
 }
 
-// awaitEnd blocks until the supervision tree has ended, after an abort not for
-// long.
+// awaitEnd blocks until the supervision tree has stopped, or until forcedStop after Abort.
 func (s drainer) awaitEnd() error {
 	select {
 	case err := <-s.ended:
 		return err
 	case <-s.abort:
 	}
-	limit := time.NewTimer(time.Until(s.aborted.Load().Add(coldStop)))
+	limit := time.NewTimer(time.Until(s.aborted.Load().Add(forcedStop)))
 	defer limit.Stop()
 	select {
 	case err := <-s.ended:

@@ -2,11 +2,10 @@ package actors
 
 import "github.com/magne-actors/magne-actors/broker"
 
-// This file is for tasks whose message is acked before they have ended, since they must not
-// be run twice: see task.Settle. What would return the message to its queue makes a copy of
-// it instead.
+// The following methods handle early acks. A task that must not run twice acks its message before it
+// ends; see task.Settle. Such a message cannot be requeued, so it is republished instead.
 
-// onSettleEarly acks the message of a task that runs. If its delivery is lost it comes again,
+// onSettleEarly acks the message of a running task. If the delivery is already lost, the redelivery
 // joins the run and is acked then.
 func (r *router) onSettleEarly(x *run) {
 	if !r.ledger.has(x) || x.stage != assigned || x.early {
@@ -18,22 +17,22 @@ func (r *router) onSettleEarly(x *run) {
 	r.settleAll(x, broker.Ack)
 }
 
-// concludeEarly is conclude for such a run.
+// concludeEarly carries out the verdict of a run that was acked early.
 func (r *router) concludeEarly(x *run) {
 	v := &x.verdict
 	if v.acksAtOnce() {
 		r.settle(x, broker.Ack)
 		return
 	}
-	if v.action != ackIt && v.action != deadLetterIt && v.snoozes == 0 { // it was to be run again, and not because it asked for that
-		if m := x.task.Load(); m.Published != nil && m.Lost == 0 && v.autopsy != "" {
-			v.tellWorker()
+	if v.action != ackIt && v.action != deadLetterIt && v.snoozes == 0 { // it would run again without having asked to
+		if m := x.task.Load(); m.Published != nil && m.Lost == 0 && v.crashReport != "" {
+			v.reportCrashToWorker()
 		} else {
 			v.action, v.reason = deadLetterIt, exhausted(v.kind, v.err)
-			if v.autopsy != "" {
+			if v.crashReport != "" {
 				v.reason = reasonLost
 			}
 		}
 	}
-	r.copies.begin(x)
+	r.republisher.begin(x)
 }

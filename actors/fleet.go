@@ -13,33 +13,35 @@ import (
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
-// FleetOptions say who a System is among those that share its virtual host; see docs/fleet.md.
+// FleetOptions configure a System's membership in its fleet, which is all Systems that share a
+// virtual host; see docs/fleet.md.
 type FleetOptions struct {
-	// Join has it take part although it has no schedule, so that commands with --all reach it.
+	// Join makes the System join the fleet even if it has no schedule, so that commands with --all
+	// reach it.
 	Join      bool
-	Name      string   // for people; the host name by default
-	Version   string   // of the program, for people
-	Operators []string // users of the broker who may give commands; by default the System's own
+	Name      string   // display name; the host name by default
+	Version   string   // program version, for display
+	Operators []string // broker users who may send commands; by default the System's own user
 }
 
-// FleetStatus is who leads, who is there, and what is scheduled and paused.
+// FleetStatus describes the fleet's leader, members, schedules and pauses.
 type FleetStatus = fleet.Status
 
-// fleetID is the node of the Member. No pool can have such a name.
+// fleetID is the node id of the fleet member. It is not a valid pool name.
 const fleetID = "control:fleet"
 
-// Fleet is a System's part in its fleet. It has no connection and no node in the tree before
-// the System has a reason to join. Its methods do not block, and are safe for concurrent use.
+// Fleet is a System's membership in its fleet. It has no connection and no node in the tree until the
+// System joins. Its methods do not block, and are safe for concurrent use.
 type Fleet struct {
 	system    *System
 	member    *fleet.Member
 	schedules schedules
-	orders    orders
+	overrides fleetOverrides
 	joined    atomic.Bool
 	wanted    chan struct{} // closed by join
 }
 
-// Fleet is the System's part in its fleet.
+// Fleet returns the System's membership in its fleet.
 func (s *System) Fleet() *Fleet { return s.fleet }
 
 func newFleet(s *System) *Fleet {
@@ -54,7 +56,7 @@ func newFleet(s *System) *Fleet {
 	return f
 }
 
-// Status is the fleet as the System has last heard of it, or nil if it has not joined.
+// Status returns the last known state of the fleet, or nil if the System has not joined.
 func (f *Fleet) Status() *FleetStatus {
 	if !f.joined.Load() {
 		return nil
@@ -62,17 +64,17 @@ func (f *Fleet) Status() *FleetStatus {
 	return f.member.Status()
 }
 
-// join has the System take part from now on. Pools that have not begun to consume wait until
-// it is known whether they are paused.
+// join makes the System join the fleet. Pools that have not started consuming wait until the fleet
+// has said whether they are paused.
 func (f *Fleet) join() {
 	if f.joined.CompareAndSwap(false, true) {
-		f.orders.awaited.Store(true)
+		f.overrides.awaited.Store(true)
 		close(f.wanted)
 	}
 }
 
-// children is the node of a System that has joined before it runs. Any other gets it when it
-// joins, before ctx ends.
+// children returns the fleet member's node if the System has already joined. Otherwise it returns
+// nil, and adds the node later if the System joins before ctx ends.
 func (f *Fleet) children(ctx context.Context) []supervisor.Child {
 	s := f.system
 	c := supervisor.Child{ID: fleetID, Kind: "control", Producer: supervisor.Service(s.log, f.member.Run), Inspect: f.inspect}
@@ -83,7 +85,7 @@ func (f *Fleet) children(ctx context.Context) []supervisor.Child {
 		s.log.Error("cannot join the fleet: restart the instance", "err", err)
 		instance{f}.Keep(fleet.Kept{})
 	}
-	beside(func() {
+	goSafe(func() {
 		if err := f.addWhenWanted(ctx, c); err != nil && ctx.Err() == nil {
 			failed(err)
 		}
@@ -101,7 +103,7 @@ func (f *Fleet) addWhenWanted(ctx context.Context, c supervisor.Child) error {
 		if !errors.Is(err, supervisor.ErrNotRunning) && !errors.Is(err, supervisor.ErrNotFound) {
 			return err
 		}
-		select { // the root is just starting
+		select { // the root supervisor is still starting
 		case <-time.After(askAgain / 10):
 		case <-ctx.Done():
 		}
@@ -126,7 +128,7 @@ func (f *Fleet) inspect(n *supervisor.Node) {
 	}
 }
 
-// instance is a System as its Member sees it.
+// instance adapts a System to the interfaces fleet.Instance and process.Scheduler.
 type instance struct{ *Fleet }
 
 // Offer implements fleet.Instance.
@@ -140,7 +142,7 @@ func (in instance) Offer() fleet.Offer {
 }
 
 // Keep implements fleet.Instance.
-func (in instance) Keep(k fleet.Kept) { in.orders.keep(k, in.system.pools.all()) }
+func (in instance) Keep(k fleet.Kept) { in.overrides.keep(k, in.system.pools.all()) }
 
 // Obey implements fleet.Instance.
 func (in instance) Obey(ctx context.Context, c fleet.Command) (any, error) {
@@ -161,7 +163,7 @@ func (in instance) Obey(ctx context.Context, c fleet.Command) (any, error) {
 		if err != nil {
 			return nil, err
 		}
-		if in.orders.pauseOf(p) == nil {
+		if in.overrides.pauseOf(p) == nil {
 			return nil, errors.New("it has not heard of the pause yet, and will with the next word of the leader")
 		}
 		return nil, s.intakeChanged(ctx, p)

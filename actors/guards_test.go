@@ -236,7 +236,7 @@ func TestMessagesThatAreNeverSuspects(t *testing.T) {
 		unreadable := returnedMessage("fine", suspectAfter, false)
 		unreadable.Headers[broker.HeaderDropped] = "too deep"
 		r.broker.Put("work", unreadable)
-		r.broker.Put("delayed", returnedMessage("fine", convictAfter, true))
+		r.broker.Put("delayed", returnedMessage("fine", deadLetterAfter, true))
 		if wait(time.Minute); r.broker.Len("target") != 1 || r.broker.Len("dead") != 1 || r.system.Stats()[0].Requeued != 0 {
 			t.Errorf("got %d forwarded, %d dead letters, %d republished, want 1, 1, 0", r.broker.Len("target"), r.broker.Len("dead"), r.system.Stats()[0].Requeued)
 		}
@@ -279,10 +279,10 @@ func TestALowPriorityIsDeferredBeforeAnUrgentBacklog(t *testing.T) {
 }
 
 func TestTheLowestPriorityIsDeferredFirst(t *testing.T) {
-	turns := newTurns(&Pool{Queue: broker.Queue{Priorities: 5}})
+	turns := newFairQueue(&Pool{Queue: broker.Queue{Priorities: 5}})
 	for _, priority := range []uint8{5, 5, 5, 0, 2, 2} {
 		x := &run{message: &broker.Delivery{Properties: broker.Properties{Priority: priority}}}
-		turns.lineOf(x).push(x)
+		turns.queueFor(x).push(x)
 	}
 	if l, outranked := turns.toDefer(); l.priority != 0 || !outranked {
 		t.Errorf("got priority %d, outranked %v, want 0 and true", l.priority, outranked)

@@ -36,19 +36,19 @@ const (
 	maxTracebackHeader = 4096
 )
 
-// pastOf reads what a delivery has been through. Publishers do not set any of it.
-func pastOf(d *broker.Delivery) past {
-	return past{attempt: attemptOf(d), snoozes: count(d.Headers[headerSnoozes], 0), deaths: count(d.Headers[headerLost], 0)}
+// historyOf reads the counts of earlier runs from a delivery's headers. Publishers do not set these
+// headers.
+func historyOf(d *broker.Delivery) history {
+	return history{attempt: attemptOf(d), snoozes: count(d.Headers[headerSnoozes], 0), deaths: count(d.Headers[headerLost], 0)}
 }
 
-// attemptOf reads the number of the attempt that a delivery is for. Publishers
-// do not set it; whatever is no number from 1 up is 1.
+// attemptOf returns the attempt number of a delivery. A missing or invalid header means 1.
 func attemptOf(d *broker.Delivery) int {
 	return count(d.Headers[headerAttempt], 1)
 }
 
-// count reads a header that counts something; whatever is no number from least up
-// is least.
+// count reads a numeric header. It returns least if the value is missing, invalid or smaller than
+// least.
 func count(header any, least int) int {
 	var n int64
 	switch v := header.(type) {
@@ -63,15 +63,15 @@ func count(header any, least int) int {
 	return int(max(int64(least), min(n, 1<<30)))
 }
 
-// nextAttempt is the copy of a message for its next attempt. It goes to the end
-// of the queue, through the default exchange.
+// nextAttempt builds the retry of a message. It goes to the end of the queue, through the default
+// exchange.
 func nextAttempt(d *broker.Delivery, p *pool, v *verdict, now time.Time) *broker.Publication {
 	c := copyOf(d)
 	c.Headers[headerCopies] = int64(count(d.Headers[headerCopies], 0)) + 1
 	if v.reason == reasonTurn {
 		c.Headers[ladder.HeaderDeferred] = c.Headers[headerCopies]
 	}
-	offLadder(c, nextQueue(p), c.Expiration)
+	routeDirect(c, nextQueue(p), c.Expiration)
 	c.Headers[headerAttempt] = int64(v.attempt + 1)
 	if v.uncounted {
 		c.Headers[headerAttempt] = int64(v.attempt)
@@ -81,8 +81,8 @@ func nextAttempt(d *broker.Delivery, p *pool, v *verdict, now time.Time) *broker
 	return c
 }
 
-// deadLetter is the copy of a message for the dead-letter queue. It keeps all
-// properties but the expiry: a dead letter waits for people.
+// deadLetter builds the dead letter of a message. It keeps all properties except the expiration,
+// because a dead letter must stay until someone deals with it.
 func deadLetter(d *broker.Delivery, p *pool, v *verdict, now time.Time) *broker.Publication {
 	c := copyOf(d)
 	dead := p.Queue.Dead
@@ -100,9 +100,9 @@ func deadLetter(d *broker.Delivery, p *pool, v *verdict, now time.Time) *broker.
 	return c
 }
 
-// noteError says how the last run ended.
+// noteError records the error of the last run in the headers of c.
 func noteError(c *broker.Publication, v *verdict) {
-	if v.err == nil { // it has not been run
+	if v.err == nil { // the task has not run
 		return
 	}
 	c.Headers[headerError] = clip(v.err)
@@ -115,13 +115,13 @@ func noteError(c *broker.Publication, v *verdict) {
 	if v.deaths > 0 {
 		c.Headers[headerLost] = int64(v.deaths)
 	}
-	if v.autopsy != "" {
-		c.Headers[headerAutopsy] = v.autopsy
+	if v.crashReport != "" {
+		c.Headers[headerAutopsy] = v.crashReport
 	}
 	if v.traceback != "" {
 		c.Headers[headerTraceback] = v.traceback
 	} else {
-		delete(c.Headers, headerTraceback) // that of an earlier attempt
+		delete(c.Headers, headerTraceback) // it belongs to an earlier attempt
 	}
 }
 
@@ -131,8 +131,8 @@ func noteFirstSeen(c *broker.Publication, now time.Time) {
 	}
 }
 
-// shorten removes what is long of our own headers, and reports whether there was any: the
-// publisher's are worth more.
+// shorten removes the traceback and the crash report from c, and reports whether there was either.
+// They go first because the publisher's headers are more important.
 func shorten(c *broker.Publication) bool {
 	before := len(c.Headers)
 	delete(c.Headers, headerTraceback)
@@ -191,10 +191,9 @@ func isOwnHeader(name string) bool {
 	return false
 }
 
-// copyOf copies a message without what the broker has added to it: a
-// re-published x-death makes RabbitMQ before 4.0.1 drop a message as a
-// dead-letter cycle, CC would send it to other queues as well, and a user-id
-// that is not our own is refused.
+// copyOf copies a message without the headers and properties that must not be republished. With
+// x-death, RabbitMQ before 4.0.1 drops the message as a dead-letter cycle. CC would route it to other
+// queues too. The broker refuses a user-id other than our own.
 func copyOf(d *broker.Delivery) *broker.Publication {
 	c := &broker.Publication{Properties: d.Properties, Body: d.Body}
 	c.User = ""
@@ -212,7 +211,7 @@ func copyOf(d *broker.Delivery) *broker.Publication {
 	return c
 }
 
-// clip is the error's text, valid UTF-8 and short enough for a header.
+// clip returns the error's text as valid UTF-8, shortened to fit in a header.
 func clip(err error) string {
 	if err == nil {
 		return ""

@@ -11,20 +11,20 @@ import (
 	"github.com/magne-actors/magne-actors/internal/restart"
 )
 
-// intake is the broker actor's side of a pool.
+// intake is the broker actor's state for consuming one pool's queue.
 type intake struct {
 	pool       *pool
-	up         bool // its router is up
-	try        int  // of subscribing; fences timers and answers of older ones
+	up         bool // the pool's router is up
+	try        int  // number of the current attempt to subscribe; messages about older ones are ignored
 	tries      restart.Series
 	consumer   broker.Consumer
-	finish     chan struct{} // closed to tell the pump that we drain
-	from       *subscription // of consumer
-	credit     int           // of consumer
+	finish     chan struct{} // closed to stop the pump
+	from       *subscription // shared by the deliveries of consumer
+	credit     int           // prefetch count of consumer
 	declared   int           // epoch of the session on which the queue was last declared
-	redeclared time.Time     // when it was last declared because a copy reached no queue
-	replaced   time.Time     // when its consumer was last replaced because it got nothing
-	rest       time.Duration // from then on until the next one may be replaced
+	redeclared time.Time     // when the queue was last declared because a message was unroutable
+	replaced   time.Time     // when the consumer was last replaced because it received nothing
+	rest       time.Duration // minimum time after replaced before the next replacement
 }
 
 // closingConsumer is a consumer that was cancelled and is closed when its last delivery is
@@ -32,8 +32,8 @@ type intake struct {
 type closingConsumer struct {
 	pool  *pool
 	from  *subscription
-	ended bool            // its pump has; until then, the next consumer waits
-	done  chan<- struct{} // may be nil
+	ended bool            // its pump has ended; the next consumer waits for that
+	done  chan<- struct{} // closed when its waiting runs have been requeued; may be nil
 }
 
 func (b *brokerActor) onRouterUp(m *routerUp) {
@@ -62,8 +62,8 @@ func (b *brokerActor) onRouterDown(m *routerDown) {
 	b.closeConsumers(in)
 }
 
-// onIntakeChanged carries out what an operator, or the end of a pool's workers,
-// has changed.
+// onIntakeChanged cancels or replaces the pool's consumer after the pool was paused, resumed, parked
+// or given a new prefetch count.
 func (b *brokerActor) onIntakeChanged(m *intakeChanged) {
 	in := b.intakes[m.pool]
 	if in == nil || !in.up || m.pool.isDraining() {
@@ -76,15 +76,15 @@ func (b *brokerActor) onIntakeChanged(m *intakeChanged) {
 	if in.consumer != nil && (held || in.credit != m.pool.throttle.credit()) {
 		b.retire(in, liveEvent{kind: liveRetired}, m.done)
 	} else {
-		m.pool.toRouter(&handBack{done: m.done})
+		m.pool.toRouter(&requeueWaiting{done: m.done})
 	}
 	b.reconcile(in)
 }
 
-// reconcile subscribes if it should, and else sees to it that there is a queue.
+// reconcile subscribes if the pool may consume. Otherwise it only makes sure that the queue exists.
 func (b *brokerActor) reconcile(in *intake) {
 	if in.pool.heldBy() != "" {
-		in.try++ // whatever is under way is not wanted
+		in.try++ // discard the result of any attempt in progress
 		b.showHeld(in)
 	}
 	b.subscribeNow(in)
@@ -101,8 +101,8 @@ func (b *brokerActor) showHeld(in *intake) {
 	}
 }
 
-// retire cancels the consumer of an intake because of e, and leaves it open for the
-// settlements of what runs.
+// retire cancels the intake's consumer because of e. The consumer stays open so that its running
+// tasks can be acked.
 func (b *brokerActor) retire(in *intake, e liveEvent, done chan<- struct{}) {
 	in.pool.transition(e)
 	b.retired[in.consumer] = &closingConsumer{pool: in.pool, from: in.from, done: done}
@@ -122,13 +122,13 @@ func (b *brokerActor) onConsumerIdle(c broker.Consumer) {
 func (b *brokerActor) onDrainPool(p *pool) {
 	if in := b.intakes[p]; in != nil && in.up {
 		b.drain(in)
-	} else { // its router is down; it will be told when it comes up
+	} else { // the router is down; onRouterUp repeats this when it comes up
 		p.toRouter(&drain{})
 		p.toRouter(&intakeClosed{})
 	}
 }
 
-// drain ends an intake for good. Its pump hands back what is still in our hands.
+// drain stops an intake for good. Its pump requeues the buffered deliveries.
 func (b *brokerActor) drain(in *intake) {
 	in.try++
 	in.pool.transition(liveEvent{kind: liveDrained})
@@ -140,7 +140,7 @@ func (b *brokerActor) drain(in *intake) {
 	b.cancelConsumer(in)
 }
 
-// cancelConsumer has the pump and the broker stop.
+// cancelConsumer stops the pump and sends basic.cancel to the broker.
 func (b *brokerActor) cancelConsumer(in *intake) {
 	close(in.finish)
 	consumer, log := in.consumer, in.pool.log
@@ -148,15 +148,15 @@ func (b *brokerActor) cancelConsumer(in *intake) {
 		ctx, cancel := context.WithTimeout(b.ctx, cancelTimeout)
 		defer cancel()
 		if err := consumer.Cancel(ctx); err != nil && b.ctx.Err() == nil {
-			// Without a cancel-ok the deliveries would go on; ending the
-			// consumer returns them to the queue.
+			// Without a cancel-ok the broker would keep delivering. Closing the consumer returns its
+			// deliveries to the queue.
 			log.Warn("cannot cancel the consumer, closing it", "err", err)
 			closeSoon(consumer.Close)
 		}
 	})
 }
 
-// closeConsumers gives up all consumers of a pool.
+// closeConsumers closes the current and the cancelled consumers of a pool.
 func (b *brokerActor) closeConsumers(in *intake) {
 	shut := func(c broker.Consumer) {
 		if !isDone(c.Done()) {
@@ -176,7 +176,7 @@ func (b *brokerActor) closeConsumers(in *intake) {
 	}
 }
 
-// finish tells who waits for the consumer's end that nothing more will come of it.
+// finish releases the caller that waits for the consumer to end.
 func (r *closingConsumer) finish() {
 	if r.done != nil {
 		close(r.done)
@@ -184,15 +184,15 @@ func (r *closingConsumer) finish() {
 	}
 }
 
-// subscribeNow starts a subscription, or a declaration if the pool is held, unless
-// there is one already, or nobody to deliver to, or nothing to subscribe on.
+// subscribeNow starts a subscription, or only declares the queue if the pool must not consume. It
+// does nothing if there is already a consumer, no router or no session.
 func (b *brokerActor) subscribeNow(in *intake) {
 	if b.session == nil || !in.up || in.consumer != nil || in.pool.isDraining() {
 		return
 	}
 	for _, r := range b.retired {
 		if r.pool == in.pool && !r.ended {
-			return // onRetired looks again: two pumps must not raise one watermark
+			return // onRetired tries again: two pumps must not share one watermark
 		}
 	}
 	in.try++
@@ -224,8 +224,8 @@ func (b *brokerActor) onSubscribe(m *subscribe) {
 	})
 }
 
-// declare makes the queue of a pool that is held: who publishes does not know that
-// no worker has been up yet, and its messages are to wait.
+// declare creates the queue of a pool that is not consuming, for example because no worker is up yet.
+// Messages that are published meanwhile must have a queue to wait in.
 func (b *brokerActor) declare(in *intake) {
 	if in.declared == b.epoch {
 		return
@@ -255,7 +255,7 @@ func (b *brokerActor) onSubscribed(m *subscribed) {
 	in := b.intakes[m.pool]
 	if in == nil || m.try != in.try || m.pool.isDraining() || b.ctx.Err() != nil {
 		if m.consumer != nil {
-			m.pool.crashes.requeued.Add(int64(len(m.consumer.Deliveries()))) // closing returns them
+			m.pool.crashes.requeued.Add(int64(len(m.consumer.Deliveries()))) // closing the consumer requeues them
 			b.own(func() { closeSoon(m.consumer.Close) })
 		}
 		return
@@ -278,11 +278,11 @@ func (b *brokerActor) onSubscribed(m *subscribed) {
 	})
 }
 
-// resubscribeWithin bounds the wait for the next attempt to subscribe. It costs the
-// broker little, and whatever was in the way may be gone at any time.
+// resubscribeWithin is the longest wait between attempts to subscribe. An attempt is cheap for the
+// broker, and the cause of the failure may disappear at any time.
 const resubscribeWithin = 2 * time.Second
 
-// resubscribing is the backoff of subscriptions on a session that lives.
+// resubscribing derives the backoff for subscribing on a live session from the reconnect backoff.
 func resubscribing(b restart.Backoff) restart.Backoff {
 	most := time.Duration(float64(resubscribeWithin) / (1 + min(max(b.Jitter, 0), 1)))
 	if b.Max <= 0 || b.Max > most {
@@ -291,8 +291,7 @@ func resubscribing(b restart.Backoff) restart.Backoff {
 	return b
 }
 
-// resubscribe waits out the backoff after a subscription that was refused, or
-// ended.
+// resubscribe schedules another attempt after a subscription was refused or has ended.
 func (b *brokerActor) resubscribe(in *intake, kind liveKind, err error) {
 	if b.session == nil || isDone(b.session.Done()) {
 		b.offlineIntake(in, err)
@@ -304,12 +303,12 @@ func (b *brokerActor) resubscribe(in *intake, kind liveKind, err error) {
 	now := in.pool.transition(liveEvent{kind: kind, err: err, next: time.Now().Add(wait)})
 	level := slog.LevelError
 	if before.cause == now.cause {
-		level = slog.LevelDebug // it was said
+		level = slog.LevelDebug // the same error has been logged already
 	}
 	in.pool.log.Log(b.ctx, level, "not consuming", "queue", in.pool.Queue.Name, "err", err, "fault", string(now.fault), "retry_in", wait)
 }
 
-// offlineIntake says that an intake waits for a session, and why there is none.
+// offlineIntake records that an intake is waiting for a session, and why.
 func (b *brokerActor) offlineIntake(in *intake, err error) {
 	if in.pool.heldBy() == "" {
 		in.pool.transition(liveEvent{kind: liveOffline, err: err})
@@ -341,7 +340,7 @@ func (b *brokerActor) onConsumerEnded(m *consumerEnded) {
 	b.resubscribe(in, liveEnded, m.err)
 }
 
-// onRetired: the pump of a retired consumer has sent its last arrivals.
+// onRetired is called when the pump of a cancelled consumer has sent its last arrivals.
 func (b *brokerActor) onRetired(r *closingConsumer, c broker.Consumer) {
 	r.ended = true
 	if isDone(c.Done()) { // the pump has told the router of the loss
@@ -349,16 +348,16 @@ func (b *brokerActor) onRetired(r *closingConsumer, c broker.Consumer) {
 	} else {
 		b.own(r.watch)
 	}
-	r.pool.toRouter(&handBack{r.from, r.done})
+	r.pool.toRouter(&requeueWaiting{r.from, r.done})
 	r.done = nil // the router closes it
 	if in := b.intakes[r.pool]; in != nil && in.up && !r.pool.isDraining() {
 		b.reconcile(in)
 	}
 }
 
-// watch tells the router when a retired consumer has died, since its pump has ended. It also
-// does so when the broker actor ends and closes the consumer: a copy that the actor was asked
-// to publish gets no answer then, and its run would wait for ever.
+// watch notifies the router when a cancelled consumer dies, because its pump no longer can. That
+// includes the broker actor closing the consumer when it stops: a pending publish request then gets
+// no response, and its run would otherwise wait for ever.
 func (r *closingConsumer) watch() {
 	<-r.from.consumer.Done()
 	r.pool.toRouter(&consumerLost{r.from})

@@ -16,7 +16,7 @@ import (
 
 func TestJudgeOfLostWorkers(t *testing.T) {
 	p := &pool{Pool: Pool{Retry: Retry{MaxAttempts: 2}, Process: &process.Options{MaxLost: 2}}}
-	p.latest.Store(p.Process)
+	p.processOptions.Store(p.Process)
 	died := &process.LostError{Why: process.WhyExit}
 	late := &process.LostError{Why: process.WhyTimeout}
 	beside := &process.LostError{Why: process.WhyExit, Company: 3}
@@ -54,7 +54,7 @@ func TestJudgeOfLostWorkers(t *testing.T) {
 // for a death only if nothing else ran in that worker.
 func TestADeathInCompanyConvictsNobody(t *testing.T) {
 	p := &pool{Pool: Pool{Mode: Process, Retry: Retry{MaxAttempts: 2}, Process: &process.Options{MaxLost: 1, Concurrency: 8}}}
-	p.latest.Store(p.Process)
+	p.processOptions.Store(p.Process)
 	for _, c := range []struct {
 		name    string
 		company int
@@ -78,7 +78,7 @@ func TestADeathInCompanyConvictsNobody(t *testing.T) {
 func words(v verdict) string {
 	action := map[action]string{ackIt: "ack", requeueIt: "requeue", retryIt: "retry", deadLetterIt: "dead " + v.reason, reassignIt: "again"}[v.action]
 	s := fmt.Sprintf("%s attempt %d lost %d", action, v.attempt, v.deaths)
-	if v.autopsy != "" {
+	if v.crashReport != "" {
 		s += " autopsy"
 	}
 	if v.uncounted {
@@ -94,7 +94,7 @@ func words(v verdict) string {
 func TestALostWorkerIsNoAttempt(t *testing.T) {
 	p := &pool{Pool: Pool{Queue: broker.Queue{Name: "q"}}}
 	d := &broker.Delivery{Properties: broker.Properties{Headers: map[string]any{headerAttempt: int64(3)}}}
-	c := nextAttempt(d, p, &verdict{attempt: 3, deaths: 2, uncounted: true, autopsy: "died", err: errors.New("x")}, time.Now())
+	c := nextAttempt(d, p, &verdict{attempt: 3, deaths: 2, uncounted: true, crashReport: "died", err: errors.New("x")}, time.Now())
 	if c.Headers[headerAttempt] != int64(3) || c.Headers[headerLost] != int64(2) || c.Headers[headerAutopsy] != "died" {
 		t.Errorf("headers %v", c.Headers)
 	}
@@ -109,7 +109,7 @@ func TestAutopsyFits(t *testing.T) {
 	}
 	for _, err := range []error{nil, errors.New("short"), e.Err} {
 		e.Err = err
-		s := autopsy(e)
+		s := crashReport(e)
 		if len(s) > maxAutopsyHeader || !utf8.ValidString(s) || !strings.HasPrefix(s, "the worker was lost (exit)") || !strings.Contains(s, "line 499") {
 			t.Errorf("%d bytes: %.60q ... %q", len(s), s, s[max(0, len(s)-60):])
 		}
@@ -120,7 +120,7 @@ func TestAutopsyFits(t *testing.T) {
 // death and after a time limit, to note the failure. If it dies of that, too, it is over.
 func TestWorkersHearOfDeaths(t *testing.T) {
 	p := &pool{Pool: Pool{Mode: Process, Retry: Retry{MaxAttempts: 1}, Process: &process.Options{MaxLost: 2}}}
-	p.latest.Store(p.Process)
+	p.processOptions.Store(p.Process)
 	for _, c := range []struct {
 		why    string
 		deaths int

@@ -12,9 +12,9 @@ import (
 	"github.com/magne-actors/magne-actors/task"
 )
 
-// Key says what in a message tells whose task it is: "task" is the name of the task,
-// "header:NAME" a header, "kwarg:NAME" a named argument and "arg:N" a positional one, counted
-// from 0. Messages that lack it count as of one key.
+// Key selects the value by which fair queuing and throttles group messages, such as a tenant id.
+// "task" is the name of the task, "header:NAME" a header, "kwarg:NAME" a named argument and "arg:N" a
+// positional one, counted from 0. All messages without the value share one key.
 type Key string
 
 func (k Key) valid() bool {
@@ -123,7 +123,8 @@ func positionalArguments(m *task.Message) (all []json.RawMessage) {
 	return all
 }
 
-// peek decodes a delivery, or returns nil. What is wrong with it, a worker will find again.
+// peek decodes a delivery, or returns nil. It ignores errors, because the worker decodes the message
+// again and reports them.
 func peek(p *pool, d *broker.Delivery) *task.Message {
 	defer func() { _ = recover() }()
 	if len(d.Body) > p.MaxBody {
@@ -133,7 +134,8 @@ func peek(p *pool, d *broker.Delivery) *task.Message {
 	return m
 }
 
-// unquoted makes one key of 17 and "17", and of the ways to escape a text.
+// unquoted returns a JSON value as text, so that 17 and "17", and differently escaped strings, give
+// the same key.
 func unquoted(value json.RawMessage) string {
 	var text string
 	if json.Unmarshal(value, &text) != nil {

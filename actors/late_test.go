@@ -14,8 +14,8 @@ func TestAbandonedTasksKeepSlots(t *testing.T) {
 	d := newDispatcher(p, newLedger())
 	check := func(stuck int) {
 		t.Helper()
-		if row.stuck != stuck || d.balance.Depth(0) != stuck || row.assigned.Load() != int64(stuck) {
-			t.Errorf("%d slots are kept, %d taken, %d assigned, want %d", row.stuck, d.balance.Depth(0), row.assigned.Load(), stuck)
+		if row.stuck != stuck || d.mailboxes.Depth(0) != stuck || row.mailboxFill.Load() != int64(stuck) {
+			t.Errorf("%d slots are kept, %d taken, %d assigned, want %d", row.stuck, d.mailboxes.Depth(0), row.mailboxFill.Load(), stuck)
 		}
 	}
 	check(1)

@@ -7,40 +7,40 @@ import (
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
-// Types of the events that the runtime adds to those of the supervisors. Those of
-// the connection have the id "broker", the others that of a router.
+// Event types that the runtime adds to those of the supervisors. Connection events have the id
+// "broker", and the others have the id of a router.
 const (
-	EventConnected      supervisor.EventType = "connected"       // to the broker
-	EventConnectionLost supervisor.EventType = "connection_lost" // or it could not be made; one of the next four may come before
+	EventConnected      supervisor.EventType = "connected"       // a connection to the broker was opened
+	EventConnectionLost supervisor.EventType = "connection_lost" // lost, or could not be opened; one of the next four events may precede it
 	EventUnreachable                         = supervisor.EventType(broker.FaultUnreachable)
 	EventBlackholed                          = supervisor.EventType(broker.FaultSilent)
 	EventAuthFailed                          = supervisor.EventType(broker.FaultDenied)
 	EventVhostGone                           = supervisor.EventType(broker.FaultVhost)
-	EventBlocked        supervisor.EventType = "blocked" // the broker takes no publications; Error is its reason
+	EventBlocked        supervisor.EventType = "blocked" // the broker blocks publishers; Error is its reason
 	EventUnblocked      supervisor.EventType = "unblocked"
 
 	EventConsuming     supervisor.EventType = "consuming"
-	EventNotConsuming  supervisor.EventType = "not_consuming" // Error says why; one of the next six may come before
+	EventNotConsuming  supervisor.EventType = "not_consuming" // Error says why; one of the next six events may precede it
 	EventCancelled                          = supervisor.EventType(broker.FaultCancelled)
 	EventAckTimeout                         = supervisor.EventType(broker.FaultAckTimeout)
 	EventUnknownTag                         = supervisor.EventType(broker.FaultUnknownTag)
 	EventTopology                           = supervisor.EventType(broker.FaultTopology)
 	EventForbidden                          = supervisor.EventType(broker.FaultForbidden)
 	EventChannelClosed                      = supervisor.EventType(broker.FaultChannelClosed)
-	EventSuspended     supervisor.EventType = "suspended" // by an operator, or because the pool is parked
+	EventSuspended     supervisor.EventType = "suspended" // paused by an operator, or parked
 	EventDraining      supervisor.EventType = "draining"
 	EventLimited       supervisor.EventType = "limited"  // the watermarks were changed
-	EventStarved       supervisor.EventType = "starved"  // messages wait, there is room, and none comes
-	EventFlowing       supervisor.EventType = "flowing"  // that is over
-	EventTaskOld       supervisor.EventType = "task_old" // unsettled for half of the ack timeout
-	EventIsolated      supervisor.EventType = "isolated" // a consumer is kept apart because of such tasks
+	EventStarved       supervisor.EventType = "starved"  // the consumer receives nothing, although messages wait and the pool has room
+	EventFlowing       supervisor.EventType = "flowing"  // a starved consumer receives messages again
+	EventTaskOld       supervisor.EventType = "task_old" // a delivery has been unsettled for half of the ack timeout
+	EventIsolated      supervisor.EventType = "isolated" // a consumer with such deliveries was replaced by a new one
 
-	EventQuarantined supervisor.EventType = "quarantined" // a suspect runs, alone: see Pool.Quarantine
-	EventCleared     supervisor.EventType = "cleared"     // it has succeeded
-	EventConvicted   supervisor.EventType = "convicted"   // its worker has died under it and nothing else; it is a dead letter
+	EventQuarantined supervisor.EventType = "quarantined" // a task that is suspected of causing a crash runs alone; see Pool.Quarantine
+	EventCleared     supervisor.EventType = "cleared"     // the suspect succeeded
+	EventConvicted   supervisor.EventType = "convicted"   // the suspect caused a crash while it ran alone, and is now a dead letter
 )
 
-// eventOf is the event that a new word of an intake is.
+// eventOf returns the event type for a router node that has entered the given state.
 func eventOf(word string) supervisor.EventType {
 	switch word {
 	case LiveConsuming:
@@ -53,8 +53,9 @@ func eventOf(word string) supervisor.EventType {
 	return EventNotConsuming
 }
 
-// transition carries a step of the consumer's state out. Only the broker actor calls it.
-func (p *pool) transition(e liveEvent) live {
+// transition applies e to the consumer's state and emits the resulting events. Only the broker actor
+// calls it.
+func (p *pool) transition(e liveEvent) consumerState {
 	now := time.Now()
 	next, types := p.live.Load().step(e, now)
 	p.live.Store(&next)
@@ -63,27 +64,27 @@ func (p *pool) transition(e liveEvent) live {
 		if !next.next.IsZero() {
 			event.Delay = next.next.Sub(now)
 		}
-		p.tell(event)
+		p.emit(event)
 	}
 	return next
 }
 
-// tell reports an event of the pool's intake.
-func (p *pool) tell(e supervisor.Event) {
+// emit reports an event under the id of the pool's router.
+func (p *pool) emit(e supervisor.Event) {
 	if p.notify != nil {
 		e.ID, e.Time = "router:"+p.Name, time.Now()
 		p.notify(e)
 	}
 }
 
-// probe is what the broker has said of a pool's queue.
+// probe is the result of polling the broker about a pool's queue.
 type probe struct {
 	at      time.Time
 	answer  string
 	starved bool
 }
 
-// liveness is the state of the consumer with its evidence.
+// liveness returns the detailed state of the pool's consumer.
 func (p *pool) liveness() Liveness {
 	var (
 		l       = p.live.Load()
@@ -98,7 +99,7 @@ func (p *pool) liveness() Liveness {
 	if p.status != nil {
 		blocked, since = p.status.blocked()
 	}
-	c := l.shown(blocked, since, paused, at)
+	c := l.liveness(blocked, since, paused, at)
 	if ns := p.arrived.Load(); ns != 0 {
 		c.LastDelivery = time.Unix(0, ns)
 	}
@@ -121,7 +122,7 @@ func (p *pool) inspectIntake(n *supervisor.Node, paused bool, at time.Time) {
 		return
 	}
 	l := p.live.Load()
-	n.State, n.Since = l.word(), &l.since
+	n.State, n.Since = l.nodeState(), &l.since
 	if problem := p.problem.Load(); problem != nil {
 		n.LastError = *problem
 	}
@@ -143,18 +144,18 @@ func (p *pool) inspectIntake(n *supervisor.Node, paused bool, at time.Time) {
 	}
 }
 
-// Judged tells why an instance is not ready because of a pool, "" if it is, for all who look
-// at the tree. It does not block; of a pool that there is not it does nothing.
+// Judged records the result of a readiness check for a pool, so that the tree shows it. unready is
+// the reason why the pool is not ready, or "" if it is. Judged does not block, and ignores an unknown
+// pool.
 func (s *System) Judged(pool, unready string) {
 	if p, err := s.pools.find(pool); err == nil {
 		p.unready.Store(&unready)
 	}
 }
 
-// Probed tells what the broker has said of a pool's queue, and whether that means
-// that the pool gets nothing although it should. Where that changes it is an event.
-// A consumer that starves is given up, and another one subscribed, once in 30 s.
-// It does not block; of a pool that there is not it does nothing.
+// Probed records the result of polling the broker about a pool's queue. starved means that the pool
+// receives nothing although it should. A change of starved emits an event, and a starved consumer is
+// replaced, with a backoff of up to 30 s. Probed does not block, and ignores an unknown pool.
 func (s *System) Probed(pool string, at time.Time, answer string, starved bool) {
 	p, err := s.pools.find(pool)
 	if err != nil {
@@ -167,9 +168,9 @@ func (s *System) Probed(pool string, at time.Time, answer string, starved bool) 
 	switch was := old != nil && old.starved; {
 	case starved && !was:
 		p.log.Error("starved: "+answer, "queue", p.Queue.Name) //nolint:sloglint // the finding is the message
-		p.tell(supervisor.Event{Type: EventStarved, Error: answer})
+		p.emit(supervisor.Event{Type: EventStarved, Error: answer})
 	case was && !starved:
 		p.log.Info("flowing again", "queue", p.Queue.Name)
-		p.tell(supervisor.Event{Type: EventFlowing})
+		p.emit(supervisor.Event{Type: EventFlowing})
 	}
 }

@@ -7,23 +7,23 @@ import (
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
-// Liveness is the state of a pool's consumer and its evidence.
+// Liveness is the detailed state of a pool's consumer.
 type Liveness = supervisor.Consumer
 
-// The states of a consumer, as Liveness.State has them.
+// The values of Liveness.State.
 const (
 	LiveConnecting    = "connecting"     // no session with the broker, or no answer to basic.consume yet
 	LiveConsuming     = "consuming"      // the broker has confirmed the consumer
-	LivePaused        = "paused"         // consuming, with as much in flight as the watermark allows
-	LiveSuspended     = "suspended"      // by an operator, or because the pool is parked
-	LiveBlocked       = "blocked"        // consuming, but the broker takes no publications: retries and dead letters wait
-	LiveCancelled     = "cancelled"      // by the broker: basic.cancel
-	LiveChannelClosed = "channel_closed" // by the broker: Code says what for
+	LivePaused        = "paused"         // consuming, but the high watermark has been reached
+	LiveSuspended     = "suspended"      // paused by an operator, or parked
+	LiveBlocked       = "blocked"        // consuming, but the broker blocks publishers, so retries and dead letters wait
+	LiveCancelled     = "cancelled"      // the broker has sent basic.cancel
+	LiveChannelClosed = "channel_closed" // the broker has closed the channel; Code says why
 	LiveFailed        = "failed"         // the broker refuses the queue or the subscription
 	LiveDraining      = "draining"
 )
 
-// LiveStates are all of them.
+// LiveStates returns all values of Liveness.State.
 func LiveStates() []string {
 	return []string{
 		LiveConnecting, LiveConsuming, LivePaused, LiveSuspended, LiveBlocked,
@@ -31,44 +31,43 @@ func LiveStates() []string {
 	}
 }
 
-// live is what the broker actor knows of a consumer. It is a value: each step makes
-// a new one, which an inspection may read.
-type live struct {
-	state string    // one of the Live words; those that an inspection derives are not in it
-	since time.Time // of state
-	tag   string    // of the consumer
+// consumerState is what the broker actor knows about a consumer. Each transition creates a new value,
+// so inspections can read it safely.
+type consumerState struct {
+	state string    // a Live constant, but never LivePaused or LiveBlocked, which liveness derives
+	since time.Time // when state was entered
+	tag   string    // consumer tag
 	cause string    // why it is not consuming
 	fault broker.Fault
-	code  int       // the broker's reply, 0: none
-	next  time.Time // of the next attempt; zero: none is planned
-	tries int       // attempts that failed since it was consuming
+	code  int       // the broker's reply code, or 0
+	next  time.Time // time of the next attempt; zero if none is planned
+	tries int       // failed attempts since it was last consuming
 }
 
-// liveKind is what happens to a consumer.
+// liveKind is a kind of event in the life of a consumer.
 type liveKind uint8
 
 const (
 	liveOffline    liveKind = iota // there is no session, or it has ended
 	liveTrying                     // the broker is being asked for a consumer
-	liveSubscribed                 // it has confirmed one
-	liveRefused                    // it has refused one, or has not answered
-	liveEnded                      // it, or something, has ended the consumer
-	liveRetired                    // we end it for another one, or none is wanted before a worker is up
-	liveHeld                       // none is wanted, as long as somebody holds the pool
-	liveDrained                    // none will be wanted any more
+	liveSubscribed                 // the broker has confirmed the consumer
+	liveRefused                    // the broker has refused the consumer, or has not responded
+	liveEnded                      // the consumer has ended unexpectedly
+	liveRetired                    // the consumer is being replaced, or no worker is up yet
+	liveHeld                       // the pool is paused or parked
+	liveDrained                    // the pool is shutting down
 )
 
-// liveEvent is something that happens, with what is known about it.
+// liveEvent is an input of the consumer's state machine.
 type liveEvent struct {
 	kind liveKind
-	tag  string    // of liveSubscribed
-	err  error     // of liveOffline, liveRefused and liveEnded
-	next time.Time // of the attempt after a failure
+	tag  string    // consumer tag, for liveSubscribed
+	err  error     // cause, for liveOffline, liveRefused and liveEnded
+	next time.Time // time of the next attempt after a failure
 }
 
-// step is the state after an event, and the types of the events that it is for
-// others. Draining is the end: nothing leads out of it.
-func (l live) step(e liveEvent, now time.Time) (live, []supervisor.EventType) {
+// step returns the state after e, and the types of the events to emit. LiveDraining is final.
+func (l consumerState) step(e liveEvent, now time.Time) (consumerState, []supervisor.EventType) {
 	if l.state == LiveDraining {
 		return l, nil
 	}
@@ -76,29 +75,29 @@ func (l live) step(e liveEvent, now time.Time) (live, []supervisor.EventType) {
 	if n.state != l.state {
 		n.since = now
 	}
-	return n, l.told(n, e)
+	return n, l.events(n, e)
 }
 
-// after is the state that follows, with the time of the old one.
-func (l live) after(e liveEvent) live {
+// after returns the state that follows e. It leaves since unchanged.
+func (l consumerState) after(e liveEvent) consumerState {
 	switch e.kind {
 	case liveTrying:
 		l.next = time.Time{}
 		if l.state == LiveSuspended || l.state == LiveConsuming {
-			return live{state: LiveConnecting, since: l.since}
+			return consumerState{state: LiveConnecting, since: l.since}
 		}
-		return l // why it was not consuming stays true until it is
+		return l // keep showing the last failure until the consumer works
 	case liveSubscribed:
-		return live{state: LiveConsuming, since: l.since, tag: e.tag}
+		return consumerState{state: LiveConsuming, since: l.since, tag: e.tag}
 	case liveRetired:
-		return live{state: LiveConnecting, since: l.since}
+		return consumerState{state: LiveConnecting, since: l.since}
 	case liveHeld:
-		return live{state: LiveSuspended, since: l.since}
+		return consumerState{state: LiveSuspended, since: l.since}
 	case liveDrained:
-		return live{state: LiveDraining, since: l.since, tag: l.tag}
+		return consumerState{state: LiveDraining, since: l.since, tag: l.tag}
 	case liveOffline, liveRefused, liveEnded:
 	}
-	n := live{state: LiveConnecting, since: l.since, fault: broker.FaultOf(e.err), code: broker.ErrorCode(e.err), next: e.next, tries: l.tries}
+	n := consumerState{state: LiveConnecting, since: l.since, fault: broker.FaultOf(e.err), code: broker.ErrorCode(e.err), next: e.next, tries: l.tries}
 	if e.err != nil {
 		n.cause = e.err.Error()
 		n.tries++
@@ -115,26 +114,26 @@ func (l live) after(e liveEvent) live {
 	return n
 }
 
-// told is what others hear of a step: a fault first, by its own name, and then what
-// it means for the intake.
-func (l live) told(n live, e liveEvent) []supervisor.EventType {
+// events returns the event types for a transition from l to n: first the specific fault, then the new
+// state.
+func (l consumerState) events(n consumerState, e liveEvent) []supervisor.EventType {
 	if l.state == "" {
-		return nil // its beginning is no news
+		return nil // the initial state is not reported
 	}
 	var types []supervisor.EventType
 	fault := e.kind == liveRefused || e.kind == liveEnded
 	if fault && n.fault != broker.FaultNone && n.fault != broker.FaultLost && (n.fault != l.fault || n.state != l.state || e.kind == liveEnded) {
 		types = append(types, supervisor.EventType(n.fault))
 	}
-	if l.word() != n.word() || l.cause != n.cause {
-		types = append(types, eventOf(n.word()))
+	if l.nodeState() != n.nodeState() || l.cause != n.cause {
+		types = append(types, eventOf(n.nodeState()))
 	}
 	return types
 }
 
-// word is the state of the router's node, which has fewer: a consumer that the
-// broker has ended is being replaced.
-func (l live) word() string {
+// nodeState returns the state that the router's node shows. A consumer that the broker has ended is
+// shown as connecting, because it is being replaced.
+func (l consumerState) nodeState() string {
 	switch l.state {
 	case LiveCancelled, LiveChannelClosed:
 		return LiveConnecting
@@ -142,10 +141,10 @@ func (l live) word() string {
 	return l.state
 }
 
-// shown is what an inspection sees of l: paused and blocked are consuming, seen
-// more closely. The broker's block matters more: the watermark does not fall when
+// liveness returns l as inspections show it, with consuming refined to blocked or paused. Blocked
+// takes precedence, because it can be the cause of the pause: deliveries stay in flight while their
 // retries and dead letters cannot be published.
-func (l live) shown(blocked string, since time.Time, paused bool, at time.Time) Liveness {
+func (l consumerState) liveness(blocked string, since time.Time, paused bool, at time.Time) Liveness {
 	c := Liveness{
 		State: l.state, Since: l.since, Tag: l.tag, Cause: l.cause,
 		Fault: string(l.fault), Code: l.code, NextTry: l.next, Tries: l.tries,

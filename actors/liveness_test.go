@@ -47,7 +47,7 @@ func TestLiveness(t *testing.T) {
 	datadriven.RunTest(t, "testdata/liveness.txt", func(t *testing.T, d *datadriven.TestData) string {
 		t.Helper()
 		start := time.Date(2026, 1, 2, 3, 4, 0, 0, time.UTC)
-		l, out := live{state: LiveConnecting, since: start}, &strings.Builder{}
+		l, out := consumerState{state: LiveConnecting, since: start}, &strings.Builder{}
 		for i, line := range strings.Split(strings.TrimSpace(d.Input), "\n") {
 			now := start.Add(time.Duration(i+1) * time.Second)
 			words := strings.Fields(line)
@@ -78,8 +78,8 @@ func TestLiveness(t *testing.T) {
 	})
 }
 
-func picture(l live, start time.Time) string {
-	s := fmt.Sprintf("%s since %v, shown as %s", l.state, l.since.Sub(start), l.word())
+func picture(l consumerState, start time.Time) string {
+	s := fmt.Sprintf("%s since %v, shown as %s", l.state, l.since.Sub(start), l.nodeState())
 	if l.tag != "" {
 		s += ", tag " + l.tag
 	}
@@ -102,7 +102,7 @@ func TestLivenessHolds(t *testing.T) {
 	slices.Sort(names)
 	rapid.Check(t, func(t *rapid.T) {
 		now := time.Unix(0, 0)
-		l := live{state: LiveConnecting, since: now}
+		l := consumerState{state: LiveConnecting, since: now}
 		for range rapid.IntRange(1, 30).Draw(t, "events") {
 			now = now.Add(time.Second)
 			e := liveEvent{kind: rapid.SampledFrom(kinds).Draw(t, "kind")}
@@ -120,8 +120,8 @@ func TestLivenessHolds(t *testing.T) {
 				t.Errorf("consuming without the broker's answer: %+v", e)
 			case (n.state != l.state) != n.since.Equal(now) && n != l:
 				t.Errorf("from %+v to %+v: the time is not that of the change", l, n)
-			case n.word() != l.word() && !slices.Contains(types, eventOf(n.word())):
-				t.Errorf("from %s to %s: events %v", l.word(), n.word(), types)
+			case n.nodeState() != l.nodeState() && !slices.Contains(types, eventOf(n.nodeState())):
+				t.Errorf("from %s to %s: events %v", l.nodeState(), n.nodeState(), types)
 			case l.state == LiveConsuming && n.state != LiveConsuming && len(types) == 0:
 				t.Errorf("from %s to %s without an event", l.state, n.state)
 			case (n.state == LiveFailed || n.state == LiveCancelled || n.state == LiveChannelClosed) && n.cause == "":
@@ -134,9 +134,9 @@ func TestLivenessHolds(t *testing.T) {
 
 func TestLivenessShown(t *testing.T) {
 	at := func(s int64) time.Time { return time.Unix(s, 0) }
-	works := live{state: LiveConsuming, since: at(10)}
+	works := consumerState{state: LiveConsuming, since: at(10)}
 	for name, c := range map[string]struct {
-		live         live
+		live         consumerState
 		blocked      time.Time
 		paused       bool
 		state, cause string
@@ -147,10 +147,10 @@ func TestLivenessShown(t *testing.T) {
 		"blocked":                {works, at(30), false, LiveBlocked, "memory", at(30)},
 		"blocked before it":      {works, at(5), false, LiveBlocked, "memory", at(10)},
 		"blocked counts more":    {works, at(30), true, LiveBlocked, "memory", at(30)},
-		"a failure counts most":  {live{state: LiveFailed, since: at(10), cause: "404"}, at(30), true, LiveFailed, "404", at(10)},
-		"a suspension, likewise": {live{state: LiveSuspended, since: at(10)}, at(30), true, LiveSuspended, "", at(10)},
+		"a failure counts most":  {consumerState{state: LiveFailed, since: at(10), cause: "404"}, at(30), true, LiveFailed, "404", at(10)},
+		"a suspension, likewise": {consumerState{state: LiveSuspended, since: at(10)}, at(30), true, LiveSuspended, "", at(10)},
 	} {
-		got := c.live.shown("memory", c.blocked, c.paused, at(20))
+		got := c.live.liveness("memory", c.blocked, c.paused, at(20))
 		if got.State != c.state || got.Cause != c.cause || !got.Since.Equal(c.since) {
 			t.Errorf("%s: got %s %q since %v, want %s %q since %v", name, got.State, got.Cause, got.Since.Unix(), c.state, c.cause, c.since.Unix())
 		}

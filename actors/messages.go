@@ -8,18 +8,18 @@ import (
 	"github.com/magne-actors/magne-actors/broker"
 )
 
-// assign is a run on its way to a worker, finished one on its way back.
-// Being the run itself they cost no allocation.
+// assign sends a run to a worker, and finished sends it back to the router. They are conversions of
+// the run's pointer, so sending them allocates nothing.
 type (
 	assign   run
 	finished run
-	// settleEarly is of a task that still runs; see task.Settle.
+	// settleEarly asks the router to ack the message of a running task; see task.Settle.
 	settleEarly run
 )
 
 // Messages to the router.
 type (
-	// arrivals are new runs from the pump, counted in the watermark.
+	// arrivals carries new runs from the pump, which has already counted them against the watermark.
 	arrivals struct{ runs []*run }
 
 	workerUp struct {
@@ -27,65 +27,67 @@ type (
 		start  int64
 		pid    *actor.PID
 	}
-	// workerDown ends a generation of a worker: what it had not started goes to
-	// others.
+	// workerDown says that an incarnation of a worker has ended. Its waiting runs move to other
+	// workers.
 	workerDown struct {
 		worker int
 		start  int64
 	}
 
-	// workerAble says that the capacity of a slot has changed, and whether it takes tasks.
-	workerAble struct {
+	// capacityChanged says that the capacity of a worker process has changed, and whether the process
+	// accepts tasks.
+	capacityChanged struct {
 		worker int
 		pid    *actor.PID
 		able   bool
 	}
 
-	// handBack follows the last arrivals of a consumer that was cancelled, which is closed
-	// when its deliveries are settled. from is nil if there was none. The router closes
-	// done, if it is not nil.
-	handBack struct {
+	// requeueWaiting follows the last arrivals of a cancelled consumer, which is closed once its
+	// deliveries are settled. from is nil if the pool had no consumer. The router closes done unless
+	// it is nil.
+	requeueWaiting struct {
 		from *subscription
 		done chan<- struct{}
 	}
 
-	// lookAtPace has the router see whether the pool has become slow.
-	lookAtPace struct{}
+	// speedCheckDue tells the router to check whether the pool has become slow.
+	speedCheckDue struct{}
 
 	// burstOver ends a router whose queue is empty; see Options.Burst.
 	burstOver struct{}
 
-	// consumerLost comes after the last arrivals of a consumer that died: what
-	// it delivered belongs to somebody else now.
+	// consumerLost follows the last arrivals of a consumer that has died. The broker redelivers its
+	// unsettled messages.
 	consumerLost struct{ from *subscription }
 
-	// publishDue ends the wait before a copy is published, published is the outcome.
+	// publishDue ends the delay before a run's message is published. published reports the result.
 	publishDue struct{ run *run }
 	published  struct {
 		run     *run
 		err     error
-		errs    []error         // of each publication, unless err is nil
-		release func(keep bool) // not nil: the copy is in the spool and held back there
+		errs    []error         // one entry for each publication, unless err is nil
+		release func(keep bool) // if not nil, the spool holds the message until this is called
 	}
 
-	// sweep looks for tasks that have outlived their timeout.
+	// sweep tells the router to look for tasks that have outlived their timeout.
 	sweep struct{}
 
-	// drain hands back what has not started and lets the rest finish;
+	// drain starts a graceful shutdown: waiting runs are requeued and running ones may finish.
 	// intakeClosed says that no more arrivals will come.
 	drain        struct{}
 	intakeClosed struct{}
-	// cancelTasks cancels what still runs; handBackAll hands back what runs even then.
+	// cancelTasks cancels the running tasks. requeueAll requeues those that have not returned after
+	// the grace period.
 	cancelTasks struct {
 		cause error
 		grace time.Duration
 	}
-	handBackAll struct{}
-	// stopNow ends the wait of a router that is stopped by its supervisor.
+	requeueAll struct{}
+	// stopNow tells a stopping router to stop waiting for publisher confirms.
 	stopNow struct{}
 )
 
-// abandon tells a worker that the run's goroutine or thread is lost to it.
+// abandon tells a worker that a stuck task occupies its goroutine or thread.
 type abandon struct{ run *run }
 
 // Messages to the broker actor.
@@ -104,7 +106,7 @@ type (
 		err   error
 	}
 
-	// sessionBlocked says that the broker takes no publications, or does again.
+	// sessionBlocked says that the broker has started or stopped blocking publishers.
 	sessionBlocked struct {
 		epoch   int
 		blocked bool
@@ -134,40 +136,39 @@ type (
 		err      error
 	}
 
-	// intakeChanged asks to look again whether and how the pool shall be consumed.
-	// done is closed when what is not wanted any more has been handed back.
+	// intakeChanged asks the broker actor to apply the pool's current settings to its consumer. done
+	// is closed when any unwanted deliveries have been requeued.
 	intakeChanged struct {
 		pool *pool
 		done chan<- struct{}
 	}
-	// consumerIdle says that a retired consumer's last delivery is settled.
+	// consumerIdle says that the last delivery of a cancelled consumer is settled.
 	consumerIdle struct{ consumer broker.Consumer }
-	// drainPool ends the intake of one pool as drain does those of all; forgetPool follows when
-	// it has ended.
+	// drainPool is like drain for a single pool. forgetPool follows when that pool has stopped.
 	drainPool  struct{ pool *pool }
 	forgetPool struct{ pool *pool }
 
 	publish struct {
-		pool     *pool
-		run      *run
-		consumer broker.Consumer // that the delivery is settled on afterwards; nil: it was before
-		what     []*broker.Publication
-		pave     bool // the way of those that are delayed is to be declared
-		reply    bool // what is the reply to a call
-		asked    time.Time
+		pool          *pool
+		run           *run
+		consumer      broker.Consumer // consumer of the original delivery; nil if that was acked early
+		what          []*broker.Publication
+		declareDelays bool // declare the delay queues for the jobs that have a delay
+		reply         bool // the message is the reply to a call
+		asked         time.Time
 	}
 	// starving says that a consumer gets nothing although messages wait.
 	starving struct {
 		pool   *pool
 		answer string
 	}
-	// redeclare says that a copy reached no queue: somebody has deleted it. gone says
-	// that it is the one that the pool consumes.
+	// redeclare says that a message was unroutable, so its queue must have been deleted. gone means
+	// that it was the queue that the pool consumes.
 	redeclare struct {
 		pool *pool
 		gone bool
 	}
-	// redeclared says that the queue of a consumer was gone and is there again.
+	// redeclared says that the deleted queue of a consumer has been declared again.
 	redeclared struct {
 		pool     *pool
 		consumer broker.Consumer

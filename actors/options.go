@@ -17,59 +17,57 @@ type Options struct {
 	Dialer broker.Dialer
 	Pools  []Pool
 
-	// Shutdown is how long running tasks may go on after Run was told to stop;
-	// 30 s by default.
+	// Shutdown is how long running tasks may continue during a graceful shutdown; 30 s by default.
 	Shutdown time.Duration
 
 	// Root is the specification of the root supervisor; by default
 	// rest_for_one with 3 restarts in 60 s.
 	Root *supervisor.Spec
 
-	// PoolsSupervisor is the specification of the supervisor above all pools,
-	// which a pool that gives up and does not park counts against; by default
-	// one_for_one with 3 restarts in 60 s. When it gives up the root does, too,
-	// whatever restarts Root has left.
+	// PoolsSupervisor configures the supervisor of all pools; by default one_for_one with 3 restarts
+	// in 60 s. A pool that exceeds its restart limit and is not parked counts as one failure here.
+	// When this supervisor gives up, so does the root, however many restarts Root has left.
 	PoolsSupervisor *supervisor.Spec
 
-	// Reconnect is the backoff between attempts to reach the broker; by default
-	// 100 ms doubling to 30 s with jitter 0.5, reset after 10 s up. A lost
-	// connection never counts as a crash.
+	// Reconnect is the backoff between attempts to reach the broker. By default it doubles from 100
+	// ms to 30 s with jitter 0.5, and is reset once a connection has lasted 2 s. A lost connection
+	// never counts as a crash.
 	Reconnect supervisor.Backoff
 
-	// AckTimeout is the broker's limit for the time from a delivery to its
-	// settlement (RabbitMQ: consumer_timeout); by default DefaultAckTimeout, and none
-	// if it is negative. A delivery that is unsettled for half of it is warned about,
-	// and its consumer is kept apart: see docs/liveness.md.
+	// AckTimeout is the broker's time limit for settling a delivery (consumer_timeout in RabbitMQ).
+	// The default is DefaultAckTimeout, and a negative value means no limit. When a delivery has been
+	// unsettled for half of the limit, the pool logs a warning and moves new deliveries to a new
+	// consumer; see docs/liveness.md.
 	AckTimeout time.Duration
 
-	// Burst, if not nil, has Run end with nil when all queues are empty and nothing
-	// is in flight; or when the other pools are done and one has given up, with a
-	// *supervisor.ExhaustedError that says why. A pool that is parked is waited for,
-	// and so are retries, which do not wait on the broker then; those of a policy with
-	// DelayDurable do, and are left there.
-	// It tells how many messages of a queue are ready; it may block until its
-	// context ends.
+	// Burst, if not nil, turns on burst mode: Run returns nil when all queues are empty and nothing
+	// is in flight. If a pool has given up, Run returns a *supervisor.ExhaustedError once the other
+	// pools are done. Run waits for a parked pool. It also waits for retries, which stay in this
+	// process; only those with DelayDurable go to the broker, and are left there.
+	//
+	// The function returns how many messages of a queue are ready. It may block until its context
+	// ends.
 	Burst func(ctx context.Context, queue string) (ready int, err error)
 
-	// Host starts the processes of the modes Process and Oneshot; by default the
-	// System makes one and closes it at the end of Run.
+	// Host starts the processes of the modes Process and Oneshot. By default the System creates one
+	// and closes it when Run returns.
 	Host *process.Host
-	// HostOptions are those of the Host that the System makes.
+	// HostOptions configure the Host that the System creates.
 	HostOptions process.HostOptions
 
-	// Spool, if not nil, takes the copies of failed tasks (retries, dead letters)
-	// that the broker does not take: their deliveries are acked when the copies are
-	// durable there, and the copies are published when the broker takes messages
-	// again. At least once: a delivery whose ack is lost is delivered again beside
-	// its copy. Close it after Run has returned.
+	// Spool, if not nil, stores the retries and dead letters that the broker does not accept. The
+	// original delivery is acked once the spool has stored the new message durably, and the spool
+	// publishes it when the broker accepts messages again. If that ack is lost, the broker redelivers
+	// the original as well. Close the Spool after Run has returned.
 	Spool broker.Spool
 
-	// Schedules are sent by one of all Systems that share the virtual host. One without a Queue
-	// goes to the pool that has its task.
+	// Schedules are periodic jobs. Of all Systems that share the virtual host, one sends them. A
+	// schedule without a Queue goes to the pool that has its task.
 	Schedules []task.Schedule
 	Fleet     FleetOptions
 
-	// Throttles hold over all Systems that share the virtual host, for the pools that name them.
+	// Throttles are rate and concurrency limits that apply across all Systems that share the virtual
+	// host. A pool selects one by name.
 	Throttles map[string]Throttle
 
 	// Services are started last and stopped first, each as a child of the root.
@@ -88,8 +86,7 @@ type Service struct {
 	// Run blocks until ctx ends. Returning earlier is a failure, and the service
 	// is restarted.
 	Run func(ctx context.Context) error
-	// Inspect adds to the service's node what only it knows, as [supervisor.Child] has
-	// it. nil: nothing.
+	// Inspect, if not nil, adds details to the service's node; see [supervisor.Child].
 	Inspect func(*supervisor.Node)
 }
 
@@ -103,51 +100,54 @@ const (
 	Oneshot               // an OS process for each task, Slots at once in each worker
 )
 
-// Pool is one queue, the workers that serve it, and the watermarks of the deliveries
-// that they may have at once.
+// Pool describes one queue, the workers that serve it, and the watermarks that limit its deliveries
+// in flight.
 type Pool struct {
 	Name  string
 	Queue broker.Queue
-	// SendTo are the queues that its tasks may send jobs to, and its chains go on in, beside those
-	// of the System's pools. They may be patterns as in Retry.RetryOn.
+	// SendTo lists the queues that the pool's child jobs and chain steps may go to, in addition to
+	// the queues of the System's pools. Entries may be patterns, as in Retry.RetryOn.
 	SendTo []string
-	// Forward, if not empty, is the queue that the pool's messages go to when they are due: it
-	// runs none itself. Dramatiq keeps delayed messages in a queue of their own.
+	// Forward, if not empty, makes the pool move each message to that queue when it is due, instead
+	// of running it. Dramatiq needs this because it keeps delayed messages in a separate queue.
 	Forward string
 	Codec   task.Codec
 	Mux     *task.Mux // which tasks the pool knows; nil for Process and Oneshot
 	Mode    Mode
 
 	Workers int // worker actors; 1 by default
-	Slots   int // tasks that one worker runs at once; 1 by default, always 1 for Thread
+	Slots   int // tasks that one worker runs concurrently; 1 by default, always 1 for Thread
 
-	// Process describes the processes of the modes Process and Oneshot. Slots is
-	// its Pipeline then for Process.
+	// Process describes the processes of the modes Process and Oneshot. In mode Process, Slots is
+	// taken from its Pipeline.
 	Process *process.Options
-	// Quarantine says where the tasks run that a worker of mode Process has died under.
+	// Quarantine says how tasks run again after their worker process has crashed.
 	Quarantine Quarantine
-	// Size, if not nil, has the number of workers follow the load; Workers is not
-	// used then. For Process only.
+	// Size, if not nil, scales the number of workers with the load, and Workers is ignored. It is for
+	// mode Process only.
 	Size *Size
-	// Companion, if not nil, is kept running beside the workers. For Process only.
+	// Companion, if not nil, is a sidecar process that runs next to the workers. It is for mode
+	// Process only.
 	Companion *Companion
 
-	// High and Low are the watermarks: at High deliveries that are accepted and
-	// not yet settled the pool stops taking more until they are down to Low.
-	// High is the consumer's prefetch as well. Defaults: Workers*Slots, and half
-	// of High rounded up.
+	// High and Low are the watermarks. When High deliveries are accepted and not yet settled, the
+	// pool accepts no more until the count has fallen to Low. High is also the consumer's prefetch
+	// count. It defaults to Workers*Slots, the sum of the workers' mailbox sizes. Low defaults to
+	// half of High, rounded up.
 	High, Low int
-	// Rise is what High may rise to while tasks are short: the pool takes as much as it does
-	// in a tenth of a second, so that no worker waits for the broker. What has not begun when
-	// tasks get longer goes back to the queue. 0: High stays. With Rise, the default of Low is
-	// such that the pool takes more as soon as a slot is free.
+	// Rise turns on adaptive prefetch, and is the limit up to which High may rise while tasks are
+	// short. The pool then prefetches a tenth of a second of work, so that no worker waits for the
+	// broker. When tasks get longer, jobs that have not started return to the queue. With 0, High is
+	// fixed. With Rise, Low defaults to a value at which the pool accepts more as soon as a slot is
+	// free.
 	Rise int
 
-	// Fair, if not empty, has the tasks of different keys take turns. The pool looks ahead as
-	// far as Low is above what runs, and a key that has more tasks than fit there waits on the
-	// broker. High is then by default four times Workers*Slots, and at least 64.
+	// Fair, if not empty, turns on fair queuing: tasks with different keys take turns. The pool looks
+	// ahead by Low minus the number of running tasks. If a key has more jobs than fit in that space,
+	// the excess is deferred on the broker. High then defaults to four times Workers*Slots, and at
+	// least 64.
 	Fair Key
-	// Throttle, if not empty, is the one of Options.Throttles that its tasks keep to.
+	// Throttle, if not empty, names the entry of Options.Throttles that limits the pool's tasks.
 	Throttle string
 
 	// Timeout is how long a task may run before its context is cancelled; 0 is
@@ -157,7 +157,7 @@ type Pool struct {
 	// cannot be killed.
 	Timeout, AbandonAfter time.Duration
 
-	// OnPanic is what a panic of a task means for its worker.
+	// OnPanic says whether a panic in a task also crashes its worker.
 	OnPanic OnPanic
 
 	// MaxBody is the largest body in bytes that is decoded; a larger one is
@@ -173,15 +173,13 @@ type Pool struct {
 	// one_for_one with 5 restarts in 60 s, 100 ms doubling to 30 s.
 	Supervise *supervisor.Spec
 
-	// WorkerRestart says after which ends a worker is started again, and
-	// WorkerShutdown is the time that a worker has to stop, as in
-	// supervisor.Child; there, zero is 5 s. For Process it bounds the worker's
-	// whole stop, from the drain to the KILL.
+	// WorkerRestart says after which kinds of exit a worker is restarted. WorkerShutdown is how long
+	// a worker has to stop; zero means 5 s. Both are as in supervisor.Child. In mode Process,
+	// WorkerShutdown covers the whole stop, from the drain request to SIGKILL.
 	WorkerRestart  supervisor.Restart
 	WorkerShutdown time.Duration
 
-	// Roll says how the workers of Process are replaced by those of a new
-	// configuration.
+	// Roll configures the rolling replacement of worker processes after a configuration change.
 	Roll Roll
 }
 
@@ -195,27 +193,27 @@ const (
 	DedupOff                  // it is run again
 )
 
-// OnPanic is what a panic of a task means for its worker, besides that the attempt
-// has failed.
+// OnPanic says what happens to a worker when one of its tasks panics. The attempt fails in either
+// case.
 type OnPanic uint8
 
 const (
-	// KeepWorker is for handlers that share nothing with each other: a message that
-	// makes one panic is its own trouble.
+	// KeepWorker keeps the worker running. It suits handlers that share no state.
 	KeepWorker OnPanic = iota
-	// CrashWorker is Erlang's way: the worker fails as well, is restarted with
-	// backoff, and counts for the intensity of its pool. Its other tasks run on.
+	// CrashWorker crashes the worker too, as Erlang would. The worker is restarted with backoff,
+	// which counts towards the pool's restart limit. Its other tasks keep running.
 	CrashWorker
 )
 
-// Quarantine bounds the workers in which suspects run alone: tasks under which a
-// worker process has died. Of several that it ran any one may be to blame; with the
-// next death it is known. For Process with a Concurrency above 1, since elsewhere
-// every task is alone in its process.
+// Quarantine limits how many workers are reserved for suspects. A suspect is a task that was running
+// when its worker process crashed. Any task in that process may have caused the crash, so each runs
+// alone the next time. Quarantine applies to mode Process with a Concurrency above 1; otherwise every
+// task already has its own process.
 type Quarantine struct {
-	// Slots is how many workers may be kept for suspects while other tasks wait, and
-	// never all that are up, if there are two; 1 by default, negative: suspects run
-	// like all others. While nothing else waits all idle workers but one take them.
+	// Slots is how many workers may be reserved for suspects while other tasks wait; 1 by default. If
+	// two or more workers are up, one is always left for other tasks. While no other task waits,
+	// suspects may use all idle workers but one. With a negative value, suspects run like other
+	// tasks.
 	Slots int
 }
 
@@ -223,18 +221,18 @@ type Quarantine struct {
 // an old one is drained.
 type Roll struct {
 	Surge      int // workers above the configured number; 1 by default
-	MaxUnready int // new workers that fail to become ready before it is given up; 2 by default
+	MaxUnready int // new workers that may fail to become ready before the replacement is rolled back; 2 by default
 }
 
-// Size bounds the number of workers that follows the load.
+// Size configures autoscaling of the number of workers.
 type Size struct {
 	Min, Max int
 	Spare    int           // idle workers that are kept ready above Min
-	IdleTTL  time.Duration // a worker above that is stopped after it; 60 s by default
+	IdleTTL  time.Duration // how long a surplus worker is idle before it is stopped; 60 s by default
 	// ScaleUpAfter is how long deliveries must have waited before a worker is
 	// added; 200 ms by default.
 	ScaleUpAfter time.Duration
-	// Share, when not empty, is a name. Pools with the same one have at most Max workers
-	// together, and each of them at least Min. A pool that gets along with Min does not count.
+	// Share, if not empty, names a group of pools that have at most Max workers in total. Each pool
+	// has at least Min. A pool that needs no more than Min does not count towards the total.
 	Share string
 }

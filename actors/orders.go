@@ -11,17 +11,19 @@ import (
 	"github.com/magne-actors/magne-actors/internal/job"
 )
 
-// heldJoining holds a pool that has not consumed yet and does not know whether it may.
+// heldJoining is the reason why a pool does not start consuming before the fleet has said whether it
+// is paused.
 const heldJoining = "until the fleet is heard"
 
-// orders are the pauses and the cancelled tasks that the fleet keeps. All pools read them.
-type orders struct {
-	awaited atomic.Bool                // the System has joined, and has not heard them yet
-	kept    atomic.Pointer[fleet.Kept] // nil while there are none, so that a task pays one load
+// fleetOverrides holds the fleet-wide pauses and cancelled job ids. The fleet member writes them and
+// all pools read them.
+type fleetOverrides struct {
+	awaited atomic.Bool                // the System has joined, and has not received the overrides yet
+	kept    atomic.Pointer[fleet.Kept] // nil while there are none, so that the check costs a task one atomic load
 }
 
-// keep puts other orders in force.
-func (o *orders) keep(k fleet.Kept, pools []*pool) {
+// keep replaces the overrides, and applies the changes to the pools.
+func (o *fleetOverrides) keep(k fleet.Kept, pools []*pool) {
 	next := &k
 	if len(k.Pauses)+len(k.Cancelled) == 0 {
 		next = nil
@@ -46,8 +48,8 @@ func (o *orders) keep(k fleet.Kept, pools []*pool) {
 	}
 }
 
-// pauseOf is the pause that is kept for the queue of a pool, or nil.
-func (o *orders) pauseOf(p *pool) *fleet.Pause {
+// pauseOf returns the fleet-wide pause of a pool's queue, or nil.
+func (o *fleetOverrides) pauseOf(p *pool) *fleet.Pause {
 	if k := o.kept.Load(); k != nil {
 		if pause, paused := k.Pauses[p.Queue.Name]; paused {
 			return new(pause)
@@ -56,8 +58,8 @@ func (o *orders) pauseOf(p *pool) *fleet.Pause {
 	return nil
 }
 
-// holds says why the orders have a pool take nothing, or "".
-func (o *orders) holds(p *pool) string {
+// holds returns why the fleet keeps a pool from consuming, or "".
+func (o *fleetOverrides) holds(p *pool) string {
 	if o.awaited.Load() && p.arrived.Load() == 0 {
 		return heldJoining
 	}
@@ -67,9 +69,9 @@ func (o *orders) holds(p *pool) string {
 	return ""
 }
 
-// cancels reports whether a run, whose task is decoded, is marked. A dead letter that was
-// replayed since is wanted after all.
-func (o *orders) cancels(x *run) bool {
+// cancels reports whether the job of x, which must be decoded, has been cancelled fleet-wide. A dead
+// letter that was replayed after the cancellation is not cancelled.
+func (o *fleetOverrides) cancels(x *run) bool {
 	k := o.kept.Load()
 	if k == nil {
 		return false
@@ -86,8 +88,8 @@ func (o *orders) cancels(x *run) bool {
 	return err != nil || replayed.Before(mark.At.Truncate(time.Millisecond))
 }
 
-// chainID is the id of the chain of which x is a later step, as task.StepID has made it, or else
-// that of x itself.
+// chainID returns the id of the chain if x is a later step of one (see task.StepID), and otherwise
+// the id of x.
 func (x *run) chainID() string {
 	id := x.givenID()
 	chain, numbered := strings.CutSuffix(strings.TrimRight(id, "0123456789"), ".")
@@ -97,6 +99,6 @@ func (x *run) chainID() string {
 	return id
 }
 
-// givenID is the id that the publisher has given a task that is decoded. The one that a pool
-// makes up means another task on each instance.
+// givenID returns the id that the publisher gave to a decoded job. An id that a pool generates is of
+// no use here, because it means a different job on each instance.
 func (x *run) givenID() string { return cmp.Or(x.message.MessageID, x.task.Load().ID) }

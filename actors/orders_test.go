@@ -11,7 +11,7 @@ import (
 )
 
 func TestWhatAMarkCancels(t *testing.T) {
-	var o orders
+	var o fleetOverrides
 	o.keep(fleet.Kept{Cancelled: map[string]fleet.Mark{"a": {At: time.UnixMilli(500)}}}, nil)
 	for _, c := range []struct {
 		id, header, value string

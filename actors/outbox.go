@@ -9,9 +9,8 @@ import (
 	"github.com/magne-actors/magne-actors/internal/sendqueue"
 )
 
-// This file is how the copies of messages (retries, dead letters) and the jobs of tasks get to
-// the broker, or into the spool. Each has one try: the router knows better what
-// to do about a refusal.
+// This file passes retries, dead letters, child jobs and replies to the broker or the spool. Each
+// request gets one attempt, because the router decides what to do about a failure.
 
 // onPublish never blocks.
 func (b *brokerActor) onPublish(m *publish) {
@@ -19,7 +18,7 @@ func (b *brokerActor) onPublish(m *publish) {
 		m.pool.toRouter(&published{run: m.run, err: a.Err, errs: a.Errs, release: a.Release})
 	}
 	err := b.outbox.Put(context.Background(), sendqueue.Batch{
-		Publications: m.what, DeclareDelays: m.pave, Refused: m.run.tries, NoSpool: m.reply,
+		Publications: m.what, DeclareDelays: m.declareDelays, Refused: m.run.tries, NoSpool: m.reply,
 		Before: func(ctx context.Context, s broker.Session) error { return b.prepare(ctx, s, m) },
 		Done:   answer,
 	})
@@ -28,18 +27,18 @@ func (b *brokerActor) onPublish(m *publish) {
 	}
 }
 
-// failedPrepare is a prepare that failed.
+// failedPrepare records a failure to declare the delay queues.
 type failedPrepare struct {
 	pool *pool
 	at   time.Time
 	err  error
 }
 
-// prepare does what must be done before a publication. It may block for applyTimeout, and all
-// other publications wait meanwhile. So those that were asked for before it failed get its
-// error, and do not try the same again.
+// prepare declares the delay queues if a publication needs them. It may block for applyTimeout, and
+// all other publications wait meanwhile. Requests made before a failure therefore get the same error
+// instead of trying again.
 func (b *brokerActor) prepare(ctx context.Context, s broker.Session, m *publish) error {
-	if m.consumer != nil && isDone(m.consumer.Done()) { // whoever gets its delivery now publishes the copy
+	if m.consumer != nil && isDone(m.consumer.Done()) { // whoever receives the redelivery will publish the message
 		return broker.ErrStale
 	}
 	if !m.run.delayed {

@@ -17,16 +17,16 @@ const EventCrashed supervisor.EventType = "crashed"
 // Outcomes describe how the attempts of a pool have ended since it started.
 type Outcomes struct {
 	Succeeded    int64
-	SuccessTime  time.Duration // of all attempts that succeeded
-	LongestTime  time.Duration // of one attempt that succeeded
+	SuccessTime  time.Duration // total duration of the successful attempts
+	LongestTime  time.Duration // duration of the longest successful attempt
 	Failed       int64         // attempts that ended with an error, a timeout or a crash
-	FailedInARow int64         // since the last success
+	FailedInARow int64         // failed attempts since the last success
 	FailingSince time.Time     // when the first of FailedInARow ended
-	LastError    string        // of the last attempt that failed
+	LastError    string        // error of the last failed attempt
 	Cancelled    int64         // attempts that an operator cancelled
 
-	Crashes   int64  // of workers
-	LastCrash string // how the last one ended
+	Crashes   int64  // worker crashes
+	LastCrash string // description of the last crash
 }
 
 // outcomes collects Outcomes. Workers write cancelled and the crashes, the router writes the
@@ -37,9 +37,9 @@ type outcomes struct {
 	cancelled, crashes                  atomic.Int64
 	lastError, lastCrash                atomic.Pointer[string]
 
-	waits             durations        // in the queue
-	retries, deferred duecount.Counter // in the delay queues
-	heldRetries       duecount.Counter // in this process, or published by a worker
+	waits             durations        // how long jobs waited in the queue
+	retries, deferred duecount.Counter // messages that wait in the delay queues
+	heldRetries       duecount.Counter // retries that wait in this process, or that a worker has published
 }
 
 // ownRetry is a failed attempt whose retry the worker has published itself.
@@ -85,7 +85,7 @@ func (p *pool) noteOutcome(x *run) {
 		o.noteSuccess(x.ended.Sub(x.began))
 	case v.failure():
 		o.noteFailure(v.err)
-		if p.Mode == Oneshot && v.deaths > 0 { // no slot reports these
+		if p.Mode == Oneshot && v.deaths > 0 { // in this mode no slot reports crashes
 			o.noteCrash(clip(v.err))
 		}
 	}
@@ -131,7 +131,7 @@ func (o *outcomes) noteDelay(v *verdict, onBroker bool, now time.Time) {
 	}
 }
 
-// fill adds the figures to s.
+// fill copies the statistics to s.
 func (o *outcomes) fill(s *PoolStats, now time.Time) {
 	s.Outcomes = Outcomes{
 		Succeeded: o.succeeded.Load(), SuccessTime: time.Duration(o.successTime.Load()), LongestTime: time.Duration(o.longestTime.Load()),

@@ -9,49 +9,51 @@ import (
 )
 
 const (
-	// reasonTurn is that of a run that is put off before it has begun.
+	// reasonTurn marks a run that is deferred before it has started.
 	reasonTurn = "turn"
-	// patience is how long the only run of a key keeps its room while a throttle holds it back.
-	// A new key needs a moment to get its parts.
-	patience = time.Second
+	// newKeyGrace is how long the only waiting run of a key may be held back by a throttle before it
+	// is deferred. A new key needs a moment to get its permits.
+	newKeyGrace = time.Second
 )
 
-// overflow puts off runs whose turn is far away, as retries that use up no attempt. Turns alone
-// would not do: a key with a backlog fills the pool, and the others stay behind it in the
-// queue. It belongs to the router.
-type overflow struct {
-	pool    *pool
-	workers *dispatcher
-	copies  *copies
-	keys    map[laneID]*credit.Spacing // that have had too many runs of late
-	swept   time.Time                  // when those were last looked through
+// deferrer republishes runs whose turn is far away, as retries that use up no attempt. Round-robin
+// alone is not enough: a key with a backlog would fill the pool, and the other keys would stay behind
+// it in the broker's queue. Only the router uses it.
+type deferrer struct {
+	pool        *pool
+	workers     *dispatcher
+	republisher *republisher
+	keys        map[subqueueID]*credit.Spacing // keys that have recently had too many runs
+	swept       time.Time                      // when expired entries were last removed from keys
 }
 
-// thin keeps the pool at its low watermark, where it goes on taking deliveries, at the expense
-// of the lowest priority, and within that of the keys that have most.
-func (o *overflow) thin() {
+// deferExcess defers runs until the pool is down to its low watermark, so that it keeps receiving
+// deliveries. It takes them from the lowest priority, and within that from the key with the most
+// runs.
+func (o *deferrer) deferExcess() {
 	count := &o.workers.ledger.count
 	for count[waiting]+count[assigned]+count[onHold] > o.pool.limits.Load().low {
-		l, outranked := o.workers.turns.toDefer()
+		l, outranked := o.workers.fair.toDefer()
 		now := time.Now()
 		if l == nil || o.pool.burst != nil || o.pool.Retry.Delay == DelayMemory || !o.pool.delays.usable(now) {
-			return // a wait in this process makes no room
+			return // waiting in this process would free no room
 		}
-		if l.n == 1 && !outranked && (o.pool.throttle.waiting.Load() == 0 || l.head.deliveries[0].age() < patience) {
+		if l.n == 1 && !outranked && (o.pool.throttle.waiting.Load() == 0 || l.head.deliveries[0].age() < newKeyGrace) {
 			return
 		}
 		slots, gap := o.speed()
-		wait, ok := o.spacing(l.laneID, now).Next(now, slots, gap, rand.Float64())
+		wait, ok := o.spacing(l.subqueueID, now).Next(now, slots, gap, rand.Float64())
 		if !ok {
-			o.workers.alarm.within(o.pool, lookAgain)
+			o.workers.alarm.within(o.pool, recheckAfter)
 			return
 		}
-		o.putOff(l.tail, wait)
+		o.deferRun(l.tail, wait)
 	}
 }
 
-// speed is how many tasks of a key can run at once, and the least time between two starts.
-func (o *overflow) speed() (slots int, gap time.Duration) {
+// speed returns how many tasks of a key can run concurrently, and the minimum time between two
+// starts.
+func (o *deferrer) speed() (slots int, gap time.Duration) {
 	slots = int(o.pool.size.Load()) * o.pool.Slots
 	if gate := o.pool.throttle.gate; gate != nil {
 		t := gate.Limit()
@@ -65,10 +67,10 @@ func (o *overflow) speed() (slots int, gap time.Duration) {
 	return slots, gap
 }
 
-func (o *overflow) spacing(key laneID, now time.Time) *credit.Spacing {
+func (o *deferrer) spacing(key subqueueID, now time.Time) *credit.Spacing {
 	if now.Sub(o.swept) > time.Second {
 		o.swept = now
-		maps.DeleteFunc(o.keys, func(_ laneID, s *credit.Spacing) bool { return s.Over(now) })
+		maps.DeleteFunc(o.keys, func(_ subqueueID, s *credit.Spacing) bool { return s.Over(now) })
 	}
 	if o.keys[key] == nil {
 		o.keys[key] = credit.NewSpacing(now)
@@ -76,37 +78,38 @@ func (o *overflow) spacing(key laneID, now time.Time) *credit.Spacing {
 	return o.keys[key]
 }
 
-// done is told of the end of each task.
-func (o *overflow) done(x *run) {
+// done records the duration of a finished task, from which the delays of its key are estimated.
+func (o *deferrer) done(x *run) {
 	if len(o.keys) == 0 || x.task.Load() == nil {
 		return
 	}
-	// Tasks of a lower priority do not run while this one's do, so they learn from it as well.
-	id := o.workers.turns.idOf(x)
+	// Lower priorities of the key do not run while this one does, so they use this duration too.
+	id := o.workers.fair.idOf(x)
 	for priority := range int(id.priority) + 1 {
-		if s := o.keys[laneID{uint8(priority), id.key}]; s != nil {
+		if s := o.keys[subqueueID{uint8(priority), id.key}]; s != nil {
 			s.Ended(x.ended.Sub(x.began))
 		}
 	}
 }
 
-// refresh sends what has waited so long in a throttled pool to the end of its queue. Handed back
-// before each ack timeout it would reach the queue's delivery limit; a copy starts anew.
-func (o *overflow) refresh(old time.Duration) {
+// refresh republishes the runs of a throttled pool that have waited for longer than old, which moves
+// them to the end of the queue. Requeueing them before each ack timeout would reach the queue's
+// delivery limit, whereas a republished message starts with a count of zero.
+func (o *deferrer) refresh(old time.Duration) {
 	if o.pool.throttle.gate == nil {
 		return
 	}
 	o.workers.ledger.each(func(x *run) {
 		if x.stage == waiting && x.deliveries[0].age() >= old {
 			o.workers.refreshing = true
-			o.putOff(x, 0)
+			o.deferRun(x, 0)
 		}
 	})
 }
 
-func (o *overflow) putOff(x *run, wait time.Duration) {
+func (o *deferrer) deferRun(x *run, wait time.Duration) {
 	x.leave()
 	x.verdict = verdict{action: retryIt, reason: reasonTurn, attempt: attemptOf(x.message), after: wait, uncounted: true}
-	o.copies.begin(x)
+	o.republisher.begin(x)
 	o.workers.count()
 }

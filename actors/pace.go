@@ -6,37 +6,38 @@ import (
 	"github.com/magne-actors/magne-actors/actors/internal/credit"
 )
 
-// This file has a pool take more than its workers run at once while its tasks are short, so
-// that none of them waits for the broker or for its pipe: as much as is done in a moment, and
-// what takes longer than expected goes back.
+// This file implements adaptive prefetch. While tasks are short, a pool prefetches more jobs than its
+// workers run concurrently, so that no worker waits for the broker or for its pipe. If tasks become
+// slower, the excess returns to the queue.
 
-// UsualRise is the Pool.Rise of a pool whose watermarks nobody has chosen: more makes none faster.
+// UsualRise is the Pool.Rise for a pool whose watermarks are not configured. A higher value does not
+// increase throughput.
 const UsualRise = 1000
 
 const (
-	fetchFor = 100 * time.Millisecond // as much work may wait in this process
-	aheadFor = 5 * time.Millisecond   // and at a worker process
-	paceLook = time.Second            // between two looks at a pool that takes more
-	calmFor  = 30                     // looks until a pool without work takes less
+	fetchFor        = 100 * time.Millisecond // how much work may wait in this process
+	aheadFor        = 5 * time.Millisecond   // how much work may wait at a worker process
+	speedCheckEvery = time.Second            // how often the speed is checked while the prefetch is raised
+	idleChecks      = 30                     // checks without a backlog before the prefetch is lowered
 
-	// fetchBytes bounds the bodies that wait in this process because the pool is quick.
+	// fetchBytes limits the total size of the extra bodies that adaptive prefetch holds in memory.
 	fetchBytes = 8 << 20
 )
 
-// pace follows the speed of a pool. It belongs to the router.
-type pace struct {
+// adaptivePrefetch adjusts a pool's watermarks to its throughput. Only the router uses it.
+type adaptivePrefetch struct {
 	credit.Pace
 	pool    *pool
 	workers *dispatcher
 	tell    func(message any) // sends to the router
-	pauses  int64             // of the watermark, at the last measurement
-	size    int               // of a body, a moving average
-	looking bool              // a look is due
-	calm    int               // looks without anything that waits
+	pauses  int64             // the watermark's pause count at the last measurement
+	size    int               // moving average of the body size
+	looking bool              // a speedCheckDue is scheduled
+	calm    int               // checks since the watermarks were last lowered; see idleChecks
 }
 
-// done is told of the end of each task.
-func (c *pace) done(x *run) {
+// done records a finished task, and raises the watermarks if they limit the throughput.
+func (c *adaptivePrefetch) done(x *run) {
 	c.size += (len(x.message.Body) - c.size) / 8
 	if !c.Done(x.ended) {
 		return
@@ -49,55 +50,56 @@ func (c *pace) done(x *run) {
 	c.pauses = pauses
 }
 
-// worth is how many tasks are worth having at hand for that time. A pool that runs one at a
-// time keeps the order of its queue, which a change of the prefetch and a full pipe would not.
-func (c *pace) worth(d time.Duration) int {
+// worth returns how many jobs the pool finishes in d, and should therefore prefetch. It returns 0 for
+// a pool that runs one task at a time: that pool preserves the queue's order, which pipelining or a
+// change of prefetch would break.
+func (c *adaptivePrefetch) worth(d time.Duration) int {
 	if c.pool.Slots == 1 && c.pool.size.Load() == 1 {
 		return 0
 	}
 	return min(c.In(d), fetchBytes/max(c.size, 1))
 }
 
-// wanted is the high watermark for a pool that finishes n tasks in a moment.
+// wanted returns the high watermark for a pool that should prefetch n extra jobs.
 func (l *limits) wanted(n int) int { return max(l.base, min(l.base+n, l.rise)) }
 
 // follow moves the high watermark.
-func (c *pace) follow(high int, old *limits) {
+func (c *adaptivePrefetch) follow(high int, old *limits) {
 	l := newLimits(high, old.rise, slotsOf(c.pool))
 	l.base = old.base
-	if c.pool.limits.CompareAndSwap(old, l) { // else an operator was quicker
+	if c.pool.limits.CompareAndSwap(old, l) { // fails if an operator has just changed the limits
 		c.pool.log.Debug("watermarks follow the speed of the pool", "high", l.high, "low", l.low, "per_second", int(c.PerSecond))
 		l.tell(c.pool)
-		c.watch()
+		c.scheduleCheck()
 	}
 }
 
-// tell has everybody go by new limits.
+// tell notifies the router and the broker actor of new limits.
 func (l *limits) tell(p *pool) {
 	p.toRouter(l)
 	p.send(p.broker, &intakeChanged{pool: p})
 }
 
-// watch looks at the speed now and then: tasks that take long do not tell of themselves.
-func (c *pace) watch() {
+// scheduleCheck schedules a speed check while the prefetch is raised. It needs a timer because done
+// is not called while long tasks are running.
+func (c *adaptivePrefetch) scheduleCheck() {
 	if l := c.pool.limits.Load(); !c.looking && l.high > l.base {
 		c.looking = true
-		time.AfterFunc(paceLook, func() { c.tell(&lookAtPace{}) })
+		time.AfterFunc(speedCheckEvery, func() { c.tell(&speedCheckDue{}) })
 	}
 }
 
-// look lowers the watermark of a pool that has become slow, and of one that has had nothing to
-// do for a while.
-func (c *pace) look() {
+// checkSpeed lowers the watermarks of a pool that has become slow or has been idle for a while.
+func (c *adaptivePrefetch) checkSpeed() {
 	c.looking = false
 	c.Look(time.Now())
 	l := c.pool.limits.Load()
 	if c.calm++; c.workers.others() > int(c.pool.throttle.waiting.Load()) {
-		c.calm = calmFor
+		c.calm = idleChecks
 	}
-	if want := l.wanted(c.worth(fetchFor)); (2*want <= l.high || want == l.base) && c.calm >= calmFor {
+	if want := l.wanted(c.worth(fetchFor)); (2*want <= l.high || want == l.base) && c.calm >= idleChecks {
 		c.calm = 0
 		c.follow(want, l)
 	}
-	c.watch()
+	c.scheduleCheck()
 }

@@ -177,7 +177,7 @@ func TestATaskThatWaitsForItsProcess(t *testing.T) {
 		if _, err := r.system.Cancel(ctx, "a"); !errors.Is(err, supervisor.ErrNotFound) {
 			t.Errorf("Cancel: got %v, want ErrNotFound", err)
 		}
-		p.orders.keep(fleet.Kept{Cancelled: map[string]fleet.Mark{"a": {At: time.Now()}}}, []*pool{p})
+		p.overrides.keep(fleet.Kept{Cancelled: map[string]fleet.Mark{"a": {At: time.Now()}}}, []*pool{p})
 		return process.ErrTakenBack
 	}, &x.verdict)
 	if v := x.verdict; v.action != deadLetterIt || v.reason != reasonCancelled {
@@ -229,7 +229,7 @@ func TestATaskThatWasNotStartedDoesNotCount(t *testing.T) {
 }
 
 func TestReturnedRunsKeepTheirOrder(t *testing.T) {
-	var l line
+	var l waitQueue
 	l.push(&run{number: 7})
 	for _, n := range []int64{3, 5, 1, 4, 8} {
 		l.pushFront(&run{number: n})
@@ -247,7 +247,7 @@ func TestReturnedRunsKeepTheirOrder(t *testing.T) {
 func TestAnAbandonedTaskKeepsItsProcess(t *testing.T) {
 	p := newPool(Pool{Name: "p", Mode: Process, Process: &process.Options{}, Workers: 1, Slots: 1, High: 2}, slog.New(slog.DiscardHandler))
 	p.workers.all()[0].abandoned.Store(1)
-	if got := newDispatcher(p, newLedger()).balance.Depth(0); got != 1 {
+	if got := newDispatcher(p, newLedger()).mailboxes.Depth(0); got != 1 {
 		t.Errorf("got %d slots taken, want 1", got)
 	}
 }

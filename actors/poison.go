@@ -12,28 +12,30 @@ import (
 
 // This file finds a poison message that kills the whole instance, for example by running the
 // container out of memory. Nothing in the process survives that, so the evidence is how often a
-// message has returned to its queue. An orderly return never raises that number above 1, see
-// broker.Source.Republish. But a crash raises it for every message in flight, so the poison
-// message has to be separated from its neighbours:
+// message has returned to its queue. An orderly return never raises that number above 1; see
+// broker.Source.Republish. A crash raises it for every message in flight, so the poison message has
+// to be separated from the others.
 //
-//  1. A message that has returned suspectAfter times is republished with broker.HeaderSuspect.
-//     That resets its count, and lets the rest of the queue go first.
-//  2. Suspects start slowly: one at first, and one more at a time for each that ends.
-//  3. After the next crash, one of the suspects that were in flight runs with nothing else in the
-//     instance. The others are republished, so only its count goes on rising.
-//  4. A suspect that has returned convictAfter times is a dead letter.
+// First, a message that has returned suspectAfter times is republished with broker.HeaderSuspect.
+// That resets its count, and lets the rest of the queue go first.
 //
-// poison_dispatch.go has steps 2 and 3.
+// Second, suspects start slowly: one at first, and one more concurrently for each that ends.
+//
+// Third, after the next crash, one of the suspects that were in flight runs with no other task in the
+// instance. The others are republished, so only its count keeps rising.
+//
+// Finally, a suspect that has returned deadLetterAfter times becomes a dead letter.
 
 const (
 	suspectAfter = 3
-	// convictAfter allows for one crash as a neighbour and two alone.
-	convictAfter = 3
-	// republishWithin is how long a message waits for its copy before it runs anyway. A broker with
-	// a memory alarm confirms nothing until its queues have been worked off.
+	// deadLetterAfter allows for one crash together with other suspects, and two alone.
+	deadLetterAfter = 3
+	// republishWithin is how long a message waits for the confirm of its republication before it runs
+	// anyway. A broker with a memory alarm confirms nothing until its queues have been consumed.
 	republishWithin = 10 * time.Second
 
-	// reasonReturned is that of a run that is republished to record its returns, without having begun.
+	// reasonReturned marks a run that is republished without starting, to record how often it has
+	// returned.
 	reasonReturned = "returned"
 )
 
@@ -46,15 +48,15 @@ const (
 	runAlone              // with no other task in the instance
 )
 
-// crashEvidence is what the pools of an instance share about poison messages.
+// crashEvidence is the state about poison messages that all pools of an instance share.
 type crashEvidence struct {
-	// An instance that has lost a consumer may have caused any later redelivery itself. If a
-	// poison message kills it, it starts again without that doubt.
+	// lostConsumer is set once the instance has lost a consumer, which could explain any later
+	// redelivery. If a poison message kills the instance, it restarts with the flag cleared.
 	lostConsumer atomic.Bool
 
-	requeued        atomic.Int64         // messages that it has returned and that have not come back to it
+	requeued        atomic.Int64         // messages that this instance has requeued and not received again
 	cannotRepublish atomic.Int64         // Unix time until which no returns are recorded
-	alone           atomic.Pointer[pool] // whose suspect has the instance to itself
+	alone           atomic.Pointer[pool] // the pool whose suspect has the instance to itself, or nil
 }
 
 // expected reports whether a redelivery is explained by a message that the instance has returned.
@@ -67,7 +69,7 @@ func (e *crashEvidence) expected() bool {
 	return false
 }
 
-// returnHistory is what decides how a message that has returned is treated.
+// returnHistory holds the inputs for deciding about a message that has returned to its queue.
 type returnHistory struct {
 	returns      int  // broker.Delivery.Returns
 	suspect      bool // it has broker.HeaderSuspect
@@ -82,10 +84,10 @@ type returnHistory struct {
 type treatment struct {
 	action    action // 0: run it; retryIt: republish it; deadLetterIt
 	suspicion suspicion
-	returns   int // for the copy
+	returns   int // return count to record in the republished message
 }
 
-// treat is pure.
+// treat decides what to do with the message. It has no side effects.
 func (h returnHistory) treat() treatment {
 	t := treatment{}
 	if h.suspect {
@@ -98,7 +100,7 @@ func (h returnHistory) treat() treatment {
 		if h.suspect || h.returns >= suspectAfter {
 			t.action = retryIt
 		}
-	case h.suspect && h.returns >= convictAfter:
+	case h.suspect && h.returns >= deadLetterAfter:
 		t.action = deadLetterIt
 	case !h.suspect && h.returns >= suspectAfter:
 		t.action, t.suspicion = retryIt, slowStart
@@ -112,13 +114,14 @@ func (h returnHistory) treat() treatment {
 	return t
 }
 
-// mayHaveReturned is the quick test for each delivery.
+// mayHaveReturned is a cheap check that rules out most deliveries.
 func mayHaveReturned(d *broker.Delivery) bool {
 	return d.Redelivered || len(d.Headers) > 0 && (d.Headers[broker.HeaderSuspect] != nil || d.Headers[broker.HeaderReturns] != nil)
 }
 
-// screen decides about a run that has just arrived, and reports whether it is to wait for a worker.
-func (c *copies) screen(x *run) bool {
+// screen checks whether a new run may be a poison message, and reports whether it should wait for a
+// worker. Otherwise screen has begun to republish or dead-letter it.
+func (c *republisher) screen(x *run) bool {
 	p, d := c.pool, x.message
 	if !mayHaveReturned(d) || p.Forward != "" || d.Headers[broker.HeaderDropped] != nil {
 		return true
@@ -144,7 +147,7 @@ func (c *copies) screen(x *run) bool {
 	case t.action == retryIt && time.Now().Unix() >= p.crashes.cannotRepublish.Load():
 		if !h.suspect && t.suspicion != unsuspected {
 			p.log.Warn("a message keeps coming back and may be what ends the instance: it moves to the end of its queue as a suspect",
-				p.named(x, "returns", h.returns)...)
+				p.logAttrs(x, "returns", h.returns)...)
 		}
 		x.verdict.reason, x.verdict.returns, x.verdict.suspect = reasonReturned, uint8(t.returns), t.suspicion != unsuspected
 	default:
@@ -155,8 +158,8 @@ func (c *copies) screen(x *run) bool {
 	return false
 }
 
-// republishReturned publishes the copy that records the returns of x.
-func (c *copies) republishReturned(x *run) {
+// republishReturned republishes the message of x with headers that record how often it has returned.
+func (c *republisher) republishReturned(x *run) {
 	x.outgoing = x.message.Republication()
 	headers := x.outgoing.Headers
 	headers[headerCopies] = int64(count(headers[headerCopies], 0)) + 1 // or it could be taken for a duplicate of x
@@ -168,12 +171,13 @@ func (c *copies) republishReturned(x *run) {
 	time.AfterFunc(republishWithin, func() { c.tell(&republishLate{x}) })
 }
 
-// republishLate ends the wait for the copy that records the returns of a run.
+// republishLate tells the router that republishWithin has passed without a confirm.
 type republishLate struct{ run *run }
 
-// runAnyway starts a message whose returns cannot be recorded. That it runs matters more.
+// runAnyway starts a message that could not be republished. Running it matters more than counting its
+// returns.
 func (r *router) runAnyway(x *run, err error) {
-	if !r.ledger.has(x) || r.copies.unanswered != nil {
+	if !r.ledger.has(x) || r.republisher.pending != nil {
 		return
 	}
 	now := time.Now()
@@ -182,14 +186,14 @@ func (r *router) runAnyway(x *run, err error) {
 			"queue", r.pool.Queue.Name, "err", err)
 	}
 	r.reassign(x)
-	r.pool.openCopies.set(r.ledger.count[publishing])
+	r.pool.unconfirmed.set(r.ledger.count[publishing])
 	r.dispatch()
 }
 
-// report tells an event about the task of x.
+// report emits an event about the task of x.
 func (x *run) report(t supervisor.EventType, what string) {
 	p := x.generation.pool
-	p.tell(supervisor.Event{Type: t, Error: "task " + p.id(x) + " " + what})
+	p.emit(supervisor.Event{Type: t, Error: "task " + p.id(x) + " " + what})
 }
 
 var errNotConfirmed = fmt.Errorf("the broker has not confirmed the copy within %v", republishWithin)

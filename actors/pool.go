@@ -29,26 +29,26 @@ type pool struct {
 	broker *address // of the broker actor
 	router address
 	pools  *poolList // all of the System
-	stop   *stopping
+	stop   *shutdownState
 	worker func(i int) actor.Actor // makes a worker actor
 	notify func(supervisor.Event)  // nil: nobody listens
 
 	burst func(ctx context.Context, queue string) (ready int, err error) // see Options.Burst
 
-	limits    atomic.Pointer[limits]
-	sizing    atomic.Pointer[Size]            // nil: the size does not follow the load
-	latest    atomic.Pointer[process.Options] // of the processes to start
-	companion atomic.Pointer[process.Slot]    // nil: it has none
-	suspended atomic.Bool                     // by an operator
-	parked    atomic.Bool                     // its workers or its router gave up
-	noWorkers atomic.Bool                     // no worker has been up since its router started
-	leaving   atomic.Bool                     // it is being removed
-	gaveUp    atomic.Pointer[error]           // why its part of the tree is down, until that is up again
+	limits         atomic.Pointer[limits]
+	sizing         atomic.Pointer[Size]            // nil: the size does not follow the load
+	processOptions atomic.Pointer[process.Options] // of the processes to start
+	companion      atomic.Pointer[process.Slot]    // nil: it has none
+	suspended      atomic.Bool                     // by an operator
+	parked         atomic.Bool                     // its workers or its router gave up
+	noWorkers      atomic.Bool                     // no worker has been up since its router started
+	leaving        atomic.Bool                     // it is being removed
+	gaveUp         atomic.Pointer[error]           // why its part of the tree is down, until that is up again
 
 	// generation is that of the present router. A new router begins with a new one,
 	// since the deliveries of the old one go back to the queue.
 	generation atomic.Pointer[generation]
-	live       atomic.Pointer[live]
+	live       atomic.Pointer[consumerState]
 	arrived    atomic.Int64          // when the last delivery did; Unix time in ns
 	probed     atomic.Pointer[probe] // what the broker has last said of the queue
 	unready    atomic.Pointer[string]
@@ -58,7 +58,7 @@ type pool struct {
 	isolated   atomic.Int64  // consumers that are kept apart for them
 	ackTimeout time.Duration
 	problem    atomic.Pointer[string] // what goes wrong although the intake works
-	reads      atomic.Bool            // its codec has read a message
+	decoded    atomic.Bool            // its codec has read a message
 	backlog    atomic.Int64
 	suspects   atomic.Int64 // of backlog
 	settled    atomic.Int64
@@ -70,44 +70,44 @@ type pool struct {
 	ledger     atomic.Pointer[ledger] // of the present router
 	drained    chan struct{}          // closed by the router when its drain is complete
 
-	orders   *orders
-	declared atomic.Pointer[timetable] // the schedules of its newest worker process
-	throttle poolThrottle
+	overrides *fleetOverrides
+	declared  atomic.Pointer[scheduleSet] // the schedules of its newest worker process
+	throttle  poolThrottle
 
-	ladder  *delays
+	ladder  *delayQueues
 	shares  *credit.Shares
 	crashes *crashEvidence
 	delays  poolDelays
 
-	results    *results     // of the present router, and left to the next one
-	orphans    atomic.Int64 // running tasks whose delivery is lost
-	openCopies copyCount
+	results     *results     // of the present router, and left to the next one
+	orphans     atomic.Int64 // running tasks whose delivery is lost
+	unconfirmed unconfirmedCount
 
 	counters  counters
 	durations durations
 	outcomes  outcomes
 }
 
-// address is where an actor can be reached; its present incarnation's PID.
+// address holds the PID of an actor's current incarnation.
 type address struct{ pid atomic.Pointer[actor.PID] }
 
-// limits are the watermarks of now.
+// limits holds the current watermarks of a pool. A value is never changed; it is replaced.
 type limits struct {
 	high, low int
-	base      int // high without work that waits
+	base      int // the high watermark without the increase from adaptive prefetch
 	rise      int // see Pool.Rise
 }
 
-// newLimits has the usual low watermark of a pool with so many slots in all.
+// newLimits returns limits with the default low watermark for a pool with that many slots in total.
 func newLimits(high, rise, slots int) *limits {
 	low := (high + 1) / 2
-	if rise > 0 { // nobody has chosen the watermarks, so no slot is to be idle because of them
+	if rise > 0 { // the user has not set the watermarks, so they must not leave a slot idle
 		low = max(low, slots-1)
 	}
 	return &limits{high: high, low: min(low, high-1), base: high, rise: rise}
 }
 
-// slotsOf is how many tasks a pool can run at once.
+// slotsOf returns how many tasks a pool can run concurrently at its largest size.
 func slotsOf(p *pool) int {
 	if size := p.sizing.Load(); size != nil {
 		return size.Max * p.Slots
@@ -115,8 +115,8 @@ func slotsOf(p *pool) int {
 	return int(p.size.Load()) * p.Slots
 }
 
-// stopping is the state of a stop, which outlives a restarting actor.
-type stopping struct{ draining atomic.Bool }
+// shutdownState records that the System is shutting down. It outlives a restarting actor.
+type shutdownState struct{ draining atomic.Bool }
 
 func (p *pool) send(to *address, message any) {
 	if pid := to.pid.Load(); pid != nil {
@@ -126,14 +126,15 @@ func (p *pool) send(to *address, message any) {
 
 func (p *pool) toRouter(message any) { p.send(&p.router, message) }
 
-// isDraining reports whether no new deliveries are wanted ever again.
+// isDraining reports whether the pool has stopped consuming for good, because of a shutdown or its
+// removal.
 func (p *pool) isDraining() bool { return p.stop.draining.Load() || p.leaving.Load() }
 
-// heldNoWorkers holds a pool whose workers are not up yet: its deliveries could only wait,
-// and another instance may have workers.
+// heldNoWorkers is the reason why a pool does not consume before a worker is up. Its deliveries would
+// only wait, and another instance may have idle workers.
 const heldNoWorkers = "until a worker is up"
 
-// heldBy says why the pool takes no deliveries for now; "" is not at all.
+// heldBy returns why the pool must not consume at the moment, or "" if it may.
 func (p *pool) heldBy() string {
 	switch {
 	case p.parked.Load():
@@ -143,7 +144,7 @@ func (p *pool) heldBy() string {
 	case p.noWorkers.Load():
 		return heldNoWorkers
 	}
-	return p.orders.holds(p)
+	return p.overrides.holds(p)
 }
 
 func (p *pool) setProblem(err error) {
@@ -154,29 +155,29 @@ func (p *pool) setProblem(err error) {
 func (p *pool) workerID(i int) string { return fmt.Sprintf("%s/%d", p.Name, i+1) }
 
 func newPool(o Pool, log *slog.Logger) *pool {
-	p := &pool{Pool: o, log: log.With("pool", o.Name), drained: make(chan struct{}), ladder: new(delays), shares: new(credit.Shares)}
-	p.results, p.orders = newResults(o.High), new(orders)
+	p := &pool{Pool: o, log: log.With("pool", o.Name), drained: make(chan struct{}), ladder: new(delayQueues), shares: new(credit.Shares)}
+	p.results, p.overrides = newResults(o.High), new(fleetOverrides)
 	p.throttle.pool, p.crashes = p, new(crashEvidence)
 	p.durations.setBounds(bounds())
 	p.outcomes.waits.setBounds(waitBounds())
 	p.limits.Store(&limits{o.High, o.Low, o.High, o.Rise})
 	p.sizing.Store(o.Size)
-	p.latest.Store(o.Process)
+	p.processOptions.Store(o.Process)
 	p.size.Store(int64(o.Workers))
 	p.workers.grow(o.Workers, p.freshWorker)
 	p.worker = func(i int) actor.Actor { return newWorker(p, i) }
-	p.live.Store(new(live{state: LiveConnecting, since: time.Now()}))
+	p.live.Store(new(consumerState{state: LiveConnecting, since: time.Now()}))
 	p.delays.routes = ladder.Routable(cmp.Or(o.Forward, o.Queue.Name)) == nil
 	return p
 }
 
-// grow makes the worker with index i known. The pool's supervisor calls it.
+// grow returns the row of worker i, and creates it if necessary.
 func (p *pool) grow(i int) *workerRow {
 	p.workers.grow(i+1, p.freshWorker)
 	return p.workers.all()[i]
 }
 
-// inspectRouter fills the node of the router; it reads atomics only.
+// inspectRouter fills in the router's node of the supervision tree. It reads only atomic fields.
 func (p *pool) inspectRouter(n *supervisor.Node) {
 	g := p.generation.Load()
 	if g == nil {
@@ -214,7 +215,7 @@ func (p *pool) inspectWorker(i int) func(*supervisor.Node) {
 	return func(n *supervisor.Node) {
 		s := p.workers.all()[i]
 		running, abandoned := s.runs(), s.abandoned.Load()
-		fill, size := s.assigned.Load(), int64(s.mailboxSize(p.Slots))
+		fill, size := s.mailboxFill.Load(), int64(s.mailboxSize(p.Slots))
 		queued := max(0, fill-running)
 		n.Queued, n.Running, n.MailboxFill, n.MailboxSize = &queued, &running, &fill, &size
 		if abandoned > 0 {
@@ -230,7 +231,7 @@ func (p *pool) inspectWorker(i int) func(*supervisor.Node) {
 	}
 }
 
-// inspectWorkers fills the node of the supervisor of the workers.
+// inspectWorkers fills in the node of the workers' supervisor.
 func (p *pool) inspectWorkers(n *supervisor.Node) {
 	if n.State == "up" {
 		n.Detail = fmt.Sprintf("%d/%d", p.up.Load(), p.size.Load())
@@ -240,14 +241,13 @@ func (p *pool) inspectWorkers(n *supervisor.Node) {
 	}
 }
 
-// errGoexit is the outcome of code that left by runtime.Goexit.
+// errGoexit is the error reported for code that called runtime.Goexit.
 var errGoexit = errors.New("runtime.Goexit was called")
 
-// beside runs f on a goroutine of its own and calls crash, on that goroutine,
-// when f panics or leaves by runtime.Goexit.
-func beside(f func(), crash func(error)) {
-	// Goroutines: the one way to run blocking code beside an actor; turns a panic or
-	// Goexit into a call.
+// goSafe runs f on a new goroutine. If f panics or calls runtime.Goexit, that goroutine calls crash.
+func goSafe(f func(), crash func(error)) {
+	// Goroutines: this is how an actor runs blocking code. The goroutine ends with f, and a panic is
+	// passed to crash.
 	go guard.Call(f, func(value any) {
 		err := errGoexit
 		if value != nil {

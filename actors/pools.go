@@ -11,8 +11,7 @@ import (
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
-// poolList are the pools of a System. Anybody may read it, and who carries out a change
-// puts another list in its place.
+// poolList holds the pools of a System. Any goroutine may read it. A change replaces the whole list.
 type poolList struct {
 	list    atomic.Pointer[[]*pool]
 	readers atomic.Pointer[map[string]*Pool]
@@ -37,8 +36,8 @@ func (l *poolList) put(list []*pool) {
 	l.list.Store(&list)
 }
 
-// reader is the last pool that has had a queue, or nil. Those that are gone count, since a pool
-// that is replaced is in no list for a moment.
+// reader returns the last pool that has consumed a queue, or nil. Removed pools count, because a pool
+// is briefly missing from the list while it is being replaced.
 func (l *poolList) reader(queue string) *Pool { return (*l.readers.Load())[queue] }
 
 func without(list []*pool, p *pool) []*pool {
@@ -56,7 +55,7 @@ func (l *poolList) find(name string) (*pool, error) {
 	return nil, fmt.Errorf("actors: pool %q: %w", name, supervisor.ErrNotFound)
 }
 
-// inFlight is how many deliveries they have.
+// inFlight returns the number of unsettled deliveries of all pools.
 func (l *poolList) inFlight() (n int64) {
 	for _, p := range l.all() {
 		n += p.inFlight()
@@ -64,22 +63,24 @@ func (l *poolList) inFlight() (n int64) {
 	return n
 }
 
-// areEmpty reports whether each pool has found its queue empty, or has given up: at the end
-// of a burst the pools may also have ended because they are restarted.
+// areEmpty reports whether every pool has found its queue empty or has given up. Burst mode needs
+// this check because pools also stop when they are restarted.
 func (l *poolList) areEmpty() bool {
 	return !slices.ContainsFunc(l.all(), func(p *pool) bool { return !isDone(p.drained) && p.gaveUp.Load() == nil })
 }
 
-// noteReady closes ready when all consume or are paused on all instances, which may last for
-// days. It is told of each of both, by the broker actor alone.
+// noteReady closes ready when every pool is consuming or is paused on all instances. Such a pause can
+// last for days, so it counts as ready. The broker actor calls noteReady whenever a pool enters one
+// of the two states.
 func (l *poolList) noteReady(ready chan struct{}) {
-	idle := func(p *pool) bool { return p.live.Load().state != LiveConsuming && p.orders.pauseOf(p) == nil }
+	idle := func(p *pool) bool { return p.live.Load().state != LiveConsuming && p.overrides.pauseOf(p) == nil }
 	if !isDone(ready) && !slices.ContainsFunc(l.all(), idle) {
 		close(ready)
 	}
 }
 
-// failures is why not all queues are empty at the end of a burst.
+// failures returns the errors of the pools that gave up, to explain why a burst ended with messages
+// left.
 func (l *poolList) failures() error {
 	var errs []error
 	for _, p := range l.all() {

@@ -6,26 +6,27 @@ import (
 	"github.com/magne-actors/magne-actors/broker"
 )
 
-// pumpBatch is the largest number of runs in one message to the router:
-// enough to share the cost of a send, few enough that the workers start early.
+// pumpBatch is the most runs in one message to the router. It is large enough to amortize the cost of
+// sending, and small enough for workers to start early.
 const pumpBatch = 64
 
-// cancelDue is how long the broker actor may take to hear that a pool takes no more.
+// cancelDue is how long the pump waits for the broker actor to cancel the consumer of a pool that has
+// stopped consuming.
 const cancelDue = 100 * time.Millisecond
 
-// pump moves the deliveries of one consumer to the router. It is the only place
-// that blocks on the watermark, and the only one that raises it.
+// pump moves the deliveries of one consumer to the router. It is the only code that raises the
+// in-flight count, and the only code that blocks at the high watermark.
 type pump struct {
 	pool   *pool
 	from   *subscription
-	finish <-chan struct{} // closed when we drain
+	finish <-chan struct{} // closed when the consumer is being cancelled
 
-	late  int           // deliveries that came to the consumer in the last pause and are not forwarded
-	began time.Duration // when that pause began, after the opening of from
+	late  int           // deliveries that were buffered during the last pause and are not forwarded yet
+	began time.Duration // when that pause began, measured from from.opened
 }
 
-// run returns when the consumer has no more deliveries for us. The router has
-// then been told of every one of them, and of the loss if the consumer died.
+// run returns when the consumer has no more deliveries. By then each delivery has been sent to the
+// router or requeued, and the router has been notified if the consumer died.
 func (p *pump) run() {
 	dead := p.from.consumer.Done()
 	for p.wait(dead) && !isDone(p.finish) {
@@ -41,13 +42,13 @@ func (p *pump) run() {
 		}
 	}
 	if !isDone(dead) {
-		p.giveBack()
+		p.requeueBuffered()
 	}
 	p.end()
 }
 
-// wait blocks while the watermark pauses the pool. What has come to the consumer
-// meanwhile counts as old as the pause.
+// wait blocks while the watermark pauses the pool. Deliveries that the consumer buffers meanwhile are
+// treated as having arrived when the pause began.
 func (p *pump) wait(dead <-chan struct{}) bool {
 	watermark := p.from.generation.watermark
 	if !watermark.Paused() {
@@ -59,7 +60,7 @@ func (p *pump) wait(dead <-chan struct{}) bool {
 	return ok
 }
 
-// forward sends d and whatever else is there already, up to the watermark.
+// forward sends d and any other buffered deliveries to the router, up to the high watermark.
 func (p *pump) forward(d *broker.Delivery) {
 	arrived := time.Since(p.from.opened)
 	p.pool.arrived.Store(p.from.opened.Add(arrived).UnixNano())
@@ -92,8 +93,9 @@ func (p *pump) wanted() bool {
 	return p.pool.heldBy() == "" && !p.pool.isDraining() && p.from.generation == p.pool.generation.Load()
 }
 
-// awaitCancel blocks for a moment if the consumer is about to be cancelled, as the router gives
-// back at once what comes meanwhile. No cancel may come, though: a pause can be over by then.
+// awaitCancel blocks briefly if the consumer is about to be cancelled, because the router would
+// immediately requeue anything that arrives meanwhile. The wait has a limit because the pool may be
+// resumed before the consumer is cancelled.
 func (p *pump) awaitCancel() {
 	if p.wanted() {
 		return
@@ -105,12 +107,13 @@ func (p *pump) awaitCancel() {
 	}
 }
 
-// giveBack returns the deliveries that had reached this process but no worker, unless there is
-// room for them: the consumer may have been cancelled for one with another prefetch.
+// requeueBuffered requeues the deliveries that are still buffered in a cancelled consumer. If the
+// pool has room for them it forwards them instead: the consumer may have been cancelled only to
+// change the prefetch count.
 //
-// It returns none before the broker has stopped delivering. A message would come straight back,
-// again and again, and a quorum queue makes it a dead letter at its delivery limit.
-func (p *pump) giveBack() {
+// It requeues nothing until the broker has stopped delivering. Otherwise a message would come
+// straight back again and again, until a quorum queue dead-lettered it at its delivery limit.
+func (p *pump) requeueBuffered() {
 	watermark := p.from.generation.watermark
 	var tags []uint64
 	for d := range p.from.consumer.Deliveries() {
@@ -122,15 +125,15 @@ func (p *pump) giveBack() {
 	}
 	p.pool.crashes.requeued.Add(int64(len(tags)))
 	for _, tag := range tags {
-		watermark.Add() // the settlement will be counted down again
+		watermark.Add() // the consumer lowers the count for every settlement
 		if p.from.consumer.Settle(tag, broker.Requeue) != nil {
 			watermark.Done(1)
 		}
 	}
 }
 
-// end tells the router if the consumer has died. Its channel of deliveries may be closed a
-// moment before Done is.
+// end notifies the router if the consumer has died. It waits, because the deliveries channel may be
+// closed shortly before Done is.
 func (p *pump) end() {
 	select {
 	case <-p.from.consumer.Done():

@@ -271,7 +271,7 @@ func TestQuarantineIsForCrowds(t *testing.T) {
 		{Pool{Mode: Coroutine, Slots: 2}, false},
 	} {
 		p := &pool{Pool: tt.pool.withDefaults()}
-		p.latest.Store(p.Process)
+		p.processOptions.Store(p.Process)
 		if got := p.quarantines(); got != tt.want {
 			t.Errorf("%+v: %t", tt.pool, got)
 		}

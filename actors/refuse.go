@@ -10,15 +10,16 @@ import (
 	"github.com/magne-actors/magne-actors/internal/job"
 )
 
-// refuse is the verdict on a message that is not run by what its headers ask for, or none.
+// refuse returns the verdict for a message whose headers forbid running it, or the zero verdict.
 //
-// One that needs what this release does not know is put off, so that a newer instance gets it;
-// when it was put off too often it is a dead letter, for the time after the upgrade.
+// A message that needs a feature that this release lacks is deferred, so that a newer instance can
+// receive it. After too many deferrals it becomes a dead letter, which can be replayed after the
+// upgrade.
 //
-// One that is late is dropped, as its publisher has asked. If it was begun in time and has
-// failed, its failure is to be seen: then it is a dead letter.
+// An expired message is dropped, as its publisher asked. If an earlier attempt has failed, it becomes
+// a dead letter instead, so that the failure stays visible.
 func refuse(p *Retry, d *broker.Delivery, now time.Time) verdict {
-	before := pastOf(d)
+	before := historyOf(d)
 	needs, err := job.Needs(d.Headers)
 	if err != nil {
 		return undecodable(before.attempt, reasonDecode, err)
@@ -38,8 +39,8 @@ func refuse(p *Retry, d *broker.Delivery, now time.Time) verdict {
 	return expired(d, expires, job.HeaderExpires, now)
 }
 
-// expired is the verdict on a message that was to begin before a time that has passed, or none. by
-// is what in it says so.
+// expired returns the verdict for a message whose expiry time has passed, or the zero verdict. by
+// names the header or format that set the time.
 func expired(d *broker.Delivery, expires time.Time, by string, now time.Time) verdict {
 	if expires.IsZero() || now.Before(expires) {
 		return verdict{}

@@ -6,12 +6,12 @@ import (
 	"time"
 )
 
-// redeclareRest is the time between two declarations that unroutable copies ask for:
-// all copies that are under way come back at once.
+// redeclareRest is the minimum time between two declarations caused by unroutable messages. All
+// messages in transit are returned together, and one declaration is enough for them.
 const redeclareRest = time.Second
 
-// onRedeclare declares the queue and its dead-letter queue once more. The copies that
-// came back are published again whatever becomes of it.
+// onRedeclare declares the queue and its dead-letter queue again. The router republishes the returned
+// messages whether or not that succeeds.
 func (b *brokerActor) onRedeclare(m *redeclare) {
 	p := m.pool
 	in := b.intakes[p]
@@ -33,30 +33,30 @@ func (b *brokerActor) onRedeclare(m *redeclare) {
 	})
 }
 
-// onRedeclared replaces the consumer of a queue that was gone. RabbitMQ 3.10 forgets a
-// consumer without a word when its queue is declared again before it has cancelled it.
+// onRedeclared replaces the consumer of a queue that had been deleted. RabbitMQ 3.10 silently drops a
+// consumer if its queue is declared again before the broker has cancelled the consumer.
 func (b *brokerActor) onRedeclared(m *redeclared) {
 	if in := b.intakes[m.pool]; in != nil && in.consumer == m.consumer {
 		b.replaceConsumer(in, fmt.Errorf("subscribed anew: queue %q was deleted; a copy that was published to it came back", m.pool.Queue.Name))
 	}
 }
 
-// The time between two consumers that are replaced because they get nothing doubles from
-// replaceRest to maxReplaceRest, as long as nothing comes.
+// The interval between replacements of a consumer that receives nothing doubles from replaceRest to
+// maxReplaceRest.
 const (
 	replaceRest    = 2 * time.Second
 	maxReplaceRest = 30 * time.Second
 )
 
-// onStarving replaces a consumer that the broker does not serve. RabbitMQ 3.10 forgets
-// a consumer without a word when its quorum queue is deleted and declared again at once.
+// onStarving replaces a consumer that the broker does not deliver to. RabbitMQ 3.10 silently drops a
+// consumer when its quorum queue is deleted and immediately declared again.
 func (b *brokerActor) onStarving(m *starving) {
 	in := b.intakes[m.pool]
 	if in == nil || in.consumer == nil {
 		return
 	}
 	if m.pool.arrived.Load() > in.replaced.UnixNano() {
-		in.rest = 0 // the present consumer has got something since then
+		in.rest = 0 // the current consumer has received something, so reset the backoff
 	}
 	if time.Since(in.replaced) < in.rest {
 		return
@@ -65,7 +65,7 @@ func (b *brokerActor) onStarving(m *starving) {
 	b.replaceConsumer(in, fmt.Errorf("given up and subscribed anew: %s", m.answer))
 }
 
-// replaceConsumer retires a consumer and subscribes anew.
+// replaceConsumer cancels the intake's consumer and subscribes again.
 func (b *brokerActor) replaceConsumer(in *intake, why error) {
 	if in.pool.isDraining() || isDone(in.consumer.Done()) {
 		return

@@ -20,12 +20,12 @@ const (
 	headerReplayedAt = "x-replayed-at"
 )
 
-// results are what became of the runs of a pool, for messages that come again. They belong
-// to its router, and are left to the next one.
+// results stores the outcomes of a pool's runs, so that a redelivered message need not run again.
+// Only the router uses it, and a restarted router inherits it.
 type results struct {
 	memory *redelivery.Memory[verdict, *subscription]
-	latest *subscription // whose deliveries arrive
-	seed   maphash.Seed  // of the hashes of contents
+	latest *subscription // the subscription that delivered most recently
+	seed   maphash.Seed  // seed for hashing message contents
 }
 
 func newResults(high int) *results {
@@ -35,11 +35,11 @@ func newResults(high int) *results {
 	}
 }
 
-// unique is a codec of a framework that gives each message an id where AMQP does not look:
-// two equal ones are one that came twice.
+// unique is implemented by the codec of a framework that puts a unique id in each message, but not in
+// the AMQP message-id. Two messages with equal contents are then the same message.
 type unique interface{ Unique() }
 
-// keyOf is the key of a run whose publishers write with that codec.
+// keyOf returns the deduplication key of a run whose message uses codec c.
 func (r *results) keyOf(c task.Codec, x *run) redelivery.Key {
 	k := keyOf(x.message)
 	if _, ok := c.(unique); ok && k.ID == "" {
@@ -49,7 +49,7 @@ func (r *results) keyOf(c task.Codec, x *run) redelivery.Key {
 	return k
 }
 
-// keyOf is the key of a delivery by its message-id, none without one.
+// keyOf returns the deduplication key of a delivery, or the zero key if it has no message-id.
 func keyOf(d *broker.Delivery) redelivery.Key {
 	if d.MessageID == "" {
 		return redelivery.Key{}
@@ -64,7 +64,7 @@ func keyOf(d *broker.Delivery) redelivery.Key {
 	}
 }
 
-// arrived says that there are deliveries from s.
+// arrived records that s is delivering messages.
 func (r *results) arrived(s *subscription) {
 	if r.latest != s {
 		r.latest = s
@@ -72,8 +72,8 @@ func (r *results) arrived(s *subscription) {
 	}
 }
 
-// equal reports whether two runs are of the same message. If their keys are equal and it is
-// not so, the publisher gives one id to many messages.
+// equal reports whether two runs have the same content. The content can differ despite equal keys if
+// a publisher reuses an id.
 func (r *results) equal(x, y *run) bool {
 	return redelivery.Sum(r.seed, withoutSendTime(x.message)) == redelivery.Sum(r.seed, withoutSendTime(y.message))
 }
@@ -91,7 +91,8 @@ func withoutSendTime(d *broker.Delivery) *broker.Delivery {
 	return &c
 }
 
-// sum is that of the content of x. The worker has computed it unless the task runs.
+// sum returns the hash of the content of x. If the task has finished, the worker has already computed
+// it.
 func (r *results) sum(x *run) uint64 {
 	if x.summed || x.state.Load() == stateDone {
 		return x.sum
@@ -99,7 +100,7 @@ func (r *results) sum(x *run) uint64 {
 	return redelivery.Sum(r.seed, x.message)
 }
 
-// recall is the result that x is to be settled with, if its message has been run.
+// recall returns the stored verdict for x, if its message has already run.
 func (r *results) recall(x *run) (verdict, bool) {
 	if x.message.Redelivered {
 		r.findLost()
@@ -110,7 +111,8 @@ func (r *results) recall(x *run) (verdict, bool) {
 	return r.memory.Recall(x.key, x.message.Redelivered, func() uint64 { return r.sum(x) }, time.Now())
 }
 
-// findLost looks for consumers that have died. Those that were retired tell nobody.
+// findLost looks for dead consumers. It is needed because the router may not have been notified yet
+// about a cancelled consumer.
 func (r *results) findLost() {
 	for _, s := range r.memory.Consumers() {
 		if isDone(s.consumer.Done()) {
@@ -119,17 +121,17 @@ func (r *results) findLost() {
 	}
 }
 
-// lost says that the consumer of s is dead: its last acks may not have arrived.
+// lost records that the consumer of s has ended. If it failed, its last acks may not have reached the
+// broker.
 func (r *results) lost(s *subscription) {
-	if s.consumer.Err() == nil { // we have closed it, after its settlements
+	if s.consumer.Err() == nil { // we closed it cleanly, after its acks
 		r.memory.Closed(s)
 	} else {
 		r.memory.Lost(s, time.Now())
 	}
 }
 
-// acked remembers that x was acked on the consumer of s, for the case that the ack does not
-// arrive.
+// acked remembers that x was acked on the consumer of s, in case the ack does not reach the broker.
 func (r *results) acked(x *run, s *subscription) {
 	if x.key.ID == "" {
 		return
@@ -137,7 +139,7 @@ func (r *results) acked(x *run, s *subscription) {
 	var at time.Time
 	if x.state.Load() == stateDone && x.verdict.acksAtOnce() {
 		at = x.ended
-	} else { // it was abandoned, or a copy had to be published first
+	} else { // it was abandoned, or a message had to be published first
 		at = time.Now()
 	}
 	r.memory.Acked(x.key, r.sum(x), s, at)
@@ -151,19 +153,19 @@ func (r *results) unsettled(x *run) {
 	v := x.verdict
 	v.stack, v.traceback = nil, "" // they were logged
 	if x.copied {
-		v = verdict{action: ackIt, reply: v.reply} // the copy that it asks for is there
+		v = verdict{action: ackIt, reply: v.reply} // its retry or dead letter is already published
 	}
 	r.memory.Unsent(x.key, r.sum(x), v, time.Now())
 }
 
-// notRun says that x is lost before it ran.
+// notRun records that the delivery of x was lost before its task ran.
 func (r *results) notRun(x *run) {
 	if x.key.ID != "" {
 		r.memory.Forget(x.key)
 	}
 }
 
-// copied says that the broker has the copy of x after all.
+// copied records that the broker confirmed the retry or dead letter of x after its delivery was lost.
 func (r *results) copied(x *run) {
 	if x.key.ID != "" {
 		r.memory.Copied(x.key, r.sum(x), verdict{action: ackIt, reply: x.verdict.reply})

@@ -15,12 +15,12 @@ import (
 	"github.com/magne-actors/magne-actors/task"
 )
 
-// Retry is what happens after a run that did not succeed. A copy of the message
-// with the next attempt number is published and, once the broker has confirmed it,
-// the delivery is acked. Where the wait before that is spent is said by Delay.
+// Retry is the policy for failed attempts. The pool republishes the message with the next attempt
+// number, and acks the delivery once the broker has confirmed the retry. Delay says where the retry
+// waits.
 //
-// An error made by task.Discard is never retried, and one made by task.Retry always
-// is, without using up an attempt; the policy decides about all others.
+// An error from task.Discard is never retried. An error from task.Retry is always retried, and does
+// not use up an attempt. The policy decides about all other errors.
 type Retry struct {
 	// MaxAttempts is how often a task is tried before it goes to the dead-letter
 	// queue; 5 by default.
@@ -28,39 +28,38 @@ type Retry struct {
 	// Backoff between attempts; by default 1 s doubling to 30 s with jitter 0.5.
 	Backoff supervisor.Backoff
 
-	// RetryOn, if not empty, are the kinds of errors that are tried again at all, and
-	// DiscardOn those that are not, even if RetryOn has them: patterns of path.Match
-	// for what task.ErrorKind says. Other failures go to the dead-letter queue at once.
-	// The death of a worker is no attempt and not asked for in RetryOn; DiscardOn with
-	// worker_lost has the first one end the task.
+	// RetryOn, if not empty, lists the only kinds of error that are retried. DiscardOn lists kinds
+	// that are never retried, and takes precedence. Entries are path.Match patterns for
+	// task.ErrorKind. A failure that is not retried goes to the dead-letter queue immediately.
+	// RetryOn does not apply to a crash of the worker process, which is not an attempt. With
+	// worker_lost in DiscardOn, the first crash dead-letters the job.
 	RetryOn, DiscardOn []string
 
-	// MaxSnoozes is how often a message may be put off by task.Retry; 100 by default.
+	// MaxSnoozes is how often task.Retry may defer a message; 100 by default.
 	MaxSnoozes int
 
-	// Delay says where the wait is spent, and Hold up to which one it is spent in this
-	// process in any case, with the delivery unsettled and counted by the watermark: 2 s
-	// by default, at most a tenth of the high watermark at a time.
+	// Delay says where a retry waits. A delay of up to Hold (2 s by default) is spent in this
+	// process, where the delivery stays unsettled and counts towards the watermark. At most a tenth
+	// of the high watermark is used for that.
 	Delay Delay
 	Hold  time.Duration
 
-	// Tasks are policies for single tasks, by name. What is zero in one is as in the
-	// pool's; it has no Tasks of its own.
+	// Tasks holds policies for individual tasks, by name. Their zero fields are taken from the pool's
+	// policy, and their own Tasks field is ignored.
 	Tasks map[string]Retry
 }
 
-// Delay says where the wait before the next run is spent.
+// Delay says where a retry waits.
 type Delay uint8
 
 const (
-	// DelayAuto is on the broker above Retry.Hold, see package internal/ladder; in this
-	// process, bounded by Backoff.Max, where the broker does not have what that takes
-	// and we may not make it.
+	// DelayAuto uses the broker's delay queues for delays above Retry.Hold. If those queues are
+	// missing and cannot be declared, the retry waits in this process, for at most Backoff.Max.
 	DelayAuto Delay = iota
-	// DelayDurable is on the broker above Retry.Hold. Where that is not possible the
-	// delivery is kept unsettled until it is.
+	// DelayDurable uses the broker's delay queues for delays above Retry.Hold. If they are
+	// unavailable, the delivery stays unsettled until they work.
 	DelayDurable
-	// DelayMemory is in this process, bounded by Backoff.Max.
+	// DelayMemory waits in this process, for at most Backoff.Max.
 	DelayMemory
 )
 
@@ -71,7 +70,7 @@ const (
 	defaultHold        = 2 * time.Second
 )
 
-// withDefaults resolves the policies of tasks, too.
+// withDefaults applies the defaults to the policy and to the policies in Tasks.
 func (r Retry) withDefaults() Retry {
 	usual := supervisor.Backoff{Initial: time.Second, Factor: 2, Max: 30 * time.Second, Jitter: 0.5}
 	r = r.over(Retry{MaxAttempts: defaultMaxAttempts, Backoff: usual, MaxSnoozes: defaultMaxSnoozes, Hold: defaultHold})
@@ -85,7 +84,7 @@ func (r Retry) withDefaults() Retry {
 	return r
 }
 
-// over is r with what it leaves open taken from another policy.
+// over returns r with its zero fields taken from other.
 func (r Retry) over(other Retry) Retry {
 	r.MaxAttempts = cmp.Or(r.MaxAttempts, other.MaxAttempts)
 	r.Backoff = cmp.Or(r.Backoff, other.Backoff)
@@ -114,7 +113,8 @@ func (r *Retry) retries(kind string) bool {
 	return !matches(r.DiscardOn, kind) && (len(r.RetryOn) == 0 || matches(r.RetryOn, kind))
 }
 
-// matches has * stand for any characters, a / too: a kind is no path.
+// matches reports whether kind matches one of the patterns. Unlike in path.Match, * also matches a
+// slash.
 func matches(patterns []string, kind string) bool {
 	if len(patterns) == 0 {
 		return false
@@ -122,12 +122,12 @@ func matches(patterns []string, kind string) bool {
 	flat := strings.NewReplacer("/", "\x00")
 	kind = flat.Replace(kind)
 	return slices.ContainsFunc(patterns, func(p string) bool {
-		ok, _ := path.Match(flat.Replace(p), kind) // problems has looked at the pattern
+		ok, _ := path.Match(flat.Replace(p), kind) // problems has validated the pattern
 		return ok
 	})
 }
 
-// problems are those of a policy that has its defaults.
+// problems returns the validation errors of a policy. Defaults must have been applied.
 func (r *Retry) problems() []error {
 	var errs []error
 	for _, p := range slices.Concat(r.RetryOn, r.DiscardOn) {
@@ -149,15 +149,15 @@ func (r *Retry) problems() []error {
 	return errs
 }
 
-// past is what the headers of a delivery say of the runs before this one.
-type past struct {
-	attempt int // the number of this one, from 1
+// history is what a delivery's headers say about earlier runs.
+type history struct {
+	attempt int // number of this attempt, from 1
 	snoozes int // runs that ended by task.Retry
-	deaths  int // worker processes that have died under it
+	deaths  int // worker processes that have died while running the task
 }
 
-// snooze puts a task off. It is no attempt, but there is a limit to it.
-func (v verdict) snooze(p *Retry, before past, after time.Duration, random float64) verdict {
+// snooze defers a task. That does not use up an attempt, and has its own limit, MaxSnoozes.
+func (v verdict) snooze(p *Retry, before history, after time.Duration, random float64) verdict {
 	if v.snoozes = before.snoozes + 1; v.snoozes > p.MaxSnoozes {
 		v.snoozes = before.snoozes
 		v.action, v.reason = deadLetterIt, reasonMaxSnoozes
@@ -179,8 +179,8 @@ func kindOf(err error) string {
 	return kind
 }
 
-// policyOf is the policy of the task of a run that has its verdict, which may be that
-// of an earlier delivery: then x was not decoded.
+// policyOf returns the retry policy for a run that has a verdict. The verdict may be a stored one
+// from an earlier delivery, in which case x has not been decoded.
 func (p *pool) policyOf(x *run) *Retry {
 	if x.verdict.task != "" {
 		return p.Retry.forTask(x.verdict.task)
@@ -188,7 +188,7 @@ func (p *pool) policyOf(x *run) *Retry {
 	return p.policyFor(x)
 }
 
-// policyFor is the policy of the task of a run.
+// policyFor returns the retry policy of the run's task, or the pool's if the task has none.
 func (p *pool) policyFor(x *run) *Retry {
 	if m := x.task.Load(); m != nil && len(p.Retry.Tasks) > 0 {
 		return p.Retry.forTask(m.Name)

@@ -27,7 +27,7 @@ func TestJudge(t *testing.T) {
 			policy = parsePolicy(t, d).withDefaults()
 			return fmt.Sprintf("%v\n", errors.Join(policy.problems()...))
 		case "judge":
-			before := past{attempt: 1}
+			before := history{attempt: 1}
 			d.MaybeScanArgs(t, "attempt", &before.attempt)
 			d.MaybeScanArgs(t, "snoozes", &before.snoozes)
 			name := "t"
@@ -127,7 +127,7 @@ func TestPolicyProperties(t *testing.T) {
 			}
 			d := &broker.Delivery{Properties: broker.Properties{Headers: headers}}
 			err := parseError(rapid.SampledFrom(ends).Draw(t, "end"))
-			v := judge(&policy, pastOf(d), err, nil, rapid.Float64Range(0, 0.999).Draw(t, "random"))
+			v := judge(&policy, historyOf(d), err, nil, rapid.Float64Range(0, 0.999).Draw(t, "random"))
 			if task.OutcomeOf(err).Kind == task.KindRetry {
 				snoozes++
 			} else {

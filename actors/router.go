@@ -12,21 +12,21 @@ import (
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
-// router owns every delivery of a pool from its arrival to its settlement: it
-// gives it to the least loaded worker, and it alone decides whether the delivery
-// is acked, handed back, retried or dead-lettered. This file is its life and the way from
-// the arrival to a worker; settle.go is what follows the end of a run.
+// router owns every delivery of a pool from its arrival to its settlement. It assigns the delivery to
+// the least loaded worker, and it alone decides whether the delivery is acked, requeued, retried or
+// dead-lettered. This file has the router's life cycle and the path from arrival to a worker.
+// router_settle.go has what happens when a run ends.
 type router struct {
-	pool     *pool
-	self     *actor.PID
-	cancel   context.CancelCauseFunc // of the context of all tasks
-	ledger   *ledger
-	workers  *dispatcher
-	copies   copies
-	pace     pace
-	overflow overflow
+	pool        *pool
+	self        *actor.PID
+	cancel      context.CancelCauseFunc // cancels the contexts of all tasks
+	ledger      *ledger
+	workers     *dispatcher
+	republisher republisher
+	prefetch    adaptivePrefetch
+	deferrer    deferrer
 
-	sweeping  bool // a sweep is due
+	sweeping  bool // a sweep message is scheduled
 	draining  bool
 	closed    bool  // no more arrivals will come
 	cancelled error // why running tasks were cancelled
@@ -45,30 +45,30 @@ func (r *router) Receive(ctx actor.Context) {
 		r.checkStopped(ctx)
 	case *publishDue:
 		if r.ledger.has(m.run) && m.run.timer != nil {
-			r.copies.publish(m.run)
+			r.republisher.publish(m.run)
 		}
 	case *republishLate:
 		r.runAnyway(m.run, errNotConfirmed)
 	case *consumerLost:
 		r.onConsumerLost(m.from)
 		r.checkStopped(ctx)
-	case *workerUp, *workerDown, *workerAble:
-		r.workers.hear(m)
+	case *workerUp, *workerDown, *capacityChanged:
+		r.workers.onWorkerMessage(m)
 		r.dispatch()
 	case *sweep:
 		r.onSweep()
-	case *turnDue:
+	case *dispatchDue:
 		r.dispatch()
 	case *checkAges:
-		r.overflow.refresh(m.old / 2)
+		r.deferrer.refresh(m.old / 2)
 		m.check(r.pool, r.ledger)
-	case *handBack:
-		r.onHandBack(m)
+	case *requeueWaiting:
+		r.onRequeueWaiting(m)
 	case *limits:
 		r.pool.generation.Load().watermark.Set(m.high, m.low)
 		r.pool.results.memory.Resize(redelivery.RecentFor(m.high))
-	case *lookAtPace:
-		r.pace.look()
+	case *speedCheckDue:
+		r.prefetch.checkSpeed()
 	case *burstOver:
 		r.onBurstOver(ctx)
 	case *drain:
@@ -78,12 +78,12 @@ func (r *router) Receive(ctx actor.Context) {
 		r.checkDrained()
 	case *cancelTasks:
 		r.onCancelTasks(m)
-	case *handBackAll:
-		r.onHandBackAll()
+	case *requeueAll:
+		r.onRequeueAll()
 	case *supervisor.Drain:
 		r.onStop(ctx)
 	case *stopNow:
-		r.pool.log.Warn("stopping without the broker's answer to copies of messages: their tasks may run twice", "copies", len(r.copies.unanswered))
+		r.pool.log.Warn("stopping without the broker's answer to copies of messages: their tasks may run twice", "copies", len(r.republisher.pending))
 		supervisor.Quit(ctx, nil)
 	case *actor.Started:
 		r.onStarted(ctx.Self())
@@ -108,21 +108,21 @@ func (r *router) onStarted(self *actor.PID) {
 	r.pool.up.Store(0)
 	r.pool.noWorkers.Store(true)
 	r.pool.orphans.Store(0)
-	r.pool.openCopies.set(0)
+	r.pool.unconfirmed.set(0)
 	r.ledger = newLedger()
 	r.workers = newDispatcher(r.pool, r.ledger)
-	r.pace = pace{pool: r.pool, workers: r.workers, tell: r.tell}
-	r.pace.watch()
-	r.copies = copies{pool: r.pool, ledger: r.ledger, tell: r.tell, refusals: map[string]refusal{}}
-	r.overflow = overflow{pool: r.pool, workers: r.workers, copies: &r.copies, keys: map[laneID]*credit.Spacing{}}
+	r.prefetch = adaptivePrefetch{pool: r.pool, workers: r.workers, tell: r.tell}
+	r.prefetch.scheduleCheck()
+	r.republisher = republisher{pool: r.pool, ledger: r.ledger, tell: r.tell, refusals: map[string]refusal{}}
+	r.deferrer = deferrer{pool: r.pool, workers: r.workers, republisher: &r.republisher, keys: map[subqueueID]*credit.Spacing{}}
 	if before := r.pool.ledger.Swap(r.ledger); before != nil {
 		before.each(r.takeOver)
 	}
 }
 
-// takeOver enters a run of the router before us whose task still runs. Its deliveries are
-// lost and its context has ended. When its message comes again, the delivery joins the run,
-// as after the loss of a connection.
+// takeOver adds a run of the previous router whose task is still running. Its deliveries are lost and
+// its context is cancelled. When the message is redelivered, the new delivery joins the run, as it
+// does after a lost connection.
 func (r *router) takeOver(x *run) {
 	if x.stage != assigned || x.state.Load() == stateRevoked {
 		return
@@ -136,9 +136,8 @@ func (r *router) takeOver(x *run) {
 	r.sweepAt(x.until)
 }
 
-// onStopping leaves the deliveries to the broker actor, which closes their consumer when
-// the router goes down: they are lost to us. What a worker has not begun it must not begin
-// any more, since the message comes again.
+// onStopping counts all deliveries as lost: the broker actor closes their consumer when the router
+// goes down. It revokes the runs that have not started, because their messages will be redelivered.
 func (r *router) onStopping() {
 	r.cancel(errReplaced)
 	r.pool.crashes.alone.CompareAndSwap(r.pool, nil)
@@ -166,8 +165,8 @@ func (r *router) onStopping() {
 }
 
 func (r *router) onArrivals(m *arrivals) {
-	if r.copies.unanswered != nil {
-		return // we stop; they return to the queue with the consumer
+	if r.republisher.pending != nil {
+		return // the router is stopping; the messages return to the queue when the consumer closes
 	}
 	n := int64(len(m.runs))
 	r.pool.counters.delivered.Add(n)
@@ -176,8 +175,8 @@ func (r *router) onArrivals(m *arrivals) {
 		number++
 		x.number, x.deaths = number, r.pool.deathsUnder(x.message)
 		x.deliveries[0].from.open++
-		// A consumer of the router before us may deliver until it is closed; the
-		// context of its tasks has ended already.
+		// A consumer of the previous router may deliver until it is closed. Its runs are requeued,
+		// because their context is already cancelled.
 		old := x.generation != r.pool.generation.Load()
 		if !old && r.isDuplicate(x) {
 			continue
@@ -188,31 +187,31 @@ func (r *router) onArrivals(m *arrivals) {
 			continue
 		}
 		r.pool.throttle.noteKey(x)
-		if r.copies.screen(x) {
-			r.workers.lineOf(x).push(x)
+		if r.republisher.screen(x) {
+			r.workers.queueFor(x).push(x)
 		}
 	}
 	r.dispatch()
 }
 
-// takes reports whether tasks are begun for now.
+// takes reports whether the router may start tasks at the moment.
 func (r *router) takes() bool { return !r.draining && r.pool.heldBy() == "" }
 
-// dispatch gives runs to workers as long as there are both.
+// dispatch assigns waiting runs to workers until it runs out of either.
 func (r *router) dispatch() {
-	if r.copies.unanswered != nil {
+	if r.republisher.pending != nil {
 		return
 	}
 	if n := r.workers.next(); n > 0 && r.pool.Timeout > 0 {
 		r.sweepAt(time.Now().Add(r.pool.Timeout + r.pool.AbandonAfter))
 	}
 	if r.pool.Fair != "" && r.takes() {
-		r.overflow.thin()
+		r.deferrer.deferExcess()
 	}
 }
 
-// isDuplicate reports whether x, which has just arrived, need not be run, because its
-// message is being run or was run.
+// isDuplicate reports whether x, which has just arrived, must not run because its message is running
+// or has run. In that case it also takes care of the delivery.
 func (r *router) isDuplicate(x *run) bool {
 	if r.pool.Dedup == DedupOff {
 		return false
@@ -223,7 +222,7 @@ func (r *router) isDuplicate(x *run) bool {
 	r.pool.results.arrived(x.deliveries[0].from)
 	if first := r.ledger.keys[x.key]; first != nil && !r.endLost(first) {
 		if !r.pool.results.equal(first, x) {
-			x.key = redelivery.Key{} // it says nothing about the message
+			x.key = redelivery.Key{} // the id is not unique, so it cannot identify this message
 			return false
 		}
 		r.join(first, x)
@@ -232,7 +231,7 @@ func (r *router) isDuplicate(x *run) bool {
 	v, ok := r.pool.results.recall(x)
 	if ok {
 		r.pool.counters.recalled.Add(1)
-		r.pool.log.Debug("a message that came again has been run already", r.pool.named(x)...)
+		r.pool.log.Debug("a message that came again has been run already", r.pool.logAttrs(x)...)
 		x.verdict = v
 		r.ledger.add(x)
 		r.conclude(x)
@@ -240,8 +239,9 @@ func (r *router) isDuplicate(x *run) bool {
 	return ok
 }
 
-// endLost ends a run whose task has ended and whose deliveries are lost. Nobody may have
-// noticed the loss: the copy of a run waits for as long as the broker blocks publishers.
+// endLost ends x if its task has ended and its deliveries are lost, and reports whether it did. The
+// loss may have gone unnoticed, because publishing a retry waits for as long as the broker blocks
+// publishers.
 func (r *router) endLost(x *run) bool {
 	if x.stage != onHold && x.stage != publishing || !r.hasNoDelivery(x) {
 		return false
@@ -250,15 +250,15 @@ func (r *router) endLost(x *run) bool {
 	return true
 }
 
-// join adds the delivery of x to first, which is a run of the same message. Either first has
-// lost its delivery and the broker has sent it again; or the message was published twice, and
-// then the result of first settles both.
+// join adds the delivery of x to first, which is a run of the same message. Either first has lost its
+// delivery and the broker has redelivered the message, or the message was published twice. The result
+// of first settles all its deliveries.
 func (r *router) join(first, x *run) {
 	if r.hasNoDelivery(first) {
 		r.pool.counters.adopted.Add(1)
-		r.pool.log.Debug("a message that came again is being run already", r.pool.named(first)...)
+		r.pool.log.Debug("a message that came again is being run already", r.pool.logAttrs(first)...)
 	} else {
-		r.pool.log.Debug("a message that is being run came a second time", r.pool.named(first)...)
+		r.pool.log.Debug("a message that is being run came a second time", r.pool.logAttrs(first)...)
 	}
 	r.setOrphan(first, false)
 	first.deliveries = append(first.deliveries, x.deliveries...)
@@ -268,7 +268,7 @@ func (r *router) join(first, x *run) {
 	}
 }
 
-// sweepAt has the router look for overdue tasks at that time, or earlier.
+// sweepAt schedules a check for overdue tasks, unless one is already scheduled.
 func (r *router) sweepAt(at time.Time) {
 	if !r.sweeping {
 		r.sweeping = true
@@ -276,8 +276,8 @@ func (r *router) sweepAt(at time.Time) {
 	}
 }
 
-// onSweep abandons the tasks whose handlers have ignored the end of their context. A
-// goroutine cannot be killed: what can be done is to stop waiting.
+// onSweep abandons the tasks whose handlers have ignored the cancellation of their context. A
+// goroutine cannot be killed, so the router can only stop waiting for it.
 func (r *router) onSweep() {
 	r.sweeping = false
 	now, next := time.Now(), time.Time{}
@@ -285,14 +285,14 @@ func (r *router) onSweep() {
 		switch {
 		case x.stage != assigned || x.until.IsZero():
 			return
-		case x.state.Load() == stateDone: // it may have reported to the router before us
+		case x.state.Load() == stateDone: // it may have sent its result to the previous router
 			r.onFinished(x)
 			return
 		case x.until.After(now):
 		case x.state.CompareAndSwap(stateRunning, stateAbandoned):
 			r.abandon(x)
 			return
-		default: // it is just ending, or its worker has not begun it: look again later
+		default: // it is just ending or has not started yet, so check again later
 			x.until = now.Add(r.pool.Timeout + r.pool.AbandonAfter)
 		}
 		if next.IsZero() || x.until.Before(next) {

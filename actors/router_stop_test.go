@@ -68,7 +68,7 @@ func TestARouterDoesNotWaitForEver(t *testing.T) {
 			if cut {
 				time.AfterFunc(time.Second, r.broker.CutSessions)
 			}
-			begin, want := time.Now(), answerGrace
+			begin, want := time.Now(), confirmGrace
 			if cut {
 				want = time.Second
 			}

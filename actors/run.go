@@ -12,41 +12,43 @@ import (
 	"github.com/magne-actors/magne-actors/task"
 )
 
-// delivery is a message as a consumer got it once. It is what is settled.
+// delivery identifies one delivery of a message on one consumer. It is the unit that is acked or
+// requeued.
 type delivery struct {
 	from    *subscription
 	tag     uint64
-	arrived time.Duration // after the opening of from
+	arrived time.Duration // measured from from.opened
 }
 
-// age is for how long the delivery has been unsettled.
+// age returns how long the delivery has been unsettled.
 func (d delivery) age() time.Duration { return time.Since(d.from.opened) - d.arrived }
 
-// lost reports whether the broker has given it to somebody else, perhaps to us again.
+// lost reports whether the delivery's consumer has died. The broker then redelivers the message,
+// possibly to this instance.
 func (d delivery) lost() bool { return isDone(d.from.consumer.Done()) }
 
-// subscription is what the deliveries of one consumer have in common.
+// subscription holds what the deliveries of one consumer have in common.
 type subscription struct {
-	consumer   broker.Consumer // the only one on which they may be settled
-	generation *generation     // of the router that they went to
+	consumer   broker.Consumer // the only consumer on which the deliveries may be settled
+	generation *generation     // generation of the router that receives the deliveries
 	opened     time.Time
-	isolated   atomic.Bool // it is kept apart because of old deliveries
+	isolated   atomic.Bool // the consumer was cancelled because it has deliveries near the ack timeout
 
 	// Owned by the router.
 	open    int  // deliveries that are neither settled nor lost
 	retired bool // the consumer is to be closed when open is 0
 }
 
-// generation is what lasts as long as one incarnation of a router: the count of its
-// deliveries in flight, and the context of its tasks.
+// generation holds what lasts for one incarnation of a router: the count of its deliveries in flight,
+// and the parent context of its tasks.
 type generation struct {
 	pool      *pool
 	watermark *credit.Watermark
 	ctx       context.Context
 }
 
-// The states of a run. Whoever wins the step out of queued decides whether the
-// task runs; whoever wins the step out of running decides what became of it.
+// The states of a run. The goroutine that moves a run out of stateQueued decides whether the task
+// runs. The one that moves it out of stateRunning decides the outcome.
 const (
 	stateQueued    uint32 = iota // no worker has begun it
 	stateRunning                 // its handler runs
@@ -63,7 +65,7 @@ const (
 type run struct {
 	message    *broker.Delivery // as it came first
 	generation *generation      // of the router that it came to
-	whose      string           // its key by Pool.Fair
+	fairKey    string           // its key by Pool.Fair
 	state      atomic.Uint32
 
 	// Written by the goroutine of the task, before task is set: then anybody may read them.
@@ -98,7 +100,7 @@ type run struct {
 	warned     bool        // that it is old
 	until      time.Time   // when it is abandoned; zero: never
 	prev, next *run        // in the line where it waits
-	line       *line
+	queue      *waitQueue
 
 	// Of the copy that becomes its next attempt or a dead letter; see copies.
 	outgoing *broker.Publication
@@ -108,33 +110,33 @@ type run struct {
 	timer    *time.Timer // until it is published
 }
 
-// stage is where the router has a run.
+// stage is the router's view of a run's progress.
 type stage uint8
 
 const (
-	unknown    stage = iota // it is not in the ledger
-	waiting                 // for a worker
-	assigned                // to a worker: queued there, or running
-	onHold                  // until its next attempt
-	publishing              // its copy is on the way to the broker
+	unknown    stage = iota // not in the ledger
+	waiting                 // waiting for a worker
+	assigned                // in a worker's mailbox, queued or running
+	onHold                  // waiting in the router for its next attempt
+	publishing              // its retry, dead letter, child jobs or reply are being published
 )
 
-// newRun is the run that a delivery is for.
+// newRun creates the run for a delivery.
 func newRun(d *broker.Delivery, from *subscription, arrived time.Duration) *run {
 	x := &run{message: d, generation: from.generation}
 	x.first[0] = delivery{from, d.Tag, arrived}
 	x.deliveries = x.first[:]
 	if p := from.generation.pool; p.Fair != "" {
-		x.whose = p.Fair.of(p, d)
+		x.fairKey = p.Fair.of(p, d)
 	}
 	return x
 }
 
-// renewed is a fresh run of the same deliveries, in place of x, which was revoked: an old
-// mailbox or goroutine may still hold x and must not win with it. It is given the generation
-// of today, since the context of x has ended if x came to an earlier router.
+// renewed returns a new run that takes over the deliveries of x, which was revoked. x cannot be
+// reused, because a worker may still hold it and would start it. The new run gets the current
+// generation, because the context of an earlier router has been cancelled.
 func (x *run) renewed(today *generation) *run {
-	fresh := &run{message: x.message, generation: today, whose: x.whose, number: x.number, key: x.key, deaths: x.deaths, warned: x.warned, suspicion: x.suspicion}
+	fresh := &run{message: x.message, generation: today, fairKey: x.fairKey, number: x.number, key: x.key, deaths: x.deaths, warned: x.warned, suspicion: x.suspicion}
 	fresh.deliveries = append(fresh.first[:0], x.deliveries...)
 	x.deliveries = nil
 	return fresh
@@ -145,8 +147,8 @@ func (x *run) isFrom(s *subscription) bool {
 	return slices.ContainsFunc(x.deliveries, func(d delivery) bool { return d.from == s })
 }
 
-// current is the context of the task, or of all tasks of its router as long as it has
-// none of its own.
+// current returns the task's context. Before the task has one, it returns the parent context of the
+// router's tasks.
 func (x *run) current() context.Context {
 	if x.context.base != nil {
 		return &x.context
@@ -154,20 +156,19 @@ func (x *run) current() context.Context {
 	return x.generation.ctx
 }
 
-// ledger holds the runs that are not settled. Its remove is the one gate that may settle
-// deliveries: it says yes once for each run. Only the router changes it; inspections see
-// the runs.
+// ledger holds the runs that are not settled. A run may be settled only if remove returns true, which
+// it does once for each run. Only the router changes the ledger; inspections may read the runs.
 //
-// A run has an index, which is free for another one afterwards, so that adding and removing
-// cost no hashing but that of the keys. It grows by whole chunks that stay where they are.
+// Each run has an index that is reused afterwards, so adding and removing need no hashing apart from
+// the keys map. The ledger grows in chunks that never move, so that readers need no lock.
 type ledger struct {
 	chunks atomic.Pointer[[]*chunk]
-	used   int                 // indexes that were ever taken
-	free   []int               // of those
-	count  [publishing + 1]int // of runs by their stage
+	used   int                 // number of indexes that have ever been used
+	free   []int               // used indexes that are free again
+	count  [publishing + 1]int // number of runs in each stage
 	keys   map[redelivery.Key]*run
 
-	suspects [runAlone + 1][publishing + 1]int // of runs by their suspicion and stage
+	suspects [runAlone + 1][publishing + 1]int // number of runs for each suspicion and stage
 }
 
 const chunkSize = 256
@@ -207,8 +208,8 @@ func (l *ledger) has(x *run) bool {
 	return x.stage != unknown && x.index < l.used && l.at(x.index).Load() == x
 }
 
-// remove takes x out and reports whether it was in. A task that was abandoned stays to be
-// seen until another run takes its place.
+// remove takes x out of the ledger and reports whether it was there. An abandoned task stays visible
+// to inspections until another run reuses its index.
 func (l *ledger) remove(x *run) bool {
 	if !l.has(x) {
 		return false
@@ -225,7 +226,7 @@ func (l *ledger) remove(x *run) bool {
 	return true
 }
 
-// replace puts fresh in the place of old, which must be in and has the same key.
+// replace puts fresh in the place of old, which must be in the ledger and have the same key.
 func (l *ledger) replace(old, fresh *run) {
 	if fresh.key.ID != "" {
 		l.keys[fresh.key] = fresh
@@ -236,7 +237,7 @@ func (l *ledger) replace(old, fresh *run) {
 	l.at(old.index).Store(fresh)
 }
 
-// move changes the stage of x, which is in.
+// move changes the stage of x, which must be in the ledger.
 func (l *ledger) move(x *run, to stage) {
 	l.count[x.stage]--
 	l.count[to]++
@@ -256,18 +257,17 @@ func (l *ledger) suspect(x *run, s suspicion) {
 
 func (l *ledger) len() int { return l.used - len(l.free) }
 
-// each calls visit for every run that is in; visit may remove or replace the one it got.
+// each calls visit for every run in the ledger. visit may remove or replace that run.
 func (l *ledger) each(visit func(*run)) {
-	l.see(func(x *run) {
+	l.inspect(func(x *run) {
 		if x.stage != unknown {
 			visit(x)
 		}
 	})
 }
 
-// see calls visit for every run that can be seen, those that were abandoned as well. Any
-// goroutine may call it.
-func (l *ledger) see(visit func(*run)) {
+// inspect calls visit for every visible run, including abandoned ones. Any goroutine may call it.
+func (l *ledger) inspect(visit func(*run)) {
 	for _, p := range *l.chunks.Load() {
 		for i := range p {
 			if x := p[i].Load(); x != nil {
@@ -277,14 +277,14 @@ func (l *ledger) see(visit func(*run)) {
 	}
 }
 
-// line is where runs wait for a worker, in their order.
-type line struct {
+// waitQueue is a linked list of the runs that wait for a worker.
+type waitQueue struct {
 	head, tail *run
 	n          int
 }
 
-func (l *line) push(x *run) {
-	x.line, x.prev, x.next = l, l.tail, nil
+func (l *waitQueue) push(x *run) {
+	x.queue, x.prev, x.next = l, l.tail, nil
 	if l.tail != nil {
 		l.tail.next = x
 	} else {
@@ -294,9 +294,9 @@ func (l *line) push(x *run) {
 	l.n++
 }
 
-// pushFront puts x, which has waited its turn already, before all runs that arrived after it.
-// Workers return runs in any order.
-func (l *line) pushFront(x *run) {
+// pushFront inserts a run that a worker has returned, ahead of all runs that arrived after it. It has
+// to search, because workers return runs in any order.
+func (l *waitQueue) pushFront(x *run) {
 	next := l.head
 	for next != nil && next.number < x.number {
 		next = next.next
@@ -305,7 +305,7 @@ func (l *line) pushFront(x *run) {
 		l.push(x)
 		return
 	}
-	x.line, x.prev, x.next = l, next.prev, next
+	x.queue, x.prev, x.next = l, next.prev, next
 	if next.prev != nil {
 		next.prev.next = x
 	} else {
@@ -315,15 +315,15 @@ func (l *line) pushFront(x *run) {
 	l.n++
 }
 
-func (l *line) pop() *run {
+func (l *waitQueue) pop() *run {
 	x := l.head
 	x.leave()
 	return x
 }
 
-// leave takes x out of the line that it waits in, if it does.
+// leave removes x from its wait queue, if it is in one.
 func (x *run) leave() {
-	l := x.line
+	l := x.queue
 	if l == nil {
 		return
 	}
@@ -337,6 +337,6 @@ func (x *run) leave() {
 	} else {
 		l.tail = x.prev
 	}
-	x.line, x.prev, x.next = nil, nil, nil
+	x.queue, x.prev, x.next = nil, nil, nil
 	l.n--
 }

@@ -17,25 +17,25 @@ import (
 	"github.com/magne-actors/magne-actors/task/codec"
 )
 
-// schedules holds the schedules that a System was given. Those of its worker processes are with
-// their pools.
+// schedules holds the schedules from Options.Schedules. Those that worker processes declare are
+// stored in their pools.
 type schedules struct {
-	given  atomic.Pointer[timetable]
+	given  atomic.Pointer[scheduleSet]
 	merged atomic.Pointer[mergedSchedules] // a cache
 	logged atomic.Pointer[[]supervisor.Warning]
 }
 
-// timetable is schedules that were checked. It is never changed.
-type timetable struct {
-	list  []task.Schedule // with their names and queues
+// scheduleSet is an immutable set of validated schedules.
+type scheduleSet struct {
+	list  []task.Schedule // with default names and queues filled in
 	defs  fleet.Definitions
-	tasks []string // of the worker program that it is from
+	tasks []string // task names of the worker program that declared the schedules
 }
 
-// mergedSchedules is all schedules of a System. It is never changed.
+// mergedSchedules is the immutable combination of all schedules of a System.
 type mergedSchedules struct {
 	pools       []*pool
-	sources     []*timetable // one for each pool, then the given one; any may be nil
+	sources     []*scheduleSet // one for each pool, then the given one; any may be nil
 	defs        fleet.Definitions
 	notes       fleet.ScheduleNotes
 	withOptions []string // the schedules that have Expires, Priority or Headers
@@ -43,7 +43,7 @@ type mergedSchedules struct {
 
 // SetSchedules replaces Options.Schedules. If one is wrong, nothing is changed.
 func (f *Fleet) SetSchedules(list []task.Schedule) error {
-	t, err := newTimetable(list, f.system.pools.all())
+	t, err := newScheduleSet(list, f.system.pools.all())
 	if err != nil {
 		return fmt.Errorf("actors: %w", err)
 	}
@@ -51,7 +51,7 @@ func (f *Fleet) SetSchedules(list []task.Schedule) error {
 	return nil
 }
 
-// Prepare implements process.Scheduler. The worker that has started last speaks for its pool.
+// Prepare implements process.Scheduler. A pool uses the schedules of its newest worker process.
 func (in instance) Prepare(pool string, tasks []string, list []task.Schedule) (adopt func(), err error) {
 	p, err := in.system.pools.find(pool)
 	if err != nil {
@@ -60,7 +60,7 @@ func (in instance) Prepare(pool string, tasks []string, list []task.Schedule) (a
 	for i := range list {
 		list[i].Queue = cmp.Or(list[i].Queue, p.Queue.Name)
 	}
-	t, err := newTimetable(list, in.system.pools.all())
+	t, err := newScheduleSet(list, in.system.pools.all())
 	if err != nil {
 		return nil, err
 	}
@@ -76,7 +76,7 @@ func (in instance) Prepare(pool string, tasks []string, list []task.Schedule) (a
 
 // adopt replaces a set of schedules and notifies the fleet. A burst has no schedules, because it
 // must empty its queues.
-func (f *Fleet) adopt(in *atomic.Pointer[timetable], t *timetable) {
+func (f *Fleet) adopt(in *atomic.Pointer[scheduleSet], t *scheduleSet) {
 	if f.system.opts.Burst != nil {
 		return
 	}
@@ -140,7 +140,7 @@ func (s *schedules) merge(pools []*pool) *mergedSchedules {
 }
 
 // add adds the schedules of t whose names are still free.
-func (m *mergedSchedules) add(t *timetable) {
+func (m *mergedSchedules) add(t *scheduleSet) {
 	for _, s := range t.list {
 		if m.defs[s.Name] != nil {
 			continue
@@ -157,14 +157,14 @@ func (m *mergedSchedules) add(t *timetable) {
 	}
 }
 
-func newTimetable(list []task.Schedule, pools []*pool) (*timetable, error) {
-	t, errs := &timetable{defs: fleet.Definitions{}}, []error{}
+func newScheduleSet(list []task.Schedule, pools []*pool) (*scheduleSet, error) {
+	t, errs := &scheduleSet{defs: fleet.Definitions{}}, []error{}
 	for _, s := range list {
 		s.Name = cmp.Or(s.Name, s.Task)
 		if _, twice := t.defs[s.Name]; twice {
 			errs = append(errs, fmt.Errorf("two schedules are called %q: give one of them another name", s.Name))
 		}
-		codecName, err := aim(&s, pools)
+		codecName, err := resolveQueue(&s, pools)
 		if err == nil {
 			t.defs[s.Name], err = fleet.Define(s, codecName)
 		}
@@ -175,7 +175,7 @@ func newTimetable(list []task.Schedule, pools []*pool) (*timetable, error) {
 
 // lacksTask describes the mistake if s sends p a task that p does not have, and otherwise returns
 // "". program is from the pool's newest worker process, or nil. A pool that names no tasks may have any.
-func lacksTask(p *pool, s task.Schedule, program *timetable) string {
+func lacksTask(p *pool, s task.Schedule, program *scheduleSet) string {
 	var tasks []string
 	switch {
 	case s.Disabled || s.Queue != p.Queue.Name || p.Forward != "":
@@ -193,9 +193,9 @@ func lacksTask(p *pool, s task.Schedule, program *timetable) string {
 	return fmt.Sprintf("in pool %s, the worker has no task %q; the nearest is %q", p.Name, s.Task, near)
 }
 
-// aim gives a schedule without a queue that of the pool with its task, and returns the codec
-// that the queue is read with.
-func aim(s *task.Schedule, pools []*pool) (codecName string, err error) {
+// resolveQueue fills in a missing queue with that of the pool that has the schedule's task. It
+// returns the name of the codec for that queue.
+func resolveQueue(s *task.Schedule, pools []*pool) (codecName string, err error) {
 	pools = slices.DeleteFunc(slices.Clone(pools), func(p *pool) bool {
 		if s.Queue != "" {
 			return p.Queue.Name != s.Queue

@@ -13,29 +13,30 @@ import (
 	"github.com/magne-actors/magne-actors/task/codec"
 )
 
-// This file is how the jobs of a task are collected and encoded, on the goroutines of the task.
-// sequel.go is how they are published.
+// The code below collects and encodes the child jobs of a task, on the task's goroutines.
+// router_republish.go publishes them.
 
-// What one task may send: it is all in memory until the broker has it.
+// Limits on what one task may send, because its jobs stay in memory until the broker has confirmed
+// them.
 const (
 	maxSent      = 1000
 	maxSentBytes = 16 << 20
 )
 
-// maxDepth is where job.HeaderDepth starts again at 1, for a task that sends itself for ever.
+// maxDepth is where job.HeaderDepth wraps around to 1, for a task that keeps sending itself.
 const maxDepth = 1 << 29
 
-// sentList is what a task has sent, the last job first. It is never changed.
+// sentList is an immutable list of the jobs that a task has sent, newest first.
 type sentList struct {
-	job      sentJob
+	job      childJob
 	before   *sentList
 	n, bytes int
 }
 
-// sentAll takes the place of the list when the task has ended.
+// sentAll replaces the list when the task has ended, so that a later Send fails.
 var sentAll = new(sentList)
 
-// Send is for task.Send.
+// Send implements task.Send.
 func (t *taskContext) Send(j task.Job) (string, error) {
 	parent, given := t.run.task.Load(), j.ID
 	for {
@@ -59,43 +60,45 @@ func (t *taskContext) Send(j task.Job) (string, error) {
 	}
 }
 
-// succeeded is the verdict on a task whose handler has returned nil.
+// succeeded returns the verdict for a task whose handler has returned nil.
 func (t *taskContext) succeeded(m *task.Message) verdict {
 	t.checkResult(t.run.generation.pool.MaxBody)
 	list := t.sent.Swap(sentAll)
 	if list == nil && len(m.Then) == 0 {
 		return verdict{action: ackIt, attempt: m.Attempt}
 	}
-	s := &sequel{result: t.result.Load(), goesOn: len(m.Then) > 0}
+	s := &followUps{result: t.result.Load(), continues: len(m.Then) > 0}
 	for ; list != nil; list = list.before {
 		s.jobs = append(s.jobs, list.job)
 	}
 	slices.Reverse(s.jobs)
-	if s.goesOn {
+	if s.continues {
 		next, err := t.nextStep(m)
 		if err != nil {
 			return unsent(m.Attempt, fmt.Errorf("the next step, %q: %w", m.Then[0].Name, err))
 		}
 		s.jobs = append(s.jobs, next)
 	}
-	return verdict{action: ackIt, attempt: m.Attempt, sequel: s}
+	return verdict{action: ackIt, attempt: m.Attempt, followUps: s}
 }
 
-// unsent is the verdict on a task whose jobs cannot be sent. Its dead letter is all that tells of them.
+// unsent returns the verdict for a task whose child jobs cannot be sent. The task becomes a dead
+// letter, which is the only record of those jobs.
 func unsent(attempt int, err error) verdict {
 	err = fmt.Errorf("the task has succeeded, but what follows it cannot be sent: %w", err)
 	return verdict{action: deadLetterIt, attempt: attempt, reason: reasonDiscarded, kind: task.KindUnsent, err: err}
 }
 
-// nextStep takes the caller along, who waits for the end of the chain.
-func (t *taskContext) nextStep(m *task.Message) (sentJob, error) {
+// nextStep encodes the next step of the chain. It passes on the reply address, because the caller
+// waits for the end of the chain.
+func (t *taskContext) nextStep(m *task.Message) (childJob, error) {
 	r, d := cmp.Or(t.result.Load(), &result{}), t.run.message
 	if r.missing != "" && passesResult(m) {
-		return sentJob{}, errors.New("it takes the result, and there is none: " + r.missing)
+		return childJob{}, errors.New("it takes the result, and there is none: " + r.missing)
 	}
 	j, err := job.Next(m, r.raw)
 	if err != nil {
-		return sentJob{}, err
+		return childJob{}, err
 	}
 	next, err := t.encode(&j, m)
 	if d.ReplyTo != "" {
@@ -107,15 +110,16 @@ func (t *taskContext) nextStep(m *task.Message) (sentJob, error) {
 // passesResult reports whether m is a step of a chain whose result the next step takes.
 func passesResult(m *task.Message) bool { return len(m.Then) > 0 && m.Then[0].Into != "" }
 
-// encode writes a job as the pool of its queue reads it, and as JSON if that is elsewhere.
-func (t *taskContext) encode(j *task.Job, parent *task.Message) (sentJob, error) {
+// encode encodes a job with the codec of the pool that consumes its queue, or as JSON if this
+// instance has no such pool.
+func (t *taskContext) encode(j *task.Job, parent *task.Message) (childJob, error) {
 	p := t.run.generation.pool
 	queue, now := cmp.Or(j.Queue, p.Queue.Name), time.Now()
 	format := task.Codec(codec.JSON{})
 	if reader := p.pools.reader(queue); reader != nil {
-		// Of a queue that is taken as it is, the priorities are not known.
+		// The priorities of a queue that is declared passively are unknown.
 		if err := reader.Queue.CheckPriority(int(j.Priority)); err != nil && reader.Queue.Declare != broker.DeclarePassive {
-			return sentJob{}, err
+			return childJob{}, err
 		}
 		format = reader.Codec
 	}
@@ -124,12 +128,12 @@ func (t *taskContext) encode(j *task.Job, parent *task.Message) (sentJob, error)
 		err = job.Postpone(out, queue, now.Add(j.Delay), now)
 	}
 	if err != nil {
-		return sentJob{}, err
+		return childJob{}, err
 	}
 	job.Inherit(out, parent)
 	if out.Headers == nil {
 		out.Headers = map[string]any{}
 	}
 	out.Headers[job.HeaderDepth] = int64(count(t.run.message.Headers[job.HeaderDepth], 0)%maxDepth + 1)
-	return sentJob{Publication: *out, queue: queue}, nil
+	return childJob{Publication: *out, queue: queue}, nil
 }

@@ -10,26 +10,27 @@ import (
 	"github.com/magne-actors/magne-actors/internal/job"
 )
 
-// sequel is what must be with the broker before the message of a task that has succeeded is
-// acked: the jobs that it has sent, and the next step of its chain. They go the way of copies.
-// As a part of the verdict it outlives a lost connection, so that the task need not run again.
-// It belongs to the router.
-type sequel struct {
-	jobs   []sentJob   // those that the broker does not have yet
-	result *result     // for the caller, who is answered after them
-	goesOn bool        // the chain does, and a later step answers
-	broken *job.Reply // it cannot: this is the answer
+// followUps holds the jobs that a successful task sent, and the next step of its chain. The broker
+// must confirm them before the task's message is acked. They are part of the verdict, so they survive
+// a lost connection and the task need not run again. Only the router uses them.
+type followUps struct {
+	jobs      []childJob // jobs that the broker has not confirmed yet
+	result    *result    // the task's result, which is sent to the caller after the jobs
+	continues bool       // the chain continues, and a later step sends the reply
+	broken    *job.Reply // the reply to send if the chain's next step cannot be delivered
 }
 
-// sentJob is a job on its way to its queue, or to the dead letters of the pool that has sent it.
-type sentJob struct {
+// childJob is a job that a task has sent. If dead is set, it goes to the sending pool's dead-letter
+// queue instead of its own queue.
+type childJob struct {
 	broker.Publication
 	queue string
 	dead  bool
 }
 
-// publications are the outbox's own, since that changes the route of what is delayed.
-func (s *sequel) publications() []*broker.Publication {
+// publications returns copies of the jobs, because the send queue modifies the routing of delayed
+// messages.
+func (s *followUps) publications() []*broker.Publication {
 	all := make([]*broker.Publication, len(s.jobs))
 	for i := range s.jobs {
 		all[i] = new(s.jobs[i].Publication)
@@ -37,11 +38,12 @@ func (s *sequel) publications() []*broker.Publication {
 	return all
 }
 
-// beginSequel publishes the jobs of a task. Whoever may publish a chain or write a worker is not
-// thereby allowed all queues that this instance may write to.
-func (c *copies) beginSequel(x *run) {
-	for i := range x.verdict.sequel.jobs {
-		j := &x.verdict.sequel.jobs[i]
+// beginFollowUps publishes the jobs of a task. It checks their queues against Pool.SendTo, so that a
+// publisher of a chain or the author of a worker cannot reach every queue that this instance may
+// write to.
+func (c *republisher) beginFollowUps(x *run) {
+	for i := range x.verdict.followUps.jobs {
+		j := &x.verdict.followUps.jobs[i]
 		if !j.dead && c.pool.pools.reader(j.queue) == nil && !matches(c.pool.SendTo, j.queue) {
 			c.undelivered(x, j, fmt.Errorf("no pool of this instance has the queue %q, and send_to of the pool %q does not name it", j.queue, c.pool.Name))
 		}
@@ -49,26 +51,26 @@ func (c *copies) beginSequel(x *run) {
 	c.publish(x)
 }
 
-// undelivered makes a dead letter of a job, which a replay brings to its queue. The task stays
-// done: to run it again would repeat its work and its other jobs.
-func (c *copies) undelivered(x *run, j *sentJob, err error) {
-	c.pool.log.Warn("dead-lettering a job that a task has sent", c.pool.named(x,
+// undelivered turns a child job into a dead letter, which a replay sends to the job's queue. The
+// parent task still counts as successful: running it again would repeat its work and its other jobs.
+func (c *republisher) undelivered(x *run, j *childJob, err error) {
+	c.pool.log.Warn("dead-lettering a job that a task has sent", c.pool.logAttrs(x,
 		"queue", c.pool.Queue.Dead.Name, "reason", reasonUndelivered, "job", j.Type, "job_id", j.MessageID, "err", err)...)
 	v := verdict{reason: reasonUndelivered, err: err}
 	j.Publication, j.dead = *deadLetter(&broker.Delivery{Properties: j.Properties, Body: j.Body}, c.pool, &v, time.Now()), true
 	j.Headers[headerQueue] = j.queue
 	c.pool.counters.undelivered.Add(1)
 	if j.ReplyTo != "" {
-		x.verdict.sequel.broken = &job.Reply{ID: j.MessageID, State: job.Failed, Error: failureOf(&v)}
+		x.verdict.followUps.broken = &job.Reply{ID: j.MessageID, State: job.Failed, Error: failureOf(&v)}
 	}
 }
 
-// refusedJobs is called with an error or nil for each job. Only those with an error are published
-// again: else one full queue would fill all others with duplicates.
-func (c *copies) refusedJobs(x *run, errs []error) {
-	s := x.verdict.sequel
-	var left []sentJob
-	var later error // why some have to wait
+// refusedJobs handles a partly failed publication; errs has an entry for each job. Only the failed
+// jobs are published again. Otherwise one full queue would fill the other queues with duplicates.
+func (c *republisher) refusedJobs(x *run, errs []error) {
+	s := x.verdict.followUps
+	var left []childJob
+	var later error // why some jobs must be retried later
 	var waits broker.Publication
 	for i, err := range errs {
 		switch j := &s.jobs[i]; {
@@ -79,7 +81,7 @@ func (c *copies) refusedJobs(x *run, errs []error) {
 			x.verdict = unsent(x.verdict.attempt, fmt.Errorf("the job %q: %w", j.Type, err))
 			c.begin(x)
 			return
-		case !j.dead && hasNoWay(err) && (x.tries >= declareTries || c.pool.pools.reader(j.queue) == nil):
+		case !j.dead && isUndeliverable(err) && (x.tries >= declareTries || c.pool.pools.reader(j.queue) == nil):
 			c.undelivered(x, j, fmt.Errorf("the queue %q is not there, or not for this user: %w", j.queue, err))
 		default:
 			later, waits = fmt.Errorf("the job %q for the queue %q: %w", j.Type, j.queue, err), j.Publication
@@ -93,14 +95,15 @@ func (c *copies) refusedJobs(x *run, errs []error) {
 	}
 }
 
-// declareTries is how often a job waits for a queue that a pool of this instance is about to declare.
+// declareTries is how often an unroutable job is retried when a pool of this instance is about to
+// declare its queue.
 const declareTries = 3
 
-func hasNoWay(err error) bool {
+func isUndeliverable(err error) bool {
 	return slices.ContainsFunc([]error{broker.ErrUnroutable, broker.ErrTopology, broker.ErrForbidden}, func(is error) bool { return errors.Is(err, is) })
 }
 
-func (c *copies) confirmedJobs(jobs []sentJob) {
+func (c *republisher) confirmedJobs(jobs []childJob) {
 	for i := range jobs {
 		if !jobs[i].dead {
 			c.pool.counters.sent.Add(1)

@@ -11,20 +11,20 @@ import (
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
-// This file is what the router does at the end of a run, and of itself: each delivery is
-// settled once, or was lost with its consumer.
+// This file has what the router does when a run ends and when the router itself stops. Each delivery
+// is settled once, unless it is lost with its consumer.
 
 func (r *router) onFinished(x *run) {
 	switch {
-	case x.state.Load() == stateOver: // what becomes of its delivery was decided before
+	case x.state.Load() == stateOver: // an abandoned task has ended; its delivery has been dealt with
 		r.workers.over(x)
-	case !r.ledger.has(x) || x.stage != assigned: // we have looked ourselves, in a sweep
+	case !r.ledger.has(x) || x.stage != assigned: // a sweep has already handled it
 		return
 	default:
 		r.workers.free(x)
 		if x.verdict.action != reassignIt { // a task that has not run says nothing about speed
-			r.pace.done(x)
-			r.overflow.done(x)
+			r.prefetch.done(x)
+			r.deferrer.done(x)
 			r.workers.survived(x)
 			r.pool.noteOutcome(x)
 		}
@@ -33,9 +33,9 @@ func (r *router) onFinished(x *run) {
 	r.dispatch()
 }
 
-// conclude carries out the verdict on a run that is with no worker any more.
+// conclude carries out the verdict of a run that no worker holds any more.
 func (r *router) conclude(x *run) {
-	if x.verdict.acksAtOnce() && x.state.Load() == stateDone { // else it was answered when it ran
+	if x.verdict.acksAtOnce() && x.state.Load() == stateDone { // otherwise the reply was built when the task first ran
 		x.verdict.reply = x.reply()
 	}
 	switch v := &x.verdict; {
@@ -53,12 +53,12 @@ func (r *router) conclude(x *run) {
 	case v.action == reassignIt:
 		r.reassign(x)
 	default:
-		r.copies.begin(x)
+		r.republisher.begin(x)
 	}
 }
 
-// reassign gives a run that its worker did not start to another one, however often that
-// happens: a return to the broker would count towards the queue's delivery limit.
+// reassign gives a run that its worker did not start to another worker, however often that happens.
+// Requeueing it on the broker would count towards the queue's delivery limit.
 func (r *router) reassign(x *run) {
 	if !r.takes() {
 		r.settle(x, broker.Requeue)
@@ -74,16 +74,16 @@ func (r *router) abandon(x *run) {
 	if x.generation != r.pool.generation.Load() {
 		err = errReplaced
 	}
-	r.pool.log.Error("task abandoned", r.pool.named(x, "worker", r.pool.workerID(x.worker), "err", err)...)
-	x.verdict = judge(r.pool.policyFor(x), pastOf(x.message), err, err, 0.5)
+	r.pool.log.Error("task abandoned", r.pool.logAttrs(x, "worker", r.pool.workerID(x.worker), "err", err)...)
+	x.verdict = judge(r.pool.policyFor(x), historyOf(x.message), err, err, 0.5)
 	if x.verdict.failure() {
 		r.pool.outcomes.noteFailure(err)
 	}
 	r.conclude(x)
 }
 
-// settle ends a run: all its deliveries get the same verdict. The watermark is lowered
-// once the broker has been told; it reports whether it will be.
+// settle ends a run and settles all its deliveries with v. It reports whether a settlement was handed
+// to a live consumer. The consumer lowers the in-flight count once it has sent the settlement.
 func (r *router) settle(x *run, v broker.Verdict) bool {
 	if !r.remove(x) {
 		return false
@@ -93,13 +93,13 @@ func (r *router) settle(x *run, v broker.Verdict) bool {
 	case !x.early:
 		told, lost = r.settleAll(x, v)
 	case x.owed:
-		lost = 1 // it is counted when its message has come again
+		lost = 1 // it is counted when the message is redelivered
 		r.pool.counters.resultAfterLoss.Add(1)
 	default:
 		r.pool.counters.count(x, broker.Ack)
 	}
 	if x.early && v != broker.Ack {
-		r.pool.log.Error("a message is lost: it was acknowledged before its task had ended, and there is no time to make it a dead letter", r.pool.named(x)...)
+		r.pool.log.Error("a message is lost: it was acknowledged before its task had ended, and there is no time to make it a dead letter", r.pool.logAttrs(x)...)
 	}
 	x.copied = x.copied || told
 	if v == broker.Ack {
@@ -111,8 +111,8 @@ func (r *router) settle(x *run, v broker.Verdict) bool {
 	return told
 }
 
-// settleAll settles the deliveries that x has now, and reports whether the broker will be
-// told of one, and how many were lost.
+// settleAll settles the current deliveries of x. It reports whether any settlement was handed to a
+// live consumer, and how many deliveries were lost.
 func (r *router) settleAll(x *run, v broker.Verdict) (told bool, lost int) {
 	for i, d := range x.deliveries {
 		if r.settleOne(x, d, v, i == 0) {
@@ -127,8 +127,8 @@ func (r *router) settleAll(x *run, v broker.Verdict) (told bool, lost int) {
 	return told, lost
 }
 
-// settleOne settles one of the deliveries of x, the first of which says what x was, and
-// reports whether the broker will be told.
+// settleOne settles one delivery of x, and reports whether its consumer was still alive. Acks after
+// the first are counted as duplicates.
 func (r *router) settleOne(x *run, d delivery, v broker.Verdict, first bool) bool {
 	err := d.from.consumer.Settle(d.tag, v)
 	switch {
@@ -136,7 +136,7 @@ func (r *router) settleOne(x *run, d delivery, v broker.Verdict, first bool) boo
 		r.pool.counters.lost.Add(1)
 		d.from.generation.watermark.Done(1)
 		if !errors.Is(err, broker.ErrStale) {
-			r.pool.log.Error("cannot settle a delivery", r.pool.named(x, "err", err)...)
+			r.pool.log.Error("cannot settle a delivery", r.pool.logAttrs(x, "err", err)...)
 		}
 		return false
 	case x.early: // it is counted when its task has ended
@@ -154,20 +154,20 @@ func (r *router) settleOne(x *run, d delivery, v broker.Verdict, first bool) boo
 	return true
 }
 
-// remove takes x out of the ledger and reports whether it was in.
+// remove takes x out of the ledger and reports whether it was there.
 func (r *router) remove(x *run) bool {
 	was := x.stage
 	if !r.ledger.remove(x) {
 		return false
 	}
 	if was == publishing {
-		r.pool.openCopies.set(r.ledger.count[publishing])
+		r.pool.unconfirmed.set(r.ledger.count[publishing])
 	}
 	r.setOrphan(x, false)
 	return true
 }
 
-// setOrphan counts a run that goes on without a delivery, or does so no more.
+// setOrphan records whether x is running without a delivery, and updates the pool's count.
 func (r *router) setOrphan(x *run, orphan bool) {
 	if x.orphan != orphan {
 		x.orphan = orphan
@@ -175,12 +175,12 @@ func (r *router) setOrphan(x *run, orphan bool) {
 	}
 }
 
-// hasNoDelivery reports whether every consumer that x has a delivery of is dead: they belong
-// to somebody else by now and must not be settled by us.
+// hasNoDelivery drops the deliveries of x whose consumer has died, and reports whether none is left.
+// Those must not be settled, because the broker redelivers their messages.
 func (r *router) hasNoDelivery(x *run) bool { return !x.early && r.lose(x, delivery.lost) }
 
-// lose takes the deliveries away from x that gone says yes to, and reports whether none
-// is left. The broker gives those to somebody, maybe to us again.
+// lose drops the deliveries of x for which gone returns true, and reports whether none is left. The
+// broker redelivers those messages, possibly to this instance.
 func (r *router) lose(x *run, gone func(delivery) bool) bool {
 	x.deliveries = slices.DeleteFunc(x.deliveries, func(d delivery) bool {
 		if !gone(d) {
@@ -195,8 +195,8 @@ func (r *router) lose(x *run, gone func(delivery) bool) bool {
 	return len(x.deliveries) == 0
 }
 
-// endUnsettled ends a run that is over and whose deliveries are lost: its result is kept for
-// when they come again.
+// endUnsettled ends a finished run whose deliveries are lost. It stores the result for the
+// redelivery.
 func (r *router) endUnsettled(x *run) {
 	if x.timer != nil {
 		x.timer.Stop()
@@ -207,8 +207,8 @@ func (r *router) endUnsettled(x *run) {
 	r.checkDrained()
 }
 
-// onConsumerLost forgets what the dead consumer had delivered. Running tasks run on; they
-// hold no delivery any more, until it comes again.
+// onConsumerLost drops the deliveries of a dead consumer. Running tasks continue without a delivery
+// until their message is redelivered.
 func (r *router) onConsumerLost(s *subscription) {
 	r.pool.results.lost(s)
 	if s.consumer.Err() != nil {
@@ -232,15 +232,17 @@ func (r *router) onConsumerLost(s *subscription) {
 	r.dispatch()
 }
 
-// onPublished acks a delivery once the broker has its copy, the jobs of its task and its reply.
+// onPublished acks a delivery once the broker has confirmed its retry or dead letter, its child jobs
+// and its reply.
 func (r *router) onPublished(m *published) {
 	x := m.run
-	delete(r.copies.unanswered, x)
+	delete(r.republisher.pending, x)
 	wasReply := x.verdict.reply != nil
 	if wasReply {
-		m.err = r.copies.replyEnded(x, m.err)
+		m.err = r.republisher.replyEnded(x, m.err)
 	}
-	// A copy in the spool is withdrawn if the delivery is lost, so it does not count yet.
+	// A message in the spool is withdrawn if the delivery is lost, so it does not count as published
+	// yet.
 	x.copied = m.err == nil && m.release == nil
 	if x.copied && !wasReply {
 		x.verdict.reply = x.reply()
@@ -257,10 +259,10 @@ func (r *router) onPublished(m *published) {
 	case m.err != nil:
 		r.onRefused(m)
 	case wasReply:
-		r.pool.openCopies.touch()
+		r.pool.unconfirmed.touch()
 		r.settle(x, broker.Ack)
 	default:
-		r.copies.confirmed(x)
+		r.republisher.confirmed(x)
 		if !x.copied {
 			x.verdict.reply = x.reply()
 		}
@@ -270,7 +272,7 @@ func (r *router) onPublished(m *published) {
 		}
 		m.resolve(true)
 		x.tries = 0
-		r.copies.publish(x)
+		r.republisher.publish(x)
 	}
 }
 
@@ -283,19 +285,19 @@ func (r *router) onRefused(m *published) {
 	case x.verdict.reason == reasonReturned:
 		r.runAnyway(x, m.err)
 	case x.verdict.reply != nil:
-		r.copies.refused(x, m.err)
-	case x.verdict.sequel != nil:
-		m.resolve(true) // what is in the spool is not published again
-		r.copies.refusedJobs(x, m.errs)
+		r.republisher.refused(x, m.err)
+	case x.verdict.followUps != nil:
+		m.resolve(true) // keep the jobs that are in the spool, which are not published again
+		r.republisher.refusedJobs(x, m.errs)
 	case errors.Is(m.err, broker.ErrTooLarge) && deadLettersRejected(&r.pool.Queue):
-		r.pool.log.Error("the broker takes no copy of the message, and dead-letters the original itself", r.pool.named(x, "attempt", x.verdict.attempt, "err", m.err)...)
+		r.pool.log.Error("the broker takes no copy of the message, and dead-letters the original itself", r.pool.logAttrs(x, "attempt", x.verdict.attempt, "err", m.err)...)
 		x.verdict.action = deadLetterIt
 		if x.verdict.reply = x.reply(); x.verdict.reply != nil {
-			r.copies.publish(x) // not waited for: an ack after it would lose the dead letter
+			r.republisher.publish(x) // do not wait for the reply: an ack after it would lose the dead letter
 		}
 		r.settle(x, broker.Reject)
 	default:
-		r.copies.refused(x, m.err)
+		r.republisher.refused(x, m.err)
 	}
 }
 
@@ -310,16 +312,16 @@ func (r *router) giveUp(x *run) {
 	r.settle(x, x.returned())
 }
 
-// deadLettersRejected reports whether a message that is rejected is a dead letter for sure:
-// else the broker would forget it.
+// deadLettersRejected reports whether the broker is certain to dead-letter a rejected message of q.
+// Otherwise it would discard the message.
 func deadLettersRejected(q *broker.Queue) bool {
 	return q.Declare != broker.DeclarePassive && q.Args["x-dead-letter-exchange"] != nil
 }
 
-// returned is the verdict on a delivery that goes back to its queue. An attempt that
-// has failed should be a copy with the next number by now; where there is none, the
-// broker counts it by x-delivery-limit, the net below all other counting. What was
-// not tried, was taken from its handler or does not count is none.
+// returned says how to return the delivery of x to its queue. If an attempt has failed and its retry
+// could not be published, the delivery is returned as failed, so that the broker counts it towards
+// x-delivery-limit. If the task did not run, was interrupted or does not count as an attempt, it is
+// simply requeued.
 func (x *run) returned() broker.Verdict {
 	if x.outgoing == nil || x.verdict.uncounted {
 		return broker.Requeue
@@ -327,16 +329,16 @@ func (x *run) returned() broker.Verdict {
 	return broker.Failed
 }
 
-// onHandBack follows the last arrivals of a consumer that was cancelled, if there
-// was one. While the pool is held, what has not started returns to the queue.
-func (r *router) onHandBack(m *handBack) {
+// onRequeueWaiting is called after the last arrivals of a cancelled consumer, if there was one. If
+// the pool is paused or parked, the runs that have not started return to the queue.
+func (r *router) onRequeueWaiting(m *requeueWaiting) {
 	if r.pool.heldBy() != "" {
-		r.handBack(func(*run) bool { return true })
+		r.requeueWaiting(func(*run) bool { return true })
 	}
 	if s := m.from; s != nil {
 		l := r.pool.limits.Load()
-		if s.isolated.Load() || l.rise > 0 && r.ledger.len() > l.high { // what waits would be late as well
-			r.handBack(func(x *run) bool { return x.isFrom(s) })
+		if s.isolated.Load() || l.rise > 0 && r.ledger.len() > l.high { // the waiting runs would start too late
+			r.requeueWaiting(func(x *run) bool { return x.isFrom(s) })
 		}
 		s.retired = true
 		r.closeRetired(s)
@@ -346,8 +348,8 @@ func (r *router) onHandBack(m *handBack) {
 	}
 }
 
-// handBack returns those of the runs to the queue that no worker has begun.
-func (r *router) handBack(of func(*run) bool) {
+// requeueWaiting requeues the runs that have not started and for which of returns true.
+func (r *router) requeueWaiting(of func(*run) bool) {
 	r.ledger.each(func(x *run) {
 		if of(x) && (x.stage == waiting || x.stage == assigned && r.workers.revoke(x)) {
 			r.settle(x, broker.Requeue)
@@ -356,7 +358,7 @@ func (r *router) handBack(of func(*run) bool) {
 	r.dispatch()
 }
 
-// closeRetired has a retired consumer closed when its last delivery is settled.
+// closeRetired asks the broker actor to close a cancelled consumer once its last delivery is settled.
 func (r *router) closeRetired(s *subscription) {
 	if s.retired && s.open == 0 {
 		s.retired = false // once is enough
@@ -364,26 +366,26 @@ func (r *router) closeRetired(s *subscription) {
 	}
 }
 
-// onDrain hands back what has not started.
+// onDrain begins a graceful shutdown: it requeues the runs that have not started.
 func (r *router) onDrain() {
 	r.draining = true
-	r.handBack(func(*run) bool { return true })
-	r.copies.drain()
+	r.requeueWaiting(func(*run) bool { return true })
+	r.republisher.drain()
 	tellStopping(r.pool)
 	r.checkDrained()
 }
 
-// onCancelTasks cancels the tasks that run; those that return within the grace are
-// still settled by their result. A second one shortens the grace.
+// onCancelTasks cancels the running tasks. Those that return within the grace period are still
+// settled according to their result. A second cancelTasks can shorten that period.
 func (r *router) onCancelTasks(m *cancelTasks) {
 	r.cancelled = m.cause
 	r.cancel(m.cause) // the first cause stays
-	time.AfterFunc(m.grace, func() { r.tell(&handBackAll{}) })
+	time.AfterFunc(m.grace, func() { r.tell(&requeueAll{}) })
 }
 
-// onHandBackAll hands back the deliveries of tasks that did not even return when they
-// were cancelled, and of copies that could not be published.
-func (r *router) onHandBackAll() {
+// onRequeueAll requeues the deliveries of tasks that did not return after being cancelled, and those
+// whose retry or dead letter could not be published.
+func (r *router) onRequeueAll() {
 	r.ledger.each(func(x *run) {
 		if x.stage == assigned && !r.workers.revoke(x) {
 			if !x.state.CompareAndSwap(stateRunning, stateAbandoned) {
@@ -395,7 +397,7 @@ func (r *router) onHandBackAll() {
 	})
 }
 
-// checkDrained tells the runtime when the last delivery is settled.
+// checkDrained closes pool.drained when the last delivery of a draining pool is settled.
 func (r *router) checkDrained() {
 	if r.draining && r.closed && r.ledger.len() == 0 && !isDone(r.pool.drained) {
 		close(r.pool.drained)
@@ -405,32 +407,32 @@ func (r *router) checkDrained() {
 // onBurstOver ends the router, and with it the pool, unless something has arrived.
 func (r *router) onBurstOver(ctx actor.Context) {
 	if r.ledger.len() == 0 && !r.draining {
-		if !isDone(r.pool.drained) { // else a router before us has, and was restarted
+		if !isDone(r.pool.drained) { // a previous router may have closed it before a restart
 			close(r.pool.drained)
 		}
 		supervisor.Quit(ctx, nil)
 	}
 }
 
-// answerGrace is how long a router that is stopped by its supervisor waits for the answers to
-// copies that are under way; a confirm takes some milliseconds, and a broker that blocks
-// publishers may take any time. It is less than the 5 s that the supervisor gives a router.
-// What else is unsettled returns to the queue when its consumer is closed.
-const answerGrace = 3 * time.Second
+// confirmGrace is how long a router that its supervisor stops waits for outstanding publisher
+// confirms. A confirm takes milliseconds, but may never come while the broker blocks publishers. The
+// value is below the 5 s that the supervisor gives a router. Unsettled deliveries return to the queue
+// when their consumer is closed.
+const confirmGrace = 3 * time.Second
 
-// Drains makes it a supervisor.Drainer.
+// Drains implements supervisor.Drainer.
 func (r *router) Drains() {}
 
 func (r *router) onStop(ctx actor.Context) {
-	r.copies.stop()
+	r.republisher.stop()
 	if !r.checkStopped(ctx) {
-		time.AfterFunc(answerGrace, func() { r.tell(&stopNow{}) })
+		time.AfterFunc(confirmGrace, func() { r.tell(&stopNow{}) })
 	}
 }
 
-// checkStopped ends a router that is to stop and waits for nothing any more.
+// checkStopped ends a stopping router once no confirm is outstanding, and reports whether it did.
 func (r *router) checkStopped(ctx actor.Context) bool {
-	answered := r.copies.answered()
+	answered := r.republisher.stopped()
 	if answered {
 		supervisor.Quit(ctx, nil)
 	}

@@ -10,24 +10,24 @@ import (
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
-// load is what the size of a pool follows.
+// load is the input of an autoscaling decision.
 type load struct {
-	workers int // that there are
-	idle    int // of those
-	waiting int // deliveries that no worker has a slot for, but suspects: those wait for one to themselves
+	workers int // current number of workers
+	idle    int // workers with an empty mailbox
+	waiting int // runs that wait for a free slot, not counting suspects and throttled runs
 }
 
-// sizer decides how many workers a pool has. It is pure: it is told the time.
+// sizer decides how many workers an autoscaled pool has. It reads no clock; the caller passes the
+// time.
 type sizer struct {
 	Size
-	waitingSince, idleSince time.Time // zero: it is not so
+	waitingSince, idleSince time.Time // zero while the condition does not hold
 }
 
-// next is the number of workers to have now.
+// next returns the number of workers that the pool should have now.
 //
-// One is added when deliveries have waited for ScaleUpAfter, then another one after
-// as long again, and at once as long as fewer than Spare are idle. One is taken
-// away when more than Spare have been idle for IdleTTL.
+// It adds one each time deliveries have waited for ScaleUpAfter, and immediately while fewer than
+// Spare workers are idle. It removes one when more than Spare workers have been idle for IdleTTL.
 func (s *sizer) next(l load, now time.Time) int {
 	since := func(t *time.Time, so bool) time.Duration {
 		switch {
@@ -63,11 +63,12 @@ func (s Size) withDefaults() Size {
 }
 
 const (
-	lookEvery  = 50 * time.Millisecond // at the load
-	scaleLimit = time.Minute           // for one worker more or less; longer, and it goes on without us
+	loadCheckEvery = 50 * time.Millisecond // how often the scaler measures the load
+	scaleLimit     = time.Minute           // how long the scaler waits for a resize, which then continues in the background
 )
 
-// services are the helpers of a pool, which stand last in its tree.
+// services returns the pool's autoscaler and burst watcher, if it has them. They are its last
+// children.
 func (p *pool) services() []supervisor.Child {
 	var list []supervisor.Child
 	if p.Size != nil {
@@ -79,7 +80,7 @@ func (p *pool) services() []supervisor.Child {
 	return list
 }
 
-// scaler has the size of a pool follow the load.
+// scaler is the service that resizes a pool according to its load.
 type scaler struct {
 	*pool
 	sizer sizer
@@ -87,7 +88,7 @@ type scaler struct {
 
 // run scales the pool until ctx ends.
 func (s *scaler) run(ctx context.Context) error {
-	tick := time.NewTicker(lookEvery)
+	tick := time.NewTicker(loadCheckEvery)
 	defer tick.Stop()
 	defer s.shares.Leave(s.Name)
 	for {
@@ -118,7 +119,7 @@ func (s *scaler) run(ctx context.Context) error {
 func (s *scaler) load(size int) load {
 	l := load{workers: size, waiting: int(s.backlog.Load() - s.suspects.Load() - s.throttle.waiting.Load())}
 	for i, w := range s.workers.all() {
-		if i < size && w.assigned.Load() == 0 {
+		if i < size && w.mailboxFill.Load() == 0 {
 			l.idle++
 		}
 	}
@@ -135,14 +136,15 @@ func (s *scaler) resize(ctx context.Context, size, next int) {
 }
 
 const (
-	emptyEvery   = 100 * time.Millisecond // look at the queue of a burst
+	emptyEvery   = 100 * time.Millisecond // how often burst mode checks whether the queue is empty
 	emptyTimeout = 5 * time.Second
-	// burstPatience is how long the broker may refuse a burst its queue.
+	// burstPatience is how long burst mode waits for a queue that the broker refuses to let it
+	// consume.
 	burstPatience = 15 * time.Second
 )
 
-// burstWatch ends a pool when its queue has been found empty twice in a row, with nothing in
-// flight here.
+// burstWatch stops a pool in burst mode when its queue was empty twice in a row and no delivery is in
+// flight.
 type burstWatch struct{ *pool }
 
 func (p *burstWatch) run(ctx context.Context) error {
@@ -174,7 +176,7 @@ func (p *burstWatch) run(ctx context.Context) error {
 	}
 }
 
-// ready is how many messages the pool's queue has for anybody.
+// ready returns how many messages in the pool's queue are ready for delivery.
 func (p *burstWatch) ready(ctx context.Context) (int, error) {
 	ctx, cancel := context.WithTimeout(ctx, emptyTimeout)
 	defer cancel()

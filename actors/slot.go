@@ -17,18 +17,18 @@ import (
 	"github.com/magne-actors/magne-actors/task"
 )
 
-// slotWorker is the worker of mode process: the actor of a slot, which keeps a
-// process, that also takes tasks as a worker does.
+// slotWorker is the worker actor in mode Process. It combines the slot actor, which keeps a worker
+// process running, with a worker that accepts runs from the router.
 type slotWorker struct {
 	*worker
 	process actor.Actor
-	idle    chan *run // the actor sends and closes; goroutines that have ended a task receive
+	idle    chan *run // passes runs to goroutines that have finished a task; the actor closes it
 }
 
-// Starts makes it a Starter: it is up when its process is.
+// Starts implements supervisor.Starter: the worker is up when its process is ready.
 func (w *slotWorker) Starts() {}
 
-// Drains makes it a Drainer: it ends when its process has.
+// Drains implements supervisor.Drainer: the worker ends when its process has exited.
 func (w *slotWorker) Drains() {}
 
 // Receive never blocks.
@@ -38,33 +38,34 @@ func (w *slotWorker) Receive(ctx actor.Context) {
 		select {
 		case w.idle <- (*run)(m):
 		default:
-			// Goroutines: as many as the process has had tasks at once; end with the actor.
-			go w.stay((*run)(m))
+			// Goroutines: one for each task that the process has held concurrently. They end with the
+			// actor.
+			go w.runLoop((*run)(m))
 		}
 		return
 	case *abandon:
-		return // what it runs ends with its process
+		return // an abandoned task ends with its process
 	case *actor.Stopping:
 		close(w.idle)
 	case *actor.Started:
-		self := ctx.Self() // not crash's: a process panics on its own
+		self := ctx.Self() // w.self is not set: a crash of the process is reported by the slot
 		w.row.slot.WatchCapacity(func(c process.Capacity) {
-			w.pool.toRouter(&workerAble{w.index, self, c.Running > 0})
+			w.pool.toRouter(&capacityChanged{w.index, self, c.Running > 0})
 		})
 	}
 	w.process.Receive(ctx)
 }
 
-// stay runs x, and later ones: each waits for the process on a goroutine, whose stack need not
-// grow again.
-func (w *slotWorker) stay(x *run) {
+// runLoop runs x and then waits for further runs. Reusing the goroutine avoids growing a new stack
+// for each task.
+func (w *slotWorker) runLoop(x *run) {
 	growStack(0)
 	for ; x != nil; x = <-w.idle {
 		w.run(x)
 	}
 }
 
-// offer gives a task to the worker's slot, where it may have to wait.
+// offer passes a task to the worker's process slot, where it may have to wait.
 func (w *worker) offer(ctx context.Context, m *task.Message) error {
 	x := ctx.(*taskContext).run
 	return w.row.slot.Offer(ctx, m, func(now time.Time) {
@@ -73,21 +74,22 @@ func (w *worker) offer(ctx context.Context, m *task.Message) error {
 	})
 }
 
-// freshWorker makes what lasts of the worker with index i.
+// freshWorker creates the state of worker i that outlives restarts of its actor.
 func (p *pool) freshWorker(i int) *workerRow {
 	s := new(workerRow)
 	switch p.Mode {
 	case Process:
-		s.slot = process.NewSlot(p.workerID(i), *p.latest.Load())
+		s.slot = process.NewSlot(p.workerID(i), *p.processOptions.Load())
 		s.slot.WatchCrashes(func(c process.Crash) { p.onCrash(p.workerID(i), c) })
 	case Oneshot:
-		s.oneshot = process.NewOneshot(*p.latest.Load())
-	case Coroutine, Thread: // nothing of theirs outlives the actor
+		s.oneshot = process.NewOneshot(*p.processOptions.Load())
+	case Coroutine, Thread: // these modes keep no state outside the actor
 	}
 	return s
 }
 
-// onCrash counts the crash of a worker process. The supervisor reports one that ends its slot.
+// onCrash counts the crash of a worker process. It emits an event only if the slot replaced the
+// process itself; otherwise the supervisor does.
 func (p *pool) onCrash(worker string, c process.Crash) {
 	p.outcomes.noteCrash(c.Exit)
 	if c.Replaced && p.notify != nil {
@@ -95,7 +97,7 @@ func (p *pool) onCrash(worker string, c process.Crash) {
 	}
 }
 
-// newWorker makes the actor of the worker with index i.
+// newWorker creates the actor of worker i.
 func newWorker(p *pool, i int) actor.Actor {
 	w := &worker{pool: p, index: i, row: p.grow(i)}
 	switch p.Mode {
@@ -110,7 +112,7 @@ func newWorker(p *pool, i int) actor.Actor {
 	return w
 }
 
-// tellStopping tells the processes of a pool that it has begun to stop.
+// tellStopping notifies the pool's processes that a graceful shutdown has begun.
 func tellStopping(p *pool) {
 	for _, w := range p.workers.all() {
 		if w.slot != nil {
@@ -122,7 +124,7 @@ func tellStopping(p *pool) {
 	}
 }
 
-// slot finds the slot of mode process with that id.
+// slot returns the process slot with that node id.
 func (s *System) slot(id string) (*process.Slot, error) {
 	for _, p := range s.pools.all() {
 		for i, w := range p.workers.all() {
@@ -150,9 +152,9 @@ func (s *System) Signal(id string, sig syscall.Signal) error {
 	return slot.Signal(sig)
 }
 
-// Recycle replaces the process of a slot: the new one is started, and the old one
-// finishes what it has when that is ready. It blocks until then or until ctx ends,
-// and returns why there is no new one.
+// Recycle replaces the process of a slot. It starts a new process, and once that is ready the old one
+// finishes its tasks and exits. Recycle blocks until the new process is ready or ctx ends. The error
+// says why the process could not be replaced.
 func (s *System) Recycle(ctx context.Context, id string) error {
 	slot, err := s.slot(id)
 	if err != nil {
@@ -161,8 +163,8 @@ func (s *System) Recycle(ctx context.Context, id string) error {
 	return slot.Recycle(ctx)
 }
 
-// Kill kills the process of a slot with all that it has started. What it runs is
-// treated as if the process had died by itself.
+// Kill kills the process of a slot and all its child processes. Its running tasks are treated as if
+// the process had crashed.
 func (s *System) Kill(id string) error {
 	slot, err := s.slot(id)
 	if err != nil {
@@ -171,14 +173,13 @@ func (s *System) Kill(id string) error {
 	return slot.Kill()
 }
 
-// ErrKept is wrapped by the error of a ReplacePool that has changed nothing: the new
-// processes did not get ready, and the pool runs on with the old ones.
+// ErrKept is wrapped by the error of a ReplacePool that changed nothing: the new processes did not
+// become ready, and the pool keeps running with the old ones.
 var ErrKept = errors.New("the pool keeps its processes")
 
-// rollout has the slots of a pool replace their processes by those of new options, one
-// after the other, those that did not become ready once more at the end. After
-// how.MaxUnready failures it gives up and gives the slots that have a new one an old
-// one again.
+// rollout is a rolling replacement of a pool's processes with new options, one slot at a time. A slot
+// whose new process does not become ready is retried at the end. After how.MaxUnready failures, the
+// slots that were already replaced are rolled back.
 type rollout struct {
 	pool   *pool
 	to     process.Options
@@ -216,23 +217,24 @@ func (r *rollout) run(ctx context.Context) error {
 	return nil
 }
 
-// back also goes on when ctx has ended: half of the slots are of no use.
+// back rolls the replaced slots back. It continues after ctx has ended, because a half-replaced pool
+// is of no use.
 func (r *rollout) back(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), rollBackLimit)
 	defer cancel()
 	r.pool.log.Warn("the new processes do not become ready, going back to the old ones", "replaced", len(r.rolled))
 	var errs []error
 	for _, slot := range r.rolled {
-		errs = append(errs, slot.Replace(ctx, *r.pool.latest.Load()))
+		errs = append(errs, slot.Replace(ctx, *r.pool.processOptions.Load()))
 	}
 	return errors.Join(errs...)
 }
 
 const rollBackLimit = time.Minute
 
-// canTurnInto reports whether a pool of mode Process need not be stopped to become
-// o, which has its defaults.
-func (p *Pool) canTurnInto(o Pool) bool {
+// canUpdateInPlace reports whether the pool can change to o without being stopped. Defaults must have
+// been applied to o.
+func (p *Pool) canUpdateInPlace(o Pool) bool {
 	if p.Mode != Process || o.Mode != Process || p.Slots != o.Slots || (p.Size == nil) != (o.Size == nil) {
 		return false
 	}
@@ -243,15 +245,15 @@ func (p *Pool) canTurnInto(o Pool) bool {
 	return reflect.DeepEqual(rest(*p), rest(o))
 }
 
-// turnInto changes the pool while it runs, the processes first: if those cannot be
-// replaced, nothing is changed.
-func (s *System) turnInto(ctx context.Context, p *pool, o Pool) error {
+// updateInPlace changes a running pool. It replaces the processes first, and changes nothing if that
+// fails.
+func (s *System) updateInPlace(ctx context.Context, p *pool, o Pool) error {
 	options := s.processes(p.Name, *o.Process)
 	if err := (&rollout{pool: p, to: options, how: o.Roll}).run(ctx); err != nil {
 		return err
 	}
-	renewed := !reflect.DeepEqual(p.latest.Swap(&options).Spec, options.Spec)
-	if err := (&rollout{pool: p, to: options, how: o.Roll}).run(ctx); err != nil { // one that was added meanwhile
+	renewed := !reflect.DeepEqual(p.processOptions.Swap(&options).Spec, options.Spec)
+	if err := (&rollout{pool: p, to: options, how: o.Roll}).run(ctx); err != nil { // for slots that were added meanwhile
 		return err
 	}
 	if p.Companion != nil && renewed {

@@ -9,24 +9,22 @@ import (
 )
 
 const (
-	// spoolAfter is how long a copy waits for a broker that blocks publishers until
-	// it goes into the spool: alarms that pass at once cost no disk.
+	// spoolAfter is how long a message waits for a broker that blocks publishers before it goes to
+	// the spool. A brief alarm then causes no disk writes.
 	spoolAfter = 2 * time.Second
-	// spoolDrain bounds how long the end of a System waits for the broker to take
-	// what is in the spool. The rest stays there for the next start.
+	// spoolDrain is how long a shutdown waits for the spool to be published. The rest stays on disk
+	// for the next start.
 	spoolDrain = 3 * time.Second
 )
 
-// blockedFor reports whether the broker has blocked publishers for so long that
-// nothing is worth waiting for.
+// blockedFor reports whether the broker has been blocking publishers for at least spoolAfter.
 func blockedFor(s broker.Session, now time.Time) bool {
 	_, since := s.Blocked()
 	return !since.IsZero() && now.Sub(since) >= spoolAfter
 }
 
-// resolve tells the spool, if the copy of m is there, whether its delivery was
-// acked: if not, the broker delivers the message again, and the copy of that
-// delivery is the one that counts.
+// resolve tells the spool, if it holds the message of m, whether the original delivery was acked. If
+// it was not, the spool discards the message, because the broker redelivers the original.
 func (m *published) resolve(acked bool) {
 	if m.release != nil {
 		m.release(acked)
@@ -45,8 +43,7 @@ func inspectSpool(s broker.Spool, n *supervisor.Node) {
 	}
 }
 
-// drainSpool has the broker take what waits in the spool before the session is
-// closed, as far as it does so in time.
+// drainSpool publishes the spooled messages before the session is closed, as far as time allows.
 func (c *connection) drainSpool(ctx context.Context, session broker.Session) {
 	n := c.spool.Stats().Messages
 	if n == 0 {
@@ -56,7 +53,7 @@ func (c *connection) drainSpool(ctx context.Context, session broker.Session) {
 		c.log.Info("publishing what waits in the spool", "messages", n)
 		ctx, cancel := context.WithTimeout(ctx, spoolDrain)
 		defer cancel()
-		_, _ = c.spool.Drain(ctx, session) // what is left is told below
+		_, _ = c.spool.Drain(ctx, session) // any remaining messages are logged below
 	}
 	if left := c.spool.Stats(); left.Messages > 0 {
 		c.log.Warn("messages stay in the spool, the next start publishes them", "messages", left.Messages, "bytes", left.Bytes, "err", left.LastError)

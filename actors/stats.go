@@ -8,73 +8,73 @@ import (
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
-// PoolStats are the figures of one pool. Counters count from the start of the
-// pool.
+// PoolStats are the statistics of one pool. Counters start at zero when the pool starts.
 type PoolStats struct {
 	Pool      string
 	Queue     string
 	DeadQueue string // the name of its dead-letter queue; "" if it has none
 
-	Consuming bool // its consumer is there
-	Paused    bool // by the watermark
-	Suspended bool // by an operator
-	Parked    bool // it gave up
+	Consuming bool // the pool has a consumer
+	Paused    bool // the high watermark has paused the pool
+	Suspended bool // an operator has paused the pool
+	Parked    bool // the pool has exceeded its restart limit
 
-	Liveness Liveness // the state of its consumer, and its evidence
+	Liveness Liveness // detailed state of the consumer
 
 	High, Low                                     int64
-	Rise                                          int64 // what High follows the speed of the pool up to; 0: it stays
-	InFlight, Queued, Running, Workers, Abandoned int64 // as of now
-	Size                                          int64 // workers that it is to have; Workers of them are up
+	Rise                                          int64 // upper limit of High under adaptive prefetch; 0 if High is fixed
+	InFlight, Queued, Running, Workers, Abandoned int64 // current values
+	Size                                          int64 // desired number of workers; Workers is how many are up
 
-	Pauses       int64 // by the watermark
+	Pauses       int64 // times that the high watermark was reached
 	Delivered    int64
-	Acked        int64 // tasks that are done
-	Expired      int64 // acked without a run: it was too late
-	Requeued     int64 // given back to the queue
-	Retried      int64 // acked after a copy for the next attempt was confirmed
-	DeadLettered int64 // acked after a copy for the dead-letter queue was confirmed
-	Lost         int64 // their consumer died before the settlement; the broker delivers them again
+	Acked        int64 // tasks that succeeded
+	Expired      int64 // jobs acked without running, because they had expired
+	Requeued     int64 // deliveries returned to the queue
+	Retried      int64 // deliveries acked after the broker confirmed their retry
+	DeadLettered int64 // deliveries acked after the broker confirmed their dead letter
+	Lost         int64 // deliveries whose consumer died before they were settled; the broker redelivers them
 
-	Adopted         int64 // came again while their task ran; settled when it ended
-	ResultAfterLoss int64 // tasks that ended when their delivery was lost and had not come again
-	Recalled        int64 // came again when their task was done; settled with its result, not run
-	Duplicates      int64 // published twice; acked with the other one, in none of the counters above
-	Orphans         int64 // tasks that run as of now although their delivery is lost
+	Adopted         int64 // redeliveries that arrived while their task was running, and were settled with its result
+	ResultAfterLoss int64 // tasks that ended after their delivery was lost and before it was redelivered
+	Recalled        int64 // redeliveries of finished tasks, settled with the stored result
+	Duplicates      int64 // messages published twice and acked together; not included in the counters above
+	Orphans         int64 // tasks that are running now although their delivery is lost
 
-	Copies      int64     // of InFlight: the task has ended, and its copy (a retry, a dead letter) is not confirmed
-	CopiesSince time.Time // since when none of them was confirmed; zero: there are none
+	Copies      int64     // deliveries in InFlight whose retry or dead letter the broker has not confirmed yet
+	CopiesSince time.Time // when Copies last made progress; zero if Copies is 0
 
-	Answered   int64 // calls whose answer has reached a queue
-	Unanswered int64 // calls whose answer was dropped, mostly since nobody waits for it any more
+	Answered   int64 // replies that have reached a queue
+	Unanswered int64 // replies that were dropped, usually because the caller no longer waits
 
-	Sent        int64 // jobs of tasks and next steps of chains that the broker has taken
-	Undelivered int64 // those that had no way to their queues, and became dead letters
+	Sent        int64 // child jobs and chain steps that the broker has confirmed
+	Undelivered int64 // child jobs and chain steps that could not reach their queue and became dead letters
 
-	Suspects    int64 // of Queued: they wait to run alone, see Pool.Quarantine
-	Quarantined int64 // runs of suspects, alone
-	Cleared     int64 // of those, that succeeded
-	Convicted   int64 // of those, under which the worker has died and that are dead letters for it
+	Suspects    int64 // jobs in Queued that are suspected of causing a crash; see Pool.Quarantine
+	Quarantined int64 // times that a suspect ran alone
+	Cleared     int64 // suspects that succeeded when they ran alone
+	Convicted   int64 // suspects that caused another crash when they ran alone, and became dead letters
 
-	Throttle *supervisor.Throttle // nil: it has none
-	PutOff   int64                // acked without a run, after a copy for a later turn was confirmed
+	Throttle *supervisor.Throttle // nil if the pool has no throttle
+	PutOff   int64                // jobs that were republished to run later, without having started
 
-	// AloneIn names the pool in which a message that is suspected of ending the instance runs
-	// alone, or waits to. No pool starts another task meanwhile. Empty: there is none.
+	// AloneIn names the pool in which a message that is suspected of crashing the instance runs
+	// alone, or is about to. No pool starts another task meanwhile. It is empty if there is no such
+	// message.
 	AloneIn string
 
-	Deferred      int64     // tasks that fair queuing has put off and that are not yet due
+	Deferred      int64     // jobs that fair queuing has deferred and that are not yet due
 	DeferredUntil time.Time // when the last of them is due
 
-	Reorders bool // it has fair queuing or priorities, so a new task may overtake the backlog
+	Reorders bool // the pool has fair queuing or priorities, so a new job may overtake the backlog
 
 	Retrying     int64     // retries that this pool has scheduled and that are not yet due
-	RetryingHere int64     // of Retrying: they wait in this process, or a worker has published them itself
+	RetryingHere int64     // retries in Retrying that wait in this process, or that a worker has published itself
 	NextRetry    time.Time // when the first of Retrying is due
 
 	Outcomes  Outcomes
 	Durations Histogram // how long tasks ran
-	Waits     Histogram // how long tasks waited to start; only of messages that say when they were sent
+	Waits     Histogram // how long jobs waited to start; counts only messages that have a timestamp
 }
 
 // Histogram counts durations in buckets.
@@ -84,7 +84,7 @@ type Histogram struct {
 	Sum    float64   // seconds
 }
 
-// bounds are the upper bounds of the durations' buckets.
+// bounds returns the upper bounds of the buckets for task durations.
 func bounds() []time.Duration {
 	return []time.Duration{
 		time.Millisecond, 2500 * time.Microsecond, 5 * time.Millisecond, 10 * time.Millisecond, 25 * time.Millisecond,
@@ -112,8 +112,8 @@ func (h *durations) setBounds(b []time.Duration) {
 	h.bounds, h.counts = b, make([]atomic.Int64, len(b)+1)
 }
 
-// add is a scan: most tasks are in the first buckets or take so long that the
-// scan does not matter.
+// add records d. A linear scan is enough: a task either falls in the first buckets or takes so long
+// that the scan does not matter.
 func (h *durations) add(d time.Duration) {
 	i := 0
 	for i < len(h.bounds) && d > h.bounds[i] {
@@ -134,13 +134,13 @@ func (h *durations) read() Histogram {
 	return r
 }
 
-// counters are the settlements of a pool by what they meant, written by its
-// router.
+// counters counts a pool's deliveries by outcome. Only the router writes them. See PoolStats for
+// their meanings.
 type counters struct {
-	delivered, acked, requeued, retried, dead, lost atomic.Int64
-	adopted, resultAfterLoss, recalled, duplicates  atomic.Int64
-	quarantined, cleared, convicted, expired        atomic.Int64
-	answered, unanswered, putOff, sent, undelivered atomic.Int64
+	delivered, acked, requeued, retried, dead, lost   atomic.Int64
+	adopted, resultAfterLoss, recalled, duplicates    atomic.Int64
+	quarantined, cleared, convicted, expired          atomic.Int64
+	answered, unanswered, deferred, sent, undelivered atomic.Int64
 }
 
 // count counts a settlement of x.
@@ -149,7 +149,7 @@ func (c *counters) count(x *run, v broker.Verdict) {
 	case v.Returns(), x.verdict.reason == reasonReturned:
 		c.requeued.Add(1)
 	case x.verdict.reason == reasonTurn:
-		c.putOff.Add(1)
+		c.deferred.Add(1)
 	case x.verdict.action == retryIt:
 		c.retried.Add(1)
 	case x.verdict.action == deadLetterIt:
@@ -161,7 +161,7 @@ func (c *counters) count(x *run, v broker.Verdict) {
 	}
 }
 
-// Stats are the figures of all pools. It asks no actor.
+// Stats returns the statistics of all pools. It does not block.
 func (s *System) Stats() []PoolStats {
 	var list []PoolStats
 	for _, p := range s.pools.all() {
@@ -170,20 +170,20 @@ func (s *System) Stats() []PoolStats {
 	return list
 }
 
-// Reconnects is how often a connection to the broker was lost.
+// Reconnects returns how often the connection to the broker was lost.
 func (s *System) Reconnects() int64 { return s.status.reconnects.Load() }
 
 func (p *pool) stats() PoolStats {
 	c := &p.counters
 	s := PoolStats{
 		Pool: p.Name, Queue: p.Queue.Name, Consuming: p.live.Load().state == LiveConsuming,
-		Suspended: p.suspended.Load() || p.orders.pauseOf(p) != nil, Parked: p.parked.Load(), Queued: p.backlog.Load(),
+		Suspended: p.suspended.Load() || p.overrides.pauseOf(p) != nil, Parked: p.parked.Load(), Queued: p.backlog.Load(),
 		Delivered: c.delivered.Load(), Acked: c.acked.Load(), Expired: c.expired.Load(), Requeued: c.requeued.Load(),
 		Retried: c.retried.Load(), DeadLettered: c.dead.Load(), Lost: c.lost.Load(),
 		Adopted: c.adopted.Load(), ResultAfterLoss: c.resultAfterLoss.Load(), Recalled: c.recalled.Load(), Duplicates: c.duplicates.Load(),
 		Suspects: p.suspects.Load(), Quarantined: c.quarantined.Load(), Cleared: c.cleared.Load(), Convicted: c.convicted.Load(),
 		Answered: c.answered.Load(), Unanswered: c.unanswered.Load(), Sent: c.sent.Load(), Undelivered: c.undelivered.Load(),
-		Throttle: p.throttle.inspect(), PutOff: c.putOff.Load(),
+		Throttle: p.throttle.inspect(), PutOff: c.deferred.Load(),
 		Orphans: p.orphans.Load(), Durations: p.durations.read(),
 	}
 	if dead := p.Queue.Dead; dead != nil {
@@ -205,6 +205,6 @@ func (p *pool) stats() PoolStats {
 	}
 	s.Reorders = p.Fair != "" || p.Queue.MaxPriority() > 0
 	p.outcomes.fill(&s, time.Now())
-	s.Copies, s.CopiesSince = p.openCopies.read()
+	s.Copies, s.CopiesSince = p.unconfirmed.read()
 	return s
 }

@@ -28,29 +28,29 @@ type System struct {
 	opts    Options
 	system  *supervisor.System
 	pools   poolList
-	turn    turn          // of an operator's change
+	changes changeLock    // serializes operator changes
 	node    string        // host name
-	host    *process.Host // of this System; nil without processes, or with Options.Host
-	ready   chan struct{} // closed when all pools have consumed at once
+	host    *process.Host // the Host that the System created; nil without processes or with Options.Host
+	ready   chan struct{} // closed when all pools are consuming for the first time
 	emptied chan struct{} // closed when all pools have ended by themselves, see Options.Burst
 	broker  address
 	status  brokerStatus
 	self    osproc.Self
-	stop    stopping
-	ladder  delays
+	stop    shutdownState
+	ladder  delayQueues
 	shares  credit.Shares
 	crashes crashEvidence
 	abort   chan struct{}             // closed by Abort
-	aborted atomic.Pointer[time.Time] // when Abort was called first
-	failed  denial                    // capacity 1: the broker refused us for good
+	aborted atomic.Pointer[time.Time] // when Abort was first called
+	failed  denial                    // receives the error if the broker refuses the first login
 	log     *slog.Logger
 
 	watchers watchers
 	fleet    *Fleet
 }
 
-// New checks the options and builds a System; it starts nothing. The error joins
-// everything that is wrong.
+// New validates the options and builds a System, without starting anything. The error joins all
+// validation errors.
 func New(o Options) (*System, error) {
 	o = o.withDefaults()
 	if err := o.validate(); err != nil {
@@ -62,7 +62,7 @@ func New(o Options) (*System, error) {
 	}
 	s := &System{
 		opts: o, log: o.Logger, system: supervisor.NewSystem(o.Logger),
-		abort: make(chan struct{}), failed: make(chan error, 1), turn: make(turn, 1),
+		abort: make(chan struct{}), failed: make(chan error, 1), changes: make(changeLock, 1),
 		node: node, emptied: make(chan struct{}), ready: make(chan struct{}),
 	}
 	s.status.spool = o.Spool
@@ -93,11 +93,11 @@ func New(o Options) (*System, error) {
 	return s, nil
 }
 
-// Ready is closed when all pools consume for the first time: then their queues are there,
-// and what is published to them arrives.
+// Ready is closed when all pools are consuming for the first time. Their queues then exist, so
+// messages published to them arrive.
 func (s *System) Ready() <-chan struct{} { return s.ready }
 
-// newPool makes what the actors of a pool share.
+// newPool creates a pool's shared state and connects it to the System.
 func (s *System) newPool(o Pool) (*pool, error) {
 	if err := s.fleet.checkThrottle(&o); err != nil {
 		return nil, err
@@ -110,7 +110,7 @@ func (s *System) newPool(o Pool) (*pool, error) {
 		o.Process = &options
 	}
 	p := newPool(o, s.log)
-	p.orders, p.pools = &s.fleet.orders, &s.pools
+	p.overrides, p.pools = &s.fleet.overrides, &s.pools
 	p.node, p.system, p.broker, p.stop, p.notify = s.node, s.system, &s.broker, &s.stop, s.opts.Observe
 	p.burst, p.status, p.ladder, p.shares, p.ackTimeout = s.opts.Burst, &s.status, &s.ladder, &s.shares, s.opts.AckTimeout
 	p.crashes = &s.crashes
@@ -118,14 +118,14 @@ func (s *System) newPool(o Pool) (*pool, error) {
 	return p, nil
 }
 
-// processes are the options of a pool's processes with what the System has for them.
+// processes completes a pool's process options with the System's host, logger and scheduler.
 func (s *System) processes(pool string, o process.Options) process.Options {
 	o.Pool, o.Host = pool, cmp.Or(o.Host, s.opts.Host, s.host)
 	o.Logger, o.Scheduler = cmp.Or(o.Logger, s.log), instance{s.fleet}
 	return o
 }
 
-// openHost makes what starts processes, once.
+// openHost creates the process.Host if the System has none yet.
 func (s *System) openHost() (err error) {
 	if s.opts.Host == nil && s.host == nil {
 		o := s.opts.HostOptions
@@ -135,13 +135,15 @@ func (s *System) openHost() (err error) {
 	return err
 }
 
-// Run starts everything and blocks. When ctx ends it drains: no new deliveries,
-// what has not started goes back to its queue, running tasks may finish for
-// Options.Shutdown and are cancelled and handed back then, settlements are
-// flushed; it returns nil. It returns ErrAborted after Abort, an error that wraps
-// broker.ErrDenied when the broker refuses the credentials of the first
-// connection, and a *supervisor.ExhaustedError when the root supervisor gave up.
-// It may be called once.
+// Run starts the System and blocks. It may be called once.
+//
+// When ctx ends, Run shuts down gracefully and returns nil. It stops consuming, requeues the jobs
+// that have not started, and gives running tasks Options.Shutdown to finish. It then cancels and
+// requeues the rest, and flushes the acks.
+//
+// Run returns ErrAborted after Abort, an error that wraps broker.ErrDenied if the broker refuses the
+// credentials of the first connection, and a *supervisor.ExhaustedError if the root supervisor gives
+// up.
 func (s *System) Run(ctx context.Context) error {
 	defer s.system.Close()
 	if s.host != nil {
@@ -150,7 +152,7 @@ func (s *System) Run(ctx context.Context) error {
 	root, stopRoot := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopRoot()
 	ended := make(chan error, 1)
-	beside(func() {
+	goSafe(func() {
 		ended <- s.system.Run(root, "root", *s.opts.Root, append(s.children(), s.fleet.children(root)...)...)
 	},
 		func(err error) { ended <- err })
@@ -177,9 +179,9 @@ func (s *System) Run(ctx context.Context) error {
 	return errors.Join(err, early)
 }
 
-// Abort makes Run stop at once: it cancels what runs, hands back what is
-// unsettled and returns ErrAborted within 2 s. It may be called at any
-// time, by anybody, more than once; it does not block.
+// Abort forces a shutdown: Run cancels the running tasks, requeues the unsettled deliveries and
+// returns ErrAborted within 2 s. Abort does not block, and may be called at any time, from any
+// goroutine, and more than once.
 func (s *System) Abort() {
 	now := time.Now()
 	if s.aborted.CompareAndSwap(nil, &now) {
@@ -187,8 +189,8 @@ func (s *System) Abort() {
 	}
 }
 
-// Tree is a snapshot of the supervision tree, nil before Run. It asks no actor,
-// so that it answers at once while all of them are busy.
+// Tree returns a snapshot of the supervision tree, or nil before Run. It sends no message to any
+// actor, so it returns immediately even if all of them are busy.
 func (s *System) Tree() *supervisor.Node {
 	root := s.system.Snapshot()
 	if root != nil {
@@ -204,14 +206,14 @@ func (s *System) Tree() *supervisor.Node {
 // beside the System, so that everybody who reads the tree sees what the check has found.
 func (s *System) SetWarnings(all []supervisor.Warning) { s.warnings.Store(&all) }
 
-// measure adds to the root what is known of this process.
+// measure adds the PID, memory and CPU use of this process to the root node.
 func measure(root *supervisor.Node, self *osproc.Self) {
 	used := self.Usage()
 	root.PID, root.RSS, root.CPU = new(os.Getpid()), used.RSS, used.CPU
 }
 
-// Inspect is the part of the tree below the node with that id, with the stacks of
-// panics, or nil if there is none. It asks no actor.
+// Inspect returns the subtree of the node with that id, including the stack traces of panics, or nil
+// if there is no such node. It does not block.
 func (s *System) Inspect(id string) *supervisor.Node {
 	n := s.system.Inspect(id)
 	if n != nil && n.Kind == "root" {
@@ -220,9 +222,8 @@ func (s *System) Inspect(id string) *supervisor.Node {
 	return n
 }
 
-// Restart has a node of the tree run anew, and blocks until it is up, has failed
-// at it, or ctx ends; see supervisor.System.Restart. What a restarted router had
-// in flight returns to its queue.
+// Restart restarts a node of the tree, and blocks until the node is up, has failed to start, or ctx
+// ends; see supervisor.System.Restart. The deliveries of a restarted router return to their queue.
 func (s *System) Restart(ctx context.Context, id string) error { return s.system.Restart(ctx, id) }
 
 func (s *System) tellBroker(message any) {
@@ -231,8 +232,8 @@ func (s *System) tellBroker(message any) {
 	}
 }
 
-// children is the tree below the root: the broker first and the services last.
-// Each pool is a pair, so that a crash in it restarts nothing of the others.
+// children returns the children of the root, with the broker actor first and the services last. Each
+// pool has its own supervisor, so that a crash in it restarts no other pool.
 func (s *System) children() []supervisor.Child {
 	var pools []supervisor.Child
 	for _, p := range s.pools.all() {
@@ -261,11 +262,11 @@ func (s *System) children() []supervisor.Child {
 	return children
 }
 
-// poolsChild is the supervisor of all pools. In a burst it ends with the last one,
-// and then the System does.
+// poolsChild returns the supervisor of all pools. In burst mode it stops with the last pool, and the
+// System then stops too.
 func (s *System) poolsChild(pools []supervisor.Child) supervisor.Child {
 	spec := *s.opts.PoolsSupervisor
-	spec.OnExhausted = atOnce(spec.OnExhausted)
+	spec.OnExhausted = escalateImmediately(spec.OnExhausted)
 	c := supervisor.Child{ID: "pools", Kind: "sup", Children: pools, Supervisor: &spec}
 	if s.opts.Burst != nil {
 		c.Restart, spec.AutoShutdown = supervisor.Transient, supervisor.AllSignificant
@@ -278,16 +279,17 @@ func (s *System) poolsChild(pools []supervisor.Child) supervisor.Child {
 	return c
 }
 
-// atOnce has a failure upwards count on one level, that of Options.PoolsSupervisor.
-// Were it tried again on each, the backoffs would keep it from ever getting to the root.
-func atOnce(o supervisor.OnExhausted) supervisor.OnExhausted {
+// escalateImmediately makes an escalated failure count at one level only, that of
+// Options.PoolsSupervisor. If every level retried it, the backoffs would keep it from ever reaching
+// the root.
+func escalateImmediately(o supervisor.OnExhausted) supervisor.OnExhausted {
 	if o == supervisor.Escalate {
 		return supervisor.EscalateAtOnce
 	}
 	return o
 }
 
-// denial carries to Run why it must end.
+// denial passes a refused login to Run. Its capacity is 1.
 type denial chan error
 
 // deny ends Run because the broker has refused our first connection.
@@ -298,8 +300,8 @@ func (d denial) deny(err error) {
 	}
 }
 
-// child is a pool's part of the tree: a router and the supervisor of its
-// workers, which needs the router and is restarted with it.
+// child returns a pool's subtree: the router, followed by the supervisor of the workers, which is
+// restarted whenever the router is.
 func (p *pool) child() supervisor.Child {
 	workers := *p.Supervise
 	workers.Strategy = supervisor.Dynamic
@@ -307,7 +309,7 @@ func (p *pool) child() supervisor.Child {
 		Strategy: supervisor.RestForOne, Intensity: 3, Period: time.Minute,
 		Backoff: workers.Backoff, OnExhausted: workers.OnExhausted,
 	}
-	workers.OnExhausted = atOnce(workers.OnExhausted)
+	workers.OnExhausted = escalateImmediately(workers.OnExhausted)
 	child := supervisor.Child{ID: p.Name, Kind: "sup", Supervisor: pair, Up: p.onPairUp, Down: p.onPairDown}
 	router := p.routerChild()
 	if p.burst != nil {
@@ -322,7 +324,7 @@ func (p *pool) child() supervisor.Child {
 			Template: p.workerChild, Up: p.onUp, Down: p.onDown, Inspect: p.inspectWorkers,
 		},
 	}
-	if p.Companion != nil { // it ends after the workers
+	if p.Companion != nil { // the sidecar process stops after the workers
 		child.Children = slices.Insert(child.Children, 1, p.Companion.child(p))
 	}
 	child.Children = append(child.Children, p.services()...)
@@ -335,7 +337,7 @@ func (p *pool) routerChild() supervisor.Child {
 		Producer: func() actor.Actor { return &router{pool: p} },
 		Up: func(pid *actor.PID, _ int) {
 			p.router.pid.Store(pid)
-			p.toRouter(&sweep{}) // for what has ended when nobody could be told
+			p.toRouter(&sweep{}) // finds tasks that ended while there was no router
 			p.send(p.broker, &routerUp{p})
 		},
 		Down:    func(supervisor.Exit) { p.send(p.broker, &routerDown{p}) },
@@ -343,7 +345,7 @@ func (p *pool) routerChild() supervisor.Child {
 	}
 }
 
-// workerChild is the n-th worker, counted from 1.
+// workerChild returns the specification of worker n, counted from 1.
 func (p *pool) workerChild(n int) supervisor.Child {
 	i := n - 1
 	state := p.grow(i)
@@ -356,14 +358,15 @@ func (p *pool) workerChild(n int) supervisor.Child {
 	}
 	if state.slot != nil {
 		c.Kind = "slot"
-		c.Kill = func(*actor.PID, int) { _ = state.slot.Kill() } // it has ended otherwise
+		c.Kill = func(*actor.PID, int) { _ = state.slot.Kill() } // fails only if the process has already exited
 	}
 	return c
 }
 
-// onDown and onUp: a pool whose workers or router gave up takes no deliveries until
-// an operator brings them back. It is the workers that have to be up for that: if
-// they give up while the pair starts, the pair is up without them.
+// onDown parks a pool whose workers or router have exceeded their restart limit. The pool consumes
+// nothing until an operator restarts it. onUp ends that when the workers' supervisor is up. The
+// pool's own supervisor is no evidence: it also counts as up if the workers gave up while it was
+// starting.
 func (p *pool) onDown(e supervisor.Exit) {
 	if e.Parked {
 		p.parked.Store(true)

@@ -10,25 +10,24 @@ import (
 	"github.com/magne-actors/magne-actors/task"
 )
 
-// Task is a task that runs.
+// Task describes a running task.
 type Task struct {
-	ID      string // of the message, or "<pool>#<number>" when it has none
+	ID      string // the message id, or "<pool>#<number>" if the message has none
 	Name    string
 	Pool    string
-	Worker  string // the id of its node
+	Worker  string // node id of the worker
 	Attempt int
 	Since   time.Time
-	// Abandoned says that it has outlived its timeout and is not waited for. Such
-	// a one is shown until another task takes its place.
+	// Abandoned means that the task has outlived its timeout and the pool no longer waits for it. It
+	// stays listed until another task takes its place.
 	Abandoned bool
-	// Lost is how many worker processes have died under it before: above 0 it is a
-	// suspect. Alone says that its worker therefore runs nothing else.
+	// Lost is how many worker processes have died while running the task. If it is above 0, the task
+	// is suspected of causing the crashes. Alone means that its worker therefore runs no other task.
 	Lost  int
 	Alone bool
 }
 
-// id is the message's, or one by which it can be told from others while it is in
-// run.
+// id returns the job's id, or a generated one that is unique within the pool.
 func (p *pool) id(x *run) string {
 	if m := x.task.Load(); x.message.MessageID == "" && m != nil && m.ID != "" {
 		return m.ID
@@ -36,9 +35,9 @@ func (p *pool) id(x *run) string {
 	return x.name(p)
 }
 
-// named are the attributes that say in the log which task it is about. It may not have
-// been decoded.
-func (p *pool) named(x *run, attrs ...any) []any {
+// logAttrs returns the log attributes that identify the task of x, followed by attrs. The message
+// need not have been decoded.
+func (p *pool) logAttrs(x *run, attrs ...any) []any {
 	id := []any{"task_id", p.id(x)}
 	if m := x.task.Load(); m != nil {
 		id = []any{"task", m.Name, "task_id", p.id(x)}
@@ -52,14 +51,14 @@ func (p *pool) running(visit func(*run, *task.Message)) {
 	if l == nil {
 		return
 	}
-	l.see(func(x *run) {
+	l.inspect(func(x *run) {
 		if m, state := x.task.Load(), x.state.Load(); m != nil && (state == stateRunning || state == stateAbandoned) {
 			visit(x, m)
 		}
 	})
 }
 
-// shown is a run whose task runs, for those who ask.
+// shown describes a run whose task is running.
 func (x *run) shown(m *task.Message) *Task {
 	p := x.generation.pool
 	return &Task{
@@ -69,8 +68,8 @@ func (x *run) shown(m *task.Message) *Task {
 	}
 }
 
-// Tasks are the tasks that run now, by pools. It asks no actor, so that it
-// answers while all of them are busy; tasks may begin and end meanwhile.
+// Tasks returns the running tasks, grouped by pool. It does not block, even if all actors are busy.
+// Tasks may start and end during the call.
 func (s *System) Tasks() []Task {
 	var list []Task
 	for _, p := range s.pools.all() {
@@ -102,15 +101,15 @@ func (s *System) Overdue(pool string, limit time.Duration) (count int, oldest Ta
 	return count, oldest
 }
 
-// Taken is a message that a pool has taken from its queue, and that is not done.
+// Taken is a message that a pool has received from its queue and has not finished.
 type Taken struct {
 	Pool    string
 	Message *broker.Delivery
-	Running *Task // nil: it waits, for a worker or for its time
+	Running *Task // nil while the job waits for a worker or for its due time
 	Early   bool  // the message was acked before the task has ended; see task.Settle
 }
 
-// Taken are the messages that the pools have now. It asks no actor, as Tasks.
+// Taken returns the unfinished messages of all pools. Like Tasks, it does not block.
 func (s *System) Taken() []Taken {
 	var list []Taken
 	for _, p := range s.pools.all() {
@@ -118,13 +117,13 @@ func (s *System) Taken() []Taken {
 		if l == nil {
 			continue
 		}
-		l.see(func(x *run) {
+		l.inspect(func(x *run) {
 			state, m := x.state.Load(), x.task.Load()
 			t := Taken{Pool: p.Name, Message: x.message}
 			switch {
 			case state == stateRevoked:
-				return // another run is in its place
-			case m == nil: // it waits, or is put off until its time
+				return // a new run has replaced it
+			case m == nil: // it waits for a worker or for its due time
 			case state == stateRunning || state == stateAbandoned:
 				if !x.waits.Load() {
 					t.Running, t.Early = x.shown(m), x.context.settled.Load()
@@ -138,11 +137,10 @@ func (s *System) Taken() []Taken {
 	return list
 }
 
-// Cancel ends the contexts of the running tasks with that id, with the cause
-// ErrCancelled, and returns how many there are; if none, the error wraps
-// supervisor.ErrNotFound. A task that fails then goes to the dead-letter queue with
-// the reason cancelled; one that succeeds nevertheless has succeeded. It does not
-// wait for the tasks.
+// Cancel cancels the contexts of the running tasks with that id, with the cause ErrCancelled, and
+// returns their number. If there is none, the error wraps supervisor.ErrNotFound. A task that then
+// fails goes to the dead-letter queue with the reason cancelled. A task that succeeds anyway is
+// acked. Cancel does not wait for the tasks.
 func (s *System) Cancel(_ context.Context, id string) (int, error) {
 	n := cancelRunning(s.pools.all(), func(x *run) bool { return !x.waits.Load() && x.generation.pool.id(x) == id })
 	if n == 0 {
@@ -151,14 +149,14 @@ func (s *System) Cancel(_ context.Context, id string) (int, error) {
 	return n, nil
 }
 
-// cancelRunning cancels the tasks that are meant, of those that run or wait for their process,
-// and returns how many.
+// cancelRunning cancels the tasks for which meant returns true, among those that are running or
+// waiting for their process. It returns their number.
 func cancelRunning(pools []*pool, meant func(*run) bool) int {
 	n := 0
 	for _, p := range pools {
 		p.running(func(x *run, _ *task.Message) {
 			if meant(x) && x.state.Load() == stateRunning {
-				p.log.Warn("cancelling a task as asked", p.named(x, "worker", p.workerID(x.worker))...)
+				p.log.Warn("cancelling a task as asked", p.logAttrs(x, "worker", p.workerID(x.worker))...)
 				x.context.cancel(ErrCancelled)
 				n++
 			}

@@ -52,13 +52,13 @@ func (f *Fleet) checkThrottle(p *Pool) error {
 	return nil
 }
 
-// lookAgain is how soon the router rechecks runs that wait for something other than a worker.
-const lookAgain = 100 * time.Millisecond
+// recheckAfter is how soon the router rechecks runs that wait for something other than a worker.
+const recheckAfter = 100 * time.Millisecond
 
-// turnDue asks the router to check whether a run can start.
-type turnDue struct{}
+// dispatchDue asks the router to check whether a run can start.
+type dispatchDue struct{}
 
-// alarm sends a router its turnDue. It has one timer, however often it is set.
+// alarm sends dispatchDue to the router. It uses one timer, however often it is set.
 type alarm struct {
 	timer *time.Timer
 	at    time.Time
@@ -78,24 +78,24 @@ func (a *alarm) within(p *pool, wait time.Duration) {
 	a.at = now.Add(wait)
 }
 
-// enter reports whether the throttle, if there is one, lets the first run of a line begin.
-func (d *dispatcher) enter(l *line) bool {
+// enter asks the throttle, if there is one, whether the first run of l may start.
+func (d *dispatcher) enter(l *waitQueue) bool {
 	if d.pool.throttle.gate == nil {
 		return true
 	}
 	free := int(d.pool.up.Load())*d.pool.Slots - d.ledger.count[assigned]
-	ok, again := d.pool.throttle.gate.Enter(l.head.whose, max(min(l.n, free), 1))
+	ok, again := d.pool.throttle.gate.Enter(l.head.fairKey, max(min(l.n, free), 1))
 	if !ok {
 		if again <= 0 {
-			again = lookAgain
+			again = recheckAfter
 		}
-		d.alarm.within(d.pool, min(again, lookAgain))
+		d.alarm.within(d.pool, min(again, recheckAfter))
 		d.pool.throttle.logExhausted()
 	}
 	return ok
 }
 
-// begun is how many of the pool's runs have been with a worker.
+// begun returns how many of the pool's unsettled runs have been assigned to a worker.
 func (d *dispatcher) begun() int {
 	count := &d.ledger.count
 	if d.refreshing = d.refreshing && count[publishing] > 0; d.refreshing {
@@ -107,7 +107,7 @@ func (d *dispatcher) begun() int {
 // poolThrottle is the state of a pool's throttle and key that its actors share.
 type poolThrottle struct {
 	pool    *pool
-	gate    *throttle.Gate // nil: it has none
+	gate    *throttle.Gate // nil if the pool has no throttle
 	waiting atomic.Int64   // runs that the throttle holds back although a worker is free
 	ceiling atomic.Int64   // the highest prefetch; 0: no limit
 	keys    keyCheck
@@ -130,17 +130,17 @@ func (t *poolThrottle) close() {
 	}
 }
 
-func (t *poolThrottle) wake() { t.pool.toRouter(&turnDue{}) }
+func (t *poolThrottle) wake() { t.pool.toRouter(&dispatchDue{}) }
 
-// leave is called by whoever has taken an assigned run out of the state queued, once its task
-// does not run. So a task counts while it is abandoned, or outlives its router.
+// leave releases the throttle's permit for x, once its task has ended or was revoked. An abandoned
+// task, or one that outlives its router, therefore keeps its permit while it runs.
 func (t *poolThrottle) leave(x *run) {
 	if t.gate != nil {
-		t.gate.Leave(x.whose)
+		t.gate.Leave(x.fairKey)
 	}
 }
 
-// credit is the prefetch of the pool's consumer.
+// credit returns the prefetch count for the pool's consumer.
 func (t *poolThrottle) credit() int {
 	high := t.pool.limits.Load().high
 	if ceiling := int(t.ceiling.Load()); ceiling > 0 {
@@ -171,7 +171,7 @@ func (t *poolThrottle) fit(begun int) {
 	}
 }
 
-// inspect is nil for a pool without a throttle.
+// inspect returns the state of the pool's throttle, or nil if it has none.
 func (t *poolThrottle) inspect() *supervisor.Throttle {
 	if t.gate == nil {
 		return nil

@@ -140,7 +140,7 @@ func (c *keyCheck) note(lacks bool) (begins bool) {
 
 // noteKey is called by the router for each message that arrives.
 func (t *poolThrottle) noteKey(x *run) {
-	if t.pool.Fair != "" && t.keys.note(x.whose == noKey) {
+	if t.pool.Fair != "" && t.keys.note(x.fairKey == noKey) {
 		t.logWarning("messages lack the pool's key", t.keyMissing(t.keys.missing.Load()))
 	}
 }

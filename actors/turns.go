@@ -5,60 +5,62 @@ import (
 	"slices"
 )
 
-// turns is where runs wait in a pool that does not simply begin them as they come. The highest
-// priority goes first, and within a priority the keys take turns. It belongs to the router.
-type turns struct {
-	rounds []list.List // of *lane, for each priority; who is next stands in front
-	lanes  map[laneID]*lane
+// fairQueue holds the waiting runs of a pool with priorities, fair queuing or a throttle. The highest
+// priority goes first, and within a priority the keys are served round-robin. Only the router uses
+// it.
+type fairQueue struct {
+	rounds    []list.List // a list of *subqueue for each priority, with the next to be served in front
+	subqueues map[subqueueID]*subqueue
 }
 
-// lane is the line of one key at one priority.
-type lane struct {
-	line
-	laneID
-	place *list.Element // in its round
+// subqueue holds the waiting runs of one key at one priority.
+type subqueue struct {
+	waitQueue
+	subqueueID
+	place *list.Element // its element in fairQueue.rounds
 }
 
-type laneID struct {
+type subqueueID struct {
 	priority uint8
 	key      string
 }
 
-// newTurns returns nil for a pool that needs none.
-func newTurns(p *Pool) *turns {
+// newFairQueue returns nil for a pool that starts its runs in order of arrival.
+func newFairQueue(p *Pool) *fairQueue {
 	most := p.Queue.MaxPriority()
 	if most == 0 && p.Fair == "" && p.Throttle == "" {
 		return nil
 	}
-	return &turns{rounds: make([]list.List, int(most)+1), lanes: map[laneID]*lane{}}
+	return &fairQueue{rounds: make([]list.List, int(most)+1), subqueues: map[subqueueID]*subqueue{}}
 }
 
-// idOf names the lane of x. As in a queue, a priority above the highest counts as the highest.
-func (t *turns) idOf(x *run) laneID {
-	return laneID{min(x.message.Priority, uint8(len(t.rounds)-1)), x.whose}
+// idOf returns the id of the subqueue for x. As on the broker, a priority above the maximum counts as
+// the maximum.
+func (t *fairQueue) idOf(x *run) subqueueID {
+	return subqueueID{min(x.message.Priority, uint8(len(t.rounds)-1)), x.fairKey}
 }
 
-// lineOf is where x waits.
-func (t *turns) lineOf(x *run) *line {
+// queueFor returns the wait queue for x, and creates it if necessary.
+func (t *fairQueue) queueFor(x *run) *waitQueue {
 	id := t.idOf(x)
-	l := t.lanes[id]
+	l := t.subqueues[id]
 	if l == nil {
-		l = &lane{laneID: id}
-		t.lanes[id] = l
+		l = &subqueue{subqueueID: id}
+		t.subqueues[id] = l
 		l.place = t.rounds[id.priority].PushBack(l)
 	}
-	return &l.line
+	return &l.waitQueue
 }
 
-// all yields the lanes in which runs wait, in the order of their turns.
-func (t *turns) all(yield func(*lane) bool) {
+// all yields the non-empty subqueues in the order in which they are to be served.
+func (t *fairQueue) all(yield func(*subqueue) bool) {
 	for priority := range slices.Backward(t.rounds) {
 		round := &t.rounds[priority]
 		for e := round.Front(); e != nil; {
-			l := e.Value.(*lane)
-			if e = e.Next(); l.n == 0 { // runs leave their line without a word to us
+			l := e.Value.(*subqueue)
+			if e = e.Next(); l.n == 0 { // runs leave a subqueue without notice, so empty ones are removed here
 				round.Remove(l.place)
-				delete(t.lanes, l.laneID)
+				delete(t.subqueues, l.subqueueID)
 			} else if !yield(l) {
 				return
 			}
@@ -66,15 +68,15 @@ func (t *turns) all(yield func(*lane) bool) {
 	}
 }
 
-// take returns the first run of l, which has had its turn with that.
-func (t *turns) take(l *lane) *run {
+// take removes and returns the first run of l, and moves l to the end of its round.
+func (t *fairQueue) take(l *subqueue) *run {
 	t.rounds[l.priority].MoveToBack(l.place)
 	return l.pop()
 }
 
-// toDefer returns the lane whose last run is to be deferred first: the longest one of the lowest
+// toDefer returns the subqueue whose last run is to be deferred first: the longest one of the lowest
 // priority, or nil if nothing waits. outranked reports whether runs of a higher priority wait.
-func (t *turns) toDefer() (longest *lane, outranked bool) {
+func (t *fairQueue) toDefer() (longest *subqueue, outranked bool) {
 	for l := range t.all {
 		switch {
 		case longest != nil && l.priority < longest.priority:

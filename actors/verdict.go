@@ -21,30 +21,30 @@ type action uint8
 const (
 	ackIt action = iota + 1
 	requeueIt
-	retryIt      // publish a copy with the next attempt number after a wait, then ack
-	deadLetterIt // publish a copy to the dead-letter queue, then ack
-	reassignIt   // give it to another worker: it was not started
+	retryIt      // after a delay, publish a retry with the next attempt number, then ack
+	deadLetterIt // publish a dead letter, then ack
+	reassignIt   // the task did not start, so assign it to another worker
 )
 
-// verdict is what became of one attempt.
+// verdict is the outcome of one attempt, and says what the router does with the delivery.
 type verdict struct {
-	action    action
-	attempt   int           // the one that was made, from 1
-	after     time.Duration // for retryIt
-	reason    string        // for deadLetterIt, one of the reasons below; reasonExpired for ackIt: it was not run
-	err       error         // what went wrong; nil for ackIt
-	stack     []byte        // of a panic
-	uncounted bool          // the attempt does not count
-	kind      string        // of err, as task.ErrorKind has it
-	snoozes   int           // runs that ended by task.Retry, this one included; 0 if this one did not
-	deaths    int           // workers that have died under the task, this one included
-	autopsy   string        // of the last of them
-	traceback string        // of the worker's language, if it sent one
-	task      string        // where the policies of tasks differ: whose
-	crash     bool          // the worker fails by err as well
-	sequel    *sequel       // for ackIt: what is published first; nil: nothing
+	action      action
+	attempt     int           // number of this attempt, from 1
+	after       time.Duration // delay before the retry, for retryIt
+	reason      string        // a reason constant; reasonExpired with ackIt means that the task did not run
+	err         error         // what went wrong; nil for ackIt
+	stack       []byte        // stack trace, if the task panicked
+	uncounted   bool          // the attempt does not count
+	kind        string        // task.ErrorKind of err
+	snoozes     int           // runs that ended by task.Retry, this one included; 0 if this one did not
+	deaths      int           // worker processes that have died while running the task, including this time
+	crashReport string        // how the last of those processes ended
+	traceback   string        // traceback from the worker process, if it sent one
+	task        string        // name of the task, if it has its own retry policy
+	crash       bool          // err also crashes the worker actor
+	followUps   *followUps    // for ackIt: jobs to publish before the ack, or nil
 
-	// For reasonReturned: what the copy records.
+	// For reasonReturned: the values to record in the republished message's headers.
 	returns uint8
 	suspect bool
 
@@ -52,16 +52,16 @@ type verdict struct {
 	reply *broker.Publication
 }
 
-func (v *verdict) acksAtOnce() bool { return v.action == ackIt && v.sequel == nil && v.reply == nil }
+func (v *verdict) acksAtOnce() bool { return v.action == ackIt && v.followUps == nil && v.reply == nil }
 
-// isResult reports whether the verdict is on a run, and not one that puts it off.
+// isResult reports whether the verdict is worth storing for a redelivery, which it is not if the job
+// is only requeued or reassigned.
 func (v *verdict) isResult() bool {
 	return v.action == ackIt || v.action == retryIt || v.action == deadLetterIt
 }
 
-// flatten replaces the error by its text, on the goroutine of the task: an error
-// of a handler may panic when it is asked for it, as a nil pointer does, and
-// must not do that in the router.
+// flatten replaces the error with its text, on the task's goroutine. The Error method of a handler's
+// error may panic, for example on a nil pointer, and that must not happen in the router.
 func (v *verdict) flatten() {
 	if p, ok := v.err.(*task.PanicError); ok { //nolint:errorlint // unwrapping calls the handler's code
 		v.stack = p.Stack
@@ -92,39 +92,38 @@ func (v *verdict) attrs(attrs ...any) []any {
 
 // The reasons of dead letters, as the header x-reason gives them.
 const (
-	reasonDecode      = "decode"       // the body is not what the pool's codec reads
-	reasonOversize    = "oversize"     // the body is larger than the pool takes
+	reasonDecode      = "decode"       // the pool's codec cannot decode the body
+	reasonOversize    = "oversize"     // the body is larger than Pool.MaxBody
 	reasonUnknownTask = "unknown_task" // no handler has that name
 	reasonDiscarded   = "discarded"    // the handler or the policy said that trying again is useless
 	reasonMaxAttempts = "max_attempts" // every attempt has failed
 	reasonPanic       = "panic"        // every attempt has failed, the last by a panic
 	reasonTimeout     = "timeout"      // every attempt has failed, the last by its timeout
-	reasonMaxSnoozes  = "max_snoozes"  // put off too often
-	reasonCancelled   = "cancelled"    // by an operator
-	reasonLost        = "worker_lost"  // too many worker processes have died under it
-	reasonUnsupported = "unsupported"  // it needs what no instance has known that it came to
-	reasonExpired     = "expired"      // it has failed, and then it was too late to try again
-	reasonUndelivered = "undelivered"  // a task has sent it, and it has no way to its queue
+	reasonMaxSnoozes  = "max_snoozes"  // task.Retry deferred the job too often
+	reasonCancelled   = "cancelled"    // an operator cancelled the job
+	reasonLost        = "worker_lost"  // too many worker processes died while running the job
+	reasonUnsupported = "unsupported"  // the job needs a feature that no instance that received it supports
+	reasonExpired     = "expired"      // the job failed, and expired before its next attempt
+	reasonUndelivered = "undelivered"  // a child job could not reach its queue
 
-	reasonInstanceLost = "instance_lost" // the whole instance has ended under it, again and again
+	reasonInstanceLost = "instance_lost" // the whole instance crashed repeatedly while running the job
 )
 
 // Causes of a cancelled task context; context.Cause tells a handler which.
 var (
-	// ErrTimeout: the task has reached its pool's timeout.
+	// ErrTimeout means that the task has reached its pool's timeout.
 	ErrTimeout = errors.New("the task's timeout is over")
-	// ErrShutdown: the time for running tasks to finish is over.
+	// ErrShutdown means that the task did not finish within Options.Shutdown.
 	ErrShutdown error = task.StopError("the shutdown time is over")
-	// ErrAborted: the runtime was told to stop at once.
+	// ErrAborted means that System.Abort has forced a shutdown.
 	ErrAborted error = task.StopError("aborted")
-	// errReplaced: the router of the task crashed; the broker gives the
-	// delivery out again.
+	// errReplaced means that the task's router has crashed. The broker redelivers the message.
 	errReplaced error = task.StopError("the pool is being restarted")
 )
 
 // judge decides what becomes of a delivery after a run that ended with err. cause is
 // the cause of the task's context if that was cancelled; random is from [0,1).
-func judge(p *Retry, before past, err, cause error, random float64) verdict {
+func judge(p *Retry, before history, err, cause error, random float64) verdict {
 	v := verdict{attempt: before.attempt, err: err, kind: kindOf(err)}
 	outcome := task.OutcomeOf(err)
 	switch {
@@ -136,7 +135,7 @@ func judge(p *Retry, before past, err, cause error, random float64) verdict {
 		v.action, v.reason = deadLetterIt, reasonDiscarded
 	case errors.Is(cause, ErrCancelled):
 		v.action, v.reason = deadLetterIt, reasonCancelled
-	// We took the attempt away from the handler, so it does not count.
+	// The shutdown interrupted the handler, so the attempt does not count.
 	case errors.Is(cause, ErrShutdown) || errors.Is(cause, ErrAborted):
 		v.action = requeueIt
 	case errors.Is(cause, errReplaced):
@@ -164,15 +163,15 @@ func exhausted(kind string, err error) string {
 	return reasonMaxAttempts
 }
 
-// undecodable is the verdict on a delivery that cannot be run at all.
+// undecodable returns the verdict for a delivery that cannot be run at all.
 func undecodable(attempt int, reason string, err error) verdict {
 	return verdict{action: deadLetterIt, attempt: attempt, reason: reason, err: err}
 }
 
-// errStuck is shown while abandoned tasks keep slots of a worker.
+// errStuck is shown while abandoned tasks occupy slots of a worker.
 const errStuck = "abandoned tasks keep slots of a worker: their handlers ignore the end of their context; restart the process to get rid of them"
 
-// republishBackoff is the wait after a copy that could not be published.
+// republishBackoff is the delay before a failed publication is tried again.
 var republishBackoff = restart.Backoff{Initial: time.Second, Max: 30 * time.Second}
 
 // overdue is the error of a task whose handler did not return in time.
@@ -180,10 +179,10 @@ func overdue(limit, grace time.Duration) error {
 	return fmt.Errorf("%w (%v), and its handler has not returned %v after its context was cancelled", ErrTimeout, limit, grace)
 }
 
-// verdictOn is the verdict on a run that ended with err; cause is that of its context, if
-// that is done.
+// verdictOn returns the verdict for a run that ended with err. cause is the cause of the task's
+// context, or nil if it was not cancelled.
 func (p *pool) verdictOn(x *run, err, cause error) verdict {
-	before := pastOf(x.message)
+	before := historyOf(x.message)
 	timedOutWaiting := errors.Is(err, process.ErrTakenBack) && errors.Is(cause, ErrTimeout)
 	if errors.Is(err, process.ErrNotStarted) && cause == nil || timedOutWaiting {
 		return verdict{action: reassignIt, attempt: before.attempt, err: err, crash: errors.Is(err, process.ErrCannotStart)}
@@ -202,50 +201,49 @@ func (p *pool) verdictOn(x *run, err, cause error) verdict {
 	}
 	if v.reason == reasonCancelled {
 		if m := x.task.Load(); m != nil && m.Published != nil && x.context.settled.Load() {
-			v.autopsy = autopsy(lost)
-			v.tellWorker()
+			v.crashReport = crashReport(lost)
+			v.reportCrashToWorker()
 		}
 		return v
 	}
-	v.autopsy = autopsy(lost)
+	v.crashReport = crashReport(lost)
 	if v.action == requeueIt || v.action == reassignIt {
 		return v
 	}
 	m := x.task.Load()
-	told := m != nil && m.Published != nil // its worker hears of each death
+	told := m != nil && m.Published != nil // the worker program wants to be told about crashes
 	switch lost.Why {
 	case process.WhyTimeout:
 		if told && before.deaths == 0 {
-			v.tellWorker()
+			v.reportCrashToWorker()
 		}
-		return v // else a failed attempt like any other
+		return v // otherwise it is an ordinary failed attempt
 	case process.WhyNeighbour, process.WhyOperator, process.WhyShutdown:
-		// The task is not to blame: it is run again as if it had not been run.
+		// The task did not cause the exit, so it runs again without using up an attempt.
 		v.action, v.reason, v.after, v.uncounted = retryIt, "", 0, true
 		return v
 	}
-	return p.judgeDeath(v, policy, before.deaths+1, lost.Company > 0 && p.quarantines(), told)
+	return p.judgeCrash(v, policy, before.deaths+1, lost.Company > 0 && p.quarantines(), told)
 }
 
-// tellWorker has the next worker hear of the death, which does not run the task but notes its
-// failure where the framework of its publishers looks for it.
-func (v *verdict) tellWorker() {
+// reportCrashToWorker republishes the job so that the next worker learns of the crash. That worker
+// does not run the task. It records the failure where the publisher's framework looks for results.
+func (v *verdict) reportCrashToWorker() {
 	v.action, v.reason, v.after, v.uncounted, v.deaths = retryIt, "", 0, true, 1
 }
 
-// judgeDeath decides about a task under which n workers have died by now. It may
-// have killed them or have been there by chance: a death is no attempt, but there
-// is a limit to them. Where suspects run alone, the death of a worker with
-// several tasks convicts none of them: each runs alone the next time. told says that the
-// workers hear of the deaths.
-func (p *pool) judgeDeath(v verdict, policy *Retry, n int, inCompany, told bool) verdict {
+// judgeCrash decides about a task whose worker process has now died n times. The task may or may not
+// be the cause, so a crash does not use up an attempt and has its own limit. inCompany means that the
+// process was running other tasks too, and that each will run alone next time; such a crash does not
+// exceed the limit. told means that the worker program is told about crashes.
+func (p *pool) judgeCrash(v verdict, policy *Retry, n int, inCompany, told bool) verdict {
 	v.deaths, v.uncounted = n, true
 	most := process.DefaultMaxLost
-	if o := p.latest.Load(); o != nil {
+	if o := p.processOptions.Load(); o != nil {
 		most = cmp.Or(o.MaxLost, most)
 	}
 	if told {
-		most++ // the last time the worker does not run the task, but notes its failure
+		most++ // on the last delivery the worker only records the failure
 	}
 	if n >= most && !inCompany || matches(policy.DiscardOn, v.kind) {
 		v.action, v.reason = deadLetterIt, reasonLost
@@ -255,9 +253,8 @@ func (p *pool) judgeDeath(v verdict, policy *Retry, n int, inCompany, told bool)
 	return v
 }
 
-// autopsy is what a dead letter says of the worker's end: what happened, and the
-// end of the log.
-func autopsy(e *process.LostError) string {
+// crashReport describes how a worker process ended, followed by its last lines of output.
+func crashReport(e *process.LostError) string {
 	head, log := e.Error(), strings.Builder{}
 	for _, line := range e.Exit.Tail {
 		log.WriteString("\n" + line.Stream.String() + ": " + line.Text)
@@ -266,7 +263,7 @@ func autopsy(e *process.LostError) string {
 	return head + tail(log.String(), maxAutopsyHeader-len(head))
 }
 
-// tail is the end of a text that is longer than limit bytes: there it says what went wrong.
+// tail shortens a text to limit bytes. It keeps the end, which usually says what went wrong.
 func tail(text string, limit int) string {
 	const dots = "\n..."
 	text = strings.ToValidUTF8(text, "")

@@ -7,13 +7,12 @@ import (
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
-// watchers hear of the events of a System: of all, if they are in Options, or from some time on.
+// watchers holds the functions that are called for each event of a System.
 type watchers struct {
 	list atomic.Pointer[[]*func(supervisor.Event)]
 }
 
-// Watch has f called for each event from now on, in the same way as Options.Observe, until
-// stop is called.
+// Watch calls f for each event from now on, like Options.Observe, until stop is called.
 func (s *System) Watch(f func(supervisor.Event)) (stop func()) {
 	s.watchers.change(func(list []*func(supervisor.Event)) []*func(supervisor.Event) { return append(list, &f) })
 	return func() {
@@ -23,7 +22,7 @@ func (s *System) Watch(f func(supervisor.Event)) (stop func()) {
 	}
 }
 
-// change replaces the list: who is telling an event goes through the old one.
+// change replaces the list with a modified copy, so that tell can iterate without a lock.
 func (w *watchers) change(to func([]*func(supervisor.Event)) []*func(supervisor.Event)) {
 	for {
 		old := w.list.Load()

@@ -1,18 +1,19 @@
 package credit
 
-// Balancer picks the worker with the most free slots. A worker without a free slot may have a
-// queue, and then the one with the shortest queue is picked. Equal workers take turns. A
-// Balancer belongs to one goroutine.
+// Balancer tracks the fill and size of the workers' mailboxes, and picks the worker with the most
+// free slots. A mailbox consists of slots for running tasks and an optional queue. If no worker has a
+// free slot, the one with the shortest queue is picked. Ties are served round-robin. A Balancer is
+// not safe for concurrent use.
 //
-// Workers stand in one list per level, so that picking and releasing move a worker to a
-// neighbouring list instead of scanning all of them. The level of a worker is its depth plus
-// the slots that it has fewer than Balancer.slots.
+// Workers are kept in one list per level, so that picking and releasing move a worker to a
+// neighbouring list instead of scanning all workers. The level of a worker is its depth plus the
+// number of slots by which it falls short of Balancer.slots.
 type Balancer struct {
-	slots   int // the most that a worker has
+	slots   int // the most slots that any worker has
 	workers []row
-	levels  []list // of the workers that can take a task
+	levels  []list // the workers that can take a task, by level
 	min     int    // no level below it has a worker
-	load    int    // sum of all depths, of workers that are down too
+	load    int    // sum of all depths, including workers that are down
 }
 
 type row struct {
@@ -34,7 +35,7 @@ func NewBalancer(n, slots int) *Balancer {
 	return b
 }
 
-// Grow has at least n workers; new ones are down.
+// Grow extends the Balancer to at least n workers. New workers are down.
 func (b *Balancer) Grow(n int) {
 	for len(b.workers) < n {
 		b.workers = append(b.workers, row{slots: b.slots})
@@ -61,7 +62,7 @@ func (b *Balancer) Acquire(maxQueued int) (worker int, ok bool) {
 	return 0, false
 }
 
-// Take takes a slot of that worker, also of one that is down.
+// Take occupies a slot of the given worker, even if it is down.
 func (b *Balancer) Take(worker int) {
 	b.load++
 	b.move(worker, b.workers[worker].depth+1)
@@ -89,10 +90,10 @@ func (b *Balancer) Down(worker int) {
 	b.workers[worker].up = false
 }
 
-// Depth is the number of slots of the worker that are taken.
+// Depth returns the fill of the worker's mailbox: its running and queued tasks.
 func (b *Balancer) Depth(worker int) int { return b.workers[worker].depth }
 
-// Load is the number of slots that are taken in all.
+// Load returns the total fill of all mailboxes.
 func (b *Balancer) Load() int { return b.load }
 
 func (b *Balancer) move(i, depth int) {

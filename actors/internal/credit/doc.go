@@ -1,12 +1,10 @@
-// Package credit holds the decisions that bound the work of a pool: when to take
-// another delivery (Watermark), which worker gets it (Balancer), and how many workers
-// each of several pools has (Shares).
+// Package credit has the flow control of a pool: when to accept another delivery (Watermark), which
+// worker gets it (Balancer), how fast tasks finish (Pace), how long fair queuing defers a job
+// (Spacing), and how pools divide a shared number of workers (Shares).
 //
-// Guarantees: with one goroutine that calls Add, the depth of a Watermark never
-// exceeds High, and a paused Watermark wakes its waiter once the depth is down
-// to Low, whatever the interleaving of Add and Done. A Balancer never hands out
-// more than the given number of slots of a worker and always picks one of the
-// least loaded; each of its operations is O(1) amortised.
+// If one goroutine calls Add, the depth of a Watermark never exceeds High. A paused Watermark wakes
+// its waiter once the depth has fallen to Low, however Add and Done interleave. A Balancer never
+// overfills a worker's mailbox and always picks a least loaded worker, in amortized O(1) time.
 //
-// None of them starts a goroutine, reads a clock or does I/O.
+// Nothing here starts a goroutine or does I/O.
 package credit

@@ -2,22 +2,22 @@ package credit
 
 import "time"
 
-// Pace is how many tasks a pool finishes in a second, as measured last. By Little's law that
-// says how many are worth having at hand: as many as are finished in the time that it takes to
-// get more. It belongs to one goroutine.
+// Pace measures how many tasks a pool finishes per second. By Little's law, the pool should prefetch
+// as many jobs as it finishes in the time that it takes to fetch more. A Pace is not safe for
+// concurrent use.
 type Pace struct {
 	PerSecond float64
 
-	since time.Time // zero: nothing has been finished since the last measurement
+	since time.Time // start of the current measurement; zero if none has started
 	n     int
 }
 
 const (
-	paceTasks = 32 // make a measurement
+	paceTasks = 32 // minimum number of tasks in a measurement
 	paceTime  = 10 * time.Millisecond
 )
 
-// Done counts a task that was finished at that time, and reports whether PerSecond is new.
+// Done counts a task that finished at the given time, and reports whether PerSecond was updated.
 func (p *Pace) Done(at time.Time) bool {
 	if p.since.IsZero() {
 		p.since = at
@@ -32,7 +32,7 @@ func (p *Pace) Done(at time.Time) bool {
 	return true
 }
 
-// Look measures whatever there is.
+// Look ends the current measurement, however few tasks it has, and updates PerSecond.
 func (p *Pace) Look(now time.Time) {
 	p.PerSecond = 0
 	if took := now.Sub(p.since); !p.since.IsZero() && took > 0 {
@@ -41,5 +41,5 @@ func (p *Pace) Look(now time.Time) {
 	p.since, p.n = time.Time{}, 0
 }
 
-// In is how many are finished in that time.
+// In returns how many tasks finish in d at the measured rate.
 func (p *Pace) In(d time.Duration) int { return int(p.PerSecond * d.Seconds()) }

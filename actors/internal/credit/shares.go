@@ -5,37 +5,38 @@ import (
 	"sync/atomic"
 )
 
-// Shares is where pools that share workers agree on how many each has. The zero value is
-// ready. Its methods may be called from several goroutines.
+// Shares divides a maximum number of workers among the pools of a group. The zero value is ready to
+// use, and the methods are safe for concurrent use.
 type Shares struct {
 	claims atomic.Pointer[map[string]claim] // by pool; a map is never changed
 }
 
-// Claim is what a pool has, and what it wants.
+// Claim describes how many workers a pool has and wants.
 type Claim struct {
-	Share         string // pools with the same one share
-	Workers, Next int    // how many it has, and would have if it did not share
-	Min, Max      int    // its own least, and the most of all pools together that need more
-	Idle, Waiting bool   // whether some of its workers have nothing to do, and something waits for one
+	Share         string // name of the group
+	Workers, Next int    // current number of workers, and the number that the pool wants
+	Min, Max      int    // the pool's own minimum, and the group's maximum
+	Idle, Waiting bool   // whether a worker is idle, and whether a job waits for a worker
 }
 
-// claim is a Claim that was settled.
+// claim is what Shares remembers about a pool's last Claim.
 type claim struct {
 	share   string
-	workers int  // the most that there are while the number changes
-	hungry  bool // its tasks wait for one more
-	giving  bool // it is to have one less
-	modest  bool // it gets along with its least, which take nothing from the others
+	workers int  // the larger of the old and the new number of workers
+	hungry  bool // the pool wants another worker
+	giving  bool // the pool is giving up a worker
+	modest  bool // the pool needs only its minimum, which does not count towards the group's maximum
 }
 
-// Settle returns how many workers a pool is to have now. While all are taken, the pool that
-// has the most gives one to the hungriest, and so does one that has nothing to do.
+// Settle returns how many workers a pool should have now. When the group is at its maximum, a pool
+// that is idle or has more than its share gives up a worker. The waiting pool with the fewest workers
+// gets it.
 func (s *Shares) Settle(pool string, c Claim) (next int) {
 	s.change(func(claims map[string]claim) { next, claims[pool] = settle(claims, pool, c) })
 	return next
 }
 
-// Leave has the others share what a pool had.
+// Leave releases a pool's workers to the other pools of its group.
 func (s *Shares) Leave(pool string) {
 	if old := s.claims.Load(); old != nil && len(*old) > 0 {
 		s.change(func(claims map[string]claim) { delete(claims, pool) })
@@ -55,7 +56,7 @@ func (s *Shares) change(edit func(map[string]claim)) {
 	}
 }
 
-// settle is pure.
+// settle computes the pool's next size and its new claim. It has no side effects.
 func settle(claims map[string]claim, pool string, c Claim) (int, claim) {
 	m := claim{share: c.Share, workers: c.Workers, hungry: c.Next > c.Workers || claims[pool].hungry && c.Waiting}
 	all, first, largest := c.Workers, true, true

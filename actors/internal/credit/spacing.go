@@ -3,29 +3,28 @@ package credit
 import "time"
 
 const (
-	// minGap is the time between two starts below which it costs more to put a task off than
-	// to run it.
+	// minGap is the interval between starts below which deferring a task costs more than running it.
 	minGap = 2 * time.Millisecond
 	// A task is deferred for no longer than its key has had a backlog, within these bounds. So an
 	// estimate from a few slow tasks leaves workers idle no longer than those tasks took.
 	minAway, maxAway = time.Second, 10 * time.Minute
-	// forgetAfter is how long after the return of its last task a key starts afresh.
+	// forgetAfter is how long after its last deferred task has returned a key's Spacing expires.
 	forgetAfter = 30 * time.Second
 )
 
-// Spacing says for how long the tasks of one key are put off while more of them come than can
-// wait in a pool. They are to return twice as fast as they can start: then each is put off about
-// twice, and no worker is idle when tasks get quicker.
+// Spacing computes how long to defer the tasks of one key while more of them arrive than can wait in
+// the pool. It aims for them to return twice as fast as they can start. Each is then deferred about
+// twice, and no worker is idle if tasks become faster.
 type Spacing struct {
-	since time.Time     // when the key first had too many
-	last  time.Time     // when the last one returns
-	took  time.Duration // a moving average; 0 until a task has ended
+	since time.Time     // when the key first had too many tasks
+	last  time.Time     // when the last deferred task returns
+	took  time.Duration // moving average of the task duration; 0 until a task has ended
 }
 
-// NewSpacing is for a key that has too many tasks from now on.
+// NewSpacing returns the Spacing for a key that has just exceeded its room in the pool.
 func NewSpacing(now time.Time) *Spacing { return &Spacing{since: now, last: now} }
 
-// Ended is told how long a task of the key took.
+// Ended records the duration of one of the key's tasks.
 func (s *Spacing) Ended(took time.Duration) {
 	if s.took == 0 {
 		s.took = max(took, 1)
@@ -33,8 +32,9 @@ func (s *Spacing) Ended(took time.Duration) {
 	s.took += (took - s.took) / 8
 }
 
-// Next returns the wait of one more task, or false if it had better stay. So many slots run the
-// tasks of the key, with at least gap between two starts; random is from [0,1).
+// Next returns the delay for one more task, or false if the task should not be deferred. slots is how
+// many of the key's tasks can run concurrently, gap is the minimum time between two starts, and
+// random is in [0,1).
 func (s *Spacing) Next(now time.Time, slots int, gap time.Duration, random float64) (time.Duration, bool) {
 	age, took := now.Sub(s.since), s.took
 	if took == 0 {
@@ -53,5 +53,5 @@ func (s *Spacing) Next(now time.Time, slots int, gap time.Duration, random float
 	return wait, true
 }
 
-// Over reports whether all that was put off has long been back.
+// Over reports whether the last deferred task returned more than forgetAfter ago.
 func (s *Spacing) Over(now time.Time) bool { return now.Sub(s.last) > forgetAfter }

@@ -5,24 +5,22 @@ import (
 	"time"
 )
 
-// Watermark counts deliveries in flight with hysteresis: at High it pauses, and
-// it resumes when the count is down to Low.
+// Watermark counts deliveries in flight with hysteresis: it pauses at High, and resumes when the
+// count has fallen to Low.
 //
-// The count is raised by the one goroutine that takes deliveries (Wait, Add) and
-// lowered by anybody (Done). Deciding it there, before a delivery is sent on, is
-// what makes High exact: decided in the router, which sees a delivery later, the
-// depth reached 21,000 to 85,000 with High 1000 (design, protoactor.md §1.1).
+// One goroutine receives deliveries and raises the count (Wait, Add). Any goroutine may lower it
+// (Done). Counting before a delivery is passed on makes High exact. When the router did the counting,
+// the depth reached 21,000 to 85,000 with a High of 1000.
 //
-// Depth and pause are one atomic word. Held in two, a settler that has seen the
-// depth at low and was preempted could end a later pause at high, and the depth
-// exceeded high by one (found by the race test).
+// The depth and the paused flag share one atomic word. With two words, a goroutine that saw the depth
+// at Low and was then preempted could end a later pause, and the depth would exceed High.
 type Watermark struct {
 	high, low atomic.Int64
 	state     atomic.Int64 // depth<<1 | paused
 	peak      atomic.Int64
 	pauses    atomic.Int64
 	began     time.Time
-	pausedAt  atomic.Int64  // of the newest pause, in ns after began; no wall clock, which may be set
+	pausedAt  atomic.Int64  // start of the latest pause in nanoseconds after began, which is immune to clock changes
 	wake      chan struct{} // capacity 1; Done sends, Wait receives; never closed
 }
 
@@ -36,9 +34,8 @@ func NewWatermark(high, low int) *Watermark {
 	return w
 }
 
-// Set changes the limits, for 0 <= low < high. A depth above a new High is not
-// undone: the intake pauses until it is down to the new Low. An Add or Done that
-// is under way may still go by the old limits.
+// Set changes the limits, with 0 <= low < high. If the depth is above the new High, the Watermark
+// pauses until it has fallen to the new Low. A concurrent Add or Done may still use the old limits.
 func (w *Watermark) Set(high, low int) {
 	w.high.Store(int64(high))
 	w.low.Store(int64(low))
@@ -57,8 +54,8 @@ func (w *Watermark) Set(high, low int) {
 	}
 }
 
-// step goes from one state to another unless somebody was quicker, and does what
-// a change of the paused bit brings about.
+// step replaces the state old, and reports false if another goroutine changed it first. It records
+// the start of a pause, and wakes the waiter at its end.
 func (w *Watermark) step(old, depth, bit int64) bool {
 	if !w.state.CompareAndSwap(old, depth<<1|bit) {
 		return false
@@ -114,7 +111,7 @@ func (w *Watermark) Done(n int) {
 func (w *Watermark) Wait(stop, dead <-chan struct{}) bool {
 	for w.Paused() {
 		select {
-		case <-w.wake: // perhaps of an earlier pause: look again
+		case <-w.wake: // may be left over from an earlier pause, so check again
 		case <-stop:
 			return false
 		case <-dead:
@@ -133,8 +130,8 @@ func (w *Watermark) Peak() int64 { return w.peak.Load() }
 // Paused reports whether the intake waits for the depth to fall to Low.
 func (w *Watermark) Paused() bool { return w.state.Load()&pausedBit != 0 }
 
-// PausedAt is when the newest pause began; the zero time if there was none. While
-// one begins it may still be that of the one before.
+// PausedAt returns when the latest pause began, or the zero time if there was none. While a pause is
+// just beginning, it may still return the previous one.
 func (w *Watermark) PausedAt() time.Time {
 	if at := w.pausedAt.Load(); at != 0 {
 		return w.began.Add(time.Duration(at))

@@ -1,18 +1,17 @@
-// Package quarantine holds one decision: in which worker a suspect runs. A suspect
-// is a task under which a worker has died; it may have been its doing or that of
-// another task in the same worker. So a suspect runs alone, and the next death says
-// which it was.
+// Package quarantine decides which worker runs a suspect. A suspect is a task that was running when
+// its worker process crashed. Any task in that process may have caused the crash, so each suspect
+// runs alone, and the next crash identifies the cause.
 //
-// Guarantees of a Planner whose acts are carried out:
+// If the caller carries out a Planner's acts, these guarantees hold:
 //
-//   - A suspect is given only to a worker that is up, runs nothing, and gets
-//     nothing else until the suspect has left it.
-//   - While other tasks wait, at most as many workers as New was told are kept for
-//     suspects, and never all that are up, if there are two.
-//   - With one worker they take turns: after each suspect a round of other tasks.
-//     So neither waits for ever while tasks end, however many of the others come.
+//   - A suspect goes only to a worker that is up and idle. That worker gets no other task until the
+//     suspect has ended.
+//   - While other tasks wait, no more workers are reserved than the limit given to New. If two or
+//     more workers are up, one is always left for other tasks.
+//   - With a single worker, each suspect is followed by a round of other tasks, so neither kind
+//     starves.
 //   - While no other task waits, suspects run on all idle workers but one.
-//   - A worker that is up and kept without need is given back by the next decision.
+//   - The next decision releases a worker that is up and no longer needs to be reserved.
 //
-// It starts no goroutine, reads no clock and does no I/O; a decision is O(workers).
+// The package starts no goroutine, reads no clock and does no I/O. A decision is O(workers).
 package quarantine

@@ -1,33 +1,33 @@
 package quarantine
 
-// Planner knows which workers are kept for suspects. It belongs to one goroutine.
+// Planner tracks which workers are reserved for suspects. It is not safe for concurrent use.
 type Planner struct {
-	most     int     // workers that are kept while others wait
-	round    int     // other tasks between two suspects on an only worker
-	states   []state // of the workers
+	most     int     // the most workers to reserve while other tasks wait
+	round    int     // other tasks that run between two suspects if there is only one worker
+	states   []state // state of each worker
 	reserved int     // workers that are not shared
-	owed     int     // tasks of the round that others may still run
+	owed     int     // other tasks that may still run in the current round
 	acts     []Act
 }
 
-// state is whom a worker is for.
+// state says which tasks a worker may get.
 type state uint8
 
 const (
 	shared state = iota // it gets other tasks
-	kept                // it gets no more tasks, and ends what it has
+	kept                // it is reserved: it finishes its tasks and gets no new ones
 	alone               // it runs a suspect
 )
 
-// Worker is one as of now.
+// Worker is the current state of one worker.
 type Worker struct {
 	Up   bool
-	Busy int // tasks that it has, or may still run
+	Busy int // tasks that are assigned to it or still running
 }
 
-// View is all that a decision depends on, besides the Planner.
+// View is the input of a decision.
 type View struct {
-	Suspects, Others int // tasks that wait
+	Suspects, Others int // numbers of waiting tasks
 	Workers          []Worker
 }
 
@@ -46,16 +46,14 @@ type Act struct {
 	Worker int
 }
 
-// New returns a Planner that keeps at most that many workers while others wait, at
-// least 1. A round is how many other tasks run between two suspects where there is
-// only one worker, at least 1.
+// New returns a Planner that reserves at most most workers while other tasks wait. round is how many
+// other tasks run between two suspects if there is only one worker. Both are raised to at least 1.
 func New(most, round int) *Planner { return &Planner{most: max(most, 1), round: max(round, 1)} }
 
-// Keeps reports whether the worker is not for other tasks.
+// Keeps reports whether the worker is reserved for suspects.
 func (p *Planner) Keeps(worker int) bool { return worker < len(p.states) && p.states[worker] != shared }
 
-// Idle reports whether no worker is kept: then, and without suspects that wait,
-// there is nothing to decide.
+// Idle reports whether no worker is reserved. If no suspect waits either, Next need not be called.
 func (p *Planner) Idle() bool { return p.reserved == 0 }
 
 // Left is called when the suspect of a worker has ended or was taken back.
@@ -95,7 +93,7 @@ func (p *Planner) Next(v View) []Act {
 	return p.acts
 }
 
-// limit is how many workers may be kept if up of them are up.
+// limit returns how many workers may be reserved when up workers are up and others other tasks wait.
 func (p *Planner) limit(up, others int) int {
 	if up <= 1 && others > 0 && p.owed > 0 {
 		return 0
@@ -103,8 +101,8 @@ func (p *Planner) limit(up, others int) int {
 	return min(p.most, max(up-1, 1))
 }
 
-// runAlone gives up to n suspects to workers that run nothing, those first that are
-// kept, and returns to how many.
+// runAlone assigns up to n suspects to idle workers, preferring reserved ones, and returns how many
+// it assigned.
 func (p *Planner) runAlone(v View, n int) int {
 	begun := 0
 	for _, of := range []state{kept, shared} {
@@ -118,8 +116,8 @@ func (p *Planner) runAlone(v View, n int) int {
 	return begun
 }
 
-// keep has n workers kept until they run nothing, those first that are kept, then
-// those with the fewest tasks, and frees the others.
+// keep reserves n workers and releases the rest. It prefers workers that are already reserved, then
+// those with the fewest tasks.
 func (p *Planner) keep(v View, n int) {
 	for i, o := range v.Workers {
 		switch {
@@ -155,5 +153,5 @@ func (p *Planner) do(verb Verb, worker int, to state) {
 	p.acts = append(p.acts, Act{verb, worker})
 }
 
-// String is the word for it.
+// String returns the verb's name.
 func (v Verb) String() string { return [...]string{"nothing", "keep", "free", "run"}[v] }

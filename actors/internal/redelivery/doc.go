@@ -1,8 +1,8 @@
-// Package redelivery decides about messages that a broker delivers again: it remembers
-// what became of runs whose settlement may not have reached the broker.
+// Package redelivery deduplicates redelivered messages. It remembers the results of runs whose ack
+// may not have reached the broker.
 //
-// A [Key] names one run that is to be made of one message, and [Sum] is a hash of its
-// contents. A [Memory] is told of each ack and of each consumer that is lost, and says
-// of a redelivery with which result it is to be settled, if it need not be run. It has
-// no clock and no lock: it belongs to one goroutine.
+// A [Key] identifies one intended run of a message, and [Sum] hashes the message's content. The
+// caller reports each ack and each lost consumer to a [Memory]. For a redelivery, the Memory returns
+// the stored result if the task need not run again. It reads no clock and is not safe for concurrent
+// use.
 package redelivery

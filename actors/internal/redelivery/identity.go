@@ -8,17 +8,16 @@ import (
 	"github.com/magne-actors/magne-actors/broker"
 )
 
-// Key names one run that is to be made of one message. The broker may deliver it
-// several times; a retry or a replay has another key. The zero value is no key.
+// Key identifies one intended run of a message. Redeliveries have the same key, and a retry or a
+// replay has a different one. The zero value means that the message has no key.
 type Key struct {
 	ID                       string // the message-id
 	Attempt, Copies, Replays int32
 	Depth                    int32 // see job.HeaderDepth
 }
 
-// Sum is a hash of what a publisher has said in a message. Deliveries with equal
-// keys and different sums are different messages of a publisher that gives one id to
-// many.
+// Sum hashes the body, properties and headers that the publisher set. Deliveries with equal keys and
+// different sums are different messages from a publisher that reuses ids.
 func Sum(seed maphash.Seed, d *broker.Delivery) uint64 {
 	h := maphash.Bytes(seed, d.Body)
 	p := &d.Properties
@@ -35,13 +34,13 @@ func Sum(seed maphash.Seed, d *broker.Delivery) uint64 {
 	if p.Priority != 0 {
 		h = mix(h, 9, uint64(p.Priority))
 	}
-	if sum := sumOfHeaders(seed, d.Headers); sum != 0 { // those of a broker only are none
+	if sum := sumOfHeaders(seed, d.Headers); sum != 0 { // 0 if only the broker has set headers
 		h = mix(h, 10, sum)
 	}
 	return h
 }
 
-// sumOfHeaders is a hash of the headers that a task can see, which have no order.
+// sumOfHeaders hashes the headers that the broker did not add, independently of their order.
 func sumOfHeaders(seed maphash.Seed, headers map[string]any) (sum uint64) {
 	for name, value := range headers {
 		if !ByBroker(name) {
@@ -66,13 +65,13 @@ func mixField(seed maphash.Seed, h uint64, value any) uint64 {
 			h = mixField(seed, h, element)
 		}
 		return mix(h, 5, uint64(len(v)))
-	default: // floats, times and tables: seldom, and NaN is not equal to itself
+	default: // floats, times and tables are rare; hashing their text also makes NaN equal to itself
 		return mix(h, 4, maphash.String(seed, fmt.Sprint(v)))
 	}
 }
 
-// ByBroker reports whether a broker writes a header of that name, and another one
-// each time that it delivers the message.
+// ByBroker reports whether the broker writes the header, so that it can differ between deliveries of
+// one message.
 func ByBroker(name string) bool {
 	if len(name) < 2 || name[0]|0x20 != 'x' || name[1] != '-' {
 		return false
@@ -85,8 +84,7 @@ func ByBroker(name string) bool {
 	return strings.HasPrefix(name, "x-first-death-") || strings.HasPrefix(name, "x-last-death-")
 }
 
-// mix folds the value of the field with that number into h; the multipliers are odd
-// and have no pattern.
+// mix folds a field's number and value into the hash h. The multipliers are arbitrary odd constants.
 func mix(h, field, value uint64) uint64 {
 	h ^= value + field*0x9e3779b97f4a7c15
 	h *= 0xff51afd7ed558ccd

@@ -6,70 +6,65 @@ import (
 )
 
 const (
-	// unsure is how long an ack may have been on its way when the loss of its
-	// consumer is noticed: longer than it takes to notice a peer that is silent
-	// (1.5 heartbeats, 15 s). What was acked before that has arrived.
+	// unsure is how long before a consumer's loss was noticed an ack may have been sent and still be
+	// lost. It is longer than it takes to notice a silent peer (1.5 heartbeats, 15 s).
 	unsure = time.Minute
-	// rememberSent and rememberUnsent are how long a result is kept once there is a
-	// consumer that its message may come to again: RabbitMQ puts such messages at the
-	// head of the queue, but may itself take 2 heartbeats to notice a loss. One whose
-	// ack was never sent is certain to come to somebody, and can be waited for.
+	// rememberSent and rememberUnsent are how long a result is kept once there is a consumer that
+	// could receive the redelivery. RabbitMQ puts such messages at the head of the queue, but may
+	// take 2 heartbeats to notice the loss. If the ack was never sent, the message is certain to be
+	// redelivered, so its result is kept longer.
 	rememberSent   = 2 * time.Minute
 	rememberUnsent = 10 * time.Minute
-	// maxKept bounds the results that wait for redeliveries. One takes about 250 bytes
-	// with its message-id, so that they are 16 MB at most, after many losses.
+	// maxKept limits the results that wait for redeliveries. Each takes about 250 bytes with its
+	// message-id, or 16 MB in total.
 	maxKept = 1 << 16
-	// minRecent and maxRecent bound the latest acks of living consumers, of about 130
-	// bytes each: 9 MB at most.
+	// minRecent and maxRecent limit how many recent acks of live consumers are remembered. Each takes
+	// about 130 bytes, or at most 9 MB in total.
 	minRecent, maxRecent = 1 << 8, 1 << 16
 )
 
-// RecentFor is how many of the latest acks are worth remembering. The broker has at most
-// high unsettled deliveries, so at most high acks are on their way to it; twice as many
-// cover that they are not written in the order of the settlements.
+// RecentFor returns how many recent acks to remember for a high watermark. At most high acks are in
+// transit to the broker. Doubling that allows for acks being written out of order.
 func RecentFor(high int) int { return min(max(2*high, minRecent), maxRecent) }
 
-// Memory holds results of runs whose settlement may not have reached the broker, so
-// that a redelivery is settled with the result and not run again. It is a function
-// of what it was told, and of the times that it was told. R is a result, C what names a
-// consumer.
+// Memory holds the results of runs whose ack may not have reached the broker, so that a redelivery is
+// settled with the result instead of running again. It reads no clock. R is the type of a result, and
+// C identifies a consumer.
 //
-// It must not have a message vanish that a publisher has sent again on purpose, with
-// the id of one that is done. A result is therefore only recalled for a delivery
-// that is marked as redelivered, has the same content, and comes while that of a
-// lost settlement must be expected; and each result once.
+// A publisher may deliberately resend a message with the id of a finished one, and that message must
+// run. A result is therefore recalled only for a delivery that is marked as redelivered, has the same
+// content, and arrives while a redelivery is expected. Each lost ack allows one recall.
 type Memory[R any, C comparable] struct {
-	success R         // the result of what was acked
-	limit   int       // of recent
-	recent  []done[C] // acked on consumers that live; a ring once it has limit entries
-	oldest  int       // of the ring
+	success R         // the result that is recalled for an acked delivery
+	limit   int       // capacity of recent
+	recent  []done[C] // acks on live consumers; a ring buffer once it has limit entries
+	oldest  int       // index of the oldest entry in recent
 	live    []C
 
 	kept    map[Key]*result[R]
-	order   []*result[R] // of kept, oldest first; those with n == 0 are gone
-	present C            // the consumer that redeliveries may come from; zero: none
+	order   []*result[R] // the entries of kept, oldest first; those with n == 0 are deleted
+	present C            // the consumer that is delivering now, or the zero value
 }
 
 // done is a delivery that was acked.
 type done[C comparable] struct {
 	key      Key
 	sum      uint64
-	consumer C // zero: empty
+	consumer C // the zero value marks an empty entry
 	at       time.Time
 }
 
-// result is what became of a run whose delivery may come again.
+// result is the outcome of a run whose message may be redelivered.
 type result[R any] struct {
 	key    Key
 	sum    uint64
 	value  R
-	n      int  // deliveries that are expected
+	n      int  // number of redeliveries that are expected
 	unsent bool // no settlement was sent: the message is certain to come again
 	until  time.Time
 }
 
-// NewMemory returns one that remembers that many of the latest acks, which all have the
-// result success.
+// NewMemory returns a Memory that remembers the last limit acks, and recalls success for them.
 func NewMemory[R any, C comparable](limit int, success R) *Memory[R, C] {
 	return &Memory[R, C]{limit: limit, success: success, kept: map[Key]*result[R]{}}
 }
@@ -96,11 +91,10 @@ func (m *Memory[R, C]) Lost(c C, now time.Time) {
 	})
 }
 
-// Consumers are those that something was acked on, and that have neither been lost nor
-// closed.
+// Consumers returns the consumers that have had an ack and are neither lost nor closed.
 func (m *Memory[R, C]) Consumers() []C { return slices.Clone(m.live) }
 
-// Closed says that the consumer c was closed in order: its acks have arrived.
+// Closed records that the consumer c was closed cleanly, so its acks have reached the broker.
 func (m *Memory[R, C]) Closed(c C) { m.each(c, func(*done[C]) {}) }
 
 func (m *Memory[R, C]) each(c C, visit func(*done[C])) {
@@ -151,7 +145,8 @@ func (m *Memory[R, C]) keep(r result[R], now time.Time) {
 	}
 }
 
-// drop forgets a result; one that is gone may have a successor of the same key.
+// drop forgets a result. It skips one that is already deleted, because a newer result may have the
+// same key.
 func (m *Memory[R, C]) drop(r *result[R]) {
 	if r.n > 0 {
 		delete(m.kept, r.key)
@@ -171,8 +166,8 @@ func (r *result[R]) expire(now time.Time) {
 	}
 }
 
-// Arrived says that there are deliveries from c: results that wait for redeliveries
-// need not be kept for ever from now on.
+// Arrived records that c is delivering. That starts the expiry time of the results that wait for
+// redeliveries.
 func (m *Memory[R, C]) Arrived(c C, now time.Time) {
 	if m.present == c {
 		return
@@ -185,12 +180,11 @@ func (m *Memory[R, C]) Arrived(c C, now time.Time) {
 	}
 }
 
-// Empty reports whether there is nothing to recall, which is so as long as no consumer
-// is lost.
+// Empty reports whether there is nothing to recall, which is the case until a consumer is lost.
 func (m *Memory[R, C]) Empty() bool { return len(m.kept) == 0 }
 
-// Recall is the result that a delivery is to be settled with, if there is one. sum
-// is asked only if it matters.
+// Recall returns the stored result for a delivery, if there is one. It calls sum only if the key
+// matches.
 func (m *Memory[R, C]) Recall(k Key, redelivered bool, sum func() uint64, now time.Time) (found R, ok bool) {
 	r := m.kept[k]
 	switch {
@@ -213,18 +207,18 @@ func (m *Memory[R, C]) Recall(k Key, redelivered bool, sum func() uint64, now ti
 	return r.value, true
 }
 
-// Forget is told of a message with that key that has not run: it was published after
-// the one that is done, or is lost before it ran. It comes redelivered later, and then
-// it could not be told from one whose ack has arrived. One whose ack was never sent
-// comes as well, so that one of the two is run and the other is settled.
+// Forget is called for a message with key k that has not run: either it was published after the
+// finished one, or its delivery was lost before it ran. Forget drops the stored result, because a
+// later redelivery of that message would be mistaken for the finished one. It keeps a result whose
+// ack was never sent: both messages will then be redelivered, so one runs and the other is settled.
 func (m *Memory[R, C]) Forget(k Key) {
 	if r := m.kept[k]; r != nil && !r.unsent {
 		m.drop(r)
 	}
 }
 
-// Copied says that the copy that a result asks for has reached the broker after all. The
-// result is replaced by what remains to be done.
+// Copied records that the broker has confirmed the retry or dead letter of a stored result. It
+// replaces the result with what remains to be done.
 func (m *Memory[R, C]) Copied(k Key, sum uint64, remains R) {
 	if r := m.kept[k]; r != nil && r.sum == sum {
 		r.value = remains
