@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/internal/job"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/supervisor"
 	"github.com/magne-actors/magne-actors/supervisor/process"
@@ -44,7 +45,7 @@ func TestAProgramThatIsNotThereParksItsPool(t *testing.T) {
 		return r.system.pools.all()[0].parked.Load() && r.broker.Unsettled() == 0 && r.broker.Len("work") == 50
 	})
 	for _, d := range r.broker.Ready("work") {
-		if n, ok := d.Headers[headerAttempt]; ok {
+		if n, ok := d.Headers[job.HeaderAttempt]; ok {
 			t.Errorf("a message is a copy for attempt %v", n)
 		}
 	}

@@ -12,24 +12,6 @@ import (
 	"github.com/magne-actors/magne-actors/internal/ladder"
 )
 
-// The headers that travel with copies of a message.
-const (
-	headerAttempt   = "x-attempt"       // of the next run; absent means 1
-	headerReason    = "x-reason"        // why it is a dead letter
-	headerError     = "x-error"         // what the last attempt said, at most maxErrorHeader bytes
-	headerFirstSeen = "x-first-seen"    // RFC 3339, when its first failed attempt was over
-	headerNode      = "x-node"          // host name of the worker
-	headerQueue     = "x-queue"         // the queue that it was consumed from
-	headerLost      = "x-magne-lost"    // how many worker processes have died under it
-	headerSnoozes   = "x-magne-snoozes" // how often it was put off by task.Retry
-	headerKind      = "x-error-kind"    // of x-error, as task.ErrorKind has it
-	headerAutopsy   = "x-autopsy"       // how the last of them ended, at most maxAutopsyHeader bytes
-	headerTraceback = "x-traceback"     // where in the code of the worker x-error comes from, at most maxTracebackHeader bytes
-	headerStripped  = "x-stripped"      // true: the publisher's headers were too large to be kept
-
-	headerCopies = ladder.HeaderCopies // how often a worker has published it again: two may be for the same attempt
-)
-
 const (
 	maxErrorHeader     = 512
 	maxAutopsyHeader   = 2048
@@ -39,12 +21,12 @@ const (
 // historyOf reads the counts of earlier runs from a delivery's headers. Publishers do not set these
 // headers.
 func historyOf(d *broker.Delivery) history {
-	return history{attempt: attemptOf(d), snoozes: count(d.Headers[headerSnoozes], 0), deaths: count(d.Headers[headerLost], 0)}
+	return history{attempt: attemptOf(d), snoozes: count(d.Headers[job.HeaderSnoozes], 0), deaths: count(d.Headers[job.HeaderLost], 0)}
 }
 
 // attemptOf returns the attempt number of a delivery. A missing or invalid header means 1.
 func attemptOf(d *broker.Delivery) int {
-	return count(d.Headers[headerAttempt], 1)
+	return count(d.Headers[job.HeaderAttempt], 1)
 }
 
 // count reads a numeric header. It returns least if the value is missing, invalid or smaller than
@@ -67,14 +49,14 @@ func count(header any, least int) int {
 // exchange.
 func nextAttempt(d *broker.Delivery, p *pool, v *verdict, now time.Time) *broker.Publication {
 	c := copyOf(d)
-	c.Headers[headerCopies] = int64(count(d.Headers[headerCopies], 0)) + 1
+	c.Headers[ladder.HeaderCopies] = int64(count(d.Headers[ladder.HeaderCopies], 0)) + 1
 	if v.reason == reasonTurn {
-		c.Headers[ladder.HeaderDeferred] = c.Headers[headerCopies]
+		c.Headers[ladder.HeaderDeferred] = c.Headers[ladder.HeaderCopies]
 	}
 	routeDirect(c, nextQueue(p), c.Expiration)
-	c.Headers[headerAttempt] = int64(v.attempt + 1)
+	c.Headers[job.HeaderAttempt] = int64(v.attempt + 1)
 	if v.uncounted {
-		c.Headers[headerAttempt] = int64(v.attempt)
+		c.Headers[job.HeaderAttempt] = int64(v.attempt)
 	}
 	noteError(c, v)
 	noteFirstSeen(c, now)
@@ -91,10 +73,10 @@ func deadLetter(d *broker.Delivery, p *pool, v *verdict, now time.Time) *broker.
 		c.RoutingKey = dead.Key
 	}
 	c.Persistent, c.Expiration = true, ""
-	c.Headers[headerAttempt] = int64(v.attempt)
-	c.Headers[headerReason] = v.reason
-	c.Headers[headerQueue] = p.Queue.Name
-	c.Headers[headerNode] = p.node
+	c.Headers[job.HeaderAttempt] = int64(v.attempt)
+	c.Headers[job.HeaderReason] = v.reason
+	c.Headers[job.HeaderQueue] = p.Queue.Name
+	c.Headers[job.HeaderNode] = p.node
 	noteError(c, v)
 	noteFirstSeen(c, now)
 	return c
@@ -105,29 +87,29 @@ func noteError(c *broker.Publication, v *verdict) {
 	if v.err == nil { // the task has not run
 		return
 	}
-	c.Headers[headerError] = clip(v.err)
+	c.Headers[job.HeaderError] = clip(v.err)
 	if v.kind != "" {
-		c.Headers[headerKind] = v.kind
+		c.Headers[job.HeaderKind] = v.kind
 	}
 	if v.snoozes > 0 {
-		c.Headers[headerSnoozes] = int64(v.snoozes)
+		c.Headers[job.HeaderSnoozes] = int64(v.snoozes)
 	}
 	if v.deaths > 0 {
-		c.Headers[headerLost] = int64(v.deaths)
+		c.Headers[job.HeaderLost] = int64(v.deaths)
 	}
 	if v.crashReport != "" {
-		c.Headers[headerAutopsy] = v.crashReport
+		c.Headers[job.HeaderAutopsy] = v.crashReport
 	}
 	if v.traceback != "" {
-		c.Headers[headerTraceback] = v.traceback
+		c.Headers[job.HeaderTraceback] = v.traceback
 	} else {
-		delete(c.Headers, headerTraceback) // it belongs to an earlier attempt
+		delete(c.Headers, job.HeaderTraceback) // it belongs to an earlier attempt
 	}
 }
 
 func noteFirstSeen(c *broker.Publication, now time.Time) {
-	if _, ok := c.Headers[headerFirstSeen]; !ok {
-		c.Headers[headerFirstSeen] = now.UTC().Format(time.RFC3339)
+	if _, ok := c.Headers[job.HeaderFirstSeen]; !ok {
+		c.Headers[job.HeaderFirstSeen] = now.UTC().Format(time.RFC3339)
 	}
 }
 
@@ -135,8 +117,8 @@ func noteFirstSeen(c *broker.Publication, now time.Time) {
 // They go first because the publisher's headers are more important.
 func shorten(c *broker.Publication) bool {
 	before := len(c.Headers)
-	delete(c.Headers, headerTraceback)
-	delete(c.Headers, headerAutopsy)
+	delete(c.Headers, job.HeaderTraceback)
+	delete(c.Headers, job.HeaderAutopsy)
 	return len(c.Headers) < before
 }
 
@@ -158,7 +140,7 @@ func strip(c *broker.Publication) bool {
 	if len(c.Headers) == before {
 		return false
 	}
-	c.Headers[headerStripped] = true
+	c.Headers[job.HeaderStripped] = true
 	return true
 }
 
@@ -183,8 +165,8 @@ func headerLength(v any) (n int) {
 
 func isOwnHeader(name string) bool {
 	switch name {
-	case headerAttempt, headerReason, headerError, headerFirstSeen, headerNode, headerQueue, headerLost, headerAutopsy, headerTraceback,
-		headerSnoozes, headerKind, ladder.HeaderETA, ladder.HeaderQueue, headerCopies, headerReplays, headerReplayedAt, headerStripped,
+	case job.HeaderAttempt, job.HeaderReason, job.HeaderError, job.HeaderFirstSeen, job.HeaderNode, job.HeaderQueue, job.HeaderLost, job.HeaderAutopsy, job.HeaderTraceback,
+		job.HeaderSnoozes, job.HeaderKind, ladder.HeaderETA, ladder.HeaderQueue, ladder.HeaderCopies, job.HeaderReplays, job.HeaderReplayedAt, job.HeaderStripped,
 		ladder.HeaderDeferred, job.HeaderNeeds, job.HeaderExpires:
 		return true
 	}

@@ -151,7 +151,7 @@ func TestWaitingTasksOfAPipeline(t *testing.T) {
 	end()
 	r.soon("all are settled", func() bool { s := r.stats(); return s.Delivered >= 504 && s.InFlight == 0 })
 	dead := r.broker.Ready("dead")
-	if len(dead) != 1 || dead[0].Headers[headerReason] != reasonCancelled {
+	if len(dead) != 1 || dead[0].Headers[job.HeaderReason] != reasonCancelled {
 		t.Errorf("got dead letters %+v, want the cancelled task", dead)
 	}
 	if n := find(r.system.Tree(), "work/1"); n.Generation != 1 {
@@ -230,9 +230,9 @@ func TestATaskThatWasNotStartedDoesNotCount(t *testing.T) {
 
 func TestReturnedRunsKeepTheirOrder(t *testing.T) {
 	var l waitQueue
-	l.push(&run{number: 7})
+	l.push(&run{runAssignment: runAssignment{number: 7}})
 	for _, n := range []int64{3, 5, 1, 4, 8} {
-		l.pushFront(&run{number: n})
+		l.pushFront(&run{runAssignment: runAssignment{number: n}})
 	}
 	var got []int64
 	for l.n > 0 {

@@ -6,7 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"runtime/debug"
+	"slices"
+	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -19,73 +23,99 @@ import (
 	"github.com/magne-actors/magne-actors/supervisor/process"
 )
 
-// pool is what the actors of one pool share: what was configured, whom to send
-// to, and the atomics that an inspection reads.
+// pool is the state that the actors of one pool share. It is divided by who writes it. Any
+// goroutine may read the atomic fields, so inspections never have to ask an actor.
 type pool struct {
+	poolConfig
+	poolControl
+	routerStats
+	consumerStats
+	workerStats
+
+	// Each of these types documents who writes its fields.
+	workers  workerTable
+	throttle poolThrottle
+	delays   poolDelays
+	outcomes outcomes
+}
+
+// poolConfig does not change once the pool has started.
+type poolConfig struct {
 	Pool
-	node   string // host name, for dead letters
-	log    *slog.Logger
-	system *supervisor.System
-	broker *address // of the broker actor
-	router address
-	pools  *poolList // all of the System
-	stop   *shutdownState
-	worker func(i int) actor.Actor // makes a worker actor
-	notify func(supervisor.Event)  // nil: nobody listens
+	node       string // host name, recorded in dead letters
+	log        *slog.Logger
+	ackTimeout time.Duration
+	worker     func(i int) actor.Actor // creates the actor of worker i
+	notify     func(supervisor.Event)  // nil if nobody listens
 
 	burst func(ctx context.Context, queue string) (ready int, err error) // see Options.Burst
 
-	limits         atomic.Pointer[limits]
-	sizing         atomic.Pointer[Size]            // nil: the size does not follow the load
-	processOptions atomic.Pointer[process.Options] // of the processes to start
-	companion      atomic.Pointer[process.Slot]    // nil: it has none
-	suspended      atomic.Bool                     // by an operator
-	parked         atomic.Bool                     // its workers or its router gave up
-	noWorkers      atomic.Bool                     // no worker has been up since its router started
-	leaving        atomic.Bool                     // it is being removed
-	gaveUp         atomic.Pointer[error]           // why its part of the tree is down, until that is up again
-
-	// generation is that of the present router. A new router begins with a new one,
-	// since the deliveries of the old one go back to the queue.
-	generation atomic.Pointer[generation]
-	live       atomic.Pointer[consumerState]
-	arrived    atomic.Int64          // when the last delivery did; Unix time in ns
-	probed     atomic.Pointer[probe] // what the broker has last said of the queue
-	unready    atomic.Pointer[string]
-	status     *brokerStatus // of the session
-	old        atomic.Int64  // deliveries unsettled for half of the ack timeout
-	oldest     atomic.Int64  // since when; Unix time in ns
-	isolated   atomic.Int64  // consumers that are kept apart for them
-	ackTimeout time.Duration
-	problem    atomic.Pointer[string] // what goes wrong although the intake works
-	decoded    atomic.Bool            // its codec has read a message
-	backlog    atomic.Int64
-	suspects   atomic.Int64 // of backlog
-	settled    atomic.Int64
-	size       atomic.Int64 // workers that are wanted
-	up         atomic.Int64 // workers
-	numbers    atomic.Int64 // of runs
-	pauses     atomic.Int64 // of the watermarks of earlier routers
-	workers    workerTable
-	ledger     atomic.Pointer[ledger] // of the present router
-	drained    chan struct{}          // closed by the router when its drain is complete
-
+	// These point to state that all pools of the System share.
+	system    *supervisor.System
+	broker    *address // address of the broker actor
+	status    *brokerStatus
+	pools     *poolList
+	stop      *shutdownState
 	overrides *fleetOverrides
-	declared  atomic.Pointer[scheduleSet] // the schedules of its newest worker process
-	throttle  poolThrottle
+	ladder    *delayQueues
+	shares    *credit.Shares
+	crashes   *crashEvidence
+}
 
-	ladder  *delayQueues
-	shares  *credit.Shares
-	crashes *crashEvidence
-	delays  poolDelays
+// poolControl is written by operator commands, the pool's supervisors and the System's services.
+// The router also moves limits (see adaptivePrefetch).
+type poolControl struct {
+	router         address
+	limits         atomic.Pointer[limits]
+	size           atomic.Int64                    // desired number of workers
+	sizing         atomic.Pointer[Size]            // nil without autoscaling
+	processOptions atomic.Pointer[process.Options] // options for the next worker process
+	companion      atomic.Pointer[process.Slot]    // the sidecar process, or nil
+	declared       atomic.Pointer[scheduleSet]     // schedules of the newest worker process
+	suspended      atomic.Bool                     // paused by an operator
+	parked         atomic.Bool                     // the workers or the router exceeded their restart limit
+	leaving        atomic.Bool                     // the pool is being removed
+	gaveUp         atomic.Pointer[error]           // why the pool's subtree is down; nil while it is up
+	probed         atomic.Pointer[probe]           // latest result of polling the broker about the queue
+	unready        atomic.Pointer[string]          // why this pool fails the readiness check
+}
 
-	results     *results     // of the present router, and left to the next one
-	orphans     atomic.Int64 // running tasks whose delivery is lost
+// routerStats is written only by the router, and outlives a restart of the router.
+type routerStats struct {
+	// A restarted router starts a new generation and ledger, because the deliveries of the old
+	// router return to the queue.
+	generation atomic.Pointer[generation]
+	ledger     atomic.Pointer[ledger]
+	results    *results      // only the router may read it
+	drained    chan struct{} // closed when the last delivery is settled during a shutdown
+
+	problem   atomic.Pointer[string] // why publishing fails, or nil
+	noWorkers atomic.Bool            // no worker has been up since the router started
+	up        atomic.Int64           // workers that are up
+	backlog   atomic.Int64           // runs that wait for a worker
+	suspects  atomic.Int64           // runs in the backlog that are suspected of causing a crash
+	orphans   atomic.Int64           // running tasks whose delivery is lost
+	settled   atomic.Int64           // deliveries settled so far
+	numbers   atomic.Int64           // sequence number of the latest run
+	pauses    atomic.Int64           // times that earlier routers reached the high watermark
+	old       atomic.Int64           // deliveries that have been unsettled for half of the ack timeout
+	oldest    atomic.Int64           // when the oldest of those arrived, in Unix nanoseconds
+
 	unconfirmed unconfirmedCount
+	counters    counters
+}
 
-	counters  counters
-	durations durations
-	outcomes  outcomes
+// consumerStats is written by the broker actor and its goroutines.
+type consumerStats struct {
+	live     atomic.Pointer[consumerState]
+	arrived  atomic.Int64 // when the last delivery arrived, in Unix nanoseconds
+	isolated atomic.Int64 // cancelled consumers that stay open for deliveries near the ack timeout
+}
+
+// workerStats is written by the goroutines that run tasks.
+type workerStats struct {
+	decoded   atomic.Bool // the codec has decoded at least one message
+	durations durations   // how long tasks ran
 }
 
 // address holds the PID of an actor's current incarnation.
@@ -155,8 +185,10 @@ func (p *pool) setProblem(err error) {
 func (p *pool) workerID(i int) string { return fmt.Sprintf("%s/%d", p.Name, i+1) }
 
 func newPool(o Pool, log *slog.Logger) *pool {
-	p := &pool{Pool: o, log: log.With("pool", o.Name), drained: make(chan struct{}), ladder: new(delayQueues), shares: new(credit.Shares)}
-	p.results, p.overrides = newResults(o.High), new(fleetOverrides)
+	p := &pool{poolConfig: poolConfig{
+		Pool: o, log: log.With("pool", o.Name), overrides: new(fleetOverrides), ladder: new(delayQueues), shares: new(credit.Shares),
+	}}
+	p.results, p.drained = newResults(o.High), make(chan struct{})
 	p.throttle.pool, p.crashes = p, new(crashEvidence)
 	p.durations.setBounds(bounds())
 	p.outcomes.waits.setBounds(waitBounds())
@@ -177,70 +209,6 @@ func (p *pool) grow(i int) *workerRow {
 	return p.workers.all()[i]
 }
 
-// inspectRouter fills in the router's node of the supervision tree. It reads only atomic fields.
-func (p *pool) inspectRouter(n *supervisor.Node) {
-	g := p.generation.Load()
-	if g == nil {
-		return
-	}
-	w := g.watermark
-	depth, peak, high, low := w.Depth(), w.Peak(), w.High(), w.Low()
-	paused, pauses := w.Paused(), w.Pauses()
-	queued, settled := p.backlog.Load(), p.settled.Load()
-	n.InFlight, n.Peak, n.High, n.Low = &depth, &peak, &high, &low
-	n.Paused, n.Pauses = &paused, &pauses
-	n.Queued, n.Settled = &queued, &settled
-	if dead := p.counters.dead.Load(); dead > 0 {
-		n.Dead = &dead
-	}
-	var running, abandoned int64
-	for _, w := range p.workers.all() {
-		running += w.runs()
-		abandoned += w.abandoned.Load()
-		if w.abandoned.Load() > int64(p.Slots) {
-			n.LastError = errStuck
-		}
-	}
-	n.Running = &running
-	if abandoned > 0 {
-		n.Abandoned = &abandoned
-	}
-	n.Throttle = p.throttle.inspect()
-	p.throttle.inspectWarnings(n)
-	p.inspectQuarantine(n)
-	p.inspectIntake(n, paused, w.PausedAt())
-}
-
-func (p *pool) inspectWorker(i int) func(*supervisor.Node) {
-	return func(n *supervisor.Node) {
-		s := p.workers.all()[i]
-		running, abandoned := s.runs(), s.abandoned.Load()
-		fill, size := s.mailboxFill.Load(), int64(s.mailboxSize(p.Slots))
-		queued := max(0, fill-running)
-		n.Queued, n.Running, n.MailboxFill, n.MailboxSize = &queued, &running, &fill, &size
-		if abandoned > 0 {
-			n.Abandoned = &abandoned
-		}
-		switch {
-		case s.slot != nil:
-			s.slot.Inspect(n)
-		case s.oneshot != nil:
-			s.oneshot.Inspect(n)
-		}
-		s.inspectQuarantine(n)
-	}
-}
-
-// inspectWorkers fills in the node of the workers' supervisor.
-func (p *pool) inspectWorkers(n *supervisor.Node) {
-	if n.State == "up" {
-		n.Detail = fmt.Sprintf("%d/%d", p.up.Load(), p.size.Load())
-		if s := p.sizing.Load(); s != nil {
-			n.Detail += fmt.Sprintf(" (%d..%d)", s.Min, s.Max)
-		}
-	}
-}
-
 // errGoexit is the error reported for code that called runtime.Goexit.
 var errGoexit = errors.New("runtime.Goexit was called")
 
@@ -255,4 +223,158 @@ func goSafe(f func(), crash func(error)) {
 		}
 		crash(err)
 	})
+}
+
+// workerRow is the state of one worker. It outlives restarts of the worker's actor.
+//
+// A worker's mailbox is the set of jobs that the router has assigned to it, waiting or running. The
+// router enforces its size; protoactor's message queue is unbounded.
+type workerRow struct {
+	mailboxFill, running, abandoned atomic.Int64            // numbers of jobs
+	kept                            atomic.Bool             // the worker is reserved for suspects
+	alone                           atomic.Pointer[suspect] // the suspect that the worker is running, or nil
+
+	// starts counts how often the worker has come up. The supervisor's own count restarts at zero
+	// when a worker is removed and added again.
+	starts atomic.Int64
+
+	slot    *process.Slot    // mode process
+	oneshot *process.Oneshot // mode oneshot
+
+	// Only the router uses these fields. A new router resets them.
+	up    bool
+	pid   *actor.PID
+	start int64 // value of starts for the current incarnation
+	stuck int   // slots that abandoned tasks still occupy
+}
+
+// runs returns how many tasks the worker is running, not counting those that wait for its process.
+func (w *workerRow) runs() int64 {
+	if w.slot != nil {
+		return int64(w.slot.Running())
+	}
+	return w.running.Load()
+}
+
+// mailboxSize returns the most jobs that the router assigns to the worker at a time. A worker
+// process reports its own capacity, which is 0 until it is ready and grows while tasks are short.
+func (w *workerRow) mailboxSize(slots int) int {
+	if w.slot == nil {
+		return slots
+	}
+	c := w.slot.Capacity()
+	return min(c.Running, slots) + c.Queued
+}
+
+// suspect describes, for inspections, a task that runs alone after its worker process crashed.
+type suspect struct {
+	deaths int
+	since  time.Time
+}
+
+// workerTable holds a pool's workers by their index. It only grows.
+type workerTable struct {
+	mu   sync.Mutex // Mutex: serializes grow, which only allocates
+	list atomic.Pointer[[]*workerRow]
+}
+
+func (t *workerTable) all() []*workerRow {
+	if list := t.list.Load(); list != nil {
+		return *list
+	}
+	return nil
+}
+
+// grow extends the table to n rows, and calls fresh to create each new row.
+func (t *workerTable) grow(n int, fresh func(i int) *workerRow) {
+	if len(t.all()) >= n {
+		return
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	list := append(make([]*workerRow, 0, n), t.all()...)
+	for i := len(list); i < n; i++ {
+		list = append(list, fresh(i))
+	}
+	t.list.Store(&list)
+}
+
+// poolList holds the pools of a System. Any goroutine may read it. A change replaces the whole list.
+type poolList struct {
+	list    atomic.Pointer[[]*pool]
+	readers atomic.Pointer[map[string]*Pool]
+}
+
+func (l *poolList) all() []*pool {
+	if list := l.list.Load(); list != nil {
+		return *list
+	}
+	return nil
+}
+
+func (l *poolList) put(list []*pool) {
+	readers := map[string]*Pool{}
+	if old := l.readers.Load(); old != nil {
+		maps.Copy(readers, *old)
+	}
+	for _, p := range list {
+		readers[p.Queue.Name] = new(p.Pool)
+	}
+	l.readers.Store(&readers)
+	l.list.Store(&list)
+}
+
+// reader returns the last pool that has consumed a queue, or nil. Removed pools count, because a pool
+// is briefly missing from the list while it is being replaced.
+func (l *poolList) reader(queue string) *Pool { return (*l.readers.Load())[queue] }
+
+func without(list []*pool, p *pool) []*pool {
+	return slices.DeleteFunc(slices.Clone(list), func(q *pool) bool { return p == q })
+}
+
+// find finds a pool by its name, or by the id of its router or supervisor.
+func (l *poolList) find(name string) (*pool, error) {
+	bare := strings.TrimPrefix(strings.TrimPrefix(name, "router:"), "pool:")
+	for _, p := range l.all() {
+		if p.Name == bare {
+			return p, nil
+		}
+	}
+	return nil, fmt.Errorf("actors: pool %q: %w", name, supervisor.ErrNotFound)
+}
+
+// inFlight returns the number of unsettled deliveries of all pools.
+func (l *poolList) inFlight() (n int64) {
+	for _, p := range l.all() {
+		n += p.inFlight()
+	}
+	return n
+}
+
+// areEmpty reports whether every pool has found its queue empty or has given up. Burst mode needs
+// this check because pools also stop when they are restarted.
+func (l *poolList) areEmpty() bool {
+	return !slices.ContainsFunc(l.all(), func(p *pool) bool { return !isDone(p.drained) && p.gaveUp.Load() == nil })
+}
+
+// noteReady closes ready when every pool is consuming or is paused on all instances. Such a pause can
+// last for days, so it counts as ready. The broker actor calls noteReady whenever a pool enters one
+// of the two states.
+func (l *poolList) noteReady(ready chan struct{}) {
+	idle := func(p *pool) bool { return p.live.Load().state != LiveConsuming && p.overrides.pauseOf(p) == nil }
+	if !isDone(ready) && !slices.ContainsFunc(l.all(), idle) {
+		close(ready)
+	}
+}
+
+// failures returns the errors of the pools that gave up, to explain why a burst ended with messages
+// left.
+func (l *poolList) failures() error {
+	var errs []error
+	for _, p := range l.all() {
+		if err := p.gaveUp.Load(); err != nil {
+			errs = append(errs, *err)
+		}
+	}
+	return errors.Join(errs...)
 }

@@ -2,14 +2,18 @@ package actors
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"maps"
 	"path"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
+	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/internal/ladder"
 	"github.com/magne-actors/magne-actors/internal/restart"
 	"github.com/magne-actors/magne-actors/supervisor"
 	"github.com/magne-actors/magne-actors/task"
@@ -194,4 +198,190 @@ func (p *pool) policyFor(x *run) *Retry {
 		return p.Retry.forTask(m.Name)
 	}
 	return &p.Retry
+}
+
+// The code below decides where a retry waits: in the router, with its delivery unsettled, or in the
+// broker's delay queues (package ladder).
+
+const (
+	// applyTimeout limits the declaration of the delay queues, which takes RabbitMQ about 2 s.
+	applyTimeout = 30 * time.Second
+	// pauseTime is how long a pool avoids the delay queues after they have failed.
+	pauseTime = time.Minute
+)
+
+// delayPause records a failure of the delay queues.
+type delayPause struct {
+	until time.Time // when to try them again
+	why   error
+}
+
+// delayQueues is the state of the broker's delay queues that all pools share.
+type delayQueues struct {
+	declared atomic.Bool // this process has declared them
+}
+
+// poolDelays is the state of the delay queues for one pool. The broker actor's goroutines write exits
+// and warned. The router writes pause, and clears exits after a failure.
+type poolDelays struct {
+	exits  atomic.Bool                // this process has bound the pool's queue to the delay queues
+	warned atomic.Bool                // the warning that the binding may be missing has been logged
+	pause  atomic.Pointer[delayPause] // nil unless the delay queues have failed
+	routes bool                       // the queue's name is usable in a routing key of the delay queues
+}
+
+// usable reports whether the pool may try the delay queues now.
+func (d *poolDelays) usable(now time.Time) bool {
+	pause := d.pause.Load()
+	return d.routes && (pause == nil || !now.Before(pause.until))
+}
+
+// place is where a retry waits.
+type place uint8
+
+const (
+	nowhere   place = iota + 1 // the retry is published immediately
+	inProcess                  // in the router
+	onBroker                   // in the delay queues
+)
+
+// situation holds the inputs that decide where a retry waits.
+type situation struct {
+	wait, hold time.Duration
+	delay      Delay
+	held, room int  // runs that wait in the router, and how many may
+	usable     bool // the delay queues may be used
+	draining   bool
+}
+
+// place returns where the retry waits. It has no side effects.
+func (s situation) place() place {
+	broker := s.delay == DelayDurable || s.delay == DelayAuto && s.usable
+	switch {
+	case s.wait <= 0, s.draining && (s.wait <= s.hold || !broker):
+		return nowhere // publish now, so that a shutdown does not lose the count of attempts
+	case !broker, s.wait <= s.hold && s.held < s.room:
+		return inProcess
+	default:
+		return onBroker
+	}
+}
+
+// needsBroker reports whether the pool's policy or any task's policy has DelayDurable.
+func (r *Retry) needsBroker() bool {
+	insists := r.Delay == DelayDurable
+	for _, t := range r.Tasks {
+		insists = insists || t.Delay == DelayDurable
+	}
+	return insists
+}
+
+// inMemory returns the delay, capped for waiting in this process.
+func (r *Retry) inMemory(wait time.Duration) time.Duration {
+	if r.Backoff.Max > 0 {
+		wait = min(wait, max(r.Hold, r.Backoff.Max))
+	}
+	return wait
+}
+
+// routeDelayed routes a message through the delay queues, so that it arrives in the queue after wait.
+// It removes the publisher's expiration, which would end the wait early.
+func routeDelayed(c *broker.Publication, wait time.Duration, queue string, now time.Time) {
+	c.Exchange, c.RoutingKey = ladder.Route(wait, queue)
+	c.Expiration = ""
+	c.Headers[ladder.HeaderETA] = now.Add(wait).UTC().Format(ladder.ETAFormat)
+	c.Headers[ladder.HeaderQueue] = queue
+}
+
+// routeDirect routes a message straight to the queue, without a delay.
+func routeDirect(c *broker.Publication, queue, expiration string) {
+	c.Exchange, c.RoutingKey, c.Expiration = "", queue, expiration
+	delete(c.Headers, ladder.HeaderETA)
+	delete(c.Headers, ladder.HeaderQueue)
+}
+
+// delayQueueError means that the delay queues could not be declared.
+type delayQueueError struct{ err error }
+
+func (e *delayQueueError) Error() string { return e.err.Error() }
+func (e *delayQueueError) Unwrap() error { return e.err }
+
+// nextQueue is the queue that a message goes to for its next run.
+func nextQueue(p *pool) string { return cmp.Or(p.Forward, p.Queue.Name) }
+
+// prepare declares the delay queues and binds the pool's queue to them, unless that has been done.
+// The first call blocks for about 2 s. A pool that does not create its own queue declares nothing.
+func (p *pool) prepare(ctx context.Context, s broker.Session) error {
+	if p.Queue.Declare != broker.DeclareCreate || p.ladder.declared.Load() && p.delays.exits.Load() {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, applyTimeout)
+	defer cancel()
+	if !p.ladder.declared.Load() {
+		if err := s.Apply(ctx, ladder.Topology()); err != nil {
+			return asDelayQueueError(s, err)
+		}
+		p.ladder.declared.Store(true)
+		p.log.Info("declared the queues for delays", "exchange", ladder.DelayExchange(0))
+	}
+	if err := s.Apply(ctx, ladder.Exit(nextQueue(p))); err != nil {
+		return asDelayQueueError(s, err)
+	}
+	p.delays.exits.Store(true)
+	return nil
+}
+
+// asDelayQueueError wraps err in a delayQueueError, unless the cause is that the session has ended.
+func asDelayQueueError(s broker.Session, err error) error {
+	if isDone(s.Done()) {
+		return err
+	}
+	return &delayQueueError{fmt.Errorf("declare the queues for delays: %w", err)}
+}
+
+// bindExit binds the pool's queue to the exchange through which delayed messages return. The queue
+// may be new, or created by someone who did not add that binding. A missing exchange is not an error,
+// because the first delayed retry declares it.
+func (b *brokerActor) bindExit(p *pool) {
+	if !p.delays.routes || p.Retry.Delay == DelayMemory && !p.Retry.needsBroker() {
+		return
+	}
+	session := b.session
+	if session == nil {
+		return // the session was lost before the subscription's result arrived
+	}
+	p.delays.exits.Store(false)
+	b.own(func() {
+		ctx, cancel := context.WithTimeout(b.ctx, applyTimeout)
+		defer cancel()
+		err := session.Apply(ctx, ladder.Exit(nextQueue(p)))
+		p.delays.exits.Store(err == nil)
+		if errors.Is(err, broker.ErrForbidden) && p.delays.warned.CompareAndSwap(false, true) {
+			p.warnUnbound(err)
+		}
+	})
+}
+
+// warnUnbound warns that the binding for delayed messages cannot be verified. AMQP cannot list
+// bindings, and the broker accepts a delayed message whether or not the binding exists.
+func (p *pool) warnUnbound(err error) {
+	p.log.Warn("cannot tell whether retries that wait on the broker come back to the queue: without a binding from the exchange they end in the other one",
+		"queue", p.Queue.Name, "exchange", ladder.DeliverExchange, "other", ladder.UndeliveredQueue, "err", err, "longer_than", p.Retry.Hold,
+		"do", fmt.Sprintf("`magne-actors topology apply` binds it, and `magne-actors topology plan --management URL` shows whether it is bound; "+
+			"a user who may write %s and read %s binds it here", p.Queue.Name, ladder.DeliverExchange))
+}
+
+// cannotDelay reports whether a publication failed because the delay queues are missing or forbidden.
+func cannotDelay(err error) bool {
+	_, refused := errors.AsType[*delayQueueError](err)
+	return refused || errors.Is(err, broker.ErrTopology) || errors.Is(err, broker.ErrUnroutable) || errors.Is(err, broker.ErrForbidden)
+}
+
+// remedy returns advice for an error of the delay queues.
+func remedy(err error) string {
+	const apply = "`magne-actors topology apply`"
+	if errors.Is(err, context.DeadlineExceeded) {
+		return fmt.Sprintf("the broker was too slow: it is tried again in %v; %s makes the queues before they are needed", pauseTime, apply)
+	}
+	return "run " + apply + " as a user who may configure what begins with magne.v1"
 }

@@ -12,6 +12,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/internal/job"
 	"github.com/magne-actors/magne-actors/supervisor"
 	"github.com/magne-actors/magne-actors/supervisor/process"
 	"github.com/magne-actors/magne-actors/task"
@@ -142,10 +143,10 @@ func TestPolicyProperties(t *testing.T) {
 				}
 				return
 			}
-			p := &pool{Pool: Pool{Queue: broker.Queue{Name: "q"}}}
+			p := &pool{poolConfig: poolConfig{Pool: Pool{Queue: broker.Queue{Name: "q"}}}}
 			c := nextAttempt(d, p, &v, time.Now())
 			if headers = c.Headers; attemptOf(&broker.Delivery{Properties: c.Properties}) != attempts+1 {
-				t.Fatalf("attempt %v after %d", headers[headerAttempt], attempts)
+				t.Fatalf("attempt %v after %d", headers[job.HeaderAttempt], attempts)
 			}
 		}
 	})

@@ -4,18 +4,15 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"os"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/asynkron/protoactor-go/actor"
-
 	"github.com/magne-actors/magne-actors/actors/internal/credit"
 	"github.com/magne-actors/magne-actors/internal/osproc"
-	"github.com/magne-actors/magne-actors/internal/restart"
 	"github.com/magne-actors/magne-actors/supervisor"
 	"github.com/magne-actors/magne-actors/supervisor/process"
 )
@@ -232,160 +229,41 @@ func (s *System) tellBroker(message any) {
 	}
 }
 
-// children returns the children of the root, with the broker actor first and the services last. Each
-// pool has its own supervisor, so that a crash in it restarts no other pool.
-func (s *System) children() []supervisor.Child {
-	var pools []supervisor.Child
-	for _, p := range s.pools.all() {
-		pools = append(pools, p.child())
-	}
-	children := []supervisor.Child{
-		{
-			ID: "broker", Kind: "broker",
-			Producer: func() actor.Actor {
-				return &brokerActor{ackTimeout: ackTimeout{s.opts.AckTimeout}, ready: func() { s.pools.noteReady(s.ready) }, connection: connection{
-					dialer: s.opts.Dialer, reconnect: restart.Backoff(s.opts.Reconnect), log: s.log,
-					system: s.system, stop: &s.stop, status: &s.status, denied: s.failed.deny,
-					notify: s.opts.Observe, spool: s.opts.Spool,
-				}}
-			},
-			Up:      func(pid *actor.PID, _ int) { s.broker.pid.Store(pid) },
-			Inspect: s.status.inspect,
-		},
-		s.poolsChild(pools),
-	}
-	for _, service := range s.opts.Services {
-		children = append(children, supervisor.Child{
-			ID: service.ID, Kind: service.Kind, Producer: supervisor.Service(s.log, service.Run), Inspect: service.Inspect,
+// Ping blocks until the root supervisor has handled a message, or ctx ends. A nil result shows that
+// the runtime is making progress; see supervisor.System.Ping.
+func (s *System) Ping(ctx context.Context) error { return s.system.Ping(ctx) }
+
+// watchers holds the functions that are called for each event of a System.
+type watchers struct {
+	mu   sync.Mutex // Mutex: serializes changes, which only copy the list
+	list atomic.Pointer[[]*func(supervisor.Event)]
+}
+
+// Watch calls f for each event from now on, like Options.Observe, until stop is called.
+func (s *System) Watch(f func(supervisor.Event)) (stop func()) {
+	s.watchers.change(func(list []*func(supervisor.Event)) []*func(supervisor.Event) { return append(list, &f) })
+	return func() {
+		s.watchers.change(func(list []*func(supervisor.Event)) []*func(supervisor.Event) {
+			return slices.DeleteFunc(list, func(other *func(supervisor.Event)) bool { return other == &f })
 		})
 	}
-	return children
 }
 
-// poolsChild returns the supervisor of all pools. In burst mode it stops with the last pool, and the
-// System then stops too.
-func (s *System) poolsChild(pools []supervisor.Child) supervisor.Child {
-	spec := *s.opts.PoolsSupervisor
-	spec.OnExhausted = escalateImmediately(spec.OnExhausted)
-	c := supervisor.Child{ID: "pools", Kind: "sup", Children: pools, Supervisor: &spec}
-	if s.opts.Burst != nil {
-		c.Restart, spec.AutoShutdown = supervisor.Transient, supervisor.AllSignificant
-		c.Down = func(e supervisor.Exit) {
-			if e.Reason != supervisor.Abnormal && s.pools.areEmpty() && !isDone(s.emptied) {
-				close(s.emptied)
-			}
+// change replaces the list with a modified copy, so that tell can iterate without a lock.
+func (w *watchers) change(to func([]*func(supervisor.Event)) []*func(supervisor.Event)) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	var list []*func(supervisor.Event)
+	if old := w.list.Load(); old != nil {
+		list = slices.Clone(*old)
+	}
+	w.list.Store(new(to(list)))
+}
+
+func (w *watchers) tell(e supervisor.Event) {
+	if list := w.list.Load(); list != nil {
+		for _, f := range *list {
+			(*f)(e)
 		}
-	}
-	return c
-}
-
-// escalateImmediately makes an escalated failure count at one level only, that of
-// Options.PoolsSupervisor. If every level retried it, the backoffs would keep it from ever reaching
-// the root.
-func escalateImmediately(o supervisor.OnExhausted) supervisor.OnExhausted {
-	if o == supervisor.Escalate {
-		return supervisor.EscalateAtOnce
-	}
-	return o
-}
-
-// denial passes a refused login to Run. Its capacity is 1.
-type denial chan error
-
-// deny ends Run because the broker has refused our first connection.
-func (d denial) deny(err error) {
-	select {
-	case d <- fmt.Errorf("connect to the broker: %w", err):
-	default:
-	}
-}
-
-// child returns a pool's subtree: the router, followed by the supervisor of the workers, which is
-// restarted whenever the router is.
-func (p *pool) child() supervisor.Child {
-	workers := *p.Supervise
-	workers.Strategy = supervisor.Dynamic
-	pair := &supervisor.Spec{
-		Strategy: supervisor.RestForOne, Intensity: 3, Period: time.Minute,
-		Backoff: workers.Backoff, OnExhausted: workers.OnExhausted,
-	}
-	workers.OnExhausted = escalateImmediately(workers.OnExhausted)
-	child := supervisor.Child{ID: p.Name, Kind: "sup", Supervisor: pair, Up: p.onPairUp, Down: p.onPairDown}
-	router := p.routerChild()
-	if p.burst != nil {
-		pair.AutoShutdown = supervisor.AnySignificant
-		child.Restart, child.Significant = supervisor.Transient, true
-		router.Restart, router.Significant = supervisor.Transient, true
-	}
-	child.Children = []supervisor.Child{
-		router,
-		{
-			ID: "pool:" + p.Name, Kind: "pool", Supervisor: &workers, Size: int(p.size.Load()),
-			Template: p.workerChild, Up: p.onUp, Down: p.onDown, Inspect: p.inspectWorkers,
-		},
-	}
-	if p.Companion != nil { // the sidecar process stops after the workers
-		child.Children = slices.Insert(child.Children, 1, p.Companion.child(p))
-	}
-	child.Children = append(child.Children, p.services()...)
-	return child
-}
-
-func (p *pool) routerChild() supervisor.Child {
-	return supervisor.Child{
-		ID: "router:" + p.Name, Kind: "router",
-		Producer: func() actor.Actor { return &router{pool: p} },
-		Up: func(pid *actor.PID, _ int) {
-			p.router.pid.Store(pid)
-			p.toRouter(&sweep{}) // finds tasks that ended while there was no router
-			p.send(p.broker, &routerUp{p})
-		},
-		Down:    func(supervisor.Exit) { p.send(p.broker, &routerDown{p}) },
-		Inspect: p.inspectRouter,
-	}
-}
-
-// workerChild returns the specification of worker n, counted from 1.
-func (p *pool) workerChild(n int) supervisor.Child {
-	i := n - 1
-	state := p.grow(i)
-	c := supervisor.Child{
-		ID: p.workerID(i), Kind: "worker", Restart: p.WorkerRestart, Shutdown: p.WorkerShutdown,
-		Producer: func() actor.Actor { return p.worker(i) },
-		Up:       func(pid *actor.PID, _ int) { p.toRouter(&workerUp{i, state.starts.Add(1), pid}) },
-		Down:     func(supervisor.Exit) { p.toRouter(&workerDown{i, state.starts.Load()}) },
-		Inspect:  p.inspectWorker(i),
-	}
-	if state.slot != nil {
-		c.Kind = "slot"
-		c.Kill = func(*actor.PID, int) { _ = state.slot.Kill() } // fails only if the process has already exited
-	}
-	return c
-}
-
-// onDown parks a pool whose workers or router have exceeded their restart limit. The pool consumes
-// nothing until an operator restarts it. onUp ends that when the workers' supervisor is up. The
-// pool's own supervisor is no evidence: it also counts as up if the workers gave up while it was
-// starting.
-func (p *pool) onDown(e supervisor.Exit) {
-	if e.Parked {
-		p.parked.Store(true)
-		p.send(p.broker, &intakeChanged{pool: p})
-	}
-}
-
-func (p *pool) onPairUp(*actor.PID, int) { p.gaveUp.Store(nil) }
-
-func (p *pool) onPairDown(e supervisor.Exit) {
-	if exhausted, ok := errors.AsType[*supervisor.ExhaustedError](e.Err); ok {
-		var err error = exhausted
-		p.gaveUp.Store(&err)
-	}
-	p.onDown(e)
-}
-
-func (p *pool) onUp(*actor.PID, int) {
-	if p.parked.CompareAndSwap(true, false) {
-		p.send(p.broker, &intakeChanged{pool: p})
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/internal/job"
 	"github.com/magne-actors/magne-actors/internal/ladder"
 	"github.com/magne-actors/magne-actors/task"
 	"github.com/magne-actors/magne-actors/task/codec"
@@ -16,20 +17,20 @@ import (
 
 // The headers that are read and written here. docs/dead-letters.md describes them.
 const (
-	headerAttempt   = "x-attempt"
-	headerReason    = "x-reason"
-	headerError     = "x-error"
-	headerFirstSeen = "x-first-seen"
-	headerNode      = "x-node"
-	headerQueue     = "x-queue"
-	headerLost      = "x-magne-lost"
-	headerSnoozes   = "x-magne-snoozes"
-	headerKind      = "x-error-kind"
-	headerAutopsy   = "x-autopsy"
-	headerTraceback = "x-traceback"
+	headerAttempt   = job.HeaderAttempt
+	headerReason    = job.HeaderReason
+	headerError     = job.HeaderError
+	headerFirstSeen = job.HeaderFirstSeen
+	headerNode      = job.HeaderNode
+	headerQueue     = job.HeaderQueue
+	headerLost      = job.HeaderLost
+	headerSnoozes   = job.HeaderSnoozes
+	headerKind      = job.HeaderKind
+	headerAutopsy   = job.HeaderAutopsy
+	headerTraceback = job.HeaderTraceback
 
-	headerReplays     = "x-replays"      // how often it was replayed
-	headerReplayedAt  = "x-replayed-at"  // RFC 3339, the last time
+	headerReplays     = job.HeaderReplays
+	headerReplayedAt  = job.HeaderReplayedAt
 	headerFirstReason = "x-first-reason" // why it was a dead letter the first time
 
 	headerDeath = "x-death" // RabbitMQ's own

@@ -1,14 +1,12 @@
 package credit
 
-import (
-	"maps"
-	"sync/atomic"
-)
+import "sync"
 
 // Shares divides a maximum number of workers among the pools of a group. The zero value is ready to
 // use, and the methods are safe for concurrent use.
 type Shares struct {
-	claims atomic.Pointer[map[string]claim] // by pool; a map is never changed
+	mu     sync.Mutex       // Mutex: held only to read and update claims
+	claims map[string]claim // by pool name
 }
 
 // Claim describes how many workers a pool has and wants.
@@ -32,28 +30,20 @@ type claim struct {
 // that is idle or has more than its share gives up a worker. The waiting pool with the fewest workers
 // gets it.
 func (s *Shares) Settle(pool string, c Claim) (next int) {
-	s.change(func(claims map[string]claim) { next, claims[pool] = settle(claims, pool, c) })
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.claims == nil {
+		s.claims = map[string]claim{}
+	}
+	next, s.claims[pool] = settle(s.claims, pool, c)
 	return next
 }
 
 // Leave releases a pool's workers to the other pools of its group.
 func (s *Shares) Leave(pool string) {
-	if old := s.claims.Load(); old != nil && len(*old) > 0 {
-		s.change(func(claims map[string]claim) { delete(claims, pool) })
-	}
-}
-
-// change has edit change a copy, again if somebody else was faster.
-func (s *Shares) change(edit func(map[string]claim)) {
-	for {
-		old, claims := s.claims.Load(), map[string]claim{}
-		if old != nil {
-			maps.Copy(claims, *old)
-		}
-		if edit(claims); s.claims.CompareAndSwap(old, &claims) {
-			return
-		}
-	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.claims, pool)
 }
 
 // settle computes the pool's next size and its new claim. It has no side effects.

@@ -119,8 +119,8 @@ func (c *checker) statements(f *file) {
 		case f.test:
 		case imported == "fmt" && strings.HasPrefix(name, "Print") && !main:
 			c.report(where, "fmt.%s in a library: return the text, write to an io.Writer, or log", name)
-		case imported == "sync" && (name == "Mutex" || name == "RWMutex") && below(f.dir, c.rules.NoMutex...):
-			c.report(where, "sync.%s among actors: one actor owns the state, others send to it", name)
+		case imported == "sync" && (name == "Mutex" || name == "RWMutex") && below(f.dir, c.rules.NoMutex...) && !f.says("Mutex: "):
+			c.report(where, "sync.%s among actors: let one actor own the state, or explain in a comment that begins with «Mutex:» why it is never held while blocking", name)
 		}
 	})
 	if f.test {

@@ -17,7 +17,7 @@ type Rules struct {
 	// Modules of somebody else that few packages may import. Those without a row are free.
 	ThirdParty []ThirdParty
 
-	NoMutex []string // directories that have actors and no locks
+	NoMutex []string // directories with actors, where a mutex needs a comment that begins with "Mutex:"
 
 	// Limits for files that are not tests, in lines; P90Func is what nine of ten functions
 	// of the module must keep.

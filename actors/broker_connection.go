@@ -1,0 +1,282 @@
+package actors
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"math/rand/v2"
+	"sync/atomic"
+	"time"
+
+	"github.com/asynkron/protoactor-go/actor"
+
+	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/internal/restart"
+	"github.com/magne-actors/magne-actors/supervisor"
+)
+
+// connection holds the broker actor's session, and reconnects when it is lost.
+type connection struct {
+	dialer    broker.Dialer
+	reconnect restart.Backoff
+	log       *slog.Logger
+	system    *supervisor.System
+	stop      *shutdownState
+	status    *brokerStatus
+	denied    func(error) // called if the broker refuses the login before any connection has succeeded
+	offline   func(error) // called when there is no session
+	notify    func(supervisor.Event)
+	spool     broker.Spool // nil: none
+
+	self    *actor.PID
+	ctx     context.Context // ends when the actor stops; used by the actor's goroutines
+	cancel  context.CancelFunc
+	epoch   int // number of the current session; messages about older sessions are ignored
+	session broker.Session
+	cause   string // why there is no session
+	closing bool   // closeSession is being carried out
+	blocked bool   // the broker blocks publishers
+	dials   restart.Series
+}
+
+func (c *connection) tell(message any) { c.system.Send(c.self, message) }
+
+// own runs f on a goroutine that belongs to the actor: a panic in f crashes the actor.
+func (c *connection) own(f func()) {
+	goSafe(f, func(err error) { c.tell(&crashed{err}) })
+}
+
+// after sends the message to the actor after the next backoff delay of s, and returns that delay.
+func (c *connection) after(s *restart.Series, message any) time.Duration {
+	wait := s.Next(time.Now(), rand.Float64())
+	time.AfterFunc(wait, func() { c.tell(message) })
+	return wait
+}
+
+// report emits an event about the connection.
+func (c *connection) report(e supervisor.Event) {
+	if c.notify != nil {
+		e.Time, e.ID, e.Kind = time.Now(), "broker", "broker"
+		c.notify(e)
+	}
+}
+
+// reportLost emits an event for the specific fault, if there is one, and then EventConnectionLost.
+func (c *connection) reportLost(err error, wait time.Duration) {
+	e := supervisor.Event{Type: supervisor.EventType(broker.FaultOf(err)), Delay: wait}
+	if err != nil {
+		e.Error = err.Error()
+	}
+	if e.Type != EventConnectionLost && err != nil {
+		c.report(e)
+	}
+	e.Type = EventConnectionLost
+	c.report(e)
+}
+
+func (c *connection) onDial(m *dial) {
+	if m.epoch != c.epoch || c.session != nil || c.stop.draining.Load() {
+		return
+	}
+	c.epoch++
+	epoch, ctx := c.epoch, c.ctx
+	c.status.set(sessionState{word: LiveConnecting, err: c.cause})
+	c.own(func() {
+		session, err := c.dialer.Dial(ctx)
+		c.tell(&connected{epoch, session, err})
+	})
+}
+
+// onConnected reports whether there is a session now.
+func (c *connection) onConnected(m *connected) bool {
+	if m.epoch != c.epoch || c.ctx.Err() != nil {
+		if m.session != nil {
+			c.close(m.session)
+		}
+		return false
+	}
+	if m.err != nil {
+		c.onDialFailed(m.err)
+		return false
+	}
+	c.session = m.session
+	c.status.reached.Store(true)
+	c.dials.Up(time.Now())
+	c.cause, c.blocked = "", false
+	address := addressOf(m.session)
+	c.status.session.Store(&m.session)
+	c.status.set(sessionState{word: "connected", address: address})
+	c.report(supervisor.Event{Type: EventConnected})
+	c.log.Info("connected to the broker", "address", address)
+	return true
+}
+
+// addressOf returns the address of the session's broker, or "" if it is unknown.
+func addressOf(s broker.Session) string {
+	if a, ok := s.(broker.Addressed); ok {
+		return a.Address()
+	}
+	return ""
+}
+
+// watchSession notifies the actor when the session ends, and when the broker starts or stops blocking
+// publishers.
+func (c *connection) watchSession(ctx context.Context, s broker.Session, epoch int, over <-chan struct{}) {
+	tick := time.NewTicker(blockedEvery)
+	defer tick.Stop()
+	was := time.Time{}
+	for {
+		select {
+		case <-over:
+			c.tell(&sessionLost{epoch, s.Err()})
+			return
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+		}
+		reason, since := s.Blocked()
+		if since.IsZero() != was.IsZero() {
+			c.tell(&sessionBlocked{epoch, !since.IsZero(), reason})
+		}
+		was = since
+	}
+}
+
+func (c *connection) onSessionBlocked(m *sessionBlocked) {
+	if m.epoch != c.epoch || c.session == nil || m.blocked == c.blocked {
+		return
+	}
+	c.blocked = m.blocked
+	if m.blocked {
+		c.report(supervisor.Event{Type: EventBlocked, Error: m.reason})
+		c.log.Warn("the broker blocks publishers: retries and dead letters wait, and tasks run on", "reason", m.reason)
+		return
+	}
+	c.report(supervisor.Event{Type: EventUnblocked})
+	c.log.Info("the broker takes publications again")
+}
+
+func (c *connection) onDialFailed(err error) {
+	if errors.Is(err, broker.ErrDenied) && !c.status.reached.Load() {
+		c.denied(err)
+	}
+	wait := c.redial(err)
+	c.log.Warn("cannot reach the broker, trying again", "err", err, "fault", string(broker.FaultOf(err)), "retry_in", wait)
+}
+
+func (c *connection) onSessionLost(m *sessionLost) {
+	if m.epoch != c.epoch || c.session == nil {
+		return
+	}
+	c.close(c.session)
+	c.session = nil
+	c.status.session.Store(nil)
+	c.status.reconnects.Add(1)
+	wait := c.redial(m.err)
+	c.log.Warn("connection to the broker lost", "err", m.err, "fault", string(broker.FaultOf(m.err)), "retry_in", wait)
+}
+
+// redial schedules the next connection attempt, and returns the delay. err is why there is no
+// session.
+func (c *connection) redial(err error) time.Duration {
+	wait := c.after(&c.dials, &dial{c.epoch})
+	c.cause = ""
+	if err != nil {
+		c.cause = err.Error()
+	}
+	next := time.Now().Add(wait)
+	c.status.set(sessionState{word: LiveConnecting, err: c.cause, next: next})
+	c.offline(err)
+	c.reportLost(err, wait)
+	return wait
+}
+
+func (c *connection) onCloseSession(m *closeSession) {
+	if c.closing {
+		return // a repeated request; the first one is still in progress
+	}
+	c.closing = true
+	session := c.session
+	c.session = nil
+	c.status.session.Store(nil)
+	c.epoch++ // ignore all further messages about the old session
+	c.own(func() {
+		defer func() {
+			select {
+			case m.done <- struct{}{}:
+			default: // done has been signalled already
+			}
+		}()
+		ctx, cancel := context.WithTimeout(context.Background(), m.within)
+		defer cancel()
+		if c.spool != nil {
+			c.drainSpool(ctx, session)
+		}
+		if session == nil {
+			return
+		}
+		if err := session.Close(ctx); err != nil {
+			c.log.Warn("closing the session with the broker", "err", err)
+		}
+	})
+}
+
+func (c *connection) close(s broker.Session) {
+	c.own(func() { closeSoon(s.Close) })
+}
+
+// brokerStatus is the state of the connection as inspections read it. The broker actor writes it.
+type brokerStatus struct {
+	reached    atomic.Bool // a session has been opened once
+	state      atomic.Pointer[sessionState]
+	session    atomic.Pointer[broker.Session] // the live session, or nil
+	reconnects atomic.Int64
+	spool      broker.Spool // nil: none
+}
+
+// sessionState is a state of the session with the broker.
+type sessionState struct {
+	word    string // connecting or connected
+	since   time.Time
+	address string    // without a password; "" if it is not known
+	err     string    // why there is no connection
+	next    time.Time // time of the next connection attempt; zero while one is in progress
+}
+
+func (s *brokerStatus) set(st sessionState) {
+	if old := s.state.Load(); old != nil && old.word == st.word {
+		st.since = old.since
+	} else {
+		st.since = time.Now()
+	}
+	s.state.Store(&st)
+}
+
+// blocked returns why and since when the broker has been blocking publishers, or zero values.
+func (s *brokerStatus) blocked() (reason string, since time.Time) {
+	if session := s.session.Load(); session != nil {
+		return (*session).Blocked()
+	}
+	return "", time.Time{}
+}
+
+func (s *brokerStatus) inspect(n *supervisor.Node) {
+	st := s.state.Load()
+	if st == nil || n.State != "up" {
+		return
+	}
+	n.State, n.Since, n.Detail = st.word, &st.since, st.address
+	if st.err != "" {
+		n.LastError = st.err
+	}
+	if !st.next.IsZero() {
+		n.Until = &st.next
+	}
+	if reason, since := s.blocked(); !since.IsZero() {
+		n.Detail += fmt.Sprintf(" blocked: %s", reason)
+	}
+	if s.spool != nil {
+		inspectSpool(s.spool, n)
+	}
+}

@@ -1,0 +1,433 @@
+package actors
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"time"
+
+	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/internal/restart"
+)
+
+// intake is the broker actor's state for consuming one pool's queue.
+type intake struct {
+	pool       *pool
+	up         bool // the pool's router is up
+	try        int  // number of the current attempt to subscribe; messages about older ones are ignored
+	tries      restart.Series
+	consumer   broker.Consumer
+	finish     chan struct{} // closed to stop the pump
+	from       *subscription // shared by the deliveries of consumer
+	credit     int           // prefetch count of consumer
+	declared   int           // epoch of the session on which the queue was last declared
+	redeclared time.Time     // when the queue was last declared because a message was unroutable
+	replaced   time.Time     // when the consumer was last replaced because it received nothing
+	rest       time.Duration // minimum time after replaced before the next replacement
+}
+
+// closingConsumer is a consumer that was cancelled and is closed when its last delivery is
+// settled.
+type closingConsumer struct {
+	pool  *pool
+	from  *subscription
+	ended bool            // its pump has ended; the next consumer waits for that
+	done  chan<- struct{} // closed when its waiting runs have been requeued; may be nil
+}
+
+func (b *brokerActor) onRouterUp(m *routerUp) {
+	in := b.intakes[m.pool]
+	if in == nil {
+		in = &intake{pool: m.pool, tries: restart.Series{Backoff: resubscribing(b.reconnect)}}
+		b.intakes[m.pool] = in
+	}
+	in.up = true
+	if m.pool.isDraining() {
+		m.pool.toRouter(&drain{})
+		m.pool.toRouter(&intakeClosed{})
+		return
+	}
+	b.reconcile(in)
+}
+
+func (b *brokerActor) onRouterDown(m *routerDown) {
+	in := b.intakes[m.pool]
+	if in == nil {
+		return
+	}
+	in.up = false
+	in.try++
+	m.pool.transition(liveEvent{kind: liveRetired})
+	b.closeConsumers(in)
+}
+
+// onIntakeChanged cancels or replaces the pool's consumer after the pool was paused, resumed, parked
+// or given a new prefetch count.
+func (b *brokerActor) onIntakeChanged(m *intakeChanged) {
+	in := b.intakes[m.pool]
+	if in == nil || !in.up || m.pool.isDraining() {
+		if m.done != nil {
+			close(m.done)
+		}
+		return
+	}
+	held := m.pool.heldBy() != ""
+	if in.consumer != nil && (held || in.credit != m.pool.throttle.credit()) {
+		b.retire(in, liveEvent{kind: liveRetired}, m.done)
+	} else {
+		m.pool.toRouter(&requeueWaiting{done: m.done})
+	}
+	b.reconcile(in)
+}
+
+// reconcile subscribes if the pool may consume. Otherwise it only makes sure that the queue exists.
+func (b *brokerActor) reconcile(in *intake) {
+	if in.pool.heldBy() != "" {
+		in.try++ // discard the result of any attempt in progress
+		b.showHeld(in)
+	}
+	b.subscribeNow(in)
+}
+
+func (b *brokerActor) showHeld(in *intake) {
+	switch in.pool.heldBy() {
+	case "":
+	case heldNoWorkers, heldJoining:
+		in.pool.transition(liveEvent{kind: liveRetired})
+	default:
+		in.pool.transition(liveEvent{kind: liveHeld})
+		b.ready()
+	}
+}
+
+// retire cancels the intake's consumer because of e. The consumer stays open so that its running
+// tasks can be acked.
+func (b *brokerActor) retire(in *intake, e liveEvent, done chan<- struct{}) {
+	in.pool.transition(e)
+	b.retired[in.consumer] = &closingConsumer{pool: in.pool, from: in.from, done: done}
+	b.cancelConsumer(in)
+	in.consumer = nil
+	in.try++
+}
+
+func (b *brokerActor) onConsumerIdle(c broker.Consumer) {
+	if _, ok := b.retired[c]; ok {
+		delete(b.retired, c)
+		b.own(func() { closeSoon(c.Close) })
+	}
+}
+
+// onDrainPool drains one pool.
+func (b *brokerActor) onDrainPool(p *pool) {
+	if in := b.intakes[p]; in != nil && in.up {
+		b.drain(in)
+	} else { // the router is down; onRouterUp repeats this when it comes up
+		p.toRouter(&drain{})
+		p.toRouter(&intakeClosed{})
+	}
+}
+
+// drain stops an intake for good. Its pump requeues the buffered deliveries.
+func (b *brokerActor) drain(in *intake) {
+	in.try++
+	in.pool.transition(liveEvent{kind: liveDrained})
+	in.pool.toRouter(&drain{})
+	if in.consumer == nil {
+		in.pool.toRouter(&intakeClosed{})
+		return
+	}
+	b.cancelConsumer(in)
+}
+
+// cancelConsumer stops the pump and sends basic.cancel to the broker.
+func (b *brokerActor) cancelConsumer(in *intake) {
+	close(in.finish)
+	consumer, log := in.consumer, in.pool.log
+	b.own(func() {
+		ctx, cancel := context.WithTimeout(b.ctx, cancelTimeout)
+		defer cancel()
+		if err := consumer.Cancel(ctx); err != nil && b.ctx.Err() == nil {
+			// Without a cancel-ok the broker would keep delivering. Closing the consumer returns its
+			// deliveries to the queue.
+			log.Warn("cannot cancel the consumer, closing it", "err", err)
+			closeSoon(consumer.Close)
+		}
+	})
+}
+
+// closeConsumers closes the current and the cancelled consumers of a pool.
+func (b *brokerActor) closeConsumers(in *intake) {
+	shut := func(c broker.Consumer) {
+		if !isDone(c.Done()) {
+			b.own(func() { closeSoon(c.Close) })
+		}
+	}
+	if c := in.consumer; c != nil {
+		in.consumer = nil
+		shut(c)
+	}
+	for c, r := range b.retired {
+		if r.pool == in.pool {
+			r.finish()
+			delete(b.retired, c)
+			shut(c)
+		}
+	}
+}
+
+// finish releases the caller that waits for the consumer to end.
+func (r *closingConsumer) finish() {
+	if r.done != nil {
+		close(r.done)
+		r.done = nil
+	}
+}
+
+// subscribeNow starts a subscription, or only declares the queue if the pool must not consume. It
+// does nothing if there is already a consumer, no router or no session.
+func (b *brokerActor) subscribeNow(in *intake) {
+	if b.session == nil || !in.up || in.consumer != nil || in.pool.isDraining() {
+		return
+	}
+	for _, r := range b.retired {
+		if r.pool == in.pool && !r.ended {
+			return // onRetired tries again: two pumps must not share one watermark
+		}
+	}
+	in.try++
+	b.onSubscribe(&subscribe{in.pool, in.try})
+}
+
+func (b *brokerActor) onSubscribe(m *subscribe) {
+	in := b.intakes[m.pool]
+	if in == nil || m.try != in.try || b.session == nil || m.pool.isDraining() {
+		return
+	}
+	if m.pool.heldBy() != "" {
+		b.declare(in)
+		return
+	}
+	m.pool.transition(liveEvent{kind: liveTrying})
+	generation := m.pool.generation.Load()
+	credit := m.pool.throttle.credit()
+	source := broker.Source{Queue: m.pool.Queue, Credit: credit, Settled: generation.watermark.Done}
+	source.Republish = &broker.Republish{Failed: func(n int, err error) {
+		m.pool.log.Warn("cannot republish messages, so they are requeued in place, which counts towards the queue's delivery limit", "messages", n, "err", err)
+	}}
+	session := b.session
+	b.own(func() {
+		ctx, cancel := context.WithTimeout(b.ctx, subscribeTimeout)
+		defer cancel()
+		c, err := session.Consume(ctx, source)
+		b.tell(&subscribed{m.pool, m.try, generation, credit, c, err})
+	})
+}
+
+// declare creates the queue of a pool that is not consuming, for example because no worker is up yet.
+// Messages that are published meanwhile must have a queue to wait in.
+func (b *brokerActor) declare(in *intake) {
+	if in.declared == b.epoch {
+		return
+	}
+	session, pool, epoch, try := b.session, in.pool, b.epoch, in.try
+	b.own(func() {
+		ctx, cancel := context.WithTimeout(b.ctx, subscribeTimeout)
+		defer cancel()
+		b.tell(&declared{pool, epoch, try, session.Declare(ctx, pool.Queue)})
+	})
+}
+
+func (b *brokerActor) onDeclared(m *declared) {
+	in := b.intakes[m.pool]
+	switch {
+	case in == nil || m.try != in.try || m.pool.isDraining() || b.ctx.Err() != nil:
+	case m.err != nil:
+		b.resubscribe(in, liveRefused, fmt.Errorf("declare queue %q: %w", m.pool.Queue.Name, m.err))
+	default:
+		in.declared = m.epoch
+		in.tries.Up(time.Now())
+		b.showHeld(in)
+	}
+}
+
+func (b *brokerActor) onSubscribed(m *subscribed) {
+	in := b.intakes[m.pool]
+	if in == nil || m.try != in.try || m.pool.isDraining() || b.ctx.Err() != nil {
+		if m.consumer != nil {
+			m.pool.crashes.requeued.Add(int64(len(m.consumer.Deliveries()))) // closing the consumer requeues them
+			b.own(func() { closeSoon(m.consumer.Close) })
+		}
+		return
+	}
+	if m.err != nil {
+		b.resubscribe(in, liveRefused, fmt.Errorf("consume from queue %q: %w", m.pool.Queue.Name, m.err))
+		return
+	}
+	in.consumer, in.finish, in.credit, in.declared = m.consumer, make(chan struct{}), m.credit, b.epoch
+	in.from = &subscription{consumer: m.consumer, generation: m.generation, opened: time.Now()}
+	in.tries.Up(time.Now())
+	in.pool.transition(liveEvent{kind: liveSubscribed, tag: m.consumer.Tag()})
+	b.ready()
+	in.pool.log.Info("consuming", "queue", m.pool.Queue.Name, "high", m.credit, "low", min(m.pool.limits.Load().low, m.credit-1), "tag", m.consumer.Tag())
+	b.bindExit(in.pool)
+	p := &pump{pool: in.pool, from: in.from, finish: in.finish}
+	b.own(func() {
+		p.run()
+		b.tell(&consumerEnded{m.pool, m.consumer, m.consumer.Err()})
+	})
+}
+
+// resubscribeWithin is the longest wait between attempts to subscribe. An attempt is cheap for the
+// broker, and the cause of the failure may disappear at any time.
+const resubscribeWithin = 2 * time.Second
+
+// resubscribing derives the backoff for subscribing on a live session from the reconnect backoff.
+func resubscribing(b restart.Backoff) restart.Backoff {
+	most := time.Duration(float64(resubscribeWithin) / (1 + min(max(b.Jitter, 0), 1)))
+	if b.Max <= 0 || b.Max > most {
+		b.Max = most
+	}
+	return b
+}
+
+// resubscribe schedules another attempt after a subscription was refused or has ended.
+func (b *brokerActor) resubscribe(in *intake, kind liveKind, err error) {
+	if b.session == nil || isDone(b.session.Done()) {
+		b.offlineIntake(in, err)
+		return // the next session will subscribe
+	}
+	in.try++
+	wait := b.after(&in.tries, &subscribe{in.pool, in.try})
+	before := in.pool.live.Load()
+	now := in.pool.transition(liveEvent{kind: kind, err: err, next: time.Now().Add(wait)})
+	level := slog.LevelError
+	if before.cause == now.cause {
+		level = slog.LevelDebug // the same error has been logged already
+	}
+	in.pool.log.Log(b.ctx, level, "not consuming", "queue", in.pool.Queue.Name, "err", err, "fault", string(now.fault), "retry_in", wait)
+}
+
+// offlineIntake records that an intake is waiting for a session, and why.
+func (b *brokerActor) offlineIntake(in *intake, err error) {
+	if in.pool.heldBy() == "" {
+		in.pool.transition(liveEvent{kind: liveOffline, err: err})
+	}
+}
+
+func (b *brokerActor) onConsumerEnded(m *consumerEnded) {
+	if r := b.retired[m.consumer]; r != nil {
+		b.onRetired(r, m.consumer)
+		return
+	}
+	in := b.intakes[m.pool]
+	if in == nil {
+		return
+	}
+	if m.pool.isDraining() {
+		if in.consumer == m.consumer {
+			m.pool.toRouter(&intakeClosed{})
+		}
+		return
+	}
+	if in.consumer != m.consumer {
+		return
+	}
+	in.consumer = nil
+	if m.err == nil {
+		m.err = errors.New("the consumer ended")
+	}
+	b.resubscribe(in, liveEnded, m.err)
+}
+
+// onRetired is called when the pump of a cancelled consumer has sent its last arrivals.
+func (b *brokerActor) onRetired(r *closingConsumer, c broker.Consumer) {
+	r.ended = true
+	if isDone(c.Done()) { // the pump has told the router of the loss
+		delete(b.retired, c)
+	} else {
+		b.own(r.watch)
+	}
+	r.pool.toRouter(&requeueWaiting{r.from, r.done})
+	r.done = nil // the router closes it
+	if in := b.intakes[r.pool]; in != nil && in.up && !r.pool.isDraining() {
+		b.reconcile(in)
+	}
+}
+
+// watch notifies the router when a cancelled consumer dies, because its pump no longer can. That
+// includes the broker actor closing the consumer when it stops: a pending publish request then gets
+// no response, and its run would otherwise wait for ever.
+func (r *closingConsumer) watch() {
+	<-r.from.consumer.Done()
+	r.pool.toRouter(&consumerLost{r.from})
+}
+
+// redeclareRest is the minimum time between two declarations caused by unroutable messages. All
+// messages in transit are returned together, and one declaration is enough for them.
+const redeclareRest = time.Second
+
+// onRedeclare declares the queue and its dead-letter queue again. The router republishes the returned
+// messages whether or not that succeeds.
+func (b *brokerActor) onRedeclare(m *redeclare) {
+	p := m.pool
+	in := b.intakes[p]
+	if in == nil || b.session == nil || time.Since(in.redeclared) < redeclareRest {
+		return
+	}
+	in.redeclared = time.Now()
+	session, consumer := b.session, in.consumer
+	b.own(func() {
+		ctx, cancel := context.WithTimeout(b.ctx, subscribeTimeout)
+		defer cancel()
+		if err := session.Declare(ctx, p.Queue); err != nil {
+			p.log.Error("cannot declare the queues again", "queue", p.Queue.Name, "err", err)
+			return
+		}
+		if m.gone && consumer != nil {
+			b.tell(&redeclared{p, consumer})
+		}
+	})
+}
+
+// onRedeclared replaces the consumer of a queue that had been deleted. RabbitMQ 3.10 silently drops a
+// consumer if its queue is declared again before the broker has cancelled the consumer.
+func (b *brokerActor) onRedeclared(m *redeclared) {
+	if in := b.intakes[m.pool]; in != nil && in.consumer == m.consumer {
+		b.replaceConsumer(in, fmt.Errorf("subscribed anew: queue %q was deleted; a copy that was published to it came back", m.pool.Queue.Name))
+	}
+}
+
+// The interval between replacements of a consumer that receives nothing doubles from replaceRest to
+// maxReplaceRest.
+const (
+	replaceRest    = 2 * time.Second
+	maxReplaceRest = 30 * time.Second
+)
+
+// onStarving replaces a consumer that the broker does not deliver to. RabbitMQ 3.10 silently drops a
+// consumer when its quorum queue is deleted and immediately declared again.
+func (b *brokerActor) onStarving(m *starving) {
+	in := b.intakes[m.pool]
+	if in == nil || in.consumer == nil {
+		return
+	}
+	if m.pool.arrived.Load() > in.replaced.UnixNano() {
+		in.rest = 0 // the current consumer has received something, so reset the backoff
+	}
+	if time.Since(in.replaced) < in.rest {
+		return
+	}
+	in.replaced, in.rest = time.Now(), min(max(2*in.rest, replaceRest), maxReplaceRest)
+	b.replaceConsumer(in, fmt.Errorf("given up and subscribed anew: %s", m.answer))
+}
+
+// replaceConsumer cancels the intake's consumer and subscribes again.
+func (b *brokerActor) replaceConsumer(in *intake, why error) {
+	if in.pool.isDraining() || isDone(in.consumer.Done()) {
+		return
+	}
+	in.pool.log.Error("the consumer gets nothing", "queue", in.pool.Queue.Name, "tag", in.consumer.Tag(), "err", why)
+	b.retire(in, liveEvent{kind: liveEnded, err: why}, nil)
+	b.reconcile(in)
+}

@@ -1,0 +1,334 @@
+package actors
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/magne-actors/magne-actors/internal/fleet/throttle"
+	"github.com/magne-actors/magne-actors/supervisor"
+)
+
+// Throttle is a rate or concurrency limit that all Systems of a fleet share; see docs/throttles.md.
+// Its fields are Rate (starts per second), Burst (starts without a pause), Running (concurrent
+// tasks) and Per (the Fair of its pools, if each key gets the whole limit).
+type Throttle = throttle.Limit
+
+// SetThrottles adds to Options.Throttles or changes them, while their pools keep running. If one
+// is invalid, nothing is changed.
+func (f *Fleet) SetThrottles(all map[string]Throttle) error {
+	var errs []error
+	for _, name := range slices.Sorted(maps.Keys(all)) {
+		if err := all[name].Check(); err != nil {
+			errs = append(errs, fmt.Errorf("actors: throttle %q: %w", name, err))
+		}
+	}
+	if len(errs) == 0 && len(all) > 0 {
+		f.member.Throttles().Define(all)
+	}
+	return errors.Join(errs...)
+}
+
+// resetThrottle is this System's part of `throttle reset`.
+func (f *Fleet) resetThrottle(name string) (starts int, err error) {
+	starts, found := f.member.Throttles().Reset(name)
+	if !found {
+		return 0, fmt.Errorf("actors: throttle %q: %w", name, supervisor.ErrNotFound)
+	}
+	return starts, nil
+}
+
+func (f *Fleet) checkThrottle(p *Pool) error {
+	switch t, known := f.member.Throttles().Defined(p.Throttle); {
+	case p.Throttle == "":
+	case !known:
+		return fmt.Errorf("actors: pool %q: its throttle %q is not among Options.Throttles", p.Name, p.Throttle)
+	case t.Per != "" && Key(t.Per) != p.Fair:
+		return fmt.Errorf("actors: pool %q: its throttle %q is per %q: set Fair to the same", p.Name, p.Throttle, t.Per)
+	}
+	return nil
+}
+
+// recheckAfter is how soon the router rechecks runs that wait for something other than a worker.
+const recheckAfter = 100 * time.Millisecond
+
+// dispatchDue asks the router to check whether a run can start.
+type dispatchDue struct{}
+
+// alarm sends dispatchDue to the router. It uses one timer, however often it is set.
+type alarm struct {
+	timer *time.Timer
+	at    time.Time
+}
+
+// within makes the alarm fire after wait at the latest.
+func (a *alarm) within(p *pool, wait time.Duration) {
+	now := time.Now()
+	switch {
+	case a.timer == nil:
+		a.timer = time.AfterFunc(wait, p.throttle.wake)
+	case a.at.After(now) && a.at.Sub(now) <= wait:
+		return
+	default:
+		a.timer.Reset(wait)
+	}
+	a.at = now.Add(wait)
+}
+
+// enter asks the throttle, if there is one, whether the first run of l may start.
+func (d *dispatcher) enter(l *waitQueue) bool {
+	if d.pool.throttle.gate == nil {
+		return true
+	}
+	free := int(d.pool.up.Load())*d.pool.Slots - d.ledger.count[assigned]
+	ok, again := d.pool.throttle.gate.Enter(l.head.fairKey, max(min(l.n, free), 1))
+	if !ok {
+		if again <= 0 {
+			again = recheckAfter
+		}
+		d.alarm.within(d.pool, min(again, recheckAfter))
+		d.pool.throttle.logExhausted()
+	}
+	return ok
+}
+
+// begun returns how many of the pool's unsettled runs have been assigned to a worker.
+func (d *dispatcher) begun() int {
+	count := &d.ledger.count
+	if d.refreshing = d.refreshing && count[publishing] > 0; d.refreshing {
+		return count[assigned] + count[onHold]
+	}
+	return count[assigned] + count[onHold] + count[publishing]
+}
+
+// poolThrottle is the state of a pool's throttle and key that its actors share.
+type poolThrottle struct {
+	pool    *pool
+	gate    *throttle.Gate // nil if the pool has no throttle
+	waiting atomic.Int64   // runs that the throttle holds back although a worker is free
+	ceiling atomic.Int64   // the highest prefetch; 0: no limit
+	keys    keyCheck
+
+	// Owned by the router: when it last checked for throttle_exhausted, and last found it.
+	checked, lastExhausted time.Time
+}
+
+func (t *poolThrottle) open(f *Fleet) {
+	if t.pool.Throttle != "" {
+		t.gate = f.member.Throttles().Open(t.pool.Name, t.pool.Throttle, t.wake)
+		t.fit(0)
+		f.join()
+	}
+}
+
+func (t *poolThrottle) close() {
+	if t.gate != nil {
+		t.gate.Close()
+	}
+}
+
+func (t *poolThrottle) wake() { t.pool.toRouter(&dispatchDue{}) }
+
+// leave releases the throttle's permit for x, once its task has ended or was revoked. An abandoned
+// task, or one that outlives its router, therefore keeps its permit while it runs.
+func (t *poolThrottle) leave(x *run) {
+	if t.gate != nil {
+		t.gate.Leave(x.fairKey)
+	}
+}
+
+// credit returns the prefetch count for the pool's consumer.
+func (t *poolThrottle) credit() int {
+	high := t.pool.limits.Load().high
+	if ceiling := int(t.ceiling.Load()); ceiling > 0 {
+		return min(high, ceiling)
+	}
+	return high
+}
+
+// fit limits the prefetch of a throttled pool to about twice the runs that have started or may
+// start within a second. The rest stay in the queue, in order and available to other instances.
+// Each change needs a new consumer, so the steps are large. A pool with keys has to read further
+// ahead, and has no such limit.
+func (t *poolThrottle) fit(begun int) {
+	if t.gate == nil || t.pool.Fair != "" {
+		return
+	}
+	limit := t.gate.Limit()
+	soon := max(limit.Burst, int(limit.Rate))
+	if limit.Running > 0 && (soon == 0 || limit.Running < soon) {
+		soon = limit.Running
+	}
+	need, before := int64(begun+max(soon, 1)), t.credit()
+	if ceiling := t.ceiling.Load(); need > ceiling || need < ceiling/8 {
+		t.ceiling.Store(2 * need)
+	}
+	if t.credit() != before {
+		t.pool.send(t.pool.broker, &intakeChanged{pool: t.pool})
+	}
+}
+
+// inspect returns the state of the pool's throttle, or nil if it has none.
+func (t *poolThrottle) inspect() *supervisor.Throttle {
+	if t.gate == nil {
+		return nil
+	}
+	seen := t.gate.Inspect()
+	seen.Waiting, seen.NextStart = t.waiting.Load(), t.gate.Delay().NextStart
+	return seen
+}
+
+// inspectWarnings adds the warnings about the pool's throttle and key to its router's node.
+func (t *poolThrottle) inspectWarnings(n *supervisor.Node) {
+	if w, ok := t.exhausted(); ok {
+		n.Warnings = append(n.Warnings, w)
+	}
+	if m := t.keys.missing.Load(); m != nil && time.Since(m.last) < missingKeyLasts {
+		n.Warnings = append(n.Warnings, t.keyMissing(m))
+	}
+}
+
+func (t *poolThrottle) logWarning(message string, w supervisor.Warning) {
+	t.pool.log.Warn(message, "kind", w.Kind, "name", w.Name, "cause", w.Cause, "remedy", w.Remedy)
+}
+
+// logExhausted logs throttle_exhausted when it begins. The router calls it while tasks wait for
+// the throttle. A slow rate with a backlog is logged once, not again after each start.
+func (t *poolThrottle) logExhausted() {
+	now := time.Now()
+	if now.Sub(t.checked) < time.Second {
+		return
+	}
+	t.checked = now
+	if w, ok := t.exhausted(); ok {
+		if now.Sub(t.lastExhausted) > 2*time.Minute {
+			t.logWarning("the rate limit is used up", w)
+		}
+		t.lastExhausted = now
+	}
+}
+
+// exhausted returns the warning throttle_exhausted, if it applies.
+func (t *poolThrottle) exhausted() (w supervisor.Warning, ok bool) {
+	if t.gate == nil {
+		return w, false
+	}
+	d := t.gate.Delay()
+	if d.Exhausted == 0 && !d.TooManyKeys {
+		return w, false
+	}
+	name := t.pool.Throttle
+	w = supervisor.Warning{
+		Kind: "throttle_exhausted", Name: t.pool.Name, Cause: exhaustedCause(name, t.gate.Limit(), d),
+		Remedy: fmt.Sprintf("Wait, or raise rate or burst of throttles.%s and run `magne-actors reload`. "+
+			"If the quota is not really used up, `magne-actors throttle reset %[1]s` forgets the starts counted so far.", name),
+	}
+	if d.Exhausted == 0 {
+		w.Remedy = "Wait, or spread the keys over more instances, or use a limit with a shorter period (burst divided by rate)."
+	}
+	return w, true
+}
+
+func exhaustedCause(name string, l Throttle, d throttle.Delay) string {
+	if d.Exhausted == 0 {
+		return fmt.Sprintf("Tasks with new keys wait because the throttle %s (%v) already counts starts for %d keys, the most that one pool can track.", name, l, throttle.MaxKeys)
+	}
+	cause := fmt.Sprintf("Tasks wait because the rate limit of the throttle %s (%v) is used up", name, l)
+	switch {
+	case l.Per == "":
+	case d.Exhausted == 1:
+		cause += " for 1 key"
+	default:
+		cause += fmt.Sprintf(" for %d keys", d.Exhausted)
+	}
+	if d.Refill.IsZero() {
+		cause += ". None has started for over a minute, and other pools or instances hold the permits."
+	} else {
+		cause += ". The next one can start at " + d.Refill.Format(time.RFC3339) + "."
+	}
+	if d.Departed {
+		cause += " The count includes the permits of an instance that has stopped or crashed."
+	}
+	return cause
+}
+
+const (
+	// keySample is how many of the most recent messages are checked for the pool's key.
+	keySample = 100
+	// missingKeyLasts is how long throttle_key_missing lasts after the last message without a key.
+	missingKeyLasts = 10 * time.Minute
+)
+
+// keyCheck counts the recent messages that lack the key of Pool.Fair.
+type keyCheck struct {
+	example atomic.Pointer[string]      // describes the latest such message; written by Key.value
+	missing atomic.Pointer[missingKeys] // nil while there are too few to warn about
+
+	// Owned by the router.
+	lacks       [keySample]bool // a ring buffer
+	seen, count int
+}
+
+// missingKeys says that count of the last total messages had no key.
+type missingKeys struct {
+	count, total int
+	last         time.Time // when the latest of them arrived
+}
+
+// note counts a message, and reports whether the warning begins with it. It begins when at least
+// three messages and a tenth of the sample lack the key: an occasional task that belongs to no
+// tenant is normal. It ends when the whole sample has the key.
+func (c *keyCheck) note(lacks bool) (begins bool) {
+	slot := &c.lacks[c.seen%keySample]
+	if *slot {
+		c.count--
+	}
+	if *slot, c.seen = lacks, c.seen+1; lacks {
+		c.count++
+	}
+	before := c.missing.Load()
+	if before == nil && !lacks {
+		return false
+	}
+	now := time.Now()
+	m := &missingKeys{c.count, min(c.seen, keySample), now}
+	active := before != nil && now.Sub(before.last) < missingKeyLasts
+	switch {
+	case active && m.count > 0:
+		if !lacks {
+			m.last = before.last
+		}
+	case lacks && m.count >= 3 && m.count*10 >= m.total:
+		begins = true
+	default:
+		m = nil
+	}
+	c.missing.Store(m)
+	return begins
+}
+
+// noteKey is called by the router for each message that arrives.
+func (t *poolThrottle) noteKey(x *run) {
+	if t.pool.Fair != "" && t.keys.note(x.fairKey == noKey) {
+		t.logWarning("messages lack the pool's key", t.keyMissing(t.keys.missing.Load()))
+	}
+}
+
+// keyMissing returns the warning throttle_key_missing.
+func (t *poolThrottle) keyMissing(m *missingKeys) supervisor.Warning {
+	shared, setting := "one turn in the fair queue", "pools."+t.pool.Name+".fair.by"
+	if t.gate != nil && t.gate.Limit().Per != "" {
+		shared, setting = "one limit of the throttle "+t.pool.Throttle, "throttles."+t.pool.Throttle+".per"
+	}
+	cause := fmt.Sprintf("%d of the last %d messages have no value for the key %s, so they share %s.", m.count, m.total, t.pool.Fair, shared)
+	if example := t.keys.example.Load(); example != nil {
+		cause += " " + *example
+	}
+	return supervisor.Warning{
+		Kind: "throttle_key_missing", Name: t.pool.Name, Cause: cause,
+		Remedy: fmt.Sprintf("Send %s with every task, or set %s to a key that the messages have: kwarg:NAME, arg:N, header:NAME or task.", t.pool.Fair, setting),
+	}
+}

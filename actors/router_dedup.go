@@ -1,0 +1,166 @@
+package actors
+
+import (
+	"encoding/binary"
+	"hash/maphash"
+	"maps"
+	"time"
+
+	"github.com/magne-actors/magne-actors/actors/internal/redelivery"
+	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/internal/job"
+	"github.com/magne-actors/magne-actors/internal/ladder"
+	"github.com/magne-actors/magne-actors/task"
+)
+
+// results stores the outcomes of a pool's runs, so that a redelivered message need not run again.
+// Only the router uses it, and a restarted router inherits it.
+type results struct {
+	memory *redelivery.Memory[verdict, *subscription]
+	latest *subscription // the subscription that delivered most recently
+	seed   maphash.Seed  // seed for hashing message contents
+}
+
+func newResults(high int) *results {
+	return &results{
+		memory: redelivery.NewMemory[verdict, *subscription](redelivery.RecentFor(high), verdict{action: ackIt}),
+		seed:   maphash.MakeSeed(),
+	}
+}
+
+// unique is implemented by the codec of a framework that puts a unique id in each message, but not in
+// the AMQP message-id. Two messages with equal contents are then the same message.
+type unique interface{ Unique() }
+
+// keyOf returns the deduplication key of a run whose message uses codec c.
+func (r *results) keyOf(c task.Codec, x *run) redelivery.Key {
+	k := keyOf(x.message)
+	if _, ok := c.(unique); ok && k.ID == "" {
+		x.sum, x.summed = redelivery.Sum(r.seed, x.message), true
+		k.ID = string(binary.BigEndian.AppendUint64(nil, x.sum))
+	}
+	return k
+}
+
+// keyOf returns the deduplication key of a delivery, or the zero key if it has no message-id.
+func keyOf(d *broker.Delivery) redelivery.Key {
+	if d.MessageID == "" {
+		return redelivery.Key{}
+	}
+	if d.Headers == nil {
+		return redelivery.Key{ID: d.MessageID, Attempt: 1}
+	}
+	return redelivery.Key{
+		ID: d.MessageID, Attempt: int32(attemptOf(d)),
+		Copies: int32(count(d.Headers[ladder.HeaderCopies], 0)), Replays: int32(count(d.Headers[job.HeaderReplays], 0)),
+		Depth: int32(count(d.Headers[job.HeaderDepth], 0)),
+	}
+}
+
+// arrived records that s is delivering messages.
+func (r *results) arrived(s *subscription) {
+	if r.latest != s {
+		r.latest = s
+		r.memory.Arrived(s, time.Now())
+	}
+}
+
+// equal reports whether two runs have the same content. The content can differ despite equal keys if
+// a publisher reuses an id.
+func (r *results) equal(x, y *run) bool {
+	return redelivery.Sum(r.seed, withoutSendTime(x.message)) == redelivery.Sum(r.seed, withoutSendTime(y.message))
+}
+
+// withoutSendTime removes what differs when one of our clients sends the same job again. Other
+// publishers may use one id for many messages that differ only in their timestamps.
+func withoutSendTime(d *broker.Delivery) *broker.Delivery {
+	if d.AppID != job.AppID {
+		return d
+	}
+	c := *d
+	c.Timestamp, c.Headers = time.Time{}, maps.Clone(d.Headers)
+	delete(c.Headers, ladder.HeaderETA)
+	delete(c.Headers, job.HeaderExpires)
+	return &c
+}
+
+// sum returns the hash of the content of x. If the task has finished, the worker has already computed
+// it.
+func (r *results) sum(x *run) uint64 {
+	if x.summed || x.state.Load() == stateDone {
+		return x.sum
+	}
+	return redelivery.Sum(r.seed, x.message)
+}
+
+// recall returns the stored verdict for x, if its message has already run.
+func (r *results) recall(x *run) (verdict, bool) {
+	if x.message.Redelivered {
+		r.findLost()
+	}
+	if r.memory.Empty() {
+		return verdict{}, false
+	}
+	return r.memory.Recall(x.key, x.message.Redelivered, func() uint64 { return r.sum(x) }, time.Now())
+}
+
+// findLost looks for dead consumers. It is needed because the router may not have been notified yet
+// about a cancelled consumer.
+func (r *results) findLost() {
+	for _, s := range r.memory.Consumers() {
+		if isDone(s.consumer.Done()) {
+			r.lost(s)
+		}
+	}
+}
+
+// lost records that the consumer of s has ended. If it failed, its last acks may not have reached the
+// broker.
+func (r *results) lost(s *subscription) {
+	if s.consumer.Err() == nil { // we closed it cleanly, after its acks
+		r.memory.Closed(s)
+	} else {
+		r.memory.Lost(s, time.Now())
+	}
+}
+
+// acked remembers that x was acked on the consumer of s, in case the ack does not reach the broker.
+func (r *results) acked(x *run, s *subscription) {
+	if x.key.ID == "" {
+		return
+	}
+	var at time.Time
+	if x.state.Load() == stateDone && x.verdict.acksAtOnce() {
+		at = x.ended
+	} else { // it was abandoned, or a message had to be published first
+		at = time.Now()
+	}
+	r.memory.Acked(x.key, r.sum(x), s, at)
+}
+
+// unsettled remembers the result of a run whose settlement was never sent.
+func (r *results) unsettled(x *run) {
+	if x.key.ID == "" || !x.verdict.isResult() {
+		return
+	}
+	v := x.verdict
+	v.stack, v.traceback = nil, "" // they were logged
+	if x.copied {
+		v = verdict{action: ackIt, reply: v.reply} // its retry or dead letter is already published
+	}
+	r.memory.Unsent(x.key, r.sum(x), v, time.Now())
+}
+
+// notRun records that the delivery of x was lost before its task ran.
+func (r *results) notRun(x *run) {
+	if x.key.ID != "" {
+		r.memory.Forget(x.key)
+	}
+}
+
+// copied records that the broker confirmed the retry or dead letter of x after its delivery was lost.
+func (r *results) copied(x *run) {
+	if x.key.ID != "" {
+		r.memory.Copied(x.key, r.sum(x), verdict{action: ackIt, reply: x.verdict.reply})
+	}
+}

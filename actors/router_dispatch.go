@@ -1,0 +1,404 @@
+package actors
+
+import (
+	"cmp"
+	"fmt"
+	"strconv"
+	"time"
+
+	"github.com/magne-actors/magne-actors/actors/internal/credit"
+	"github.com/magne-actors/magne-actors/actors/internal/quarantine"
+	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/internal/job"
+	"github.com/magne-actors/magne-actors/supervisor"
+)
+
+// dispatcher assigns waiting runs to the least loaded worker. A suspect, which is a run whose worker
+// process has crashed before, gets a worker to itself. Only the router uses the dispatcher.
+type dispatcher struct {
+	pool       *pool
+	ledger     *ledger
+	mailboxes  *credit.Balancer
+	ahead      int // how many jobs may wait at a busy worker process
+	waiting    waitQueue
+	fair       *fairQueue // replaces waiting in a pool with priorities, fair queuing or a throttle
+	alarm      alarm
+	refreshing bool // waiting runs are being republished to avoid the ack timeout
+	suspects   waitQueue
+	poison     poisonQueues
+	quarantine *quarantine.Planner
+	view       []quarantine.Worker // buffer that runSuspects reuses
+}
+
+func newDispatcher(p *pool, l *ledger) *dispatcher {
+	d := &dispatcher{pool: p, ledger: l, mailboxes: credit.NewBalancer(0, p.Slots), quarantine: quarantine.New(p.Quarantine.Slots, p.Slots)}
+	d.fair = newFairQueue(&p.Pool)
+	for i, w := range p.workers.all() {
+		w.mailboxFill.Store(0)
+		w.kept.Store(false)
+		w.alone.Store(nil)
+		w.up, w.pid, w.start, w.stuck = false, nil, 0, 0
+		d.mailboxes.Grow(i + 1)
+		for range d.excess(w) {
+			d.take(i)
+			w.stuck++
+		}
+	}
+	return d
+}
+
+// worker returns the row of worker i, and creates it if necessary.
+func (d *dispatcher) worker(i int) *workerRow {
+	w := d.pool.grow(i)
+	d.mailboxes.Grow(i + 1)
+	return w
+}
+
+// onWorkerMessage handles a change of a worker's state.
+func (d *dispatcher) onWorkerMessage(message any) {
+	switch m := message.(type) {
+	case *workerUp:
+		d.onUp(m)
+	case *workerDown:
+		d.onDown(m)
+	case *capacityChanged:
+		d.onAble(m)
+	}
+}
+
+func (d *dispatcher) onUp(m *workerUp) {
+	w := d.worker(m.worker)
+	if m.start <= w.start {
+		return
+	}
+	d.takeBack(m.worker) // in case the workerDown of the previous incarnation never arrived
+	w.pid, w.start = m.pid, m.start
+	d.open(m.worker)
+}
+
+func (d *dispatcher) onDown(m *workerDown) {
+	if m.start == d.worker(m.worker).start {
+		d.close(m.worker)
+	}
+}
+
+// onAble handles a change of the capacity of a slot.
+func (d *dispatcher) onAble(m *capacityChanged) {
+	switch w := d.worker(m.worker); {
+	case w.pid == nil || !w.pid.Equal(m.pid): // from an earlier incarnation, or the worker is not up yet
+	case m.able:
+		d.open(m.worker)
+	default:
+		d.close(m.worker)
+	}
+}
+
+func (d *dispatcher) open(i int) {
+	w := d.worker(i)
+	if w.slot != nil {
+		// Read from the slot: it may have reported a change before the worker was up.
+		c := w.slot.Capacity()
+		d.mailboxes.SetCapacity(i, c.Running, c.Queued)
+	}
+	if w.up {
+		return
+	}
+	w.up = true
+	d.pool.up.Add(1)
+	if !d.quarantine.Keeps(i) {
+		d.mailboxes.Up(i)
+	}
+	if d.pool.noWorkers.CompareAndSwap(true, false) {
+		d.pool.send(d.pool.broker, &intakeChanged{pool: d.pool})
+	}
+}
+
+func (d *dispatcher) close(i int) {
+	if w := d.worker(i); w.up {
+		w.up = false
+		d.pool.up.Add(-1)
+		d.mailboxes.Down(i)
+	}
+	d.takeBack(i)
+}
+
+// takeBack moves the runs that worker i has not started to the front of the wait queue. Runs that
+// have started report their own end.
+func (d *dispatcher) takeBack(i int) {
+	d.ledger.each(func(x *run) {
+		if x.stage == assigned && x.worker == i && d.revoke(x) {
+			d.renew(x)
+		}
+	})
+}
+
+// revoke takes a run back from its worker, and reports false if its task has already started.
+func (d *dispatcher) revoke(x *run) bool {
+	if !x.state.CompareAndSwap(stateQueued, stateRevoked) {
+		return false
+	}
+	d.pool.throttle.leave(x)
+	d.free(x)
+	return true
+}
+
+// renew puts a new run with the deliveries of x at the front of the wait queue. No worker may hold x.
+func (d *dispatcher) renew(x *run) {
+	fresh := x.renewed(d.pool.generation.Load())
+	d.ledger.replace(x, fresh)
+	d.queueFor(fresh).pushFront(fresh)
+}
+
+// queueFor returns the queue in which x waits for a worker.
+func (d *dispatcher) queueFor(x *run) *waitQueue {
+	if x.suspicion != unsuspected {
+		return &d.poison.queues[x.suspicion]
+	}
+	if x.deaths > 0 && d.pool.quarantines() {
+		return &d.suspects
+	}
+	if d.fair != nil {
+		return d.fair.queueFor(x)
+	}
+	return &d.waiting
+}
+
+// others returns how many waiting runs are not suspects.
+func (d *dispatcher) others() int { return d.ledger.count[waiting] - d.suspects.n - d.poison.len() }
+
+// next assigns runs to workers until it runs out of either, and returns how many it assigned.
+func (d *dispatcher) next() (n int) {
+	n, open := d.runPoison()
+	if !open {
+		d.count()
+		return n
+	}
+	n += d.runSuspects()
+	for d.fair != nil && d.assignFair() {
+		n++
+	}
+	for d.waiting.n > 0 {
+		i, ok := d.mailboxes.Acquire(d.maxQueued())
+		if !ok {
+			break
+		}
+		d.quarantine.Assigned()
+		d.assign(d.waiting.pop(), i)
+		n++
+	}
+	d.count()
+	return n
+}
+
+// assignFair assigns the first run in the fair queue that the throttle lets start, and reports
+// whether it assigned one.
+func (d *dispatcher) assignFair() bool {
+	throttled := 0
+	for l := range d.fair.all {
+		i, ok := d.mailboxes.Acquire(d.maxQueued())
+		if !ok {
+			break
+		}
+		if d.enter(&l.waitQueue) {
+			d.quarantine.Assigned()
+			d.assign(d.fair.take(l), i)
+			return true
+		}
+		d.mailboxes.Release(i)
+		throttled += l.n
+	}
+	d.pool.throttle.waiting.Store(int64(throttled))
+	d.pool.throttle.fit(d.begun())
+	return false
+}
+
+// maxQueued is how many tasks may wait at a busy worker, if its slot has room for them.
+func (d *dispatcher) maxQueued() int {
+	if d.pool.throttle.gate != nil {
+		return 0 // a queued task would begin later than the throttle has counted it
+	}
+	return d.ahead
+}
+
+// setAhead divides the number of jobs that may wait at busy workers among the workers that are up.
+func (d *dispatcher) setAhead(all int) {
+	d.ahead = all / max(int(d.pool.up.Load()), 1)
+}
+
+func (d *dispatcher) count() {
+	d.pool.suspects.Store(int64(d.suspects.n + d.poison.len()))
+	d.pool.backlog.Store(int64(d.ledger.count[waiting]))
+}
+
+// take occupies a place in the mailbox of worker i, even if the worker is down.
+func (d *dispatcher) take(i int) {
+	d.mailboxes.Take(i)
+	d.pool.workers.all()[i].mailboxFill.Add(1)
+}
+
+func (d *dispatcher) release(i int) {
+	d.mailboxes.Release(i)
+	d.pool.workers.all()[i].mailboxFill.Add(-1)
+}
+
+// assign sends x to worker i. The caller has already taken a place in its mailbox from the balancer.
+func (d *dispatcher) assign(x *run, i int) {
+	w := d.pool.workers.all()[i]
+	w.mailboxFill.Add(1)
+	x.worker = i
+	d.ledger.move(x, assigned)
+	if d.pool.Timeout > 0 {
+		x.until = time.Now().Add(d.pool.Timeout + d.pool.AbandonAfter)
+	}
+	d.pool.system.Send(w.pid, (*assign)(x))
+}
+
+// free releases the place of x in its worker's mailbox. It is called before the verdict is carried
+// out.
+func (d *dispatcher) free(x *run) {
+	d.release(x.worker)
+	d.leaveQuarantine(x)
+}
+
+// abandon frees the slot of a task that the router no longer waits for. If the worker already has
+// maxAbandoned such tasks, the slot stays occupied, so that stuck handlers cannot pile up without
+// limit.
+func (d *dispatcher) abandon(x *run) {
+	w := d.pool.workers.all()[x.worker]
+	d.leaveQuarantine(x)
+	if w.abandoned.Add(1) > int64(d.maxAbandoned()) {
+		w.stuck++
+		return
+	}
+	d.release(x.worker)
+	d.pool.system.Send(w.pid, &abandon{x})
+}
+
+// maxAbandoned returns how many abandoned tasks of a worker give up their slots. In mode Process none
+// does: the process has no room for another task until the abandoned one ends or the process exits.
+func (d *dispatcher) maxAbandoned() int {
+	if d.pool.Mode == Process {
+		return 0
+	}
+	return d.pool.Slots
+}
+
+// excess returns how many more slots the abandoned tasks of w should occupy than they do. It is
+// negative if they occupy too many.
+func (d *dispatcher) excess(w *workerRow) int {
+	return max(int(w.abandoned.Load())-d.maxAbandoned(), 0) - w.stuck
+}
+
+// over is called when an abandoned task has finally ended. It frees the slot that the task occupied.
+func (d *dispatcher) over(x *run) {
+	w := d.worker(x.worker)
+	for d.excess(w) < 0 {
+		w.stuck--
+		d.release(x.worker)
+		// Replace the worker's thread: x may have run on an older thread, while the current one is
+		// still stuck.
+		d.pool.system.Send(w.pid, &abandon{x})
+	}
+}
+
+// runSuspects carries out the quarantine planner's decisions, and returns how many suspects it
+// started.
+func (d *dispatcher) runSuspects() (n int) {
+	if d.suspects.n == 0 && d.quarantine.Idle() {
+		return 0
+	}
+	d.view = d.view[:0]
+	rows := d.pool.workers.all()
+	d.mailboxes.Grow(len(rows))
+	for i, w := range rows {
+		// Abandoned tasks that are still running also make a worker busy.
+		d.view = append(d.view, quarantine.Worker{Up: w.up, Busy: max(d.mailboxes.Depth(i), int(w.running.Load()))})
+	}
+	for _, a := range d.quarantine.Next(quarantine.View{Suspects: d.suspects.n, Others: d.others(), Workers: d.view}) {
+		w := rows[a.Worker]
+		w.kept.Store(a.Do != quarantine.Free)
+		switch a.Do {
+		case quarantine.Keep:
+			d.mailboxes.Down(a.Worker)
+		case quarantine.Free:
+			if w.up {
+				d.mailboxes.Up(a.Worker)
+			}
+		case quarantine.RunAlone:
+			d.mailboxes.Down(a.Worker)
+			if !d.enter(&d.suspects) {
+				d.quarantine.Postponed(a.Worker)
+				continue
+			}
+			d.runAlone(d.suspects.pop(), a.Worker)
+			n++
+		}
+	}
+	return n
+}
+
+// runAlone assigns a suspect to an idle worker that is reserved for it.
+func (d *dispatcher) runAlone(x *run, i int) {
+	x.alone = true
+	d.pool.workers.all()[i].alone.Store(&suspect{x.deaths, time.Now()})
+	d.pool.counters.quarantined.Add(1)
+	d.pool.log.Info("a suspect runs alone", "task_id", x.name(d.pool), "worker", d.pool.workerID(i), "lost", x.deaths)
+	d.emit(EventQuarantined, x.name(d.pool), fmt.Sprintf("runs alone in %s: its worker died %s", d.pool.workerID(i), times(x.deaths)))
+	d.mailboxes.Take(i)
+	d.assign(x, i)
+}
+
+// leaveQuarantine reports the outcome of a suspect that ran alone. It ignores runs taken over from
+// the previous router, which this planner does not know.
+func (d *dispatcher) leaveQuarantine(x *run) {
+	if !x.alone || x.generation != d.pool.generation.Load() {
+		return
+	}
+	d.quarantine.Left(x.worker)
+	d.pool.workers.all()[x.worker].alone.Store(nil)
+	if x.state.Load() != stateDone {
+		return
+	}
+	switch v := &x.verdict; {
+	case v.action == ackIt:
+		d.pool.counters.cleared.Add(1)
+		d.emit(EventCleared, d.pool.id(x), fmt.Sprintf("has succeeded, alone; its worker had died %s", times(x.deaths)))
+	case v.action == deadLetterIt && v.reason == reasonLost:
+		d.pool.counters.convicted.Add(1)
+		d.emit(EventConvicted, d.pool.id(x), fmt.Sprintf("is a dead letter: its worker died %s, the last time with nothing else in it", times(v.deaths)))
+	}
+}
+
+func (d *dispatcher) emit(t supervisor.EventType, id, what string) {
+	d.pool.emit(supervisor.Event{Type: t, Error: "task " + id + " " + what})
+}
+
+// quarantines reports whether the pool reserves workers for suspects. That is unnecessary when each
+// process runs one task at a time.
+func (p *pool) quarantines() bool {
+	if p.Mode != Process || p.Quarantine.Slots < 0 {
+		return false
+	}
+	o := p.processOptions.Load()
+	return o != nil && o.Concurrency > 1
+}
+
+// deathsUnder returns how many worker processes have died while running the task of a delivery.
+func (p *pool) deathsUnder(d *broker.Delivery) int {
+	if p.Process == nil {
+		return 0
+	}
+	return count(d.Headers[job.HeaderLost], 0)
+}
+
+// name returns an id for the run that does not require decoding its message.
+func (x *run) name(p *pool) string {
+	return cmp.Or(x.message.MessageID, p.Name+"#"+strconv.FormatInt(x.number, 10))
+}
+
+func times(n int) string {
+	if n == 1 {
+		return "once"
+	}
+	return strconv.Itoa(n) + " times"
+}

@@ -1,0 +1,200 @@
+package actors
+
+import (
+	"container/list"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/magne-actors/magne-actors/actors/internal/credit"
+)
+
+// fairQueue holds the waiting runs of a pool with priorities, fair queuing or a throttle. The highest
+// priority goes first, and within a priority the keys are served round-robin. Only the router uses
+// it.
+type fairQueue struct {
+	rounds    []list.List // a list of *subqueue for each priority, with the next to be served in front
+	subqueues map[subqueueID]*subqueue
+}
+
+// subqueue holds the waiting runs of one key at one priority.
+type subqueue struct {
+	waitQueue
+	subqueueID
+	place *list.Element // its element in fairQueue.rounds
+}
+
+type subqueueID struct {
+	priority uint8
+	key      string
+}
+
+// newFairQueue returns nil for a pool that starts its runs in order of arrival.
+func newFairQueue(p *Pool) *fairQueue {
+	most := p.Queue.MaxPriority()
+	if most == 0 && p.Fair == "" && p.Throttle == "" {
+		return nil
+	}
+	return &fairQueue{rounds: make([]list.List, int(most)+1), subqueues: map[subqueueID]*subqueue{}}
+}
+
+// idOf returns the id of the subqueue for x. As on the broker, a priority above the maximum counts as
+// the maximum.
+func (t *fairQueue) idOf(x *run) subqueueID {
+	return subqueueID{min(x.message.Priority, uint8(len(t.rounds)-1)), x.fairKey}
+}
+
+// queueFor returns the wait queue for x, and creates it if necessary.
+func (t *fairQueue) queueFor(x *run) *waitQueue {
+	id := t.idOf(x)
+	l := t.subqueues[id]
+	if l == nil {
+		l = &subqueue{subqueueID: id}
+		t.subqueues[id] = l
+		l.place = t.rounds[id.priority].PushBack(l)
+	}
+	return &l.waitQueue
+}
+
+// all yields the non-empty subqueues in the order in which they are to be served.
+func (t *fairQueue) all(yield func(*subqueue) bool) {
+	for priority := range slices.Backward(t.rounds) {
+		round := &t.rounds[priority]
+		for e := round.Front(); e != nil; {
+			l := e.Value.(*subqueue)
+			if e = e.Next(); l.n == 0 { // runs leave a subqueue without notice, so empty ones are removed here
+				round.Remove(l.place)
+				delete(t.subqueues, l.subqueueID)
+			} else if !yield(l) {
+				return
+			}
+		}
+	}
+}
+
+// take removes and returns the first run of l, and moves l to the end of its round.
+func (t *fairQueue) take(l *subqueue) *run {
+	t.rounds[l.priority].MoveToBack(l.place)
+	return l.pop()
+}
+
+// toDefer returns the subqueue whose last run is to be deferred first: the longest one of the lowest
+// priority, or nil if nothing waits. outranked reports whether runs of a higher priority wait.
+func (t *fairQueue) toDefer() (longest *subqueue, outranked bool) {
+	for l := range t.all {
+		switch {
+		case longest != nil && l.priority < longest.priority:
+			longest, outranked = l, true
+		case longest == nil || l.n > longest.n:
+			longest = l
+		}
+	}
+	return longest, outranked
+}
+
+const (
+	// reasonTurn marks a run that is deferred before it has started.
+	reasonTurn = "turn"
+	// newKeyGrace is how long the only waiting run of a key may be held back by a throttle before it
+	// is deferred. A new key needs a moment to get its permits.
+	newKeyGrace = time.Second
+)
+
+// deferrer republishes runs whose turn is far away, as retries that use up no attempt. Round-robin
+// alone is not enough: a key with a backlog would fill the pool, and the other keys would stay behind
+// it in the broker's queue. Only the router uses it.
+type deferrer struct {
+	pool        *pool
+	workers     *dispatcher
+	republisher *republisher
+	keys        map[subqueueID]*credit.Spacing // keys that have recently had too many runs
+	swept       time.Time                      // when expired entries were last removed from keys
+}
+
+// deferExcess defers runs until the pool is down to its low watermark, so that it keeps receiving
+// deliveries. It takes them from the lowest priority, and within that from the key with the most
+// runs.
+func (o *deferrer) deferExcess() {
+	count := &o.workers.ledger.count
+	for count[waiting]+count[assigned]+count[onHold] > o.pool.limits.Load().low {
+		l, outranked := o.workers.fair.toDefer()
+		now := time.Now()
+		if l == nil || o.pool.burst != nil || o.pool.Retry.Delay == DelayMemory || !o.pool.delays.usable(now) {
+			return // waiting in this process would free no room
+		}
+		if l.n == 1 && !outranked && (o.pool.throttle.waiting.Load() == 0 || l.head.deliveries[0].age() < newKeyGrace) {
+			return
+		}
+		slots, gap := o.speed()
+		wait, ok := o.spacing(l.subqueueID, now).Next(now, slots, gap, rand.Float64())
+		if !ok {
+			o.workers.alarm.within(o.pool, recheckAfter)
+			return
+		}
+		o.deferRun(l.tail, wait)
+	}
+}
+
+// speed returns how many tasks of a key can run concurrently, and the minimum time between two
+// starts.
+func (o *deferrer) speed() (slots int, gap time.Duration) {
+	slots = int(o.pool.size.Load()) * o.pool.Slots
+	if gate := o.pool.throttle.gate; gate != nil {
+		t := gate.Limit()
+		if t.Running > 0 {
+			slots = min(slots, t.Running)
+		}
+		if t.Rate > 0 {
+			gap = time.Duration(float64(time.Second) / t.Rate)
+		}
+	}
+	return slots, gap
+}
+
+func (o *deferrer) spacing(key subqueueID, now time.Time) *credit.Spacing {
+	if now.Sub(o.swept) > time.Second {
+		o.swept = now
+		maps.DeleteFunc(o.keys, func(_ subqueueID, s *credit.Spacing) bool { return s.Over(now) })
+	}
+	if o.keys[key] == nil {
+		o.keys[key] = credit.NewSpacing(now)
+	}
+	return o.keys[key]
+}
+
+// done records the duration of a finished task, from which the delays of its key are estimated.
+func (o *deferrer) done(x *run) {
+	if len(o.keys) == 0 || x.task.Load() == nil {
+		return
+	}
+	// Lower priorities of the key do not run while this one does, so they use this duration too.
+	id := o.workers.fair.idOf(x)
+	for priority := range int(id.priority) + 1 {
+		if s := o.keys[subqueueID{uint8(priority), id.key}]; s != nil {
+			s.Ended(x.ended.Sub(x.began))
+		}
+	}
+}
+
+// refresh republishes the runs of a throttled pool that have waited for longer than old, which moves
+// them to the end of the queue. Requeueing them before each ack timeout would reach the queue's
+// delivery limit, whereas a republished message starts with a count of zero.
+func (o *deferrer) refresh(old time.Duration) {
+	if o.pool.throttle.gate == nil {
+		return
+	}
+	o.workers.ledger.each(func(x *run) {
+		if x.stage == waiting && x.deliveries[0].age() >= old {
+			o.workers.refreshing = true
+			o.deferRun(x, 0)
+		}
+	})
+}
+
+func (o *deferrer) deferRun(x *run, wait time.Duration) {
+	x.leave()
+	x.verdict = verdict{action: retryIt, reason: reasonTurn, attempt: attemptOf(x.message), after: wait, uncounted: true}
+	o.republisher.begin(x)
+	o.workers.count()
+}

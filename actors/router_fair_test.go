@@ -1,0 +1,184 @@
+package actors
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/task"
+)
+
+// register notes the ids of tasks as they begin; each takes a second.
+type register struct {
+	mu  sync.Mutex
+	ids []string
+}
+
+func (g *register) mux() *task.Mux {
+	return handlers(map[string]task.HandlerFunc{"nap": func(ctx context.Context, m *task.Message) error {
+		g.mu.Lock()
+		g.ids = append(g.ids, strings.Repeat(m.ID, m.Attempt))
+		g.mu.Unlock()
+		return sleeper(time.Second)(ctx, m)
+	}})
+}
+
+func (g *register) String() string {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return strings.Join(g.ids, "")
+}
+
+// putFor puts a task for each letter, which is its id and its tenant.
+func (r *rig) putFor(tenants string, priority uint8) {
+	for _, c := range tenants {
+		r.broker.Put("work", broker.Publication{
+			Body:       fmt.Appendf(nil, `{"task":"nap","id":"%c","kwargs":{"tenant":"%c"}}`, c, c),
+			Properties: broker.Properties{Priority: priority},
+		})
+	}
+	synctest.Wait()
+}
+
+func TestOrderOfTurns(t *testing.T) {
+	for name, c := range map[string]struct {
+		queue broker.Queue
+		fair  Key
+		want  string
+	}{
+		"as they come":  {want: "-aabcddef"},
+		"priorities":    {queue: broker.Queue{Priorities: 5}, want: "-ddefcaab"},
+		"by argument":   {queue: broker.Queue{Args: map[string]any{"x-max-priority": int64(9)}}, want: "-fddecaab"},
+		"keys":          {fair: "kwarg:tenant", want: "-abcdefad"},
+		"keys in each":  {queue: broker.Queue{Priorities: 5}, fair: "kwarg:tenant", want: "-defdcaba"},
+		"a missing key": {fair: "header:other", want: "-aabcddef"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				var begun register
+				c.queue.Name, c.queue.Dead = "work", &broker.Queue{Name: "dead"}
+				r := start(t, Pool{Queue: c.queue, Fair: c.fair, High: 20, Mux: begun.mux()})
+				r.putFor("-", 0)
+				r.putFor("aab", 0)
+				r.putFor("c", 2)
+				r.putFor("dde", 5)
+				r.putFor("f", 200)
+				wait(10 * time.Second)
+				if got := begun.String(); got != c.want {
+					t.Errorf("got %s, want %s", got, c.want)
+				}
+				r.expect(r.finish())
+			})
+		})
+	}
+}
+
+func TestABacklogHoldsUpNoOtherKey(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var begun register
+		r := start(t, Pool{Fair: "kwarg:tenant", Slots: 10, Mux: begun.mux()})
+		begin := time.Now()
+		r.putFor(strings.Repeat("A", 1000)+strings.Repeat("bcdefghijk", 3), 0)
+		r.until("the small ones have begun", func() bool { return len(strings.ReplaceAll(begun.String(), "A", "")) == 30 })
+		small := time.Since(begin)
+		r.until("all are done", func() bool { return r.system.Stats()[0].Acked == 1030 })
+		all, s := time.Since(begin), r.system.Stats()[0]
+		t.Logf("the small ones have begun after %v, all are done after %v, %d were put off", small, all, s.PutOff)
+		if small > 6*time.Second || all > 106*time.Second {
+			t.Errorf("got %v and %v, want at most 6 s and, with no worker idle, 106 s", small, all)
+		}
+		if n := len(begun.String()); n != 1030 || s.Retried != 0 || s.PutOff > 8000 {
+			t.Errorf("got %d attempts, %d retries, %d put off, want 1030, none, and a few for each", n, s.Retried, s.PutOff)
+		}
+		r.expect(r.finish())
+	})
+}
+
+func TestKeyOfAMessage(t *testing.T) {
+	p := &pool{poolConfig: poolConfig{Pool: withQueue(Pool{}).withDefaults()}}
+	d := &broker.Delivery{Body: []byte(`{"task":"t","args":[17,"\u00e4"],"kwargs":{"a":"17","b":null}}`)}
+	d.Headers = map[string]any{"text": "x", "bytes": []byte("x"), "number": int32(17)}
+	for key, want := range map[Key]string{
+		"task": "t", "arg:0": "17", "arg:1": "ä", "arg:2": "", "kwarg:a": "17", "kwarg:b": "", "kwarg:text": "",
+		"header:text": "x", "header:bytes": "x", "header:number": "17", "header:a": "",
+	} {
+		if got := key.value(p, d); got != want || !key.valid() {
+			t.Errorf("%s: got %q, valid %v, want %q", key, got, key.valid(), want)
+		}
+		if got := key.value(p, &broker.Delivery{Body: []byte("{")}); got != "" {
+			t.Errorf("%s of a broken message: got %q, want none", key, got)
+		}
+	}
+	if bad := []Key{"tenant", "task:x", "header:", "arg:-1", "arg:x"}; slices.ContainsFunc(bad, Key.valid) {
+		t.Errorf("one of %q is valid", bad)
+	}
+}
+
+func (r *rig) putTimed(n int, priority uint8, took time.Duration) {
+	for range n {
+		r.broker.Put("work", broker.Publication{
+			Body:       fmt.Appendf(nil, `{"task":"timed","args":[%d],"kwargs":{"tenant":"a"}}`, took),
+			Properties: broker.Properties{Priority: priority},
+		})
+	}
+}
+
+func timed(begun func(*task.Message)) *task.Mux {
+	return handlers(map[string]task.HandlerFunc{"timed": func(ctx context.Context, m *task.Message) error {
+		begun(m)
+		took, err := strconv.Atoi(strings.Trim(string(m.Args), "[]"))
+		return errors.Join(err, sleeper(time.Duration(took))(ctx, m))
+	}})
+}
+
+func TestUrgentTasksPassTheBacklogOfTheirOwnKey(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var urgent, passedBy atomic.Int32
+		queue := broker.Queue{Name: "work", Dead: &broker.Queue{Name: "dead"}, Priorities: 5}
+		r := start(t, Pool{Queue: queue, Workers: 2, Fair: "kwarg:tenant", Mux: timed(func(m *task.Message) {
+			if m.Priority > 0 {
+				urgent.Add(1)
+			} else if n := urgent.Load(); n > 0 && n < 60 {
+				passedBy.Add(1)
+			}
+		})})
+		r.putTimed(400, 0, 100*time.Millisecond)
+		wait(4 * time.Second)
+		r.putTimed(60, 5, 100*time.Millisecond)
+		r.until("all are done", func() bool { return r.stats().Acked == 460 })
+		if n := passedBy.Load(); n > 1 { // one may begin in the same instant as the last urgent task
+			t.Errorf("%d tasks of priority 0 began while urgent ones waited", n)
+		}
+		r.expect(r.finish())
+	})
+}
+
+func TestSlowFirstTasksLeaveNoWorkerIdle(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := start(t, Pool{Workers: 2, Fair: "kwarg:tenant", Mux: timed(func(*task.Message) {})})
+		begin := time.Now()
+		r.putTimed(4, 0, 2*time.Second)
+		r.putTimed(1000, 0, 5*time.Millisecond)
+		wait(3 * time.Second)
+		if s := r.stats(); s.Deferred < 900 || !s.DeferredUntil.After(time.Now()) {
+			t.Errorf("got %d deferred tasks, due by %v, want most of the backlog and a time to come", s.Deferred, s.DeferredUntil)
+		}
+		r.until("all are done", func() bool { return r.stats().Acked == 1004 })
+		if took := time.Since(begin); took > 9*time.Second {
+			t.Errorf("6.5 s of work took %v", took)
+		}
+		if wait(2 * time.Second); r.stats().Deferred != 0 {
+			t.Errorf("got %d deferred tasks at the end", r.stats().Deferred)
+		}
+		r.expect(r.finish())
+	})
+}

@@ -1,0 +1,393 @@
+package actors
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"syscall"
+	"time"
+
+	"github.com/magne-actors/magne-actors/actors/internal/redelivery"
+	"github.com/magne-actors/magne-actors/supervisor"
+	"github.com/magne-actors/magne-actors/supervisor/process"
+)
+
+// This file has the operations that change a running System. They are safe for concurrent use, and
+// are carried out one at a time.
+
+// changeLock serializes changes. It is a channel of capacity 1, so that waiting for it can be
+// cancelled.
+type changeLock chan struct{}
+
+// lock waits until no other change is in progress, or ctx ends.
+func (t changeLock) lock(ctx context.Context) error {
+	select {
+	case t <- struct{}{}:
+		return nil
+	case <-ctx.Done():
+		return fmt.Errorf("actors: another change is still being carried out: %w", context.Cause(ctx))
+	}
+}
+
+func (t changeLock) unlock() { <-t }
+
+// Scale sets the number of workers of a pool, which must be at least 1. It blocks until the new
+// workers are up or the surplus ones are down. The workers with the highest numbers are removed, and
+// their waiting jobs move to others. If the high watermark was equal to the pool's total slots, both
+// watermarks are adjusted. The size survives a restart of the pool. A parked pool is not scaled, and
+// the error wraps supervisor.ErrNotRunning.
+func (s *System) Scale(ctx context.Context, name string, workers int) error {
+	p, err := s.pools.find(name)
+	if err != nil {
+		return err
+	}
+	if p.Size != nil {
+		return fmt.Errorf("actors: scale %s: its size follows the load, from %d to %d: change size in the configuration", p.Name, p.Size.Min, p.Size.Max)
+	}
+	if err := checkWorkers(&p.Pool, workers); err != nil {
+		return fmt.Errorf("actors: scale %s: %w", p.Name, err)
+	}
+	if err := s.changes.lock(ctx); err != nil {
+		return err
+	}
+	defer s.changes.unlock()
+	l := p.limits.Load()
+	if l.base == int(p.size.Load())*p.Slots {
+		newLimits(workers*p.Slots, l.rise, workers*p.Slots).set(p)
+	}
+	p.workers.grow(workers, p.freshWorker) // in one step: adding 100,000 rows one at a time takes minutes
+	err = p.scale(ctx, workers)
+	if errors.Is(err, supervisor.ErrNotRunning) && p.limits.Load() != l {
+		l.set(p)
+	}
+	return err
+}
+
+// scale tells the workers' supervisor the new number of workers. A supervisor that has given up keeps
+// the old number.
+func (p *pool) scale(ctx context.Context, workers int) error {
+	old := p.size.Swap(int64(workers))
+	err := p.system.Scale(ctx, "pool:"+p.Name, workers)
+	if errors.Is(err, supervisor.ErrNotRunning) {
+		p.size.Store(old)
+		return fmt.Errorf("actors: scale %s: %w: it keeps its %d workers, restart it first", p.Name, supervisor.ErrNotRunning, old)
+	}
+	return err
+}
+
+// checkWorkers validates a number of workers against the limits for the pool's mode.
+func checkWorkers(p *Pool, workers int) error {
+	switch {
+	case workers < 1:
+		return fmt.Errorf("%d workers: there must be at least 1; pause stops the intake", workers)
+	case p.Mode == Thread && workers > MaxThreads:
+		return fmt.Errorf("%d workers: with mode thread there may be %d", workers, MaxThreads)
+	case p.Mode == Process && workers > MaxProcesses, p.Mode == Oneshot && workers > MaxProcesses/p.Slots:
+		return fmt.Errorf("%d workers: there may be %d processes at once", workers, MaxProcesses)
+	case workers > MaxHigh/p.Slots:
+		return fmt.Errorf("%d workers with %d slots: there may be %d slots in all", workers, p.Slots, MaxHigh)
+	}
+	return nil
+}
+
+// Pause stops a pool from consuming until Resume. It cancels the consumer and requeues the jobs that
+// have not started. Running tasks continue and are settled. Pause blocks until the jobs are requeued
+// or ctx ends. The pause survives a restart of the pool.
+func (s *System) Pause(ctx context.Context, name string) error {
+	p, err := s.pools.find(name)
+	if err != nil {
+		return err
+	}
+	p.suspended.Store(true)
+	p.log.Info("paused by an operator")
+	return s.intakeChanged(ctx, p)
+}
+
+// Resume ends a Pause, without waiting for the new consumer. It returns an error if the pool still
+// cannot consume because it is parked or paused on all instances.
+func (s *System) Resume(ctx context.Context, name string) error {
+	p, err := s.pools.find(name)
+	if err != nil {
+		return err
+	}
+	if p.suspended.CompareAndSwap(true, false) {
+		p.log.Info("resumed by an operator")
+	}
+	if err := s.intakeChanged(ctx, p); err != nil {
+		return err
+	}
+	if pause := p.overrides.pauseOf(p); pause != nil {
+		return fmt.Errorf("actors: resume %s: it is paused on all instances %s; resume it with --all", p.Name, pause.Told())
+	}
+	if p.parked.Load() {
+		return fmt.Errorf("actors: resume %s: it was given up, and takes nothing until it is restarted", p.Name)
+	}
+	return nil
+}
+
+// Limit sets the watermarks of a pool, with 0 <= low < high. The consumer is replaced by one with the
+// new prefetch count. No delivery in flight is requeued.
+func (s *System) Limit(ctx context.Context, name string, high, low int) error {
+	p, err := s.pools.find(name)
+	if err != nil {
+		return err
+	}
+	if high < 1 || high > MaxHigh || low < 0 || low >= high {
+		return fmt.Errorf("actors: limit %s: high %d, low %d: high is from 1 to %d and low is below it", p.Name, high, low, MaxHigh)
+	}
+	if err := s.changes.lock(ctx); err != nil {
+		return err
+	}
+	defer s.changes.unlock()
+	(&limits{high: high, low: low, base: high}).set(p)
+	return nil
+}
+
+// Unlimit undoes Limit. It sets the high watermark to high, and lets adaptive prefetch raise it up to
+// rise; see Pool.Rise.
+func (s *System) Unlimit(ctx context.Context, name string, high, rise int) error {
+	p, err := s.pools.find(name)
+	if err != nil {
+		return err
+	}
+	if err := s.changes.lock(ctx); err != nil {
+		return err
+	}
+	defer s.changes.unlock()
+	newLimits(high, rise, slotsOf(p)).set(p)
+	return nil
+}
+
+// set makes l the pool's limits, and logs and reports the change.
+func (l *limits) set(p *pool) {
+	p.limits.Store(l)
+	l.tell(p)
+	p.log.Info("watermarks changed", "high", l.high, "low", l.low)
+	p.emit(supervisor.Event{Type: EventLimited})
+}
+
+// intakeChanged asks the broker actor to apply the pool's current settings to its consumer, and waits
+// until it has.
+func (s *System) intakeChanged(ctx context.Context, p *pool) error {
+	limit := time.NewTimer(intakeTimeout)
+	defer limit.Stop()
+	again := time.NewTicker(askAgain) // the message is lost if the broker actor crashes
+	defer again.Stop()
+	for {
+		done := make(chan struct{})
+		s.tellBroker(&intakeChanged{p, done})
+		select {
+		case <-done:
+			return nil
+		case <-again.C:
+		case <-ctx.Done():
+			return fmt.Errorf("actors: pool %s: the change goes on: %w", p.Name, context.Cause(ctx))
+		case <-limit.C:
+			return fmt.Errorf("actors: pool %s: the broker has not answered within %v; the change goes on", p.Name, intakeTimeout)
+		}
+	}
+}
+
+const (
+	// intakeTimeout is longer than it takes to cancel a consumer.
+	intakeTimeout = cancelTimeout + 5*time.Second
+	// askAgain is how often a request is repeated, in case the receiving actor was restarting.
+	askAgain = 500 * time.Millisecond
+)
+
+// AddPool starts one more pool and returns nil when it is up.
+func (s *System) AddPool(ctx context.Context, o Pool) error {
+	if err := s.changes.lock(ctx); err != nil {
+		return err
+	}
+	defer s.changes.unlock()
+	return s.add(ctx, o, nil)
+}
+
+// add starts a pool. old is the removed pool that it replaces, or nil.
+func (s *System) add(ctx context.Context, o Pool, old *pool) error {
+	o = o.withDefaults()
+	if err := errors.Join(append(o.problems(), s.nameTaken(o.Name))...); err != nil {
+		return fmt.Errorf("actors: add pool %q: %w", o.Name, err)
+	}
+	p, err := s.newPool(o)
+	if err != nil {
+		return err
+	}
+	if old != nil && old.Queue.Name == p.Queue.Name { // the stored results apply to the same messages
+		p.results = old.results
+		p.results.memory.Resize(redelivery.RecentFor(p.High))
+	}
+	s.pools.put(append(slices.Clone(s.pools.all()), p))
+	if err := s.addChild(ctx, p.child()); err != nil {
+		s.pools.put(without(s.pools.all(), p))
+		s.tellBroker(&forgetPool{p})
+		p.throttle.close()
+		return fmt.Errorf("actors: add pool %q: %w", o.Name, err)
+	}
+	return nil
+}
+
+// addChild adds a pool's subtree. If the supervisor of the pools is restarting, it waits.
+func (s *System) addChild(ctx context.Context, c supervisor.Child) error {
+	again := time.NewTicker(askAgain / 10)
+	defer again.Stop()
+	for {
+		err := s.system.Add(ctx, "pools", c)
+		if !errors.Is(err, supervisor.ErrNotRunning) {
+			return err
+		}
+		select {
+		case <-again.C:
+		case <-ctx.Done():
+			return err
+		}
+	}
+}
+
+func (s *System) nameTaken(name string) error {
+	if s.system.Inspect(name) != nil {
+		return errors.New("there is a node of that name")
+	}
+	return nil
+}
+
+// RemovePool shuts a pool down gracefully, and blocks until that is done. The pool stops consuming
+// and requeues the jobs that have not started. Running tasks get Options.Shutdown to finish, and are
+// then cancelled and requeued. If ctx ends, they are cancelled immediately.
+func (s *System) RemovePool(ctx context.Context, name string) error {
+	p, err := s.pools.find(name)
+	if err != nil {
+		return err
+	}
+	if err := s.changes.lock(ctx); err != nil {
+		return err
+	}
+	defer s.changes.unlock()
+	return s.remove(ctx, p)
+}
+
+func (s *System) remove(ctx context.Context, p *pool) error {
+	p.leaving.Store(true)
+	s.tellBroker(&drainPool{p})
+	if !p.awaitDrained(ctx.Done(), s.opts.Shutdown) {
+		p.log.Warn("cancelling the running tasks of a pool that is removed", "cause", ErrShutdown)
+		p.toRouter(&cancelTasks{ErrShutdown, gracefulCancelWait})
+		p.awaitDrained(nil, 2*gracefulCancelWait)
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), s.opts.Shutdown+forceLimit)
+	defer cancel()
+	err := s.system.Remove(ctx, p.Name)
+	p.throttle.close()
+	s.tellBroker(&forgetPool{p})
+	s.pools.put(without(s.pools.all(), p))
+	if err != nil {
+		return fmt.Errorf("actors: remove pool %q: %w", p.Name, err)
+	}
+	return nil
+}
+
+// forceLimit is longer than it takes to kill processes that do not stop, with the default
+// timeout.kill_after.
+const forceLimit = 10 * time.Second
+
+// awaitDrained reports whether the pool was drained in time.
+func (p *pool) awaitDrained(abort <-chan struct{}, within time.Duration) bool {
+	limit := time.NewTimer(within)
+	defer limit.Stop()
+	select {
+	case <-p.drained:
+		return true
+	case <-abort:
+	case <-limit.C:
+	}
+	return false
+}
+
+// ReplacePool gives a pool new options. Normally it removes the pool as RemovePool does, and adds it
+// again. If the pool has mode Process and only its process options, number of workers or watermarks
+// change, it keeps running and its processes are replaced one at a time; see process.Slot. If the new
+// processes do not become ready, nothing is changed and the error wraps ErrKept.
+func (s *System) ReplacePool(ctx context.Context, o Pool) error {
+	o = o.withDefaults()
+	p, err := s.pools.find(o.Name)
+	if err != nil {
+		return err
+	}
+	if err := errors.Join(append(o.problems(), s.fleet.checkThrottle(&o))...); err != nil {
+		return fmt.Errorf("actors: replace pool %q: %w", o.Name, err)
+	}
+	if err := s.changes.lock(ctx); err != nil {
+		return err
+	}
+	defer s.changes.unlock()
+	if p.canUpdateInPlace(o) {
+		return s.updateInPlace(ctx, p, o)
+	}
+	suspended := p.suspended.Load()
+	if err := s.remove(ctx, p); err != nil {
+		return err
+	}
+	if err := s.add(ctx, o, p); err != nil {
+		return err
+	}
+	if suspended {
+		q, err := s.pools.find(o.Name)
+		if err != nil {
+			return err
+		}
+		q.suspended.Store(true)
+		return s.intakeChanged(ctx, q)
+	}
+	return nil
+}
+
+// slot returns the process slot with that node id.
+func (s *System) slot(id string) (*process.Slot, error) {
+	for _, p := range s.pools.all() {
+		for i, w := range p.workers.all() {
+			switch {
+			case p.workerID(i) != id:
+			case w.slot != nil:
+				return w.slot, nil
+			case w.oneshot != nil:
+				return nil, fmt.Errorf("actors: %q has a process for each of its tasks (mode oneshot): cancel a task to end that", id)
+			}
+		}
+	}
+	if s.system.Inspect(id) != nil {
+		return nil, fmt.Errorf("actors: %q has no process of its own", id)
+	}
+	return nil, fmt.Errorf("actors: %q: %w", id, supervisor.ErrNotFound)
+}
+
+// Signal sends a signal to the process of a slot.
+func (s *System) Signal(id string, sig syscall.Signal) error {
+	slot, err := s.slot(id)
+	if err != nil {
+		return err
+	}
+	return slot.Signal(sig)
+}
+
+// Recycle replaces the process of a slot. It starts a new process, and once that is ready the old one
+// finishes its tasks and exits. Recycle blocks until the new process is ready or ctx ends. The error
+// says why the process could not be replaced.
+func (s *System) Recycle(ctx context.Context, id string) error {
+	slot, err := s.slot(id)
+	if err != nil {
+		return err
+	}
+	return slot.Recycle(ctx)
+}
+
+// Kill kills the process of a slot and all its child processes. Its running tasks are treated as if
+// the process had crashed.
+func (s *System) Kill(id string) error {
+	slot, err := s.slot(id)
+	if err != nil {
+		return err
+	}
+	return slot.Kill()
+}

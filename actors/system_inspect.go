@@ -1,0 +1,285 @@
+package actors
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/supervisor"
+	"github.com/magne-actors/magne-actors/task"
+)
+
+// Task describes a running task.
+type Task struct {
+	ID      string // the message id, or "<pool>#<number>" if the message has none
+	Name    string
+	Pool    string
+	Worker  string // node id of the worker
+	Attempt int
+	Since   time.Time
+	// Abandoned means that the task has outlived its timeout and the pool no longer waits for it. It
+	// stays listed until another task takes its place.
+	Abandoned bool
+	// Lost is how many worker processes have died while running the task. If it is above 0, the task
+	// is suspected of causing the crashes. Alone means that its worker therefore runs no other task.
+	Lost  int
+	Alone bool
+}
+
+// id returns the job's id, or a generated one that is unique within the pool.
+func (p *pool) id(x *run) string {
+	if m := x.task.Load(); x.message.MessageID == "" && m != nil && m.ID != "" {
+		return m.ID
+	}
+	return x.name(p)
+}
+
+// logAttrs returns the log attributes that identify the task of x, followed by attrs. The message
+// need not have been decoded.
+func (p *pool) logAttrs(x *run, attrs ...any) []any {
+	id := []any{"task_id", p.id(x)}
+	if m := x.task.Load(); m != nil {
+		id = []any{"task", m.Name, "task_id", p.id(x)}
+	}
+	return append(id, attrs...)
+}
+
+// running calls visit for each task that runs or waits for its process, with its message.
+func (p *pool) running(visit func(*run, *task.Message)) {
+	l := p.ledger.Load()
+	if l == nil {
+		return
+	}
+	l.inspect(func(x *run) {
+		if m, state := x.task.Load(), x.state.Load(); m != nil && (state == stateRunning || state == stateAbandoned) {
+			visit(x, m)
+		}
+	})
+}
+
+// shown describes a run whose task is running.
+func (x *run) shown(m *task.Message) *Task {
+	p := x.generation.pool
+	return &Task{
+		ID: p.id(x), Name: m.Name, Pool: p.Name, Worker: p.workerID(x.worker),
+		Attempt: m.Attempt, Since: x.began.Round(0), Abandoned: x.state.Load() == stateAbandoned,
+		Lost: x.deaths, Alone: x.alone,
+	}
+}
+
+// Tasks returns the running tasks, grouped by pool. It does not block, even if all actors are busy.
+// Tasks may start and end during the call.
+func (s *System) Tasks() []Task {
+	var list []Task
+	for _, p := range s.pools.all() {
+		p.running(func(x *run, m *task.Message) {
+			if !x.waits.Load() {
+				list = append(list, *x.shown(m))
+			}
+		})
+	}
+	return list
+}
+
+// Overdue returns how many tasks of a pool have been running for longer than limit, and the oldest
+// of them. Like Tasks, it asks no actor.
+func (s *System) Overdue(pool string, limit time.Duration) (count int, oldest Task) {
+	p, err := s.pools.find(pool)
+	if err != nil {
+		return 0, Task{}
+	}
+	before := time.Now().Add(-limit)
+	p.running(func(x *run, m *task.Message) {
+		if x.waits.Load() || !x.began.Before(before) {
+			return
+		}
+		if count++; count == 1 || x.began.Before(oldest.Since) {
+			oldest = *x.shown(m)
+		}
+	})
+	return count, oldest
+}
+
+// Taken is a message that a pool has received from its queue and has not finished.
+type Taken struct {
+	Pool    string
+	Message *broker.Delivery
+	Running *Task // nil while the job waits for a worker or for its due time
+	Early   bool  // the message was acked before the task has ended; see task.Settle
+}
+
+// Taken returns the unfinished messages of all pools. Like Tasks, it does not block.
+func (s *System) Taken() []Taken {
+	var list []Taken
+	for _, p := range s.pools.all() {
+		l := p.ledger.Load()
+		if l == nil {
+			continue
+		}
+		l.inspect(func(x *run) {
+			state, m := x.state.Load(), x.task.Load()
+			t := Taken{Pool: p.Name, Message: x.message}
+			switch {
+			case state == stateRevoked:
+				return // a new run has replaced it
+			case m == nil: // it waits for a worker or for its due time
+			case state == stateRunning || state == stateAbandoned:
+				if !x.waits.Load() {
+					t.Running, t.Early = x.shown(m), x.context.settled.Load()
+				}
+			default:
+				return
+			}
+			list = append(list, t)
+		})
+	}
+	return list
+}
+
+// Cancel cancels the contexts of the running tasks with that id, with the cause ErrCancelled, and
+// returns their number. If there is none, the error wraps supervisor.ErrNotFound. A task that then
+// fails goes to the dead-letter queue with the reason cancelled. A task that succeeds anyway is
+// acked. Cancel does not wait for the tasks.
+func (s *System) Cancel(_ context.Context, id string) (int, error) {
+	n := cancelRunning(s.pools.all(), func(x *run) bool { return !x.waits.Load() && x.generation.pool.id(x) == id })
+	if n == 0 {
+		return 0, fmt.Errorf("actors: cancel %q: no such task runs: %w", id, supervisor.ErrNotFound)
+	}
+	return n, nil
+}
+
+// cancelRunning cancels the tasks for which meant returns true, among those that are running or
+// waiting for their process. It returns their number.
+func cancelRunning(pools []*pool, meant func(*run) bool) int {
+	n := 0
+	for _, p := range pools {
+		p.running(func(x *run, _ *task.Message) {
+			if meant(x) && x.state.Load() == stateRunning {
+				p.log.Warn("cancelling a task as asked", p.logAttrs(x, "worker", p.workerID(x.worker))...)
+				x.context.cancel(ErrCancelled)
+				n++
+			}
+		})
+	}
+	return n
+}
+
+// Judged records the result of a readiness check for a pool, so that the tree shows it. unready is
+// the reason why the pool is not ready, or "" if it is. Judged does not block, and ignores an unknown
+// pool.
+func (s *System) Judged(pool, unready string) {
+	if p, err := s.pools.find(pool); err == nil {
+		p.unready.Store(&unready)
+	}
+}
+
+// Probed records the result of polling the broker about a pool's queue. starved means that the pool
+// receives nothing although it should. A change of starved emits an event, and a starved consumer is
+// replaced, with a backoff of up to 30 s. Probed does not block, and ignores an unknown pool.
+func (s *System) Probed(pool string, at time.Time, answer string, starved bool) {
+	p, err := s.pools.find(pool)
+	if err != nil {
+		return
+	}
+	old := p.probed.Swap(&probe{at, answer, starved})
+	if starved {
+		p.send(p.broker, &starving{p, answer})
+	}
+	switch was := old != nil && old.starved; {
+	case starved && !was:
+		p.log.Error("starved: "+answer, "queue", p.Queue.Name) //nolint:sloglint // the finding is the message
+		p.emit(supervisor.Event{Type: EventStarved, Error: answer})
+	case was && !starved:
+		p.log.Info("flowing again", "queue", p.Queue.Name)
+		p.emit(supervisor.Event{Type: EventFlowing})
+	}
+}
+
+// inspectRouter fills in the router's node of the supervision tree. It reads only atomic fields.
+func (p *pool) inspectRouter(n *supervisor.Node) {
+	g := p.generation.Load()
+	if g == nil {
+		return
+	}
+	w := g.watermark
+	depth, peak, high, low := w.Depth(), w.Peak(), w.High(), w.Low()
+	paused, pauses := w.Paused(), w.Pauses()
+	queued, settled := p.backlog.Load(), p.settled.Load()
+	n.InFlight, n.Peak, n.High, n.Low = &depth, &peak, &high, &low
+	n.Paused, n.Pauses = &paused, &pauses
+	n.Queued, n.Settled = &queued, &settled
+	if dead := p.counters.dead.Load(); dead > 0 {
+		n.Dead = &dead
+	}
+	var running, abandoned int64
+	for _, w := range p.workers.all() {
+		running += w.runs()
+		abandoned += w.abandoned.Load()
+		if w.abandoned.Load() > int64(p.Slots) {
+			n.LastError = errStuck
+		}
+	}
+	n.Running = &running
+	if abandoned > 0 {
+		n.Abandoned = &abandoned
+	}
+	n.Throttle = p.throttle.inspect()
+	p.throttle.inspectWarnings(n)
+	p.inspectQuarantine(n)
+	p.inspectIntake(n, paused, w.PausedAt())
+}
+
+func (p *pool) inspectWorker(i int) func(*supervisor.Node) {
+	return func(n *supervisor.Node) {
+		s := p.workers.all()[i]
+		running, abandoned := s.runs(), s.abandoned.Load()
+		fill, size := s.mailboxFill.Load(), int64(s.mailboxSize(p.Slots))
+		queued := max(0, fill-running)
+		n.Queued, n.Running, n.MailboxFill, n.MailboxSize = &queued, &running, &fill, &size
+		if abandoned > 0 {
+			n.Abandoned = &abandoned
+		}
+		switch {
+		case s.slot != nil:
+			s.slot.Inspect(n)
+		case s.oneshot != nil:
+			s.oneshot.Inspect(n)
+		}
+		s.inspectQuarantine(n)
+	}
+}
+
+// inspectWorkers fills in the node of the workers' supervisor.
+func (p *pool) inspectWorkers(n *supervisor.Node) {
+	if n.State == "up" {
+		n.Detail = fmt.Sprintf("%d/%d", p.up.Load(), p.size.Load())
+		if s := p.sizing.Load(); s != nil {
+			n.Detail += fmt.Sprintf(" (%d..%d)", s.Min, s.Max)
+		}
+	}
+}
+
+// inspectQuarantine adds to a worker's node whether the worker is reserved for suspects.
+func (w *workerRow) inspectQuarantine(n *supervisor.Node) {
+	if !w.kept.Load() {
+		return
+	}
+	n.Quarantine = &supervisor.Quarantine{Kept: true}
+	if alone := w.alone.Load(); alone != nil {
+		n.Quarantine.Lost, n.Quarantine.Since = alone.deaths, &alone.since
+	}
+}
+
+// inspectQuarantine adds the numbers of waiting and running suspects to the router's node.
+func (p *pool) inspectQuarantine(n *supervisor.Node) {
+	q := supervisor.Quarantine{Waiting: p.suspects.Load()}
+	for _, w := range p.workers.all() {
+		if w.alone.Load() != nil {
+			q.Running++
+		}
+	}
+	if q != (supervisor.Quarantine{}) {
+		n.Quarantine = &q
+	}
+}

@@ -1,0 +1,111 @@
+package actors
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"reflect"
+	"strings"
+	"time"
+
+	"github.com/magne-actors/magne-actors/supervisor/process"
+)
+
+// ErrKept is wrapped by the error of a ReplacePool that changed nothing: the new processes did not
+// become ready, and the pool keeps running with the old ones.
+var ErrKept = errors.New("the pool keeps its processes")
+
+// rollout is a rolling replacement of a pool's processes with new options, one slot at a time. A slot
+// whose new process does not become ready is retried at the end. After how.MaxUnready failures, the
+// slots that were already replaced are rolled back.
+type rollout struct {
+	pool   *pool
+	to     process.Options
+	how    Roll
+	rolled []*process.Slot
+}
+
+func (r *rollout) run(ctx context.Context) error {
+	p := r.pool
+	var todo []*process.Slot
+	for _, w := range p.workers.all() {
+		if w.slot != nil && !w.slot.Has(r.to) {
+			todo = append(todo, w.slot)
+		}
+	}
+	var errs []string
+	for len(todo) > 0 {
+		slot := todo[0]
+		todo = todo[1:]
+		err := slot.Replace(ctx, r.to)
+		if err == nil {
+			r.rolled = append(r.rolled, slot)
+			continue
+		}
+		todo, errs = append(todo, slot), append(errs, err.Error())
+		if len(errs) < cmp.Or(r.how.MaxUnready, 2) && ctx.Err() == nil {
+			continue
+		}
+		why := strings.Join(errs, "; ")
+		if err := r.back(ctx); err != nil {
+			return fmt.Errorf("actors: pool %q has new and old processes: %s; going back: %w", p.Name, why, err)
+		}
+		return fmt.Errorf("actors: pool %q: %w: %s", p.Name, ErrKept, why)
+	}
+	return nil
+}
+
+// back rolls the replaced slots back. It continues after ctx has ended, because a half-replaced pool
+// is of no use.
+func (r *rollout) back(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), rollBackLimit)
+	defer cancel()
+	r.pool.log.Warn("the new processes do not become ready, going back to the old ones", "replaced", len(r.rolled))
+	var errs []error
+	for _, slot := range r.rolled {
+		errs = append(errs, slot.Replace(ctx, *r.pool.processOptions.Load()))
+	}
+	return errors.Join(errs...)
+}
+
+const rollBackLimit = time.Minute
+
+// canUpdateInPlace reports whether the pool can change to o without being stopped. Defaults must have
+// been applied to o.
+func (p *Pool) canUpdateInPlace(o Pool) bool {
+	if p.Mode != Process || o.Mode != Process || p.Slots != o.Slots || (p.Size == nil) != (o.Size == nil) {
+		return false
+	}
+	rest := func(o Pool) Pool {
+		o.Process, o.Roll, o.Size, o.Workers, o.High, o.Low, o.Rise = nil, Roll{}, nil, 0, 0, 0, 0
+		return o
+	}
+	return reflect.DeepEqual(rest(*p), rest(o))
+}
+
+// updateInPlace changes a running pool. It replaces the processes first, and changes nothing if that
+// fails.
+func (s *System) updateInPlace(ctx context.Context, p *pool, o Pool) error {
+	options := s.processes(p.Name, *o.Process)
+	if err := (&rollout{pool: p, to: options, how: o.Roll}).run(ctx); err != nil {
+		return err
+	}
+	renewed := !reflect.DeepEqual(p.processOptions.Swap(&options).Spec, options.Spec)
+	if err := (&rollout{pool: p, to: options, how: o.Roll}).run(ctx); err != nil { // for slots that were added meanwhile
+		return err
+	}
+	if p.Companion != nil && renewed {
+		if err := s.system.Restart(ctx, companionID(p.Name)); err != nil {
+			return fmt.Errorf("actors: pool %q has new workers, but not its companion: %w", p.Name, err)
+		}
+	}
+	if l := p.limits.Load(); l.base != o.High || l.rise != o.Rise || l.rise == 0 && l.low != o.Low {
+		(&limits{o.High, o.Low, o.High, o.Rise}).set(p)
+	}
+	p.sizing.Store(o.Size)
+	if o.Size != nil || int(p.size.Load()) == o.Workers {
+		return nil
+	}
+	return p.scale(ctx, o.Workers)
+}

@@ -1,0 +1,387 @@
+package actors
+
+import (
+	"sync/atomic"
+	"time"
+
+	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/internal/duecount"
+	"github.com/magne-actors/magne-actors/internal/job"
+	"github.com/magne-actors/magne-actors/internal/ladder"
+	"github.com/magne-actors/magne-actors/supervisor"
+)
+
+// PoolStats are the statistics of one pool. Counters start at zero when the pool starts.
+type PoolStats struct {
+	Pool      string
+	Queue     string
+	DeadQueue string // the name of its dead-letter queue; "" if it has none
+
+	Consuming bool // the pool has a consumer
+	Paused    bool // the high watermark has paused the pool
+	Suspended bool // an operator has paused the pool
+	Parked    bool // the pool has exceeded its restart limit
+
+	Liveness Liveness // detailed state of the consumer
+
+	High, Low                                     int64
+	Rise                                          int64 // upper limit of High under adaptive prefetch; 0 if High is fixed
+	InFlight, Queued, Running, Workers, Abandoned int64 // current values
+	Size                                          int64 // desired number of workers; Workers is how many are up
+
+	Pauses       int64 // times that the high watermark was reached
+	Delivered    int64
+	Acked        int64 // tasks that succeeded
+	Expired      int64 // jobs acked without running, because they had expired
+	Requeued     int64 // deliveries returned to the queue
+	Retried      int64 // deliveries acked after the broker confirmed their retry
+	DeadLettered int64 // deliveries acked after the broker confirmed their dead letter
+	Lost         int64 // deliveries whose consumer died before they were settled; the broker redelivers them
+
+	Adopted         int64 // redeliveries that arrived while their task was running, and were settled with its result
+	ResultAfterLoss int64 // tasks that ended after their delivery was lost and before it was redelivered
+	Recalled        int64 // redeliveries of finished tasks, settled with the stored result
+	Duplicates      int64 // messages published twice and acked together; not included in the counters above
+	Orphans         int64 // tasks that are running now although their delivery is lost
+
+	Copies      int64     // deliveries in InFlight whose retry or dead letter the broker has not confirmed yet
+	CopiesSince time.Time // when Copies last made progress; zero if Copies is 0
+
+	Answered   int64 // replies that have reached a queue
+	Unanswered int64 // replies that were dropped, usually because the caller no longer waits
+
+	Sent        int64 // child jobs and chain steps that the broker has confirmed
+	Undelivered int64 // child jobs and chain steps that could not reach their queue and became dead letters
+
+	Suspects    int64 // jobs in Queued that are suspected of causing a crash; see Pool.Quarantine
+	Quarantined int64 // times that a suspect ran alone
+	Cleared     int64 // suspects that succeeded when they ran alone
+	Convicted   int64 // suspects that caused another crash when they ran alone, and became dead letters
+
+	Throttle *supervisor.Throttle // nil if the pool has no throttle
+	PutOff   int64                // jobs that were republished to run later, without having started
+
+	// AloneIn names the pool in which a message that is suspected of crashing the instance runs
+	// alone, or is about to. No pool starts another task meanwhile. It is empty if there is no such
+	// message.
+	AloneIn string
+
+	Deferred      int64     // jobs that fair queuing has deferred and that are not yet due
+	DeferredUntil time.Time // when the last of them is due
+
+	Reorders bool // the pool has fair queuing or priorities, so a new job may overtake the backlog
+
+	Retrying     int64     // retries that this pool has scheduled and that are not yet due
+	RetryingHere int64     // retries in Retrying that wait in this process, or that a worker has published itself
+	NextRetry    time.Time // when the first of Retrying is due
+
+	Outcomes  Outcomes
+	Durations Histogram // how long tasks ran
+	Waits     Histogram // how long jobs waited to start; counts only messages that have a timestamp
+}
+
+// Histogram counts durations in buckets.
+type Histogram struct {
+	Bounds []float64 // seconds: upper bounds of all buckets but the last
+	Counts []int64   // one more than Bounds
+	Sum    float64   // seconds
+}
+
+// bounds returns the upper bounds of the buckets for task durations.
+func bounds() []time.Duration {
+	return []time.Duration{
+		time.Millisecond, 2500 * time.Microsecond, 5 * time.Millisecond, 10 * time.Millisecond, 25 * time.Millisecond,
+		50 * time.Millisecond, 100 * time.Millisecond, 250 * time.Millisecond, 500 * time.Millisecond, time.Second,
+		2500 * time.Millisecond, 5 * time.Second, 10 * time.Second, 30 * time.Second, time.Minute, 5 * time.Minute,
+	}
+}
+
+// waitBounds are the upper bounds of the buckets for the time spent in the queue.
+func waitBounds() []time.Duration {
+	return []time.Duration{
+		100 * time.Millisecond, time.Second, 2500 * time.Millisecond, 5 * time.Second, 10 * time.Second, 30 * time.Second,
+		time.Minute, 2 * time.Minute, 5 * time.Minute, 10 * time.Minute, 30 * time.Minute, time.Hour, 3 * time.Hour, 24 * time.Hour,
+	}
+}
+
+// durations is a histogram that any goroutine may add to.
+type durations struct {
+	bounds []time.Duration
+	counts []atomic.Int64
+	sum    atomic.Int64 // microseconds: a million waits of three hours would overflow nanoseconds
+}
+
+func (h *durations) setBounds(b []time.Duration) {
+	h.bounds, h.counts = b, make([]atomic.Int64, len(b)+1)
+}
+
+// add records d. A linear scan is enough: a task either falls in the first buckets or takes so long
+// that the scan does not matter.
+func (h *durations) add(d time.Duration) {
+	i := 0
+	for i < len(h.bounds) && d > h.bounds[i] {
+		i++
+	}
+	h.counts[i].Add(1)
+	h.sum.Add(int64((d + time.Microsecond/2) / time.Microsecond))
+}
+
+func (h *durations) read() Histogram {
+	r := Histogram{Sum: float64(h.sum.Load()) / 1e6}
+	for _, b := range h.bounds {
+		r.Bounds = append(r.Bounds, b.Seconds())
+	}
+	for i := range h.counts {
+		r.Counts = append(r.Counts, h.counts[i].Load())
+	}
+	return r
+}
+
+// counters counts a pool's deliveries by outcome. Only the router writes them. See PoolStats for
+// their meanings.
+type counters struct {
+	delivered, acked, requeued, retried, dead, lost   atomic.Int64
+	adopted, resultAfterLoss, recalled, duplicates    atomic.Int64
+	quarantined, cleared, convicted, expired          atomic.Int64
+	answered, unanswered, deferred, sent, undelivered atomic.Int64
+}
+
+// count counts a settlement of x.
+func (c *counters) count(x *run, v broker.Verdict) {
+	switch {
+	case v.Returns(), x.verdict.reason == reasonReturned:
+		c.requeued.Add(1)
+	case x.verdict.reason == reasonTurn:
+		c.deferred.Add(1)
+	case x.verdict.action == retryIt:
+		c.retried.Add(1)
+	case x.verdict.action == deadLetterIt:
+		c.dead.Add(1)
+	case x.verdict.reason == reasonExpired:
+		c.expired.Add(1)
+	default:
+		c.acked.Add(1)
+	}
+}
+
+// Stats returns the statistics of all pools. It does not block.
+func (s *System) Stats() []PoolStats {
+	var list []PoolStats
+	for _, p := range s.pools.all() {
+		list = append(list, p.stats())
+	}
+	return list
+}
+
+// Reconnects returns how often the connection to the broker was lost.
+func (s *System) Reconnects() int64 { return s.status.reconnects.Load() }
+
+func (p *pool) stats() PoolStats {
+	c := &p.counters
+	s := PoolStats{
+		Pool: p.Name, Queue: p.Queue.Name, Consuming: p.live.Load().state == LiveConsuming,
+		Suspended: p.suspended.Load() || p.overrides.pauseOf(p) != nil, Parked: p.parked.Load(), Queued: p.backlog.Load(),
+		Delivered: c.delivered.Load(), Acked: c.acked.Load(), Expired: c.expired.Load(), Requeued: c.requeued.Load(),
+		Retried: c.retried.Load(), DeadLettered: c.dead.Load(), Lost: c.lost.Load(),
+		Adopted: c.adopted.Load(), ResultAfterLoss: c.resultAfterLoss.Load(), Recalled: c.recalled.Load(), Duplicates: c.duplicates.Load(),
+		Suspects: p.suspects.Load(), Quarantined: c.quarantined.Load(), Cleared: c.cleared.Load(), Convicted: c.convicted.Load(),
+		Answered: c.answered.Load(), Unanswered: c.unanswered.Load(), Sent: c.sent.Load(), Undelivered: c.undelivered.Load(),
+		Throttle: p.throttle.inspect(), PutOff: c.deferred.Load(),
+		Orphans: p.orphans.Load(), Durations: p.durations.read(),
+	}
+	if dead := p.Queue.Dead; dead != nil {
+		s.DeadQueue = dead.Name
+	}
+	limits := p.limits.Load()
+	s.Size = p.size.Load()
+	s.High, s.Low, s.Rise = int64(limits.high), int64(limits.low), int64(limits.rise)
+	if w := p.generation.Load(); w != nil {
+		s.InFlight, s.Paused, s.Pauses = w.watermark.Depth(), w.watermark.Paused(), p.pauses.Load()+w.watermark.Pauses()
+	}
+	for _, w := range p.workers.all() {
+		s.Running += w.runs()
+		s.Abandoned += w.abandoned.Load()
+	}
+	s.Workers, s.Liveness = p.up.Load(), p.liveness()
+	if owner := p.crashes.alone.Load(); owner != nil {
+		s.AloneIn = owner.Name
+	}
+	s.Reorders = p.Fair != "" || p.Queue.MaxPriority() > 0
+	p.outcomes.fill(&s, time.Now())
+	s.Copies, s.CopiesSince = p.unconfirmed.read()
+	return s
+}
+
+// EventCrashed is the event of a worker process that ended unexpectedly and was replaced without
+// a restart by its supervisor. Its ID is that of the worker.
+const EventCrashed supervisor.EventType = "crashed"
+
+// Outcomes describe how the attempts of a pool have ended since it started.
+type Outcomes struct {
+	Succeeded    int64
+	SuccessTime  time.Duration // total duration of the successful attempts
+	LongestTime  time.Duration // duration of the longest successful attempt
+	Failed       int64         // attempts that ended with an error, a timeout or a crash
+	FailedInARow int64         // failed attempts since the last success
+	FailingSince time.Time     // when the first of FailedInARow ended
+	LastError    string        // error of the last failed attempt
+	Cancelled    int64         // attempts that an operator cancelled
+
+	Crashes   int64  // worker crashes
+	LastCrash string // description of the last crash
+}
+
+// outcomes collects Outcomes. Workers write cancelled and the crashes, the router writes the
+// rest, and any goroutine may read.
+type outcomes struct {
+	succeeded, successTime, longestTime atomic.Int64
+	failed, failedInARow, failingSince  atomic.Int64
+	cancelled, crashes                  atomic.Int64
+	lastError, lastCrash                atomic.Pointer[string]
+
+	waits             durations        // how long jobs waited in the queue
+	retries, deferred duecount.Counter // messages that wait in the delay queues
+	heldRetries       duecount.Counter // retries that wait in this process, or that a worker has published
+}
+
+// ownRetry is a failed attempt whose retry the worker has published itself.
+type ownRetry struct {
+	err   error
+	after time.Duration
+}
+
+// Retried implements process.RetryObserver.
+func (t *taskContext) Retried(err error, after time.Duration) { t.retried.Store(&ownRetry{err, after}) }
+
+// failure reports whether the attempt itself went wrong. A task that asked to run again later, or
+// that was interrupted through no fault of its own, has not failed.
+func (v *verdict) failure() bool {
+	if v.action == deadLetterIt {
+		return v.reason != reasonCancelled
+	}
+	return v.action == retryIt && v.err != nil && (!v.uncounted || v.deaths > 0)
+}
+
+// noteOutcome records the end of an attempt whose task has returned.
+func (p *pool) noteOutcome(x *run) {
+	o, v := &p.outcomes, &x.verdict
+	if x.began.IsZero() { // it could not be decoded, has expired, or is not due
+		if v.failure() {
+			o.noteFailure(v.err)
+		}
+		return
+	}
+	if since := waitingSince(x.message); !since.IsZero() {
+		wait := x.began.Sub(later(since, x.task.Load().NotBefore))
+		if len(x.deliveries) > 0 {
+			d := x.deliveries[0]
+			wait = max(wait, x.began.Sub(d.from.opened)-d.arrived)
+		}
+		o.waits.add(max(wait, 0))
+	}
+	switch own := x.context.retried.Load(); {
+	case own != nil:
+		o.noteFailure(own.err)
+		o.heldRetries.Add(x.ended, own.after) // it may not have reached the delay queues yet
+	case v.action == ackIt:
+		o.noteSuccess(x.ended.Sub(x.began))
+	case v.failure():
+		o.noteFailure(v.err)
+		if p.Mode == Oneshot && v.deaths > 0 { // in this mode no slot reports crashes
+			o.noteCrash(clip(v.err))
+		}
+	}
+}
+
+func (o *outcomes) noteSuccess(took time.Duration) {
+	o.succeeded.Add(1)
+	o.successTime.Add(int64(took))
+	if int64(took) > o.longestTime.Load() {
+		o.longestTime.Store(int64(took))
+	}
+	if o.failedInARow.Load() > 0 {
+		o.failedInARow.Store(0)
+	}
+}
+
+func (o *outcomes) noteFailure(err error) {
+	if o.failedInARow.Load() == 0 {
+		o.failingSince.Store(time.Now().UnixNano())
+	}
+	o.lastError.Store(new(clip(err)))
+	o.failed.Add(1)
+	o.failedInARow.Add(1)
+}
+
+func (o *outcomes) noteCrash(how string) {
+	o.lastCrash.Store(&how)
+	o.crashes.Add(1)
+}
+
+// noteDelay counts a message that is to wait before its next attempt or its turn. A job that was
+// sent for later is not counted, because nothing is overdue about it.
+func (o *outcomes) noteDelay(v *verdict, onBroker bool, now time.Time) {
+	switch {
+	case v.after <= 0:
+	case v.reason == reasonTurn:
+		o.deferred.Add(now, v.after)
+	case v.err == nil:
+	case onBroker:
+		o.retries.Add(now, v.after)
+	default:
+		o.heldRetries.Add(now, v.after)
+	}
+}
+
+// fill copies the statistics to s.
+func (o *outcomes) fill(s *PoolStats, now time.Time) {
+	s.Outcomes = Outcomes{
+		Succeeded: o.succeeded.Load(), SuccessTime: time.Duration(o.successTime.Load()), LongestTime: time.Duration(o.longestTime.Load()),
+		Failed: o.failed.Load(), FailedInARow: o.failedInARow.Load(), Cancelled: o.cancelled.Load(), Crashes: o.crashes.Load(),
+	}
+	if s.Outcomes.FailedInARow > 0 {
+		s.Outcomes.FailingSince = time.Unix(0, o.failingSince.Load())
+	}
+	if text := o.lastError.Load(); text != nil {
+		s.Outcomes.LastError = *text
+	}
+	if text := o.lastCrash.Load(); text != nil {
+		s.Outcomes.LastCrash = *text
+	}
+	deferred, retries, held := o.deferred.Read(now), o.retries.Read(now), o.heldRetries.Read(now)
+	s.Deferred, s.DeferredUntil = deferred.Count, deferred.Last
+	s.Retrying, s.RetryingHere, s.NextRetry = retries.Count+held.Count, held.Count, retries.First
+	if held.Count > 0 && (retries.Count == 0 || held.First.Before(retries.First)) {
+		s.NextRetry = held.First
+	}
+	s.Waits = o.waits.read()
+}
+
+// waitingSince returns when a message became ready to run, or zero if the message does not say.
+func waitingSince(d *broker.Delivery) (since time.Time) {
+	if !d.Timestamp.IsZero() {
+		since = d.Timestamp.Add(time.Second) // AMQP cuts off the fraction, and an idle pool must show no wait
+	}
+	if len(d.Headers) == 0 {
+		return since
+	}
+	if ms, ok := d.Headers["timestamp_in_ms"].(int64); ok { // RabbitMQ can add it to every message
+		since = time.UnixMilli(ms)
+	}
+	due := headerTime(d, ladder.HeaderETA)
+	if ladder.Deferred(d.Headers) && d.Headers[job.HeaderError] == nil {
+		due = headerTime(d, job.HeaderFirstSeen) // the time for which fair queuing has deferred it is waiting time
+	}
+	if due.IsZero() && d.Headers[job.HeaderError] != nil {
+		return time.Time{} // a retry that did not wait in the delay queues has the timestamp of its first attempt
+	}
+	return later(later(since, due), headerTime(d, job.HeaderReplayedAt))
+}
+
+// headerTime returns the time in a header, or zero.
+func headerTime(d *broker.Delivery, name string) (t time.Time) {
+	if text, ok := d.Headers[name].(string); ok {
+		t, _ = time.Parse(time.RFC3339, text) // zero if it is malformed
+	}
+	return t
+}

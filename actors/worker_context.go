@@ -1,0 +1,221 @@
+package actors
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/internal/job"
+	"github.com/magne-actors/magne-actors/task"
+	"github.com/magne-actors/magne-actors/task/codec"
+)
+
+// ErrCancelled is the cause of a task's context that an operator cancelled.
+var ErrCancelled = errors.New("the task was cancelled by an operator")
+
+// taskContext is the context of one task. It creates a cancellable context only on first use, because
+// most tasks never call Done and are never cancelled. Creating one for every task costs 5.5 µs of CPU
+// per task instead of 4.9 µs.
+type taskContext struct {
+	run   *run
+	base  context.Context
+	inner atomic.Pointer[cancellable]
+
+	settled atomic.Bool // the task has called task.Settle
+	retried atomic.Pointer[ownRetry]
+	result  atomic.Pointer[result]
+	sent    atomic.Pointer[sentList]
+}
+
+type cancellable struct {
+	context.Context
+	cancel context.CancelCauseFunc
+}
+
+// get returns the cancellable context, and creates it on first use.
+func (t *taskContext) get() *cancellable {
+	if c := t.inner.Load(); c != nil {
+		return c
+	}
+	ctx, cancel := context.WithCancelCause(t.base)
+	c := &cancellable{ctx, cancel}
+	if !t.inner.CompareAndSwap(nil, c) {
+		cancel(nil)
+	}
+	return t.inner.Load()
+}
+
+func (t *taskContext) current() context.Context {
+	if c := t.inner.Load(); c != nil {
+		return c
+	}
+	return t.base
+}
+
+// cancel may be called from any goroutine at any time.
+func (t *taskContext) cancel(cause error) { t.get().cancel(cause) }
+
+// release frees the cancellable context, if there is one, when the task has ended.
+func (t *taskContext) release() {
+	if c := t.inner.Load(); c != nil {
+		c.cancel(nil)
+	}
+}
+
+// Deadline implements context.Context.
+func (t *taskContext) Deadline() (time.Time, bool) { return t.base.Deadline() }
+
+// Done implements context.Context. It creates the cancellable context.
+func (t *taskContext) Done() <-chan struct{} { return t.get().Done() }
+
+// Err implements context.Context.
+func (t *taskContext) Err() error { return t.current().Err() }
+
+// Value returns t itself for the keys of task.Settle, task.Send and task.Return, and the message for
+// task.Current. Other keys go to the inner context, which context.Cause and derived contexts rely on.
+func (t *taskContext) Value(key any) any {
+	switch {
+	case key == (task.SettleKey{}), key == (task.SendKey{}),
+		key == (task.ResultKey{}) && (t.run.isCall() || passesResult(t.run.task.Load())):
+		return t
+	case key == (task.CurrentKey{}):
+		return t.run.task.Load()
+	}
+	return t.current().Value(key)
+}
+
+// Settle implements task.Settle.
+func (t *taskContext) Settle() {
+	t.settled.Store(true)
+	t.run.generation.pool.toRouter((*settleEarly)(t.run))
+}
+
+// The code below collects and encodes the child jobs of a task, on the task's goroutines.
+// router_republish.go publishes them.
+
+// Limits on what one task may send, because its jobs stay in memory until the broker has confirmed
+// them.
+const (
+	maxSent      = 1000
+	maxSentBytes = 16 << 20
+)
+
+// maxDepth is where job.HeaderDepth wraps around to 1, for a task that keeps sending itself.
+const maxDepth = 1 << 29
+
+// sentList is an immutable list of the jobs that a task has sent, newest first.
+type sentList struct {
+	job      childJob
+	before   *sentList
+	n, bytes int
+}
+
+// sentAll replaces the list when the task has ended, so that a later Send fails.
+var sentAll = new(sentList)
+
+// Send implements task.Send.
+func (t *taskContext) Send(j task.Job) (string, error) {
+	parent, given := t.run.task.Load(), j.ID
+	for {
+		last := t.sent.Load()
+		if last == sentAll || t.run.state.Load() != stateRunning {
+			return "", task.ErrNotRunning
+		}
+		had := cmp.Or(last, &sentList{})
+		j.ID = cmp.Or(given, task.SentID(parent.ID, had.n+1))
+		sent, err := t.encode(&j, parent)
+		if err != nil {
+			return "", err
+		}
+		next := &sentList{sent, last, had.n + 1, had.bytes + len(sent.Body)}
+		if next.n > maxSent || next.bytes > maxSentBytes {
+			return "", fmt.Errorf("a task may send %d jobs of %d MiB in all: send a job that sends the rest", maxSent, maxSentBytes>>20)
+		}
+		if t.sent.CompareAndSwap(last, next) {
+			return j.ID, nil
+		}
+	}
+}
+
+// succeeded returns the verdict for a task whose handler has returned nil.
+func (t *taskContext) succeeded(m *task.Message) verdict {
+	t.checkResult(t.run.generation.pool.MaxBody)
+	list := t.sent.Swap(sentAll)
+	if list == nil && len(m.Then) == 0 {
+		return verdict{action: ackIt, attempt: m.Attempt}
+	}
+	s := &followUps{result: t.result.Load(), continues: len(m.Then) > 0}
+	for ; list != nil; list = list.before {
+		s.jobs = append(s.jobs, list.job)
+	}
+	slices.Reverse(s.jobs)
+	if s.continues {
+		next, err := t.nextStep(m)
+		if err != nil {
+			return unsent(m.Attempt, fmt.Errorf("the next step, %q: %w", m.Then[0].Name, err))
+		}
+		s.jobs = append(s.jobs, next)
+	}
+	return verdict{action: ackIt, attempt: m.Attempt, followUps: s}
+}
+
+// unsent returns the verdict for a task whose child jobs cannot be sent. The task becomes a dead
+// letter, which is the only record of those jobs.
+func unsent(attempt int, err error) verdict {
+	err = fmt.Errorf("the task has succeeded, but what follows it cannot be sent: %w", err)
+	return verdict{action: deadLetterIt, attempt: attempt, reason: reasonDiscarded, kind: task.KindUnsent, err: err}
+}
+
+// nextStep encodes the next step of the chain. It passes on the reply address, because the caller
+// waits for the end of the chain.
+func (t *taskContext) nextStep(m *task.Message) (childJob, error) {
+	r, d := cmp.Or(t.result.Load(), &result{}), t.run.message
+	if r.missing != "" && passesResult(m) {
+		return childJob{}, errors.New("it takes the result, and there is none: " + r.missing)
+	}
+	j, err := job.Next(m, r.raw)
+	if err != nil {
+		return childJob{}, err
+	}
+	next, err := t.encode(&j, m)
+	if d.ReplyTo != "" {
+		next.ReplyTo, next.CorrelationID = d.ReplyTo, cmp.Or(d.CorrelationID, m.ID)
+	}
+	return next, err
+}
+
+// passesResult reports whether m is a step of a chain whose result the next step takes.
+func passesResult(m *task.Message) bool { return len(m.Then) > 0 && m.Then[0].Into != "" }
+
+// encode encodes a job with the codec of the pool that consumes its queue, or as JSON if this
+// instance has no such pool.
+func (t *taskContext) encode(j *task.Job, parent *task.Message) (childJob, error) {
+	p := t.run.generation.pool
+	queue, now := cmp.Or(j.Queue, p.Queue.Name), time.Now()
+	format := task.Codec(codec.JSON{})
+	if reader := p.pools.reader(queue); reader != nil {
+		// The priorities of a queue that is declared passively are unknown.
+		if err := reader.Queue.CheckPriority(int(j.Priority)); err != nil && reader.Queue.Declare != broker.DeclarePassive {
+			return childJob{}, err
+		}
+		format = reader.Codec
+	}
+	out, err := job.Publication(format, queue, job.Message(j), now)
+	if err == nil && j.Delay > 0 {
+		err = job.Postpone(out, queue, now.Add(j.Delay), now)
+	}
+	if err != nil {
+		return childJob{}, err
+	}
+	job.Inherit(out, parent)
+	if out.Headers == nil {
+		out.Headers = map[string]any{}
+	}
+	out.Headers[job.HeaderDepth] = int64(count(t.run.message.Headers[job.HeaderDepth], 0)%maxDepth + 1)
+	return childJob{Publication: *out, queue: queue}, nil
+}

@@ -1,0 +1,205 @@
+package actors
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"github.com/asynkron/protoactor-go/actor"
+
+	"github.com/magne-actors/magne-actors/supervisor"
+	"github.com/magne-actors/magne-actors/supervisor/process"
+	"github.com/magne-actors/magne-actors/task"
+)
+
+// slotWorker is the worker actor in mode Process. It combines the slot actor, which keeps a worker
+// process running, with a worker that accepts runs from the router.
+type slotWorker struct {
+	*worker
+	process actor.Actor
+	idle    chan *run // passes runs to goroutines that have finished a task; the actor closes it
+}
+
+// Starts implements supervisor.Starter: the worker is up when its process is ready.
+func (w *slotWorker) Starts() {}
+
+// Drains implements supervisor.Drainer: the worker ends when its process has exited.
+func (w *slotWorker) Drains() {}
+
+// Receive never blocks.
+func (w *slotWorker) Receive(ctx actor.Context) {
+	switch m := ctx.Message().(type) {
+	case *assign:
+		select {
+		case w.idle <- (*run)(m):
+		default:
+			// Goroutines: one for each task that the process has held concurrently. They end with the
+			// actor.
+			go w.runLoop((*run)(m))
+		}
+		return
+	case *abandon:
+		return // an abandoned task ends with its process
+	case *actor.Stopping:
+		close(w.idle)
+	case *actor.Started:
+		self := ctx.Self() // w.self is not set: a crash of the process is reported by the slot
+		w.row.slot.WatchCapacity(func(c process.Capacity) {
+			w.pool.toRouter(&capacityChanged{w.index, self, c.Running > 0})
+		})
+	}
+	w.process.Receive(ctx)
+}
+
+// runLoop runs x and then waits for further runs. Reusing the goroutine avoids growing a new stack
+// for each task.
+func (w *slotWorker) runLoop(x *run) {
+	growStack(0)
+	for ; x != nil; x = <-w.idle {
+		w.run(x)
+	}
+}
+
+// offer passes a task to the worker's process slot, where it may have to wait.
+func (w *worker) offer(ctx context.Context, m *task.Message) error {
+	x := ctx.(*taskContext).run
+	return w.row.slot.Offer(ctx, m, func(now time.Time) {
+		x.began = now
+		x.waits.Store(false)
+	})
+}
+
+// freshWorker creates the state of worker i that outlives restarts of its actor.
+func (p *pool) freshWorker(i int) *workerRow {
+	s := new(workerRow)
+	switch p.Mode {
+	case Process:
+		s.slot = process.NewSlot(p.workerID(i), *p.processOptions.Load())
+		s.slot.WatchCrashes(func(c process.Crash) { p.onCrash(p.workerID(i), c) })
+	case Oneshot:
+		s.oneshot = process.NewOneshot(*p.processOptions.Load())
+	case Coroutine, Thread: // these modes keep no state outside the actor
+	}
+	return s
+}
+
+// onCrash counts the crash of a worker process. It emits an event only if the slot replaced the
+// process itself; otherwise the supervisor does.
+func (p *pool) onCrash(worker string, c process.Crash) {
+	p.outcomes.noteCrash(c.Exit)
+	if c.Replaced && p.notify != nil {
+		p.notify(supervisor.Event{Time: time.Now(), Type: EventCrashed, ID: worker, Kind: "slot", Error: c.Exit})
+	}
+}
+
+// newWorker creates the actor of worker i.
+func newWorker(p *pool, i int) actor.Actor {
+	w := &worker{pool: p, index: i, row: p.grow(i)}
+	switch p.Mode {
+	case Process:
+		w.handle = w.offer
+		return &slotWorker{w, w.row.slot.Actor(), make(chan *run)}
+	case Oneshot:
+		w.handle = w.row.oneshot.Run
+	default:
+		w.handle = p.Mux.Run
+	}
+	return w
+}
+
+// tellStopping notifies the pool's processes that a graceful shutdown has begun.
+func tellStopping(p *pool) {
+	for _, w := range p.workers.all() {
+		if w.slot != nil {
+			w.slot.Stopping()
+		}
+	}
+	if s := p.companion.Load(); s != nil {
+		s.Stopping()
+	}
+}
+
+// Companion is a sidecar process that runs the same program as a pool's workers. It gets no jobs from
+// the queue and is not recycled. It is for work that an application does once, however many workers
+// it has, and for requests that must be served while all workers are busy. Its MAGNE_SLOT begins with
+// "companion:". The zero value is ready to use as Pool.Companion of one pool at a time.
+type Companion struct {
+	slot atomic.Pointer[process.Slot] // slot of the current incarnation; nil before the first start
+}
+
+// askCompanionAgain is how often Call retries while the process is not ready.
+const askCompanionAgain = 50 * time.Millisecond
+
+// Call runs a task in the companion and returns its result. It blocks until the task or ctx ends, and
+// waits if the process is still starting. Calls run one at a time.
+func (c *Companion) Call(ctx context.Context, name string, args json.RawMessage) ([]byte, error) {
+	var r returned
+	ctx = context.WithValue(ctx, task.ResultKey{}, &r)
+	for {
+		if s := c.slot.Load(); s != nil {
+			if err := s.Run(ctx, &task.Message{Name: name, Args: args, Attempt: 1}); !errors.Is(err, process.ErrNotStarted) {
+				return r.result, errors.Join(err, r.err)
+			}
+		}
+		select {
+		case <-time.After(askCompanionAgain):
+		case <-ctx.Done():
+			return nil, fmt.Errorf("actors: the companion is not ready: %w", context.Cause(ctx))
+		}
+	}
+}
+
+// returned is the result of a call.
+type returned struct {
+	result []byte
+	err    error
+}
+
+// Return implements [task.Returner].
+func (r *returned) Return(result []byte, err error) { r.result, r.err = result, err }
+
+func companionID(pool string) string { return "companion:" + pool + "/1" }
+
+// child returns the companion's subtree. Its supervisor never gives up, because the pool can run
+// tasks without it. Each incarnation gets a new slot with the pool's current options, so a new
+// process never overlaps with the old one, whose ports it may need.
+func (c *Companion) child(p *pool) supervisor.Child {
+	with := func(f func(*process.Slot)) {
+		if s := p.companion.Load(); s != nil {
+			f(s)
+		}
+	}
+	one := supervisor.Child{
+		ID: companionID(p.Name), Kind: "control", Shutdown: companionDrain + 10*time.Second,
+		Producer: func() actor.Actor {
+			o := p.processOptions.Load()
+			s := process.NewSlot(companionID(p.Name), process.Options{
+				Pool: o.Pool, Host: o.Host, Spec: o.Spec, Secrets: o.Secrets, Log: o.Log, Logger: o.Logger,
+				StartTimeout: o.StartTimeout, DrainTimeout: companionDrain,
+			})
+			p.companion.Store(s)
+			c.slot.Store(s)
+			return unawaited{s.Actor()}
+		},
+		Kill:    func(*actor.PID, int) { with(func(s *process.Slot) { _ = s.Kill() }) }, // Kill fails only if the process has already exited
+		Inspect: func(n *supervisor.Node) { with(func(s *process.Slot) { s.Inspect(n) }) },
+	}
+	patient := &supervisor.Spec{ // the backoff keeps the restarts below the limit
+		Intensity: 20, Period: time.Second,
+		Backoff: supervisor.Backoff{Initial: 100 * time.Millisecond, Factor: 2, Max: 30 * time.Second, ResetAfter: time.Minute},
+	}
+	return supervisor.Child{ID: "companion:" + p.Name, Kind: "sup", Supervisor: patient, Children: []supervisor.Child{one}}
+}
+
+// companionDrain is how long a stopping companion has to finish its current call.
+const companionDrain = 5 * time.Second
+
+// unawaited hides that a slot's actor is a supervisor.Starter. An application that takes a minute to
+// load must not delay the pools that start after it.
+type unawaited struct{ actor.Actor }
+
+// Drains implements supervisor.Drainer: the actor ends when its process has exited.
+func (unawaited) Drains() {}
