@@ -87,7 +87,7 @@ func (b *brokerActor) onIsolate(m *isolate) {
 		return
 	}
 	consumer, pool := in.consumer, in.pool
-	pool.log.Warn("deliveries near the broker's ack timeout: keeping them apart, consuming anew",
+	pool.log.Warn("deliveries are near the broker's ack timeout: starting a new consumer so that a timeout affects only them",
 		"queue", pool.Queue.Name, "oldest", m.oldest, "ack_timeout", b.ackTimeout.limit, "tag", consumer.Tag())
 	pool.emit(supervisor.Event{Type: EventIsolated, Error: "consumer " + consumer.Tag() + ": its oldest delivery is unsettled for " + m.oldest.Round(time.Millisecond).String()})
 	m.from.isolated.Store(true)
@@ -106,7 +106,7 @@ func (b *brokerActor) onIsolatedEnded(m *isolatedEnded) {
 	fault := broker.FaultOf(m.err)
 	switch fault {
 	case broker.FaultAckTimeout, broker.FaultCancelled:
-		m.pool.log.Warn("the broker has given old deliveries to somebody else; their tasks run on, and what is new is not affected",
+		m.pool.log.Warn("the broker has requeued deliveries after its ack timeout; their tasks keep running, and newer deliveries are not affected",
 			"queue", m.pool.Queue.Name, "err", m.err)
 		m.pool.emit(supervisor.Event{Type: supervisor.EventType(fault), Error: m.err.Error()})
 	default: // we closed it, or the lost session is reported elsewhere

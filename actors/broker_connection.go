@@ -154,7 +154,7 @@ func (c *connection) onSessionBlocked(m *sessionBlocked) {
 		return
 	}
 	c.report(supervisor.Event{Type: EventUnblocked})
-	c.log.Info("the broker takes publications again")
+	c.log.Info("the broker no longer blocks publishers")
 }
 
 func (c *connection) onDialFailed(err error) {

@@ -394,7 +394,7 @@ func (b *brokerActor) onRedeclare(m *redeclare) {
 // consumer if its queue is declared again before the broker has cancelled the consumer.
 func (b *brokerActor) onRedeclared(m *redeclared) {
 	if in := b.intakes[m.pool]; in != nil && in.consumer == m.consumer {
-		b.replaceConsumer(in, fmt.Errorf("subscribed anew: queue %q was deleted; a copy that was published to it came back", m.pool.Queue.Name))
+		b.replaceConsumer(in, fmt.Errorf("subscribed anew: queue %q was deleted; a message that was published to it was returned as unroutable", m.pool.Queue.Name))
 	}
 }
 
@@ -419,7 +419,7 @@ func (b *brokerActor) onStarving(m *starving) {
 		return
 	}
 	in.replaced, in.rest = time.Now(), min(max(2*in.rest, replaceRest), maxReplaceRest)
-	b.replaceConsumer(in, fmt.Errorf("given up and subscribed anew: %s", m.answer))
+	b.replaceConsumer(in, fmt.Errorf("cancelled the consumer and subscribed again: %s", m.answer))
 }
 
 // replaceConsumer cancels the intake's consumer and subscribes again.
@@ -427,7 +427,7 @@ func (b *brokerActor) replaceConsumer(in *intake, why error) {
 	if in.pool.isDraining() || isDone(in.consumer.Done()) {
 		return
 	}
-	in.pool.log.Error("the consumer gets nothing", "queue", in.pool.Queue.Name, "tag", in.consumer.Tag(), "err", why)
+	in.pool.log.Error("replacing a consumer that receives no messages", "queue", in.pool.Queue.Name, "tag", in.consumer.Tag(), "err", why)
 	b.retire(in, liveEvent{kind: liveEnded, err: why}, nil)
 	b.reconcile(in)
 }

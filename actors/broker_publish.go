@@ -98,7 +98,7 @@ func (c *connection) drainSpool(ctx context.Context, session broker.Session) {
 		return
 	}
 	if session != nil && !blockedFor(session, time.Now()) {
-		c.log.Info("publishing what waits in the spool", "messages", n)
+		c.log.Info("publishing the messages in the spool", "messages", n)
 		ctx, cancel := context.WithTimeout(ctx, spoolDrain)
 		defer cancel()
 		_, _ = c.spool.Drain(ctx, session) // any remaining messages are logged below

@@ -167,7 +167,7 @@ func (in instance) Obey(ctx context.Context, c fleet.Command) (any, error) {
 			return nil, err
 		}
 		if in.overrides.pauseOf(p) == nil {
-			return nil, errors.New("it has not heard of the pause yet, and will with the next word of the leader")
+			return nil, errors.New("this instance has not received the pause yet; it will with the leader's next message")
 		}
 		return nil, s.intakeChanged(ctx, p)
 	case fleet.OpResetThrottle:
@@ -180,7 +180,7 @@ func (in instance) Obey(ctx context.Context, c fleet.Command) (any, error) {
 
 // heldJoining is the reason why a pool does not start consuming before the fleet has said whether it
 // is paused.
-const heldJoining = "until the fleet is heard"
+const heldJoining = "until the fleet's state is known"
 
 // fleetOverrides holds the fleet-wide pauses and cancelled job ids. The fleet member writes them and
 // all pools read them.
@@ -204,7 +204,7 @@ func (o *fleetOverrides) keep(k fleet.Kept, pools []*pool) {
 		case is && !was:
 			p.log.Info("paused on all instances", "by", pause.By, "reason", pause.Reason, "until", pause.Until)
 		case was && !is:
-			p.log.Info("the pause on all instances is over")
+			p.log.Info("the pause on all instances has ended")
 		case !first:
 			continue
 		}

@@ -322,7 +322,7 @@ func (p *pool) prepare(ctx context.Context, s broker.Session) error {
 			return asDelayQueueError(s, err)
 		}
 		p.ladder.declared.Store(true)
-		p.log.Info("declared the queues for delays", "exchange", ladder.DelayExchange(0))
+		p.log.Info("declared the delay queues", "exchange", ladder.DelayExchange(0))
 	}
 	if err := s.Apply(ctx, ladder.Exit(nextQueue(p))); err != nil {
 		return asDelayQueueError(s, err)
@@ -336,7 +336,7 @@ func asDelayQueueError(s broker.Session, err error) error {
 	if isDone(s.Done()) {
 		return err
 	}
-	return &delayQueueError{fmt.Errorf("declare the queues for delays: %w", err)}
+	return &delayQueueError{fmt.Errorf("declare the delay queues: %w", err)}
 }
 
 // bindExit binds the pool's queue to the exchange through which delayed messages return. The queue
@@ -365,7 +365,7 @@ func (b *brokerActor) bindExit(p *pool) {
 // warnUnbound warns that the binding for delayed messages cannot be verified. AMQP cannot list
 // bindings, and the broker accepts a delayed message whether or not the binding exists.
 func (p *pool) warnUnbound(err error) {
-	p.log.Warn("cannot tell whether retries that wait on the broker come back to the queue: without a binding from the exchange they end in the other one",
+	p.log.Warn("cannot tell whether retries that wait on the broker come back to the queue: without a binding from the exchange they end up in the queue for undelivered messages",
 		"queue", p.Queue.Name, "exchange", ladder.DeliverExchange, "other", ladder.UndeliveredQueue, "err", err, "longer_than", p.Retry.Hold,
 		"do", fmt.Sprintf("`magne-actors topology apply` binds it, and `magne-actors topology plan --management URL` shows whether it is bound; "+
 			"a user who may write %s and read %s binds it here", p.Queue.Name, ladder.DeliverExchange))

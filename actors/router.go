@@ -83,7 +83,7 @@ func (r *router) Receive(ctx actor.Context) {
 	case *supervisor.Drain:
 		r.onStop(ctx)
 	case *stopNow:
-		r.pool.log.Warn("stopping without the broker's answer to copies of messages: their tasks may run twice", "copies", len(r.republisher.pending))
+		r.pool.log.Warn("stopping before the broker has confirmed retries or dead letters: their tasks may run twice", "copies", len(r.republisher.pending))
 		supervisor.Quit(ctx, nil)
 	case *actor.Started:
 		r.onStarted(ctx.Self())
@@ -231,7 +231,7 @@ func (r *router) isDuplicate(x *run) bool {
 	v, ok := r.pool.results.recall(x)
 	if ok {
 		r.pool.counters.recalled.Add(1)
-		r.pool.log.Debug("a message that came again has been run already", r.pool.logAttrs(x)...)
+		r.pool.log.Debug("a redelivered message has already run", r.pool.logAttrs(x)...)
 		x.verdict = v
 		r.ledger.add(x)
 		r.conclude(x)
@@ -256,9 +256,9 @@ func (r *router) endLost(x *run) bool {
 func (r *router) join(first, x *run) {
 	if r.hasNoDelivery(first) {
 		r.pool.counters.adopted.Add(1)
-		r.pool.log.Debug("a message that came again is being run already", r.pool.logAttrs(first)...)
+		r.pool.log.Debug("a redelivered message is still running", r.pool.logAttrs(first)...)
 	} else {
-		r.pool.log.Debug("a message that is being run came a second time", r.pool.logAttrs(first)...)
+		r.pool.log.Debug("received a duplicate of a running message", r.pool.logAttrs(first)...)
 	}
 	r.setOrphan(first, false)
 	first.deliveries = append(first.deliveries, x.deliveries...)

@@ -148,7 +148,7 @@ func (c *republisher) screen(x *run) bool {
 		x.report(EventConvicted, "is a dead letter: the instance ended while it ran alone")
 	case t.action == retryIt && time.Now().Unix() >= p.crashes.cannotRepublish.Load():
 		if !h.suspect && t.suspicion != unsuspected {
-			p.log.Warn("a message keeps coming back and may be what ends the instance: it moves to the end of its queue as a suspect",
+			p.log.Warn("a message keeps coming back and may be crashing the instance: moving it to the end of its queue as a suspect",
 				p.logAttrs(x, "returns", h.returns)...)
 		}
 		x.verdict.reason, x.verdict.returns, x.verdict.suspect = reasonReturned, uint8(t.returns), t.suspicion != unsuspected
@@ -184,7 +184,7 @@ func (r *router) runAnyway(x *run, err error) {
 	}
 	now := time.Now()
 	if r.pool.crashes.cannotRepublish.Swap(now.Add(time.Minute).Unix()) < now.Unix() {
-		r.pool.log.Warn("cannot republish messages that have come back, so one that ends the instance is not detected",
+		r.pool.log.Warn("cannot republish messages that were redelivered, so a poison message that crashes the instance will not be detected",
 			"queue", r.pool.Queue.Name, "err", err)
 	}
 	r.reassign(x)

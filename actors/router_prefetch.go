@@ -68,7 +68,7 @@ func (c *adaptivePrefetch) follow(high int, old *limits) {
 	l := newLimits(high, old.rise, slotsOf(c.pool))
 	l.base = old.base
 	if c.pool.limits.CompareAndSwap(old, l) { // fails if an operator has just changed the limits
-		c.pool.log.Debug("watermarks follow the speed of the pool", "high", l.high, "low", l.low, "per_second", int(c.PerSecond))
+		c.pool.log.Debug("adaptive prefetch changed the watermarks", "high", l.high, "low", l.low, "per_second", int(c.PerSecond))
 		l.tell(c.pool)
 		c.scheduleCheck()
 	}

@@ -133,7 +133,7 @@ func (c *republisher) replyEnded(x *run, err error) error {
 		c.pool.counters.answered.Add(1)
 		x.verdict.reply = nil
 	case errors.Is(err, broker.ErrUnroutable):
-		c.pool.log.Debug("the answer to a call is dropped", c.pool.logAttrs(x, "reply_to", queue, "err", err)...)
+		c.pool.log.Debug("dropping the reply to a call: its reply queue does not exist", c.pool.logAttrs(x, "reply_to", queue, "err", err)...)
 		c.pool.counters.unanswered.Add(1)
 		x.verdict.reply = nil
 	case !x.early && (len(x.deliveries) == 0 || x.deliveries[0].lost()):

@@ -74,7 +74,7 @@ func (c *republisher) hold(x *run) {
 	if v.err != nil {
 		c.pool.log.Info("attempt failed", v.attrs(c.pool.logAttrs(x, "attempt", v.attempt, "retry_in", v.after, "on_broker", where == onBroker)...)...)
 	} else {
-		c.pool.log.Debug("the task is to begin later", c.pool.logAttrs(x, "in", v.after, "on_broker", where == onBroker)...)
+		c.pool.log.Debug("the task is deferred", c.pool.logAttrs(x, "in", v.after, "on_broker", where == onBroker)...)
 	}
 	switch where {
 	case inProcess:
@@ -135,7 +135,7 @@ func (c *republisher) refused(x *run, err error) {
 	case x.delayed && cannotDelay(err):
 		c.undelayed(x, err)
 	case errors.Is(err, broker.ErrInvalid) && !errors.Is(err, broker.ErrTooLarge) && (shorten(x.outgoing) || strip(x.outgoing)):
-		c.pool.log.Warn("the copy of a message is published with fewer headers", c.pool.logAttrs(x, "err", err)...)
+		c.pool.log.Warn("the broker refused a retry or dead letter, publishing it with fewer headers", c.pool.logAttrs(x, "err", err)...)
 		c.publish(x)
 	default:
 		c.tryLater(x, x.outgoing, err)
@@ -153,7 +153,7 @@ func (c *republisher) tryLater(x *run, p *broker.Publication, err error) {
 	if x.verdict.followUps != nil {
 		c.pool.log.Error("cannot publish a job that the task has sent, keeping its message", attrs...)
 	} else {
-		c.pool.log.Error("cannot publish a copy of the message, keeping the original", attrs...)
+		c.pool.log.Error("cannot publish a retry or dead letter, keeping the original message unacknowledged", attrs...)
 	}
 	c.wait(x, publishing, wait)
 }
@@ -347,7 +347,7 @@ func (c *republisher) refusedJobs(x *run, errs []error) {
 			c.begin(x)
 			return
 		case !j.dead && isUndeliverable(err) && (x.tries >= declareTries || c.pool.pools.reader(j.queue) == nil):
-			c.undelivered(x, j, fmt.Errorf("the queue %q is not there, or not for this user: %w", j.queue, err))
+			c.undelivered(x, j, fmt.Errorf("the queue %q does not exist, or this user may not publish to it: %w", j.queue, err))
 		default:
 			later, waits = fmt.Errorf("the job %q for the queue %q: %w", j.Type, j.queue, err), j.Publication
 		}

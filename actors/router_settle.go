@@ -290,7 +290,7 @@ func (r *router) onRefused(m *published) {
 		m.resolve(true) // keep the jobs that are in the spool, which are not published again
 		r.republisher.refusedJobs(x, m.errs)
 	case errors.Is(m.err, broker.ErrTooLarge) && deadLettersRejected(&r.pool.Queue):
-		r.pool.log.Error("the broker takes no copy of the message, and dead-letters the original itself", r.pool.logAttrs(x, "attempt", x.verdict.attempt, "err", m.err)...)
+		r.pool.log.Error("the message is too large to republish, so it is rejected and the broker dead-letters it", r.pool.logAttrs(x, "attempt", x.verdict.attempt, "err", m.err)...)
 		x.verdict.action = deadLetterIt
 		if x.verdict.reply = x.reply(); x.verdict.reply != nil {
 			r.republisher.publish(x) // do not wait for the reply: an ack after it would lose the dead letter

@@ -26,7 +26,7 @@ func (t changeLock) lock(ctx context.Context) error {
 	case t <- struct{}{}:
 		return nil
 	case <-ctx.Done():
-		return fmt.Errorf("actors: another change is still being carried out: %w", context.Cause(ctx))
+		return fmt.Errorf("actors: another change is still in progress: %w", context.Cause(ctx))
 	}
 }
 
@@ -43,7 +43,7 @@ func (s *System) Scale(ctx context.Context, name string, workers int) error {
 		return err
 	}
 	if p.Size != nil {
-		return fmt.Errorf("actors: scale %s: its size follows the load, from %d to %d: change size in the configuration", p.Name, p.Size.Min, p.Size.Max)
+		return fmt.Errorf("actors: scale %s: it is autoscaled from %d to %d workers: change size in the configuration", p.Name, p.Size.Min, p.Size.Max)
 	}
 	if err := checkWorkers(&p.Pool, workers); err != nil {
 		return fmt.Errorf("actors: scale %s: %w", p.Name, err)
@@ -121,7 +121,7 @@ func (s *System) Resume(ctx context.Context, name string) error {
 		return fmt.Errorf("actors: resume %s: it is paused on all instances %s; resume it with --all", p.Name, pause.Told())
 	}
 	if p.parked.Load() {
-		return fmt.Errorf("actors: resume %s: it was given up, and takes nothing until it is restarted", p.Name)
+		return fmt.Errorf("actors: resume %s: it is parked after too many restarts, and consumes nothing until it is restarted", p.Name)
 	}
 	return nil
 }
@@ -182,9 +182,9 @@ func (s *System) intakeChanged(ctx context.Context, p *pool) error {
 			return nil
 		case <-again.C:
 		case <-ctx.Done():
-			return fmt.Errorf("actors: pool %s: the change goes on: %w", p.Name, context.Cause(ctx))
+			return fmt.Errorf("actors: pool %s: the change continues in the background: %w", p.Name, context.Cause(ctx))
 		case <-limit.C:
-			return fmt.Errorf("actors: pool %s: the broker has not answered within %v; the change goes on", p.Name, intakeTimeout)
+			return fmt.Errorf("actors: pool %s: the broker has not answered within %v; the change continues in the background", p.Name, intakeTimeout)
 		}
 	}
 }
@@ -248,7 +248,7 @@ func (s *System) addChild(ctx context.Context, c supervisor.Child) error {
 
 func (s *System) nameTaken(name string) error {
 	if s.system.Inspect(name) != nil {
-		return errors.New("there is a node of that name")
+		return errors.New("a node with that name already exists")
 	}
 	return nil
 }
@@ -352,7 +352,7 @@ func (s *System) slot(id string) (*process.Slot, error) {
 			case w.slot != nil:
 				return w.slot, nil
 			case w.oneshot != nil:
-				return nil, fmt.Errorf("actors: %q has a process for each of its tasks (mode oneshot): cancel a task to end that", id)
+				return nil, fmt.Errorf("actors: %q starts a process for each task (mode oneshot): cancel the task to end its process", id)
 			}
 		}
 	}

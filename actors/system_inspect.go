@@ -156,7 +156,7 @@ func cancelRunning(pools []*pool, meant func(*run) bool) int {
 	for _, p := range pools {
 		p.running(func(x *run, _ *task.Message) {
 			if meant(x) && x.state.Load() == stateRunning {
-				p.log.Warn("cancelling a task as asked", p.logAttrs(x, "worker", p.workerID(x.worker))...)
+				p.log.Warn("cancelling a task at an operator's request", p.logAttrs(x, "worker", p.workerID(x.worker))...)
 				x.context.cancel(ErrCancelled)
 				n++
 			}

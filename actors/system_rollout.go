@@ -49,7 +49,7 @@ func (r *rollout) run(ctx context.Context) error {
 		}
 		why := strings.Join(errs, "; ")
 		if err := r.back(ctx); err != nil {
-			return fmt.Errorf("actors: pool %q has new and old processes: %s; going back: %w", p.Name, why, err)
+			return fmt.Errorf("actors: pool %q runs a mix of new and old processes: %s; the rollback failed: %w", p.Name, why, err)
 		}
 		return fmt.Errorf("actors: pool %q: %w: %s", p.Name, ErrKept, why)
 	}
@@ -61,7 +61,7 @@ func (r *rollout) run(ctx context.Context) error {
 func (r *rollout) back(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), rollBackLimit)
 	defer cancel()
-	r.pool.log.Warn("the new processes do not become ready, going back to the old ones", "replaced", len(r.rolled))
+	r.pool.log.Warn("the new worker processes do not become ready, rolling back to the old ones", "replaced", len(r.rolled))
 	var errs []error
 	for _, slot := range r.rolled {
 		errs = append(errs, slot.Replace(ctx, *r.pool.processOptions.Load()))

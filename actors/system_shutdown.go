@@ -73,7 +73,7 @@ func (s drainer) closeSession() (over bool, err error) {
 		case err = <-s.ended:
 			return true, err
 		case <-limit.C:
-			s.log.Warn("the session with the broker did not close in time; what is unsettled returns to its queue", "unsettled", s.pools.inFlight())
+			s.log.Warn("the broker connection did not close in time; unacknowledged messages return to their queues", "unsettled", s.pools.inFlight())
 			return false, nil
 		}
 	}

@@ -219,7 +219,7 @@ func (w *worker) noteDone(x *run, v *verdict) {
 	switch log := w.pool.log; {
 	case v.action != ackIt:
 	case v.reason == reasonExpired:
-		log.Info("dropping a task: it is too late to begin it", w.pool.logAttrs(x, "err", v.err)...)
+		log.Info("dropping a job that has expired", w.pool.logAttrs(x, "err", v.err)...)
 	case log.Enabled(context.Background(), slog.LevelDebug):
 		log.Debug(TaskDone, w.pool.logAttrs(x, "took", x.ended.Sub(x.began).Round(time.Microsecond))...)
 	}
@@ -296,7 +296,7 @@ func taskOf(p *pool, x *run, v *verdict) *task.Message {
 // or the zero verdict.
 func unread(p *pool, d *broker.Delivery, n int) verdict {
 	if len(d.Body) > p.MaxBody {
-		err := fmt.Errorf("the body has %d bytes, the pool takes %d (max_body)", len(d.Body), p.MaxBody)
+		err := fmt.Errorf("the body has %d bytes, and the pool's limit is %d (max_body)", len(d.Body), p.MaxBody)
 		return undecodable(n, reasonOversize, err)
 	}
 	if why, ok := d.Headers[broker.HeaderDropped]; ok {

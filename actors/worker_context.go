@@ -167,7 +167,7 @@ func (t *taskContext) succeeded(m *task.Message) verdict {
 // unsent returns the verdict for a task whose child jobs cannot be sent. The task becomes a dead
 // letter, which is the only record of those jobs.
 func unsent(attempt int, err error) verdict {
-	err = fmt.Errorf("the task has succeeded, but what follows it cannot be sent: %w", err)
+	err = fmt.Errorf("the task has succeeded, but its follow-up jobs cannot be sent: %w", err)
 	return verdict{action: deadLetterIt, attempt: attempt, reason: reasonDiscarded, kind: task.KindUnsent, err: err}
 }
 

@@ -127,7 +127,7 @@ func (s *scaler) load(size int) load {
 }
 
 func (s *scaler) resize(ctx context.Context, size, next int) {
-	s.log.Info("following the load", "workers", size, "to", next)
+	s.log.Info("autoscaling the pool", "workers", size, "to", next)
 	ctx, cancel := context.WithTimeout(ctx, scaleLimit)
 	defer cancel()
 	if err := s.scale(ctx, next); err != nil && ctx.Err() == nil {
