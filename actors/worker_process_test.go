@@ -138,7 +138,7 @@ func TestPythonWorkersRunTasks(t *testing.T) {
 		}
 	}
 	t.Log(reasons)
-	for id, want := range map[string]string{"bad": reasonMaxAttempts, "killer": reasonLost, "unknown": reasonDiscarded} {
+	for id, want := range map[string]string{"bad": reasonMaxAttempts, "killer": reasonLost, "unknown": reasonUnknownTask} {
 		found := false
 		for k, v := range reasons {
 			found = found || strings.Contains(k, id) && v == want
