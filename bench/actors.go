@@ -14,9 +14,9 @@ import (
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
-// runActors runs the system until everything is settled, and drains it then.
+// runActors runs an actors.System until all messages are settled, then shuts it down gracefully.
 func runActors(ctx context.Context, j *job, m *meter) error {
-	defer gcballast.Program()() // as `magne-actors run` does
+	defer gcballast.Program()() // the same GC setting as `magne-actors run`
 	sc, err := scenarioByName(j.Scenario)
 	if err != nil {
 		return err
@@ -41,7 +41,7 @@ func runActors(ctx context.Context, j *job, m *meter) error {
 		Dialer: meteredDialer{amqp.Dialer{URL: j.URL}, m, cancel}, Pools: []actors.Pool{pool},
 		Logger: slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn})),
 	}
-	remove, err := insure(&o, j.System)
+	remove, err := configureFailureHandling(&o, j.System)
 	if err != nil {
 		return err
 	}
@@ -56,10 +56,11 @@ func runActors(ctx context.Context, j *job, m *meter) error {
 	return m.readRouter(find(s.Tree(), "router"))
 }
 
-// readRouter takes what only the runtime knows from its node in the tree.
+// readRouter copies the peak in-flight count and the number of pauses from the router's node in the
+// supervision tree. It fails unless the router settled every message.
 func (m *meter) readRouter(n *supervisor.Node) error {
 	if n == nil || n.Peak == nil || n.Pauses == nil || n.Settled == nil {
-		return errors.New("the tree does not tell of the router")
+		return errors.New("the supervision tree has no router node with delivery counters")
 	}
 	if *n.Settled != m.n {
 		return fmt.Errorf("%d deliveries were settled, want %d", *n.Settled, m.n)
@@ -82,8 +83,8 @@ func find(n *supervisor.Node, kind string) *supervisor.Node {
 	return nil
 }
 
-// meteredDialer lets the meter know of the settlements that the broker was told,
-// and stops the system after the last one.
+// meteredDialer reports each settlement sent to the broker to the meter, and stops the system after
+// the last one.
 type meteredDialer struct {
 	broker.Dialer
 	m    *meter

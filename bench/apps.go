@@ -14,26 +14,26 @@ import (
 	"github.com/magne-actors/magne-actors/bench/internal/report"
 )
 
-// appsArg is the part of compare that has applications of other frameworks do empty tasks,
-// with ratios, and without a file.
+// appsArg names the scenario that runs empty tasks of Celery and Dramatiq applications, on their own
+// workers and on magne-actors. Unlike compare, it prints ratios and saves no results.
 const appsArg = "apps"
 
-// appsSeconds is long enough that the start of the last of many processes is over in the first
-// tenth of a run, which does not count.
+// appsSeconds is the length of a run. It is long enough for all worker processes to start during the
+// first tenth of the run, which is not measured.
 const appsSeconds = 5
 
-// appsRow is one worker's medians.
+// appsRow holds the median results of one worker.
 type appsRow struct {
 	System    string  `json:"system"`
 	Scenario  string  `json:"scenario"`
 	Framework string  `json:"framework"`
-	N         int     `json:"n"` // of the last run
+	N         int     `json:"n"` // number of tasks in the last run
 	Workers   int     `json:"workers"`
 	TasksPerS float64 `json:"tasks_per_s"`
 	ClientCPU float64 `json:"client_cpu_us_per_task"`
-	PSSMiB    float64 `json:"pss_mib"` // of all processes of the worker
+	PSSMiB    float64 `json:"pss_mib"` // memory of all the worker's processes
 
-	// The rate of magne-actors over this one, its CPU and its memory likewise.
+	// The throughput, CPU time and memory of magne-actors, each divided by this worker's.
 	Times       float64 `json:"tasks_ratio"`
 	CPUTimes    float64 `json:"client_cpu_ratio"`
 	MemoryTimes float64 `json:"pss_ratio"`
@@ -44,14 +44,14 @@ type appsRow struct {
 	Runs   []report.Run `json:"runs"`
 }
 
-// runApps is run for this scenario.
+// runApps runs the apps scenario and returns the exit status.
 func runApps(ctx context.Context, args []string, stdout, stderr io.Writer) int {
-	empty := works()[0]
-	c := &comparison{works: []work{empty}, bound: time.Hour, seconds: appsSeconds}
-	c.contenders = slices.DeleteFunc(contenders(), func(c *contender) bool { return c.slots == 0 })
-	err := c.ownOptions.parse(appsArg, args, stderr, func(fs *flag.FlagSet) {
-		fs.IntVar(&empty.sizes[0], "n", 0, "how many `tasks` (default: as many as each worker does in 5 s, at most 100000)")
-		fs.IntVar(&empty.processes[0], "workers", 2, "`processes` that run them")
+	empty := workloads()[0]
+	c := &comparison{workloads: []workload{empty}, bound: time.Hour, seconds: appsSeconds}
+	c.targets = slices.DeleteFunc(targets(), func(c *target) bool { return c.slots == 0 })
+	err := c.commonOptions.parse(appsArg, args, stderr, func(fs *flag.FlagSet) {
+		fs.IntVar(&empty.sizes[0], "n", 0, "how many `tasks` to run (default: enough for a 5 s run of each worker, at most 100000)")
+		fs.IntVar(&empty.processes[0], "workers", 2, "number of worker `processes`")
 		fs.StringVar(&c.url, "url", "", urlUsage)
 	}, func() error {
 		if n := empty.sizes[0]; n != 0 && n < 10 || empty.processes[0] < 1 {
@@ -60,9 +60,9 @@ func runApps(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 		return nil
 	})
 	if err != nil {
-		return refuse(err, stderr)
+		return usageStatus(err, stderr)
 	}
-	return show(&c.ownOptions, stdout, stderr, func(*progress) ([]appsRow, error) {
+	return show(&c.commonOptions, stdout, stderr, func(*progress) ([]appsRow, error) {
 		if err := c.measure(ctx, stderr); err != nil {
 			return nil, err
 		}
@@ -74,7 +74,8 @@ func runApps(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	}, appsTable)
 }
 
-// appsPair is the rows of a framework's own worker and of ours; none if it is not installed.
+// appsPair returns two rows: the framework's own worker, and magne-actors running the same
+// application. It returns nil if the framework is not installed.
 func appsPair(runs []report.Run, framework, own string) []appsRow {
 	pair := []appsRow{{System: framework}, {System: systemActors}}
 	for k, name := range slices.Backward([]string{own, "magne-" + framework}) {
@@ -93,7 +94,7 @@ func appsPair(runs []report.Run, framework, own string) []appsRow {
 	return pair
 }
 
-// appsTable writes rows for people.
+// appsTable prints the rows as a text table.
 func appsTable(w io.Writer, rows []appsRow) error {
 	first := rows[0]
 	fmt.Fprintf(w, "apps, empty tasks in %d processes, median of %d, %s, %s, %d CPUs; x is magne-actors over this worker\n",

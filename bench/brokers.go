@@ -16,34 +16,33 @@ import (
 // brokersArg is the scenario that compares brokers instead of clients.
 const brokersArg = "brokers"
 
-// brokerOptions are its command line.
+// brokerOptions holds the flags of the brokers scenario.
 type brokerOptions struct {
-	ownOptions
+	commonOptions
 
 	n, queued int
 }
 
-// The systems that are compared. RabbitMQ is measured with each of its durable
-// types of queues.
+// The brokers that are compared. RabbitMQ is measured with both durable queue types.
 const (
 	systemClassic  = "rabbitmq classic"
 	systemQuorum   = "rabbitmq quorum"
 	systemEmbedded = "embedded"
 )
 
-// brokerRow is one system's medians.
+// brokerRow holds the median results of one broker.
 type brokerRow struct {
 	System        string  `json:"system"`
 	N             int     `json:"n"`
 	PublishPerS   float64 `json:"publish_per_s"` // confirmed, at most 1000 outstanding
-	ConsumePerS   float64 `json:"consume_per_s"` // each acked alone, prefetch 1000
-	PublishTimes  float64 `json:"publish_ratio"` // embedded's rate over this system's
+	ConsumePerS   float64 `json:"consume_per_s"` // acked one by one, with prefetch 1000
+	PublishTimes  float64 `json:"publish_ratio"` // the embedded broker's rate divided by this broker's
 	ConsumeTimes  float64 `json:"consume_ratio"`
-	Queued        int     `json:"queued,omitempty"` // messages for the two figures below
+	Queued        int     `json:"queued,omitempty"` // queue length at which the next two fields were measured
 	QueuedRSSMiB  float64 `json:"queued_rss_mib,omitempty"`
-	QueuedStartMS float64 `json:"queued_start_ms,omitempty"` // until a client is connected, with so many on disk
+	QueuedStartMS float64 `json:"queued_start_ms,omitempty"` // time from start to first connection, with Queued messages on disk
 
-	StartMS float64       `json:"start_ms"` // until a client is connected, nothing on disk
+	StartMS float64       `json:"start_ms"` // time from start to first connection, with no data on disk
 	Broker  string        `json:"broker"`
 	Go      string        `json:"go"`
 	CPUs    int           `json:"cpus"`
@@ -60,7 +59,7 @@ func parseBrokers(args []string, w io.Writer) (*brokerOptions, error) {
 	o := new(brokerOptions)
 	return o, o.parse(brokersArg, args, w, func(fs *flag.FlagSet) {
 		fs.IntVar(&o.n, "n", 100_000, "how many `messages` of 100 bytes")
-		fs.IntVar(&o.queued, "queued", 0, "measure memory and start with so many `messages` queued (default: do not)")
+		fs.IntVar(&o.queued, "queued", 0, "also measure memory and startup time with this many `messages` queued")
 	}, func() error {
 		if o.n < 1 || o.queued < 0 {
 			return errors.New("-n must be at least 1, -queued at least 0")
@@ -69,23 +68,23 @@ func parseBrokers(args []string, w io.Writer) (*brokerOptions, error) {
 	})
 }
 
-// runBrokers is run for this scenario.
+// runBrokers runs the brokers scenario and returns the exit status.
 func runBrokers(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	o, err := parseBrokers(args, stderr)
 	if err != nil {
-		return refuse(err, stderr)
+		return usageStatus(err, stderr)
 	}
-	return show(&o.ownOptions, stdout, stderr, func(p *progress) ([]brokerRow, error) { return compareBrokers(ctx, o, p) }, brokerTable)
+	return show(&o.commonOptions, stdout, stderr, func(p *progress) ([]brokerRow, error) { return compareBrokers(ctx, o, p) }, brokerTable)
 }
 
-// compareBrokers runs the systems in turn, o.runs times. Only one broker runs at
-// a time: an idle RabbitMQ is not idle.
+// compareBrokers measures the brokers in turn, o.runs times. Only one broker runs at a time, because
+// even an idle RabbitMQ uses CPU.
 func compareBrokers(ctx context.Context, o *brokerOptions, p *progress) ([]brokerRow, error) {
 	rows := []brokerRow{{System: systemClassic}, {System: systemQuorum}, {System: systemEmbedded}}
 	for i := range o.runs {
 		for k := range rows {
 			r := &rows[k]
-			p.say("brokers: %s, run %d of %d", r.System, i+1, o.runs)
+			p.startPhase("brokers: %s, run %d of %d", r.System, i+1, o.runs)
 			if err := r.measure(ctx, o, i == 0); err != nil {
 				return nil, fmt.Errorf("%s: %w", r.System, err)
 			}
@@ -105,7 +104,8 @@ func compareBrokers(ctx context.Context, o *brokerOptions, p *progress) ([]broke
 	return rows, nil
 }
 
-// measure adds one run to r; the first one has the figures that need no median.
+// measure adds one run to r. The first run also records start time and memory, which are measured
+// only once.
 func (r *brokerRow) measure(ctx context.Context, o *brokerOptions, first bool) (err error) {
 	b, took, err := startBroker(ctx, r.System)
 	if err != nil {
@@ -135,7 +135,7 @@ func (r *brokerRow) measure(ctx context.Context, o *brokerOptions, first bool) (
 	return r.fill(ctx, o, b, c)
 }
 
-// fill measures a broker with many messages in it.
+// fill publishes o.queued messages, then measures the broker's memory and restart time.
 func (r *brokerRow) fill(ctx context.Context, o *brokerOptions, b benchBroker, c *load) error {
 	if _, err := c.publish(o.queued); err != nil {
 		return err
@@ -163,7 +163,7 @@ func (r *brokerRow) fill(ctx context.Context, o *brokerOptions, b benchBroker, c
 
 func milliseconds(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }
 
-// queueType is the argument with which a system's queue is declared.
+// queueType returns the x-queue-type to declare for a system.
 func queueType(system string) string {
 	if system == systemQuorum {
 		return amqp091.QueueTypeQuorum

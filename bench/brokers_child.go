@@ -18,18 +18,17 @@ import (
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 )
 
-// benchBroker is a broker in a process of its own, over TCP, with its files in
-// the directory for temporary files.
+// benchBroker is a broker that runs in a separate process, is reached over TCP, and keeps its data in
+// a temporary directory.
 type benchBroker interface {
 	url() string
 	rss() (int64, error) // resident memory in bytes
-	// restart stops the broker and returns how long the next one took until a
-	// client was connected.
+	// restart restarts the broker and returns how long it took to accept a client again.
 	restart(ctx context.Context) (time.Duration, error)
 	stop() error
 }
 
-// startBroker also returns how long that took.
+// startBroker starts the broker of the given system and returns it with its startup time.
 func startBroker(ctx context.Context, system string) (benchBroker, time.Duration, error) {
 	start := time.Now()
 	if system == systemEmbedded {
@@ -66,17 +65,17 @@ func (r rabbit) restart(ctx context.Context) (time.Duration, error) {
 	return time.Since(start), err
 }
 
-// embeddedBroker is a child that runs broker/embedded.
+// embeddedBroker is a child process that runs broker/embedded.
 type embeddedBroker struct {
 	dir     string
 	cmd     *exec.Cmd
-	input   io.Closer // the child ends with it
+	input   io.Closer // the child's stdin; closing it stops the child
 	address string
 }
 
 func (b *embeddedBroker) url() string { return "amqp://guest:guest@" + b.address + "/" }
 
-// start returns how long it took until a client was connected.
+// start starts the child process and returns the time until a client could connect.
 func (b *embeddedBroker) start(ctx context.Context) (time.Duration, error) {
 	self, err := os.Executable()
 	if err != nil {
@@ -128,8 +127,8 @@ func (b *embeddedBroker) end() error {
 
 func (b *embeddedBroker) stop() error { return errors.Join(b.end(), os.RemoveAll(b.dir)) }
 
-// brokerChildArg, with a directory behind it, makes the program an embedded
-// broker until its standard input ends.
+// brokerChildArg is the first argument, followed by a data directory, that makes this program run an
+// embedded broker until its standard input is closed.
 const brokerChildArg = "broker-child"
 
 func brokerChild(dir string, in io.Reader, out, errOut io.Writer) int {

@@ -10,19 +10,17 @@ import (
 	amqp091 "github.com/rabbitmq/amqp091-go"
 )
 
-// load publishes to one durable queue and consumes from it, with the plain
-// client.
+// load generates load on one durable queue: it publishes and consumes with amqp091-go.
 type load struct {
 	conn  *amqp091.Connection
 	ch    *amqp091.Channel
 	queue amqp091.Queue
 }
 
-// loadWindow is how many publishes may wait for their confirms, and how many
-// deliveries for their acks.
+// loadWindow is the maximum number of unconfirmed publishes, and of unacked deliveries.
 const loadWindow = 1000
 
-// errRefused: the broker has said no to a message.
+// errRefused means that the broker did not confirm a published message.
 var errRefused = errors.New("the broker refused a message")
 
 func openLoad(url, kind string) (*load, error) {
@@ -40,10 +38,10 @@ func openLoad(url, kind string) (*load, error) {
 	return c, nil
 }
 
-func (c *load) close() { _ = c.conn.Close() } // twice is an error, and none
+func (c *load) close() { _ = c.conn.Close() } // a second Close returns a harmless error
 
-// expect waits until n messages are in the queue: RabbitMQ counts those of a quorum
-// queue some time after its start.
+// expect waits until the queue holds n messages. After a restart, RabbitMQ needs some time to report
+// the length of a quorum queue.
 func (c *load) expect(ctx context.Context, n int) error {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
@@ -62,13 +60,13 @@ func (c *load) expect(ctx context.Context, n int) error {
 	}
 }
 
-// publish returns the confirmed messages per second of n.
+// publish publishes n messages and returns the rate of confirms per second.
 func (c *load) publish(n int) (float64, error) {
 	ch, err := c.conn.Channel()
 	if err != nil {
 		return 0, err
 	}
-	defer func() { _ = ch.Close() }() // with the connection otherwise
+	defer func() { _ = ch.Close() }() // if this fails, closing the connection closes the channel
 	if err := ch.Confirm(false); err != nil {
 		return 0, err
 	}
@@ -102,14 +100,13 @@ func confirmed(confirms <-chan amqp091.Confirmation) error {
 	return nil
 }
 
-// consume returns the messages per second of n that are received and acked, each
-// by a frame of its own.
+// consume receives n messages, acks each one separately, and returns the rate per second.
 func (c *load) consume(n int) (float64, error) {
 	ch, err := c.conn.Channel()
 	if err != nil {
 		return 0, err
 	}
-	defer func() { _ = ch.Close() }() // with the connection otherwise
+	defer func() { _ = ch.Close() }() // if this fails, closing the connection closes the channel
 	if err := ch.Qos(loadWindow, 0, false); err != nil {
 		return 0, err
 	}
@@ -127,7 +124,7 @@ func (c *load) consume(n int) (float64, error) {
 			return 0, err
 		}
 	}
-	// The answer comes when the acks have been read.
+	// The broker replies to Cancel only after it has read all the acks.
 	if err := ch.Cancel(rawConsumer, false); err != nil {
 		return 0, err
 	}

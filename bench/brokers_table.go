@@ -6,7 +6,7 @@ import (
 	"text/tabwriter"
 )
 
-// brokerTable writes rows for people.
+// brokerTable prints the rows as a text table.
 func brokerTable(w io.Writer, rows []brokerRow) error {
 	first := rows[0]
 	fmt.Fprintf(w, "brokers, %d durable messages of %d bytes, at most %d unconfirmed or unacked, median of %d, %s, %d CPUs\n",

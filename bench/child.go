@@ -15,24 +15,23 @@ import (
 	"time"
 )
 
-// job is what a child is to measure. It goes to the child's standard input:
-// arguments can be read by everybody on the machine, and the URL has a password.
+// job describes the run that a child process measures. It is passed on standard input, because the
+// URL contains a password and every user of the machine can read command-line arguments.
 type job struct {
 	System, Scenario, URL, Queue string
 	N, High, Low, Workers        int
 	Profile                      string
 }
 
-// event is one line of a child's standard output: progress, and at the end a
-// sample or the reason why there is none.
+// event is one line of a child's standard output. It reports progress, the final sample, or an error.
 type event struct {
 	Settled int64
 	Sample  *sample
 	Err     string
 }
 
-// progressEvery is how often a child tells how far it is. It dies when nobody
-// listens any more: writing to a closed standard output is a SIGPIPE.
+// progressEvery is how often a child reports its progress. The reports also end a child whose parent
+// has died: writing to the closed standard output raises SIGPIPE.
 const progressEvery = 250 * time.Millisecond
 
 // child measures one job in this process and returns the exit status.
@@ -69,8 +68,7 @@ func runJob(in io.Reader, enc *json.Encoder) (*sample, error) {
 	}
 	m := newMeter(j.N)
 	done := make(chan error, 1)
-	// Goroutines: the measured system; ends when everything is settled, and the process
-	// with it.
+	// Goroutines: runs the measured system until all messages are settled. The process then exits.
 	go func() { done <- system(context.Background(), j, m) }()
 	if err := follow(m, done, enc); err != nil {
 		return nil, err
@@ -84,8 +82,8 @@ func runJob(in io.Reader, enc *json.Encoder) (*sample, error) {
 	}
 }
 
-// stalled is how long nothing may be settled: the raw loop on one channel makes
-// RabbitMQ pause for half a minute.
+// stalled is how long a run may go without a settlement before it fails. It is long because the raw
+// loop's single channel can make RabbitMQ pause for 30 s.
 const stalled = 3 * time.Minute
 
 // follow reports progress until the system has ended.
@@ -129,8 +127,8 @@ func startProfile(j *job) (stop func(), err error) {
 	}, nil
 }
 
-// spawn runs j in a child and calls settled with its progress. It blocks until
-// the child has ended; the end of ctx kills it.
+// spawn runs j in a child process and reports its progress to settled. It blocks until the child
+// exits. Cancelling ctx kills the child.
 func spawn(ctx context.Context, j *job, settled func(int64)) (*sample, error) {
 	self, err := os.Executable()
 	if err != nil {
@@ -141,8 +139,8 @@ func spawn(ctx context.Context, j *job, settled func(int64)) (*sample, error) {
 		return nil, err
 	}
 	cmd := exec.CommandContext(ctx, self, childArg)
-	var said bytes.Buffer
-	cmd.Stdin, cmd.Stderr = bytes.NewReader(input), &said
+	var output bytes.Buffer
+	cmd.Stdin, cmd.Stderr = bytes.NewReader(input), &output
 	out, err := cmd.StdoutPipe()
 	if err != nil {
 		return nil, err
@@ -158,12 +156,12 @@ func spawn(ctx context.Context, j *job, settled func(int64)) (*sample, error) {
 		return nil, context.Cause(ctx)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w\n%s", j.System, err, bytes.TrimSpace(said.Bytes()))
+		return nil, fmt.Errorf("%s: %w\n%s", j.System, err, bytes.TrimSpace(output.Bytes()))
 	}
 	return s, nil
 }
 
-// listen reads the events of a child.
+// listen reads a child's events until it gets a sample or an error.
 func listen(out io.Reader, settled func(int64)) (*sample, error) {
 	lines := bufio.NewScanner(out)
 	for lines.Scan() {

@@ -9,18 +9,18 @@ import (
 	"time"
 )
 
-// compareClients runs the systems in turn, o.runs times, and returns a row for each. An
-// error comes with the rows where there are some.
-func compareClients(ctx context.Context, o *options, r *rig, p *progress) ([]row, error) {
+// compareClients measures the systems in turn, o.runs times, and returns a row for each. If a run
+// exceeded its watermark, it returns the rows and an error.
+func compareClients(ctx context.Context, o *options, r *fixture, p *progress) ([]row, error) {
 	samples := map[string][]sample{}
-	if o.vs == systemPlain && r.node != nil { // nothing is left on somebody else's broker
-		if err := r.declareLadder(ctx); err != nil {
+	if o.vs == systemPlain && r.node != nil { // only on a private broker, because the delay queues are never deleted
+		if err := r.declareDelayQueues(ctx); err != nil {
 			return nil, err
 		}
 	}
 	for i := range o.runs {
 		for _, system := range o.byRound(i) {
-			s, err := one(ctx, o, r, p, system, fmt.Sprintf("%s %s, run %d of %d", o.scenario.name, system, i+1, o.runs))
+			s, err := measureOnce(ctx, o, r, p, system, fmt.Sprintf("%s %s, run %d of %d", o.scenario.name, system, i+1, o.runs))
 			if err != nil {
 				return nil, err
 			}
@@ -39,27 +39,27 @@ func compareClients(ctx context.Context, o *options, r *rig, p *progress) ([]row
 	return rows, errors.Join(errs...)
 }
 
-// one measures one run, on a queue of its own.
-func one(ctx context.Context, o *options, r *rig, p *progress, system, title string) (_ *sample, err error) {
+// measureOnce measures one run of a system on a new queue.
+func measureOnce(ctx context.Context, o *options, r *fixture, p *progress, system, title string) (_ *sample, err error) {
 	q := queueOf(o.scenario, system, fmt.Sprintf("BENCH.%s.%d.%d", o.scenario.name, os.Getpid(), time.Now().UnixNano()))
 	if err := r.declare(q); err != nil {
 		return nil, err
 	}
 	defer func() {
-		// That a run which has failed leaves messages is no news.
+		// A failed run is expected to leave messages behind, so do not report them as a second error.
 		if left := r.finish(q); err == nil || !errors.Is(left, errLeft) {
 			err = errors.Join(err, left)
 		}
 	}()
-	p.say("%s: publishing", title)
+	p.startPhase("%s: publishing", title)
 	publishing := func(n int64) { p.count(title+": published", n, int64(o.n)) }
 	if err := r.fill(ctx, o.scenario, q, o.n, publishing); err != nil {
 		return nil, fmt.Errorf("publish: %w", err)
 	}
-	if err := r.calm(ctx); err != nil {
+	if err := r.waitIdle(ctx); err != nil {
 		return nil, err
 	}
-	p.say("%s: measuring", title)
+	p.startPhase("%s: measuring", title)
 	before, err := r.cpu()
 	if err != nil {
 		return nil, err

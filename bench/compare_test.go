@@ -16,12 +16,12 @@ import (
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 )
 
-// compared runs compare and returns what the file of results has then.
+// compared runs the compare command and returns the runs in its results file.
 func compared(t *testing.T, file, args string) []report.Run {
 	t.Helper()
-	var said bytes.Buffer
-	if code := run(t.Context(), append([]string{compareArg, "-results", file}, strings.Fields(args)...), io.Discard, &said); code != exitOK {
-		t.Fatalf("exit status %d, want 0:\n%s", code, &said)
+	var output bytes.Buffer
+	if code := run(t.Context(), append([]string{compareArg, "-results", file}, strings.Fields(args)...), io.Discard, &output); code != exitOK {
+		t.Fatalf("exit status %d, want 0:\n%s", code, &output)
 	}
 	runs, err := report.Read(file)
 	if err != nil {
@@ -63,8 +63,8 @@ func TestCompareSaysWhatItDoesNotRun(t *testing.T) {
 }
 
 func trialOf(name string, n int) *trial {
-	i := slices.IndexFunc(works(), func(w work) bool { return w.name == name })
-	return &trial{work: works()[i], contender: contenders()[0], n: n}
+	i := slices.IndexFunc(workloads(), func(w workload) bool { return w.name == name })
+	return &trial{work: workloads()[i], target: targets()[0], n: n}
 }
 
 func TestCompareDoesNotRepeatWhatWasGivenUp(t *testing.T) {
@@ -93,15 +93,15 @@ func TestCompareFitsTheSize(t *testing.T) {
 }
 
 func TestCompareRunsOnlyFewSleepersSideBySide(t *testing.T) {
-	company := map[string]int{}
-	for _, w := range works() {
-		for _, heat := range heats(w, contenders()[:2], 0, time.Minute) {
-			for i := 0; len(heat) > 1 && i < len(heat); i++ {
-				company[fmt.Sprint(w.name, heat[i].n)]++
+	concurrencyNote := map[string]int{}
+	for _, w := range workloads() {
+		for _, group := range trialGroups(w, targets()[:2], 0, time.Minute) {
+			for i := 0; len(group) > 1 && i < len(group); i++ {
+				concurrencyNote[fmt.Sprint(w.name, group[i].n)]++
 			}
 		}
 	}
-	if diff := cmp.Diff(map[string]int{"sleep100": 2, "sleep1000": 2, "processes5000": 12}, company); diff != "" {
+	if diff := cmp.Diff(map[string]int{"sleep100": 2, "sleep1000": 2, "processes5000": 12}, concurrencyNote); diff != "" {
 		t.Errorf("side by side (-want +got):\n%s", diff)
 	}
 }

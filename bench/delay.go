@@ -17,15 +17,15 @@ import (
 // delayArg is the scenario that compares ways to delay messages on RabbitMQ.
 const delayArg = "delay"
 
-// delayOptions are its command line.
+// delayOptions holds the flags of the delay scenario.
 type delayOptions struct {
-	ownOptions
+	commonOptions
 
 	n    int
 	ours bool
 }
 
-// delayRow is one system's medians.
+// delayRow holds the median results of one system.
 type delayRow struct {
 	System   string  `json:"system"`
 	Scenario string  `json:"scenario"`
@@ -33,12 +33,12 @@ type delayRow struct {
 	Seconds  float64 `json:"seconds"`
 	MsgsPerS float64 `json:"msgs_per_s"`
 
-	// A delay that takes one queue of each ladder, as a retry's, and an exact one, which
-	// takes two of ours and four of the binary one.
+	// Broker CPU time per delayed message. A typical retry delay passes through one delay queue in
+	// every system. An exact delay passes through two of our queues, or four in the binary scheme.
 	RetryCPU float64 `json:"broker_cpu_us_per_retry"`
 	ExactCPU float64 `json:"broker_cpu_us_per_exact"`
-	// What our delays cost over those of this system, each without what it costs to
-	// publish and consume; nil for none.
+	// The CPU cost of our delay queues divided by this system's, after subtracting the cost of
+	// publishing and consuming from both. Nil in the "no delay" row.
 	RetryShare *float64 `json:"retry_cpu_ours_to_this,omitempty"`
 	ExactShare *float64 `json:"exact_cpu_ours_to_this,omitempty"`
 
@@ -48,7 +48,7 @@ type delayRow struct {
 	Runs   []delayUsage `json:"runs"`
 }
 
-// delayUsage is one run.
+// delayUsage is the result of one run.
 type delayUsage struct {
 	Seconds  float64 `json:"seconds"`
 	RetryCPU float64 `json:"broker_cpu_us_per_retry"`
@@ -59,7 +59,7 @@ func parseDelay(args []string, w io.Writer) (*delayOptions, error) {
 	o := new(delayOptions)
 	return o, o.parse(delayArg, args, w, func(fs *flag.FlagSet) {
 		fs.IntVar(&o.n, "n", 5000, "how many `messages` of 100 bytes of each kind")
-		fs.BoolVar(&o.ours, "ours", false, "leave out the binary ladders, which take RabbitMQ a minute to make")
+		fs.BoolVar(&o.ours, "ours", false, "skip the delay queues of NServiceBus and Celery, which take RabbitMQ a minute to declare")
 	}, func() error {
 		if o.n < 1 {
 			return errors.New("-n must be at least 1")
@@ -68,17 +68,17 @@ func parseDelay(args []string, w io.Writer) (*delayOptions, error) {
 	})
 }
 
-// runDelay is run for this scenario.
+// runDelay runs the delay scenario and returns the exit status.
 func runDelay(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	o, err := parseDelay(args, stderr)
 	if err != nil {
-		return refuse(err, stderr)
+		return usageStatus(err, stderr)
 	}
-	return show(&o.ownOptions, stdout, stderr, func(p *progress) ([]delayRow, error) { return compareDelays(ctx, o, p) }, delayTable)
+	return show(&o.commonOptions, stdout, stderr, func(p *progress) ([]delayRow, error) { return compareDelays(ctx, o, p) }, delayTable)
 }
 
-// compareDelays runs the systems in turn, each on a node of its own: the queues of a
-// ladder cost something although they are empty.
+// compareDelays measures the systems in turn. Each gets a new RabbitMQ node, because delay queues use
+// CPU even when they are empty.
 func compareDelays(ctx context.Context, o *delayOptions, p *progress) ([]delayRow, error) {
 	systems := delaySystems()
 	if o.ours {
@@ -88,7 +88,7 @@ func compareDelays(ctx context.Context, o *delayOptions, p *progress) ([]delayRo
 	for i := range o.runs {
 		for k := range systems {
 			rows[k].System = systems[k].name
-			p.say("%s: %s, run %d of %d", delayArg, systems[k].name, i+1, o.runs)
+			p.startPhase("%s: %s, run %d of %d", delayArg, systems[k].name, i+1, o.runs)
 			if err := rows[k].measure(ctx, &systems[k], o.n); err != nil {
 				return nil, fmt.Errorf("%s: %w", systems[k].name, err)
 			}
@@ -106,7 +106,8 @@ func compareDelays(ctx context.Context, o *delayOptions, p *progress) ([]delayRo
 	return rows, nil
 }
 
-// shareDelays fills in the ratios: rows has none at first, and ours next.
+// shareDelays fills in the ratios. rows[0] must be the "no delay" baseline and rows[1] our delay
+// queues.
 func shareDelays(rows []delayRow) {
 	none, ours := rows[0], rows[1]
 	for k := range rows[1:] {
@@ -116,8 +117,8 @@ func shareDelays(rows []delayRow) {
 	}
 }
 
-// share is ours over theirs; nil where so few messages cost less than the system
-// counts, which is 10 ms of CPU.
+// share returns ours divided by theirs. It returns nil if theirs is too small to measure: the kernel
+// counts CPU time in steps of 10 ms.
 func share(ours, theirs float64) *float64 {
 	if theirs <= 0 {
 		return nil
@@ -127,14 +128,14 @@ func share(ours, theirs float64) *float64 {
 }
 
 func (r *delayRow) measure(ctx context.Context, sys *delaySystem, n int) (err error) {
-	rig, err := newRig(ctx, "")
+	fixture, err := newFixture(ctx, "")
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, rig.close()) }()
-	r.Broker = rig.version()
-	d := &delayRun{rig: rig, sys: sys, n: n}
-	if d.session, err = (amqp.Dialer{URL: rig.url}).Dial(ctx); err != nil {
+	defer func() { err = errors.Join(err, fixture.close()) }()
+	r.Broker = fixture.version()
+	d := &delayRun{fixture: fixture, sys: sys, n: n}
+	if d.session, err = (amqp.Dialer{URL: fixture.url}).Dial(ctx); err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, d.session.Close(ctx)) }()
@@ -143,7 +144,7 @@ func (r *delayRow) measure(ctx context.Context, sys *delaySystem, n int) (err er
 	}
 	begin := time.Now()
 	var u delayUsage
-	const retry, exact = 2 * time.Second, 5375 * time.Millisecond // 0x10 and 0x2b units
+	const retry, exact = 2 * time.Second, 5375 * time.Millisecond // 0x10 and 0x2b times the smallest delay
 	if u.RetryCPU, err = d.cost(ctx, retry); err != nil {
 		return err
 	}
@@ -155,9 +156,9 @@ func (r *delayRow) measure(ctx context.Context, sys *delaySystem, n int) (err er
 	return nil
 }
 
-// delayRun is one system on one node.
+// delayRun is one measurement of one system on its own RabbitMQ node.
 type delayRun struct {
-	rig      *rig
+	fixture  *fixture
 	sys      *delaySystem
 	n        int
 	session  broker.Session
@@ -175,42 +176,41 @@ func (d *delayRun) prepare(ctx context.Context) (err error) {
 	return d.session.Apply(ctx, d.sys.topology(delayQueue))
 }
 
-// cost delays n messages and returns the processor time of the broker for each, in
-// microseconds.
+// cost sends n delayed messages and returns the broker's CPU time per message, in microseconds.
 func (d *delayRun) cost(ctx context.Context, delay time.Duration) (float64, error) {
-	if err := d.rig.calm(ctx); err != nil {
+	if err := d.fixture.waitIdle(ctx); err != nil {
 		return 0, err
 	}
-	before, err := d.rig.cpu()
+	before, err := d.fixture.cpu()
 	if err != nil {
 		return 0, err
 	}
-	answers := make(chan error, d.n) // room for all: the session must not be blocked
+	confirms := make(chan error, d.n) // buffered for all confirms, so the callback never blocks the session
 	for i := range d.n {
 		p := &broker.Publication{Body: noopMessage(i).Args}
 		p.Persistent = true
 		p.Exchange, p.RoutingKey = d.sys.route(delay, delayQueue)
-		if err := d.session.Publish(ctx, p, func(err error) { answers <- err }); err != nil {
+		if err := d.session.Publish(ctx, p, func(err error) { confirms <- err }); err != nil {
 			return 0, err
 		}
 	}
 	for range d.n {
-		if err := <-answers; err != nil {
+		if err := <-confirms; err != nil {
 			return 0, err
 		}
 	}
 	if err := d.consume(ctx); err != nil {
 		return 0, err
 	}
-	after, err := d.rig.cpu()
+	after, err := d.fixture.cpu()
 	if err != nil {
 		return 0, err
 	}
 	return (*after - *before) / float64(d.n) * 1e6, nil
 }
 
-// consume takes and acks n messages; a few may come twice after a failure, which
-// there is none of here.
+// consume receives and acks n messages. It does not check for duplicates, which occur only after a
+// broker failure.
 func (d *delayRun) consume(ctx context.Context) error {
 	for range d.n {
 		select {
@@ -235,7 +235,7 @@ type delaySystem struct {
 	route    func(delay time.Duration, queue string) (exchange, key string)
 }
 
-// delaySystems are what is compared: none first, which is what the others add to.
+// delaySystems returns the systems to compare. The first has no delay and is the baseline.
 func delaySystems() []delaySystem {
 	return []delaySystem{
 		{
@@ -255,7 +255,7 @@ func delaySystems() []delaySystem {
 		{name: "binary, NServiceBus", topology: binaryTopology, route: binaryRoute},
 		{name: "binary, Celery", topology: binaryTopology, route: func(delay time.Duration, queue string) (string, string) {
 			_, key := binaryRoute(delay, queue)
-			return binaryName(binaryLevels - 1), key // it begins at the top, whatever the delay
+			return binaryName(binaryLevels - 1), key // Celery always publishes to the highest level
 		}},
 	}
 }

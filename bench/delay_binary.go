@@ -11,18 +11,19 @@ import (
 	"github.com/magne-actors/magne-actors/internal/ladder"
 )
 
-// binaryLevels is how many bits the ladder of NServiceBus and Celery has. Theirs are
-// seconds; here they are of the unit of our own, so that both reach as far.
+// binaryLevels is the number of delay queues that NServiceBus and Celery use, one for each bit of the
+// delay. They count in seconds; this benchmark uses our unit instead, so that both schemes have the
+// same maximum delay.
 const binaryLevels = 28
 
 func binaryName(level int) string { return fmt.Sprintf("binary.%02d", level) }
 
 const binaryDeliver = "binary.deliver"
 
-// binaryTopology is NServiceBus' delay infrastructure: an exchange and a queue for each
-// bit, from the highest to the lowest. A message waits in the queue where its bit is 1,
-// and passes on to the next exchange where it is 0. The queues are as ours, so that the
-// ladder alone makes the difference.
+// binaryTopology returns NServiceBus's delay infrastructure: an exchange and a queue for each bit,
+// from the highest to the lowest. A message waits in a level's queue if that bit is 1, and goes
+// straight to the next exchange if it is 0. The queues have the same arguments as ours, so that only
+// the routing scheme differs.
 func binaryTopology(queue string) broker.Topology {
 	t := broker.Topology{Exchanges: []broker.Exchange{{Name: binaryDeliver, Kind: "topic", Durable: true}}}
 	for level := range binaryLevels {
@@ -59,7 +60,7 @@ func binaryRoute(delay time.Duration, queue string) (exchange, key string) {
 	return binaryName(level), b.String() + queue
 }
 
-// delayTable writes rows for people.
+// delayTable prints the rows as a text table.
 func delayTable(w io.Writer, rows []delayRow) error {
 	first := rows[0]
 	fmt.Fprintf(w, "delay, %d durable messages of each kind, median of %d on %s, %s, %d CPUs\n",

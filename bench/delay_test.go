@@ -10,10 +10,10 @@ import (
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 )
 
-// TestDelay runs everything for real, with few messages.
+// TestDelay runs the whole scenario, with few messages.
 func TestDelay(t *testing.T) {
 	testenv.Slow(t)
-	testenv.RabbitMQ(t) // ends the test without one
+	testenv.RabbitMQ(t) // skips the test if RabbitMQ is missing
 	var out, errOut bytes.Buffer
 	if code := run(t.Context(), []string{delayArg, "-n", "50", "-runs", "1", "-ours", "-o", "json"}, &out, &errOut); code != exitOK {
 		t.Fatalf("exit status %d, want 0:\n%s", code, &errOut)

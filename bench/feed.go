@@ -18,22 +18,24 @@ import (
 	"github.com/magne-actors/magne-actors/task/builtin"
 )
 
-// feed is a fresh queue of a contender.
+// feed sends jobs to a queue that was created for one run of a target.
 type feed interface {
-	// send blocks until the server has the tasks. began is in nanoseconds since 1970.
+	// send blocks until the server has accepted the batch. began is when sending started, in Unix
+	// nanoseconds.
 	send(ctx context.Context, b batch) (began int64, err error)
 	remove(ctx context.Context) error
 }
 
-// batch has a task for each of its Seconds.
+// batch describes consecutive jobs, one for each sleep time in Seconds.
 type batch struct {
-	First   int // index
+	First   int // index of the first job
 	Seconds []float64
 	Text    string
 }
 
-// batch is the same for every contender. Its text is random, or PostgreSQL would compress it.
-func (w work) batch(first, n int) batch {
+// batch returns n jobs, which are identical for every target. The text is random so that PostgreSQL
+// cannot compress it.
+func (w workload) batch(first, n int) batch {
 	text, r := make([]byte, w.bytes), rand.New(rand.NewPCG(3, 4))
 	for i := range text {
 		text[i] = 'a' + byte(r.IntN(26))
@@ -47,7 +49,7 @@ func (w work) batch(first, n int) batch {
 	return b
 }
 
-func (v *venue) feed(ctx context.Context, c *contender, queue string, env []string) (feed, error) {
+func (v *environment) feed(ctx context.Context, c *target, queue string, env []string) (feed, error) {
 	if c.store.module != "" {
 		cmd, err := v.command(ctx, "peers "+c.Name+" send", env)
 		if err != nil {
@@ -55,7 +57,7 @@ func (v *venue) feed(ctx context.Context, c *contender, queue string, env []stri
 		}
 		return startPeerFeed(cmd)
 	}
-	q, r := c.store.queue(queue), v.servers[c.store.server].rig
+	q, r := c.store.queue(queue), v.servers[c.store.server].fixture
 	if err := r.declare(q); err != nil {
 		return nil, err
 	}
@@ -67,7 +69,7 @@ func (v *venue) feed(ctx context.Context, c *contender, queue string, env []stri
 }
 
 type rabbitFeed struct {
-	rig     *rig
+	fixture *fixture
 	session broker.Session
 	queue   broker.Queue
 	codec   task.Codec
@@ -82,15 +84,15 @@ func (f *rabbitFeed) send(ctx context.Context, b batch) (int64, error) {
 }
 
 func (f *rabbitFeed) remove(ctx context.Context) error {
-	err := f.rig.finish(f.queue)
+	err := f.fixture.finish(f.queue)
 	if errors.Is(err, errLeft) {
-		err = nil // a worker is killed before its last acks
+		err = nil // expected: the worker is killed before it sends its last acks
 	}
-	_, delayed := f.rig.remove(f.queue.Name + ".DQ") // Dramatiq makes it
+	_, delayed := f.fixture.remove(f.queue.Name + ".DQ") // the delay queue that Dramatiq creates
 	return errors.Join(err, delayed, f.session.Close(ctx))
 }
 
-// peerFeed is `peers NAME send`.
+// peerFeed sends jobs to asynq or River through a `peers NAME send` child process.
 type peerFeed struct {
 	cmd *exec.Cmd
 	in  io.WriteCloser

@@ -15,7 +15,7 @@ import (
 const fleetArg = "fleet"
 
 type fleetOptions struct {
-	ownOptions
+	commonOptions
 
 	instances, schedules int
 	duration             time.Duration
@@ -55,16 +55,16 @@ func runFleet(ctx context.Context, args []string, stdout, stderr io.Writer) int 
 		return nil
 	})
 	if err != nil {
-		return refuse(err, stderr)
+		return usageStatus(err, stderr)
 	}
-	return show(&o.ownOptions, stdout, stderr, func(p *progress) ([]fleetRow, error) { return compareFleets(ctx, o, p) }, fleetTable)
+	return show(&o.commonOptions, stdout, stderr, func(p *progress) ([]fleetRow, error) { return compareFleets(ctx, o, p) }, fleetTable)
 }
 
 func compareFleets(ctx context.Context, o *fleetOptions, p *progress) ([]fleetRow, error) {
 	rows := []fleetRow{{Schedules: 1}, {Schedules: o.schedules}}
 	for run := range o.runs {
 		for i := range rows {
-			p.say("%s: run %d of %d, %d schedules", fleetArg, run+1, o.runs, rows[i].Schedules)
+			p.startPhase("%s: run %d of %d, %d schedules", fleetArg, run+1, o.runs, rows[i].Schedules)
 			cost, err := measureFleet(ctx, o, rows[i].Schedules)
 			if err != nil {
 				return nil, err
@@ -101,10 +101,10 @@ func measureFleet(ctx context.Context, o *fleetOptions, schedules int) (c fleetC
 	}
 	defer func() { err = errors.Join(err, f.stop(ctx)) }()
 	tasks := int(o.duration / fleetInterval)
-	if err := f.work(ctx, min(tasks, 3*o.instances)); err != nil { // to warm up
+	if err := f.work(ctx, min(tasks, 3*o.instances)); err != nil { // warm-up
 		return c, err
 	}
-	runtime.GC() // the garbage of the start is not a cost of the tasks
+	runtime.GC() // so that collecting startup garbage is not counted as a cost of the tasks
 	cpu, bytes := cpuTime(), f.bytes.Load()
 	since := func(per float64) (micros, traffic float64) {
 		micros, traffic = float64((cpuTime()-cpu).Microseconds())/per, float64(f.bytes.Load()-bytes)/per

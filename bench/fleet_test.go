@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// TestFleet runs everything for real, with a small fleet.
+// TestFleet runs the whole scenario, with a small fleet.
 func TestFleet(t *testing.T) {
 	var out, errOut bytes.Buffer
 	args := []string{fleetArg, "-instances", "2", "-schedules", "5", "-for", "200ms", "-runs", "1", "-o", "json"}

@@ -1,5 +1,5 @@
 'use strict'
-// Prints what Jobs.send costs beside a confirmed publish of amqplib, in ms: URL COUNT.
+// Compares the time of Jobs.send with a confirmed amqplib publish, in ms. Arguments: URL COUNT.
 const sdk = require.resolve('../sdk/node')
 const { connect } = require(require.resolve('amqplib', { paths: [sdk] }))
 const { Jobs } = require(sdk)

@@ -1,4 +1,4 @@
-"""Prints what Jobs.send costs beside a confirmed publish of pika, in ms: URL COUNT."""
+"""Compares the time of Jobs.send with a confirmed pika publish, in ms. Arguments: URL COUNT."""
 
 import json
 import statistics

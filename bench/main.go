@@ -14,7 +14,7 @@ import (
 	"golang.org/x/term"
 )
 
-// Exit statuses, as those of magne-actors.
+// Exit statuses, with the same meanings as in magne-actors.
 const (
 	exitOK          = 0
 	exitError       = 1
@@ -22,18 +22,19 @@ const (
 	exitUnreachable = 3
 )
 
-// childArg as the only argument makes the program a measured child.
+// childArg, as the only argument, makes this program run as the measured child process.
 const childArg = "child"
 
 func main() {
-	beChild()
+	runIfChild()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	os.Exit(run(ctx, os.Args[1:], os.Stdout, os.Stderr))
 }
 
-// beChild does not return if the program was started by itself, to be measured.
-func beChild() {
+// runIfChild checks whether the benchmark started this process as a worker, broker or measured child.
+// If so, it runs that role and exits.
+func runIfChild() {
 	switch args := os.Args[1:]; {
 	case len(args) == 1 && args[0] == childArg:
 		os.Exit(child(os.Stdin, os.Stdout, os.Stderr))
@@ -46,7 +47,7 @@ func beChild() {
 
 // run measures what args ask for and returns the exit status.
 func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
-	for _, s := range ownScenarios() {
+	for _, s := range subcommands() {
 		if len(args) > 0 && args[0] == s.name {
 			return s.run(ctx, args[1:], stdout, stderr)
 		}
@@ -56,7 +57,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	case errors.Is(err, flag.ErrHelp):
 		return exitOK
 	case err != nil:
-		fmt.Fprintf(stderr, "bench: %v\n  `go run ./bench -h` lists what there is\n", err)
+		fmt.Fprintf(stderr, "bench: %v\n  `go run ./bench -h` lists the scenarios and flags\n", err)
 		return exitUsage
 	}
 	p := &progress{out: stderr, terminal: isTerminal(stderr)}
@@ -68,7 +69,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	return status(err, stderr)
 }
 
-// status says on stderr what went wrong and returns the exit status.
+// status prints err, if any, to stderr and returns the matching exit status.
 func status(err error, stderr io.Writer) int {
 	if err == nil {
 		return exitOK
@@ -85,7 +86,8 @@ func isTerminal(w io.Writer) bool {
 	return ok && term.IsTerminal(int(f.Fd()))
 }
 
-// print writes the rows as output says. The table is for people in any case.
+// print writes the rows in the given output format. With JSON output, the text table also goes to
+// stderr.
 func print[R any](rows []R, output string, table func(io.Writer, []R) error, stdout, stderr io.Writer) error {
 	if output == "text" {
 		return table(stdout, rows)
@@ -101,8 +103,8 @@ func print[R any](rows []R, output string, table func(io.Writer, []R) error, std
 
 // measure starts a broker unless it is given one, and runs the comparison.
 func measure(ctx context.Context, o *options, p *progress) (rows []row, err error) {
-	p.say("starting RabbitMQ")
-	r, err := newRig(ctx, o.url)
+	p.startPhase("starting RabbitMQ")
+	r, err := newFixture(ctx, o.url)
 	if err != nil {
 		return nil, err
 	}

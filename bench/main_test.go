@@ -14,11 +14,11 @@ import (
 
 // TestMain lets the test binary be the measured child of its own tests.
 func TestMain(m *testing.M) {
-	beChild()
+	runIfChild()
 	os.Exit(testenv.Main(m).Run())
 }
 
-// TestNoop runs everything for real, with few messages.
+// TestNoop runs the whole scenario, with few messages.
 func TestNoop(t *testing.T) {
 	var out, errOut bytes.Buffer
 	args := []string{"noop", "-n", "300", "-runs", "2", "-high", "40", "-low", "10", "-o", "json", "-url", testenv.RabbitMQ(t)}
@@ -49,7 +49,7 @@ func TestNoop(t *testing.T) {
 	}
 }
 
-// TestPlain runs everything for real, with few messages.
+// TestPlain runs the whole scenario, with few messages.
 func TestPlain(t *testing.T) {
 	var out, errOut bytes.Buffer
 	args := []string{"noop", "-vs", "plain", "-n", "300", "-runs", "2", "-high", "40", "-o", "json", "-url", testenv.RabbitMQ(t)}
@@ -137,10 +137,10 @@ func TestPrintReportsAFullDisk(t *testing.T) {
 	}
 }
 
-// TestBrokers runs everything for real, with few messages.
+// TestBrokers runs the whole scenario, with few messages.
 func TestBrokers(t *testing.T) {
 	testenv.Slow(t)
-	testenv.RabbitMQ(t) // skips without one
+	testenv.RabbitMQ(t) // skips the test if RabbitMQ is missing
 	var out, errOut bytes.Buffer
 	args := []string{"brokers", "-n", "500", "-runs", "1", "-queued", "300", "-o", "json"}
 	if code := run(t.Context(), args, &out, &errOut); code != exitOK {
@@ -169,7 +169,7 @@ func TestBrokers(t *testing.T) {
 	}
 }
 
-// TestStop runs everything for real, with two processes.
+// TestStop runs the whole scenario, with two processes.
 func TestStop(t *testing.T) {
 	testenv.Slow(t)
 	testenv.Program(t, "python3")
@@ -189,7 +189,7 @@ func TestStop(t *testing.T) {
 	}
 }
 
-// TestApps runs everything for real, with few tasks.
+// TestApps runs the whole scenario, with few tasks.
 func TestApps(t *testing.T) {
 	testenv.Slow(t)
 	if out, err := exec.Command("/usr/bin/python3", "-c", "import celery").CombinedOutput(); err != nil {

@@ -8,7 +8,7 @@ import (
 	"github.com/magne-actors/magne-actors/task"
 )
 
-// meter measures the system in this process.
+// meter records the time, CPU time and peak concurrency of the system that runs in this process.
 type meter struct {
 	n        int64
 	begin    reading
@@ -20,7 +20,7 @@ type meter struct {
 	pauses            int64
 }
 
-// reading is the time and what the process has used by then.
+// reading is a timestamp with the CPU time that the process had used by then.
 type reading struct {
 	at  time.Time
 	cpu time.Duration
@@ -30,11 +30,10 @@ func newMeter(n int) *meter { return &meter{n: int64(n), finished: make(chan str
 
 func read() reading { return reading{time.Now(), cpuTime()} }
 
-// start starts the clock, before the system has done anything.
+// start begins the measurement. Call it before the system connects.
 func (m *meter) start() { m.begin = read() }
 
-// settle counts settlements that have been written to the broker; the last one
-// stops the clock.
+// settle counts n settlements that were written to the broker. The last one ends the measurement.
 func (m *meter) settle(n int) {
 	if m.settled.Add(int64(n)) == m.n {
 		m.end = read()
@@ -42,7 +41,7 @@ func (m *meter) settle(n int) {
 	}
 }
 
-// watch counts the handlers that run.
+// watch is middleware that counts the running handlers.
 func (m *meter) watch(next task.Handler) task.Handler {
 	return task.HandlerFunc(func(ctx context.Context, t *task.Message) error {
 		m.running.add(1)
@@ -51,7 +50,7 @@ func (m *meter) watch(next task.Handler) task.Handler {
 	})
 }
 
-// sample is the result, once finished is closed.
+// sample returns the result. Call it only after finished is closed.
 func (m *meter) sample() (*sample, error) {
 	rss, err := peakRSS()
 	if err != nil {
@@ -64,7 +63,7 @@ func (m *meter) sample() (*sample, error) {
 	}, nil
 }
 
-// gauge is a number and its largest value so far.
+// gauge tracks a current value and its peak.
 type gauge struct{ now, peak atomic.Int64 }
 
 func (g *gauge) add(n int64) {

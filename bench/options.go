@@ -16,12 +16,12 @@ const (
 
 const urlUsage = "AMQP `URL` of a broker to use (default: start a private RabbitMQ)"
 
-// options are the command line.
+// options holds the flags of the scenarios that compare AMQP clients.
 type options struct {
 	scenario *scenario
 	n, runs  int
 	high     int
-	low      int // 0: half of high
+	low      int // low watermark; 0 means half of high
 	workers  int
 	vs       string
 	output   string
@@ -29,7 +29,7 @@ type options struct {
 	profile  string
 }
 
-// systems are what is measured, in the order of the runs.
+// systems returns the names of the systems to measure, in the order in which they run.
 func (o *options) systems() []string {
 	switch o.vs {
 	case "none":
@@ -40,7 +40,7 @@ func (o *options) systems() []string {
 	return []string{o.vs, systemActors}
 }
 
-// job is one run of a system.
+// job returns the description of one run, to be passed to a child process.
 func (o *options) job(system, url, queue string) *job {
 	return &job{
 		System: system, Scenario: o.scenario.name, URL: url, Queue: queue,
@@ -66,7 +66,7 @@ func parse(args []string, w io.Writer) (*options, error) {
 		}
 		return nil, fmt.Errorf("unknown scenario %q: want %s, and then the flags", args[0], scenarioNames())
 	}
-	// The flag package would print the error and the help of its own accord.
+	// Stop the flag package from printing the error and the usage text itself.
 	fs.SetOutput(io.Discard)
 	if err := fs.Parse(args[1:]); err != nil {
 		if errors.Is(err, flag.ErrHelp) {
@@ -92,25 +92,25 @@ func (o *options) flags(w io.Writer) (fs *flag.FlagSet, smoke *bool) {
 		for _, s := range scenarios() {
 			fmt.Fprintf(w, "  %-9s %s\n", s.name, s.about)
 		}
-		for _, s := range ownScenarios() {
+		for _, s := range subcommands() {
 			fmt.Fprintf(w, "  %-9s %s\n", s.name, s.about)
 		}
-		fmt.Fprint(w, "\nThese are the flags of the first four; -h behind another one lists its own.\n\n")
+		fmt.Fprint(w, "\nThese flags apply to the first four scenarios. For the others, run SCENARIO -h.\n\n")
 		fs.PrintDefaults()
 	}
 	fs.IntVar(&o.n, "n", 0, "how many `messages` (default: noop 100000, latency 10000, python 20000, processes 100)")
 	fs.IntVar(&o.runs, "runs", 0, "how often to measure each system (default: noop and python 3, with -vs plain 9, others 1)")
 	fs.IntVar(&o.high, "high", 0, "high watermark, and prefetch of the raw loop (default: noop and python 1000, latency n, processes 8)")
 	fs.IntVar(&o.low, "low", 0, "low watermark (default: half of high)")
-	fs.IntVar(&o.workers, "workers", 8, "worker actors, which share high slots")
-	fs.StringVar(&o.vs, "vs", systemRaw, "`system` to compare with: raw (amqp091-go), none, or plain: what retries, dead-lettering\nand a spool cost that are configured and not used (noop only)")
+	fs.IntVar(&o.workers, "workers", 8, "number of worker actors; the -high slots are divided among them")
+	fs.StringVar(&o.vs, "vs", systemRaw, "`system` to compare with: raw (amqp091-go), none, or plain, which measures the cost of\nconfigured but unused retries, dead-lettering and spool (noop only)")
 	fs.StringVar(&o.output, "o", "text", "text or json (one object a line)")
 	fs.StringVar(&o.url, "url", "", urlUsage)
 	fs.StringVar(&o.profile, "profile", "", "`directory` for a CPU profile of each system, overwritten by each run")
-	return fs, fs.Bool("smoke", false, "few messages, one run: only to see that it works")
+	return fs, fs.Bool("smoke", false, "smoke test: one run with few messages")
 }
 
-// complete fills in what was not set on the command line.
+// complete sets the scenario's defaults for flags that were not given.
 func (o *options) complete(set map[string]bool, smoke bool) {
 	s := o.scenario
 	if !set["n"] {
@@ -149,7 +149,7 @@ func (o *options) validate() error {
 	check(o.low >= 0 && o.low < max(o.high, 1), "-low %d: want less than -high (%d)", o.low, o.high)
 	check(o.workers > 0, "-workers %d: want at least 1", o.workers)
 	check(o.vs == systemRaw || o.vs == "none" || o.vs == systemPlain, "-vs %q: want raw, plain or none", o.vs)
-	check(o.vs != systemPlain || o.scenario.name == "noop", "-vs plain: it is for noop, where a message costs the least")
+	check(o.vs != systemPlain || o.scenario.name == "noop", "-vs plain works only with the noop scenario")
 	check(o.output == "text" || o.output == "json", "-o %q: want text or json", o.output)
 	return errors.Join(errs...)
 }

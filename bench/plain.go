@@ -18,20 +18,20 @@ import (
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
-// What magne-actors is compared with by -vs plain: itself, with nothing configured that
-// a task which succeeds does not need.
+// The configurations of magne-actors that -vs plain compares, to measure what failure handling costs
+// when every task succeeds.
 const (
-	systemPlain   = "plain"   // one attempt, and a queue that dead-letters nothing
-	systemRetries = "retries" // a policy with waits on the broker, and dead-lettering
-	systemSpool   = "spool"   // the same and a spool on the disk
+	systemPlain   = "plain"   // one attempt, no dead-letter queue
+	systemRetries = "retries" // retries through the delay queues, and a dead-letter queue
+	systemSpool   = "spool"   // like systemRetries, plus an on-disk spool
 )
 
-// plainRuns is how often each system runs by default: single runs of a second differ by
-// a fifth.
+// plainRuns is the default number of runs per system. It is high because one-second runs vary by 20
+// %.
 const plainRuns = 9
 
-// byRound is the order of the systems in a round. Those of -vs plain go back and forth:
-// what comes first in a round finds another broker than what comes last.
+// byRound returns the order of the systems in a round. With -vs plain, every other round is reversed,
+// because the broker's state changes during a round and would favour one position.
 func (o *options) byRound(round int) []string {
 	systems := o.systems()
 	if o.vs == systemPlain && round%2 == 1 {
@@ -40,7 +40,7 @@ func (o *options) byRound(round int) []string {
 	return systems
 }
 
-// queueOf is the queue that a system consumes.
+// queueOf returns the queue that a system consumes. For systemPlain it has no dead-letter arguments.
 func queueOf(sc *scenario, system, name string) broker.Queue {
 	q := sc.queue(name)
 	if system == systemPlain {
@@ -49,9 +49,9 @@ func queueOf(sc *scenario, system, name string) broker.Queue {
 	return q
 }
 
-// insure gives the pool and its system what is configured and not used. The returned
-// function removes the spool.
-func insure(o *actors.Options, system string) (remove func() error, err error) {
+// configureFailureHandling sets the retry policy and spool of the given system, although no task will
+// fail. The returned function removes the spool.
+func configureFailureHandling(o *actors.Options, system string) (remove func() error, err error) {
 	pool := &o.Pools[0]
 	switch system {
 	case systemPlain:
@@ -78,8 +78,8 @@ func insure(o *actors.Options, system string) (remove func() error, err error) {
 	return func() error { return errors.Join(s.Close(), os.RemoveAll(dir)) }, nil
 }
 
-// declareLadder makes what retries wait in, as it is there after the first one.
-func (r *rig) declareLadder(ctx context.Context) error {
+// declareDelayQueues declares the delay queues, which exist on a real broker after its first retry.
+func (r *fixture) declareDelayQueues(ctx context.Context) error {
 	s, err := amqp.Dialer{URL: r.url}.Dial(ctx)
 	if err != nil {
 		return err
@@ -87,8 +87,9 @@ func (r *rig) declareLadder(ctx context.Context) error {
 	return errors.Join(s.Apply(ctx, ladder.Topology()), s.Close(ctx))
 }
 
-// relateToPlain fills in the ratios to the first row, which is plain: medians of those
-// of the rounds, since what slows a machine down slows its neighbours in time as well.
+// relateToPlain fills in each row's ratios to the first row, which is systemPlain. It takes the
+// median of per-round ratios, because background load has a similar effect on runs that are close in
+// time.
 func relateToPlain(rows []row) {
 	plain := rows[0].Runs
 	for i := range rows {
@@ -101,7 +102,7 @@ func relateToPlain(rows []row) {
 	}
 }
 
-// plainTable writes the rows of -vs plain for people.
+// plainTable prints the rows of -vs plain as a text table.
 func plainTable(w io.Writer, rows []row) error {
 	first := rows[0]
 	fmt.Fprintf(w, "%s, %d messages, high %d, median of %d on %s, %s, %d CPUs\n",

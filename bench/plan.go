@@ -9,16 +9,16 @@ import (
 	"github.com/magne-actors/magne-actors/bench/internal/report"
 )
 
-// work is what the contenders are given to do.
-type work struct {
+// workload describes the jobs that every target is given.
+type workload struct {
 	name      string
-	bytes     int   // of the text in a task's arguments
-	sizes     []int // 0: fitted to each contender
-	processes []int // 0: as suits each contender
+	bytes     int   // size of the text in a job's arguments
+	sizes     []int // job counts to measure; 0 means chosen from the target's speed
+	processes []int // process counts to measure; 0 means the target's default
 }
 
-func works() []work {
-	return []work{
+func workloads() []workload {
+	return []workload{
 		{report.Empty, 16, []int{0}, []int{0}},
 		{report.Start, 16, []int{110}, []int{0}},
 		{report.Sleep, 16, []int{100, 1000, 5000, 10_000, 100_000}, []int{0}},
@@ -28,27 +28,28 @@ func works() []work {
 	}
 }
 
-func (w work) sleeps() bool { return w.name == report.Sleep || w.name == report.Processes }
+func (w workload) sleeps() bool { return w.name == report.Sleep || w.name == report.Processes }
 
-// trial is a run that is to be made.
+// trial is a planned run of one workload on one target.
 type trial struct {
-	work      work
-	contender *contender
-	n         int
-	fixed     int // processes; 0: as suits the contender
-	bound     time.Duration
+	work   workload
+	target *target
+	n      int
+	fixed  int // number of processes; 0 means the target's default
+	bound  time.Duration
 }
 
 func (t *trial) String() string {
-	return fmt.Sprintf("%s: %s, %d tasks, processes: %d", t.work.name, t.contender.Name, t.n, t.processes())
+	return fmt.Sprintf("%s: %s, %d tasks, processes: %d", t.work.name, t.target.Name, t.n, t.processes())
 }
 
-// record is what is known of the run before it is made.
+// record returns a Run with the fields that are known before the trial starts.
 func (t *trial) record() report.Run {
-	return report.Run{Work: t.work.name, System: t.contender.Name, N: t.n, Processes: t.processes()}
+	return report.Run{Work: t.work.name, System: t.target.Name, N: t.n, Processes: t.processes()}
 }
 
-// least is how long the sleeping alone takes in the slots that the contender has.
+// least returns a lower bound on the trial's duration: the time that its tasks must sleep at the
+// target's concurrency.
 func (t *trial) least() time.Duration {
 	if !t.work.sleeps() {
 		return 0
@@ -56,14 +57,16 @@ func (t *trial) least() time.Duration {
 	return idealLatency(t.n, t.processes()*t.concurrency(0))
 }
 
-// light says that the trial leaves most of the machine idle once it has begun.
+// light reports whether the trial leaves the machine mostly idle after startup, so that it can run
+// alongside others.
 func (t *trial) light() bool {
 	return t.work.name == report.Sleep && t.n <= 1000 || t.work.name == report.Processes && t.n <= 5000
 }
 
-// heats are the trials of a round. Those of one heat run side by side, the longest first. Every
-// other round has the contenders in reverse, since the first finds another broker than the last.
-func heats(w work, cs []*contender, round int, bound time.Duration) [][]*trial {
+// trialGroups returns the trials of a round in groups. The trials in a group run concurrently,
+// longest first. Every other round reverses the targets, because the broker's state changes during a
+// round and would favour one position.
+func trialGroups(w workload, cs []*target, round int, bound time.Duration) [][]*trial {
 	if cs = slices.Clone(cs); round%2 == 1 {
 		slices.Reverse(cs)
 	}
@@ -85,7 +88,8 @@ func heats(w work, cs []*contender, round int, bound time.Duration) [][]*trial {
 	return all
 }
 
-// due says whether the trial is still to be made in a round, after these runs.
+// due reports whether the trial still has to run in this round, given the earlier runs. A trial that
+// did not finish is not repeated, and a Sleep trial is skipped if a smaller one timed out.
 func (t *trial) due(runs []report.Run, round int) bool {
 	mine, made := t.record(), 0
 	for _, r := range runs {
@@ -103,17 +107,17 @@ func (t *trial) due(runs []report.Run, round int) bool {
 	return made <= round
 }
 
-// fit chooses as many tasks as the contender does in some seconds, by its last run. The limits
-// keep the filling of the queue short.
+// fit sets the job count, unless it is fixed, so that the run lasts about the given seconds at the
+// target's last measured throughput. The upper limits keep the time to fill the queue short.
 func (t *trial) fit(runs []report.Run, seconds int) {
 	if t.n > 0 {
 		return
 	}
-	pace := t.contender.pace
+	estimatedRate := t.target.estimatedRate
 	for _, r := range runs {
-		if r.Work == t.work.name && r.System == t.contender.Name && r.Finished() {
-			pace = int(r.TasksPerS)
+		if r.Work == t.work.name && r.System == t.target.Name && r.Finished() {
+			estimatedRate = int(r.TasksPerS)
 		}
 	}
-	t.n = min(max(seconds*pace, 2000), 100_000, 200_000_000/t.work.bytes)
+	t.n = min(max(seconds*estimatedRate, 2000), 100_000, 200_000_000/t.work.bytes)
 }

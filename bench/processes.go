@@ -20,8 +20,8 @@ import (
 	"github.com/magne-actors/magne-actors/task/codec"
 )
 
-// processScenarios are those whose tasks are run by Python programs, one at a time
-// in each: the protocol's window is 1.
+// processScenarios returns the scenarios whose tasks run in Python worker processes, each of which
+// receives one job at a time.
 func processScenarios() []*scenario {
 	return []*scenario{
 		{
@@ -40,8 +40,8 @@ func processScenarios() []*scenario {
 //go:embed worker.py
 var workerPy []byte
 
-// pythonWorkers are the processes of a pool. The returned function removes what
-// they need.
+// pythonWorkers returns the process options for a pool of Python workers, and a function that removes
+// their temporary files.
 func pythonWorkers() (*process.Options, func(), error) {
 	sdk, err := findSDK()
 	if err != nil {
@@ -51,7 +51,7 @@ func pythonWorkers() (*process.Options, func(), error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	remove := func() { _ = os.RemoveAll(dir) } // of the system's temporary directory
+	remove := func() { _ = os.RemoveAll(dir) } // a leftover temporary directory is harmless
 	script := filepath.Join(dir, "worker.py")
 	if err := os.WriteFile(script, workerPy, 0o600); err != nil {
 		remove()
@@ -77,29 +77,30 @@ func findSDK() (string, error) {
 		case !errors.Is(err, fs.ErrNotExist):
 			return "", err
 		case dir == filepath.Dir(dir):
-			return "", errors.New("there is no sdk/python here or above: run the benchmark in the repository")
+			return "", errors.New("cannot find sdk/python in this directory or its parents: run the benchmark inside the repository")
 		}
 		dir = filepath.Dir(dir)
 	}
 }
 
-// waitMessage is a task that takes as long as the i-th of magne's mix.
+// waitMessage returns a job that sleeps for the i-th duration of the latency benchmark's fixed
+// sequence.
 func waitMessage(i int) *task.Message {
 	seconds := builtin.LatencyDuration(draws(i + 1)[i]).Seconds()
 	return &task.Message{Name: "wait", Args: fmt.Appendf(nil, "[%v]", seconds)}
 }
 
-// slots are when each of some slots is free again, the first one first.
+// slots is a min-heap of the times at which each worker slot becomes free.
 type slots []time.Duration
 
 func (s slots) Len() int           { return len(s) }
 func (s slots) Less(i, j int) bool { return s[i] < s[j] }
 func (s slots) Swap(i, j int)      { s[i], s[j] = s[j], s[i] }
-func (s *slots) Push(any)          {} // their number does not change
+func (s *slots) Push(any)          {} // unused: the heap has a fixed size
 func (s *slots) Pop() any          { return nil }
 
-// idealWait is when the last of n tasks ends if each begins, in their order, as
-// soon as one of the slots is free.
+// idealWait returns the time that n tasks take without any overhead, if each starts, in order, as
+// soon as a slot is free.
 func idealWait(n, free int) time.Duration {
 	s := make(slots, free)
 	var last time.Duration
@@ -111,8 +112,8 @@ func idealWait(n, free int) time.Duration {
 	return last
 }
 
-// rawWait has as many goroutines as there are workers, each of which receives,
-// waits and acks.
+// rawWait is the amqp091-go baseline for sleeping tasks. It runs j.High goroutines, each of which
+// receives a message, sleeps and acks.
 func rawWait(_ context.Context, j *job, m *meter) error {
 	m.start()
 	r, err := openRaw(j, j.High)
@@ -122,8 +123,7 @@ func rawWait(_ context.Context, j *job, m *meter) error {
 	work := make(chan error, j.High)
 	var begun atomic.Int64
 	for range j.High {
-		// Goroutines: the raw loop's workers, of which there are as many as processes; end
-		// with the last task.
+		// Goroutines: one in place of each worker process; they end after the last task.
 		go func() { work <- waitLoop(j, m, r, &begun) }()
 	}
 	for range j.High {

@@ -6,26 +6,25 @@ import (
 	"time"
 )
 
-// plainEvery is how often a phase that goes on is shown where there is no
-// terminal.
+// plainEvery is how often progress is printed when the output is not a terminal.
 const plainEvery = 5 * time.Second
 
-// progress shows what is being done: one line that is rewritten on a terminal,
-// and plain lines otherwise.
+// progress reports what the benchmark is doing. On a terminal it rewrites one line; otherwise it
+// prints a line per update.
 type progress struct {
 	out      io.Writer
 	terminal bool
-	began    time.Time // of the phase
+	began    time.Time // start of the current phase
 	shown    time.Time
 }
 
-// say begins a phase.
-func (p *progress) say(format string, args ...any) {
+// startPhase prints the name of a new phase and restarts the phase timer.
+func (p *progress) startPhase(format string, args ...any) {
 	p.began = time.Now()
 	p.show(fmt.Sprintf(format, args...))
 }
 
-// count shows how far the phase is.
+// count shows how many items of the current phase are done.
 func (p *progress) count(phase string, done, of int64) {
 	if !p.terminal && time.Since(p.shown) < plainEvery {
 		return

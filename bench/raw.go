@@ -12,11 +12,12 @@ import (
 	"github.com/magne-actors/magne-actors/task/builtin"
 )
 
-// ackEvery is how many deliveries the raw noop loop acks with one frame, where
-// the prefetch allows it.
+// ackEvery is how many deliveries the raw noop loop acks with one frame, if the prefetch count is at
+// least that high.
 const ackEvery = 50
 
-// rawLoop is a consumer as people write it: one connection, one channel.
+// rawLoop is the baseline: a typical hand-written amqp091-go consumer with one connection and one
+// channel.
 type rawLoop struct {
 	conn       *amqp091.Connection
 	ch         *amqp091.Channel
@@ -27,7 +28,7 @@ const rawConsumer = "bench"
 
 func openRaw(j *job, prefetch int) (*rawLoop, error) {
 	if prefetch > 65535 {
-		prefetch = 0 // a channel's prefetch has 16 bits: more at once is no limit at all
+		prefetch = 0 // AMQP's prefetch count has 16 bits, so use 0 (unlimited) for larger values
 	}
 	conn, err := amqp091.Dial(j.URL)
 	if err != nil {
@@ -56,14 +57,14 @@ func (r *rawLoop) next() (amqp091.Delivery, error) {
 	return d, nil
 }
 
-// close waits for the answer to basic.cancel: it comes when the acks have reached
-// the queue. A channel that is closed before that may lose them.
+// close cancels the consumer before it closes the connection. The reply to basic.cancel shows that
+// the acks have reached the queue; closing earlier could lose them.
 func (r *rawLoop) close() error {
 	err := r.ch.Cancel(rawConsumer, false)
 	return errors.Join(err, r.conn.Close())
 }
 
-// rawNoop receives and acks, and does not even look at the body.
+// rawNoop receives and acks messages without decoding them.
 func rawNoop(_ context.Context, j *job, m *meter) error {
 	m.start()
 	r, err := openRaw(j, j.High)
@@ -91,7 +92,7 @@ func rawNoop(_ context.Context, j *job, m *meter) error {
 	return r.close()
 }
 
-// rawLatency runs each task in a goroutine that acks it by itself.
+// rawLatency runs each task in its own goroutine, which also acks the message.
 func rawLatency(_ context.Context, j *job, m *meter) error {
 	draw := drawer(j.N)
 	m.start()
@@ -107,8 +108,7 @@ func rawLatency(_ context.Context, j *job, m *meter) error {
 			return err
 		}
 		m.inFlight.add(1)
-		// Goroutines: the raw loop's tasks, one goroutine for each, as the loop that it
-		// stands for has it.
+		// Goroutines: one for each task, as in a typical hand-written consumer.
 		wg.Go(func() {
 			m.running.add(1)
 			<-time.After(builtin.LatencyDuration(draw()))
@@ -116,7 +116,7 @@ func rawLatency(_ context.Context, j *job, m *meter) error {
 			if err := d.Ack(false); err != nil {
 				select {
 				case failed <- fmt.Errorf("ack: %w", err):
-				default: // one is enough
+				default: // keep only the first error
 				}
 			}
 			m.inFlight.add(-1)

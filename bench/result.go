@@ -7,19 +7,19 @@ import (
 	"slices"
 )
 
-// sample is one run of one system.
+// sample holds the measurements of one run of one system.
 type sample struct {
 	Seconds          float64  `json:"seconds"`
 	ClientCPUSeconds float64  `json:"client_cpu_seconds"`
-	BrokerCPUSeconds *float64 `json:"broker_cpu_seconds"` // nil: the broker is not ours
+	BrokerCPUSeconds *float64 `json:"broker_cpu_seconds"` // nil for an external broker (-url)
 	PeakRSSMiB       float64  `json:"peak_rss_mib"`
 	PeakInFlight     int64    `json:"peak_in_flight"`
 	PeakRunning      int64    `json:"peak_running"`
 	Pauses           int64    `json:"pauses"`
 }
 
-// row is the result of one system: medians of its runs, the largest peaks. The
-// fields up to RatioToRaw are those that scripts rely on.
+// row is the result of one system: the medians of its runs, and the highest peak counts. Scripts rely
+// on the fields up to RatioToRaw.
 type row struct {
 	System       string   `json:"system"`
 	Scenario     string   `json:"scenario"`
@@ -29,27 +29,27 @@ type row struct {
 	ClientCPU    float64  `json:"client_cpu_us_per_msg"`
 	PeakRSSMiB   float64  `json:"peak_rss_mib"`
 	PeakInFlight int64    `json:"peak_in_flight"` // received and not settled
-	RatioToRaw   *float64 `json:"ratio_to_raw"`   // of msgs_per_s; null: raw was not measured
+	RatioToRaw   *float64 `json:"ratio_to_raw"`   // MsgsPerS divided by that of the raw amqp091-go loop; null if that was not measured
 
 	CPURatioToRaw *float64 `json:"client_cpu_ratio_to_raw"`
 
-	// With -vs plain only: medians of the ratios of the rounds.
+	// Set only with -vs plain: the medians of the per-round ratios to the plain configuration.
 	RatioToPlain    *float64 `json:"ratio_to_plain,omitempty"`
 	CPURatioToPlain *float64 `json:"client_cpu_ratio_to_plain,omitempty"`
 
-	BrokerCPU    *float64 `json:"broker_cpu_us_per_msg"` // null: the broker is not ours
+	BrokerCPU    *float64 `json:"broker_cpu_us_per_msg"` // null for an external broker (-url)
 	High         int      `json:"high"`
-	Low          int      `json:"low"`                     // 0 for raw, which has none
-	PeakRunning  int64    `json:"peak_running"`            // handlers at once; 0 where they are not counted
-	Pauses       int64    `json:"pauses"`                  // how often high was reached, in all runs
-	IdealSeconds float64  `json:"ideal_seconds,omitempty"` // if nothing but the tasks took time
+	Low          int      `json:"low"`                     // low watermark; 0 for the raw loop, which has none
+	PeakRunning  int64    `json:"peak_running"`            // peak number of concurrent handlers; 0 if not counted
+	Pauses       int64    `json:"pauses"`                  // times the high watermark was reached, over all runs
+	IdealSeconds float64  `json:"ideal_seconds,omitempty"` // duration of a run with zero overhead
 	Broker       string   `json:"broker"`
 	Go           string   `json:"go"`
 	CPUs         int      `json:"cpus"`
 	Runs         []sample `json:"runs"`
 }
 
-// summarize makes a system's row of its samples, of which there is at least one.
+// summarize combines a system's samples into a row. There must be at least one sample.
 func summarize(o *options, system string, samples []sample) row {
 	perMessage := func(seconds float64) float64 { return seconds / float64(o.n) * 1e6 }
 	r := row{
@@ -96,8 +96,8 @@ func relate(rows []row) {
 	}
 }
 
-// violations says where a row of magne-actors contradicts the watermark. What
-// the runtime counts is held against what the handlers count.
+// violations returns an error if magne-actors exceeded its high watermark. It also checks the
+// runtime's in-flight count against the handlers' own count.
 func (r *row) violations() error {
 	if r.System == systemRaw {
 		return nil
@@ -107,7 +107,7 @@ func (r *row) violations() error {
 		errs = append(errs, fmt.Errorf("%d deliveries were in flight, high is %d", r.PeakInFlight, r.High))
 	}
 	if r.PeakRunning > r.PeakInFlight {
-		errs = append(errs, fmt.Errorf("%d handlers ran at once, but only %d deliveries were counted", r.PeakRunning, r.PeakInFlight))
+		errs = append(errs, fmt.Errorf("%d handlers ran concurrently, but only %d deliveries were counted", r.PeakRunning, r.PeakInFlight))
 	}
 	return errors.Join(errs...)
 }

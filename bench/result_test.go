@@ -38,7 +38,7 @@ func golden(t *testing.T, name, got string) {
 	}
 }
 
-// measured are the rows of a comparison that never took place.
+// measured returns made-up rows for the golden tests.
 //
 //go:fix inline
 func measured(t *testing.T, args ...string) []row {
@@ -148,7 +148,7 @@ func TestViolations(t *testing.T) {
 	}{
 		{"at high", row{System: systemActors, High: 10, PeakInFlight: 10, PeakRunning: 10}, ""},
 		{"above high", row{System: systemActors, High: 10, PeakInFlight: 11}, "11 deliveries were in flight, high is 10"},
-		{"miscounted", row{System: systemActors, High: 10, PeakInFlight: 8, PeakRunning: 9}, "9 handlers ran at once, but only 8 deliveries were counted"},
+		{"miscounted", row{System: systemActors, High: 10, PeakInFlight: 8, PeakRunning: 9}, "9 handlers ran concurrently, but only 8 deliveries were counted"},
 		{"raw has no high", row{System: systemRaw, High: 10, PeakInFlight: 11}, ""},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -307,14 +307,14 @@ func TestIdealWait(t *testing.T) {
 func TestProgress(t *testing.T) {
 	var plain, terminal bytes.Buffer
 	p := &progress{out: &plain}
-	p.say("filling %s", "q")
+	p.startPhase("filling %s", "q")
 	p.count("filling", 5, 10) // too soon after the last line
 	p.clear()
 	if got, want := plain.String(), "filling q\n"; got != want {
 		t.Errorf("plain: got %q, want %q", got, want)
 	}
 	p = &progress{out: &terminal, terminal: true}
-	p.say("filling")
+	p.startPhase("filling")
 	p.count("filling", 5, 10)
 	p.clear()
 	want := "\r\x1b[Kfilling\r\x1b[Kfilling: 5 of 10 after 0.0 s\r\x1b[K"

@@ -17,26 +17,24 @@ import (
 	"github.com/magne-actors/magne-actors/task/codec"
 )
 
-// scenario is a kind of load.
+// scenario is a workload on which magne-actors is compared with a plain amqp091-go consumer.
 type scenario struct {
 	name, about    string
-	n, smoke, runs int // defaults
+	n, smoke, runs int // defaults: message count, message count with -smoke, number of runs
 	high           func(n int) int
 
 	queue   func(name string) broker.Queue
 	codec   task.Codec
 	message func(i int) *task.Message
-	timeout time.Duration // of a task; 0, the default of magne.yaml, is none
+	timeout time.Duration // task timeout; 0 means none, as in magne.yaml
 
-	// mux has the handlers for magne-actors; raw is the loop without it.
+	// mux returns the handlers for magne-actors. The field raw is the equivalent amqp091-go loop.
 	mux func(j *job, m *meter) *task.Mux
-	// python has Python programs run the tasks, one at a time in each worker, in
-	// place of mux.
+	// python makes Python worker processes run the tasks, one at a time each, instead of mux.
 	python bool
 	raw    func(ctx context.Context, j *job, m *meter) error
 
-	// ideal is how long it would take if nothing but the tasks took time; nil
-	// where that is not at all.
+	// ideal returns the duration of a run with zero overhead. It is nil for tasks that take no time.
 	ideal func(n, high int) time.Duration
 }
 
@@ -57,13 +55,13 @@ func scenarios() []*scenario {
 	}, processScenarios()...)
 }
 
-// scenarioNames are for people.
+// scenarioNames lists all scenarios for use in an error message.
 func scenarioNames() string {
 	var names []string
 	for _, s := range scenarios() {
 		names = append(names, s.name)
 	}
-	for _, s := range ownScenarios() {
+	for _, s := range subcommands() {
 		names = append(names, s.name)
 	}
 	last := len(names) - 1
@@ -82,7 +80,7 @@ func scenarioByName(name string) (*scenario, error) {
 // noopBody is how long the body of a noop message is, in bytes.
 const noopBody = 100
 
-// noopMessage is a message that the json codec makes noopBody bytes of.
+// noopMessage returns a message whose JSON encoding is noopBody bytes long.
 func noopMessage(i int) *task.Message {
 	const frame = len(`{"task":"noop","id":"000000000000","args":[""]}`)
 	pad := bytes.Repeat([]byte{'x'}, noopBody-frame)
@@ -97,7 +95,7 @@ func noopMux(*job, *meter) *task.Mux {
 
 const latencyTask = "magne_latency_bench"
 
-// latencyMessage is what magne's benchmark publishes.
+// latencyMessage returns the message that the benchmark of the Python project magne publishes.
 func latencyMessage(int) *task.Message {
 	return &task.Message{Name: latencyTask, Args: json.RawMessage("[]")}
 }
@@ -106,7 +104,7 @@ func latencyMux(j *job, m *meter) *task.Mux {
 	next := drawer(j.N)
 	h, err := builtin.Options{Float64: next}.New("latency_bench")
 	if err != nil {
-		panic(err) // the name is a constant
+		panic(err) // cannot happen: this built-in task exists
 	}
 	x := task.NewMux()
 	x.Use(m.watch)
@@ -114,8 +112,8 @@ func latencyMux(j *job, m *meter) *task.Mux {
 	return x
 }
 
-// draws are the random numbers of n latency tasks in the order in which they
-// start: the same ones for every system and run.
+// draws returns the n random numbers that decide how long each latency task sleeps. The sequence is
+// the same for every system and run.
 func draws(n int) []float64 {
 	r := rand.New(rand.NewPCG(1, 2))
 	u := make([]float64, n)
@@ -125,16 +123,16 @@ func draws(n int) []float64 {
 	return u
 }
 
-// drawer hands out draws to concurrent tasks. What would be more than n (after
-// a redelivery) begins anew.
+// drawer returns a function that yields the numbers of draws(n) and is safe for concurrent use. It
+// wraps around after n calls, which redeliveries can cause.
 func drawer(n int) func() float64 {
 	u := draws(n)
 	var next atomic.Int64
 	return func() float64 { return u[int(next.Add(1)-1)%n] }
 }
 
-// idealLatency is the longest task, or more when high does not let all run at
-// once.
+// idealLatency returns a lower bound on the duration of n latency tasks with at most high running
+// concurrently.
 func idealLatency(n, high int) time.Duration {
 	var longest, sum time.Duration
 	for _, u := range draws(n) {

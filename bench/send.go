@@ -18,19 +18,19 @@ import (
 // sendArg is the scenario that compares sending a job with a confirmed publish.
 const sendArg = "send"
 
-// sendRow is one client's.
+// sendRow holds the results of one client.
 type sendRow struct {
 	System   string    `json:"system"`
 	Scenario string    `json:"scenario"`
 	N        int       `json:"n"`
-	Micros   float64   `json:"us_per_send"`     // median of all
-	Share    float64   `json:"to_amqp091"`      // median of the runs
-	Shares   []float64 `json:"to_amqp091_runs"` // both clients take turns, so that other load meets both
+	Micros   float64   `json:"us_per_send"`     // median over all sends
+	Share    float64   `json:"to_amqp091"`      // median of Shares
+	Shares   []float64 `json:"to_amqp091_runs"` // time relative to amqp091-go in each run; the clients alternate, so background load affects both
 	Broker   string    `json:"broker"`
 }
 
 func runSend(ctx context.Context, args []string, stdout, stderr io.Writer) int {
-	o, n := new(ownOptions), 0
+	o, n := new(commonOptions), 0
 	err := o.parse(sendArg, args, stderr, func(fs *flag.FlagSet) {
 		fs.IntVar(&n, "n", 3000, "how many `jobs` each client sends in a run, one after the other")
 	}, func() error {
@@ -40,25 +40,25 @@ func runSend(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 		return nil
 	})
 	if err != nil {
-		return refuse(err, stderr)
+		return usageStatus(err, stderr)
 	}
 	return show(o, stdout, stderr, func(p *progress) ([]sendRow, error) { return compareSends(ctx, o, n, p) }, sendTable)
 }
 
 var sentJob = magne.Job[[]int]{Name: "noop", Queue: "bench"}
 
-func compareSends(ctx context.Context, o *ownOptions, n int, p *progress) (rows []sendRow, err error) {
-	rig, err := newRig(ctx, "")
+func compareSends(ctx context.Context, o *commonOptions, n int, p *progress) (rows []sendRow, err error) {
+	fixture, err := newFixture(ctx, "")
 	if err != nil {
 		return nil, err
 	}
-	defer func() { err = errors.Join(err, rig.close()) }()
-	m, err := magne.Start(ctx, magne.Options{URL: rig.url, Logger: slog.New(slog.DiscardHandler)}, sentJob) // declares the queue
+	defer func() { err = errors.Join(err, fixture.close()) }()
+	m, err := magne.Start(ctx, magne.Options{URL: fixture.url, Logger: slog.New(slog.DiscardHandler)}, sentJob) // declares the queue
 	if err != nil {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, m.Stop(ctx)) }()
-	conn, err := amqp091.Dial(rig.url)
+	conn, err := amqp091.Dial(fixture.url)
 	if err != nil {
 		return nil, err
 	}
@@ -77,7 +77,7 @@ func compareSends(ctx context.Context, o *ownOptions, n int, p *progress) (rows 
 	rows = []sendRow{{System: "amqp091-go"}, {System: "magne.Job.Send"}}
 	all := make([][]float64, len(clients))
 	for run := range o.runs {
-		p.say("%s: run %d of %d", sendArg, run+1, o.runs)
+		p.startPhase("%s: run %d of %d", sendArg, run+1, o.runs)
 		took, err := takeTurns(clients, n)
 		if err != nil {
 			return nil, err
@@ -89,12 +89,13 @@ func compareSends(ctx context.Context, o *ownOptions, n int, p *progress) (rows 
 	}
 	for i := range rows {
 		r := &rows[i]
-		r.Scenario, r.N, r.Broker, r.Micros, r.Share = sendArg, n, rig.version(), middle(all[i]), middle(r.Shares)
+		r.Scenario, r.N, r.Broker, r.Micros, r.Share = sendArg, n, fixture.version(), middle(all[i]), middle(r.Shares)
 	}
 	return rows, nil
 }
 
-// publishConfirmed is what a job is at the least: persistent, mandatory, and answered.
+// publishConfirmed is the baseline for sending a job: a persistent, mandatory publish that waits for
+// its confirm.
 func publishConfirmed(ctx context.Context, ch *amqp091.Channel) error {
 	c, err := ch.PublishWithDeferredConfirmWithContext(ctx, "", sentJob.Queue, true, false, amqp091.Publishing{
 		DeliveryMode: amqp091.Persistent, ContentType: "application/json", Body: []byte(`{"task":"noop","args":[1]}`),
@@ -103,12 +104,13 @@ func publishConfirmed(ctx context.Context, ch *amqp091.Channel) error {
 		return err
 	}
 	if ok, err := c.WaitContext(ctx); err != nil || !ok {
-		return errors.Join(err, errors.New("not confirmed"))
+		return errors.Join(err, errors.New("the broker did not confirm the message"))
 	}
 	return nil
 }
 
-// takeTurns returns how many microseconds each call took.
+// takeTurns calls the clients in turn, n times each, and returns the duration of every call in
+// microseconds.
 func takeTurns(clients []func() error, n int) ([][]float64, error) {
 	took := make([][]float64, len(clients))
 	for range n {

@@ -8,10 +8,10 @@ import (
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 )
 
-// TestSend runs everything for real, with few jobs.
+// TestSend runs the whole scenario, with few jobs.
 func TestSend(t *testing.T) {
 	testenv.Slow(t)
-	testenv.RabbitMQ(t) // ends the test without one
+	testenv.RabbitMQ(t) // skips the test if RabbitMQ is missing
 	var out, errOut bytes.Buffer
 	if code := run(t.Context(), []string{sendArg, "-n", "20", "-runs", "1", "-o", "json"}, &out, &errOut); code != exitOK {
 		t.Fatalf("exit status %d, want 0:\n%s", code, &errOut)

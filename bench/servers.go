@@ -14,7 +14,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 )
 
-// The servers that tasks wait in.
+// The servers that store the targets' jobs.
 const (
 	serverRabbit   = "RabbitMQ"
 	serverEmbedded = "the embedded broker"
@@ -22,11 +22,11 @@ const (
 	serverPostgres = "PostgreSQL"
 )
 
-// server is a private one, which only this machine reaches.
+// server is a running broker or database that stores a target's jobs.
 type server struct {
 	url, version string
-	rig          *rig // of one that speaks AMQP
-	calm         func(context.Context) error
+	fixture      *fixture // set only for AMQP brokers
+	waitIdle     func(context.Context) error
 	stop         func() error
 }
 
@@ -38,7 +38,7 @@ func serverProgram(name string) string {
 	return testenv.RedisProgram()
 }
 
-func (v *venue) server(ctx context.Context, name string) (s *server, err error) {
+func (v *environment) server(ctx context.Context, name string) (s *server, err error) {
 	if s = v.servers[name]; s != nil {
 		return s, nil
 	}
@@ -59,15 +59,16 @@ func (v *venue) server(ctx context.Context, name string) (s *server, err error) 
 }
 
 func startRabbitServer(ctx context.Context, url string) (*server, error) {
-	r, err := newRig(ctx, url)
+	r, err := newFixture(ctx, url)
 	if err != nil {
 		return nil, err
 	}
-	return &server{r.url, r.version(), r, r.calm, r.close}, nil
+	return &server{r.url, r.version(), r, r.waitIdle, r.close}, nil
 }
 
-func (v *venue) startEmbedded(ctx context.Context) (*server, error) {
-	// A file of its own: pages that it shared with a contender would count only half for that one.
+func (v *environment) startEmbedded(ctx context.Context) (*server, error) {
+	// Run the broker from its own copy of the binary. If it shared pages with a target, the target's
+	// PSS would count only half of them.
 	program, err := v.program(ctx, "broker")
 	if err != nil {
 		return nil, err
@@ -76,15 +77,15 @@ func (v *venue) startEmbedded(ctx context.Context) (*server, error) {
 	if err != nil {
 		return nil, err
 	}
-	s.version = serverEmbedded                       // it is that of the checkout
-	if s.rig, err = newRig(ctx, s.url); err != nil { // its connection ends with the server
+	s.version = serverEmbedded                               // no version number: it is built from this checkout
+	if s.fixture, err = newFixture(ctx, s.url); err != nil { // the connection closes when the server stops
 		return nil, errors.Join(err, s.stop())
 	}
 	return s, nil
 }
 
-// dismiss stops a server; who needs it next gets a new one.
-func (v *venue) dismiss(name string) error {
+// stopServer stops a server. The next run that needs it starts a new one.
+func (v *environment) stopServer(name string) error {
 	s := v.servers[name]
 	delete(v.servers, name)
 	return s.stop()
@@ -119,13 +120,13 @@ func startServer(ctx context.Context, name, program string) (*server, error) {
 	if err != nil {
 		return nil, err
 	}
-	var f family
+	var f processGroup
 	r := recipeOf(name, program, dir, strconv.Itoa(port))
 	s := &server{url: r.URL, version: name + " " + string(regexp.MustCompile(`\d[\d.]+`).Find(version))}
-	s.calm = func(ctx context.Context) error { return calm(ctx, f.cpu) }
+	s.waitIdle = func(ctx context.Context) error { return waitIdle(ctx, f.cpu) }
 	s.stop = func() error {
 		for _, p := range f {
-			_ = p.Process.Signal(syscall.SIGINT) // killed, PostgreSQL would leave its shared memory behind
+			_ = p.Process.Signal(syscall.SIGINT) // with SIGKILL, PostgreSQL would leak its shared memory
 			<-p.ended
 		}
 		return os.RemoveAll(dir)
@@ -136,7 +137,7 @@ func startServer(ctx context.Context, name, program string) (*server, error) {
 	return s, nil
 }
 
-func followRecipe(ctx context.Context, r testenv.Recipe, f *family) error {
+func followRecipe(ctx context.Context, r testenv.Recipe, f *processGroup) error {
 	ctx, cancel := context.WithTimeout(ctx, bootLimit)
 	defer cancel()
 	for _, words := range r.Setup {
@@ -151,7 +152,7 @@ func followRecipe(ctx context.Context, r testenv.Recipe, f *family) error {
 	}
 	for exec.CommandContext(ctx, r.Ready[0], r.Ready[1:]...).Run() != nil {
 		if err := errors.Join(f.check(), pause(ctx, 50*time.Millisecond)); err != nil {
-			return fmt.Errorf("%v does not succeed: %w", r.Ready, err)
+			return fmt.Errorf("the server's readiness check %v keeps failing: %w", r.Ready, err)
 		}
 	}
 	return nil

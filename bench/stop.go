@@ -20,25 +20,25 @@ import (
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
-// stopArg is the scenario that measures how long an instance takes to end.
+// stopArg names the scenario that measures the shutdown time of an instance.
 const stopArg = "stop"
 
-// stopOptions are its command line.
+// stopOptions holds the flags of the stop scenario.
 type stopOptions struct {
-	ownOptions
+	commonOptions
 
 	workers int
 }
 
-// stopRow is the result.
+// stopRow is the result of the stop scenario.
 type stopRow struct {
 	System   string    `json:"system"`
 	Scenario string    `json:"scenario"`
 	Workers  int       `json:"workers"`
-	StopMS   float64   `json:"stop_ms"` // from SIGTERM until the instance has ended; its processes end before it
+	StopMS   float64   `json:"stop_ms"` // time from SIGTERM until the instance exits, which it does after its workers
 	Go       string    `json:"go"`
 	CPUs     int       `json:"cpus"`
-	Runs     []float64 `json:"runs"` // stop_ms of each
+	Runs     []float64 `json:"runs"` // shutdown time of each run, in ms
 }
 
 func runStop(ctx context.Context, args []string, stdout, stderr io.Writer) int {
@@ -52,23 +52,23 @@ func runStop(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 		return nil
 	})
 	if err != nil {
-		return refuse(err, stderr)
+		return usageStatus(err, stderr)
 	}
-	return show(&o.ownOptions, stdout, stderr, func(p *progress) ([]stopRow, error) { return measureStops(ctx, o, p) }, stopTable)
+	return show(&o.commonOptions, stdout, stderr, func(p *progress) ([]stopRow, error) { return measureStops(ctx, o, p) }, stopTable)
 }
 
-// measureStops stops an instance o.runs times.
+// measureStops starts and stops an instance o.runs times, and returns the shutdown times.
 func measureStops(ctx context.Context, o *stopOptions, p *progress) ([]stopRow, error) {
-	p.say("%s: building magne-actors", stopArg)
-	rig, err := newStopRig(ctx, o.workers)
+	p.startPhase("%s: building magne-actors", stopArg)
+	fixture, err := newStopFixture(ctx, o.workers)
 	if err != nil {
 		return nil, err
 	}
-	defer rig.remove()
+	defer fixture.remove()
 	r := stopRow{System: systemActors, Scenario: stopArg, Workers: o.workers, Go: runtime.Version(), CPUs: runtime.NumCPU()}
 	for i := range o.runs {
-		p.say("%s: run %d of %d", stopArg, i+1, o.runs)
-		took, err := rig.stop(ctx)
+		p.startPhase("%s: run %d of %d", stopArg, i+1, o.runs)
+		took, err := fixture.stop(ctx)
 		if err != nil {
 			return nil, err
 		}
@@ -85,14 +85,14 @@ func stopTable(w io.Writer, rows []stopRow) error {
 	return err
 }
 
-// stopRig is the binary and the directory in which it runs.
-type stopRig struct {
+// stopFixture holds the magne-actors binary and the directory in which it runs.
+type stopFixture struct {
 	dir, binary string
 	workers     int
 }
 
-func newStopRig(ctx context.Context, workers int) (_ *stopRig, err error) {
-	r := &stopRig{workers: workers}
+func newStopFixture(ctx context.Context, workers int) (_ *stopFixture, err error) {
+	r := &stopFixture{workers: workers}
 	sdk, err := findSDK()
 	if err != nil {
 		return nil, err
@@ -121,10 +121,10 @@ func buildActors(ctx context.Context, dir string) (string, error) {
 	return binary, nil
 }
 
-func (r *stopRig) remove() { _ = os.RemoveAll(r.dir) } // of the system's temporary directory
+func (r *stopFixture) remove() { _ = os.RemoveAll(r.dir) } // a leftover temporary directory is harmless
 
 // configure writes the worker and a configuration with the embedded broker.
-func (r *stopRig) configure(sdk string) error {
+func (r *stopFixture) configure(sdk string) error {
 	port, err := testenv.FreePort()
 	if err != nil {
 		return err
@@ -144,18 +144,17 @@ pools:
 	)
 }
 
-// stop starts an instance and returns how long it takes to end after SIGTERM, when
-// all of its processes are up.
-func (r *stopRig) stop(ctx context.Context) (time.Duration, error) {
-	var said strings.Builder
+// stop starts an instance, waits for all its worker processes, sends SIGTERM, and returns the time
+// until the instance exits.
+func (r *stopFixture) stop(ctx context.Context) (time.Duration, error) {
+	var output strings.Builder
 	run := exec.CommandContext(ctx, r.binary, "run")
-	run.Dir, run.Stderr = r.dir, &said
+	run.Dir, run.Stderr = r.dir, &output
 	if err := run.Start(); err != nil {
 		return 0, err
 	}
 	ended := make(chan error, 1)
-	// Goroutines: waits for the measured instance, which is killed with the context at the
-	// latest.
+	// Goroutines: waits for the instance to exit. Cancelling ctx kills the instance.
 	go func() { ended <- run.Wait() }()
 	up := r.allUp(ctx, ended)
 	begin := time.Now()
@@ -163,21 +162,21 @@ func (r *stopRig) stop(ctx context.Context) (time.Duration, error) {
 		up = err
 	}
 	if up != nil {
-		_ = run.Process.Kill() // it may have ended
+		_ = run.Process.Kill() // it may have exited already
 	}
 	err := <-ended
 	took := time.Since(begin)
 	if err := errors.Join(up, err); err != nil {
-		return 0, fmt.Errorf("%w\n%s", err, said.String())
+		return 0, fmt.Errorf("%w\n%s", err, output.String())
 	}
 	return took, nil
 }
 
-// bootLimit is how long an instance may take until all its processes are up.
+// bootLimit is how long a server, or an instance with its worker processes, may take to start.
 const bootLimit = time.Minute
 
-// allUp waits until the instance says that all of its processes are up.
-func (r *stopRig) allUp(ctx context.Context, ended chan error) error {
+// allUp polls `magne-actors tree` until all worker processes are up.
+func (r *stopFixture) allUp(ctx context.Context, ended chan error) error {
 	ctx, cancel := context.WithTimeout(ctx, bootLimit)
 	defer cancel()
 	tick := time.NewTicker(50 * time.Millisecond)
@@ -187,15 +186,15 @@ func (r *stopRig) allUp(ctx context.Context, ended chan error) error {
 		case <-tick.C:
 		case err := <-ended:
 			ended <- nil
-			return fmt.Errorf("it ended by itself: %w", err)
+			return fmt.Errorf("the instance exited during startup: %w", err)
 		case <-ctx.Done():
-			return fmt.Errorf("its processes are not up after %v: %w", bootLimit, context.Cause(ctx))
+			return fmt.Errorf("the instance's worker processes are not up after %v: %w", bootLimit, context.Cause(ctx))
 		}
 		tree := exec.CommandContext(ctx, r.binary, "tree", "-o", "json")
 		tree.Dir = r.dir
 		out, err := tree.Output()
 		if err != nil {
-			continue // it does not listen yet, or is degraded while they start
+			continue // the control socket is not open yet, or the workers are still starting
 		}
 		root := new(supervisor.Node)
 		if err := json.Unmarshal(out, root); err != nil {
@@ -207,7 +206,7 @@ func (r *stopRig) allUp(ctx context.Context, ended chan error) error {
 	}
 }
 
-// up counts the processes that run.
+// up counts the running worker processes in the tree.
 func up(n *supervisor.Node) (count int) {
 	if n.Kind == "slot" && n.State == "up" {
 		count++

@@ -6,7 +6,7 @@ import (
 	"text/tabwriter"
 )
 
-// table writes rows for people.
+// table prints the rows as a text table.
 func table(w io.Writer, rows []row) error {
 	first := rows[0]
 	if first.System == systemPlain {

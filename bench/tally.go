@@ -7,14 +7,13 @@ import (
 	"time"
 )
 
-// tally is a file with eight bytes for each task, which every process of a contender maps into
-// its memory. The last thing that a task does is to put the time there, in nanoseconds since
-// 1970. That costs neither a lock nor a system call, is the same in every language, and shows
-// that each task has run.
+// tally is a memory-mapped file with eight bytes for each task, shared by all processes of a target.
+// Each task ends by writing the current time there, in Unix nanoseconds. This needs no lock or system
+// call, works the same in every language, and proves that every task ran.
 type tally []byte
 
-// newTally makes one for n tasks. It is in memory, where a write does not wait for the disk that
-// a broker keeps busy.
+// newTally creates the file for n tasks in /dev/shm, so that writes do not wait for a disk that the
+// broker keeps busy.
 func newTally(n int) (file string, err error) {
 	f, err := os.CreateTemp("/dev/shm", "magne-bench-")
 	if err != nil {
@@ -24,21 +23,21 @@ func newTally(n int) (file string, err error) {
 	return f.Name(), errors.Join(err, f.Close())
 }
 
-// chore is the arguments of the task that all contenders run.
-type chore struct {
+// taskArgs holds the arguments of the task that all targets run.
+type taskArgs struct {
 	Index   int
-	Seconds float64 // to sleep
-	Text    string  // only makes the message long
+	Seconds float64 // how long the task sleeps
+	Text    string  // padding that sets the message size
 }
 
-func (t tally) do(c chore) {
+func (t tally) do(c taskArgs) {
 	if c.Seconds > 0 {
 		<-time.After(time.Duration(c.Seconds * float64(time.Second)))
 	}
 	binary.NativeEndian.PutUint64(t[8*c.Index:], uint64(time.Now().UnixNano()))
 }
 
-// at is when a task was done; 0 if it is not.
+// at returns the completion time of task i, or 0 if it has not finished.
 func (t tally) at(i int) int64 { return int64(binary.NativeEndian.Uint64(t[8*i:])) }
 
 func (t tally) done() (n int) {
@@ -50,7 +49,7 @@ func (t tally) done() (n int) {
 	return n
 }
 
-// times are those of all tasks, by index.
+// times returns the completion times of all tasks, by index.
 func (t tally) times() []int64 {
 	times := make([]int64, len(t)/8)
 	for i := range times {

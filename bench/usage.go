@@ -7,9 +7,8 @@ import (
 	"strings"
 )
 
-// peakRSS is the largest resident set of this process so far, in bytes. Linux
-// keeps ru_maxrss over an exec, so that of a child would be its parent's, if that
-// was larger; VmHWM begins anew.
+// peakRSS returns the peak resident memory of this process, in bytes. It reads VmHWM instead of
+// ru_maxrss, because Linux keeps ru_maxrss across exec, so a child could report its parent's peak.
 func peakRSS() (int64, error) {
 	status, err := os.ReadFile("/proc/self/status")
 	if err != nil {

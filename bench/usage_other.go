@@ -4,5 +4,6 @@ package main
 
 import "time"
 
-// cpuTime is unknown. No result has it: peakRSS fails on such a system.
+// cpuTime is not implemented on this system. The zero never appears in a result, because peakRSS
+// fails here too.
 func cpuTime() time.Duration { return 0 }

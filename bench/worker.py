@@ -1,4 +1,4 @@
-"""The worker of the scenarios python and processes."""
+"""The worker for the benchmark scenarios "python" and "processes"."""
 
 import time
 

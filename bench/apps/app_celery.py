@@ -10,5 +10,5 @@ app = Celery("app_celery", broker=os.environ["BENCH_URL"])
 app.conf.task_default_queue = os.environ["BENCH_QUEUE"]
 app.conf.task_ignore_result = True
 app.conf.task_acks_late = "ACKS_LATE" in os.environ
-# Without a backend of the task's own, Celery makes one for each greenlet, which takes milliseconds.
+# Give the task its own backend, or Celery spends milliseconds creating one for each greenlet.
 app.task(tally.chore, name="chore", backend=app.backend)

@@ -1,4 +1,4 @@
-"""A worker of magne-actors. Where it runs several tasks at once they are coroutines."""
+"""A magne-actors worker. It uses coroutines when it runs several tasks concurrently."""
 
 import os
 

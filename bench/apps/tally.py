@@ -1,4 +1,4 @@
-"""The file in which a task notes that it is done: see ../tally.go."""
+"""Records each task's completion time in a shared file: see ../tally.go."""
 
 import mmap
 import os
@@ -9,7 +9,7 @@ with open(os.environ["BENCH_TALLY"], "r+b") as _file:
 
 
 def chore(index: int, seconds: float, _text: str) -> None:
-    """The task of every Python contender."""
+    """The task that every Python worker in the comparison runs."""
     if seconds:
         time.sleep(seconds)
     _times[index] = time.time_ns()

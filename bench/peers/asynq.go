@@ -25,10 +25,10 @@ func openAsynq(_ context.Context, url, queue string) (peer, error) {
 
 func (p asynqPeer) create(ctx context.Context) error { return p.redis.Ping(ctx).Err() }
 
-func (p asynqPeer) send(ctx context.Context, tasks []chore) error {
+func (p asynqPeer) send(ctx context.Context, tasks []taskArgs) error {
 	client := asynq.NewClientFromRedisClient(p.redis)
 	var senders errgroup.Group
-	senders.SetLimit(16) // a task is a round trip
+	senders.SetLimit(16) // each enqueue is a round trip, so run several concurrently
 	for _, c := range tasks {
 		senders.Go(func() error {
 			payload, err := json.Marshal(c)
@@ -41,7 +41,8 @@ func (p asynqPeer) send(ctx context.Context, tasks []chore) error {
 	return senders.Wait()
 }
 
-// remove deletes the keys itself, since asynq refuses to while a killed worker has tasks.
+// remove deletes the queue's Redis keys directly, because asynq refuses to delete a queue while a
+// killed worker still holds tasks.
 func (p asynqPeer) remove(ctx context.Context) error {
 	keys, err := p.redis.Keys(ctx, "asynq:{"+p.queue+"}:*").Result()
 	if err != nil || len(keys) == 0 {
@@ -50,13 +51,13 @@ func (p asynqPeer) remove(ctx context.Context) error {
 	return p.redis.Del(ctx, keys...).Err()
 }
 
-func (p asynqPeer) work(_ context.Context, concurrency int, do func(chore)) error {
+func (p asynqPeer) work(_ context.Context, concurrency int, do func(taskArgs)) error {
 	server := asynq.NewServerFromRedisClient(p.redis, asynq.Config{
 		Concurrency: concurrency, Queues: map[string]int{p.queue: 1}, LogLevel: asynq.WarnLevel,
 		TaskCheckInterval: 10 * time.Millisecond,
 	})
 	return server.Run(asynq.HandlerFunc(func(_ context.Context, t *asynq.Task) error {
-		var c chore
+		var c taskArgs
 		if err := json.Unmarshal(t.Payload(), &c); err != nil {
 			return err
 		}

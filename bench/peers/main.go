@@ -1,12 +1,13 @@
-// Command peers is asynq and River for `go run ./bench compare`, which builds and starts it.
-// It is a module of its own so that nobody else has to download or compile them.
+// Command peers runs asynq and River for `go run ./bench compare`, which builds and starts it. It is
+// a separate module so that the main module does not depend on them.
 //
 //	peers asynq|river work CONCURRENCY
 //	peers asynq|river send
 //
-// work runs tasks until it is killed. send makes the queue and reads batches from stdin.
-// When a batch is in the queue it prints the time at which it began with it, and at the end of
-// stdin it removes the queue. BENCH_URL, BENCH_QUEUE and BENCH_TALLY say where.
+// work runs tasks until it is killed. send creates the queue and reads batches of jobs from stdin.
+// After enqueuing a batch it prints the time at which it started sending, and at the end of stdin it
+// deletes the queue. The environment variables BENCH_URL, BENCH_QUEUE and BENCH_TALLY name the
+// server, the queue and the file of completion times.
 package main
 
 import (
@@ -25,19 +26,19 @@ import (
 // peer is a task queue.
 type peer interface {
 	create(ctx context.Context) error
-	send(ctx context.Context, tasks []chore) error
+	send(ctx context.Context, tasks []taskArgs) error
 	remove(ctx context.Context) error
-	work(ctx context.Context, concurrency int, do func(chore)) error
+	work(ctx context.Context, concurrency int, do func(taskArgs)) error
 }
 
-// chore is the arguments of a task.
-type chore struct {
+// taskArgs holds the arguments of the benchmark task.
+type taskArgs struct {
 	Index   int
 	Seconds float64
 	Text    string
 }
 
-// batch has a task for each of its Seconds.
+// batch describes consecutive jobs, one for each sleep time in Seconds.
 type batch struct {
 	First   int
 	Seconds []float64
@@ -73,7 +74,7 @@ func run(ctx context.Context, args []string) error {
 	if err != nil {
 		return err
 	}
-	return p.work(ctx, concurrency, func(c chore) {
+	return p.work(ctx, concurrency, func(c taskArgs) {
 		if c.Seconds > 0 {
 			<-time.After(time.Duration(c.Seconds * float64(time.Second)))
 		}
@@ -92,9 +93,9 @@ func send(ctx context.Context, p peer) error {
 		} else if err != nil {
 			return err
 		}
-		tasks := make([]chore, len(b.Seconds))
+		tasks := make([]taskArgs, len(b.Seconds))
 		for i, seconds := range b.Seconds {
-			tasks[i] = chore{b.First + i, seconds, b.Text}
+			tasks[i] = taskArgs{b.First + i, seconds, b.Text}
 		}
 		began := time.Now()
 		if err := p.send(ctx, tasks); err != nil {
@@ -104,7 +105,7 @@ func send(ctx context.Context, p peer) error {
 	}
 }
 
-// mapTally maps the file that ../tally.go describes.
+// mapTally memory-maps the file in which each task records its completion time (see ../tally.go).
 func mapTally() ([]byte, error) {
 	f, err := os.OpenFile(os.Getenv("BENCH_TALLY"), os.O_RDWR, 0)
 	if err != nil {

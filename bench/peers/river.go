@@ -12,9 +12,10 @@ import (
 )
 
 // Kind implements [river.JobArgs].
-func (chore) Kind() string { return "chore" }
+func (taskArgs) Kind() string { return "chore" }
 
-// riverPeer has a schema for each queue, so that no run meets the dead rows of another.
+// riverPeer uses a separate schema for each queue, so that dead rows from one run do not slow the
+// next.
 type riverPeer struct {
 	pool   *pgxpool.Pool
 	schema string
@@ -26,8 +27,8 @@ func openRiver(ctx context.Context, url, queue string) (peer, error) {
 	return &riverPeer{pool: pool, schema: queue}, err
 }
 
-// config has the intervals of `river bench`. A sender needs them too: it notifies the workers
-// once in a FetchCooldown.
+// config uses the same intervals as `river bench`. The sender needs them too, because it notifies
+// workers at most once per FetchCooldown.
 func (p *riverPeer) config() *river.Config {
 	return &river.Config{Schema: p.schema, FetchCooldown: 2 * time.Millisecond, FetchPollInterval: 20 * time.Millisecond}
 }
@@ -48,7 +49,7 @@ func (p *riverPeer) create(ctx context.Context) error {
 	return err
 }
 
-func (p *riverPeer) send(ctx context.Context, tasks []chore) error {
+func (p *riverPeer) send(ctx context.Context, tasks []taskArgs) error {
 	if len(tasks) == 1 {
 		_, err := p.sender.Insert(ctx, tasks[0], nil)
 		return err
@@ -60,7 +61,8 @@ func (p *riverPeer) send(ctx context.Context, tasks []chore) error {
 	if _, err := p.sender.InsertManyFast(ctx, jobs); err != nil {
 		return err
 	}
-	// A table that is in use has statistics; without them the planner takes it for empty.
+	// Update the table's statistics, as a production table would have them. Without them the query
+	// planner assumes that it is empty.
 	_, err := p.pool.Exec(ctx, "ANALYZE "+pgx.Identifier{p.schema, "river_job"}.Sanitize())
 	return err
 }
@@ -70,11 +72,11 @@ func (p *riverPeer) remove(ctx context.Context) error {
 	return err
 }
 
-func (p *riverPeer) work(ctx context.Context, concurrency int, do func(chore)) error {
+func (p *riverPeer) work(ctx context.Context, concurrency int, do func(taskArgs)) error {
 	config := p.config()
 	config.Queues = map[string]river.QueueConfig{river.QueueDefault: {MaxWorkers: concurrency}}
 	config.Workers = river.NewWorkers()
-	river.AddWorker(config.Workers, river.WorkFunc(func(_ context.Context, j *river.Job[chore]) error {
+	river.AddWorker(config.Workers, river.WorkFunc(func(_ context.Context, j *river.Job[taskArgs]) error {
 		do(j.Args)
 		return nil
 	}))

@@ -7,11 +7,11 @@ import (
 	"strconv"
 )
 
-// metric is a figure of a run.
+// metric is one measured quantity of a run, such as throughput.
 type metric struct {
 	name   string
 	of     func(Run) float64
-	higher bool // is better
+	higher bool // true if higher values are better
 }
 
 func rate() metric {
@@ -30,7 +30,8 @@ func longWait() metric {
 	return metric{"95th percentile, ms", func(r Run) float64 { return r.P95MS }, false}
 }
 
-// series is a figure for each contender: a column of a table, or a panel of a plot.
+// series selects one metric of one workload for all targets. It becomes a table column or a plot
+// panel.
 type series struct {
 	title  string
 	work   string
@@ -38,11 +39,11 @@ type series struct {
 	metric metric
 }
 
-// cell is what the runs of one contender come to.
+// cell summarizes one target's runs in a series.
 type cell struct {
-	runs              int // that have finished
+	runs              int // number of finished runs
 	median, low, high float64
-	failure           string // of one that has not
+	failure           string // outcome of a run that did not finish, if any
 }
 
 func (r *Report) cell(s series, system string) (c cell) {
@@ -77,7 +78,7 @@ func (c cell) String() string {
 	return text
 }
 
-// brief is the median alone, for the summary.
+// brief formats only the median, for the summary table.
 func (c cell) brief() string {
 	switch {
 	case c.runs > 0:
@@ -88,7 +89,7 @@ func (c cell) brief() string {
 	return "–"
 }
 
-// beats says whether every run of c is better than every run of other, by more than a fiftieth.
+// beats reports whether every run of c is more than 2 % better than every run of other.
 func (c cell) beats(other cell, m metric) bool {
 	switch {
 	case c.runs == 0 || other.runs == 0:
@@ -99,7 +100,8 @@ func (c cell) beats(other cell, m metric) bool {
 	return 1.02*c.high < other.low
 }
 
-// figure has three digits that count: runs differ in the second.
+// figure formats v with three significant digits. More would be noise, since runs already differ in
+// the second digit.
 func figure(v float64) string {
 	switch {
 	case v < 9.995:
@@ -118,7 +120,7 @@ func grouped(n int) string {
 	return fmt.Sprintf("%s,%03d", grouped(n/1000), n%1000)
 }
 
-// span is "5" or "3–5".
+// span formats the range of counts, such as "5" or "3–5".
 func span(counts []int) string {
 	if len(counts) == 0 {
 		return "0"

@@ -1,6 +1,7 @@
-// Package report keeps the runs of `go run ./bench compare` in a file, one JSON object a line,
-// and makes tables and plots of them.
+// Package report stores the results of `go run ./bench compare` in a file, one JSON object per line,
+// and turns them into tables and plots.
 //
-// A [Report] is a function of its runs: it measures nothing, says how many runs each figure is
-// of, and leaves out what has none. Only [Read], [Append] and [Report.Publish] touch files.
+// A [Report] depends only on the runs that it is given. It states how many runs each figure is based
+// on, and omits rows and columns without runs. Only [Read], [Append] and [Report.Publish] access
+// files.
 package report

@@ -8,7 +8,7 @@ import (
 
 func invented() *report.Report {
 	return &report.Report{
-		Contenders: []report.Contender{{Name: "a", Label: "Ours"}, {Name: "b", Label: "B & B", Against: "a"}, {Name: "c", Label: "C", Against: "a"}},
+		Targets: []report.Target{{Name: "a", Label: "Ours"}, {Name: "b", Label: "B & B", Against: "a"}, {Name: "c", Label: "C", Against: "a"}},
 		Runs: []report.Run{
 			{Work: report.Empty, System: "a", N: 10, Done: 10, TasksPerS: 91_234, CPUMicros: 5, PSSMiB: 20},
 			{Work: report.Empty, System: "a", N: 20, Done: 20, TasksPerS: 108_766, CPUMicros: 7, PSSMiB: 20},

@@ -11,14 +11,14 @@ import (
 const (
 	plotWidth  = 880
 	labelWidth = 262
-	valueWidth = 72 // behind the longest bar
+	valueWidth = 72 // room for the number after the longest bar
 	headHeight = 76
 	rowHeight  = 22
 	groupGap   = 10
 )
 
-// A plot has a background of its own, so that it can be read where the page's theme is not the
-// browser's.
+// plotStyle gives a plot its own background, so that it stays readable when the page's theme differs
+// from the browser's.
 const plotStyle = `<style>
 text{font:13px system-ui,sans-serif;fill:#1f2328}text.ours,.title{font-weight:600}.note{font-size:11px;fill:#59636e}
 .page{fill:#fff}rect.ours{fill:#218bff}rect.peer{fill:#afb8c1}path{stroke:#1f2328}
@@ -34,24 +34,24 @@ func (c *canvas) text(x, y int, class, text string) {
 	fmt.Fprintf(c, `<text x="%d" y="%d" class="%s">%s</text>`+"\n", x, y, class, html.EscapeString(text))
 }
 
-func (c Contender) class() string {
+func (c Target) class() string {
 	if c.Against == "" {
 		return "ours"
 	}
 	return "peer"
 }
 
-// plot is an SVG with a row for each contender, and bars for each series side by side.
+// plot returns an SVG bar chart with a row for each target and a panel for each series.
 func (r *Report) plot(title string, panels []series) string {
 	c, rows := new(canvas), r.present(panels)
 	c.text(12, 22, "title", title)
 	var tops, counts []int
 	y := headHeight
-	for i, who := range rows {
-		if i > 0 && who.Against == "" {
+	for i, target := range rows {
+		if i > 0 && target.Against == "" {
 			y += groupGap
 		}
-		c.text(12, y+12, who.class(), who.Label)
+		c.text(12, y+12, target.class(), target.Label)
 		tops, y = append(tops, y), y+rowHeight
 	}
 	width := (plotWidth - labelWidth) / len(panels)
@@ -66,27 +66,28 @@ func (r *Report) plot(title string, panels []series) string {
 `, plotWidth, y+30, html.EscapeString(title), plotStyle, c)
 }
 
-// panel draws bars that begin at zero, and returns how many runs each is of.
-func (r *Report) panel(c *canvas, s series, rows []Contender, tops []int, left, width int) (counts []int) {
+// panel draws the bars of one series on an axis that starts at zero. It returns the number of runs
+// behind each bar.
+func (r *Report) panel(c *canvas, s series, rows []Target, tops []int, left, width int) (counts []int) {
 	better, most := "lower is better", 1e-9
 	if s.metric.higher {
 		better = "higher is better"
 	}
 	c.text(left, headHeight-27, "head", s.title)
 	c.text(left, headHeight-12, "note", better)
-	for _, who := range rows {
-		most = max(most, r.cell(s, who.Name).high)
+	for _, target := range rows {
+		most = max(most, r.cell(s, target.Name).high)
 	}
 	length := func(v float64) int { return max(1, int(v/most*float64(width))) }
-	for i, who := range rows {
-		v, y := r.cell(s, who.Name), tops[i]
+	for i, target := range rows {
+		v, y := r.cell(s, target.Name), tops[i]
 		if v.runs == 0 {
 			c.text(left, y+12, "note", cmp.Or(v.failure, "not measured"))
 			continue
 		}
 		fmt.Fprintf(c, `<rect class="%s" x="%d" y="%d" width="%d" height="15"/><path d="M%d %d.5H%d"/>`+"\n",
-			who.class(), left, y, length(v.median), left+length(v.low), y+7, left+length(v.high))
-		c.text(left+length(v.high)+5, y+12, who.class(), figure(v.median))
+			target.class(), left, y, length(v.median), left+length(v.low), y+7, left+length(v.high))
+		c.text(left+length(v.high)+5, y+12, target.class(), figure(v.median))
 		counts = append(counts, v.runs)
 	}
 	return counts

@@ -17,7 +17,7 @@ const (
 	endMark   = "<!-- end of the report -->\n"
 )
 
-// The files that Publish writes whole, relative to the repository.
+// The files that Publish overwrites completely, relative to the repository root.
 const (
 	detailsFile  = "bench/results/compare.md"
 	headlinePlot = "docs/benchmarks/headline.svg"
@@ -43,7 +43,7 @@ func (r *Report) Publish(root string) error {
 		before, rest, _ := strings.Cut(string(text), beginMark)
 		_, after, ok := strings.Cut(rest, endMark)
 		if !ok {
-			return fmt.Errorf("%s has no place for the report: give it the lines\n%s%s", name, beginMark, endMark)
+			return fmt.Errorf("%s lacks the markers for the report: add these lines\n%s%s", name, beginMark, endMark)
 		}
 		files[name] = before + beginMark + "\n" + part + endMark + after
 	}
@@ -67,7 +67,7 @@ func (r *Report) builds() string {
 	return r.distinct(func(run Run) []string { return only(run.Done > 0, cmp.Or(run.Build, "unknown")) })
 }
 
-// origin says which build, machine and software the figures are from.
+// origin returns a sentence naming the commit, machine and software that were measured.
 func (r *Report) origin() string {
 	brokers := r.distinct(func(run Run) []string { return only(run.Done > 0, run.Broker) })
 	versions := r.distinct(func(run Run) []string { return only(run.Done > 0, run.Versions...) })
@@ -92,10 +92,10 @@ func (r *Report) summary() string {
 		b.WriteString(" " + s.title + " |")
 	}
 	b.WriteString("\n|---|" + strings.Repeat("--:|", len(columns)) + "\n")
-	for _, who := range r.present(columns) {
-		b.WriteString("| " + who.rowLabel() + " |")
+	for _, target := range r.present(columns) {
+		b.WriteString("| " + target.rowLabel() + " |")
 		for _, s := range columns {
-			c := r.cell(s, who.Name)
+			c := r.cell(s, target.Name)
 			b.WriteString(" " + c.brief() + " |")
 			if c.runs > 0 {
 				counts = append(counts, c.runs)
@@ -108,7 +108,7 @@ func (r *Report) summary() string {
 	return b.String()
 }
 
-// measured returns the series for which some contender has a run.
+// measured returns the series for which at least one target has a run.
 func (r *Report) measured(all []series) []series {
 	return slices.DeleteFunc(all, func(s series) bool { return len(r.present([]series{s})) == 0 })
 }

@@ -10,38 +10,40 @@ import (
 	"time"
 )
 
-// The kinds of work.
+// The names of the workloads.
 const (
 	Empty     = "empty"     // tasks that do nothing
-	Small     = "1kb"       // the same with an argument of that size
-	Large     = "100kb"     // likewise
-	Start     = "start"     // single tasks for an idle contender
-	Sleep     = "sleep"     // magne's latency benchmark
-	Processes = "processes" // the same on more and more processes
+	Small     = "1kb"       // empty tasks with a 1 KB argument
+	Large     = "100kb"     // empty tasks with a 100 KB argument
+	Start     = "start"     // latency of single jobs sent to an idle target
+	Sleep     = "sleep"     // tasks that sleep for 1 to 10 s
+	Processes = "processes" // sleeping tasks on an increasing number of processes
 )
 
-// Run is what one contender made of one piece of work.
+// Run is the result of running one workload on one target.
 type Run struct {
 	Work      string `json:"scenario"`
 	System    string `json:"system"`
 	N         int    `json:"n"`
 	Processes int    `json:"processes"`
 
-	// Why it was not made: something is not installed, or the sleeping alone would have taken so long.
+	// If the run was skipped, one of these gives the reason. Missing names software that is not
+	// installed. LeastSeconds is the minimum time that the tasks would sleep, which exceeds the time
+	// limit.
 	Missing      string  `json:"missing,omitempty"`
 	LeastSeconds float64 `json:"least_seconds,omitempty"`
 
-	Done      int     `json:"done"`              // less than N: it was given up after Seconds
-	Seconds   float64 `json:"seconds,omitempty"` // from the start of the program
+	Done      int     `json:"done"`              // finished tasks; less than N if the run timed out after Seconds
+	Seconds   float64 `json:"seconds,omitempty"` // duration, measured from the start of the worker program
 	TasksPerS float64 `json:"tasks_per_s,omitempty"`
 	CPUMicros float64 `json:"client_cpu_us_per_task,omitempty"`
-	PSSMiB    float64 `json:"pss_mib,omitempty"`   // the most that all its processes had together
-	MedianMS  float64 `json:"median_ms,omitempty"` // from publish to start
+	PSSMiB    float64 `json:"pss_mib,omitempty"`   // peak memory of all the target's processes together
+	MedianMS  float64 `json:"median_ms,omitempty"` // latency from publish to task start
 	P95MS     float64 `json:"p95_ms,omitempty"`
 
 	SideBySide bool      `json:"side_by_side,omitempty"`
 	Command    string    `json:"command,omitempty"`
-	Copies     int       `json:"copies,omitempty"` // of the command
+	Copies     int       `json:"copies,omitempty"` // how many times Command was started
 	Broker     string    `json:"broker,omitempty"`
 	Versions   []string  `json:"versions,omitempty"`
 	Build      string    `json:"build,omitempty"` // the commit of magne-actors
@@ -49,10 +51,11 @@ type Run struct {
 	At         time.Time `json:"at,omitzero"`
 }
 
-// Finished says whether all tasks were done.
+// Finished reports whether all tasks of the run completed.
 func (r Run) Finished() bool { return r.N > 0 && r.Done == r.N }
 
-// Column tells those runs of a work and a contender apart that are no repetitions of each other.
+// Column returns the task count or process count that selects the run's table column. Runs with the
+// same workload, target and column are repetitions of one measurement.
 func (r Run) Column() int {
 	switch r.Work {
 	case Sleep:
@@ -63,7 +66,7 @@ func (r Run) Column() int {
 	return 0
 }
 
-// String is the outcome in a few words.
+// String describes the outcome in a few words.
 func (r Run) String() string {
 	switch {
 	case r.Missing != "":
@@ -80,7 +83,7 @@ func (r Run) String() string {
 	return figure(r.Seconds) + " s"
 }
 
-// Read returns the runs of a file.
+// Read returns the runs stored in a results file.
 func Read(file string) (runs []Run, err error) {
 	text, err := os.ReadFile(file)
 	if err != nil {
@@ -89,14 +92,14 @@ func Read(file string) (runs []Run, err error) {
 	for line := range bytes.Lines(text) {
 		var r Run
 		if err := json.Unmarshal(line, &r); err != nil || r.Processes == 0 {
-			return nil, fmt.Errorf("%s:%d is no run of compare: delete the line, or name another file", file, len(runs)+1)
+			return nil, fmt.Errorf("%s:%d is not a valid result of compare: delete the line, or choose another file", file, len(runs)+1)
 		}
 		runs = append(runs, r)
 	}
 	return runs, nil
 }
 
-// Append adds a run to a file, which it makes if need be.
+// Append adds a run to a results file, creating the file if necessary.
 func Append(file string, r Run) error {
 	if err := os.MkdirAll(filepath.Dir(file), 0o755); err != nil {
 		return err

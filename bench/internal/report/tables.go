@@ -8,37 +8,37 @@ import (
 	"strings"
 )
 
-// Contender is a row of the tables.
-type Contender struct {
+// Target describes a measured task queue, which is one row of the tables.
+type Target struct {
 	Name, Label string
-	About       string // how it is set up, in Markdown
-	Against     string // the name of that of ours which would take its place; "": it is ours
+	About       string // description of its configuration, in Markdown
+	Against     string // name of the magne-actors target to compare it with; empty for magne-actors itself
 }
 
 // rowLabel is the label in Markdown: bold for the rows of magne-actors.
-func (c Contender) rowLabel() string {
+func (c Target) rowLabel() string {
 	if c.Against == "" {
 		return "**" + c.Label + "**"
 	}
 	return c.Label
 }
 
-// Report is runs, and who made them.
+// Report holds the runs to report and the targets that they belong to.
 type Report struct {
-	Contenders []Contender
-	Runs       []Run
+	Targets []Target
+	Runs    []Run
 }
 
 // section is a table with its heading.
 type section struct {
 	title, about string
 	columns      []series
-	plot         string // the name of its file
+	plot         string // base name of the plot's file; empty for no plot
 	panels       []series
 	after        string
 }
 
-// magneTable is the figures that magne has published for the work of Sleep.
+// magneTable quotes the results that the Python project magne published for the Sleep workload.
 const magneTable = `For comparison, [magne's own results](https://github.com/allenling/magne/blob/782d069ffd203f7f2f72541d44177755ad927646/README.rst) in seconds, from another machine (Core i5-4250U, Python 3.6). Its sleep times are random. Our runs all use the same sequence, in which none of the first 100 jobs sleeps for 10 s.
 
 | | 100 jobs | 1,000 jobs | 5,000 jobs | 10,000 jobs |
@@ -67,11 +67,11 @@ func (r *Report) sections() []section {
 		plain("Latency from publish to start", "A quorum queue and PostgreSQL write a job to disk before they deliver it. A classic queue, the embedded broker and Redis do not.", Start, 0, wait(), longWait()),
 		{
 			title: "Sleeping jobs", columns: r.columns(Sleep, "%s jobs"), after: magneTable,
-			about: "Seconds until all jobs are done. *Not run* means that the total sleep time, divided by the system's concurrency, exceeds the time limit of a run." + r.company(Sleep),
+			about: "Seconds until all jobs are done. *Not run* means that the total sleep time, divided by the system's concurrency, exceeds the time limit of a run." + r.concurrencyNote(Sleep),
 		},
 	}
 	for _, c := range r.columns(Sleep, "%s sleeping jobs") {
-		if c.column >= 10_000 { // with fewer, the cost is that of starting
+		if c.column >= 10_000 { // smaller runs mostly measure startup cost
 			s := plain("The cost of "+c.title, "", Sleep, c.column, seconds(), cpu(), memory())
 			s.columns, s.plot = s.columns[1:], fmt.Sprint(Sleep, "-", c.column)
 			all = append(all, s)
@@ -80,11 +80,11 @@ func (r *Report) sections() []section {
 	sizes := r.distinct(func(run Run) []string { return only(run.Work == Processes, grouped(run.N)) })
 	return append(all, section{
 		title: "Scaling with the number of processes", columns: r.columns(Processes, "on %s"),
-		about: "Seconds for " + sizes + " sleeping jobs, with at most 1,000 running concurrently in each process." + r.company(Processes),
+		about: "Seconds for " + sizes + " sleeping jobs, with at most 1,000 running concurrently in each process." + r.concurrencyNote(Processes),
 	})
 }
 
-// columns has the seconds of each size of a work.
+// columns returns one series of durations for each size at which the workload was run.
 func (r *Report) columns(work, title string) (all []series) {
 	var sizes []int
 	for _, run := range r.Runs {
@@ -99,7 +99,7 @@ func (r *Report) columns(work, title string) (all []series) {
 	return all
 }
 
-func (r *Report) company(work string) string {
+func (r *Report) concurrencyNote(work string) string {
 	most := 0
 	for _, run := range r.Runs {
 		if run.Work == work && run.SideBySide {
@@ -112,7 +112,8 @@ func (r *Report) company(work string) string {
 	return " Runs of up to " + grouped(most) + " jobs are mostly idle, so they ran concurrently. Each started when the previous one had finished its first job."
 }
 
-// distinct lists what the runs say, each thing once.
+// distinct calls the function for every run and returns the unique values, sorted and
+// comma-separated.
 func (r *Report) distinct(of func(Run) []string) string {
 	var all []string
 	for _, run := range r.Runs {
@@ -129,14 +130,14 @@ func only(ok bool, words ...string) []string {
 	return words
 }
 
-// present are the contenders that have something to show in one of the series.
-func (r *Report) present(all []series) []Contender {
-	return slices.DeleteFunc(slices.Clone(r.Contenders), func(c Contender) bool {
+// present returns the targets that have a result in at least one of the series.
+func (r *Report) present(all []series) []Target {
+	return slices.DeleteFunc(slices.Clone(r.Targets), func(c Target) bool {
 		return !slices.ContainsFunc(all, func(s series) bool { return r.cell(s, c.Name) != cell{} })
 	})
 }
 
-// Tables returns the figures alone, as Markdown.
+// Tables returns only the tables of the report, as Markdown.
 func (r *Report) Tables() string {
 	var b strings.Builder
 	for _, s := range r.sections() {
@@ -154,10 +155,10 @@ func (r *Report) table(columns []series) string {
 		b.WriteString(" " + s.title + " |")
 	}
 	b.WriteString(" runs |\n|---|" + strings.Repeat("--:|", len(columns)+1) + "\n")
-	for _, who := range r.present(columns) {
-		cells, counts := []string{who.rowLabel()}, []string{}
+	for _, target := range r.present(columns) {
+		cells, counts := []string{target.rowLabel()}, []string{}
 		for _, s := range columns {
-			c := r.cell(s, who.Name)
+			c := r.cell(s, target.Name)
 			cells, counts = append(cells, cmp.Or(c.String(), "–")), append(counts, strconv.Itoa(c.runs))
 		}
 		if slices.Min(counts) == slices.Max(counts) {
@@ -168,19 +169,20 @@ func (r *Report) table(columns []series) string {
 	return b.String() + "\n" + r.ahead(columns)
 }
 
-// ahead names the peers that beat the contender of ours which would take their place.
+// ahead returns a sentence naming the other task queues that beat the corresponding magne-actors
+// target, or "" if none does.
 func (r *Report) ahead(columns []series) string {
 	var peers []string
-	for _, who := range r.Contenders {
+	for _, target := range r.Targets {
 		var where []string
 		for _, s := range columns {
-			if r.cell(s, who.Name).beats(r.cell(s, who.Against), s.metric) {
+			if r.cell(s, target.Name).beats(r.cell(s, target.Against), s.metric) {
 				title, _, _ := strings.Cut(s.title, ", ") // without the unit
 				where = append(where, title)
 			}
 		}
 		if where != nil {
-			peers = append(peers, fmt.Sprintf("%s (%s)", who.Label, strings.Join(where, "; ")))
+			peers = append(peers, fmt.Sprintf("%s (%s)", target.Label, strings.Join(where, "; ")))
 		}
 	}
 	if peers == nil {
@@ -189,17 +191,17 @@ func (r *Report) ahead(columns []series) string {
 	return "Ahead of the magne-actors row above them: " + strings.Join(peers, ", ") + ".\n\n"
 }
 
-// absent names the contenders without a run.
+// absent returns a sentence naming the targets that were not measured, or "" if all were.
 func (r *Report) absent() string {
 	var names []string
-	for _, who := range r.Contenders {
-		if slices.ContainsFunc(r.Runs, func(run Run) bool { return run.System == who.Name && run.Missing == "" }) {
+	for _, target := range r.Targets {
+		if slices.ContainsFunc(r.Runs, func(run Run) bool { return run.System == target.Name && run.Missing == "" }) {
 			continue
 		}
-		if why := r.distinct(func(run Run) []string { return only(run.System == who.Name, run.String()) }); why != "" {
-			who.Label += " (" + why + ")"
+		if why := r.distinct(func(run Run) []string { return only(run.System == target.Name, run.String()) }); why != "" {
+			target.Label += " (" + why + ")"
 		}
-		names = append(names, who.Label)
+		names = append(names, target.Label)
 	}
 	if names == nil {
 		return ""
@@ -207,22 +209,22 @@ func (r *Report) absent() string {
 	return "Not measured: " + strings.Join(names, "; ") + ".\n\n"
 }
 
-// setups says how each contender was run.
+// setups returns a Markdown table with the configuration and command lines of each target.
 func (r *Report) setups() string {
 	var b strings.Builder
 	b.WriteString("## How each system was set up\n\n| system | setup | command for empty jobs | command for its largest run of sleeping jobs |\n|---|---|---|---|\n")
-	for _, who := range r.Contenders {
-		if slices.ContainsFunc(r.Runs, func(run Run) bool { return run.System == who.Name && run.Done > 0 }) {
-			fmt.Fprintf(&b, "| %s | %s | %s | %s |\n", who.Label, who.About, r.command(who, Empty), r.command(who, Sleep))
+	for _, target := range r.Targets {
+		if slices.ContainsFunc(r.Runs, func(run Run) bool { return run.System == target.Name && run.Done > 0 }) {
+			fmt.Fprintf(&b, "| %s | %s | %s | %s |\n", target.Label, target.About, r.command(target, Empty), r.command(target, Sleep))
 		}
 	}
 	return b.String()
 }
 
-func (r *Report) command(who Contender, work string) string {
+func (r *Report) command(target Target, work string) string {
 	var largest Run
 	for _, run := range r.Runs {
-		if run.System == who.Name && run.Work == work && run.Done > 0 && run.N >= largest.N {
+		if run.System == target.Name && run.Work == work && run.Done > 0 && run.N >= largest.N {
 			largest = run
 		}
 	}

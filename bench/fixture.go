@@ -15,19 +15,19 @@ import (
 	"github.com/magne-actors/magne-actors/task"
 )
 
-// errUnreachable: there is no broker to measure with.
+// errUnreachable means that the broker is not installed or cannot be reached.
 var errUnreachable = errors.New("no broker")
 
-// rig is the broker, and a connection to prepare and inspect queues with.
-type rig struct {
-	node *testenv.Node // nil: somebody else's broker
+// fixture is the broker under test, with a connection for preparing and inspecting queues.
+type fixture struct {
+	node *testenv.Node // nil for an external broker
 	url  string
 	conn *amqp091.Connection
 }
 
-// newRig uses the broker at url, or starts a private one when it is empty.
-func newRig(ctx context.Context, url string) (*rig, error) {
-	r := &rig{url: url}
+// newFixture connects to the broker at url, or starts a private RabbitMQ if url is empty.
+func newFixture(ctx context.Context, url string) (*fixture, error) {
+	r := &fixture{url: url}
 	if url == "" {
 		node, err := testenv.Start(ctx, testenv.Options{})
 		if errors.Is(err, testenv.ErrNotInstalled) {
@@ -46,7 +46,7 @@ func newRig(ctx context.Context, url string) (*rig, error) {
 	return r, nil
 }
 
-func (r *rig) close() error {
+func (r *fixture) close() error {
 	var errs []error
 	if r.conn != nil && !r.conn.IsClosed() {
 		errs = append(errs, r.conn.Close())
@@ -58,12 +58,12 @@ func (r *rig) close() error {
 }
 
 // version is the broker's name and version.
-func (r *rig) version() string {
+func (r *fixture) version() string {
 	return fmt.Sprintf("%v %v", r.conn.Properties["product"], r.conn.Properties["version"])
 }
 
-// with lends f a channel; the broker closes a channel at an error.
-func (r *rig) with(f func(*amqp091.Channel) error) error {
+// with calls f with a new channel, because the broker closes a channel after any error.
+func (r *fixture) with(f func(*amqp091.Channel) error) error {
 	ch, err := r.conn.Channel()
 	if err != nil {
 		return err
@@ -74,14 +74,13 @@ func (r *rig) with(f func(*amqp091.Channel) error) error {
 	return ch.Close()
 }
 
-// declare creates q and the queue of its dead letters, as they are there when a
-// worker starts in real life: that a new quorum queue elects a leader is not to be
-// measured.
-func (r *rig) declare(q broker.Queue) error {
+// declare creates q and its dead-letter queue in advance, as in production, so that the leader
+// election of a new quorum queue is not measured.
+func (r *fixture) declare(q broker.Queue) error {
 	return errors.Join(r.declareOne(*q.Dead), r.declareOne(q))
 }
 
-func (r *rig) declareOne(q broker.Queue) error {
+func (r *fixture) declareOne(q broker.Queue) error {
 	return r.with(func(ch *amqp091.Channel) error {
 		if _, err := ch.QueueDeclare(q.Name, q.Durable, false, false, false, amqp091.Table(q.Args)); err != nil {
 			return err
@@ -97,7 +96,7 @@ func (r *rig) declareOne(q broker.Queue) error {
 }
 
 // fill publishes n messages to q and waits for all confirms.
-func (r *rig) fill(ctx context.Context, sc *scenario, q broker.Queue, n int, confirmed func(int64)) error {
+func (r *fixture) fill(ctx context.Context, sc *scenario, q broker.Queue, n int, confirmed func(int64)) error {
 	s, err := amqp.Dialer{URL: r.url}.Dial(ctx)
 	if err != nil {
 		return err
@@ -106,7 +105,7 @@ func (r *rig) fill(ctx context.Context, sc *scenario, q broker.Queue, n int, con
 }
 
 func publish(ctx context.Context, s broker.Session, sc *scenario, q broker.Queue, n int, confirmed func(int64)) error {
-	answers := make(chan error, n) // room for all: the session must not be blocked
+	confirms := make(chan error, n) // buffered for all confirms, so the callback never blocks the session
 	for i := range n {
 		raw, err := sc.codec.Encode(sc.message(i))
 		if err != nil {
@@ -116,31 +115,30 @@ func publish(ctx context.Context, s broker.Session, sc *scenario, q broker.Queue
 		p.ContentType, p.MessageID, p.Type, p.Headers = raw.ContentType, raw.MessageID, raw.Type, raw.Headers
 		p.ContentEncoding, p.CorrelationID = raw.ContentEncoding, cmp.Or(raw.Properties, new(task.Properties)).CorrelationID
 		p.Persistent = q.Durable
-		if err := s.Publish(ctx, p, func(err error) { answers <- err }); err != nil {
+		if err := s.Publish(ctx, p, func(err error) { confirms <- err }); err != nil {
 			return err
 		}
 		confirmed(int64(i))
 	}
 	for range n {
-		if err := <-answers; err != nil {
+		if err := <-confirms; err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// calm waits until the broker has done what it does after the last confirm, such
-// as writing segments.
-func (r *rig) calm(ctx context.Context) error {
+// waitIdle waits until the broker has finished the background work that follows the last confirm,
+// such as writing segments.
+func (r *fixture) waitIdle(ctx context.Context) error {
 	if r.node == nil {
 		return nil
 	}
-	return calm(ctx, r.node.CPU)
+	return waitIdle(ctx, r.node.CPU)
 }
 
-// calm waits until somebody uses less than a tenth of a processor. It gives up after a
-// quarter of a minute.
-func calm(ctx context.Context, cpu func() (time.Duration, error)) error {
+// waitIdle waits until cpu shows less than 10 % use of one core. It gives up after 15 s.
+func waitIdle(ctx context.Context, cpu func() (time.Duration, error)) error {
 	const interval = 250 * time.Millisecond
 	last, err := cpu()
 	for range 60 {
@@ -165,9 +163,8 @@ func pause(ctx context.Context, d time.Duration) error {
 	}
 }
 
-// cpu is the processor time that the broker has used, in seconds; nil for
-// somebody else's.
-func (r *rig) cpu() (*float64, error) {
+// cpu returns the broker's CPU time in seconds, or nil for an external broker.
+func (r *fixture) cpu() (*float64, error) {
 	if r.node == nil {
 		return nil, nil
 	}
@@ -176,12 +173,11 @@ func (r *rig) cpu() (*float64, error) {
 	return &seconds, err
 }
 
-// errLeft: a run has not consumed everything, or has dead-lettered something.
+// errLeft means that a run left messages in its queue or dead-letter queue.
 var errLeft = errors.New("messages are left")
 
-// finish removes q with its dead letters. The error wraps errLeft when there was
-// something in them.
-func (r *rig) finish(q broker.Queue) error {
+// finish deletes q and its dead-letter queue. The error wraps errLeft if either held messages.
+func (r *fixture) finish(q broker.Queue) error {
 	var errs []error
 	for _, name := range []string{q.Name, q.Dead.Name} {
 		left, err := r.remove(name)
@@ -199,7 +195,7 @@ func (r *rig) finish(q broker.Queue) error {
 
 // remove deletes a queue, if there is one, and returns how many messages were in
 // it.
-func (r *rig) remove(queue string) (left int, err error) {
+func (r *fixture) remove(queue string) (left int, err error) {
 	err = r.with(func(ch *amqp091.Channel) error {
 		left, err = ch.QueueDelete(queue, false, false, false)
 		return err

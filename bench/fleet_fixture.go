@@ -19,22 +19,23 @@ import (
 
 const (
 	fleetQueue    = "throttled"
-	fleetInterval = 100 * time.Millisecond // between two tasks
+	fleetInterval = 100 * time.Millisecond // time between two jobs
 	fleetTask     = 200 * time.Millisecond // the duration of a task
-	fleetPatience = 2 * time.Minute
+	fleetTimeout  = 2 * time.Minute
 )
 
-// fleetRig is a fleet and its broker, all in this process, so that the process's CPU time is theirs.
-type fleetRig struct {
+// fleetFixture runs several instances and their broker in this process, so that the process's CPU
+// time is their total.
+type fleetFixture struct {
 	broker    *embedded.Broker
 	publisher broker.Session
 	systems   []*actors.System
 	cancel    context.CancelFunc
-	ended     chan error // each system sends its result
+	ended     chan error // receives the result of each system's Run
 	treesRead time.Time
 
-	bytes atomic.Int64 // in both directions of all connections
-	done  atomic.Int64 // tasks
+	bytes atomic.Int64 // network traffic of all connections, in both directions
+	done  atomic.Int64 // number of finished tasks
 }
 
 // countedConn adds the bytes that it reads and writes to a counter.
@@ -56,8 +57,8 @@ func (c countedConn) Write(p []byte) (int, error) {
 }
 
 // startFleet returns when all instances know of each other.
-func startFleet(ctx context.Context, instances, schedules int) (_ *fleetRig, err error) {
-	f := &fleetRig{ended: make(chan error, instances)}
+func startFleet(ctx context.Context, instances, schedules int) (_ *fleetFixture, err error) {
+	f := &fleetFixture{ended: make(chan error, instances)}
 	if f.broker, err = embedded.Open(embedded.Options{}); err != nil {
 		return nil, err
 	}
@@ -89,9 +90,10 @@ func startFleet(ctx context.Context, instances, schedules int) (_ *fleetRig, err
 	})
 }
 
-// options has a throttle with fewer permits than instances, so that most tasks move a permit.
-// The schedules are spread evenly over the day, so some of many fire during a measurement.
-func (f *fleetRig) options(schedules int) actors.Options {
+// options configures a throttle with fewer permits than instances, so that most tasks need a permit
+// from another instance. The schedules are spread evenly over the day, so with many schedules some
+// fire during a measurement.
+func (f *fleetFixture) options(schedules int) actors.Options {
 	mux := task.NewMux()
 	mux.Handle("daily", task.HandlerFunc(func(context.Context, *task.Message) error { return nil }))
 	mux.Handle("wait", task.HandlerFunc(func(context.Context, *task.Message) error {
@@ -115,7 +117,7 @@ func (f *fleetRig) options(schedules int) actors.Options {
 }
 
 // work publishes n tasks, one in each fleetInterval, and returns when they are done.
-func (f *fleetRig) work(ctx context.Context, n int) error {
+func (f *fleetFixture) work(ctx context.Context, n int) error {
 	var err error
 	sent, want := 0, f.done.Load()+int64(n)
 	waiting := f.until(ctx, "the tasks to finish", time.Duration(n)*fleetInterval, func() bool {
@@ -132,8 +134,8 @@ func (f *fleetRig) work(ctx context.Context, n int) error {
 
 // until calls done once in each fleetInterval until it returns true. It reads each instance's
 // tree once a second, as `magne-actors run` does for its health checks.
-func (f *fleetRig) until(ctx context.Context, what string, expected time.Duration, done func() bool) error {
-	ctx, cancel := context.WithTimeout(ctx, expected+fleetPatience)
+func (f *fleetFixture) until(ctx context.Context, what string, expected time.Duration, done func() bool) error {
+	ctx, cancel := context.WithTimeout(ctx, expected+fleetTimeout)
 	defer cancel()
 	tick := time.NewTicker(fleetInterval)
 	defer tick.Stop()
@@ -155,7 +157,7 @@ func (f *fleetRig) until(ctx context.Context, what string, expected time.Duratio
 	}
 }
 
-func (f *fleetRig) stop(ctx context.Context) (err error) {
+func (f *fleetFixture) stop(ctx context.Context) (err error) {
 	if f.publisher != nil {
 		err = f.publisher.Close(context.WithoutCancel(ctx))
 	}

@@ -9,35 +9,35 @@ import (
 	"io"
 )
 
-// ownScenarios are those that compare something else than clients and have flags of
-// their own.
-func ownScenarios() []ownScenario {
-	return []ownScenario{
+// subcommands returns the scenarios that have their own flags, as opposed to those that compare AMQP
+// clients.
+func subcommands() []subcommand {
+	return []subcommand{
 		{compareArg, "the same work on magne-actors, Celery, Dramatiq, asynq, River and the bare client", runCompare},
 		{reportArg, "writes what compare has measured into README.md, docs/benchmarks.md and bench/results", runReport},
-		{appsArg, "applications of Celery and Dramatiq: the framework's own worker beside magne-actors", runApps},
-		{brokersArg, "the embedded broker beside RabbitMQ: confirmed publishing, consuming, memory, start", runBrokers},
-		{delayArg, "what a delayed message costs RabbitMQ: our ladder beside the binary one", runDelay},
+		{appsArg, "applications of Celery and Dramatiq: the framework's own worker compared with magne-actors", runApps},
+		{brokersArg, "the embedded broker compared with RabbitMQ: publish and consume rates, memory, startup time", runBrokers},
+		{delayArg, "RabbitMQ's CPU time per delayed message: our delay queues compared with Celery's and NServiceBus's", runDelay},
 		{fleetArg, "what a throttled task costs a fleet with one schedule and with thousands", runFleet},
-		{sendArg, "what sending a job takes beside a confirmed publish with amqp091-go", runSend},
-		{stopArg, "how long an instance with idle Python processes takes to end", runStop},
+		{sendArg, "the time to send a job, compared with a confirmed publish in amqp091-go", runSend},
+		{stopArg, "the shutdown time of an instance with idle Python workers", runStop},
 	}
 }
 
-type ownScenario struct {
+type subcommand struct {
 	name, about string
 	run         func(ctx context.Context, args []string, stdout, stderr io.Writer) int
 }
 
-// ownOptions are the flags that all of them have.
-type ownOptions struct {
+// commonOptions holds the flags that the subcommands share.
+type commonOptions struct {
 	runs   int
 	output string
 }
 
-// parse reads the flags of a scenario. What more defines valid checks, when the others
-// are right.
-func (o *ownOptions) parse(scenario string, args []string, w io.Writer, more func(*flag.FlagSet), valid func() error) error {
+// parse parses a subcommand's flags. The function more defines its extra flags, and valid checks them
+// after the common flags have been checked.
+func (o *commonOptions) parse(scenario string, args []string, w io.Writer, more func(*flag.FlagSet), valid func() error) error {
 	fs := flag.NewFlagSet("bench "+scenario, flag.ContinueOnError)
 	fs.SetOutput(w)
 	fs.IntVar(&o.runs, "runs", cmp.Or(o.runs, 3), "how often to measure each system")
@@ -57,8 +57,9 @@ func (o *ownOptions) parse(scenario string, args []string, w io.Writer, more fun
 	return valid()
 }
 
-// refuse returns the exit status for a command line that could not be parsed.
-func refuse(err error, stderr io.Writer) int {
+// usageStatus prints a command-line error and returns the exit status. A request for help is not an
+// error.
+func usageStatus(err error, stderr io.Writer) int {
 	if errors.Is(err, flag.ErrHelp) {
 		return exitOK
 	}
@@ -67,7 +68,7 @@ func refuse(err error, stderr io.Writer) int {
 }
 
 // show measures, prints the rows and returns the exit status.
-func show[R any](o *ownOptions, stdout, stderr io.Writer, measure func(*progress) ([]R, error), table func(io.Writer, []R) error) int {
+func show[R any](o *commonOptions, stdout, stderr io.Writer, measure func(*progress) ([]R, error), table func(io.Writer, []R) error) int {
 	p := &progress{out: stderr, terminal: isTerminal(stderr)}
 	rows, err := measure(p)
 	p.clear()

@@ -20,28 +20,28 @@ import (
 //go:embed apps/*.py apps/*.yaml
 var appFiles embed.FS
 
-// venue has what the contenders need. Programs are built and servers started when the first
-// one asks for them.
-type venue struct {
+// environment provides the programs and servers that the targets need. Each is built or started on
+// first use.
+type environment struct {
 	log      io.Writer
 	dir      string
-	root     string // of the repository
-	build    string // the commit that is checked out there
-	url      string // of somebody else's RabbitMQ
+	root     string // root directory of the repository
+	build    string // the commit that is checked out
+	url      string // URL of an external RabbitMQ; empty to start a private one
 	servers  map[string]*server
-	programs map[string]string // paths, by the first word of a command
+	programs map[string]string // program paths, keyed by the first word of a command
 	modules  map[string]string // versions of Python and its modules
 }
 
-func newVenue(ctx context.Context, url string, log io.Writer) (*venue, error) {
+func newEnvironment(ctx context.Context, url string, log io.Writer) (*environment, error) {
 	if runtime.GOOS != "linux" {
-		return nil, errors.New("this is measured on Linux only: CPU and memory are read from /proc")
+		return nil, errors.New("this benchmark runs only on Linux: CPU and memory are read from /proc")
 	}
 	sdk, err := findSDK()
 	if err != nil {
 		return nil, err
 	}
-	v := &venue{log: log, root: filepath.Join(sdk, "..", ".."), url: url, servers: map[string]*server{}, programs: map[string]string{}}
+	v := &environment{log: log, root: filepath.Join(sdk, "..", ".."), url: url, servers: map[string]*server{}, programs: map[string]string{}}
 	if v.programs["bench"], err = os.Executable(); err != nil {
 		return nil, err
 	}
@@ -56,7 +56,7 @@ func newVenue(ctx context.Context, url string, log io.Writer) (*venue, error) {
 	return v, nil
 }
 
-func (v *venue) close() (err error) {
+func (v *environment) close() (err error) {
 	for _, s := range v.servers {
 		err = errors.Join(err, s.stop())
 	}
@@ -72,9 +72,9 @@ for name in "celery", "dramatiq", "gevent", "pika":
 print(json.dumps({"path": sys.executable, "modules": found}))
 `
 
-// findPython takes that of PATH, or the system's if it has more of the peers, as it does after
-// `make bench-deps`.
-func (v *venue) findPython(ctx context.Context) {
+// findPython picks the Python on PATH, or the system's Python if that has more of the compared
+// libraries, as it does after `make bench-deps`.
+func (v *environment) findPython(ctx context.Context) {
 	for _, python := range []string{"python3", "/usr/bin/python3"} {
 		var found struct {
 			Path    string
@@ -87,8 +87,8 @@ func (v *venue) findPython(ctx context.Context) {
 	}
 }
 
-// missing names what a contender needs and is not installed.
-func (v *venue) missing(c *contender) string {
+// missing returns the name of a module or server that the target needs but is not installed, or "".
+func (v *environment) missing(c *target) string {
 	for _, module := range c.modules {
 		if v.modules[module] == "" {
 			return module
@@ -100,8 +100,8 @@ func (v *venue) missing(c *contender) string {
 	return ""
 }
 
-// program returns the path of what a command begins with.
-func (v *venue) program(ctx context.Context, name string) (string, error) {
+// program returns the path of the named program, and builds it on first use.
+func (v *environment) program(ctx context.Context, name string) (string, error) {
 	if v.programs[name] == "" {
 		fmt.Fprintln(v.log, "building", name)
 		source := map[string]string{"magne-actors": "cmd/magne-actors", "broker": "cmd/magne-actors", "peers": "bench/peers"}[name]
@@ -114,8 +114,8 @@ func (v *venue) program(ctx context.Context, name string) (string, error) {
 	return v.programs[name], nil
 }
 
-// command prepares a line of a contender, with more variables.
-func (v *venue) command(ctx context.Context, line string, env []string) (*exec.Cmd, error) {
+// command turns a target's command line into an exec.Cmd, with env added to its environment.
+func (v *environment) command(ctx context.Context, line string, env []string) (*exec.Cmd, error) {
 	words := strings.Fields(line)
 	first := slices.IndexFunc(words, func(w string) bool { return !strings.Contains(w, "=") })
 	path, err := v.program(ctx, words[first])
@@ -124,7 +124,8 @@ func (v *venue) command(ctx context.Context, line string, env []string) (*exec.C
 	}
 	cmd := exec.Command(path, words[first+1:]...)
 	cmd.Dir = filepath.Join(v.dir, "apps")
-	// The settings of somebody's own workers would change the contenders, or their broker.
+	// Drop the user's own worker settings, which could reconfigure a target or point it at another
+	// broker.
 	inherited := slices.DeleteFunc(os.Environ(), func(e string) bool { return strings.HasPrefix(e, "MAGNE_") || strings.HasPrefix(e, "CELERY_") })
 	cmd.Env = slices.Concat(inherited, words[:first], env, []string{
 		"PATH=" + filepath.Dir(v.programs["python3"]) + ":" + os.Getenv("PATH"),
@@ -134,8 +135,8 @@ func (v *venue) command(ctx context.Context, line string, env []string) (*exec.C
 	return cmd, nil
 }
 
-// versions are those of what a contender is made of.
-func (v *venue) versions(c *contender) []string {
+// versions returns the versions of Go and of the libraries that the target uses.
+func (v *environment) versions(c *target) []string {
 	all := []string{runtime.Version()}
 	for _, module := range c.modules {
 		all = append(all, module+" "+v.modules[module])
@@ -159,7 +160,7 @@ func checkedOut(ctx context.Context, root string) string {
 
 func machine() string {
 	model := runtime.GOARCH
-	info, _ := os.ReadFile("/proc/cpuinfo") // not every processor has a name there anyway
+	info, _ := os.ReadFile("/proc/cpuinfo") // on error, or without a model name, fall back to GOARCH
 	if m := regexp.MustCompile(`model name\s*: (.*)`).FindSubmatch(info); m != nil {
 		model = string(m[1])
 	}

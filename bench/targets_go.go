@@ -10,12 +10,13 @@ import (
 	magne "github.com/magne-actors/magne-actors"
 )
 
-// workerArg, with magne or bare and a concurrency, makes the program a contender.
+// workerArg is the first argument that makes this program run as a Go worker to be measured. It is
+// followed by "magne" or "bare" and the concurrency.
 const workerArg = "worker"
 
 // goWorker runs tasks until it is killed.
-func goWorker(ctx context.Context, kind, atOnce string) error {
-	concurrency, err := strconv.Atoi(atOnce)
+func goWorker(ctx context.Context, kind, concurrencyArg string) error {
+	concurrency, err := strconv.Atoi(concurrencyArg)
 	if err != nil {
 		return err
 	}
@@ -28,7 +29,7 @@ func goWorker(ctx context.Context, kind, atOnce string) error {
 		return bareWorker(j, t)
 	}
 	o := magne.Options{URL: j.URL, Concurrency: concurrency}
-	_, err = magne.Start(ctx, o, magne.Job[chore]{Name: "chore", Queue: j.Queue}.Do(func(_ context.Context, c chore) error {
+	_, err = magne.Start(ctx, o, magne.Job[taskArgs]{Name: "chore", Queue: j.Queue}.Do(func(_ context.Context, c taskArgs) error {
 		t.do(c)
 		return nil
 	}))
@@ -48,13 +49,13 @@ func bareWorker(j *job, t tally) error {
 		if err != nil {
 			return err
 		}
-		var c chore
+		var c taskArgs
 		if err := json.Unmarshal(d.Body, &struct{ Args [3]any }{[3]any{&c.Index, &c.Seconds, &c.Text}}); err != nil {
 			return err
 		}
 		if c.Seconds > 0 {
-			// Goroutines: one for each task that sleeps, until it has.
-			go func() { t.do(c); _ = d.Ack(false) }() // next notices a channel that is closed
+			// Goroutines: one for each sleeping task; it ends when the task does.
+			go func() { t.do(c); _ = d.Ack(false) }() // if the channel is closed, r.next reports it
 			continue
 		}
 		if t.do(c); i%ackEvery == 0 {

@@ -14,41 +14,41 @@ import (
 	"github.com/magne-actors/magne-actors/bench/internal/report"
 )
 
-// lane is a trial with its queue, its tally and its processes.
-type lane struct {
+// trialRun is a trial in progress, with its queue, worker processes and tally of completion times.
+type trialRun struct {
 	*trial
 
 	run      report.Run
-	file     string // of the tally
+	file     string // path of the tally file
 	tally    tally
 	feed     feed
 	commands []*exec.Cmd
-	workers  family
+	workers  processGroup
 	launched time.Time
 }
 
-// race makes the trials of a heat, and calls ended for each, one call at a time. All queues are
-// full before the first contender starts, and each starts when the one before has done a task:
-// so no two are busy with starting at once.
-func (v *venue) race(ctx context.Context, heat []*trial, ended func(*trial, report.Run, error)) {
-	var lanes []*lane
-	for _, t := range heat {
+// runGroup runs a group of trials concurrently and calls ended for each, one call at a time. It fills
+// all queues first. Each target starts once the previous one has finished a task, so that their
+// startups do not compete for CPU.
+func (v *environment) runGroup(ctx context.Context, group []*trial, ended func(*trial, report.Run, error)) {
+	var runs []*trialRun
+	for _, t := range group {
 		if ctx.Err() != nil {
 			break
 		}
-		l := &lane{trial: t, run: t.record()}
-		l.run.SideBySide = len(heat) > 1
+		l := &trialRun{trial: t, run: t.record()}
+		l.run.SideBySide = len(group) > 1
 		if err := l.prepare(ctx, v); err != nil {
 			ended(t, l.run, errors.Join(err, l.clear(ctx, v)))
 			continue
 		}
-		lanes = append(lanes, l)
+		runs = append(runs, l)
 	}
 	var running sync.WaitGroup
 	var turn sync.Mutex
-	for _, l := range lanes {
+	for _, l := range runs {
 		begun, begin := context.WithCancel(ctx)
-		// Goroutines: one for each lane, until its tasks are done or its bound is reached.
+		// Goroutines: one for each trial, until its tasks are done or its time limit is reached.
 		running.Go(func() {
 			defer begin()
 			err := l.measure(ctx, begin)
@@ -56,22 +56,22 @@ func (v *venue) race(ctx context.Context, heat []*trial, ended func(*trial, repo
 			defer turn.Unlock()
 			ended(l.trial, l.run, err)
 			if err == nil && !l.run.Finished() {
-				fmt.Fprintln(v.log, l.workers[0].check()) // what it has said may tell why
+				fmt.Fprintln(v.log, l.workers[0].check()) // the worker's output may explain the timeout
 			}
 		})
 		<-begun.Done()
 	}
 	running.Wait()
-	for _, l := range lanes {
+	for _, l := range runs {
 		if err := l.clear(ctx, v); err != nil {
 			ended(l.trial, l.run, err)
 		}
 	}
 }
 
-// prepare does all that is not measured.
-func (l *lane) prepare(ctx context.Context, v *venue) error {
-	c := l.contender
+// prepare does the untimed setup: it starts the server, builds the commands and fills the queue.
+func (l *trialRun) prepare(ctx context.Context, v *environment) error {
+	c := l.target
 	s, err := v.server(ctx, c.store.server)
 	if err != nil {
 		return err
@@ -112,16 +112,17 @@ func (l *lane) prepare(ctx context.Context, v *venue) error {
 	if l.light() {
 		return nil
 	}
-	return s.calm(ctx)
+	return s.waitIdle(ctx)
 }
 
-// clear removes what prepare has made.
-func (l *lane) clear(ctx context.Context, v *venue) (err error) {
+// clear removes the queue and the tally file that prepare created.
+func (l *trialRun) clear(ctx context.Context, v *environment) (err error) {
 	switch {
 	case l.feed == nil:
-	case l.work.sleeps() && l.n > 10_000 && l.contender.store.server == serverRabbit && v.url == "":
-		// So many acks out of order can keep RabbitMQ busy for a minute, at the next one's cost.
-		err = v.dismiss(serverRabbit)
+	case l.work.sleeps() && l.n > 10_000 && l.target.store.server == serverRabbit && v.url == "":
+		// This many out-of-order acks can keep RabbitMQ busy for a minute and slow the next run, so
+		// stop the server. The next run starts a new one.
+		err = v.stopServer(serverRabbit)
 	default:
 		err = l.feed.remove(context.WithoutCancel(ctx))
 	}
@@ -131,11 +132,12 @@ func (l *lane) clear(ctx context.Context, v *venue) (err error) {
 	return errors.Join(err, os.RemoveAll(l.file))
 }
 
-var errBound = errors.New("the bound of the run is reached")
+var errTimeLimit = errors.New("the run reached its time limit")
 
-// measure fills in the run. To reach the bound is a result, and no error, if a task was done.
-func (l *lane) measure(ctx context.Context, begun func()) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, l.bound, errBound)
+// measure starts the workers and records the result in l.run. Reaching the time limit counts as a
+// result, not an error, provided that at least one task finished.
+func (l *trialRun) measure(ctx context.Context, begun func()) error {
+	ctx, cancel := context.WithTimeoutCause(ctx, l.bound, errTimeLimit)
 	defer cancel()
 	l.launched = time.Now()
 	l.run.At = l.launched.UTC().Truncate(time.Second)
@@ -144,7 +146,7 @@ func (l *lane) measure(ctx context.Context, begun func()) error {
 		err = l.watch(ctx, begun)
 	}
 	l.run.Done = l.tally.done()
-	late := errors.Is(context.Cause(ctx), errBound)
+	late := errors.Is(context.Cause(ctx), errTimeLimit)
 	l.workers.kill()
 	switch {
 	case err == nil:
@@ -157,28 +159,28 @@ func (l *lane) measure(ctx context.Context, begun func()) error {
 	return err
 }
 
-func (l *lane) launch(ctx context.Context) (sent []int64, err error) {
+func (l *trialRun) launch(ctx context.Context) (sent []int64, err error) {
 	for _, cmd := range l.commands {
 		if err := l.workers.start(cmd); err != nil {
 			return nil, err
 		}
 	}
 	if l.work.name == report.Start {
-		return l.drip(ctx)
+		return l.sendSingly(ctx)
 	}
 	return nil, nil
 }
 
 const pollEvery = 20 * time.Millisecond
 
-// drip waits until the contender is idle and sends single tasks, at uneven intervals so as not to
-// fall in step with one that polls. It returns when each was sent.
-func (l *lane) drip(ctx context.Context) (sent []int64, err error) {
+// sendSingly waits until the target is idle, then sends jobs one at a time and returns their send
+// times. The intervals are uneven so that they cannot synchronize with a target that polls.
+func (l *trialRun) sendSingly(ctx context.Context) (sent []int64, err error) {
 	for l.tally.at(0) == 0 && err == nil {
 		err = errors.Join(pause(ctx, pollEvery), l.workers.check())
 	}
 	if err == nil {
-		err = calm(ctx, l.workers.cpu)
+		err = waitIdle(ctx, l.workers.cpu)
 	}
 	sent = make([]int64, l.n)
 	for i, u := 1, draws(l.n); i < l.n && err == nil; i++ {
@@ -188,20 +190,21 @@ func (l *lane) drip(ctx context.Context) (sent []int64, err error) {
 	return sent, err
 }
 
-// watch blocks until all tasks are done, and notes CPU and memory. The CPU of short tasks counts
-// from when a tenth of them is done, unless the run is too short to catch that.
-func (l *lane) watch(ctx context.Context, begun func()) (err error) {
+// watch blocks until all tasks are done, and records CPU time and memory. For short tasks it excludes
+// the CPU time of the first tenth as warm-up, unless the run is too fast for polling to catch that
+// point.
+func (l *trialRun) watch(ctx context.Context, begun func()) (err error) {
 	var before time.Duration
-	warm, weighEvery := 0, 15 // polls; the kernel walks over all pages for it
+	warm, sampleEvery := 0, 15 // sample memory every 15 polls; it is expensive, as the kernel walks all pages
 	if l.work.sleeps() {
-		weighEvery = 100
+		sampleEvery = 100
 	}
 	for poll := 1; err == nil; poll++ {
 		done := l.tally.done()
 		if done == l.n {
 			after, err := l.workers.cpu()
 			l.run.CPUMicros = float64((after - before).Microseconds()) / float64(l.n-warm)
-			return errors.Join(err, l.weigh())
+			return errors.Join(err, l.sampleMemory())
 		}
 		if done > 0 {
 			begun()
@@ -209,22 +212,23 @@ func (l *lane) watch(ctx context.Context, begun func()) (err error) {
 		if warm == 0 && !l.work.sleeps() && done >= l.n/10 && done <= l.n/2 {
 			before, err = l.workers.cpu()
 			warm = min(l.tally.done(), l.n-1)
-		} else if poll%weighEvery == 0 {
-			err = l.weigh()
+		} else if poll%sampleEvery == 0 {
+			err = l.sampleMemory()
 		}
 		err = errors.Join(err, pause(ctx, pollEvery), l.workers.check())
 	}
 	return err
 }
 
-func (l *lane) weigh() error {
+func (l *trialRun) sampleMemory() error {
 	pss, err := l.workers.pss()
 	l.run.PSSMiB = max(l.run.PSSMiB, float64(pss)/(1<<20))
 	return err
 }
 
-// evaluate makes figures of the times at which the tasks were done, and sent if that was one by
-// one. The first tenth of them warms the contender up.
+// evaluate computes the run's duration, throughput or latency from the tasks' completion times. sent
+// holds the send times and is used only for latency. The first tenth of the tasks is warm-up and does
+// not count towards throughput or latency.
 func evaluate(r *report.Run, done, sent []int64, launched int64) {
 	warm, last := len(done)/10, slices.Max(done)
 	r.Seconds = time.Duration(last - launched).Seconds()

@@ -1,0 +1,135 @@
+package main
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// processGroup is a set of programs started by the benchmark, including all their descendants. Their
+// CPU time and memory are read from /proc.
+type processGroup []*program
+
+type program struct {
+	*exec.Cmd
+
+	output bytes.Buffer
+	ended  chan struct{} // closed when the program has exited; output is safe to read after that
+}
+
+func (f *processGroup) start(cmd *exec.Cmd) error {
+	p := &program{Cmd: cmd, ended: make(chan struct{})}
+	cmd.Stdout, cmd.Stderr, cmd.WaitDelay = &p.output, &p.output, time.Second
+	if err := cmd.Start(); err != nil {
+		return err
+	}
+	*f = append(*f, p)
+	// Goroutines: waits for the program to exit, at the latest when the group is killed.
+	go func() { _ = cmd.Wait(); close(p.ended) }() // check reports the exit status
+	return nil
+}
+
+// check returns nil while the program runs. After it has exited, check returns an error with the
+// beginning and end of its output.
+func (p *program) check() error {
+	select {
+	case <-p.ended:
+		const part = 2000
+		output := p.output.String()
+		if len(output) > 2*part {
+			output = output[:part] + "\n...\n" + output[len(output)-part:]
+		}
+		return fmt.Errorf("%s has ended (%v):\n%s", filepath.Base(p.Path), p.ProcessState, output)
+	default:
+		return nil
+	}
+}
+
+func (f processGroup) check() (err error) {
+	for _, p := range f {
+		err = errors.Join(err, p.check())
+	}
+	return err
+}
+
+// kill kills all processes of the group and waits for the programs to exit.
+func (f processGroup) kill() {
+	for _, pid := range f.pids() {
+		if p, err := os.FindProcess(pid); err == nil {
+			_, _ = p.Kill(), p.Release() // the process may have exited already
+		}
+	}
+	for _, p := range f {
+		<-p.ended
+	}
+}
+
+// pids lists parents before their children, so that kill stops a supervisor before it can restart a
+// killed child.
+func (f processGroup) pids() (pids []int) {
+	for _, p := range f {
+		if p.check() == nil {
+			pids = append(pids, p.Process.Pid)
+		}
+	}
+	for i := 0; i < len(pids); i++ {
+		for _, children := range procFiles(pids[i], "task/*/children") {
+			for child := range strings.FieldsSeq(children) {
+				if pid, err := strconv.Atoi(child); err == nil {
+					pids = append(pids, pid)
+				}
+			}
+		}
+	}
+	return pids
+}
+
+// cpu returns the group's CPU time so far. It reads schedstat, which counts nanoseconds; the 10 ms
+// steps of stat are too coarse for short runs.
+func (f processGroup) cpu() (time.Duration, error) {
+	ns, err := f.sum("task/*/schedstat", "")
+	return time.Duration(ns), err
+}
+
+// pss returns the group's proportional set size in bytes, in which a shared page counts only once.
+func (f processGroup) pss() (int64, error) {
+	kib, err := f.sum("smaps_rollup", "\nPss:")
+	return kib << 10, err
+}
+
+// sum adds up the number that follows label in each /proc/PID file matching pattern, over all
+// processes.
+func (f processGroup) sum(pattern, label string) (sum int64, err error) {
+	found := false
+	for _, pid := range f.pids() {
+		for _, text := range procFiles(pid, pattern) {
+			_, rest, _ := strings.Cut(text, label)
+			var n int64
+			if _, err := fmt.Sscan(rest, &n); err == nil {
+				sum, found = sum+n, true
+			}
+		}
+	}
+	if !found {
+		return 0, errors.Join(f.check(), fmt.Errorf("cannot read /proc/PID/%s", pattern))
+	}
+	return sum, nil
+}
+
+// procFiles returns the contents of the /proc/PID files matching pattern. It skips files of threads
+// or processes that have just exited.
+func procFiles(pid int, pattern string) (texts []string) {
+	files, _ := filepath.Glob(fmt.Sprintf("/proc/%d/%s", pid, pattern)) // the patterns are valid
+	for _, file := range files {
+		if text, err := os.ReadFile(file); err == nil {
+			texts = append(texts, string(text))
+		}
+	}
+	return texts
+}

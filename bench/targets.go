@@ -1,0 +1,194 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"runtime"
+
+	"github.com/magne-actors/magne-actors/bench/internal/report"
+	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/broker/amqp"
+	"github.com/magne-actors/magne-actors/task"
+	"github.com/magne-actors/magne-actors/task/codec"
+)
+
+// target is a task queue, in one configuration, that the compare command measures.
+type target struct {
+	report.Target
+
+	estimatedRate int      // empty tasks per second, used to size the first run
+	slots         int      // concurrent tasks per process; 0 means as many as the workload needs
+	most          int      // maximum concurrency per process, beyond which more processes are started; 0 means no limit
+	modules       []string // required Python modules
+	store         store
+	// command returns the command line, which may begin with VAR=value words as in a shell. If single
+	// is set, the command starts only one process and is run once for each process needed.
+	command func(t *trial) string
+	single  bool
+}
+
+// store describes the server and queue that hold a target's jobs. For asynq and River, module is the
+// Go module path, and queue and codec are unset.
+type store struct {
+	server string
+	queue  func(name string) broker.Queue
+	codec  task.Codec
+	module string
+}
+
+// targets returns all targets, in the order of the report's rows.
+func targets() []*target { return append(goTargets(), pythonTargets()...) }
+
+func goTargets() []*target {
+	quorum := store{server: serverRabbit, queue: amqp.QuorumQueue, codec: codec.JSON{}}
+	return []*target{
+		{
+			Target:        report.Target{Name: "magne-go", Label: "magne-actors, Go", About: "`magne.Start` on a quorum queue; the number is `Concurrency`."},
+			estimatedRate: 60_000, store: quorum, single: true, command: goCommand("bench worker magne", 1000),
+		},
+		{
+			Target: report.Target{
+				Name: "bare", Label: "amqp091-go without a task queue", Against: "magne-go",
+				About: "A loop that consumes a quorum queue on one channel and decodes the arguments. The number is its prefetch count. It acks short jobs 50 at a time.",
+			},
+			estimatedRate: 60_000, store: quorum, most: math.MaxUint16, single: true, command: goCommand("bench worker bare", 1000),
+		},
+		{
+			Target: report.Target{
+				Name: "asynq", Label: "asynq", Against: "magne-go",
+				About: "Redis persistence is off. An empty queue is polled every 10 ms instead of every second. The number is `Concurrency`.",
+			},
+			estimatedRate: 8000, store: store{server: serverRedis, module: "github.com/hibiken/asynq"}, single: true, command: goCommand("peers asynq work", 100),
+		},
+		{
+			Target: report.Target{
+				Name: "river", Label: "River", Against: "magne-go",
+				About: "As in its own benchmark: `FetchCooldown` 2 ms, `FetchPollInterval` 20 ms; the number is `MaxWorkers`. PostgreSQL has 1 GB of buffers.",
+			},
+			estimatedRate: 15_000, most: 10_000, store: store{server: serverPostgres, module: "github.com/riverqueue/river"}, single: true, command: goCommand("peers river work", 2000),
+		},
+		{
+			Target:        report.Target{Name: "magne-embedded", Label: "magne-actors, Go, embedded broker", About: "As the first row, with `magne-actors broker` in place of RabbitMQ: over TCP, with fsync before each confirm."},
+			estimatedRate: 100_000, store: store{server: serverEmbedded, queue: amqp.QuorumQueue, codec: codec.JSON{}}, single: true, command: goCommand("bench worker magne", 1000),
+		},
+	}
+}
+
+func pythonTargets() []*target {
+	const most = 10_000 // the maximum concurrency of our Python SDK; gevent gets the same limit
+	celery := store{server: serverRabbit, queue: amqp.CeleryQueue, codec: codec.Celery{}}
+	dramatiq := store{server: serverRabbit, queue: amqp.DramatiqQueue, codec: codec.Dramatiq{}}
+	return []*target{
+		{
+			Target:        report.Target{Name: "magne-python", Label: "magne-actors, Python", About: "The Python SDK on a quorum queue: defaults for short tasks, `async def` for those that sleep."},
+			estimatedRate: 20_000, most: most, modules: []string{"python"}, store: store{server: serverRabbit, queue: amqp.QuorumQueue, codec: codec.JSON{}}, command: magnePython,
+		},
+		{
+			Target:        report.Target{Name: "magne-celery", Label: "magne-actors, Celery app", About: "The same application and queue as in the Celery rows."},
+			estimatedRate: 12_000, slots: 1, modules: []string{"celery"}, store: celery, command: magneCelery,
+		},
+		{
+			Target: report.Target{
+				Name: "celery-prefork", Label: "Celery prefork", Against: "magne-celery",
+				About: "A durable classic queue, no results, no gossip or heartbeat events. Following Celery's optimization guide, short jobs use a large prefetch, and long ones a prefetch of one and `acks_late`.",
+			},
+			estimatedRate: 2000, slots: 1, modules: []string{"celery"}, store: celery,
+			command: func(t *trial) string { return celeryWorker(t, fmt.Sprint("-c ", t.processes()), 128) },
+		},
+		{
+			Target:        report.Target{Name: "celery-gevent", Label: "Celery gevent", Against: "magne-celery", About: "As prefork, with a worker for each core and one result backend for all greenlets. Short jobs use an unlimited prefetch, because this pool waits 2 s before it acks when it reaches the limit."},
+			estimatedRate: 3000, most: most, modules: []string{"celery", "gevent"}, store: celery, single: true,
+			command: func(t *trial) string { return celeryWorker(t, fmt.Sprint("-P gevent -c ", t.concurrency(100)), 0) },
+		},
+		{
+			Target:        report.Target{Name: "magne-dramatiq", Label: "magne-actors, Dramatiq app", About: "The same application and queue as in the Dramatiq rows."},
+			estimatedRate: 18_000, slots: 8, modules: []string{"dramatiq", "pika"}, store: dramatiq,
+			command: func(t *trial) string {
+				return fmt.Sprintf("magne-actors dramatiq app_dramatiq -p %d -t 8", t.processes())
+			},
+		},
+		{
+			Target: report.Target{
+				Name: "dramatiq-threads", Label: "Dramatiq threads", Against: "magne-dramatiq",
+				About: "A durable classic queue, its default middleware and threads. The prefetch is chosen as for Celery.",
+			},
+			estimatedRate: 9000, slots: 8, modules: []string{"dramatiq", "pika"}, store: dramatiq,
+			command: func(t *trial) string { return dramatiqWorker(t, "dramatiq") },
+		},
+		{
+			Target:        report.Target{Name: "dramatiq-gevent", Label: "Dramatiq gevent", Against: "magne-dramatiq", About: "As with threads, patched by gevent as `dramatiq-gevent` does it."},
+			estimatedRate: 4000, most: most, modules: []string{"dramatiq", "pika", "gevent"}, store: dramatiq,
+			command: func(t *trial) string { return dramatiqWorker(t, "gevent.monkey --module dramatiq") },
+		},
+	}
+}
+
+func goCommand(program string, short int) func(*trial) string {
+	return func(t *trial) string { return fmt.Sprint(program, " ", t.concurrency(short)) }
+}
+
+func magnePython(t *trial) string {
+	if !t.work.sleeps() {
+		return fmt.Sprintf("WORKERS=%d magne-actors run -c short.yaml", t.processes())
+	}
+	each := max(2, t.concurrency(0))
+	return fmt.Sprintf("WORKERS=%d CONCURRENCY=%d magne-actors run -c long.yaml", t.processes(), each)
+}
+
+func magneCelery(t *trial) string {
+	line := fmt.Sprint("magne-actors celery -A app_celery -c ", t.processes())
+	if t.work.sleeps() {
+		return "ACKS_LATE=1 " + line + " --prefetch-multiplier 1"
+	}
+	return line
+}
+
+func celeryWorker(t *trial, pool string, prefetch int) string {
+	late := ""
+	if t.work.sleeps() {
+		late, prefetch = "ACKS_LATE=1 ", 1
+	}
+	return fmt.Sprintf("%spython3 -m celery -A app_celery worker %s --prefetch-multiplier %d --without-gossip --without-mingle --without-heartbeat", late, pool, prefetch)
+}
+
+func dramatiqWorker(t *trial, module string) string {
+	threads, prefetch := t.concurrency(8), 128
+	if t.work.sleeps() {
+		prefetch = threads
+	}
+	return fmt.Sprintf("dramatiq_queue_prefetch=%d python3 -m %s app_dramatiq -p %d -t %d", prefetch, module, t.processes(), threads)
+}
+
+// processes returns the number of worker processes for the trial.
+func (t *trial) processes() int {
+	c, usual := t.target, 1
+	if c.modules != nil {
+		usual = runtime.NumCPU()
+	}
+	switch {
+	case t.fixed > 0 || !t.work.sleeps():
+		return cmp.Or(t.fixed, usual)
+	case c.slots > 0:
+		return 8 // as in the results published by magne, the Python project
+	case c.most > 0:
+		return max(usual, (t.n+c.most-1)/c.most)
+	}
+	return usual
+}
+
+// concurrency returns how many tasks each process runs concurrently. short is the value to use for
+// tasks that do not sleep.
+func (t *trial) concurrency(short int) int {
+	switch {
+	case t.target.slots > 0:
+		return t.target.slots
+	case t.work.name == report.Processes:
+		return 1000
+	case t.work.sleeps():
+		return (t.n + t.processes() - 1) / t.processes()
+	}
+	// Limit the messages held to 10 MB. Otherwise a target could receive all large messages of a run
+	// before the measurement starts.
+	return min(short, 10_000_000/t.work.bytes)
+}
