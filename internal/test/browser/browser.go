@@ -14,24 +14,24 @@ import (
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 )
 
-// Keys for Press, as WebDriver numbers them.
+// Special keys for Press, as WebDriver key codes.
 const (
 	Tab    = "\ue004"
 	Enter  = "\ue007"
 	Escape = "\ue00c"
 )
 
-// Browser is one window.
+// Browser controls one window of a headless Chromium.
 type Browser struct {
-	Downloads string // the directory
+	Downloads string // directory that downloads are saved to
 
 	t   testing.TB
-	url string // of the session
+	url string // base URL of the WebDriver session
 }
 
 type object = map[string]any
 
-// Start starts a browser with the window of a laptop.
+// Start starts a browser with a 1280×800 window. It is closed when the test ends.
 func Start(t testing.TB) *Browser {
 	t.Helper()
 	chromium, address := testenv.Program(t, "chromium"), instance.FreeAddress(t)
@@ -57,16 +57,16 @@ func flags() []string {
 		"--headless", "--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking", "--disable-component-update",
 		"--disable-sync", "--disable-dev-shm-usage", "--hide-scrollbars", "--font-render-hinting=none",
 		"--no-proxy-server", "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1",
-		"--remote-debugging-pipe", // so it ends with its driver, however that dies
+		"--remote-debugging-pipe", // makes Chromium exit when chromedriver does, even if that is killed
 	}
 	if os.Geteuid() == 0 {
-		all = append(all, "--no-sandbox") // it does not start otherwise
+		all = append(all, "--no-sandbox") // Chromium refuses to start as root with its sandbox
 	}
 	return all
 }
 
 func (b *Browser) end() {
-	defer b.try(http.MethodDelete, "", nil, nil) //nolint:errcheck // its driver is killed next
+	defer b.try(http.MethodDelete, "", nil, nil) //nolint:errcheck // chromedriver is killed right after this
 	var console []struct{ Level, Source, Message string }
 	b.do("/se/log", object{"type": "browser"}, &console)
 	for _, line := range console {
@@ -96,7 +96,7 @@ func (b *Browser) try(method, path string, in object, out any) error {
 		return json.NewDecoder(w.Body).Decode(&struct{ Value any }{out})
 	}
 	var failure struct{ Value struct{ Message string } }
-	_ = json.NewDecoder(w.Body).Decode(&failure) // the status says enough then
+	_ = json.NewDecoder(w.Body).Decode(&failure) // without a message, the HTTP status is enough
 	return fmt.Errorf("browser: %s: %s: %s", path, w.Status, failure.Value.Message)
 }
 
@@ -107,41 +107,41 @@ func (b *Browser) do(path string, in object, out any) {
 	}
 }
 
-// Screen sets the size of the window, and whether the user likes it "light" or "dark".
+// Screen sets the window size and the preferred colour scheme, "light" or "dark".
 func (b *Browser) Screen(width, height int, scheme string) {
 	b.t.Helper()
 	b.do("/goog/cdp/execute", object{"cmd": "Emulation.setDeviceMetricsOverride", "params": object{"width": width, "height": height, "deviceScaleFactor": 1.5, "mobile": false}}, nil)
 	b.do("/goog/cdp/execute", object{"cmd": "Emulation.setEmulatedMedia", "params": object{"features": []object{{"name": "prefers-color-scheme", "value": scheme}}}}, nil)
 }
 
-// Open goes to an address, and returns when it is loaded.
+// Open navigates to url and waits until the page has loaded.
 func (b *Browser) Open(url string) {
 	b.t.Helper()
 	b.do("/url", object{"url": url}, nil)
 }
 
-// Eval returns the value of an expression of JavaScript, as text.
+// Eval evaluates a JavaScript expression and returns its value as a string.
 func (b *Browser) Eval(expression string) (value string) {
 	b.t.Helper()
 	b.do("/execute/sync", object{"script": "return String(" + expression + ")", "args": []any{}}, &value)
 	return value
 }
 
-// Sees waits until each text can be read on the page.
+// Sees waits until each of the texts is visible on the page.
 func (b *Browser) Sees(texts ...string) {
 	b.t.Helper()
 	for _, text := range texts {
 		instance.Eventually(b.t, "the page says "+text, func() (bool, any) {
 			var shown string
 			if err := b.try(http.MethodPost, "/execute/sync", object{"script": "return document.body.innerText", "args": []any{}}, &shown); err != nil {
-				return false, err // it is on its way to another address
+				return false, err // the page is navigating; try again
 			}
 			return strings.Contains(shown, text), shown
 		})
 	}
 }
 
-// Click waits for the first visible link or button whose text begins so, and clicks it.
+// Click waits for a visible link or button whose label starts with text, and clicks the first one.
 func (b *Browser) Click(text string) {
 	b.t.Helper()
 	const find = `
@@ -168,7 +168,7 @@ func (b *Browser) Press(keys string) {
 	b.do("/actions", object{"actions": []object{{"type": "key", "id": "keyboard", "actions": actions}}}, nil)
 }
 
-// Screenshot writes what the window shows to a PNG file.
+// Screenshot saves the window's content as a PNG file.
 func (b *Browser) Screenshot(file string) {
 	b.t.Helper()
 	var png []byte

@@ -1,12 +1,13 @@
-// Package browser lets a test use a page as a person does, in a headless Chromium.
+// Package browser lets a test operate a web page in a headless Chromium.
 //
 //	b := browser.Start(t)
 //	b.Open(url)
 //	b.Click("Replay all 3")
 //	b.Sees("Replay 3 tasks into mail?")
 //
-// It speaks the few verbs of WebDriver that this takes, to chromedriver: the libraries for
-// Chromium's own protocol take longer to compile than these tests take to run. All that waits
-// gives up after instance.Patience. The browser reaches 127.0.0.1 only and ends with the test,
-// which fails if a script has thrown or the page has broken its Content-Security-Policy.
+// It sends the few WebDriver commands that it needs directly to chromedriver, because the Go
+// libraries for Chromium's DevTools protocol take longer to compile than these tests take to run.
+// Every wait times out after instance.Patience. The browser can reach only 127.0.0.1 and is closed
+// when the test ends. The test fails if a script threw an exception or the page violated its
+// Content-Security-Policy.
 package browser

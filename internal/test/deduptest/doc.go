@@ -1,6 +1,9 @@
-// Package deduptest is the suite that every dedup.Store passes.
+// Package deduptest is the conformance test suite for implementations of dedup.Store.
 //
-// [Run] checks that of many who begin a key at once one gets it, that a lease ends and
-// moves on with a larger token, that a holder whose lease has moved on changes nothing,
-// and that a key that is done stays done.
+// [Run] checks that:
+//
+//   - only one of several concurrent callers acquires a key;
+//   - an expired lease passes to the next caller, with a larger token;
+//   - a caller that has lost its lease can no longer change the key;
+//   - a key that is done stays done.
 package deduptest

@@ -13,8 +13,8 @@ import (
 	"github.com/magne-actors/magne-actors/task/dedup"
 )
 
-// Run checks a store, with keys that begin with the name of the test. pass lets the
-// store's time go on by d.
+// Run tests a store, using keys that start with the test's name. pass must advance the store's clock
+// by d.
 func Run(t *testing.T, s dedup.Store, pass func(d time.Duration)) {
 	t.Helper()
 	for name, check := range map[string]func(*testing.T, dedup.Store, func(time.Duration)){
@@ -33,7 +33,7 @@ func begin(t *testing.T, s dedup.Store, lease time.Duration, want dedup.State) d
 		t.Fatalf("Begin: %v, %v, want %v", state, err, want)
 	}
 	if (state == dedup.Fresh) != (token > 0) {
-		t.Errorf("%v with the token %d", state, token)
+		t.Errorf("Begin returned state %v with token %d; want a token exactly when the state is fresh", state, token)
 	}
 	return token
 }
@@ -51,7 +51,7 @@ func oneOfMany(t *testing.T, s dedup.Store, _ func(time.Duration)) {
 	var errs []error
 	var all sync.WaitGroup
 	for range 20 {
-		// Goroutines: many who begin a key at once; the test waits for them.
+		// Goroutines: concurrent callers of Begin for the same key; the test waits for them.
 		all.Go(func() {
 			state, _, err := s.Begin(context.WithoutCancel(t.Context()), t.Name(), long)
 			mu.Lock()
@@ -64,12 +64,12 @@ func oneOfMany(t *testing.T, s dedup.Store, _ func(time.Duration)) {
 	}
 	all.Wait()
 	if err := errors.Join(errs...); err != nil || !slices.Equal(got, []dedup.State{dedup.Fresh}) {
-		t.Errorf("%v, %v, want one that is fresh", got, err)
+		t.Errorf("states other than running: %v, error: %v; want exactly one fresh", got, err)
 	}
 }
 
-// manyOfMany: six processes try thirty keys at once and in another order each. Every
-// key is fresh for one of them, and done for all in the end.
+// manyOfMany has six goroutines compete for thirty keys, each in a different order. Every key must be
+// acquired exactly once and end up done.
 func manyOfMany(t *testing.T, s dedup.Store, _ func(time.Duration)) {
 	const processes, keys = 6, 30
 	var runs [keys]atomic.Int64
@@ -77,7 +77,7 @@ func manyOfMany(t *testing.T, s dedup.Store, _ func(time.Duration)) {
 	for p := range processes {
 		all.Go(func() {
 			for i := range keys {
-				k := (i*(p+1) + p) % keys // in some order; not every one has each key
+				k := (i*(p+1) + p) % keys // a different order for each goroutine; some skip keys
 				key := fmt.Sprintf("%s/%d", t.Name(), k)
 				state, token, err := s.Begin(context.WithoutCancel(t.Context()), key, long)
 				if err == nil && state == dedup.Fresh {
@@ -117,7 +117,7 @@ func release(t *testing.T, s dedup.Store, _ func(time.Duration)) {
 	expect(t, "Release", s.Release(t.Context(), t.Name(), token), nil)
 	expect(t, "Renew", s.Renew(t.Context(), t.Name(), token, long), dedup.ErrLostLease)
 	if next := begin(t, s, long, dedup.Fresh); next <= token {
-		t.Errorf("the token %d follows %d", next, token)
+		t.Errorf("token %d is not larger than the previous token %d", next, token)
 	}
 }
 
@@ -129,7 +129,7 @@ func lease(t *testing.T, s dedup.Store, pass func(time.Duration)) {
 	pass(2 * time.Second)
 	second := begin(t, s, long, dedup.Fresh)
 	if second <= first {
-		t.Errorf("the token %d follows %d", second, first)
+		t.Errorf("token %d is not larger than the previous token %d", second, first)
 	}
 	expect(t, "Renew by the first", s.Renew(t.Context(), t.Name(), first, long), dedup.ErrLostLease)
 	expect(t, "Done by the first", s.Done(t.Context(), t.Name(), first), dedup.ErrLostLease)

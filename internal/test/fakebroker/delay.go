@@ -10,8 +10,8 @@ import (
 	"github.com/magne-actors/magne-actors/internal/ladder"
 )
 
-// Apply makes the queues, as everything that names one does. The ladder of package
-// ladder works without it.
+// Apply creates the topology's queues and ignores its exchanges and bindings. The fake simulates the
+// delay queues without them.
 func (s *session) Apply(ctx context.Context, t broker.Topology) error {
 	s.b.mu.Lock()
 	defer s.b.mu.Unlock()
@@ -24,16 +24,16 @@ func (s *session) Apply(ctx context.Context, t broker.Topology) error {
 	return ctx.Err()
 }
 
-// Delayed is how many messages wait on the ladder.
+// Delayed returns the number of messages whose delay has not yet passed.
 func (b *Broker) Delayed() int {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.delayed
 }
 
-// delay puts a publication to an exchange of the ladder into its queue when it is due,
-// as dead-lettering would: with the exchange that it comes from in the end, the key it
-// had, and the headers of a message that has expired. ok is false when p is none.
+// delay simulates the delay queues. If p is addressed to a delay exchange, it enqueues p after the
+// delay and returns true. The message arrives as RabbitMQ would dead-letter it: from the delivery
+// exchange, with its original routing key and with the x-death headers of an expired message.
 func (b *Broker) delay(p *broker.Publication) (ok bool) {
 	after, queue, isKey := ladder.Parse(p.RoutingKey)
 	if !isKey || !strings.HasPrefix(p.Exchange, strings.TrimSuffix(ladder.DelayExchange(0), "0")) {

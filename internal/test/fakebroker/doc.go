@@ -1,11 +1,10 @@
-// Package fakebroker is a broker in memory for tests of what stands above the
-// seam of package broker. It keeps no goroutine and, delays aside, no clock, so that it works
-// in a testing/synctest bubble, and it keeps books: how often each message was
-// settled, and every settlement that a real broker would have refused.
+// Package fakebroker is an in-memory implementation of the interfaces of package broker, for tests.
+// It starts no goroutines and uses timers only for delayed messages, so it works inside a
+// testing/synctest bubble. It counts settlements and records each one that a real broker would have
+// rejected.
 //
-// What is published to an exchange of package ladder's comes into its queue after its
-// delay, by a timer. Every other key is the name of a queue, whatever the exchange.
+// A message published to a delay exchange reaches its queue after its delay. For every other message
+// the exchange is ignored and the routing key is the queue's name.
 //
-// It is not a message broker for use: nothing is stored, and queues come into
-// being when they are named.
+// Nothing is stored on disk, and a queue is created when it is first named.
 package fakebroker

@@ -13,22 +13,22 @@ import (
 	"github.com/magne-actors/magne-actors/broker"
 )
 
-// ErrCut is the reason of sessions and consumers that a test has killed.
+// ErrCut is the error reported by sessions and consumers that a test has killed.
 var ErrCut = errors.New("cut by the test")
 
-// Broker is the broker; use New. All methods are safe for concurrent use.
+// Broker is the fake broker. Create one with New. All methods are safe for concurrent use.
 type Broker struct {
 	mu       sync.Mutex
 	queues   map[string]*queue
 	sessions map[*session]bool
-	denied   error // what Dial answers instead of a session
-	refuse   error // what every publication is answered with
-	blocked  block // what every session says of itself
+	denied   error // if set, Dial fails with this error
+	refuse   error // if set, every publish fails with this error
+	blocked  block // the state that Blocked reports for every session
 	wrong    []string
 	settled  map[broker.Verdict]int
-	consumed int // consumers that there have been
-	peak     int // most unsettled deliveries of one consumer
-	delayed  int // messages that wait on the ladder
+	consumed int // number of consumers created so far
+	peak     int // highest number of unsettled deliveries held by one consumer
+	delayed  int // number of messages whose delay has not yet passed
 }
 
 type block struct {
@@ -38,7 +38,7 @@ type block struct {
 
 type queue struct {
 	name      string
-	ready     list.List // of *message
+	ready     list.List // elements are *message
 	consumers []*consumer
 	next      int
 }
@@ -62,7 +62,7 @@ func (b *Broker) Put(queue string, p broker.Publication) {
 	q.deliver(b)
 }
 
-// Ready takes a copy of what waits in a queue.
+// Ready returns copies of the messages waiting in a queue, without removing them.
 func (b *Broker) Ready(queue string) []broker.Publication {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -73,35 +73,35 @@ func (b *Broker) Ready(queue string) []broker.Publication {
 	return ps
 }
 
-// Len is how many messages wait in a queue.
+// Len returns the number of messages waiting in a queue.
 func (b *Broker) Len(queue string) int {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.queue(queue).ready.Len()
 }
 
-// Acked is how many deliveries were acked.
+// Acked returns the number of acked deliveries.
 func (b *Broker) Acked() int {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.settled[broker.Ack]
 }
 
-// Settled is how many deliveries were settled with that verdict.
+// Settled returns the number of deliveries that were settled with verdict v.
 func (b *Broker) Settled(v broker.Verdict) int {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.settled[v]
 }
 
-// Peak is the largest number of unsettled deliveries that a consumer had.
+// Peak returns the highest number of unsettled deliveries that any one consumer has held.
 func (b *Broker) Peak() int {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.peak
 }
 
-// Unsettled is the number of deliveries that consumers hold.
+// Unsettled returns the number of deliveries that consumers have not settled yet.
 func (b *Broker) Unsettled() int {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -114,15 +114,15 @@ func (b *Broker) Unsettled() int {
 	return n
 }
 
-// Consumers is how many consumers a queue has.
+// Consumers returns the number of consumers on a queue.
 func (b *Broker) Consumers(queue string) int {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return len(b.queue(queue).consumers)
 }
 
-// Wrong lists the settlements that a real broker would have answered with a
-// closed channel: of an unknown delivery, or of one that is settled already.
+// Wrong lists the invalid settlements: those of unknown or already settled deliveries. A real broker
+// would have closed the channel.
 func (b *Broker) Wrong() []string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -150,7 +150,7 @@ func (b *Broker) queue(name string) *queue {
 	return q
 }
 
-// deliver hands out what it can, to the consumers in turn.
+// deliver distributes ready messages round-robin among the consumers that have prefetch credit left.
 func (q *queue) deliver(b *Broker) {
 	for tried := 0; q.ready.Len() > 0 && tried < len(q.consumers); {
 		c := q.consumers[q.next%len(q.consumers)]
@@ -198,7 +198,7 @@ func (s *session) Consume(ctx context.Context, src broker.Source) (broker.Consum
 	return c, ctx.Err()
 }
 
-// Declare makes the queue, as everything that names one does.
+// Declare creates the queue if it does not exist. Its arguments are ignored.
 func (s *session) Declare(ctx context.Context, q broker.Queue) error {
 	s.b.mu.Lock()
 	defer s.b.mu.Unlock()
@@ -266,14 +266,14 @@ type consumer struct {
 	source     broker.Source
 	tag        uint64
 	unsettled  map[uint64]*message
-	deliveries chan *broker.Delivery // capacity: the credit
+	deliveries chan *broker.Delivery // buffered to the consumer's credit, so deliver never blocks
 	cancelled  bool
 	done       chan struct{}
 	ended      bool
 	err        error
 }
 
-// Tag is the queue's name and a number.
+// Tag returns the consumer tag: the queue's name followed by a number.
 func (c *consumer) Tag() string { return c.name }
 
 func (c *consumer) Deliveries() <-chan *broker.Delivery { return c.deliveries }
@@ -327,7 +327,7 @@ func (c *consumer) Close(context.Context) error {
 	return nil
 }
 
-// end returns the unsettled deliveries to the queue, in their order.
+// end closes the consumer and requeues its unsettled deliveries in their original order.
 func (c *consumer) end(err error) {
 	if c.ended {
 		return

@@ -2,7 +2,7 @@ package fakebroker
 
 import "time"
 
-// This file is what a test may do to the broker.
+// This file has the methods with which a test injects faults.
 
 // Deny makes Dial fail with err; nil lets it work again.
 func (b *Broker) Deny(err error) {
@@ -11,16 +11,15 @@ func (b *Broker) Deny(err error) {
 	b.denied = err
 }
 
-// Refuse makes every publication fail with err; nil lets them work again.
+// Refuse makes every publish fail with err. Pass nil to accept publishes again.
 func (b *Broker) Refuse(err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.refuse = err
 }
 
-// Block has every session say that it is blocked since now, for that reason; ""
-// ends it. Publications are accepted all the same: a test that wants to see one
-// wait wraps the session.
+// Block makes every session report that the broker blocks publishers for the given reason. Pass "" to
+// unblock. Publishes still succeed; a test that needs them to hang must wrap the session.
 func (b *Broker) Block(reason string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -30,10 +29,10 @@ func (b *Broker) Block(reason string) {
 	}
 }
 
-// CutSessions kills every session: their deliveries return to the queues.
+// CutSessions kills every session and requeues its unsettled deliveries.
 func (b *Broker) CutSessions() { b.CutSessionsFor(ErrCut) }
 
-// CutSessionsFor is CutSessions with another reason.
+// CutSessionsFor is like CutSessions, but the sessions report err.
 func (b *Broker) CutSessionsFor(err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -45,7 +44,7 @@ func (b *Broker) CutSessionsFor(err error) {
 // CutConsumers kills the consumers of a queue and leaves the sessions alive.
 func (b *Broker) CutConsumers(queue string) { b.CutConsumersFor(queue, ErrCut) }
 
-// CutConsumersFor is CutConsumers with another reason.
+// CutConsumersFor is like CutConsumers, but the consumers report err.
 func (b *Broker) CutConsumersFor(queue string, err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -55,7 +54,7 @@ func (b *Broker) CutConsumersFor(queue string, err error) {
 	}
 }
 
-// CutConsumer kills the consumer with that tag, for a reason.
+// CutConsumer kills the consumer with the given tag, which then reports err.
 func (b *Broker) CutConsumer(tag string, err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

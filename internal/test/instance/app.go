@@ -19,28 +19,28 @@ import (
 
 // Setup is the configuration of an instance.
 type Setup struct {
-	URL   string   // empty: the embedded broker
-	Pools string   // YAML of the pools, at the left margin
-	Top   string   // further YAML of the top level
-	Env   []string // further variables
-	Args  []string // further arguments of run
-	HTTP  bool     // it has an address for probes and figures
+	URL   string   // broker URL; empty selects the embedded broker
+	Pools string   // YAML for the pools section, not indented
+	Top   string   // additional top-level YAML
+	Env   []string // additional environment variables
+	Args  []string // additional arguments for `magne-actors run`
+	HTTP  bool     // whether to serve health checks and metrics over HTTP
 
-	Panics bool // handlers do, on purpose
+	Panics bool // the handlers panic on purpose, so a logged panic does not fail the test
 }
 
 // App is a running instance.
 type App struct {
 	*Process
 	Dir, Config, Socket string
-	Listen              string // of the embedded broker
-	HTTP                string // of the probes and figures, if the setup has it
+	Listen              string // address of the embedded broker, if there is one
+	HTTP                string // address for health checks and metrics, if Setup.HTTP is set
 }
 
-// Data is the directory of the embedded broker.
+// Data returns the embedded broker's data directory.
 func (a *App) Data() string { return filepath.Join(a.Dir, "magne-data") }
 
-// FreeAddress is one on which nothing listens, for the moment.
+// FreeAddress returns a loopback address whose port is currently unused.
 func FreeAddress(t testing.TB) string {
 	t.Helper()
 	address, err := testenv.FreeAddress()
@@ -50,7 +50,8 @@ func FreeAddress(t testing.TB) string {
 	return address
 }
 
-// Write writes the configuration and returns the instance that is to have it.
+// Write writes the configuration to a temporary directory and returns an App that has not been
+// started.
 func (s Setup) Write(t testing.TB) *App {
 	t.Helper()
 	dir, err := os.MkdirTemp("", "e2e-") //nolint:usetesting // t.TempDir may be too long for a socket
@@ -80,7 +81,7 @@ func (s Setup) Write(t testing.TB) *App {
 	return a
 }
 
-// Indent moves YAML to the right, below a key.
+// Indent indents YAML by two spaces, to nest it under a key.
 func Indent(text string) string {
 	var b strings.Builder
 	for line := range strings.Lines(text) {
@@ -89,7 +90,7 @@ func Indent(text string) string {
 	return b.String()
 }
 
-// Launch starts an instance; it need not come up.
+// Launch starts an instance without waiting for it to become healthy.
 func Launch(t testing.TB, s Setup) *App {
 	t.Helper()
 	a := s.Write(t)
@@ -97,7 +98,7 @@ func Launch(t testing.TB, s Setup) *App {
 	return a
 }
 
-// Start starts an instance and returns when it consumes.
+// Start starts an instance and waits until it is healthy.
 func Start(t testing.TB, s Setup) *App {
 	t.Helper()
 	a := Launch(t, s)
@@ -105,15 +106,15 @@ func Start(t testing.TB, s Setup) *App {
 	return a
 }
 
-// Again starts the instance again, after it has ended.
+// Again starts the instance's process with the existing configuration. It must not be running.
 func (a *App) Again(t testing.TB, s Setup) {
 	t.Helper()
 	a.Process = Spawn(t, a.Dir, s.Env, nil, append([]string{"run", "-c", a.Config}, s.Args...)...)
 	a.Panics = s.Panics
 }
 
-// Tree asks the instance for its tree: nil when it does not answer. It returns the exit
-// code that `magne-actors tree` would have, too, and costs no process.
+// Tree fetches the supervision tree over the control socket, without starting a process. It returns
+// nil if the instance does not respond. code is the exit code that `magne-actors tree` would have.
 func (a *App) Tree() (root *supervisor.Node, code int) {
 	a.T.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), Patience)
@@ -125,7 +126,7 @@ func (a *App) Tree() (root *supervisor.Node, code int) {
 	return root, int(control.TreeHealth(root))
 }
 
-// Until asks for the tree until ok.
+// Until polls the supervision tree until ok returns true.
 func (a *App) Until(what string, ok func(root *supervisor.Node, code int) bool) {
 	a.T.Helper()
 	Eventually(a.T, what, func() (bool, any) {
@@ -136,13 +137,13 @@ func (a *App) Until(what string, ok func(root *supervisor.Node, code int) bool) 
 	})
 }
 
-// Healthy waits until the instance is: it is connected and consumes.
+// Healthy waits until the instance is connected to the broker and consuming.
 func (a *App) Healthy() {
 	a.T.Helper()
 	a.Until("the instance is healthy", func(_ *supervisor.Node, code int) bool { return code == 0 })
 }
 
-// UntilNode asks for the tree until the node is there and ok.
+// UntilNode polls the supervision tree until the node exists and ok returns true for it.
 func (a *App) UntilNode(id, what string, ok func(n *supervisor.Node) bool) {
 	a.T.Helper()
 	a.Until(id+": "+what, func(root *supervisor.Node, _ int) bool {
@@ -151,8 +152,7 @@ func (a *App) UntilNode(id, what string, ok func(n *supervisor.Node) bool) {
 	})
 }
 
-// Settled waits until the router of a pool has settled n deliveries and holds
-// none.
+// Settled waits until the pool's router has settled n deliveries and has none in flight.
 func (a *App) Settled(pool string, n int) {
 	a.T.Helper()
 	a.UntilNode("router:"+pool, fmt.Sprintf("%d settled", n), func(r *supervisor.Node) bool {
@@ -160,13 +160,14 @@ func (a *App) Settled(pool string, n int) {
 	})
 }
 
-// Empty waits until the router of a pool holds no delivery.
+// Empty waits until the pool's router has no deliveries in flight.
 func (a *App) Empty(pool string) {
 	a.T.Helper()
 	a.UntilNode("router:"+pool, "nothing in flight", func(n *supervisor.Node) bool { return Number(n.InFlight) == 0 })
 }
 
-// Get asks the address for probes and figures. It returns code 0 when nobody answers.
+// Get sends a GET request to the instance's health and metrics address. It returns code 0 if the
+// request fails.
 func (a *App) Get(path string) (code int, body string) {
 	a.T.Helper()
 	client := http.Client{Timeout: 10 * time.Second}
@@ -182,7 +183,7 @@ func (a *App) Get(path string) (code int, body string) {
 	return answer.StatusCode, string(b)
 }
 
-// Ready waits until /readyz has that code and says the text.
+// Ready waits until /readyz responds with the status code and a body that contains text.
 func (a *App) Ready(code int, text string) {
 	a.T.Helper()
 	Eventually(a.T, fmt.Sprintf("/readyz answers %d with %q", code, text), func() (bool, any) {
@@ -208,7 +209,7 @@ func Find(root *supervisor.Node, id string) *supervisor.Node {
 	return nil
 }
 
-// Number is a number of a node; -1 when it has none.
+// Number returns the value of an optional counter of a tree node, or -1 if it is absent.
 func Number(p *int64) int {
 	if p == nil {
 		return -1
@@ -216,7 +217,7 @@ func Number(p *int64) int {
 	return int(*p)
 }
 
-// Events are those of the instance, of a node and those below it, oldest first.
+// Events returns the supervision events of a node and its descendants, oldest first.
 func (a *App) Events(node string) []supervisor.Event {
 	a.T.Helper()
 	return Decode[[]supervisor.Event](a.T, a.Look(0, "events", node, "-o", "json"))
@@ -229,7 +230,7 @@ func (a *App) PublishTo(queue string, n int, words ...string) {
 	CommandIn(a.T, a.Dir, nil, nil, args...).Want(a.T, 0)
 }
 
-// PIDs are those of the slots.
+// PIDs returns the process ids of the instance's worker processes.
 func (a *App) PIDs() []int {
 	a.T.Helper()
 	root, _ := a.Tree()
@@ -249,7 +250,7 @@ func (a *App) PIDs() []int {
 	return pids
 }
 
-// Look runs a command against the instance.
+// Look runs a magne-actors command against the instance, checks its exit code and returns its stdout.
 func (a *App) Look(code int, args ...string) string {
 	a.T.Helper()
 	return CommandIn(a.T, a.Dir, nil, nil, append(args, "--socket", a.Socket)...).Want(a.T, code).Stdout
@@ -265,7 +266,7 @@ func Contains(t testing.TB, text string, wants ...string) {
 	}
 }
 
-// Rewrite changes the instance's configuration.
+// Rewrite replaces the first occurrence of from with to in the instance's configuration file.
 func (a *App) Rewrite(from, to string) {
 	a.T.Helper()
 	text, err := os.ReadFile(a.Config)
@@ -280,10 +281,10 @@ func (a *App) Rewrite(from, to string) {
 	}
 }
 
-// Change is an element of what diff and reload print.
+// Change is one entry in the JSON output of the diff and reload commands.
 type Change struct{ Pool, Action, Text string }
 
-// Changes runs diff or reload, and returns the actions by their pools.
+// Changes runs diff or reload and returns the action for each pool, keyed by pool name.
 func (a *App) Changes(args ...string) map[string]string {
 	a.T.Helper()
 	var list []Change

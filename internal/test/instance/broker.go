@@ -6,15 +6,15 @@ import (
 	"testing"
 )
 
-// Broker is a `magne-actors broker`.
+// Broker is a running `magne-actors broker` process.
 type Broker struct {
 	*Process
 	Dir, URL string
-	Args     []string // of its command
+	Args     []string // its command-line arguments
 }
 
-// StartBroker starts a broker with a directory and an address of its own, unless
-// args say otherwise, and returns when it listens.
+// StartBroker starts a broker and waits until it listens. It uses a temporary directory and a free
+// port unless args override them.
 func StartBroker(t testing.TB, args ...string) *Broker {
 	t.Helper()
 	dir, err := os.MkdirTemp("", "e2e-") //nolint:usetesting // t.TempDir may be too long for a socket
@@ -29,12 +29,12 @@ func StartBroker(t testing.TB, args ...string) *Broker {
 	return b
 }
 
-// Again starts the broker again, after it has ended, and returns when it listens.
+// Again starts the stopped broker with the same arguments and waits until it listens.
 func (b *Broker) Again(t testing.TB) {
 	t.Helper()
 	b.Process = Spawn(t, b.Dir, nil, nil, b.Args...)
 	b.Says("control socket open")
 }
 
-// Socket is where its status can be asked for.
+// Socket returns the path of the broker's control socket.
 func (b *Broker) Socket() string { return filepath.Join(b.Dir, "d", "broker.sock") }

@@ -1,5 +1,5 @@
-// Package instance has what tests need that run magne-actors as a user does: by its
-// command line, its signals, its sockets and a broker.
+// Package instance helps tests run the magne-actors binary and control it from outside, through its
+// command line, signals, sockets and broker.
 //
 //	func TestMain(m *testing.M) { os.Exit(instance.Main(m)) }
 //
@@ -11,12 +11,12 @@
 //		a.Stop()
 //	}
 //
-// An [App] is an instance; without Setup.URL it has the embedded broker. A [Broker] is a
-// `magne-actors broker`, [Command] and [Spawn] run any other command, and [Follow] any
-// other program. An [Endpoint] is where http tasks go: it holds them, counts them, and
-// answers what the test wants. [Queues] publishes to a broker and looks into its queues.
+// An [App] is a running instance; it uses the embedded broker unless Setup.URL is set. A [Broker] is
+// a `magne-actors broker` process. [Command] and [Spawn] run other magne-actors commands, and
+// [Follow] runs any program. An [Endpoint] is a server for HTTP tasks that records requests, can hold
+// them, and responds as the test chooses. [Queues] publishes to a broker and inspects its queues.
 //
-// The program is built by the first test that needs it, with -race if the tests have it.
-// What is started ends with its test, or with the test binary, however that dies. All
-// that waits gives up after [Patience], and fails the test with what it has seen last.
+// The first test that needs the binary builds it, with -race if the tests use it. Every process is
+// killed when its test ends, and on Linux also if the test binary dies. Every wait times out after
+// [Patience] and fails the test with the last state that it saw.
 package instance

@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-// Request is a task as an http handler sends it.
+// Request is the JSON body that an HTTP task sends to its endpoint.
 type Request struct {
 	Task    string            `json:"task"`
 	ID      string            `json:"id"`
@@ -22,7 +22,7 @@ type Request struct {
 	Queue   string            `json:"queue"`
 }
 
-// Key is what tells tasks apart: their first argument.
+// Key returns the job's first argument, which tests use to identify the job.
 func (r *Request) Key() string {
 	if len(r.Args) == 0 {
 		return ""
@@ -30,20 +30,20 @@ func (r *Request) Key() string {
 	return string(r.Args[0])
 }
 
-// Endpoint records the tasks that http handlers send to it. While it is held,
-// requests wait.
+// Endpoint is an HTTP server that records the requests of HTTP tasks. Between Hold and Release,
+// requests block.
 type Endpoint struct {
 	URL    string
-	Answer func(w http.ResponseWriter, r *Request) // nil: 200
+	Answer func(w http.ResponseWriter, r *Request) // writes the response; nil responds with 200
 
 	mu       sync.Mutex
-	gate     chan struct{} // not nil: held
+	gate     chan struct{} // non-nil while requests are held; closed by Release
 	begun    map[string]int
-	done     map[string]int // answered, while the client was waiting
+	done     map[string]int // requests per key that were answered before the client gave up
 	requests []Request
 }
 
-// NewEndpoint starts an endpoint, which ends with the test.
+// NewEndpoint starts an endpoint that is closed when the test ends.
 func NewEndpoint(t testing.TB) *Endpoint {
 	t.Helper()
 	e := &Endpoint{begun: map[string]int{}, done: map[string]int{}}
@@ -56,7 +56,7 @@ func NewEndpoint(t testing.TB) *Endpoint {
 	return e
 }
 
-// ServeHTTP takes a task, and blocks while the endpoint is held.
+// ServeHTTP records a request and responds to it. It blocks while the endpoint is held.
 func (e *Endpoint) ServeHTTP(w http.ResponseWriter, hr *http.Request) {
 	var r Request
 	if err := json.NewDecoder(hr.Body).Decode(&r); err != nil {
@@ -71,7 +71,7 @@ func (e *Endpoint) ServeHTTP(w http.ResponseWriter, hr *http.Request) {
 	if gate != nil {
 		select {
 		case <-gate:
-		case <-hr.Context().Done(): // cancelled, or killed
+		case <-hr.Context().Done(): // the task was cancelled or the instance was killed
 			return
 		}
 	}
@@ -83,7 +83,7 @@ func (e *Endpoint) ServeHTTP(w http.ResponseWriter, hr *http.Request) {
 	}
 }
 
-// Hold makes requests wait from now on.
+// Hold makes new requests block until Release is called.
 func (e *Endpoint) Hold() {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -92,7 +92,7 @@ func (e *Endpoint) Hold() {
 	}
 }
 
-// Release lets those that wait go on.
+// Release unblocks the requests that are being held.
 func (e *Endpoint) Release() {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -102,21 +102,21 @@ func (e *Endpoint) Release() {
 	}
 }
 
-// DoneRuns returns how often each task was answered.
+// DoneRuns returns the number of answered requests for each key.
 func (e *Endpoint) DoneRuns() map[string]int {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return maps.Clone(e.done)
 }
 
-// BegunRuns returns how often each task was begun.
+// BegunRuns returns the number of received requests for each key.
 func (e *Endpoint) BegunRuns() map[string]int {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return maps.Clone(e.begun)
 }
 
-// Seen returns the requests with this first argument, in their order.
+// Seen returns the requests whose first argument is key, oldest first.
 func (e *Endpoint) Seen(key string) []Request {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -129,7 +129,7 @@ func (e *Endpoint) Seen(key string) []Request {
 	return found
 }
 
-// HasBegun waits until n tasks were begun.
+// HasBegun waits until requests for at least n different keys have arrived.
 func (e *Endpoint) HasBegun(t testing.TB, n int) {
 	t.Helper()
 	Eventually(t, fmt.Sprintf("%d tasks begun", n), func() (bool, any) {
@@ -138,7 +138,7 @@ func (e *Endpoint) HasBegun(t testing.TB, n int) {
 	})
 }
 
-// HasDone waits until n tasks were answered.
+// HasDone waits until requests for at least n different keys have been answered.
 func (e *Endpoint) HasDone(t testing.TB, n int) {
 	t.Helper()
 	Eventually(t, fmt.Sprintf("%d tasks done", n), func() (bool, any) {
@@ -147,7 +147,7 @@ func (e *Endpoint) HasDone(t testing.TB, n int) {
 	})
 }
 
-// Numbers are n lines for publish --from: [from], [from+1], ...
+// Numbers returns n lines of input for `publish --from`: [from], [from+1] and so on.
 func Numbers(from, n int) *strings.Reader {
 	var b strings.Builder
 	for i := range n {
@@ -156,13 +156,14 @@ func Numbers(from, n int) *strings.Reader {
 	return strings.NewReader(b.String())
 }
 
-// PublishNumbers publishes the task once for each number, as a user does.
+// PublishNumbers runs `magne-actors publish` to send n jobs with consecutive numbers as arguments.
 func PublishNumbers(t testing.TB, a *App, task string, from, n int) {
 	t.Helper()
 	CommandIn(t, a.Dir, nil, Numbers(from, n), "publish", "-c", a.Config, "--from", "-", task).Want(t, 0)
 }
 
-// Hook is a pool whose task "hook" is sent to the endpoint.
+// Hook returns the YAML for a pool "p" whose task "hook" is an HTTP request to url. more holds
+// additional settings of the pool.
 func Hook(queue, url, more string) string {
 	return fmt.Sprintf("p:\n  queue: %s\n  tasks: {hook: {http: {url: %q}}}\n%s\n", queue, url, Indent(more))
 }

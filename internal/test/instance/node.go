@@ -8,14 +8,14 @@ import (
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
-// Broken reports what is to be seen while the broker is away: exit code 1 of tree,
-// and connecting with a reason.
+// Broken reports whether the tree shows an unreachable broker: exit code 1, the broker node
+// reconnecting with an error, and the router of pool p waiting for it.
 func Broken(root *supervisor.Node, code int) bool {
 	b, r := Find(root, "broker"), Find(root, "router:p")
 	return code == 1 && b != nil && b.State == "connecting" && b.LastError != "" && r.State == "connecting"
 }
 
-// Connected reports whether the instance has a session and its pool p consumes.
+// Connected reports whether the instance is connected to the broker and its pool p is consuming.
 func Connected(root *supervisor.Node, code int) bool {
 	return code == 0 && Find(root, "broker").State == "connected" && Find(root, "router:p").State == "consuming"
 }
@@ -33,7 +33,7 @@ func KillNode(t testing.TB, n *testenv.Node) {
 	}
 }
 
-// RestartNode boots a node, and stops it before unless it is down.
+// RestartNode starts a RabbitMQ node again, stopping it first if it is running.
 func RestartNode(t testing.TB, n *testenv.Node) {
 	t.Helper()
 	if err := n.Restart(t.Context()); err != nil {
@@ -41,7 +41,7 @@ func RestartNode(t testing.TB, n *testenv.Node) {
 	}
 }
 
-// Alarm has the broker block publishers, or not.
+// Alarm raises or clears RabbitMQ's memory alarm, which blocks publishers.
 func Alarm(t testing.TB, n *testenv.Node, on bool) {
 	t.Helper()
 	mark := "0.4"
@@ -53,9 +53,9 @@ func Alarm(t testing.TB, n *testenv.Node, on bool) {
 	}
 }
 
-// AllAcked waits until a quorum queue of the node has no message, ready or unacked. That all
-// tasks are done and a router holds nothing does not say so after a fault: a consumer that is
-// being closed may yet hand back deliveries of tasks that have run.
+// AllAcked waits until a quorum queue has no ready or unacked messages. After a fault it is not
+// enough to check that all tasks are done and the router is empty, because a consumer that is closing
+// may still requeue deliveries whose tasks have run.
 func AllAcked(t testing.TB, node *testenv.Node, queue string) {
 	t.Helper()
 	ask := fmt.Sprintf(`{ok, Q} = rabbit_amqqueue:lookup(rabbit_misc:r(<<"/">>, queue, <<%q>>)),

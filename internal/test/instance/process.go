@@ -16,7 +16,8 @@ import (
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 )
 
-// Environment is that of a user without any variable of ours, plus extra.
+// Environment returns the current environment without the variables that configure magne-actors, and
+// with extra added.
 func Environment(extra ...string) []string {
 	var env []string
 	for _, kv := range os.Environ() {
@@ -24,16 +25,16 @@ func Environment(extra ...string) []string {
 			env = append(env, kv)
 		}
 	}
-	// For the random choices of the Python programs in testdata.
+	// The Python programs in testdata use this seed for their random choices.
 	env = append(env, fmt.Sprint("TEST_SEED=", testenv.Seed()))
 	return append(env, extra...)
 }
 
-// Prepare returns a command of a program as a user has it, in that directory. It dies
-// with this process, however that ends.
+// Prepare returns a command that runs program in dir with a clean environment. On Linux the process
+// is killed if the test binary dies.
 func Prepare(dir, program string, args ...string) *exec.Cmd {
 	cmd := exec.Command(program, args...)
-	cmd.Dir, cmd.Env, cmd.SysProcAttr = dir, Environment(), leash()
+	cmd.Dir, cmd.Env, cmd.SysProcAttr = dir, Environment(), killWithParent()
 	return cmd
 }
 
@@ -55,24 +56,24 @@ func (o *Output) String() string {
 	return o.text.String()
 }
 
-// Tail is the end of the output, for a failure.
+// Tail returns the last 8000 bytes of the output, for failure messages.
 func (o *Output) Tail() string {
 	s := o.String()
 	return s[max(0, len(s)-8000):]
 }
 
-// Process is a program that runs.
+// Process is a program that a test has started.
 type Process struct {
 	T              testing.TB
 	Cmd            *exec.Cmd
 	Stdout, Stderr *Output
-	Exited         chan struct{} // closed when it has ended; Code is set then
-	Code           int           // -1 stands for a signal
-	Panics         bool          // its handlers do, on purpose
+	Exited         chan struct{} // closed when the process has exited and Code is set
+	Code           int           // exit code; -1 if a signal killed the process
+	Panics         bool          // the handlers panic on purpose, so a logged panic does not fail the test
 }
 
-// A program that is built with -race waits a second at its end, for races of its last
-// goroutines. A command has none, and an instance a tenth of a second for them.
+// By default a binary built with -race sleeps for a second at exit, to detect races in its remaining
+// goroutines. Short commands have none and skip the sleep; an instance gets 100 ms.
 const (
 	raceCommand  = "GORACE=atexit_sleep_ms=0"
 	raceInstance = "GORACE=atexit_sleep_ms=100"
@@ -87,27 +88,27 @@ func Spawn(t testing.TB, dir string, env []string, stdin io.Reader, args ...stri
 	return Follow(t, cmd)
 }
 
-// Follow starts a program, collects what it writes, and kills it when the test ends.
-// A race fails the test, and so does a panic.
+// Follow starts a program, collects its output, and kills it when the test ends. The test fails if
+// the program reports a data race or a panic.
 func Follow(t testing.TB, cmd *exec.Cmd) *Process {
 	t.Helper()
 	p := &Process{T: t, Cmd: cmd, Stdout: new(Output), Stderr: new(Output), Exited: make(chan struct{})}
 	cmd.Stdout, cmd.Stderr = p.Stdout, p.Stderr
-	cmd.WaitDelay = time.Second // for a stdin that nobody closes
+	cmd.WaitDelay = time.Second // Wait must not hang on a stdin that is never closed
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	// Goroutines: one waits for each process, which is killed below.
+	// Goroutines: one waits for each process; the cleanup below kills the process.
 	go func() {
 		defer close(p.Exited)
-		_ = cmd.Wait() // the code says it
+		_ = cmd.Wait() // the exit code is read below
 		p.Code = cmd.ProcessState.ExitCode()
 	}()
 	t.Cleanup(func() {
-		_ = cmd.Process.Kill() // most have ended already
+		_ = cmd.Process.Kill() // it has usually exited already
 		<-p.Exited
 		if p.crashed() {
-			t.Errorf("%s: a race or a panic", cmd)
+			t.Errorf("%s reported a data race or a panic", cmd)
 		}
 		if t.Failed() {
 			t.Logf("%s: exit %d, end of stderr:\n%s", cmd, p.Code, p.Stderr.Tail())
@@ -116,17 +117,17 @@ func Follow(t testing.TB, cmd *exec.Cmd) *Process {
 	return p
 }
 
-// crashed reports a race, or a panic: of an actor, too, unless handlers panic on
-// purpose.
+// crashed reports whether stderr shows a data race or a panic. Panics that were recovered and logged
+// count too, unless p.Panics is set.
 func (p *Process) crashed() bool {
-	said := p.Stderr.String()
+	stderr := p.Stderr.String()
 	if !p.Panics {
-		return strings.Contains(said, "DATA RACE") || strings.Contains(said, "panic: ")
+		return strings.Contains(stderr, "DATA RACE") || strings.Contains(stderr, "panic: ")
 	}
-	return strings.Contains(said, "DATA RACE") || strings.HasPrefix(said, "panic: ") || strings.Contains(said, "\npanic: ")
+	return strings.Contains(stderr, "DATA RACE") || strings.HasPrefix(stderr, "panic: ") || strings.Contains(stderr, "\npanic: ")
 }
 
-// Signal sends a signal to the process, which must be there.
+// Signal sends a signal to the process, and fails the test if the process has exited.
 func (p *Process) Signal(sig os.Signal) {
 	p.T.Helper()
 	if err := p.Cmd.Process.Signal(sig); err != nil {
@@ -155,15 +156,15 @@ func (p *Process) Running() {
 	}
 }
 
-// Kill ends the process as kill -9 does, and blocks until it is gone.
+// Kill sends SIGKILL and waits for the process to exit.
 func (p *Process) Kill() {
 	p.T.Helper()
 	p.Signal(syscall.SIGKILL)
 	p.Wait()
 }
 
-// Stop ends the process in good order, as a service manager does, and blocks until it is
-// gone. It fails the test unless the exit code is 0.
+// Stop sends SIGTERM for a graceful shutdown and waits for the process to exit. It fails the test
+// unless the exit code is 0.
 func (p *Process) Stop() {
 	p.T.Helper()
 	p.Signal(syscall.SIGTERM)
@@ -176,24 +177,24 @@ func (p *Process) Stop() {
 func (p *Process) Says(text string) {
 	p.T.Helper()
 	Eventually(p.T, fmt.Sprintf("%q on stderr", text), func() (bool, any) {
-		said := p.Stderr.String()
-		return strings.Contains(said, text), said
+		stderr := p.Stderr.String()
+		return strings.Contains(stderr, text), stderr
 	})
 }
 
-// Result is a command that has ended.
+// Result holds the exit code and output of a finished command.
 type Result struct {
 	Code           int
 	Stdout, Stderr string
 }
 
-// Command runs a command of magne-actors to its end.
+// Command runs a magne-actors command and waits for it to finish.
 func Command(t testing.TB, stdin io.Reader, args ...string) Result {
 	t.Helper()
 	return CommandIn(t, t.TempDir(), nil, stdin, args...)
 }
 
-// CommandIn is Command in a directory, with further variables.
+// CommandIn is like Command, with a working directory and additional environment variables.
 func CommandIn(t testing.TB, dir string, env []string, stdin io.Reader, args ...string) Result {
 	t.Helper()
 	var stdout, stderr bytes.Buffer
@@ -214,7 +215,7 @@ func CommandIn(t testing.TB, dir string, env []string, stdin io.Reader, args ...
 	return Result{cmd.ProcessState.ExitCode(), stdout.String(), stderr.String()}
 }
 
-// Want fails the test unless the command has ended with code.
+// Want fails the test unless the command exited with code.
 func (r Result) Want(t testing.TB, code int) Result {
 	t.Helper()
 	if r.Code != code {

@@ -16,8 +16,8 @@ import (
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 )
 
-// binary is magne-actors as the first test that needs it has built it. It is the one
-// variable of the package: tests of one binary have nothing else in common.
+// binary caches the magne-actors executable, which the first test that needs it builds. It is a
+// package variable because all tests of a test binary share it.
 var binary struct {
 	once sync.Once
 	dir  string
@@ -25,8 +25,9 @@ var binary struct {
 	err  error
 }
 
-// Main runs the tests of a binary, four at once at least, because they wait for others
-// most of the time, and removes what they shared. It returns the exit code.
+// Main runs the tests, cleans up the shared binary and brokers, and returns the exit code. Unless
+// -parallel is given, it runs at least four tests in parallel, because they mostly wait for other
+// processes.
 func Main(m *testing.M) int {
 	flag.Parse()
 	chosen := false
@@ -34,8 +35,8 @@ func Main(m *testing.M) int {
 	if !chosen && runtime.GOMAXPROCS(0) < 4 {
 		_ = flag.Set("test.parallel", "4")
 	}
-	// Under nohup SIGHUP is ignored, and the programs under test would inherit that. A signal
-	// that has a handler here has its default action there.
+	// Under nohup SIGHUP is ignored, and the programs under test would inherit that. Installing a
+	// handler here gives them the default action instead.
 	if signal.Ignored(syscall.SIGHUP) {
 		signal.Notify(make(chan os.Signal, 1), syscall.SIGHUP)
 	}
@@ -49,12 +50,12 @@ func Main(m *testing.M) int {
 	return code
 }
 
-// Program returns the path of magne-actors. The first call builds it, with the race
-// detector if the test has it, and blocks for as long as the compiler takes.
+// Program returns the path of the magne-actors binary. The first call builds it, with the race
+// detector if the test uses it, and blocks until the build is done.
 func Program(t testing.TB) string {
 	t.Helper()
 	binary.once.Do(func() {
-		if binary.dir, binary.err = os.MkdirTemp("", "magne-test-"); binary.err != nil { //nolint:usetesting // it outlives the test
+		if binary.dir, binary.err = os.MkdirTemp("", "magne-test-"); binary.err != nil { //nolint:usetesting // the directory outlives this test
 			return
 		}
 		var flags []string
@@ -69,11 +70,10 @@ func Program(t testing.TB) string {
 	return binary.path
 }
 
-// Build builds magne-actors into dir, with further flags of `go build`, and returns
-// its path. It blocks for as long as the compiler takes.
+// Build builds magne-actors into dir, passing flags to `go build`, and returns the binary's path.
 func Build(ctx context.Context, dir string, flags ...string) (string, error) {
 	path := filepath.Join(dir, "magne-actors")
-	root, err := testenv.Root() // the module of the whole-program tests lacks the dependencies of cmd
+	root, err := testenv.Root() // build in the main module: the module test/ lacks the dependencies of cmd
 	if err != nil {
 		return "", err
 	}

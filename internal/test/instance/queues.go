@@ -12,7 +12,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 )
 
-// Drain removes what waits in a queue.
+// Drain removes and returns all messages waiting in a queue.
 func (r *Queues) Drain(queue string) (all []amqp091.Delivery) {
 	r.T.Helper()
 	ch := r.Channel()
@@ -29,7 +29,7 @@ func (r *Queues) Drain(queue string) (all []amqp091.Delivery) {
 	}
 }
 
-// Declare declares a durable queue that no pool knows.
+// Declare declares a durable queue directly on the broker.
 func (r *Queues) Declare(queue string, args amqp091.Table) {
 	r.T.Helper()
 	ch := r.Channel()
@@ -53,7 +53,7 @@ func OnBoth(t *testing.T, test func(t *testing.T, r *Queues)) {
 	})
 }
 
-// Decode reads JSON.
+// Decode parses text as JSON into a T, and fails the test on an error.
 func Decode[T any](t testing.TB, text string) T {
 	t.Helper()
 	var v T
@@ -63,7 +63,7 @@ func Decode[T any](t testing.TB, text string) T {
 	return v
 }
 
-// Queues is the other end of the queues: a publisher, and who looks into them.
+// Queues is a test's own connection to the broker, for publishing messages and inspecting queues.
 type Queues struct {
 	T    testing.TB
 	URL  string
@@ -71,10 +71,10 @@ type Queues struct {
 	Ch   *amqp091.Channel // in confirm mode
 }
 
-// Dial connects to a broker until the test ends.
+// Dial connects to a broker. The connection is closed when the test ends.
 func Dial(t testing.TB, url string) *Queues {
 	t.Helper()
-	// With the 10 s of Dial a busy machine loses it.
+	// With the default 10 s heartbeat, a busy machine can lose the connection.
 	conn, err := amqp091.DialConfig(url, amqp091.Config{Heartbeat: Patience, Locale: "en_US"})
 	if err != nil {
 		t.Fatal(err)
@@ -98,8 +98,8 @@ func (r *Queues) Channel() *amqp091.Channel {
 	return ch
 }
 
-// Name returns the name of a queue of the test's own. What instances declare for
-// it is deleted when the test ends.
+// Name returns a queue name that is unique to the test. The queue, its dead-letter queue and its
+// exchange are deleted when the test ends.
 func (r *Queues) Name(suffix string) string {
 	r.T.Helper()
 	name := testenv.Name(r.T) + suffix
@@ -107,8 +107,8 @@ func (r *Queues) Name(suffix string) string {
 	return name
 }
 
-// Remove deletes a queue, its dead-letter queue and its exchange. Each may be
-// missing, and the broker gone.
+// Remove deletes a queue, its dead-letter queue and its exchange. It ignores errors, since any of
+// them may be missing and the broker may be down.
 func (r *Queues) Remove(name string) {
 	conn, err := amqp091.Dial(r.URL)
 	if err != nil {
@@ -124,7 +124,7 @@ func (r *Queues) Remove(name string) {
 	_ = ch.ExchangeDelete(name, false, false)
 }
 
-// Dead is the dead-letter queue of a queue: documented in ADR 5.
+// Dead returns the name of a queue's dead-letter queue.
 func Dead(queue string) string { return "magne.v1.dead." + queue }
 
 // Ready returns how many messages wait in the queue.
@@ -167,7 +167,7 @@ func (r *Queues) Publish(queue string, p amqp091.Publishing) {
 	if err == nil {
 		var ok bool
 		if ok, err = answer.WaitContext(ctx); err == nil && !ok {
-			err = fmt.Errorf("refused")
+			err = fmt.Errorf("the broker rejected the message")
 		}
 	}
 	if err != nil {
@@ -175,7 +175,7 @@ func (r *Queues) Publish(queue string, p amqp091.Publishing) {
 	}
 }
 
-// Task is a message for the json codec with one argument.
+// Task publishes a job with one argument, in the format of the json codec.
 func (r *Queues) Task(queue, name string, arg any) {
 	r.T.Helper()
 	r.Publish(queue, amqp091.Publishing{
@@ -184,7 +184,7 @@ func (r *Queues) Task(queue, name string, arg any) {
 	})
 }
 
-// Take removes n messages from the queue, and fails when they do not come or when
+// Take removes and returns n messages from the queue. It fails the test if they do not arrive or if
 // there are more.
 func (r *Queues) Take(queue string, n int) []amqp091.Delivery {
 	r.T.Helper()
@@ -209,7 +209,7 @@ func (r *Queues) Take(queue string, n int) []amqp091.Delivery {
 	return got
 }
 
-// WrongPassword is the URL with another password.
+// WrongPassword returns url with the user guest and the given password.
 func WrongPassword(t testing.TB, url, password string) string {
 	t.Helper()
 	_, rest, ok := strings.Cut(url, "@")
@@ -219,7 +219,7 @@ func WrongPassword(t testing.TB, url, password string) string {
 	return "amqp://guest:" + password + "@" + rest
 }
 
-// Begin is what most tests begin with: a broker, and a queue on it.
+// Begin marks the test as parallel, connects to the shared RabbitMQ, and returns a unique queue name.
 func Begin(t *testing.T) (r *Queues, queue string) {
 	t.Helper()
 	t.Parallel()
@@ -227,8 +227,8 @@ func Begin(t *testing.T) (r *Queues, queue string) {
 	return r, r.Name("")
 }
 
-// BeginNamed is Begin with a queue whose name the test needs to be that one; no
-// two tests may ask for the same.
+// BeginNamed is like Begin for a test that needs a specific queue name, but does not call t.Parallel.
+// No two tests may use the same name.
 func BeginNamed(t *testing.T, queue string) (*Queues, string) {
 	t.Helper()
 	r := Dial(t, testenv.RabbitMQ(t))

@@ -2,5 +2,5 @@
 
 package instance
 
-// Race says whether this binary, and so the program that it builds, has the race detector.
+// Race reports whether the test binary was built with the race detector. If so, magne-actors is too.
 const Race = true

@@ -11,10 +11,9 @@ import (
 	"strings"
 )
 
-// Ctl runs rabbitmqctl with args against the node and returns what it printed. It
-// blocks until that is done or ctx ends. rabbitmqctl boots an Erlang VM, which takes
-// seconds; the commands that tests give most are evaluated in the node instead, and
-// print nothing.
+// Ctl runs a rabbitmqctl command against the node and returns its output. It blocks until the command
+// finishes or ctx ends. Because rabbitmqctl takes seconds to boot an Erlang VM, the commands that
+// tests use most are evaluated directly in the node; their output is not that of rabbitmqctl.
 func (n *Node) Ctl(ctx context.Context, args ...string) (string, error) {
 	if text := erlang(args); text != "" {
 		return n.Eval(ctx, text)
@@ -32,14 +31,14 @@ func (n *Node) rabbitmqctl(ctx context.Context, args ...string) (string, error) 
 	return string(out), nil
 }
 
-// erlang is what a command of rabbitmqctl does in the node; "" for one that is not known.
-// The option -p is, where a command has it.
+// erlang translates a rabbitmqctl command into an equivalent Erlang expression, or returns "" for an
+// unknown command. It understands the option -p (virtual host).
 func erlang(args []string) string {
 	vhost := "/"
 	if len(args) > 2 && args[1] == "-p" {
 		vhost, args = args[2], append(args[:1:1], args[3:]...)
 	}
-	text := map[string]string{ // by name and number of arguments
+	text := map[string]string{ // keyed by command name and number of arguments
 		"eval 1":                         `$1`,
 		"add_user 2":                     `ok = rabbit_auth_backend_internal:add_user($b1, $b2, <<"test">>)`,
 		"delete_user 1":                  `ok = rabbit_auth_backend_internal:delete_user($b1, <<"test">>)`,

@@ -89,7 +89,7 @@ func database(t testing.TB, variable, name, program string, recipe func(program,
 		return url
 	}
 	if program == "" {
-		Missing(t, "%s is missing (it needs the option --all)", name)
+		Missing(t, "%s is missing (installed only with the option --all)", name)
 	}
 	port, err := FreePort()
 	check(t, err)

@@ -12,12 +12,11 @@ import (
 	"syscall"
 )
 
-// Eval evaluates Erlang expressions, separated by commas, in the node, and
-// returns what the last one is. It blocks until they are evaluated or ctx ends.
+// Eval evaluates comma-separated Erlang expressions in the node and returns the value of the last
+// one. It blocks until they are evaluated or ctx ends.
 //
-// Unlike rabbitmqctl, which boots an Erlang VM for each command, it takes milliseconds
-// where Erlang's erl_call is installed. An expression that fails is an error, and so
-// is one whose value begins with error.
+// If erl_call is installed this takes milliseconds; otherwise it uses rabbitmqctl, which boots an
+// Erlang VM. Eval returns an error if an expression fails or the value is an error tuple.
 func (n *Node) Eval(ctx context.Context, expressions string) (string, error) {
 	text := strings.TrimRight(strings.TrimSpace(expressions), ".") + "."
 	program, ok := n.install.erlCall()
@@ -44,26 +43,26 @@ func (n *Node) Eval(ctx context.Context, expressions string) (string, error) {
 	return value, nil
 }
 
-// evalTries is how often erl_call may fail to connect, which happens before it asks for
-// anything.
+// evalTries is how many times Eval tries to connect. Retrying is safe, because a failed connection
+// has evaluated nothing.
 const evalTries = 5
 
-// call runs erl_call. The name of its hidden node is its own: a node refuses one that it
-// believes to be connected already, and may not have seen off the one before. (Its flag
-// for random names, -r, makes them of the second that it is.)
+// call runs erl_call with a unique node name. RabbitMQ rejects a name that it considers still
+// connected, and may not have noticed yet that the previous call ended. erl_call's -r flag is not
+// enough, since it derives its random name from the current second.
 func (n *Node) call(ctx context.Context, program, text string) ([]byte, error) {
 	name := fmt.Sprintf("c%dx%d", os.Getpid(), n.calls.Add(1))
 	cmd := exec.CommandContext(ctx, program, "-h", name, "-address", "localhost:"+strconv.Itoa(n.ports.dist), "-e")
 	cmd.Env, cmd.Dir = n.env(), n.Dir
 	cmd.Stdin = strings.NewReader(text + "\n")
-	return cmd.CombinedOutput() //nolint:wrapcheck // Eval says what it is about
+	return cmd.CombinedOutput() //nolint:wrapcheck // Eval adds the context
 }
 
-// Pause stops the node's process where it is, as kill -STOP does: its sockets
-// stay open and nobody answers. Resume lets it go on.
+// Pause suspends the node's process with SIGSTOP. Its sockets stay open, but it does not respond
+// until Resume is called.
 func (n *Node) Pause() error { return n.signal(sigStop) }
 
-// Resume ends a Pause.
+// Resume continues a paused node with SIGCONT.
 func (n *Node) Resume() error { return n.signal(sigCont) }
 
 func (n *Node) signal(sig syscall.Signal) error {

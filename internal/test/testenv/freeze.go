@@ -2,10 +2,8 @@ package testenv
 
 import "os"
 
-// Freeze stops a process (SIGSTOP), and Thaw has it go on (SIGCONT): it is there, and
-// does nothing. They are for systems that have these signals; where there are none
-// they fail.
+// Freeze suspends a process with SIGSTOP. It is meant for Unix systems only.
 func Freeze(p *os.Process) error { return p.Signal(sigStop) }
 
-// Thaw is the opposite of [Freeze].
+// Thaw resumes a frozen process with SIGCONT.
 func Thaw(p *os.Process) error { return p.Signal(sigCont) }

@@ -37,8 +37,8 @@ func (v Version) Major() int {
 
 // installation is a RabbitMQ on this machine.
 type installation struct {
-	sbin    string // RabbitMQ's own scripts
-	erlang  string // the programs of its own Erlang; empty when it uses the one on PATH
+	sbin    string // directory of RabbitMQ's scripts
+	erlang  string // bin directory of its bundled Erlang; empty if it uses the Erlang on PATH
 	version Version
 }
 
@@ -62,7 +62,7 @@ func findInstallation(series string) (installation, error) {
 	switch {
 	case series != "":
 		return installation{}, fmt.Errorf("%w in version %s (%s)", ErrNotInstalled, series, sources)
-	case chosen != "": // not ErrNotInstalled: tests that were asked for must not be skipped
+	case chosen != "": // not ErrNotInstalled, so that tests fail instead of being skipped when a version was requested
 		return installation{}, fmt.Errorf("testenv: %s=%s: that version of RabbitMQ is not installed (%s)", InstallVariable, chosen, sources)
 	}
 	return installation{}, fmt.Errorf("%w (%s)", ErrNotInstalled, sources)
@@ -79,7 +79,7 @@ func installations() []installation {
 			all = append(all, in)
 		}
 	}
-	// The scripts in /usr/sbin are wrappers of Debian that insist on the user rabbitmq.
+	// Skip /usr/sbin: it has Debian's wrapper scripts, which run only as the user rabbitmq.
 	for _, pattern := range []string{
 		"/usr/lib/rabbitmq/lib/rabbitmq_server-*/sbin",
 		"/usr/local/lib/rabbitmq/lib/rabbitmq_server-*/sbin",
@@ -113,7 +113,7 @@ func cached(name string) string {
 
 // inPrefix returns the RabbitMQ of a conda prefix, if it has one.
 func inPrefix(prefix string) (installation, bool) {
-	prefix, err := filepath.Abs(prefix) // a node runs in a directory of its own
+	prefix, err := filepath.Abs(prefix) // a node runs in a different working directory
 	in := installation{sbin: filepath.Join(prefix, "lib/rabbitmq/sbin"), erlang: filepath.Join(prefix, "lib/erlang/bin")}
 	in.version = versionOf(in.sbin)
 	return in, err == nil && in.version != ""
@@ -121,7 +121,7 @@ func inPrefix(prefix string) (installation, bool) {
 
 // versionOf reads the version from the name of the folder plugins/rabbit-4.2.5.
 func versionOf(sbin string) Version {
-	plugins, _ := os.ReadDir(filepath.Join(filepath.Dir(sbin), "plugins")) // none: no version
+	plugins, _ := os.ReadDir(filepath.Join(filepath.Dir(sbin), "plugins")) // on error there are no entries, and the version is ""
 	for _, p := range plugins {
 		if version, ok := strings.CutPrefix(p.Name(), "rabbit-"); ok {
 			return Version(version)
@@ -130,7 +130,7 @@ func versionOf(sbin string) Version {
 	return ""
 }
 
-// path is the PATH for the programs of the installation.
+// path returns the PATH to use when running this installation's programs.
 func (in installation) path() string {
 	if in.erlang == "" {
 		return os.Getenv("PATH")

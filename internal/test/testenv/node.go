@@ -18,7 +18,7 @@ import (
 	"time"
 )
 
-// Options says how to start a node. The zero value is usable.
+// Options configures a node. The zero value is valid.
 type Options struct {
 	// Version asks for a release series, such as "4" or "3.10". Default: the RabbitMQ
 	// that MAGNE_TEST_RABBITMQ names, or else 4.2 if it is installed, or else any.
@@ -28,22 +28,21 @@ type Options struct {
 	Dir string
 	// Config is appended to the node's rabbitmq.conf.
 	Config string
-	// Management starts the plugin rabbitmq_management with the node, which makes
-	// its boot some seconds longer.
+	// Management enables the plugin rabbitmq_management, which adds a few seconds to the boot.
 	Management bool
 	// Plugins are enabled from the start.
 	Plugins []string
-	// Boot is how long a boot may take. Default: 5 minutes, for a machine that has other things to do.
+	// Boot is the timeout for booting. The default of 5 minutes allows for a heavily loaded machine.
 	Boot time.Duration
 }
 
-// Node is a private RabbitMQ node. Its methods are for one goroutine at a time.
+// Node is a private RabbitMQ node. Its methods are not safe for concurrent use.
 type Node struct {
 	URL  string // amqp URL with the user guest; the same after a Restart
 	Dir  string // data, logs and configuration
 	Name string // Erlang node name
 
-	Version Version // of its RabbitMQ
+	Version Version // the RabbitMQ version that the node runs
 
 	// Management is the address of the management API, with the user guest; empty
 	// without Options.Management.
@@ -51,17 +50,16 @@ type Node struct {
 
 	opts    Options
 	install installation
-	temp    bool // Dir is ours to remove
+	temp    bool // Dir is temporary, and Stop removes it
 	ports   ports
 	run     *run         // nil while the node is down
-	calls   atomic.Int64 // of erl_call so far
+	calls   atomic.Int64 // number of erl_call invocations, used to give each a unique name
 }
 
 type ports struct{ amqp, dist, epmd, management int }
 
-// Start boots a node and returns when it accepts AMQP connections, or with an
-// error when ctx ends or the boot fails; nothing is left behind then. The end of
-// ctx after Start does not stop the node.
+// Start boots a node and waits until it accepts AMQP connections. If ctx ends or the boot fails, it
+// cleans up and returns an error. Cancelling ctx after Start has returned does not stop the node.
 func Start(ctx context.Context, o Options) (*Node, error) {
 	o.Boot = cmp.Or(o.Boot, 5*time.Minute)
 	install, err := findInstallation(o.Version)
@@ -74,7 +72,7 @@ func Start(ctx context.Context, o Options) (*Node, error) {
 			return nil, fmt.Errorf("testenv: %w", err)
 		}
 	}
-	// A port that was free a moment ago may be taken by now: try others.
+	// Another process may take a port between choosing and binding it, so retry with new ports.
 	for range 3 {
 		if err = n.configure(); err != nil {
 			break
@@ -106,8 +104,8 @@ func (n *Node) configure() error {
 	for name, text := range map[string]string{
 		"rabbitmq.conf": fmt.Sprintf("listeners.tcp.1 = 127.0.0.1:%d\n", n.ports.amqp) +
 			"disk_free_limit.absolute = 64MB\nlog.file.level = info\nlog.console = false\n" + conf + n.opts.Config + "\n",
-		// At boot the dead-letter workers may run before the exchanges are
-		// recovered; they try again after this time, by default only after 3 min.
+		// At boot the dead-letter workers may start before the exchanges are recovered. They retry
+		// after this timeout, whose default is 3 minutes.
 		"advanced.config": "[{rabbit,[{dead_letter_worker_publisher_confirm_timeout,10000}]}].\n",
 		"enabled_plugins": "[" + strings.Join(plugins, ",") + "].\n",
 	} {
@@ -129,18 +127,18 @@ func freePorts() (ports, error) {
 	return p, nil
 }
 
-// env is the whole environment of the node and of rabbitmqctl: nothing of a
-// system-wide installation applies.
+// env returns the complete environment of the node and of rabbitmqctl, so that no system-wide
+// RabbitMQ settings apply.
 func (n *Node) env() []string {
 	in := func(name string) string { return filepath.Join(n.Dir, name) }
 	return []string{
 		"PATH=" + n.install.path(),
-		"HOME=" + n.Dir, // of the Erlang cookie
+		"HOME=" + n.Dir, // Erlang keeps its cookie in HOME
 		"LANG=C.UTF-8",
-		"detached=1", // the script becomes the Erlang VM instead of watching it
+		"detached=1", // makes the start script exec the Erlang VM instead of supervising it
 		"ERL_EPMD_PORT=" + strconv.Itoa(n.ports.epmd),
 		"ERL_EPMD_ADDRESS=127.0.0.1",
-		"ERL_AFLAGS=-start_epmd false", // one that comes late would take the port of ours, and stay
+		"ERL_AFLAGS=-start_epmd false", // an epmd started by Erlang could take our epmd's port and never exit
 		"ERL_CRASH_DUMP=" + in("erl_crash.dump"),
 		"RABBITMQ_NODENAME=" + n.Name,
 		"RABBITMQ_DIST_PORT=" + strconv.Itoa(n.ports.dist),
@@ -189,7 +187,7 @@ func (n *Node) booted(ctx context.Context) bool {
 	return err == nil && out == "true"
 }
 
-// answers reports whether the node greets an AMQP client.
+// answers reports whether the node responds to the AMQP protocol header.
 func (n *Node) answers() bool {
 	c, err := net.Dial("tcp", net.JoinHostPort("127.0.0.1", strconv.Itoa(n.ports.amqp)))
 	if err != nil {
@@ -218,13 +216,12 @@ func (n *Node) lastOutput() string {
 
 func (n *Node) outputFile() string { return filepath.Join(n.Dir, "output.txt") }
 
-// Kill ends the node at once, as kill -9 does, and waits until it is gone. Its
-// data stays for a Restart. It does nothing when the node is down.
+// Kill sends SIGKILL to the node and waits for it to exit. Its data is kept for a Restart. Kill does
+// nothing if the node is down.
 func (n *Node) Kill() error { return n.halt(syscall.SIGKILL) }
 
-// Restart stops the node in good order, unless it is down, and boots it again
-// with the same data and address. It blocks until the node accepts AMQP
-// connections or ctx ends.
+// Restart shuts the node down gracefully, if it is running, and boots it again with the same data and
+// address. It blocks until the node accepts AMQP connections or ctx ends.
 func (n *Node) Restart(ctx context.Context) error {
 	if err := n.halt(syscall.SIGTERM); err != nil {
 		return err
@@ -235,13 +232,12 @@ func (n *Node) Restart(ctx context.Context) error {
 	return nil
 }
 
-// Stop ends the node, in good order when it has data to keep, and removes its
-// directory when that was a temporary one. It blocks for at most some 20
-// seconds. The node cannot be used afterwards.
+// Stop stops the node for good. If its directory is temporary, Stop kills the node and removes the
+// directory; otherwise it shuts the node down gracefully. It blocks for at most about 20 seconds.
 func (n *Node) Stop() error {
 	sig := syscall.SIGTERM
 	if n.temp {
-		sig = syscall.SIGKILL // nobody will read the data
+		sig = syscall.SIGKILL // the data is about to be deleted, so skip the graceful shutdown
 	}
 	err := n.halt(sig)
 	if n.temp {

@@ -8,10 +8,9 @@ import (
 	"strconv"
 )
 
-// FreePort returns a TCP port of 127.0.0.1 that nobody listens on. It is below the
-// range that Linux gives to outgoing connections (32768 and up), so that a server
-// which is stopped finds it free when it is started again; two callers get the
-// same one with a probability of 1 in 20,000. It does not block.
+// FreePort returns a random unused TCP port on 127.0.0.1. The port is below Linux's ephemeral range
+// (32768 and up), so an outgoing connection cannot take it while a server restarts. Two callers get
+// the same port with a probability of 1 in 20,000.
 func FreePort() (int, error) {
 	const lowest, beyond = 12_000, 32_000
 	var failed error
@@ -26,7 +25,7 @@ func FreePort() (int, error) {
 	return 0, errors.Join(fmt.Errorf("testenv: no free port from %d to %d", lowest, beyond-1), failed)
 }
 
-// FreeAddress is 127.0.0.1 with such a port.
+// FreeAddress returns "127.0.0.1:PORT" with a port from [FreePort].
 func FreeAddress() (string, error) {
 	port, err := FreePort()
 	return net.JoinHostPort("127.0.0.1", strconv.Itoa(port)), err

@@ -14,11 +14,11 @@ import (
 
 var errDied = errors.New("the node died while it booted")
 
-// watchdog runs epmd and the node, and kills both when its standard input, a
-// pipe from us, is closed: that is, when we are dead, however we died. Erlang
-// would start an epmd that outlives everybody, so it gets ours, which listens before it
-// is started.
-// Arguments: directory, "temp" or "keep", rabbitmq-server.
+// watchdog is a shell script that runs epmd and the node. Its standard input is a pipe from this
+// process, and it kills both when the pipe closes, so they never outlive this process. It starts epmd
+// itself, before the node, because an epmd started by Erlang would keep running.
+//
+// Arguments: the node's directory, "temp" or "keep", and the path of rabbitmq-server.
 const watchdog = `
 exec 3<&0 </dev/null
 epmd -port "$ERL_EPMD_PORT" -address 127.0.0.1 3<&- & epmd=$!
@@ -33,12 +33,12 @@ if [ -e "$1/orphaned" ] && [ "$2" = temp ]; then rm -rf "$1"; fi
 exit $code
 `
 
-// run is one life of a node.
+// run holds the processes of a node from one boot until it exits.
 type run struct {
-	cmd    *exec.Cmd
-	beam   int           // process id of the Erlang VM
-	exited chan struct{} // closed by the waiter when all processes are gone
-	leash  *os.File      // its end kills the node
+	cmd       *exec.Cmd
+	beam      int           // process id of the Erlang VM
+	exited    chan struct{} // closed when the watchdog script has exited
+	keepAlive *os.File      // write end of the watchdog's stdin; closing it kills the node
 }
 
 // launch starts the processes of n and returns when the VM has a process id.
@@ -48,7 +48,7 @@ func launch(n *Node) (*run, error) {
 		return nil, err
 	}
 	defer out.Close()
-	hold, leash, err := os.Pipe()
+	hold, keepAlive, err := os.Pipe()
 	if err != nil {
 		return nil, err
 	}
@@ -66,15 +66,14 @@ func launch(n *Node) (*run, error) {
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = hold, out, out
 	cmd.SysProcAttr = OwnSession()
 	if err := cmd.Start(); err != nil {
-		leash.Close()
+		keepAlive.Close()
 		return nil, err
 	}
-	r := &run{cmd: cmd, exited: make(chan struct{}), leash: leash}
-	// Goroutines: waits for the node of a test; ends when it is killed, at Stop at the
-	// latest.
+	r := &run{cmd: cmd, exited: make(chan struct{}), keepAlive: keepAlive}
+	// Goroutines: waits for the watchdog script to exit, at the latest when Stop is called.
 	go func() {
 		defer close(r.exited)
-		_ = cmd.Wait() // the exit code of a killed VM says nothing
+		_ = cmd.Wait() // the exit code of a killed VM is not useful
 	}()
 	if r.beam, err = r.readPID(pidFile); err != nil {
 		return nil, errors.Join(err, r.stop(syscall.SIGKILL))
@@ -102,13 +101,13 @@ func (r *run) readPID(file string) (int, error) {
 	}
 }
 
-// stop sends sig to the VM and waits for the end of everything that was started.
-// What has not gone 15 seconds later is killed.
+// stop sends sig to the Erlang VM and waits for all the node's processes to exit. It kills those that
+// remain after 15 seconds.
 func (r *run) stop(sig syscall.Signal) error {
-	defer r.leash.Close()
+	defer r.keepAlive.Close()
 	if r.beam > 0 {
 		select {
-		case <-r.exited: // the number may belong to somebody else by now
+		case <-r.exited: // already exited; the process id may have been reused
 			return nil
 		default:
 		}
@@ -134,8 +133,8 @@ func CPUTime(pid int) (time.Duration, error) {
 	if err != nil {
 		return 0, fmt.Errorf("testenv: CPU time: %w", err)
 	}
-	// The name in parentheses may hold blanks; utime and stime are the 12th and
-	// 13th field after it.
+	// The command name in parentheses may contain spaces. utime and stime are the 12th and 13th
+	// fields after it.
 	text := string(stat)
 	fields := strings.Fields(text[strings.LastIndexByte(text, ')')+1:])
 	if len(fields) < 13 {
@@ -149,7 +148,7 @@ func CPUTime(pid int) (time.Duration, error) {
 		}
 		ticks += v
 	}
-	const ticksPerSecond = 100 // USER_HZ of every Linux
+	const ticksPerSecond = 100 // USER_HZ, the unit of the times in /proc
 	return time.Duration(ticks) * time.Second / ticksPerSecond, nil
 }
 

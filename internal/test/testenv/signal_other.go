@@ -9,8 +9,8 @@ import (
 
 const sigStop, sigCont syscall.Signal = 0, 0
 
-// OwnSession is nothing here.
+// OwnSession returns nil, because this system has no Unix sessions.
 func OwnSession() *syscall.SysProcAttr { return nil }
 
-// kill returns an error: there is no node of ours on this system.
+// kill always fails: private RabbitMQ nodes are supported only on Unix.
 func kill(int, syscall.Signal) error { return errors.ErrUnsupported }

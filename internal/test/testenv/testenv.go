@@ -13,17 +13,16 @@ import (
 	"time"
 )
 
-// URLVariable names the environment variable with the URL of a broker that tests
-// shall use instead of a private node.
+// URLVariable names the environment variable that points tests at an existing broker instead of a
+// private node.
 const URLVariable = "MAGNE_TEST_AMQP_URL"
 
 // DenyTransientQueues is the line for Options.Config that makes RabbitMQ 4 refuse queues
 // that are neither durable nor exclusive. RabbitMQ 4.3 does so by default.
 const DenyTransientQueues = "deprecated_features.permit.transient_nonexcl_queues = false"
 
-// shared holds the nodes of this test binary. It is a variable of the package because
-// tests of one binary have nothing else in common that could hold them.
-var shared sync.Map // from sharedKey to func() (*Node, error)
+// shared holds the nodes that all tests of this test binary share.
+var shared sync.Map // maps sharedKey to func() (*Node, error)
 
 type sharedKey struct {
 	install installation
@@ -41,9 +40,9 @@ func RabbitMQ(t testing.TB) string {
 	return SharedNode(t).URL
 }
 
-// SharedNode returns the node of RabbitMQ, for tests that need its Ctl. It skips
-// t when there is none, also when MAGNE_TEST_AMQP_URL names a foreign broker.
-// A test must not stop it: one that wants to starts its own with [Private].
+// SharedNode returns the node behind [RabbitMQ], for tests that need its Ctl method. It skips t if
+// MAGNE_TEST_AMQP_URL names an external broker, and calls [Missing] if RabbitMQ is not installed. A
+// test must not stop this node; use [Private] for that.
 func SharedNode(t testing.TB) *Node {
 	t.Helper()
 	return sharedNode(t, Options{})
@@ -88,7 +87,7 @@ func skipForeign(t testing.TB) {
 	}
 }
 
-// sharedNode starts a node for the Version and Config of o, unless an earlier test has.
+// sharedNode returns the shared node for o's Version and Config, and starts it on first use.
 func sharedNode(t testing.TB, o Options) *Node {
 	t.Helper()
 	skipForeign(t)
@@ -101,8 +100,8 @@ func sharedNode(t testing.TB, o Options) *Node {
 	return n
 }
 
-// Private starts a node for t alone, which is stopped when t ends. It skips or
-// fails t as RabbitMQ does.
+// Private starts a node for t alone and stops it when t ends. It calls [Missing] if RabbitMQ is not
+// installed.
 func Private(t testing.TB, o Options) *Node {
 	t.Helper()
 	n, err := Start(t.Context(), o)
@@ -126,8 +125,8 @@ func check(t testing.TB, err error) {
 	}
 }
 
-// Missing ends t, for which the machine lacks something that can be installed: it
-// fails t when CI=true, where nobody would notice a skip, and skips it elsewhere.
+// Missing ends t because a required program is not installed. It skips t, or fails it when CI=true,
+// where a skip would go unnoticed.
 func Missing(t testing.TB, format string, args ...any) {
 	t.Helper()
 	if os.Getenv("CI") == "true" {
@@ -146,8 +145,8 @@ func Slow(t testing.TB) {
 	}
 }
 
-// Program returns the path of a program that t runs. Without it t is ended by
-// [Missing].
+// Program returns the path of a program that t needs. It calls [Missing] if the program is not
+// installed.
 func Program(t testing.TB, name string) string {
 	t.Helper()
 	path, err := exec.LookPath(name)
@@ -157,7 +156,7 @@ func Program(t testing.TB, name string) string {
 	return path
 }
 
-// File returns the path of a file or folder of this repository, named from its root.
+// File returns the absolute path of name, which is relative to the repository root.
 func File(t testing.TB, name string) string {
 	t.Helper()
 	root, err := Root()
@@ -181,8 +180,8 @@ func Root() (string, error) {
 // M runs the tests of a binary and then stops the nodes that they shared.
 type M struct{ tests interface{ Run() int } }
 
-// Main wraps m, which is a *testing.M, for TestMain. The result fits os.Exit by
-// its Run and goleak.VerifyTestMain as it is.
+// Main wraps a *testing.M for use in TestMain. Either pass the result of its Run method to os.Exit,
+// or pass the wrapper itself to goleak.VerifyTestMain.
 func Main(m interface{ Run() int }) M { return M{tests: m} }
 
 // Run runs the tests, stops the shared nodes and returns the exit code.
@@ -191,7 +190,7 @@ func (m M) Run() int {
 	for _, start := range shared.Range {
 		n, err := start.(func() (*Node, error))()
 		if err != nil {
-			continue // the tests that asked for it have reported that
+			continue // the tests that asked for this node have already reported the error
 		}
 		if err := n.Stop(); err != nil {
 			fmt.Fprintln(os.Stderr, err)
