@@ -1,6 +1,6 @@
-// Command chaos runs the faults of test/faults against a RabbitMQ node of its
-// own and prints what was measured, or with -soak keeps an instance under random
-// faults. Its exit code is 1 when something does not hold.
+// Command chaos runs the fault suite of test/faults against private brokers and prints the results.
+// With -soak it runs a long test under random faults instead. It exits with status 1 if any check
+// fails.
 package main
 
 import (
@@ -27,7 +27,7 @@ func main() {
 	}
 }
 
-// options of the command line.
+// options holds the command-line flags.
 type options struct {
 	faults.Options
 	only, output, page, broker string
@@ -42,20 +42,20 @@ func parse() (o options, err error) {
 	flag.StringVar(&o.only, "run", "", "only the faults that match this regular expression")
 	flag.StringVar(&o.broker, "broker", "both", "the broker: rabbitmq, embedded or both")
 	flag.BoolVar(&o.list, "list", false, "list the faults and run none")
-	flag.StringVar(&o.page, "page", "", "write the report to this file, too, as test/faults/README.md has it")
-	flag.StringVar(&o.Program, "program", "", "the magne-actors to run; built when empty")
+	flag.StringVar(&o.page, "page", "", "also write the report to this file, in the format of test/faults/README.md")
+	flag.StringVar(&o.Program, "program", "", "path of the magne-actors binary (default: build it)")
 	flag.Uint64Var(&o.Seed, "seed", testenv.Seed(), "seed of the random choices; MAGNE_TEST_SEED sets the default")
-	flag.IntVar(&o.Rate, "rate", 0, "messages a second (100, of a soak 500)")
-	flag.DurationVar(&o.Slack, "slack", 0, "added to each limit in time, on a machine that is busy with other things")
-	flag.IntVar(&o.soak, "soak", 0, "a soak of so many deliveries, under random faults, in place of a run")
-	flag.IntVar(&o.lap, "lap", 0, "messages of one lap of a soak (20000): it can be ended after each")
-	flag.StringVar(&o.state, "state", "", "file with the books of a soak; one that exists is gone on with")
+	flag.IntVar(&o.Rate, "rate", 0, "messages per second (default 100, or 500 with -soak)")
+	flag.DurationVar(&o.Slack, "slack", 0, "extra time added to each recovery limit, for a machine under load")
+	flag.IntVar(&o.soak, "soak", 0, "run a soak test instead: inject random faults until this many messages are delivered")
+	flag.IntVar(&o.lap, "lap", 0, "messages per lap of a soak test (default 20000); progress is saved after each lap")
+	flag.StringVar(&o.state, "state", "", "file that saves a soak test's progress; if it exists, the test resumes from it")
 	flag.Parse()
 	if o.output != "table" && o.output != "json" || flag.NArg() > 0 {
-		return o, errors.New("-o is table or json, and there are no arguments")
+		return o, errors.New("-o must be table or json, and the command takes no arguments")
 	}
 	if !slices.Contains([]string{"rabbitmq", "embedded", "both"}, o.broker) {
-		return o, errors.New("-broker is rabbitmq, embedded or both")
+		return o, errors.New("-broker must be rabbitmq, embedded or both")
 	}
 	return o, nil
 }
@@ -95,13 +95,13 @@ func run() error {
 	return runFaults(ctx, &o, match)
 }
 
-// chosen are the faults that match.
+// chosen returns the faults whose names match.
 func chosen(list []faults.Fault, match *regexp.Regexp) []faults.Fault {
 	return slices.DeleteFunc(list, func(f faults.Fault) bool { return !match.MatchString(f.Name) })
 }
 
-// runFaults runs the faults on the brokers that were asked for, and shows what was
-// measured also when one of them could not be run to the end.
+// runFaults runs the faults on the selected brokers. It prints the results so far even if a run ends
+// early.
 func runFaults(ctx context.Context, o *options, match *regexp.Regexp) error {
 	o.Row = func(row faults.Row) { fmt.Fprintln(os.Stderr, row.Line()) }
 	var reports []faults.Report
@@ -128,7 +128,7 @@ func runFaults(ctx context.Context, o *options, match *regexp.Regexp) error {
 	return errors.Join(append(errs, show(reports, o))...)
 }
 
-// show writes the reports to stdout, and the page if one is wanted.
+// show prints the reports to stdout, and writes the Markdown page if -page is set.
 func show(reports []faults.Report, o *options) error {
 	if o.output == "json" {
 		if err := faults.JSON(os.Stdout, reports...); err != nil {
@@ -153,7 +153,7 @@ func show(reports []faults.Report, o *options) error {
 	return os.WriteFile(o.page, []byte(page.String()), 0o644)
 }
 
-// runSoak runs a soak and prints its books after each lap, and at the end.
+// runSoak runs a soak test and prints its totals after each lap and at the end.
 func runSoak(ctx context.Context, o *options) error {
 	fmt.Fprintf(os.Stderr, "soak of %d deliveries, seed %d\n", o.soak, o.Seed)
 	s, err := faults.RunSoak(ctx, faults.SoakOptions{

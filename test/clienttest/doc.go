@@ -1,5 +1,4 @@
-// Package clienttest holds tests only: AMQP clients of other languages, as people
-// use them, do the same against the embedded broker and against RabbitMQ, and see
-// the same: kombu and Celery (Debian's packages) and amqplib (from npm, the version
-// is locked in testdata/package-lock.json).
+// Package clienttest checks that AMQP clients in other languages behave the same with the embedded
+// broker as with RabbitMQ. It covers kombu and Celery (from Debian's packages) and amqplib (from npm,
+// pinned in testdata/package-lock.json). It has only tests.
 package clienttest

@@ -1,17 +1,17 @@
 // Package doctest checks the documents against the program. It has only tests.
 //
-// The fenced blocks of docs/publishing.md and docs/delays.md are run, in their order,
-// with the embedded broker, those of docs/operations.md and docs/rabbitmq.md against a
-// private RabbitMQ. The word after the language says how:
+// The code blocks of docs/publishing.md and docs/delays.md are run in order against
+// the embedded broker, and those of docs/operations.md and docs/rabbitmq.md against a
+// private RabbitMQ. A block's language and the words after it decide how it is checked:
 //
-//   - sh: a shell runs it, and must end with status 0. "sh service" is a program
-//     that stays until the end of the document. "sh make" is not run: its targets
+//   - sh: run in a shell, and must exit with status 0. "sh service" starts a program
+//     that runs until the end of the document. "sh make" is not run: its targets
 //     must exist in the Makefile.
-//   - yaml: a valid magne.yaml without warnings; with a file name, that file.
-//   - go, python, yml: with a file name, consecutive lines of that file.
-//   - python: without one, run. js: run where amqplib is installed, else its syntax is checked.
-//   - text tree: the ids of the tree that the service has.
-//   - text and others, and go without a file name: only looked at by people.
+//   - yaml: must be a valid magne.yaml without warnings; with a file name, must match that file.
+//   - go, python, yml: with a file name, must be consecutive lines of that file.
+//   - python without a file name: run. js: run if amqplib is installed, otherwise syntax-checked.
+//   - text tree: the node ids must match the service's supervision tree.
+//   - text and others, and go without a file name: not checked.
 //
 // scripts/newcomer.sh runs the blocks "sh newcomer" and "python save:FILE" of README.md.
 // TestTutorial runs docs/tutorial.md, which has these kinds besides sh and "sh service":
@@ -23,6 +23,6 @@
 //   - sh until-output: repeated until it succeeds and prints the output that follows.
 //   - sh not-run: skipped.
 //
-// Links lead somewhere, and what is written as `dir/file.go:(*type).method` in any
-// document exists. The programs in examples are built and used.
+// Every link must resolve, and every reference such as `dir/file.go:(*type).method` in any
+// document must exist. The programs in examples are built and run.
 package doctest

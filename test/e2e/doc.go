@@ -1,18 +1,16 @@
-// Package e2e has no code, only tests: they build magne-actors and use it as a
-// user does, by its command line, its signals, its socket and a real RabbitMQ.
+// Package e2e contains the end-to-end tests. They build magne-actors and control it from outside,
+// through its command line, signals, control socket and a real broker.
 //
-// What they hold:
+// Among other things, they check that:
 //
-//   - nothing is lost and nothing that was acked runs again, whether the process
-//     is told to stop, told twice, or killed, and whatever the broker does;
-//   - malformed messages end in the dead-letter queue and hinder no other;
-//   - every name of the contract (testdata/contract.md) exists in the binary, or
-//     stands in a table with the issue that brings it: contract_test.go.
+//   - no job is lost and no acked job runs again after a graceful shutdown, a forced shutdown, a kill
+//     or a broker failure;
+//   - malformed messages go to the dead-letter queue and do not block other messages;
+//   - every clause of testdata/contract.md is either tested or listed as not implemented in
+//     contract_test.go.
 //
-// A process is started by start, and asked by tree, which is `magne-actors tree`
-// as well. Tests wait for what can be observed, with a deadline, and never for a
-// time. Under -race the binary is built with the race detector, too.
+// The helpers are in internal/test/instance. Tests wait for an observable condition, with a timeout,
+// and never sleep for a fixed time. Under -race the binary is also built with the race detector.
 //
-// Without RabbitMQ the tests are skipped, or fail when CI=true; see
-// internal/test/testenv.
+// Without RabbitMQ, tests that need it are skipped, or fail when CI=true; see internal/test/testenv.
 package e2e

@@ -1,31 +1,28 @@
-// Package faults breaks what is around a running magne-actors, one thing after the
-// other, and measures what that does to the messages.
+// Package faults injects faults into the environment of a running magne-actors, one at a time, and
+// measures the effect on its messages.
 //
 //	report, err := faults.Run(ctx, faults.Faults(), faults.Options{Program: path})
 //
-// Each [Fault] has a virtual host, a user and an instance of its own, on a real
-// RabbitMQ node that belongs to the suite. The instance is the program `magne-actors
-// run`, not the library; what it executes arrives at an HTTP endpoint. Numbered
-// messages are published at a steady rate, each with a confirm, by a client that the
-// faults of the network do not touch. test/faults/README.md has what was measured last.
+// Each [Fault] gets its own virtual host, user and instance, on a private RabbitMQ node. The instance
+// is the program `magne-actors run`, and its tasks are requests to an HTTP endpoint. A separate
+// client, which network faults do not affect, publishes numbered messages at a steady rate and waits
+// for each confirm. test/faults/README.md has the latest results.
 //
 // # What is counted
 //
-// A message is lost when the broker has confirmed it and it was never executed to the
-// end; one that the fault itself removed, with a queue that it deleted or purged, or
-// that is in the dead-letter queue, is counted as such. An execution beyond a
-// message's first is a duplicate: delivery is at least once, and a connection that is
-// cut between the end of a task and its ack makes one. Publications without a confirm
-// are not repeated, so none of the duplicates is the publisher's.
+// A message is lost if the broker confirmed it but its task never succeeded. Dead letters, and
+// messages in a queue that the fault deleted or purged, are counted separately. A repeated execution
+// of an attempt is a duplicate. Duplicates are allowed, because delivery is at least once: one occurs
+// when the connection is cut between the end of a task and its ack. Unconfirmed messages are not
+// published again, so the publisher causes no duplicates.
 //
-// Whether a delivery is settled twice is read off the wire. Between the instance and
-// the broker is a proxy that changes nothing and follows the AMQP frames in both
-// directions: each basic.deliver opens its tag on its channel, each ack, nack or
-// reject must close one that is open. A tag that was closed before counts as settled
-// twice, one that was never delivered on that channel as foreign; both are what
-// RabbitMQ answers by closing the channel with 406, which is counted, too.
+// Double settlements are detected on the network. A proxy between the instance and the broker decodes
+// the AMQP frames in both directions. Each ack, nack or reject must refer to a delivery that is still
+// unsettled on its channel. If the delivery was already settled, it counts as settled twice. If the
+// tag was never delivered on that channel, it counts as foreign. RabbitMQ responds to both by closing
+// the channel with code 406, which is also counted.
 //
-// The time of recovery is that from the broker being able again to the first
-// basic.deliver on the wire. Able is when another client, which goes the same way as
-// the same user, can consume.
+// Recovery time runs from the moment the broker is available again to the first basic.deliver to the
+// instance. The broker counts as available when another client can consume with the same user and
+// network path.
 package faults

@@ -17,26 +17,23 @@ import (
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 )
 
-// broker is the process of a broker that the suite owns: a testenv.Node, or an
-// embedded one.
+// broker controls the broker's process. It is implemented by testenv.Node and by embedded.
 type broker interface {
-	Kill() error                       // as kill -9 does
-	Restart(ctx context.Context) error // in good order, unless it is down; with its data
+	Kill() error                       // SIGKILL
+	Restart(ctx context.Context) error // graceful shutdown if it is running, then a start with the same data
 	Pause() error                      // SIGSTOP
 	Resume() error                     // SIGCONT
 	Stop() error
 }
 
-// embedded is `magne-actors broker`: the broker that an instance without broker.url
-// has inside, alone.
+// embedded runs the embedded broker as a separate process, with `magne-actors broker`.
 type embedded struct {
 	program, dir, addr string
 	cmd                *exec.Cmd
 	log                tail
 }
 
-// startEmbedded starts the broker with a directory of its own and returns when it
-// answers.
+// startEmbedded starts the broker in a temporary directory and waits until it accepts connections.
 func startEmbedded(ctx context.Context, program string) (*embedded, error) {
 	dir, err := os.MkdirTemp("", "magne-embedded-")
 	if err != nil {
@@ -52,7 +49,7 @@ func startEmbedded(ctx context.Context, program string) (*embedded, error) {
 	return e, nil
 }
 
-// url is that of the user that every embedded broker has, for this machine only.
+// url returns the broker's URL with the default user, guest, who can connect only from this machine.
 func (e *embedded) url() string { return "amqp://guest:guest@" + e.addr + "/" }
 
 func (e *embedded) start(ctx context.Context) error {
@@ -90,8 +87,8 @@ func (e *embedded) Resume() error { return testenv.Thaw(e.cmd.Process) }
 // Stop ends the broker and removes its directory.
 func (e *embedded) Stop() error { return errors.Join(e.end(os.Kill), os.RemoveAll(e.dir)) }
 
-// end sends the signal and waits for the end; it does nothing when the process has
-// ended.
+// end sends sig to the broker and waits for it to exit. It does nothing if the process has already
+// exited.
 func (e *embedded) end(sig os.Signal) error {
 	if e.cmd == nil || e.cmd.Process == nil || e.cmd.ProcessState != nil {
 		return nil
@@ -99,6 +96,6 @@ func (e *embedded) end(sig os.Signal) error {
 	if err := e.cmd.Process.Signal(sig); err != nil && !errors.Is(err, os.ErrProcessDone) {
 		return fmt.Errorf("faults: embedded broker: %w", err)
 	}
-	_ = e.cmd.Wait() // however it ends
+	_ = e.cmd.Wait() // any exit status is fine
 	return nil
 }

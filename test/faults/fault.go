@@ -7,39 +7,38 @@ import (
 	"time"
 )
 
-// Fault is one thing that goes wrong.
+// Fault describes one failure: how to inject it, how to repair it, and what the instance must do.
 type Fault struct {
-	Name  string // for people and for -run
-	Title string // what happens, one line
+	Name  string // identifies the fault in reports and for the -run flag
+	Title string // one-line description
 
-	// after is how long all runs well before it. RabbitMQ 3.10 loses a quorum queue that it has
-	// made within the second before it is killed.
+	// after is how long to wait before injecting the fault. RabbitMQ 3.10 loses a quorum queue if it
+	// is killed within a second of creating it.
 	after time.Duration
-	// lasts is the time between inject and heal; 0: heal follows at once, or there
-	// is nothing to heal.
+	// lasts is the time between inject and heal. It is 0 for a one-off event.
 	lasts  time.Duration
-	inject func(ctx context.Context, r *rig) error
-	heal   func(ctx context.Context, r *rig) error // nil: nothing to heal
-	// able returns when the broker is able to deliver again. nil: when another
-	// client can connect and consume in the instance's way.
-	able func(ctx context.Context, r *rig) error
+	inject func(ctx context.Context, r *fixture) error
+	heal   func(ctx context.Context, r *fixture) error // repairs the fault; nil if nothing needs repair
+	// waitAvailable blocks until the broker can deliver again. If it is nil, the suite waits until
+	// another client can consume with the instance's user and network path.
+	waitAvailable func(ctx context.Context, r *fixture) error
 
-	// keeps says that the instance goes on consuming meanwhile, so that /readyz has no
-	// reason to fail.
-	keeps   bool
-	removes bool // messages go with it
-	mutes   bool // nothing is known of the log from then on
-	// anywhere says that it can happen to the embedded broker, too.
-	anywhere bool
-	// renews says that the instance must subscribe anew.
-	renews bool
-	why    *regexp.Regexp // what `why` must say while it lasts
-	// brief says that what it does is over in a moment each time: an event may say the
-	// cause in place of `why`, which nobody may have asked in time.
+	// keepsConsuming means that the instance keeps consuming during the fault, so /readyz need not
+	// fail.
+	keepsConsuming  bool
+	removesMessages bool // the fault deletes messages, which then do not count as lost
+	breaksLog       bool // the instance's log cannot be read after the fault
+	// onEmbedded means that the fault also applies to the embedded broker.
+	onEmbedded bool
+	// resubscribes means that the instance must start a new consumer to recover.
+	resubscribes bool
+	why          *regexp.Regexp // must match the output of `magne-actors why` during the fault
+	// brief means that each symptom of the fault is too short for polling `why` to catch, so a
+	// supervision event may name the cause instead.
 	brief bool
-	// more is how much longer than usual the recovery may take, and reason why.
-	more   time.Duration
-	reason string
+	// extraTime is added to the usual limit on recovery time, and reason explains why it is needed.
+	extraTime time.Duration
+	reason    string
 }
 
 // Faults returns all faults, in the order in which they are run.
@@ -47,9 +46,9 @@ func Faults() []Fault {
 	return slices.Concat(nodeFaults(), connectionFaults(), accessFaults(), queueFaults(), networkFaults(), systemFaults(), logFaults())
 }
 
-// Embedded returns those of Faults that the embedded broker can suffer from, and its own.
+// Embedded returns the faults that apply to the embedded broker, including those specific to it.
 func Embedded() []Fault {
-	return append(slices.DeleteFunc(Faults(), func(f Fault) bool { return !f.anywhere }), embeddedFaults()...)
+	return append(slices.DeleteFunc(Faults(), func(f Fault) bool { return !f.onEmbedded }), embeddedFaults()...)
 }
 
 // Short returns the faults that the normal tests run: one of each kind.
@@ -63,5 +62,5 @@ func Short() []Fault {
 	return list
 }
 
-// says compiles what `why` must say.
-func says(pattern string) *regexp.Regexp { return regexp.MustCompile("(?i)" + pattern) }
+// whyPattern compiles a case-insensitive pattern for the output of `magne-actors why`.
+func whyPattern(pattern string) *regexp.Regexp { return regexp.MustCompile("(?i)" + pattern) }

@@ -6,76 +6,76 @@ import (
 	"time"
 )
 
-// closeUser ends the connections: RabbitMQ asks for rights only where something is
-// begun.
+// closeUser is appended to an Erlang expression to close all connections. RabbitMQ checks permissions
+// only when a connection or consumer starts, so existing ones would be unaffected.
 const closeUser = `, ` + closeAll
 
-// slowRefusal is how long RabbitMQ keeps a login that fails waiting, before it closes
-// the socket; an attempt that began before the rights were given back takes so long.
+// slowRefusal is how long RabbitMQ delays a failed login before it closes the socket. A login that
+// began just before the credentials were restored takes this long to fail.
 const slowRefusal = 3 * time.Second
 
-// refusal is what `why` says of a right that is missing.
+// refusal matches what `magne-actors why` reports when access is refused.
 const refusal = `ACCESS_REFUSED|access refused|refused the user`
 
-// accessFaults are about what the instance may do.
+// accessFaults returns the faults that take away the instance's permissions, user or virtual host.
 func accessFaults() []Fault {
 	list := []Fault{
 		{
-			Name: "permission-read", Title: "the user may no longer read, for 4 s",
+			Name: "permission-read", Title: "the user loses the read permission for 4 s",
 			inject: permissions(".*", ".*", "^$"), heal: permissions(".*", ".*", ".*"),
 		},
 		{
-			Name: "permission-write", Title: "the user may no longer write, for 4 s",
+			Name: "permission-write", Title: "the user loses the write permission for 4 s",
 			inject: permissions(".*", "^$", ".*"), heal: permissions(".*", ".*", ".*"),
 		},
 		{
-			Name: "permission-configure", Title: "the user may no longer configure, for 4 s",
+			Name: "permission-configure", Title: "the user loses the configure permission for 4 s",
 			inject: permissions("^$", ".*", ".*"), heal: permissions(".*", ".*", ".*"),
 		},
 		{
-			Name: "password-changed", Title: "the user has another password, for 10 s",
-			inject: evaluate(`ok = rabbit_auth_backend_internal:change_password(<<"%[2]s">>, <<"another">>, <<"chaos">>)` + closeUser),
-			heal:   evaluate(`ok = rabbit_auth_backend_internal:change_password(<<"%[2]s">>, <<"%[3]s">>, <<"chaos">>)`),
+			Name: "password-changed", Title: "the user's password is changed for 10 s",
+			inject: erlang(`ok = rabbit_auth_backend_internal:change_password(<<"%[2]s">>, <<"another">>, <<"chaos">>)` + closeUser),
+			heal:   erlang(`ok = rabbit_auth_backend_internal:change_password(<<"%[2]s">>, <<"%[3]s">>, <<"chaos">>)`),
 		},
 		{
 			Name: "user-deleted", Title: "the user is deleted, and created again after 10 s",
-			inject: evaluate(`rabbit_auth_backend_internal:delete_user(<<"%[2]s">>, <<"chaos">>)` + closeUser),
-			heal:   evaluate(addUser),
+			inject: erlang(`rabbit_auth_backend_internal:delete_user(<<"%[2]s">>, <<"chaos">>)` + closeUser),
+			heal:   erlang(addUser),
 		},
 		{
 			Name: "vhost-deleted", Title: "the virtual host is deleted, and created again after 4 s",
-			inject: func(ctx context.Context, r *rig) error {
-				defer r.books.remove()
+			inject: func(ctx context.Context, r *fixture) error {
+				defer r.ledger.remove()
 				return r.eval(ctx, `rabbit_vhost:delete(<<"%[1]s">>, <<"chaos">>)`)
 			},
-			heal: func(ctx context.Context, r *rig) error {
-				// The user's rights have gone with it.
+			heal: func(ctx context.Context, r *fixture) error {
+				// Deleting the virtual host also deleted the user's permissions on it.
 				if err := r.eval(ctx, addVhost); err != nil {
 					return err
 				}
 				if err := permissions(".*", ".*", ".*")(ctx, r); err != nil {
 					return err
 				}
-				return r.declareWitness()
+				return r.declareProbeQueue()
 			},
 		},
 	}
 	for i := range list {
 		f := &list[i]
-		f.lasts, f.renews, f.why, f.more, f.reason = 4*time.Second, true, says(refusal), reconnectMax, capped
+		f.lasts, f.resubscribes, f.why, f.extraTime, f.reason = 4*time.Second, true, whyPattern(refusal), reconnectMax, capped
 	}
 	for _, name := range []string{"password-changed", "user-deleted"} {
 		f := &list[slices.IndexFunc(list, func(f Fault) bool { return f.Name == name })]
-		f.lasts, f.more, f.reason = 10*time.Second, slowRefusal+reconnectMax, "a login that fails is answered after 3 s, and the cap of the backoff"
+		f.lasts, f.extraTime, f.reason = 10*time.Second, slowRefusal+reconnectMax, "RabbitMQ delays a failed login by 3 s, and the maximum reconnect backoff follows"
 	}
 	vhost := &list[len(list)-1]
-	vhost.removes = true
-	vhost.why = says(`NOT_ALLOWED|vhost|virtual host`)
+	vhost.removesMessages = true
+	vhost.why = whyPattern(`NOT_ALLOWED|vhost|virtual host`)
 	return list
 }
 
 // permissions sets the user's permissions and ends the connections.
-func permissions(configure, write, read string) func(context.Context, *rig) error {
-	return evaluate(`ok = rabbit_auth_backend_internal:set_permissions(<<"%[2]s">>, <<"%[1]s">>, ` +
+func permissions(configure, write, read string) func(context.Context, *fixture) error {
+	return erlang(`ok = rabbit_auth_backend_internal:set_permissions(<<"%[2]s">>, <<"%[1]s">>, ` +
 		`<<"` + configure + `">>, <<"` + write + `">>, <<"` + read + `">>, <<"chaos">>)` + closeUser)
 }

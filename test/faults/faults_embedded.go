@@ -11,47 +11,48 @@ import (
 	amqp091 "github.com/rabbitmq/amqp091-go"
 )
 
-// transient is what the embedded broker keeps in memory only before it blocks publishers.
+// transient is the embedded broker's memory limit for non-persistent messages. Above it, the broker
+// blocks publishers.
 const transient = "8MiB"
 
-// embeddedFaults can happen to the embedded broker alone.
+// embeddedFaults returns the faults that apply only to the embedded broker.
 func embeddedFaults() []Fault {
 	return []Fault{
 		{
-			Name: "data-deleted", Title: "the data directory is deleted, and the broker started again after 5 s (what was in it is no loss)",
-			removes: true, lasts: 5 * time.Second, keeps: true, renews: true, why: says(`block|takes no publications`), more: reconnectMax, reason: capped,
-			inject: func(ctx context.Context, r *rig) error {
-				r.sink.lag.Store(true) // as of an alarm
-				pause(ctx, lagging)
-				defer r.books.remove()
+			Name: "data-deleted", Title: "the data directory is deleted, and the broker started again after 5 s (its messages do not count as lost)",
+			removesMessages: true, lasts: 5 * time.Second, keepsConsuming: true, resubscribes: true, why: whyPattern(`block|takes no publications`), extraTime: reconnectMax, reason: capped,
+			inject: func(ctx context.Context, r *fixture) error {
+				r.sink.lag.Store(true) // keep many tasks running, so that some need to publish during the fault
+				pause(ctx, lagDuration)
+				defer r.ledger.remove()
 				return os.RemoveAll(filepath.Join(r.broker.(*embedded).dir, "data"))
 			},
-			heal: func(ctx context.Context, r *rig) error {
+			heal: func(ctx context.Context, r *fixture) error {
 				r.sink.lag.Store(false)
-				return errors.Join(r.broker.Restart(ctx), r.declareWitness())
+				return errors.Join(r.broker.Restart(ctx), r.declareProbeQueue())
 			},
 		},
 		{
-			Name: "publisher-dead", Title: "a client whose messages fill the memory, so that all who publish are blocked, dies after 4 s",
-			lasts: 4 * time.Second, keeps: true, able: now, why: says(`block|takes no publications`),
-			more: time.Second, reason: "a client that is blocked is looked for each second",
-			inject: func(ctx context.Context, r *rig) error {
+			Name: "publisher-dead", Title: "a client fills the broker's memory, which blocks all publishers, and dies after 4 s",
+			lasts: 4 * time.Second, keepsConsuming: true, waitAvailable: alwaysAvailable, why: whyPattern(`block|takes no publications`),
+			extraTime: time.Second, reason: "the broker checks once a second whether a blocked client has disconnected",
+			inject: func(ctx context.Context, r *fixture) error {
 				r.sink.lag.Store(true)
-				pause(ctx, lagging)
+				pause(ctx, lagDuration)
 				return r.fillMemory(ctx)
 			},
-			heal: func(_ context.Context, r *rig) error {
+			heal: func(_ context.Context, r *fixture) error {
 				r.sink.lag.Store(false)
-				return r.lockWire.Close()
+				return r.lockSocket.Close()
 			},
 		},
 	}
 }
 
-// fillMemory publishes to an exclusive queue, by a client that stays, until the broker
-// blocks it.
-func (r *rig) fillMemory(ctx context.Context) (err error) {
-	if r.lock, r.lockWire, err = dialRaw(r.admin()); err != nil {
+// fillMemory publishes to an exclusive queue until the broker blocks the publisher. It leaves the
+// connection open.
+func (r *fixture) fillMemory(ctx context.Context) (err error) {
+	if r.lock, r.lockSocket, err = dialRaw(r.admin()); err != nil {
 		return err
 	}
 	blocked := r.lock.NotifyBlocked(make(chan amqp091.Blocking, 1))
@@ -64,7 +65,7 @@ func (r *rig) fillMemory(ctx context.Context) (err error) {
 		select {
 		case <-blocked:
 			return nil
-		case <-time.After(5 * time.Millisecond): // not so fast that its socket is full before it is told
+		case <-time.After(5 * time.Millisecond): // slow enough that the blocked notice arrives before the socket buffer fills
 			err = ch.PublishWithContext(ctx, "", q.Name, false, false, amqp091.Publishing{Body: make([]byte, 100<<10)})
 		}
 	}

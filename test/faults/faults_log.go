@@ -12,19 +12,19 @@ import (
 	"time"
 )
 
-// logFaults are about whoever reads the log of the instance. They last until its end, which
-// must not wait for a reader either.
+// logFaults returns the faults in which the reader of the instance's log stalls or exits. They are
+// never repaired, so they also check that shutdown does not wait for the reader.
 func logFaults() []Fault {
 	return []Fault{
 		{
-			Name: "log-stalled", Title: "nobody reads the log any more: its pipe is full",
-			anywhere: true, keeps: true, mutes: true, able: now,
-			inject: func(_ context.Context, r *rig) error { return r.in.reader.stall() },
+			Name: "log-stalled", Title: "the log reader stops reading, and the pipe fills up",
+			onEmbedded: true, keepsConsuming: true, breaksLog: true, waitAvailable: alwaysAvailable,
+			inject: func(_ context.Context, r *fixture) error { return r.in.reader.stall() },
 		},
 		{
-			Name: "log-gone", Title: "whoever reads the log ends",
-			anywhere: true, keeps: true, mutes: true, able: now,
-			inject: func(_ context.Context, r *rig) error { return r.in.reader.from.Close() },
+			Name: "log-gone", Title: "the log reader exits",
+			onEmbedded: true, keepsConsuming: true, breaksLog: true, waitAvailable: alwaysAvailable,
+			inject: func(_ context.Context, r *fixture) error { return r.in.reader.from.Close() },
 		},
 	}
 }
@@ -33,11 +33,11 @@ func logFaults() []Fault {
 type reader struct {
 	path  string
 	from  *os.File
-	ended chan struct{} // closed when nothing is read any more
+	ended chan struct{} // closed when reading has stopped
 }
 
-// read makes the pipe in dir and copies to out what is written there. to is for the process
-// that writes.
+// read creates a named pipe in dir and copies everything written to it to out. The returned file is
+// the write end, for the instance.
 func read(dir string, out io.Writer) (r *reader, to *os.File, err error) {
 	r = &reader{path: filepath.Join(dir, "log"), ended: make(chan struct{})}
 	if out, err := exec.Command("mkfifo", r.path).CombinedOutput(); err != nil {
@@ -49,7 +49,7 @@ func read(dir string, out io.Writer) (r *reader, to *os.File, err error) {
 	if to, err = os.OpenFile(r.path, os.O_WRONLY, 0); err != nil {
 		return nil, nil, errors.Join(fmt.Errorf("faults: log: %w", err), r.from.Close())
 	}
-	// Goroutines: reads the log; ends with the process that writes, or by a fault.
+	// Goroutines: copies the log until the instance exits or a fault stops the reading.
 	go func() {
 		defer close(r.ended)
 		_, _ = io.Copy(out, r.from)
@@ -57,7 +57,7 @@ func read(dir string, out io.Writer) (r *reader, to *os.File, err error) {
 	return r, to, nil
 }
 
-// stall ends the reading and fills the pipe.
+// stall stops reading and fills the pipe, so that the instance's next write would block.
 func (r *reader) stall() error {
 	if err := r.from.SetReadDeadline(time.Now()); err != nil {
 		return fmt.Errorf("faults: log: %w", err)
@@ -69,7 +69,7 @@ func (r *reader) stall() error {
 	}
 	defer to.Close()
 	for err == nil {
-		_ = to.SetWriteDeadline(time.Now().Add(100 * time.Millisecond)) // Write says it
+		_ = to.SetWriteDeadline(time.Now().Add(100 * time.Millisecond)) // on failure, Write returns an error too
 		_, err = to.Write(make([]byte, 4096))
 	}
 	if !errors.Is(err, os.ErrDeadlineExceeded) {

@@ -9,36 +9,36 @@ import (
 	amqp091 "github.com/rabbitmq/amqp091-go"
 )
 
-// queueFaults are about queues.
+// queueFaults returns the faults that delete, replace, purge or fill a queue.
 func queueFaults() []Fault {
 	return []Fault{
 		{
 			Name: "queue-deleted", Title: "the queue is deleted",
-			anywhere: true, removes: true, renews: true, why: says(`cancel|was deleted`),
-			inject: func(_ context.Context, r *rig) error { return r.deleteQueues(queue) },
+			onEmbedded: true, removesMessages: true, resubscribes: true, why: whyPattern(`cancel|was deleted`),
+			inject: func(_ context.Context, r *fixture) error { return r.deleteQueues(queue) },
 		},
 		{
-			Name: "queue-replaced", Title: "the queue is deleted and declared anew with the same arguments by another client",
-			anywhere: true, removes: true, renews: true, why: says(`cancel|was deleted|has got nothing|knows of no consumer`), more: 4 * time.Second, reason: forgotten,
-			inject: func(_ context.Context, r *rig) error { return r.redeclareQueue() },
+			Name: "queue-replaced", Title: "the queue is deleted and declared again with the same arguments by another client",
+			onEmbedded: true, removesMessages: true, resubscribes: true, why: whyPattern(`cancel|was deleted|has got nothing|knows of no consumer`), extraTime: 4 * time.Second, reason: forgotten,
+			inject: func(_ context.Context, r *fixture) error { return r.redeclareQueue() },
 		},
 		{
 			Name: "queue-other-arguments", Title: "the queue is deleted and declared as a classic one, for 4 s",
-			anywhere: true, removes: true, lasts: 4 * time.Second, renews: true, why: says(`PRECONDITION_FAILED|inequivalent`), more: reconnectMax, reason: capped,
-			inject: func(_ context.Context, r *rig) error { return r.replaceQueue(false) },
-			heal:   func(_ context.Context, r *rig) error { return r.deleteQueues(queue) },
+			onEmbedded: true, removesMessages: true, lasts: 4 * time.Second, resubscribes: true, why: whyPattern(`PRECONDITION_FAILED|inequivalent`), extraTime: reconnectMax, reason: capped,
+			inject: func(_ context.Context, r *fixture) error { return r.replaceQueue(false) },
+			heal:   func(_ context.Context, r *fixture) error { return r.deleteQueues(queue) },
 		},
 		{
-			Name: "queue-locked", Title: "another connection has a queue of that name for itself (405), for 4 s",
-			anywhere: true, removes: true, lasts: 4 * time.Second, renews: true, why: says(`RESOURCE_LOCKED|exclusive`), more: reconnectMax, reason: capped,
-			inject: func(_ context.Context, r *rig) error { return r.replaceQueue(true) },
-			heal:   func(_ context.Context, r *rig) error { return r.unlock() },
+			Name: "queue-locked", Title: "another connection holds an exclusive queue of the same name (error 405) for 4 s",
+			onEmbedded: true, removesMessages: true, lasts: 4 * time.Second, resubscribes: true, why: whyPattern(`RESOURCE_LOCKED|exclusive`), extraTime: reconnectMax, reason: capped,
+			inject: func(_ context.Context, r *fixture) error { return r.replaceQueue(true) },
+			heal:   func(_ context.Context, r *fixture) error { return r.unlock() },
 		},
 		{
-			Name: "queue-purged", Title: "the queue is purged (what was in it is no loss)",
-			anywhere: true, removes: true, keeps: true, able: now,
-			inject: func(_ context.Context, r *rig) error {
-				defer r.books.remove()
+			Name: "queue-purged", Title: "the queue is purged (its messages do not count as lost)",
+			onEmbedded: true, removesMessages: true, keepsConsuming: true, waitAvailable: alwaysAvailable,
+			inject: func(_ context.Context, r *fixture) error {
+				defer r.ledger.remove()
 				return r.asAdmin(func(ch *amqp091.Channel) error {
 					_, err := ch.QueuePurge(queue, false)
 					return err
@@ -46,64 +46,64 @@ func queueFaults() []Fault {
 			},
 		},
 		{
-			Name: "dead-queue-deleted", Title: "the dead-letter queue is deleted (what was in it is no loss)",
-			anywhere: true, removes: true, keeps: true, able: now,
-			inject: func(_ context.Context, r *rig) error { return r.deleteQueues(deadQueue) },
+			Name: "dead-queue-deleted", Title: "the dead-letter queue is deleted (its messages do not count as lost)",
+			onEmbedded: true, removesMessages: true, keepsConsuming: true, waitAvailable: alwaysAvailable,
+			inject: func(_ context.Context, r *fixture) error { return r.deleteQueues(deadQueue) },
 		},
 		{
-			Name: "dead-queue-full", Title: "a policy lets the dead-letter queue take nothing more (max-length, reject-publish), for 4 s",
-			lasts: 4 * time.Second, keeps: true, why: says(`cannot publish.*refused`),
-			inject: evaluate(full(deadQueue, 1)),
-			heal: func(ctx context.Context, r *rig) error {
-				return errors.Join(r.eval(ctx, roomy(deadQueue)), r.deadLetters())
+			Name: "dead-queue-full", Title: "a max-length policy makes the dead-letter queue reject publishes for 4 s",
+			lasts: 4 * time.Second, keepsConsuming: true, why: whyPattern(`cannot publish.*refused`),
+			inject: erlang(full(deadQueue, 1)),
+			heal: func(ctx context.Context, r *fixture) error {
+				return errors.Join(r.eval(ctx, raiseLimit(deadQueue)), r.deadLetters())
 			},
 		},
 		{
-			Name: "queue-full", Title: "a policy lets the queue take nothing more (max-length, reject-publish), for 4 s",
-			lasts: 4 * time.Second, keeps: true,
-			inject: evaluate(full(queue, 0)), heal: evaluate(roomy(queue)),
+			Name: "queue-full", Title: "a max-length policy makes the queue reject publishes for 4 s",
+			lasts: 4 * time.Second, keepsConsuming: true,
+			inject: erlang(full(queue, 0)), heal: erlang(raiseLimit(queue)),
 		},
 		consumerTimeout(),
 	}
 }
 
-// forgotten is why a consumer may be missing longer: RabbitMQ 3.10 shows it as active and
-// says nothing.
-const forgotten = "three answers over 2 s that messages wait, a second between them"
+// forgotten explains a longer recovery limit: RabbitMQ 3.10 can drop a consumer without notice and
+// still show it as active, so the instance has to find out by polling the queue.
+const forgotten = "the instance must see waiting messages in three checks, one second apart"
 
-// full is Erlang for a policy that lets a queue take no message while it has more than n,
-// and roomy ends it.
+// full returns Erlang code that sets a policy under which the queue rejects publishes while it holds
+// more than n messages.
 func full(name string, n int) string {
 	return `ok = rabbit_policy:set(<<"%[1]s">>, <<"full">>, <<"^` + name + `$">>, ` +
 		`[{<<"max-length">>, ` + strconv.Itoa(n) + `}, {<<"overflow">>, <<"reject-publish">>}], 1, <<"queues">>, <<"chaos">>)`
 }
 
-// roomy ends full. RabbitMQ 3.10 lets those that publish go on when the queue is below its
-// limit again; when it has none any more they are refused for ever (rabbit_fifo,
-// is_below_soft_limit), and so is what dead-letters into it: the ladder of delays.
-func roomy(name string) string { return full(name, 1_000_000) }
+// raiseLimit undoes full by raising the limit. It must not remove the policy: RabbitMQ 3.10 unblocks
+// publishers only when the queue falls below a limit (is_below_soft_limit in rabbit_fifo). Without
+// one it rejects them forever, including the delay queues that dead-letter into the queue.
+func raiseLimit(name string) string { return full(name, 1_000_000) }
 
-// consumerTimeout is RabbitMQ's limit for deliveries that are not settled: the channel
-// is closed, and all that is unsettled on it comes again.
+// consumerTimeout returns the fault in which tasks exceed RabbitMQ's acknowledgement timeout.
+// RabbitMQ closes the channel and redelivers all its unsettled messages.
 func consumerTimeout() Fault {
 	const set = `application:set_env(rabbit, consumer_timeout, `
 	return Fault{
 		Name: "consumer-timeout", Title: "five tasks outlast the broker's consumer_timeout (2 s), for 6 s",
-		lasts: 6 * time.Second, brief: true, keeps: true, renews: true, why: says(`timed out|timeout`), more: reconnectMax, reason: capped,
-		inject: func(ctx context.Context, r *rig) error {
+		lasts: 6 * time.Second, brief: true, keepsConsuming: true, resubscribes: true, why: whyPattern(`timed out|timeout`), extraTime: reconnectMax, reason: capped,
+		inject: func(ctx context.Context, r *fixture) error {
 			r.sink.stall.Store(stalled)
 			return r.eval(ctx, `application:set_env(rabbit, channel_tick_interval, 500), `+set+`2000)`+closeUser)
 		},
-		heal: func(ctx context.Context, r *rig) error {
+		heal: func(ctx context.Context, r *fixture) error {
 			r.sink.stall.Store(0)
 			return r.eval(ctx, `application:set_env(rabbit, channel_tick_interval, 60000), `+set+`1800000)`)
 		},
 	}
 }
 
-// deleteQueues deletes queues with what is in them.
-func (r *rig) deleteQueues(names ...string) error {
-	defer r.books.remove()
+// deleteQueues deletes the queues, including their messages.
+func (r *fixture) deleteQueues(names ...string) error {
+	defer r.ledger.remove()
 	return r.asAdmin(func(ch *amqp091.Channel) error {
 		for _, name := range names {
 			if _, err := ch.QueueDelete(name, false, false, false); err != nil {
@@ -114,9 +114,9 @@ func (r *rig) deleteQueues(names ...string) error {
 	})
 }
 
-// redeclareQueue deletes the queue and declares it at once as the instance does.
-func (r *rig) redeclareQueue() error {
-	defer r.books.remove()
+// redeclareQueue deletes the queue and immediately declares it again with the instance's arguments.
+func (r *fixture) redeclareQueue() error {
+	defer r.ledger.remove()
 	return r.asAdmin(func(ch *amqp091.Channel) error {
 		if _, err := ch.QueueDelete(queue, false, false, false); err != nil {
 			return err
@@ -129,20 +129,20 @@ func (r *rig) redeclareQueue() error {
 	})
 }
 
-// replaceQueue deletes the queue and declares a classic one of that name: durable,
-// or locked by a connection that stays until unlock.
-func (r *rig) replaceQueue(locked bool) error {
-	defer r.books.remove()
+// replaceQueue deletes the queue and declares a classic queue with the same name. If locked is true,
+// the queue is exclusive to a connection that stays open until unlock. Otherwise it is durable.
+func (r *fixture) replaceQueue(locked bool) error {
+	defer r.ledger.remove()
 	conn, raw, err := dialRaw(r.admin())
 	if err != nil {
 		return err
 	}
-	r.lock, r.lockWire = conn, raw
+	r.lock, r.lockSocket = conn, raw
 	ch, err := conn.Channel()
 	if err != nil {
 		return err
 	}
-	// The instance may be faster with declaring its own.
+	// Retry, because the instance may declare its own queue again first.
 	for range 100 {
 		if _, err = ch.QueueDelete(queue, false, false, false); err != nil {
 			return err
@@ -160,13 +160,13 @@ func (r *rig) replaceQueue(locked bool) error {
 	return err
 }
 
-// unlock ends the connection that has the queue for itself. An exclusive queue goes with
-// it: before the broker agrees to the end, so that nothing is confirmed there afterwards.
-func (r *rig) unlock() error {
-	defer r.books.remove()
-	defer r.lockWire.Close()
-	return r.lock.CloseDeadline(time.Now().Add(5 * time.Second)) //nolint:wrapcheck // runOne says whose it is
+// unlock closes the connection that replaceQueue opened. The broker deletes an exclusive queue before
+// it confirms the close, so no later message can be confirmed into that queue.
+func (r *fixture) unlock() error {
+	defer r.ledger.remove()
+	defer r.lockSocket.Close()
+	return r.lock.CloseDeadline(time.Now().Add(5 * time.Second)) //nolint:wrapcheck // the caller adds the context
 }
 
-// now is for a broker that is able all the time.
-func now(context.Context, *rig) error { return nil }
+// alwaysAvailable is the waitAvailable function of faults during which the broker keeps delivering.
+func alwaysAvailable(context.Context, *fixture) error { return nil }

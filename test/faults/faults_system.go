@@ -14,20 +14,20 @@ import (
 	"github.com/magne-actors/magne-actors/internal/test/instance"
 )
 
-// workerPool is a pool whose worker must be started anew when the machine is short of
-// something.
+// workerPool is the YAML for a pool with one worker process. The fault kills that process, so the
+// instance has to restart it while it has no file descriptors left.
 const workerPool = `  worker:
     queue: magne.worker
     mode: process
     process: {command: [sh, -c, 'echo "{\"t\":\"hello\",\"proto\":1}" >&4; while read -r line <&3; do :; done']}
 `
 
-// systemFaults are about what the machine gives to the instance.
+// systemFaults returns the faults that exhaust an operating system resource of the instance.
 func systemFaults() []Fault {
 	return []Fault{{
-		Name: "descriptors-used-up", Title: "the instance can open no file more, and loses a worker process, for 4 s",
-		anywhere: true, lasts: 4 * time.Second, keeps: true,
-		inject: func(ctx context.Context, r *rig) error {
+		Name: "descriptors-used-up", Title: "the instance runs out of file descriptors for 4 s, and a worker process is killed",
+		onEmbedded: true, lasts: 4 * time.Second, keepsConsuming: true,
+		inject: func(ctx context.Context, r *fixture) error {
 			pid, err := r.addWorker(ctx)
 			if err == nil {
 				err = r.in.limitFiles("0")
@@ -37,7 +37,7 @@ func systemFaults() []Fault {
 			}
 			return err
 		},
-		heal: func(_ context.Context, r *rig) error { return r.in.limitFiles("1024") },
+		heal: func(_ context.Context, r *fixture) error { return r.in.limitFiles("1024") },
 	}}
 }
 
@@ -50,10 +50,10 @@ func kill(pid int) error {
 }
 
 // addWorker adds workerPool to the instance and returns the pid of its process.
-func (r *rig) addWorker(ctx context.Context) (pid int, err error) {
+func (r *fixture) addWorker(ctx context.Context) (pid int, err error) {
 	file := filepath.Join(r.in.dir, "magne.yaml")
 	text, err := os.ReadFile(file)
-	if err == nil && !strings.Contains(string(text), workerPool) { // a soak comes here again
+	if err == nil && !strings.Contains(string(text), workerPool) { // a soak test can inject this fault more than once
 		err = os.WriteFile(file, append(text, workerPool...), 0o600)
 	}
 	if err != nil {
@@ -62,7 +62,7 @@ func (r *rig) addWorker(ctx context.Context) (pid int, err error) {
 	if _, err := r.in.client.Do(ctx, control.Order{Verb: "reload"}); err != nil {
 		return 0, err
 	}
-	err = r.until(ctx, "up with a worker process", func() bool {
+	err = r.until(ctx, "the worker process to start", func() bool {
 		root, err := r.in.client.Tree(ctx)
 		if err != nil {
 			return false
@@ -77,7 +77,7 @@ func (r *rig) addWorker(ctx context.Context) (pid int, err error) {
 	return pid, err
 }
 
-// limitFiles sets how many files the instance may have open. Those that it has stay.
+// limitFiles sets the instance's limit on open files. Files that are already open stay open.
 func (in *app) limitFiles(most string) error {
 	out, err := exec.Command("prlimit", "--pid", strconv.Itoa(in.cmd.Process.Pid), "--nofile="+most+":").CombinedOutput()
 	if err != nil {

@@ -5,29 +5,28 @@ import (
 	"errors"
 )
 
-// errGarbled: the bytes are not AMQP 0-9-1 frames. It is what a fault may do to
-// them, so a reader of frames stops and its bytes are passed on all the same.
+// errGarbled means that the bytes are not valid AMQP 0-9-1 frames. Some faults cause this on purpose,
+// so the proxy stops decoding but keeps forwarding the bytes.
 var errGarbled = errors.New("faults: not an AMQP frame")
 
 const (
 	frameMethod = 1
 	frameEnd    = 0xCE
-	frameHead   = 7       // type, channel, size
-	maxFrame    = 1 << 20 // far above what RabbitMQ agrees to
+	frameHead   = 7       // size of the frame header: type, channel and payload size
+	maxFrame    = 1 << 20 // far above the frame size that RabbitMQ negotiates
 	// greeting is the length of the protocol header that a client begins with.
 	greeting = 8
 )
 
-// frames cuts a stream of bytes into AMQP frames and hands on those with methods.
-// It keeps what it needs of an unfinished frame, and of other frames nothing.
+// frames splits a byte stream into AMQP frames and calls method for each method frame. It buffers
+// only an incomplete method frame or frame header, and skips all other payloads.
 type frames struct {
-	skip   int // bytes that are not looked at: the greeting, and what a frame has left
+	skip   int // bytes still to ignore: the protocol header, or the rest of a non-method frame
 	buf    []byte
 	method func(channel uint16, m method)
 }
 
-// write takes the next bytes of the stream. After an error the stream cannot be
-// read any further.
+// write decodes the next bytes of the stream. It must not be called again after an error.
 func (f *frames) write(b []byte) error {
 	for len(b) > 0 {
 		if n := min(f.skip, len(b)); n > 0 {
@@ -56,7 +55,7 @@ func (f *frames) write(b []byte) error {
 	return nil
 }
 
-// need is how many bytes of the frame must be there before more is known.
+// need returns how many bytes of the current frame must be buffered for the next decoding step.
 func (f *frames) need() int {
 	if len(f.buf) < frameHead {
 		return frameHead
@@ -69,7 +68,7 @@ func (f *frames) need() int {
 
 func (f *frames) size() int { return int(binary.BigEndian.Uint32(f.buf[3:])) }
 
-// advance looks at what is complete: a whole frame with a method, or else a head.
+// advance processes the buffer, which holds a complete method frame or the header of another frame.
 func (f *frames) advance() error {
 	if f.buf[0] != frameMethod {
 		f.skip = f.size() + 1
@@ -86,17 +85,17 @@ func (f *frames) advance() error {
 	return nil
 }
 
-// method is one AMQP method; args is valid until the next one.
+// method is one decoded AMQP method. args is valid only until the next frame is read.
 type method struct {
 	class, id uint16
 	args      []byte
 }
 
-// is compares class and method, as the specification numbers them.
+// is reports whether m has the given class id and method id from the AMQP specification.
 func (m method) is(class, id uint16) bool { return m.class == class && m.id == id }
 
-// tag is the first argument of ack, nack and reject, and flag the first bit after
-// it: multiple, or for reject requeue.
+// tag decodes the delivery tag of an ack, nack or reject, and the flag after it: multiple for ack and
+// nack, requeue for reject.
 func (m method) tag() (tag uint64, flag bool, ok bool) {
 	if len(m.args) < 9 {
 		return 0, false, false
@@ -104,7 +103,7 @@ func (m method) tag() (tag uint64, flag bool, ok bool) {
 	return binary.BigEndian.Uint64(m.args), m.args[8]&1 == 1, true
 }
 
-// deliveryTag is that of a deliver: it stands behind the consumer tag.
+// deliveryTag decodes the delivery tag of a basic.deliver, which follows the consumer tag.
 func (m method) deliveryTag() (uint64, bool) {
 	if len(m.args) == 0 || len(m.args) < 1+int(m.args[0])+8 {
 		return 0, false
@@ -112,7 +111,7 @@ func (m method) deliveryTag() (uint64, bool) {
 	return binary.BigEndian.Uint64(m.args[1+int(m.args[0]):]), true
 }
 
-// reply is the code of a close.
+// reply decodes the reply code of a close method.
 func (m method) reply() uint16 {
 	if len(m.args) < 2 {
 		return 0

@@ -19,7 +19,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 )
 
-// app is `magne-actors run`, as a user has it.
+// app is the `magne-actors run` process under test.
 type app struct {
 	cmd    *exec.Cmd
 	dir    string
@@ -27,21 +27,21 @@ type app struct {
 	client control.Client
 	http   http.Client
 	log    *tail
-	reader *reader       // of the log
-	file   *os.File      // all of the log
-	keep   bool          // the directory, for whoever looks into a problem
-	exited chan struct{} // closed when it has ended
+	reader *reader       // reads the log from a named pipe
+	file   *os.File      // complete copy of the log
+	keep   bool          // keep dir after close, for investigating a failure
+	exited chan struct{} // closed when the process has exited
 	wg     sync.WaitGroup
 }
 
-// Of the instance's configuration. Everything else is a default.
+// Values in the instance's configuration, and the timeout that follows from them.
 const (
 	heartbeat = 2 * time.Second
-	// noticed is when a peer that says nothing is taken for dead: after 1.5
-	// heartbeats, with half a second for the timer.
-	noticed      = 3*time.Second + 500*time.Millisecond
-	reconnectMax = time.Second
-	highMark     = 100
+	// deadPeerTimeout is how long the instance takes to detect a silent broker: 1.5 heartbeat
+	// intervals, plus half a second for timer delay.
+	deadPeerTimeout = 3*time.Second + 500*time.Millisecond
+	reconnectMax    = time.Second
+	highMark        = 100
 )
 
 const configuration = `version: 1
@@ -61,7 +61,7 @@ pools:
     tasks: {hook: {http: {url: %q}}}
 `
 
-// startInstance starts the program. It need not come up; close ends it.
+// startInstance starts the program without waiting for it to become ready. Call close to stop it.
 func startInstance(program, url, queue, hook string) (*app, error) {
 	dir, err := os.MkdirTemp("", "magne-fault-")
 	if err != nil {
@@ -90,15 +90,16 @@ func startInstance(program, url, queue, hook string) (*app, error) {
 	if err := in.cmd.Start(); err != nil {
 		return nil, errors.Join(fmt.Errorf("faults: instance: %w", err), os.RemoveAll(dir))
 	}
-	// Goroutines: waits for the program; close kills it and waits.
+	// Goroutines: waits for the program to exit; close kills it and waits.
 	in.wg.Go(func() {
 		defer close(in.exited)
-		_ = in.cmd.Wait() // ProcessState says it
+		_ = in.cmd.Wait() // the exit status is read from ProcessState
 	})
 	return in, nil
 }
 
-// ready asks /readyz. The text is its body, or why nobody answered.
+// ready requests /readyz and reports whether it succeeded. text is the response body or the request
+// error.
 func (in *app) ready(ctx context.Context) (ok bool, text string) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+in.probes+"/readyz", nil)
 	if err != nil {
@@ -116,7 +117,7 @@ func (in *app) ready(ctx context.Context) (ok bool, text string) {
 	return resp.StatusCode == http.StatusOK, strings.TrimSpace(string(body))
 }
 
-// alive returns an error with the end of the log when the process has ended.
+// alive returns nil while the process runs, and otherwise an error with the end of its log.
 func (in *app) alive() error {
 	select {
 	case <-in.exited:
@@ -126,8 +127,7 @@ func (in *app) alive() error {
 	}
 }
 
-// stop asks the process to end, as a service manager does, and waits for its exit
-// code 0.
+// stop starts a graceful shutdown and waits for it. It returns an error unless the exit code is 0.
 func (in *app) stop(ctx context.Context) error {
 	if err := in.alive(); err != nil {
 		return err
@@ -138,7 +138,7 @@ func (in *app) stop(ctx context.Context) error {
 	select {
 	case <-in.exited:
 	case <-ctx.Done():
-		return fmt.Errorf("faults: the instance does not stop:\n%s", in.log)
+		return fmt.Errorf("faults: timed out waiting for the instance to shut down:\n%s", in.log)
 	}
 	if code := in.cmd.ProcessState.ExitCode(); code != 0 {
 		return fmt.Errorf("faults: the instance has stopped with exit code %d:\n%s", code, in.log)
@@ -146,13 +146,12 @@ func (in *app) stop(ctx context.Context) error {
 	return nil
 }
 
-// close ends the process whatever it does, and removes its directory unless that is to
-// be kept.
+// close kills the process and removes its directory, unless keep is set.
 func (in *app) close() error {
-	_ = in.cmd.Process.Kill() // it has ended, mostly
+	_ = in.cmd.Process.Kill() // it has usually exited already
 	in.wg.Wait()
 	<-in.reader.ended
-	_ = in.reader.from.Close() // a fault may have done so
+	_ = in.reader.from.Close() // a fault may have closed it already
 	if err := in.file.Close(); err != nil {
 		return fmt.Errorf("faults: instance: %w", err)
 	}
@@ -165,16 +164,16 @@ func (in *app) close() error {
 	return nil
 }
 
-// tail keeps the end of what a process writes, and what it first wrote of a crash.
+// tail keeps the end of a process's output, and the first line that reports a panic or data race.
 type tail struct {
 	mu      sync.Mutex
 	text    []byte
-	crashes []byte // the first line of them
+	crashes []byte // the first line that reported a panic or data race
 }
 
 const tailSize = 16 << 10
 
-// Write never fails.
+// Write implements io.Writer. It never returns an error.
 func (t *tail) Write(b []byte) (int, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -196,7 +195,7 @@ func (t *tail) String() string {
 	return string(t.text)
 }
 
-// crash is what was first said of a panic or a race; "" is none.
+// crash returns the first line that reported a panic or data race, or "" if there was none.
 func (t *tail) crash() string {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -8,30 +8,30 @@ import (
 	amqp091 "github.com/rabbitmq/amqp091-go"
 )
 
-// deadQueue is where the instance puts what it gives up: see ADR 5.
+// deadQueue is the dead-letter queue of the instance's pool.
 const deadQueue = "magne.v1.dead." + queue
 
-// deadLetters takes the dead letters and notes their numbers.
-func (r *rig) deadLetters() error {
-	_, err := r.takeAll(deadQueue, r.books.dead)
+// deadLetters drains the dead-letter queue and records its messages as dead.
+func (r *fixture) deadLetters() error {
+	_, err := r.takeAll(deadQueue, r.ledger.dead)
 	if reply, is := errors.AsType[*amqp091.Error](err); is && reply.Code == amqp091.NotFound {
-		return nil // there was never one, or the fault has deleted it
+		return nil // the queue was never created, or the fault deleted it
 	}
 	return err
 }
 
-// empty is nil when the instance has settled all that it had: what it has not is
-// back in the queue when it is gone.
-func (r *rig) empty() error {
-	n, err := r.takeAll(queue, r.books.left)
+// empty drains the queue after the instance has stopped, and returns an error if it held messages.
+// Deliveries that the instance did not settle are back in the queue by then.
+func (r *fixture) empty() error {
+	n, err := r.takeAll(queue, r.ledger.left)
 	if err == nil && n > 0 {
 		err = fmt.Errorf("faults: %d messages are left in the queue", n)
 	}
 	return err
 }
 
-// takeAll takes all messages out of a queue and notes their numbers.
-func (r *rig) takeAll(name string, note func(number int)) (n int, err error) {
+// takeAll drains a queue and calls note with the number of each message.
+func (r *fixture) takeAll(name string, note func(number int)) (n int, err error) {
 	err = r.asAdmin(func(ch *amqp091.Channel) error {
 		for {
 			d, ok, err := ch.Get(name, true)

@@ -10,32 +10,32 @@ import (
 	amqp091 "github.com/rabbitmq/amqp091-go"
 )
 
-// load publishes numbered messages at a steady rate, each with a confirm, and
-// keeps the books. It has connections of its own, past the tap and the network: a
-// fault of the network is none of the publisher's.
+// load publishes numbered messages at a steady rate and records their confirms. It connects directly
+// to the broker, so network faults do not affect it.
 type load struct {
-	books *accounts
-	url   string
-	queue string
-	pace  *time.Ticker // one message for each tick, whoever takes it
+	ledger *ledger
+	url    string
+	queue  string
+	pace   *time.Ticker // shared by all publishers; each tick allows one message
 
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
 }
 
 const (
-	// So many work side by side; each waits for its confirm.
+	// The number of concurrent publishers. Each waits for a confirm before its next publish.
 	publishers, soakPublishers = 8, 32
-	// confirmTimeout is how long one waits. Then the outcome is unknown.
+	// confirmTimeout is how long a publisher waits for a confirm before it records the outcome as
+	// unknown.
 	confirmTimeout = 5 * time.Second
 	redial         = 50 * time.Millisecond
 )
 
-// newLoad begins to publish perSecond messages to the queue, if so many publishers
-// can, until stop.
-func newLoad(ctx context.Context, books *accounts, url, queue string, perSecond, publishers int) *load {
+// newLoad starts publishers that together send up to perSecond messages per second, until stop is
+// called.
+func newLoad(ctx context.Context, ledger *ledger, url, queue string, perSecond, publishers int) *load {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	l := &load{books: books, url: url, queue: queue, cancel: cancel, pace: time.NewTicker(time.Second / time.Duration(perSecond))}
+	l := &load{ledger: ledger, url: url, queue: queue, cancel: cancel, pace: time.NewTicker(time.Second / time.Duration(perSecond))}
 	for range publishers {
 		// Goroutines: the publishers; stop waits for them.
 		l.wg.Go(func() {
@@ -48,14 +48,14 @@ func newLoad(ctx context.Context, books *accounts, url, queue string, perSecond,
 	return l
 }
 
-// stop ends the load and waits for the outcome of what is underway.
+// stop stops publishing and waits for the outstanding confirms.
 func (l *load) stop() {
 	l.cancel()
 	l.wg.Wait()
 	l.pace.Stop()
 }
 
-// pause waits; it returns false when ctx ends first.
+// pause sleeps for d. It returns false if ctx ends first.
 func pause(ctx context.Context, d time.Duration) bool {
 	t := time.NewTimer(d)
 	defer t.Stop()
@@ -67,13 +67,13 @@ func pause(ctx context.Context, d time.Duration) bool {
 	}
 }
 
-// publish is one connection from its beginning to its end.
+// publish opens one connection and publishes on it until it fails or ctx ends.
 func (l *load) publish(ctx context.Context) {
 	conn, raw, err := dialRaw(l.url)
 	if err != nil {
 		return
 	}
-	defer raw.Close() // Close of the library may wait for a broker that is frozen
+	defer raw.Close() // close the socket directly: conn.Close could hang on a frozen broker
 	ch, err := conn.Channel()
 	if err != nil || ch.Confirm(false) != nil {
 		return
@@ -85,21 +85,21 @@ func (l *load) publish(ctx context.Context) {
 			return
 		case <-l.pace.C:
 		}
-		n := l.books.publish()
+		n := l.ledger.publish()
 		o := publishOne(ctx, ch, returns, l.queue, n)
-		l.books.answered(n, o)
+		l.ledger.recordOutcome(n, o)
 		if o == unknown {
 			return
 		}
 	}
 }
 
-// publishOne publishes a number and waits for what becomes of it.
+// publishOne publishes message n and waits for the broker's response.
 func publishOne(ctx context.Context, ch *amqp091.Channel, returns <-chan amqp091.Return, queue string, n int) outcome {
-	// Who stops the load waits for the answer.
+	// Keep waiting for the confirm even when the load is being stopped.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), confirmTimeout)
 	defer cancel()
-	answer, err := ch.PublishWithDeferredConfirmWithContext(ctx, "", queue, true, false, amqp091.Publishing{
+	confirm, err := ch.PublishWithDeferredConfirmWithContext(ctx, "", queue, true, false, amqp091.Publishing{
 		ContentType: "application/json", DeliveryMode: amqp091.Persistent,
 		MessageId: fmt.Sprintf("fault-%d", n),
 		Body:      fmt.Appendf(nil, `{"task":"hook","args":[%d]}`, n),
@@ -107,9 +107,9 @@ func publishOne(ctx context.Context, ch *amqp091.Channel, returns <-chan amqp091
 	if err != nil {
 		return unknown
 	}
-	ok, err := answer.WaitContext(ctx)
+	ok, err := confirm.WaitContext(ctx)
 	select {
-	case <-returns: // it comes before the confirm
+	case <-returns: // an unroutable message is returned before it is confirmed
 		return refused
 	default:
 	}
@@ -119,12 +119,13 @@ func publishOne(ctx context.Context, ch *amqp091.Channel, returns <-chan amqp091
 	case ok:
 		return confirmed
 	default:
-		// The library says no, too, for all that it had no answer to.
+		// Not necessarily a rejection: amqp091-go also reports a nack when the connection is lost.
 		return unknown
 	}
 }
 
-// dialRaw connects and returns the socket, too: to close it when the library cannot.
+// dialRaw connects to the broker and also returns the socket, so that the caller can close it when
+// the AMQP close would hang.
 func dialRaw(url string) (*amqp091.Connection, net.Conn, error) {
 	var raw net.Conn
 	conn, err := amqp091.DialConfig(url, amqp091.Config{
@@ -134,11 +135,11 @@ func dialRaw(url string) (*amqp091.Connection, net.Conn, error) {
 			if err != nil {
 				return nil, err
 			}
-			// Of the handshake only: the library sets deadlines of its own later.
+			// This deadline covers only the handshake; amqp091-go sets its own afterwards.
 			if err := c.SetDeadline(time.Now().Add(3 * time.Second)); err != nil {
 				return nil, err
 			}
-			raw = deadlined{c}
+			raw = timeoutConn{c}
 			return raw, nil
 		},
 	})
@@ -151,10 +152,10 @@ func dialRaw(url string) (*amqp091.Connection, net.Conn, error) {
 	return conn, raw, nil
 }
 
-// deadlined is a connection on which a write does not wait for ever.
-type deadlined struct{ net.Conn }
+// timeoutConn is a connection whose writes time out after confirmTimeout.
+type timeoutConn struct{ net.Conn }
 
-func (d deadlined) Write(b []byte) (int, error) {
+func (d timeoutConn) Write(b []byte) (int, error) {
 	if err := d.SetWriteDeadline(time.Now().Add(confirmTimeout)); err != nil {
 		return 0, err
 	}

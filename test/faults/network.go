@@ -10,16 +10,16 @@ import (
 	"github.com/rs/zerolog"
 )
 
-// network is the way to the broker, which can be made bad: toxiproxy, with one
-// proxy in this process.
+// network is an in-process toxiproxy between the instance and the broker, used to inject network
+// faults.
 type network struct {
 	proxy *toxiproxy.Proxy
-	addr  string // where it listens; the same for as long as it lives
+	addr  string // listen address, which stays the same across down and up
 }
 
-// newNetwork listens on a port of its own. close ends it.
+// newNetwork starts a proxy to upstream on a free port. Call close to stop it.
 func newNetwork(upstream string) (*network, error) {
-	zerolog.SetGlobalLevel(zerolog.Disabled) // its bandwidth toxic has a logger of its own, to stderr
+	zerolog.SetGlobalLevel(zerolog.Disabled) // toxiproxy's bandwidth toxic logs to stderr through the global logger
 	server := toxiproxy.NewServer(toxiproxy.NewMetricsContainer(nil), zerolog.Nop())
 	p := toxiproxy.NewProxy(server, "broker", "127.0.0.1:0", upstream)
 	if err := p.Start(); err != nil {
@@ -28,20 +28,20 @@ func newNetwork(upstream string) (*network, error) {
 	return &network{proxy: p, addr: p.Listen}, nil
 }
 
-// Directions of bytes, in toxiproxy's words.
+// toxiproxy's names for the two directions of traffic.
 const (
 	toInstance = "downstream"
 	toBroker   = "upstream"
 )
 
-// toxic is one of toxiproxy's, with the attributes that its README lists.
+// toxic is toxiproxy's term for a network fault. Its README lists the types and their attributes.
 type toxic struct {
 	Type       string         `json:"type"`
 	Stream     string         `json:"stream"`
 	Attributes map[string]any `json:"attributes"`
 }
 
-// add makes the network bad, for the connections that there are and for new ones.
+// add applies the toxics to both existing and new connections.
 func (n *network) add(toxics ...toxic) error {
 	for _, t := range toxics {
 		text, err := json.Marshal(t)
@@ -55,13 +55,13 @@ func (n *network) add(toxics ...toxic) error {
 	return nil
 }
 
-// reset makes the network good again.
+// reset removes all toxics.
 func (n *network) reset(ctx context.Context) { n.proxy.Toxics.ResetToxics(ctx) }
 
-// down refuses connections and ends those that there are.
+// down closes all connections and refuses new ones.
 func (n *network) down() { n.proxy.Stop() }
 
-// up ends down.
+// up accepts connections again after down.
 func (n *network) up() error {
 	if err := n.proxy.Start(); err != nil {
 		return fmt.Errorf("faults: toxiproxy: %w", err)

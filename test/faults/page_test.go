@@ -10,7 +10,7 @@ import (
 	"github.com/magne-actors/magne-actors/test/faults"
 )
 
-// TestPageHasEveryFault: test/faults/README.md is of a run of the faults that there are.
+// TestPageHasEveryFault checks that test/faults/README.md lists exactly the current faults.
 func TestPageHasEveryFault(t *testing.T) {
 	text, err := os.ReadFile(testenv.File(t, "test/faults/README.md"))
 	if err != nil {
@@ -54,7 +54,7 @@ func TestPage(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, want := range []string{
-		"| `one` | first | 0.25 s | - | holds |\n", "| `two` | second | - | - | **fails** |\n",
+		"| `one` | first | 0.25 s | - | passes |\n", "| `two` | second | - | - | **fails** |\n",
 		"Of 40 confirmed messages 1 were lost", "* `two`: a \\| \\*b\\*\n", "RabbitMQ 3", "seed 7",
 	} {
 		if !strings.Contains(b.String(), want) {

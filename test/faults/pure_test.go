@@ -17,7 +17,7 @@ func frame(kind byte, channel uint16, payload []byte) []byte {
 }
 
 // said is what a reader of frames has handed on.
-type said struct {
+type cause struct {
 	channel   uint16
 	class, id uint16
 	args      string
@@ -27,7 +27,7 @@ type said struct {
 func TestFramesHoweverTheyAreCut(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		stream := []byte("AMQP\x00\x00\x09\x01")
-		var want []said
+		var want []cause
 		for range rapid.IntRange(0, 20).Draw(t, "frames") {
 			channel := rapid.Uint16().Draw(t, "channel")
 			rest := rapid.SliceOfN(rapid.Byte(), 0, 40).Draw(t, "rest")
@@ -35,14 +35,14 @@ func TestFramesHoweverTheyAreCut(t *testing.T) {
 				stream = append(stream, frame(kind, channel, rest)...)
 				continue
 			}
-			m := said{channel, rapid.Uint16().Draw(t, "class"), rapid.Uint16().Draw(t, "method"), string(rest)}
+			m := cause{channel, rapid.Uint16().Draw(t, "class"), rapid.Uint16().Draw(t, "method"), string(rest)}
 			payload := binary.BigEndian.AppendUint16(binary.BigEndian.AppendUint16(nil, m.class), m.id)
 			stream = append(stream, frame(frameMethod, channel, append(payload, rest...))...)
 			want = append(want, m)
 		}
-		var got []said
+		var got []cause
 		f := &frames{skip: greeting, method: func(channel uint16, m method) {
-			got = append(got, said{channel, m.class, m.id, string(m.args)})
+			got = append(got, cause{channel, m.class, m.id, string(m.args)})
 		}}
 		for len(stream) > 0 {
 			n := rapid.IntRange(1, len(stream)).Draw(t, "read")
@@ -59,13 +59,13 @@ func TestFramesHoweverTheyAreCut(t *testing.T) {
 
 func TestFramesThatAreNone(t *testing.T) {
 	good := frame(frameMethod, 1, []byte{0, 60, 0, 80, 0, 0, 0, 0, 0, 0, 0, 1, 0})
-	for name, spoil := range map[string]func([]byte){
+	for name, maybeCorrupt := range map[string]func([]byte){
 		"end":  func(b []byte) { b[len(b)-1] ^= 1 },
 		"type": func(b []byte) { b[0] = 0x51 },
 		"size": func(b []byte) { b[3] = 0xFF },
 	} {
 		bad := append([]byte(nil), good...)
-		spoil(bad)
+		maybeCorrupt(bad)
 		f := &frames{method: func(uint16, method) {}}
 		if err := f.write(bad); err == nil {
 			t.Errorf("%s: got no error", name)
@@ -112,12 +112,12 @@ func TestTagsAgainstAModel(t *testing.T) {
 }
 
 func TestTally(t *testing.T) {
-	a := new(accounts)
+	a := new(ledger)
 	for range 7 {
 		a.publish()
 	}
 	for n := range 6 {
-		a.answered(n, confirmed) // and 6 is unknown
+		a.recordOutcome(n, confirmed) // and 6 is unknown
 	}
 	a.begun(0, 1)
 	a.begun(0, 2)
@@ -130,10 +130,10 @@ func TestTally(t *testing.T) {
 	a.begun(6, 1)
 	a.done(6)
 	a.remove() // excuses 3, 4, 5
-	a.answered(a.publish(), confirmed)
-	a.answered(a.publish(), refused)
+	a.recordOutcome(a.publish(), confirmed)
+	a.recordOutcome(a.publish(), refused)
 	last := a.publish()
-	a.answered(last, confirmed)
+	a.recordOutcome(last, confirmed)
 	a.left(last)
 	a.done(99) // not ours
 	want := Tally{Published: 10, Confirmed: 8, Left: 1, Unknown: 1, Refused: 1, Executed: 3, Removed: 3, Dead: 1, Lost: 1, Missing: []int{7}, Duplicates: 1}
@@ -143,35 +143,35 @@ func TestTally(t *testing.T) {
 }
 
 func TestJudge(t *testing.T) {
-	f := &Fault{lasts: time.Second, more: time.Second}
+	f := &Fault{lasts: time.Second, extraTime: time.Second}
 	good := func() Row {
 		took := 2.9
 		return Row{Recovery: &took, ReadyzAfter: true, named: true}
 	}
 	row := good()
-	if row.judge(f, 0); !row.Pass() || row.Limit != 3 {
+	if row.evaluate(f, 0); !row.Pass() || row.Limit != 3 {
 		t.Errorf("got %v and the limit %v, want none and 3", row.Problems, row.Limit)
 	}
 	late := 3.1
-	for name, spoil := range map[string]func(*Row){
+	for name, maybeCorrupt := range map[string]func(*Row){
 		"lost":     func(r *Row) { r.Lost = 1 },
 		"twice":    func(r *Row) { r.Wire.Twice = 1 },
 		"foreign":  func(r *Row) { r.Wire.Foreign = 1 },
 		"never":    func(r *Row) { r.Recovery = nil },
 		"late":     func(r *Row) { r.Recovery = &late },
 		"unnamed":  func(r *Row) { r.named = false },
-		"blind":    func(r *Row) { r.blind = true },
+		"blind":    func(r *Row) { r.stayedReady = true },
 		"not well": func(r *Row) { r.ReadyzAfter = false },
 	} {
 		row := good()
-		spoil(&row)
-		if row.judge(f, 0); len(row.Problems) != 1 {
+		maybeCorrupt(&row)
+		if row.evaluate(f, 0); len(row.Problems) != 1 {
 			t.Errorf("%s: got %q, want one problem", name, row.Problems)
 		}
 	}
 	row = good()
 	row.Recovery = &late
-	if row.judge(f, time.Minute); !row.Pass() {
+	if row.evaluate(f, time.Minute); !row.Pass() {
 		t.Errorf("late, with slack: got %q", row.Problems)
 	}
 }

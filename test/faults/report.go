@@ -11,17 +11,17 @@ import (
 	"time"
 )
 
-// Report is what a run of the suite has found.
+// Report holds the results of one run of the fault suite.
 type Report struct {
 	Began   time.Time `json:"began"`
 	Seed    uint64    `json:"seed"`
 	Machine string    `json:"machine"`
 	Broker  string    `json:"broker"`
-	Load    string    `json:"load"` // average of the machine over 15 minutes, at the end
+	Load    string    `json:"load"` // the machine's 15-minute load average at the end of the run
 	Rows    []Row     `json:"rows"`
 }
 
-// machine describes where this runs.
+// machine describes the operating system, CPUs and Go version.
 func machine() string {
 	return fmt.Sprintf("%s/%s, %d CPUs, %s", runtime.GOOS, runtime.GOARCH, runtime.NumCPU(), runtime.Version())
 }
@@ -37,7 +37,7 @@ func (rep Report) Failed() []string {
 	return names
 }
 
-// JSON writes reports as a list.
+// JSON writes the reports as a JSON array.
 func JSON(w io.Writer, reports ...Report) error {
 	e := json.NewEncoder(w)
 	e.SetIndent("", "  ")
@@ -47,7 +47,7 @@ func JSON(w io.Writer, reports ...Report) error {
 	return nil
 }
 
-// loadAverage is that of the machine over 15 minutes, where it is known.
+// loadAverage returns the machine's 15-minute load average, or "not known".
 func loadAverage() string {
 	text, err := os.ReadFile("/proc/loadavg")
 	if fields := strings.Fields(string(text)); err == nil && len(fields) > 2 {
@@ -56,10 +56,10 @@ func loadAverage() string {
 	return "not known"
 }
 
-// Head and Line are the table, row by row, for a run that is watched.
+// Head is the header of the progress table, whose rows come from [Row.Line].
 const Head = "FAULT                    LASTED  RECOVERED   LOST  TWICE  DUPL  OF  READYZ  RESULT"
 
-// Line is a row of the table.
+// Line formats the row for the progress table that is printed during a run.
 func (row *Row) Line() string {
 	result := "ok"
 	if !row.Pass() {
@@ -94,5 +94,5 @@ func (rep Report) Table(w io.Writer) error {
 	return t.Flush()
 }
 
-// unquote takes the quotes of an Erlang string away.
+// unquote removes the quotes around an Erlang string.
 func unquote(text string) string { return strings.Trim(text, `"`) }

@@ -7,41 +7,42 @@ import (
 	"time"
 )
 
-// Row is what was measured of one fault.
+// Row holds the measurements for one fault.
 type Row struct {
 	Fault string `json:"fault"`
 	Title string `json:"title"`
 
-	// Lasted is how long it was there, in seconds.
+	// Lasted is the duration of the fault, in seconds.
 	Lasted float64 `json:"lasted_s"`
-	// Recovery is the time in seconds from the broker being able again to the first
-	// delivery on the wire; 0 when that came first, null when it never came.
+	// Recovery is the time in seconds from the broker being available again to the first delivery. It
+	// is 0 if a delivery came earlier, and null if none came.
 	Recovery *float64 `json:"recovery_s"`
-	Limit    float64  `json:"limit_s"` // of Recovery
+	Limit    float64  `json:"limit_s"` // maximum allowed Recovery
 	// ReadyzFailed is when /readyz began to fail, in seconds after the fault began; null
 	// when it did not.
 	ReadyzFailed *float64 `json:"readyz_failed_s"`
-	ReadyzAfter  bool     `json:"readyz_after"` // well again at the end
-	Why          string   `json:"why"`          // what `why` said, or an event where that was too short to ask
+	ReadyzAfter  bool     `json:"readyz_after"` // whether /readyz succeeded again after the fault
+	Why          string   `json:"why"`          // the cause as `magne-actors why` reported it, or as an event did for a very short fault
 
 	Tally
 	Wire Wire `json:"wire"`
 
-	// Problems are what does not hold; none is a pass.
+	// Problems lists the checks that failed. The fault passes if it is empty.
 	Problems []string `json:"problems"`
 
-	// Log is the instance's, all of it; "" where nothing is wrong.
+	// Log is the path of the instance's complete log. It is set only after a failure.
 	Log string `json:"log,omitempty"`
 
-	// Of the judgement.
-	blind bool // /readyz was well when the fault had lasted
-	named bool // why has named the cause
+	// Observations that only the method evaluate uses.
+	stayedReady bool // /readyz still succeeded at the end of the fault
+	named       bool // `why` or an event named the expected cause
 }
 
 func seconds(d time.Duration) float64 { return d.Round(time.Millisecond).Seconds() }
 
-// take notes what the run was like, as far as it came.
-func (row *Row) take(f *Fault, t times, r *rig) {
+// record fills in the row's timings and observations. It does nothing if the broker never became
+// available again.
+func (row *Row) record(f *Fault, t times, r *fixture) {
 	if t.able.IsZero() {
 		return
 	}
@@ -54,61 +55,62 @@ func (row *Row) take(f *Fault, t times, r *rig) {
 		after := seconds(at.Sub(t.begun))
 		row.ReadyzFailed = &after
 	}
-	row.blind = r.watch.readyAt(t.healing)
+	row.stayedReady = r.watch.readyAt(t.healing)
 	row.ReadyzAfter = r.watch.isReady()
 	until := t.healing
 	if f.lasts == 0 {
-		until = time.Now() // the answer is about what was a moment ago
+		until = time.Now() // the fault was instantaneous, so `why` reports it only afterwards
 	}
-	row.Why, row.named = named(f, r.watch.heard(t.begun, until))
+	row.Why, row.named = named(f, r.watch.whyBetween(t.begun, until))
 	if !row.named && (f.lasts == 0 || f.brief) {
-		said, ok := named(f, r.events(t.begun))
+		cause, ok := named(f, r.events(t.begun))
 		if ok {
-			row.Why, row.named = "event: "+said, true
+			row.Why, row.named = "event: "+cause, true
 		}
 	}
 }
 
-// named returns what names the cause, else what was said last.
-func named(f *Fault, heard []string) (said string, ok bool) {
-	for _, text := range heard {
+// named returns the first of the texts that matches the fault's expected cause, and true. Without a
+// match it returns the first text, which is the newest.
+func named(f *Fault, texts []string) (cause string, ok bool) {
+	for _, text := range texts {
 		if f.why == nil || f.why.MatchString(text) {
 			return text, true
 		}
 	}
-	if len(heard) > 0 {
-		return heard[0], f.why == nil
+	if len(texts) > 0 {
+		return texts[0], f.why == nil
 	}
 	return "", f.why == nil
 }
 
-// judge says what does not hold.
-func (row *Row) judge(f *Fault, slack time.Duration) {
+// evaluate adds a problem to the row for each check that fails. slack extends the recovery limit.
+func (row *Row) evaluate(f *Fault, slack time.Duration) {
 	complain := func(bad bool, format string, args ...any) {
 		if bad {
 			row.Problems = append(row.Problems, fmt.Sprintf(format, args...))
 		}
 	}
-	limit := recoverWithin + f.more
+	limit := recoverWithin + f.extraTime
 	row.Limit = limit.Seconds()
 	complain(row.Lost > 0, "%d confirmed messages are lost", row.Lost)
 	complain(row.Wire.Twice > 0, "%d deliveries were settled twice", row.Wire.Twice)
-	complain(row.Wire.Foreign > 0, "%d deliveries of another channel were settled", row.Wire.Foreign)
-	complain(row.Recovery == nil, "it does not consume again")
+	complain(row.Wire.Foreign > 0, "%d deliveries were settled on the wrong channel", row.Wire.Foreign)
+	complain(row.Recovery == nil, "the instance did not resume consuming")
 	if row.Recovery != nil {
-		complain(*row.Recovery > (limit+slack).Seconds(), "it consumed again after %.1f s, the limit is %v", *row.Recovery, limit)
+		complain(*row.Recovery > (limit+slack).Seconds(), "the instance resumed consuming after %.1f s, the limit is %v", *row.Recovery, limit)
 	}
-	complain(!row.named, "why does not name the cause: %q", row.Why)
-	lasting := f.lasts > 0 && !f.keeps
-	complain(lasting && row.blind, "/readyz was well while it lasted")
-	complain(!row.ReadyzAfter, "/readyz is not well afterwards")
+	complain(!row.named, "`magne-actors why` did not report the expected cause; it said %q", row.Why)
+	lasting := f.lasts > 0 && !f.keepsConsuming
+	complain(lasting && row.stayedReady, "/readyz succeeded during the fault, but should have failed")
+	complain(!row.ReadyzAfter, "/readyz still fails after the fault")
 }
 
-// Pass says whether everything holds.
+// Pass reports whether all checks passed.
 func (row *Row) Pass() bool { return len(row.Problems) == 0 }
 
-// events returns the errors of the instance's events since then.
-func (r *rig) events(since time.Time) []string {
+// events returns the errors in the instance's supervision events since the given time, newest first.
+func (r *fixture) events(since time.Time) []string {
 	list, err := r.in.client.Events(r.watch.ctx, 0)
 	if err != nil {
 		return nil

@@ -10,32 +10,29 @@ import (
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 )
 
-// Options say how to run faults. Program is needed; the zero value of every other
-// field is usable.
+// Options configures a run. Only Program is required.
 type Options struct {
-	Program string // the magne-actors to run
-	Seed    uint64 // of what is random: when in its life an instance is hit
-	Rate    int    // messages a second; 100 by default
-	// Slack is added to each limit in time. Without it they are those of the design;
-	// a machine that is busy with other things needs some.
+	Program string // path of the magne-actors binary
+	Seed    uint64 // seeds the random delay before each fault
+	Rate    int    // messages per second; default 100
+	// Slack is added to each recovery limit, for machines that are under other load.
 	Slack time.Duration
-	// Row, if not nil, is called with each row as soon as there is one.
+	// Row, if not nil, is called with the result of each fault as soon as it is known.
 	Row func(Row)
 }
 
 const (
-	// recoverWithin is how soon after the broker is able an instance consumes.
+	// recoverWithin is how soon an instance must consume again once the broker is available.
 	recoverWithin = 2 * time.Second
-	// patience is how long a run waits for what must come, before it says that it
-	// does not. It is no limit of the design.
-	patience = 90 * time.Second
-	settle   = time.Second // of steady load before and after
+	// waitTimeout is how long the suite waits for a condition before it gives up. It only prevents
+	// hangs and is not a requirement on the product.
+	waitTimeout = 90 * time.Second
+	settle      = time.Second // time of undisturbed load before and after a fault
 )
 
-// Run runs the faults one after the other, each with an instance, a virtual host and
-// a user of its own; a RabbitMQ node of the suite's own serves them, and is
-// replaced when a fault has left it unusable. The error is about the suite; what
-// an instance did wrong is in the rows.
+// Run runs the faults in sequence on a private RabbitMQ node, each with its own instance, virtual
+// host and user. It replaces the node if a fault may have left it unusable. The error reports a
+// failure of the suite itself; failures of the instance are in the report's rows.
 func Run(ctx context.Context, list []Fault, o Options) (Report, error) {
 	rep := newReport(o)
 	random := rand.New(rand.NewPCG(o.Seed, 0))
@@ -43,16 +40,16 @@ func Run(ctx context.Context, list []Fault, o Options) (Report, error) {
 	if err != nil {
 		return rep, fmt.Errorf("faults: %w", err)
 	}
-	defer func() { _ = node.Stop() }() // it was of use
+	defer func() { _ = node.Stop() }() // the results do not depend on a clean stop
 	rep.Broker = version(ctx, node)
 	for i, f := range list {
-		row, err := runOne(ctx, &f, o, random, func(ctx context.Context) (*rig, error) {
-			return newRig(ctx, node, o.Program, fmt.Sprintf("chaos%d", i))
+		row, err := runOne(ctx, &f, o, random, func(ctx context.Context) (*fixture, error) {
+			return newFixture(ctx, node, o.Program, fmt.Sprintf("chaos%d", i))
 		})
 		if ctx.Err() != nil {
 			return rep, fmt.Errorf("faults: %w", context.Cause(ctx))
 		}
-		rep.take(row, err, o)
+		rep.record(row, err, o)
 		if err == nil {
 			continue
 		}
@@ -66,15 +63,15 @@ func Run(ctx context.Context, list []Fault, o Options) (Report, error) {
 	return rep, nil
 }
 
-// RunEmbedded is Run with the embedded broker: each fault has one of its own.
+// RunEmbedded is like Run, but starts a new embedded broker for each fault.
 func RunEmbedded(ctx context.Context, list []Fault, o Options) (Report, error) {
 	rep := newReport(o)
 	rep.Broker = "the embedded broker"
 	random := rand.New(rand.NewPCG(o.Seed, 0))
 	for _, f := range list {
 		var b broker
-		row, err := runOne(ctx, &f, o, random, func(ctx context.Context) (*rig, error) {
-			r, err := newEmbeddedRig(ctx, o.Program)
+		row, err := runOne(ctx, &f, o, random, func(ctx context.Context) (*fixture, error) {
+			r, err := newEmbeddedFixture(ctx, o.Program)
 			if err == nil {
 				b = r.broker
 			}
@@ -86,7 +83,7 @@ func RunEmbedded(ctx context.Context, list []Fault, o Options) (Report, error) {
 		if ctx.Err() != nil {
 			return rep, fmt.Errorf("faults: %w", context.Cause(ctx))
 		}
-		rep.take(row, err, o)
+		rep.record(row, err, o)
 	}
 	return rep, nil
 }
@@ -95,8 +92,8 @@ func newReport(o Options) Report {
 	return Report{Seed: o.Seed, Began: time.Now().UTC().Truncate(time.Second), Machine: machine()}
 }
 
-// take adds a row, and shows it.
-func (rep *Report) take(row Row, err error, o Options) {
+// record adds a row to the report, with err as a further problem, and passes the row to o.Row.
+func (rep *Report) record(row Row, err error, o Options) {
 	if err != nil {
 		row.Problems = append(row.Problems, err.Error())
 	}
@@ -106,7 +103,7 @@ func (rep *Report) take(row Row, err error, o Options) {
 	}
 }
 
-// version asks the node for its own.
+// version returns the node's product name and version.
 func version(ctx context.Context, node *testenv.Node) string {
 	text, err := node.Eval(ctx, `rabbit_misc:version()`)
 	if err != nil {
@@ -115,52 +112,54 @@ func version(ctx context.Context, node *testenv.Node) string {
 	return "RabbitMQ " + unquote(text)
 }
 
-// times of one run.
+// times records when each stage of one fault's run was reached.
 type times struct {
 	begun, injected, healing, able, first, ready time.Time
-	subscriptions                                int // when it began
+	subscriptions                                int // consumers started before the fault; -1 if the instance need not resubscribe
 }
 
-// runOne runs one fault. The row is good as far as the run has come.
-func runOne(ctx context.Context, f *Fault, o Options, random *rand.Rand, setUp func(context.Context) (*rig, error)) (row Row, err error) {
+// runOne runs one fault. On an error, the row holds what was measured up to that point.
+func runOne(ctx context.Context, f *Fault, o Options, random *rand.Rand, setUp func(context.Context) (*fixture, error)) (row Row, err error) {
 	row = Row{Fault: f.Name, Title: f.Title}
-	ctx, cancel := context.WithTimeoutCause(ctx, 3*patience, errors.New("the run takes too long"))
+	ctx, cancel := context.WithTimeoutCause(ctx, 3*waitTimeout, errors.New("the fault's run timed out"))
 	defer cancel()
 	r, err := setUp(ctx)
 	if err != nil {
 		return row, err
 	}
 	defer func() {
-		row.Tally, row.Wire = r.books.tally(), r.tap.seen()
+		row.Tally, row.Wire = r.ledger.tally(), r.tap.seen()
 		err = errors.Join(err, r.close(ctx))
 	}()
 	rate := defaulted(o.Rate, 100)
-	r.load = newLoad(ctx, r.books, r.admin(), queue, rate, publishers)
-	if err := r.until(ctx, "some messages are executed", func() bool { return r.books.tally().Executed >= rate/2 }); err != nil {
+	r.load = newLoad(ctx, r.ledger, r.admin(), queue, rate, publishers)
+	if err := r.until(ctx, "the first tasks to run", func() bool { return r.ledger.tally().Executed >= rate/2 }); err != nil {
 		return row, err
 	}
 	pause(ctx, time.Duration(random.Int64N(int64(settle))))
-	t, err := r.suffer(ctx, f)
-	row.take(f, t, r)
+	t, err := r.injectAndRecover(ctx, f)
+	row.record(f, t, r)
 	if err == nil {
 		err = r.finish(ctx)
 	}
-	row.Tally, row.Wire = r.books.tally(), r.tap.seen()
-	row.judge(f, o.Slack)
+	row.Tally, row.Wire = r.ledger.tally(), r.tap.seen()
+	row.evaluate(f, o.Slack)
 	if r.in.keep = err != nil || !row.Pass(); r.in.keep {
 		row.Log = r.in.file.Name()
 	}
 	return row, err
 }
 
-// errSuite: the fault could not be done or healed. It says nothing of the instance.
-var errSuite = errors.New("faults: the broker is not as the suite wants it")
+// errSuite means that the suite could not inject or repair a fault. It is not a failure of the
+// instance.
+var errSuite = errors.New("faults: the suite could not inject or repair the fault")
 
-// suffer lets the fault happen, and waits until the instance is well again.
-func (r *rig) suffer(ctx context.Context, f *Fault) (t times, err error) {
+// injectAndRecover injects the fault, repairs it, and waits until the instance consumes and is ready
+// again.
+func (r *fixture) injectAndRecover(ctx context.Context, f *Fault) (t times, err error) {
 	pause(ctx, f.after)
 	t.subscriptions = -1
-	if f.renews {
+	if f.resubscribes {
 		t.subscriptions = r.tap.subscriptions()
 	}
 	t.begun = time.Now()
@@ -177,15 +176,15 @@ func (r *rig) suffer(ctx context.Context, f *Fault) (t times, err error) {
 			return t, fmt.Errorf("%w: %w", errSuite, err)
 		}
 	}
-	able := f.able
+	able := f.waitAvailable
 	if able == nil {
-		able = func(ctx context.Context, r *rig) error { return r.able(ctx) }
+		able = func(ctx context.Context, r *fixture) error { return r.waitAvailable(ctx) }
 	}
 	if err := able(ctx, r); err != nil {
 		return t, fmt.Errorf("%w: %w", errSuite, err)
 	}
 	t.able = time.Now()
-	waiting, cancel := context.WithTimeoutCause(ctx, patience, errors.New("waited long enough"))
+	waiting, cancel := context.WithTimeoutCause(ctx, waitTimeout, errors.New("timed out"))
 	defer cancel()
 	err = r.until(waiting, "the first delivery after the fault", func() bool {
 		var ok bool
@@ -195,34 +194,34 @@ func (r *rig) suffer(ctx context.Context, f *Fault) (t times, err error) {
 	if err != nil {
 		return t, err
 	}
-	if err = r.until(waiting, "/readyz is well again", r.watch.isReady); err == nil {
+	if err = r.until(waiting, "/readyz to succeed again", r.watch.isReady); err == nil {
 		t.ready = time.Now()
 	}
 	return t, err
 }
 
-// finish ends the load, waits for what was confirmed, and stops the instance.
-func (r *rig) finish(ctx context.Context) error {
+// finish stops the load, waits for the confirmed messages to be processed, and stops the instance.
+func (r *fixture) finish(ctx context.Context) error {
 	pause(ctx, settle)
 	r.load.stop()
-	waiting, cancel := context.WithTimeoutCause(ctx, patience, errors.New("waited long enough"))
+	waiting, cancel := context.WithTimeoutCause(ctx, waitTimeout, errors.New("timed out"))
 	defer cancel()
-	// What is still missing when the time is over is lost, and no error.
-	for r.books.tally().Lost > 0 && waiting.Err() == nil {
+	// A timeout here is not an error: messages that are still missing are counted as lost.
+	for r.ledger.tally().Lost > 0 && waiting.Err() == nil {
 		if err := errors.Join(r.deadLetters(), r.in.alive()); err != nil {
 			return err
 		}
 		pause(waiting, 100*time.Millisecond)
 	}
-	stopping, cancel := context.WithTimeoutCause(ctx, patience, errors.New("waited long enough"))
+	stopping, cancel := context.WithTimeoutCause(ctx, waitTimeout, errors.New("timed out"))
 	defer cancel()
 	if err := r.in.stop(stopping); err != nil {
 		return err
 	}
-	// Copies that still waited for their turn were published at the end.
+	// Check the queues again, because the shutdown publishes any pending retries and dead letters.
 	err := errors.Join(r.empty(), r.deadLetters())
 	if crash := r.in.log.crash(); crash != "" {
-		err = errors.Join(fmt.Errorf("faults: a panic or a race: %s", crash), err)
+		err = errors.Join(fmt.Errorf("faults: the instance logged a panic or a data race: %s", crash), err)
 	}
 	return err
 }

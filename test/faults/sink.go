@@ -11,38 +11,37 @@ import (
 	"time"
 )
 
-// sink is where the instance's http tasks go: it executes numbered messages and
-// keeps the books. One of four takes long, so that some are always in progress; one of
-// eight fails at first, and one of sixteen is refused for good, so that retries and
-// dead letters are always underway, too.
+// sink is the HTTP endpoint of the instance's tasks. It records each execution in the ledger. One
+// task in four is slow, one in eight fails on its first attempt, and one in sixteen fails
+// permanently. So there are always running tasks, retries and dead letters when a fault strikes.
 type sink struct {
-	books  *accounts
+	ledger *ledger
 	url    string
-	slow   time.Duration // of one task of four
-	stall  atomic.Int64  // so many tasks that take long do not end soon
-	lag    atomic.Bool   // from now on tasks take longer by lagging
+	slow   time.Duration // duration of a slow task
+	stall  atomic.Int64  // how many of the next slow tasks take stallDuration instead
+	lag    atomic.Bool   // while set, every task takes lagDuration longer
 	server *http.Server
 	wg     sync.WaitGroup
 }
 
 const (
-	quickTask = 5 * time.Millisecond
-	slowTask  = 400 * time.Millisecond
-	soakTask  = 100 * time.Millisecond // slowTask of a soak
-	lagging   = 800 * time.Millisecond
-	stalled   = 5
-	stalls    = 10 * time.Second // longer than the fault
+	quickTask     = 5 * time.Millisecond
+	slowTask      = 400 * time.Millisecond
+	soakTask      = 100 * time.Millisecond // replaces slowTask in a soak test
+	lagDuration   = 800 * time.Millisecond
+	stalled       = 5
+	stallDuration = 10 * time.Second // longer than the consumer-timeout fault lasts
 )
 
-func newSink(books *accounts) (*sink, error) {
+func newSink(ledger *ledger) (*sink, error) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		return nil, fmt.Errorf("faults: endpoint: %w", err)
 	}
-	s := &sink{books: books, slow: slowTask, url: "http://" + l.Addr().String()}
+	s := &sink{ledger: ledger, slow: slowTask, url: "http://" + l.Addr().String()}
 	s.server = &http.Server{Handler: s, ReadHeaderTimeout: time.Minute}
 	// Goroutines: the HTTP server; close waits for it.
-	s.wg.Go(func() { _ = s.server.Serve(l) }) // it ends with close
+	s.wg.Go(func() { _ = s.server.Serve(l) }) // Serve returns when close shuts the server down
 	return s, nil
 }
 
@@ -57,21 +56,21 @@ func (s *sink) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	n := task.Args[0]
-	s.books.begun(n, task.Attempt)
+	s.ledger.begun(n, task.Attempt)
 	takes := quickTask
 	if n%4 == 0 {
 		takes = s.slow
 	}
 	if n%4 == 0 && s.stall.Add(-1) >= 0 {
-		takes = stalls
+		takes = stallDuration
 	}
 	if s.lag.Load() {
-		takes += lagging
+		takes += lagDuration
 	}
 	t := time.NewTimer(takes)
 	defer t.Stop()
 	select {
-	case <-r.Context().Done(): // the instance was stopped cold
+	case <-r.Context().Done(): // the instance cancelled the request, as in a forced shutdown
 		return
 	case <-t.C:
 	}
@@ -81,7 +80,7 @@ func (s *sink) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case n%16 == 5:
 		http.Error(w, "never", http.StatusBadRequest)
 	default:
-		s.books.done(n)
+		s.ledger.done(n)
 	}
 }
 

@@ -17,37 +17,36 @@ import (
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 )
 
-// SoakOptions say how long a soak is. Program is needed; the zero value of every
-// other field is usable.
+// SoakOptions configures a soak test, which is a long run under random faults. Only Program is
+// required.
 type SoakOptions struct {
 	Options
-	N     int    // deliveries, over all laps and all runs; 1,000,000 by default
-	Lap   int    // messages of one lap; 20,000 by default
-	State string // the file with the books; "" is none, and the soak begins anew
+	N     int    // total deliveries to reach, including earlier runs; default 1,000,000
+	Lap   int    // messages per lap, each of which uses a new instance; default 20,000
+	State string // file that saves the totals so that the test can resume; empty to start from zero
 	// Done, if not nil, is called after each lap.
 	Done func(Soak)
 }
 
-// Soak is the books of a soak, over all of its runs. It is what the state file has.
+// Soak holds the totals of a soak test over all its runs. It is the content of the state file.
 type Soak struct {
-	Target  int      `json:"target"` // deliveries
+	Target  int      `json:"target"` // number of deliveries to reach
 	Laps    int      `json:"laps"`
-	Seconds float64  `json:"seconds"` // of the laps
-	Seeds   []uint64 `json:"seeds"`   // of the runs
+	Seconds float64  `json:"seconds"` // total duration of the laps
+	Seeds   []uint64 `json:"seeds"`   // the random seed of each run
 
 	Tally
 	Wire   Wire           `json:"wire"`
-	Faults map[string]int `json:"faults"` // how often each happened
+	Faults map[string]int `json:"faults"` // how many times each fault was injected
 	// Slowest is the longest recovery of each fault, in seconds.
 	Slowest map[string]float64 `json:"slowest_s"`
-	// Problems are what did not hold, with the lap.
+	// Problems lists the checks that failed, each with its lap number.
 	Problems []string `json:"problems"`
 }
 
-// RunSoak runs laps until there were enough deliveries: in each an instance works
-// under steady load while faults that remove no message happen at random. After each lap
-// its books are added to those of the state file, from which another run goes on. A lap
-// that ctx cuts off is not counted.
+// RunSoak runs laps until the target number of deliveries is reached. In each lap a new instance
+// works under steady load while random faults are injected. After each lap the totals are saved to
+// the state file, from which a later run resumes. A lap that ctx interrupts is not counted.
 func RunSoak(ctx context.Context, o SoakOptions) (Soak, error) {
 	s, err := readSoak(o.State)
 	if err != nil {
@@ -63,7 +62,7 @@ func RunSoak(ctx context.Context, o SoakOptions) (Soak, error) {
 	if err != nil {
 		return s, fmt.Errorf("faults: %w", err)
 	}
-	defer func() { _ = node.Stop() }() // it was of use
+	defer func() { _ = node.Stop() }() // the results do not depend on a clean stop
 	for s.Wire.Delivered < s.Target {
 		lap := lap{node: node, o: o, random: random, soak: &s, began: time.Now()}
 		if err := lap.run(ctx); err != nil {
@@ -86,7 +85,7 @@ func defaulted(n, usual int) int {
 	return n
 }
 
-// lap is one instance's life.
+// lap is one round of a soak test, from starting an instance to stopping it.
 type lap struct {
 	node   *testenv.Node
 	o      SoakOptions
@@ -95,25 +94,25 @@ type lap struct {
 	began  time.Time
 }
 
-// run does a lap and adds its books. What the instance does wrong is in the
-// books; the error is about the suite.
+// run runs the lap and adds its results to the totals. Failures of the instance are recorded as
+// problems; the error reports a failure of the suite itself.
 func (l *lap) run(ctx context.Context) error {
-	starting, cancel := context.WithTimeoutCause(ctx, patience, errors.New("waited long enough"))
+	starting, cancel := context.WithTimeoutCause(ctx, waitTimeout, errors.New("timed out"))
 	defer cancel()
-	r, err := newRig(starting, l.node, l.o.Program, fmt.Sprintf("soak%d", l.soak.Laps))
+	r, err := newFixture(starting, l.node, l.o.Program, fmt.Sprintf("soak%d", l.soak.Laps))
 	if err != nil {
 		return err
 	}
 	r.sink.slow = soakTask
-	r.load = newLoad(ctx, r.books, r.admin(), queue, defaulted(l.o.Rate, 500), soakPublishers)
+	r.load = newLoad(ctx, r.ledger, r.admin(), queue, defaulted(l.o.Rate, 500), soakPublishers)
 	faults, slowest := map[string]int{}, map[string]float64{}
 	var problems, order []string
-	for r.books.count() < defaulted(l.o.Lap, 20_000) && ctx.Err() == nil && len(problems) == 0 {
+	for r.ledger.count() < defaulted(l.o.Lap, 20_000) && ctx.Err() == nil && len(problems) == 0 {
 		pause(ctx, time.Duration(l.random.Int64N(int64(3*time.Second))))
-		f := harmless()[l.random.IntN(len(harmless()))]
-		order = append(order, fmt.Sprintf("%s at %d", f.Name, r.books.count()))
-		t, err := r.suffer(ctx, &f)
-		if errors.Is(err, errSuite) { // what is in a broker that does not come back is not lost
+		f := soakFaults()[l.random.IntN(len(soakFaults()))]
+		order = append(order, fmt.Sprintf("%s at %d", f.Name, r.ledger.count()))
+		t, err := r.injectAndRecover(ctx, &f)
+		if errors.Is(err, errSuite) { // do not count messages as lost when the broker itself did not come back
 			return errors.Join(fmt.Errorf("faults: the lap is not counted: %s: %w", f.Name, err), r.close(ctx))
 		}
 		if err != nil {
@@ -126,11 +125,11 @@ func (l *lap) run(ctx context.Context) error {
 	if err := r.finish(ctx); err != nil {
 		problems = append(problems, fmt.Sprintf("lap %d, at the end: %v", l.soak.Laps, err))
 	}
-	tally, wire := r.books.tally(), r.tap.seen()
+	tally, wire := r.ledger.tally(), r.tap.seen()
 	if tally.Lost > 0 {
 		problems = append(problems, fmt.Sprintf("lap %d: %d lost: %v; the faults: %s", l.soak.Laps, tally.Lost, tally.Missing, strings.Join(order, ", ")))
 	}
-	tally.Missing = nil // other laps begin with the same numbers
+	tally.Missing = nil // every lap reuses the same message numbers
 	r.in.keep = len(problems) > 0
 	if err := r.close(ctx); err != nil {
 		return err
@@ -144,13 +143,13 @@ func (l *lap) run(ctx context.Context) error {
 	return nil
 }
 
-// harmless are the faults that a soak chooses from: those that remove no message
-// and do not last long.
-func harmless() []Fault {
-	return slices.DeleteFunc(Faults(), func(f Fault) bool { return f.removes || f.mutes || f.lasts > 8*time.Second })
+// soakFaults returns the faults that a soak test chooses from: those that delete no messages, leave
+// the log readable, and last at most 8 s.
+func soakFaults() []Fault {
+	return slices.DeleteFunc(Faults(), func(f Fault) bool { return f.removesMessages || f.breaksLog || f.lasts > 8*time.Second })
 }
 
-// add adds the books of a lap.
+// add adds the results of one lap to the totals.
 func (s *Soak) add(t Tally, w Wire, faults map[string]int, slowest map[string]float64) {
 	s.Laps++
 	s.Tally = s.Tally.plus(t)
@@ -164,12 +163,12 @@ func (s *Soak) add(t Tally, w Wire, faults map[string]int, slowest map[string]fl
 	}
 }
 
-// Pass says whether nothing was lost, nothing settled twice, and nothing else wrong.
+// Pass reports whether no message was lost or settled wrongly, and no other check failed.
 func (s *Soak) Pass() bool {
 	return s.Lost == 0 && s.Wire.Twice == 0 && s.Wire.Foreign == 0 && len(s.Problems) == 0
 }
 
-// Happened is how many faults there were.
+// Happened returns the total number of injected faults.
 func (s *Soak) Happened() int {
 	n := 0
 	for v := range maps.Values(s.Faults) {
@@ -178,20 +177,20 @@ func (s *Soak) Happened() int {
 	return n
 }
 
-// Line says the books in one line.
+// Line formats the totals as one line.
 func (s *Soak) Line() string {
 	return fmt.Sprintf("%d of %d deliveries in %d laps, %.0f s: %d faults, %d confirmed, %d executed, %d dead letters, %d lost, %d left, %d settled twice, %d duplicates, %d problems",
 		s.Wire.Delivered, s.Target, s.Laps, s.Seconds, s.Happened(), s.Confirmed, s.Executed, s.Dead, s.Lost, s.Left, s.Wire.Twice+s.Wire.Foreign, s.Duplicates, len(s.Problems))
 }
 
-// JSON writes the books as one object.
+// JSON writes the totals as a JSON object.
 func (s *Soak) JSON(w io.Writer) error {
 	e := json.NewEncoder(w)
 	e.SetIndent("", "  ")
 	return e.Encode(s)
 }
 
-// readSoak reads the state file; one that does not exist yet is an empty one.
+// readSoak reads the state file. A missing file gives empty totals.
 func readSoak(path string) (s Soak, err error) {
 	if path == "" {
 		return s, nil
@@ -204,7 +203,7 @@ func readSoak(path string) (s Soak, err error) {
 		err = json.Unmarshal(text, &s)
 	}
 	if err != nil {
-		return s, fmt.Errorf("faults: state of the soak in %s: %w", path, err)
+		return s, fmt.Errorf("faults: read the soak test's state file %s: %w", path, err)
 	}
 	return s, nil
 }
@@ -222,7 +221,7 @@ func (s *Soak) write(path string) error {
 		err = os.Rename(path+".new", path)
 	}
 	if err != nil {
-		return fmt.Errorf("faults: state of the soak: %w", err)
+		return fmt.Errorf("faults: write the soak test's state file: %w", err)
 	}
 	return nil
 }

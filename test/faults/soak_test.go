@@ -37,9 +37,9 @@ func TestSoakGoesOn(t *testing.T) {
 
 // TestHarmless: nothing that a soak does removes messages.
 func TestHarmless(t *testing.T) {
-	list := harmless()
+	list := soakFaults()
 	for _, f := range list {
-		if f.removes {
+		if f.removesMessages {
 			t.Errorf("%s removes messages", f.Name)
 		}
 	}

@@ -1,20 +1,19 @@
 package faults
 
-// Wire is what was seen of the settling of deliveries, on all connections of an
-// instance. A consumer's epoch is one AMQP channel: its delivery tags mean nothing
-// on another.
+// Wire counts the deliveries and settlements that the proxy saw on all connections of an instance. A
+// delivery tag is valid only on the AMQP channel that it was delivered on.
 type Wire struct {
-	Delivered int `json:"delivered"` // basic.deliver
-	Settled   int `json:"settled"`   // deliveries that an ack, nack or reject was the first for
+	Delivered int `json:"delivered"` // basic.deliver frames
+	Settled   int `json:"settled"`   // deliveries that were acked, nacked or rejected
 	// Twice counts deliveries that were settled again on their channel.
 	Twice int `json:"settled_twice"`
-	// Foreign counts settlements of a tag that was never delivered on the channel:
-	// one that belongs to another epoch.
+	// Foreign counts settlements of a tag that was never delivered on that channel, such as a tag
+	// from a channel that has since been closed.
 	Foreign int `json:"settled_foreign"`
-	// Refused counts channels that the broker closed with 406, which is how it
-	// answers a tag that it does not know.
+	// Refused counts channels that the broker closed with code 406, which is its response to an
+	// unknown delivery tag.
 	Refused int `json:"closed_406"`
-	// Garbled counts connections whose bytes were no AMQP any more.
+	// Garbled counts connections whose bytes stopped being valid AMQP.
 	Garbled int `json:"garbled"`
 }
 
@@ -29,11 +28,11 @@ func (w Wire) plus(v Wire) Wire {
 	return w
 }
 
-// tags is the state of one AMQP channel: which of its deliveries are not settled.
+// tags tracks the unsettled deliveries of one AMQP channel.
 type tags struct {
 	last uint64              // newest delivery tag
 	open map[uint64]struct{} // delivered and not settled
-	low  uint64              // all below are settled
+	low  uint64              // all lower tags are settled
 }
 
 func newTags() *tags { return &tags{open: map[uint64]struct{}{}, low: 1} }
@@ -44,9 +43,8 @@ func (t *tags) deliver(tag uint64, w *Wire) {
 	t.open[tag] = struct{}{}
 }
 
-// settle takes one ack, nack or reject. With multiple it stands for all deliveries up to
-// the tag that are open, and tag 0 for all of the channel; but the tag itself must be
-// open, as RabbitMQ wants it.
+// settle records one ack, nack or reject. With multiple, it settles all open deliveries up to tag, or
+// all of them if tag is 0. As in RabbitMQ, a non-zero tag must itself still be open.
 func (t *tags) settle(tag uint64, multiple bool, w *Wire) {
 	if multiple && tag == 0 {
 		tag = t.last

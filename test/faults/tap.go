@@ -8,8 +8,9 @@ import (
 	"time"
 )
 
-// tap is a proxy between an instance and its broker that changes nothing and reads
-// along: which deliveries came on which channel, and how they were settled.
+// tap is a TCP proxy between an instance and its broker. It decodes the traffic to record which
+// deliveries arrived on which channel and how they were settled. It changes the traffic only when a
+// fault asks it to.
 type tap struct {
 	upstream string
 	address  string
@@ -18,41 +19,40 @@ type tap struct {
 	mu        sync.Mutex
 	listener  net.Listener
 	wire      Wire
-	conns     map[*tapped]struct{}
-	consumers int // basic.consume so far
+	conns     map[*tapConn]struct{}
+	consumers int // number of basic.consume frames so far
 	recent    []arrival
 	closed    bool
 
-	spoilDown, spoilUp bool // towards the instance, towards the broker
+	corruptDown, corruptUp bool // whether to corrupt bytes sent to the instance, and to the broker
 }
 
-// arrival is one basic.deliver.
+// arrival records one basic.deliver frame.
 type arrival struct {
 	at       time.Time
-	consumer int // how many basic.consume there had been
+	consumer int // number of basic.consume frames before this delivery
 }
 
-// maxRecent is how many arrivals are remembered: far more than come in the time
-// that a question about them takes.
+// maxRecent is how many arrivals are kept. It is far more than can arrive between two calls of first.
 const maxRecent = 1 << 14
 
-// tapped is one connection through the tap.
-type tapped struct {
+// tapConn is one connection through the tap.
+type tapConn struct {
 	t        *tap
-	down, up net.Conn // the instance's and the broker's side
+	down, up net.Conn // sockets to the instance and to the broker
 	channels map[uint16]*tags
 	garbled  bool
-	orphan   bool // up is gone, and down is not told
+	orphan   bool // half-open: up is closed, but down stays open
 }
 
-// newTap listens on a port of its own. Close ends it.
+// newTap starts a proxy to upstream on a free port. Call down to stop it.
 func newTap(upstream string) (*tap, error) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		return nil, fmt.Errorf("faults: tap: %w", err)
 	}
-	// address is where the instance connects to, for as long as the tap lives.
-	t := &tap{upstream: upstream, listener: l, address: l.Addr().String(), conns: map[*tapped]struct{}{}}
+	// The address stays the same across down and up, so the instance can reconnect.
+	t := &tap{upstream: upstream, listener: l, address: l.Addr().String(), conns: map[*tapConn]struct{}{}}
 	// Goroutines: the proxy's listener and two goroutines for each connection;
 	// down waits for them.
 	t.wg.Go(func() { t.accept(l) })
@@ -75,7 +75,7 @@ func (t *tap) serve(down net.Conn) {
 		refuse(down)
 		return
 	}
-	c := &tapped{t: t, down: down, up: up, channels: map[uint16]*tags{}}
+	c := &tapConn{t: t, down: down, up: up, channels: map[uint16]*tags{}}
 	t.mu.Lock()
 	if t.closed {
 		t.mu.Unlock()
@@ -95,7 +95,7 @@ func (t *tap) serve(down net.Conn) {
 	t.mu.Unlock()
 }
 
-// refuse closes a connection as a port does on which nobody listens: with a reset.
+// refuse closes a connection with a TCP reset, like a port on which nothing listens.
 func refuse(c net.Conn) {
 	if tcp, ok := c.(*net.TCPConn); ok {
 		_ = tcp.SetLinger(0)
@@ -103,14 +103,14 @@ func refuse(c net.Conn) {
 	_ = c.Close()
 }
 
-// copy passes bytes on from one side to the other, and reads along.
-func (c *tapped) copy(to, from net.Conn, f *frames) {
+// copy forwards bytes in one direction and passes them to the frame decoder.
+func (c *tapConn) copy(to, from net.Conn, f *frames) {
 	defer c.end()
 	buf := make([]byte, 64<<10)
 	for {
 		n, err := from.Read(buf)
 		if n > 0 {
-			c.t.spoil(buf[:n], to == c.down)
+			c.t.maybeCorrupt(buf[:n], to == c.down)
 			c.read(f, buf[:n])
 			if _, err := to.Write(buf[:n]); err != nil && !c.isOrphan() {
 				return
@@ -125,21 +125,21 @@ func (c *tapped) copy(to, from net.Conn, f *frames) {
 	}
 }
 
-// spoil breaks bytes if they are to be broken: the last ones that were read, which is
-// where a frame ends.
-func (t *tap) spoil(b []byte, down bool) {
+// maybeCorrupt flips bits in the last byte of b if corruption is enabled for this direction. That
+// byte is usually a frame's end marker.
+func (t *tap) maybeCorrupt(b []byte, down bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if down && t.spoilDown || !down && t.spoilUp {
+	if down && t.corruptDown || !down && t.corruptUp {
 		b[len(b)-1] ^= 0x55
 	}
 }
 
-// corrupt breaks bytes in these directions from now on.
+// corrupt turns corruption on or off for bytes sent to the instance (down) and to the broker (up).
 func (t *tap) corrupt(down, up bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.spoilDown, t.spoilUp = down, up
+	t.corruptDown, t.corruptUp = down, up
 }
 
 func isReset(err error) bool {
@@ -147,21 +147,21 @@ func isReset(err error) bool {
 	return is && !errors.Is(err, net.ErrClosed)
 }
 
-// end closes both sides, unless the instance is not to be told.
-func (c *tapped) end() {
+// end closes both sockets, except that a half-open connection keeps its socket to the instance.
+func (c *tapConn) end() {
 	_ = c.up.Close()
 	if !c.isOrphan() {
 		_ = c.down.Close()
 	}
 }
 
-func (c *tapped) isOrphan() bool {
+func (c *tapConn) isOrphan() bool {
 	c.t.mu.Lock()
 	defer c.t.mu.Unlock()
 	return c.orphan
 }
 
-func (c *tapped) read(f *frames, b []byte) {
+func (c *tapConn) read(f *frames, b []byte) {
 	c.t.mu.Lock()
 	defer c.t.mu.Unlock()
 	if c.garbled {
@@ -173,16 +173,16 @@ func (c *tapped) read(f *frames, b []byte) {
 	}
 }
 
-// channel is the state of a channel; opened anew it is another epoch.
-func (c *tapped) channel(number uint16) *tags {
+// channel returns the delivery tags of a channel. Reopening the channel resets them.
+func (c *tapConn) channel(number uint16) *tags {
 	if c.channels[number] == nil {
 		c.channels[number] = newTags()
 	}
 	return c.channels[number]
 }
 
-// sent looks at what the instance says. The tap is locked.
-func (c *tapped) sent(channel uint16, m method) {
+// sent records a method that the instance sent. The caller holds the tap's lock.
+func (c *tapConn) sent(channel uint16, m method) {
 	switch {
 	case m.is(20, 10): // channel.open
 		c.channels[channel] = newTags()
@@ -192,15 +192,15 @@ func (c *tapped) sent(channel uint16, m method) {
 		if tag, multiple, ok := m.tag(); ok {
 			c.channel(channel).settle(tag, multiple, &c.t.wire)
 		}
-	case m.is(60, 90): // basic.reject: it has no multiple
+	case m.is(60, 90): // basic.reject, which has no multiple flag
 		if tag, _, ok := m.tag(); ok {
 			c.channel(channel).settle(tag, false, &c.t.wire)
 		}
 	}
 }
 
-// received looks at what the broker says. The tap is locked.
-func (c *tapped) received(channel uint16, m method) {
+// received records a method that the broker sent. The caller holds the tap's lock.
+func (c *tapConn) received(channel uint16, m method) {
 	switch {
 	case m.is(60, 60): // basic.deliver
 		if tag, ok := m.deliveryTag(); ok {
@@ -219,22 +219,22 @@ func (t *tap) arrived() {
 	t.recent = append(t.recent, arrival{time.Now(), t.consumers})
 }
 
-// seen is the count of everything so far.
+// seen returns the delivery and settlement counts so far.
 func (t *tap) seen() Wire {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.wire
 }
 
-// subscriptions is how many basic.consume there were.
+// subscriptions returns the number of basic.consume frames so far.
 func (t *tap) subscriptions() int {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.consumers
 }
 
-// first returns when the first delivery since at came to a consumer that was
-// subscribed after that many others.
+// first returns the time of the first delivery at or after at, among those that arrived once the
+// subscription count exceeded after.
 func (t *tap) first(at time.Time, after int) (time.Time, bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -246,8 +246,8 @@ func (t *tap) first(at time.Time, after int) (time.Time, bool) {
 	return time.Time{}, false
 }
 
-// orphan takes the broker's side of every connection away and does not tell the
-// instance: what it sends goes nowhere, and nothing comes.
+// orphan makes every connection half-open: it closes the broker's side without notifying the
+// instance, whose writes are then discarded.
 func (t *tap) orphan() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -270,8 +270,8 @@ func (t *tap) up() error {
 	return nil
 }
 
-// down ends the tap and its connections, and waits until they have: whoever connects
-// now is refused.
+// down closes the listener and all connections, and waits for their goroutines. New connections are
+// refused until up is called.
 func (t *tap) down() {
 	t.mu.Lock()
 	_ = t.listener.Close()

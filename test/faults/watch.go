@@ -10,54 +10,54 @@ import (
 	"github.com/magne-actors/magne-actors/internal/control/treeview"
 )
 
-// watch looks at an instance from outside, again and again: what /readyz answers,
-// and what `magne-actors why` says of the pool.
+// watch polls an instance and records the changes in its /readyz status and in the output of
+// `magne-actors why` for the pool.
 type watch struct {
 	in     *app
-	ctx    context.Context // of its looks
+	ctx    context.Context // context of the polling requests; stop cancels it
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
 
 	mu    sync.Mutex
-	ready []answer // changes only, oldest first
-	said  []answer
+	ready []observation // changes only, oldest first
+	why   []observation
 }
 
-// answer is what was heard, since then.
-type answer struct {
+// observation is a polled result with the time at which it was first seen.
+type observation struct {
 	at   time.Time
-	ok   bool // of /readyz
+	ok   bool // whether /readyz succeeded
 	text string
 }
 
-// lookEvery is the time between two looks.
-const lookEvery = 50 * time.Millisecond
+// pollInterval is the time between two polls of the instance.
+const pollInterval = 50 * time.Millisecond
 
-// newWatch begins to look, until stop.
+// newWatch starts polling the instance until stop is called.
 func newWatch(ctx context.Context, in *app) *watch {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	w := &watch{in: in, ctx: ctx, cancel: cancel}
-	// Goroutines: looks at the program; stop waits for it.
+	// Goroutines: one polls /readyz and one the supervision tree; stop waits for both.
 	w.wg.Go(func() {
 		for ctx.Err() == nil {
 			ok, text := in.ready(ctx)
-			w.note(&w.ready, answer{time.Now(), ok, text}, func(a, b answer) bool { return a.ok == b.ok })
-			pause(ctx, lookEvery)
+			w.note(&w.ready, observation{time.Now(), ok, text}, func(a, b observation) bool { return a.ok == b.ok })
+			pause(ctx, pollInterval)
 		}
 	})
 	w.wg.Go(func() {
 		for ctx.Err() == nil {
 			if root, err := in.client.Tree(ctx); err == nil {
 				text := strings.Join(treeview.Why(root, "router:p", time.Now()), " ")
-				w.note(&w.said, answer{time.Now(), true, text}, func(a, b answer) bool { return a.text == b.text })
+				w.note(&w.why, observation{time.Now(), true, text}, func(a, b observation) bool { return a.text == b.text })
 			}
-			pause(ctx, lookEvery)
+			pause(ctx, pollInterval)
 		}
 	})
 	return w
 }
 
-func (w *watch) note(list *[]answer, a answer, same func(a, b answer) bool) {
+func (w *watch) note(list *[]observation, a observation, same func(a, b observation) bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if n := len(*list); n > 0 && same((*list)[n-1], a) {
@@ -71,7 +71,7 @@ func (w *watch) stop() {
 	w.wg.Wait()
 }
 
-// isReady is the newest answer of /readyz.
+// isReady reports whether the latest request to /readyz succeeded.
 func (w *watch) isReady() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -90,7 +90,7 @@ func (w *watch) readyzFailed(from, to time.Time) (time.Time, bool) {
 	return time.Time{}, false
 }
 
-// readyAt is whether /readyz was well at that time.
+// readyAt reports whether /readyz was succeeding at the given time.
 func (w *watch) readyAt(at time.Time) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -104,12 +104,12 @@ func (w *watch) readyAt(at time.Time) bool {
 	return ok
 }
 
-// heard returns what was said between two times, newest first.
-func (w *watch) heard(from, to time.Time) []string {
+// whyBetween returns the outputs of `why` that first appeared between two times, newest first.
+func (w *watch) whyBetween(from, to time.Time) []string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	var list []string
-	for _, a := range slices.Backward(w.said) {
+	for _, a := range slices.Backward(w.why) {
 		if !a.at.Before(from) && a.at.Before(to) {
 			list = append(list, a.text)
 		}

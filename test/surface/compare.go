@@ -13,24 +13,25 @@ import (
 //go:embed meant.txt
 var meantText string
 
-// fact is something that somebody can rely on.
+// fact is one item of the public interface that users can rely on, such as a function, flag or JSON
+// field.
 type fact struct {
 	name string
-	typ  string // or its default, or its value
+	typ  string // the item's type, default or value
 	line int
 }
 
-// factsOf reads the facts out of a file of a snapshot.
+// factsOf parses one file of a snapshot into facts.
 func factsOf(name, text string) (facts []fact) {
 	switch {
 	case path.Dir(name) == docDir:
-		return nil // prose
+		return nil // documentation may change freely
 	case path.Dir(name) == exportDir:
 		return nil // apidiff reads these
 	case name == helpFile:
 		return flagFacts(text)
 	case name == jsonFile:
-		return answerFacts(text)
+		return responseFacts(text)
 	}
 	for i, line := range strings.Split(strings.TrimSuffix(text, "\n"), "\n") {
 		name, typ, _ := strings.Cut(line, ": ")
@@ -39,15 +40,15 @@ func factsOf(name, text string) (facts []fact) {
 	return facts
 }
 
-// compare lists what of the released surface is gone or has another type, and reports
-// whether there is nothing to list.
+// compare prints each released fact that is gone or has changed, unless meant.txt accepts the change.
+// It returns true if there is none.
 func compare(dir string, released, now snapshot, out io.Writer) (same bool) {
 	same = true
 	for _, name := range slices.Sorted(maps.Keys(released)) {
 		text, ok := now[name]
 		if !ok {
 			same = false
-			fmt.Fprintf(out, "%s:1: all of it is gone\n", path.Join(dir, name))
+			fmt.Fprintf(out, "%s:1: everything in this file is gone\n", path.Join(dir, name))
 			continue
 		}
 		for _, f := range missing(factsOf(name, released[name]), factsOf(name, text)) {
@@ -60,7 +61,7 @@ func compare(dir string, released, now snapshot, out io.Writer) (same bool) {
 	return same
 }
 
-// additions prints a line for each text that is new or has changed since a release.
+// additions prints a line for each snapshot file that is new or has changed since a release.
 func additions(released, now snapshot, out io.Writer) {
 	for _, name := range slices.Sorted(maps.Keys(now)) {
 		switch before, ok := released[name]; {
@@ -68,13 +69,13 @@ func additions(released, now snapshot, out io.Writer) {
 		case !ok:
 			fmt.Fprintf(out, "%s: new\n", name)
 		default:
-			news(out, name, before, now[name], factsOf(name, before), factsOf(name, now[name]))
+			summarizeChanges(out, name, before, now[name], factsOf(name, before), factsOf(name, now[name]))
 		}
 	}
 }
 
-// missing are the facts of old that now does not have; their names say what became of
-// them.
+// missing returns the facts of old that are gone or changed in now. The name of each returned fact
+// describes the change.
 func missing(old, now []fact) (faults []fact) {
 	types := map[string][]string{}
 	for _, f := range now {
@@ -83,7 +84,7 @@ func missing(old, now []fact) (faults []fact) {
 	for _, f := range old {
 		is, ok := types[f.name]
 		switch {
-		case f.name == "": // of a package that had nothing
+		case f.name == "": // the empty line of a package without exported names
 		case !ok:
 			faults = append(faults, fact{name: f.name + ": gone", line: f.line})
 		case !slices.Contains(is, f.typ):
@@ -93,9 +94,9 @@ func missing(old, now []fact) (faults []fact) {
 	return faults
 }
 
-// news tells in a line what a file has besides: names that are new, and how many lines
-// read otherwise.
-func news(out io.Writer, name, before, text string, old, now []fact) {
+// summarizeChanges prints one line for a changed file: how many lines were removed and added, and the
+// first few new names.
+func summarizeChanges(out io.Writer, name, before, text string, old, now []fact) {
 	if before == text {
 		return
 	}

@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// mistakes are command lines that need no instance and no broker. They run in an empty
-// directory. Among them are the flags that are taken and that no help shows.
+// mistakes are command lines, mostly invalid, whose exit status is recorded. They run in an empty
+// directory, without an instance or broker. Some check that hidden flags are still accepted.
 var mistakes = []string{
 	"",
 	"version",
@@ -53,13 +53,13 @@ var mistakes = []string{
 	"worker check -- none",
 }
 
-// exits adds the exit statuses of command lines that go wrong.
+// exits adds the exit status of each command line in mistakes to the snapshot.
 func exits(ctx context.Context, t *tree, s snapshot) error {
 	cmds := make([]*exec.Cmd, len(mistakes))
 	for i, line := range mistakes {
 		cmds[i] = t.command(ctx, strings.Fields(line)...)
 	}
-	_, states, err := finish(cmds)
+	_, states, err := runAll(cmds)
 	if err != nil {
 		return err
 	}

@@ -8,15 +8,15 @@ import (
 	"time"
 )
 
-// shape is what a JSON value consists of: the types by the path of a field.
+// shape describes the structure of a JSON value: for each field path, the set of types seen there.
 type shape map[string]map[string]bool
 
-// byChance are fields that the same instance has at one time and not at another. The
-// control API's schemas in api.txt have them.
-var byChance = []string{"busy_since", "cpu_percent"}
+// intermittent lists the fields whose presence depends on timing. They are left out here; the control
+// API's schemas in api.txt cover them.
+var intermittent = []string{"busy_since", "cpu_percent"}
 
-// add adds a value at a path. A node of the supervision tree is at its kind, wherever in
-// the tree it is.
+// add records the types in v under path. For a node of the supervision tree, the node's kind replaces
+// the path, so its position in the tree does not matter.
 func (s shape) add(path string, v any) {
 	switch v := v.(type) {
 	case object:
@@ -25,7 +25,7 @@ func (s shape) add(path string, v any) {
 		}
 		s.note(path, "object")
 		for name, v := range v {
-			if !slices.Contains(byChance, name) {
+			if !slices.Contains(intermittent, name) {
 				s.add(path+"."+name, v)
 			}
 		}

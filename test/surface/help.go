@@ -13,7 +13,7 @@ const helpFile = "commands.txt"
 
 var listed = regexp.MustCompile(`(?m)^  (\S+) `)
 
-// commands adds the help of all commands, each below a line with its name.
+// commands adds the help of every command to the snapshot, each under a heading with its name.
 func commands(ctx context.Context, t *tree, s snapshot) error {
 	helps := map[string]string{}
 	for level := []string{"magne-actors"}; len(level) > 0; {
@@ -28,7 +28,7 @@ func commands(ctx context.Context, t *tree, s snapshot) error {
 		var next []string
 		for i, name := range level {
 			helps[name] = texts[i]
-			next = append(next, below(name, texts[i])...)
+			next = append(next, subcommands(name, texts[i])...)
 		}
 		level = next
 	}
@@ -40,14 +40,13 @@ func commands(ctx context.Context, t *tree, s snapshot) error {
 	return nil
 }
 
-// below are the commands that the help of a command lists: in groups, between its
-// examples and its flags.
-func below(name, help string) (names []string) {
+// subcommands returns the subcommands that a command's help lists between its examples and its flags.
+func subcommands(name, help string) (names []string) {
 	_, list, _ := strings.Cut(help, "\nExamples:\n")
 	_, list, _ = strings.Cut(list, "\n\n")
 	list, _, _ = strings.Cut(list, "Flags:\n")
 	for _, m := range listed.FindAllStringSubmatch(list, -1) {
-		if m[1] != "help" { // cobra's own, which says the same
+		if m[1] != "help" { // cobra's built-in command, which only repeats --help
 			names = append(names, name+" "+m[1])
 		}
 	}

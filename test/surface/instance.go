@@ -14,8 +14,8 @@ import (
 	"time"
 )
 
-// configuration is that of the instance. The pool seats has one worker process: this
-// program.
+// configuration is the magne.yaml of the instance under inspection. The pool "seats" runs this
+// program as its worker process.
 const configuration = `version: 1
 broker:
   embedded: {listen: %q, dir: ./data}
@@ -35,7 +35,7 @@ pools:
     process: {command: [%q, %s]}
 `
 
-// tasks are messages whose ids the script knows.
+// tasks holds messages with fixed ids, so that the commands in live.go can refer to them.
 const tasks = `{"v":1,"queue":"work","message_id":"one","persistent":true,"headers":{},"body":"{\"task\":\"stay\",\"args\":[3600]}"}
 {"v":1,"queue":"work","message_id":"two","persistent":true,"headers":{},"body":"{\"task\":\"stay\",\"args\":[3600]}"}
 {"v":1,"queue":"work","message_id":"three","persistent":true,"headers":{},"body":"{\"task\":\"stay\",\"args\":[3600]}"}
@@ -44,21 +44,20 @@ const tasks = `{"v":1,"queue":"work","message_id":"one","persistent":true,"heade
 {"v":1,"queue":"seats","message_id":"six","persistent":true,"headers":{},"body":"{\"task\":\"stay\"}"}
 `
 
-// instance is a running `magne-actors run` with its embedded broker, in a directory of
-// its own.
+// instance is a `magne-actors run` process with the embedded broker, in a temporary directory.
 type instance struct {
 	tree   *tree
 	dir    string
-	worker string // this program
+	worker string // path of this program, which also acts as the worker
 	cmd    *exec.Cmd
 	log    strings.Builder
-	http   http.Client // for the control socket, whatever the host of a URL is
+	http   http.Client // sends every request to the control socket, whatever the URL's host
 }
 
-// start starts the instance. It need not be up yet.
+// start starts the instance without waiting for it to become ready.
 func start(ctx context.Context, t *tree) (*instance, error) {
 	in := &instance{tree: t, dir: filepath.Join(t.scratch, "instance")}
-	in.http.Timeout = patience
+	in.http.Timeout = waitTimeout
 	in.http.Transport = &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, "unix", filepath.Join(in.dir, "magne.sock"))
 	}}
@@ -90,48 +89,49 @@ func start(ctx context.Context, t *tree) (*instance, error) {
 	return in, in.cmd.Start()
 }
 
-// command is a command line of the program in the directory of the instance.
+// command returns a magne-actors command that runs in the instance's directory.
 func (in *instance) command(ctx context.Context, line string) *exec.Cmd {
 	cmd := in.tree.command(ctx, strings.Fields(line)...)
 	cmd.Dir = in.dir
 	return cmd
 }
 
-// patience is how long something may take that takes a moment.
-const patience = 30 * time.Second
+// waitTimeout is a generous limit for operations that normally finish almost immediately.
+const waitTimeout = 30 * time.Second
 
-// until runs a command line with -o json until its answer has a text so many times.
-func (in *instance) until(ctx context.Context, line, text string, times int) (answer string, err error) {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+// until repeats a command with -o json until its output contains text at least the given number of
+// times.
+func (in *instance) until(ctx context.Context, line, text string, times int) (response string, err error) {
+	ctx, cancel := context.WithTimeout(ctx, waitTimeout)
 	defer cancel()
 	again := time.NewTicker(100 * time.Millisecond)
 	defer again.Stop()
 	for {
-		texts, _, err := finish([]*exec.Cmd{in.command(ctx, "-o json "+line)})
+		texts, _, err := runAll([]*exec.Cmd{in.command(ctx, "-o json "+line)})
 		if err == nil && strings.Count(texts[0], text) >= times {
 			return texts[0], nil
 		}
 		select {
 		case <-ctx.Done():
-			return "", fmt.Errorf("magne-actors %s has no %s %d times:\n%s\n%s", line, text, times, strings.Join(texts, ""), in.end())
+			return "", fmt.Errorf("timed out waiting for the output of magne-actors %s to contain %s %d times:\n%s\n%s", line, text, times, strings.Join(texts, ""), in.logTail())
 		case <-again.C:
 		}
 	}
 }
 
-// end is the end of the log.
-func (in *instance) end() string {
+// logTail returns the last lines of the instance's log.
+func (in *instance) logTail() string {
 	lines := strings.Split(in.log.String(), "\n")
 	return strings.Join(lines[max(0, len(lines)-10):], "\n")
 }
 
-// stop ends the instance at once, for its tasks never end.
+// stop kills the instance. A graceful shutdown would wait for its tasks, which never finish.
 func (in *instance) stop() error {
 	if err := in.cmd.Process.Kill(); err != nil {
 		return err
 	}
 	if _, ok := errors.AsType[*exec.ExitError](in.cmd.Wait()); !ok {
-		return errors.New("the instance ended by itself:\n" + in.end())
+		return errors.New("the instance exited unexpectedly:\n" + in.logTail())
 	}
 	return nil
 }

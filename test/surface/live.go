@@ -15,12 +15,12 @@ import (
 
 const jsonFile = "json.txt"
 
-// arranged is what the instance has at first.
-var arranged = []string{"publish fail", "publish --in 1h hello", "dlq import tasks.jsonl"}
+// setupCommands give the instance its initial messages.
+var setupCommands = []string{"publish fail", "publish --in 1h hello", "dlq import tasks.jsonl"}
 
-// awaited is what the broker and the instance then do by themselves. Looked at before,
-// a field would be there at times.
-var awaited = []struct {
+// readyConditions are the outputs to wait for after the setup. Until all have appeared, some JSON
+// fields would be present only in some runs.
+var readyConditions = []struct {
 	line, has string
 	times     int
 }{
@@ -29,12 +29,12 @@ var awaited = []struct {
 	{"delayed list", `"id"`, 1},
 	{"tree", `"probe"`, 2},
 	{"inspect seats/1", `"task_since"`, 1},
-	{"inspect seats/1", `"rss_bytes"`, 1}, // a process is first measured after a second
+	{"inspect seats/1", `"rss_bytes"`, 1}, // a process's memory is first measured after a second
 }
 
-// looks change nothing, and are asked at the same time. ID is that of the delayed task,
-// WORKER a worker program.
-var looks = []string{
+// readCommands do not change the instance's state. ID is replaced with the id of the delayed job, and
+// WORKER with a worker program.
+var readCommands = []string{
 	"broker status",
 	"check",
 	"completion bash",
@@ -74,8 +74,8 @@ var looks = []string{
 	"worker check --task done -- WORKER",
 }
 
-// changes are done one after the other.
-var changes = []string{
+// writeCommands change the instance's state, so their order matters.
+var writeCommands = []string{
 	"dlq edit seats five",
 	"dlq export seats seats.jsonl",
 	"dlq drop seats --all --yes",
@@ -101,8 +101,8 @@ var changes = []string{
 	"reload",
 }
 
-// afterwards the instance is gone.
-var afterwards = []string{
+// offlineCommands run after the instance has stopped.
+var offlineCommands = []string{
 	"broker fsck data",
 	"publish hello",
 	"publish --spool hello",
@@ -111,9 +111,10 @@ var afterwards = []string{
 	"tree",
 }
 
-// answers adds the fields of what commands and the control API answer in JSON, with the
-// exit statuses. For that an instance runs with something of everything in it.
-func answers(ctx context.Context, t *tree, s snapshot) error {
+// responses adds the JSON fields and exit statuses of the commands and the control API to the
+// snapshot. It runs an instance that has running tasks, dead letters and a delayed job, so that
+// optional fields appear.
+func responses(ctx context.Context, t *tree, s snapshot) error {
 	in, err := start(ctx, t)
 	if err != nil {
 		return err
@@ -124,27 +125,27 @@ func answers(ctx context.Context, t *tree, s snapshot) error {
 		return err
 	}
 	r.when = " (no instance)"
-	if err := in.run(ctx, r, afterwards, false); err != nil {
+	if err := in.run(ctx, r, offlineCommands, false); err != nil {
 		return err
 	}
 	s[jsonFile] = r.text.String()
 	return nil
 }
 
-// live is all that is done while the instance runs.
+// live runs all commands and requests that need a running instance.
 func (in *instance) live(ctx context.Context, r *report, s snapshot) error {
 	if _, err := in.until(ctx, "status", `"healthy"`, 1); err != nil {
 		return err
 	}
-	if err := in.run(ctx, r, arranged, false); err != nil {
+	if err := in.run(ctx, r, setupCommands, false); err != nil {
 		return err
 	}
-	for _, a := range awaited {
+	for _, a := range readyConditions {
 		if _, err := in.until(ctx, a.line, a.has, a.times); err != nil {
 			return err
 		}
 	}
-	if err := in.run(ctx, r, looks, true); err != nil {
+	if err := in.run(ctx, r, readCommands, true); err != nil {
 		return err
 	}
 	if err := in.get(ctx, r); err != nil {
@@ -156,10 +157,11 @@ func (in *instance) live(ctx context.Context, r *report, s snapshot) error {
 	if err := os.Rename(filepath.Join(in.dir, "new.yaml"), filepath.Join(in.dir, "magne.yaml")); err != nil {
 		return err
 	}
-	return in.run(ctx, r, changes, false)
+	return in.run(ctx, r, writeCommands, false)
 }
 
-// run runs command lines, with IDs and WORKER in them if named, and reports the answers.
+// run runs the command lines and adds their output to the report. If named is true, it first replaces
+// the placeholders ID and WORKER.
 func (in *instance) run(ctx context.Context, r *report, lines []string, named bool) error {
 	words := strings.NewReplacer()
 	if named {
@@ -173,8 +175,8 @@ func (in *instance) run(ctx context.Context, r *report, lines []string, named bo
 		}
 		words = strings.NewReplacer("ID", waiting[0].ID, "WORKER", in.worker+" "+workerArg)
 	}
-	for _, line := range lines { // one after the other: who looks at letters takes them for a moment
-		texts, states, err := finish([]*exec.Cmd{in.command(ctx, "-o json "+words.Replace(line))})
+	for _, line := range lines { // one at a time, because reading dead letters briefly takes them off their queue
+		texts, states, err := runAll([]*exec.Cmd{in.command(ctx, "-o json "+words.Replace(line))})
 		if err != nil {
 			return err
 		}
@@ -185,7 +187,7 @@ func (in *instance) run(ctx context.Context, r *report, lines []string, named bo
 	return nil
 }
 
-// get asks the control API for all that can be read.
+// get requests the read-only endpoints of the control API and adds the responses to the report.
 func (in *instance) get(ctx context.Context, r *report) error {
 	for _, path := range []string{
 		"/v1/tree", "/v1/status", "/v1/nodes/seats/1", "/v1/nodes/nobody", "/v1/events", "/v1/logs?node=seats/1&level=warn",

@@ -1,25 +1,25 @@
-// Command surface writes down what programs and scripts can use of a source tree of
-// magne-actors, and compares it with what was released.
+// Command surface records the public interface of a magne-actors source tree and checks that it is
+// compatible with every release.
 //
-//	make surface                     is anything gone? make surface
-//	make surface SURFACE='-exact'              is every byte the same? for a refactoring
-//	make surface SURFACE='-o DIR'              write the surface into DIR
-//	make surface SURFACE='-C TREE -against DIR'   another tree, another snapshot
+//	make surface                                  check that nothing was removed or changed
+//	make surface SURFACE='-exact'                 check that every byte is the same, for a refactoring
+//	make surface SURFACE='-o DIR'                 write a snapshot into DIR
+//	make surface SURFACE='-C TREE -against DIR'   compare another tree with another snapshot
 //
-// The surface is a folder of text: the names of the exported packages with their types, and
-// what their documentation says, the help of all commands, the keys of magne.yaml, the metrics, the control API, exit
-// statuses, the fields of JSON output, and what is declared on a broker. Each release has
-// such a snapshot in test/surface/released; -exact compares with the newest.
+// A snapshot is a folder of text files. It lists the exported Go names with their types and
+// documentation, the help of all commands, the keys of magne.yaml, the metrics, the control API, exit
+// statuses, the fields of JSON output, and the topology declared on the broker. test/surface/released
+// has a snapshot of each release; -exact compares with the newest.
 //
-// A comparison reads names out of the texts: declarations and fields, flags with their
-// defaults, keys. One that is gone or has another type is a fault, is told with file and
-// line of the snapshot, and makes the exit status 1. What is new, and prose that reads
-// otherwise, is counted. The Go packages are also compared by apidiff. A change that was
-// accepted is listed in test/surface/meant.txt, as it is reported, and in CHANGELOG.md.
+// The comparison parses the files into declarations, fields, flags with their defaults, and keys.
+// Each one that is gone or has changed is reported with its file and line in the snapshot, and makes
+// the exit status 1. Additions and reworded prose are only counted. The Go packages are also compared
+// with apidiff. To accept a change, copy it as reported into test/surface/meant.txt and describe it
+// in CHANGELOG.md.
 //
-// It needs the go command and Linux. It builds the program of the tree that it looks at,
-// and starts one instance with the embedded broker in a directory of its own. Nothing in a
-// snapshot depends on the machine or the time.
+// The command needs Linux and the go command. It builds magne-actors from the tree and runs one
+// instance with the embedded broker in a temporary directory. A snapshot does not depend on the
+// machine or the time.
 package main
 
 import (
@@ -52,20 +52,20 @@ func main() {
 	}
 }
 
-// run reports whether the surface is as it was.
+// run runs the command and reports whether the public interface passed the comparison.
 func run(ctx context.Context, args []string, out io.Writer) (same bool, err error) {
 	flags := flag.NewFlagSet("surface", flag.ContinueOnError)
-	dir := flags.String("C", ".", "the source tree to look at")
-	write := flags.String("o", "", "write the surface into this folder, and compare nothing")
+	dir := flags.String("C", ".", "the source tree to check")
+	write := flags.String("o", "", "write a snapshot into this folder instead of comparing")
 	against := flags.String("against", "", "the snapshot to compare with (default: those of all releases)")
-	exact := flags.Bool("exact", false, "every byte counts, not only names and types")
+	exact := flags.Bool("exact", false, "compare every byte, not only names and types")
 	if err := flags.Parse(args); err != nil {
 		return false, err
 	}
 	if flags.NArg() > 0 {
-		return false, errors.New("there are no arguments")
+		return false, errors.New("the command takes flags only, no arguments")
 	}
-	now, err := look(ctx, *dir)
+	now, err := takeSnapshot(ctx, *dir)
 	if err != nil {
 		return false, err
 	}
@@ -88,8 +88,8 @@ func run(ctx context.Context, args []string, out io.Writer) (same bool, err erro
 	return check(ctx, tool, dirs, now, out)
 }
 
-// look returns the surface of the source tree in dir.
-func look(ctx context.Context, dir string) (snapshot, error) {
+// takeSnapshot records the public interface of the source tree in dir.
+func takeSnapshot(ctx context.Context, dir string) (snapshot, error) {
 	t, err := newTree(ctx, dir)
 	if err != nil {
 		return nil, err
@@ -97,7 +97,7 @@ func look(ctx context.Context, dir string) (snapshot, error) {
 	defer t.close()
 	s := snapshot{}
 	for _, part := range []func(context.Context, *tree, snapshot) error{
-		packages, commands, schema, metrics, api, exits, answers,
+		packages, commands, schema, metrics, api, exits, responses,
 	} {
 		if err := part(ctx, t, s); err != nil {
 			return nil, err

@@ -11,11 +11,13 @@ import (
 	"strings"
 )
 
-// metricRow is a name with its labels, and the type of those that are neither a counter
-// named _total nor a gauge.
+// metricRow matches a table row of docs/metrics.md. It captures the metric's name, its labels and, if
+// stated, its type. Without a stated type, a name ending in _total is a counter and any other a
+// gauge.
 var metricRow = regexp.MustCompile("(?m)^\\| `(magne_\\w+)(?:{([\\w,]+)})?` \\| [^|]*?(?:\\((histogram|gauge|counter)\\) )?\\|$")
 
-// metrics adds the metrics of docs/metrics.md, which a test holds against the program.
+// metrics adds the metrics listed in docs/metrics.md to the snapshot. Another test checks that
+// document against the program.
 func metrics(_ context.Context, t *tree, s snapshot) error {
 	text, err := os.ReadFile(filepath.Join(t.dir, "docs", "metrics.md"))
 	if err != nil {

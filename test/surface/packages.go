@@ -20,8 +20,8 @@ import (
 
 var internal = regexp.MustCompile(`(^|/)internal(/|$)`)
 
-// packages adds of each package that programs can import what they can use of it, a line
-// for a name and its type, and what `go doc -all` says.
+// packages adds each importable package to the snapshot: its exported names with their types, the
+// output of `go doc -all`, and its type information for apidiff.
 func packages(ctx context.Context, t *tree, s snapshot) error {
 	list, err := outputs(t.goTool(ctx, "list", "-f", `{{if ne .Name "main"}}{{.ImportPath}}{{end}}`, "./..."))
 	if err != nil {
@@ -36,7 +36,7 @@ func packages(ctx context.Context, t *tree, s snapshot) error {
 	if err != nil {
 		return err
 	}
-	compiled := map[string]string{} // by import path, the file that the compiler has left
+	compiled := map[string]string{} // export data file of each package, by import path
 	for line := range strings.Lines(texts[0]) {
 		name, file, _ := strings.Cut(strings.TrimSpace(line), " ")
 		compiled[name] = file
@@ -48,7 +48,7 @@ func packages(ctx context.Context, t *tree, s snapshot) error {
 			return err
 		}
 		parts := strings.Split(name, "/")
-		file := strings.Join(parts[min(3, len(parts)-1):], ".") // without the module: broker.amqp
+		file := strings.Join(parts[min(3, len(parts)-1):], ".") // the path without the module prefix, such as broker.amqp
 		s["go/"+file+".txt"] = declarations(pkg)
 		s[docDir+"/"+file+".txt"] = texts[i+1]
 		if s[exportDir+"/"+file+exportExt], err = exportData(pkg); err != nil {
@@ -60,10 +60,11 @@ func packages(ctx context.Context, t *tree, s snapshot) error {
 
 const docDir = "doc"
 
-// declarations are the names that users of a package can reach, also in types that have
-// none there, of internal packages mostly.
+// declarations lists every name that users of a package can reach, one per line with its type. This
+// includes the fields and methods of types that users cannot name, such as those of internal
+// packages.
 func declarations(pkg *types.Package) string {
-	r := &reach{pkg: pkg, names: map[*types.TypeName]string{}}
+	r := &typeWalker{pkg: pkg, names: map[*types.TypeName]string{}}
 	scope := pkg.Scope()
 	for _, name := range scope.Names() {
 		if a, ok := scope.Lookup(name).(*types.TypeName); ok && a.Exported() {
@@ -93,25 +94,26 @@ func declarations(pkg *types.Package) string {
 	return strings.Join(slices.Compact(r.lines), "\n") + "\n"
 }
 
-// reach goes from type to type.
-type reach struct {
+// typeWalker collects the types that are reachable from a package's exported names.
+type typeWalker struct {
 	pkg   *types.Package
-	names map[*types.TypeName]string // that the package gives to types, also of others
+	names map[*types.TypeName]string // the exported name, possibly an alias, of each type in this package
 	seen  []*types.TypeName
 	lines []string
 }
 
-func (r *reach) add(name, typ string) { r.lines = append(r.lines, name+": "+typ) }
+func (r *typeWalker) add(name, typ string) { r.lines = append(r.lines, name+": "+typ) }
 
-// ours reports whether no other package shows a type.
-func (r *reach) ours(o *types.TypeName) bool {
+// ours reports whether a type must be listed with this package, because it is declared here or in an
+// internal package.
+func (r *typeWalker) ours(o *types.TypeName) bool {
 	return o.Pkg() == r.pkg || o.Pkg() != nil && internal.MatchString(o.Pkg().Path())
 }
 
-// visit adds what can be reached through a type that somebody can have.
-func (r *reach) visit(t types.Type) {
+// visit adds t and all types that users can reach through it.
+func (r *typeWalker) visit(t types.Type) {
 	if a, ok := t.(*types.Alias); ok && !r.ours(a.Obj()) {
-		return // the other package has it
+		return // listed with the package that declares the alias
 	}
 	switch t := types.Unalias(t).(type) {
 	case *types.Named:
@@ -134,7 +136,7 @@ func (r *reach) visit(t types.Type) {
 }
 
 // named adds a type with its fields and methods.
-func (r *reach) named(n *types.Named) {
+func (r *typeWalker) named(n *types.Named) {
 	name, ok := r.names[n.Obj()]
 	if !ok {
 		name = n.Obj().Name()
@@ -174,8 +176,8 @@ func (r *reach) named(n *types.Named) {
 	}
 }
 
-// interfaceText has the methods of an interface that types of other packages can have. One
-// more is a fault there: what implemented it no longer does.
+// interfaceText describes an interface. If other packages can implement it, the text lists its
+// methods, so that adding one is reported as a breaking change.
 func interfaceText(t *types.Interface) string {
 	var names []string
 	for m := range t.Methods() {
@@ -187,8 +189,8 @@ func interfaceText(t *types.Interface) string {
 	return "interface of " + strings.Join(names, ", ")
 }
 
-// text is a type without the names of parameters, which may change.
-func (r *reach) text(t types.Type) string {
+// text formats a type without its parameter names, which may change freely.
+func (r *typeWalker) text(t types.Type) string {
 	before, text := "var v ", types.TypeString(t, r.qualify)
 	if _, ok := t.(*types.Signature); ok {
 		before, text = "func f", strings.TrimPrefix(text, "func")
@@ -196,7 +198,7 @@ func (r *reach) text(t types.Type) string {
 	files := token.NewFileSet()
 	file, err := parser.ParseFile(files, "", "package p\n"+before+text, parser.SkipObjectResolution)
 	if err != nil {
-		return text // the compiler's own words, for what cannot be written
+		return text // the type is not valid Go source, so keep the go/types form
 	}
 	ast.Inspect(file, func(n ast.Node) bool {
 		if f, ok := n.(*ast.FuncType); ok {
@@ -215,8 +217,8 @@ func (r *reach) text(t types.Type) string {
 	return strings.TrimPrefix(strings.Replace(b.String(), "func f", "func", 1), "var v ")
 }
 
-// qualify names no internal package: those may move.
-func (r *reach) qualify(p *types.Package) string {
+// qualify omits the names of internal packages, so that moving one is not reported as a change.
+func (r *typeWalker) qualify(p *types.Package) string {
 	if p == r.pkg || internal.MatchString(p.Path()) {
 		return ""
 	}

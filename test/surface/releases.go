@@ -23,8 +23,8 @@ func releases(root string) ([]string, error) {
 	return dirs, err
 }
 
-// check compares now with each of the snapshots in dirs, and reports whether it keeps all
-// that they have. Additions are listed for the last one only.
+// check compares now with each snapshot in dirs and reports whether it is compatible with all of
+// them. It lists additions only for the last snapshot.
 func check(ctx context.Context, tool apidiff, dirs []string, now snapshot, out io.Writer) (bool, error) {
 	all := true
 	for i, dir := range dirs {

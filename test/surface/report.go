@@ -8,41 +8,42 @@ import (
 	"strings"
 )
 
-// report describes answers, each below a line with the question.
+// report builds json.txt, which lists the status and fields of each response under a heading with its
+// request.
 type report struct {
-	text strings.Builder
-	when string            // is added to the questions, so that none is there twice
-	told map[string]string // which question had these fields first
+	text      strings.Builder
+	when      string            // suffix that keeps headings unique when a request is repeated
+	firstWith map[string]string // for each list of fields, the first request that returned it
 }
 
 const sameAs = "as "
 
-// add describes an answer: its status, and the fields that it has. Where another one had
-// the same fields, it says so.
-func (r *report) add(question, status, answer string) error {
-	question += r.when
+// add records the status and fields of a response. If an earlier response had the same fields, it
+// refers to that one instead of repeating them.
+func (r *report) add(request, status, response string) error {
+	request += r.when
 	fields := ""
 	switch {
-	case strings.HasPrefix(answer, "# HELP"):
-		fields = series(answer)
-	case answer != "":
+	case strings.HasPrefix(response, "# HELP"):
+		fields = series(response)
+	case response != "":
 		var v any
-		if err := json.Unmarshal([]byte(answer), &v); err != nil {
-			return fmt.Errorf("%s: %w\n%s", question, err, answer)
+		if err := json.Unmarshal([]byte(response), &v); err != nil {
+			return fmt.Errorf("%s: %w\n%s", request, err, response)
 		}
 		s := shape{}
 		s.add("", v)
 		fields = s.String()
 	}
-	if r.told == nil {
-		r.told = map[string]string{}
+	if r.firstWith == nil {
+		r.firstWith = map[string]string{}
 	}
-	if first, ok := r.told[fields]; ok && fields != "" {
+	if first, ok := r.firstWith[fields]; ok && fields != "" {
 		fields = sameAs + first + "\n"
 	} else {
-		r.told[fields] = question
+		r.firstWith[fields] = request
 	}
-	fmt.Fprintf(&r.text, "## %s\n%s\n%s\n", question, status, fields)
+	fmt.Fprintf(&r.text, "## %s\n%s\n%s\n", request, status, fields)
 	return nil
 }
 
@@ -51,7 +52,7 @@ var (
 	label  = regexp.MustCompile(`(\w+)="`)
 )
 
-// series are the names and labels of the metrics in an answer.
+// series returns the metric names and label names in a /metrics response.
 func series(text string) string {
 	var names []string
 	for _, m := range sample.FindAllStringSubmatch(text, -1) {
@@ -65,18 +66,18 @@ func series(text string) string {
 	return strings.Join(slices.Compact(names), "\n") + "\n"
 }
 
-// answerFacts are the fields below each question.
-func answerFacts(text string) (facts []fact) {
-	question := ""
-	byQuestion := map[string][]fact{}
+// responseFacts parses json.txt into one fact for each status and field of each response.
+func responseFacts(text string) (facts []fact) {
+	request := ""
+	byRequest := map[string][]fact{}
 	for i, line := range strings.Split(text, "\n") {
 		if name, ok := strings.CutPrefix(line, "## "); ok {
-			question = name
+			request = name
 			continue
 		}
 		if first, ok := strings.CutPrefix(line, sameAs); ok {
-			for _, f := range byQuestion[first] {
-				facts = append(facts, fact{name: question + " " + f.name, typ: f.typ, line: i + 1})
+			for _, f := range byRequest[first] {
+				facts = append(facts, fact{name: request + " " + f.name, typ: f.typ, line: i + 1})
 			}
 			continue
 		}
@@ -84,9 +85,9 @@ func answerFacts(text string) (facts []fact) {
 			continue
 		}
 		name, typ, _ := strings.Cut(line, ": ")
-		facts = append(facts, fact{name: question + " " + name, typ: typ, line: i + 1})
+		facts = append(facts, fact{name: request + " " + name, typ: typ, line: i + 1})
 		if !strings.HasSuffix(name, "status") {
-			byQuestion[question] = append(byQuestion[question], fact{name: name, typ: typ})
+			byRequest[request] = append(byRequest[request], fact{name: name, typ: typ})
 		}
 	}
 	return facts

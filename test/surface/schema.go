@@ -13,11 +13,11 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// object is an object of JSON or YAML.
+// object is a decoded JSON or YAML object.
 type object = map[string]any
 
-// schema adds the keys of magne.yaml as `magne-actors schema` has them, and all that it
-// says of them.
+// schema adds the keys of magne.yaml and their documentation to the snapshot, from the output of
+// `magne-actors schema`.
 func schema(ctx context.Context, t *tree, s snapshot) error {
 	texts, err := outputs(t.command(ctx, "schema"))
 	if err != nil {
@@ -31,8 +31,8 @@ func schema(ctx context.Context, t *tree, s snapshot) error {
 	return nil
 }
 
-// api adds the control API of docs/openapi.yaml, which a test holds against the
-// handlers and their answers.
+// api adds the control API to the snapshot, from docs/openapi.yaml. Another test checks that document
+// against the handlers and their responses.
 func api(_ context.Context, t *tree, s snapshot) error {
 	text, err := os.ReadFile(filepath.Join(t.dir, "docs", "openapi.yaml"))
 	if err != nil {
@@ -46,12 +46,13 @@ func api(_ context.Context, t *tree, s snapshot) error {
 	return nil
 }
 
-// prose may change, and so may the form of a text: others take and give what they did.
+// prose lists the schema keywords that may change freely, because they describe the interface without
+// changing what it accepts or returns.
 var prose = []string{"description", "summary", "title", "example", "pattern", "operationId", "tags"}
 
-// flat has a line for each value in a document, with the path to it. The order of a list
-// does not count; what has a name in it, as a parameter, is at that. A key is at its name,
-// however the schema comes to it.
+// flat returns a "path: value" line for each value in a document. List elements are identified by
+// their name, if they have one, and never by position. The keywords properties, patternProperties and
+// anyOf are left out of paths, so restructuring a schema does not change them.
 func flat(path string, v any) string {
 	var b strings.Builder
 	switch v := v.(type) {

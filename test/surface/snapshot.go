@@ -11,10 +11,10 @@ import (
 	"path/filepath"
 )
 
-// snapshot is a surface: texts by the names of their files, with slashes.
+// snapshot is a recorded public interface: file contents, keyed by slash-separated file name.
 type snapshot map[string]string
 
-// write makes dir hold the snapshot and no other text.
+// write saves the snapshot in dir, replacing any snapshot that is there.
 func (s snapshot) write(dir string) error {
 	old, err := read(dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -55,8 +55,8 @@ func read(dir string) (snapshot, error) {
 	return s, err
 }
 
-// diff shows each line in which now differs from the snapshot in dir, and reports
-// whether there is none.
+// diff prints every line in which now differs from the snapshot in dir, and reports whether they are
+// identical.
 func diff(ctx context.Context, dir string, now snapshot, out io.Writer) (same bool, err error) {
 	fresh, err := os.MkdirTemp("", "magne-surface-")
 	if err != nil {
@@ -74,7 +74,7 @@ func diff(ctx context.Context, dir string, now snapshot, out io.Writer) (same bo
 		return false, nil
 	}
 	if err == nil {
-		fmt.Fprintf(out, "%s: every byte of the texts is the same\n", dir)
+		fmt.Fprintf(out, "%s: all text files are identical\n", dir)
 	}
 	return err == nil, err
 }

@@ -194,7 +194,7 @@ magne_x{pool,le}
 	}
 	now := strings.Replace(want, "worker.pid: number\n", "", 1)
 	var got []string
-	for _, f := range missing(answerFacts(want), answerFacts(now)) {
+	for _, f := range missing(responseFacts(want), responseFacts(now)) {
 		got = append(got, f.name)
 	}
 	if diff := cmp.Diff([]string{"tree worker.pid: gone", "GET /tree worker.pid: gone"}, got); diff != "" {

@@ -9,9 +9,10 @@ import (
 	"strings"
 )
 
-// topology adds the exchanges, queues and bindings that the instance has declared. They
-// have to stay as they are: a broker refuses to declare again what differs, and
-// publishers name them. The ladder of delays is hundreds of them, and has a checksum.
+// topology adds the exchanges, queues and bindings that the instance declared to the snapshot. They
+// must not change, because a broker rejects a declaration with different arguments and publishers
+// refer to them by name. The delay queues account for hundreds of entries, so they are recorded as a
+// checksum.
 func (in *instance) topology(ctx context.Context, s snapshot) error {
 	text, err := in.until(ctx, "topology show", `"kind"`, 1)
 	if err != nil {

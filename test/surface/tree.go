@@ -13,10 +13,10 @@ import (
 	"time"
 )
 
-// tree is a source tree with its program.
+// tree is a source tree and the magne-actors binary built from it.
 type tree struct {
 	dir     string
-	scratch string // removed by close
+	scratch string // temporary directory that close removes
 	program string
 }
 
@@ -46,10 +46,10 @@ func newTree(ctx context.Context, dir string) (*tree, error) {
 
 func (t *tree) close() { os.RemoveAll(t.scratch) }
 
-// empty is a directory without files, in which commands run.
+// empty returns an empty directory in which to run commands.
 func (t *tree) empty() string { return filepath.Join(t.scratch, "empty") }
 
-// command is the program with arguments. Nothing of the caller's environment reaches it.
+// command returns a magne-actors command that inherits only PATH from the caller's environment.
 func (t *tree) command(ctx context.Context, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, t.program, args...)
 	cmd.Dir = t.empty()
@@ -58,17 +58,17 @@ func (t *tree) command(ctx context.Context, args ...string) *exec.Cmd {
 	return cmd
 }
 
-// goTool is the go command in the tree.
+// goTool returns a go command that runs in the source tree.
 func (t *tree) goTool(ctx context.Context, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, "go", args...)
 	cmd.Dir = t.dir
 	return cmd
 }
 
-// outputs runs commands, as many at a time as there are processors, and returns what
-// each of them has written to stdout. It is an error when one of them fails.
+// outputs runs the commands concurrently, about one per CPU, and returns the stdout of each. It
+// returns an error if any of them fails.
 func outputs(cmds ...*exec.Cmd) ([]string, error) {
-	texts, states, err := finish(cmds)
+	texts, states, err := runAll(cmds)
 	if err != nil {
 		return nil, err
 	}
@@ -81,8 +81,9 @@ func outputs(cmds ...*exec.Cmd) ([]string, error) {
 	return texts, nil
 }
 
-// finish is outputs for commands that may fail: it returns their exit statuses.
-func finish(cmds []*exec.Cmd) (texts []string, states []int, err error) {
+// runAll is like outputs, but returns the exit statuses instead of treating a non-zero one as an
+// error.
+func runAll(cmds []*exec.Cmd) (texts []string, states []int, err error) {
 	ahead := runtime.NumCPU()
 	for i := range len(cmds) + ahead {
 		if i < len(cmds) {

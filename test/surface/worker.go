@@ -8,10 +8,11 @@ import (
 	"github.com/magne-actors/magne-actors/task"
 )
 
-// workerArg makes this program a worker process of the instance that it looks at.
+// workerArg is the argument that makes this program act as a worker process of the instance under
+// inspection.
 const workerArg = "worker"
 
-// serve runs the tasks of the pool seats.
+// serve runs this program as the worker process of the pool "seats".
 func serve(ctx context.Context) error {
 	mux := task.NewMux()
 	mux.Handle("done", task.HandlerFunc(func(context.Context, *task.Message) error { return nil }))
