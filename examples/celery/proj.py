@@ -1,4 +1,4 @@
-"""A Celery application: nothing in it knows of magne-actors."""
+"""A Celery application, with no code specific to magne-actors."""
 
 import os
 import signal
@@ -15,7 +15,7 @@ def add(x: int, y: int) -> int:
 
 @app.task(bind=True, max_retries=3)
 def fetch(self, url: str) -> str:
-    """Works at the third attempt."""
+    """Fails twice and succeeds on the third attempt."""
     if self.request.retries < 2:
         raise self.retry(countdown=0.2)
     return f"{url} after {self.request.retries} retries"

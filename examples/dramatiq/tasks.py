@@ -1,4 +1,4 @@
-"""A Dramatiq application: nothing in it knows of magne-actors."""
+"""A Dramatiq application, with no code specific to magne-actors."""
 
 import os
 

@@ -1,4 +1,4 @@
-# Where the broker is and how large the pool is; the handlers are in main.go.
+# The broker and the pool's size. The handlers are in main.go.
 version: 1
 broker:
   url: ${AMQP_URL:-amqp://guest:guest@127.0.0.1:5672/}

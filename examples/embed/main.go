@@ -1,5 +1,5 @@
-// Command embed runs Go handlers with magne-actors as a library. It makes small
-// pictures from large ones, one for each message in the queue "resize".
+// Command embed runs Go handlers with magne-actors as a library. It creates a thumbnail
+// for each message in the queue "resize".
 //
 //	go run ./examples/embed                               everything in code
 //	go run ./examples/embed -c examples/embed/magne.yaml  sizes from a file
@@ -48,11 +48,11 @@ func run(file string, log *slog.Logger) error {
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	context.AfterFunc(ctx, stop) // a second signal ends the program at once
+	context.AfterFunc(ctx, stop) // a second signal ends the program immediately
 	return sys.Run(ctx)
 }
 
-// options come from a magne.yaml whose pools have no tasks, or from here.
+// options reads a magne.yaml whose pools define no tasks, or else builds the options in code.
 func options(file string, log *slog.Logger, mux *task.Mux) (actors.Options, error) {
 	if file != "" {
 		f, err := config.Load(file)

@@ -32,14 +32,14 @@ func resize(ctx context.Context, p picture) error {
 	src, err := load(p.Source)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return task.Retry(err, 200*time.Millisecond) // perhaps the upload is still under way
+		return task.Retry(err, 200*time.Millisecond) // the upload may still be in progress
 	case errors.Is(err, image.ErrFormat):
-		return task.Discard(fmt.Errorf("%s: %w", p.Source, err)) // it will be no picture next time either
+		return task.Discard(fmt.Errorf("%s: %w", p.Source, err)) // not an image: do not retry
 	case err != nil:
 		return err // a failed attempt: the pool's retry policy decides
 	}
 	if ctx.Err() != nil {
-		return context.Cause(ctx) // the timeout, or the end of a shutdown
+		return context.Cause(ctx) // the task timed out, or the shutdown timeout expired
 	}
 	return save(p.Target, scale(src, p.Width))
 }
@@ -54,7 +54,7 @@ func load(path string) (image.Image, error) {
 	return m, err
 }
 
-// scale takes the nearest pixel: this is an example of tasks, not of pictures.
+// scale resizes with nearest-neighbour sampling, to keep the example short.
 func scale(src image.Image, width int) image.Image {
 	from := src.Bounds()
 	height := max(1, from.Dy()*width/max(1, from.Dx()))
@@ -67,13 +67,13 @@ func scale(src image.Image, width int) image.Image {
 	return m
 }
 
-// save replaces the file as a whole, so that nobody sees half a picture.
+// save replaces the file atomically, so that readers never see a partial image.
 func save(path string, m image.Image) error {
 	f, err := os.CreateTemp(filepath.Dir(path), ".resize-*")
 	if err != nil {
 		return err
 	}
-	defer func() { _ = os.Remove(f.Name()) }() // is gone already if all went well
+	defer func() { _ = os.Remove(f.Name()) }() // after a successful rename there is nothing to remove
 	err = errors.Join(png.Encode(f, m), f.Close())
 	if err != nil {
 		return err

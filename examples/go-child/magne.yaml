@@ -5,10 +5,10 @@ pools:
     codec: json
     mode: process
     workers: 2
-    start_timeout: 2m                     # it is compiled first
+    start_timeout: 2m                     # go run has to compile the worker first
     timeout: {soft: 25s, hard: 30s}
     process:
-      # For a try. In production: the binary, and no transport.
+      # For trying it out. In production, run the compiled binary and omit transport.
       command: [go, run, ./examples/go-child]
-      transport: stdio                    # go run passes on no other descriptors
+      transport: stdio                    # go run does not pass on extra file descriptors
       env_inherit: [PATH, HOME, GOCACHE, GOPATH, GOFLAGS]

@@ -1,7 +1,7 @@
-// Command go-child is a worker process in Go: it counts primes, which takes a CPU
-// and is easier to stop as a process.
+// Command go-child is a worker process in Go. It counts primes, which is CPU-bound
+// work that is easier to stop in a separate process.
 //
-// handlers would be the Mux of a pool with mode thread as well.
+// The same handlers could also serve as the Mux of a pool in mode thread.
 package main
 
 import (
@@ -16,7 +16,7 @@ import (
 )
 
 func main() {
-	log := slog.New(child.NewLogHandler(nil)) // stderr, where it is no worker process
+	log := slog.New(child.NewLogHandler(nil)) // logs to stderr when not run as a worker process
 	if err := child.Serve(context.Background(), handlers(log), child.Options{}); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
@@ -32,7 +32,7 @@ func handlers(log *slog.Logger) *task.Mux {
 // primesArgs are the arguments of primes, in this order or by name.
 type primesArgs struct {
 	UpTo   int    `json:"up_to"`
-	Target string `json:"target"` // the file for the count
+	Target string `json:"target"` // path of the file to write the count to
 }
 
 // primes counts the primes up to a number.

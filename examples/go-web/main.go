@@ -57,7 +57,7 @@ func run(ctx context.Context) error {
 	web.Handle("GET /metrics", promhttp.Handler())
 	srv := &http.Server{Addr: os.Getenv("ADDR"), Handler: web, ReadHeaderTimeout: 5 * time.Second}
 	failed := make(chan error, 1)
-	// Goroutines: ends with Shutdown.
+	// Goroutines: runs the HTTP server until Shutdown is called.
 	go func() { failed <- srv.ListenAndServe() }()
 	select {
 	case <-ctx.Done():

@@ -1,4 +1,4 @@
-# magne's latency benchmark: 10,000 tasks that sleep 1, 3, 5 or 10 s, all at once.
+# magne's latency benchmark: 10,000 tasks that sleep 1, 3, 5 or 10 s, all concurrently.
 version: 1
 broker:
   url: ${AMQP_URL:-amqp://guest:guest@127.0.0.1:5672/}

@@ -5,9 +5,9 @@ pools:
     codec: json
     mode: process
     workers: 2                            # processes
-    concurrency: 10                       # tasks that each of them runs at once
+    concurrency: 10                       # concurrent tasks per process
     timeout: {soft: 25s, hard: 30s}
     process:
       command: [node, worker.js]
       cwd: examples/node                  # relative to where magne-actors is started
-      env_inherit: [PATH, HOME, LANG, TZ] # the variables that worker.js sees; name yours
+      env_inherit: [PATH, HOME, LANG, TZ] # the variables that worker.js inherits; add your own

@@ -3,7 +3,7 @@
 const { createHash } = require('node:crypto')
 const { createReadStream } = require('node:fs')
 const { writeFile } = require('node:fs/promises')
-const { Discard, Worker, current } = require('../../sdk/node/magne-worker') // or a copy beside this file
+const { Discard, Worker, current } = require('../../sdk/node/magne-worker') // or copy the SDK file next to this one
 
 const worker = new Worker({ concurrency: 10 })
 
@@ -13,7 +13,7 @@ worker.task('digest', async (source, target) => {
   try {
     for await (const chunk of createReadStream(source, { signal })) hash.update(chunk)
   } catch (e) {
-    if (e.code === 'ENOENT') throw new Discard(e.message) // it will not be there the next time
+    if (e.code === 'ENOENT') throw new Discard(e.message) // a retry would not help
     throw e
   }
   const hex = hash.digest('hex')

@@ -4,9 +4,9 @@ pools:
     queue: reports
     codec: json
     mode: oneshot                         # a process for each task
-    workers: 4                            # at once
-    timeout: 30s                          # then TERM, and KILL 2 s later
+    workers: 4                            # concurrent processes
+    timeout: 30s                          # then SIGTERM, and SIGKILL 2 s later
     process:
       command: [sh, report.sh]
       cwd: examples/oneshot               # relative to where magne-actors is started
-      env_inherit: [PATH, HOME, LANG, TZ] # the variables that report.sh sees; name yours
+      env_inherit: [PATH, HOME, LANG, TZ] # the variables that report.sh inherits; add your own

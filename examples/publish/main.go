@@ -1,10 +1,10 @@
-// Command publish makes tasks from a Go program: one for each line of its standard
+// Command publish sends jobs from a Go program: one for each line of its standard
 // input, for the task "hello" in the queue "work", as examples/quickstart runs it.
 //
 //	printf 'Ada\nGrace\n' | go run ./examples/publish
 //	printf 'Ada\nGrace\n' | go run ./examples/publish -in 1m -spool /var/tmp/hello
 //
-// It ends with status 0 when all are with the broker, or safe in the spool.
+// It exits with status 0 once every job is confirmed by the broker or stored in the spool.
 package main
 
 import (
@@ -56,7 +56,7 @@ func run(ctx context.Context, names io.Reader, in time.Duration, spool string, l
 	receipts, err := publish(ctx, p, names, in)
 	closing, cancel := context.WithTimeout(context.WithoutCancel(ctx), 30*time.Second)
 	defer cancel()
-	err = errors.Join(err, p.Close(closing)) // every message has its answer now
+	err = errors.Join(err, p.Close(closing)) // after Close, every message has a result
 	accepted := map[publisher.Outcome]int{}
 	for _, r := range receipts {
 		outcome, answer := r.Result()
@@ -68,8 +68,8 @@ func run(ctx context.Context, names io.Reader, in time.Duration, spool string, l
 	return err
 }
 
-// publish makes a task of each line. It waits for room in the window, and not for the
-// broker's answers.
+// publish sends a job for each line. It does not wait for each confirm, and blocks only
+// while too many messages are unconfirmed.
 func publish(ctx context.Context, p *publisher.Publisher, names io.Reader, in time.Duration) ([]*publisher.Receipt, error) {
 	var receipts []*publisher.Receipt
 	lines, ended := scan(ctx, names)
@@ -102,11 +102,11 @@ func hello(ctx context.Context, p *publisher.Publisher, name string, in time.Dur
 	return p.Async(ctx, m)
 }
 
-// scan reads lines until ctx ends. A read from a terminal knows of no context: the
-// goroutine may be in one until the program ends.
+// scan reads lines until ctx ends. A read from a terminal cannot be cancelled, so the
+// goroutine may stay blocked until the program exits.
 func scan(ctx context.Context, in io.Reader) (<-chan string, <-chan error) {
 	lines, ended := make(chan string), make(chan error, 1)
-	// Goroutines: reads standard input, which may block; ends with it, or with the program.
+	// Goroutines: reads standard input until it ends or the program exits.
 	go func() {
 		s := bufio.NewScanner(in)
 		for s.Scan() {

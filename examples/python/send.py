@@ -1,4 +1,4 @@
-"""An application that has worker.py compress a file: send.py SOURCE TARGET."""
+"""Sends a job that makes worker.py compress a file. Usage: send.py SOURCE TARGET."""
 
 import os
 import sys

@@ -13,7 +13,7 @@ CHUNK = 1 << 20
 
 @worker.task
 def compress(source: str, target: str) -> dict:
-    """Write source, compressed, to target. Doing it twice does no harm."""
+    """Write source, compressed, to target. Safe to run twice."""
     partial = f"{target}.{os.getpid()}"
     try:
         size = os.stat(source).st_size
@@ -23,7 +23,7 @@ def compress(source: str, target: str) -> dict:
                 current().progress(100 * plain.tell() / max(size, 1), source)
         os.replace(partial, target)
     except FileNotFoundError as e:
-        raise Discard(str(e)) from e  # it will not be there the next time
+        raise Discard(str(e)) from e  # a retry would not help
     except OSError as e:
         if e.errno == errno.ENOSPC:
             raise Retry("the disk is full", after=60) from e

@@ -5,8 +5,8 @@ pools:
     queue: work
     codec: json
     workers: 2
-    slots: 50                            # tasks that one worker runs at once
-    watermarks: {high: 100, low: 50}     # stop taking at 100 unsettled, go on at 50
+    slots: 50                            # concurrent tasks per worker
+    watermarks: {high: 100, low: 50}     # stop consuming at 100 unsettled jobs, resume at 50
     timeout: 20s
     tasks:
       hello: {builtin: echo}

@@ -5,8 +5,8 @@ pools:
     codec: json
     mode: process
     workers: 2
-    timeout: {hard: 30s}                  # a shell cannot be cancelled: no soft one, no watchdog
+    timeout: {hard: 30s}                  # a shell task cannot be cancelled, so no soft timeout or watchdog
     process:
       command: [bash, worker.sh]          # any POSIX shell will do
       cwd: examples/shell                 # relative to where magne-actors is started
-      env_inherit: [PATH, HOME, LANG, TZ] # the variables that worker.sh sees; name yours
+      env_inherit: [PATH, HOME, LANG, TZ] # the variables that worker.sh inherits; add your own

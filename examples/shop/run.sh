@@ -1,5 +1,5 @@
 #!/bin/sh
-# Starts magne-actors with the workers of the shop, runs its application, and stops again.
+# Starts magne-actors with the shop's workers, runs the shop's application, and stops magne-actors.
 # MAGNE names the program, PYTHON the interpreter, LISTEN the address of the broker.
 set -eu
 cd "$(dirname "$0")"

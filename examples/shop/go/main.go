@@ -1,4 +1,4 @@
-// The application of the shop: it sends, calls and chains the tasks of tasks.go.
+// The shop's application: it sends, calls and chains the tasks of tasks.go.
 package main
 
 import (

@@ -1,6 +1,6 @@
 'use strict'
-// The application of the shop: sends, calls and chains the tasks of worker.js.
-const { Jobs, RESULT, job } = require('../../../sdk/node') // 'magne-actors' where that is installed
+// The shop's application: sends, calls and chains the tasks of worker.js.
+const { Jobs, RESULT, job } = require('../../../sdk/node') // or 'magne-actors' if the package is installed
 
 const jobs = new Jobs(process.env.AMQP_URL || 'amqp://guest:guest@127.0.0.1:5672/', { queue: 'shop' })
 

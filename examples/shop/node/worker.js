@@ -1,6 +1,6 @@
 'use strict'
 // The tasks of the shop.
-const { Discard, Worker, current } = require('../../../sdk/node') // 'magne-actors' where that is installed
+const { Discard, Worker, current } = require('../../../sdk/node') // or 'magne-actors' if the package is installed
 
 const worker = new Worker()
 const CENTS = new Map([['tea', 450], ['cup', 700]])

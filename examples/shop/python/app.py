@@ -1,4 +1,4 @@
-"""The application of the shop: sends, calls and chains the tasks of worker.py."""
+"""The shop's application: sends, calls and chains the tasks of worker.py."""
 
 import os
 

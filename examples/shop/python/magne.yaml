@@ -5,4 +5,4 @@ pools:
     workers: 1
     process:
       command: [python3, worker.py]
-      env: {PYTHONPATH: ../../../sdk/python} # not needed where the package is installed
+      env: {PYTHONPATH: ../../../sdk/python} # not needed if the package is installed
