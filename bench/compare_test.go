@@ -93,15 +93,15 @@ func TestCompareFitsTheSize(t *testing.T) {
 }
 
 func TestCompareRunsOnlyFewSleepersSideBySide(t *testing.T) {
-	concurrencyNote := map[string]int{}
+	grouped := map[string]int{}
 	for _, w := range workloads() {
 		for _, group := range trialGroups(w, targets()[:2], 0, time.Minute) {
 			for i := 0; len(group) > 1 && i < len(group); i++ {
-				concurrencyNote[fmt.Sprint(w.name, group[i].n)]++
+				grouped[fmt.Sprint(w.name, group[i].n)]++
 			}
 		}
 	}
-	if diff := cmp.Diff(map[string]int{"sleep100": 2, "sleep1000": 2, "processes5000": 12}, concurrencyNote); diff != "" {
+	if diff := cmp.Diff(map[string]int{"sleep100": 2, "sleep1000": 2, "processes5000": 12}, grouped); diff != "" {
 		t.Errorf("side by side (-want +got):\n%s", diff)
 	}
 }

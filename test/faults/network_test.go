@@ -22,9 +22,9 @@ func TestTheNetworkIsSilent(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer n.close()
-	var cause bytes.Buffer
+	var output bytes.Buffer
 	before := log.Logger
-	log.Logger = log.Output(&cause)
+	log.Logger = log.Output(&output)
 	if err := n.add(toxic{Type: "bandwidth", Stream: toBroker, Attributes: map[string]any{"rate": 1000}}); err != nil {
 		t.Fatal(err)
 	}
@@ -46,7 +46,7 @@ func TestTheNetworkIsSilent(t *testing.T) {
 	}
 	n.reset(t.Context()) // the toxic has ended
 	log.Logger = before
-	if cause.Len() > 0 {
-		t.Errorf("it says: %s", &cause)
+	if output.Len() > 0 {
+		t.Errorf("it says: %s", &output)
 	}
 }

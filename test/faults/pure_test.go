@@ -17,7 +17,7 @@ func frame(kind byte, channel uint16, payload []byte) []byte {
 }
 
 // said is what a reader of frames has handed on.
-type cause struct {
+type decodedMethod struct {
 	channel   uint16
 	class, id uint16
 	args      string
@@ -27,7 +27,7 @@ type cause struct {
 func TestFramesHoweverTheyAreCut(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		stream := []byte("AMQP\x00\x00\x09\x01")
-		var want []cause
+		var want []decodedMethod
 		for range rapid.IntRange(0, 20).Draw(t, "frames") {
 			channel := rapid.Uint16().Draw(t, "channel")
 			rest := rapid.SliceOfN(rapid.Byte(), 0, 40).Draw(t, "rest")
@@ -35,14 +35,14 @@ func TestFramesHoweverTheyAreCut(t *testing.T) {
 				stream = append(stream, frame(kind, channel, rest)...)
 				continue
 			}
-			m := cause{channel, rapid.Uint16().Draw(t, "class"), rapid.Uint16().Draw(t, "method"), string(rest)}
+			m := decodedMethod{channel, rapid.Uint16().Draw(t, "class"), rapid.Uint16().Draw(t, "method"), string(rest)}
 			payload := binary.BigEndian.AppendUint16(binary.BigEndian.AppendUint16(nil, m.class), m.id)
 			stream = append(stream, frame(frameMethod, channel, append(payload, rest...))...)
 			want = append(want, m)
 		}
-		var got []cause
+		var got []decodedMethod
 		f := &frames{skip: greeting, method: func(channel uint16, m method) {
-			got = append(got, cause{channel, m.class, m.id, string(m.args)})
+			got = append(got, decodedMethod{channel, m.class, m.id, string(m.args)})
 		}}
 		for len(stream) > 0 {
 			n := rapid.IntRange(1, len(stream)).Draw(t, "read")
@@ -59,13 +59,13 @@ func TestFramesHoweverTheyAreCut(t *testing.T) {
 
 func TestFramesThatAreNone(t *testing.T) {
 	good := frame(frameMethod, 1, []byte{0, 60, 0, 80, 0, 0, 0, 0, 0, 0, 0, 1, 0})
-	for name, maybeCorrupt := range map[string]func([]byte){
+	for name, damage := range map[string]func([]byte){
 		"end":  func(b []byte) { b[len(b)-1] ^= 1 },
 		"type": func(b []byte) { b[0] = 0x51 },
 		"size": func(b []byte) { b[3] = 0xFF },
 	} {
 		bad := append([]byte(nil), good...)
-		maybeCorrupt(bad)
+		damage(bad)
 		f := &frames{method: func(uint16, method) {}}
 		if err := f.write(bad); err == nil {
 			t.Errorf("%s: got no error", name)
@@ -153,7 +153,7 @@ func TestJudge(t *testing.T) {
 		t.Errorf("got %v and the limit %v, want none and 3", row.Problems, row.Limit)
 	}
 	late := 3.1
-	for name, maybeCorrupt := range map[string]func(*Row){
+	for name, damage := range map[string]func(*Row){
 		"lost":     func(r *Row) { r.Lost = 1 },
 		"twice":    func(r *Row) { r.Wire.Twice = 1 },
 		"foreign":  func(r *Row) { r.Wire.Foreign = 1 },
@@ -164,7 +164,7 @@ func TestJudge(t *testing.T) {
 		"not well": func(r *Row) { r.ReadyzAfter = false },
 	} {
 		row := good()
-		maybeCorrupt(&row)
+		damage(&row)
 		if row.evaluate(f, 0); len(row.Problems) != 1 {
 			t.Errorf("%s: got %q, want one problem", name, row.Problems)
 		}

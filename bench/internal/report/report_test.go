@@ -95,8 +95,8 @@ func TestPublishRefusesSeveralBuilds(t *testing.T) {
 
 func TestPublishWritesAllOrNothing(t *testing.T) {
 	root, read := documents(t, "no marks\n")
-	if err := invented().Publish(root); err == nil || !strings.Contains(err.Error(), "README.md has no place") {
-		t.Errorf("got %v, want that README.md has no place", err)
+	if err := invented().Publish(root); err == nil || !strings.Contains(err.Error(), "README.md lacks the markers") {
+		t.Errorf("got %v, want that README.md lacks the markers", err)
 	}
 	if read("docs/benchmarks.md") != document || read("bench/results/compare.md") != "" {
 		t.Error("something was written")
