@@ -62,7 +62,7 @@ func newRoot(e *term.Env) *cobra.Command {
 	}
 	cobra.EnableCommandSorting = false // list the most common commands first
 	root.SetVersionTemplate("{{.Version}}\n")
-	root.PersistentFlags().VarP(&e.Output, "output", "o", "form of the output: "+e.Output.List())
+	root.PersistentFlags().VarP(&e.Output, "output", "o", "output format: "+e.Output.List())
 	term.Complete(root, "output", e.Output.Words)
 	group(root, "Set up and run", setupcmd.NewInitCmd(e), setupcmd.NewCheckCmd(e), runcmd.NewRunCmd(e), runcmd.NewCeleryCmd(e), runcmd.NewDramatiqCmd(e), runcmd.NewBrokerCmd(e),
 		setupcmd.NewDoctorCmd(e), setupcmd.NewTopologyCmd(e))

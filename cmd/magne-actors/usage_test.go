@@ -121,7 +121,7 @@ func TestPublishDuringAlarm(t *testing.T) {
 func TestExportAllOrSome(t *testing.T) {
 	var stderr strings.Builder
 	code := run(t.Context(), strings.Fields("dlq export work - --all --reason decode"), strings.NewReader(""), io.Discard, &stderr)
-	if code != exit.CodeUsage || !strings.Contains(stderr.String(), "only some of them") {
+	if code != exit.CodeUsage || !strings.Contains(stderr.String(), "--all cannot be combined with a filter") {
 		t.Errorf("got %d %q", code, stderr.String())
 	}
 }

@@ -9,17 +9,17 @@ import (
 	"unicode/utf16"
 )
 
-// unseen reports whether a terminal would take r for a command, or a reader would not see
-// it: control characters, and those that change the direction of text or have no width.
-func unseen(r rune) bool {
+// needsEscape reports whether r is a control character, has no width, or changes the direction of
+// text.
+func needsEscape(r rune) bool {
 	return unicode.IsControl(r) || unicode.In(r, unicode.Cf, unicode.Zl, unicode.Zp)
 }
 
-// Invisible is unseen without white space.
-func Invisible(r rune) bool { return r != '\n' && r != '\t' && r != '\r' && unseen(r) }
+// Invisible reports whether r is a control or formatting character other than a tab or line break.
+func Invisible(r rune) bool { return r != '\n' && r != '\t' && r != '\r' && needsEscape(r) }
 
-// WriteJSON writes v and a newline. Text in it controls no terminal: encoding/json escapes
-// only the control characters of ASCII, but for DEL.
+// WriteJSON writes v as JSON, followed by a newline. It escapes all invisible characters, whereas
+// encoding/json escapes only the ASCII control characters below the space.
 func WriteJSON(w io.Writer, v any, indent string) error {
 	text, err := EncodeJSON(v, indent)
 	if err == nil {
@@ -28,7 +28,7 @@ func WriteJSON(w io.Writer, v any, indent string) error {
 	return err
 }
 
-// EncodeJSON returns v as JSON, with invisible characters escaped.
+// EncodeJSON returns v as JSON, without escaping HTML. Pass the result to Escaped before printing it.
 func EncodeJSON(v any, indent string) ([]byte, error) {
 	var b bytes.Buffer
 	enc := json.NewEncoder(&b)
@@ -38,8 +38,8 @@ func EncodeJSON(v any, indent string) ([]byte, error) {
 	return b.Bytes(), err
 }
 
-// JSON is v as WriteJSON has it, without the newline; for what JSON cannot carry, as Go
-// prints it.
+// JSON returns v as one line of escaped JSON. A value that JSON cannot represent is formatted with
+// fmt.Sprint.
 func JSON(v any) string {
 	var b bytes.Buffer
 	if err := WriteJSON(&b, v, ""); err != nil {
@@ -48,8 +48,8 @@ func JSON(v any) string {
 	return string(bytes.TrimSuffix(b.Bytes(), []byte("\n")))
 }
 
-// Escaped is JSON with the escapes of what is not to be seen as it is: the same for every
-// reader, since such characters are in strings only.
+// Escaped replaces the invisible characters in JSON text with \u escapes. The meaning does not
+// change, because such characters occur only inside strings.
 func Escaped(text []byte) []byte {
 	return EscapeWith(text, func(r rune) string {
 		high, low := utf16.EncodeRune(r)
@@ -57,7 +57,7 @@ func Escaped(text []byte) []byte {
 	})
 }
 
-// EscapeWith writes \uXXXX, or what large says for a character that has more digits.
+// EscapeWith replaces invisible characters with \uXXXX. It calls large to escape those above U+FFFF.
 func EscapeWith(text []byte, large func(rune) string) []byte {
 	if !bytes.ContainsFunc(text, Invisible) {
 		return text

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// When is a moment, or - for one that is not known.
+// When formats a time as RFC 3339 in UTC. It returns "-" for nil.
 func When(t *time.Time) string {
 	if t == nil {
 		return "-"
@@ -16,7 +16,7 @@ func When(t *time.Time) string {
 	return t.UTC().Format(time.RFC3339)
 }
 
-// Word is a name in a table, - for none.
+// Word formats a name for a table cell with Printable. It returns "-" for an empty name.
 func Word(s string) string {
 	if s == "" {
 		return "-"
@@ -24,7 +24,7 @@ func Word(s string) string {
 	return Printable(s)
 }
 
-// Count is "1 error", "2 errors".
+// Count returns a number with its noun, in the plural if needed: "1 error", "2 errors".
 func Count(n int, what string) string {
 	if n == 1 {
 		return "1 " + what
@@ -32,7 +32,7 @@ func Count(n int, what string) string {
 	return fmt.Sprintf("%d %ss", n, what)
 }
 
-// Known is a number, or - for one that is not known.
+// Known formats a number. It returns "-" for nil.
 func Known(n *int) string {
 	if n == nil {
 		return "-"
@@ -40,7 +40,8 @@ func Known(n *int) string {
 	return strconv.Itoa(*n)
 }
 
-// Printable is a name without what a terminal would take for commands.
+// Printable returns name unchanged if it is safe to print. It quotes and escapes a name that is empty
+// or contains control characters, quotes or backslashes.
 func Printable(name string) string {
 	if quoted := strconv.Quote(name); quoted != `"`+name+`"` || name == "" {
 		return quoted
@@ -48,15 +49,16 @@ func Printable(name string) string {
 	return name
 }
 
-// Harmless is text on one line without what a terminal would take for commands.
+// Harmless quotes and escapes text if it contains line breaks or other control or invisible
+// characters.
 func Harmless(text string) string {
-	if !strings.ContainsFunc(text, unseen) {
+	if !strings.ContainsFunc(text, needsEscape) {
 		return text
 	}
 	return strconv.Quote(text)
 }
 
-// BytesText is a number of bytes for people.
+// BytesText formats a size with a binary unit, such as "1.5 GiB".
 func BytesText(n int64) string {
 	units := []string{"B", "KiB", "MiB", "GiB", "TiB"}
 	f, i := float64(n), 0
@@ -69,7 +71,7 @@ func BytesText(n int64) string {
 	return fmt.Sprintf("%.1f %s", f, units[i])
 }
 
-// ShellWord is a word for a shell.
+// ShellWord quotes a word, if necessary, so that it can be pasted into a shell command.
 func ShellWord(word string) string {
 	if regexp.MustCompile(`^[A-Za-z0-9_./:@%+=-]+$`).MatchString(word) {
 		return word

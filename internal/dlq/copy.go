@@ -13,31 +13,30 @@ import (
 )
 
 var (
-	// ErrLoop: the message was replayed as often as is allowed.
+	// ErrLoop means that the message has reached the maximum number of replays.
 	ErrLoop = errors.New("replayed too often")
-	// ErrUnreadable: the client could not take the headers of the message.
-	ErrUnreadable = errors.New("its headers cannot be read, and a copy would lack them")
+	// ErrUnreadable means that the AMQP client could not decode the message's headers.
+	ErrUnreadable = errors.New("its headers cannot be decoded, so a copy would lose them")
 )
 
-// Replay is the copy of a dead letter that runs it again, in a queue: without the
-// account of its failures, so that all attempts are before it. What it has been
-// through stays: how often and when it was replayed, and why it was a dead letter the
-// first time. The error wraps ErrLoop when it was replayed maxReplays times before
-// (0: any number is allowed), or ErrUnreadable.
+// Replay returns the copy of a dead letter to publish to a work queue. The copy has no failure
+// headers, so the task starts again at attempt 1. It records how often and when the message was
+// replayed, and why it was first dead-lettered. The error wraps ErrUnreadable, or ErrLoop if the
+// message was already replayed maxReplays times (0 means no limit).
 func Replay(d *broker.Delivery, queue string, maxReplays int, now time.Time) (*broker.Publication, error) {
 	l := Read(d)
 	switch {
 	case l.Unreadable:
 		return nil, fmt.Errorf("message %q: %w", l.ID, ErrUnreadable)
 	case maxReplays > 0 && l.Replays >= maxReplays:
-		return nil, fmt.Errorf("message %q: %w: %d times, the last time it was a dead letter for the reason %q", l.ID, ErrLoop, l.Replays, l.Reason)
+		return nil, fmt.Errorf("message %q: %w: %d times; it was last dead-lettered with the reason %q", l.ID, ErrLoop, l.Replays, l.Reason)
 	}
 	p := copyOf(d, queue)
 	for _, name := range []string{headerAttempt, headerReason, headerError, headerQueue, headerNode, headerLost, headerAutopsy, headerTraceback, headerSnoozes, headerKind, job.HeaderExpires} {
 		delete(p.Headers, name)
 	}
 	p.Headers[headerReplays] = int64(l.Replays + 1)
-	p.Headers[headerReplayedAt] = now.UTC().Truncate(time.Millisecond).Format(time.RFC3339Nano) // a cancel may follow within the second
+	p.Headers[headerReplayedAt] = now.UTC().Truncate(time.Millisecond).Format(time.RFC3339Nano) // in milliseconds, because a cancel may follow within the same second
 	if first := cmp.Or(l.FirstReason, l.Reason); first != "" {
 		p.Headers[headerFirstReason] = first
 	}
@@ -47,9 +46,8 @@ func Replay(d *broker.Delivery, queue string, maxReplays int, now time.Time) (*b
 	return p, nil
 }
 
-// Copy is a dead letter as it can be published to a queue of dead letters: all of it,
-// but what only a broker may set. What RabbitMQ's x-death has said of the reason is
-// kept in a worker's headers.
+// Copy returns a copy of a dead letter to publish to a dead-letter queue. It omits the headers that
+// only a broker may set, and preserves the reason from RabbitMQ's x-death in our own headers.
 func Copy(d *broker.Delivery, queue string) (*broker.Publication, error) {
 	l := Read(d)
 	if l.Unreadable {
@@ -69,8 +67,8 @@ func Copy(d *broker.Delivery, queue string) (*broker.Publication, error) {
 	return p, nil
 }
 
-// Again is a message as it can be published once more, to a queue by the default
-// exchange: all of it, but what only a broker may set. The error wraps ErrUnreadable.
+// Again returns a copy of a message to publish to queue through the default exchange. It omits the
+// headers that only a broker may set. The error wraps ErrUnreadable.
 func Again(d *broker.Delivery, queue string) (*broker.Publication, error) {
 	if _, unreadable := d.Headers[broker.HeaderDropped]; unreadable {
 		return nil, fmt.Errorf("message %q: %w", IDOf(d), ErrUnreadable)
@@ -78,10 +76,12 @@ func Again(d *broker.Delivery, queue string) (*broker.Publication, error) {
 	return copyOf(d, queue), nil
 }
 
-// copyOf copies a message for a queue, by the default exchange. It has no expiry: it
-// has waited for people. x-death would make RabbitMQ before 4.0.1 drop it as a cycle
-// when it is a dead letter again, CC would send it to other queues as well, and a
-// user-id that is not our own is refused.
+// copyOf copies a message for publishing to queue through the default exchange. It removes:
+//
+//   - the expiration, because the message has been waiting for an operator;
+//   - x-death, because RabbitMQ before 4.0.1 would detect a cycle and drop the message;
+//   - CC and BCC, which would route the copy to other queues too;
+//   - the user id, because the broker rejects one that is not the publisher's.
 func copyOf(d *broker.Delivery, queue string) *broker.Publication {
 	p := &broker.Publication{Properties: d.Properties, RoutingKey: queue, Body: d.Body}
 	p.User, p.Expiration, p.Persistent = "", "", true
@@ -89,11 +89,11 @@ func copyOf(d *broker.Delivery, queue string) *broker.Publication {
 	if p.Headers == nil {
 		p.Headers = map[string]any{}
 	}
-	maps.DeleteFunc(p.Headers, func(name string, _ any) bool { return ofBroker(name) })
+	maps.DeleteFunc(p.Headers, func(name string, _ any) bool { return isBrokerHeader(name) })
 	return p
 }
 
-func ofBroker(name string) bool {
+func isBrokerHeader(name string) bool {
 	name = strings.ToLower(name)
 	switch name {
 	case headerDeath, "x-delivery-count", "x-acquired-count", "cc", "bcc":
@@ -102,10 +102,10 @@ func ofBroker(name string) bool {
 	return strings.HasPrefix(name, "x-first-death-") || strings.HasPrefix(name, "x-last-death-")
 }
 
-// Destination is the queue that a dead letter is replayed to when nobody says another
-// one: that of the letters in the dead-letter queue where it is known (work), else
-// what the letter says of itself. It is "" when nothing is known. A job that was not delivered
-// lies with the letters of the pool that has sent it, and goes to its own queue.
+// Destination returns the default queue to which a dead letter is replayed, or "" if it is unknown.
+// It prefers work, the queue that the dead-letter queue belongs to, over the queue in the message's
+// headers. An undelivered job is the exception: it is stored with the dead letters of the pool that
+// sent it, so its headers take precedence.
 func Destination(l *Letter, work string) string {
 	if l.Reason == reasonUndelivered {
 		return cmp.Or(l.Queue, work)

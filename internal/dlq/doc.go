@@ -1,12 +1,9 @@
-// Package dlq holds the decisions about dead letters: what the headers of one say
-// ([Read]), which of them belong together ([Normalize], [Groups]), which of them are
-// meant ([Filter]), what is published to run one again ([Replay]) or to keep it
-// ([Copy]), and how one is written to a file ([Encode]).
+// Package dlq interprets dead letters. It reads their headers ([Read]), groups them by error
+// ([Normalize], [Groups]), filters them ([Filter]), builds the copies that replay them ([Replay]) or
+// put them back in a dead-letter queue ([Copy]), and encodes them for files ([Encode]).
 //
-// Guarantees: all of it are functions of their arguments, without I/O, clock or
-// goroutines, and safe for concurrent use. A header of any type and depth is taken:
-// what is not of the type that a worker writes counts as absent. No argument is
-// changed. A copy never has the headers that only a broker may set. What Encode
-// writes, [Decode] reads back equal: bytes that are no text, and the AMQP types of all
-// header values.
+// The package does no I/O, reads no clock and never modifies a message. Its functions are safe for
+// concurrent use. Headers may have any type and depth; a header of an unexpected type counts as
+// absent. A copy never contains headers that only a broker may set. [Decode] restores exactly what
+// Encode wrote, including binary data and the AMQP types of header values.
 package dlq

@@ -6,28 +6,29 @@ import (
 	"time"
 )
 
-// Filter says which dead letters are meant: those that fit all of what is set. Of a
-// list, one must fit.
+// Filter selects dead letters. A message must match every field that is set, and one element of each
+// list.
 type Filter struct {
 	IDs, Groups, Reasons, Tasks []string
 
-	Before time.Time // first seen before this; a letter that does not say when does not fit
-	All    bool      // nothing else needs to be set
+	Before time.Time // first failed before this time; a message without that time does not match
+	All    bool      // the user asked for all messages, so Check accepts an empty filter
 }
 
 var (
-	// ErrNoFilter: nothing says which letters are meant.
-	ErrNoFilter = errors.New("which dead letters?")
-	// ErrAllAndMore: all are meant, and only some.
-	ErrAllAndMore = errors.New("all dead letters, and only some of them?")
+	// ErrNoFilter means that neither a filter nor All is set.
+	ErrNoFilter = errors.New("no dead letters selected")
+	// ErrAllAndMore means that both a filter and All are set.
+	ErrAllAndMore = errors.New("--all cannot be combined with a filter")
 )
 
-// Empty reports whether nothing is set that excludes a letter.
+// Empty reports whether the filter matches every dead letter.
 func (f *Filter) Empty() bool {
 	return len(f.IDs)+len(f.Groups)+len(f.Reasons)+len(f.Tasks) == 0 && f.Before.IsZero()
 }
 
-// Check refuses a filter by which something would be changed that nobody has named.
+// Check requires either All or a filter, but not both, so that no command changes all messages by
+// accident.
 func (f *Filter) Check() error {
 	switch {
 	case f.Empty() && !f.All:
@@ -38,7 +39,7 @@ func (f *Filter) Check() error {
 	return nil
 }
 
-// Match reports whether the letter is meant.
+// Match reports whether the dead letter matches the filter.
 func (f *Filter) Match(l *Letter) bool {
 	fits := func(list []string, value string) bool { return len(list) == 0 || slices.Contains(list, value) }
 	return fits(f.IDs, l.ID) && fits(f.Groups, l.Group) && fits(f.Reasons, l.Reason) && fits(f.Tasks, l.Task) &&

@@ -6,27 +6,28 @@ import (
 	"time"
 )
 
-// Group is dead letters that ended for one cause: of one task, for one reason, with
-// errors that differ in numbers and identifiers only.
+// Group summarises dead letters that have the same task and reason, and whose errors differ only in
+// numbers and identifiers.
 type Group struct {
 	ID     string `json:"group"` // the fingerprint
 	Reason string `json:"reason,omitempty"`
 	Task   string `json:"task,omitempty"`
 	Count  int    `json:"count"`
 
-	// The earliest and the latest first failure of its letters; nil: none says it.
+	// FirstSeen and LastSeen are the earliest and the latest Letter.FirstSeen in the group. They are
+	// nil if no message has that time.
 	FirstSeen *time.Time `json:"first_seen,omitempty"`
 	LastSeen  *time.Time `json:"last_seen,omitempty"`
 
-	Error   string `json:"error,omitempty"` // normalised
-	Example string `json:"example"`         // the id of its first letter
+	Error   string `json:"error,omitempty"` // the error after Normalize
+	Example string `json:"example"`         // the id of the group's first message
 }
 
-// Groups counts dead letters by their fingerprint. The zero value is empty; memory
-// grows with the number of groups and not with that of letters.
+// Groups counts dead letters by fingerprint. The zero value is ready to use. Its memory grows with
+// the number of groups, not the number of messages.
 type Groups struct{ byID map[string]*Group }
 
-// Add counts one letter.
+// Add counts one dead letter.
 func (g *Groups) Add(l *Letter) {
 	if g.byID == nil {
 		g.byID = map[string]*Group{}
@@ -47,7 +48,7 @@ func (g *Groups) Add(l *Letter) {
 	}
 }
 
-// List returns the groups, the largest first, equal ones by their fingerprint.
+// List returns the groups, largest first. Groups of equal size are ordered by fingerprint.
 func (g *Groups) List() []Group {
 	list := make([]Group, 0, len(g.byID))
 	for _, one := range g.byID {

@@ -31,42 +31,42 @@ const (
 
 	headerReplays     = job.HeaderReplays
 	headerReplayedAt  = job.HeaderReplayedAt
-	headerFirstReason = "x-first-reason" // why it was a dead letter the first time
+	headerFirstReason = "x-first-reason" // the reason why it was first dead-lettered
 
-	headerDeath = "x-death" // RabbitMQ's own
+	headerDeath = "x-death" // set by RabbitMQ
 )
 
 const (
-	maxErrorText = 4 << 10 // of what a header says; a worker writes 512 bytes
-	maxTaskBody  = 1 << 20 // a larger body is not searched for the name of its task
+	maxErrorText = 4 << 10 // bytes kept of a text header; a worker writes at most 512 bytes of an error
+	maxTaskBody  = 1 << 20 // a larger body is not parsed to find the task name
 )
 
-// Letter is what a dead letter says of itself. What it does not say is zero.
+// Letter is the information in the headers and properties of a dead letter. Missing values are zero.
 type Letter struct {
-	ID        string `json:"id"`    // the message id, or one made from the content
+	ID        string `json:"id"`    // see IDOf
 	Group     string `json:"group"` // see Groups
 	Task      string `json:"task,omitempty"`
-	Reason    string `json:"reason,omitempty"` // a worker's, else RabbitMQ's
+	Reason    string `json:"reason,omitempty"` // from x-reason, or else from RabbitMQ's x-death
 	Error     string `json:"error,omitempty"`
 	Kind      string `json:"error_kind,omitempty"` // see task.ErrorKind
-	Traceback string `json:"traceback,omitempty"`  // where in the code of the worker the error comes from
-	Autopsy   string `json:"autopsy,omitempty"`    // how the last worker process under it ended
+	Traceback string `json:"traceback,omitempty"`  // the stack trace of the error in the worker
+	Autopsy   string `json:"autopsy,omitempty"`    // the crash report of the last worker process that ran it
 
 	Attempts int    `json:"attempts,omitempty"`
 	Lost     int    `json:"workers_lost,omitempty"`
-	Queue    string `json:"queue,omitempty"` // that it was consumed from
+	Queue    string `json:"queue,omitempty"` // the queue that it was consumed from
 	Node     string `json:"worker,omitempty"`
 
-	FirstSeen *time.Time `json:"first_seen,omitempty"` // when it failed first
+	FirstSeen *time.Time `json:"first_seen,omitempty"` // when it first failed
 
 	Replays     int        `json:"replays,omitempty"`
 	ReplayedAt  *time.Time `json:"replayed_at,omitempty"`
 	FirstReason string     `json:"first_reason,omitempty"`
 
-	Deaths []Death `json:"x_death,omitempty"` // RabbitMQ's account, the newest first
+	Deaths []Death `json:"x_death,omitempty"` // RabbitMQ's dead-lettering history, newest first
 
-	// Unreadable: the headers are such that the client could not take them. A copy
-	// would lack them.
+	// Unreadable is set if the AMQP client could not decode the headers. A copy of the message would
+	// lose them.
 	Unreadable bool `json:"headers_unreadable,omitempty"`
 }
 
@@ -85,8 +85,8 @@ func Read(d *broker.Delivery) Letter {
 	l := Letter{
 		ID: IDOf(d), Task: taskOf(d), Reason: text(h, headerReason), Error: text(h, headerError), Kind: text(h, headerKind), Autopsy: text(h, headerAutopsy), Traceback: text(h, headerTraceback),
 		Attempts: number(h, headerAttempt), Lost: number(h, headerLost), Queue: text(h, headerQueue), Node: text(h, headerNode),
-		FirstSeen: moment(h[headerFirstSeen]),
-		Replays:   number(h, headerReplays), ReplayedAt: moment(h[headerReplayedAt]), FirstReason: text(h, headerFirstReason),
+		FirstSeen: parseTime(h[headerFirstSeen]),
+		Replays:   number(h, headerReplays), ReplayedAt: parseTime(h[headerReplayedAt]), FirstReason: text(h, headerFirstReason),
 		Deaths: deaths(h[headerDeath]),
 	}
 	_, l.Unreadable = h[broker.HeaderDropped]
@@ -98,7 +98,7 @@ func Read(d *broker.Delivery) Letter {
 		}
 	}
 	if _, queue, ok := ladder.Parse(d.RoutingKey); ok && l.Reason == reasonExpired && strings.HasPrefix(l.Queue, ladder.QueuePrefix) {
-		// It has left the ladder of delays, and there was no queue for it.
+		// The message left the delay queues, but its destination queue did not exist.
 		l.Reason, l.Queue = reasonUndelivered, queue
 	}
 	l.Group = fingerprint(&l)
@@ -106,35 +106,35 @@ func Read(d *broker.Delivery) Letter {
 }
 
 const (
-	reasonExpired     = "expired"     // RabbitMQ's, of a message whose time in a queue is over
-	reasonUndelivered = "undelivered" // ours, of one that was delayed for, or sent by a task to, a queue that is not there
+	reasonExpired     = "expired"     // set by RabbitMQ when a message's TTL has run out
+	reasonUndelivered = "undelivered" // a delayed job or a child job whose destination queue does not exist
 )
 
-// IDOf is the message id, or that of Celery's task, or, of a message without one, a short hash of where it was
-// published to and its body: "sha:" and twelve digits. Two messages may have the same.
+// IDOf returns the message id, or else Celery's task id. For a message with neither, it returns
+// "sha:" and twelve hexadecimal digits of a hash of the routing key and body. Ids need not be unique.
 func IDOf(d *broker.Delivery) string {
 	if d.MessageID != "" {
 		return d.MessageID
 	}
-	if id := text(d.Headers, "id"); id != "" && text(d.Headers, "task") != "" { // Celery's
+	if id := text(d.Headers, "id"); id != "" && text(d.Headers, "task") != "" { // a Celery message
 		return id
 	}
 	h := sha256.New()
 	for _, part := range [][]byte{[]byte(d.RoutingKey), {0}, d.Body} {
-		_, _ = h.Write(part) // a hash takes everything
+		_, _ = h.Write(part) // writing to a hash cannot fail
 	}
 	return "sha:" + hex.EncodeToString(h.Sum(nil)[:6])
 }
 
-// taskOf finds the name of the task without a codec: the property type, which
-// publishers of ours set, or what the two body formats have.
+// taskOf finds the task name without knowing the codec. It tries Celery's header, then the known
+// fields of a JSON body, then the property type, which our publishers set.
 func taskOf(d *broker.Delivery) string {
-	if name := text(d.Headers, "task"); name != "" { // Celery's
+	if name := text(d.Headers, "task"); name != "" { // a Celery message
 		return name
 	}
 	var body struct {
 		Task, Func string
-		Actor      string `json:"actor_name"` // Dramatiq's
+		Actor      string `json:"actor_name"` // a Dramatiq message
 	}
 	plain, err := codec.Plain(&task.Raw{ContentType: d.ContentType, ContentEncoding: d.ContentEncoding, Body: d.Body, MaxBody: maxTaskBody})
 	if err == nil && len(plain) <= maxTaskBody && json.Unmarshal(plain, &body) == nil {
@@ -154,13 +154,13 @@ func text(h map[string]any, name string) string {
 	switch v := h[name].(type) {
 	case string:
 		return clip(v)
-	case []byte: // some clients write no other
+	case []byte: // some clients write all strings as bytes
 		return clip(string(v))
 	}
 	return ""
 }
 
-// clip bounds text that anybody may have written.
+// clip truncates untrusted text to maxErrorText bytes and removes invalid UTF-8.
 func clip(s string) string {
 	return strings.ToValidUTF8(s[:min(len(s), maxErrorText)], "")
 }
@@ -192,8 +192,9 @@ func integer(v any) int64 {
 	return 0
 }
 
-// moment is a time in a header; nil for none, and for one that no reader of JSON would take.
-func moment(v any) *time.Time {
+// parseTime converts a header value to a time. It returns nil if the value is not a time, or has a
+// year that JSON cannot represent.
+func parseTime(v any) *time.Time {
 	switch v := v.(type) {
 	case time.Time:
 		if v = v.UTC(); v.Year() >= 0 && v.Year() <= 9999 {
@@ -216,7 +217,7 @@ func deaths(v any) []Death {
 		if !ok {
 			continue
 		}
-		all = append(all, Death{Queue: text(t, "queue"), Reason: text(t, "reason"), Count: integer(t["count"]), Time: moment(t["time"])})
+		all = append(all, Death{Queue: text(t, "queue"), Reason: text(t, "reason"), Count: integer(t["count"]), Time: parseTime(t["time"])})
 	}
 	return all
 }

@@ -15,11 +15,11 @@ import (
 	"github.com/magne-actors/magne-actors/broker/amqp"
 )
 
-// recordVersion is that of the form in which messages are written.
+// recordVersion is the version of the export format.
 const recordVersion = 1
 
-// record is a message as a line of a file has it: all of it. Strings are as
-// amqp.TextToJSON has them, headers as amqp.HeadersToJSON.
+// record is a complete message in the export format. Strings are encoded with amqp.TextToJSON, and
+// headers with amqp.HeadersToJSON.
 type record struct {
 	Version         int             `json:"v"`
 	Queue           string          `json:"queue,omitempty"`
@@ -42,7 +42,8 @@ type record struct {
 	BodyBase64      *string         `json:"body_base64,omitempty"`
 }
 
-// Time is a time of a message in JSON: one that time.Time refuses, too. See amqp.TimeToJSON.
+// Time is a message timestamp whose JSON encoding also supports the years that time.Time rejects. See
+// amqp.TimeToJSON.
 type Time struct{ time.Time }
 
 // MarshalJSON implements json.Marshaler.
@@ -54,7 +55,7 @@ func (t *Time) UnmarshalJSON(text []byte) (err error) {
 	return err
 }
 
-// texts pairs the strings of a record with those of a message.
+// texts pairs each string field of the record with the same field of the message.
 func (r *record) texts(d *broker.Delivery) [][2]*string {
 	return [][2]*string{
 		{&r.Queue, &d.Queue},
@@ -72,13 +73,11 @@ func (r *record) texts(d *broker.Delivery) [][2]*string {
 	}
 }
 
-// Encode writes a message as one line of JSON, with the types of its headers and the
-// body in base64. How often it was delivered is the queue's and not the message's,
-// and is left out.
+// Encode returns a message as one line of JSON, with the types of its headers and the body in base64.
+// It omits the delivery count, which belongs to the queue and not to the message.
 func Encode(d *broker.Delivery) ([]byte, error) { return encode(d, false) }
 
-// EncodeText is Encode for people: over several lines, and the body as text when it
-// is some.
+// EncodeText is like Encode, but indents the JSON and writes a body that is valid UTF-8 as text.
 func EncodeText(d *broker.Delivery) ([]byte, error) { return encode(d, true) }
 
 func encode(d *broker.Delivery, readable bool) ([]byte, error) {
@@ -112,11 +111,10 @@ func encode(d *broker.Delivery, readable bool) ([]byte, error) {
 	return b.Bytes(), nil
 }
 
-// Decode reads what Encode or EncodeText has written, and nothing else: a name that is
-// not known is an error.
+// Decode parses the output of Encode or EncodeText. An unknown field is an error.
 func Decode(text []byte) (*broker.Delivery, error) {
 	if !utf8.Valid(text) {
-		return nil, errors.New("not UTF-8") // encoding/json would put other letters in their place
+		return nil, errors.New("not UTF-8") // encoding/json would silently replace the invalid bytes
 	}
 	var r record
 	dec := json.NewDecoder(bytes.NewReader(text))
@@ -128,7 +126,7 @@ func Decode(text []byte) (*broker.Delivery, error) {
 		return nil, errors.New("more than one JSON object")
 	}
 	if r.Version != recordVersion {
-		return nil, fmt.Errorf(`"v" is %d, want %d: another version of magne-actors has written that`, r.Version, recordVersion)
+		return nil, fmt.Errorf(`"v" is %d, want %d: the file was written by another version of magne-actors`, r.Version, recordVersion)
 	}
 	d := &broker.Delivery{}
 	for _, pair := range r.texts(d) {

@@ -9,22 +9,22 @@ import (
 const (
 	CodeOK          = 0
 	CodeError       = 1
-	CodeUsage       = 2  // usage or configuration
-	CodeUnreachable = 3  // no instance or no broker answers
-	CodeTaskFailed  = 4  // of publish --wait: the task has ended without a result
-	CodeNoAnswer    = 5  // of publish --wait: it was published, and may still run
+	CodeUsage       = 2  // invalid command line or configuration
+	CodeUnreachable = 3  // the instance or the broker is unreachable
+	CodeTaskFailed  = 4  // publish --wait: the task ended without a result
+	CodeNoAnswer    = 5  // publish --wait: no reply in time; the task may still run
 	CodeGaveUp      = 70 // the root supervisor gave up
 	CodeTemporary   = 75 // trying again may help
 
-	// Of tree and status, which say how an instance is.
+	// The commands tree and status report an instance's health with these.
 	CodeDegraded = 1
 	CodeFailed   = 2
 )
 
-// StatusError is an error with the exit status that it means.
+// StatusError is an error with an exit status and advice for the user.
 type StatusError struct {
 	Status int
-	Err    error  // nil: everything was said already
+	Err    error  // nil if the command has already printed the error
 	Hint   string // what to do next
 }
 
@@ -37,20 +37,21 @@ func (f *StatusError) Error() string {
 
 func (f *StatusError) Unwrap() error { return f.Err }
 
-// Failed is err with the exit status it means and what to do next.
+// Failed wraps err with an exit status and advice. hint is a format string for args.
 func Failed(status int, err error, hint string, args ...any) error {
 	return &StatusError{Status: status, Err: err, Hint: fmt.Sprintf(hint, args...)}
 }
 
-// UsageError is a mistake in the command line or in the configuration.
+// UsageError is Failed with CodeUsage, for a mistake in the command line or the configuration.
 func UsageError(err error, hint string, args ...any) error {
 	return Failed(CodeUsage, err, hint, args...)
 }
 
-// Silent ends the program with a status, and says nothing more.
+// Silent returns an error that sets the exit status and prints nothing.
 func Silent(status int) error { return &StatusError{Status: status} }
 
-// Status is the exit status that err means.
+// Status returns the exit status for err: CodeOK for nil, and CodeError for an error without a
+// status.
 func Status(err error) int {
 	if err == nil {
 		return CodeOK

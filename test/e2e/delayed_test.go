@@ -210,7 +210,7 @@ func publishDelayedRefusals(t *testing.T, r *instance.Queues, queue string) {
 	}
 	r.Take(queue, 3)
 	missing := instance.Command(t, nil, "publish", "--url", r.URL, "--queue", queue+".missing", "--in", "1h", "task").Want(t, 1)
-	instance.Contains(t, missing.Stderr, queue+".missing", "`magne-actors run` declares")
+	instance.Contains(t, missing.Stderr, queue+".missing", "start `magne-actors run`")
 	instance.Command(t, nil, "publish", "--url", r.URL, "--queue", "a.*.b", "--in", "1h", "task").Want(t, 2)
 	lines := instance.Command(t, strings.NewReader("[1]\n[2]\n"), "publish", "--url", r.URL, "--queue", queue, "--in", "1s", "--from", "-", "task").Want(t, 0)
 	instance.Contains(t, lines.Stdout, "2 published", "due ")

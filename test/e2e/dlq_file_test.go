@@ -44,7 +44,7 @@ func TestDlqExportImport(t *testing.T) {
 			t.Errorf("got %+v", got)
 		}
 		r.Holds(instance.Dead(queue), 21)
-		if got := dlqOf(t, r, "export", queue, file).Want(t, 1); !strings.Contains(got.Stderr, "not overwritten") {
+		if got := dlqOf(t, r, "export", queue, file).Want(t, 1); !strings.Contains(got.Stderr, "does not overwrite") {
 			t.Errorf("stderr: %s", got.Stderr)
 		}
 		if info, err := os.Stat(file); err != nil || info.Mode().Perm() != 0o600 {
@@ -98,7 +98,7 @@ func lockedLetters(t *testing.T, r *instance.Queues, queue, file string) {
 	for _, args := range [][]string{
 		{"export", queue, file}, {"groups", queue}, {"show", queue, "whole"}, {"replay", queue, "--all", "--dry-run"}, {"drop", queue, "--all", "--dry-run"},
 	} {
-		instance.Contains(t, dlqOf(t, r, args...).Want(t, 1).Stderr, "somebody else", "try again")
+		instance.Contains(t, dlqOf(t, r, args...).Want(t, 1).Stderr, "another consumer", "try again")
 	}
 	if _, err := os.Stat(file); err == nil {
 		t.Error("an export of some letters has left a file")
@@ -136,7 +136,7 @@ func TestDlqEdit(t *testing.T) {
 			t.Errorf("saved with the line ends of Windows: %s", got.Stdout)
 		}
 		// Somebody else takes it while it is edited.
-		if got := edit(fmt.Sprintf("%s dlq drop --url %s %s --id id-0 --yes && sed -i s/widht/width/", instance.Program(t), r.URL, queue), 1, "id-0"); !strings.Contains(got.Stderr, "no longer") {
+		if got := edit(fmt.Sprintf("%s dlq drop --url %s %s --id id-0 --yes && sed -i s/widht/width/", instance.Program(t), r.URL, queue), 1, "id-0"); !strings.Contains(got.Stderr, "was changed or removed") {
 			t.Errorf("it is gone: %s", got.Stderr)
 		}
 		r.Holds(instance.Dead(queue), 2)

@@ -164,7 +164,7 @@ func TestDlqShow(t *testing.T) {
 			t.Errorf("groups: got %+v", groups)
 		}
 		text := dlqOf(t, r, "show", queue, "odd").Want(t, 0).Stdout
-		for _, want := range []string{"odd: reason worker_lost", "died under it: 3", "signal: killed", `\x1b[31mwords`, "first reason was timeout", `{"task":"resize"`} {
+		for _, want := range []string{"odd: reason worker_lost", "crashed while running it: 3", "signal: killed", `\x1b[31mwords`, "first reason was timeout", `{"task":"resize"`} {
 			if !strings.Contains(text, want) {
 				t.Errorf("text has no %q:\n%s", want, text)
 			}

@@ -153,7 +153,7 @@ func TestQueuePeek(t *testing.T) {
 		if last := all[len(all)-1]; len(all) != 31 || last.Body != nil || string(last.Bytes) != "\xff\x00" {
 			t.Errorf("got %d messages, the last %+v", len(all), last)
 		}
-		if got := queue(t, r, "peek", name, "-n", "31").Want(t, 0).Stdout; !strings.Contains(got, "body 29") || !strings.Contains(got, "2 bytes that are no text") {
+		if got := queue(t, r, "peek", name, "-n", "31").Want(t, 0).Stdout; !strings.Contains(got, "body 29") || !strings.Contains(got, "2 bytes of binary data") {
 			t.Errorf("text: got %s", got)
 		}
 		r.Holds(name, 31)

@@ -184,7 +184,7 @@ func publishWaitsForTheAlarm(t *testing.T, node *testenv.Node) {
 	if code := p.Wait(); code != 0 {
 		t.Errorf("exit code %d\n%s", code, p.Stderr.Tail())
 	}
-	if said := p.Stderr.String(); !strings.Contains(said, "the broker takes messages again") {
+	if said := p.Stderr.String(); !strings.Contains(said, "the broker accepts messages again") {
 		t.Errorf("stderr: %s", said)
 	}
 	instance.Dial(t, node.URL).Holds(queue, 1500)

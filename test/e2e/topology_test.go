@@ -240,6 +240,6 @@ func TestPermissions(t *testing.T) {
 	by("producer", 1, "permission read", "queue", "peek", "work")
 	by("worker", 1, "permission configure", "queue", "declare", "another")
 	by("worker", 1, "permission read", "queue", "peek", "magne.v1.dead.work")
-	by("worker", 1, "permission write", "publish", "--exchange", "magne.v1.x", "hello")
+	by("worker", 1, "write permission", "publish", "--exchange", "magne.v1.x", "hello")
 	by("operator", 1, "permission configure", "queue", "delete", "--yes", "work")
 }

@@ -68,7 +68,7 @@ func Open(ctx context.Context, o Options, do func(*Client) error) error {
 	cleanup, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
 	defer cancel(nil)
 	defer context.AfterFunc(ctx, func() {
-		time.AfterFunc(gracePeriod, func() { cancel(errors.New("the broker has not answered in time")) })
+		time.AfterFunc(gracePeriod, func() { cancel(errors.New("the broker did not respond in time")) })
 	})()
 	c := &Client{opts: o, ctx: cleanup}
 	var err error

@@ -12,8 +12,8 @@ import (
 
 // The title and the status line of a scan's progress.
 const (
-	scanTitle     = "looking"
-	matchedFormat = "%d fit"
+	scanTitle     = "scanning"
+	matchedFormat = "%d match"
 )
 
 // DeadQueue identifies a dead-letter queue.
@@ -35,7 +35,7 @@ func (c *Client) ListDead(ctx context.Context, queue string, filter *dlq.Filter,
 		return nil
 	}, nil)
 	if s.Limited && err == nil {
-		c.warn(fmt.Sprintf("looked at the first %d of %d messages in %s: --limit looks at more", s.Seen, s.Ready, display.Printable(queue)))
+		c.warn(fmt.Sprintf("scanned only the first %d of %d messages in %s: raise --limit to scan more", s.Seen, s.Ready, display.Printable(queue)))
 	}
 	return s, err
 }

@@ -85,7 +85,7 @@ func (c *Client) Reschedule(ctx context.Context, filter *DelayedFilter, due time
 		}
 		p, err := dlq.Again(d, m.Queue)
 		if err != nil {
-			return exit.Failed(exit.CodeError, err, "cancel it, and publish it again")
+			return exit.Failed(exit.CodeError, err, "cancel the message and publish it again")
 		}
 		out.add(m)
 		if dryRun {

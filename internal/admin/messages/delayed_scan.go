@@ -77,7 +77,7 @@ func (s *DelayedScan) run(ctx context.Context, c *Client) error {
 	}
 	err := s.pass(ctx, shares(lengths, limit))
 	if err == nil && s.Limited {
-		c.warn(fmt.Sprintf("looked at %d of some %d messages, those that leave their queues first: --limit looks at more", s.Seen, s.total))
+		c.warn(fmt.Sprintf("scanned only %d of about %d messages, from the head of each delay queue: raise --limit to scan more", s.Seen, s.total))
 	}
 	return err
 }
@@ -147,7 +147,7 @@ func (s *DelayedScan) Incomplete() error {
 	if !s.Shared || s.client.foundAll() {
 		return nil
 	}
-	return exit.Failed(exit.CodeError, errors.New("not all that waits was looked at: somebody else looks at it, too"), "try again when no other command does that")
+	return exit.Failed(exit.CodeError, errors.New("some delayed messages were not scanned: another client is reading the delay queues"), "try again when no other command is reading them")
 }
 
 // NotFound returns the error for a filter that matched nothing. The error says whether the scan
@@ -155,9 +155,9 @@ func (s *DelayedScan) Incomplete() error {
 func (s *DelayedScan) NotFound() error {
 	switch {
 	case s.Limited:
-		return exit.Failed(exit.CodeError, fmt.Errorf("no such message among the %d of some %d that were looked at", s.Seen, s.total), "a higher --limit looks at more")
+		return exit.Failed(exit.CodeError, fmt.Errorf("no such message among the %d scanned, of about %d", s.Seen, s.total), "raise --limit to scan more")
 	case s.Shared:
 		return s.Incomplete()
 	}
-	return exit.Failed(exit.CodeError, errors.New("no such message waits"), "it may be delivered by now; `magne-actors delayed list` shows what waits")
+	return exit.Failed(exit.CodeError, errors.New("no such message in the delay queues"), "it may have been delivered already; `magne-actors delayed list` shows the delayed messages")
 }

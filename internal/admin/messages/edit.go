@@ -37,7 +37,7 @@ func (c *Client) EditableText(ctx context.Context, queue, id string) ([]byte, er
 		return nil, s.NotFound()
 	case found > 1:
 		return nil, exit.Failed(exit.CodeError, fmt.Errorf("%d dead letters in %s have the id %q", found, display.Printable(queue), id),
-			"only one can be edited: export them, and import what they should be")
+			"edit needs a unique id: use dlq export, edit the file, and use dlq import")
 	}
 	return text, nil
 }
@@ -78,7 +78,7 @@ func (c *Client) Replace(ctx context.Context, queue, id string, old []byte, d *b
 		return m.publish(ctx, d.Tag, p)
 	}, m.finish)
 	if err == nil && !found {
-		return exit.Failed(exit.CodeError, fmt.Errorf("dead letter %q is no longer in %s as it was", id, display.Printable(queue)), "nothing was changed: somebody else has it, or has changed it")
+		return exit.Failed(exit.CodeError, fmt.Errorf("dead letter %q in %s was changed or removed while you edited it", id, display.Printable(queue)), "your edit was not applied; another client may be holding the message")
 	}
 	return err
 }

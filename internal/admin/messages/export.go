@@ -31,7 +31,7 @@ func (o *ExportResult) RefusedError() error {
 	if o.Refused == 0 {
 		return nil
 	}
-	return exit.Failed(exit.CodeError, fmt.Errorf("%s not exported: %w", display.Count(o.Refused, "message"), dlq.ErrUnreadable), "they are in the queue as before")
+	return exit.Failed(exit.CodeError, fmt.Errorf("%s not exported: %w", display.Count(o.Refused, "message"), dlq.ErrUnreadable), "those messages are still in the queue")
 }
 
 // Export writes the dead letters that match filter as JSON lines, and leaves them in the queue.

@@ -133,9 +133,9 @@ func (r *replay) check(s *Scan) error {
 	switch {
 	case errors.Is(r.refusal, dlq.ErrLoop):
 		return exit.Failed(exit.CodeError, fmt.Errorf("%s refused: %w", display.Count(r.result.Refused, "message"), r.refusal),
-			"it fails again and again: look at it with `magne-actors dlq show`; --force replays it all the same")
+			"the task keeps failing: inspect it with `magne-actors dlq show`, or use --force to replay it anyway")
 	case r.refusal != nil:
-		return exit.Failed(exit.CodeError, fmt.Errorf("%s refused: %w", display.Count(r.result.Refused, "message"), r.refusal), "--to says which queue, where that is what is missing")
+		return exit.Failed(exit.CodeError, fmt.Errorf("%s refused: %w", display.Count(r.result.Refused, "message"), r.refusal), "if the destination queue is unknown, name it with --to")
 	}
 	return s.check(r.filter, r.result.Matched)
 }

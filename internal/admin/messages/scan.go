@@ -120,11 +120,11 @@ func (s *Scan) Incomplete() error {
 	case s.Found, s.Limited, missed <= 0 && !s.Shared:
 		return nil
 	case missed > 0:
-		err = fmt.Errorf("%d of %s in %s were not looked at: somebody else has taken them", missed, display.Count(s.Ready, "message"), display.Printable(s.Queue))
+		err = fmt.Errorf("%d of %s in %s were not scanned: another consumer has taken them", missed, display.Count(s.Ready, "message"), display.Printable(s.Queue))
 	default:
-		err = fmt.Errorf("somebody else takes messages from %s, and those were not looked at", display.Printable(s.Queue))
+		err = fmt.Errorf("another consumer takes messages from %s, and those were not scanned", display.Printable(s.Queue))
 	}
-	return exit.Failed(exit.CodeError, err, "try again when no other command looks at that queue and nobody consumes from it")
+	return exit.Failed(exit.CodeError, err, "try again when no other command or consumer is reading that queue")
 }
 
 // NotFound returns the error for a filter that matched nothing. The error says whether the scan
@@ -132,12 +132,12 @@ func (s *Scan) Incomplete() error {
 func (s *Scan) NotFound() error {
 	queue := display.Printable(s.Queue)
 	if s.Limited {
-		return exit.Failed(exit.CodeError, fmt.Errorf("no such dead letter among the first %d of %d in %s", s.Seen, s.Ready, queue), "a higher --limit looks at more")
+		return exit.Failed(exit.CodeError, fmt.Errorf("no such dead letter among the first %d of %d in %s", s.Seen, s.Ready, queue), "raise --limit to scan more")
 	}
 	if err := s.Incomplete(); err != nil {
 		return err
 	}
-	return exit.Failed(exit.CodeError, fmt.Errorf("no such dead letter in %s", queue), "`magne-actors dlq groups` shows what is there")
+	return exit.Failed(exit.CodeError, fmt.Errorf("no such dead letter in %s", queue), "`magne-actors dlq groups` lists the dead letters in the queue")
 }
 
 // check returns the error, if any, of a scan that ran to its end and matched that many messages.

@@ -17,29 +17,30 @@ import (
 const (
 	maxForm      = 64 << 10
 	orderTimeout = time.Minute
-	// actionTimeout is longer than the Messages takes for a change and the reading after it.
+	// actionTimeout covers a change and the scan after it, each of which may take
+	// messages.MaxTimeout.
 	actionTimeout = 31 * time.Minute
 )
 
-// action does what a form asks for, and says in a sentence what it has done, if that is news.
+// action handles a posted form. It returns a sentence that tells the user what was done, or "".
 type action func(w http.ResponseWriter, r *http.Request) (done string, err error)
 
-// act answers the forms that are posted to a path, in plain text.
+// act registers a POST handler for path that requires the role least and responds in plain text.
 func (p *Page) act(path string, least role, do action) {
 	p.mux.HandleFunc("POST "+root+path, func(w http.ResponseWriter, r *http.Request) {
 		if visitorOf(r).role < least {
-			http.Error(w, "You have read-only access. Sign in with control.token, or open the page with `magne-actors ui`.", http.StatusForbidden)
+			http.Error(w, "You have read-only access. Sign in with control.token, or open the web UI with `magne-actors ui`.", http.StatusForbidden)
 			return
 		}
 		if err := r.ParseForm(); err != nil {
 			http.Error(w, "The form cannot be read: "+err.Error(), http.StatusBadRequest)
 			return
 		}
-		patient(w)
+		extendDeadlines(w)
 		w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 		done, err := do(w, r)
 		if least > guest {
-			p.o.Logger.Info("asked on the page", "action", path, "form", r.PostForm.Encode(), "from", r.RemoteAddr, "done", done, "err", err)
+			p.o.Logger.Info("action requested in the web UI", "action", path, "form", r.PostForm.Encode(), "from", r.RemoteAddr, "done", done, "err", err)
 		}
 		if unreachable(err) {
 			err = fmt.Errorf("the broker cannot be reached: %w", err)
@@ -54,32 +55,34 @@ func (p *Page) act(path string, least role, do action) {
 
 func unreachable(err error) bool { return exit.Status(err) == exit.CodeUnreachable }
 
-// patient gives a request the time that an action may take.
-func patient(w http.ResponseWriter) {
+// extendDeadlines raises the connection's read and write deadlines to actionTimeout.
+func extendDeadlines(w http.ResponseWriter) {
 	c, until := http.NewResponseController(w), time.Now().Add(actionTimeout)
-	_, _ = c.SetReadDeadline(until), c.SetWriteDeadline(until) // only a test's writer has none
+	_, _ = c.SetReadDeadline(until), c.SetWriteDeadline(until) // only a test's ResponseWriter lacks deadlines
 }
 
-// inTurn is for actions that take messages.
-func (p *Page) inTurn(do action) action {
+// exclusive wraps an action that scans queues, so that only one such action runs at a time.
+func (p *Page) exclusive(do action) action {
 	return func(w http.ResponseWriter, r *http.Request) (string, error) {
 		select {
-		case p.turn <- struct{}{}:
+		case p.scanning <- struct{}{}:
 		case <-r.Context().Done():
 			return "", r.Context().Err()
 		}
 		defer func() {
 			p.lengths.prober.Outdate()
-			<-p.turn
+			<-p.scanning
 		}()
 		return do(w, r)
 	}
 }
 
-// lasting is the context of a change: a tab that is closed leaves nothing half done.
-func lasting(r *http.Request) context.Context { return context.WithoutCancel(r.Context()) }
+// detached returns a context that outlives the request, so that closing the tab does not leave a
+// change half done.
+func detached(r *http.Request) context.Context { return context.WithoutCancel(r.Context()) }
 
-// outcome says what was done to n of the messages that were meant. all names them: "3 retries".
+// outcome reports that n of the selected messages were changed. meant is how many were selected, and
+// all describes them, as in "3 retries".
 func outcome(did string, n, meant int, all string, err error) (string, error) {
 	switch {
 	case err != nil && n == 0:
@@ -92,7 +95,7 @@ func outcome(did string, n, meant int, all string, err error) (string, error) {
 	return did + " " + all + ".", nil
 }
 
-// order hands an order to the instance, once for each thing that it is on.
+// order sends an operator command to the instance, once for each target in the form.
 func (p *Page) order(_ http.ResponseWriter, r *http.Request) (string, error) {
 	o := control.Order{Verb: r.PostFormValue("verb")}
 	o.Workers, _ = strconv.Atoi(r.PostFormValue("workers"))
@@ -109,7 +112,7 @@ func (p *Page) order(_ http.ResponseWriter, r *http.Request) (string, error) {
 	case o.Verb == "scale" && o.Workers < 1:
 		return "", errors.New("a pool needs at least one worker; to stop it, pause it")
 	}
-	ctx, cancel := context.WithTimeout(lasting(r), orderTimeout)
+	ctx, cancel := context.WithTimeout(detached(r), orderTimeout)
 	defer cancel()
 	for _, o.On = range r.PostForm["on"] {
 		switch _, err := p.o.Source.Operator.Do(ctx, o); {

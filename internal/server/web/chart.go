@@ -16,15 +16,15 @@ const (
 	height  = 100
 )
 
-// chart is an hour of a pool as paths of SVG. Bars and line each have their own scale.
+// chart holds the SVG paths for the last hour of a pool. The bars and the line have separate scales.
 type chart struct {
 	Finished, Failed string // bars
-	Silent           string // minutes in which none finished, though tasks waited
+	Silent           string // marks the minutes in which jobs waited but no task finished
 	Line, Area       string // the length of the broker's queue
 
 	MostFinished, MostWaiting   int64
 	UsualFinished, UsualWaiting int64 // medians
-	Known                       bool  // there are enough minutes to say what is usual
+	Known                       bool  // there are enough minutes for meaningful medians
 	From, Half                  time.Time
 }
 
@@ -40,7 +40,7 @@ func chartOf(hour []control.Minute, now time.Time) *chart {
 	for i, m := range hour {
 		bar(&finished, left(m), m.Finished, c.MostFinished)
 		bar(&failed, left(m), m.Failed, c.MostFinished)
-		// The present minute may have only just begun.
+		// The current minute may have just begun, so mark it only if the previous one was also empty.
 		if m.Finished == 0 && m.Waiting > 0 && i > 0 && (i < len(hour)-1 || hour[i-1].Finished == 0) {
 			fmt.Fprintf(&silent, "M%d %dh%d", left(m), height, step)
 		}
@@ -63,7 +63,7 @@ func spread(hour []control.Minute, of func(control.Minute) int64) (median, most 
 
 func scaled(n, most int64) int64 { return n * height / max(most, 1) }
 
-// bar draws one; a single task among thousands can still be seen.
+// bar draws one bar. It has a minimum height, so that a single task among thousands stays visible.
 func bar(b *strings.Builder, x int, n, most int64) {
 	if n > 0 {
 		fmt.Fprintf(b, "M%d %dv-%dh%dV%dz", x, height, max(scaled(n, most), 3), step-1, height)

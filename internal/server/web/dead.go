@@ -18,22 +18,22 @@ import (
 	"github.com/magne-actors/magne-actors/internal/server/health"
 )
 
-// What a reading keeps of the letters. It counts all of them.
+// Limits on the dead letters that a snapshot keeps for display. It counts all of them regardless.
 const (
-	keptLetters = 500      // of one error
-	keptBytes   = 16 << 20 // of all; half of it is for the first letter of each error
+	keptLetters = 500      // for each group
+	keptBytes   = 16 << 20 // in total; half is reserved for the first message of each group
 	keptBody    = 256 << 10
 
-	groupsAtOnce = 30
+	groupsPerPage = 30
 )
 
-type deadReading struct {
-	reading
+type deadSnapshot struct {
+	snapshot
 	groups []*group // the largest first
 	bytes  int
 }
 
-// group is the letters of one queue with one error.
+// group holds the dead letters of one queue that have the same error.
 type group struct {
 	dlq.Group
 	In         deadQueue
@@ -45,28 +45,28 @@ type group struct {
 type letter struct {
 	dlq.Letter
 	Body string
-	Cut  bool // there is more of it
+	Cut  bool // Body is truncated
 }
 
-// deadView is the errors, and one of them opened.
+// deadView is the data of the Dead letters view: a list of groups, one of which is open.
 type deadView struct {
-	reading
+	snapshot
 	Due    bool
 	Groups []*group
 	Pager  pager
 
 	Open    *group
-	Chosen  bool     // by the visitor: a phone shows it alone
-	Pool    *poolRow // that would get its tasks, or nil
+	Chosen  bool     // the user opened this group; a narrow screen then hides the list
+	Pool    *poolRow // the pool that a replay would send to, or nil
 	Letter  *letter
 	Letters pager
 }
 
 func (p *Page) deadLetters(f *frame, r *http.Request) any {
 	f.Title = "Dead letters"
-	read := cmp.Or(p.dead.Load(), &deadReading{})
-	from, to, pages := pageOf(r, "from", len(read.groups), groupsAtOnce)
-	v := &deadView{reading: read.reading, Due: read.due(r, f.Now), Groups: read.groups[from:to], Pager: pages}
+	read := cmp.Or(p.dead.Load(), &deadSnapshot{})
+	from, to, pages := pageOf(r, "from", len(read.groups), groupsPerPage)
+	v := &deadView{snapshot: read.snapshot, Due: read.due(r, f.Now), Groups: read.groups[from:to], Pager: pages}
 	if len(v.Groups) == 0 {
 		return v
 	}
@@ -85,14 +85,15 @@ func (p *Page) deadLetters(f *frame, r *http.Request) any {
 	return v
 }
 
-// readDead makes a new reading. The old one stays if the broker cannot be reached.
+// readDead scans the dead-letter queues and stores a new snapshot. It keeps the old one if the broker
+// is unreachable.
 func (p *Page) readDead(_ http.ResponseWriter, r *http.Request) (string, error) {
-	read := &deadReading{}
+	read := &deadSnapshot{}
 	for _, q := range deadQueues(p.o.Source.Work().Pools) {
-		switch err := p.readQueue(lasting(r), read, q); {
+		switch err := p.readQueue(detached(r), read, q); {
 		case unreachable(err):
 			return "", err
-		case q.Pool == "" && errors.Is(err, broker.ErrDenied): // not every user may see the ladder
+		case q.Pool == "" && errors.Is(err, broker.ErrDenied): // the user may lack access to the queue of undelivered jobs
 		case err != nil:
 			read.Failures = append(read.Failures, fmt.Sprintf("%s could not be read: %v", q.Name, err))
 		}
@@ -100,12 +101,12 @@ func (p *Page) readDead(_ http.ResponseWriter, r *http.Request) (string, error) 
 	sort.SliceStable(read.groups, func(a, b int) bool { return read.groups[a].Total > read.groups[b].Total })
 	read.At = p.o.Now()
 	p.dead.Store(read)
-	kept := weak.Make(read) // or the timer would keep one alive that has been replaced
-	time.AfterFunc(keptFor, func() { p.dead.CompareAndSwap(kept.Value(), nil) })
+	kept := weak.Make(read) // so that the timer does not keep a replaced snapshot in memory
+	time.AfterFunc(snapshotRetention, func() { p.dead.CompareAndSwap(kept.Value(), nil) })
 	return "", nil
 }
 
-func (p *Page) readQueue(ctx context.Context, read *deadReading, q deadQueue) error {
+func (p *Page) readQueue(ctx context.Context, read *deadSnapshot, q deadQueue) error {
 	var groups dlq.Groups
 	letters, differ := map[string][]letter{}, map[string]bool{}
 	look, err := p.o.Messages.ReadDead(ctx, q.Name, func(d *broker.Delivery, l *dlq.Letter) {
@@ -132,8 +133,8 @@ func (p *Page) readQueue(ctx context.Context, read *deadReading, q deadQueue) er
 	return err
 }
 
-func (read *deadReading) keep(d *broker.Delivery, l *dlq.Letter, withBody bool) letter {
-	const rest = 512 // bytes of a letter beside its long texts
+func (read *deadSnapshot) keep(d *broker.Delivery, l *dlq.Letter, withBody bool) letter {
+	const rest = 512 // estimated size of a dead letter without its long strings
 	kept := letter{Letter: *l}
 	if withBody {
 		body := plainBody(d)
@@ -143,8 +144,9 @@ func (read *deadReading) keep(d *broker.Delivery, l *dlq.Letter, withBody bool) 
 	return kept
 }
 
-// lettersOf are those that a form means. It can name no other queue than one of dead letters.
-func (p *Page) lettersOf(r *http.Request) (messages.Selection, error) {
+// selectionOf returns the dead letters that a form selects. It accepts only this instance's
+// dead-letter queues.
+func (p *Page) selectionOf(r *http.Request) (messages.Selection, error) {
 	which := messages.Selection{Queue: r.PostFormValue("queue"), Group: r.PostFormValue("group"), ID: r.PostFormValue("letter")}
 	which.Max, _ = strconv.Atoi(r.PostFormValue("count"))
 	for _, q := range deadQueues(p.o.Source.Work().Pools) {
@@ -165,32 +167,32 @@ func (p *Page) drop(w http.ResponseWriter, r *http.Request) (string, error) {
 }
 
 func (p *Page) changeDead(w http.ResponseWriter, r *http.Request, did string, do func(context.Context, messages.Selection) (int, error)) (string, error) {
-	which, err := p.lettersOf(r)
+	which, err := p.selectionOf(r)
 	if err != nil {
 		return "", err
 	}
-	n, err := do(lasting(r), which)
+	n, err := do(detached(r), which)
 	if _, unread := p.readDead(w, r); unread != nil && n > 0 {
-		p.dead.Store(nil) // it shows what is gone
+		p.dead.Store(nil) // the old snapshot lists messages that are gone
 	}
 	return outcome(did, n, which.Max, health.Count(int64(which.Max), "dead letter"), err)
 }
 
 func (p *Page) save(w http.ResponseWriter, r *http.Request) (string, error) {
 	if p.o.HideBodies {
-		return "", errors.New("the file would have the bodies, and control.web.bodies is false")
+		return "", errors.New("cannot save: the file would contain message bodies, and control.web.bodies is false")
 	}
-	which, err := p.lettersOf(r)
+	which, err := p.selectionOf(r)
 	if err != nil {
 		return "", err
 	}
 	w.Header().Set("Content-Type", "application/jsonl")
 	switch n, err := p.o.Messages.Export(r.Context(), which, w); {
 	case n == 0:
-		return "", cmp.Or(err, errors.New("they are no longer there: read them again"))
+		return "", cmp.Or(err, errors.New("these dead letters are no longer in the queue: read them again"))
 	case err != nil:
 		p.o.Logger.Warn("dead letters were not saved", "queue", which.Queue, "err", err)
-		panic(http.ErrAbortHandler) // half a file must not look whole
+		panic(http.ErrAbortHandler) // abort the response, so that a partial download does not look complete
 	}
 	return "", nil
 }

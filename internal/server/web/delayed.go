@@ -18,38 +18,38 @@ import (
 )
 
 const (
-	batchesAtOnce = 50
-	// localTime is how a browser's field for a time is written.
+	batchesPerPage = 50
+	// localTime is the format of an HTML datetime-local input.
 	localTime = "2006-01-02T15:04"
 )
 
-type delayedReading struct {
-	reading
-	batches []*batch // by their time
+type delayedSnapshot struct {
+	snapshot
+	batches []*batch // sorted by due time
 	kinds   map[messages.DelayKind]int
 }
 
-// batch is the tasks that are due in the same minute and have the same name, queue, kind, attempt
+// batch groups the jobs that are due in the same minute and have the same task, queue, kind, attempt
 // and error.
 type batch struct {
-	messages.DelayedJob // the earliest
+	messages.DelayedJob // the job that is due first
 	Key, Preview        string
-	LastError           string // what the errors of its tasks have in common
+	LastError           string // the jobs' error, normalised if they differ
 	tasks               []messages.DelayedJob
 }
 
-// Total is how many they are.
+// Total returns the number of jobs.
 func (b *batch) Total() int64 { return int64(len(b.tasks)) }
 
-// Counted is their number and kind: "3 retries".
+// Counted returns the number and kind of the jobs, such as "3 retries".
 func (b *batch) Counted() string { return counted(b.Kind, len(b.tasks)) }
 
 func counted(kind messages.DelayKind, n int) string {
 	return health.Number(int64(n)) + " " + kind.Noun(n)
 }
 
-// byKind is "2 retries, 25 tasks sent for later".
-func (r *delayedReading) byKind() string {
+// byKind returns a summary such as "2 retries, 25 tasks sent for later".
+func (r *delayedSnapshot) byKind() string {
 	var parts []string
 	for _, kind := range messages.DelayKinds() {
 		if n := r.kinds[kind]; n > 0 {
@@ -60,7 +60,7 @@ func (r *delayedReading) byKind() string {
 }
 
 type delayedView struct {
-	reading
+	snapshot
 	Kinds string
 	Due   bool
 	Next  *batch
@@ -70,16 +70,16 @@ type delayedView struct {
 
 type delayedRow struct {
 	*batch
-	Heading string // of the first row of a day
-	Pool    string // "": none of this instance has its queue
-	Field   string // its time, to be changed
+	Heading string // the day, set only on the first row of each day
+	Pool    string // empty if no pool of this instance consumes the queue
+	Field   string // the initial value of the reschedule form's time input
 }
 
 func (p *Page) delayedTasks(f *frame, r *http.Request) any {
 	f.Title = "Delayed"
-	read := cmp.Or(p.delayed.Load(), &delayedReading{})
-	from, to, pages := pageOf(r, "from", len(read.batches), batchesAtOnce)
-	v := &delayedView{reading: read.reading, Kinds: read.byKind(), Due: read.due(r, f.Now), Pager: pages}
+	read := cmp.Or(p.delayed.Load(), &delayedSnapshot{})
+	from, to, pages := pageOf(r, "from", len(read.batches), batchesPerPage)
+	v := &delayedView{snapshot: read.snapshot, Kinds: read.byKind(), Due: read.due(r, f.Now), Pager: pages}
 	for _, b := range read.batches {
 		if v.Next == nil && b.Due.After(f.Now) {
 			v.Next = b
@@ -107,8 +107,8 @@ func (b *batch) day(now time.Time) string {
 }
 
 func (p *Page) readDelayed(_ http.ResponseWriter, r *http.Request) (_ string, err error) {
-	read, byKey := &delayedReading{kinds: map[messages.DelayKind]int{}}, map[string]*batch{}
-	read.Coverage, err = p.o.Messages.ReadDelayed(lasting(r), func(d *broker.Delivery, t messages.DelayedJob) {
+	read, byKey := &delayedSnapshot{kinds: map[messages.DelayKind]int{}}, map[string]*batch{}
+	read.Coverage, err = p.o.Messages.ReadDelayed(detached(r), func(d *broker.Delivery, t messages.DelayedJob) {
 		common := dlq.Normalize(t.Error)
 		k := key(t.Queue, t.Task, t.Due.Format(localTime), string(t.Kind), strconv.Itoa(t.Attempt), common)
 		b := byKey[k]
@@ -135,12 +135,12 @@ func (p *Page) readDelayed(_ http.ResponseWriter, r *http.Request) (_ string, er
 	read.At = p.o.Now()
 	p.delayed.Store(read)
 	kept := weak.Make(read)
-	time.AfterFunc(keptFor, func() { p.delayed.CompareAndSwap(kept.Value(), nil) })
+	time.AfterFunc(snapshotRetention, func() { p.delayed.CompareAndSwap(kept.Value(), nil) })
 	return "", nil
 }
 
 func (p *Page) cancelDelayed(w http.ResponseWriter, r *http.Request) (string, error) {
-	return p.changeDelayed(w, r, "Deleted", func(tasks []messages.DelayedJob) (int, error) { return p.o.Messages.Cancel(lasting(r), tasks) })
+	return p.changeDelayed(w, r, "Deleted", func(tasks []messages.DelayedJob) (int, error) { return p.o.Messages.Cancel(detached(r), tasks) })
 }
 
 func (p *Page) reschedule(w http.ResponseWriter, r *http.Request) (string, error) {
@@ -160,19 +160,20 @@ func (p *Page) reschedule(w http.ResponseWriter, r *http.Request) (string, error
 		if tasks[0].Due.Truncate(time.Minute).Equal(due) {
 			return 0, errors.New("they are already due at that time: choose another one")
 		}
-		return p.o.Messages.Reschedule(lasting(r), tasks, due)
+		return p.o.Messages.Reschedule(detached(r), tasks, due)
 	})
 }
 
-// changeDelayed does something to the tasks of a row, if they are as many as the question said.
+// changeDelayed applies do to the jobs of one row, but only if their number is still the one that the
+// user confirmed.
 func (p *Page) changeDelayed(w http.ResponseWriter, r *http.Request, did string, do func([]messages.DelayedJob) (int, error)) (string, error) {
-	for _, b := range cmp.Or(p.delayed.Load(), &delayedReading{}).batches {
+	for _, b := range cmp.Or(p.delayed.Load(), &delayedSnapshot{}).batches {
 		if b.Key != r.PostFormValue("batch") || strconv.Itoa(len(b.tasks)) != r.PostFormValue("count") {
 			continue
 		}
 		n, err := do(b.tasks)
 		if _, unread := p.readDelayed(w, r); unread != nil && n > 0 {
-			p.delayed.Store(nil) // it shows what is gone
+			p.delayed.Store(nil) // the old snapshot lists jobs that are gone
 		}
 		return outcome(did, n, len(b.tasks), b.Counted(), err)
 	}

@@ -1,9 +1,9 @@
 // Package web is the web UI of an instance. It shows the pools with their warnings, the dead
 // letters, the delayed tasks and the fleet.
 //
-//	p := page.New(page.Options{Source: source, Messages: desk, Lengths: lengths, Trees: trees})
+//	p := web.New(web.Options{Source: source, Messages: service, Lengths: lengths, Trees: trees})
 //	go p.Run(ctx)
-//	err := (&page.Gate{Address: address, Token: token}).Serve(ctx, p, log)
+//	err := (&web.Gate{Address: address, Token: token}).Serve(ctx, p, log)
 //
 // A [Page] does not authenticate, like the control socket on which it is always served. On TCP a
 // [Gate] authenticates requests first, either in the instance or in the command ui.

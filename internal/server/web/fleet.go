@@ -17,15 +17,16 @@ import (
 // mostFindings is how many warnings, and how many unhealthy nodes, are shown of each instance.
 const mostFindings = 5
 
-const schedulesAtOnce = 50
+const schedulesPerPage = 50
 
-// fleetView is the instances of the fleet, and the schedules and throttles that they share.
+// fleetView is the data of the Fleet view: the instances, and the schedules and throttles that they
+// share.
 type fleetView struct {
 	*fleet.Status
 	Tone, Headline string
-	Warnings       warningList // of this instance, about schedules and throttles
+	Warnings       warningList // this instance's warnings about schedules and throttles
 	Members        []member
-	Checked        time.Time // when the members reported their health; zero: they have not
+	Checked        time.Time // when the members last reported their health; zero if they have not
 	Throttles      []*throttle
 
 	Listed []fleet.ScheduleStatus // one page of the schedules
@@ -35,14 +36,14 @@ type fleetView struct {
 // member is an instance with its health.
 type member struct {
 	fleet.InstanceStatus
-	Tone, Health string // Health is a word: "Degraded"
-	Note         string // a sentence that explains it
+	Tone, Health string // Health is one word, such as "Degraded"
+	Note         string // a sentence that explains Health
 	Problems     []control.Problem
 	Warnings     []warning
 	More         int64 // problems and warnings that are not shown
 }
 
-// throttle is one that pools of this instance have.
+// throttle is a throttle with the pools of this instance that use it.
 type throttle struct {
 	supervisor.Throttle
 	Pools  []string
@@ -63,7 +64,7 @@ func (p *Page) fleet(f *frame, r *http.Request) any {
 	for _, in := range v.Instances {
 		v.Members = append(v.Members, memberOf(in, in.ID == v.Self, report, f.Now))
 	}
-	from, to, pages := pageOf(r, "from", len(v.Schedules), schedulesAtOnce)
+	from, to, pages := pageOf(r, "from", len(v.Schedules), schedulesPerPage)
 	v.Listed, v.Pager = v.Schedules[from:to], pages
 	v.Tone, v.Headline = v.headline(len(f.Warnings))
 	for i := range f.Pools {
@@ -75,7 +76,8 @@ func (p *Page) fleet(f *frame, r *http.Request) any {
 	return v
 }
 
-// memberOf adds to an instance what it has reported. report is nil while the first one is awaited.
+// memberOf combines an instance's status with its reported health. report is nil until the first
+// report arrives.
 func memberOf(in fleet.InstanceStatus, self bool, report *peerReport, now time.Time) member {
 	m := member{InstanceStatus: in, Tone: "idle", Health: "Health unknown"}
 	if !in.Silent.IsZero() {
@@ -113,8 +115,8 @@ func (m *member) report(h peerHealth, self bool) {
 	m.More = int64(len(h.problems) + len(warnings) - len(m.Problems) - len(m.Warnings))
 }
 
-// headline calls the fleet healthy only if every instance has said so. ownWarnings is the number
-// that this instance has now, which may be newer than its last report.
+// headline calls the fleet healthy only if every instance has reported that it is. ownWarnings is
+// this instance's current number of warnings, which may be newer than its last report.
 func (v *fleetView) headline(ownWarnings int) (class, head string) {
 	tones := map[string]int64{}
 	for i := range v.Members {
@@ -149,7 +151,7 @@ func (v *fleetView) add(pool string, of *supervisor.Throttle) *throttle {
 	return t
 }
 
-// Allows is the limit in words.
+// Allows describes the throttle's limits in words.
 func (t *throttle) Allows() string {
 	var parts []string
 	if t.Rate > 0 {
@@ -167,7 +169,7 @@ func (t *throttle) Allows() string {
 	return strings.Join(parts, ", ")
 }
 
-// KeptPause is the pause of a queue on all instances, or nil.
+// KeptPause returns the fleet-wide pause of a queue, or nil if there is none.
 func (f *frame) KeptPause(queue string) *fleet.Pause {
 	if f.Fleet != nil {
 		if pause, paused := f.Fleet.Pauses[queue]; paused {

@@ -16,26 +16,28 @@ import (
 	"github.com/magne-actors/magne-actors/internal/control"
 )
 
-// policy allows the page's own files, and nothing that is written into its HTML.
+// policy is the Content-Security-Policy. It allows only the web UI's own files, and no inline scripts
+// or styles.
 const policy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; " +
 	"form-action 'self'; base-uri 'none'; frame-ancestors 'none'"
 
-// Gate decides who may see the page at a TCP address. Without any token everybody is a guest,
-// so it is for the caller to keep such a Gate on loopback.
+// Gate authenticates requests for the web UI on a TCP address. Without a token it admits everybody as
+// a guest, so the caller must then use a loopback address.
 type Gate struct {
 	Address          string      // host:port
-	TLS              *tls.Config // nil: plain
-	Hosts            []string    // names of proxies before it
+	TLS              *tls.Config // nil for plain HTTP
+	Hosts            []string    // additional accepted host names, such as those of reverse proxies
 	Token, ReadToken string
 	// Tokens, if not nil, is called for each request and replaces Token and ReadToken.
 	Tokens func() (token, read string)
 
-	// Of the command ui: Token may stand in a link, and so may ticket, once.
+	// ticket is a single-use token that only a Proxy sets. With it, sign-in also accepts tokens in
+	// the URL.
 	ticket string
 	used   atomic.Bool
 }
 
-// URL is where a browser finds the page.
+// URL returns the address of the web UI.
 func (g *Gate) URL() string {
 	if g.TLS != nil {
 		return "https://" + g.Address + root
@@ -54,7 +56,8 @@ func (g *Gate) listen(ctx context.Context) (net.Listener, error) {
 	return l, nil
 }
 
-// Check says whether Serve could listen now. A Gate without an address need not.
+// Check returns an error if Serve could not listen on the address. It returns nil if there is no
+// address.
 func (g *Gate) Check(ctx context.Context) error {
 	if g.Address == "" {
 		return nil
@@ -66,7 +69,7 @@ func (g *Gate) Check(ctx context.Context) error {
 	return l.Close()
 }
 
-// Serve answers at the address until ctx ends, and returns nil then.
+// Serve serves page behind the Gate until ctx ends, and then returns nil.
 func (g *Gate) Serve(ctx context.Context, page http.Handler, log *slog.Logger) error {
 	l, err := g.listen(ctx)
 	if err != nil {
@@ -75,7 +78,7 @@ func (g *Gate) Serve(ctx context.Context, page http.Handler, log *slog.Logger) e
 	return control.AnswerOn(ctx, l, &http.Server{Handler: g.Before(page)}, log)
 }
 
-// Before returns page for those who may see it, and a way to sign in for the others.
+// Before wraps page so that only signed-in users reach it. All others get the sign-in form.
 func (g *Gate) Before(page http.Handler) http.Handler {
 	form := parse(time.Now, "sign-in")
 	ask := func(w http.ResponseWriter, next string, wrong bool) {
@@ -97,12 +100,12 @@ func (g *Gate) Before(page http.Handler) http.Handler {
 			ask(w, r.URL.RequestURI(), false)
 		}
 	})
-	return guarded(g.named(mux))
+	return secured(g.checkHost(mux))
 }
 
-// named refuses names that are not ours: a site can have its own name lead to 127.0.0.1, and a
-// browser would then let it read the answers.
-func (g *Gate) named(h http.Handler) http.Handler {
+// checkHost rejects requests for unknown host names. That prevents DNS rebinding, where another site
+// points its own name at 127.0.0.1 to read our responses.
+func (g *Gate) checkHost(h http.Handler) http.Handler {
 	nameOf := func(host string) string { return strings.ToLower((&url.URL{Host: host}).Hostname()) }
 	ours := []string{"localhost", nameOf(g.Address)}
 	for _, host := range g.Hosts {
@@ -110,17 +113,17 @@ func (g *Gate) named(h http.Handler) http.Handler {
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		name := nameOf(r.Host)
-		certified := r.TLS != nil && strings.EqualFold(r.TLS.ServerName, name) // the browser has held our certificate against it
+		certified := r.TLS != nil && strings.EqualFold(r.TLS.ServerName, name) // the browser has verified our certificate for this name
 		if !certified && net.ParseIP(name) == nil && !slices.Contains(ours, name) {
-			http.Error(w, fmt.Sprintf("The page is not served under the name %q. If that is your proxy, add it to control.web.hosts.", name), http.StatusMisdirectedRequest)
+			http.Error(w, fmt.Sprintf("The web UI is not served under the name %q. If that is your proxy, add it to control.web.hosts.", name), http.StatusMisdirectedRequest)
 			return
 		}
 		h.ServeHTTP(w, r)
 	})
 }
 
-// guarded refuses forms of other origins, and tells browsers to trust nothing but our files.
-func guarded(h http.Handler) http.Handler {
+// secured rejects cross-origin form posts, limits the size of requests and sets security headers.
+func secured(h http.Handler) http.Handler {
 	h = http.NewCrossOriginProtection().Handler(http.MaxBytesHandler(h, maxForm))
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		header := w.Header()

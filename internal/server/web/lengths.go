@@ -13,17 +13,17 @@ import (
 	"github.com/magne-actors/magne-actors/internal/server/health"
 )
 
-// counts are lengths of queues. No message is taken for them.
+// counts holds the lengths of the dead-letter and delay queues. Getting them reads no message.
 type counts struct {
 	Dead, Delayed int64
-	queues        map[string]health.Queue // nil: the broker has not said
-	coming        bool                    // it is being asked
+	queues        map[string]health.Queue // nil if the broker has not reported them
+	coming        bool                    // a request is in progress, so the browser should refresh soon
 }
 
-// lengths asks for them.
+// lengths fetches and caches queue lengths from the broker.
 type lengths struct {
 	prober *health.Prober
-	dead   atomic.Pointer[[]string] // the queues of the pools that were shown last
+	dead   atomic.Pointer[[]string] // the dead-letter queues of the pools in the latest request
 	last   atomic.Pointer[counts]
 }
 
@@ -33,14 +33,14 @@ func newLengths(o health.ProberOptions) *lengths {
 	o.Queues = func() []string { return append(ladder.DelayQueues(), *l.dead.Load()...) }
 	o.Dial = func(ctx context.Context) (health.Asker, error) {
 		a, err := dial(ctx)
-		return &ladderAsker{Asker: a, queues: append(ladder.DelayQueues(), ladder.UndeliveredQueue)}, err
+		return &delayQueueAsker{Asker: a, queues: append(ladder.DelayQueues(), ladder.UndeliveredQueue)}, err
 	}
 	l.prober = health.NewProber(o)
 	return l
 }
 
-// of returns the counts for the pools. While messages are taken their queues look empty, so
-// the counts of before stand.
+// of returns the counts for the pools. If a scan is in progress (taken), it returns the previous
+// counts, because a queue looks empty while its messages are unacked.
 func (l *lengths) of(ctx context.Context, pools []control.PoolWork, taken bool) counts {
 	if taken {
 		return *l.last.Load()
@@ -51,7 +51,7 @@ func (l *lengths) of(ctx context.Context, pools []control.PoolWork, taken bool) 
 	}
 	l.dead.Store(&dead)
 	answer := l.prober.Ask(ctx)
-	if time.Since(answer.At) > time.Minute { // nobody has looked for a while
+	if time.Since(answer.At) > time.Minute { // stale, because no view was open for a while
 		return counts{coming: true}
 	}
 	c := counts{queues: answer.Queues}
@@ -65,16 +65,16 @@ func (l *lengths) of(ctx context.Context, pools []control.PoolWork, taken bool) 
 	return c
 }
 
-// ladderAsker does not ask for the rest of a ladder whose first queue is missing: each such
-// question costs a channel, and is an error in the broker's log.
-type ladderAsker struct {
+// delayQueueAsker skips the other delay queues if the first one does not exist. Each query for a
+// missing queue closes a channel and logs an error on the broker.
+type delayQueueAsker struct {
 	health.Asker
 	queues  []string
 	missing error
 }
 
 // Queue implements health.Asker.
-func (a *ladderAsker) Queue(ctx context.Context, name string) (health.Queue, error) {
+func (a *delayQueueAsker) Queue(ctx context.Context, name string) (health.Queue, error) {
 	if a.missing != nil && slices.Contains(a.queues[1:], name) {
 		return health.Queue{Err: a.missing}, nil
 	}
@@ -85,13 +85,14 @@ func (a *ladderAsker) Queue(ctx context.Context, name string) (health.Queue, err
 	return q, err
 }
 
-// deadQueue is a queue of dead letters.
+// deadQueue identifies a dead-letter queue.
 type deadQueue struct {
 	Name       string
-	Pool, Work string // "" for delayed tasks whose queue was gone
+	Pool, Work string // empty for the queue of delayed jobs whose destination did not exist
 }
 
-// deadQueues are those of the pools, each once, and that of the ladder.
+// deadQueues returns the pools' dead-letter queues without duplicates, and then the queue of
+// undelivered delayed jobs.
 func deadQueues(pools []control.PoolWork) (all []deadQueue) {
 	seen := map[string]bool{}
 	for i := range pools {
@@ -103,5 +104,6 @@ func deadQueues(pools []control.PoolWork) (all []deadQueue) {
 	return append(all, deadQueue{Name: ladder.UndeliveredQueue})
 }
 
-// deadQueueOf names the dead-letter queue of a pool. Dramatiq's is not named after our scheme.
+// deadQueueOf returns the name of a pool's dead-letter queue. Dramatiq pools use their own naming
+// scheme.
 func deadQueueOf(p *control.PoolWork) string { return cmp.Or(p.DeadQueue, amqp.DeadQueue(p.Queue)) }

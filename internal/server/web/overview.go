@@ -12,18 +12,18 @@ import (
 	"github.com/magne-actors/magne-actors/internal/server/health"
 )
 
-// mostNotices keeps the pools in sight when many of them have dead letters.
+// mostNotices limits the dead-letter notices, so that the table of pools stays visible.
 const mostNotices = 5
 
-// overview answers "is the queue stuck?".
+// overview is the data of the start page, which shows whether any pool is stuck.
 type overview struct {
 	Tone, Headline, Rest string
 	Warnings             warningList
 	Notices              []deadNotice
-	Rows                 []poolRow // the worst first
+	Rows                 []poolRow // least healthy first
 }
 
-// poolRow is a pool with what the overview and the pool's view show of it.
+// poolRow is a pool with the figures that the overview and the pool's view show.
 type poolRow struct {
 	*control.PoolWork
 	Tone       string
@@ -55,8 +55,8 @@ func (r poolRow) Backlog() int64 {
 // healthy reports whether neither the pool's condition nor a warning needs attention.
 func (r poolRow) healthy() bool { return r.Tone == "good" || r.Tone == "idle" }
 
-// place is the position of a row. Healthy pools keep their order: they go from idle to busy and
-// back all the time, and rows must not jump under the pointer.
+// place returns the sort rank of a row. All healthy pools have the same rank, because they often
+// switch between idle and busy, and rows must not move under the mouse pointer.
 func (r poolRow) place() int {
 	if r.healthy() {
 		return control.Idle.Rank()
@@ -73,7 +73,7 @@ func (p *Page) overview(f *frame, r *http.Request) any {
 	v.Tone, v.Headline, v.Rest = headline(&f.Work, v.Rows)
 	f.Title = v.Headline
 	for _, row := range v.Rows {
-		// With an empty dead-letter queue, somebody has already dealt with them.
+		// If the dead-letter queue is empty, somebody has already handled the dead letters.
 		if n := deadNoticeOf(row); n.Letters > 0 && row.Dead > 0 && len(v.Notices) < mostNotices {
 			n.Error = p.lastDeadLetter(row.Pool)
 			v.Notices = append(v.Notices, n)
@@ -82,7 +82,7 @@ func (p *Page) overview(f *frame, r *http.Request) any {
 	return v
 }
 
-// headline is about the worst of the pools, which come first in rows.
+// headline describes the least healthy pools. rows must be sorted with those first.
 func headline(w *control.Work, rows []poolRow) (class, head, rest string) {
 	switch {
 	case len(rows) == 0:
@@ -130,7 +130,7 @@ func headlineOfWorking(w *control.Work) (class, head, rest string) {
 	return "good", head, ""
 }
 
-// others is about the pools that the headline does not name.
+// others summarises the pools that the headline does not name.
 func others(unhealthy, healthy int64) (text string) {
 	if unhealthy > 0 {
 		text = verb(unhealthy, "One more needs", health.Number(unhealthy)+" more need") + " attention. "

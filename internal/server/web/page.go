@@ -29,16 +29,17 @@ var files embed.FS
 const (
 	root = control.PagePath
 
-	// A browser comes again after leastRest, and later the more there is to look through. So a
-	// tree of ten thousand nodes is shown less often, and costs no more.
-	leastRest, mostRest = 2 * time.Second, 30 * time.Second
-	restPerPool         = 50 * time.Millisecond
-	restPerNode         = time.Millisecond // or task
+	// The browser's refresh interval starts at minRefresh and grows with the number of pools, workers
+	// and tasks. A very large instance is refreshed less often, which bounds the cost of an open
+	// view.
+	minRefresh, maxRefresh = 2 * time.Second, 30 * time.Second
+	refreshPerPool         = 50 * time.Millisecond
+	refreshPerNode         = time.Millisecond // for each worker and each running task
 
 	writeTimeout = 30 * time.Second
 )
 
-// Messages reads and changes messages; see messages.Service.
+// Messages reads and changes messages on the broker. messages.Service implements it.
 type Messages interface {
 	ReadDead(ctx context.Context, queue string, see func(*broker.Delivery, *dlq.Letter)) (messages.Coverage, error)
 	Replay(ctx context.Context, which messages.Selection) (int, error)
@@ -49,22 +50,23 @@ type Messages interface {
 	Reschedule(ctx context.Context, tasks []messages.DelayedJob, due time.Time) (int, error)
 }
 
-// Options are what a Page shows. The first four are required.
+// Options configure a Page. The first four fields are required.
 type Options struct {
-	Source   control.Source // with Work, Inspect, Tasks and Operator
+	Source   control.Source // must have Work, Inspect, Tasks and Operator
 	Messages Messages
-	Lengths  health.ProberOptions // how the broker is asked for the lengths of queues; the Page says which
+	Lengths  health.ProberOptions // how to fetch queue lengths; the Page sets Queues
 	// Trees asks all instances of the fleet for their supervision trees. It blocks until they have
 	// replied or ctx ends.
 	Trees func(ctx context.Context) (*fleet.Replies, error)
 
-	Instance, Broker string // their names
+	Instance, Broker string // the names to display
 	HideBodies       bool
-	Now              func() time.Time // in the zone in which times are shown; nil is time.Now
-	Logger           *slog.Logger     // of what is changed; nil is silent
+	Now              func() time.Time // its time zone is used to display times; nil means time.Now
+	Logger           *slog.Logger     // logs the users' actions; nil logs nothing
 }
 
-// Page answers requests below control.PagePath, several at once.
+// Page is the HTTP handler of the web UI, for paths below control.PagePath. It is safe for concurrent
+// use.
 type Page struct {
 	o         Options
 	mux       *http.ServeMux
@@ -72,18 +74,18 @@ type Page struct {
 	lengths   *lengths
 	peers     *peers
 
-	turn    chan struct{} // holds a token while messages are taken: two looks would each see a part
-	dead    atomic.Pointer[deadReading]
-	delayed atomic.Pointer[delayedReading]
+	scanning chan struct{} // semaphore for scans: two concurrent scans would each see only some messages
+	dead     atomic.Pointer[deadSnapshot]
+	delayed  atomic.Pointer[delayedSnapshot]
 }
 
-// New makes a Page. It shows counts of messages while Run runs.
+// New returns a Page. It shows queue lengths only while Run is running.
 func New(o Options) *Page {
 	if o.Now == nil {
 		o.Now = time.Now
 	}
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
-	p := &Page{o: o, mux: http.NewServeMux(), templates: parse(o.Now, "*"), lengths: newLengths(o.Lengths), turn: make(chan struct{}, 1)}
+	p := &Page{o: o, mux: http.NewServeMux(), templates: parse(o.Now, "*"), lengths: newLengths(o.Lengths), scanning: make(chan struct{}, 1)}
 	p.peers = &peers{ask: o.Trees, wanted: make(chan struct{}, 1)}
 	p.mux.HandleFunc("GET "+root+"static/{name}", static)
 	p.show("{$}", "overview", p.overview)
@@ -92,13 +94,13 @@ func New(o Options) *Page {
 	p.show("delayed", "delayed", p.delayedTasks)
 	p.show("fleet", "fleet", p.fleet)
 	p.act("order", operator, p.order)
-	p.act("dead/read", guest, p.inTurn(p.readDead))
-	p.act("dead/save", reader, p.inTurn(p.save))
-	p.act("dead/replay", operator, p.inTurn(p.replay))
-	p.act("dead/delete", operator, p.inTurn(p.drop))
-	p.act("delayed/read", guest, p.inTurn(p.readDelayed))
-	p.act("delayed/cancel", operator, p.inTurn(p.cancelDelayed))
-	p.act("delayed/reschedule", operator, p.inTurn(p.reschedule))
+	p.act("dead/read", guest, p.exclusive(p.readDead))
+	p.act("dead/save", reader, p.exclusive(p.save))
+	p.act("dead/replay", operator, p.exclusive(p.replay))
+	p.act("dead/delete", operator, p.exclusive(p.drop))
+	p.act("delayed/read", guest, p.exclusive(p.readDelayed))
+	p.act("delayed/cancel", operator, p.exclusive(p.cancelDelayed))
+	p.act("delayed/reschedule", operator, p.exclusive(p.reschedule))
 	return p
 }
 
@@ -109,13 +111,13 @@ func (p *Page) Run(ctx context.Context) error {
 	var background sync.WaitGroup
 	defer background.Wait()
 	defer cancel()
-	// Goroutines: ends with ctx, and is waited for.
+	// Goroutines: polls the fleet's instances; ends with ctx, and Run waits for it.
 	background.Go(func() { p.peers.run(ctx) })
 	return p.lengths.prober.Run(ctx)
 }
 
 // ServeHTTP implements http.Handler.
-func (p *Page) ServeHTTP(w http.ResponseWriter, r *http.Request) { guarded(p.mux).ServeHTTP(w, r) }
+func (p *Page) ServeHTTP(w http.ResponseWriter, r *http.Request) { secured(p.mux).ServeHTTP(w, r) }
 
 func static(w http.ResponseWriter, r *http.Request) {
 	if r.URL.Query().Has("v") {
@@ -124,18 +126,18 @@ func static(w http.ResponseWriter, r *http.Request) {
 	http.ServeFileFS(w, r, files, "static/"+r.PathValue("name"))
 }
 
-// staticURL changes with the content of the file, so a browser keeps that and paints without
-// asking for it.
+// staticURL returns the URL of a static file with a checksum of its content, so that browsers can
+// cache the file indefinitely.
 func staticURL(name string) (string, error) {
 	content, err := files.ReadFile("static/" + name)
 	return fmt.Sprintf("%sstatic/%s?v=%x", root, name, crc32.ChecksumIEEE(content)), err
 }
 
-// frame is what each view has around it.
+// frame is the template data that all views share. View holds the data of the specific view.
 type frame struct {
 	control.Work
 	counts
-	Fleet                     *fleet.Status // nil: it is in none
+	Fleet                     *fleet.Status // nil if the instance is not in a fleet
 	Title, Tab                string
 	Instance, Broker, Version string
 	Now                       time.Time
@@ -156,7 +158,7 @@ func (f *frame) pool(name string) *control.PoolWork {
 	return nil
 }
 
-// show answers a path with the template of that name and what view gathers.
+// show registers a GET handler for path that renders the named template with the data from view.
 func (p *Page) show(path, name string, view func(*frame, *http.Request) any) {
 	p.mux.HandleFunc("GET "+root+path, func(w http.ResponseWriter, r *http.Request) {
 		who := visitorOf(r)
@@ -164,7 +166,7 @@ func (p *Page) show(path, name string, view func(*frame, *http.Request) any) {
 			Work: p.o.Source.Work(), Tab: name, Instance: p.o.Instance, Broker: p.o.Broker, Version: p.o.Source.Version, Now: p.o.Now(),
 			MayChange: who.role >= operator, Bodies: who.role >= reader && !p.o.HideBodies, SignedIn: who.signedIn, status: http.StatusOK,
 		}
-		f.counts = p.lengths.of(r.Context(), f.Pools, len(p.turn) > 0)
+		f.counts = p.lengths.of(r.Context(), f.Pools, len(p.scanning) > 0)
 		if p.o.Source.Fleet != nil {
 			f.Fleet = p.o.Source.Fleet()
 		}
@@ -173,16 +175,16 @@ func (p *Page) show(path, name string, view func(*frame, *http.Request) any) {
 	})
 }
 
-// Rest is how long the browser waits before it comes again.
+// Rest returns how long the browser waits before its next refresh.
 func (f *frame) Rest() time.Duration {
 	if f.coming {
-		return leastRest / 5
+		return minRefresh / 5
 	}
-	rest := leastRest
+	rest := minRefresh
 	for i := range f.Pools {
-		rest += restPerPool + restPerNode*time.Duration(f.Pools[i].Size+f.Pools[i].Running)
+		rest += refreshPerPool + refreshPerNode*time.Duration(f.Pools[i].Size+f.Pools[i].Running)
 	}
-	return min(rest, mostRest)
+	return min(rest, maxRefresh)
 }
 
 func render(w http.ResponseWriter, status int, t *template.Template, name string, data any) {
@@ -194,5 +196,5 @@ func render(w http.ResponseWriter, status int, t *template.Template, name string
 	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(writeTimeout))
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	w.WriteHeader(status)
-	_, _ = b.WriteTo(w) // a browser that went away is no news
+	_, _ = b.WriteTo(w) // fails only if the browser has disconnected
 }

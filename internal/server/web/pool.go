@@ -16,25 +16,25 @@ import (
 
 const mostEvents = 12
 
-// poolView is one pool.
+// poolView is the data of the view of one pool.
 type poolView struct {
 	poolRow
 	Warnings warningList
-	Each     int64 // workers of one replica
+	Each     int64 // the number of workers in each replica
 	Stages   []stage
-	Parts    []part
+	Parts    []treeRow
 	Pager    pager
-	Events   []happening
+	Events   []eventRow
 }
 
-// stage is a part of the way of a task.
+// stage is one step on the path of a job: broker, queue, workers or tasks.
 type stage struct {
 	at               control.Stage
 	Name, Text, Tone string
 }
 
-// happening is an event, and those like it right before.
-type happening struct {
+// eventRow is an event, merged with similar events that came just before it.
+type eventRow struct {
 	Time            time.Time
 	ID, What, Error string
 	More            int64
@@ -48,13 +48,13 @@ func (p *Page) pool(f *frame, r *http.Request) any {
 		return nil
 	}
 	f.Title += ": " + w.Condition.Word()
-	v := &poolView{poolRow: rowOf(f, w), Each: w.Size / int64(len(w.Nodes)), Stages: stages(f, w), Events: happenings(p.o.Source.Events.About(w.Pool))}
+	v := &poolView{poolRow: rowOf(f, w), Each: w.Size / int64(len(w.Nodes)), Stages: stages(f, w), Events: eventRows(p.o.Source.Events.About(w.Pool))}
 	v.Warnings = listWarnings(r, f.Warnings, func(one warning) bool { return one.concerns(w) })
-	v.Parts, v.Pager = p.parts(w, r)
+	v.Parts, v.Pager = p.treeRows(w, r)
 	return v
 }
 
-// tasksOf are those that run in a pool, the oldest first.
+// tasksOf returns the running tasks of a pool, oldest first.
 func (p *Page) tasksOf(pool string) []control.Task {
 	tasks := slices.DeleteFunc(p.o.Source.Tasks(), func(t control.Task) bool { return t.Pool != pool })
 	sort.Slice(tasks, func(a, b int) bool { return tasks[a].Since.Before(tasks[b].Since) })
@@ -75,7 +75,7 @@ func stages(f *frame, w *control.PoolWork) []stage {
 			continue
 		}
 		if s.Tone = tone(w.Condition); s.Tone != "warn" {
-			class = "idle" // no task gets further
+			class = "idle" // no job reaches the later stages
 		}
 	}
 	return all
@@ -102,7 +102,7 @@ func atQueue(w *control.PoolWork) string {
 	}
 	n := int64(*w.Messages)
 	text := health.Count(n, "task") + verb(n, " waits", " wait") + " in the queue that all instances share."
-	if last := len(w.Hour) - 2; last > 0 { // the last whole minute
+	if last := len(w.Hour) - 2; last > 0 { // the last complete minute
 		switch change := w.Hour[last].Messages - w.Hour[last-1].Messages; {
 		case change > 0:
 			text += " It grew by " + health.Number(change) + " in the last minute."
@@ -127,8 +127,9 @@ func atTasks(w *control.PoolWork, now time.Time) string {
 	return text + ". They usually take " + health.Span(w.Usual) + "."
 }
 
-// happenings are the last events, the newest first. A hundred workers that start are one line.
-func happenings(events []control.Event) (all []happening) {
+// eventRows returns the latest events, newest first. Similar events within a minute, such as many
+// workers starting, share one row.
+func eventRows(events []control.Event) (all []eventRow) {
 	words := map[string]string{
 		"backoff": "is waiting to restart", "killed": "was killed", "abandoned": "did not stop and was abandoned",
 		"parked": "was parked after too many restarts", "added": "was added", "removed": "was removed", "consuming": "started consuming",
@@ -136,9 +137,9 @@ func happenings(events []control.Event) (all []happening) {
 		"starved": "receives no tasks although some are waiting", "flowing": "receives tasks again", "task_old": "has a very old task",
 	}
 	for _, e := range slices.Backward(events) {
-		h := happening{Time: e.Time, ID: e.ID, What: cmp.Or(words[string(e.Type)], strings.ReplaceAll(string(e.Type), "_", " ")), Error: e.Error}
+		h := eventRow{Time: e.Time, ID: e.ID, What: cmp.Or(words[string(e.Type)], strings.ReplaceAll(string(e.Type), "_", " ")), Error: e.Error}
 		switch n := len(all); {
-		case e.Type == "gave_up": // what follows from it has the same error
+		case e.Type == "gave_up": // skipped: the next event repeats its error
 		case n > 0 && all[n-1].What == h.What && all[n-1].Error == h.Error && all[n-1].Time.Sub(h.Time) < time.Minute:
 			all[n-1].More++
 		case n == mostEvents:
@@ -150,13 +151,13 @@ func happenings(events []control.Event) (all []happening) {
 	return all
 }
 
-// pager is the part of a long list that is shown, and the addresses of its neighbours.
+// pager describes one page of a long list, with links to the previous and next pages.
 type pager struct {
 	First, Last, Total int64 // counted from 1
 	Previous, Next     string
 }
 
-// pageOf reads from a parameter of the request where the part begins.
+// pageOf returns the index range of the requested page. The query parameter holds its first index.
 func pageOf(r *http.Request, parameter string, total, size int) (from, to int, p pager) {
 	from, _ = strconv.Atoi(r.FormValue(parameter))
 	from = max(0, min(from, total-1)) / size * size

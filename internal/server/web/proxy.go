@@ -45,24 +45,24 @@ func (p *Proxy) Serve(ctx context.Context, instance control.Client) error {
 // Close releases the port.
 func (p *Proxy) Close() error { return p.listener.Close() }
 
-// relay has the instance answer. httputil.ReverseProxy would add a tenth of a megabyte to the
-// program for what the page does not use.
+// relay forwards requests to the instance. It avoids httputil.ReverseProxy, which would add about 100
+// kB to the binary for features that the web UI does not use.
 func relay(client control.Client) http.Handler {
 	transport := client.Transport()
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		patient(w)
+		extendDeadlines(w)
 		out := r.Clone(r.Context())
 		out.URL.Scheme, out.URL.Host, out.RequestURI = "http", r.Host, ""
 		answer, err := transport.RoundTrip(out)
 		if err != nil {
-			http.Error(w, "The instance does not answer. Is `magne-actors run` running?", http.StatusBadGateway)
+			http.Error(w, "The instance is unreachable. Is `magne-actors run` running?", http.StatusBadGateway)
 			return
 		}
 		defer answer.Body.Close()
 		maps.Copy(w.Header(), answer.Header)
 		w.WriteHeader(answer.StatusCode)
 		if _, err := io.Copy(w, answer.Body); err != nil {
-			panic(http.ErrAbortHandler) // half a file must not look whole
+			panic(http.ErrAbortHandler) // abort the response, so that a partial download does not look complete
 		}
 	})
 }

@@ -13,16 +13,16 @@ import (
 	"github.com/magne-actors/magne-actors/internal/control"
 )
 
-// signedInFor is how long a browser is remembered.
+// signedInFor is how long a sign-in stays valid.
 const signedInFor = 7 * 24 * time.Hour
 
-// role is what somebody may do; each may do what those before it may.
+// role is a level of access. Each role includes the rights of the lower ones.
 type role int
 
 const (
-	guest    role = iota // has no token: looks, but not at bodies
-	reader               // looks at everything
-	operator             // changes things
+	guest    role = iota // has no token; sees everything except message bodies
+	reader               // sees everything
+	operator             // may also make changes
 )
 
 type visitor struct {
@@ -32,7 +32,8 @@ type visitor struct {
 
 type visitorKey struct{}
 
-// visitorOf is whom a Gate has let in. Who has passed none has come by the control socket.
+// visitorOf returns the visitor that a Gate has authenticated. A request that passed no Gate came
+// through the control socket, and has full access.
 func visitorOf(r *http.Request) visitor {
 	if who, ok := r.Context().Value(visitorKey{}).(visitor); ok {
 		return who
@@ -40,16 +41,17 @@ func visitorOf(r *http.Request) visitor {
 	return visitor{role: operator}
 }
 
-// pass is the value of the cookie: its end, signed with a token. It does not give the token
-// away, outlives a restart, and is void when the token is changed.
-func pass(token string, until int64) string {
+// cookieValue returns an expiry time signed with the token. The value does not reveal the token,
+// stays valid across restarts, and becomes invalid when the token changes.
+func cookieValue(token string, until int64) string {
 	mac := hmac.New(sha256.New, []byte(token))
 	fmt.Fprintf(mac, "page until %d", until)
 	return fmt.Sprintf("%d.%x", until, mac.Sum(nil))
 }
 
-// cookie has the port in its name, because browsers do not keep the cookies of two ports apart.
-// Lax lets the link in an alert open the page; nothing is done by a GET.
+// cookie returns the session cookie without a value. Its name includes the port, because browsers
+// share cookies between the ports of a host. SameSite=Lax lets a link in an alert open the web UI,
+// which is safe because a GET changes nothing.
 func (g *Gate) cookie(r *http.Request) *http.Cookie {
 	_, port, _ := net.SplitHostPort(g.Address)
 	secure := r.TLS != nil || strings.HasPrefix(r.Header.Get("Origin"), "https://")
@@ -73,9 +75,9 @@ func (g *Gate) visitor(r *http.Request) (who visitor, known bool) {
 		return who, false
 	}
 	end, _, _ := strings.Cut(c.Value, ".")
-	until, _ := strconv.ParseInt(end, 10, 64) // 0 is long ago
+	until, _ := strconv.ParseInt(end, 10, 64) // an invalid time becomes 0, which has expired
 	by := func(token string) bool {
-		return token != "" && time.Now().Unix() < until && control.IsToken(c.Value, pass(token, until))
+		return token != "" && time.Now().Unix() < until && control.IsToken(c.Value, cookieValue(token, until))
 	}
 	if by(full) {
 		return visitor{operator, true}, true
@@ -83,7 +85,8 @@ func (g *Gate) visitor(r *http.Request) (who visitor, known bool) {
 	return visitor{reader, true}, by(read)
 }
 
-// given is the token that a request proves to have, or "".
+// given returns the token that the sign-in request has presented, or "" if it is not valid. The
+// single-use ticket counts as the full token.
 func (g *Gate) given(r *http.Request) string {
 	given := r.PostFormValue("token")
 	if g.ticket != "" {
@@ -98,15 +101,15 @@ func (g *Gate) given(r *http.Request) string {
 	return ""
 }
 
-// signIn answers a request that has a token, and reports whether it has.
+// signIn sets the cookie and redirects if the request has a valid token. It reports whether it did.
 func (g *Gate) signIn(w http.ResponseWriter, r *http.Request) bool {
 	token := g.given(r)
 	if token == "" {
 		return false
 	}
 	c := g.cookie(r)
-	c.Value = pass(token, time.Now().Add(signedInFor).Unix())
-	if g.ticket == "" { // each run of ui has another cookie, and they should not pile up
+	c.Value = cookieValue(token, time.Now().Add(signedInFor).Unix())
+	if g.ticket == "" { // ui uses a new cookie on each run, so its cookies end with the browser session
 		c.MaxAge = int(signedInFor.Seconds())
 	}
 	http.SetCookie(w, c)

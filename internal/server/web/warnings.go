@@ -11,10 +11,10 @@ import (
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
-// warningsAtOnce keeps the rest of a view in sight when there are many warnings.
-const warningsAtOnce = 10
+// warningsPerPage keeps the rest of a view visible when there are many warnings.
+const warningsPerPage = 10
 
-// What the name of a warning can refer to.
+// The kinds of object that a warning's name can refer to.
 const (
 	aboutPool     = "pool"
 	aboutSchedule = "schedule"
@@ -38,7 +38,7 @@ func (w warning) About() string {
 	return aboutPool
 }
 
-// Title is the kind in words: "tasks failing", or "overruled" for a schedule.
+// Title returns the warning's kind in words, such as "tasks failing", or "overruled" for a schedule.
 func (w warning) Title() string {
 	return strings.ReplaceAll(strings.TrimPrefix(w.Kind, w.About()+"_"), "_", " ")
 }
@@ -85,7 +85,7 @@ func selectWarnings(all []supervisor.Warning, keep func(warning) bool) (kept []w
 // listWarnings returns the requested page of those warnings for which keep is true.
 func listWarnings(r *http.Request, all []supervisor.Warning, keep func(warning) bool) warningList {
 	kept := selectWarnings(all, keep)
-	from, to, pages := pageOf(r, "warning", len(kept), warningsAtOnce)
+	from, to, pages := pageOf(r, "warning", len(kept), warningsPerPage)
 	return warningList{kept[from:to], pages}
 }
 
@@ -94,7 +94,8 @@ func (f *frame) ScheduleWarned(name string) bool {
 	return slices.ContainsFunc(f.Warnings, func(w supervisor.Warning) bool { return warning(w).is(aboutSchedule, name) })
 }
 
-// poolTone is the tone of a pool's condition, but at least "warn" while a warning concerns the pool.
+// poolTone returns the CSS class of a pool's condition, raised to "warn" if a warning concerns the
+// pool.
 func poolTone(p *control.PoolWork, all []supervisor.Warning) string {
 	if tone(p.Condition) != "bad" && slices.ContainsFunc(all, func(w supervisor.Warning) bool { return warning(w).concerns(p) }) {
 		return "warn"

@@ -16,8 +16,8 @@ import (
 	"github.com/magne-actors/magne-actors/internal/display"
 )
 
-// asks reports whether a running instance is to say where its broker is: when a socket is
-// named and no configuration, or when there is none in reach.
+// asks reports whether to get the configuration from a running instance. That is the case without
+// --url and --config, if --socket is given or the default configuration file does not exist.
 func (f *BrokerFlags) asks() bool {
 	if !f.mayAsk || f.URL != "" || f.given("config") {
 		return false
@@ -26,19 +26,20 @@ func (f *BrokerFlags) asks() bool {
 	return f.Socket != "" || errors.Is(err, fs.ErrNotExist)
 }
 
-// ask reads the configuration that an instance runs by. Its secrets stay in memory.
+// ask fetches and parses the configuration of a running instance. Its secrets are never written to
+// disk.
 func (f *BrokerFlags) ask(ctx context.Context, e *term.Env) (*config.File, error) {
 	socket := cmp.Or(f.Socket, usualSocket())
 	c, err := control.Client{Socket: socket}.Configuration(ctx)
 	switch there := !errors.Is(err, control.ErrUnreachable) && !errors.Is(err, control.ErrAddress); {
 	case err == nil:
-	case f.Socket == "" || there: // nobody to ask, or an instance of an earlier version
+	case f.Socket == "" || there: // no instance runs, or it is too old to offer its configuration
 		return Read(e, f.File)
 	default:
 		return nil, NoInstance(err)
 	}
 	f.Socket, f.only = socket, c.SocketOnly
-	for _, kv := range os.Environ() { // who asks may have another user
+	for _, kv := range os.Environ() { // the caller may want to log in as another broker user
 		if strings.HasPrefix(kv, "MAGNE_BROKER_") {
 			c.Environment = append(c.Environment, kv)
 		}
@@ -49,14 +50,14 @@ func (f *BrokerFlags) ask(ctx context.Context, e *term.Env) (*config.File, error
 	}
 	file, err := parse(bytes.NewReader(c.Text), c.File, c.Environment)
 	if _, mistakes := errors.AsType[config.Errors](err); mistakes && file != nil && file.Broker.Address() != "" {
-		err = nil // such as files that are elsewhere from here: they are the business of the instance
+		err = nil // errors such as relative paths that do not resolve here only matter to the instance
 	}
 	return file, err
 }
 
-// Told is a configuration for those who ask the instance that runs by it: with those of the
-// variables that it can use. There need be no file for a broker alone. stdin is what has come
-// from there, if the file is -.
+// Told returns the function with which an instance serves its configuration to commands. The result
+// includes the environment variables that the configuration can refer to. file may be empty for a
+// standalone broker. If file is "-", stdin is the configuration's text.
 func Told(file string, stdin []byte, environ []string, brokerOnly bool) func() (*control.Configuration, error) {
 	path, bad := filepath.Abs(display.FileName(file))
 	return func() (*control.Configuration, error) {

@@ -19,34 +19,33 @@ import (
 	"github.com/magne-actors/magne-actors/internal/exit"
 )
 
-// BrokerFlags say which broker is meant.
+// BrokerFlags holds the flags that select a broker.
 type BrokerFlags struct {
 	File, URL, management, Socket string
 	Timeout                       time.Duration
 
-	mayAsk bool // an instance, where no configuration is in reach
+	mayAsk bool // the configuration may be fetched from a running instance
 	given  func(flag string) bool
-	only   bool // the broker is reached by Socket only
+	only   bool // the broker has no listener and is reachable only through Socket
 }
 
-// AddBrokerFlags adds the flags of a command for any broker; timeout is the default.
+// AddBrokerFlags adds --config, --url, --socket and --timeout. timeout is the default of --timeout.
 func AddBrokerFlags(cmd *cobra.Command, timeout time.Duration) *BrokerFlags {
 	f := &BrokerFlags{mayAsk: true}
-	cmd.Flags().StringVar(&f.Socket, "socket", "", "control socket of the instance whose broker is meant (default: where no configuration is, as run without one)")
+	cmd.Flags().StringVar(&f.Socket, "socket", "", "control socket of the instance whose broker to use (default: the standard socket, if there is no configuration file)")
 	f.Add(cmd, "`url` of the broker, instead of a configuration", timeout)
 	term.Exclusive(cmd, "url", "config")
 	return f
 }
 
-// Beside is for a command that has flags of its own for the configuration, the broker and the
-// time, and adds --socket.
+// Beside adds only --socket, for a command that defines --config, --url and its timeout itself.
 func Beside(cmd *cobra.Command) *BrokerFlags {
 	f := &BrokerFlags{mayAsk: true, given: cmd.Flags().Changed}
-	cmd.Flags().StringVar(&f.Socket, "socket", "", "control socket of the instance whose broker is meant (default: where no configuration is, as run without one)")
+	cmd.Flags().StringVar(&f.Socket, "socket", "", "control socket of the instance whose broker to use (default: the standard socket, if there is no configuration file)")
 	return f
 }
 
-// Add adds -c, --url, of which url says what it does, and --timeout.
+// Add adds --config, --url and --timeout. url is the help text of --url.
 func (f *BrokerFlags) Add(cmd *cobra.Command, url string, timeout time.Duration) {
 	file := AddConfigFlag(cmd)
 	f.given = cmd.Flags().Changed
@@ -62,15 +61,15 @@ func (f *BrokerFlags) Add(cmd *cobra.Command, url string, timeout time.Duration)
 	}
 }
 
-// AddDetailFlags adds those of the commands that show what AMQP cannot tell.
+// AddDetailFlags adds the flags that name a source for queue details that AMQP does not report.
 func (f *BrokerFlags) AddDetailFlags(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&f.management, "management", "", "`url` of RabbitMQ's management API (default: broker.management)")
 	if !f.mayAsk {
-		cmd.Flags().StringVar(&f.Socket, "socket", "", "control socket of the instance whose broker is meant (default: as run and broker with the same -c)")
+		cmd.Flags().StringVar(&f.Socket, "socket", "", "control socket of the instance whose broker to use (default: the one that run or broker uses with the same -c)")
 	}
 }
 
-// Broker is a broker, and what the configuration says of its queues.
+// Broker holds the address of a broker, its configuration and, after Connect, a connection to it.
 type Broker struct {
 	Env    *term.Env
 	Flags  *BrokerFlags
@@ -79,7 +78,8 @@ type Broker struct {
 	Admin  *amqp.Admin
 }
 
-// WithBroker connects to the broker for the time of do.
+// WithBroker connects to the broker, calls do, and disconnects. SIGINT, SIGTERM and --timeout cancel
+// the context of do.
 func WithBroker(e *term.Env, cmd *cobra.Command, f *BrokerFlags, do func(context.Context, *Broker) error) error {
 	ctx, stop := signal.NotifyContext(cmd.Context(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
@@ -98,8 +98,8 @@ func WithBroker(e *term.Env, cmd *cobra.Command, f *BrokerFlags, do func(context
 	})
 }
 
-// BrokerOf finds the broker, by asking a running instance where no configuration says it. It
-// does not connect to it.
+// BrokerOf finds the broker's address in --url, in the configuration file, or by asking a running
+// instance. It does not connect to the broker.
 func BrokerOf(ctx context.Context, e *term.Env, f *BrokerFlags) (*Broker, error) {
 	q := &Broker{Env: e, Flags: f}
 	if f.URL != "" {
@@ -120,7 +120,7 @@ func BrokerOf(ctx context.Context, e *term.Env, f *BrokerFlags) (*Broker, error)
 		if q.Dialer, err = q.File.AMQP(nil); err != nil {
 			return nil, err
 		}
-		if b := &q.File.Broker; f.Socket != "" && b.IsEmbedded() && (f.only || len(b.Embedded.Users) > 0) { // there is no listener, or it shuts guest out
+		if b := &q.File.Broker; f.Socket != "" && b.IsEmbedded() && (f.only || len(b.Embedded.Users) > 0) { // the broker has no listener, or its listener rejects the user guest
 			q.Dialer.URL, q.Dialer.NetDial = "amqp://guest:guest@"+b.Embedded.Listen+"/", control.Client{Socket: f.Socket}.DialBroker
 		}
 	}
@@ -128,7 +128,7 @@ func BrokerOf(ctx context.Context, e *term.Env, f *BrokerFlags) (*Broker, error)
 	return q, nil
 }
 
-// Connect sets Admin, which the caller closes.
+// Connect opens Admin. The caller must close it.
 func (q *Broker) Connect(ctx context.Context) (err error) {
 	if q.Admin, err = q.Dialer.Admin(ctx); err != nil {
 		return Unreachable(q.File, err)
@@ -136,7 +136,7 @@ func (q *Broker) Connect(ctx context.Context) (err error) {
 	return nil
 }
 
-// Refused gives what the broker has against an operation a hint.
+// Refused adds an exit status and advice to an error with which the broker refused an operation.
 func Refused(err error) error {
 	switch {
 	case err == nil:
@@ -144,13 +144,13 @@ func Refused(err error) error {
 	case errors.Is(err, amqp.ErrNoQueue):
 		return exit.Failed(exit.CodeError, err, "`magne-actors run` declares the queues of its pools, `magne-actors queue declare` any other; or check the name")
 	case errors.Is(err, amqp.ErrLocked):
-		return exit.Failed(exit.CodeError, err, "it belongs to another connection alone and ends with it, or only its single active consumer may read it")
+		return exit.Failed(exit.CodeError, err, "the queue is exclusive to another connection and is deleted when that closes, or only its single active consumer may read it")
 	case errors.Is(err, amqp.ErrConflict):
-		return exit.Failed(exit.CodeError, err, "`magne-actors queue show` shows how it is")
+		return exit.Failed(exit.CodeError, err, "`magne-actors queue show` shows the queue's current properties")
 	case errors.Is(err, amqp.ErrLost):
-		return exit.Failed(exit.CodeTemporary, err, "try again: the broker may have done it or not")
+		return exit.Failed(exit.CodeTemporary, err, "the connection was lost, so the outcome is unknown: try again")
 	case errors.Is(err, broker.ErrDenied):
-		return exit.Failed(exit.CodeError, err, "the user of the broker's URL lacks a permission; --url or MAGNE_BROKER_URL names another")
+		return exit.Failed(exit.CodeError, err, "the user of the broker's URL lacks a permission; use another user with --url or MAGNE_BROKER_URL")
 	}
 	return err
 }

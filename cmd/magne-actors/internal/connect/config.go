@@ -23,27 +23,27 @@ const DefaultConfig = "magne.yaml"
 func AddConfigFlag(cmd *cobra.Command) *string {
 	file := cmd.Flags().StringP("config", "c", DefaultConfig, "configuration `file`, - for stdin")
 	if err := cmd.MarkFlagFilename("config", "yaml", "yml"); err != nil {
-		panic("magne-actors: " + err.Error()) // a flag that was never added
+		panic("magne-actors: " + err.Error()) // the flag does not exist: a programming error
 	}
 	return file
 }
 
-// Load reads a configuration. The error is ready to be returned by a command, and
-// contains all that the file lacks for running it.
+// Load reads a configuration and checks that it can be run. Its error lists every problem and has an
+// exit status.
 func Load(e *term.Env, file string) (*config.File, error) {
 	f, err := Parse(e, file)
 	if f == nil {
 		return nil, err
 	}
-	// Options knows more than Parse: that there are no handlers but those in the file.
+	// Options reports the errors of Parse, and also handlers that are not defined.
 	if _, err := f.Options(nil, nil); err != nil {
 		return nil, exit.UsageError(err, "`magne-actors init -` shows every key")
 	}
 	return f, nil
 }
 
-// Read is load for a command that runs no tasks: secrets of processes and handlers
-// may be missing where it runs.
+// Read is like Load, for a command that runs no tasks. The secrets of processes and handlers need not
+// be available.
 func Read(e *term.Env, file string) (*config.File, error) {
 	f, err := Parse(e, file)
 	if f != nil && err != nil {
@@ -52,15 +52,15 @@ func Read(e *term.Env, file string) (*config.File, error) {
 	return f, err
 }
 
-// Warn prints what is allowed but probably not meant.
+// Warn prints the configuration's warnings: settings that are valid but probably a mistake.
 func Warn(e *term.Env, f *config.File) {
 	for _, w := range f.Warnings() {
 		fmt.Fprintf(e.Stderr, "%v (warning)\n", w)
 	}
 }
 
-// Parse reads a configuration as far as it can be read: the File is nil only if
-// it could not be opened.
+// Parse reads as much of a configuration as it can, even if it has errors. The File is nil only if
+// the file could not be opened.
 func Parse(e *term.Env, file string) (*config.File, error) {
 	if file == "-" {
 		return config.Parse(e.Stdin, display.FileName(file), os.Environ())
@@ -70,13 +70,14 @@ func Parse(e *term.Env, file string) (*config.File, error) {
 	case f != nil:
 		return f, err
 	case errors.Is(err, fs.ErrNotExist):
-		return nil, exit.UsageError(err, "`magne-actors init` writes one, -c names another")
+		return nil, exit.UsageError(err, "create a configuration with `magne-actors init`, or pass another file with -c")
 	default:
-		return nil, exit.UsageError(err, "-c names another")
+		return nil, exit.UsageError(err, "pass another configuration file with -c")
 	}
 }
 
-// Stdin is what comes from there, if that is the configuration. It can be read again from e.
+// Stdin returns the text of standard input if file is "-", and nil otherwise. It replaces e.Stdin so
+// that the text can be read again.
 func Stdin(e *term.Env, file string) ([]byte, error) {
 	if file != "-" {
 		return nil, nil
@@ -86,10 +87,10 @@ func Stdin(e *term.Env, file string) ([]byte, error) {
 	return text, err
 }
 
-// maxConfig is more than a configuration may have: reading it says so.
+// maxConfig is above the size limit of a configuration, so that the parser reports an oversized one.
 const maxConfig = 2 << 20
 
-// NoFile is term.NoArgs with a hint for those who leave -c out.
+// NoFile is term.NoArgs with a hint for users who pass a configuration file without -c.
 func NoFile(cmd *cobra.Command, args []string) error {
 	if err := term.NoArgs(cmd, args); err != nil {
 		return fmt.Errorf("%w: -c names the configuration", err)

@@ -14,41 +14,42 @@ import (
 	"github.com/magne-actors/magne-actors/internal/exit"
 )
 
-// BadURL is the error of --url when that is no URL. That is not quoted, because of the password in it.
+// BadURL returns the error for an invalid --url. It does not quote the URL, which may contain a
+// password.
 func BadURL() error {
 	return exit.UsageError(errors.New("--url is not the URL of a broker"),
 		"write amqp://user:password@host:5672/vhost (amqps:// for TLS) and percent-encode special characters")
 }
 
-// Unreachable gives the failure to reach the broker of f its exit status and a
-// hint; f is nil for the one that --url names.
+// Unreachable adds an exit status and advice to a failure to connect to the broker of f. f is nil if
+// the broker was given with --url.
 func Unreachable(f *config.File, err error) error {
 	if f == nil || !f.Broker.IsEmbedded() {
 		switch {
 		case errors.Is(err, broker.ErrVhost):
-			return exit.Failed(exit.CodeUnreachable, err, "the broker is there: check the virtual host at the end of its URL, and whether the user may use it")
+			return exit.Failed(exit.CodeUnreachable, err, "the broker is reachable: check the virtual host at the end of its URL, and whether the user may use it")
 		case errors.Is(err, broker.ErrDenied):
-			return exit.Failed(exit.CodeUnreachable, err, "the broker is there: check user and password (%s)", credentialsOf(f))
+			return exit.Failed(exit.CodeUnreachable, err, "the broker is reachable: check user and password (%s)", credentialsOf(f))
 		}
 		if _, plain := errors.AsType[tls.RecordHeaderError](err); plain {
-			return exit.Failed(exit.CodeUnreachable, err, "that port speaks no TLS: amqps:// is for the port with TLS, which is 5671 on most brokers")
+			return exit.Failed(exit.CodeUnreachable, err, "that port does not use TLS: amqps:// needs the TLS port, which is 5671 on most brokers")
 		}
 		return exit.Failed(exit.CodeUnreachable, err, "is the broker running, and its address right?")
 	}
 	at := f.Broker.Embedded.Listen
 	switch {
 	case errors.Is(err, amqp.ErrProduct):
-		return exit.Failed(exit.CodeUnreachable, err, "the configuration has no broker.url and so means the embedded broker, which is not the one at %s:\n"+
-			"  start `magne-actors run`, or write the address of the other one into broker.url", at)
-	case errors.Is(err, broker.ErrDenied), errors.Is(err, control.ErrNotOffered): // by an instance of an earlier version
-		return exit.Failed(exit.CodeUnreachable, err, "the embedded broker has users of its own: say who you are with\n"+
+		return exit.Failed(exit.CodeUnreachable, err, "without broker.url the configuration uses the embedded broker, but a different broker listens at %s:\n"+
+			"  start `magne-actors run`, or set broker.url to use that broker", at)
+	case errors.Is(err, broker.ErrDenied), errors.Is(err, control.ErrNotOffered): // ErrNotOffered comes from an instance of an earlier version
+		return exit.Failed(exit.CodeUnreachable, err, "the embedded broker requires a login: set\n"+
 			"  MAGNE_BROKER_URL=amqp://user:password@%s/ before the command", at)
 	}
-	return exit.Failed(exit.CodeUnreachable, err, "there is no broker.url, so it is the embedded broker of `magne-actors run` that is meant: is that running with\n"+
+	return exit.Failed(exit.CodeUnreachable, err, "without broker.url this command uses the embedded broker of `magne-actors run`: is that running with\n"+
 		"  this configuration? (`magne-actors broker` runs the broker alone)")
 }
 
-// credentialsOf is where a user and a password come from.
+// credentialsOf names the flag or the keys that supply the broker's user and password.
 func credentialsOf(f *config.File) string {
 	if f == nil {
 		return "--url"
@@ -56,13 +57,13 @@ func credentialsOf(f *config.File) string {
 	return "broker.url and broker.auth"
 }
 
-// Late is the end of the time that a flag of the command gives.
+// Late returns the error for a broker that did not respond within the timeout set by flag.
 func Late(timeout fmt.Stringer, flag string) error {
-	return exit.Failed(exit.CodeTemporary, fmt.Errorf("the broker has not answered in %v", timeout), "--%s waits longer", flag)
+	return exit.Failed(exit.CodeTemporary, fmt.Errorf("the broker did not respond within %v", timeout), "raise --%s to wait longer", flag)
 }
 
-// Within runs f with the time that a command may take. A broker that was not even
-// reached in that time is unreachable, and not late.
+// Within calls f and replaces its error with Late if the deadline of ctx has passed. An error that
+// reports an unreachable broker is kept.
 func Within(ctx context.Context, timeout fmt.Stringer, f func(context.Context) error) error {
 	err := f(ctx)
 	if err != nil && exit.Status(err) != exit.CodeUnreachable && errors.Is(ctx.Err(), context.DeadlineExceeded) {
@@ -71,13 +72,13 @@ func Within(ctx context.Context, timeout fmt.Stringer, f func(context.Context) e
 	return err
 }
 
-// PlausibleURL reports whether s can be meant as the URL of a broker.
+// PlausibleURL reports whether s is a valid AMQP URL with a host name.
 func PlausibleURL(s string) bool {
 	u, err := url.Parse(s)
 	return err == nil && u.Hostname() != "" && amqp.ValidURL(s)
 }
 
-// WithoutLogin is a URL without user and password.
+// WithoutLogin returns the URL without its user and password.
 func WithoutLogin(address string) string {
 	u, err := url.Parse(address)
 	if err != nil {

@@ -1,10 +1,9 @@
-// Package connect finds what a command works on: a configuration, its broker, a running
-// instance. It has the flags that say which one is meant, and gives the failure to reach
-// it an exit status and a hint.
+// Package connect locates what a command works on: a configuration, its broker, or a running
+// instance. It defines the flags that select them, and adds an exit status and advice to connection
+// failures.
 //
-// [WithBroker] connects for the time of a function, with the command's --timeout and until
-// a signal, and closes the connection; whoever calls [Broker.Connect] closes Admin. What
-// AMQP cannot tell of a queue is asked of RabbitMQ's management API, or of the process that
-// has the embedded broker ([Broker.All]). [AddInstanceFlags] returns a client of the control
-// API, which connects with each call.
+// [WithBroker] connects, runs a function and disconnects; a caller of [Broker.Connect] must close
+// Admin itself. [Broker.All] gets the queue details that AMQP does not report from RabbitMQ's
+// management API or from the process that runs the embedded broker. [AddInstanceFlags] provides a
+// client of the control API, which connects anew for each call.
 package connect

@@ -13,8 +13,8 @@ import (
 	"github.com/magne-actors/magne-actors/internal/fleet"
 )
 
-// AddFleetFlags adds --url to a command with the flags of an instance, and returns how to get
-// those of the broker by which it reaches all instances.
+// AddFleetFlags adds --url to a command that already has the instance flags. The returned function
+// gives the flags of the broker through which the command reaches all instances.
 func AddFleetFlags(cmd *cobra.Command) func() *BrokerFlags {
 	fs := cmd.Flags()
 	url := fs.String("url", "", "with --all: `url` of the broker, instead of a configuration")
@@ -22,12 +22,12 @@ func AddFleetFlags(cmd *cobra.Command) func() *BrokerFlags {
 	return func() *BrokerFlags {
 		return &BrokerFlags{
 			URL: *url, File: fs.Lookup("config").Value.String(), Socket: fs.Lookup("socket").Value.String(),
-			Timeout: 2 * time.Minute, mayAsk: true, given: fs.Changed, // the client's own limits come first
+			Timeout: 2 * time.Minute, mayAsk: true, given: fs.Changed, // the fleet client's own timeouts are shorter
 		}
 	}
 }
 
-// WithFleet connects to the fleet of a broker for the time of do.
+// WithFleet connects to the fleet through the broker, calls do, and disconnects.
 func WithFleet(ctx context.Context, e *term.Env, f *BrokerFlags, do func(context.Context, *fleet.Client) error) error {
 	ctx, cancel := context.WithTimeout(ctx, f.Timeout)
 	defer cancel()
@@ -49,7 +49,7 @@ func WithFleet(ctx context.Context, e *term.Env, f *BrokerFlags, do func(context
 	case errors.Is(err, fleet.ErrNobody):
 		return exit.Failed(exit.CodeUnreachable, err, "is `magne-actors run` running on this broker? It is in the fleet when it has a schedule, or `fleet: {}` in magne.yaml")
 	case errors.Is(err, fleet.ErrNoLeader):
-		return exit.Failed(exit.CodeTemporary, err, "try again: another instance takes over from one that hangs within 15 s")
+		return exit.Failed(exit.CodeTemporary, err, "try again: if the leader hangs, another instance takes over within 15 s")
 	}
 	return Refused(err)
 }

@@ -19,23 +19,23 @@ import (
 	"github.com/magne-actors/magne-actors/internal/exit"
 )
 
-// tokenVariable is the environment variable of control.token, which clients read,
+// tokenVariable is the environment variable that sets control.token. Clients read their token from it
 // too.
 const tokenVariable = "MAGNE_CONTROL_TOKEN"
 
-// instanceFlags say where a running instance is.
+// instanceFlags holds the flags that locate a running instance.
 type instanceFlags struct {
 	file, socket, address, tokenFile, caFile string
 
 	given func(flag string) bool
 }
 
-// AddInstanceFlags adds the flags that find a running instance, and returns how to
-// get its client.
+// AddInstanceFlags adds the flags that locate a running instance. The returned function makes a
+// client from the parsed flags.
 func AddInstanceFlags(cmd *cobra.Command) func() (control.Client, error) {
 	f := &instanceFlags{given: cmd.Flags().Changed}
 	fs := cmd.Flags()
-	fs.StringVar(&f.socket, "socket", "", "control socket of the instance (default: as run with the same -c)")
+	fs.StringVar(&f.socket, "socket", "", "control socket of the instance (default: the one that run uses with the same -c)")
 	fs.StringVar(&f.address, "address", "", "control.listen of the instance in place of its socket: host:port or https://host:port;\nthe token is in $"+tokenVariable)
 	fs.StringVar(&f.tokenFile, "token-file", "", "`file` with the token for --address")
 	fs.StringVar(&f.caFile, "ca-file", "", "PEM `file` of the authority that has signed the certificate of --address")
@@ -56,17 +56,17 @@ func AddInstanceFlags(cmd *cobra.Command) func() (control.Client, error) {
 	}
 }
 
-// local is the control socket of an instance on this machine.
+// local returns the path of the control socket of an instance on this machine.
 func (f *instanceFlags) local() (string, error) {
 	if f.socket != "" {
 		return f.socket, nil
 	}
 	if f.file == "-" {
-		return "", exit.UsageError(errors.New("stdin does not say where the instance is"), "--socket or --address does")
+		return "", exit.UsageError(errors.New("cannot locate the instance from a configuration on stdin"), "pass --socket or --address")
 	}
 	file, err := config.LoadControl(f.file)
 	switch {
-	case file != nil: // its mistakes are the business of check and run
+	case file != nil: // ignore errors in the file; the commands check and run report them
 		return FindSocket(file), nil
 	case errors.Is(err, fs.ErrNotExist) && !f.given("config"):
 		return usualSocket(), nil
@@ -74,13 +74,13 @@ func (f *instanceFlags) local() (string, error) {
 	return "", exit.UsageError(err, "--socket names the control socket, -c the configuration it is in")
 }
 
-// usualSocket is where an instance listens whose configuration is not in reach, such as one of
-// `magne-actors celery`.
+// usualSocket returns the control socket of an instance that has no configuration file, such as one
+// started by `magne-actors celery`.
 func usualSocket() string {
 	return cmp.Or(os.Getenv("MAGNE_CONTROL_SOCKET"), control.DefaultSocket(os.Getenv))
 }
 
-// remote is the client of an instance that listens on TCP.
+// remote returns a client for an instance that listens on TCP.
 func (f *instanceFlags) remote() (control.Client, error) {
 	c := control.Client{Address: f.address, Token: os.Getenv(tokenVariable)}
 	if f.tokenFile != "" {
@@ -110,26 +110,27 @@ func (f *instanceFlags) remote() (control.Client, error) {
 	return c, nil
 }
 
-// NoInstance gives the errors of a client their exit status.
+// NoInstance adds an exit status and advice to an error of the control client.
 func NoInstance(err error) error {
 	switch {
 	case errors.Is(err, control.ErrDenied):
 		return exit.Failed(exit.CodeUnreachable, err, "the token is control.token of the instance: set %s or --token-file", tokenVariable)
 	case errors.Is(err, control.ErrUnreachable):
-		return exit.Failed(exit.CodeUnreachable, err, "is `magne-actors run` running? --socket, --address or -c says where it listens")
+		return exit.Failed(exit.CodeUnreachable, err, "is `magne-actors run` running? --socket, --address or -c selects the instance")
 	case errors.Is(err, control.ErrAddress):
 		return exit.UsageError(err, "--socket names the control socket of an instance, --address its control.listen")
 	case errors.Is(err, control.ErrNotOffered):
-		return exit.Failed(exit.CodeError, err, "the instance may be of an earlier version, or a broker alone")
+		return exit.Failed(exit.CodeError, err, "the instance may be an earlier version, or a standalone broker")
 	}
 	return err
 }
 
-// FindSocket is where an instance with this configuration answers that was started here
-// or beside the configuration.
+// FindSocket returns the control socket of an instance that was started with this configuration,
+// either in the current directory or in the configuration's directory.
 func FindSocket(f *config.File) string { return f.Locate(SocketOf(f)) }
 
-// SocketOf is where an instance with this configuration listens that is started here.
+// SocketOf returns the control socket on which an instance with this configuration listens if it is
+// started in the current directory.
 func SocketOf(f *config.File) string {
 	if f.Control.Socket != "" {
 		return f.Control.Socket

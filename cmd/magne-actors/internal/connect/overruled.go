@@ -11,12 +11,13 @@ import (
 	"github.com/magne-actors/magne-actors/internal/fleet"
 )
 
-// OverruledRemedy is what to do about an Overruling.
+// OverruledRemedy is the advice printed with an Overruling.
 const OverruledRemedy = "rename one of them if they are meant to differ, or give all instances the same definition"
 
-// Overruling is a definition in the configuration that another instance's has overruled.
+// Overruling describes a schedule or throttle in the configuration that is not in effect, because
+// another instance defines it differently.
 type Overruling struct {
-	Path string // as schedules.NAME or throttles.NAME
+	Path string // schedules.NAME or throttles.NAME
 	What string
 }
 
@@ -44,13 +45,14 @@ func (q *Broker) Overruled(ctx context.Context) (all []Overruling) {
 	return slices.DeleteFunc(all, func(o Overruling) bool { return o.What == "" })
 }
 
-// fleetStatus asks the leader. It asks the local instance instead if the broker runs inside that
-// instance, or if the fleet has its own operators and would log our command as refused.
+// fleetStatus gets the fleet's status from the leader, or returns nil. It asks the local instance
+// instead if the broker is embedded, or if fleet.operators is set, because the leader would then log
+// our request as refused.
 func (q *Broker) fleetStatus(ctx context.Context) (s *fleet.Status) {
 	ctx, cancel := context.WithTimeout(ctx, fleet.Patience+time.Second)
 	defer cancel()
 	if q.File.Broker.IsEmbedded() || len(q.File.Fleet.Operators) > 0 {
-		s, _ = control.Client{Socket: FindSocket(q.File)}.Fleet(ctx) // no instance needs to run
+		s, _ = control.Client{Socket: FindSocket(q.File)}.Fleet(ctx) // it is not an error if no instance runs
 		return s
 	}
 	c, err := fleet.Dial(ctx, q.Dialer)

@@ -14,8 +14,8 @@ import (
 	"github.com/magne-actors/magne-actors/internal/exit"
 )
 
-// Queue is what a queue is and has. What is not known is nil: AMQP tells
-// only the name, how many messages are ready, and the consumers.
+// Queue describes a queue. Unknown fields are nil or empty: AMQP reports only the name and the
+// numbers of ready messages and consumers.
 type Queue struct {
 	Name      string `json:"name"`
 	Ready     *int   `json:"ready"`
@@ -30,11 +30,12 @@ type Queue struct {
 	Arguments  map[string]any `json:"arguments,omitempty"`
 }
 
-// ErrNobodyToAsk: neither a management API nor a control socket is there.
+// ErrNobodyToAsk means that the queues cannot be listed, because neither a management API nor a
+// control socket is available.
 var ErrNobodyToAsk = errors.New("AMQP cannot list the queues of a broker")
 
-// All asks for all queues those who know: the control socket for an embedded
-// broker, the management API for RabbitMQ.
+// All lists all queues. It uses the control socket for an embedded broker and the management API for
+// RabbitMQ.
 func (q *Broker) All(ctx context.Context) ([]Queue, error) {
 	switch {
 	case q.Flags.Socket != "" && (q.File == nil || q.File.Broker.IsEmbedded()):
@@ -47,7 +48,7 @@ func (q *Broker) All(ctx context.Context) ([]Queue, error) {
 	return nil, ErrNobodyToAsk
 }
 
-// ManagementURL is where RabbitMQ's management API is, "" where none is named.
+// ManagementURL returns the URL of RabbitMQ's management API, or "" if none is configured.
 func (q *Broker) ManagementURL() string {
 	if q.Flags.management == "" && q.File != nil && !q.File.Broker.IsEmbedded() {
 		return q.File.Broker.Management.Reveal()
@@ -55,7 +56,7 @@ func (q *Broker) ManagementURL() string {
 	return q.Flags.management
 }
 
-// API is the client of the management API, and the virtual host to ask for.
+// API returns a client for the management API, and the virtual host to query.
 func (q *Broker) API() (c *management.Client, vhost string, err error) {
 	if c, err = management.New(q.ManagementURL()); err != nil {
 		return nil, "", exit.UsageError(err, "--management or broker.management names the API")
@@ -90,8 +91,8 @@ func (q *Broker) fromManagement(ctx context.Context) ([]Queue, error) {
 	return all, nil
 }
 
-// fromSocket asks the process that has the embedded broker; with "" where run and
-// broker have their sockets.
+// fromSocket gets the queues from the process that runs the embedded broker. If socket is empty, it
+// tries the default sockets of the commands run and broker.
 func (q *Broker) fromSocket(ctx context.Context, socket string) ([]Queue, error) {
 	var status brokerStatus
 	var err error
@@ -106,18 +107,19 @@ func (q *Broker) fromSocket(ctx context.Context, socket string) ([]Queue, error)
 	return status.Queues, nil
 }
 
-// brokerStatus is what the commands need of an embedded broker's status.
+// brokerStatus is the part of an embedded broker's status that the commands use.
 type brokerStatus struct {
 	Dir    string  `json:"dir"`
 	Queues []Queue `json:"queues"`
 }
 
-// SoloSocket is where `magne-actors broker` has its control socket.
+// SoloSocket returns the control socket of a standalone broker (`magne-actors broker`) with this data
+// directory.
 func SoloSocket(dir string) string { return filepath.Join(dir, "broker.sock") }
 
-// FindEmbedded asks for the status of the embedded broker of f where run and broker
-// have their sockets, and returns the socket that answered. A broker with another
-// directory is another one.
+// FindEmbedded reads the status of the embedded broker of f into status, and returns the socket that
+// responded. It tries the default sockets of the commands run and broker, and ignores a broker with
+// another data directory.
 func FindEmbedded(ctx context.Context, f *config.File, status any) (socket string, err error) {
 	dir, err := filepath.Abs(f.Broker.Embedded.Dir)
 	if err != nil {
@@ -138,7 +140,7 @@ func FindEmbedded(ctx context.Context, f *config.File, status any) (socket strin
 	return "", errors.Join(errs...)
 }
 
-// Vhost is the virtual host of the broker's URL.
+// Vhost returns the virtual host in the broker's URL.
 func (q *Broker) Vhost() string {
 	u, err := url.Parse(q.Dialer.URL)
 	if err != nil || strings.Trim(u.Path, "/") == "" {
@@ -147,7 +149,7 @@ func (q *Broker) Vhost() string {
 	return strings.TrimPrefix(u.Path, "/")
 }
 
-// Where is the broker, without user and password.
+// Where returns the broker's address without user and password.
 func (q *Broker) Where() string {
 	if q.File != nil && (len(q.Dialer.URLs) > 0 || q.File.Broker.URL.Reveal() == q.Dialer.URL || q.Dialer.Product != "") {
 		return q.File.Broker.Address()

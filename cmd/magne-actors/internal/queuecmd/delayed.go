@@ -10,6 +10,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/exit"
 )
 
+// NewDelayedCmd returns the command `delayed`.
 func NewDelayedCmd(e *term.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "delayed",
@@ -53,20 +54,21 @@ func (f *delayFilter) filter() *messages.DelayedFilter {
 func addDelayFilter(cmd *cobra.Command) *delayFilter {
 	f := &delayFilter{kind: term.Choice{Words: []string{string(messages.KindLater), string(messages.KindRetry), string(messages.KindDeferred)}}}
 	fs := cmd.Flags()
-	fs.StringArrayVar(&f.IDs, "id", nil, "only the message with this `ID`; may be given again")
-	fs.StringSliceVar(&f.Queues, "queue", nil, "only for this `QUEUE`; may be given again")
-	fs.StringSliceVar(&f.Tasks, "task", nil, "only of this `TASK`; may be given again")
-	fs.Var(&f.kind, "kind", "only of this `KIND`: later, retry or deferred")
+	fs.StringArrayVar(&f.IDs, "id", nil, "only the message with this `ID` (repeatable)")
+	fs.StringSliceVar(&f.Queues, "queue", nil, "only messages for this `QUEUE` (repeatable)")
+	fs.StringSliceVar(&f.Tasks, "task", nil, "only messages of this `TASK` (repeatable)")
+	fs.Var(&f.kind, "kind", "only messages of this `KIND`: later, retry or deferred")
 	return f
 }
 
-// check refuses a filter by which something would be changed that nobody has named.
+// check requires either --all or a filter, but not both, so that no command changes all messages by
+// accident.
 func (f *delayFilter) check() error {
 	switch {
 	case f.filter().Empty() && !f.all:
-		return exit.UsageError(errors.New("which messages?"), "name some by their ids, with --queue, --task or --kind, or all of them with --all")
+		return exit.UsageError(errors.New("no messages selected"), "pass message ids, filter with --queue, --task or --kind, or use --all")
 	case !f.filter().Empty() && f.all:
-		return exit.UsageError(errors.New("all messages, and only some of them?"), "--all goes with nothing else")
+		return exit.UsageError(errors.New("--all cannot be combined with ids or a filter"), "leave out either --all or the ids and filter flags")
 	}
 	return nil
 }

@@ -14,25 +14,25 @@ import (
 	"github.com/magne-actors/magne-actors/internal/exit"
 )
 
-// changeFlags are the flags of the commands that change what waits.
+// changeFlags holds the flags of delayed cancel and delayed reschedule.
 type changeFlags struct {
-	*deadFlags
+	*scanFlags
 	*delayFilter
 	dryRun bool
 	yes    *bool
 }
 
 func addChangeFlags(cmd *cobra.Command) *changeFlags {
-	f := &changeFlags{deadFlags: addScanFlags(cmd, messages.NoLimit, messages.MaxTimeout), delayFilter: addDelayFilter(cmd)}
+	f := &changeFlags{scanFlags: addScanFlags(cmd, messages.NoLimit, messages.MaxTimeout), delayFilter: addDelayFilter(cmd)}
 	fs := cmd.Flags()
-	fs.BoolVar(&f.all, "all", false, "all of them")
-	fs.BoolVar(&f.dryRun, "dry-run", false, "say what would be done, and do nothing")
+	fs.BoolVar(&f.all, "all", false, "select all messages")
+	fs.BoolVar(&f.dryRun, "dry-run", false, "show what would be done without changing anything")
 	f.yes = term.AddYesFlag(cmd)
 	return f
 }
 
-// check completes the flags with the arguments, which are ids. What names single
-// messages needs no question.
+// check adds the arguments to the filter as ids and validates the flags. A selection by id, or a dry
+// run, needs no confirmation.
 func (f *changeFlags) check(e *term.Env, args []string) error {
 	f.IDs = append(f.IDs, args...)
 	if err := f.delayFilter.check(); err != nil {
@@ -42,12 +42,12 @@ func (f *changeFlags) check(e *term.Env, args []string) error {
 		*f.yes = true
 	}
 	if !*f.yes && !term.IsTerminal(e.Stdin) {
-		return exit.UsageError(errors.New("it asks before it does that to more than is named by ids, and there is no terminal to ask on"), "--yes does it at once, --dry-run says what it would do")
+		return exit.UsageError(errors.New("changing messages by filter needs confirmation, but there is no terminal"), "pass --yes to confirm, or --dry-run to see what would be done")
 	}
 	return nil
 }
 
-// ask counts what is meant and asks whether to go on.
+// ask counts the matching messages and asks the user to confirm, unless --yes is set.
 func (f *changeFlags) ask(ctx context.Context, br *browser, what string) error {
 	if *f.yes {
 		return nil
@@ -78,7 +78,7 @@ func newDelayedCancelCmd(e *term.Env) *cobra.Command {
 		if err := f.check(e, args); err != nil {
 			return err
 		}
-		return browse(e, cmd, f.deadFlags, func(ctx context.Context, br *browser) error {
+		return browse(e, cmd, f.scanFlags, func(ctx context.Context, br *browser) error {
 			if err := f.ask(ctx, br, "cancel"); err != nil {
 				return explainDelay(err)
 			}
@@ -94,6 +94,6 @@ func (br *browser) cancelDelayed(ctx context.Context, f *changeFlags) error {
 	if f.dryRun {
 		verb = "would cancel"
 	}
-	text := fmt.Sprintf("%s %s; looked at %s\n", verb, out.Kinds, display.Count(out.LookedAt, "message"))
+	text := fmt.Sprintf("%s %s; scanned %s\n", verb, out.Kinds, display.Count(out.LookedAt, "message"))
 	return errors.Join(br.Env.Print(out, text), explainDelay(err))
 }

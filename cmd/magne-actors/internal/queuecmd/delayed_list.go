@@ -28,8 +28,8 @@ func newDelayedListCmd(e *term.Env) *cobra.Command {
 		Example: "  magne-actors delayed list\n  magne-actors delayed list --task resize --limit 100000 -o json",
 		Args:    term.NoArgs,
 	}
-	f, filter := addScanFlags(cmd, lookLimit, lookTimeout), addDelayFilter(cmd)
-	n := cmd.Flags().IntP("number", "n", 100, "how many messages to show, at most")
+	f, filter := addScanFlags(cmd, scanLimit, scanTimeout), addDelayFilter(cmd)
+	n := cmd.Flags().IntP("number", "n", 100, "maximum number of messages to show")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if *n < 1 {
 			return exit.UsageError(fmt.Errorf("-n %d", *n), "-n takes a number from 1 up")
@@ -50,7 +50,7 @@ func (br *browser) listDelayed(ctx context.Context, filter *delayFilter, n int) 
 		fmt.Fprintf(br.Env.Stderr, "%d of %d shown: -n shows more\n", n, len(list))
 		list = list[:n]
 	}
-	text := waitingTable(list, time.Now())
+	text := delayedTable(list, time.Now())
 	if len(list) == 0 && (s.Limited || s.Shared) {
 		text = ""
 	}
@@ -61,9 +61,9 @@ func (br *browser) listDelayed(ctx context.Context, filter *delayFilter, n int) 
 	return errors.Join(err, s.Incomplete())
 }
 
-func waitingTable(list []messages.DelayedMessage, now time.Time) string {
+func delayedTable(list []messages.DelayedMessage, now time.Time) string {
 	if len(list) == 0 {
-		return "nothing waits\n"
+		return "no delayed messages\n"
 	}
 	t := term.NewTable("ID", "TASK", "QUEUE", "KIND", "DUE", "IN", "ATTEMPT", "ERROR")
 	for _, m := range list {
@@ -73,7 +73,7 @@ func waitingTable(list []messages.DelayedMessage, now time.Time) string {
 	return t.String()
 }
 
-// remaining is how long it is until then.
+// remaining formats the time left until due.
 func remaining(due *time.Time, now time.Time) string {
 	if due == nil {
 		return "-"
@@ -84,14 +84,14 @@ func remaining(due *time.Time, now time.Time) string {
 func newDelayedShowCmd(e *term.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "show ID...",
-		Short: "Show tasks that wait, with their headers and bodies",
-		Long: "show prints messages with all that they say. ID is the message id; a message without one has an id made\n" +
+		Short: "Show delayed tasks with their headers and bodies",
+		Long: "show prints delayed messages in full. ID is the message id; a message without one has an id derived\n" +
 			"from its content, which list shows.",
 		Example: "  magne-actors delayed show 7c9e6679-7425-40de-944b-e07fc1f90ae7 -o json",
 		Args:    cobra.MinimumNArgs(1),
 	}
-	f := addScanFlags(cmd, lookLimit, lookTimeout)
-	body := cmd.Flags().Int("body", 1024, "how many bytes of each body to show, at most")
+	f := addScanFlags(cmd, scanLimit, scanTimeout)
+	body := cmd.Flags().Int("body", 1024, "maximum number of bytes to show of each body")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if *body < 0 {
 			return exit.UsageError(fmt.Errorf("--body %d", *body), "--body takes a number from 0 up")
@@ -103,16 +103,16 @@ func newDelayedShowCmd(e *term.Env) *cobra.Command {
 	return cmd
 }
 
-// shownWaiting is a message that waits as `delayed show -o json` shows it.
-type shownWaiting struct {
+// shownDelayed is the JSON output of delayed show for one message.
+type shownDelayed struct {
 	messages.DelayedMessage
 	Message peeked `json:"message"`
 }
 
 func (br *browser) showDelayed(ctx context.Context, ids []string, body int) error {
-	out := []shownWaiting{}
+	out := []shownDelayed{}
 	s, err := br.FindDelayed(ctx, ids, func(d *broker.Delivery, m *messages.DelayedMessage) {
-		out = append(out, shownWaiting{DelayedMessage: *m, Message: bounded(d, body)})
+		out = append(out, shownDelayed{DelayedMessage: *m, Message: bounded(d, body)})
 	})
 	if err != nil {
 		return explainDelay(err)

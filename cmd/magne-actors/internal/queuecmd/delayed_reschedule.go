@@ -16,10 +16,10 @@ import (
 func newDelayedRescheduleCmd(e *term.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "reschedule [ID...] --in TIME | --at TIME",
-		Short: "Give tasks that wait another time",
+		Short: "Change the due time of delayed tasks",
 		Long: "reschedule publishes a copy of each message for the new time, and removes the old one when the broker has\n" +
-			"confirmed the copy, not before. A command that is killed can leave both of some: their tasks run twice.\n" +
-			"Which messages are meant is said as for cancel. What is due at once by the new time is delivered at once.",
+			"confirmed the copy. If the command is killed, both may remain, and such a task runs twice.\n" +
+			"Select the messages as for cancel. If the new time is in the past, they are delivered immediately.",
 		Example: "  magne-actors delayed reschedule 7c9e6679-7425-40de-944b-e07fc1f90ae7 --in 2h\n" +
 			"  magne-actors delayed reschedule --queue mail --at 2026-12-01T08:00Z --yes",
 	}
@@ -29,7 +29,7 @@ func newDelayedRescheduleCmd(e *term.Env) *cobra.Command {
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		at, err := due.read(time.Now())
 		if err == nil && at == nil {
-			err = exit.UsageError(errors.New("when?"), "say --in 10m or --at 2026-12-01T08:00Z")
+			err = exit.UsageError(errors.New("the new due time is missing"), "pass --in 10m or --at 2026-12-01T08:00Z")
 		}
 		if err == nil {
 			err = f.check(e, args)
@@ -37,7 +37,7 @@ func newDelayedRescheduleCmd(e *term.Env) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		return browse(e, cmd, f.deadFlags, func(ctx context.Context, br *browser) error {
+		return browse(e, cmd, f.scanFlags, func(ctx context.Context, br *browser) error {
 			if err := f.ask(ctx, br, "reschedule"); err != nil {
 				return explainDelay(err)
 			}
@@ -54,7 +54,7 @@ func (br *browser) reschedule(ctx context.Context, f *changeFlags, due time.Time
 	}
 	text := fmt.Sprintf("rescheduled %d of %s to %s\n", *out.Rescheduled, display.Count(out.Matched, "message"), due.Format(time.RFC3339))
 	if f.dryRun {
-		text = fmt.Sprintf("would reschedule %d, looked at %s\n", out.Matched, display.Count(out.LookedAt+out.AlreadyDue, "message"))
+		text = fmt.Sprintf("would reschedule %d, scanned %s\n", out.Matched, display.Count(out.LookedAt+out.AlreadyDue, "message"))
 	}
 	return errors.Join(br.Env.Print(out, text), explainDelay(err))
 }

@@ -21,11 +21,12 @@ import (
 	"github.com/magne-actors/magne-actors/internal/ladder"
 )
 
+// NewDlqCmd returns the command `dlq`.
 func NewDlqCmd(e *term.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "dlq",
-		Short: "Look at dead letters, and run them again",
-		Long: "dlq works on dead-letter queues, by AMQP and so alike on RabbitMQ and the embedded broker.\n" +
+		Short: "Inspect, replay and delete dead letters",
+		Long: "dlq works on dead-letter queues. It uses AMQP, so it works on both RabbitMQ and the embedded broker.\n" +
 			"POOL is a pool of the configuration or its queue; with --url it is a queue whose dead letters are in\n" +
 			"magne.v1.dead.QUEUE. With --as-is it is the name of the dead-letter queue itself.\n\n" +
 			"The commands take messages without acking them and return them at the end. A quorum queue counts\n" +
@@ -44,27 +45,28 @@ func NewDlqCmd(e *term.Env) *cobra.Command {
 	return cmd
 }
 
-// deadFlags are what all of dlq's commands have.
-type deadFlags struct {
+// scanFlags holds the flags of the commands that scan queues.
+type scanFlags struct {
 	*connect.BrokerFlags
 	asIs    bool
 	limit   int
 	inPlace bool
 }
 
-// addDeadFlags adds them; limit and timeout are the defaults.
-func addDeadFlags(cmd *cobra.Command, limit int, timeout time.Duration) *deadFlags {
+// addDeadFlags adds the flags of a dlq command that takes a queue. limit and timeout are the
+// defaults.
+func addDeadFlags(cmd *cobra.Command, limit int, timeout time.Duration) *scanFlags {
 	f := addScanFlags(cmd, limit, timeout)
 	cmd.Flags().Lookup("as-is").Hidden = false
 	addInPlaceFlag(cmd, &f.inPlace)
 	return f
 }
 
-// addScanFlags adds those of a command that looks at messages in queues that it knows. It
-// takes --as-is and has no use for it: scripts may say it, since the first release took it.
-func addScanFlags(cmd *cobra.Command, limit int, timeout time.Duration) *deadFlags {
-	f := &deadFlags{BrokerFlags: connect.AddBrokerFlags(cmd, timeout)}
-	usage := "how many messages to look at, at most"
+// addScanFlags adds the flags of a command that scans a fixed set of queues. --as-is has no effect
+// there, but is accepted because the first release accepted it.
+func addScanFlags(cmd *cobra.Command, limit int, timeout time.Duration) *scanFlags {
+	f := &scanFlags{BrokerFlags: connect.AddBrokerFlags(cmd, timeout)}
+	usage := "maximum number of messages to scan"
 	if limit == messages.NoLimit {
 		usage += " (default: all)"
 	}
@@ -83,9 +85,9 @@ type browser struct {
 	limit int          // the value of --limit
 }
 
-// browse connects for the time of do. The context of do ends when the command is
-// interrupted or its --timeout is over, the connection some time later.
-func browse(e *term.Env, cmd *cobra.Command, f *deadFlags, do func(context.Context, *browser) error) error {
+// browse connects to the broker, calls do, and disconnects. SIGINT, SIGTERM and --timeout cancel the
+// context of do; the connection stays open a little longer for cleanup.
+func browse(e *term.Env, cmd *cobra.Command, f *scanFlags, do func(context.Context, *browser) error) error {
 	limited := cmd.Flags().Changed("limit")
 	if f.limit < 1 && limited {
 		return exit.UsageError(fmt.Errorf("--limit %d", f.limit), "--limit takes a number from 1 up")
@@ -113,12 +115,12 @@ func browse(e *term.Env, cmd *cobra.Command, f *deadFlags, do func(context.Conte
 	return connect.Within(ctx, f.Timeout, func(context.Context) error { return err })
 }
 
-// find returns the queue of dead letters that an argument means.
+// find resolves the POOL argument to a dead-letter queue.
 func (br *browser) find(name string, asIs bool) (messages.DeadQueue, error) {
 	if asIs {
 		work, _ := strings.CutPrefix(name, amqp.DeadQueue(""))
 		if work == name || work == ladder.DeliverExchange {
-			work = "" // each says of itself what it was for
+			work = "" // unknown: each message names its own queue
 		}
 		return messages.DeadQueue{Work: work, Name: name}, nil
 	}
@@ -136,11 +138,11 @@ func (br *browser) find(name string, asIs bool) (messages.DeadQueue, error) {
 		}
 		known = append(known, q.Pool)
 	}
-	return messages.DeadQueue{}, exit.UsageError(fmt.Errorf("no pool %q in the configuration, and none with such a queue", name),
+	return messages.DeadQueue{}, exit.UsageError(fmt.Errorf("no pool %q in the configuration, and no pool has a queue of that name", name),
 		"the pools are %s; --as-is names any queue", strings.Join(known, ", "))
 }
 
-// deadQueues are those of the pools of the configuration, each once.
+// deadQueues returns the dead-letter queues of the configured pools, without duplicates.
 func (br *browser) deadQueues() []messages.DeadQueue {
 	var all []messages.DeadQueue
 	seen := map[string]bool{}

@@ -18,25 +18,25 @@ import (
 func newDlqDropCmd(e *term.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "drop POOL",
-		Short: "Throw away dead letters",
-		Long: "drop removes dead letters. There is no way back: it asks first on a terminal, with how many are meant,\n" +
-			"and elsewhere wants --yes. Say which: all that is named must fit. --dry-run counts them, and does nothing.",
+		Short: "Delete dead letters",
+		Long: "drop deletes the dead letters that match all given filters. This cannot be undone. On a terminal it shows\n" +
+			"their number and asks first; without a terminal it needs --yes. --dry-run only counts them.",
 		Example: "  magne-actors dlq drop work --group 1f0c9a3e\n  magne-actors dlq drop work --reason decode --before 720h --yes -o json",
 		Args:    term.Exactly("a pool"),
 	}
 	f, filter := addDeadFlags(cmd, messages.NoLimit, messages.MaxTimeout), addFilterFlags(cmd)
-	cmd.Flags().BoolVar(&filter.All, "all", false, "all of them")
+	cmd.Flags().BoolVar(&filter.All, "all", false, "select all messages")
 	yes := term.AddYesFlag(cmd)
-	dryRun := cmd.Flags().Bool("dry-run", false, "say what would be done, and do nothing")
+	dryRun := cmd.Flags().Bool("dry-run", false, "show what would be done without changing anything")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if err := filter.read(); err != nil {
 			return err
 		}
 		if err := filter.Check(); err != nil {
-			return exit.UsageError(err, "name some with --id, --group, --reason, --task or --before, or all of them with --all")
+			return exit.UsageError(err, "either filter with --id, --group, --reason, --task or --before, or use --all")
 		}
 		if !*yes && !*dryRun && !term.IsTerminal(e.Stdin) {
-			return exit.UsageError(errors.New("drop asks before it does it, and there is no terminal to ask on"), "--yes does it at once, --dry-run says what it would do")
+			return exit.UsageError(errors.New("drop needs confirmation, but there is no terminal"), "pass --yes to confirm, or --dry-run to see what would be done")
 		}
 		return browse(e, cmd, f, func(ctx context.Context, br *browser) error {
 			q, err := br.find(args[0], f.asIs)

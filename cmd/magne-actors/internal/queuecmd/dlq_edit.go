@@ -19,21 +19,21 @@ import (
 	"github.com/magne-actors/magne-actors/internal/exit"
 )
 
-// edited is what dlq edit prints with -o json.
+// edited is the JSON output of dlq edit.
 type edited struct {
 	Queue   string `json:"queue"`
-	ID      string `json:"id"` // of the edited letter
+	ID      string `json:"id"` // the id after editing
 	Changed bool   `json:"changed"`
 }
 
 func newDlqEditCmd(e *term.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "edit POOL ID",
-		Short: "Change a dead letter",
+		Short: "Edit a dead letter in a text editor",
 		Long: "edit opens a dead letter as JSON in $VISUAL or $EDITOR: its properties, its headers with their types,\n" +
 			"and its body. When that has changed, the edited copy is published to the same dead-letter queue,\n" +
 			"and the old one removed when the broker has confirmed it; `dlq replay` runs it then. Nothing is changed\n" +
-			"when the editor fails, or when the dead letter is no longer there as it was: the edited file is kept then.",
+			"if the editor fails, or if the dead letter was changed or removed meanwhile; your edited file is then kept.",
 		Example: "  magne-actors dlq edit work 7c9e6679-7425-40de-944b-e07fc1f90ae7\n" +
 			"  EDITOR='sed -i s/widht/width/' magne-actors dlq edit work 7",
 		Args: term.Exactly("a pool", "the id of a dead letter"),
@@ -58,12 +58,12 @@ func newDlqEditCmd(e *term.Env) *cobra.Command {
 		}
 		out := edited{Queue: q.Name, ID: args[1]}
 		if bytes.Equal(text, old) {
-			_ = os.Remove(file) // it is in a directory for such files
+			_ = os.Remove(file) // a leftover temporary file does no harm
 			return e.Print(out, "not changed\n")
 		}
 		d, err := dlq.Decode(text)
 		if err != nil {
-			return exit.Failed(exit.CodeError, fmt.Errorf("the edited letter: %w", err), "nothing was changed; your text is in %s", file)
+			return exit.Failed(exit.CodeError, fmt.Errorf("the edited message is invalid: %w", err), "nothing was changed; your text is in %s", file)
 		}
 		out.ID, out.Changed = dlq.IDOf(d), true
 		err = browse(e, cmd, f, func(ctx context.Context, br *browser) error {
@@ -79,7 +79,7 @@ func newDlqEditCmd(e *term.Env) *cobra.Command {
 	return cmd
 }
 
-// inEditor has a person change a text, and returns the file and what is in it then.
+// inEditor lets the user edit text in a temporary file. It returns the file's name and new content.
 func inEditor(ctx context.Context, e *term.Env, text []byte) (name string, changed []byte, err error) {
 	f, err := os.CreateTemp("", "dead-letter-*.json") // mode 0600
 	if err != nil {
@@ -89,24 +89,24 @@ func inEditor(ctx context.Context, e *term.Env, text []byte) (name string, chang
 	if err = errors.Join(err, f.Close()); err != nil {
 		return "", nil, err
 	}
-	// An interrupt from the keyboard is for the editor.
+	// Ignore Ctrl-C while the editor runs: the editor handles it.
 	_, stop := signal.NotifyContext(ctx, os.Interrupt)
 	defer stop()
 	editor := cmp.Or(os.Getenv("VISUAL"), os.Getenv("EDITOR"), "vi")
-	cmd := exec.CommandContext(ctx, "sh", "-c", editor+` "$1"`, "sh", f.Name()) // it may have arguments
+	cmd := exec.CommandContext(ctx, "sh", "-c", editor+` "$1"`, "sh", f.Name()) // through a shell, because the variable may include arguments
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = e.Stdin, e.Stdout, e.Stderr
 	if e.JSON() {
 		cmd.Stdout = e.Stderr
 	}
 	if err := cmd.Run(); err != nil {
-		return "", nil, exit.Failed(exit.CodeError, fmt.Errorf("editor %q: %w", editor, err), "nothing was changed; $VISUAL or $EDITOR names another; the text is in %s", f.Name())
+		return "", nil, exit.Failed(exit.CodeError, fmt.Errorf("editor %q: %w", editor, err), "nothing was changed; set $VISUAL or $EDITOR to use another editor; the text is in %s", f.Name())
 	}
 	s, err := openSource(e, f.Name())
 	if err != nil {
 		return "", nil, err
 	}
 	defer s.close()
-	for l, err := range s.lines(maxLetter) {
+	for l, err := range s.lines(maxExportLine) {
 		if err != nil {
 			return "", nil, exit.Failed(exit.CodeError, err, "nothing was changed; your text is in that file")
 		}

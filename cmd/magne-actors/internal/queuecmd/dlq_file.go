@@ -29,18 +29,18 @@ func newDlqExportCmd(e *term.Env) *cobra.Command {
 		Short: "Write dead letters to a file",
 		Long: "export writes dead letters to a new file, one JSON object a line: all properties, the headers with their\n" +
 			"AMQP types, and the body in base64. They stay in the queue. FILE - is standard output. Without a filter\n" +
-			"it writes all of them. When it could not look at all of them, it fails and leaves no file.",
+			"it writes all of them. If it cannot read all of them, it fails and leaves no file.",
 		Example: "  magne-actors dlq export work work.jsonl\n  magne-actors dlq export work - --reason decode | jq -r .body_base64",
 		Args:    term.Exactly("a pool", "a file"),
 	}
 	f, filter := addDeadFlags(cmd, messages.NoLimit, messages.MaxTimeout), addFilterFlags(cmd)
-	cmd.Flags().BoolVar(&filter.All, "all", false, "all of them, as without a filter")
+	cmd.Flags().BoolVar(&filter.All, "all", false, "export all messages (the default without a filter)")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if err := filter.read(); err != nil {
 			return err
 		}
 		if filter.All && !filter.Empty() {
-			return exit.UsageError(dlq.ErrAllAndMore, "leave out --all or what filters")
+			return exit.UsageError(dlq.ErrAllAndMore, "leave out either --all or the filter flags")
 		}
 		return browse(e, cmd, f, func(ctx context.Context, br *browser) error {
 			q, err := br.find(args[0], f.asIs)
@@ -53,7 +53,7 @@ func newDlqExportCmd(e *term.Env) *cobra.Command {
 	return cmd
 }
 
-// export writes the file, and removes it again when it is not whole.
+// export writes dead letters to a new file, and removes the file if the export is incomplete.
 func (br *browser) export(ctx context.Context, q messages.DeadQueue, filter *dlq.Filter, name string) error {
 	if name == "-" {
 		// A reader such as `head` may close the pipe. The signal would kill the command while it holds messages.
@@ -65,7 +65,7 @@ func (br *browser) export(ctx context.Context, q messages.DeadQueue, filter *dlq
 	}
 	file, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if errors.Is(err, fs.ErrExist) {
-		return exit.Failed(exit.CodeError, err, "it is not overwritten: name another one")
+		return exit.Failed(exit.CodeError, err, "export does not overwrite files: choose another name")
 	}
 	if err != nil {
 		return err
@@ -81,8 +81,8 @@ func (br *browser) export(ctx context.Context, q messages.DeadQueue, filter *dlq
 func (br *browser) write(ctx context.Context, q messages.DeadQueue, filter *dlq.Filter, to io.Writer) (messages.ExportResult, error) {
 	out, err := br.Export(ctx, q.Name, filter, to)
 	if errors.Is(err, context.DeadlineExceeded) {
-		return out, exit.Failed(exit.CodeTemporary, fmt.Errorf("stopped after %d of %s, because --timeout is over", out.LookedAt, display.Count(out.Ready, "message")),
-			"that is no export: a longer --timeout gives it the time for all")
+		return out, exit.Failed(exit.CodeTemporary, fmt.Errorf("timed out after %d of %s", out.LookedAt, display.Count(out.Ready, "message")),
+			"the export is incomplete: run it again with a longer --timeout")
 	}
 	return out, explainMove(err)
 }
@@ -90,7 +90,7 @@ func (br *browser) write(ctx context.Context, q messages.DeadQueue, filter *dlq.
 func exportText(o *messages.ExportResult, file string) string {
 	text := fmt.Sprintf("exported %d of %s in %s to %s\n", o.Exported, display.Count(o.Ready, "message"), display.Printable(o.Queue), file)
 	if o.Limited {
-		text += fmt.Sprintf("   %d were not looked at: --limit looks at more\n", o.Ready-o.LookedAt)
+		text += fmt.Sprintf("   %d were not scanned: raise --limit to scan more\n", o.Ready-o.LookedAt)
 	}
 	return text
 }
@@ -100,16 +100,16 @@ func newDlqImportCmd(e *term.Env) *cobra.Command {
 		Use:   "import FILE",
 		Short: "Publish dead letters from a file",
 		Long: "import publishes what `dlq export` has written, each to the queue that it was in, or to --to. Every\n" +
-			"message is mandatory and confirmed. What only a broker may set is not: x-death, whose reason is kept in\n" +
+			"message is mandatory and confirmed. It omits what only a broker may set: x-death, whose reason is kept in\n" +
 			"x-reason, and the user id. FILE - is standard input. The file is read to its end before anything\n" +
-			"is published: a line that cannot be read is named, and then nothing is imported.",
+			"is published. If a line is invalid, import reports it and publishes nothing.",
 		Example: "  magne-actors dlq import work.jsonl\n  magne-actors dlq import work.jsonl --to magne.v1.dead.other --rate 100/s",
 		Args:    term.Exactly("a file"),
 	}
 	f := connect.AddBrokerFlags(cmd, messages.MaxTimeout)
 	fs := cmd.Flags()
 	to := fs.String("to", "", "the `queue` to publish to (default: the one that they were in)")
-	rate := fs.String("rate", "", "at most so many, as 10/s, 600/m or 5/h")
+	rate := fs.String("rate", "", "rate limit, such as 10/s, 600/m or 5/h")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		interval, err := parseRate(*rate)
 		if err != nil {
@@ -117,7 +117,7 @@ func newDlqImportCmd(e *term.Env) *cobra.Command {
 		}
 		s, err := openSource(e, args[0])
 		if err != nil {
-			return exit.UsageError(err, "FILE is what `magne-actors dlq export` has written")
+			return exit.UsageError(err, "FILE must be a file written by `magne-actors dlq export`")
 		}
 		defer func() { s.close() }()
 		if err := s.keep(); err != nil {
@@ -126,14 +126,14 @@ func newDlqImportCmd(e *term.Env) *cobra.Command {
 		total := 0
 		for _, err := range s.letters(*to) {
 			if err != nil {
-				return exit.UsageError(err, "nothing was imported; a line is what `magne-actors dlq export` has written")
+				return exit.UsageError(err, "nothing was imported; each line must have the format that `magne-actors dlq export` writes")
 			}
 			total++
 		}
 		if err := s.rewind(); err != nil {
 			return err
 		}
-		dead := &deadFlags{BrokerFlags: f, limit: messages.NoLimit}
+		dead := &scanFlags{BrokerFlags: f, limit: messages.NoLimit}
 		return browse(e, cmd, dead, func(ctx context.Context, br *browser) error {
 			out, err := br.Import(ctx, s.letters(*to), total, interval)
 			if out == nil {
@@ -145,16 +145,18 @@ func newDlqImportCmd(e *term.Env) *cobra.Command {
 	return cmd
 }
 
-// maxLetter bounds a line of an export: a message that a broker takes, in base64.
-const maxLetter = 1 << 30
+// maxExportLine is the maximum length of a line of an export. It fits the largest message that a
+// broker accepts, in base64.
+const maxExportLine = 1 << 30
 
-// letters are the messages of an export, for the queue to or the one that they were in.
+// letters yields the messages of an export, addressed to the queue to, or else to the queue that each
+// was exported from.
 func (s *source) letters(to string) iter.Seq2[*broker.Publication, error] {
 	return func(yield func(*broker.Publication, error) bool) {
-		for l, err := range s.lines(maxLetter) {
+		for l, err := range s.lines(maxExportLine) {
 			var p *broker.Publication
 			if err == nil {
-				if p, err = imports(l.text, to); err != nil {
+				if p, err = decodeExportLine(l.text, to); err != nil {
 					err = s.at(l, err)
 				}
 			}
@@ -165,14 +167,14 @@ func (s *source) letters(to string) iter.Seq2[*broker.Publication, error] {
 	}
 }
 
-func imports(text []byte, to string) (*broker.Publication, error) {
+func decodeExportLine(text []byte, to string) (*broker.Publication, error) {
 	d, err := dlq.Decode(text)
 	if err != nil {
 		return nil, err
 	}
 	queue := cmp.Or(to, d.Queue)
 	if queue == "" {
-		return nil, fmt.Errorf("message %q does not say which queue it was in: --to says it", dlq.IDOf(d))
+		return nil, fmt.Errorf("message %q does not say which queue it was in: name a queue with --to", dlq.IDOf(d))
 	}
 	return dlq.Copy(d, queue)
 }

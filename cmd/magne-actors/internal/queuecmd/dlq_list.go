@@ -22,19 +22,19 @@ import (
 )
 
 const (
-	lookTimeout = 2 * time.Minute
-	lookLimit   = 10_000
+	scanTimeout = 2 * time.Minute
+	scanLimit   = 10_000
 	listLimit   = 1_000
 )
 
-// deadRow is what dlq list prints with -o json, one for each pool.
+// deadRow is the JSON output of dlq list for one dead-letter queue.
 type deadRow struct {
 	Pool  string `json:"pool"`
 	Queue string `json:"queue"`
 	Name  string `json:"name"`
 	Ready int    `json:"ready"`
 
-	// nil when there are more messages than were looked at.
+	// Oldest and Groups are nil if the queue was not read completely.
 	Oldest *time.Time `json:"oldest"`
 	Groups *int       `json:"groups"`
 }
@@ -45,12 +45,12 @@ func newDlqListCmd(e *term.Env) *cobra.Command {
 		Short: "List the pools' dead-letter queues",
 		Long: "list shows how many dead letters the pools of the configuration have, when the oldest of them failed\n" +
 			"first, and in how many groups they are. The last two are - (null with -o json) for a queue with more\n" +
-			"than --limit messages: they need a look at each of them. Delayed tasks whose queue was gone when they\n" +
-			"were due are below the others, without a pool.",
+			"than --limit messages: they require reading every message. Delayed tasks whose queue was missing when they\n" +
+			"were due are listed last, without a pool.",
 		Example: "  magne-actors dlq list\n  magne-actors dlq list --limit 100000 -o json",
 		Args:    term.NoArgs,
 	}
-	f := addScanFlags(cmd, listLimit, lookTimeout)
+	f := addScanFlags(cmd, listLimit, scanTimeout)
 	addInPlaceFlag(cmd, &f.inPlace)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if f.URL != "" {
@@ -63,19 +63,19 @@ func newDlqListCmd(e *term.Env) *cobra.Command {
 
 func (br *browser) list(ctx context.Context) error {
 	rows := []deadRow{}
-	// Delayed tasks whose queue was gone are of no pool, and nobody would look for them.
+	// Also list the queue of undelivered delayed jobs. It belongs to no pool and is easy to overlook.
 	for _, q := range append(br.deadQueues(), messages.DeadQueue{Name: ladder.UndeliveredQueue}) {
 		row := deadRow{Pool: q.Pool, Queue: q.Work, Name: q.Name}
 		err := br.fill(ctx, &row)
-		if errors.Is(err, amqp.ErrCannotRepublish) { // the number is known without reading
+		if errors.Is(err, amqp.ErrCannotRepublish) { // the row still has the number of messages
 			fmt.Fprintln(br.Env.Stderr, err)
 			err = nil
 		}
 		if q.Pool == "" && (err != nil || row.Ready == 0) {
-			continue // there are none, or this user may not see them
+			continue // the queue is empty or missing, or the user may not read it
 		}
 		if errors.Is(err, amqp.ErrNoQueue) {
-			fmt.Fprintf(br.Env.Stderr, "queue %s is not declared yet: `magne-actors run` does that\n", display.Printable(q.Name))
+			fmt.Fprintf(br.Env.Stderr, "queue %s is not declared yet: `magne-actors run` declares it\n", display.Printable(q.Name))
 			continue
 		}
 		if err != nil {
@@ -90,12 +90,13 @@ func (br *browser) list(ctx context.Context) error {
 	return br.Env.Print(rows, t.String())
 }
 
-// fill looks at a queue; at all of it or at nothing, which keeps its order.
+// fill adds a queue's figures to its row. It reads either all messages or none, because a partial
+// scan could reorder the queue.
 func (br *browser) fill(ctx context.Context, row *deadRow) error {
 	counts, err := br.Counts(ctx, row.Name)
 	row.Ready = counts.Ready
 	if err != nil || counts.Ready > br.limit {
-		return explainLook(err)
+		return explainScan(err)
 	}
 	var groups dlq.Groups
 	s, err := br.ListDead(ctx, row.Name, &dlq.Filter{}, func(_ *broker.Delivery, l *dlq.Letter) {
@@ -105,7 +106,7 @@ func (br *browser) fill(ctx context.Context, row *deadRow) error {
 		}
 	})
 	if err != nil {
-		return explainLook(err)
+		return explainScan(err)
 	}
 	row.Ready, row.Groups = s.Ready, new(len(groups.List()))
 	if more := s.Incomplete(); more != nil {
@@ -118,14 +119,14 @@ func (br *browser) fill(ctx context.Context, row *deadRow) error {
 func newDlqGroupsCmd(e *term.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "groups POOL",
-		Short: "Group dead letters by what ended them",
+		Short: "Group dead letters by task, reason and error",
 		Long: "groups counts the dead letters of a pool by task, reason and error. Errors that differ in numbers and\n" +
-			"identifiers only are one: GROUP is what show, replay and drop take as --group. FIRST and LAST\n" +
+			"identifiers only form one group. Pass GROUP to show, replay and drop as --group. FIRST and LAST\n" +
 			"are when the oldest and the newest of its messages failed first, EXAMPLE is the id of one.",
 		Example: "  magne-actors dlq groups work\n  magne-actors dlq groups --url amqp://mq/ --as-is orders.dlq -o json",
 		Args:    term.Exactly("a pool"),
 	}
-	f := addDeadFlags(cmd, lookLimit, lookTimeout)
+	f := addDeadFlags(cmd, scanLimit, scanTimeout)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		return browse(e, cmd, f, func(ctx context.Context, br *browser) error {
 			q, err := br.find(args[0], f.asIs)
@@ -135,7 +136,7 @@ func newDlqGroupsCmd(e *term.Env) *cobra.Command {
 			var groups dlq.Groups
 			s, err := br.ListDead(ctx, q.Name, &dlq.Filter{}, func(_ *broker.Delivery, l *dlq.Letter) { groups.Add(l) })
 			if err != nil {
-				return explainLook(err)
+				return explainScan(err)
 			}
 			return errors.Join(e.Print(groups.List(), groupTable(groups.List())), s.Incomplete())
 		})
@@ -143,7 +144,7 @@ func newDlqGroupsCmd(e *term.Env) *cobra.Command {
 	return cmd
 }
 
-// maxErrorColumn is how many characters of an error a table shows.
+// maxErrorColumn is the maximum number of characters of an error in a table.
 const maxErrorColumn = 60
 
 func groupTable(list []dlq.Group) string {
@@ -155,7 +156,7 @@ func groupTable(list []dlq.Group) string {
 	return t.String()
 }
 
-// shortened is an error, or what a publisher called its task, that fits a line.
+// shortened truncates and escapes an error or a task name for a table cell.
 func shortened(s string) string {
 	if r := []rune(s); len(r) > maxErrorColumn {
 		s = string(r[:maxErrorColumn-1]) + "…"

@@ -19,7 +19,7 @@ import (
 
 // replayFlags are the flags of dlq replay.
 type replayFlags struct {
-	*deadFlags
+	*scanFlags
 	filter     *filterFlags
 	dryRun     bool
 	rate, to   string
@@ -30,34 +30,34 @@ type replayFlags struct {
 func newDlqReplayCmd(e *term.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "replay POOL",
-		Short: "Run dead letters again",
-		Long: "replay publishes copies of dead letters to the queue that they came from, with all attempts before\n" +
-			"them. A dead letter is removed when the broker has confirmed its copy, and not before: what is\n" +
-			"interrupted, refused or unroutable stays. A command that is killed can leave copies of dead letters that\n" +
-			"are still there, at most some hundred: their tasks may run twice, as with any queue.\n\n" +
-			"Say which: all that is named must fit. Only what is there at first is looked at, so that a task that\n" +
-			"fails again at once is not replayed again. A copy has the header x-replays; one that was replayed\n" +
+		Short: "Replay dead letters, so that their tasks run again",
+		Long: "replay publishes copies of dead letters to the queue that they came from, starting at attempt 1.\n" +
+			"A dead letter is removed only after the broker has confirmed its copy, so it stays if the copy is\n" +
+			"refused or unroutable, or if the command is interrupted. If the command is killed, up to a few hundred\n" +
+			"dead letters may remain although their copies were published, so their tasks may run twice.\n\n" +
+			"A message must match all given filters. Only messages that were there at the start are scanned, so a task\n" +
+			"that fails again is not replayed twice. The header x-replays counts replays; a message that was replayed\n" +
 			"--max-replays times is refused without --force. See docs/dead-letters.md.",
 		Example: "  magne-actors dlq replay work --group 1f0c9a3e --dry-run\n" +
 			"  magne-actors dlq replay work --reason timeout --task resize --rate 10/s\n" +
 			"  magne-actors dlq replay work --before 24h --to work.slow -o json",
 		Args: term.Exactly("a pool"),
 	}
-	f := &replayFlags{deadFlags: addDeadFlags(cmd, messages.NoLimit, messages.MaxTimeout), filter: addFilterFlags(cmd)}
-	term.AddYesFlag(cmd) // it asks nothing, and scripts may say of each command that it must not
+	f := &replayFlags{scanFlags: addDeadFlags(cmd, messages.NoLimit, messages.MaxTimeout), filter: addFilterFlags(cmd)}
+	term.AddYesFlag(cmd) // replay never prompts, but scripts may pass --yes to every command
 	fs := cmd.Flags()
-	fs.BoolVar(&f.filter.All, "all", false, "all of them")
-	fs.BoolVar(&f.dryRun, "dry-run", false, "say what would be done, and do nothing")
-	fs.StringVar(&f.rate, "rate", "", "at most so many, as 10/s, 600/m or 5/h")
+	fs.BoolVar(&f.filter.All, "all", false, "select all messages")
+	fs.BoolVar(&f.dryRun, "dry-run", false, "show what would be done without changing anything")
+	fs.StringVar(&f.rate, "rate", "", "rate limit, such as 10/s, 600/m or 5/h")
 	fs.StringVar(&f.to, "to", "", "the `queue` to replay to (default: the one that they came from)")
-	fs.IntVar(&f.maxReplays, "max-replays", 3, "refuse what was replayed so often")
-	fs.BoolVar(&f.force, "force", false, "replay however often that was done before")
+	fs.IntVar(&f.maxReplays, "max-replays", 3, "refuse messages that were already replayed this many times")
+	fs.BoolVar(&f.force, "force", false, "ignore --max-replays")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		interval, err := f.check()
 		if err != nil {
 			return err
 		}
-		return browse(e, cmd, f.deadFlags, func(ctx context.Context, br *browser) error {
+		return browse(e, cmd, f.scanFlags, func(ctx context.Context, br *browser) error {
 			q, err := br.find(args[0], f.asIs)
 			if err != nil {
 				return err
@@ -76,16 +76,16 @@ func newDlqReplayCmd(e *term.Env) *cobra.Command {
 	return cmd
 }
 
-// check completes the flags.
+// check validates the flags, and returns the interval between messages that --rate sets.
 func (f *replayFlags) check() (time.Duration, error) {
 	if err := f.filter.read(); err != nil {
 		return 0, err
 	}
 	if err := f.filter.Check(); err != nil {
-		return 0, exit.UsageError(err, "name some with --id, --group, --reason, --task or --before, or all of them with --all")
+		return 0, exit.UsageError(err, "either filter with --id, --group, --reason, --task or --before, or use --all")
 	}
 	if f.maxReplays < 1 {
-		return 0, exit.UsageError(fmt.Errorf("--max-replays %d", f.maxReplays), "--max-replays takes a number from 1 up; --force switches the guard off")
+		return 0, exit.UsageError(fmt.Errorf("--max-replays %d", f.maxReplays), "--max-replays takes a number from 1 up; --force removes the limit")
 	}
 	if f.force {
 		f.maxReplays = 0
@@ -108,7 +108,7 @@ func replayText(o *messages.ReplayResult) string {
 		fmt.Fprintf(&b, "   %d for queue %s\n", o.To[to], display.Printable(to))
 	}
 	if o.LookedAt < o.Ready {
-		fmt.Fprintf(&b, "   %d were not looked at\n", o.Ready-o.LookedAt)
+		fmt.Fprintf(&b, "   %d were not scanned\n", o.Ready-o.LookedAt)
 	}
 	return b.String()
 }

@@ -20,7 +20,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/exit"
 )
 
-// filterFlags are how one says which letters are meant.
+// filterFlags holds the flags that select dead letters.
 type filterFlags struct {
 	dlq.Filter
 	before string
@@ -29,15 +29,15 @@ type filterFlags struct {
 func addFilterFlags(cmd *cobra.Command) *filterFlags {
 	f := &filterFlags{}
 	fs := cmd.Flags()
-	fs.StringArrayVar(&f.IDs, "id", nil, "only the message with this `ID`; may be given again")
-	fs.StringSliceVar(&f.Groups, "group", nil, "only this `GROUP` of dlq groups; may be given again")
-	fs.StringSliceVar(&f.Reasons, "reason", nil, "only with this `REASON`, as max_attempts; may be given again")
-	fs.StringSliceVar(&f.Tasks, "task", nil, "only of this `TASK`; may be given again")
-	fs.StringVar(&f.before, "before", "", "only what failed first before this `TIME`: 2026-12-01T08:00:00Z, 2026-12-01, or how long ago: 24h, 7d")
+	fs.StringArrayVar(&f.IDs, "id", nil, "only the message with this `ID` (repeatable)")
+	fs.StringSliceVar(&f.Groups, "group", nil, "only messages in this `GROUP`, as listed by dlq groups (repeatable)")
+	fs.StringSliceVar(&f.Reasons, "reason", nil, "only messages with this `REASON`, such as max_attempts (repeatable)")
+	fs.StringSliceVar(&f.Tasks, "task", nil, "only messages of this `TASK` (repeatable)")
+	fs.StringVar(&f.before, "before", "", "only messages that first failed before this `TIME`: 2026-12-01T08:00:00Z, 2026-12-01, or how long ago: 24h, 7d")
 	return f
 }
 
-// read completes the filter.
+// read parses --before into the filter.
 func (f *filterFlags) read() (err error) {
 	if f.before != "" {
 		f.Before, err = parseBefore(f.before, time.Now())
@@ -48,19 +48,19 @@ func (f *filterFlags) read() (err error) {
 func newDlqShowCmd(e *term.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "show POOL [ID]",
-		Short: "Show dead letters with all that is known of them",
-		Long: "show prints dead letters: why they are ones, after how many attempts, on which worker, how the worker\n" +
-			"process ended that they were the last to run on, RabbitMQ's own account of them, their headers and the\n" +
+		Short: "Show dead letters in detail",
+		Long: "show prints dead letters: the reason and error, the number of attempts, the worker, the crash report if\n" +
+			"the worker process crashed, RabbitMQ's x-death history, their headers and the\n" +
 			"beginning of their bodies. ID is the message id; a message without one has an id made from its content.",
 		Example: "  magne-actors dlq show work\n" +
 			"  magne-actors dlq show work 7c9e6679-7425-40de-944b-e07fc1f90ae7\n" +
 			"  magne-actors dlq show work --group 1f0c9a3e -n 1 -o json",
 		Args: cobra.RangeArgs(1, 2),
 	}
-	f := addDeadFlags(cmd, lookLimit, lookTimeout)
+	f := addDeadFlags(cmd, scanLimit, scanTimeout)
 	filter := addFilterFlags(cmd)
-	n := cmd.Flags().IntP("number", "n", 10, "how many messages to show, at most")
-	body := cmd.Flags().Int("body", 1024, "how many bytes of each body to show, at most")
+	n := cmd.Flags().IntP("number", "n", 10, "maximum number of messages to show")
+	body := cmd.Flags().Int("body", 1024, "maximum number of bytes to show of each body")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if *n < 1 || *body < 0 {
 			return exit.UsageError(fmt.Errorf("-n %d --body %d", *n, *body), "-n takes a number from 1 up, --body one from 0 up")
@@ -90,7 +90,7 @@ func (br *browser) show(ctx context.Context, q messages.DeadQueue, filter *dlq.F
 		}
 	})
 	if err != nil {
-		return explainLook(err)
+		return explainScan(err)
 	}
 	var text strings.Builder
 	for i := range out {
@@ -107,15 +107,15 @@ func (br *browser) show(ctx context.Context, q messages.DeadQueue, filter *dlq.F
 	return errors.Join(br.Env.Print(out, text.String()), s.Incomplete())
 }
 
-// shownLetter is a dead letter as -o json shows it.
+// shownLetter is the JSON output of dlq show for one dead letter.
 type shownLetter struct {
 	dlq.Letter
-	Bytes   int    `json:"body_bytes"` // of the whole body
-	Message peeked `json:"message"`    // with the beginning of it
+	Bytes   int    `json:"body_bytes"` // the size of the complete body
+	Message peeked `json:"message"`    // its body is truncated to --body bytes
 }
 
-// bounded is a message with the first n bytes of its body, of text none that is not
-// whole.
+// bounded returns a message with its body truncated to n bytes. It does not split a UTF-8 character
+// of a text body.
 func bounded(d *broker.Delivery, n int) peeked {
 	short := *d
 	if len(d.Body) > n {
@@ -127,7 +127,7 @@ func bounded(d *broker.Delivery, n int) peeked {
 	return show(&short)
 }
 
-// write prints a dead letter for people.
+// write formats a dead letter as text.
 func (s *shownLetter) write(b *strings.Builder) {
 	line := func(what, format string, args ...any) {
 		fmt.Fprintf(b, "   %-9s %s\n", what, display.Harmless(fmt.Sprintf(format, args...)))
@@ -141,7 +141,7 @@ func (s *shownLetter) write(b *strings.Builder) {
 		line("replayed", "%s, the last time %s; its first reason was %s", display.Count(s.Replays, "time"), display.When(s.ReplayedAt), display.Word(s.FirstReason))
 	}
 	if s.Lost > 0 {
-		line("lost", "worker processes that died under it: %d", s.Lost)
+		line("lost", "worker processes that crashed while running it: %d", s.Lost)
 	}
 	for text := range strings.Lines(s.Traceback) {
 		line("traceback", "%s", strings.TrimRight(text, "\r\n"))
@@ -153,7 +153,7 @@ func (s *shownLetter) write(b *strings.Builder) {
 		line("x-death", "%s in queue %s, %s, first %s", d.Reason, d.Queue, display.Count(int(d.Count), "time"), display.When(d.Time))
 	}
 	if s.Unreadable {
-		line("headers", "cannot be read by this client; the broker has them whole")
+		line("headers", "cannot be decoded by this client; they are intact on the broker")
 	}
 	for _, name := range slices.Sorted(maps.Keys(s.Message.Headers)) {
 		if name != "x-death" && name != "x-autopsy" && name != "x-traceback" {
@@ -162,7 +162,7 @@ func (s *shownLetter) write(b *strings.Builder) {
 	}
 	switch {
 	case s.Message.Body == nil:
-		line("body", "%d bytes that are no text", s.Bytes)
+		line("body", "%d bytes of binary data", s.Bytes)
 	case s.Bytes > len(*s.Message.Body):
 		line("body", "%s… (%d bytes)", *s.Message.Body, s.Bytes)
 	default:

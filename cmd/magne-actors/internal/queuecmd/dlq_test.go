@@ -37,7 +37,7 @@ func TestLetters(t *testing.T) {
 		"\ufeff" + letter + "\n" + letter + "\n":                        "",
 		letter + "\n" + strings.ReplaceAll(letter, "é", "\xe9"):         "stdin:2: not UTF-8: save the file as UTF-8",
 		letter + "\n\n[]":                                               "stdin:3: json: cannot unmarshal array",
-		strings.Replace(letter, `"queue":"magne.v1.dead.work",`, "", 1): `stdin:1: message "Zoé-1" does not say which queue it was in: --to says it`,
+		strings.Replace(letter, `"queue":"magne.v1.dead.work",`, "", 1): `stdin:1: message "Zoé-1" does not say which queue it was in: name a queue with --to`,
 	} {
 		s, err := openSource(&term.Env{Stdin: strings.NewReader(text)}, "-")
 		if err != nil {

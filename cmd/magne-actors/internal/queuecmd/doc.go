@@ -1,12 +1,9 @@
-// Package queuecmd has the commands for messages that lie somewhere, or are to: publish,
-// queue, dlq (dead letters), delayed (tasks that wait for their time) and spool (messages
-// that wait on the disk for their broker).
+// Package queuecmd implements the commands that send, inspect and change messages: publish, queue,
+// dlq (dead letters), delayed (jobs that are not due yet) and spool (messages stored on disk while
+// the broker is unavailable).
 //
-// All but publish look at messages by taking them and giving them back: the broker has
-// them all the time, and a command that is killed loses nothing. What is changed is a copy
-// that the broker has confirmed before the original is acked. A command blocks until it is
-// done, its --timeout is over or a signal comes, and closes what it has opened.
+// This package handles flags, prompts, progress and output. Package messages does the scanning and
+// changing of queues. A command blocks until it is done, its --timeout expires or a signal arrives.
 //
-// Each constructor returns a command for one run; tests execute it with a term.Env of
-// their own.
+// Each constructor returns a command for one execution. Tests pass their own term.Env.
 package queuecmd

@@ -16,29 +16,29 @@ import (
 	"github.com/magne-actors/magne-actors/internal/units"
 )
 
-// dueFlags are how one says when a task is due.
+// dueFlags holds --in and --at, which set a job's due time.
 type dueFlags struct{ in, at string }
 
 func (f *dueFlags) add(cmd *cobra.Command) {
 	fs := cmd.Flags()
 	fs.StringVar(&f.in, "in", "", "deliver it after this `TIME`: 90s, 10m, 1h30m, 7d, 2w; at most a year")
-	fs.StringVar(&f.at, "at", "", "deliver it at this `TIME`: 2026-12-01T08:00Z, 2026-12-01T08:00:30+01:00; at once when that is over")
+	fs.StringVar(&f.at, "at", "", "deliver it at this `TIME`: 2026-12-01T08:00Z, 2026-12-01T08:00:30+01:00; immediately if that is in the past")
 	term.Exclusive(cmd, "in", "at")
 }
 
-// read returns when the task is due, nil when neither flag is given.
+// read returns the due time, or nil if neither flag is given.
 func (f *dueFlags) read(now time.Time) (*time.Time, error) {
 	var due time.Time
 	switch {
 	case f.in != "":
 		delay, ok := units.ParseDuration(f.in)
 		if !ok {
-			return nil, exit.UsageError(fmt.Errorf("--in %q is no time to wait", f.in), "write --in 90s, 10m, 1h30m, 7d or 2w")
+			return nil, exit.UsageError(fmt.Errorf("--in %q is not a valid duration", f.in), "write --in 90s, 10m, 1h30m, 7d or 2w")
 		}
 		due = now.Add(delay)
 	case f.at != "":
 		var err error
-		if due, err = parseMoment(f.at); err != nil {
+		if due, err = parseAt(f.at); err != nil {
 			return nil, err
 		}
 	default:
@@ -51,7 +51,7 @@ func (f *dueFlags) read(now time.Time) (*time.Time, error) {
 	return &due, nil
 }
 
-// parseBefore reads a moment as RFC 3339 or a date, in UTC, or how long ago it was.
+// parseBefore parses --before: an RFC 3339 time, a date in UTC, or a duration before now.
 func parseBefore(text string, now time.Time) (time.Time, error) {
 	for _, layout := range []string{time.RFC3339, "2006-01-02T15:04Z07:00", time.DateOnly} {
 		if t, err := time.Parse(layout, text); err == nil {
@@ -61,12 +61,12 @@ func parseBefore(text string, now time.Time) (time.Time, error) {
 	if ago, ok := units.ParseDuration(text); ok && ago >= 0 {
 		return now.Add(-ago), nil
 	}
-	return time.Time{}, exit.UsageError(fmt.Errorf("--before %q is no moment", text), "write --before 2026-12-01T08:00:00Z, 2026-12-01, or how long ago: 24h, 7d")
+	return time.Time{}, exit.UsageError(fmt.Errorf("--before %q is not a valid time", text), "write --before 2026-12-01T08:00:00Z, 2026-12-01, or how long ago: 24h, 7d")
 }
 
-// parseMoment reads RFC 3339, with or without seconds. The zone is required: the local
-// one of whoever types is not that of whoever reads the script.
-func parseMoment(text string) (time.Time, error) {
+// parseAt parses --at: an RFC 3339 time, with or without seconds. The time zone is required, so that
+// a script means the same on every machine.
+func parseAt(text string) (time.Time, error) {
 	for _, layout := range []string{time.RFC3339, "2006-01-02T15:04Z07:00"} {
 		if t, err := time.Parse(layout, text); err == nil {
 			return t, nil
@@ -77,38 +77,38 @@ func parseMoment(text string) (time.Time, error) {
 			return time.Time{}, exit.UsageError(fmt.Errorf("--at %q has no time zone", text), "write --at %sZ for UTC, or %s+01:00", text, text)
 		}
 	}
-	return time.Time{}, exit.UsageError(fmt.Errorf("--at %q is no moment", text), "write --at 2026-12-01T08:00Z, or with seconds and another zone 2026-12-01T08:00:30+01:00")
+	return time.Time{}, exit.UsageError(fmt.Errorf("--at %q is not a valid time", text), "write --at 2026-12-01T08:00Z, or with seconds and another zone 2026-12-01T08:00:30+01:00")
 }
 
-// declareTime is the least that the first declaration of the ladder has: some 500
-// exchanges, queues and bindings.
+// declareTime is the minimum timeout for declaring the delay queues, which the first time creates
+// about 500 exchanges, queues and bindings.
 const declareTime = 2 * time.Minute
 
-// prepare declares the ladder of delays and its way into the queue, where this user
-// may; who may not relies on somebody having done so.
+// prepare declares the delay queues and their binding to the target queue if the job is delayed. If
+// the user lacks the permission, it assumes that they already exist.
 func (t *target) prepare(ctx context.Context, session broker.Session) error {
-	t.count()
+	t.restartDelay()
 	if t.due == nil || time.Until(*t.due) <= 0 {
 		return nil
 	}
 	err := declareDelay(ctx, session, t.queue.Name, t.timeout)
-	t.count()
+	t.restartDelay()
 	return err
 }
 
-// count has the time of --in begin now: neither a slow login nor a first declaration of
-// the ladder is a part of it.
-func (t *target) count() {
+// restartDelay counts the delay of --in from now, so that a slow login or the first declaration of
+// the delay queues does not shorten it.
+func (t *target) restartDelay() {
 	if t.in > 0 {
 		due := time.Now().Add(t.in).UTC().Truncate(time.Millisecond)
 		t.due = &due
 	}
 }
 
-// declareDelay declares the ladder for a queue, which must exist, where it is missing.
+// declareDelay declares any missing delay queues and binds them to queue, which must exist.
 func declareDelay(ctx context.Context, session broker.Session, queue string, timeout time.Duration) error {
 	if err := ladder.Routable(queue); err != nil {
-		return exit.UsageError(err, "a task for it can only be published at once")
+		return exit.UsageError(err, "tasks for this queue cannot be delayed")
 	}
 	timeout = max(timeout, declareTime)
 	ctx, cancel := context.WithTimeout(ctx, timeout)
@@ -120,14 +120,14 @@ func declareDelay(ctx context.Context, session broker.Session, queue string, tim
 	case errors.Is(ctx.Err(), context.DeadlineExceeded):
 		return connect.Late(timeout, idleTimeout)
 	case errors.Is(err, ladder.ErrQueue):
-		return exit.Failed(exit.CodeError, err, "there is no queue %q that the task could be for: `magne-actors run` declares the queue of its pools, or check the name", queue)
+		return exit.Failed(exit.CodeError, err, "the queue %q does not exist: check the name, or start `magne-actors run` to declare the pools' queues", queue)
 	case errors.Is(err, broker.ErrTopology):
-		return exit.Failed(exit.CodeError, err, "something else of that name is in the way of the queues for delays")
+		return exit.Failed(exit.CodeError, err, "an existing queue or exchange has the name of a delay queue or exchange, but other properties")
 	}
 	return err
 }
 
-// delay sends p over the ladder, as long as it has to wait.
+// delay routes p through the delay queues if it has a due time.
 func (t *target) delay(p *broker.Publication) {
 	if t.due == nil {
 		return
@@ -142,13 +142,13 @@ func (t *target) dueText() string {
 	return dueIn(*t.due, time.Now())
 }
 
-// dueIn says when tasks are due, and of those that are due already that they do not wait.
+// dueIn describes a due time for the summary line of publish.
 func dueIn(due, now time.Time) string {
 	moment := due.Format(time.RFC3339)
 	wait := due.Sub(now)
 	switch {
 	case wait <= 0:
-		return fmt.Sprintf(", due %s, which is over: at once", moment)
+		return fmt.Sprintf(", due %s, which is in the past: delivered immediately", moment)
 	case wait < time.Second:
 		return fmt.Sprintf(", due %s (in less than 1s)", moment)
 	}

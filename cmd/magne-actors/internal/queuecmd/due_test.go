@@ -25,20 +25,20 @@ func TestDueFlags(t *testing.T) {
 		{in: "-5m", want: "2026-11-23T09:55:00Z"},
 		{in: "500ms", want: "2026-11-23T10:00:00.5Z"},
 		{in: "366d1s", want: "more than a year"},
-		{in: "99999w", want: "no time to wait"},
-		{in: "1d-2h", want: "no time to wait"},
-		{in: "d", want: "no time to wait"},
-		{in: "2d1y", want: "no time to wait"},
-		{in: "10", want: "no time to wait"},
-		{in: "soon", want: "no time to wait"},
+		{in: "99999w", want: "not a valid duration"},
+		{in: "1d-2h", want: "not a valid duration"},
+		{in: "d", want: "not a valid duration"},
+		{in: "2d1y", want: "not a valid duration"},
+		{in: "10", want: "not a valid duration"},
+		{in: "soon", want: "not a valid duration"},
 		{at: "2026-12-01T08:00Z", want: "2026-12-01T08:00:00Z"},
 		{at: "2026-12-01T08:00+02:00", want: "2026-12-01T06:00:00Z"},
 		{at: "2026-12-01T08:00:30.5Z", want: "2026-12-01T08:00:30.5Z"},
 		{at: "1999-01-01T00:00Z", want: "1999-01-01T00:00:00Z"},
 		{at: "2028-12-01T08:00Z", want: "more than a year"},
 		{at: "2026-12-01T08:00", want: "no time zone"},
-		{at: "2026-12-01", want: "no moment"},
-		{at: "tomorrow", want: "no moment"},
+		{at: "2026-12-01", want: "not a valid time"},
+		{at: "tomorrow", want: "not a valid time"},
 	} {
 		due, err := (&dueFlags{in: c.in, at: c.at}).read(now)
 		switch {
@@ -97,7 +97,7 @@ func TestInCountsFromThePublication(t *testing.T) {
 func TestDueIn(t *testing.T) {
 	now := time.Date(2026, 11, 23, 10, 0, 0, 0, time.UTC)
 	for wait, want := range map[time.Duration]string{
-		-time.Hour: ", due 2026-11-23T09:00:00Z, which is over: at once", 0: ", due 2026-11-23T10:00:00Z, which is over: at once",
+		-time.Hour: ", due 2026-11-23T09:00:00Z, which is in the past: delivered immediately", 0: ", due 2026-11-23T10:00:00Z, which is in the past: delivered immediately",
 		time.Millisecond: ", due 2026-11-23T10:00:00Z (in less than 1s)", time.Minute - time.Millisecond: ", due 2026-11-23T10:00:59Z (in 1m0s)",
 	} {
 		if got := dueIn(now.Add(wait), now); got != want {

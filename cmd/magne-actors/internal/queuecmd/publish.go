@@ -41,21 +41,22 @@ type publishFlags struct {
 	wait                          waitFlag
 }
 
+// NewPublishCmd returns the command `publish`.
 func NewPublishCmd(e *term.Env) *cobra.Command {
 	f := publishFlags{codec: "json"}
 	cmd := &cobra.Command{
 		Use:   "publish TASK [ARG...]",
 		Short: "Publish tasks and wait for the broker's confirms",
-		Long: "publish sends a task to the queue of the pool that knows it, or of the only one, if its tasks are those of\n" +
-			"a worker program. Each ARG is JSON; what is not JSON is a string. With --url instead of -c it sends to --queue, without any configuration.\n\n" +
+		Long: "publish sends a task to the queue of the pool that lists it, or else of the only pool, if that runs\n" +
+			"a worker program. Each ARG is JSON; anything else is sent as a string.\nWith --url instead of -c it sends to --queue, without any configuration.\n\n" +
 			"Every message is mandatory and confirmed: the exit status is 0 only when the broker has put all\n" +
-			"of them in a queue, 1 when some are unroutable, 75 when some were refused or their fate is unknown,\n" +
-			"or when the broker takes no more: it blocks publishers while its memory or disk is full, 3 when it\n" +
+			"of them in a queue, 1 when some are unroutable, 75 when some were refused or not confirmed,\n" +
+			"or when the broker blocks publishers because its memory or disk is full, and 3 when it\n" +
 			"cannot be reached.\n\n" +
-			"With --spool, what the broker does not take goes into the spool and counts as accepted: it is safe on\n" +
+			"With --spool, a message that the broker does not accept goes to the spool and counts as accepted: it is on\n" +
 			"the disk, and `magne-actors run` with the same broker.spool.dir, or publish --flush, publishes it later.\n\n" +
-			"With --in or --at the tasks wait on the broker until they are due, at most a year, and are late rather\n" +
-			"than early; `magne-actors delayed` shows them. What is due already is published at once.\n\n" + waitHelp,
+			"With --in or --at the tasks wait on the broker until they are due, at most a year. They may be late, but not\n" +
+			"early; `magne-actors delayed` shows them. A task that is already due is published immediately.\n\n" + waitHelp,
 		Example: "  magne-actors publish --wait=1m measure '\"cat.png\"'\n" +
 			"  magne-actors publish resize '\"cat.png\"' 640 480\n" +
 			"  magne-actors publish -n 10000 magne_latency_bench\n" +
@@ -86,8 +87,8 @@ func NewPublishCmd(e *term.Env) *cobra.Command {
 
 func (f *publishFlags) add(cmd *cobra.Command) {
 	fs := cmd.Flags()
-	fs.BoolVar(&f.spool, "spool", false, "put what the broker does not take into the spool, for later")
-	fs.BoolVar(&f.flush, "flush", false, "publish what is in the spool, and nothing else; as spool flush does")
+	fs.BoolVar(&f.spool, "spool", false, "store messages that the broker does not accept in the spool, to publish later")
+	fs.BoolVar(&f.flush, "flush", false, "only publish the messages in the spool, like spool flush")
 	addSpoolDir(cmd, &f.spoolDir)
 	fs.StringVar(&f.url, "url", "", "`url` of the broker, instead of a configuration")
 	fs.StringVar(&f.queue, "queue", "", "queue to publish to (default: that of the pool that knows TASK)")
@@ -95,7 +96,7 @@ func (f *publishFlags) add(cmd *cobra.Command) {
 	fs.StringVar(&f.codec, "codec", f.codec, "with --url, the body format: "+strings.Join(codec.Names(), "|"))
 	fs.StringVar(&f.from, "from", "", "`file` with a JSON array of arguments on each line, one task each; - for stdin")
 	fs.IntVarP(&f.n, "number", "n", 1, "how many messages to publish, all with this task")
-	fs.IntVar(&f.priority, "priority", 0, "the higher it is, the sooner the task begins; up to the priorities of the pool")
+	fs.IntVar(&f.priority, "priority", 0, "message priority; a higher one starts sooner, up to the pool's setting priorities")
 	addIdleTimeout(cmd, &f.timeout)
 	term.Exclusive(cmd, "url", "config")
 	term.Exclusive(cmd, "from", "number")
@@ -113,23 +114,23 @@ type target struct {
 	dialer  broker.Dialer
 	queue   broker.Queue
 	codec   task.Codec
-	maxBody int // of the pool; 0 where that is not known
+	maxBody int // the pool's max_body, or 0 if unknown
 	timeout time.Duration
 	spool   *spool.Spool  // nil without --spool
-	due     *time.Time    // nil: at once
-	in      time.Duration // what --in has said
+	due     *time.Time    // nil to deliver immediately
+	in      time.Duration // the value of --in
 
 	priority uint8
 }
 
-// setPriority refuses a priority that the queue is known not to have.
+// setPriority sets the messages' priority. It rejects one that the queue is known not to support.
 func (t *target) setPriority(n int) error {
 	if n < 0 || n > math.MaxUint8 {
 		return exit.UsageError(fmt.Errorf("--priority %d", n), "--priority takes a number from 0 to 255")
 	}
 	known := t.file != nil && (t.queue.Declare != broker.DeclarePassive || t.queue.MaxPriority() > 0)
 	if err := t.queue.CheckPriority(n); known && err != nil {
-		return exit.UsageError(err, "the key priorities of its pool says which it has")
+		return exit.UsageError(err, "the pool's setting priorities defines the allowed range")
 	}
 	t.priority = uint8(n)
 	return nil
@@ -143,7 +144,7 @@ func targetOf(ctx context.Context, e *term.Env, f *publishFlags, name string) (*
 		}
 		c, err := codec.ByName(f.codec)
 		if err != nil {
-			return nil, exit.UsageError(err, "--codec says the body format")
+			return nil, exit.UsageError(err, "--codec selects the body format")
 		}
 		if f.queue == "" && f.codec == "magne" {
 			f.queue = codec.MagneQueueName(name)
@@ -155,7 +156,7 @@ func targetOf(ctx context.Context, e *term.Env, f *publishFlags, name string) (*
 		if f.codec == "magne" {
 			q = amqp.MagneQueue(f.queue)
 		}
-		return &target{dialer: publishing(amqp.Dialer{URL: f.url}), queue: q, codec: c, timeout: f.timeout}, nil
+		return &target{dialer: publishDialer(amqp.Dialer{URL: f.url}), queue: q, codec: c, timeout: f.timeout}, nil
 	}
 	at, err := connect.BrokerOf(ctx, e, f.where)
 	if err != nil {
@@ -170,10 +171,11 @@ func targetOf(ctx context.Context, e *term.Env, f *publishFlags, name string) (*
 	if err != nil {
 		return nil, err
 	}
-	return &target{file: file, dialer: publishing(at.Dialer), queue: pool.BrokerQueue(), codec: c, maxBody: pool.MaxBody, timeout: f.timeout}, nil
+	return &target{file: file, dialer: publishDialer(at.Dialer), queue: pool.BrokerQueue(), codec: c, maxBody: pool.MaxBody, timeout: f.timeout}, nil
 }
 
-// choosePool finds the pool of a queue, or else the one that knows the task.
+// choosePool returns the pool that consumes queue or, if queue is empty, the pool that defines the
+// task.
 func choosePool(f *config.File, queue, name string) (*config.Pool, error) {
 	var found []*config.Pool
 	for i := range f.Pools {
@@ -186,16 +188,16 @@ func choosePool(f *config.File, queue, name string) (*config.Pool, error) {
 	case len(found) == 1:
 		return found[0], nil
 	case len(found) > 1:
-		return nil, exit.UsageError(fmt.Errorf("several pools know the task %q", name), "--queue says which one")
+		return nil, exit.UsageError(fmt.Errorf("several pools know the task %q", name), "choose one with --queue")
 	case queue != "":
 		return nil, exit.UsageError(fmt.Errorf("no pool has the queue %q", queue), "--url and --queue publish to any queue")
 	}
-	return byProgram(f, name)
+	return workerProgramPool(f, name)
 }
 
-// byProgram finds the pool of a task that no pool names. Which tasks a worker
-// program knows is its own affair, so that only a pool that is alone can be meant.
-func byProgram(f *config.File, name string) (*config.Pool, error) {
+// workerProgramPool returns the pool for a task that no pool lists. The configuration does not say
+// which tasks a worker program defines, so this succeeds only if a single pool can be meant.
+func workerProgramPool(f *config.File, name string) (*config.Pool, error) {
 	var queues []string
 	var found *config.Pool
 	others := 0
@@ -203,33 +205,33 @@ func byProgram(f *config.File, name string) (*config.Pool, error) {
 		if p := &f.Pools[i]; p.Process != nil {
 			queues, found = append(queues, p.Queue), p
 		} else if len(p.Tasks) > 0 {
-			others++ // a pool without tasks only hands on what is delayed
+			others++ // a pool without tasks only forwards delayed messages, so it does not count
 		}
 	}
 	err := fmt.Errorf("no pool knows the task %q", name)
 	switch {
 	case len(queues) == 0:
 		if near := f.TaskLike(name); near != "" {
-			return nil, exit.UsageError(err, "did you mean %q? --queue publishes it all the same", near)
+			return nil, exit.UsageError(err, "did you mean %q? use --queue to publish it anyway", near)
 		}
-		return nil, exit.UsageError(err, "--queue publishes it all the same")
+		return nil, exit.UsageError(err, "use --queue to publish it anyway")
 	case len(queues)+others > 1:
-		return nil, exit.UsageError(err, "if it is one of a worker program, --queue says of which pool: %s", strings.Join(queues, ", "))
+		return nil, exit.UsageError(err, "if a worker program defines it, choose the pool's queue with --queue: %s", strings.Join(queues, ", "))
 	}
 	return found, nil
 }
 
-// published is what publish prints with -o json.
+// published is the JSON output of publish.
 type published struct {
 	Queue      string  `json:"queue"`
 	Confirmed  int     `json:"confirmed"`
 	Unroutable int     `json:"unroutable"`
 	Refused    int     `json:"refused"`
-	Unknown    int     `json:"unknown"`           // sent, but no answer came
-	Spooled    int     `json:"spooled,omitempty"` // with --spool: safe on the disk, not with the broker yet
+	Unknown    int     `json:"unknown"`           // sent, but neither confirmed nor refused
+	Spooled    int     `json:"spooled,omitempty"` // stored in the spool instead of the broker (--spool)
 	Seconds    float64 `json:"seconds"`
 
-	Due *time.Time `json:"due,omitempty"` // with --in and --at
+	Due *time.Time `json:"due,omitempty"` // set by --in or --at
 }
 
 func publish(ctx context.Context, e *term.Env, f *publishFlags, name string, args []string) error {
@@ -285,11 +287,11 @@ func publish(ctx context.Context, e *term.Env, f *publishFlags, name string, arg
 	return errors.Join(e.Print(out, text), err)
 }
 
-// publishWindow is how many messages may be unanswered: as many as a session takes.
+// publishWindow is the maximum number of unconfirmed messages. It equals the limit of a session.
 const publishWindow = 1000
 
-// run publishes the messages, waits for the answers and closes the session; without one
-// the messages go into the spool.
+// run publishes the messages, waits for the confirms and closes the session. If session is nil, the
+// messages go to the spool.
 func (t *target) run(ctx context.Context, session broker.Session, messages iter.Seq2[*task.Raw, error], tally *tally) (published, error) {
 	begin, lasting := time.Now(), context.WithoutCancel(ctx)
 	o := sendqueue.Options{Window: publishWindow, Once: true, StallTimeout: t.timeout}
@@ -306,37 +308,37 @@ func (t *target) run(ctx context.Context, session broker.Session, messages iter.
 	out.Close(lasting)
 	counts, first, unsent := tally.end()
 	if errors.Is(unsent, sendqueue.ErrClosed) {
-		unsent = ctx.Err() // which has closed it
+		unsent = ctx.Err() // the end of ctx closed the send queue
 	}
 	closing, cancel := context.WithTimeout(lasting, t.timeout)
 	defer cancel()
 	if tally.stalled != "" {
 		unsent = t.stalled(tally.stalled)
-		cancel() // Close would wait for the same
+		cancel() // Close would wait for the stalled broker again
 	}
 	if session != nil {
-		_ = session.Close(closing) // every confirm that matters is in
+		_ = session.Close(closing) // all results are already counted
 	}
 	counts.Queue, counts.Seconds, counts.Due = t.queue.Name, time.Since(begin).Seconds(), t.due
 	return counts, counts.failure(cmp.Or(unsent, err), first)
 }
 
-// errStalled: the broker has accepted or confirmed nothing for the whole --idle-timeout.
+// errStalled means that the broker accepted or confirmed nothing for the whole --idle-timeout.
 var errStalled = errors.New("the broker blocks publishers (memory or disk alarm?), or the queue has no leader (nodes down?)")
 
 func (t *target) stalled(what string) error {
 	return fmt.Errorf("%w: nothing was %s for %v", errStalled, what, t.timeout)
 }
 
-// send publishes the messages; what becomes of each goes to the tally.
+// send publishes the messages and reports the result of each to tally.
 func (t *target) send(ctx context.Context, out *sendqueue.Queue, messages iter.Seq2[*task.Raw, error], tally *tally) error {
 	for raw, err := range messages {
 		if err != nil {
 			return err
 		}
 		p := t.publication(raw)
-		// What is refused goes into the spool, if there is one, without another try.
-		err = out.Put(context.WithoutCancel(ctx), sendqueue.Batch{Publications: []*broker.Publication{p}, Refused: 1, Done: tally.answer})
+		// A message that the broker refuses is not retried. It goes to the spool, if there is one.
+		err = out.Put(context.WithoutCancel(ctx), sendqueue.Batch{Publications: []*broker.Publication{p}, Refused: 1, Done: tally.record})
 		if err != nil {
 			return cmp.Or(ctx.Err(), err)
 		}

@@ -16,11 +16,11 @@ import (
 	"github.com/magne-actors/magne-actors/task"
 )
 
-// messages are the tasks to publish, and how many; -1 where that is not known. What can be
-// checked before anything is published is.
+// messages returns the messages to publish, their number (-1 if unknown), and a function that closes
+// their source. It validates as much as possible before anything is published.
 func (t *target) messages(ctx context.Context, e *term.Env, f *publishFlags, name string, args []string) (iter.Seq2[*task.Raw, error], int, func(), error) {
 	if f.from != "" && len(args) > 0 {
-		return nil, 0, nil, exit.UsageError(errors.New("arguments beside --from"), "the arguments are in the file")
+		return nil, 0, nil, exit.UsageError(errors.New("task arguments cannot be combined with --from"), "with --from, put the arguments in the file")
 	}
 	list, err := argList(args)
 	if err != nil {
@@ -46,7 +46,7 @@ func (t *target) messages(ctx context.Context, e *term.Env, f *publishFlags, nam
 	return t.each(s, name), total, s.close, nil
 }
 
-// encode makes a message of a task.
+// encode builds the message for one job.
 func (t *target) encode(name string, args json.RawMessage) (*task.Raw, error) {
 	raw, err := t.codec.Encode(&task.Message{Name: name, ID: uuid.NewString(), Args: args})
 	if err == nil && t.maxBody > 0 && len(raw.Body) > t.maxBody {
@@ -55,13 +55,13 @@ func (t *target) encode(name string, args json.RawMessage) (*task.Raw, error) {
 	return raw, err
 }
 
-// argList makes a JSON array of arguments, of which those that are not JSON are
-// strings.
+// argList builds a JSON array from command-line arguments. An argument that is not valid JSON becomes
+// a string.
 func argList(args []string) (json.RawMessage, error) {
 	list := make([]json.RawMessage, len(args))
 	for i, a := range args {
-		if !utf8.ValidString(a) { // JSON would have other letters in its place
-			return nil, exit.UsageError(fmt.Errorf("argument %d of the task is not UTF-8", i+1), "the terminal or the script has another character set")
+		if !utf8.ValidString(a) { // encoding/json would silently replace the invalid bytes
+			return nil, exit.UsageError(fmt.Errorf("argument %d of the task is not UTF-8", i+1), "set the terminal or the script to UTF-8")
 		}
 		if !json.Valid([]byte(a)) {
 			quoted, err := json.Marshal(a)
@@ -85,10 +85,10 @@ func (t *target) repeat(n int, name string, args json.RawMessage) iter.Seq2[*tas
 	}
 }
 
-// maxLine bounds a line of --from.
+// maxLine is the maximum length of a line in the --from file.
 const maxLine = 16 << 20
 
-// fromLine makes a task of a line, a JSON array.
+// fromLine builds a message from a line that holds a JSON array of arguments.
 func (t *target) fromLine(s *source, l line, name string) (*task.Raw, error) {
 	l.text = bytes.TrimSpace(l.text)
 	if l.text[0] != '[' {
@@ -101,7 +101,7 @@ func (t *target) fromLine(s *source, l line, name string) (*task.Raw, error) {
 	return raw, nil
 }
 
-// each makes a task of each line while they are published.
+// each yields one message for each line. It reads the lines as they are needed.
 func (t *target) each(s *source, name string) iter.Seq2[*task.Raw, error] {
 	return func(yield func(*task.Raw, error) bool) {
 		for l, err := range s.lines(maxLine) {
@@ -110,7 +110,7 @@ func (t *target) each(s *source, name string) iter.Seq2[*task.Raw, error] {
 				raw, err = t.fromLine(s, l, name)
 			}
 			if err != nil {
-				yield(nil, exit.UsageError(err, "the lines before it were published: mend it, and go on from line %d", l.number))
+				yield(nil, exit.UsageError(err, "the lines before it were published: fix it, and continue from line %d", l.number))
 				return
 			}
 			if !yield(raw, nil) {
@@ -120,9 +120,9 @@ func (t *target) each(s *source, name string) iter.Seq2[*task.Raw, error] {
 	}
 }
 
-// check reads a file to its end, before anything of it is published, and counts its tasks.
+// check validates all lines of a file and counts them, before anything is published.
 func (t *target) check(ctx context.Context, e *term.Env, s *source, name string) (tasks int, err error) {
-	var lists [][]json.RawMessage // in the first line
+	var lists [][]json.RawMessage // the first line, if all its arguments are lists
 	for l, err := range s.lines(maxLine) {
 		if err == nil {
 			_, err = t.fromLine(s, l, name)
@@ -143,8 +143,8 @@ func (t *target) check(ctx context.Context, e *term.Env, s *source, name string)
 	return tasks, s.rewind()
 }
 
-// interruptible ends the messages with an error when ctx ends, although reading
-// the next one from a terminal or a pipe may block for ever.
+// interruptible yields the messages, and an error as soon as ctx ends. It reads in a goroutine,
+// because reading from a terminal or a pipe may block indefinitely.
 func interruptible(ctx context.Context, messages iter.Seq2[*task.Raw, error]) iter.Seq2[*task.Raw, error] {
 	type next struct {
 		m   *task.Raw
@@ -152,14 +152,13 @@ func interruptible(ctx context.Context, messages iter.Seq2[*task.Raw, error]) it
 	}
 	return func(yield func(*task.Raw, error) bool) {
 		read := make(chan next)
-		// Goroutines: reads --from, which may block; ends with the context of the command,
-		// or with the process.
+		// Goroutines: reads --from; ends with the command's context, or with the process.
 		go func() {
 			for m, err := range messages {
 				select {
 				case read <- next{m, err}:
 				case <-ctx.Done():
-					return // without a close, which would say that these were all
+					return // do not close read, which would signal a complete input
 				}
 			}
 			close(read)

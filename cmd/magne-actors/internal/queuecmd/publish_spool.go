@@ -17,14 +17,14 @@ import (
 	"github.com/magne-actors/magne-actors/internal/spool"
 )
 
-// publishing has one connection do.
-func publishing(d amqp.Dialer) amqp.Dialer {
+// publishDialer configures d to use a single, named connection.
+func publishDialer(d amqp.Dialer) amqp.Dialer {
 	d.ConnectionName, d.OneConnection = "magne-actors publish", true
 	return d
 }
 
-// open connects to the broker, and with --spool opens the spool: then there is no session
-// where the broker is away.
+// open connects to the broker and, with --spool, opens the spool. With --spool, an unreachable broker
+// is not an error and the session is nil.
 func (t *target) open(ctx context.Context, e *term.Env, f *publishFlags) (broker.Session, error) {
 	var o spool.Options
 	var err error
@@ -47,8 +47,8 @@ func (t *target) open(ctx context.Context, e *term.Env, f *publishFlags) (broker
 	return session, nil
 }
 
-// whoFlushes says what publishes the messages of the spool that was used. `run` knows
-// that of its configuration only.
+// whoFlushes tells the user which command publishes the spooled messages. `run` only publishes those
+// in the spool directory of its configuration.
 func (f *publishFlags) whoFlushes(file *config.File) string {
 	switch {
 	case f.spoolDir == "", file != nil && f.spoolDir == file.Broker.Spool.Dir:
@@ -58,7 +58,7 @@ func (f *publishFlags) whoFlushes(file *config.File) string {
 	}
 }
 
-// spoolDir is where --spool and --flush find the spool.
+// spoolDir returns the spool's options from --spool-dir or the configuration.
 func spoolDir(flag string, f *config.File) (spool.Options, error) {
 	o := spool.Options{Dir: flag}
 	if f != nil {
@@ -68,23 +68,22 @@ func spoolDir(flag string, f *config.File) (spool.Options, error) {
 		}
 	}
 	if o.Dir == "" {
-		return o, exit.UsageError(errors.New("there is no spool"), "broker.spool.dir in the configuration names its directory, or --spool-dir does")
+		return o, exit.UsageError(errors.New("there is no spool"), "set broker.spool.dir in the configuration, or pass --spool-dir")
 	}
 	return o, nil
 }
 
-// openSpool opens a spool for a command.
+// openSpool opens a spool and adds advice to any error.
 func openSpool(o spool.Options) (*spool.Spool, error) {
 	s, err := spool.Open(o)
 	if err != nil {
-		return nil, exit.Failed(exit.CodeError, err, "broker.spool.dir or --spool-dir names the directory; is it yours?")
+		return nil, exit.Failed(exit.CodeError, err, "broker.spool.dir or --spool-dir names the directory; check its owner and permissions")
 	}
 	return s, nil
 }
 
-// watchBlocks says on out when the broker begins to block publishers, and when it
-// stops. The function that it returns ends it, and hears whether all was published: then
-// the broker has stopped.
+// watchBlocks reports on out when the broker starts and stops blocking publishers. Call stop to end
+// it. If published is true, stop reports that the blocking has ended.
 func watchBlocks(session broker.Session, out io.Writer, patience time.Duration) (stop func(published bool)) {
 	if session == nil {
 		return func(bool) {}
@@ -92,9 +91,8 @@ func watchBlocks(session broker.Session, out io.Writer, patience time.Duration) 
 	const every = 200 * time.Millisecond
 	ended, over := make(chan struct{}), make(chan struct{})
 	said := false
-	again := func() { fmt.Fprintln(out, "the broker takes messages again") }
-	// Goroutines: watches for a broker that blocks; the function that started it waits for
-	// its end.
+	again := func() { fmt.Fprintln(out, "the broker accepts messages again") }
+	// Goroutines: polls whether the broker blocks publishers; stop ends it and waits for it.
 	go func() {
 		defer close(over)
 		tick := time.NewTicker(every)

@@ -112,7 +112,7 @@ func TestFrom(t *testing.T) {
 			if err := os.WriteFile(file, []byte(c.text), 0o600); err != nil {
 				t.Fatal(err)
 			}
-			for from, hint := range map[string]string{file: "nothing was published", "-": "go on from line " + strconv.Itoa(c.good+1)} {
+			for from, hint := range map[string]string{file: "nothing was published", "-": "continue from line " + strconv.Itoa(c.good+1)} {
 				var stderr strings.Builder
 				e := &term.Env{Stdin: strings.NewReader(c.text), Stderr: &stderr}
 				x := target{codec: codec.JSON{}, maxBody: 1000}

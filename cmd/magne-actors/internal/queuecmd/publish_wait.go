@@ -23,7 +23,7 @@ import (
 // waitFlag is --wait, or --wait=TIME.
 type waitFlag struct {
 	on    bool
-	limit time.Duration // 0: none
+	limit time.Duration // 0 means no limit
 }
 
 func (w *waitFlag) add(cmd *cobra.Command) {
@@ -35,9 +35,9 @@ func (w *waitFlag) add(cmd *cobra.Command) {
 }
 
 const waitHelp = "With --wait it waits until the task has ended, and prints its result as JSON. The exit status is 4 when\n" +
-	"the task has failed for good, was cancelled or has expired, and 5 when no answer came in time: it may still run."
+	"the task has failed permanently, was cancelled or has expired, and 5 when no reply came in time: it may still run."
 
-// forEver is --wait alone.
+// forEver is the value of --wait when no time is given.
 const forEver = "for ever"
 
 func (w *waitFlag) Type() string { return "time" }
@@ -61,29 +61,29 @@ func (w *waitFlag) Set(text string) (err error) {
 	return err
 }
 
-// check finds --wait 10s, where the time is taken for the task.
+// check detects `--wait 10s` without an equals sign, where the time would be taken as the task name.
 func (w *waitFlag) check(name string) error {
 	if _, err := time.ParseDuration(name); w.on && err == nil {
-		return exit.UsageError(fmt.Errorf("%q is no task", name), "a time for --wait follows an equals sign: --wait=%s", name)
+		return exit.UsageError(fmt.Errorf("%q is a duration, not a task name", name), "a time for --wait follows an equals sign: --wait=%s", name)
 	}
 	return nil
 }
 
-// called is what publish --wait prints with -o json.
-type called struct {
+// waitResult is the JSON output of publish --wait.
+type waitResult struct {
 	ID      string          `json:"id"`
-	State   string          `json:"state"` // done, failed, cancelled, expired; waiting: no answer yet
+	State   string          `json:"state"` // done, failed, cancelled or expired; waiting if no reply came
 	Result  json.RawMessage `json:"result"`
-	Kind    string          `json:"kind,omitempty"` // of the error
+	Kind    string          `json:"kind,omitempty"` // the kind of the error
 	Error   string          `json:"error,omitempty"`
-	Reason  string          `json:"reason,omitempty"` // of the dead letter
+	Reason  string          `json:"reason,omitempty"` // the reason why it was dead-lettered
 	Seconds float64         `json:"seconds"`
 }
 
-// call publishes the one task that there is and waits for its result.
+// call publishes a single job and waits for its result.
 func (t *target) call(ctx context.Context, e *term.Env, f *publishFlags, messages iter.Seq2[*task.Raw, error]) error {
 	if t.codec.Name() == "celery" {
-		return exit.UsageError(errors.New("--wait and codec celery"), "the workers of Celery answer in their own way: ask its result backend")
+		return exit.UsageError(errors.New("--wait is not supported with codec celery"), "Celery workers do not send replies in this format: query Celery's result backend")
 	}
 	session, err := t.open(ctx, e, f)
 	if err != nil {
@@ -93,14 +93,14 @@ func (t *target) call(ctx context.Context, e *term.Env, f *publishFlags, message
 		_ = session.Close(ctx) // nothing was published
 		return err
 	}
-	p, err := publisher.New(publisher.Options{Dialer: &opened{Dialer: t.dialer, session: session}}) //nolint:contextcheck // Close ends it
+	p, err := publisher.New(publisher.Options{Dialer: &reusingDialer{Dialer: t.dialer, session: session}}) //nolint:contextcheck // Close ends it
 	if err != nil {
 		return err
 	}
 	defer func() {
 		closing, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
 		defer cancel()
-		_ = p.Close(closing) // what was published is confirmed
+		_ = p.Close(closing) // the message is already confirmed
 	}()
 	for raw, err := range messages {
 		if err != nil {
@@ -111,14 +111,14 @@ func (t *target) call(ctx context.Context, e *term.Env, f *publishFlags, message
 	return nil
 }
 
-// opened is a Dialer that has its first session.
-type opened struct {
+// reusingDialer is a Dialer whose first Dial returns a session that is already open.
+type reusingDialer struct {
 	broker.Dialer
-	session broker.Session // nil: it was taken
+	session broker.Session // nil after the first Dial
 }
 
-// Dial is called by one goroutine of the Publisher.
-func (o *opened) Dial(ctx context.Context) (broker.Session, error) {
+// Dial needs no lock, because the Publisher calls it from one goroutine.
+func (o *reusingDialer) Dial(ctx context.Context) (broker.Session, error) {
 	if s := o.session; s != nil {
 		o.session = nil
 		return s, nil
@@ -137,13 +137,13 @@ func (t *target) await(ctx context.Context, e *term.Env, limit time.Duration, p 
 	defer cancel()
 	call, err := p.Begin(publishing, m)
 	if err != nil {
-		return t.notCalled(e, err)
+		return t.publishError(e, err)
 	}
 	result, err := call.Result(ctx)
 	if errors.Is(err, context.DeadlineExceeded) {
-		err = fmt.Errorf("no answer to task %s in %v", m.MessageID, limit)
+		err = fmt.Errorf("no reply to task %s in %v", m.MessageID, limit)
 	}
-	out := called{ID: m.MessageID, State: "done", Result: result, Seconds: time.Since(begin).Seconds()}
+	out := waitResult{ID: m.MessageID, State: "done", Result: result, Seconds: time.Since(begin).Seconds()}
 	failed, ended := errors.AsType[*publisher.TaskError](err)
 	switch {
 	case ended:
@@ -154,16 +154,16 @@ func (t *target) await(ctx context.Context, e *term.Env, limit time.Duration, p 
 	text := ""
 	if len(result) > 0 {
 		var line bytes.Buffer
-		_ = json.Compact(&line, result) // it was read before
+		_ = json.Compact(&line, result) // the result is known to be valid JSON
 		text = string(display.Escaped(line.Bytes())) + "\n"
 	}
-	return errors.Join(e.Print(out, text), t.ended(err, failed))
+	return errors.Join(e.Print(out, text), t.resultError(err, failed))
 }
 
-// notCalled is about a task that was not published: as without --wait.
-func (t *target) notCalled(e *term.Env, err error) error {
+// publishError returns the error for a job that was not published. It is the same as without --wait.
+func (t *target) publishError(e *term.Env, err error) error {
 	tally := newTally(e.Stderr, 1)
-	tally.answer(sendqueue.Result{Err: err})
+	tally.record(sendqueue.Result{Err: err})
 	counts, first, unsent := tally.end()
 	if errors.Is(unsent, context.DeadlineExceeded) {
 		unsent = fmt.Errorf("%w: %w", errStalled, unsent)
@@ -171,19 +171,19 @@ func (t *target) notCalled(e *term.Env, err error) error {
 	return counts.failure(unsent, first)
 }
 
-// ended is the exit status of a task that was published.
-func (t *target) ended(err error, failed *publisher.TaskError) error {
+// resultError returns the error, with its exit status, for a published job that has no result.
+func (t *target) resultError(err error, failed *publisher.TaskError) error {
 	switch {
 	case err == nil:
 		return nil
 	case failed == nil && errors.Is(err, context.Canceled):
-		return exit.Failed(exit.CodeError, errors.New("interrupted"), "the task was published: it runs all the same")
+		return exit.Failed(exit.CodeError, errors.New("interrupted"), "the task was published: it will still run")
 	case failed == nil:
-		return exit.Failed(exit.CodeNoAnswer, err, "it waits or runs: `magne-actors tasks` shows it, and `why POOL` what holds it up;\n  workers of a release before this one answer nothing")
+		return exit.Failed(exit.CodeNoAnswer, err, "the task is still queued or running: see `magne-actors tasks` and `magne-actors why POOL`;\n  workers of earlier releases send no reply")
 	case failed.State == "done":
 		return exit.Failed(exit.CodeError, failed, "its result must be JSON and not larger than the pool's max_body")
 	case failed.State == "expired":
 		return exit.Failed(exit.CodeTaskFailed, failed, "no worker was free in time")
 	}
-	return exit.Failed(exit.CodeTaskFailed, failed, "its message is a dead letter of the queue %s: `magne-actors dlq show` has all of it", t.queue.Name)
+	return exit.Failed(exit.CodeTaskFailed, failed, "its message is a dead letter of the queue %s: `magne-actors dlq show` shows the details", t.queue.Name)
 }

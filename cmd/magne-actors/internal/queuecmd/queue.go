@@ -9,17 +9,18 @@ import (
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
 )
 
-// queueTimeout is how long a command about queues may take by default.
+// queueTimeout is the default --timeout of the queue commands.
 const queueTimeout = 30 * time.Second
 
+// NewQueueCmd returns the command `queue`.
 func NewQueueCmd(e *term.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "queue",
-		Short: "Look at queues and change them",
-		Long: "queue looks at the queues of a broker and changes them, by AMQP and so alike for RabbitMQ and for\n" +
+		Short: "Inspect, declare, purge and delete queues",
+		Long: "queue inspects and changes the queues of a broker. It uses AMQP, so it works on both RabbitMQ and\n" +
 			"the embedded broker. The broker is that of the configuration, or the one that --url names.\n\n" +
 			"Exit status: 0 ok, 1 no such queue, locked, in use or otherwise refused, 2 usage,\n" +
-			"3 the broker cannot be reached, 75 it has not answered in time.",
+			"3 the broker cannot be reached, 75 the broker did not respond in time.",
 		Example: "  magne-actors queue list\n  magne-actors queue peek work -n 3",
 		Args:    term.NoSuchCommand,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
@@ -30,7 +31,7 @@ func NewQueueCmd(e *term.Env) *cobra.Command {
 	return cmd
 }
 
-// poolQueues are the queues of the pools and those of their dead letters.
+// poolQueues returns the names of the pools' queues and dead-letter queues.
 func poolQueues(q *connect.Broker) []string {
 	var names []string
 	seen := map[string]bool{}

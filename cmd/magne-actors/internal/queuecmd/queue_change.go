@@ -31,7 +31,7 @@ func purge(ctx context.Context, q *connect.Broker, name string) (*messages.Purge
 func newQueuePurgeCmd(e *term.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "purge QUEUE...",
-		Short: "Throw away the messages of queues",
+		Short: "Delete the messages in queues",
 		Long: "purge removes the messages that are ready, and those that fair queuing has deferred. It leaves messages\n" +
 			"that a consumer holds, waiting retries and tasks sent for later; `delayed cancel --queue` removes the last two.\n" +
 			"It cannot be undone: it asks first on a terminal, and elsewhere needs --yes.",
@@ -49,9 +49,9 @@ func newQueuePurgeCmd(e *term.Env) *cobra.Command {
 func newQueueDeleteCmd(e *term.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "delete QUEUE...",
-		Short: "Delete queues with all that is in them",
-		Long: "delete removes queues, their messages and bindings. There is no way back: it asks first on a\n" +
-			"terminal, and elsewhere wants --yes. RabbitMQ's quorum queues know neither --if-empty nor --if-unused.",
+		Short: "Delete queues and their messages",
+		Long: "delete removes queues, their messages and bindings. This cannot be undone: it asks first on a\n" +
+			"terminal, and elsewhere needs --yes. RabbitMQ's quorum queues support neither --if-empty nor --if-unused.",
 		Example: "  magne-actors queue delete old\n  magne-actors queue delete --if-empty --if-unused --yes old",
 		Args:    cobra.MinimumNArgs(1),
 	}
@@ -71,13 +71,13 @@ func newQueueDeleteCmd(e *term.Env) *cobra.Command {
 	return cmd
 }
 
-// changeQueues does something to each queue, after it has asked whether to. What was
-// done before one of them failed is printed.
+// changeQueues calls do for each queue, after asking for confirmation unless yes is set. It stops at
+// the first error, and still prints what was done.
 func changeQueues(e *term.Env, cmd *cobra.Command, f *connect.BrokerFlags, yes bool, verb string, names []string,
 	do func(context.Context, *connect.Broker, string) (*messages.PurgeResult, error),
 ) error {
 	if !yes && !term.IsTerminal(e.Stdin) {
-		return exit.UsageError(errors.New(verb+" asks before it does it, and there is no terminal to ask on"), "--yes does it at once")
+		return exit.UsageError(errors.New(verb+" needs confirmation, but there is no terminal"), "pass --yes to confirm")
 	}
 	return connect.WithBroker(e, cmd, f, func(ctx context.Context, q *connect.Broker) error {
 		done := []messages.PurgeResult{}
@@ -89,7 +89,7 @@ func changeQueues(e *term.Env, cmd *cobra.Command, f *connect.BrokerFlags, yes b
 					break
 				}
 			}
-			var c *messages.PurgeResult // also with an error, if a part was done
+			var c *messages.PurgeResult // may be set together with an error if the work was partly done
 			if c, err = do(ctx, q, name); c != nil {
 				done = append(done, *c)
 			}
@@ -108,7 +108,7 @@ func changeQueues(e *term.Env, cmd *cobra.Command, f *connect.BrokerFlags, yes b
 	})
 }
 
-// askAbout shows what is at stake and waits for y.
+// askAbout shows the queue's message and consumer counts and asks for confirmation.
 func askAbout(ctx context.Context, q *connect.Broker, answers *bufio.Reader, verb, name string) error {
 	counts, err := q.Admin.Queue(ctx, name)
 	if err != nil {
@@ -126,8 +126,8 @@ func newQueueDeclareCmd(e *term.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "declare QUEUE",
 		Short: "Declare a queue",
-		Long: "declare makes a queue, or checks that the one that is there has the same properties. That of a pool of\n" +
-			"the configuration is declared as run would, with its dead letters, and takes none of the flags below.",
+		Long: "declare creates a queue, or checks that the existing one has the same properties. The queue of a pool in\n" +
+			"the configuration is declared as run would, with its dead-letter queue, and takes none of the flags below.",
 		Example: "  magne-actors queue declare mail --type quorum --arg x-delivery-limit=20\n" +
 			"  magne-actors queue declare scratch --durable=false --arg x-max-length=1000",
 		Args: term.Exactly("a queue"),
@@ -137,7 +137,7 @@ func newQueueDeclareCmd(e *term.Env) *cobra.Command {
 	kind := fs.String("type", "", "quorum|classic (default: the broker's)")
 	durable := fs.Bool("durable", true, "survive a restart of the broker")
 	autoDelete := fs.Bool("auto-delete", false, "delete it with its last consumer")
-	given := fs.StringArray("arg", nil, "further argument `NAME=VALUE`; numbers, true, false and JSON are taken for what they are")
+	given := fs.StringArray("arg", nil, "further argument `NAME=VALUE`; VALUE is parsed as JSON if possible, and is otherwise a string")
 	term.Complete(cmd, "type", []string{"quorum", "classic"})
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		arguments, err := queueArguments(*kind, *given)
@@ -149,7 +149,7 @@ func newQueueDeclareCmd(e *term.Env) *cobra.Command {
 			declare := func() (amqp.Counts, error) { return q.Admin.Declare(ctx, spec) }
 			if own := poolOfQueue(q, spec.Name); own != nil {
 				if given := firstGiven(cmd, "type", "durable", "auto-delete", "arg"); given != "" {
-					return exit.UsageError(fmt.Errorf("--%s: %s is the queue of a pool, which says itself how it is", given, display.Printable(spec.Name)),
+					return exit.UsageError(fmt.Errorf("--%s: %s is the queue of a pool, so the configuration sets its properties", given, display.Printable(spec.Name)),
 						"leave it out, or see pools.<pool>.declare")
 				}
 				declare = func() (amqp.Counts, error) { return declareLikeRun(ctx, q, new(own.BrokerQueue())) }
@@ -166,7 +166,7 @@ func newQueueDeclareCmd(e *term.Env) *cobra.Command {
 	return cmd
 }
 
-// poolOfQueue is the pool of the configuration that consumes that queue; nil: there is none.
+// poolOfQueue returns the configured pool that consumes the queue, or nil.
 func poolOfQueue(q *connect.Broker, name string) *config.Pool {
 	if q.File == nil {
 		return nil
@@ -179,7 +179,7 @@ func poolOfQueue(q *connect.Broker, name string) *config.Pool {
 	return nil
 }
 
-// firstGiven is the first of the flags that were given.
+// firstGiven returns the first of the flags that the user has set, or "".
 func firstGiven(cmd *cobra.Command, flags ...string) string {
 	for _, name := range flags {
 		if cmd.Flags().Changed(name) {
@@ -189,7 +189,7 @@ func firstGiven(cmd *cobra.Command, flags ...string) string {
 	return ""
 }
 
-// declareLikeRun declares the queue of a pool with what belongs to it.
+// declareLikeRun declares a pool's queue as the command run does, including its dead-letter queue.
 func declareLikeRun(ctx context.Context, q *connect.Broker, own *broker.Queue) (amqp.Counts, error) {
 	session, err := q.Dialer.Dial(ctx)
 	if err != nil {
@@ -210,7 +210,7 @@ func queueArguments(kind string, given []string) (map[string]any, error) {
 	for _, text := range given {
 		name, value, ok := strings.Cut(text, "=")
 		if !ok || name == "" {
-			return nil, fmt.Errorf("--arg %q has no name and value", text)
+			return nil, fmt.Errorf("--arg %q is not of the form NAME=VALUE", text)
 		}
 		if _, twice := args[name]; twice {
 			return nil, fmt.Errorf("the argument %q is given twice", name)
@@ -224,8 +224,7 @@ func queueArguments(kind string, given []string) (map[string]any, error) {
 	return args, nil
 }
 
-// argument is what a value looks like: a whole number, true or false, a JSON object,
-// list, string or fraction, or else a string.
+// argument parses the value of --arg as JSON. A value that is not JSON, or is null, stays a string.
 func argument(text string) (any, error) {
 	d := json.NewDecoder(strings.NewReader(text))
 	d.UseNumber()
@@ -234,13 +233,14 @@ func argument(text string) (any, error) {
 		return text, nil
 	}
 	if !utf8.ValidString(text) {
-		return nil, errors.New("not UTF-8") // Decode has put other letters in their place
+		return nil, errors.New("not UTF-8") // Decode has silently replaced the invalid bytes
 	}
-	return numbered(v)
+	return convertNumbers(v)
 }
 
-// numbered makes integers of JSON's numbers where they are some.
-func numbered(v any) (any, error) {
+// convertNumbers recursively replaces each json.Number with an int64 if possible, and otherwise with
+// a float64.
+func convertNumbers(v any) (any, error) {
 	switch v := v.(type) {
 	case json.Number:
 		if n, err := v.Int64(); err == nil {
@@ -250,14 +250,14 @@ func numbered(v any) (any, error) {
 	case []any:
 		for i := range v {
 			var err error
-			if v[i], err = numbered(v[i]); err != nil {
+			if v[i], err = convertNumbers(v[i]); err != nil {
 				return nil, err
 			}
 		}
 	case map[string]any:
 		for k := range v {
 			var err error
-			if v[k], err = numbered(v[k]); err != nil {
+			if v[k], err = convertNumbers(v[k]); err != nil {
 				return nil, err
 			}
 		}

@@ -23,10 +23,10 @@ func newQueueListCmd(e *term.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "list [QUEUE...]",
 		Short: "List queues with their messages and consumers",
-		Long: "list shows the named queues, or those of the pools of the configuration with their dead letters.\n" +
-			"READY messages wait in the queue, UNACKED ones are delivered and not settled: AMQP cannot tell\n" +
-			"how many, and so they are - (null with -o json) but for the embedded broker and where a management\n" +
-			"API is named. --all lists every queue of the broker and needs one of these two as well.",
+		Long: "list shows the named queues, or else the queues and dead-letter queues of the configured pools.\n" +
+			"READY messages wait in the queue, UNACKED ones are delivered but not settled. AMQP does not report\n" +
+			"their number, so it is - (null with -o json) unless the broker is embedded or a management\n" +
+			"API is configured. --all lists every queue of the broker and needs one of these two as well.",
 		Example: "  magne-actors queue list\n" +
 			"  magne-actors queue list --url amqp://mq/ mail mail.retry -o json\n" +
 			"  magne-actors queue list --all --management http://guest:guest@127.0.0.1:15672/",
@@ -37,19 +37,20 @@ func newQueueListCmd(e *term.Env) *cobra.Command {
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if *all {
 			if len(args) > 0 {
-				return exit.UsageError(errors.New("names beside --all"), "one or the other")
+				return exit.UsageError(errors.New("--all cannot be combined with queue names"), "leave out either --all or the names")
 			}
 			return listAll(e, cmd, f)
 		}
 		if f.URL != "" && len(args) == 0 {
-			return exit.UsageError(errors.New("no queue named"), "name the queues, or list --all of them: without a configuration there are no pools")
+			return exit.UsageError(errors.New("no queue named"), "name the queues, or use --all: without a configuration there are no pools")
 		}
 		return connect.WithBroker(e, cmd, f, func(ctx context.Context, q *connect.Broker) error { return listQueues(ctx, q, args) })
 	}
 	return cmd
 }
 
-// listAll asks those who know of all queues, and not the broker itself.
+// listAll lists all queues from the management API or the control socket, because AMQP cannot list
+// queues.
 func listAll(e *term.Env, cmd *cobra.Command, f *connect.BrokerFlags) error {
 	ctx, cancel := context.WithTimeout(cmd.Context(), f.Timeout)
 	defer cancel()
@@ -60,8 +61,8 @@ func listAll(e *term.Env, cmd *cobra.Command, f *connect.BrokerFlags) error {
 	return connect.Within(ctx, f.Timeout, func(ctx context.Context) error {
 		all, err := q.All(ctx)
 		if errors.Is(err, connect.ErrNobodyToAsk) {
-			return exit.UsageError(err, "name the queues; or name who can tell: for RabbitMQ its management API with --management\n"+
-				"  http://user:password@host:15672/ (broker.management in the configuration), for an embedded broker --socket")
+			return exit.UsageError(err, "name the queues, or give RabbitMQ's management API with --management\n"+
+				"  http://user:password@host:15672/ (broker.management in the configuration), or an embedded broker's --socket")
 		}
 		if err != nil {
 			return err
@@ -71,8 +72,8 @@ func listAll(e *term.Env, cmd *cobra.Command, f *connect.BrokerFlags) error {
 	})
 }
 
-// addCounts asks the broker for what the management API does not know yet: the
-// counts of queues that are some seconds old.
+// addCounts gets missing counts over AMQP. The management API has no counts for a queue that is only
+// a few seconds old.
 func addCounts(ctx context.Context, q *connect.Broker, rows []connect.Queue) {
 	unknown := func(d connect.Queue) bool { return d.Ready == nil }
 	if !slices.ContainsFunc(rows, unknown) || q.Connect(ctx) != nil {
@@ -89,8 +90,8 @@ func addCounts(ctx context.Context, q *connect.Broker, rows []connect.Queue) {
 	}
 }
 
-// listQueues prints the named queues, or those of the pools. Of the latter those that
-// are not declared yet are left out, with a word about it.
+// listQueues prints the named queues, or else the pools' queues. It skips a pool's queue that is not
+// declared yet, with a warning.
 func listQueues(ctx context.Context, q *connect.Broker, names []string) error {
 	own := len(names) == 0
 	if own {
@@ -104,7 +105,7 @@ func listQueues(ctx context.Context, q *connect.Broker, names []string) error {
 		case err == nil:
 			rows = append(rows, connect.Queue{Name: name, Ready: &counts.Ready, Consumers: &counts.Consumers})
 		case own && errors.Is(err, amqp.ErrNoQueue):
-			fmt.Fprintf(q.Env.Stderr, "queue %s is not declared yet: `magne-actors run` does that\n", name)
+			fmt.Fprintf(q.Env.Stderr, "queue %s is not declared yet: `magne-actors run` declares it\n", name)
 		default:
 			errs = append(errs, err)
 		}
@@ -116,16 +117,16 @@ func listQueues(ctx context.Context, q *connect.Broker, names []string) error {
 	return errors.Join(printQueues(q.Env, rows), connect.Refused(errors.Join(errs...)))
 }
 
-// addDetails adds what AMQP cannot tell, if somebody can. The counts of AMQP stay: those
-// of the management API are older.
+// addDetails adds details from the management API or the control socket, if one is available. It
+// keeps the counts from AMQP, which are more recent.
 func addDetails(ctx context.Context, q *connect.Broker, rows []connect.Queue) {
 	if len(rows) == 0 {
 		return
 	}
 	all, err := q.All(ctx)
 	if err != nil {
-		if q.Flags.Socket+q.ManagementURL() != "" && !errors.Is(err, connect.ErrNobodyToAsk) { // somebody has said who knows
-			fmt.Fprintf(q.Env.Stderr, "without unacked messages: %v\n", err)
+		if q.Flags.Socket+q.ManagementURL() != "" && !errors.Is(err, connect.ErrNobodyToAsk) { // warn only if the user has configured a source
+			fmt.Fprintf(q.Env.Stderr, "cannot get the number of unacked messages: %v\n", err)
 		}
 		return
 	}
@@ -157,9 +158,9 @@ func printQueues(e *term.Env, rows []connect.Queue) error {
 func newQueueShowCmd(e *term.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "show QUEUE",
-		Short: "Show all that is known of a queue",
-		Long: "show prints how many messages and consumers a queue has; and for the embedded broker, or where a\n" +
-			"management API is named, its type and arguments and what is delivered and not settled.",
+		Short: "Show the details of a queue",
+		Long: "show prints how many messages and consumers a queue has. For the embedded broker, or if a\n" +
+			"management API is configured, it also prints the type, the arguments and the number of unacked messages.",
 		Example: "  magne-actors queue show work\n  magne-actors queue show magne.v1.dead.work -o json",
 		Args:    term.Exactly("a queue"),
 	}
@@ -179,7 +180,7 @@ func newQueueShowCmd(e *term.Env) *cobra.Command {
 	return cmd
 }
 
-// queueText is one line for each thing that is known.
+// queueText formats the known properties of a queue, one on each line.
 func queueText(d *connect.Queue) string {
 	t := term.NewTable()
 	line := func(what, value string) {
@@ -191,7 +192,7 @@ func queueText(d *connect.Queue) string {
 	line("type", d.Type)
 	line("state", d.State)
 	line("ready", display.Known(d.Ready))
-	line("unacked", cmp.Or(strings.Trim(display.Known(d.Unacked), "-"), "- (AMQP cannot tell)"))
+	line("unacked", cmp.Or(strings.Trim(display.Known(d.Unacked), "-"), "- (not available over AMQP)"))
 	line("consumers", display.Known(d.Consumers))
 	for _, flag := range []struct {
 		what string

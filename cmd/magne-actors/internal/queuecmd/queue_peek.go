@@ -24,13 +24,13 @@ import (
 	"github.com/magne-actors/magne-actors/internal/exit"
 )
 
-// maxPeek bounds -n: the messages are all held until the last one is there.
+// maxPeek is the maximum of -n. All messages stay in memory until the last one is fetched.
 const maxPeek = 10_000
 
 func newQueuePeekCmd(e *term.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "peek QUEUE",
-		Short: "Look at the next messages of a queue",
+		Short: "Show the next messages of a queue without removing them",
 		Long: "peek shows the messages at the head of a queue and leaves them there. The broker marks them as\n" +
 			"redelivered. A quorum queue counts that towards its x-delivery-limit, so a message that has returned\n" +
 			"before is republished to the end of the queue instead. That can change the order of the messages, and\n" +
@@ -39,7 +39,7 @@ func newQueuePeekCmd(e *term.Env) *cobra.Command {
 		Args:    term.Exactly("a queue"),
 	}
 	f := connect.AddBrokerFlags(cmd, queueTimeout)
-	n := cmd.Flags().IntP("number", "n", 10, "how many messages to show, at most")
+	n := cmd.Flags().IntP("number", "n", 10, "maximum number of messages to show")
 	var inPlace bool
 	addInPlaceFlag(cmd, &inPlace)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -52,7 +52,7 @@ func newQueuePeekCmd(e *term.Env) *cobra.Command {
 			}
 			list, err := q.Admin.Peek(ctx, args[0], *n)
 			if errors.Is(err, amqp.ErrCannotRepublish) {
-				return explainUnread(err)
+				return explainRepublish(err)
 			}
 			if err != nil {
 				return connect.Refused(err)
@@ -82,8 +82,8 @@ func printPeeked(e *term.Env, queue string, list []*broker.Delivery) error {
 	return e.Print(out, text.String())
 }
 
-// peeked is a message as -o json shows it. Body is the text, or BodyBytes what is
-// no text.
+// peeked is the JSON output for one message. Body is set if the body is valid UTF-8, and BodyBytes
+// otherwise.
 type peeked struct {
 	Exchange    string         `json:"exchange"`
 	RoutingKey  string         `json:"routing_key"`
@@ -125,7 +125,7 @@ func show(d *broker.Delivery) peeked {
 	return p
 }
 
-// presentable is a header that JSON can carry.
+// presentable converts a header value so that JSON can represent it.
 func presentable(v any) any {
 	switch v := v.(type) {
 	case map[string]any:
@@ -152,7 +152,7 @@ func presentable(v any) any {
 	return v
 }
 
-// write prints a message for people: a line about it, its headers, its body.
+// write formats a message as text: a summary line, the headers and the body.
 func (p *peeked) write(b *strings.Builder, number int) {
 	fmt.Fprintf(b, "%d: key %s", number, display.Printable(p.RoutingKey))
 	for _, field := range []struct{ what, value string }{
@@ -173,7 +173,7 @@ func (p *peeked) write(b *strings.Builder, number int) {
 		fmt.Fprintf(b, "   %s: %s\n", display.Printable(name), display.JSON(p.Headers[name]))
 	}
 	if p.Body == nil {
-		fmt.Fprintf(b, "   %d bytes that are no text\n", len(p.BodyBytes))
+		fmt.Fprintf(b, "   %d bytes of binary data\n", len(p.BodyBytes))
 		return
 	}
 	fmt.Fprintf(b, "   %s\n", display.Harmless(*p.Body))

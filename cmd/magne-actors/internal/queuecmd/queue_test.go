@@ -67,7 +67,7 @@ func TestPeekedText(t *testing.T) {
 
 func TestQueueText(t *testing.T) {
 	d := connect.Queue{Name: "q", Ready: new(1), Consumers: new(0)}
-	if got := queueText(&d); !strings.Contains(got, "AMQP cannot tell") || strings.Contains(got, "durable") {
+	if got := queueText(&d); !strings.Contains(got, "not available over AMQP") || strings.Contains(got, "durable") {
 		t.Errorf("what is not known: got %s", got)
 	}
 	d.Unacked, d.Durable, d.Arguments = new(0), new(false), map[string]any{"x-max-length": 5.0}

@@ -10,7 +10,8 @@ import (
 	"github.com/magne-actors/magne-actors/internal/units"
 )
 
-// parseRate reads the value of --rate. "" means no limit.
+// parseRate converts the value of --rate to the interval between two messages. An empty value means
+// no limit.
 func parseRate(text string) (time.Duration, error) {
 	if text == "" {
 		return 0, nil

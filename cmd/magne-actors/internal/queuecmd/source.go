@@ -13,15 +13,15 @@ import (
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
 )
 
-// source is a file of lines that people have written or saved, or stdin.
+// source is a text file, or standard input, that is read line by line.
 type source struct {
-	name  string // in messages
+	name  string // the name to use in error messages
 	in    io.Reader
-	start int64 // where it begins; -1 for what can be read only once
+	start int64 // the offset to rewind to; -1 if the input cannot be rewound
 	close func()
 }
 
-// openSource opens a file; - is stdin. close it.
+// openSource opens a file, or standard input if name is "-". The caller must call close.
 func openSource(e *term.Env, name string) (*source, error) {
 	s := &source{name: "stdin", in: e.Stdin, start: -1, close: func() {}}
 	if name != "-" {
@@ -41,7 +41,8 @@ func openSource(e *term.Env, name string) (*source, error) {
 	return s, nil
 }
 
-// keep copies what can be read only once into a file, so that it can be read again.
+// keep copies input that cannot be rewound, such as a pipe, to a temporary file so that it can be
+// read twice.
 func (s *source) keep() error {
 	if s.start >= 0 {
 		return nil
@@ -51,7 +52,7 @@ func (s *source) keep() error {
 		return err
 	}
 	remove := func() { _ = os.Remove(f.Name()) }
-	remove() // at once, where a system can do that: nothing is left when the command is killed
+	remove() // unlink it now if the system allows, so that a killed command leaves no file
 	before := s.close
 	s.close = func() {
 		_ = f.Close()
@@ -65,7 +66,7 @@ func (s *source) keep() error {
 	return s.rewind()
 }
 
-// rewind has the lines begin anew.
+// rewind goes back to the first line.
 func (s *source) rewind() error {
 	_, err := s.in.(io.Seeker).Seek(s.start, io.SeekStart)
 	return err
@@ -74,11 +75,11 @@ func (s *source) rewind() error {
 // line is one line of a source.
 type line struct {
 	number int
-	text   []byte // until the next one
+	text   []byte // valid until the next line is read
 }
 
-// lines are those that are not blank. An error says where it is, ends them, and has the
-// line, too. Longer ones than longest are an error.
+// lines yields the non-blank lines. A line that is not UTF-8 or exceeds longest bytes ends the
+// sequence with an error, which names the file and line.
 func (s *source) lines(longest int) iter.Seq2[line, error] {
 	return func(yield func(line, error) bool) {
 		in := bufio.NewReader(term.Text(s.in))
@@ -88,7 +89,7 @@ func (s *source) lines(longest int) iter.Seq2[line, error] {
 			text, err = readLine(in, text[:0], longest)
 			last := errors.Is(err, io.EOF)
 			if (err == nil || last) && !utf8.Valid(text) {
-				err, last = errors.New("not UTF-8: save the file as UTF-8"), false // JSON would have other letters in their place
+				err, last = errors.New("not UTF-8: save the file as UTF-8"), false // encoding/json would silently replace the bytes
 			}
 			if err != nil && !last {
 				yield(l, s.at(l, err))
@@ -101,8 +102,8 @@ func (s *source) lines(longest int) iter.Seq2[line, error] {
 	}
 }
 
-// readLine appends a line to b. With io.EOF it is the last one. A bufio.Scanner would look
-// at a long one again with each piece that comes.
+// readLine appends the next line to b. It returns io.EOF with the last line. It avoids bufio.Scanner,
+// which rescans a long line after every read.
 func readLine(in *bufio.Reader, b []byte, longest int) ([]byte, error) {
 	for {
 		part, err := in.ReadSlice('\n')
@@ -115,5 +116,5 @@ func readLine(in *bufio.Reader, b []byte, longest int) ([]byte, error) {
 	}
 }
 
-// at says where an error is.
+// at prefixes an error with the file name and line number.
 func (s *source) at(l line, err error) error { return fmt.Errorf("%s:%d: %w", s.name, l.number, err) }

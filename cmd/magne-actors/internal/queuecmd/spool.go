@@ -23,12 +23,13 @@ import (
 	"github.com/magne-actors/magne-actors/internal/spool"
 )
 
+// NewSpoolCmd returns the command `spool`.
 func NewSpoolCmd(e *term.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "spool",
-		Short: "Look at what waits on the disk for the broker",
-		Long: "spool is about broker.spool.dir: the messages that `magne-actors run` and `publish --spool` have put\n" +
-			"there while the broker took none. `run` publishes them by itself when it has its broker again.\n\n" +
+		Short: "Manage messages stored on disk while the broker was unavailable",
+		Long: "spool works on broker.spool.dir: the messages that `magne-actors run` and `publish --spool` have put\n" +
+			"there while the broker was unavailable. `run` publishes them automatically when the broker is back.\n\n" +
 			"Exit status: 0 ok, 1 error, 2 usage, 3 the broker cannot be reached, 75 some are left.",
 		Example: "  magne-actors spool status\n  magne-actors spool flush",
 		Args:    term.NoSuchCommand,
@@ -40,7 +41,7 @@ func NewSpoolCmd(e *term.Env) *cobra.Command {
 	return cmd
 }
 
-// spoolFlags say which spool is meant, and for flush which broker.
+// spoolFlags holds the flags that select a spool and, for flush, a broker.
 type spoolFlags struct {
 	file, url, dir string
 	timeout        time.Duration
@@ -57,19 +58,20 @@ func addSpoolFlags(cmd *cobra.Command) *spoolFlags {
 func addSpoolDir(cmd *cobra.Command, dir *string) {
 	cmd.Flags().StringVar(dir, "spool-dir", "", "`directory` of the spool (default: broker.spool.dir)")
 	if err := cmd.MarkFlagDirname("spool-dir"); err != nil {
-		panic("magne-actors: " + err.Error()) // a flag that was never added
+		panic("magne-actors: " + err.Error()) // the flag does not exist: a programming error
 	}
 }
 
-// idleTimeout is the flag of the commands that publish as long as the broker goes on.
+// idleTimeout is the name of the flag that limits how long publishing may make no progress.
 const idleTimeout = "idle-timeout"
 
 func addIdleTimeout(cmd *cobra.Command, timeout *time.Duration) {
 	cmd.Flags().DurationVar(timeout, idleTimeout, 30*time.Second, "how long to wait while the broker accepts or confirms nothing")
-	term.Older(cmd, idleTimeout, "timeout", "") // that is for a whole command
+	term.Older(cmd, idleTimeout, "timeout", "") // the former name; elsewhere --timeout limits the whole command
 }
 
-// spoolOptions finds the spool. The configuration is not read when the flags say all.
+// spoolOptions locates the spool. It reads the configuration only if --spool-dir is missing or
+// needsFile is set.
 func spoolOptions(e *term.Env, f *spoolFlags, needsFile bool) (spool.Options, *config.File, error) {
 	if f.dir != "" && !needsFile {
 		return spool.Options{Dir: f.dir}, nil, nil
@@ -82,17 +84,17 @@ func spoolOptions(e *term.Env, f *spoolFlags, needsFile bool) (spool.Options, *c
 	return o, file, err
 }
 
-// spoolStatus is what status prints with -o json.
+// spoolStatus is the JSON output of spool status.
 type spoolStatus struct {
 	Dir          string       `json:"dir"`
 	Messages     int          `json:"messages"`
 	Bytes        int64        `json:"bytes"`
-	MaxBytes     int64        `json:"max_bytes,omitempty"` // absent if no configuration says so
+	MaxBytes     int64        `json:"max_bytes,omitempty"` // omitted if no configuration was read
 	Oldest       *time.Time   `json:"oldest"`
 	Owners       []spoolOwner `json:"owners"`
 	DamagedBytes int64        `json:"damaged_bytes"`
-	Kept         []string     `json:"kept"`    // files in which something cannot be read
-	Foreign      []string     `json:"foreign"` // files that no spool has written
+	Kept         []string     `json:"kept"`    // damaged files that were kept for inspection
+	Foreign      []string     `json:"foreign"` // files in the directory that are not spool files
 }
 
 type spoolOwner struct {
@@ -103,9 +105,9 @@ type spoolOwner struct {
 
 func newSpoolStatusCmd(e *term.Env) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "status", Short: "Show what waits in the spool", Args: term.NoArgs,
-		Long: "status reads the directory and changes nothing. An owner that is not alive has left its messages to\n" +
-			"whoever opens the spool next.",
+		Use: "status", Short: "Show how many messages are in the spool", Args: term.NoArgs,
+		Long: "status reads the directory and changes nothing. The messages of a process that has exited are taken over by\n" +
+			"the next process that opens the spool.",
 		Example: "  magne-actors spool status -o json",
 	}
 	f := addSpoolFlags(cmd)
@@ -116,7 +118,7 @@ func newSpoolStatusCmd(e *term.Env) *cobra.Command {
 		}
 		sum, err := spool.Look(o.Dir)
 		if err != nil {
-			return exit.Failed(exit.CodeError, err, "is the directory yours?")
+			return exit.Failed(exit.CodeError, err, "check the directory's owner and permissions")
 		}
 		st := statusOf(o, &sum)
 		return e.Print(st, st.text())
@@ -149,7 +151,7 @@ func (st *spoolStatus) text() string {
 	}
 	b.WriteByte('\n')
 	for _, w := range st.Owners {
-		state := "is gone: the next start or `magne-actors spool flush` publishes them"
+		state := "has exited: the next start or `magne-actors spool flush` publishes them"
 		if w.Alive {
 			state = "runs, and publishes them when it can"
 		}
@@ -162,16 +164,16 @@ func (st *spoolStatus) text() string {
 		fmt.Fprintf(&b, "  kept because of damage: %s\n", name)
 	}
 	for _, name := range st.Foreign {
-		fmt.Fprintf(&b, "  no file of a spool, and left alone: %s\n", name)
+		fmt.Fprintf(&b, "  ignored, because it is not a spool file: %s\n", name)
 	}
 	return b.String()
 }
 
 func newSpoolFlushCmd(e *term.Env) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "flush", Short: "Publish what waits in the spool", Args: term.NoArgs,
-		Long: "flush publishes the messages of processes that are gone, each once, and waits for the confirms.\n" +
-			"What a running process has, that one publishes. A message whose confirm is lost is published again\n" +
+		Use: "flush", Short: "Publish the messages in the spool", Args: term.NoArgs,
+		Long: "flush publishes the messages of processes that have exited, each once, and waits for the confirms.\n" +
+			"A running process publishes its own messages. A message whose confirm is lost is published again\n" +
 			"by the next flush, with the same message id.",
 		Example: "  magne-actors spool flush",
 	}
@@ -186,13 +188,13 @@ func newSpoolFlushCmd(e *term.Env) *cobra.Command {
 	return cmd
 }
 
-// flushed is what flush prints with -o json.
+// flushed is the JSON output of spool flush.
 type flushed struct {
 	Dir       string  `json:"dir"`
 	Published int64   `json:"published"`
 	Left      int     `json:"left"`            // refused or returned by the broker, or not tried
-	Others    int     `json:"others"`          // of processes that run
-	Error     string  `json:"error,omitempty"` // why the last one of those left is left
+	Others    int     `json:"others"`          // messages that belong to running processes
+	Error     string  `json:"error,omitempty"` // the last error from publishing a message
 	Seconds   float64 `json:"seconds"`
 }
 
@@ -223,15 +225,15 @@ func flushSpool(ctx context.Context, e *term.Env, f *spoolFlags) error {
 	out.Seconds = time.Since(begin).Seconds()
 	text := fmt.Sprintf("%d published, %d left in %s", out.Published, out.Left, o.Dir)
 	if out.Others > 0 {
-		text += fmt.Sprintf(", and %d that a running process has", out.Others)
+		text += fmt.Sprintf(", and %d that belong to a running process", out.Others)
 	}
 	if err == nil && out.Left > 0 {
-		err = exit.Failed(exit.CodeTemporary, fmt.Errorf("%s left: %s", display.Count(out.Left, "message"), out.Error), "try again, or `magne-actors spool drop` gives them up")
+		err = exit.Failed(exit.CodeTemporary, fmt.Errorf("%s left: %s", display.Count(out.Left, "message"), out.Error), "try again, or delete them with `magne-actors spool drop`")
 	}
 	return errors.Join(e.Print(out, text+"\n"), err)
 }
 
-// flushDialer is the broker that is meant.
+// flushDialer returns the dialer for --url, or else for the configuration's broker.
 func flushDialer(f *spoolFlags, file *config.File) (amqp.Dialer, error) {
 	d := amqp.Dialer{URL: f.url}
 	if f.url == "" {
@@ -246,7 +248,7 @@ func flushDialer(f *spoolFlags, file *config.File) (amqp.Dialer, error) {
 	return d, nil
 }
 
-// drain publishes what waits in s, with progress.
+// drain publishes the messages in the spool and prints its progress.
 func drain(ctx context.Context, e *term.Env, s *spool.Spool, dialer broker.Dialer, file *config.File, timeout time.Duration) (err error) {
 	session, err := dialWithin(ctx, dialer, timeout)
 	if err != nil {
@@ -261,19 +263,18 @@ func drain(ctx context.Context, e *term.Env, s *spool.Spool, dialer broker.Diale
 	_, err = s.Drain(ctx, session)
 	switch {
 	case errors.Is(context.Cause(ctx), errStalled):
-		return exit.Failed(exit.CodeTemporary, fmt.Errorf("%w: nothing was confirmed for %v", errStalled, timeout), "what is left stays in the spool")
+		return exit.Failed(exit.CodeTemporary, fmt.Errorf("%w: nothing was confirmed for %v", errStalled, timeout), "the remaining messages stay in the spool")
 	case err != nil:
-		return exit.Failed(exit.CodeTemporary, err, "what is left stays in the spool")
+		return exit.Failed(exit.CodeTemporary, err, "the remaining messages stay in the spool")
 	}
 	return nil
 }
 
-// showDrain prints progress, and ends the drain when there is none for as long as
-// timeout. The function that it returns ends it.
+// showDrain prints the progress of a drain, and calls stall if there is none for timeout. Call stop
+// to end it.
 func showDrain(e *term.Env, s *spool.Spool, timeout time.Duration, stall context.CancelCauseFunc) (stop func()) {
 	ended, over := make(chan struct{}), make(chan struct{})
-	// Goroutines: watches the progress of a drain; the function that started it waits for
-	// its end.
+	// Goroutines: polls the progress of the drain; stop ends it and waits for it.
 	go func() {
 		defer close(over)
 		tick := time.NewTicker(min(term.PlainEvery, timeout))
@@ -301,7 +302,7 @@ func showDrain(e *term.Env, s *spool.Spool, timeout time.Duration, stall context
 	}
 }
 
-// dialWithin dials within a time.
+// dialWithin connects to the broker with a timeout.
 func dialWithin(ctx context.Context, dialer broker.Dialer, timeout time.Duration) (broker.Session, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, timeout, fmt.Errorf("no connection in %v: %w", timeout, context.DeadlineExceeded))
 	defer cancel()
@@ -311,14 +312,14 @@ func dialWithin(ctx context.Context, dialer broker.Dialer, timeout time.Duration
 func closeWithin(ctx context.Context, session broker.Session, timeout time.Duration) {
 	ctx, cancel := context.WithTimeout(ctx, min(timeout, 5*time.Second))
 	defer cancel()
-	_ = session.Close(ctx) // every confirm that matters is in
+	_ = session.Close(ctx) // Drain has already waited for the confirms
 }
 
 func newSpoolDropCmd(e *term.Env) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "drop", Short: "Give up what waits in the spool", Args: term.NoArgs,
-		Long: "drop deletes the messages of processes that are gone, and the files that were kept because of damage.\n" +
-			"It asks before, unless --yes is given. What a running process has stays.",
+		Use: "drop", Short: "Delete the messages in the spool", Args: term.NoArgs,
+		Long: "drop deletes the messages of processes that have exited, and the files that were kept because of damage.\n" +
+			"It asks first, unless --yes is given. It leaves the messages of running processes.",
 		Example: "  magne-actors spool drop --yes",
 	}
 	f := addSpoolFlags(cmd)
@@ -327,11 +328,11 @@ func newSpoolDropCmd(e *term.Env) *cobra.Command {
 	return cmd
 }
 
-// droppedSpool is what drop prints with -o json.
+// droppedSpool is the JSON output of spool drop.
 type droppedSpool struct {
 	Dir     string `json:"dir"`
 	Dropped int    `json:"dropped"`
-	Others  int    `json:"others"` // of processes that run
+	Others  int    `json:"others"` // messages that belong to running processes
 }
 
 func dropSpool(ctx context.Context, e *term.Env, f *spoolFlags, yes bool) error {
@@ -341,11 +342,11 @@ func dropSpool(ctx context.Context, e *term.Env, f *spoolFlags, yes bool) error 
 	}
 	sum, err := spool.Look(o.Dir)
 	if err != nil {
-		return exit.Failed(exit.CodeError, err, "is the directory yours?")
+		return exit.Failed(exit.CodeError, err, "check the directory's owner and permissions")
 	}
 	if !yes {
 		if !term.IsTerminal(e.Stdin) {
-			return exit.UsageError(errors.New("drop asks before it does it, and there is no terminal to ask on"), "--yes does it at once")
+			return exit.UsageError(errors.New("drop needs confirmation, but there is no terminal"), "pass --yes to confirm")
 		}
 		fmt.Fprintf(e.Stderr, "drop %s from %s? [y/N] ", display.Count(sum.Messages, "message"), display.Printable(o.Dir))
 		if err := term.Agreed(ctx, bufio.NewReader(e.Stdin)); err != nil {
@@ -361,7 +362,7 @@ func dropSpool(ctx context.Context, e *term.Env, f *spoolFlags, yes bool) error 
 	out := droppedSpool{Dir: o.Dir, Dropped: n, Others: sum.Messages - n}
 	text := fmt.Sprintf("%d deleted from %s\n", n, o.Dir)
 	if out.Others > 0 {
-		text += fmt.Sprintf("%d stay, which a running process has\n", out.Others)
+		text += fmt.Sprintf("%d were kept, because they belong to a running process\n", out.Others)
 	}
 	return errors.Join(e.Print(out, text), err)
 }

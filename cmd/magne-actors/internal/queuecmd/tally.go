@@ -19,18 +19,18 @@ import (
 	"github.com/magne-actors/magne-actors/internal/spool"
 )
 
-// tally counts what the broker answers to publications, and shows it: as a bar
-// on a terminal, as a line now and then otherwise.
+// tally counts the results of publishing and shows the progress: as a bar on a terminal, and
+// otherwise as periodic lines.
 type tally struct {
 	out   io.Writer
-	bar   *progressbar.ProgressBar // nil where out is no terminal
-	total int                      // -1: not known
+	bar   *progressbar.ProgressBar // nil if out is not a terminal
+	total int                      // -1 if unknown
 
 	mu      sync.Mutex
 	counts  published
-	err     error  // the first that was not a confirm
-	unsent  error  // why one was not published, the first of them
-	stalled string // what the broker has ceased to do: "accepted", "confirmed"
+	err     error  // the first failure of a message that was sent
+	unsent  error  // the first reason why a message was not sent
+	stalled string // after a stall, what no longer happens to messages: "accepted" or "confirmed"
 	shown   time.Time
 }
 
@@ -43,8 +43,8 @@ func newTally(out io.Writer, total int) *tally {
 	return t
 }
 
-// answer counts one answer; it is called by the outbox.
-func (t *tally) answer(a sendqueue.Result) {
+// record counts the result of one message. The send queue calls it.
+func (t *tally) record(a sendqueue.Result) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if errors.Is(a.Err, sendqueue.ErrStalled) && t.stalled == "" {
@@ -72,7 +72,7 @@ func (t *tally) answer(a sendqueue.Result) {
 	t.show()
 }
 
-// failed reports whether nothing more can be published.
+// failed reports whether a message could not be sent, which ends publishing.
 func (t *tally) failed() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -94,8 +94,8 @@ func (t *tally) show() {
 	}
 }
 
-// end returns what was counted, the first answer that was not a confirm, and why some were
-// not published. It is for when all are answered.
+// end returns the counts, the first failure of a sent message, and the first reason why a message was
+// not sent. Call it after all results have arrived.
 func (t *tally) end() (counts published, first, unsent error) {
 	if t.bar != nil {
 		_ = t.bar.Finish()
@@ -105,39 +105,39 @@ func (t *tally) end() (counts published, first, unsent error) {
 	return t.counts, t.err, t.unsent
 }
 
-// failure is the error of a run that sent ended with and of which the broker's
-// first complaint is given.
+// failure returns the command's error with its exit status and advice. sent is the error that stopped
+// sending, and first is the first failure that the broker reported.
 func (p *published) failure(sent, first error) error {
 	said := fmt.Sprintf("%d unroutable, %d refused, %d unknown", p.Unroutable, p.Refused, p.Unknown)
 	switch {
 	case errors.Is(first, broker.ErrForbidden) && p.Due != nil:
 		return exit.Failed(exit.CodeError, fmt.Errorf("%s: %w", said, first),
-			"who delays tasks needs the permission write for the exchanges of the ladder, ^magne\\.v1\\.delay\\.: `magne-actors topology permissions`")
+			"delaying tasks needs write permission on the delay exchanges, ^magne\\.v1\\.delay\\.: `magne-actors topology permissions`")
 	case errors.Is(first, broker.ErrForbidden):
-		return exit.Failed(exit.CodeError, fmt.Errorf("%s: %w", said, first), "the user needs the permission write for that exchange: `magne-actors topology permissions`; "+
+		return exit.Failed(exit.CodeError, fmt.Errorf("%s: %w", said, first), "the user needs write permission on that exchange: `magne-actors topology permissions`; "+
 			"a producer\n  that may not use the default exchange, amq.default, publishes with --exchange %s", topology.EntryExchange)
 	case p.Unroutable > 0 && p.Due != nil && errors.Is(first, broker.ErrTopology):
 		return exit.Failed(exit.CodeError, fmt.Errorf("%s: %w", said, first),
-			"the exchanges and queues for delays are not declared, and this user may not declare them: have one do it who may, by `magne-actors publish --in 1s` or `magne-actors topology apply`")
+			"the delay exchanges and queues are not declared, and this user may not declare them: as a user who may, run `magne-actors publish --in 1s` or `magne-actors topology apply`")
 	case p.Unroutable > 0:
 		return exit.Failed(exit.CodeError, fmt.Errorf("%s: %w", said, first),
-			"no queue got them: `magne-actors run` declares the queue of its pools, or check the name; to the exchange "+topology.EntryExchange+"\n  `magne-actors topology apply` binds it, again when it was deleted")
+			"no queue received them: check the name, or start `magne-actors run` to declare the pools' queues. For the exchange "+topology.EntryExchange+"\n  run `magne-actors topology apply` to bind the queue, and again after the queue was deleted")
 	case errors.Is(sent, errStalled):
 		return exit.Failed(exit.CodeTemporary, fmt.Errorf("stopped after %d confirmed, %s: %w", p.Confirmed, said, sent),
-			"ask the broker with `rabbitmqctl status`; what was confirmed is in the queue")
+			"check the broker with `rabbitmqctl status`; the confirmed messages are in the queue")
 	case errors.Is(first, sendqueue.ErrSpool):
 		return exit.Failed(exit.CodeTemporary, fmt.Errorf("%s: %w", said, first),
-			"neither the broker nor the spool took them: see to the spool's directory and its disk, or to the broker, and try again")
+			"neither the broker nor the spool accepted them: check the spool's directory and its disk, or the broker, and try again")
 	case errors.Is(first, broker.ErrTooLarge):
 		return exit.Failed(exit.CodeError, fmt.Errorf("%s: %w", said, first),
-			"send where the data is in place of the data, or have max_message_size raised in rabbitmq.conf")
+			"send a reference to the data instead of the data, or raise max_message_size in rabbitmq.conf")
 	case p.Refused+p.Unknown > 0:
 		if first == nil {
 			first = broker.ErrUnknown
 		}
 		return exit.Failed(exit.CodeTemporary, fmt.Errorf("%s: %w", said, first), "the queue may be full or the connection was lost: try again")
 	case errors.Is(sent, context.Canceled):
-		return exit.Failed(exit.CodeError, fmt.Errorf("interrupted after %d", p.Confirmed), "what was confirmed is in the queue")
+		return exit.Failed(exit.CodeError, fmt.Errorf("interrupted after %d", p.Confirmed), "the confirmed messages are in the queue")
 	}
 	return sent
 }

@@ -30,7 +30,7 @@ func TestForbiddenHint(t *testing.T) {
 // Nothing is gained by trying again what the broker takes in no case.
 func TestTooLargeHint(t *testing.T) {
 	counts := &tally{shown: time.Now()}
-	counts.answer(sendqueue.Result{Err: broker.ErrTooLarge})
+	counts.record(sendqueue.Result{Err: broker.ErrTooLarge})
 	err := counts.counts.failure(nil, counts.err)
 	if told, ok := errors.AsType[*exit.StatusError](err); counts.failed() || !ok || told.Status != exit.CodeError || !strings.Contains(told.Hint, "max_message_size") {
 		t.Errorf("got %v, want a hint about max_message_size, and the others to go on", err)

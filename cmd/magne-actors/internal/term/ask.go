@@ -14,23 +14,24 @@ import (
 	"github.com/magne-actors/magne-actors/internal/exit"
 )
 
-// AddYesFlag adds the flag by which a command does not ask before it does something.
+// AddYesFlag adds --yes, which skips a command's confirmation prompt.
 func AddYesFlag(cmd *cobra.Command) *bool {
-	return cmd.Flags().BoolP("yes", "y", false, "do not ask")
+	return cmd.Flags().BoolP("yes", "y", false, "do not ask for confirmation")
 }
 
-// Agreed waits for y; all else is an error.
+// Agreed reads the answer to a confirmation prompt. It returns an error unless the answer is y or
+// yes.
 func Agreed(ctx context.Context, answers *bufio.Reader) error {
 	answer := make(chan string, 1)
-	// Goroutines: reads the answer to a question; ends with it, or with the process.
+	// Goroutines: reads the answer; ends when a line arrives, or with the process.
 	go func() {
-		line, _ := answers.ReadString('\n') // its end is a no
+		line, _ := answers.ReadString('\n') // end of input counts as no
 		answer <- line
 	}()
 	select {
 	case line := <-answer:
 		if word := strings.ToLower(strings.TrimSpace(line)); word != "y" && word != "yes" {
-			return errors.New("not done")
+			return errors.New("not confirmed, so not done")
 		}
 		return nil
 	case <-ctx.Done():
@@ -38,7 +39,8 @@ func Agreed(ctx context.Context, answers *bufio.Reader) error {
 	}
 }
 
-// ReadPassword reads one from the terminal, twice, or a line from elsewhere.
+// ReadPassword prompts twice for a password on a terminal. Without a terminal it reads the first line
+// of standard input.
 func (e *Env) ReadPassword() (string, error) {
 	f, ok := e.Stdin.(*os.File)
 	if !ok || !IsTerminal(f) {
@@ -59,7 +61,7 @@ func (e *Env) ReadPassword() (string, error) {
 		return "", err
 	}
 	if again, err := ask("again"); err != nil || again != password {
-		return "", errors.Join(err, errors.New("the two are not the same"))
+		return "", errors.Join(err, errors.New("the passwords do not match"))
 	}
 	return password, nil
 }

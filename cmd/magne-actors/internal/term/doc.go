@@ -1,12 +1,11 @@
-// Package term is how the commands of magne-actors speak to whoever has typed them.
+// Package term handles the terminal input and output of the magne-actors commands, and has helpers
+// for flags and arguments.
 //
-// An [Env] has the streams of one run and the form of its output. A command prints its
-// result once, with [Env.Print]: a text for people and a value for -o json. What goes on
-// meanwhile is said on Stderr: [Progress], a question ([Agreed], [Env.ReadPassword]).
-// An error goes up with its exit status and a hint ([Failed], [UsageError]), and
-// [Env.Report] prints it at the very end. Names that others have chosen are printed by way
-// of [Printable], which leaves nothing in them that a terminal takes for a command.
+// An [Env] holds the standard streams and the output format of one command. A command prints its
+// result once with [Env.Print], which takes both the text and the value for -o json. Progress
+// ([Progress]) and prompts ([Agreed], [Env.ReadPassword]) go to Stderr. A command returns errors made
+// by package exit, and [Env.Report] prints them at the end. Use package display to escape names that
+// come from messages.
 //
-// Only questions block, until they are answered or their context ends. Tests use an Env
-// with buffers.
+// Only prompts block. Tests use an Env with buffers.
 package term

@@ -12,7 +12,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/exit"
 )
 
-// Choice is a flag that takes one of some words.
+// Choice is a flag value that must be one of Words. Word is the chosen one.
 type Choice struct {
 	Words []string
 	Word  string
@@ -24,7 +24,7 @@ func (c *Choice) String() string { return c.Word }
 // Type implements pflag.Value.
 func (c *Choice) Type() string { return "word" }
 
-// List is what a usage says of the words.
+// List returns the allowed words for a help text, separated by "|".
 func (c *Choice) List() string { return strings.Join(c.Words, "|") }
 
 // Set implements pflag.Value.
@@ -36,9 +36,10 @@ func (c *Choice) Set(word string) error {
 	return nil
 }
 
-// Exclusive refuses more than one of some flags. The Args of the command are set before.
+// Exclusive makes the command fail if more than one of the flags is given. Call it after setting
+// cmd.Args, which it wraps.
 func Exclusive(cmd *cobra.Command, flags ...string) {
-	cmd.MarkFlagsMutuallyExclusive(flags...) // for the completion; its own words come too late
+	cmd.MarkFlagsMutuallyExclusive(flags...) // for shell completion; the check below runs before cobra's own
 	args := cmd.Args
 	cmd.Args = func(cmd *cobra.Command, given []string) error {
 		var set []string
@@ -57,19 +58,19 @@ func Exclusive(cmd *cobra.Command, flags ...string) {
 	}
 }
 
-// mayBeEmpty marks a flag for which an empty text is a value.
+// mayBeEmpty is the annotation of a flag that accepts an empty value.
 const mayBeEmpty = "magne_may_be_empty"
 
-// MayBeEmpty has Filled accept a flag that is empty.
+// MayBeEmpty makes Filled accept an empty value for the flag.
 func MayBeEmpty(cmd *cobra.Command, flag string) {
 	if err := cmd.Flags().SetAnnotation(flag, mayBeEmpty, nil); err != nil {
-		panic("magne-actors: " + err.Error()) // a flag that was never added
+		panic("magne-actors: " + err.Error()) // the flag does not exist: a programming error
 	}
 }
 
-// Filled refuses flags that were given and are empty, as by a variable of a script that is
-// not set. The commands take an empty text for a flag that was not given: a filter would let
-// everything through.
+// Filled returns an error if a flag was given with an empty value, for example from an unset shell
+// variable. The commands would treat such a flag as absent, so an empty filter would match
+// everything.
 func Filled(cmd *cobra.Command) (err error) {
 	cmd.Flags().Visit(func(f *pflag.Flag) {
 		texts := []string{f.Value.String()}
@@ -84,23 +85,23 @@ func Filled(cmd *cobra.Command) (err error) {
 	return err
 }
 
-// Older keeps a flag working by the name that it had before, or by the letter: scripts may
-// have them. The help shows neither.
+// Older adds a flag's former name and shorthand letter as a hidden alias, so that existing scripts
+// keep working.
 func Older(cmd *cobra.Command, flag, name, letter string) {
 	f := *cmd.Flags().Lookup(flag)
 	f.Name, f.Shorthand, f.Hidden = name, letter, true
 	cmd.Flags().AddFlag(&f)
 }
 
-// Complete lets the shell complete the flag with words.
+// Complete registers words as the shell completions of a flag.
 func Complete(cmd *cobra.Command, flag string, words []string) {
 	err := cmd.RegisterFlagCompletionFunc(flag, cobra.FixedCompletions(words, cobra.ShellCompDirectiveNoFileComp))
 	if err != nil {
-		panic("magne-actors: " + err.Error()) // a flag that was never added
+		panic("magne-actors: " + err.Error()) // the flag does not exist: a programming error
 	}
 }
 
-// Exactly takes so many arguments, and names the first that is missing.
+// Exactly requires one argument for each of names. Its error names the first missing argument.
 func Exactly(names ...string) cobra.PositionalArgs {
 	return func(_ *cobra.Command, args []string) error {
 		if len(args) < len(names) {
@@ -113,7 +114,8 @@ func Exactly(names ...string) cobra.PositionalArgs {
 	}
 }
 
-// NoSuchCommand is called with what stands in the place of a command.
+// NoSuchCommand is the Args check of a command that only has subcommands. It rejects an unknown
+// subcommand and suggests a similar one.
 func NoSuchCommand(cmd *cobra.Command, args []string) error {
 	if len(args) == 0 {
 		return nil
@@ -125,7 +127,7 @@ func NoSuchCommand(cmd *cobra.Command, args []string) error {
 	return fmt.Errorf("unknown command %q%s", args[0], hint)
 }
 
-// NoArgs refuses arguments.
+// NoArgs rejects any positional argument.
 func NoArgs(_ *cobra.Command, args []string) error {
 	if len(args) > 0 {
 		return fmt.Errorf("unexpected argument %q", args[0])

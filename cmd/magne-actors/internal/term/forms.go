@@ -11,22 +11,22 @@ import (
 	"github.com/magne-actors/magne-actors/internal/display"
 )
 
-// forms is the flag -o of the commands that show a running instance.
-type forms struct {
+// formatFlag is the flag -o of the commands that show a running instance.
+type formatFlag struct {
 	Choice
 	e *Env
 }
 
-// AddForms gives a command its own -o in the place of the general one.
+// AddForms replaces the global -o flag of a command with one that accepts table, json, yaml and wide.
 func AddForms(e *Env, cmd *cobra.Command) {
-	f := &forms{Choice{Words: []string{"table", "json", "yaml", "wide"}, Word: "table"}, e}
-	cmd.Flags().VarP(f, "output", "o", "form of the output: "+f.List())
+	f := &formatFlag{Choice{Words: []string{"table", "json", "yaml", "wide"}, Word: "table"}, e}
+	cmd.Flags().VarP(f, "output", "o", "output format: "+f.List())
 	Complete(cmd, "output", f.Words)
 }
 
-// Set implements pflag.Value. "text" is what the other commands call a table, and
-// wide is a table with more columns where there are more.
-func (f *forms) Set(word string) error {
+// Set implements pflag.Value. It accepts "text", the name that other commands use, as an alias for
+// "table".
+func (f *formatFlag) Set(word string) error {
 	if word == "text" {
 		word = "table"
 	}
@@ -37,7 +37,7 @@ func (f *forms) Set(word string) error {
 	return nil
 }
 
-// AsYAML writes v as block-style YAML with the names and the order of its JSON.
+// AsYAML returns v as block-style YAML, with the same field names and order as its JSON.
 func AsYAML(v any) (string, error) {
 	text, err := display.EncodeJSON(v, "")
 	if err != nil {
@@ -47,7 +47,7 @@ func AsYAML(v any) (string, error) {
 	if err := yaml.Unmarshal(yamlEscaped(text), &doc); err != nil { // JSON is YAML
 		return "", fmt.Errorf("read JSON as YAML: %w", err)
 	}
-	plain(&doc)
+	useBlockStyle(&doc)
 	var b bytes.Buffer
 	enc := yaml.NewEncoder(&b)
 	enc.SetIndent(2)
@@ -57,21 +57,21 @@ func AsYAML(v any) (string, error) {
 	return string(yamlEscaped(b.Bytes())), nil
 }
 
-// yamlEscaped is Escaped for YAML, which has no pairs of escapes.
+// yamlEscaped is display.Escaped for YAML, which has no surrogate pairs and uses \U instead.
 func yamlEscaped(text []byte) []byte {
 	return display.EscapeWith(text, func(r rune) string { return fmt.Sprintf(`\U%08x`, r) })
 }
 
-// plain takes away the braces and the quotes of JSON; the encoder quotes what
-// needs it.
-func plain(n *yaml.Node) {
+// useBlockStyle removes the JSON braces and quotes from a YAML node. The encoder adds quotes where
+// they are needed.
+func useBlockStyle(n *yaml.Node) {
 	if len(n.Content) > 0 || n.Kind == yaml.ScalarNode {
 		n.Style = 0
 	}
 	if n.Kind == yaml.ScalarNode && strings.ContainsFunc(n.Value, display.Invisible) {
-		n.Style = yaml.DoubleQuotedStyle // where there are escapes
+		n.Style = yaml.DoubleQuotedStyle // only this style supports escapes
 	}
 	for _, c := range n.Content {
-		plain(c)
+		useBlockStyle(c)
 	}
 }

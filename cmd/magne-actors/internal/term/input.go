@@ -7,8 +7,8 @@ import (
 	"golang.org/x/text/transform"
 )
 
-// Text is what people have saved, in UTF-8 and without a byte order mark: editors and
-// shells of Windows write one, or UTF-16. Bytes that are neither stay as they are.
+// Text removes a byte order mark from the input and converts UTF-16 that has one to UTF-8. Editors
+// and shells on Windows write such files. Other input is unchanged.
 func Text(in io.Reader) io.Reader {
 	return transform.NewReader(in, unicode.BOMOverride(transform.Nop))
 }

@@ -8,18 +8,18 @@ import (
 	"github.com/schollz/progressbar/v3"
 )
 
-// PlainEvery is how often progress is printed where there is no terminal.
+// PlainEvery is the interval between progress lines when the output is not a terminal.
 const PlainEvery = 2 * time.Second
 
-// Progress shows how far a command is: as a bar on a terminal, else as a line now and
-// then.
+// Progress shows the progress of a command: as a bar on a terminal, and otherwise as a line every
+// PlainEvery.
 type Progress struct {
 	out   io.Writer
-	bar   *progressbar.ProgressBar // nil where out is no terminal
+	bar   *progressbar.ProgressBar // nil if out is not a terminal
 	shown time.Time
 }
 
-// NewProgress shows on out that a command does something; what is the title of the bar.
+// NewProgress returns a Progress that writes to out. what is the title of the bar.
 func NewProgress(out io.Writer, what string) *Progress {
 	p := &Progress{out: out, shown: time.Now()}
 	if IsTerminal(out) {
@@ -29,13 +29,13 @@ func NewProgress(out io.Writer, what string) *Progress {
 	return p
 }
 
-// Show is called for each message; n and of are how many were looked at, the text
-// says what became of them.
+// Show reports that the command has read n messages out of a total. text and args describe the result
+// so far.
 func (p *Progress) Show(n, of int, text string, args ...any) {
-	p.Step(n, of, fmt.Sprintf("looked at %d of %d, ", n, of)+text, args...)
+	p.Step(n, of, fmt.Sprintf("scanned %d of %d, ", n, of)+text, args...)
 }
 
-// Step is Show with a text that says all.
+// Step is like Show, but text is the complete progress line.
 func (p *Progress) Step(n, of int, text string, args ...any) {
 	if p.bar != nil {
 		if p.bar.GetMax() != of {
@@ -50,7 +50,7 @@ func (p *Progress) Step(n, of int, text string, args ...any) {
 	}
 }
 
-// End takes the bar away.
+// End removes the bar from the terminal.
 func (p *Progress) End() {
 	if p.bar != nil {
 		_ = p.bar.Finish()

@@ -9,8 +9,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/exit"
 )
 
-// Report tells the user what went wrong and what to do, and returns the exit
-// status.
+// Report prints an error and its advice to Stderr, and returns the exit status.
 func (e *Env) Report(err error) int {
 	f, isStatus := errors.AsType[*exit.StatusError](err)
 	code := exit.Status(err)

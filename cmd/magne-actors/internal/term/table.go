@@ -6,13 +6,13 @@ import (
 	"text/tabwriter"
 )
 
-// Table is text in columns.
+// Table formats rows of text in aligned columns.
 type Table struct {
 	text    strings.Builder
 	columns *tabwriter.Writer
 }
 
-// NewTable begins a table, with a line that names its columns if there are names.
+// NewTable returns an empty table. names, if given, become the header row.
 func NewTable(names ...any) *Table {
 	t := &Table{}
 	t.columns = tabwriter.NewWriter(&t.text, 0, 0, 2, ' ', 0)
@@ -22,13 +22,13 @@ func NewTable(names ...any) *Table {
 	return t
 }
 
-// Row adds a line.
+// Row adds a row.
 func (t *Table) Row(cells ...any) {
 	fmt.Fprintf(t.columns, strings.Repeat("%v\t", len(cells)-1)+"%v\n", cells...)
 }
 
-// String returns all lines.
+// String returns the formatted table.
 func (t *Table) String() string {
-	_ = t.columns.Flush() // into memory
+	_ = t.columns.Flush() // writing to a strings.Builder cannot fail
 	return t.text.String()
 }

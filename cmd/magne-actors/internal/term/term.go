@@ -9,11 +9,11 @@ import (
 	"github.com/magne-actors/magne-actors/internal/display"
 )
 
-// Env is what the commands have of the world. There is one for each call of run.
+// Env holds the standard streams and the output format of one command invocation.
 type Env struct {
 	Stdin          io.Reader
 	Stdout, Stderr io.Writer
-	Output         Choice // of the flag -o
+	Output         Choice // the value of the flag -o
 }
 
 // JSON reports whether -o json was given.
@@ -35,19 +35,19 @@ func (e *Env) Print(v any, text string) error {
 	return display.WriteJSON(e.Stdout, v, "  ")
 }
 
-// IsTerminal reports whether a reader or writer is one.
+// IsTerminal reports whether a reader or writer is a terminal.
 func IsTerminal(stream any) bool {
 	f, ok := stream.(*os.File)
 	return ok && term.IsTerminal(int(f.Fd()))
 }
 
-// Width is how many characters fit a line of a terminal; 0, no limit, where out is none
-// or does not tell.
+// Width returns the number of columns of a terminal. It returns 0, meaning no limit, if out is not a
+// terminal or its size is unknown.
 func Width(out io.Writer) int {
 	f, ok := out.(*os.File)
 	if !ok {
 		return 0
 	}
-	n, _, _ := term.GetSize(int(f.Fd())) // 0 with an error
+	n, _, _ := term.GetSize(int(f.Fd())) // n is 0 after an error
 	return n
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/version"
 )
 
-// Build is what version prints with -o json.
+// Build is the JSON output of the command version.
 type Build struct {
 	Version  string `json:"version"`
 	Commit   string `json:"commit,omitempty"`
@@ -18,8 +18,7 @@ type Build struct {
 	Arch     string `json:"arch"`
 }
 
-// BuildOf reads what the Go tool has stamped into the program; a test binary has
-// no stamp.
+// BuildOf extracts the version and commit from the build information. A test binary has no commit.
 func BuildOf(info *debug.BuildInfo, ok bool) Build {
 	b := Build{Version: version.Of(info), Go: runtime.Version(), OS: runtime.GOOS, Arch: runtime.GOARCH}
 	if !ok {

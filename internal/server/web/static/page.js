@@ -1,5 +1,5 @@
-// Keeps the page live, opens its questions and posts its forms. The server writes all HTML:
-// nothing here knows a view, and nothing here makes markup of text.
+// Refreshes the view, opens confirmation forms and posts forms. The server renders all HTML: this
+// script is the same for all views, and never turns text into markup.
 
 const answerWithin = 8000; // milliseconds
 const retryAfter = 2000;
@@ -7,16 +7,16 @@ const toldFor = 10000;
 
 let nextRefresh = 0;
 let forget = 0;
-let latest = 0; // the number of the newest refresh; answers to older ones are dropped
+let latest = 0; // the number of the newest refresh; responses to older ones are ignored
 
-/** @param {string} id of something that every view has */
+/** @param {string} id the id of an element that every view has */
 const part = (id, of = document) => /** @type {HTMLElement} */ (of.getElementById(id));
 
 /** @param {Node} node */
 const identity = (node) => node.nodeName + (node instanceof Element ? node.getAttribute("id") : "");
 
 /**
- * Makes shown look like fresh, and keeps the nodes that stay: so focus, scroll and selection do.
+ * Updates shown to match fresh. It reuses DOM nodes, which preserves focus, scrolling and selection.
  * @param {Node} shown
  * @param {Node} fresh
  */
@@ -59,7 +59,7 @@ function show(fresh) {
   const focused = document.activeElement;
   document.title = fresh.title;
   patch(part("top"), part("top", fresh));
-  // A question is about what was shown when it was asked.
+  // An open confirmation must keep referring to what was shown when it was opened.
   if (!document.querySelector(".question:not([hidden]), [aria-busy]")) patch(part("main"), part("main", fresh));
   if (focused instanceof HTMLElement && focused !== document.activeElement) {
     (focused.isConnected ? focused : part("main")).focus({ preventScroll: true });
@@ -75,7 +75,7 @@ async function refresh() {
   if (mine !== latest) return;
   if (answer?.status === 401) location.reload();
   const fresh = new DOMParser().parseFromString(html ?? "", "text/html");
-  const rest = Number(fresh.body.dataset.rest); // the error page of a proxy has none
+  const rest = Number(fresh.body.dataset.rest); // missing on a proxy's error page
   nextRefresh = window.setTimeout(refresh, rest || retryAfter);
   setLost(!rest);
   if (rest) show(fresh);
@@ -91,7 +91,7 @@ function tell(text) {
 /** @param {Element} button */
 const questionOf = (button) => /** @type {HTMLFormElement} */ (part(button.getAttribute("aria-controls") ?? ""));
 
-/** Closes the open question, unless it is being carried out, and says whether none is open now. */
+/** Closes the open confirmation form unless it is being submitted. Returns true if none is open now. */
 function closeQuestion() {
   const button = document.querySelector("[aria-expanded=true]");
   if (!(button instanceof HTMLElement)) return true;
@@ -112,7 +112,7 @@ function toggleQuestion(button) {
   const question = questionOf(button);
   button.ariaExpanded = "true";
   question.hidden = false;
-  // The focus goes to the question and not to its yes: Enter pressed twice must delete nothing.
+  // Focus the form, not its submit button, so that pressing Enter twice deletes nothing.
   const heading = question.querySelector("h3") ?? question;
   heading.tabIndex = -1;
   heading.focus();
@@ -120,7 +120,7 @@ function toggleQuestion(button) {
 }
 
 /**
- * Says something beside the buttons of a form.
+ * Shows a message next to the buttons of a form.
  * @param {HTMLFormElement} form
  * @param {string} text
  */
@@ -175,7 +175,7 @@ async function post(form, button) {
   tell(text);
 }
 
-/** @param {Element} button above the text */
+/** @param {Element} button the Copy button above the text */
 function copy(button) {
   navigator.clipboard.writeText(button.parentElement?.nextElementSibling?.textContent ?? "").then(
     () => tell("Copied."),
@@ -209,6 +209,6 @@ document.addEventListener("keydown", (event) => {
 document.addEventListener("visibilitychange", refresh);
 nextRefresh = window.setTimeout(refresh, Number(document.body.dataset.rest));
 
-// Messages are read here and by their button, never by a refresh.
+// Messages are scanned only here and by the Read button, never by a refresh.
 const reading = document.querySelector("form[data-due]");
 if (reading instanceof HTMLFormElement) void post(reading, null);

@@ -15,7 +15,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/server/health"
 )
 
-// parse reads the templates that fit a pattern, and the frame.
+// parse parses frame.html and the templates that match pattern.
 func parse(now func() time.Time, pattern string) *template.Template {
 	return template.Must(template.New("").Funcs(template.FuncMap{
 		"number": health.Number, "count": health.Count, "span": health.Span, "bytes": display.BytesText, "shell": display.ShellWord,
@@ -28,7 +28,7 @@ func parse(now func() time.Time, pattern string) *template.Template {
 	}).ParseFS(files, "templates/frame.html", "templates/"+pattern+".html"))
 }
 
-// tone is the class that gives a condition its colour and its shape.
+// tone returns the CSS class that sets the colour and the icon of a pool's condition.
 func tone(c control.Condition) string {
 	switch c {
 	case control.Stopped, control.Stuck:
@@ -42,7 +42,7 @@ func tone(c control.Condition) string {
 	}
 }
 
-// brief is a time for a column: 40 s, 14 min, 5 h 30 min, 3 days.
+// brief formats a duration for a table column: 40 s, 14 min, 5 h 30 min, 3 days.
 func brief(d time.Duration) string {
 	switch {
 	case d < time.Minute:
@@ -57,7 +57,7 @@ func brief(d time.Duration) string {
 	return health.Span(d)
 }
 
-// day is "today", "tomorrow", "yesterday" or a date.
+// day returns "today", "tomorrow", "yesterday" or a date.
 func day(t, now time.Time) string {
 	t = t.In(now.Location())
 	for i, name := range []string{"yesterday", "today", "tomorrow"} {
@@ -71,7 +71,7 @@ func day(t, now time.Time) string {
 	return t.Format("Mon 2 Jan")
 }
 
-// period is "13:50 to 14:17", with the days unless it was all today.
+// period formats a time range such as "13:50 to 14:17". It adds the days unless both times are today.
 func period(from, to, now time.Time) string {
 	first, last := from.In(now.Location()).Format("15:04"), to.In(now.Location()).Format("15:04")
 	if day(from, now) != day(to, now) {
@@ -80,7 +80,8 @@ func period(from, to, now time.Time) string {
 	return strings.TrimPrefix(day(from, now)+", "+between(first, last), "today, ")
 }
 
-// between is "12 to 14 minutes" of "12 minutes" and "14 minutes".
+// between formats a range and omits a repeated unit: "12 minutes" and "14 minutes" become "12 to 14
+// minutes".
 func between(least, most string) string {
 	if least == most {
 		return most
@@ -99,17 +100,17 @@ func capital(text string) string {
 	return string(unicode.ToUpper(first)) + text[size:]
 }
 
-// marked escapes a text, and sets what it has between backquotes as code.
+// marked escapes text for HTML and wraps the parts between backquotes in <code>.
 func marked(text string) template.HTML {
 	return template.HTML(backquoted.ReplaceAllString(template.HTMLEscapeString(clip(2000, text)), "<code>$1</code>")) //nolint:gosec // it is escaped first
 }
 
 var backquoted = regexp.MustCompile("`([^`]+)`")
 
-// sentence makes one of an error.
+// sentence capitalises an error message and ends it with a full stop.
 func sentence(text string) string { return capital(strings.TrimSuffix(text, ".")) + "." }
 
-// clip is at most so many bytes of a text, and an ellipsis if it has more.
+// clip truncates text to most bytes, and adds an ellipsis if it removed anything.
 func clip(most int, text string) string {
 	if len(text) <= most {
 		return text
@@ -117,13 +118,13 @@ func clip(most int, text string) string {
 	return strings.ToValidUTF8(text[:most], "") + "…"
 }
 
-// key names something in an id or a form, whatever characters it has.
+// key hashes arbitrary strings into a value that is safe as an HTML id or form value.
 func key(parts ...string) string {
 	sum := sha256.Sum256(fmt.Appendf(nil, "%q", parts))
 	return fmt.Sprintf("k%x", sum[:10])
 }
 
-// verb is the form that goes with a count.
+// verb returns the singular form if n is 1, and the plural form otherwise.
 func verb(n int64, one, many string) string {
 	if n == 1 {
 		return one

@@ -15,29 +15,29 @@ import (
 )
 
 const (
-	// keptFor is how long a reading stays in memory.
-	keptFor = 30 * time.Minute
-	// goodFor is how long a reading does for the next one who opens its view.
-	goodFor = 10 * time.Second
+	// snapshotRetention is how long a snapshot stays in memory.
+	snapshotRetention = 30 * time.Minute
+	// snapshotMaxAge is how old a snapshot may be before opening its view starts a new scan.
+	snapshotMaxAge = 10 * time.Second
 )
 
-// reading is what was seen when somebody had messages read. Views show it as often as they
-// like; nobody changes it.
-type reading struct {
+// snapshot is the common part of the result of a scan. It is immutable, so views can show it
+// repeatedly without reading messages again.
+type snapshot struct {
 	messages.Coverage
-	At       time.Time // zero: there is none
+	At       time.Time // when the scan ended; zero if there was none
 	Total    int64
 	Failures []string
 }
 
-// due reports whether the view is being opened, and so the browser should ask for a new reading.
-// To go from one letter or page to the next is no opening.
-func (g *reading) due(r *http.Request, now time.Time) bool {
+// due reports whether the browser should request a new scan: if there is no snapshot, or the view is
+// being opened and the snapshot is old. Paging within the view does not count as opening it.
+func (g *snapshot) due(r *http.Request, now time.Time) bool {
 	q := r.URL.Query()
-	return g.At.IsZero() || now.Sub(g.At) > goodFor && !q.Has("group") && !q.Has("from") && !q.Has("letter")
+	return g.At.IsZero() || now.Sub(g.At) > snapshotMaxAge && !q.Has("group") && !q.Has("from") && !q.Has("letter")
 }
 
-// plainBody is the body of a message as text, unpacked.
+// plainBody returns the decompressed body of a message, or a placeholder if it is binary.
 func plainBody(d *broker.Delivery) []byte {
 	body, err := codec.Plain(&task.Raw{ContentType: d.ContentType, ContentEncoding: d.ContentEncoding, Body: d.Body})
 	if err != nil {
@@ -49,9 +49,9 @@ func plainBody(d *broker.Delivery) []byte {
 	return body
 }
 
-// indented is JSON for people, and anything else as it is.
+// indented pretty-prints a JSON body, and returns any other body unchanged.
 func indented(body string) string {
-	const mostBrackets = 1000 // the blanks grow with the square of the depth
+	const mostBrackets = 1000 // the size of the indentation is quadratic in the nesting depth
 	var b bytes.Buffer
 	text := []byte(body)
 	if bytes.Count(text, []byte("["))+bytes.Count(text, []byte("{")) > mostBrackets || json.Indent(&b, text, "", "  ") != nil {
@@ -60,7 +60,7 @@ func indented(body string) string {
 	return b.String()
 }
 
-// preview is the beginning of a task's arguments, or of its body if that names none.
+// preview returns the start of a job's arguments, or of its body if it has no field args.
 func preview(d *broker.Delivery) string {
 	body := plainBody(d)
 	var known struct{ Args json.RawMessage }

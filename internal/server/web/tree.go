@@ -12,21 +12,22 @@ import (
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
-// partsAtOnce is how many rows of the tree are shown: a pool may have ten thousand workers.
-const partsAtOnce = 50
+// treeRowsPerPage limits the rows shown of a pool's tree, because a pool may have ten thousand
+// workers.
+const treeRowsPerPage = 50
 
-// part is a row of a pool's tree: a node, with a task if it runs one. A worker with several tasks
-// has a row for each.
-type part struct {
+// treeRow is a row of a pool's supervision tree: a node, and its running task if it has one. A worker
+// that runs several tasks has a row for each.
+type treeRow struct {
 	Node    *supervisor.Node
 	Task    *control.Task
 	Depth   int
-	Last    bool // of its siblings
-	Further bool // a task after the worker's first
+	Last    bool // the node is the last child of its parent
+	Further bool // the row shows the worker's second or a later task
 }
 
-// parts returns the rows that the request asks for.
-func (p *Page) parts(w *control.PoolWork, r *http.Request) ([]part, pager) {
+// treeRows returns the requested page of the pool's tree.
+func (p *Page) treeRows(w *control.PoolWork, r *http.Request) ([]treeRow, pager) {
 	tasks := p.tasksOf(w.Pool)
 	t := tree{tasks: map[string][]*control.Task{}}
 	for i := range tasks {
@@ -37,30 +38,30 @@ func (p *Page) parts(w *control.PoolWork, r *http.Request) ([]part, pager) {
 			t.add(n, 0, true)
 		}
 	}
-	from, to, pages := pageOf(r, "from", len(t.rows), partsAtOnce)
+	from, to, pages := pageOf(r, "from", len(t.rows), treeRowsPerPage)
 	return t.rows[from:to], pages
 }
 
 type tree struct {
 	tasks map[string][]*control.Task // by worker
-	rows  []part
+	rows  []treeRow
 }
 
 func (t *tree) add(n *supervisor.Node, depth int, last bool) {
 	if len(t.tasks[n.ID]) == 0 {
-		t.rows = append(t.rows, part{Node: n, Depth: depth, Last: last})
+		t.rows = append(t.rows, treeRow{Node: n, Depth: depth, Last: last})
 	}
 	for i, task := range t.tasks[n.ID] {
-		t.rows = append(t.rows, part{Node: n, Task: task, Depth: depth, Last: last, Further: i > 0})
+		t.rows = append(t.rows, treeRow{Node: n, Task: task, Depth: depth, Last: last, Further: i > 0})
 	}
 	for i, c := range t.ordered(n.Children) {
 		t.add(c, depth+1, i == len(n.Children)-1)
 	}
 }
 
-// ordered puts the workers first that somebody would look for, if not all are shown at once.
+// ordered puts unhealthy and then busy workers first, if the nodes do not fit on one page.
 func (t *tree) ordered(nodes []*supervisor.Node) []*supervisor.Node {
-	if len(nodes) < partsAtOnce {
+	if len(nodes) < treeRowsPerPage {
 		return nodes
 	}
 	var unwell, busy, rest []*supervisor.Node
@@ -77,27 +78,29 @@ func (t *tree) ordered(nodes []*supervisor.Node) []*supervisor.Node {
 	return append(append(unwell, busy...), rest...)
 }
 
-// Key is the id of the question about its task.
-func (p part) Key() string { return key(p.Node.ID, p.Task.ID, p.Task.Since.String()) }
+// Key returns the HTML id of the confirmation form for the row's task.
+func (p treeRow) Key() string { return key(p.Node.ID, p.Task.ID, p.Task.Since.String()) }
 
-// Since is when it began what it does, or nil.
-func (p part) Since() *time.Time {
+// Since returns when the task started or the node entered its state, or nil if that is unknown.
+func (p treeRow) Since() *time.Time {
 	if p.Task != nil {
 		return &p.Task.Since
 	}
 	return p.Node.Since
 }
 
-// Progress is what the worker process has said of the task: "40% page 2 of 5".
-func (p part) Progress() string {
+// Progress returns the progress that the worker process has reported for the task, such as "40% page
+// 2 of 5".
+func (p treeRow) Progress() string {
 	if text, ok := strings.CutPrefix(p.Node.Detail, "busy "+p.Task.Name+" "); ok && !p.Further {
 		return text
 	}
 	return ""
 }
 
-// Memory is that of its process, or of all in the pool.
-func (p part) Memory() int64 {
+// Memory returns the resident memory of the node's process. For the top row, it is the total of the
+// pool.
+func (p treeRow) Memory() int64 {
 	if p.Depth > 0 {
 		return p.Node.RSS
 	}
@@ -112,16 +115,16 @@ func memory(n *supervisor.Node) int64 {
 	return sum
 }
 
-// Trouble is its state, if that is not healthy.
-func (p part) Trouble() string {
+// Trouble describes the node's state if it is unhealthy, and returns "" otherwise.
+func (p treeRow) Trouble() string {
 	if control.StateHealth(p.Node.State) == control.Healthy {
 		return ""
 	}
 	return sentence(cmp.Or(map[string]string{"backoff": "waiting to restart"}[p.Node.State], p.Node.State))
 }
 
-// Does is what a healthy node without a task does.
-func (p part) Does() string {
+// Does describes the activity of a healthy node that runs no task.
+func (p treeRow) Does() string {
 	n := p.Node
 	switch {
 	case p.Depth == 0:
