@@ -84,7 +84,7 @@ func noteStart(cmd *cobra.Command, started *bool) {
 	if runE := cmd.RunE; runE != nil {
 		cmd.RunE = func(cmd *cobra.Command, args []string) error {
 			*started = true
-			if err := term.Filled(cmd); err != nil {
+			if err := term.RejectEmptyFlags(cmd); err != nil {
 				return err
 			}
 			return runE(cmd, args)

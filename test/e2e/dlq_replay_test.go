@@ -140,7 +140,7 @@ func TestDlqUnroutable(t *testing.T) {
 		}
 		got := dlqOf(t, r, "replay", queue, "--all", "--to", "no-such-queue", "-o", "json").Want(t, 1)
 		if report := instance.Decode[replayReport](t, got.Stdout); report.Replayed != 0 || report.Failed == 0 ||
-			!strings.Contains(got.Stderr, "unroutable") || !strings.Contains(got.Stderr, "no-such-queue") || !strings.Contains(got.Stderr, "stays") {
+			!strings.Contains(got.Stderr, "unroutable") || !strings.Contains(got.Stderr, "no-such-queue") || !strings.Contains(got.Stderr, "were not removed") {
 			t.Errorf("got %+v\n%s", report, got.Stderr)
 		}
 		dlqOf(t, r, "replay", queue, "--all", "--to", "no-such-queue", "--dry-run").Want(t, 1)

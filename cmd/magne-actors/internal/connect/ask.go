@@ -55,10 +55,10 @@ func (f *BrokerFlags) ask(ctx context.Context, e *term.Env) (*config.File, error
 	return file, err
 }
 
-// Told returns the function with which an instance serves its configuration to commands. The result
-// includes the environment variables that the configuration can refer to. file may be empty for a
-// standalone broker. If file is "-", stdin is the configuration's text.
-func Told(file string, stdin []byte, environ []string, brokerOnly bool) func() (*control.Configuration, error) {
+// ConfigProvider returns the function with which an instance serves its configuration to commands.
+// The result includes the environment variables that the configuration can refer to. file may be
+// empty for a standalone broker. If file is "-", stdin is the configuration's text.
+func ConfigProvider(file string, stdin []byte, environ []string, brokerOnly bool) func() (*control.Configuration, error) {
 	path, bad := filepath.Abs(display.FileName(file))
 	return func() (*control.Configuration, error) {
 		text, err := []byte("version: 1"), bad

@@ -38,8 +38,8 @@ func AddBrokerFlags(cmd *cobra.Command, timeout time.Duration) *BrokerFlags {
 	return f
 }
 
-// Beside adds only --socket, for a command that defines --config, --url and its timeout itself.
-func Beside(cmd *cobra.Command) *BrokerFlags {
+// AddSocketFlag adds only --socket, for a command that defines --config, --url and its timeout itself.
+func AddSocketFlag(cmd *cobra.Command) *BrokerFlags {
 	f := &BrokerFlags{mayAsk: true, given: cmd.Flags().Changed}
 	cmd.Flags().StringVar(&f.Socket, "socket", "", "control socket of the instance whose broker to use (default: the standard socket, if there is no configuration file)")
 	return f

@@ -57,17 +57,17 @@ func credentialsOf(f *config.File) string {
 	return "broker.url and broker.auth"
 }
 
-// Late returns the error for a broker that did not respond within the timeout set by flag.
-func Late(timeout fmt.Stringer, flag string) error {
+// TimeoutError returns the error for a broker that did not respond within the timeout set by flag.
+func TimeoutError(timeout fmt.Stringer, flag string) error {
 	return exit.Failed(exit.CodeTemporary, fmt.Errorf("the broker did not respond within %v", timeout), "raise --%s to wait longer", flag)
 }
 
-// Within calls f and replaces its error with Late if the deadline of ctx has passed. An error that
-// reports an unreachable broker is kept.
+// Within calls f and replaces its error with TimeoutError if the deadline of ctx has passed. An
+// error that reports an unreachable broker is kept.
 func Within(ctx context.Context, timeout fmt.Stringer, f func(context.Context) error) error {
 	err := f(ctx)
 	if err != nil && exit.Status(err) != exit.CodeUnreachable && errors.Is(ctx.Err(), context.DeadlineExceeded) {
-		return Late(timeout, "timeout")
+		return TimeoutError(timeout, "timeout")
 	}
 	return err
 }

@@ -30,9 +30,9 @@ type Queue struct {
 	Arguments  map[string]any `json:"arguments,omitempty"`
 }
 
-// ErrNobodyToAsk means that the queues cannot be listed, because neither a management API nor a
+// ErrCannotList means that the queues cannot be listed, because neither a management API nor a
 // control socket is available.
-var ErrNobodyToAsk = errors.New("AMQP cannot list the queues of a broker")
+var ErrCannotList = errors.New("AMQP cannot list the queues of a broker")
 
 // All lists all queues. It uses the control socket for an embedded broker and the management API for
 // RabbitMQ.
@@ -45,7 +45,7 @@ func (q *Broker) All(ctx context.Context) ([]Queue, error) {
 	case q.File != nil && q.File.Broker.IsEmbedded():
 		return q.fromSocket(ctx, "")
 	}
-	return nil, ErrNobodyToAsk
+	return nil, ErrCannotList
 }
 
 // ManagementURL returns the URL of RabbitMQ's management API, or "" if none is configured.

@@ -118,7 +118,7 @@ func declareDelay(ctx context.Context, session broker.Session, queue string, tim
 	case err == nil:
 		return nil
 	case errors.Is(ctx.Err(), context.DeadlineExceeded):
-		return connect.Late(timeout, idleTimeout)
+		return connect.TimeoutError(timeout, idleTimeout)
 	case errors.Is(err, ladder.ErrQueue):
 		return exit.Failed(exit.CodeError, err, "the queue %q does not exist: check the name, or start `magne-actors run` to declare the pools' queues", queue)
 	case errors.Is(err, broker.ErrTopology):

@@ -71,7 +71,7 @@ func NewPublishCmd(e *term.Env) *cobra.Command {
 		},
 	}
 	file := connect.AddConfigFlag(cmd)
-	f.where = connect.Beside(cmd)
+	f.where = connect.AddSocketFlag(cmd)
 	f.add(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		f.file, f.where.File = *file, *file

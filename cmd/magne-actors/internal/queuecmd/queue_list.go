@@ -60,7 +60,7 @@ func listAll(e *term.Env, cmd *cobra.Command, f *connect.BrokerFlags) error {
 	}
 	return connect.Within(ctx, f.Timeout, func(ctx context.Context) error {
 		all, err := q.All(ctx)
-		if errors.Is(err, connect.ErrNobodyToAsk) {
+		if errors.Is(err, connect.ErrCannotList) {
 			return exit.UsageError(err, "name the queues, or give RabbitMQ's management API with --management\n"+
 				"  http://user:password@host:15672/ (broker.management in the configuration), or an embedded broker's --socket")
 		}
@@ -125,7 +125,7 @@ func addDetails(ctx context.Context, q *connect.Broker, rows []connect.Queue) {
 	}
 	all, err := q.All(ctx)
 	if err != nil {
-		if q.Flags.Socket+q.ManagementURL() != "" && !errors.Is(err, connect.ErrNobodyToAsk) { // warn only if the user has configured a source
+		if q.Flags.Socket+q.ManagementURL() != "" && !errors.Is(err, connect.ErrCannotList) { // warn only if the user has configured a source
 			fmt.Fprintf(q.Env.Stderr, "cannot get the number of unacked messages: %v\n", err)
 		}
 		return

@@ -130,5 +130,5 @@ func runBroker(ctx context.Context, e *term.Env, f *brokerFlags, log *slog.Logge
 	}
 	connect.Warn(e, file)
 	socket := cmp.Or(f.socket, connect.SoloSocket(file.Broker.Embedded.Dir))
-	return server.RunBroker(ctx, file, socket, connect.Told(f.file, stdin, f.environ, true), log)
+	return server.RunBroker(ctx, file, socket, connect.ConfigProvider(f.file, stdin, f.environ, true), log)
 }

@@ -16,5 +16,5 @@ func Example() {
 	e.Report(cmd.Execute())
 	// Output:
 	// magne-actors: config: open testdata/none.yaml: no such file or directory
-	//   `magne-actors init` writes one, -c names another
+	//   create a configuration with `magne-actors init`, or pass another file with -c
 }

@@ -69,6 +69,6 @@ func runInstance(ctx context.Context, e *term.Env, o server.Options) error {
 	if screen, ok := o.Logger.Handler().(*console); ok {
 		o.Summarize = screen.summarize
 	}
-	o.Socket, o.Stderr, o.Source = connect.SocketOf(o.Config), e.Stderr, connect.Told(o.File, stdin, os.Environ(), false)
+	o.Socket, o.Stderr, o.Source = connect.SocketOf(o.Config), e.Stderr, connect.ConfigProvider(o.File, stdin, os.Environ(), false)
 	return server.Run(ctx, o)
 }

@@ -140,7 +140,7 @@ func listed(ctx context.Context, q *connect.Broker) (*topology.Listed, error) {
 	}
 	rows, err := q.All(ctx)
 	switch {
-	case errors.Is(err, connect.ErrNobodyToAsk), err != nil && q.Flags.Socket == "":
+	case errors.Is(err, connect.ErrCannotList), err != nil && q.Flags.Socket == "":
 		return nil, nil // an embedded broker that runs elsewhere
 	case err != nil:
 		return nil, err

@@ -61,7 +61,7 @@ func (s *surveyed) show(all bool) error {
 			}
 		}
 	case s.facts.Listed == nil:
-		return exit.UsageError(connect.ErrNobodyToAsk, "for RabbitMQ name its management API: --management http://user:password@host:15672/ or broker.management")
+		return exit.UsageError(connect.ErrCannotList, "for RabbitMQ name its management API: --management http://user:password@host:15672/ or broker.management")
 	default:
 		for _, o := range s.facts.Listed.Objects {
 			rows = append(rows, shown{Kind: o.Kind, Name: o.Name, Type: o.Type, Durable: &o.Durable, Arguments: arguments(o.Args), Exchange: o.Exchange, Key: o.Key})

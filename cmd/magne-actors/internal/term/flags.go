@@ -61,17 +61,17 @@ func Exclusive(cmd *cobra.Command, flags ...string) {
 // mayBeEmpty is the annotation of a flag that accepts an empty value.
 const mayBeEmpty = "magne_may_be_empty"
 
-// MayBeEmpty makes Filled accept an empty value for the flag.
+// MayBeEmpty makes RejectEmptyFlags accept an empty value for the flag.
 func MayBeEmpty(cmd *cobra.Command, flag string) {
 	if err := cmd.Flags().SetAnnotation(flag, mayBeEmpty, nil); err != nil {
 		panic("magne-actors: " + err.Error()) // the flag does not exist: a programming error
 	}
 }
 
-// Filled returns an error if a flag was given with an empty value, for example from an unset shell
-// variable. The commands would treat such a flag as absent, so an empty filter would match
-// everything.
-func Filled(cmd *cobra.Command) (err error) {
+// RejectEmptyFlags returns an error if a flag was given with an empty value, for example from an
+// unset shell variable. The commands would treat such a flag as absent, so an empty filter would
+// match everything.
+func RejectEmptyFlags(cmd *cobra.Command) (err error) {
 	cmd.Flags().Visit(func(f *pflag.Flag) {
 		texts := []string{f.Value.String()}
 		if list, ok := f.Value.(pflag.SliceValue); ok {
