@@ -15,23 +15,24 @@ import (
 	"github.com/magne-actors/magne-actors/task"
 )
 
-// Chain is jobs with their arguments, each of which is sent when the one before has succeeded.
-// R is the result of the last one. [Job.With] and [Func.With] begin a chain, [Pipe] and [Then]
-// make a longer one:
+// Chain is a sequence of jobs with their arguments. Each job is sent when the previous one has
+// succeeded. R is the result type of the last job. [Job.With] and [Func.With] start a chain; [Pipe]
+// and [Then] extend it:
 //
 //	words, err := magne.Pipe(fetch.With(page), count).Call(ctx, m)
 //
-// It travels as one message. If a step fails for good, its dead letter has the rest, and a replay
-// goes on there.
+// The whole chain is sent as one message. If a step fails permanently, its dead letter contains the
+// remaining steps, so a replay resumes at that step.
 type Chain[R any] struct{ steps []sending }
 
-// Step is a [Job] or [Func] that takes an A. R is the result of a Func, and any for a Job.
+// Step is a [Job] or [Func] with arguments of type A. R is the result type of a Func, and any for a
+// Job.
 type Step[A, R any] interface {
 	With(a A, opts ...Option) Chain[R]
 	Role
 }
 
-// Pipe is c, and then next with the result of c as its arguments.
+// Pipe returns c followed by next, which receives the result of c as its arguments.
 func Pipe[A, R any](c Chain[A], next Step[A, R], opts ...Option) Chain[R] {
 	s := newSending(next.role(), opts)
 	if s.into = task.IntoOf[A](); s.into != task.IntoArgs && s.into != task.IntoKwargs {
@@ -40,13 +41,13 @@ func Pipe[A, R any](c Chain[A], next Step[A, R], opts ...Option) Chain[R] {
 	return Then(c, Chain[R]{[]sending{s}})
 }
 
-// Then is c, and then next, which has arguments of its own.
+// Then returns c followed by next, which keeps its own arguments.
 func Then[A, R any](c Chain[A], next Chain[R]) Chain[R] {
 	return Chain[R]{slices.Concat(c.steps, next.steps)}
 }
 
-// Send sends the chain as [Job.Send] does a job. The id is that of its first step; the second
-// has that with ".2" behind it, and so on.
+// Send sends the chain, like [Job.Send]. It returns the id of the first step. The second step's id is
+// the same with ".2" appended, and so on.
 func (c Chain[R]) Send(ctx context.Context, to Sender) (id string, err error) {
 	s, err := c.first()
 	if _, fromTask := to.(OnSuccess); fromTask && err == nil {
@@ -59,8 +60,8 @@ func (c Chain[R]) Send(ctx context.Context, to Sender) (id string, err error) {
 	return s.message.ID, s.unsent(err)
 }
 
-// Call sends the chain and waits for the result of its last step, as [Func.Call]. A
-// [*publisher.TaskError] has the id of the step that has failed.
+// Call sends the chain and waits for the result of its last step, like [Func.Call]. A
+// [*publisher.TaskError] contains the id of the step that failed.
 func (c Chain[R]) Call(ctx context.Context, to Caller) (result R, err error) {
 	s, err := c.first()
 	if err != nil {
@@ -80,7 +81,7 @@ func (c Chain[R]) Call(ctx context.Context, to Caller) (result R, err error) {
 	return result, nil
 }
 
-// first is the first step, with the others in its message.
+// first returns the first step, with the later steps attached to its message.
 func (c Chain[R]) first() (s sending, err error) {
 	if len(c.steps) == 0 {
 		return s, errors.New("the chain is empty: With begins one")

@@ -1,5 +1,5 @@
-// Package magne sends jobs and runs them, in a few lines of Go. examples/go-first is
-// a whole program:
+// Package magne sends and runs background jobs in a few lines of Go. examples/go-first is a complete
+// program:
 //
 //	type Hello struct {
 //		Name string `json:"name"`
@@ -16,30 +16,30 @@
 //	...
 //	err = m.Stop(ctx) // running jobs finish first
 //
-// A [Job] is the one place that names the queue, the task and its arguments; who sends
-// and who runs share it. [Start] returns when every queue is there, so that nothing is sent
-// into the void. Without a URL there is a broker inside the process: nothing to install.
-// A process that only sends gives Start the Job itself in place of hello.Do(...).
+// A [Job] defines the queue, the task name and the argument type in one place, which senders and
+// workers share. [Start] returns once every queue exists, so no job is sent to a missing queue.
+// Without a URL, Start runs an embedded broker, and there is nothing to install. A process that only
+// sends passes the Job itself to Start instead of hello.Do(...).
 //
-// A [Func] is a Job with a result, for which the sender can wait. A handler sends jobs to
-// [OnSuccess], and a [Chain] runs several, one after the other.
+// A [Func] is a Job with a result that the sender can wait for. A handler sends child jobs through
+// [OnSuccess], and a [Chain] runs several jobs in sequence.
 //
-// Delivery is at least once: a handler may run twice for one message. How it ends is how
-// [github.com/magne-actors/magne-actors/task] has it: nil is done, an error is a failed
-// attempt, task.Discard gives up, task.Retry puts off, and task.Current has the id and the
-// attempt.
+// Delivery is at least once: a handler may run twice for one message. The handler's return value
+// decides the outcome, as described in [github.com/magne-actors/magne-actors/task]: nil is success,
+// an error is a failed attempt, task.Discard dead-letters the job, and task.Retry runs it again
+// later. task.Current returns the job's id and attempt number.
 //
-// Where the rest is:
+// Related packages:
 //
-//   - metrics, control: a program of one's own with the metrics, `magne-actors tree`, why
-//     and top of the product; magnetest: tests without a broker, or with one in memory
-//   - actors: the runtime below, with all its options; supervisor: OTP supervisors, the tree
-//   - task: messages, handlers, the mux, outcome errors; task/codec: body formats;
-//     task/builtin and task/httptask: handlers without code
-//   - broker: the seam to a message broker; broker/amqp: the client of RabbitMQ and its like;
-//     broker/publisher: publishing over lost connections; broker/embedded: a broker inside
-//     the process; broker/brokertest: what an implementation must pass
-//   - config: magne.yaml, as the program magne-actors reads it
+//   - metrics, control: add Prometheus metrics and the `magne-actors tree`, why and top commands to
+//     your own program; magnetest: tests without a broker, or with an in-memory one
+//   - actors: the underlying runtime, with all its options; supervisor: OTP-style supervision trees
+//   - task: messages, handlers, the mux, outcome errors; task/codec: message formats; task/builtin
+//     and task/httptask: handlers that need no code
+//   - broker: the interface to a message broker; broker/amqp: the client for RabbitMQ and other AMQP
+//     brokers; broker/publisher: publishing with reconnects; broker/embedded: the embedded broker;
+//     broker/brokertest: conformance tests for broker implementations
+//   - config: the parser of magne.yaml
 //
-// docs/architecture.md follows one delivery through the code, and says why it is as it is.
+// docs/architecture.md follows one delivery through the code and explains the design.
 package magne

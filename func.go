@@ -10,36 +10,36 @@ import (
 
 // Func is a [Job] that has a result, for which [Func.Call] waits.
 type Func[A, R any] struct {
-	Name  string // of the task
+	Name  string // the task name
 	Queue string // default: Name
 
-	Priorities uint8 // as of a Job
+	Priorities uint8 // see Job.Priorities
 }
 
 func (f Func[A, R]) role() role { return Job[A](f).role() }
 
-// Do has do run the jobs, as [Job.Do]. The result travels as JSON.
+// Do registers do as the handler of these jobs, like [Job.Do]. The result is sent as JSON.
 func (f Func[A, R]) Do(do func(context.Context, A) (R, error)) Role {
 	r := f.role()
 	r.handler = task.FuncResult(do)
 	return r
 }
 
-// Send is [Job.Send], for who does not want the result.
+// Send sends a job without waiting for its result; see [Job.Send].
 func (f Func[A, R]) Send(ctx context.Context, to Sender, a A, opts ...Option) (id string, err error) {
 	return Job[A](f).Send(ctx, to, a, opts...)
 }
 
-// Caller has a task run and returns its result: a [*Runtime] or a [*publisher.Publisher].
+// Caller sends a job and waits for its result. [*Runtime] and [*publisher.Publisher] implement it.
 type Caller interface {
 	Call(ctx context.Context, queue string, m *task.Message, opts ...publisher.TaskOption) (json.RawMessage, error)
 }
 
-// Call sends a job and waits for its result until ctx ends. The error is a
-// [*publisher.TaskError] if the job has none; see [publisher.Publisher.Call] for others.
+// Call sends a job and waits for its result until ctx ends. If the job ends without a result, the
+// error is a [*publisher.TaskError]; see [publisher.Publisher.Call] for the other errors.
 func (f Func[A, R]) Call(ctx context.Context, to Caller, a A, opts ...Option) (result R, err error) {
 	return f.With(a, opts...).Call(ctx, to)
 }
 
-// With is [Job.With].
+// With binds arguments to the job for use in a [Chain]; see [Job.With].
 func (f Func[A, R]) With(a A, opts ...Option) Chain[R] { return Chain[R](Job[A](f).With(a, opts...)) }

@@ -11,27 +11,28 @@ import (
 	"github.com/magne-actors/magne-actors/task"
 )
 
-// Job is a kind of job: a task with the type of its arguments, and the queue that its messages
-// wait in. The arguments travel as [task.Arguments] has it: the fields of a struct by their
-// names in JSON, which are the parameters of a task in Python.
+// Job defines a kind of job: a task name, the type of its arguments, and its queue. Arguments are
+// encoded by [task.Arguments]: struct fields are sent under their JSON names, which a Python task
+// receives as keyword arguments.
 type Job[A any] struct {
-	Name  string // of the task
+	Name  string // the task name
 	Queue string // default: Name
 
-	// Priorities is the highest [Priority] in its queue, the same for all jobs there. A queue
-	// with priorities is not replicated, and cannot be changed once it is there.
+	// Priorities is the highest [Priority] that the queue supports, and must be the same for all jobs
+	// in that queue. A priority queue is not replicated, and the value cannot be changed once the
+	// queue exists.
 	Priorities uint8
 }
 
-// Role is what a process has to do with a kind of job: run it, as [Job.Do] says, or only send
-// it, as the Job itself does, or send it at certain times, as [Job.On] says.
+// Role tells [Start] what this process does with a kind of job: run it ([Job.Do]), only send it (the
+// Job itself), or send it on a schedule ([Job.On]).
 type Role interface{ role() role }
 
 type role struct {
 	queue, name string
 	priorities  uint8
-	handler     task.Handler                  // nil: it is only sent
-	schedule    func() (task.Schedule, error) // nil: none
+	handler     task.Handler // nil if this process only sends the job
+	schedule    func() (task.Schedule, error) // nil if the job is not scheduled
 }
 
 func (j Job[A]) role() role { return role{queue: j.queue(), name: j.Name, priorities: j.Priorities} }
@@ -39,28 +40,29 @@ func (r role) role() role   { return r }
 
 func (j Job[A]) queue() string { return cmp.Or(j.Queue, j.Name) }
 
-// Do has f run the jobs. It panics if A can never be decoded, as a channel.
+// Do registers f as the handler of these jobs. It panics if A can never be decoded from JSON, for
+// example if it is a channel.
 func (j Job[A]) Do(f func(context.Context, A) error) Role {
 	r := j.role()
 	r.handler = task.Func(f)
 	return r
 }
 
-// Sender brings messages to a queue: a [*Runtime], a [*publisher.Publisher], [OnSuccess], or a
-// magnetest.Recorder.
+// Sender publishes messages to a queue. [*Runtime], [*publisher.Publisher], [OnSuccess] and
+// magnetest.Recorder implement it.
 type Sender interface {
 	Send(ctx context.Context, queue string, m *task.Message, opts ...publisher.TaskOption) error
 }
 
-// Send sends a job and returns its id when the broker has it. It waits for a broker that is
-// away until ctx ends. The error says whether the job may have arrived: if it wraps
-// [broker.ErrUnknown], the job may run: sent again with this id (see [ID]), it runs twice
-// unless the first is still waiting or running in the same instance.
+// Send sends a job and returns its id once the broker has confirmed it. If the broker is unreachable,
+// Send waits until ctx ends. If the error wraps [broker.ErrUnknown], the job may have arrived and may
+// run. Sending it again with the same id (see [ID]) then runs it twice, unless the first one is still
+// waiting or running in the same instance.
 func (j Job[A]) Send(ctx context.Context, to Sender, a A, opts ...Option) (id string, err error) {
 	return j.With(a, opts...).Send(ctx, to)
 }
 
-// With is the job with its arguments, as the beginning or a later part of a [Chain].
+// With binds arguments to the job, so that it can start or extend a [Chain].
 func (j Job[A]) With(a A, opts ...Option) Chain[any] {
 	s := newSending(j.role(), opts)
 	var err error
@@ -70,20 +72,20 @@ func (j Job[A]) With(a A, opts ...Option) Chain[any] {
 	return Chain[any]{[]sending{s}}
 }
 
-// OnSuccess is the Sender for a handler, with its context: the job leaves when the task has
-// succeeded, and not if it fails. See [task.Send].
+// OnSuccess is the Sender to use inside a handler, with the handler's context. The job is published
+// only if the running task succeeds. See [task.Send].
 //
 //	_, err := receipt.Send(ctx, magne.OnSuccess{}, Receipt{Order: o.ID})
 type OnSuccess struct{}
 
-// Send makes OnSuccess a [Sender].
+// Send implements [Sender].
 func (OnSuccess) Send(ctx context.Context, queue string, m *task.Message, opts ...publisher.TaskOption) error {
 	s := sending{queue: queue, message: *m, options: opts}
 	_, err := task.Send(ctx, s.job())
 	return err
 }
 
-// Option says something about one job that is sent.
+// Option configures one job when it is sent.
 type Option func(*sending)
 
 type sending struct {
@@ -91,7 +93,7 @@ type sending struct {
 	options []publisher.TaskOption
 	errs    []error
 	queue   string
-	timed   bool // by At
+	timed   bool // whether the At option was used
 	into    task.Into
 }
 
@@ -106,7 +108,7 @@ func newSending(r role, opts []Option) sending {
 	return s
 }
 
-// job is s for whoever sends it later.
+// job converts s to a task.Job, the form for child jobs and chain steps that are published later.
 func (s *sending) job() task.Job {
 	due, now, m := time.Time{}, time.Now(), &s.message
 	for _, option := range s.options {
@@ -118,7 +120,7 @@ func (s *sending) job() task.Job {
 	}
 }
 
-// In has a job run after a time, at most [publisher.MaxDelay]. It waits on the broker.
+// In delays a job by a duration of at most [publisher.MaxDelay]. The job waits on the broker.
 func In(after time.Duration) Option {
 	return func(s *sending) {
 		if after < 0 {
@@ -128,21 +130,22 @@ func In(after time.Duration) Option {
 	}
 }
 
-// At has a job run at a moment. What is due already is run at once.
+// At delays a job until the given time. If that time has passed, the job runs immediately.
 func At(moment time.Time) Option {
 	return func(s *sending) { s.options, s.timed = append(s.options, publisher.At(moment)), true }
 }
 
-// Until has a job dropped that has not begun by then.
+// Until sets an expiry time: the job is dropped if it has not started by then.
 func Until(moment time.Time) Option { return func(s *sending) { s.message.Expires = moment } }
 
-// Priority has a job begin before those with a lower one. It is at most Job.Priorities; default: 0.
+// Priority makes a job start before jobs with a lower priority. The maximum is Job.Priorities, the
+// default 0.
 func Priority(n uint8) Option { return func(s *sending) { s.message.Priority = n } }
 
-// ID gives a job an id, by which a job that is sent twice is known. Default: a random one.
+// ID sets the job's id, which is used to detect duplicates. The default is a random id.
 func ID(id string) Option { return func(s *sending) { s.message.ID = id } }
 
-// Header gives the handler something beside the arguments, see [task.Current].
+// Header adds a header to the job. The handler reads it through [task.Current].
 func Header(name, value string) Option {
 	return func(s *sending) {
 		if s.message.Headers == nil {

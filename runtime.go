@@ -20,16 +20,17 @@ import (
 
 // Runtime runs jobs and sends them. All methods are safe for concurrent use.
 type Runtime struct {
-	broker  *embedded.Broker // nil: it is elsewhere
-	system  *actors.System   // nil: nothing is run here
+	broker  *embedded.Broker // nil with an external broker
+	system  *actors.System // nil if this process only sends jobs
 	sender  *publisher.Publisher
-	stop    context.CancelFunc // of system
+	stop    context.CancelFunc // stops system
 	done    <-chan struct{}    // closed when system has ended
-	err     error              // of it, set by then
-	refused chan error         // capacity 1: why the broker does not let us have a queue
+	err     error // the result of system.Run, set before done is closed
+	refused chan error // capacity 1: the first error with which the broker refused a queue
 }
 
-// open starts everything in its order. What it has started is stopped by Stop.
+// open starts the embedded broker, the system and the publisher, in that order. Stop cleans up
+// whatever it has started, also after an error.
 func (r *Runtime) open(ctx, running context.Context, o Options, system actors.Options, sent []broker.Queue) (err error) {
 	if o.URL == "" {
 		if r.broker, err = embedded.Open(embedded.Options{Dir: o.Dir, Logger: o.Logger}); err != nil {
@@ -53,7 +54,7 @@ func (r *Runtime) open(ctx, running context.Context, o Options, system actors.Op
 	return r.sender.Connect(ctx)
 }
 
-// queuesOf are the queues of the pools, and those that are only sent to.
+// queuesOf returns the pools' queues, followed by the queues that this process only sends to.
 func queuesOf(pools []actors.Pool, sent []broker.Queue) (queues []broker.Queue) {
 	for _, p := range pools {
 		queues = append(queues, p.Queue)
@@ -66,7 +67,7 @@ func queuesOf(pools []actors.Pool, sent []broker.Queue) (queues []broker.Queue) 
 	return queues
 }
 
-// run runs the system, and returns when it consumes.
+// run starts the system and returns once it consumes all its queues.
 func (r *Runtime) run(ctx, running context.Context, o actors.Options) (err error) {
 	observe := o.Observe
 	o.Observe = func(e supervisor.Event) {
@@ -96,14 +97,14 @@ func (r *Runtime) run(ctx, running context.Context, o actors.Options) (err error
 	case err := <-r.refused:
 		return err
 	case <-done:
-		err, r.err = r.err, nil // Stop need not tell it again
+		err, r.err = r.err, nil // so that Stop does not report the error again
 		return cmp.Or(err, errors.New("the runtime has ended"))
 	case <-ctx.Done():
 		return fmt.Errorf("%w: %s", context.Cause(ctx), r.missing())
 	}
 }
 
-// missing says which queues are not consumed, and why.
+// missing describes which queues are not being consumed, and why.
 func (r *Runtime) missing() string {
 	var text strings.Builder
 	text.WriteString("not all queues are consumed")
@@ -115,31 +116,32 @@ func (r *Runtime) missing() string {
 	return text.String()
 }
 
-// Send makes Runtime a [Sender].
+// Send implements [Sender].
 func (r *Runtime) Send(ctx context.Context, queue string, m *task.Message, opts ...publisher.TaskOption) error {
 	return r.sender.Send(ctx, queue, m, opts...)
 }
 
-// Call makes Runtime a [Caller].
+// Call implements [Caller].
 func (r *Runtime) Call(ctx context.Context, queue string, m *task.Message, opts ...publisher.TaskOption) (json.RawMessage, error) {
 	return r.sender.Call(ctx, queue, m, opts...)
 }
 
-// System is what runs the jobs, for metrics.New, control.Serve and whoever wants to change it
-// while it runs. It is nil in a process that only sends.
+// System returns the underlying system, for metrics.New, control.Serve and changes at run time. It
+// returns nil in a process that only sends.
 func (r *Runtime) System() *actors.System { return r.system }
 
-// Broker is the one inside the process, for control.Serve and for other clients, or nil.
+// Broker returns the embedded broker, for control.Serve and other clients. It returns nil with an
+// external broker.
 func (r *Runtime) Broker() *embedded.Broker { return r.broker }
 
-// Done is closed when nothing is run any more: after Stop, or because the supervision tree has
-// given up. Stop says why.
+// Done returns a channel that is closed when the runtime stops running jobs: after Stop, or because
+// the supervision tree has given up. Stop returns the reason.
 func (r *Runtime) Done() <-chan struct{} { return r.done }
 
-// Stop takes no further jobs, lets those that run finish for actors.Options.Shutdown, 30 s by
-// default, waits until what was sent is with the broker, and closes that if it is inside the
-// process. What has not begun stays in its queue. When ctx ends first, running jobs are
-// cancelled and return to their queue. Call it once.
+// Stop shuts down gracefully. It stops taking jobs, gives running jobs up to actors.Options.Shutdown
+// (30 s by default) to finish, waits for the broker to confirm all sent jobs, and closes the embedded
+// broker. Jobs that have not started stay in their queue. If ctx ends first, running jobs are
+// cancelled and requeued. Call Stop only once.
 func (r *Runtime) Stop(ctx context.Context) error {
 	r.stop()
 	if r.system != nil {

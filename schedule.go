@@ -10,11 +10,12 @@ import (
 	"github.com/magne-actors/magne-actors/task"
 )
 
-// Schedule says when a job is sent: by Cron or by Every. The fields are those of [task.Schedule].
+// Schedule defines when a periodic job is sent, with either Cron or Every. [task.Schedule] describes
+// the fields.
 type Schedule struct {
-	Name       string // in the whole virtual host; default: that of the job
-	Cron       string // as "30 2 * * *"
-	Timezone   string // of Cron; default: UTC. A program for a container imports time/tzdata
+	Name       string // unique in the virtual host; default: the job's name
+	Cron       string // a cron expression, such as "30 2 * * *"
+	Timezone   string // the time zone of Cron; default: UTC. In a container, import time/tzdata
 	Every      time.Duration
 	Jitter     time.Duration
 	SkipMissed bool
@@ -36,12 +37,12 @@ func (s Schedule) WithHeader(name, value string) Schedule {
 }
 
 func (s Schedule) headerMap() (headers map[string]string) {
-	_ = json.Unmarshal([]byte(s.headers), &headers) // it is empty, or from WithHeader
+	_ = json.Unmarshal([]byte(s.headers), &headers) // the text is either empty or valid JSON written by WithHeader
 	return headers
 }
 
-// On has the job sent with these arguments at the times of a schedule: by one process, however
-// many give [Start] this Role.
+// On sends the job with these arguments on a schedule. Even if many processes pass this Role to
+// [Start], only one of them sends each job.
 func (j Job[A]) On(s Schedule, a A) Role {
 	r := j.role()
 	r.schedule = func() (task.Schedule, error) {
@@ -55,10 +56,10 @@ func (j Job[A]) On(s Schedule, a A) Role {
 	return r
 }
 
-// On is [Job.On]. Nobody gets the results.
+// On sends the job on a schedule, like [Job.On]. The results are discarded.
 func (f Func[A, R]) On(s Schedule, a A) Role { return Job[A](f).On(s, a) }
 
-// schedulesOf are the schedules among the roles.
+// schedulesOf returns the schedules that the roles define.
 func schedulesOf(roles []Role) (all []task.Schedule, errs []error) {
 	runs := false
 	for _, each := range roles {

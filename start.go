@@ -19,23 +19,23 @@ import (
 	"github.com/magne-actors/magne-actors/task/codec"
 )
 
-// Options of [Start]. The zero value works: a broker inside the process, in memory.
+// Options configures [Start]. The zero value uses an in-memory embedded broker.
 type Options struct {
-	URL         string        // of RabbitMQ, as amqps://user:password@host/vhost; "": a broker inside the process
-	Dir         string        // where that one keeps messages; "": in memory, and they are gone with the process
-	Concurrency int           // how many jobs of a queue run at once; default: GOMAXPROCS
-	Timeout     time.Duration // of a job; 0: none
+	URL         string // RabbitMQ's URL, such as amqps://user:password@host/vhost; empty: the embedded broker
+	Dir         string // the embedded broker's data directory; empty: messages are kept in memory and lost on exit
+	Concurrency int // how many jobs run concurrently per queue; default: GOMAXPROCS
+	Timeout     time.Duration // the time limit for each job; 0: none
 	Logger      *slog.Logger  // default: slog.Default()
 
-	// Configure, if not nil, may change all else before the start: there is a pool for each
-	// queue that is run here.
+	// Configure, if not nil, can change any other option before the start. The options it receives
+	// have one pool for each queue that this process consumes.
 	Configure func(*actors.Options)
 }
 
-// Start runs jobs and returns when all their queues are consumed: from then on they can be
-// sent. It waits for a broker that is away until ctx ends, and returns at once when that
-// refuses the login or a queue. After Start, ctx means nothing to the Runtime: [Runtime.Stop]
-// it.
+// Start starts running jobs and returns once all their queues are being consumed; jobs can be sent
+// from then on. If the broker is unreachable, Start waits until ctx ends. It fails immediately if the
+// broker refuses the login or a queue. ctx applies only to the start: use [Runtime.Stop] to stop the
+// Runtime.
 func Start(ctx context.Context, o Options, roles ...Role) (*Runtime, error) {
 	o.Concurrency, o.Logger = cmp.Or(o.Concurrency, runtime.GOMAXPROCS(0)), cmp.Or(o.Logger, slog.Default())
 	r := &Runtime{refused: make(chan error, 1)}
@@ -51,8 +51,8 @@ func Start(ctx context.Context, o Options, roles ...Role) (*Runtime, error) {
 	return r, nil
 }
 
-// arrange makes a pool for each queue that is run here, and finds what is wrong with the
-// options. sent are the queues of the jobs, run here or elsewhere.
+// arrange validates o and builds one pool for each queue that this process consumes. sent lists the
+// queues of all jobs, including those that run elsewhere.
 func (o *Options) arrange(to *Runtime, roles []Role) (system actors.Options, sent []broker.Queue, err error) {
 	var errs []error
 	system.Schedules, errs = schedulesOf(roles)
@@ -112,7 +112,8 @@ func (o *Options) arrange(to *Runtime, roles []Role) (system actors.Options, sen
 	return system, sent, errors.Join(errs...)
 }
 
-// followSpeed gives pools without watermarks those that they would have in magne.yaml.
+// followSpeed lets the prefetch of pools without explicit watermarks rise while tasks are short,
+// which is also the default in magne.yaml.
 func followSpeed(pools []actors.Pool) {
 	for i := range pools {
 		if p := &pools[i]; p.High == 0 && p.Low == 0 {
@@ -121,5 +122,5 @@ func followSpeed(pools []actors.Pool) {
 	}
 }
 
-// poolName makes the name of a pool of that of a queue.
+// poolName turns a queue name into a valid pool name.
 var poolName = strings.NewReplacer("/", "-", ":", "-")

@@ -13,12 +13,13 @@ import (
 	"github.com/magne-actors/magne-actors/task/codec"
 )
 
-// This file is about pools that run the application of another framework.
+// This file handles pools that run a Celery or Dramatiq application.
 
-// everything in env_inherit is every variable.
+// everything is the env_inherit entry that passes on all environment variables.
 const everything = "*"
 
-// frameworks are the codecs of those that we run, and what gives a worker its application.
+// frameworks maps each supported framework's codec to the Python module and arguments that start its
+// worker.
 func frameworks() map[string][]string {
 	return map[string][]string{
 		codec.Celery{}.Name():   {"magne_actors.celery", "worker", "-A"},
@@ -26,7 +27,7 @@ func frameworks() map[string][]string {
 	}
 }
 
-// apps gives the pools with an application what follows from it: its tasks run in processes.
+// apps defaults pools that have an app to mode process, and gives them a process section.
 func (r *reader) apps(settings map[string]any) {
 	pools, _ := settings["pools"].(map[string]any)
 	for _, p := range pools {
@@ -43,16 +44,16 @@ func (r *reader) apps(settings map[string]any) {
 	}
 }
 
-// These take the place of our defaults in a pool with an application, since its own worker has no
-// such limits.
+// Defaults for pools with an application. They are generous because Celery's and Dramatiq's own
+// workers have no such limits.
 const (
 	appMaxBody  = 128 << 20
 	appStart    = 5 * time.Minute
-	appShutdown = 24 * time.Hour // of a process that we replace or scale away while its task runs
+	appShutdown = 24 * time.Hour // how long a running task may continue when its process is replaced or scaled down
 )
 
-// fillApp names the program of the workers, which get all variables: applications have their
-// settings there.
+// fillApp sets the defaults for a pool with an application, including the worker command. The workers
+// inherit all environment variables, because applications read their settings from there.
 func (f *File) fillApp(p *Pool) {
 	unset := func(key string) bool { return !f.read.given(poolPath(p.Name) + "." + key) }
 	if p.passesOn() && unset("max_body") {
@@ -71,7 +72,7 @@ func (f *File) fillApp(p *Pool) {
 	if unset("start_timeout") {
 		p.StartTimeout = appStart
 	}
-	if unset("recycle.strict") { // with max_tasks_per_child 1, a task counts on a new process
+	if unset("recycle.strict") { // with max_tasks_per_child 1, each task relies on getting a new process
 		p.Recycle.Strict = true
 	}
 	if unset("recycle.jitter") {
@@ -80,12 +81,14 @@ func (f *File) fillApp(p *Pool) {
 	p.Shutdown = cmp.Or(p.Shutdown, f.Supervision.Defaults.Shutdown, appShutdown)
 }
 
-// passesOn reports whether the pool leaves it to others to read its messages.
+// passesOn reports whether the pool passes messages on undecoded, to an application or to another
+// queue.
 func (p *Pool) passesOn() bool { return p.App != "" || p.forward() != "" }
 
-// ahead is how many messages a pool takes for each that it can run. For an application of Celery
-// it is as many as Celery's worker takes: the broker drops what expires in the queue, and who
-// waits for the result would never hear that the task was revoked.
+// ahead returns how many messages a pool prefetches for each one that it can run. A Celery
+// application gets as many as Celery's own worker takes: the broker silently drops messages that
+// expire in the queue, so a caller waiting for the result would never learn that the task was
+// revoked.
 func (p *Pool) ahead() int {
 	if p.App != "" && p.Codec == (codec.Celery{}).Name() {
 		return 4
@@ -93,7 +96,7 @@ func (p *Pool) ahead() int {
 	return 1
 }
 
-// forward is where the messages of the pool's queue are run, if not here.
+// forward returns the target queue if the pool consumes a Dramatiq delay queue, and otherwise "".
 func (p *Pool) forward() string {
 	if p.Codec != (codec.Dramatiq{}).Name() {
 		return ""
@@ -101,7 +104,7 @@ func (p *Pool) forward() string {
 	return codec.DramatiqForward(p.Queue)
 }
 
-// codec hands messages of frameworks over as they are when there is an application.
+// codec returns the pool's codec. For an application, it passes messages on undecoded.
 func (p *Pool) codec() (task.Codec, error) {
 	switch c, err := codec.ByName(p.Codec); c.(type) {
 	case codec.Celery:
@@ -113,14 +116,14 @@ func (p *Pool) codec() (task.Codec, error) {
 	}
 }
 
-// app refuses an application that nothing can be made of.
+// app rejects an app in a pool whose codec is neither celery nor dramatiq.
 func (c *checker) app(p *Pool, at string) {
 	if p.App != "" && frameworks()[p.Codec] == nil && c.read.usable(at+".codec", at+".app") {
 		c.read.complain(at+".app", "it is for the codecs celery and dramatiq, and the pool has %s: set codec: celery", p.Codec)
 	}
 }
 
-// delayed warns of a pool of Dramatiq whose delayed messages and retries nobody here would take.
+// delayed warns about a Dramatiq pool whose delay queue no pool consumes.
 func (l *linter) delayed(p *Pool) {
 	forwards := func(other Pool) bool { return other.forward() == p.Queue }
 	if p.Codec == (codec.Dramatiq{}).Name() && p.forward() == "" && !slices.ContainsFunc(l.file.Pools, forwards) {
@@ -129,7 +132,7 @@ func (l *linter) delayed(p *Pool) {
 	}
 }
 
-// appEnv has Python find our side of the framework.
+// appEnv appends the directory of the magne_actors Python package to PYTHONPATH in env.
 func appEnv(env []string) ([]string, error) {
 	const name = "PYTHONPATH="
 	path, err := sdk.InstallPython()

@@ -14,7 +14,7 @@ import (
 	"github.com/magne-actors/magne-actors/task/httptask"
 )
 
-// checker looks at values that are right by themselves and wrong together.
+// checker finds values that are valid on their own but conflict with each other.
 type checker struct {
 	file *File
 	read *reader
@@ -52,7 +52,7 @@ func (c *checker) all() {
 	c.schedules()
 }
 
-// channels: all pools consume on one connection.
+// channels checks that the channels of all pools fit on the one connection that they share.
 func (c *checker) channels() {
 	limit, needed := amqp.MaxChannels, 0
 	if e := &c.file.Broker; e.IsEmbedded() {
@@ -67,7 +67,7 @@ func (c *checker) channels() {
 	}
 }
 
-// need complains when a key has no value.
+// need records an error if a required key has no value.
 func (c *checker) need(path, message string) {
 	if !c.read.set(path) && !c.read.bad[path] {
 		c.read.complain(path, "%s", message)
@@ -90,8 +90,8 @@ func (c *checker) brokerURLs() {
 	}
 }
 
-// brokerURL never quotes the URL nor what net/url says about it: that
-// may contain the password.
+// brokerURL validates a broker URL. Its errors never quote the URL or net/url's error, which may
+// contain the password.
 func (c *checker) brokerURL(at, which string, text Secret) {
 	u, err := url.Parse(text.Reveal())
 	switch {
@@ -111,7 +111,7 @@ func (c *checker) brokerURL(at, which string, text Secret) {
 	}
 }
 
-// possiblePort takes an absent port for the one that the scheme stands for.
+// possiblePort reports whether port is valid. An empty port is, because the scheme implies a default.
 func possiblePort(port string) bool {
 	if port == "" {
 		return true
@@ -144,8 +144,8 @@ func (c *checker) pool(p *Pool) {
 	}
 }
 
-// queue: a name that AMQP cannot carry ends the connection of all pools, again
-// and again.
+// queue validates a queue name. A name that the broker rejects would repeatedly close the connection
+// that all pools share.
 func (c *checker) queue(name, at string) {
 	longest := actors.MaxName - len(amqp.DeadQueue(""))
 	switch {
@@ -188,7 +188,7 @@ func (c *checker) watermarks(p *Pool, at string) {
 		return
 	}
 	of := poolPath(p.Name)
-	computed := !c.read.set(at + ".high") // then it is right only if these are
+	computed := !c.read.set(at + ".high") // the default of high is reliable only if the keys it depends on are valid
 	if computed && (!c.read.usable(of+".workers", of+".slots", of+".pipeline", of+".concurrency") || c.read.badBelow(of+".size")) {
 		return
 	}
@@ -210,7 +210,7 @@ func (c *checker) watermarks(p *Pool, at string) {
 		w.Low, relation, w.High, rule, remedy)
 }
 
-// capacityName is how Capacity is computed.
+// capacityName returns the formula for Capacity, for use in messages.
 func (p *Pool) capacityName() string {
 	switch {
 	case p.Size != nil:
@@ -222,10 +222,10 @@ func (p *Pool) capacityName() string {
 	}
 }
 
-// maxProcesses bounds those of a pool: each has some descriptors and a cgroup.
+// maxProcesses limits the processes of a pool, since each needs file descriptors and a cgroup.
 const maxProcesses = actors.MaxProcesses
 
-// processes is how many OS processes the pool may have at once.
+// processes returns the maximum number of OS processes that the pool runs concurrently.
 func (p *Pool) processes() int {
 	if p.Mode == modeOneshot {
 		return p.Capacity()
@@ -252,7 +252,7 @@ func (c *checker) task(at string, t Task) {
 	c.http(at+".http", t.HTTP)
 }
 
-// http asks the handler's own package.
+// http validates an HTTP task with httptask.New, and reports each error at its key.
 func (c *checker) http(at string, h *HTTP) {
 	_, err := httptask.New(h.options(0))
 	all, found := errors.AsType[interface {
@@ -275,7 +275,7 @@ func (c *checker) http(at string, h *HTTP) {
 		name, header := wrong.Option()
 		switch here := at + "." + name; {
 		case name == "url" && c.read.hidden[here]:
-			// The text may quote a piece of it, and nobody has written it in the file.
+			// The reason may quote part of the URL, which came from a variable or a secret file.
 			c.read.complain(here, "not the URL of an endpoint: it must be like http://host:port/path with {task}, {id} and {queue} where they are wanted")
 		case name == "url":
 			c.read.complain(here, "%s; write it like http://host:port/path", wrong.Reason())
@@ -287,10 +287,10 @@ func (c *checker) http(at string, h *HTTP) {
 	}
 }
 
-// poolPath is where a pool stands, as path.String writes it.
+// poolPath returns a pool's key path, formatted as by path.String.
 func poolPath(name string) string { return "pools" + component(name) }
 
-// component is a chosen name at the end of a path.
+// component formats a user-chosen name for appending to a path, with quotes if needed.
 func component(name string) string {
 	if plain(name) {
 		return "." + name
@@ -302,7 +302,7 @@ func component(name string) string {
 // can be used.
 func (r *reader) set(path string) bool { return r.given(path) && !r.bad[path] }
 
-// given reports whether the key stands in the file or the environment.
+// given reports whether the key is present in the file or the environment.
 func (r *reader) given(path string) bool { _, found := r.places[path]; return found }
 
 // usable reports whether none of the values is known to be wrong, so that comparing them makes sense.
@@ -315,11 +315,11 @@ func (r *reader) usable(paths ...string) bool {
 	return true
 }
 
-// badBelow reports whether something below the path is wrong.
+// badBelow reports whether any key below path has an invalid value.
 func (r *reader) badBelow(path string) bool { return r.under[path] }
 
-// later is that of two paths which stands further down, or is set at all: the one
-// to point at when the two contradict each other.
+// later returns the path at which to report a conflict between a and b: the one that is set, or the
+// one further down in the file.
 func (r *reader) later(a, b string) string {
 	pa, pb := r.places[a], r.places[b]
 	if !r.given(b) || r.given(a) && (pa.line > pb.line || pa.line == pb.line && pa.column > pb.column) {
@@ -328,19 +328,20 @@ func (r *reader) later(a, b string) string {
 	return b
 }
 
-// complain notes a mistake at a path; when the key has no place it is that of
-// the section around it.
+// complain records an error at path and marks its value as invalid. If the key is not set, the error
+// gets the position of the enclosing section.
 func (r *reader) complain(path, format string, args ...any) {
 	r.spoil(path)
 	r.errs = append(r.errs, r.at(path, format, args...))
 }
 
-// lack notes what keeps the file from being run, here and now, and from nothing else.
+// lack records an error that only prevents running the configuration on this machine, such as an
+// unreadable secret. Other commands can still use the file.
 func (r *reader) lack(path, format string, args ...any) {
 	r.lacks = append(r.lacks, r.at(path, format, args...))
 }
 
-// warn notes what is allowed and probably not meant.
+// warn records a warning about something that is allowed but probably unintended.
 func (r *reader) warn(path, format string, args ...any) {
 	r.warns = append(r.warns, r.at(path, format, args...))
 }

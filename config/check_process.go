@@ -9,7 +9,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/osproc"
 )
 
-// modes refuses the keys that are not for the mode of the pool.
+// modes rejects keys that do not apply to the pool's mode.
 func (c *checker) modes(p *Pool) {
 	at := poolPath(p.Name)
 	if !c.read.usable(at + ".mode") {
@@ -18,7 +18,7 @@ func (c *checker) modes(p *Pool) {
 	c.mode(c.read.root.child("pools").each, at, p.Mode)
 }
 
-// mode looks below n, whose modes are those of the keys in it that name none.
+// mode checks the keys below n against the pool's mode. Keys that list no modes inherit those of n.
 func (c *checker) mode(n *node, at, mode string) {
 	for _, sub := range n.nodes {
 		here := at + "." + sub.name
@@ -44,12 +44,12 @@ func (c *checker) mode(n *node, at, mode string) {
 	}
 }
 
-// emptyTasks: a tasks: with nothing below it says nothing that could be wrong.
+// emptyTasks reports whether n is an empty tasks section, which is harmless in any mode.
 func (c *checker) emptyTasks(n *node, at string) bool {
 	return n.name == "tasks" && len(c.read.chosen[at]) == 0
 }
 
-// processes looks at a pool whose tasks run in OS processes.
+// processes validates a pool whose tasks run in OS processes.
 func (c *checker) processes(p *Pool) {
 	at, r := poolPath(p.Name), c.read
 	if !r.usable(at+".mode") || !p.HasProcesses() {
@@ -83,8 +83,8 @@ func (c *checker) command(o *Process, at, app string) {
 	}
 }
 
-// env puts the environment together once, so that every mistake is found
-// before the start.
+// env validates a process's environment and reads its secrets, so that errors are found before the
+// start.
 func (c *checker) env(o *Process, at string) {
 	for _, name := range o.EnvInherit {
 		if c.read.usable(at+".env_inherit") && (name == "" || strings.ContainsAny(name, "=\x00")) {
@@ -107,7 +107,7 @@ func (c *checker) env(o *Process, at string) {
 	}
 }
 
-// variable never quotes the value.
+// variable validates one environment variable. Its errors never quote the value.
 func (c *checker) variable(name, value, at string) {
 	switch {
 	case !c.read.usable(at):
@@ -120,8 +120,8 @@ func (c *checker) variable(name, value, at string) {
 	}
 }
 
-// secretValue reads the secret that stands at a path. That it cannot is a matter of
-// running the pool only: who publishes a task may not see it.
+// secretValue reads a process secret. An unreadable secret only prevents running the pool, because
+// users who just publish jobs may have no access to it.
 func (c *checker) secretValue(s ProcessSecret, at string) Secret {
 	switch {
 	case s.File != "" && s.Env != "":
@@ -165,7 +165,8 @@ func (c *checker) size(p *Pool, at string) {
 	}
 }
 
-// times compares what must be in order.
+// times checks limits that must be in order: soft and hard timeouts, concurrency and pipeline, and
+// the two memory limits.
 func (c *checker) times(p *Pool, at string) {
 	r, t := c.read, p.Timeout
 	if soft := at + ".timeout.soft"; r.set(soft) && r.usable(at+".timeout", at+".timeout.hard") && t.Hard > 0 && t.Soft >= t.Hard {
@@ -180,7 +181,7 @@ func (c *checker) times(p *Pool, at string) {
 	}
 }
 
-// environment is that of the process, KEY=value.
+// environment returns the worker process's environment as KEY=value strings.
 func (o *Process) environment(ours environment) ([]string, error) {
 	set := map[string]string{}
 	for _, name := range o.EnvInherit {
@@ -188,15 +189,14 @@ func (o *Process) environment(ours environment) ([]string, error) {
 			set[name] = value
 		} else if name == everything {
 			maps.Copy(set, ours)
-			maps.DeleteFunc(set, func(name, _ string) bool { return strings.HasPrefix(name, "MAGNE_") }) // they are for us
+			maps.DeleteFunc(set, func(name, _ string) bool { return strings.HasPrefix(name, "MAGNE_") }) // these configure magne-actors itself
 		}
 	}
 	maps.Copy(set, o.Env)
 	for name, s := range o.Secrets {
 		set[name] = s.Value.Reveal()
 	}
-	// What is inherited is what Parse was given, which need not be what this
-	// program has.
+	// Inherit from the environment passed to Parse, which may differ from this program's own.
 	list, err := osproc.Env{Set: set}.Build()
 	if err != nil {
 		return nil, fmt.Errorf("config: %w", err)

@@ -10,18 +10,18 @@ import (
 	"strings"
 )
 
-// Web is the page for browsers.
+// Web configures the web UI.
 type Web struct {
 	Enabled *bool    // never nil in a File that was read
 	Listen  string   // host:port; see Control.WebAddress
-	Hosts   []string // of proxies
-	Bodies  bool     // of messages are shown
+	Hosts   []string // host names under which proxies expose the web UI
+	Bodies  bool // whether message bodies are shown
 }
 
-// webAddress is where the page is when no address is given.
+// webAddress is the default address of the web UI.
 const webAddress = "127.0.0.1:9671"
 
-// WebAddress is where the page is served, "" if it is not.
+// WebAddress returns the address of the web UI, or "" if it is disabled.
 func (c *Control) WebAddress() string {
 	if c.Web == nil || c.Web.Enabled == nil || !*c.Web.Enabled {
 		return ""
@@ -29,14 +29,14 @@ func (c *Control) WebAddress() string {
 	return cmp.Or(c.Web.Listen, c.Listen, webAddress)
 }
 
-// fillWeb takes any word about the page as the wish to have it.
+// fillWeb enables the web UI by default if any other control.web key is set.
 func (f *File) fillWeb() {
 	if w := f.Control.Web; w != nil && w.Enabled == nil {
 		w.Enabled = new(w.Listen != "" || len(w.Hosts) > 0 || f.read.given("control.web.bodies"))
 	}
 }
 
-// control looks at what is served over TCP.
+// control validates the TCP listeners and tokens of the control API, metrics and web UI.
 func (c *checker) control() {
 	const at = "control"
 	o, r := &c.file.Control, c.read
@@ -97,7 +97,7 @@ func (f *File) currentToken(at string, loaded Secret) (Secret, error) {
 	return Secret(text), nil
 }
 
-// checkWeb refuses a page that others could reach without a token, or read on its way.
+// checkWeb rejects a web UI that other machines could reach without a token or without TLS.
 func (c *Control) checkWeb(check *checker) {
 	const at = "control.web"
 	r := check.read
@@ -117,7 +117,7 @@ func (c *Control) checkWeb(check *checker) {
 	}
 }
 
-// address looks at host:port; "" is none.
+// address validates a host:port value, unless it is empty.
 func (c *checker) address(at, address string) {
 	if address == "" || !c.read.usable(at) {
 		return
@@ -132,8 +132,8 @@ func (c *checker) address(at, address string) {
 	}
 }
 
-// beyond reports whether other machines may reach the address. A name other than
-// localhost counts as one that they can.
+// beyond reports whether other machines may be able to reach the address. Any host name other than
+// localhost counts as reachable.
 func beyond(address string) bool {
 	host, _, _ := net.SplitHostPort(address)
 	if host == "localhost" {
@@ -143,7 +143,8 @@ func beyond(address string) bool {
 	return err != nil || !ip.IsLoopback()
 }
 
-// control warns of a token that can be read on its way.
+// control warns about a token that would be sent without TLS, and about control keys that have no
+// effect.
 func (l *linter) control() {
 	c := &l.file.Control
 	if c.Listen != "" && c.TLS == (Certificate{}) && beyond(c.Listen) {

@@ -7,39 +7,38 @@ import (
 	"strings"
 )
 
-// The words for what a reload does about a pool. Each of ActionLimit, ActionScale,
-// ActionRoll and ActionRestart does what those before it do, too: a pool that is
-// scaled gets its new watermarks.
+// The actions that a reload can take for a pool. Each of ActionLimit, ActionScale, ActionRoll and
+// ActionRestart includes the previous ones: for example, a pool that is scaled also gets its new
+// watermarks.
 const (
 	ActionKeep    = "keep"    // nothing
 	ActionAdd     = "add"     // start it
 	ActionRemove  = "remove"  // drain and stop it
 	ActionLimit   = "limit"   // set its watermarks
-	ActionScale   = "scale"   // and start or stop workers
-	ActionRoll    = "roll"    // and replace the processes one by one, each new one before the old
+	ActionScale   = "scale" // also start or stop workers
+	ActionRoll    = "roll" // also replace the processes one by one, starting each new one before stopping the old
 	ActionRestart = "restart" // drain it, stop it, and start it as it is configured now
 	// ActionManual is for what no reload can change: the program must be restarted.
 	ActionManual = "manual"
 )
 
-// Change is one difference between two configurations: what a reload does about
-// one pool, or with an empty Pool what it cannot do.
+// Change is one difference between two configurations: the action that a reload takes for one pool
+// or, if Pool is empty, a change outside the pools.
 type Change struct {
 	Pool   string   `json:"pool"`
 	Action string   `json:"action"`
-	Keys   []string `json:"keys,omitempty"` // what differs, below the pool, or with an empty Pool from the top
-	Text   string   `json:"text"`           // the same for people; it contains no secret
+	Keys   []string `json:"keys,omitempty"` // the keys that differ, relative to the pool or, if Pool is empty, to the top level
+	Text   string   `json:"text"` // a human-readable description, without secrets
 }
 
-// Diff says how to get from one configuration to another, both of them without
-// errors. It returns a Change for each pool of either, those of next in its order
-// and then those that are gone, and before them one with an empty Pool when
-// something else differs.
+// Diff compares two valid configurations. It returns one Change per pool: first the pools of next, in
+// order, then the removed ones. If anything outside the pools differs, a Change with an empty Pool
+// comes first.
 //
-// Pools are told apart by their names: one that is renamed is removed and added.
-// Their order does not count. What counts are the values with all defaults: an
-// other number of workers gives other watermarks, if those are not in the file.
-// Secrets are compared as they were when the configurations were read.
+// Pools are matched by name, so a renamed pool is removed and added, and their order is ignored.
+// Values are compared after defaults are applied: changing the number of workers also changes
+// watermarks that are not set explicitly. Secrets are compared as they were when each configuration
+// was read.
 func Diff(old, next *File) []Change {
 	var all []Change
 	if d := compare(old.settings(), next.settings()); len(d) > 0 {
@@ -70,7 +69,8 @@ func Diff(old, next *File) []Change {
 	return all
 }
 
-// leftBy says what of a pool that is gone stays on the broker, where no other pool has it.
+// leftBy describes the queues that a removed pool leaves on the broker. It returns "" if another pool
+// uses the same queue.
 func (f *File) leftBy(p *Pool) string {
 	if slices.ContainsFunc(f.Pools, func(other Pool) bool { return other.Queue == p.Queue }) {
 		return ""
@@ -82,7 +82,7 @@ func (f *File) leftBy(p *Pool) string {
 	return fmt.Sprintf(". What is in its queues stays, and who publishes there fills them: `magne-actors queue delete %s` removes them", names)
 }
 
-// difference is a key whose value is another one.
+// difference is a key whose value has changed.
 type difference struct {
 	key      string
 	old, new setting
@@ -114,7 +114,7 @@ func compare(old, next []setting) differences {
 	return d
 }
 
-// explained is s with a note if it is automatic.
+// explained returns s with "(automatic)" appended to its displayed value if the key is not set.
 func (s setting) explained() setting {
 	if s.auto {
 		s.shown += " (automatic)"
@@ -122,13 +122,14 @@ func (s setting) explained() setting {
 	return s
 }
 
-// common are those keys that have a value before and after: with another mode the
-// rest says only that other keys apply.
+// common keeps only keys that have a value both before and after. When the mode changes, the others
+// differ only because they do not apply to both modes.
 func (d differences) common() differences {
 	return slices.DeleteFunc(d, func(e difference) bool { return e.old.value == "" || e.new.value == "" })
 }
 
-// keys are in the order of the differences; a secret may have several.
+// keys returns the changed keys in order, without repeats; one secret can produce several
+// differences.
 func (d differences) keys() []string {
 	var keys []string
 	for _, e := range d {
@@ -137,7 +138,7 @@ func (d differences) keys() []string {
 	return slices.Compact(keys)
 }
 
-// text is "workers 8 -> 16, process.env.A changed".
+// text formats the differences, such as "workers 8 -> 16, process.env.A changed".
 func (d differences) text() string {
 	var parts []string
 	for _, e := range d {
@@ -150,8 +151,8 @@ func (d differences) text() string {
 	return strings.Join(slices.Compact(parts), ", ")
 }
 
-// action is the mildest one that covers all differences.
-// pool is the key of all pools.
+// action returns the least disruptive action that applies all differences. pool is the key table's
+// node for a pool.
 func (d differences) action(pool *node, old, next *Pool) string {
 	order := []string{ActionKeep, ActionLimit, ActionScale, ActionRoll, ActionRestart}
 	strongest := 0
@@ -159,10 +160,10 @@ func (d differences) action(pool *node, old, next *Pool) string {
 		strongest = max(strongest, slices.Index(order, pool.reloadOf(e.key, next.Mode)))
 	}
 	if len(d) > 0 && old.follows() != next.follows() {
-		return ActionRestart // a fixed number of processes is not one that follows the load
+		return ActionRestart // switching between a fixed size and autoscaling needs a restart
 	}
 	return order[strongest]
 }
 
-// follows reports whether the number of workers follows the load.
+// follows reports whether the number of workers scales with the load.
 func (p *Pool) follows() bool { return p.Size != nil && p.Size.Mode != "static" }

@@ -14,7 +14,7 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// document parses in. A nil result means that there is nothing to look into.
+// document parses the YAML in in and returns its root node, or nil if there is none to read.
 func (r *reader) document(in io.Reader) *yaml.Node {
 	text, err := io.ReadAll(io.LimitReader(in, maxRead+1))
 	if err == nil && len(text) > maxRead {
@@ -29,7 +29,7 @@ func (r *reader) document(in io.Reader) *yaml.Node {
 		r.errs = append(r.errs, e)
 		return nil
 	}
-	r.most = maxAliased + len(text) // each value of its own has a byte at least
+	r.most = maxAliased + len(text) // without aliases, each value takes at least one byte of text
 	docs, err := documents(text)
 	switch {
 	case err != nil:
@@ -45,7 +45,7 @@ func (r *reader) document(in io.Reader) *yaml.Node {
 	return docs[0].Content[0]
 }
 
-// without takes a key out of a mapping.
+// without removes a key from a YAML mapping.
 func without(mapping *yaml.Node, key string) {
 	for i := 0; mapping.Kind == yaml.MappingNode && i+1 < len(mapping.Content); i += 2 {
 		if mapping.Content[i].Value == key {
@@ -55,8 +55,8 @@ func without(mapping *yaml.Node, key string) {
 	}
 }
 
-// readable is a text as the parser takes it, which knows YAML 1.1 by name only, and not
-// the \/ that PHP writes into JSON.
+// readable works around two limits of the YAML parser: it accepts only the directive %YAML 1.1, and
+// it rejects the \/ escape that PHP writes in JSON.
 func readable(text []byte) []byte {
 	if json.Valid(text) {
 		return regexp.MustCompile(`\\.`).ReplaceAllFunc(text, func(escaped []byte) []byte {
@@ -107,8 +107,9 @@ func (r *reader) encodingError(text []byte) *FieldError {
 	return nil
 }
 
-// syntaxError finds the line of a mistake: the parser names the one in which the section
-// around it begins, or none. It is the first line with which the text has that mistake.
+// syntaxError finds the line of a YAML syntax error. The parser reports only the start of the
+// enclosing section, or no line, so this searches for the shortest prefix of the text that fails with
+// the same error.
 func (r *reader) syntaxError(text []byte, err error) *FieldError {
 	lines := splitLines(text)
 	n := sort.Search(len(lines)-1, func(n int) bool {

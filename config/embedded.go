@@ -18,7 +18,7 @@ import (
 	"github.com/magne-actors/magne-actors/broker/embedded"
 )
 
-// embedded looks at the embedded broker, which is the one that will run.
+// embedded validates the settings of the embedded broker. It is called only if that broker is used.
 func (c *checker) embedded() {
 	const at = "broker.embedded"
 	e, r := &c.file.Broker.Embedded, c.read
@@ -37,8 +37,8 @@ func (c *checker) embedded() {
 	}
 }
 
-// listen: whoever can be reached from other machines must not let everybody
-// in who knows the password that everybody knows.
+// listen validates the listen address. A broker that other machines can reach must define users, or
+// it would accept the well-known guest password.
 func (c *checker) listen(at string) {
 	e, r := &c.file.Broker.Embedded, c.read
 	if !r.usable(at) {
@@ -60,7 +60,7 @@ func (c *checker) listen(at string) {
 		"and write broker: {embedded: {users: {alice: 'the hash'}}}, or listen on 127.0.0.1:%s", e.Listen, port)
 }
 
-// users says what is wrong with a hash, and quotes nothing of it.
+// users validates the user names and password hashes. Its errors never quote a hash.
 func (c *checker) users(at string) {
 	for _, name := range sortedNames(c.file.Broker.Embedded.Users) {
 		user := at + component(name)
@@ -73,8 +73,8 @@ func (c *checker) users(at string) {
 	}
 }
 
-// unusableDir says why nothing could be kept in dir; "" when it can. It makes
-// nothing: a directory that is missing must be one that can be made.
+// unusableDir returns why files cannot be stored in dir, or "" if they can. It creates nothing; for a
+// missing directory, it checks that it could be created.
 func unusableDir(dir string) string {
 	info, err := os.Stat(dir)
 	switch {
@@ -104,7 +104,7 @@ func (c *checker) management() {
 	}
 }
 
-// embedded warns of passwords that can be read on their way.
+// embedded warns if passwords would be sent to the embedded broker over the network without TLS.
 func (l *linter) embedded() {
 	e := &l.file.Broker.Embedded
 	if l.file.Broker.IsEmbedded() && beyond(e.Listen) && e.TLS == (Certificate{}) {
@@ -112,8 +112,8 @@ func (l *linter) embedded() {
 	}
 }
 
-// ClientURL is how a program on the same machine reaches the embedded broker, as
-// guest.
+// ClientURL returns the URL with which a program on the same machine connects to the embedded broker
+// as guest.
 func (e *Embedded) ClientURL() string {
 	host, port, err := net.SplitHostPort(e.Listen)
 	if ip, ipErr := netip.ParseAddr(host); err == nil && (host == "" || ipErr == nil && ip.IsUnspecified()) {
@@ -129,8 +129,8 @@ func (e *Embedded) ClientURL() string {
 	return scheme + "://guest:guest@" + net.JoinHostPort(host, port) + "/"
 }
 
-// ServerTLS is the configuration of the listener; nil for plain connections. The
-// files are read for each connection.
+// ServerTLS returns the listener's TLS configuration, or nil if no certificate is set. The files are
+// read again for each connection.
 func (c Certificate) ServerTLS() *tls.Config {
 	if c == (Certificate{}) {
 		return nil
@@ -141,8 +141,8 @@ func (c Certificate) ServerTLS() *tls.Config {
 	}
 }
 
-// clientTLS trusts the very certificate of the file and no other: our own broker
-// needs no authority, and its certificate need not be for 127.0.0.1.
+// clientTLS returns a TLS configuration that trusts only this exact certificate. The embedded broker
+// therefore needs no CA, and its certificate need not be issued for 127.0.0.1.
 func (c Certificate) clientTLS() (*tls.Config, error) {
 	if c == (Certificate{}) {
 		return nil, nil
@@ -171,7 +171,7 @@ func (c Certificate) clientTLS() (*tls.Config, error) {
 	}, nil
 }
 
-// EmbeddedOptions are those of the embedded broker. Its listener has TLS with
+// EmbeddedOptions returns the options for the embedded broker. For TLS, set up its listener with
 // Broker.Embedded.TLS.ServerTLS. A nil log is silent.
 func (f *File) EmbeddedOptions(log *slog.Logger) embedded.Options {
 	e := &f.Broker.Embedded

@@ -10,16 +10,16 @@ import (
 	"github.com/agext/levenshtein"
 )
 
-// overrides reads the variables that stand for keys. A variable can replace or
-// give the value of a key, not add a pool or a task. An empty one counts as not
-// set. The result maps leaf.home to values.
+// overrides reads the MAGNE_* environment variables that override keys. A variable can set a key's
+// value but cannot add a pool or a task. An empty variable counts as unset. The result maps leaf.home
+// to values.
 func (r *reader) overrides(all []leaf) map[string]any {
 	if !slices.ContainsFunc(slices.Collect(maps.Keys(r.env)), func(name string) bool { return strings.HasPrefix(name, "MAGNE_") }) {
-		return nil // there may be thousands of keys to compare with
+		return nil // skips building variable names for what may be thousands of keys
 	}
 	byVariable := map[string][]leaf{}
 	for _, l := range all {
-		if l.node.path != "version" { // says what the file is; and MAGNE_VERSION is anybody's
+		if l.node.path != "version" { // version describes the file itself, and other tools may set MAGNE_VERSION
 			byVariable[l.path.variable()] = append(byVariable[l.path.variable()], l)
 		}
 	}
@@ -47,9 +47,9 @@ func (r *reader) overrides(all []leaf) map[string]any {
 	return values
 }
 
-// strays looks at the variables that begin with MAGNE_ and stand for nothing.
-// Below the name of a section they can only be meant for us: an error. Others may
-// be somebody else's: a warning when one looks like a typing mistake.
+// strays checks MAGNE_* variables that match no key. One that begins with a section's name is clearly
+// meant for this program and is an error. Others may belong to other tools, so they get a warning
+// only if they look like a typo.
 func (r *reader) strays(known []string) {
 	for _, name := range slices.Sorted(maps.Keys(r.env)) {
 		if !strings.HasPrefix(name, "MAGNE_") || slices.Contains(known, name) || r.env[name] == "" {
@@ -75,15 +75,16 @@ func (r *reader) ours(name string) bool {
 	})
 }
 
-// warnPlaceholder notes a text that is written like a variable of something else, such as a
-// shell or Helm, and would be taken as it stands there.
+// warnPlaceholder warns about a value that looks like a shell or Helm variable, which would be used
+// literally.
 func (r *reader) warnPlaceholder(n *node, p path, value string) {
 	if (n.kind == text || n.kind == secret) && regexp.MustCompile(`^(\$[A-Z_][A-Z0-9_]*|\$\(\w+\)|%\w+%|\{\{.*\}\})$`).MatchString(value) {
 		r.warn(p.String(), "it looks like a variable and is taken as it is: write ${NAME} for the variable NAME")
 	}
 }
 
-// secretFile reads a secret for the key at a path, and warns of what may be wrong with it.
+// secretFile reads the secret for the key at from a file. It warns about loose permissions and
+// surrounding whitespace.
 func (r *reader) secretFile(at, file string) (string, error) {
 	text, err := readSecret(file)
 	r.warnOpen(file, at)
@@ -91,14 +92,14 @@ func (r *reader) secretFile(at, file string) (string, error) {
 	return text, err
 }
 
-// warnSpace notes a secret with a space that nobody sees.
+// warnSpace warns about a secret with leading or trailing whitespace.
 func (r *reader) warnSpace(text, at string) {
 	if strings.TrimSpace(text) != text {
 		r.warn(at, "the secret begins or ends with a space, which counts: remove it if it does not belong there")
 	}
 }
 
-// warnOpen notes when a secret's file can be read by every user.
+// warnOpen warns if a secret's file is world-readable.
 func (r *reader) warnOpen(file, at string) {
 	if info, err := os.Stat(file); err == nil && info.Mode().IsRegular() && info.Mode().Perm()&0o004 != 0 {
 		r.warn(at, "every user of this machine may read the file %q: chmod o-r it", file)

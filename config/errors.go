@@ -60,7 +60,8 @@ func (e Errors) Unwrap() []error {
 	return all
 }
 
-// sorted orders by place; what has no line (environment) comes last.
+// sorted sorts errors by position. Errors without a line, which come from environment variables, go
+// last.
 func sorted(errs []*FieldError) Errors {
 	out := slices.Clone(errs)
 	slices.SortStableFunc(out, func(a, b *FieldError) int {
@@ -72,7 +73,7 @@ func sorted(errs []*FieldError) Errors {
 	return out
 }
 
-// nearest is the word that was probably meant, or "".
+// nearest returns the entry of words that is closest to a misspelled word, or "" if none is close.
 func nearest(word string, words []string) string {
 	best, distance := "", min(max(2, len(word)/3)+1, len(word))
 	for _, w := range words {
@@ -83,7 +84,7 @@ func nearest(word string, words []string) string {
 	return best
 }
 
-// oneOf is the end of a message about a word that is none of words.
+// oneOf returns a hint for an unknown word: either "did you mean ...?" or the list of valid words.
 func oneOf(word string, words []string) string {
 	if near := nearest(word, words); near != "" {
 		return fmt.Sprintf("did you mean %q?", near)
@@ -91,7 +92,7 @@ func oneOf(word string, words []string) string {
 	return "use " + enumerate(words, "or")
 }
 
-// enumerate is "a, b or c".
+// enumerate joins words as in "a, b or c", with last as the conjunction.
 func enumerate(words []string, last string) string {
 	if len(words) < 2 {
 		return strings.Join(words, "")

@@ -25,18 +25,18 @@ func Example() []byte {
 
 type exampleWriter struct{ bytes.Buffer }
 
-// exampleAt is where the writer is.
+// exampleAt is the example writer's position in the key tree.
 type exampleAt struct {
 	depth  int
 	base   int // depth at which the lines began to be commented out
 	active bool
-	name   string // the sample name that we are below
-	extra  bool   // it is a further one: only what is said to be for it is shown
+	name   string // the sample name (of a pool or task, for example) being written
+	extra  bool // this is not the first sample name, so only keys meant for it are shown
 }
 
 func (at exampleAt) below() exampleAt { at.depth++; return at }
 
-// off is at, commented out from here on.
+// off returns at with all lines from this depth on commented out.
 func (at exampleAt) off() exampleAt {
 	if at.active {
 		at.active, at.base = false, at.depth
@@ -44,7 +44,7 @@ func (at exampleAt) off() exampleAt {
 	return at
 }
 
-// line writes one line, behind # where the keys are commented out.
+// line writes one indented line, prefixed with # if the keys are commented out.
 func (w *exampleWriter) line(at exampleAt, text string) {
 	if at.active {
 		fmt.Fprintf(w, "%s%s\n", strings.Repeat("  ", at.depth), text)
@@ -65,7 +65,7 @@ func (w *exampleWriter) nodes(n *node, at exampleAt) {
 	}
 }
 
-// shownFor reports whether the key is shown below the name that we are below.
+// shownFor reports whether the key is shown under the current sample name.
 func (k *key) shownFor(at exampleAt) bool {
 	_, special := k.per[at.name]
 	return k.only == at.name || special || k.only == "" && !at.extra
@@ -80,7 +80,7 @@ func (w *exampleWriter) node(n *node, at exampleAt) {
 		}
 		w.line(at, n.name+":")
 		below := at.below()
-		below.extra = below.extra && n.only == "" // all that is in a section which is for this name
+		below.extra = below.extra && n.only == "" // a section meant for this name is shown with all its keys
 		w.nodes(n, below)
 	case names:
 		w.doc(at, n.doc)
@@ -94,7 +94,7 @@ func (w *exampleWriter) node(n *node, at exampleAt) {
 	}
 }
 
-// names writes the sample names, the one that is on first.
+// names writes the sample names. Only the first one is not commented out.
 func (w *exampleWriter) names(each *node, at exampleAt) {
 	for i, name := range append([]string{each.sample}, each.comment...) {
 		at := at
@@ -125,7 +125,7 @@ func (w *exampleWriter) value(n *node, at exampleAt) {
 		at, value = at.off(), cmp.Or(n.per[at.name], n.shown, n.def)
 	}
 	if value == "" {
-		w.line(at, "# "+n.name+":") // nothing that could be shown would do
+		w.line(at, "# "+n.name+":") // the key has no usable example value
 		return
 	}
 	w.line(at, n.name+": "+value)

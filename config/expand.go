@@ -13,10 +13,10 @@ import (
 	"golang.org/x/text/encoding/unicode"
 )
 
-// environment is a set of variables; an empty one is there and empty.
+// environment maps variable names to values. It distinguishes empty from unset variables.
 type environment map[string]string
 
-// newEnvironment reads os.Environ's form.
+// newEnvironment parses KEY=value strings, as returned by os.Environ.
 func newEnvironment(environ []string) environment {
 	env := make(environment, len(environ))
 	for _, kv := range environ {
@@ -27,9 +27,8 @@ func newEnvironment(environ []string) environment {
 	return env
 }
 
-// expand replaces ${NAME} and ${NAME:-default} in text; $${ stands for ${ itself.
-// The default is used when the variable is not set or empty. replaced says
-// that something was.
+// expand replaces ${NAME} and ${NAME:-default} in text; $${ is a literal ${. The default is used if
+// the variable is unset or empty. replaced reports whether any variable was replaced.
 func (env environment) expand(text string) (out string, replaced bool, err error) {
 	var b strings.Builder
 	for {
@@ -56,17 +55,17 @@ func (env environment) expand(text string) (out string, replaced bool, err error
 	}
 }
 
-// value is that of a variable without the end of a line, which an env file from Windows
-// leaves there, and a secret that was made with echo.
+// value returns a variable's value without trailing line breaks, which Windows env files and secrets
+// created with echo often have.
 func (env environment) value(name string) (value string, set bool) {
 	value, set = env[name]
 	return bare(value), set
 }
 
-// bare is a text without what editors and shells leave around it.
+// bare removes a leading byte order mark and trailing line breaks from text.
 func bare(text string) string { return strings.TrimRight(strings.TrimPrefix(text, "\ufeff"), "\r\n") }
 
-// variable is the value of what stands between ${ and }.
+// variable evaluates the expression between ${ and }.
 func (env environment) variable(inner string) (string, error) {
 	name, def, hasDefault := strings.Cut(inner, ":-")
 	if !regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]*$`).MatchString(name) {
@@ -106,8 +105,8 @@ func readSecret(name string) (string, error) {
 	return s, nil
 }
 
-// decoded is text in UTF-8 without the mark at its beginning by which Windows knows it, or
-// UTF-16.
+// decoded returns b as UTF-8 without a byte order mark. It converts UTF-16 that begins with one, as
+// Windows tools write it.
 func decoded(b []byte) []byte {
 	if text, err := unicode.UTF16(unicode.LittleEndian, unicode.ExpectBOM).NewDecoder().Bytes(b); err == nil {
 		return text
@@ -115,8 +114,8 @@ func decoded(b []byte) []byte {
 	return bytes.TrimPrefix(b, []byte("\ufeff"))
 }
 
-// readFile reads a small regular file of text, as decoded has it. Opening anything else could block, and
-// reading it could go on for ever.
+// readFile reads a small text file and converts it with decoded. It accepts only regular files,
+// because opening anything else could block, and reading it might never end.
 func readFile(name string) ([]byte, error) {
 	info, err := os.Stat(name)
 	if err == nil && !info.Mode().IsRegular() {
@@ -142,7 +141,7 @@ func readFile(name string) ([]byte, error) {
 
 func unreadable(name string, err error) error {
 	if pe, ok := errors.AsType[*fs.PathError](err); ok {
-		err = pe.Err // the path is named already
+		err = pe.Err // the message already names the path
 	}
 	return fmt.Errorf("cannot read the file %q: %w", name, err)
 }

@@ -31,9 +31,9 @@ type File struct {
 // Broker is the RabbitMQ server, or without URL and URLs the embedded broker.
 type Broker struct {
 	URL        Secret
-	URLs       []Secret      // further ones
+	URLs       []Secret // further nodes of the cluster
 	AckTimeout time.Duration `mapstructure:"ack_timeout"` // 0: none
-	Management Secret        // empty: nobody to ask
+	Management Secret // the URL of RabbitMQ's management API; empty: none
 	Heartbeat  time.Duration
 	TLS        TLS
 	Auth       Auth
@@ -45,7 +45,7 @@ type Broker struct {
 	Reconnect     Backoff
 }
 
-// Embedded is the broker inside the program. All defaults are filled in.
+// Embedded configures the embedded broker. All defaults are filled in.
 type Embedded struct {
 	Listen          string // host:port
 	Dir             string
@@ -53,12 +53,12 @@ type Embedded struct {
 	ConsumerTimeout time.Duration     `mapstructure:"consumer_timeout"` // 0: none
 	Heartbeat       time.Duration     // 0: none
 	BodyMemory      int               `mapstructure:"body_memory"` // bytes
-	Users           map[string]Secret // name to hash; empty: guest
+	Users           map[string]Secret // password hashes by user name; empty: only guest
 	TLS             Certificate
 	Limits          EmbeddedLimits
 }
 
-// Certificate is a server's; paths of PEM files.
+// Certificate holds the paths of a server's PEM certificate and key.
 type Certificate struct {
 	CertFile string `mapstructure:"cert_file"`
 	KeyFile  string `mapstructure:"key_file"`
@@ -70,7 +70,8 @@ type EmbeddedLimits struct {
 	Frame, Message, Transient, Buffer        int // bytes
 }
 
-// TLS is what amqps:// needs beyond the system's authorities; paths of PEM files.
+// TLS holds the client settings for amqps://: paths of PEM files and options. Without CAFile, the
+// system's CAs are used.
 type TLS struct {
 	CAFile     string `mapstructure:"ca_file"`
 	CertFile   string `mapstructure:"cert_file"`
@@ -82,7 +83,7 @@ type TLS struct {
 // IsEmbedded reports whether the broker is the one inside the program.
 func (b Broker) IsEmbedded() bool { return b.URL == "" && len(b.URLs) == 0 }
 
-// All are the URLs of the brokers of which one is used; none for the embedded one.
+// All returns the URLs of all broker nodes, or nil for the embedded broker.
 func (b Broker) All() []Secret {
 	if b.URL == "" {
 		return b.URLs
@@ -98,13 +99,13 @@ func (b Broker) first() string {
 	return ""
 }
 
-// secure reports whether the way to each of the brokers is TLS.
+// secure reports whether all broker URLs use TLS.
 func (b Broker) secure() bool {
 	plain := func(u Secret) bool { return !strings.HasPrefix(u.Reveal(), "amqps:") }
 	return !b.IsEmbedded() && !slices.ContainsFunc(b.All(), plain)
 }
 
-// Address is the URL without user and password, for people; of several brokers all.
+// Address returns the broker URLs for display, without users and passwords.
 func (b Broker) Address() string {
 	if b.IsEmbedded() {
 		return "embedded at " + b.Embedded.Listen
@@ -112,32 +113,33 @@ func (b Broker) Address() string {
 	var all []string
 	for _, text := range b.All() {
 		u, err := url.Parse(text.Reveal())
-		if err != nil || !amqp.ValidURL(text.Reveal()) { // the end of a password may look like a host
+		if err != nil || !amqp.ValidURL(text.Reveal()) { // in a malformed URL, part of the password may be parsed as the host
 			return redacted
 		}
 		address := (&url.URL{Scheme: u.Scheme, Host: u.Host, Path: u.Path, RawPath: u.RawPath}).String()
-		if !slices.Contains(all, address) { // with another user, or in broker.url as well
+		if !slices.Contains(all, address) { // the same node may be listed twice, with another user or also in broker.url
 			all = append(all, address)
 		}
 	}
 	return strings.Join(all, ", ")
 }
 
-// Control is where `magne-actors tree` and the like find a running instance.
+// Control configures the control API, which commands such as `magne-actors tree` use to reach a
+// running instance.
 type Control struct {
 	Socket string      // empty: internal/control's default
 	Listen string      // host:port for TCP; empty: none
-	Token  Secret      // what a request over TCP must bring; never empty with Listen
-	TLS    Certificate // of Listen; empty: plain
+	Token  Secret // required for requests over TCP; never empty if Listen is set
+	TLS    Certificate // the certificate for Listen; empty: no TLS
 
-	ReadToken  Secret        `mapstructure:"read_token"`  // of those who may only look
-	StuckAfter time.Duration `mapstructure:"stuck_after"` // the least time in which nothing finishes in a pool that is stuck; 0: none is
+	ReadToken  Secret        `mapstructure:"read_token"` // the token for read-only access
+	StuckAfter time.Duration `mapstructure:"stuck_after"` // a pool counts as stuck if nothing finishes for at least this long; 0: never
 	Web        *Web
 }
 
-// Metrics is where figures are served over TCP.
+// Metrics configures the TCP listener for Prometheus metrics.
 type Metrics struct {
-	Listen string // host:port; empty: nowhere
+	Listen string // host:port; empty: no listener
 }
 
 // Supervision is what happens when a part of the runtime fails.
@@ -150,12 +152,12 @@ type Supervision struct {
 	}
 }
 
-// Supervisor is OTP's supervisor flags.
+// Supervisor holds a supervisor's restart settings, as in Erlang/OTP.
 type Supervisor struct {
 	Strategy  string
-	Intensity int // 0: the first failure is one too many
+	Intensity int // restarts allowed within Period; 0: give up at the first failure
 	Period    time.Duration
-	Shutdown  string // infinity, of Pools only
+	Shutdown  string // always "infinity"; applies only to Supervision.Pools
 }
 
 // Backoff is how long to wait between attempts.
@@ -173,14 +175,14 @@ type Pool struct {
 	Name         string `mapstructure:"-"`
 	Queue        string
 	Codec        string
-	App          string // what the codec's framework calls the application; empty: none
+	App          string // the Celery or Dramatiq application; empty: none
 	Declare      string
 	Arguments    map[string]any `mapstructure:"queue_arguments"`
-	Durable      *bool          // nil: as the codec has it
-	Exchange     *Exchange      // nil: as the codec has it
-	Priorities   int            // the highest one; 0: none
+	Durable      *bool // nil: the codec's default
+	Exchange     *Exchange // nil: the codec's default
+	Priorities   int // the highest priority; 0: no priorities
 	Fair         Fair
-	Throttle     string // of File.Throttles; empty: none
+	Throttle     string // a key of File.Throttles; empty: none
 	Mode         string
 	Workers      int // 0 with Size
 	Slots        int // 0 with mode process
@@ -199,14 +201,14 @@ type Pool struct {
 	Shutdown     time.Duration   // may be supervisor.Infinity or supervisor.BrutalKill
 	Tasks        map[string]Task // by task name; empty: the program brings handlers
 
-	// Process is what runs the tasks of the modes process and oneshot, and of no
-	// other; MaxLost and Logs belong to it.
+	// Process is the worker program. Process, MaxLost and Logs apply only to the modes process and
+	// oneshot.
 	Process *Process
 	MaxLost int `mapstructure:"max_lost"`
 	Logs    Logs
 
-	// The rest is of mode process only.
-	Size                  *Size // nil: Workers processes
+	// The remaining fields apply only to mode process.
+	Size                  *Size // nil: a fixed number of processes, set by Workers
 	Concurrency, Pipeline int
 	StartTimeout          time.Duration `mapstructure:"start_timeout"`
 	Watchdog              time.Duration // 0: none
@@ -215,12 +217,12 @@ type Pool struct {
 	Reload                Reload
 }
 
-// Exchange leads to the queue of a pool.
+// Exchange is an exchange that the pool's queue is bound to.
 type Exchange struct{ Name, Type, Key string }
 
-// Quarantine is where suspects run, tasks whose process has died.
+// Quarantine configures the isolated runs of jobs that were running when their process crashed.
 type Quarantine struct {
-	Slots int // 0: like all others
+	Slots int // 0: no isolation, such jobs run like any other
 }
 
 // Watermarks bound the deliveries that a pool holds.
@@ -250,7 +252,7 @@ type HTTP struct {
 // TaskNames are the names of the pool's tasks in alphabetical order.
 func (p *Pool) TaskNames() []string { return sortedNames(p.Tasks) }
 
-// TaskLike is the task of a pool that somebody who writes name has probably meant, or "".
+// TaskLike returns the configured task name that is closest to a misspelled name, or "".
 func (f *File) TaskLike(name string) string {
 	var all []string
 	for i := range f.Pools {
@@ -278,7 +280,7 @@ func (p *Pool) MinWorkers() int {
 	return p.Workers
 }
 
-// PerWorker is how many tasks one worker can hold at once.
+// PerWorker returns how many tasks one worker can hold, running or waiting.
 func (p *Pool) PerWorker() int {
 	if p.Mode == modeProcess {
 		return p.Pipeline
@@ -286,5 +288,5 @@ func (p *Pool) PerWorker() int {
 	return p.Slots
 }
 
-// Capacity is how many tasks all workers can hold at once.
+// Capacity returns how many tasks all workers together can hold, running or waiting.
 func (p *Pool) Capacity() int { return p.MaxWorkers() * p.PerWorker() }

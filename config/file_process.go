@@ -5,14 +5,14 @@ import "time"
 // Process is a program that runs tasks.
 type Process struct {
 	Command     []string
-	CWD         string // empty: ours
+	CWD         string // the working directory; empty: that of magne-actors
 	Env         map[string]string
 	EnvInherit  []string `mapstructure:"env_inherit"`
 	Secrets     map[string]ProcessSecret
-	User, Group string // empty: ours
+	User, Group string // empty: the user and group of magne-actors
 	Nice        int
 	OOMScoreAdj int               `mapstructure:"oom_score_adj"`
-	Rlimits     map[string]uint64 // the largest number is no limit
+	Rlimits     map[string]uint64 // math.MaxUint64 means unlimited
 	Cgroup      Cgroup
 	KillScope   string `mapstructure:"kill_scope"`
 	Transport   string // empty with mode oneshot
@@ -24,14 +24,14 @@ type ProcessSecret struct {
 	Value     Secret `mapstructure:"-"` // as it was when the configuration was read
 }
 
-// Cgroup is the limits of a process with all that it starts; 0 is none.
+// Cgroup holds resource limits for a process and all its children; 0 means no limit.
 type Cgroup struct {
 	MemoryMax int     `mapstructure:"memory_max"` // bytes
 	PIDsMax   int     `mapstructure:"pids_max"`
 	CPUMax    float64 `mapstructure:"cpu_max"` // CPUs
 }
 
-// Size is how many processes there are.
+// Size configures how the number of worker processes scales.
 type Size struct {
 	Min, Max, Spare int
 	Mode            string        // static or dynamic
@@ -41,7 +41,7 @@ type Size struct {
 	Share           string        // empty: none
 }
 
-// Recycle is when a process is replaced; 0 is never.
+// Recycle holds the limits at which a worker process is replaced; 0 means no limit.
 type Recycle struct {
 	MaxTasks   int `mapstructure:"max_tasks"`
 	MaxRSS     int `mapstructure:"max_rss"`      // bytes
@@ -51,7 +51,7 @@ type Recycle struct {
 	Strict     bool
 }
 
-// Logs is what becomes of what a process prints.
+// Logs configures how a worker process's output is logged.
 type Logs struct {
 	MaxLine int     `mapstructure:"max_line"` // bytes
 	Rate    float64 // lines a second; 0: no limit
@@ -60,7 +60,7 @@ type Logs struct {
 	Tail    int
 }
 
-// Reload is how processes are replaced by those of a new configuration.
+// Reload configures the rolling replacement of processes after a configuration change.
 type Reload struct {
 	Surge      int
 	MaxUnready int `mapstructure:"max_unready"`

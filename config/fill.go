@@ -10,7 +10,7 @@ import (
 // maxConcurrent bounds the tasks that the workers of a pool hold.
 const maxConcurrent = 1_000_000
 
-// fill gives the pool the defaults that depend on other values.
+// fill sets the pool's defaults that depend on other values.
 func (f *File) fill(p *Pool) {
 	if p.Queue == "" {
 		p.Queue = p.Name
@@ -21,7 +21,7 @@ func (f *File) fill(p *Pool) {
 	f.fillApp(p)
 	f.read.command(p.Process, poolPath(p.Name)+".process.command")
 	if p.Workers == 0 && p.Mode == modeCoroutine && !f.read.given(poolPath(p.Name)+".slots") {
-		p.Workers = 10 // its tasks wait for others most of their time
+		p.Workers = 10 // coroutine tasks spend most of their time waiting for I/O
 	}
 	p.Workers = cmp.Or(p.Workers, 1)
 	p.Pipeline = cmp.Or(p.Pipeline, p.Concurrency)
@@ -47,7 +47,7 @@ func (f *File) fillSize(p *Pool) {
 	if f.read.given(at + ".min") {
 		return
 	}
-	number := !f.read.given(at+".max") || f.read.places[at+".max"] == f.read.places[at] // size: 8, or a variable for that
+	number := !f.read.given(at+".max") || f.read.places[at+".max"] == f.read.places[at] // the short form "size: 8", in the file or a variable
 	if s.Min = min(1, s.Max); s.Mode == "static" || number {
 		s.Min = s.Max
 	}

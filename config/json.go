@@ -9,10 +9,11 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// maxNesting ends an alias that contains itself.
+// maxNesting limits the nesting depth, which stops a YAML alias that contains itself.
 const maxNesting = 32
 
-// JSON is a value of any shape that the file has for a task; empty if it has none.
+// JSON is an arbitrary value from the file, such as a schedule's arguments, encoded as JSON. It is
+// empty if the key is not set.
 type JSON string
 
 func (j JSON) raw() json.RawMessage {
@@ -22,7 +23,7 @@ func (j JSON) raw() json.RawMessage {
 	return json.RawMessage(j)
 }
 
-// parseJSON reads such a value from a text, as that of a variable is.
+// parseJSON parses a JSON array or object from text, such as the value of an environment variable.
 func parseJSON(k *key, s scalar) (any, error) {
 	what, opening := "a list", "["
 	if k.kind == jsonObject {
@@ -43,7 +44,7 @@ func (r jsonReader) read(n *node, p path, y *yaml.Node) (any, bool) {
 		r.fail(p, "%v", err)
 		return nil, false
 	}
-	text, _ := json.Marshal(v) // each single value was tried
+	text, _ := json.Marshal(v) // cannot fail: every scalar in v has been validated
 	return r.parsed(n, p, scalar{text: string(text)})
 }
 
@@ -77,7 +78,7 @@ func (r jsonReader) anything(p path, y *yaml.Node, depth int) (v any, err error)
 	}
 }
 
-// single keeps a number as it is written, and a date as a text.
+// single converts a YAML scalar. Numbers keep their exact spelling, and dates become strings.
 func (r jsonReader) single(y *yaml.Node) (any, error) {
 	switch y.ShortTag() {
 	case "!!null":

@@ -31,66 +31,67 @@ const (
 	jsonObject             // a mapping of any values
 )
 
-// key is one row of the table. Everything that is said about a key, to users and
-// to the code, is said here: the default, the bounds, the modes that it is for. Its
-// value goes to the field of File that has its name, or the name as a tag, so a new
-// key is a row and a field, and a line in Options where the runtime is to know it.
+// key is one row of the key table. It holds everything that the code and the documentation know about
+// a key: its default, its bounds and the modes it applies to. The value is stored in the File field
+// with the same name or mapstructure tag. So a new key needs a row, a field and, if the runtime uses
+// it, a line in Options.
 type key struct {
 	path string // a component in <> is a name that the file chooses
 	kind kind
-	doc  string // sentences for people, in the file that init writes, in editors and in docs/configuration.md
+	doc  string // the description shown in the file that init writes, in editors and in docs/configuration.md
 
 	def      string            // the default, as it would be written in the file
-	rule     string            // how the default is found when it is not constant
-	required bool              // without it the configuration is not complete
+	rule     string // describes the default if it is not a constant
+	required bool // whether the key must be set
 	enum     []string          // the words that are allowed
-	later    map[string]string // words that the design has and this version has not, and why
-	lo, hi   string            // bounds, both allowed, written like values
-	beyond   string            // appended to the message when a bound is passed
+	later    map[string]string // planned values that this version rejects, each with the reason
+	lo, hi   string // inclusive bounds, written like values
+	beyond   string // appended to the error for a value that is out of bounds
 
-	// pattern is a regular expression for a text, and word one for the name that
-	// stands for a component in <>; the Doc says it in words.
+	// pattern is a regular expression for a text value, and word is one for a user-chosen name in <>.
+	// patternDoc and wordDoc describe them in error messages.
 	pattern, patternDoc string
 	word, wordDoc       string
-	re                  *regexp.Regexp // pattern or word, made by matches
+	re                  *regexp.Regexp // pattern or word, compiled on first use by matches
 
-	// located paths are looked for beside the file, too; see File.Locate.
+	// located marks a path that is also looked up next to the configuration file; see File.Locate.
 	located bool
 
-	// private lists have elements that are never shown, as a secret is not.
+	// private marks a list whose elements are secrets and are never shown.
 	private bool
 
-	// optional sections have no defaults unless the section is there.
+	// optional marks a section whose defaults apply only if the section is present.
 	optional bool
 
-	// either are keys of a section of which it must have exactly one.
+	// either lists keys of a section of which exactly one must be set.
 	either []string
 
-	// words may stand in place of a value, and what each of them means.
+	// words maps keywords that are accepted in place of a value to the values they stand for.
 	words map[string]any
 
-	// others are what people call the key elsewhere: a mistake is answered with the name.
+	// others lists names that other tools use for this key, so that an error can suggest the right
+	// one.
 	others []string
 
-	// alone is the key of a section that a single value in the section's place
-	// is for: timeout: 30s is timeout: {hard: 30s}.
+	// alone names the key that is set when a section is written as a single value: timeout: 30s means
+	// timeout: {hard: 30s}.
 	alone string
 
-	// modes are those that the key is for; none is all of them. hint is what to
-	// use in the others.
+	// modes lists the pool modes that the key applies to; empty means all. hint says what to use in
+	// other modes.
 	modes []string
 	hint  string
 
-	// reload is what a reload does about a pool when the key, or one below it, has
-	// another value: ActionRestart if it is empty, as for ActionRoll without processes
-	// that go on.
+	// reload is the action that a reload takes when this key, or one below it, changes. If it is
+	// empty, the action is ActionRestart. ActionRoll also becomes ActionRestart in modes other than
+	// process.
 	reload string
 
-	// absent is why the key, which the design has, is refused by this version.
+	// absent, if set, is the reason why this version rejects the key.
 	absent string
 
-	// The rest is about the file that init writes. It shows every key, those
-	// without a sample commented out.
+	// The remaining fields are for the example file that init writes. It shows every key; keys
+	// without a sample are commented out.
 	sample  string            // the value, or for <> the name
 	shown   string            // the value to show commented out, when it is not the default
 	comment []string          // for <>: further names, commented out
@@ -98,7 +99,7 @@ type key struct {
 	per     map[string]string // the value that is shown for a name in comment
 }
 
-// matches holds a text, or a name, against the regular expression.
+// matches reports whether s matches the key's pattern or word.
 func (k *key) matches(s string) bool {
 	if k.re == nil {
 		k.re = regexp.MustCompile(cmp.Or(k.pattern, k.word))
@@ -106,12 +107,12 @@ func (k *key) matches(s string) bool {
 	return k.re.MatchString(s)
 }
 
-// explains reports whether the doc has all words that are allowed, each with what it means.
+// explains reports whether doc explains every allowed value, in the form "value: meaning".
 func (k *key) explains() bool {
 	return !slices.ContainsFunc(k.enum, func(word string) bool { return !strings.Contains(k.doc, word+": ") })
 }
 
-// keys is the table, in the order in which people read it.
+// keys returns the key table, in the order used in the documentation.
 func keys() []key {
 	return slices.Concat(
 		[]key{
@@ -200,7 +201,7 @@ func poolKeys() []key {
 	)
 }
 
-// intakeKeys say what a pool consumes and with how many workers.
+// intakeKeys returns the keys for what a pool consumes and how many workers it has.
 func intakeKeys() []key {
 	return []key{
 		{
@@ -254,7 +255,7 @@ func intakeKeys() []key {
 	}
 }
 
-// queueKeys say how the queue is declared, where the codec does not.
+// queueKeys returns the keys that override how the codec declares the queue.
 func queueKeys() []key {
 	return []key{
 		{path: "pools.<pool>.queue_arguments", kind: names, doc: "Arguments for declaring the queue, in addition to those that the codec sets."},
@@ -274,7 +275,8 @@ func queueKeys() []key {
 	}
 }
 
-// attemptKeys say how a task is run, and run again.
+// attemptKeys returns the keys for running one attempt: timeouts, body size, child jobs and
+// deduplication.
 func attemptKeys() []key {
 	return []key{
 		{
@@ -388,7 +390,7 @@ func period(prefix string) key {
 	return key{path: prefix + ".period", kind: duration, def: "60s", lo: "1ms", hi: "24h", doc: "The time window in which restarts are counted for intensity."}
 }
 
-// pathKey is k as the key of a path.
+// pathKey turns k into a key whose value is a file path.
 func pathKey(k key) key {
 	k.kind, k.pattern, k.patternDoc, k.located = text, `^[^\x00]+$`, "a path", true
 	return k

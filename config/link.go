@@ -14,15 +14,16 @@ import (
 	"github.com/magne-actors/magne-actors/internal/spool"
 )
 
-// Auth is who we are to the broker, where its URL is not to say so.
+// Auth holds broker credentials that are kept out of the URL.
 type Auth struct {
 	Mechanism    string // plain or external
-	User         string // empty: that of the URL
+	User         string // empty: the user in the URL
 	Password     Secret
 	PasswordFile string `mapstructure:"password_file"`
 }
 
-// Spool is where messages wait while the broker takes none; an empty Dir is none.
+// Spool configures the directory that stores outgoing messages while the broker does not accept them.
+// An empty Dir disables it.
 type Spool struct {
 	Dir      string
 	MaxBytes int `mapstructure:"max_bytes"`
@@ -30,7 +31,7 @@ type Spool struct {
 
 const external = "external"
 
-// link looks at who we are, and whether the way to the broker is safe.
+// link validates the broker authentication settings and broker.require_tls.
 func (c *checker) link() {
 	a, r := &c.file.Broker.Auth, c.read
 	const at = "broker.auth"
@@ -69,7 +70,7 @@ func (c *checker) spool() {
 	}
 }
 
-// spool warns of a size for a spool that is off.
+// spool warns if max_bytes is set although the spool is disabled.
 func (l *linter) spool() {
 	const at = "broker.spool.max_bytes"
 	if l.read.set(at) && l.file.Broker.Spool.Dir == "" {
@@ -77,7 +78,7 @@ func (l *linter) spool() {
 	}
 }
 
-// link warns of a password, and messages, that can be read on their way.
+// link warns if the password and messages would be sent to a remote broker without TLS.
 func (l *linter) link() {
 	open := func(text Secret) bool {
 		u, err := url.Parse(text.Reveal())
@@ -95,8 +96,8 @@ func (l *linter) link() {
 		"use amqps://, and broker.require_tls: true to insist on it")
 }
 
-// login reads user and password again for each connection, where a file has them.
-// It is nil when the URL is all that there is.
+// login returns a function that supplies the user and password for each connection, reading them
+// again if they come from a file. It returns nil if the URL alone provides them.
 func (f *File) login() func(context.Context) (user, password string, err error) {
 	a := f.Broker.Auth
 	urlFile, file := f.read.files["broker.url"], cmp.Or(a.PasswordFile, f.read.files["broker.auth.password"])
@@ -117,7 +118,7 @@ func (f *File) login() func(context.Context) (user, password string, err error) 
 	}
 }
 
-// userOf takes user and password out of a URL, or out of the one in a file.
+// userOf returns the user and password of a URL. If file is set, the URL is read from that file.
 func userOf(address, file string) (user, password string, err error) {
 	if file != "" {
 		if address, err = readSecret(file); err != nil {
@@ -126,18 +127,17 @@ func userOf(address, file string) (user, password string, err error) {
 	}
 	u, err := url.Parse(address)
 	if err != nil {
-		return "", "", errors.New("broker.url is not a URL any more") // what net/url says quotes it
+		return "", "", errors.New("broker.url is not a URL any more") // net/url's error would quote the URL, with its password
 	}
 	if u.User == nil {
-		return "guest", "guest", nil // as RabbitMQ's clients have it
+		return "guest", "guest", nil // the default of RabbitMQ's clients
 	}
 	password, _ = u.User.Password()
 	return u.User.Username(), password, nil
 }
 
-// OpenSpool opens the spool that the file asks for, for actors.Options.Spool, and
-// returns how to close it. Without one it returns nil and a function that does
-// nothing. A nil log is silent.
+// OpenSpool opens the configured spool, for actors.Options.Spool, and returns a function that closes
+// it. If no spool is configured, it returns nil and a no-op function. A nil log is silent.
 func (f *File) OpenSpool(log *slog.Logger) (broker.Spool, func() error, error) {
 	o := f.Broker.Spool
 	if o.Dir == "" {

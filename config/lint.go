@@ -11,8 +11,8 @@ import (
 	"github.com/magne-actors/magne-actors/task/codec"
 )
 
-// Warnings are what is allowed and probably not meant, by place. It is worth
-// looking at only when there were no errors.
+// Warnings returns the settings that are allowed but probably unintended, sorted by position. The
+// list is complete only if the file had no errors.
 func (f *File) Warnings() []*FieldError { return sorted(f.read.warns) }
 
 // linter collects the warnings of a file without errors.
@@ -46,8 +46,8 @@ func (l *linter) all() {
 	l.intensity("supervision.pools", l.file.Supervision.Pools.Intensity, l.file.Supervision.Pools.Period)
 }
 
-// queue warns of what nobody sees in the name of a queue, or takes for a part of it: the
-// pool would wait on a queue of its own.
+// queue warns about invisible characters and typographic quotes in a queue name. The pool would
+// consume a different queue than the one publishers use.
 func (l *linter) queue(p *Pool) {
 	unseen := func(r rune) bool { return !unicode.IsPrint(r) }
 	if at := poolPath(p.Name) + ".queue"; strings.TrimSpace(p.Queue) != p.Queue || strings.ContainsFunc(p.Queue, unseen) || strings.ContainsAny(p.Queue, "“”„‘’") {
@@ -96,7 +96,8 @@ func (l *linter) sizes(p *Pool) {
 	}
 }
 
-// magne: a magne publisher sends each task to the queue of that name.
+// magne warns about tasks that would never arrive, because magne's publishers send each task to the
+// queue named after it.
 func (l *linter) magne(p *Pool) {
 	if p.Codec != (codec.Magne{}).Name() {
 		return
@@ -109,8 +110,8 @@ func (l *linter) magne(p *Pool) {
 	}
 }
 
-// intensity: when the waits between restarts alone last longer than period,
-// the supervisor can never give up.
+// intensity warns if the backoff delays between restarts add up to more than period, because the
+// supervisor could then never give up.
 func (l *linter) intensity(at string, intensity int, period time.Duration) {
 	b := l.file.Supervision.Defaults.Backoff
 	var shortest time.Duration
@@ -125,7 +126,7 @@ func (l *linter) intensity(at string, intensity int, period time.Duration) {
 	}
 }
 
-// short is a duration without zero units: 1h, not 1h0m0s.
+// short formats a duration without trailing zero units: 1h, not 1h0m0s.
 func short(d time.Duration) string {
 	s := d.Round(time.Millisecond).String()
 	if strings.HasSuffix(s, "m0s") {

@@ -12,12 +12,12 @@ import (
 	"github.com/magne-actors/magne-actors/internal/osproc"
 )
 
-// machine is what the warnings need to know about where the program runs.
+// machine describes the host, for warnings that depend on it.
 type machine struct {
-	system string // as GOOS has it
+	system string // a GOOS value
 	root   bool
-	cgroup func() error                    // why there is no delegated cgroup
-	find   func(program, dir string) error // why a program cannot be started in a directory
+	cgroup func() error // returns an error if no delegated cgroup is available
+	find   func(program, dir string) error // returns an error if program cannot be started in dir
 }
 
 func thisMachine() machine {
@@ -29,7 +29,7 @@ func thisMachine() machine {
 	}
 }
 
-// find looks where the start of the process will look.
+// find checks that program can be started in dir, using the same lookup as a real start.
 func find(program, dir string) error {
 	if dir != "" {
 		info, err := os.Stat(dir)
@@ -49,7 +49,7 @@ func find(program, dir string) error {
 	return cause(err)
 }
 
-// cause is an error without the name of what it is about.
+// cause strips the file or program name from an error, because the caller's message has it.
 func cause(err error) error {
 	if e, ok := errors.AsType[*exec.Error](err); ok {
 		err = e.Err
@@ -60,8 +60,8 @@ func cause(err error) error {
 	return err
 }
 
-// process looks at what depends on the machine. It may be another one than the
-// one that will run the file, so nothing here is an error.
+// process checks the settings that depend on the host. It only warns, because the configuration may
+// be meant for another machine.
 func (l *linter) process(p *Pool) {
 	o, at, r, m := p.Process, poolPath(p.Name)+".process", l.read, l.read.machine
 	if o == nil {
@@ -95,7 +95,7 @@ func (l *linter) process(p *Pool) {
 	l.memory(p)
 }
 
-// notLinux names what only Linux has.
+// notLinux warns about settings that only work on Linux.
 func (l *linter) notLinux(o *Process, at string) {
 	for _, name := range sortedNames(o.Rlimits) {
 		switch name {
@@ -114,8 +114,7 @@ func (l *linter) notLinux(o *Process, at string) {
 	}
 }
 
-// leastMemory is less than any program needs that speaks the protocol, in bytes:
-// even a shell has 3 MiB.
+// leastMemory is a size in bytes that is too small for any worker: even a shell needs 3 MiB.
 const leastMemory = 2 << 20
 
 func (l *linter) memory(p *Pool) {

@@ -21,8 +21,8 @@ func Load(path string) (*File, error) {
 	return Parse(f, path, os.Environ())
 }
 
-// LoadControl is Load for whoever looks for a running instance: it does not look at the pools,
-// of which there may be thousands.
+// LoadControl is like Load, for commands that only need to find a running instance. It skips the
+// pools, of which there may be thousands.
 func LoadControl(path string) (*File, error) {
 	text, err := os.ReadFile(path)
 	if err != nil {
@@ -33,18 +33,18 @@ func LoadControl(path string) (*File, error) {
 	return parse(bytes.NewReader(text), rd)
 }
 
-// Parse reads a configuration from r. name stands for it in errors; environ is
-// the environment in the form of os.Environ, and nil is an empty one.
+// Parse reads a configuration from r. name is the file name used in errors. environ is the
+// environment in the form of os.Environ; nil means an empty one.
 //
-// The error is of type Errors and lists every mistake. As with go/parser, the
-// File is returned together with it and holds what could be read; its Options
-// repeats the mistakes together with those that it finds itself.
+// The error is of type Errors and lists every mistake. As with go/parser, a File is returned even
+// with an error, and holds what could be read. Its Options method returns the same errors, plus any
+// that it finds itself.
 func Parse(r io.Reader, name string, environ []string) (*File, error) {
 	return parse(r, newReader(name, newEnvironment(environ), thisMachine()))
 }
 
-// ParseBroker is Parse for the embedded broker alone: there need be no pools, and
-// broker.url, which may well lead to it, is not looked at.
+// ParseBroker is like Parse, for running only the embedded broker. Pools are optional, and
+// broker.url, which may point to this very broker, is ignored.
 func ParseBroker(r io.Reader, name string, environ []string) (*File, error) {
 	rd := newReader(name, newEnvironment(environ), thisMachine())
 	rd.alone = true
@@ -54,10 +54,11 @@ func ParseBroker(r io.Reader, name string, environ []string) (*File, error) {
 func parse(r io.Reader, rd *reader) (*File, error) {
 	f, err := rd.parse(r)
 	if err != nil {
-		// The table and the structs differ: a mistake in this package, which its tests look for.
+		// The key table does not match the structs. This is a bug in this package, which its tests
+		// check for.
 		rd.errs = append(rd.errs, &FieldError{Source: rd.file, Message: err.Error()})
 	}
-	f.read = rd // also when there is nothing else
+	f.read = rd // needed even if nothing could be parsed
 	if !rd.unread {
 		(&checker{f, rd}).all()
 	}
@@ -68,14 +69,14 @@ func parse(r io.Reader, rd *reader) (*File, error) {
 	return f, nil
 }
 
-// layout is File as settings have it: everything is a mapping.
+// layout is the decoding target for the settings. Unlike File, it has the pools as a map.
 type layout struct {
 	File  `mapstructure:",squash"`
 	Pools map[string]Pool
 }
 
-// parse reads the file, puts what else has a say about each key with it, and turns
-// the result into a File.
+// parse reads the file, applies environment variables and defaults, and decodes the result into a
+// File.
 func (r *reader) parse(in io.Reader) (*File, error) {
 	settings := map[string]any{}
 	r.unread = true
@@ -88,7 +89,7 @@ func (r *reader) parse(in io.Reader) (*File, error) {
 			settings, r.unread = v.(map[string]any), false
 			r.apps(settings)
 		}
-		if r.nodes > r.most { // the rest was not looked at
+		if r.nodes > r.most { // too many values: reading stopped early
 			settings, r.unread, r.chosen = map[string]any{}, true, map[string][]string{}
 		}
 	}
@@ -118,13 +119,12 @@ func (r *reader) parse(in io.Reader) (*File, error) {
 	return f, err
 }
 
-// merge gives each key of the settings the value that wins: that of its variable,
-// of the file, or the default. Viper knows which one. It lower-cases keys and splits
-// them at dots, so they are numbers there, and it gets typed values, so that there is
-// nothing to convert.
+// merge sets each key to its effective value. Viper decides the precedence: environment variable,
+// then file, then default. Viper lower-cases keys and splits them at dots, so each key is given to it
+// as a number. The values are already typed, so it converts nothing.
 func (r *reader) merge(settings map[string]any) error {
 	all := leaves(r.root, nil, settings)
-	numbers := map[string]string{} // by leaf.home
+	numbers := map[string]string{} // the number used in viper, by leaf.home
 	for i, l := range all {
 		numbers[l.home.String()] = strconv.Itoa(i)
 	}

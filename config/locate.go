@@ -8,14 +8,13 @@ import (
 	"strings"
 )
 
-// Locate is where to find what a path of the configuration names. A relative path
-// leads from the working directory, as in any program. When nothing is there, and
-// something of that name stands beside the configuration file, that is what is meant:
-// the file may be used from other directories. The paths in File are located already,
-// but for Control.Socket: an instance makes that one, and only its clients look for it.
+// Locate resolves a path from the configuration. A relative path is looked up in the working
+// directory first. If nothing is there but it exists next to the configuration file, that one is
+// used, so the file also works from other directories. The paths in File are already resolved, except
+// for Control.Socket: an instance creates the socket, and only its clients look it up.
 func (f *File) Locate(path string) string { return f.read.locate("", path) }
 
-// locate is Locate for what a relative path in dir means; "" is the working directory.
+// locate is like Locate, but looks in dir first; "" means the working directory.
 func (r *reader) locate(dir, name string) string {
 	if name == "" || filepath.IsAbs(name) || !missing(filepath.Join(dir, name)) {
 		return name
@@ -26,14 +25,16 @@ func (r *reader) locate(dir, name string) string {
 	return name
 }
 
-// missing reports whether nothing has that name. What may not be looked at is there.
+// missing reports whether name does not exist. A path that cannot be checked, for lack of permission
+// for example, counts as existing.
 func missing(name string) bool {
 	_, err := os.Lstat(name)
 	return errors.Is(err, fs.ErrNotExist)
 }
 
-// located is locate for the value of a key, and remembers what it has found. A value
-// from a variable leads from where the program was started: there it was written.
+// located resolves the path in a key's value, and records it if it was found next to the
+// configuration file. A path from an environment variable is always relative to the working
+// directory.
 func (r *reader) located(at, name string) string {
 	if r.given(at) && r.places[at].source != r.file {
 		return name
@@ -48,15 +49,15 @@ func (r *reader) located(at, name string) string {
 // moved is a path that was found beside the configuration file.
 type moved struct{ from, to string }
 
-// command locates the program of a process and those of its arguments that are files.
-// They lead from the directory of the process, so what is found gets a path from the root.
+// command resolves a process's program and those of its arguments that are files. A file found next
+// to the configuration gets an absolute path, because the process may run in another directory.
 func (r *reader) command(o *Process, at string) {
 	if o == nil || r.given(at) && r.places[at].source != r.file {
 		return
 	}
 	for i, arg := range o.Command {
-		// Without a slash the program is one of PATH. Another word without one is taken for
-		// a file only if it looks like one: it may be a word that has the name of a file.
+		// A program without a slash is looked up in PATH. An argument without a slash counts as a
+		// file only if it contains a dot, since an ordinary word could match a file name by accident.
 		if !strings.Contains(arg, "/") && (i == 0 || !strings.Contains(arg, ".")) {
 			continue
 		}
@@ -70,12 +71,12 @@ func (r *reader) command(o *Process, at string) {
 	}
 }
 
-// moved says what was found beside the file and not in the working directory, so that
-// nobody wonders which of two brokers, or programs, runs.
+// moved warns about paths that were found next to the configuration file instead of in the working
+// directory, so that it is clear which data directory or program is used.
 func (l *linter) moved() {
 	for _, at := range sortedNames(l.read.moved) {
 		m := l.read.moved[at]
-		if !strings.HasPrefix(at, "broker.embedded.") || l.file.Broker.IsEmbedded() { // otherwise it is not used
+		if !strings.HasPrefix(at, "broker.embedded.") || l.file.Broker.IsEmbedded() { // broker.embedded is unused with an external broker
 			l.read.warn(at, "%s is not in the working directory: %s is used, which is beside the configuration", m.from, m.to)
 		}
 	}

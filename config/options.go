@@ -14,10 +14,10 @@ import (
 	"github.com/magne-actors/magne-actors/task/httptask"
 )
 
-// Options turns the file into the options of a System, and connects to nothing
-// yet. A pool without tasks in the file is served by mux; with a nil mux it is an
-// error, and so is a secret of a process that cannot be read. The error is of type
-// Errors and contains those of Parse too. A nil log is silent.
+// Options converts the file to the options of a System, without connecting to anything. mux serves
+// the pools that have no tasks in the file; if mux is nil, such a pool is an error. An unreadable
+// process secret is also an error. The error is of type Errors and includes those from Parse. A nil
+// log is silent.
 func (f *File) Options(log *slog.Logger, mux *task.Mux) (actors.Options, error) {
 	errs := slices.Concat(f.read.errs, f.read.lacks)
 	for i := range f.Pools {
@@ -59,14 +59,14 @@ func (f *File) Options(log *slog.Logger, mux *task.Mux) (actors.Options, error) 
 	return o, nil
 }
 
-// lacksTasks reports whether the pool has no tasks, and not because of another
-// mistake: a pool of a mode that is refused may not need any.
+// lacksTasks reports whether the pool needs tasks but has none. It returns false if another error may
+// be the cause, such as an invalid mode.
 func (r *reader) lacksTasks(p *Pool) bool {
 	at := poolPath(p.Name)
 	return len(p.Tasks) == 0 && !p.HasProcesses() && p.forward() == "" && r.usable(at+".mode", at+".tasks") && !r.badBelow(at+".tasks")
 }
 
-// ackTimeout is actors.Options.AckTimeout.
+// ackTimeout returns the broker's acknowledgement timeout, for actors.Options.AckTimeout.
 func (f *File) ackTimeout() time.Duration {
 	limit := f.Broker.AckTimeout
 	if f.Broker.IsEmbedded() {
@@ -79,8 +79,9 @@ func (f *File) ackTimeout() time.Duration {
 // A nil log is silent.
 func (f *File) Dialer(log *slog.Logger) (broker.Dialer, error) { return f.AMQP(log) }
 
-// AMQP is Dialer with its options open. That for the embedded broker goes to its
-// listener as guest, and takes no other broker for it.
+// AMQP is like Dialer, but returns the concrete type so that callers can change its options. For the
+// embedded broker, the dialer connects to its listener as guest and rejects any other broker at that
+// address.
 func (f *File) AMQP(log *slog.Logger) (amqp.Dialer, error) {
 	d := amqp.Dialer{
 		URL: f.Broker.URL.Reveal(), Heartbeat: f.Broker.Heartbeat, Logger: log, PublishWindow: f.Broker.PublishWindow,
@@ -108,7 +109,7 @@ func (f *File) AMQP(log *slog.Logger) (amqp.Dialer, error) {
 	return d, nil
 }
 
-// EmbeddedProduct is what the embedded broker calls itself.
+// EmbeddedProduct is the product name that the embedded broker reports to clients.
 const EmbeddedProduct = "magne-actors embedded broker"
 
 func (f *File) pool(p *Pool, log *slog.Logger, mux *task.Mux) (actors.Pool, error) {
@@ -176,12 +177,12 @@ func (p *Pool) mux(log *slog.Logger) (*task.Mux, error) {
 	return mux, nil
 }
 
-// unlimited is how long an endpoint may take to answer where the pool sets no timeout: one
-// that never does must not keep a slot for ever.
+// unlimited is the HTTP request timeout in pools without a timeout, so that an endpoint that never
+// responds cannot occupy a slot forever.
 const unlimited = 10 * time.Minute
 
-// options are those of a handler for as many tasks at once as a pool may ever run: its
-// workers, which limit them, may become more while it runs.
+// options returns the HTTP handler's options. The connection limit is the most tasks that any pool
+// can run, because the pool may be scaled up at run time.
 func (h *HTTP) options(timeout time.Duration) httptask.Options {
 	headers := make(map[string]string, len(h.Headers))
 	for name, value := range h.Headers {
@@ -207,8 +208,8 @@ func (f *File) spec(s Supervisor) *supervisor.Spec {
 	return spec
 }
 
-// orNone turns the file's 0, which is none, into what options have for it: their zero
-// stands for a default, and less than zero for none.
+// orNone converts 0, which means "none" in the file, to -1. In the options structs, 0 selects the
+// default and a negative value means "none".
 func orNone[T int | int64 | float64 | time.Duration](v T) T {
 	if v == 0 {
 		return -1
@@ -216,8 +217,8 @@ func orNone[T int | int64 | float64 | time.Duration](v T) T {
 	return v
 }
 
-// instant is no time, for options whose zero stands for a default and that refuse
-// less than zero.
+// instant stands in for a zero duration in options where 0 selects the default and negative values
+// are invalid.
 const instant = time.Nanosecond
 
 func (b Backoff) backoff() supervisor.Backoff { return supervisor.Backoff(b) }

@@ -11,14 +11,14 @@ import (
 	"github.com/magne-actors/magne-actors/supervisor/process"
 )
 
-// forever stands for infinity where a duration is added to.
+// forever stands in for infinity where other durations are added to it, to avoid an overflow.
 const forever = 365 * 24 * time.Hour
 
 // maxAhead is how many short tasks may wait for a process unless pipeline is set.
 const maxAhead = 48
 
-// processPool adds what only a pool of the modes process and oneshot has. Its Host
-// is the program's.
+// processPool adds the options specific to the modes process and oneshot. The caller of Options sets
+// the Host.
 func (f *File) processPool(p *Pool, o *actors.Pool, log *slog.Logger) error {
 	if !p.HasProcesses() {
 		return nil
@@ -31,7 +31,7 @@ func (f *File) processPool(p *Pool, o *actors.Pool, log *slog.Logger) error {
 		return err
 	}
 	drain := drainTime(p.Shutdown)
-	o.Timeout = 0 // the process's own timeout ends it
+	o.Timeout = 0 // the timeout in o.Process applies instead
 	o.Process = &process.Options{
 		Pool: p.Name, Spec: p.Process.spec(env), Secrets: p.Process.secretValues(),
 		Concurrency: p.Concurrency, Pipeline: p.Pipeline,
@@ -49,12 +49,12 @@ func (f *File) processPool(p *Pool, o *actors.Pool, log *slog.Logger) error {
 		o.Process.Ahead = maxAhead
 	}
 	if p.Shutdown > 0 {
-		// The supervisor's limit is for a worker's actor that hangs: the process
-		// has been killed by then.
+		// The supervisor's limit only catches a hung worker actor; the process itself has been killed
+		// by then.
 		o.WorkerShutdown = drain + p.Timeout.KillAfter + 5*time.Second
 	}
 	if p.Mode == modeProcess {
-		o.Process.Spec.Template = p.App != "" // our side of the frameworks can
+		o.Process.Spec.Template = p.App != "" // the Celery and Dramatiq workers support forking from a template process
 		o.Quarantine.Slots = orNone(p.Quarantine.Slots)
 		o.Roll = actors.Roll{Surge: p.Reload.Surge, MaxUnready: p.Reload.MaxUnready}
 	}
@@ -67,8 +67,8 @@ func (f *File) processPool(p *Pool, o *actors.Pool, log *slog.Logger) error {
 	return nil
 }
 
-// defaultFrame is the default of process.Options.MaxBody in bytes. A body may
-// grow a little on its way into a frame.
+// defaultFrame is the default of process.Options.MaxBody, in bytes. A body may grow slightly when it
+// is encoded into a frame.
 const defaultFrame = 16 << 20
 
 // drainTime is the time that a process has to finish its tasks.
@@ -96,7 +96,8 @@ func (o *Process) spec(env []string) osproc.Spec {
 	return s
 }
 
-// secretValues are what must not be shown.
+// secretValues returns the values of the process's secrets, so that they can be redacted from its
+// output.
 func (o *Process) secretValues() []string {
 	var values []string
 	for _, name := range sortedNames(o.Secrets) {

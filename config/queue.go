@@ -8,9 +8,9 @@ import (
 	"github.com/magne-actors/magne-actors/task/codec"
 )
 
-// BrokerQueue describes the pool's queue to a broker, with what belongs to it.
+// BrokerQueue returns the declaration of the pool's queue, with its exchange and dead-letter queue.
 func (p *Pool) BrokerQueue() broker.Queue {
-	classic := uint8(p.Priorities) // a quorum queue takes no argument for them
+	classic := uint8(p.Priorities) // the value of x-max-priority, which quorum queues do not accept
 	if p.asksForQuorum() {
 		classic = 0
 	}
@@ -67,7 +67,7 @@ func (c *turnChecker) priorities(p *Pool, at string) {
 	}
 }
 
-// priorities warns where they take away the replicas that the pool's queue would have.
+// priorities warns if priorities turn the pool's replicated quorum queue into a classic queue.
 func (l *linter) priorities(p *Pool) {
 	if p.Priorities > 0 && p.Codec == (codec.JSON{}).Name() && p.Arguments["x-queue-type"] == nil && p.Declare != "passive" && !l.file.Broker.IsEmbedded() {
 		l.read.warn(poolPath(p.Name)+".priorities", "the queue is a classic one, which is not replicated: "+

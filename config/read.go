@@ -9,7 +9,8 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// maxAliased bounds the values that aliases bring: a few lines can make billions.
+// maxAliased limits the number of values that YAML aliases may expand to; a few lines could otherwise
+// produce billions.
 const maxAliased = 100_000
 
 // place is where a value was set.
@@ -18,29 +19,28 @@ type place struct {
 	line, column int
 }
 
-// reader turns YAML nodes into settings, which are mappings of typed values, and
-// notes every mistake.
+// reader converts YAML nodes to settings (nested maps of typed values) and records every error.
 type reader struct {
-	file     string // its name in messages
+	file     string // the file name used in messages
 	root     *node
 	env      environment
 	machine  machine
 	places   map[string]place  // by path.String(): what is set, and where
-	bad      map[string]bool   // paths whose value is no use
-	under    map[string]bool   // paths below which something is
+	bad      map[string]bool // paths whose value is invalid
+	under    map[string]bool // paths that have an invalid value below them
 	hidden   map[string]bool   // paths whose value came from a variable or a file
 	files    map[string]string // by path: where a secret was read from
 	rates    map[string]string // by path: a rate as it was written
-	moved    map[string]moved  // by path: what was found beside the file
-	alone    bool              // for the embedded broker, without anything that uses it
-	poolless bool              // its pools do not matter
-	unread   bool              // it is not even a mapping: nothing else can be said about it
+	moved    map[string]moved // by path: files that were found next to the configuration file
+	alone    bool // only the embedded broker's settings are needed; see ParseBroker
+	poolless bool // the pools are skipped; see LoadControl
+	unread   bool // the file could not be read as a mapping, so no further checks run
 	warns    []*FieldError
-	lacks    []*FieldError // see lack
+	lacks    []*FieldError // errors that only prevent running the configuration; see lack
 	errs     []*FieldError
-	chosen   map[string][]string // by path: the names below it, as they stand in the file
-	nodes    int                 // values that were read
-	most     int                 // of them: what the text can have itself, and maxAliased
+	chosen   map[string][]string // by path: the user-chosen names below it, in file order
+	nodes    int // the number of values read so far
+	most     int // the limit for nodes: the length of the text plus maxAliased
 }
 
 func newReader(file string, env environment, m machine) *reader {
@@ -52,7 +52,7 @@ func newReader(file string, env environment, m machine) *reader {
 	}
 }
 
-// fail notes a mistake at p, whose place must be known.
+// fail records an error at p and marks its value as invalid. The position of p must be known.
 func (r *reader) fail(p path, format string, args ...any) {
 	name := p.String()
 	r.spoil(name)
@@ -60,7 +60,7 @@ func (r *reader) fail(p path, format string, args ...any) {
 	r.errs = append(r.errs, &FieldError{Source: at.source, Path: name, Line: at.line, Column: at.column, Message: fmt.Sprintf(format, args...)})
 }
 
-// spoil notes that the value at a path is no use.
+// spoil marks the value at path as invalid, so that checks that depend on it are skipped.
 func (r *reader) spoil(path string) {
 	r.bad[path] = true
 	for around := parent(path); around != "" && !r.under[around]; around = parent(around) {
@@ -68,17 +68,17 @@ func (r *reader) spoil(path string) {
 	}
 }
 
-// parent is the path of what path is in; it may be too long by a part of a quoted
-// name, which is no path of anything.
+// parent returns the enclosing path. If a quoted name contains a dot or bracket, the result may end
+// inside that name; such a path matches no key, so callers just go up again.
 func parent(path string) string {
 	return path[:max(strings.LastIndexByte(path, '.'), strings.LastIndexByte(path, '['), 0)]
 }
 
-// note remembers where the value at p begins.
+// note records the position of the value at p.
 func (r *reader) note(p path, n *yaml.Node) { r.places[p.String()] = place{r.file, n.Line, n.Column} }
 
-// value reads what y says about the key n at p. ok is false when there is
-// nothing to use.
+// value reads the YAML node y as the value of the key n at p. ok is false if there is no usable
+// value.
 func (r *reader) value(n *node, p path, y *yaml.Node) (v any, ok bool) {
 	if !r.spend(p) {
 		return nil, false
@@ -107,7 +107,8 @@ func (r *reader) value(n *node, p path, y *yaml.Node) (v any, ok bool) {
 	return nil, false
 }
 
-// spend counts a value, and says once when there are too many.
+// spend counts one value and reports whether the limit still holds. It records an error the first
+// time the limit is exceeded.
 func (r *reader) spend(p path) bool {
 	r.nodes++
 	if r.nodes == r.most+1 {
@@ -116,7 +117,7 @@ func (r *reader) spend(p path) bool {
 	return r.nodes <= r.most
 }
 
-// expected says what stands under n.
+// expected returns a hint about which keys belong under n.
 func expected(n *node) string {
 	if n.kind == names {
 		return "write " + strings.Trim(n.each.name, "<>") + " names with what belongs to each below them"
@@ -135,7 +136,7 @@ func nodeName(y *yaml.Node) string {
 	}
 }
 
-// mapping reads the keys of a section or names.
+// mapping reads the entries of a section, or of a mapping with user-chosen names.
 func (r *reader) mapping(n *node, p path, y *yaml.Node) map[string]any {
 	out := map[string]any{}
 	seen := map[string]int{}
@@ -151,7 +152,7 @@ func (r *reader) mapping(n *node, p path, y *yaml.Node) map[string]any {
 			if !e.merged {
 				r.errorAt(q, e.key, "given twice, first in line %d: remove one", line)
 			}
-			continue // what a merge brings yields to what stands here
+			continue // a mapping's own keys override those merged in with <<
 		}
 		seen[name] = e.key.Line
 		r.note(q, e.key)
@@ -162,8 +163,8 @@ func (r *reader) mapping(n *node, p path, y *yaml.Node) map[string]any {
 		r.entry(c, q, e, out)
 	}
 	for name := range meant {
-		// What was probably meant has a value, which nobody knows: nothing is said to be
-		// missing, or compared with its default.
+		// The value of a misspelled key is unknown. Mark the intended key as invalid, so that it is
+		// neither reported as missing nor checked with its default.
 		if _, given := seen[name]; name != "" && !given {
 			r.spoil(p.add(n.child(name), name).String())
 		}
@@ -193,14 +194,14 @@ func (r *reader) entry(c *node, q path, e entry, out map[string]any) {
 	}
 }
 
-// unknown notes a key that is in no table, and returns the one that was probably meant,
-// if any. The values around it are right, and are looked at.
+// unknown records an error for an unknown key, and returns the key that was probably meant, if any.
+// The enclosing section stays valid, so its other values are still checked.
 func (r *reader) unknown(n *node, p path, name string) (near string) {
 	at := r.places[p.String()]
 	note := func(format string, args ...any) {
 		r.errs = append(r.errs, &FieldError{Source: at.source, Path: p.String(), Line: at.line, Column: at.column, Message: fmt.Sprintf(format, args...)})
 	}
-	// Extension keys give anchors a place to stand.
+	// Top-level keys that begin with x- are allowed, as a place to define YAML anchors.
 	if len(p) == 1 && strings.HasPrefix(name, "x-") {
 		return ""
 	}
@@ -234,7 +235,7 @@ func (r *reader) scalar(n *node, p path, y *yaml.Node) (any, bool) {
 	r.warnPlaceholder(n, p, y.Value)
 	s := scalar{text: text, tag: y.ShortTag(), hidden: replaced || n.kind == secret || n.private}
 	if r.hidden[p.String()] = replaced; replaced {
-		s.tag = "" // a variable has no type
+		s.tag = "" // values from environment variables have no YAML type
 	}
 	return r.parsed(n, p, s)
 }
@@ -270,10 +271,10 @@ func (r *reader) list(n *node, p path, y *yaml.Node) (any, bool) {
 	return items, true
 }
 
-// parsed turns s into the type of n, or notes why it cannot.
+// parsed converts s to the type of n, or records an error.
 func (r *reader) parsed(n *node, p path, s scalar) (any, bool) {
 	v, err := n.parse(s)
-	delete(r.files, p.String()) // of the value that this one replaces
+	delete(r.files, p.String()) // forget the file of the value that this one overrides
 	if name, isFile := strings.CutPrefix(s.text, "file:"); err == nil && n.kind == secret && isFile {
 		name = r.located(p.String(), name)
 		v, err = r.secretFile(p.String(), name)
@@ -290,18 +291,18 @@ func (r *reader) parsed(n *node, p path, s scalar) (any, bool) {
 	return v, true
 }
 
-// errorAt is fail for a place that is not the one that p has.
+// errorAt records an error for p at the position of y, without marking p as invalid.
 func (r *reader) errorAt(p path, y *yaml.Node, format string, args ...any) {
 	r.errs = append(r.errs, &FieldError{Source: r.file, Path: p.String(), Line: y.Line, Column: y.Column, Message: fmt.Sprintf(format, args...)})
 }
 
-// entry is one line of a mapping; a merged one came through <<.
+// entry is one key and value of a mapping. merged is true if it came from a << merge.
 type entry struct {
 	key, value *yaml.Node
 	merged     bool
 }
 
-// entries lists a mapping's own keys, and after them those that << brings.
+// entries returns a mapping's own entries, followed by those merged in with <<.
 func (r *reader) entries(p path, y *yaml.Node, depth int) []entry {
 	var own, brought []entry
 	for pair := range slices.Chunk(y.Content, 2) {
@@ -321,7 +322,7 @@ func (r *reader) entries(p path, y *yaml.Node, depth int) []entry {
 	return append(own, brought...)
 }
 
-// merged lists what a << brings: a mapping, or several.
+// merged returns the entries that a << merges in, from one mapping or a list of them.
 func (r *reader) merged(p path, y *yaml.Node, depth int) []entry {
 	if depth > 10 {
 		r.errorAt(p, y, "<< nested too deeply")
@@ -346,5 +347,5 @@ func (r *reader) merged(p path, y *yaml.Node, depth int) []entry {
 	return list
 }
 
-// quoted is a chosen name with anything in it, as a component of a path.
+// quoted formats a name with special characters as a path component, such as ["a.b"].
 func quoted(name string) string { return "[" + strconv.Quote(name) + "]" }

@@ -18,10 +18,11 @@ type Retry struct {
 	RetryOn     []string         `mapstructure:"retry_on"`
 	DiscardOn   []string         `mapstructure:"discard_on"`
 	MaxSnoozes  int              `mapstructure:"max_snoozes"`
-	Tasks       map[string]Retry // by task name, and complete; they have no Tasks
+	Tasks       map[string]Retry // overrides by task name, with all defaults filled in; their own Tasks are empty
 }
 
-// inherit completes the policies of tasks by that of their pool. n is the key of both.
+// inherit fills the unset keys of each task's retry policy from the pool's policy. n is the key
+// table's retry node.
 func (n *node) inherit(pool map[string]any) {
 	for _, task := range pool["tasks"].(map[string]any) {
 		for _, c := range n.child("tasks").each.nodes {
@@ -32,7 +33,7 @@ func (n *node) inherit(pool map[string]any) {
 	}
 }
 
-// policy is what the runtime makes of it.
+// policy converts r to the runtime's retry policy.
 func (r *Retry) policy() actors.Retry {
 	o := actors.Retry{
 		MaxAttempts: r.MaxAttempts, Backoff: r.backoff(), RetryOn: r.RetryOn, DiscardOn: r.DiscardOn, MaxSnoozes: r.MaxSnoozes,
@@ -71,8 +72,8 @@ func checkPatterns(c *checker, at string, patterns []string, what string) {
 	}
 }
 
-// retry warns about waits that are spent with the delivery unsettled, and that are
-// as long as the broker waits for a settlement.
+// retry warns about retry delays during which the delivery stays unacknowledged, if they reach the
+// broker's acknowledgement timeout.
 func (l *linter) retry(p *Pool, at, who, key string, limit time.Duration) {
 	policies := map[string]Retry{at: p.Retry}
 	for name, t := range p.Retry.Tasks {

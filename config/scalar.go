@@ -17,14 +17,14 @@ import (
 // scalar is a value as the user wrote it, after ${...} was replaced.
 type scalar struct {
 	text string
-	// tag is YAML's idea of the type: !!str, !!int, ... It is empty when the text
-	// does not come from YAML alone (environment, ${...}): then any type fits.
+	// tag is the YAML type, such as !!str or !!int. It is empty for text from an environment variable
+	// or ${...}, which is accepted for any type.
 	tag string
 	// hidden keeps the text out of messages.
 	hidden bool
 }
 
-// show is the value as a message may quote it.
+// show formats the value for an error message: truncated, or "the value" if it is hidden.
 func (s scalar) show() string {
 	if s.hidden {
 		return "the value"
@@ -40,11 +40,11 @@ func (s scalar) show() string {
 	return text
 }
 
-// is reports whether YAML could mean a value of that type.
+// is reports whether the value has one of the YAML types, or has no type.
 func (s scalar) is(tags ...string) bool { return s.tag == "" || slices.Contains(tags, s.tag) }
 
-// parse turns the text into the key's type: string, int, float64 or
-// time.Duration. Its errors are messages for people.
+// parse converts the text to the key's type: string, int, float64 or time.Duration. Its errors are
+// shown to the user.
 func (k *key) parse(s scalar) (any, error) {
 	if v, found := k.words[s.text]; found && s.is("!!str") {
 		return v, nil
@@ -56,7 +56,7 @@ func (k *key) parse(s scalar) (any, error) {
 	return v, err
 }
 
-// value is parse without the words.
+// value is like parse, but does not accept the keywords in k.words.
 func (k *key) value(s scalar) (any, error) {
 	switch k.kind {
 	case list:
@@ -108,7 +108,7 @@ func parseBoolean(s scalar) (any, error) {
 	return word == "true", nil
 }
 
-// parseArgument takes a value as YAML does.
+// parseArgument parses a queue argument as an integer, boolean or string, following its YAML type.
 func parseArgument(s scalar) (any, error) {
 	if n, err := strconv.ParseInt(s.text, 10, 64); err == nil && s.is("!!int") {
 		return n, nil
@@ -164,7 +164,7 @@ func parseSize(k *key, s scalar) (any, error) {
 	return bounded(k, s, n, func(t string) (int, error) { n, _ := byteCount(t); return n, nil })
 }
 
-// parseList reads [a, b]: that is how a default and a variable have it.
+// parseList parses a list written as [a, b], the form used in defaults and environment variables.
 func parseList(k *key, s scalar) ([]string, error) {
 	var items []string
 	if err := yaml.Unmarshal([]byte(s.text), &items); err != nil || items == nil {
@@ -203,7 +203,7 @@ func perSecond(s string) (float64, bool) {
 	return r.PerSecond(), err == nil
 }
 
-// boundedBy is bounded with a function that cannot fail for the bounds.
+// boundedBy is like bounded, for a parser that cannot fail on the key's bounds.
 func boundedBy(k *key, s scalar, read func(string) (float64, bool)) (any, error) {
 	v, _ := read(s.text)
 	return bounded(k, s, v, func(t string) (float64, error) { v, _ := read(t); return v, nil })
@@ -226,7 +226,8 @@ func digitsOnly(s string) bool {
 	return s != "" && strings.Trim(s, "0123456789") == ""
 }
 
-// bounded checks v against the key's bounds. They are in the table, and a test parses all of them.
+// bounded checks v against the key's bounds. It ignores errors in the bounds themselves, because a
+// test parses all of them.
 func bounded[T int | float64 | time.Duration](k *key, s scalar, v T, parse func(string) (T, error)) (any, error) {
 	beyond := ""
 	if k.beyond != "" {
@@ -244,11 +245,11 @@ func bounded[T int | float64 | time.Duration](k *key, s scalar, v T, parse func(
 	return v, nil
 }
 
-// example is a value that the key takes.
+// example returns a valid value for the key, for use in error messages.
 func (k *key) example() string {
 	sample := k.sample
 	if strings.HasSuffix(k.path, ">") {
-		sample = "" // a name
+		sample = "" // this sample is a name, not a value
 	}
 	for _, s := range []string{sample, k.def, k.shown} {
 		if s != "" && strings.Trim(s, "0s%") != "" {

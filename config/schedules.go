@@ -18,17 +18,17 @@ import (
 	"github.com/magne-actors/magne-actors/task/codec"
 )
 
-// Fleet is who an instance is among those that share its virtual host.
+// Fleet configures this instance's identity among the instances that share its virtual host.
 type Fleet struct {
 	Name      string   // empty: the host name
-	Operators []string // empty: its own user of the broker
+	Operators []string // broker users who may send fleet commands; empty: the instance's own user
 }
 
-// Schedule has a task sent at certain times.
+// Schedule defines a periodic job.
 type Schedule struct {
 	Task         string
 	Args, Kwargs JSON
-	Queue        string // filled in where the file names none
+	Queue        string // if not set, the queue of the pool that has the task
 	Cron         string
 	Timezone     string
 	Every        time.Duration
@@ -106,8 +106,8 @@ func scheduleOptionKeys(each string) []key {
 	}
 }
 
-// InFleet reports whether the file has an instance join its fleet. So does a worker program that
-// has a schedule.
+// InFleet reports whether the configuration makes the instance join the fleet. An instance also joins
+// if a worker program defines a schedule.
 func (f *File) InFleet() bool {
 	return f.read.given("fleet") || f.Fleet.Name != "" || len(f.Fleet.Operators) > 0 || len(f.Schedules) > 0 || len(f.Throttles) > 0
 }
@@ -116,7 +116,7 @@ func (f *File) fleetOptions() actors.FleetOptions {
 	return actors.FleetOptions{Join: f.InFleet(), Name: f.Fleet.Name, Operators: f.Fleet.Operators}
 }
 
-// TaskSchedules are the schedules as a System takes them, in the order of their names.
+// TaskSchedules returns the schedules in the form that a System takes, sorted by name.
 func (f *File) TaskSchedules() (all []task.Schedule) {
 	for _, name := range sortedNames(f.Schedules) {
 		all = append(all, f.Schedules[name].named(name))
@@ -125,7 +125,7 @@ func (f *File) TaskSchedules() (all []task.Schedule) {
 }
 
 func (s Schedule) named(name string) task.Schedule {
-	headers, _ := s.headers() // the checker has reported a mistake
+	headers, _ := s.headers() // the checker has already reported any error
 	return task.Schedule{
 		Name: name, Task: s.Task, Args: s.Args.raw(), Kwargs: s.Kwargs.raw(), Queue: s.Queue,
 		Cron: s.Cron, Timezone: s.Timezone, Every: s.Every, Jitter: s.Jitter, SkipMissed: s.Missed == "skip",
@@ -133,7 +133,8 @@ func (s Schedule) named(name string) task.Schedule {
 	}
 }
 
-// headers takes numbers and booleans as they are written. Its errors never quote a value.
+// headers returns the schedule's headers as strings; numbers and booleans keep their spelling. Its
+// errors never quote a value.
 func (s Schedule) headers() (map[string]string, error) {
 	var values map[string]json.RawMessage
 	if s.Headers == "" {
@@ -166,11 +167,11 @@ func (c *checker) schedules() {
 		}
 		s.Task = cmp.Or(s.Task, name)
 		if s.Enabled != nil && *s.Enabled {
-			s.Enabled = nil // so that writing the default is no change
+			s.Enabled = nil // so that a reload does not treat an explicit default as a change
 		}
 		c.scheduleTimes(s.named(name), at)
 		if len(c.file.Pools) == 0 || c.read.badBelow("pools") {
-			continue // nobody knows which tasks there are
+			continue // without valid pools, the tasks are unknown
 		}
 		codecName := c.aim(&s, at)
 		if c.scheduleOptions(s, codecName, at); !c.read.badBelow(at) {
@@ -207,8 +208,8 @@ func (c *checker) scheduleOptions(s Schedule, codecName, at string) {
 	}
 }
 
-// aim finds the queue of a schedule and returns its codec. Which tasks a program has is not in the
-// file, so such a pool is taken only if no other names the task.
+// aim sets the schedule's queue and returns that queue's codec. The file does not list the tasks of
+// worker programs, so such a pool is chosen only if no other pool lists the task.
 func (c *checker) aim(s *Schedule, at string) (codecName string) {
 	var tasks, queues []string
 	sure, maybe := map[string]string{}, map[string]string{} // codecs by queue
@@ -241,11 +242,11 @@ func (c *checker) aim(s *Schedule, at string) (codecName string) {
 	return codec.JSON{}.Name()
 }
 
-// ActionSchedule is for schedules that differ: a reload tells the fleet of them.
+// ActionSchedule is the action for changed schedules: a reload announces them to the fleet.
 const ActionSchedule = "schedule"
 
-// DiffSchedules is the Change, without a Pool, from the schedules of one configuration to those
-// of another, if they differ. [Diff] leaves them out.
+// DiffSchedules returns a Change without a Pool if the schedules of two configurations differ. [Diff]
+// ignores schedules.
 func DiffSchedules(old, next *File) []Change {
 	c, parts := Change{Action: ActionSchedule}, []string{}
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(append(sortedNames(old.Schedules), sortedNames(next.Schedules)...)))) {

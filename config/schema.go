@@ -30,9 +30,8 @@ type schema struct {
 	AdditionalProperties *bool              `json:"additionalProperties,omitempty"`
 }
 
-// Schema returns the JSON Schema (draft 2020-12) of magne.yaml, for editors.
-// What it accepts Parse can still refuse: a schema cannot compare values, and
-// it does not know what the environment gives.
+// Schema returns the JSON Schema (draft 2020-12) of magne.yaml, for editors. Parse may still reject a
+// file that the schema accepts, because a schema can neither compare values nor see the environment.
 func Schema() []byte {
 	s := newTree().schema()
 	s.Schema = "https://json-schema.org/draft/2020-12/schema"
@@ -48,7 +47,7 @@ func Schema() []byte {
 	return append(b, '\n')
 }
 
-// schema is that of the value of n.
+// schema returns the JSON Schema for the value of n.
 func (n *node) schema() *schema {
 	s := &schema{Description: n.doc}
 	switch n.kind {
@@ -83,12 +82,12 @@ func (n *node) sectionSchema(s *schema) {
 	for _, name := range n.either {
 		s.Type, s.OneOf = "object", append(s.OneOf, &schema{Required: []string{name}})
 	}
-	if n.alone != "" { // what is said of the keys holds where there are some
+	if n.alone != "" { // allow the single-value form; the constraints on keys apply only to an object
 		s.AnyOf, s.Type = []*schema{{Type: s.Type}, n.child(n.alone).schema()}, nil
 	}
 }
 
-// interpolated is what may stand in place of any value.
+// interpolated matches ${...}, which is allowed in place of any value.
 const interpolated = `\$\{.+\}`
 
 func (n *node) valueSchema(s *schema) {
@@ -105,7 +104,7 @@ func (n *node) valueSchema(s *schema) {
 	case size:
 		v.Type, v.Pattern = []string{"integer", "string"}, `^[0-9][0-9_]* *(B|KiB|MiB|GiB|kB|MB|GB)?$`
 	case list:
-		// Elements are taken as they are written, so numbers do as well.
+		// List elements are used as written, so numbers and booleans are also accepted.
 		v.Type, v.Items = "array", &schema{Type: []string{"string", "number", "boolean"}}
 		if n.required {
 			v.MinItems = 1
@@ -135,7 +134,7 @@ func (n *node) valueSchema(s *schema) {
 	}
 }
 
-// defaultJSON is the default as the file would have it.
+// defaultJSON returns the key's default as a JSON value, or nil.
 func (n *node) defaultJSON() any {
 	if n.def == "" {
 		return nil

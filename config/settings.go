@@ -10,16 +10,16 @@ import (
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
-// setting is the value of a key, with all defaults.
+// setting is the effective value of one key, used to compare configurations.
 type setting struct {
 	key    string
-	value  string // for comparing only; empty for what is not there or is zero
-	shown  string // for people
-	hidden bool   // the value is nobody's business
+	value  string // used only for comparison; empty if the key is unset or zero
+	shown  string // the value for display
+	hidden bool // the value must not be shown
 	auto   bool   // it is not set, so the pool adapts it while it runs
 }
 
-// settings are those of the file that a reload cannot change.
+// settings returns the settings that a reload cannot change.
 func (f *File) settings() []setting {
 	w := settingWriter{read: f.read}
 	w.structure(reflect.ValueOf(*f), "")
@@ -28,17 +28,17 @@ func (f *File) settings() []setting {
 			w.list[i].value = "file:" + file // a new content needs no restart; see CurrentToken
 		}
 	}
-	if f.read.given("fleet") { // which means something without a key in it
+	if f.read.given("fleet") { // even an empty fleet section has an effect
 		w.add("fleet", "", "set", false)
 	}
 	return slices.DeleteFunc(w.list, func(s setting) bool {
 		switch {
 		case strings.HasPrefix(s.key, "broker.embedded."):
-			return !f.Broker.IsEmbedded() // then it is not used
+			return !f.Broker.IsEmbedded() // unused with an external broker
 		case strings.HasPrefix(s.key, "schedules"), strings.HasPrefix(s.key, "throttles"):
 			return true // see DiffSchedules and DiffThrottles
 		case s.key == "supervision.defaults.restart" || s.key == "supervision.defaults.shutdown":
-			return true // they are in the pools
+			return true // compared as part of each pool's settings
 		default:
 			return false
 		}
@@ -59,21 +59,23 @@ func (f *File) poolSettings(p *Pool) []setting {
 	return slices.DeleteFunc(w.list, func(s setting) bool { return s.key == "workers" && p.Size != nil })
 }
 
-// autoPipeline reports whether short tasks may wait for the processes of the pool beyond its pipeline.
+// autoPipeline reports whether the pool may queue extra short tasks for its processes, beyond the
+// default pipeline.
 func (f *File) autoPipeline(p *Pool) bool {
 	return (p.Concurrency == 1 || p.App != "") && !f.read.given(poolPath(p.Name)+".pipeline")
 }
 
-// autoWatermarks reports whether the watermarks of the pool follow its speed.
+// autoWatermarks reports whether the pool's watermarks adapt to its throughput, which they do unless
+// one is set.
 func (f *File) autoWatermarks(p *Pool) bool {
 	marks := poolPath(p.Name) + ".watermarks"
 	return !f.read.given(marks+".high") && !f.read.given(marks+".low")
 }
 
-// settingWriter lists the fields of a structure by their keys.
+// settingWriter flattens a struct into a list of settings, one per key.
 type settingWriter struct {
 	read   *reader
-	around string // the path that the keys are below
+	around string // the path prefix of the keys
 	list   []setting
 }
 
@@ -85,7 +87,7 @@ func (w *settingWriter) structure(v reflect.Value, prefix string) {
 		case !field.IsExported() || name == "-" && field.Type != reflect.TypeFor[Secret]():
 		case squash:
 			w.structure(value, prefix)
-		case name == "-": // what a file or a variable contains belongs to the key that names it
+		case name == "-": // a secret's content is listed under the key that names its source
 			w.value(value, strings.TrimSuffix(prefix, "."))
 		case name == "":
 			w.value(value, prefix+strings.ToLower(field.Name))
@@ -93,7 +95,7 @@ func (w *settingWriter) structure(v reflect.Value, prefix string) {
 			w.value(value, prefix+name)
 		}
 		if value.IsZero() && len(w.list) > before {
-			w.list[before].value = "" // zero is as good as not there; an entry of a map is not
+			w.list[before].value = "" // a zero field counts as unset, unlike a zero entry in a map
 		}
 	}
 }
@@ -139,14 +141,14 @@ func (w *settingWriter) value(v reflect.Value, key string) {
 	}
 }
 
-// add lists a value. What came out of a variable or a file is not shown: nobody
-// has written it in the configuration.
+// add appends a setting. Values from environment variables or secret files are hidden, because they
+// do not appear in the configuration file.
 func (w *settingWriter) add(key, value, shown string, hidden bool) {
 	hidden = hidden || w.read.hidden[w.around+key]
 	w.list = append(w.list, setting{key: key, value: "=" + value, shown: shown, hidden: hidden})
 }
 
-// patient is a duration, or the word for it.
+// patient formats a duration, using "infinity" and "brutal_kill" for those special values.
 func patient(d time.Duration) string {
 	switch d {
 	case supervisor.Infinity:

@@ -4,5 +4,5 @@ package config
 
 import "syscall"
 
-// dumpSignals is empty: processes are supervised on Linux only.
+// dumpSignals returns nil, because worker processes are supported only on Unix.
 func dumpSignals() map[string]syscall.Signal { return nil }

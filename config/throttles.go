@@ -70,7 +70,7 @@ func (l *linter) throttles() {
 	}
 }
 
-// burst warns where a timer that is a millisecond late costs over 5 % of the rate.
+// burst warns if the burst is so small that a timer firing 1 ms late would cost over 5 % of the rate.
 func (l *linter) burst(t actors.Throttle, at string) {
 	if t.Rate > 0 && t.Period() < 20*time.Millisecond {
 		l.read.warn(at, "%d is what the rate allows in %v, too short a time to reach it: raise burst, or remove it", t.Burst, t.Period())
@@ -90,11 +90,12 @@ func (l *linter) quota(t actors.Throttle, at string) {
 	}
 }
 
-// ActionThrottle is for throttles that differ: a reload changes them while their pools run on.
+// ActionThrottle is the action for changed throttles: a reload updates them without stopping their
+// pools.
 const ActionThrottle = "throttle"
 
-// DiffThrottles is the Change, without a Pool, from the throttles of one configuration to those
-// of another. [Diff] leaves them out.
+// DiffThrottles returns a Change without a Pool, and whether the throttles of two configurations
+// differ. [Diff] ignores throttles.
 func DiffThrottles(old, next *File) (c Change, differ bool) {
 	var parts []string
 	names := append(sortedNames(old.Throttles), sortedNames(next.Throttles)...)

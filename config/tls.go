@@ -7,9 +7,8 @@ import (
 	"strings"
 )
 
-// config makes a client's TLS configuration; nil when nothing was set. The
-// certificate of our own is read again for each connection, so that a new one
-// is used after the next reconnect.
+// config returns the client's TLS configuration, or nil if nothing is set. The client certificate is
+// read again for each connection, so a renewed one is used after the next reconnect.
 func (t TLS) config() (*tls.Config, error) {
 	if t == (TLS{}) {
 		return nil, nil
@@ -84,7 +83,7 @@ func (c *checker) tls() {
 	c.pair(at, t.CertFile, t.KeyFile)
 }
 
-// pair looks at a certificate and its key, both of which may be missing.
+// pair validates a certificate and its key. It is fine for both to be unset.
 func (c *checker) pair(at, certFile, keyFile string) {
 	switch {
 	case certFile == "" && keyFile == "", !c.read.usable(at+".cert_file", at+".key_file"):

@@ -10,8 +10,8 @@ import (
 type node struct {
 	key
 	name  string  // last component of the path
-	nodes []*node // of a section: its keys, in the order of the table
-	each  *node   // of names: what stands under each name
+	nodes []*node // for a section: its keys, in table order
+	each  *node // for kind names: the node that applies under each user-chosen name
 }
 
 // newTree arranges the table as a tree. Its root is the whole file.
@@ -34,7 +34,8 @@ func newTree() *node {
 	return root
 }
 
-// child finds what is under name: a key of a section, or the pattern of names.
+// child returns the node for name: a key of a section or, for kind names, the node shared by all
+// names.
 func (n *node) child(name string) *node {
 	if n.kind == names {
 		return n.each
@@ -45,7 +46,7 @@ func (n *node) child(name string) *node {
 	return nil
 }
 
-// known are the keys of a section that this version reads.
+// known returns the keys of a section that this version supports.
 func (n *node) known() []string {
 	var list []string
 	for _, c := range n.nodes {
@@ -56,7 +57,7 @@ func (n *node) known() []string {
 	return list
 }
 
-// meant is the key that probably stands for a name that is none, or "".
+// meant returns the key that an unknown name probably refers to, or "".
 func (n *node) meant(name string) string {
 	for _, c := range n.nodes {
 		if slices.Contains(c.others, strings.ToLower(name)) {
@@ -66,7 +67,7 @@ func (n *node) meant(name string) string {
 	return nearest(name, n.known())
 }
 
-// homes are the paths of all keys called name, for "it belongs under ...".
+// homes returns the paths of all keys called name, to suggest where a misplaced key belongs.
 func (n *node) homes(name string) []string {
 	var list []string
 	for _, c := range n.nodes {
@@ -81,21 +82,21 @@ func (n *node) homes(name string) []string {
 	return list
 }
 
-// step is one component of a concrete path; a chosen one is the user's word and
-// may contain anything.
+// step is one component of a path. If chosen is true, the user picked the name, and it may contain
+// any characters.
 type step struct {
 	name   string
 	chosen bool
 }
 
-// path is a concrete path: the one of a key, with names in place of the <...>.
+// path is the path of a key in a particular file, with actual names in place of <...>.
 type path []step
 
 func (p path) add(n *node, name string) path {
 	return append(slices.Clip(p), step{name, strings.HasPrefix(n.name, "<")})
 }
 
-// String is how people see the path: pools.mail.tasks["a.b"].builtin.
+// String formats the path for messages, such as pools.mail.tasks["a.b"].builtin.
 func (p path) String() string {
 	var b strings.Builder
 	for i, s := range p {
@@ -139,17 +140,17 @@ func plain(name string) bool {
 type leaf struct {
 	path path
 	node *node
-	// home is where the value goes: the path, or below it when a value alone stands
-	// for a section. in is the mapping around it.
+	// home is where the value is stored: path itself or, for a section written as a single value, the
+	// key below it. in is the mapping that holds the value.
 	home path
 	in   map[string]any
 }
 
-// name is the one of the value in the mapping around it.
+// name returns the value's key in the mapping l.in.
 func (l leaf) name() string { return l.home[len(l.home)-1].name }
 
-// leaves lists every key that can have a value in a file whose names are those in
-// settings, and gives settings the sections and names that it lacks.
+// leaves lists every key that can have a value, given the user-chosen names in settings. It also adds
+// missing sections to settings.
 func leaves(n *node, at path, settings map[string]any) []leaf {
 	var list []leaf
 	visit := func(c *node, name string) {
@@ -183,8 +184,8 @@ func leaves(n *node, at path, settings map[string]any) []leaf {
 	return list
 }
 
-// reloadOf is what a reload does about a pool of that mode when a key below n has
-// another value.
+// reloadOf returns the action that a reload takes when key, relative to n, changes in a pool of the
+// given mode.
 func (n *node) reloadOf(key, mode string) string {
 	action := ""
 	for name := range strings.SplitSeq(key, ".") {

@@ -7,12 +7,12 @@ import (
 	"github.com/magne-actors/magne-actors/actors"
 )
 
-// Fair has the tasks of different keys take turns.
+// Fair configures fair queuing: jobs with different keys, such as tenants, are served round-robin.
 type Fair struct {
-	By string // an actors.Key; empty: tasks begin as they come
+	By string // an actors.Key; empty: jobs start in order of arrival
 }
 
-// turnKeys say which of the waiting tasks of a pool begins next, and when.
+// turnKeys returns the keys that decide which waiting job starts next, and when.
 func turnKeys() []key {
 	return []key{
 		{
@@ -30,7 +30,7 @@ func turnKeys() []key {
 	}
 }
 
-// messageKey is a row whose value is an actors.Key.
+// messageKey returns a table row whose value is an actors.Key.
 func messageKey(path, rule, doc string) key {
 	return key{
 		path: path, kind: text, rule: rule, shown: "header:tenant", doc: doc,
@@ -44,7 +44,7 @@ func (f *File) fillFair(p *Pool) {
 	}
 }
 
-// turnChecker checks priorities, keys and throttles.
+// turnChecker validates priorities, fair queuing and throttles.
 type turnChecker checker
 
 func (c *turnChecker) all() {

@@ -2,5 +2,5 @@
 
 package config
 
-// writable cannot be told without trying.
+// writable always returns true, because on these systems only an actual write would tell.
 func writable(string) bool { return true }

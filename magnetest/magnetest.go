@@ -18,22 +18,22 @@ import (
 	"github.com/magne-actors/magne-actors/task/codec"
 )
 
-// Recorder is a [magne.Sender] that keeps what is sent. The zero value is ready for use, by
-// several goroutines.
+// Recorder is a [magne.Sender] that records jobs instead of publishing them. The zero value is ready
+// to use, and it is safe for concurrent use.
 type Recorder struct {
-	Err error // if not nil, what each Send returns; set it before the first one
+	Err error // if not nil, every Send returns it; set it before the first Send
 
 	mu   sync.Mutex
 	sent []Message
 }
 
-// Message is one that was sent.
+// Message is a recorded job.
 type Message struct {
 	*task.Message
-	Due time.Time // zero: at once
+	Due time.Time // when the job is to run; zero means immediately
 }
 
-// Send implements magne.Sender. It refuses what no broker would be given.
+// Send implements magne.Sender. Like a real publisher, it rejects messages that cannot be encoded.
 func (r *Recorder) Send(_ context.Context, queue string, m *task.Message, opts ...publisher.TaskOption) error {
 	if r.Err != nil {
 		return r.Err
@@ -52,8 +52,8 @@ func (r *Recorder) Send(_ context.Context, queue string, m *task.Message, opts .
 	return nil
 }
 
-// Context is ctx for a handler that a test calls: what that sends to magne.OnSuccess, or by
-// task.Send, is recorded at once.
+// Context returns a context for calling a handler directly in a test. Jobs that the handler sends
+// through magne.OnSuccess or task.Send are recorded immediately.
 func (r *Recorder) Context(ctx context.Context) context.Context {
 	return context.WithValue(ctx, task.SendKey{}, sender(func(j task.Job) (string, error) {
 		parent := task.Current(ctx)
@@ -66,14 +66,14 @@ type sender func(task.Job) (string, error)
 
 func (s sender) Send(j task.Job) (string, error) { return s(j) }
 
-// Messages are all that were sent, in their order.
+// Messages returns all recorded jobs, in the order they were sent.
 func (r *Recorder) Messages() []Message {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return slices.Clone(r.sent)
 }
 
-// Sent returns the arguments of each job of one kind that was sent, in their order.
+// Sent returns the arguments of all recorded jobs of kind j, in the order they were sent.
 func Sent[A any](t testing.TB, r *Recorder, j magne.Job[A]) []A {
 	t.Helper()
 	var list []A
@@ -92,7 +92,7 @@ func Sent[A any](t testing.TB, r *Recorder, j magne.Job[A]) []A {
 	return list
 }
 
-// Start runs jobs with a broker in memory until the test ends. The log is that of the test.
+// Start runs jobs with an in-memory broker until the test ends. It logs to the test's output.
 func Start(t testing.TB, roles ...magne.Role) *magne.Runtime {
 	t.Helper()
 	m, err := magne.Start(t.Context(), magne.Options{Logger: slog.New(slog.NewTextHandler(t.Output(), nil))}, roles...)

@@ -1,8 +1,8 @@
-// Package metrics shows the jobs of a Go program to Prometheus.
+// Package metrics exports the job metrics of a Go program to Prometheus.
 //
 //	prometheus.MustRegister(metrics.New(m.System()))
 //
-// These are the metrics of `magne-actors run`, with the same names: docs/metrics.md lists them,
-// and deploy/grafana has a dashboard. A scrape reads atomics and asks no actor, so it is
-// answered while every worker is busy.
+// The metrics and their names are the same as for `magne-actors run`: docs/metrics.md lists them, and
+// deploy/grafana has a dashboard. A scrape only reads atomic counters and sends no message to an
+// actor, so it succeeds even when every worker is busy.
 package metrics

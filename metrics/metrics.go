@@ -8,7 +8,8 @@ import (
 	"github.com/magne-actors/magne-actors/internal/version"
 )
 
-// New collects the metrics of s. It may run already: restarts and events count from now on.
+// New returns a collector for the metrics of s. If s is already running, restarts and events are
+// counted from this call on.
 func New(s *actors.System) prometheus.Collector {
 	c := metrics.New(metrics.Source{Version: version.Current(), Stats: s.Stats, Tree: s.Tree, Reconnects: s.Reconnects, Fleet: s.Fleet().Status})
 	s.Watch(c.Observe)

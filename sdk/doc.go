@@ -1,16 +1,17 @@
-// Package sdk holds the files with which worker programs in other languages speak to
-// magne-actors, as `magne-actors init` writes them. Go programs use package sdk/child.
+// Package sdk embeds the worker SDKs for other languages, which `magne-actors init` writes to disk.
+// Go programs use package sdk/child.
 package sdk
 
 import "embed"
 
-// Files has a directory for each language, with the one file that is copied beside a worker.
+// Files has one directory per language, with the single SDK file that is copied next to a worker
+// program.
 //
 //go:embed node/magne-worker.js python/magne_worker.py sh/magne-worker.sh
 var Files embed.FS
 
-// Python is what Python has to find, in the folder python, to run applications of Celery and
-// Dramatiq: the package magne_actors, and the module magne_worker that it uses.
+// Python holds, in the directory python, the code that runs Celery and Dramatiq applications: the
+// package magne_actors and the module magne_worker that it uses.
 //
 //go:embed python/magne_worker.py python/magne_actors/*.py python/magne_actors/py.typed
 var Python embed.FS

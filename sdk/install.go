@@ -9,10 +9,9 @@ import (
 	"path/filepath"
 )
 
-// InstallPython writes the Python package for applications of other frameworks where their
-// workers can import it, and returns the folder for PYTHONPATH. It is in the user's cache,
-// under a name that depends on the content: several versions of this program do not disturb
-// each other, and what is there is used again.
+// InstallPython writes the Python package for Celery and Dramatiq applications to the user's cache,
+// and returns the directory to add to PYTHONPATH. The directory name contains a hash of the content,
+// so different versions of this program do not conflict and an existing copy is reused.
 func InstallPython() (string, error) {
 	python, err := fs.Sub(Python, "python")
 	if err != nil {
@@ -44,7 +43,8 @@ func InstallPython() (string, error) {
 	return dir, nil
 }
 
-// place has the files appear in dir at once: a worker must not import the half of them.
+// place creates dir with the files atomically, so that a worker never imports a partly written
+// package.
 func place(files fs.FS, dir string) error {
 	if err := os.MkdirAll(filepath.Dir(dir), 0o700); err != nil {
 		return err

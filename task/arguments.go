@@ -6,10 +6,10 @@ import (
 	"reflect"
 )
 
-// Arguments are the arguments of a message from which [Func] makes a again: the inverse of
-// what Func does. The fields of a struct and the keys of a map are named arguments, so that
-// handlers in other languages get them by name, the elements of a slice positional ones, and
-// any other value is a single one. The error says what encoding/json cannot encode.
+// Arguments encodes a as message arguments; it is the inverse of the decoding that [Func] does.
+// Struct fields and map keys become named arguments, so handlers in other languages get them by name.
+// Slice elements become positional arguments, and any other value becomes a single positional
+// argument. It fails if encoding/json cannot encode a.
 func Arguments[A any](a A) (args, kwargs json.RawMessage, err error) {
 	text, err := json.Marshal(a)
 	if err != nil {
@@ -31,7 +31,8 @@ func Arguments[A any](a A) (args, kwargs json.RawMessage, err error) {
 	}
 }
 
-// IntoOf is where a result of the type A goes for [Func] to make an A of it again.
+// IntoOf returns where a chain must put a result of type A in the next step's arguments, so that
+// [Func] decodes it as an A.
 func IntoOf[A any]() Into {
 	switch shapeOf(pointee[A]()) {
 	case shapeOne:

@@ -2,12 +2,12 @@ package task
 
 import "context"
 
-// CurrentKey is under which the context of a running task has its *Message.
+// CurrentKey is the context key under which a running task's *Message is stored.
 type CurrentKey struct{}
 
-// Current is the message of the task that ctx belongs to: its id, attempt and headers, for
-// handlers made by [Func]. Elsewhere, as in a test that calls such a function, it is an empty
-// one; context.WithValue(ctx, task.CurrentKey{}, m) sets it. It must not be changed.
+// Current returns the message of the task that ctx belongs to, so that handlers made by [Func] can
+// read its id, attempt and headers. Outside a task it returns an empty message; a test can set one
+// with context.WithValue(ctx, task.CurrentKey{}, m). The message must not be modified.
 func Current(ctx context.Context) *Message {
 	if m, ok := ctx.Value(CurrentKey{}).(*Message); ok && m != nil {
 		return m

@@ -47,7 +47,7 @@ func Func[A any](f func(context.Context, A) error) Handler {
 	})
 }
 
-// shape is how a type takes arguments.
+// shape describes how message arguments map to a Go type.
 type shape uint8
 
 const (
@@ -57,7 +57,7 @@ const (
 	shapeMap                 // named arguments, or one object
 )
 
-// plan is what Func knows about A before the first message.
+// plan holds the type information that Func computes once for A.
 type plan struct {
 	shape  shape
 	typ    reflect.Type   // A without its pointers
@@ -85,7 +85,8 @@ func planOf(t reflect.Type) plan {
 	return p
 }
 
-// shapeOf is how t, which is no pointer unless it decodes itself, takes arguments.
+// shapeOf returns how arguments map to t. t must not be a pointer, unless it has its own unmarshal
+// method.
 func shapeOf(t reflect.Type) shape {
 	switch k := t.Kind(); {
 	case decodesItself(t):
@@ -99,8 +100,8 @@ func shapeOf(t reflect.Type) shape {
 	return shapeOne
 }
 
-// decodesItself reports whether encoding/json leaves the type to a method of its
-// own, so that its kind says nothing about the JSON it reads.
+// decodesItself reports whether t has its own UnmarshalJSON or UnmarshalText method. Its kind then
+// says nothing about the JSON it accepts.
 func decodesItself(t reflect.Type) bool {
 	if t.Kind() != reflect.Pointer {
 		t = reflect.PointerTo(t)
@@ -108,7 +109,7 @@ func decodesItself(t reflect.Type) bool {
 	return t.Implements(reflect.TypeFor[json.Unmarshaler]()) || t.Implements(reflect.TypeFor[encoding.TextUnmarshaler]())
 }
 
-// decode fills v, which is of the type that the plan was made of.
+// decode decodes the arguments of m into v, which must have the type that the plan was built for.
 func (p *plan) decode(m *Message, v reflect.Value) error {
 	for v.Kind() == reflect.Pointer && v.Type() != p.typ {
 		v.Set(reflect.New(v.Type().Elem()))
@@ -208,8 +209,8 @@ func (p *plan) strictObject(where string, raw json.RawMessage, v reflect.Value) 
 	return nil
 }
 
-// mismatch says what argument does not fit, in words of the message and of the
-// handler, and wraps the error of encoding/json.
+// mismatch wraps an encoding/json error with a message that names the argument, the expected type and
+// the actual value.
 func mismatch(where string, raw json.RawMessage, want reflect.Type, err error) error {
 	te, ok := errors.AsType[*json.UnmarshalTypeError](err)
 	switch {
@@ -225,7 +226,7 @@ func mismatch(where string, raw json.RawMessage, want reflect.Type, err error) e
 	return &argError{fmt.Sprintf("%s: want %v, got %s: %s", where, want, jsonKind(raw), clip(text, 160)), err}
 }
 
-// argError has a text of its own for an error that it wraps.
+// argError wraps an error and replaces its message.
 type argError struct {
 	text string
 	err  error

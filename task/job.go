@@ -16,9 +16,9 @@ const MaxSteps = 64
 // Job is a message that is sent when a task has succeeded: one that the task gives to [Send], or
 // a later step of a chain. Its JSON is in docs/chains.md.
 type Job struct {
-	Queue    string            `json:"queue,omitempty"` // default: that of the task
+	Queue    string            `json:"queue,omitempty"` // default: the parent task's queue
 	Name     string            `json:"task"`
-	ID       string            `json:"id,omitempty"` // default: made of that of the task
+	ID       string            `json:"id,omitempty"` // default: derived from the parent task's id
 	Args     json.RawMessage   `json:"args,omitempty"`
 	Kwargs   json.RawMessage   `json:"kwargs,omitempty"`
 	Headers  map[string]string `json:"headers,omitempty"`
@@ -26,12 +26,12 @@ type Job struct {
 	Expires  time.Time         `json:"expires,omitzero"`
 	Priority uint8             `json:"priority,omitempty"`
 
-	Into Into  `json:"into,omitempty"` // of a step: where the result of the step before goes
-	Then []Job `json:"then,omitempty"` // of a job that begins a chain: the later steps
+	Into Into  `json:"into,omitempty"` // for a chain step: which argument receives the previous step's result
+	Then []Job `json:"then,omitempty"` // for the first job of a chain: the later steps
 }
 
-// Into says where among its arguments a step gets the result of the step before: a position as
-// "0", the name of an argument, IntoArgs or IntoKwargs. Empty is nowhere.
+// Into selects the argument of a chain step that receives the previous step's result: a position such
+// as "0", an argument name, IntoArgs or IntoKwargs. If it is empty, the result is not passed on.
 type Into string
 
 const (
@@ -39,13 +39,14 @@ const (
 	IntoKwargs Into = "**" // the result is an object, and its members are the named arguments
 )
 
-// Position is the index among the positional arguments, if i is one.
+// Position returns the index of the positional argument that i selects. ok is false if i is not a
+// position.
 func (i Into) Position() (index int, ok bool) {
 	n, err := strconv.ParseUint(string(i), 10, 31)
 	return int(n), err == nil
 }
 
-// Check says what is wrong with j whatever the format of its queue is.
+// Check validates the parts of j that do not depend on the queue's message format.
 func (j *Job) Check() error {
 	if j.Into != "" {
 		return errors.New("the first job of a chain cannot take a result: there is no step before it")
@@ -71,7 +72,7 @@ func (j *Job) check() error {
 	return nil
 }
 
-// CheckSteps is Check for the steps of a chain from the second on.
+// CheckSteps validates the steps of a chain after the first one.
 func CheckSteps(steps []Job) error {
 	if len(steps) >= MaxSteps {
 		return fmt.Errorf("a chain of %d steps, want at most %d", len(steps)+1, MaxSteps)
@@ -87,7 +88,7 @@ func CheckSteps(steps []Job) error {
 	return nil
 }
 
-// jobJSON is a Job with the delay in seconds, as all languages have it.
+// jobJSON is the JSON form of a Job, with the delay in seconds as in all SDKs.
 type jobJSON struct {
 	jobFields
 	Delay float64 `json:"delay,omitempty"`
@@ -95,7 +96,7 @@ type jobJSON struct {
 
 type jobFields Job
 
-// MarshalJSON leaves <, > and & as they are, for workers without a parser.
+// MarshalJSON encodes j without escaping <, > and &, for workers that have no JSON parser.
 func (j *Job) MarshalJSON() ([]byte, error) {
 	var b bytes.Buffer
 	e := json.NewEncoder(&b)
@@ -104,7 +105,7 @@ func (j *Job) MarshalJSON() ([]byte, error) {
 	return bytes.TrimSpace(b.Bytes()), err
 }
 
-// UnmarshalJSON takes null for an absent key.
+// UnmarshalJSON decodes j, treating null like an absent key.
 func (j *Job) UnmarshalJSON(text []byte) error {
 	var read jobJSON
 	if err := json.Unmarshal(text, &read); err != nil {

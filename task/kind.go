@@ -7,8 +7,7 @@ import (
 	"strings"
 )
 
-// Kinds of errors that the runtime names itself; the others are those of handlers,
-// see ErrorKind.
+// Error kinds that the runtime assigns. All other kinds come from handlers; see ErrorKind.
 const (
 	KindTimeout    = "timeout"     // the task reached its time limit, or a deadline inside it
 	KindPanic      = "panic"       // the handler panicked
@@ -18,8 +17,8 @@ const (
 // maxKind bounds a kind in bytes: it travels in a message header.
 const maxKind = 128
 
-// WithKind returns err as one of that kind, for the retry_on and discard_on of a
-// pool. It has the text of err and wraps it. A nil err stays nil.
+// WithKind wraps err and gives it a kind, which a pool's retry_on and discard_on can match. The
+// message is unchanged. A nil err stays nil.
 func WithKind(err error, kind string) error {
 	if err == nil {
 		return nil
@@ -36,12 +35,16 @@ func (e *kindError) Error() string     { return e.err.Error() }
 func (e *kindError) Unwrap() error     { return e.err }
 func (e *kindError) ErrorKind() string { return e.kind }
 
-// ErrorKind is the class of an error, for policies: what the outermost error of its
-// chain with a method ErrorKind() string says, as those of WithKind and of worker
-// processes have; else panic, timeout for a context's deadline, or the name of the
-// first type in the chain that is not a mere wrapper of fmt or errors, as %T prints it
-// without a star: net.OpError. An error that has none of these is "error", and nil is
-// "". It is a pure function.
+// ErrorKind classifies an error for retry policies. It returns the first of these that applies:
+//
+//   - the result of the outermost ErrorKind() string method in the error's chain, which errors from
+//     WithKind and from worker processes have
+//   - "panic" for a panic, or "timeout" for a context's deadline
+//   - the first type in the chain that is not just a wrapper from fmt or errors, as %T prints it
+//     without the star, such as net.OpError
+//   - "error"
+//
+// It returns "" for nil. It is a pure function.
 func ErrorKind(err error) string {
 	if err == nil {
 		return ""
@@ -61,7 +64,7 @@ func ErrorKind(err error) string {
 	return cleanKind(typeKind(err))
 }
 
-// typeKind is the name of the first type that says something.
+// typeKind returns the name of the first type in err's chain that is not a generic wrapper.
 func typeKind(err error) string {
 	for err != nil {
 		name := strings.TrimPrefix(fmt.Sprintf("%T", err), "*")
@@ -90,7 +93,7 @@ func firstOf(errs []error) error {
 	return nil
 }
 
-// cleanKind makes a kind of a text from outside: one short line.
+// cleanKind reduces untrusted text to one short line, for use as an error kind.
 func cleanKind(s string) string {
 	s = strings.Join(strings.Fields(strings.ToValidUTF8(s, "")), " ")
 	if len(s) > maxKind {

@@ -16,32 +16,31 @@ type Message struct {
 	Args    json.RawMessage // JSON array of positional arguments, or nil
 	Kwargs  json.RawMessage // JSON object of named arguments, or nil
 	Headers map[string]string
-	// Attempt counts from 1, without the runs that ended by Retry. Redelivered says that the broker has handed the
-	// message out before, so that this attempt may have been made already.
+	// Attempt counts from 1; runs that ended with Retry do not count. Redelivered is true if the
+	// broker has delivered the message before, so this attempt may already have run.
 	Attempt     int
 	Redelivered bool
-	// Lost is how many worker processes have died under the task. Above 0 it is a
-	// suspect; see docs/workers.md.
+	// Lost is the number of worker processes that crashed while running this job. If it is above 0,
+	// the job is suspected of causing the crashes; see docs/workers.md.
 	Lost     int
 	Deadline time.Time // zero when the pool has no timeout
 
-	// NotBefore is when the task may begin, if its publisher has said so in the message.
+	// NotBefore is the earliest start time, if the publisher set one in the message.
 	NotBefore time.Time
-	// Expires is when it is too late to begin the task: it is dropped then. Zero: never.
+	// Expires is the time after which the job is dropped instead of started. Zero means never.
 	Expires time.Time
-	// Priority has it begin before those with a lower one, in a queue that has priorities.
+	// Priority makes the job start before jobs with a lower priority, if the queue has priorities.
 	Priority uint8
-	// Then are the later steps of a chain: the first of them is sent when this task has succeeded.
+	// Then holds the later steps of a chain. The first of them is sent when this task has succeeded.
 	Then []Job
-	// Published is the message as it came, from codecs of frameworks whose own code reads it
-	// in the worker; Args and Kwargs are nil then.
+	// Published is the original message. It is set when the worker runs a Celery or Dramatiq
+	// application, which decodes the message itself; Args and Kwargs are then nil.
 	Published *Raw
 }
 
-// Handler runs a task. It returns nil when the task is done, an error made by
-// Retry or Discard to say what shall happen next, and any other error for a
-// failed attempt. ctx is cancelled at the task's deadline and when the runtime
-// is told to stop at once; a handler that ignores it cannot be killed.
+// Handler runs a task. It returns nil on success, an error from Retry or Discard to choose what
+// happens next, or any other error for a failed attempt. ctx is cancelled at the task's deadline and
+// in a forced shutdown. A handler that ignores ctx cannot be killed.
 type Handler interface {
 	Handle(ctx context.Context, m *Message) error
 }
@@ -55,7 +54,7 @@ func (f HandlerFunc) Handle(ctx context.Context, m *Message) error { return f(ct
 // Middleware wraps a handler; the first one given to Mux.Use is the outermost.
 type Middleware func(Handler) Handler
 
-// Raw is a message as it travels: what a Codec reads and writes.
+// Raw is an encoded message, which a Codec reads and writes.
 type Raw struct {
 	MessageID   string
 	Type        string
@@ -63,15 +62,15 @@ type Raw struct {
 	Headers     map[string]any // AMQP field table
 	Body        []byte
 
-	// For Decode: how the body is packed, and how many bytes it may have once it is
-	// unpacked; 0 is 1 MiB.
+	// ContentEncoding is the body's compression, and MaxBody its size limit after decompression (0
+	// means 1 MiB). Decode uses both.
 	ContentEncoding string
 	MaxBody         int
 
-	Properties *Properties // what else it has, for worker processes that read it themselves; else nil
+	Properties *Properties // further AMQP properties, for workers that decode the message themselves; otherwise nil
 }
 
-// Properties are those of a message that a Codec seldom needs.
+// Properties holds the AMQP properties that a Codec rarely needs.
 type Properties struct {
 	CorrelationID, ReplyTo, Expiration, AppID string
 	Timestamp                                 time.Time
@@ -83,9 +82,9 @@ type Properties struct {
 // ErrOversize is the error of a Codec for a body that is too large once it is unpacked.
 var ErrOversize = errors.New("the body is too large")
 
-// ErrForeign is the error of a Codec for a message that another framework has published: not
-// the message is wrong but the codec. A pool that has read none of its messages yet leaves them
-// in the queue and ends by it.
+// ErrForeign is the error of a Codec for a message that another framework has published. It suggests
+// that the pool has the wrong codec, not that the message is bad. If the pool has not yet decoded any
+// message, it leaves the messages in the queue and stops with this error.
 var ErrForeign = errors.New("the message is of another framework")
 
 // Codec translates between the body format of a publisher and Message. It is

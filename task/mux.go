@@ -75,18 +75,16 @@ func (x *Mux) Has(name string) bool {
 // Names returns the registered names in alphabetical order.
 func (x *Mux) Names() []string { return slices.Sorted(maps.Keys(x.handlers)) }
 
-// Run runs the handler of m in the calling goroutine, and blocks until it
-// returns. Its result is the handler's, as the middleware has left it. A panic
-// of the handler or of a middleware becomes a *PanicError; runtime.Goexit cannot
-// become a result: Run does not return then, and the caller's deferred functions
-// are all that still runs.
+// Run runs the handler of m, with the middleware, in the calling goroutine and returns its error. A
+// panic in the handler or a middleware becomes a *PanicError. After runtime.Goexit, Run does not
+// return, and only the caller's deferred functions run.
 func (x *Mux) Run(ctx context.Context, m *Message) (err error) {
 	defer recoverTo(&err)
 	return (*x.entry()).Handle(ctx, m)
 }
 
-// entry returns the chain. It is a pointer so that the load is one atomic
-// operation and the hot path has no lock.
+// entry returns the middleware chain, and builds it on the first call. The chain is stored as a
+// pointer so that later calls need one atomic load and no lock.
 func (x *Mux) entry() *Handler {
 	if h := x.chain.Load(); h != nil {
 		return h
@@ -132,12 +130,12 @@ func recoverTo(err *error) {
 	}
 }
 
-// PanicError is the error of a task whose handler, or a middleware, panicked. It
-// does not unwrap to the value of the panic: a panic is a fault, and no error
-// inside it may pass for the handler's answer.
+// PanicError is the error of a task whose handler or middleware panicked. It does not unwrap to the
+// panic value, so that an error passed to panic is never mistaken for a Retry or Discard that the
+// handler returned.
 type PanicError struct {
 	Value any    // what panic was called with
-	Stack []byte // of the panicking goroutine, as debug.Stack formats it
+	Stack []byte // the panicking goroutine's stack, as formatted by debug.Stack
 }
 
 // Error returns one line of at most some hundred bytes, without the stack.
@@ -145,7 +143,7 @@ func (e *PanicError) Error() string {
 	return "panic: " + clip(strings.Join(strings.Fields(fmt.Sprint(e.Value)), " "), 256)
 }
 
-// clip bounds a text that comes from outside to about n bytes.
+// clip truncates untrusted text to about n bytes.
 func clip(s string, n int) string {
 	if len(s) <= n {
 		return s

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// Kind says what shall become of a message after an attempt.
+// Kind is what happens to a message after an attempt.
 type Kind uint8
 
 const (
@@ -34,33 +34,29 @@ func (k Kind) String() string {
 // Outcome is how an attempt ended.
 type Outcome struct {
 	Kind Kind
-	// After is the time to wait before the next run, for KindRetry; 0 leaves it to
-	// the pool's backoff.
+	// After is the delay before the next run, for KindRetry; 0 uses the pool's backoff.
 	After time.Duration
 	// Err is the error that the handler returned, nil for KindDone only.
 	Err error
 }
 
-// Retry returns an error that puts the task off: it is run again after the given
-// time, and this run uses up no attempt. 0 or less leaves the time to the pool's
-// backoff. The pool bounds how often a message may be put off (its max_snoozes, 100
-// unless it says otherwise), and sends it to the dead-letter queue then, with the
-// reason max_snoozes. The error has the text of err and wraps it; err may be nil.
+// Retry returns an error that makes the task run again after the given delay, without using up an
+// attempt. A delay of 0 or less uses the pool's backoff. After the pool's max_snoozes such retries
+// (100 by default), the message goes to the dead-letter queue with the reason max_snoozes. The error
+// has the text of err and wraps it; err may be nil.
 func Retry(err error, after time.Duration) error {
 	return &outcomeError{kind: KindRetry, after: max(after, 0), err: err}
 }
 
-// Discard returns an error that gives the message up: it goes to the dead-letter
-// queue with the error's text as the reason. The error has the text of err and
-// wraps it; err may be nil.
+// Discard returns an error that sends the message to the dead-letter queue without further attempts,
+// with the error's text as the reason. The error has the text of err and wraps it; err may be nil.
 func Discard(err error) error {
 	return &outcomeError{kind: KindDiscard, err: err}
 }
 
-// OutcomeOf sorts the error that a handler has returned. The outermost Retry or
-// Discard in its chain counts, so that a middleware can overrule a handler; of
-// joined errors the first one. Without any, an error that wraps ErrUnknown is
-// KindDiscard and every other one KindFailed. It is a pure function.
+// OutcomeOf classifies the error that a handler returned. The outermost Retry or Discard in the chain
+// wins, so a middleware can override a handler; among joined errors, the first wins. Otherwise an
+// error that wraps ErrUnknown is KindDiscard, and any other is KindFailed. It is a pure function.
 func OutcomeOf(err error) Outcome {
 	if err == nil {
 		return Outcome{Kind: KindDone}
@@ -80,7 +76,7 @@ type outcomeError struct {
 	err   error // may be nil
 }
 
-// Error says the reason only: the kind travels beside it, in Outcome.
+// Error returns only the reason; Outcome reports the kind.
 func (e *outcomeError) Error() string {
 	switch {
 	case e.err != nil:

@@ -13,10 +13,11 @@ import (
 	"github.com/magne-actors/magne-actors/internal/rawjson"
 )
 
-// Most arguments are numbers and plain texts, and this file sets those without encoding/json.
-// Whatever else comes, and every mistake, is left to that package, so the result is always its.
+// Most arguments are numbers and plain strings, which this file decodes without encoding/json. All
+// other values, and all invalid input, are left to encoding/json, so the result is always the same as
+// with that package.
 
-// shallow is how deep arguments may be nested to be taken apart here.
+// shallow is the maximum nesting depth of arguments that this file handles itself.
 const shallow = 32
 
 // positional appends the elements of a JSON array to room.
@@ -37,14 +38,16 @@ func unmarshal(raw json.RawMessage, v reflect.Value) error {
 	if setScalar(raw, v) {
 		return nil
 	}
-	// A copy: an UnmarshalJSON may write into what it gets, and a retry needs the message.
+	// Pass a copy: an UnmarshalJSON method may modify its input, and a retry needs the original
+	// message.
 	return json.Unmarshal(bytes.Clone(raw), v.Addr().Interface())
 }
 
-// setScalar reports whether it has set v to a valid value.
+// setScalar sets v from raw if v has a built-in scalar type and raw fits it, and reports whether it
+// did.
 func setScalar(raw json.RawMessage, v reflect.Value) bool {
 	switch {
-	case v.Type().PkgPath() != "": // it may have methods
+	case v.Type().PkgPath() != "": // a named type may have its own unmarshal method
 		return false
 	case v.CanInt():
 		n, err := strconv.ParseInt(string(raw), 10, v.Type().Bits())
@@ -68,8 +71,8 @@ func setScalar(raw json.RawMessage, v reflect.Value) bool {
 	return false
 }
 
-// keysOf has the fields of a struct by their quoted names in JSON. It is nil where the finer
-// rules of encoding/json apply: embedded structs, odd or equal names, numbers in strings.
+// keysOf maps a struct's quoted JSON field names to field indices. It returns nil if the special
+// rules of encoding/json apply: embedded structs, unusual or duplicate names, or the string option.
 func keysOf(t reflect.Type) map[string]int {
 	odd := func(r rune) bool { return r != '_' && !unicode.IsLetter(r) && !unicode.IsDigit(r) }
 	keys := map[string]int{}
@@ -87,8 +90,8 @@ func keysOf(t reflect.Type) map[string]int {
 	return keys
 }
 
-// setScalars reports whether it has set the fields of v to all that an object has. If not, v is
-// still zero.
+// setScalars sets the fields of v from a JSON object of scalars, and reports whether it handled every
+// member. If not, v is left zero.
 func setScalars(object json.RawMessage, keys map[string]int, v reflect.Value) bool {
 	if keys == nil || rawjson.Check(object, '{', shallow) != nil {
 		return false

@@ -6,28 +6,29 @@ import (
 	"time"
 )
 
-// Schedule has a task sent at certain times, by one of all the instances that share a
-// virtual host. Exactly one of Cron and Every is set. See docs/schedules.md.
+// Schedule defines a periodic job. Of all instances that share a virtual host, only one sends each
+// job. Exactly one of Cron and Every is set. See docs/schedules.md.
 type Schedule struct {
-	// Name tells it from all other schedules of the virtual host; by default it is Task.
+	// Name identifies the schedule in the virtual host. The default is Task.
 	Name string `json:"name,omitempty"`
 
 	Task   string          `json:"task"`
 	Args   json.RawMessage `json:"args,omitempty"`   // a JSON array, or nil
 	Kwargs json.RawMessage `json:"kwargs,omitempty"` // a JSON object, or nil
-	Queue  string          `json:"queue,omitempty"`  // that the task is sent to
+	Queue  string          `json:"queue,omitempty"` // the queue that the job is sent to
 
 	// Cron is five fields as in a crontab, such as "30 2 * * *", or a word such as "@daily".
 	Cron string `json:"cron,omitempty"`
-	// Timezone is that of Cron, such as "Europe/Berlin"; UTC by default.
+	// Timezone is the time zone of Cron, such as "Europe/Berlin". The default is UTC.
 	Timezone string `json:"timezone,omitempty"`
-	// Every is whole seconds, counted from 1970 in UTC: 15 minutes are :00, :15, :30 and :45.
+	// Every is an interval in whole seconds, counted from 1970 in UTC: 15 minutes means :00, :15, :30
+	// and :45.
 	Every time.Duration `json:"-"`
 
-	// Jitter has each task sent up to so much later.
+	// Jitter delays each job by a random time of up to this duration.
 	Jitter time.Duration `json:"-"`
-	// SkipMissed drops the times that were missed by more than a minute. Otherwise the
-	// latest of them is made up for.
+	// SkipMissed drops runs that were missed by more than a minute. Otherwise the most recent missed
+	// run is sent late.
 	SkipMissed bool `json:"-"`
 
 	// Expires drops a run that has not started this long after its time (plus its jitter).
@@ -54,7 +55,7 @@ type scheduleJSON struct {
 
 type scheduleFields Schedule
 
-// MarshalJSON writes it as docs/worker-protocol.md has it.
+// MarshalJSON encodes s as specified in docs/worker-protocol.md.
 func (s Schedule) MarshalJSON() ([]byte, error) {
 	j := scheduleJSON{scheduleFields: scheduleFields(s), Every: s.Every.Seconds(), Jitter: s.Jitter.Seconds(), Expires: s.Expires.Seconds()}
 	if s.Disabled {

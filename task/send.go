@@ -9,28 +9,30 @@ import (
 	"strconv"
 )
 
-// SendKey is under which the context of a running task has its Sender.
+// SendKey is the context key of a running task's Sender.
 type SendKey struct{}
 
-// Sender keeps the jobs of a running task until that has ended. It is safe for concurrent use.
+// Sender collects a running task's child jobs until the task ends. It is safe for concurrent use.
 type Sender interface {
 	// Send takes a job that has passed Check and returns its id.
 	Send(j Job) (id string, err error)
 }
 
-// KindUnsent is the kind of the error of a task that has succeeded, and is a dead letter since
-// one of its jobs or the next step of its chain cannot be made a message.
+// KindUnsent is the error kind of a task that succeeded but was dead-lettered, because one of its
+// child jobs or the next step of its chain could not be turned into a message.
 const KindUnsent = "unsent"
 
-// ErrNotRunning is wrapped by the error of [Send] outside of a task, and after its end.
+// ErrNotRunning is wrapped by the error of [Send] if ctx does not belong to a task, or the task has
+// ended.
 var ErrNotRunning = errors.New("the context is not that of a running task")
 
-// Send has j published when the task that ctx belongs to has succeeded, and before its message
-// is acknowledged: a task that fails has sent nothing, and one that is done has lost nothing. It
-// does not wait for the broker. After an error j is not sent.
+// Send sends j as a child job of the task that ctx belongs to. The job is published after the task
+// has succeeded and before its message is acknowledged, so a failed task sends nothing and a
+// successful one loses no job. Send does not wait for the broker. If it returns an error, j is not
+// sent.
 //
-// A task may run twice, and then it sends twice. So that this can be recognized, the id of its
-// nth job is the same each time, see [SentID].
+// A task that runs twice sends its jobs twice. Its nth job has the same id each time, so that
+// duplicates can be detected; see [SentID].
 func Send(ctx context.Context, j Job) (id string, err error) {
 	to, ok := ctx.Value(SendKey{}).(Sender)
 	if !ok {
@@ -44,15 +46,17 @@ func Send(ctx context.Context, j Job) (id string, err error) {
 	return id, nil
 }
 
-// SentID is the id of the nth job, from 1, that the task with the id parent sends: "parent/n".
-// Above 200 bytes it is the SHA-256 of that, and without a parent a random one.
+// SentID returns the id of the nth child job (counted from 1) of the task with the id parent:
+// "parent/n". An id longer than 200 bytes is replaced by its SHA-256. If parent is empty, the id is
+// random.
 func SentID(parent string, n int) string { return derive(parent, "/", n) }
 
-// StepID is the same for the nth step, from 2, of the chain with the id first: "first.n".
+// StepID returns the id of the nth step (counted from 2) of the chain with the id first: "first.n".
+// It treats long and empty ids like SentID.
 func StepID(first string, n int) string { return derive(first, ".", n) }
 
 func derive(from, joint string, n int) string {
-	const longest = 200 // a task may send itself for ever
+	const longest = 200 // ids would grow without limit if a task kept sending itself
 	switch id := from + joint + strconv.Itoa(n); {
 	case from == "":
 		return rand.Text()

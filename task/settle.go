@@ -2,23 +2,22 @@ package task
 
 import "context"
 
-// SettleKey is under which the context of a running task has its Settler.
+// SettleKey is the context key of a running task's Settler.
 type SettleKey struct{}
 
-// StopError is the cause of a context that ends since the program does, not the task.
+// StopError is the context's cause when a task is cancelled because the program is stopping.
 type StopError string
 
-// Error is why.
+// Error returns the reason for the stop.
 func (s StopError) Error() string { return string(s) }
 
 // Settler acknowledges the message of a running task.
 type Settler interface{ Settle() }
 
-// Settle acknowledges the message of the task that ctx belongs to before the task has ended:
-// whatever becomes of this program or of the worker, the task is not run again by itself. If
-// it fails or its worker dies, its message is a dead letter. Call it first, in tasks that do
-// more harm when they are run twice than when they are not done. It does not block; a second
-// call does nothing.
+// Settle acknowledges the message of the task that ctx belongs to before the task has ended. The task
+// is then never run again automatically, even after a crash. If it fails or its worker dies, its
+// message goes to the dead-letter queue. Call Settle first in tasks for which running twice is worse
+// than not finishing. It does not block, and a second call does nothing.
 func Settle(ctx context.Context) {
 	if s, ok := ctx.Value(SettleKey{}).(Settler); ok {
 		s.Settle()

@@ -9,9 +9,9 @@ import (
 	"unicode/utf8"
 )
 
-// Check returns an error unless b is one JSON value, and nothing else, that
-// begins with open ('{' or '['), nested at most depth deep. After it
-// Cursor and skip need not look for faults.
+// Check returns an error unless b is exactly one JSON value that begins with open ('{' or '[') and is
+// nested at most depth levels deep. The other functions of this package rely on it and do not
+// validate their input again.
 func Check(b []byte, open byte, depth int) error {
 	i := skipSpace(b, 0)
 	if i == len(b) {
@@ -32,8 +32,8 @@ func Check(b []byte, open byte, depth int) error {
 	return nil
 }
 
-// syntaxError says what is wrong with b, which is no JSON. It is off the fast
-// path because only Unmarshal tells the place.
+// syntaxError describes the syntax error in b. It uses the slower json.Unmarshal, because only that
+// reports the position.
 func syntaxError(b []byte) error {
 	err := json.Unmarshal(b, new(json.RawMessage))
 	if se, ok := errors.AsType[*json.SyntaxError](err); ok {
@@ -56,8 +56,8 @@ func firstInvalid(b []byte) int {
 	return -1
 }
 
-// tooDeep returns where b opens one level more than limit, or -1. It counts
-// brackets outside of strings, so it needs no recursion, and b need not be JSON.
+// tooDeep returns the index at which the nesting of b exceeds limit, or -1. It counts brackets
+// outside strings, so it needs no recursion and b need not be valid JSON.
 func tooDeep(b []byte, limit int) int {
 	depth := 0
 	for i := 0; i < len(b); i++ {
@@ -75,14 +75,14 @@ func tooDeep(b []byte, limit int) int {
 	return -1
 }
 
-// Cursor walks over the fields of a JSON object. If Check has not accepted that, it ends at
-// what is no field, and a value may be any text.
+// Cursor iterates over the fields of a JSON object. On input that Check has not accepted, it stops at
+// the first malformed field and may return invalid values.
 type Cursor struct {
 	b []byte
 	i int
 }
 
-// NewCursor is before the first field.
+// NewCursor returns a Cursor positioned before the first field of object.
 func NewCursor(object []byte) Cursor { return Cursor{b: object, i: skipSpace(object, 0) + 1} }
 
 // Next returns the key, still quoted, and the value of the next field; ok is
@@ -106,10 +106,10 @@ func (c *Cursor) Next() (key, value []byte, ok bool) {
 	return key, c.b[start:c.i:c.i], true // capped: an append must not write into the body
 }
 
-// Fields returns the values that an object has for some names, nil for each that it has not.
-// What is no object has none.
+// Fields returns the value of each named field of object, or nil for a missing field. If object is
+// not a JSON object, all values are nil.
 func Fields(object []byte, names ...string) [][]byte {
-	return appendFields(make([][]byte, 0, 8), object, names) // inlined, so that the room is on the caller's stack
+	return appendFields(make([][]byte, 0, 8), object, names) // inlined, so the slice is allocated on the caller's stack
 }
 
 func appendFields(values [][]byte, object []byte, names []string) [][]byte {
@@ -159,7 +159,7 @@ func skipValue(b []byte, i int) int {
 			depth++
 		case '}', ']':
 			if depth == 0 {
-				return i // of the object around: a number or word has ended
+				return i // this bracket closes the enclosing container and ends a number or literal
 			}
 			depth--
 		case ',', ' ', '\t', '\r', '\n':
@@ -210,7 +210,7 @@ func Text(quoted []byte) string {
 	}
 	var s string
 	if err := json.Unmarshal(quoted, &s); err != nil {
-		return "" // Check would not accept it
+		return "" // invalid string, which Check rejects
 	}
 	return s
 }

@@ -5,14 +5,14 @@ import (
 	"encoding/binary"
 )
 
-// This file tells JSON from what is none. encoding/json calls a function for each byte, which
-// for a large body takes longer than to receive it; it is asked only what is wrong. Each
-// function returns the index after what begins at i, or -1.
+// This file validates JSON. encoding/json calls a function for each byte, which for a large body
+// takes longer than receiving it, so it is used only to describe errors. Each valid* function returns
+// the index after the element that begins at i, or -1 if that element is invalid.
 
 // valid reports whether b is one JSON value, nested at most depth deep.
 func valid(b []byte, depth int) bool { return validValue(b, 0, depth) == len(b) }
 
-// At is the byte at i, and 0 where there is none.
+// At returns b[i], or 0 if i is out of range.
 func At(b []byte, i int) byte {
 	if uint(i) < uint(len(b)) {
 		return b[i]
@@ -20,7 +20,7 @@ func At(b []byte, i int) byte {
 	return 0
 }
 
-// validValue includes the space around the value.
+// validValue validates any JSON value, and skips the whitespace before and after it.
 func validValue(b []byte, i, depth int) int {
 	switch i = skipSpace(b, i); At(b, i) {
 	case '{':
@@ -90,8 +90,9 @@ func validString(b []byte, i int) int {
 	}
 }
 
-// ordinary reports whether none of eight bytes is a quote, a backslash or below a space. A byte
-// below 128 from which more is subtracted than it has gets its highest bit.
+// ordinary reports whether none of the eight bytes in w is a quote, a backslash or a control
+// character. It tests all of them together: a subtraction that underflows a byte below 128 sets that
+// byte's highest bit.
 func ordinary(w uint64) bool {
 	const each = 0x0101010101010101
 	return ((w-' '*each)|((w^'"'*each)-each)|((w^'\\'*each)-each))&^w&(0x80*each) == 0

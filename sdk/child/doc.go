@@ -9,46 +9,40 @@
 //		}
 //	}
 //
-// The Mux is the one that a program would give to actors.New: a handler moves
-// between mode thread and mode process unchanged, with its Message, its context
-// and its errors. The program of main above is what process.command of a pool
-// names. The package imports the standard library and package task only.
+// Name this program in a pool's process.command. The Mux is the same one that a program would pass to
+// actors.New, so a handler works unchanged in mode thread and mode process, with the same Message,
+// context and errors. The package has no third-party dependencies.
 //
 // # What a handler sees
 //
-// Its Message has the name, arguments, headers, attempt, deadline, id and queue
-// that it has in thread mode. If a body is not JSON, its one argument is the body
-// as base64, which task.Func decodes into a []byte.
+// The Message has the same name, arguments, headers, attempt, deadline, id and queue as in thread
+// mode. A body that is not JSON becomes a single base64 argument, which task.Func decodes into a
+// []byte.
 //
-// Its context ends at the deadline, and when the supervisor cancels the task:
-// context.Cause is then a *CancelError with the reason. A handler that returns the
-// context's error then has answered as it should; one that returns nil is done
-// all the same.
+// The context ends at the deadline, or when the supervisor cancels the task; in that case
+// context.Cause returns a *CancelError with the reason. The handler should then return the context's
+// error. If it returns nil, the task still counts as a success.
 //
-// nil is a success; task.Retry and task.Discard say what they say in thread mode;
-// any other error is a failed attempt, and so is a panic, whose stack goes to the
-// supervisor, or a runtime.Goexit.
+// nil means success, and task.Retry and task.Discard work as in thread mode. Any other error is a
+// failed attempt, and so are runtime.Goexit and a panic, whose stack trace is sent to the supervisor.
 //
-// Progress, Bye and a LogHandler find the task in the context. Outside of a worker
-// process they do nothing, or what they were given to do instead, so that they
-// may stay in a handler that runs in thread mode.
+// Progress, Bye and LogHandler find the current task through the context. Outside a worker process,
+// Progress and Bye do nothing and LogHandler uses its fallback, so a handler can also use them in
+// thread mode.
 //
 // # Guarantees
 //
-// Serve answers each task exactly once, begins tasks in the order of their
-// arrival and runs at most Options.Concurrency of them at a time, each on a
-// goroutine of its own. Whatever a task prints is a line in the log of
-// magne-actors and cannot disturb the protocol, and no process that it starts
-// holds the pipes of the protocol.
+// Serve replies to each task exactly once, starts tasks in order of arrival, and runs at most
+// Options.Concurrency of them concurrently, each in its own goroutine. A task's output goes to the
+// log of magne-actors and cannot corrupt the protocol. Processes that a task starts do not inherit
+// the protocol pipes.
 //
-// Serve blocks. It returns nil when it was told to finish and what it had has
-// ended: after a drain, after the end of the supervisor, which it sees as the end
-// of its pipe, and after the end of its context, for which it asks for a drain and
-// waits up to five seconds. It returns an error at once when
-// the pipes are broken; the program should exit then. No goroutine of its is left,
-// except those of handlers that ignore their context in that last case.
+// Serve blocks. It returns nil once it has been told to stop and its tasks have finished. That
+// happens after a drain request, when the supervisor exits and the pipe closes, or when its context
+// ends; in the last case it asks for a drain and waits up to five seconds for it. If the pipes break,
+// Serve returns an error immediately and the program should exit. Serve leaves no goroutines behind,
+// except, after such an error, handlers that ignore their context.
 //
-// TERM ends a Go program at once, which the supervisor sends only after it has
-// waited. A program that needs to clean up gives Serve a context of
-// signal.NotifyContext.
+// SIGTERM ends a Go program immediately, but the supervisor sends it only after a grace period. A
+// program that needs to clean up passes Serve a context from signal.NotifyContext.
 package child

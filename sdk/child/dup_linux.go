@@ -2,4 +2,4 @@ package child
 
 import "syscall"
 
-func dup2(from, to int) error { return syscall.Dup3(from, to, 0) } // not every processor has dup2
+func dup2(from, to int) error { return syscall.Dup3(from, to, 0) } // some Linux architectures lack dup2

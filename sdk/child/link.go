@@ -9,14 +9,14 @@ import (
 	"github.com/magne-actors/magne-actors/internal/mwp"
 )
 
-// link is the pipe to the supervisor, for all goroutines.
+// link writes frames to the supervisor's pipe. It is safe for concurrent use.
 type link struct {
 	out       io.Writer
-	takesJobs atomic.Bool // the welcome has said so
+	takesJobs atomic.Bool // whether the supervisor's welcome frame announced support for child jobs
 
 	mu  sync.Mutex // held while a frame is written
 	w   *mwp.Writer
-	err error // nothing can be written any more
+	err error // the first write error; no more frames are written after it
 }
 
 func newLink(out io.Writer) *link {
@@ -25,7 +25,7 @@ func newLink(out io.Writer) *link {
 	return l
 }
 
-// limit sets the limits that the supervisor has told; 0 is the default.
+// limit applies the frame size limits that the supervisor announced; 0 means the default.
 func (l *link) limit(limits mwp.Limits) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -46,19 +46,19 @@ func (l *link) send(f *mwp.Frame) error {
 	return err
 }
 
-// reply answers a task. Of an error too much may be said: the stack is left out
-// then, and what remains fits into every limit.
+// reply sends a task's outcome. If the frame is too large, reply sends it again without the body (the
+// result or stack trace) and the original message, which always fits.
 func (l *link) reply(f *mwp.Frame) {
 	if err := l.send(f); errors.Is(err, mwp.ErrTooLarge) {
 		f.Body, f.Message = nil, ""
 		if f.Type == mwp.OK {
 			f.Message = clip(err.Error())
 		}
-		_ = l.send(f) // loop sees the error
+		_ = l.send(f) // server.loop notices a write error through broken
 	}
 }
 
-// broken is the error of a pipe that can no longer be written to.
+// broken returns the error that made the pipe unwritable, or nil.
 func (l *link) broken() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -21,12 +21,12 @@ import (
 //
 // It is safe for concurrent use.
 type LogHandler struct {
-	outside slog.Handler // for records of no task
+	outside slog.Handler // the fallback for records that belong to no task
 	fields  slog.Handler // renders the attributes into buf, as JSON
 	buf     *buffer
 }
 
-// buffer is shared by a LogHandler and those that were derived of it.
+// buffer is shared by a LogHandler and the handlers derived from it.
 type buffer struct {
 	mu   sync.Mutex
 	text bytes.Buffer
@@ -34,9 +34,9 @@ type buffer struct {
 
 func (b *buffer) Write(p []byte) (int, error) { return b.text.Write(p) }
 
-// NewLogHandler returns a LogHandler. Records that belong to no task, and all
-// those of a program that is no worker, go to outside; nil is text on stderr,
-// which is a line in the log as well. outside also says which levels are enabled.
+// NewLogHandler returns a LogHandler. Records that belong to no task go to outside, as do all records
+// if the program is not running as a worker. A nil outside writes text to stderr, which also ends up
+// in the log. outside decides which levels are enabled.
 func NewLogHandler(outside slog.Handler) *LogHandler {
 	if outside == nil {
 		outside = slog.NewTextHandler(os.Stderr, nil)

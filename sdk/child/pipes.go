@@ -12,8 +12,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/mwp"
 )
 
-// pipes returns the two ends of the pipes to the supervisor, which no process that
-// this one starts inherits.
+// pipes opens the pipes from and to the supervisor. Child processes do not inherit them.
 func pipes(getenv func(string) string) (in, out *os.File, err error) {
 	if getenv(mwp.EnvProto) == "" || getenv(mwp.EnvCookie) == "" {
 		return nil, nil, ErrByHand
@@ -42,8 +41,8 @@ func pipes(getenv func(string) string) (in, out *os.File, err error) {
 	return os.NewFile(uintptr(fdIn), "|supervisor"), os.NewFile(uintptr(fdOut), "supervisor|"), nil
 }
 
-// claim makes a pipe ours alone. What else may be at its number is something of
-// the Go runtime, for example.
+// claim marks fd close-on-exec and non-blocking. It first checks that fd is a pipe or socket, because
+// the number could belong to something else, such as the Go runtime.
 func claim(fd int) error {
 	var st syscall.Stat_t
 	if err := syscall.Fstat(fd, &st); err != nil {
@@ -53,7 +52,7 @@ func claim(fd int) error {
 		return errors.New("is no pipe")
 	}
 	syscall.CloseOnExec(fd)
-	return syscall.SetNonblock(fd, true) // for the poller: no thread waits for frames
+	return syscall.SetNonblock(fd, true) // lets Go's poller wait for frames, so no OS thread blocks
 }
 
 func number(getenv func(string) string, name string, absent int) (int, error) {
@@ -68,8 +67,8 @@ func number(getenv func(string) string, name string, absent int) (int, error) {
 	return int(n), nil
 }
 
-// moveAway is for the transport stdio: what a task prints goes to stderr from now
-// on, and what it reads is empty.
+// moveAway moves the protocol pipes off stdin and stdout, for the stdio transport. Afterwards stdout
+// goes to stderr and stdin is empty, so tasks cannot corrupt the protocol.
 func moveAway(fdIn, fdOut int) (in, out int, err error) {
 	if in, err = syscall.Dup(fdIn); err != nil {
 		return 0, 0, fmt.Errorf("the pipe at fd %d: %w", fdIn, err)

@@ -14,8 +14,7 @@ import (
 	"github.com/magne-actors/magne-actors/task"
 )
 
-// CancelError is the cause of the context of a task that the supervisor has
-// cancelled.
+// CancelError is the context's cause (context.Cause) when the supervisor cancels a task.
 type CancelError struct {
 	Reason string // timeout, revoked or shutdown
 }
@@ -25,7 +24,7 @@ func (e *CancelError) Error() string { return "cancelled: " + e.Reason }
 
 var errGoexit = errors.New("the handler has ended its goroutine (runtime.Goexit)")
 
-// run runs a task and replies, whatever becomes of it.
+// run runs a task and always sends a reply, even if the handler calls runtime.Goexit.
 func (s *server) run(ctx context.Context, f *mwp.Frame) {
 	err := errGoexit
 	c := &current{link: s.link, id: f.ID, began: time.Now()}
@@ -62,16 +61,17 @@ func (s *server) run(ctx context.Context, f *mwp.Frame) {
 	err = s.mux.Run(c, m) //nolint:contextcheck // c is ctx with the task
 }
 
-// mark says whose the lines are that follow, unless the program has sent them to a file.
+// mark writes a marker to stdout and stderr that tells the supervisor which task prints the following
+// lines. It skips a stream that the program has redirected to a file.
 func mark(text string) {
 	for _, out := range []*os.File{os.Stdout, os.Stderr} {
 		if info, err := out.Stat(); err == nil && info.Mode()&os.ModeNamedPipe != 0 {
-			_, _ = out.WriteString(mwp.MarkPrefix + text + "\n") // the lines would fail as well
+			_, _ = out.WriteString(mwp.MarkPrefix + text + "\n") // if this write fails, so will the lines that it marks
 		}
 	}
 }
 
-// message makes of a frame what a handler gets in thread mode.
+// message converts a task frame to the Message that a handler would get in thread mode.
 func message(f *mwp.Frame, now time.Time) (*task.Message, error) {
 	m := &task.Message{Name: f.Name, Headers: f.Header, Attempt: max(f.Attempt, 1)}
 	m.ID, m.Queue, m.Redelivered = f.Header[mwp.HeaderID], f.Header[mwp.HeaderQueue], f.Header[mwp.HeaderRedelivered] != ""
@@ -102,8 +102,8 @@ func notNull(raw json.RawMessage) json.RawMessage {
 	return raw
 }
 
-// answer is the reply to a task whose handler has returned err. cancelled is why
-// the task was cancelled, nil if it was not.
+// answer builds the reply frame for a handler that returned err. cancelled is the reason the task was
+// cancelled, or nil.
 func answer(id uint64, err error, cancelled *CancelError) *mwp.Frame {
 	switch out := task.OutcomeOf(err); out.Kind {
 	case task.KindDone:
@@ -119,7 +119,7 @@ func answer(id uint64, err error, cancelled *CancelError) *mwp.Frame {
 	}
 }
 
-// failure is the reply to a task that has failed.
+// failure builds the reply frame for a failed task.
 func failure(id uint64, err error, cancelled *CancelError) *mwp.Frame {
 	f := &mwp.Frame{Type: mwp.Error, ID: id, Kind: kind(err), Message: text(err)}
 	if cancelled != nil && (errors.Is(err, context.Canceled) || errors.Is(err, cancelled)) {
@@ -132,12 +132,12 @@ func failure(id uint64, err error, cancelled *CancelError) *mwp.Frame {
 }
 
 const (
-	maxText  = 4 << 10 // bytes: even all escaped they fit into a header
+	maxText  = 4 << 10 // bytes; fits into a frame header even if every byte is escaped
 	maxTrace = 64 << 10
 )
 
-// kind is task.ErrorKind, with a name of its own for a task that nobody knows. The
-// methods of the error are the handler's and may panic.
+// kind returns task.ErrorKind(err), or "UnknownTask" for a task without a handler. It recovers,
+// because the error's methods are user code and may panic.
 func kind(err error) (k string) {
 	defer func() {
 		if recover() != nil {
@@ -150,7 +150,8 @@ func kind(err error) (k string) {
 	return task.ErrorKind(err)
 }
 
-// text is that of an error, whose method may panic: it is the handler's.
+// text returns the truncated error message. It recovers, because the Error method is user code and
+// may panic.
 func text(err error) (s string) {
 	defer func() {
 		if recover() != nil {
@@ -167,7 +168,7 @@ func clip(s string) string {
 	return strings.ToValidUTF8(s[:maxText], "") + "..."
 }
 
-// here is the key of the current task in its context.
+// here is the context key of the current task.
 type here struct{}
 
 // current is the context of a task.
@@ -177,13 +178,14 @@ type current struct {
 	link     *link
 	id       uint64
 	began    time.Time
-	progress atomic.Int64 // when the last one was sent, in nanoseconds after began; 0: not yet
+	progress atomic.Int64 // when progress was last sent, in nanoseconds after began; 0: never
 	result   atomic.Pointer[result]
-	sent     atomic.Int64 // jobs
+	sent     atomic.Int64 // the number of child jobs sent so far
 	ended    atomic.Bool
 }
 
-// Value has the functions of this package and of package task find the task.
+// Value returns the current task or its message for the context keys of this package and package
+// task.
 func (c *current) Value(key any) any {
 	switch key.(type) {
 	case here, task.ResultKey, task.SendKey:
@@ -196,10 +198,10 @@ func (c *current) Value(key any) any {
 
 type result struct {
 	body    []byte
-	missing string // why there is none
+	missing string // why the result could not be encoded
 }
 
-// Return is for task.Return.
+// Return stores the task's result; task.Return calls it.
 func (c *current) Return(body []byte, err error) {
 	r := &result{body: body}
 	if err != nil {
@@ -213,16 +215,17 @@ func taskOf(ctx context.Context) *current {
 	return c
 }
 
-// Progress says how far the task of ctx is, in percent and in words, and tells the
-// watchdog of the pool that it is alive. Of more than ten a second some are left
-// out. It blocks while the pipe to the supervisor is full, and does nothing
-// outside of a worker process.
+// Progress reports the progress of the task in ctx, as a percentage and a message, and tells the
+// pool's watchdog that the task is alive. At most ten reports per second are sent; the rest are
+// dropped. Progress blocks while the pipe to the supervisor is full, and does nothing outside a
+// worker process.
 func Progress(ctx context.Context, percent float64, message string) {
 	c := taskOf(ctx)
 	if c == nil {
 		return
 	}
-	// Not the wall clock: while one that was set back catches up nothing would be sent.
+	// Use the monotonic clock: a wall clock that was set back would suppress reports until it caught
+	// up.
 	now, last := max(1, int64(time.Since(c.began))), c.progress.Load()
 	if last != 0 && now-last < int64(100*time.Millisecond) || !c.progress.CompareAndSwap(last, now) {
 		return
@@ -230,8 +233,8 @@ func Progress(ctx context.Context, percent float64, message string) {
 	_ = c.link.send(&mwp.Frame{Type: mwp.Progress, ID: c.id, Percent: percent, Message: clip(message)}) // Serve sees the error
 }
 
-// Bye asks the supervisor to replace this process: it finishes what it has, and
-// new tasks go to its successor. It does nothing outside of a worker process.
+// Bye asks the supervisor to replace this process. The process finishes the tasks it holds, and new
+// tasks go to its replacement. Bye does nothing outside a worker process.
 func Bye(ctx context.Context, reason string) {
 	if c := taskOf(ctx); c != nil {
 		_ = c.link.send(&mwp.Frame{Type: mwp.Bye, Reason: clip(reason)}) // Serve sees the error

@@ -8,7 +8,8 @@ import (
 	"github.com/magne-actors/magne-actors/task"
 )
 
-// Send is for task.Send. It blocks while the pipe to the supervisor is full.
+// Send passes a child job to the supervisor; task.Send calls it. It blocks while the pipe to the
+// supervisor is full.
 func (c *current) Send(j task.Job) (string, error) {
 	if !c.link.takesJobs.Load() {
 		return "", errors.New("this release of magne-actors takes no jobs from tasks: upgrade it")

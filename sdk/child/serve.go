@@ -16,14 +16,15 @@ import (
 	"github.com/magne-actors/magne-actors/task"
 )
 
-// sdk is how the hello calls us.
+// sdk is the SDK name and version reported in the hello frame.
 const sdk = "go/" + version.Number
 
 var (
-	// ErrByHand is wrapped by the error of Serve in a program that magne-actors has
-	// not started. Its text says what to do.
+	// ErrByHand is wrapped by the error that Serve returns if the program was started manually
+	// instead of by magne-actors.
 	ErrByHand = errors.New("this program is a worker of magne-actors: name it in the process.command of a pool and use `magne-actors run`")
-	// ErrNotSupported is wrapped by the error of Serve on Windows and its like.
+	// ErrNotSupported is wrapped by the error that Serve returns on Windows and other non-Unix
+	// systems.
 	ErrNotSupported = errors.New("worker processes need Linux, macOS or a BSD; on Windows run magne-actors in WSL")
 )
 
@@ -32,39 +33,39 @@ type Options struct {
 	// Concurrency is how many tasks run at a time; default 1. The pool may ask for
 	// fewer.
 	Concurrency int
-	// Boot, if not nil, is called before the worker says that it is ready: for
-	// what takes time or may fail, such as connecting to a database. step says
-	// what it is at: `magne-actors tree` shows it, and an autopsy if it is the last.
-	// An error ends Serve, and the supervisor tries again later.
+	// Boot, if not nil, is called before the worker reports that it is ready. Use it for setup that
+	// is slow or may fail, such as connecting to a database. Call step to name the current stage:
+	// `magne-actors tree` shows it, and a crash report includes the last one. If Boot fails, Serve
+	// returns the error and the supervisor restarts the worker later.
 	Boot func(ctx context.Context, step func(what string)) error
-	// Schedules have tasks sent at certain times, by default to the queue of the pool: once,
-	// however many workers and instances have them. A wrong one keeps the worker from starting.
+	// Schedules defines periodic jobs, which go to the pool's queue by default. Each job is sent
+	// once, however many workers and instances define the schedule. An invalid schedule prevents the
+	// worker from starting.
 	Schedules []task.Schedule
 }
 
-// Serve runs the tasks that the supervisor sends with the handlers of mux, and
-// blocks until there are no more; see the package's guarantees. Call it once, and
-// before the program starts other processes. Register everything before: the
-// supervisor is told the names of the tasks.
+// Serve runs the tasks that the supervisor sends with the handlers in mux, and blocks until the
+// worker is told to stop; see the package's guarantees. Call it once, before the program starts other
+// processes. Register all handlers first, because Serve reports the task names to the supervisor.
 //
-// The end of ctx is the end of the contexts of all tasks; those that have not
-// begun go back to the supervisor, which is asked for a drain.
+// When ctx ends, Serve cancels all running tasks, returns the tasks that have not started to the
+// supervisor, and asks the supervisor for a drain.
 func Serve(ctx context.Context, mux *task.Mux, o Options) error {
 	in, out, err := pipes(os.Getenv)
 	if err != nil {
 		return fmt.Errorf("child: %w", err)
 	}
-	_ = os.Unsetenv(mwp.EnvProto) // a process that a task starts is no worker
+	_ = os.Unsetenv(mwp.EnvProto) // so that processes started by tasks do not act as workers
 	return serve(ctx, mux, o, in, out)
 }
 
 var errShutdown = &CancelError{"shutdown"}
 
-// maxBody is the longest body that we take. The supervisor's limit is its own
-// affair: it is the one we trust.
+// maxBody is the largest body that the worker accepts. It is effectively unlimited, because the
+// supervisor is trusted and enforces its own limit.
 const maxBody = 1<<31 - 1
 
-// serve closes both pipes.
+// serve implements Serve on the given pipes, and closes both before it returns.
 func serve(ctx context.Context, mux *task.Mux, o Options, in io.ReadCloser, out io.WriteCloser) error {
 	s := &server{
 		mux: mux, link: newLink(out), concurrency: max(o.Concurrency, 1), running: map[uint64]context.CancelCauseFunc{},
@@ -72,7 +73,7 @@ func serve(ctx context.Context, mux *task.Mux, o Options, in io.ReadCloser, out 
 	}
 	defer out.Close()
 	if o.Boot != nil {
-		step := func(what string) { _ = s.link.send(&mwp.Frame{Type: mwp.Step, Message: clip(what)}) } // hello has the error too
+		step := func(what string) { _ = s.link.send(&mwp.Frame{Type: mwp.Step, Message: clip(what)}) } // a write error shows up again in hello
 		if err := o.Boot(ctx, step); err != nil {
 			in.Close()
 			return fmt.Errorf("child: boot: %w", err)
@@ -82,10 +83,10 @@ func serve(ctx context.Context, mux *task.Mux, o Options, in io.ReadCloser, out 
 		in.Close()
 		return fmt.Errorf("child: %w", err)
 	}
-	// Goroutines: the reader, which ends with Serve, and the tasks, each of which replies
-	// by defer with the error preset; the Mux recovers.
+	// Goroutines: the frame reader, which ends with Serve, and one per task. A task's goroutine
+	// always replies, from a deferred function; the Mux recovers panics.
 	go s.receive(in)
-	// The tasks' contexts have a cause that their handlers can look at.
+	// Cancel tasks with errShutdown as the cause, so that handlers can see why.
 	inner, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
 	stop := context.AfterFunc(ctx, func() { cancel(errShutdown) })
 	err := s.loop(inner)
@@ -100,8 +101,8 @@ func serve(ctx context.Context, mux *task.Mux, o Options, in io.ReadCloser, out 
 	return nil
 }
 
-// server is the state of Serve. Only the goroutine of loop touches what is not a
-// channel or the link.
+// server holds the state of Serve. Except for the channels and the link, only the goroutine that runs
+// loop may access it.
 type server struct {
 	mux  *task.Mux
 	link *link
@@ -109,20 +110,20 @@ type server struct {
 	concurrency int
 	waiting     []mwp.Frame // tasks that have not begun
 	running     map[uint64]context.CancelCauseFunc
-	draining    bool // nothing new is taken
-	leaving     bool // the context has ended: what comes goes back
+	draining    bool // no new tasks are accepted
+	leaving     bool // Serve's context has ended: new tasks are returned to the supervisor
 	beat        *time.Ticker
-	lastCall    <-chan time.Time // the deadline of a drain
-	enough      <-chan time.Time // the drain that was asked for does not come
+	lastCall    <-chan time.Time // fires at the deadline of a drain
+	enough      <-chan time.Time // fires if the supervisor does not send the requested drain in time
 
-	frames  chan mwp.Frame // closed at the end of the pipe
-	readErr error          // set before that
-	ended   chan uint64    // tasks
+	frames  chan mwp.Frame // closed when the pipe ends
+	readErr error // why reading failed; set before frames is closed
+	ended   chan uint64 // receives the ids of finished tasks
 	quit    chan struct{}  // closed when loop has ended
-	read    chan struct{}  // closed when receive has
+	read    chan struct{} // closed when receive has returned
 }
 
-// receive reads frames until the end of the pipe, or of loop.
+// receive reads frames until the pipe ends or loop returns.
 func (s *server) receive(in io.Reader) {
 	defer close(s.read)
 	defer close(s.frames)
@@ -146,7 +147,7 @@ func (s *server) receive(in io.Reader) {
 // loop returns when there is nothing left to do, or when the pipes are broken.
 func (s *server) loop(ctx context.Context) error {
 	s.beat = time.NewTicker(time.Hour)
-	s.beat.Stop() // until the welcome says how often
+	s.beat.Stop() // restarted when the welcome frame gives the heartbeat interval
 	defer s.beat.Stop()
 	frames, over := s.frames, ctx.Done()
 	for !s.draining || len(s.running)+len(s.waiting) > 0 {
@@ -184,8 +185,8 @@ func (s *server) loop(ctx context.Context) error {
 	return nil
 }
 
-// take acts on a frame of the supervisor. Types that we do not know are of a later
-// version and are none of our business.
+// take handles a frame from the supervisor. It ignores unknown types, which come from later protocol
+// versions.
 func (s *server) take(f *mwp.Frame) {
 	switch f.Type {
 	case mwp.Welcome:
@@ -196,7 +197,7 @@ func (s *server) take(f *mwp.Frame) {
 			s.beat.Reset(f.Beat)
 		}
 	case mwp.Task:
-		if !s.draining || s.leaving { // what comes after a drain is not ours
+		if !s.draining || s.leaving { // tasks that arrive after a drain are ignored
 			s.waiting = append(s.waiting, *f)
 		}
 	case mwp.Cancel:
@@ -227,8 +228,8 @@ func (s *server) cancel(f *mwp.Frame) {
 	}
 }
 
-// leave is for the end of the context. A task may be on its way to us, so that the
-// supervisor has to say when it has no more.
+// leave starts the shutdown when Serve's context ends. A task may still be in the pipe, so the worker
+// asks for a drain and waits for the supervisor to send it.
 func (s *server) leave() {
 	s.leaving = true
 	if !s.draining {
@@ -237,11 +238,11 @@ func (s *server) leave() {
 	}
 }
 
-// drainPatience is how long a supervisor may take for the drain that it is asked
-// for.
+// drainPatience is how long the worker waits for the drain that it has asked for.
 const drainPatience = 5 * time.Second
 
-// handBack returns the tasks that have not begun. Retry costs no attempt.
+// handBack returns the tasks that have not started to the supervisor. A Retry reply does not use up
+// an attempt.
 func (s *server) handBack() {
 	for i := range s.waiting {
 		s.link.reply(&mwp.Frame{Type: mwp.Retry, ID: s.waiting[i].ID, Message: "the worker stops, the task had not begun"})
@@ -249,7 +250,7 @@ func (s *server) handBack() {
 	s.waiting = nil
 }
 
-// advance begins as many tasks as may run.
+// advance starts waiting tasks, up to the concurrency limit.
 func (s *server) advance(ctx context.Context) {
 	if ctx.Err() != nil {
 		s.handBack()

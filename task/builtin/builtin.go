@@ -17,10 +17,10 @@ import (
 
 // Options configures the handlers. The zero value is usable.
 type Options struct {
-	// Logger receives what echo logs; nil: nothing.
+	// Logger receives the output of echo; nil discards it.
 	Logger *slog.Logger
-	// Float64 draws for latency_bench from [0, 1), and must be safe for
-	// concurrent use; nil: math/rand/v2.
+	// Float64 returns random numbers in [0, 1) for latency_bench. It must be safe for concurrent use;
+	// nil uses math/rand/v2.
 	Float64 func() float64
 }
 
@@ -65,7 +65,7 @@ func LatencyDuration(u float64) time.Duration {
 	}
 }
 
-// echo takes any arguments, so it does not decode them. The positional ones are its result.
+// echo accepts any arguments without decoding them, and returns the positional ones as its result.
 func echo(l *slog.Logger) task.Handler {
 	return task.HandlerFunc(func(ctx context.Context, m *task.Message) error {
 		if l.Enabled(ctx, slog.LevelDebug) {
@@ -77,7 +77,7 @@ func echo(l *slog.Logger) task.Handler {
 	})
 }
 
-// clip bounds what one task can write into a log.
+// clip truncates arguments so that one task cannot flood the log.
 func clip(raw json.RawMessage) string {
 	const limit = 1024
 	if len(raw) <= limit {
@@ -142,7 +142,7 @@ func wait(ctx context.Context, d time.Duration) error {
 // time.ParseDuration reads.
 type seconds time.Duration
 
-// maxSeconds bounds a wait to what no one means, far below the overflow.
+// maxSeconds limits a wait to one year, far below where time.Duration overflows.
 const maxSeconds = 365 * 24 * 3600
 
 // UnmarshalJSON implements json.Unmarshaler.

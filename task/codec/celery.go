@@ -11,21 +11,21 @@ import (
 	"github.com/magne-actors/magne-actors/task"
 )
 
-// Celery is the format of Celery's publishers, protocols 1 and 2. Handlers that are not
-// Celery's own code get tasks whose body is JSON and asks for nothing that only Celery can do.
+// Celery is Celery's message format, protocols 1 and 2. Unless App is set, it accepts only JSON
+// bodies that use no Celery-only features, such as chains or callbacks.
 type Celery struct {
-	// App says that the workers run the application by Celery's own code: they get the
-	// message as it was published, in any serialization.
+	// App is true if the workers run a Celery application. They then receive the message as it was
+	// published, in any serialization.
 	App bool
 }
 
 // Name returns "celery".
 func (Celery) Name() string { return "celery" }
 
-// Unique says that no two messages are equal, since each has an id inside.
+// Unique marks this format as one in which no two messages are equal, since each contains an id.
 func (Celery) Unique() {}
 
-// Decode reads a message. With App it is for Celery to see to its expiry.
+// Decode reads a message. With App, expiry is left to Celery.
 func (c Celery) Decode(r *task.Raw) (*task.Message, error) {
 	m, err := c.decode(r)
 	if err != nil {
@@ -85,7 +85,7 @@ func (c Celery) decodeV1(r *task.Raw) (*task.Message, error) {
 	var body celeryV1
 	err := c.readBody(r, '{', &body)
 	switch {
-	case err != nil && c.App: // only Celery's own code can tell what it is
+	case err != nil && c.App: // probably another serializer, which only Celery can decode
 		return &task.Message{Name: "celery", ID: r.MessageID, Published: r}, nil
 	case err != nil:
 		return nil, err
@@ -106,7 +106,7 @@ func (c Celery) decodeV1(r *task.Raw) (*task.Message, error) {
 	return finish(m, body.Args, body.Kwargs)
 }
 
-// celeryCanvas is what Celery does after a task.
+// celeryCanvas holds the workflow steps that Celery runs after a task.
 type celeryCanvas struct {
 	Callbacks json.RawMessage `json:"callbacks"`
 	Errbacks  json.RawMessage `json:"errbacks"`
@@ -114,7 +114,8 @@ type celeryCanvas struct {
 	Chord     json.RawMessage `json:"chord"`
 }
 
-// check refuses a message of which the half would be done: the task, and not what follows it.
+// check rejects a message with follow-up steps, because only the task would run and the steps would
+// be lost.
 func (v celeryCanvas) check() error {
 	for _, part := range []struct {
 		name  string
@@ -127,7 +128,7 @@ func (v celeryCanvas) check() error {
 	return nil
 }
 
-// readBody reads a body that is JSON.
+// readBody decompresses and decodes a JSON body.
 func (Celery) readBody(r *task.Raw, open byte, into any) error {
 	if err := checkContentType(r.ContentType); err != nil {
 		return fmt.Errorf("%w; only Celery's own code reads other serializations: give the pool the application (app)", err)
@@ -151,7 +152,7 @@ func (Celery) readBody(r *task.Raw, open byte, into any) error {
 	return nil
 }
 
-// setTime reads a time, if there is one. One without a zone is in UTC.
+// setTime parses text into t, unless text is empty. A time without a zone is UTC.
 func setTime(t *time.Time, name, text string) (err error) {
 	if text == "" {
 		return nil

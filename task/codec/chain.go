@@ -10,15 +10,17 @@ import (
 	"github.com/magne-actors/magne-actors/task"
 )
 
-// A release that knows no chains would run the first step and drop the others. So a chain says
-// what it needs, under a content type that such a release refuses.
+// A release without support for chains would run the first step and drop the rest. A chain therefore
+// lists the features it needs in a header, and uses a content type that such a release rejects.
 const (
-	// HeaderNeeds has the words, with spaces between them, for what whoever runs a message must know.
+	// HeaderNeeds lists, separated by spaces, the features that a consumer must support to run the
+	// message.
 	HeaderNeeds = "x-magne-needs"
-	// ContentTypeNeeds is that of a body in the format JSON whose message has that header.
+	// ContentTypeNeeds is the content type of a JSON-format message that has HeaderNeeds.
 	ContentTypeNeeds = "application/vnd.magne.job"
-	// NeedsThen is the word for chains, and the key of their later steps. Without the word the key
-	// is ignored, since a publisher may have used it for something else.
+	// NeedsThen is the feature name for chains, and also the body key that holds the later steps.
+	// Without the feature in HeaderNeeds the key is ignored, since a publisher may use it for
+	// something else.
 	NeedsThen = "then"
 )
 
@@ -27,7 +29,8 @@ func isChain(r *task.Raw) bool {
 	return ok && slices.Contains(strings.Fields(needs), NeedsThen)
 }
 
-// setSteps checks all steps, so that a chain that cannot end does not begin.
+// setSteps decodes and validates all steps up front, so that a chain with an invalid step never
+// starts.
 func setSteps(m *task.Message, array []byte) error {
 	err := countSteps(array)
 	if err == nil {
@@ -72,7 +75,7 @@ func checkSteps(steps []task.Job) error {
 	return task.CheckSteps(steps)
 }
 
-// addSteps makes a chain of a message that has been encoded.
+// addSteps appends the later steps of a chain to the encoded message r.
 func addSteps(r *task.Raw, steps []task.Job) error {
 	if err := checkSteps(steps); err != nil {
 		return err

@@ -65,8 +65,8 @@ func isNameRest(c byte) bool {
 	return '0' <= c && c <= '9' || c == '.' || c == ':' || c == '/' || c == '-' || c == '>'
 }
 
-// quote makes a text from outside fit for an error: short, and in ASCII, so that
-// look-alike letters show.
+// quote makes untrusted text safe for an error message. It truncates the text and escapes non-ASCII
+// characters, so that look-alike letters are visible.
 func quote(s string) string {
 	if len(s) > 48 {
 		return fmt.Sprintf("%+q...", s[:48])

@@ -13,21 +13,21 @@ import (
 	"github.com/magne-actors/magne-actors/task"
 )
 
-// Dramatiq is the format of Dramatiq's publishers. Handlers that are not Dramatiq's own code get
-// messages of its JSON encoder that ask for nothing that only Dramatiq can do.
+// Dramatiq is Dramatiq's message format. Unless App is set, it accepts only JSON-encoded messages
+// that use no Dramatiq-only features, such as pipelines or callbacks.
 type Dramatiq struct {
-	// App says that the workers run the application by Dramatiq's own code: they get the
-	// message as it was published, by any encoder.
+	// App is true if the workers run a Dramatiq application. They then receive the message as it was
+	// published, with any encoder.
 	App bool
 }
 
 // Name returns "dramatiq".
 func (Dramatiq) Name() string { return "dramatiq" }
 
-// Unique says that no two messages are equal, since each has an id inside.
+// Unique marks this format as one in which no two messages are equal, since each contains an id.
 func (Dramatiq) Unique() {}
 
-// dramatiqMessage is a body. Times are in milliseconds since 1970.
+// dramatiqMessage is the JSON body of a Dramatiq message. Times are Unix milliseconds.
 type dramatiqMessage struct {
 	Queue     string                     `json:"queue_name"`
 	Actor     string                     `json:"actor_name"`
@@ -38,11 +38,11 @@ type dramatiqMessage struct {
 	Timestamp int64                      `json:"message_timestamp"`
 }
 
-// dramatiqDelayed ends the name of the queue where a queue's delayed messages wait.
+// dramatiqDelayed is the name suffix of Dramatiq's delay queues.
 const dramatiqDelayed = ".DQ"
 
-// DramatiqForward is the queue that the messages of another one go to when they are due, and
-// "" for one whose messages are run.
+// DramatiqForward returns the queue to which a Dramatiq delay queue forwards its messages when they
+// are due. It returns "" if queue is not a delay queue.
 func DramatiqForward(queue string) string {
 	if at, delayed := strings.CutSuffix(queue, dramatiqDelayed); delayed {
 		return at
@@ -60,7 +60,7 @@ func (d Dramatiq) Decode(r *task.Raw) (*task.Message, error) {
 }
 
 func (d Dramatiq) decode(r *task.Raw) (*task.Message, error) {
-	if !d.App { // Python's JSON has NaN, and any depth
+	if !d.App { // an application's JSON may contain NaN and be nested to any depth
 		if err := rawjson.Check(r.Body, '{', MaxDepth); err != nil {
 			return nil, fmt.Errorf("body: %w", err)
 		}
@@ -76,7 +76,7 @@ func (d Dramatiq) decode(r *task.Raw) (*task.Message, error) {
 		}
 	}
 	if d.App {
-		m.Name, m.Published = cmp.Or(m.Name, d.Name()), r // only the application's encoder can tell what it is
+		m.Name, m.Published = cmp.Or(m.Name, d.Name()), r // with a custom encoder, only the application can read the name
 		return m, nil
 	}
 	if m.Name == "" {
@@ -88,7 +88,7 @@ func (d Dramatiq) decode(r *task.Raw) (*task.Message, error) {
 	return finish(m, args, kwargs)
 }
 
-// textOf is the text of a value that is a string, and otherwise empty.
+// textOf returns the content of a JSON string, or "" for any other value.
 func textOf(value []byte) string {
 	if len(value) < 2 || value[0] != '"' {
 		return ""
@@ -96,7 +96,8 @@ func textOf(value []byte) string {
 	return rawjson.Text(value)
 }
 
-// checkOptions refuses a message of which the half would be done: the actor, and not what follows it.
+// checkOptions rejects a message with a pipeline or callbacks, because only the actor would run and
+// the follow-up steps would be lost.
 func checkOptions(options []byte) error {
 	names := []string{"pipe_target", "on_success", "on_failure", "group_completion_uuid"}
 	for i, value := range rawjson.Fields(options, names...) {

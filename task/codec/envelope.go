@@ -10,7 +10,7 @@ import (
 	"github.com/magne-actors/magne-actors/task"
 )
 
-// field is one of the keys that a format has.
+// field identifies a part of a message, independently of its key in a given format.
 type field uint8
 
 const (
@@ -22,7 +22,7 @@ const (
 	fieldThen
 )
 
-// key is how a format calls a field.
+// key maps a format's JSON key to a field.
 type key struct {
 	name  string
 	field field
@@ -69,9 +69,9 @@ func decode(r *task.Raw, keys []key) (*task.Message, error) {
 	return m, nil
 }
 
-// find returns the key that a quoted name means, or nil when the format does not
-// have it. A name that differs in case only is an error: encoding/json and others
-// take it for the key, and two readers must not see two different tasks.
+// find returns the format's key for a quoted name, or nil if there is none. A name that differs only
+// in case is an error: encoding/json and other parsers would match it, and two readers must not see
+// different tasks in one message.
 func find(keys []key, quoted []byte) (*key, error) {
 	name := quoted[1 : len(quoted)-1]
 	if bytes.IndexByte(name, '\\') >= 0 {
@@ -90,9 +90,8 @@ func find(keys []key, quoted []byte) (*key, error) {
 	return nil, nil
 }
 
-// set stores the value of a field. Its errors begin with what follows the key:
-// a path, or ": ". A null is nothing, which is how many languages write a field that
-// nobody has set.
+// set stores the value of a field. The caller prefixes errors with the key, so they begin with a path
+// or ": ". null counts as absent, because many languages write unset fields that way.
 func set(m *task.Message, f field, value []byte) error {
 	if value[0] == 'n' && f != fieldTask {
 		return nil
@@ -156,7 +155,8 @@ func setHeaders(m *task.Message, object []byte) error {
 	}
 }
 
-// addProperties adds what the AMQP properties say and the body does not.
+// addProperties fills in the id and headers from the AMQP properties where the body does not set
+// them.
 func addProperties(m *task.Message, r *task.Raw) {
 	if m.ID == "" {
 		m.ID = r.MessageID
@@ -176,7 +176,7 @@ func addProperties(m *task.Message, r *task.Raw) {
 	}
 }
 
-// checkMessage refuses what decode would refuse after Encode.
+// checkMessage rejects a message that could be encoded but not decoded again.
 func checkMessage(m *task.Message) error {
 	if err := CheckName(m.Name); err != nil {
 		return err

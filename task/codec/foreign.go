@@ -9,9 +9,10 @@ import (
 	"github.com/magne-actors/magne-actors/task"
 )
 
-// This file is what the formats of other frameworks have in common.
+// This file holds the code that the Celery and Dramatiq codecs share.
 
-// recognize replaces the error of a codec for a message that another framework has sent.
+// recognize replaces a decoding error with a more helpful one if the message comes from Celery or
+// Dramatiq.
 func recognize(r *task.Raw, err error) error {
 	if err == nil {
 		return nil
@@ -28,7 +29,8 @@ func recognize(r *task.Raw, err error) error {
 	return fmt.Errorf("%w, %s: give the pool codec: %s, and the application as app: see docs/celery.md", task.ErrForeign, name, codec)
 }
 
-// finish adds the arguments of a message that a handler of any language runs.
+// finish validates the name and id of m and sets its arguments. It is used when an ordinary handler,
+// not the framework, runs the message.
 func finish(m *task.Message, args, kwargs json.RawMessage) (*task.Message, error) {
 	if err := CheckName(m.Name); err != nil {
 		return nil, err
@@ -51,7 +53,7 @@ func finish(m *task.Message, args, kwargs json.RawMessage) (*task.Message, error
 	return m, nil
 }
 
-// newID is the id of a message whose framework does not do without one.
+// newID returns the id of m, or a random one, because Celery and Dramatiq require an id.
 func newID(m *task.Message) string { return cmp.Or(m.ID, rand.Text()) }
 
 func orEmpty(value json.RawMessage, empty string) string {
@@ -61,7 +63,7 @@ func orEmpty(value json.RawMessage, empty string) string {
 	return string(value)
 }
 
-// clipped is short enough for a header that is only shown to people.
+// clipped truncates text for a header that is only used for display.
 func clipped(text string) string {
 	const most = 1024
 	if len(text) > most {

@@ -16,9 +16,8 @@ type JSON struct{}
 // Name returns "json".
 func (JSON) Name() string { return "json" }
 
-// Decode reads a message; see the package's guarantees. The content type must be
-// absent, JSON, or one that says nothing (text/plain,
-// application/octet-stream).
+// Decode reads a message; see the package's guarantees. The content type must be absent, JSON or
+// generic (text/plain, application/octet-stream).
 func (JSON) Decode(r *task.Raw) (*task.Message, error) {
 	var m *task.Message
 	var err error
@@ -40,8 +39,8 @@ func (JSON) Decode(r *task.Raw) (*task.Message, error) {
 	return m, nil
 }
 
-// Encode writes the body and sets the content type, and the AMQP message id and
-// type to the message's id and task for those who look into the queue.
+// Encode writes the body and sets the content type. It also copies the id and task name to the AMQP
+// message id and type, for tools that inspect the queue.
 func (JSON) Encode(m *task.Message) (*task.Raw, error) {
 	if err := checkMessage(m); err != nil {
 		return nil, fmt.Errorf("json: encode: %w", err)
@@ -81,7 +80,7 @@ func appendString(b []byte, key, s string) []byte {
 	if s == "" {
 		return b
 	}
-	quoted, _ := json.Marshal(s) // of a string it cannot fail
+	quoted, _ := json.Marshal(s) // encoding a string cannot fail
 	return appendRaw(b, key, quoted)
 }
 

@@ -17,7 +17,7 @@ type Magne struct{}
 // Name returns "magne".
 func (Magne) Name() string { return "magne" }
 
-// Decode reads a message; see the package's guarantees. Missing args are none.
+// Decode reads a message; see the package's guarantees. args may be omitted.
 func (Magne) Decode(r *task.Raw) (*task.Message, error) {
 	m, err := decode(r, []key{{"func", fieldTask}, {"args", fieldArgs}})
 	if err != nil {
@@ -26,9 +26,8 @@ func (Magne) Decode(r *task.Raw) (*task.Message, error) {
 	return m, nil
 }
 
-// Encode writes the very bytes that a Python publisher's json.dumps writes. The
-// id and the headers, which the body has no place for, go to the AMQP
-// properties; otherwise these stay empty.
+// Encode writes exactly the bytes that a Python publisher's json.dumps writes. The body has no place
+// for the id and headers, so they go into the AMQP properties; no other property is set.
 func (Magne) Encode(m *task.Message) (*task.Raw, error) {
 	if err := checkMessage(m); err != nil {
 		return nil, fmt.Errorf("magne: encode: %w", err)

@@ -18,12 +18,12 @@ import (
 	"github.com/magne-actors/magne-actors/task"
 )
 
-// maxUnpacked is how large a body may be unpacked when Raw.MaxBody does not say it.
+// maxUnpacked is the size limit of a decompressed body if Raw.MaxBody is not set.
 const maxUnpacked = 1 << 20
 
-// Plain returns the body as Decode reads it: in UTF-8, unpacked, without a byte order mark. What can be read
-// as it is stays as it is, whatever the properties say: many publishers declare something
-// that their bodies are not.
+// Plain returns the body as Decode reads it: decompressed, in UTF-8 and without a byte order mark. A
+// body that is already readable is returned unchanged, whatever the properties say, because many
+// publishers declare the wrong encoding.
 func Plain(r *task.Raw) ([]byte, error) {
 	body, err := unpack(r)
 	if err != nil {
@@ -32,7 +32,8 @@ func Plain(r *task.Raw) ([]byte, error) {
 	return recode(body, r.ContentType)
 }
 
-// unpack undoes the content encoding. Python's kombu writes a character set there.
+// unpack decompresses the body according to its content encoding. It ignores unknown encodings,
+// because Python's kombu puts a character set in that property.
 func unpack(r *task.Raw) ([]byte, error) {
 	encoding := strings.ToLower(r.ContentEncoding)
 	if encoding == "" || encoding == "utf-8" || json.Valid(r.Body) {
@@ -45,7 +46,7 @@ func unpack(r *task.Raw) ([]byte, error) {
 		in, err = gzip.NewReader(bytes.NewReader(r.Body))
 	case "deflate":
 		if in, err = zlib.NewReader(bytes.NewReader(r.Body)); errors.Is(err, zlib.ErrHeader) {
-			in, err = flate.NewReader(bytes.NewReader(r.Body)), nil // some leave the header out
+			in, err = flate.NewReader(bytes.NewReader(r.Body)), nil // some publishers omit the zlib header
 		}
 	case "br", "zstd", "compress", "x-compress", "lz4", "snappy", "bzip2", "xz":
 		return nil, fmt.Errorf("content encoding %s: want gzip, deflate or none", quote(r.ContentEncoding))
@@ -69,7 +70,7 @@ func unpack(r *task.Raw) ([]byte, error) {
 	return body, nil
 }
 
-// recode makes UTF-8 of the character sets that JSON is written in.
+// recode converts body to UTF-8, according to its byte order mark or declared charset.
 func recode(body []byte, contentType string) ([]byte, error) {
 	switch {
 	case bytes.HasPrefix(body, []byte("\xef\xbb\xbf")):
@@ -79,7 +80,7 @@ func recode(body []byte, contentType string) ([]byte, error) {
 	case !strings.Contains(contentType, ";"), utf8.Valid(body) && bytes.IndexByte(body, 0) < 0:
 		return body, nil
 	}
-	_, parameters, _ := mime.ParseMediaType(contentType) // its other mistakes are not ours
+	_, parameters, _ := mime.ParseMediaType(contentType) // only the charset matters here, so other errors are ignored
 	switch charset := strings.ToLower(parameters["charset"]); charset {
 	case "", "utf-8", "utf8", "us-ascii":
 		return body, nil
@@ -92,7 +93,8 @@ func recode(body []byte, contentType string) ([]byte, error) {
 	}
 }
 
-// fromUTF16 goes by the first character, which is a byte order mark or one of ASCII.
+// fromUTF16 converts UTF-16 to UTF-8. It infers the byte order from the first character, which is a
+// byte order mark or ASCII.
 func fromUTF16(b []byte) ([]byte, error) {
 	if len(b)%2 != 0 {
 		return nil, errors.New("UTF-16 with half a character at its end")
@@ -107,13 +109,13 @@ func fromUTF16(b []byte) ([]byte, error) {
 	}
 	runes := utf16.Decode(units)
 	if !slices.Equal(utf16.Encode(runes), units) {
-		return nil, errors.New("invalid UTF-16") // Decode has put something else in its place
+		return nil, errors.New("invalid UTF-16") // utf16.Decode has replaced an unpaired surrogate
 	}
 	return []byte(strings.TrimPrefix(string(runes), "\ufeff")), nil
 }
 
-// latinExtra is where windows-1252 differs from ISO 8859-1, which has control characters
-// there that nobody writes: one declares the one and sends the other.
+// latinExtra holds the windows-1252 characters for the bytes 0x80 to 0x9f. ISO 8859-1 has only unused
+// control characters there, and publishers often declare it when they send windows-1252.
 const latinExtra = "€\u0081‚ƒ„…†‡ˆ‰Š‹Œ\u008dŽ\u008f\u0090‘’“”•–—˜™š›œ\u009džŸ"
 
 func fromLatin(b []byte) []byte {

@@ -10,8 +10,8 @@ import (
 type State uint8
 
 const (
-	Fresh   State = iota + 1 // the caller holds the key now, and is to run the task
-	Running                  // somebody else holds it
+	Fresh   State = iota + 1 // the caller now holds the key and should run the task
+	Running // another caller holds the key
 	Done                     // the task is done
 )
 
@@ -31,27 +31,27 @@ func (s State) String() string {
 // Token is a fencing token: each later holder of a key has a larger one.
 type Token int64
 
-// ErrLostLease: the key is held by somebody else, or by nobody. It is the cause of a
-// handler's context that ends for that reason.
+// ErrLostLease means that the caller no longer holds the key. It is also the context's cause when a
+// handler is cancelled for that reason.
 var ErrLostLease = errors.New("the lease of the task was lost")
 
-// Store is shared by the processes. All methods are safe for concurrent use, block for
-// a round trip at most until ctx ends, and take the time from one clock, that of the
-// server where there is one.
+// Store records which tasks are running or done, and is shared by all processes. All methods are safe
+// for concurrent use, block for at most one round trip or until ctx ends, and use a single clock: the
+// server's, if there is a server.
 type Store interface {
-	// Begin takes the key for the time of the lease unless it is done, or held by
-	// somebody whose lease is not over. The Token is that of a Fresh one, else 0.
+	// Begin acquires the key for the duration of the lease, unless the key is done or another
+	// caller's lease is still valid. The Token is 0 unless the state is Fresh.
 	Begin(ctx context.Context, key string, lease time.Duration) (State, Token, error)
 
-	// Renew has the lease last from now on. The error wraps ErrLostLease when the
-	// token does not hold the key any more.
+	// Renew restarts the lease from now. The error wraps ErrLostLease if the token no longer holds
+	// the key.
 	Renew(ctx context.Context, key string, t Token, lease time.Duration) error
 
-	// Done marks the key for the store's retention. The error wraps ErrLostLease when
-	// the token does not hold the key any more, and then nothing is marked.
+	// Done marks the key as done for the store's retention period. If the token no longer holds the
+	// key, nothing is marked and the error wraps ErrLostLease.
 	Done(ctx context.Context, key string, t Token) error
 
-	// Release gives the key back unmarked; of one that the token does not hold it
-	// does nothing.
+	// Release frees the key without marking it as done. It does nothing if the token does not hold
+	// the key.
 	Release(ctx context.Context, key string, t Token) error
 }

@@ -1,28 +1,27 @@
-// Package dedup keeps a task from being run by two processes, and from being run again
-// when it is done, with a store that the processes share. Within one process the
-// runtime sees to that by itself, see package actors.
+// Package dedup uses a shared store to keep a task from running in two processes concurrently, and
+// from running again after it is done. Within one process the runtime already does this; see package
+// actors.
 //
 //	mux.Use(dedup.New(store, dedup.Options{}))
 //
 // # Guarantees
 //
-// While the handler of a message runs, Begin says running for its key to everybody
-// else, and when it has succeeded, done, for as long as the store keeps that. The lease
-// is renewed while the handler runs; when it cannot be renewed, or was taken by
-// another process because this one was stopped for longer than the lease, the
-// handler's context is cancelled with [ErrLostLease].
+// While a message's handler runs, Begin returns Running for its key to all other callers. After the
+// handler has succeeded, Begin returns Done for as long as the store keeps the key. The lease is
+// renewed while the handler runs. If it cannot be renewed, or another process has taken it because
+// this one was suspended for longer than the lease, the handler's context is cancelled with
+// [ErrLostLease].
 //
-// That is not exactly once, and cannot be: a process that dies between the effect of a
-// handler and Done leaves the effect without the mark, and the task is run again when
-// its lease is over. What can be had is an effect that happens exactly once, if effect
-// and mark are one transaction: package dedup/sqlstore puts the mark into the
-// handler's own. For effects outside of a database, the Token that the handler
-// finds with [TokenOf] is larger for each later holder of the key: whoever keeps the
-// largest one that it has seen can refuse a holder whose lease is over.
+// This is not exactly-once execution. If a process dies after the handler's side effect but before
+// Done, the task runs again when the lease expires. A side effect happens exactly once only if it is
+// in the same transaction as the done mark, which package dedup/sqlstore supports. For side effects
+// outside a database, use the fencing token from [TokenOf]. It increases with each holder of the key,
+// so a service that remembers the largest token it has seen can reject a holder whose lease has
+// expired.
 //
-// Messages without an ID are run as if there were no store.
+// Messages without an ID are not deduplicated.
 //
 // # Testing
 //
-// [Memory] is a Store within the process.
+// [Memory] is an in-process Store.
 package dedup

@@ -10,8 +10,8 @@ import (
 
 func isLost(err error) bool { return errors.Is(err, ErrLostLease) }
 
-// Memory is a Store for tests and for one process; what it has marked it keeps for
-// ever. The zero value is empty.
+// Memory is a Store for tests and single processes. It keeps done keys forever. The zero value is an
+// empty store.
 type Memory struct {
 	mu    sync.Mutex
 	keys  map[string]*entry
@@ -57,7 +57,7 @@ func (s *Memory) Done(_ context.Context, key string, t Token) error {
 
 // Release implements Store.
 func (s *Memory) Release(_ context.Context, key string, t Token) error {
-	_ = s.with(key, t, func(*entry) { delete(s.keys, key) }) // what is not held is no error
+	_ = s.with(key, t, func(*entry) { delete(s.keys, key) }) // releasing a key that is not held is not an error
 	return nil
 }
 

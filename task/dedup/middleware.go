@@ -13,16 +13,15 @@ import (
 
 // Options of New; the zero value is usable.
 type Options struct {
-	// Lease is how long a key is held without a renewal: after that time the task of
-	// a process that died is run by another one. It is renewed at a third. 1 min by
-	// default.
+	// Lease is how long a key is held without renewal; after that, another process may run the task
+	// of one that died. The lease is renewed every Lease/3. Default: 1 min.
 	Lease time.Duration
-	// Wait is after which time a message comes again whose task is running elsewhere;
-	// a third of Lease by default.
+	// Wait is the delay before a message is retried if its task is running elsewhere. Default:
+	// Lease/3.
 	Wait time.Duration
-	// Key is the key of a message: by default its queue, name and ID. "" is not
-	// deduplicated. The attempt is better not a part of it: a task that has succeeded
-	// is done whatever its attempt.
+	// Key returns a message's deduplication key; by default its queue, name and ID. A message whose
+	// key is "" is not deduplicated. Do not include the attempt number: a task that has succeeded is
+	// done, in whichever attempt.
 	Key func(m *task.Message) string
 }
 
@@ -43,11 +42,11 @@ func KeyOf(m *task.Message) string {
 	return m.Queue + "/" + m.Name + "/" + m.ID
 }
 
-// New returns middleware that has a handler run only if the store says Fresh. A
-// message that is done succeeds without a run; one that is run by somebody else is put
-// off with task.Retry, which uses up no attempt. A handler that succeeds has its key
-// marked before the message is acked; one that fails gives it back. When the store
-// fails the handler does not run, and the attempt has failed.
+// New returns middleware that runs a handler only if the store returns Fresh. A message that is
+// already done succeeds without running. A message that is running elsewhere is deferred with
+// task.Retry, which uses up no attempt. If the handler succeeds, its key is marked as done before the
+// message is acked; if it fails, the key is released. If the store fails, the handler does not run
+// and the attempt fails.
 func New(s Store, o Options) task.Middleware {
 	o = o.withDefaults()
 	return func(next task.Handler) task.Handler {
@@ -62,7 +61,7 @@ func New(s Store, o Options) task.Middleware {
 				return fmt.Errorf("dedup: begin %q: %w", key, err)
 			case state == Done:
 				if r, ok := ctx.Value(task.ResultKey{}).(task.Returner); ok {
-					r.Return(nil, errNoResult) // else a caller or the next step would take null for it
+					r.Return(nil, errNoResult) // otherwise a caller or the next chain step would get null as the result
 				}
 				return nil
 			case state == Running:
@@ -86,14 +85,14 @@ type holdingKey struct{}
 
 var errNoResult = errors.New("the task was done before, and dedup keeps no results")
 
-// Send refuses task.Send: the key is marked before such jobs are published, so that a process
-// that dies in between would lose them.
+// Send rejects task.Send. The key is marked as done before child jobs are published, so a crash in
+// between would lose them.
 func (*holding) Send(task.Job) (string, error) {
 	return "", errors.New("dedup marks a task done before its jobs would leave: send them with a publisher, and with ids made of that of the task")
 }
 
-// TokenOf is the token under which a handler runs, and its key; false without the
-// middleware.
+// TokenOf returns the key and fencing token of the running handler. ok is false if the handler does
+// not run under this middleware.
 func TokenOf(ctx context.Context) (key string, t Token, ok bool) {
 	h, ok := ctx.Value(holdingKey{}).(*holding)
 	if !ok {
@@ -105,8 +104,8 @@ func TokenOf(ctx context.Context) (key string, t Token, ok bool) {
 func (h *holding) run(ctx context.Context, m *task.Message, next task.Handler) (err error) {
 	held, lose := context.WithCancelCause(context.WithValue(context.WithValue(ctx, holdingKey{}, h), task.SendKey{}, h))
 	ended := make(chan struct{})
-	// Goroutines: the renewal of a lease; ends with the handler, which waits for it, and
-	// recovers.
+	// Goroutines: one renews the lease. It recovers panics and ends with the handler; run waits for
+	// it.
 	go h.renew(held, lose, ended)
 	returned := false
 	defer func() { // also after a panic and runtime.Goexit
@@ -130,24 +129,25 @@ func (h *holding) run(ctx context.Context, m *task.Message, next task.Handler) (
 	return nil
 }
 
-// detached is for what must be done although the task's time is over.
+// detached returns a context for store calls that must run even after the task's context has ended.
 func (h *holding) detached(ctx context.Context) (context.Context, context.CancelFunc) {
 	return context.WithTimeout(context.WithoutCancel(ctx), max(h.lease/3, time.Second))
 }
 
-// release lets the next attempt begin at once; if it fails, the end of the lease does.
+// release frees the key so that the next attempt can start immediately. If that fails, the key is
+// freed when the lease expires.
 func (h *holding) release(ctx context.Context) {
 	ctx, cancel := h.detached(ctx)
 	defer cancel()
 	_ = h.store.Release(ctx, h.key, h.token)
 }
 
-// renew keeps the lease until ctx ends. It cancels the handler when the lease is lost,
-// or is over because the store cannot be reached.
+// renew renews the lease until ctx ends. It cancels the handler if the lease is lost, or is about to
+// expire because the store is unreachable.
 func (h *holding) renew(ctx context.Context, lose context.CancelCauseFunc, ended chan<- struct{}) {
 	defer close(ended)
 	defer func() {
-		if r := recover(); r != nil { // of the Store: the process must not end for that
+		if r := recover(); r != nil { // a panic in the Store must not crash the process
 			lose(fmt.Errorf("%w: panic: %v\n%s", ErrLostLease, r, debug.Stack()))
 		}
 	}()

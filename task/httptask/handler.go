@@ -18,10 +18,10 @@ import (
 )
 
 const (
-	excerptSize = 256            // bytes of an answer that an error quotes
+	excerptSize = 256 // bytes of a response body that an error quotes
 	drainSize   = 64 << 10       // bytes read so that the connection can be used again
-	drainTime   = time.Second    // and the time for it
-	maxAfter    = 24 * time.Hour // of a Retry-After: some send the year 9999, and asking again uses up no attempt
+	drainTime   = time.Second // the time limit for reading those bytes
+	maxAfter    = 24 * time.Hour // caps Retry-After: some servers send the year 9999, and an early retry uses up no attempt
 )
 
 type handler struct {
@@ -55,8 +55,8 @@ func (h *handler) Handle(ctx context.Context, m *task.Message) error {
 	return verdict(h.method, req.URL, resp, drain(resp.Body, cancel), time.Now())
 }
 
-// body is what the endpoint gets. Args, Kwargs and Headers are never null, so
-// that it need not ask.
+// body is the JSON request body. Args, Kwargs and Headers are never null, so the endpoint need not
+// check for that.
 type body struct {
 	Task    string            `json:"task"`
 	ID      string            `json:"id"`
@@ -120,8 +120,8 @@ func encode(m *task.Message) ([]byte, error) {
 	return content, nil
 }
 
-// headerValue percent-encodes what may not stand in a header: a message's id
-// must not be able to add a header, nor make the request fail for ever.
+// headerValue percent-encodes bytes that are not allowed in a header, so that a message id can
+// neither inject a header nor make every request fail.
 func headerValue(s string) string {
 	var b strings.Builder
 	for i := range len(s) {
@@ -134,9 +134,8 @@ func headerValue(s string) string {
 	return b.String()
 }
 
-// drain reads the answer's body as far as it is worth for keeping the
-// connection, closes it, and returns its beginning. A body that trickles is cut
-// off by ending the request's context.
+// drain reads enough of the response body to reuse the connection, closes it, and returns its first
+// bytes. If the body arrives too slowly, drain cancels the request.
 func drain(r io.ReadCloser, cancel context.CancelCauseFunc) []byte {
 	timer := time.AfterFunc(drainTime, func() { cancel(errors.New("the body of the answer takes too long")) })
 	defer timer.Stop()
@@ -147,7 +146,7 @@ func drain(r io.ReadCloser, cancel context.CancelCauseFunc) []byte {
 	return excerpt
 }
 
-// verdict says what the answer means for the task. It is a pure function.
+// verdict maps the response to the task's outcome. It is a pure function.
 func verdict(method string, u *url.URL, resp *http.Response, excerpt []byte, now time.Time) error {
 	code := resp.StatusCode
 	if code >= 200 && code < 300 {
@@ -169,8 +168,8 @@ func verdict(method string, u *url.URL, resp *http.Response, excerpt []byte, now
 	return err
 }
 
-// retryAfter reads a Retry-After header: seconds or a date (RFC 9110, section
-// 10.2.3), of which it believes a day. It returns 0 for one that is absent, malformed or not in the future.
+// retryAfter parses a Retry-After header, which holds seconds or a date (RFC 9110, section 10.2.3),
+// and caps it at one day. It returns 0 if the header is absent, malformed or not in the future.
 func retryAfter(s string, now time.Time) time.Duration {
 	if n, err := strconv.ParseUint(s, 10, 64); err == nil || errors.Is(err, strconv.ErrRange) {
 		return time.Duration(min(n, uint64(maxAfter/time.Second))) * time.Second
@@ -182,7 +181,7 @@ func retryAfter(s string, now time.Time) time.Duration {
 	return min(max(at.Sub(now), 0), maxAfter)
 }
 
-// printable makes one line of text of the beginning of an answer.
+// printable turns the start of a response body into one line of printable text.
 func printable(b []byte) string {
 	s := strings.Map(func(r rune) rune {
 		if !unicode.IsPrint(r) {

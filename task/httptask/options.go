@@ -29,13 +29,13 @@ type Options struct {
 	// and those that frame the request, are refused.
 	Headers map[string]string
 
-	// MaxConcurrent bounds the connections to the host, and so the requests at
-	// one time (of HTTP/1); it is the number of slots as a rule. Further ones
-	// wait. 0 is no limit, and then at most 64 idle connections are kept.
+	// MaxConcurrent limits the connections to the host, and so the concurrent HTTP/1 requests;
+	// further requests wait. It is usually the number of slots. 0 means no limit, with at most 64
+	// idle connections kept.
 	MaxConcurrent int
 
-	// Timeout bounds one request from its beginning to the answer's headers,
-	// besides the deadline of the task; 0 is no bound of its own.
+	// Timeout limits the time from the start of a request to the response headers, in addition to the
+	// task's deadline. 0 means no additional limit.
 	Timeout time.Duration
 }
 
@@ -93,19 +93,19 @@ func newTransport(maxConcurrent int) *http.Transport {
 		TLSHandshakeTimeout:    10 * time.Second,
 		ForceAttemptHTTP2:      true,
 		MaxConnsPerHost:        maxConcurrent,
-		MaxIdleConns:           0, // one host: the limit is the host's
+		MaxIdleConns:           0, // there is only one host, so the per-host limit is enough
 		MaxIdleConnsPerHost:    cmp.Or(maxConcurrent, 64),
 		IdleConnTimeout:        90 * time.Second,
 		MaxResponseHeaderBytes: 64 << 10,
-		DisableCompression:     true, // the body is thrown away, so nothing shall unpack it
+		DisableCompression:     true, // the response body is discarded, so it need not be decompressed
 	}
 }
 
-// optionError is what is wrong with the URL or with one of the headers. Package config
-// asks its methods, to say where that was written.
+// optionError reports an invalid URL or header. Package config uses its methods to find the line in
+// magne.yaml.
 type optionError struct {
 	option string // url or headers
-	header string // its name
+	header string // the header's name, if option is headers
 	reason string
 }
 
@@ -116,10 +116,10 @@ func (e *optionError) Error() string {
 	return "httptask: " + e.option + ": " + e.reason
 }
 
-// Option is the name of the option, and for headers that of the header.
+// Option returns the name of the invalid option and, for headers, the header's name.
 func (e *optionError) Option() (name, header string) { return e.option, e.header }
 
-// Reason is the message without those names.
+// Reason returns the message without the option and header names.
 func (e *optionError) Reason() string { return e.reason }
 
 // checkHeaders returns the configured headers, and an error for each that cannot be

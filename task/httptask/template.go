@@ -10,7 +10,7 @@ import (
 	"github.com/magne-actors/magne-actors/task"
 )
 
-// template is a URL with placeholders, cut at them.
+// template is a URL split into literal text and placeholders.
 type template struct {
 	parts []part
 	user  *url.Userinfo // nil: none
@@ -20,12 +20,13 @@ type template struct {
 type part struct {
 	text  string
 	name  string
-	query bool // stands in the query
+	query bool // whether the placeholder is in the query string
 }
 
 func placeholders() []string { return []string{"task", "id", "queue"} }
 
-// parseTemplate checks a template and cuts it up. Its errors are the reasons alone.
+// parseTemplate validates a URL template and splits it into parts. Its errors do not name the option;
+// the caller adds that.
 func parseTemplate(s string) (*template, error) {
 	if s == "" {
 		return nil, errors.New("missing")
@@ -115,8 +116,8 @@ func hasDots(path string) bool {
 	return slices.ContainsFunc(strings.Split(path, "/"), func(s string) bool { return s == "." || s == ".." })
 }
 
-// redact returns what an error may say about a URL: not its path, since that of a
-// webhook is a credential.
+// redact returns the part of a URL that is safe to show in an error. It omits the path, because a
+// webhook's path is a credential.
 func redact(u *url.URL) string {
 	path := ""
 	if u.Path != "" && u.Path != "/" {
@@ -125,7 +126,7 @@ func redact(u *url.URL) string {
 	return clip(u.Scheme+"://"+u.Host, 256) + path
 }
 
-// clip bounds a text that comes from outside to about n bytes.
+// clip truncates untrusted text to about n bytes.
 func clip(s string, n int) string {
 	if len(s) <= n {
 		return s

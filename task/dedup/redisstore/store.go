@@ -18,8 +18,8 @@ type Options struct {
 	// Prefix of all keys; "magne:dedup:" by default. With a cluster it must contain a
 	// hash tag, such as "{magne}:", since a script uses the counter and the key.
 	Prefix string
-	// Keep is how long a key stays marked as done: longer than the same message may
-	// come again. 24 h by default.
+	// Keep is how long a key stays marked as done. It must exceed the time within which a message can
+	// be redelivered. Default: 24 h.
 	Keep time.Duration
 }
 
@@ -33,17 +33,16 @@ type Store struct {
 
 var _ dedup.Store = (*Store)(nil)
 
-// doneMark is what a key that is done holds; a running one holds its token.
+// doneMark is the value of a key that is done. The value of a running key is its token.
 const doneMark = "done"
 
-// New returns a store on a client that stays the caller's to close.
+// New returns a store that uses client. The caller remains responsible for closing client.
 func New(client redis.UniversalClient, o Options) *Store {
 	o.Prefix = cmp.Or(o.Prefix, "magne:dedup:")
 	o.Keep = cmp.Or(o.Keep, 24*time.Hour)
 	return &Store{
 		client: client, o: o,
-		// The token is taken only when the key is free: a number more does not matter,
-		// two round trips do.
+		// One script checks the key and allocates the token, so Begin needs only one round trip.
 		begin: redis.NewScript(`
 			local v = redis.call('GET', KEYS[1])
 			if v then return v end
@@ -65,8 +64,7 @@ func New(client redis.UniversalClient, o Options) *Store {
 
 // Begin implements dedup.Store.
 func (s *Store) Begin(ctx context.Context, key string, lease time.Duration) (dedup.State, dedup.Token, error) {
-	// A script answers with a number when it has taken the key, with a string when
-	// the key was there.
+	// The script returns a number if it acquired the key, and a string if the key already existed.
 	got, err := s.begin.Run(ctx, s.client, []string{s.o.Prefix + "k:" + key, s.o.Prefix + "tokens"}, millis(lease)).Result()
 	if err != nil {
 		return 0, 0, fmt.Errorf("redisstore: %w", err)
@@ -114,5 +112,5 @@ func (s *Store) change(ctx context.Context, script *redis.Script, key string, t 
 	return nil
 }
 
-// millis is at least 1: Redis refuses an expiry of 0.
+// millis converts d to milliseconds, but at least 1, because Redis rejects an expiry of 0.
 func millis(d time.Duration) int64 { return max(1, d.Milliseconds()) }

@@ -1,18 +1,16 @@
-// Package sqlstore is a [dedup.Store] in a table of an SQL database, by database/sql
-// and without a driver of its own, and the mark of a done task in the transaction of
-// its effect.
+// Package sqlstore implements [dedup.Store] with an SQL table, using database/sql and the caller's
+// driver. It can also mark a task as done in the same transaction as the task's changes.
 //
 //	store := sqlstore.New(db, sqlstore.Options{Dialect: sqlstore.Postgres})
 //	err := store.Create(ctx) // or a migration of yours with store.Schema()
 //
 // # Guarantees
 //
-// [Store.Once] runs a function in a transaction together with the mark of its key: of
-// several that run it for one key at once, one commits, whatever dies when, as long as
-// the database keeps what it has committed. The effect of the function is in the
-// database exactly once. It needs no lease.
+// [Store.Once] runs a function and marks its key in one transaction. Of several concurrent calls for
+// one key, only one commits, whichever process crashes, provided that the database keeps committed
+// data. The function's changes therefore reach the database exactly once. No lease is needed.
 //
-// As a dedup.Store the table has leases by the clock of the database, with PostgreSQL
-// the server's: those of its clients may differ. When that one is set forward, leases
-// end early by as much, and two processes may run a task at once.
+// As a dedup.Store, the table measures leases with the database's clock (the server's, for
+// PostgreSQL), so the clients' clocks may differ. If that clock is set forward, leases expire early
+// by the same amount, and two processes may run a task concurrently.
 package sqlstore

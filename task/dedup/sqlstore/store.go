@@ -17,7 +17,7 @@ import (
 	"github.com/magne-actors/magne-actors/task/dedup"
 )
 
-// Dialect says how a database wants its parameters.
+// Dialect selects the database's placeholder syntax.
 type Dialect uint8
 
 const (
@@ -39,11 +39,11 @@ type Store struct {
 
 var _ dedup.Store = (*Store)(nil)
 
-// tables are the names that need no quotes.
+// tables matches table names that need no quoting.
 const tables = `^[A-Za-z_][A-Za-z0-9_]*(\.[A-Za-z_][A-Za-z0-9_]*)?$`
 
-// New returns a store on a database that stays the caller's to close. It panics if the
-// table's name is none.
+// New returns a store that uses db. The caller remains responsible for closing db. New panics if the
+// table name is invalid.
 func New(db *sql.DB, o Options) *Store {
 	o.Table = cmp.Or(o.Table, "magne_dedup")
 	if !regexp.MustCompile(tables).MatchString(o.Table) {
@@ -52,10 +52,9 @@ func New(db *sql.DB, o Options) *Store {
 	return &Store{db: db, o: o}
 }
 
-// Schema is the statement that makes the table if it is missing. until is in Unix
-// milliseconds by the clock of the database: the end of the lease, and when done is 1,
-// when it was marked. id is the key, or its SHA-256 where the key is longer than 512
-// bytes or no text.
+// Schema returns the statement that creates the table if it is missing. The column until holds Unix
+// milliseconds on the database's clock: the end of the lease, or the time of marking if done is 1.
+// The column id holds the key, or its SHA-256 if the key is longer than 512 bytes or not valid text.
 func (s *Store) Schema() string {
 	return "CREATE TABLE IF NOT EXISTS " + s.o.Table +
 		" (id VARCHAR(512) PRIMARY KEY, token BIGINT NOT NULL, until BIGINT NOT NULL, done SMALLINT NOT NULL)"
@@ -69,9 +68,9 @@ func (s *Store) Create(ctx context.Context) error {
 	return nil
 }
 
-// Sweep removes the keys that were marked more than keep ago, or whose lease is over
-// for that time, and returns how many. Call it now and then: a day is usual for keep,
-// and it must be longer than a message may come again.
+// Sweep deletes keys that were marked as done, or whose lease expired, more than keep ago, and
+// returns their number. Call it periodically. keep must exceed the time within which a message can be
+// redelivered; one day is typical.
 func (s *Store) Sweep(ctx context.Context, keep time.Duration) (int64, error) {
 	r, err := s.db.ExecContext(ctx, s.q("DELETE FROM @ WHERE until < NOW - ?"), keep.Milliseconds())
 	if err != nil {
@@ -80,11 +79,11 @@ func (s *Store) Sweep(ctx context.Context, keep time.Duration) (int64, error) {
 	return r.RowsAffected()
 }
 
-// Once runs effect in a transaction that also marks the key, and reports whether it
-// did: false means that the key was done before, and effect was not called, or was
-// rolled back because another one was quicker. When effect returns an error all is
-// rolled back. What effect does outside of tx is not covered. It blocks as long as the
-// database does for a key that another transaction is just marking.
+// Once runs effect in a transaction that also marks the key as done, and reports whether it
+// committed. false means that the key was already done, so effect was not called, or was rolled back
+// because another caller was faster. If effect returns an error, everything is rolled back. Work that
+// effect does outside tx is not covered. Once blocks while another transaction is marking the same
+// key.
 func (s *Store) Once(ctx context.Context, key string, effect func(ctx context.Context, tx *sql.Tx) error) (ran bool, err error) {
 	tx, err := s.db.BeginTx(ctx, nil)
 	if err != nil {
@@ -104,9 +103,9 @@ func (s *Store) Once(ctx context.Context, key string, effect func(ctx context.Co
 	return true, nil
 }
 
-// Mark marks the key in a transaction of the caller's, and reports whether it was not
-// done yet; if it was, the caller is to do nothing and roll back. Mark first: the row
-// keeps others with the same key waiting until the end of tx.
+// Mark marks the key as done in the caller's transaction. It returns false if the key was already
+// done; the caller should then roll back. Call Mark first: the row lock blocks other transactions for
+// the same key until tx ends.
 func (s *Store) Mark(ctx context.Context, tx *sql.Tx, key string) (bool, error) {
 	r, err := tx.ExecContext(ctx, s.q("UPDATE @ SET done = 1, until = NOW WHERE id = ? AND done = 0"), idOf(key))
 	if n, failed := affected(r, err); failed != nil || n > 0 {
@@ -131,7 +130,7 @@ func (s *Store) Begin(ctx context.Context, key string, lease time.Duration) (ded
 	row := s.db.QueryRowContext(ctx, s.q("SELECT token, until, done, NOW FROM @ WHERE id = ?"), idOf(key))
 	switch err := row.Scan(&old, &end, &done, &now); {
 	case errors.Is(err, sql.ErrNoRows):
-		return dedup.Running, 0, nil // it was given back just now
+		return dedup.Running, 0, nil // the row was removed between the two statements
 	case err != nil:
 		return 0, 0, wrap("begin", key, err)
 	case done == 1:
@@ -154,12 +153,12 @@ func (s *Store) Renew(ctx context.Context, key string, t dedup.Token, lease time
 
 // Done implements dedup.Store.
 func (s *Store) Done(ctx context.Context, key string, t dedup.Token) error {
-	// A key that the handler has marked in a transaction of its own is done as well.
+	// This also succeeds if the handler has already marked the key in its own transaction.
 	return s.change(ctx, "done", key, "UPDATE @ SET done = 1, until = NOW WHERE id = ? AND token = ?", idOf(key), int64(t))
 }
 
-// Release implements dedup.Store. The row stays until Sweep: the next holder's
-// token is larger than the one in it, whatever that holder's clock says.
+// Release implements dedup.Store. The row stays until Sweep, so that the next holder gets a larger
+// token even if its clock is behind.
 func (s *Store) Release(ctx context.Context, key string, t dedup.Token) error {
 	err := s.change(ctx, "release", key, "UPDATE @ SET token = token + 1, until = 0 WHERE id = ? AND token = ? AND done = 0", idOf(key), int64(t))
 	if errors.Is(err, dedup.ErrLostLease) {
@@ -180,8 +179,9 @@ func (s *Store) change(ctx context.Context, what, key, query string, args ...any
 // longest is how many bytes a key may have in the table's column.
 const longest = 512
 
-// idOf is what stands in the table for a key. The ids and names in a key may be any
-// bytes, 255 each, and PostgreSQL takes 512 characters of valid text without a zero.
+// idOf returns the id column's value for a key: the key itself, or its hash if it does not fit. A key
+// consists of ids and names of up to 255 arbitrary bytes each, but PostgreSQL accepts only 512
+// characters of valid text without NUL.
 func idOf(key string) string {
 	if len(key) <= longest && utf8.ValidString(key) && !strings.ContainsRune(key, 0) {
 		return key
@@ -195,8 +195,8 @@ type execer interface {
 	ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error)
 }
 
-// insert adds the key unless it is there. It does so without an error for the second
-// one, which would end a transaction of PostgreSQL.
+// insert adds the key unless it exists. It avoids a duplicate-key error, which would abort a
+// PostgreSQL transaction.
 func (s *Store) insert(ctx context.Context, to execer, key string, token int64, lease time.Duration, done int) (int64, error) {
 	query := "INSERT INTO @ (id, token, until, done) VALUES (?, ?, NOW + ?, ?) ON CONFLICT (id) DO NOTHING"
 	return affected(to.ExecContext(ctx, s.q(query), idOf(key), token, lease.Milliseconds(), done))
@@ -216,14 +216,15 @@ func wrap(what, key string, err error) error {
 	return fmt.Errorf("sqlstore: %s %q: %w", what, key, err)
 }
 
-// The time now in Unix milliseconds. That of PostgreSQL goes on within a transaction,
-// which may have waited for another one.
+// SQL expressions for the current time in Unix milliseconds. PostgreSQL's clock_timestamp keeps
+// advancing within a transaction, which may have waited for another one.
 const (
 	nowSQLite   = "CAST((julianday('now') - 2440587.5) * 86400000 AS INTEGER)"
 	nowPostgres = "CAST(EXTRACT(EPOCH FROM clock_timestamp()) * 1000 AS BIGINT)"
 )
 
-// q puts in the table's name, and the time and the parameters of the dialect.
+// q expands a query for the dialect: @ becomes the table name, NOW the current time, and ? the
+// dialect's placeholders.
 func (s *Store) q(query string) string {
 	now := nowSQLite
 	if s.o.Dialect == Postgres {
