@@ -84,12 +84,12 @@ func (c Chain[R]) Call(ctx context.Context, to Caller) (result R, err error) {
 // first returns the first step, with the later steps attached to its message.
 func (c Chain[R]) first() (s sending, err error) {
 	if len(c.steps) == 0 {
-		return s, errors.New("the chain is empty: With begins one")
+		return s, errors.New("the chain is empty: start one with With")
 	}
 	s = c.steps[0]
 	for i, step := range c.steps[1:] {
 		if err = errors.Join(step.errs...); step.timed {
-			err = errors.New("it begins when the step before has ended: use In, not At")
+			err = errors.New("a later step starts when the previous one has ended: use In, not At")
 		}
 		if err != nil {
 			return s, fmt.Errorf("step %d, %q: %w", i+2, step.message.Name, err)
@@ -106,7 +106,7 @@ func (s *sending) unsent(err error) error {
 	case errors.Is(err, broker.ErrUnknown):
 		return fmt.Errorf("magne: job %q may have arrived; send it again with the id %s: %w", s.message.Name, s.message.ID, err)
 	case errors.Is(err, broker.ErrUnroutable):
-		err = fmt.Errorf("there is no queue %q; nothing that runs this job was ever started on this broker: %w", s.queue, err)
+		err = fmt.Errorf("there is no queue %q; no worker for this job has ever been started on this broker: %w", s.queue, err)
 	}
 	return fmt.Errorf("magne: job %q was not sent: %w", s.message.Name, err)
 }

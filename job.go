@@ -31,7 +31,7 @@ type Role interface{ role() role }
 type role struct {
 	queue, name string
 	priorities  uint8
-	handler     task.Handler // nil if this process only sends the job
+	handler     task.Handler                  // nil if this process only sends the job
 	schedule    func() (task.Schedule, error) // nil if the job is not scheduled
 }
 

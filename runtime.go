@@ -21,12 +21,12 @@ import (
 // Runtime runs jobs and sends them. All methods are safe for concurrent use.
 type Runtime struct {
 	broker  *embedded.Broker // nil with an external broker
-	system  *actors.System // nil if this process only sends jobs
+	system  *actors.System   // nil if this process only sends jobs
 	sender  *publisher.Publisher
 	stop    context.CancelFunc // stops system
 	done    <-chan struct{}    // closed when system has ended
-	err     error // the result of system.Run, set before done is closed
-	refused chan error // capacity 1: the first error with which the broker refused a queue
+	err     error              // the result of system.Run, set before done is closed
+	refused chan error         // capacity 1: the first error with which the broker refused a queue
 }
 
 // open starts the embedded broker, the system and the publisher, in that order. Stop cleans up

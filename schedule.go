@@ -73,7 +73,7 @@ func schedulesOf(roles []Role) (all []task.Schedule, errs []error) {
 		}
 	}
 	if len(all) > 0 && !runs {
-		errs = append(errs, errors.New("a process that runs no job keeps no schedule: give it to Start where the job is run"))
+		errs = append(errs, errors.New("a process that only sends jobs cannot have schedules: pass the schedule to Start in a process that runs jobs"))
 	}
 	return all, errs
 }

@@ -21,9 +21,9 @@ import (
 
 // Options configures [Start]. The zero value uses an in-memory embedded broker.
 type Options struct {
-	URL         string // RabbitMQ's URL, such as amqps://user:password@host/vhost; empty: the embedded broker
-	Dir         string // the embedded broker's data directory; empty: messages are kept in memory and lost on exit
-	Concurrency int // how many jobs run concurrently per queue; default: GOMAXPROCS
+	URL         string        // RabbitMQ's URL, such as amqps://user:password@host/vhost; empty: the embedded broker
+	Dir         string        // the embedded broker's data directory; empty: messages are kept in memory and lost on exit
+	Concurrency int           // how many jobs run concurrently per queue; default: GOMAXPROCS
 	Timeout     time.Duration // the time limit for each job; 0: none
 	Logger      *slog.Logger  // default: slog.Default()
 
@@ -39,7 +39,7 @@ type Options struct {
 func Start(ctx context.Context, o Options, roles ...Role) (*Runtime, error) {
 	o.Concurrency, o.Logger = cmp.Or(o.Concurrency, runtime.GOMAXPROCS(0)), cmp.Or(o.Logger, slog.Default())
 	r := &Runtime{refused: make(chan error, 1)}
-	system, sent, err := o.arrange(r, roles)
+	system, sent, err := o.systemOptions(r, roles)
 	if err != nil {
 		return nil, fmt.Errorf("magne: %w", err)
 	}
@@ -51,9 +51,9 @@ func Start(ctx context.Context, o Options, roles ...Role) (*Runtime, error) {
 	return r, nil
 }
 
-// arrange validates o and builds one pool for each queue that this process consumes. sent lists the
+// systemOptions validates o and builds one pool for each queue that this process consumes. sent lists the
 // queues of all jobs, including those that run elsewhere.
-func (o *Options) arrange(to *Runtime, roles []Role) (system actors.Options, sent []broker.Queue, err error) {
+func (o *Options) systemOptions(to *Runtime, roles []Role) (system actors.Options, sent []broker.Queue, err error) {
 	var errs []error
 	system.Schedules, errs = schedulesOf(roles)
 	check := func(ok bool, format string, args ...any) {
@@ -106,15 +106,15 @@ func (o *Options) arrange(to *Runtime, roles []Role) (system actors.Options, sen
 	if o.Configure != nil {
 		o.Configure(&system)
 	}
-	followSpeed(system.Pools)
+	enableAdaptivePrefetch(system.Pools)
 	check(len(system.Pools) > 0 || len(sent) > 0, "there is no job: give Start one to run, as job.Do(f), or one to send")
-	check(len(system.Pools) > 0 || o.URL != "", "no job is run here, and nobody else can use a broker inside this process: Options.URL is missing")
+	check(len(system.Pools) > 0 || o.URL != "", "this process runs no jobs, and no other process can reach its embedded broker: Options.URL is missing")
 	return system, sent, errors.Join(errs...)
 }
 
-// followSpeed lets the prefetch of pools without explicit watermarks rise while tasks are short,
+// enableAdaptivePrefetch lets the prefetch of pools without explicit watermarks rise while tasks are short,
 // which is also the default in magne.yaml.
-func followSpeed(pools []actors.Pool) {
+func enableAdaptivePrefetch(pools []actors.Pool) {
 	for i := range pools {
 		if p := &pools[i]; p.High == 0 && p.Low == 0 {
 			p.Rise = cmp.Or(p.Rise, actors.UsualRise)

@@ -85,11 +85,11 @@ func (f *File) fillApp(p *Pool) {
 // queue.
 func (p *Pool) passesOn() bool { return p.App != "" || p.forward() != "" }
 
-// ahead returns how many messages a pool prefetches for each one that it can run. A Celery
+// prefetchMultiplier returns how many messages a pool prefetches for each one that it can run. A Celery
 // application gets as many as Celery's own worker takes: the broker silently drops messages that
 // expire in the queue, so a caller waiting for the result would never learn that the task was
 // revoked.
-func (p *Pool) ahead() int {
+func (p *Pool) prefetchMultiplier() int {
 	if p.App != "" && p.Codec == (codec.Celery{}).Name() {
 		return 4
 	}
@@ -119,7 +119,7 @@ func (p *Pool) codec() (task.Codec, error) {
 // app rejects an app in a pool whose codec is neither celery nor dramatiq.
 func (c *checker) app(p *Pool, at string) {
 	if p.App != "" && frameworks()[p.Codec] == nil && c.read.usable(at+".codec", at+".app") {
-		c.read.complain(at+".app", "it is for the codecs celery and dramatiq, and the pool has %s: set codec: celery", p.Codec)
+		c.read.addError(at+".app", "it is for the codecs celery and dramatiq, and the pool has %s: set codec: celery", p.Codec)
 	}
 }
 

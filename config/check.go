@@ -22,7 +22,7 @@ type checker struct {
 
 func (c *checker) all() {
 	c.need("version", "missing: begin the file with version: 1")
-	if c.read.alone {
+	if c.read.brokerOnly {
 		c.file.Broker.URL, c.file.Broker.URLs, c.file.Broker.TLS = "", nil, TLS{}
 		c.embedded()
 		return
@@ -34,7 +34,7 @@ func (c *checker) all() {
 		c.embedded()
 	}
 	if c.file.Broker.Heartbeat%time.Second != 0 {
-		c.read.complain("broker.heartbeat", "%v is not a number of whole seconds: AMQP knows no others", c.file.Broker.Heartbeat)
+		c.read.addError("broker.heartbeat", "%v is not a number of whole seconds: AMQP supports only whole seconds", c.file.Broker.Heartbeat)
 	}
 	c.tls()
 	c.link()
@@ -42,12 +42,12 @@ func (c *checker) all() {
 	c.backoff("broker.reconnect", c.file.Broker.Reconnect)
 	c.backoff("supervision.defaults.backoff", c.file.Supervision.Defaults.Backoff)
 	if len(c.file.Pools) == 0 && !c.read.bad["pools"] && !c.read.badBelow("pools") {
-		c.read.complain("pools", "no pool: name at least one, for example pools: {mail: {tasks: {hello: {builtin: echo}}}}")
+		c.read.addError("pools", "no pool: name at least one, for example pools: {mail: {tasks: {hello: {builtin: echo}}}}")
 	}
 	for i := range c.file.Pools {
 		c.pool(&c.file.Pools[i])
 	}
-	(*turnChecker)(c).all()
+	(*schedulingChecker)(c).all()
 	c.channels()
 	c.schedules()
 }
@@ -62,7 +62,7 @@ func (c *checker) channels() {
 		needed += amqp.Channels(c.file.Pools[i].Watermarks.High)
 	}
 	if needed > limit && !c.read.badBelow("pools") {
-		c.read.complain("pools", "%d pools consume on %d channels, one for each and for each 1000 of watermarks.high, and a connection has at most %d: "+
+		c.read.addError("pools", "%d pools consume on %d channels, one for each and for each 1000 of watermarks.high, and a connection has at most %d: "+
 			"spread the pools over several files and instances", len(c.file.Pools), needed, limit)
 	}
 }
@@ -70,7 +70,7 @@ func (c *checker) channels() {
 // need records an error if a required key has no value.
 func (c *checker) need(path, message string) {
 	if !c.read.set(path) && !c.read.bad[path] {
-		c.read.complain(path, "%s", message)
+		c.read.addError(path, "%s", message)
 	}
 }
 
@@ -83,7 +83,7 @@ func (c *checker) brokerURLs() {
 		return
 	}
 	if len(c.file.Broker.URLs) == 0 {
-		c.read.complain(many, "no address: write at least one, or remove the key for the embedded broker")
+		c.read.addError(many, "no address: write at least one, or remove the key for the embedded broker")
 	}
 	for i, u := range c.file.Broker.URLs {
 		c.brokerURL(many, fmt.Sprintf("element %d: ", i+1), u)
@@ -96,17 +96,17 @@ func (c *checker) brokerURL(at, which string, text Secret) {
 	u, err := url.Parse(text.Reveal())
 	switch {
 	case err != nil:
-		c.read.complain(at, "%snot a URL: write amqp://user:password@host:5672/vhost and percent-encode special characters in it", which)
+		c.read.addError(at, "%snot a URL: write amqp://user:password@host:5672/vhost and percent-encode special characters in it", which)
 	case u.Scheme != "amqp" && u.Scheme != "amqps":
-		c.read.complain(at, "%sthe scheme is neither amqp nor amqps: write amqp://user:password@host:5672/vhost", which)
+		c.read.addError(at, "%sthe scheme is neither amqp nor amqps: write amqp://user:password@host:5672/vhost", which)
 	case u.Hostname() == "":
-		c.read.complain(at, "%sno host: write amqp://user:password@host:5672/vhost", which)
+		c.read.addError(at, "%sno host: write amqp://user:password@host:5672/vhost", which)
 	case !possiblePort(u.Port()):
-		c.read.complain(at, "%sthe port is not between 1 and 65535: RabbitMQ listens on 5672, and on 5671 for amqps://", which)
+		c.read.addError(at, "%sthe port is not between 1 and 65535: RabbitMQ listens on 5672, and on 5671 for amqps://", which)
 	case strings.Count(u.EscapedPath(), "/") > 1 && !strings.Contains(u.EscapedPath(), "@"):
-		c.read.complain(at, "%sthe virtual host contains /: percent-encode it as %%2F", which)
+		c.read.addError(at, "%sthe virtual host contains /: percent-encode it as %%2F", which)
 	case !amqp.ValidURL(text.Reveal()):
-		c.read.complain(at, "%sa special character of the user, the password or the virtual host is not percent-encoded: write %%40 for @, %%2F for /, %%23 for #, %%20 for a space; "+
+		c.read.addError(at, "%sa special character of the user, the password or the virtual host is not percent-encoded: write %%40 for @, %%2F for /, %%23 for #, %%20 for a space; "+
 			"or set broker.auth.password, which takes it as it is", which)
 	}
 }
@@ -123,14 +123,14 @@ func possiblePort(port string) bool {
 func (c *checker) backoff(path string, b Backoff) {
 	low, high := path+".initial", path+".max"
 	if c.read.usable(low, high) && b.Initial > b.Max {
-		c.read.complain(c.read.later(low, high), "initial (%v) is above max (%v): raise max or lower initial", b.Initial, b.Max)
+		c.read.addError(c.read.later(low, high), "initial (%v) is above max (%v): raise max or lower initial", b.Initial, b.Max)
 	}
 }
 
 func (c *checker) pool(p *Pool) {
 	at := poolPath(p.Name)
 	if slices.Contains([]string{"root", "broker", "pools", "control"}, p.Name) {
-		c.read.complain(at, "the tree has a node of that name already: choose another")
+		c.read.addError(at, "this name is reserved for a node of the supervision tree: choose another")
 	}
 	c.modes(p)
 	c.processes(p)
@@ -151,9 +151,9 @@ func (c *checker) queue(name, at string) {
 	switch {
 	case !c.read.usable(at):
 	case strings.HasPrefix(name, "amq."):
-		c.read.complain(at, "RabbitMQ keeps names that begin with amq. for itself: choose another")
+		c.read.addError(at, "RabbitMQ reserves names that begin with amq.: choose another")
 	case len(name) > longest:
-		c.read.complain(at, "%d bytes, and at most %d are possible: the queue of its dead letters is called %s", len(name), longest, amqp.DeadQueue("QUEUE"))
+		c.read.addError(at, "%d bytes, and at most %d are possible: the queue of its dead letters is called %s", len(name), longest, amqp.DeadQueue("QUEUE"))
 	}
 }
 
@@ -163,17 +163,17 @@ func (c *checker) slots(p *Pool, at string) {
 	}
 	switch {
 	case p.Mode == "thread" && p.Slots != 1:
-		c.read.complain(at+".slots", "%d slots with mode thread, where each worker runs one task at a time: remove slots and set workers to %d, or use mode coroutine",
+		c.read.addError(at+".slots", "%d slots with mode thread, where each worker runs one task at a time: remove slots and set workers to %d, or use mode coroutine",
 			p.Slots, p.Workers*p.Slots)
 	case p.Mode == "thread" && p.Workers > actors.MaxThreads:
-		c.read.complain(at+".workers", "%d workers with mode thread: at most %d, since Go ends a program that has 10,000 threads; mode coroutine has no such limit",
+		c.read.addError(at+".workers", "%d workers with mode thread: at most %d, since Go ends a program that has 10,000 threads; mode coroutine has no such limit",
 			p.Workers, actors.MaxThreads)
 	case p.Mode == modeProcess && p.Capacity() > maxConcurrent:
-		c.read.complain(at+".pipeline", "%d processes that hold %d tasks are more than %d tasks at once: lower one of them", p.MaxWorkers(), p.Pipeline, maxConcurrent)
+		c.read.addError(at+".pipeline", "%d processes that hold %d tasks are more than %d tasks at once: lower one of them", p.MaxWorkers(), p.Pipeline, maxConcurrent)
 	case p.HasProcesses() && p.processes() > maxProcesses:
-		c.read.complain(c.read.later(at+".workers", at+".slots"), "%d processes at once: at most %d", p.processes(), maxProcesses)
+		c.read.addError(c.read.later(at+".workers", at+".slots"), "%d processes at once: at most %d", p.processes(), maxProcesses)
 	case p.Capacity() > maxConcurrent:
-		c.read.complain(c.read.later(at+".workers", at+".slots"), "%d workers with %d slots are more than %d tasks at once: lower one of them",
+		c.read.addError(c.read.later(at+".workers", at+".slots"), "%d workers with %d slots are more than %d tasks at once: lower one of them",
 			p.Workers, p.Slots, maxConcurrent)
 	}
 }
@@ -206,7 +206,7 @@ func (c *checker) watermarks(p *Pool, at string) {
 	if w.High == 1 {
 		remedy = "remove it"
 	}
-	c.read.complain(at+".low", "%d is %s high (%d%s): a pool that has stopped at high goes on at low, so low must be smaller; %s",
+	c.read.addError(at+".low", "%d is %s high (%d%s): a pool stops taking jobs at high and resumes at low, so low must be smaller; %s",
 		w.Low, relation, w.High, rule, remedy)
 }
 
@@ -237,16 +237,16 @@ func (c *checker) task(at string, t Task) {
 	builtin, http := c.read.given(at+".builtin"), c.read.given(at+".http")
 	switch {
 	case builtin && http:
-		c.read.complain(at, "both builtin and http: remove one")
+		c.read.addError(at, "both builtin and http: remove one")
 		return
 	case !builtin && !http && !c.read.badBelow(at) && !c.read.bad[at]:
-		c.read.complain(at, "no handler: write {builtin: echo} or {http: {url: \"http://...\"}}")
+		c.read.addError(at, "no handler: write {builtin: echo} or {http: {url: \"http://...\"}}")
 	}
 	if !http || c.read.bad[at+".http"] || c.read.bad[at+".http.url"] {
 		return
 	}
 	if t.HTTP == nil || t.HTTP.URL == "" {
-		c.read.complain(at+".http.url", "missing: the address to send the task to, for example http://127.0.0.1:8080/hooks/{task}")
+		c.read.addError(at+".http.url", "missing: the address to send the task to, for example http://127.0.0.1:8080/hooks/{task}")
 		return
 	}
 	c.http(at+".http", t.HTTP)
@@ -269,20 +269,20 @@ func (c *checker) http(at string, h *HTTP) {
 			Reason() string
 		}](err)
 		if !found {
-			c.read.complain(at, "%v", err)
+			c.read.addError(at, "%v", err)
 			continue
 		}
 		name, header := wrong.Option()
 		switch here := at + "." + name; {
 		case name == "url" && c.read.hidden[here]:
 			// The reason may quote part of the URL, which came from a variable or a secret file.
-			c.read.complain(here, "not the URL of an endpoint: it must be like http://host:port/path with {task}, {id} and {queue} where they are wanted")
+			c.read.addError(here, "not the URL of an endpoint: it must be like http://host:port/path with optional placeholders {task}, {id} and {queue}")
 		case name == "url":
-			c.read.complain(here, "%s; write it like http://host:port/path", wrong.Reason())
+			c.read.addError(here, "%s; write it like http://host:port/path", wrong.Reason())
 		case c.read.given(here + component(header)):
-			c.read.complain(here+component(header), "%s: remove or change it", wrong.Reason())
+			c.read.addError(here+component(header), "%s: remove or change it", wrong.Reason())
 		default:
-			c.read.complain(here, "header %q: %s: remove or change it", header, wrong.Reason())
+			c.read.addError(here, "header %q: %s: remove or change it", header, wrong.Reason())
 		}
 	}
 }
@@ -328,17 +328,17 @@ func (r *reader) later(a, b string) string {
 	return b
 }
 
-// complain records an error at path and marks its value as invalid. If the key is not set, the error
+// addError records an error at path and marks its value as invalid. If the key is not set, the error
 // gets the position of the enclosing section.
-func (r *reader) complain(path, format string, args ...any) {
-	r.spoil(path)
+func (r *reader) addError(path, format string, args ...any) {
+	r.markInvalid(path)
 	r.errs = append(r.errs, r.at(path, format, args...))
 }
 
-// lack records an error that only prevents running the configuration on this machine, such as an
+// addRunError records an error that only prevents running the configuration on this machine, such as an
 // unreadable secret. Other commands can still use the file.
-func (r *reader) lack(path, format string, args ...any) {
-	r.lacks = append(r.lacks, r.at(path, format, args...))
+func (r *reader) addRunError(path, format string, args ...any) {
+	r.runErrs = append(r.runErrs, r.at(path, format, args...))
 }
 
 // warn records a warning about something that is allowed but probably unintended.

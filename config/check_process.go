@@ -33,7 +33,7 @@ func (c *checker) mode(n *node, at, mode string) {
 			if limits.hint != "" {
 				hint = "; " + limits.hint
 			}
-			c.read.complain(here, "it is for %s, and the pool has mode %s: remove it or change the mode%s", limits.modeNames(), mode, hint)
+			c.read.addError(here, "it is for %s, and the pool has mode %s: remove it or change the mode%s", limits.modeNames(), mode, hint)
 		case sub.kind == section && limits == &sub.key:
 			c.mode(sub, here, mode)
 		case sub.kind == section:
@@ -57,7 +57,7 @@ func (c *checker) processes(p *Pool) {
 	}
 	if p.Process == nil {
 		if !r.bad[at+".process"] {
-			r.complain(at+".process", "missing: mode %s needs to know what to run, for example process: {command: [python3, -u, worker.py]}", p.Mode)
+			r.addError(at+".process", "missing: mode %s needs to know what to run, for example process: {command: [python3, -u, worker.py]}", p.Mode)
 		}
 		return
 	}
@@ -72,14 +72,14 @@ func (c *checker) command(o *Process, at, app string) {
 	switch {
 	case !c.read.usable(at+".command") || app != "" && len(o.Command) > 0:
 	case !c.read.given(at + ".command"):
-		c.read.complain(at+".command", "missing: the program and its arguments, for example [python3, -u, worker.py]")
+		c.read.addError(at+".command", "missing: the program and its arguments, for example [python3, -u, worker.py]")
 	case len(o.Command) == 0 || o.Command[0] == "":
-		c.read.complain(at+".command", "empty: name the program and its arguments, for example [python3, -u, worker.py]")
+		c.read.addError(at+".command", "empty: name the program and its arguments, for example [python3, -u, worker.py]")
 	case slices.ContainsFunc(o.Command, func(arg string) bool { return strings.ContainsRune(arg, 0) }):
-		c.read.complain(at+".command", "a NUL byte in it: no argument can contain one")
+		c.read.addError(at+".command", "a NUL byte in it: no argument can contain one")
 	}
 	if o.Group != "" && o.User == "" && c.read.usable(at+".user", at+".group") {
-		c.read.complain(at+".group", "without user: name the user as well")
+		c.read.addError(at+".group", "without user: name the user as well")
 	}
 }
 
@@ -88,7 +88,7 @@ func (c *checker) command(o *Process, at, app string) {
 func (c *checker) env(o *Process, at string) {
 	for _, name := range o.EnvInherit {
 		if c.read.usable(at+".env_inherit") && (name == "" || strings.ContainsAny(name, "=\x00")) {
-			c.read.complain(at+".env_inherit", "%q is no name of a variable", name)
+			c.read.addError(at+".env_inherit", "%q is not a valid variable name", name)
 		}
 	}
 	for _, name := range sortedNames(o.Env) {
@@ -97,7 +97,7 @@ func (c *checker) env(o *Process, at string) {
 	for _, name := range sortedNames(o.Secrets) {
 		here := at + ".secrets" + component(name)
 		if _, twice := o.Env[name]; twice {
-			c.read.complain(here, "it is in env as well: remove one")
+			c.read.addError(here, "it is in env as well: remove one")
 		}
 		if s := o.Secrets[name]; c.read.usable(here) && !c.read.badBelow(here) {
 			s.Value = c.secretValue(s, here)
@@ -112,11 +112,11 @@ func (c *checker) variable(name, value, at string) {
 	switch {
 	case !c.read.usable(at):
 	case strings.HasPrefix(name, "MAGNE_"):
-		c.read.complain(at, "names that begin with MAGNE_ are for what magne-actors tells the process: choose another")
+		c.read.addError(at, "names that begin with MAGNE_ are reserved for variables that magne-actors sets: choose another")
 	case strings.ContainsRune(value, 0):
-		c.read.complain(at, "a NUL byte in the value: no variable can contain one")
+		c.read.addError(at, "a NUL byte in the value: no variable can contain one")
 	case len(name)+len(value)+2 > 128<<10:
-		c.read.complain(at, "longer than the 128 KiB that the kernel takes")
+		c.read.addError(at, "longer than the kernel's limit of 128 KiB for a variable")
 	}
 }
 
@@ -125,22 +125,22 @@ func (c *checker) variable(name, value, at string) {
 func (c *checker) secretValue(s ProcessSecret, at string) Secret {
 	switch {
 	case s.File != "" && s.Env != "":
-		c.read.complain(at, "both file and env: remove one")
+		c.read.addError(at, "both file and env: remove one")
 	case s.File != "":
 		value, err := c.read.secretFile(at+".file", s.File)
 		if err != nil {
-			c.read.lack(at+".file", "%v", err)
+			c.read.addRunError(at+".file", "%v", err)
 		}
 		return Secret(value)
 	case s.Env != "":
 		value, _ := c.read.env.value(s.Env)
 		if value == "" {
-			c.read.lack(at+".env", "the environment variable %s is not set", s.Env)
+			c.read.addRunError(at+".env", "the environment variable %s is not set", s.Env)
 		}
 		c.read.warnSpace(value, at+".env")
 		return Secret(value)
 	default:
-		c.read.complain(at, "no value: write {file: /run/secrets/name} or {env: NAME}")
+		c.read.addError(at, "no value: write {file: /run/secrets/name} or {env: NAME}")
 	}
 	return ""
 }
@@ -151,17 +151,17 @@ func (c *checker) size(p *Pool, at string) {
 		return
 	}
 	if r.given(at + ".workers") {
-		r.complain(r.later(at+".workers", at+".size"), "both workers and size: remove one")
+		r.addError(r.later(at+".workers", at+".size"), "both workers and size: remove one")
 	}
 	low, high := at+".size.min", at+".size.max"
 	switch {
 	case !r.usable(low, high):
 	case s.Max == 0:
-		r.complain(high, "missing: how many processes there may be at most")
+		r.addError(high, "missing: how many processes there may be at most")
 	case s.Min > s.Max:
-		r.complain(r.later(low, high), "min (%d) is above max (%d): raise max or lower min", s.Min, s.Max)
+		r.addError(r.later(low, high), "min (%d) is above max (%d): raise max or lower min", s.Min, s.Max)
 	case r.usable(at+".size.mode") && s.Mode == "static" && s.Min != s.Max:
-		r.complain(low, "%d with mode static, which always has max (%d) processes: remove min, or use mode dynamic", s.Min, s.Max)
+		r.addError(low, "%d with mode static, which always has max (%d) processes: remove min, or use mode dynamic", s.Min, s.Max)
 	}
 }
 
@@ -170,14 +170,14 @@ func (c *checker) size(p *Pool, at string) {
 func (c *checker) times(p *Pool, at string) {
 	r, t := c.read, p.Timeout
 	if soft := at + ".timeout.soft"; r.set(soft) && r.usable(at+".timeout", at+".timeout.hard") && t.Hard > 0 && t.Soft >= t.Hard {
-		r.complain(soft, "soft (%v) is not below hard (%v): the process would be stopped before it can cancel the task; lower soft or raise hard", short(t.Soft), short(t.Hard))
+		r.addError(soft, "soft (%v) is not below hard (%v): the process would be stopped before it can cancel the task; lower soft or raise hard", short(t.Soft), short(t.Hard))
 	}
 	if r.usable(at+".pipeline", at+".concurrency") && p.Pipeline < p.Concurrency {
-		r.complain(at+".pipeline", "%d is below concurrency (%d): a process cannot run more tasks than it holds; remove pipeline or raise it", p.Pipeline, p.Concurrency)
+		r.addError(at+".pipeline", "%d is below concurrency (%d): a process cannot run more tasks than it holds; remove pipeline or raise it", p.Pipeline, p.Concurrency)
 	}
 	rss, hard := at+".recycle.max_rss", at+".recycle.max_rss_hard"
 	if c := p.Recycle; r.usable(rss, hard) && c.MaxRSSHard > 0 && c.MaxRSS >= c.MaxRSSHard {
-		r.complain(r.later(rss, hard), "max_rss (%d bytes) is not below max_rss_hard (%d bytes): the process would be killed in a task before it is replaced", c.MaxRSS, c.MaxRSSHard)
+		r.addError(r.later(rss, hard), "max_rss (%d bytes) is not below max_rss_hard (%d bytes): the process would be killed in a task before it is replaced", c.MaxRSS, c.MaxRSSHard)
 	}
 }
 

@@ -15,7 +15,7 @@ type Web struct {
 	Enabled *bool    // never nil in a File that was read
 	Listen  string   // host:port; see Control.WebAddress
 	Hosts   []string // host names under which proxies expose the web UI
-	Bodies  bool // whether message bodies are shown
+	Bodies  bool     // whether message bodies are shown
 }
 
 // webAddress is the default address of the web UI.
@@ -46,29 +46,29 @@ func (c *checker) control() {
 	switch {
 	case !r.usable(at+".listen", at+".token"):
 	case o.Listen != "" && o.Token == "":
-		r.complain(at+".token", "missing: control.listen lets other programs restart, scale and read everything here, so it needs one; "+
+		r.addError(at+".token", "missing: control.listen lets other programs restart, scale and read everything here, so it needs one; "+
 			"`openssl rand -hex 32` makes one, and token: file:/path reads it from a file")
 	case o.Token != "" && o.Token == o.ReadToken:
-		r.complain(at+".read_token", "it is the same as control.token, which may change everything: give it another value")
+		r.addError(at+".read_token", "it is the same as control.token, which may change everything: give it another value")
 	}
 	checkToken(r, at+".token", o.Token)
 	checkToken(r, at+".read_token", o.ReadToken)
 	o.checkWeb(c)
 	if o.Listen != "" && o.Listen == c.file.Metrics.Listen && r.usable(at+".listen", "metrics.listen") {
-		r.complain("metrics.listen", "%s is control.listen: give it another port", o.Listen)
+		r.addError("metrics.listen", "%s is control.listen: give it another port", o.Listen)
 	}
 }
 
 func checkToken(r *reader, at string, token Secret) {
 	if err := tokenMistake(token); err != nil && token != "" && r.usable(at) {
-		r.complain(at, "%v", err)
+		r.addError(at, "%v", err)
 	}
 }
 
 func tokenMistake(token Secret) error {
 	switch {
 	case strings.ContainsFunc(token.Reveal(), func(c rune) bool { return c <= ' ' || c > '~' }):
-		return errors.New("it has characters that cannot stand in the header of a request: use letters and digits")
+		return errors.New("it contains characters that are not allowed in an HTTP header: use letters and digits")
 	case len(token) < 16:
 		return errors.New("shorter than 16 characters, so that it could be guessed: `openssl rand -hex 32` makes one")
 	}
@@ -108,12 +108,12 @@ func (c *Control) checkWeb(check *checker) {
 	check.address(at+".listen", c.Web.Listen)
 	switch {
 	case !r.usable(at+".listen", "control.listen", "control.token", "control.read_token", "control.tls"):
-	case (beyond(address) || len(c.Web.Hosts) > 0) && c.Token == "" && c.ReadToken == "":
-		r.complain(at, "other machines can reach the page, so it needs control.token or control.read_token: `openssl rand -hex 32` makes one")
-	case beyond(address) && c.TLS == (Certificate{}):
-		r.complain(at, "other machines can reach %s, and tokens and tasks would cross the network in the clear: set control.tls, or control.web.listen to a port of 127.0.0.1", address)
+	case (isRemote(address) || len(c.Web.Hosts) > 0) && c.Token == "" && c.ReadToken == "":
+		r.addError(at, "other machines can reach the web UI, so it needs control.token or control.read_token: `openssl rand -hex 32` makes one")
+	case isRemote(address) && c.TLS == (Certificate{}):
+		r.addError(at, "other machines can reach %s, and tokens and tasks would cross the network in the clear: set control.tls, or control.web.listen to a port of 127.0.0.1", address)
 	case address != c.Listen && address == check.file.Metrics.Listen:
-		r.complain(at, "%s is metrics.listen: give control.web.listen another port", address)
+		r.addError(at, "%s is metrics.listen: give control.web.listen another port", address)
 	}
 }
 
@@ -124,17 +124,17 @@ func (c *checker) address(at, address string) {
 	}
 	_, port, err := net.SplitHostPort(address)
 	if err != nil {
-		c.read.complain(at, "%q is not host:port: write it like 127.0.0.1:9670", address)
+		c.read.addError(at, "%q is not host:port: write it like 127.0.0.1:9670", address)
 		return
 	}
 	if n, _ := strconv.Atoi(port); n < 1 || n > 65535 {
-		c.read.complain(at, "the port %s is not possible: it must be from 1 to 65535", port)
+		c.read.addError(at, "the port %s is not possible: it must be from 1 to 65535", port)
 	}
 }
 
-// beyond reports whether other machines may be able to reach the address. Any host name other than
+// isRemote reports whether other machines may be able to reach the address. Any host name other than
 // localhost counts as reachable.
-func beyond(address string) bool {
+func isRemote(address string) bool {
 	host, _, _ := net.SplitHostPort(address)
 	if host == "localhost" {
 		return false
@@ -147,12 +147,12 @@ func beyond(address string) bool {
 // effect.
 func (l *linter) control() {
 	c := &l.file.Control
-	if c.Listen != "" && c.TLS == (Certificate{}) && beyond(c.Listen) {
+	if c.Listen != "" && c.TLS == (Certificate{}) && isRemote(c.Listen) {
 		l.read.warn("control.listen", "%s can be reached from other machines, and without control.tls the token crosses the network in the clear", c.Listen)
 	}
 	for _, at := range []string{"control.token", "control.read_token", "control.tls"} {
 		if c.Listen == "" && c.WebAddress() == "" && l.read.given(at) {
-			l.read.warn(at, "not used: it is for control.listen, which is not there")
+			l.read.warn(at, "not used: it applies to control.listen, which is not set")
 		}
 	}
 }

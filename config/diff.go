@@ -15,8 +15,8 @@ const (
 	ActionAdd     = "add"     // start it
 	ActionRemove  = "remove"  // drain and stop it
 	ActionLimit   = "limit"   // set its watermarks
-	ActionScale   = "scale" // also start or stop workers
-	ActionRoll    = "roll" // also replace the processes one by one, starting each new one before stopping the old
+	ActionScale   = "scale"   // also start or stop workers
+	ActionRoll    = "roll"    // also replace the processes one by one, starting each new one before stopping the old
 	ActionRestart = "restart" // drain it, stop it, and start it as it is configured now
 	// ActionManual is for what no reload can change: the program must be restarted.
 	ActionManual = "manual"
@@ -28,7 +28,7 @@ type Change struct {
 	Pool   string   `json:"pool"`
 	Action string   `json:"action"`
 	Keys   []string `json:"keys,omitempty"` // the keys that differ, relative to the pool or, if Pool is empty, to the top level
-	Text   string   `json:"text"` // a human-readable description, without secrets
+	Text   string   `json:"text"`           // a human-readable description, without secrets
 }
 
 // Diff compares two valid configurations. It returns one Change per pool: first the pools of next, in
@@ -79,7 +79,7 @@ func (f *File) leftBy(p *Pool) string {
 	if dead := p.BrokerQueue().Dead; dead != nil {
 		names += " " + dead.Name
 	}
-	return fmt.Sprintf(". What is in its queues stays, and who publishes there fills them: `magne-actors queue delete %s` removes them", names)
+	return fmt.Sprintf(". Its queues and their messages stay on the broker, and publishers can still fill them: `magne-actors queue delete %s` removes them", names)
 }
 
 // difference is a key whose value has changed.
@@ -159,11 +159,11 @@ func (d differences) action(pool *node, old, next *Pool) string {
 	for _, e := range d {
 		strongest = max(strongest, slices.Index(order, pool.reloadOf(e.key, next.Mode)))
 	}
-	if len(d) > 0 && old.follows() != next.follows() {
+	if len(d) > 0 && old.autoscales() != next.autoscales() {
 		return ActionRestart // switching between a fixed size and autoscaling needs a restart
 	}
 	return order[strongest]
 }
 
-// follows reports whether the number of workers scales with the load.
-func (p *Pool) follows() bool { return p.Size != nil && p.Size.Mode != "static" }
+// autoscales reports whether the number of workers scales with the load.
+func (p *Pool) autoscales() bool { return p.Size != nil && p.Size.Mode != "static" }

@@ -29,7 +29,7 @@ func (r *reader) document(in io.Reader) *yaml.Node {
 		r.errs = append(r.errs, e)
 		return nil
 	}
-	r.most = maxAliased + len(text) // without aliases, each value takes at least one byte of text
+	r.maxNodes = maxAliased + len(text) // without aliases, each value takes at least one byte of text
 	docs, err := documents(text)
 	switch {
 	case err != nil:
@@ -37,7 +37,7 @@ func (r *reader) document(in io.Reader) *yaml.Node {
 	case len(docs) == 0:
 		r.errs = append(r.errs, &FieldError{Source: r.file, Line: 1, Message: "empty: `magne-actors init` writes a configuration to start from"})
 	case len(docs) > 1:
-		r.errs = append(r.errs, &FieldError{Source: r.file, Line: docs[1].Line, Column: docs[1].Column, Message: "a second document: a file has one"})
+		r.errs = append(r.errs, &FieldError{Source: r.file, Line: docs[1].Line, Column: docs[1].Column, Message: "a second YAML document: the file must contain only one"})
 	}
 	if len(docs) == 0 {
 		return nil
@@ -127,7 +127,7 @@ func (r *reader) syntaxError(text []byte, err error) *FieldError {
 	case regexp.MustCompile(`cron: *[*@]`).Match(lines[n]):
 		message = `not valid YAML: a value that begins with * or @ needs quotes, as in cron: "*/5 * * * *"`
 	case message == "did not find expected key":
-		message = "not valid YAML: this does not belong to what stands above it: indent it like the keys around it"
+		message = "not valid YAML: this line does not fit the structure above it: indent it like the keys around it"
 	default:
 		message = fmt.Sprintf("not valid YAML: %s", message)
 	}

@@ -23,16 +23,16 @@ func (c *checker) embedded() {
 	const at = "broker.embedded"
 	e, r := &c.file.Broker.Embedded, c.read
 	if e.Heartbeat%time.Second != 0 {
-		r.complain(at+".heartbeat", "%v is not a number of whole seconds: AMQP knows no others", e.Heartbeat)
+		r.addError(at+".heartbeat", "%v is not a number of whole seconds: AMQP supports only whole seconds", e.Heartbeat)
 	}
 	c.listen(at + ".listen")
 	c.users(at + ".users")
 	c.pair(at+".tls", e.TLS.CertFile, e.TLS.KeyFile)
 	if why := unusableDir(e.Dir); r.usable(at+".dir") && why != "" {
-		r.complain(at+".dir", "%s: choose another, or change its owner or mode", why)
+		r.addError(at+".dir", "%s: choose another, or change its owner or mode", why)
 	}
-	if !r.alone && c.file.Processes > 1 && len(e.Users) > 0 && r.usable("processes", at+".users") {
-		r.complain("processes", "the copies reach the embedded broker as guest, which broker.embedded.users shuts out: "+
+	if !r.brokerOnly && c.file.Processes > 1 && len(e.Users) > 0 && r.usable("processes", at+".users") {
+		r.addError("processes", "replicas connect to the embedded broker as guest, which broker.embedded.users disables: "+
 			"leave the users out, or run `magne-actors broker -c FILE` beside it and write broker.url with one of them")
 	}
 }
@@ -46,17 +46,17 @@ func (c *checker) listen(at string) {
 	}
 	_, port, err := net.SplitHostPort(e.Listen)
 	if err != nil {
-		r.complain(at, "%q is not host:port: write it like 127.0.0.1:5672", e.Listen)
+		r.addError(at, "%q is not host:port: write it like 127.0.0.1:5672", e.Listen)
 		return
 	}
 	if n, _ := strconv.Atoi(port); n < 1 || n > 65535 {
-		r.complain(at, "the port %s is not possible: it must be from 1 to 65535, so that `magne-actors publish` can find it", port)
+		r.addError(at, "the port %s is not possible: it must be from 1 to 65535, so that `magne-actors publish` can find it", port)
 		return
 	}
-	if !beyond(e.Listen) || len(e.Users) > 0 || r.badBelow("broker.embedded.users") {
+	if !isRemote(e.Listen) || len(e.Users) > 0 || r.badBelow("broker.embedded.users") {
 		return
 	}
-	r.complain(at, "%s can be reached from other machines, and there are no users: make a hash with `magne-actors broker hash-password` "+
+	r.addError(at, "%s can be reached from other machines, and there are no users: make a hash with `magne-actors broker hash-password` "+
 		"and write broker: {embedded: {users: {alice: 'the hash'}}}, or listen on 127.0.0.1:%s", e.Listen, port)
 }
 
@@ -65,10 +65,10 @@ func (c *checker) users(at string) {
 	for _, name := range sortedNames(c.file.Broker.Embedded.Users) {
 		user := at + component(name)
 		if name == "guest" {
-			c.read.complain(user, "guest is who magne-actors itself connects as: choose another name")
+			c.read.addError(user, "the user guest is reserved for magne-actors itself: choose another name")
 		}
 		if err := embedded.Hash(c.file.Broker.Embedded.Users[name].Reveal()).Validate(); c.read.usable(user) && err != nil {
-			c.read.complain(user, "not the hash of a password: %v; `magne-actors broker hash-password` makes one, single quotes keep it whole", err)
+			c.read.addError(user, "not the hash of a password: %v; `magne-actors broker hash-password` makes one, single quotes keep it whole", err)
 		}
 	}
 }
@@ -100,14 +100,14 @@ func (c *checker) management() {
 	}
 	u, err := url.Parse(c.file.Broker.Management.Reveal())
 	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "" {
-		c.read.complain(at, "not a URL: write http://user:password@host:15672/ and percent-encode special characters in it")
+		c.read.addError(at, "not a URL: write http://user:password@host:15672/ and percent-encode special characters in it")
 	}
 }
 
 // embedded warns if passwords would be sent to the embedded broker over the network without TLS.
 func (l *linter) embedded() {
 	e := &l.file.Broker.Embedded
-	if l.file.Broker.IsEmbedded() && beyond(e.Listen) && e.TLS == (Certificate{}) {
+	if l.file.Broker.IsEmbedded() && isRemote(e.Listen) && e.TLS == (Certificate{}) {
 		l.read.warn("broker.embedded.listen", "%s can be reached from other machines, and without broker.embedded.tls passwords and messages cross the network in the clear", e.Listen)
 	}
 }
@@ -164,7 +164,7 @@ func (c Certificate) clientTLS() (*tls.Config, error) {
 		InsecureSkipVerify: true, //nolint:gosec // VerifyConnection is stricter
 		VerifyConnection: func(s tls.ConnectionState) error {
 			if !s.PeerCertificates[0].Equal(ours) {
-				return errors.New("the broker has another certificate than broker.embedded.tls.cert_file")
+				return errors.New("the broker's certificate differs from broker.embedded.tls.cert_file")
 			}
 			return nil
 		},

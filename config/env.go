@@ -43,14 +43,14 @@ func (r *reader) overrides(all []leaf) map[string]any {
 			values[l.home.String()] = v
 		}
 	}
-	r.strays(known)
+	r.checkUnknownVariables(known)
 	return values
 }
 
-// strays checks MAGNE_* variables that match no key. One that begins with a section's name is clearly
+// checkUnknownVariables checks MAGNE_* variables that match no key. One that begins with a section's name is clearly
 // meant for this program and is an error. Others may belong to other tools, so they get a warning
 // only if they look like a typo.
-func (r *reader) strays(known []string) {
+func (r *reader) checkUnknownVariables(known []string) {
 	for _, name := range slices.Sorted(maps.Keys(r.env)) {
 		if !strings.HasPrefix(name, "MAGNE_") || slices.Contains(known, name) || r.env[name] == "" {
 			continue
@@ -62,7 +62,7 @@ func (r *reader) strays(known []string) {
 		}
 		switch {
 		case r.ours(name):
-			r.errs = append(r.errs, &FieldError{Source: name, Message: "no key has this environment variable" + hint})
+			r.errs = append(r.errs, &FieldError{Source: name, Message: "this environment variable matches no configuration key" + hint})
 		case near != "" && levenshtein.Distance(name, near, nil) <= 2:
 			r.warns = append(r.warns, &FieldError{Source: name, Message: "not used" + hint})
 		}
@@ -79,7 +79,7 @@ func (r *reader) ours(name string) bool {
 // literally.
 func (r *reader) warnPlaceholder(n *node, p path, value string) {
 	if (n.kind == text || n.kind == secret) && regexp.MustCompile(`^(\$[A-Z_][A-Z0-9_]*|\$\(\w+\)|%\w+%|\{\{.*\}\})$`).MatchString(value) {
-		r.warn(p.String(), "it looks like a variable and is taken as it is: write ${NAME} for the variable NAME")
+		r.warn(p.String(), "it looks like a variable but is used literally: write ${NAME} for the variable NAME")
 	}
 }
 
@@ -95,7 +95,7 @@ func (r *reader) secretFile(at, file string) (string, error) {
 // warnSpace warns about a secret with leading or trailing whitespace.
 func (r *reader) warnSpace(text, at string) {
 	if strings.TrimSpace(text) != text {
-		r.warn(at, "the secret begins or ends with a space, which counts: remove it if it does not belong there")
+		r.warn(at, "the secret begins or ends with a space, which is treated as part of it: remove the space if it is unintended")
 	}
 }
 

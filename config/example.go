@@ -31,7 +31,7 @@ type exampleAt struct {
 	base   int // depth at which the lines began to be commented out
 	active bool
 	name   string // the sample name (of a pool or task, for example) being written
-	extra  bool // this is not the first sample name, so only keys meant for it are shown
+	extra  bool   // this is not the first sample name, so only keys meant for it are shown
 }
 
 func (at exampleAt) below() exampleAt { at.depth++; return at }

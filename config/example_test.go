@@ -49,7 +49,7 @@ pools:
 	// Output:
 	// magne.yaml:2:10: broker.url: the value does not fit: write amqp://user:password@host:5672/vhost (amqps:// for TLS) or file:/path
 	// magne.yaml:3:1: shutdown: 30 has no unit: write 30s for seconds, or use ms, m or h
-	// magne.yaml:6:31: pools.resize.watermarks.low: 12000 is above high (10000): a pool that has stopped at high goes on at low, so low must be smaller; set it to 9999 or less
+	// magne.yaml:6:31: pools.resize.watermarks.low: 12000 is above high (10000): a pool stops taking jobs at high and resumes at low, so low must be smaller; set it to 9999 or less
 	// magne.yaml:7:5: pools.resize.wrokers: unknown key: did you mean workers?
 }
 

@@ -69,7 +69,7 @@ func bare(text string) string { return strings.TrimRight(strings.TrimPrefix(text
 func (env environment) variable(inner string) (string, error) {
 	name, def, hasDefault := strings.Cut(inner, ":-")
 	if !regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]*$`).MatchString(name) {
-		return "", errors.New("what stands in ${...} is not the name of a variable: write ${NAME} or ${NAME:-default}, or $${ for a literal ${")
+		return "", errors.New("the text in ${...} is not a variable name: write ${NAME} or ${NAME:-default}, or $${ for a literal ${")
 	}
 	if strings.Contains(def, "${") {
 		return "", fmt.Errorf("the default of ${%s} contains another ${: that is not supported", name)

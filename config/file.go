@@ -31,9 +31,9 @@ type File struct {
 // Broker is the RabbitMQ server, or without URL and URLs the embedded broker.
 type Broker struct {
 	URL        Secret
-	URLs       []Secret // further nodes of the cluster
+	URLs       []Secret      // further nodes of the cluster
 	AckTimeout time.Duration `mapstructure:"ack_timeout"` // 0: none
-	Management Secret // the URL of RabbitMQ's management API; empty: none
+	Management Secret        // the URL of RabbitMQ's management API; empty: none
 	Heartbeat  time.Duration
 	TLS        TLS
 	Auth       Auth
@@ -129,10 +129,10 @@ func (b Broker) Address() string {
 type Control struct {
 	Socket string      // empty: internal/control's default
 	Listen string      // host:port for TCP; empty: none
-	Token  Secret // required for requests over TCP; never empty if Listen is set
+	Token  Secret      // required for requests over TCP; never empty if Listen is set
 	TLS    Certificate // the certificate for Listen; empty: no TLS
 
-	ReadToken  Secret        `mapstructure:"read_token"` // the token for read-only access
+	ReadToken  Secret        `mapstructure:"read_token"`  // the token for read-only access
 	StuckAfter time.Duration `mapstructure:"stuck_after"` // a pool counts as stuck if nothing finishes for at least this long; 0: never
 	Web        *Web
 }
@@ -178,9 +178,9 @@ type Pool struct {
 	App          string // the Celery or Dramatiq application; empty: none
 	Declare      string
 	Arguments    map[string]any `mapstructure:"queue_arguments"`
-	Durable      *bool // nil: the codec's default
-	Exchange     *Exchange // nil: the codec's default
-	Priorities   int // the highest priority; 0: no priorities
+	Durable      *bool          // nil: the codec's default
+	Exchange     *Exchange      // nil: the codec's default
+	Priorities   int            // the highest priority; 0: no priorities
 	Fair         Fair
 	Throttle     string // a key of File.Throttles; empty: none
 	Mode         string

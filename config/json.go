@@ -49,7 +49,7 @@ func (r jsonReader) read(n *node, p path, y *yaml.Node) (any, bool) {
 }
 
 func (r jsonReader) anything(p path, y *yaml.Node, depth int) (v any, err error) {
-	if depth > maxNesting || !r.spend(p) {
+	if depth > maxNesting || !r.countValue(p) {
 		return nil, errors.New("too large, or nested too deeply")
 	}
 	switch y.Kind {
@@ -87,7 +87,7 @@ func (r jsonReader) single(y *yaml.Node) (any, error) {
 		return strings.EqualFold(y.Value, "true"), nil
 	case "!!int", "!!float":
 		if !json.Valid([]byte(y.Value)) {
-			return nil, fmt.Errorf("%.40s in line %d is no number of JSON: write it in plain decimal digits, or in quotes for a text", y.Value, y.Line)
+			return nil, fmt.Errorf("%.40s in line %d is not a valid JSON number: write it in plain decimal digits, or in quotes for a text", y.Value, y.Line)
 		}
 		return json.RawMessage(y.Value), nil
 	}

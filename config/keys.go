@@ -41,12 +41,12 @@ type key struct {
 	doc  string // the description shown in the file that init writes, in editors and in docs/configuration.md
 
 	def      string            // the default, as it would be written in the file
-	rule     string // describes the default if it is not a constant
-	required bool // whether the key must be set
+	rule     string            // describes the default if it is not a constant
+	required bool              // whether the key must be set
 	enum     []string          // the words that are allowed
 	later    map[string]string // planned values that this version rejects, each with the reason
-	lo, hi   string // inclusive bounds, written like values
-	beyond   string // appended to the error for a value that is out of bounds
+	lo, hi   string            // inclusive bounds, written like values
+	beyond   string            // appended to the error for a value that is out of bounds
 
 	// pattern is a regular expression for a text value, and word is one for a user-chosen name in <>.
 	// patternDoc and wordDoc describe them in error messages.
@@ -69,13 +69,13 @@ type key struct {
 	// words maps keywords that are accepted in place of a value to the values they stand for.
 	words map[string]any
 
-	// others lists names that other tools use for this key, so that an error can suggest the right
+	// aliases lists names that other tools use for this key, so that an error can suggest the right
 	// one.
-	others []string
+	aliases []string
 
-	// alone names the key that is set when a section is written as a single value: timeout: 30s means
+	// shorthand names the key that is set when a section is written as a single value: timeout: 30s means
 	// timeout: {hard: 30s}.
-	alone string
+	shorthand string
 
 	// modes lists the pool modes that the key applies to; empty means all. hint says what to use in
 	// other modes.
@@ -188,7 +188,7 @@ func poolKeys() []key {
 	return slices.Concat(
 		intakeKeys(),
 		queueKeys(),
-		turnKeys(),
+		schedulingKeys(),
 		attemptKeys(),
 		retryKeys(),
 		poolSupervisionKeys(),
@@ -266,7 +266,7 @@ func queueKeys() []key {
 		},
 		{path: "pools.<pool>.durable", kind: boolean, rule: "true; false with codec magne", shown: "true", doc: "Whether the queue survives a restart of the broker."},
 		{
-			path: "pools.<pool>.exchange", kind: section, alone: "name", optional: true, rule: "none; with codec magne or celery, an exchange with the name of the queue",
+			path: "pools.<pool>.exchange", kind: section, shorthand: "name", optional: true, rule: "none; with codec magne or celery, an exchange with the name of the queue",
 			doc: "A durable exchange to declare and to bind the queue to.",
 		},
 		{path: "pools.<pool>.exchange.name", kind: text, required: true, shown: "tasks", pattern: `^[^\x00-\x1f]{1,255}$`, patternDoc: "1 to 255 bytes, all of which can be printed", doc: "The name of the exchange."},
@@ -280,7 +280,7 @@ func queueKeys() []key {
 func attemptKeys() []key {
 	return []key{
 		{
-			path: "pools.<pool>.timeout", kind: section, reload: ActionRoll, alone: "hard", per: map[string]string{"resize": ""},
+			path: "pools.<pool>.timeout", kind: section, reload: ActionRoll, shorthand: "hard", per: map[string]string{"resize": ""},
 			doc: "How long a task may run. `timeout: 30s` is short for `timeout: {hard: 30s}`.",
 		},
 		{
@@ -346,7 +346,7 @@ func taskKeys() []key {
 		},
 		{
 			path: "pools.<pool>.tasks.<task>.http.url", kind: secret, required: true, shown: "http://127.0.0.1:8080/hooks/{task}",
-			pattern: `^(https?://|file:|.*\$\{)`, patternDoc: "http://host:port/path with {task}, {id} and {queue} where they are wanted, or file:/path",
+			pattern: `^(https?://|file:|.*\$\{)`, patternDoc: "http://host:port/path with optional placeholders {task}, {id} and {queue}, or file:/path",
 			doc: "The endpoint's URL. In its path and query, {task} is replaced by the task's name, {id} by the job's id and {queue} by the queue. A user and password are sent as basic authentication.",
 		},
 		{

@@ -55,7 +55,7 @@ func workerKeys() []key {
 func sizeKeys() []key {
 	return []key{
 		{
-			path: "pools.<pool>.size", kind: section, reload: ActionScale, optional: true, modes: []string{modeProcess}, hint: "use workers", alone: "max",
+			path: "pools.<pool>.size", kind: section, reload: ActionScale, optional: true, modes: []string{modeProcess}, hint: "use workers", shorthand: "max",
 			doc: "Autoscaling: the number of processes follows the load. Use it instead of workers. `size: 8` means a fixed number of 8.",
 		},
 		{
@@ -153,7 +153,7 @@ func processKeys() []key {
 		{path: at + ".command", kind: list, required: true, shown: "[python3, -u, worker.py]", doc: "The program and its arguments. The program is looked up in PATH or cwd, and is not run through a shell."},
 		pathKey(key{
 			path: at + ".cwd", rule: "that of magne-actors", doc: "The working directory of the process.",
-			others: []string{"dir", "directory", "workdir", "working_dir", "working_directory", "chdir"},
+			aliases: []string{"dir", "directory", "workdir", "working_dir", "working_directory", "chdir"},
 		}),
 		{path: at + ".env", kind: names, doc: "Environment variables of the process."},
 		{

@@ -113,7 +113,7 @@ func controlKeys() []key {
 			doc: "A pool counts as stuck if jobs are waiting and none has finished for this long, and for ten times its usual task duration. The instance is then not ready. 0s turns this check off.",
 		},
 		{
-			path: "control.web", kind: section, alone: "enabled",
+			path: "control.web", kind: section, shorthand: "enabled",
 			doc: "The web UI. `web: true` serves it over TCP. `magne-actors ui` opens it even without this section.",
 		},
 		{path: "control.web.enabled", kind: boolean, rule: "true if another key of control.web is given", shown: "true", doc: "Whether the web UI is served over TCP."},

@@ -40,23 +40,23 @@ func (c *checker) link() {
 	}
 	secure := c.file.Broker.secure()
 	if c.file.Broker.RequireTLS && !secure && !c.file.Broker.IsEmbedded() {
-		r.complain(r.later("broker.url", "broker.urls"), "it does not begin with amqps://, and broker.require_tls is true")
+		r.addError(r.later("broker.url", "broker.urls"), "it does not begin with amqps://, and broker.require_tls is true")
 	}
 	switch {
 	case r.badBelow(at):
 	case r.given(at) && c.file.Broker.IsEmbedded():
-		r.complain(at, "this is for broker.url, which is not there: the users of the embedded broker are in broker.embedded.users")
+		r.addError(at, "this applies to broker.url, which is not set: the users of the embedded broker are in broker.embedded.users")
 	case a.Password != "" && a.PasswordFile != "":
-		r.complain(r.later(at+".password", at+".password_file"), "password and password_file are both there: remove one")
+		r.addError(r.later(at+".password", at+".password_file"), "both password and password_file are set: remove one")
 	case a.Mechanism == external && !secure:
-		r.complain(at+".mechanism", "external needs a certificate of ours, and broker.url does not begin with amqps://")
+		r.addError(at+".mechanism", "external needs a client certificate, and broker.url does not begin with amqps://")
 	case a.Mechanism == external && c.file.Broker.TLS.CertFile == "" && !strings.Contains(c.file.Broker.first(), "certfile="):
-		r.complain(at+".mechanism", "external needs a certificate of ours: set broker.tls.cert_file and key_file")
+		r.addError(at+".mechanism", "external needs a client certificate: set broker.tls.cert_file and key_file")
 	case a.Mechanism == external && (a.Password != "" || a.PasswordFile != ""):
-		r.complain(at+".mechanism", "with external the broker takes the user from our certificate: remove the password")
+		r.addError(at+".mechanism", "with external the broker takes the user from the client certificate: remove the password")
 	case a.PasswordFile != "":
 		if _, err := r.secretFile(at+".password_file", a.PasswordFile); err != nil {
-			r.complain(at+".password_file", "%v", err)
+			r.addError(at+".password_file", "%v", err)
 		}
 	}
 }
@@ -65,7 +65,7 @@ func (c *checker) spool() {
 	const at = "broker.spool.dir"
 	if dir := c.file.Broker.Spool.Dir; dir != "" && c.read.usable(at) {
 		if why := unusableDir(dir); why != "" {
-			c.read.complain(at, "%s: choose another, or change its owner or mode", why)
+			c.read.addError(at, "%s: choose another, or change its owner or mode", why)
 		}
 	}
 }
@@ -82,7 +82,7 @@ func (l *linter) spool() {
 func (l *linter) link() {
 	open := func(text Secret) bool {
 		u, err := url.Parse(text.Reveal())
-		return err == nil && u.Scheme == "amqp" && beyond(net.JoinHostPort(u.Hostname(), "0"))
+		return err == nil && u.Scheme == "amqp" && isRemote(net.JoinHostPort(u.Hostname(), "0"))
 	}
 	at := "broker.url"
 	switch {

@@ -55,7 +55,7 @@ func (l *linter) queue(p *Pool) {
 		if l.read.hidden[at] {
 			name = "the value"
 		}
-		l.read.warn(at, "%s has a space at an end, a character that nobody sees, or a typographic quote: it is a queue of its own", name)
+		l.read.warn(at, "%s has a leading or trailing space, an invisible character or a typographic quote, so it names a different queue than it appears to", name)
 	}
 }
 
@@ -71,7 +71,7 @@ func (l *linter) times(p *Pool) {
 	}
 	hard := p.Timeout.Hard
 	if hard >= limit && limit > 0 {
-		l.read.warn(timeout, "%v is not below %v: %s closes the channel of a delivery that is not settled for so long, "+
+		l.read.warn(timeout, "%v is not below %v: %s closes the channel of a delivery that stays unacknowledged for that long, "+
 			"and runs the task again; raise %s as well", short(hard), short(limit), who, key)
 	}
 	l.retry(p, at+".retry", who, key, limit)

@@ -16,7 +16,7 @@ import (
 type machine struct {
 	system string // a GOOS value
 	root   bool
-	cgroup func() error // returns an error if no delegated cgroup is available
+	cgroup func() error                    // returns an error if no delegated cgroup is available
 	find   func(program, dir string) error // returns an error if program cannot be started in dir
 }
 
@@ -104,7 +104,7 @@ func (l *linter) notLinux(o *Process, at string) {
 		}
 	}
 	if o.OOMScoreAdj != 0 {
-		l.read.warn(at+".oom_score_adj", "only Linux has it; on this machine it is left out")
+		l.read.warn(at+".oom_score_adj", "only Linux supports it; on this machine it is ignored")
 	}
 	if o.Cgroup != (Cgroup{}) {
 		l.read.warn(at+".cgroup", "only Linux has cgroups; on this machine the limits are left out: recycle.max_rss bounds the memory everywhere")
@@ -127,7 +127,7 @@ func (l *linter) memory(p *Pool) {
 		bytes int
 	}{{"max_rss", p.Recycle.MaxRSS}, {"max_rss_hard", p.Recycle.MaxRSSHard}} {
 		if memory.bytes > 0 && memory.bytes < leastMemory {
-			r.warn(poolPath(p.Name)+".recycle."+memory.key, "%d bytes are less than any process needs, so that each would be ended at once: write a unit, for example 300MiB", memory.bytes)
+			r.warn(poolPath(p.Name)+".recycle."+memory.key, "%d bytes are less than any process needs, so each process would be stopped immediately: write a unit, for example 300MiB", memory.bytes)
 		}
 		if most := o.Cgroup.MemoryMax; most > 0 && memory.bytes >= most {
 			r.warn(poolPath(p.Name)+".recycle."+memory.key, "%d bytes are not below process.cgroup.memory_max (%d): the kernel kills the process before it is replaced; "+

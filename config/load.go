@@ -47,7 +47,7 @@ func Parse(r io.Reader, name string, environ []string) (*File, error) {
 // broker.url, which may point to this very broker, is ignored.
 func ParseBroker(r io.Reader, name string, environ []string) (*File, error) {
 	rd := newReader(name, newEnvironment(environ), thisMachine())
-	rd.alone = true
+	rd.brokerOnly = true
 	return parse(r, rd)
 }
 
@@ -89,7 +89,7 @@ func (r *reader) parse(in io.Reader) (*File, error) {
 			settings, r.unread = v.(map[string]any), false
 			r.apps(settings)
 		}
-		if r.nodes > r.most { // too many values: reading stopped early
+		if r.nodes > r.maxNodes { // too many values: reading stopped early
 			settings, r.unread, r.chosen = map[string]any{}, true, map[string][]string{}
 		}
 	}

@@ -19,7 +19,7 @@ import (
 // process secret is also an error. The error is of type Errors and includes those from Parse. A nil
 // log is silent.
 func (f *File) Options(log *slog.Logger, mux *task.Mux) (actors.Options, error) {
-	errs := slices.Concat(f.read.errs, f.read.lacks)
+	errs := slices.Concat(f.read.errs, f.read.runErrs)
 	for i := range f.Pools {
 		if mux == nil && f.read.lacksTasks(&f.Pools[i]) {
 			errs = append(errs, f.read.at(poolPath(f.Pools[i].Name)+".tasks",
@@ -177,9 +177,9 @@ func (p *Pool) mux(log *slog.Logger) (*task.Mux, error) {
 	return mux, nil
 }
 
-// unlimited is the HTTP request timeout in pools without a timeout, so that an endpoint that never
+// defaultHTTPTimeout is the HTTP request timeout in pools without a timeout, so that an endpoint that never
 // responds cannot occupy a slot forever.
-const unlimited = 10 * time.Minute
+const defaultHTTPTimeout = 10 * time.Minute
 
 // options returns the HTTP handler's options. The connection limit is the most tasks that any pool
 // can run, because the pool may be scaled up at run time.
@@ -190,7 +190,7 @@ func (h *HTTP) options(timeout time.Duration) httptask.Options {
 	}
 	o := httptask.Options{URL: h.URL.Reveal(), Method: h.Method, Headers: headers, MaxConcurrent: actors.MaxHigh}
 	if timeout == 0 {
-		o.Timeout = unlimited
+		o.Timeout = defaultHTTPTimeout
 	}
 	return o
 }

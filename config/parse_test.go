@@ -80,7 +80,7 @@ func TestAsItWasSaved(t *testing.T) {
 		"UTF-16 without a mark":      {text: utf16(head + pools), want: "magne.yaml:1:2: not UTF-8 text: save the file as UTF-8"},
 		"a control character":        {text: head + "# \x01\n" + pools, want: "magne.yaml:3: not valid YAML: control characters are not allowed"},
 		"many values":                {text: head + pools + "x-list: &x [" + strings.Repeat("1,", 200_000) + "]\n", secret: "hunter2"},
-		"a secret with spaces":       {text: head + pools, secret: "hunter2 ", want: "ok\nwarning: magne.yaml:2:43: broker.auth.password: the secret begins or ends with a space, which counts: remove it if it does not belong there"},
+		"a secret with spaces":       {text: head + pools, secret: "hunter2 ", want: "ok\nwarning: magne.yaml:2:43: broker.auth.password: the secret begins or ends with a space, which is treated as part of it: remove the space if it is unintended"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			write(t, "secret", c.secret, 0o600)

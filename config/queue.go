@@ -57,13 +57,13 @@ const (
 
 func (p *Pool) asksForQuorum() bool { return p.Arguments["x-queue-type"] == "quorum" }
 
-func (c *turnChecker) priorities(p *Pool, at string) {
+func (c *schedulingChecker) priorities(p *Pool, at string) {
 	switch {
 	case p.Priorities == 0:
 	case p.Arguments[maxPriority] != nil:
-		c.read.complain(at, "queue_arguments has %s, which says the same: remove one", maxPriority)
+		c.read.addError(at, "queue_arguments has %s, which says the same: remove one", maxPriority)
 	case p.asksForQuorum() && p.Priorities > maxQuorumPriority:
-		c.read.complain(at, "%d is more than a quorum queue has: at most %d, or remove x-queue-type for a classic one", p.Priorities, maxQuorumPriority)
+		c.read.addError(at, "%d is more than a quorum queue has: at most %d, or remove x-queue-type for a classic one", p.Priorities, maxQuorumPriority)
 	}
 }
 

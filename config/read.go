@@ -21,26 +21,26 @@ type place struct {
 
 // reader converts YAML nodes to settings (nested maps of typed values) and records every error.
 type reader struct {
-	file     string // the file name used in messages
-	root     *node
-	env      environment
-	machine  machine
-	places   map[string]place  // by path.String(): what is set, and where
-	bad      map[string]bool // paths whose value is invalid
-	under    map[string]bool // paths that have an invalid value below them
-	hidden   map[string]bool   // paths whose value came from a variable or a file
-	files    map[string]string // by path: where a secret was read from
-	rates    map[string]string // by path: a rate as it was written
-	moved    map[string]moved // by path: files that were found next to the configuration file
-	alone    bool // only the embedded broker's settings are needed; see ParseBroker
-	poolless bool // the pools are skipped; see LoadControl
-	unread   bool // the file could not be read as a mapping, so no further checks run
-	warns    []*FieldError
-	lacks    []*FieldError // errors that only prevent running the configuration; see lack
-	errs     []*FieldError
-	chosen   map[string][]string // by path: the user-chosen names below it, in file order
-	nodes    int // the number of values read so far
-	most     int // the limit for nodes: the length of the text plus maxAliased
+	file       string // the file name used in messages
+	root       *node
+	env        environment
+	machine    machine
+	places     map[string]place  // by path.String(): what is set, and where
+	bad        map[string]bool   // paths whose value is invalid
+	under      map[string]bool   // paths that have an invalid value below them
+	hidden     map[string]bool   // paths whose value came from a variable or a file
+	files      map[string]string // by path: where a secret was read from
+	rates      map[string]string // by path: a rate as it was written
+	moved      map[string]moved  // by path: files that were found next to the configuration file
+	brokerOnly bool              // only the embedded broker's settings are needed; see ParseBroker
+	poolless   bool              // the pools are skipped; see LoadControl
+	unread     bool              // the file could not be read as a mapping, so no further checks run
+	warns      []*FieldError
+	runErrs    []*FieldError // errors that only prevent running the configuration; see addRunError
+	errs       []*FieldError
+	chosen     map[string][]string // by path: the user-chosen names below it, in file order
+	nodes      int                 // the number of values read so far
+	maxNodes   int                 // the limit for nodes: the length of the text plus maxAliased
 }
 
 func newReader(file string, env environment, m machine) *reader {
@@ -55,13 +55,13 @@ func newReader(file string, env environment, m machine) *reader {
 // fail records an error at p and marks its value as invalid. The position of p must be known.
 func (r *reader) fail(p path, format string, args ...any) {
 	name := p.String()
-	r.spoil(name)
+	r.markInvalid(name)
 	at := r.places[name]
 	r.errs = append(r.errs, &FieldError{Source: at.source, Path: name, Line: at.line, Column: at.column, Message: fmt.Sprintf(format, args...)})
 }
 
-// spoil marks the value at path as invalid, so that checks that depend on it are skipped.
-func (r *reader) spoil(path string) {
+// markInvalid marks the value at path as invalid, so that checks that depend on it are skipped.
+func (r *reader) markInvalid(path string) {
 	r.bad[path] = true
 	for around := parent(path); around != "" && !r.under[around]; around = parent(around) {
 		r.under[around] = true
@@ -80,7 +80,7 @@ func (r *reader) note(p path, n *yaml.Node) { r.places[p.String()] = place{r.fil
 // value reads the YAML node y as the value of the key n at p. ok is false if there is no usable
 // value.
 func (r *reader) value(n *node, p path, y *yaml.Node) (v any, ok bool) {
-	if !r.spend(p) {
+	if !r.countValue(p) {
 		return nil, false
 	}
 	for y.Kind == yaml.AliasNode {
@@ -93,11 +93,11 @@ func (r *reader) value(n *node, p path, y *yaml.Node) (v any, ok bool) {
 		return r.list(n, p, y)
 	case n.kind != section && n.kind != names:
 		return r.scalar(n, p, y)
-	case n.alone != "" && y.Kind == yaml.ScalarNode && y.Tag != "!!null":
-		only := n.child(n.alone)
+	case n.shorthand != "" && y.Kind == yaml.ScalarNode && y.Tag != "!!null":
+		only := n.child(n.shorthand)
 		v, ok := r.scalar(only, p, y)
 		r.hidden[p.add(only, only.name).String()] = r.hidden[p.String()]
-		return map[string]any{n.alone: v}, ok
+		return map[string]any{n.shorthand: v}, ok
 	case y.Kind == yaml.MappingNode:
 		return r.mapping(n, p, y), true
 	case y.Kind == yaml.ScalarNode && y.Tag == "!!null":
@@ -107,20 +107,20 @@ func (r *reader) value(n *node, p path, y *yaml.Node) (v any, ok bool) {
 	return nil, false
 }
 
-// spend counts one value and reports whether the limit still holds. It records an error the first
+// countValue counts one value and reports whether the limit still holds. It records an error the first
 // time the limit is exceeded.
-func (r *reader) spend(p path) bool {
+func (r *reader) countValue(p path) bool {
 	r.nodes++
-	if r.nodes == r.most+1 {
-		r.fail(p, "more than %d values by way of anchors and aliases: write fewer", maxAliased)
+	if r.nodes == r.maxNodes+1 {
+		r.fail(p, "more than %d values after expanding anchors and aliases: write fewer", maxAliased)
 	}
-	return r.nodes <= r.most
+	return r.nodes <= r.maxNodes
 }
 
 // expected returns a hint about which keys belong under n.
 func expected(n *node) string {
 	if n.kind == names {
-		return "write " + strings.Trim(n.each.name, "<>") + " names with what belongs to each below them"
+		return "write " + strings.Trim(n.each.name, "<>") + " names as keys, each with its settings below it"
 	}
 	return "write " + enumerate(n.known(), "or")
 }
@@ -166,7 +166,7 @@ func (r *reader) mapping(n *node, p path, y *yaml.Node) map[string]any {
 		// The value of a misspelled key is unknown. Mark the intended key as invalid, so that it is
 		// neither reported as missing nor checked with its default.
 		if _, given := seen[name]; name != "" && !given {
-			r.spoil(p.add(n.child(name), name).String())
+			r.markInvalid(p.add(n.child(name), name).String())
 		}
 	}
 	return out
@@ -247,7 +247,7 @@ func (r *reader) list(n *node, p path, y *yaml.Node) (any, bool) {
 		for item.Kind == yaml.AliasNode {
 			item = item.Alias
 		}
-		if !r.spend(p) {
+		if !r.countValue(p) {
 			return nil, false
 		}
 		if item.Kind != yaml.ScalarNode || item.Tag == "!!null" {
@@ -306,7 +306,7 @@ type entry struct {
 func (r *reader) entries(p path, y *yaml.Node, depth int) []entry {
 	var own, brought []entry
 	for pair := range slices.Chunk(y.Content, 2) {
-		if !r.spend(p) {
+		if !r.countValue(p) {
 			break
 		}
 		k, v := pair[0], pair[1]
@@ -314,7 +314,7 @@ func (r *reader) entries(p path, y *yaml.Node, depth int) []entry {
 		case k.ShortTag() == "!!merge":
 			brought = append(brought, r.merged(p, v, depth+1)...)
 		case k.Kind != yaml.ScalarNode || k.Tag == "!!null":
-			r.errorAt(p, k, "a key is a word")
+			r.errorAt(p, k, "a key must be a plain string")
 		default:
 			own = append(own, entry{key: k, value: v})
 		}

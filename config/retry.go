@@ -54,7 +54,7 @@ func (c *checker) retry(p *Pool, at string) {
 		t, at := p.Retry.Tasks[name], at+".tasks"+component(name)
 		c.policy(at, &t)
 		if _, known := p.Tasks[name]; !known && len(p.Tasks) > 0 && !c.read.badBelow(poolPath(p.Name)+".tasks") {
-			c.read.complain(at, "the pool has no task of this name: %s", oneOf(name, p.TaskNames()))
+			c.read.addError(at, "the pool has no task of this name: %s", oneOf(name, p.TaskNames()))
 		}
 	}
 }
@@ -68,7 +68,7 @@ func (c *checker) policy(at string, r *Retry) {
 func checkPatterns(c *checker, at string, patterns []string, what string) {
 	i := slices.IndexFunc(patterns, func(p string) bool { _, err := glob.Match(p, ""); return err != nil || p == "" })
 	if i >= 0 && c.read.given(at) {
-		c.read.complain(at, "%q is not a pattern for %s, with * for any characters and ? for one", patterns[i], what)
+		c.read.addError(at, "%q is not a pattern for %s, with * for any characters and ? for one", patterns[i], what)
 	}
 }
 
@@ -86,7 +86,7 @@ func (l *linter) retry(p *Pool, at, who, key string, limit time.Duration) {
 			longest, what = r.Hold, ".hold"
 		}
 		if longest >= limit && limit > 0 && (at == poolPath(p.Name)+".retry" || l.read.given(at+what) || l.read.given(at+".delay")) {
-			l.read.warn(at+what, "%v is not below %v: such a wait is spent with the delivery unsettled, and %s takes it back after so long; "+
+			l.read.warn(at+what, "%v is not below %v: the delivery stays unacknowledged during this retry delay, and %s requeues it after that time; "+
 				"raise %s as well", short(longest), short(limit), who, key)
 		}
 	}

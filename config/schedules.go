@@ -56,7 +56,7 @@ func fleetKeys() []key {
 			doc: "The broker users who may send commands with --all and use `magne-actors schedule`.",
 		},
 		{
-			path: "schedules", kind: names, others: []string{"cron", "crontab", "beat", "beat_schedule", "periodic"},
+			path: "schedules", kind: names, aliases: []string{"cron", "crontab", "beat", "beat_schedule", "periodic"},
 			doc: "Periodic tasks (cron). Only one of all instances sends each job. See docs/schedules.md.",
 		},
 		{
@@ -64,19 +64,19 @@ func fleetKeys() []key {
 			doc: "A name identifies one schedule across the whole virtual host.",
 		},
 		{
-			path: each + ".cron", kind: text, shown: `"30 2 * * *"`, others: []string{"schedule", "crontab", "at"},
+			path: each + ".cron", kind: text, shown: `"30 2 * * *"`, aliases: []string{"schedule", "crontab", "at"},
 			doc: "A cron expression in quotes: minute, hour, day of the month, month and day of the week, or a word such as @daily.",
 		},
-		{path: each + ".timezone", kind: text, rule: "UTC", shown: "Europe/Berlin", others: []string{"tz", "zone"}, doc: "The time zone of the cron expression."},
+		{path: each + ".timezone", kind: text, rule: "UTC", shown: "Europe/Berlin", aliases: []string{"tz", "zone"}, doc: "The time zone of the cron expression."},
 		{
-			path: each + ".every", kind: duration, lo: "1s", hi: "8760h", others: []string{"interval", "period"},
+			path: each + ".every", kind: duration, lo: "1s", hi: "8760h", aliases: []string{"interval", "period"},
 			doc: "An interval, in place of cron. It is counted from 1970 in UTC, so 15m is :00, :15, :30 and :45, and 1d is midnight UTC.",
 		},
 		{path: each + ".task", kind: text, rule: "the name of the schedule", shown: "hello", doc: "The task to run."},
 		{path: each + ".args", kind: jsonArray, shown: `["daily", 7]`, doc: "The positional arguments: a list of any values."},
 		{path: each + ".kwargs", kind: jsonObject, shown: `{"format": "pdf"}`, doc: "The named arguments."},
 		{
-			path: each + ".queue", kind: text, rule: "that of the pool with the task", shown: "hello", others: []string{"pool"},
+			path: each + ".queue", kind: text, rule: "that of the pool with the task", shown: "hello", aliases: []string{"pool"},
 			pattern: `^[^\x00]{1,255}$`, patternDoc: "the name of a queue",
 			doc: "The queue to send the job to. For a queue that no pool in this file consumes, the json format is used.",
 		},
@@ -91,7 +91,7 @@ func fleetKeys() []key {
 func scheduleOptionKeys(each string) []key {
 	return []key{
 		{
-			path: each + ".expires", kind: duration, rule: "never", shown: "10m", lo: "1s", hi: "8760h", others: []string{"expire", "expire_seconds", "expiration", "ttl"},
+			path: each + ".expires", kind: duration, rule: "never", shown: "10m", lo: "1s", hi: "8760h", aliases: []string{"expire", "expire_seconds", "expiration", "ttl"},
 			doc: "Drop a run that has not started this long after its time, so that old runs do not pile up during a pause or a backlog.",
 		},
 		{path: each + ".priority", kind: whole, def: "0", lo: "0", hi: "255", doc: "The priority of each job. The pool of its queue needs `priorities`."},
@@ -158,7 +158,7 @@ func (s Schedule) headers() (map[string]string, error) {
 
 func (c *checker) schedules() {
 	if c.read.set("fleet.operators") && len(c.file.Fleet.Operators) == 0 {
-		c.read.complain("fleet.operators", "no user: name at least one, or remove the key for the instance's own user")
+		c.read.addError("fleet.operators", "no user: name at least one, or remove the key for the instance's own user")
 	}
 	for name, s := range c.file.Schedules {
 		at := "schedules" + component(name)
@@ -173,10 +173,10 @@ func (c *checker) schedules() {
 		if len(c.file.Pools) == 0 || c.read.badBelow("pools") {
 			continue // without valid pools, the tasks are unknown
 		}
-		codecName := c.aim(&s, at)
+		codecName := c.resolveQueue(&s, at)
 		if c.scheduleOptions(s, codecName, at); !c.read.badBelow(at) {
 			if _, err := fleet.Define(s.named(name), codecName); err != nil {
-				c.read.complain(at, "%v", errors.Unwrap(err))
+				c.read.addError(at, "%v", errors.Unwrap(err))
 			}
 		}
 		c.file.Schedules[name] = s
@@ -186,7 +186,7 @@ func (c *checker) schedules() {
 func (c *checker) scheduleTimes(s task.Schedule, at string) {
 	_, mistakes := calendar.Parse(s)
 	for _, m := range mistakes {
-		c.read.complain(at+"."+m.Key, "%v", m.Err)
+		c.read.addError(at+"."+m.Key, "%v", m.Err)
 	}
 	for _, m := range calendar.Pitfalls(s) {
 		c.read.warn(at+"."+m.Key, "%v", m.Err)
@@ -196,21 +196,21 @@ func (c *checker) scheduleTimes(s task.Schedule, at string) {
 func (c *checker) scheduleOptions(s Schedule, codecName, at string) {
 	headers, err := s.headers()
 	if err = cmp.Or(err, fleet.CheckHeaders(headers, codecName)); err != nil {
-		c.read.complain(at+".headers", "%v", err)
+		c.read.addError(at+".headers", "%v", err)
 	}
 	for i := range c.file.Pools {
 		p := &c.file.Pools[i]
 		if q := p.BrokerQueue(); p.Queue == s.Queue && q.Declare != broker.DeclarePassive {
 			if err := q.CheckPriority(s.Priority); err != nil {
-				c.read.complain(at+".priority", "%v: remove it, or write `priorities: %d` in the pool %s", err, s.Priority, p.Name)
+				c.read.addError(at+".priority", "%v: remove it, or write `priorities: %d` in the pool %s", err, s.Priority, p.Name)
 			}
 		}
 	}
 }
 
-// aim sets the schedule's queue and returns that queue's codec. The file does not list the tasks of
+// resolveQueue sets the schedule's queue and returns that queue's codec. The file does not list the tasks of
 // worker programs, so such a pool is chosen only if no other pool lists the task.
-func (c *checker) aim(s *Schedule, at string) (codecName string) {
+func (c *checker) resolveQueue(s *Schedule, at string) (codecName string) {
 	var tasks, queues []string
 	sure, maybe := map[string]string{}, map[string]string{} // codecs by queue
 	for i := range c.file.Pools {
@@ -233,9 +233,9 @@ func (c *checker) aim(s *Schedule, at string) (codecName string) {
 		s.Queue = sortedNames(sure)[0]
 		return sure[s.Queue]
 	case len(sure) > 1:
-		c.read.complain(at+".queue", "missing: several pools may have the task %q: name one of the queues %s", s.Task, enumerate(sortedNames(sure), "or"))
+		c.read.addError(at+".queue", "missing: several pools may have the task %q: name one of the queues %s", s.Task, enumerate(sortedNames(sure), "or"))
 	case len(tasks) > 0:
-		c.read.complain(at+".task", "no pool that it could go to has the task %q: %s", s.Task, oneOf(s.Task, slices.Compact(slices.Sorted(slices.Values(tasks)))))
+		c.read.addError(at+".task", "no pool that the schedule could use has the task %q: %s", s.Task, oneOf(s.Task, slices.Compact(slices.Sorted(slices.Values(tasks)))))
 	case nearest(s.Queue, queues) != "":
 		c.read.warn(at+".queue", "no pool of this file consumes %q: %s", s.Queue, oneOf(s.Queue, queues))
 	}

@@ -82,8 +82,8 @@ func (n *node) sectionSchema(s *schema) {
 	for _, name := range n.either {
 		s.Type, s.OneOf = "object", append(s.OneOf, &schema{Required: []string{name}})
 	}
-	if n.alone != "" { // allow the single-value form; the constraints on keys apply only to an object
-		s.AnyOf, s.Type = []*schema{{Type: s.Type}, n.child(n.alone).schema()}, nil
+	if n.shorthand != "" { // allow the single-value form; the constraints on keys apply only to an object
+		s.AnyOf, s.Type = []*schema{{Type: s.Type}, n.child(n.shorthand).schema()}, nil
 	}
 }
 

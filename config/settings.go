@@ -15,7 +15,7 @@ type setting struct {
 	key    string
 	value  string // used only for comparison; empty if the key is unset or zero
 	shown  string // the value for display
-	hidden bool // the value must not be shown
+	hidden bool   // the value must not be shown
 	auto   bool   // it is not set, so the pool adapts it while it runs
 }
 
@@ -116,7 +116,7 @@ func (w *settingWriter) value(v reflect.Value, key string) {
 		w.add(key, fmt.Sprintf("%q", all), "", true)
 		return
 	case time.Duration:
-		w.add(key, x.String(), patient(x), false)
+		w.add(key, x.String(), formatShutdown(x), false)
 		return
 	}
 	switch v.Kind() {
@@ -148,8 +148,8 @@ func (w *settingWriter) add(key, value, shown string, hidden bool) {
 	w.list = append(w.list, setting{key: key, value: "=" + value, shown: shown, hidden: hidden})
 }
 
-// patient formats a duration, using "infinity" and "brutal_kill" for those special values.
-func patient(d time.Duration) string {
+// formatShutdown formats a duration, using "infinity" and "brutal_kill" for those special values.
+func formatShutdown(d time.Duration) string {
 	switch d {
 	case supervisor.Infinity:
 		return "infinity"

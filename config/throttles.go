@@ -16,7 +16,7 @@ func throttleKeys() []key {
 	const at = "throttles.<throttle>"
 	return []key{
 		{
-			path: "throttles", kind: names, others: []string{"limits", "rate_limits"},
+			path: "throttles", kind: names, aliases: []string{"limits", "rate_limits"},
 			doc: "Rate limits and concurrency limits, by name. Each applies to all instances together. See docs/throttles.md.",
 		},
 		{
@@ -30,7 +30,7 @@ func throttleKeys() []key {
 			doc: "How many tasks may start without a pause. For a quota such as 1000/d, set it to the whole count; otherwise the starts are spread evenly.",
 		},
 		{
-			path: at + ".running", kind: whole, rule: "any number", shown: "10", lo: "1", hi: "1000000", others: []string{"concurrency"},
+			path: at + ".running", kind: whole, rule: "any number", shown: "10", lo: "1", hi: "1000000", aliases: []string{"concurrency"},
 			doc: "The concurrency limit: how many jobs may run at the same time.",
 		},
 		messageKey(at+".per", "one limit for all", "Applies the limit separately to each value of this field of a job, for example to each tenant."),
@@ -39,31 +39,31 @@ func throttleKeys() []key {
 
 func throttlePath(name string) string { return "throttles" + component(name) }
 
-func (c *turnChecker) throttles() {
+func (c *schedulingChecker) throttles() {
 	for _, name := range sortedNames(c.file.Throttles) {
 		at := throttlePath(name)
 		if err := c.file.Throttles[name].Check(); err != nil && c.read.usable(at) && !c.read.badBelow(at) {
-			c.read.complain(at, "%v", err)
+			c.read.addError(at, "%v", err)
 		}
 	}
 }
 
-func (c *turnChecker) throttle(p *Pool, at string) {
+func (c *schedulingChecker) throttle(p *Pool, at string) {
 	switch t, known := c.file.Throttles[p.Throttle]; {
 	case p.Throttle == "" || !c.read.usable("throttles", throttlePath(p.Throttle)):
 	case len(c.file.Throttles) == 0:
-		c.read.complain(at, "there is no throttle %q: define it at the top, as in throttles: {%[1]s: {rate: 100/s}}", p.Throttle)
+		c.read.addError(at, "there is no throttle %q: define it at the top, as in throttles: {%[1]s: {rate: 100/s}}", p.Throttle)
 	case !known:
-		c.read.complain(at, "there is no throttle %q: %s", p.Throttle, oneOf(p.Throttle, sortedNames(c.file.Throttles)))
+		c.read.addError(at, "there is no throttle %q: %s", p.Throttle, oneOf(p.Throttle, sortedNames(c.file.Throttles)))
 	case t.Per != "" && t.Per != p.Fair.By:
-		c.read.complain(at, "the throttle is per %s and the pool fair by %s, but a pool has one key: remove fair", t.Per, p.Fair.By)
+		c.read.addError(at, "the throttle is per %s and the pool fair by %s, but a pool has one key: remove fair", t.Per, p.Fair.By)
 	}
 }
 
 func (l *linter) throttles() {
 	for _, name := range sortedNames(l.file.Throttles) {
 		if !slices.ContainsFunc(l.file.Pools, func(p Pool) bool { return p.Throttle == name }) {
-			l.read.warn(throttlePath(name), "no pool keeps to it: write throttle: %s in a pool", name)
+			l.read.warn(throttlePath(name), "no pool uses this throttle: write throttle: %s in a pool", name)
 		}
 		l.burst(l.file.Throttles[name], throttlePath(name)+".burst")
 		l.quota(l.file.Throttles[name], throttlePath(name))

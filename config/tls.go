@@ -68,17 +68,17 @@ func (c *checker) tls() {
 		return
 	}
 	if c.file.Broker.IsEmbedded() {
-		r.complain(at, "this is for broker.url, which is not there: the certificate of the embedded broker goes into broker.embedded.tls")
+		r.addError(at, "this applies to broker.url, which is not set: the certificate of the embedded broker goes into broker.embedded.tls")
 		return
 	}
 	for _, u := range c.file.Broker.All() {
 		if !strings.HasPrefix(u.Reveal(), "amqps:") {
-			r.complain(at, "broker.url does not begin with amqps://, so there is no TLS: change it, or remove broker.tls")
+			r.addError(at, "broker.url does not begin with amqps://, so there is no TLS: change it, or remove broker.tls")
 			return
 		}
 	}
 	if _, err := t.config(); err != nil && r.usable(at+".ca_file") {
-		r.complain(at+".ca_file", "%v", err)
+		r.addError(at+".ca_file", "%v", err)
 	}
 	c.pair(at, t.CertFile, t.KeyFile)
 }
@@ -88,12 +88,12 @@ func (c *checker) pair(at, certFile, keyFile string) {
 	switch {
 	case certFile == "" && keyFile == "", !c.read.usable(at+".cert_file", at+".key_file"):
 	case keyFile == "":
-		c.read.complain(at+".key_file", "missing: cert_file needs the private key that belongs to it")
+		c.read.addError(at+".key_file", "missing: cert_file needs the private key that belongs to it")
 	case certFile == "":
-		c.read.complain(at+".cert_file", "missing: key_file needs the certificate that belongs to it")
+		c.read.addError(at+".cert_file", "missing: key_file needs the certificate that belongs to it")
 	default:
 		if _, err := keyPair(certFile, keyFile); err != nil {
-			c.read.complain(at+".cert_file", "cannot use it with key_file: %v", strings.TrimPrefix(err.Error(), "tls: "))
+			c.read.addError(at+".cert_file", "cannot use it with key_file: %v", strings.TrimPrefix(err.Error(), "tls: "))
 		}
 	}
 }

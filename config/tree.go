@@ -11,7 +11,7 @@ type node struct {
 	key
 	name  string  // last component of the path
 	nodes []*node // for a section: its keys, in table order
-	each  *node // for kind names: the node that applies under each user-chosen name
+	each  *node   // for kind names: the node that applies under each user-chosen name
 }
 
 // newTree arranges the table as a tree. Its root is the whole file.
@@ -60,7 +60,7 @@ func (n *node) known() []string {
 // meant returns the key that an unknown name probably refers to, or "".
 func (n *node) meant(name string) string {
 	for _, c := range n.nodes {
-		if slices.Contains(c.others, strings.ToLower(name)) {
+		if slices.Contains(c.aliases, strings.ToLower(name)) {
 			return c.name
 		}
 	}
@@ -167,8 +167,8 @@ func leaves(n *node, at path, settings map[string]any) []leaf {
 			settings[name] = below
 		}
 		list = append(list, leaves(c, p, below)...)
-		if c.alone != "" {
-			only := c.child(c.alone)
+		if c.shorthand != "" {
+			only := c.child(c.shorthand)
 			list = append(list, leaf{path: p, node: only, home: p.add(only, only.name), in: below})
 		}
 	}

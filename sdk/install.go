@@ -38,7 +38,7 @@ func InstallPython() (string, error) {
 		return dir, nil
 	}
 	if err := place(python, dir); err != nil {
-		return "", fmt.Errorf("write the Python package magne_actors: %w: XDG_CACHE_HOME names another folder", err)
+		return "", fmt.Errorf("write the Python package magne_actors: %w: set XDG_CACHE_HOME to use another directory", err)
 	}
 	return dir, nil
 }

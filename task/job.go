@@ -66,7 +66,7 @@ func (j *Job) check() error {
 	if at, ok := j.Into.Position(); ok {
 		var args []json.RawMessage
 		if json.Unmarshal(j.Args, &args) != nil || at >= len(args) {
-			return fmt.Errorf("the result is to take the place of args[%d], which is not there", at)
+			return fmt.Errorf("the result should replace args[%d], which does not exist", at)
 		}
 	}
 	return nil

@@ -15,7 +15,7 @@ type Schedule struct {
 	Task   string          `json:"task"`
 	Args   json.RawMessage `json:"args,omitempty"`   // a JSON array, or nil
 	Kwargs json.RawMessage `json:"kwargs,omitempty"` // a JSON object, or nil
-	Queue  string          `json:"queue,omitempty"` // the queue that the job is sent to
+	Queue  string          `json:"queue,omitempty"`  // the queue that the job is sent to
 
 	// Cron is five fields as in a crontab, such as "30 2 * * *", or a word such as "@daily".
 	Cron string `json:"cron,omitempty"`

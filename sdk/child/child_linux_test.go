@@ -41,7 +41,7 @@ func TestOutcomes(t *testing.T) {
 		{"nothing", mwp.OK, false, "", ""},
 		{"fail", mwp.Error, false, "error", "resize: file does not exist"},
 		{"type", mwp.Error, false, "fs.PathError", "open: open x: file does not exist"},
-		{"bad error", mwp.Error, false, "child_test.badError", "an error whose text cannot be had"},
+		{"bad error", mwp.Error, false, "child_test.badError", "an error whose message cannot be read"},
 		{"discard", mwp.Error, true, "error", "no such user"},
 		{"retry", mwp.Retry, false, "", "rate limited"},
 		{"panic", mwp.Error, false, "panic", "panic: boom"},

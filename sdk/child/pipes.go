@@ -29,7 +29,7 @@ func pipes(getenv func(string) string) (in, out *os.File, err error) {
 		return nil, nil, err
 	}
 	if fdIn <= 2 || fdOut <= 2 {
-		if fdIn, fdOut, err = moveAway(fdIn, fdOut); err != nil {
+		if fdIn, fdOut, err = moveFromStdio(fdIn, fdOut); err != nil {
 			return nil, nil, err
 		}
 	}
@@ -67,9 +67,9 @@ func number(getenv func(string) string, name string, absent int) (int, error) {
 	return int(n), nil
 }
 
-// moveAway moves the protocol pipes off stdin and stdout, for the stdio transport. Afterwards stdout
+// moveFromStdio moves the protocol pipes off stdin and stdout, for the stdio transport. Afterwards stdout
 // goes to stderr and stdin is empty, so tasks cannot corrupt the protocol.
-func moveAway(fdIn, fdOut int) (in, out int, err error) {
+func moveFromStdio(fdIn, fdOut int) (in, out int, err error) {
 	if in, err = syscall.Dup(fdIn); err != nil {
 		return 0, 0, fmt.Errorf("the pipe at fd %d: %w", fdIn, err)
 	}

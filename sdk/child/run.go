@@ -34,7 +34,7 @@ func (s *server) run(ctx context.Context, f *mwp.Frame) {
 			mark("")
 		}
 		cause, _ := errors.AsType[*CancelError](context.Cause(ctx))
-		reply := answer(f.ID, err, cause)
+		reply := replyFor(f.ID, err, cause)
 		if r := c.result.Load(); r != nil && reply.Type == mwp.OK {
 			reply.Body, reply.Message = r.body, r.missing
 		}
@@ -102,9 +102,9 @@ func notNull(raw json.RawMessage) json.RawMessage {
 	return raw
 }
 
-// answer builds the reply frame for a handler that returned err. cancelled is the reason the task was
+// replyFor builds the reply frame for a handler that returned err. cancelled is the reason the task was
 // cancelled, or nil.
-func answer(id uint64, err error, cancelled *CancelError) *mwp.Frame {
+func replyFor(id uint64, err error, cancelled *CancelError) *mwp.Frame {
 	switch out := task.OutcomeOf(err); out.Kind {
 	case task.KindDone:
 		return &mwp.Frame{Type: mwp.OK, ID: id}
@@ -155,7 +155,7 @@ func kind(err error) (k string) {
 func text(err error) (s string) {
 	defer func() {
 		if recover() != nil {
-			s = "an error whose text cannot be had"
+			s = "an error whose message cannot be read"
 		}
 	}()
 	return clip(err.Error())
@@ -168,8 +168,8 @@ func clip(s string) string {
 	return strings.ToValidUTF8(s[:maxText], "") + "..."
 }
 
-// here is the context key of the current task.
-type here struct{}
+// currentKey is the context key of the current task.
+type currentKey struct{}
 
 // current is the context of a task.
 type current struct {
@@ -188,7 +188,7 @@ type current struct {
 // task.
 func (c *current) Value(key any) any {
 	switch key.(type) {
-	case here, task.ResultKey, task.SendKey:
+	case currentKey, task.ResultKey, task.SendKey:
 		return c
 	case task.CurrentKey:
 		return c.message
@@ -211,7 +211,7 @@ func (c *current) Return(body []byte, err error) {
 }
 
 func taskOf(ctx context.Context) *current {
-	c, _ := ctx.Value(here{}).(*current)
+	c, _ := ctx.Value(currentKey{}).(*current)
 	return c
 }
 

@@ -12,7 +12,7 @@ import (
 // supervisor is full.
 func (c *current) Send(j task.Job) (string, error) {
 	if !c.link.takesJobs.Load() {
-		return "", errors.New("this release of magne-actors takes no jobs from tasks: upgrade it")
+		return "", errors.New("this release of magne-actors does not support sending jobs from tasks: upgrade it")
 	}
 	if c.ended.Load() {
 		return "", task.ErrNotRunning

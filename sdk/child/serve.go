@@ -107,20 +107,20 @@ type server struct {
 	mux  *task.Mux
 	link *link
 
-	concurrency int
-	waiting     []mwp.Frame // tasks that have not begun
-	running     map[uint64]context.CancelCauseFunc
-	draining    bool // no new tasks are accepted
-	leaving     bool // Serve's context has ended: new tasks are returned to the supervisor
-	beat        *time.Ticker
-	lastCall    <-chan time.Time // fires at the deadline of a drain
-	enough      <-chan time.Time // fires if the supervisor does not send the requested drain in time
+	concurrency   int
+	waiting       []mwp.Frame // tasks that have not begun
+	running       map[uint64]context.CancelCauseFunc
+	draining      bool // no new tasks are accepted
+	leaving       bool // Serve's context has ended: new tasks are returned to the supervisor
+	beat          *time.Ticker
+	drainDeadline <-chan time.Time // fires at the deadline of a drain
+	drainTimeout  <-chan time.Time // fires if the supervisor does not send the requested drain in time
 
 	frames  chan mwp.Frame // closed when the pipe ends
-	readErr error // why reading failed; set before frames is closed
-	ended   chan uint64 // receives the ids of finished tasks
+	readErr error          // why reading failed; set before frames is closed
+	ended   chan uint64    // receives the ids of finished tasks
 	quit    chan struct{}  // closed when loop has ended
-	read    chan struct{} // closed when receive has returned
+	read    chan struct{}  // closed when receive has returned
 }
 
 // receive reads frames until the pipe ends or loop returns.
@@ -154,7 +154,7 @@ func (s *server) loop(ctx context.Context) error {
 		select {
 		case f, ok := <-frames:
 			if ok {
-				s.take(&f)
+				s.handleFrame(&f)
 			} else if s.readErr != nil {
 				return s.readErr
 			} else {
@@ -167,14 +167,14 @@ func (s *server) loop(ctx context.Context) error {
 			if len(s.running) > 0 {
 				_ = s.link.send(&mwp.Frame{Type: mwp.Beat})
 			}
-		case <-s.lastCall:
+		case <-s.drainDeadline:
 			for _, cancel := range s.running {
 				cancel(errShutdown)
 			}
 		case <-over:
 			over = nil
 			s.leave()
-		case <-s.enough:
+		case <-s.drainTimeout:
 			s.draining = true
 		}
 		if err := s.link.broken(); err != nil {
@@ -185,9 +185,9 @@ func (s *server) loop(ctx context.Context) error {
 	return nil
 }
 
-// take handles a frame from the supervisor. It ignores unknown types, which come from later protocol
+// handleFrame handles a frame from the supervisor. It ignores unknown types, which come from later protocol
 // versions.
-func (s *server) take(f *mwp.Frame) {
+func (s *server) handleFrame(f *mwp.Frame) {
 	switch f.Type {
 	case mwp.Welcome:
 		s.link.limit(mwp.Limits{MaxHeader: f.MaxHeader, MaxBody: f.MaxBody})
@@ -207,7 +207,7 @@ func (s *server) take(f *mwp.Frame) {
 	case mwp.Drain:
 		s.draining = true
 		if f.Deadline > 0 {
-			s.lastCall = time.After(f.Deadline)
+			s.drainDeadline = time.After(f.Deadline)
 		}
 	default:
 	}
@@ -234,18 +234,18 @@ func (s *server) leave() {
 	s.leaving = true
 	if !s.draining {
 		_ = s.link.send(&mwp.Frame{Type: mwp.Bye, Reason: "shutdown"}) // loop sees the error
-		s.enough = time.After(drainPatience)
+		s.drainTimeout = time.After(drainRequestTimeout)
 	}
 }
 
-// drainPatience is how long the worker waits for the drain that it has asked for.
-const drainPatience = 5 * time.Second
+// drainRequestTimeout is how long the worker waits for the drain that it has asked for.
+const drainRequestTimeout = 5 * time.Second
 
-// handBack returns the tasks that have not started to the supervisor. A Retry reply does not use up
+// returnWaiting returns the tasks that have not started to the supervisor. A Retry reply does not use up
 // an attempt.
-func (s *server) handBack() {
+func (s *server) returnWaiting() {
 	for i := range s.waiting {
-		s.link.reply(&mwp.Frame{Type: mwp.Retry, ID: s.waiting[i].ID, Message: "the worker stops, the task had not begun"})
+		s.link.reply(&mwp.Frame{Type: mwp.Retry, ID: s.waiting[i].ID, Message: "the worker is shutting down and had not started the task"})
 	}
 	s.waiting = nil
 }
@@ -253,7 +253,7 @@ func (s *server) handBack() {
 // advance starts waiting tasks, up to the concurrency limit.
 func (s *server) advance(ctx context.Context) {
 	if ctx.Err() != nil {
-		s.handBack()
+		s.returnWaiting()
 	}
 	for len(s.waiting) > 0 && len(s.running) < s.concurrency {
 		f := s.waiting[0]

@@ -44,7 +44,7 @@ class JobFailed extends Error {
 class TimeoutError extends Error {
   /** @param {string} id @param {number} wait */
   constructor(id, wait) {
-    super(`job ${id} has not ended within ${wait} s: it waits or runs`)
+    super(`job ${id} has not ended within ${wait} s: it is still queued or running`)
     this.name = 'TimeoutError'
     this.id = id
   }
@@ -90,7 +90,7 @@ function encode(task, args, options, priorities, then = []) {
   const steps = then.length ? `,"then":${JSON.stringify(then)}` : ''
   const body = Buffer.from(`{"task":"${task}","id":${JSON.stringify(id)},"args":[${args.map(internal.argument).join(',')}]${steps}}`)
   if (body.length > LARGEST) {
-    throw new RangeError(`a job of ${body.length} bytes, where workers take ${LARGEST} at most: send the name of a file`)
+    throw new RangeError(`a job of ${body.length} bytes, where workers take ${LARGEST} at most: store the data elsewhere and send a reference`)
   }
   return { task, id, body, chain: then.length > 0, options: { ...options, queue } }
 }

@@ -82,7 +82,7 @@ class Jobs {
   /** @param {import('./job').Job} made */
   async #call(made) {
     const { delay, wait = 10 } = made.options
-    if (delay || !wait) throw new RangeError('a call that is delayed, or does not wait: use send')
+    if (delay || !wait) throw new RangeError('a call cannot have a delay or a wait of 0: use send')
     const answer = await this.#broker.send(made, wait)
     if (!answer) throw new TimeoutError(made.id, wait)
     return resultOf(made.id, answer)

@@ -116,7 +116,7 @@ class Link {
         this.#channel.publish(exchange, key, body, properties, (e) => e ? reject(e) : resolve(e))
       }))
     } catch (/** @type {any} */ e) {
-      if (e.message === 'message nacked') throw new Refused('the broker refuses it, as a full queue does')
+      if (e.message === 'message nacked') throw new Refused('the broker rejected it (nack), for example because the queue is full')
       // The broker closes the channel for all messages on it: whose was it?
       const fault = this.#fault?.message ?? ''
       if (fault.includes(`'${exchange || 'amq.default'}'`) || fault.includes(` ${body.length} `)) throw new Refused(fault, this.#fault.code)
@@ -165,7 +165,7 @@ function amqplib() {
   try {
     return require('amqplib')
   } catch (/** @type {any} */ e) {
-    if (e.code === 'MODULE_NOT_FOUND') e.message = `to send jobs takes amqplib (npm install amqplib): ${e.message}`
+    if (e.code === 'MODULE_NOT_FOUND') e.message = `sending jobs requires amqplib (npm install amqplib): ${e.message}`
     throw e
   }
 }

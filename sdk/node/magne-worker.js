@@ -162,8 +162,8 @@ class Context {
 
   /** @param {{id?: string, [key: string]: unknown}} job that has been checked */
   handOver(job) {
-    if (!this.#channel) throw new Error('no task runs here: use Jobs of the package magne-actors')
-    if (!this.#channel.caps.includes('send')) throw new Error('this release of magne-actors takes no jobs from tasks: upgrade it')
+    if (!this.#channel) throw new Error('not inside a task: use Jobs of the package magne-actors')
+    if (!this.#channel.caps.includes('send')) throw new Error('this release of magne-actors does not support sending jobs from tasks: upgrade it')
     this.#sent++
     const id = job.id || sentID(this.headers['magne-id'], this.#sent)
     this.#channel.send({ t: 'send', id: this.id }, Buffer.from(JSON.stringify({ ...job, id })))
@@ -585,7 +585,7 @@ class Worker {
       try {
         fail(channel, ctx, e)
       } catch { // what was thrown does not even let itself be looked at
-        channel.send({ t: 'error', id: ctx.id, kind: 'Error', msg: 'an error whose text cannot be had' })
+        channel.send({ t: 'error', id: ctx.id, kind: 'Error', msg: 'an error whose message cannot be read' })
       }
     }
     if (ctx.mark) mark('')

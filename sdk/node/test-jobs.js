@@ -27,7 +27,7 @@ test('bad arguments', async () => {
     new Empty(), '\ud800', endless, { a: [undefined] }, { a: { b: new Map() } },
   ]
   for (const value of wrong) await assert.rejects(jobs.send('resize', 'a.png', value), { name: 'TypeError', message: /^argument 2 is no JSON: / })
-  await assert.rejects(jobs.send('resize', 'a'.repeat(16 << 20)), /send the name of a file/)
+  await assert.rejects(jobs.send('resize', 'a'.repeat(16 << 20)), /store the data elsewhere and send a reference/)
   assert.deepEqual(jobs.sent, [])
 })
 

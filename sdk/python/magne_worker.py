@@ -179,9 +179,9 @@ class Context:
 
     def _hand_over(self, job: bytes) -> None:
         if self._channel is None or self._channel.forked:
-            raise RuntimeError("no task runs here: take current() along into a thread, and elsewhere use magne_actors.Jobs")
+            raise RuntimeError("not inside a task: pass current() to threads that a task starts, and elsewhere use magne_actors.Jobs")
         if "send" not in self._channel.caps:
-            raise RuntimeError("this release of magne-actors takes no jobs from tasks: upgrade it")
+            raise RuntimeError("this release of magne-actors does not support sending jobs from tasks: upgrade it")
         self._channel.send({"t": "send", "id": self.id}, job)
 
     def _arguments(self) -> Tuple[List[Any], Dict[str, Any]]:
@@ -945,7 +945,7 @@ def _text(error: BaseException) -> str:
     try:
         return str(error)[:_TEXT]
     except Exception:
-        return "an error whose text cannot be had"
+        return "an error whose message cannot be read"
 
 
 def _check_arguments(error: BaseException, function: Optional[Callable[..., Any]], args: List[Any], kwargs: Dict[str, Any]) -> BaseException:

@@ -39,7 +39,7 @@ class Sending(unittest.TestCase):
                 self.jobs.send("resize", "a.png", width=value)
         with self.assertRaisesRegex(TypeError, "argument 2 is no JSON: "):
             self.jobs.send("resize", "a.png", {1})
-        with self.assertRaisesRegex(ValueError, "send the name of a file"):
+        with self.assertRaisesRegex(ValueError, "store the data elsewhere and send a reference"):
             self.jobs.send("resize", "a" * (16 << 20))
         self.assertEqual(self.jobs.sent, [])
 

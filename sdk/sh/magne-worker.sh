@@ -88,7 +88,7 @@ magne_send_job() (
         exit 78
     }
     [ -n "${magne_inside:-}" ] || refuse "no task runs here"
-    [ -n "${magne_takes_jobs:-}" ] || refuse "this release of magne-actors takes no jobs from tasks: upgrade it"
+    [ -n "${magne_takes_jobs:-}" ] || refuse "this release of magne-actors does not support sending jobs from tasks: upgrade it"
     job='' args='' json='' OPTIND=1
     while getopts q:d:i:p:j option; do
         case $option:${OPTARG:-} in

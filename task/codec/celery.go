@@ -90,7 +90,7 @@ func (c Celery) decodeV1(r *task.Raw) (*task.Message, error) {
 	case err != nil:
 		return nil, err
 	case body.Task == "":
-		return nil, errors.New("neither a header nor the body names a task: no publisher of Celery has sent this")
+		return nil, errors.New("neither a header nor the body names a task: this is not a Celery message")
 	}
 	m := &task.Message{Name: body.Task, ID: body.ID}
 	if err := setTime(&m.NotBefore, "eta", body.ETA); err != nil {
@@ -122,7 +122,7 @@ func (v celeryCanvas) check() error {
 		value json.RawMessage
 	}{{"callbacks", v.Callbacks}, {"errbacks", v.Errbacks}, {"chain", v.Chain}, {"chord", v.Chord}} {
 		if s := string(part.value); s != "" && s != "null" && s != "[]" {
-			return fmt.Errorf("the message has a %s, which only Celery's own code can do: give the pool the application (app)", part.name)
+			return fmt.Errorf("the message has a %s, which only Celery can run: set the pool's app to the application", part.name)
 		}
 	}
 	return nil
@@ -131,7 +131,7 @@ func (v celeryCanvas) check() error {
 // readBody decompresses and decodes a JSON body.
 func (Celery) readBody(r *task.Raw, open byte, into any) error {
 	if err := checkContentType(r.ContentType); err != nil {
-		return fmt.Errorf("%w; only Celery's own code reads other serializations: give the pool the application (app)", err)
+		return fmt.Errorf("%w; only Celery can read other serializations: set the pool's app to the application", err)
 	}
 	raw := *r
 	if packed, _ := r.Headers["compression"].(string); packed == "application/x-gzip" {

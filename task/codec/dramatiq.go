@@ -80,7 +80,7 @@ func (d Dramatiq) decode(r *task.Raw) (*task.Message, error) {
 		return m, nil
 	}
 	if m.Name == "" {
-		return nil, errors.New("body: no actor_name: no publisher of Dramatiq has sent this")
+		return nil, errors.New("body: no actor_name: this is not a Dramatiq message")
 	}
 	if err := checkOptions(options); err != nil {
 		return nil, err
@@ -102,7 +102,7 @@ func checkOptions(options []byte) error {
 	names := []string{"pipe_target", "on_success", "on_failure", "group_completion_uuid"}
 	for i, value := range rawjson.Fields(options, names...) {
 		if value != nil && string(value) != "null" {
-			return fmt.Errorf("the message has the option %s, which only Dramatiq's own code can do: give the pool the application (app)", names[i])
+			return fmt.Errorf("the message has the option %s, which only Dramatiq can handle: set the pool's app to the application", names[i])
 		}
 	}
 	return nil

@@ -55,7 +55,7 @@ func TestForeignMessages(t *testing.T) {
 		"celery, pickle":            {codec.Celery{}, pickle, task.Message{}, "give the pool the application"},
 		"celery, pickle for Celery": {codec.Celery{App: true}, pickle, task.Message{Name: "proj.tasks.add", ID: "5a98bce5", Published: pickle}, ""},
 		"celery, a chain":           {codec.Celery{}, json(strings.Replace(celeryBody, `"chain": null`, `"chain": [{}]`, 1), celeryHeaders(nil)), task.Message{}, "has a chain"},
-		"json in a celery pool":     {codec.Celery{}, json(`{"id": "x"}`, nil), task.Message{}, "no publisher of Celery has sent this"},
+		"json in a celery pool":     {codec.Celery{}, json(`{"id": "x"}`, nil), task.Message{}, "this is not a Celery message"},
 		"dramatiq": {codec.Dramatiq{}, &task.Raw{Body: []byte(dramatiqBody)}, task.Message{
 			Name: "add", ID: "e3a45b47", Args: []byte("[2]"), Kwargs: []byte(`{"y":3}`), NotBefore: time.UnixMilli(1795373527227),
 		}, ""},
@@ -63,7 +63,7 @@ func TestForeignMessages(t *testing.T) {
 		"dramatiq, pickle for Dramatiq": {codec.Dramatiq{App: true}, pickle, task.Message{Name: "dramatiq", Published: pickle}, ""},
 		"dramatiq, NaN":                 {codec.Dramatiq{}, nan, task.Message{}, "not JSON"},
 		"dramatiq, a callback":          {codec.Dramatiq{}, json(strings.Replace(dramatiqBody, `"eta":1795373527227`, `"on_success":"a"`, 1), nil), task.Message{}, "has the option on_success"},
-		"json in a dramatiq pool":       {codec.Dramatiq{}, json(`{"task": "x"}`, nil), task.Message{}, "no publisher of Dramatiq has sent this"},
+		"json in a dramatiq pool":       {codec.Dramatiq{}, json(`{"task": "x"}`, nil), task.Message{}, "this is not a Dramatiq message"},
 		"dramatiq, a pipe": {
 			codec.Dramatiq{}, json(strings.Replace(dramatiqBody, `"eta":1795373527227`, `"pipe_target":{}`, 1), nil), task.Message{}, "has the option pipe_target",
 		},

@@ -11,7 +11,7 @@ type State uint8
 
 const (
 	Fresh   State = iota + 1 // the caller now holds the key and should run the task
-	Running // another caller holds the key
+	Running                  // another caller holds the key
 	Done                     // the task is done
 )
 

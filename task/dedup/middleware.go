@@ -83,12 +83,12 @@ type holding struct {
 
 type holdingKey struct{}
 
-var errNoResult = errors.New("the task was done before, and dedup keeps no results")
+var errNoResult = errors.New("the task has already run, and dedup does not store results")
 
 // Send rejects task.Send. The key is marked as done before child jobs are published, so a crash in
 // between would lose them.
 func (*holding) Send(task.Job) (string, error) {
-	return "", errors.New("dedup marks a task done before its jobs would leave: send them with a publisher, and with ids made of that of the task")
+	return "", errors.New("task.Send is not supported with dedup, which marks a task done before its child jobs are published: send them with a publisher, with ids derived from the task's id")
 }
 
 // TokenOf returns the key and fencing token of the running handler. ok is false if the handler does

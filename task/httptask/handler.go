@@ -18,9 +18,9 @@ import (
 )
 
 const (
-	excerptSize = 256 // bytes of a response body that an error quotes
+	excerptSize = 256            // bytes of a response body that an error quotes
 	drainSize   = 64 << 10       // bytes read so that the connection can be used again
-	drainTime   = time.Second // the time limit for reading those bytes
+	drainTime   = time.Second    // the time limit for reading those bytes
 	maxAfter    = 24 * time.Hour // caps Retry-After: some servers send the year 9999, and an early retry uses up no attempt
 )
 
@@ -137,7 +137,7 @@ func headerValue(s string) string {
 // drain reads enough of the response body to reuse the connection, closes it, and returns its first
 // bytes. If the body arrives too slowly, drain cancels the request.
 func drain(r io.ReadCloser, cancel context.CancelCauseFunc) []byte {
-	timer := time.AfterFunc(drainTime, func() { cancel(errors.New("the body of the answer takes too long")) })
+	timer := time.AfterFunc(drainTime, func() { cancel(errors.New("timed out reading the response body")) })
 	defer timer.Stop()
 	defer r.Close()
 	// Errors do not matter: the status has been read, and it decides.

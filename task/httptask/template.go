@@ -66,7 +66,7 @@ func checkURL(s string) (*url.Userinfo, error) {
 		return nil, errors.New("want http:// or https://")
 	}
 	if end := strings.IndexAny(rest+"/", "/?#"); strings.Contains(rest[:end], "{") {
-		return nil, errors.New("a placeholder may stand in the path and the query only")
+		return nil, errors.New("placeholders are allowed only in the path and the query")
 	}
 	u, err := url.Parse(strings.NewReplacer("{", "", "}", "").Replace(s))
 	switch {

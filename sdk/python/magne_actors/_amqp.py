@@ -103,7 +103,7 @@ class Link:
     def _confirmed(self, frame: Any) -> None:
         if frame.method.delivery_tag == self._published:
             refused = isinstance(frame.method, pika.spec.Basic.Nack)
-            self._end(Refused("the broker refuses it, as a full queue does") if refused else None)
+            self._end(Refused("the broker rejected it (nack), for example because the queue is full") if refused else None)
 
     def _answered(self, _: Any) -> None:
         self._asked = False
@@ -336,7 +336,7 @@ class Pool:
                     raise
             with self._link(deadline) as link:
                 link.build_ladder(deadline)
-        raise Refused(f"the exchange {exchange} leads nowhere: `magne-actors topology apply` repairs it")
+        raise Refused(f"the exchange {exchange} routes to no queue: `magne-actors topology apply` repairs it")
 
     def _pave(self, queue: str, deadline: float) -> None:
         """See to it that what is delayed for a queue gets there. Who may not relies on others."""

@@ -108,7 +108,7 @@ def encode(task: str, args: Sequence[Any], kwargs: Dict[str, Any], options: Opti
     text = f'{{"task":"{task}","id":{_encode_job(id)},"args":[{positional}],"kwargs":{{{named}}}{steps}}}'
     body = text.encode()
     if len(body) > _LARGEST:
-        raise ValueError(f"a job of {len(body)} bytes, where workers take {_LARGEST} at most: send the name of a file")
+        raise ValueError(f"a job of {len(body)} bytes, where workers take {_LARGEST} at most: store the data elsewhere and send a reference")
     return Job(task, id, body, options, bool(then))
 
 

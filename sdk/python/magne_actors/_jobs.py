@@ -94,10 +94,10 @@ class Jobs:
 
     def _call(self, made: Job) -> Any:
         if made.options.delay or not made.options.wait:
-            raise ValueError("a call that is delayed, or does not wait: use send")
+            raise ValueError("a call cannot have a delay or a wait of 0: use send")
         answer = self._deliver(made, made.options.wait)
         if answer is None:
-            raise TimeoutError(f"job {made.id} has not ended within {made.options.wait:g} s: it waits or runs")
+            raise TimeoutError(f"job {made.id} has not ended within {made.options.wait:g} s: it is still queued or running")
         return result(made.id, answer)
 
     def on_commit(self, task: str, /, *args: Any, **kwargs: Any) -> str:
@@ -141,7 +141,7 @@ class Jobs:
             try:
                 from ._amqp import Pool
             except ModuleNotFoundError as e:
-                raise ModuleNotFoundError(f"{e}: to send jobs takes pika (pip install pika)", name=e.name) from None
+                raise ModuleNotFoundError(f"{e}: sending jobs requires pika (pip install pika)", name=e.name) from None
             self._pool.setdefault("", Pool(*self._broker))
         return self._pool[""].send(made, wait)
 

@@ -47,7 +47,7 @@ const tables = `^[A-Za-z_][A-Za-z0-9_]*(\.[A-Za-z_][A-Za-z0-9_]*)?$`
 func New(db *sql.DB, o Options) *Store {
 	o.Table = cmp.Or(o.Table, "magne_dedup")
 	if !regexp.MustCompile(tables).MatchString(o.Table) {
-		panic(fmt.Sprintf("sqlstore: %q is no name of a table", o.Table))
+		panic(fmt.Sprintf("sqlstore: %q is not a valid table name", o.Table))
 	}
 	return &Store{db: db, o: o}
 }

@@ -12,18 +12,18 @@ type Fair struct {
 	By string // an actors.Key; empty: jobs start in order of arrival
 }
 
-// turnKeys returns the keys that decide which waiting job starts next, and when.
-func turnKeys() []key {
+// schedulingKeys returns the keys that decide which waiting job starts next, and when.
+func schedulingKeys() []key {
 	return []key{
 		{
-			path: "pools.<pool>.priorities", kind: whole, def: "0", lo: "0", hi: "255", others: []string{"priority", "max_priority"},
+			path: "pools.<pool>.priorities", kind: whole, def: "0", lo: "0", hi: "255", aliases: []string{"priority", "max_priority"},
 			doc: "The highest priority that a job can have. Jobs with a higher priority start first. Above 0, the queue is a classic queue. " +
 				"The priorities of an existing queue cannot be changed. See docs/throttles.md.",
 		},
-		{path: "pools.<pool>.fair", kind: section, alone: "by", doc: "Fair queuing: tenants are served round-robin, so that one tenant's backlog does not hold up the others."},
+		{path: "pools.<pool>.fair", kind: section, shorthand: "by", doc: "Fair queuing: tenants are served round-robin, so that one tenant's backlog does not hold up the others."},
 		messageKey("pools.<pool>.fair.by", "per of the pool's throttle, or none", "The field of a job that identifies its tenant."),
 		{
-			path: "pools.<pool>.throttle", kind: text, rule: "none", shown: "api", others: []string{"rate", "rate_limit", "limit"},
+			path: "pools.<pool>.throttle", kind: text, rule: "none", shown: "api", aliases: []string{"rate", "rate_limit", "limit"},
 			pattern: `^[A-Za-z0-9_][A-Za-z0-9_.-]{0,63}$`, patternDoc: "the name of one of throttles, as api with throttles: {api: {rate: 100/s}}",
 			doc: "The throttle (rate limit) that applies to the pool's jobs.",
 		},
@@ -44,10 +44,10 @@ func (f *File) fillFair(p *Pool) {
 	}
 }
 
-// turnChecker validates priorities, fair queuing and throttles.
-type turnChecker checker
+// schedulingChecker validates priorities, fair queuing and throttles.
+type schedulingChecker checker
 
-func (c *turnChecker) all() {
+func (c *schedulingChecker) all() {
 	c.throttles()
 	for i := range c.file.Pools {
 		p, at := &c.file.Pools[i], poolPath(c.file.Pools[i].Name)
@@ -57,9 +57,9 @@ func (c *turnChecker) all() {
 	}
 }
 
-func (c *turnChecker) fair(p *Pool, at string) {
+func (c *schedulingChecker) fair(p *Pool, at string) {
 	if where, _, _ := strings.Cut(p.Fair.By, ":"); p.App != "" && (where == "arg" || where == "kwarg") {
-		c.read.complain(at, "only the application reads the arguments of its tasks: use task or header:NAME")
+		c.read.addError(at, "only the application reads the arguments of its tasks: use task or header:NAME")
 	}
 }
 
@@ -67,9 +67,9 @@ func (l *linter) fair(p *Pool) {
 	switch at := poolPath(p.Name); {
 	case p.Fair.By == "":
 	case p.Watermarks.Low <= p.Capacity():
-		l.read.warn(at+".watermarks", "low (%d) is not above %s (%d), which leaves keys no room to wait for their turn: raise the watermarks, or remove them",
+		l.read.warn(at+".watermarks", "low (%d) is not above %s (%d), so no jobs wait in the pool and fair queuing has nothing to reorder: raise the watermarks, or remove them",
 			p.Watermarks.Low, p.capacityName(), p.Capacity())
 	case p.Retry.Delay == "memory":
-		l.read.warn(at+".retry.delay", "with memory the backlog of one key cannot wait on the broker, and holds up the other keys: remove it")
+		l.read.warn(at+".retry.delay", "with delay: memory, one tenant's backlog cannot be deferred to the broker and holds up the other tenants: remove it")
 	}
 }
