@@ -111,7 +111,7 @@ func TestWrongSchedules(t *testing.T) {
 		`two schedules are called "report"`:                     {do, hourly, hourly},
 		`priority 3: the queue "report" has none`:               {do, periodic.On(magne.Schedule{Every: time.Hour, Priority: 3}, "")},
 		`the header "x-magne-due" is reserved`:                  {do, periodic.On(magne.Schedule{Every: time.Hour}.WithHeader("x-magne-due", "").WithHeader("a", "b"), "")},
-		"runs no job keeps no schedule":                         {hourly},
+		"only sends jobs cannot have schedules":                 {hourly},
 	} {
 		if _, err := magne.Start(t.Context(), magne.Options{}, roles...); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %s", err, want)

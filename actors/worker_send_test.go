@@ -240,7 +240,7 @@ func TestChains(t *testing.T) {
 		{"no result", "then", `{"task":"odd"},{"task":"echo","into":"x"}`, "it takes the result, and there is none", `"task":"odd"`},
 		{"no object", "then", `{"task":"echo","into":"**"}`, "not an object", `"args":[1]`},
 		{"no way", "then", `{"task":"echo","queue":"foreign","into":"x"}`, "send_to", `"kwargs":{"x":[[1],null]}`},
-		{"no such position", "then", `{"task":"echo"},{"task":"echo","into":"0"}`, "step 3: the result is to take", `"args":[1]`},
+		{"no such position", "then", `{"task":"echo"},{"task":"echo","into":"0"}`, "step 3: the result should replace", `"args":[1]`},
 		{"no such priority", "then", `{"task":"echo","priority":3}`, "priority 3: the queue", `"args":[1]`},
 		{"no name", "then", `{"task":"a b"}`, "step 2: want a task name", `"args":[1]`},
 		{"in the past", "then", `{"task":"echo","delay":-1}`, "step 2: a delay of -1s", `"args":[1]`},

@@ -1,10 +1,8 @@
-// Package task says what a task is and how a handler runs it. It imports the
-// standard library only, so that a program with handlers of its own links
-// little.
+// Package task defines tasks and the handlers that run them. It has no third-party dependencies, so a
+// program that only defines handlers stays small.
 //
-// A Message is one task to run. A Codec (package codec) makes it from the body
-// that a publisher has sent. A Mux finds the Handler by the task's name, and
-// runs it within the middleware:
+// A Message is one job to run. A Codec (package codec) decodes it from the body that a publisher
+// sent. A Mux finds the Handler by task name and runs it inside the middleware:
 //
 //	mux := task.NewMux()
 //	mux.Use(timing)
@@ -14,36 +12,33 @@
 //
 // # Outcomes
 //
-// What a handler returns decides what becomes of the message:
+// A handler's return value decides what happens to the message:
 //
-//   - nil: done, the message is acknowledged.
-//   - Retry(err, after): run it again after that time; this run is no attempt.
-//   - Discard(err): never run it again, put it in the dead-letter queue.
+//   - nil: success; the message is acknowledged.
+//   - Retry(err, after): run it again after that delay, without using up an attempt.
+//   - Discard(err): never run it again; put it in the dead-letter queue.
 //   - any other error: a failed attempt. The pool's retry policy decides.
 //
-// A panic is a failed attempt, with a *PanicError. A task that no handler is
-// registered for, and arguments that do not fit a Func handler, are discarded:
-// trying again would not help. OutcomeOf sorts an error into these.
+// A panic is a failed attempt, with a *PanicError. A message is discarded if its task has no handler
+// or its arguments do not fit a Func handler, because a retry would not help. OutcomeOf classifies an
+// error by these rules.
 //
-// A task may have a result, for whoever has called it: see FuncResult and Return.
+// A task can return a result to a waiting caller: see FuncResult and Return.
 //
-// A policy may go by the kind of an error: see ErrorKind and WithKind.
+// A retry policy can match the kind of an error: see ErrorKind and WithKind.
 //
 // # Guarantees
 //
-// Mux.Run calls the handler in the goroutine of its caller and returns when the
-// handler returns; the Mux adds no goroutine, no queue, no lock and no memory
-// allocation. Run is safe for concurrent use. It returns whatever the handler
-// does, with one exception that Go does not let a caller repair: after
-// runtime.Goexit (t.FailNow calls it) no code of the goroutine runs but its
-// deferred functions, so Run does not return. The runtime of package actors
-// settles such a task from a deferred function of its own.
+// Mux.Run calls the handler in the caller's goroutine and returns when the handler returns. The Mux
+// adds no goroutine, queue, lock or allocation, and Run is safe for concurrent use. Run always
+// returns, unless the handler calls runtime.Goexit (as t.FailNow does), after which only deferred
+// functions run. Package actors settles such a task from a deferred function.
 //
-// A handler may be run more than once for one message, because the broker
-// promises at-least-once delivery: it should be idempotent.
+// Delivery is at least once, so a handler may run more than once for one message and should be
+// idempotent.
 //
 // # Testing
 //
-// A Handler needs no broker to be tested: call Handle with a Message that has
-// the Name and Args set, and look at the error with OutcomeOf.
+// Testing a Handler needs no broker: call Handle with a Message that has Name and Args set, and check
+// the error with OutcomeOf.
 package task

@@ -1,5 +1,5 @@
 'use strict'
-// Brings jobs to the broker, whatever becomes of the connection.
+// Publishes jobs to the broker, and reconnects when the connection is lost.
 const { setTimeout: sleep } = require('node:timers/promises')
 const { Unknown, Unroutable, Unsent } = require('./job')
 const ladder = require('./ladder')
@@ -11,7 +11,7 @@ class NoQueue extends Refused {}
 class Broker {
   /** @type {?Link} */ #link = null
   /** @type {?Promise<Link>} */ #opening = null
-  /** @type {Set<string>} */ #exits = new Set() // queues into which the ladder leads
+  /** @type {Set<string>} */ #exits = new Set() // queues that are known to be bound to the delay queues
   #url
   #exchange
   #timeout
@@ -32,37 +32,37 @@ class Broker {
   }
 
   /**
-   * Resolves when the broker has the job. A SendError says why it has not. With wait, resolves
-   * to the answer, or to undefined if that takes longer.
+   * Resolves when the broker has confirmed the job, or rejects with a SendError. With wait,
+   * resolves to the reply, or to undefined if the reply takes longer.
    * @param {import('./job').Job} job @param {number} [wait] seconds
    */
   async send(job, wait = 0) {
     const deadline = performance.now() + this.#timeout * 1000
     const properties = propertiesOf(job) // once, so that every attempt sends the same message
-    let doubt = false
+    let maybeSent = false
     for (let pause = 50; ; pause = Math.min(2 * pause, 500)) {
       try {
         return await this.#attempt(job, properties, deadline, wait)
       } catch (e) {
         if (!(e instanceof Lost || e instanceof Refused)) throw e
-        doubt ||= e instanceof Lost && e.published
-        if (e instanceof Refused || performance.now() + 2 * pause >= deadline) throw this.#error(job, e, doubt)
+        maybeSent ||= e instanceof Lost && e.published
+        if (e instanceof Refused || performance.now() + 2 * pause >= deadline) throw this.#error(job, e, maybeSent)
       }
-      this.#exits.clear() // the broker may be another one
+      this.#exits.clear() // the next connection may reach a different broker
       await sleep(pause)
     }
   }
 
-  /** @param {import('./job').Job} job @param {Error} e @param {boolean} doubt */
-  #error({ id, options }, e, doubt) {
-    if (doubt) {
+  /** @param {import('./job').Job} job @param {Error} e @param {boolean} maybeSent */
+  #error({ id, options }, e, maybeSent) {
+    if (maybeSent) {
       return new Unknown(`job ${id} may have arrived: no confirm within ${this.#timeout} s from ${this.#where}: ${e.message}. If you send it again, use this id; it may run twice`, id)
     }
     if (e instanceof NoQueue) return new Unroutable(`no queue "${options.queue}" at ${this.#where}: job ${id} was not sent`, id)
     return new Unsent(`job ${id} was not sent to ${this.#where}: ${e.message}`, id)
   }
 
-  /** The connection, or a new one. All who wait for it share it. @param {number} deadline */
+  /** Returns the connection, opening one if needed. Concurrent callers share it. @param {number} deadline */
   async #connected(deadline) {
     if (!this.#link || this.#link.lost) {
       const opening = this.#opening ??= Link.open(this.#url, deadline).finally(() => { this.#opening = null })
@@ -95,21 +95,22 @@ class Broker {
     const [exchange, key] = ladder.route(delay, queue)
     for (const built of [false, true]) {
       try {
-        await this.#pave(queue, deadline)
+        await this.#bindForDelays(queue, deadline)
         if (await publish(exchange, key)) return
       } catch (e) {
         if (!(e instanceof Refused) || e instanceof NoQueue || e.code !== 404 || built) throw e
       }
       await (await this.#connected(deadline)).ask(deadline, ladder.declare)
     }
-    throw new Refused(`the exchange ${exchange} leads nowhere: \`magne-actors topology apply\` repairs it`)
+    throw new Refused(`the exchange ${exchange} routes to no queue: \`magne-actors topology apply\` repairs it`)
   }
 
   /**
-   * See to it that what is delayed for a queue gets there. Who may not relies on others.
+   * Binds the queue so that delayed jobs reach it. Without permission to bind, relies on a worker
+   * having done so.
    * @param {string} queue @param {number} deadline
    */
-  async #pave(queue, deadline) {
+  async #bindForDelays(queue, deadline) {
     if (this.#exits.has(queue)) return
     const link = await this.#connected(deadline)
     await link.ask(deadline, (channel) => channel.checkQueue(queue)).catch((e) => {

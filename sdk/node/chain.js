@@ -1,5 +1,5 @@
 'use strict'
-// Jobs that run one after the other. They travel as one message.
+// Chains: jobs that run in sequence. A chain is sent as one message.
 const { check, encode } = require('./job')
 const { current, internal } = require('./magne-worker')
 
@@ -8,7 +8,7 @@ const { current, internal } = require('./magne-worker')
 
 const STEPS = 64
 
-/** An argument of a step that stands for the result of the step before. */
+/** Placeholder argument that is replaced by the previous step's result. */
 const RESULT = Symbol('RESULT')
 
 class Step {
@@ -25,7 +25,7 @@ class Step {
 }
 
 /**
- * A step for Jobs.chain, with its arguments as they are now. One of them may be RESULT.
+ * Creates a step for Jobs.chain. The arguments are copied now; one of them may be RESULT.
  * @param {string} task
  * @param {...unknown} args
  */

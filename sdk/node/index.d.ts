@@ -3,18 +3,18 @@
 /** How a job is sent. Times are seconds. */
 export interface Options {
   queue?: string
-  /** Run it that much later. */
+  /** Delay before the job runs. */
   delay?: number
   /** The id of the job. It does not make the job unique: see Unknown. */
   id?: string
   priority?: number
-  /** Do not begin it later than in that time. */
+  /** Drop the job if it has not started within this time. */
   expires?: number
   /** How long `call` waits for the result (10). */
   wait?: number
 }
 
-/** A job that a test has sent, with the arguments as its worker would get them. */
+/** A job recorded by FakeJobs, with the arguments as a worker would receive them. */
 export interface Sent extends Options {
   queue: string
   id: string
@@ -24,10 +24,10 @@ export interface Sent extends Options {
   then?: { queue: string; task: string; args: any[]; into?: string }[]
 }
 
-/** An argument of a step that stands for the result of the step before. */
+/** Placeholder argument that is replaced by the previous step's result. */
 export const RESULT: unique symbol
 
-/** A step for `Jobs.chain`, with its arguments as they are now. One of them may be RESULT. */
+/** Creates a step for `Jobs.chain`. The arguments are copied now; one of them may be RESULT. */
 export function job(task: string, ...args: unknown[]): Step
 
 export interface Step {
@@ -35,13 +35,13 @@ export interface Step {
   options(options: Omit<Options, 'wait'>): Step
 }
 
-/** Its id is that of its first step; the second has that with ".2" behind it, and so on. */
+/** A chain's id is the id of its first step. The second step's id has ".2" appended, and so on. */
 export interface Chain {
-  /** As `Jobs.send`. */
+  /** Sends the chain, like `Jobs.send`. */
   send(): Promise<string>
-  /** As `Jobs.call`: the result of the last step, or JobFailed of the one that has failed. */
+  /** Like `Jobs.call`: resolves to the last step's result, or rejects with JobFailed for the step that failed. */
   call<R = any>(): Promise<R>
-  /** Inside a task, as `current().send`: it leaves when the task has succeeded. That takes no connection. */
+  /** Inside a task, like `current().send`: the chain is sent if the task succeeds. It needs no broker connection. */
   onSuccess(): string
 }
 
@@ -49,22 +49,22 @@ export interface FakeJobs extends Jobs {
   sent: Sent[]
   /** What `call` resolves to, by task. */
   results: Record<string, any>
-  /** Call a function as a task: what it sends by `current()` is in `sent` if it succeeds. */
+  /** Runs a function as a task. If it succeeds, the jobs it sent through `current()` are added to `sent`. */
   run<A extends unknown[], R>(task: (...args: A) => R, ...args: A): Promise<Awaited<R>>
 }
 
 /** Sends jobs to the queues of a broker. It connects when it is first used, and again when the connection is lost. */
 export class Jobs {
   /**
-   * timeout: how many seconds `send` takes at most (5). priorities: the highest priority of
-   * the queues, if they have been declared with x-max-priority. exchange: for users who may
-   * not write to the default exchange.
+   * timeout: the time limit of `send`, in seconds (default 5). priorities: the queues' highest
+   * priority, if they were declared with x-max-priority. exchange: the exchange to publish to, for
+   * users who may not write to the default exchange.
    */
   constructor(url?: string, options?: { queue?: string; timeout?: number; priorities?: number; exchange?: string })
-  /** The same, for jobs that are sent with these options. */
+  /** Returns a Jobs that shares the connection and sends with these options. */
   options(options: Options): Jobs
   /**
-   * Send a job. Resolves to its id, as soon as the broker has it.
+   * Sends a job. Resolves to its id once the broker has confirmed it.
    * @throws Unsent, or Unroutable: it was not sent. Unknown: it may have arrived. TypeError: an argument is no JSON.
    */
   send(task: string, ...args: unknown[]): Promise<string>
@@ -74,17 +74,17 @@ export class Jobs {
    */
   call<R = any>(task: string, ...args: unknown[]): Promise<R>
   /**
-   * Jobs of which each is sent when the one before has succeeded. The queue of this Jobs is that
-   * of all steps that name none; its other options are for the first.
+   * Creates a chain, in which each job is sent when the previous one has succeeded. This object's
+   * queue is the default for all steps; its other options apply only to the first step.
    */
   chain(...steps: Step[]): Chain
   /** Close the connection. The next job opens another one. */
   close(): Promise<void>
-  /** One for tests: what is sent is in its list `sent`, and nowhere else. */
+  /** Returns a fake for tests, which records jobs in `sent` instead of publishing them. */
   static fake(options?: { queue?: string; priorities?: number }): FakeJobs
 }
 
-/** A job that the broker has not confirmed. id is that of the job. */
+/** Base class of errors for a job that the broker has not confirmed. id is the job's id. */
 export class SendError extends Error {
   readonly id: string
 }
@@ -98,40 +98,40 @@ export class Unroutable extends Unsent {}
  */
 export class Unknown extends SendError {}
 
-/** A job that was called has no result. */
+/** Thrown by `call` if the job ended without a result. */
 export class JobFailed extends Error {
   readonly id: string
-  /** failed or cancelled: it is a dead letter, for `reason`. expired. done: the result could not be sent. */
+  /** failed or cancelled (dead-lettered; see `reason`), expired, or done (but the result could not be sent). */
   readonly state: string
   readonly kind: string
   readonly reason: string
 }
-/** A job that was called has not ended in time. It may go on. */
+/** Thrown by `call` if the job has not ended in time. It may still run. */
 export class TimeoutError extends Error {
   readonly id: string
 }
 
-/** A set of tasks, and what runs them. */
+/** Registers tasks and runs them. */
 export class Worker {
   constructor(options?: { concurrency?: number; heartbeat?: boolean; console?: boolean })
   task<F extends (...args: any[]) => unknown>(name: string, task: F): F
   task<F extends (...args: any[]) => unknown>(task: F): F
-  /** Have a task sent at certain times: once, however many workers and instances run. */
+  /** Defines a periodic job. Each job is sent once, however many workers and instances run. */
   schedule(task: string, options: Schedule): void
-  /** Say what the start of the worker is at. */
+  /** Reports the current stage of the worker's startup. */
   step(message: string): void
-  /** Ask to be replaced. */
+  /** Asks the supervisor to replace this process. */
   bye(reason: string): void
-  /** Serve until the supervisor has no more for us; then call close, and exit. */
+  /** Runs tasks until the supervisor stops the worker, then calls close and exits. */
   run(options?: { close?: () => unknown }): Promise<void>
 }
 
 /** The keys of a schedule in magne.yaml. A period is a number of seconds, or a text such as '15m' or '1d'. */
 export type Schedule = ({ cron: string; timezone?: string; every?: never } | { every: number | string; cron?: never; timezone?: never }) & {
   args?: unknown[]
-  /** In the whole virtual host; by default that of the task. */
+  /** Unique in the virtual host; the default is the task's name. */
   name?: string
-  /** By default that of the pool. */
+  /** The default is the pool's queue. */
   queue?: string
   jitter?: number | string
   missed?: 'once' | 'skip'
@@ -160,18 +160,18 @@ export interface Context {
   progress(percent: number, message?: string): void
   log(level: string, message: string, fields?: Record<string, unknown>): void
   /**
-   * Send a job to the queue of this task when that has succeeded, and return its id now. If the
-   * task fails, nothing is sent. If it runs twice, its nth job has the same id both times.
+   * Sends a child job to this task's queue if the task succeeds, and returns its id immediately. If
+   * the task runs twice, its nth job has the same id both times.
    */
   send(task: string, ...args: unknown[]): string
-  /** What sends with these options. */
+  /** Returns a sender that uses these options. */
   options(options: Omit<Options, 'wait'>): Pick<Context, 'send'>
 }
 
-/** The running task; outside of one a Context with id 0, which tells nobody and cannot send. */
+/** Returns the running task. Outside a task, returns a Context with id 0 that reports nothing and cannot send jobs. */
 export function current(): Context
 
-/** Run the task again after some seconds; 0 leaves the time to the pool. */
+/** Throw it to run the task again after some seconds; 0 uses the pool's backoff. */
 export class Retry extends Error {
   constructor(message?: string, options?: { after?: number })
   readonly after: number
@@ -180,7 +180,7 @@ export class Retry extends Error {
 export class Discard extends Error {
   constructor(message?: string)
 }
-/** The reason of the signal of a task that is cancelled: timeout, revoked or shutdown. */
+/** The abort reason of a cancelled task's signal: timeout, revoked or shutdown. */
 export class Cancelled extends Error {
   readonly reason: string
 }

@@ -1,5 +1,5 @@
 'use strict'
-// Send jobs, and run them. Only who sends needs amqplib.
+// Send jobs and run them. amqplib is needed only for sending.
 const { RESULT, job } = require('./chain')
 const { JobFailed, SendError, TimeoutError, Unknown, Unroutable, Unsent } = require('./job')
 const { Jobs } = require('./jobs')

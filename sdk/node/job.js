@@ -1,11 +1,11 @@
 'use strict'
-// A job as it is sent, and the errors that say what became of it.
+// Job encoding, and the errors for sending and calling jobs.
 const { randomUUID } = require('node:crypto')
 const { internal } = require('./magne-worker')
 
 const LARGEST = 16 << 20 // bytes
 
-/** A job that the broker has not confirmed. id is that of the job. */
+/** Base class of errors for a job that the broker has not confirmed. id is the job's id. */
 class SendError extends Error {
   /** @param {string} message @param {string} id */
   constructor(message, id) {
@@ -28,8 +28,8 @@ class Unroutable extends Unsent {}
 class Unknown extends SendError {}
 
 /**
- * A job that was called has no result. state: failed or cancelled, it is a dead letter then, for
- * a reason; expired; or done, where the result could not be sent. kind: that of the error.
+ * Thrown by call if the job ended without a result. state is failed or cancelled (dead-lettered;
+ * see reason), expired, or done (but the result could not be sent). kind is the error's kind.
  */
 class JobFailed extends Error {
   /** @param {string} id @param {string} state @param {{kind?: string, message?: string, reason?: string}} error */
@@ -40,7 +40,7 @@ class JobFailed extends Error {
   }
 }
 
-/** A job that was called has not ended in time. It may go on. */
+/** Thrown by call if the job has not ended in time. It may still run. */
 class TimeoutError extends Error {
   /** @param {string} id @param {number} wait */
   constructor(id, wait) {
@@ -51,7 +51,7 @@ class TimeoutError extends Error {
 }
 
 /**
- * What a task has returned. JobFailed: nothing.
+ * Returns the task's result from a reply, or throws JobFailed.
  * @param {string} id @param {Buffer} answer
  */
 function resultOf(id, answer) {
@@ -75,7 +75,7 @@ function resultOf(id, answer) {
  */
 
 /**
- * An error says what is wrong with it: nobody could run the job, or not as it was meant.
+ * Validates and encodes a job. Throws if no worker could run it as intended.
  * @param {string} task
  * @param {unknown[]} args
  * @param {Options} options

@@ -20,8 +20,8 @@ class Jobs {
   #priorities
 
   /**
-   * timeout: how many seconds send takes at most. priorities: the highest priority of the
-   * queues, if they have been declared with x-max-priority. exchange: for users who may not
+   * timeout: the time limit of send, in seconds. priorities: the queues' highest priority, if they
+   * were declared with x-max-priority. exchange: the exchange to publish to, for users who may not
    * write to the default exchange.
    * @param {string} [url]
    * @param {{queue?: string, timeout?: number, priorities?: number, exchange?: string}} [options]
@@ -36,7 +36,7 @@ class Jobs {
   }
 
   /**
-   * The same, for jobs that are sent with these options.
+   * Returns a Jobs that shares the connection and sends with these options.
    * @param {import('./job').Options} options
    * @returns {Jobs}
    */
@@ -48,10 +48,9 @@ class Jobs {
   }
 
   /**
-   * Send a job. Resolves to its id, as soon as the broker has it.
-   *
-   * Unsent, or Unroutable: it was not sent. Unknown: it may have arrived. TypeError: an
-   * argument is no JSON.
+   * Sends a job. Resolves to its id once the broker has confirmed it. Throws Unsent or Unroutable
+   * if it was not sent, Unknown if it may have arrived, and TypeError if an argument cannot be
+   * encoded as JSON.
    * @param {string} task
    * @param {...unknown} args
    * @returns {Promise<string>}
@@ -67,10 +66,9 @@ class Jobs {
   }
 
   /**
-   * Send a job, wait until it has ended, and resolve to its result.
-   *
-   * JobFailed: it has none. TimeoutError: it has not ended in time, and may go on. What send
-   * throws: see there. Do not call from a task of the same pool.
+   * Sends a job, waits for it to end and resolves to its result. Throws JobFailed if there is no
+   * result, TimeoutError if the job has not ended in time (it may still run), and the errors of
+   * send. Do not call it from a task of the same pool.
    * @param {string} task
    * @param {...unknown} args
    * @returns {Promise<any>}
@@ -89,7 +87,7 @@ class Jobs {
   }
 
   /**
-   * Jobs of which each is sent when the one before has succeeded.
+   * Creates a chain, in which each job is sent when the previous one has succeeded.
    * @param {...import('./chain').Step} steps
    */
   chain(...steps) {
@@ -102,8 +100,8 @@ class Jobs {
   }
 
   /**
-   * One for tests: what is sent is in its list `sent`, and nowhere else. `results` has what
-   * call resolves to, by task.
+   * Returns a fake for tests, which records jobs in `sent` instead of publishing them. `results`
+   * maps task names to what call resolves to.
    * @param {{queue?: string, priorities?: number}} [options]
    */
   static fake(options) {
@@ -132,7 +130,7 @@ class Jobs {
   }
 }
 
-/** One without a supervisor, whose jobs go into a list. @param {string | undefined} queue @param {Sent[]} kept */
+/** Returns a task context without a supervisor, which records child jobs in kept. @param {string | undefined} queue @param {Sent[]} kept */
 function fakeTask(queue, kept) {
   const send = (/** @type {{t: string}} */ head, /** @type {Buffer} */ body) => {
     if (head.t !== 'send') return
@@ -144,7 +142,7 @@ function fakeTask(queue, kept) {
 }
 
 /**
- * A job that a test has sent, with the arguments as its worker would get them.
+ * A job recorded by the fake, with the arguments as a worker would receive them.
  * @typedef {import('./job').Options & {queue: string, task: string, id: string, args: any[]}} Sent
  */
 

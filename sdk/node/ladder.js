@@ -1,13 +1,13 @@
 'use strict'
-// Where a job waits for its time: on the ladder of delay queues (docs/delays.md). Names and
-// arguments are those of the Go package internal/ladder: a queue's cannot be changed.
+// The delay queues, in which delayed jobs wait (docs/delays.md). Names and arguments must match the
+// Go package internal/ladder, because a queue's arguments cannot be changed.
 
 const LEVELS = 7
 const DELIVER = 'magne.v1.deliver'
 const UNDELIVERED = 'magne.v1.undelivered'
 
 /**
- * The exchange and routing key for what shall be in the queue after some seconds.
+ * Returns the exchange and routing key that deliver a job to the queue after delay seconds.
  * @param {number} delay
  * @param {string} queue
  * @returns {[string, string]}
@@ -29,7 +29,7 @@ function priority(wanted, { product, version = '' }) {
 }
 
 /**
- * The binding that leads what was delayed for a queue into it.
+ * Returns the binding that routes due jobs from the delay queues to the queue.
  * @param {string} queue
  * @returns {[string, string, string]}
  */
@@ -37,7 +37,7 @@ function exit(queue) {
   return [queue, DELIVER, '*.'.repeat(LEVELS) + queue]
 }
 
-/** Declare all of it. @param {import('amqplib').Channel} channel */
+/** Declares all delay queues, exchanges and bindings. @param {import('amqplib').Channel} channel */
 async function declare(channel) {
   const dead = `magne.v1.dead.${DELIVER}`
   /** @type {Promise<unknown>[]} */
@@ -62,7 +62,8 @@ async function declare(channel) {
       }
       all.push(channel.assertQueue(`${exchange}.${digit.toString(16)}`, { arguments: args }))
     }
-    // To the queue of the first digit that is not zero; digits above were waited for.
+    // Route to the queue of the first non-zero digit; the higher digits have already been waited
+    // for.
     const above = '*.'.repeat(LEVELS - 1 - level)
     for (let lower = level; lower >= 0; lower--) {
       for (let digit = 1; digit < 16; digit++) {

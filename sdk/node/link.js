@@ -1,20 +1,20 @@
 'use strict'
-// One connection of amqplib, whose waits all end in time: amqplib itself waits for ever where
-// the broker blocks publishers or is frozen.
+// Wraps an amqplib connection and gives every wait a deadline. amqplib itself waits forever if the
+// broker blocks publishers or hangs.
 const { randomUUID } = require('node:crypto')
 const path = require('node:path')
 const { setTimeout: sleep } = require('node:timers/promises')
 
-/** There is no connection, none any more, or no answer in time. */
+/** The connection failed or was lost, or the broker did not respond in time. */
 class Lost extends Error {
-  /** @param {string} message @param {boolean} [published] before that */
+  /** published: whether the message had already been published. @param {string} message @param {boolean} [published] before that */
   constructor(message, published = false) {
     super(message)
     this.published = published
   }
 }
 
-/** The broker says no, and would say so again. */
+/** The broker rejected the request, and retrying would not help. */
 class Refused extends Error {
   /** @param {string} message @param {number} [code] */
   constructor(message, code = 0) {
@@ -28,12 +28,12 @@ class Refused extends Error {
 const REPLIES = 'amq.rabbitmq.reply-to'
 
 class Link {
-  lost = false // it is not used again
-  blocked = '' // why the broker takes nothing
+  lost = false // a lost connection is never used again
+  blocked = '' // why the broker blocks publishers; empty if it does not
   /** @type {Map<string, (answer: ?Buffer) => void>} */ #calls = new Map() // by correlation id
   /** @type {?Promise<unknown>} */ #listening = null
   /** @type {string[]} */ #returned = [] // ids of messages that have reached no queue
-  /** @type {any} */ #fault // has closed the channel
+  /** @type {any} */ #fault // the error that closed the channel
   #connection
   /** @type {import('amqplib').ConfirmChannel} */ #channel
 
@@ -72,7 +72,7 @@ class Link {
     return this.#connection.connection.serverProperties
   }
 
-  /** Say goodbye. What is not confirmed by then is lost. */
+  /** Closes the connection. Unconfirmed messages may be lost. */
   async close() {
     if (this.lost) return
     this.lost = true
@@ -88,7 +88,7 @@ class Link {
   }
 
   /**
-   * Have the broker do something on a channel of its own: a refusal closes that.
+   * Runs a broker operation on a temporary channel, because a rejection closes the channel.
    * @param {number} deadline
    * @param {(channel: import('amqplib').Channel) => Promise<unknown>} what
    */
@@ -117,7 +117,8 @@ class Link {
       }))
     } catch (/** @type {any} */ e) {
       if (e.message === 'message nacked') throw new Refused('the broker rejected it (nack), for example because the queue is full')
-      // The broker closes the channel for all messages on it: whose was it?
+      // One bad message closes the channel for all messages on it. Check whether the error is about
+      // this one.
       const fault = this.#fault?.message ?? ''
       if (fault.includes(`'${exchange || 'amq.default'}'`) || fault.includes(` ${body.length} `)) throw new Refused(fault, this.#fault.code)
       if (!this.blocked) this.close()
@@ -129,8 +130,8 @@ class Link {
   }
 
   /**
-   * Publish a call and wait for the answer: null if the connection is lost before it, undefined
-   * if it does not come in time. False: it has reached no queue.
+   * Publishes a request and waits for the reply. Resolves to null if the connection is lost first,
+   * undefined if the reply does not come in time, and false if the request reached no queue.
    * @param {string} exchange @param {string} key @param {Buffer} body @param {Properties} properties
    * @param {number} deadline @param {number} wait seconds
    */
@@ -160,7 +161,7 @@ function within(deadline, promise) {
   })
 }
 
-/** Only who sends needs it. @returns {import('amqplib')} */
+/** Loads amqplib on demand, because only sending needs it. @returns {import('amqplib')} */
 function amqplib() {
   try {
     return require('amqplib')

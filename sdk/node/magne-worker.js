@@ -36,12 +36,12 @@ const util = require('node:util')
 
 const VERSION = '0.3.0-dev'
 const PROTO = 1
-const TEXT = 4096 // characters of a message: even all escaped they fit into a header
+const TEXT = 4096 // characters of a message; fits into a frame header even if all are escaped
 const TRACE = 256 << 10 // bytes of a stack
-const LONGEST = 366 * 24 * 3600 // seconds: what a job may wait
+const LONGEST = 366 * 24 * 3600 // the longest delay of a job, in seconds
 const OPTIONS = ['queue', 'delay', 'id', 'priority', 'expires']
 
-/** Run the task again after some seconds; 0 leaves the time to the pool. This uses up no attempt; the pool's retry.max_snoozes bounds how often. */
+/** Throw it to run the task again after some seconds; 0 uses the pool's backoff. It uses up no attempt, and retry.max_snoozes limits how often. */
 class Retry extends Error {
   /** @param {string} [message] @param {{after?: number}} [options] after: seconds */
   constructor(message = '', { after = 0 } = {}) {
@@ -60,7 +60,7 @@ class Discard extends Error {
   }
 }
 
-/** The reason of the signal of a task that is cancelled: timeout, revoked or shutdown. */
+/** The abort reason of a cancelled task's signal: timeout, revoked or shutdown. */
 class Cancelled extends Error {
   /** @param {string} reason */
   constructor(reason) {
@@ -116,7 +116,7 @@ class Context {
   }
 
   /**
-   * Tell how far the task is. Of more than ten a second some are left out.
+   * Reports the task's progress. At most ten reports per second are sent; the rest are dropped.
    * @param {number} percent
    * @param {string} [message]
    */
@@ -138,8 +138,8 @@ class Context {
   }
 
   /**
-   * Send a job to the queue of this task when that has succeeded, and return its id now. If the
-   * task fails, nothing is sent. If it runs twice, its nth job has the same id both times.
+   * Sends a child job to this task's queue if the task succeeds, and returns its id immediately. If
+   * the task runs twice, its nth job has the same id both times.
    * @param {string} task
    * @param {...unknown} args
    */
@@ -147,7 +147,7 @@ class Context {
     return this.options({}).send(task, ...args)
   }
 
-  /** What sends with these options. @param {Options} options */
+  /** Returns a sender that uses these options. @param {Options} options */
   options(options) {
     const fields = written(known(options))
     return {
@@ -188,7 +188,8 @@ class Context {
 }
 
 /**
- * Times are seconds. delay: run it that much later. expires: do not begin it later than that.
+ * Times are in seconds. delay: how long the job waits. expires: drop it if it has not started by
+ * then.
  * @typedef {{queue?: string, delay?: number, id?: string, priority?: number, expires?: number}} Options
  */
 
@@ -223,7 +224,7 @@ function checkTime(name, time) {
   }
 }
 
-/** Those of a job that magne-actors sends for us, as it reads them. @param {Options} options */
+/** Validates a child job's options and converts them to the form that magne-actors reads. @param {Options} options */
 function written(options) {
   checkOptions(options)
   const { queue, id, delay, priority, expires } = options
@@ -246,7 +247,7 @@ function checkName(task) {
 }
 
 /**
- * What JSON.stringify would leave out or empty is an error: a worker would get less than was meant.
+ * Encodes an argument as JSON. Throws for values that JSON.stringify would silently drop or empty.
  * @param {unknown} value @param {number} index
  */
 function argument(value, index) {
@@ -266,14 +267,14 @@ function argument(value, index) {
   return text
 }
 
-/** What of v JSON does not have. original: before its toJSON. @param {any} original @param {any} v @param {boolean} inArray */
+/** Describes v if JSON cannot represent it, else returns ''. original is v before toJSON. @param {any} original @param {any} v @param {boolean} inArray */
 function missing(original, v, inArray) {
   switch (typeof v) {
     case 'number':
       return Number.isFinite(v) ? '' : String(v)
     case 'string':
       return /\p{Surrogate}/u.test(v) ? 'half a character' : ''
-    case 'undefined': // as a property it is left out, as everywhere
+    case 'undefined': // undefined properties are omitted, as usual in JSON
       return inArray ? 'undefined' : ''
     case 'function':
     case 'symbol':
@@ -291,7 +292,7 @@ const idle = new Context()
 /** @type {AsyncLocalStorage<Context>} */
 const storage = new AsyncLocalStorage()
 
-/** The running task; outside of one a Context with id 0, which tells nobody and cannot send. */
+/** Returns the running task. Outside a task, returns a Context with id 0 that reports nothing and cannot send jobs. */
 function current() {
   return storage.getStore() ?? idle
 }
@@ -300,7 +301,7 @@ function current() {
 class Channel {
   maxHeader = 65536
   maxBody = 16 << 20
-  /** @type {string[]} */ caps = [] // of the supervisor
+  /** @type {string[]} */ caps = [] // the supervisor's capabilities
   /** @type {Buffer[]} */ #parts = []
   #size = 0
   /** @type {?Record<string, any>} */ #head = null
@@ -372,7 +373,7 @@ class Channel {
     this.#size += chunk.length
     for (;;) {
       const need = this.#head?.len ?? 0
-      if (this.#head && this.#size < need) return // a long body is put together once
+      if (this.#head && this.#size < need) return // wait for the whole body, so that it is concatenated only once
       const data = this.#parts.length === 1 ? this.#parts[0] : Buffer.concat(this.#parts)
       let rest = data
       if (this.#head) {
@@ -394,9 +395,9 @@ class Channel {
   }
 }
 
-/** @type {?Channel} */ let ours = null // of this process
+/** @type {?Channel} */ let ours = null // this process's channel, shared by all Workers
 
-/** The pipes to the supervisor, if it has started this process. What a task starts is no worker. */
+/** Opens the pipes to the supervisor, if it started this process. Removes MAGNE_PROTO so that child processes do not act as workers. */
 function connect() {
   const env = process.env
   if (env.MAGNE_PROTO) ours = new Channel(Number(env.MAGNE_FD_IN ?? 3), Number(env.MAGNE_FD_OUT ?? 4))
@@ -405,7 +406,7 @@ function connect() {
 }
 
 /**
- * The seconds of a period of a schedule, which may also be written as in magne.yaml.
+ * Converts a schedule's period to seconds. It may be a number, or a duration as in magne.yaml.
  * @param {string} name
  * @param {number | string | undefined} value
  * @returns {number | undefined}
@@ -420,7 +421,7 @@ function period(name, value) {
   throw new RangeError(`${name} is a number of whole seconds, or a text like '90s', '15m', '1h30m' or '1d'`)
 }
 
-/** A set of tasks, and what runs them. */
+/** Registers tasks and runs them. */
 class Worker {
   /** @type {Map<string, Function>} */ #tasks = new Map()
   /** @type {object[]} */ #schedules = []
@@ -434,9 +435,9 @@ class Worker {
   /** @type {NodeJS.Timeout | undefined} */ #beats
 
   /**
-   * concurrency: how many tasks at a time. heartbeat: tell the watchdog of the
-   * pool that the event loop turns while a task runs. console: send what goes to
-   * console to the log of magne-actors.
+   * concurrency: how many tasks run concurrently. heartbeat: while a task runs, tell the pool's
+   * watchdog that the event loop is not blocked. console: send console output to the log of
+   * magne-actors.
    * @param {{concurrency?: number, heartbeat?: boolean, console?: boolean}} [options]
    */
   constructor({ concurrency = 1, heartbeat = true, console = true } = {}) {
@@ -463,9 +464,9 @@ class Worker {
   }
 
   /**
-   * Have a task sent at certain times: once, however many workers and instances run. The options
-   * are the keys of a schedule in magne.yaml. A period is a number of seconds, or a text such as
-   * '15m' or '1d'. A wrong schedule keeps the worker from starting.
+   * Defines a periodic job. Each job is sent once, however many workers and instances run. The
+   * options are the keys of a schedule in magne.yaml. A period is a number of seconds, or a string
+   * such as '15m' or '1d'. An invalid schedule prevents the worker from starting.
    * @param {string} task
    * @param {{cron?: string, timezone?: string, every?: number | string, args?: unknown[], name?: string, queue?: string,
    *   jitter?: number | string, missed?: 'once' | 'skip', expires?: number | string, priority?: number,
@@ -486,7 +487,7 @@ class Worker {
     })
   }
 
-  /** Say what the start of the worker is at: shown in the tree, and kept if it dies there. @param {string} message */
+  /** Reports the current startup stage, for `magne-actors tree` and crash reports. @param {string} message */
   step(message) {
     this.#channel?.send({ t: 'step', msg: clip(message) })
   }
@@ -497,8 +498,7 @@ class Worker {
   }
 
   /**
-   * Serve until the supervisor has no more for us; then call close, if there is
-   * one, and exit.
+   * Runs tasks until the supervisor stops the worker, then calls close, if given, and exits.
    * @param {{close?: () => unknown}} [options]
    */
   async run({ close } = {}) {
@@ -584,7 +584,7 @@ class Worker {
     } catch (e) {
       try {
         fail(channel, ctx, e)
-      } catch { // what was thrown does not even let itself be looked at
+      } catch { // inspecting the thrown value threw as well
         channel.send({ t: 'error', id: ctx.id, kind: 'Error', msg: 'an error whose message cannot be read' })
       }
     }
@@ -615,7 +615,7 @@ function encode(result) {
 
 /** @param {Channel} channel @param {Context} ctx @param {any} e what was thrown: anything */
 function fail(channel, ctx, e) {
-  if (ctx.signal.aborted && e?.name === 'AbortError') e = ctx.signal.reason // what came of it
+  if (ctx.signal.aborted && e?.name === 'AbortError') e = ctx.signal.reason // report why the task was cancelled
   const message = clip(e instanceof Error ? e.message : util.inspect(e))
   if (e instanceof Retry) {
     channel.send({ t: 'retry', id: ctx.id, after_ms: milliseconds(e.after), msg: message })
@@ -626,13 +626,13 @@ function fail(channel, ctx, e) {
   channel.send(head, trace.subarray(-Math.min(TRACE, channel.maxBody)))
 }
 
-/** What is no time, such as infinity, is left to the pool. @param {any} seconds */
+/** Converts seconds to milliseconds. Invalid values such as Infinity become 0, which uses the pool's backoff. @param {any} seconds */
 function milliseconds(seconds) {
   const n = Math.round(Number(seconds) * 1000)
   return Number.isFinite(n) ? Math.min(Math.max(0, n), 2 ** 48) : 0
 }
 
-/** Says whose the lines are that follow, unless the program has sent them to a file. @param {string} text */
+/** Writes a marker that tells the supervisor which task prints the following lines. Skips redirected streams. @param {string} text */
 function mark(text) {
   for (const stream of [process.stdout, process.stderr]) {
     if (stream instanceof net.Socket && stream.writable) stream.write(`\x1emagne:${text}\n`)

@@ -79,21 +79,21 @@ Frame = Tuple[Dict[str, Any], bytes]
 Seconds = Union[float, datetime.timedelta]
 
 _PROTO = 1
-_TEXT = 4096  # characters of a message: even all escaped they fit into a header
+_TEXT = 4096  # characters of a message; fits into a frame header even if all are escaped
 _TRACE = 256 << 10  # characters of a traceback
 _encode = json.JSONEncoder(separators=(",", ":"), allow_nan=False, default=str).encode
-_decode = json.JSONDecoder().raw_decode  # of what the supervisor has written: nothing is around it
+_decode = json.JSONDecoder().raw_decode  # for frame headers, which have no surrounding whitespace
 _encode_result = json.JSONEncoder(separators=(",", ":"), allow_nan=False).encode
 _encode_job = json.JSONEncoder(separators=(",", ":"), allow_nan=False, ensure_ascii=False).encode
 _NAME = re.compile(r"[A-Za-z_<][A-Za-z0-9_.:/<>-]{0,254}")
-_LONGEST = 366 * 24 * 3600  # seconds: what a job may wait
+_LONGEST = 366 * 24 * 3600  # the longest delay of a job, in seconds
 _numbering = threading.Lock()
 
 
 class Retry(Exception):
-    """Run the task again after some seconds, or a timedelta; 0 leaves the time to the pool.
+    """Raise it to run the task again after some seconds, or a timedelta; 0 uses the pool's backoff.
 
-    This uses up no attempt. The pool's retry.max_snoozes bounds how often.
+    This uses up no attempt. The pool's retry.max_snoozes limits how often.
     """
 
     def __init__(self, message: str = "", after: Union[float, datetime.timedelta] = 0.0) -> None:
@@ -119,7 +119,7 @@ class Cancelled(BaseException):
 class Context:
     """The running task."""
 
-    _sent = 0  # jobs
+    _sent = 0  # the number of child jobs sent
     _interrupt: Optional[Callable[[], object]] = None  # cancels the task once it runs on an asyncio loop
 
     def __init__(self, head: Optional[Dict[str, Any]] = None, body: bytes = b"", channel: Optional[_Channel] = None) -> None:
@@ -131,8 +131,8 @@ class Context:
         self.content_type: str = head.get("ct") or ""
         self.body = body
         self._mark: Optional[str] = head.get("mark")
-        self.cancelled: Optional[str] = None  # the reason, once it is
-        self.begun = False  # on an asyncio loop
+        self.cancelled: Optional[str] = None  # the reason, once the task is cancelled
+        self.begun = False  # whether the task has started on the asyncio loop
         left = head.get("deadline_ms")
         self._ends = None if left is None else time.monotonic() + left / 1000
         self._channel = channel
@@ -148,7 +148,7 @@ class Context:
         return None if self._ends is None else max(0.0, self._ends - time.monotonic())
 
     def progress(self, percent: float, message: str = "") -> None:
-        """Tell how far the task is. Of more than ten a second some are left out."""
+        """Report the task's progress. At most ten reports per second are sent; the rest are dropped."""
         now = time.monotonic()
         if self._channel is None or now < self._next_progress:
             return
@@ -157,9 +157,10 @@ class Context:
         self._channel.send(head)
 
     def send(self, task: str, /, *args: Any, **kwargs: Any) -> str:
-        """Send a job to the queue of this task when that has succeeded, and return its id now.
+        """Send a child job to this task's queue if the task succeeds, and return its id immediately.
 
-        If the task fails, nothing is sent. If it runs twice, its nth job has the same id both times.
+        If the task fails, nothing is sent. If it runs twice, its nth job has the same id both
+        times.
         """
         return Sender(self, {}).send(task, *args, **kwargs)
 
@@ -167,7 +168,7 @@ class Context:
         self, *, queue: Optional[str] = None, delay: Optional[Seconds] = None, id: Optional[str] = None,
         priority: Optional[int] = None, expires: Optional[Seconds] = None,
     ) -> Sender:  # fmt: skip
-        """What sends with these options. delay: run it that much later. expires: do not begin it later than that."""
+        """Return a sender with these options. delay: how long the job waits. expires: drop it if it has not started by then."""
         return Sender(self, _options(queue, delay, id, priority, expires))
 
     def _send(self, job: Dict[str, Any]) -> str:
@@ -204,7 +205,7 @@ class Sender:
         self._context, self._options = context, options
 
     def send(self, task: str, /, *args: Any, **kwargs: Any) -> str:
-        """See Context.send. TypeError: an argument is no JSON."""
+        """See Context.send. Raises TypeError if an argument cannot be encoded as JSON."""
         _check_name(task)
         for name, value in [*enumerate(args, 1), *kwargs.items()]:
             _json(name, value)
@@ -212,7 +213,7 @@ class Sender:
 
 
 def _options(queue: Optional[str], delay: Optional[Seconds], id: Optional[str], priority: Optional[int], expires: Optional[Seconds]) -> Dict[str, Any]:
-    """Those of a job that magne-actors sends for us, as it reads them."""
+    """Validate a child job's options and convert them to the form that magne-actors reads."""
     if priority is not None and (type(priority) is not int or not 0 <= priority <= 255):
         raise ValueError(f"priority {priority!r}: want 0 to 255")
     wait, until = _seconds("delay", delay or 0), None
@@ -229,7 +230,7 @@ def _sent_id(parent: Optional[str], n: int) -> str:
     id = f"{parent}/{n}" if parent else os.urandom(16).hex()
     if len(id.encode()) <= 200:
         return id
-    import hashlib  # it loads OpenSSL
+    import hashlib  # imported late, because it loads OpenSSL
 
     return hashlib.sha256(id.encode()).hexdigest()
 
@@ -242,14 +243,14 @@ def _check_name(task: Any) -> None:
 def _json(name: object, value: Any) -> str:
     try:
         text = _encode_job(value)
-        text.encode()  # half of a surrogate pair is no text
+        text.encode()  # raises for an unpaired surrogate
         return text
     except (TypeError, ValueError, RecursionError) as e:
         raise TypeError(f"argument {name} is no JSON: {e}") from None
 
 
 def _seconds(name: str, value: Seconds) -> float:
-    """A time that somebody gives, which must be one that a job can wait."""
+    """Convert a duration to seconds. Raise ValueError unless it is between 0 and 366 days."""
     number = value.total_seconds() if isinstance(value, datetime.timedelta) else value
     if not isinstance(number, (int, float)) or not 0 <= number <= _LONGEST:
         raise ValueError(f"{name} {value!r}: want 0 to {_LONGEST} seconds, which are 366 days")
@@ -257,7 +258,7 @@ def _seconds(name: str, value: Seconds) -> float:
 
 
 def _period(name: str, value: Union[Seconds, str]) -> float:
-    """Seconds of a period of a schedule, which may also be written as in magne.yaml."""
+    """Convert a schedule's period to seconds. It may also be a duration string as in magne.yaml."""
     if not isinstance(value, str):
         return _seconds(name, value)
     if not re.fullmatch(r"([0-9]+[smhdw])+", value):
@@ -273,7 +274,7 @@ def _short(name: str, value: Any) -> str:
 
 
 def _number(value: Any) -> Optional[float]:
-    """A Decimal, one of numpy's or a text as a number of JSON; None for what is none."""
+    """Convert a Decimal, numpy number or string to a finite JSON number; return None if that is impossible."""
     try:
         number = value if type(value) is int else float(value)
         return number if math.isfinite(number) else None
@@ -286,12 +287,12 @@ _current: contextvars.ContextVar[Context] = contextvars.ContextVar("magne_task",
 
 
 def current() -> Context:
-    """The running task; outside of one a Context with id 0, which tells nobody and cannot send."""
+    """Return the running task. Outside a task, return a Context with id 0 that reports nothing and cannot send jobs."""
     return _current.get()
 
 
 class _Channel:
-    """Frames over two file descriptors. send() is for every thread, the rest for one."""
+    """Reads and writes frames on two file descriptors. Any thread may send; only one may read."""
 
     def __init__(self, fd_in: int, fd_out: int) -> None:
         if fd_in <= 2 or fd_out <= 2:  # transport stdio: print() must not write there
@@ -304,7 +305,7 @@ class _Channel:
         os.set_inheritable(fd_out, False)
         self.fd_in, self.fd_out = fd_in, fd_out
         self.max_header, self.max_body = 65536, 16 << 20
-        self.caps: List[str] = []  # of the supervisor
+        self.caps: List[str] = []  # the supervisor's capabilities
         self.forked = False
         self._lock = threading.Lock()
         self._main = threading.main_thread().ident
@@ -327,7 +328,7 @@ class _Channel:
     def _after_fork(self) -> None:
         """A forked process is no worker: it must not write frames, nor hold the pipe open."""
         if self.forked:
-            return  # the descriptors may be of something else by now
+            return  # already closed; the descriptor numbers may have been reused
         self.forked = True
         os.close(self.fd_in)
         os.close(self.fd_out)
@@ -349,7 +350,7 @@ class _Channel:
         return line + body
 
     def done(self, id: int) -> None:
-        """Reply that a task is done and has no result: what most replies are."""
+        """Reply that a task succeeded without a result. This is the fast path for the most common reply."""
         self.write(b'{"t":"ok","id":%d}\n' % id)
 
     def write(self, data: bytes) -> None:
@@ -411,7 +412,7 @@ class _Channel:
             del self._buffer[:n]
 
     def _whole(self, data: bytes) -> bytes:
-        """Parse the frames that are whole in data, as nearly all are; returns the rest."""
+        """Parse the complete frames in data without buffering them, and return the remaining bytes."""
         at = 0
         while True:
             end = data.find(b"\n", at) + 1
@@ -426,7 +427,7 @@ class _Channel:
         return data[at:]
 
     def poll(self) -> Deque[Frame]:
-        """Read what is there already; returns the frames that wait for receive()."""
+        """Read the available input without blocking, and return the frames queued for receive()."""
         readable = select.poll()
         readable.register(self.fd_in, select.POLLIN)
         while not self._ended and readable.poll(0):
@@ -438,11 +439,11 @@ class _Channel:
         return self._ended
 
 
-_ours: Optional[_Channel] = None  # of this process
+_ours: Optional[_Channel] = None  # this process's channel, shared by all Workers
 
 
 def _connect() -> Optional[_Channel]:
-    """The pipes to the supervisor, if it has started this process. What a task starts is no worker."""
+    """Open the pipes to the supervisor, if it started this process. Remove MAGNE_PROTO so that children do not act as workers."""
     global _ours
     if os.environ.pop("MAGNE_PROTO", None):
         _ours = _Channel(int(os.environ.get("MAGNE_FD_IN", 3)), int(os.environ.get("MAGNE_FD_OUT", 4)))
@@ -462,9 +463,10 @@ def _call(channel: _Channel, function: Callable[..., Any], args: List[Any], kwar
 
 
 def _end(error: Optional[BaseException]) -> None:
-    """End a process that a task has forked and that comes back from the task.
+    """Exit a process that a task forked and that has returned from the task.
 
-    It shares the loop's selector with the worker, and what atexit would clean up.
+    It must skip the normal cleanup, because it shares the event loop's selector and the atexit
+    resources with the worker.
     """
     code = 0
     if isinstance(error, SystemExit) and (error.code is None or isinstance(error.code, int)):
@@ -522,8 +524,8 @@ class Worker:
         self.heartbeat = heartbeat
         self._tasks: Dict[str, Callable[..., Any]] = {}
         self._schedules: List[str] = []  # as JSON
-        self._running: Optional[Context] = None  # in the main thread
-        self._loop: Optional[asyncio.AbstractEventLoop] = None  # for what plain functions return there
+        self._running: Optional[Context] = None  # the task running in the main thread
+        self._loop: Optional[asyncio.AbstractEventLoop] = None  # runs the awaitables that plain functions return
         self._draining = False
         self._channel = _connect()
 
@@ -540,7 +542,7 @@ class Worker:
         return lambda function: self.add(function, name)
 
     def add(self, function: F, name: Optional[str] = None) -> F:
-        """The same without a decorator."""
+        """Register a function as a task, like `task` but without a decorator."""
         name = name or function.__name__
         if name in self._tasks:
             raise ValueError(f"two tasks {name!r}")
@@ -565,11 +567,11 @@ class Worker:
         headers: Optional[Dict[str, str]] = None,
         enabled: bool = True,
     ) -> None:
-        """Have a task sent at certain times: once, however many workers and instances run.
+        """Define a periodic job. Each job is sent once, however many workers and instances run.
 
-        The options are the keys of a schedule in magne.yaml; name is by default that of the
-        task, and queue that of the pool. A period is a number of seconds, a timedelta, or a text
-        such as "15m" or "1d". A wrong schedule keeps the worker from starting.
+        The options are the keys of a schedule in magne.yaml. name defaults to the task's name, and
+        queue to the pool's queue. A period is a number of seconds, a timedelta, or a string such as
+        "15m" or "1d". An invalid schedule prevents the worker from starting.
         """
         if callable(task):
             task = next((known for known, function in self._tasks.items() if function is task), task.__name__)
@@ -593,7 +595,7 @@ class Worker:
         self._schedules.append(_json(f"of the schedule {name or task!r}", given if enabled else {**given, "enabled": False}))
 
     def step(self, message: str) -> None:
-        """Say what the start of the worker is at: shown in the tree, and kept if it dies there."""
+        """Report the current startup stage, for `magne-actors tree` and crash reports."""
         if self._channel is not None:
             self._channel.send({"t": "step", "msg": message[:_TEXT]})
 
@@ -603,7 +605,7 @@ class Worker:
             self._channel.send({"t": "bye", "reason": reason[:_TEXT]})
 
     def run(self) -> None:
-        """Serve until the supervisor has no more for us. Blocks; call it in the main thread."""
+        """Run tasks until the supervisor stops the worker. Blocks; call it in the main thread."""
         channel = self._channel
         if channel is None:
             sys.exit("This program is a worker of magne-actors: name it in the process.command of a pool and use `magne-actors run`.")
@@ -621,7 +623,7 @@ class Worker:
             asyncio.run(_Loop(self, channel, self._tasks).serve())
         else:
             self._serve(channel)
-        gc.freeze()  # what is left would be searched for garbage at the exit: that takes longer than the rest of a stop
+        gc.freeze()  # skips the garbage collection at exit, which takes longer than the rest of the shutdown
 
     # One task at a time, in the main thread.
 
@@ -674,7 +676,7 @@ class Worker:
             raise error
 
     def _await_here(self, channel: _Channel, ctx: Context, awaitable: Any) -> Any:
-        """All tasks share one loop, since clients that they keep are bound to it."""
+        """Run an awaitable to completion. All tasks share one event loop, because clients that they cache are bound to it."""
         ctx._interrupt = lambda: None  # an exception from the signal handler would break the loop
         if self._loop is None:
             _import_asyncio()
@@ -682,10 +684,10 @@ class Worker:
         return _call(channel, self._loop.run_until_complete, [_await(ctx, awaitable)], {})
 
     def _cancel_signal(self, *_: Any) -> None:
-        """SIGUSR1: a cancel frame is there. Only the running task is interrupted by it."""
+        """Handle SIGUSR1, which announces a cancel frame. Only the running task is interrupted."""
         channel, ctx = self._channel, self._running
         if channel is None or ctx is None:
-            return  # it is read when its turn comes, and then it is too late
+            return  # no task is running, so there is nothing to interrupt
         if channel.writing:
             channel.after_write = lambda: self._cancel_signal()
             return
@@ -700,7 +702,7 @@ class Worker:
 
 
 def _import_asyncio() -> None:
-    """Only for workers that need it: it takes as much memory as all the rest."""
+    """Import asyncio on demand, because it takes as much memory as the rest of the worker."""
     global asyncio, concurrent
     import asyncio
     import concurrent.futures
@@ -843,14 +845,14 @@ class _Loop:
 
 def _console() -> None:
     if hasattr(sys.stdout, "reconfigure"):
-        # A line of print() is a line of the log, now, and one that has no UTF-8,
-        # such as the name of a file, fails no task.
+        # Line buffering sends each printed line to the log immediately. backslashreplace keeps
+        # text that is not valid UTF-8, such as some file names, from failing a task.
         sys.stdout.reconfigure(line_buffering=True, errors="backslashreplace")
     faulthandler.register(signal.SIGQUIT, all_threads=True, chain=False)  # dump_signal: QUIT
 
 
 def _mark(mark: str) -> None:
-    """Say whose the lines are that follow, unless the program has sent them to a file."""
+    """Write a marker that tells the supervisor which task prints the following lines. Skip redirected streams."""
     for fd, stream in (1, sys.__stdout__), (2, sys.__stderr__):
         try:
             if stream is not None and stat.S_ISFIFO(os.fstat(fd).st_mode):
@@ -871,7 +873,7 @@ def _hello(channel: _Channel, tasks: List[str], concurrency: int, caps: List[str
 
 
 def _beat(channel: _Channel, welcome: Dict[str, Any], busy: Callable[[], bool]) -> None:
-    """Beat from a thread of its own while a task runs, if the supervisor wants that."""
+    """Start a thread that sends heartbeats while a task runs, if the supervisor asked for them."""
     every = (welcome.get("beat_ms") or 0) / 1000
 
     def beat() -> None:
@@ -932,7 +934,7 @@ def _reply(channel: _Channel, ctx: Context, result: Any, error: Optional[BaseExc
 
 
 def _milliseconds(seconds: Union[float, datetime.timedelta]) -> int:
-    """What is no time, such as infinity, is left to the pool."""
+    """Convert a delay to milliseconds. Invalid values such as infinity become 0, which uses the pool's backoff."""
     try:
         if isinstance(seconds, datetime.timedelta):
             seconds = seconds.total_seconds()
@@ -949,7 +951,7 @@ def _text(error: BaseException) -> str:
 
 
 def _check_arguments(error: BaseException, function: Optional[Callable[..., Any]], args: List[Any], kwargs: Dict[str, Any]) -> BaseException:
-    """A TypeError because the arguments do not fit is for ever; one from inside the function is not."""
+    """Turn a TypeError into Discard if the arguments do not match the function's signature, since a retry would fail too."""
     if isinstance(error, TypeError) and function is not None:
         try:
             inspect.signature(function).bind(*args, **kwargs)

@@ -139,7 +139,7 @@ class Following(unittest.TestCase):
         self.assertEqual((a.queue, a.delay, b.then[0]["task"], d.queue, d.kwargs, d.id), ("mail", 5, "c", "images", {"x": 2}, id))
 
     def test_nobody_would_send_it(self):
-        with self.assertRaisesRegex(RuntimeError, "no task runs here"):
+        with self.assertRaisesRegex(RuntimeError, "not inside a task"):
             current().send("a")
         with self.assertRaisesRegex(RuntimeError, "upgrade it"):
             Context(channel=mock.Mock(forked=False, caps=[])).send("a")

@@ -29,7 +29,7 @@
 magne_version=0.3.0-dev
 magne_tasks= # lines of NAME=FUNCTION
 magne_names= # JSON strings with commas
-magne_pipe=/proc/$$/fd/4 # the way to the supervisor from inside a task, on Linux
+magne_pipe=/proc/$$/fd/4 # on Linux, the pipe to the supervisor as seen from inside a task
 
 # magne_task NAME [FUNCTION] registers a task.
 magne_task() {
@@ -45,14 +45,14 @@ $1=${2:-$1}
     magne_names="$magne_names${magne_names:+,}\"$1\""
 }
 
-# magne_step TEXT says what the start of the worker is at.
+# magne_step TEXT reports the current stage of the worker's startup.
 magne_step() {
     magne_send "{\"t\":\"step\",\"msg\":\"$(magne_text "$1")\"}"
 }
 
-# magne_progress PERCENT [TEXT] says how far the task is.
+# magne_progress PERCENT [TEXT] reports the task's progress.
 magne_progress() {
-    # .5, as bc prints it, and 08 are no numbers in JSON.
+    # Normalize the number: .5 (as bc prints it) and 08 are not valid JSON.
     magne_percent=$(LC_ALL=C printf '%.4g' "${1%\%}" 2>/dev/null) || :
     case $magne_percent in '' | *[!0-9.e+-]*) magne_percent=0 ;; esac
     magne_send "{\"t\":\"progress\",\"id\":$MAGNE_TASK_ID,\"pct\":$magne_percent,\"msg\":\"$(magne_text "${2:-}")\"}"
@@ -110,25 +110,25 @@ magne_send_job() (
         args="$args${args:+,}$arg"
     done
     job="{$job,\"args\":[$args]}"
-    # The frames wait in a file: a pipe would mix a long one with what else the task says.
-    # cat adds each in one piece, also where the task sends from several processes.
+    # Collect the frames in a file, because in the pipe a long frame could interleave with the
+    # task's other frames. cat appends each one in a single write, even if several processes send.
     frame=$(mktemp "$magne_dir/job.XXXXXX")
     printf '{"t":"send","id":%d,"len":%d}\n%s' "$MAGNE_TASK_ID" "$(printf '%s' "$job" | wc -c)" "$job" >"$frame"
     cat "$frame" >>"$magne_dir/jobs" && rm "$frame"
 )
 
-# magne_bye TEXT asks to be replaced.
+# magne_bye TEXT asks the supervisor to replace this process.
 magne_bye() {
     magne_send "{\"t\":\"bye\",\"reason\":\"$(magne_text "$1")\"}"
 }
 
-# magne_run serves until the supervisor has no more for us.
+# magne_run runs tasks until the supervisor stops the worker.
 magne_run() {
     magne_dir=$(mktemp -d) || exit 75
     trap 'rm -rf "$magne_dir"' EXIT
-    trap 'exit 143' TERM # or dash would end without the line above
+    trap 'exit 143' TERM # otherwise dash would skip the EXIT trap
     set +e
-    if [ ! -e "$magne_pipe" ]; then exec 5>&4; fi # which what a task runs inherits
+    if [ ! -e "$magne_pipe" ]; then exec 5>&4; fi # without /proc, use fd 5; commands that tasks run inherit it
     magne_send "{\"t\":\"hello\",\"proto\":1,\"tasks\":[$magne_names],\"concurrency\":1,\"sdk\":\"sh/$magne_version\",\"pid\":$$}"
     while IFS= read -r magne_line <&3; do
         magne_len=${magne_line##*\"len\":} # a len inside hdr is a string
@@ -152,8 +152,8 @@ magne_run() {
     exit 0
 }
 
-# magne_read reads the body. Where head is not that of Linux it may read more than it
-# prints, which would be the next frame; dd reads once, and a pipe may give it less.
+# magne_read reads the body into a file. Outside Linux, head may read too much and consume the next
+# frame, so use dd there, in a loop because a pipe may return fewer bytes.
 magne_read() {
     if [ -e "$magne_pipe" ]; then
         head -c "$magne_len" <&3 >"$magne_body"
@@ -194,7 +194,7 @@ $MAGNE_TASK_NAME="*) ;;
 $MAGNE_TASK_NAME="}
     magne_function=${magne_function%%"
 "*}
-    magne_value=${magne_line%%,\"hdr\":*} # a publisher may have a header of that name
+    magne_value=${magne_line%%,\"hdr\":*} # ignore hdr, where a publisher's header may also be called mark
     case $magne_value in
     *'"mark":"'*)
         magne_value=${magne_value#*\"mark\":\"}
@@ -205,10 +205,10 @@ $MAGNE_TASK_NAME="}
     (
         trap - EXIT
         magne_inside=1
-        unset MAGNE_PROTO # what a task runs is no worker
+        unset MAGNE_PROTO # commands that the task runs must not act as workers
         set -e
         "$magne_function"
-    ) <"$magne_body" 3<&- 4>"$magne_dir/result" # no pipe of the protocol for what a task runs
+    ) <"$magne_body" 3<&- 4>"$magne_dir/result" # hide the protocol pipes from the task
     magne_code=$?
     [ -z "$magne_value" ] || magne_mark ""
     if [ -s "$magne_dir/jobs" ]; then
@@ -232,7 +232,8 @@ $MAGNE_TASK_NAME="}
     esac
 }
 
-# magne_mark MARK says whose the lines are that follow, unless they go to a file.
+# magne_mark MARK tells the supervisor which task prints the following lines, unless they go to a
+# file.
 magne_mark() {
     [ ! -p /dev/stdout ] || printf '\036magne:%s\n' "$1"
     [ ! -p /dev/stderr ] || printf '\036magne:%s\n' "$1" >&2
@@ -281,8 +282,8 @@ magne_string() {
         END { printf "\"" }'
 }
 
-# magne_send writes one frame without a body, of at most 4096 bytes: they are
-# written at once. Inside a task by name, because there fd 4 is the result.
+# magne_send writes one frame without a body. It must have at most 4096 bytes, so that the write is
+# atomic. Inside a task, fd 4 is the result, so the pipe is reached through /proc or fd 5.
 magne_send() {
     if [ -z "${magne_inside:-}" ]; then
         printf '%s\n' "$1" >&4

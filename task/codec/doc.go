@@ -1,38 +1,37 @@
-// Package codec reads and writes the bodies of task messages.
+// Package codec encodes and decodes the bodies of task messages.
 //
-// Two formats are known, by the name that selects them in magne.yaml:
+// Each format has a name that selects it in magne.yaml:
 //
-//   - "magne": {"func": "name", "args": [...]}, what magne's publishers send.
-//   - "json": {"task": "name", "id": "...", "args": [...], "kwargs": {...},
-//     "headers": {...}}, where all but task is optional.
+//   - "json": {"task": "name", "id": "...", "args": [...], "kwargs": {...}, "headers": {...}}, where
+//     only task is required.
+//   - "magne": {"func": "name", "args": [...]}, as sent by magne's publishers.
+//   - "celery" and "dramatiq": the formats of those frameworks; see [Celery] and [Dramatiq].
 //
-// docs/publishing.md describes both for those who write publishers.
+// docs/publishing.md describes json and magne for authors of publishers. The guarantees below are
+// those of these two formats.
 //
 // # Guarantees
 //
-// A body comes from outside and is not trusted. Decode never panics and never
-// recurses; its time is linear in the size of the body, which the caller bounds.
-// It refuses, with an error that names the place: an empty body, invalid UTF-8,
-// anything but one JSON object, nesting deeper than MaxDepth, values of a wrong
-// type, a key of the format that occurs twice or differs from it in case only,
-// and a task name that CheckName refuses. Keys that the format does not have are
-// ignored, so that publishers may send more than we read; so are those with null.
+// A body is untrusted input. Decode never panics, limits nesting, and takes time linear in the size
+// of the body, which the caller limits. It rejects the following, with an error that says where: an
+// empty body, invalid UTF-8, anything but one JSON object, nesting deeper than MaxDepth, a value of
+// the wrong type, a known key that is repeated or written in the wrong case, and a task name that
+// CheckName rejects. Unknown keys and null values are ignored, so publishers may send extra fields.
 //
-// A body that cannot be read as it is, is unpacked and recoded as the content
-// encoding and the content type declare it: gzip, deflate; UTF-16, ISO 8859-1,
-// windows-1252. Raw.MaxBody bounds what is unpacked.
+// A body that is not readable as it is gets decompressed (gzip, deflate) and converted to UTF-8 (from
+// UTF-16, ISO 8859-1 or windows-1252), as its content encoding and content type declare. Raw.MaxBody
+// limits the decompressed size.
 //
-// The error texts quote at most a few dozen bytes of the body, escaped, and can
-// be logged and put into headers.
+// Errors quote at most a few dozen bytes of the body, escaped, so they are safe to log and to put
+// into headers.
 //
-// The Args and Kwargs of a decoded message may be slices of the body, which must
-// not be changed as long as the message is in use.
+// The Args and Kwargs of a decoded message may be slices of the body, which must not be changed while
+// the message is in use.
 //
-// A string in the AMQP headers becomes a header of the message unless the body
-// has one of that name. AMQP headers of all other types (numbers, tables, the
-// x-death array, ...) are ignored; none can make a message undecodable. The AMQP
-// message id is the message's id when the body has none.
+// An AMQP header with a string value becomes a message header, unless the body has one of that name.
+// AMQP headers of other types (numbers, tables, the x-death array, ...) are ignored and never make a
+// message undecodable. If the body has no id, the AMQP message id is used.
 //
-// What Encode writes, Decode reads back to the same message; Encode refuses what
-// Decode would.
+// Decode reads whatever Encode writes back to the same message, and Encode rejects what Decode would
+// reject.
 package codec

@@ -52,7 +52,7 @@ func TestForeignMessages(t *testing.T) {
 		"celery, eta without zone":  {codec.Celery{}, json(celeryBody, celeryHeaders("2026-11-22T18:47:52.483380")), later, ""},
 		"celery, eta is no time":    {codec.Celery{}, json(celeryBody, celeryHeaders("soon")), task.Message{}, `eta: want a time as in ISO 8601, got "soon"`},
 		"celery, expires":           {codec.Celery{}, json(celeryBody, until), expiring, ""},
-		"celery, pickle":            {codec.Celery{}, pickle, task.Message{}, "give the pool the application"},
+		"celery, pickle":            {codec.Celery{}, pickle, task.Message{}, "set the pool's app to the application"},
 		"celery, pickle for Celery": {codec.Celery{App: true}, pickle, task.Message{Name: "proj.tasks.add", ID: "5a98bce5", Published: pickle}, ""},
 		"celery, a chain":           {codec.Celery{}, json(strings.Replace(celeryBody, `"chain": null`, `"chain": [{}]`, 1), celeryHeaders(nil)), task.Message{}, "has a chain"},
 		"json in a celery pool":     {codec.Celery{}, json(`{"id": "x"}`, nil), task.Message{}, "this is not a Celery message"},

@@ -333,7 +333,7 @@ func TestCopiesThatCannotStart(t *testing.T) {
 	a.Process = &instance.Process{T: t}
 	a.Rewrite("embedded: {", "embedded: {users: {alice: '"+hash+"'}, ")
 	got := instance.CommandIn(t, a.Dir, nil, nil, "run", "-c", a.Config).Want(t, 2)
-	instance.Contains(t, got.Stderr, "processes: the copies reach the embedded broker as guest", "broker.url")
+	instance.Contains(t, got.Stderr, "processes: replicas connect to the embedded broker as guest", "broker.url")
 	instance.CommandIn(t, a.Dir, nil, nil, "check", "-c", a.Config).Want(t, 2)
 	stdin := "version: 1\nprocesses: 2\npools: {p: {tasks: {hello: {builtin: echo}}}}"
 	instance.Contains(t, instance.CommandIn(t, a.Dir, nil, strings.NewReader(stdin), "run", "-c", "-").Want(t, 2).Stderr, "comes from stdin")

@@ -1,7 +1,7 @@
-"""Publishes jobs over pika, with connections whose loop the calling thread runs.
+"""Publishes jobs with pika, running each connection's I/O loop in the calling thread.
 
-There is no thread that a fork could lose, and each wait ends in time: pika's
-BlockingConnection hangs where the broker blocks publishers, and in forked processes.
+This needs no background thread that a fork would lose, and every wait has a deadline. pika's
+BlockingConnection hangs when the broker blocks publishers, and in forked processes.
 """
 
 from __future__ import annotations
@@ -24,13 +24,13 @@ from pika.adapters.select_connection import IOLoop
 from . import _ladder
 from ._job import Job, SendError, Unknown, Unroutable, Unsent
 
-_IDLE = 30.0  # seconds: the broker hears nothing of an idle connection, and closes it after 60
+_IDLE = 30.0  # seconds; idle connections send no heartbeats, and the broker closes them after 60
 _REPLIES = "amq.rabbitmq.reply-to"
-_FAREWELL = 0.1  # seconds for the broker to answer a close
+_CLOSE_TIMEOUT = 0.1  # seconds for the broker to answer a close
 
 
 class Refused(Exception):
-    """The broker says no, and would say so again."""
+    """The broker rejected the request, and retrying would not help."""
 
     def __init__(self, reason: str, code: int = 0) -> None:
         super().__init__(reason)
@@ -42,32 +42,32 @@ class NoQueue(Refused):
 
 
 class Lost(Exception):
-    """There is no connection, none any more, or no answer in time."""
+    """The connection failed or was lost, or the broker did not respond in time."""
 
 
 class Unconfirmed(Lost):
-    """It has been published before that."""
+    """The message was published, but no confirm arrived."""
 
 
 class NoAnswer(Exception):
-    """The connection was lost on which it would have come."""
+    """The connection was lost before the reply arrived."""
 
 
 class Link:
     """One connection and its channel, for one thread at a time."""
 
     def __init__(self, parameters: Any, deadline: float) -> None:
-        self.blocked = ""  # why the broker takes nothing
+        self.blocked = ""  # why the broker blocks publishers; empty if it does not
         self._loop = IOLoop()
         self._loop.activate_poller()
         self._channel: Any = None
         self._published = 0
         self._returned = False
-        self._asked = False  # a question has no answer yet, which could be taken for another one
+        self._asked = False  # a request is pending; its late response could be mistaken for the next one's
         self._waits = False
         self._error: Optional[Exception] = None
-        self._listens = False  # for answers
-        self._expected = ""  # the correlation id of the one that the thread waits for
+        self._listens = False  # whether the reply consumer has been started
+        self._expected = ""  # the correlation id of the awaited reply
         self._answer: Optional[bytes] = None
         self._called = False  # the call is confirmed, and the thread waits for the answer
         self._connection = pika.SelectConnection(
@@ -113,7 +113,7 @@ class Link:
         self._end(Lost(self.blocked or "the broker does not answer"))
 
     def _end(self, error: Optional[Exception]) -> None:
-        """End the wait of the thread. What happens after that is seen by the next one."""
+        """End the current wait, if any. Later events are seen by the next wait."""
         if self._waits:
             self._waits, self._error = False, error
 
@@ -132,13 +132,13 @@ class Link:
         return dict(self._connection.server_properties)
 
     def alive(self) -> bool:
-        """Hear what the broker has said in the meantime."""
+        """Process pending frames from the broker, and return whether the connection is still usable."""
         with contextlib.suppress(Lost, Refused):
             self._wait(0)
         return self.usable()
 
     def usable(self) -> bool:
-        """Whether the next thread may have it."""
+        """Whether the connection can be reused."""
         return bool(self._channel and self._channel.is_open and not self._asked)
 
     def free(self, deadline: float) -> None:
@@ -155,7 +155,7 @@ class Link:
         getattr(self._channel, method)(callback=self._answered, **arguments)
         self._wait(deadline)
 
-    def build_ladder(self, deadline: float) -> None:
+    def declare_delay_queues(self, deadline: float) -> None:
         """Declare the queues for delays, which takes RabbitMQ 2 s."""
         self._asked = True
         _ladder.declare(self._channel, self._answered)
@@ -173,7 +173,7 @@ class Link:
         return not self._returned
 
     def listen(self, correlation: str, deadline: float) -> None:
-        """Have the answer to what is published next come here."""
+        """Prepare to receive the reply with this correlation id."""
         if not self._listens:
             take = {"queue": _REPLIES, "on_message_callback": self._answer_came, "auto_ack": True}
             self.ask("basic_consume", deadline, **take)
@@ -187,7 +187,7 @@ class Link:
                 self._end(None)
 
     def answer(self, deadline: float) -> Optional[bytes]:
-        """Wait for it. None: it has not come in time."""
+        """Wait for the reply. Return None if it does not arrive in time."""
         self._called = True
         while self._answer is None and self.usable() and time.monotonic() < deadline:
             with contextlib.suppress(Lost, Refused):
@@ -198,8 +198,8 @@ class Link:
         return self._answer
 
     def close(self) -> None:
-        """Say goodbye, so that the broker does not log a lost connection."""
-        deadline = time.monotonic() + _FAREWELL
+        """Close the connection cleanly, so that the broker does not log a lost connection."""
+        deadline = time.monotonic() + _CLOSE_TIMEOUT
         with contextlib.suppress(pika.exceptions.AMQPError):
             self._connection.close()
         while not self._connection.is_closed and time.monotonic() < deadline:
@@ -209,7 +209,7 @@ class Link:
 
 
 def _unopened(error: Any) -> Exception:
-    """Why there is no connection. Each layer of pika has wrapped it once."""
+    """Convert a connection error to Refused or Lost, after unwrapping pika's nested exceptions."""
     while True:
         wrapped = [*getattr(error, "exceptions", ()), getattr(error, "exception", None), *getattr(error, "args", ())]
         inner = [e for e in wrapped if isinstance(e, BaseException)]
@@ -237,12 +237,12 @@ class Pool:
         self._parameters = pika.URLParameters(url)
         self._parameters.heartbeat = 60  # see _IDLE
         self._parameters.connection_attempts = 1
-        self._exits: Set[str] = set()  # queues into which the ladder leads
+        self._exits: Set[str] = set()  # queues that are known to be bound to the delay queues
         self.forget()
         _pools.add(self)
 
     def forget(self) -> None:
-        """Leave the connections to the process that has forked this one."""
+        """After a fork, drop the parent's connections without closing them."""
         self._idle: Deque[Tuple[float, Link]] = collections.deque()
         self._parameters.client_properties = {"connection_name": f"{os.path.basename(sys.argv[0])}[{os.getpid()}]"}
 
@@ -251,33 +251,33 @@ class Pool:
             self._idle.pop()[1].close()
 
     def send(self, job: Job, wait: float = 0.0) -> Optional[bytes]:
-        """Return when the broker has the job. A SendError says why it has not.
+        """Return when the broker has confirmed the job, or raise a SendError.
 
-        With wait, return the answer to it, or None if that takes longer.
+        With wait, return the reply, or None if the reply takes longer.
         """
         deadline = time.monotonic() + self._timeout
         properties = _properties(job)
         if wait:
             properties.reply_to, properties.correlation_id = _REPLIES, str(uuid.uuid4())
-        doubt, pause = False, 0.05
+        maybe_sent, pause = False, 0.05
         while True:
             try:
                 return self._attempt(job, properties, deadline, wait)
             except NoAnswer:
                 raise Unknown(f"job {job.id} was sent, but the connection was lost before the answer came", job.id) from None
             except Refused as e:
-                raise self._error(job, e, doubt) from None
+                raise self._error(job, e, maybe_sent) from None
             except Lost as e:
-                doubt = doubt or isinstance(e, Unconfirmed)
-                if time.monotonic() + 2 * pause >= deadline:  # too late for another one
-                    raise self._error(job, e, doubt) from None
-            self._exits.clear()  # the broker may be another one
+                maybe_sent = maybe_sent or isinstance(e, Unconfirmed)
+                if time.monotonic() + 2 * pause >= deadline:  # no time left for another attempt
+                    raise self._error(job, e, maybe_sent) from None
+            self._exits.clear()  # the next connection may reach a different broker
             time.sleep(pause)
             pause = min(2 * pause, 0.5)
 
-    def _error(self, job: Job, error: Exception, doubt: bool) -> SendError:
+    def _error(self, job: Job, error: Exception, maybe_sent: bool) -> SendError:
         where = f"{self._parameters.host}:{self._parameters.port}"
-        if doubt:
+        if maybe_sent:
             text = f"job {job.id} may have arrived: no confirm within {self._timeout:g} s from {where}: {error}"
             return Unknown(text + ". If you send it again, use this id; it may run twice", job.id)
         if isinstance(error, NoQueue):
@@ -286,7 +286,7 @@ class Pool:
 
     @contextlib.contextmanager
     def _link(self, deadline: float) -> Iterator[Link]:
-        """A connection for one operation. Whatever ends that, an unusable one is not used again."""
+        """Borrow a connection for one operation. Afterwards it is reused only if it is still usable."""
         link = self._take(deadline)
         lost = True
         try:
@@ -326,7 +326,7 @@ class Pool:
         exchange, key = _ladder.route(job.options.delay, queue)
         for built in False, True:
             try:
-                self._pave(queue, deadline)
+                self._bind_for_delays(queue, deadline)
                 with self._link(deadline) as link:
                     properties.priority = _ladder.priority(job.options.priority, link.server())
                     if link.publish(exchange, key, job.body, properties, deadline):
@@ -335,11 +335,11 @@ class Pool:
                 if e.code != 404 or built:
                     raise
             with self._link(deadline) as link:
-                link.build_ladder(deadline)
+                link.declare_delay_queues(deadline)
         raise Refused(f"the exchange {exchange} routes to no queue: `magne-actors topology apply` repairs it")
 
-    def _pave(self, queue: str, deadline: float) -> None:
-        """See to it that what is delayed for a queue gets there. Who may not relies on others."""
+    def _bind_for_delays(self, queue: str, deadline: float) -> None:
+        """Bind the queue so that delayed jobs reach it. Without permission to bind, rely on a worker having done so."""
         if queue in self._exits:
             return
         try:

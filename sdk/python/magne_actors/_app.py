@@ -1,4 +1,4 @@
-"""How the applications of other frameworks are found, and what is said when they are not."""
+"""Imports Celery and Dramatiq applications, and reports why an import failed."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from typing import Any, Callable, Dict, NoReturn, Optional
 
 
 class Inspection:
-    """Keeps what an application prints away from stdout, where one JSON object belongs."""
+    """Redirects the application's output to stderr, so that stdout holds only the JSON result."""
 
     def __init__(self) -> None:
         self._out = os.dup(1)
@@ -27,7 +27,7 @@ class Inspection:
 
 
 class Unusable(Exception):
-    """An application that cannot be had: what is wrong, and what to do."""
+    """The application cannot be loaded. error says why, and do says how to fix it."""
 
     def __init__(self, error: str, do: str) -> None:
         super().__init__(f"{error}\n{do}")
@@ -45,7 +45,7 @@ def enter(directory: Optional[str]) -> None:
 
 
 def importing(what: str, option: str, load: Callable[[], Any]) -> Any:
-    """Import an application. Unusable says why that is not possible."""
+    """Import an application, or raise Unusable."""
     try:
         return load()
     except Unusable:

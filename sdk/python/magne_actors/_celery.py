@@ -30,7 +30,7 @@ from magne_actors._events import Events
 from magne_actors._link import Alarm, Link, failure, later, not_run, retried
 
 _decode = json.JSONDecoder().raw_decode
-_log = logging.getLogger("celery.worker.strategy")  # where Celery says that a task has come
+_log = logging.getLogger("celery.worker.strategy")  # the logger that Celery uses for "Task received"
 _REQUEST = "celery.worker.request:Request"  # the default of Task.Request
 _OURS = "x-magne-", "x-death", "x-first-death-", "x-last-death-", "x-attempt", "x-error", "x-traceback", "x-first-seen", "x-autopsy"
 
@@ -42,7 +42,8 @@ class Refused(Exception):
 class Terminated(BaseException):
     """Ends a task that was revoked with terminate=True, or that the shutdown does not wait for.
 
-    Celery kills the process for that. No Exception, so that a task does not take it for one of its own.
+    Celery would kill the process instead. This is a BaseException so that `except Exception` in a
+    task does not catch it.
     """
 
 
@@ -56,16 +57,17 @@ class Task:
         self.begin = self.beginning(self.hard)
 
     def beginning(self, hard: Optional[float]) -> bytes:
-        """The frame `begin`, with %d for the id; empty if it would say nothing."""
+        """Return the `begin` frame, with %d in place of the id, or b"" if the frame is not needed."""
         rest = b"" if self.late else b',"settle":true'
         if hard:
             rest += b',"limit_ms":%d' % max(1, hard * 1000)
         return rest and b'{"t":"begin","id":%d' + rest + b"}\n"
 
     def again(self, why: str) -> bool:
-        """Whether to run it although a process has died under it; `timeout` is its hard limit.
+        """Whether to run the task again after its process died. why is "timeout" for the hard time
+        limit.
 
-        One that was acknowledged before it ran was promised not to run twice.
+        A task that was acknowledged before it ran must never run twice.
         """
         if not self.late:
             return False
@@ -76,7 +78,7 @@ class Task:
 
 
 def _as_published(message: Dict[str, Any], headers: Dict[str, Any], queue: str) -> None:
-    """Take from a message what it has got by waiting or failing here. A retry would pass that on."""
+    """Remove the headers and routing that magne-actors added for delays and failures, or a Celery retry would copy them."""
     for name in [name for name in headers if name.startswith(_OURS)]:
         del headers[name]
     if message["exchange"].startswith("magne."):
@@ -84,7 +86,7 @@ def _as_published(message: Dict[str, Any], headers: Dict[str, Any], queue: str) 
 
 
 def _event(state: str, text: Optional[str], runtime: Optional[float] = None) -> bytes:
-    """The body of an `ok` from which magne-actors makes Celery's event."""
+    """Return the body of an `ok` frame, from which magne-actors builds a Celery event."""
     return json.dumps({"result": (text or "")[:1024], "runtime": runtime or 0, "state": state}).encode()
 
 
@@ -114,13 +116,13 @@ class Worker:
         for head, body in link.tasks():
             try:
                 answer = self._run(head["id"], head["hdr"], body)
-            except Exception as e:  # the result backend is away, for example
+            except Exception as e:  # for example, the result backend is unreachable
                 _log.exception("a task could not be run or its result not be stored")
                 answer = self._failed(head["id"], e, ExceptionInfo())
             link.answer(answer)
 
     def _run(self, id: int, hdr: Dict[str, str], body: bytes) -> bytes:
-        """Run a message; returns the frame of the answer."""
+        """Run a message and return the reply frame."""
         if "magne-events" in hdr or self._monitors.node:
             self._monitors.node = hdr.get("magne-events")
             self._monitors.known = "magne-received" in hdr or hdr.get("magne-lost-why") == "timeout"
@@ -154,7 +156,7 @@ class Worker:
         )
         if embed:
             request.update(embed)
-        if first and request.get("eta"):  # magne-actors finds it only in JSON
+        if first and request.get("eta"):  # magne-actors can read a protocol 1 eta only from a JSON body
             early = self._until(request["eta"])
             if early > 0 and "magne-revoked" not in hdr:
                 return later(self._link, id, early)
@@ -182,7 +184,7 @@ class Worker:
                 self._alarm.set(time.monotonic() + soft)
             result, info, runtime, text = task.trace(request["id"], request["args"], request["kwargs"], request)
         except SoftTimeLimitExceeded:
-            pass  # the tracer catches it while the task runs: it came after the end
+            pass  # the tracer catches it during the task, so this one came after the task ended
         except Terminated as e:
             link.running = 0
             return self._terminated(id, task, request, str(e))
@@ -192,7 +194,7 @@ class Worker:
         if link.channel.forked:
             magne_worker._end(None)
         if info is None:
-            if runtime is None and isinstance(result, ExceptionInfo):  # arguments that are none
+            if runtime is None and isinstance(result, ExceptionInfo):  # the tracer rejected the arguments
                 return self._failed(id, result.exception, result)
             error = None if result is None else not_run(f"the task {task.task.name}", result)
             if error is not None:  # Celery notices that only if it stores the result
@@ -202,7 +204,7 @@ class Worker:
         return self._not_done(id, task, request, result, info)
 
     def _not_done(self, id: int, task: Task, request: Dict[str, Any], result: Any, info: Any) -> bytes:
-        """The answer for a task that raised something. Celery has recorded it."""
+        """Return the reply for a task that raised an exception, which Celery has already recorded."""
         if task.task.Request != _REQUEST:
             self._request(task, request).on_failure(result, return_ok=True)
         if info.state == "RETRY" and isinstance(getattr(info.retval, "exc", None), BaseException):
@@ -224,7 +226,7 @@ class Worker:
         return failure(self._link, id, type(error).__name__, magne_worker._text(error), str(info.traceback))
 
     def _interrupt(self, reason: str) -> None:
-        """In the middle of a task, in the main thread."""
+        """Interrupt the running task. Called from a signal handler in the main thread."""
         if reason == "timeout" or self._alarm.reached():
             self._alarm.at = None
             raise SoftTimeLimitExceeded()
@@ -232,10 +234,10 @@ class Worker:
             raise Terminated(reason)
 
     def _read(self, body: bytes, properties: Dict[str, Any], request: Dict[str, Any]) -> Any:
-        """The args, the kwargs, and what is to follow."""
+        """Decode the body into args, kwargs and the embedded workflow (callbacks, chain, chord)."""
         kind = properties.get("content_type")
         if kind != "application/json" or "compression" in request:
-            self._link.flush()  # pickle may run anything
+            self._link.flush()  # unpickling can run arbitrary code, so send the pending reply first
         try:
             if "compression" in request:
                 from kombu.compression import decompress
@@ -253,7 +255,7 @@ class Worker:
             raise Refused(f"the message cannot be read: {e}") from (e if isinstance(e, (InvalidTaskError, DecodeError)) else DecodeError(e))
 
     def _first_protocol(self, payload: Any, request: Dict[str, Any]) -> Any:
-        """Protocol 1, and its mixture with 2: the body has everything."""
+        """Convert a protocol 1 or hybrid message, whose body holds all fields, to protocol 2."""
         from celery.worker import strategy
 
         if not isinstance(payload, dict) or "task" not in request and "task" not in payload:
@@ -276,7 +278,7 @@ class Worker:
         found = self._tasks[name] = Task(task, trace, *self._limits)
         return found
 
-    # What Celery's main process does.
+    # The following methods do the work of Celery's main process.
 
     def _refuse(self, id: int, request: Dict[str, Any], refused: Refused) -> bytes:
         self._link.flush()
@@ -298,7 +300,7 @@ class Worker:
             signals.task_received.send(sender=self._instance, request=self._request(task, request))
 
     def _request(self, task: Task, request: Dict[str, Any]) -> Any:
-        """Celery's own request, for those who want to see it."""
+        """Build Celery's Request object, for signal handlers and custom Request classes."""
         from kombu.utils.imports import symbol_by_name
 
         embed = {name: request.get(name) for name in ("callbacks", "errbacks", "chain", "chord")}
@@ -307,8 +309,8 @@ class Worker:
         return symbol_by_name(task.task.Request)(message, app=self._app, hostname=self._hostname, task=task.task, headers=request, body=body, decoded=True)
 
     def _unfit(self, id: int, hdr: Dict[str, str], task: Task, request: Dict[str, Any]) -> Optional[bytes]:
-        """The answer for a task that is not to run: revoked, expired, or begun by a process that died."""
-        self._link.flush()  # the result backend may take its time
+        """Return the reply for a task that must not run (revoked, expired, or started by a process that died), or None."""
+        self._link.flush()  # the result backend may be slow, so send the pending reply first
         if "magne-revoked" in hdr:
             return self._revoked(id, task, request, "revoked")
         why = hdr.get("magne-lost-why") or "killed"
@@ -319,12 +321,12 @@ class Worker:
         return None
 
     def _until(self, when: Any) -> float:
-        """In how many seconds a time of a message is."""
+        """Return the seconds until a time given in a message."""
         at: datetime = maybe_make_aware(maybe_iso8601(when), self._app.timezone)
         return (at - datetime.now(at.tzinfo)).total_seconds()
 
     def _revoked(self, id: int, task: Task, request: Dict[str, Any], reason: str) -> bytes:
-        """As Request._announce_revoked does it."""
+        """Record a revoked task, like Celery's Request._announce_revoked."""
         _log.info("Discarding revoked task: %s[%s]", task.task.name, request["id"])
         context, terminated = Context(request), reason == "terminated"
         store = not task.task.ignore_result or task.task.store_errors_even_if_ignored
@@ -334,7 +336,7 @@ class Worker:
         return self._ok(id, "REVOKED", reason)
 
     def _lost(self, id: int, task: Task, request: Dict[str, Any], why: str) -> bytes:
-        """Record that a task has ended with its process, as the tracer records what a task raises."""
+        """Record the failure of a task whose process died, as the tracer would record an exception."""
         hard = (request.get("timelimit") or [None])[0] or task.hard
         error = TimeLimitExceeded(hard) if why == "timeout" else WorkerLostError(f"Worker exited prematurely: {why}.")
         context = Context(request, called_directly=False)

@@ -22,7 +22,7 @@ from magne_actors._link import Link, Log, on_term
 
 
 class Instance(SimpleNamespace):
-    """What handlers of the signals get as the worker, and as its consumer."""
+    """Stands in for Celery's worker and consumer objects in signal handlers."""
 
     __hash__ = object.__hash__  # type: ignore[assignment]
     pool_cls = "prefork"  # Celery closes the connections of Django after each task only in such a pool
@@ -59,7 +59,7 @@ def after_setup(instance: Instance) -> None:
 
 
 def start(app: Any, args: argparse.Namespace) -> Instance:
-    """What Celery's worker does before it forks."""
+    """Do the setup that Celery's worker does before it forks."""
     trace.setup_worker_optimizations(app, host_format(default_nodename(args.hostname)))
     instance = configure(app, args)
     if {"pickle", "application/x-python-serialize"} & set(app.conf.accept_content):
@@ -74,7 +74,7 @@ def start(app: Any, args: argparse.Namespace) -> Instance:
 
 
 def after_fork() -> None:
-    """Have Celery and the application forget what is of the process that was forked, such as connections."""
+    """Run the after-fork hooks, so that Celery and the application drop the parent's connections and other state."""
     from billiard import util
 
     util._finalizer_registry.clear()
@@ -82,9 +82,10 @@ def after_fork() -> None:
 
 
 def log_to(link: Link, instance: Instance) -> None:
-    """Have what Celery would write to stderr in its own format in the log, with level and task.
+    """Replace Celery's default stderr log handlers with ones that send the level and task to
+    magne-actors.
 
-    What an application has set up itself stays.
+    Handlers that the application has configured are kept.
     """
     for logger in logging.getLogger(), logging.getLogger("celery.task"):
         for handler in logger.handlers[:]:
@@ -93,16 +94,17 @@ def log_to(link: Link, instance: Instance) -> None:
                 logger.removeHandler(handler)
                 logger.addHandler(Log(link, lambda: link.task))
     app, others = instance.app, not all(isinstance(handler, Log) for handler in logging.root.handlers)
-    if others and app.conf.worker_redirect_stdouts and not instance.own_logging:  # in our log is what is printed anyway
+    if others and app.conf.worker_redirect_stdouts and not instance.own_logging:  # with only our handlers, printed output already reaches the log
         app.log.redirect_stdouts(app.conf.worker_redirect_stdouts_level)
 
 
 @contextlib.contextmanager
 def in_pool(app: Any, link: Link) -> Iterator[None]:
-    """Make the process one of the worker's pool, for the time of the block.
+    """Set the process up as a child of Celery's prefork pool, for the duration of the block.
 
-    That is what celery.concurrency.prefork.process_initializer does. It cannot be called: it has
-    the system kill the process when the thread that started it ends, and threads of a Go program end.
+    This replaces celery.concurrency.prefork.process_initializer. That function makes the kernel
+    kill the process when the thread that started it ends, and a Go program's threads can end at any
+    time.
     """
     slot = os.environ.get("MAGNE_SLOT", "").rpartition("/")[2]
     number = int(slot) if slot.isdigit() else 1
@@ -110,14 +112,14 @@ def in_pool(app: Any, link: Link) -> Iterator[None]:
     for module in billiard, sys.modules.get("multiprocessing"):
         if module is not None:
             module.current_process().name = f"ForkPoolWorker-{number}"
-    _state._set_task_join_will_block(True)  # AsyncResult.get in a task says that it is a mistake
+    _state._set_task_join_will_block(True)  # makes AsyncResult.get raise inside a task, as in Celery
     on_term(_terminated)
     app.loader.init_worker_process()
     signals.worker_process_init.send(sender=None)
     code = 0
     try:
         yield
-    except SystemExit as e:  # of a task, or of TERM: the next process records that this one has ended under it
+    except SystemExit as e:  # from a task or SIGTERM; the next process records the task as lost
         code = e.code if isinstance(e.code, int) else 1
         raise
     finally:
@@ -127,6 +129,6 @@ def in_pool(app: Any, link: Link) -> Iterator[None]:
 
 
 def _terminated() -> None:
-    """As in Celery's pool: at its hard time limit a task still gets to its `finally`."""
+    """Exit through SystemExit, as in Celery's pool, so that `finally` blocks run at the hard time limit."""
     signal.signal(signal.SIGTERM, signal.SIG_DFL)
     raise SystemExit(128 + signal.SIGTERM)

@@ -1,4 +1,4 @@
-"""Jobs that run one after the other. They travel as one message."""
+"""Chains: jobs that run in sequence. A chain is sent as one message."""
 
 from __future__ import annotations
 
@@ -22,12 +22,12 @@ class _Result(enum.Enum):
 
 
 RESULT = _Result.RESULT
-"""An argument of a step that stands for the result of the step before."""
+"""Placeholder argument that is replaced by the previous step's result."""
 
 
 @dataclasses.dataclass(frozen=True)
 class Step:
-    """See `job`."""
+    """One step of a chain, created by `job`."""
 
     _fields: Dict[str, Any]
     _changes: Tuple[Dict[str, Any], ...] = ()
@@ -50,7 +50,7 @@ class Step:
 
 
 def job(task: str, /, *args: Any, **kwargs: Any) -> Step:
-    """A step for Jobs.chain, with its arguments as they are now. One of them may be RESULT."""
+    """Create a step for Jobs.chain. The arguments are copied now; one of them may be RESULT."""
     _check_name(task)
     into = [str(place) for place, value in [*enumerate(args), *kwargs.items()] if value is RESULT]
     if len(into) > 1:
@@ -70,7 +70,7 @@ def _copy(name: object, value: Any) -> Any:
 
 
 class Chain:
-    """See Jobs.chain. Its id is that of its first step; the second has that with ".2" behind it, and so on."""
+    """A chain created by Jobs.chain. Its id is the first step's id; the second step's id has ".2" appended, and so on."""
 
     def __init__(self, jobs: Jobs, steps: Sequence[Step]) -> None:
         if not all(isinstance(step, Step) for step in steps):
@@ -85,21 +85,21 @@ class Chain:
         self._later = [(step, step._over(base, jobs._priorities)) for step in steps[1:]]
 
     def send(self) -> str:
-        """As Jobs.send."""
+        """Send the chain, like Jobs.send."""
         made = self._job()
         self._jobs._deliver(made)
         return made.id
 
     def call(self) -> Any:
-        """As Jobs.call: the result of the last step, or JobFailed of the one that has failed."""
+        """Like Jobs.call: return the last step's result, or raise JobFailed for the step that failed."""
         return self._jobs._call(self._job())
 
     def on_commit(self) -> str:
-        """As Jobs.on_commit."""
+        """Send the chain when Django's transaction commits, like Jobs.on_commit."""
         return self._jobs._on_commit(self._job())
 
     def on_success(self) -> str:
-        """Inside a task, as current().send: it leaves when the task has succeeded. That takes no connection."""
+        """Inside a task, like current().send: the chain is sent if the task succeeds. It needs no broker connection."""
         return current()._send({**self._first._written(self._options), "then": self._then()})
 
     def _then(self) -> List[Dict[str, Any]]:

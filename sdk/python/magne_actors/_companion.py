@@ -1,7 +1,8 @@
-"""The process of a Celery application that runs no tasks: it does what only Celery's main process does.
+"""The sidecar process of a Celery application. It runs no tasks, and does the work of Celery's main
+process.
 
-It sends the signals that come once for a worker, declares what magne-actors does not, and runs
-the application's own code for the remote control.
+It sends the once-per-worker signals, declares the bindings that magne-actors does not, and runs the
+application's custom remote control commands.
 """
 
 from __future__ import annotations
@@ -26,14 +27,14 @@ _SIGNALS = signals.worker_ready, signals.heartbeat_sent, signals.worker_shutting
 
 
 def commands() -> List[str]:
-    """Those of the remote control that the application has added."""
+    """Return the names of the remote control commands that the application has added."""
     from celery.worker.control import Panel
 
     return sorted(name for name, command in Panel.data.items() if getattr(command, "__module__", "") != Panel.__module__)
 
 
 def marks_revoked(app: Any) -> bool:
-    """Whether a revoke is in the result backend before it is the turn of its task. So it is from Celery 5.6 on."""
+    """Whether Celery records a revoke in the result backend immediately, as it does from version 5.6 on."""
     from celery.backends.base import DisabledBackend
     from celery.worker import control
 
@@ -42,7 +43,7 @@ def marks_revoked(app: Any) -> bool:
 
 
 def needed(app: Any) -> bool:
-    """Whether there is anything to do for it."""
+    """Whether the application needs a sidecar process."""
     listens = any(each.receivers for each in _SIGNALS)
     return bool(listens or commands() or marks_revoked(app) or app.conf.task_serializer != "json" or _bound(app) or _delays(app))
 
@@ -53,7 +54,7 @@ def _bound(app: Any) -> List[Any]:
 
 
 def _delays(app: Any) -> bool:
-    """Where there are quorum queues, publishers of Celery 5.5 and later send tasks with an eta to exchanges that its workers declare."""
+    """Whether native delayed delivery is in use: with quorum queues, Celery 5.5+ sends eta tasks to exchanges that its workers declare."""
     try:
         from celery.utils.quorum_queues import detect_quorum_queues
     except ImportError:
@@ -62,7 +63,7 @@ def _delays(app: Any) -> bool:
 
 
 def _declare(instance: Any) -> None:
-    """It blocks until the broker is there."""
+    """Declare the extra bindings and the delayed delivery exchanges. Blocks until the broker is reachable."""
     app = instance.app
     try:
         if _bound(app):
@@ -85,7 +86,7 @@ def _beat(instance: Any) -> None:
 
 
 def _calls(instance: Any) -> Dict[str, Callable[..., Any]]:
-    """What magne-actors may ask for."""
+    """Return the functions that magne-actors can call in this process, by name."""
     app = instance.app
 
     def command(name: str, arguments: Any) -> Any:
@@ -105,21 +106,21 @@ def _calls(instance: Any) -> Dict[str, Callable[..., Any]]:
 
 
 def _plain(value: Any) -> Any:
-    """What pickle has and JSON has not."""
+    """Convert tuples and sets to lists, recursively, so that JSON can encode the value."""
     if isinstance(value, dict):
         return {key: _plain(item) for key, item in value.items()}
     return [_plain(item) for item in value] if isinstance(value, (list, tuple, set, frozenset)) else value
 
 
 def accompany(instance: Any, link: Link) -> None:
-    """Blocks until the process is to end."""
+    """Run the sidecar until magne-actors stops it."""
     told = threading.Lock()
 
     def shutting_down() -> None:
         if told.acquire(blocking=False):
             signals.worker_shutting_down.send(sender=instance.hostname, sig="SIGTERM", how="Warm", exitcode=0)
 
-    on_term(shutting_down)  # a service manager may tell each process
+    on_term(shutting_down)  # a service manager may send SIGTERM to every process
     link.hello([], stopping=shutting_down)
     threading.Thread(target=_declare, args=(instance,), daemon=True).start()
     signals.worker_ready.send(sender=instance)
@@ -133,5 +134,5 @@ def accompany(instance: Any, link: Link) -> None:
         except Exception as e:
             _log.exception("a request of the remote control has failed")
             link.answer(failure(link, head["id"], type(e).__name__, magne_worker._text(e)))
-    shutting_down()  # of a restart nobody has told
+    shutting_down()  # a restart sends no stop signal beforehand
     signals.worker_shutdown.send(sender=instance)

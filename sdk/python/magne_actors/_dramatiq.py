@@ -26,13 +26,13 @@ from magne_actors._link import Link, failure, later, not_run, retried
 
 _here = threading.local()  # the task of this thread, for the log
 
-# As they are before the application is imported, which may replace them.
+# Dramatiq's original functions, saved before the application is imported, which may replace them.
 _EMPTY_HOOKS = dict(vars(Middleware))
 _EMIT = {"before": dramatiq.Broker.emit_before, "after": dramatiq.Broker.emit_after}
 _PIPE = Pipelines.after_process_message
 _DECODE = vars(dramatiq.Message)["decode"], dramatiq.JSONEncoder.decode
 
-_QUIET = 0.02  # seconds. Less is what a busy process waits for a processor, or for its next message
+_QUIET = 0.02  # seconds; a busy process may wait almost this long for a CPU or its next message
 
 
 def current_task() -> int:
@@ -64,7 +64,7 @@ class Decoder:
                     object.__setattr__(message, "__dict__", fields)
                     return message
             except Exception:
-                pass  # Dramatiq says what is wrong
+                pass  # let Dramatiq's own decoder report the error
         return dramatiq.Message.decode(data)
 
 
@@ -81,30 +81,33 @@ class Delivered(dramatiq.MessageProxy):
 
     @_message.setter
     def _message(self, message: Any) -> None:
-        """Middleware asks for the fields some twenty times, and a proxy's __getattr__ is slow."""
+        """Copy the message's fields to the proxy: middleware reads them about twenty times, and __getattr__ is slow."""
         self._held = message
         self.__dict__.update(message.__dict__)
 
 
 class Item(NamedTuple):
-    """What a thread takes from its queue: a pair in Dramatiq 1, something with a message in 2."""
+    """A work queue item that works both as a pair (Dramatiq 1) and as an object with a message (Dramatiq 2)."""
 
     priority: int
     message: Delivered
 
 
 class WorkQueue:
-    """Stands where Dramatiq has the messages that wait for a thread. Here they wait in the pipe,
-    from which magne-actors can take them back, and a thread that is free reads the next one."""
+    """Replaces Dramatiq's in-memory work queue.
+
+    Messages wait in the pipe instead, where magne-actors can take them back, and a free thread
+    reads the next one.
+    """
 
     def __init__(self, read: Callable[[], bool]) -> None:
         self._read, self._reading, self._spare = read, threading.Lock(), threading.Lock()
         self.items: List[Any] = []
         self.put = self.items.append
         self.ended = threading.Event()
-        self.answering = threading.Lock()  # who has it is free in a moment
-        self._taken = self._seen = 0  # turns to read, and as a spare thread saw them last
-        self._since = 0.0  # then
+        self.answering = threading.Lock()  # held by a thread that is replying and about to become free
+        self._taken = self._seen = 0  # the number of reads, and its value when a spare thread last checked
+        self._since = 0.0  # when _seen last changed
 
     def get(self, timeout: float) -> Any:
         if self._attended():
@@ -126,9 +129,12 @@ class WorkQueue:
         return self._reading.locked() or self.answering.locked()
 
     def _stand_by(self) -> None:
-        """Wait while other threads keep up: to hand the interpreter from thread to thread takes longer
-        than a short actor. Threads come back one by one when all others are in an actor, and all of them
-        when nothing has come for a while: then nobody has to look."""
+        """Keep a spare thread waiting while the other threads keep up.
+
+        Passing the GIL between threads takes longer than a short actor. Spare threads resume one by
+        one when all others are running actors. They all resume when no message has come for a
+        while, so that an idle process does not poll.
+        """
         with self._spare:
             pause = 0.001
             while not self.ended.is_set():
@@ -188,7 +194,7 @@ class Hooks:
 
 
 def _if_piped(hook: Callable[..., None]) -> Callable[..., None]:
-    """The hook of Pipelines imports a module for each message, before it sees that there is no pipeline."""
+    """Call the Pipelines hook only for messages with a pipeline, because it imports a module on every call."""
 
     def after_process_message(broker: Any, message: Any, *, result: Any = None, exception: Optional[BaseException] = None) -> None:
         if "pipe_target" in message.options:
@@ -198,7 +204,7 @@ def _if_piped(hook: Callable[..., None]) -> Callable[..., None]:
 
 
 class FailIfNotRun(Middleware):
-    """Dramatiq acks an actor that returns a generator, or a coroutine from behind a plain decorator."""
+    """Fails an actor that returned a generator or an unawaited coroutine, which Dramatiq would ack although it never ran."""
 
     def after_process_message(self, broker: Any, message: Any, *, result: Any = None, exception: Optional[BaseException] = None) -> None:
         error = None if result is None else not_run(f"the actor {message.actor_name}", result)
@@ -208,14 +214,14 @@ class FailIfNotRun(Middleware):
 
 
 class NoteDelay(Middleware):
-    """Remembers the delay of the message that this thread has sent last: that of a retry, when an actor has failed."""
+    """Records the delay of the last message that this thread sent, which after a failure is the retry delay."""
 
     def after_enqueue(self, broker: Any, message: Any, delay: Optional[int]) -> None:
         _here.delay = (delay or 0) / 1000
 
 
 class Answers:
-    """Stands where Dramatiq has the consumer of its broker."""
+    """Replaces the broker's consumer, and turns ack and nack into replies to magne-actors."""
 
     def __init__(self, worker: Worker) -> None:
         self._worker, self._link = worker, worker.link
@@ -249,8 +255,11 @@ class Thread(_WorkerThread):
 
 
 class Consumers(Dict[str, _ConsumerThread]):
-    """Dramatiq's, but never started: they only sort messages and answer. A message may name a queue
-    that no actor here has: its publisher knows why."""
+    """Dramatiq's consumer threads by queue name. They are never started, and only dispatch messages
+    and send replies.
+
+    They are created on demand, because a message may name a queue that no actor here declares.
+    """
 
     def __init__(self, worker: Worker) -> None:
         super().__init__()
@@ -276,7 +285,7 @@ class Worker(dramatiq.Worker):
         self.link, self._tasks = link, link.tasks()
         self._waiting = WorkQueue(self._read)
         self.work_queue = cast(Any, self._waiting)
-        self.open: set[int] = set()  # tasks without an answer
+        self.open: set[int] = set()  # ids of tasks that have not been replied to
         self.here: Any = None
         self.consumers = cast(Any, Consumers(self))
         self._running: Any = None
@@ -325,23 +334,23 @@ class Worker(dramatiq.Worker):
         for thread in self.workers:
             thread.stop()
         for thread in self.workers:
-            thread.join()  # magne-actors knows for how long
+            thread.join()  # magne-actors enforces the shutdown timeout
         self.broker.emit_after("worker_shutdown", self)
 
     def stopping(self, bye: bool = False) -> None:
-        """For a signal handler, which may have come into the middle of an actor. bye: nobody else is stopping this process."""
+        """Begin the shutdown from a signal handler, possibly during an actor. With bye, also ask magne-actors to stop this process."""
 
         def tell() -> None:
             self._announce()
             if bye:
-                time.sleep(0.5)  # if magne-actors has got the signal too, it knows by then, and starts no successor
+                time.sleep(0.5)  # if magne-actors got the signal too, it is stopping by then and starts no replacement
                 self.link.channel.send({"t": "bye", "reason": "SIGTERM"})
 
         if not self.link.channel.forked:
             _thread.start_new_thread(tell, ())  # threading would wait, and take locks that the main thread may have
 
     def _announce(self) -> None:
-        """Tell the middleware, once. ShutdownNotifications interrupts the actors that have asked for that."""
+        """Emit before_worker_shutdown once. ShutdownNotifications then interrupts the actors that opted in."""
         with self._announcing:
             if not self._announced:
                 self._announced = True
@@ -366,7 +375,7 @@ class Worker(dramatiq.Worker):
             return self.answer(id, failure(self.link, id, "Cancelled", reason, permanent=reason == "revoked"))
         if "eta" in message.options:
             eta = message.options["eta"]
-            if isinstance(eta, (int, float)) and eta > time.time() * 1000:  # by another encoder than JSON
+            if isinstance(eta, (int, float)) and eta > time.time() * 1000:  # magne-actors cannot read the eta of a non-JSON message
                 return self.answer(id, later(self.link, id, max(eta / 1000 - time.time(), 0.001)))
             message = message.copy(queue_name=q_name(message.queue_name))
             del message.options["eta"]
@@ -390,9 +399,9 @@ class Worker(dramatiq.Worker):
             magne_worker._end(None)
 
     def _interrupt(self, reason: str) -> None:
-        """In the middle of an actor, in the main thread."""
+        """Interrupt the running actor. Called from a signal handler in the main thread."""
         if reason == "revoked":
             self._running.options["throws"] = Revoked  # no retry
             raise Revoked("revoked")
-        if reason == "timeout":  # at a shutdown the process is ended, and the message comes again as it was
+        if reason == "timeout":  # in a shutdown, the process is killed instead and the message is redelivered unchanged
             raise TimeLimitExceeded()

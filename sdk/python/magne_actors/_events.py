@@ -1,7 +1,7 @@
 """Task events of a Celery application, for monitors such as Flower.
 
-Celery's main process sends them for its pool. Here each worker process does, from the signals
-that its own tasks give. A thread publishes: no task waits for that.
+In Celery, the main process sends them. Here each worker process sends them, from its tasks'
+signals. A background thread publishes them, so tasks never wait.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from celery import signals
 from kombu.utils.encoding import safe_repr
 
 _log = logging.getLogger(__name__)
-_WAITING = 10000  # events; more are lost, as while there is no broker
+_WAITING = 10000  # queued events; further ones are dropped, for example while the broker is unreachable
 
 
 class Events:
@@ -27,9 +27,9 @@ class Events:
     def __init__(self, app: Any) -> None:
         self._app, self._queue = app, queue.Queue(_WAITING)  # type: ignore[var-annotated]
         self._node: Optional[str] = None
-        self._began, self._told = 0.0, ""  # of the last task that has begun: when, and its id
-        self.known = False  # monitors have heard of the task that is here
-        self._pid = 0  # of the process that publishes; a task may fork
+        self._began, self._told = 0.0, ""  # start time and id of the most recently started task
+        self.known = False  # whether task-received has already been sent for the current task
+        self._pid = 0  # the process that publishes; processes forked by a task do not
 
     @property
     def node(self) -> Optional[str]:
@@ -80,7 +80,7 @@ class Events:
         self._send("succeeded", sender.request.id, result=safe_repr(result)[:1024], runtime=time.monotonic() - self._began)
 
     def _on_failure(self, sender: Any, task_id: str, exception: Any, einfo: Any, **_: Any) -> None:
-        if task_id != self._told and sender.request.id == task_id:  # its process has died, perhaps before it could tell of it
+        if task_id != self._told and sender.request.id == task_id:  # its process died, possibly before sending task-received
             self._received(sender, sender.request)
         self._send("failed", task_id, exception=safe_repr(getattr(exception, "exc", None) or exception), traceback=str(getattr(einfo, "traceback", "")))
 
@@ -118,7 +118,7 @@ class Events:
                 self._queue.task_done()
 
     def _flush(self) -> None:
-        """At the end of the process: what is left, for a second."""
+        """At exit, wait up to a second for the queued events to be published."""
         end = time.monotonic() + 1
         while self._pid == os.getpid() and self._queue.unfinished_tasks and time.monotonic() < end:
             time.sleep(0.01)

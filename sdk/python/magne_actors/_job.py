@@ -1,4 +1,4 @@
-"""A job as it is sent, and the errors that say what became of it."""
+"""Job encoding, and the errors for sending and calling jobs."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ _LARGEST = 16 << 20  # bytes
 
 
 class SendError(Exception):
-    """A job that the broker has not confirmed. id is that of the job."""
+    """Base class of errors for a job that the broker has not confirmed. id is the job's id."""
 
     def __init__(self, message: str, id: str = "") -> None:
         super().__init__(message)
@@ -37,10 +37,10 @@ class Unknown(SendError):
 
 
 class JobFailed(Exception):
-    """A job that was called has no result.
+    """Raised by `call` if the job ended without a result.
 
-    state: failed or cancelled, it is a dead letter then, for a reason; expired; or done, where
-    the result could not be sent. kind: that of the error. id: of a chain, that of the step.
+    state is failed or cancelled (dead-lettered; see reason), expired, or done (but the result could
+    not be sent). kind is the error's kind. For a chain, id is the id of the step that failed.
     """
 
     def __init__(self, id: str, state: str, kind: str = "", message: str = "", reason: str = "") -> None:
@@ -63,13 +63,13 @@ class Options:
     wait: float = 10.0
 
     def changed(self, queue: Optional[str], id: Optional[str], priority: Optional[int], **times: Optional[Seconds]) -> Options:
-        """The same, but for those that are not None."""
+        """Return a copy in which the arguments that are not None replace the current values."""
         given: Dict[str, Any] = {"queue": queue, "id": id, "priority": priority}
         given.update({name: _seconds(name, value) for name, value in times.items() if value is not None})
         return dataclasses.replace(self, **{name: value for name, value in given.items() if value is not None})
 
     def check(self, priorities: int) -> None:
-        """ValueError: it cannot be sent so, whatever the job is."""
+        """Raise ValueError if these options are invalid."""
         _short("queue", self.queue)
         if not self.queue:
             raise ValueError("no queue: name one, with Jobs(url, queue=...) or options(queue=...)")
@@ -99,7 +99,7 @@ class Job:
 
 
 def encode(task: str, args: Sequence[Any], kwargs: Dict[str, Any], options: Options, then: Sequence[Dict[str, Any]] = ()) -> Job:
-    """TypeError: an argument is no JSON. ValueError: nobody could run it."""
+    """Encode a job. Raise TypeError if an argument cannot be encoded as JSON, and ValueError for a bad name or size."""
     _check_name(task)
     positional = ",".join([_json(i, value) for i, value in enumerate(args, 1)])
     named = ",".join([f"{_encode_job(name)}:{_json(name, value)}" for name, value in kwargs.items()])
@@ -113,7 +113,7 @@ def encode(task: str, args: Sequence[Any], kwargs: Dict[str, Any], options: Opti
 
 
 def result(id: str, answer: bytes) -> Any:
-    """What a task has returned. JobFailed: nothing."""
+    """Return the task's result from a reply, or raise JobFailed."""
     data = json.loads(answer)
     error = data.get("error") or {}
     if error or data["state"] != "done":

@@ -52,7 +52,7 @@ class Jobs:
         self._broker = (url, exchange, timeout)
         self._priorities = priorities
         self._options = Options(queue)
-        self._pool: Dict[str, Pool] = {}  # once it is needed; shared with what options() returns
+        self._pool: Dict[str, Pool] = {}  # created on first use; shared with the copies that options() returns
 
     def options(
         self: J,
@@ -64,31 +64,31 @@ class Jobs:
         expires: Optional[Seconds] = None,
         wait: Optional[Seconds] = None,
     ) -> J:
-        """The same, for jobs that are sent with these options. Times are seconds, or a timedelta.
+        """Return a copy that sends jobs with these options. Times are seconds, or a timedelta.
 
-        delay: run it that much later. id: the id of the job; it does not make the job unique,
-        see Unknown. expires: do not begin it later than in that time. wait: how long `call`
-        waits for the result, 10 s by default.
+        delay: how long the job waits before it runs. id: the job's id; it does not make the job
+        unique, see Unknown. expires: drop the job if it has not started within this time. wait: how
+        long `call` waits for the result, 10 s by default.
         """
         other = copy.copy(self)
         other._options = self._options.changed(queue, id, priority, delay=delay, expires=expires, wait=wait)
         return other
 
     def send(self, task: str, /, *args: Any, **kwargs: Any) -> str:
-        """Send a job and return its id, as soon as the broker has it.
+        """Send a job and return its id once the broker has confirmed it.
 
-        Unsent, or Unroutable: it was not sent. Unknown: it may have arrived. TypeError: an
-        argument is no JSON.
+        Raises Unsent or Unroutable if it was not sent, Unknown if it may have arrived, and
+        TypeError if an argument cannot be encoded as JSON.
         """
         made = self._job(task, args, kwargs)
         self._deliver(made)
         return made.id
 
     def call(self, task: str, /, *args: Any, **kwargs: Any) -> Any:
-        """Send a job, wait until it has ended, and return its result.
+        """Send a job, wait for it to end, and return its result.
 
-        JobFailed: it has none. TimeoutError: it has not ended in time, and may go on. What
-        `send` raises: see there. Do not call from a task of the same pool.
+        Raises JobFailed if there is no result, TimeoutError if the job has not ended in time (it
+        may still run), and the errors of `send`. Do not call it from a task of the same pool.
         """
         return self._call(self._job(task, args, kwargs))
 
@@ -101,9 +101,9 @@ class Jobs:
         return result(made.id, answer)
 
     def on_commit(self, task: str, /, *args: Any, **kwargs: Any) -> str:
-        """Django: send a job when the transaction is committed. The arguments are those of now.
+        """Send a job when the current Django transaction commits. The arguments are encoded now.
 
-        What `send` raises comes out of the commit, and the job is lost then.
+        If sending fails, the commit raises the error of `send`, and the job is lost.
         """
         return self._on_commit(self._job(task, args, kwargs))
 
@@ -114,7 +114,7 @@ class Jobs:
         return made.id
 
     def chain(self, *steps: Step) -> Chain:
-        """Jobs of which each is sent when the one before has succeeded.
+        """Create a chain, in which each job is sent when the previous one has succeeded.
 
             jobs.chain(job("fetch", url), job("resize", RESULT, width=640)).call()
 
@@ -129,7 +129,7 @@ class Jobs:
 
     @staticmethod
     def fake(queue: str = "", *, priorities: int = 0) -> FakeJobs:
-        """One for tests: what is sent is in its list `sent`, and nowhere else."""
+        """Return a fake for tests, which records jobs in `sent` instead of publishing them."""
         return FakeJobs(queue=queue, priorities=priorities)
 
     def _job(self, task: str, args: Any, kwargs: Dict[str, Any]) -> Job:
@@ -148,7 +148,7 @@ class Jobs:
 
 @dataclasses.dataclass(frozen=True)
 class Sent:
-    """A job that a test has sent, with the arguments as its worker would get them."""
+    """A job recorded by FakeJobs, with the arguments as a worker would receive them."""
 
     queue: str
     task: str
@@ -162,7 +162,7 @@ class Sent:
 
 
 class FakeJobs(Jobs):
-    """See Jobs.fake. `results` has what `call` returns, by task; otherwise that is None."""
+    """See Jobs.fake. `results` maps task names to what `call` returns; the default is None."""
 
     def __init__(self, queue: str = "", *, priorities: int = 0) -> None:
         super().__init__(queue=queue, priorities=priorities)
@@ -170,9 +170,10 @@ class FakeJobs(Jobs):
         self.results: Dict[str, Any] = {}
 
     def run(self, function: Callable[..., T], /, *args: Any, **kwargs: Any) -> T:
-        """Call a function as a task: what it sends by current() is in `sent` if it succeeds.
+        """Run a function as a task. If it succeeds, the jobs it sent through current() are added to
+        `sent`.
 
-        For an async one: run(asyncio.run, function(...)).
+        For an async function, use run(asyncio.run, function(...)).
         """
         task = _FakeTask(self._options.queue)
         before = _current.set(task)

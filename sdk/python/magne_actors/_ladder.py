@@ -1,6 +1,7 @@
-"""Where a job waits for its time: on the ladder of delay queues (docs/delays.md).
+"""The delay queues, in which delayed jobs wait (docs/delays.md).
 
-Names and arguments are those of the Go package internal/ladder: a queue's cannot be changed.
+Names and arguments must match the Go package internal/ladder, because a queue's arguments cannot be
+changed.
 """
 
 from __future__ import annotations
@@ -13,7 +14,7 @@ _DELIVER, _UNDELIVERED, _DEAD = "magne.v1.deliver", "magne.v1.undelivered", "mag
 
 
 def route(delay: float, queue: str) -> Tuple[str, str]:
-    """The exchange and routing key for what shall be in the queue after some seconds."""
+    """Return the exchange and routing key that deliver a job to the queue after delay seconds."""
     units = f"{math.ceil(delay * 8):x}"
     return f"magne.v1.delay.{len(units) - 1}", ".".join([*units.zfill(_LEVELS), queue])
 
@@ -30,12 +31,12 @@ def priority(wanted: Optional[int], server: Dict[str, Any]) -> Optional[int]:
 
 
 def exit(queue: str) -> Dict[str, str]:
-    """The binding that leads what was delayed for a queue into it."""
+    """Return the binding that routes due jobs from the delay queues to the queue."""
     return {"queue": queue, "exchange": _DELIVER, "routing_key": "*." * _LEVELS + queue}
 
 
 def declare(channel: Any, then: Callable[[Any], None]) -> None:
-    """Declare all of it without waiting for answers; then is called with the last one."""
+    """Declare all delay queues, exchanges and bindings without waiting. `then` is called after the last one."""
     channel.exchange_declare(_UNDELIVERED, "fanout", durable=True)
     channel.exchange_declare(_DELIVER, "topic", durable=True, arguments={"alternate-exchange": _UNDELIVERED})
     channel.queue_declare(_DEAD, durable=True, arguments={"x-queue-type": "quorum"})
@@ -54,7 +55,8 @@ def declare(channel: Any, then: Callable[[Any], None]) -> None:
                 "x-delivery-limit": 1_000_000,
             }
             channel.queue_declare(f"{exchange}.{digit:x}", durable=True, arguments=arguments)
-        # To the queue of the first digit that is not zero; digits above were waited for.
+        # Route to the queue of the first non-zero digit; the higher digits have already been
+        # waited for.
         above = "*." * (_LEVELS - 1 - level)
         for lower in range(level, -1, -1):
             for digit in range(1, 16):

@@ -1,7 +1,7 @@
-"""What the workers of Celery and Dramatiq applications share: the pipes to magne-actors.
+"""The pipes to magne-actors, shared by the Celery and Dramatiq workers.
 
-Like a Worker of magne_worker, but tasks come as they were published, and a framework runs
-them. That module's channel is used, its private parts too: both are one distribution.
+Unlike with magne_worker.Worker, messages arrive as they were published, and the framework runs
+them. This module uses private parts of magne_worker, which is in the same distribution.
 """
 
 from __future__ import annotations
@@ -25,9 +25,10 @@ _HELLO = 60000  # bytes of task names: a header may have 65,536
 
 
 class Link:
-    """Tasks in, answers out, for one task at a time in the main thread.
+    """Reads tasks and writes replies, for one task at a time in the main thread.
 
-    An answer is held until the next task begins or there is none: then both go in one write.
+    A reply is buffered until the next task begins or none is waiting, so that two frames need only
+    one write.
     """
 
     def __init__(self) -> None:
@@ -36,16 +37,16 @@ class Link:
             sys.exit("This program is a worker of magne-actors: start it with `magne-actors celery`, `magne-actors dramatiq` or `magne-actors run`.")
         magne_worker._console()
         self.channel = channel
-        self.ready = False  # it has said hello
-        self.task = 0  # the id of the one that is here; 0 for none
-        self.running = 0  # the same while it may be interrupted
+        self.ready = False  # whether the hello frame has been sent
+        self.task = 0  # the id of the current task; 0 for none
+        self.running = 0  # the id of the current task while it may be interrupted; otherwise 0
         self.interrupted: Callable[[str], None] = lambda reason: None  # raises inside the running task
         self.busy: Callable[[], bool] = lambda: self.task != 0  # for the watchdog
         self._held = b""
         self._cancels = False  # there may be a cancel frame for a task that waits
 
     def step(self, message: str) -> None:
-        """Say what the start is at."""
+        """Report the current stage of the worker's startup."""
         self.channel.send({"t": "step", "msg": message[: magne_worker._TEXT]})
 
     def hello(self, tasks: List[str], concurrency: int = 1, stopping: Optional[Callable[[], object]] = None) -> None:
@@ -59,12 +60,12 @@ class Link:
             signal.signal(signal.SIGUSR1, self._signalled)
             caps += ["cancel", "cancel-signal"]
         if sum(len(json.dumps(name)) + 1 for name in tasks) > _HELLO:
-            tasks = []  # they are for people: the message says which one it wants
+            tasks = []  # the list is only for display, so it can be omitted
         magne_worker._hello(self.channel, tasks, concurrency, caps)
         self.ready = True
 
     def tasks(self) -> Iterator[Frame]:
-        """The task frames, until the supervisor has no more for us."""
+        """Yield task frames until the supervisor stops the worker."""
         channel = self.channel
         os.set_blocking(channel.fd_in, False)
         while True:
@@ -91,7 +92,7 @@ class Link:
                 return
 
     def _next(self) -> Optional[Frame]:
-        """The next frame; None at the end. What is held goes out if there is none yet."""
+        """Return the next frame, or None at the end of the pipe. Flushes buffered replies before it blocks."""
         channel = self.channel
         while not channel._frames and not channel.ended:
             try:
@@ -104,7 +105,7 @@ class Link:
         return channel.receive()
 
     def begin(self, frame: bytes = b"") -> None:
-        """Before anything of the application runs for a task: what is held goes out."""
+        """Write the buffered replies and frame. Call it before any application code runs for a task."""
         if frame or self._held:
             held, self._held = self._held, b""
             self.channel.write(held + frame)
@@ -112,18 +113,18 @@ class Link:
     flush = begin
 
     def answer(self, frame: bytes) -> None:
-        """Answer a task with a whole frame."""
+        """Buffer a task's reply frame."""
         self._held += frame
 
     def cancelled(self, id: int) -> Optional[str]:
-        """Why a task that has not begun should not, if so."""
+        """Return the reason if the task has been cancelled, or None."""
         if not self._cancels:
             return None
         self._cancels = any(head["t"] == "cancel" for head, _ in self.channel.poll())
         return self.channel.cancelled(id)
 
     def _signalled(self, *_: Any) -> None:
-        """SIGUSR1: a cancel frame is there, or a timer of this process has ended."""
+        """Handle SIGUSR1, which means that a cancel frame has arrived or an Alarm has fired."""
         if self.channel.writing:
             self.channel.after_write = self._signalled
             return
@@ -133,19 +134,19 @@ class Link:
 
 
 def failure(link: Link, id: int, kind: str, message: str, trace: str = "", permanent: bool = True) -> bytes:
-    """The answer `error`."""
+    """Return an `error` reply frame."""
     head = {"t": "error", "id": id, "kind": kind[:256], "msg": message[: magne_worker._TEXT], "permanent": permanent}
     return link.channel.frame(head, trace[-magne_worker._TRACE :].encode(errors="replace")[-link.channel.max_body :])
 
 
 def retried(link: Link, id: int, error: BaseException, seconds: float, body: bytes = b"") -> bytes:
-    """The answer for a failed attempt whose retry the framework has published itself."""
+    """Return the reply for a failed attempt whose retry the framework has already published."""
     kind, text = type(error).__name__[:256], magne_worker._text(error)[: magne_worker._TEXT]
     return link.channel.frame({"t": "ok", "id": id, "kind": kind, "msg": text, "after_ms": math.ceil(min(max(seconds, 0), 1e9) * 1000)}, body)
 
 
 def not_run(name: str, result: Any) -> Optional[TypeError]:
-    """The error for a task that has only returned an object that would run its code; None for any other."""
+    """Return an error if a task returned a coroutine or generator, whose code never ran; otherwise None."""
     if inspect.iscoroutine(result):
         result.close()  # or Python warns that it was never awaited
         return TypeError(f"{name} has returned a coroutine, whose code has not run: call it with asyncio.run in a plain function")
@@ -156,18 +157,18 @@ def not_run(name: str, result: Any) -> Optional[TypeError]:
 
 
 def on_term(handler: Callable[[], object]) -> None:
-    """Handle SIGTERM, but not in what the application forks: multiprocessing ends its processes by it."""
+    """Handle SIGTERM in this process only. Forked children keep the default, because multiprocessing stops them with it."""
     signal.signal(signal.SIGTERM, lambda *_: handler())
     os.register_at_fork(after_in_child=lambda: signal.signal(signal.SIGTERM, signal.SIG_DFL))
 
 
 def later(link: Link, id: int, seconds: float) -> bytes:
-    """The answer for a task whose time has not come, which magne-actors could not read in its message."""
+    """Return the reply that defers a task until its eta, which magne-actors could not read from the message."""
     return link.channel.frame({"t": "retry", "id": id, "after_ms": math.ceil(seconds * 1000), "msg": "its eta has not come"})
 
 
 class Log(magne_worker.LogHandler):
-    """Writes to stderr as long as the worker may say nothing else than that it is ready."""
+    """A log handler that writes to stderr until the hello frame is sent, because log frames are not allowed before it."""
 
     _standard = magne_worker.LogHandler._standard | {"data"}  # Celery has that in the text already
 
@@ -185,8 +186,8 @@ class Log(magne_worker.LogHandler):
 class Alarm:
     """Interrupts the main thread with SIGUSR1 at a given time.
 
-    A thread and not setitimer, because the application may want SIGALRM for itself. It
-    wakes up seldom: a limit that is not reached costs no system call but that of its lock.
+    It uses a thread instead of setitimer, because the application may use SIGALRM. The thread
+    rarely wakes up, so a limit that is not reached costs no system call except for the lock.
     """
 
     def __init__(self) -> None:
@@ -211,10 +212,10 @@ class Alarm:
         main = threading.main_thread().ident or 0
         with self._changed:
             while True:
-                self._wakes = None  # set() notifies while we look
+                self._wakes = None  # so that a concurrent set() notifies this thread
                 self._wakes = at = self.at
                 left = None if at is None else at - time.monotonic()
                 if left is not None and left <= 0:
                     signal.pthread_kill(main, signal.SIGUSR1)
-                    left = 0.1  # it may have been in the middle of a frame, or between two tasks
+                    left = 0.1  # signal again: this one may have arrived during a write or between two tasks
                 self._changed.wait(left)

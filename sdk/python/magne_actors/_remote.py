@@ -1,4 +1,4 @@
-"""What Celery's remote control tells of an application. magne-actors answers with it."""
+"""Collects the facts about an application with which magne-actors answers Celery's remote control commands."""
 
 from __future__ import annotations
 

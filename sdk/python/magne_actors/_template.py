@@ -1,8 +1,8 @@
-"""Copies of a process that has loaded its application, so that workers share that memory.
+"""Forks workers from a process that has loaded the application, so that they share its memory.
 
-The first worker that has loaded leaves a template, a copy of itself that does nothing but make
-further copies. Each is a worker, too. magne-actors asks for them over a socket, with the
-variables and the descriptors of the new process.
+The first worker to finish loading forks a template process, which does nothing but fork further
+workers. magne-actors requests each one over a socket, and passes the new process's environment
+variables and file descriptors.
 """
 
 from __future__ import annotations
@@ -17,12 +17,12 @@ import sys
 from typing import Any, Dict, List
 
 _FD = "MAGNE_TEMPLATE_FD"
-_MARK = "MAGNE_SCOPE"  # by which the processes of a worker are found
+_MARK = "MAGNE_SCOPE"  # the variable by which magne-actors finds a worker's processes
 _PR_SET_PDEATHSIG = 1
 
 
 def settle() -> None:
-    """What is in memory now stays: no collection looks at it again, and what its import left over goes back."""
+    """Collect garbage, exclude the remaining objects from future collections, and return free memory to the OS."""
     gc.collect()
     gc.freeze()
     libc = ctypes.CDLL(None)
@@ -31,40 +31,41 @@ def settle() -> None:
 
 
 def share() -> bool:
-    """Call it when all that workers share is loaded. It returns in each of them; True in a copy."""
+    """Call this once the shared code is loaded. It returns False in the first worker, and True in each forked worker."""
     settle()
     fd = os.environ.pop(_FD, None)
     if fd is None:
         return False
     with socket.socket(fileno=int(fd)) as control:
         control.set_inheritable(False)
-        nursery = _Nursery(control)
+        forker = _Forker(control)
         control.send(b"loaded")
-        if not nursery.copy():
+        if not forker.copy():
             return False  # the first worker goes on
-        while not nursery.copy():  # the template
+        while not forker.copy():  # the template
             pass
         return True
 
 
-class _Nursery:
-    """Makes the copies."""
+class _Forker:
+    """Forks the template and the workers."""
 
     def __init__(self, control: socket.socket) -> None:
         self._control = control
         self._libc = ctypes.CDLL(None)
         self._libc.getenv.restype = ctypes.c_void_p
-        # Where /proc shows it. os.environ would put another value elsewhere.
+        # The address of the variable's original value, which /proc shows. Setting os.environ would
+        # not change it.
         self._mark = self._libc.getenv(_MARK.encode())
         self._names = _names()
         self._versions = _versions(self._names)
         self._template = False
 
     def copy(self) -> bool:
-        """Wait until a copy is asked for, and make it. True in the copy."""
+        """Wait for a request from magne-actors, then fork. Return True in the new process."""
         text, fds, _, _ = socket.recv_fds(self._control, 1 << 16, 8)
         if self._template and (not text or _versions(self._names) != self._versions):
-            os._exit(0)  # nobody needs it any more, or who comes now has to load a changed program
+            os._exit(0)  # the template is no longer needed, or the source files have changed
         if not text:
             return False
         for stream in sys.stdout, sys.stderr:
@@ -73,10 +74,11 @@ class _Nursery:
         orphaned, parent = os.pipe()
         try:
             child = os.fork()
-        except OSError:  # magne-actors sees that nobody answers
+        except OSError:  # magne-actors notices the missing response
             child = -1
         if child == 0:
-            # The process in between ends at once: what it has forked becomes a child of magne-actors.
+            # Fork twice. The intermediate process exits immediately, so the new one becomes a
+            # child of magne-actors.
             try:
                 if os.fork() != 0:
                     os._exit(0)
@@ -92,7 +94,7 @@ class _Nursery:
         return False
 
     def _begin(self, variables: List[str], fds: List[int], orphaned: int) -> None:
-        """Become what magne-actors has asked for: a process like one that it has started itself."""
+        """Set up the forked process as if magne-actors had started it directly."""
         try:
             self._template = True
             os.setsid()
@@ -114,17 +116,17 @@ class _Nursery:
                     return
         except OSError:
             pass
-        os._exit(1)  # magne-actors has given it up
+        os._exit(1)  # magne-actors no longer wants this process
 
 
 def _names() -> str:
-    """The files of all modules, one a line: to look at the modules again would copy the memory they are in."""
+    """Return the files of all loaded modules, one per line. Reading the modules again later would copy their shared pages."""
     files = (getattr(module, "__dict__", {}).get("__file__") for module in list(sys.modules.values()))
     return "\n".join(file for file in files if isinstance(file, str))
 
 
 def _versions(names: str) -> int:
-    """Another number when one of the files has changed."""
+    """Return a hash that changes when any of the files changes."""
     found: List[Any] = []
     for name in names.split("\n"):
         try:

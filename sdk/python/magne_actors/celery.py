@@ -21,7 +21,7 @@ from magne_actors._template import share
 
 
 def load(args: argparse.Namespace) -> Any:
-    """The application that `celery -A` finds, with all its tasks."""
+    """Load the application and all its tasks, as `celery -A` does."""
     enter(args.workdir)
     for variable, value in (("CELERY_BROKER_URL", args.broker), ("CELERY_CONFIG_MODULE", args.config)):
         if value:
@@ -58,7 +58,7 @@ def load(args: argparse.Namespace) -> Any:
 
     app = importing(args.app, option, find)
     try:
-        app.backend  # else each task would run, and then fail
+        app.backend  # check now, or every task would run and then fail
     except Exception as e:
         reason = str(e).strip().partition("\n")[0]
         raise Unusable(f"the result backend of {args.app} cannot be used: {type(e).__name__}: {reason}",
@@ -67,7 +67,7 @@ def load(args: argparse.Namespace) -> Any:
 
 
 def _of_application(error: AttributeError) -> bool:
-    """Whether the application's own code has raised it, and not find_app that found nothing."""
+    """Whether the error comes from the application's code, rather than from find_app finding nothing."""
     trace, last = error.__traceback__, ""
     while trace is not None:
         last = trace.tb_frame.f_globals.get("__name__", "")
@@ -96,7 +96,7 @@ def inspect(args: argparse.Namespace) -> None:
 
 
 def left_out(app: Any) -> Iterator[str]:
-    """What the application has that would do nothing here."""
+    """Yield the application's features that magne-actors does not support."""
     for steps in app.steps.values():
         for step in steps:
             yield f"the bootstep {step if isinstance(step, str) else step.__name__}"
@@ -109,7 +109,7 @@ def left_out(app: Any) -> Iterator[str]:
 
 
 def describe(app: Any, name: str) -> Dict[str, Any]:
-    """What magne-actors has to know of an application to consume for it."""
+    """Return the settings that magne-actors needs to consume the application's queues."""
     from celery import __version__
 
     conf = app.conf
@@ -138,7 +138,7 @@ def describe(app: Any, name: str) -> Dict[str, Any]:
 
 
 def _tls(ssl: Any) -> Optional[Dict[str, str]]:
-    """broker_use_ssl as broker.tls of magne.yaml."""
+    """Convert broker_use_ssl to the broker.tls section of magne.yaml."""
     if not ssl:
         return None
     given = ssl if isinstance(ssl, dict) else {}
@@ -146,11 +146,11 @@ def _tls(ssl: Any) -> Optional[Dict[str, str]]:
     tls = {ours: os.path.abspath(given[theirs]) for theirs, ours in files.items() if given.get(theirs)}
     if given.get("server_hostname"):
         tls["server_name"] = given["server_hostname"]
-    return {**tls, "min_version": "1.2"}  # as Python has it
+    return {**tls, "min_version": "1.2"}  # Python's default
 
 
 def _queue(queue: Any) -> Dict[str, Any]:
-    """A kombu.Queue as it is declared: another argument would make the next declare of a publisher fail."""
+    """Describe a kombu.Queue with its exact arguments. Any difference would make a publisher's next declare fail."""
     from kombu.transport.base import to_rabbitmq_queue_arguments
 
     limits = ("expires", "message_ttl", "max_length", "max_length_bytes", "max_priority")

@@ -26,7 +26,7 @@ from magne_actors._template import settle, share
 
 
 def find_dramatiq(args: argparse.Namespace) -> None:
-    """Import what the application runs with."""
+    """Set up sys.path, and import Dramatiq and its RabbitMQ broker."""
     for path in args.path:
         sys.path.insert(0, os.path.abspath(path))
     try:
@@ -35,12 +35,12 @@ def find_dramatiq(args: argparse.Namespace) -> None:
         if e.name != "dramatiq":
             raise
         raise Unusable(f"{sys.executable} has no Dramatiq", "run magne-actors in the application's virtual environment, or install Dramatiq there") from None
-    with contextlib.suppress(ImportError):  # without pika the application says what it has in its place
+    with contextlib.suppress(ImportError):  # without pika, describe() later reports which broker the application uses
         importlib.import_module("dramatiq.brokers.rabbitmq")
 
 
 def load(args: argparse.Namespace, booted: bool) -> Any:
-    """The broker of the application, with all its actors. booted: this is a process that runs them."""
+    """Import the application and return its broker. booted is True in a process that runs actors."""
     import dramatiq
 
     first, *more = args.modules
@@ -89,7 +89,7 @@ def inspect(args: argparse.Namespace) -> None:
 
 
 def watch_defaults() -> List[Any]:
-    """The brokers that Dramatiq makes from now on because the application has set none."""
+    """Return a list that collects the default brokers that Dramatiq creates if the application sets none."""
     module: Any = importlib.import_module("dramatiq.broker")
     made, set_broker = [], module.set_broker
 
@@ -103,7 +103,7 @@ def watch_defaults() -> List[Any]:
 
 
 def describe(broker: Any, modules: List[str]) -> Dict[str, Any]:
-    """What magne-actors has to know of an application to consume for it."""
+    """Return the settings that magne-actors needs to consume the application's queues."""
     from dramatiq import __version__
 
     if not hasattr(broker, "parameters"):
@@ -129,9 +129,10 @@ def _url(parameters: Any) -> str:
 
 
 def _queues(broker: Any) -> List[Dict[str, Any]]:
-    """What the broker would declare: it is asked to, on a channel that writes it down.
+    """Return the queues that the broker would declare, by letting it declare them on a recording
+    channel.
 
-    Another argument would make the next declare of a publisher fail.
+    The arguments must match exactly, or a publisher's next declare would fail.
     """
     found = []
 
@@ -155,7 +156,7 @@ def work(args: argparse.Namespace) -> None:
         find_dramatiq(args)
         from magne_actors._dramatiq import Worker, current_task  # which needs Dramatiq
 
-        if share():  # not the application: Dramatiq imports it in each process, and it may connect to something then
+        if share():  # fork before importing the application, which may open connections; Dramatiq does the same
             link = Link()
         if not args.skip_logging:  # before the import, as Dramatiq does it
             logging.basicConfig(level=logging.DEBUG if args.verbose else logging.INFO, format="%(message)s", handlers=[Log(link, current_task)])
@@ -167,7 +168,7 @@ def work(args: argparse.Namespace) -> None:
     worker = Worker(broker, link, args.threads)
     worker.start()
     settle()
-    on_term(lambda: worker.stopping(bye=True))  # a service manager may tell each process
+    on_term(lambda: worker.stopping(bye=True))  # a service manager may send SIGTERM to every process
     link.hello(sorted(broker.get_declared_actors()), args.threads, worker.stopping)
     worker.serve()
     broker.close()
