@@ -1,6 +1,6 @@
 package config
 
-// embeddedKeys are those of the broker inside the program.
+// embeddedKeys returns the keys of the embedded broker.
 func embeddedKeys() []key {
 	const at = "broker.embedded"
 	return append([]key{
@@ -52,7 +52,7 @@ func embeddedKeys() []key {
 	}, limitKeys(at+".limits")...)
 }
 
-// limitKeys bound what the clients of the embedded broker can make it hold.
+// limitKeys returns the keys that limit the resources that clients of the embedded broker can use.
 func limitKeys(at string) []key {
 	return []key{
 		{path: at, kind: section, doc: "Limits that keep clients from exhausting the embedded broker's memory."},

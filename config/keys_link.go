@@ -2,8 +2,7 @@ package config
 
 import "slices"
 
-// linkKeys say how the broker is spoken to: who we are, TLS, and what is kept
-// while it takes nothing.
+// linkKeys returns the keys for the broker connection: authentication, TLS and the spool.
 func linkKeys() []key { return slices.Concat(authKeys(), tlsKeys(), spoolKeys()) }
 
 func authKeys() []key {

@@ -2,7 +2,7 @@ package config
 
 import "strings"
 
-// workerKeys are about the workers of a process pool.
+// workerKeys returns the keys for the workers of a process pool.
 func workerKeys() []key {
 	process := []string{modeProcess}
 	rows := append(sizeKeys(), []key{
@@ -51,7 +51,7 @@ func workerKeys() []key {
 	return onlyFor("resize", rows)
 }
 
-// sizeKeys say how many processes there are.
+// sizeKeys returns the keys for the number of worker processes.
 func sizeKeys() []key {
 	return []key{
 		{
@@ -89,7 +89,8 @@ func sizeKeys() []key {
 	}
 }
 
-// onlyFor has the rows that are directly below a pool shown for that one only.
+// onlyFor makes the example file show the given pool-level keys only under the sample pool of that
+// name.
 func onlyFor(pool string, rows []key) []key {
 	for i := range rows {
 		if strings.Count(rows[i].path, ".") == 2 {
@@ -142,7 +143,7 @@ func logKeys() []key {
 	}
 }
 
-// processKeys describe an OS process.
+// processKeys returns the keys that describe a worker's OS process.
 func processKeys() []key {
 	const at = "pools.<pool>.process"
 	rows := []key{
@@ -186,10 +187,10 @@ func processKeys() []key {
 	return onlyFor("resize", append(rows, scopeKeys(at)...))
 }
 
-// variablePattern is that of the name of an environment variable.
+// variablePattern matches the name of an environment variable.
 const variablePattern = `^[A-Za-z_][A-Za-z0-9_]*$`
 
-// scopeKeys say what belongs to a process.
+// scopeKeys returns the keys for cgroup limits, the kill scope and the transport.
 func scopeKeys(at string) []key {
 	return []key{
 		{path: at + ".cgroup", kind: section, doc: "Limits for the process and its children. They need a delegated cgroup v2 (Linux; Delegate=yes in systemd) and are ignored without one."},

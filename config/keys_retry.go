@@ -1,6 +1,6 @@
 package config
 
-// retryKeys say what happens after a run that did not succeed.
+// retryKeys returns the keys for retrying failed attempts.
 func retryKeys() []key {
 	const at = "pools.<pool>.retry"
 	rows := []key{{
@@ -21,7 +21,7 @@ func retryKeys() []key {
 	return rows
 }
 
-// policyKeys are those of a pool's policy, and of a task's.
+// policyKeys returns the keys of a retry policy, which both pools and tasks can have.
 func policyKeys(at string) []key {
 	rows := []key{{
 		path: at + ".max_attempts", kind: whole, def: "5", lo: "1", hi: "1000",
@@ -53,7 +53,7 @@ func policyKeys(at string) []key {
 	}...)
 }
 
-// taskWord is what a task may be called.
+// taskWord matches a valid task name.
 const (
 	taskWord    = `^[A-Za-z_<][A-Za-z0-9_.:/<>-]{0,254}$`
 	taskWordDoc = "a letter or _, then letters, digits and _.:/-, at most 255 in all"

@@ -7,13 +7,13 @@ import (
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
-// strategies are those that a supervisor of different children can have.
+// strategies returns the restart strategies that a supervisor can have.
 func strategies() []string { return []string{"one_for_one", "one_for_all", "rest_for_one"} }
 
 func restarts() []string { return []string{"permanent", "transient", "temporary"} }
 
-// patience are the words for a shutdown time.
-func patience() map[string]any {
+// shutdownKeywords returns the keywords that are accepted in place of a shutdown timeout.
+func shutdownKeywords() map[string]any {
 	return map[string]any{"brutal_kill": supervisor.BrutalKill, "infinity": supervisor.Infinity}
 }
 
@@ -46,7 +46,7 @@ func supervisionKeys() []key {
 			{path: "supervision.defaults", kind: section, doc: "Defaults for all pools. The backoff applies to every supervisor."},
 			{path: "supervision.defaults.restart", kind: text, def: "permanent", enum: restarts(), doc: "The default for each pool's restart key."},
 			{
-				path: "supervision.defaults.shutdown", kind: duration, lo: "1ms", hi: "24h", words: patience(), shown: "5s",
+				path: "supervision.defaults.shutdown", kind: duration, lo: "1ms", hi: "24h", words: shutdownKeywords(), shown: "5s",
 				rule: "5s; 30s for the workers of modes process and oneshot",
 				doc:  "The default for each pool's shutdown key.",
 			},
@@ -57,7 +57,7 @@ func supervisionKeys() []key {
 	)
 }
 
-// poolSupervisionKeys say what happens when a worker of a pool fails.
+// poolSupervisionKeys returns the keys for handling worker failures.
 func poolSupervisionKeys() []key {
 	return []key{
 		intensity("pools.<pool>", "5", "If there are more worker restarts than this within period, the pool gives up; see on_exhausted."),
@@ -77,7 +77,7 @@ func poolSupervisionKeys() []key {
 			doc: "When a worker that has ended is restarted. permanent: always. transient: after a failure. temporary: never.",
 		},
 		{
-			path: "pools.<pool>.shutdown", kind: duration, lo: "1ms", hi: "24h", words: patience(), shown: "5s",
+			path: "pools.<pool>.shutdown", kind: duration, lo: "1ms", hi: "24h", words: shutdownKeywords(), shown: "5s",
 			rule: "supervision.defaults.shutdown",
 			doc: "How long a worker may take to stop when it is restarted, replaced or removed by scaling. A worker process has this long to finish its tasks. " +
 				"It then gets SIGTERM, and SIGKILL after timeout.kill_after. With brutal_kill, it gets SIGKILL immediately.",
@@ -140,7 +140,7 @@ func controlKeys() []key {
 	}
 }
 
-// addressPattern is that of host:port, with [::1] for an address of IPv6.
+// addressPattern matches host:port, with an IPv6 address in brackets.
 const addressPattern = `^(\[[^\]\s]+\]|[^:\s]*):[0-9]{1,5}$`
 
 const (
@@ -150,13 +150,13 @@ const (
 	modeOneshot   = "oneshot"
 )
 
-// withProcess are the modes whose tasks run in OS processes.
+// withProcess returns the modes whose tasks run in OS processes.
 func withProcess() []string { return []string{modeProcess, modeOneshot} }
 
-// isFor reports whether the key is one of a pool of that mode.
+// isFor reports whether the key applies to pools of the given mode.
 func (k *key) isFor(mode string) bool { return k.modes == nil || slices.Contains(k.modes, mode) }
 
-// modeNames is "mode process" or "modes process and oneshot".
+// modeNames formats the key's modes, such as "mode process" or "modes process and oneshot".
 func (k *key) modeNames() string {
 	if len(k.modes) == 1 {
 		return "mode " + strings.Join(k.modes, "")

@@ -128,11 +128,11 @@ func expected(n *node) string {
 func nodeName(y *yaml.Node) string {
 	switch y.Kind {
 	case yaml.MappingNode:
-		return "keys stand"
+		return "found a mapping"
 	case yaml.SequenceNode:
-		return "a list stands"
+		return "found a list"
 	default:
-		return "a single value stands"
+		return "found a single value"
 	}
 }
 

@@ -90,7 +90,7 @@ test('from a task', async () => {
     jobs.chain(job('b'), job('c')).onSuccess()
     return current().send('d', last)
   }
-  await assert.rejects(task(2), /no task runs here/)
+  await assert.rejects(task(2), /not inside a task/)
   await assert.rejects(jobs.run(task, NaN), /argument 1 is no JSON/)
   const id = await jobs.run(task, 2)
   const [a, b, ...rest] = jobs.sent

@@ -87,7 +87,7 @@ magne_send_job() (
         echo "magne_send_job: $1" >&2
         exit 78
     }
-    [ -n "${magne_inside:-}" ] || refuse "no task runs here"
+    [ -n "${magne_inside:-}" ] || refuse "not inside a task"
     [ -n "${magne_takes_jobs:-}" ] || refuse "this release of magne-actors does not support sending jobs from tasks: upgrade it"
     job='' args='' json='' OPTIND=1
     while getopts q:d:i:p:j option; do

@@ -89,7 +89,7 @@ def inspect(args: argparse.Namespace) -> None:
     except Unusable as e:
         out.fail(e.error, e.do)
     for what in left_out(app):
-        print(f"magne-actors does without {what}: only Celery's own worker has that", file=sys.stderr)
+        print(f"magne-actors ignores {what}: only Celery's own worker supports it", file=sys.stderr)
     if app.conf.beat_schedule:
         print("the application has a beat_schedule: `celery beat` sends these tasks, beside magne-actors", file=sys.stderr)
     out.answer(found)
