@@ -77,12 +77,12 @@ taken: {timeout: 10s, tasks: {see: {builtin: echo}}}
 		return instance.Decode[diagnosis](t, got.Stdout)
 	}
 	d := look(1, nil, "--management", node.Management, "--environment", file)
-	if f := d.says(t, "error", "consumer_timeout", "pool work may be unsettled for 1m0s"); f.Path != "pools.work.timeout" || f.Line != 7 {
+	if f := d.says(t, "error", "consumer_timeout", "pool work may stay unacknowledged for 1m0s"); f.Path != "pools.work.timeout" || f.Line != 7 {
 		t.Errorf("place: got %+v", f)
 	}
 	d.says(t, "error", "topology", "queue taken exists with other arguments: 406")
 	d.says(t, "error", "policy", "queue magne.v1.dead.work loses its oldest dead letters beyond max-length 10")
-	d.says(t, "warning", "queue_type", "queue other is a classic one")
+	d.says(t, "warning", "queue_type", "queue other is a classic queue, not a quorum queue")
 	d.says(t, "info", "clock", "agree")
 	d.says(t, "error", "topology", "queue magne.v1.dead.other is missing")
 
@@ -90,11 +90,11 @@ taken: {timeout: 10s, tasks: {see: {builtin: echo}}}
 	d = look(1, []string{"MAGNE_BROKER_URL=" + as(t, node.URL, "poor:hunter2", "")})
 	d.says(t, "error", "permission", `read on queue "work", needed to consume: 403`)
 	d.says(t, "error", "permission", `write on exchange "amq.default"`)
-	d.says(t, "error", "topology", "queue work is missing, and this user may not make it")
+	d.says(t, "error", "topology", "queue work is missing, and this user may not create it")
 	d.says(t, "unknown", "management", "were not checked")
 	d.says(t, "unknown", "consumer_timeout", "")
 	d = look(1, nil, "--management", strings.Replace(node.Management, "guest:guest", "poor:hunter2", 1))
-	d.says(t, "unknown", "management", "refused user")
+	d.says(t, "unknown", "management", "refused the login")
 
 	// The remedies that it names.
 	eval(t, node, `rabbit_policy:delete(<<"/">>, <<"short">>, <<"test">>).`)
@@ -119,7 +119,7 @@ taken: {timeout: 10s, tasks: {see: {builtin: echo}}}
 	}
 	watermark("absolute", "1MB")
 	d = look(1, nil, "--management", node.Management, "--timeout", "20s")
-	d.says(t, "error", "alarm", "blocks everybody who publishes") // the API's own figures are some seconds old
+	d.says(t, "error", "alarm", "blocks all publishers") // the API's own figures are some seconds old
 	d = look(1, nil, "--timeout", "20s")
 	d.says(t, "error", "alarm", "low on memory")
 	watermark("0.4")
@@ -164,9 +164,9 @@ func TestDoctorFrameworks(t *testing.T) {
 	env := []string{"MAGNE_POOLS_MAIL_CODEC=json", "MAGNE_POOLS_VIDEO_CODEC=json"}
 	got := instance.CommandIn(t, a.Dir, env, nil, "doctor", "-c", a.Config, "-o", "json").Want(t, 1)
 	d := instance.Decode[diagnosis](t, got.Stdout)
-	if do := d.says(t, "error", "framework", "queue mail is declared as celery").Do; !strings.Contains(do, "magne-actors celery -A") {
+	if do := d.says(t, "error", "framework", "queue mail was declared by a celery").Do; !strings.Contains(do, "magne-actors celery -A") {
 		t.Errorf("what to do: %s", do)
 	}
-	d.says(t, "error", "framework", "queue video is declared as dramatiq")
+	d.says(t, "error", "framework", "queue video was declared by a dramatiq")
 	a.Stop()
 }

@@ -90,7 +90,7 @@ func TestFleetWithLeastRights(t *testing.T) {
 		return instance.CommandIn(t, t.TempDir(), env, nil, append(strings.Fields(command), "-c", config)...).Want(t, code).Stdout
 	}
 	by("deployer", 0, "topology apply")
-	instance.Contains(t, by("producer", 1, "doctor"), "needed to lead the fleet", "needed to talk to the fleet")
+	instance.Contains(t, by("producer", 1, "doctor"), "needed to lead the fleet", "needed to send fleet messages")
 	a := instance.Start(t, setup)
 	said(a, 1, "schedule trigger hello", "add it to fleet.operators")
 	instance.Contains(t, by("operator", 0, "schedule trigger hello"), "schedule/hello/")

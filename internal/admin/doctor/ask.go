@@ -13,10 +13,11 @@ import (
 	"github.com/magne-actors/magne-actors/internal/fleet"
 )
 
-// Of returns what a configuration says by itself.
+// Of returns the facts that follow from the configuration and this machine, without contacting the
+// broker.
 func Of(f *config.File) Facts {
 	facts := Facts{Embedded: f.Broker.IsEmbedded(), Lint: f.Warnings(), AckTimeout: f.Broker.AckTimeout}
-	need := 64 // connections, log, control and its clients
+	need := 64 // file descriptors for broker connections, the log, the control socket and its clients
 	for i := range f.Pools {
 		p := &f.Pools[i]
 		durable, delays := topology.Waits(&p.Retry)
@@ -24,13 +25,14 @@ func Of(f *config.File) Facts {
 			Name: p.Name, Queue: p.Queue, Codec: p.Codec, Declare: p.Declare, High: p.Watermarks.High,
 			Unsettled: unsettled(p), Durable: durable, Delays: delays,
 		})
-		need += sockets(p)
+		need += fileDescriptors(p)
 	}
 	facts.Files = Files{Need: need, Limit: fileLimit()}
 	return facts
 }
 
-// unsettled is how long a delivery of the pool may stay so, 0 without bound.
+// unsettled returns the longest time for which a delivery of the pool can stay unacknowledged, or 0
+// if there is no limit.
 func unsettled(p *config.Pool) time.Duration {
 	if p.Timeout.Hard == 0 {
 		return 0
@@ -42,9 +44,9 @@ func unsettled(p *config.Pool) time.Duration {
 	return max(p.Timeout.Hard+p.Timeout.KillAfter, wait)
 }
 
-// sockets is how many files the tasks of a pool may need: a connection for each that
-// runs over HTTP; pipes, a pidfd and what is open for a moment for a process.
-func sockets(p *config.Pool) int {
+// fileDescriptors estimates how many file descriptors the tasks of a pool need. An HTTP task needs
+// one connection. A worker process needs pipes, a pidfd and a few temporary descriptors.
+func fileDescriptors(p *config.Pool) int {
 	const each = 8
 	switch {
 	case p.HasProcesses() && p.Mode == "oneshot":
@@ -60,18 +62,18 @@ func sockets(p *config.Pool) int {
 	return 0
 }
 
-// Questions say what to ask a broker for.
+// Questions tell [Facts.Ask] which objects to check and which management API to use.
 type Questions struct {
 	Want  []topology.Object
-	API   *management.Client // nil: nobody
+	API   *management.Client // nil if no management API is configured
 	VHost string
-	// Progress, when not nil, is told how many objects were looked at.
+	// Progress, if not nil, is called with the number of objects checked so far.
 	Progress func(done int)
 }
 
-// Ask adds what a broker and its management API tell. It changes nothing, and blocks
-// until all is answered or ctx ends. The error is that of the connection; what the API
-// does not tell is a fact.
+// Ask queries the broker and its management API and adds the results to f. It changes nothing on the
+// broker, and blocks until it is done or ctx ends. It returns only errors of the AMQP connection;
+// errors of the management API are recorded in f.API.Errs.
 func (f *Facts) Ask(ctx context.Context, a *amqp.Admin, q Questions) error {
 	product, version := a.Product()
 	f.Broker = &Broker{Product: product, Version: version}
@@ -80,7 +82,7 @@ func (f *Facts) Ask(ctx context.Context, a *amqp.Admin, q Questions) error {
 		f.API = askAPI(ctx, q.API, q.VHost)
 		var err error
 		if listed, err = topology.List(ctx, q.API, q.VHost); err != nil {
-			listed = nil // askAPI has noted why
+			listed = nil // askAPI has already recorded the error
 		} else {
 			for i := range listed.Objects {
 				if o := &listed.Objects[i]; o.Kind == topology.KindExchange {
@@ -104,7 +106,7 @@ func (f *Facts) Ask(ctx context.Context, a *amqp.Admin, q Questions) error {
 		f.askTransient(ctx, a)
 	}
 	needed := f.needed()
-	slices.SortStableFunc(needed, func(a, b Right) int { return strings.Compare(a.Permission, b.Permission) }) // write last, see May
+	slices.SortStableFunc(needed, func(a, b Right) int { return strings.Compare(a.Permission, b.Permission) }) // check write permissions last; see amqp.Admin.May
 	for _, r := range needed {
 		r.Grant, r.Words, err = a.May(ctx, r.Right)
 		if err != nil {
@@ -116,7 +118,7 @@ func (f *Facts) Ask(ctx context.Context, a *amqp.Admin, q Questions) error {
 	return nil
 }
 
-// needed are the rights that the pools need of this user.
+// needed returns the RabbitMQ permissions that the broker user needs for the pools and the fleet.
 func (f *Facts) needed() []Right {
 	if f.Broker.Product != "RabbitMQ" {
 		return nil
@@ -137,28 +139,30 @@ func (f *Facts) needed() []Right {
 		need("write", "exchange", "", at+".retry", "retry a task, or return it to its queue without using up its delivery limit")
 		need("write", "exchange", amqp.DeadExchange, at+".queue", "publish dead letters")
 		if p.Delays {
-			need("write", "exchange", "magne.v1.delay.0", at+".retry.delay", "have retries wait on the broker")
+			need("write", "exchange", "magne.v1.delay.0", at+".retry.delay", "send retries to the delay queues")
 		}
 	}
 	for i := range f.Objects {
 		c := &f.Objects[i]
 		if c.OfFleet() {
 			need("read", "queue", fleet.LeaderQueue, "fleet", "lead the fleet")
-			need("configure", "queue", fleet.InboxPrefix+"ID", "fleet", "have a queue in the fleet")
-			need("read", "queue", fleet.InboxPrefix+"ID", "fleet", "hear the fleet")
-			need("write", "exchange", fleet.Exchange, "fleet", "talk to the fleet")
-			// Binding cannot be asked for. RabbitMQ compares names, whatever they are names of.
+			need("configure", "queue", fleet.InboxPrefix+"ID", "fleet", "declare this instance's fleet inbox")
+			need("read", "queue", fleet.InboxPrefix+"ID", "fleet", "receive fleet messages")
+			need("write", "exchange", fleet.Exchange, "fleet", "send fleet messages")
+			// The permission to bind cannot be tested directly. RabbitMQ matches permissions by name
+			// only, so test a queue with the exchange's name and an exchange with the queue's name.
 			need("read", "queue", fleet.Exchange, "fleet", "bind a queue to the exchange of that name")
 			need("write", "exchange", fleet.InboxPrefix+"ID", "fleet", "bind the queue of that name")
 		}
-		if c.Kind != topology.KindBinding && c.State != topology.Forbidden && c.Name != topology.EntryExchange && !isLadder(c) && declared(f, c) {
+		if c.Kind != topology.KindBinding && c.State != topology.Forbidden && c.Name != topology.EntryExchange && !isDelayObject(c) && declared(f, c) {
 			need("configure", string(c.Kind), c.Name, "pools."+c.Pools[0]+".declare", "declare it (declare: passive needs no such right)")
 		}
 	}
 	return all
 }
 
-// askAPI asks for everything, and notes what was refused.
+// askAPI fetches everything that the checks need from the management API, and records failed requests
+// in Errs.
 func askAPI(ctx context.Context, c *management.Client, vhost string) *API {
 	a := &API{}
 	note := func(err error) bool {
@@ -171,16 +175,16 @@ func askAPI(ctx context.Context, c *management.Client, vhost string) *API {
 	overview, err := c.Overview(ctx)
 	if after := time.Now(); note(err) {
 		a.Overview = &overview
-		a.Blur = after.Sub(before)/2 + time.Second // the header has whole seconds
+		a.SkewMargin = after.Sub(before)/2 + time.Second // the Date header has only whole seconds
 		a.Skew = overview.Clock.Sub(before.Add(after.Sub(before) / 2))
 	} else {
-		return a // nobody is there, or lets us in
+		return a // the API is unreachable or has refused the login
 	}
 	a.Nodes, err = c.Nodes(ctx)
 	note(err)
 	a.Queues, err = c.Queues(ctx, vhost)
 	note(err)
-	a.DefaultQueueType, _ = c.DefaultQueueType(ctx, vhost) // not every user may ask, and it only matters before the first run
+	a.DefaultQueueType, _ = c.DefaultQueueType(ctx, vhost) // not every user may read it, and it matters only before the queues exist
 	a.Policies, err = c.Policies(ctx, vhost)
 	a.PoliciesKnown = note(err)
 	if a.PoliciesKnown {

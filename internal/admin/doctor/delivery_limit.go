@@ -18,7 +18,7 @@ import (
 
 const (
 	queueType, quorum = "x-queue-type", "quorum"
-	// defaultLimit is the delivery limit of a quorum queue of RabbitMQ 4 that was given none.
+	// defaultLimit is RabbitMQ 4's default delivery limit for quorum queues.
 	defaultLimit = 20
 )
 
@@ -62,7 +62,8 @@ func (f *Facts) quorumArguments(c *topology.Change) (args map[string]any, isQuor
 	return c.Args, c.Args[queueType] == quorum && c.State != topology.Accepted && c.State != topology.Differs
 }
 
-// deliveryLimits judges the limit of each quorum queue, also of those that `run` has yet to create.
+// deliveryLimits checks the delivery limit of each quorum queue, including those that `run` has yet
+// to create.
 func (o *findings) deliveryLimits(f *Facts) {
 	if f.Broker.Product != "RabbitMQ" {
 		return
@@ -75,7 +76,7 @@ func (o *findings) deliveryLimits(f *Facts) {
 		}
 		var policy, operator *management.Policy
 		if f.API != nil && f.API.PoliciesKnown {
-			// The check of policies reports a pattern that cannot be read.
+			// Ignore an invalid policy pattern here, because findings.policies reports it.
 			policy, _ = effective(f.API.Policies, c.Name, quorum)
 			operator, _ = effective(f.API.OperatorPolicies, c.Name, quorum)
 		}
@@ -83,7 +84,8 @@ func (o *findings) deliveryLimits(f *Facts) {
 	}
 }
 
-// deliveryLimit judges one queue. policy is the one that applies to it, or nil.
+// deliveryLimit checks the delivery limit of one queue. policy is the policy that applies to the
+// queue, or nil.
 func (o *findings) deliveryLimit(f *Facts, c *topology.Change, s map[string]setting, policy *management.Policy) {
 	limit, isSet := s["delivery-limit"]
 	do := limit.change(f)

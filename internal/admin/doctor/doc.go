@@ -1,5 +1,6 @@
-// Package doctor judges a configuration together with the broker that it is for:
-// what would fail, what would be lost on the quiet, and what cannot be told.
+// Package doctor implements the checks of `magne-actors doctor`. It examines a configuration together
+// with its broker, and reports what would fail, what could silently lose messages, and what could not
+// be checked.
 //
 //	facts := doctor.Of(file)
 //	err := facts.Ask(ctx, admin, doctor.Questions{Want: want})
@@ -7,8 +8,7 @@
 //
 // # Guarantees
 //
-// [Judge] is a pure function of [Facts]: what is not known is a finding of its own
-// (Unknown) and never taken for right. [Facts.Ask] changes nothing on the broker. A
-// finding says what is wrong, where in the configuration it comes from, and what to
-// do about it. No password is in any of them.
+// [Judge] is a pure function of [Facts]. A check that lacks information gives an [Unknown] finding;
+// it never passes silently. [Facts.Ask] changes nothing on the broker. Each finding says what is
+// wrong, which configuration key it concerns, and what to do. Findings never contain a password.
 package doctor

@@ -113,13 +113,13 @@ func TestClock(t *testing.T) {
 		skew time.Duration
 		want string
 	}{
-		{0, "agree to some 3s"},
+		{0, "agree to within 3s"},
 		{3 * time.Second, "agree"},
 		{-90 * time.Second, "the broker's clock is 1m30s behind this machine's"},
 		{4 * time.Second, "the broker's clock is 4s ahead of this machine's"},
 	} {
 		f := doctor.Facts{Broker: &doctor.Broker{Product: "RabbitMQ", Version: "3.10.8"}, API: &doctor.API{
-			Overview: &management.Overview{Clock: time.Unix(1, 0)}, Skew: tt.skew, Blur: time.Second,
+			Overview: &management.Overview{Clock: time.Unix(1, 0)}, Skew: tt.skew, SkewMargin: time.Second,
 		}}
 		if list := doctor.Judge(f); !slices.ContainsFunc(list, func(l doctor.Finding) bool { return l.Check == "clock" && strings.Contains(l.What, tt.want) }) {
 			t.Errorf("%v: got %+v, want %q", tt.skew, list, tt.want)
@@ -134,7 +134,7 @@ func TestParseSettings(t *testing.T) {
 		{"Application environment of node ...\n{\"rabbit\":{\"consumer_timeout\":\"undefined\"}}", "0s none"},
 		{`{"rabbit":{"consumer_timeout":false}}`, "0s none"},
 		{`{"rabbit":{}}`, "none none"},
-		{`{"kernel":{}}`, "no application rabbit"},
+		{`{"kernel":{}}`, "has no key"},
 		{`{`, "unexpected end"},
 		{`nothing`, "no JSON"},
 	} {

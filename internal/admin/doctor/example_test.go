@@ -25,5 +25,5 @@ func Example() {
 	}
 	// Output:
 	// consumer_timeout pools.video.timeout
-	// a delivery of pool video may be unsettled for 1h0m0s, and after 30m0s (consumer_timeout of the broker) RabbitMQ takes it and all others of the channel back and runs them again
+	// a delivery of pool video may stay unacknowledged for 1h0m0s, and after 30m0s (consumer_timeout of the broker) RabbitMQ requeues it and all others on its channel, so their jobs run again
 }

@@ -9,8 +9,8 @@ import (
 	"github.com/magne-actors/magne-actors/config"
 )
 
-// FewFiles returns what Judge finds about the files that a configuration may need open, if
-// this program may not have as many.
+// FewFiles returns a warning or error if the configuration may need more file descriptors than the
+// process limit allows, or nearly as many.
 func FewFiles(f *config.File) (found []Finding) {
 	var o findings
 	o.files(Of(f).Files)
@@ -22,8 +22,8 @@ func FewFiles(f *config.File) (found []Finding) {
 	return found
 }
 
-// fileLimit is how many files a process may have open at most, which Go's runtime
-// makes use of; 0 where that cannot be told.
+// fileLimit returns the hard limit on open files, or 0 if it is unknown. The hard limit counts
+// because Go's runtime raises the soft limit to it.
 func fileLimit() int {
 	f, err := os.Open("/proc/self/limits")
 	if err != nil {

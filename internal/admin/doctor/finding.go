@@ -10,32 +10,33 @@ import (
 type Severity string
 
 const (
-	// Error: something will fail, or messages can be lost.
+	// Error means that something will fail, or that messages can be lost.
 	Error Severity = "error"
-	// Warning: it works, and probably not as it was meant.
+	// Warning means that the setup works, but probably not as intended.
 	Warning Severity = "warning"
-	// Unknown: it could not be checked, and is worth checking.
+	// Unknown means that a check could not be made, and is worth making by hand.
 	Unknown Severity = "unknown"
-	// Info: nothing to do.
+	// Info needs no action.
 	Info Severity = "info"
 )
 
-// Finding is one thing that the doctor has to say.
+// Finding is one result of a check. What describes it, and Do says how to fix it.
 type Finding struct {
 	Severity Severity `json:"severity"`
-	Check    string   `json:"check"` // a stable word, such as policy
+	Check    string   `json:"check"` // the check's stable name, such as "policy"
 	What     string   `json:"what"`
 	Do       string   `json:"do,omitempty"`
 
-	// Path is the key of the configuration that it comes from, if any; Source, Line
-	// and Column are its place.
+	// Path is the configuration key that the finding concerns, if any. Source, Line and Column give
+	// the key's position.
 	Path   string `json:"path,omitempty"`
 	Source string `json:"source,omitempty"`
 	Line   int    `json:"line,omitempty"`
 	Column int    `json:"column,omitempty"`
 }
 
-// Where is "magne.yaml:5: pools.work.queue", as far as it is known.
+// Where formats the finding's position, such as "magne.yaml:5: pools.work.queue". It omits unknown
+// parts.
 func (f *Finding) Where() string {
 	switch {
 	case f.Path == "":
@@ -59,14 +60,15 @@ func Count(list []Finding, s Severity) int {
 	return n
 }
 
-// findings collects them.
+// findings collects the results of the checks. Each check is one of its methods.
 type findings struct{ list []Finding }
 
 func (f *findings) add(s Severity, check, path, do, what string, args ...any) {
 	f.list = append(f.list, Finding{Severity: s, Check: check, Path: path, Do: do, What: fmt.Sprintf(what, args...)})
 }
 
-// sorted has the worst first, and else the order of the checks.
+// sorted returns the findings with the most severe first. Findings of equal severity keep their
+// order.
 func (f *findings) sorted() []Finding {
 	rank := map[Severity]int{Error: 0, Warning: 1, Unknown: 2, Info: 3}
 	slices.SortStableFunc(f.list, func(a, b Finding) int { return cmp.Compare(rank[a.Severity], rank[b.Severity]) })

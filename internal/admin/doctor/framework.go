@@ -13,8 +13,9 @@ import (
 
 // This file recognizes queues that belong to an application of another framework.
 
-// recognize notes whose queues the pools would take for ours. A queue is known by its
-// arguments, one of Celery also by its exchange: many programs declare queues without arguments.
+// recognize finds queues that Celery or Dramatiq has declared but that a pool would read with another
+// codec. It identifies them by their arguments. For Celery it also checks the exchange, because many
+// programs declare queues without arguments.
 func (f *Facts) recognize(ctx context.Context, a *amqp.Admin) error {
 	f.Frameworks = map[string]string{}
 	for i := range f.Objects {
@@ -40,17 +41,17 @@ func (f *Facts) recognize(ctx context.Context, a *amqp.Admin) error {
 	return nil
 }
 
-// frameworks are their codecs.
+// frameworks returns the codec names of the supported frameworks.
 func frameworks() []string { return []string{codec.Celery{}.Name(), codec.Dramatiq{}.Name()} }
 
-// foreign judges a queue of another framework, and reports whether it is one.
+// foreign adds an error if the queue belongs to Celery or Dramatiq, and reports whether it does.
 func (o *findings) foreign(f *Facts, c *topology.Change) bool {
 	name := f.Frameworks[c.Name]
 	if name == "" {
 		return false
 	}
 	run := map[string]string{codec.Celery{}.Name(): "celery -A APP", codec.Dramatiq{}.Name(): "dramatiq MODULE"}[name]
-	o.add(Error, "framework", pathOf(c), fmt.Sprintf("`magne-actors %s` runs the application as it is; or give the pool codec: %s, for tasks of your own: see docs/celery.md", run, name),
-		"queue %s is declared as %s does it, and this pool cannot read such messages", c.Name, name)
+	o.add(Error, "framework", pathOf(c), fmt.Sprintf("`magne-actors %s` runs the application unchanged; to run your own tasks instead, give the pool codec: %s (see docs/celery.md)", run, name),
+		"queue %s was declared by a %s application, and this pool's codec cannot read its messages", c.Name, name)
 	return true
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/magne-actors/magne-actors/broker/amqp"
 )
 
-// Judge says what there is to say about the facts, the worst first.
+// Judge runs all checks on the facts and returns the findings, the most severe first.
 func Judge(f Facts) []Finding {
 	var out findings
 	out.addresses(&f)
@@ -25,7 +25,7 @@ func Judge(f Facts) []Finding {
 		out.objects(&f)
 		out.entries(&f)
 		out.leftovers(&f)
-		out.ladder(&f)
+		out.delayQueues(&f)
 		out.rights(&f)
 		out.policies(&f)
 		out.timeouts(&f)
@@ -49,15 +49,15 @@ func (o *findings) addresses(f *Facts) {
 		case a.Err == "":
 			o.add(Info, "reachable", a.Path, "", "%s answers", a.Address)
 		case a.Denied:
-			o.add(Error, "login", a.Path, "check user, password and virtual host of the URL; on the broker, `rabbitmqctl list_permissions -p VHOST` lists who may enter", "%s", a.Err)
+			o.add(Error, "login", a.Path, "check user, password and virtual host of the URL; on the broker, `rabbitmqctl list_permissions -p VHOST` lists the users that have access", "%s", a.Err)
 		case reached > 0:
-			o.add(Warning, "reachable", a.Path, "sessions go to the other addresses meanwhile; one that gives no answer at all costs 10 s each time it is tried first: leave it out while it is away", "%s", a.Err)
+			o.add(Warning, "reachable", a.Path, "instances use the other addresses meanwhile; an address that does not respond delays a connection by 10 s when it is tried first, so remove it while it is unreachable", "%s", a.Err)
 		default:
-			o.add(Error, "reachable", a.Path, "is the broker running, and its address right?", "%s", a.Err)
+			o.add(Error, "reachable", a.Path, "check that the broker is running and that its address is correct", "%s", a.Err)
 		}
 	}
 	if f.Remote && f.User == "guest" && !f.Embedded {
-		o.add(Warning, "login", "broker.url", "make a user with the permissions that `magne-actors topology permissions` prints, and delete guest",
+		o.add(Warning, "login", "broker.url", "create a user with the permissions that `magne-actors topology permissions` prints, and delete guest",
 			"the user is guest, whose password everybody knows")
 	}
 }
@@ -66,14 +66,14 @@ func (o *findings) lint(f *Facts) {
 	for _, w := range f.Lint {
 		o.list = append(o.list, Finding{Severity: Warning, Check: "config", What: w.Message, Path: w.Path, Source: w.Source, Line: w.Line, Column: w.Column})
 	}
-	const crowd = 50_000 // broker.md §9: what unsettled deliveries cost a quorum queue in memory
+	const crowd = 50_000 // a quorum queue keeps every unacknowledged delivery in memory
 	sum := 0
 	for _, p := range f.Pools {
 		sum += p.High
 	}
 	if sum > crowd {
 		o.add(Warning, "prefetch", "pools", "lower watermarks.high: a pool needs workers * slots, and little more",
-			"the pools may hold %d deliveries at once; the queues keep each of them in the broker's memory, and more than some %d of all consumers together are slow", sum, crowd)
+			"the pools may hold %d unacknowledged deliveries; the broker keeps each of them in memory, and slows down above about %d across all consumers", sum, crowd)
 	}
 }
 
@@ -85,13 +85,13 @@ func (o *findings) local(f *Facts) {
 func (o *findings) files(f Files) {
 	switch need, limit := f.Need, f.Limit; {
 	case limit == 0:
-		o.add(Unknown, "files", "", "`ulimit -Hn` shows it", "how many files a process may have open cannot be told here; this configuration may need some %d", need)
+		o.add(Unknown, "files", "", "`ulimit -Hn` shows it", "cannot determine the limit on open files; this configuration may need about %d", need)
 	case need > limit:
-		o.add(Error, "files", "", "raise it: LimitNOFILE= of the systemd unit, or `ulimit -Hn`", "this configuration may need some %d open files, and a process may have %d", need, limit)
+		o.add(Error, "files", "", "raise it: LimitNOFILE= of the systemd unit, or `ulimit -Hn`", "this configuration may need about %d open files, but the limit per process is %d", need, limit)
 	case need > limit*8/10:
-		o.add(Warning, "files", "", "raise it: LimitNOFILE= of the systemd unit, or `ulimit -Hn`", "this configuration may need some %d of the %d files that a process may have open", need, limit)
+		o.add(Warning, "files", "", "raise it: LimitNOFILE= of the systemd unit, or `ulimit -Hn`", "this configuration may need about %d open files, close to the limit of %d per process", need, limit)
 	default:
-		o.add(Info, "files", "", "", "some %d files may be needed, %d may be open", need, limit)
+		o.add(Info, "files", "", "", "about %d open files may be needed, and the limit is %d", need, limit)
 	}
 }
 
@@ -102,11 +102,11 @@ func (o *findings) control(f *Facts) {
 	case c.Err != "":
 		o.add(Error, "control", "control.socket", "`run` would not start: choose another path, or change the owner or mode of its directory", "%s", c.Err)
 	case c.Mode&0o077 != 0:
-		o.add(Warning, "control", "control.socket", "chmod 600: who may write to it may stop the instance", "%s has the mode %#o", c.Socket, c.Mode.Perm())
+		o.add(Warning, "control", "control.socket", "chmod 600: anyone who can write to the socket can stop the instance", "%s has the mode %#o", c.Socket, c.Mode.Perm())
 	}
 }
 
-// version knows what releases do differently.
+// version reports the broker's version and any known differences in that release's behaviour.
 func (o *findings) version(f *Facts) {
 	b := f.Broker
 	o.add(Info, "version", "", "", "%s %s", b.Product, b.Version)
@@ -114,20 +114,20 @@ func (o *findings) version(f *Facts) {
 		return
 	}
 	if b.Version == "4.2.6" || b.Version == "4.3.0" {
-		o.add(Info, "version", "", "", "RabbitMQ %s asks for the permission configure for a passive declaration: a worker without it cannot check its dead-letter queue, and continues with a warning", b.Version)
+		o.add(Info, "version", "", "", "RabbitMQ %s requires the configure permission for a passive declaration: a worker without it cannot check its dead-letter queue, and continues with a warning", b.Version)
 	}
 	if b.atLeast(4, 3) {
-		o.add(Info, "delayed_retry", "", "", "RabbitMQ 4.3 and later can hold back what is returned to a quorum queue; retries wait on the ladder for delays all the same, see docs/architecture.md#decisions")
+		o.add(Info, "delayed_retry", "", "", "RabbitMQ 4.3 and later can delay messages that are returned to a quorum queue; retries still use the delay queues, see docs/architecture.md#decisions")
 	}
 }
 
-// atLeast reports whether the broker is RabbitMQ of that release or a later one.
+// atLeast reports whether the broker is RabbitMQ major.minor or later.
 func (b *Broker) atLeast(major, minor int) bool {
 	hasMajor, hasMinor := release(b.Version)
 	return b.Product == "RabbitMQ" && (hasMajor > major || hasMajor == major && hasMinor >= minor)
 }
 
-// release is the beginning of a version, 0 where it cannot be read.
+// release parses the major and minor number of a version. A number that cannot be parsed is 0.
 func release(version string) (major, minor int) {
 	parts := strings.SplitN(version, ".", 3)
 	if len(parts) > 1 {
@@ -137,18 +137,18 @@ func release(version string) (major, minor int) {
 	return major, minor
 }
 
-// api says how the cluster is, and what could not be asked.
+// api reports problems of the cluster's nodes and clock, and failed requests to the management API.
 func (o *findings) api(f *Facts) {
 	if f.Broker.Product != "RabbitMQ" {
 		return
 	}
 	if f.API == nil {
-		o.add(Unknown, "management", "broker.management", "name the management API: broker.management or --management http://user:password@host:15672/, a user with the tag monitoring",
-			"AMQP tells nothing of alarms, policies, bindings and the broker's clock: they were not checked")
+		o.add(Unknown, "management", "broker.management", "set broker.management or --management http://user:password@host:15672/, with a user that has the monitoring tag",
+			"alarms, policies, bindings and the broker's clock were not checked, because that needs the management API")
 		return
 	}
 	for _, err := range f.API.Errs {
-		o.add(Unknown, "management", "broker.management", "is the plugin rabbitmq_management enabled, the address right, and has the user the tag monitoring?", "not checked: %s", err)
+		o.add(Unknown, "management", "broker.management", "check that the rabbitmq_management plugin is enabled, the address is correct, and the user has the monitoring tag", "not checked: %s", err)
 	}
 	for _, n := range f.API.Nodes {
 		switch {
@@ -156,10 +156,10 @@ func (o *findings) api(f *Facts) {
 			o.add(Warning, "cluster", "", "start it: quorum queues need more than half of their members", "node %s is down", n.Name)
 		case n.MemoryAlarm || n.DiskAlarm:
 			what := map[bool]string{true: "memory", false: "disk"}[n.MemoryAlarm]
-			o.add(Error, "alarm", "", endAlarm, "node %s has a %s alarm and blocks everybody who publishes", n.Name, what)
+			o.add(Error, "alarm", "", alarmRemedy, "node %s has a %s alarm and blocks all publishers", n.Name, what)
 		}
 		if len(n.Partitions) > 0 {
-			o.add(Error, "cluster", "", "heal it: restart the nodes of the smaller side", "node %s does not see %s: the cluster is partitioned", n.Name, strings.Join(n.Partitions, ", "))
+			o.add(Error, "cluster", "", "restart the nodes on the smaller side of the partition", "node %s does not see %s: the cluster is partitioned", n.Name, strings.Join(n.Partitions, ", "))
 		}
 		if n.FilesLimit > 0 && n.Files > n.FilesLimit*8/10 {
 			o.add(Warning, "cluster", "", "raise its LimitNOFILE", "node %s has %d of %d files open", n.Name, n.Files, n.FilesLimit)
@@ -168,30 +168,31 @@ func (o *findings) api(f *Facts) {
 	o.clock(f.API)
 }
 
-// blocked tells of an alarm that the management API has not told of.
+// blocked reports that the broker blocks publishers, unless the management API has already shown the
+// alarm.
 func (o *findings) blocked(f *Facts) {
 	if f.Blocked != "" && !slices.ContainsFunc(o.list, func(l Finding) bool { return l.Check == "alarm" }) {
-		o.add(Error, "alarm", "", endAlarm, "the broker blocks everybody who publishes: %s", f.Blocked)
+		o.add(Error, "alarm", "", alarmRemedy, "the broker blocks all publishers: %s", f.Blocked)
 	}
 }
 
-const endAlarm = "free some, or raise vm_memory_high_watermark or disk_free_limit: until then tasks are consumed, and neither retries nor dead letters leave"
+const alarmRemedy = "free memory or disk space, or adjust vm_memory_high_watermark or disk_free_limit; until then jobs are consumed, but retries and dead letters cannot be published"
 
 func (o *findings) clock(a *API) {
 	const bearable = 2 * time.Second
 	if a.Overview == nil || a.Overview.Clock.IsZero() {
 		return
 	}
-	if skew := a.Skew.Abs(); skew > bearable+a.Blur {
+	if skew := a.Skew.Abs(); skew > bearable+a.SkewMargin {
 		word := map[bool]string{true: "ahead of", false: "behind"}[a.Skew > 0]
 		o.add(Warning, "clock", "", "synchronize both (timedatectl, chrony): times of delayed messages and of dead letters are compared between machines",
 			"the broker's clock is %v %s this machine's", skew.Round(time.Second), word)
 		return
 	}
-	o.add(Info, "clock", "", "", "the clocks of the broker and of this machine agree to some %v", (bearable + a.Blur).Round(time.Second))
+	o.add(Info, "clock", "", "", "the clocks of the broker and of this machine agree to within %v", (bearable + a.SkewMargin).Round(time.Second))
 }
 
-// rights says which permissions are missing.
+// rights reports the permissions that the broker user lacks.
 func (o *findings) rights(f *Facts) {
 	unclear := 0
 	for _, r := range f.Rights {
@@ -205,6 +206,6 @@ func (o *findings) rights(f *Facts) {
 		}
 	}
 	if unclear > 0 && !f.Embedded {
-		o.add(Unknown, "permission", "", "", "%d permissions could not be asked for", unclear)
+		o.add(Unknown, "permission", "", "", "%d permissions could not be checked", unclear)
 	}
 }

@@ -17,12 +17,12 @@ func isDead(c *topology.Change) bool {
 	return c.Kind == topology.KindQueue && (strings.HasPrefix(c.Name, amqp.DeadExchange+".") || strings.HasSuffix(c.Name, ".XQ"))
 }
 
-func isLadder(c *topology.Change) bool {
+func isDelayObject(c *topology.Change) bool {
 	return strings.HasPrefix(c.Name, "magne.v1.delay.") || strings.HasPrefix(c.Exchange, "magne.v1.de") && c.Exchange != amqp.DeadExchange ||
 		slices.Contains([]string{"magne.v1.deliver", "magne.v1.undelivered", amqp.DeadExchange + ".magne.v1.deliver"}, c.Name)
 }
 
-// pathOf is the key that an object comes from.
+// pathOf returns the configuration key that makes the object necessary.
 func pathOf(c *topology.Change) string {
 	if c.OfFleet() {
 		return "fleet"
@@ -38,12 +38,13 @@ func declared(f *Facts, c *topology.Change) bool {
 	return slices.ContainsFunc(f.Pools, func(p Pool) bool { return p.Declare == "create" && slices.Contains(c.Pools, p.Name) })
 }
 
-// objects judges what the pools need to start. The entry exchange they do not.
+// objects checks the exchanges and queues that the pools need in order to start. The entry exchange
+// is not one of them.
 func (o *findings) objects(f *Facts) {
 	made := 0
 	for i := range f.Objects {
 		c := &f.Objects[i]
-		if isLadder(c) || c.Kind == topology.KindBinding || c.Name == topology.EntryExchange {
+		if isDelayObject(c) || c.Kind == topology.KindBinding || c.Name == topology.EntryExchange {
 			continue
 		}
 		if c.Kind == topology.KindQueue && o.foreign(f, c) {
@@ -55,30 +56,31 @@ func (o *findings) objects(f *Facts) {
 		case topology.Accepted:
 			o.accepted(f, c)
 		case topology.Forbidden:
-			o.add(Error, "topology", pathOf(c), c.Do, "%s %s is missing, and this user may not make it: %s", c.Kind, c.Name, c.Why)
+			o.add(Error, "topology", pathOf(c), c.Do, "%s %s is missing, and this user may not create it: %s", c.Kind, c.Name, c.Why)
 		case topology.Create:
 			if declared(f, c) || c.OfFleet() {
 				made++
 				continue
 			}
-			o.add(Error, "topology", pathOf(c), "`magne-actors topology apply` makes it, with a user who may", "%s %s is missing, and no pool makes it (declare)", c.Kind, c.Name)
+			o.add(Error, "topology", pathOf(c), "run `magne-actors topology apply` as a user with the configure permission", "%s %s is missing, and no pool has declare: create for it", c.Kind, c.Name)
 		case topology.Unknown:
 			severity := Unknown
 			if len(f.Pools) > 0 && !declared(f, c) && c.Why != "" {
-				severity = Info // a worker that declares nothing cannot compare, and need not
+				severity = Info // a worker that declares nothing cannot compare arguments, and does not need to
 			}
 			o.add(severity, "topology", pathOf(c), c.Do, "%s %s could not be compared: %s", c.Kind, c.Name, c.Why)
 		case topology.Same:
 		}
 	}
 	if made > 0 {
-		o.add(Info, "topology", "", "", "missing and made by `run`: %d of the exchanges and queues", made)
+		o.add(Info, "topology", "", "", "exchanges and queues that are missing and that `run` will create: %d", made)
 	}
 }
 
-// accepted: another queue than we would have made is still one with properties.
+// accepted reports an object whose arguments differ but which declare: passive accepts. It warns if a
+// queue is classic instead of quorum.
 func (o *findings) accepted(f *Facts, c *topology.Change) {
-	do := "see what is different with `magne-actors topology plan`, and whether it is meant"
+	do := "run `magne-actors topology plan` to see the differences, and check that they are intended"
 	classic := strings.Contains(c.Why, "current is 'classic'")
 	for _, d := range c.Differences {
 		classic = classic || d.Property == "x-queue-type"
@@ -88,25 +90,26 @@ func (o *findings) accepted(f *Facts, c *topology.Change) {
 	}
 	if classic && c.Kind == topology.KindQueue && c.Args["x-queue-type"] == "quorum" {
 		o.add(Warning, "queue_type", pathOf(c), "a quorum queue is replicated, counts deliveries, and forwards dead letters so that none is lost when the broker dies: "+
-			"make one under another name (`magne-actors topology apply`) and move the pool there", "queue %s is a classic one", c.Name)
+			"create one under another name (`magne-actors topology apply`) and move the pool there", "queue %s is a classic queue, not a quorum queue", c.Name)
 		return
 	}
-	o.add(Info, "topology", pathOf(c), do, "%s %s exists with other arguments, which declare: passive takes as they are: %s", c.Kind, c.Name, c.Why)
+	o.add(Info, "topology", pathOf(c), do, "%s %s exists with other arguments, which declare: passive accepts: %s", c.Kind, c.Name, c.Why)
 }
 
-// entries names the queues that producers with few rights do not reach: only `topology apply`
-// binds them, and a queue that was deleted and made again by `run` has lost its binding.
+// entries reports queues that are not bound to the entry exchange, so that producers with restricted
+// permissions cannot reach them. Only `topology apply` creates that binding, so a queue that was
+// deleted and then recreated by `run` lacks it.
 func (o *findings) entries(f *Facts) {
 	there := slices.ContainsFunc(f.Objects, func(c topology.Change) bool { return c.Name == topology.EntryExchange && c.State == topology.Same })
 	for i := range f.Objects {
 		if c := &f.Objects[i]; there && c.Kind == topology.KindBinding && c.Exchange == topology.EntryExchange && c.State == topology.Create {
-			o.add(Warning, "topology", pathOf(c), "`magne-actors topology apply` binds it", "queue %s is not bound to the exchange %s: what producers publish there for it is returned to them", c.Name, c.Exchange)
+			o.add(Warning, "topology", pathOf(c), "`magne-actors topology apply` binds it", "queue %s is not bound to the exchange %s: messages published there for this queue are returned to their producers", c.Name, c.Exchange)
 		}
 	}
 }
 
-// leftovers are queues of dead letters that belong to no pool of this configuration: that of
-// a pool that was removed keeps its letters, and its queue goes on to take what is published.
+// leftovers reports dead-letter queues that belong to no pool of this configuration. After a pool is
+// removed, its dead letters remain and its queue keeps accepting messages.
 func (o *findings) leftovers(f *Facts) {
 	if f.API == nil {
 		return
@@ -121,17 +124,18 @@ func (o *findings) leftovers(f *Facts) {
 		if q.Ready != nil {
 			letters = *q.Ready
 		}
-		o.add(Info, "topology", "", fmt.Sprintf("unless another configuration has it: `magne-actors dlq show --as-is %[1]s`, then `magne-actors queue delete %[2]s %[1]s`", q.Name, work),
-			"no pool here has the queue %s; %d dead letters are in %s", work, letters, q.Name)
+		o.add(Info, "topology", "", fmt.Sprintf("unless another configuration uses it: `magne-actors dlq show --as-is %[1]s`, then `magne-actors queue delete %[2]s %[1]s`", q.Name, work),
+			"no pool in this configuration uses queue %s; %d dead letters are in %s", work, letters, q.Name)
 	}
 }
 
-// ladder says where retries will wait.
-func (o *findings) ladder(f *Facts) {
+// delayQueues checks that the delay queues exist, and reports which pools are affected if they do
+// not.
+func (o *findings) delayQueues(f *Facts) {
 	missing, differs, forbidden := 0, 0, 0
 	for i := range f.Objects {
 		c := &f.Objects[i]
-		if !isLadder(c) || c.IsExit() {
+		if !isDelayObject(c) || c.IsExit() {
 			continue
 		}
 		switch c.State {
@@ -149,25 +153,26 @@ func (o *findings) ladder(f *Facts) {
 		return
 	}
 	if differs > 0 {
-		o.add(Error, "delays", "pools", "`magne-actors topology plan --verbose` shows them: delete those when they are empty, and apply", "the ladder for delays exists with other arguments: %d of its exchanges and queues", differs)
+		o.add(Error, "delays", "pools", "`magne-actors topology plan --verbose` lists them: delete them when they are empty, then run `magne-actors topology apply`", "the delay queues exist with other arguments: %d of their exchanges and queues differ", differs)
 	}
 	for _, p := range f.Pools {
 		path := "pools." + p.Name + ".retry.delay"
 		switch {
 		case !p.Delays || missing+forbidden == 0:
 		case p.Declare == "create" && forbidden == 0:
-			o.add(Info, "delays", path, "", "the ladder for delays is missing; it is made when it is needed first")
+			o.add(Info, "delays", path, "", "the delay queues are missing; they are created on first use")
 		case p.Durable:
-			o.add(Error, "delays", path, "`magne-actors topology apply` makes it, with a user who may", "retries must wait on the broker, and the ladder for delays is missing")
+			o.add(Error, "delays", path, "run `magne-actors topology apply` as a user with the configure permission", "retries must wait on the broker, and the delay queues are missing")
 		default:
-			o.add(Warning, "delays", path, "`magne-actors topology apply` makes it, with a user who may; or delay: memory says that this is meant",
-				"the ladder for delays is missing and this user may not make it: retries wait in the process, and count as in flight")
+			o.add(Warning, "delays", path, "run `magne-actors topology apply` as a user with the configure permission, or set delay: memory if this is intended",
+				"the delay queues are missing and this user may not create them: retries wait in memory, and count as in flight")
 		}
 	}
 }
 
-// exits says whose retries would not come back from a ladder that is there. A pool with
-// declare: create binds its queue each time that it subscribes.
+// exits reports queues that are not bound to the exchange through which messages leave the delay
+// queues, so that their retries would never return. It skips pools with declare: create, which bind
+// their queue whenever they subscribe.
 func (o *findings) exits(f *Facts) {
 	const end = "retries that wait on the broker, longer than retry.hold, end in the queue " + ladder.UndeliveredQueue
 	for i := range f.Objects {
@@ -181,15 +186,15 @@ func (o *findings) exits(f *Facts) {
 				"queue %s is not bound to the exchange %s: %s", c.Name, c.Exchange, end)
 		case topology.Unknown:
 			o.add(Unknown, "delays", pathOf(c), "`magne-actors topology apply` binds it again, which changes nothing where it is bound; "+
-				"broker.management or --management names who can tell", "whether queue %s is bound to the exchange %s could not be seen: unless it is, %s", c.Name, c.Exchange, end)
+				"set broker.management or --management to check the binding", "whether queue %s is bound to the exchange %s could not be checked: if it is not, %s", c.Name, c.Exchange, end)
 		case topology.Same, topology.Accepted, topology.Differs, topology.Forbidden:
 		}
 	}
 }
 
-// of are the settings of a queue by its arguments and policies. One that does not exist will
-// have the arguments that are wanted.
-func (a *API) of(queue string, wanted map[string]any) (map[string]setting, error) {
+// queueSettings returns a queue's effective settings from its arguments and policies. For a queue
+// that does not exist yet, it uses the wanted arguments.
+func (a *API) queueSettings(queue string, wanted map[string]any) (map[string]setting, error) {
 	kind, args := "quorum", wanted
 	if q := a.queue(queue); q != nil {
 		kind, args = q.Type, q.Arguments
@@ -205,7 +210,7 @@ func (a *API) of(queue string, wanted map[string]any) (map[string]setting, error
 	return settings(kind, args, policy, operator), nil
 }
 
-// queue is what the API knows of it; nil when it does not.
+// queue returns the management API's data for the named queue, or nil if it has none.
 func (a *API) queue(name string) *management.Queue {
 	if a == nil {
 		return nil
@@ -217,7 +222,7 @@ func (a *API) queue(name string) *management.Queue {
 	return &a.Queues[i]
 }
 
-// policies looks for what drops messages on the quiet.
+// policies looks for policies and queue arguments that silently drop messages.
 func (o *findings) policies(f *Facts) {
 	if f.API == nil || !f.API.PoliciesKnown {
 		return
@@ -227,7 +232,7 @@ func (o *findings) policies(f *Facts) {
 		if c.Kind != topology.KindQueue {
 			continue
 		}
-		s, err := f.API.of(c.Name, c.Args)
+		s, err := f.API.queueSettings(c.Name, c.Args)
 		if err != nil {
 			o.add(Unknown, "policy", pathOf(c), "", "queue %s: %v", c.Name, err)
 			continue
@@ -243,10 +248,10 @@ func (f *Facts) changePolicy() string {
 	return "change it with `" + f.setPolicy() + "`, or give it a pattern that does not match this queue"
 }
 
-// change is how to get rid of a setting.
+// change returns advice on how to remove the setting.
 func (s setting) change(f *Facts) string {
 	if strings.HasPrefix(s.by, byArgument) {
-		return "no policy changes that for the better: make a queue under another name without the argument, and move the pool there"
+		return "a policy cannot override this: create a queue under another name without the argument, and move the pool there"
 	}
 	return f.changePolicy()
 }
@@ -265,7 +270,7 @@ func (o *findings) lengths(f *Facts, c *topology.Change, s map[string]setting) {
 		case isDead(c):
 			o.add(Error, "policy", pathOf(c), limit.change(f), "queue %s loses its oldest dead letters beyond %s %.0f (drop-head), by %s", c.Name, key, n, limit.by)
 		default:
-			o.add(Error, "policy", pathOf(c), limit.change(f)+`; with "overflow": "reject-publish" publishers are told instead`,
+			o.add(Error, "policy", pathOf(c), limit.change(f)+`; with "overflow": "reject-publish" the broker rejects new messages instead`,
 				"queue %s loses its oldest messages beyond %s %.0f (drop-head), by %s", c.Name, key, n, limit.by)
 		}
 	}
@@ -274,32 +279,31 @@ func (o *findings) lengths(f *Facts, c *topology.Change, s map[string]setting) {
 func (o *findings) expiry(f *Facts, c *topology.Change, s map[string]setting) {
 	if e, set := s["expires"]; set {
 		n, _ := number(e.value)
-		o.add(Error, "policy", pathOf(c), e.change(f), "queue %s is deleted with all that is in it when it was not used for %v, by %s", c.Name, millis(n), e.by)
+		o.add(Error, "policy", pathOf(c), e.change(f), "queue %s is deleted with all its messages after it has been unused for %v, by %s", c.Name, millis(n), e.by)
 	}
 	const few = 10
-	if limit, set := s["delivery-limit"]; set && !isDead(c) && !isLadder(c) {
+	if limit, set := s["delivery-limit"]; set && !isDead(c) && !isDelayObject(c) {
 		if n, ok := number(limit.value); ok && n > 0 && n < few {
-			o.add(Warning, "policy", pathOf(c), "100 is what we declare: it is a net, attempts are counted by the worker",
-				"queue %s gives a message up after %.0f deliveries, by %s: every one that a lost connection returns counts, and not only those that have failed", c.Name, n, limit.by)
+			o.add(Warning, "policy", pathOf(c), "raise it to 100, as magne-actors declares it: the limit is only a safeguard, because the runtime counts attempts itself",
+				"queue %s gives up on a message after %.0f deliveries, by %s: redeliveries after a lost connection count too, not only failed attempts", c.Name, n, limit.by)
 		}
 	}
 }
 
-// mayExpire is about messages that wait too long, and whether dead letters of the broker
-// arrive anywhere.
+// mayExpire checks a queue's message TTL, and that its dead-letter exchange exists.
 func (o *findings) mayExpire(f *Facts, c *topology.Change, s map[string]setting) {
 	ttl, expires := s["message-ttl"]
 	after, _ := number(ttl.value)
 	to, dead := s["dead-letter-exchange"]
 	switch name, _ := to.value.(string); {
-	case isLadder(c):
-	case isDead(c) && expires && strings.HasPrefix(ttl.by, byArgument) && c.Args["x-message-ttl"] != nil: // as for Celery and Dramatiq
+	case isDelayObject(c):
+	case isDead(c) && expires && strings.HasPrefix(ttl.by, byArgument) && c.Args["x-message-ttl"] != nil: // the TTL is intended, as for Celery and Dramatiq
 		o.add(Info, "policy", pathOf(c), "", "queue %s keeps dead letters for %v", c.Name, millis(after))
 	case isDead(c) && expires:
 		o.add(Error, "policy", pathOf(c), ttl.change(f), "dead letters of queue %s are dropped after %v, by %s", c.Name, millis(after), ttl.by)
 	case isDead(c):
 	case dead && f.lacksExchange(name):
-		o.add(Error, "policy", pathOf(c), "make that exchange, and bind a queue to it", "what queue %s dead-letters is lost: there is no exchange %s, which it goes to by %s", c.Name, name, to.by)
+		o.add(Error, "policy", pathOf(c), "create that exchange, and bind a queue to it", "dead letters of queue %s are lost: there is no exchange %s, its dead-letter exchange according to %s", c.Name, name, to.by)
 	case expires && !dead:
 		o.add(Error, "policy", pathOf(c), ttl.change(f), "messages of queue %s that wait longer than %v are lost, by %s: the queue has no dead-letter exchange", c.Name, millis(after), ttl.by)
 	case expires:
@@ -307,23 +311,25 @@ func (o *findings) mayExpire(f *Facts, c *topology.Change, s map[string]setting)
 	}
 }
 
-// lacksExchange reports whether an exchange is known to be missing, and nobody will make it.
+// lacksExchange reports whether an exchange is known to be missing and is not one that the
+// configuration creates.
 func (f *Facts) lacksExchange(name string) bool {
 	return name != "" && len(f.API.Exchanges) > 0 &&
 		!slices.Contains(f.API.Exchanges, name) &&
 		!slices.ContainsFunc(f.Objects, func(c topology.Change) bool { return c.Kind == topology.KindExchange && c.Name == name })
 }
 
-// delayedRetry names what holds back messages that a pool returns.
+// delayedRetry reports RabbitMQ's delayed-retry settings, which delay the messages that a pool
+// requeues.
 func (o *findings) delayedRetry(f *Facts, c *topology.Change, s map[string]setting) {
 	kind, set := s["delayed-retry-type"]
 	least, _ := number(s["delayed-retry-min"].value)
 	switch kind.value {
 	case "all", "returned":
-		o.add(Warning, "delayed_retry", pathOf(c), "the type failed delays what has failed and nothing else; "+f.changePolicy(),
-			"queue %s holds back what a pool returns when it stops, is paused or loses a consumer for at least %v before another may take it, by %s", c.Name, millis(least), kind.by)
+		o.add(Warning, "delayed_retry", pathOf(c), "the delayed-retry type \"failed\" delays only failed deliveries; "+f.changePolicy(),
+			"queue %s delays by at least %v the messages that a pool requeues when it stops, is paused or loses a consumer, because of %s", c.Name, millis(least), kind.by)
 	case "failed":
-		o.add(Info, "delayed_retry", pathOf(c), "", "queue %s holds back for at least %v what a lost connection returns, by %s", c.Name, millis(least), kind.by)
+		o.add(Info, "delayed_retry", pathOf(c), "", "queue %s delays by at least %v the messages that are requeued after a lost connection, because of %s", c.Name, millis(least), kind.by)
 	case "disabled":
 	default:
 		if set {
@@ -334,15 +340,15 @@ func (o *findings) delayedRetry(f *Facts, c *topology.Change, s map[string]setti
 
 func millis(n float64) time.Duration { return time.Duration(n) * time.Millisecond }
 
-// timeouts compares how long deliveries may stay unsettled with how long RabbitMQ
-// waits.
+// timeouts compares how long each pool may leave a delivery unacknowledged with RabbitMQ's consumer
+// timeout.
 func (o *findings) timeouts(f *Facts) {
 	if f.Broker.Product != "RabbitMQ" {
-		return // its own is compared by the lint of the configuration
+		return // configuration validation checks the embedded broker's timeout
 	}
 	if f.Settings == nil || f.Settings.ConsumerTimeout == nil {
 		o.add(Unknown, "consumer_timeout", "", "on the broker: rabbitmqctl -q environment --formatter json >env.json, then doctor --environment env.json",
-			"neither AMQP nor the management API tells consumer_timeout, after which RabbitMQ takes back what is not settled; 30 minutes unless somebody has changed it")
+			"cannot read consumer_timeout, after which RabbitMQ requeues unacknowledged deliveries, over AMQP or the management API; its default is 30 minutes")
 	}
 	o.ackTimeout(f)
 	for _, p := range f.Pools {
@@ -351,19 +357,20 @@ func (o *findings) timeouts(f *Facts) {
 		switch {
 		case limit == 0:
 		case p.Unsettled == 0:
-			o.add(Warning, "consumer_timeout", path, "set a timeout below it, or raise it", "pool %s has no timeout, and after %v (%s) RabbitMQ takes a delivery back and runs it again", p.Name, limit, by)
+			o.add(Warning, "consumer_timeout", path, "set a timeout below it, or raise it", "pool %s has no timeout, and after %v (%s) RabbitMQ requeues a delivery, so its job runs again", p.Name, limit, by)
 		case p.Unsettled >= limit:
 			o.add(Error, "consumer_timeout", path, "lower the timeout, or raise consumer_timeout on the broker (consumer-timeout in a policy since 3.12)",
-				"a delivery of pool %s may be unsettled for %v, and after %v (%s) RabbitMQ takes it and all others of the channel back and runs them again", p.Name, p.Unsettled, limit, by)
+				"a delivery of pool %s may stay unacknowledged for %v, and after %v (%s) RabbitMQ requeues it and all others on its channel, so their jobs run again", p.Name, p.Unsettled, limit, by)
 		case p.Unsettled > limit/2:
 			o.add(Warning, "consumer_timeout", path, "lower the timeout, or raise consumer_timeout on the broker",
-				"a delivery of pool %s may be unsettled for %v, more than half of the %v (%s) after which RabbitMQ takes it back", p.Name, p.Unsettled, limit, by)
+				"a delivery of pool %s may stay unacknowledged for %v, more than half of the %v (%s) after which RabbitMQ requeues it", p.Name, p.Unsettled, limit, by)
 		}
 	}
 }
 
-// ackTimeout: a task that outlasts the time is kept apart from others, and not run twice by
-// another instance without a word, only where the program knows it.
+// ackTimeout warns if broker.ack_timeout is longer than RabbitMQ's real consumer timeout. The runtime
+// needs the right value to isolate a task that runs longer, and to warn that another instance may run
+// it too.
 func (o *findings) ackTimeout(f *Facts) {
 	least, by := time.Duration(0), ""
 	for _, p := range f.Pools {
@@ -373,20 +380,21 @@ func (o *findings) ackTimeout(f *Facts) {
 	}
 	if least > 0 && (f.AckTimeout == 0 || f.AckTimeout > least) {
 		o.add(Warning, "consumer_timeout", "broker.ack_timeout", fmt.Sprintf("broker.ack_timeout: %v", least),
-			"broker.ack_timeout is %v, and RabbitMQ takes back what is not settled after %v (%s): the tasks beside one that takes so long are run again, too", f.AckTimeout, least, by)
+			"broker.ack_timeout is %v, but RabbitMQ requeues unacknowledged deliveries after %v (%s): if one task takes that long, the other tasks on its channel run again too", f.AckTimeout, least, by)
 	}
 }
 
-// consumerTimeout is the one that applies to a queue, 0 for none that is known.
+// consumerTimeout returns the consumer timeout of a queue and where it is set. The limit is 0 if none
+// is known.
 func consumerTimeout(f *Facts, queue string) (limit time.Duration, by string) {
 	if q := f.API.queue(queue); q != nil && q.Type == "classic" && f.Broker.atLeast(4, 3) {
-		return 0, "" // classic queues have none since 4.3
+		return 0, "" // classic queues have no consumer timeout since RabbitMQ 4.3
 	}
 	if f.Settings != nil && f.Settings.ConsumerTimeout != nil {
 		limit, by = *f.Settings.ConsumerTimeout, "consumer_timeout of the broker"
 	}
 	if f.API != nil && f.API.PoliciesKnown {
-		if s, err := f.API.of(queue, nil); err == nil {
+		if s, err := f.API.queueSettings(queue, nil); err == nil {
 			if set, is := s["consumer-timeout"]; is {
 				if n, ok := number(set.value); ok {
 					return millis(n), set.by
@@ -397,7 +405,8 @@ func consumerTimeout(f *Facts, queue string) (limit time.Duration, by string) {
 	return limit, by
 }
 
-// confirms: how long dead letters and delayed messages can hang after a restart.
+// confirms checks the RabbitMQ setting that decides how long dead letters and delayed messages can be
+// stuck after a broker restart.
 func (o *findings) confirms(f *Facts) {
 	const good = 10 * time.Second
 	quorum := slices.ContainsFunc(f.Objects, func(c topology.Change) bool { return c.Args["x-dead-letter-strategy"] == "at-least-once" })
@@ -406,8 +415,8 @@ func (o *findings) confirms(f *Facts) {
 	}
 	const do = "in advanced.config of the broker: [{rabbit, [{dead_letter_worker_publisher_confirm_timeout, 10000}]}]."
 	if f.Settings == nil || f.Settings.ConfirmTimeout == nil {
-		o.add(Unknown, "confirm_timeout", "", do, "dead_letter_worker_publisher_confirm_timeout is 3 minutes unless somebody has changed it: "+
-			"so long dead letters and delayed messages may hang after a restart of the broker")
+		o.add(Unknown, "confirm_timeout", "", do, "dead_letter_worker_publisher_confirm_timeout is 3 minutes by default: "+
+			"dead letters and delayed messages may be stuck for that long after a broker restart")
 		return
 	}
 	if t := *f.Settings.ConfirmTimeout; t > good {

@@ -7,9 +7,9 @@ import (
 	"github.com/magne-actors/magne-actors/internal/admin/management"
 )
 
-// effective returns the policy that applies to a queue: of those that match it, the
-// one with the highest priority. A pattern that is no regular expression of Go's is an
-// error: RabbitMQ's are Erlang's.
+// effective returns the matching policy with the highest priority, which is the one that applies to
+// the queue. RabbitMQ uses Erlang's regular expressions, so Go may be unable to compile a pattern;
+// that is an error.
 func effective(list []management.Policy, queue, kind string) (*management.Policy, error) {
 	var best *management.Policy
 	for i := range list {
@@ -22,7 +22,7 @@ func effective(list []management.Policy, queue, kind string) (*management.Policy
 		}
 		re, err := regexp.Compile(p.Pattern)
 		if err != nil {
-			return nil, fmt.Errorf("policy %q: its pattern %q cannot be read here", p.Name, p.Pattern)
+			return nil, fmt.Errorf("policy %q: its pattern %q is not a valid Go regular expression, so it cannot be checked", p.Name, p.Pattern)
 		}
 		if re.MatchString(queue) && (best == nil || p.Priority > best.Priority) {
 			best = p
@@ -31,7 +31,7 @@ func effective(list []management.Policy, queue, kind string) (*management.Policy
 	return best, nil
 }
 
-// number is a number of a policy or of arguments.
+// number converts a numeric policy value or queue argument to float64.
 func number(v any) (float64, bool) {
 	switch n := v.(type) {
 	case float64:
@@ -46,17 +46,18 @@ func number(v any) (float64, bool) {
 	return 0, false
 }
 
-// byArgument begins who has set what the queue was declared with.
+// byArgument is the prefix of setting.by for a setting that comes from a queue argument.
 const byArgument = "its argument x-"
 
-// setting is a property of a queue with who has set it.
+// setting is the value of a queue property, and the argument or policy that sets it.
 type setting struct {
 	value any
 	by    string
 }
 
-// settings are what arguments and policies give a queue: for numbers RabbitMQ takes the
-// smallest, for words the queue's own argument, but for overflow a quorum queue takes the policy.
+// settings merges a queue's arguments and policies as RabbitMQ does. For numbers the smallest value
+// wins. For strings the queue's argument wins, except that a quorum queue takes overflow from the
+// policy.
 func settings(kind string, args map[string]any, policies ...*management.Policy) map[string]setting {
 	all := map[string]setting{}
 	for _, key := range []string{"max-length", "max-length-bytes", "message-ttl", "expires", "delivery-limit", "consumer-timeout", "overflow", "dead-letter-exchange", "delayed-retry-type", "delayed-retry-min"} {

@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// ParseSettings reads what `rabbitmqctl environment --formatter json` prints. What is
-// before the first brace is left out: without -q that is a heading.
+// ParseSettings parses the output of `rabbitmqctl environment --formatter json`. It skips any text
+// before the first brace, because rabbitmqctl prints a heading unless it is given -q.
 func ParseSettings(text []byte) (*Settings, error) {
 	begin := bytes.IndexByte(text, '{')
 	if begin < 0 {
@@ -22,7 +22,7 @@ func ParseSettings(text []byte) (*Settings, error) {
 		return nil, fmt.Errorf("doctor: environment of the broker: %w", err)
 	}
 	if all.Rabbit == nil {
-		return nil, errors.New("doctor: environment of the broker: it has no application rabbit")
+		return nil, errors.New("doctor: environment of the broker: the JSON has no key \"rabbit\"")
 	}
 	return &Settings{
 		ConsumerTimeout: duration(all.Rabbit, "consumer_timeout"),
@@ -30,8 +30,8 @@ func ParseSettings(text []byte) (*Settings, error) {
 	}, nil
 }
 
-// duration is a number of milliseconds. A word, such as undefined or false, stands for
-// none.
+// duration reads a setting given in milliseconds. It returns 0 for a value such as "undefined" or
+// false, and nil if the key is missing.
 func duration(of map[string]any, key string) *time.Duration {
 	switch v := of[key].(type) {
 	case float64:

@@ -7,9 +7,9 @@ import (
 	"github.com/magne-actors/magne-actors/internal/admin/topology"
 )
 
-// This file is about queues that are not durable, which a broker may deny.
+// This file checks non-durable (transient) queues, which a broker may refuse to declare.
 
-// transientQueues are the queues of that kind that a pool declares.
+// transientQueues returns the non-durable queues that the pools declare.
 func (f *Facts) transientQueues() (list []*topology.Change) {
 	for i := range f.Objects {
 		if c := &f.Objects[i]; c.Kind == topology.KindQueue && !c.Durable && declared(f, c) {
@@ -19,13 +19,13 @@ func (f *Facts) transientQueues() (list []*topology.Change) {
 	return list
 }
 
-// askTransient asks the broker whether it permits them, if any pool needs to know.
+// askTransient asks the broker whether it permits non-durable queues, if any pool declares one.
 func (f *Facts) askTransient(ctx context.Context, a *amqp.Admin) {
 	queues := f.transientQueues()
 	if len(queues) == 0 {
 		return
 	}
-	name := "" // the user is most likely to have the permission for the name of a pool's queue
+	name := "" // prefer a pool's queue name, which the user most likely has permission to declare
 	for _, c := range queues {
 		if c.State == topology.Create {
 			name = c.Name
@@ -34,7 +34,8 @@ func (f *Facts) askTransient(ctx context.Context, a *amqp.Admin) {
 	f.Transient = a.MayDeclareTransient(ctx, name)
 }
 
-// transient goes by the broker's answer, and by its version only where there is none.
+// transient reports non-durable queues that the broker refuses. If the broker could not be asked, it
+// decides by the broker's version.
 func (o *findings) transient(f *Facts) {
 	const do = "set " + amqp.PermitTransient + " in rabbitmq.conf of each node; or create a durable queue of that name and use declare: passive"
 	for _, c := range f.transientQueues() {

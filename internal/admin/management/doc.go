@@ -1,13 +1,13 @@
-// Package management asks RabbitMQ's management API for what AMQP cannot tell:
-// which queues, exchanges, bindings and policies there are, how many messages are
-// unacknowledged, and how its nodes are.
+// Package management is a read-only client for RabbitMQ's management API. It fetches what AMQP cannot
+// report: the lists of queues, exchanges, bindings and policies, the number of unacknowledged
+// messages, and the state of the cluster's nodes.
 //
 //	c, err := management.New("http://guest:guest@127.0.0.1:15672/")
 //	queues, err := c.Queues(ctx, "/")
 //
 // # Guarantees
 //
-// It only reads. Nothing is kept open between calls, and a Client may be used by
-// several goroutines. Errors name the host and never the password. The API's
-// numbers are some seconds old: where AMQP tells the same, it tells the truth.
+// A Client keeps no connection open between calls, and is safe for concurrent use. Each request times
+// out after ten seconds. Errors name the host but never the password. The API's numbers are a few
+// seconds old, so prefer AMQP where it reports the same number.
 package management

@@ -11,16 +11,15 @@ import (
 	"time"
 )
 
-// ErrDenied says that the API refused user and password, or their rights.
-var ErrDenied = errors.New("the management API refused user, password or their rights")
+// ErrDenied means that the API rejected the login, or that the user lacks a permission.
+var ErrDenied = errors.New("the management API refused the login, or the user lacks a permission")
 
 const (
-	timeout   = 10 * time.Second // for a whole request
-	maxAnswer = 256 << 20        // some 100,000 queues
+	timeout     = 10 * time.Second // for a whole request
+	maxResponse = 256 << 20        // the largest response in bytes, enough for about 100,000 queues
 )
 
-// Queue is what the API knows of a queue. A number that it does not know yet is
-// nil: it learns them some seconds after a queue was declared.
+// Queue describes a queue. Its counts are nil for the first few seconds after the queue is declared.
 type Queue struct {
 	Name       string         `json:"name"`
 	Type       string         `json:"type"`
@@ -34,18 +33,18 @@ type Queue struct {
 	Consumers  *int           `json:"consumers"`
 }
 
-// Client asks one API. New makes it.
+// Client sends requests to one management API. Create it with [New].
 type Client struct {
 	base           url.URL
 	user, password string
 }
 
-// New takes the address of the API with user and password, such as
-// http://guest:guest@127.0.0.1:15672/. Its error does not quote it.
+// New returns a Client for a URL such as http://guest:guest@127.0.0.1:15672/. Its error omits the
+// URL, which may contain a password.
 func New(address string) (*Client, error) {
 	u, err := url.Parse(address)
 	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "" {
-		return nil, errors.New("management: not the address of an API: write http://user:password@host:15672/, special characters percent-encoded")
+		return nil, errors.New("management: invalid URL: write http://user:password@host:15672/, with special characters percent-encoded")
 	}
 	c := &Client{base: url.URL{Scheme: u.Scheme, Host: u.Host, Path: u.Path}}
 	if u.User != nil {
@@ -55,7 +54,7 @@ func New(address string) (*Client, error) {
 	return c, nil
 }
 
-// HasUser reports whether the address had a user.
+// HasUser reports whether the URL contained a user name.
 func (c *Client) HasUser() bool { return c.user != "" }
 
 // As returns a Client that logs in as user.
@@ -63,16 +62,15 @@ func (c *Client) As(user, password string) *Client {
 	return &Client{base: c.base, user: user, password: password}
 }
 
-// Queues returns all queues of a virtual host, by name. It blocks for at most ten
-// seconds.
+// Queues returns all queues of a virtual host, sorted by name.
 func (c *Client) Queues(ctx context.Context, vhost string) ([]Queue, error) {
 	var queues []Queue
 	_, err := c.get(ctx, &queues, vhost, "queues", vhost)
 	return queues, err
 }
 
-// get asks for a path and decodes the answer into v. vhost is for messages only.
-// It returns the clock of the server, zero where it does not tell.
+// get requests a path and decodes the JSON response into v. vhost is used only in error messages. It
+// returns the server's time from the Date header, or zero if there is none.
 func (c *Client) get(ctx context.Context, v any, vhost string, path ...string) (clock time.Time, err error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
@@ -88,20 +86,20 @@ func (c *Client) get(ctx context.Context, v any, vhost string, path ...string) (
 	req.SetBasicAuth(c.user, c.password)
 	resp, err := (&http.Transport{DisableKeepAlives: true, Proxy: http.ProxyFromEnvironment}).RoundTrip(req)
 	if err != nil {
-		return clock, fmt.Errorf("management: ask %s: %w", c.base.Host, err)
+		return clock, fmt.Errorf("management: request to %s: %w", c.base.Host, err)
 	}
 	defer resp.Body.Close()
 	switch resp.StatusCode {
 	case http.StatusOK:
 	case http.StatusUnauthorized, http.StatusForbidden:
-		return clock, fmt.Errorf("management: ask %s: %w", c.base.Host, ErrDenied)
+		return clock, fmt.Errorf("management: request to %s: %w", c.base.Host, ErrDenied)
 	case http.StatusNotFound:
-		return clock, fmt.Errorf("management: ask %s: no virtual host %q, or no management API there", c.base.Host, vhost)
+		return clock, fmt.Errorf("management: request to %s: no virtual host %q, or no management API there", c.base.Host, vhost)
 	default:
-		return clock, fmt.Errorf("management: ask %s: unexpected answer %s", c.base.Host, resp.Status)
+		return clock, fmt.Errorf("management: request to %s: unexpected status %s", c.base.Host, resp.Status)
 	}
-	if err := json.NewDecoder(io.LimitReader(resp.Body, maxAnswer)).Decode(v); err != nil {
-		return clock, fmt.Errorf("management: answer of %s: %w", c.base.Host, err)
+	if err := json.NewDecoder(io.LimitReader(resp.Body, maxResponse)).Decode(v); err != nil {
+		return clock, fmt.Errorf("management: invalid response from %s: %w", c.base.Host, err)
 	}
 	clock, _ = http.ParseTime(resp.Header.Get("Date"))
 	return clock, nil

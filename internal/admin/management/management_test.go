@@ -78,11 +78,11 @@ func TestErrors(t *testing.T) {
 		body, want string
 		is         error
 	}{
-		{401, `{"error":"not_authorised"}`, "refused user", management.ErrDenied},
-		{403, ``, "refused user", management.ErrDenied},
+		{401, `{"error":"not_authorised"}`, "refused the login", management.ErrDenied},
+		{403, ``, "refused the login", management.ErrDenied},
 		{404, ``, `no virtual host "/"`, nil},
 		{500, ``, "500 Internal Server Error", nil},
-		{200, `<html>`, "answer of 127.0.0.1", nil},
+		{200, `<html>`, "invalid response from 127.0.0.1", nil},
 	} {
 		address, _ := api(t, tt.status, tt.body)
 		_, err := client(t, address).Queues(t.Context(), "/")

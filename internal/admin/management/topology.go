@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Exchange is what the API knows of an exchange.
+// Exchange describes an exchange.
 type Exchange struct {
 	Name       string         `json:"name"` // "" is the default exchange
 	Type       string         `json:"type"`
@@ -15,7 +15,7 @@ type Exchange struct {
 	Arguments  map[string]any `json:"arguments"`
 }
 
-// Binding leads from an exchange to a queue or another exchange.
+// Binding routes messages from an exchange to a queue or to another exchange.
 type Binding struct {
 	Source          string         `json:"source"`
 	Destination     string         `json:"destination"`
@@ -24,31 +24,31 @@ type Binding struct {
 	Arguments       map[string]any `json:"arguments"`
 }
 
-// Policy gives queues or exchanges whose names match arguments that they were not
-// declared with.
+// Policy is a RabbitMQ policy: it adds settings to the queues or exchanges whose names match its
+// pattern.
 type Policy struct {
 	Name       string         `json:"name"`
-	Pattern    string         `json:"pattern"`  // a regular expression, of Erlang
+	Pattern    string         `json:"pattern"`  // a regular expression in Erlang's syntax
 	ApplyTo    string         `json:"apply-to"` // all, queues, exchanges, and others since 3.12
-	Priority   int            `json:"priority"` // the highest one that matches applies
+	Priority   int            `json:"priority"` // the matching policy with the highest priority applies
 	Definition map[string]any `json:"definition"`
 }
 
-// Overview is what the API says of the cluster.
+// Overview holds general information about the cluster.
 type Overview struct {
 	Version string `json:"rabbitmq_version"`
 	Product string `json:"product_name"`
 	Cluster string `json:"cluster_name"`
-	Node    string `json:"node"` // that has answered
+	Node    string `json:"node"` // the node that sent the response
 	Erlang  string `json:"erlang_version"`
 
-	// Clock is that of the node when it answered, to the second; zero where it does
-	// not tell.
+	// Clock is the node's time when it responded, in whole seconds. It is zero if the response had no
+	// Date header.
 	Clock time.Time `json:"-"`
 }
 
-// Node is a member of the cluster. A figure that is not known is zero: of a node
-// that is down, or has just begun.
+// Node is a member of the RabbitMQ cluster. Its numbers are zero while it is down or has only just
+// started.
 type Node struct {
 	Name        string   `json:"name"`
 	Running     bool     `json:"running"`
@@ -59,16 +59,14 @@ type Node struct {
 	Partitions  []string `json:"partitions"`
 }
 
-// Exchanges returns all exchanges of a virtual host. It blocks for at most ten
-// seconds, as all that follow.
+// Exchanges returns all exchanges of a virtual host.
 func (c *Client) Exchanges(ctx context.Context, vhost string) ([]Exchange, error) {
 	var all []Exchange
 	_, err := c.get(ctx, &all, vhost, "exchanges", vhost)
 	return all, err
 }
 
-// Bindings returns all bindings of a virtual host, those of the default exchange
-// too.
+// Bindings returns all bindings of a virtual host, including those of the default exchange.
 func (c *Client) Bindings(ctx context.Context, vhost string) ([]Binding, error) {
 	var all []Binding
 	_, err := c.get(ctx, &all, vhost, "bindings", vhost)
@@ -83,7 +81,8 @@ func (c *Client) Policies(ctx context.Context, vhost string) ([]Policy, error) {
 	return all, err
 }
 
-// OperatorPolicies returns those of the operator, which are merged with the others.
+// OperatorPolicies returns the operator policies of a virtual host. RabbitMQ merges them with the
+// ordinary policies.
 func (c *Client) OperatorPolicies(ctx context.Context, vhost string) ([]Policy, error) {
 	var all []Policy
 	_, err := c.get(ctx, &all, vhost, "operator-policies", vhost)
@@ -100,7 +99,7 @@ func (c *Client) DefaultQueueType(ctx context.Context, vhost string) (string, er
 	return v.Type, err
 }
 
-// Overview returns what the API says of the cluster.
+// Overview returns general information about the cluster.
 func (c *Client) Overview(ctx context.Context) (Overview, error) {
 	var o Overview
 	clock, err := c.get(ctx, &o, "", "overview")

@@ -11,66 +11,66 @@ import (
 	"github.com/magne-actors/magne-actors/internal/ladder"
 )
 
-// State is what a plan says of an object.
+// State is the result of comparing a wanted object with the broker.
 type State string
 
 const (
-	// Create: it is missing, and apply makes it.
+	// Create means that the object is missing, and Apply creates it.
 	Create State = "create"
-	// Same: it is as it should be, and apply leaves it alone.
+	// Same means that the object exists as wanted.
 	Same State = "same"
-	// Differs: it exists with other arguments. Declaring it fails with 406, and apply
-	// does nothing as long as that is so.
+	// Differs means that the object exists with other arguments. Declaring it would fail with 406
+	// PRECONDITION_FAILED, so `topology apply` does nothing until that is fixed.
 	Differs State = "differs"
-	// Accepted: it exists with other arguments, which declare: passive allows.
+	// Accepted means that the object exists with other arguments, which declare: passive allows.
 	Accepted State = "accepted"
-	// Forbidden: it is missing, and this user may not make it.
+	// Forbidden means that the object is missing, and this user lacks the permission to create it.
 	Forbidden State = "forbidden"
-	// Unknown: nobody could tell. AMQP lists no bindings; apply makes them again,
-	// which changes nothing where they exist.
+	// Unknown means that the object could not be checked. For example, AMQP cannot list bindings.
+	// Apply declares such bindings again, which is harmless if they exist.
 	Unknown State = "unknown"
 )
 
-// Facts are what is known of a broker.
+// Facts holds what is known about the objects on a broker.
 type Facts struct {
-	// Exchanges and Queues are what the broker has said of those that are wanted.
+	// Exchanges and Queues hold the broker's reply for each wanted object, by name.
 	Exchanges, Queues map[string]amqp.Seen
-	// Refused are the objects that this user may not make, with the broker's words,
-	// by kind and name as in "queue work".
+	// Refused holds the broker's error text for each object that this user may not create. Keys are
+	// kind and name, such as "queue work".
 	Refused map[string]string
-	// Listed is what somebody has listed: nil when there was nobody to ask.
+	// Listed is the broker's list of objects, or nil if no API was available to list them.
 	Listed *Listed
 }
 
-// Listed is what the management API or the embedded broker lists.
+// Listed holds the objects that the management API or the embedded broker has listed.
 type Listed struct {
 	Objects []Object
-	// Bindings: they are among Objects.
+	// Bindings is true if Objects includes the bindings.
 	Bindings bool
 }
 
-// Difference is a property that is not as it should be.
+// Difference is a property whose value on the broker is not the wanted one.
 type Difference struct {
 	Property string `json:"property"`
 	Want     any    `json:"want"` // nil: not set
 	Have     any    `json:"have"` // nil: not set
 }
 
-// Change is an object with what the plan says of it.
+// Change is a wanted object and its state on the broker.
 type Change struct {
 	Object
 	State State `json:"state"`
-	// Why are the broker's own words, or ours.
+	// Why explains the state, with the broker's error text if there is one.
 	Why         string       `json:"why,omitempty"`
 	Differences []Difference `json:"differences,omitempty"`
-	// Do is what a person can do about it.
+	// Do tells the user how to fix the problem.
 	Do string `json:"do,omitempty"`
-	// Ready and Consumers are those of a queue that exists.
+	// Ready and Consumers count the waiting messages and the consumers of an existing queue.
 	Ready     *int `json:"ready,omitempty"`
 	Consumers *int `json:"consumers,omitempty"`
 }
 
-// Plan is what apply would do.
+// Plan lists the wanted objects with their states, which decide what [Apply] does.
 type Plan struct {
 	Changes []Change `json:"changes"`
 }
@@ -86,10 +86,10 @@ func (p *Plan) Count(s State) int {
 	return n
 }
 
-// Blocked reports whether apply would do nothing, since something would be refused.
+// Blocked reports whether the plan cannot be applied, because the broker would refuse part of it.
 func (p *Plan) Blocked() bool { return p.Count(Differs)+p.Count(Forbidden) > 0 }
 
-// Compare makes a plan.
+// Compare compares the wanted objects with the facts about a broker, and returns the plan.
 func Compare(want []Object, f Facts) Plan {
 	listed := map[string]*Object{}
 	if f.Listed != nil {
@@ -119,13 +119,13 @@ func Compare(want []Object, f Facts) Plan {
 		}
 		plan.Changes = append(plan.Changes, c)
 	}
-	plan.follow()
+	plan.inferBindings()
 	return plan
 }
 
-// follow: a binding of something that is made by this plan is made, too, and one of something
-// that this user may not make is not.
-func (p *Plan) follow() {
+// inferBindings derives the state of each binding from the two objects that it connects. If either is
+// forbidden, so is the binding. If either must be created, so must the binding.
+func (p *Plan) inferBindings() {
 	states := map[string]State{}
 	for _, c := range p.Changes {
 		states[c.id()] = c.State
@@ -152,17 +152,18 @@ func binding(o Object, exists, known bool) Change {
 	case exists:
 		return Change{Object: o, State: Same}
 	case known && o.IsExit():
-		return Change{Object: o, State: Create, Why: fmt.Sprintf("without it what waits on the broker for queue %s, a retry or a delay, ends in %s", o.Name, ladder.UndeliveredQueue)}
+		return Change{Object: o, State: Create, Why: fmt.Sprintf("without this binding, retries and delayed messages for queue %s end in %s", o.Name, ladder.UndeliveredQueue)}
 	case known:
 		return Change{Object: o, State: Create}
 	}
 	return Change{
-		Object: o, State: Unknown, Why: "AMQP lists no bindings, and no management API has told them",
-		Do: "`magne-actors topology apply` makes it again, which changes nothing where it exists; broker.management or --management names the API",
+		Object: o, State: Unknown, Why: "AMQP cannot list bindings, and the management API is not available",
+		Do: "`magne-actors topology apply` declares it again, which is harmless if it exists; set broker.management or --management to check it",
 	}
 }
 
-// existing judges an exchange or a queue; have is what was listed of it.
+// existing compares an exchange or queue with the broker. have is its entry in the broker's list, or
+// nil.
 func existing(o Object, seen amqp.Seen, have *Object) Change {
 	c := Change{Object: o, Why: seen.Words}
 	if have != nil {
@@ -177,7 +178,7 @@ func existing(o Object, seen amqp.Seen, have *Object) Change {
 		c.State = Differs
 	case amqp.Hidden:
 		c.State = Unknown
-		c.Do = "look as a user whose configure permission matches its name, or name the management API with broker.management"
+		c.Do = "run this as a user whose configure permission matches its name, or set broker.management"
 		if have != nil && len(c.Differences) > 0 {
 			c.State = Differs
 		} else if have != nil {
@@ -195,8 +196,8 @@ func existing(o Object, seen amqp.Seen, have *Object) Change {
 	return c
 }
 
-// differences lists what is not equal. Numbers of JSON and of Go are compared by
-// value.
+// differences lists the properties in which want and have differ. Numbers are compared by value,
+// whatever their Go type.
 func differences(want, have *Object) []Difference {
 	var all []Difference
 	note := func(property string, w, h any) {
@@ -217,14 +218,14 @@ func differences(want, have *Object) []Difference {
 	slices.Sort(names)
 	for _, name := range names {
 		if name == "x-queue-type" && kind(want.Args) == kind(have.Args) {
-			continue // the API shows it also where nobody has set it
+			continue // the API reports x-queue-type even if the queue was declared without it
 		}
 		note(name, want.Args[name], have.Args[name])
 	}
 	return all
 }
 
-// kind is the type of a queue: classic unless it says otherwise.
+// kind returns the queue type in args, which is "classic" by default.
 func kind(args map[string]any) any {
 	if k, set := args["x-queue-type"]; set {
 		return k
@@ -232,22 +233,22 @@ func kind(args map[string]any) any {
 	return "classic"
 }
 
-// equal compares as JSON does: 100 is 100, whatever its type.
+// equal compares the JSON encodings of two values, so that int 100 equals float64 100.
 func equal(a, b any) bool {
 	x, errX := json.Marshal(a)
 	y, errY := json.Marshal(b)
 	return errX == nil && errY == nil && string(x) == string(y)
 }
 
-// remedy says what to do about a queue or an exchange that is another one.
+// remedy returns advice for a queue or exchange that exists with other arguments.
 func remedy(o *Object) string {
 	if o.Kind == KindExchange {
 		return fmt.Sprintf("an exchange cannot be changed: delete %q when nobody publishes to it, and apply again", o.Name)
 	}
 	if !strings.HasPrefix(o.Name, "magne.v1.") && len(o.Pools) > 0 {
 		own := "pools." + o.Pools[0]
-		return fmt.Sprintf("arguments of a queue cannot be changed. Take it as it is (%s.declare: passive); or give the pool a new one (%s.queue, for example %s.v2; "+
-			"users with few rights need those that `magne-actors topology permissions` prints then), let a pool with declare: passive empty the old one, and delete it (magne-actors queue delete %s)", own, own, o.Name, o.Name)
+		return fmt.Sprintf("arguments of a queue cannot be changed. Accept the existing queue (%s.declare: passive); or give the pool a new one (%s.queue, for example %s.v2; "+
+			"restricted users then need the new permissions from `magne-actors topology permissions`), let a pool with declare: passive empty the old one, and delete it (magne-actors queue delete %s)", own, own, o.Name, o.Name)
 	}
-	return fmt.Sprintf("somebody else has declared it: delete it when it is empty (magne-actors queue delete %s), and apply again", o.Name)
+	return fmt.Sprintf("another program has declared it: delete it when it is empty (magne-actors queue delete %s), and apply again", o.Name)
 }

@@ -1,5 +1,5 @@
-// Package topology says which exchanges, queues and bindings a configuration wants,
-// and compares them with what a broker has.
+// Package topology lists the exchanges, queues and bindings that a configuration needs, compares them
+// with those on a broker, and creates the missing ones.
 //
 //	want, err := topology.Of(file, topology.Options{})
 //	facts, err := topology.Look(ctx, admin, want, topology.Sources{})
@@ -7,12 +7,11 @@
 //
 // # Guarantees
 //
-// [Of], [Compare] and [Permissions] are pure functions. [Look] changes nothing on
-// the broker; [Apply] makes what a plan lacks, in an order in which nothing leads
-// into the void, and touches nothing that exists. What cannot be told is [Unknown]
-// and never taken for right.
+// [Of], [Compare] and [Permissions] are pure functions. [Look] changes nothing on the broker. [Apply]
+// creates only missing objects, and creates each destination before anything that routes to it. An
+// object that cannot be checked is [Unknown]; it is never assumed to be correct.
 //
-// Arguments of a queue or an exchange cannot be changed once it exists: RabbitMQ
-// refuses another declaration with 406 PRECONDITION_FAILED. Names of ours carry a
-// version for that reason, magne.v1.
+// The arguments of an existing queue or exchange cannot be changed: RabbitMQ refuses a different
+// declaration with 406 PRECONDITION_FAILED. That is why the runtime's own names contain a version, as
+// in magne.v1.
 package topology

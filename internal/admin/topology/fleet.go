@@ -10,8 +10,8 @@ import (
 // OfFleet reports whether the object is one that the instances of a fleet share.
 func (o *Object) OfFleet() bool { return o.Name == fleet.Exchange || o.Name == fleet.LeaderQueue }
 
-// fleet adds those objects, which belong to no pool.
-func (w *wishes) fleet() error {
+// fleet adds the fleet's exchange and leader queue, which belong to no pool.
+func (w *objectSet) fleet() error {
 	before := len(w.list)
 	err := w.topology(fleet.Topology(), "of the fleet", false)
 	for _, o := range w.list[before:] {
@@ -20,8 +20,8 @@ func (w *wishes) fleet() error {
 	return err
 }
 
-// withFleet lets workers and operators have an inbox, and talk by the exchange. Only a worker
-// may read the queue that makes a leader.
+// withFleet lets the worker and operator users declare an inbox queue and use the fleet's exchange.
+// Only the worker user may consume the queue that elects the leader.
 func withFleet(all []Permission) []Permission {
 	inbox := regexp.QuoteMeta(fleet.InboxPrefix) + ".+"
 	talk := regexp.QuoteMeta(fleet.Exchange) + `(\..+)?`
@@ -37,7 +37,7 @@ func withFleet(all []Permission) []Permission {
 	return all
 }
 
-// or widens what pattern has made.
+// or adds the alternative more to a regular expression that pattern returned.
 func or(made, more string) string {
 	if made == nothing {
 		return pattern([]string{more}, nil)

@@ -11,15 +11,15 @@ import (
 	"github.com/magne-actors/magne-actors/internal/admin/management"
 )
 
-// Sources are who is asked beside the broker itself. The zero value asks nobody.
+// Sources holds the optional inputs of [Look]. The zero value is valid.
 type Sources struct {
-	// Listed is what was listed already.
+	// Listed is the result of [List], or nil. Look copies it to the Facts.
 	Listed *Listed
-	// Progress, when not nil, is told how many objects were looked at.
+	// Progress, if not nil, is called with the number of objects checked so far.
 	Progress func(done int)
 }
 
-// Asker is what Look needs of an [amqp.Admin].
+// Asker is the part of [amqp.Admin] that Look uses.
 type Asker interface {
 	Product() (name, version string)
 	LookExchange(ctx context.Context, want broker.Exchange) (amqp.Seen, error)
@@ -27,21 +27,21 @@ type Asker interface {
 	May(ctx context.Context, r amqp.Right) (g amqp.Grant, words string, err error)
 }
 
-// atOnce is how many objects Look asks for at the same time. RabbitMQ waits 250 ms for the
-// leader of a quorum queue, twice for each queue, and the ladder has more than a hundred:
-// one after the other they would take a minute where all leaders are too busy to answer.
-const atOnce = 16
+// batchSize is how many objects Look checks concurrently. RabbitMQ waits up to 250 ms for the leader
+// of a quorum queue, twice per queue, and there are over a hundred delay queues. Checking them one by
+// one would take a minute if all leaders are too busy to respond.
+const batchSize = 16
 
-// Look asks the broker for every exchange and queue, and changes nothing. It blocks
-// until all is answered, or until ctx ends.
+// Look checks every wanted exchange and queue on the broker, and changes nothing. It blocks until it
+// is done or ctx ends.
 func Look(ctx context.Context, a Asker, want []Object, s Sources) (Facts, error) {
 	f := Facts{Exchanges: map[string]amqp.Seen{}, Queues: map[string]amqp.Seen{}, Refused: map[string]string{}, Listed: s.Listed}
 	done := 0
-	for some := range slices.Chunk(want, atOnce) {
+	for some := range slices.Chunk(want, batchSize) {
 		answers := make([]answer, len(some))
 		var all sync.WaitGroup
-		// Goroutines: one for each object, until the broker has answered or ctx ends; a
-		// panic ends the command.
+		// Goroutines: one per object. Each ends when the broker replies or ctx ends. A panic in one
+		// ends the command.
 		for i := range some {
 			all.Go(func() { answers[i] = ask(ctx, a, &some[i]) })
 		}
@@ -60,11 +60,11 @@ func Look(ctx context.Context, a Asker, want []Object, s Sources) (Facts, error)
 	return f, nil
 }
 
-// answer is what the broker says of an object.
+// answer is the result of checking one object on the broker.
 type answer struct {
 	seen    amqp.Seen
-	refused string // why this user may not make it
-	err     error  // of the connection
+	refused string // the broker's error text if this user may not create the object
+	err     error  // a connection error
 }
 
 func ask(ctx context.Context, a Asker, o *Object) (got answer) {
@@ -73,7 +73,7 @@ func ask(ctx context.Context, a Asker, o *Object) (got answer) {
 		got.seen, got.err = a.LookExchange(ctx, o.exchange())
 	case KindQueue:
 		got.seen, got.err = a.LookQueue(ctx, o.spec())
-	case KindBinding: // AMQP has no question for it
+	case KindBinding: // AMQP cannot check whether a binding exists
 	}
 	if product, _ := a.Product(); got.err != nil || got.seen.Presence != amqp.Missing || product != "RabbitMQ" {
 		return got
@@ -99,9 +99,9 @@ func (f *Facts) note(o *Object, got *answer) {
 	}
 }
 
-// Apply makes what the plan lacks, and returns how many objects it has made. It
-// stops at the first that is refused: nothing that exists was changed then, and it
-// may be called again with a new plan. It blocks until all is done or ctx ends.
+// Apply creates the objects that the plan lists as missing, and returns how many it declared. It
+// stops at the first error. It never changes an existing object, so it can be called again with a new
+// plan. It blocks until it is done or ctx ends.
 func Apply(ctx context.Context, a *amqp.Admin, p Plan, progress func(done int)) (made int, err error) {
 	var bindings []broker.Binding
 	for i := range p.Changes {

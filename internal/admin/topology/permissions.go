@@ -8,29 +8,31 @@ import (
 	"github.com/magne-actors/magne-actors/broker/amqp"
 )
 
-// Permission is what RabbitMQ shall allow one kind of user: three regular
-// expressions that names of exchanges and queues are compared with.
+// Permission holds the RabbitMQ permissions for one kind of user: three regular expressions that
+// match the names of exchanges and queues.
 type Permission struct {
 	Identity  string `json:"identity"` // deployer, worker, producer or operator
 	Configure string `json:"configure"`
 	Write     string `json:"write"`
 	Read      string `json:"read"`
-	For       string `json:"for"` // what such a user does
+	For       string `json:"for"` // what this kind of user is for
 }
 
-// ladderExit matches ladder.DeliverExchange.
+// ladderExit is a regular expression for ladder.DeliverExchange, through which messages leave the
+// delay queues.
 const ladderExit = `magne\.v1\.deliver`
 
-// nothing matches no name.
+// nothing is a regular expression that matches no name.
 const nothing = "^$"
 
-// Permissions returns the least that each identity needs for a topology. The
-// default exchange is amq.default in them. Whoever reads a queue must be able to write to it:
-// retries and returned messages are published that way.
+// Permissions returns the minimal permissions that each kind of user needs for a topology. RabbitMQ
+// calls the default exchange amq.default in permissions. A user that consumes a queue must also be
+// able to publish to it, because retries and requeued messages are republished.
 //
-// A worker needs nothing to configure with declare: passive. It may bind its queues to the end
-// of the ladder: that is how it finds out that they are. It may write its dead-letter queues
-// because RabbitMQ 4.2.7, 4.3.1 and later want some permission on a queue to check that it exists.
+// With declare: passive, a worker needs no configure permission. It may bind its queues to the delay
+// queues' exit exchange, which is how it makes sure that they are bound. It gets write permission on
+// its dead-letter queues because RabbitMQ 4.2.7, 4.3.1 and later require some permission on a queue
+// to check that it exists.
 func Permissions(want []Object) []Permission {
 	var exchanges, queues, dead, entries []string
 	ladder := false
@@ -54,7 +56,7 @@ func Permissions(want []Object) []Permission {
 	delay := map[bool][]string{true: {`magne\.v1\.delay\.[0-6]`}}[ladder]
 	waiting := map[bool][]string{true: {`magne\.v1\.delay\.[0-6]\.[1-9a-f]`}}[ladder]
 	exit, bound := map[bool][]string{true: {ladderExit}}[ladder], map[bool][]string{true: queues}[ladder]
-	all := pattern([]string{`magne\.v1\..+`}, slices.Concat(own(exchanges), queues))
+	all := pattern([]string{`magne\.v1\..+`}, slices.Concat(userNames(exchanges), queues))
 	list := []Permission{
 		{"deployer", all, or(all, regexp.QuoteMeta("amq.default")), all, "topology plan and apply; run with declare: create or match"},
 		{"worker", nothing, pattern(delay, slices.Concat([]string{"amq.default", amqp.DeadExchange}, bound, dead)), pattern(exit, queues), "run with declare: passive"},
@@ -67,12 +69,12 @@ func Permissions(want []Object) []Permission {
 	return list
 }
 
-// own are the names that the pattern of ours does not match.
-func own(names []string) []string {
+// userNames returns the names that lack the runtime's prefix "magne.v1.".
+func userNames(names []string) []string {
 	return slices.DeleteFunc(slices.Clone(names), func(n string) bool { return strings.HasPrefix(n, "magne.v1.") })
 }
 
-// pattern matches what the patterns match, and the names.
+// pattern returns one regular expression that matches any of the patterns or literal names.
 func pattern(patterns, names []string) string {
 	all := slices.Clone(patterns)
 	for _, n := range names {

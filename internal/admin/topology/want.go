@@ -14,12 +14,11 @@ import (
 	"github.com/magne-actors/magne-actors/task/codec"
 )
 
-// EntryExchange is where producers publish that may not use the default exchange,
-// which leads to every queue: a direct exchange, whose routing key is the name of a
-// pool's queue.
+// EntryExchange is a direct exchange whose routing keys are the names of the pools' queues. It is for
+// producers that may not use the default exchange, which reaches every queue.
 const EntryExchange = "magne.v1.x"
 
-// Kind is what an Object is.
+// Kind says whether an Object is an exchange, a queue or a binding.
 type Kind string
 
 // The kinds, in the order in which they are declared.
@@ -32,27 +31,26 @@ const (
 // Object is one exchange, queue or binding.
 type Object struct {
 	Kind Kind `json:"kind"`
-	// Name is that of the exchange or queue; of a binding it is what it leads to.
+	// Name is the name of the exchange or queue. For a binding it is the destination.
 	Name string `json:"name"`
-	// Type is direct, topic, fanout or headers, of an exchange only.
+	// Type is an exchange's type: direct, topic, fanout or headers.
 	Type    string         `json:"type,omitempty"`
 	Durable bool           `json:"durable,omitempty"`
 	Args    map[string]any `json:"arguments,omitempty"`
 
-	// Exchange and Key are those of a binding, and ToExchange says that it leads to
-	// another exchange.
+	// Exchange and Key are a binding's source and routing key. ToExchange is true if its destination
+	// is an exchange.
 	Exchange   string `json:"exchange,omitempty"`
 	Key        string `json:"key,omitempty"`
 	ToExchange bool   `json:"to_exchange,omitempty"`
 
-	// Pools are those that want it, by name.
+	// Pools names the pools that need the object.
 	Pools []string `json:"pools,omitempty"`
-	// AsItIs: all these pools have declare: passive and take it with whatever
-	// arguments.
+	// AsItIs is true if all those pools have declare: passive, and so accept any arguments.
 	AsItIs bool `json:"as_it_is,omitempty"`
 }
 
-// id is equal for objects that are one for the broker.
+// id returns a key that is equal for objects that the broker treats as the same.
 func (o *Object) id() string {
 	if o.Kind == KindBinding {
 		return fmt.Sprintf("binding %q %q %q %v", o.Exchange, o.Key, o.Name, o.ToExchange)
@@ -60,7 +58,7 @@ func (o *Object) id() string {
 	return string(o.Kind) + " " + o.Name
 }
 
-// Binding is the object as a broker takes it.
+// Binding converts the object to a broker.Binding.
 func (o *Object) Binding() broker.Binding {
 	b := broker.Binding{Exchange: o.Exchange, Key: o.Key, Args: o.Args}
 	if o.ToExchange {
@@ -71,42 +69,43 @@ func (o *Object) Binding() broker.Binding {
 	return b
 }
 
-// IsExit reports whether the object leads what waited on the ladder into a queue.
+// IsExit reports whether the object is a binding that routes messages from the delay queues to their
+// destination queue.
 func (o *Object) IsExit() bool {
 	return o.Kind == KindBinding && o.Exchange == ladder.DeliverExchange
 }
 
-// Options say what of a configuration is meant.
+// Options select the parts of a configuration that [Of] includes.
 type Options struct {
-	// Pools are the names of those that are meant; empty stands for all.
+	// Pools names the pools to include. Empty means all.
 	Pools []string
-	// Delays says whether the ladder of package ladder is meant.
+	// Delays says whether to include the delay queues.
 	Delays Delays
 }
 
-// Delays says whether the ladder of queues for delays is wanted.
+// Delays says when a topology includes the delay queues (see package ladder).
 type Delays uint8
 
 const (
-	// DelaysAsNeeded: where a pool waits on the broker before a retry.
+	// DelaysAsNeeded includes the delay queues if a pool's retries wait on the broker.
 	DelaysAsNeeded Delays = iota
-	// DelaysAlways: for what is published with a delay, too.
+	// DelaysAlways always includes the delay queues, which jobs published with a delay need.
 	DelaysAlways
-	// DelaysNever leaves it out.
+	// DelaysNever leaves the delay queues out.
 	DelaysNever
 )
 
-// Of returns what the pools of a configuration want: exchanges, then queues, then
-// bindings, each once. It is what `run` declares with declare: create, and beyond
-// that the [EntryExchange]. The error names a pool that does not exist, a queue that
-// two pools want differently, or one that the ladder cannot lead to.
+// Of returns the objects that a configuration needs, without duplicates: exchanges, then queues, then
+// bindings. These are what `run` declares with declare: create, plus the [EntryExchange]. It returns
+// an error for an unknown pool, for a queue that two pools define differently, and for a queue name
+// that the delay queues cannot route to.
 func Of(f *config.File, o Options) ([]Object, error) {
 	for _, name := range o.Pools {
 		if !slices.ContainsFunc(f.Pools, func(p config.Pool) bool { return p.Name == name }) {
 			return nil, fmt.Errorf("topology: no pool is called %q", name)
 		}
 	}
-	var w wishes
+	var w objectSet
 	for i := range f.Pools {
 		p := &f.Pools[i]
 		if len(o.Pools) > 0 && !slices.Contains(o.Pools, p.Name) {
@@ -124,20 +123,20 @@ func Of(f *config.File, o Options) ([]Object, error) {
 	return w.inOrder(), nil
 }
 
-// wishes collects objects.
-type wishes struct {
+// objectSet collects the wanted objects, without duplicates.
+type objectSet struct {
 	list  []*Object
 	index map[string]*Object
 }
 
-// pool adds what a pool wants.
-func (w *wishes) pool(p *config.Pool, delays Delays) error {
+// pool adds the objects that one pool needs.
+func (w *objectSet) pool(p *config.Pool, delays Delays) error {
 	q := p.BrokerQueue()
 	asItIs := q.Declare == broker.DeclarePassive
 	if err := w.queue(q, p.Name, asItIs); err != nil {
 		return err
 	}
-	if p.Codec != (codec.Magne{}).Name() { // magne's queues have an exchange of their own
+	if p.Codec != (codec.Magne{}).Name() { // a queue with the magne codec has its own exchange
 		entry := broker.Topology{
 			Exchanges: []broker.Exchange{{Name: EntryExchange, Kind: "direct", Durable: true}},
 			Bindings:  []broker.Binding{{Exchange: EntryExchange, Key: q.Name, Queue: q.Name}},
@@ -152,19 +151,20 @@ func (w *wishes) pool(p *config.Pool, delays Delays) error {
 	}
 	if err := ladder.Routable(q.Name); err != nil {
 		if delays == DelaysAsNeeded && !durable {
-			return nil // such a pool waits in its process
+			return nil // the pool's retries wait in memory instead
 		}
-		return fmt.Errorf("topology: pools.%s.queue: delays cannot lead to it: %w", p.Name, err)
+		return fmt.Errorf("topology: pools.%s.queue: the delay queues cannot route to this queue: %w", p.Name, err)
 	}
-	// The ladder is ours, whoever the queue belongs to.
+	// The runtime owns the delay queues, so their arguments must match even if the pool has declare:
+	// passive.
 	if err := w.topology(ladder.Topology(), p.Name, false); err != nil {
 		return err
 	}
 	return w.topology(ladder.Exit(q.Name), p.Name, asItIs)
 }
 
-// Waits reports whether a policy wants the broker to keep what waits for a retry,
-// and whether it insists on that.
+// Waits reports whether a retry policy uses the broker's delay queues (waits), and whether it forbids
+// falling back to memory (insists).
 func Waits(r *config.Retry) (insists, waits bool) {
 	if r.Delay != "memory" && r.Max > r.Hold {
 		insists, waits = r.Delay == "durable", true
@@ -176,14 +176,14 @@ func Waits(r *config.Retry) (insists, waits bool) {
 	return insists, waits
 }
 
-// queue adds a queue with its exchange and its dead letters.
-func (w *wishes) queue(q broker.Queue, pool string, asItIs bool) error {
+// queue adds a queue with its exchange and its dead-letter queue.
+func (w *objectSet) queue(q broker.Queue, pool string, asItIs bool) error {
 	t := broker.Topology{Queues: []broker.Queue{q}}
 	if q.Exchange != "" {
 		t.Exchanges = []broker.Exchange{q.Source()}
 		t.Bindings = []broker.Binding{{Exchange: q.Exchange, Key: q.BindingKey(), Queue: q.Name}}
 	}
-	if q.Dead != nil { // first: a queue must not lead into the void
+	if q.Dead != nil { // declare the dead-letter queue first, or early dead letters would be lost
 		if err := w.queue(*q.Dead, pool, asItIs); err != nil {
 			return err
 		}
@@ -191,7 +191,7 @@ func (w *wishes) queue(q broker.Queue, pool string, asItIs bool) error {
 	return w.topology(t, pool, asItIs)
 }
 
-func (w *wishes) topology(t broker.Topology, pool string, asItIs bool) error {
+func (w *objectSet) topology(t broker.Topology, pool string, asItIs bool) error {
 	add := func(o Object) error {
 		o.Pools, o.AsItIs = []string{pool}, asItIs
 		return w.add(o)
@@ -215,8 +215,8 @@ func (w *wishes) topology(t broker.Topology, pool string, asItIs bool) error {
 	return nil
 }
 
-// add adds an object, or a pool to one that is there.
-func (w *wishes) add(o Object) error {
+// add adds an object. If it is already in the set, add records that one more pool needs it.
+func (w *objectSet) add(o Object) error {
 	was := w.index[o.id()]
 	if was == nil {
 		if w.index == nil {
@@ -237,8 +237,8 @@ func (w *wishes) add(o Object) error {
 	return nil
 }
 
-// inOrder returns the objects as they have to be declared.
-func (w *wishes) inOrder() []Object {
+// inOrder returns the objects in the order in which they must be declared.
+func (w *objectSet) inOrder() []Object {
 	all := make([]Object, len(w.list))
 	for i, o := range w.list {
 		all[i] = *o
@@ -248,7 +248,7 @@ func (w *wishes) inOrder() []Object {
 	return all
 }
 
-// spec is a queue as an Admin takes it.
+// spec converts the object to an amqp.QueueSpec.
 func (o *Object) spec() amqp.QueueSpec {
 	return amqp.QueueSpec{Name: o.Name, Durable: o.Durable, Args: maps.Clone(o.Args)}
 }
