@@ -23,7 +23,7 @@ func TestReadyzSeesTheBroker(t *testing.T) {
 	a := instance.Start(t, s)
 	a.Ready(200, `"state":"idle"`)
 	b.Kill()
-	a.Ready(503, "there is no session with the broker")
+	a.Ready(503, "there is no connection to the broker")
 	if code, body := a.Get("/livez"); code != 200 {
 		t.Errorf("/livez without a broker: got %d %s, want 200", code, body)
 	}
@@ -82,7 +82,7 @@ broken:
   intensity: 1
   on_exhausted: park
 `})
-	a.Ready(503, "pool broken was given up")
+	a.Ready(503, "pool broken is parked")
 	a.Ready(503, `"pool":"p","queue":"work","ready":true,"state":"idle"`)
 	instance.CommandIn(t, a.Dir, nil, nil, "pause", "p", "--socket", a.Socket).Want(t, 0)
 	a.Ready(503, `"pool":"p","queue":"work","ready":true,"state":"suspended"`)

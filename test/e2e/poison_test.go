@@ -39,7 +39,7 @@ func TestPoisonThatEndsTheInstance(t *testing.T) {
 						break
 					}
 					if strings.Contains(a.Stderr.String(), "is to run alone") {
-						instance.Contains(t, instance.Command(t, nil, "status", "--socket", a.Socket).Stdout, "suspected of ending the instance")
+						instance.Contains(t, instance.Command(t, nil, "status", "--socket", a.Socket).Stdout, "suspected of crashing the instance")
 					}
 					a.Kill()
 					if log += a.Stderr.String(); kills == 10 {

@@ -1,35 +1,34 @@
-// Package health tells whether an instance does its work: what GET /readyz
-// answers, and what status, why and the page say of each pool.
+// Package health decides whether an instance is doing its work. It produces the response to GET
+// /readyz, and the description of each pool in `status`, `why` and the web UI.
 //
 //	judge, prober := new(health.Judge), health.NewProber(health.ProberOptions{Dial: dial, Queues: queues})
 //	services = append(services, actors.Service{ID: "prober", Run: prober.Run})
 //	report := judge.Judge(health.Input{Now: now, Tree: s.Tree(), Pools: s.Stats(), Answer: prober.Ask(ctx)})
 //
-// A worker that is alive and consumes nothing after something has happened to its
-// broker is what users of task queues report most, and what a probe that only asks
-// the worker cannot see. So the broker is asked, too: how many messages wait, and
-// whether it knows of a consumer.
+// A common failure of task queues is a worker that stays alive but consumes nothing after a broker
+// problem. A probe that asks only the worker cannot detect that. So the [Prober] also asks the broker
+// how many messages are waiting and how many consumers each queue has.
 //
 // # Guarantees
 //
-// Decisions: a report is a function of its input and of the inputs before; it reads
-// no clock and asks nobody. Not ready are a tree that is not up, a lost session, a
-// pool that is parked, failed or draining, a consumer that is missing while
-// messages wait or that the broker knows nothing of, and one that gets nothing for
-// 2 s and three answers although messages wait and it has room, and a pool in which
-// tasks wait and none ends for ten times as long as usual. Ready are pools that consume, are
-// idle, are paused by their watermark, or were suspended by an operator: the last
-// two do what they were told to.
+// A report depends only on its input and on earlier inputs: the Judge reads no clock and does no I/O.
+// An instance is not ready if:
 //
-// When the broker cannot be asked the report says so, and judges by the rest.
+//   - its supervision tree is not up, or it has no broker connection;
+//   - a pool is parked, failed or draining;
+//   - a pool has no consumer while messages wait, or the broker does not know its consumer;
+//   - a pool with free capacity receives nothing for 2 s and three probes while messages wait;
+//   - tasks wait in a pool, and none finishes for ten times the usual duration.
 //
-// Blocking: Judge never blocks. Ask blocks for 2 s at most, and not while the last
-// answer is fresh (5 s) or the broker has just failed to answer (up to a minute).
-// Nobody who asks waits for anybody else who does: one goroutine, Run, talks to the
-// broker, on a connection of its own that it closes after a minute without
-// questions.
+// A pool is ready if it is consuming, idle, at its high watermark, or paused by an operator. If the
+// broker cannot be probed, the report says so and uses the remaining information.
 //
-// Stuck is for a watchdog: it finds actors of the runtime that hang.
+// Judge never blocks. Ask blocks for at most 2 s. It returns immediately while the last answer is
+// fresh (5 s), and during the backoff after a failed probe (up to a minute). Callers never wait for
+// each other: only Run talks to the broker, on its own connection, which it closes after a minute
+// without use.
 //
-// To test code that uses it, give a Prober a Dial that fails.
+// [Stuck] finds actors that hang, for use by a watchdog.
+//
+// To test code that uses this package, give a Prober a Dial that fails.
 package health

@@ -9,46 +9,47 @@ import (
 )
 
 const (
-	// markEvery bounds the marks of a minute, however often a pool is judged.
-	markEvery = 5 * time.Second
-	// usualTimes is how many times longer than usual its tasks may take before a pool hangs.
+	// sampleEvery is the minimum time between stored samples, however often a pool is checked.
+	sampleEvery = 5 * time.Second
+	// usualTimes is how many times longer than usual tasks may take before the pool counts as hung.
 	usualTimes = 10
-	// leastWait tells tasks that wait from one that was seen on its way to a free worker.
+	// leastWait is how long tasks must be waiting to count as a backlog, so that a task on its way to
+	// a free worker does not.
 	leastWait = 5 * time.Second
-	// leastSample is how many tasks must have finished in each half of the last minute for their
-	// rate to predict anything.
+	// leastSample is how many tasks must have finished in each half of the last minute for their rate
+	// to be used in an estimate.
 	leastSample = 5
 )
 
-// history is what is remembered of a pool. It is made of the counters that the pool has
-// anyway, so a delivery pays nothing for it.
+// history is the recent past of one pool. It is built from counters that the pool keeps anyway, so it
+// adds no cost per delivery.
 type history struct {
-	stall stall
-	hour  []control.Minute
-	marks []mark // of the last minute, and the one before those
-	last  mark
+	stall   stall
+	hour    []control.Minute
+	samples []sample // the samples of the last minute, and one before them
+	last    sample
 
-	finished time.Time // when a task was last seen to have finished
-	silent   time.Time // since when tasks run, or lack a worker, and no run has ended
-	waits    time.Time // since when tasks wait
-	progress int64     // the highest mark.progress
+	finished time.Time // when a task was last seen to finish
+	silent   time.Time // since when the pool has had running tasks (or queued tasks and no worker) without any finishing
+	waits    time.Time // since when tasks have been waiting
+	progress int64     // the highest sample.progress so far
 	delayed  time.Time // when the pool was last seen to send a message to the delay queues
-	stuck    time.Time // since when its condition is Stuck
-	consumed bool      // it has had a consumer
+	stuck    time.Time // since when the pool's condition has been Stuck
+	consumed bool      // whether the pool has ever had a consumer
 }
 
-// mark is the counters of a pool at a moment.
-type mark struct {
+// sample holds a pool's counters at one moment.
+type sample struct {
 	at                              time.Time
 	finished, failed, retried, runs int64
 	errors, crashes, deferred       int64
-	// progress counts what shows that the pool does not hang. A task that an operator has
-	// cancelled shows nothing.
+	// progress counts the events that show that the pool is not hung. Tasks cancelled by an operator
+	// do not count.
 	progress int64
 }
 
-func markOf(s *actors.PoolStats, now time.Time) mark {
-	m := mark{
+func sampleOf(s *actors.PoolStats, now time.Time) sample {
+	m := sample{
 		at: now, finished: s.Acked + s.Expired + s.DeadLettered, failed: s.DeadLettered, retried: s.Retried,
 		errors: s.Outcomes.Failed, crashes: s.Outcomes.Crashes, deferred: s.PutOff,
 	}
@@ -59,11 +60,11 @@ func markOf(s *actors.PoolStats, now time.Time) mark {
 	return m
 }
 
-// note adds one look at the pool.
+// note records the pool's current counters. messages is the length of its queue on the broker.
 func (h *history) note(s *actors.PoolStats, messages int64, now time.Time) {
-	m, waiting := markOf(s, now), s.Queued+messages
+	m, waiting := sampleOf(s, now), s.Queued+messages
 	if m.finished < h.last.finished || m.runs < h.last.runs { // a reload has replaced the pool
-		h.last, h.marks, h.progress = mark{}, nil, 0
+		h.last, h.samples, h.progress = sample{}, nil, 0
 	}
 	minute := h.minute(now)
 	minute.Finished += m.finished - h.last.finished
@@ -82,14 +83,15 @@ func (h *history) note(s *actors.PoolStats, messages int64, now time.Time) {
 	if m.progress > h.progress {
 		h.silent, h.progress = time.Time{}, m.progress
 	}
-	h.silent = while(s.Running+s.Abandoned > 0 || s.Workers == 0 && s.Queued > 0, h.silent, now)
-	rationed := s.Throttle != nil && s.Throttle.Waiting > 0 && s.Throttle.Running == 0 // they wait for the clock, not for what runs
-	h.waits = while(waiting > 0 && !rationed, h.waits, now)
+	h.silent = trueSince(s.Running+s.Abandoned > 0 || s.Workers == 0 && s.Queued > 0, h.silent, now)
+	rationed := s.Throttle != nil && s.Throttle.Waiting > 0 && s.Throttle.Running == 0 // the tasks wait for a rate limit, not for running tasks
+	h.waits = trueSince(waiting > 0 && !rationed, h.waits, now)
 	h.keep(m)
 }
 
-// while is since when something has been so; zero if it is not.
-func while(so bool, since, now time.Time) time.Time {
+// trueSince tracks when a condition became true. Given the previous result since, it returns that
+// time, or zero if the condition is false.
+func trueSince(so bool, since, now time.Time) time.Time {
 	switch {
 	case !so:
 		return time.Time{}
@@ -99,18 +101,18 @@ func while(so bool, since, now time.Time) time.Time {
 	return since
 }
 
-func (h *history) keep(m mark) {
+func (h *history) keep(m sample) {
 	h.last = m
-	if n := len(h.marks); n == 0 || m.at.Sub(h.marks[n-1].at) >= markEvery {
-		h.marks = append(h.marks, m)
+	if n := len(h.samples); n == 0 || m.at.Sub(h.samples[n-1].at) >= sampleEvery {
+		h.samples = append(h.samples, m)
 	}
-	for len(h.marks) > 3 && m.at.Sub(h.marks[1].at) >= time.Minute {
-		h.marks = h.marks[1:]
+	for len(h.samples) > 3 && m.at.Sub(h.samples[1].at) >= time.Minute {
+		h.samples = h.samples[1:]
 	}
 }
 
-// minute is the present one. Those that are over an hour old go, and so do those that a
-// clock that was set back has left in the future.
+// minute returns the entry for the current minute. It removes entries that are over an hour old, and
+// entries in the future, which exist after the clock was set back.
 func (h *history) minute(now time.Time) *control.Minute {
 	start := now.Truncate(time.Minute)
 	if n := len(h.hour); n == 0 || !h.hour[n-1].Start.Equal(start) {
@@ -120,33 +122,34 @@ func (h *history) minute(now time.Time) *control.Minute {
 	return &h.hour[len(h.hour)-1]
 }
 
-// perMinute is how fast tasks have finished in the last minute. While tasks wait, a rest before
-// they came does not count: it says nothing of how fast they will be done.
+// perMinute returns the rate at which tasks finished in the last minute. While tasks are waiting, it
+// ignores the idle time before they arrived, which would make the rate too low.
 func (h *history) perMinute() float64 {
-	first := h.marks[0]
-	for _, m := range h.marks[1:] {
+	first := h.samples[0]
+	for _, m := range h.samples[1:] {
 		if m.finished == first.finished && m.at.Before(h.waits) {
 			first = m
 		}
 	}
-	return float64(h.last.finished-first.finished) / max(h.last.at.Sub(first.at), markEvery).Minutes()
+	return float64(h.last.finished-first.finished) / max(h.last.at.Sub(first.at), sampleEvery).Minutes()
 }
 
-// steady reports whether a backlog has been worked off at an even rate: the two halves of the time
-// for which it is known differ by no more than half. After a burst, or with a few long tasks, they do.
+// steady reports whether a backlog is being processed at an even rate: the rates in the two halves of
+// the sampled period differ by a factor of at most 1.5. That is not so after a burst, or with a few
+// long tasks.
 func (h *history) steady() bool {
-	i := slices.IndexFunc(h.marks, func(m mark) bool { return !m.at.Before(h.waits) })
-	if h.waits.IsZero() || i < 0 || len(h.marks)-i < 3 {
+	i := slices.IndexFunc(h.samples, func(m sample) bool { return !m.at.Before(h.waits) })
+	if h.waits.IsZero() || i < 0 || len(h.samples)-i < 3 {
 		return false
 	}
-	first, middle := h.marks[i], h.marks[(i+len(h.marks)-1)/2]
+	first, middle := h.samples[i], h.samples[(i+len(h.samples)-1)/2]
 	before, after := middle.finished-first.finished, h.last.finished-middle.finished
 	ratio := float64(before) / middle.at.Sub(first.at).Seconds() / (float64(after) / h.last.at.Sub(middle.at).Seconds())
 	return min(before, after) >= leastSample && ratio <= 1.5 && ratio >= 1/1.5
 }
 
-// usual is the mean time of the tasks that succeeded. Until one has, it is that of the failed
-// attempts, and 0 before the first of those has ended.
+// usual returns the mean duration of the successful tasks. Until one has succeeded it uses the failed
+// attempts, and it returns 0 if there are none.
 func (h *history) usual(s *actors.PoolStats) time.Duration {
 	switch o := &s.Outcomes; {
 	case o.Succeeded > 0:
@@ -166,8 +169,9 @@ func (h *history) overdueAfter(s *actors.PoolStats, least time.Duration) time.Du
 	return max(least, usualTimes*h.usual(s), 2*s.Outcomes.LongestTime)
 }
 
-// hung is for how long no run has ended, if tasks wait and that is too long; else 0. What
-// waits while nothing runs is held back, as by a throttle, and that is no hanging.
+// hung returns for how long no task has finished, if tasks are waiting and that time is too long.
+// Otherwise it returns 0. A pool in which nothing runs is not hung: something else, such as a
+// throttle, is holding its tasks back.
 func (h *history) hung(s *actors.PoolStats, least time.Duration) time.Duration {
 	now := h.last.at
 	if least == 0 || h.silent.IsZero() || h.waits.IsZero() || now.Sub(h.waits) < min(leastWait, least) {

@@ -13,55 +13,54 @@ import (
 )
 
 const (
-	// stallTime is how long messages must have waited, with room for them and
-	// none delivered, before the broker is no longer believed to deliver.
+	// stallTime is how long a pool with free capacity may receive nothing while messages wait, before
+	// it counts as stalled.
 	stallTime = 2 * time.Second
-	// stallAnswers is how often the broker must have been asked meanwhile, so that
-	// two messages with nothing between them are not one that waits.
+	// stallAnswers is how many probes must have found waiting messages during stallTime. Fewer might
+	// only have caught different messages in passing.
 	stallAnswers = 3
-	// stallGap is the time between two answers after which they say nothing about
-	// what was between them.
+	// stallGap is the longest gap between two probes that still counts as continuous observation.
 	stallGap = time.Minute
-	// copiesTime is how long a full pool in which nothing runs may wait for the broker
-	// to confirm a copy. The runtime replaces a channel that confirms nothing after 30 s.
-	copiesTime = 10 * time.Second
-	// bareTime is how long a pool may be without a consumer, after an error, when the
-	// broker says that its queue is empty: it says so of one without a leader, too.
-	bareTime = 15 * time.Second
-	// oldAnswer is the age at which an answer says nothing any more.
+	// confirmTime is how long a full pool in which nothing runs may wait for the broker to confirm a
+	// retry, dead letter or reply. The runtime replaces a channel that confirms nothing after 30 s.
+	confirmTime = 10 * time.Second
+	// noConsumerTime is how long a pool whose queue seems empty stays ready without a consumer after
+	// an error. The broker also reports a quorum queue without a leader as empty.
+	noConsumerTime = 15 * time.Second
+	// oldAnswer is the age after which the result of a probe is ignored.
 	oldAnswer = 30 * time.Second
 	// resubscribeTime is how long a working pool may be without a consumer while it replaces one,
 	// as it does to change its prefetch.
 	resubscribeTime = 2 * time.Second
 )
 
-// Input is what a Report is made of.
+// Input is the state of an instance from which the Judge makes a Report.
 type Input struct {
 	Now    time.Time
-	Tree   *supervisor.Node // nil: not there yet
+	Tree   *supervisor.Node // nil until the supervision tree has started
 	Pools  []actors.PoolStats
-	Answer Answer // of the broker
+	Answer Answer // the latest probe of the broker
 
 	// Overdue is actors.System.Overdue. If it is nil, no task counts as hanging.
 	Overdue func(pool string, limit time.Duration) (count int, oldest actors.Task)
 }
 
-// Judge makes reports. It remembers an hour of each pool, and so wants its inputs in the
-// order of their times. The zero value is ready for use, by several goroutines.
+// Judge makes readiness reports. It keeps an hour of history for each pool, so inputs must arrive in
+// time order. The zero value is ready to use, and it is safe for concurrent use.
 type Judge struct {
-	// StuckAfter is the least time without the end of a task after which a pool hangs; with 0
-	// none does.
+	// StuckAfter is the minimum time without a finished task before a pool counts as hung. 0 disables
+	// the check.
 	StuckAfter time.Duration
 
 	mu    sync.Mutex
 	pools map[string]*history
 }
 
-// stall is how long a pool has got nothing although it should have.
+// stall tracks a period in which a pool receives no deliveries although it should.
 type stall struct {
-	delivered int64     // when it began
-	since     time.Time // of the first answer
-	last      time.Time // of the newest one
+	delivered int64     // the pool's delivery count at the start of the period
+	since     time.Time // the time of the first probe in the period
+	last      time.Time // the time of the latest probe
 	answers   int
 }
 
@@ -77,11 +76,11 @@ func (j *Judge) Judge(in Input) Report {
 	}
 	switch age := in.Now.Sub(in.Answer.At); {
 	case in.Answer.Err != nil:
-		r.Unasked = fmt.Sprintf("the broker cannot be asked what waits in the queues: %v", in.Answer.Err)
+		r.Unasked = fmt.Sprintf("cannot get the queue lengths from the broker: %v", in.Answer.Err)
 	case in.Answer.At.IsZero():
-		r.Unasked = "the broker has not been asked yet what waits in the queues"
+		r.Unasked = "the queue lengths have not been fetched from the broker yet"
 	case age > oldAnswer:
-		r.Unasked = fmt.Sprintf("the broker was last asked what waits in the queues %v ago", age.Round(time.Second))
+		r.Unasked = fmt.Sprintf("the queue lengths were last fetched from the broker %v ago", age.Round(time.Second))
 		in.Answer.Queues = nil
 	default:
 		r.Work.Asked = in.Answer.At
@@ -94,7 +93,7 @@ func (j *Judge) Judge(in Input) Report {
 	}
 	r.Work.Warnings = slices.Clone(r.Found)
 	if in.Tree != nil {
-		for _, n := range in.Tree.Children { // the root has what an earlier report found
+		for _, n := range in.Tree.Children { // skip the root, which holds the warnings of an earlier report
 			r.Work.Warnings = append(r.Work.Warnings, supervisor.Warnings(n)...)
 		}
 	}
@@ -118,7 +117,7 @@ func (j *Judge) pool(r *Report, in *Input, s *actors.PoolStats, h *history, rout
 		w.Overdue = int64(n)
 	}
 	w.Condition, w.StopsAt, w.Sentence = condition(&p, s, &w, v)
-	h.stuck = while(w.Condition == control.Stuck, h.stuck, in.Now)
+	h.stuck = trueSince(w.Condition == control.Stuck, h.stuck, in.Now)
 	r.Found = append(r.Found, f.warnings()...)
 	p.Condition, p.Sentence = w.Condition, w.Sentence
 	if !p.Ready {
@@ -127,7 +126,7 @@ func (j *Judge) pool(r *Report, in *Input, s *actors.PoolStats, h *history, rout
 	r.Pools, r.Work.Pools = append(r.Pools, p), append(r.Work.Pools, w)
 }
 
-// index finds the nodes of a tree by their ids.
+// index maps the id of each node in a tree to the node.
 func index(n *supervisor.Node) map[string]*supervisor.Node {
 	all := map[string]*supervisor.Node{}
 	var walk func(*supervisor.Node)
@@ -143,26 +142,25 @@ func index(n *supervisor.Node) map[string]*supervisor.Node {
 	return all
 }
 
-// aboutTree is what is wrong with the instance as a whole.
+// aboutTree returns the problems that affect the whole instance.
 func aboutTree(root *supervisor.Node, nodes map[string]*supervisor.Node) []string {
 	if root == nil {
-		return []string{"the supervision tree is not there yet"}
+		return []string{"the supervision tree has not started yet"}
 	}
 	var reasons []string
 	if root.State != "up" {
 		reasons = append(reasons, "the root of the supervision tree is "+root.State)
 	}
 	if b := nodes["broker"]; b != nil && b.State != "connected" {
-		reasons = append(reasons, because("there is no session with the broker, it is "+b.State, b.LastError))
+		reasons = append(reasons, because("there is no connection to the broker, its state is "+b.State, b.LastError))
 	}
 	return append(reasons, AboutBroker(root)...)
 }
 
-// Blocked is the state of the node of a broker in this process that takes no messages.
+// Blocked is the state of the embedded broker's node while that broker blocks publishers.
 const Blocked = "blocked"
 
-// AboutBroker is what is wrong with the broker in this process, which is a child of the
-// root, if there is one.
+// AboutBroker returns the problems of the embedded broker, if the root has one as a child.
 func AboutBroker(root *supervisor.Node) (reasons []string) {
 	if root == nil {
 		return nil
@@ -175,19 +173,19 @@ func AboutBroker(root *supervisor.Node) (reasons []string) {
 	return reasons
 }
 
-// step is the history after one more answer. Nothing is remembered of a pool that
-// got something, or has no room, or has nothing to get from a queue that knows it.
-// One that says 0 messages and 0 consumers is not believed at once: RabbitMQ says that
-// of a quorum queue whose leader has not answered in 250 ms (rabbit_quorum_queue:stat/2).
+// step returns the stall after one more probe. It resets the stall if the pool has received a
+// delivery, is full, or is consuming an empty queue. A single report of 0 messages and 0 consumers is
+// not trusted: RabbitMQ also reports that for a quorum queue whose leader has not responded within
+// 250 ms (rabbit_quorum_queue:stat/2).
 func (s stall) step(p *actors.PoolStats, q Queue, known bool, at time.Time) stall {
 	waits := known && q.Ready > 0 && !q.Shared
-	gone := known && q.Ready == 0 && q.Consumers == 0 // of a pool that consumes
+	gone := known && q.Ready == 0 && q.Consumers == 0 // the broker does not list the pool's consumer
 	switch {
 	case waits && !p.Consuming && s.delivered == p.Delivered:
-		return s // it is being subscribed anew: that it gets something then is not known yet
+		return s // the pool is resubscribing, and it is too early to tell whether that helps
 	case !waits && !gone, !p.Consuming, p.Paused, p.Suspended:
 		return stall{}
-	case p.Throttle != nil && p.Queued > 0: // its prefetch may be below the watermark
+	case p.Throttle != nil && p.Queued > 0: // a throttled pool's prefetch may be below its watermark
 		return stall{}
 	case s.answers == 0, s.delivered != p.Delivered, at.Sub(s.last) > stallGap:
 		return stall{p.Delivered, at, at, 1}
@@ -200,7 +198,7 @@ func (s stall) step(p *actors.PoolStats, q Queue, known bool, at time.Time) stal
 
 func (s stall) stalled() bool { return s.answers >= stallAnswers && s.last.Sub(s.since) >= stallTime }
 
-// view is what the broker says of a pool's queue.
+// view holds what is known about a pool besides its stats, mainly the latest probe of its queue.
 type view struct {
 	queue Queue
 	known bool
@@ -209,27 +207,27 @@ type view struct {
 	now   time.Time
 
 	hung    time.Duration // see history.hung
-	offline bool          // there is no session
+	offline bool          // whether the broker connection is down
 
-	resubscribing bool // it has worked until a moment ago, and nothing has gone wrong
+	resubscribing bool // whether the pool had a consumer until a moment ago, and there was no error
 }
 
-// unconfirmed returns for how long a full pool has waited for the broker to confirm the
-// copies of tasks that have ended, while no task runs, if that is too long.
+// unconfirmed returns how long a full pool with no running task has waited for the broker to confirm
+// its retries, dead letters and replies, and whether that is too long.
 func (v view) unconfirmed(s *actors.PoolStats) (time.Duration, bool) {
 	if !s.Paused || s.Copies == 0 || s.Running > 0 || s.Queued > 0 || s.CopiesSince.IsZero() {
 		return 0, false
 	}
 	waited := v.now.Sub(s.CopiesSince)
-	return waited.Round(time.Second), waited >= copiesTime
+	return waited.Round(time.Second), waited >= confirmTime
 }
 
-// bare reports whether a pool has had no consumer for too long, because of an error.
-func (v view) bare(lastError string, since time.Time) bool {
-	return lastError != "" && !since.IsZero() && v.now.Sub(since) >= bareTime
+// lacksConsumer reports whether an error has left the pool without a consumer for too long.
+func (v view) lacksConsumer(lastError string, since time.Time) bool {
+	return lastError != "" && !since.IsZero() && v.now.Sub(since) >= noConsumerTime
 }
 
-// aboutPool judges one pool; router is its router's node, or nil.
+// aboutPool returns the readiness of one pool. router is the node of the pool's router, or nil.
 func aboutPool(s *actors.PoolStats, router *supervisor.Node, v view) Pool {
 	p := Pool{Pool: s.Pool, Queue: s.Queue}
 	if v.known {
@@ -247,31 +245,31 @@ func aboutPool(s *actors.PoolStats, router *supervisor.Node, v view) Pool {
 	return p
 }
 
-// decide is the order of the questions: who was told to stand still comes before
-// who does not move.
+// decide returns a pool's state, its readiness and an explanation. The order of the cases matters: a
+// pool that was stopped on purpose must not be reported as stalled.
 func decide(s *actors.PoolStats, v view, intake, lastError string, since time.Time) (state State, ready bool, text string) {
 	waited, unconfirmed := v.unconfirmed(s)
 	switch {
 	case s.Parked:
-		return Parked, false, because("was given up and waits for `magne-actors restart`", lastError)
+		return Parked, false, because("is parked after too many crashes and waits for `magne-actors restart`", lastError)
 	case intake == "draining":
-		return Draining, false, "is draining: the instance stops"
+		return Draining, false, "is draining: the instance is shutting down"
 	case s.Suspended:
-		return Suspended, true, "was paused by an operator; `magne-actors resume` ends it"
+		return Suspended, true, "was paused by an operator; `magne-actors resume` resumes it"
 	case intake == "failed":
 		return Failed, false, because(fmt.Sprintf("cannot consume queue %q", s.Queue), lastError)
 	case !s.Consuming && v.resubscribing:
 		return Connecting, true, "is replacing its consumer"
-	case !s.Consuming && v.known && v.queue.Ready == 0 && v.bare(lastError, since):
+	case !s.Consuming && v.known && v.queue.Ready == 0 && v.lacksConsumer(lastError, since):
 		return Connecting, false, because(fmt.Sprintf("has had no consumer for %v, and whether its queue %q is empty is not certain", v.now.Sub(since).Round(time.Second), s.Queue), lastError)
 	case !s.Consuming && v.known && v.queue.Ready == 0:
 		return Connecting, true, because("has no consumer yet, and its queue is empty", lastError)
 	case !s.Consuming && v.known:
 		return Connecting, false, because(fmt.Sprintf("is not consuming although %d messages wait in queue %q", v.queue.Ready, s.Queue), lastError)
 	case !s.Consuming:
-		return Connecting, false, because(fmt.Sprintf("is not consuming, and what waits in queue %q is not known", s.Queue), lastError)
+		return Connecting, false, because(fmt.Sprintf("is not consuming, and the length of queue %q is unknown", s.Queue), lastError)
 	case v.known && v.queue.Consumers == 0 && since.Before(v.at) && (v.queue.Ready > 0 || v.stall.stalled()):
-		return Unknown, false, fmt.Sprintf("believes to consume, but the broker knows of no consumer of queue %q", s.Queue)
+		return Unknown, false, fmt.Sprintf("has subscribed, but the broker knows of no consumer of queue %q", s.Queue)
 	case unconfirmed:
 		return Unconfirmed, false, because(fmt.Sprintf("is full and runs nothing: %d of its %d in flight are retries, dead letters and replies of which the broker has confirmed none for %v", s.Copies, s.InFlight, waited), lastError)
 	case v.hung > 0 && !v.stall.stalled():
@@ -279,7 +277,7 @@ func decide(s *actors.PoolStats, v view, intake, lastError string, since time.Ti
 	case s.Paused:
 		return Paused, true, fmt.Sprintf("is full: %d in flight, high %d, resumes at %d", s.InFlight, s.High, s.Low)
 	case v.stall.stalled():
-		return Stalled, false, fmt.Sprintf("has got nothing for %v although %d messages wait in queue %q and only %d of %d are in flight",
+		return Stalled, false, fmt.Sprintf("has received nothing for %v although %d messages wait in queue %q and only %d of %d are in flight",
 			v.stall.last.Sub(v.stall.since).Round(time.Second), v.queue.Ready, s.Queue, s.InFlight, s.High)
 	case s.InFlight == 0 && v.known && v.queue.Ready == 0:
 		return Idle, true, "is idle: its queue is empty"

@@ -8,81 +8,81 @@ import (
 	"time"
 )
 
-// Answer is what the broker has last said.
+// Answer is the result of one probe of the broker.
 type Answer struct {
-	At     time.Time        // when it was asked
-	Queues map[string]Queue // by name; without those that were not asked about
-	Err    error            // why it could not be asked; Queues is empty then
+	At     time.Time        // when the probe began
+	Queues map[string]Queue // the probed queues, by name
+	Err    error            // why the probe failed; Queues is then empty
 }
 
-// Delayed stands for all delay queues together, among the names of queues.
+// Delayed is a special queue name that stands for the sum of all delay queues.
 const Delayed = "\x00delayed"
 
-// queue returns what the broker has said of a queue, and whether it has told.
+// queue returns the named queue's state, and whether the probe obtained it.
 func (a *Answer) queue(name string) (Queue, bool) {
 	q, asked := a.Queues[name]
 	return q, asked && q.Err == nil
 }
 
-// Queue is what the broker says of one queue.
+// Queue is the state of one queue, as the broker reports it.
 type Queue struct {
-	Ready     int   // messages that wait
-	Consumers int   // of all programs
-	Err       error // why the broker does not tell, for example that it does not exist
-	// Shared says that the queue may be such that a consumer gets nothing although
-	// messages wait: one with a single active consumer.
+	Ready     int   // the number of waiting messages
+	Consumers int   // the number of consumers, including other programs
+	Err       error // why the broker gave no numbers, for example because the queue does not exist
+	// Shared is true if the queue may have a single active consumer. Other consumers then receive
+	// nothing although messages wait.
 	Shared bool
-	// At is when the broker was asked, if that was before Answer.At.
+	// At is when the numbers were fetched, if they are older than Answer.At.
 	At time.Time
 }
 
 // Asker is a connection to the broker, used by one goroutine.
 type Asker interface {
-	// Queue asks about a queue. Its error is about the connection, which is closed
-	// then; what is wrong with the queue is in Queue.Err.
+	// Queue fetches the state of a queue. It returns only connection errors, after which the Prober
+	// closes the connection. Errors of the queue itself are in Queue.Err.
 	Queue(ctx context.Context, name string) (Queue, error)
 	Close(ctx context.Context)
 }
 
-// ProberOptions configure a Prober. Dial and Queues are needed; the zero value of
-// every other field is a usable default.
+// ProberOptions configure a Prober. Dial and Queues are required; all other fields have defaults.
 type ProberOptions struct {
 	// Dial opens a connection. It makes one attempt, and its error must not
 	// contain a password.
 	Dial   func(ctx context.Context) (Asker, error)
-	Queues func() []string // whom to ask about
+	Queues func() []string // returns the names of the queues to probe
 
-	// Every, if not 0, is how often Run asks without anybody wanting to know, and Told
-	// gets each answer, on Run's goroutine. It does not ask when Idle, if there is one,
-	// says that nothing can be learned; Idle must not block.
+	// Every, if not 0, makes Run also probe at that interval, without a call to Ask. Run skips such a
+	// probe if Idle is set and returns true; Idle must not block. Told, if set, is called with every
+	// answer, on Run's goroutine.
 	Every time.Duration
 	Idle  func() bool
 	Told  func(Answer)
 
-	Fresh   time.Duration // for so long an answer is good; 5 s by default
-	Wait    time.Duration // that Ask blocks at most; 2 s by default
-	Timeout time.Duration // for asking about all queues; 5 s by default
-	MaxRest time.Duration // after failures, doubling from Fresh; 1 min by default
-	Linger  time.Duration // without questions, until the connection is closed; 1 min by default
+	Fresh   time.Duration // how long an answer is reused; 5 s by default
+	Wait    time.Duration // the longest time that Ask blocks; 2 s by default
+	Timeout time.Duration // the time limit for probing all queues; 5 s by default
+	MaxRest time.Duration // the longest backoff after failures, which doubles from Fresh; 1 min by default
+	Linger  time.Duration // how long an unused connection stays open; 1 min by default
 }
 
-// Prober asks a broker how much waits in queues, when somebody wants to know.
+// Prober fetches the lengths and consumer counts of queues from the broker on demand, and caches
+// them.
 type Prober struct {
 	o    ProberOptions
 	want chan struct{} // capacity 1; Ask sends, Run receives; never closed
-	now  atomic.Pointer[known]
+	now  atomic.Pointer[cached]
 }
 
-// known is an answer until the next one.
-type known struct {
+// cached holds the latest answer.
+type cached struct {
 	Answer
-	until    time.Time     // it is not asked again before
-	replaced chan struct{} // closed by Run when there is another one
+	until    time.Time     // no new probe starts before this time
+	replaced chan struct{} // closed by Run when it stores a newer answer
 }
 
-var errUnasked = errors.New("it has not been asked yet")
+var errUnasked = errors.New("no probe has completed yet")
 
-// NewProber makes a Prober; nothing runs before Run.
+// NewProber returns a Prober. It does nothing until Run is called.
 func NewProber(o ProberOptions) *Prober {
 	o.Fresh = cmp.Or(o.Fresh, 5*time.Second)
 	o.Wait = cmp.Or(o.Wait, 2*time.Second)
@@ -90,13 +90,13 @@ func NewProber(o ProberOptions) *Prober {
 	o.MaxRest = cmp.Or(o.MaxRest, time.Minute)
 	o.Linger = cmp.Or(o.Linger, time.Minute)
 	p := &Prober{o: o, want: make(chan struct{}, 1)}
-	p.now.Store(&known{Answer: Answer{Err: errUnasked}, replaced: make(chan struct{})})
+	p.now.Store(&cached{Answer: Answer{Err: errUnasked}, replaced: make(chan struct{})})
 	return p
 }
 
-// Ask returns the newest answer. When it is older than it should be, Ask has the
-// broker asked and waits for that, until ctx ends or for ProberOptions.Wait;
-// then it returns the old one. It may be called by any number of goroutines.
+// Ask returns the latest answer. If that is out of date, Ask requests a probe and waits for the
+// result. It returns the old answer if ctx ends or ProberOptions.Wait passes first. It is safe for
+// concurrent use.
 func (p *Prober) Ask(ctx context.Context) Answer {
 	k := p.now.Load()
 	if time.Now().Before(k.until) {
@@ -104,7 +104,7 @@ func (p *Prober) Ask(ctx context.Context) Answer {
 	}
 	select {
 	case p.want <- struct{}{}:
-	default: // somebody else wants it already
+	default: // another caller has already requested a probe
 	}
 	limit := time.NewTimer(p.o.Wait)
 	defer limit.Stop()
@@ -116,17 +116,17 @@ func (p *Prober) Ask(ctx context.Context) Answer {
 	return p.now.Load().Answer
 }
 
-// Outdate has the next Ask ask the broker, however fresh the last answer is. It does not block.
+// Outdate expires the cached answer, so that the next Ask probes the broker. It does not block.
 func (p *Prober) Outdate() {
 	k := p.now.Load()
-	p.now.CompareAndSwap(k, &known{Answer: k.Answer, replaced: k.replaced})
+	p.now.CompareAndSwap(k, &cached{Answer: k.Answer, replaced: k.replaced})
 }
 
-// Run asks the broker when somebody wants to know, until ctx ends, and returns
-// nil. It is for one goroutine at a time; called again, it goes on.
+// Run probes the broker on request until ctx ends, and then returns nil. It may be called again after
+// it has returned, but not concurrently.
 func (p *Prober) Run(ctx context.Context) error {
-	link := &linked{o: &p.o}
-	defer link.part(ctx)
+	link := &probeConn{o: &p.o}
+	defer link.shutdown(ctx)
 	linger := time.NewTimer(p.o.Linger)
 	defer linger.Stop()
 	every, stop := p.every()
@@ -148,14 +148,14 @@ func (p *Prober) Run(ctx context.Context) error {
 		linger.Reset(p.o.Linger)
 		old := p.now.Load()
 		if time.Now().Before(old.until) {
-			continue // asked for while the answer was on its way
+			continue // the request arrived during the previous probe, whose answer is still fresh
 		}
 		answer := link.ask(ctx)
 		rest = min(2*rest, p.o.MaxRest)
 		if answer.Err == nil {
 			rest = p.o.Fresh
 		}
-		p.now.Store(&known{Answer: answer, until: time.Now().Add(rest), replaced: make(chan struct{})})
+		p.now.Store(&cached{Answer: answer, until: time.Now().Add(rest), replaced: make(chan struct{})})
 		close(old.replaced)
 		if p.o.Told != nil && ctx.Err() == nil {
 			p.o.Told(answer)
@@ -163,7 +163,7 @@ func (p *Prober) Run(ctx context.Context) error {
 	}
 }
 
-// every ticks as often as Every says.
+// every returns a channel that ticks at the interval ProberOptions.Every, or nil if that is not set.
 func (p *Prober) every() (ticks <-chan time.Time, stop func()) {
 	if p.o.Every <= 0 {
 		return nil, func() {}
@@ -172,14 +172,14 @@ func (p *Prober) every() (ticks <-chan time.Time, stop func()) {
 	return t.C, t.Stop
 }
 
-// linked is the connection, if there is one.
-type linked struct {
+// probeConn is the Prober's broker connection, which is opened when first needed.
+type probeConn struct {
 	o  *ProberOptions
 	to Asker
 }
 
-func (l *linked) ask(ctx context.Context) Answer {
-	ctx, cancel := context.WithTimeoutCause(ctx, l.o.Timeout, errors.New("it has not answered in "+l.o.Timeout.String()))
+func (l *probeConn) ask(ctx context.Context) Answer {
+	ctx, cancel := context.WithTimeoutCause(ctx, l.o.Timeout, errors.New("no response within "+l.o.Timeout.String()))
 	defer cancel()
 	a := Answer{At: time.Now()}
 	if l.to == nil {
@@ -202,18 +202,18 @@ func (l *linked) ask(ctx context.Context) Answer {
 	return a
 }
 
-// farewell is how long the end of Run waits for the broker to close the connection
-// in good order; one that is torn down is a warning in its log.
-const farewell = time.Second / 2
+// closeTimeout is how long Run waits at exit for the connection to close cleanly. The broker logs a
+// warning for a connection that is cut.
+const closeTimeout = time.Second / 2
 
-// part is drop after the end of ctx.
-func (l *linked) part(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), farewell)
+// shutdown closes the connection although ctx has already ended.
+func (l *probeConn) shutdown(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), closeTimeout)
 	defer cancel()
 	l.drop(ctx)
 }
 
-func (l *linked) drop(ctx context.Context) {
+func (l *probeConn) drop(ctx context.Context) {
 	if l.to != nil {
 		l.to.Close(ctx)
 		l.to = nil

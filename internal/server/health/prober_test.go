@@ -131,7 +131,7 @@ func TestABrokerThatHangsHoldsUpNobodyForLong(t *testing.T) {
 			t.Errorf("a question of 1 s took %v", took-2*time.Second)
 		}
 		pass(3 * time.Second)
-		if a := p.Ask(t.Context()); a.Err == nil || a.Err.Error() != "it has not answered in 5s" {
+		if a := p.Ask(t.Context()); a.Err == nil || a.Err.Error() != "no response within 5s" {
 			t.Errorf("got %v, want the reason", a.Err)
 		}
 	})
@@ -215,9 +215,9 @@ func TestFinding(t *testing.T) {
 		{health.Pool{State: health.Idle, Messages: n(0)}, "no message waits", false},
 		{health.Pool{State: health.Paused, Messages: n(1)}, "1 message waits", false},
 		{health.Pool{State: health.Suspended, Messages: n(17)}, "17 messages wait", false},
-		{health.Pool{State: health.Connecting}, "what waits is not known", false},
-		{health.Pool{State: health.Stalled, Messages: n(17), Text: "has got nothing"}, "it has got nothing", true},
-		{health.Pool{State: health.Unknown, Messages: n(17), Text: "believes to consume"}, "it believes to consume", true},
+		{health.Pool{State: health.Connecting}, "the queue length is unknown", false},
+		{health.Pool{State: health.Stalled, Messages: n(17), Text: "has received nothing"}, "it has received nothing", true},
+		{health.Pool{State: health.Unknown, Messages: n(17), Text: "has subscribed"}, "it has subscribed", true},
 	} {
 		if text, starved := c.pool.Finding(); text != c.text || starved != c.starved {
 			t.Errorf("%+v: got %q, %v", c.pool, text, starved)

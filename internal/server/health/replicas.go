@@ -10,8 +10,9 @@ import (
 	"github.com/magne-actors/magne-actors/internal/control"
 )
 
-// AddCopy adds the work of the copy with that number to that of the copies before it. A pool
-// that stands still in one copy is said to; otherwise the sums are judged.
+// AddCopy merges the status of the replica with the given number into all. A pool that is stopped,
+// stuck or paused in any replica is reported as such. Otherwise its condition is computed from the
+// totals.
 func AddCopy(all *control.Work, number int, one control.Work, now time.Time) {
 	all.Connected, all.Asked = cmp.Or(all.Connected, one.Connected), cmp.Or(all.Asked, one.Asked)
 	for _, trouble := range one.Troubles {
@@ -30,7 +31,7 @@ func AddCopy(all *control.Work, number int, one control.Work, now time.Time) {
 }
 
 func addCondition(sum, p *control.PoolWork, now time.Time) {
-	const partly = " That is not so in all copies."
+	const partly = " This applies to only some replicas."
 	still := func(c control.Condition) bool { return c.Rank() <= control.Stuck.Rank() || c == control.Paused }
 	if !still(sum.Condition) && !still(p.Condition) {
 		sum.Condition, sum.StopsAt, sum.Sentence = flow(sum, now)
@@ -45,7 +46,8 @@ func addCondition(sum, p *control.PoolWork, now time.Time) {
 	sum.Sentence = strings.TrimSuffix(sum.Sentence, partly) + partly
 }
 
-// addFigures counts the queue once: all copies look at the same one.
+// addFigures adds one replica's numbers for a pool to sum. It counts the queue's numbers only once,
+// because all replicas consume the same queue.
 func addFigures(sum, p *control.PoolWork) {
 	sum.Nodes = append(sum.Nodes, p.Nodes...)
 	sum.Messages, sum.Usual = cmp.Or(sum.Messages, p.Messages), max(sum.Usual, p.Usual)

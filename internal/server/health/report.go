@@ -11,19 +11,19 @@ import (
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
-// Report is whether an instance is ready, and why. Its JSON is the body of
-// GET /readyz.
+// Report says whether an instance is ready, and why. Its JSON form is the body of GET /readyz.
 type Report struct {
 	Ready bool `json:"ready"`
-	// Reasons are why it is not ready, one sentence each.
+	// Reasons explains why the instance is not ready, in one sentence per problem.
 	Reasons []string `json:"reasons"`
 	Pools   []Pool   `json:"pools"`
-	// Unasked is why the broker could not be asked what waits in the queues.
+	// Unasked explains why the queue lengths could not be fetched from the broker.
 	Unasked string `json:"unasked,omitempty"`
 
-	// Work is the same judgement with its figures, which a probe has no use for.
+	// Work is the detailed status for `status` and the web UI. A readiness probe does not need it.
 	Work control.Work `json:"-"`
-	// Found are those of Work.Warnings that the Judge has raised itself. The others come from the tree.
+	// Found holds the entries of Work.Warnings that the Judge raised. The others come from the
+	// supervision tree.
 	Found []supervisor.Warning `json:"-"`
 }
 
@@ -33,17 +33,17 @@ type Pool struct {
 	Queue    string `json:"queue"`
 	Ready    bool   `json:"ready"`
 	State    State  `json:"state"`
-	Messages *int   `json:"messages"` // that wait in the queue; null: not known
+	Messages *int   `json:"messages"` // the messages waiting in the queue; null if unknown
 	Text     string `json:"text"`     // the state in a sentence
 
-	Condition control.Condition `json:"condition"` // as status and the page have it
+	Condition control.Condition `json:"condition"` // the condition shown by `status` and the web UI
 	Sentence  string            `json:"sentence"`
 
-	// Starved: it had got nothing although it should when its state became this one.
+	// Starved is true if the pool was receiving no deliveries although it should, whatever its State.
 	Starved bool `json:"-"`
 }
 
-// Unready is why the instance is not ready because of the pool, "" if it is.
+// Unready returns the reason why the pool is not ready, or "" if it is ready.
 func (p Pool) Unready() string {
 	if p.Ready {
 		return ""
@@ -51,14 +51,14 @@ func (p Pool) Unready() string {
 	return p.Text
 }
 
-// Finding is what the broker's answer says of the pool, in a few words, and whether
-// the pool gets nothing although it should.
+// Finding summarizes the probe of the pool's queue in a few words. starved is true if the pool
+// receives no deliveries although it should.
 func (p Pool) Finding() (text string, starved bool) {
 	switch {
 	case p.Starved || p.State == Stalled || p.State == Unknown:
 		return "it " + p.Text, true
 	case p.Messages == nil:
-		return "what waits is not known", false
+		return "the queue length is unknown", false
 	case *p.Messages == 0:
 		return "no message waits", false
 	case *p.Messages == 1:
@@ -67,25 +67,26 @@ func (p Pool) Finding() (text string, starved bool) {
 	return fmt.Sprintf("%d messages wait", *p.Messages), false
 }
 
-// State is a word for what a pool does.
+// State says what a pool is doing.
 type State string
 
 // States of pools.
 const (
-	Consuming State = "consuming" // it works
-	Idle      State = "idle"      // it would, and nothing is there
-	Paused    State = "paused"    // by its watermark: it has as much as it may have
-	Suspended State = "suspended" // by an operator
+	Consuming State = "consuming" // receiving and running jobs
+	Idle      State = "idle"      // subscribed to an empty queue
+	Paused    State = "paused"    // at its high watermark
+	Suspended State = "suspended" // paused by an operator
 
-	Connecting State = "connecting" // it has no consumer, and is getting one
-	Failed     State = "failed"     // its queue cannot be consumed
-	Parked     State = "parked"     // it was given up
+	Connecting State = "connecting" // trying to subscribe to its queue
+	Failed     State = "failed"     // unable to consume its queue
+	Parked     State = "parked"     // stopped by its supervisor after too many crashes
 	Draining   State = "draining"
-	Unknown    State = "unknown" // the broker knows of no consumer
-	Stalled    State = "stalled" // it gets nothing although messages wait
-	// Unconfirmed: it is full of ended tasks whose copies the broker does not confirm.
+	Unknown    State = "unknown" // subscribed, but the broker lists no consumer
+	Stalled    State = "stalled" // receiving nothing although messages wait
+	// Unconfirmed means that the pool is full of finished tasks whose retries, dead letters or
+	// replies the broker has not confirmed.
 	Unconfirmed State = "unconfirmed"
-	Hung        State = "hung" // tasks wait, and none of those that run ends
+	Hung        State = "hung" // tasks are waiting, and no running task finishes
 )
 
 // Err is nil for a ready instance, and otherwise an error with all reasons.
@@ -96,12 +97,12 @@ func (r Report) Err() error {
 	return errors.New(strings.Join(r.Reasons, "; "))
 }
 
-// ServeHTTP answers with the report: 200 when ready, 503 when not.
+// ServeHTTP responds with the report as JSON, with status 200 if ready and 503 if not.
 func (r Report) ServeHTTP(w http.ResponseWriter, _ *http.Request) {
 	w.Header().Set("Content-Type", "application/json")
 	w.Header().Set("Cache-Control", "no-store")
 	if !r.Ready {
 		w.WriteHeader(http.StatusServiceUnavailable)
 	}
-	_ = json.NewEncoder(w).Encode(r) // a client that went away is no news
+	_ = json.NewEncoder(w).Encode(r) // an error only means that the client has disconnected
 }

@@ -8,9 +8,9 @@ import (
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
-// Started reports whether the start of an instance is complete: its tree is up, it
-// has a session with the broker, and each pool has come to consume, or to something
-// that will not change by itself; at least one must consume or be suspended.
+// Started reports whether an instance has finished starting: its supervision tree is up, it is
+// connected to the broker, and every pool is consuming, paused by an operator, parked or failed. At
+// least one pool must be consuming or paused.
 func Started(root *supervisor.Node, pools []actors.PoolStats) bool {
 	nodes := index(root)
 	if len(aboutTree(root, nodes)) > 0 {
@@ -31,15 +31,15 @@ func Started(root *supervisor.Node, pools []actors.PoolStats) bool {
 	return well > 0
 }
 
-// Summary is an instance in one line: "7/8 ready, 3 in flight", of its workers, or
-// what it waits for.
+// Summary describes an instance in one line, such as "7/8 ready, 3 in flight", where 7/8 counts
+// workers. While the instance is starting or disconnected, it says that instead.
 func Summary(root *supervisor.Node, pools []actors.PoolStats) string {
 	nodes := index(root)
 	if root == nil {
 		return "starting"
 	}
 	if b := nodes["broker"]; b != nil && b.State != "connected" {
-		return because("no session with the broker, it is "+b.State, b.LastError)
+		return because("no connection to the broker, its state is "+b.State, b.LastError)
 	}
 	ready, workers, flights := 0, 0, int64(0)
 	for _, n := range nodes {

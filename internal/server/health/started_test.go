@@ -28,7 +28,7 @@ func TestStartedAndSummary(t *testing.T) {
 		summary string
 	}{
 		{"nothing yet", nil, nil, false, "starting"},
-		{"no broker", tree("connecting", "connecting"), []actors.PoolStats{{Pool: "mail"}}, false, "no session with the broker, it is connecting: refused"},
+		{"no broker", tree("connecting", "connecting"), []actors.PoolStats{{Pool: "mail"}}, false, "no connection to the broker, its state is connecting: refused"},
 		{"not consuming yet", tree("connected", "connecting"), []actors.PoolStats{{Pool: "mail"}, parked}, false, "2/3 ready, 1 in flight, parked: resize"},
 		{"consuming", tree("connected", "consuming"), []actors.PoolStats{consuming}, true, "2/3 ready, 3 in flight"},
 		{"suspended", tree("connected", "suspended"), []actors.PoolStats{{Pool: "mail", Suspended: true}}, true, "2/3 ready, 0 in flight"},

@@ -8,10 +8,10 @@ import (
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
-// Stuck returns an error that names a supervisor, router or broker actor that has
-// been handling one message for longer than limit, or nil. None of them ever
-// blocks, so such a one hangs, and what is below it is no longer looked after.
-// Workers are left out: one of them is no reason to give up the others.
+// Stuck returns an error that names a supervisor, router or broker actor that has been handling one
+// message for longer than limit, or nil. These actors never block, so such an actor is hung and its
+// children are no longer supervised. Workers are ignored, because one hung worker does not justify
+// restarting the instance.
 func Stuck(n *supervisor.Node, now time.Time, limit time.Duration) error {
 	if n == nil {
 		return nil

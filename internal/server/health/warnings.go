@@ -18,17 +18,17 @@ const (
 	stuckGrace = 5 * time.Second
 	// startGrace replaces stuckGrace for a pool that is still starting and has had no error.
 	startGrace = time.Minute
-	// deferredGrace is how soon deferred tasks must be back in the queue to be no backlog.
+	// deferredGrace is the longest wait for deferred tasks that raises no backlog warning.
 	deferredGrace = 10 * time.Second
 )
 
-// facts are what the warnings of a pool are decided by.
+// facts is the input of the warning rules for one pool.
 type facts struct {
 	stats      *actors.PoolStats
-	work       *control.PoolWork // with its condition
+	work       *control.PoolWork // the pool's numbers, with Condition already set
 	history    *history
 	state      State
-	oldest     actors.Task // of the overdue tasks
+	oldest     actors.Task // the oldest overdue task
 	now        time.Time
 	stuckAfter time.Duration
 }
@@ -145,7 +145,7 @@ func (f *facts) deferred() (cause, remedy string) {
 		fmt.Sprintf("They run when their turn comes; more workers make that sooner. `magne-actors queue purge %s` removes them together with the rest of the queue.", w.Queue)
 }
 
-// detail is a labelled text with a space before it, or "" if there is no text.
+// detail returns " label: text", or "" if text is empty.
 func detail(label, text string) string {
 	if text == "" {
 		return ""

@@ -10,14 +10,14 @@ import (
 
 const (
 	failingMinutes = 10
-	leastFailed    = 3 // one bad message in a quiet pool is no failing pool
+	leastFailed    = 3 // fewer failures than this do not make a pool count as failing
 	behindMinutes  = 15
-	// stride is the minutes over which a queue must have grown: one that falls behind
-	// still has minutes in which it shrinks.
+	// stride is the interval, in minutes, at which growth compares queue lengths. Even a pool that is
+	// falling behind has single minutes in which its queue shrinks.
 	stride = 5
 )
 
-// figures are those of a pool, without its condition.
+// figures returns the numbers of a pool for the status report. The caller sets the condition.
 func figures(p *Pool, s *actors.PoolStats, h *history, a *Answer) control.PoolWork {
 	o := &s.Outcomes
 	w := control.PoolWork{
@@ -33,7 +33,8 @@ func figures(p *Pool, s *actors.PoolStats, h *history, a *Answer) control.PoolWo
 	if q, known := a.queue(s.DeadQueue); known && s.DeadQueue != "" {
 		w.DeadLetters = &q.Ready
 	}
-	// The pool does not hear of a purge, but it cannot have more in the delay queues than they hold.
+	// A pool is not notified when the delay queues are purged, so limit its counts to what those
+	// queues hold.
 	if q, known := a.queue(Delayed); known && q.At.After(h.delayed) {
 		w.Deferred = min(w.Deferred, int64(q.Ready))
 		w.Retrying = min(w.Retrying, s.RetryingHere+int64(q.Ready))
@@ -47,8 +48,8 @@ func figures(p *Pool, s *actors.PoolStats, h *history, a *Answer) control.PoolWo
 	return w
 }
 
-// condition puts the state of a pool in the words of those who wait for its tasks. A pool
-// that is not ready is stuck or stopped, so that a probe and a person never disagree.
+// condition translates a pool's state into the condition, stage and sentence that `status` shows. A
+// pool that is not ready is always Stuck or Stopped, so `status` and /readyz never disagree.
 func condition(p *Pool, s *actors.PoolStats, w *control.PoolWork, v view) (control.Condition, control.Stage, string) {
 	switch {
 	case p.State == Parked:
@@ -68,12 +69,12 @@ func condition(p *Pool, s *actors.PoolStats, w *control.PoolWork, v view) (contr
 	case !p.Ready:
 		return control.Stuck, control.AtQueue, "It " + p.Text + "."
 	case s.AloneIn != "":
-		return control.Busy, "", "No other task starts while a message of the pool " + s.AloneIn + " runs alone: it is suspected of ending the instance."
+		return control.Busy, "", "No other task starts while a message of the pool " + s.AloneIn + " runs alone: it is suspected of crashing the instance."
 	}
 	return flow(w, v.now)
 }
 
-// flow is the condition of a pool that nothing stops.
+// flow returns the condition of a pool that is not stopped, paused or stuck.
 func flow(w *control.PoolWork, now time.Time) (control.Condition, control.Stage, string) {
 	if text := failure(w, now); text != "" {
 		return control.Failing, control.AtTasks, text + retries(w, now)
@@ -82,7 +83,7 @@ func flow(w *control.PoolWork, now time.Time) (control.Condition, control.Stage,
 	return condition, stage, text + retries(w, now)
 }
 
-// throughput is the condition of a pool that is not failing.
+// throughput returns the condition of a pool whose tasks are not failing.
 func throughput(w *control.PoolWork, now time.Time) (control.Condition, control.Stage, string) {
 	switch grown := growth(w.Hour); {
 	case grown >= behindMinutes:
@@ -107,7 +108,8 @@ func deferred(w *control.PoolWork, now time.Time) string {
 	return "Fair queuing has deferred " + Count(w.Deferred, "task") + " of keys with a backlog. The last returns to the queue at " + precisely(w.DeferredUntil, now) + "."
 }
 
-// retries is the sentence about the retries that wait, with a space before it, or "".
+// retries returns a sentence about the waiting retries, with a leading space, or "" if there are
+// none.
 func retries(w *control.PoolWork, now time.Time) string {
 	switch w.Retrying {
 	case 0:
@@ -143,7 +145,7 @@ func estimate(w *control.PoolWork) string {
 	}
 	const year = 365 * 24 * 60 // minutes; keeps a Duration from overflowing
 	wait := time.Duration(min(float64(w.Waiting())/w.PerMinute, year) * float64(time.Minute))
-	if wait < markEvery { // the figures are older than that
+	if wait < sampleEvery { // the samples are too far apart to estimate such a short wait
 		return ""
 	}
 	return " A new task starts in about " + Span(wait) + "."
@@ -165,7 +167,7 @@ func failure(w *control.PoolWork, now time.Time) string {
 	return ""
 }
 
-// recent is the sum of the last minutes.
+// recent returns the sum of the last failingMinutes entries of hour.
 func recent(hour []control.Minute) (sum control.Minute) {
 	for _, m := range hour[max(0, len(hour)-failingMinutes):] {
 		addMinute(&sum, m)
@@ -182,7 +184,8 @@ func addMinute(sum *control.Minute, m control.Minute) {
 	sum.Waiting, sum.Messages = max(sum.Waiting, m.Waiting), max(sum.Messages, m.Messages)
 }
 
-// failing says how many of the last minutes' tasks became dead letters, if it is half or more.
+// failing returns "All", "Most" or "Half" if that share of the recent tasks became dead letters, and
+// the minute of the first failure. share is "" if fewer than half did.
 func failing(hour []control.Minute) (share string, since time.Time) {
 	var finished, failed int64
 	for _, m := range slices.Backward(hour[max(0, len(hour)-failingMinutes):]) {
@@ -202,7 +205,8 @@ func failing(hour []control.Minute) (share string, since time.Time) {
 	return "Half", since
 }
 
-// growth is for how many minutes the queue has grown. Less than a minute's work is no backlog.
+// growth returns for how many minutes the queue has been growing. It returns 0 if the queue holds
+// less than a minute's work.
 func growth(hour []control.Minute) (minutes int) {
 	last := len(hour) - 1
 	if last < 1 || hour[last].Waiting <= hour[last-1].Finished {

@@ -94,7 +94,7 @@ func TestConditions(t *testing.T) {
 		{"done", 5, func(d *day) { d.Running, d.Acked = 0, 1 }, "Idle. Nothing to do. The last task finished at 12:00."},
 		{"long tasks that keep nobody waiting", 50, func(*day) {}, "Works. No task has to wait."},
 		{"a deferred backlog", 0, func(d *day) { d.Running, d.Deferred, d.DeferredUntil = 0, 886, noon.Add(20*time.Second) }, "Busy. Fair queuing has deferred 886 tasks of keys with a backlog. The last returns to the queue at 12:00:20."},
-		{"a suspect", 0, func(d *day) { d.AloneIn = "q" }, "Busy. No other task starts while a message of the pool q runs alone: it is suspected of ending the instance."},
+		{"a suspect", 0, func(d *day) { d.AloneIn = "q" }, "Busy. No other task starts while a message of the pool q runs alone: it is suspected of crashing the instance."},
 		{"a backlog", 90, steady, "Busy. All 4 workers have work. A new task starts in about 8 minutes."},
 		{"a growing one", 25, func(d *day) { d.waiting += 20; d.finish(100, time.Second) }, "Falling behind. For 25 minutes, more tasks have arrived than it has finished."},
 		{"dead letters", 30, func(d *day) { d.Acked++; d.DeadLettered++ }, "Failing. Half of its tasks have failed since 12:21."},
@@ -212,8 +212,8 @@ func TestCopiesAreOnePool(t *testing.T) {
 	}{
 		{func(d *day) { steady(d); d.others = 1 }, "Busy. All 4 workers have work."},
 		{steady, "Busy. All 8 workers have work. A new task starts in about 4 minutes."},
-		{hangs(time.Second), "Stuck. Nothing has finished for 5 minutes. That is not so in all copies."},
-		{steady, "Stuck. Nothing has finished for 5 minutes. That is not so in all copies."},
+		{hangs(time.Second), "Stuck. Nothing has finished for 5 minutes. This applies to only some replicas."},
+		{steady, "Stuck. Nothing has finished for 5 minutes. This applies to only some replicas."},
 	} {
 		health.AddCopy(&all, i+1, live(5, c.each).Work, noon)
 		if got := all.Pools[0].Says(); got != c.want || len(all.Pools) != 1 {

@@ -9,22 +9,21 @@ import (
 )
 
 const (
-	maxSocket = 107 // bytes in the path of a unix socket
+	maxSocket = 107 // the longest path of a Unix socket, in bytes
 	dirPrefix = "magne-copies-"
-	lockName  = "lock" // in a directory; held as long as its Group lives
+	lockName  = "lock" // the file that stays locked while the directory is in use
 )
 
-// Dir is a directory for the sockets of the replicas, which only this user may enter.
+// Dir is a directory for the replicas' control sockets. Only the current user can access it.
 type Dir struct {
 	Path string
 	lock *os.File
 }
 
-// MakeDir makes a Dir in the first of the directories where that is possible and a
-// path is not too long for a socket. It removes there what programs have left that
-// were killed.
+// MakeDir creates a Dir in the first of the given directories that is writable and whose path is
+// short enough for a socket. It also removes the directories that killed instances have left there.
 func MakeDir(in ...string) (*Dir, error) {
-	err := errors.New("no directory to make it in")
+	err := errors.New("no absolute directory was given for the replicas' sockets")
 	for _, base := range in {
 		if !filepath.IsAbs(base) {
 			continue
@@ -45,7 +44,7 @@ func makeDir(base string) (*Dir, error) {
 	}
 	d := &Dir{Path: path}
 	if n := len(socketPath(path, 1000)); n > maxSocket {
-		err = fmt.Errorf("%s: a socket in it would have a path of %d bytes, and %d are possible", base, n, maxSocket)
+		err = fmt.Errorf("%s: a socket in it would have a path of %d bytes, and the limit is %d", base, n, maxSocket)
 	} else {
 		err = d.hold()
 	}
@@ -55,8 +54,8 @@ func makeDir(base string) (*Dir, error) {
 	return d, nil
 }
 
-// hold marks the directory as one that is used. Until the lock has its name nobody
-// takes the directory for an old one.
+// hold locks the directory to mark it as in use. The lock file gets its final name only after it is
+// locked, so that removeStale cannot mistake the directory for an abandoned one.
 func (d *Dir) hold() (err error) {
 	name := filepath.Join(d.Path, lockName)
 	if d.lock, err = os.Create(name + ".new"); err != nil {
@@ -68,7 +67,7 @@ func (d *Dir) hold() (err error) {
 	return os.Rename(name+".new", name)
 }
 
-// Close removes the directory with all that is in it.
+// Close removes the directory and its contents.
 func (d *Dir) Close() error {
 	err := os.RemoveAll(d.Path)
 	if d.lock != nil {
@@ -77,8 +76,8 @@ func (d *Dir) Close() error {
 	return err
 }
 
-// removeStale removes directories of programs that are dead. What cannot be opened
-// is another user's.
+// removeStale removes the directories in base whose lock is free, which means that their process has
+// died. It skips those that it cannot open, which belong to other users.
 func removeStale(base string) {
 	list, _ := filepath.Glob(filepath.Join(base, dirPrefix+"*", lockName))
 	for _, name := range list {

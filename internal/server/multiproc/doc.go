@@ -1,36 +1,33 @@
-// Package multiproc runs several copies of a program, each an OS process under a
-// supervisor, and shows them as one instance: one tree, one log, one list of
-// events, one set of operations.
+// Package multiproc implements `processes: N`. It runs several replicas of the program, each as a
+// supervised OS process, and presents them as one instance with one supervision tree, log, event list
+// and set of operations.
 //
-//	g, err := copies.New(copies.Options{N: 3, Command: []string{exe, "run", "-c", file}, Dir: dir, Host: host, ...})
+//	g, err := multiproc.New(multiproc.Options{N: 3, Command: []string{exe, "run", "-c", file}, Dir: dir, Host: host, ...})
 //	...
 //	source.Tree, source.Operator = g.Tree, g
 //	err = g.Run(ctx)
 //
-// A copy is a program that answers on the control socket which the environment
-// gives it, and logs JSON lines. Its number, from 1, is in the ids of its nodes:
-// what is mail/3 in copy 2 is mail/3@2 here.
+// A replica serves the control API on the socket named in its environment, and logs JSON lines.
+// Replicas are numbered from 1. Node ids, log attributes and metric labels call a replica a "copy":
+// the node of replica 2 is copy/2, and its worker mail/3 appears as mail/3@2.
 //
 // # Guarantees
 //
-// A copy that ends without having been told to is started again by its supervisor,
-// with its backoff and intensity; but not for ever when it ends with a status that
-// says that this would not help.
+// The supervisor restarts a replica that exits unexpectedly, within its backoff and intensity. It
+// does not keep restarting one whose exit status shows that a restart would not help.
 //
-// When the program dies, by kill -9 as well, the copies die with it: they are
-// processes of an osproc.Host.
+// The replicas are processes of an osproc.Host, so they die with this process, even after kill -9.
 //
-// Run returns when every copy is dead. The end of its context is a TERM for all
-// copies at once; one that is not dead after Options.Grace is killed. Abort ends
-// them within three seconds.
+// Run returns when all replicas have exited. When its context ends, all replicas get SIGTERM, and
+// those still running after Options.Grace are killed. Abort ends them within three seconds.
 //
-// A snapshot waits for the copies for half a second at most, for all of them at
-// once. What a copy that does not answer said last is shown, and that it is old.
+// A snapshot queries all replicas concurrently and waits for at most half a second. For a replica
+// that does not respond, it shows the last known tree and marks it as stale.
 //
-// An order about a pool goes to all copies, or to one with the number: mail@2. Its
-// error says which copies it is about, and is nil only if all have done it. A copy
-// that is started again is told what operators have asked of its pools, as soon as
-// it answers: until then a pool that is paused may take tasks for a moment.
+// A command for a pool goes to all replicas, or to one if the name has its number, as in mail@2. It
+// succeeds only if all of them carry it out, and its error names those that failed. Commands are
+// replayed to a restarted replica as soon as it responds. Until then, a paused pool may briefly take
+// jobs.
 //
-// All methods may be called by several goroutines at once.
+// All methods are safe for concurrent use.
 package multiproc

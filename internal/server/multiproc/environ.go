@@ -6,10 +6,10 @@ import (
 	"strings"
 )
 
-// Variable is the environment variable with the number of a copy.
+// Variable is the environment variable that holds a replica's number.
 const Variable = "MAGNE_COPY"
 
-// Number is the number of this process if it is a copy, else 0.
+// Number returns this process's replica number, or 0 if it is not a replica.
 func Number() int {
 	n, err := strconv.Atoi(os.Getenv(Variable))
 	if err != nil || n < 1 {
@@ -18,9 +18,9 @@ func Number() int {
 	return n
 }
 
-// Environ is the environment of a copy: that of the program, as os.Environ has it,
-// with the number and the control socket of the copy, and without what is between
-// the program and its service manager.
+// Environ returns the environment for a replica. It adds the replica's number and control socket to
+// base, and removes systemd's notification variables, because only the parent process talks to
+// systemd.
 func Environ(base []string, number int, socket string) []string {
 	own := []string{Variable + "=" + strconv.Itoa(number), "MAGNE_CONTROL_SOCKET=" + socket, "MAGNE_PROCESSES=1"}
 	drop := []string{"NOTIFY_SOCKET", "WATCHDOG_USEC", "WATCHDOG_PID"}

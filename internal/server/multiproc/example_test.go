@@ -7,7 +7,7 @@ import (
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
-// The trees of two copies become one.
+// The trees of two replicas become one.
 func ExampleMerge() {
 	tree := func() *supervisor.Node {
 		return &supervisor.Node{ID: "root", Kind: "root", State: "up", Children: []*supervisor.Node{
@@ -39,5 +39,5 @@ func ExampleMerge() {
 	//   copy/2
 	//     root@2
 	//       router:mail@2
-	// 2/2 copies, 0/0 workers ready, 0 in flight
+	// 2/2 replicas, 0/0 workers ready, 0 in flight
 }

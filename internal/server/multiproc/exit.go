@@ -5,7 +5,7 @@ import (
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
-// exitOf is the end of a process as a tree shows it.
+// exitOf converts a process exit to the form used in the supervision tree.
 func exitOf(e osproc.Exit) supervisor.ProcessExit {
 	x := supervisor.ProcessExit{
 		Time: e.Ended, PID: e.PID, Text: e.String(), Code: e.Code, Core: e.Core, Swept: e.Swept,

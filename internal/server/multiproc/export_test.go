@@ -6,7 +6,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/osproc"
 )
 
-var LastWords = lastWords
+var LastWords = exitReason
 
 // Decide is decide in words.
 func Decide(code int, ever, tooOften bool) string {
@@ -17,11 +17,11 @@ func CountGaveUp(before int, e osproc.Exit, long time.Duration) int {
 	return countGaveUp(before, e, long)
 }
 
-// Unite is unite of errors by the number of the copy.
+// Unite calls combineErrors with one error per replica, in the order of their numbers.
 func Unite(errs ...error) error {
-	var answers []answer[struct{}]
+	var answers []reply[struct{}]
 	for i, err := range errs {
-		answers = append(answers, answer[struct{}]{number: i + 1, err: err})
+		answers = append(answers, reply[struct{}]{number: i + 1, err: err})
 	}
-	return unite(answers)
+	return combineErrors(answers)
 }

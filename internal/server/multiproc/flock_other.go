@@ -9,5 +9,5 @@ import (
 	"github.com/magne-actors/magne-actors/internal/osproc"
 )
 
-// flock returns an error: there are no copies on this system.
-func flock(*os.File) error { return fmt.Errorf("copies: %w", osproc.ErrNotSupported) }
+// flock returns an error, because replicas are not supported on this system.
+func flock(*os.File) error { return fmt.Errorf("replicas: %w", osproc.ErrNotSupported) }

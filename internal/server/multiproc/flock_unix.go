@@ -7,5 +7,5 @@ import (
 	"syscall"
 )
 
-// flock takes a lock that ends with the process; it does not wait.
+// flock locks f, or fails immediately if f is locked. The lock is released when the process exits.
 func flock(f *os.File) error { return syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB) }

@@ -176,7 +176,7 @@ func TestCopiesAreOneInstance(t *testing.T) {
 	if got != want.String()+"]" {
 		t.Errorf("tree: got %s, want %s", got, want.String()+"]")
 	}
-	if s := multiproc.Summary(r.Tree()); s != "3/3 copies, 3/3 workers ready, 6 in flight" {
+	if s := multiproc.Summary(r.Tree()); s != "3/3 replicas, 3/3 workers ready, 6 in flight" {
 		t.Errorf("summary: %s", s)
 	}
 	if n := r.Inspect("router:p@2"); n == nil || n.ID != "router:p@2" || *n.InFlight != 2 {
@@ -253,7 +253,7 @@ func TestOperationsGoToCopies(t *testing.T) {
 			t.Errorf("scale %s: %v", pool, err)
 		}
 	}
-	check("restart root@1", r.do("restart root@1"), "the root of a copy is its process: restart copy/1")
+	check("restart root@1", r.do("restart root@1"), "the root of a replica cannot be restarted separately: restart copy/1")
 	check("restart p@1", r.do("restart p@1"), "<nil>")
 	if err := r.do("restart p"); !errors.Is(err, supervisor.ErrNotFound) {
 		t.Errorf("restart p: %v", err)
@@ -360,7 +360,7 @@ func TestWhatARestartDoesNotChange(t *testing.T) {
 	if err := r.do("kill copy/1"); err != nil {
 		t.Fatal(err)
 	}
-	r.until("it waits", func() bool { return strings.Contains(r.log.String(), "copy cannot start again") })
+	r.until("it waits", func() bool { return strings.Contains(r.log.String(), "replica cannot restart") })
 	if n := r.node("copy/2"); n.State != "up" {
 		t.Errorf("the other is %s", n.State)
 	}
@@ -389,7 +389,7 @@ func TestBurstEndsWithTheLastCopy(t *testing.T) {
 func TestStubbornCopiesAreKilled(t *testing.T) {
 	r := begin(t, 2, "stubborn", func(o *multiproc.Options) { o.Grace = 50 * time.Millisecond }).up()
 	r.stop()
-	if err := r.end(); err == nil || !strings.Contains(err.Error(), "copy/1 was told to stop: killed by the supervisor") || !strings.Contains(err.Error(), "copy/2") {
+	if err := r.end(); err == nil || !strings.Contains(err.Error(), "copy/1 did not shut down gracefully: killed by the supervisor") || !strings.Contains(err.Error(), "copy/2") {
 		t.Errorf("got %v", err)
 	}
 }

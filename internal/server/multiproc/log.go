@@ -13,13 +13,13 @@ import (
 	"github.com/magne-actors/magne-actors/internal/osproc"
 )
 
-// line hands a line of the copy's log on.
-func (m *member) line(l osproc.Line) {
+// forwardLine writes one line of the replica's output to this process's log.
+func (m *replica) forwardLine(l osproc.Line) {
 	ctx := context.Background()
 	record, ok := ParseLine(l.Text)
 	if !ok {
 		record = slog.NewRecord(l.Time, slog.LevelInfo, l.Text, 0)
-		if l.Stream == osproc.Stderr { // of a panic, or the last words
+		if l.Stream == osproc.Stderr { // probably a panic or a fatal error
 			record.Level = slog.LevelWarn
 		}
 	}
@@ -27,11 +27,11 @@ func (m *member) line(l osproc.Line) {
 		return
 	}
 	record.AddAttrs(slog.Int("copy", m.number))
-	_ = m.g.log.Handler().Handle(ctx, record) // as slog.Logger does with the error
+	_ = m.g.log.Handler().Handle(ctx, record) // slog.Logger ignores this error too
 }
 
-// ParseLine reads a line that slog.JSONHandler has written. The attributes keep
-// their order; a group becomes one again.
+// ParseLine parses a line written by slog.JSONHandler. It keeps the order of the attributes, and
+// turns JSON objects back into groups.
 func ParseLine(text string) (record slog.Record, ok bool) {
 	var attrs control.Attrs
 	if !strings.HasPrefix(text, "{") || json.Unmarshal([]byte(text), &attrs) != nil {
@@ -60,7 +60,7 @@ func ParseLine(text string) (record slog.Record, ok bool) {
 	return record, true
 }
 
-// attr is a value of JSON as an attribute.
+// attr converts a decoded JSON value to a log attribute.
 func attr(key string, value any) slog.Attr {
 	switch v := value.(type) {
 	case json.Number:
@@ -82,13 +82,14 @@ func attr(key string, value any) slog.Attr {
 	return slog.Any(key, value)
 }
 
-// said is what begins the last words of the program.
-const said = "magne-actors: "
+// errorPrefix starts the error message that the program prints before it exits.
+const errorPrefix = "magne-actors: "
 
-// lastWords are why a copy has ended, as it said itself, and what to do.
-func lastWords(tail []osproc.Line) (message, hint string) {
+// exitReason finds the reason for a replica's exit, and its advice on what to do, in the last lines
+// of its output.
+func exitReason(tail []osproc.Line) (message, hint string) {
 	for i, l := range slices.Backward(tail) {
-		if text, ok := strings.CutPrefix(l.Text, said); ok {
+		if text, ok := strings.CutPrefix(l.Text, errorPrefix); ok {
 			if i+1 < len(tail) {
 				hint = strings.TrimSpace(tail[i+1].Text)
 			}
@@ -107,7 +108,7 @@ func lastWords(tail []osproc.Line) (message, hint string) {
 	return "", ""
 }
 
-// withError is the message of a record and its error.
+// withError returns the record's message followed by its "err" attribute.
 func withError(record slog.Record) string {
 	text := record.Message
 	record.Attrs(func(a slog.Attr) bool {

@@ -20,7 +20,7 @@ import (
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
-// roleVariable makes the test binary a copy instead.
+// roleVariable makes the test binary a replica instead.
 const roleVariable = "COPIES_TEST_ROLE"
 
 func TestMain(m *testing.M) {
@@ -30,7 +30,7 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// play is a copy. Its role says how it misbehaves: "exit 2", "stubborn", "once 2"
+// play is a replica. Its role says how it misbehaves: "exit 2", "stubborn", "once 2"
 // (it exits with 2 from the second time on), or "good" for not at all.
 func play(role string) int {
 	number := multiproc.Number()
@@ -74,7 +74,7 @@ func play(role string) int {
 	}
 }
 
-// sourceOf is what a copy shows: a pool whose size is what it was scaled to.
+// sourceOf is what a replica shows: a pool whose size is what it was scaled to.
 func sourceOf(number int, events *control.Events) control.Source {
 	var size atomic.Int64
 	size.Store(1)

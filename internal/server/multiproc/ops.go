@@ -11,12 +11,12 @@ import (
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
-// Do implements control.Operator. What is about a pool is done by each copy, or by the one
-// that the name ends with, and again by those that are started later: any order is, unless
-// it is said here what it means for copies.
+// Do implements control.Operator. The verbs in the switch get special handling. Any other command is
+// for a pool: it goes to every replica, or to one if the name ends in its number, and is replayed
+// when a replica restarts.
 func (g *Group) Do(ctx context.Context, o control.Order) (r control.Result, err error) {
 	base, number := control.CutCopy(o.On)
-	m, of := g.member(number), o
+	m, of := g.replica(number), o
 	of.On = base
 	switch o.Verb {
 	case "reload", "diff":
@@ -28,7 +28,7 @@ func (g *Group) Do(ctx context.Context, o control.Order) (r control.Result, err 
 		case m == nil:
 			err = g.system.Restart(ctx, o.On)
 		case base == "root":
-			err = fmt.Errorf("the root of a copy is its process: restart %s", m.id)
+			err = fmt.Errorf("the root of a replica cannot be restarted separately: restart %s", m.id)
 		default:
 			err = m.do(ctx, of)
 		}
@@ -36,18 +36,18 @@ func (g *Group) Do(ctx context.Context, o control.Order) (r control.Result, err 
 		if m != nil {
 			return r, m.do(ctx, of)
 		}
-		err = g.toCopy(ctx, o)
+		err = g.controlProcess(ctx, o)
 	default:
-		members := g.members
+		replicas := g.replicas
 		if number > 0 {
-			members = []*member{m}
+			replicas = []*replica{m}
 		}
-		if members[0] == nil {
+		if replicas[0] == nil {
 			return r, fmt.Errorf("%s: %w", o.On, supervisor.ErrNotFound)
 		}
-		err = unite(each(members, func(m *member) (r control.Result, err error) {
+		err = combineErrors(each(replicas, func(m *replica) (r control.Result, err error) {
 			if r, err = m.client.Do(ctx, of); err == nil {
-				m.standing.note(of)
+				m.overrides.note(of)
 			}
 			return r, err
 		}))
@@ -55,8 +55,8 @@ func (g *Group) Do(ctx context.Context, o control.Order) (r control.Result, err 
 	return r, err
 }
 
-// do has the copy carry out an order, and returns its error in the words of an instance.
-func (m *member) do(ctx context.Context, o control.Order) error {
+// do sends a command to the replica and translates its error.
+func (m *replica) do(ctx context.Context, o control.Order) error {
 	_, err := m.client.Do(ctx, o)
 	return translate(err)
 }
@@ -64,34 +64,35 @@ func (m *member) do(ctx context.Context, o control.Order) error {
 // cancel cancels the running tasks with an id, and returns how many.
 func (g *Group) cancel(ctx context.Context, o control.Order) (int, error) {
 	base, number := control.CutCopy(o.On)
-	if m := g.member(number); m != nil {
+	if m := g.replica(number); m != nil {
 		r, err := m.client.Do(ctx, control.Order{Verb: o.Verb, On: base})
 		if err == nil && r.Cancelled > 0 || !errors.Is(err, control.ErrNotFound) && err != nil {
 			return r.Cancelled, err
 		}
 	}
-	// Without a number, or with one that belongs to the id of a message.
-	sum, answers := 0, each(g.members, func(m *member) (control.Result, error) { return m.client.Do(ctx, o) })
+	// The id has no replica number, or its "@N" suffix is part of the message's own id. Try all
+	// replicas.
+	sum, answers := 0, each(g.replicas, func(m *replica) (control.Result, error) { return m.client.Do(ctx, o) })
 	for _, a := range answers {
 		sum += a.value.Cancelled
 	}
 	if sum > 0 {
 		return sum, nil
 	}
-	return 0, unite(answers)
+	return 0, combineErrors(answers)
 }
 
-// toCopy sends a signal to the process of a copy, kills it with all that it has started,
-// or puts another one in its place once its tasks have ended.
-func (g *Group) toCopy(ctx context.Context, o control.Order) error {
-	i := slices.IndexFunc(g.members, func(m *member) bool { return m.id == o.On })
+// controlProcess carries out a command on a replica's process: "signal" signals it, "kill" kills it
+// and its children, and "recycle" replaces it after its running tasks have finished.
+func (g *Group) controlProcess(ctx context.Context, o control.Order) error {
+	i := slices.IndexFunc(g.replicas, func(m *replica) bool { return m.id == o.On })
 	if i < 0 {
 		return fmt.Errorf("%s: %w", o.On, supervisor.ErrNotFound)
 	}
-	p := g.members[i].proc.Load()
+	p := g.replicas[i].proc.Load()
 	switch {
 	case p == nil:
-		return fmt.Errorf("%s does not run now", o.On)
+		return fmt.Errorf("%s is not running", o.On)
 	case o.Verb == "recycle":
 		return g.system.Restart(ctx, o.On)
 	case o.Verb == "kill":
@@ -105,9 +106,9 @@ func (g *Group) toCopy(ctx context.Context, o control.Order) error {
 	return p.Signal(sig)
 }
 
-// unite is one error of those that the copies have answered. What all of them say
-// is said once.
-func unite[T any](answers []answer[T]) error {
+// combineErrors merges the replicas' errors into one. If all replicas return the same error, it is
+// reported once.
+func combineErrors[T any](answers []reply[T]) error {
 	var errs []error
 	var first error
 	same := true
@@ -127,7 +128,7 @@ func unite[T any](answers []answer[T]) error {
 	return joined(errs)
 }
 
-// translate puts an error of a client into the words of an instance.
+// translate converts an error of the control client to the one that an Operator should return.
 func translate(err error) error {
 	switch {
 	case errors.Is(err, control.ErrNotFound):
@@ -138,7 +139,7 @@ func translate(err error) error {
 	return err
 }
 
-// joined is all errors in one line. What none of them wraps alone it does not wrap.
+// joined joins errors on one line. The result wraps its error only if there is exactly one.
 func joined(errs []error) error {
 	if len(errs) < 2 {
 		return errors.Join(errs...)

@@ -206,7 +206,7 @@ func TestMergeShowsWhatDoesNotAnswer(t *testing.T) {
 	if got, want := tree(root), "root up [copy/1 up [root@1 up]] [copy/2 backoff] [copy/3 stale [root@3 up]]"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
-	if d := root.Children[2].Detail; d != "does not answer: what is below is 3s old" {
+	if d := root.Children[2].Detail; d != "does not answer: the tree below is 3s old" {
 		t.Errorf("detail of the one that does not answer: %q", d)
 	}
 	if h := control.TreeHealth(root); h != control.Degraded {

@@ -9,21 +9,21 @@ import (
 	"github.com/magne-actors/magne-actors/internal/control"
 )
 
-// compare has all copies reload their configuration, which must be valid, or say what a
-// reload of another one would change. One reload is done at a time.
+// compare sends a "reload" or "diff" command to all replicas, and returns the changes that they
+// report. Only one reload runs at a time.
 func (g *Group) compare(ctx context.Context, o control.Order) ([]control.Change, error) {
 	if o.Verb == "reload" {
 		select {
-		case g.turn <- struct{}{}:
-			defer func() { <-g.turn }()
+		case g.reloading <- struct{}{}:
+			defer func() { <-g.reloading }()
 		case <-ctx.Done():
-			return nil, fmt.Errorf("another reload is not done: %w", context.Cause(ctx))
+			return nil, fmt.Errorf("another reload is still in progress: %w", context.Cause(ctx))
 		}
 	}
-	answers := each(g.members, func(m *member) (control.Result, error) {
+	answers := each(g.replicas, func(m *replica) (control.Result, error) {
 		r, err := m.client.Do(ctx, o)
 		if o.Verb == "reload" {
-			m.standing.reloaded(r.Changes)
+			m.overrides.reloaded(r.Changes)
 		}
 		return r, err
 	})
@@ -34,11 +34,11 @@ func (g *Group) compare(ctx context.Context, o control.Order) ([]control.Change,
 		}
 		lists[i] = a.value.Changes
 	}
-	return Changes(lists), unite(answers)
+	return Changes(lists), combineErrors(answers)
 }
 
-// Changes are the differences that copies tell of, each once. What only a restart
-// of the program does is left out: whoever has started the copies knows that, too.
+// Changes merges the changes that the replicas report, without duplicates. It omits changes that need
+// a restart of the whole program, because the parent process detects those itself.
 func Changes(lists [][]control.Change) []control.Change {
 	var all []control.Change
 	for _, list := range lists {

@@ -6,17 +6,18 @@ import (
 	"time"
 )
 
-// Run starts everything and blocks. When ctx ends it stops the copies warm, and
-// returns nil, or which of them had to be killed. It returns ErrAborted after
-// Abort, an *ExitError when a copy has ended in a way that a restart does not
-// change, after the others were stopped warm, and a *supervisor.ExhaustedError when
-// the root supervisor gave up. It may be called once.
+// Run starts the replicas and blocks. It may be called only once.
+//
+// When ctx ends, Run shuts the replicas down gracefully and returns nil, or an error that names those
+// that did not stop cleanly. If a replica exits for a reason that a restart would not fix, Run shuts
+// the others down gracefully and returns an *ExitError. It returns ErrAborted after Abort, and a
+// *supervisor.ExhaustedError if the root supervisor gives up.
 func (g *Group) Run(ctx context.Context) error {
 	defer g.system.Close()
 	root, stopRoot := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopRoot()
 	ended := make(chan error, 1)
-	beside(func() { ended <- g.system.Run(root, "root", g.o.Root, g.children()...) },
+	goSafe(func() { ended <- g.system.Run(root, "root", g.o.Root, g.children()...) },
 		func(err error) { ended <- err })
 	var err error
 	select {
@@ -38,13 +39,13 @@ func (g *Group) Run(ctx context.Context) error {
 	return errors.Join(err, early, g.killed())
 }
 
-// drain stops the copies while the rest of the tree goes on, so that it can be
-// looked at meanwhile. It reports whether the tree has ended meanwhile, and how.
+// drain stops the replicas but keeps the rest of the supervision tree running, so that the control
+// API works during the shutdown. It reports whether the tree ended meanwhile, and with which error.
 func (g *Group) drain(ended <-chan error) (over bool, err error) {
 	close(g.draining)
-	limit := time.NewTimer(g.o.Grace + 2*coldTime)
+	limit := time.NewTimer(g.o.Grace + 2*abortTimeout)
 	defer limit.Stop()
-	for _, m := range g.members {
+	for _, m := range g.replicas {
 		p := m.proc.Load()
 		if p == nil {
 			continue
@@ -53,18 +54,18 @@ func (g *Group) drain(ended <-chan error) (over bool, err error) {
 		case <-p.Done():
 		case err := <-ended:
 			return true, err
-		case <-limit.C: // what is left is the Host's
+		case <-limit.C: // osproc.Host kills the remaining processes
 			return false, nil
 		}
 	}
 	return false, nil
 }
 
-// killed says which copies did not stop as they were told to.
+// killed returns an error that names the replicas that did not shut down cleanly.
 func (g *Group) killed() error {
 	var errs []error
-	for _, m := range g.members {
-		if err := m.bad.Load(); err != nil {
+	for _, m := range g.replicas {
+		if err := m.stopErr.Load(); err != nil {
 			errs = append(errs, *err)
 		}
 	}

@@ -9,8 +9,8 @@ import (
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
-// Relabel gives the nodes of a copy's tree the ids that they have in the tree of all
-// copies, in place, and returns it.
+// Relabel appends the replica's number to every node id in its tree, so that mail/3 becomes mail/3@2.
+// It changes n in place and returns it.
 func Relabel(n *supervisor.Node, number int) *supervisor.Node {
 	if n == nil {
 		return nil
@@ -22,18 +22,18 @@ func Relabel(n *supervisor.Node, number int) *supervisor.Node {
 	return n
 }
 
-// Part is what a copy has shown of itself.
+// Part is the supervision tree of one replica.
 type Part struct {
 	Copy int
-	Tree *supervisor.Node // relabelled; nil: it has shown nothing yet
-	Age  time.Duration    // of the tree; 0: it is of now
+	Tree *supervisor.Node // already passed through Relabel; nil if the replica has not responded yet
+	Age  time.Duration    // the age of a cached Tree; 0 if Tree is current
 }
 
-// Stale is the state of a copy that shows an old tree, because it does not answer.
+// Stale is the state of a replica that does not respond, and whose cached tree is shown instead.
 const Stale = "stale"
 
-// Merge puts the trees of copies below their nodes in root, in place, and returns
-// root. The trees are not changed.
+// Merge attaches each replica's tree below that replica's node in root, and returns root. It changes
+// root but not the replicas' trees.
 func Merge(root *supervisor.Node, parts []Part) *supervisor.Node {
 	if root == nil {
 		return nil
@@ -53,7 +53,7 @@ func Merge(root *supervisor.Node, parts []Part) *supervisor.Node {
 		}
 		n.Children = []*supervisor.Node{p.Tree}
 		if p.Age > 0 {
-			n.Detail = fmt.Sprintf("does not answer: what is below is %v old", p.Age.Round(100*time.Millisecond))
+			n.Detail = fmt.Sprintf("does not answer: the tree below is %v old", p.Age.Round(100*time.Millisecond))
 			if n.State == "up" {
 				n.State = Stale
 			}
@@ -67,8 +67,8 @@ const kindCopy = "copy"
 
 func nodeID(number int) string { return fmt.Sprintf("copy/%d", number) }
 
-// Started reports whether the copy with that tree has come to consume, or to
-// something that will not change by itself.
+// Started reports whether the replica with this tree has finished starting: it is connected to the
+// broker, and no router is still connecting, starting or down.
 func Started(tree *supervisor.Node) bool {
 	if tree == nil || tree.State != "up" {
 		return false
@@ -85,8 +85,7 @@ func Started(tree *supervisor.Node) bool {
 	return ok
 }
 
-// Summary is the tree of all copies in one line: "3/3 copies, 24/24 workers ready,
-// 7 in flight".
+// Summary describes the merged tree in one line: "3/3 replicas, 24/24 workers ready, 7 in flight".
 func Summary(root *supervisor.Node) string {
 	var copies, up, workers, ready, flights int64
 	visit(root, func(n *supervisor.Node) {
@@ -103,7 +102,7 @@ func Summary(root *supervisor.Node) string {
 			}
 		}
 	})
-	return fmt.Sprintf("%d/%d copies, %d/%d workers ready, %d in flight", up, copies, ready, workers, flights)
+	return fmt.Sprintf("%d/%d replicas, %d/%d workers ready, %d in flight", up, copies, ready, workers, flights)
 }
 
 func truth(b bool) int64 {

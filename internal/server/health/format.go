@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Number has commas between the thousands of a count: 1,240.
+// Number formats a count with thousands separators: 1,240.
 func Number(n int64) string {
 	text := strconv.FormatInt(max(n, 0), 10)
 	for i := len(text) - 3; i > 0; i -= 3 {
@@ -14,7 +14,7 @@ func Number(n int64) string {
 	return text
 }
 
-// Count is "1 task" or "1,240 tasks".
+// Count formats a count with a noun: "1 task" or "1,240 tasks".
 func Count(n int64, what string) string {
 	if n == 1 {
 		return "1 " + what
@@ -22,7 +22,8 @@ func Count(n int64, what string) string {
 	return Number(n) + " " + what + "s"
 }
 
-// Span is a time in the largest unit of which it has two: "90 seconds", "14 minutes".
+// Span formats a duration in one rounded unit, such as "90 seconds" or "14 minutes". It uses minutes,
+// hours or days once there are at least two of them.
 func Span(d time.Duration) string {
 	const day = 24 * time.Hour
 	unit, name := time.Millisecond, "millisecond"
@@ -39,7 +40,7 @@ func Span(d time.Duration) string {
 	return Count(max(1, int64(d.Round(unit)/unit)), name)
 }
 
-// Clock is a moment in the zone of now, with its day unless that is today.
+// Clock formats t in the time zone of now, and adds the date unless it is today.
 func Clock(t, now time.Time) string {
 	if t = t.In(now.Location()); t.Format(time.DateOnly) == now.Format(time.DateOnly) {
 		return t.Format("15:04")
@@ -47,7 +48,7 @@ func Clock(t, now time.Time) string {
 	return t.Format("15:04 on 2 Jan")
 }
 
-// precisely is Clock with seconds, for a moment that is near.
+// precisely is like Clock, but includes seconds if t is within an hour of now.
 func precisely(t, now time.Time) string {
 	if t.Sub(now).Abs() < time.Hour {
 		return t.In(now.Location()).Format(time.TimeOnly)

@@ -12,36 +12,36 @@ import (
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
-// lookTimeout is how long a snapshot waits for the copies.
-const lookTimeout = 500 * time.Millisecond
+// snapshotTimeout is how long a snapshot waits for the replicas.
+const snapshotTimeout = 500 * time.Millisecond
 
-// seen is a tree and when it was.
-type seen struct {
-	tree *supervisor.Node // relabelled; nobody changes it
+// cachedTree is a replica's supervision tree and the time when it was fetched.
+type cachedTree struct {
+	tree *supervisor.Node // already passed through Relabel; read-only
 	at   time.Time
 }
 
-// look asks the process for its tree, and remembers it.
-func (m *member) look(ctx context.Context) (*supervisor.Node, error) {
+// fetchTree fetches the replica's supervision tree and caches it.
+func (m *replica) fetchTree(ctx context.Context) (*supervisor.Node, error) {
 	p := m.proc.Load()
 	tree, err := m.client.Tree(ctx)
 	if err != nil {
 		return nil, err
 	}
 	Relabel(tree, m.number)
-	if p != nil && p == m.proc.Load() { // or it is of a process that has gone
-		m.tree.Store(&seen{tree, time.Now()})
+	if p != nil && p == m.proc.Load() { // do not cache the tree of a process that has exited meanwhile
+		m.tree.Store(&cachedTree{tree, time.Now()})
 	}
 	return tree, nil
 }
 
-// part asks the process, or falls back on what it said last.
-func (m *member) part(ctx context.Context) (Part, error) {
+// part returns the replica's current tree, or the cached tree if the replica does not respond.
+func (m *replica) part(ctx context.Context) (Part, error) {
 	part := Part{Copy: m.number}
 	if m.proc.Load() == nil {
 		return part, nil
 	}
-	tree, err := m.look(ctx)
+	tree, err := m.fetchTree(ctx)
 	if err == nil {
 		part.Tree = tree
 		return part, nil
@@ -53,10 +53,10 @@ func (m *member) part(ctx context.Context) (Part, error) {
 }
 
 func (g *Group) parts() []Part {
-	ctx, cancel := context.WithTimeout(context.Background(), lookTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), snapshotTimeout)
 	defer cancel()
 	var parts []Part
-	for _, a := range each(g.members, func(m *member) (Part, error) { return m.part(ctx) }) {
+	for _, a := range each(g.replicas, func(m *replica) (Part, error) { return m.part(ctx) }) {
 		if a.err == nil {
 			parts = append(parts, a.value)
 		}
@@ -64,11 +64,11 @@ func (g *Group) parts() []Part {
 	return parts
 }
 
-// Tree is a snapshot of the tree of all copies, nil before Run. It blocks for half a
-// second at most.
+// Tree returns a snapshot of the supervision tree, including the trees of all replicas, or nil before
+// Run. It blocks for at most half a second.
 func (g *Group) Tree() *supervisor.Node { return Merge(g.Own(), g.parts()) }
 
-// Own is Tree without the trees of the copies. It does not block.
+// Own is like Tree, but omits the replicas' trees. It does not block.
 func (g *Group) Own() *supervisor.Node {
 	root := g.system.Snapshot()
 	if root != nil {
@@ -77,18 +77,18 @@ func (g *Group) Own() *supervisor.Node {
 	return root
 }
 
-// measure adds to the root what is known of this process.
+// measure adds this process's PID, memory and CPU use to the root node.
 func (g *Group) measure(root *supervisor.Node) {
 	used := g.self.Usage()
 	root.PID, root.RSS, root.CPU = new(os.Getpid()), used.RSS, used.CPU
 }
 
-// Inspect is the part of the tree below the node with that id, with all that is
-// known of it, or nil if there is none; it blocks for two seconds at most.
+// Inspect returns the subtree with the given id in full detail, or nil if there is none. It blocks
+// for at most two seconds.
 func (g *Group) Inspect(id string) *supervisor.Node {
 	base, number := control.CutCopy(id)
-	if m := g.member(number); m != nil {
-		ctx, cancel := context.WithTimeout(context.Background(), 3*lookTimeout)
+	if m := g.replica(number); m != nil {
+		ctx, cancel := context.WithTimeout(context.Background(), 3*snapshotTimeout)
 		defer cancel()
 		if n, err := m.client.Inspect(ctx, base); err == nil {
 			return Relabel(n, number)
@@ -105,17 +105,17 @@ func (g *Group) Inspect(id string) *supervisor.Node {
 	return Merge(n, g.parts())
 }
 
-// member is the copy with the number, or nil.
-func (g *Group) member(number int) *member {
-	if number < 1 || number > len(g.members) {
+// replica returns the replica with the given number, or nil.
+func (g *Group) replica(number int) *replica {
+	if number < 1 || number > len(g.replicas) {
 		return nil
 	}
-	return g.members[number-1]
+	return g.replicas[number-1]
 }
 
-// inspect adds to the copy's node what the supervisor does not know. It reads
-// atomics, and the file that the kernel has of the process.
-func (m *member) inspect(n *supervisor.Node) {
+// inspect adds the PID, memory use and exit history to the replica's node. It reads only atomics and
+// the kernel's statistics for the process.
+func (m *replica) inspect(n *supervisor.Node) {
 	n.Generation = m.spawned.Load()
 	exits := *m.exits.Load()
 	if len(exits) > 0 {
@@ -128,7 +128,7 @@ func (m *member) inspect(n *supervisor.Node) {
 	}
 	p := m.proc.Load()
 	if p == nil {
-		if n.State == "up" { // between two processes
+		if n.State == "up" { // the old process has exited, and the new one has not started
 			n.State = "starting"
 		}
 		return
@@ -142,13 +142,13 @@ func (m *member) inspect(n *supervisor.Node) {
 	}
 }
 
-// Tasks are the tasks that run in all copies, the oldest first. It blocks for half
-// a second at most.
+// Tasks returns the running tasks of all replicas, the oldest first. It blocks for at most half a
+// second.
 func (g *Group) Tasks() []control.Task {
-	ctx, cancel := context.WithTimeout(context.Background(), lookTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), snapshotTimeout)
 	defer cancel()
 	var all []control.Task
-	for _, a := range each(g.members, func(m *member) ([]control.Task, error) { return m.client.Tasks(ctx) }) {
+	for _, a := range each(g.replicas, func(m *replica) ([]control.Task, error) { return m.client.Tasks(ctx) }) {
 		for _, t := range a.value {
 			all = append(all, RelabelTask(t, a.number))
 		}
@@ -157,8 +157,8 @@ func (g *Group) Tasks() []control.Task {
 	return all
 }
 
-// RelabelTask is a task of a copy as all copies show it. The id of a message stays;
-// one that a pool has given, as mail#17, would be that of another task, too.
+// RelabelTask adds the replica's number to the task's worker id. It also adds it to a task id that
+// the pool generated, such as mail#17, because those are unique only within one replica.
 func RelabelTask(t control.Task, number int) control.Task {
 	t.Worker = control.At(t.Worker, number)
 	if strings.HasPrefix(t.ID, t.Pool+"#") {
@@ -167,19 +167,19 @@ func RelabelTask(t control.Task, number int) control.Task {
 	return t
 }
 
-// Up reports whether all copies have come to consume.
+// Up reports whether all replicas have finished starting.
 func (g *Group) Up() bool {
-	return !slices.ContainsFunc(g.members, func(m *member) bool { return !m.up.Load() })
+	return !slices.ContainsFunc(g.replicas, func(m *replica) bool { return !m.up.Load() })
 }
 
 // Ping blocks until the root supervisor has answered, or ctx ends.
 func (g *Group) Ping(ctx context.Context) error { return g.system.Ping(ctx) }
 
-// Report is whether all copies are ready, and how each of their pools does. It
-// blocks until ctx ends.
+// Report combines the readiness reports of all replicas. It blocks until all have responded or ctx
+// ends.
 func (g *Group) Report(ctx context.Context) health.Report {
 	all := health.Report{Reasons: append([]string{}, health.AboutBroker(g.system.Snapshot())...), Pools: []health.Pool{}}
-	for _, a := range each(g.members, func(m *member) (r health.Report, err error) {
+	for _, a := range each(g.replicas, func(m *replica) (r health.Report, err error) {
 		err = m.client.Report(ctx, &r)
 		return r, err
 	}) {
@@ -189,13 +189,13 @@ func (g *Group) Report(ctx context.Context) health.Report {
 	return all
 }
 
-// Work is whether the pools do their work, each over all copies. It blocks for half a second
-// at most.
+// Work returns the status of each pool, summed over all replicas. It blocks for at most half a
+// second.
 func (g *Group) Work() control.Work {
-	ctx, cancel := context.WithTimeout(context.Background(), lookTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), snapshotTimeout)
 	defer cancel()
 	all := control.Work{Pools: []control.PoolWork{}, Troubles: health.AboutBroker(g.system.Snapshot())}
-	for _, a := range each(g.members, func(m *member) (control.Work, error) { return m.client.Work(ctx) }) {
+	for _, a := range each(g.replicas, func(m *replica) (control.Work, error) { return m.client.Work(ctx) }) {
 		if a.err != nil {
 			a.value = control.Work{Troubles: []string{"it does not answer"}}
 		}
@@ -204,7 +204,8 @@ func (g *Group) Work() control.Work {
 	return all
 }
 
-// AddReport adds the report of a copy, or why there is none. Ready is not set.
+// AddReport adds one replica's readiness report, or the error from fetching it, to all. It does not
+// set Ready.
 func AddReport(all health.Report, number int, r health.Report, err error) health.Report {
 	id := nodeID(number)
 	if err != nil {
@@ -224,11 +225,11 @@ func AddReport(all health.Report, number int, r health.Report, err error) health
 	return all
 }
 
-// Metrics are the figures of the copies in the text format of Prometheus, by their
-// numbers, as far as they answer. It blocks until ctx ends.
+// Metrics returns the metrics of each responding replica in Prometheus text format, by replica
+// number. It blocks until all have responded or ctx ends.
 func (g *Group) Metrics(ctx context.Context) map[int][]byte {
 	all := map[int][]byte{}
-	for _, a := range each(g.members, func(m *member) ([]byte, error) { return m.client.Metrics(ctx) }) {
+	for _, a := range each(g.replicas, func(m *replica) ([]byte, error) { return m.client.Metrics(ctx) }) {
 		if a.err == nil {
 			all[a.number] = a.value
 		}

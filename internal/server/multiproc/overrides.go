@@ -11,29 +11,29 @@ import (
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
-// standing are the orders about pools that a copy has carried out and its next process
-// does not know of: the last of each verb.
-type standing struct {
+// overrides remembers the operator commands that a replica's pools have carried out, so that they can
+// be replayed after a restart. It keeps the latest command of each verb.
+type overrides struct {
 	mu  sync.Mutex
 	all map[string][]control.Order // by pool
 }
 
-// note remembers an order in the place of the last one with the verb.
-func (s *standing) note(o control.Order) {
+// note stores a command, replacing the previous one with the same verb.
+func (s *overrides) note(o control.Order) {
 	s.forget(o.On, func(old control.Order) bool { return old.Verb == o.Verb || old.Verb == "pause" && o.Verb == "resume" })
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch o.Verb {
-	case "resume": // so is every new process
-	case "pause": // first: until then the pool takes tasks
+	case "resume": // nothing to store, because a new process starts unpaused
+	case "pause": // replay it first, because the pool takes jobs until it is paused
 		s.all[o.On] = slices.Concat([]control.Order{o}, s.all[o.On])
 	default:
 		s.all[o.On] = slices.Concat(s.all[o.On], []control.Order{o})
 	}
 }
 
-// forget drops the orders about a pool that are over.
-func (s *standing) forget(pool string, over func(control.Order) bool) {
+// forget removes the pool's commands for which over returns true.
+func (s *overrides) forget(pool string, over func(control.Order) bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if left := slices.DeleteFunc(slices.Clone(s.all[pool]), over); len(left) > 0 {
@@ -43,8 +43,8 @@ func (s *standing) forget(pool string, over func(control.Order) bool) {
 	}
 }
 
-// reloaded forgets what a reload has set anew. A pool that is paused stays so.
-func (s *standing) reloaded(changes []control.Change) {
+// reloaded forgets the commands that a reload has superseded. A paused pool stays paused.
+func (s *overrides) reloaded(changes []control.Change) {
 	for _, c := range changes {
 		s.forget(c.Pool, func(o control.Order) bool {
 			switch c.Action {
@@ -58,11 +58,11 @@ func (s *standing) reloaded(changes []control.Change) {
 	}
 }
 
-// repeat gives a new process the orders that the one before it has carried out.
-func (m *member) repeat(ctx context.Context) error {
-	m.standing.mu.Lock()
-	all := maps.Clone(m.standing.all)
-	m.standing.mu.Unlock()
+// replay sends the stored commands to the replica's new process.
+func (m *replica) replay(ctx context.Context) error {
+	m.overrides.mu.Lock()
+	all := maps.Clone(m.overrides.all)
+	m.overrides.mu.Unlock()
 	for _, pool := range slices.Sorted(maps.Keys(all)) {
 		var errs []error
 		for _, o := range all[pool] {
@@ -72,11 +72,11 @@ func (m *member) repeat(ctx context.Context) error {
 		err := translate(errors.Join(errs...))
 		switch {
 		case errors.Is(err, supervisor.ErrNotFound): // the pool is no longer configured
-			m.standing.forget(pool, func(control.Order) bool { return true })
+			m.overrides.forget(pool, func(control.Order) bool { return true })
 		case err != nil:
 			return err
 		default:
-			m.g.log.Info("a pool is again as an operator has set it", "copy", m.number, "pool", pool, "paused", all[pool][0].Verb == "pause")
+			m.g.log.Info("restored the operator's settings for a pool after the replica restarted", "copy", m.number, "pool", pool, "paused", all[pool][0].Verb == "pause")
 		}
 	}
 	return nil
