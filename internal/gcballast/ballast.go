@@ -5,19 +5,19 @@ import (
 	"runtime"
 )
 
-// Size is the size of the ballast in bytes: how much more garbage there may be.
+// Size is the size of the ballast in bytes. That much extra garbage can accumulate between
+// collections.
 const Size = 32 << 20
 
-// Load loads the ballast and returns the function that drops it. Where the
-// environment has GOGC or GOMEMLIMIT somebody has decided otherwise, and it does
-// nothing.
+// Load allocates the ballast and returns a function that releases it. It does nothing if GOGC or
+// GOMEMLIMIT is set, because the user has then tuned the garbage collector.
 func Load(getenv func(string) string) (drop func()) {
 	if getenv("GOGC") != "" || getenv("GOMEMLIMIT") != "" {
 		return func() {}
 	}
-	block := make([]byte, Size) // without pointers and fresh from the kernel: not even zeroed
+	block := make([]byte, Size) // never scanned or touched, so it uses address space but no physical memory
 	return func() { runtime.KeepAlive(block) }
 }
 
-// Program loads the ballast as the environment of the process allows.
+// Program calls Load with the process's environment.
 func Program() (drop func()) { return Load(os.Getenv) }

@@ -1,14 +1,14 @@
-// Package gcballast spares a process with a small heap most of its garbage
-// collections.
+// Package gcballast reduces the number of garbage collections in a process with a small heap.
 //
-// Go collects when the heap has grown by as much as it held after the last
-// collection (GOGC=100). A worker that runs short tasks holds a few MiB and
-// allocates 2 KiB for each task, so it would collect every few thousand tasks:
-// about a third of its CPU time in `go run ./bench noop` (13.4 us a message with
-// it, 9.1 us without). The ballast is a block of address space that counts as heap
-// and is never touched: it costs no memory itself, and lets up to its size of
-// garbage pile up. Unlike a larger GOGC it does not multiply a large heap.
+// With GOGC=100, Go collects whenever the heap has doubled since the last collection. A worker that
+// runs short tasks holds a few MiB and allocates 2 KiB per task, so it would collect every few
+// thousand tasks. That costs about a third of its CPU time: `go run ./bench noop` takes 13.4 us per
+// message without the ballast and 9.1 us with it.
 //
-// That garbage is memory. A program that only feeds worker processes saves no measurable
-// time with it (`go run ./bench apps`), and does without.
+// The ballast is a block that counts towards the heap size but is never touched, so it uses no
+// physical memory itself. It lets up to its own size in garbage accumulate. Unlike a higher GOGC, it
+// does not multiply the size of a large heap.
+//
+// The extra garbage does use memory. A program that only feeds worker processes gains no measurable
+// time (`go run ./bench apps`), so it does not use the ballast.
 package gcballast

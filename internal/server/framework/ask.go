@@ -16,12 +16,12 @@ import (
 	"github.com/magne-actors/magne-actors/sdk"
 )
 
-// App is what an application says of itself.
+// App describes a Celery or Dramatiq application, as printed by the Python SDK's `inspect` command.
 type App struct {
-	Framework          string   `json:"framework"` // its codec
+	Framework          string   `json:"framework"` // "celery" or "dramatiq", which is also the codec's name
 	Version            string   `json:"version"`
 	Name               string   `json:"app"`
-	BrokerURL          string   `json:"broker_url"` // several: with semicolons between them
+	BrokerURL          string   `json:"broker_url"` // one or more URLs, separated by semicolons
 	Concurrency        int      `json:"concurrency"`
 	PrefetchMultiplier *int     `json:"prefetch_multiplier"`
 	Queues             []Queue  `json:"queues"`
@@ -29,49 +29,49 @@ type App struct {
 	MaxTasks           int      `json:"max_tasks_per_child"`
 	MaxMemory          int      `json:"max_memory_per_child"` // KiB
 
-	TLS map[string]string `json:"tls"` // as broker.tls; nil: as the URL says
+	TLS map[string]string `json:"tls"` // the keys of broker.tls in magne.yaml; if nil, the URL's scheme decides
 
-	// Of a Celery application, for its remote control.
+	// These fields are set only for Celery, and are used by its remote control.
 	ControlExchange string `json:"control_exchange"`
 	EventExchange   string `json:"event_exchange"`
 	Remote          Remote `json:"remote"`
 
-	// Of an application that cannot be used.
+	// If the application cannot be used, Error says why and Do says how to fix it.
 	Error string `json:"error"`
 	Do    string `json:"do"`
 }
 
-// Queue is one that the application consumes from, as its framework declares it.
+// Queue is a queue that the application consumes, as its framework declares it.
 type Queue struct {
 	Name         string         `json:"name"`
-	Transient    bool           `json:"transient"` // a restart of the broker ends it
+	Transient    bool           `json:"transient"` // whether the queue is lost when the broker restarts
 	Arguments    map[string]any `json:"arguments"`
-	Exchange     string         `json:"exchange"` // empty: none
+	Exchange     string         `json:"exchange"` // the exchange that the queue is bound to, if any
 	ExchangeType string         `json:"exchange_type"`
 	RoutingKey   string         `json:"routing_key"`
 }
 
-// Remote is what Celery's remote control tells of an application.
+// Remote holds the settings and data that Celery's remote control needs about an application.
 type Remote struct {
-	Node         string                       `json:"node"`            // such as celery@host
-	Events       bool                         `json:"events"`          // of tasks
-	QueueTTL     float64                      `json:"queue_ttl"`       // seconds
-	QueueExpires float64                      `json:"queue_expires"`   // seconds
-	Durable      bool                         `json:"queue_durable"`   // the mailbox outlasts its worker
-	Exclusive    bool                         `json:"queue_exclusive"` // the mailbox belongs to one connection
-	Conf         json.RawMessage              `json:"conf"`            // its settings, without passwords
-	AllConf      json.RawMessage              `json:"all_conf"`        // the same with defaults
+	Node         string                       `json:"node"`            // the node name, such as celery@host
+	Events       bool                         `json:"events"`          // whether task events are enabled
+	QueueTTL     float64                      `json:"queue_ttl"`       // the control queue's message TTL, in seconds
+	QueueExpires float64                      `json:"queue_expires"`   // how long an unused control queue is kept, in seconds
+	Durable      bool                         `json:"queue_durable"`   // whether the control queue outlives its worker
+	Exclusive    bool                         `json:"queue_exclusive"` // whether the control queue belongs to one connection
+	Conf         json.RawMessage              `json:"conf"`            // the application's settings, without passwords
+	AllConf      json.RawMessage              `json:"all_conf"`        // Conf including the defaults
 	Report       string                       `json:"report"`
-	Tasks        map[string]map[string]string `json:"tasks"` // their attributes
+	Tasks        map[string]map[string]string `json:"tasks"` // the attributes of each task, by task name
 	Queues       []map[string]any             `json:"queues"`
-	Serializer   string                       `json:"serializer"`    // of requests and answers
-	Commands     []string                     `json:"commands"`      // that the application has added
-	MarksRevoked bool                         `json:"marks_revoked"` // its Celery tells the result backend of a revoke at once
-	Companion    bool                         `json:"companion"`     // something is to be done that Celery does in its main process
+	Serializer   string                       `json:"serializer"`    // the serializer for requests and replies
+	Commands     []string                     `json:"commands"`      // the remote control commands that the application defines
+	MarksRevoked bool                         `json:"marks_revoked"` // whether this Celery version writes a revoke to the result backend immediately
+	Companion    bool                         `json:"companion"`     // whether a sidecar process must do work that Celery does in its main process
 }
 
-// Ask has Python import an application. module is our side of its framework, args and
-// the variables env are for it.
+// Ask imports an application in Python and returns its description. module is the SDK's adapter for
+// the framework. args are passed to it, and env is added to its environment.
 func Ask(ctx context.Context, stderr io.Writer, env []string, module string, args ...string) (*App, error) {
 	path, err := sdk.InstallPython()
 	if err != nil {
@@ -82,11 +82,11 @@ func Ask(ctx context.Context, stderr io.Writer, env []string, module string, arg
 		path = old + string(os.PathListSeparator) + path
 	}
 	cmd.Env = slices.Concat(os.Environ(), env, []string{"PYTHONPATH=" + path})
-	return answer(cmd, stderr)
+	return runInspect(cmd, stderr)
 }
 
-// AskWorker is Ask for the application of a worker process. It is nil for a worker that is
-// none of Celery's.
+// AskWorker is like Ask, but takes the command of a worker process. It returns nil if that is not a
+// Celery worker.
 func AskWorker(ctx context.Context, stderr io.Writer, command []string, dir string, env []string) (*App, error) {
 	args := slices.Clone(command)
 	at := slices.Index(args, "magne_actors.celery") + 1
@@ -96,11 +96,11 @@ func AskWorker(ctx context.Context, stderr io.Writer, command []string, dir stri
 	args[at] = "inspect"
 	cmd := exec.CommandContext(ctx, args[0], args[1:]...)
 	cmd.Dir, cmd.Env = dir, env
-	return answer(cmd, stderr)
+	return runInspect(cmd, stderr)
 }
 
-// answer runs a command that prints an App.
-func answer(cmd *exec.Cmd, stderr io.Writer) (*App, error) {
+// runInspect runs cmd and decodes the App that it prints.
+func runInspect(cmd *exec.Cmd, stderr io.Writer) (*App, error) {
 	cmd.Stderr = stderr
 	out, err := cmd.Output()
 	if errors.Is(err, exec.ErrNotFound) {
@@ -111,7 +111,7 @@ func answer(cmd *exec.Cmd, stderr io.Writer) (*App, error) {
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", strings.Join(cmd.Args, " "), err)
 		}
-		return nil, fmt.Errorf("%s has answered with something else than what it knows of the application: %w", strings.Join(cmd.Args, " "), decoding)
+		return nil, fmt.Errorf("%s did not print a valid description of the application: %w", strings.Join(cmd.Args, " "), decoding)
 	}
 	if app.Error != "" {
 		return nil, exit.UsageError(errors.New(app.Error), "%s", app.Do)

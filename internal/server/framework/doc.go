@@ -1,4 +1,3 @@
-// Package framework makes a configuration for the application of another framework, Celery
-// or Dramatiq: it asks the application for its broker, queues and settings, and says the same
-// as a magne.yaml.
+// Package framework generates a configuration for an existing Celery or Dramatiq application. It
+// reads the application's broker, queues and settings, and writes the equivalent magne.yaml.
 package framework

@@ -13,33 +13,33 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// Wishes are what the command line says, over the settings of the application. The zero value
-// of each leaves it to these.
+// Wishes holds the command-line options that override the application's settings. A zero field leaves
+// the application's setting in effect.
 type Wishes struct {
 	Broker      string
-	Backend     string // of results
+	Backend     string // the URL of the result backend
 	Embedded    bool
-	Listen      string   // where the embedded broker listens; empty: where it usually does
-	Queues      []string // of Dramatiq
-	Concurrency int      // processes
-	Least       int      // processes when there is little to do; 0: always as many
-	Threads     int      // of each; 0: the framework has none
-	Prefetch    int      // messages for each process; -1: from the application
+	Listen      string   // the embedded broker's address; empty for the default
+	Queues      []string // the queues to consume, for Dramatiq only
+	Concurrency int      // the number of worker processes
+	Least       int      // the minimum number of processes when autoscaling; 0 for a fixed number
+	Threads     int      // the threads per process; 0 if the framework uses none
+	Prefetch    int      // the prefetched messages per process; -1 for the application's setting
 	MaxTasks    int
 	MaxMemory   int      // KiB
-	Shutdown    string   // for how long tasks may go on after TERM; empty: a day, which is the most
-	Command     []string // of the workers; nil: the usual one
-	Dir         string   // of the workers
+	Shutdown    string   // the graceful shutdown timeout; empty for the maximum, 24h
+	Command     []string // the workers' command; nil for the default
+	Dir         string   // the workers' working directory
 }
 
 type document struct {
 	Version  int             `yaml:"version"`
 	Shutdown string          `yaml:"shutdown"`
-	Broker   *link           `yaml:"broker,omitempty"`
+	Broker   *brokerSection  `yaml:"broker,omitempty"`
 	Pools    map[string]pool `yaml:"pools"`
 }
 
-type link struct {
+type brokerSection struct {
 	URL  string            `yaml:"url"`
 	URLs []string          `yaml:"urls,omitempty"`
 	TLS  map[string]string `yaml:"tls,omitempty"`
@@ -78,10 +78,10 @@ type process struct {
 	Env     map[string]string `yaml:"env,omitempty"`
 }
 
-// Document is the magne.yaml that runs an application. It is a pure function but for the
-// number of CPUs.
+// Document returns the magne.yaml that runs an application. The result depends only on the arguments
+// and the number of CPUs.
 func Document(a *App, w Wishes) ([]byte, error) {
-	broker, err := linkOf(a, w)
+	broker, err := brokerOf(a, w)
 	if err != nil {
 		return nil, err
 	}
@@ -93,27 +93,27 @@ func Document(a *App, w Wishes) ([]byte, error) {
 	for _, q := range queues {
 		name := poolName(q)
 		if _, twice := d.Pools[name]; twice {
-			return nil, fmt.Errorf("the queues %s and %s would be one pool, %s: run one of them with a magne.yaml of your own (--print)", d.Pools[name].Queue, q, name)
+			return nil, fmt.Errorf("the queues %s and %s would get the same pool name, %s: run one of them with a magne.yaml of your own (--print)", d.Pools[name].Queue, q, name)
 		}
-		p := pool{Queue: unless(q, name), Codec: a.Framework, App: a.Name, Threads: w.Threads, Recycle: recycle(a, w), Process: processOf(a, w)}
+		p := pool{Queue: queueKey(q, name), Codec: a.Framework, App: a.Name, Threads: w.Threads, Recycle: recycle(a, w), Process: processOf(a, w)}
 		p.declare(a, q)
 		if len(queues) == 1 && w.Least > 0 {
 			p.Size = &size{Min: w.Least, Max: n}
 		} else if len(queues) == 1 {
 			p.Workers = n
-		} else { // the children of the framework serve all queues: ours are where the messages are
+		} else { // the framework's processes serve all queues, so let the pools share n processes according to load
 			p.Size = &size{Min: 1, Max: n, Share: a.Framework}
 		}
 		if each := prefetch(a, w); each != usualPrefetch {
 			high := min(n*max(w.Threads, 1)*each, 65535)
 			p.Watermarks = map[string]int{"high": high}
-			if each == 1 && high > 1 { // at half of high, half of the workers would be idle
+			if each == 1 && high > 1 { // with the default low of high/2, half of the workers would be idle
 				p.Watermarks["low"] = high - 1
 			}
 		}
 		d.Pools[name] = p
 		if a.Framework == "dramatiq" {
-			delayed := pool{Queue: unless(q, name, ".DQ"), Codec: a.Framework, Watermarks: map[string]int{"high": 100}}
+			delayed := pool{Queue: queueKey(q, name, ".DQ"), Codec: a.Framework, Watermarks: map[string]int{"high": 100}}
 			delayed.declare(a, q+".DQ")
 			d.Pools[name+".DQ"] = delayed
 		}
@@ -127,8 +127,8 @@ func Document(a *App, w Wishes) ([]byte, error) {
 	return text.Bytes(), nil
 }
 
-// queuesOf are those whose tasks are run. A Celery application has chosen them by itself, since
-// its handlers may add to what the flags say.
+// queuesOf returns the queues to consume. A Celery application has already applied the command-line
+// flags to its list, because its signal handlers may add queues.
 func queuesOf(a *App, w Wishes) (queues []string) {
 	for _, q := range a.Queues {
 		helps := strings.HasSuffix(q.Name, ".DQ") || strings.HasSuffix(q.Name, ".XQ")
@@ -141,7 +141,8 @@ func queuesOf(a *App, w Wishes) (queues []string) {
 
 func processes(a *App, w Wishes) int { return first(w.Concurrency, a.Concurrency, usableCPUs()) }
 
-// Warnings say where the document of an application does not do what its own worker would.
+// Warnings lists the ways in which the generated configuration behaves differently from the
+// framework's own worker.
 func Warnings(a *App, w Wishes) []string {
 	queues, n := len(queuesOf(a, w)), first(w.Concurrency, a.Concurrency)
 	if n == 0 || queues <= n {
@@ -151,8 +152,9 @@ func Warnings(a *App, w Wishes) []string {
 		"tasks that must not run at the same time need one queue", queues, n)}
 }
 
-// processOf has the tasks publish to the broker that is used, where that is another one than the
-// application's settings name.
+// processOf returns a pool's process settings, or nil if none are needed. If the broker differs from
+// the one in the application's settings, it passes the URL on, so that tasks publish to the same
+// broker.
 func processOf(a *App, w Wishes) *process {
 	url, p := w.Broker, &process{CWD: literal(w.Dir)}
 	for _, word := range w.Command {
@@ -165,7 +167,7 @@ func processOf(a *App, w Wishes) *process {
 		}
 	}
 	env := map[string]string{}
-	if url != "" && a.Framework == "dramatiq" { // it has no variable for that; to pika, // is no virtual host
+	if url != "" && a.Framework == "dramatiq" { // Dramatiq has no environment variable for the URL, and pika does not read // as a virtual host
 		p.Command = append(p.Command, "--broker", strings.TrimSuffix(url, "//"))
 	} else if url != "" {
 		env["CELERY_BROKER_URL"] = literal(url)
@@ -179,25 +181,26 @@ func processOf(a *App, w Wishes) *process {
 	return p
 }
 
-// embeddedURL is where the embedded broker listens unless magne.yaml says otherwise.
+// embeddedURL is the default address of the embedded broker.
 const embeddedURL = "amqp://guest:guest@127.0.0.1:5672//"
 
-// literal is a text for magne.yaml in which nothing stands for a variable.
+// literal escapes "${" so that magne.yaml does not expand it as a variable.
 func literal(text string) string { return strings.ReplaceAll(text, "${", "$${") }
 
-// unless is the queue of a pool, where its name does not say it.
-func unless(queue, pool string, end ...string) string {
+// queueKey returns the value for a pool's queue key: queue with the suffix end, or "" if the default,
+// the pool's name, is right.
+func queueKey(queue, pool string, end ...string) string {
 	if queue == pool {
 		return ""
 	}
 	return queue + strings.Join(end, "")
 }
 
-// usualPrefetch is Celery's. Who has set no other wants short tasks to be fast: ours follows
-// how long they take.
+// usualPrefetch is Celery's default prefetch multiplier. An application that keeps the default gets
+// adaptive prefetch instead, which makes short tasks faster.
 const usualPrefetch = 4
 
-// prefetch is how many messages there may be for each process.
+// prefetch returns how many messages to prefetch per process.
 func prefetch(a *App, w Wishes) int {
 	each := usualPrefetch
 	if a.PrefetchMultiplier != nil {
@@ -232,8 +235,8 @@ func first(numbers ...int) int {
 	return 0
 }
 
-// linkOf is where RabbitMQ is, or nil for the embedded broker.
-func linkOf(a *App, w Wishes) (*link, error) {
+// brokerOf returns the broker section of the configuration, or nil for the embedded broker.
+func brokerOf(a *App, w Wishes) (*brokerSection, error) {
 	urls := strings.FieldsFunc(cmp.Or(w.Broker, a.BrokerURL), func(r rune) bool { return r == ';' })
 	if len(urls) == 0 || w.Embedded {
 		return nil, nil
@@ -245,7 +248,7 @@ func linkOf(a *App, w Wishes) (*link, error) {
 		}
 		urls[i] = literal(ours)
 	}
-	return &link{urls[0], urls[1:], a.TLS}, nil
+	return &brokerSection{urls[0], urls[1:], a.TLS}, nil
 }
 
 var urlPassword = regexp.MustCompile(`(://[^\s:/@]*:)\S+@`)
@@ -255,10 +258,10 @@ func MaskPasswords(document string) string {
 	return urlPassword.ReplaceAllString(document, "${1}xxxxx@")
 }
 
-// errNoURL quotes nothing, since any part of such a text may be the password.
-var errNoURL = errors.New("the application's broker_url is no URL: want amqp://user:password@host:5672/vhost, with signs in the password escaped, as %3B for a semicolon")
+// errNoURL does not quote the URL, because any part of a malformed URL may be the password.
+var errNoURL = errors.New("the application's broker_url is not a valid URL: want amqp://user:password@host:5672/vhost, with special characters in the password percent-encoded, such as %3B for a semicolon")
 
-// brokerURL is the URL of a framework as one of ours.
+// brokerURL converts a framework's broker URL to the form that magne.yaml uses.
 func brokerURL(text string, tls bool) (string, error) {
 	scheme, rest, found := strings.Cut(text, "://")
 	if !found {
@@ -282,8 +285,8 @@ func brokerURL(text string, tls bool) (string, error) {
 	return u.String(), nil
 }
 
-// complete adds what the frameworks' own library takes for granted: amqp:// is guest at this
-// machine, and the virtual host is / also where it is written so.
+// complete fills in the defaults of the frameworks' AMQP libraries: user and password guest, host
+// localhost, and the virtual host "/" for the paths "", "/" and "//".
 func complete(u *url.URL) {
 	const guest = "guest"
 	if u.Hostname() == "" {
@@ -305,7 +308,7 @@ func complete(u *url.URL) {
 
 var odd = regexp.MustCompile(`[^A-Za-z0-9_.-]+`)
 
-// poolName is the name of the queue, or what of it a pool may be called.
+// poolName derives a valid pool name from a queue name.
 func poolName(queue string) string {
 	name := strings.TrimLeft(odd.ReplaceAllString(queue, "-"), "-.")
 	if name == "" {

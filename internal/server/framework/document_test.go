@@ -51,11 +51,11 @@ func TestDocument(t *testing.T) {
 		"a cluster with TLS": {celery(func(a *App) {
 			a.BrokerURL, a.TLS = "amqp://u:p@a/v;amqp://u:p@b/v", map[string]string{"ca_file": "/ca"}
 		}), Wishes{}, []string{"url: amqps://u:p@a/v\n", "- amqps://u:p@b/v\n", "ca_file: /ca"}, ""},
-		"a semicolon in the password":                    {celery(func(a *App) { a.BrokerURL = "amqp://u:hunter2;x@h" }), Wishes{}, nil, "is no URL"},
+		"a semicolon in the password":                    {celery(func(a *App) { a.BrokerURL = "amqp://u:hunter2;x@h" }), Wishes{}, nil, "is not a valid URL"},
 		"a virtual host":                                 {celery(func(a *App) { a.BrokerURL = "amqp://u:p@h:5673/a/b" }), Wishes{}, []string{"url: amqp://u:p@h:5673/a%2Fb\n"}, ""},
 		"a broker that is not ours":                      {celery(func(a *App) { a.BrokerURL = "redis://:hunter2@h" }), Wishes{}, nil, "the application's broker is redis"},
 		"nothing left":                                   {celery(func(a *App) { a.Queues = nil }), Wishes{}, nil, "no queue left"},
-		"two queues with one name":                       {celery(func(a *App) { a.Queues = []Queue{{Name: "a b"}, {Name: "a-b"}} }), Wishes{}, nil, "would be one pool"},
+		"two queues with one name":                       {celery(func(a *App) { a.Queues = []Queue{{Name: "a b"}, {Name: "a-b"}} }), Wishes{}, nil, "would get the same pool name"},
 		"dramatiq publishes to the embedded broker, too": {dramatiq, Wishes{Embedded: true, Command: []string{"w"}}, []string{"[w, --broker, 'amqp://guest:guest@127.0.0.1:5672']"}, ""},
 		"dramatiq, another queue":                        {dramatiq, Wishes{Queues: []string{"video"}}, nil, "no queue left"},
 		"dramatiq has delayed queues":                    {dramatiq, Wishes{Prefetch: 2, Threads: 8, Concurrency: 2}, []string{"  mail.DQ:\n    codec: dramatiq\n    watermarks: {high: 100}\n", "concurrency: 8", "high: 32"}, ""},

@@ -7,9 +7,9 @@ import (
 	"github.com/magne-actors/magne-actors/config"
 )
 
-// declare has the queue declared as the application declares it, which says something only
-// where its settings are not the usual ones. Anything else, and the next declare of a
-// publisher fails.
+// declare configures the pool to declare its queue exactly as the application does, or the
+// application's next declaration of that queue would fail. It sets only what differs from the codec's
+// defaults.
 func (p *pool) declare(a *App, name string) {
 	at := slices.IndexFunc(a.Queues, func(q Queue) bool { return q.Name == name })
 	if at < 0 {
@@ -17,7 +17,7 @@ func (p *pool) declare(a *App, name string) {
 	}
 	q, usual := &a.Queues[at], (&config.Pool{Queue: name, Codec: a.Framework}).BrokerQueue()
 	for key, value := range q.Arguments {
-		if n, ok := value.(float64); ok { // as JSON has it
+		if n, ok := value.(float64); ok { // JSON decodes every number as float64
 			value = int64(n)
 		}
 		if fmt.Sprint(value) == fmt.Sprint(usual.Args[key]) {

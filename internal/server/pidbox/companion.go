@@ -10,22 +10,23 @@ import (
 	"github.com/magne-actors/magne-actors/broker"
 )
 
-// This file is what only the application's own code can do: its commands, and other serializers
-// than JSON.
+// This file delegates to the application's Python code what Go cannot do: custom remote control
+// commands, and serializers other than JSON.
 
-// Companion is the process of the application that runs no tasks: an actors.Companion.
+// Companion is the application's sidecar process, which runs no tasks. actors.Companion implements
+// it.
 type Companion interface {
 	Call(ctx context.Context, name string, args json.RawMessage) ([]byte, error)
 }
 
-// callTime is how long the companion may take, also to start. Other requests wait meanwhile, as
-// they do in Celery's worker.
+// callTime is the time limit for a call to the sidecar process, including its startup. Other requests
+// wait meanwhile, as they do in Celery's worker.
 const callTime = 30 * time.Second
 
-// call has the companion do something.
+// call calls a function in the sidecar process and returns its JSON result.
 func (n *Node) call(ctx context.Context, name string, args ...any) (json.RawMessage, error) {
 	if n.Companion == nil {
-		return nil, errors.New("the application has no companion")
+		return nil, errors.New("the application has no companion (sidecar) process")
 	}
 	text, err := json.Marshal(args)
 	if err != nil {
@@ -36,8 +37,8 @@ func (n *Node) call(ctx context.Context, name string, args ...any) (json.RawMess
 	return n.Companion.Call(ctx, name, text)
 }
 
-// command runs one that the application has added.
-func (n panel) command(ctx context.Context, r *request) any {
+// command runs a remote control command that the application defines.
+func (n handler) command(ctx context.Context, r *request) any {
 	answer, err := n.call(ctx, "command", r.Method, r.Arguments)
 	if err != nil {
 		return failed("%v", err)
@@ -47,15 +48,16 @@ func (n panel) command(ctx context.Context, r *request) any {
 
 const jsonType = "application/json"
 
-// serialized is a body as kombu has it.
+// serialized is a message body with its content type and encoding, as kombu (Celery's messaging
+// library) serializes it.
 type serialized struct {
 	Type     string `json:"type"`
 	Encoding string `json:"encoding"`
 	Body     []byte `json:"body"`
 }
 
-// plain is the body of a message as JSON.
-func (n *Node) plain(ctx context.Context, d *broker.Delivery) ([]byte, error) {
+// jsonBody returns a message's body as JSON. The sidecar process converts other formats.
+func (n *Node) jsonBody(ctx context.Context, d *broker.Delivery) ([]byte, error) {
 	if d.ContentType == jsonType {
 		return d.Body, nil
 	}
@@ -66,7 +68,8 @@ func (n *Node) plain(ctx context.Context, d *broker.Delivery) ([]byte, error) {
 	return body, nil
 }
 
-// send publishes a request or an answer by the serializer of the application, which may accept no other.
+// send publishes a request or reply. It uses the application's serializer, because the application
+// may accept no other.
 func (n *Node) send(ctx context.Context, s broker.Session, exchange, key string, headers map[string]any, content any) error {
 	out, err := serialized{Type: jsonType, Encoding: "utf-8"}, error(nil)
 	if serializer := n.App.Remote.Serializer; serializer == "" || serializer == "json" {

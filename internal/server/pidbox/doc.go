@@ -1,4 +1,4 @@
-// Package pidbox answers Celery's remote control: `celery inspect`, `celery control`, revoke,
-// and monitors such as Flower. The answers have the shapes of Celery's own worker, and come
-// while all worker processes are busy.
+// Package pidbox implements Celery's remote control protocol, which `celery inspect`, `celery
+// control`, revoke and monitors such as Flower use. Replies have the same format as those of Celery's
+// own worker, and are sent even while all worker processes are busy.
 package pidbox

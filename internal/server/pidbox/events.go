@@ -15,20 +15,20 @@ import (
 	"github.com/magne-actors/magne-actors/broker"
 )
 
-// This file is about events for monitors. Those of tasks come from the worker processes, which
-// are told to send them; those of the worker, and of tasks that wait, from here.
+// This file sends Celery events to monitors such as Flower: worker events, and task-received for
+// tasks that are waiting. The worker processes send all other task events.
 
-// HeaderEvents has a worker process send events about the task, from the node of that name.
+// HeaderEvents tells a worker process to send events for the task. Its value is the node name to use.
 const HeaderEvents = "magne-events"
 
-// beat is how often a monitor hears that the worker lives.
-const beat = 2 * time.Second
+// heartbeatInterval is the time between two worker-heartbeat events.
+const heartbeatInterval = 2 * time.Second
 
-// maxNews is how many events of tasks may wait to be sent; more are lost, as without a broker.
-const maxNews = 1000
+// maxPendingEvents is how many task events may wait to be sent. Further events are dropped.
+const maxPendingEvents = 1000
 
-// tell publishes an event.
-func (n *Node) tell(ctx context.Context, s broker.Session, e object) {
+// publishEvent adds the standard fields to an event and publishes it.
+func (n *Node) publishEvent(ctx context.Context, s broker.Session, e object) {
 	kind, _ := e["type"].(string)
 	now := time.Now()
 	_, east := now.Zone()
@@ -41,14 +41,14 @@ func (n *Node) tell(ctx context.Context, s broker.Session, e object) {
 		})
 	}
 	if err != nil {
-		n.Log.Debug("monitors do not hear of this worker", "event", kind, "err", err)
+		n.Log.Debug("cannot publish a Celery event for monitors", "event", kind, "err", err)
 	}
 }
 
-// HeaderReceived tells a worker process that monitors know of the task already.
+// HeaderReceived tells a worker process that the task-received event has already been sent.
 const HeaderReceived = "magne-received"
 
-// received is the event for a task that waits, which no worker process has seen.
+// received builds the task-received event for a task that no worker process has seen yet.
 func received(id, name string, h map[string]any) object {
 	shadow, _ := h["shadow"].(string)
 	return object{
@@ -57,13 +57,13 @@ func received(id, name string, h map[string]any) object {
 	}
 }
 
-// waiting are the events for tasks that wait for a worker, and did not the last time. A task
-// that need not wait costs nothing here: its worker process tells of it.
+// waiting returns task-received events for the tasks that have begun to wait for a worker since the
+// last call. For a task that starts without waiting, the worker process sends the event.
 func (n *Node) waiting() (events []object) {
 	now := map[string]map[string]any{}
 	if n.events.Load() {
 		n.each(func(id string, t *actors.Taken) {
-			if t.Running == nil && t.Message.Headers["task"] != nil { // with protocol 1 only the body has the name
+			if t.Running == nil && t.Message.Headers["task"] != nil { // skip Celery's protocol 1, which has the task name only in the body
 				now[id] = t.Message.Headers
 			}
 		})
@@ -71,19 +71,19 @@ func (n *Node) waiting() (events []object) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for id, headers := range now {
-		if _, waited := n.scheduled[id]; n.told[id] == nil && !waited {
+		if _, waited := n.scheduled[id]; n.announced[id] == nil && !waited {
 			name, _ := headers["task"].(string)
 			events = append(events, received(id, name, headers))
 		}
 	}
-	n.told = now
+	n.announced = now
 	return events
 }
 
-// isoTime is a time as Python writes it.
+// isoTime formats a time like Python's datetime.isoformat.
 func isoTime(t time.Time) string { return t.UTC().Format("2006-01-02T15:04:05.000000+00:00") }
 
-// event is one of the worker: online, heartbeat or offline.
+// event builds a worker event. what is "online", "heartbeat" or "offline".
 func (n *Node) event(what string) object {
 	active, processed := 0, int64(0)
 	for _, t := range n.System.Taken() {
@@ -97,12 +97,12 @@ func (n *Node) event(what string) object {
 	}
 	n.mu.Unlock()
 	return object{
-		"type": "worker-" + what, "freq": beat.Seconds(), "sw_ident": "magne-actors", "sw_ver": n.App.Version, "sw_sys": system(),
+		"type": "worker-" + what, "freq": heartbeatInterval.Seconds(), "sw_ident": "magne-actors", "sw_ver": n.App.Version, "sw_sys": system(),
 		"active": active, "processed": processed, "loadavg": loadAverage(),
 	}
 }
 
-// system is the name of the operating system as Python has it.
+// system returns the name of the operating system, spelled as Python's platform.system does.
 func system() string {
 	if name, known := map[string]string{"linux": "Linux", "darwin": "Darwin", "freebsd": "FreeBSD", "windows": "Windows"}[runtime.GOOS]; known {
 		return name
@@ -110,7 +110,7 @@ func system() string {
 	return runtime.GOOS
 }
 
-// loadAverage is that of the machine, or zeros where it is not told.
+// loadAverage returns the machine's load averages, or zeros if they are unavailable.
 func loadAverage() (load [3]float64) {
 	text, err := os.ReadFile("/proc/loadavg")
 	if err == nil {
@@ -119,7 +119,7 @@ func loadAverage() (load [3]float64) {
 	return load
 }
 
-// beat asks for a heartbeat at once.
+// beat requests an immediate heartbeat event.
 func (n *Node) beat() {
 	select {
 	case n.beats <- struct{}{}:
@@ -127,19 +127,19 @@ func (n *Node) beat() {
 	}
 }
 
-func (n panel) heartbeat(context.Context, *request) any {
+func (n handler) heartbeat(context.Context, *request) any {
 	n.beat()
 	return nil
 }
 
-func (n panel) enableEvents(context.Context, *request) any {
+func (n handler) enableEvents(context.Context, *request) any {
 	if n.events.Swap(true) {
 		return ok("task events already enabled")
 	}
 	return ok("task events enabled")
 }
 
-func (n panel) disableEvents(context.Context, *request) any {
+func (n handler) disableEvents(context.Context, *request) any {
 	if !n.events.Swap(false) {
 		return ok("task events already disabled")
 	}

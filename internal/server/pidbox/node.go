@@ -17,7 +17,7 @@ import (
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
-// System is what runs the tasks: an actors.System.
+// System is the part of actors.System that a Node uses.
 type System interface {
 	Taken() []actors.Taken
 	Tree() *supervisor.Node
@@ -29,49 +29,49 @@ type System interface {
 	Resume(ctx context.Context, pool string) error
 }
 
-// Node is the worker that Celery's tools see: all pools of one application.
+// Node presents all pools of one application to Celery's tools as one worker.
 type Node struct {
 	App       *framework.App
-	System    System    // set before the node is used
-	Companion Companion // nil: the application needs none
-	Stop      func()    // has the instance end warm; nil: only all of several processes can end
+	System    System    // must be set before the node is used
+	Companion Companion // nil if the application needs no sidecar process
+	Stop      func()    // starts a graceful shutdown; nil in a replica, which cannot stop on its own
 	Log       *slog.Logger
 
-	own     sync.Map // the names of its pools
-	began   time.Time
-	clock   atomic.Int64 // Lamport's
-	revoked revoked
-	stamps  revoked                // as NAME=VALUE
-	events  atomic.Bool            // of tasks
-	outage  atomic.Pointer[outage] // nil: requests reach the node, or the first attempt is not over
-	beats   chan struct{}          // asks for a heartbeat at once
-	news    chan object            // events of tasks that wait for their time: decoding goroutines send, Serve receives
+	own           sync.Map // the names of the application's pools
+	began         time.Time
+	clock         atomic.Int64 // the Lamport clock of Celery's protocol
+	revoked       revoked
+	stamps        revoked                // the revoked stamps, each as NAME=VALUE
+	events        atomic.Bool            // whether task events are enabled
+	outage        atomic.Pointer[outage] // nil while connected, and until the first attempt has failed
+	beats         chan struct{}          // requests an immediate heartbeat
+	pendingEvents chan object            // events for tasks with an ETA; decoding goroutines send, Serve receives
 
 	mu        sync.Mutex
-	total     map[string]int64 // tasks that were begun, by name
+	total     map[string]int64 // the number of started tasks, by task name
 	scheduled map[string]scheduled
-	told      map[string]map[string]any // headers of the tasks that monitors know to wait for a worker, by id
-	limits    map[string][2]any         // hard and soft, by task, that were set from afar
+	announced map[string]map[string]any // the headers of waiting tasks whose task-received event was sent, by task id
+	limits    map[string][2]any         // the hard and soft time limits set by remote control, by task name
 }
 
-// New makes the node of an application.
+// New returns the Node for an application.
 func New(app *framework.App, log *slog.Logger) *Node {
 	n := &Node{
-		App: app, Log: log, began: time.Now(), beats: make(chan struct{}, 1), news: make(chan object, maxNews),
+		App: app, Log: log, began: time.Now(), beats: make(chan struct{}, 1), pendingEvents: make(chan object, maxPendingEvents),
 		total: map[string]int64{}, scheduled: map[string]scheduled{}, limits: map[string][2]any{},
 	}
 	n.events.Store(app.Remote.Events)
 	return n
 }
 
-// Name is the node's, such as celery@host.
+// Name returns the node's name, such as celery@host.
 func (n *Node) Name() string { return n.App.Remote.Node }
 
-// panel is the node as its requests see it.
-type panel struct{ *Node }
+// handler wraps a Node to hold the methods that handle remote control commands.
+type handler struct{ *Node }
 
 type (
-	method func(n panel, ctx context.Context, r *request) any
+	method func(n handler, ctx context.Context, r *request) any
 	object = map[string]any
 )
 
@@ -79,67 +79,67 @@ func ok(text string) any { return object{"ok": text} }
 
 func failed(format string, args ...any) any { return object{"error": fmt.Sprintf(format, args...)} }
 
-// methods are what a node can be asked, by Celery's names and their older aliases.
+// methods maps the names of Celery's commands, including older aliases, to their handlers.
 func methods() map[string]method {
 	return map[string]method{
-		"ping":                      func(panel, context.Context, *request) any { return ok("pong") },
-		"clock":                     func(n panel, _ context.Context, _ *request) any { return object{"clock": n.clock.Load()} },
-		"report":                    func(n panel, _ context.Context, _ *request) any { return object{"ok": n.App.Remote.Report} },
-		"conf":                      panel.conf,
-		"dump_conf":                 panel.conf,
-		"stats":                     panel.stats,
-		"active":                    panel.active,
-		"dump_active":               panel.active,
-		"reserved":                  panel.reserved,
-		"dump_reserved":             panel.reserved,
-		"scheduled":                 panel.listScheduled,
-		"dump_schedule":             panel.listScheduled,
-		"query_task":                panel.queryTask,
-		"registered":                panel.registered,
-		"dump_tasks":                panel.registered,
-		"active_queues":             panel.activeQueues,
-		"revoked":                   func(n panel, _ context.Context, _ *request) any { return n.revoked.all(time.Now()) },
-		"dump_revoked":              func(n panel, _ context.Context, _ *request) any { return n.revoked.all(time.Now()) },
-		"revoke":                    panel.revoke,
-		"enable_events":             panel.enableEvents,
-		"disable_events":            panel.disableEvents,
-		"heartbeat":                 panel.heartbeat,
-		"pool_grow":                 panel.grow,
-		"pool_shrink":               panel.shrink,
-		"autoscale":                 panel.autoscale,
-		"add_consumer":              panel.addConsumer,
-		"cancel_consumer":           panel.cancelConsumer,
-		"time_limit":                panel.timeLimit,
-		"rate_limit":                panel.rateLimit,
-		"shutdown":                  panel.shutdown,
-		"terminate":                 panel.revoke,
-		"hello":                     panel.hello,
-		"pool_restart":              panel.restart,
-		"revoke_by_stamped_headers": panel.revokeByStamps,
+		"ping":                      func(handler, context.Context, *request) any { return ok("pong") },
+		"clock":                     func(n handler, _ context.Context, _ *request) any { return object{"clock": n.clock.Load()} },
+		"report":                    func(n handler, _ context.Context, _ *request) any { return object{"ok": n.App.Remote.Report} },
+		"conf":                      handler.conf,
+		"dump_conf":                 handler.conf,
+		"stats":                     handler.stats,
+		"active":                    handler.active,
+		"dump_active":               handler.active,
+		"reserved":                  handler.reserved,
+		"dump_reserved":             handler.reserved,
+		"scheduled":                 handler.listScheduled,
+		"dump_schedule":             handler.listScheduled,
+		"query_task":                handler.queryTask,
+		"registered":                handler.registered,
+		"dump_tasks":                handler.registered,
+		"active_queues":             handler.activeQueues,
+		"revoked":                   func(n handler, _ context.Context, _ *request) any { return n.revoked.all(time.Now()) },
+		"dump_revoked":              func(n handler, _ context.Context, _ *request) any { return n.revoked.all(time.Now()) },
+		"revoke":                    handler.revoke,
+		"enable_events":             handler.enableEvents,
+		"disable_events":            handler.disableEvents,
+		"heartbeat":                 handler.heartbeat,
+		"pool_grow":                 handler.grow,
+		"pool_shrink":               handler.shrink,
+		"autoscale":                 handler.autoscale,
+		"add_consumer":              handler.addConsumer,
+		"cancel_consumer":           handler.cancelConsumer,
+		"time_limit":                handler.timeLimit,
+		"rate_limit":                handler.rateLimit,
+		"shutdown":                  handler.shutdown,
+		"terminate":                 handler.revoke,
+		"hello":                     handler.hello,
+		"pool_restart":              handler.restart,
+		"revoke_by_stamped_headers": handler.revokeByStamps,
 	}
 }
 
-// answer does what a request asks for.
+// answer runs the command in a request and returns its reply.
 func (n *Node) answer(ctx context.Context, r *request) any {
 	do := methods()[r.Method]
 	if slices.Contains(n.App.Remote.Commands, r.Method) {
-		do = panel.command
+		do = handler.command
 	}
 	if do == nil {
 		return failed("magne-actors has no remote control command %q", r.Method)
 	}
-	return do(panel{n}, ctx, r)
+	return do(handler{n}, ctx, r)
 }
 
-func (n panel) conf(_ context.Context, r *request) any {
+func (n handler) conf(_ context.Context, r *request) any {
 	if argument[bool](r, "with_defaults") {
 		return n.App.Remote.AllConf
 	}
 	return n.App.Remote.Conf
 }
 
-// stats are the figures that monitors show of a worker.
-func (n panel) stats(context.Context, *request) any {
+// stats replies to `celery inspect stats`.
+func (n handler) stats(context.Context, *request) any {
 	n.mu.Lock()
 	total := maps.Clone(n.total)
 	n.mu.Unlock()
@@ -170,7 +170,7 @@ func orNA(n int) any {
 	return n
 }
 
-// pools are the figures of the pools of the application.
+// pools returns the stats of the application's pools.
 func (n *Node) pools() []actors.PoolStats {
 	var ours []actors.PoolStats
 	for _, s := range n.System.Stats() {
@@ -181,25 +181,26 @@ func (n *Node) pools() []actors.PoolStats {
 	return ours
 }
 
-// processes are the process ids of the workers, by the ids of their nodes in the tree.
+// processes returns the PIDs of the application's worker processes, by their ids in the supervision
+// tree.
 func (n *Node) processes() map[string]int {
 	found := map[string]int{}
-	var look func(*supervisor.Node)
-	look = func(s *supervisor.Node) {
+	var walk func(*supervisor.Node)
+	walk = func(s *supervisor.Node) {
 		if s.PID != nil && len(s.Children) == 0 && n.has(poolOf(s.ID)) {
 			found[s.ID] = *s.PID
 		}
 		for _, c := range s.Children {
-			look(c)
+			walk(c)
 		}
 	}
 	if root := n.System.Tree(); root != nil {
-		look(root)
+		walk(root)
 	}
 	return found
 }
 
-// Number tells the node apart from those of the other copies of an instance.
+// Number adds a replica's number to the node name, so that each replica has its own name.
 func (n *Node) Number(copy int) {
 	name, host, _ := strings.Cut(n.App.Remote.Node, "@")
 	n.App.Remote.Node = fmt.Sprintf("%s-%d@%s", name, copy, host)

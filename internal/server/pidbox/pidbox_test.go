@@ -224,7 +224,7 @@ func TestServe(t *testing.T) {
 		if len(got) != 1 || string(got[0].Body) != `{"celery@host":{"ok":"pong"}}` || got[0].Headers["ticket"] != "f5932197" || got[0].Headers["clock"] != int64(72) {
 			t.Errorf("answers: %+v", got)
 		}
-		time.Sleep(beat)
+		time.Sleep(heartbeatInterval)
 		stop()
 		if err := <-ended; err != nil {
 			t.Error(err)
@@ -251,7 +251,7 @@ func TestRevokedTasksAreMarked(t *testing.T) {
 			}
 			return m
 		}
-		count := func() int { return len(panel{n}.listScheduled(t.Context(), nil).([]any)) }
+		count := func() int { return len(handler{n}.listScheduled(t.Context(), nil).([]any)) }
 		if m := decode("a", time.Minute); m.NotBefore.IsZero() || m.Headers != nil || count() != 1 {
 			t.Errorf("%+v, %d scheduled", m, count())
 		}

@@ -10,7 +10,7 @@ import (
 	"github.com/magne-actors/magne-actors/broker"
 )
 
-// request is a message to the nodes of an application, as kombu.pidbox publishes it.
+// request is a remote control message, in the format that kombu.pidbox publishes.
 type request struct {
 	Method      string                     `json:"method"`
 	Arguments   map[string]json.RawMessage `json:"arguments"`
@@ -24,17 +24,17 @@ type request struct {
 	} `json:"reply_to"`
 }
 
-// skew is how far the clocks of two machines may be apart. A request expires when its sender
-// waits no longer, which is after a second: a revoke must not be lost to a clock that is late.
+// skew is the clock difference that hasExpired tolerates. Requests expire after only a second, so
+// without it a small clock difference would make the node drop a revoke.
 const skew = time.Minute
 
-// hasExpired reports whether nobody waits for the answer to a request any more.
+// hasExpired reports whether the sender of a request has stopped waiting for the reply.
 func hasExpired(d *broker.Delivery, now time.Time) bool {
 	at := number(d.Headers["expires"])
 	return at > 0 && float64(now.Add(-skew).Unix()) > at
 }
 
-// isFor reports whether a node is meant.
+// isFor reports whether the request is addressed to the named node.
 func (r *request) isFor(node string) bool {
 	if len(r.Destination) > 0 {
 		return slices.Contains(r.Destination, node)
@@ -50,7 +50,7 @@ func (r *request) isFor(node string) bool {
 	return err == nil && matched
 }
 
-// argument is one of the arguments, or the zero value where it is absent or of another type.
+// argument returns the named argument, or the zero value if it is missing or has another type.
 func argument[T any](r *request, name string) (value T) {
 	if json.Unmarshal(r.Arguments[name], &value) != nil {
 		return *new(T)
@@ -58,7 +58,7 @@ func argument[T any](r *request, name string) (value T) {
 	return value
 }
 
-// list is an argument that is one text or several.
+// list returns an argument that may be either one string or a list of strings.
 func (r *request) list(name string) []string {
 	if one := argument[string](r, name); one != "" {
 		return []string{one}
@@ -66,7 +66,7 @@ func (r *request) list(name string) []string {
 	return argument[[]string](r, name)
 }
 
-// number is a header that is one, of any type.
+// number converts a numeric header value to float64. It returns 0 for other types.
 func number(header any) float64 {
 	switch n := header.(type) {
 	case float64:

@@ -102,8 +102,8 @@ func TestMonitorsHearOnceOfATaskThatWaits(t *testing.T) {
 	later := map[string]any{"id": "later", "eta": time.Now().Add(time.Hour).Format(time.RFC3339)}
 	decode(t, n, later)
 	decode(t, n, later)
-	if len(n.news) != 1 {
-		t.Errorf("got %d events for a task with an eta, want 1", len(n.news))
+	if len(n.pendingEvents) != 1 {
+		t.Errorf("got %d events for a task with an eta, want 1", len(n.pendingEvents))
 	}
 	for id, want := range map[string]string{"b": "true", "later": "true", "another": ""} {
 		if got := decode(t, n, map[string]any{"id": id}).Headers[HeaderReceived]; got != want {

@@ -7,17 +7,17 @@ import (
 	"time"
 )
 
-// How much is remembered of what was revoked, as Celery has it.
+// Limits on how many revoked ids are kept, and for how long. They are Celery's defaults.
 const (
 	maxRevoked  = 50_000
 	revokedTime = 3 * time.Hour
 )
 
-// revoked are the ids of tasks that are not to run. The zero value is ready for use.
+// revoked is the set of revoked task ids. The zero value is ready to use.
 type revoked struct {
 	mu    sync.Mutex
 	ids   map[string]*list.Element
-	order list.List // of entries, the oldest first
+	order list.List // the entries, oldest first
 }
 
 type entry struct {
@@ -25,7 +25,7 @@ type entry struct {
 	at time.Time
 }
 
-// add remembers ids, and forgets those that are too old or too many.
+// add adds ids to the set, and removes the oldest entries that exceed the limits.
 func (r *revoked) add(now time.Time, ids ...string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -35,7 +35,7 @@ func (r *revoked) add(now time.Time, ids ...string) {
 	r.expire(now)
 }
 
-// merge adds what another node remembers.
+// merge adds the entries of another node.
 func (r *revoked) merge(now time.Time, theirs []entry) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -47,7 +47,7 @@ func (r *revoked) merge(now time.Time, theirs []entry) {
 	r.expire(now)
 }
 
-// put makes an entry the newest.
+// put stores e as the newest entry.
 func (r *revoked) put(e entry) {
 	if r.ids == nil {
 		r.ids = map[string]*list.Element{}
@@ -69,7 +69,7 @@ func (r *revoked) expire(now time.Time) {
 	}
 }
 
-// has reports whether a task is not to run.
+// has reports whether id is revoked.
 func (r *revoked) has(id string) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -77,7 +77,7 @@ func (r *revoked) has(id string) bool {
 	return found
 }
 
-// entries are those that have not expired, the oldest first.
+// entries returns the entries that have not expired, oldest first.
 func (r *revoked) entries(now time.Time) []entry {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -88,12 +88,12 @@ func (r *revoked) entries(now time.Time) []entry {
 func (r *revoked) list() []entry {
 	all := make([]entry, 0, len(r.ids))
 	for e := r.order.Front(); e != nil; e = e.Next() {
-		all = append(all, e.Value.(entry)) //nolint:forcetypeassert // there is nothing else in it
+		all = append(all, e.Value.(entry)) //nolint:forcetypeassert // the list holds only entry values
 	}
 	return all
 }
 
-// all are their ids.
+// all returns the ids that have not expired.
 func (r *revoked) all(now time.Time) []string {
 	ids := []string{}
 	for _, e := range r.entries(now) {

@@ -13,17 +13,17 @@ import (
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
-// window is how many requests may be on their way at once.
-const window = 100
+// prefetch is the prefetch count for the control queue.
+const prefetch = 100
 
 // resourceLocked is the broker's reply code for a queue that is exclusive to another connection.
 const resourceLocked = 405
 
-// reconnect is the wait after a connection that was lost or not made.
+// reconnect is the backoff after a failed or lost connection.
 var reconnect = restart.Backoff{Initial: time.Second, Max: 30 * time.Second}
 
-// Serve answers requests until ctx ends. It connects again by itself: tasks run on whether
-// somebody can ask for them or not.
+// Serve handles remote control requests until ctx ends. After a connection error it reconnects
+// instead of failing, because tasks keep running without remote control.
 func (n *Node) Serve(ctx context.Context, d broker.Dialer) error {
 	for try := 1; ; try++ {
 		began := time.Now()
@@ -44,7 +44,7 @@ func (n *Node) Serve(ctx context.Context, d broker.Dialer) error {
 	}
 }
 
-// connected answers requests as long as one connection lives.
+// connected connects to the broker and handles requests until the connection fails or ctx ends.
 func (n *Node) connected(ctx context.Context, d broker.Dialer) error {
 	s, err := d.Dial(ctx)
 	if err != nil {
@@ -53,7 +53,7 @@ func (n *Node) connected(ctx context.Context, d broker.Dialer) error {
 	defer func() {
 		closing, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
 		defer cancel()
-		_ = s.Close(closing) // answers that are on their way
+		_ = s.Close(closing) // flush the replies that are still being sent
 	}()
 	t, err := n.declare(ctx, s)
 	if err != nil {
@@ -61,16 +61,16 @@ func (n *Node) connected(ctx context.Context, d broker.Dialer) error {
 	}
 	mailbox := t.Queues[0]
 	mailbox.Declare = broker.DeclarePassive
-	c, err := s.Consume(ctx, broker.Source{Queue: mailbox, Credit: window})
+	c, err := s.Consume(ctx, broker.Source{Queue: mailbox, Credit: prefetch})
 	if err != nil {
 		return err
 	}
 	n.outage.Store(nil)
 	n.Log.Info("Celery's remote control reaches this worker", "node", n.Name())
 	n.mingle(ctx, s, t.Exchanges[0].Name, mailbox.Name)
-	n.tell(ctx, s, n.event("online"))
-	defer func() { n.tell(context.WithoutCancel(ctx), s, n.event("offline")) }()
-	tick := time.NewTicker(beat)
+	n.publishEvent(ctx, s, n.event("online"))
+	defer func() { n.publishEvent(context.WithoutCancel(ctx), s, n.event("offline")) }()
+	tick := time.NewTicker(heartbeatInterval)
 	defer tick.Stop()
 	for {
 		select {
@@ -78,16 +78,16 @@ func (n *Node) connected(ctx context.Context, d broker.Dialer) error {
 			if !more {
 				return errors.Join(errors.New("the broker has ended the subscription"), c.Err())
 			}
-			_ = c.Settle(m.Tag, broker.Ack) // first: nothing is asked twice
+			_ = c.Settle(m.Tag, broker.Ack) // acknowledge first, so that no request runs twice
 			n.onMessage(ctx, s, m)
 		case <-tick.C:
 			n.beat()
 		case <-n.beats:
 			for _, e := range append(n.waiting(), n.event("heartbeat")) {
-				n.tell(ctx, s, e)
+				n.publishEvent(ctx, s, e)
 			}
-		case e := <-n.news:
-			n.tell(ctx, s, e)
+		case e := <-n.pendingEvents:
+			n.publishEvent(ctx, s, e)
 		case <-ctx.Done():
 			return nil
 		}
@@ -97,7 +97,7 @@ func (n *Node) connected(ctx context.Context, d broker.Dialer) error {
 // outage is a period in which requests do not reach the node.
 type outage struct {
 	since time.Time
-	err   error // of the last attempt
+	err   error // the error of the last connection attempt
 }
 
 func (n *Node) noteOutage(err error) {
@@ -108,7 +108,7 @@ func (n *Node) noteOutage(err error) {
 	n.outage.Store(next)
 }
 
-// Inspect shows in the supervision tree, and so in `status`, when requests do not reach the node.
+// Inspect reports an outage in the supervision tree, and therefore in `status`.
 func (n *Node) Inspect(s *supervisor.Node) {
 	if o := n.outage.Load(); o != nil && s.State == "up" {
 		s.State, s.Since = "connecting", &o.since
@@ -116,9 +116,9 @@ func (n *Node) Inspect(s *supervisor.Node) {
 	}
 }
 
-// declare declares the topology and returns it. If the broker denies the mailbox as the
-// application describes it, the mailbox is exclusive: requests without a reply, such as
-// revoke, then work with every version of Celery.
+// declare declares the topology and returns it. If the broker refuses the control queue because it is
+// not durable, declare makes it exclusive instead. Requests without a reply, such as revoke, then
+// still work with every version of Celery.
 func (n *Node) declare(ctx context.Context, s broker.Session) (broker.Topology, error) {
 	t := n.topology()
 	err := s.Apply(ctx, t)
@@ -134,8 +134,8 @@ func (n *Node) declare(ctx context.Context, s broker.Session) (broker.Topology, 
 	return t, err
 }
 
-// topology is the exchange of the application and the queue of the node, as kombu.pidbox
-// declares them: another argument would keep Celery's own worker from starting.
+// topology returns the application's exchanges and this node's control queue, exactly as kombu.pidbox
+// declares them. Different arguments would prevent Celery's own worker from starting.
 func (n *Node) topology() broker.Topology {
 	x, r := n.App.ControlExchange+".pidbox", &n.App.Remote
 	q := broker.Queue{Name: n.Name() + "." + x, Durable: r.Durable, Exclusive: r.Exclusive, AutoDelete: !r.Durable, Args: map[string]any{}}
@@ -151,14 +151,14 @@ func (n *Node) topology() broker.Topology {
 	}
 }
 
-// onMessage is for all that comes to the mailbox.
+// onMessage handles a message from the control queue: a request, or a reply to this node's "hello".
 func (n *Node) onMessage(ctx context.Context, s broker.Session, d *broker.Delivery) {
-	n.hear(int64(number(d.Headers["clock"])))
+	n.advanceClock(int64(number(d.Headers["clock"])))
 	if hasExpired(d, time.Now()) {
 		return
 	}
 	r := new(request)
-	body, err := n.plain(ctx, d)
+	body, err := n.jsonBody(ctx, d)
 	if err == nil && d.Headers["ticket"] != nil {
 		err = n.onGreetings(body, time.Now())
 	} else if err == nil {
@@ -172,7 +172,7 @@ func (n *Node) onMessage(ctx context.Context, s broker.Session, d *broker.Delive
 }
 
 func (n *Node) onRequest(ctx context.Context, s broker.Session, r *request) {
-	n.Log.Debug("Celery's remote control asks", "method", r.Method)
+	n.Log.Debug("received a Celery remote control request", "method", r.Method)
 	answer := n.answer(ctx, r)
 	if r.ReplyTo == nil {
 		return
@@ -182,16 +182,16 @@ func (n *Node) onRequest(ctx context.Context, s broker.Session, r *request) {
 	}
 }
 
-// publish sends what is of no use later. Who has asked may wait no longer, and there may be no
-// monitor: then the broker says that there is no queue.
+// publish sends a reply or event and ignores the broker's confirmation. The message may be
+// unroutable, because the requester has stopped waiting or no monitor is running.
 func publish(ctx context.Context, s broker.Session, p *broker.Publication) error {
-	ctx, cancel := context.WithTimeout(ctx, time.Second) // the broker may take nothing now
+	ctx, cancel := context.WithTimeout(ctx, time.Second) // the broker may be blocking publishers
 	defer cancel()
 	return s.Publish(ctx, p, func(error) {})
 }
 
-// hear advances the clock to that of a message.
-func (n *Node) hear(clock int64) {
+// advanceClock advances the node's Lamport clock past the clock of a received message.
+func (n *Node) advanceClock(clock int64) {
 	for {
 		ours := n.clock.Load()
 		if n.clock.CompareAndSwap(ours, max(ours, clock)+1) {

@@ -11,10 +11,11 @@ import (
 	"github.com/magne-actors/magne-actors/actors"
 )
 
-// This file revokes tasks by their stamps, which Celery has from 5.3 on.
+// This file revokes tasks by their stamps, which are labels in the headers of a task (Celery 5.3 and
+// later).
 
-// stampsOf are the stamps of a message or of a request, each as NAME=VALUE. A name may have a
-// list of values.
+// stampsOf returns the stamps of a message or request, each as NAME=VALUE. A name with a list of
+// values gives one stamp per value.
 func stampsOf(table any) (stamps []string) {
 	byName, _ := table.(map[string]any)
 	for name, value := range byName {
@@ -24,7 +25,7 @@ func stampsOf(table any) (stamps []string) {
 		}
 		for _, v := range values {
 			text, isText := v.(string)
-			if !isText { // a number is another type in a header than in JSON
+			if !isText { // compare numbers as JSON text, because headers and JSON use different Go types
 				encoded, _ := json.Marshal(v)
 				text = string(encoded)
 			}
@@ -35,14 +36,14 @@ func stampsOf(table any) (stamps []string) {
 	return stamps
 }
 
-func (n panel) revokeByStamps(ctx context.Context, r *request) any {
-	stamps := append(r.list("headers"), stampsOf(argument[any](r, "headers"))...) // the command line has them as we do
+func (n handler) revokeByStamps(ctx context.Context, r *request) any {
+	stamps := append(r.list("headers"), stampsOf(argument[any](r, "headers"))...) // Celery's command line already sends NAME=VALUE strings
 	n.stamps.add(time.Now(), stamps...)
 	n.Log.Info("tasks were revoked", "stamps", stamps)
 	if !argument[bool](r, "terminate") {
 		return ok(fmt.Sprintf("headers %s flagged as revoked, but not terminated", strings.Join(stamps, ", ")))
 	}
-	ended := n.end(ctx, r, func(_ string, t *actors.Taken) bool {
+	ended := n.terminate(ctx, r, func(_ string, t *actors.Taken) bool {
 		return slices.ContainsFunc(stampsOf(t.Message.Headers["stamps"]), func(s string) bool { return slices.Contains(stamps, s) })
 	})
 	if ended == nil {

@@ -14,15 +14,16 @@ import (
 	"github.com/magne-actors/magne-actors/task"
 )
 
-// This file is what the node tells of tasks, and of what it knows to run.
+// This file tracks tasks, and implements the commands that list them: active, reserved, scheduled and
+// registered.
 
-// poolOf is the pool of a worker.
+// poolOf returns the pool name in a worker id such as mail/3.
 func poolOf(worker string) string {
 	pool, _, _ := strings.Cut(worker, "/")
 	return pool
 }
 
-// Add makes a pool one of the application's, also while the node serves.
+// Add registers a pool as part of the application. It may be called while Serve runs.
 func (n *Node) Add(pool string) { n.own.Store(pool, nil) }
 
 func (n *Node) has(pool string) bool {
@@ -30,13 +31,13 @@ func (n *Node) has(pool string) bool {
 	return found
 }
 
-// idOf is the id of a task. Its publishers have it in a header, or with protocol 1 here.
+// idOf returns a task's id: the "id" header, or in Celery's protocol 1 the correlation id.
 func idOf(headers map[string]any, correlation string) string {
 	id, _ := headers["id"].(string)
 	return cmp.Or(id, correlation)
 }
 
-// each calls visit for the tasks of the application that are here.
+// each calls visit for every running or waiting task in the application's pools.
 func (n *Node) each(visit func(id string, t *actors.Taken)) {
 	all := n.System.Taken()
 	for i := range all {
@@ -46,8 +47,8 @@ func (n *Node) each(visit func(id string, t *actors.Taken)) {
 	}
 }
 
-// active are the tasks that run.
-func (n panel) active(_ context.Context, r *request) any {
+// active lists the running tasks.
+func (n handler) active(_ context.Context, r *request) any {
 	list, pids := []any{}, n.processes()
 	n.each(func(_ string, t *actors.Taken) {
 		if t.Running != nil {
@@ -57,9 +58,9 @@ func (n panel) active(_ context.Context, r *request) any {
 	return list
 }
 
-// reserved are those that wait for a worker.
-func (n panel) reserved(context.Context, *request) any {
-	list, later := []any{}, n.later()
+// reserved lists the tasks that wait for a free worker.
+func (n handler) reserved(context.Context, *request) any {
+	list, later := []any{}, n.scheduledTasks()
 	n.each(func(id string, t *actors.Taken) {
 		if _, waits := later[id]; t.Running == nil && !waits {
 			list = append(list, n.info(t, nil, false))
@@ -68,7 +69,7 @@ func (n panel) reserved(context.Context, *request) any {
 	return list
 }
 
-func (n panel) queryTask(_ context.Context, r *request) any {
+func (n handler) queryTask(_ context.Context, r *request) any {
 	ids, found, pids := r.list("ids"), object{}, n.processes()
 	n.each(func(id string, t *actors.Taken) {
 		if !slices.Contains(ids, id) {
@@ -83,7 +84,7 @@ func (n panel) queryTask(_ context.Context, r *request) any {
 	return found
 }
 
-// info is a task as Celery's worker shows it.
+// info describes a task in the format of Celery's worker.
 func (n *Node) info(t *actors.Taken, pids map[string]int, safe bool) object {
 	i := n.describe(t.Message, safe)
 	if t.Running != nil {
@@ -95,7 +96,7 @@ func (n *Node) info(t *actors.Taken, pids map[string]int, safe bool) object {
 	return i
 }
 
-// describe is what a message says of its task.
+// describe returns the fields of info that come from the task's message.
 func (n *Node) describe(d *broker.Delivery, safe bool) object {
 	name, args, kwargs := contentOf(d)
 	if safe || args == nil {
@@ -108,7 +109,8 @@ func (n *Node) describe(d *broker.Delivery, safe bool) object {
 	}
 }
 
-// contentOf is what is called with what. The arguments are nil if only Celery can read them.
+// contentOf returns the task name and arguments in a message. The arguments are nil if the body is
+// compressed or not JSON.
 func contentOf(d *broker.Delivery) (name string, args, kwargs any) {
 	name, _ = d.Headers["task"].(string)
 	if d.ContentType != jsonType || d.Headers["compression"] != nil {
@@ -131,7 +133,7 @@ func contentOf(d *broker.Delivery) (name string, args, kwargs any) {
 	return name, body[0], body[1]
 }
 
-// scheduled is a task that waits for its time, here or on the broker.
+// scheduled is a task that waits for its ETA, in this process or on the broker.
 type scheduled struct {
 	at      time.Time
 	message *broker.Delivery
@@ -139,16 +141,16 @@ type scheduled struct {
 
 const (
 	maxScheduled = 10_000
-	maxShown     = 16 << 10 // bytes of a body that is kept to be shown
+	maxShown     = 16 << 10 // the largest body, in bytes, that is kept for `celery inspect scheduled`
 )
 
-// later are the tasks that wait for their time.
-func (n *Node) later() map[string]scheduled {
+// scheduledTasks returns the tasks that wait for their ETA, by id.
+func (n *Node) scheduledTasks() map[string]scheduled {
 	n.mu.Lock()
 	maps.DeleteFunc(n.scheduled, func(_ string, s scheduled) bool { return time.Now().After(s.at) })
 	all := maps.Clone(n.scheduled)
 	n.mu.Unlock()
-	n.each(func(id string, t *actors.Taken) { // nobody has read their eta as long as all workers are busy
+	n.each(func(id string, t *actors.Taken) { // add messages that have not been decoded yet, because all workers are busy
 		eta, _ := t.Message.Headers["eta"].(string)
 		if at, err := time.Parse(time.RFC3339Nano, eta); err == nil && time.Now().Before(at) && t.Running == nil {
 			all[id] = scheduled{at, t.Message}
@@ -157,16 +159,16 @@ func (n *Node) later() map[string]scheduled {
 	return all
 }
 
-func (n panel) listScheduled(context.Context, *request) any {
+func (n handler) listScheduled(context.Context, *request) any {
 	list := []any{}
-	for _, s := range n.later() {
+	for _, s := range n.scheduledTasks() {
 		list = append(list, object{"eta": isoTime(s.at), "priority": 6, "request": n.describe(s.message, false)})
 	}
 	return list
 }
 
-// Codec is c for the pools of the node: it marks the tasks that were revoked. Each message is
-// decoded when a worker is about to begin it.
+// Codec wraps c so that the node sees each task, and can mark it as revoked. A message is decoded
+// just before a worker starts it.
 func (n *Node) Codec(c task.Codec) task.Codec { return marking{c, n} }
 
 type marking struct {
@@ -174,23 +176,25 @@ type marking struct {
 	node *Node
 }
 
-// Unique is that of codec.Celery: without it a pool would not know a message that comes again.
+// Unique is the marker method of codec.Celery. Without it, a pool would not recognize a redelivered
+// message.
 func (marking) Unique() {}
 
 // Decode implements [task.Codec].
 func (c marking) Decode(r *task.Raw) (*task.Message, error) {
 	m, err := c.Codec.Decode(r)
 	if err == nil && m.Published != nil {
-		c.node.begins(m)
+		c.node.beforeStart(m)
 	}
 	return m, err
 }
 
-// HeaderRevoked tells a worker process not to run a task but to note that it was revoked.
+// HeaderRevoked tells a worker process to record the task as revoked instead of running it.
 const HeaderRevoked = "magne-revoked"
 
-// begins is called before a task goes to its worker, or waits for its time.
-func (n *Node) begins(m *task.Message) {
+// beforeStart is called before a task goes to a worker or begins to wait for its ETA. It adds the
+// headers for revokes, events and time limits, and counts the task.
+func (n *Node) beforeStart(m *task.Message) {
 	note := func(header, value string) {
 		if m.Headers == nil {
 			m.Headers = map[string]string{}
@@ -206,11 +210,11 @@ func (n *Node) begins(m *task.Message) {
 	defer n.mu.Unlock()
 	_, waited := n.scheduled[m.ID]
 	if n.events.Load() {
-		if note(HeaderEvents, n.Name()); waited || n.told[m.ID] != nil {
+		if note(HeaderEvents, n.Name()); waited || n.announced[m.ID] != nil {
 			note(HeaderReceived, "true")
 		}
 	}
-	delete(n.told, m.ID)
+	delete(n.announced, m.ID)
 	if l, set := n.limits[m.Name]; set {
 		limit(m, l)
 	}
@@ -224,14 +228,14 @@ func (n *Node) begins(m *task.Message) {
 	}
 }
 
-// schedule notes that a task waits for its time. The caller has the mutex.
+// schedule records that a task waits for its ETA. The caller must hold n.mu.
 func (n *Node) schedule(m *task.Message) {
 	p, more := m.Published, cmp.Or(m.Published.Properties, new(task.Properties))
 	if m.Headers[HeaderEvents] != "" && m.Headers[HeaderReceived] == "" {
 		e := received(m.ID, m.Name, p.Headers)
-		e["eta"] = isoTime(m.NotBefore) // protocol 1 has it in the body
+		e["eta"] = isoTime(m.NotBefore) // Celery's protocol 1 has the ETA in the body, not in the headers
 		select {
-		case n.news <- e:
+		case n.pendingEvents <- e:
 		default:
 		}
 	}
@@ -247,8 +251,8 @@ func (n *Node) schedule(m *task.Message) {
 	n.scheduled[m.ID] = scheduled{m.NotBefore, d}
 }
 
-// registered are the tasks of the application, with those of their attributes that are asked for.
-func (n panel) registered(_ context.Context, r *request) any {
+// registered lists the application's task names, each with the requested attributes.
+func (n handler) registered(_ context.Context, r *request) any {
 	wanted := r.list("taskinfoitems")
 	if len(wanted) == 0 {
 		wanted = []string{"exchange", "routing_key", "rate_limit"}
@@ -272,9 +276,9 @@ func (n panel) registered(_ context.Context, r *request) any {
 	return list
 }
 
-// activeQueues are the queues that are consumed. Of one that the application does not name it
-// has what it would make of the name.
-func (n panel) activeQueues(context.Context, *request) any {
+// activeQueues lists the queues that are being consumed. For a queue that the application does not
+// define, it reports Celery's defaults for that name.
+func (n handler) activeQueues(context.Context, *request) any {
 	list := []any{}
 	for _, p := range n.pools() {
 		if p.Suspended {

@@ -1,5 +1,4 @@
-// Package sdnotify tells systemd how a service of Type=notify or notify-reload is
-// doing.
+// Package sdnotify reports the state of a service with Type=notify or Type=notify-reload to systemd.
 //
 //	n := sdnotify.New(sdnotify.Options{Up: up, Alive: alive, Status: status, Logger: log})
 //	if n.Enabled() {
@@ -11,26 +10,24 @@
 //
 // # What is sent
 //
-//   - READY=1 once Up says so.
-//   - STATUS= when its text changes, at most once a second after READY=1.
-//   - RELOADING=1 with MONOTONIC_USEC, and READY=1 when it is over.
-//   - STOPPING=1, and then EXTEND_TIMEOUT_USEC each second for as long as Alive
-//     returns nil: a stop that makes progress may take longer than TimeoutStopSec,
-//     one that hangs may not.
-//   - WATCHDOG=1, if the unit has WatchdogSec, three times in its length; not from a
-//     ticker, but each time after Alive has returned nil. Alive is to have a message
-//     handled by the runtime. A runtime that hangs sends no more, and systemd
-//     restarts it.
+//   - READY=1 once Up returns true.
+//   - STATUS= when its text changes; after READY=1, at most once a second.
+//   - RELOADING=1 with MONOTONIC_USEC when a reload begins, and READY=1 when it ends.
+//   - STOPPING=1, then EXTEND_TIMEOUT_USEC every second while Alive returns nil. So a shutdown that
+//     makes progress may exceed TimeoutStopSec, but one that hangs may not.
+//   - WATCHDOG=1 three times per WatchdogSec, if the unit sets that, and only after Alive has
+//     returned nil. Alive should make the runtime handle a message, so that a hung runtime stops the
+//     pings and systemd restarts it.
 //
 // # Guarantees
 //
-// Blocking: Reloading and Stopping hand over to Run and never block. Run sends;
-// what it has to send is a datagram that systemd takes unless it hangs itself.
+// Reloading and Stopping pass their message to Run and never block. Run sends datagrams, which blocks
+// only if systemd itself hangs.
 //
-// Run is a service of the tree that it watches: when the tree is no longer able to
-// run a service, there is no watchdog either.
+// Run is a service in the supervision tree that it monitors. If the tree can no longer run services,
+// the watchdog pings stop too.
 //
-// Without NOTIFY_SOCKET in the environment nothing is sent, and Run only waits.
+// Without NOTIFY_SOCKET in the environment, nothing is sent and Run only waits.
 //
-// To test code that uses it, give Options a Send that keeps what it gets.
+// To test code that uses this package, set Options.Send to a function that records the messages.
 package sdnotify

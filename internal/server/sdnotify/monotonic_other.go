@@ -2,5 +2,5 @@
 
 package sdnotify
 
-// monotonic is not known where there is no systemd.
+// monotonic returns false, because systemd exists only on Linux.
 func monotonic() (usec int64, ok bool) { return 0, false }

@@ -14,57 +14,57 @@ import (
 )
 
 const (
-	tick  = time.Second
-	eager = 100 * time.Millisecond // until it is ready
-	// extension is how much longer a stop may take, told anew each tick.
+	tick        = time.Second
+	startupTick = 100 * time.Millisecond // the tick interval until the service is ready
+	// extension is the extra shutdown time requested from systemd on each tick.
 	extension = 15 * time.Second
-	// extendAlive is how long Alive may take in a stop, without a watchdog.
+	// extendAlive is the time limit for Alive. A short watchdog interval lowers it.
 	extendAlive = 5 * time.Second
 )
 
-// Options configure a Notifier. Up and Alive are needed.
+// Options configure a Notifier. Up and Alive are required.
 type Options struct {
-	Up     func() bool                     // whether the start is complete; asked until it is
-	Alive  func(ctx context.Context) error // returns nil when the runtime has made progress; blocks until ctx ends otherwise
-	Status func() string                   // one line for `systemctl status`; nil: none
-	Logger *slog.Logger                    // nil: silent
+	Up     func() bool                     // reports whether startup is complete; polled until it returns true
+	Alive  func(ctx context.Context) error // returns nil once the runtime has made progress; otherwise blocks until ctx ends
+	Status func() string                   // returns one line for `systemctl status`; may be nil
+	Logger *slog.Logger                    // may be nil
 
-	// Send sends one message of lines like "READY=1"; by default to the socket in
-	// NOTIFY_SOCKET. It reports whether there is one.
+	// Send sends one message, made of lines such as "READY=1", and reports whether there is a socket
+	// to send to. By default it uses the socket in NOTIFY_SOCKET.
 	Send func(state string) (bool, error)
-	// Watchdog is how long systemd waits for WATCHDOG=1; by default what
-	// WATCHDOG_USEC says. Negative: no watchdog.
+	// Watchdog is how long systemd waits for WATCHDOG=1. The default comes from WATCHDOG_USEC. A
+	// negative value disables the watchdog.
 	Watchdog time.Duration
 }
 
-// Notifier tells systemd about one service. Make it with New.
+// Notifier reports the state of one service to systemd. Create it with New.
 type Notifier struct {
-	o       Options
-	enabled bool
-	orders  chan order // Reloading and Stopping send, Run receives; never closed
-	told    told       // Run's
+	o        Options
+	enabled  bool
+	requests chan request // Reloading and Stopping send, Run receives; never closed
+	sent     sentState    // used only by Run
 }
 
-// told is what systemd knows.
-type told struct {
+// sentState records what has been sent to systemd.
+type sentState struct {
 	ready, stopping bool
 	status          string
-	watchdog        time.Time // the last one
-	silent          bool      // the one after that was left out
-	deaf            bool      // the last message could not be sent
+	watchdog        time.Time // when WATCHDOG=1 was last sent
+	aliveFailed     bool      // whether the last call to Alive failed
+	sendFailed      bool      // whether the last message could not be sent
 }
 
-// order is what somebody else wants to be told.
-type order struct {
+// request asks Run to send a message to systemd.
+type request struct {
 	state    string
 	stopping bool
 }
 
-// New reads NOTIFY_SOCKET, WATCHDOG_USEC and WATCHDOG_PID from the environment,
-// where Options do not say otherwise. Nothing is sent before Run.
+// New returns a Notifier. It reads NOTIFY_SOCKET, WATCHDOG_USEC and WATCHDOG_PID from the
+// environment, unless Options override them. Nothing is sent until Run is called.
 func New(o Options) *Notifier {
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
-	n := &Notifier{o: o, orders: make(chan order, 16)}
+	n := &Notifier{o: o, requests: make(chan request, 16)}
 	n.enabled = o.Send != nil || os.Getenv("NOTIFY_SOCKET") != ""
 	if o.Send == nil {
 		n.o.Send = func(state string) (bool, error) { return daemon.SdNotify(false, state) }
@@ -72,40 +72,40 @@ func New(o Options) *Notifier {
 	if o.Watchdog == 0 {
 		var err error
 		if n.o.Watchdog, err = daemon.SdWatchdogEnabled(false); err != nil {
-			o.Logger.Warn("no watchdog: systemd's WATCHDOG_USEC cannot be understood", "err", err)
+			o.Logger.Warn("no watchdog: systemd's WATCHDOG_USEC is invalid", "err", err)
 		}
 	}
 	return n
 }
 
-// Enabled reports whether somebody wants to be told.
+// Enabled reports whether there is a service manager to notify.
 func (n *Notifier) Enabled() bool { return n.enabled }
 
-// Watchdog is how often systemd wants to hear that the service is alive; 0: never.
+// Watchdog returns systemd's watchdog timeout, or 0 if there is no watchdog.
 func (n *Notifier) Watchdog() time.Duration { return max(n.o.Watchdog, 0) }
 
-// Reloading says that the configuration is being read again; call done when that
-// is over, whatever came of it. It does not block.
+// Reloading reports that a reload has begun. Call done when the reload has ended, even if it failed.
+// It does not block.
 func (n *Notifier) Reloading() (done func()) {
-	n.order(order{state: reloading()})
-	return func() { n.order(order{state: daemon.SdNotifyReady}) }
+	n.enqueue(request{state: reloading()})
+	return func() { n.enqueue(request{state: daemon.SdNotifyReady}) }
 }
 
-// Stopping says that the service has begun to stop. It does not block.
-func (n *Notifier) Stopping() { n.order(order{state: daemon.SdNotifyStopping, stopping: true}) }
+// Stopping reports that the shutdown has begun. It does not block.
+func (n *Notifier) Stopping() { n.enqueue(request{state: daemon.SdNotifyStopping, stopping: true}) }
 
-func (n *Notifier) order(o order) {
+func (n *Notifier) enqueue(o request) {
 	if !n.enabled {
 		return
 	}
 	select {
-	case n.orders <- o:
-	default: // Run is not there to take it: then nobody waits for it either
+	case n.requests <- o:
+	default: // the buffer is full because Run is not running, so drop the message
 	}
 }
 
-// reloading is the message for a reload that begins now. With MONOTONIC_USEC
-// systemd tells it from the one before.
+// reloading returns the message for a reload that begins now. systemd uses MONOTONIC_USEC to
+// distinguish it from earlier reloads.
 func reloading() string {
 	state := daemon.SdNotifyReloading
 	if usec, ok := monotonic(); ok {
@@ -114,68 +114,69 @@ func reloading() string {
 	return state
 }
 
-// Run tells systemd until ctx ends, and returns nil. It is for one goroutine at a
-// time; started again, it goes on.
+// Run sends notifications until ctx ends, and then returns nil. It may be called again after it has
+// returned, but not concurrently.
 func (n *Notifier) Run(ctx context.Context) error {
 	if !n.enabled {
 		<-ctx.Done()
 		return nil
 	}
-	ticks := time.NewTicker(eager)
+	ticks := time.NewTicker(startupTick)
 	defer ticks.Stop()
 	for calm := false; ; {
-		if !calm && (n.told.ready || n.told.stopping) {
+		if !calm && (n.sent.ready || n.sent.stopping) {
 			calm = true
 			ticks.Reset(tick)
 		}
 		select {
 		case <-ctx.Done():
 			return nil
-		case o := <-n.orders:
-			n.obey(o)
+		case o := <-n.requests:
+			n.handle(o)
 		case <-ticks.C:
 			n.tick(ctx)
 		}
 	}
 }
 
-func (n *Notifier) obey(o order) {
+func (n *Notifier) handle(o request) {
 	switch {
 	case o.stopping:
-		n.told.stopping = true
+		n.sent.stopping = true
 		n.send(o.state)
-	case n.told.stopping: // the end of a reload is no news any more
-	case o.state == daemon.SdNotifyReady && !n.told.ready: // it was not, before the reload: tick will say when
+	case n.sent.stopping: // reload messages no longer matter during a shutdown
+	case o.state == daemon.SdNotifyReady && !n.sent.ready: // startup is not complete yet; tick will send READY=1
 	default:
 		n.send(o.state)
 	}
 }
 
-// tick says what has changed.
+// tick sends the changes since the last tick, and any keep-alive messages that are due.
 func (n *Notifier) tick(ctx context.Context) {
 	var lines []string
-	if !n.told.ready && !n.told.stopping && n.o.Up() {
-		n.told.ready = true
+	if !n.sent.ready && !n.sent.stopping && n.o.Up() {
+		n.sent.ready = true
 		lines = append(lines, daemon.SdNotifyReady)
 	}
 	if n.o.Status != nil {
-		// A line end would begin another assignment.
-		if status := strings.ReplaceAll(n.o.Status(), "\n", " "); status != n.told.status {
-			n.told.status = status
+		// In the notify protocol, a newline would start a new variable.
+		if status := strings.ReplaceAll(n.o.Status(), "\n", " "); status != n.sent.status {
+			n.sent.status = status
 			lines = append(lines, "STATUS="+status)
 		}
 	}
-	lines = append(lines, n.signs(ctx)...)
+	lines = append(lines, n.keepAlives(ctx)...)
 	if len(lines) > 0 {
 		n.send(strings.Join(lines, "\n"))
 	}
 }
 
-// signs are the messages that need a sign of life.
-func (n *Notifier) signs(ctx context.Context) []string {
+// keepAlives returns the WATCHDOG and EXTEND_TIMEOUT_USEC lines that are due, but only if Alive
+// succeeds.
+func (n *Notifier) keepAlives(ctx context.Context) []string {
 	watched := n.o.Watchdog > 0
-	due := watched && time.Since(n.told.watchdog) >= n.o.Watchdog/3
-	if !due && !n.told.stopping {
+	due := watched && time.Since(n.sent.watchdog) >= n.o.Watchdog/3
+	if !due && !n.sent.stopping {
 		return nil
 	}
 	limit := extendAlive
@@ -183,19 +184,19 @@ func (n *Notifier) signs(ctx context.Context) []string {
 		limit = min(limit, n.o.Watchdog/3)
 	}
 	if err := n.alive(ctx, limit); err != nil {
-		if ctx.Err() == nil && !n.told.silent {
-			n.o.Logger.Error("no sign of life for systemd: the runtime does not make progress", "err", err, "watchdog", n.Watchdog())
+		if ctx.Err() == nil && !n.sent.aliveFailed {
+			n.o.Logger.Error("not sending keep-alive messages to systemd: the runtime is not making progress", "err", err, "watchdog", n.Watchdog())
 		}
-		n.told.silent = true
+		n.sent.aliveFailed = true
 		return nil
 	}
-	n.told.silent = false
+	n.sent.aliveFailed = false
 	var lines []string
 	if due {
-		n.told.watchdog = time.Now()
+		n.sent.watchdog = time.Now()
 		lines = append(lines, daemon.SdNotifyWatchdog)
 	}
-	if n.told.stopping {
+	if n.sent.stopping {
 		lines = append(lines, fmt.Sprintf("EXTEND_TIMEOUT_USEC=%d", extension.Microseconds()))
 	}
 	return lines
@@ -207,11 +208,12 @@ func (n *Notifier) alive(ctx context.Context, limit time.Duration) error {
 	return n.o.Alive(ctx)
 }
 
-// send logs the first failure of a row: systemd will act on silence by itself.
+// send sends one message. It logs only the first of consecutive failures; systemd reacts to missing
+// messages by itself.
 func (n *Notifier) send(state string) {
 	_, err := n.o.Send(state)
-	if err != nil && !n.told.deaf {
-		n.o.Logger.Warn("cannot tell systemd", "state", state, "err", err)
+	if err != nil && !n.sent.sendFailed {
+		n.o.Logger.Warn("cannot notify systemd", "state", state, "err", err)
 	}
-	n.told.deaf = err != nil
+	n.sent.sendFailed = err != nil
 }

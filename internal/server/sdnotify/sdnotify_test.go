@@ -134,7 +134,7 @@ func TestTheWatchdogNeedsASignOfLife(t *testing.T) {
 		if got := w.take(time.Hour); count(got, "WATCHDOG=1") > 0 {
 			t.Errorf("a hanging runtime was said to be alive: %q", got)
 		}
-		if got := strings.Count(w.log.String(), "does not make progress"); got != 1 {
+		if got := strings.Count(w.log.String(), "is not making progress"); got != 1 {
 			t.Errorf("said %d times in the log, want once: %s", got, w.log.String())
 		}
 		w.hanged.Store(false)
@@ -237,7 +237,7 @@ func TestASystemdThatIsGoneIsNoFailure(t *testing.T) {
 		if err := n.Run(ctx); err != nil {
 			t.Errorf("Run: got %v", err)
 		}
-		if got := strings.Count(log.String(), "cannot tell systemd"); got != 1 {
+		if got := strings.Count(log.String(), "cannot notify systemd"); got != 1 {
 			t.Errorf("said %d times, want once: %s", got, log.String())
 		}
 	})
