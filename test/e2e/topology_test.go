@@ -212,10 +212,10 @@ func TestPermissions(t *testing.T) {
 		}
 	}
 	// Who may not make the queues is told before.
-	by("worker", 1, "may not be made", "topology", "apply")
+	by("worker", 1, "may not be created", "topology", "apply")
 	by("producer", 1, "topology permissions", "topology", "plan")
 	by("deployer", 0, "0 differ", "topology", "apply", "--delays")
-	by("worker", 0, "Without its own, what waits", "topology", "plan", "--delays")
+	by("worker", 0, "If a queue lacks that binding", "topology", "plan", "--delays")
 	exit := ladder.Exit("work").Bindings[0]
 	if err := instance.Dial(t, address).Channel().QueueUnbind("work", exit.Key, exit.Exchange, nil); err != nil {
 		t.Fatal(err)

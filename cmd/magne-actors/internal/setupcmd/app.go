@@ -22,20 +22,21 @@ import (
 //go:embed apps/*/magne.yaml apps/*/worker.*
 var apps embed.FS
 
-// language is one in which init writes an app.
+// language is a programming language for which `init` can write a starter app.
 type language struct {
-	flag, name string // the flag names the directory in apps, too
-	sdk        string // the directory in sdk.Files; Go gets a go.mod in its place
+	flag, name string // the command-line flag, which is also the directory name in apps, and the display name
+	sdk        string // the directory in sdk.Files to copy; empty for Go, which gets a go.mod instead
 }
 
 func languages() []language {
 	return []language{{"go", "Go", ""}, {"node", "JavaScript", "node"}, {"python", "Python", "python"}, {"shell", "shell", "sh"}}
 }
 
-// writeApp writes all files of an app into a directory, or none.
+// writeApp writes the starter app into dir. If any file cannot be written, it removes those that it
+// has written.
 func (l language) writeApp(e *term.Env, dir string) error {
 	if strings.HasPrefix(dir, "-") {
-		return exit.UsageError(fmt.Errorf("init: an app is a folder, and %s is none", dir), "name another FOLDER")
+		return exit.UsageError(fmt.Errorf("init: an app must be written to a folder, and %s is not a folder name", dir), "name another FOLDER")
 	}
 	files, err := l.files()
 	if err == nil {
@@ -53,7 +54,7 @@ func (l language) writeApp(e *term.Env, dir string) error {
 	}
 	if err != nil {
 		for _, file := range wrote {
-			_ = os.Remove(file) // the first error says what is wrong
+			_ = os.Remove(file) // best effort; the original error is the one to report
 		}
 		if errors.Is(err, fs.ErrExist) {
 			return exit.UsageError(fmt.Errorf("init: nothing was written: %w", err), "name another FOLDER, or move that file away")
@@ -65,7 +66,7 @@ func (l language) writeApp(e *term.Env, dir string) error {
 		fmt.Sprintf("wrote %s\nrun it, and send it a task from another terminal:\n  %s\n  %s\n", strings.Join(wrote, ", "), run, publish))
 }
 
-// files are those of the app, by their names.
+// files returns the contents of the app's files, by file name.
 func (l language) files() (map[string][]byte, error) {
 	files := map[string][]byte{}
 	add := func(from fs.FS, dir string) error {
@@ -83,13 +84,14 @@ func (l language) files() (map[string][]byte, error) {
 	return files, nil
 }
 
-// module says where Go finds this module: in the checkout that this program was built from, or
-// at its version. Where neither is known, `go run -mod=mod` takes the latest.
+// module returns the go.mod directive that locates magne-actors: a replace with the checkout that
+// this program was built from, or a require with its version. If neither is known it returns "", and
+// `go run -mod=mod` fetches the latest version.
 func module() string {
 	const path = "github.com/magne-actors/magne-actors"
-	_, file, _, _ := runtime.Caller(0) // relative with -trimpath, with @ in the cache of `go install`
+	_, file, _, _ := runtime.Caller(0) // the path is relative with -trimpath, and contains "@" after `go install`
 	root, _, _ := strings.Cut(file, "/cmd/magne-actors/")
-	version := "" // as Go has recorded it: only such a version can be downloaded
+	version := "" // the module version in the build info, which is the only one that Go can download
 	if info, ok := debug.ReadBuildInfo(); ok {
 		version = info.Main.Version
 	}
@@ -102,8 +104,8 @@ func module() string {
 	return ""
 }
 
-// commands run the app in a directory and send it a task, for the shell and the directory
-// in which init was called, and with the program as it was called.
+// commands returns the shell commands that run the app in dir and send it a job. They work from the
+// current directory, and use the same executable as this call of `init`.
 func commands(dir string) (run, publish string) {
 	program := os.Args[0]
 	if full, err := filepath.Abs(program); err == nil && strings.ContainsRune(program, filepath.Separator) {

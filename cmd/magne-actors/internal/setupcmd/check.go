@@ -15,13 +15,14 @@ import (
 	"github.com/magne-actors/magne-actors/internal/exit"
 )
 
+// NewCheckCmd returns the `check` command.
 func NewCheckCmd(e *term.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "check",
-		Short: "Check a configuration, say all that is wrong with it",
-		Long: "check reads a configuration as run does, with the environment and the files of its secrets,\n" +
-			"and connects to nothing. It prints every error and warning with its place, or the pools.\n\n" +
-			"Exit status: 0 when run would take the configuration, 2 when not.",
+		Short: "Validate a configuration and list every error",
+		Long: "check reads a configuration as run does, including environment variables and secret files,\n" +
+			"and connects to nothing. It prints every error and warning with its position. If there is no\nerror, it lists the pools.\n\n" +
+			"Exit status: 0 if the configuration is valid, 2 if not.",
 		Example: "  magne-actors check -c magne.yaml\n  magne-actors check -c - -o json < magne.yaml",
 		Args:    connect.NoFile,
 	}
@@ -30,7 +31,7 @@ func NewCheckCmd(e *term.Env) *cobra.Command {
 	return cmd
 }
 
-// checked is what check prints with -o json.
+// checked is the output of `check -o json`.
 type checked struct {
 	File     string               `json:"file"`
 	OK       bool                 `json:"ok"`
@@ -46,14 +47,14 @@ type checkedPool struct {
 	Queue   string   `json:"queue"`
 	Codec   string   `json:"codec"`
 	Mode    string   `json:"mode"`
-	Workers int      `json:"workers"`               // at most
-	Min     *int     `json:"min_workers,omitempty"` // when there may be fewer
+	Workers int      `json:"workers"`               // the maximum number of workers
+	Min     *int     `json:"min_workers,omitempty"` // the minimum number of workers, if the pool scales
 	Slots   int      `json:"slots"`
 	High    int      `json:"high"`
 	Low     int      `json:"low"`
 	Timeout string   `json:"timeout"`
 	Tasks   []string `json:"tasks"`
-	Command string   `json:"command,omitempty"` // of a process, without its arguments
+	Command string   `json:"command,omitempty"` // the workers' program, without its arguments
 }
 
 func runCheck(e *term.Env, file string) error {
@@ -104,15 +105,16 @@ func describe(file string, f *config.File) checked {
 	return out
 }
 
-// command is the program that runs a pool's tasks; its arguments may be secret.
+// command returns the program that runs a pool's tasks. It omits the arguments, which may contain
+// secrets.
 func command(p *config.Pool) string {
-	if p.Process == nil || len(p.Process.Command) == 0 { // the file may be wrong
+	if p.Process == nil || len(p.Process.Command) == 0 { // the configuration may be invalid
 		return ""
 	}
 	return p.Process.Command[0]
 }
 
-// summary is what check prints about a file that is right.
+// summary returns the text that `check` prints for a valid configuration.
 func summary(file string, f *config.File) string {
 	head := fmt.Sprintf("%s: ok, %s, broker %s\n", display.FileName(file), display.Count(len(f.Pools), "pool"), f.Broker.Address())
 	t := term.NewTable("POOL", "QUEUE", "CODEC", "MODE", "WORKERS", "SLOTS", "HIGH", "LOW", "TIMEOUT", "TASKS")

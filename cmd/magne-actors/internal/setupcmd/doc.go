@@ -1,7 +1,8 @@
-// Package setupcmd has the commands that hold a configuration against what it says and what
-// is there: check, doctor, topology, and init and schema, which help to write one.
+// Package setupcmd implements the commands that create and verify a configuration: init, schema,
+// check, doctor and topology.
 //
-// doctor and topology ask the broker ([access.BrokerOf]) until they know enough or their
-// --timeout is over, and close the connection. Only topology apply changes something. What
-// is judged lies in the packages below, without a terminal and mostly without a broker.
+// doctor and topology connect to the broker (see [connect.BrokerOf]) and disconnect when they are
+// done or --timeout has passed. Only `topology apply` changes anything on the broker. The checks
+// themselves are in internal/admin/doctor and internal/admin/topology; this package has the flags and
+// output.
 package setupcmd

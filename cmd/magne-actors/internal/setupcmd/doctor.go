@@ -28,16 +28,17 @@ import (
 	"github.com/magne-actors/magne-actors/internal/exit"
 )
 
+// NewDoctorCmd returns the `doctor` command.
 func NewDoctorCmd(e *term.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "doctor",
-		Short: "Find what is wrong with a configuration and its broker",
-		Long: "doctor reads a configuration and looks at its broker: can it be reached, what does its version do\n" +
-			"differently, what may this user do, which queues exist otherwise, which policies drop messages, do\n" +
-			"timeouts and prefetches fit, do the clocks agree, are there enough files. Nothing is changed. What\n" +
-			"neither AMQP nor the management API tells is said to be unknown, with how to find out.\n\n" +
-			"Exit status: 0 fine, or warnings, 1 errors, 2 usage or configuration, 3 the broker cannot be reached,\n" +
-			"75 it has not answered in time.",
+		Short: "Diagnose problems with a configuration and its broker",
+		Long: "doctor checks a configuration against its broker: connectivity, version differences, permissions,\n" +
+			"queues that exist with other arguments, policies that drop messages, timeouts, prefetch, clock skew\n" +
+			"and the limit on open files. It changes nothing. If neither AMQP nor the management API can answer\n" +
+			"a check, doctor reports it as unknown and says how to check by hand.\n\n" +
+			"Exit status: 0 no errors (warnings are allowed), 1 errors, 2 usage or configuration, 3 the broker cannot be reached,\n" +
+			"75 the broker did not respond in time.",
 		Example: "  magne-actors doctor\n" +
 			"  magne-actors doctor --management http://monitor:secret@mq:15672/\n" +
 			"  rabbitmqctl -q environment --formatter json >env.json\n" +
@@ -46,8 +47,8 @@ func NewDoctorCmd(e *term.Env) *cobra.Command {
 	}
 	f := &doctorFlags{}
 	f.topologyFlags = addTopologyFlags(cmd)
-	cmd.Flags().StringVar(&f.environment, "environment", "", "`file` with what `rabbitmqctl -q environment --formatter json` prints, - for stdin")
-	f.addVerbose(cmd, "print also what is fine")
+	cmd.Flags().StringVar(&f.environment, "environment", "", "`file` with the output of `rabbitmqctl -q environment --formatter json`, - for stdin")
+	f.addVerbose(cmd, "also print the checks that passed")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error { return runDoctor(e, cmd, f) }
 	return cmd
 }
@@ -57,7 +58,7 @@ type doctorFlags struct {
 	environment string
 }
 
-// diagnosis is what doctor prints with -o json.
+// diagnosis is the output of `doctor -o json`.
 type diagnosis struct {
 	File     string           `json:"file"`
 	Broker   string           `json:"broker"`
@@ -98,14 +99,14 @@ func runDoctor(e *term.Env, cmd *cobra.Command, f *doctorFlags) error {
 	})
 }
 
-// examination is a configuration with what is known by and by.
+// examination holds a configuration and the facts that doctor has collected so far.
 type examination struct {
 	*connect.Broker
 	facts     doctor.Facts
 	questions doctor.Questions
 }
 
-// examine reads the configuration and looks at this machine.
+// examine reads the configuration and collects the facts that need no broker.
 func examine(e *term.Env, f *doctorFlags) (*examination, error) {
 	q, want, err := wanted(e, f.topologyFlags, nil)
 	if err != nil {
@@ -145,8 +146,8 @@ func settings(e *term.Env, file string) (*doctor.Settings, error) {
 	return doctor.ParseSettings(text)
 }
 
-// ask connects to the broker and asks it for everything. That it is not reached is a
-// fact, and no error.
+// ask connects to the broker and collects the remaining facts. An unreachable broker is recorded as a
+// fact, not returned as an error.
 func (x *examination) ask(ctx context.Context) (reached bool, err error) {
 	x.facts.Control = controlOf(ctx, x.File)
 	address := doctor.Address{Address: x.Where(), Path: "broker.url"}
@@ -171,11 +172,12 @@ func (x *examination) ask(ctx context.Context) (reached bool, err error) {
 	return true, err
 }
 
-// eachAddress is how long one of several addresses may take, as it is for a session.
-const eachAddress = 10 * time.Second
+// addressTimeout limits the connection attempt to each of several addresses. `run` uses the same
+// limit.
+const addressTimeout = 10 * time.Second
 
-// reach connects to each address, and returns the connection to the first that lets us
-// in, nil when none does. address is that of the only one.
+// reach tries every broker address and records the results. It returns the first successful
+// connection, or nil. address is the template for those results.
 func (x *examination) reach(ctx context.Context, address doctor.Address) (*amqp.Admin, error) {
 	var first *amqp.Admin
 	urls := x.Dialer.URLs
@@ -190,7 +192,7 @@ func (x *examination) reach(ctx context.Context, address doctor.Address) (*amqp.
 		}
 		limited, cancel := ctx, context.CancelFunc(func() {})
 		if len(urls) > 1 {
-			limited, cancel = context.WithTimeout(ctx, eachAddress)
+			limited, cancel = context.WithTimeout(ctx, addressTimeout)
 		}
 		admin, err := d.Admin(limited)
 		cancel()
@@ -213,7 +215,7 @@ func (x *examination) reach(ctx context.Context, address doctor.Address) (*amqp.
 	return first, nil
 }
 
-// diagnosis judges what is known, and finds the places in the configuration.
+// diagnosis runs the checks, and adds to each finding its position in the configuration file.
 func (x *examination) diagnosis(file string) *diagnosis {
 	list := doctor.Judge(x.facts)
 	for i := range list {
@@ -232,7 +234,7 @@ func (x *examination) diagnosis(file string) *diagnosis {
 	return d
 }
 
-// text leaves out what is fine unless all of it is wanted.
+// text formats the diagnosis for a terminal. It omits Info findings unless all is true.
 func (d *diagnosis) text(all bool) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s: broker %s", d.File, d.Broker)
@@ -257,7 +259,7 @@ func (d *diagnosis) text(all bool) string {
 	return b.String()
 }
 
-// userOf is the user of a URL, and whether its host is another machine.
+// userOf returns the user name in a URL, and whether the host is another machine.
 func userOf(address string) (user string, remote bool) {
 	u, err := url.Parse(address)
 	if err != nil {
@@ -267,12 +269,12 @@ func userOf(address string) (user string, remote bool) {
 	ip, err := netip.ParseAddr(host)
 	remote = host != "localhost" && (err != nil || !ip.IsLoopback())
 	if u.User == nil {
-		return "guest", remote // as the client has it
+		return "guest", remote // the AMQP client's default user
 	}
 	return u.User.Username(), remote
 }
 
-// controlOf looks at the control socket. It makes nothing, not even its directory.
+// controlOf checks the control socket, without creating it or its directory.
 func controlOf(ctx context.Context, f *config.File) doctor.Control {
 	c := doctor.Control{Socket: connect.FindSocket(f)}
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
@@ -285,7 +287,7 @@ func controlOf(ctx context.Context, f *config.File) doctor.Control {
 		c.Mode = info.Mode()
 	}
 	if _, err := os.Stat(filepath.Dir(c.Socket)); err != nil {
-		return c // it will be made
+		return c // `run` will create the directory
 	}
 	if err := control.Check(c.Socket); err != nil && !errors.Is(err, net.ErrClosed) {
 		c.Err = err.Error()

@@ -14,14 +14,15 @@ import (
 	"github.com/magne-actors/magne-actors/internal/exit"
 )
 
+// NewInitCmd returns the `init` command.
 func NewInitCmd(e *term.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "init [FILE|FOLDER]",
 		Short: "Write a commented configuration, or a first app, to start from",
 		Long: "init writes a valid configuration that shows every key with its default and what it means.\n" +
 			"FILE is ./magne.yaml by default; - is stdout. A file that exists is not changed without --force.\n\n" +
-			"With a language it writes an app into FOLDER, by default this one: a short magne.yaml, a worker\n" +
-			"with two tasks and what that needs. It prints the commands that run it and send it a task.",
+			"With a language flag it writes an app into FOLDER (default: .): a short magne.yaml, a worker with\n" +
+			"two tasks, and the files that it needs. It prints the commands to run the app and send it a job.",
 		Example: "  magne-actors init --python mailer\n  magne-actors init\n  magne-actors init - | less",
 		Args:    cobra.MaximumNArgs(1),
 	}
@@ -66,7 +67,7 @@ func writeConfig(e *term.Env, file string, force bool) error {
 		fmt.Sprintf("wrote %s\nnext: edit it, then `magne-actors check -c %s` and `magne-actors run -c %s`\n", file, file, file))
 }
 
-// write makes a file. There may be a password in it some day.
+// write creates a file that only its owner can read, because the user may later add a password to it.
 func write(file string, text []byte, flag int) error {
 	f, err := os.OpenFile(file, os.O_WRONLY|os.O_CREATE|flag, 0o600)
 	if err != nil {

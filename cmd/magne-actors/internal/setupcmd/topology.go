@@ -17,15 +17,16 @@ import (
 	"github.com/magne-actors/magne-actors/internal/exit"
 )
 
+// NewTopologyCmd returns the `topology` command.
 func NewTopologyCmd(e *term.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "topology",
-		Short: "Compare and make what a configuration needs on the broker",
-		Long: "topology says which exchanges, queues and bindings the pools of a configuration want, what the broker\n" +
-			"has of them, and makes what is missing, so that the user of a worker needs no right to do so: with\n" +
-			"declare: passive it only consumes.\n\n" +
+		Short: "Check and create the exchanges, queues and bindings on the broker",
+		Long: "topology compares the exchanges, queues and bindings that a configuration needs with those on the\n" +
+			"broker, and creates the missing ones. Workers can then use declare: passive, and their broker user\n" +
+			"needs no configure permission.\n\n" +
 			"Exit status: 0 ok, 1 something differs or was refused, 2 usage or configuration,\n" +
-			"3 the broker cannot be reached, 75 it has not answered in time.",
+			"3 the broker cannot be reached, 75 the broker did not respond in time.",
 		Example: "  magne-actors topology plan\n  magne-actors topology apply --url amqp://deployer:secret@mq/\n  magne-actors topology permissions",
 		Args:    term.NoSuchCommand,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
@@ -36,7 +37,7 @@ func NewTopologyCmd(e *term.Env) *cobra.Command {
 	return cmd
 }
 
-// topologyFlags say whose wishes are meant, and who is asked.
+// topologyFlags select the broker and the objects to check.
 type topologyFlags struct {
 	connect.BrokerFlags
 	delays, all, verbose bool
@@ -45,8 +46,8 @@ type topologyFlags struct {
 
 func addTopologyFlags(cmd *cobra.Command) *topologyFlags {
 	f := &topologyFlags{given: cmd.Flags().Changed}
-	f.Add(cmd, "`url` of the broker, for a user with other rights than the workers' (default: broker.url)", time.Minute)
-	cmd.Flags().BoolVar(&f.delays, "delays", false, "with the ladder of queues in which delayed messages wait, --delays=false without\n(default: where a pool waits on the broker for its retries)")
+	f.Add(cmd, "`url` of the broker, to connect as another user than the workers (default: broker.url)", time.Minute)
+	cmd.Flags().BoolVar(&f.delays, "delays", false, "include the delay queues; --delays=false excludes them\n(default: included if a pool's retries wait on the broker)")
 	f.AddDetailFlags(cmd)
 	return f
 }
@@ -54,25 +55,26 @@ func addTopologyFlags(cmd *cobra.Command) *topologyFlags {
 // addVerbose adds --verbose.
 func (f *topologyFlags) addVerbose(cmd *cobra.Command, usage string) {
 	cmd.Flags().BoolVar(&f.verbose, "verbose", false, usage)
-	term.Older(cmd, "verbose", "all", "a") // that is for what no configuration names
+	term.Older(cmd, "verbose", "all", "a") // hidden aliases from earlier releases; --all now means objects outside the configuration
 }
 
-// surveyed is a configuration and a broker, compared.
-type surveyed struct {
+// comparison is the result of comparing a configuration with its broker.
+type comparison struct {
 	*connect.Broker
 	want  []topology.Object
 	facts topology.Facts
 	plan  topology.Plan
 }
 
-// wanted reads the configuration; it connects to nothing.
+// wanted reads the configuration and returns the objects that it needs. It does not connect to the
+// broker.
 func wanted(e *term.Env, f *topologyFlags, pools []string) (*connect.Broker, []topology.Object, error) {
 	if f.URL != "" && !connect.PlausibleURL(f.URL) {
 		return nil, nil, connect.BadURL()
 	}
 	own := f.BrokerFlags
-	own.URL = ""                                              // the configuration says what is wanted
-	q, err := connect.BrokerOf(context.Background(), e, &own) // which reads a file
+	own.URL = ""                                              // read the configuration even if --url is given
+	q, err := connect.BrokerOf(context.Background(), e, &own) // only reads a file, so it needs no timeout
 	if err != nil {
 		return nil, nil, err
 	}
@@ -94,8 +96,9 @@ func wanted(e *term.Env, f *topologyFlags, pools []string) (*connect.Broker, []t
 	return q, want, nil
 }
 
-// survey looks at the broker, and calls do with the result.
-func survey(e *term.Env, cmd *cobra.Command, f *topologyFlags, pools []string, do func(context.Context, *surveyed) error) error {
+// withComparison connects to the broker, compares it with the configuration, and calls do with the
+// result.
+func withComparison(e *term.Env, cmd *cobra.Command, f *topologyFlags, pools []string, do func(context.Context, *comparison) error) error {
 	ctx, stop := signal.NotifyContext(cmd.Context(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	ctx, cancel := context.WithTimeout(ctx, f.Timeout)
@@ -114,9 +117,9 @@ func survey(e *term.Env, cmd *cobra.Command, f *topologyFlags, pools []string, d
 			return err
 		}
 		if err != nil {
-			fmt.Fprintf(e.Stderr, "without what only the broker's own tools list: %v\n", err)
+			fmt.Fprintf(e.Stderr, "cannot list the broker's objects, continuing with AMQP only: %v\n", err)
 		}
-		p := term.NewProgress(e.Stderr, "looking")
+		p := term.NewProgress(e.Stderr, "checking")
 		facts, err := topology.Look(ctx, q.Admin, want, topology.Sources{
 			Listed: listed, Progress: func(n int) { p.Show(n, len(want), "nothing is changed") },
 		})
@@ -124,12 +127,12 @@ func survey(e *term.Env, cmd *cobra.Command, f *topologyFlags, pools []string, d
 		if err != nil {
 			return err
 		}
-		return do(ctx, &surveyed{Broker: q, want: want, facts: facts, plan: topology.Compare(want, facts)})
+		return do(ctx, &comparison{Broker: q, want: want, facts: facts, plan: topology.Compare(want, facts)})
 	})
 }
 
-// listed asks those who can list: nil when there is nobody, and an error when one
-// who was named does not answer.
+// listed lists the broker's objects through the management API or the embedded broker's control
+// socket. It returns nil if neither is available, and an error if one that the user named fails.
 func listed(ctx context.Context, q *connect.Broker) (*topology.Listed, error) {
 	if q.Flags.Socket == "" && q.ManagementURL() != "" {
 		c, vhost, err := q.API()
@@ -141,7 +144,7 @@ func listed(ctx context.Context, q *connect.Broker) (*topology.Listed, error) {
 	rows, err := q.All(ctx)
 	switch {
 	case errors.Is(err, connect.ErrCannotList), err != nil && q.Flags.Socket == "":
-		return nil, nil // an embedded broker that runs elsewhere
+		return nil, nil // for example, the embedded broker runs on another machine
 	case err != nil:
 		return nil, err
 	}

@@ -21,20 +21,20 @@ import (
 func newTopologyPlanCmd(e *term.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "plan [POOL...]",
-		Short: "Show what apply would make, and what differs",
-		Long: "plan asks the broker for everything that the pools want, and changes nothing. What exists with other\n" +
-			"arguments is told before a declaration of it fails with 406, in the broker's own words, and with each\n" +
-			"argument where the management API can be asked. AMQP lists no bindings: without that API they are unknown.\n\n" +
-			"Exit status: 0 apply would have nothing against it, 1 something differs or may not be made; with --exit-code\n" +
-			"also 1 when there is something to make, 2 usage or configuration, 3 the broker cannot be reached,\n" +
-			"75 it has not answered in time.",
+		Short: "Show what apply would create, and what differs",
+		Long: "plan checks every object that the pools need, and changes nothing. It reports objects that exist with\n" +
+			"other arguments, which would fail to declare with error 406, and quotes the broker's error. With the\n" +
+			"management API it also lists each differing argument. Without that API, bindings are unknown.\n\n" +
+			"Exit status: 0 the plan can be applied, 1 something differs or may not be created; with --exit-code\n" +
+			"also 1 when there is something to create, 2 usage or configuration, 3 the broker cannot be reached,\n" +
+			"75 the broker did not respond in time.",
 		Example: "  magne-actors topology plan\n  magne-actors topology plan --exit-code -o json mail",
 	}
 	f := addTopologyFlags(cmd)
-	exitCode := cmd.Flags().Bool("exit-code", false, "exit with 1 when there is something to make")
-	f.addVerbose(cmd, "print also what is as it should be, and each queue of the ladder")
+	exitCode := cmd.Flags().Bool("exit-code", false, "exit with 1 when there is something to create")
+	f.addVerbose(cmd, "also print unchanged objects and every delay queue")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		return survey(e, cmd, f, args, func(_ context.Context, s *surveyed) error {
+		return withComparison(e, cmd, f, args, func(_ context.Context, s *comparison) error {
 			out := s.planned()
 			if err := e.Print(out, out.text(f.verbose)); err != nil {
 				return err
@@ -51,29 +51,29 @@ func newTopologyPlanCmd(e *term.Env) *cobra.Command {
 func newTopologyApplyCmd(e *term.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "apply [POOL...]",
-		Short: "Make what is missing",
-		Long: "apply makes the exchanges, queues and bindings that are missing, and changes nothing that exists. When\n" +
-			"something differs or may not be made it does nothing at all. It can be repeated.\n\n" +
-			"Exit status: 0 all is there, 1 something differs, may not be made or was refused, 2 usage or configuration,\n" +
-			"3 the broker cannot be reached, 75 it has not answered in time.",
+		Short: "Create the missing exchanges, queues and bindings",
+		Long: "apply creates the exchanges, queues and bindings that are missing, and changes nothing that exists. When\n" +
+			"something differs or may not be created, it does nothing at all. It is safe to repeat.\n\n" +
+			"Exit status: 0 everything exists, 1 something differs, may not be created or was refused, 2 usage or configuration,\n" +
+			"3 the broker cannot be reached, 75 the broker did not respond in time.",
 		Example: "  magne-actors topology apply --url amqp://deployer:secret@mq/\n  magne-actors topology apply --delays -o json",
 	}
 	f := addTopologyFlags(cmd)
-	f.addVerbose(cmd, "print also what was as it should be, and each queue of the ladder")
+	f.addVerbose(cmd, "also print unchanged objects and every delay queue")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		return survey(e, cmd, f, args, func(ctx context.Context, s *surveyed) error { return s.apply(ctx, f.verbose) })
+		return withComparison(e, cmd, f, args, func(ctx context.Context, s *comparison) error { return s.apply(ctx, f.verbose) })
 	}
 	return cmd
 }
 
-func (s *surveyed) apply(ctx context.Context, all bool) error {
+func (s *comparison) apply(ctx context.Context, all bool) error {
 	out := s.planned()
 	if out.Blocked {
 		err := s.Env.Print(out, out.text(all))
-		return errors.Join(err, exit.Failed(exit.CodeError, errors.New("nothing was made"), "the lines above say what is in the way, and what to do about it"))
+		return errors.Join(err, exit.Failed(exit.CodeError, errors.New("nothing was created"), "the lines above list the conflicts and how to fix them"))
 	}
-	p := term.NewProgress(s.Env.Stderr, "making")
-	n, err := topology.Apply(ctx, s.Admin, s.plan, func(n int) { p.Step(n, out.Create+out.Unknown, "made %d of %d", n, out.Create+out.Unknown) })
+	p := term.NewProgress(s.Env.Stderr, "creating")
+	n, err := topology.Apply(ctx, s.Admin, s.plan, func(n int) { p.Step(n, out.Create+out.Unknown, "created %d of %d", n, out.Create+out.Unknown) })
 	p.End()
 	out.Declared = &n
 	text := out.text(all) + display.Count(n, "object") + " declared\n"
@@ -83,9 +83,9 @@ func (s *surveyed) apply(ctx context.Context, all bool) error {
 	return errors.Join(s.Env.Print(out, text), err)
 }
 
-// planned is what plan and apply print with -o json.
+// planned is the output of `topology plan` and `topology apply` with -o json.
 type planned struct {
-	Broker  string `json:"broker"` // without user and password
+	Broker  string `json:"broker"` // the URL without user and password
 	Product string `json:"product"`
 	Version string `json:"version"`
 
@@ -96,11 +96,11 @@ type planned struct {
 	Accepted  int  `json:"accepted"`
 	Forbidden int  `json:"forbidden"`
 	Unknown   int  `json:"unknown"`
-	Blocked   bool `json:"blocked"`            // apply does nothing
-	Declared  *int `json:"declared,omitempty"` // by apply
+	Blocked   bool `json:"blocked"`            // whether apply refuses to run
+	Declared  *int `json:"declared,omitempty"` // the number of objects that apply declared
 }
 
-func (s *surveyed) planned() *planned {
+func (s *comparison) planned() *planned {
 	p := s.plan
 	o := &planned{
 		Broker: s.Where(), Plan: p, Blocked: p.Blocked(),
@@ -111,15 +111,15 @@ func (s *surveyed) planned() *planned {
 	return o
 }
 
-// text leaves out what is as it should be, and sums up what would be too much to
-// read, unless all of it is wanted.
+// text formats the plan for a terminal. Unless all is true, it omits unchanged objects and summarizes
+// the delay queues and unknown bindings.
 func (o *planned) text(all bool) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s: %s %s\n", o.Broker, o.Product, o.Version)
 	t := term.NewTable()
 	summed := map[topology.State]int{}
 	unseen := 0
-	var exits []string // queues of which it is not known whether what is delayed leads there
+	var exits []string // queues whose binding from the delay queues could not be checked
 	for i := range o.Changes {
 		c := &o.Changes[i]
 		switch {
@@ -132,7 +132,7 @@ func (o *planned) text(all bool) string {
 				exits = append(exits, display.Printable(c.Name))
 			}
 			continue
-		case ofLadder(c) && (c.State == topology.Create || c.State == topology.Forbidden):
+		case isDelayObject(c) && (c.State == topology.Create || c.State == topology.Forbidden):
 			summed[c.State]++
 			continue
 		}
@@ -151,18 +151,18 @@ func (o *planned) text(all bool) string {
 	}
 	b.WriteString(t.String())
 	if unseen > 0 {
-		fmt.Fprintf(&b, "%s cannot be seen: AMQP lists none, and no management API has told them (broker.management, --management).\n"+
-			"apply makes them again, which changes nothing where they exist.\n", display.Count(unseen, "binding"))
+		fmt.Fprintf(&b, "%s cannot be seen: AMQP cannot list bindings, and the management API is not available (broker.management, --management).\n"+
+			"apply declares them again, which is harmless if they exist.\n", display.Count(unseen, "binding"))
 	}
 	if len(exits) > 0 {
-		fmt.Fprintf(&b, "Among them are those of the exchange %s. Without its own, what waits on the broker for a queue, a retry or a delay,\n"+
-			"ends in the queue %s: %s.\n", ladder.DeliverExchange, ladder.UndeliveredQueue, strings.Join(exits, ", "))
+		fmt.Fprintf(&b, "They include bindings from the exchange %s. If a queue lacks that binding, its retries and delayed messages\n"+
+			"end in the queue %s. This concerns: %s.\n", ladder.DeliverExchange, ladder.UndeliveredQueue, strings.Join(exits, ", "))
 	}
-	fmt.Fprintf(&b, "%d to make, %d as they should be, %d differ", o.Create, o.Same, o.Differs)
+	fmt.Fprintf(&b, "%d to create, %d unchanged, %d differ", o.Create, o.Same, o.Differs)
 	for _, more := range []struct {
 		n    int
 		what string
-	}{{o.Accepted, "differ and are accepted"}, {o.Forbidden, "may not be made by this user"}, {o.Unknown, "unknown"}} {
+	}{{o.Accepted, "differ and are accepted"}, {o.Forbidden, "may not be created by this user"}, {o.Unknown, "unknown"}} {
 		if more.n > 0 {
 			fmt.Fprintf(&b, ", %d %s", more.n, more.what)
 		}
@@ -171,12 +171,13 @@ func (o *planned) text(all bool) string {
 	return b.String()
 }
 
-// ofLadder reports whether something is one of the hundreds that delays need.
-func ofLadder(c *topology.Change) bool {
+// isDelayObject reports whether c is one of the hundreds of objects that make up the delay queues.
+func isDelayObject(c *topology.Change) bool {
 	return strings.HasPrefix(c.Name, "magne.v1.delay.") || strings.HasPrefix(c.Exchange, "magne.v1.delay.")
 }
 
-// detail is what there is to say of a change.
+// detail returns the last column of a plan row: the reason for the state, or else the object's
+// properties.
 func detail(c *topology.Change) string {
 	switch {
 	case c.Why != "":
@@ -197,7 +198,7 @@ func detail(c *topology.Change) string {
 	return strings.Join(words, " ")
 }
 
-// jsonText is a value as -o json has it.
+// jsonText formats a value as JSON without surrounding quotes, or as "nothing" if it is nil.
 func jsonText(v any) string {
 	if v == nil {
 		return "nothing"

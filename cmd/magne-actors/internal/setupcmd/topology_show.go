@@ -19,39 +19,39 @@ import (
 func newTopologyShowCmd(e *term.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "show [POOL...]",
-		Short: "Show what exists of it, with arguments",
-		Long: "show prints the exchanges, queues and bindings of the pools that the broker has. Arguments are those that\n" +
-			"the management API or an embedded broker tells; else those of the configuration where the broker has said\n" +
-			"that they are equal, and - (null with -o json) where it has not. --all shows everything of the virtual\n" +
-			"host, whoever made it, and needs the management API.",
+		Short: "Show the existing objects with their arguments",
+		Long: "show prints the exchanges, queues and bindings of the pools that exist on the broker. Arguments come from\n" +
+			"the management API or the embedded broker. Without either, show prints the configured arguments if the broker\n" +
+			"confirms that they match, and - (null with -o json) if not. --all shows every object in the virtual\n" +
+			"host, whoever created it, and needs the management API.",
 		Example: "  magne-actors topology show\n  magne-actors topology show --all --management http://mq:15672/",
 	}
 	f := addTopologyFlags(cmd)
-	cmd.Flags().BoolVarP(&f.all, "all", "a", false, "everything of the virtual host")
+	cmd.Flags().BoolVarP(&f.all, "all", "a", false, "show every object in the virtual host")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if f.all && len(args) > 0 {
-			return exit.UsageError(errors.New("pools beside --all"), "one or the other")
+			return exit.UsageError(errors.New("--all cannot be combined with pool names"), "use one or the other")
 		}
-		return survey(e, cmd, f, args, func(_ context.Context, s *surveyed) error { return s.show(f.all) })
+		return withComparison(e, cmd, f, args, func(_ context.Context, s *comparison) error { return s.show(f.all) })
 	}
 	return cmd
 }
 
-// shown is an object as show prints it with -o json.
+// shown is one object in the output of `topology show -o json`.
 type shown struct {
 	Kind      topology.Kind  `json:"kind"`
 	Name      string         `json:"name"`
 	Type      string         `json:"type,omitempty"`
-	Durable   *bool          `json:"durable"`   // null: not known
-	Arguments map[string]any `json:"arguments"` // null: not known
+	Durable   *bool          `json:"durable"`   // null if unknown
+	Arguments map[string]any `json:"arguments"` // null if unknown
 	Exchange  string         `json:"exchange,omitempty"`
 	Key       string         `json:"key,omitempty"`
 	Ready     *int           `json:"ready,omitempty"`
 	Consumers *int           `json:"consumers,omitempty"`
-	State     topology.State `json:"state,omitempty"` // as in plan; missing with --all
+	State     topology.State `json:"state,omitempty"` // the state that plan reports; omitted with --all
 }
 
-func (s *surveyed) show(all bool) error {
+func (s *comparison) show(all bool) error {
 	rows := []shown{}
 	switch {
 	case !all:
@@ -74,8 +74,8 @@ func (s *surveyed) show(all bool) error {
 	return s.Env.Print(rows, t.String())
 }
 
-// row is a change with what is known of what exists.
-func (s *surveyed) row(c *topology.Change) shown {
+// row describes an existing object, using its actual properties where they are known.
+func (s *comparison) row(c *topology.Change) shown {
 	r := shown{Kind: c.Kind, Name: c.Name, Type: c.Type, Exchange: c.Exchange, Key: c.Key, Ready: c.Ready, Consumers: c.Consumers, State: c.State}
 	if c.State == topology.Same {
 		r.Durable, r.Arguments = &c.Durable, arguments(c.Args)
@@ -91,7 +91,7 @@ func (s *surveyed) row(c *topology.Change) shown {
 	return r
 }
 
-// arguments is never nil: what is known to be none is not unknown.
+// arguments replaces a nil map with an empty one, because null in the output means unknown.
 func arguments(args map[string]any) map[string]any {
 	if args == nil {
 		return map[string]any{}
@@ -105,9 +105,9 @@ func (r *shown) properties() string {
 	text := detail(&c)
 	switch {
 	case r.Kind == topology.KindBinding && r.State == topology.Unknown:
-		return text + ", if it is there: AMQP does not tell"
+		return text + ", if it exists: AMQP cannot list bindings"
 	case r.Kind != topology.KindBinding && r.Arguments == nil:
-		return "- (AMQP does not tell, and they are not those of the configuration)"
+		return "- (the arguments do not match the configuration, and AMQP cannot list them)"
 	}
 	return text
 }
@@ -115,16 +115,16 @@ func (r *shown) properties() string {
 func newTopologyPermissionsCmd(e *term.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "permissions [POOL...]",
-		Short: "Print the least permissions that each kind of user needs",
+		Short: "Print the minimal permissions that each kind of user needs",
 		Long: "permissions prints the commands that give RabbitMQ users just the rights they need for the pools: a deployer\n" +
-			"makes exchanges and queues, a worker consumes (declare: passive), a producer publishes, an operator looks\n" +
+			"creates exchanges and queues, a worker consumes (declare: passive), a producer publishes, an operator looks\n" +
 			"into queues and handles dead letters. It connects to nothing.",
 		Example: "  magne-actors topology permissions\n  magne-actors topology permissions --prefix prod- --delays -o json",
 	}
 	f := addTopologyFlags(cmd)
-	prefix := cmd.Flags().String("prefix", "magne-", "what the names of the users begin with")
+	prefix := cmd.Flags().String("prefix", "magne-", "prefix for the user names")
 	term.MayBeEmpty(cmd, "prefix")
-	for _, name := range []string{"management", "socket", "timeout"} { // of no use where nobody is asked; scripts may have them
+	for _, name := range []string{"management", "socket", "timeout"} { // unused here, but still accepted because scripts may pass them
 		cmd.Flags().Lookup(name).Hidden = true
 	}
 	cmd.RunE = func(_ *cobra.Command, args []string) error {

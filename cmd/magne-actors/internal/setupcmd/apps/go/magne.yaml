@@ -1,13 +1,14 @@
-# What magne-actors runs here. `magne-actors init -` shows every key, `magne-actors check` finds mistakes.
+# Configuration for magne-actors. `magne-actors init -` shows every key.
+# `magne-actors check` validates this file.
 version: 1
 pools:
-  work:                                   # tasks come from the queue of this name
+  work:                                   # consumes the queue with the same name
     mode: process
-    workers: 2                            # processes
-    start_timeout: 5m                     # the first time it is downloaded and compiled
-    timeout: {soft: 25s, hard: 30s}       # the context ends, then the process gets a KILL
+    workers: 2                            # the number of worker processes
+    start_timeout: 5m                     # the first start downloads and compiles the worker
+    timeout: {soft: 25s, hard: 30s}       # soft cancels the task's context; hard kills the process
     process:
-      command: [go, run, -mod=mod, .]     # for a try; in production the program that go build makes, and no transport
-      transport: stdio                    # go run passes on no other descriptors
-      # The variables that the worker sees; name yours.
+      command: [go, run, -mod=mod, .]     # in production, run the output of `go build` and remove transport
+      transport: stdio                    # needed because `go run` passes on no other file descriptors
+      # The environment variables that the worker receives. Add your own.
       env_inherit: [PATH, HOME, LANG, TZ, GOCACHE, GOFLAGS, GOMODCACHE, GOPATH, GOPRIVATE, GOPROXY]

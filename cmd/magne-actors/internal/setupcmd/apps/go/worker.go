@@ -1,5 +1,6 @@
-// Command worker has tasks of magne-actors. The manual: go doc
-// github.com/magne-actors/magne-actors/sdk/child
+// Command worker defines the tasks that magne-actors runs. For the SDK's documentation, run:
+//
+//	go doc github.com/magne-actors/magne-actors/sdk/child
 package main
 
 import (
@@ -24,13 +25,13 @@ func main() {
 }
 
 func hello(_ context.Context, name string) error {
-	_, err := fmt.Fprintln(os.Stdout, "hello, "+name) // a line of the log
+	_, err := fmt.Fprintln(os.Stdout, "hello, "+name) // output goes to the magne-actors log
 	return err
 }
 
 func nap(ctx context.Context, seconds float64) error {
 	if seconds < 0 {
-		return task.Discard(errors.New("less than no time")) // a dead letter: it would fail the next time, too
+		return task.Discard(errors.New("seconds must not be negative")) // a retry would fail too, so send the job to the dead-letter queue
 	}
 	select {
 	case <-time.After(time.Duration(seconds * float64(time.Second))):

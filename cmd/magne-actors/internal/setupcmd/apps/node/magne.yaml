@@ -1,11 +1,12 @@
-# What magne-actors runs here. `magne-actors init -` shows every key, `magne-actors check` finds mistakes.
+# Configuration for magne-actors. `magne-actors init -` shows every key.
+# `magne-actors check` validates this file.
 version: 1
 pools:
-  work:                                   # tasks come from the queue of this name
+  work:                                   # consumes the queue with the same name
     mode: process
-    workers: 2                            # processes
-    concurrency: 10                       # tasks that each of them runs at once, as in worker.js
-    timeout: {soft: 25s, hard: 30s}       # the task's signal is aborted, then the process gets a KILL
+    workers: 2                            # the number of worker processes
+    concurrency: 10                       # concurrent jobs per process; must match worker.js
+    timeout: {soft: 25s, hard: 30s}       # soft aborts the task's signal; hard kills the process
     process:
       command: [node, worker.js]
-      env_inherit: [PATH, HOME, LANG, TZ] # the variables that worker.js sees; name yours
+      env_inherit: [PATH, HOME, LANG, TZ] # the environment variables for worker.js; add your own

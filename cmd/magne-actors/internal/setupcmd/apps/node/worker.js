@@ -1,16 +1,16 @@
 'use strict'
-// Tasks of magne-actors. The beginning of magne-worker.js is the manual.
+// The tasks that magne-actors runs. The SDK is documented at the top of magne-worker.js.
 const { setTimeout } = require('node:timers/promises')
 const { Discard, Worker, current } = require('./magne-worker')
 
 const worker = new Worker({ concurrency: 10 })
 
 worker.task('hello', (name) => {
-  console.log('hello, %s', name) // a line of the log
+  console.log('hello, %s', name) // output goes to the magne-actors log
 })
 
 worker.task('nap', async (seconds) => {
-  if (!(seconds >= 0)) throw new Discard('not a time') // a dead letter: it would fail the next time, too
+  if (!(seconds >= 0)) throw new Discard('seconds must be a non-negative number') // goes to the dead-letter queue without a retry
   await setTimeout(seconds * 1000, null, { signal: current().signal })
 })
 

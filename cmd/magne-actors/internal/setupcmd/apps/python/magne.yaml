@@ -1,10 +1,11 @@
-# What magne-actors runs here. `magne-actors init -` shows every key, `magne-actors check` finds mistakes.
+# Configuration for magne-actors. `magne-actors init -` shows every key.
+# `magne-actors check` validates this file.
 version: 1
 pools:
-  work:                                   # tasks come from the queue of this name
+  work:                                   # consumes the queue with the same name
     mode: process
-    workers: 2                            # processes
-    timeout: {soft: 25s, hard: 30s}       # the task gets Cancelled, then the process a KILL
+    workers: 2                            # the number of worker processes
+    timeout: {soft: 25s, hard: 30s}       # soft raises Cancelled in the task; hard kills the process
     process:
       command: [python3, -u, worker.py]
-      env_inherit: [PATH, HOME, LANG, TZ] # the variables that worker.py sees; name yours
+      env_inherit: [PATH, HOME, LANG, TZ] # the environment variables for worker.py; add your own

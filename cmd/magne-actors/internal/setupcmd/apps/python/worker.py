@@ -1,4 +1,4 @@
-"""Tasks of magne-actors. The beginning of magne_worker.py is the manual."""
+"""The tasks that magne-actors runs. The SDK is documented at the top of magne_worker.py."""
 
 import time
 
@@ -9,13 +9,13 @@ worker = Worker()
 
 @worker.task
 def hello(name: str) -> None:
-    print(f"hello, {name}")  # a line of the log
+    print(f"hello, {name}")  # output goes to the magne-actors log
 
 
 @worker.task
 def nap(seconds: float) -> None:
     if seconds < 0:
-        raise Discard("less than no time")  # a dead letter: it would fail the next time, too
+        raise Discard("seconds must not be negative")  # goes to the dead-letter queue without a retry
     time.sleep(seconds)
 
 

@@ -1,10 +1,11 @@
-# What magne-actors runs here. `magne-actors init -` shows every key, `magne-actors check` finds mistakes.
+# Configuration for magne-actors. `magne-actors init -` shows every key.
+# `magne-actors check` validates this file.
 version: 1
 pools:
-  work:                                   # tasks come from the queue of this name
+  work:                                   # consumes the queue with the same name
     mode: process
-    workers: 2                            # processes
-    timeout: {hard: 30s}                  # then the process gets a KILL
+    workers: 2                            # the number of worker processes
+    timeout: {hard: 30s}                  # the process is killed if a task takes longer
     process:
       command: [sh, worker.sh]
-      env_inherit: [PATH, HOME, LANG, TZ] # the variables that worker.sh sees; name yours
+      env_inherit: [PATH, HOME, LANG, TZ] # the environment variables for worker.sh; add your own

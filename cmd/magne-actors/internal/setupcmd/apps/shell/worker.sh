@@ -1,19 +1,19 @@
-# Tasks of magne-actors. The beginning of magne-worker.sh is the manual.
+# The tasks that magne-actors runs. The SDK is documented at the top of magne-worker.sh.
 . ./magne-worker.sh
 
-# argument prints the first argument of the task, a number or a text without quotes and
-# commas. With jq: jq -r '.args[0]'
+# argument prints the job's first argument, which must be a number or a string without quotes or
+# commas. If you have jq, use: jq -r '.args[0]'
 argument() {
     sed -n 's/.*"args":\["\{0,1\}\([^],"]*\).*/\1/p'
 }
 
 hello() {
-    echo "hello, $(argument)" # a line of the log
+    echo "hello, $(argument)" # output goes to the magne-actors log
 }
 
 nap() {
     seconds=$(argument)
-    case $seconds in '' | *[!0-9.]*) return 65 ;; esac # a dead letter: it would fail the next time, too
+    case $seconds in '' | *[!0-9.]*) return 65 ;; esac # 65 sends the job to the dead-letter queue without a retry
     sleep "$seconds"
 }
 
