@@ -1,6 +1,7 @@
 package duecount
 
 import (
+	"maps"
 	"math/bits"
 	"sync"
 	"time"
@@ -9,7 +10,7 @@ import (
 // Counter counts messages by the time at which they are due. The zero value is ready for use.
 type Counter struct {
 	mu      sync.Mutex
-	buckets map[int64]int64 // messages, by the Unix time at which they are due
+	buckets map[int64]int64 // messages, by the Unix time in milliseconds at which they are due
 	pruned  int64           // Unix time of the last removal of past buckets
 }
 
@@ -19,17 +20,20 @@ type Waiting struct {
 	First, Last time.Time // when they are due
 }
 
-// Add counts a message that is due after wait. The due time is rounded up by at most a second or
-// 1/32 of wait, so that memory does not grow with the number of messages.
+// Add counts a message that is due after wait. The due time is rounded down by at most 1/32 of
+// wait, so that memory does not grow with the number of messages. Rounding up would count a job
+// twice when its retry fails immediately.
 func (c *Counter) Add(now time.Time, wait time.Duration) {
-	step := int64(1) << bits.Len64(uint64(max(wait, 0)/time.Second/64)) //nolint:gosec // not negative
-	due := (now.Add(wait).Unix()/step + 1) * step
+	step := int64(1) << bits.Len64(uint64(max(wait, 0)/time.Millisecond/64))
+	due := now.Add(wait).UnixMilli() / step * step
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.buckets == nil {
 		c.buckets = map[int64]int64{}
 	}
-	c.prune(now.Unix())
+	if now.Unix() != c.pruned {
+		c.prune(now)
+	}
 	c.buckets[due]++
 }
 
@@ -37,9 +41,9 @@ func (c *Counter) Add(now time.Time, wait time.Duration) {
 func (c *Counter) Read(now time.Time) (w Waiting) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.prune(now.Unix())
+	c.prune(now)
 	for unix, n := range c.buckets {
-		due := time.Unix(unix, 0)
+		due := time.UnixMilli(unix)
 		if w.Count == 0 || due.Before(w.First) {
 			w.First = due
 		}
@@ -51,14 +55,7 @@ func (c *Counter) Read(now time.Time) (w Waiting) {
 	return w
 }
 
-func (c *Counter) prune(now int64) {
-	if now == c.pruned {
-		return
-	}
-	c.pruned = now
-	for due := range c.buckets {
-		if due <= now {
-			delete(c.buckets, due)
-		}
-	}
+func (c *Counter) prune(now time.Time) {
+	c.pruned = now.Unix()
+	maps.DeleteFunc(c.buckets, func(due, _ int64) bool { return due <= now.UnixMilli() })
 }

@@ -17,15 +17,15 @@ func Example() {
 
 func TestAMessageCountsUntilItIsDue(t *testing.T) {
 	now := time.Unix(1_000_003, 7)
-	for _, wait := range []time.Duration{0, time.Second, 63 * time.Second, 64 * time.Second, 17 * time.Minute, 30 * 24 * time.Hour} {
+	for _, wait := range []time.Duration{50 * time.Millisecond, time.Second, 63 * time.Second, 64 * time.Second, 17 * time.Minute, 30 * 24 * time.Hour} {
 		var c Counter
 		c.Add(now, wait)
 		due := now.Add(wait)
-		if got := c.Read(due); got.Count != 1 || got.First.Before(due) || got.First != got.Last {
-			t.Errorf("%v: got %+v when it is due", wait, got)
+		if got := c.Read(due.Add(-wait/32 - time.Millisecond)); got.Count != 1 || got.First.After(due) || got.First != got.Last {
+			t.Errorf("%v: got %+v shortly before it is due", wait, got)
 		}
-		if got := c.Read(due.Add(max(time.Second, wait/32))); got != (Waiting{}) {
-			t.Errorf("%v: got %+v after it was due", wait, got)
+		if got := c.Read(due); got != (Waiting{}) {
+			t.Errorf("%v: got %+v when it is due", wait, got)
 		}
 	}
 }

@@ -91,8 +91,9 @@ func TestConnectionsAreReused(t *testing.T) {
 		})
 	}
 	wg.Wait()
-	if c, p := conns.Load(), peak.Load(); c > slots || p > slots {
-		t.Errorf("got %d connections and %d requests at once, want at most %d", c, p, slots)
+	// On a busy machine net/http discards a connection whose writer has not finished within 50 ms.
+	if c, p := conns.Load(), peak.Load(); c > 4*slots || p > slots {
+		t.Errorf("got %d connections and %d concurrent requests, want at most %d and %d", c, p, 4*slots, slots)
 	}
 }
 

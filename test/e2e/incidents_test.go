@@ -5,7 +5,9 @@ import (
 	"html"
 	"io"
 	"net/http"
+	"os"
 	"os/exec"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -33,6 +35,7 @@ type scene struct {
 	t     *testing.T
 	web   string
 	queue string
+	fix   func() // removes the cause of the incident
 }
 
 // run starts the instance. Its one pool, work, has the given options and runs incident_worker.py.
@@ -146,7 +149,10 @@ func (s *scene) reported(c incident) {
 		page := s.overview()
 		return !slices.ContainsFunc(wants, func(text string) bool { return !strings.Contains(page, text) }), page
 	})
-	s.metrics(fmt.Sprintf(`magne_warning{kind=%q,name=%q} 1`, w.Kind, w.Name))
+	instance.Eventually(s.t, "the metric of the warning", func() (bool, any) {
+		_, text := s.Get("/metrics")
+		return strings.Contains(strings.ReplaceAll(text, `copy="1",`, ""), fmt.Sprintf(`magne_warning{kind=%q,name=%q} 1`, w.Kind, w.Name)), text
+	})
 }
 
 const refused = "ConnectionError: the billing service refuses connections"
@@ -190,6 +196,17 @@ var incidents = []incident{
 	{"workers cannot start", func(s *scene) {
 		s.launch(instance.Setup{}, `mode: process, workers: 1, process: {command: ["false"]}, intensity: 1, on_exhausted: park`)
 	}, "pool_stopped", []string{"crashed too often"}, nil},
+	{"workers cannot start in two replicas", func(s *scene) {
+		command := fmt.Sprintf(`test -e %s && exec %s -B %s`, filepath.Join(s.t.TempDir(), "fixed"), python, testenv.File(s.t, "test/e2e/testdata/incident_worker.py"))
+		s.fix = func() { _ = os.WriteFile(strings.Fields(command)[2], nil, 0o600) }
+		s.launch(instance.Setup{Top: "processes: 2"}, fmt.Sprintf(`mode: process, workers: 1, process: {command: [sh, -c, %q], env: {PYTHONPATH: %q}}, intensity: 1, on_exhausted: park`,
+			command, testenv.File(s.t, "sdk/python")))
+	}, "pool_stopped", []string{"crashed too often"}, func(s *scene) {
+		s.metrics(`magne_parked{copy="1",pool="work"} 1`, `magne_parked{copy="2",pool="work"} 1`)
+		s.fix()
+		s.Look(0, "restart", "work") // as the remedy says
+		s.Healthy()
+	}},
 	{"workers hang, with a backlog", func(s *scene) {
 		s.run(impatient, "timeout: 1h")
 		s.send(192, "nap", "3600")

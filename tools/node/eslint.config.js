@@ -3,7 +3,7 @@
 const js = require('@eslint/js')
 const globals = require('globals')
 
-const page = '**/page/static/*.js'
+const page = '**/web/static/*.js'
 
 module.exports = [
   js.configs.recommended,

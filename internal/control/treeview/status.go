@@ -52,7 +52,7 @@ func Warning(w supervisor.Warning) string {
 func Status(s *control.Status, now time.Time, o Options) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s%spid %d%sup %s%s%s%s\n", strings.TrimSpace("magne-actors "+clean(s.Version)), gap, s.PID, gap, since(s.Since, now), gap,
-		headline(s, o), suspended(len(s.Suspended)))
+		headline(s, o), suspended(pausedPools(s)))
 	fmt.Fprintf(&b, "%s, %s\n", count(int64(s.Nodes), "node", "nodes"), count(s.Restarts, "restart", "restarts"))
 	fmt.Fprintf(&b, "%s running, %d deliveries in flight, %d settled%s\n", count(s.Running, "task", "tasks"), s.InFlight, s.Settled, deadLetters(s.Dead))
 	for i := range s.Pools {
@@ -84,4 +84,14 @@ func toResume(pool, detail string) string {
 	}
 	pool, _, _ = strings.Cut(pool, "@") // --all knows no copies
 	return pool + " --all"
+}
+
+// pausedPools counts a pool once, however many replicas it is paused in.
+func pausedPools(s *control.Status) int {
+	pools := map[string]bool{}
+	for _, p := range s.Suspended {
+		router, _, _ := strings.Cut(p.ID, "@")
+		pools[router] = true
+	}
+	return len(pools)
 }

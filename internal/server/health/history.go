@@ -36,6 +36,7 @@ type history struct {
 	delayed  time.Time // when the pool was last seen to send a message to the delay queues
 	stuck    time.Time // since when the pool's condition has been Stuck
 	consumed bool      // whether the pool has ever had a consumer
+	failing  bool      // its tasks were failing at the last report
 }
 
 // sample holds a pool's counters at one moment.

@@ -108,6 +108,7 @@ func (j *Judge) pool(r *Report, in *Input, s *actors.PoolStats, h *history, rout
 	h.note(s, int64(q.Ready), in.Now)
 	v := view{queue: q, known: known, at: in.Answer.At, stall: h.stall, now: in.Now, hung: h.hung(s, j.StuckAfter), offline: r.Work.Connected.IsZero()}
 	v.resubscribing = s.Delivered > 0 && s.Workers > 0 && !v.offline && s.Liveness.Cause == "" && in.Now.Sub(s.Liveness.Since) < resubscribeTime
+	v.wasFailing = h.failing
 	p := aboutPool(s, router, v)
 	w := figures(&p, s, h, &in.Answer)
 	f := facts{stats: s, work: &w, history: h, state: p.State, now: in.Now, stuckAfter: j.StuckAfter}
@@ -119,6 +120,7 @@ func (j *Judge) pool(r *Report, in *Input, s *actors.PoolStats, h *history, rout
 	w.Condition, w.StopsAt, w.Sentence = condition(&p, s, &w, v)
 	h.stuck = trueSince(w.Condition == control.Stuck, h.stuck, in.Now)
 	r.Found = append(r.Found, f.warnings()...)
+	h.failing = failure(&w, in.Now, h.failing) != ""
 	p.Condition, p.Sentence = w.Condition, w.Sentence
 	if !p.Ready {
 		r.Reasons = append(r.Reasons, "pool "+p.Pool+" "+p.Text)
@@ -209,6 +211,7 @@ type view struct {
 	hung    time.Duration // see history.hung
 	offline bool          // whether the broker connection is down
 
+	wasFailing    bool // the last report found the pool failing
 	resubscribing bool // whether the pool had a consumer until a moment ago, and there was no error
 }
 

@@ -34,7 +34,7 @@ func addCondition(sum, p *control.PoolWork, now time.Time) {
 	const partly = " This applies to only some replicas."
 	still := func(c control.Condition) bool { return c.Rank() <= control.Stuck.Rank() || c == control.Paused }
 	if !still(sum.Condition) && !still(p.Condition) {
-		sum.Condition, sum.StopsAt, sum.Sentence = flow(sum, now)
+		sum.Condition, sum.StopsAt, sum.Sentence = flow(sum, now, sum.Condition == control.Failing || p.Condition == control.Failing)
 		return
 	}
 	if sum.Condition == p.Condition {

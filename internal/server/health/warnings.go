@@ -2,6 +2,7 @@ package health
 
 import (
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/magne-actors/magne-actors/actors"
@@ -102,13 +103,16 @@ func (f *facts) crashing() (cause, remedy string) {
 	if crashes < leastCrashes || f.state == Parked {
 		return "", ""
 	}
-	return fmt.Sprintf("Workers have crashed %s in the last %s.", Count(crashes, "time"), Span(failingMinutes*time.Minute)) + detail("Last crash", f.work.LastCrash),
-		fmt.Sprintf("Run `magne-actors logs %s` to see their last output. A worker killed by signal 9 has often run out of memory.", f.work.Pool)
+	remedy = fmt.Sprintf("Run `magne-actors logs %s` to see their last output.", f.work.Pool)
+	if strings.Contains(f.work.LastCrash, "SIGKILL") {
+		remedy += " A worker killed by SIGKILL has often run out of memory."
+	}
+	return fmt.Sprintf("Workers have crashed %s in the last %s.", Count(crashes, "time"), Span(failingMinutes*time.Minute)) + detail("Last crash", f.work.LastCrash), remedy
 }
 
 func (f *facts) failing() (cause, remedy string) {
 	w := f.work
-	if cause = failure(w, f.now); cause == "" {
+	if cause = failure(w, f.now, f.history.failing); cause == "" {
 		return "", ""
 	}
 	remedy = "Fix the cause of the error."

@@ -71,12 +71,12 @@ func condition(p *Pool, s *actors.PoolStats, w *control.PoolWork, v view) (contr
 	case s.AloneIn != "":
 		return control.Busy, "", "No other task starts while a message of the pool " + s.AloneIn + " runs alone: it is suspected of crashing the instance."
 	}
-	return flow(w, v.now)
+	return flow(w, v.now, v.wasFailing)
 }
 
 // flow returns the condition of a pool that is not stopped, paused or stuck.
-func flow(w *control.PoolWork, now time.Time) (control.Condition, control.Stage, string) {
-	if text := failure(w, now); text != "" {
+func flow(w *control.PoolWork, now time.Time, wasFailing bool) (control.Condition, control.Stage, string) {
+	if text := failure(w, now, wasFailing); text != "" {
 		return control.Failing, control.AtTasks, text + retries(w, now)
 	}
 	condition, stage, text := throughput(w, now)
@@ -152,12 +152,13 @@ func estimate(w *control.PoolWork) string {
 }
 
 // failure says how the tasks of a pool are failing, or "" if they are not.
-func failure(w *control.PoolWork, now time.Time) string {
-	if share, since := failing(w.Hour); share != "" {
+func failure(w *control.PoolWork, now time.Time, wasFailing bool) string {
+	if share, since := failing(w.Hour); share != "" && !recovered(w) {
 		return share + " of its tasks have failed since " + Clock(since, now) + "."
 	}
 	// One bad message causes many failed attempts, so several tasks or some time must be involved.
-	lasting := now.Sub(w.FailingSince) >= time.Minute && w.Waiting()+w.Running+w.Retrying > 0
+	// A pool that was failing stays so while its retries come and go.
+	lasting := (wasFailing || now.Sub(w.FailingSince) >= time.Minute) && w.Waiting()+w.Running+w.Retrying > 0
 	if w.FailedInARow >= leastFailed && (w.Retrying >= leastFailed || lasting && (w.Retrying > 0 || recent(w.Hour).Errors >= leastFailed)) {
 		return "None of " + Count(w.FailedInARow, "attempt") + " since " + Clock(w.FailingSince, now) + " has succeeded."
 	}
@@ -173,6 +174,22 @@ func recent(hour []control.Minute) (sum control.Minute) {
 		addMinute(&sum, m)
 	}
 	return sum
+}
+
+// recovered reports whether the cause of recent dead letters is gone: the last attempt succeeded,
+// and either the dead letters were replayed or dropped, or a minute has had only successes.
+func recovered(w *control.PoolWork) bool {
+	if w.FailedInARow > 0 {
+		return false
+	}
+	var succeeded int64
+	for _, m := range slices.Backward(w.Hour) {
+		if m.Errors+m.Failed > 0 {
+			break
+		}
+		succeeded += m.Finished
+	}
+	return succeeded >= leastFailed || w.DeadLetters != nil && *w.DeadLetters == 0
 }
 
 func addMinute(sum *control.Minute, m control.Minute) {

@@ -157,6 +157,13 @@ func TestWarnings(t *testing.T) {
 		{"a busy pool", 90, steady, ""},
 		{"a service is down", 1, down, "tasks_failing: None of 200 attempts since 12:00 has succeeded. 200 retries are waiting; the next is due at 13:00:00. Last error: connection refused"},
 		{"other tasks still succeed", 1, func(d *day) { down(d); d.finish(5, time.Second) }, "tasks_failing: Most attempts of the last 10 minutes have failed. 200 retries are waiting; the next is due at 13:00:00. Last error: connection refused"},
+		{"it has recovered", 3, func(d *day) {
+			if d.minute < 3 {
+				d.DeadLettered += 50
+			} else {
+				d.finish(5, time.Second)
+			}
+		}, ""},
 		{"a few of many fail", 20, func(d *day) { d.fail(5); d.finish(100, time.Second); d.Retrying = 50 }, ""},
 		{"one hangs", 5, quick(4 * time.Minute), "tasks_hanging: 1 task may be hanging. The oldest, resize (id 7), has been running for 4 minutes. A task usually takes 100 milliseconds."},
 		{"one is a little slow", 5, quick(50 * time.Second), ""},
@@ -234,5 +241,17 @@ func TestARestDoesNotLengthenTheWait(t *testing.T) {
 	}
 	if got := r.Work.Pools[0].PerMinute; got != 60 {
 		t.Errorf("got %v tasks a minute, want 60", got)
+	}
+}
+
+func TestFailingLastsWhileRetriesComeAndGo(t *testing.T) {
+	var judge health.Judge
+	for second, waiting := range []int64{3, 1, 2, 3} {
+		s := actors.PoolStats{Pool: "p", Consuming: true, Retrying: waiting, Outcomes: actors.Outcomes{Failed: 3, FailedInARow: 3, FailingSince: noon}}
+		tree := &supervisor.Node{State: "up", Children: []*supervisor.Node{{ID: "broker", State: "connected"}}}
+		r := judge.Judge(health.Input{Now: noon.Add(time.Duration(second) * time.Second), Pools: []actors.PoolStats{s}, Tree: tree})
+		if w := r.Work; w.Pools[0].Condition != control.Failing || len(w.Warnings) != 1 {
+			t.Errorf("with %d retries waiting: got %q and %v, want a failing pool with its warning", waiting, w.Pools[0].Says(), w.Warnings)
+		}
 	}
 }

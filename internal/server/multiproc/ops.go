@@ -26,7 +26,7 @@ func (g *Group) Do(ctx context.Context, o control.Order) (r control.Result, err 
 	case "restart":
 		switch {
 		case m == nil:
-			err = g.system.Restart(ctx, o.On)
+			err = g.restart(ctx, o)
 		case base == "root":
 			err = fmt.Errorf("the root of a replica cannot be restarted separately: restart %s", m.id)
 		default:
@@ -53,6 +53,15 @@ func (g *Group) Do(ctx context.Context, o control.Order) (r control.Result, err 
 		}))
 	}
 	return r, err
+}
+
+// restart restarts a node of the parent process. Any other name, such as a pool's, is restarted in
+// every replica.
+func (g *Group) restart(ctx context.Context, o control.Order) error {
+	if err := g.system.Restart(ctx, o.On); !errors.Is(err, supervisor.ErrNotFound) {
+		return err
+	}
+	return unite(each(g.members, func(m *member) (control.Result, error) { return m.client.Do(ctx, o) }))
 }
 
 // do sends a command to the replica and translates its error.

@@ -2,6 +2,7 @@ package instancecmd
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"time"
 
@@ -49,7 +50,11 @@ func NewWhyCmd(e *term.Env) *cobra.Command {
 		worst := nodes[0]
 		var lines []string
 		for _, n := range nodes {
-			lines = append(lines, treeview.Why(root, n.ID, time.Now(), work.Pools...)...)
+			for _, line := range treeview.Why(root, n.ID, time.Now(), work.Pools...) {
+				if !slices.Contains(lines, line) { // replicas share their pool's condition and warnings
+					lines = append(lines, line)
+				}
+			}
 			if control.TreeHealth(n) > control.TreeHealth(worst) {
 				worst = n
 			}
