@@ -11,15 +11,15 @@ import (
 	"github.com/magne-actors/magne-actors/internal/control/operator"
 )
 
-// Options of [Serve] beside the socket.
+// Options are the optional settings of [Serve].
 type Options struct {
-	Broker *embedded.Broker // inside this process; nil: none
-	Logger *slog.Logger     // nil: silent
+	Broker *embedded.Broker // the embedded broker of this process, or nil
+	Logger *slog.Logger     // nil disables logging
 }
 
-// Serve answers on the unix socket at path until ctx ends, and returns nil then. It returns an
-// error at once when it cannot listen there, as when another process does. docs/control-api.md
-// describes the answers.
+// Serve serves the control API on the unix socket at path until ctx ends, and then returns nil. It
+// returns an error immediately if it cannot listen, for example because another process is listening
+// there. docs/control-api.md describes the API.
 func Serve(ctx context.Context, path string, s *actors.System, o Options) error {
 	source := operator.Source(s)
 	source.Events = new(control.Events)
@@ -31,8 +31,8 @@ func Serve(ctx context.Context, path string, s *actors.System, o Options) error 
 	return control.Serve(ctx, path, source, o.Logger)
 }
 
-// configuration tells the commands that work on the broker which queues there are, as a
-// magne.yaml would: JSON is YAML.
+// configuration generates a minimal magne.yaml that lists the pools' queues, for the commands that
+// work on the broker. It is encoded as JSON, which is valid YAML.
 func configuration(s *actors.System) (*control.Configuration, error) {
 	pools := map[string]any{}
 	for _, p := range s.Stats() {

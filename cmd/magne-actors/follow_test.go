@@ -145,7 +145,7 @@ func TestReloadByATask(t *testing.T) {
 		return r, nil
 	})}
 	lines, end := followed(t, src, "reload")
-	if line := <-lines; !strings.Contains(line, "goes on without this task") {
+	if line := <-lines; !strings.Contains(line, "the reload continues in the background") {
 		t.Errorf("got %q", line)
 	}
 	close(over)

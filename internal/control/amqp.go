@@ -11,20 +11,20 @@ import (
 	"time"
 )
 
-// protocol is what a connection with the socket becomes, in the words of HTTP.
+// protocol is the value of the HTTP Upgrade header that switches a control connection to AMQP.
 const protocol = "amqp"
 
-// amqp makes the connection one with the broker in this process. Who may open the socket
-// needs no password there, so none has to be kept, or told.
+// amqp upgrades the connection and proxies it to the embedded broker. Anyone who can open the control
+// socket is trusted, so no broker password has to be stored or passed.
 func (h *handlers) amqp(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case h.src.DialBroker == nil:
-		write(w, http.StatusNotImplemented, problem{Error: "AMQP is spoken on the control socket only, by an instance with an embedded broker"})
+		write(w, http.StatusNotImplemented, problem{Error: "AMQP is available only on the control socket of an instance with an embedded broker"})
 		return
 	case !strings.EqualFold(r.Header.Get("Upgrade"), protocol):
 		w.Header().Set("Connection", "Upgrade")
 		w.Header().Set("Upgrade", protocol)
-		write(w, http.StatusUpgradeRequired, problem{Error: "this is for clients that go on in AMQP: ask with the header Upgrade: " + protocol})
+		write(w, http.StatusUpgradeRequired, problem{Error: "this endpoint is for AMQP clients: send the header Upgrade: " + protocol})
 		return
 	}
 	broker, err := h.src.DialBroker(r.Context())
@@ -42,8 +42,8 @@ func (h *handlers) amqp(w http.ResponseWriter, r *http.Request) {
 	if _, err := io.WriteString(client, "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: "+protocol+"\r\n\r\n"); err != nil {
 		return
 	}
-	// Goroutines: what the client says; ends when one of the two hangs up, as the broker does
-	// when it is closed.
+	// Goroutines: copies from the client to the broker, and ends when either side disconnects.
+	// Closing the broker disconnects it.
 	go func() {
 		defer broker.Close()
 		_, _ = io.Copy(broker, sent)
@@ -51,9 +51,10 @@ func (h *handlers) amqp(w http.ResponseWriter, r *http.Request) {
 	_, _ = io.Copy(client, broker)
 }
 
-// DialBroker connects to the broker inside the instance, as its guest, who may do everything.
-// It is for amqp.Dialer.NetDial, and goes by the socket wherever that leads. It blocks for at
-// most five seconds. The error wraps ErrUnreachable, or ErrNotOffered.
+// DialBroker connects to the instance's embedded broker as its guest user, who has all permissions.
+// It is meant for amqp.Dialer.NetDial, and always uses the control socket, ignoring the network and
+// address arguments. It blocks for at most five seconds. The error wraps ErrUnreachable or
+// ErrNotOffered.
 func (c Client) DialBroker(ctx context.Context, _, _ string) (net.Conn, error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://magne-actors/v1/broker/amqp", nil)
 	if err != nil {

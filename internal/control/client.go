@@ -29,12 +29,13 @@ var (
 	ErrNotFound = errors.New("no such node")
 	// ErrNotOffered says that the instance that answered cannot do that.
 	ErrNotOffered = errors.New("the instance does not offer this")
-	// ErrBusy says that too many clients wait already; ask again without waiting.
-	ErrBusy = errors.New("too many clients wait for news")
+	// ErrBusy means that too many clients are already long-polling. Repeat the request without
+	// waiting.
+	ErrBusy = errors.New("too many clients are waiting for events or logs")
 	// ErrDenied says that the token is missing or wrong. Such an error wraps
 	// ErrUnreachable, too.
 	ErrDenied = errors.New("the token is missing or wrong")
-	// ErrAddress says that nothing can listen at a socket's path or an address.
+	// ErrAddress means that a socket path or TCP address is malformed.
 	ErrAddress = errors.New("nothing can listen there")
 )
 
@@ -45,17 +46,17 @@ const clientTimeout = 5 * time.Second
 // second earlier.
 const changeTimeout = time.Minute
 
-// maxAnswer is far above a tree of 100,000 nodes.
-const maxAnswer = 64 << 20
+// maxResponse limits the size of a response. It is far above the size of a tree of 100,000 nodes.
+const maxResponse = 64 << 20
 
-// Client asks the instance that listens on Socket, or on Address if that is set.
-// It keeps nothing open between calls and is safe for concurrent use.
+// Client calls the control API of the instance that listens on Socket, or on Address if that is set.
+// It keeps no connection open between calls and is safe for concurrent use.
 type Client struct {
 	Socket string
 
 	Address string         // host:port, or https://host:port
-	Token   string         // that the requests to Address bear
-	CAs     *x509.CertPool // of https; nil: those of the system
+	Token   string         // bearer token for requests to Address
+	CAs     *x509.CertPool // trusted CAs for https; nil means the system's
 }
 
 // Tree returns a snapshot of the supervision tree. It blocks for at most five
@@ -69,8 +70,8 @@ func (c Client) Tree(ctx context.Context) (*supervisor.Node, error) {
 	return n, nil
 }
 
-// Inspect returns the tree below the node with that id, with all that is known of
-// the nodes; blocking and errors are those of Tree, and ErrNotFound.
+// Inspect returns the subtree of the node with that id, including the details that Tree omits. It
+// blocks and fails like Tree, and can also return ErrNotFound.
 func (c Client) Inspect(ctx context.Context, id string) (*supervisor.Node, error) {
 	n := new(supervisor.Node)
 	if err := c.get(ctx, "/v1/nodes/"+escape(id), n); err != nil {
@@ -79,15 +80,15 @@ func (c Client) Inspect(ctx context.Context, id string) (*supervisor.Node, error
 	return n, nil
 }
 
-// Events returns the events after the one with that number, oldest first, as far
-// as the instance has kept them; blocking and errors are those of Tree.
+// Events returns the retained events with a sequence number above after, oldest first. It blocks and
+// fails like Tree.
 func (c Client) Events(ctx context.Context, after uint64) ([]Event, error) {
 	var list []Event
 	err := c.get(ctx, "/v1/events?after="+strconv.FormatUint(after, 10), &list)
 	return list, err
 }
 
-// Tasks returns the tasks that run; blocking and errors are those of Tree.
+// Tasks returns the running tasks. It blocks and fails like Tree.
 func (c Client) Tasks(ctx context.Context) ([]Task, error) {
 	var list []Task
 	err := c.get(ctx, "/v1/tasks", &list)
@@ -113,7 +114,7 @@ func (c Client) get(ctx context.Context, path string, into any) error {
 	return c.ask(ctx, clientTimeout, request{method: http.MethodGet, path: path}, into)
 }
 
-// request is what is asked for; path has the query.
+// request is an HTTP request to the control API. path includes the query string.
 type request struct {
 	method, path string
 	body         []byte
@@ -133,7 +134,7 @@ func (c Client) ask(ctx context.Context, limit time.Duration, q request, into an
 	return nil
 }
 
-// reply is an answer, whatever its status.
+// reply is an HTTP response with any status code.
 type reply struct {
 	code   int
 	status string
@@ -160,14 +161,14 @@ func (c Client) exchange(ctx context.Context, limit time.Duration, q request) (r
 	}
 	defer resp.Body.Close()
 	r = reply{code: resp.StatusCode, status: resp.Status}
-	r.body, err = io.ReadAll(io.LimitReader(resp.Body, maxAnswer))
+	r.body, err = io.ReadAll(io.LimitReader(resp.Body, maxResponse))
 	if err != nil {
 		return r, fmt.Errorf("control: %s: %w: %w", c, ErrUnreachable, err)
 	}
 	return r, nil
 }
 
-// String says where the client asks, without the token.
+// String returns the client's socket or address. It never includes the token.
 func (c Client) String() string {
 	if c.Address != "" {
 		return "address " + strconv.Quote(c.Address)
@@ -175,7 +176,7 @@ func (c Client) String() string {
 	return "socket " + strconv.Quote(c.Socket)
 }
 
-// base is what the URLs begin with.
+// base returns the scheme and host of request URLs.
 func (c Client) base() (string, error) {
 	if c.Address == "" {
 		return "http://magne-actors", checkPath(c.Socket)
@@ -184,7 +185,8 @@ func (c Client) base() (string, error) {
 	return scheme + "://" + host, err
 }
 
-// Transport dials once, and a socket whatever the URL says.
+// Transport returns an HTTP transport without keep-alives. If the client has no Address, the
+// transport dials Socket regardless of the URL.
 func (c Client) Transport() *http.Transport {
 	t := &http.Transport{DisableKeepAlives: true, TLSClientConfig: &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: c.CAs}}
 	if c.Address == "" {
@@ -195,10 +197,10 @@ func (c Client) Transport() *http.Transport {
 	return t
 }
 
-// refused is the error that an answer other than 200 stands for.
+// refused converts a response other than 200 into an error.
 func (c Client) refused(r reply) error {
 	var p problem
-	if r.code == http.StatusTemporaryRedirect { // of an id with . or // in it
+	if r.code == http.StatusTemporaryRedirect { // ServeMux redirects a path whose id contains . or //
 		return fmt.Errorf("control: %s: %w", c, ErrNotFound)
 	}
 	if json.Unmarshal(r.body, &p) != nil || p.Error == "" {
@@ -235,13 +237,12 @@ func notThere(p problem) error {
 	return ErrNotFound
 }
 
-// Query says which events, or entries of the log, are wanted. The zero value is
-// all that the instance remembers.
+// Query selects events or log entries. The zero value selects all that the instance has retained.
 type Query struct {
-	After uint64        // only those with higher numbers
-	Wait  time.Duration // for one, if there is none; at most a minute
-	Tail  int           // only so many, the newest; 0 means all
-	Node  string        // only those of this node and of those below it
+	After uint64        // only entries with a higher sequence number
+	Wait  time.Duration // how long to wait if there is no entry yet; at most a minute
+	Tail  int           // only this many of the newest entries; 0 means all
+	Node  string        // only entries about this node and its descendants
 	Types []string      // only events of these types
 	Level slog.Leveler  // only entries of at least this level; nil means all
 }
@@ -281,9 +282,9 @@ func (c Client) Logs(ctx context.Context, q Query) ([]Entry, error) {
 	return list, err
 }
 
-// Do implements Operator. It blocks for at most a minute; what it asked for goes on then.
-// The error wraps ErrUnreachable as those of Tree do, ErrNotFound or ErrNotOffered, or is
-// an *InvalidError, or says why it could not be done.
+// Do implements Operator. It blocks for at most a minute, after which the operation continues in the
+// instance. The error wraps ErrUnreachable, ErrNotFound or ErrNotOffered, or is an *InvalidError, or
+// is the instance's explanation of the failure.
 func (c Client) Do(ctx context.Context, o Order) (Result, error) {
 	var r Result
 	err := c.ask(ctx, changeTimeout, request{http.MethodPost, o.path(), o.YAML}, r.body(o.Verb))
@@ -293,5 +294,5 @@ func (c Client) Do(ctx context.Context, o Order) (Result, error) {
 	return r, err
 }
 
-// escape makes an id a part of a path; its slashes stay.
+// escape escapes an id for use in a URL path, keeping its slashes.
 func escape(id string) string { return (&url.URL{Path: id}).EscapedPath() }

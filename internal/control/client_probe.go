@@ -7,8 +7,8 @@ import (
 	"net/http"
 )
 
-// Metrics returns the figures of the instance in the text format of Prometheus;
-// blocking and errors are those of Tree, and ErrNotOffered.
+// Metrics returns the instance's metrics in the Prometheus text format. It blocks and fails like
+// Tree, and can also return ErrNotOffered.
 func (c Client) Metrics(ctx context.Context) ([]byte, error) {
 	r, err := c.exchange(ctx, clientTimeout, request{method: http.MethodGet, path: "/metrics"})
 	if err == nil && r.code != http.StatusOK {
@@ -17,8 +17,8 @@ func (c Client) Metrics(ctx context.Context) ([]byte, error) {
 	return r.body, err
 }
 
-// Report decodes how each part of the instance does into detail, whether it is
-// ready or not; blocking and errors are those of Tree.
+// Report decodes the per-component detail of /readyz into detail, whether or not the instance is
+// ready. It blocks and fails like Tree.
 func (c Client) Report(ctx context.Context, detail any) error {
 	r, err := c.exchange(ctx, clientTimeout, request{method: http.MethodGet, path: "/readyz"})
 	if err != nil {

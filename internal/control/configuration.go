@@ -5,19 +5,20 @@ import (
 	"net/http"
 )
 
-// Configuration is what an instance runs by, for commands that work on its broker: with the
-// variables that it uses, and so with secrets. It is told on the unix socket only.
+// Configuration is an instance's configuration, for commands that need to connect to its broker. It
+// includes the environment variables that the file uses, which may be secrets, so it is served only
+// on the unix socket.
 type Configuration struct {
-	File        string   `json:"file"`        // its absolute path
-	Text        []byte   `json:"text"`        // what is in it now
+	File        string   `json:"file"`        // absolute path of the file
+	Text        []byte   `json:"text"`        // current content of the file
 	Environment []string `json:"environment"` // in the form of os.Environ
-	BrokerOnly  bool     `json:"broker_only"` // there are no pools
-	SocketOnly  bool     `json:"socket_only"` // the broker inside listens nowhere else
+	BrokerOnly  bool     `json:"broker_only"` // the instance has no pools
+	SocketOnly  bool     `json:"socket_only"` // the embedded broker is reachable only through the control socket
 }
 
 func (h *handlers) configuration(w http.ResponseWriter, _ *http.Request) {
 	if h.src.Configuration == nil {
-		write(w, http.StatusNotImplemented, problem{Error: "the configuration is told on the control socket only, and not where it was read from stdin"})
+		write(w, http.StatusNotImplemented, problem{Error: "the configuration is available only on the control socket, and not if it was read from stdin"})
 		return
 	}
 	c, err := h.src.Configuration()
@@ -28,8 +29,8 @@ func (h *handlers) configuration(w http.ResponseWriter, _ *http.Request) {
 	write(w, http.StatusOK, c)
 }
 
-// Configuration returns what the instance runs by; blocking and errors are those of Tree, and
-// ErrNotOffered.
+// Configuration returns the instance's configuration. It blocks and fails like Tree, and can also
+// return ErrNotOffered.
 func (c Client) Configuration(ctx context.Context) (*Configuration, error) {
 	conf := new(Configuration)
 	if err := c.get(ctx, "/v1/configuration", conf); err != nil {

@@ -5,16 +5,16 @@ import (
 	"strings"
 )
 
-// In an instance of several processes each copy of the consumer has a number, from
-// 1, and the ids of its nodes end with it: mail/3@2. No other id has an @.
+// In a multi-process instance each replica (called a copy in ids and logs) has a number, starting at
+// 1. The ids of its nodes end with that number: mail/3@2. No other id contains an @.
 
-// copyNode is what the id of a copy's own node begins with: copy/2.
+// copyNode is the prefix of the id of the node that represents a replica: copy/2.
 const copyNode = "copy/"
 
-// At is the id that a node of a copy has in the tree of all copies.
+// At returns the id that a replica's node has in the combined tree of all replicas.
 func At(id string, number int) string { return id + "@" + strconv.Itoa(number) }
 
-// CutCopy is the opposite of At. The number is 0 when the id names no copy.
+// CutCopy is the inverse of At. number is 0 if the id has no replica number.
 func CutCopy(id string) (base string, number int) {
 	i := strings.LastIndexByte(id, '@')
 	if i < 0 {
@@ -27,8 +27,9 @@ func CutCopy(id string) (base string, number int) {
 	return id[:i], n
 }
 
-// within takes the node that somebody asks about apart: copy/2 is all of copy 2.
-func within(node string) (base string, number int) {
+// splitQueryNode splits a requested node id into its base id and replica number. copy/2 means the
+// root of replica 2.
+func splitQueryNode(node string) (base string, number int) {
 	if text, ok := strings.CutPrefix(node, copyNode); ok {
 		if n, err := strconv.Atoi(text); err == nil {
 			return "root", n
@@ -37,7 +38,7 @@ func within(node string) (base string, number int) {
 	return CutCopy(node)
 }
 
-// copy is the number of the copy that an entry of the log is about, or 0.
+// copy returns the number of the replica that a log entry is about, or 0.
 func (as Attrs) copy() int {
 	for _, a := range as {
 		if n, ok := a.Value.(int64); ok && a.Key == "copy" {

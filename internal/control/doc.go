@@ -1,5 +1,5 @@
-// Package control lets an operator look into a running magne-actors process:
-// an HTTP server on a unix socket and its client.
+// Package control is the control API of a running magne-actors process: an HTTP server on a unix
+// socket, and its client.
 //
 //	err := control.Serve(ctx, socket, control.Source{Version: v, Tree: system.Tree}, log)
 //
@@ -8,30 +8,26 @@
 //
 // # Guarantees
 //
-// Access: the socket has mode 0600 from the moment it exists (on Linux without
-// a gap, whatever the umask), in a directory where other users cannot replace
-// it. Who may open the socket may read everything, profiles included, and change
-// what runs. ServeTCP gives the same to who bears a token, and does not start
-// without one.
+// Access: the socket has mode 0600 (on Linux from the moment it exists, whatever the umask), and is
+// in a directory where other users cannot replace it. Anyone who can open the socket can read
+// everything, including profiles, and change the instance. ServeTCP gives the same access to clients
+// with a token, and does not start without one.
 //
-// Blocking: an answer never waits for an actor. Source.Tree is called on a
-// goroutine of its own and reads atomics; when it does not return all the same,
-// the request gets 503 after two seconds, and there is never more than one such
-// goroutine. A request that changes something is answered when that is done,
-// after a minute at the latest; one that waits for events or for the log, when
-// there is something, when its time is over, or when the server ends. There are
-// at most 64 of those.
+// Blocking: a read request never waits for an actor. Source.Tree runs on its own goroutine and only
+// reads atomics. If it hangs anyway, the request gets 503 after two seconds, and no second goroutine
+// is started. A request that changes something returns when the change is done, or after a minute. A
+// long poll for events or logs returns when there is an entry, when its time is up, or when the
+// server stops. At most 64 long polls wait at a time.
 //
-// Logs and Events are filled beside the work: putting in costs a microsecond, and
-// waits for a reader for no longer than the copy of a ring takes.
+// Adding to Logs or Events costs about a microsecond. It waits for a reader only as long as the
+// reader needs to copy the ring buffer.
 //
-// Ownership of the path: a socket that a dead process left is removed. A socket
-// on which somebody answers is never touched; Serve returns an error that wraps
-// ErrInUse then. At the end Serve removes the socket, unless another process
-// has put its own there meanwhile.
+// Ownership of the path: a stale socket left by a dead process is removed. A socket on which another
+// process listens is never touched; Serve then returns an error that wraps ErrInUse. On exit Serve
+// removes the socket, unless another process has replaced it.
 //
 // # Testing
 //
-// Everything works in a temporary directory without privileges; see
-// example_test.go. The HTTP interface is described in docs/control-api.md.
+// Everything works in a temporary directory without privileges; see example_test.go. The HTTP
+// interface is described in docs/control-api.md.
 package control

@@ -8,8 +8,8 @@ import (
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
-// Event is an event of the tree with its number. The numbers count from 1 and
-// leave none out.
+// Event is a supervision event with its sequence number. Sequence numbers start at 1 and have no
+// gaps.
 type Event struct {
 	Seq uint64 `json:"seq"`
 	supervisor.Event
@@ -24,14 +24,14 @@ type Events struct {
 	ring ring[Event]
 }
 
-// Add remembers an event; it is what supervisor.System.Observe may be given. It
-// never waits for a reader for longer than a copy of the ring takes.
+// Add stores an event. It can be used as supervisor.System.Observe. It waits for a reader only as
+// long as the reader needs to copy the ring buffer.
 func (e *Events) Add(event supervisor.Event) {
-	event.Err = nil // its text is there, and it may hold anything alive
+	event.Err = nil // Error has its text, and the error value could keep arbitrary memory alive
 	e.ring.put(func(seq uint64) Event { return Event{seq, event} }, 0, keep, math.MaxInt)
 }
 
-// After returns the events with higher numbers that are remembered, oldest first.
+// After returns the retained events with a sequence number above seq, oldest first.
 func (e *Events) After(seq uint64) []Event {
 	if e == nil {
 		return []Event{}
@@ -44,8 +44,8 @@ func (e *Events) About(node string) []Event {
 	return slices.DeleteFunc(e.After(0), func(event Event) bool { return !concerns(event.ID, node) })
 }
 
-// more returns a channel that is closed once there is a later event; of a nil
-// Events there is none.
+// more returns a channel that is closed once there is an event after seq. For a nil Events it returns
+// nil, which blocks forever.
 func (e *Events) more(seq uint64) <-chan struct{} {
 	if e == nil {
 		return nil
@@ -53,10 +53,9 @@ func (e *Events) more(seq uint64) <-chan struct{} {
 	return e.ring.more(seq)
 }
 
-// concerns reports whether a node is the one asked for or below it, as the ids
-// tell: below mail are router:mail, pool:mail and mail/3, and below pool:mail is
-// mail/3. Below root is everything. What is asked about without the number of a
-// copy is asked about in all of them.
+// concerns reports whether id is node or one of its descendants, judging only by the ids.
+// router:mail, pool:mail and mail/3 are below mail, mail/3 is below pool:mail, and everything is
+// below root. A node without a replica number matches in every replica.
 func concerns(id, node string) bool {
 	if node == "" || node == "root" || id == node {
 		return true
@@ -65,7 +64,7 @@ func concerns(id, node string) bool {
 		_, number := CutCopy(id)
 		return number > 0 || strings.HasPrefix(id, copyNode)
 	}
-	node, wanted := within(node)
+	node, wanted := splitQueryNode(node)
 	id, number := CutCopy(id)
 	if wanted > 0 && (number != wanted || node == "root") {
 		return number == wanted

@@ -6,14 +6,14 @@ import (
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
-// Health is how a tree is doing. Its number is the exit code of `magne-actors
-// tree` and `magne-actors status`.
+// Health is the overall state of a supervision tree. Its numeric value is the exit code of
+// `magne-actors tree` and `magne-actors status`.
 type Health int
 
 const (
 	Healthy  Health = iota // everything does what it should; a paused or suspended pool is healthy
 	Degraded               // something is not up: starting, reconnecting, waiting to restart, stopping, abandoned
-	Failed                 // something was given up
+	Failed                 // a node is in the failed state, such as a parked pool
 )
 
 // String returns "healthy", "degraded" or "failed".
@@ -56,9 +56,9 @@ func TreeHealth(n *supervisor.Node) Health {
 	return worst
 }
 
-// NodeHealth returns the health of a node without those below it: that of its state
-// word, and at least Degraded for a router that gets nothing although messages
-// wait, or because of which the instance is not ready.
+// NodeHealth returns the health of one node, ignoring its descendants. It is the health of the node's
+// state, but at least Degraded for a router that receives nothing although messages are waiting, or
+// that makes the instance unready.
 func NodeHealth(n *supervisor.Node) Health {
 	h := StateHealth(n.State)
 	if n.Consumer != nil && (n.Consumer.Starved || n.Consumer.Unready != "") {
@@ -67,9 +67,8 @@ func NodeHealth(n *supervisor.Node) Health {
 	return h
 }
 
-// StateHealth returns the health that a node's state word stands for. A word
-// that it does not know is Degraded, so that a new one is seen rather than
-// taken for health.
+// StateHealth returns the health of a node state. An unknown state is Degraded, so that a newly added
+// state is noticed instead of counting as healthy.
 func StateHealth(state string) Health {
 	switch state {
 	case "up", "connected", "consuming", "paused", "suspended", "idle", "busy":

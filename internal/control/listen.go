@@ -22,10 +22,9 @@ var ErrInUse = errors.New("another instance is listening there")
 // take. A live server accepts in the kernel, so only a full backlog waits.
 const probeTimeout = time.Second
 
-// Check says whether Serve could listen at path now, and makes the socket's
-// directory when only its last element is missing. It lets a second instance, or
-// a wrong path, fail with a plain error before any actor is started. The error
-// wraps ErrInUse when somebody answers there.
+// Check reports whether Serve could listen at path now, and creates the socket's directory if only
+// its last element is missing. It lets a second instance or a wrong path fail with a clear error
+// before any actor starts. The error wraps ErrInUse if another process listens there.
 func Check(path string) error {
 	if err := checkPath(path); err != nil {
 		return err
@@ -37,21 +36,22 @@ func Check(path string) error {
 	return err
 }
 
-// socket is a unix socket that listens. It is a net.Listener that outlives its file.
+// socket is a net.Listener on a unix socket that keeps working when its file is removed and
+// recreated.
 type socket struct {
 	path string
 	now  atomic.Pointer[bound]
 }
 
-// bound is a listener and the identity of its file, so that its owner removes its own file
-// at the end and nobody else's.
+// bound is a listener and the identity of its socket file. The identity keeps the owner from removing
+// another process's file on exit.
 type bound struct {
 	*net.UnixListener
 	file fs.FileInfo
 }
 
-// lookEvery is how often a socket looks for its file.
-const lookEvery = 5 * time.Second
+// fileCheckInterval is how often a socket checks that its file still exists.
+const fileCheckInterval = 5 * time.Second
 
 // Accept implements net.Listener.
 func (s *socket) Accept() (net.Conn, error) {
@@ -70,9 +70,10 @@ func (s *socket) Close() error { return s.now.Load().Close() }
 // Addr implements net.Listener.
 func (s *socket) Addr() net.Addr { return s.now.Load().Addr() }
 
-// keep makes the file again when it was removed, as a cleaner of /tmp does, until ctx ends.
-func (s *socket) keep(ctx context.Context, log *slog.Logger) {
-	tick := time.NewTicker(lookEvery)
+// watchFile recreates the socket file whenever it has been removed, for example by a /tmp cleaner. It
+// runs until ctx ends.
+func (s *socket) watchFile(ctx context.Context, log *slog.Logger) {
+	tick := time.NewTicker(fileCheckInterval)
 	defer tick.Stop()
 	var said string
 	for {
@@ -85,14 +86,15 @@ func (s *socket) keep(ctx context.Context, log *slog.Logger) {
 		switch {
 		case err != nil && err.Error() != said && ctx.Err() == nil:
 			said = err.Error()
-			log.Error("the control socket was removed and cannot be made again; it is tried from time to time", "socket", s.path, "err", err)
+			log.Error("the control socket was removed and cannot be recreated; retrying periodically", "socket", s.path, "err", err)
 		case made:
-			log.Warn("the control socket was removed: it is made again", "socket", s.path)
+			log.Warn("the control socket was removed and has been recreated", "socket", s.path)
 		}
 	}
 }
 
-// renew listens anew if there is nothing at the path. What somebody else has put there stays.
+// renew listens again if nothing exists at the path. It never replaces a file that another process
+// has put there.
 func (s *socket) renew(ctx context.Context) (made bool, err error) {
 	if _, err := os.Lstat(s.path); !errors.Is(err, fs.ErrNotExist) {
 		return false, nil
@@ -103,15 +105,14 @@ func (s *socket) renew(ctx context.Context) (made bool, err error) {
 	}
 	_ = s.now.Swap(next.now.Load()).Close()
 	if ctx.Err() != nil {
-		_ = s.Close() // whoever has closed it meanwhile has closed the other one
+		_ = s.Close() // a concurrent Close may have closed only the previous listener
 	}
 	return true, nil
 }
 
-// listen makes the socket at path. Two processes that start at the same moment
-// exclude each other by a lock on the directory while they look at the path and
-// bind: else both might remove the same stale file, the second one after the
-// first had bound its own.
+// listen creates the socket at path. It locks the directory while it checks the path and binds.
+// Without the lock, two processes that start together could both find the same stale file, and the
+// second would remove the first one's new socket.
 func listen(ctx context.Context, path string) (*socket, error) {
 	if err := checkPath(path); err != nil {
 		return nil, err
@@ -145,10 +146,10 @@ func bind(ctx context.Context, path string) (*socket, error) {
 		return nil, fmt.Errorf("control: listen on %q: %w", path, err)
 	}
 	ul := l.(*net.UnixListener)
-	ul.SetUnlinkOnClose(false) // by name only; remove looks at the inode
+	ul.SetUnlinkOnClose(false) // Close would unlink by name; remove checks the inode first
 	b := &bound{UnixListener: ul}
-	// For systems where closeToOthers has no effect, and for a umask that took
-	// more than it should.
+	// Set the mode again, for systems where closeToOthers has no effect and for a umask that removed
+	// the owner's permissions.
 	if err = os.Chmod(path, 0o600); err == nil {
 		b.file, err = os.Lstat(path)
 	}
@@ -176,8 +177,8 @@ func closeToOthers(_, _ string, c syscall.RawConn) error {
 	return err
 }
 
-// stale reports whether a socket without a listener is at path. It returns an
-// error when there is anything else than that or nothing.
+// stale reports whether path is a socket without a listener. It returns false if nothing is there,
+// and an error if anything else is.
 func stale(path string) (bool, error) {
 	info, err := os.Lstat(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -197,10 +198,10 @@ func stale(path string) (bool, error) {
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return true, nil
 	case errors.Is(err, syscall.EAGAIN), errors.Is(err, os.ErrDeadlineExceeded):
-		// The backlog is full: somebody listens, who does not get to accept.
+		// The backlog is full: a process is listening but not accepting connections.
 		return false, fmt.Errorf("control: socket %q: %w, but does not answer", path, ErrInUse)
 	case errors.Is(err, fs.ErrNotExist):
-		return false, nil // its owner removed it between our two looks
+		return false, nil // its owner removed it between Lstat and Dial
 	}
 	return false, fmt.Errorf("control: probe socket %q: %w", path, err)
 }

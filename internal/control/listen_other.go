@@ -4,8 +4,8 @@ package control
 
 import "os"
 
-// flock does nothing: two instances that start at the same moment with one socket
-// are told apart by the bind alone.
+// flock does nothing on this system. If two instances start together on one socket, only the bind
+// keeps them apart.
 func flock(*os.File) error { return nil }
 
 // protect does nothing: closeToOthers is for Linux.

@@ -12,5 +12,5 @@ func flock(dir *os.File) error {
 	return syscall.Flock(int(dir.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
 }
 
-// protect makes a socket its owner's alone.
+// protect restricts a socket to its owner.
 func protect(fd uintptr) error { return syscall.Fchmod(int(fd), 0o600) }

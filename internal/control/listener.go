@@ -11,21 +11,21 @@ import (
 	"time"
 )
 
-// maxConns is how many clients a listener has at once. Each costs a descriptor, which worker
-// processes and the broker need, too.
+// maxConns is the maximum number of concurrent connections per listener. Each uses a file descriptor,
+// which worker processes and the broker also need.
 const maxConns = 2 * maxWaiting
 
-// AnswerOn has srv answer on l until ctx ends, and returns nil then; requests that are being
-// answered get one more second. It sets what srv leaves open of the limits for clients that
-// are slow, that stay, or that are too many.
+// AnswerOn runs srv on l until ctx ends, and then returns nil. Requests in progress get one more
+// second. It sets srv's read and idle timeouts and limits the header size and the number of
+// connections.
 func AnswerOn(ctx context.Context, l net.Listener, srv *http.Server, log *slog.Logger) error {
 	srv.ReadHeaderTimeout = 5 * time.Second
-	srv.ReadTimeout = answerTimeout
-	srv.IdleTimeout = 90 * time.Second // Prometheus comes back each minute, and keeps the connection
+	srv.ReadTimeout = responseTimeout
+	srv.IdleTimeout = 90 * time.Second // Prometheus scrapes every minute and reuses its connection
 	srv.MaxHeaderBytes = 16 << 10
 	srv.ErrorLog = slog.NewLogLogger(log.Handler(), slog.LevelDebug)
-	srv.ConnState = (&crowd{srv: srv, full: sync.OnceFunc(func() {
-		log.Warn("too many clients at once: the latest are turned away", "address", l.Addr().String(), "most", maxConns)
+	srv.ConnState = (&connLimiter{srv: srv, full: sync.OnceFunc(func() {
+		log.Warn("too many concurrent clients: rejecting new connections", "address", l.Addr().String(), "most", maxConns)
 	})}).changed
 	closed := make(chan struct{})
 	stop := context.AfterFunc(ctx, func() {
@@ -42,8 +42,8 @@ func AnswerOn(ctx context.Context, l net.Listener, srv *http.Server, log *slog.L
 	return err
 }
 
-// shut lets running requests end, but not for long: a profile is no reason to
-// keep a process alive.
+// shut gives requests in progress closeTimeout to finish and then closes them, so that a long profile
+// cannot delay the exit.
 func shut(ctx context.Context, srv *http.Server) {
 	ctx, cancel := context.WithTimeout(ctx, closeTimeout)
 	defer cancel()
@@ -52,16 +52,16 @@ func shut(ctx context.Context, srv *http.Server) {
 	}
 }
 
-// crowd are the clients of a server.
-type crowd struct {
+// connLimiter counts and limits the connections of a server.
+type connLimiter struct {
 	srv  *http.Server
 	now  atomic.Int64
-	full func() // told of each that is turned away
+	full func() // called for each rejected connection
 }
 
-// changed is called by the server. From the half of maxConns on nobody stays who asks
-// nothing; who comes when all places are taken is turned away.
-func (c *crowd) changed(conn net.Conn, s http.ConnState) {
+// changed is the server's ConnState hook. Above half of maxConns it disables keep-alives, which
+// closes idle connections. Above maxConns it closes new connections.
+func (c *connLimiter) changed(conn net.Conn, s http.ConnState) {
 	var n int64
 	switch s {
 	case http.StateNew:

@@ -11,15 +11,14 @@ import (
 	"time"
 )
 
-// What a Logs remembers at most, and of one value.
+// Limits of a Logs: the number of entries, their total size, and the size of one attribute value.
 const (
 	keepEntries = 4096
 	keepBytes   = 4 << 20
 	keepValue   = 16 << 10
 )
 
-// Entry is a record of the log with its number. The numbers count from 1 and
-// leave none out.
+// Entry is a log record with its sequence number. Sequence numbers start at 1 and have no gaps.
 type Entry struct {
 	Seq     uint64     `json:"seq"`
 	Time    time.Time  `json:"time"`
@@ -45,12 +44,12 @@ type Logs struct {
 	ring ring[Entry]
 }
 
-// NewLogs returns a Logs of what goes through its Handler to next.
+// NewLogs returns a Logs whose Handler stores each record and passes it on to next.
 func NewLogs(next slog.Handler) *Logs { return &Logs{next: next} }
 
-// Handler returns the handler to log by. A record that the next handler wants is
-// remembered first, as text, and then handed on. It keeps no value of a record
-// alive, and waits for no reader for longer than a copy of the ring takes.
+// Handler returns the handler to log through. Each record that the next handler enables is stored as
+// text and then passed on. The handler keeps no reference to a record's values, and waits for a
+// reader only as long as the reader needs to copy the ring buffer.
 func (l *Logs) Handler() slog.Handler { return &recorder{logs: l, next: l.next} }
 
 // keep remembers an entry.
@@ -65,7 +64,7 @@ func (l *Logs) keep(e Entry) {
 	l.ring.put(func(seq uint64) Entry { e.Seq = seq; return e }, size, keepEntries, keepBytes)
 }
 
-// After returns the entries with higher numbers that are remembered, oldest first.
+// After returns the retained entries with a sequence number above seq, oldest first.
 func (l *Logs) After(seq uint64) []Entry {
 	if l == nil {
 		return []Entry{}
@@ -77,8 +76,8 @@ func (l *Logs) After(seq uint64) []Entry {
 type recorder struct {
 	logs  *Logs
 	next  slog.Handler
-	attrs Attrs  // of With
-	group string // that is open: "a.b."
+	attrs Attrs  // added by WithAttrs
+	group string // key prefix of the open groups, such as "a.b."
 }
 
 // Enabled implements slog.Handler.
@@ -117,7 +116,7 @@ func (r *recorder) WithGroup(name string) slog.Handler {
 	return &with
 }
 
-// with adds an attribute; those of a group get its name before theirs.
+// with appends an attribute. A group is flattened, with its name as the prefix of its members' keys.
 func (as Attrs) with(group string, a slog.Attr) Attrs {
 	v := a.Value.Resolve()
 	if v.Kind() == slog.KindGroup {
@@ -132,11 +131,12 @@ func (as Attrs) with(group string, a slog.Attr) Attrs {
 	if a.Key == "" {
 		return as
 	}
-	return append(as, Attr{group + a.Key, kept(v)})
+	return append(as, Attr{group + a.Key, storedValue(v)})
 }
 
-// kept is what is remembered of a value: nothing that is alive.
-func kept(v slog.Value) any {
+// storedValue converts a log value to a bool, number or string, so that the buffer keeps no reference
+// to the caller's objects.
+func storedValue(v slog.Value) any {
 	switch v.Kind() {
 	case slog.KindBool, slog.KindInt64, slog.KindUint64:
 		return v.Any()
@@ -155,18 +155,18 @@ func kept(v slog.Value) any {
 	return strings.ToValidUTF8(text, "\uFFFD")
 }
 
-// concerns reports whether one of the attributes names the node, or one below it.
-// What is said about a pool is said about its router and its workers, and what a
-// copy has said about itself and all below it.
+// concerns reports whether an attribute names the node or one of its descendants. An entry about a
+// pool also matches the pool's router and worker supervisor. Every entry from a replica matches that
+// replica's own node.
 func (as Attrs) concerns(node string) bool {
-	base, wanted := within(node)
+	base, wanted := splitQueryNode(node)
 	number := as.copy()
 	switch {
 	case wanted == 0 && node == "copies" && number > 0, wanted > 0 && number == wanted && base == "root":
 		return true
 	case wanted > 0 && number > 0 && number != wanted:
 		return false
-	case number > 0: // the ids that a copy logs have no number
+	case number > 0: // a replica logs its ids without the replica number
 		node = base
 	}
 	for _, a := range as {
@@ -216,7 +216,7 @@ func (as *Attrs) UnmarshalJSON(text []byte) error {
 	dec := json.NewDecoder(bytes.NewReader(text))
 	dec.UseNumber()
 	if t, err := dec.Token(); err != nil || t != json.Delim('{') {
-		return fmt.Errorf("control: attributes are no object: %.20q", text)
+		return fmt.Errorf("control: attributes are not a JSON object: %.20q", text)
 	}
 	*as = Attrs{}
 	for dec.More() {

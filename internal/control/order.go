@@ -14,57 +14,57 @@ import (
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
-// Order is one thing that an operator asks of an instance. It is data: who sends it on, or
-// to several instances, needs to know nothing of its verb.
+// Order is an operator's command to an instance. It is plain data, so code that forwards it to one or
+// more instances does not need to know the verb.
 type Order struct {
-	Verb string // of verbs
-	On   string // the pool, the node or the task that it is about
+	Verb string // one of those in verbs
+	On   string // the target pool, node or task
 
-	Workers   int    // of scale
-	High, Low int    // of limit; a Low below 0 is half of High
-	Signal    string // of signal: its name or number
-	YAML      []byte // of diff: the configuration to compare with
+	Workers   int    // for scale: the new number of workers
+	High, Low int    // for limit: the watermarks; a negative Low means half of High
+	Signal    string // for signal: its name or number
+	YAML      []byte // for diff: the configuration to compare with
 }
 
-// Result is what there is to say of an order that was carried out.
+// Result is the outcome of an Order.
 type Result struct {
-	Cancelled int      `json:"cancelled"` // by cancel: tasks
-	Changes   []Change `json:"-"`         // by reload, also together with an error, and by diff
+	Cancelled int      `json:"cancelled"` // for cancel: the number of cancelled tasks
+	Changes   []Change `json:"-"`         // for reload and diff; a reload may return changes together with an error
 }
 
-// Operator carries out orders: an instance, its copies, or a Client. Do blocks until that
-// is done or ctx ends, and may be called several times at once. Its error wraps
-// supervisor.ErrNotFound, or ErrNotFound of a Client, when there is no such pool, node or
-// task, and ErrNotOffered when the verb is not known. It is an *InvalidError when a
-// configuration is wrong, and nothing is changed then.
+// Operator executes orders. An instance, a group of replicas and Client implement it. Do blocks until
+// the order is done or ctx ends, and may be called concurrently. Its error wraps
+// supervisor.ErrNotFound (ErrNotFound for a Client) if there is no such pool, node or task, and
+// ErrNotOffered if the verb is unknown. For an invalid configuration it is an *InvalidError, and
+// nothing is changed.
 type Operator interface {
 	Do(ctx context.Context, o Order) (Result, error)
 }
 
-// OperatorFunc is a function as an Operator.
+// OperatorFunc adapts a function to the Operator interface.
 type OperatorFunc func(ctx context.Context, o Order) (Result, error)
 
 // Do implements Operator.
 func (f OperatorFunc) Do(ctx context.Context, o Order) (Result, error) { return f(ctx, o) }
 
-// verbs are what can be asked for, with what the path of each ends with.
+// verbs returns the supported verbs, each with the pattern that follows it in the URL path.
 func verbs() [][2]string {
 	return [][2]string{
-		{"restart", "/{id...}"}, // a node, anew
+		{"restart", "/{id...}"}, // restart a node
 		{"scale", "/{pool...}"},
 		{"pause", "/{pool...}"},
 		{"resume", "/{pool...}"},
 		{"limit", "/{pool...}"},
-		{"cancel", ""},          // the running tasks with an id
-		{"signal", "/{id...}"},  // to the process of a slot
-		{"recycle", "/{id...}"}, // another process in its place, once its tasks have ended
+		{"cancel", ""},          // cancel the running tasks with an id
+		{"signal", "/{id...}"},  // send a signal to the process of a slot
+		{"recycle", "/{id...}"}, // replace the process of a slot once its tasks have finished
 		{"kill", "/{id...}"},
-		{"reload", ""}, // the configuration, from where it was read
-		{"diff", ""},   // what a reload of another one would change
+		{"reload", ""}, // reread the configuration file
+		{"diff", ""},   // show what reloading another configuration would change
 	}
 }
 
-// path is the order as a client asks for it.
+// path returns the URL path and query that request the order.
 func (o *Order) path() string {
 	path, v := "/v1/"+o.Verb+"/"+escape(o.On), url.Values{}
 	switch o.Verb {
@@ -78,7 +78,7 @@ func (o *Order) path() string {
 	case "signal":
 		v.Set("signal", o.Signal)
 	case "cancel":
-		v.Set("task", o.On) // which may be anything
+		v.Set("task", o.On) // in the query, because a task id may contain any character
 		path = "/v1/cancel"
 	case "reload", "diff":
 		path = "/v1/" + o.Verb
@@ -92,14 +92,14 @@ func (o *Order) path() string {
 // maxYAML is how large a configuration may be.
 const maxYAML = 4 << 20
 
-// errRequest is a mistake of the client.
+// errRequest marks an invalid request, which gets status 400.
 var errRequest = errors.New("wrong request")
 
 func badRequest(format string, args ...any) error {
 	return fmt.Errorf("%w: "+format, append([]any{errRequest}, args...)...)
 }
 
-// orderOf is what a request asks for.
+// orderOf parses and validates the order in a request.
 func orderOf(verb string, r *http.Request) (Order, error) {
 	o := Order{Verb: verb, On: cmp.Or(r.PathValue("id"), r.PathValue("pool"))}
 	q := r.URL.Query()
@@ -112,22 +112,22 @@ func orderOf(verb string, r *http.Request) (Order, error) {
 	switch verb {
 	case "scale":
 		if o.Workers = number("workers"); o.Workers < 1 {
-			return o, badRequest("workers is a number from 1")
+			return o, badRequest("workers must be a number of at least 1")
 		}
 	case "limit":
 		if o.High = number("high"); o.High < 1 {
-			return o, badRequest("high is a number from 1")
+			return o, badRequest("high must be a number of at least 1")
 		}
-		o.Low = min((o.High+1)/2, o.High-1) // as in a configuration that has none
+		o.Low = min((o.High+1)/2, o.High-1) // the same default as in the configuration
 		if q.Has("low") {
 			o.Low = number("low")
 		}
 		if o.Low < 0 || o.Low >= o.High {
-			return o, badRequest("low is a number below high, and not below 0")
+			return o, badRequest("low must be a number of at least 0 and below high")
 		}
 	case "cancel":
 		if o.On = q.Get("task"); o.On == "" {
-			return o, badRequest("task is the id of a task")
+			return o, badRequest("task must be the id of a task")
 		}
 	case "signal":
 		o.Signal = q.Get("signal")
@@ -143,7 +143,7 @@ func orderOf(verb string, r *http.Request) (Order, error) {
 	return o, nil
 }
 
-// body is the part of a result that the answer to such an order has.
+// body returns the part of the result that is the response body for this verb.
 func (r *Result) body(verb string) any {
 	switch verb {
 	case "cancel":
@@ -154,8 +154,7 @@ func (r *Result) body(verb string) any {
 	return &struct{}{}
 }
 
-// orders are the routes by which an operator changes something, and the one that says what
-// a reload would change.
+// orders returns one POST route for each verb.
 func (s *Source) orders() []route {
 	var all []route
 	for _, v := range verbs() {
@@ -164,7 +163,8 @@ func (s *Source) orders() []route {
 	return all
 }
 
-// carryOut answers when the order is done, has failed, or takes too long; it goes on then.
+// carryOut returns the handler for a verb. It responds when the order has finished, failed or timed
+// out. After a timeout the operation continues.
 func (s *Source) carryOut(verb string) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		if s.Operator == nil {
@@ -173,18 +173,18 @@ func (s *Source) carryOut(verb string) http.HandlerFunc {
 		}
 		const limit = changeTimeout - time.Second
 		deadlines := http.NewResponseController(w)
-		_ = deadlines.SetWriteDeadline(time.Now().Add(limit + answerTimeout))
+		_ = deadlines.SetWriteDeadline(time.Now().Add(limit + responseTimeout))
 		if r.ContentLength == 0 {
-			_ = deadlines.SetReadDeadline(time.Time{}) // that of the request, which would end its context
+			_ = deadlines.SetReadDeadline(time.Time{}) // the server's read timeout would cancel the request's context
 		}
-		ctx, cancel := context.WithTimeoutCause(r.Context(), limit, fmt.Errorf("it takes longer than %v and goes on", limit))
+		ctx, cancel := context.WithTimeoutCause(r.Context(), limit, fmt.Errorf("the operation takes longer than %v and continues in the background", limit))
 		defer cancel()
 		var result Result
 		order, err := orderOf(verb, r)
 		if err == nil {
 			result, err = s.Operator.Do(ctx, order)
 		}
-		result.Changes = append([]Change{}, result.Changes...) // which are never null in JSON
+		result.Changes = append([]Change{}, result.Changes...) // encode as [], never as null
 		for i := range result.Changes {
 			result.Changes[i].Keys = append([]string{}, result.Changes[i].Keys...)
 		}
@@ -196,7 +196,7 @@ func (s *Source) carryOut(verb string) http.HandlerFunc {
 	}
 }
 
-// refuse answers with an error.
+// refuse writes an error response with the status code that matches err.
 func refuse(w http.ResponseWriter, r Result, err error) {
 	code, p := http.StatusConflict, problem{Error: err.Error(), Changes: r.Changes}
 	switch invalid, ok := errors.AsType[*InvalidError](err); {

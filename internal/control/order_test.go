@@ -56,11 +56,11 @@ func TestOrders(t *testing.T) {
 		t.Errorf("got %v, want ErrNotFound", err)
 	}
 	for want, order := range map[string]Order{
-		"it is broken":        {Verb: "pause", On: "broken"},
-		"workers is a number": {Verb: "scale", On: "mail"},
-		"low is a number":     {Verb: "limit", On: "mail", High: 5, Low: 5},
-		"high is a number":    {Verb: "limit", On: "mail", Low: -1},
-		`no signal "WINK"`:    {Verb: "signal", On: "mail/1", Signal: "WINK"},
+		"it is broken":             {Verb: "pause", On: "broken"},
+		"workers must be a number": {Verb: "scale", On: "mail"},
+		"low must be a number":     {Verb: "limit", On: "mail", High: 5, Low: 5},
+		"high must be a number":    {Verb: "limit", On: "mail", Low: -1},
+		`no signal "WINK"`:         {Verb: "signal", On: "mail/1", Signal: "WINK"},
 	} {
 		if _, err := c.Do(t.Context(), order); err == nil || errors.Is(err, ErrUnreachable) || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %s", err, want)

@@ -28,13 +28,12 @@ func DefaultSocket(getenv func(string) string) string {
 		return "magne.sock"
 	}
 	if info, err := os.Stat(dir); err != nil || !info.IsDir() {
-		return "magne.sock" // left over from another login (sudo -E, su): nothing can be made there
+		return "magne.sock" // the variable is left over from another login (sudo -E, su)
 	}
 	return filepath.Join(dir, "magne-actors", "magne.sock")
 }
 
-// checkPath refuses what cannot be the path of a socket file, before the kernel
-// does with "invalid argument".
+// checkPath rejects an invalid socket path with a clearer error than the kernel's "invalid argument".
 func checkPath(path string) error {
 	switch {
 	case path == "":

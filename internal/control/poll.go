@@ -13,12 +13,12 @@ import (
 )
 
 const (
-	maxWaiting = 64          // requests of one server that wait at the same time
-	maxWait    = time.Minute // of each
+	maxWaiting = 64          // concurrent long polls per server
+	maxWait    = time.Minute // longest wait of one long poll
 )
 
-// asked are the parameters of a request for events or entries of the log.
-type asked struct {
+// pollQuery holds the parameters of a request for events or log entries.
+type pollQuery struct {
 	after uint64
 	wait  time.Duration
 	tail  int // 0: all
@@ -27,23 +27,23 @@ type asked struct {
 	level slog.Level
 }
 
-func parseAsked(q url.Values) (a asked, err error) {
+func parsePollQuery(q url.Values) (a pollQuery, err error) {
 	read := func(name, want string, parse func(text string) error) {
 		if text := q.Get(name); text != "" && err == nil && parse(text) != nil {
-			err = fmt.Errorf("%s is %s", name, want)
+			err = fmt.Errorf("%s must be %s", name, want)
 		}
 	}
 	read("after", "the number of an entry", func(text string) (err error) {
 		a.after, err = strconv.ParseUint(text, 10, 64)
 		return err
 	})
-	read("wait", "a time of at most "+maxWait.String()+", as 30s", func(text string) (err error) {
+	read("wait", "a duration of at most "+maxWait.String()+", such as 30s", func(text string) (err error) {
 		if a.wait, err = time.ParseDuration(text); a.wait < 0 || a.wait > maxWait {
 			err = errors.ErrUnsupported
 		}
 		return err
 	})
-	read("tail", "a number from 1", func(text string) (err error) {
+	read("tail", "a number of at least 1", func(text string) (err error) {
 		if a.tail, err = strconv.Atoi(text); a.tail < 1 {
 			err = errors.ErrUnsupported
 		}
@@ -59,7 +59,7 @@ func (h *handlers) events(w http.ResponseWriter, r *http.Request) {
 	poll(h, w, r, journal[Event]{
 		after: h.src.Events.After, more: h.src.Events.more,
 		seq: func(e Event) uint64 { return e.Seq },
-		wanted: func(a *asked, e Event) bool {
+		wanted: func(a *pollQuery, e Event) bool {
 			return concerns(e.ID, a.node) && (len(a.types) == 0 || slices.Contains(a.types, string(e.Type)))
 		},
 	})
@@ -68,28 +68,29 @@ func (h *handlers) events(w http.ResponseWriter, r *http.Request) {
 func (h *handlers) logs(w http.ResponseWriter, r *http.Request) {
 	logs := h.src.Logs
 	if logs == nil {
-		write(w, http.StatusNotImplemented, problem{Error: "this instance remembers nothing of its log"})
+		write(w, http.StatusNotImplemented, problem{Error: "this instance does not keep its log in memory"})
 		return
 	}
 	poll(h, w, r, journal[Entry]{
 		after: logs.After, more: logs.ring.more,
 		seq: func(e Entry) uint64 { return e.Seq },
-		wanted: func(a *asked, e Entry) bool {
+		wanted: func(a *pollQuery, e Entry) bool {
 			return e.Level >= a.level && (a.node == "" || a.node == "root" || e.Attrs.concerns(a.node))
 		},
 	})
 }
 
-// journal is a ring as poll needs it.
+// journal gives poll uniform access to the event buffer or the log buffer.
 type journal[T any] struct {
 	after  func(seq uint64) []T
 	more   func(seq uint64) <-chan struct{}
 	seq    func(T) uint64
-	wanted func(*asked, T) bool
+	wanted func(*pollQuery, T) bool
 }
 
-// find returns what is wanted of what came after a.after, and moves that on.
-func (j *journal[T]) find(a *asked) []T {
+// find returns the matching entries after a.after, and advances a.after past all entries that it has
+// seen.
+func (j *journal[T]) find(a *pollQuery) []T {
 	list := j.after(a.after)
 	if len(list) > 0 {
 		a.after = j.seq(list[len(list)-1])
@@ -97,18 +98,17 @@ func (j *journal[T]) find(a *asked) []T {
 	return slices.DeleteFunc(list, func(v T) bool { return !j.wanted(a, v) })
 }
 
-// poll answers with the entries that are wanted: at once if there are any, else as
-// soon as there are, or with none when the time is over that the client would
-// wait.
+// poll serves a long poll. It responds as soon as there are matching entries, or with an empty list
+// when the client's wait time is up.
 func poll[T any](h *handlers, w http.ResponseWriter, r *http.Request, j journal[T]) {
-	a, err := parseAsked(r.URL.Query())
+	a, err := parsePollQuery(r.URL.Query())
 	if err != nil {
 		write(w, http.StatusBadRequest, problem{Error: err.Error()})
 		return
 	}
 	deadlines := http.NewResponseController(w)
-	_ = deadlines.SetWriteDeadline(time.Now().Add(a.wait + answerTimeout))
-	_ = deadlines.SetReadDeadline(time.Time{}) // that of the request, which would end its context
+	_ = deadlines.SetWriteDeadline(time.Now().Add(a.wait + responseTimeout))
+	_ = deadlines.SetReadDeadline(time.Time{}) // the server's read timeout would cancel the request's context
 	list := j.find(&a)
 	if len(list) == 0 && a.wait > 0 {
 		select {
@@ -127,9 +127,9 @@ func poll[T any](h *handlers, w http.ResponseWriter, r *http.Request, j journal[
 	write(w, http.StatusOK, list)
 }
 
-// await blocks until there is something that is wanted, the time is over, the
-// client has gone, or the server ends.
-func await[T any](h *handlers, r *http.Request, a *asked, j journal[T]) []T {
+// await blocks until there is a matching entry, the wait time is up, the client disconnects, or the
+// server stops.
+func await[T any](h *handlers, r *http.Request, a *pollQuery, j journal[T]) []T {
 	timer := time.NewTimer(a.wait)
 	defer timer.Stop()
 	for {

@@ -157,19 +157,19 @@ func TestClientPolls(t *testing.T) {
 
 func TestWrongQuestions(t *testing.T) {
 	for query, want := range map[string]string{
-		"after=x":    "after is the number of an entry",
-		"after=-1":   "after is",
-		"wait=30":    "wait is a time of at most 1m0s",
-		"wait=61s":   "wait is",
-		"wait=-1s":   "wait is",
-		"tail=0":     "tail is a number from 1",
-		"level=loud": "level is one of debug, info, warn, error",
+		"after=x":    "after must be the number of an entry",
+		"after=-1":   "after must be",
+		"wait=30":    "wait must be a duration of at most 1m0s",
+		"wait=61s":   "wait must be",
+		"wait=-1s":   "wait must be",
+		"tail=0":     "tail must be a number of at least 1",
+		"level=loud": "level must be one of debug, info, warn, error",
 	} {
 		q, err := url.ParseQuery(query)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := parseAsked(q); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := parsePollQuery(q); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want %s", query, err, want)
 		}
 	}

@@ -8,24 +8,24 @@ import (
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
-// well is the body of GET /livez and GET /readyz.
-type well struct {
-	Status string `json:"status"` // ok
+// probeOK is the body of a successful GET /livez or GET /readyz.
+type probeOK struct {
+	Status string `json:"status"` // always "ok"
 	Detail any    `json:"detail,omitempty"`
 }
 
-// live answers that the process answers: that its tree can be read.
+// live serves the liveness probe. It succeeds if the supervision tree can be read.
 func (h *handlers) live(w http.ResponseWriter, r *http.Request) {
-	answer(w, r, h.trees, func(*supervisor.Node) any { return well{Status: "ok"} })
+	serveSnapshot(w, r, h.trees, func(*supervisor.Node) any { return probeOK{Status: "ok"} })
 }
 
-// ready answers whether the instance does its work.
+// ready serves the readiness probe. Without a readiness check it is the same as live.
 func (h *handlers) ready(w http.ResponseWriter, r *http.Request) {
 	if h.src.Ready == nil && h.src.Report == nil {
 		h.live(w, r)
 		return
 	}
-	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(snapshotTimeout + answerTimeout))
+	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(snapshotTimeout + responseTimeout))
 	ctx, cancel := context.WithTimeout(r.Context(), snapshotTimeout)
 	defer cancel()
 	var detail any
@@ -39,7 +39,7 @@ func (h *handlers) ready(w http.ResponseWriter, r *http.Request) {
 		write(w, http.StatusServiceUnavailable, problem{Error: err.Error(), Detail: detail})
 		return
 	}
-	write(w, http.StatusOK, well{"ok", detail})
+	write(w, http.StatusOK, probeOK{"ok", detail})
 }
 
 func (h *handlers) metrics(w http.ResponseWriter, r *http.Request) {
@@ -47,6 +47,6 @@ func (h *handlers) metrics(w http.ResponseWriter, r *http.Request) {
 		write(w, http.StatusNotImplemented, problem{Error: "this instance keeps no metrics"})
 		return
 	}
-	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(answerTimeout))
+	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(responseTimeout))
 	h.src.Metrics.ServeHTTP(w, r)
 }

@@ -2,13 +2,13 @@ package control
 
 import "sync"
 
-// ring remembers the newest of what is put in, numbered from 1. Its zero value is
-// empty; several goroutines may use it at once.
+// ring is a ring buffer that keeps the newest values and numbers them from 1. The zero value is
+// empty. It is safe for concurrent use.
 type ring[T any] struct {
 	mu    sync.Mutex
 	slots []slot[T] // entry n is at n % len
-	first uint64    // the oldest that is kept
-	last  uint64    // the newest that there was
+	first uint64    // sequence number of the oldest retained value
+	last  uint64    // sequence number of the newest value
 	bytes int
 	wake  chan struct{} // closed by the next put; nil while nobody waits
 }
@@ -18,22 +18,22 @@ type slot[T any] struct {
 	bytes int
 }
 
-// put adds what value makes of its number, and forgets the oldest until no more
-// than count values and limit bytes are kept; the new one is kept whatever its
-// size. count is always the same.
+// put stores value(seq) under the next sequence number. It evicts the oldest values until at most
+// count values and limit bytes remain, but always keeps the new one. count must be the same in every
+// call.
 func (r *ring[T]) put(value func(seq uint64) T, bytes, count, limit int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.slots == nil {
 		r.slots, r.first = make([]slot[T], 1), 1
 	}
-	if len(r.slots) < count && r.last+1 == uint64(len(r.slots)) { // room for all of a log is half a MiB
+	if len(r.slots) < count && r.last+1 == uint64(len(r.slots)) { // grow on demand: a full log buffer takes half a MiB
 		r.slots = append(r.slots, make([]slot[T], min(len(r.slots), count-len(r.slots)))...)
 	}
 	for kept := r.last + 1 - r.first; kept == uint64(len(r.slots)) || kept > 0 && r.bytes+bytes > limit; kept-- {
 		oldest := r.at(r.first)
 		r.bytes -= oldest.bytes
-		*oldest = slot[T]{} // it may be large
+		*oldest = slot[T]{} // let the garbage collector free the value
 		r.first++
 	}
 	r.last++
@@ -47,12 +47,12 @@ func (r *ring[T]) put(value func(seq uint64) T, bytes, count, limit int) {
 
 func (r *ring[T]) at(seq uint64) *slot[T] { return &r.slots[seq%uint64(len(r.slots))] }
 
-// after returns the values with higher numbers, oldest first. It copies, so that
-// a slow reader keeps nobody waiting.
+// after returns the values with a sequence number above seq, oldest first. It returns a copy, so that
+// a slow reader does not block writers.
 func (r *ring[T]) after(seq uint64) []T {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if seq >= r.last { // as it may be of another instance, and very large
+	if seq >= r.last { // seq may come from another instance and be very large
 		return nil
 	}
 	first := max(seq+1, r.first)
@@ -63,8 +63,7 @@ func (r *ring[T]) after(seq uint64) []T {
 	return list
 }
 
-// more returns a channel that is closed once there is a value with a higher
-// number.
+// more returns a channel that is closed once there is a value with a sequence number above seq.
 func (r *ring[T]) more(seq uint64) <-chan struct{} {
 	r.mu.Lock()
 	defer r.mu.Unlock()

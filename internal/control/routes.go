@@ -8,18 +8,16 @@ import (
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
-// PagePath is where the page for browsers is. What is below it is no part of the API.
+// PagePath is the URL path of the web UI. Paths below it are not part of the API.
 const PagePath = "/ui/"
 
-// route is one thing that the server answers. The list of routes is what
-// openapi.yaml is held against.
+// route is one endpoint of the server. A test compares the list of routes with openapi.yaml.
 type route struct {
 	method, path string
 	handler      http.HandlerFunc
 }
 
-// routes are all that there is; what waits for something answers when closing is
-// closed.
+// routes returns all endpoints. Long polls return when closing is closed.
 func routes(closing <-chan struct{}, src Source) []route {
 	h := newHandlers(closing, src)
 	return slices.Concat([]route{
@@ -37,16 +35,17 @@ func routes(closing <-chan struct{}, src Source) []route {
 		{"GET", "/livez", h.live},
 		{"GET", "/readyz", h.ready},
 		{"GET", "/metrics", h.metrics},
-		// Not pprof.Cmdline: a command line may hold a URL with a password.
+		// pprof.Cmdline is left out, because a command line may contain a URL with a password.
 		{"GET", "/debug/pprof/", slow(pprof.Index)},
 		{"GET", "/debug/pprof/profile", slow(pprof.Profile)},
 		{"GET", "/debug/pprof/trace", slow(pprof.Trace)},
 		{"GET", "/debug/pprof/symbol", slow(pprof.Symbol)},
-		{"POST", "/debug/pprof/symbol", slow(pprof.Symbol)}, // how the pprof tool asks for many
+		{"POST", "/debug/pprof/symbol", slow(pprof.Symbol)}, // the pprof tool uses POST to look up many symbols
 	}, src.orders())
 }
 
-// handlers are the answers; each kind of snapshot has its own turns.
+// handlers holds the state of the HTTP handlers. Each kind of snapshot has its own semaphore, so one
+// that hangs does not block the others.
 type handlers struct {
 	src       Source
 	trees     *snapshots[*supervisor.Node]
@@ -54,8 +53,8 @@ type handlers struct {
 	works     *snapshots[Work]
 	statuses  *snapshots[Status]
 	brokers   *snapshots[any]
-	inspected chan struct{} // the turn of node
-	waiting   chan struct{} // a token for each request that waits
+	inspected chan struct{} // semaphore: one node snapshot at a time
+	waiting   chan struct{} // semaphore: limits concurrent long polls
 	closing   <-chan struct{}
 }
 
@@ -87,19 +86,19 @@ func newHandlers(closing <-chan struct{}, src Source) *handlers {
 }
 
 func (h *handlers) tree(w http.ResponseWriter, r *http.Request) {
-	answer(w, r, h.trees, func(n *supervisor.Node) any { return n })
+	serveSnapshot(w, r, h.trees, func(n *supervisor.Node) any { return n })
 }
 
 func (h *handlers) status(w http.ResponseWriter, r *http.Request) {
-	answer(w, r, h.statuses, func(s Status) any { return s })
+	serveSnapshot(w, r, h.statuses, func(s Status) any { return s })
 }
 
 func (h *handlers) tasks(w http.ResponseWriter, r *http.Request) {
-	answer(w, r, h.taskLists, func(list []Task) any { return list })
+	serveSnapshot(w, r, h.taskLists, func(list []Task) any { return list })
 }
 
 func (h *handlers) broker(w http.ResponseWriter, r *http.Request) {
-	answer(w, r, h.brokers, func(status any) any { return status })
+	serveSnapshot(w, r, h.brokers, func(status any) any { return status })
 }
 
 func (h *handlers) node(w http.ResponseWriter, r *http.Request) {
@@ -114,7 +113,7 @@ func (h *handlers) node(w http.ResponseWriter, r *http.Request) {
 		}
 		return nil, ErrNotFound
 	}}
-	answer(w, r, s, func(n *supervisor.Node) any { return n })
+	serveSnapshot(w, r, s, func(n *supervisor.Node) any { return n })
 }
 
 // findNode returns the node with that id in the tree below n, or nil.

@@ -12,16 +12,15 @@ import (
 )
 
 const (
-	snapshotTimeout = 2 * time.Second  // for Source.Tree, waiting for its turn included
-	answerTimeout   = 10 * time.Second // for writing an answer to a client that reads slowly
-	profileTimeout  = 10 * time.Minute // the same for a profile, whose length the client asks for
-	closeTimeout    = time.Second      // for requests that are being answered when Serve is told to end
+	snapshotTimeout = 2 * time.Second  // for Source.Tree, including the wait for an earlier snapshot
+	responseTimeout = 10 * time.Second // for writing a response to a slow client
+	profileTimeout  = 10 * time.Minute // for writing a profile, whose duration the client chooses
+	closeTimeout    = time.Second      // for requests in progress when the server stops
 )
 
-// Serve answers on the unix socket at path until ctx ends, and then returns nil;
-// requests that are being answered get one more second. It returns an error at
-// once when it cannot listen there: ErrInUse when another instance does. log
-// may be nil.
+// Serve serves the control API on the unix socket at path until ctx ends, and then returns nil.
+// Requests in progress get one more second. It returns an error immediately if it cannot listen:
+// ErrInUse if another instance is listening there. log may be nil.
 func Serve(ctx context.Context, path string, src Source, log *slog.Logger) error {
 	if log == nil {
 		log = slog.New(slog.DiscardHandler)
@@ -40,16 +39,15 @@ func serve(ctx context.Context, sock *socket, src Source, log *slog.Logger) erro
 	defer keeper.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	// Goroutines: looks for the file of the socket; ends here.
-	keeper.Go(func() { sock.keep(ctx, log) })
+	// Goroutines: recreates the socket file if it is removed; ends before serve returns.
+	keeper.Go(func() { sock.watchFile(ctx, log) })
 	if err := AnswerOn(ctx, sock, &http.Server{Handler: newHandler(ctx, src)}, log); err != nil {
 		return fmt.Errorf("control: serve %q: %w", sock.path, err)
 	}
 	return nil
 }
 
-// newHandler answers all routes; those that wait for something answer when ctx
-// ends.
+// newHandler returns a handler for all routes. Long polls return when ctx ends.
 func newHandler(ctx context.Context, src Source) http.Handler {
 	mux := http.NewServeMux()
 	for _, r := range routes(ctx.Done(), src) {
@@ -68,9 +66,10 @@ func slow(h http.HandlerFunc) http.HandlerFunc {
 	}
 }
 
-// answer writes view of a fresh snapshot, or 503 when there is none in time.
-func answer[T any](w http.ResponseWriter, r *http.Request, s *snapshots[T], view func(T) any) {
-	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(snapshotTimeout + answerTimeout))
+// serveSnapshot takes a snapshot and writes view of it as JSON. It responds with 503 if the snapshot
+// fails or times out, and with 404 if its subject does not exist.
+func serveSnapshot[T any](w http.ResponseWriter, r *http.Request, s *snapshots[T], view func(T) any) {
+	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(snapshotTimeout + responseTimeout))
 	ctx, cancel := context.WithTimeout(r.Context(), snapshotTimeout)
 	defer cancel()
 	code := http.StatusServiceUnavailable
@@ -88,22 +87,22 @@ func answer[T any](w http.ResponseWriter, r *http.Request, s *snapshots[T], view
 	write(w, code, body)
 }
 
-// write writes an answer.
+// write writes a JSON response.
 func write(w http.ResponseWriter, code int, body any) {
 	w.Header().Set("Content-Type", "application/json")
 	w.Header().Set("Cache-Control", "no-store")
 	w.WriteHeader(code)
-	_ = json.NewEncoder(w).Encode(body) // a client that went away is no news
+	_ = json.NewEncoder(w).Encode(body) // fails only if the client has disconnected
 }
 
-// problem is the body of an answer that is not 200.
+// problem is the body of an error response.
 type problem struct {
 	Error string `json:"error"`
-	// Of a reload and a diff: what is wrong with the file, and what was changed all
-	// the same.
+	// For reload and diff: the errors in the file, and the changes that were applied despite the
+	// failure.
 	Mistakes []string `json:"mistakes,omitempty"`
 	Changes  []Change `json:"changes,omitempty"`
-	// Of /readyz: how each part does.
+	// For /readyz: the state of each component.
 	Detail any `json:"detail,omitempty"`
 }
 
@@ -119,7 +118,7 @@ func newSnapshots[T any](take func() (T, error)) *snapshots[T] {
 }
 
 var (
-	errNoTree  = errors.New("the tree is not there yet")
+	errNoTree  = errors.New("the supervision tree has not started yet")
 	errTooSlow = errors.New("no snapshot in time")
 )
 
@@ -146,8 +145,8 @@ type taken[T any] struct {
 	err   error
 }
 
-// run reports by defer with the error preset, so that a panic or a Goexit in
-// the Source is an answer, too.
+// run calls take and sends the result to out. It sends from a deferred function, with an error
+// preset, so that a panic or Goexit in the Source also produces a result.
 func (s *snapshots[T]) run(out chan<- taken[T]) {
 	t := taken[T]{err: errors.New("taking the snapshot failed")}
 	defer func() {

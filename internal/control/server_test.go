@@ -118,7 +118,7 @@ func TestUnreachable(t *testing.T) {
 	for _, tt := range []struct{ path, want string }{
 		{filepath.Join(dir, "missing"), "no such file"},
 		{stale, "refused"},
-		{noTree, "not there yet"},
+		{noTree, "has not started yet"},
 		{panics, "lost my head"},
 		{exits, "snapshot failed"},
 	} {

@@ -21,5 +21,5 @@ func ParseSignal(text string) (syscall.Signal, error) {
 	if n, err := strconv.Atoi(text); err == nil && n > 0 && unix.SignalName(syscall.Signal(n)) != "" {
 		return syscall.Signal(n), nil
 	}
-	return 0, fmt.Errorf("there is no signal %q: TERM, INT, HUP, USR1, USR2, KILL, STOP and CONT are some", text)
+	return 0, fmt.Errorf("there is no signal %q: use a name such as TERM, INT, HUP, USR1, USR2, KILL, STOP or CONT", text)
 }

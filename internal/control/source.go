@@ -10,63 +10,61 @@ import (
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
-// Source is what the server shows and changes. A function that is nil, Tree apart,
-// is not offered, and so is a nil Operator.
+// Source is the instance that the server inspects and changes. Only Tree is required. The server does
+// not offer the features whose fields are nil.
 type Source struct {
 	Version string
-	// Tree takes a snapshot of the supervision tree. It is called on a goroutine
-	// of the server, once at a time, and should read atomics only. Nil means
-	// that there is no tree yet.
+	// Tree takes a snapshot of the supervision tree, or returns nil if the tree has not started. It
+	// is called on a goroutine of the server, one call at a time, and should only read atomics.
 	Tree func() *supervisor.Node
-	// Inspect is the part of the tree below the node with that id, with what Tree
-	// leaves out, or nil if there is none; it is called as Tree is. Nil means that
-	// Tree says it all.
+	// Inspect returns the subtree of the node with that id, including the details that Tree omits, or
+	// nil if there is no such node. It is called like Tree. If Inspect is nil, the server uses Tree.
 	Inspect func(id string) *supervisor.Node
-	// Tasks are the tasks that run; it is called as Tree is. Nil means that there
-	// are none.
+	// Tasks returns the running tasks. It is called like Tree. If Tasks is nil, the list is empty.
 	Tasks func() []Task
 	// Fleet is the fleet as the instance knows it, or nil if it is in none.
 	Fleet func() *fleet.Status
-	// Work judges the pools; it is called as Tree is.
+	// Work returns the condition of each pool. It is called like Tree.
 	Work func() Work
-	// Events is what happened to the tree. Nil means that nobody keeps it.
+	// Events holds the recent supervision events. It may be nil.
 	Events *Events
-	// Logs is what was logged.
+	// Logs holds the recent log entries.
 	Logs *Logs
-	// Broker takes a snapshot of the broker in this process, which JSON can
-	// carry; it is called as Tree is. Nil means that there is none.
+	// Broker returns a JSON-encodable snapshot of the embedded broker. It is called like Tree. It is
+	// nil if there is no embedded broker.
 	Broker func() any
-	// DialBroker connects to that broker, as somebody who may do everything: ServeTCP does
-	// not offer it. Nil means that there is none.
+	// DialBroker connects to the embedded broker with all permissions, so ServeTCP does not offer it.
+	// It is nil if there is no embedded broker.
 	DialBroker func(context.Context) (net.Conn, error)
-	// Configuration is what the instance runs by. It has secrets: ServeTCP does not offer it.
+	// Configuration returns the instance's configuration. That contains secrets, so ServeTCP does not
+	// offer it.
 	Configuration func() (*Configuration, error)
 	// Metrics answers GET /metrics.
 	Metrics http.Handler
-	// Page answers below PagePath, without asking who is there: ServeTCP has TCP.Page in its place.
+	// Page serves the web UI below PagePath without authentication. ServeTCP uses TCP.Page instead.
 	Page http.Handler
-	// Ready returns why the instance should get no work, or nil; it returns when
-	// ctx ends. Nil means that it is ready when Tree answers.
+	// Ready returns nil if the instance is ready, and otherwise the reason. It must return when ctx
+	// ends. If Ready is nil, the instance is ready whenever Tree succeeds.
 	Ready func(ctx context.Context) error
-	// Report is Ready that also returns how each part does, for JSON. It is asked in
-	// the place of Ready, if it is there.
+	// Report is like Ready, but also returns the state of each component, for the JSON response. If
+	// it is set, Ready is not called.
 	Report func(ctx context.Context) (detail any, err error)
 
-	// Operator changes what runs.
+	// Operator executes commands that change the instance.
 	Operator Operator
 }
 
 // Change is one difference between the configuration that runs and another one.
 type Change struct {
-	Pool   string   `json:"pool"`   // empty: not about one pool
+	Pool   string   `json:"pool"`   // empty if the change is not about one pool
 	Action string   `json:"action"` // keep, add, remove, restart, scale, limit, roll, schedule, throttle; or manual: only a restart of the program does it
-	Keys   []string `json:"keys"`   // that differ
+	Keys   []string `json:"keys"`   // the configuration keys that differ
 	Text   string   `json:"text"`   // for people: "workers 8 -> 16"
 }
 
 // InvalidError says what is wrong with a configuration.
 type InvalidError struct {
-	Mistakes []string // each with its place
+	Mistakes []string // one message per error, each with its position in the file
 }
 
 // Error returns the number of the mistakes and the first of them.
@@ -74,5 +72,5 @@ func (e *InvalidError) Error() string {
 	if len(e.Mistakes) == 0 {
 		return "the configuration is not valid"
 	}
-	return fmt.Sprintf("the configuration has mistakes (%d), nothing is changed: %s", len(e.Mistakes), e.Mistakes[0])
+	return fmt.Sprintf("the configuration has errors (%d), nothing was changed: %s", len(e.Mistakes), e.Mistakes[0])
 }

@@ -19,17 +19,17 @@ type Status struct {
 	InFlight int64 `json:"in_flight"`               // accepted and not settled, sum over the routers
 	Running  int64 `json:"running"`                 // tasks that run, sum over the workers and slots
 	Settled  int64 `json:"settled"`                 // sum over the routers
-	Dead     int64 `json:"dead_lettered,omitempty"` // of Settled: became dead letters since the start
+	Dead     int64 `json:"dead_lettered,omitempty"` // how many of Settled became dead letters
 	Restarts int64 `json:"restarts"`                // sum over all nodes
 
-	// Pools say whether each does its work; without their hours.
+	// Pools holds the condition of each pool, without the per-minute history.
 	Pools []PoolWork `json:"pools,omitempty"`
 	// Warnings do not change Health, because restarting the instance would not help.
 	Warnings []supervisor.Warning `json:"warnings,omitempty"`
 	// Problems are the nodes that are not healthy, in the order of the tree.
 	Problems []Problem `json:"problems"`
-	// Suspended are the routers that take nothing because somebody wants it so: the
-	// health is none the worse for it, and last_error says who.
+	// Suspended lists the routers that an operator has paused. They do not affect Health. Their
+	// last_error says who paused them.
 	Suspended []Problem `json:"suspended,omitempty"`
 }
 
@@ -41,7 +41,8 @@ type Problem struct {
 	LastError string `json:"last_error,omitempty"`
 }
 
-// status judges the pools first, because the tree shows what came of that.
+// status summarizes the instance. It runs the pools' health check before it reads the tree, because
+// the tree includes the results of that check.
 func (src Source) status() (Status, error) {
 	var pools []PoolWork
 	if src.Work != nil {
@@ -85,7 +86,7 @@ func (s *Status) add(n *supervisor.Node) {
 		s.Problems = append(s.Problems, Problem{ID: n.ID, Kind: n.Kind, State: "unready", LastError: "it " + n.Consumer.Unready})
 	case StateHealth(n.State) != Healthy:
 		s.Problems = append(s.Problems, Problem{ID: n.ID, Kind: n.Kind, State: n.State, LastError: n.LastError})
-	case n.State == "suspended" && !strings.HasSuffix(n.Detail, ", parked"): // then its pool is a problem
+	case n.State == "suspended" && !strings.HasSuffix(n.Detail, ", parked"): // a parked pool is already listed under Problems
 		s.Suspended = append(s.Suspended, Problem{ID: n.ID, Kind: n.Kind, State: n.State, LastError: n.Detail})
 	}
 	for _, c := range n.Children {

@@ -12,24 +12,24 @@ import (
 	"strings"
 )
 
-// TCP says where ServeTCP listens and who may ask.
+// TCP configures the address and authentication of ServeTCP.
 type TCP struct {
 	Address string // host:port
-	Token   string // that each request must bear
-	// ReadToken, if there is one, does for requests that change nothing.
+	Token   string // bearer token that grants full access
+	// ReadToken is an optional bearer token for read-only requests.
 	ReadToken string
 	// Tokens, if not nil, is called for each request and replaces Token and ReadToken.
 	Tokens func() (token, read string)
-	// Page, if there is one, answers / and below PagePath. It has its own sign-in.
+	// Page is the optional web UI, served at / and below PagePath. It does its own authentication.
 	Page http.Handler
-	// TLS has the certificate. Without it the token and all else goes in plain text.
+	// TLS holds the certificate. If it is nil, all traffic, including the token, is unencrypted.
 	TLS *tls.Config
 }
 
-// ServeTCP answers on a TCP address what Serve answers on a socket, to those who
-// bear the token: every route, the profiles too, but for the configuration and
-// connections with the broker. It returns nil when ctx ends, and an error at once when there
-// is no token, or when it cannot listen there. log may be nil; the token is not logged.
+// ServeTCP serves the control API on a TCP address to clients that send the token. It offers every
+// route of Serve, including profiles, except the configuration and AMQP connections. It returns nil
+// when ctx ends. It returns an error immediately if there is no token or it cannot listen. log may be
+// nil; the token is never logged.
 func ServeTCP(ctx context.Context, t TCP, src Source, log *slog.Logger) error {
 	if log == nil {
 		log = slog.New(slog.DiscardHandler)
@@ -39,7 +39,7 @@ func ServeTCP(ctx context.Context, t TCP, src Source, log *slog.Logger) error {
 		return err
 	}
 	if t.TLS == nil && !isLoopback(l.Addr()) {
-		log.Warn("the control address has no TLS: whoever reads the network reads its token", "address", l.Addr().String())
+		log.Warn("the control address has no TLS: its token is sent in plain text", "address", l.Addr().String())
 	}
 	return t.serve(ctx, l, src, log)
 }
@@ -65,7 +65,7 @@ func (t TCP) serve(ctx context.Context, l net.Listener, src Source, log *slog.Lo
 
 func (t TCP) listen(ctx context.Context) (net.Listener, error) {
 	if t.Token == "" {
-		return nil, fmt.Errorf("control: listen on %s: no token: who can reach it could do everything; set control.token", t.Address)
+		return nil, fmt.Errorf("control: listen on %s: no token: anyone who can reach the address would have full control; set control.token", t.Address)
 	}
 	l, err := new(net.ListenConfig).Listen(ctx, "tcp", t.Address)
 	if err != nil {
@@ -84,7 +84,7 @@ func isLoopback(a net.Addr) bool {
 	return ok && tcp.IP.IsLoopback()
 }
 
-// guard answers only requests that bear a token that is good for them.
+// guard passes a request to h only if its bearer token permits it.
 func (t TCP) guard(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		scheme, given, _ := strings.Cut(r.Header.Get("Authorization"), " ")
@@ -100,7 +100,7 @@ func (t TCP) guard(h http.Handler) http.Handler {
 		case bears(token), bears(read) && reads:
 			h.ServeHTTP(w, r)
 		case bears(read):
-			write(w, http.StatusForbidden, problem{Error: "this token may only look: control.token may change things and take profiles"})
+			write(w, http.StatusForbidden, problem{Error: "this token is read-only: changes and profiles need control.token"})
 		default:
 			w.Header().Set("WWW-Authenticate", `Bearer realm="magne-actors"`)
 			w.Header().Set("Connection", "close")
@@ -109,14 +109,14 @@ func (t TCP) guard(h http.Handler) http.Handler {
 	})
 }
 
-// IsToken reports whether somebody has given the token; nobody has an empty one. It compares
-// digests: their lengths are equal, so that the time tells nothing of the token.
+// IsToken reports whether given equals token. An empty token never matches. It compares fixed-length
+// digests in constant time, so that timing reveals nothing about the token.
 func IsToken(given, token string) bool {
 	got, want := sha256.Sum256([]byte(strings.TrimSpace(given))), sha256.Sum256([]byte(token))
 	return token != "" && subtle.ConstantTimeCompare(want[:], got[:]) == 1
 }
 
-// checkAddress refuses what a client cannot dial.
+// checkAddress validates a client's address and splits it into scheme and host:port.
 func checkAddress(address string) (scheme, host string, err error) {
 	scheme, host, found := strings.Cut(address, "://")
 	if !found {

@@ -10,7 +10,7 @@ import (
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
-// Work says whether the pools of an instance do their work: what GET /v1/pools answers.
+// Work is the condition of an instance's pools: the response to GET /v1/pools.
 type Work struct {
 	Pools []PoolWork `json:"pools"`
 	// Troubles are what is wrong with the instance as a whole, one sentence each.
@@ -18,11 +18,11 @@ type Work struct {
 	// Warnings are those of all pools, schedules and throttles.
 	Warnings []supervisor.Warning `json:"warnings,omitempty"`
 
-	Connected time.Time `json:"connected,omitzero"` // to the broker; zero: it is not
-	Asked     time.Time `json:"asked,omitzero"`     // when the broker last said what waits
+	Connected time.Time `json:"connected,omitzero"` // when the broker connection was established; zero while disconnected
+	Asked     time.Time `json:"asked,omitzero"`     // when the broker last reported the queue lengths
 }
 
-// PoolWork is the condition of one pool, with the figures that it is judged by.
+// PoolWork is the condition of one pool, with the statistics from which it is derived.
 type PoolWork struct {
 	Pool      string    `json:"pool"`
 	Queue     string    `json:"queue"`
@@ -30,12 +30,12 @@ type PoolWork struct {
 	Condition Condition `json:"condition"`
 	Sentence  string    `json:"sentence"`
 	StopsAt   Stage     `json:"stops_at,omitempty"`
-	Nodes     []string  `json:"nodes"` // its supervisor, or that in each copy
+	Nodes     []string  `json:"nodes"` // id of the pool's supervisor, one per replica
 
-	Messages *int  `json:"messages"` // in its queue; null: not known
-	Queued   int64 `json:"queued"`   // taken from there, and not started
+	Messages *int  `json:"messages"` // ready messages in the broker's queue; nil if unknown
+	Queued   int64 `json:"queued"`   // prefetched tasks that have not started
 	Running  int64 `json:"running"`
-	Workers  int64 `json:"workers"` // that are up, of Size
+	Workers  int64 `json:"workers"` // how many of the Size workers are up
 	Size     int64 `json:"size"`
 
 	Throttle *supervisor.Throttle `json:"throttle,omitempty"`
@@ -43,26 +43,26 @@ type PoolWork struct {
 	Deferred      int64     `json:"deferred,omitempty"`      // put off by fair queuing, and not yet back in the queue
 	DeferredUntil time.Time `json:"deferred_until,omitzero"` // when the last of them is due
 
-	Consumers   *int `json:"consumers,omitempty"`    // of its queue, on all instances; nil: not known
+	Consumers   *int `json:"consumers,omitempty"`    // consumers of the queue on all instances; nil if unknown
 	DeadLetters *int `json:"dead_letters,omitempty"` // in its dead-letter queue, from all instances; nil: not known
 
 	Retrying  int64     `json:"retries_waiting,omitempty"` // retries that this instance has sent and that are not yet due
 	NextRetry time.Time `json:"next_retry,omitzero"`       // when the first of them is due
-	LastError string    `json:"last_error,omitempty"`      // of the last attempt that failed
+	LastError string    `json:"last_error,omitempty"`      // error of the last failed attempt
 
 	FailedInARow int64     `json:"failed_in_a_row,omitempty"` // attempts since the last success
 	FailingSince time.Time `json:"failing_since,omitzero"`    // when the first of them ended
 
-	Overdue int64 `json:"overdue,omitempty"` // of Running: tasks that have run far longer than usual
+	Overdue int64 `json:"overdue,omitempty"` // how many of Running have run far longer than usual
 
-	Crashes   int64  `json:"crashes,omitempty"`    // of its workers, since the pool started
-	LastCrash string `json:"last_crash,omitempty"` // how the last one ended
+	Crashes   int64  `json:"crashes,omitempty"`    // worker crashes since the pool started
+	LastCrash string `json:"last_crash,omitempty"` // how the last crashed worker exited
 
-	PerMinute    float64       `json:"per_minute"`            // tasks that finish, of late
+	PerMinute    float64       `json:"per_minute"`            // recent rate of finished tasks
 	Predictable  bool          `json:"predictable,omitempty"` // the backlog is worked off in order and at a steady PerMinute
 	Usual        time.Duration `json:"usual_ns,omitempty"`    // the mean time of a task
 	LastFinished time.Time     `json:"last_finished,omitzero"`
-	Hour         []Minute      `json:"hour,omitempty"` // the present minute last
+	Hour         []Minute      `json:"hour,omitempty"` // per-minute history, ending with the current minute
 }
 
 // Waiting is how many tasks have not started, as far as that is known.
@@ -73,20 +73,21 @@ func (p *PoolWork) Waiting() int64 {
 	return p.Queued + int64(*p.Messages)
 }
 
-// Says is the condition and its sentence: "Stuck. Nothing has finished for 14 minutes."
+// Says returns the condition followed by its explanation: "Stuck. Nothing has finished for 14
+// minutes."
 func (p *PoolWork) Says() string { return p.Condition.Word() + ". " + p.Sentence }
 
 // Minute is what a pool has done in one minute of the clock.
 type Minute struct {
 	Start    time.Time `json:"start"`
 	Finished int64     `json:"finished"`
-	Failed   int64     `json:"failed"`             // of Finished: became dead letters
+	Failed   int64     `json:"failed"`             // how many of Finished became dead letters
 	Retried  int64     `json:"retried"`            // attempts after which their task was not finished
-	Waiting  int64     `json:"waiting"`            // at its end
-	Messages int64     `json:"messages,omitempty"` // of Waiting: in the broker's queue
+	Waiting  int64     `json:"waiting"`            // backlog at the end of the minute
+	Messages int64     `json:"messages,omitempty"` // how many of Waiting were in the broker's queue
 
 	Errors  int64 `json:"errors,omitempty"`  // attempts that failed, whether retried or not
-	Crashes int64 `json:"crashes,omitempty"` // of workers
+	Crashes int64 `json:"crashes,omitempty"` // worker crashes
 }
 
 // Condition is the answer to "does this pool do its work?".
@@ -109,7 +110,7 @@ func Conditions() []Condition {
 	return []Condition{Stopped, Stuck, Failing, Behind, Paused, Busy, Works, Idle}
 }
 
-// Rank is lower for a condition that needs somebody sooner.
+// Rank orders conditions by urgency. The most urgent has the lowest rank.
 func (c Condition) Rank() int { return slices.Index(Conditions(), c) }
 
 // Word is the condition at the beginning of a sentence: "Falling behind".
@@ -119,7 +120,7 @@ func (c Condition) Word() string {
 	return strings.ToUpper(word[:first]) + word[first:]
 }
 
-// Stage is a part of the way of a task.
+// Stage is a step on a task's path from the broker to its handler.
 type Stage string
 
 // The stages, in the order in which a task passes them.
@@ -148,14 +149,14 @@ func Distinct(all []supervisor.Warning) (distinct []supervisor.Warning) {
 
 func (h *handlers) pools(w http.ResponseWriter, r *http.Request) {
 	if h.src.Work == nil {
-		write(w, http.StatusNotImplemented, problem{Error: "this instance does not judge its pools"})
+		write(w, http.StatusNotImplemented, problem{Error: "this instance does not report the health of its pools"})
 		return
 	}
-	answer(w, r, h.works, func(work Work) any { return work })
+	serveSnapshot(w, r, h.works, func(work Work) any { return work })
 }
 
-// Work returns whether the pools do their work; blocking and errors are those of Tree, and
-// ErrNotOffered.
+// Work returns the condition of the instance's pools. It blocks and fails like Tree, and can also
+// return ErrNotOffered.
 func (c Client) Work(ctx context.Context) (Work, error) {
 	var work Work
 	err := c.get(ctx, "/v1/pools", &work)

@@ -105,8 +105,8 @@ func shownAsParked(t *testing.T, a *instance.App) {
 	instance.Contains(t, tree, "FAILED", "boom", "parked", "suspended")
 	instance.Contains(t, a.Look(2, "status"), "FAILED", "bad")
 	why := a.Look(2, "why", "pool:bad")
-	instance.Contains(t, why, "pool:bad is parked since", ": more than 2 restarts in 1m0s; last bad/1: panic: boom.",
-		"Its siblings run on; `magne-actors restart pool:bad` starts it again.", "bad/1 3 times")
+	instance.Contains(t, why, "pool:bad is parked for", ": more than 2 restarts in 1m0s; last bad/1: panic: boom.",
+		"Its siblings keep running; `magne-actors restart pool:bad` starts it again.", "bad/1 3 times")
 	instance.Contains(t, a.Look(0, "why", "router:good"), "router:good")
 	instance.Contains(t, a.Look(2, "why", "root"), "pool:bad")
 	t.Logf("%s\n%s", tree, why)

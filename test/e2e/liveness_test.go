@@ -90,7 +90,7 @@ func TestStatusNamesWhatIsPaused(t *testing.T) {
 	a := instance.Start(t, instance.Setup{URL: r.URL, Pools: fmt.Sprintf("p: {queue: %s, tasks: {hello: {builtin: echo}}}\n", queue)})
 	instance.Command(t, nil, "pause", "p", "--socket", a.Socket).Want(t, 0)
 	out := instance.Command(t, nil, "status", "--socket", a.Socket).Want(t, 0).Stdout
-	for _, want := range []string{"HEALTHY, 1 pool paused", "p takes no deliveries", "magne-actors resume p"} {
+	for _, want := range []string{"HEALTHY, 1 pool paused", "p is not consuming", "magne-actors resume p"} {
 		if !strings.Contains(out, want) {
 			t.Errorf("no %q in:\n%s", want, out)
 		}

@@ -40,7 +40,7 @@ func TestLookWhileBlocked(t *testing.T) {
 	a.Look(2, "tree", "nobody")
 	instance.Contains(t, a.Look(0, "inspect", "router:p"), "state      full", "in flight  5", "low        2", "handled")
 	a.Look(2, "inspect", "p/")
-	instance.Contains(t, a.Look(0, "why", "router:p"), "router:p is full since ", "5 of 5 deliveries in flight (high), it resumes at 2; 2 run and 3 wait.", "2 of its 2 workers run tasks.")
+	instance.Contains(t, a.Look(0, "why", "router:p"), "router:p is full for ", "5 of 5 deliveries in flight (high), it resumes at 2; 2 running, 3 waiting.", "2 of its 2 workers run tasks.")
 	a.Look(2, "why", "nobody")
 	events := strings.Join(strings.Fields(a.Look(0, "events")), " ") // whatever the widths
 	instance.Contains(t, events, "started router:p", "started p/2", "started broker")

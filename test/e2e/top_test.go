@@ -198,7 +198,7 @@ func TestTop(t *testing.T) {
 	tm.press("sj")
 	tm.shows("order: name", "lines 1-11 of 11")
 	tm.press("\r")
-	tm.shows("-- p/770 ---", "is up since", "and busy: 1 run and 0 wait.", "handled")
+	tm.shows("-- p/770 ---", "is up for", "and busy: 1 running, 0 waiting.", "handled")
 	tm.press("r")
 	tm.shows("restart p/770? y/n")
 	tm.press("n")

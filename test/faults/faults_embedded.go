@@ -20,7 +20,7 @@ func embeddedFaults() []Fault {
 	return []Fault{
 		{
 			Name: "data-deleted", Title: "the data directory is deleted, and the broker started again after 5 s (its messages do not count as lost)",
-			removesMessages: true, lasts: 5 * time.Second, keepsConsuming: true, resubscribes: true, why: whyPattern(`block|takes no publications`), extraTime: reconnectMax, reason: capped,
+			removesMessages: true, lasts: 5 * time.Second, keepsConsuming: true, resubscribes: true, why: whyPattern(`block`), extraTime: reconnectMax, reason: capped,
 			inject: func(ctx context.Context, r *fixture) error {
 				r.sink.lag.Store(true) // keep many tasks running, so that some need to publish during the fault
 				pause(ctx, lagDuration)
@@ -34,7 +34,7 @@ func embeddedFaults() []Fault {
 		},
 		{
 			Name: "publisher-dead", Title: "a client fills the broker's memory, which blocks all publishers, and dies after 4 s",
-			lasts: 4 * time.Second, keepsConsuming: true, waitAvailable: alwaysAvailable, why: whyPattern(`block|takes no publications`),
+			lasts: 4 * time.Second, keepsConsuming: true, waitAvailable: alwaysAvailable, why: whyPattern(`block`),
 			extraTime: time.Second, reason: "the broker checks once a second whether a blocked client has disconnected",
 			inject: func(ctx context.Context, r *fixture) error {
 				r.sink.lag.Store(true)

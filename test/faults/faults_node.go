@@ -49,13 +49,13 @@ func nodeFaults() []Fault {
 		},
 		{
 			Name: "memory-alarm", Title: "the memory alarm blocks all publishers for 5 s",
-			lasts: 5 * time.Second, keepsConsuming: true, why: whyPattern(`block|takes no publications`),
+			lasts: 5 * time.Second, keepsConsuming: true, why: whyPattern(`block`),
 			inject: alarm(`vm_memory_monitor:set_vm_memory_high_watermark(0.000001)`),
 			heal:   clearAlarm(`vm_memory_monitor:set_vm_memory_high_watermark(0.4)`),
 		},
 		{
 			Name: "disk-alarm", Title: "the disk alarm blocks all publishers for 5 s",
-			lasts: 5 * time.Second, keepsConsuming: true, why: whyPattern(`block|takes no publications`),
+			lasts: 5 * time.Second, keepsConsuming: true, why: whyPattern(`block`),
 			inject: alarm(`ok = rabbit_disk_monitor:set_disk_free_limit("100000GB")`),
 			heal:   clearAlarm(`ok = rabbit_disk_monitor:set_disk_free_limit("64MB")`),
 		},

@@ -19,7 +19,7 @@ func queueFaults() []Fault {
 		},
 		{
 			Name: "queue-replaced", Title: "the queue is deleted and declared again with the same arguments by another client",
-			onEmbedded: true, removesMessages: true, resubscribes: true, why: whyPattern(`cancel|was deleted|has received nothing|knows of no consumer`), extraTime: 4 * time.Second, reason: forgotten,
+			onEmbedded: true, removesMessages: true, resubscribes: true, why: whyPattern(`cancel|was deleted|has received nothing|has received no message|knows of no consumer`), extraTime: 4 * time.Second, reason: forgotten,
 			inject: func(_ context.Context, r *fixture) error { return r.redeclareQueue() },
 		},
 		{

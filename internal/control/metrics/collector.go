@@ -11,15 +11,14 @@ import (
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
-// Source is what a Collector reads at each scrape. The functions are called on the
-// goroutine of the scrape, several at once, and must read atomics only. One that
-// is nil has nothing to tell.
+// Source provides the values that a Collector reads at each scrape. Its functions are called
+// concurrently from the scrapes' goroutines and must only read atomics. Any of them may be nil.
 type Source struct {
-	Version    string // of the program
+	Version    string // the program's version
 	Stats      func() []actors.PoolStats
-	Tree       func() *supervisor.Node // nil before the tree is there
+	Tree       func() *supervisor.Node // returns nil until the tree has started
 	Reconnects func() int64
-	Fleet      func() *actors.FleetStatus // nil while it is in none
+	Fleet      func() *actors.FleetStatus // returns nil while the instance is not in a fleet
 	Work       func() control.Work        // may wait some milliseconds for the broker
 }
 
@@ -32,8 +31,8 @@ type Collector struct {
 
 var _ prometheus.Collector = (*Collector)(nil)
 
-// New makes a Collector. Give its Observe to the System, and itself to Handler or
-// to a registry, of which it may be in one only.
+// New returns a Collector. Pass its Observe method to the System, and the Collector itself to Handler
+// or to a single registry.
 func New(src Source) *Collector {
 	f := newFamilies()
 	return &Collector{src: src, fams: f, restarts: newRestarts(f)}
@@ -43,7 +42,7 @@ func New(src Source) *Collector {
 // called by several goroutines.
 func (c *Collector) Observe(e supervisor.Event) { c.restarts.observe(e) }
 
-// Meet tells it of the tree of a System that runs already when it begins to Observe.
+// Meet records the existing nodes of a System that was already running before Observe was attached.
 func (c *Collector) Meet(root *supervisor.Node) { c.restarts.meet(root) }
 
 // Describe implements prometheus.Collector.
@@ -53,7 +52,7 @@ func (c *Collector) Describe(out chan<- *prometheus.Desc) {
 	}
 }
 
-// Collect implements prometheus.Collector. It asks no actor.
+// Collect implements prometheus.Collector. It never waits for an actor.
 func (c *Collector) Collect(out chan<- prometheus.Metric) {
 	e := emitter(out)
 	e.emit(c.fams.build, 1, c.src.Version, runtime.Version())
@@ -74,7 +73,7 @@ func (c *Collector) Collect(out chan<- prometheus.Metric) {
 	}
 }
 
-// emitter is where a scrape's values go.
+// emitter is the channel that receives the values of one scrape.
 type emitter chan<- prometheus.Metric
 
 // emit panics if the number of labels is wrong, which a test would see.
@@ -94,7 +93,7 @@ func (c *Collector) collectPool(e emitter, s *actors.PoolStats) {
 	}
 	c.fams.throttles.collect(e, s)
 	for _, state := range actors.LiveStates() {
-		e.emit(c.fams.consumerState, truth(s.Liveness.State == state), s.Pool, state)
+		e.emit(c.fams.consumerState, boolValue(s.Liveness.State == state), s.Pool, state)
 	}
 	count, buckets := cumulate(s.Durations)
 	e <- prometheus.MustNewConstHistogram(c.fams.durations.desc, count, s.Durations.Sum, buckets, s.Pool)
@@ -102,8 +101,7 @@ func (c *Collector) collectPool(e emitter, s *actors.PoolStats) {
 	e <- prometheus.MustNewConstHistogram(c.fams.health.waits.desc, count, s.Waits.Sum, buckets, s.Pool)
 }
 
-// cumulate turns counts by bucket into those of Prometheus, where each has all
-// below it.
+// cumulate converts per-bucket counts into the cumulative counts that Prometheus expects.
 func cumulate(h actors.Histogram) (count uint64, buckets map[float64]uint64) {
 	buckets = make(map[float64]uint64, len(h.Bounds))
 	for i, n := range h.Counts {
@@ -115,7 +113,7 @@ func cumulate(h actors.Histogram) (count uint64, buckets map[float64]uint64) {
 	return count, buckets
 }
 
-// kindState is what nodes are counted by.
+// kindState is the key by which nodes are counted.
 type kindState struct{ kind, state string }
 
 func (c *Collector) collectTree(e emitter) {
@@ -129,12 +127,12 @@ func (c *Collector) collectTree(e emitter) {
 		nodes[kindState{n.Kind, n.State}]++
 		switch {
 		case n == root:
-			up = truth(n.State == "up")
+			up = boolValue(n.State == "up")
 		case n.ID == "broker":
-			broker = truth(n.State == "connected")
+			broker = boolValue(n.State == "connected")
 			c.collectSpool(e, n.Spool)
 		case n.Kind == "slot":
-			pool, _ := seat(n.ID)
+			pool, _ := splitWorkerID(n.ID)
 			slots[kindState{pool, n.State}]++
 			c.collectSlot(e, n)
 		}
@@ -169,9 +167,9 @@ func walk(n *supervisor.Node, f func(*supervisor.Node)) {
 	}
 }
 
-// seat takes the id of a worker apart: mail/3 is of pool mail. Other ids are their
-// own, without a number.
-func seat(id string) (pool, number string) {
+// splitWorkerID splits a worker id such as mail/3 into pool and number. Any other id is returned
+// whole, with an empty number.
+func splitWorkerID(id string) (pool, number string) {
 	pool, number, _ = strings.Cut(id, "/")
 	return pool, number
 }

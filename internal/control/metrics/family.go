@@ -9,7 +9,7 @@ import (
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
-// namespace is what all names begin with.
+// namespace is the prefix of all metric names.
 const namespace = "magne"
 
 // Metric describes one metric for a document.
@@ -20,7 +20,7 @@ type Metric struct {
 	Help   string
 }
 
-// Describe are the metrics of this package in the order of the document.
+// Describe returns the metrics of this package in the order of docs/metrics.md.
 func Describe() []Metric {
 	list := newFamilies().list
 	out := make([]Metric, len(list))
@@ -30,15 +30,15 @@ func Describe() []Metric {
 	return out
 }
 
-// family is a metric with what Prometheus wants to know of it.
+// family is a metric together with its Prometheus descriptor and value type.
 type family struct {
 	Metric
 	desc *prometheus.Desc
 	kind prometheus.ValueType
 }
 
-// families are the metrics; those of the list perPool have a value for each pool
-// that is read as it is.
+// families holds all metrics. Those in perPool have one value per pool, read directly from the pool's
+// statistics.
 type families struct {
 	throttles throttleFamilies
 	health    healthFamilies
@@ -54,7 +54,7 @@ type families struct {
 	slots, slotMemory, slotCPU, slotTasks *family
 }
 
-// spoolFamily has a value where there is a spool.
+// spoolFamily is a metric that is emitted only if the instance has a spool.
 type spoolFamily struct {
 	*family
 	value func(*supervisor.Spool) float64
@@ -112,9 +112,9 @@ func (f *families) ofSpool() {
 func (f *families) ofPools() {
 	type stats = actors.PoolStats
 	gauge, counter := prometheus.GaugeValue, prometheus.CounterValue
-	f.pool(gauge, "consuming", "1 while the pool has a consumer.", func(s *stats) float64 { return truth(s.Consuming) })
-	f.pool(gauge, "suspended", "1 while an operator has paused the pool.", func(s *stats) float64 { return truth(s.Suspended) })
-	f.pool(gauge, "parked", "1 while the pool is stopped because its workers crashed too often.", func(s *stats) float64 { return truth(s.Parked) })
+	f.pool(gauge, "consuming", "1 while the pool has a consumer.", func(s *stats) float64 { return boolValue(s.Consuming) })
+	f.pool(gauge, "suspended", "1 while an operator has paused the pool.", func(s *stats) float64 { return boolValue(s.Suspended) })
+	f.pool(gauge, "parked", "1 while the pool is stopped because its workers crashed too often.", func(s *stats) float64 { return boolValue(s.Parked) })
 	f.pool(gauge, "workers", "Workers that are up.", func(s *stats) float64 { return float64(s.Workers) })
 	f.pool(gauge, "in_flight", "Deliveries taken and not settled.", func(s *stats) float64 { return float64(s.InFlight) })
 	f.pool(gauge, "tasks_queued", "Prefetched tasks that wait for a worker.", func(s *stats) float64 { return float64(s.Queued) })
@@ -122,11 +122,11 @@ func (f *families) ofPools() {
 	f.pool(gauge, "tasks_abandoned", "Tasks that ignore their timeout and still run.", func(s *stats) float64 { return float64(s.Abandoned) })
 	f.pool(gauge, "watermark_high", "High watermark.", func(s *stats) float64 { return float64(s.High) })
 	f.pool(gauge, "watermark_low", "Low watermark.", func(s *stats) float64 { return float64(s.Low) })
-	f.pool(gauge, "watermark_paused", "1 while the pool takes no deliveries, from reaching the high watermark until it is back at the low one.", func(s *stats) float64 { return truth(s.Paused) })
+	f.pool(gauge, "watermark_paused", "1 while the pool takes no deliveries, from reaching the high watermark until it is back at the low one.", func(s *stats) float64 { return boolValue(s.Paused) })
 	f.pool(counter, "watermark_pauses_total", "How often the high watermark was reached.", func(s *stats) float64 { return float64(s.Pauses) })
 	f.pool(counter, "deliveries_total", "Deliveries taken.", func(s *stats) float64 { return float64(s.Delivered) })
 	f.consumerState = f.gauge("consumer_state", "1 for the consumer's present state, 0 for others.", "pool", "state")
-	f.pool(gauge, "consumer_starved", "1 while the pool has room and messages wait in its queue, but the broker delivers none.", func(s *stats) float64 { return truth(s.Liveness.Starved) })
+	f.pool(gauge, "consumer_starved", "1 while the pool has room and messages wait in its queue, but the broker delivers none.", func(s *stats) float64 { return boolValue(s.Liveness.Starved) })
 	f.pool(gauge, "consumers_isolated", "Consumers that hold only old deliveries, so that an ack timeout affects no others.", func(s *stats) float64 { return float64(s.Liveness.Isolated) })
 	f.pool(gauge, "deliveries_old", "Deliveries unsettled for half of the broker's ack timeout.", func(s *stats) float64 { return float64(s.Liveness.Old) })
 	f.pool(gauge, "last_delivery_timestamp_seconds", "Unix time of the last delivery, or 0.", func(s *stats) float64 { return unix(s.Liveness.LastDelivery) })
@@ -181,7 +181,7 @@ func (f *families) add(word string, kind prometheus.ValueType, name, help string
 	return added
 }
 
-// unix is a moment as Prometheus has it.
+// unix converts t to Unix seconds, and the zero time to 0.
 func unix(t time.Time) float64 {
 	if t.IsZero() {
 		return 0
@@ -189,7 +189,7 @@ func unix(t time.Time) float64 {
 	return float64(t.UnixNano()) / 1e9
 }
 
-func truth(b bool) float64 {
+func boolValue(b bool) float64 {
 	if b {
 		return 1
 	}

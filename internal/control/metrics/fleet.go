@@ -2,7 +2,7 @@ package metrics
 
 import "github.com/magne-actors/magne-actors/internal/fleet"
 
-// fleetFamilies have values where the instance is in a fleet.
+// fleetFamilies are the metrics that are emitted only if the instance is in a fleet.
 type fleetFamilies struct{ members, leader, refused, last, next, failing, fires *family }
 
 func (f *families) addFleet() {
@@ -21,16 +21,16 @@ func (f *fleetFamilies) collect(e emitter, s *fleet.Status) {
 	if s == nil {
 		return
 	}
-	e.emit(f.members, float64(len(s.Instances))*truth(s.Problem == ""))
-	e.emit(f.leader, truth(s.Leads()))
+	e.emit(f.members, float64(len(s.Instances))*boolValue(s.Problem == ""))
+	e.emit(f.leader, boolValue(s.Leads()))
 	for reason, n := range s.Counts.Refused {
 		e.emit(f.refused, float64(n), reason)
 	}
 	for _, each := range s.Schedules {
-		if each.State != fleet.ScheduleOrphaned { // or an alert would outlive its schedule
+		if each.State != fleet.ScheduleOrphaned { // otherwise alerts would keep firing for a deleted schedule
 			e.emit(f.last, unix(each.Last), each.Name)
 			e.emit(f.next, unix(each.Next), each.Name)
-			e.emit(f.failing, truth(each.State == fleet.ScheduleFailing), each.Name)
+			e.emit(f.failing, boolValue(each.State == fleet.ScheduleFailing), each.Name)
 			e.emit(f.fires, float64(s.Counts.Fires[each.Name]), each.Name)
 		}
 	}

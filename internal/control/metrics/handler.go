@@ -14,14 +14,13 @@ import (
 const (
 	scrapesAtOnce = 4
 	scrapeTimeout = 10 * time.Second
-	pageTimeout   = 2 * time.Second // for those of the copies
+	pageTimeout   = 2 * time.Second // for fetching the metrics of the replicas
 )
 
-// Handler serves c, with the metrics go_* and process_* of Go's runtime and this
-// process, in the format that the client asks for. It may be called once for each
-// Collector. A scrape that takes longer than 10 s, or is one of more than four at
-// once, gets 503. A metric that cannot be collected is logged and left out. log
-// may be nil.
+// Handler serves c, together with the standard go_* and process_* metrics, in the format that the
+// client requests. Call it at most once per Collector. A scrape gets 503 if it takes longer than 10 s
+// or if four others are in progress. A metric that cannot be collected is logged and omitted. log may
+// be nil.
 func Handler(c *Collector, log *slog.Logger) http.Handler {
 	if log == nil {
 		log = slog.New(slog.DiscardHandler)
@@ -36,7 +35,7 @@ func Handler(c *Collector, log *slog.Logger) http.Handler {
 	})
 }
 
-// errorLog is how promhttp speaks to slog.
+// errorLog adapts a slog.Logger to promhttp.Logger.
 type errorLog struct{ log *slog.Logger }
 
 // Println implements promhttp.Logger.

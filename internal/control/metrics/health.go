@@ -37,7 +37,7 @@ func (c *Collector) collectHealth(e emitter) {
 	if c.src.Work != nil {
 		work = c.src.Work()
 	} else {
-		work = c.unjudged()
+		work = c.workWithoutHealthCheck()
 	}
 	for _, w := range control.Distinct(work.Warnings) {
 		e.emit(c.fams.health.warning, 1, w.Kind, w.Name)
@@ -47,7 +47,7 @@ func (c *Collector) collectHealth(e emitter) {
 	}
 }
 
-func (c *Collector) unjudged() (work control.Work) {
+func (c *Collector) workWithoutHealthCheck() (work control.Work) {
 	if c.src.Tree != nil {
 		work.Warnings = supervisor.Warnings(c.src.Tree())
 	}
@@ -59,7 +59,8 @@ func (c *Collector) unjudged() (work control.Work) {
 	return work
 }
 
-// collect leaves out a figure that the broker has not told, because 0 would hide a backlog.
+// collect emits the health metrics of one pool. It omits a count that the broker has not reported,
+// because 0 would hide a backlog.
 func (h *healthFamilies) collect(e emitter, p *control.PoolWork) {
 	e.emit(h.deferred, float64(p.Deferred), p.Pool)
 	e.emit(h.retries, float64(p.Retrying), p.Pool)
@@ -74,6 +75,6 @@ func (h *healthFamilies) collect(e emitter, p *control.PoolWork) {
 		return
 	}
 	for _, condition := range control.Conditions() {
-		e.emit(h.condition, truth(p.Condition == condition), p.Pool, string(condition))
+		e.emit(h.condition, boolValue(p.Condition == condition), p.Pool, string(condition))
 	}
 }

@@ -20,13 +20,13 @@ import (
 	"github.com/prometheus/common/model"
 )
 
-// copyLabel tells the series of copies apart. Those of the program that has started
-// the copies have none.
+// copyLabel is the label that holds the number of a replica. The parent process's own series do not
+// have it.
 const copyLabel = "copy"
 
-// Merge adds the pages of copies, by their numbers and in the text format, to the
-// metrics of the program that has started them. Each series of a copy gets the
-// label copy. A page that cannot be read is left out, and the error says so.
+// Merge adds the metrics of the replicas to own, the metrics of the parent process. pages maps each
+// replica's number to its metrics in the Prometheus text format. Every series of a replica gets the
+// label "copy". A page that cannot be parsed is skipped and reported in the error.
 func Merge(own []*dto.MetricFamily, pages map[int][]byte) ([]*dto.MetricFamily, error) {
 	all := map[string]*dto.MetricFamily{}
 	for _, f := range own {
@@ -56,7 +56,7 @@ func Merge(own []*dto.MetricFamily, pages map[int][]byte) ([]*dto.MetricFamily, 
 	return list, errors.Join(errs...)
 }
 
-// label adds the number of a copy to all series of a family.
+// label adds a replica's number to all series of a family.
 func label(f *dto.MetricFamily, number string) {
 	name := copyLabel
 	for _, m := range f.Metric {
@@ -65,9 +65,9 @@ func label(f *dto.MetricFamily, number string) {
 	}
 }
 
-// MergedHandler is Handler for a program that has started copies: it serves what
-// pages returns as well, which is called for each scrape and may block until its
-// context ends. Whether there is a session with the broker only copies say.
+// MergedHandler is like Handler for a parent process with replicas, and also serves the replicas'
+// metrics. pages is called for each scrape and may block until its context ends. The parent's own
+// magne_broker_up is omitted, because only the replicas connect to the broker.
 func MergedHandler(c *Collector, pages func(context.Context) map[int][]byte, log *slog.Logger) http.Handler {
 	if log == nil {
 		log = slog.New(slog.DiscardHandler)

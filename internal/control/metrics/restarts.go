@@ -11,9 +11,8 @@ import (
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
-// restarts counts the events of the tree. A restart is a generation that follows
-// another one; that a child was restarted is known only when the new incarnation
-// shows itself, by having started or failed at it.
+// restarts counts supervision events and restarts. A restart is counted when a node's generation
+// increases, which is seen only once the new generation has started or failed to start.
 type restarts struct {
 	count  *prometheus.CounterVec
 	events *prometheus.CounterVec
@@ -22,7 +21,7 @@ type restarts struct {
 	last map[string]incarnation // by node id
 }
 
-// incarnation is the newest one of a node, and why it ended.
+// incarnation is the latest known generation of a node and the reason why it ended.
 type incarnation struct {
 	generation int
 	reason     string
@@ -49,19 +48,19 @@ func (r *restarts) observe(e supervisor.Event) {
 		r.remove(e.ID)
 		return
 	case actors.EventCrashed: // the slot has restarted the process itself
-		pool, _ := seat(e.ID)
+		pool, _ := splitWorkerID(e.ID)
 		r.count.WithLabelValues(e.Kind, pool, reasonError).Inc()
 		return
 	case supervisor.EventStarted, supervisor.EventEnded, supervisor.EventFailed, supervisor.EventAbandoned,
 		supervisor.EventGaveUp, supervisor.EventParked:
-	default: // of no incarnation, or its end is another event
+	default: // the event is not about one generation, or another event will report the exit
 		return
 	}
 	was, known := r.last[e.ID]
-	pool, _ := seat(e.ID)
+	pool, _ := splitWorkerID(e.ID)
 	if !known && (e.Kind == "worker" || e.Kind == "slot") {
-		// Prometheus sees no increase in a series that begins above 0, and with it not the
-		// first crash loop.
+		// Create the series at 0. Prometheus sees no increase in a series that starts above 0, and
+		// would miss the first crash loop.
 		r.count.WithLabelValues(e.Kind, pool, reasonError)
 		r.count.WithLabelValues(e.Kind, pool, reasonPanic)
 	}
@@ -71,8 +70,8 @@ func (r *restarts) observe(e supervisor.Event) {
 	r.last[e.ID] = incarnation{e.Generation, reasonOf(e)}
 }
 
-// remove forgets a node, and with a pool what belongs to it. A worker leaves the
-// series, which is that of its pool.
+// remove forgets a node. Removing a pool also deletes its nodes and series. Removing a worker keeps
+// the series, because the whole pool shares it.
 func (r *restarts) remove(id string) {
 	delete(r.last, id)
 	if strings.ContainsAny(id, "/:") {
@@ -82,7 +81,7 @@ func (r *restarts) remove(id string) {
 	for other := range r.last {
 		if ownerOf(other) == id {
 			delete(r.last, other)
-			child, _ := seat(other)
+			child, _ := splitWorkerID(other)
 			r.count.DeletePartialMatch(prometheus.Labels{"child": child})
 		}
 	}
@@ -93,11 +92,11 @@ func ownerOf(id string) string {
 	if _, name, found := strings.Cut(id, ":"); found {
 		return name
 	}
-	pool, _ := seat(id)
+	pool, _ := splitWorkerID(id)
 	return pool
 }
 
-// The words of the label reason.
+// The values of the label "reason".
 const (
 	reasonPanic     = "panic"
 	reasonError     = "error"
@@ -105,10 +104,11 @@ const (
 	reasonParked    = "parked"
 	reasonAbandoned = "abandoned"
 	reasonNormal    = "normal"
-	reasonShutdown  = "shutdown" // with a sibling or a parent, or by an operator
+	reasonShutdown  = "shutdown" // stopped along with a sibling or parent, or by an operator
 )
 
-// reasonOf is why an incarnation ended, or will have if it does so unseen.
+// reasonOf returns why a generation ended. For a start event it returns the reason to assume if no
+// exit event follows.
 func reasonOf(e supervisor.Event) string {
 	_, panicked := errors.AsType[*supervisor.PanicError](e.Err)
 	_, exhausted := errors.AsType[*supervisor.ExhaustedError](e.Err)
@@ -129,7 +129,7 @@ func reasonOf(e supervisor.Event) string {
 	return reasonShutdown
 }
 
-// meet learns which nodes there are already: the end of one is a restart.
+// meet records the nodes that already exist, so that their next generation counts as a restart.
 func (r *restarts) meet(root *supervisor.Node) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -12,27 +12,27 @@ import (
 	"github.com/magne-actors/magne-actors/internal/control"
 )
 
-// answerTimeout is for a client that reads slowly.
-const answerTimeout = scrapeTimeout + 10*time.Second
+// responseTimeout limits the time to write a response to a slow client.
+const responseTimeout = scrapeTimeout + 10*time.Second
 
-// Routes are the answers of a Server; each is needed.
+// Routes are the handlers of a Server. All are required.
 type Routes struct {
 	Metrics http.Handler // GET /metrics
 	Live    http.Handler // GET /livez
 	Ready   http.Handler // GET /readyz
 }
 
-// Server serves figures and probes over TCP, in plain HTTP and to everybody who can
-// reach the address; and nothing that would change anything. Make it with Listen.
+// Server serves metrics and health probes over plain HTTP, without authentication. It has no route
+// that changes anything. Create it with Listen.
 type Server struct {
 	address string
 	routes  http.Handler
 	log     *slog.Logger
-	bound   atomic.Pointer[net.Listener] // until it is served
+	bound   atomic.Pointer[net.Listener] // set by Listen, and taken by the first Run
 }
 
-// Listen binds the address, host:port, so that a wrong one is known before anything
-// is started. It serves nothing before Run. log may be nil.
+// Listen binds address (host:port), so that a wrong address is reported before anything starts.
+// Nothing is served until Run is called. log may be nil.
 func Listen(ctx context.Context, address string, r Routes, log *slog.Logger) (*Server, error) {
 	if log == nil {
 		log = slog.New(slog.DiscardHandler)
@@ -66,9 +66,8 @@ func (s *Server) Addr() net.Addr {
 	return nil
 }
 
-// Run answers until ctx ends, and then returns nil; requests that are being
-// answered get one more second. Called again after a failure it binds the address
-// again. It is for one goroutine at a time.
+// Run serves until ctx ends and then returns nil. Requests in progress get one more second. When
+// called again after a failure, it binds the address again. It must not be called concurrently.
 func (s *Server) Run(ctx context.Context) error {
 	var l net.Listener
 	if first := s.bound.Swap(nil); first != nil {
@@ -80,7 +79,7 @@ func (s *Server) Run(ctx context.Context) error {
 		}
 	}
 	s.log.Info("metrics served", "address", l.Addr().String())
-	if err := control.AnswerOn(ctx, l, &http.Server{Handler: s.routes, WriteTimeout: answerTimeout}, s.log); err != nil {
+	if err := control.AnswerOn(ctx, l, &http.Server{Handler: s.routes, WriteTimeout: responseTimeout}, s.log); err != nil {
 		return fmt.Errorf("metrics: serve %s: %w", s.address, err)
 	}
 	return nil

@@ -2,10 +2,10 @@ package metrics
 
 import "github.com/magne-actors/magne-actors/supervisor"
 
-// collectSlot emits the figures of one worker process; those that are not known,
-// because it does not run or not yet, are left out.
+// collectSlot emits the metrics of one worker process. Values that are unknown, because the process
+// is not running, are omitted.
 func (c *Collector) collectSlot(e emitter, n *supervisor.Node) {
-	pool, slot := seat(n.ID)
+	pool, slot := splitWorkerID(n.ID)
 	if n.RSS > 0 {
 		e.emit(c.fams.slotMemory, float64(n.RSS), pool, slot)
 		e.emit(c.fams.slotCPU, n.CPU/100, pool, slot)

@@ -2,7 +2,8 @@ package metrics
 
 import "github.com/magne-actors/magne-actors/actors"
 
-// throttleFamilies are of the pools that have a throttle. No key of a message is a label.
+// throttleFamilies are the metrics of pools that have a throttle. Throttle keys come from messages,
+// so they are never used as labels.
 type throttleFamilies struct{ waiting, parts *family }
 
 func (f *families) ofThrottles() {

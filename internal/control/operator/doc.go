@@ -1,6 +1,7 @@
-// Package operator has the control API look into a System and change it.
+// Package operator connects the control API to an actors.System, so that the API can inspect and
+// change it.
 //
 //	source := operator.Source(system)
 //
-// Source reads atomics, and Do blocks until the System has done what it was told.
+// The functions of Source only read atomics. Do blocks until the System has finished the operation.
 package operator

@@ -8,7 +8,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/control"
 )
 
-// Source is what any System shows and lets an operator change.
+// Source returns the control.Source that inspects and changes s.
 func Source(s *actors.System) control.Source {
 	return control.Source{
 		Tree: s.Tree, Inspect: s.Inspect, Fleet: s.Fleet().Status, Tasks: func() []control.Task { return tasks(s) },
@@ -16,8 +16,8 @@ func Source(s *actors.System) control.Source {
 	}
 }
 
-// Do carries out what an operator asks of a System. The error wraps control.ErrNotOffered for
-// what is asked of a program, such as a reload.
+// Do applies an operator's command to a System. It returns control.ErrNotOffered for commands that
+// only the surrounding program can handle, such as reload.
 func Do(ctx context.Context, s *actors.System, o control.Order) (r control.Result, err error) {
 	switch o.Verb {
 	case "restart":

@@ -7,8 +7,8 @@ import (
 	"github.com/magne-actors/magne-actors/internal/control"
 )
 
-// Changes returns one line for each difference between two configurations: the
-// pool, what is done to it, and what differs.
+// Changes renders one line for each difference between two configurations: the pool, the action that
+// a reload takes, and what differs.
 func Changes(list []control.Change, o Options) string {
 	g := grid{columns: []column{{title: "POOL"}, {title: "ACTION", health: true}, {title: "CHANGE"}}}
 	for _, c := range list {
@@ -21,7 +21,8 @@ func Changes(list []control.Change, o Options) string {
 	return b.String()
 }
 
-// changeHealth colours what ends tasks, and what is not done at all.
+// changeHealth picks the colour of an action: red if it removes a pool or needs a manual restart,
+// yellow if it restarts workers.
 func changeHealth(action string) control.Health {
 	switch action {
 	case "remove", "manual":

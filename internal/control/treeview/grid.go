@@ -9,21 +9,21 @@ import (
 // gap separates two columns.
 const gap = "  "
 
-// minLast is the least width that the last column is cut to.
+// minLast is the minimum width to which the last column is truncated.
 const minLast = 20
 
-// grid is a table of which the last column may be cut.
+// grid is a text table whose last column is truncated to fit the terminal.
 type grid struct {
 	columns []column
 	rows    []row
 }
 
-// column is a title and how the cells below it are set.
+// column is the title of a column and the format of its cells.
 type column struct {
 	title   string
-	figures bool // set to the right
+	figures bool // right-aligned, for numbers
 	health  bool // coloured by the health of the row
-	usual   int  // width with Options.Steady, at least
+	usual   int  // minimum width with Options.Steady
 }
 
 // row is one line: the cells without padding.
@@ -63,7 +63,7 @@ func (g *grid) write(b *strings.Builder, o Options) {
 	}
 }
 
-// line pads the cells; a line has no blanks at its end.
+// line pads the cells of a row and joins them, without trailing spaces.
 func (g *grid) line(r row, widths []int, color bool) string {
 	var b strings.Builder
 	for i, cell := range r.cells {

@@ -63,7 +63,7 @@ func Inspect(n *supervisor.Node, now time.Time, o Options) string {
 	return b.String()
 }
 
-// figures are the numbers that a node has.
+// figures calls field for each counter that the node has.
 func figures(n *supervisor.Node, field func(name, text string)) {
 	for _, f := range []struct {
 		name  string
@@ -102,20 +102,21 @@ func figures(n *supervisor.Node, field func(name, text string)) {
 	}
 }
 
-// quarantineFields are about suspects, of a router or of a slot.
+// quarantineFields adds the quarantine state of a router or slot. A suspect is a task that was
+// running when its worker died.
 func quarantineFields(q *supervisor.Quarantine, now time.Time, field func(name, text string)) {
 	switch {
 	case q == nil:
 	case q.Lost > 0:
-		field("quarantine", fmt.Sprintf("runs a suspect alone since %s: %s died under it", since(q.Since, now), count(int64(q.Lost), "worker has", "workers have")))
+		field("quarantine", fmt.Sprintf("has been running a suspect alone for %s: %s died while running it", since(q.Since, now), count(int64(q.Lost), "worker has", "workers have")))
 	case q.Kept:
-		field("quarantine", "is kept for a suspect, and ends what it has")
+		field("quarantine", "reserved for a suspect; finishing its current tasks")
 	default:
 		field("quarantine", fmt.Sprintf("%d suspects run alone, %d wait", q.Running, q.Waiting))
 	}
 }
 
-// spoolFields are about what waits on the disk.
+// spoolFields adds the state of the spool, the messages that wait on disk for the broker.
 func spoolFields(s *supervisor.Spool, now time.Time, field func(name, text string)) {
 	if s == nil {
 		return
@@ -129,7 +130,7 @@ func spoolFields(s *supervisor.Spool, now time.Time, field func(name, text strin
 	field("spool error", clean(s.LastError))
 }
 
-// moment is a time and how far it is away.
+// moment formats a timestamp together with its distance from now.
 func moment(t *time.Time, now time.Time) string {
 	switch {
 	case t == nil:

@@ -9,8 +9,8 @@ import (
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
-// Events returns one line for each event: when, what, to which node and, if that
-// is known, to which of its incarnations, and why.
+// Events renders one line for each event: its time, type, node, the node's generation if known, and
+// the reason.
 func Events(list []control.Event, o Options) string {
 	g := grid{columns: []column{{title: "TIME", usual: 24}, {title: "EVENT", health: true, usual: 15}, {title: "NODE", usual: 20}, {title: "GENERATION", figures: true}, {title: "WHY"}}}
 	for _, e := range list {
@@ -26,7 +26,7 @@ func Events(list []control.Event, o Options) string {
 func reasonOf(e control.Event) string {
 	switch {
 	case e.Type == supervisor.EventBackoff:
-		return "starts again after " + e.Delay.Round(time.Millisecond).String()
+		return "restarts after " + e.Delay.Round(time.Millisecond).String()
 	case e.Error != "":
 		return e.Error
 	}
@@ -44,12 +44,12 @@ func eventHealth(t supervisor.EventType) control.Health {
 	}
 }
 
-// Tasks returns one line for each task that runs.
+// Tasks renders one line for each running task.
 func Tasks(list []control.Task, now time.Time, o Options) string {
 	g := grid{columns: []column{{title: "POOL"}, {title: "WORKER"}, {title: "AGE", figures: true}, {title: "ATTEMPT", figures: true}, {title: "TASK"}, {title: "ID"}}}
 	for _, t := range list {
 		id := clean(t.ID)
-		if words := marks(t); words != "" {
+		if words := taskNotes(t); words != "" {
 			id = strings.TrimSpace(id + " (" + words + ")")
 		}
 		g.rows = append(g.rows, row{cells: []string{
@@ -61,14 +61,15 @@ func Tasks(list []control.Task, now time.Time, o Options) string {
 	return b.String()
 }
 
-// marks are what is unusual about a task.
-func marks(t control.Task) string {
+// taskNotes lists what is unusual about a task: abandoned, suspected of crashing workers, or running
+// alone.
+func taskNotes(t control.Task) string {
 	var words []string
 	if t.Abandoned {
 		words = append(words, "abandoned")
 	}
 	if t.Lost > 0 {
-		words = append(words, "suspect: "+count(int64(t.Lost), "worker", "workers")+" died under it")
+		words = append(words, "suspect: "+count(int64(t.Lost), "worker", "workers")+" died while running it")
 	}
 	if t.Alone {
 		words = append(words, "runs alone")

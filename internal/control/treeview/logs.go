@@ -10,8 +10,8 @@ import (
 	"github.com/magne-actors/magne-actors/internal/control"
 )
 
-// Logs returns one line for each entry of a log: when, how bad, what, and the
-// attributes. It cuts nothing, whatever the width.
+// Logs renders one line for each log entry: time, level, message and attributes. Lines are never
+// truncated.
 func Logs(list []control.Entry, o Options) string {
 	var b strings.Builder
 	for _, e := range list {
@@ -35,7 +35,8 @@ func levelHealth(l slog.Level) control.Health {
 	return control.Healthy
 }
 
-// quoted is a value that can be told from what stands beside it.
+// quoted quotes a value if it is empty or contains characters that would make a key=value list
+// ambiguous.
 func quoted(text string) string {
 	special := func(r rune) bool { return unicode.IsSpace(r) || !unicode.IsPrint(r) || r == '"' || r == '=' }
 	if text == "" || strings.ContainsFunc(text, special) {

@@ -9,8 +9,8 @@ import (
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
-// process are the fields of the seat of a worker process, and of the root, which is a
-// process as well.
+// process adds the fields that describe an OS process. Worker slots have them, and so does the root
+// node.
 func process(n *supervisor.Node, now time.Time, field func(name, text string)) {
 	field("task", runs(n, now))
 	if n.RSS > 0 {
@@ -23,14 +23,14 @@ func process(n *supervisor.Node, now time.Time, field func(name, text string)) {
 	field("tasks done", figure(n.TasksDone))
 	field("tasks failed", figure(n.TasksFailed))
 	field("processes", orNone(n.Generation, strconv.FormatInt(n.Generation, 10)))
-	field("log left out", orNone(n.LogDropped, count(n.LogDropped, "line", "lines")))
+	field("log dropped", orNone(n.LogDropped, count(n.LogDropped, "line", "lines")))
 	field("step", clean(n.Step))
 	field("last exit", clean(n.LastExit))
 }
 
-// lastError is the newest thing that went wrong with a node. A process that was lost
-// is replaced without its supervisor, whose error may be an old one. The end of one
-// that was asked to go has no reason in parentheses.
+// lastError returns the most recent failure of a node. A slot replaces a crashed process without
+// involving its supervisor, so LastExit can be newer than LastError. LastExit counts as a failure
+// only if it has a reason in parentheses, which a requested exit does not.
 func lastError(n *supervisor.Node) string {
 	if n.Kind == "slot" && strings.Contains(n.LastExit, " (") {
 		return n.LastExit
@@ -38,8 +38,7 @@ func lastError(n *supervisor.Node) string {
 	return n.LastError
 }
 
-// exits writes how the last processes of a seat have ended, each with the last
-// lines that it has written.
+// exits writes how the most recent processes of a slot exited, each with its last lines of output.
 func exits(b *strings.Builder, list []supervisor.ProcessExit) {
 	for i := range list {
 		x := &list[i]
@@ -55,7 +54,7 @@ func exits(b *strings.Builder, list []supervisor.ProcessExit) {
 	}
 }
 
-// exitWhy is what is known of the reason.
+// exitWhy joins everything that is known about why a process exited.
 func exitWhy(x *supervisor.ProcessExit) string {
 	parts := make([]string, 0, 6)
 	add := func(there bool, format string, args ...any) {
@@ -80,7 +79,7 @@ func exitTask(x *supervisor.ProcessExit) string {
 }
 
 func exitUsage(x *supervisor.ProcessExit) string {
-	if x.PID == 0 { // it was never there
+	if x.PID == 0 { // the process never started
 		return ""
 	}
 	text := fmt.Sprintf("pid %d, cpu %s user, %s system", x.PID, age(x.User), age(x.System))

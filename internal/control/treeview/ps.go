@@ -9,10 +9,9 @@ import (
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
-// PS returns the tree below root as a flat table, one line for each node in the
-// order of the tree, below the header line of Render. BUSY is how long the
-// message has taken that the actor handles now; UP counts from the last change
-// of the state.
+// PS renders the tree below root as a flat table, one line per node in tree order, under the same
+// header as Render. BUSY is how long the actor has been handling its current message. UP is the time
+// since the last state change.
 func PS(root *supervisor.Node, now time.Time, o Options) string {
 	var b strings.Builder
 	b.WriteString(title(root, now, o))
@@ -32,7 +31,7 @@ func PS(root *supervisor.Node, now time.Time, o Options) string {
 		{title: "LAST-ERROR"},
 	}}
 	more := moreColumns(root, o)
-	more = slices.DeleteFunc(more, func(e extra) bool { return e.title == "BUSY" }) // it is there already
+	more = slices.DeleteFunc(more, func(e extra) bool { return e.title == "BUSY" }) // ps always has a BUSY column
 	g.widen(more)
 	for _, n := range Flat(root) {
 		r := row{health: control.StateHealth(n.State), cells: []string{
@@ -46,7 +45,7 @@ func PS(root *supervisor.Node, now time.Time, o Options) string {
 	return b.String()
 }
 
-// Flat returns the nodes of the tree below root in its order, root first.
+// Flat returns root and its descendants in display order.
 func Flat(root *supervisor.Node) []*supervisor.Node {
 	if root == nil {
 		return nil
@@ -58,8 +57,8 @@ func Flat(root *supervisor.Node) []*supervisor.Node {
 	return all
 }
 
-// FindAll returns the node with that id or, where several copies of the consumer
-// have one, the node of each copy; it is empty when there is none.
+// FindAll returns the node with that id. If the instance has several replicas and the id names none
+// of them, it returns the matching node of each replica. The result is empty if nothing matches.
 func FindAll(root *supervisor.Node, id string) []*supervisor.Node {
 	if n := Find(root, id); n != nil {
 		return []*supervisor.Node{n}

@@ -13,7 +13,8 @@ import (
 // ScheduleTime is the layout of the times of schedules.
 const ScheduleTime = "2006-01-02 15:04:05 MST"
 
-// inZone gives a time the name of its zone again, which JSON has taken from it.
+// inZone formats t in the schedule's time zone. JSON keeps only the offset, so the zone has to be
+// loaded again.
 func inZone(t time.Time, s *fleet.ScheduleStatus) string {
 	if t.IsZero() {
 		return "-"
@@ -40,8 +41,8 @@ func Schedules(list []fleet.ScheduleStatus, o Options) string {
 	return table.String() + notes.String()
 }
 
-// WhySchedules says who fires the schedules and how each of them does; s is nil for an instance
-// that is in no fleet.
+// WhySchedules explains which instance fires the schedules and the state of each schedule. s is nil
+// if the instance is not in a fleet.
 func WhySchedules(s *fleet.Status, now time.Time) (lines []string, health control.Health) {
 	w := &why{now: now}
 	switch {
@@ -49,15 +50,15 @@ func WhySchedules(s *fleet.Status, now time.Time) (lines []string, health contro
 		return []string{"This instance has no schedule, in magne.yaml or in its workers, and is in no fleet."}, health
 	case s.Problem != "":
 		health = control.Degraded
-		w.say("This instance fires nothing, and what it knows may be old: %s.", s.Problem)
+		w.addf("This instance fires no schedules, and its information may be out of date: %s.", s.Problem)
 	case len(s.Schedules) == 0:
-		w.say("No instance of the fleet has a schedule.")
+		w.addf("No instance of the fleet has a schedule.")
 	default:
-		w.say("%s has led for %s, and fires the schedules of %s.", cmp.Or(s.Leader, "An instance that has just stopped"), since(&s.Since, now), count(int64(len(s.Instances)), "instance", "instances"))
+		w.addf("%s has led for %s, and fires the schedules of %s.", cmp.Or(s.Leader, "An instance that has just stopped"), since(&s.Since, now), count(int64(len(s.Instances)), "instance", "instances"))
 	}
 	for _, i := range s.Instances {
 		if !i.Silent.IsZero() {
-			w.say("%s[%d] has not answered for %s.", i.Name, i.PID, since(&i.Silent, now))
+			w.addf("%s[%d] has not answered for %s.", i.Name, i.PID, since(&i.Silent, now))
 		}
 	}
 	for _, each := range s.Schedules {
@@ -68,12 +69,12 @@ func WhySchedules(s *fleet.Status, now time.Time) (lines []string, health contro
 	return w.lines, health
 }
 
-// WhySchedule says in a line how a schedule does.
+// WhySchedule explains the state of a schedule in one line.
 func WhySchedule(s *fleet.ScheduleStatus) string {
 	var text string
 	switch {
 	case s.State == fleet.ScheduleOrphaned:
-		text = "does not fire: no instance that runs has it. It is forgotten after a week."
+		text = "does not fire: no running instance defines it. It is removed after a week."
 	case s.State == fleet.ScheduleDisabled:
 		text = "is disabled. Remove `enabled: false` from its definition to run it again."
 	case s.Pause != nil:

@@ -9,8 +9,7 @@ import (
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
-// suspended is what the first line says of an instance that does not do all that it
-// could because it was told so.
+// suspended returns the suffix of the first line that counts the pools paused by an operator.
 func suspended(pools int) string {
 	if pools == 0 {
 		return ""
@@ -18,18 +17,19 @@ func suspended(pools int) string {
 	return ", " + count(int64(pools), "pool", "pools") + " paused"
 }
 
-// deadLetters is what became of some of the settled deliveries.
+// deadLetters returns the suffix that says how many of the settled deliveries became dead letters.
 func deadLetters(n int64) string {
 	if n == 0 {
 		return ""
 	}
-	return ", of them " + count(n, "dead letter", "dead letters") + " (`magne-actors dlq list`)"
+	return ", including " + count(n, "dead letter", "dead letters") + " (`magne-actors dlq list`)"
 }
 
-// says is whether a pool does its work, in a line.
-func says(p *control.PoolWork) string { return clean(p.Pool + ": " + p.Says()) }
+// poolSummary returns the name and condition of a pool on one line.
+func poolSummary(p *control.PoolWork) string { return clean(p.Pool + ": " + p.Says()) }
 
-// headline is the health of an instance in a word. One with warnings is not called healthy.
+// headline returns the health of an instance in capitals. An instance with warnings is never shown as
+// HEALTHY.
 func headline(s *control.Status, o Options) string {
 	warnings := paint(count(int64(len(s.Warnings)), "WARNING", "WARNINGS"), control.Degraded, o.Color)
 	health := paint(strings.ToUpper(s.Health.String()), s.Health, o.Color)
@@ -42,7 +42,7 @@ func headline(s *control.Status, o Options) string {
 	return health + ", " + warnings
 }
 
-// Warning is the cause of a warning, in a line.
+// Warning formats the name, kind and cause of a warning on one line.
 func Warning(w supervisor.Warning) string {
 	return clean(fmt.Sprintf("Warning (%s, %s): %s", w.Name, w.Kind, w.Cause))
 }
@@ -56,11 +56,11 @@ func Status(s *control.Status, now time.Time, o Options) string {
 	fmt.Fprintf(&b, "%s, %s\n", count(int64(s.Nodes), "node", "nodes"), count(s.Restarts, "restart", "restarts"))
 	fmt.Fprintf(&b, "%s running, %d deliveries in flight, %d settled%s\n", count(s.Running, "task", "tasks"), s.InFlight, s.Settled, deadLetters(s.Dead))
 	for i := range s.Pools {
-		fmt.Fprintln(&b, says(&s.Pools[i]))
+		fmt.Fprintln(&b, poolSummary(&s.Pools[i]))
 	}
 	for _, p := range s.Suspended {
 		pool := strings.TrimPrefix(p.ID, "router:")
-		fmt.Fprintf(&b, "%s takes no deliveries: paused (%s) until `magne-actors resume %s`\n", clean(pool), clean(p.LastError), clean(toResume(pool, p.LastError)))
+		fmt.Fprintf(&b, "%s is not consuming: paused (%s) until `magne-actors resume %s`\n", clean(pool), clean(p.LastError), clean(toResume(pool, p.LastError)))
 	}
 	for _, w := range s.Warnings {
 		fmt.Fprintf(&b, "\n%s\n  %s\n", Warning(w), clean(w.Remedy))
@@ -77,12 +77,13 @@ func Status(s *control.Status, now time.Time, o Options) string {
 	return b.String()
 }
 
-// toResume is the arguments of the resume that ends a pause, by the detail of the pool's router.
+// toResume returns the arguments for the `resume` command that ends a pause. detail is the Detail of
+// the pool's router.
 func toResume(pool, detail string) string {
-	if !strings.Contains(detail, keptPause) {
+	if !strings.Contains(detail, fleetPause) {
 		return pool
 	}
-	pool, _, _ = strings.Cut(pool, "@") // --all knows no copies
+	pool, _, _ = strings.Cut(pool, "@") // --all takes pool names without a replica number
 	return pool + " --all"
 }
 

@@ -18,12 +18,12 @@ type Options struct {
 	// Width is how many columns the terminal has: the last column is cut to what is
 	// left, but never below 20. 0 means no limit.
 	Width int
-	// Wide adds what Render and PS leave out otherwise.
+	// Wide adds the optional columns to Render and PS.
 	Wide bool
 	// Untitled leaves out the titles of the columns.
 	Untitled bool
-	// Steady is for a list that is shown piece by piece: columns are as wide as usual
-	// even if all that a piece has is shorter, so that the pieces are in line.
+	// Steady gives each column a fixed minimum width, so that a list that is printed in several
+	// batches stays aligned.
 	Steady bool
 }
 
@@ -78,8 +78,8 @@ type table struct {
 	more []extra
 }
 
-// add appends n and what is below it. first is drawn before n's own id, rest
-// before those of its descendants.
+// add appends rows for n and its descendants. first is the tree prefix of n's own row, and rest is
+// the prefix of the rows below it.
 func (t *table) add(n *supervisor.Node, first, rest string) {
 	t.rows = append(t.rows, t.row(n, first))
 	children := Children(n)
@@ -105,8 +105,8 @@ func (t *table) row(n *supervisor.Node, branch string) row {
 	return r
 }
 
-// state is the state word and what belongs to it: detail, how often a pool was
-// paused, how many tasks were abandoned.
+// state returns the STATE cell: the state, how often the high watermark was reached, the number of
+// abandoned tasks, and the node's detail.
 func state(n *supervisor.Node) string {
 	s := StateWord(n.State)
 	if n.Paused != nil && *n.Paused && n.State != "paused" {

@@ -11,19 +11,18 @@ import (
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
-// Why says in plain sentences why the node with that id is as it is: the node
-// first, then what it waits for or suffers from, and so on down to a cause that
-// has none of its own. It is empty when there is no such node. judged are the pools as
-// the instance has judged them, if it does that.
+// Why explains the state of the node with that id in plain sentences: first the node, then the nodes
+// that it depends on, down to the root cause. The result is empty if there is no such node. judged
+// holds the pool conditions from the instance's health check, if it has one.
 func Why(root *supervisor.Node, id string, now time.Time, judged ...control.PoolWork) []string {
-	w := why{now: now, root: root, said: map[*supervisor.Node]bool{}}
+	w := why{now: now, root: root, explained: map[*supervisor.Node]bool{}}
 	if n := Find(root, id); n != nil {
 		if isPool(n) || n.Kind == "pool" {
 			w.pool(Find(root, "router:"+strings.TrimPrefix(id, "pool:")), judged)
 		}
 		for i := range judged {
 			if n == root {
-				w.say("%s", says(&judged[i]))
+				w.addf("%s", poolSummary(&judged[i]))
 			}
 		}
 		w.warnings(n)
@@ -32,7 +31,8 @@ func Why(root *supervisor.Node, id string, now time.Time, judged ...control.Pool
 	return w.lines
 }
 
-// pool begins with what people want to know of a pool: whether it does its work.
+// pool starts the explanation with whether the pool is working, because users want to know that
+// first.
 func (w *why) pool(router *supervisor.Node, judged []control.PoolWork) {
 	if router == nil {
 		return
@@ -40,20 +40,20 @@ func (w *why) pool(router *supervisor.Node, judged []control.PoolWork) {
 	name := poolOf(router)
 	switch i := slices.IndexFunc(judged, func(p control.PoolWork) bool { return slices.Contains(p.Nodes, name) }); {
 	case i >= 0:
-		w.say("%s", says(&judged[i]))
+		w.addf("%s", poolSummary(&judged[i]))
 	case router.State == "consuming":
-		w.say("The pool %s does its work.", name)
+		w.addf("The pool %s is working.", name)
 	case router.State == "paused":
-		w.say("The pool %s does its work, and has as many messages as it may.", name)
+		w.addf("The pool %s is working and has reached its high watermark.", name)
 	default:
-		w.say("The pool %s takes no messages from its queue.", name)
+		w.addf("The pool %s is not consuming from its queue.", name)
 	}
 	w.warnings(router)
 	w.node(router)
 }
 
-// warnings says the warnings of n and the nodes below it. For a part of a pool it adds those that
-// are about the pool or its throttle, wherever in the tree they are.
+// warnings adds the warnings of n and its descendants. For a router it also adds warnings about its
+// pool or throttle from anywhere in the tree.
 func (w *why) warnings(n *supervisor.Node) {
 	all := supervisor.Warnings(n)
 	if n.Kind == "router" {
@@ -69,23 +69,23 @@ func (w *why) warnings(n *supervisor.Node) {
 		}
 	}
 	for _, x := range control.Distinct(all) {
-		w.say("%s", Warning(x))
-		w.say("%s", x.Remedy)
+		w.addf("%s", Warning(x))
+		w.addf("%s", x.Remedy)
 	}
 }
 
-// maxCauses is how many of the unhealthy nodes below a node are followed.
+// maxCauses is the maximum number of unhealthy descendants that are explained in detail.
 const maxCauses = 3
 
-// why collects sentences about nodes, about each once.
+// why collects the sentences of an explanation. Each node is explained at most once.
 type why struct {
-	now   time.Time
-	root  *supervisor.Node
-	said  map[*supervisor.Node]bool
-	lines []string
+	now       time.Time
+	root      *supervisor.Node
+	explained map[*supervisor.Node]bool
+	lines     []string
 }
 
-func (w *why) say(format string, args ...any) {
+func (w *why) addf(format string, args ...any) {
 	if line := clean(fmt.Sprintf(format, args...)); !slices.Contains(w.lines, line) {
 		w.lines = append(w.lines, line)
 	}
@@ -93,23 +93,23 @@ func (w *why) say(format string, args ...any) {
 
 // node explains n, and then what n depends on.
 func (w *why) node(n *supervisor.Node) {
-	if n == nil || w.said[n] {
+	if n == nil || w.explained[n] {
 		return
 	}
-	w.said[n] = true
+	w.explained[n] = true
 	w.state(n)
 	w.ended(n)
 	for _, line := range throttled(n) {
-		w.say("%s", line)
+		w.addf("%s", line)
 	}
 	w.consumer(n)
 	w.spool(n)
-	w.wear(n)
+	w.otherProblems(n)
 	switch {
-	case n.Kind == "router" && bare(n):
+	case n.Kind == "router" && awaitsFirstWorker(n):
 		w.node(Find(w.root, "pool:"+poolOf(n)))
 	case n.Kind == "router" && (n.State == "connecting" || n.State == "starting"):
-		w.unwell(w.session(n))
+		w.explainIfUnhealthy(w.session(n))
 	case n.State == "paused":
 		w.workers(n)
 	case n.State == "suspended" && !byOperator(n):
@@ -126,19 +126,19 @@ func (w *why) node(n *supervisor.Node) {
 	w.below(n)
 }
 
-// state is the sentence that the state word stands for.
+// state adds the sentence that explains the node's state.
 func (w *why) state(n *supervisor.Node) {
 	switch n.State {
 	case "failed":
 		w.failed(n)
 	case "backoff":
-		next := "is restarted soon"
+		next := "restarts soon"
 		if n.Until != nil {
-			next = "is started again in " + age(n.Until.Sub(w.now))
+			next = "restarts in " + age(n.Until.Sub(w.now))
 		}
-		w.say("%s is in backoff%s: it ended with %s, and %s (restarts so far: %d).", n.ID, w.lasting(n), w.reason(n), next, value(n.Restarts))
+		w.addf("%s is in backoff%s: it ended with %s, and %s (restarts so far: %d).", n.ID, w.lasting(n), w.reason(n), next, value(n.Restarts))
 	case "paused":
-		w.say("%s is full%s: %d of %d deliveries in flight (high), it resumes at %d; %d run and %d wait.",
+		w.addf("%s is full%s: %d of %d deliveries in flight (high), it resumes at %d; %d running, %d waiting.",
 			n.ID, w.lasting(n), value(n.InFlight), value(n.High), value(n.Low), value(n.Running), value(n.Queued))
 	case "suspended":
 		w.suspended(n)
@@ -147,50 +147,52 @@ func (w *why) state(n *supervisor.Node) {
 	case "starting":
 		step := ""
 		if n.Step != "" {
-			step = ": its process says that it is at " + strconv.Quote(n.Step)
+			step = ": its process reports the step " + strconv.Quote(n.Step)
 		}
-		w.say("%s is starting%s%s%s.", n.ID, w.lasting(n), step, w.before(n))
+		w.addf("%s is starting%s%s%s.", n.ID, w.lasting(n), step, w.before(n))
 	case "stopping", "draining":
-		w.say("%s is stopping%s: it takes nothing new and what runs may finish.", n.ID, w.lasting(n))
+		w.addf("%s is stopping%s: it accepts no new tasks and lets running tasks finish.", n.ID, w.lasting(n))
 	case "abandoned":
-		w.say("%s is abandoned%s: it did not stop in its time and may still run; only the end of the process is sure to end it.", n.ID, w.lasting(n))
+		w.addf("%s is abandoned%s: it did not stop within its shutdown timeout and may still be running. Restart the instance to be sure that it ends.", n.ID, w.lasting(n))
 	case "down":
-		w.say("%s is down%s%s.", n.ID, w.lasting(n), w.before(n))
+		w.addf("%s is down%s%s.", n.ID, w.lasting(n), w.before(n))
 	default:
-		w.well(n)
+		w.working(n)
 	}
 }
 
-// well is the sentence about a node that works, or whose state word is new.
-func (w *why) well(n *supervisor.Node) {
+// working adds the sentence for a node that is healthy or has a state that this package does not
+// know.
+func (w *why) working(n *supervisor.Node) {
 	switch {
 	case n.Kind == "router" && n.Consumer != nil && n.Consumer.Starved:
-		w.say("%s is %s%s but starved: %s.", n.ID, n.State, w.lasting(n), n.Consumer.Probe)
+		w.addf("%s is %s%s but starved: %s.", n.ID, n.State, w.lasting(n), n.Consumer.Probe)
 	case n.Kind == "router" && value(n.InFlight) == 0 && outdated(n.Consumer):
-		w.say("%s is %s%s and has got nothing yet.", n.ID, n.State, w.lasting(n))
+		w.addf("%s is %s%s and has received no message yet.", n.ID, n.State, w.lasting(n))
 	case n.Kind == "router" && value(n.InFlight) == 0:
-		w.say("%s is %s%s and has nothing in flight: the broker has no message for it now.", n.ID, n.State, w.lasting(n))
+		w.addf("%s is %s%s and has nothing in flight: the broker has no message for it now.", n.ID, n.State, w.lasting(n))
 	case n.Kind == "router":
-		w.say("%s is %s%s: %d of %d deliveries in flight (high); %d run and %d wait.",
+		w.addf("%s is %s%s: %d of %d deliveries in flight (high); %d running, %d waiting.",
 			n.ID, n.State, w.lasting(n), value(n.InFlight), value(n.High), value(n.Running), value(n.Queued))
 	case n.Running != nil && value(n.Running) == 0:
-		w.say("%s is %s%s and idle: no task is assigned to it.", n.ID, n.State, w.lasting(n))
+		w.addf("%s is %s%s and idle: no task is assigned to it.", n.ID, n.State, w.lasting(n))
 	case n.Running != nil:
-		w.say("%s is %s%s and %s: %d run and %d wait.", n.ID, n.State, w.lasting(n), w.busy(n), value(n.Running), value(n.Queued))
+		w.addf("%s is %s%s and %s: %d running, %d waiting.", n.ID, n.State, w.lasting(n), w.busy(n), value(n.Running), value(n.Queued))
 	case n.Kind == "broker" && n.Detail != "":
 		address, _, _ := strings.Cut(n.Detail, " ")
-		w.say("%s is %s to %s%s%s.", n.ID, n.State, address, w.lasting(n), w.before(n))
+		w.addf("%s is %s to %s%s%s.", n.ID, n.State, address, w.lasting(n), w.before(n))
 	case n.Kind == "pool":
-		w.say("%s is %s%s%s%s.", n.ID, n.State, w.lasting(n), crew(n), w.before(n))
+		w.addf("%s is %s%s%s%s.", n.ID, n.State, w.lasting(n), workersUp(n), w.before(n))
 	default:
-		w.say("%s is %s%s%s.", n.ID, n.State, w.lasting(n), w.before(n))
+		w.addf("%s is %s%s%s.", n.ID, n.State, w.lasting(n), w.before(n))
 	}
 	if _, reason, blocked := strings.Cut(n.Detail, "blocked: "); blocked && n.Kind == "broker" {
-		w.say("It takes no publications from us: %s.", reason)
+		w.addf("The broker blocks publishes from this instance: %s.", reason)
 	}
 }
 
-// busy names the task of a worker process; its detail is "busy NAME PROGRESS".
+// busy describes the task that a worker process is running. It parses the node's Detail, which has
+// the form "busy NAME PROGRESS".
 func (w *why) busy(n *supervisor.Node) string {
 	what, ok := strings.CutPrefix(n.Detail, "busy ")
 	if !ok {
@@ -202,34 +204,37 @@ func (w *why) busy(n *supervisor.Node) string {
 	return "busy with " + what
 }
 
-// suspended is the sentence about a router that takes nothing, whatever its
-// watermarks say.
+// suspended adds the sentence for a router that is not consuming because an operator paused it or its
+// pool is parked.
 func (w *why) suspended(n *supervisor.Node) {
 	pool := poolOf(n)
-	running := fmt.Sprintf("%d run, and nothing new is taken", value(n.Running))
-	if _, how, kept := strings.Cut(n.Detail, keptPause); kept {
-		w.say("%s is paused on all instances %s. %s. End that with `magne-actors resume %s`.", n.ID, how, running, toResume(pool, n.Detail))
+	running := fmt.Sprintf("%d running, and no new tasks are accepted", value(n.Running))
+	if _, how, kept := strings.Cut(n.Detail, fleetPause); kept {
+		w.addf("%s is paused on all instances %s. %s. End that with `magne-actors resume %s`.", n.ID, how, running, toResume(pool, n.Detail))
 		return
 	}
 	if byOperator(n) {
-		w.say("%s is paused by an operator%s: %s until `magne-actors resume %s`.", n.ID, w.lasting(n), running, pool)
+		w.addf("%s is paused by an operator%s: %s until `magne-actors resume %s`.", n.ID, w.lasting(n), running, pool)
 		return
 	}
-	w.say("%s takes nothing%s because its pool is parked: %s.", n.ID, w.lasting(n), running)
+	w.addf("%s has not been consuming%s because its pool is parked: %s.", n.ID, w.lasting(n), running)
 }
 
-// byOperator tells what an operator has paused from what nobody serves.
+// byOperator reports whether an operator suspended the router, as opposed to its pool being parked.
 func byOperator(n *supervisor.Node) bool {
-	return !strings.Contains(n.Detail, "parked") || strings.Contains(n.Detail, keptPause)
+	return !strings.Contains(n.Detail, "parked") || strings.Contains(n.Detail, fleetPause)
 }
 
-// keptPause is in the detail of a router before who has paused it, and why.
-const keptPause = ", paused on all instances "
+// fleetPause marks a fleet-wide pause in a router's Detail. The text after it says who paused the
+// pool and why.
+const fleetPause = ", paused on all instances "
 
-// bare tells a router whose pool has had no worker yet.
-func bare(n *supervisor.Node) bool { return strings.HasSuffix(n.Detail, "until a worker is up") }
+// awaitsFirstWorker reports whether the router is waiting for the first worker of its pool to start.
+func awaitsFirstWorker(n *supervisor.Node) bool {
+	return strings.HasSuffix(n.Detail, "until a worker is up")
+}
 
-// isPool tells the supervisor of a whole pool: it has the name that people know.
+// isPool reports whether n is the top supervisor of a pool, the node whose id is the pool's name.
 func isPool(n *supervisor.Node) bool {
 	return n.Kind == "sup" && slices.ContainsFunc(n.Children, func(c *supervisor.Node) bool { return c.Kind == "router" })
 }
@@ -241,20 +246,20 @@ func poolOf(router *supervisor.Node) string { return strings.TrimPrefix(router.I
 
 func isWorker(n *supervisor.Node) bool { return n.Kind == "worker" || n.Kind == "slot" }
 
-// processes says what became of the process before.
+// processes adds how the previous process of a worker slot exited.
 func (w *why) processes(n *supervisor.Node) {
 	switch {
 	case n.LastExit == "" || w.repeats(n.LastExit):
 	case n.PID != nil:
-		w.say("The process before this one of %s: %s.", n.ID, n.LastExit)
+		w.addf("The previous process of %s: %s.", n.ID, n.LastExit)
 	default:
-		w.say("The last process of %s: %s.", n.ID, n.LastExit)
+		w.addf("The last process of %s: %s.", n.ID, n.LastExit)
 	}
 }
 
-// crew is how many of a pool's workers are up; the detail is "2/3", or with a size
-// that follows the load "2/3 (2..8)".
-func crew(pool *supervisor.Node) string {
+// workersUp describes how many of a pool's workers are up. It parses the pool's Detail, which is
+// "2/3", or "2/3 (2..8)" with autoscaling.
+func workersUp(pool *supervisor.Node) string {
 	counts, bounds, follows := strings.Cut(pool.Detail, " ")
 	up, of, ok := strings.Cut(counts, "/")
 	if !ok {
@@ -262,12 +267,12 @@ func crew(pool *supervisor.Node) string {
 	}
 	text := " with " + up + " of " + of + " workers up"
 	if least, most, ok := strings.Cut(strings.Trim(bounds, "()"), ".."); follows && ok {
-		text += ", a number that follows the load from " + least + " to " + most
+		text += ", autoscaling from " + least + " to " + most
 	}
 	return text
 }
 
-// failures says which of the children of a supervisor have failed how often.
+// failures lists the children of a supervisor that have failed most often.
 func (w *why) failures(n *supervisor.Node) {
 	list := slices.DeleteFunc(slices.Clone(n.Children), func(c *supervisor.Node) bool { return value(c.Failures) == 0 })
 	slices.SortStableFunc(list, func(a, b *supervisor.Node) int { return int(value(b.Failures) - value(a.Failures)) })
@@ -276,45 +281,45 @@ func (w *why) failures(n *supervisor.Node) {
 		parts = append(parts, fmt.Sprintf("%s %s", c.ID, count(value(c.Failures), "time", "times")))
 	}
 	if len(parts) > 0 {
-		w.say("Since the start these have failed most: %s.", strings.Join(parts, ", "))
+		w.addf("Most failures since the start: %s.", strings.Join(parts, ", "))
 	}
 }
 
 func (w *why) failed(n *supervisor.Node) {
 	switch {
 	case parked(n):
-		w.say("%s is parked%s: %s. Its siblings run on; `magne-actors restart %s` starts it again.", n.ID, w.lasting(n), w.reason(n), n.ID)
+		w.addf("%s is parked%s: %s. Its siblings keep running; `magne-actors restart %s` starts it again.", n.ID, w.lasting(n), w.reason(n), n.ID)
 		w.failures(n)
 		for _, c := range Flat(n)[1:] {
-			w.said[c] = true // they are down because of it
+			w.explained[c] = true // they are down only because their supervisor is parked
 		}
 	case n.Kind == "router" && value(n.High) > 0:
-		w.say("%s cannot consume%s: %s. %s", n.ID, w.lasting(n), w.reason(n), w.again(n.Consumer))
+		w.addf("%s has been unable to consume%s: %s. %s", n.ID, w.lasting(n), w.reason(n), w.again(n.Consumer))
 	default:
-		w.say("%s has failed%s: %s.", n.ID, w.lasting(n), w.reason(n))
+		w.addf("%s has been in the failed state%s: %s.", n.ID, w.lasting(n), w.reason(n))
 	}
 }
 
-// wear says what is wrong with a node whatever its state.
-func (w *why) wear(n *supervisor.Node) {
+// otherProblems adds problems that a node can have in any state, such as abandoned goroutines or a
+// blocked mailbox.
+func (w *why) otherProblems(n *supervisor.Node) {
 	if a := value(n.Abandoned); a > 0 && n.State != "abandoned" {
-		w.say("%s: %s after the timeout and may still run.", n.ID, count(a, "goroutine was given up", "goroutines were given up"))
+		w.addf("%s: %s after the timeout and may still run.", n.ID, count(a, "goroutine was abandoned", "goroutines were abandoned"))
 	}
 	if n.BusySince != nil && w.now.Sub(*n.BusySince) >= time.Second {
-		w.say("The actor of %s has been in one message for %s, and %d wait in its mailbox.", n.ID, since(n.BusySince, w.now), value(n.Mailbox))
+		w.addf("The actor of %s has been handling one message for %s; its mailbox holds %d more.", n.ID, since(n.BusySince, w.now), value(n.Mailbox))
 	}
 	w.quarantine(n)
 	w.processes(n)
 	if n.LogDropped > 0 {
-		w.say("The log of %s lacks %s: its process writes more than logs.rate of its pool.", n.ID, count(n.LogDropped, "line", "lines"))
+		w.addf("The log of %s has dropped %s: its process logs faster than the pool's logs.rate allows.", n.ID, count(n.LogDropped, "line", "lines"))
 	}
 	if win := n.Window; win != nil && win.Restarts > 0 && !parked(n) {
-		w.say("%s has restarted children %s within %s; at more than %d it gives up.", n.ID, count(win.Restarts, "time", "times"), age(win.Period), win.Intensity)
+		w.addf("%s has restarted children %s within %s; at more than %d it gives up.", n.ID, count(win.Restarts, "time", "times"), age(win.Period), win.Intensity)
 	}
 }
 
-// workers says how the workers of a router's pool are, and follows those that are
-// not well.
+// workers summarizes the workers of a router's pool and explains the unhealthy ones.
 func (w *why) workers(router *supervisor.Node) {
 	parent := w.parent(router)
 	if parent == nil {
@@ -327,33 +332,33 @@ func (w *why) workers(router *supervisor.Node) {
 			busy++
 		}
 	}
-	w.crew(busy, len(all))
-	w.outOfWork(all)
+	w.busyWorkers(busy, len(all))
+	w.unhealthyWorkers(all)
 	for _, c := range parent.Children {
 		if c != router {
-			w.unwell(c)
+			w.explainIfUnhealthy(c)
 			w.below(c)
 		}
 	}
 }
 
-// crew is how many of the workers of a pool have something to do.
-func (w *why) crew(busy, all int) {
+// busyWorkers adds how many of a pool's workers are running tasks.
+func (w *why) busyWorkers(busy, all int) {
 	switch {
-	case all == 0: // its supervisor says why
+	case all == 0: // the explanation of the pool's supervisor covers this
 	case all == 1 && busy == 1:
-		w.say("Its only worker is busy.")
+		w.addf("Its only worker is busy.")
 	case all == 1:
-		w.say("Its only worker runs nothing.")
+		w.addf("Its only worker is not running a task.")
 	case busy == 1:
-		w.say("1 of its %d workers runs tasks.", all)
+		w.addf("1 of its %d workers runs tasks.", all)
 	default:
-		w.say("%d of its %d workers run tasks.", busy, all)
+		w.addf("%d of its %d workers run tasks.", busy, all)
 	}
 }
 
-// outOfWork says how many of the workers are not well, by what they suffer from.
-func (w *why) outOfWork(workers []*supervisor.Node) {
+// unhealthyWorkers adds the number of unhealthy workers, grouped by state and error.
+func (w *why) unhealthyWorkers(workers []*supervisor.Node) {
 	var order []string
 	n := map[string]int{}
 	for _, c := range workers {
@@ -373,15 +378,15 @@ func (w *why) outOfWork(workers []*supervisor.Node) {
 		if n[what] == 1 {
 			verb = "is"
 		}
-		w.say("%d of %d %s %s.", n[what], len(workers), verb, what)
+		w.addf("%d of %d %s %s.", n[what], len(workers), verb, what)
 	}
 }
 
-// below follows the nodes below n that are not healthy, nearest first.
+// below explains up to maxCauses unhealthy descendants of n, likely root causes first.
 func (w *why) below(n *supervisor.Node) {
 	var sick []*supervisor.Node
 	for _, c := range Flat(n)[1:] {
-		if control.NodeHealth(c) != control.Healthy && !w.said[c] {
+		if control.NodeHealth(c) != control.Healthy && !w.explained[c] {
 			sick = append(sick, c)
 		}
 	}
@@ -390,43 +395,44 @@ func (w *why) below(n *supervisor.Node) {
 	}
 	slices.SortStableFunc(sick, func(a, b *supervisor.Node) int { return rank(a) - rank(b) })
 	if len(sick) > 1 {
-		w.say("Below %s %d nodes are not healthy: %s.", n.ID, len(sick), states(sick))
+		w.addf("Below %s %d nodes are not healthy: %s.", n.ID, len(sick), states(sick))
 	}
 	followed := 0
 	for _, c := range sick {
-		if followed < maxCauses && !w.said[c] { // a parked pool has said it of its children
+		if followed < maxCauses && !w.explained[c] { // explaining a parked pool also covers its children
 			w.node(c)
 			followed++
 		}
 	}
 }
 
-// rank puts what explains the others first.
+// rank orders nodes so that the states most likely to be the root cause come first.
 func rank(n *supervisor.Node) int {
-	return slices.Index([]string{"failed", "abandoned", "backoff", "connecting", "starting"}, n.State) & 7 // unknown: last
+	return slices.Index([]string{"failed", "abandoned", "backoff", "connecting", "starting"}, n.State) & 7 // & 7 turns -1 (any other state) into 7, which sorts last
 }
 
-// above follows what makes a child go down: the supervisor that is not up itself.
+// above explains a stopped node by the state of its supervisor.
 func (w *why) above(n *supervisor.Node) {
 	p := w.parent(n)
 	if p == nil {
 		return
 	}
 	if control.StateHealth(p.State) == control.Healthy {
-		w.say("Its supervisor %s is %s: it ended by itself or was stopped, and is not restarted before `magne-actors restart %s`.", p.ID, p.State, n.ID)
+		w.addf("Its supervisor %s is %s: this node exited or was stopped, and stays down until you run `magne-actors restart %s`.", p.ID, p.State, n.ID)
 		return
 	}
 	w.node(p)
 }
 
-// unwell explains n if it is not healthy.
-func (w *why) unwell(n *supervisor.Node) {
+// explainIfUnhealthy explains n if it is not healthy.
+func (w *why) explainIfUnhealthy(n *supervisor.Node) {
 	if n != nil && control.NodeHealth(n) != control.Healthy {
 		w.node(n)
 	}
 }
 
-// router is the router of a worker's pool: the nearest one beside an ancestor.
+// router returns the router of a worker's pool: the router child of the nearest ancestor that has
+// one.
 func (w *why) router(n *supervisor.Node) *supervisor.Node {
 	for p := w.parent(n); p != nil && p.Kind != "root"; p = w.parent(p) {
 		for _, c := range p.Children {
@@ -447,10 +453,11 @@ func (w *why) parent(n *supervisor.Node) *supervisor.Node {
 	return nil
 }
 
-// lasting is how long the state has lasted.
+// lasting returns how long the node has been in its state, such as " for 5.0s", or "" if that is
+// unknown.
 func (w *why) lasting(n *supervisor.Node) string {
 	if n.Since == nil {
 		return ""
 	}
-	return " since " + since(n.Since, w.now)
+	return " for " + since(n.Since, w.now)
 }

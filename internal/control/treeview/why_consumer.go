@@ -10,29 +10,30 @@ import (
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
-// consumer says how the consumer of a router is, and by what that is known.
+// consumer adds the problems of a router's consumer, and its recent activity.
 func (w *why) consumer(n *supervisor.Node) {
 	c := n.Consumer
 	if c == nil {
 		return
 	}
 	if c.State == "blocked" {
-		w.say("The broker takes no publications since %s: %s. Tasks run on; the copies of retries and dead letters wait for it and keep their room.",
+		w.addf("The broker has blocked publishes for %s: %s. Tasks keep running; retries and dead letters wait for the broker and count as in flight.",
 			age(w.now.Sub(c.Since)), c.Cause)
 	}
 	if n.LastError != "" && n.LastError != c.Cause && c.State == "consuming" {
-		w.say("It cannot publish what is to be tried again, or is a dead letter: %s. The originals stay unsettled, and it tries again by itself.", w.reason(n))
+		w.addf("It cannot publish retries or dead letters: %s. The original messages stay unsettled, and it retries automatically.", w.reason(n))
 	}
 	if c.Old > 0 {
-		w.say("%s for more than half of the broker's ack timeout, the oldest since %s. They are kept apart; at the limit the broker gives them to somebody else.",
+		w.addf("%s for more than half of the broker's ack timeout, the oldest for %s. They are isolated on their own consumer; at the timeout the broker requeues them.",
 			count(c.Old, "delivery has been unsettled", "deliveries have been unsettled"), age(w.now.Sub(c.Oldest)))
 	}
 	if evidence := w.evidence(c); evidence != "" {
-		w.say("%s", evidence)
+		w.addf("%s", evidence)
 	}
 }
 
-// evidence is what speaks for a consumer that should work.
+// evidence describes the recent activity of a consumer: its tag, its last delivery and the last check
+// of its queue.
 func (w *why) evidence(c *supervisor.Consumer) string {
 	var parts []string
 	if c.Tag != "" {
@@ -42,7 +43,7 @@ func (w *why) evidence(c *supervisor.Consumer) string {
 		parts = append(parts, "the last delivery came "+ago(c.LastDelivery, w.now))
 	}
 	if !c.LastProbe.IsZero() && !c.Starved && !outdated(c) {
-		parts = append(parts, fmt.Sprintf("the broker was asked %s: %s", ago(c.LastProbe, w.now), c.Probe))
+		parts = append(parts, fmt.Sprintf("the queue was checked %s: %s", ago(c.LastProbe, w.now), c.Probe))
 	}
 	if len(parts) == 0 {
 		return ""
@@ -51,24 +52,24 @@ func (w *why) evidence(c *supervisor.Consumer) string {
 	return strings.ToUpper(text[:1]) + text[1:] + "."
 }
 
-// connecting is the sentence about a node that waits for the broker, or for a worker.
+// connecting adds the sentence for a node that is waiting for the broker or for its first worker.
 func (w *why) connecting(n *supervisor.Node) {
-	if n.Kind == "router" && bare(n) {
-		w.say("%s takes nothing%s: it begins when a worker of its pool is up.", n.ID, w.lasting(n))
+	if n.Kind == "router" && awaitsFirstWorker(n) {
+		w.addf("%s has been waiting%s: it starts consuming when a worker of its pool is up.", n.ID, w.lasting(n))
 		return
 	}
 	switch b := w.session(n); {
 	case w.lostConsumer(n):
 	case n.Kind == "router" && b != nil && b.State == "connected":
-		w.say("%s has no consumer yet%s: the broker has not answered the subscription. A quorum queue gives no answer while it has no leader; `rabbitmq-queues quorum_status` tells.",
+		w.addf("%s has been waiting%s: the broker has not confirmed its consumer. A quorum queue does not reply while it has no leader; check `rabbitmq-queues quorum_status`.",
 			n.ID, w.lasting(n))
 	default:
-		w.say("%s has no connection%s%s.%s", n.ID, w.lasting(n), w.because(n), w.redial(n))
+		w.addf("%s has had no connection%s%s.%s", n.ID, w.lasting(n), w.because(n), w.redial(n))
 	}
 }
 
-// lostConsumer is the sentence about a consumer that the broker or we have ended, if n
-// has such a one: the session lives.
+// lostConsumer adds a sentence if n has lost its consumer while the connection stayed up. It reports
+// whether it added one.
 func (w *why) lostConsumer(n *supervisor.Node) bool {
 	c := n.Consumer
 	if c == nil || c.Cause == "" {
@@ -77,32 +78,33 @@ func (w *why) lostConsumer(n *supervisor.Node) bool {
 	if b := w.session(n); c.State == "connecting" && (b == nil || b.State != "connected") {
 		return false
 	}
-	w.say("%s has no consumer since %s: %s. %s", n.ID, age(w.now.Sub(c.Since)), c.Cause, w.again(c))
+	w.addf("%s has had no consumer for %s: %s. %s", n.ID, age(w.now.Sub(c.Since)), c.Cause, w.again(c))
 	return true
 }
 
-// again says when the next attempt is.
+// again returns a sentence about the next attempt to consume.
 func (w *why) again(c *supervisor.Consumer) string {
 	switch {
 	case c == nil:
-		return "It tries again by itself."
+		return "It retries automatically."
 	case c.NextTry.After(w.now):
-		return "It tries again by itself in " + age(c.NextTry.Sub(w.now)) + "."
+		return "It retries in " + age(c.NextTry.Sub(w.now)) + "."
 	}
-	return "It tries again by itself now."
+	return "It is retrying now."
 }
 
-// redial says when the broker is dialled next.
+// redial returns a sentence about the next attempt to connect to the broker, or "" if none is
+// scheduled.
 func (w *why) redial(n *supervisor.Node) string {
 	if n.Kind != "broker" || n.Until == nil || !n.Until.After(w.now) {
 		return ""
 	}
-	return " It is dialled again in " + age(n.Until.Sub(w.now)) + "."
+	return " The next connection attempt is in " + age(n.Until.Sub(w.now)) + "."
 }
 
 func ago(t, now time.Time) string { return age(now.Sub(t)) + " ago" }
 
-// consumption is the consumer in a cell: its state and when it got something last.
+// consumption returns the CONSUMER cell: the consumer's state and the time since its last delivery.
 func consumption(n *supervisor.Node, now time.Time) string {
 	c := n.Consumer
 	if c == nil {
@@ -118,7 +120,7 @@ func consumption(n *supervisor.Node, now time.Time) string {
 	return text
 }
 
-// consumer appends what Inspect says of the consumer of a router.
+// consumer writes the "consumer" section of Inspect for a router.
 func consumer(b *strings.Builder, c *supervisor.Consumer, now time.Time) {
 	if c == nil {
 		return
@@ -152,17 +154,17 @@ func consumer(b *strings.Builder, c *supervisor.Consumer, now time.Time) {
 		field("old deliveries", fmt.Sprintf("%d, the oldest since %s", c.Old, at(c.Oldest)))
 	}
 	if c.Isolated > 0 {
-		field("kept apart", count(c.Isolated, "consumer", "consumers"))
+		field("isolated", count(c.Isolated, "consumer", "consumers"))
 	}
 	_ = w.Flush() // into memory
 }
 
-// outdated says that what the broker was last asked was about the consumer before.
+// outdated reports whether the last check of the queue was made before the current consumer started.
 func outdated(c *supervisor.Consumer) bool {
 	return c != nil && c.State == "consuming" && !c.LastProbe.IsZero() && c.LastProbe.Before(c.Since)
 }
 
-// session is the node of the session with the broker: each copy has its own.
+// session returns the broker connection node that n uses. Each replica has its own.
 func (w *why) session(n *supervisor.Node) *supervisor.Node {
 	if _, number := control.CutCopy(n.ID); number > 0 {
 		return Find(w.root, control.At("broker", number))

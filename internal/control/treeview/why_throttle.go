@@ -8,7 +8,7 @@ import (
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
-// throttled is the sentences about the throttle of a router, if it has one.
+// throttled returns the sentences about a router's throttle, or nil if it has none.
 func throttled(n *supervisor.Node) (lines []string) {
 	t := n.Throttle
 	if t == nil {
@@ -20,17 +20,17 @@ func throttled(n *supervisor.Node) (lines []string) {
 	}
 	var parts []string
 	if t.Burst > 0 {
-		parts = append(parts, fmt.Sprintf("%d of the burst", t.BurstParts))
+		parts = append(parts, fmt.Sprintf("%d of the burst permits", t.BurstParts))
 	}
 	if t.Running > 0 {
-		parts = append(parts, fmt.Sprintf("%d of the running", t.RunningParts))
+		parts = append(parts, fmt.Sprintf("%d of the concurrency permits", t.RunningParts))
 	}
 	text := fmt.Sprintf("%s for the throttle %s: %v, over all instances.", who, t.Name, throttle.Limit{Rate: t.Rate, Burst: t.Burst, Running: t.Running, Per: t.Per})
 	if t.Per == "" {
 		text += " This pool has " + strings.Join(parts, " and ") + "."
 	}
 	if lines = append(lines, text); t.Problem != "" {
-		lines = append(lines, "It allows less for now: "+t.Problem+".")
+		lines = append(lines, "The limit is temporarily lower: "+t.Problem+".")
 	}
 	return lines
 }

@@ -10,10 +10,10 @@ import (
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
-// above stands for an error that has been said.
+// above replaces an error text that an earlier sentence already contains.
 const above = "the error above"
 
-// because is the last error as the reason of what is said.
+// because returns the node's last error as a suffix that gives the reason for a sentence.
 func (w *why) because(n *supervisor.Node) string {
 	if n.LastError == "" {
 		return ""
@@ -21,7 +21,7 @@ func (w *why) because(n *supervisor.Node) string {
 	return ": " + w.reason(n)
 }
 
-// before is the last error as something that is over.
+// before returns the node's last error as a suffix that presents it as a past event.
 func (w *why) before(n *supervisor.Node) string {
 	if n.LastError == "" {
 		return ""
@@ -32,8 +32,9 @@ func (w *why) before(n *supervisor.Node) string {
 	return "; its last error was the one above"
 }
 
-// reason is the last error, unless it has been said: siblings mostly fail alike, and
-// a supervisor gives up with the words of its child.
+// reason returns the node's last error, or "the error above" if it was already printed. Repeats are
+// common: siblings usually fail in the same way, and a supervisor that gives up reports its child's
+// error.
 func (w *why) reason(n *supervisor.Node) string {
 	text := strings.TrimPrefix(n.LastError, "supervisor: "+n.ID+" gave up: ")
 	switch {
@@ -45,21 +46,22 @@ func (w *why) reason(n *supervisor.Node) string {
 	return text
 }
 
-// short is a text that is easier read twice than looked up.
+// short is the length up to which an error text is repeated instead of being replaced by "the error
+// above".
 const short = 24
 
-// repeats reports whether a text was said, but for how long it took.
+// repeats reports whether an earlier sentence contains the text, ignoring differences in durations.
 func (w *why) repeats(text string) bool {
-	text = timeless(clean(text))
-	return len(text) > short && strings.Contains(timeless(strings.Join(w.lines, "\n")), text)
+	text = withoutDurations(clean(text))
+	return len(text) > short && strings.Contains(withoutDurations(strings.Join(w.lines, "\n")), text)
 }
 
 var durations = regexp.MustCompile(`\b[0-9][0-9.]*(ns|µs|ms|s|m|h)\b`)
 
-// timeless is a text without its durations.
-func timeless(text string) string { return durations.ReplaceAllString(text, "") }
+// withoutDurations removes durations such as 1.5s from a text.
+func withoutDurations(text string) string { return durations.ReplaceAllString(text, "") }
 
-// states is how many nodes are in which state, in the order of the nodes.
+// states counts the nodes by state, such as "2 backoff, 1 failed", in order of first appearance.
 func states(nodes []*supervisor.Node) string {
 	var words []string
 	n := map[string]int64{}
@@ -88,8 +90,9 @@ func value(p *int64) int64 {
 	return *p
 }
 
-// quarantine says what a node has to do with suspects: of a slot which one it runs,
-// of a router how many there are, and then of its slots.
+// quarantine explains suspects, the tasks that run alone because a worker died while running them.
+// For a slot it names the suspect. For a router it counts the waiting suspects and then explains the
+// slots.
 func (w *why) quarantine(n *supervisor.Node) {
 	q := n.Quarantine
 	switch {
@@ -99,12 +102,12 @@ func (w *why) quarantine(n *supervisor.Node) {
 		if q.Lost > 1 {
 			times = count(int64(q.Lost), "time", "times")
 		}
-		w.say("%s runs task %s alone: its worker died %s. It gets other tasks when this one has ended.", n.ID, cmp.Or(n.Task, "without id"), times)
+		w.addf("%s runs task %s alone: its worker died %s. It gets other tasks when this one has finished.", n.ID, cmp.Or(n.Task, "without id"), times)
 	case q.Kept:
-		w.say("%s gets no new tasks: when it has ended what it has, a suspect runs there alone, a task whose worker has died.", n.ID)
+		w.addf("%s gets no new tasks: it is reserved for a suspect (a task whose worker died), which runs alone after the current tasks finish.", n.ID)
 	default:
 		if q.Waiting > 0 {
-			w.say("%s to run alone, for a worker has died under each of them.", count(q.Waiting, "task waits", "tasks wait"))
+			w.addf("%s to run alone, because a worker died while running each of them.", count(q.Waiting, "task waits", "tasks wait"))
 		}
 		slots := slices.DeleteFunc(Flat(w.parent(n)), func(c *supervisor.Node) bool { return !isWorker(c) || c.Quarantine == nil })
 		for _, c := range slots[:min(len(slots), maxCauses)] {
@@ -113,8 +116,8 @@ func (w *why) quarantine(n *supervisor.Node) {
 	}
 }
 
-// spool says what waits on the disk for the broker, on the node that has it and on the
-// routers whose copies are there.
+// spool adds the messages that wait on disk for the broker. For a router it uses the spool of the
+// broker node, which holds the router's retries and dead letters.
 func (w *why) spool(n *supervisor.Node) {
 	if n.Kind == "router" {
 		n = w.session(n)
@@ -126,31 +129,31 @@ func (w *why) spool(n *supervisor.Node) {
 	if s.Oldest != nil {
 		since = ", the oldest for " + age(w.now.Sub(*s.Oldest))
 	}
-	text := count(int64(s.Messages), "message waits", "messages wait") + " in the spool on the disk" + since
+	text := count(int64(s.Messages), "message waits", "messages wait") + " in the spool on disk" + since
 	if s.Retrying > 0 {
 		text += fmt.Sprintf("; the broker has refused or returned %d of them", s.Retrying)
 	}
 	if s.LastError != "" {
 		text += ": " + s.LastError
 	}
-	w.say("%s. The broker gets them when it takes them.", text)
+	w.addf("%s. They are published as soon as the broker accepts them.", text)
 }
 
-// ended says of a router with deliveries and without a task that runs or waits for a
-// worker what it waits for: a broker that confirms no copy fills a pool so.
+// ended explains a router that has deliveries in flight but no running or queued task. That happens
+// when the broker does not confirm the retries and dead letters.
 func (w *why) ended(router *supervisor.Node) {
 	if router.Kind != "router" || value(router.InFlight) == 0 || value(router.Running)+value(router.Queued) > 0 {
 		return
 	}
 	if c := router.Consumer; c != nil && (c.State == "blocked" || router.LastError != "") || router.State != "paused" && router.State != "consuming" {
-		return // that is said of it already
+		return // another sentence already explains this
 	}
 	for _, n := range Flat(w.parent(router)) {
 		if isWorker(n) && value(n.Running)+value(n.Queued) > 0 {
 			return
 		}
 	}
-	w.say("No task runs: those of its %s have ended. They wait for a retry, or for the broker to confirm the copies that become retries and dead letters; "+
-		"when that lasts, is the queue of the dead letters full, or without a leader?",
+	w.addf("No task is running: the tasks of its %s have finished. They wait for a retry, or for the broker to confirm their retries and dead letters. "+
+		"If this persists, check whether the dead-letter queue is full or has no leader.",
 		count(value(router.InFlight), "delivery", "deliveries"))
 }

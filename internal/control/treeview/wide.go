@@ -9,14 +9,14 @@ import (
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
-// extra is a column of Options.Wide.
+// extra is a column that is shown only with Options.Wide.
 type extra struct {
 	column
 	cell func(n *supervisor.Node, now time.Time) string
 }
 
-// moreColumns are the columns that a wide table has before its last one: those of
-// actors, and where there are worker processes those of these.
+// moreColumns returns the additional columns of a wide table: actor statistics, and process
+// statistics if the tree has worker processes.
 func moreColumns(root *supervisor.Node, o Options) []extra {
 	if !o.Wide {
 		return nil
@@ -57,25 +57,24 @@ func moreColumns(root *supervisor.Node, o Options) []extra {
 	)
 }
 
-// widen puts the titles before the last one.
+// widen inserts the extra columns before the last column.
 func (g *grid) widen(more []extra) {
 	for _, e := range more {
 		g.columns = slices.Insert(g.columns, len(g.columns)-1, e.column)
 	}
 }
 
-// widen puts the cells before the last one.
+// widen inserts the extra cells before the last cell.
 func (r *row) widen(more []extra, n *supervisor.Node, now time.Time) {
 	for _, e := range more {
 		r.cells = slices.Insert(r.cells, len(r.cells)-1, e.cell(n, now))
 	}
 }
 
-// hasProcesses reports whether the node is the seat of worker processes.
+// hasProcesses reports whether the node is a slot that runs worker processes.
 func hasProcesses(n *supervisor.Node) bool { return n.Generation > 0 || n.TasksDone != nil }
 
-// window is how many restarts of how many that are allowed there were, and in which
-// time: "2/5 1m".
+// window formats a supervisor's recent restarts, its restart limit and the period, such as "2/5 1m".
 func window(w *supervisor.Window) string {
 	if w == nil {
 		return "-"
@@ -83,7 +82,7 @@ func window(w *supervisor.Window) string {
 	return fmt.Sprintf("%d/%d %s", w.Restarts, w.Intensity, age(w.Period))
 }
 
-// runs is the task of a process and for how long it has had it.
+// runs returns the task that a process is running and for how long.
 func runs(n *supervisor.Node, now time.Time) string {
 	switch {
 	case n.Task == "":

@@ -35,7 +35,7 @@ var wide = &unicode.RangeTable{
 func runeWidth(r rune) int {
 	switch {
 	case unicode.In(r, unicode.Mn, unicode.Me, unicode.Cf):
-		return 0 // drawn on the rune before it, or not at all
+		return 0 // combining or invisible characters
 	case unicode.Is(wide, r):
 		return 2
 	}
@@ -51,7 +51,7 @@ func width(s string) int {
 	return w
 }
 
-// truncate cuts s to at most limit cells; the last one is "…" then.
+// truncate shortens s to at most limit cells, ending in "…" if anything was removed.
 func truncate(s string, limit int) string {
 	if width(s) <= limit {
 		return s
@@ -65,11 +65,11 @@ func truncate(s string, limit int) string {
 	return s
 }
 
-// clean makes s fit for a line of a terminal. Blanks of any kind become one
-// space, what is not printable becomes its Go escape.
+// clean makes s safe to print on one terminal line. Each whitespace character becomes a space, and
+// unprintable characters become Go escapes.
 func clean(s string) string { return strings.TrimSpace(indented(s)) }
 
-// indented is clean with the blanks before the text: a traceback needs them.
+// indented is like clean, but keeps leading spaces, which tracebacks need.
 func indented(s string) string {
 	var b strings.Builder
 	for i, r := range s {
@@ -79,7 +79,7 @@ func indented(s string) string {
 		case r == utf8.RuneError && !strings.HasPrefix(s[i:], "\uFFFD"):
 			b.WriteString(`\x` + strconv.FormatUint(uint64(s[i])|0x100, 16)[1:])
 		case unicode.IsControl(r) || unicode.In(r, unicode.Cf, unicode.Zl, unicode.Zp):
-			b.WriteString(strings.Trim(strconv.QuoteRune(r), "'")) // bidirectional overrides among them
+			b.WriteString(strings.Trim(strconv.QuoteRune(r), "'")) // includes bidirectional overrides
 		default:
 			b.WriteRune(r)
 		}

@@ -7,17 +7,17 @@ import (
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
-// Clean returns s fit for one line of a terminal: blanks of any kind are one
-// space each, and what is not printable, escape sequences among it, is its Go
-// escape.
+// Clean makes s safe to print on one terminal line. Each whitespace character becomes a space, and
+// unprintable characters, including escape sequences, become Go escapes.
 func Clean(s string) string { return clean(s) }
 
 // Age returns a duration in at most two units: 4.2s, 52s, 41m, 3h12m, 5d3h. A
 // negative one is 0.0s.
 func Age(d time.Duration) string { return age(d) }
 
-// StateWord is the state of a node for people. A pool that is paused by its high watermark
-// has enough to do: the word must not read like a fault, or like the order of an operator.
+// StateWord returns the state of a node as it is shown to users. The state "paused" means that a pool
+// has reached its high watermark. It is shown as "full", so that it does not look like a fault or an
+// operator's pause.
 func StateWord(state string) string {
 	if state == "paused" {
 		return "full"
@@ -25,7 +25,8 @@ func StateWord(state string) string {
 	return clean(state)
 }
 
-// Children are those of n in the order in which people look for them: the pools first.
+// Children returns the children of n in display order. Below the root, the pools come first and then
+// the broker.
 func Children(n *supervisor.Node) []*supervisor.Node {
 	if n.Kind != "root" {
 		return n.Children

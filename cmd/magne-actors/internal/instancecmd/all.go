@@ -17,25 +17,26 @@ import (
 	"github.com/magne-actors/magne-actors/internal/fleet"
 )
 
-const allText = "\n\nWith --all it goes by the broker to all instances of the fleet, and names those that are silent for 2 s.\n" +
-	"The exit status is at least 1 then."
+const allText = "\n\nWith --all the command is sent through the broker to every instance of the fleet. Instances that do not\n" +
+	"reply within 2 s are listed, and the exit status is then at least 1."
 
-// forAll is what a command does with --all.
-type forAll func(ctx context.Context, l *looker, c *fleet.Client, args []string) error
+// forAll is the implementation of a command when it is run with --all.
+type forAll func(ctx context.Context, l *runner, c *fleet.Client, args []string) error
 
-// orAll gives the command the flag --all, without which the others that are named mean nothing.
-func (l *looker) orAll(cmd *cobra.Command, do forAll, others ...string) *looker {
-	all, flags, one := cmd.Flags().Bool("all", false, "all instances of the fleet, by way of the broker"), connect.AddFleetFlags(cmd), l.once
+// orAll adds the flag --all, which runs do instead of the normal implementation. others names the
+// flags that are valid only with --all.
+func (l *runner) orAll(cmd *cobra.Command, do forAll, others ...string) *runner {
+	all, flags, one := cmd.Flags().Bool("all", false, "send the command to every instance of the fleet, through the broker"), connect.AddFleetFlags(cmd), l.once
 	term.Exclusive(cmd, "all", "address")
 	cmd.Long += allText
-	l.once = func(ctx context.Context, l *looker, args []string) error {
+	l.once = func(ctx context.Context, l *runner, args []string) error {
 		if !*all {
 			if err := needs(cmd, "all", append(others, "url")...); err != nil {
 				return err
 			}
 			return one(ctx, l, args)
 		}
-		if err := fits(args...); err != nil {
+		if err := checkLengths(args...); err != nil {
 			return err
 		}
 		return connect.WithFleet(ctx, l.Env, flags(), func(ctx context.Context, c *fleet.Client) error { return do(ctx, l, c, args) })
@@ -43,21 +44,22 @@ func (l *looker) orAll(cmd *cobra.Command, do forAll, others ...string) *looker 
 	return l
 }
 
-// needs refuses flags that were given although the one that they belong to was not.
+// needs returns a usage error if one of flags was given. The caller has found that the flag which
+// they require, missing, was not.
 func needs(cmd *cobra.Command, missing string, flags ...string) error {
 	for _, flag := range flags {
 		if cmd.Flags().Changed(flag) {
-			return exit.UsageError(fmt.Errorf("--%s is for --%s", flag, missing), "add --%s", missing)
+			return exit.UsageError(fmt.Errorf("--%s requires --%s", flag, missing), "add --%s", missing)
 		}
 	}
 	return nil
 }
 
-// fits refuses what a command to the fleet cannot carry.
-func fits(texts ...string) error {
+// checkLengths rejects texts that are empty or too long for a fleet command.
+func checkLengths(texts ...string) error {
 	for _, text := range texts {
 		if text == "" || len(text) > fleet.MaxText {
-			return exit.UsageError(fmt.Errorf("%.20q has %d bytes", text, len(text)), "a name, an id or a reason has 1 to %d", fleet.MaxText)
+			return exit.UsageError(fmt.Errorf("%.20q has %d bytes", text, len(text)), "a name, an id or a reason must have 1 to %d bytes", fleet.MaxText)
 		}
 	}
 	return nil
@@ -67,10 +69,10 @@ func fits(texts ...string) error {
 type gathered[T any] struct {
 	Instances []reply[T]       `json:"instances"`
 	Silent    []fleet.Identity `json:"silent"`
-	Kept      *fleet.Pause     `json:"kept,omitempty"` // of pause and cancel: what the leader has noted
+	Kept      *fleet.Pause     `json:"kept,omitempty"` // for pause and cancel: the record that the leader has stored
 }
 
-// reply is what one instance has said.
+// reply is the result or error from one instance.
 type reply[T any] struct {
 	fleet.Identity
 	Leads  bool   `json:"leads"`
@@ -78,8 +80,8 @@ type reply[T any] struct {
 	Error  string `json:"error,omitempty"`
 }
 
-// gather gives all instances a command and makes a T of each result. Those that have no such
-// pool, or of which shown makes nothing, are left out: they may belong to another service.
+// gather sends a command to all instances and converts each result with shown. It omits instances
+// that have no such pool, or for which shown returns nil, because they may belong to another service.
 func gather[R, T any](ctx context.Context, c *fleet.Client, cmd fleet.Command, shown func(fleet.Identity, R) *T) (*gathered[T], error) {
 	replies, err := c.All(ctx, cmd)
 	if err != nil {
@@ -110,12 +112,12 @@ func resultOf[R any](a fleet.Answer) (result R, err error) {
 	return result, err
 }
 
-// done are those who have a result.
+// done returns the replies that have a result.
 func (g *gathered[T]) done() []reply[T] {
 	return slices.DeleteFunc(slices.Clone(g.Instances), func(r reply[T]) bool { return r.Result == nil })
 }
 
-// where ends a sentence with who they are.
+// where returns the suffix " on A, B", which names the instances that returned a result.
 func (g *gathered[T]) where() string {
 	var names []string
 	for _, r := range g.done() {
@@ -127,8 +129,9 @@ func (g *gathered[T]) where() string {
 	return " on " + strings.Join(names, ", ")
 }
 
-// print adds to a text who has failed and who is silent, which makes the exit status 1.
-func (g *gathered[T]) print(l *looker, text string) error {
+// print prints text, followed by the instances that failed or did not reply. If there are any, the
+// exit status is 1.
+func (g *gathered[T]) print(l *runner, text string) error {
 	failures := g.failures()
 	if err := l.Print(g, text+failures); err != nil || failures == "" {
 		return err
@@ -150,11 +153,13 @@ func (g *gathered[T]) failures() string {
 	return rest.String()
 }
 
-// who has the pid, since instances of one machine have the same name.
+// who formats an instance as name[pid]. The pid is needed because instances on one machine have the
+// same name.
 func who(i fleet.Identity) string { return fmt.Sprintf("%s[%d]", display.Printable(i.Name), i.PID) }
 
-// decree has the leader carry out a command; hint is for a name that it does not know.
-func decree[R any](ctx context.Context, c *fleet.Client, cmd fleet.Command, hint string) (result R, err error) {
+// askLeader sends a command to the fleet's leader and decodes the result. hint is shown if the leader
+// does not know the command's target.
+func askLeader[R any](ctx context.Context, c *fleet.Client, cmd fleet.Command, hint string) (result R, err error) {
 	a, err := c.Leader(ctx, cmd)
 	if err != nil {
 		return result, err

@@ -14,11 +14,12 @@ import (
 	"github.com/magne-actors/magne-actors/internal/fleet"
 )
 
-const poolsHint = "magne-actors tree --all shows what there is"
+const poolsHint = "magne-actors tree --all lists the pools and nodes"
 
-// poolOfAll gives all instances an order about a pool. keep is nil for a command without --keep.
-func poolOfAll(order poolOrder, keep *lasting) forAll {
-	return func(ctx context.Context, l *looker, c *fleet.Client, args []string) error {
+// poolOfAll returns the --all implementation of a pool command. keep is nil for a command without
+// --keep.
+func poolOfAll(order poolOrder, keep *expiryFlags) forAll {
+	return func(ctx context.Context, l *runner, c *fleet.Client, args []string) error {
 		o, done, text, err := order(args[1:])
 		if err != nil {
 			return err
@@ -40,41 +41,44 @@ func poolOfAll(order poolOrder, keep *lasting) forAll {
 		if g.Kept = kept; kept != nil {
 			text += "kept for instances that start later, " + display.Harmless(kept.Told()) + "\n"
 		}
-		return cmp.Or(notKept(unkept, "the pause has no end, and instances that start do not know it"), g.print(l, text))
+		return cmp.Or(notKept(unkept, "the pause will not expire, and instances that start later will not apply it"), g.print(l, text))
 	}
 }
 
-// keepOrRelease is the leader's part of an order about a pool.
-func keepOrRelease(ctx context.Context, c *fleet.Client, verb, pool string, keep *lasting) (kept *fleet.Pause, released bool, err error) {
+// keepOrRelease asks the leader to store a persistent pause (pause --keep) or to remove one (resume).
+func keepOrRelease(ctx context.Context, c *fleet.Client, verb, pool string, keep *expiryFlags) (kept *fleet.Pause, released bool, err error) {
 	switch {
 	case verb == fleet.OpResume:
-		// The leader may hang, or be of a service with other operators. That must not hold up the
-		// instances, each of which says so if a pause is still kept.
-		released, _ = decree[bool](ctx, c, fleet.Command{Op: fleet.OpRelease, On: pool}, poolsHint)
+		// Ignore the error: the leader may hang, or belong to a service with other operators, and
+		// that must not keep the instances from resuming. Each instance reports if a persistent pause
+		// remains.
+		released, _ = askLeader[bool](ctx, c, fleet.Command{Op: fleet.OpRelease, On: pool}, poolsHint)
 	case keep == nil:
 	case !keep.wanted:
-		err = needs(keep.cmd, "keep", lastingFlags()...)
+		err = needs(keep.cmd, "keep", expiryFlagNames()...)
 	default:
 		var cmd fleet.Command
 		if cmd, err = keep.command(fleet.OpKeep, pool, time.Now()); err == nil {
-			kept, err = decree[*fleet.Pause](ctx, c, cmd, poolsHint)
+			kept, err = askLeader[*fleet.Pause](ctx, c, cmd, poolsHint)
 		}
 	}
 	return kept, released, err
 }
 
-// notKept says what follows when the instances have obeyed and the leader has not.
+// notKept explains the error when the instances applied a command but no leader stored it. so
+// describes the consequence. Other errors are returned unchanged.
 func notKept(err error, so string) error {
 	if !errors.Is(err, fleet.ErrNoLeader) {
 		return err
 	}
-	return exit.Failed(exit.CodeTemporary, fmt.Errorf("not kept: %w", err), "%s: give the command again in 15 s", so)
+	return exit.Failed(exit.CodeTemporary, fmt.Errorf("not kept: %w", err), "%s: run the command again in 15 s", so)
 }
 
-// cancelOfAll ends the task where it runs, and then has it marked for wherever it comes to.
+// cancelOfAll returns the --all implementation of cancel. It cancels the task wherever it is running,
+// and then has the leader store the id so that no instance starts it later.
 func cancelOfAll(cmd *cobra.Command) forAll {
-	mark := addLasting(cmd, "with --all: how long the task is not run if it comes", 7*24*time.Hour)
-	return func(ctx context.Context, l *looker, c *fleet.Client, args []string) error {
+	mark := addExpiryFlags(cmd, "with --all: how long the fleet remembers the cancellation", 7*24*time.Hour)
+	return func(ctx context.Context, l *runner, c *fleet.Client, args []string) error {
 		id, running := args[0], 0
 		marking, err := mark.command(fleet.OpMark, id, time.Now())
 		if err != nil {
@@ -88,9 +92,9 @@ func cancelOfAll(cmd *cobra.Command) forAll {
 			return err
 		}
 		text := fmt.Sprintf("%s is cancelled: %s%s\n", display.Printable(id), display.Count(running, "running task"), g.where())
-		if g.Kept, err = decree[*fleet.Pause](ctx, c, marking, ""); err == nil {
-			text += fmt.Sprintf("if it waits or is delayed, it becomes a dead letter when its turn comes before %s\n", display.When(&marking.Until))
+		if g.Kept, err = askLeader[*fleet.Pause](ctx, c, marking, ""); err == nil {
+			text += fmt.Sprintf("if it is queued or delayed, it becomes a dead letter if it is delivered before %s\n", display.When(&marking.Until))
 		}
-		return cmp.Or(notKept(err, "if the task waits, it still runs"), g.print(l, text))
+		return cmp.Or(notKept(err, "if the task is still queued, it will run"), g.print(l, text))
 	}
 }

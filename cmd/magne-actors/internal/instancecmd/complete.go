@@ -11,12 +11,12 @@ import (
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
-// completeTimeout bounds what somebody waits for who has pressed the tabulator.
+// completeTimeout limits how long shell completion waits for the instance.
 const completeTimeout = time.Second
 
-// complete is for shells: the first argument of a command is a node, pool, worker or task of
-// the running instance, as its Use says.
-func (l *looker) complete(cmd *cobra.Command, args []string, _ string) (names []cobra.Completion, files cobra.ShellCompDirective) {
+// complete provides shell completion for a command's first argument. It offers the nodes, pools,
+// workers or tasks of the running instance, depending on the placeholder in cmd.Use.
+func (l *runner) complete(cmd *cobra.Command, args []string, _ string) (names []cobra.Completion, files cobra.ShellCompDirective) {
 	files = cobra.ShellCompDirectiveNoFileComp
 	words := strings.Fields(cmd.Use)
 	client, err := l.instance()
@@ -44,8 +44,8 @@ func (l *looker) complete(cmd *cobra.Command, args []string, _ string) (names []
 	return names, files
 }
 
-// named returns what a node is called where a command wants a NODE, a POOL, a WORKER or one
-// of both.
+// named returns the completion for n if it matches the placeholder wanted: NODE, POOL, WORKER, or
+// several of them joined by |.
 func named(n *supervisor.Node, wanted string) (string, bool) {
 	for word := range strings.SplitSeq(wanted, "|") {
 		switch pool, ok := strings.CutPrefix(n.ID, "pool:"); {

@@ -1,8 +1,7 @@
-// Package instancecmd has the commands that look at a running instance or ask it for something,
-// by way of its control API.
+// Package instancecmd has the commands that inspect or change a running instance through its control
+// API.
 //
-// A command is what it does with one answer (look); the flags that find the instance, the
-// forms of the output and -w are the same for all. A command blocks until the instance has
-// answered; with -w, and in top, until it is interrupted. Nothing is held between two
-// requests.
+// Each command passes its implementation to newRunner, which adds the shared flags for locating the
+// instance and for the output format. A command blocks until the instance has replied. With -w, and
+// in top, it runs until it is interrupted. No connection stays open between requests.
 package instancecmd

@@ -15,20 +15,20 @@ import (
 	"github.com/magne-actors/magne-actors/internal/exit"
 )
 
-// followFor is how long one request of -w waits.
+// followFor is how long each long poll waits with -w.
 const followFor = 30 * time.Second
 
 func NewEventsCmd(e *term.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "events [NODE]",
-		Short: "Show what happened to the tree of a running instance",
+		Short: "Show the supervision events of a running instance",
 		Long: "events shows what happened to the nodes of the tree, or to one of them and those below it, oldest\n" +
 			"first: started, ended, failed, backoff, killed, abandoned, gave_up, parked, added, removed, and what the\n" +
 			"nodes report themselves: connected, connection_lost, blocked, unblocked, consuming, not_consuming,\n" +
 			"starved, flowing, task_old, isolated, suspended, draining, limited, quarantined, cleared, convicted (see\n" +
 			"docs/workers.md), and for each fault of a connection or a consumer one of its own, see\n" +
 			"docs/liveness.md. An instance remembers the last 1024 events. With -w it\n" +
-			"goes on with those that come; -o json is then one event a line.\n\n" +
+			"keeps printing new events; -o json then prints one event per line.\n\n" +
 			"Exit status: 0 ok, 3 no instance answers.",
 		Example: "  magne-actors events\n  magne-actors events mail/3\n  magne-actors events --type failed --type parked\n  magne-actors events -w -o json",
 		Args:    atMostOne,
@@ -36,7 +36,7 @@ func NewEventsCmd(e *term.Env) *cobra.Command {
 	f := &follower[control.Event]{
 		fetch: control.Client.EventsOf, seq: func(e control.Event) uint64 { return e.Seq }, table: treeview.Events,
 	}
-	l := look(e, cmd, f.once)
+	l := newRunner(e, cmd, f.once)
 	l.appends = true
 	l.watched(cmd)
 	f.add(cmd)
@@ -44,7 +44,7 @@ func NewEventsCmd(e *term.Env) *cobra.Command {
 	return cmd
 }
 
-// follower shows the entries of a list that grows.
+// follower prints events or log entries, and with -w keeps printing new ones.
 type follower[T any] struct {
 	fetch func(control.Client, context.Context, control.Query) ([]T, error)
 	seq   func(T) uint64
@@ -52,27 +52,27 @@ type follower[T any] struct {
 
 	query   control.Query
 	begun   bool
-	nothing bool // to be shown of what there is already
+	nothing bool // --tail 0: skip the existing entries
 }
 
-// add adds the flags that both lists have.
+// add adds the flags that events and logs share.
 func (f *follower[T]) add(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&f.query.Node, "node", "", "the same as NODE")
-	cmd.Flags().Lookup("node").Hidden = true // scripts may have it
-	cmd.Flags().IntVar(&f.query.Tail, "tail", -1, "only the last so many; all that is remembered if below 0")
+	cmd.Flags().Lookup("node").Hidden = true // kept for existing scripts
+	cmd.Flags().IntVar(&f.query.Tail, "tail", -1, "show only this many of the newest entries; all if negative")
 }
 
-// once shows what there is, and after that what has come since, for which it
-// waits.
-func (f *follower[T]) once(ctx context.Context, l *looker, args []string) error {
+// once prints the existing entries on its first call. Later calls wait for new entries and print
+// those.
+func (f *follower[T]) once(ctx context.Context, l *runner, args []string) error {
 	if err := f.begin(args); err != nil {
 		return err
 	}
 	first := !f.begun
 	f.begun = true
 	list, err := f.fetch(l.client, ctx, f.query)
-	if errors.Is(err, control.ErrBusy) { // then by asking again and again
-		pass(ctx, watchEvery)
+	if errors.Is(err, control.ErrBusy) { // too many long polls: fall back to plain polling
+		sleep(ctx, watchEvery)
 		f.query.Wait = 0
 		list, err = f.fetch(l.client, ctx, f.query)
 	}
@@ -94,12 +94,12 @@ func (f *follower[T]) once(ctx context.Context, l *looker, args []string) error 
 	case *l.watch && l.JSON():
 		return eachLine(l, list)
 	case len(list) == 0 && f.query.Node != "" && !*l.watch:
-		fmt.Fprintf(l.Stderr, "nothing is remembered of %s; magne-actors ps lists the nodes\n", display.Printable(f.query.Node))
+		fmt.Fprintf(l.Stderr, "no entries for %s; magne-actors ps lists the nodes\n", display.Printable(f.query.Node))
 	}
 	return l.Print(list, f.table(list, o))
 }
 
-// begin takes the arguments, once.
+// begin applies the arguments and flags to the query on the first call.
 func (f *follower[T]) begin(args []string) error {
 	if f.begun {
 		return nil
@@ -112,14 +112,14 @@ func (f *follower[T]) begin(args []string) error {
 	}
 	f.nothing = f.query.Tail == 0
 	if f.nothing {
-		f.query.Tail = 1 // where it begins
+		f.query.Tail = 1 // fetch one entry to learn the current sequence number
 	}
 	f.query.Tail = max(f.query.Tail, 0)
 	return nil
 }
 
-// eachLine prints one value a line, as JSON.
-func eachLine[T any](l *looker, list []T) error {
+// eachLine prints each value as one line of JSON.
+func eachLine[T any](l *runner, list []T) error {
 	for _, v := range list {
 		if err := display.WriteJSON(l.Stdout, v, ""); err != nil {
 			return err

@@ -14,6 +14,6 @@ func Example() {
 	cmd.SetArgs([]string{"mail", "0"})
 	e.Report(cmd.Execute())
 	// Output:
-	// magne-actors: 0 is no number of workers
-	//   write a number from 1; pause has a pool take nothing
+	// magne-actors: 0 is not a valid number of workers
+	//   write a number of at least 1; use pause to stop a pool from consuming
 }

@@ -16,13 +16,13 @@ func NewInspectCmd(e *term.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "inspect NODE",
 		Short: "Show everything about one node of a running instance",
-		Long: "inspect shows all that is known of one node: its state and since when, its figures, how close it is to\n" +
-			"giving up, its last error with the stack of the panic, and its children. It asks no actor.\n\n" +
-			healthText + "\nThe health is that of the node and of those below it; no such node is 2.",
+		Long: "inspect shows the details of one node: its state and when it began, its counters, how close it is to its\n" +
+			"restart limit, its last error with the stack of the panic, and its children. It works even if actors are blocked.\n\n" +
+			healthText + "\nThe status covers the node and its descendants; an unknown node gives 2.",
 		Example: "  magne-actors inspect router:mail\n  magne-actors inspect mail/3 -o json",
 		Args:    oneNode,
 	}
-	look(e, cmd, func(ctx context.Context, l *looker, args []string) error {
+	newRunner(e, cmd, func(ctx context.Context, l *runner, args []string) error {
 		n, err := l.client.Inspect(ctx, args[0])
 		if err != nil {
 			return l.notFound(ctx, err, args[0])
@@ -35,8 +35,9 @@ func NewInspectCmd(e *term.Env) *cobra.Command {
 	return cmd
 }
 
-// notFound says which nodes there are, if that was the error.
-func (l *looker) notFound(ctx context.Context, err error, id string) error {
+// notFound turns ErrNotFound into a usage error that suggests similar node ids. Other errors are
+// returned unchanged.
+func (l *runner) notFound(ctx context.Context, err error, id string) error {
 	if !errors.Is(err, control.ErrNotFound) {
 		return err
 	}
@@ -47,7 +48,7 @@ func (l *looker) notFound(ctx context.Context, err error, id string) error {
 	return noNode(root, id)
 }
 
-// oneNode takes the id of a node.
+// oneNode checks that there is exactly one argument, a node id.
 func oneNode(cmd *cobra.Command, args []string) error {
 	if len(args) == 0 {
 		return errors.New("the id of a node is missing")

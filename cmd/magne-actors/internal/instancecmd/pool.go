@@ -17,7 +17,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/exit"
 )
 
-const poolStatus = "Exit status: 0 it is done, 1 it is not, 2 no such pool, 3 no instance answers."
+const poolStatus = "Exit status: 0 done, 1 failed, 2 no such pool, 3 no instance answers."
 
 // pooled is what the commands that change a pool print with -o json.
 type pooled struct {
@@ -28,13 +28,13 @@ type pooled struct {
 	Low     *int   `json:"low,omitempty"`
 }
 
-// poolOrder reads the arguments after the pool, and returns what to print when the order is
-// done, which begins with the pool.
+// poolOrder parses the arguments after the pool name. It returns the order, the JSON output, and the
+// text to print after the pool's name on success.
 type poolOrder func(args []string) (control.Order, pooled, string, error)
 
-// onPool makes cmd one that gives an order about a pool.
+// onPool makes cmd send an order for the pool named by its first argument.
 func onPool(e *term.Env, cmd *cobra.Command, order poolOrder) *cobra.Command {
-	l := look(e, cmd, func(ctx context.Context, l *looker, args []string) error {
+	l := newRunner(e, cmd, func(ctx context.Context, l *runner, args []string) error {
 		o, done, text, err := order(args[1:])
 		if err != nil {
 			return err
@@ -48,9 +48,9 @@ func onPool(e *term.Env, cmd *cobra.Command, order poolOrder) *cobra.Command {
 	})
 	switch cmd.Name() {
 	case "pause":
-		keep := addLasting(cmd, "with --keep: how long the pause lasts", 24*time.Hour).withReason()
+		keep := addExpiryFlags(cmd, "with --keep: how long the pause lasts", 24*time.Hour).withReason()
 		cmd.Flags().BoolVar(&keep.wanted, "keep", false, "with --all: pause the pool's queue for instances that start later, too")
-		l.orAll(cmd, poolOfAll(order, keep), append(lastingFlags(), "keep")...)
+		l.orAll(cmd, poolOfAll(order, keep), append(expiryFlagNames(), "keep")...)
 	case "resume", "scale":
 		l.orAll(cmd, poolOfAll(order, nil))
 	}
@@ -60,15 +60,15 @@ func onPool(e *term.Env, cmd *cobra.Command, order poolOrder) *cobra.Command {
 func NewScaleCmd(e *term.Env) *cobra.Command {
 	return onPool(e, &cobra.Command{
 		Use:   "scale POOL WORKERS",
-		Short: "Give a pool of a running instance another number of workers",
-		Long: "scale starts workers, or ends those with the highest numbers, and waits until the new ones are up or\n" +
-			"the others down. What runs on them may end first. It lasts until a reload changes the pool, or the next start.\n\n" + poolStatus,
+		Short: "Change the number of workers in a pool of a running instance",
+		Long: "scale starts workers, or stops those with the highest numbers, and waits until the new ones are up or\n" +
+			"the others down. Running tasks may finish first. The change lasts until a reload changes the pool or the instance restarts.\n\n" + poolStatus,
 		Example: "  magne-actors scale mail 16",
 		Args:    term.Exactly("a pool", "a number of workers"),
 	}, func(args []string) (o control.Order, done pooled, text string, err error) {
 		n, err := strconv.Atoi(args[0])
 		if err != nil || n < 1 {
-			err = exit.UsageError(fmt.Errorf("%s is no number of workers", display.Printable(args[0])), "write a number from 1; pause has a pool take nothing")
+			err = exit.UsageError(fmt.Errorf("%s is not a valid number of workers", display.Printable(args[0])), "write a number of at least 1; use pause to stop a pool from consuming")
 		}
 		return control.Order{Verb: "scale", Workers: n}, pooled{Workers: &n}, "has " + display.Count(n, "worker"), err
 	})
@@ -77,9 +77,9 @@ func NewScaleCmd(e *term.Env) *cobra.Command {
 func NewPauseCmd(e *term.Env) *cobra.Command {
 	return onPool(e, &cobra.Command{
 		Use:   "pause POOL",
-		Short: "Have a pool of a running instance take no more tasks",
-		Long: "pause has a pool consume nothing until resume: what has not started goes back to its queue, tasks\n" +
-			"that run go on. A reload leaves it paused, a start of the instance does not.\n\n" + poolStatus,
+		Short: "Stop a pool of a running instance from consuming tasks",
+		Long: "pause stops a pool from consuming until resume. Tasks that have not started are requeued, and running\n" +
+			"tasks continue. The pause survives a reload, but not a restart of the instance.\n\n" + poolStatus,
 		Example: "  magne-actors pause mail\n  magne-actors resume mail\n  magne-actors pause mail --all --keep --reason \"database move\" --until 18:00",
 		Args:    term.Exactly("a pool"),
 	}, func([]string) (control.Order, pooled, string, error) {
@@ -90,8 +90,8 @@ func NewPauseCmd(e *term.Env) *cobra.Command {
 func NewResumeCmd(e *term.Env) *cobra.Command {
 	return onPool(e, &cobra.Command{
 		Use:     "resume POOL",
-		Short:   "Have a pool of a running instance take tasks again",
-		Long:    "resume ends what pause began: the pool consumes again as its watermarks allow.\n\n" + poolStatus,
+		Short:   "Resume a paused pool of a running instance",
+		Long:    "resume ends a pause: the pool consumes again as its watermarks allow.\n\n" + poolStatus,
 		Example: "  magne-actors resume mail",
 		Args:    term.Exactly("a pool"),
 	}, func([]string) (control.Order, pooled, string, error) {
@@ -103,8 +103,8 @@ func NewLimitCmd(e *term.Env) *cobra.Command {
 	return onPool(e, &cobra.Command{
 		Use:   "limit POOL high=N [low=N]",
 		Short: "Change the watermarks of a pool of a running instance",
-		Long: "limit sets at how many unsettled deliveries a pool takes no more (high), and at how many it does\n" +
-			"again (low; half of high if it is not given). It lasts until a reload changes the pool, or the next start.\n\n" + poolStatus,
+		Long: "limit sets the number of unsettled deliveries at which a pool stops consuming (high) and at which it resumes\n" +
+			"(low; half of high by default). The change lasts until a reload changes the pool or the instance restarts.\n\n" + poolStatus,
 		Example: "  magne-actors limit mail high=2000\n  magne-actors limit mail high=2000 low=500",
 		Args: func(_ *cobra.Command, args []string) error {
 			switch {
@@ -118,7 +118,7 @@ func NewLimitCmd(e *term.Env) *cobra.Command {
 		},
 	}, func(args []string) (control.Order, pooled, string, error) {
 		high, low, err := watermarks(args)
-		return control.Order{Verb: "limit", High: high, Low: low}, pooled{High: &high, Low: &low}, fmt.Sprintf("takes no more at %d unsettled deliveries, and does again at %d", high, low), err
+		return control.Order{Verb: "limit", High: high, Low: low}, pooled{High: &high, Low: &low}, fmt.Sprintf("now has the watermarks high=%d, low=%d", high, low), err
 	})
 }
 
@@ -132,7 +132,7 @@ func watermarks(args []string) (high, low int, err error) {
 		case name != "high" && name != "low":
 			return 0, 0, fmt.Errorf("unexpected argument %q: want high=N and low=N", arg)
 		case err != nil || n < 0:
-			return 0, 0, fmt.Errorf("%s is no number: %q", name, text)
+			return 0, 0, fmt.Errorf("%s is not a number: %q", name, text)
 		case name == "high":
 			high = n
 		default:
@@ -141,12 +141,12 @@ func watermarks(args []string) (high, low int, err error) {
 	}
 	switch {
 	case high < 0:
-		return 0, 0, errors.New("high is missing: write high=N with N from 1")
+		return 0, 0, errors.New("high is missing: write high=N with N at least 1")
 	case high == 0:
-		return 0, 0, errors.New("high is at least 1: pause has a pool take nothing")
+		return 0, 0, errors.New("high must be at least 1; use pause to stop a pool from consuming")
 	}
 	if low < 0 {
-		low = min((high+1)/2, high-1) // as in a configuration without it
+		low = min((high+1)/2, high-1) // the same default as in the configuration
 	}
 	if low >= high {
 		return 0, 0, fmt.Errorf("low=%d is not below high=%d", low, high)
@@ -154,7 +154,8 @@ func watermarks(args []string) (high, low int, err error) {
 	return high, low, nil
 }
 
-// poolName is the pool that an argument names; the ids of its nodes do, too.
+// poolName returns the pool that an argument names. It also accepts the node ids pool:NAME and
+// router:NAME.
 func poolName(arg string) string {
 	for _, kind := range []string{"pool:", "router:"} {
 		if name, ok := strings.CutPrefix(arg, kind); ok {
@@ -164,8 +165,9 @@ func poolName(arg string) string {
 	return arg
 }
 
-// poolError says which pools there are, if that was the error.
-func (l *looker) poolError(ctx context.Context, err error, pool string) error {
+// poolError converts the error of a pool command. If the pool does not exist, the hint lists the
+// pools that do.
+func (l *runner) poolError(ctx context.Context, err error, pool string) error {
 	if !errors.Is(err, control.ErrNotFound) {
 		return l.refused(err, "pool:"+pool)
 	}
@@ -182,8 +184,8 @@ func (l *looker) poolError(ctx context.Context, err error, pool string) error {
 	return exit.UsageError(errors.New("there is no pool "+display.Printable(pool)), "the pools are %s", strings.Join(names, ", "))
 }
 
-// refused is an error that the instance has answered, with where to look further.
-func (l *looker) refused(err error, node string) error {
+// refused adds a hint to run `why` on the node to an error that the instance returned.
+func (l *runner) refused(err error, node string) error {
 	if errors.Is(err, control.ErrUnreachable) || errors.Is(err, control.ErrNotOffered) {
 		return err
 	}

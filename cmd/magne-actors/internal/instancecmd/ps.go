@@ -16,18 +16,18 @@ func NewPsCmd(e *term.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "ps",
 		Short: "List the actors of a running instance",
-		Long: "ps lists every node of the supervision tree, one a line: what waits for it and what runs on it, how\n" +
+		Long: "ps lists every node of the supervision tree, one per line: its queued and running tasks, how\n" +
 			"long it has been busy with one message, how often it was restarted, and its last error. With -o json\n" +
-			"it is a list of nodes whose children are left out. It asks no actor.\n\n" + healthText,
+			"it is a list of nodes whose children are left out. It works even if actors are blocked.\n\n" + healthText,
 		Example: "  magne-actors ps\n  magne-actors ps -w\n  magne-actors ps -o json",
 		Args:    term.NoArgs,
 	}
-	look(e, cmd, func(ctx context.Context, l *looker, _ []string) error {
+	newRunner(e, cmd, func(ctx context.Context, l *runner, _ []string) error {
 		root, err := l.client.Tree(ctx)
 		if err != nil {
 			return err
 		}
-		if err := l.Print(alone(treeview.Flat(root)), treeview.PS(root, time.Now(), l.options())); err != nil {
+		if err := l.Print(withoutChildren(treeview.Flat(root)), treeview.PS(root, time.Now(), l.options())); err != nil {
 			return err
 		}
 		return healthStatus(control.TreeHealth(root))
@@ -35,8 +35,8 @@ func NewPsCmd(e *term.Env) *cobra.Command {
 	return cmd
 }
 
-// alone are copies of nodes without their children.
-func alone(nodes []*supervisor.Node) []*supervisor.Node {
+// withoutChildren returns copies of the nodes without their children.
+func withoutChildren(nodes []*supervisor.Node) []*supervisor.Node {
 	list := make([]*supervisor.Node, len(nodes))
 	for i, n := range nodes {
 		c := *n

@@ -19,32 +19,32 @@ import (
 	"github.com/magne-actors/magne-actors/internal/mwp"
 )
 
-// taskPatience is how long a reload is waited for that a task has asked for: if the pool of
-// the task has changed, the reload waits for the end of the task.
-const taskPatience = 2 * time.Second
+// reloadFromTaskTimeout limits the wait when reload is run from inside a task. If the task's own pool
+// has changed, the reload waits for the task to finish, so waiting for the reload would deadlock.
+const reloadFromTaskTimeout = 2 * time.Second
 
 func NewReloadCmd(e *term.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "reload",
-		Short: "Have a running instance read its configuration again",
-		Long: "reload has an instance read the file again that it was started with, as the signal HUP does, and change\n" +
-			"what is different; -c only says where the instance listens. Pools that are the same run on untouched,\n" +
-			"those that changed end their tasks first. A file with mistakes changes nothing. What only a restart of\n" +
-			"the program can change is shown as manual. It looks at the configuration alone: for a new version of a\n" +
-			"worker program there is `worker restart POOL`.\n\n" +
-			"Exit status: 0 ok, 1 some of it failed, 2 the file has mistakes, 3 no instance answers.",
+		Short: "Reload the configuration of a running instance",
+		Long: "reload makes an instance reread the file that it was started with, as SIGHUP does, and apply the\n" +
+			"differences; -c only locates the instance. Unchanged pools keep running, and changed pools finish\n" +
+			"their tasks first. A file with errors changes nothing. A change that needs a restart of\n" +
+			"the program is shown as manual. Only the configuration is compared: to deploy a new version of a\n" +
+			"worker program, use `worker restart POOL`.\n\n" +
+			"Exit status: 0 ok, 1 some of it failed, 2 the file has errors, 3 no instance answers.",
 		Example: "  magne-actors diff -c magne.yaml && magne-actors reload",
 		Args:    term.NoArgs,
 	}
-	look(e, cmd, func(ctx context.Context, l *looker, _ []string) error {
+	newRunner(e, cmd, func(ctx context.Context, l *runner, _ []string) error {
 		asked, cancel := ctx, context.CancelFunc(func() {})
 		if os.Getenv(mwp.EnvPool) != "" {
-			asked, cancel = context.WithTimeout(ctx, taskPatience)
+			asked, cancel = context.WithTimeout(ctx, reloadFromTaskTimeout)
 		}
 		defer cancel()
 		r, err := l.client.Do(asked, control.Order{Verb: "reload"})
 		if asked.Err() != nil && ctx.Err() == nil {
-			return l.Print([]control.Change{}, "the reload goes on without this task, for whose end it may wait; `magne-actors logs` has what it changes\n")
+			return l.Print([]control.Change{}, "the reload continues in the background, because it may wait for this task to finish; `magne-actors logs` shows what it changes\n")
 		}
 		list := r.Changes
 		if err != nil && len(list) == 0 {
@@ -58,7 +58,7 @@ func NewReloadCmd(e *term.Env) *cobra.Command {
 			return err
 		}
 		if err != nil {
-			return exit.Failed(exit.CodeError, err, "what is listed was done; `magne-actors logs` says more")
+			return exit.Failed(exit.CodeError, err, "the listed changes were applied; `magne-actors logs` says more")
 		}
 		return nil
 	})
@@ -71,12 +71,12 @@ func NewDiffCmd(e *term.Env) *cobra.Command {
 		Short: "Show what a reload of a running instance would change",
 		Long: "diff compares a configuration with the one that an instance runs with, and shows what a reload of it\n" +
 			"would do to each pool: keep, add, remove, restart, scale, limit, or roll its worker processes; manual\n" +
-			"is what only a restart of the program does. The environment is that of the instance. Nothing is changed.\n\n" +
-			"Exit status: 0 ok, 2 the file has mistakes, 3 no instance answers.",
+			"marks a change that needs a restart of the program. The instance's environment is used. Nothing is changed.\n\n" +
+			"Exit status: 0 ok, 2 the file has errors, 3 no instance answers.",
 		Example: "  magne-actors diff -c new.yaml\n  magne-actors diff -c new.yaml --socket ./magne.sock -o json",
 		Args:    term.NoArgs,
 	}
-	look(e, cmd, func(ctx context.Context, l *looker, _ []string) error {
+	newRunner(e, cmd, func(ctx context.Context, l *runner, _ []string) error {
 		file, err := cmd.Flags().GetString("config")
 		if err != nil {
 			return err
@@ -94,7 +94,7 @@ func NewDiffCmd(e *term.Env) *cobra.Command {
 	return cmd
 }
 
-// readText is what a configuration file holds.
+// readText reads a configuration file, or stdin if file is "-".
 func readText(e *term.Env, file string) ([]byte, error) {
 	if file == "-" {
 		return io.ReadAll(e.Stdin)
@@ -102,9 +102,9 @@ func readText(e *term.Env, file string) ([]byte, error) {
 	return os.ReadFile(file)
 }
 
-// invalid gives the error of a reload its exit status, and prints the mistakes of
-// the file. An instance that was sent one knows it as stdin.
-func (l *looker) invalid(err error, sent string) error {
+// invalid converts the error of a reload or diff into an exit status, and prints any configuration
+// errors. The instance calls an uploaded file "stdin"; invalid replaces that with the file name sent.
+func (l *runner) invalid(err error, sent string) error {
 	if mistakes, ok := errors.AsType[*control.InvalidError](err); ok {
 		for _, each := range mistakes.Mistakes {
 			if place, ok := strings.CutPrefix(each, "stdin:"); ok && sent != "" {

@@ -25,12 +25,12 @@ func NewRestartCmd(e *term.Env) *cobra.Command {
 		Short: "Restart one node of a running instance",
 		Long: "restart stops a node as its supervisor would and starts it again, with the siblings that its failure\n" +
 			"would restart; one that is down, failed, parked or in backoff is started at once, alone. It waits until\n" +
-			"the node is up. It counts as no restart. The unsettled deliveries of a router return to its queue.\n\n" +
+			"the node is up. This is not counted as a restart. The unsettled deliveries of a router return to its queue.\n\n" +
 			"Exit status: 0 it is up, 1 it is not, 2 no such node, 3 no instance answers.",
 		Example: "  magne-actors restart pool:mail\n  magne-actors restart mail/3",
 		Args:    oneNode,
 	}
-	look(e, cmd, func(ctx context.Context, l *looker, args []string) error {
+	newRunner(e, cmd, func(ctx context.Context, l *runner, args []string) error {
 		id := args[0]
 		_, err := l.client.Do(ctx, control.Order{Verb: "restart", On: id})
 		switch {

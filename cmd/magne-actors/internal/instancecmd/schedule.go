@@ -25,7 +25,7 @@ import (
 )
 
 const (
-	scheduleStatus  = "\n\nExit status: 0 ok, 1 refused, 2 no such schedule, 3 no broker or no instance answers, 75 the leader does not."
+	scheduleStatus  = "\n\nExit status: 0 ok, 1 refused, 2 no such schedule, 3 no broker or no instance answers, 75 the leader does not answer."
 	schedulesHint   = "magne-actors schedule list shows the schedules"
 	scheduleTimeout = 30 * time.Second
 )
@@ -44,12 +44,12 @@ func NewScheduleCmd(e *term.Env) *cobra.Command {
 	return cmd
 }
 
-// onFleet makes cmd one that talks to the leader.
+// onFleet makes cmd connect to the fleet through the broker and call do.
 func onFleet(e *term.Env, cmd *cobra.Command, do func(ctx context.Context, c *fleet.Client, args []string) error) *cobra.Command {
 	flags := connect.AddBrokerFlags(cmd, scheduleTimeout)
 	cmd.Long += scheduleStatus
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if err := fits(args...); err != nil {
+		if err := checkLengths(args...); err != nil {
 			return err
 		}
 		return connect.WithFleet(cmd.Context(), e, flags, func(ctx context.Context, c *fleet.Client) error { return do(ctx, c, args) })
@@ -58,7 +58,7 @@ func onFleet(e *term.Env, cmd *cobra.Command, do func(ctx context.Context, c *fl
 }
 
 func schedulesOf(ctx context.Context, c *fleet.Client) ([]fleet.ScheduleStatus, error) {
-	s, err := decree[fleet.Status](ctx, c, fleet.Command{Op: fleet.OpStatus}, "")
+	s, err := askLeader[fleet.Status](ctx, c, fleet.Command{Op: fleet.OpStatus}, "")
 	return s.Schedules, err
 }
 
@@ -114,7 +114,7 @@ func newTriggerCmd(e *term.Env) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		id, err := decree[string](ctx, c, fleet.Command{Op: fleet.OpTrigger, On: s.Name}, schedulesHint)
+		id, err := askLeader[string](ctx, c, fleet.Command{Op: fleet.OpTrigger, On: s.Name}, schedulesHint)
 		if err != nil {
 			return err
 		}
@@ -130,7 +130,7 @@ func newSchedulePauseCmd(e *term.Env) *cobra.Command {
 		Example: "  magne-actors schedule pause nightly --reason \"stock-taking\" --for 48h",
 		Args:    term.Exactly("a schedule"),
 	}
-	flags := addLasting(cmd, "how long the pause lasts (default: until resume)", 0).withReason()
+	flags := addExpiryFlags(cmd, "how long the pause lasts (default: until resume)", 0).withReason()
 	return onFleet(e, cmd, func(ctx context.Context, c *fleet.Client, args []string) error {
 		pause, err := flags.command(fleet.OpPauseSchedule, args[0], time.Now())
 		if err != nil {
@@ -152,12 +152,12 @@ func newScheduleResumeCmd(e *term.Env) *cobra.Command {
 	})
 }
 
-// changeSchedule prints the schedule as it is afterwards.
+// changeSchedule sends a command about a schedule to the leader and prints the schedule's new state.
 func changeSchedule(ctx context.Context, e *term.Env, c *fleet.Client, cmd fleet.Command) error {
 	s, err := scheduleOf(ctx, c, cmd.On)
 	if err == nil {
 		cmd.On = s.Name
-		*s, err = decree[fleet.ScheduleStatus](ctx, c, cmd, schedulesHint)
+		*s, err = askLeader[fleet.ScheduleStatus](ctx, c, cmd, schedulesHint)
 	}
 	if err != nil {
 		return err
@@ -176,8 +176,8 @@ func newPreviewCmd(e *term.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "preview NAME",
 		Short: "Show the next times of a schedule",
-		Long: "preview shows when the tasks of a schedule will be sent, and with which ids. For one in the configuration\n" +
-			"nothing need run; for any other it asks the instances." + scheduleStatus,
+		Long: "preview shows when the tasks of a schedule will be sent, and with which ids. A schedule in the configuration\n" +
+			"needs no running instance; for any other, preview asks the instances." + scheduleStatus,
 		Example: "  magne-actors schedule preview nightly\n  magne-actors schedule preview nightly --from 2027-03-27T00:00:00Z -n 3",
 		Args:    term.Exactly("a schedule"),
 	}
@@ -260,7 +260,7 @@ func warnIfOverruled(ctx context.Context, b *connect.Broker, name string) {
 }
 
 // whySchedules is `why schedules`.
-func whySchedules(ctx context.Context, l *looker) error {
+func whySchedules(ctx context.Context, l *runner) error {
 	s, err := l.client.Fleet(ctx)
 	if err != nil {
 		return err

@@ -15,7 +15,7 @@ import (
 func NewStatusCmd(e *term.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "status",
-		Short: "Show how a running instance is",
+		Short: "Show the health of a running instance",
 		Long: "status summarizes a running instance on one screen: its health, the condition of each pool, warnings with\n" +
 			"their causes and remedies, and the nodes that are not healthy with their last errors.\n\n" + healthText + "\n" +
 			"A warning, such as failing tasks, does not change the exit status, because a restart would not help.\n" +
@@ -24,7 +24,7 @@ func NewStatusCmd(e *term.Env) *cobra.Command {
 		Args:    term.NoArgs,
 	}
 	strict := cmd.Flags().Bool("strict", false, "exit with status 1 if there is a warning")
-	look(e, cmd, func(ctx context.Context, l *looker, _ []string) error {
+	newRunner(e, cmd, func(ctx context.Context, l *runner, _ []string) error {
 		s, err := l.client.Status(ctx)
 		if err != nil {
 			return err
@@ -33,7 +33,7 @@ func NewStatusCmd(e *term.Env) *cobra.Command {
 			return err
 		}
 		return healthStatus(strictHealth(s, *strict))
-	}).orAll(cmd, func(ctx context.Context, l *looker, c *fleet.Client, _ []string) error {
+	}).orAll(cmd, func(ctx context.Context, l *runner, c *fleet.Client, _ []string) error {
 		return statusOfAll(ctx, l, c, *strict)
 	}).watched(cmd)
 	return cmd

@@ -13,14 +13,14 @@ import (
 func NewTasksCmd(e *term.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "tasks",
-		Short: "List the tasks that a running instance runs",
+		Short: "List the running tasks of an instance",
 		Long: "tasks lists the tasks that run: their names, the ids of their messages, on which worker, for how long,\n" +
-			"and which attempt it is. Those that wait are counted by ps and tree. It asks no actor.\n\n" +
+			"and which attempt it is. Those that wait are counted by ps and tree. It works even if actors are blocked.\n\n" +
 			"Exit status: 0 ok, 3 no instance answers.",
 		Example: "  magne-actors tasks\n  magne-actors tasks -w\n  magne-actors tasks -o json",
 		Args:    term.NoArgs,
 	}
-	look(e, cmd, func(ctx context.Context, l *looker, _ []string) error {
+	newRunner(e, cmd, func(ctx context.Context, l *runner, _ []string) error {
 		list, err := l.client.Tasks(ctx)
 		if err != nil {
 			return err

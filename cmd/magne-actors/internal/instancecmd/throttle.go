@@ -42,7 +42,7 @@ func newThrottleResetCmd(e *term.Env) *cobra.Command {
 	}
 	flags := connect.AddBrokerFlags(cmd, scheduleTimeout)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if err := fits(args...); err != nil {
+		if err := checkLengths(args...); err != nil {
 			return err
 		}
 		return connect.WithFleet(cmd.Context(), e, flags, func(ctx context.Context, c *fleet.Client) error { return resetThrottle(ctx, e, c, args[0]) })
@@ -72,7 +72,7 @@ func resetThrottle(ctx context.Context, e *term.Env, c *fleet.Client, name strin
 	if err != nil {
 		return err
 	}
-	departed, err := decree[int](ctx, c, cmd, "")
+	departed, err := askLeader[int](ctx, c, cmd, "")
 	if err != nil {
 		return fmt.Errorf("%s is reset%s, but the starts of stopped instances still count: %w", display.Printable(name), g.where(), err)
 	}
@@ -88,7 +88,7 @@ func resetThrottle(ctx context.Context, e *term.Env, c *fleet.Client, name strin
 }
 
 func checkThrottleName(ctx context.Context, c *fleet.Client, name string) error {
-	status, err := decree[fleet.Status](ctx, c, fleet.Command{Op: fleet.OpStatus}, "")
+	status, err := askLeader[fleet.Status](ctx, c, fleet.Command{Op: fleet.OpStatus}, "")
 	if err != nil {
 		return err
 	}

@@ -27,30 +27,31 @@ func NewTopCmd(e *term.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "top",
 		Short: "Show the tree of a running instance with rates, live",
-		Long: "top is a terminal UI: the supervision tree with deliveries settled and messages handled a second, new\n" +
-			"restarts, and the CPU and memory of worker processes. Keys sort, filter and fold it, show why a node is\n" +
-			"as it is, and restart it after a question; ? lists them. It goes on while the instance is away.\n\n" +
-			"With -o json it needs no terminal: it prints one object a line and interval, with all nodes and rates.\n\n" +
+		Long: "top is a terminal UI: the supervision tree with deliveries settled and messages handled per second, new\n" +
+			"restarts, and the CPU and memory of worker processes. Keys sort, filter and fold it, explain a node's\n" +
+			"state, and restart a node after confirmation; ? lists them. top keeps running while the instance is unreachable.\n\n" +
+			"With -o json it needs no terminal: it prints one line of JSON per interval, with all nodes and rates.\n\n" +
 			"Exit status: 0 ok, 2 usage or no terminal, 3 no instance answers (-o json and yaml only).",
 		Example: "  magne-actors top\n  magne-actors top --interval 200ms\n  magne-actors top -o json --count 10",
 		Args:    term.NoArgs,
 	}
-	look(e, cmd, func(ctx context.Context, l *looker, _ []string) error { return l.top(ctx, f) })
-	cmd.Flags().DurationVar(&f.interval, "interval", watchEvery, "time between two looks")
-	cmd.Flags().IntVar(&f.count, "count", 0, "end after so many objects of -o json; 0: go on until interrupted")
-	term.Older(cmd, "count", "number", "n") // -n is how many messages
+	newRunner(e, cmd, func(ctx context.Context, l *runner, _ []string) error { return l.top(ctx, f) })
+	cmd.Flags().DurationVar(&f.interval, "interval", watchEvery, "refresh interval")
+	cmd.Flags().IntVar(&f.count, "count", 0, "exit after this many samples with -o json; 0 runs until interrupted")
+	term.Older(cmd, "count", "number", "n") // other commands use -n for a number of messages
 	return cmd
 }
 
-// minInterval keeps top from being the load that it shows.
+// minInterval is the shortest refresh interval, so that top does not put noticeable load on the
+// instance.
 const minInterval = 20 * time.Millisecond
 
-func (l *looker) checkTop(f topFlags) error {
+func (l *runner) checkTop(f topFlags) error {
 	switch {
 	case f.interval < minInterval:
 		return exit.UsageError(errors.New("--interval must be at least "+minInterval.String()), "the default is %v", watchEvery)
 	case f.count < 0:
-		return exit.UsageError(errors.New("--count must not be negative"), "0 goes on until interrupted")
+		return exit.UsageError(errors.New("--count must not be negative"), "0 runs until interrupted")
 	case l.printsSamples():
 		return nil
 	case f.count > 0:
@@ -61,10 +62,10 @@ func (l *looker) checkTop(f topFlags) error {
 	return nil
 }
 
-func (l *looker) printsSamples() bool { return l.Output.Word == "json" || l.Output.Word == "yaml" }
+func (l *runner) printsSamples() bool { return l.Output.Word == "json" || l.Output.Word == "yaml" }
 
-// top shows the instance until it is ended, or prints samples.
-func (l *looker) top(ctx context.Context, f topFlags) error {
+// top runs the terminal UI until the user quits, or prints samples with -o json or yaml.
+func (l *runner) top(ctx context.Context, f topFlags) error {
 	if err := l.checkTop(f); err != nil {
 		return err
 	}
@@ -80,13 +81,14 @@ func (l *looker) top(ctx context.Context, f topFlags) error {
 	}, l.Stdin, l.Stdout)
 }
 
-func (l *looker) snapshot(ctx context.Context) (top.Snapshot, error) {
+func (l *runner) snapshot(ctx context.Context) (top.Snapshot, error) {
 	root, err := l.client.Tree(ctx)
 	return top.Snapshot{Time: time.Now(), Root: root}, err
 }
 
-// samples prints what is measured, from the second snapshot on.
-func (l *looker) samples(ctx context.Context, f topFlags) error {
+// samples prints one sample per interval. Rates need two snapshots, so the first snapshot is not
+// printed.
+func (l *runner) samples(ctx context.Context, f topFlags) error {
 	prev, err := l.snapshot(ctx)
 	if err != nil {
 		return err
@@ -115,7 +117,7 @@ func (l *looker) samples(ctx context.Context, f topFlags) error {
 }
 
 // printSample prints one line of JSON, or one document of YAML.
-func (l *looker) printSample(s *top.Sample) error {
+func (l *runner) printSample(s *top.Sample) error {
 	if l.JSON() {
 		return display.WriteJSON(l.Stdout, s, "")
 	}

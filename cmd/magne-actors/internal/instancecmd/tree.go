@@ -18,11 +18,11 @@ func NewTreeCmd(e *term.Env) *cobra.Command {
 		Short: "Show the supervision tree of a running instance",
 		Long: "tree shows every actor of a running instance, or those below one node: its state, restarts and\n" +
 			"last error, what each worker runs, and how many unsettled deliveries each pool has. It reads counters and\n" +
-			"asks no actor, so that it answers while all of them are busy.\n\n" + healthText,
+			"sends no message to any actor, so it works even if all of them are busy.\n\n" + healthText,
 		Example: "  magne-actors tree\n  magne-actors tree mail -w\n  magne-actors tree --socket ./magne.sock -o json",
 		Args:    atMostOne,
 	}
-	look(e, cmd, func(ctx context.Context, l *looker, args []string) error {
+	newRunner(e, cmd, func(ctx context.Context, l *runner, args []string) error {
 		root, err := l.client.Tree(ctx)
 		if err == nil && len(args) > 0 {
 			root, err = node(root, args[0])
@@ -38,7 +38,7 @@ func NewTreeCmd(e *term.Env) *cobra.Command {
 	return cmd
 }
 
-// atMostOne takes one argument or none.
+// atMostOne checks that there is at most one argument.
 func atMostOne(_ *cobra.Command, args []string) error {
 	if len(args) > 1 {
 		return fmt.Errorf("unexpected argument %q", args[1])

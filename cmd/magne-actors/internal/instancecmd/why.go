@@ -23,22 +23,22 @@ type explained struct {
 func NewWhyCmd(e *term.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "why [NODE]",
-		Short: "Say why a node of a running instance is as it is",
-		Long: "why says in plain sentences why a node is down, paused, restarting, or idle: the node first, then\n" +
-			"what it waits for or suffers from, down to a cause that has none of its own. It reads one snapshot of\n" +
-			"the tree and asks no actor. An instance of several copies answers for the node of each, or for that of\n" +
-			"one, as in router:mail@2.\n\n" + healthText + "\nThe health is that of the node and of those below it; no such node is 2.",
+		Short: "Explain the state of a node of a running instance",
+		Long: "why explains why a node is down, paused, restarting, or idle: the node first, then\n" +
+			"what it depends on, down to the root cause. It reads one snapshot of the tree, so it works even if\n" +
+			"actors are blocked. An instance with several replicas explains the node in each of them, or in only\n" +
+			"one, as in router:mail@2.\n\n" + healthText + "\nThe status covers the node and its descendants; an unknown node gives 2.",
 		Example: "  magne-actors why\n  magne-actors why mail\n  magne-actors why schedules",
 		Args:    cobra.MaximumNArgs(1),
 	}
-	look(e, cmd, func(ctx context.Context, l *looker, args []string) error {
-		work, _ := l.client.Work(ctx) // not every instance judges its pools, and Tree says it if none answers
+	newRunner(e, cmd, func(ctx context.Context, l *runner, args []string) error {
+		work, _ := l.client.Work(ctx) // the error is ignored: not every instance offers this, and Tree reports an unreachable one
 		root, err := l.client.Tree(ctx)
 		if err != nil {
 			return err
 		}
 		if len(args) == 0 {
-			args = []string{"root"} // what is wrong with the instance
+			args = []string{"root"} // explain the whole instance
 		}
 		nodes := treeview.FindAll(root, args[0])
 		if len(nodes) == 0 && args[0] == "schedules" {

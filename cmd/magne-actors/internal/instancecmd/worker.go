@@ -10,9 +10,9 @@ import (
 func NewWorkerCmd(e *term.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "worker",
-		Short: "Look after the worker processes of a running instance",
+		Short: "Manage the worker processes of a running instance",
 		Long: "worker has the commands for worker processes: those of pools with mode process, and a check of\n" +
-			"programs that are to be workers.",
+			"whether a program follows the worker protocol.",
 		Example: "  magne-actors worker check -- python3 worker.py\n  magne-actors worker restart mail/3",
 		Args:    term.NoSuchCommand,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return cmd.Help() },

@@ -38,20 +38,20 @@ func newWorkerCheckCmd(e *term.Env) *cobra.Command {
 			"(docs/worker-protocol.md), and prints a line for each thing that a worker has to do. It needs no broker\n" +
 			"and no running instance. The program gets the environment of this command; that of a pool has only\n" +
 			"what env and env_inherit name.\n\n" +
-			"It runs a task of the worker about a dozen times, with empty arguments: name one that may be, and\n" +
-			"arguments if it needs them. That the task fails is no fault of the protocol.\n\n" +
-			"Exit status: 0 when all is right, 1 when something is wrong. A warning is not wrong.",
+			"It runs a task of the worker about a dozen times, with empty arguments: name one that is safe to run, and\n" +
+			"arguments if it needs them. A failing task does not fail the check.\n\n" +
+			"Exit status: 0 if no check failed, 1 otherwise. Warnings do not count as failures.",
 		Example: "  magne-actors worker check -- python3 worker.py\n" +
 			"  magne-actors worker check --task resize --args '[\"a.png\"]' -- node worker.js",
 		Args: oneCommand,
 		RunE: func(cmd *cobra.Command, args []string) error { return c.run(cmd.Context(), args) },
 	}
 	flags := cmd.Flags()
-	flags.SetInterspersed(false) // the flags of the worker are its own
+	flags.SetInterspersed(false) // flags after the program's name belong to the worker
 	flags.StringVar(&c.task, "task", "", "task to run (default: the first that the worker names)")
 	flags.StringVar(&c.args, "args", "", "its arguments: a JSON array of positional, or an object of named ones")
 	flags.DurationVar(&c.timeout, "idle-timeout", 10*time.Second, "how long the worker may take for its hello, a reply, or its exit")
-	term.Older(cmd, "idle-timeout", "timeout", "") // that is for a whole command
+	term.Older(cmd, "idle-timeout", "timeout", "") // in other commands --timeout limits the whole command
 	flags.BoolVar(&c.stdio, "stdio", false, "frames are on stdin and stdout, not on fd 3 and 4")
 	return cmd
 }
@@ -70,7 +70,7 @@ func (c *workerCheck) run(ctx context.Context, command []string) error {
 	if c.timeout <= 0 {
 		return exit.UsageError(fmt.Errorf("--idle-timeout %v: want more than 0", c.timeout), "the default is 10s")
 	}
-	begin, end := c.patience()
+	begin, end := c.progress()
 	defer end()
 	report, err := workercheck.Run(ctx, workercheck.Options{
 		Command: command, Env: os.Environ(), Stdio: c.stdio, Task: c.task, Args: json.RawMessage(c.args), Timeout: c.timeout, Begin: begin,
@@ -88,12 +88,12 @@ func (c *workerCheck) run(ctx context.Context, command []string) error {
 	return nil
 }
 
-// checkPatience is how long a row takes until it is said that it does: a worker that
-// says nothing has --idle-timeout in each.
-const checkPatience = 3 * time.Second
+// slowCheckAfter is how long a check may take before a progress message is printed. A worker that
+// does not respond makes each check last for --idle-timeout.
+const slowCheckAfter = 3 * time.Second
 
-// patience says on stderr which row is waited for.
-func (c *workerCheck) patience() (begin func(row string), end func()) {
+// progress returns the callbacks that print on stderr which check is taking long.
+func (c *workerCheck) progress() (begin func(row string), end func()) {
 	var timer *time.Timer
 	end = func() {
 		if timer != nil {
@@ -102,17 +102,17 @@ func (c *workerCheck) patience() (begin func(row string), end func()) {
 	}
 	begin = func(row string) {
 		end()
-		timer = time.AfterFunc(checkPatience, func() {
+		timer = time.AfterFunc(slowCheckAfter, func() {
 			fmt.Fprintf(c.e.Stderr, "%s: waiting for the worker, which has %v for each answer\n", row, c.timeout)
 		})
 	}
 	return begin, end
 }
 
-// reportText is a report for people: what is wrong stands out, with what would be
-// right.
+// reportText formats a report for the terminal. Failures stand out, and failures and warnings are
+// followed by the expected behaviour.
 func reportText(r *workercheck.Report) string {
-	padding := regexp.MustCompile(`(?m) +$`) // of the cells without text
+	padding := regexp.MustCompile(`(?m) +$`) // trailing spaces left by empty cells
 	var b bytes.Buffer
 	fmt.Fprintf(&b, "%s: %s\n\n", strings.Join(r.Command, " "), workerText(r))
 	t := term.NewTable()
@@ -137,7 +137,7 @@ func reportText(r *workercheck.Report) string {
 	return padding.ReplaceAllString(b.String(), "")
 }
 
-// workerText says what the worker has said about itself.
+// workerText summarizes what the worker announced: its SDK, tasks, concurrency and capabilities.
 func workerText(r *workercheck.Report) string {
 	if len(r.Tasks) == 0 {
 		return "no worker"

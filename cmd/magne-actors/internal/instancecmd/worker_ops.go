@@ -15,11 +15,11 @@ import (
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
-const workerStatus = "Exit status: 0 it is done, 1 it is not, 2 no such worker or signal, 3 no instance answers."
+const workerStatus = "Exit status: 0 done, 1 failed, 2 no such worker or signal, 3 no instance answers."
 
 // operated is what the commands for worker processes print with -o json.
 type operated struct {
-	Slot   string   `json:"slot"` // or the pool of Slots
+	Slot   string   `json:"slot"` // the worker, or the pool if Slots is set
 	Done   string   `json:"done"` // signal, restart or kill
 	Signal string   `json:"signal,omitempty"`
 	Slots  []string `json:"slots,omitempty"`
@@ -34,7 +34,7 @@ func newWorkerSignalCmd(e *term.Env) *cobra.Command {
 		Example: "  magne-actors worker signal mail/3 USR1",
 		Args:    term.Exactly("a worker", "a signal"),
 	}
-	look(e, cmd, func(ctx context.Context, l *looker, args []string) error {
+	newRunner(e, cmd, func(ctx context.Context, l *runner, args []string) error {
 		if _, err := control.ParseSignal(args[1]); err != nil {
 			return exit.UsageError(err, "kill -l lists them")
 		}
@@ -49,16 +49,16 @@ func newWorkerSignalCmd(e *term.Env) *cobra.Command {
 func newWorkerRestartCmd(e *term.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "restart WORKER|POOL",
-		Short: "Replace worker processes one by one, without a gap",
+		Short: "Replace worker processes one by one, without downtime",
 		Long: "restart starts another process for a worker such as mail/3 and waits until it is ready; then the old one\n" +
-			"ends its tasks and exits. It counts as no restart. With the name of a pool it does so for each of its\n" +
+			"finishes its tasks and exits, which is not counted as a restart. With the name of a pool it does so for each of its\n" +
 			"workers, one after the other, and stops at the first one whose new process does not get ready: the old\n" +
 			"ones stay. This is how a pool gets a new version of its program. For a worker that is down, or whose\n" +
 			"process hangs, there are `magne-actors restart WORKER` and `worker kill`.\n\n" + workerStatus,
 		Example: "  magne-actors worker restart mail/3\n  magne-actors worker restart mail",
 		Args:    term.Exactly("a worker or a pool"),
 	}
-	look(e, cmd, func(ctx context.Context, l *looker, args []string) error {
+	newRunner(e, cmd, func(ctx context.Context, l *runner, args []string) error {
 		root, err := l.client.Tree(ctx)
 		if err != nil {
 			return err
@@ -69,13 +69,13 @@ func newWorkerRestartCmd(e *term.Env) *cobra.Command {
 		if _, err := l.client.Do(ctx, control.Order{Verb: "recycle", On: args[0]}); err != nil {
 			return l.slotError(ctx, err, args[0])
 		}
-		return l.Print(operated{Slot: args[0], Done: "restart"}, display.Printable(args[0])+" has another process\n")
+		return l.Print(operated{Slot: args[0], Done: "restart"}, display.Printable(args[0])+" has a new process\n")
 	})
 	return cmd
 }
 
-// slotsOf are the slots of a pool with mode process, in all copies of it; nil if the
-// pool is none.
+// slotsOf returns the ids of a process pool's worker slots in all replicas. It returns nil if there
+// is no such process pool.
 func slotsOf(root *supervisor.Node, pool string) []string {
 	var ids []string
 	for _, p := range treeview.Flat(root) {
@@ -91,9 +91,9 @@ func slotsOf(root *supervisor.Node, pool string) []string {
 	return ids
 }
 
-// roll replaces the processes of a pool. A slot that the load has taken away
-// meanwhile is none any more.
-func (l *looker) roll(ctx context.Context, pool string, slots []string) error {
+// roll replaces the processes of a pool one at a time. It skips slots that autoscaling has removed in
+// the meantime.
+func (l *runner) roll(ctx context.Context, pool string, slots []string) error {
 	done := operated{Slot: pool, Done: "restart"}
 	for _, id := range slots {
 		switch _, err := l.client.Do(ctx, control.Order{Verb: "recycle", On: id}); {
@@ -104,7 +104,7 @@ func (l *looker) roll(ctx context.Context, pool string, slots []string) error {
 			done.Slots = append(done.Slots, id)
 		}
 	}
-	return l.Print(done, display.Printable(pool)+": "+display.Count(len(done.Slots), "worker")+" with another process\n")
+	return l.Print(done, display.Printable(pool)+": "+display.Count(len(done.Slots), "worker")+" with a new process\n")
 }
 
 func newWorkerKillCmd(e *term.Env) *cobra.Command {
@@ -116,7 +116,7 @@ func newWorkerKillCmd(e *term.Env) *cobra.Command {
 		Example: "  magne-actors worker kill mail/3",
 		Args:    term.Exactly("a worker"),
 	}
-	look(e, cmd, func(ctx context.Context, l *looker, args []string) error {
+	newRunner(e, cmd, func(ctx context.Context, l *runner, args []string) error {
 		if _, err := l.client.Do(ctx, control.Order{Verb: "kill", On: args[0]}); err != nil {
 			return l.slotError(ctx, err, args[0])
 		}
@@ -125,8 +125,9 @@ func newWorkerKillCmd(e *term.Env) *cobra.Command {
 	return cmd
 }
 
-// slotError says which slots there are, if that was the error.
-func (l *looker) slotError(ctx context.Context, err error, slot string) error {
+// slotError converts the error of a worker command. If the worker does not exist, the hint suggests
+// similar ids.
+func (l *runner) slotError(ctx context.Context, err error, slot string) error {
 	if errors.Is(err, control.ErrNotFound) {
 		return l.notFound(ctx, err, slot)
 	}

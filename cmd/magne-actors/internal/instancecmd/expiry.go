@@ -15,22 +15,22 @@ import (
 	"github.com/magne-actors/magne-actors/internal/units"
 )
 
-// lasting is the flags of an order that the fleet keeps: until when, and why.
-type lasting struct {
+// expiryFlags holds the flags of a command that the fleet stores: when it expires, and the reason.
+type expiryFlags struct {
 	cmd           *cobra.Command
-	wanted        bool // --keep, where there is a choice
+	wanted        bool // --keep was given; only pause has that flag
 	length        time.Duration
 	until, reason string
 }
 
-func lastingFlags() []string { return []string{"for", "until", "reason"} }
+func expiryFlagNames() []string { return []string{"for", "until", "reason"} }
 
-// addLasting adds --for, of which 0 is no end, and --until.
-func addLasting(cmd *cobra.Command, usage string, usual time.Duration) *lasting {
-	f := &lasting{cmd: cmd}
+// addExpiryFlags adds --for and --until. usual is the default of --for, and 0 means no expiry.
+func addExpiryFlags(cmd *cobra.Command, usage string, usual time.Duration) *expiryFlags {
+	f := &expiryFlags{cmd: cmd}
 	f.length = usual
 	cmd.Flags().Var((*period)(&f.length), "for", usage)
-	cmd.Flags().StringVar(&f.until, "until", "", "the same as a `time`: 18:00 by the clock of this machine, or 2027-01-31T18:00:00Z")
+	cmd.Flags().StringVar(&f.until, "until", "", "like --for, but as an end `time`: 18:00 in local time, or 2027-01-31T18:00:00Z")
 	term.Exclusive(cmd, "for", "until")
 	return f
 }
@@ -58,18 +58,18 @@ func (p *period) Set(text string) error {
 }
 
 // withReason adds --reason.
-func (f *lasting) withReason() *lasting {
-	f.cmd.Flags().StringVar(&f.reason, "reason", "", "`text` for whoever asks why")
+func (f *expiryFlags) withReason() *expiryFlags {
+	f.cmd.Flags().StringVar(&f.reason, "reason", "", "`text` that why and status show as the reason")
 	return f
 }
 
-// command is one that lasts as the flags say.
-func (f *lasting) command(op, on string, now time.Time) (c fleet.Command, err error) {
+// command builds a fleet command with the expiry and reason from the flags.
+func (f *expiryFlags) command(op, on string, now time.Time) (c fleet.Command, err error) {
 	c = fleet.Command{Op: op, On: on, Reason: f.reason}
 	switch {
 	case f.until != "":
 		if c.Until, err = moment(f.until, now); err != nil {
-			return c, exit.UsageError(fmt.Errorf("--until %s: %w", display.Printable(f.until), err), "write a time to come, as 18:00 or 2027-01-31T18:00:00Z, or --for 2h")
+			return c, exit.UsageError(fmt.Errorf("--until %s: %w", display.Printable(f.until), err), "write a future time, such as 18:00 or 2027-01-31T18:00:00Z, or --for 2h")
 		}
 	case f.length >= time.Second:
 		c.Until = now.Add(f.length).Round(time.Second)
@@ -77,12 +77,13 @@ func (f *lasting) command(op, on string, now time.Time) (c fleet.Command, err er
 		return c, exit.UsageError(fmt.Errorf("--for %v is less than a second", f.length), "write it like 90s, 30m or 2h")
 	}
 	if f.reason != "" {
-		err = fits(f.reason)
+		err = checkLengths(f.reason)
 	}
 	return c, err
 }
 
-// moment takes a time of the day for the next one that the clock shows.
+// moment parses a future time: RFC 3339, or a time of day such as 18:00, which means its next
+// occurrence.
 func moment(text string, now time.Time) (time.Time, error) {
 	if clock, err := time.Parse("15:04", text); err == nil {
 		at := time.Date(now.Year(), now.Month(), now.Day(), clock.Hour(), clock.Minute(), 0, 0, now.Location())
@@ -93,9 +94,9 @@ func moment(text string, now time.Time) (time.Time, error) {
 	}
 	switch at, err := time.Parse(time.RFC3339, text); {
 	case err != nil:
-		return at, errors.New("that is no time")
+		return at, errors.New("not a valid time")
 	case !at.After(now):
-		return at, errors.New("that is over")
+		return at, errors.New("the time is in the past")
 	default:
 		return at, nil
 	}

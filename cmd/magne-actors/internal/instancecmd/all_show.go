@@ -19,7 +19,7 @@ import (
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
-func statusOfAll(ctx context.Context, l *looker, c *fleet.Client, strict bool) error {
+func statusOfAll(ctx context.Context, l *runner, c *fleet.Client, strict bool) error {
 	g, err := gather(ctx, c, fleet.Command{Op: fleet.OpTree}, func(i fleet.Identity, root supervisor.Node) *control.Status {
 		return new(control.StatusOf(i, &root))
 	})
@@ -54,7 +54,7 @@ func healthCell(s *control.Status) string {
 	return s.Health.String() + ", " + warnings
 }
 
-func treeOfAll(ctx context.Context, l *looker, c *fleet.Client, args []string) error {
+func treeOfAll(ctx context.Context, l *runner, c *fleet.Client, args []string) error {
 	id := append(args, "root")[0]
 	g, err := gather(ctx, c, fleet.Command{Op: fleet.OpTree}, func(_ fleet.Identity, root supervisor.Node) *supervisor.Node {
 		return treeview.Find(&root, id)
@@ -75,7 +75,7 @@ func treeOfAll(ctx context.Context, l *looker, c *fleet.Client, args []string) e
 	return cmp.Or(healthStatus(worst), g.print(l, strings.Join(trees, "\n")))
 }
 
-func tasksOfAll(ctx context.Context, l *looker, c *fleet.Client, _ []string) error {
+func tasksOfAll(ctx context.Context, l *runner, c *fleet.Client, _ []string) error {
 	var rows []control.Task
 	g, err := gather(ctx, c, fleet.Command{Op: fleet.OpTasks}, func(i fleet.Identity, tasks []actors.Task) *[]control.Task {
 		list := []control.Task{}

@@ -22,29 +22,29 @@ import (
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
-// -w looks at once when something has happened, but not more often than soonest,
-// and after watchEvery in any case: the figures change without events.
+// With -w the output is refreshed on every event, but at most once per minRefresh. It is also
+// refreshed after watchEvery without events, because counters change without them.
 const (
 	watchEvery = time.Second
-	soonest    = 100 * time.Millisecond
+	minRefresh = 100 * time.Millisecond
 )
 
 const healthText = "Exit status: 0 healthy, 1 degraded, 2 failed, 3 no instance answers."
 
-// looker is a command that shows a running instance, or asks it for something.
-type looker struct {
+// runner runs a command against a running instance and holds the flags that all such commands share.
+type runner struct {
 	*term.Env
 	instance func() (control.Client, error)
-	watch    *bool // nil: it has no -w
-	plain    *bool // no colours
-	appends  bool  // what -w prints follows what it has printed, and once waits
+	watch    *bool // -w; nil if the command does not have it
+	plain    *bool // --no-color
+	appends  bool  // -w appends output instead of redrawing it, and once does the waiting
 	client   control.Client
-	once     func(ctx context.Context, l *looker, args []string) error
+	once     func(ctx context.Context, l *runner, args []string) error
 }
 
-// look makes cmd one that calls once, and with -w again and again.
-func look(e *term.Env, cmd *cobra.Command, once func(ctx context.Context, l *looker, args []string) error) *looker {
-	l := &looker{Env: e, once: once, instance: connect.AddInstanceFlags(cmd), plain: cmd.Flags().Bool("no-color", false, "no colours on a terminal, as with NO_COLOR")}
+// newRunner adds the shared flags to cmd and makes it call once, or call it repeatedly with -w.
+func newRunner(e *term.Env, cmd *cobra.Command, once func(ctx context.Context, l *runner, args []string) error) *runner {
+	l := &runner{Env: e, once: once, instance: connect.AddInstanceFlags(cmd), plain: cmd.Flags().Bool("no-color", false, "no colours on a terminal, as with NO_COLOR")}
 	term.AddForms(e, cmd)
 	cmd.ValidArgsFunction = l.complete
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -63,19 +63,19 @@ func look(e *term.Env, cmd *cobra.Command, once func(ctx context.Context, l *loo
 }
 
 // watched gives the command the flag -w.
-func (l *looker) watched(cmd *cobra.Command) {
-	text := "show it again when something happens, and every second, until interrupted or the instance ends"
+func (l *runner) watched(cmd *cobra.Command) {
+	text := "refresh on every event and every second, until interrupted or the instance ends"
 	if l.appends {
-		text = "go on with what comes, until interrupted or the instance ends"
+		text = "keep printing new entries, until interrupted or the instance ends"
 	}
 	l.watch = cmd.Flags().BoolP("watch", "w", false, text)
 }
 
-// repeat calls once whenever there may be news, until ctx ends or once fails, and
-// returns what it returned last. A health that is not good is no failure.
-func (l *looker) repeat(ctx context.Context, once func() error) error {
+// repeat calls once whenever the output may have changed, until ctx ends or once fails, and returns
+// the last result. An exit status that only reports bad health does not stop the loop.
+func (l *runner) repeat(ctx context.Context, once func() error) error {
 	var last error
-	news := l.news(ctx)
+	news := l.refreshWaiter(ctx)
 	for {
 		if term.IsTerminal(l.Stdout) && !l.JSON() && !l.appends {
 			_, _ = l.Stdout.Write([]byte("\x1b[H\x1b[2J")) // the print after it fails as well
@@ -94,10 +94,10 @@ func (l *looker) repeat(ctx context.Context, once func() error) error {
 	}
 }
 
-// news returns a function that blocks until it is time to look again.
-func (l *looker) news(ctx context.Context) func(ctx context.Context) {
+// refreshWaiter returns a function that blocks until the next refresh is due.
+func (l *runner) refreshWaiter(ctx context.Context) func(ctx context.Context) {
 	if l.appends {
-		return func(ctx context.Context) { pass(ctx, soonest) }
+		return func(ctx context.Context) { sleep(ctx, minRefresh) }
 	}
 	var seen uint64
 	if list, err := l.client.EventsOf(ctx, control.Query{Tail: 1}); err == nil && len(list) > 0 {
@@ -105,19 +105,19 @@ func (l *looker) news(ctx context.Context) func(ctx context.Context) {
 	}
 	return func(ctx context.Context) {
 		due := time.Now().Add(watchEvery)
-		pass(ctx, soonest)
+		sleep(ctx, minRefresh)
 		list, err := l.client.EventsOf(ctx, control.Query{After: seen, Wait: max(time.Until(due), time.Millisecond)})
 		switch {
-		case err != nil: // the look that follows says what is wrong
-			pass(ctx, time.Until(due))
+		case err != nil: // the next refresh reports the error
+			sleep(ctx, time.Until(due))
 		case len(list) > 0:
 			seen = list[len(list)-1].Seq
 		}
 	}
 }
 
-// pass blocks for d, or until ctx ends.
-func pass(ctx context.Context, d time.Duration) {
+// sleep blocks for d, or until ctx ends.
+func sleep(ctx context.Context, d time.Duration) {
 	t := time.NewTimer(d)
 	defer t.Stop()
 	select {
@@ -126,14 +126,14 @@ func pass(ctx context.Context, d time.Duration) {
 	}
 }
 
-// options are those of the terminal that is written to.
-func (l *looker) options() treeview.Options {
+// options returns the rendering options for the output terminal.
+func (l *runner) options() treeview.Options {
 	o := treeview.Options{Version: version.Current(), Wide: l.Output.Word == "wide", Width: term.Width(l.Stdout)}
 	o.Color = term.IsTerminal(l.Stdout) && os.Getenv("NO_COLOR") == "" && !*l.plain
 	return o
 }
 
-// healthStatus ends the program with the status that a health has.
+// healthStatus returns the silent error that sets the exit status for h, or nil if h is healthy.
 func healthStatus(h control.Health) error {
 	switch h {
 	case control.Failed:
@@ -153,7 +153,7 @@ func node(root *supervisor.Node, id string) (*supervisor.Node, error) {
 	return nil, noNode(root, id)
 }
 
-// noNode says that no node has the id, and which are like it.
+// noNode returns the usage error for an unknown node id, with up to five similar ids as suggestions.
 func noNode(root *supervisor.Node, id string) error {
 	var near []string
 	for _, n := range treeview.Flat(root) {
