@@ -39,7 +39,7 @@ func queueOf(def json.RawMessage) string {
 	return w.Schedule.Queue
 }
 
-// application is the members that mean the same schedule by a name.
+// application is a group of members for which a schedule name refers to the same schedule.
 type application struct {
 	proposals []proposal
 	targets   []string // the queues to which their definitions send the task

@@ -13,7 +13,7 @@ import (
 	"github.com/magne-actors/magne-actors/broker"
 )
 
-// Patience is how long an instance has to show that it has got a command.
+// Patience is how long a client waits for an instance to acknowledge a command.
 const Patience = 2 * time.Second
 
 // Errors of a Client.
@@ -22,14 +22,14 @@ var (
 	ErrNoLeader = fmt.Errorf("the leader of the fleet has not answered within %v", Patience)
 )
 
-// Client gives commands to a fleet, one at a time.
+// Client sends commands to a fleet, one at a time.
 type Client struct {
 	link *link
 	id   string
 }
 
-// Dial connects a Client. It blocks until that is done or ctx ends. The error is ErrNobody
-// where there has never been a fleet.
+// Dial connects a Client, and blocks until it is connected or ctx ends. It returns ErrNobody if the
+// broker has never had a fleet.
 func Dial(ctx context.Context, d broker.Dialer) (*Client, error) {
 	l, err := dial(ctx, d)
 	if err != nil {
@@ -49,14 +49,14 @@ func Dial(ctx context.Context, d broker.Dialer) (*Client, error) {
 // Close ends the connection within half a second.
 func (c *Client) Close(ctx context.Context) { c.link.close(ctx) }
 
-// Replies is who has answered a command and who has not, each by their names.
+// Replies lists the instances that replied to a command and those that did not, each sorted by name.
 type Replies struct {
 	Answers []Answer   `json:"answers"`
 	Silent  []Identity `json:"silent"`
 }
 
-// All has each instance carry out a command. It blocks until all have answered: for Patience if
-// one is silent, and for a minute if one is at it for so long.
+// All sends a command to every instance and waits for all replies. It waits up to Patience for an
+// instance to acknowledge the command, and up to a minute for the result.
 func (c *Client) All(ctx context.Context, cmd Command) (*Replies, error) {
 	p, err := c.ask(ctx, command{Command: cmd})
 	if err != nil {
@@ -68,7 +68,7 @@ func (c *Client) All(ctx context.Context, cmd Command) (*Replies, error) {
 	return p.replies(), nil
 }
 
-// Leader has the leader carry out a command, and blocks as All does.
+// Leader sends a command to the leader and waits for its reply.
 func (c *Client) Leader(ctx context.Context, cmd Command) (Answer, error) {
 	p, err := c.ask(ctx, command{Command: cmd, ForLeader: true})
 	if err != nil {
@@ -86,7 +86,7 @@ func (c *Client) ask(ctx context.Context, cmd command) (*poll, error) {
 		return nil, err
 	}
 	p := &poll{answers: map[string]answer{}, members: map[string]presence{}}
-	patience, limit := time.After(Patience), time.After(obeyLimit+Patience)
+	patience, limit := time.After(Patience), time.After(commandTimeout+Patience)
 	if cmd.ForLeader {
 		limit = time.After(confirmLimit + Patience)
 	}
@@ -96,10 +96,10 @@ func (c *Client) ask(ctx context.Context, cmd command) (*poll, error) {
 			if !ok {
 				return nil, fmt.Errorf("the command was sent, and may have been carried out: %w", c.link.ended(c.link.inbox))
 			}
-			if d.CorrelationID == id && !strayed(d) {
+			if d.CorrelationID == id && !misrouted(d) {
 				p.add(d.Body)
 			}
-			_ = c.link.inbox.Settle(d.Tag, broker.Ack) // or the deliveries end
+			_ = c.link.inbox.Settle(d.Tag, broker.Ack) // without acks the broker would stop delivering
 		case <-patience:
 			patience = nil
 		case <-limit:
@@ -131,19 +131,19 @@ func (c *Client) send(ctx context.Context, cmd command, id string) error {
 	return fmt.Errorf("send the command: %w", err)
 }
 
-// poll collects the answers to one command, by the ids of the members.
+// poll collects the replies to one command, by member id.
 type poll struct {
 	answers map[string]answer
-	members map[string]presence // that any of them knows
+	members map[string]presence // all members that any reply has listed
 }
 
 func (p *poll) add(body []byte) {
 	var a answer
 	if json.Unmarshal(body, &a) != nil {
-		return // its sender counts as silent
+		return // the sender of an unreadable reply counts as not replying
 	}
 	maps.Copy(p.members, a.Members)
-	if _, has := p.answers[a.ID]; !has || !a.Pending { // a quick answer overtakes its announcement
+	if _, has := p.answers[a.ID]; !has || !a.Pending { // a fast result can arrive before the "pending" acknowledgement
 		p.answers[a.ID] = a
 	}
 }
@@ -172,7 +172,7 @@ func (p *poll) replies() *Replies {
 	r := &Replies{Silent: p.silent()}
 	for _, a := range p.answers {
 		if a.Pending {
-			a.Error = "it has got the command, and has not said how that went"
+			a.Error = "it received the command but did not report the result"
 		}
 		r.Answers = append(r.Answers, a.Answer)
 	}

@@ -13,24 +13,24 @@ import (
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
-// What each instance does, see Instance.Obey.
+// Commands that every instance executes; see Instance.Obey.
 const (
 	OpTree   = "tree"
 	OpTasks  = "tasks"
 	OpPause  = "pause"
 	OpResume = "resume"
 	OpScale  = "scale"
-	OpCancel = "cancel" // the tasks that run; the result is their number
+	OpCancel = "cancel" // cancels running tasks; the result is their number
 )
 
-// What the leader does. It answers when the broker has the change.
+// Commands that the leader executes. It replies once the broker has confirmed the change.
 const (
 	OpStatus         = "status"         // the result is a Status
-	OpKeep           = "keep"           // a pause of the queue of a pool; the result is a Pause
-	OpRelease        = "release"        // that; the result says whether there was one
-	OpMark           = "mark"           // a task as cancelled; the result is a Pause
-	OpTrigger        = "trigger"        // a schedule; the result is the id of the task
-	OpPauseSchedule  = "pause_schedule" // the result of both is a ScheduleStatus
+	OpKeep           = "keep"           // stores a persistent pause of a pool's queue; the result is a Pause
+	OpRelease        = "release"        // removes a persistent pause; the result says whether there was one
+	OpMark           = "mark"           // stores a task id as cancelled; the result is a Pause
+	OpTrigger        = "trigger"        // fires a schedule now; the result is the id of the task
+	OpPauseSchedule  = "pause_schedule" // the result of this and the next command is a ScheduleStatus
 	OpResumeSchedule = "resume_schedule"
 )
 
@@ -40,40 +40,40 @@ const OpResetThrottle = "reset_throttle"
 
 const (
 	// MaxText bounds the names, ids and reasons of commands, in bytes.
-	MaxText    = 255
-	maxObeying = 16
-	obeyLimit  = time.Minute
+	MaxText        = 255
+	maxCommands    = 16
+	commandTimeout = time.Minute
 )
 
-// Command is what an operator asks of the fleet.
+// Command is an operator's request to the fleet.
 type Command struct {
 	Op      string    `json:"op"`
-	On      string    `json:"on,omitempty"` // a pool, a task or a schedule
+	On      string    `json:"on,omitempty"` // the target pool, task or schedule
 	Workers int       `json:"workers,omitempty"`
-	Kept    bool      `json:"kept,omitempty"` // of OpPause: the state has it, and says when it ends
+	Kept    bool      `json:"kept,omitempty"` // for OpPause: the pause is stored in the fleet's state, which decides when it ends
 	Reason  string    `json:"reason,omitempty"`
 	Until   time.Time `json:"until,omitzero"`
 }
 
-// command is a Command on its way.
+// command is the wire format of a Command.
 type command struct {
 	V format `json:"v"`
 	Command
 	ForLeader bool `json:"for_leader,omitempty"`
 }
 
-// Answer is what one instance says to a Command.
+// Answer is one instance's reply to a Command.
 type Answer struct {
 	ID string `json:"id"`
 	Identity
 	Leads    bool            `json:"leads"`
 	Result   json.RawMessage `json:"result,omitempty"`
 	Error    string          `json:"error,omitempty"`
-	NotFound bool            `json:"not_found,omitempty"` // Error says that it has no such thing
+	NotFound bool            `json:"not_found,omitempty"` // Error means that the target does not exist
 }
 
-// answer is an Answer on its way. An instance first says that it is at it, and whom it knows:
-// so a slow one is told from a silent one.
+// answer is the wire format of an Answer. An instance first sends one with Pending and the members
+// that it knows, so that the client can tell a slow instance from an unreachable one.
 type answer struct {
 	V format `json:"v"`
 	Answer
@@ -103,7 +103,7 @@ func (s *session) onCommand(life context.Context, d *broker.Delivery) error {
 		return err
 	}
 	if !isID(d.ReplyTo) || len(c.On) > MaxText || len(c.Reason) > MaxText {
-		return errors.New("it does not say whom to answer, or a text in it is too long")
+		return errors.New("the command has no valid reply address, or one of its texts is too long")
 	}
 	if c.ForLeader && !s.leads() {
 		return nil
@@ -115,19 +115,19 @@ func (s *session) onCommand(life context.Context, d *broker.Delivery) error {
 		s.out.post(a.with(nil, err).to(d))
 		return nil
 	}
-	if c.On != "" { // the others only look
+	if c.On != "" { // commands without a target are read-only
 		s.log.Info("command to the fleet", "op", c.Op, "on", c.On, "by", d.User)
 	}
 	if c.ForLeader {
-		s.leader.decree(c.Command, d.User, func(result any, err error) { s.out.post(a.with(result, err).to(d)) })
+		s.leader.applyCommand(c.Command, d.User, func(result any, err error) { s.out.post(a.with(result, err).to(d)) })
 	} else {
-		s.obey(life, c.Command, a, d)
+		s.execute(life, c.Command, a, d)
 	}
 	return nil
 }
 
-// allow trusts the user of a message, since the broker refuses one that names another than its
-// sender.
+// allow checks that user may send commands. The user property of a message can be trusted, because
+// the broker rejects a message in which it differs from the sender's login.
 func (s *session) allow(user string) error {
 	operators := s.opts.Operators
 	if len(operators) == 0 {
@@ -135,32 +135,34 @@ func (s *session) allow(user string) error {
 	}
 	switch {
 	case user == "":
-		return errors.New("the command names no user: who logs in with a certificate sets broker.auth.user to the name in it")
+		return errors.New("the command names no user: if you log in with a certificate, set broker.auth.user to the name in it")
 	case !slices.Contains(operators, user):
 		return fmt.Errorf("the user %q may not give commands: add it to fleet.operators of the instance", user)
 	}
 	return nil
 }
 
-// obey has the instance carry a command out, and answers then.
-func (s *session) obey(life context.Context, c Command, a answer, d *broker.Delivery) {
+// execute runs a command on the instance in a new goroutine and then sends the reply.
+func (s *session) execute(life context.Context, c Command, a answer, d *broker.Delivery) {
 	select {
-	case s.obeying <- struct{}{}:
+	case s.commandSlots <- struct{}{}:
 	default:
-		s.out.post(a.with(nil, fmt.Errorf("%d other commands are not done yet: try again", maxObeying)).to(d))
+		s.out.post(a.with(nil, fmt.Errorf("%d other commands are not done yet: try again", maxCommands)).to(d))
 		return
 	}
-	// Goroutines: one for each command; a panic is its answer. It ends with life and is waited for.
-	s.beside.Go(func() {
-		defer func() { <-s.obeying }()
-		ctx, cancel := context.WithTimeoutCause(life, obeyLimit, fmt.Errorf("it takes longer than %v and goes on", obeyLimit))
+	// Goroutines: one per command; a panic becomes the error in the reply. It ends with life and is
+	// waited for.
+	s.goroutines.Go(func() {
+		defer func() { <-s.commandSlots }()
+		ctx, cancel := context.WithTimeoutCause(life, commandTimeout, fmt.Errorf("the operation takes longer than %v and continues in the background", commandTimeout))
 		defer cancel()
 		guard.Call(func() { a = a.with(s.opts.Instance.Obey(ctx, c)) }, func(v any) { a = a.with(nil, fmt.Errorf("panic: %v", v)) })
-		_ = s.link.Publish(life, a.to(d), func(error) {}) // the operator is told that the answer is missing
+		_ = s.link.Publish(life, a.to(d), func(error) {}) // if this fails, the client reports the missing reply
 	})
 }
 
-// Unknown is the error for a command of a newer release.
+// Unknown returns the error for a command that this release does not know, such as one from a newer
+// release.
 func (c Command) Unknown() error {
 	return fmt.Errorf("this release does not know the command %.40q: upgrade it", c.Op)
 }

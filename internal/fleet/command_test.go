@@ -81,10 +81,10 @@ func TestAScheduleIsPausedAndTriggered(t *testing.T) {
 
 func TestTheOldestMarkGoes(t *testing.T) {
 	l := &leader{session: &session{Member: New(Options{})}, state: emptyState()}
-	for i := range maxMarks + 1 {
-		l.mark(strconv.Itoa(i), Mark{At: time.Unix(int64(i), 0)})
+	for i := range maxCancelled + 1 {
+		l.markCancelled(strconv.Itoa(i), Mark{At: time.Unix(int64(i), 0)})
 	}
-	if _, kept := l.state.Cancelled["0"]; kept || len(l.state.Cancelled) != maxMarks {
-		t.Errorf("got %d marks, the oldest among them: %v; want %d without it", len(l.state.Cancelled), kept, maxMarks)
+	if _, kept := l.state.Cancelled["0"]; kept || len(l.state.Cancelled) != maxCancelled {
+		t.Errorf("got %d marks, the oldest among them: %v; want %d without it", len(l.state.Cancelled), kept, maxCancelled)
 	}
 }

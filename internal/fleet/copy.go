@@ -25,7 +25,7 @@ func (s *session) onCopy(body []byte) (err error) {
 		s.compareDefinitions()
 	}
 	if next.Epoch != old.Epoch {
-		s.tellLeader()
+		s.reportToLeader()
 	}
 	return nil
 }
@@ -37,8 +37,8 @@ func (s *session) onUpdate(body []byte) error {
 		return err
 	}
 	if !u.follows(s.copy) {
-		if elapsed(s.knocked, beat) && !s.leaving {
-			s.knock(s.report())
+		if elapsed(s.sentViaQueue, beat) && !s.leaving {
+			s.sendViaLeaderQueue(s.report())
 		}
 		return nil
 	}
@@ -56,8 +56,9 @@ func (s *session) onUpdate(body []byte) error {
 	return nil
 }
 
-// outdated reports whether the member's copy is newer than a message from a leader. If it is of
-// a later epoch, the broker has lost the state and that leader never had it, so it gets the copy.
+// outdated reports whether the member's copy is newer than a message from a leader. If the copy is
+// from a later epoch, the broker has lost the state and that leader never had it, so outdated sends
+// it the copy.
 func (s *session) outdated(v version, leader string) bool {
 	if v.Epoch < s.copy.Epoch || v.Epoch == s.copy.Epoch && leader != s.copy.Leader {
 		s.out.post(message(kindState, keyLeader, s.copy.encoded()))
@@ -76,8 +77,8 @@ func (s *session) adopt(next *state, progressChanged bool) {
 	if progressChanged {
 		troubled = next.troubled()
 	}
-	s.note(func() { s.copy, s.troubled, s.problem = next, troubled, "" })
-	if !s.leaving && !s.stoodStill() {
+	s.locked(func() { s.copy, s.troubled, s.problem = next, troubled, "" })
+	if !s.leaving && !s.checkStalled() {
 		s.holder.Heard(next.limits(), next.Parts)
 	}
 }

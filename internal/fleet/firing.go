@@ -13,11 +13,11 @@ import (
 	"github.com/magne-actors/magne-actors/internal/fleet/calendar"
 )
 
-// progress is how far a schedule is.
+// progress records which runs of a schedule have been handled.
 type progress struct {
-	When  string    `json:"when"`          // the times that Done is about
-	Done  time.Time `json:"done"`          // all times up to it were fired or skipped
-	Last  time.Time `json:"last,omitzero"` // the last one that was fired
+	When  string    `json:"when"`          // the cron expression or interval that Done refers to
+	Done  time.Time `json:"done"`          // all runs up to this time were fired or skipped
+	Last  time.Time `json:"last,omitzero"` // due time of the last run that was fired
 	Error string    `json:"error,omitempty"`
 	Pause *Pause    `json:"pause,omitempty"`
 
@@ -39,7 +39,7 @@ func (p progress) missed() time.Time {
 type firing struct {
 	leader *leader
 	state  *state
-	active map[string]*active // those that a member has
+	active map[string]*active // the schedules that at least one member defines
 	hosts  []host             // the members, newest first
 }
 
@@ -49,14 +49,16 @@ type active struct {
 	*schedule
 	def     json.RawMessage
 	sending bool
-	failed  time.Time // monotonic
+	failed  time.Time // when sending last failed, by the monotonic clock
 	waiting wait
 }
 
-// wait is a decision that nothing is due. It holds for the same Done between the times from and until.
+// wait caches the decision that no run is due. It is valid between from and until, as long as
+// progress.Done equals done.
 type wait struct{ done, from, until time.Time }
 
-// decide remembers a decision to wait, because the leader asks each second for every schedule.
+// decide calls Calendar.Decide and caches a decision to wait, because the leader checks every
+// schedule every second.
 func (a *active) decide(done, now time.Time) (calendar.Action, time.Time) {
 	if w := a.waiting; done.Equal(w.done) && !now.Before(w.from) && now.Before(w.until) {
 		return calendar.Wait, w.until
@@ -68,7 +70,7 @@ func (a *active) decide(done, now time.Time) (calendar.Action, time.Time) {
 	return action, at
 }
 
-// use has these schedules fire, and no others.
+// use makes defs the set of schedules that fire.
 func (f *firing) use(defs Definitions) {
 	maps.DeleteFunc(f.state.Progress, func(name string, _ progress) bool { return f.state.Schedules[name].Def == nil })
 	before := f.active
@@ -97,7 +99,8 @@ func (f *firing) load(name string, a *active, def json.RawMessage) bool {
 	}
 	a.schedule, a.def, a.waiting = s, def, wait{}
 	f.change(name, func(p *progress) {
-		// A schedule that is new, is enabled again or has other times has not missed any of them.
+		// A schedule that is new, re-enabled or has changed its times starts from now, with no missed
+		// runs.
 		if p.Error = ""; p.When != s.when() {
 			p.When, p.Done, p.Missed = s.when(), later(p.Done, f.leader.wall()), time.Time{}
 		}
@@ -125,7 +128,7 @@ func (f *firing) fail(name string, err error) {
 	}
 }
 
-// all does what is due.
+// all fires every schedule that is due.
 func (f *firing) all() {
 	for name := range f.active {
 		f.advance(name)
@@ -133,7 +136,8 @@ func (f *firing) all() {
 	f.noteRemoved()
 }
 
-// may reports whether a task may be sent now. Room is left for the messages of the fleet.
+// may reports whether the schedule's task may be sent now. It leaves most of the sender's capacity
+// for the fleet's own messages.
 func (f *firing) may(a *active) bool {
 	l := f.leader
 	return a != nil && !a.Disabled && !a.sending && elapsed(a.failed, beat) && l.firing == f && l.established() && !l.leaving && l.out.pending < maxPending/8
@@ -159,7 +163,7 @@ func (f *firing) advance(name string) {
 
 // skipPast drops the runs that are too late. It returns the next run, and whether to send it now.
 func (f *firing) skipPast(name string, a *active, now time.Time) (due time.Time, fire bool) {
-	var first, until time.Time // of the dropped runs
+	var first, until time.Time // the range of the dropped runs
 	action, at := a.decide(f.state.Progress[name].Done, now)
 	for ; action == calendar.Skip || action == calendar.Rewind; action, at = a.times.Decide(at, now) {
 		if done := f.state.Progress[name].Done; action == calendar.Skip {
@@ -178,7 +182,7 @@ func (f *firing) skipPast(name string, a *active, now time.Time) (due time.Time,
 	return at, action == calendar.Fire
 }
 
-// resume ends a pause. The times in it are not made up for.
+// resume ends a pause. Runs that were due during the pause are skipped.
 func (f *firing) resume(name string, end time.Time) {
 	f.change(name, func(p *progress) { p.Pause, p.Done = nil, later(p.Done, end) })
 }
@@ -196,7 +200,8 @@ func (f *firing) fire(name string, a *active, due time.Time) {
 	})
 }
 
-// send has then called when the broker has the task, or will not have it.
+// send publishes the task of a schedule, and calls then when the broker has confirmed it or the
+// publish has failed.
 func (f *firing) send(key string, s *schedule, id string, due, sent time.Time, then func(error)) {
 	l := f.leader
 	p, err := s.publication(id, due, sent)
@@ -207,7 +212,7 @@ func (f *firing) send(key string, s *schedule, id string, due, sent time.Time, t
 	l.out.send(p, func(err error) {
 		switch {
 		case err == nil:
-			l.note(func() { l.counts.Fires[key]++ })
+			l.locked(func() { l.counts.Fires[key]++ })
 			l.log.Debug("schedule fired", "schedule", key, "task", s.Task, "task_id", id)
 		case errors.Is(err, broker.ErrUnroutable):
 			err = fmt.Errorf("there is no queue %q: start an instance that consumes it, or correct the schedule", s.Queue)

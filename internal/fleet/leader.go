@@ -6,63 +6,65 @@ import (
 	"time"
 )
 
-// leader is what a session is besides, once the leader's queue delivers to it.
+// leader is the additional state of a session that has become the leader by receiving a delivery from
+// the leader queue.
 type leader struct {
 	*session
 	store
-	nonce string // of the report behind all that was in the queue
-	roll  roll
+	nonce   string // marks the report that claim published behind all stored messages
+	members members
 
-	state   *state // nil until the nonce is back
+	state   *state // nil until the nonce has come back
 	unknown *unknown
 	firing  *firing
 }
 
-// claim sends a nonce through the queue. When that is back, all stored states have been seen.
+// claim starts a takeover by publishing a nonce to the leader queue. When the nonce comes back, the
+// new leader has seen every stored state.
 func claim(s *session) *leader {
-	l := &leader{session: s, nonce: newID(), roll: roll{}, store: store{found: s.copy, wrote: time.Now()}}
+	l := &leader{session: s, nonce: newID(), members: members{}, store: store{found: s.copy, wrote: time.Now()}}
 	r := s.report()
 	r.Nonce = l.nonce
-	s.knock(r)
+	s.sendViaLeaderQueue(r)
 	return l
 }
 
-// takeOver goes on from a state in a new epoch.
+// takeOver starts a new epoch from the given state.
 func (l *leader) takeOver(from *state) {
 	l.state, l.unknown, l.found, l.updates = from.clone(), unknownIn(from.body), nil, nil
 	l.state.version, l.state.Leader, l.state.Since = version{Epoch: from.Epoch + 1}, l.id, l.wall()
 	l.firing = &firing{leader: l, state: l.state}
 	for id := range l.state.Members {
-		l.roll.await(id, time.Now())
+		l.members.await(id, time.Now())
 	}
 	l.state.expire(l.wall())
 	l.log.Info("leading the fleet", "epoch", l.state.Epoch)
-	l.muster()
+	l.syncMembers()
 }
 
-// take acts on a report.
-func (l *leader) take(r *report) {
-	if l.roll.enter(r, l.state.Epoch, time.Now()) {
-		l.muster()
+// handleReport records a member's report and reallocates the throttle permits.
+func (l *leader) handleReport(r *report) {
+	if l.members.enter(r, l.state.Epoch, time.Now()) {
+		l.syncMembers()
 	}
-	l.deal()
+	l.allocatePermits()
 }
 
-// muster brings the members of the state, and what they define, up to date with the roll.
-func (l *leader) muster() {
+// syncMembers updates the state's members, schedules and throttles from the members' latest reports.
+func (l *leader) syncMembers() {
 	for id := range l.state.Members {
-		if a := l.roll[id]; a == nil || a.left() {
+		if a := l.members[id]; a == nil || a.left() {
 			delete(l.state.Members, id)
 		}
 	}
-	for _, r := range l.roll.present() {
+	for _, r := range l.members.present() {
 		p := cmp.Or(l.state.Members[r.ID], presence{Identity: r.Identity, Joined: l.wall()})
 		p.Protocol = r.Protocol
 		l.state.Members[r.ID] = p
 	}
-	schedules, throttles := l.roll.takeProposals()
-	l.state.Throttles.merge(throttles, l.roll.complete(), l.wall())
-	l.firing.use(l.state.Schedules.merge(l.state.Schedules.separate(schedules), l.roll.complete(), l.wall()))
+	schedules, throttles := l.members.takeProposals()
+	l.state.Throttles.merge(throttles, l.members.complete(), l.wall())
+	l.firing.use(l.state.Schedules.merge(l.state.Schedules.separate(schedules), l.members.complete(), l.wall()))
 	l.dirty = true
 }
 
@@ -73,31 +75,32 @@ func (l *leader) onTick() {
 		}
 		return
 	}
-	if l.callRoll() || elapsed(l.wrote, rewriteAfter) {
-		l.muster()
+	if l.checkTimeouts() || elapsed(l.wrote, rewriteAfter) {
+		l.syncMembers()
 	}
 	if l.state.expire(l.wall()) {
 		l.dirty = true
 	}
-	if l.state.Parts.Tick(l.words()) {
+	if l.state.Parts.Tick(l.latestReports()) {
 		l.permitsMoved = true
 	}
 	if elapsed(l.copied, beat) && l.established() {
 		l.broadcast(encode(l.confirmed.heartbeat()))
 	}
 	l.firing.all()
-	l.deal()
+	l.allocatePermits()
 }
 
-// callRoll notes who is silent, and reports whether somebody is gone.
-func (l *leader) callRoll() (gone bool) {
-	for id, a := range l.roll {
+// checkTimeouts marks members whose reports are overdue, and removes those that have not reported for
+// goneAfter. It reports whether it removed a member of the state.
+func (l *leader) checkTimeouts() (gone bool) {
+	for id, a := range l.members {
 		p, member := l.state.Members[id]
 		switch silence := time.Since(a.heard); {
 		case silence > goneAfter:
-			delete(l.roll, id)
+			delete(l.members, id)
 			if member {
-				l.log.Warn("an instance of the fleet is gone without a goodbye", "name", p.Name, "pid", p.PID)
+				l.log.Warn("an instance of the fleet stopped reporting and was removed", "name", p.Name, "pid", p.PID)
 				gone = true
 			}
 		case member && silence > silentAfter && p.Silent.IsZero():

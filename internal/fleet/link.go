@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	credit     = 256  // of both consumers
-	maxPending = 4096 // publications without an answer
+	credit     = 256  // prefetch count of the inbox and leader queue consumers
+	maxPending = 4096 // limit on unconfirmed publishes
 	maxInbox   = 1000 // messages that wait in an inbox; the broker drops the oldest
 )
 
@@ -34,7 +34,8 @@ type link struct {
 	inbox broker.Consumer
 }
 
-// dial makes one connection for everything: see the package's comment.
+// dial opens a single connection for both consuming and publishing. A former leader whose connection
+// was closed then cannot publish any more.
 func dial(ctx context.Context, d broker.Dialer) (*link, error) {
 	if s, ok := d.(broker.SingleDialer); ok {
 		d = s.Single("fleet", beat, confirmLimit)
@@ -43,7 +44,7 @@ func dial(ctx context.Context, d broker.Dialer) (*link, error) {
 	return &link{Session: s}, err
 }
 
-// listen has what is sent with the keys come to the inbox.
+// listen declares the connection's inbox queue, consumes it, and binds it to the routing keys.
 func (l *link) listen(ctx context.Context, keys ...string) (err error) {
 	q := broker.Queue{
 		Name: InboxPrefix + newID(), Exclusive: true, AutoDelete: true,
@@ -59,7 +60,7 @@ func (l *link) listen(ctx context.Context, keys ...string) (err error) {
 	return l.Apply(ctx, t)
 }
 
-// user is who the broker takes us for, or "".
+// user returns the broker user that the connection is logged in as, or "" if that is unknown.
 func (l *link) user() string {
 	if s, ok := l.Session.(broker.Identified); ok {
 		return s.User()
@@ -72,14 +73,14 @@ func (l *link) blocked() bool {
 	return !since.IsZero()
 }
 
-// close is short, as a cold stop waits for it.
+// close closes the connection with a short timeout, because a forced shutdown waits for it.
 func (l *link) close(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 500*time.Millisecond)
 	defer cancel()
-	_ = l.Close(ctx) // an ack that is lost leaves an old message, which the next leader drops
+	_ = l.Close(ctx) // a lost ack only leaves an old message, which the next leader drops
 }
 
-// ended is why a consumer's deliveries have ended.
+// ended returns the reason why a consumer's delivery channel was closed.
 func (l *link) ended(c broker.Consumer) error {
 	select {
 	case <-c.Done():
@@ -94,13 +95,13 @@ func (l *link) ended(c broker.Consumer) error {
 	return errors.New("the broker has ended a consumer")
 }
 
-// sender publishes in order for a goroutine that must not wait. That goroutine calls send, and
-// the functions that it gets from answers.
+// sender publishes messages in order on behalf of a goroutine that must not block. That goroutine
+// calls send, and runs the callbacks that it receives from answers.
 type sender struct {
-	queue   chan sending // to run; never closed
-	answers chan func()  // from run and from the session; has room for all that is pending
+	queue   chan sending // messages for run to publish; never closed
+	answers chan func()  // callbacks of finished publishes; has capacity for all pending ones
 	pending int
-	err     error // why the connection is of no more use
+	err     error // set when the connection has to be replaced
 }
 
 type sending struct {
@@ -112,7 +113,7 @@ func newSender() *sender {
 	return &sender{queue: make(chan sending, maxPending), answers: make(chan func(), maxPending)}
 }
 
-// send has then called with the broker's answer.
+// send queues a message. then is called later with the outcome of the publish.
 func (s *sender) send(p *broker.Publication, then func(error)) {
 	if s.pending == maxPending {
 		s.err = fmt.Errorf("the broker has not confirmed %d messages", maxPending)
@@ -122,8 +123,8 @@ func (s *sender) send(p *broker.Publication, then func(error)) {
 	s.queue <- sending{p, then}
 }
 
-// post sends a message of the fleet. A member that is gone is no failure; all else is mended
-// by connecting and declaring again.
+// post sends a fleet message. It ignores a recipient that no longer exists. Any other failure ends
+// the session, so that the member reconnects and declares its topology again.
 func (s *sender) post(p *broker.Publication) {
 	s.send(p, func(err error) {
 		gone := isID(p.RoutingKey) && errors.Is(err, broker.ErrUnroutable) && !errors.Is(err, broker.ErrTopology)
@@ -133,13 +134,13 @@ func (s *sender) post(p *broker.Publication) {
 	})
 }
 
-// missedSome reports whether a message may have reached all inboxes but those that are gone:
-// RabbitMQ refuses one when it loses one of its queues meanwhile.
+// missedSome reports whether a rejected message may still have reached every inbox that exists.
+// RabbitMQ nacks a message if one of its target queues disappears during the publish.
 func missedSome(err error) bool {
 	return errors.Is(err, broker.ErrRefused) && !errors.Is(err, broker.ErrDenied)
 }
 
-// run blocks until ctx ends.
+// run publishes the queued messages until ctx ends.
 func (s *sender) run(ctx context.Context, to broker.Session) {
 	for {
 		select {

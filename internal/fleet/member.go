@@ -17,55 +17,57 @@ import (
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
-// Instance is what a Member speaks for.
+// Instance is the running instance that a Member represents in the fleet.
 type Instance interface {
-	// Offer is called after Changed, and about every 5 s. It must not block.
+	// Offer returns the instance's queues and definitions. It is called after Changed, and about
+	// every 5 s. It must not block.
 	Offer() Offer
-	// Keep is told what is kept, with each new state; and nothing, if the first state does not
-	// come in time. It must not block, nor change k.
+	// Keep receives the persistent pauses and cancelled ids from each new state. If the first state
+	// does not arrive in time, it receives an empty Kept. It must not block or modify k.
 	Keep(k Kept)
-	// Obey carries out a command, on a goroutine of its own. JSON can carry the result. The error
-	// wraps supervisor.ErrNotFound if the instance has no such pool.
+	// Obey executes a command. It is called on its own goroutine. The result must be encodable as
+	// JSON. The error wraps supervisor.ErrNotFound if the instance has no such pool.
 	Obey(ctx context.Context, c Command) (result any, err error)
 }
 
-// Options of a Member. Dialer and Instance are needed.
+// Options configure a Member. Dialer and Instance are required.
 type Options struct {
 	Identity
 	Dialer    broker.Dialer
 	Instance  Instance
-	Operators []string         // users of the broker whose commands count; by default our own
-	Clock     func() time.Time // the wall clock, which may be set at any time; time.Now by default
-	Logger    *slog.Logger     // nil: silent
+	Operators []string         // broker users that may send commands; by default the member's own user
+	Clock     func() time.Time // the wall clock, which may jump at any time; time.Now by default
+	Logger    *slog.Logger     // nil disables logging
 }
 
 // Member is an instance in its fleet.
 type Member struct {
-	opts    Options
-	id      string
-	log     *slog.Logger
-	changed chan struct{} // capacity 1: from reportSoon
-	holder  *throttle.Holder
-	reports int64  // that were made
-	hearsay *state // the newest that other members have told of, or nil
+	opts      Options
+	id        string
+	log       *slog.Logger
+	changed   chan struct{} // capacity 1: from reportSoon
+	holder    *throttle.Holder
+	reports   int64  // number of reports made so far
+	peerState *state // the newest state received from a peer instead of the leader, or nil
 
-	offer       Offer       // in the latest report
-	offerSeq    int64       // of the report in which the offer last changed
-	offerAsked  time.Time   // when the instance was last asked for it
+	offer       Offer       // the offer in the latest report
+	offerSeq    int64       // Seq of the report in which the offer last changed
+	offerAsked  time.Time   // when Instance.Offer was last called
 	offerStale  atomic.Bool // set by Changed
 	overrulings []overruling
 
-	mu      sync.Mutex // Run writes the rest under it, and reads it without
-	copy    *state     // the newest that was heard; never changed
-	problem string     // why it is not in touch with a leader
+	mu      sync.Mutex // guards the fields below; Run is their only writer and reads them without it
+	copy    *state     // the newest state from a leader; replaced, never modified
+	problem string     // why the member has no contact with a leader, or ""
 	counts  Counts
 
-	warnings []supervisor.Warning // the overrulings that are raised
+	warnings []supervisor.Warning // the warnings of the overrulings that have been raised
 	keys     map[string]string    // see keyOf
 	troubled []string             // the keys of the copy's schedules that fail or have missed a run
 }
 
-// Joining is the problem of a member that has had no other yet.
+// Joining is the problem that a member reports before its first contact with a leader or its first
+// failure.
 const Joining = "it has not heard of a leader yet"
 
 // New makes a Member. It connects to nothing yet.
@@ -95,29 +97,29 @@ func (m *Member) reportSoon() {
 	}
 }
 
-// Run takes part in the fleet until ctx ends, says goodbye within a second, and returns nil. It
-// may be called again then.
+// Run takes part in the fleet until ctx ends, then announces its departure within a second and
+// returns nil. It can be called again afterwards.
 func (m *Member) Run(ctx context.Context) error {
 	tries := restart.Series{Backoff: restart.Backoff{Initial: 100 * time.Millisecond, Max: 2 * time.Second, Jitter: 0.5, ResetAfter: beat}}
 	var told broker.Fault
 	for {
 		tries.Up(time.Now())
-		err := m.attend(ctx)
+		err := m.runSession(ctx)
 		if ctx.Err() != nil {
 			return nil
 		}
 		wait, level := tries.Next(time.Now(), rand.Float64()), slog.LevelWarn
 		refused := errors.Is(err, broker.ErrDenied) || errors.Is(err, broker.ErrTopology)
-		if refused && tries.Attempts() > 3 { // it takes a person, and the broker logs each attempt
+		if refused && tries.Attempts() > 3 { // retry slowly: an operator has to fix this, and the broker logs each attempt
 			wait, level = goneAfter, slog.LevelError
 		}
 		if fault := broker.FaultOf(err); fault != told || m.problem == "" || level == slog.LevelError {
-			m.log.Log(ctx, level, "not in the fleet: this instance fires no schedule and hears no command", "err", err)
+			m.log.Log(ctx, level, "not in the fleet: this instance fires no schedules and receives no commands", "err", err)
 			told = fault
 		}
-		m.note(func() { m.problem = err.Error() })
-		if !errors.Is(err, broker.ErrUnreachable) { // the pools may get on where we do not
-			m.keep()
+		m.locked(func() { m.problem = err.Error() })
+		if !errors.Is(err, broker.ErrUnreachable) { // the pools may be able to consume although the member cannot join
+			m.applyOverrides()
 		}
 		select {
 		case <-time.After(wait):
@@ -127,40 +129,42 @@ func (m *Member) Run(ctx context.Context) error {
 	}
 }
 
-// wall is the time by which schedules fire. It has no monotonic reading, which would hide that
-// the clock was set.
+// wall returns the time by which schedules fire. It strips the monotonic reading, which would hide a
+// jump of the clock.
 func (m *Member) wall() time.Time { return m.opts.Clock().Round(0).UTC() }
 
-// note changes what others may read.
-func (m *Member) note(change func()) {
+// locked runs change under the mutex, for fields that other goroutines read.
+func (m *Member) locked(change func()) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	change()
 }
 
-// Why a message is refused.
+// The reasons for rejecting a fleet message.
 const (
 	refusedRoute  = "route"
 	refusedUser   = "user"
 	refusedFormat = "format"
 )
 
-// refuse counts a message that is not heeded. The log gets the 1st, 2nd, 4th and so on.
+// refuse counts a rejected message. Only the 1st, 2nd, 4th, 8th and so on are logged.
 func (m *Member) refuse(reason string, d *broker.Delivery, err error) {
-	m.note(func() { m.counts.Refused[reason]++ })
+	m.locked(func() { m.counts.Refused[reason]++ })
 	if n := m.counts.Refused[reason]; n&(n-1) == 0 {
 		m.log.Warn("refusing a message to the fleet", "type", d.Type, "err", err, "count", n)
 	}
 }
 
-// Brief is who leads how many, and why the member is not in touch with it, if it is not.
+// Brief returns the leader's name, the number of members, and the reason if this member has no
+// contact with the leader.
 func (m *Member) Brief() (leader string, members int, problem string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.copy.Members[m.copy.Leader].Name, len(m.copy.Members), m.problem
 }
 
-// Failing says why the task of one of these schedules cannot be sent, or is "".
+// Failing returns the error of one of these schedules whose task cannot be sent, or "" if there is
+// none.
 func (m *Member) Failing(schedules Definitions) string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -183,7 +187,7 @@ func (m *Member) troubledAmong(own Definitions) (names []string) {
 	return names
 }
 
-// Status is the fleet as this member has last heard of it.
+// Status returns the state of the fleet as this member last received it.
 func (m *Member) Status() *Status {
 	m.mu.Lock()
 	heard, problem, counts := m.copy, m.problem, Counts{maps.Clone(m.counts.Fires), maps.Clone(m.counts.Refused)}

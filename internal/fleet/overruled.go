@@ -55,7 +55,7 @@ func (m *Member) compareDefinitions() {
 		o.Warning = w
 		m.overrulings = append(m.overrulings, o)
 	}
-	m.note(func() { m.keys = keys })
+	m.locked(func() { m.keys = keys })
 	m.raiseWarnings()
 }
 
@@ -72,7 +72,7 @@ func (m *Member) raiseWarnings() {
 			all = append(all, o.Warning)
 		}
 	}
-	m.note(func() { m.warnings = all })
+	m.locked(func() { m.warnings = all })
 }
 
 // overruled returns the warnings for the member self, and the keys of those of its schedules whose

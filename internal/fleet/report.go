@@ -69,12 +69,12 @@ func (r *report) expand(base *report) (err error) {
 	return err
 }
 
-func (s *session) tellLeader() {
+func (s *session) reportToLeader() {
 	switch silence := time.Since(s.heard); {
 	case s.leaving || s.link.blocked():
-	case silence > knockAfter:
-		s.note(func() { s.problem = fmt.Sprintf("no leader has been heard for %v", silence.Round(time.Second)) })
-		s.knock(s.report())
+	case silence > electAfter:
+		s.locked(func() { s.problem = fmt.Sprintf("no leader has been heard for %v", silence.Round(time.Second)) })
+		s.sendViaLeaderQueue(s.report())
 	case s.copy.Leader != "":
 		r, base := s.report(), s.sent
 		s.sent, s.reported = r, time.Now()
@@ -87,14 +87,14 @@ func (s *session) tellLeader() {
 	}
 }
 
-// knock sends a full report through the leader's queue, to the member that leads or is next to.
-// The leader replies with the whole state.
-func (s *session) knock(r *report) {
+// sendViaLeaderQueue sends a full report through the leader queue, to the current leader or the
+// member that will become it. The leader replies with the whole state.
+func (s *session) sendViaLeaderQueue(r *report) {
 	p := message(kindReport, keyLeader, encode(r))
-	if !r.Bye { // a goodbye stays true
+	if !r.Bye { // a goodbye must not expire
 		p.Expiration = strconv.FormatInt(goneAfter.Milliseconds(), 10)
 	}
-	s.sent, s.reported, s.knocked = nil, time.Now(), time.Now()
+	s.sent, s.reported, s.sentViaQueue = nil, time.Now(), time.Now()
 	s.out.post(p)
 }
 
@@ -103,9 +103,9 @@ func (s *session) goodbye() {
 	r := s.report()
 	r.Bye, r.Parts, r.Schedules = true, s.holder.Goodbye(), nil
 	if s.leads() {
-		s.leader.take(r)
+		s.leader.handleReport(r)
 	} else {
-		s.knock(r)
+		s.sendViaLeaderQueue(r)
 	}
 }
 
@@ -117,7 +117,7 @@ func (s *session) onResend(body []byte) error {
 	}
 	if r.Seq > s.sentFull {
 		s.sent = nil
-		s.tellLeader()
+		s.reportToLeader()
 	}
 	return nil
 }
@@ -128,20 +128,20 @@ func (l *leader) onReport(d *broker.Delivery) error {
 		return err
 	}
 	if !isID(r.ID) {
-		return errors.New("it has no id of a member")
+		return errors.New("the report has no valid member id")
 	}
 	if d.Redelivered && !r.Bye {
 		return nil // it was meant for the previous leader, and may be the last report of that very member
 	}
 	if r.Base != 0 {
-		a := l.roll[r.ID]
+		a := l.members[r.ID]
 		if a == nil || a.report == nil || a.report.Seq != r.Base || r.expand(a.report) != nil {
 			l.out.post(message(kindResend, r.ID, encode(resend{Seq: r.Seq})))
 			return nil
 		}
 	}
 	if l.state == nil {
-		l.roll.enter(r, 0, time.Now())
+		l.members.enter(r, 0, time.Now())
 		if r.Nonce == l.nonce {
 			l.takeOver(l.found.replay(l.updates))
 		}
@@ -152,6 +152,6 @@ func (l *leader) onReport(d *broker.Delivery) error {
 	if d.RoutingKey == keyLeader && !r.Bye && l.established() && (r.Protocol >= protocol || l.confirmed.hasOlderMember()) {
 		l.copyTo(r.ID)
 	}
-	l.take(r)
+	l.handleReport(r)
 	return nil
 }

@@ -230,7 +230,7 @@ func (r *rig) stop(n *node) {
 func (r *rig) newest() *state {
 	s := emptyState()
 	for _, n := range r.nodes {
-		n.note(func() {
+		n.locked(func() {
 			if n.copy.after(s.version) {
 				s = n.copy
 			}

@@ -7,11 +7,11 @@ import (
 	"github.com/magne-actors/magne-actors/internal/fleet/throttle"
 )
 
-// A leader of protocol 0 reads the snapshot but not the updates after it. If it takes over after
-// a crash, the permits in the snapshot are out of date, and it could hand out permits that are in
-// use. So the snapshot shows such a leader all permits in the hands of a member that never
-// answers. It then waits as it does for any crashed member: 25 s, and then the throttle's period.
-// This is not possible for a throttle with keys, because its future keys are not known.
+// A leader of protocol 0 reads the snapshot but not the updates after it. If it takes over after a
+// crash, the permits in the snapshot are out of date, and it could hand out permits that are in use.
+// So the snapshot assigns all permits to a placeholder member that never reports. Such a leader then
+// waits as it does for any crashed member: 25 s, and then the throttle's period. This is not possible
+// for a throttle with keys, because its future keys are not known.
 
 // reserveID is the id of the member that holds the permits in a snapshot.
 const reserveID = "0000000000000000"
@@ -34,22 +34,22 @@ func (s *state) hasOlderMember() bool {
 
 // withPermitsReserved returns the snapshot of s that updates may follow.
 func (s *state) withPermitsReserved() *state {
-	var hands []throttle.Hand
+	var grants []throttle.Grant
 	reserved := map[string]bool{}
 	for name, l := range s.limits() {
 		if l.Per == "" && s.Throttles[name].Orphaned.IsZero() {
 			all := throttle.Parts{throttle.Starts: l.Burst, throttle.Runs: l.Running}
-			hands, reserved[name] = append(hands, throttle.Hand{Seat: throttle.Seat{Throttle: name}, Member: reserveID, Held: all}), true
+			grants, reserved[name] = append(grants, throttle.Grant{Scope: throttle.Scope{Throttle: name}, Member: reserveID, Held: all}), true
 		}
 	}
-	if hands == nil {
+	if grants == nil {
 		return s
 	}
 	out := *s
 	out.Actual, out.Members = &actualPermits{s.Epoch, s.Parts}, maps.Clone(s.Members)
 	out.Members[reserveID] = presence{Identity: Identity{Name: "(permits of the previous leader)"}, Joined: s.Since}
-	out.Parts.Hands = slices.DeleteFunc(slices.Clone(s.Parts.Hands), func(h throttle.Hand) bool { return reserved[h.Throttle] })
-	out.Parts.Hands = append(out.Parts.Hands, hands...)
+	out.Parts.Grants = slices.DeleteFunc(slices.Clone(s.Parts.Grants), func(h throttle.Grant) bool { return reserved[h.Throttle] })
+	out.Parts.Grants = append(out.Parts.Grants, grants...)
 	return &out
 }
 

@@ -21,15 +21,15 @@ import (
 
 // The headers of a task that a schedule has sent.
 const (
-	HeaderSchedule = "x-magne-schedule" // its name
-	HeaderDue      = "x-magne-due"      // the time that the task is for, RFC 3339
+	HeaderSchedule = "x-magne-schedule" // the name of the schedule
+	HeaderDue      = "x-magne-due"      // the time at which the run was due, in RFC 3339
 )
 
-// MaxArguments bounds the arguments of a schedule in bytes: they are in each report and each
-// copy of the state.
+// MaxArguments limits the size of a schedule's arguments in bytes, because they are included in every
+// full report and every copy of the state.
 const MaxArguments = 16 << 10
 
-// schedule is a definition that was read. It has all that it takes to send the task, since the
+// schedule is a parsed schedule definition. It has everything needed to send the task, because the
 // leader may be an instance of another service.
 type schedule struct {
 	task.Schedule
@@ -50,8 +50,8 @@ type written struct {
 // that it accepts: the fifth Thursday of February, which next occurs in 2052.
 const dormantCron = "0 0 * 2 thu#5"
 
-// Define checks a schedule whose queue is read with the codec of that name, and returns it as an
-// Offer has it.
+// Define validates a schedule and encodes it for an Offer. codecName is the codec of the schedule's
+// queue.
 func Define(s task.Schedule, codecName string) (json.RawMessage, error) {
 	d := &schedule{Schedule: s, codec: codecName}
 	if err := d.check(); err != nil {
@@ -66,7 +66,7 @@ func Define(s task.Schedule, codecName string) (json.RawMessage, error) {
 	return json.Marshal(w)
 }
 
-// readSchedule returns what could be read together with an error.
+// readSchedule parses a stored definition. On error it still returns the fields that it could read.
 func readSchedule(def json.RawMessage) (*schedule, error) {
 	var w written
 	err := json.Unmarshal(def, &w)
@@ -80,7 +80,8 @@ func readSchedule(def json.RawMessage) (*schedule, error) {
 	return s, s.check()
 }
 
-// when is what progress.When holds: a leader of any release starts afresh when it changes.
+// when returns the value for progress.When. A leader of any release restarts the schedule from the
+// current time when this value changes.
 func (s *schedule) when() string {
 	if s.Disabled {
 		return When(task.Schedule{Cron: dormantCron})
@@ -112,7 +113,7 @@ func (s *schedule) check() error {
 		mistakes = append(mistakes, "headers: "+err.Error())
 	}
 	if n := len(s.Args) + len(s.Kwargs); n > MaxArguments {
-		mistakes = append(mistakes, fmt.Sprintf("its arguments have %d bytes, and may have %d: give the task a name by which it finds them", n, MaxArguments))
+		mistakes = append(mistakes, fmt.Sprintf("its arguments have %d bytes, and may have %d: pass a reference to the data instead", n, MaxArguments))
 	} else if _, err := s.publication("id", time.Time{}, time.Time{}); err != nil {
 		mistakes = append(mistakes, err.Error())
 	}
@@ -170,7 +171,7 @@ func (s *schedule) publication(id string, due, sent time.Time) (*broker.Publicat
 	return p, nil
 }
 
-// When is the times of a schedule in words: "every 15m", "30 2 * * * Europe/Berlin".
+// When describes the times of a schedule: "every 15m", "30 2 * * * Europe/Berlin".
 func When(s task.Schedule) string {
 	if s.Cron != "" {
 		return s.Cron + " " + cmp.Or(s.Timezone, "UTC")

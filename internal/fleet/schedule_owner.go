@@ -42,7 +42,7 @@ type host struct {
 }
 
 func (f *firing) currentHosts() (all []host) {
-	for _, r := range f.leader.roll.present() {
+	for _, r := range f.leader.members.present() {
 		all = append(all, host{owner{r.ID[:8], digest(encode(r.Queues))[:8], f.state.Members[r.ID].Joined.UnixMilli()}, r})
 	}
 	slices.SortFunc(all, func(a, b host) int { return cmp.Compare(b.Joined, a.Joined) })

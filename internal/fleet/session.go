@@ -16,31 +16,32 @@ const (
 	goodbyeLimit    = 500 * time.Millisecond
 )
 
-// session is a Member on one connection. Whatever goes wrong ends it, and a leadership with it.
+// session is the state of a Member for one broker connection. Any failure ends the session, and with
+// it the member's leadership.
 type session struct {
 	*Member
-	link    *link
-	out     *sender
-	queue   broker.Consumer // of LeaderQueue
-	leader  *leader         // nil until that delivers
-	beside  sync.WaitGroup
-	obeying chan struct{} // a token for each command that is carried out
+	link         *link
+	out          *sender
+	queue        broker.Consumer // consumer of LeaderQueue
+	leader       *leader         // nil until LeaderQueue delivers to this session
+	goroutines   sync.WaitGroup
+	commandSlots chan struct{} // semaphore: limits the commands that run concurrently
 
-	heard, reported, knocked, ticked time.Time
-	leaving                          bool
+	heard, reported, sentViaQueue, ticked time.Time
+	leaving                               bool
 
 	sent     *report // the base of the next short report, or nil
 	sentFull int64   // the Seq of the last full report
 }
 
-// attend connects, and returns why that has ended.
-func (m *Member) attend(ctx context.Context) error {
+// runSession connects and takes part in the fleet until the session ends. It returns the reason.
+func (m *Member) runSession(ctx context.Context) error {
 	l, err := dial(ctx, m.opts.Dialer)
 	if err != nil {
 		return err
 	}
-	s := &session{Member: m, link: l, out: newSender(), obeying: make(chan struct{}, maxObeying)}
-	defer s.beside.Wait()
+	s := &session{Member: m, link: l, out: newSender(), commandSlots: make(chan struct{}, maxCommands)}
+	defer s.goroutines.Wait()
 	defer l.close(ctx)
 	if err := s.subscribe(ctx); err != nil {
 		return err
@@ -48,16 +49,16 @@ func (m *Member) attend(ctx context.Context) error {
 	life, end := context.WithCancel(context.WithoutCancel(ctx))
 	defer end()
 	// Goroutines: the sender, which only calls the session; it ends with life and is waited for.
-	s.beside.Go(func() { s.out.run(life, l.Session) })
+	s.goroutines.Go(func() { s.out.run(life, l.Session) })
 	s.heard, s.ticked = time.Now(), time.Now()
-	s.knock(s.report())
+	s.sendViaLeaderQueue(s.report())
 	return s.serve(life, ctx.Done())
 }
 
 func (s *session) subscribe(ctx context.Context) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, confirmLimit)
 	defer cancel()
-	// A worker that may not declare these finds them made by `topology apply`.
+	// A user without permission to declare these relies on `topology apply` having created them.
 	declaring := s.link.Apply(ctx, Topology())
 	if declaring != nil && !errors.Is(declaring, broker.ErrForbidden) {
 		return declaring
@@ -66,14 +67,14 @@ func (s *session) subscribe(ctx context.Context) (err error) {
 		s.queue, err = s.link.Consume(ctx, broker.Source{Queue: broker.Queue{Name: LeaderQueue, Declare: broker.DeclarePassive}, Credit: credit})
 	}
 	if declaring != nil && errors.Is(err, broker.ErrTopology) {
-		return fmt.Errorf("%w: %s or %s is missing, and this user may not declare it: run `magne-actors topology apply` as one who may", broker.ErrTopology, Exchange, LeaderQueue)
+		return fmt.Errorf("%w: %s or %s is missing, and this user may not declare it: run `magne-actors topology apply` as a user who may", broker.ErrTopology, Exchange, LeaderQueue)
 	}
 	return err
 }
 
-// serve is the one loop of a member.
+// serve is the member's event loop.
 func (s *session) serve(life context.Context, stop <-chan struct{}) error {
-	// A long timer would not notice that the clock is set.
+	// Tick every second, because a long timer would miss a jump of the wall clock.
 	toFullSecond := func() time.Duration { return time.Second - time.Duration(s.wall().Nanosecond()) }
 	tick, first := time.NewTimer(toFullSecond()), time.After(firstStateLimit)
 	var leave <-chan time.Time
@@ -83,8 +84,8 @@ func (s *session) serve(life context.Context, stop <-chan struct{}) error {
 			if !ok {
 				return s.link.ended(s.link.inbox)
 			}
-			s.heed(d, func() error { return s.onInbox(life, d) })
-			_ = s.link.inbox.Settle(d.Tag, broker.Ack) // or the deliveries end
+			s.accept(d, func() error { return s.onInbox(life, d) })
+			_ = s.link.inbox.Settle(d.Tag, broker.Ack) // without acks the broker would stop delivering
 		case d, ok := <-s.queue.Deliveries():
 			if !ok {
 				return s.link.ended(s.queue)
@@ -93,12 +94,12 @@ func (s *session) serve(life context.Context, stop <-chan struct{}) error {
 		case then := <-s.out.answers:
 			then()
 		case <-s.changed:
-			s.tellLeader()
+			s.reportToLeader()
 		case <-tick.C:
 			s.onTick()
 			tick.Reset(toFullSecond())
 		case <-first:
-			s.keep()
+			s.applyOverrides()
 		case <-stop:
 			stop, leave = nil, time.After(goodbyeLimit)
 			s.goodbye()
@@ -114,22 +115,24 @@ func (s *session) serve(life context.Context, stop <-chan struct{}) error {
 
 func (s *session) leads() bool { return s.leader != nil && s.leader.state != nil }
 
-// heed has a message read, unless it has strayed here.
-func (s *session) heed(d *broker.Delivery, read func() error) {
-	if strayed(d) {
+// accept calls read for a message that came through the fleet's exchange. It counts a message as
+// rejected if it came another way or read fails.
+func (s *session) accept(d *broker.Delivery, read func() error) {
+	if misrouted(d) {
 		s.refuse(refusedRoute, d, errors.New("it was not published to the exchange "+Exchange))
 	} else if err := read(); err != nil {
 		s.refuse(refusedFormat, d, err)
 	}
 }
 
-// onInbox passes over the kinds of a newer release.
+// onInbox dispatches a message by its type. It ignores unknown types, which may come from a newer
+// release.
 func (s *session) onInbox(life context.Context, d *broker.Delivery) error {
 	switch {
-	case d.Type == kindQuestion:
-		return s.onQuestion(d)
-	case d.Type == kindHearsay:
-		return s.onHearsay(d)
+	case d.Type == kindStateRequest:
+		return s.onStateRequest(d)
+	case d.Type == kindPeerState:
+		return s.onPeerState(d)
 	case d.Type == kindState:
 		return s.onCopy(d.Body)
 	case d.Type == kindUpdate:
@@ -144,16 +147,17 @@ func (s *session) onInbox(life context.Context, d *broker.Delivery) error {
 	return nil
 }
 
-// onLeaderQueue begins to lead: AMQP has no other sign that a consumer is the active one.
+// onLeaderQueue handles a delivery from the leader queue. The first one makes this member the leader:
+// AMQP has no other way to tell a consumer that it is the active one.
 func (s *session) onLeaderQueue(d *broker.Delivery) {
 	if s.leader == nil {
 		if s.leaving {
-			return // it goes to the next one
+			return // leave the message for the next leader
 		}
 		s.leader = claim(s)
 	}
 	held := false
-	s.heed(d, func() (err error) {
+	s.accept(d, func() (err error) {
 		switch d.Type {
 		case kindReport:
 			err = s.leader.onReport(d)
@@ -167,35 +171,37 @@ func (s *session) onLeaderQueue(d *broker.Delivery) {
 		return err
 	})
 	if !held {
-		_ = s.queue.Settle(d.Tag, broker.Ack) // or the deliveries end
+		_ = s.queue.Settle(d.Tag, broker.Ack) // without acks the broker would stop delivering
 	}
 }
 
 func (s *session) onTick() {
-	if s.stoodStill() {
+	if s.checkStalled() {
 		return
 	}
 	now := time.Now()
 	s.ticked = now
 	if reason, since := s.link.Blocked(); !since.IsZero() {
-		// Nobody can say anything, so nobody's silence counts.
+		// No member can publish while the broker blocks publishers, so suspend all timeouts.
 		s.heard = now
-		s.note(func() { s.problem = "the broker blocks publishers: " + reason })
+		s.locked(func() { s.problem = "the broker blocks publishers: " + reason })
 		s.holder.Blocked()
 		if s.leader != nil {
-			s.leader.roll.excuse(now)
+			s.leader.members.resetTimeouts(now)
 		}
 		return
 	}
-	s.askAround()
+	s.askPeers()
 	s.raiseWarnings()
 	if elapsed(s.reported, beat) {
-		s.tellLeader()
+		s.reportToLeader()
 	}
 	if s.leader != nil {
 		s.leader.onTick()
 	}
 }
 
-// elapsed is for those who look each second, and must not lose one by being a little early.
+// elapsed reports whether d has passed since the given time. It allows half a second of slack, so
+// that a check that runs every second is not a whole second late because its tick came slightly
+// early.
 func elapsed(since time.Time, d time.Duration) bool { return time.Since(since) > d-time.Second/2 }

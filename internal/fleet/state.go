@@ -20,18 +20,18 @@ func (v version) after(w version) bool {
 	return cmp.Or(cmp.Compare(v.Epoch, w.Epoch), cmp.Compare(v.Seq, w.Seq)) > 0
 }
 
-// state is all that a fleet remembers. Only a leader changes one, its own. A field
-// that changes during an epoch needs a counterpart in update.
+// state is the shared state of a fleet. Only the leader modifies it, and only its own instance of it.
+// A field that changes during an epoch needs a counterpart in update.
 type state struct {
 	V format `json:"v"`
 	version
 	Leader    string              `json:"leader"`
-	Since     time.Time           `json:"since"` // it leads
+	Since     time.Time           `json:"since"` // when Leader took over
 	Members   map[string]presence `json:"members"`
 	Schedules union               `json:"schedules"`
-	Progress  map[string]progress `json:"progress"` // of the schedules
+	Progress  map[string]progress `json:"progress"` // by schedule key
 	Throttles union               `json:"throttles"`
-	Parts     throttle.Table      `json:"parts"` // of the throttles
+	Parts     throttle.Table      `json:"parts"` // the allocation of throttle permits
 	Kept
 	Actual *actualPermits `json:"actual,omitempty"` // only in a stored snapshot
 
@@ -42,12 +42,13 @@ type state struct {
 type presence struct {
 	Identity
 	Joined time.Time `json:"joined"`
-	Silent time.Time `json:"silent,omitzero"` // since when, if its reports are overdue
+	Silent time.Time `json:"silent,omitzero"` // time of the member's last report, if its reports are overdue
 
 	Protocol int `json:"protocol,omitempty"`
 }
 
-// Kept is what operators have ordered, for instances that come later as well.
+// Kept holds the persistent overrides that operators have set. They also apply to instances that
+// start later.
 type Kept struct {
 	Pauses    map[string]Pause `json:"pauses"`    // by queue
 	Cancelled map[string]Mark  `json:"cancelled"` // by the id of a task
@@ -61,7 +62,7 @@ type Pause struct {
 	Until  time.Time `json:"until,omitzero"` // zero: until it is resumed
 }
 
-// Told is what follows the word "paused" in a sentence.
+// Told describes who paused, until when and why, as text to follow the word "paused".
 func (p Pause) Told() string {
 	text := "by " + p.By
 	if !p.Until.IsZero() {
@@ -75,14 +76,14 @@ func (p Pause) Told() string {
 
 func (p Pause) over(now time.Time) bool { return !p.Until.IsZero() && !now.Before(p.Until) }
 
-// Mark says that a task is not to run.
+// Mark records that a task is cancelled and must not start.
 type Mark struct {
 	At    time.Time `json:"at"`
 	Until time.Time `json:"until"`
 }
 
 func emptyState() *state {
-	s, _ := readState([]byte("{}")) // which is JSON
+	s, _ := readState([]byte("{}")) // cannot fail
 	return s
 }
 
@@ -115,7 +116,7 @@ func made[M ~map[string]V, V any](m M) M {
 	return m
 }
 
-// expire removes the orders whose time is over, and reports whether there were any.
+// expire removes the expired pauses and cancellations, and reports whether there were any.
 func (k *Kept) expire(now time.Time) bool {
 	before := len(k.Pauses) + len(k.Cancelled)
 	maps.DeleteFunc(k.Pauses, func(_ string, p Pause) bool { return p.over(now) })
@@ -137,7 +138,7 @@ func unknownIn(body []byte) *unknown {
 	return unknownOf(body, encode(&known))
 }
 
-// unknownOf is what the object all has and known has not, or nil.
+// unknownOf returns the fields of the JSON object all that known lacks, or nil if there are none.
 func unknownOf(all, known json.RawMessage) *unknown {
 	u, ours := &unknown{fields: fieldsOf(all), below: map[string]*unknown{}}, fieldsOf(known)
 	for name, value := range ours {
@@ -152,7 +153,7 @@ func unknownOf(all, known json.RawMessage) *unknown {
 	return u
 }
 
-// addTo puts the fields back into those objects that are still there.
+// addTo puts the unknown fields back into those JSON objects that still exist.
 func (u *unknown) addTo(object json.RawMessage) json.RawMessage {
 	if u == nil {
 		return object
@@ -165,6 +166,6 @@ func (u *unknown) addTo(object json.RawMessage) json.RawMessage {
 }
 
 func fieldsOf(object json.RawMessage) (fields map[string]json.RawMessage) {
-	_ = json.Unmarshal(object, &fields) // what is no object has none
+	_ = json.Unmarshal(object, &fields) // a value that is not an object has no fields
 	return fields
 }

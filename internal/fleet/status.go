@@ -10,32 +10,32 @@ import (
 
 // Status is a fleet as one member knows it. Its lists are sorted by name, and never null.
 type Status struct {
-	Self    string    `json:"self,omitempty"`    // the id of that member
-	Problem string    `json:"problem,omitempty"` // why it is not in touch with a leader; the rest is old then
-	Leader  string    `json:"leader"`            // its name
-	Since   time.Time `json:"since,omitzero"`    // it leads
+	Self    string    `json:"self,omitempty"`    // the id of the reporting member
+	Problem string    `json:"problem,omitempty"` // why it has no contact with a leader; the other fields are then out of date
+	Leader  string    `json:"leader"`            // the leader's name
+	Since   time.Time `json:"since,omitzero"`    // when the leader took over
 
 	Instances []InstanceStatus `json:"instances"`
 	Schedules []ScheduleStatus `json:"schedules"`
 	Throttles []ThrottleStatus `json:"throttles"`
 	Pauses    map[string]Pause `json:"pauses"`    // by queue
-	Cancelled int              `json:"cancelled"` // tasks that will not run if they come
+	Cancelled int              `json:"cancelled"` // number of task ids that are marked as cancelled
 	Counts    Counts           `json:"-"`
 }
 
 // Counts is what one member has done since its start.
 type Counts struct {
 	Fires   map[string]int64 // tasks that it has sent, by schedule
-	Refused map[string]int64 // messages, by reason
+	Refused map[string]int64 // rejected fleet messages, by reason
 }
 
-// InstanceStatus is a member.
+// InstanceStatus describes one member of the fleet.
 type InstanceStatus struct {
 	ID string `json:"id"`
 	Identity
 	Leads  bool      `json:"leads"`
 	Joined time.Time `json:"joined"`
-	Silent time.Time `json:"silent,omitzero"` // since when the leader has not heard of it, if that is over 10 s
+	Silent time.Time `json:"silent,omitzero"` // time of its last report, if that was more than 10 s ago
 }
 
 // The states of a schedule.
@@ -65,14 +65,14 @@ type ScheduleStatus struct {
 	Next     time.Time `json:"next,omitzero"`
 	Error    string    `json:"error,omitempty"`
 	Pause    *Pause    `json:"pause,omitempty"`
-	Versions int       `json:"versions"` // above 1: the instances differ about it
+	Versions int       `json:"versions"` // above 1 if the instances define it differently
 	Conflict
 
 	Missed      time.Time `json:"missed,omitzero"`        // the first run that was dropped since the last one was sent
 	UnknownTask string    `json:"unknown_task,omitempty"` // which pool lacks the task
 }
 
-// Times is the part of the schedule that says when.
+// Times returns the fields of the schedule that determine when it fires.
 func (s *ScheduleStatus) Times() task.Schedule {
 	return task.Schedule{
 		Name: nameOf(s.Name), Cron: s.Cron, Timezone: s.Timezone, Disabled: s.State == ScheduleDisabled,
@@ -80,7 +80,7 @@ func (s *ScheduleStatus) Times() task.Schedule {
 	}
 }
 
-// Leads reports whether the member that tells it is the leader.
+// Leads reports whether the member that produced this status is the leader.
 func (s *Status) Leads() bool {
 	return s.Problem == "" && slices.ContainsFunc(s.Instances, func(i InstanceStatus) bool { return i.Leads && i.ID == s.Self })
 }
@@ -122,7 +122,7 @@ func (s *state) scheduleStatus(name string, now time.Time) ScheduleStatus {
 	case p.Error != "":
 		out.State = ScheduleFailing
 	}
-	if err != nil { // it is of a newer release
+	if err != nil { // the definition is from a newer release
 		return out
 	}
 	next := def.times.Next(from)

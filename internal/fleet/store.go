@@ -27,15 +27,15 @@ type store struct {
 	updates []*update // the stored updates before the takeover
 
 	confirmed *state  // the newest state that the broker has confirmed, or nil; never changed
-	snapshot  version // of the newest confirmed snapshot
-	permits   version // of the newest confirmed snapshot or checkpoint
+	snapshot  version // version of the newest confirmed snapshot
+	permits   version // version of the newest confirmed snapshot or checkpoint
 
 	dirty        bool // the state has changed
 	permitsMoved bool // only its permits have changed
 	writing      bool
-	waiting      []func()  // are called when the next snapshot is confirmed
-	wrote        time.Time // the last snapshot
-	copied       time.Time // the last message to all members
+	waiting      []func()  // callbacks for when the next snapshot is confirmed
+	wrote        time.Time // when the last snapshot was written
+	copied       time.Time // when the last message was sent to all members
 }
 
 // heldMessage is an unacknowledged delivery of a snapshot or an update.
@@ -61,7 +61,7 @@ func (l *leader) onStored(d *broker.Delivery) error {
 			l.found = s
 		}
 	case s.Epoch > l.state.Epoch, s.Epoch == l.state.Epoch && s.Leader != l.id:
-		l.log.Warn("the broker had lost the state of the fleet: going on from a copy")
+		l.log.Warn("the broker had lost the state of the fleet: restoring it from a member's copy")
 		l.takeOver(s)
 	}
 	l.held = append(l.held, heldMessage{d.Tag, s.version, false})
@@ -89,7 +89,7 @@ func (l *leader) release() {
 	l.held = slices.DeleteFunc(l.held, func(h heldMessage) bool {
 		spare := l.snapshot.after(h.version) || h.update && l.permits.after(h.version) || seen[h.version]
 		if seen[h.version] = true; spare {
-			_ = l.queue.Settle(h.tag, broker.Ack) // or the deliveries end
+			_ = l.queue.Settle(h.tag, broker.Ack) // without acks the broker would stop delivering
 		}
 		return spare
 	})
@@ -119,7 +119,7 @@ func (l *leader) write() {
 		}
 		l.onConfirmed(next, snapshot, checkpoint)
 		if s != l.state {
-			return // a takeover has replaced it, together with the changes of those who wait
+			return // a takeover has replaced the state, so the waiting commands' changes are lost
 		}
 		l.broadcast(change)
 		for _, then := range waiting {

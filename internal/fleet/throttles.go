@@ -10,13 +10,13 @@ import (
 	"github.com/magne-actors/magne-actors/internal/fleet/throttle"
 )
 
-// This file carries what the package throttle decides: wants go with a member's report, and
-// parts come with the state.
+// This file connects package throttle to the fleet's messages: a member sends its demand with its
+// report, and receives its permits with the state.
 
-// Throttles has the member's parts of the limits that the fleet keeps together.
+// Throttles returns the holder of this member's permits for the fleet-wide limits.
 func (m *Member) Throttles() *throttle.Holder { return m.holder }
 
-// addThrottles completes a report.
+// addThrottles adds the member's throttle definitions and permit claims to a report.
 func (m *Member) addThrottles(r *report) {
 	r.Parts = m.holder.Report()
 	for name, limit := range m.holder.Offer() {
@@ -25,7 +25,7 @@ func (m *Member) addThrottles(r *report) {
 	}
 }
 
-// limits are the throttles that count, of those that this release can read.
+// limits returns the throttles in force, omitting any that this release cannot read.
 func (s *state) limits() map[string]throttle.Limit {
 	all := map[string]throttle.Limit{}
 	for name, d := range s.Throttles {
@@ -37,31 +37,32 @@ func (s *state) limits() map[string]throttle.Limit {
 	return all
 }
 
-// stoodStill ends the session of a process that was stopped for long. What it would read now is
-// old, and may give it parts that others have by now.
-func (s *session) stoodStill() bool {
+// checkStalled ends the session if the process was suspended for longer than silentAfter, and reports
+// whether it did. The messages that it would read next are out of date, and could give it permits
+// that other members hold by now.
+func (s *session) checkStalled() bool {
 	still := time.Since(s.ticked)
 	if still > silentAfter {
-		s.out.err = fmt.Errorf("this process has stood still for %v", still.Round(time.Second))
+		s.out.err = fmt.Errorf("this process was stalled for %v", still.Round(time.Second))
 	}
 	return still > silentAfter
 }
 
-// words is what the members have said of their parts. A report to the leader before may be
-// about another table.
-func (l *leader) words() map[string]throttle.Word {
-	all := map[string]throttle.Word{}
-	for id, a := range l.roll {
-		all[id] = throttle.Word{}
+// latestReports returns each member's latest report about its permits. It ignores a report that was
+// meant for the previous leader, which may refer to a different table.
+func (l *leader) latestReports() map[string]throttle.LatestReport {
+	all := map[string]throttle.LatestReport{}
+	for id, a := range l.members {
+		all[id] = throttle.LatestReport{}
 		if r := a.report; r != nil && (r.Heard == l.state.Epoch || r.Bye) {
-			all[id] = throttle.Word{Report: &r.Parts, Bye: r.Bye}
+			all[id] = throttle.LatestReport{Report: &r.Parts, Bye: r.Bye}
 		}
 	}
 	return all
 }
 
-func (l *leader) deal() {
-	if len(l.state.Throttles)+len(l.state.Parts.Hands) > 0 && l.state.Parts.Deal(l.state.limits(), l.words(), l.wall()) {
+func (l *leader) allocatePermits() {
+	if len(l.state.Throttles)+len(l.state.Parts.Grants) > 0 && l.state.Parts.Allocate(l.state.limits(), l.latestReports(), l.wall()) {
 		l.permitsMoved = true
 	}
 }
@@ -72,24 +73,25 @@ func (l *leader) resetThrottle(name string) (starts int, err error) {
 		return 0, missingError{"throttle", name}
 	}
 	starts = l.state.Parts.Reset(name)
-	l.deal()
+	l.allocatePermits()
 	return starts, nil
 }
 
-// ThrottleStatus is a limit, and who has its parts.
+// ThrottleStatus describes a limit and which pools hold its permits.
 type ThrottleStatus struct {
 	Name string `json:"name"`
 	throttle.Limit
-	Text     string        `json:"text"`     // the limit for people
-	Versions int           `json:"versions"` // above 1: the instances differ about it
+	Text     string        `json:"text"`     // the limit in human-readable form
+	Versions int           `json:"versions"` // above 1 if the instances define it differently
 	Parts    []PartsStatus `json:"parts"`
 	Conflict
 }
 
-// PartsStatus is what one pool of one instance may use; with Per, of all keys together.
+// PartsStatus is the number of permits that one pool of one instance may use. For a limit with Per it
+// is the sum over all keys.
 type PartsStatus struct {
 	ID      string `json:"id"`
-	Name    string `json:"name"` // of the instance
+	Name    string `json:"name"` // the instance's name
 	Pool    string `json:"pool"`
 	Burst   int    `json:"burst"`
 	Running int    `json:"running"`
@@ -107,7 +109,7 @@ func (s *state) throttleStatus() []ThrottleStatus {
 
 func (s *state) partsStatus(name string) []PartsStatus {
 	all := []PartsStatus{}
-	for _, h := range s.Parts.Hands {
+	for _, h := range s.Parts.Grants {
 		if h.Throttle != name || h.May == (throttle.Parts{}) {
 			continue
 		}

@@ -16,9 +16,9 @@ type update struct {
 	Leader string `json:"leader"`
 	Base   int64  `json:"base"` // the Seq of the earlier state
 
-	Parts throttle.Table            `json:"parts,omitzero"` // without its hands
-	Hands []listEdit[throttle.Hand] `json:"hands,omitempty"`
-	// Checkpoint is true if Hands starts from an empty list, so that the update does not depend on
+	Parts  throttle.Table             `json:"parts,omitzero"` // without Grants, which are sent as edits
+	Grants []listEdit[throttle.Grant] `json:"hands,omitempty"`
+	// Checkpoint is true if Grants starts from an empty list, so that the update does not depend on
 	// the permit updates before it.
 	Checkpoint bool `json:"checkpoint,omitempty"`
 
@@ -41,8 +41,8 @@ func (s *state) heartbeat() *update {
 
 // permitsSince returns the changes of the permits. Its cost does not depend on the schedules.
 func (s *state) permitsSince(old *state) *update {
-	u := &update{version: s.version, Leader: s.Leader, Base: old.Seq, Parts: s.Parts, Hands: diffList(old.Parts.Hands, s.Parts.Hands)}
-	u.Parts.Hands = nil
+	u := &update{version: s.version, Leader: s.Leader, Base: old.Seq, Parts: s.Parts, Grants: diffList(old.Parts.Grants, s.Parts.Grants)}
+	u.Parts.Grants = nil
 	return u
 }
 
@@ -73,12 +73,12 @@ func (s *state) with(u *update) (_ *state, err error) {
 	if u.Seq == s.Seq {
 		return s, nil
 	}
-	next, hands := *s, s.Parts.Hands
+	next, grants := *s, s.Parts.Grants
 	if u.Checkpoint {
-		hands = nil
+		grants = nil
 	}
 	next.version, next.Parts = u.version, u.Parts
-	next.Parts.Hands, err = editList(hands, u.Hands)
+	next.Parts.Grants, err = editList(grants, u.Grants)
 	next.Members, next.Throttles = u.Members.apply(s.Members), u.Throttles.apply(s.Throttles)
 	next.Schedules, next.Progress = u.Schedules.apply(s.Schedules), u.Progress.apply(s.Progress)
 	next.Pauses, next.Cancelled = u.Pauses.apply(s.Pauses), u.Cancelled.apply(s.Cancelled)

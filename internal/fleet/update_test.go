@@ -185,13 +185,13 @@ func TestAnOlderLeaderFindsNoPermitThatMayBeInUse(t *testing.T) {
 		r.runTask(r.openGates(limit, 1)[0], "")
 		r.kill(r.nodes[0])
 		s := r.storedSnapshot()
-		r.want("permits after a crash", s.Parts.Hands, []throttle.Hand{{Seat: throttle.Seat{Throttle: "api"}, Member: reserveID, Held: throttle.Parts{10, 3}}})
+		r.want("permits after a crash", s.Parts.Grants, []throttle.Grant{{Scope: throttle.Scope{Throttle: "api"}, Member: reserveID, Held: throttle.Parts{10, 3}}})
 		r.want("their holder is a member, so the leader waits for it", s.Members[reserveID].Name != "", true)
 	})
 	inBubble(t, func(r *rig) {
 		r.openGates(limit, 1)
 		r.stop(r.nodes[0])
 		s := r.storedSnapshot()
-		r.want("permits and members after a graceful shutdown", len(s.Parts.Hands)+len(s.Members), 0)
+		r.want("permits and members after a graceful shutdown", len(s.Parts.Grants)+len(s.Members), 0)
 	})
 }

@@ -10,11 +10,11 @@ import (
 	"github.com/magne-actors/magne-actors/broker"
 )
 
-// What a fleet has on the broker.
+// The names of the fleet's exchange and queues on the broker.
 const (
 	Exchange    = "magne.v1.fleet"
 	LeaderQueue = "magne.v1.leader"
-	// InboxPrefix begins the name of the queue that each connection has for itself.
+	// InboxPrefix is the prefix of the exclusive queue that each connection declares for itself.
 	InboxPrefix = "magne.v1.fleet."
 )
 
@@ -24,7 +24,7 @@ const (
 	keyAll    = "all"
 )
 
-// The kinds of message, as the property type has them.
+// The message types, as sent in the AMQP property "type".
 const (
 	kindReport  = "member"
 	kindState   = "state"
@@ -35,12 +35,12 @@ const (
 )
 
 const (
-	beat         = 5 * time.Second  // between reports, copies of the state, and heartbeats
-	silentAfter  = 10 * time.Second // without a report: the state says so
-	knockAfter   = 15 * time.Second // without a state: a message to the leader's queue makes a leader
-	goneAfter    = 25 * time.Second // without a report
-	confirmLimit = 10 * time.Second // for an answer of a broker that does not block publishers
-	rewriteAfter = 5 * time.Minute  // or the broker's consumer_timeout takes the state away
+	beat         = 5 * time.Second  // interval of reports and heartbeats
+	silentAfter  = 10 * time.Second // a member without a report for this long is marked as silent
+	electAfter   = 15 * time.Second // a member without a state for this long publishes to the leader queue, which elects a leader
+	goneAfter    = 25 * time.Second // a member without a report for this long is removed
+	confirmLimit = 10 * time.Second // timeout for a reply from a broker that is not blocking publishers
+	rewriteAfter = 5 * time.Minute  // the state is rewritten this often, so that the broker's consumer_timeout does not requeue it
 	forgetAfter  = 7 * 24 * time.Hour
 )
 
@@ -48,7 +48,7 @@ const (
 // Older releases report none, which reads as protocol 0. All use the format 1.
 const protocol = 1
 
-// Topology is what all members share.
+// Topology returns the exchange, queue and binding that all members share.
 func Topology() broker.Topology {
 	return broker.Topology{
 		Exchanges: []broker.Exchange{{Name: Exchange, Kind: "direct", Durable: true}},
@@ -71,7 +71,7 @@ func (*format) UnmarshalJSON(text []byte) error {
 	return nil
 }
 
-// Identity is who a member is, for people.
+// Identity is the human-readable identification of a member.
 type Identity struct {
 	Name    string `json:"name"`
 	PID     int    `json:"pid"`
@@ -82,7 +82,7 @@ type Identity struct {
 // passes on what a newer release has written in them.
 type Definitions map[string]json.RawMessage
 
-// Offer is what an instance brings to its fleet.
+// Offer is what an instance reports about its configuration: its queues, schedules and throttles.
 type Offer struct {
 	Queues    map[string]string `json:"queues,omitempty"` // by pool
 	Schedules Definitions       `json:"schedules,omitempty"`
@@ -98,7 +98,8 @@ func (d Definitions) equal(e Definitions) bool {
 	return maps.EqualFunc(d, e, func(a, b json.RawMessage) bool { return bytes.Equal(a, b) })
 }
 
-// encode is JSON of what is made of texts, numbers, and JSON and times that were read before.
+// encode marshals v to JSON and panics on failure. Callers pass only strings, numbers, and JSON and
+// times that were parsed before, which cannot fail.
 func encode(v any) json.RawMessage {
 	text, err := json.Marshal(v)
 	if err != nil {
@@ -114,7 +115,7 @@ func message(kind, key string, body []byte) *broker.Publication {
 	}
 }
 
-// strayed reports whether a message has come by a way that takes no right to the fleet.
-// Producers reach any queue by the default exchange, and a dead-letter exchange repeats a message
-// with the name of its user.
-func strayed(d *broker.Delivery) bool { return d.Exchange != Exchange || d.Headers["x-death"] != nil }
+// misrouted reports whether a message arrived by a route that needs no permission on the fleet's
+// exchange. Any producer can reach any queue through the default exchange, and a dead-letter exchange
+// republishes a message with its original user.
+func misrouted(d *broker.Delivery) bool { return d.Exchange != Exchange || d.Headers["x-death"] != nil }

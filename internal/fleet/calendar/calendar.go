@@ -8,17 +8,19 @@ import (
 )
 
 const (
-	// Grace is how late a time may be without being missed. It is longer than a takeover.
+	// Grace is how late a run may be before it counts as missed. It is longer than a change of leader
+	// takes.
 	Grace = time.Minute
-	// MaxAhead is how far a clock may be set back and is still waited for.
+	// MaxAhead is the largest backward jump of the clock that a schedule waits out. After a larger
+	// one it continues from the new time.
 	MaxAhead = time.Hour
 )
 
-// Calendar is the times of one schedule.
+// Calendar computes the due times of one schedule.
 type Calendar struct {
 	name          string
-	cron          cron.Schedule // nil: every
-	hourly        bool          // the hour of cron begins with *
+	cron          cron.Schedule // nil for an interval schedule
+	hourly        bool          // the cron expression matches every hour
 	zone          *time.Location
 	every, jitter time.Duration
 	expires       time.Duration // 0: never
@@ -33,21 +35,23 @@ func (c *Calendar) Next(t time.Time) time.Time {
 	}
 	t = t.In(c.zone)
 	next := c.cron.Next(t)
-	// The parser has only the first time of an hour that is skipped run in the hour after it.
+	// When daylight saving time skips an hour, the cron library moves only the first run of that hour
+	// to the next one. Find the others by using the zone's previous offset.
 	if end, before, by := shifted(t); by > 0 {
 		if skipped := c.cron.Next(t.In(time.FixedZone("", before))); skipped.Before(end) && skipped.Before(next) {
 			return skipped.In(c.zone)
 		}
 	}
-	// And it has those of an hour that is repeated run twice.
+	// When an hour is repeated, the library fires its runs twice. Only hourly schedules should.
 	if end, _, by := shifted(next); by < 0 && !c.hourly {
 		return c.cron.Next(end.Add(-time.Second))
 	}
 	return next
 }
 
-// shifted says by how many seconds the clock has jumped, if t is within as many after that; and
-// then when they end, and what the offset of the zone was before.
+// shifted detects whether t falls just after a change of its zone's offset, within the length of that
+// jump. If so, it returns the end of that period, the previous offset and the jump, both in seconds.
+// Otherwise it returns zero values.
 func shifted(t time.Time) (end time.Time, before, by int) {
 	change, _ := t.ZoneBounds()
 	_, before = change.Add(-time.Second).Zone()
@@ -58,15 +62,17 @@ func shifted(t time.Time) (end time.Time, before, by int) {
 	return end, before, after - before
 }
 
-// ID is that of the task for a time. Whoever sends it, and how often, it is the same.
+// ID returns the task id for a due time. Every leader computes the same id, so a run that is sent
+// twice can be recognized.
 func (c *Calendar) ID(due time.Time) string {
 	return "schedule/" + c.name + "/" + due.UTC().Format(time.RFC3339)
 }
 
-// SentAt is a time with its jitter. That comes from the id, so that all leaders agree on it.
+// SentAt returns a due time plus its jitter. The jitter is derived from the task id, so that all
+// leaders agree on it.
 func (c *Calendar) SentAt(due time.Time) time.Time {
 	h := fnv.New64a()
-	_, _ = h.Write([]byte(c.ID(due))) // into memory
+	_, _ = h.Write([]byte(c.ID(due))) // writing to a hash cannot fail
 	return due.Add(time.Duration(h.Sum64()%uint64(c.jitter/time.Second+1)) * time.Second)
 }
 
@@ -74,14 +80,14 @@ func (c *Calendar) SentAt(due time.Time) time.Time {
 type Action uint8
 
 const (
-	Wait   Action = iota // nothing is due before the time
-	Fire                 // send the task of the time
-	Skip                 // all up to the time was missed
-	Rewind               // the clock was set back too far to wait for it: go on from the time
+	Wait   Action = iota // nothing is due before the returned time
+	Fire                 // send the run that is due at the returned time
+	Skip                 // all runs up to the returned time were missed
+	Rewind               // the clock jumped back too far: continue from the returned time
 )
 
-// Decide says what to do now when all times up to done are dealt with. Unless that is to wait,
-// the time that it returns is the next done.
+// Decide returns what to do now, given that all runs up to done have been handled. Unless the action
+// is Wait, the returned time is the new value of done.
 func (c *Calendar) Decide(done, now time.Time) (Action, time.Time) {
 	action, at := c.decide(done, now)
 	if action == Fire && c.expires > 0 && !now.Before(c.SentAt(at).Add(c.expires)) {
@@ -101,7 +107,7 @@ func (c *Calendar) decide(done, now time.Time) (Action, time.Time) {
 	case next.After(late):
 		return Fire, next
 	}
-	// A time that is due anyway makes up for those before it.
+	// Skip the missed runs if the schedule says so, or if a newer run is due anyway.
 	if fresh := c.Next(late); c.skipMissed || !fresh.IsZero() && !fresh.After(now) {
 		return Skip, late
 	}
@@ -111,8 +117,8 @@ func (c *Calendar) decide(done, now time.Time) (Action, time.Time) {
 	return Fire, next
 }
 
-// latest is the last time up to limit, of which first is one. It bisects, since a clock that was
-// set forward by years has passed millions.
+// latest returns the last due time up to limit. first is a known due time. It uses binary search,
+// because a clock that jumped forward by years has passed millions of runs.
 func (c *Calendar) latest(first, limit time.Time) time.Time {
 	for limit.Sub(first) >= time.Second {
 		middle := first.Add(limit.Sub(first) / 2)

@@ -114,7 +114,7 @@ func TestMistakes(t *testing.T) {
 		`is "mondays": use 0 to 7`:                                {Cron: "0 0 * * mondays"},
 		`write "@daily"`:                                          {Cron: "Daily"},
 		`cron: missing`:                                           {},
-		`every: cron says when already`:                           {Cron: "@daily", Every: time.Hour},
+		`every: cron is set too`:                                  {Cron: "@daily", Every: time.Hour},
 		`every: 1.5s is not a number of whole seconds`:            {Every: 1500 * time.Millisecond},
 		`jitter: 1h0m0s is more than`:                             {Every: time.Minute, Jitter: time.Hour},
 		`did you mean "Europe/Berlin"?`:                           {Cron: "@daily", Timezone: "Europe/Berln"},
@@ -148,8 +148,13 @@ func TestNormalize(t *testing.T) {
 
 func TestOrdinarySchedulesHaveNoPitfalls(t *testing.T) {
 	for _, s := range []task.Schedule{
-		{Cron: "*/10 9-17 * * mon-fri", Jitter: 10 * time.Minute}, {Cron: "0 0 */2 * *"}, {Cron: "0 0 * * */2"}, {Cron: "0 0 15W * ?"},
-		{Cron: "0 0 * * 1-5/2"}, {Cron: "@weekly", Jitter: time.Hour}, {Every: 24 * time.Hour, Jitter: time.Hour},
+		{Cron: "*/10 9-17 * * mon-fri", Jitter: 10 * time.Minute},
+		{Cron: "0 0 */2 * *"},
+		{Cron: "0 0 * * */2"},
+		{Cron: "0 0 15W * ?"},
+		{Cron: "0 0 * * 1-5/2"},
+		{Cron: "@weekly", Jitter: time.Hour},
+		{Every: 24 * time.Hour, Jitter: time.Hour},
 	} {
 		parsed(t, s)
 		if s.Name = "s"; Pitfalls(s) != nil {

@@ -1,7 +1,7 @@
-// Package calendar says when a schedule is due: it reads cron expressions and intervals, and
-// decides what to do about times that were missed, and about a clock that was set.
+// Package calendar computes when a schedule is due. It parses cron expressions and intervals, and
+// decides how to handle missed runs and jumps of the clock.
 //
-// It has no clock, goroutine or lock, and nothing to close. The caller says what time it is, so
-// two leaders come to the same answer and a test needs no waiting. Zones are those of the
-// machine, or those of time/tzdata in a program that imports it.
+// It has no clock, goroutine or lock, and nothing to close. The caller passes the current time, so
+// two leaders reach the same result and tests need not wait. Time zones come from the machine, or
+// from time/tzdata in a program that imports it.
 package calendar

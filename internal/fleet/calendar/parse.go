@@ -14,8 +14,8 @@ import (
 	"github.com/magne-actors/magne-actors/task"
 )
 
-// NamePattern is what the name of a schedule looks like, and NameRule says it in words. The
-// name is a part of ids, which have at most 255 bytes.
+// NamePattern matches a valid schedule name, and NameRule describes it in words. The length is
+// limited because the name is part of task ids, which have at most 255 bytes.
 const (
 	NamePattern = `^[A-Za-z0-9_][A-Za-z0-9_.:/-]{0,199}$`
 	NameRule    = "letters, digits and _.:/-, at most 200"
@@ -25,7 +25,7 @@ var possibleName = regexp.MustCompile(NamePattern)
 
 // KeyError is what is wrong with one key of a schedule.
 type KeyError struct {
-	Key string // as magne.yaml calls it
+	Key string // the key's name in magne.yaml
 	Err error
 }
 
@@ -43,9 +43,9 @@ func Parse(s task.Schedule) (*Calendar, []*KeyError) {
 	c := &Calendar{name: s.Name, every: s.Every, jitter: s.Jitter, expires: s.Expires, skipMissed: s.SkipMissed}
 	check(possibleName.MatchString(s.Name), "name", "%.60q is not possible: use %s", s.Name, NameRule)
 	check(s.Cron != "" || s.Every != 0, "cron", `missing: say when, with cron ("30 2 * * *") or with every`)
-	check(s.Cron == "" || s.Every == 0, "every", "cron says when already: remove one of them")
+	check(s.Cron == "" || s.Every == 0, "every", "cron is set too: remove one of them")
 	check(s.Every >= 0 && s.Every%time.Second == 0, "every", "%v is not a number of whole seconds from 1", s.Every)
-	check(s.Every == 0 || s.Timezone == "", "timezone", "every knows no zone: for a time of the day use cron")
+	check(s.Every == 0 || s.Timezone == "", "timezone", "every does not use a time zone: for a time of day use cron")
 	check(s.Jitter >= 0 && s.Jitter%time.Second == 0, "jitter", "%v is not a number of whole seconds from 0", s.Jitter)
 	check(s.Every <= 0 || s.Jitter <= s.Every, "jitter", "%v is more than the %v between two times", s.Jitter, s.Every)
 	check(max(s.Every, s.Jitter) <= 366*24*time.Hour, "every", "neither it nor jitter can be more than a year")
@@ -65,8 +65,8 @@ func Parse(s task.Schedule) (*Calendar, []*KeyError) {
 	return c, nil
 }
 
-// parser reads what Vixie cron reads, and L, W and #. The 29th of February may be 8 years away,
-// and its fifth Monday 40.
+// parser returns a parser for Vixie cron syntax plus L, W and #. It searches 41 years ahead, because
+// the next February 29 can be 8 years away and the next fifth Monday of February 40.
 func parser() cron.Parser {
 	const fields = cron.Minute | cron.Hour | cron.Dom | cron.Month | cron.Dow
 	return cron.MustNewParser(fields | cron.Descriptor | cron.Extended | cron.DowOrDom | cron.StepWildcard).WithMaxSearchYears(41)

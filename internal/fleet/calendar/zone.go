@@ -11,8 +11,9 @@ import (
 	"github.com/agext/levenshtein"
 )
 
-// zoneNames only serve to say what was meant: package time cannot list its zones. They are the
-// third column of zone.tab in the tz database, which is in the public domain, and UTC.
+// zoneNames lists the time zones for "did you mean" suggestions, because package time cannot list
+// them. They are the third column of zone.tab in the tz database, which is in the public domain, and
+// UTC.
 //
 //go:embed zones.txt
 var zoneNames string
@@ -35,7 +36,8 @@ func loadZone(name string) (*time.Location, error) {
 	}
 }
 
-// nearestZone also knows a zone by its city.
+// nearestZone returns the zone whose full name or city is most similar to name, or "" if none is
+// close.
 func nearestZone(name string) (nearest string) {
 	name = strings.ToLower(name)
 	least := 1 + min(len(name)/4, 3)

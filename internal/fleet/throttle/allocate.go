@@ -17,13 +17,13 @@ type group []*entry
 
 // entry is one pool of one member in a group.
 type entry struct {
-	Hand
+	Grant
 	claim *Claim // nil: the member's report has none
 	heard bool   // the member has reported to this leader, and has not left
 	due   int    // the permits it should get, of the kind that is being allocated
 }
 
-func (s Seat) compare(t Seat) int {
+func (s Scope) compare(t Scope) int {
 	if s.Throttle != t.Throttle {
 		return strings.Compare(s.Throttle, t.Throttle)
 	}
@@ -33,9 +33,10 @@ func (s Seat) compare(t Seat) int {
 	return strings.Compare(s.Pool, t.Pool)
 }
 
-// compareHands is the order of a table. It is fixed so that permits do not move without a reason.
-func compareHands(a, b Hand) int {
-	if c := a.compare(b.Seat); c != 0 {
+// compareGrants defines the order of a table. The order is fixed so that permits do not move without
+// a reason.
+func compareGrants(a, b Grant) int {
+	if c := a.compare(b.Scope); c != 0 {
 		return c
 	}
 	return strings.Compare(a.Member, b.Member)
@@ -48,7 +49,7 @@ type memberClaim struct {
 	bye    bool
 }
 
-func sortedClaims(members map[string]Word) (all []memberClaim) {
+func sortedClaims(members map[string]LatestReport) (all []memberClaim) {
 	for member, w := range members {
 		if w.Report != nil {
 			all = slices.Grow(all, len(w.Claims))
@@ -58,7 +59,7 @@ func sortedClaims(members map[string]Word) (all []memberClaim) {
 		}
 	}
 	slices.SortFunc(all, func(a, b memberClaim) int {
-		if c := a.compare(b.Seat); c != 0 {
+		if c := a.compare(b.Scope); c != 0 {
 			return c
 		}
 		return strings.Compare(a.member, b.member)
@@ -66,27 +67,27 @@ func sortedClaims(members map[string]Word) (all []memberClaim) {
 	return all
 }
 
-// entries joins the hands and the claims in the order of the table. It merges two sorted lists,
+// entries joins the grants and the claims in the order of the table. It merges two sorted lists,
 // because it runs for every report and there may be thousands of keys.
-func (t *Table) entries(members map[string]Word) []entry {
-	hands, claims := t.Hands, sortedClaims(members)
-	if !slices.IsSortedFunc(hands, compareHands) {
-		hands = slices.SortedFunc(slices.Values(hands), compareHands)
+func (t *Table) entries(members map[string]LatestReport) []entry {
+	grants, claims := t.Grants, sortedClaims(members)
+	if !slices.IsSortedFunc(grants, compareGrants) {
+		grants = slices.SortedFunc(slices.Values(grants), compareGrants)
 	}
-	all := make([]entry, 0, max(len(hands), len(claims)))
+	all := make([]entry, 0, max(len(grants), len(claims)))
 	for _, c := range claims {
-		id := Hand{Seat: c.Seat, Member: c.member}
-		for ; len(hands) > 0 && compareHands(hands[0], id) <= 0; hands = hands[1:] {
-			all = append(all, entry{Hand: hands[0]})
+		id := Grant{Scope: c.Scope, Member: c.member}
+		for ; len(grants) > 0 && compareGrants(grants[0], id) <= 0; grants = grants[1:] {
+			all = append(all, entry{Grant: grants[0]})
 		}
-		if n := len(all); n > 0 && compareHands(all[n-1].Hand, id) == 0 {
+		if n := len(all); n > 0 && compareGrants(all[n-1].Grant, id) == 0 {
 			all[n-1].claim = c.Claim
 		} else if !c.bye {
-			all = append(all, entry{Hand: id, claim: c.Claim})
+			all = append(all, entry{Grant: id, claim: c.Claim})
 		}
 	}
-	for _, h := range hands {
-		all = append(all, entry{Hand: h})
+	for _, h := range grants {
+		all = append(all, entry{Grant: h})
 	}
 	return all
 }
@@ -121,14 +122,15 @@ func (e *entry) ticket() int64 {
 func (g group) allocate(l Limit, round int64) {
 	slices.SortFunc(g, func(a, b *entry) int {
 		return cmp.Or(cmp.Compare(a.ticket(), b.ticket()), cmp.Compare(b.May[Runs], a.May[Runs]), cmp.Compare(b.May[Starts], a.May[Starts]),
-			compareHands(a.Hand, b.Hand))
+			compareGrants(a.Grant, b.Grant))
 	})
 	for kind, total := range l.parts() {
 		g.move(kind, total, kind == Starts && l.isQuota(), round)
 	}
 }
 
-// move allocates the permits of one kind. Those of a member that is not heard stay where they are.
+// move allocates the permits of one kind. Permits of a member that has not reported to this leader
+// stay where they are.
 func (g group) move(kind, total int, onDemand bool, round int64) {
 	present := make(group, 0, 4) // small enough for the stack
 	free, available := total, total

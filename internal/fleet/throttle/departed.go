@@ -9,9 +9,9 @@ import (
 
 // This file accounts for the permits of members that have stopped or crashed.
 //
-// Permits of one pool that become free at different times are kept in several hands. The
-// additional ones have the member's id with a suffix, as in "ID/1". An older release that becomes
-// the leader takes each for the hand of another departed member, and so keeps it until its time.
+// Permits of one pool that become free at different times are kept in several grants. The additional
+// ones have the member's id with a suffix, as in "ID/1". An older release that becomes the leader
+// treats each as the grant of another departed member, and so keeps it until it expires.
 
 const (
 	// rejoin is how long tasks count as running after a goodbye: the member may only be restarting.
@@ -22,27 +22,27 @@ const (
 
 // Batch is some of the starts in a goodbye's Claim.Over that are older than the claim's Age.
 type Batch struct {
-	Seat
+	Scope
 	Starts int           `json:"starts"`
 	Age    time.Duration `json:"age_ns"` // of the latest of them
 }
 
 // earlier returns the batches for a goodbye, except for the latest one, which the claim describes.
 // Without them a deployment would make yesterday's starts of a daily quota count for another day.
-func (u *use) earlier(seat Seat, l Limit, now time.Time) (all []Batch) {
+func (u *use) earlier(scope Scope, l Limit, now time.Time) (all []Batch) {
 	if !l.isQuota() || l.Per != "" { // with keys the table would grow too large
 		return nil
 	}
 	first := 0
 	for i, began := range u.began {
 		if began.Sub(u.began[first]) >= l.Period()/batchesPerPeriod {
-			all, first = append(all, Batch{seat, i - first, now.Sub(u.began[i-1])}), i
+			all, first = append(all, Batch{scope, i - first, now.Sub(u.began[i-1])}), i
 		}
 	}
 	return all
 }
 
-// crash keeps all start permits of a member that is gone without a goodbye, since it may have
+// crash keeps all start permits of a member that stopped reporting and was removed, since it may have
 // used them just now. Its tasks have presumably ended with it.
 func (e *entry) crash(l Limit, now time.Time) {
 	e.May, e.Held[Runs], e.Last, e.Until = Parts{}, 0, now, now.Add(l.Period())
@@ -59,17 +59,17 @@ func (e *entry) leave(goodbye *Report, l Limit, now time.Time) (more group) {
 	if c.Age > 0 {
 		e.Last = now.Add(-c.Age)
 	}
-	add := func(h Hand) {
-		h.Seat, h.Member = e.Seat, e.Member+"/"+strconv.Itoa(len(more))
-		more = append(more, &entry{Hand: h})
+	add := func(h Grant) {
+		h.Scope, h.Member = e.Scope, e.Member+"/"+strconv.Itoa(len(more))
+		more = append(more, &entry{Grant: h})
 	}
 	if c.Over[Runs] > 0 {
-		add(Hand{Held: Parts{Runs: c.Over[Runs]}, Until: now.Add(rejoin)})
+		add(Grant{Held: Parts{Runs: c.Over[Runs]}, Until: now.Add(rejoin)})
 	}
 	for _, b := range goodbye.Earlier {
-		if b.Seat == e.Seat && b.Starts > 0 && b.Starts < e.Held[Starts] {
+		if b.Scope == e.Scope && b.Starts > 0 && b.Starts < e.Held[Starts] {
 			e.Held[Starts] -= b.Starts
-			add(Hand{Held: Parts{Starts: b.Starts}, Last: now.Add(-b.Age), Until: now.Add(l.Period() - b.Age)})
+			add(Grant{Held: Parts{Starts: b.Starts}, Last: now.Add(-b.Age), Until: now.Add(l.Period() - b.Age)})
 		}
 	}
 	return more
@@ -77,12 +77,12 @@ func (e *entry) leave(goodbye *Report, l Limit, now time.Time) (more group) {
 
 // recount makes the starts of a departed member count by the limit in force, which may have
 // changed since the member left.
-func (h *Hand) recount(l Limit, now time.Time) {
+func (h *Grant) recount(l Limit, now time.Time) {
 	switch {
 	case h.Until.IsZero() || h.Held[Starts] == 0:
 	case !h.Last.IsZero():
 		h.Until = h.Last.Add(l.Period())
-	case h.Held[Runs] > 0: // an older release keeps both kinds in one hand
+	case h.Held[Runs] > 0: // an older release keeps both kinds in one grant
 		h.Until = earliest(h.Until, now.Add(max(l.Period(), rejoin)))
 	default: // an older release has not recorded when the starts were, but they were before now
 		h.Until = earliest(h.Until, now.Add(l.Period()))
@@ -91,7 +91,7 @@ func (h *Hand) recount(l Limit, now time.Time) {
 
 // expired reports whether h belongs to a departed member and no longer counts. If that member has
 // come back, it reports all its starts itself.
-func (h *Hand) expired(members map[string]Word, now time.Time) bool {
+func (h *Grant) expired(members map[string]LatestReport, now time.Time) bool {
 	if h.Until.IsZero() {
 		return false
 	}
@@ -103,7 +103,7 @@ func (h *Hand) expired(members map[string]Word, now time.Time) bool {
 // Reset forgets the starts of a throttle's departed members, and returns how many they were.
 // Members that are running forget their own with [Holder.Reset].
 func (t *Table) Reset(throttle string) (starts int) {
-	t.Hands = slices.DeleteFunc(slices.Clone(t.Hands), func(h Hand) bool {
+	t.Grants = slices.DeleteFunc(slices.Clone(t.Grants), func(h Grant) bool {
 		forget := h.Throttle == throttle && !h.Until.IsZero() && h.Held[Starts] > 0
 		if forget {
 			starts += h.Held[Starts]

@@ -15,11 +15,11 @@ type cluster struct {
 	limit Limit
 	table Table
 	gates map[string]*Gate
-	byes  map[string]Word
+	byes  map[string]LatestReport
 }
 
 func newCluster(l Limit, members ...string) *cluster {
-	c := &cluster{limit: l, gates: map[string]*Gate{}, byes: map[string]Word{}}
+	c := &cluster{limit: l, gates: map[string]*Gate{}, byes: map[string]LatestReport{}}
 	for _, id := range members {
 		c.join(id)
 	}
@@ -34,7 +34,7 @@ func (c *cluster) join(id string) {
 }
 
 func (c *cluster) stop(id string) {
-	c.byes[id] = Word{Report: new(c.gates[id].holder.Goodbye()), Bye: true}
+	c.byes[id] = LatestReport{Report: new(c.gates[id].holder.Goodbye()), Bye: true}
 	c.crash(id)
 }
 
@@ -48,11 +48,11 @@ func (c *cluster) sync() {
 	limits := map[string]Limit{"api": c.limit}
 	for changed := true; changed; {
 		words := c.byes
-		c.byes = map[string]Word{}
+		c.byes = map[string]LatestReport{}
 		for id, g := range c.gates {
-			words[id] = Word{Report: new(g.holder.Report())}
+			words[id] = LatestReport{Report: new(g.holder.Report())}
 		}
-		changed = c.table.Deal(limits, words, time.Now())
+		changed = c.table.Allocate(limits, words, time.Now())
 		for _, g := range c.gates {
 			g.holder.Heard(limits, c.table)
 		}
@@ -182,7 +182,7 @@ func TestATableOfAnOlderRelease(t *testing.T) {
 		if err := json.Unmarshal([]byte(stored), &c.table); err != nil {
 			t.Fatal(err)
 		}
-		if c.table.Deal(nil, nil, time.Now()) {
+		if c.table.Allocate(nil, nil, time.Now()) {
 			t.Errorf("got %+v, want a throttle that is not known to stay as it is", c.table)
 		}
 		c.join("a")
@@ -233,8 +233,8 @@ func TestNoSeriesOfRestartsExceedsAQuota(t *testing.T) {
 					c.join(ids[i])
 				}
 				if rapid.Bool().Draw(t, "an older release leads") {
-					for h := range c.table.Hands {
-						c.table.Hands[h].Last = time.Time{}
+					for h := range c.table.Grants {
+						c.table.Grants[h].Last = time.Time{}
 					}
 				}
 				c.pass(time.Duration(rapid.IntRange(0, 25).Draw(t, "minutes")) * time.Minute)

@@ -6,7 +6,7 @@
 // starts a task when it has a free permit of each kind, so the limit holds as long as no two pools
 // have the same permit.
 //
-// The leader ensures that in [Table.Deal]. The table is stored on the broker before any member
+// The leader ensures that in [Table.Allocate]. The table is stored on the broker before any member
 // hears of it, so the next leader knows who has what. To move a permit, the leader lowers what one
 // pool may use, waits for the pool to report that it uses no more, and only then raises another.
 // Only free permits move, so the clocks of two instances need not agree.

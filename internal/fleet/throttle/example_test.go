@@ -14,7 +14,7 @@ func Example() {
 	gate := holder.Open("payments", "api", func() {})
 
 	var table throttle.Table
-	table.Deal(limits, map[string]throttle.Word{"web-1": {Report: new(holder.Report())}}, time.Now())
+	table.Allocate(limits, map[string]throttle.LatestReport{"web-1": {Report: new(holder.Report())}}, time.Now())
 	holder.Heard(limits, table)
 
 	fmt.Println(gate.Limit())

@@ -18,7 +18,7 @@ const (
 // Gate lets the tasks of one pool start as far as its permits allow.
 type Gate struct {
 	holder *Holder
-	seat   Seat
+	scope  Scope
 	wake   func()          // nil: the gate is closed
 	uses   map[string]*use // by key
 
@@ -32,10 +32,10 @@ type Gate struct {
 
 // limit returns the limit in force.
 func (g *Gate) limit() Limit {
-	return cmp.Or(g.holder.limits[g.seat.Throttle], g.holder.own[g.seat.Throttle])
+	return cmp.Or(g.holder.limits[g.scope.Throttle], g.holder.own[g.scope.Throttle])
 }
 
-func (g *Gate) seatOf(key string) Seat { return Seat{g.seat.Throttle, key, g.seat.Pool} }
+func (g *Gate) scopeOf(key string) Scope { return Scope{g.scope.Throttle, key, g.scope.Pool} }
 
 // Enter reports whether a task with that key may start now; ready is how many could. If not, again
 // is the time until a permit becomes free, or 0 if that is not known. A pool with waiting tasks must
@@ -58,8 +58,8 @@ func (g *Gate) Enter(key string, ready int) (ok bool, again time.Duration) {
 		}
 		g.uses[key] = &use{returned: g.once[0][key] || g.once[1][key]}
 	}
-	h.lookAt(now, now)
-	return g.uses[key].enter(l, h.may[g.seatOf(key)], ready, h.table.Round, now)
+	h.scheduleCheck(now, now)
+	return g.uses[key].enter(l, h.may[g.scopeOf(key)], ready, h.table.Round, now)
 }
 
 // Leave is called once for each task that has entered, when it has ended.
@@ -92,9 +92,9 @@ func (g *Gate) eachClaim(now time.Time, visit func(u *use, c Claim, l Limit, may
 		g.once, g.rotated = [2]map[string]bool{{}, g.once[0]}, now
 	}
 	for key, u := range g.uses {
-		may := g.holder.may[g.seatOf(key)]
+		may := g.holder.may[g.scopeOf(key)]
 		c := u.claim(l, may, now)
-		c.Seat = g.seatOf(key)
+		c.Scope = g.scopeOf(key)
 		switch {
 		case always && key == "":
 		case c.Want == (Parts{}) && u.running == 0 && now.Sub(u.asked) > linger:
@@ -121,22 +121,22 @@ func (g *Gate) Inspect() *supervisor.Throttle {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	l := g.limit()
-	t := &supervisor.Throttle{Name: g.seat.Throttle, Rate: l.Rate, Burst: l.Burst, Running: l.Running, Per: l.Per}
+	t := &supervisor.Throttle{Name: g.scope.Throttle, Rate: l.Rate, Burst: l.Burst, Running: l.Running, Per: l.Per}
 	if h.lapsed(time.Now()) {
 		t.Problem = "the leader of the fleet is not heard, so no task starts"
 		return t
 	}
 	var until time.Time
 	unheard := 0
-	for i := range h.table.Hands {
-		switch hand := &h.table.Hands[i]; {
-		case hand.Throttle != t.Name:
-		case hand.Member == h.member && hand.Pool == g.seat.Pool:
-			t.BurstParts, t.RunningParts = t.BurstParts+hand.May[Starts], t.RunningParts+hand.May[Runs]
-		case hand.Until.IsZero():
-			unheard = max(unheard, h.table.Unheard[hand.Member])
-		case hand.Until.After(until):
-			until = hand.Until
+	for i := range h.table.Grants {
+		switch grant := &h.table.Grants[i]; {
+		case grant.Throttle != t.Name:
+		case grant.Member == h.member && grant.Pool == g.scope.Pool:
+			t.BurstParts, t.RunningParts = t.BurstParts+grant.May[Starts], t.RunningParts+grant.May[Runs]
+		case grant.Until.IsZero():
+			unheard = max(unheard, h.table.Unheard[grant.Member])
+		case grant.Until.After(until):
+			until = grant.Until
 		}
 	}
 	switch {

@@ -18,21 +18,21 @@ type Holder struct {
 	mu     sync.Mutex // also guards the gates
 	own    map[string]Limit
 	limits map[string]Limit // in force in the fleet
-	gates  map[Seat]*Gate   // by a Seat without a key
+	gates  map[Scope]*Gate  // by a Scope without a key
 	table  Table
-	may    map[Seat]Parts
+	may    map[Scope]Parts
 	heard  time.Time // when the leader was last heard
 
 	reportedRound  int64
 	reportedClaims int
-	timer          *time.Timer // calls look
+	timer          *time.Timer // calls checkDemand
 	due            time.Time   // when the timer fires; zero: it is not set
 }
 
 // NewHolder returns the Holder of a member. It calls changed, which must not block, when it has
 // something to report.
 func NewHolder(member string, changed func()) *Holder {
-	return &Holder{member: member, changed: changed, own: map[string]Limit{}, gates: map[Seat]*Gate{}}
+	return &Holder{member: member, changed: changed, own: map[string]Limit{}, gates: map[Scope]*Gate{}}
 }
 
 // Define adds limits, or changes them.
@@ -59,8 +59,8 @@ func (h *Holder) Offer() map[string]Limit {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	all := map[string]Limit{}
-	for seat := range h.gates {
-		all[seat.Throttle] = h.own[seat.Throttle]
+	for scope := range h.gates {
+		all[scope.Throttle] = h.own[scope.Throttle]
 	}
 	return all
 }
@@ -70,13 +70,13 @@ func (h *Holder) Offer() map[string]Limit {
 func (h *Holder) Open(pool, throttle string, wake func()) *Gate {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	seat := Seat{Throttle: throttle, Pool: pool}
-	if h.gates[seat] == nil {
-		h.gates[seat] = &Gate{holder: h, seat: seat, uses: map[string]*use{}}
+	scope := Scope{Throttle: throttle, Pool: pool}
+	if h.gates[scope] == nil {
+		h.gates[scope] = &Gate{holder: h, scope: scope, uses: map[string]*use{}}
 	}
-	h.gates[seat].wake = wake
+	h.gates[scope].wake = wake
 	h.changed()
-	return h.gates[seat]
+	return h.gates[scope]
 }
 
 // Heard is called for each message from the leader. It keeps both arguments without changing them.
@@ -85,13 +85,13 @@ func (h *Holder) Heard(limits map[string]Limit, t Table) {
 	defer h.mu.Unlock()
 	now := time.Now()
 	if h.may == nil {
-		h.may = map[Seat]Parts{}
+		h.may = map[Scope]Parts{}
 	}
 	clear(h.may)
 	h.limits, h.table, h.heard = limits, t, now
-	for i := range t.Hands {
-		if hand := &t.Hands[i]; hand.Member == h.member {
-			if h.may[hand.Seat] = hand.May; hand.Lowered > h.reportedRound {
+	for i := range t.Grants {
+		if grant := &t.Grants[i]; grant.Member == h.member {
+			if h.may[grant.Scope] = grant.May; grant.Lowered > h.reportedRound {
 				h.changed()
 			}
 		}
@@ -100,7 +100,7 @@ func (h *Holder) Heard(limits map[string]Limit, t Table) {
 		if g.wake != nil {
 			g.wake()
 		}
-		h.lookAt(now, now)
+		h.scheduleCheck(now, now)
 	}
 }
 
@@ -109,8 +109,8 @@ func (h *Holder) Heard(limits map[string]Limit, t Table) {
 func (h *Holder) Reset(throttle string) (starts int, found bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	for seat, g := range h.gates {
-		if seat.Throttle != throttle {
+	for scope, g := range h.gates {
+		if scope.Throttle != throttle {
 			continue
 		}
 		found = true
@@ -149,7 +149,7 @@ func (h *Holder) report(now time.Time) Report {
 			claims = append(claims, c)
 		}
 	})
-	slices.SortFunc(claims, func(a, b Claim) int { return a.compare(b.Seat) })
+	slices.SortFunc(claims, func(a, b Claim) int { return a.compare(b.Scope) })
 	h.reportedRound, h.reportedClaims = h.table.Round, len(claims)
 	return Report{Round: h.table.Round, Claims: claims}
 }
@@ -163,9 +163,9 @@ func (h *Holder) Goodbye() Report {
 	r := h.report(now)
 	for i := range r.Claims {
 		c := &r.Claims[i]
-		g := h.gates[Seat{Throttle: c.Throttle, Pool: c.Pool}]
+		g := h.gates[Scope{Throttle: c.Throttle, Pool: c.Pool}]
 		c.Busy, c.Age = g.uses[c.Key].farewell(g.limit(), now)
-		r.Earlier = append(r.Earlier, g.uses[c.Key].earlier(c.Seat, g.limit(), now)...)
+		r.Earlier = append(r.Earlier, g.uses[c.Key].earlier(c.Scope, g.limit(), now)...)
 	}
 	return r
 }
@@ -175,15 +175,16 @@ func (h *Holder) eachClaim(now time.Time, visit func(u *use, c Claim, l Limit, m
 	for _, g := range h.gates {
 		g.eachClaim(now, visit)
 	}
-	maps.DeleteFunc(h.gates, func(_ Seat, g *Gate) bool { return g.wake == nil && len(g.uses) == 0 })
+	maps.DeleteFunc(h.gates, func(_ Scope, g *Gate) bool { return g.wake == nil && len(g.uses) == 0 })
 }
 
-// lookAt has look called at that time, or earlier if that is planned already. It keeps to the pace.
-func (h *Holder) lookAt(at, now time.Time) {
+// scheduleCheck arranges for checkDemand to run at that time, unless an earlier run is already
+// scheduled. It always waits at least the minimum delay between reports.
+func (h *Holder) scheduleCheck(at, now time.Time) {
 	wait := max(at.Sub(now), pace+time.Duration(h.reportedClaims)*pacePerClaim)
 	switch {
 	case h.timer == nil:
-		h.timer = time.AfterFunc(wait, h.look)
+		h.timer = time.AfterFunc(wait, h.checkDemand)
 	case !h.due.IsZero() && h.due.Sub(now) <= wait:
 		return
 	default:
@@ -192,8 +193,8 @@ func (h *Holder) lookAt(at, now time.Time) {
 	h.due = now.Add(wait)
 }
 
-// look asks for a report if the demand has changed, and plans the next look.
-func (h *Holder) look() {
+// checkDemand requests a report if the demand has changed, and schedules the next check.
+func (h *Holder) checkDemand() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.due = time.Time{}
@@ -211,6 +212,6 @@ func (h *Holder) look() {
 		h.changed()
 	}
 	if !next.IsZero() {
-		h.lookAt(next, now)
+		h.scheduleCheck(next, now)
 	}
 }

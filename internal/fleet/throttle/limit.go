@@ -18,19 +18,19 @@ const maxPeriod = 31 * 24 * 3600
 
 // Limit is a limit that all instances share. It needs Rate or Running.
 type Limit struct {
-	Rate    float64 `json:"rate,omitempty"`    // starts a second
-	Burst   int     `json:"burst,omitempty"`   // starts at once; by default those of a fifth of a second, at least 1
-	Running int     `json:"running,omitempty"` // tasks at once
-	Per     string  `json:"per,omitempty"`     // if not empty, each key has the limit to itself; it is the Fair of its pools
+	Rate    float64 `json:"rate,omitempty"`    // task starts per second
+	Burst   int     `json:"burst,omitempty"`   // starts allowed at the same moment; by default a fifth of Rate, at least 1
+	Running int     `json:"running,omitempty"` // maximum number of concurrently running tasks
+	Per     string  `json:"per,omitempty"`     // if set, the limit applies to each key separately; names the key's source, like a pool's Fair
 }
 
-// Parts has a number for each kind of permit.
+// Parts holds a number of permits for each kind: Starts and Runs.
 type Parts [2]int
 
 // The kinds of permit.
 const (
-	Starts = iota // of Burst
-	Runs          // of Running
+	Starts = iota // permits to start a task; there are Burst of them
+	Runs          // permits to run a task; there are Running of them
 )
 
 // Check says what is wrong with l.

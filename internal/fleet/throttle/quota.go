@@ -45,7 +45,7 @@ func (g *Gate) Delay() (d Delay) {
 		if l.isQuota() && max(now.Sub(u.starved), next.Sub(u.starved)) > longPeriod {
 			d.Exhausted++
 			d.Refill = earliest(d.Refill, next)
-			d.Departed = d.Departed || slices.ContainsFunc(others, func(o Hand) bool { return !o.Until.IsZero() })
+			d.Departed = d.Departed || slices.ContainsFunc(others, func(o Grant) bool { return !o.Until.IsZero() })
 		}
 	}
 	return d
@@ -53,8 +53,8 @@ func (g *Gate) Delay() (d Delay) {
 
 // waitingKeys returns the keys whose tasks wait for a start permit, each with the permits that
 // other pools hold for it.
-func (g *Gate) waitingKeys(l Limit, now time.Time) map[string][]Hand {
-	waiting := map[string][]Hand{}
+func (g *Gate) waitingKeys(l Limit, now time.Time) map[string][]Grant {
+	waiting := map[string][]Grant{}
 	for key, u := range g.uses {
 		if u.used(l, now); !u.starved.IsZero() {
 			waiting[key] = nil
@@ -63,10 +63,10 @@ func (g *Gate) waitingKeys(l Limit, now time.Time) map[string][]Hand {
 	if len(waiting) == 0 {
 		return nil
 	}
-	for _, hand := range g.holder.table.Hands {
-		own := hand.Member == g.holder.member && hand.Pool == g.seat.Pool
-		if others, waits := waiting[hand.Key]; waits && !own && hand.Throttle == g.seat.Throttle && hand.Held[Starts] > 0 {
-			waiting[hand.Key] = append(others, hand)
+	for _, grant := range g.holder.table.Grants {
+		own := grant.Member == g.holder.member && grant.Pool == g.scope.Pool
+		if others, waits := waiting[grant.Key]; waits && !own && grant.Throttle == g.scope.Throttle && grant.Held[Starts] > 0 {
+			waiting[grant.Key] = append(others, grant)
 		}
 	}
 	return waiting
@@ -75,7 +75,7 @@ func (g *Gate) waitingKeys(l Limit, now time.Time) map[string][]Hand {
 // nextStart returns the earliest time at which a start permit becomes free, given the starts of
 // this pool and the permits of the others. It returns the zero time if a permit is free already,
 // or if another pool has not said when its permits become free.
-func nextStart(l Limit, own []time.Time, others []Hand) time.Time {
+func nextStart(l Limit, own []time.Time, others []Grant) time.Time {
 	type release struct {
 		at      time.Time
 		permits int

@@ -15,23 +15,23 @@ const (
 
 // Table says who has which permits. In the zero value nobody has any.
 type Table struct {
-	Round int64  `json:"round,omitempty"` // the number of changes so far
-	Hands []Hand `json:"hands,omitempty"`
+	Round  int64   `json:"round,omitempty"` // the number of changes so far
+	Grants []Grant `json:"hands,omitempty"`
 	// Unheard is how many seconds leaders have waited for the first report of a member. If each
 	// leader counted from zero, a series of crashes would leave all permits with dead members.
 	Unheard map[string]int `json:"unheard,omitempty"`
 }
 
-// Seat identifies what an instance uses permits for: one key of one throttle in one pool.
-type Seat struct {
+// Scope identifies what an instance uses permits for: one key of one throttle in one pool.
+type Scope struct {
 	Throttle string `json:"throttle"`
 	Key      string `json:"key,omitempty"`
 	Pool     string `json:"pool"`
 }
 
-// Hand is the permits that one member has for one Seat.
-type Hand struct {
-	Seat
+// Grant is the permits that one member has for one Scope.
+type Grant struct {
+	Scope
 	Member  string `json:"member"`
 	May     Parts  `json:"may"`               // what the member may use
 	Held    Parts  `json:"held"`              // what nobody else can have; at least May
@@ -51,11 +51,11 @@ type Report struct {
 	Earlier []Batch `json:"earlier,omitempty"` // only in a goodbye
 }
 
-// Claim is what a member needs for one Seat.
+// Claim is what a member needs for one Scope.
 type Claim struct {
-	Seat
+	Scope
 	Want Parts `json:"want"`
-	Over Parts `json:"over,omitzero"` // the permits in use, if they are more than Hand.May
+	Over Parts `json:"over,omitzero"` // the permits in use, if they are more than Grant.May
 	// Ticket is the place in the queue of a pool that has started nothing for a while. The lowest
 	// ticket is served first.
 	Ticket int64 `json:"ticket,omitempty"`
@@ -69,29 +69,30 @@ type Claim struct {
 	Age  time.Duration `json:"age_ns,omitempty"`
 }
 
-// Word is the latest report that a leader has from a member.
-type Word struct {
-	*Report // nil: none since it became the leader
+// LatestReport is the most recent report that a leader has from a member.
+type LatestReport struct {
+	*Report // nil if the member has not reported to this leader
 	Bye     bool
 }
 
-// Tick is called every second in which members can be heard. It reports whether t has changed.
-func (t *Table) Tick(members map[string]Word) bool {
+// Tick counts the seconds for which members with permits have not reported. Call it every second,
+// except while the broker blocks publishers. It reports whether t has changed.
+func (t *Table) Tick(members map[string]LatestReport) bool {
 	before := t.Unheard
 	t.Unheard = map[string]int{}
 	for member, w := range members {
-		if w.Report == nil && slices.ContainsFunc(t.Hands, func(h Hand) bool { return h.Member == member }) {
+		if w.Report == nil && slices.ContainsFunc(t.Grants, func(h Grant) bool { return h.Member == member }) {
 			t.Unheard[member] = min(before[member], lostAfter) + 1
 		}
 	}
 	return !maps.Equal(before, t.Unheard)
 }
 
-// Deal moves permits to the pools that want them, as far as that is safe, and reports whether t
+// Allocate moves permits to the pools that want them, as far as that is safe, and reports whether t
 // has changed. A member that is missing from members has been silent for longer than its lease.
-func (t *Table) Deal(limits map[string]Limit, members map[string]Word, now time.Time) bool {
+func (t *Table) Allocate(limits map[string]Limit, members map[string]LatestReport, now time.Time) bool {
 	all := t.entries(members)
-	hands := make([]Hand, 0, len(all))
+	grants := make([]Grant, 0, len(all))
 	for g := range groups(all) {
 		limit, known := limits[g[0].Throttle] // an unknown one is from a newer release, and stays as it is
 		for _, e := range g {
@@ -106,23 +107,23 @@ func (t *Table) Deal(limits map[string]Limit, members map[string]Word, now time.
 		if known {
 			g.allocate(limit, t.Round+1)
 		}
-		slices.SortFunc(g, func(a, b *entry) int { return compareHands(a.Hand, b.Hand) })
+		slices.SortFunc(g, func(a, b *entry) int { return compareGrants(a.Grant, b.Grant) })
 		for _, e := range g {
 			if e.Held != (Parts{}) {
-				hands = append(hands, e.Hand)
+				grants = append(grants, e.Grant)
 			}
 		}
 	}
-	if slices.Equal(hands, t.Hands) {
+	if slices.Equal(grants, t.Grants) {
 		return false
 	}
-	t.Round, t.Hands = t.Round+1, hands
+	t.Round, t.Grants = t.Round+1, grants
 	return true
 }
 
 // follow updates an entry from the latest report of its member. It returns the entries that a
 // goodbye adds.
-func (t *Table) follow(e *entry, members map[string]Word, l Limit, now time.Time) (more group) {
+func (t *Table) follow(e *entry, members map[string]LatestReport, l Limit, now time.Time) (more group) {
 	switch w, there := members[e.Member]; {
 	case w.Report != nil && !w.Bye:
 		delete(t.Unheard, e.Member)

@@ -29,14 +29,14 @@ func TestDividing(t *testing.T) {
 		{2, []int{2}, "[2]"},
 	} {
 		for changed := true; changed; {
-			members := map[string]Word{}
+			members := map[string]LatestReport{}
 			for i, n := range c.wants {
-				members[strconv.Itoa(i)] = Word{Report: &Report{Round: table.Round, Claims: []Claim{{Want: Parts{Runs: n}}}}}
+				members[strconv.Itoa(i)] = LatestReport{Report: &Report{Round: table.Round, Claims: []Claim{{Want: Parts{Runs: n}}}}}
 			}
-			changed = table.Deal(map[string]Limit{"": {Running: c.total}}, members, time.Now())
+			changed = table.Allocate(map[string]Limit{"": {Running: c.total}}, members, time.Now())
 		}
 		got := make([]int, len(c.wants))
-		for _, h := range table.Hands {
+		for _, h := range table.Grants {
 			got[h.Member[0]-'0'] = h.May[Runs]
 		}
 		if fmt.Sprint(got) != c.want {
@@ -46,13 +46,13 @@ func TestDividing(t *testing.T) {
 }
 
 func TestPartsOfBothKindsComeTogether(t *testing.T) {
-	table := Table{Hands: []Hand{{Member: "a", May: Parts{1, 0}, Held: Parts{1, 0}}, {Member: "b", May: Parts{0, 1}, Held: Parts{0, 1}}}}
+	table := Table{Grants: []Grant{{Member: "a", May: Parts{1, 0}, Held: Parts{1, 0}}, {Member: "b", May: Parts{0, 1}, Held: Parts{0, 1}}}}
 	for changed := true; changed; {
-		same := Word{Report: &Report{Round: table.Round, Claims: []Claim{{Want: Parts{1, 1}, Ticket: 1}}}}
-		changed = table.Deal(map[string]Limit{"": {Rate: 1, Running: 1}}, map[string]Word{"a": same, "b": same}, time.Now())
+		same := LatestReport{Report: &Report{Round: table.Round, Claims: []Claim{{Want: Parts{1, 1}, Ticket: 1}}}}
+		changed = table.Allocate(map[string]Limit{"": {Rate: 1, Running: 1}}, map[string]LatestReport{"a": same, "b": same}, time.Now())
 	}
-	if got := table.Hands[0].May; got != (Parts{1, 1}) {
-		t.Errorf("got %+v, want both parts in one hand", table.Hands)
+	if got := table.Grants[0].May; got != (Parts{1, 1}) {
+		t.Errorf("got %+v, want both parts in one hand", table.Grants)
 	}
 }
 
@@ -60,7 +60,7 @@ func TestPartsOfBothKindsComeTogether(t *testing.T) {
 type model struct {
 	limit   Limit
 	table   Table
-	words   map[string]Word
+	words   map[string]LatestReport
 	members [3]struct {
 		*Gate
 		tables  []Table
@@ -85,8 +85,8 @@ func (m *model) step(t *rapid.T) {
 	case do == "report":
 		p.reports = append(p.reports, p.holder.Report())
 	case do == "deal" && len(p.reports) > 0:
-		m.words[p.holder.member], p.reports = Word{Report: &p.reports[0]}, p.reports[1:]
-		if m.table.Deal(limits, m.words, time.Now()) {
+		m.words[p.holder.member], p.reports = LatestReport{Report: &p.reports[0]}, p.reports[1:]
+		if m.table.Allocate(limits, m.words, time.Now()) {
 			for i := range m.members {
 				m.members[i].tables = append(m.members[i].tables, m.table)
 			}
@@ -111,7 +111,7 @@ func TestNoOrderOfMessagesExceedsALimit(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		rapid.SyncTest(t, func(t *rapid.T) {
 			some := rapid.IntRange(1, 5)
-			m := model{limit: Limit{Rate: 4, Burst: some.Draw(t, "burst"), Running: some.Draw(t, "running")}, words: map[string]Word{}}
+			m := model{limit: Limit{Rate: 4, Burst: some.Draw(t, "burst"), Running: some.Draw(t, "running")}, words: map[string]LatestReport{}}
 			for i := range m.members {
 				h := NewHolder(strconv.Itoa(i), func() {})
 				h.Define(map[string]Limit{"": m.limit})

@@ -10,7 +10,7 @@ const (
 	patience = 2 * time.Second
 )
 
-// use is what one pool does with the permits of one key. It has no clock of its own.
+// use tracks one pool's use of the permits of one key. It has no clock of its own.
 type use struct {
 	began   []time.Time // the starts whose permits are in use, oldest first
 	running int
@@ -70,7 +70,8 @@ func (u *use) enter(l Limit, may Parts, ready int, round int64, now time.Time) (
 	return false, again
 }
 
-// wait takes a ticket after patience. Within one round, a pool that has permits comes second.
+// wait records that a task was refused. After patience the pool takes a ticket, its place in the
+// queue for permits. Among tickets of the same round, a pool that already has permits comes second.
 func (u *use) wait(served bool, round int64, now time.Time) {
 	if u.shut.IsZero() {
 		u.shut = now
@@ -103,10 +104,10 @@ func (u *use) usedOnce() bool {
 // report. So thousands of keys of a quota cost nothing as their starts expire one by one.
 func (u *use) urgent(c Claim, l Limit, may Parts) bool {
 	was := u.reported
-	if was.Seat != c.Seat && !l.isQuota() {
+	if was.Scope != c.Scope && !l.isQuota() {
 		return true
 	}
-	if was.Seat = c.Seat; l.isQuota() && c.Want[Starts] <= may[Starts] {
+	if was.Scope = c.Scope; l.isQuota() && c.Want[Starts] <= may[Starts] {
 		was.Want[Starts] = c.Want[Starts]
 	}
 	return was != c

@@ -12,18 +12,18 @@ import (
 
 const (
 	gap       = "  " // between two columns
-	minID     = 12   // what the first column keeps in a small window
-	minErrors = 12   // less is no room for the column of errors
+	minID     = 12   // minimum width of the ID column
+	minErrors = 12   // the LAST-ERROR column is omitted if it would be narrower
 
-	rankOfErrors = 9 // columns of this rank and above leave room for it
+	rankOfErrors = 9 // columns of this rank or higher are shown only if LAST-ERROR also fits
 )
 
 // column is one of the columns right of the id.
 type column struct {
 	title   string
 	width   int
-	rank    int  // the columns with the least have room first
-	usage   bool // of processes, which not every tree tells
+	rank    int  // priority in a narrow window; the lowest rank is placed first
+	usage   bool // shows process usage, which not every tree has
 	figures bool
 	cell    func(l *Line, now time.Time) string
 }
@@ -53,8 +53,8 @@ type grid struct {
 	errors  int // width of the last column, 0 without it
 }
 
-// fit chooses the columns that have room beside ids of a width, the column by
-// which the list is ordered first.
+// fit chooses the columns that fit into the window next to ids of idWidth. The column that the list
+// is sorted by has the highest priority.
 func fit(width, idWidth int, ordered string, usage bool) grid {
 	all := columns()
 	for i := range all {
@@ -135,7 +135,8 @@ func stateWord(l *Line) string {
 	return word
 }
 
-// remark is the last error, or what a process runs while all is well.
+// remark returns the LAST-ERROR cell: the running task, unless there is none or the node is unhealthy
+// and has an error.
 func remark(l *Line, now time.Time) string {
 	if l.Task == "" || l.LastError != "" && control.StateHealth(l.State) != control.Healthy {
 		return clean(l.LastError)
@@ -143,7 +144,7 @@ func remark(l *Line, now time.Time) string {
 	return "task " + clean(l.Task) + " " + since(l.TaskSince, now)
 }
 
-// cpu is what the process of a node uses.
+// cpu formats the CPU usage of a node's process.
 func cpu(l *Line) string {
 	if l.RSS == 0 {
 		return "-"
@@ -158,7 +159,7 @@ func inFlight(l *Line) string {
 	return figure(l.InFlight) + "/" + figure(l.High)
 }
 
-// restarts is how many there were, and how many of them are new.
+// restarts formats the total number of restarts and, after a +, those since the previous snapshot.
 func restarts(l *Line) string {
 	if value(l.NewRestarts) == 0 {
 		return figure(l.Restarts)

@@ -17,7 +17,7 @@ import (
 // tick says that it is time for the next fetch.
 type tick struct{}
 
-// fetched is the answer to a fetch.
+// fetched is the message that carries the result of a fetch.
 type fetched struct {
 	began    time.Time
 	snapshot Snapshot
@@ -25,19 +25,20 @@ type fetched struct {
 	err      error
 }
 
-// described is what the pane of details shows of a node.
+// described is the message that carries the details pane's text for a node.
 type described struct {
 	id    string
 	lines []string
 }
 
-// changed says how a change has ended.
+// changed is the message that carries the outcome of an operator's command.
 type changed struct {
 	what string
 	err  error
 }
 
-// next is what the instance is asked next, if anything: one thing at a time.
+// next returns the command for the next request to the instance, or nil. Only one request runs at a
+// time.
 func (m *Model) next() tea.Cmd {
 	switch {
 	case m.asking:
@@ -65,8 +66,8 @@ func (m *Model) fetch() tea.Cmd {
 	}
 }
 
-// explain makes the details of the selected node: why it is as it is, then all
-// that is known of it. That may be long work in a large tree.
+// explain returns the command that builds the details of the selected node: the output of why, then
+// that of inspect. It runs outside the UI goroutine, because it can be slow in a large tree.
 func (m *Model) explain() tea.Cmd {
 	ctx, o, root, node, now, width := m.ctx, m.o, m.snapshot.Root, m.selected().Node, m.now, m.width
 	return func() tea.Msg {
@@ -91,7 +92,7 @@ func detailsOf(ctx context.Context, o Options, root, node *supervisor.Node, now 
 	return narrow(strings.Join(parts, "\n"))
 }
 
-// describe takes details. They are shown while the cursor is on their node.
+// describe stores the details of a node. They are shown while the cursor is on that node.
 func (m *Model) describe(d described) {
 	if m.details.id != d.id {
 		m.details.offset = 0
@@ -99,7 +100,8 @@ func (m *Model) describe(d described) {
 	m.details.id, m.details.lines = d.id, d.lines
 }
 
-// change changes the instance beside the UI, one change at a time.
+// change returns the command that sends an order to the instance in the background. It refuses while
+// another order is in progress.
 func (m *Model) change(what string, o control.Order) tea.Cmd {
 	if m.acting {
 		m.note = "not done: the change before this one goes on"

@@ -1,24 +1,22 @@
-// Package top is the terminal UI of `magne-actors top`: the supervision tree of a
-// running instance with rates, live.
+// Package top is the terminal UI of `magne-actors top`: a live view of a running instance's
+// supervision tree, with rates.
 //
 //	err := top.Run(ctx, top.Options{Fetch: fetch, Inspect: client.Inspect, Operator: client}, os.Stdin, os.Stdout)
 //
-// Measure makes a Sample with rates of two Snapshots; `top -o json` prints those.
+// Measure computes a Sample with rates from two Snapshots; `top -o json` prints those.
 //
 // # Guarantees
 //
-// Nothing that may block runs where keys are read and lines are drawn: the
-// instance is asked in commands of bubbletea, each with a deadline, one at a time.
-// While it does not answer, the last tree stays on the screen under a line that
-// says since when, and it is asked again at every interval.
+// The goroutine that reads keys and draws never blocks. Snapshots are fetched in bubbletea commands,
+// one at a time and each with a deadline. While the instance is unreachable, the last tree stays on
+// the screen under a line that says since when, and the fetch is retried at every interval.
 //
-// A Model decides by messages and the clock of its Options alone; it reads no
-// environment and no terminal. View draws the lines that the window has room for,
-// so that a key costs the same with ten nodes and with 10,000.
+// A Model depends only on its messages and the clock in its Options; it reads neither the environment
+// nor the terminal. View draws only the visible lines, so a key press costs the same with ten nodes
+// as with 10,000.
 //
-// No line is wider than the window, and none holds a control character of the
-// instance: error texts come from tasks.
+// No line is wider than the window. Control characters from the instance are escaped, because error
+// texts come from tasks.
 //
-// No change is made to the instance without an answer to a question that names
-// the node.
+// Every change to the instance requires an answer to a prompt that names its target.
 package top

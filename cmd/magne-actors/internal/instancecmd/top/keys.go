@@ -10,15 +10,15 @@ import (
 	"github.com/magne-actors/magne-actors/internal/control"
 )
 
-// key is what some keys do.
+// key is a key binding.
 type key struct {
-	names []string // as tea.KeyPressMsg.String has them
-	shown string   // in the help; "" when the line above says it
+	names []string // the keys, as returned by tea.KeyPressMsg.String
+	shown string   // the label in the help; "" if the previous binding's line covers this one
 	help  string
 	do    func(m *Model) tea.Cmd
 }
 
-// keys are those that the Model knows, in the order of the help.
+// keys returns the key bindings in the order of the help screen.
 func keys(o Options) []key {
 	list := []key{
 		{[]string{"up", "k"}, "up down", "one line; k and j, too", steps(-1)},
@@ -48,7 +48,7 @@ func keys(o Options) []key {
 		key{[]string{"q", "ctrl+c"}, "q", "quit", func(*Model) tea.Cmd { return tea.Quit }})
 }
 
-// changes are the keys of what the Operator can do to the instance.
+// changes returns the bindings that change the instance, or nil if there is no Operator.
 func changes(o Options) []key {
 	if o.Operator == nil {
 		return nil
@@ -138,7 +138,7 @@ func reorders(by int) func(m *Model) tea.Cmd {
 func (m *Model) reorder(to int) {
 	m.order = m.orders[to]
 	if m.order.compare != nil {
-		m.cursor = 0 // what is first is what one looks for
+		m.cursor = 0 // after sorting, the user wants to see the top of the list
 	}
 	m.arrange()
 }
@@ -211,7 +211,7 @@ func askFilter(m *Model) tea.Cmd {
 	return nil
 }
 
-// nothing says that there is nothing to change.
+// nothing shows a note that the key needs a selected pool.
 func (m *Model) nothing() tea.Cmd {
 	m.note = "not done: no node of a pool is selected"
 	return nil
@@ -232,7 +232,7 @@ func (m *Model) askScale(pool string) tea.Cmd {
 	return nil
 }
 
-// confirm asks whether to do something to a node or pool, and does it then.
+// confirm asks for confirmation and then sends the order.
 func (m *Model) confirm(what string, o control.Order) tea.Cmd {
 	if o.On == "" {
 		return m.nothing()

@@ -11,48 +11,47 @@ import (
 
 // Model is the state of the screen: a tea.Model. Only one goroutine may use it.
 type Model struct {
-	ctx  context.Context // of the commands
+	ctx  context.Context // parent context of all commands
 	o    Options
 	keys []key
-	wait func(d time.Duration) tea.Cmd // for the next tick
+	wait func(d time.Duration) tea.Cmd // returns the command that sends the next tick
 
-	now           time.Time // of the message that is handled
-	width, height int       // of the window; 0 until it is known
+	now           time.Time // when the current message is handled
+	width, height int       // window size; 0 until it is known
 
-	snapshot Snapshot // the newest
-	sample   *Sample  // of it; nil before the first
-	failure  error    // of the last fetch
+	snapshot Snapshot // the newest snapshot
+	sample   *Sample  // computed from snapshot; nil before the first
+	failure  error    // error of the last fetch
 	failing  time.Time
 
-	asking bool // a fetch or a description runs
-	due    bool // the next fetch waits for it
+	asking bool // a fetch or a request for details is in progress
+	due    bool // a fetch is due once that request has finished
 
 	orders []order
 	arrangement
 	rows    []row
-	idWidth int    // of the widest id with its branch
+	idWidth int    // width of the widest id, including its tree prefix
 	cursor  int    // index of rows; 0 when there are none
-	id      string // of the cursor's node
+	id      string // id of the node under the cursor
 	offset  int    // index of the first row in the window
 
 	details details
 	help    bool
-	prompt  *prompt // what is typed goes there
-	acting  bool    // a change runs
-	note    string  // of the last change; until a key is pressed
+	prompt  *prompt // the open prompt, which receives the key presses
+	acting  bool    // an order is in progress
+	note    string  // outcome of the last order, shown until a key is pressed
 }
 
 // details is the pane below the list.
 type details struct {
 	open   bool
-	id     string   // that lines are about
-	lines  []string // fit for a terminal
-	stale  bool     // lines are of an older snapshot
+	id     string   // the node that lines describe
+	lines  []string // wrapped and safe to print
+	stale  bool     // lines must be rebuilt
 	offset int
 }
 
-// New returns a Model that shows nothing yet. The end of ctx is the end of what
-// its commands do.
+// New returns a Model without a snapshot. Cancelling ctx cancels the Model's commands.
 func New(ctx context.Context, o Options) *Model {
 	o = o.withDefaults()
 	m := &Model{ctx: ctx, o: o, keys: keys(o), wait: wait, now: o.Now(), orders: orders()} //nolint:contextcheck // the keys are given the Model, and it has ctx
@@ -73,7 +72,7 @@ func (m *Model) Update(msg tea.Msg) (tea.Model, tea.Cmd) {
 	switch msg := msg.(type) {
 	case tea.WindowSizeMsg:
 		m.width, m.height = msg.Width, msg.Height
-		m.details.stale = true // its lines are wrapped
+		m.details.stale = true // the details must be wrapped to the new width
 	case tea.KeyPressMsg:
 		cmd = m.press(msg)
 	case tea.PasteMsg:
@@ -98,7 +97,7 @@ func wait(d time.Duration) tea.Cmd {
 	return tea.Tick(d, func(time.Time) tea.Msg { return tick{} })
 }
 
-// took takes the answer to a fetch, and sets the time for the next.
+// took applies the result of a fetch and schedules the next one.
 func (m *Model) took(f fetched) tea.Cmd {
 	m.asking = false
 	again := m.wait(max(m.o.Interval-m.now.Sub(f.began), 0))
@@ -116,7 +115,7 @@ func (m *Model) took(f fetched) tea.Cmd {
 	return again
 }
 
-// arrange makes the rows anew and finds the cursor's node among them.
+// arrange rebuilds the rows and keeps the cursor on its node.
 func (m *Model) arrange() {
 	m.rows = nil
 	if m.sample != nil {
@@ -129,9 +128,8 @@ func (m *Model) arrange() {
 	m.move(m.find())
 }
 
-// find is the row of the node that the cursor was on, or of the nearest one above
-// it that is shown. On the first row of a list in any other order than the tree's
-// the cursor stays on the first.
+// find returns the row of the node that the cursor was on, or of its nearest visible ancestor. In a
+// sorted list, a cursor on the first row stays on the first row.
 func (m *Model) find() int {
 	if m.sample == nil || m.cursor == 0 && m.order.compare != nil {
 		return 0
@@ -145,8 +143,7 @@ func (m *Model) find() int {
 	return m.cursor
 }
 
-// move puts the cursor on a row. The node that it was on is remembered while no
-// row is shown.
+// move puts the cursor on a row. While the list is empty, the previously selected node is remembered.
 func (m *Model) move(to int) {
 	m.cursor = max(min(to, len(m.rows)-1), 0)
 	if l := m.selected(); l != nil {

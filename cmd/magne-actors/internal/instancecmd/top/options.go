@@ -9,23 +9,21 @@ import (
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
-// Options is what a Model has of the world. All functions but Now run in
-// goroutines of their own and may block until their context ends.
+// Options connect a Model to the instance. All functions except Now run on their own goroutines and
+// may block until their context ends.
 type Options struct {
-	// Fetch returns a new snapshot. It is called again after it has returned,
-	// never twice at once. Needed.
+	// Fetch returns a new snapshot. It is never called concurrently. Required.
 	Fetch func(ctx context.Context) (Snapshot, error)
-	// Inspect returns all that is known of a node; nil: the details are those of
-	// the snapshot.
+	// Inspect returns the full details of a node. If it is nil, the details come from the snapshot.
 	Inspect func(ctx context.Context, id string) (*supervisor.Node, error)
 
-	// Operator does what the keys ask for. Nil: there are no keys that change something.
+	// Operator executes the commands that keys trigger. If it is nil, the UI is read-only.
 	Operator control.Operator
 
 	Interval time.Duration    // between two snapshots; 0 is one second
-	Timeout  time.Duration    // of Fetch and Inspect; 0 is five seconds
+	Timeout  time.Duration    // for Fetch and Inspect; 0 is five seconds
 	Now      func() time.Time // nil is time.Now
-	Version  string           // of the program that shows, for the title
+	Version  string           // this program's version, for the title
 	Color    bool             // ANSI colours; bold and reverse are used without it, too
 }
 

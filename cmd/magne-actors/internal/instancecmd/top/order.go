@@ -6,15 +6,15 @@ import (
 	"strings"
 )
 
-// order is one of the orders of the list.
+// order is a sort order of the list.
 type order struct {
 	name   string
-	column string // that shows what it goes by
-	// compare is nil for the order of the tree, the only one that shows the tree.
+	column string // the column that shows the sort key
+	// compare is nil for tree order, the only order that draws the tree.
 	compare func(a, b *Line) int
 }
 
-// orders are those that the key s goes through.
+// orders returns the sort orders that the key s cycles through.
 func orders() []order {
 	return []order{
 		{name: "tree"},
@@ -34,7 +34,7 @@ func orders() []order {
 	}
 }
 
-// most puts the larger one first, and what has none last.
+// most compares for descending order, with nil values last.
 func most[N int64 | float64](a, b *N) int {
 	switch {
 	case a == nil && b == nil:
@@ -47,7 +47,7 @@ func most[N int64 | float64](a, b *N) int {
 	return cmp.Compare(*b, *a)
 }
 
-// natural compares ids as people count: p/9 before p/10.
+// natural compares ids with embedded numbers by their value: p/9 before p/10.
 func natural(a, b string) int {
 	for a != "" && b != "" {
 		da, db := digits(a), digits(b)
@@ -87,12 +87,12 @@ type row struct {
 // arrangement says which nodes are in the list, and in which order.
 type arrangement struct {
 	order  order
-	filter string          // what the id, kind, state or last error contain; "" all
-	folded map[string]bool // by id; without a filter, in the order of the tree
+	filter string          // substring of the id, kind, state or last error; "" matches all
+	folded map[string]bool // by id; applies only in tree order without a filter
 }
 
-// arrange returns the rows of the list. With a filter the order of the tree has
-// the nodes above a match too, and folds nothing.
+// arrange returns the rows of the list. In tree order a filter also shows the ancestors of each
+// match, and ignores folding.
 func (a arrangement) arrange(nodes []Line) []row {
 	match := make([]bool, len(nodes))
 	filter := strings.ToLower(a.filter)
@@ -129,7 +129,7 @@ func (a arrangement) flat(nodes []Line, match []bool) []row {
 	return rows
 }
 
-// has reports whether a node is found by a filter in lower case.
+// has reports whether the node matches a lower-case filter.
 func (l *Line) has(filter string) bool {
 	for _, text := range []string{l.ID, l.Kind, l.State, l.LastError} {
 		if strings.Contains(strings.ToLower(text), filter) {
@@ -147,8 +147,8 @@ type tree struct {
 	rows         []row
 }
 
-// add appends node i and what is shown below it. first is drawn before its own
-// id, rest before those below it.
+// add appends node i and its visible descendants. first is the tree prefix of its own row, and rest
+// is the prefix of the rows below it.
 func (t *tree) add(i int, first, rest string) {
 	r := row{line: i, branch: first, match: t.match[i]}
 	below := t.nodes[i].below

@@ -9,17 +9,17 @@ import (
 // maxTyped bounds what is typed or pasted into a prompt, in bytes.
 const maxTyped = 256
 
-// prompt is the question in the last line. It has one of yes, changed and enter.
+// prompt is the input line at the bottom of the screen. Exactly one of yes, changed and enter is set.
 type prompt struct {
 	label string
 	text  string // the answer so far
 
-	yes     func(m *Model) tea.Cmd              // y was pressed; any other key is no
-	changed func(m *Model, text string)         // the text is another one; esc empties it
-	enter   func(m *Model, text string) tea.Cmd // the text is complete; esc gives up
+	yes     func(m *Model) tea.Cmd              // called when y is pressed; any other key means no
+	changed func(m *Model, text string)         // called whenever the text changes; esc clears the text
+	enter   func(m *Model, text string) tea.Cmd // called when enter is pressed; esc cancels
 }
 
-// press takes a key.
+// press handles a key press.
 func (p *prompt) press(m *Model, msg tea.KeyPressMsg) tea.Cmd {
 	name := msg.String()
 	if p.yes != nil {
@@ -49,7 +49,7 @@ func (p *prompt) press(m *Model, msg tea.KeyPressMsg) tea.Cmd {
 	return nil
 }
 
-// typed takes text that was typed or pasted.
+// typed appends typed or pasted text.
 func (p *prompt) typed(m *Model, text string) tea.Cmd {
 	if p.yes == nil && text != "" && len(p.text)+len(text) <= maxTyped {
 		p.set(m, p.text+text)

@@ -9,7 +9,7 @@ import (
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
-// Snapshot is a tree at a moment. Nobody changes it any more.
+// Snapshot is the supervision tree at one moment. It is immutable.
 type Snapshot struct {
 	Time time.Time
 	Root *supervisor.Node
@@ -18,18 +18,18 @@ type Snapshot struct {
 // Sample is a Snapshot with the rates since the one before it.
 type Sample struct {
 	Time    time.Time      `json:"time"`
-	Seconds float64        `json:"seconds"` // since the snapshot before; 0: there was none, and there are no rates
+	Seconds float64        `json:"seconds"` // time since the previous snapshot; 0 if there was none, and then there are no rates
 	Health  control.Health `json:"health"`
 
-	// Sums over the nodes that own the figure: routers, workers, slots.
+	// Totals over the nodes that own each counter: routers, workers and slots.
 	InFlight    int64    `json:"in_flight"`
 	Queued      int64    `json:"queued"`
 	Running     int64    `json:"running"`
 	Settled     int64    `json:"settled"`
 	SettledRate *float64 `json:"settled_per_s,omitempty"`
 	Restarts    int64    `json:"restarts"`              // over all nodes
-	CPU         float64  `json:"cpu_percent,omitempty"` // of the worker processes; 100 is one CPU
-	RSS         int64    `json:"rss_bytes,omitempty"`   // the same
+	CPU         float64  `json:"cpu_percent,omitempty"` // total of the worker processes; 100 is one CPU
+	RSS         int64    `json:"rss_bytes,omitempty"`   // total of the worker processes
 
 	Nodes []Line `json:"nodes"` // in the order of the tree, root first
 }
@@ -37,21 +37,22 @@ type Sample struct {
 // Line is a node of a Sample.
 type Line struct {
 	*supervisor.Node
-	Children []string `json:"children"` // their ids, in the place of the nodes
+	Children []string `json:"children"` // the children's ids instead of nested nodes
 
-	// SettledRate is that of a router; above the routers it is their sum.
+	// SettledRate is a router's settled deliveries per second. A router's ancestors have the sum over
+	// their routers.
 	SettledRate *float64 `json:"settled_per_s,omitempty"`
-	HandledRate *float64 `json:"handled_per_s,omitempty"` // messages of the actor
-	TasksRate   *float64 `json:"tasks_per_s,omitempty"`   // of a slot: done and failed
+	HandledRate *float64 `json:"handled_per_s,omitempty"` // actor messages handled per second
+	TasksRate   *float64 `json:"tasks_per_s,omitempty"`   // tasks per second that a slot has finished or failed
 	NewRestarts *int64   `json:"new_restarts,omitempty"`  // since the snapshot before
 
 	parent int // index of the node above; -1 for the root
-	below  int // how many nodes are below it: they follow it
+	below  int // number of descendants, which directly follow this node in Sample.Nodes
 }
 
-// Measure returns the sample of cur with the rates since prev. With the zero
-// Snapshot as prev there are no rates. A counter that has become smaller has
-// begun anew at 0; a node that was not there before has no rates yet.
+// Measure returns the sample of cur with the rates since prev. If prev is the zero Snapshot there are
+// no rates. A counter that has decreased is assumed to have restarted at 0. A new node has no rates
+// yet.
 func Measure(prev, cur Snapshot) *Sample {
 	s := &Sample{Time: cur.Time, Health: control.TreeHealth(cur.Root)}
 	if prev.Root != nil && cur.Time.After(prev.Time) {
@@ -82,8 +83,8 @@ func (s *Sample) add(n *supervisor.Node, parent int) {
 	s.Nodes[i].below = len(s.Nodes) - i - 1
 }
 
-// sum adds up, each figure at the kind of node that owns it, as control.Status
-// does; the nodes above may show sums of their own.
+// sum computes the totals. Like control.Status, it counts each value only at the kind of node that
+// owns it, because ancestors may show sums of their own.
 func (s *Sample) sum() {
 	for i := len(s.Nodes) - 1; i >= 0; i-- { // children before their parent
 		l := &s.Nodes[i]
@@ -162,7 +163,7 @@ func increase(old, cur int64) int64 {
 	return cur - old
 }
 
-// round keeps as many digits as parts has zeros.
+// round rounds x to a multiple of 1/parts.
 func round(x, parts float64) float64 { return math.Round(x*parts) / parts }
 
 func value(p *int64) int64 {
@@ -172,7 +173,7 @@ func value(p *int64) int64 {
 	return *p
 }
 
-// ended is the rate that says how much work a node does, or nil.
+// ended returns a node's throughput: its settled deliveries or finished tasks per second, or nil.
 func (l *Line) ended() *float64 {
 	if l.SettledRate == nil {
 		return l.TasksRate

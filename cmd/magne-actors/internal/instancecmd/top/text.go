@@ -18,8 +18,8 @@ const (
 	plain   = "\x1b[0m"
 )
 
-// clean makes text of the instance fit for a cell. The variation selector that
-// makes the rune before it wide is left out.
+// clean makes text from the instance safe for a table cell. It also removes the variation selector
+// U+FE0F, which would widen the preceding character.
 func clean(s string) string { return narrow(treeview.Clean(s)) }
 
 func narrow(s string) string { return strings.ReplaceAll(s, "\ufe0f", "") }
@@ -28,8 +28,8 @@ func narrow(s string) string { return strings.ReplaceAll(s, "\ufe0f", "") }
 // by grapheme may find rare scripts longer; the renderer cuts the line then.
 func displayWidth(s string) int { return ansi.StringWidthWc(s) }
 
-// cut cuts a line to a width; its last cell is "…" then. What sets attributes
-// stays. (ansi.TruncateWc decides by graphemes whether there is something to cut.)
+// cut truncates a line to width, ending in "…", and keeps its escape sequences. ansi.TruncateWc is
+// not used because it counts graphemes to decide whether to truncate.
 func cut(s string, width int) string {
 	if displayWidth(s) <= width {
 		return s
@@ -60,8 +60,8 @@ func cut(s string, width int) string {
 	return b.String()
 }
 
-// attribute is how long the escape sequence is that s begins with, or 0. There
-// are only those of the constants and colours.
+// attribute returns the length of the escape sequence at the start of s, or 0. Only colour and style
+// sequences occur.
 func attribute(s string) int {
 	if !strings.HasPrefix(s, "\x1b[") {
 		return 0
@@ -69,7 +69,7 @@ func attribute(s string) int {
 	return strings.IndexByte(s, 'm') + 1
 }
 
-// end is the end of a text that has no attributes, at most width wide.
+// end returns the longest suffix of s that fits into width. s must not contain escape sequences.
 func end(s string, width int) string {
 	for displayWidth(s) > max(width, 0) {
 		_, size := utf8.DecodeRuneInString(s)

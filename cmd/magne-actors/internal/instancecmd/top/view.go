@@ -17,8 +17,8 @@ type layout struct {
 	head, titles, rows, details, foot int
 }
 
-// layout gives the rows what is left of the window. In a low one the other parts
-// go first.
+// layout divides the window's height. The rows get what the other parts leave, and in a short window
+// those parts are dropped first.
 func (m *Model) layout() layout {
 	l := layout{}
 	switch {
@@ -48,7 +48,7 @@ func (m *Model) View() tea.View {
 	return v
 }
 
-// lines are those of the window: as many as it has, none wider than it is.
+// lines returns exactly one line per row of the window, each truncated to its width.
 func (m *Model) lines() []string {
 	if m.width <= 0 || m.height <= 0 {
 		return nil
@@ -70,7 +70,7 @@ func (m *Model) lines() []string {
 	return lines
 }
 
-// filled are n lines: the first of some, and empty ones after them.
+// filled truncates lines, or pads them with empty strings, to exactly n.
 func filled(lines []string, n int) []string {
 	all := make([]string, n)
 	copy(all, lines)
@@ -84,7 +84,7 @@ func (m *Model) head() []string {
 
 func (m *Model) title() string {
 	var parts []string
-	if m.width >= 60 { // the health is what matters
+	if m.width >= 60 { // a narrow window shows the health instead of the version
 		parts = append(parts, strings.TrimSpace("magne-actors "+clean(m.o.Version)))
 	}
 	var root *Line
@@ -114,7 +114,7 @@ func (m *Model) health(word string, h control.Health) string {
 	return bold + paint(word, h)
 }
 
-// totals are the figures of the instance, or why it cannot be reached.
+// totals returns the line with the instance's totals, or the error if it is unreachable.
 func (m *Model) totals() string {
 	s := m.sample
 	switch {
@@ -189,7 +189,7 @@ func (m *Model) pane(n int) []string {
 	return filled(append([]string{bold + title + plain}, lines...), n)
 }
 
-// helpLines are what stands in the place of the list after a ?.
+// helpLines returns the help screen, which replaces the list after ? is pressed.
 func (m *Model) helpLines() []string {
 	lines := []string{bold + "KEYS" + plain + "  any key closes this help"}
 	for _, k := range m.keys {
@@ -220,7 +220,7 @@ func (m *Model) changesHint() string {
 	return "  r restart"
 }
 
-// question is the prompt; of a long answer the end is shown.
+// question renders the prompt. If the typed text is too long, only its end is shown.
 func (m *Model) question() string {
 	label, text := clean(m.prompt.label)+" ", clean(m.prompt.text)
 	return bold + label + plain + end(text, m.width-displayWidth(label)-1) + reverse + " " + plain

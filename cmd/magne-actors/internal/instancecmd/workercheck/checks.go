@@ -11,16 +11,17 @@ import (
 	"github.com/magne-actors/magne-actors/internal/mwp"
 )
 
-// check is one row. Its run returns what there is to say about a success, or what
-// is wrong.
+// check is one conformance check, and one row of the report. run returns the detail to show on
+// success, or an error.
 type check struct {
 	name   string
 	about  string
-	worker bool // it needs one that has said hello
+	worker bool // the check needs a worker that has sent its hello
 	run    func(*script) (string, error)
 }
 
-// checks are all rows. Those after hello use one worker as long as that behaves.
+// checks returns all checks in order. Those after hello share one worker process until it fails a
+// check.
 func checks() []check {
 	return []check{
 		{"by-hand", "without MAGNE_PROTO it says what it is and exits with an error", false, (*script).byHand},
@@ -52,17 +53,17 @@ func (s *script) byHand() (string, error) {
 	case err != nil:
 		return "", fmt.Errorf("%w: look at MAGNE_PROTO first, and say that `magne-actors run` starts this program", err)
 	case exit.Code == 0:
-		return "", warn("it exits with 0, as if all were well")
-	case lastWords(exit) == "":
+		return "", warn("it exits with status 0 instead of an error")
+	case lastStderrLine(exit) == "":
 		return "", warn("%v, and nothing on stderr that says why", exit)
 	}
-	return fmt.Sprintf("exit status %d, %s", exit.Code, lastWords(exit)), nil
+	return fmt.Sprintf("exit status %d, %s", exit.Code, lastStderrLine(exit)), nil
 }
 
 func (s *script) hello() (string, error) {
 	w, err := s.start()
 	if err != nil {
-		s.dumb = "there is no hello"
+		s.startFailure = "there is no hello"
 		return "", err
 	}
 	s.worker = w
@@ -81,7 +82,7 @@ func (s *script) hello() (string, error) {
 
 func (s *script) ping() (string, error) {
 	err := s.worker.quiet()
-	s.mute = err != nil
+	s.ignoresPings = err != nil
 	return "", err
 }
 
@@ -161,7 +162,7 @@ func (s *script) unknownFrame() (string, error) {
 	if err := s.worker.writeRaw(`{"t":"shiny","id":"x","len":11}` + "\n" + `{"t":"drain`); err != nil {
 		return "", err
 	}
-	if s.mute {
+	if s.ignoresPings {
 		return "", skip("it does not answer pings")
 	}
 	return "", s.worker.quiet()
@@ -184,9 +185,9 @@ func (s *script) unknownTask() (string, error) {
 func (s *script) cancel() (string, error) {
 	w := s.worker
 	if !slices.Contains(w.hello.Caps, mwp.CapCancel) {
-		return "", skip("it does not say that it can (caps), so that it is not asked to")
+		return "", skip("the worker's hello does not list cancel in caps")
 	}
-	for _, id := range []uint64{1, 1 << 40} { // one that has its reply, one that never was
+	for _, id := range []uint64{1, 1 << 40} { // one task that has finished and one that never existed
 		if err := w.write(&mwp.Frame{Type: mwp.Cancel, ID: id, Reason: "revoked"}); err != nil {
 			return "", err
 		}
@@ -208,11 +209,11 @@ func (s *script) cancel() (string, error) {
 	return describe(&f), w.quiet()
 }
 
-// descriptors looks at the flags. A runtime without close-on-exec may close them in
-// other ways.
+// descriptors checks that the protocol's file descriptors are close-on-exec. It only warns, because a
+// runtime may close them in another way.
 func (s *script) descriptors() (string, error) {
 	if s.o.Stdio {
-		return "", skip("with the transport stdio their numbers are the worker's affair")
+		return "", skip("does not apply to the stdio transport")
 	}
 	for _, fd := range []int{mwp.FdIn, mwp.FdOut} {
 		info, err := os.ReadFile(fmt.Sprintf("/proc/%d/fdinfo/%d", s.worker.p.PID(), fd))

@@ -7,7 +7,8 @@ import (
 	"github.com/magne-actors/magne-actors/internal/mwp"
 )
 
-// drain sends a task, a drain and a task that comes too late.
+// drain sends a task, a drain frame and a second task. The worker must finish the first task, ignore
+// the second, and exit.
 func (s *script) drain() (string, error) {
 	w := s.worker
 	before, err := w.sendTask()
@@ -39,13 +40,13 @@ func (s *script) drain() (string, error) {
 	return s.exited()
 }
 
-// eof closes fd 3, as the end of the supervisor does.
+// eof closes the worker's fd 3, as happens when the supervisor exits, and expects the worker to exit.
 func (s *script) eof() (string, error) {
 	if err := s.worker.p.In.Close(); err != nil {
 		return "", err
 	}
 	for until := s.worker.deadline(); ; {
-		_, err := s.worker.next(until) // it may say that it goes
+		_, err := s.worker.next(until) // the worker may send frames before it exits
 		if errors.Is(err, errEnd) {
 			return s.exited()
 		}
@@ -55,23 +56,24 @@ func (s *script) eof() (string, error) {
 	}
 }
 
-// exited waits for the end of the worker and wants status 0.
+// exited waits for the worker to exit and expects status 0.
 func (s *script) exited() (string, error) {
 	exit, err := s.worker.exit()
 	if err != nil {
 		return "", err
 	}
 	if exit.Code != 0 {
-		return "", fmt.Errorf("%s; want status 0", death(exit))
+		return "", fmt.Errorf("%s; want status 0", describeExit(exit))
 	}
 	s.discard()
 	return "", nil
 }
 
-// stdout looks at what the workers before it have printed.
+// stdout warns if the workers of the earlier checks printed something on stdout that looks like a
+// frame.
 func (s *script) stdout() (string, error) {
-	if s.dumb != "" {
-		return "", skip("%s", s.dumb)
+	if s.startFailure != "" {
+		return "", skip("%s", s.startFailure)
 	}
 	if line := frameLike(s.printed); line != "" {
 		return "", warn("%.80q looks like a frame: stdout is a log", line)

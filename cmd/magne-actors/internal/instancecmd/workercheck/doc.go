@@ -1,5 +1,5 @@
-// Package workercheck runs a worker program through the protocol MWP/1 and says,
-// row by row, what it does wrong. `magne-actors worker check` is its command.
+// Package workercheck is the conformance test for the worker protocol MWP/1. It runs a worker program
+// through a series of checks and reports each result. `magne-actors worker check` is its command.
 //
 //	report, err := workercheck.Run(ctx, workercheck.Options{Command: []string{"python3", "worker.py"}})
 //	...
@@ -7,23 +7,21 @@
 //		fmt.Println(row.Result, row.Name, row.Detail)
 //	}
 //
-// # What is judged
+// # What is checked
 //
-// The protocol only: that a task fails is as good an answer as any other. A task
-// of the worker is run about a dozen times, with the arguments that Options give;
-// name one that may be. Whether a worker reacts to a cancel in the middle of its
-// work cannot be seen with a task that is quick; that each cancelled task gets one
-// reply can.
+// Only the protocol is checked: an error reply from a task is as valid as a result. One of the
+// worker's tasks is run about a dozen times with the arguments from Options, so choose one that is
+// safe to run. A fast task cannot show whether the worker interrupts it on a cancel, only that each
+// cancelled task gets one reply.
 //
 // # Guarantees
 //
-// Run starts a few processes of the worker, never two at a time, each with the
-// environment that Options give. When it returns all of them are dead and
-// all that they have started. Nothing that a worker does makes Run panic, and
-// each row ends within a few Timeouts. It blocks; the end of its context ends it.
+// Run starts a few worker processes, one at a time, with the environment from Options. When it
+// returns, they and all their child processes have exited. No behaviour of a worker makes Run panic,
+// and each check ends within a few Timeouts. Run blocks until it is done or its context ends.
 //
-// Every row is always in a report, in the same order; one that cannot be judged
-// is skipped and says why.
+// A report always has every check, in the same order. A check that cannot be made is skipped, with
+// the reason.
 //
-// Linux only, as process mode is.
+// The package works only on Linux, like process mode.
 package workercheck

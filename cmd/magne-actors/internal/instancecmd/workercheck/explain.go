@@ -12,7 +12,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/osproc"
 )
 
-// explain adds to an error what the author of the worker should look at.
+// explain formats an error with hints for the worker's author.
 func (s *script) explain(err error) string {
 	text := strings.TrimPrefix(err.Error(), "osproc: ")
 	if v, ok := errors.AsType[*mwp.ProtocolError](err); ok {
@@ -29,11 +29,11 @@ func (s *script) explain(err error) string {
 	case <-time.After(grace(err)):
 		return text
 	}
-	return text + "; " + death(s.worker.p.Exit())
+	return text + "; " + describeExit(s.worker.p.Exit())
 }
 
-// grace is how long to wait for the exit of a worker that may be about to: one
-// that has closed its pipe is.
+// grace returns how long to wait for the worker to exit after err. A worker that has closed its pipe
+// is probably about to exit.
 func grace(err error) time.Duration {
 	if errors.Is(err, errEnd) {
 		return time.Second
@@ -41,34 +41,34 @@ func grace(err error) time.Duration {
 	return 0
 }
 
-// explainStart says why there was no hello.
+// explainStart returns an error that explains why the worker sent no valid hello.
 func (w *worker) explainStart(err error) error {
 	select {
 	case <-w.p.Done():
-		return fmt.Errorf("no hello: %s", death(w.p.Exit()))
+		return fmt.Errorf("no hello: %s", describeExit(w.p.Exit()))
 	case <-time.After(grace(err)):
 	}
-	w.end() // now what it has printed can be looked at
+	w.end() // its output can be read only after it has exited
 	if line := frameLike(w.printed); line != "" {
 		return fmt.Errorf("no hello on fd 4, but %.80q on stdout: write frames to the descriptor in MAGNE_FD_OUT", line)
 	}
-	if text := lastWords(w.p.Exit()); text != "" {
+	if text := lastStderrLine(w.p.Exit()); text != "" {
 		return fmt.Errorf("no valid hello: %w; stderr: %s", err, text)
 	}
 	return fmt.Errorf("no valid hello: %w", err)
 }
 
-// death says how a process has ended.
-func death(e osproc.Exit) string {
+// describeExit describes how a process exited, with its last line of stderr.
+func describeExit(e osproc.Exit) string {
 	text := e.String()
-	if words := lastWords(e); words != "" {
+	if words := lastStderrLine(e); words != "" {
 		text += "; stderr: " + words
 	}
 	return text
 }
 
-// lastWords is the last line of stderr that is not blank.
-func lastWords(e osproc.Exit) string {
+// lastStderrLine returns the last non-blank line of stderr, quoted.
+func lastStderrLine(e osproc.Exit) string {
 	for _, line := range slices.Backward(e.Tail) {
 		if text := strings.TrimSpace(line.Text); line.Stream == osproc.Stderr && text != "" {
 			return fmt.Sprintf("%.200q", text)

@@ -14,7 +14,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/osproc"
 )
 
-// worker is a process that has said hello, or is about to.
+// worker is a worker process under test.
 type worker struct {
 	s       *script
 	p       *osproc.Proc
@@ -22,12 +22,12 @@ type worker struct {
 	w       *mwp.Writer
 	session mwp.Session
 	hello   mwp.Frame
-	took    time.Duration // until hello
-	printed []string      // stdout; to be read when the process is dead
+	took    time.Duration // time from the start to the hello
+	printed []string      // lines of stdout; read only after the process has exited
 	pings   uint64
 }
 
-// start starts a worker and shakes its hand.
+// start starts a worker process and performs the handshake.
 func (s *script) start() (*worker, error) {
 	w := &worker{s: s}
 	spec := s.spec()
@@ -54,12 +54,13 @@ func (s *script) start() (*worker, error) {
 	return w, nil
 }
 
-// spec is the worker as somebody would start it by hand.
+// spec returns how to start the worker without the protocol's environment variables, as a user would
+// from a shell.
 func (s *script) spec() osproc.Spec {
 	return osproc.Spec{Command: s.o.Command, Dir: s.o.Dir, Env: withoutOurs(s.o.Env)}
 }
 
-// withoutOurs drops the variables that tell a worker what it is.
+// withoutOurs removes the protocol's variables from an environment.
 func withoutOurs(env []string) []string {
 	ours := []string{mwp.EnvProto, mwp.EnvFdIn, mwp.EnvFdOut, mwp.EnvPool, mwp.EnvSlot, mwp.EnvGen, mwp.EnvCookie}
 	return slices.DeleteFunc(slices.Clone(env), func(kv string) bool {
@@ -94,9 +95,9 @@ func (w *worker) handshake() error {
 	})
 }
 
-// next returns the next frame, which must come in time and be legal. The error is
-// final for the worker. Who waits for one frame among others takes one deadline for
-// all: beats come for as long as a worker lives.
+// next reads and validates the next frame, which must arrive before until. After an error the worker
+// is unusable. A caller that skips frames must use one deadline for all calls, because heartbeats
+// keep arriving as long as the worker lives.
 func (w *worker) next(until time.Time) (mwp.Frame, error) {
 	if err := w.p.Out.SetReadDeadline(until); err != nil {
 		return mwp.Frame{}, err
@@ -114,7 +115,7 @@ func (w *worker) next(until time.Time) (mwp.Frame, error) {
 	return f, err
 }
 
-// errEnd is the end of a pipe.
+// errEnd means that the worker has closed a protocol pipe.
 var errEnd = errors.New("the worker has closed its pipe")
 
 func (w *worker) deadline() time.Time {
@@ -129,7 +130,7 @@ func (w *worker) write(f *mwp.Frame) error {
 	return w.writing(func() error { return w.w.Write(f) })
 }
 
-// writeRaw writes what no Writer would.
+// writeRaw writes raw bytes, for frames that mwp.Writer cannot produce.
 func (w *worker) writeRaw(text string) error {
 	return w.writing(func() error {
 		_, err := io.WriteString(w.p.In, text)
@@ -156,7 +157,7 @@ func (w *worker) writing(f func() error) error {
 func (w *worker) send(name, contentType string, body []byte) (uint64, error) {
 	f := &mwp.Frame{
 		Type: mwp.Task, ID: w.session.Issue(), Name: name, Attempt: 1, Deadline: w.s.o.Timeout, ContentType: contentType,
-		Header: map[string]string{"id": "7", "len": "9", "name": "x", "t": "drain"}, Body: body, // for parsers that look for a word
+		Header: map[string]string{"id": "7", "len": "9", "name": "x", "t": "drain"}, Body: body, // these headers catch parsers that only search for a key
 	}
 	return f.ID, w.write(f)
 }
@@ -166,7 +167,7 @@ func (w *worker) sendTask() (uint64, error) {
 	return w.send(w.s.task(), "application/json", w.s.body)
 }
 
-// reply returns the reply that comes next, skipping what may come before it.
+// reply returns the next reply to a task, skipping other frames.
 func (w *worker) reply() (mwp.Frame, error) {
 	until := w.deadline()
 	for others := 0; ; others++ {
@@ -185,10 +186,10 @@ func (w *worker) reply() (mwp.Frame, error) {
 	}
 }
 
-// quiet makes sure that the worker has nothing more to say about what it was
-// asked: it answers a ping, and before that nothing that would be a reply.
+// quiet checks that the worker sends no further reply: it pings the worker and expects the pong, with
+// no reply before it.
 func (w *worker) quiet() error {
-	if w.s.mute {
+	if w.s.ignoresPings {
 		return nil
 	}
 	w.pings++
@@ -223,7 +224,7 @@ func (w *worker) exit() (osproc.Exit, error) {
 	}
 }
 
-// end kills what is left of the worker.
+// end kills the worker, waits for it to exit and closes its pipes.
 func (w *worker) end() {
 	w.p.Kill()
 	<-w.p.Done()

@@ -19,7 +19,7 @@ type Options struct {
 	Dir     string   // where it runs; default: our working directory
 	Env     []string // all of its environment, KEY=value; what the protocol needs is added
 	Stdio   bool     // frames are on stdin and stdout, not on fd 3 and 4
-	// Task is the one that is run; default: the first of the hello.
+	// Task is the task to run. The default is the first one in the worker's hello.
 	Task string
 	// Args are its arguments: a JSON array of positional or an object of named
 	// ones; default: none.
@@ -27,20 +27,19 @@ type Options struct {
 	// Timeout is how long the worker may take for its hello, for one reply, or for
 	// its exit; default 10 s.
 	Timeout time.Duration
-	// Begin is told the name of each row before it is checked. It must not block;
-	// nil: nobody is.
+	// Begin, if set, is called with the name of each check before it runs. It must not block.
 	Begin func(row string)
 }
 
-// Result is the judgement of one row.
+// Result is the outcome of one check.
 type Result string
 
-// What a row can be.
+// The possible results.
 const (
 	OK      Result = "ok"
-	Warning Result = "warning" // allowed by the protocol, and may hurt
+	Warning Result = "warning" // allowed by the protocol, but may cause problems
 	Failed  Result = "failed"
-	Skipped Result = "skipped" // could not be judged; Detail says why
+	Skipped Result = "skipped" // could not be checked; Detail says why
 )
 
 // Row is one thing that was checked.
@@ -72,8 +71,8 @@ func (r *Report) Count(result Result) int {
 	return n
 }
 
-// Run checks a worker. The error says that it could not: wrong Options, a system
-// that is not Linux, or the end of ctx.
+// Run checks a worker. It returns an error only if the checks could not run: the Options are invalid,
+// the system is not Linux, or ctx has ended.
 func Run(ctx context.Context, o Options) (*Report, error) {
 	body, err := body(o.Args)
 	if err != nil {
@@ -97,7 +96,7 @@ func Run(ctx context.Context, o Options) (*Report, error) {
 		s.row(c)
 	}
 	if end, ok := ctx.Deadline(); ok && !time.Now().Before(end) {
-		<-ctx.Done() // the worker was waited for until then, and the context may learn it a moment later
+		<-ctx.Done() // the wait for the worker ended at ctx's deadline, which ctx may notice slightly later
 	}
 	if err := context.Cause(ctx); err != nil {
 		return nil, fmt.Errorf("conformance: %w", err)
@@ -105,7 +104,7 @@ func Run(ctx context.Context, o Options) (*Report, error) {
 	return s.report, nil
 }
 
-// body is that of the task frame.
+// body builds the body of the task frame from the arguments.
 func body(args json.RawMessage) ([]byte, error) {
 	if len(args) == 0 {
 		return mwp.AppendArgs(nil, nil, nil), nil
@@ -121,7 +120,7 @@ func body(args json.RawMessage) ([]byte, error) {
 	return mwp.AppendArgs(nil, nil, args), nil
 }
 
-// script is a run of all checks.
+// script holds the state of one run of all checks.
 type script struct {
 	o      Options
 	ctx    context.Context //nolint:containedctx // of Run
@@ -129,9 +128,9 @@ type script struct {
 	body   []byte
 	report *Report
 
-	worker *worker // nil: none that is usable
-	dumb   string  // why no worker can be had; empty: it can
-	mute   bool    // it does not answer pings
+	worker       *worker // the current worker, or nil if none is usable
+	startFailure string  // why no worker can be started, or ""
+	ignoresPings bool    // the worker does not answer pings
 
 	printed []string // stdout of the workers that have ended
 }
@@ -152,7 +151,7 @@ func warn(format string, args ...any) error {
 	return &verdict{Warning, fmt.Sprintf(format, args...)}
 }
 
-// row runs a check. A worker that has failed it is not used any more.
+// row runs a check and adds its result to the report. A worker that fails a check is discarded.
 func (s *script) row(c check) {
 	row := Row{Name: c.name, About: c.about, Result: OK}
 	detail, err := "", s.ready(c)
@@ -175,12 +174,12 @@ func (s *script) ready(c check) error {
 	switch {
 	case !c.worker || s.worker != nil:
 		return nil
-	case s.dumb != "":
-		return skip("%s", s.dumb)
+	case s.startFailure != "":
+		return skip("%s", s.startFailure)
 	}
 	w, err := s.start()
 	if err != nil {
-		s.dumb = "the worker does not get to its hello a second time"
+		s.startFailure = "the worker sent no hello when it was started again"
 		return err
 	}
 	s.worker = w

@@ -213,7 +213,7 @@ func run(t *testing.T, o workercheck.Options) *workercheck.Report {
 func TestBadWorkers(t *testing.T) {
 	for _, tt := range []struct{ role, row, detail string }{
 		{"hang by hand", "by-hand", "MAGNE_PROTO"},
-		{"ok by hand", "by-hand", "exits with 0"},
+		{"ok by hand", "by-hand", "exits with status 0"},
 		{"crash at start", "hello", "no module named resize"},
 		{"silent", "hello", "nothing within 2s"},
 		{"stdout", "hello", "on stdout: write frames to the descriptor in MAGNE_FD_OUT"},

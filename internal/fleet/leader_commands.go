@@ -9,17 +9,18 @@ import (
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
-// maxMarks bounds the cancelled tasks in the state, which each member gets every 5 s.
-const maxMarks = 1000
+// maxCancelled limits the number of cancelled task ids in the state, which is sent to every member.
+const maxCancelled = 1000
 
-// missingError says that the fleet has no such thing.
+// missingError means that no instance has the named pool, schedule or throttle.
 type missingError struct{ kind, name string }
 
 func (e missingError) Error() string { return fmt.Sprintf("no instance has a %s %q", e.kind, e.name) }
 func (missingError) Unwrap() error   { return supervisor.ErrNotFound }
 
-// decree carries out a command for the leader.
-func (l *leader) decree(c Command, by string, answer func(result any, err error)) {
+// applyCommand executes a command that is addressed to the leader. If the command changes the state,
+// answer is called only after the broker has confirmed the new state.
+func (l *leader) applyCommand(c Command, by string, answer func(result any, err error)) {
 	switch c.Op {
 	case OpStatus:
 		answer(l.state.status(l.wall()), nil)
@@ -35,7 +36,7 @@ func (l *leader) decree(c Command, by string, answer func(result any, err error)
 	}
 }
 
-// amend changes the state.
+// amend applies a command to the state. p holds the command's user, reason and expiry.
 func (l *leader) amend(c Command, p Pause) (result any, err error) {
 	if p.over(p.Since) || p.Until.Year() > 9999 {
 		return nil, fmt.Errorf("it cannot last until %s: by the clock of the leader it is %s", p.Until.Format(time.RFC3339), p.Since.Format(time.RFC3339))
@@ -52,13 +53,13 @@ func (l *leader) amend(c Command, p Pause) (result any, err error) {
 		return p, nil
 	case OpRelease:
 		queues, before := l.queuesOf(c.On), len(l.state.Pauses)
-		if len(queues) == 0 { // its instances are down, and only its queue is known
+		if len(queues) == 0 { // the pool's instances are down, so treat the argument as a queue name
 			queues = []string{c.On}
 		}
 		maps.DeleteFunc(l.state.Pauses, func(q string, _ Pause) bool { return slices.Contains(queues, q) })
 		return len(l.state.Pauses) < before, nil
 	case OpMark:
-		l.mark(c.On, Mark{At: p.Since, Until: p.Until})
+		l.markCancelled(c.On, Mark{At: p.Since, Until: p.Until})
 		return p, nil
 	case OpResetThrottle:
 		return l.resetThrottle(c.On)
@@ -81,9 +82,9 @@ func (l *leader) amendSchedule(c Command, pause Pause) error {
 	return nil
 }
 
-// queuesOf is what the pools of that name consume.
+// queuesOf returns the queues that pools with this name consume on any member.
 func (l *leader) queuesOf(pool string) (queues []string) {
-	for _, r := range l.roll.present() {
+	for _, r := range l.members.present() {
 		if q, has := r.Queues[pool]; has {
 			queues = append(queues, q)
 		}
@@ -91,11 +92,11 @@ func (l *leader) queuesOf(pool string) (queues []string) {
 	return queues
 }
 
-func (l *leader) mark(id string, m Mark) {
+func (l *leader) markCancelled(id string, m Mark) {
 	marks := l.state.Cancelled
-	if _, again := marks[id]; !again && len(marks) >= maxMarks {
+	if _, again := marks[id]; !again && len(marks) >= maxCancelled {
 		oldest := slices.MinFunc(slices.Sorted(maps.Keys(marks)), func(a, b string) int { return marks[a].At.Compare(marks[b].At) })
-		l.log.Warn("too many tasks are cancelled: the oldest of them runs if it still comes", "task_id", oldest, "most", maxMarks)
+		l.log.Warn("too many tasks are cancelled: forgetting the oldest, which will run if it is still queued", "task_id", oldest, "most", maxCancelled)
 		delete(marks, oldest)
 	}
 	marks[id] = m

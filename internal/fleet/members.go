@@ -2,11 +2,12 @@ package fleet
 
 import "time"
 
-// roll is what a leader has heard from each member, by the member's id. Its times are monotonic.
-type roll map[string]*attendance
+// members holds the latest report that the leader has received from each member, by member id. Its
+// times are monotonic.
+type members map[string]*memberState
 
-type attendance struct {
-	report   *report // nil: only the previous leader has heard from the member
+type memberState struct {
+	report   *report // nil if only the previous leader has heard from the member
 	previous Offer   // what the member offered before its report, until the leader has compared the two
 	heard    time.Time
 	awaited  bool // the member was known to the previous leader, and has not answered this one yet
@@ -14,10 +15,10 @@ type attendance struct {
 
 // enter records a report, unless a later one has overtaken it. It returns true if the report
 // changes who is a member or what a member offers.
-func (r roll) enter(next *report, epoch int64, now time.Time) (news bool) {
+func (r members) enter(next *report, epoch int64, now time.Time) (news bool) {
 	a := r[next.ID]
 	if a == nil {
-		a = &attendance{}
+		a = &memberState{}
 		r[next.ID] = a
 	}
 	if a.report != nil && a.report.Seq >= next.Seq {
@@ -35,24 +36,24 @@ func (r roll) enter(next *report, epoch int64, now time.Time) (news bool) {
 }
 
 // await gives a member that the previous leader knew time to report.
-func (r roll) await(id string, now time.Time) {
+func (r members) await(id string, now time.Time) {
 	if r[id] == nil {
-		r[id] = &attendance{}
+		r[id] = &memberState{}
 	}
 	r[id].heard, r[id].awaited = now, !r[id].left()
 }
 
-func (a *attendance) left() bool { return a.report != nil && a.report.Bye }
+func (a *memberState) left() bool { return a.report != nil && a.report.Bye }
 
-// excuse restarts every member's heartbeat timeout.
-func (r roll) excuse(now time.Time) {
+// resetTimeouts restarts every member's heartbeat timeout.
+func (r members) resetTimeouts(now time.Time) {
 	for _, a := range r {
 		a.heard = now
 	}
 }
 
-// complete reports whether no member is awaited.
-func (r roll) complete() bool {
+// complete reports whether every member that the previous leader knew has reported to this one.
+func (r members) complete() bool {
 	for _, a := range r {
 		if a.awaited {
 			return false
@@ -62,7 +63,7 @@ func (r roll) complete() bool {
 }
 
 // present returns the reports of the members that have not left.
-func (r roll) present() (all []*report) {
+func (r members) present() (all []*report) {
 	for _, a := range r {
 		if a.report != nil && !a.left() {
 			all = append(all, a.report)
@@ -73,7 +74,7 @@ func (r roll) present() (all []*report) {
 
 // takeProposals returns the definitions of the present members by name. Only the first call
 // after a member's reload marks its changed definitions as reloaded.
-func (r roll) takeProposals() (schedules, throttles proposals) {
+func (r members) takeProposals() (schedules, throttles proposals) {
 	schedules, throttles = proposals{}, proposals{}
 	for _, from := range r.present() {
 		a := r[from.ID]
