@@ -10,6 +10,8 @@ import (
 	"io"
 	"reflect"
 	"strings"
+
+	"github.com/magne-actors/magne-actors/internal/clip"
 )
 
 // Func returns a Handler that decodes the arguments of a message into A and
@@ -41,7 +43,7 @@ func Func[A any](f func(context.Context, A) error) Handler {
 	return HandlerFunc(func(ctx context.Context, m *Message) error {
 		var a A
 		if err := p.decode(m, reflect.ValueOf(&a).Elem()); err != nil {
-			return Discard(fmt.Errorf("task %q: %w", clip(m.Name, 64), err))
+			return Discard(fmt.Errorf("task %q: %w", clip.Text(m.Name, 64), err))
 		}
 		return f(ctx, a)
 	})
@@ -139,7 +141,7 @@ func (p *plan) decodeNamed(kwargs json.RawMessage, positional int, v reflect.Val
 	case p.shape != shapeStruct && p.shape != shapeMap:
 		return fmt.Errorf("wants a positional argument (%v), got named ones", p.typ)
 	case positional > 0:
-		return fmt.Errorf("wants positional or named arguments, got %d positional and named ones", positional)
+		return fmt.Errorf("takes positional or named arguments but not both; got %d positional beside the named ones", positional)
 	}
 	return p.strictObject("named arguments", kwargs, v)
 }
@@ -215,15 +217,15 @@ func mismatch(where string, raw json.RawMessage, want reflect.Type, err error) e
 	te, ok := errors.AsType[*json.UnmarshalTypeError](err)
 	switch {
 	case ok && te.Field != "":
-		return &argError{fmt.Sprintf("%s, field %q: want %v, got %s", where, clip(te.Field, 64), te.Type, clip(te.Value, 64)), err}
+		return &argError{fmt.Sprintf("%s, field %q: want %v, got %s", where, clip.Text(te.Field, 64), te.Type, clip.Text(te.Value, 64)), err}
 	case ok:
-		return &argError{fmt.Sprintf("%s: want %v, got %s", where, te.Type, clip(te.Value, 64)), err}
+		return &argError{fmt.Sprintf("%s: want %v, got %s", where, te.Type, clip.Text(te.Value, 64)), err}
 	}
 	text := strings.TrimPrefix(err.Error(), "json: ")
 	if strings.HasPrefix(text, "unknown field") {
-		return &argError{fmt.Sprintf("%s: %s: %v does not have it", where, clip(text, 80), want), err}
+		return &argError{fmt.Sprintf("%s: %s: %v does not have it", where, clip.Text(text, 80), want), err}
 	}
-	return &argError{fmt.Sprintf("%s: want %v, got %s: %s", where, want, jsonKind(raw), clip(text, 160)), err}
+	return &argError{fmt.Sprintf("%s: want %v, got %s: %s", where, want, jsonKind(raw), clip.Text(text, 160)), err}
 }
 
 // argError wraps an error and replaces its message.

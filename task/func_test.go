@@ -69,7 +69,7 @@ func TestFunc(t *testing.T) {
 		{"unknown name", call[mixed], ``, `{"P":"a","colour":1}`, `named arguments: unknown field "colour": task_test.mixed does not have it`},
 		{"unknown name in the object", call[mixed], `[{"colour":1}]`, ``, `argument 1: unknown field "colour": task_test.mixed does not have it`},
 		{"hidden field", call[mixed], ``, `{"hidden":1}`, `named arguments: unknown field "hidden": task_test.mixed does not have it`},
-		{"both", call[mixed], `["a"]`, `{"Width":1}`, "wants positional or named arguments, got 1 positional and named ones"},
+		{"both", call[mixed], `["a"]`, `{"Width":1}`, "takes positional or named arguments but not both; got 1 positional beside the named ones"},
 		{"empty struct", call[struct{}], `[]`, `{ }`, `{}`},
 		{"empty struct, positional", call[struct{}], `[{}]`, ``, "takes no arguments, got 1"},
 		{"empty struct, named", call[struct{}], ``, `{"a":1}`, "takes no arguments, got named ones"},
@@ -102,7 +102,7 @@ func TestFunc(t *testing.T) {
 		{"map, named", call[map[string]int], `[]`, `{"a":1}`, `{"a":1}`},
 		{"map, one object", call[map[string]int], `[{"a":1}]`, ``, `{"a":1}`},
 		{"map, wrong type", call[map[string]int], ``, `{"a":"x"}`, `named arguments: want int, got string`},
-		{"map, both", call[map[string]int], `[1]`, `{"a":1}`, "wants positional or named arguments, got 1 positional and named ones"},
+		{"map, both", call[map[string]int], `[1]`, `{"a":1}`, "takes positional or named arguments but not both; got 1 positional beside the named ones"},
 
 		// Messages that no codec makes.
 		{"args no JSON", call[int], `[1`, "", "args are not a JSON array: unexpected end of JSON input"},

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+
+	"github.com/magne-actors/magne-actors/internal/clip"
 )
 
 // ErrUnknown is wrapped by the error of Mux.Run when no handler is registered
@@ -111,7 +113,7 @@ func (x *Mux) entry() *Handler {
 func (x *Mux) dispatch(ctx context.Context, m *Message) (err error) {
 	h, ok := x.handlers[m.Name]
 	if !ok {
-		return fmt.Errorf("%w %q", ErrUnknown, clip(m.Name, 64))
+		return fmt.Errorf("%w %q", ErrUnknown, clip.Text(m.Name, 64))
 	}
 	defer recoverTo(&err)
 	return h.Handle(ctx, m)
@@ -140,13 +142,5 @@ type PanicError struct {
 
 // Error returns one line of at most some hundred bytes, without the stack.
 func (e *PanicError) Error() string {
-	return "panic: " + clip(strings.Join(strings.Fields(fmt.Sprint(e.Value)), " "), 256)
-}
-
-// clip truncates untrusted text to about n bytes.
-func clip(s string, n int) string {
-	if len(s) <= n {
-		return s
-	}
-	return strings.ToValidUTF8(s[:n], "") + "..."
+	return "panic: " + clip.Text(strings.Join(strings.Fields(fmt.Sprint(e.Value)), " "), 256)
 }

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/magne-actors/magne-actors/internal/clip"
 	"github.com/magne-actors/magne-actors/internal/mwp"
 )
 
@@ -52,7 +53,7 @@ func (l *link) reply(f *mwp.Frame) {
 	if err := l.send(f); errors.Is(err, mwp.ErrTooLarge) {
 		f.Body, f.Message = nil, ""
 		if f.Type == mwp.OK {
-			f.Message = clip(err.Error())
+			f.Message = clip.Text(err.Error(), maxText)
 		}
 		_ = l.send(f) // server.loop notices a write error through broken
 	}

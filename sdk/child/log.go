@@ -10,6 +10,7 @@ import (
 	"os"
 	"sync"
 
+	"github.com/magne-actors/magne-actors/internal/clip"
 	"github.com/magne-actors/magne-actors/internal/mwp"
 )
 
@@ -68,7 +69,7 @@ func (h *LogHandler) Handle(ctx context.Context, r slog.Record) error {
 		return h.outside.Handle(ctx, r)
 	}
 	fields, err := h.render(ctx, r)
-	f := &mwp.Frame{Type: mwp.Log, ID: c.id, Level: levelName(r.Level), Message: clip(r.Message), Fields: fields}
+	f := &mwp.Frame{Type: mwp.Log, ID: c.id, Level: levelName(r.Level), Message: clip.Text(r.Message, maxText), Fields: fields}
 	sent := c.link.send(f)
 	if errors.Is(sent, mwp.ErrTooLarge) {
 		f.Fields = nil

@@ -6,10 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"strings"
 	"sync/atomic"
 	"time"
 
+	"github.com/magne-actors/magne-actors/internal/clip"
 	"github.com/magne-actors/magne-actors/internal/mwp"
 	"github.com/magne-actors/magne-actors/task"
 )
@@ -123,7 +123,7 @@ func replyFor(id uint64, err error, cancelled *CancelError) *mwp.Frame {
 func failure(id uint64, err error, cancelled *CancelError) *mwp.Frame {
 	f := &mwp.Frame{Type: mwp.Error, ID: id, Kind: kind(err), Message: text(err)}
 	if cancelled != nil && (errors.Is(err, context.Canceled) || errors.Is(err, cancelled)) {
-		f.Kind, f.Message = "Cancelled", clip(cancelled.Reason)
+		f.Kind, f.Message = "Cancelled", clip.Text(cancelled.Reason, maxText)
 	}
 	if p, ok := errors.AsType[*task.PanicError](err); ok {
 		f.Kind, f.Body = "panic", p.Stack[:min(len(p.Stack), maxTrace)]
@@ -158,14 +158,7 @@ func text(err error) (s string) {
 			s = "an error whose message cannot be read"
 		}
 	}()
-	return clip(err.Error())
-}
-
-func clip(s string) string {
-	if len(s) <= maxText {
-		return s
-	}
-	return strings.ToValidUTF8(s[:maxText], "") + "..."
+	return clip.Text(err.Error(), maxText)
 }
 
 // currentKey is the context key of the current task.
@@ -230,13 +223,13 @@ func Progress(ctx context.Context, percent float64, message string) {
 	if last != 0 && now-last < int64(100*time.Millisecond) || !c.progress.CompareAndSwap(last, now) {
 		return
 	}
-	_ = c.link.send(&mwp.Frame{Type: mwp.Progress, ID: c.id, Percent: percent, Message: clip(message)}) // Serve sees the error
+	_ = c.link.send(&mwp.Frame{Type: mwp.Progress, ID: c.id, Percent: percent, Message: clip.Text(message, maxText)}) // Serve sees the error
 }
 
 // Bye asks the supervisor to replace this process. The process finishes the tasks it holds, and new
 // tasks go to its replacement. Bye does nothing outside a worker process.
 func Bye(ctx context.Context, reason string) {
 	if c := taskOf(ctx); c != nil {
-		_ = c.link.send(&mwp.Frame{Type: mwp.Bye, Reason: clip(reason)}) // Serve sees the error
+		_ = c.link.send(&mwp.Frame{Type: mwp.Bye, Reason: clip.Text(reason, maxText)}) // Serve sees the error
 	}
 }

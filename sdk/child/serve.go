@@ -11,6 +11,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/magne-actors/magne-actors/internal/clip"
 	"github.com/magne-actors/magne-actors/internal/mwp"
 	"github.com/magne-actors/magne-actors/internal/version"
 	"github.com/magne-actors/magne-actors/task"
@@ -73,7 +74,7 @@ func serve(ctx context.Context, mux *task.Mux, o Options, in io.ReadCloser, out 
 	}
 	defer out.Close()
 	if o.Boot != nil {
-		step := func(what string) { _ = s.link.send(&mwp.Frame{Type: mwp.Step, Message: clip(what)}) } // a write error shows up again in hello
+		step := func(what string) { _ = s.link.send(&mwp.Frame{Type: mwp.Step, Message: clip.Text(what, maxText)}) } // a write error shows up again in hello
 		if err := o.Boot(ctx, step); err != nil {
 			in.Close()
 			return fmt.Errorf("child: boot: %w", err)

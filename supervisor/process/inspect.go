@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/magne-actors/magne-actors/internal/clip"
 	"github.com/magne-actors/magne-actors/internal/mwp"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
@@ -88,16 +89,9 @@ func (c *child) activity() string {
 func progress(f *mwp.Frame) string {
 	text := fmt.Sprintf(" %.0f%%", f.Percent)
 	if f.Message != "" {
-		text += " " + clip(f.Message, 80)
+		text += " " + clip.Text(f.Message, 80)
 	}
 	return text
-}
-
-func clip(s string, n int) string {
-	if len(s) <= n {
-		return s
-	}
-	return s[:n] + "..."
 }
 
 func (s *Slot) inspectExits(n *supervisor.Node) {
@@ -148,13 +142,13 @@ func (a Autopsy) line() string {
 		text += fmt.Sprintf(", task %s for %v", a.Task, a.For.Round(time.Millisecond))
 	}
 	if a.Step != "" {
-		text += fmt.Sprintf(" at step %q", clip(a.Step, 80))
+		text += fmt.Sprintf(" at step %q", clip.Text(a.Step, 80))
 	}
 	switch n := len(a.Exit.Tail); {
 	case a.Error != "":
-		text += ": " + clip(a.Error, 200)
+		text += ": " + clip.Text(a.Error, 200)
 	case n > 0 && a.Why != "":
-		text += fmt.Sprintf(": %q", clip(a.Exit.Tail[n-1].Text, 200))
+		text += fmt.Sprintf(": %q", clip.Text(a.Exit.Tail[n-1].Text, 200))
 	}
 	return text
 }

@@ -11,6 +11,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/magne-actors/magne-actors/internal/clip"
 	"github.com/magne-actors/magne-actors/internal/osproc"
 	"github.com/magne-actors/magne-actors/supervisor"
 	"github.com/magne-actors/magne-actors/task"
@@ -207,7 +208,7 @@ func (s *Oneshot) Inspect(n *supervisor.Node) {
 	n.Running, n.TasksDone, n.TasksFailed, n.Generation = &running, &done, &failed, s.started.Load()
 	if run := s.newest.Load(); run != nil {
 		n.PID, n.Task, n.TaskSince = &run.pid, run.label, &run.since
-		n.Detail = "busy " + clip(run.name, 80)
+		n.Detail = "busy " + clip.Text(run.name, 80)
 	}
 	if running > 1 {
 		n.Detail = fmt.Sprintf("%d processes", running)

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/magne-actors/magne-actors/internal/clip"
 	"github.com/magne-actors/magne-actors/task"
 )
 
@@ -70,20 +71,11 @@ func echo(l *slog.Logger) task.Handler {
 	return task.HandlerFunc(func(ctx context.Context, m *task.Message) error {
 		if l.Enabled(ctx, slog.LevelDebug) {
 			l.DebugContext(ctx, "echo", "task", m.Name, "queue", m.Queue, "id", m.ID, "attempt", m.Attempt,
-				"args", clip(m.Args), "kwargs", clip(m.Kwargs))
+				"args", clip.Text(string(m.Args), 1024), "kwargs", clip.Text(string(m.Kwargs), 1024))
 		}
 		task.Return(ctx, m.Args)
 		return nil
 	})
-}
-
-// clip truncates arguments so that one task cannot flood the log.
-func clip(raw json.RawMessage) string {
-	const limit = 1024
-	if len(raw) <= limit {
-		return string(raw)
-	}
-	return strings.ToValidUTF8(string(raw[:limit]), "") + "..."
 }
 
 type failArgs struct {

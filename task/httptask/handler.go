@@ -14,6 +14,7 @@ import (
 	"time"
 	"unicode"
 
+	"github.com/magne-actors/magne-actors/internal/clip"
 	"github.com/magne-actors/magne-actors/task"
 )
 
@@ -115,7 +116,7 @@ func encode(m *task.Message) ([]byte, error) {
 	}
 	content, err := json.Marshal(b)
 	if err != nil {
-		return nil, fmt.Errorf("httptask: encode task %q: %w", clip(m.Name, 64), err)
+		return nil, fmt.Errorf("httptask: encode task %q: %w", clip.Text(m.Name, 64), err)
 	}
 	return content, nil
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/magne-actors/magne-actors/internal/clip"
 	"github.com/magne-actors/magne-actors/task"
 )
 
@@ -123,13 +124,5 @@ func redact(u *url.URL) string {
 	if u.Path != "" && u.Path != "/" {
 		path = "/..."
 	}
-	return clip(u.Scheme+"://"+u.Host, 256) + path
-}
-
-// clip truncates untrusted text to about n bytes.
-func clip(s string, n int) string {
-	if len(s) <= n {
-		return s
-	}
-	return strings.ToValidUTF8(s[:n], "") + "..."
+	return clip.Text(u.Scheme+"://"+u.Host, 256) + path
 }

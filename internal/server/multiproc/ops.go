@@ -61,7 +61,7 @@ func (g *Group) restart(ctx context.Context, o control.Order) error {
 	if err := g.system.Restart(ctx, o.On); !errors.Is(err, supervisor.ErrNotFound) {
 		return err
 	}
-	return unite(each(g.members, func(m *member) (control.Result, error) { return m.client.Do(ctx, o) }))
+	return combineErrors(each(g.replicas, func(m *replica) (control.Result, error) { return m.client.Do(ctx, o) }))
 }
 
 // do sends a command to the replica and translates its error.

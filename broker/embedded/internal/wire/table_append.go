@@ -30,7 +30,7 @@ func appendFields(b []byte, t Table, depth int) ([]byte, error) {
 	slices.Sort(names)
 	for _, name := range names {
 		if len(name) > maxShort {
-			return nil, fmt.Errorf("the name of a field has %d bytes", len(name))
+			return nil, fmt.Errorf("a field name has %d bytes, and the limit is %d", len(name), maxShort)
 		}
 		var err error
 		if b, err = appendValue(appendShortstr(b, name), t[name], depth); err != nil {

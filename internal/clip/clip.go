@@ -1,0 +1,12 @@
+package clip
+
+import "strings"
+
+// Text returns s if it has at most n bytes. Otherwise it returns the valid UTF-8 in the first n
+// bytes, followed by "...".
+func Text(s string, n int) string {
+	if len(s) <= n {
+		return s
+	}
+	return strings.ToValidUTF8(s[:n], "") + "..."
+}
