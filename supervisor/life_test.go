@@ -380,3 +380,17 @@ func TestAnEmptyTreeIsUpAndStops(t *testing.T) {
 
 // pass advances the synctest clock.
 func pass(d time.Duration) { <-time.After(d) }
+
+func TestAMessageForARemovedChildDoesNotReachItsReplacement(t *testing.T) {
+	inBubble(t, func(tr *tree) {
+		tr.run(supervisor.Spec{}, tr.child("a"))
+		ok(t, tr.sys.Add(tr.t.Context(), "root", tr.child("b")))
+		tr.rest()
+		old := tr.pid("b")
+		ok(t, tr.sys.Remove(tr.t.Context(), "b"))
+		ok(t, tr.sys.Add(tr.t.Context(), "root", tr.child("b")))
+		tr.rest()
+		tr.sys.Send(old, crash{"late"})
+		want(t, tr.rest(), "")
+	})
+}

@@ -188,7 +188,8 @@ func TestAChildWithAKillIsKilled(t *testing.T) {
 	inBubble(t, func(tr *tree) {
 		kill := func(c *supervisor.Child) {
 			c.Kill = func(pid *actor.PID, generation int) {
-				tr.note("kill %s %d", pid.Id, generation)
+				name, _, _ := strings.Cut(pid.Id, ".")
+				tr.note("kill %s %d", name, generation)
 				if c.ID == "a" {
 					tr.release()
 				}

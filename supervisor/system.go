@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"strconv"
 	"sync/atomic"
 
 	"github.com/asynkron/protoactor-go/actor"
@@ -20,6 +19,7 @@ type System struct {
 	observer   func(Event) // set before Run
 	root       atomic.Pointer[node]
 	closed     atomic.Bool
+	spawned    atomic.Int64 // actors so far
 }
 
 // NewSystem returns a System without a tree. Nothing runs until Run is called. A nil logger discards
@@ -93,7 +93,9 @@ func (s *System) spawn(inc *incarnation) (pid *actor.PID, err error) {
 		}
 	}()
 	n := inc.node
-	inc.name = n.id + "#" + strconv.Itoa(inc.gen)
+	// Never reuse a name, also not for a child that was removed and added again. protoactor resolves
+	// a dead PID by its name, and panics if that finds an actor that it is still spawning.
+	inc.name = fmt.Sprintf("%s#%d.%d", n.id, inc.gen, s.spawned.Add(1))
 	box := &mailbox{Mailbox: actor.Unbounded()(), system: s.actors, inc: inc}
 	if old := n.box.Load(); old != nil {
 		box.before = old.total()

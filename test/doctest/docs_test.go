@@ -244,7 +244,7 @@ func trim(text string) string {
 
 // The Go code in the landing page is that of examples/go-first, as far as that goes.
 func TestLandingPage(t *testing.T) {
-	_, code, found := strings.Cut(read(t, "doc.go"), "a whole program:\n//\n")
+	_, code, found := strings.Cut(read(t, "doc.go"), "program:\n//\n")
 	code, _, ended := strings.Cut(code, "//\t...\n")
 	code = strings.ReplaceAll(strings.ReplaceAll(code, "//\t", ""), "//\n", "\n")
 	program := trim(read(t, "examples/go-first/main.go"))

@@ -41,7 +41,12 @@ type delayChange struct {
 // delayedOf runs a delayed command against the broker of r.
 func delayedOf(t testing.TB, r *instance.Queues, args ...string) instance.Result {
 	t.Helper()
-	return instance.Command(t, nil, slices.Concat([]string{"delayed", args[0], "--url", r.URL}, args[1:])...)
+	var got instance.Result
+	instance.Eventually(t, "no other test is reading the shared delay queues", func() (bool, any) {
+		got = instance.Command(t, nil, slices.Concat([]string{"delayed", args[0], "--url", r.URL}, args[1:])...)
+		return args[0] != "list" || !strings.Contains(got.Stderr, "another client is reading"), got
+	})
+	return got
 }
 
 // TestDelayed: delayed tasks, one test after the other. They look at the delay queues

@@ -51,7 +51,8 @@ func (s *scene) launch(setup instance.Setup, options string) {
 	s.App = instance.Launch(s.t, setup)
 }
 
-// rabbitMQ has the instance use a queue of its own on the shared RabbitMQ.
+// rabbitMQ has the instance use a queue of its own on the shared RabbitMQ. An incident that
+// leaves messages in the delay queues must not use it, because other tests read those.
 func (s *scene) rabbitMQ() instance.Setup {
 	r := instance.Dial(s.t, testenv.RabbitMQ(s.t))
 	s.queue = r.Name("incident")
@@ -161,7 +162,7 @@ var impatient = instance.Setup{Env: []string{"MAGNE_CONTROL_STUCK_AFTER=1s"}}
 
 var incidents = []incident{
 	{"a service is down, with long retry delays", func(s *scene) {
-		s.run(s.rabbitMQ(), "retry: {initial: 10m, max: 1h}")
+		s.run(instance.Setup{}, "retry: {initial: 10m, max: 1h}")
 		s.send(200, "call_service")
 	}, "tasks_failing", []string{"None of 200 attempts", "200 retries are waiting", refused}, func(s *scene) {
 		s.metrics(`magne_retries_waiting{pool="work"} 200`, `magne_pool_condition{condition="failing",pool="work"} 1`, `magne_queue_wait_seconds_count{pool="work"} 200`)
@@ -169,7 +170,7 @@ var incidents = []incident{
 		s.Ready(200, `"condition":"failing"`)
 	}},
 	{"a service is down, without retries", func(s *scene) {
-		s.run(instance.Setup{}, "retry: {max_attempts: 1}")
+		s.run(s.rabbitMQ(), "retry: {max_attempts: 1}")
 		s.send(7, "call_service")
 	}, "tasks_failing", []string{"All of its tasks have failed", refused}, func(s *scene) { s.metrics(`magne_dead_letters{pool="work"} 7`) }},
 	{"Celery retries by itself", func(s *scene) {
@@ -208,7 +209,7 @@ var incidents = []incident{
 		s.Healthy()
 	}},
 	{"workers hang, with a backlog", func(s *scene) {
-		s.run(impatient, "timeout: 1h")
+		s.run(instance.Setup{URL: s.rabbitMQ().URL, Env: impatient.Env}, "timeout: 1h")
 		s.send(192, "nap", "3600")
 	}, "tasks_hanging", nil, func(s *scene) {
 		s.metrics(`magne_tasks_waiting{pool="work"} 190`, `magne_pool_condition{condition="stuck",pool="work"} 1`)
@@ -224,7 +225,7 @@ var incidents = []incident{
 		s.send(10, "quick")
 	}, "throttle_exhausted", []string{"api"}, nil},
 	{"fair queuing defers a flood", func(s *scene) {
-		s.run(s.rabbitMQ(), "fair: task")
+		s.run(instance.Setup{}, "fair: task")
 		s.send(300, "nap", "1")
 	}, "backlog_deferred", []string{"Fair queuing has deferred"}, func(s *scene) {
 		s.Look(0, "pause", "work")

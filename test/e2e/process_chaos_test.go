@@ -209,7 +209,7 @@ func (c *chaos) nothingLeft(before belongings, workers int) {
 	// These are made when they are needed, and kept: one for each task that a worker has had at
 	// once, and one for each exchange that was published to.
 	const module = "github.com/magne-actors/magne-actors/"
-	before.goroutines[module+"actors.(*slotWorker).stay"] += 2 * workers
+	before.goroutines[module+"actors.(*slotWorker).runLoop"] += 2 * workers
 	before.goroutines[module+"broker/amqp.(*confirmChannel).run"] += 2
 	var now belongings
 	defer func() {

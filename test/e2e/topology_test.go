@@ -178,7 +178,7 @@ func topologyByManagement(t *testing.T, node *testenv.Node) {
 		t.Errorf("show --all: got %s", got.Stdout)
 	}
 	got = instance.CommandIn(t, a.Dir, nil, nil, "topology", "plan", "-c", a.Config, "--management", "http://guest:hunter2@127.0.0.1:1/").Want(t, 1)
-	if !strings.Contains(got.Stderr, "without") || strings.Contains(got.Stdout+got.Stderr, "hunter2") {
+	if !strings.Contains(got.Stderr, "continuing with AMQP only") || strings.Contains(got.Stdout+got.Stderr, "hunter2") {
 		t.Errorf("an API that does not answer: %s", got.Stderr)
 	}
 }

@@ -255,8 +255,9 @@ func TestOperationsGoToCopies(t *testing.T) {
 	}
 	check("restart root@1", r.do("restart root@1"), "the root of a replica cannot be restarted separately: restart copy/1")
 	check("restart p@1", r.do("restart p@1"), "<nil>")
-	if err := r.do("restart p"); !errors.Is(err, supervisor.ErrNotFound) {
-		t.Errorf("restart p: %v", err)
+	check("restart p", r.do("restart p"), "<nil>")
+	if err := r.do("restart p/1"); !errors.Is(err, supervisor.ErrNotFound) {
+		t.Errorf("restart p/1: %v", err)
 	}
 	for id, want := range map[string]string{"p#1": "3 <nil>", "p#1@2": "1 <nil>", "odd@2": "1 <nil>", "p#2@1": "0 no such child"} {
 		c, err := r.Do(ctx, control.Order{Verb: "cancel", On: id})

@@ -55,10 +55,10 @@ func (g *Group) Do(ctx context.Context, o control.Order) (r control.Result, err 
 	return r, err
 }
 
-// restart restarts a node of the parent process. Any other name, such as a pool's, is restarted in
-// every replica.
+// restart restarts a node of the parent process. A pool is restarted in every replica. A worker,
+// whose id has a slash, must be named with its replica.
 func (g *Group) restart(ctx context.Context, o control.Order) error {
-	if err := g.system.Restart(ctx, o.On); !errors.Is(err, supervisor.ErrNotFound) {
+	if err := g.system.Restart(ctx, o.On); !errors.Is(err, supervisor.ErrNotFound) || strings.Contains(o.On, "/") {
 		return err
 	}
 	return combineErrors(each(g.replicas, func(m *replica) (control.Result, error) { return m.client.Do(ctx, o) }))
