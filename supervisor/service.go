@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"path"
+	"strings"
 
 	"github.com/asynkron/protoactor-go/actor"
 
@@ -65,7 +67,7 @@ func (s *service) returned(ctx actor.Context, err error) {
 		Quit(ctx, err)
 	default:
 		if err != nil && !errors.Is(err, context.Canceled) {
-			s.log.Warn("error while stopping", "actor", ctx.Self().Id, "err", err)
+			s.log.Warn("error while stopping", "actor", strings.TrimSuffix(ctx.Self().Id, path.Ext(ctx.Self().Id)), "err", err)
 		}
 		Quit(ctx, nil)
 	}
