@@ -192,7 +192,7 @@ func (t *poolThrottle) inspectWarnings(n *supervisor.Node) {
 }
 
 func (t *poolThrottle) logWarning(message string, w supervisor.Warning) {
-	t.pool.log.Warn(message, "kind", w.Kind, "name", w.Name, "cause", w.Cause, "remedy", w.Remedy)
+	t.pool.log.Warn(message, "kind", w.Kind, "name", w.Name, "cause", w.Cause, "remedy", w.Remedy) //nolint:sloglint // the callers pass constants
 }
 
 // logExhausted logs throttle_exhausted when it begins. The router calls it while tasks wait for

@@ -86,4 +86,3 @@ func FileName(file string) string {
 	}
 	return file
 }
-

@@ -23,7 +23,7 @@ func (c counts) String() string {
 
 func (c *counts) add(n *supervisor.Node) {
 	if n.TasksDone != nil && n.TasksFailed != nil && n.Generation > 0 {
-		crashes := int64(n.Generation - 1)
+		crashes := n.Generation - 1
 		c.succeeded += *n.TasksDone
 		c.retried += *n.TasksFailed - crashes
 		c.crashes += crashes

@@ -71,7 +71,8 @@ func (n *Node) jsonBody(ctx context.Context, d *broker.Delivery) ([]byte, error)
 // send publishes a request or reply. It uses the application's serializer, because the application
 // may accept no other.
 func (n *Node) send(ctx context.Context, s broker.Session, exchange, key string, headers map[string]any, content any) error {
-	out, err := serialized{Type: jsonType, Encoding: "utf-8"}, error(nil)
+	out := serialized{Type: jsonType, Encoding: "utf-8"}
+	var err error
 	if serializer := n.App.Remote.Serializer; serializer == "" || serializer == "json" {
 		out.Body, err = json.Marshal(content)
 	} else if out.Body, err = n.call(ctx, "dumps", content); err == nil {

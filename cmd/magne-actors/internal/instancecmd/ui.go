@@ -65,7 +65,7 @@ func serveUI(ctx context.Context, e *term.Env, client control.Client, port uint1
 	if err != nil {
 		return exit.Failed(exit.CodeError, err, "--port names another port; without it, ui picks a free one")
 	}
-	defer proxy.Close()
+	defer func() { _ = proxy.Close() }()
 	link, singleUse := proxy.Links()
 	if err := e.Print(map[string]string{"url": link}, link+"\n"); err != nil {
 		return err

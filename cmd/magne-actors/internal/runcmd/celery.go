@@ -59,7 +59,7 @@ type celeryFlags struct {
 	config                   string
 	include, queues, exclude []string
 	pool                     string
-	autoscale                string  // "MAX,MIN"
+	autoscale                string  // "MOST,LEAST"
 	hard, soft               float64 // seconds
 	events                   bool
 }
@@ -83,7 +83,7 @@ func (f *celeryFlags) add(cmd *cobra.Command) {
 	fs.StringVarP(&f.host, "hostname", "n", "", "the worker's `name`, such as w1@%h")
 	fs.BoolVarP(&f.events, "task-events", "E", false, "send events about tasks, for monitors")
 	fs.StringVarP(&f.level, "loglevel", "l", "", "lowest `level` of the application's log: debug|info|warning|error")
-	fs.StringVar(&f.autoscale, "autoscale", "", "scale the number of processes with the load: `MAX,MIN`")
+	fs.StringVar(&f.autoscale, "autoscale", "", "scale the number of processes with the load: `MOST,LEAST`")
 	f.addIdle(fs)
 	const beat = "run `celery beat` beside it: it is a publisher and works as it is"
 	refuse(cmd, map[string]string{
