@@ -26,8 +26,18 @@ func TestConformance(t *testing.T) {
 	}
 	dial := func(*testing.T) broker.Dialer { return amqp.Dialer{URL: n.URL} }
 	f := brokertest.Features{
-		Durable:         true,
-		DeleteQueue:     func(t *testing.T, name string) { ctl(t, "delete_queue", name) },
+		Durable: true,
+		// Not with rabbitmqctl: on a busy machine, starting it twice takes longer than a case may.
+		DeleteQueue: func(t *testing.T, name string) {
+			admin, err := amqp.Dialer{URL: n.URL}.Admin(t.Context())
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer admin.Close(t.Context())
+			if _, err := admin.Delete(t.Context(), name, false, false); err != nil {
+				t.Error(err)
+			}
+		},
 		DropConnections: func(t *testing.T) { ctl(t, "close_all_connections", "dropped by the test") },
 		Restart: func(t *testing.T) {
 			if err := n.Restart(t.Context()); err != nil {
