@@ -27,7 +27,7 @@ func TestWarningsOfAnotherInstance(t *testing.T) {
 	var html string
 	instance.Eventually(t, "the Fleet view shows the warning", func() (bool, any) {
 		request, _ := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+web+"/ui/fleet", nil)
-		response, err := http.DefaultClient.Do(request)
+		response, err := (&http.Client{Timeout: instance.Patience}).Do(request)
 		if err != nil {
 			return false, err
 		}

@@ -106,7 +106,7 @@ func (s *scene) command(args ...string) instance.Result {
 }
 
 func (s *scene) overview() string {
-	answer, err := http.Get("http://" + s.web + "/ui/")
+	answer, err := (&http.Client{Timeout: instance.Patience}).Get("http://" + s.web + "/ui/")
 	if err != nil {
 		return err.Error()
 	}
