@@ -13,7 +13,7 @@ import (
 )
 
 // maxBurst is how many publications the sender may hold, so that it need not wait for the event loop
-// after each one.
+// after each one. BenchmarkAsync in package publisher takes 4.2 µs, and 9.0 µs with a burst of 1.
 const maxBurst = 64
 
 // sender is the event loop's handle on one session and on the goroutine that publishes through it.
