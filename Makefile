@@ -73,7 +73,7 @@ lint-scripts: ## flake8 and mypy for all Python, eslint and tsc for all JavaScri
 lint: cross lint-scripts ## run all linters; they also report what make fmt and make fix would change
 	$(TOOL) golangci-lint run
 	$(TOOL) golangci-lint run --build-tags portable ./internal/osproc
-	linter=$$($(TOOL) -n golangci-lint) && (cd test && $$linter run) && (cd tools && $$linter run)
+	linter=$$($(TOOL) -n golangci-lint) && (cd test && $$linter run) && (cd tools && $$linter run ./cross)
 
 deps:
 	@scripts/install-deps.sh
