@@ -80,7 +80,9 @@ class Dramatiq(unittest.TestCase):
         self.assertEqual(answer(s)[1], {"t": "ok", "id": 2})
         self.assertEqual(self.notes(), ["add 5", "add 6"])
         self.send(s, "fails", "ValueError('no width')")  # Dramatiq publishes the retry
-        self.assertEqual(answer(s)[1], {"t": "ok", "id": 3})
+        retried = answer(s)[1]
+        self.assertGreater(retried.pop("after_ms"), 0)
+        self.assertEqual(retried, {"t": "ok", "id": 3, "kind": "ValueError", "msg": "no width"})
         self.assertEqual(self.notes(), ["ran", "enqueue fails 1 True"])
         self.send(s, "fails", "ValueError('no width')", retries=1)
         _, head, body = answer(s)
