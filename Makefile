@@ -16,6 +16,11 @@ SEEDS     ?= 100
 BROKER    := embedded
 BUILD     := .build
 
+# All targets compile with the same flags, so that they share one build cache, also between clones.
+# Debug information makes compiling and linking slower, and `make lint` runs go vet.
+COMMON_FLAGS := -trimpath -ldflags=-w -vet=off -gcflags=all=-dwarf=false
+export GOFLAGS := $(filter-out $(COMMON_FLAGS),$(shell $(GO) env GOFLAGS)) $(COMMON_FLAGS)
+
 # Randomized tests use the seed 1, or MAGNE_TEST_SEED: a number or "random", which is the
 # default for fuzz and soak. The property tests (rapid) read the seed from RAPID_SEED.
 ifneq ($(filter fuzz soak,$(MAKECMDGOALS)),)
@@ -36,13 +41,21 @@ export RAPID_SEED ?= $(or $(MAGNE_TEST_SEED),1)
 suite = $(GO) -C test build -o ../$(BUILD)/ ./$(1) && $(BUILD)/$(1)
 
 .DEFAULT_GOAL := help
-.PHONY: help check fmt cross fix lint-scripts lint deps test test-all test-rabbitmq3 race portable newcomer test-chaos chaos chaos-docs soak fuzz bench-smoke bench-deps bench demo stat surface build release packages clean
+.PHONY: help check check-release amqp091-suite demo-rabbitmq fmt cross fix lint-scripts lint deps test test-all test-rabbitmq3 race portable newcomer test-chaos chaos chaos-docs soak fuzz bench-smoke bench-deps bench demo stat surface build release packages clean
 
 help: ## list the targets
 	@test -t 1 && bold='\033[1m' plain='\033[0m'; \
 	awk -v b="$$bold" -v p="$$plain" 'BEGIN {FS = ":[^#]*## "} /^[a-z-]+:[^#]*## / {printf "  %s%-15s%s %s\n", b, $$1, p, $$2}' $(MAKEFILE_LIST)
 
 check: lint race portable ## what every change must pass: format, linters, other systems, tests under -race
+
+check-release: test-rabbitmq3 amqp091-suite demo-rabbitmq bench-smoke packages portable cross ## the checks that ordinary changes rarely break
+
+amqp091-suite: ## the tests of the Go AMQP client, against the embedded broker
+	scripts/amqp091-suite
+
+demo-rabbitmq:
+	$(MAKE) demo BROKER=rabbitmq N=200
 
 fmt: ## format all Go files with gofumpt
 	$(TOOL) gofumpt -w .
@@ -78,7 +91,7 @@ lint: cross lint-scripts ## run all linters; they also report what make fmt and 
 deps:
 	@scripts/install-deps.sh
 
-test: deps ## the tests except the slow ones, against a private RabbitMQ; installs what is missing
+test: ## the quick tests, with the embedded broker; needs only Go and installs nothing
 	$(GOTEST) -short -timeout=20m $(TESTFLAGS) -- $(PACKAGES)
 
 test-all: ## all tests, including the slow ones and those on Redis and PostgreSQL
@@ -87,8 +100,8 @@ test-all: ## all tests, including the slow ones and those on Redis and PostgreSQ
 
 test-rabbitmq3: export MAGNE_TEST_RABBITMQ = 3.10
 test-rabbitmq3: deps ## the tests that depend most on the broker's version, against RabbitMQ 3.10
-	$(GO) test -short $(TESTFLAGS) -skip '^TestConformance$$/classic' ./broker/amqp ./internal/ladder
-	$(GOTEST) -short $(TESTFLAGS) -run '^Test(Dlq|Delayed|Denied|Topology|Permissions|Queue|Retries|Poison|Fleet|Throttle|TermWhile|Reading|Requeueing)' -- ./test/e2e
+	$(GO) test $(TESTFLAGS) -skip '^TestConformance$$/classic' ./broker/amqp ./internal/ladder
+	$(GOTEST) $(TESTFLAGS) -run '^Test(Dlq|Delayed|Denied|Topology|Permissions|Queue|Retries|Poison|Fleet|Throttle|TermWhile|Reading|Requeueing)' -- ./test/e2e
 
 race: ## all tests under the race detector
 	@scripts/install-deps.sh --race

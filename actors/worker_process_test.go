@@ -113,15 +113,7 @@ func (r *rig) task(id, name, args string) {
 // soon waits for a condition by the clock on the wall.
 func (r *rig) soon(what string, holds func() bool) {
 	r.t.Helper()
-	tick := time.NewTicker(5 * time.Millisecond)
-	defer tick.Stop()
-	for deadline := time.After(time.Minute); !holds(); {
-		select {
-		case <-tick.C:
-		case <-deadline:
-			r.t.Fatalf("not within a minute: %s; %+v", what, r.stats())
-		}
-	}
+	testenv.Eventually(r.t, what, func() (bool, any) { return holds(), r.stats() })
 }
 
 func TestPythonWorkersRunTasks(t *testing.T) {

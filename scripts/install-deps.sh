@@ -6,7 +6,7 @@
 # It also unpacks promtool, which tests the alerting rules, into that folder.
 # With --bench also what the peers of the benchmark need: gevent, Redis, PostgreSQL, and in the
 # user's cache folder the npm packages of bench/apps, such as BullMQ.
-# With --all everything that any test needs: gcc, Redis, PostgreSQL, and from
+# With --all everything that any test needs: gcc, Redis, PostgreSQL, PgBouncer, and from
 # tools/conda/kubernetes.txt kube-apiserver, etcd, kubectl, nginx and bubblewrap.
 # With --lint also flake8 and mypy.
 # With --release only the tools that build and test the packages of a release.
@@ -89,6 +89,9 @@ fi
 if [ -n "$databases" ]; then
 	command -v redis-server >/dev/null || need+=(redis-server)
 	compgen -G '/usr/lib/postgresql/*/bin/postgres' >/dev/null || need+=(postgresql)
+fi
+if [ "${1:-}" = --all ]; then
+	PATH=$PATH:/usr/sbin command -v pgbouncer >/dev/null || need+=(pgbouncer)
 fi
 
 # Installing the package prometheus would start a service, so only promtool is unpacked from it.

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/broker/amqp"
@@ -30,7 +29,7 @@ func TestLimitIsRemoved(t *testing.T) {
 		return broker.PublishAndWait(t.Context(), s, &broker.Publication{RoutingKey: q.Name})
 	}
 	taken := 0
-	until(t, "the queue is full", func() bool {
+	testenv.Eventually(t, "the queue is full", func() bool {
 		err := publish()
 		if err == nil {
 			taken++
@@ -42,7 +41,7 @@ func TestLimitIsRemoved(t *testing.T) {
 	if out, err := n.Ctl(t.Context(), "clear_policy", policy); err != nil {
 		t.Fatal(err, out)
 	}
-	until(t, "it takes messages again", func() bool {
+	testenv.Eventually(t, "it takes messages again", func() bool {
 		err := publish()
 		if err == nil {
 			taken++
@@ -97,15 +96,5 @@ func TestLimitsOfTheBroker(t *testing.T) {
 	}
 	if err := s.Err(); err != nil {
 		t.Errorf("the session has died: %v", err)
-	}
-}
-
-// until repeats a look every 50 ms.
-func until(t *testing.T, what string, look func() bool) {
-	t.Helper()
-	for end := time.Now().Add(time.Minute); !look(); <-time.After(50 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("still not after a minute: %s", what)
-		}
 	}
 }

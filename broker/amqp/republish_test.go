@@ -169,7 +169,7 @@ func TestRequeueWhileSubscribing(t *testing.T) {
 		const n = 5
 		q, a := limited(t, url, 1, n), admin(t, amqp.Dialer{URL: url})
 		ready := func(want int) {
-			until(t, way+": "+strconv.Itoa(want)+" messages are ready", func() bool {
+			testenv.Eventually(t, way+": "+strconv.Itoa(want)+" messages are ready", func() bool {
 				counts, _ := a.Queue(t.Context(), q.Name)
 				return counts.Ready == want
 			})
@@ -196,7 +196,7 @@ func TestRequeueWhileSubscribing(t *testing.T) {
 				wg.Wait()
 			} else {
 				wg.Go(func() { _ = s.Close(t.Context()) })
-				until(t, "the session closes", func() bool {
+				testenv.Eventually(t, "the session closes", func() bool {
 					return errors.Is(s.Publish(ctx, &broker.Publication{RoutingKey: "nowhere"}, func(error) {}), broker.ErrClosed)
 				})
 			}

@@ -122,7 +122,7 @@ func TestPeekKeepsADeadLetter(t *testing.T) {
 	if err := c.Settle(receive(t, c).Tag, broker.Reject); err != nil {
 		t.Fatal(err)
 	}
-	until(t, "the dead letter is there", func() bool {
+	testenv.Eventually(t, "the dead letter is there", func() bool {
 		counts, _ := a.Queue(t.Context(), q.Dead.Name)
 		return counts.Ready == 1
 	})

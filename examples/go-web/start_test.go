@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/internal/test/instance"
+	"github.com/magne-actors/magne-actors/internal/test/testenv"
 )
 
 func TestMain(m *testing.M) {
@@ -43,7 +44,7 @@ func ask(t *testing.T, method, url string, want int) string {
 	}
 	request.Close = true
 	var body []byte
-	instance.Eventually(t, "it listens", func() (bool, any) {
+	testenv.Eventually(t, "it listens", func() (bool, any) {
 		answer, err := (&http.Client{Timeout: time.Minute}).Do(request)
 		if err != nil {
 			return false, err

@@ -18,9 +18,6 @@ import (
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 )
 
-// patience is the timeout for every wait on a worker.
-const patience = 30 * time.Second
-
 // sdk is a worker written with one of the SDKs; see testdata/workers.
 type sdk struct {
 	name    string
@@ -83,7 +80,7 @@ func start(tb testing.TB, s sdk) *peer {
 		in.Close()
 		out.Close()
 	})
-	if err := errors.Join(out.SetReadDeadline(time.Now().Add(patience)), in.SetWriteDeadline(time.Now().Add(patience))); err != nil {
+	if err := errors.Join(out.SetReadDeadline(time.Now().Add(testenv.Timeout)), in.SetWriteDeadline(time.Now().Add(testenv.Timeout))); err != nil {
 		tb.Fatal(err)
 	}
 	return p
@@ -164,7 +161,7 @@ func (p *peer) exit(tb testing.TB) {
 		if err != nil {
 			tb.Errorf("worker: %v", err)
 		}
-	case <-time.After(patience):
+	case <-time.After(testenv.Timeout):
 		tb.Error("the worker does not exit")
 	}
 }

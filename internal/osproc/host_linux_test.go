@@ -19,6 +19,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/magne-actors/magne-actors/internal/osproc"
+	"github.com/magne-actors/magne-actors/internal/test/testenv"
 )
 
 func TestExit(t *testing.T) {
@@ -102,7 +103,7 @@ func TestTransport(t *testing.T) {
 func TestWriteDeadline(t *testing.T) {
 	h := newHost(t, osproc.Options{})
 	p, _ := shell(t, h, "kill -STOP $$", func(s *osproc.Spec) { s.Transport = osproc.Frames })
-	eventually(t, "stopped", func() bool { s, err := p.Stat(); return err == nil && s.State == 'T' })
+	testenv.Eventually(t, "stopped", func() bool { s, err := p.Stat(); return err == nil && s.State == 'T' })
 	if err := p.In.SetWriteDeadline(time.Now().Add(20 * time.Millisecond)); err != nil {
 		t.Fatal(err)
 	}
@@ -121,7 +122,7 @@ func TestDescriptors(t *testing.T) {
 	}
 	defer func() { _ = unix.Close(leak) }()
 	p := start(t, h, osproc.Spec{Command: []string{"sleep", "600"}, Transport: osproc.Frames})
-	eventually(t, "0 to 4, and no shared library any more", func() bool {
+	testenv.Eventually(t, "0 to 4, and no shared library any more", func() bool {
 		var got []string
 		fds, err := os.ReadDir("/proc/" + strconv.Itoa(p.PID()) + "/fd")
 		for _, fd := range fds {
@@ -147,7 +148,7 @@ func TestDescriptors(t *testing.T) {
 		}
 	}
 	// A descriptor of the last process may be closed a moment after its exit was reported.
-	eventually(t, "no more descriptors than before the 50 processes", func() bool { return count() <= before })
+	testenv.Eventually(t, "no more descriptors than before the 50 processes", func() bool { return count() <= before })
 }
 
 // TestTerminal checks that a process has no terminal, where a password prompt would suspend it.
@@ -274,7 +275,7 @@ func TestLadder(t *testing.T) {
 	t.Run("TERM suffices", func(t *testing.T) {
 		p, l := shell(t, h, "echo up; exec sleep 600")
 		l.wait(t, "up")
-		e := p.Stop(t.Context(), osproc.Ladder{Grace: patience})
+		e := p.Stop(t.Context(), osproc.Ladder{Grace: testenv.Timeout})
 		if e.Cause != osproc.Stopped || e.Signal != syscall.SIGTERM || e.Stopping <= 0 {
 			t.Errorf("got %v (%v), stopping %v", e, e.Cause, e.Stopping)
 		}
@@ -283,7 +284,7 @@ func TestLadder(t *testing.T) {
 	t.Run("exit on TERM", func(t *testing.T) {
 		p, l := shell(t, h, "trap 'exit 7' TERM; echo up; while :; do sleep 0.01; done")
 		l.wait(t, "up")
-		if e := p.Stop(t.Context(), osproc.Ladder{Grace: patience}); e.Cause != osproc.Stopped || e.Code != 7 {
+		if e := p.Stop(t.Context(), osproc.Ladder{Grace: testenv.Timeout}); e.Cause != osproc.Stopped || e.Code != 7 {
 			t.Errorf("got %v (%v)", e, e.Cause)
 		}
 	})
@@ -306,14 +307,14 @@ func TestLadder(t *testing.T) {
 		l.wait(t, "up")
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
-		if e := p.Stop(ctx, osproc.Ladder{Grace: patience}); e.Cause != osproc.Killed {
+		if e := p.Stop(ctx, osproc.Ladder{Grace: testenv.Timeout}); e.Cause != osproc.Killed {
 			t.Errorf("got %v (%v)", e, e.Cause)
 		}
 	})
 	t.Run("a stopped process", func(t *testing.T) {
 		p, _ := shell(t, h, "kill -STOP $$; sleep 600")
-		eventually(t, "stopped", func() bool { s, err := p.Stat(); return err == nil && s.State == 'T' })
-		if e := p.Stop(t.Context(), osproc.Ladder{Grace: patience}); e.Cause != osproc.Stopped {
+		testenv.Eventually(t, "stopped", func() bool { s, err := p.Stat(); return err == nil && s.State == 'T' })
+		if e := p.Stop(t.Context(), osproc.Ladder{Grace: testenv.Timeout}); e.Cause != osproc.Stopped {
 			t.Errorf("got %v (%v)", e, e.Cause)
 		}
 	})
@@ -361,7 +362,7 @@ func TestStat(t *testing.T) {
 	p, l := shell(t, h, "i=0; while [ $i -lt 100000 ]; do i=$((i+1)); done; echo up; sleep 600 & read x <&3", func(s *osproc.Spec) { s.Transport = osproc.Frames })
 	l.wait(t, "up")
 	var s osproc.Stat
-	eventually(t, "asleep", func() bool {
+	testenv.Eventually(t, "asleep", func() bool {
 		var err error
 		if s, err = p.Stat(); err != nil {
 			t.Fatal(err)
@@ -374,7 +375,7 @@ func TestStat(t *testing.T) {
 	if s.CPU < 10*time.Millisecond || s.RSS < 100<<10 || s.Threads != 1 {
 		t.Errorf("got %+v", s)
 	}
-	eventually(t, "a child", func() bool { tree, err := p.TreeRSS(); return err == nil && tree > s.RSS })
+	testenv.Eventually(t, "a child", func() bool { tree, err := p.TreeRSS(); return err == nil && tree > s.RSS })
 	if name := p.Wchan(); !strings.Contains(name, "pipe") && name != "" {
 		t.Errorf("it sleeps in %q", name)
 	}

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/internal/osproc"
+	"github.com/magne-actors/magne-actors/internal/test/testenv"
 )
 
 // roleVariable makes the test binary act as a helper program instead of running tests.
@@ -30,9 +31,6 @@ func TestMain(m *testing.M) {
 	}
 	os.Exit(m.Run())
 }
-
-// patience is the timeout for every wait. It is long enough for a busy machine.
-const patience = 60 * time.Second
 
 // mark returns an environment variable that identifies all processes of one test.
 func mark(t testing.TB) string {
@@ -83,18 +81,6 @@ func zombies() []int {
 	return found
 }
 
-// eventually polls until ok returns true. It is for conditions that have no event to wait for.
-func eventually(t testing.TB, what string, ok func() bool) {
-	t.Helper()
-	tick := time.NewTicker(time.Millisecond)
-	defer tick.Stop()
-	for deadline := time.Now().Add(patience); !ok(); <-tick.C {
-		if time.Now().After(deadline) {
-			t.Fatalf("not in time: %s", what)
-		}
-	}
-}
-
 func newHost(t testing.TB, o osproc.Options) *osproc.Host {
 	t.Helper()
 	h, err := osproc.New(o)
@@ -127,7 +113,7 @@ func (l *log) add(line osproc.Line) {
 // wait waits for a line that begins with start, and returns the rest of it.
 func (l *log) wait(t testing.TB, start string) string {
 	t.Helper()
-	deadline := time.After(patience)
+	deadline := time.After(testenv.Timeout)
 	for {
 		l.mu.Lock()
 		for _, line := range l.lines {
@@ -191,7 +177,7 @@ func wait(t testing.TB, p *osproc.Proc) osproc.Exit {
 	select {
 	case <-p.Done():
 		return p.Exit()
-	case <-time.After(patience):
+	case <-time.After(testenv.Timeout):
 		t.Fatal("the process does not end")
 		return osproc.Exit{}
 	}

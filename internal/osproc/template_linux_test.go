@@ -102,7 +102,7 @@ func TestTemplate(t *testing.T) {
 	}
 	wait(t, last)
 	release()
-	eventually(t, "the template ends with the last process", func() bool { return len(alive(mark(t))) == 0 })
+	testenv.Eventually(t, "the template ends with the last process", func() bool { return len(alive(mark(t))) == 0 })
 }
 
 // TestTemplateIsReplaced checks that a new template can bind the port of the old one, although the
@@ -125,7 +125,7 @@ func TestTemplateIsReplaced(t *testing.T) {
 			worker.Outdate()
 		} else {
 			_ = syscall.Kill(loader, syscall.SIGKILL)
-			eventually(t, "the template is gone", func() bool { return syscall.Kill(loader, 0) != nil })
+			testenv.Eventually(t, "the template is gone", func() bool { return syscall.Kill(loader, 0) != nil })
 		}
 		old := loader
 		worker, l = begin("stay")

@@ -61,7 +61,7 @@ func TestTree(t *testing.T) {
 				}
 				l.wait(t, "up")
 				if name == "leader gone" {
-					eventually(t, "a look at it", func() bool { s, err := p.Stat(); return err != nil || s.RSS > 0 })
+					testenv.Eventually(t, "a look at it", func() bool { s, err := p.Stat(); return err != nil || s.RSS > 0 })
 					p.In.Close()
 				} else {
 					p.Terminate(osproc.Ladder{Grace: 20 * time.Millisecond})
@@ -110,7 +110,7 @@ func TestChains(t *testing.T) {
 					t.Error(err)
 					return
 				}
-				eventually(t, "it is at work", func() bool { return seeded.IntN(4) == 0 })
+				testenv.Eventually(t, "it is at work", func() bool { return seeded.IntN(4) == 0 })
 				if err := p.Signal(syscall.SIGKILL); err != nil { // kill only the first, so that the others are still being started during the sweep
 					t.Error(err)
 				}
@@ -165,7 +165,7 @@ func TestScopeProcess(t *testing.T) {
 	if err := syscall.Kill(pid, syscall.SIGKILL); err != nil {
 		t.Error(err)
 	}
-	eventually(t, "it is reaped", func() bool { return syscall.Kill(pid, 0) != nil })
+	testenv.Eventually(t, "it is reaped", func() bool { return syscall.Kill(pid, 0) != nil })
 }
 
 // TestKilledSupervisor checks that a second after kill -9 of the program, none of its children or
@@ -197,9 +197,9 @@ func TestKilledSupervisor(t *testing.T) {
 	}
 	killed := time.Now()
 	_ = cmd.Wait()
-	eventually(t, "all dead", func() bool { return len(alive(mark(t))) == 0 })
+	testenv.Eventually(t, "all dead", func() bool { return len(alive(mark(t))) == 0 })
 	t.Logf("%d processes were gone after %v", before, time.Since(killed))
-	eventually(t, "the guard to end", func() bool {
+	testenv.Eventually(t, "the guard to end", func() bool {
 		for _, pid := range zombies() { // the test process is their subreaper
 			_, _ = syscall.Wait4(pid, nil, syscall.WNOHANG, nil)
 		}
@@ -235,13 +235,13 @@ func TestThreads(t *testing.T) {
 	}
 	begin := time.Now()
 	for _, p := range procs {
-		p.Terminate(osproc.Ladder{Grace: patience})
+		p.Terminate(osproc.Ladder{Grace: testenv.Timeout})
 	}
 	for _, p := range procs {
 		wait(t, p)
 	}
 	t.Logf("stopping 200 processes took %v", time.Since(begin))
-	eventually(t, "no goroutine left", func() bool { return runtime.NumGoroutine() <= goroutines })
+	testenv.Eventually(t, "no goroutine left", func() bool { return runtime.NumGoroutine() <= goroutines })
 	if z := zombies(); len(z) > 0 {
 		t.Errorf("zombies: %v", z)
 	}
@@ -313,13 +313,13 @@ func TestGuardReplaced(t *testing.T) {
 	h := newHost(t, osproc.Options{})
 	p, _ := shell(t, h, "exec sleep 600")
 	var first []int
-	eventually(t, "a guard", func() bool { first = guards(); return len(first) == 1 }) // its exec may not have finished yet
+	testenv.Eventually(t, "a guard", func() bool { first = guards(); return len(first) == 1 }) // its exec may not have finished yet
 	if err := syscall.Kill(first[0], syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "its end", func() bool { return len(guards()) == 0 }) // a zombie has no command line
+	testenv.Eventually(t, "its end", func() bool { return len(guards()) == 0 }) // a zombie has no command line
 	q, _ := shell(t, h, "exec sleep 600")
-	eventually(t, "another guard", func() bool { second := guards(); return len(second) == 1 && second[0] != first[0] })
+	testenv.Eventually(t, "another guard", func() bool { second := guards(); return len(second) == 1 && second[0] != first[0] })
 	p.Kill()
 	q.Kill()
 	wait(t, p)
@@ -346,12 +346,12 @@ func TestStrays(t *testing.T) {
 				if err := other.Start(); err != nil {
 					t.Fatal(err)
 				}
-				eventually(t, "the other child to be dead", func() bool { return slices.Contains(zombies(), other.Process.Pid) })
+				testenv.Eventually(t, "the other child to be dead", func() bool { return slices.Contains(zombies(), other.Process.Pid) })
 			}
 			if _, err := p.In.WriteString("\n"); err != nil {
 				t.Fatal(err)
 			}
-			eventually(t, "the stray to be reaped", func() bool {
+			testenv.Eventually(t, "the stray to be reaped", func() bool {
 				_, err := os.Stat("/proc/" + pid)
 				return os.IsNotExist(err)
 			})

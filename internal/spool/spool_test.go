@@ -21,9 +21,8 @@ import (
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/internal/spool"
 	"github.com/magne-actors/magne-actors/internal/test/fakebroker"
+	"github.com/magne-actors/magne-actors/internal/test/testenv"
 )
-
-const patience = time.Minute
 
 type fataler interface {
 	Helper()
@@ -289,23 +288,9 @@ func TestOwners(t *testing.T) {
 		second.Flush(ctx, c) // looks for orphans first
 		close(ended)
 	}()
-	eventually(t, "the orphan is published", func() bool { return b.Len("work") == 1 })
+	testenv.Eventually(t, "the orphan is published", func() bool { return b.Len("work") == 1 })
 	cancel()
 	<-ended
-}
-
-func eventually(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	tick := time.NewTicker(5 * time.Millisecond)
-	defer tick.Stop()
-	deadline := time.After(patience)
-	for !ok() {
-		select {
-		case <-tick.C:
-		case <-deadline:
-			t.Fatalf("waited in vain for: %s", what)
-		}
-	}
 }
 
 // TestRefusals: what the broker refuses is tried again, and is in nobody's way.
@@ -334,8 +319,8 @@ func TestRefusals(t *testing.T) {
 		close(ended)
 	}()
 	keep(t, s, "c")
-	eventually(t, "all are published", func() bool { return b.Len("work") == 3 })
-	eventually(t, "none is left", func() bool { return s.Pending() == 0 })
+	testenv.Eventually(t, "all are published", func() bool { return b.Len("work") == 3 })
+	testenv.Eventually(t, "none is left", func() bool { return s.Pending() == 0 })
 	cancel()
 	<-ended
 }

@@ -17,15 +17,13 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/internal/mwp"
+	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/sdk/child"
 	"github.com/magne-actors/magne-actors/task"
 )
 
 // roleVariable makes the test binary a worker.
 const roleVariable = "CHILD_TEST_ROLE"
-
-// patience is how long anything may take on a busy machine.
-const patience = 60 * time.Second
 
 func TestMain(m *testing.M) {
 	if role := os.Getenv(roleVariable); role != "" {
@@ -158,7 +156,7 @@ func start(t *testing.T, role string) *peer {
 		in.Close()
 		out.Close()
 	})
-	if err := errors.Join(out.SetReadDeadline(time.Now().Add(patience)), in.SetWriteDeadline(time.Now().Add(patience))); err != nil {
+	if err := errors.Join(out.SetReadDeadline(time.Now().Add(testenv.Timeout)), in.SetWriteDeadline(time.Now().Add(testenv.Timeout))); err != nil {
 		t.Fatal(err)
 	}
 	return p
@@ -235,7 +233,7 @@ func (p *peer) exit(want int) {
 		if got := p.cmd.ProcessState.ExitCode(); got != want {
 			p.t.Errorf("exit status %d, want %d; stderr: %s", got, want, &p.stderr)
 		}
-	case <-time.After(patience):
+	case <-time.After(testenv.Timeout):
 		p.t.Error("the worker does not exit")
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 	"go.uber.org/goleak"
 
+	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/supervisor"
 	"github.com/magne-actors/magne-actors/supervisor/process"
 	"github.com/magne-actors/magne-actors/task"
@@ -33,9 +34,6 @@ func TestMain(m *testing.M) {
 	}
 	goleak.VerifyTestMain(m)
 }
-
-// patience is the timeout for every wait. It is long enough for a busy machine.
-const patience = 60 * time.Second
 
 // rig is a pool of slots under a supervisor, without the rest of the runtime.
 type rig struct {
@@ -101,7 +99,7 @@ func (g *rig) run(spec supervisor.Spec) {
 			Template: func(n int) supervisor.Child {
 				s := g.slots[n-1]
 				return supervisor.Child{
-					ID: "mail/" + strconv.Itoa(n), Kind: "slot", Shutdown: patience,
+					ID: "mail/" + strconv.Itoa(n), Kind: "slot", Shutdown: testenv.Timeout,
 					Producer: func() actor.Actor { return s.Actor() },
 					Kill:     func(*actor.PID, int) { _ = s.Kill() },
 					Inspect:  s.Inspect,
@@ -139,7 +137,7 @@ func (g *rig) changed() {
 // that cause no event.
 func (g *rig) await(what string, so func() bool) {
 	g.t.Helper()
-	late := time.After(patience)
+	late := time.After(testenv.Timeout)
 	again := time.NewTicker(10 * time.Millisecond)
 	defer again.Stop()
 	for !so() {
@@ -147,7 +145,7 @@ func (g *rig) await(what string, so func() bool) {
 		case <-g.note:
 		case <-again.C:
 		case <-late:
-			g.t.Fatalf("not within %v: %s; last exit: %s", patience, what, g.node(0).LastExit)
+			g.t.Fatalf("not within %v: %s; last exit: %s", testenv.Timeout, what, g.node(0).LastExit)
 		}
 	}
 }

@@ -15,13 +15,11 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/internal/osproc"
+	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/supervisor"
 	"github.com/magne-actors/magne-actors/supervisor/process"
 	"github.com/magne-actors/magne-actors/task"
 )
-
-// oneshotPatience is the timeout for every wait. It is long enough for a busy machine.
-const oneshotPatience = 60 * time.Second
 
 // logBuffer is a log that a test reads while others write.
 type logBuffer struct {
@@ -56,7 +54,7 @@ func (l *logBuffer) records(t *testing.T) []map[string]any {
 // await waits for a record with the text.
 func (l *logBuffer) await(t *testing.T, text string) {
 	t.Helper()
-	late := time.After(oneshotPatience)
+	late := time.After(testenv.Timeout)
 	for {
 		select {
 		case line := <-l.lines:
@@ -334,7 +332,7 @@ func TestOneshotCancel(t *testing.T) {
 				defer cancel(cause)
 				select {
 				case <-log.lines:
-				case <-time.After(oneshotPatience):
+				case <-time.After(testenv.Timeout):
 				}
 			}()
 			if err := s.Run(ctx, &task.Message{Name: "x", Attempt: 1}); !tt.check(err) {

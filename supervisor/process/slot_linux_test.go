@@ -15,6 +15,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/supervisor"
 	"github.com/magne-actors/magne-actors/supervisor/process"
 	"github.com/magne-actors/magne-actors/task"
@@ -443,7 +444,7 @@ func TestInspect(t *testing.T) {
 	done := make(chan error, 1)
 	go func() { done <- g.do("hangs") }()
 	g.await("busy", func() bool { return strings.HasPrefix(g.node(0).Detail, "busy hangs") })
-	if n := g.node(0); n.Task != "id-hangs" || n.TaskSince == nil || time.Since(*n.TaskSince) > patience {
+	if n := g.node(0); n.Task != "id-hangs" || n.TaskSince == nil || time.Since(*n.TaskSince) > testenv.Timeout {
 		t.Errorf("busy: got %+v", n)
 	}
 	if err := <-done; err == nil || !strings.Contains(err.Error(), "timeout") {

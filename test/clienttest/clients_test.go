@@ -9,7 +9,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"testing"
-	"time"
 
 	"github.com/google/go-cmp/cmp"
 
@@ -27,9 +26,6 @@ func TestMain(m *testing.M) {
 
 // python is Debian's own: one from elsewhere does not see Debian's modules.
 const python = "/usr/bin/python3"
-
-// patience bounds one client. It is for a machine that has other things to do.
-const patience = 3 * time.Minute
 
 // serveEmbedded starts a broker in this process and returns its URL.
 func serveEmbedded(t *testing.T) string {
@@ -61,7 +57,7 @@ func needModule(t *testing.T, module string) {
 // script runs a client and returns what it printed, which is JSON.
 func script(t *testing.T, env []string, args ...string) any {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), 3*testenv.Timeout)
 	defer cancel()
 	var out, errOut bytes.Buffer
 	cmd := exec.CommandContext(ctx, args[0], args[1:]...)
@@ -122,7 +118,7 @@ func TestCelery(t *testing.T) {
 		"retries": 1, "pongs": ["pong"]
 	}`, func(t *testing.T, url, prefix string) any {
 		env := []string{"AMQP_URL=" + url, "PREFIX=" + prefix, "PYTHONPATH=testdata"}
-		ctx, cancel := context.WithTimeout(t.Context(), patience)
+		ctx, cancel := context.WithTimeout(t.Context(), 3*testenv.Timeout)
 		defer cancel()
 		worker := exec.CommandContext(ctx, python, "-m", "celery", "-A", "celery_app", "worker", "--pool=solo", "--loglevel=WARNING")
 		var said bytes.Buffer
@@ -182,7 +178,7 @@ func npmInstall(t *testing.T, source string) string {
 			t.Fatal(err)
 		}
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 3*patience) // the download may be slow
+	ctx, cancel := context.WithTimeout(t.Context(), 9*testenv.Timeout) // the download may be slow
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "npm", "ci", "--prefer-offline", "--no-audit", "--no-fund", "--ignore-scripts")
 	cmd.Dir = dir

@@ -100,7 +100,7 @@ func TestJobsInTrouble(t *testing.T) {
 // it send one and returns its answer.
 func sender(t *testing.T, env []string, args ...string) func() string {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(t.Context()), patience) // it ends with its input
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(t.Context()), 3*testenv.Timeout) // it ends with its input
 	t.Cleanup(cancel)
 	cmd := exec.CommandContext(ctx, args[0], args[1:]...)
 	var said bytes.Buffer

@@ -10,6 +10,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/control"
 	"github.com/magne-actors/magne-actors/internal/fleet"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
+	"github.com/magne-actors/magne-actors/internal/test/testenv"
 )
 
 // mixed is a fleet whose instances run the previous release or this version.
@@ -35,8 +36,8 @@ func (m *mixed) join(name string, program release, quota string) *instance.App {
 // await waits until the fleet is as ok wants it, in the eyes of one instance.
 func (m *mixed) await(a *instance.App, what string, ok func(*fleet.Status) bool) {
 	m.t.Helper()
-	instance.Eventually(m.t, what, func() (bool, any) {
-		ctx, cancel := context.WithTimeout(m.t.Context(), instance.Patience)
+	testenv.Eventually(m.t, what, func() (bool, any) {
+		ctx, cancel := context.WithTimeout(m.t.Context(), testenv.Timeout)
 		defer cancel()
 		s, err := control.Client{Socket: a.Socket}.Fleet(ctx)
 		return err == nil && s != nil && s.Problem == "" && ok(s), s

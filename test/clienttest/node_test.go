@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/broker/embedded"
+	"github.com/magne-actors/magne-actors/internal/test/testenv"
 )
 
 // TestNodeSender runs testdata/sender.js against a broker that has no delay queues yet.
@@ -53,7 +54,7 @@ func TestNodeSender(t *testing.T) {
 // succeed runs a command in dir, and fails the test if the command fails.
 func succeed(t *testing.T, dir string, env []string, args ...string) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 3*patience)
+	ctx, cancel := context.WithTimeout(t.Context(), 9*testenv.Timeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, args[0], args[1:]...)
 	cmd.Dir, cmd.Env = dir, append(os.Environ(), env...)

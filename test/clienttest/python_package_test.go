@@ -43,7 +43,7 @@ func TestPythonPackage(t *testing.T) {
 			return "/exports/" + instance.Decode[map[string]string](t, do("POST", "/exports", body))["id"]
 		}
 		shows := func(path, want string) {
-			instance.Eventually(t, "the status has "+want, func() (bool, any) {
+			testenv.Eventually(t, "the status has "+want, func() (bool, any) {
 				status := do("GET", path, "")
 				return strings.Contains(status, want), status
 			})
@@ -131,7 +131,7 @@ func startPythonExample(t *testing.T, dir string, env []string, contentType stri
 			t.Errorf("run.sh: got exit status %d, want 0", code)
 		}
 	})
-	instance.Eventually(t, "the web server listens", func() (bool, any) {
+	testenv.Eventually(t, "the web server listens", func() (bool, any) {
 		app.Running()
 		c, err := net.Dial("tcp", address)
 		return err == nil && c.Close() == nil, err
@@ -142,7 +142,7 @@ func startPythonExample(t *testing.T, dir string, env []string, contentType stri
 			t.Fatal(err)
 		}
 		request.Header.Set("Content-Type", contentType)
-		response, err := (&http.Client{Timeout: patience}).Do(request)
+		response, err := (&http.Client{Timeout: testenv.Timeout}).Do(request)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -173,7 +173,7 @@ func runIn(t *testing.T, dir string, env []string, args ...string) {
 }
 
 func outputIn(t *testing.T, dir string, env []string, args ...string) (string, error) {
-	ctx, cancel := context.WithTimeout(t.Context(), 3*patience)
+	ctx, cancel := context.WithTimeout(t.Context(), 9*testenv.Timeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, args[0], args[1:]...)
 	cmd.Dir, cmd.Env = dir, instance.Environment(env...)

@@ -100,7 +100,7 @@ func TestTracing(t *testing.T) {
 		Pools: fmt.Sprintf(tracedPools, interpreter, filepath.Join(dir, "worker.js"), self, tracedWorkerArg, hook.URL),
 	})
 	succeed(t, dir, append(otlp(c.URL, "http/protobuf", ""), env...), interpreter, "-B", "app.py")
-	instance.Eventually(t, "the collector has this trace:\n"+wantTrace, func() (bool, any) {
+	testenv.Eventually(t, "the collector has this trace:\n"+wantTrace, func() (bool, any) {
 		got := c.tree()
 		return got == wantTrace, "\n" + got
 	})
@@ -135,7 +135,7 @@ func TestTracingOverGRPCWithReplicas(t *testing.T) {
 	for _, router := range []string{"router:p@1", "router:p@2"} {
 		a.UntilNode(router, "has run jobs", func(n *supervisor.Node) bool { return instance.Number(n.Settled) > 0 })
 	}
-	instance.Eventually(t, "the collector has a span for each job", func() (bool, any) {
+	testenv.Eventually(t, "the collector has a span for each job", func() (bool, any) {
 		got := c.tree()
 		return strings.Count(got, "process p, echo, done") == jobs, got
 	})

@@ -68,7 +68,7 @@ func runExpressExample(t *testing.T, dir string) {
 	post(t, "http://"+address+"/exports", `{"account": "none"}`, http.StatusBadRequest)
 	export := instance.Decode[struct{ ID string }](t, post(t, "http://"+address+"/exports", `{"account": "`+account+`", "since": "2024-05-01"}`, http.StatusAccepted))
 	for _, want := range []string{`"message":"page `, `"result":{"url":"/files/2024/`} {
-		instance.Eventually(t, "the export's status has "+want, func() (bool, any) {
+		testenv.Eventually(t, "the export's status has "+want, func() (bool, any) {
 			status := request(t, http.MethodGet, "http://"+address+"/exports/"+export.ID, "", http.StatusOK)
 			return strings.Contains(status, want), status
 		})
@@ -89,7 +89,7 @@ func copyFiles(t *testing.T, from, to string) {
 // awaitOutput blocks until the process has printed text.
 func awaitOutput(t *testing.T, p *instance.Process, text string) {
 	t.Helper()
-	late, again := time.After(patience), time.NewTicker(20*time.Millisecond)
+	late, again := time.After(testenv.Timeout), time.NewTicker(20*time.Millisecond)
 	defer again.Stop()
 	for !strings.Contains(p.Stdout.String()+p.Stderr.String(), text) {
 		select {
@@ -116,7 +116,7 @@ func request(t *testing.T, method, url, body string, want int) string {
 	}
 	req.Header = http.Header{"Content-Type": {"application/json"}, "X-Request-Id": {"r-17"}}
 	req.Close = true
-	resp, err := (&http.Client{Timeout: patience}).Do(req)
+	resp, err := (&http.Client{Timeout: testenv.Timeout}).Do(req)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -117,7 +117,7 @@ func (d *deployment) pauseAndResume(a *instance.App, program release, times int)
 	for range times {
 		for pool, queue := range d.queues {
 			d.run(a, program, "pause", pool)
-			instance.Eventually(d.t, "jobs are requeued", func() (bool, any) { return r.Ready(queue) > 0, queue })
+			testenv.Eventually(d.t, "jobs are requeued", func() (bool, any) { return r.Ready(queue) > 0, queue })
 			d.run(a, program, "resume", pool)
 			r.Holds(queue, 0)
 		}
@@ -167,7 +167,7 @@ func (d *deployment) upgradeAndRollBack(url string, old, current release) {
 		other := d.setup(url).Write(t)
 		d.start(other, old, current)
 		for member, program := range map[*instance.App]release{a: current, other: old} {
-			instance.Eventually(t, "the "+program.name+" instance sees both", func() (bool, any) {
+			testenv.Eventually(t, "the "+program.name+" instance sees both", func() (bool, any) {
 				p := instance.Follow(t, instance.Prepare(a.Dir, program.program, "status", "--all", "-o", "json", "--socket", member.Socket))
 				p.Wait()
 				return strings.Count(p.Stdout.String(), `"health"`) >= 2, p.Stdout
@@ -187,7 +187,7 @@ func (d *deployment) upgradeAndRollBack(url string, old, current release) {
 		t.Fatal(err)
 	}
 	slices.Sort(d.sent)
-	instance.Eventually(t, fmt.Sprintf("each of %q has run once", d.sent), func() (bool, any) {
+	testenv.Eventually(t, fmt.Sprintf("each of %q has run once", d.sent), func() (bool, any) {
 		text, _ := os.ReadFile(d.done)
 		got := slices.Sorted(slices.Values(strings.Split(strings.TrimSpace(string(text)), "\n")))
 		return slices.Equal(got, d.sent), got

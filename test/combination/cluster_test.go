@@ -22,8 +22,8 @@ import (
 
 const (
 	pool           = "work"
-	commandTimeout = 10 * instance.Patience // a busy machine needs minutes to declare the delay queues
-	debianPython   = "/usr/bin/python3"     // the one that Debian's python3-celery is for
+	commandTimeout = 10 * testenv.Timeout // a busy machine needs minutes to declare the delay queues
+	debianPython   = "/usr/bin/python3"   // the one that Debian's python3-celery is for
 )
 
 // settings are the parts of the configuration that steps change.

@@ -13,6 +13,7 @@ import (
 	"github.com/rabbitmq/amqp091-go"
 
 	"github.com/magne-actors/magne-actors/internal/test/instance"
+	"github.com/magne-actors/magne-actors/internal/test/testenv"
 )
 
 // giveUpAfter is how long the driver waits without any progress. It is longer than maxIdle,
@@ -197,7 +198,7 @@ func (d *driver) waitFor(done func() bool) {
 		if d.monitor.history().elapsed(max(since, d.notBefore), now()) > giveUpAfter+2*d.timeout+d.recoveryTime() {
 			return
 		}
-		<-time.After(instance.Interval)
+		<-time.After(testenv.PollInterval)
 	}
 }
 

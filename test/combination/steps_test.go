@@ -6,6 +6,7 @@ import (
 	"strconv"
 
 	"github.com/magne-actors/magne-actors/internal/test/instance"
+	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
@@ -116,7 +117,7 @@ func (d *driver) cancelEverywhere(ahead []*job, waiting, unsent *job) {
 	d.during("cancel --all", func() {
 		for _, j := range []*job{waiting, unsent} {
 			// The command fails if an instance needs more than 2 s to answer.
-			instance.Eventually(d.t, "cancel --all succeeds", func() (bool, any) {
+			testenv.Eventually(d.t, "cancel --all succeeds", func() (bool, any) {
 				err := d.run(0, "cancel", j.Key, "--all")
 				return err == nil, err
 			})

@@ -88,7 +88,7 @@ func (r *reader) document(file string) {
 		r.t.Fatalf("%s has %d blocks of commands, and starts no service: %v", file, commands, r.service)
 	}
 	var n *supervisor.Node
-	instance.Eventually(r.t, "everything is settled", func() (bool, any) {
+	testenv.Eventually(r.t, "everything is settled", func() (bool, any) {
 		n = instance.Find(r.w.tree(r.t, quickstart), "router:work")
 		return *n.Settled >= r.settled && *n.InFlight == 0, *n.Settled
 	})
@@ -128,7 +128,7 @@ func (r *reader) block(f fence) bool {
 }
 
 func (r *reader) command(name string, args ...string) *exec.Cmd {
-	ctx, cancel := context.WithTimeout(r.t.Context(), instance.Patience)
+	ctx, cancel := context.WithTimeout(r.t.Context(), testenv.Timeout)
 	r.t.Cleanup(cancel)
 	cmd := exec.CommandContext(ctx, name, args...)
 	cmd.Env = r.w.env()
@@ -154,7 +154,7 @@ func (r *reader) shell(f fence) {
 
 // deadLetters waits for what a block before has caused.
 func (r *reader) deadLetters() {
-	instance.Eventually(r.t, "the dead letters are there", func() (bool, any) {
+	testenv.Eventually(r.t, "the dead letters are there", func() (bool, any) {
 		n := ready(r.t, r.w, amqp.DeadQueue("work"))
 		return n == r.dead, n
 	})

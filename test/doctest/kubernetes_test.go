@@ -76,7 +76,7 @@ func startAPIServer(t *testing.T) *apiServer {
 	path := filepath.Dir(testenv.Conda(t, "kubernetes", "kubectl")) + ":/usr/bin:/bin"
 	s := &apiServer{t, []string{"KUBECONFIG=" + kubeconfig, "HOME=" + dir, "PATH=" + path}}
 	server.Says("Serving securely")
-	instance.Eventually(t, "kube-apiserver is ready", func() (bool, any) {
+	testenv.Eventually(t, "kube-apiserver is ready", func() (bool, any) {
 		server.Running()
 		out, err := s.shell("kubectl get --raw /readyz", "")
 		return err == nil, out
@@ -175,7 +175,7 @@ func TestKubernetesConfiguration(t *testing.T) {
 	a := &instance.App{HTTP: instance.FreeAddress(t)}
 	a.Process = instance.Spawn(t, app, append(env, "MAGNE_METRICS_LISTEN="+a.HTTP, "MAGNE_CONTROL_WEB_LISTEN="+instance.FreeAddress(t)), nil, "run")
 	serves := func(path, text string) {
-		instance.Eventually(t, path+" has "+text, func() (bool, any) {
+		testenv.Eventually(t, path+" has "+text, func() (bool, any) {
 			a.Running()
 			code, body := a.Get(path)
 			return code == 200 && strings.Contains(body, text), body

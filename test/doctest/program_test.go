@@ -81,7 +81,7 @@ func (w *world) env() []string {
 // has printed.
 func (w *world) run(t *testing.T, name string, args ...string) string {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), instance.Patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testenv.Timeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, w.path(name), args...)
 	cmd.Env = w.env()

@@ -32,7 +32,7 @@ func TestTutorial(t *testing.T) {
 				t.Fatalf("%s:%d: got the output\n%s\nwant\n%s", f.file, f.line, s.output, f.text)
 			}
 		case kind == "text log":
-			instance.Eventually(t, "the log has "+f.text, func() (bool, any) {
+			testenv.Eventually(t, "the log has "+f.text, func() (bool, any) {
 				return matches(s.service.Stderr.String(), f.text), s.service.Stderr.Tail()
 			})
 		case strings.HasPrefix(f.word, savePrefix):
@@ -72,7 +72,7 @@ func (s *student) env() []string {
 
 // run runs the commands of a block, and keeps their output and the directory that they end in.
 func (s *student) run(f fence) error {
-	ctx, cancel := context.WithTimeout(s.t.Context(), instance.Patience)
+	ctx, cancel := context.WithTimeout(s.t.Context(), testenv.Timeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "bash", "-euo", "pipefail", "-c", f.text+"pwd >~/cwd")
 	cmd.Dir, cmd.Env = s.dir, s.env()
@@ -94,7 +94,7 @@ func (s *student) mustRun(f fence) {
 // repeat runs a block until it succeeds and prints what the next block shows, if that is output.
 // A test types faster than a person, so it can be ahead of the instance.
 func (s *student) repeat(f, next fence) {
-	instance.Eventually(s.t, f.text, func() (bool, any) {
+	testenv.Eventually(s.t, f.text, func() (bool, any) {
 		return s.run(f) == nil && (next.word != "output" || matches(s.output, next.text)), s.output
 	})
 }

@@ -8,6 +8,7 @@ import (
 	amqp091 "github.com/rabbitmq/amqp091-go"
 
 	"github.com/magne-actors/magne-actors/internal/test/instance"
+	"github.com/magne-actors/magne-actors/internal/test/testenv"
 )
 
 // TestPublishWait: the result of a task is printed, and the exit status says how it ended.
@@ -74,7 +75,7 @@ func TestDirectReplyTo(t *testing.T) {
 		if got := <-answers; got.CorrelationId != "c" || string(got.Body) != `{"id":"m","state":"done","result":[1]}` {
 			t.Errorf("got %q: %s", got.CorrelationId, got.Body)
 		}
-		instance.Eventually(t, "it counts as answered", func() (bool, any) {
+		testenv.Eventually(t, "it counts as answered", func() (bool, any) {
 			_, m := a.Get("/metrics")
 			return strings.Contains(m, `magne_answers_total{pool="p"} 1`) && strings.Contains(m, `magne_answers_dropped_total{pool="p"} 0`), m
 		})

@@ -32,7 +32,7 @@ func TestCeleryControl(t *testing.T) {
 	a.Again(t, s)
 	a.Healthy()
 
-	ctx, cancel := context.WithTimeout(t.Context(), instance.Patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testenv.Timeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, python, filepath.Join(app, "celery_app.py"))
 	cmd.Env = instance.Environment(s.Env...)

@@ -26,7 +26,7 @@ func runDeployed(t *testing.T, env []string, flags ...string) application {
 // written waits until the application has created a file, and returns its content.
 func (a application) written(name string, least int) (content string) {
 	a.t.Helper()
-	instance.Eventually(a.t, "the file "+name, func() (bool, any) {
+	testenv.Eventually(a.t, "the file "+name, func() (bool, any) {
 		text, err := os.ReadFile(filepath.Join(a.Dir, name))
 		content = strings.TrimSpace(string(text))
 		return err == nil && len(text) >= least, a.Stderr.Tail()
@@ -90,7 +90,7 @@ func TestCeleryBeat(t *testing.T) {
 		instance.Contains(t, string(d.Body), "first")
 	}
 	first.Kill()
-	instance.Eventually(t, "the second instance sends", func() (bool, any) {
+	testenv.Eventually(t, "the second instance sends", func() (bool, any) {
 		sent := r.Drain("ticks")
 		return len(sent) > 0 && strings.Contains(string(sent[len(sent)-1].Body), "second"), second.Stderr.Tail()
 	})

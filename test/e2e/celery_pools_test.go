@@ -68,7 +68,7 @@ func TestCelerySentry(t *testing.T) {
 		a.env = append(a.env, "SCENARIO=sentry", "TASK="+tt.task)
 		a.publisher("celery_pools.py", tt.outcome+"\n")
 		// Wait before the next task, which kills the process that sends this event.
-		instance.Eventually(t, "Sentry has an event for "+tt.task, func() (bool, any) {
+		testenv.Eventually(t, "Sentry has an event for "+tt.task, func() (bool, any) {
 			mu.Lock()
 			defer mu.Unlock()
 			all := strings.Join(envelopes, "\n")

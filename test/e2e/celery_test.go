@@ -52,7 +52,7 @@ func runApplicationOn(t *testing.T, python, dir string, more []string, command .
 // publisher runs a program of the application, which must print want.
 func (a application) publisher(file, want string) {
 	a.t.Helper()
-	ctx, cancel := context.WithTimeout(a.t.Context(), 2*instance.Patience)
+	ctx, cancel := context.WithTimeout(a.t.Context(), 2*testenv.Timeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, a.python, file)
 	cmd.Dir, cmd.Env = a.dir, append(instance.Environment(a.env...), "CELERY_BROKER_URL=amqp://guest:guest@"+a.Listen+"//")

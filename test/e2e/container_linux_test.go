@@ -93,7 +93,7 @@ func TestContainerRunsATask(t *testing.T) {
 			a.HTTP = probes
 			started(a, 200)
 			c.exec(`exec "$0" publish --queue p hello`)
-			instance.Eventually(t, "the task writes to its home directory", func() (bool, any) {
+			testenv.Eventually(t, "the task writes to its home directory", func() (bool, any) {
 				var got []string
 				text, _ := os.ReadFile(filepath.Join(c.state, "home/result"))
 				return json.Unmarshal(text, &got) == nil && slices.Equal(got, []string{"23456", filepath.Join(c.state, "tmp")}), string(text)
@@ -120,7 +120,7 @@ func TestContainerReapsOrphansAndStopsOnTERM(t *testing.T) {
 	if err := syscall.Kill(orphans[0], syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
-	instance.Eventually(t, "the orphan is reaped", func() (bool, any) {
+	testenv.Eventually(t, "the orphan is reaped", func() (bool, any) {
 		_, err := os.Stat(fmt.Sprintf("/proc/%d", orphans[0]))
 		return os.IsNotExist(err), err
 	})

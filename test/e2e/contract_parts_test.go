@@ -126,7 +126,7 @@ func TestContractSocket(t *testing.T) {
 		"XDG_RUNTIME_DIR":   {[]string{"XDG_RUNTIME_DIR=" + a.Dir}, filepath.Join(a.Dir, "magne-actors", "magne.sock")},
 	} {
 		p := instance.Spawn(t, a.Dir, tt.env, nil, "run", "-c", a.Config)
-		instance.Eventually(t, name+": tree finds the instance", func() (bool, any) {
+		testenv.Eventually(t, name+": tree finds the instance", func() (bool, any) {
 			p.Running()
 			r := instance.CommandIn(t, a.Dir, tt.env, nil, "tree")
 			return r.Code == 0, r.Stderr

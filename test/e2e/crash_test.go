@@ -184,7 +184,7 @@ func kept(t *testing.T, r *instance.Queues, bad, good string) {
 	t.Helper()
 	seen := map[string]int{}
 	copies := 0
-	instance.Eventually(t, "all poisoned messages", func() (bool, any) {
+	testenv.Eventually(t, "all poisoned messages", func() (bool, any) {
 		for _, queue := range []string{bad, instance.Dead(bad)} {
 			for _, d := range r.Drain(queue) {
 				seen[argument(t, d, 0)]++

@@ -63,9 +63,9 @@ func (a *arrived) consume(url, queue string) error {
 // until consumes until n different messages have come, over however many connections.
 func (a *arrived) until(t testing.TB, url, queue string, n int) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 10*instance.Patience)
+	ctx, cancel := context.WithTimeout(t.Context(), 10*testenv.Timeout)
 	defer cancel()
-	tick := time.NewTicker(instance.Interval)
+	tick := time.NewTicker(testenv.PollInterval)
 	defer tick.Stop()
 	for {
 		ended := make(chan error, 1)

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/magne-actors/magne-actors/internal/test/instance"
+	"github.com/magne-actors/magne-actors/internal/test/testenv"
 )
 
 // TestDelayedKinds causes a retry, a task sent for later and deferred tasks, and checks that the
@@ -21,7 +22,7 @@ func TestDelayedKinds(t *testing.T) {
 		return instance.CommandIn(t, a.Dir, nil, nil, append([]string{"delayed"}, args...)...).Want(t, 0).Stdout
 	}
 	byKind := map[string][]waitingTask{}
-	instance.Eventually(t, "all three kinds wait", func() (bool, any) {
+	testenv.Eventually(t, "all three kinds wait", func() (bool, any) {
 		clear(byKind)
 		for _, w := range instance.Decode[[]waitingTask](t, delayed("list", "-o", "json")) {
 			byKind[w.Kind] = append(byKind[w.Kind], w)

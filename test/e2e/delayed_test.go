@@ -15,6 +15,7 @@ import (
 	amqp091 "github.com/rabbitmq/amqp091-go"
 
 	"github.com/magne-actors/magne-actors/internal/test/instance"
+	"github.com/magne-actors/magne-actors/internal/test/testenv"
 )
 
 // waitingTask is what delayed list and show print with -o json.
@@ -43,7 +44,7 @@ type delayChange struct {
 func delayedOf(t testing.TB, r *instance.Queues, args ...string) instance.Result {
 	t.Helper()
 	var got instance.Result
-	instance.Eventually(t, "no other test is reading the shared delay queues", func() (bool, any) {
+	testenv.Eventually(t, "no other test is reading the shared delay queues", func() (bool, any) {
 		got = instance.Command(t, nil, slices.Concat([]string{"delayed", args[0], "--url", r.URL}, args[1:])...)
 		return args[0] != "list" || !strings.Contains(got.Stderr, "another client is reading"), got
 	})
@@ -133,7 +134,7 @@ func expecting(r *instance.Queues, queue string) (arrivals func(n int) map[strin
 					r.T.Fatalf("the consumer of %s ended after %d of %d", queue, len(got), n)
 				}
 				got[a.body] = a.at
-			case <-time.After(2 * instance.Patience):
+			case <-time.After(2 * testenv.Timeout):
 				r.T.Fatalf("%d of %d came to %s", len(got), n, queue)
 			}
 		}
@@ -156,7 +157,7 @@ func stalls(r *instance.Queues) (stop func() time.Duration) {
 	go func() {
 		var most time.Duration
 		defer func() { longest <- most }()
-		tick := time.NewTicker(instance.Interval)
+		tick := time.NewTicker(testenv.PollInterval)
 		defer tick.Stop()
 		for {
 			begin := time.Now()
@@ -313,7 +314,7 @@ func delayedUndelivered(t *testing.T, r *instance.Queues) {
 	r.Declare(queue, nil)
 	later(r, queue, "15s", queue, 2) // the task has the name of the queue, to be told from those of other tests
 	r.Remove(queue)
-	instance.Eventually(t, "they are dead letters", func() (bool, any) {
+	testenv.Eventually(t, "they are dead letters", func() (bool, any) {
 		got := dlqOf(t, r, "show", "--as-is", undelivered, "--task", queue, "-o", "json")
 		if got.Code != 0 {
 			return false, got.Stderr
@@ -351,7 +352,7 @@ func rescheduleKilled(t *testing.T, r *instance.Queues) {
 	}
 	for range 3 {
 		p := instance.Spawn(t, t.TempDir(), nil, nil, "delayed", "reschedule", "--url", r.URL, "--queue", queue, "--in", "6h", "--yes")
-		instance.Eventually(t, "copies are made", func() (bool, any) {
+		testenv.Eventually(t, "copies are made", func() (bool, any) {
 			select {
 			case <-p.Exited:
 				return true, nil
@@ -362,7 +363,7 @@ func rescheduleKilled(t *testing.T, r *instance.Queues) {
 		_ = p.Cmd.Process.Signal(syscall.SIGKILL) // it may have ended
 		<-p.Exited
 	}
-	instance.Eventually(t, "everything is back", func() (bool, any) {
+	testenv.Eventually(t, "everything is back", func() (bool, any) {
 		left := map[string]bool{}
 		listed := delayedOf(t, r, "list", "--queue", queue, "-n", "10000", "-o", "json")
 		if listed.Code != 0 { // the broker has not yet noticed that the killed command is gone

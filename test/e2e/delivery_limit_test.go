@@ -139,7 +139,7 @@ func webPage(t *testing.T, method, url string) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	response, err := (&http.Client{Timeout: instance.Patience}).Do(request)
+	response, err := (&http.Client{Timeout: testenv.Timeout}).Do(request)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -153,7 +153,7 @@ func webPage(t *testing.T, method, url string) string {
 
 func awaitConsumers(t *testing.T, r *instance.Queues, queue string, n int) {
 	t.Helper()
-	instance.Eventually(t, fmt.Sprintf("%s has %d consumers", queue, n), func() (bool, any) {
+	testenv.Eventually(t, fmt.Sprintf("%s has %d consumers", queue, n), func() (bool, any) {
 		q, err := r.Ch.QueueDeclarePassive(queue, true, false, false, false, nil)
 		return err == nil && q.Consumers == n, q
 	})
@@ -175,7 +175,7 @@ func TestRequeueingLosesNothing(t *testing.T) {
 		begun := 0
 		delivered := func() {
 			total := 0
-			instance.Eventually(t, "a task has begun again", func() (bool, any) {
+			testenv.Eventually(t, "a task has begun again", func() (bool, any) {
 				total = 0
 				for _, runs := range e.BegunRuns() {
 					total += runs
@@ -204,7 +204,7 @@ func TestRequeueingLosesNothing(t *testing.T) {
 			delivered()
 		}
 		e.Release()
-		instance.Eventually(t, "every task is done", func() (bool, any) { return len(e.DoneRuns()) == n, e.DoneRuns() })
+		testenv.Eventually(t, "every task is done", func() (bool, any) { return len(e.DoneRuns()) == n, e.DoneRuns() })
 		a.Stop()
 		r.Holds(p.dead, 0)
 	})
@@ -218,7 +218,7 @@ func TestReadingDelayedTasks(t *testing.T) {
 		a.PublishTo(queue, 3, "echo", "--in", "10h")
 		defer readDelayQueues(r)()
 		for range *limitRounds {
-			instance.Eventually(t, "three tasks wait", func() (bool, any) {
+			testenv.Eventually(t, "three tasks wait", func() (bool, any) {
 				got := instance.Command(t, nil, "delayed", "list", "--url", r.URL, "--queue", queue, "-o", "json")
 				return got.Code == 0 && strings.Count(got.Stdout, `"echo"`) == 3, got
 			})

@@ -85,7 +85,7 @@ func deniedCelery(t *testing.T, mailbox string) (s instance.Setup, client func(a
 		"PATH=" + filepath.Dir(program) + string(os.PathListSeparator) + os.Getenv("PATH"),
 	}}
 	return s, func(args ...string) map[string]any {
-		ctx, cancel := context.WithTimeout(t.Context(), instance.Patience)
+		ctx, cancel := context.WithTimeout(t.Context(), testenv.Timeout)
 		defer cancel()
 		var stderr strings.Builder
 		cmd := exec.CommandContext(ctx, program, append([]string{filepath.Join(dir, "celery_denied.py")}, args...)...)

@@ -11,6 +11,7 @@ import (
 	amqp091 "github.com/rabbitmq/amqp091-go"
 
 	"github.com/magne-actors/magne-actors/internal/test/instance"
+	"github.com/magne-actors/magne-actors/internal/test/testenv"
 )
 
 // replayReport is what dlq replay prints with -o json.
@@ -176,7 +177,7 @@ func counted(r *instance.Queues, queue string, into map[string]int) {
 		select {
 		case d := <-in:
 			into[d.MessageId]++
-		case <-time.After(instance.Patience):
+		case <-time.After(testenv.Timeout):
 			r.T.Fatalf("%s: %d of %d messages came", queue, i, n)
 		}
 	}
@@ -198,7 +199,7 @@ func TestDlqReplayKilled(t *testing.T) {
 				args = append(args, "--rate", "200/s") // the first one is killed at full speed
 			}
 			p := instance.Spawn(t, t.TempDir(), nil, nil, args...)
-			instance.Eventually(t, "some are replayed", func() (bool, any) {
+			testenv.Eventually(t, "some are replayed", func() (bool, any) {
 				got := r.Ready(queue)
 				return got >= before+50, got
 			})
@@ -245,7 +246,7 @@ func settledDown(r *instance.Queues, queue string, n int) (total map[string]int)
 	r.T.Helper()
 	ready := func() int { return r.Ready(queue) + r.Ready(instance.Dead(queue)) }
 	last, since, sum := 0, time.Now(), 0
-	instance.Eventually(r.T, "what was taken is back", func() (bool, any) {
+	testenv.Eventually(r.T, "what was taken is back", func() (bool, any) {
 		if now := ready(); now != last {
 			last, since = now, time.Now()
 		}
@@ -261,7 +262,7 @@ func settledDown(r *instance.Queues, queue string, n int) (total map[string]int)
 		since = time.Now()
 		return len(total) == n && sum == last, fmt.Sprintf("%d messages, %d copies, %d ready before", len(total), sum, last)
 	})
-	instance.Eventually(r.T, "what was counted is back", func() (bool, any) { got := ready(); return got == sum, got })
+	testenv.Eventually(r.T, "what was counted is back", func() (bool, any) { got := ready(); return got == sum, got })
 	return total
 }
 

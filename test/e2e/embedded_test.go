@@ -88,7 +88,7 @@ func TestEmbeddedRestart(t *testing.T) {
 				t.Fatalf("all tasks were done before the end: the test shows nothing")
 			}
 			a.Again(t, s)
-			instance.Eventually(t, "every task is done", func() (bool, any) {
+			testenv.Eventually(t, "every task is done", func() (bool, any) {
 				a.Running()
 				n := len(e.DoneRuns())
 				return n == published, n

@@ -72,7 +72,7 @@ func TestBrokerDies(t *testing.T) {
 		instance.RestartNode(t, node)
 		a.Until("connected", instance.Connected)
 		// What was unsettled when the broker died comes again.
-		instance.Eventually(t, "the 40 tasks done again", func() (bool, any) {
+		testenv.Eventually(t, "the 40 tasks done again", func() (bool, any) {
 			n := 0
 			for key, runs := range e.BegunRuns() {
 				if key >= "2000" && runs >= 2 {
@@ -100,7 +100,7 @@ func TestQueueDeleted(t *testing.T) {
 				if _, err := r.Channel().QueueDelete(queue, false, false, false); err != nil {
 					t.Fatal(err)
 				}
-				instance.Eventually(t, "the queue is there again, with a consumer", func() (bool, any) {
+				testenv.Eventually(t, "the queue is there again, with a consumer", func() (bool, any) {
 					ch := r.Channel()
 					defer ch.Close()
 					q, err := ch.QueueDeclarePassive(queue, false, false, false, false, nil)

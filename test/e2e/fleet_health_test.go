@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/magne-actors/magne-actors/internal/test/instance"
+	"github.com/magne-actors/magne-actors/internal/test/testenv"
 )
 
 // TestWarningsOfAnotherInstance: tasks fail on one instance, and the other one shows that in its
@@ -18,16 +19,16 @@ func TestWarningsOfAnotherInstance(t *testing.T) {
 	failing := instance.Start(t, instance.Setup{URL: url, Top: "fleet: {name: failing}", Pools: "mail: {retry: {initial: 10m, max: 1h}, tasks: {fail: {builtin: fail}}}"})
 	failing.PublishTo("mail", 5, "fail", "the server is down")
 
-	instance.Eventually(t, "status --all shows the warning", func() (bool, any) {
+	testenv.Eventually(t, "status --all shows the warning", func() (bool, any) {
 		r := instance.Command(t, nil, "status", "--all", "-c", calm.Config)
 		return r.Code == 0 && strings.Contains(r.Stdout, "tasks_failing"), r.Stdout + r.Stderr
 	})
 	said(calm, 1, "status --all --strict", "1 warning", "the server is down", "Fix the cause")
 
 	var html string
-	instance.Eventually(t, "the Fleet view shows the warning", func() (bool, any) {
+	testenv.Eventually(t, "the Fleet view shows the warning", func() (bool, any) {
 		request, _ := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+web+"/ui/fleet", nil)
-		response, err := (&http.Client{Timeout: instance.Patience}).Do(request)
+		response, err := (&http.Client{Timeout: testenv.Timeout}).Do(request)
 		if err != nil {
 			return false, err
 		}

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/magne-actors/magne-actors/internal/test/instance"
+	"github.com/magne-actors/magne-actors/internal/test/testenv"
 )
 
 // TestTwoApplicationsWithTheSameNames: each application has a schedule cleanup for its own queue,
@@ -19,7 +20,7 @@ func TestTwoApplicationsWithTheSameNames(t *testing.T) {
 			Top: "fleet: {name: " + name + "}\nthrottles: {api: {rate: " + rate + "}}\n" +
 				"schedules: {cleanup: {every: 8760h}, report: {every: " + every + ", queue: reports}}",
 		})
-		instance.Eventually(t, "the fleet has the schedule of "+name, func() (bool, any) {
+		testenv.Eventually(t, "the fleet has the schedule of "+name, func() (bool, any) {
 			list := instance.Command(t, nil, "schedule", "list", "-o", "json", "-c", a.Config)
 			return strings.Contains(list.Stdout, `"`+name+`"`), list.Stdout + list.Stderr
 		})

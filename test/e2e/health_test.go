@@ -13,6 +13,7 @@ import (
 	amqp091 "github.com/rabbitmq/amqp091-go"
 
 	"github.com/magne-actors/magne-actors/internal/test/instance"
+	"github.com/magne-actors/magne-actors/internal/test/testenv"
 )
 
 // TestReadyzSeesTheBroker: an instance without a session is alive and not ready.
@@ -164,7 +165,7 @@ func (n *notified) until(want string) {
 	n.t.Helper()
 	b := make([]byte, 4096)
 	for !slices.Contains(n.told, want) {
-		if err := n.socket.SetReadDeadline(time.Now().Add(instance.Patience)); err != nil {
+		if err := n.socket.SetReadDeadline(time.Now().Add(testenv.Timeout)); err != nil {
 			n.t.Fatal(err)
 		}
 		size, err := n.socket.Read(b)

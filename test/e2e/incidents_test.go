@@ -61,7 +61,7 @@ func (s *scene) rabbitMQ() instance.Setup {
 
 // another starts a second instance on the embedded broker of the first.
 func (s *scene) another(top string) {
-	instance.Eventually(s.t, "the first instance leads", func() (bool, any) {
+	testenv.Eventually(s.t, "the first instance leads", func() (bool, any) {
 		_, text := s.Get("/metrics")
 		return strings.Contains(text, "\nmagne_fleet_leader 1\n"), text
 	})
@@ -81,7 +81,7 @@ func (s *scene) send(n int, words ...string) { s.PublishTo(s.queue, n, words...)
 // metrics waits until /metrics has all the lines.
 func (s *scene) metrics(lines ...string) {
 	s.t.Helper()
-	instance.Eventually(s.t, fmt.Sprint("the metrics ", lines), func() (bool, any) {
+	testenv.Eventually(s.t, fmt.Sprint("the metrics ", lines), func() (bool, any) {
 		_, text := s.Get("/metrics")
 		return !slices.ContainsFunc(lines, func(line string) bool { return !strings.Contains(text, "\n"+line+"\n") }), text
 	})
@@ -98,7 +98,7 @@ func (s *scene) warnings() []supervisor.Warning {
 
 func (s *scene) cleared() {
 	s.t.Helper()
-	instance.Eventually(s.t, "no warning is left", func() (bool, any) { return len(s.warnings()) == 0, s.warnings() })
+	testenv.Eventually(s.t, "no warning is left", func() (bool, any) { return len(s.warnings()) == 0, s.warnings() })
 }
 
 func (s *scene) command(args ...string) instance.Result {
@@ -106,7 +106,7 @@ func (s *scene) command(args ...string) instance.Result {
 }
 
 func (s *scene) overview() string {
-	answer, err := (&http.Client{Timeout: instance.Patience}).Get("http://" + s.web + "/ui/")
+	answer, err := (&http.Client{Timeout: testenv.Timeout}).Get("http://" + s.web + "/ui/")
 	if err != nil {
 		return err.Error()
 	}
@@ -121,7 +121,7 @@ func (s *scene) overview() string {
 func (s *scene) reported(c incident) {
 	s.Says(`"kind":"` + c.kind + `"`)
 	var w supervisor.Warning
-	instance.Eventually(s.t, fmt.Sprintf("the warning %s says %q", c.kind, c.says), func() (bool, any) {
+	testenv.Eventually(s.t, fmt.Sprintf("the warning %s says %q", c.kind, c.says), func() (bool, any) {
 		all := s.warnings()
 		i := slices.IndexFunc(all, func(w supervisor.Warning) bool { return w.Kind == c.kind })
 		if i >= 0 {
@@ -146,11 +146,11 @@ func (s *scene) reported(c incident) {
 	if w.Name == "work" {
 		instance.Contains(s.t, s.command("why", "work").Stdout, wants...)
 	}
-	instance.Eventually(s.t, fmt.Sprintf("the web UI says %q", wants), func() (bool, any) {
+	testenv.Eventually(s.t, fmt.Sprintf("the web UI says %q", wants), func() (bool, any) {
 		page := s.overview()
 		return !slices.ContainsFunc(wants, func(text string) bool { return !strings.Contains(page, text) }), page
 	})
-	instance.Eventually(s.t, "the metric of the warning", func() (bool, any) {
+	testenv.Eventually(s.t, "the metric of the warning", func() (bool, any) {
 		_, text := s.Get("/metrics")
 		return strings.Contains(strings.ReplaceAll(text, `copy="1",`, ""), fmt.Sprintf(`magne_warning{kind=%q,name=%q} 1`, w.Kind, w.Name)), text
 	})
@@ -231,7 +231,7 @@ var incidents = []incident{
 		s.Look(0, "pause", "work")
 		s.Empty("work")
 		instance.Contains(s.t, s.command("queue", "purge", s.queue, "--yes").Want(s.t, 0).Stdout, "that fair queuing had deferred")
-		instance.Eventually(s.t, "nothing waits after a purge", func() (bool, any) {
+		testenv.Eventually(s.t, "nothing waits after a purge", func() (bool, any) {
 			s.command("queue", "purge", s.queue, "--yes").Want(s.t, 0) // a message between two delay queues was in neither
 			_, text := s.Get("/metrics")
 			return strings.Contains(text, "\n"+`magne_queue_messages{pool="work"} 0`), text

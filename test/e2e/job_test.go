@@ -11,6 +11,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/admin/messages"
 	"github.com/magne-actors/magne-actors/internal/dlq"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
+	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/store"
 )
 
@@ -52,7 +53,7 @@ func TestJobCommands(t *testing.T) {
 
 	a.Look(0, "publish", "--id", "job-2", "nap", "600")
 	a.Look(0, "publish", "--id", "unrecorded", "rest", "600")
-	instance.Eventually(t, "both jobs run", func() (bool, any) {
+	testenv.Eventually(t, "both jobs run", func() (bool, any) {
 		tasks := a.Look(0, "tasks")
 		return strings.Contains(tasks, "job-2") && strings.Contains(tasks, "unrecorded"), tasks
 	})
@@ -86,7 +87,7 @@ func TestSearchOnAnInstanceWithoutAStore(t *testing.T) {
 	a.Look(0, "publish", "--id", "dead", "fail", "no", "discard")
 	a.Settled("work", 1)
 	for id, want := range map[string]string{"later": "Delayed</b>, as of", "dead": "Dead letter</b>, as of", "other": "Not found."} {
-		instance.Eventually(t, "the search for "+id+" says "+want, func() (bool, any) {
+		testenv.Eventually(t, "the search for "+id+" says "+want, func() (bool, any) {
 			webPage(t, http.MethodPost, "http://"+web+"/ui/job/search?job="+id)
 			page := webPage(t, http.MethodGet, "http://"+web+"/ui/job?id="+id)
 			return strings.Contains(page, want), page

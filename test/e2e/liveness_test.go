@@ -44,7 +44,7 @@ func TestAckTimeout(t *testing.T) {
 		r.Task(queue, "hook", i)
 	}
 	e.HasBegun(t, 11)
-	instance.Eventually(t, "the broker closes the channel of the slow one", func() (bool, any) {
+	testenv.Eventually(t, "the broker closes the channel of the slow one", func() (bool, any) {
 		out := instance.Command(t, nil, "events", "router:p", "--socket", a.Socket).Want(t, 0).Stdout
 		return strings.Contains(out, "task_old") && strings.Contains(out, "isolated") && strings.Contains(out, "ack_timeout"), out
 	})

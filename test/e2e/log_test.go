@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/internal/test/instance"
+	"github.com/magne-actors/magne-actors/internal/test/testenv"
 )
 
 // TestALogThatNobodyReads: no task waits for the log's reader, nor does the end, whether the
@@ -31,7 +32,7 @@ func TestALogThatNobodyReads(t *testing.T) {
 				cmd := instance.Prepare(a.Dir, "sh", "-c", `exec "$0" "$@" 2>log`, instance.Program(t), word, "-c", a.Config)
 				a.Process = instance.Follow(t, cmd)
 				if reader == "gone" {
-					instance.Eventually(t, "it has its log", func() (bool, any) {
+					testenv.Eventually(t, "it has its log", func() (bool, any) {
 						target, err := os.Readlink(filepath.Join("/proc", strconv.Itoa(cmd.Process.Pid), "fd/2"))
 						return strings.HasSuffix(target, "/log"), err
 					})
@@ -42,7 +43,7 @@ func TestALogThatNobodyReads(t *testing.T) {
 					instance.CommandIn(t, a.Dir, nil, nil, "publish", "-c", a.Config, "-n", "20", "fail").Want(t, 0)
 					instance.CommandIn(t, a.Dir, nil, nil, "publish", "-c", a.Config, "-n", "20", "hello").Want(t, 0)
 				} else {
-					instance.Eventually(t, "it answers", func() (bool, any) {
+					testenv.Eventually(t, "it answers", func() (bool, any) {
 						r := instance.CommandIn(t, a.Dir, nil, nil, "broker", "status", "--dir", a.Data())
 						return r.Code == 0, r.Stderr
 					})

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/internal/test/instance"
+	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
@@ -56,7 +57,7 @@ func TestLookWhileBlocked(t *testing.T) {
 		t.Fatalf("tasks -o json: %+v, %v", tasks, err)
 	}
 	for _, task := range tasks {
-		if task.ID == "" || task.Task != "hook" || task.Pool != "p" || !strings.HasPrefix(task.Worker, "p/") || task.Attempt != 1 || time.Since(task.Since) > instance.Patience {
+		if task.ID == "" || task.Task != "hook" || task.Pool != "p" || !strings.HasPrefix(task.Worker, "p/") || task.Attempt != 1 || time.Since(task.Since) > testenv.Timeout {
 			t.Errorf("tasks -o json: %+v", task)
 		}
 	}
@@ -76,7 +77,7 @@ func TestRestart(t *testing.T) {
 	a.Look(2, "restart", "nobody")
 	a.Look(1, "restart", "root")
 	a.Look(1, "restart", "control")
-	instance.Eventually(t, "events -w shows the second incarnation of p/1", func() (bool, any) {
+	testenv.Eventually(t, "events -w shows the second incarnation of p/1", func() (bool, any) {
 		for line := range strings.Lines(w.Stdout.String()) {
 			var e supervisor.Event
 			if json.Unmarshal([]byte(line), &e) == nil && e.Type == supervisor.EventStarted && e.ID == "p/1" && e.Generation == 2 {
@@ -101,7 +102,7 @@ func TestRestart(t *testing.T) {
 func TestWatch(t *testing.T) {
 	a, e := blocked(t)
 	w := instance.Spawn(t, a.Dir, nil, nil, "ps", "-w", "--socket", a.Socket)
-	instance.Eventually(t, "ps -w shows the instance twice", func() (bool, any) {
+	testenv.Eventually(t, "ps -w shows the instance twice", func() (bool, any) {
 		return strings.Count(w.Stdout.String(), "HEALTHY") >= 2, w.Stdout
 	})
 	e.Release()

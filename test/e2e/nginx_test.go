@@ -47,7 +47,7 @@ func nginx(t *testing.T, address, target string) *http.Client {
 	p := instance.Follow(t, instance.Prepare(dir, testenv.Conda(t, "kubernetes", "../sbin/nginx"), "-p", dir, "-e", "stderr", "-c", config))
 	client := s.Client()
 	client.Jar, _ = cookiejar.New(nil)
-	instance.Eventually(t, "nginx listens", func() (bool, any) {
+	testenv.Eventually(t, "nginx listens", func() (bool, any) {
 		p.Running()
 		r, err := client.Get("https://" + address)
 		if err == nil {

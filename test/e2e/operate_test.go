@@ -9,6 +9,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/internal/control"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
+	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
@@ -86,7 +87,7 @@ func cancelOne(t *testing.T, a *instance.App) string {
 // else there was between them.
 func sees(t *testing.T, watch *instance.Process, node string, types ...supervisor.EventType) {
 	t.Helper()
-	instance.Eventually(t, fmt.Sprintf("events -w shows %v of %s", types, node), func() (bool, any) {
+	testenv.Eventually(t, fmt.Sprintf("events -w shows %v of %s", types, node), func() (bool, any) {
 		left := types
 		var got []supervisor.EventType
 		for line := range strings.Lines(watch.Stdout.String()) {

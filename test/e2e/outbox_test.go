@@ -91,7 +91,7 @@ func (s *shop) insert(queue string, n int) {
 // until waits until a condition on the rows of the table holds.
 func (s *shop) until(condition string) {
 	s.t.Helper()
-	instance.Eventually(s.t, condition, func() (ok bool, seen any) {
+	testenv.Eventually(s.t, condition, func() (ok bool, seen any) {
 		seen = s.db.QueryRowContext(s.t.Context(), "SELECT "+condition+" FROM magne_outbox").Scan(&ok)
 		return ok, seen
 	})

@@ -11,6 +11,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/internal/test/browser"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
+	"github.com/magne-actors/magne-actors/internal/test/testenv"
 )
 
 var pageCost = flag.Duration("page-cost", 0, "measure what the page costs, with it closed and open for this `time` each")
@@ -52,7 +53,7 @@ func firstPaint(t *testing.T, b *browser.Browser, url string) float64 {
 	times := make([]float64, 9)
 	for i := range times {
 		b.Open(url)
-		instance.Eventually(t, "it is painted", func() (bool, any) {
+		testenv.Eventually(t, "it is painted", func() (bool, any) {
 			var err error
 			times[i], err = strconv.ParseFloat(b.Eval(`performance.getEntriesByName("first-contentful-paint")[0]?.startTime`), 64)
 			return err == nil, err

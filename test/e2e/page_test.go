@@ -42,7 +42,7 @@ func TestPage(t *testing.T) {
 	a := instance.Start(t, setup)
 	ui := instance.Spawn(t, a.Dir, nil, nil, "ui", "--print")
 	v := visit{browser.Start(t), t, a, instance.Dial(t, "amqp://guest:guest@"+a.Listen+"/")}
-	instance.Eventually(t, "ui says the address", func() (bool, any) { return strings.HasSuffix(ui.Stdout.String(), "\n"), ui.Stderr })
+	testenv.Eventually(t, "ui says the address", func() (bool, any) { return strings.HasSuffix(ui.Stdout.String(), "\n"), ui.Stderr })
 	v.Open(strings.TrimSpace(ui.Stdout.String()))
 	v.Sees("The pool mail is healthy", "Idle. Nothing to do.")
 
@@ -71,7 +71,7 @@ func TestPage(t *testing.T) {
 func (v visit) search() {
 	const id = "order 17&18"
 	v.app.Look(0, "publish", "--id", id, "fail", "no such order", "discard")
-	instance.Eventually(v.t, "the job is a dead letter", func() (bool, any) {
+	testenv.Eventually(v.t, "the job is a dead letter", func() (bool, any) {
 		shown := instance.Command(v.t, nil, "dlq", "show", "mail", id, "--socket", v.app.Socket)
 		return shown.Code == 0, shown
 	})
@@ -134,7 +134,7 @@ func (v visit) deadLetters() {
 	v.Sees("9 dead letters", "6 times in fail of mail", "Message 1 of 6", `"no such country"`)
 
 	v.does("Save to a file", "Save 6 dead letters", "Saved as")
-	instance.Eventually(v.t, "the file has six letters", func() (bool, any) {
+	testenv.Eventually(v.t, "the file has six letters", func() (bool, any) {
 		files, _ := filepath.Glob(filepath.Join(v.Downloads, "*.jsonl"))
 		text, err := os.ReadFile(strings.Join(files, ""))
 		return strings.Count(string(text), "body_base64") == 6, err

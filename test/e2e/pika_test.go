@@ -18,7 +18,7 @@ const (
 // pika runs the example's publisher, as it stands in the documentation.
 func pika(t *testing.T, url, count string) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), instance.Patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testenv.Timeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, python, filepath.Join(example, "publish.py"), count)
 	cmd.Env = instance.Environment("AMQP_URL=" + url)

@@ -8,6 +8,7 @@ import (
 	amqp091 "github.com/rabbitmq/amqp091-go"
 
 	"github.com/magne-actors/magne-actors/internal/test/instance"
+	"github.com/magne-actors/magne-actors/internal/test/testenv"
 )
 
 // The instance is killed whenever one task runs, as a container is at its memory limit.
@@ -30,7 +31,7 @@ func TestPoisonThatEndsTheInstance(t *testing.T) {
 				for ; ; kills++ {
 					a.Again(t, setup)
 					runs := false
-					instance.Eventually(t, "the poison message runs or is a dead letter", func() (bool, any) {
+					testenv.Eventually(t, "the poison message runs or is a dead letter", func() (bool, any) {
 						tasks := instance.Command(t, nil, "tasks", "--socket", a.Socket).Stdout
 						runs = strings.Contains(tasks, "poison")
 						return runs || r.Ready(instance.Dead(queue)) > 0, tasks

@@ -26,7 +26,7 @@ var seeded = testenv.Rand()
 // fromSocket is what the control socket says.
 func fromSocket(a *instance.App, path string) string {
 	a.T.Helper()
-	client := http.Client{Timeout: instance.Patience, Transport: &http.Transport{
+	client := http.Client{Timeout: testenv.Timeout, Transport: &http.Transport{
 		DisableKeepAlives: true, // the connection would be one more descriptor
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 			return new(net.Dialer).DialContext(ctx, "unix", a.Socket)
@@ -173,7 +173,7 @@ func (c *chaos) killWorkers(tasks, share int) {
 	c.T.Helper()
 	for want := range tasks/500 + 1 { // each part has the whole patience
 		want = min(500*(want+1), tasks)
-		instance.Eventually(c.T, fmt.Sprintf("%d tasks are done", want), func() (bool, any) {
+		testenv.Eventually(c.T, fmt.Sprintf("%d tasks are done", want), func() (bool, any) {
 			c.Running()
 			c.readRecord()
 			for c.kills < len(c.done)/share && c.killOne() {
@@ -217,7 +217,7 @@ func (c *chaos) nothingLeft(before belongings, workers int) {
 			c.T.Logf("goroutines:\n%s", fromSocket(c.App, "/debug/pprof/goroutine?debug=2"))
 		}
 	}()
-	instance.Eventually(c.T, fmt.Sprintf("%d workers, and no more of anything than before", workers), func() (bool, any) {
+	testenv.Eventually(c.T, fmt.Sprintf("%d workers, and no more of anything than before", workers), func() (bool, any) {
 		have := len(marked(c.mark))
 		now = belongingsOf(c.App)
 		return have == workers && now.within(before), fmt.Sprintf("%d workers, %d children, before %d, more goroutines: %v, more descriptors: %v",

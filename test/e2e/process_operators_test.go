@@ -177,7 +177,7 @@ func (o *operator) act(thing func(*operator)) {
 }
 
 // breathe is a moment between two tries, also when the storm is over.
-func (o *operator) breathe() { <-time.After(instance.Interval) }
+func (o *operator) breathe() { <-time.After(testenv.PollInterval) }
 
 // rest waits for up to d, or until the storm is over.
 func (o *operator) rest(d time.Duration) {
@@ -207,7 +207,7 @@ func (o *operators) untilDone(n int) {
 	o.T.Helper()
 	for had := -1; len(o.done)+o.r.Ready(instance.Dead(o.queue)) < n; { // each part has the whole patience
 		had = len(o.done)
-		instance.Eventually(o.T, fmt.Sprintf("more than %d of %d tasks are done", had, n), func() (bool, any) {
+		testenv.Eventually(o.T, fmt.Sprintf("more than %d of %d tasks are done", had, n), func() (bool, any) {
 			o.Running()
 			o.readRecord()
 			have := len(o.done) + o.r.Ready(instance.Dead(o.queue))
@@ -222,7 +222,7 @@ func (o *operators) untilDone(n int) {
 func (o *operators) calm(workers int) {
 	o.T.Helper()
 	for _, command := range [][]string{{"reload"}, {"resume", "p"}, {"limit", "p", "high=64"}, {"scale", "p", strconv.Itoa(workers)}} {
-		instance.Eventually(o.T, strings.Join(command, " "), func() (bool, any) {
+		testenv.Eventually(o.T, strings.Join(command, " "), func() (bool, any) {
 			r := instance.CommandIn(o.T, o.Dir, nil, nil, append(command, "--socket", o.Socket)...)
 			return r.Code == 0, fmt.Sprintf("exit %d: %s%s", r.Code, r.Stdout, r.Stderr)
 		})
@@ -243,7 +243,7 @@ func TestProcessOperators(t *testing.T) {
 	tasks := numberOf(t, "OPERATORS_TASKS", 100)
 	o := &operators{seed: testenv.Seed(), tally: map[string]int{}}
 	o.chaos = startChaos(t, `, NAP: "0.1", GENERATION: "one"`, 4)
-	o.client = http.Client{Timeout: 2 * instance.Patience, Transport: &http.Transport{
+	o.client = http.Client{Timeout: 2 * testenv.Timeout, Transport: &http.Transport{
 		DisableKeepAlives: true,
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 			return new(net.Dialer).DialContext(ctx, "unix", o.Socket)
@@ -294,7 +294,7 @@ func (o *operators) reckon(tasks int) {
 		o.T.Errorf("%d of %d tasks are accounted for: %d done, %d cancelled", len(over), tasks, len(o.done), len(letters))
 	}
 	// A consumer that is being closed may still return a message whose task is done.
-	instance.Eventually(o.T, "each delivery is settled or lost", func() (bool, any) {
+	testenv.Eventually(o.T, "each delivery is settled or lost", func() (bool, any) {
 		f := figures(o.chaos.App)
 		delivered, settled, lost := f["magne_deliveries_total"], f["magne_settlements_total"], f["magne_deliveries_lost_total"]
 		return delivered == settled+lost, fmt.Sprintf("%.0f deliveries, %.0f settlements, %.0f lost", delivered, settled, lost)

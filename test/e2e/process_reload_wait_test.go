@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/internal/test/instance"
+	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
@@ -66,7 +67,7 @@ func shortTasks(r *instance.Queues, record string, skip int, until <-chan struct
 		}
 	}
 	var lines []string
-	instance.Eventually(r.T, "the short tasks are done beside the long one", func() (bool, any) {
+	testenv.Eventually(r.T, "the short tasks are done beside the long one", func() (bool, any) {
 		text, _ := os.ReadFile(record) // not there before the first one
 		lines = strings.Fields(string(text))
 		return len(lines) == skip+sent, len(lines) - skip

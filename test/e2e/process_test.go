@@ -66,7 +66,7 @@ func marked(mark string) []string {
 func noneMarked(t *testing.T, mark string) {
 	t.Helper()
 	begun := time.Now()
-	instance.Eventually(t, "no process is left", func() (bool, any) {
+	testenv.Eventually(t, "no process is left", func() (bool, any) {
 		left := marked(mark)
 		return len(left) == 0, left
 	})
@@ -129,7 +129,7 @@ func TestProcessKill(t *testing.T) {
 	mark := newMark(t)
 	a := instance.Start(t, instance.Setup{Pools: workers(t, "p", mark, "", "workers: 4")})
 	a.PublishTo("p", 4, "family")
-	instance.Eventually(t, "they have families", func() (bool, any) { n := len(marked(mark)); return n >= 4*16, n })
+	testenv.Eventually(t, "they have families", func() (bool, any) { n := len(marked(mark)); return n >= 4*16, n })
 	a.Kill()
 	noneMarked(t, mark)
 }
@@ -170,7 +170,7 @@ func TestProcessMany(t *testing.T) {
 	if n := threads(a); n >= 20 {
 		t.Errorf("%d threads", n)
 	}
-	instance.Eventually(t, "it has 200 workers and a guard", func() (bool, any) { n := children(a); return n == 201, n })
+	testenv.Eventually(t, "it has 200 workers and a guard", func() (bool, any) { n := children(a); return n == 201, n })
 	begun := time.Now()
 	a.Stop()
 	t.Logf("stopped in %v", time.Since(begun))

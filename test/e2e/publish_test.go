@@ -17,6 +17,7 @@ import (
 	amqp091 "github.com/rabbitmq/amqp091-go"
 
 	"github.com/magne-actors/magne-actors/internal/test/instance"
+	"github.com/magne-actors/magne-actors/internal/test/testenv"
 )
 
 // report is what publish prints with -o json.
@@ -164,7 +165,7 @@ func TestPublishInterrupted(t *testing.T) {
 				stdin, args = in, append(args, "--from", "-", "hello")
 			}
 			p := instance.Spawn(t, t.TempDir(), nil, stdin, args...)
-			instance.Eventually(t, "100 messages in the queue", func() (bool, any) {
+			testenv.Eventually(t, "100 messages in the queue", func() (bool, any) {
 				p.Running()
 				n := r.Ready(queue)
 				return n >= 100, n

@@ -68,7 +68,7 @@ func feedTo(r *instance.Queues, queues ...string) *feed {
 }
 
 func confirmed(all []*amqp091.DeferredConfirmation) error {
-	ctx, cancel := context.WithTimeout(context.Background(), instance.Patience)
+	ctx, cancel := context.WithTimeout(context.Background(), testenv.Timeout)
 	defer cancel()
 	for _, c := range all {
 		if ok, err := c.WaitContext(ctx); err != nil || !ok {

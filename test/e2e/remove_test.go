@@ -46,7 +46,7 @@ func removeWithCopies(t *testing.T, node *testenv.Node) {
 	if got := fmt.Sprint(a.Changes("reload")); got != "map[p:add]" {
 		t.Errorf("reload: %s", got)
 	}
-	instance.Eventually(t, "nothing is left for a stop to give back", func() (bool, any) {
+	testenv.Eventually(t, "nothing is left for a stop to give back", func() (bool, any) {
 		dead := r.Ready(instance.Dead(queue))
 		return dead >= n && r.Ready(queue) == 0, dead
 	})

@@ -128,7 +128,7 @@ func allDone(t *testing.T, a *instance.App, record string, n, share int) (killed
 	killed = map[int]bool{}
 	for before := 0; ; {
 		var done, all int
-		instance.Eventually(t, fmt.Sprintf("%d tasks are done, or more than %d runs are recorded", n, before), func() (bool, any) {
+		testenv.Eventually(t, fmt.Sprintf("%d tasks are done, or more than %d runs are recorded", n, before), func() (bool, any) {
 			a.Running()
 			done, all = 0, 0
 			running := 0 // a process
@@ -210,7 +210,7 @@ retry: {max_attempts: 2, initial: 1ms, max: 1ms, discard_on: [Lim*], max_snoozes
 				t.Errorf("%s: %s, want %s (%v)", d.Type, got, want[d.Type], d.Headers["x-error"])
 			}
 		}
-		instance.Eventually(t, "the task that was put off five times is done", func() (bool, any) {
+		testenv.Eventually(t, "the task that was put off five times is done", func() (bool, any) {
 			runs := recorded(t, record)[1] // between them it may wait on the broker
 			return len(runs) > 0 && runs[len(runs)-1].end == "done", runs
 		})

@@ -26,7 +26,7 @@ func spoolKilled(t *testing.T, node *testenv.Node) {
 	instance.Alarm(t, node, false)
 	for i := range kills {
 		a.Again(t, s)
-		instance.Eventually(t, "some more are published", func() (bool, any) {
+		testenv.Eventually(t, "some more are published", func() (bool, any) {
 			got := r.Ready(instance.Dead(queue))
 			return got >= min(n, n*(i+1)/(kills+1)), got
 		})

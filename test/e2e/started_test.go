@@ -7,12 +7,13 @@ import (
 	"testing"
 
 	"github.com/magne-actors/magne-actors/internal/test/instance"
+	"github.com/magne-actors/magne-actors/internal/test/testenv"
 )
 
 // started waits until /startedz responds with the status code.
 func started(a *instance.App, want int) {
 	a.T.Helper()
-	instance.Eventually(a.T, fmt.Sprintf("/startedz answers %d", want), func() (bool, any) {
+	testenv.Eventually(a.T, fmt.Sprintf("/startedz answers %d", want), func() (bool, any) {
 		a.Running()
 		got, body := a.Get("/startedz")
 		return got == want, body
@@ -44,7 +45,7 @@ func TestStartedProbeFailsDuringAShutdown(t *testing.T) {
 	a := instance.Start(t, instance.Setup{HTTP: true, Top: "shutdown: 1h", Pools: "p: {tasks: {hang: {builtin: sleep}}}"})
 	started(a, 200)
 	a.PublishTo("p", 1, "hang", "3600")
-	instance.Eventually(t, "the task runs", func() (bool, any) {
+	testenv.Eventually(t, "the task runs", func() (bool, any) {
 		tasks := a.Look(0, "tasks")
 		return strings.Contains(tasks, "hang"), tasks
 	})

@@ -104,7 +104,7 @@ func TestSecondSignal(t *testing.T) {
 				a.Says("graceful shutdown")
 				a.Running()
 				begun := time.Now()
-				instance.Eventually(t, "it takes the next one for no echo of the first", func() (bool, any) {
+				testenv.Eventually(t, "it takes the next one for no echo of the first", func() (bool, any) {
 					_ = a.Cmd.Process.Signal(sig) // it may have ended
 					return strings.Contains(a.Stderr.String(), "starting a forced shutdown"), nil
 				})
@@ -177,7 +177,7 @@ func TestStopOfAnInstanceThatNobodyReaps(t *testing.T) {
 		_ = run.Process.Kill() // it has exited, unless the test has failed
 		_ = run.Wait()
 	})
-	instance.Eventually(t, "the instance answers", func() (bool, any) {
+	testenv.Eventually(t, "the instance answers", func() (bool, any) {
 		status, err := control.Client{Socket: a.Socket}.Status(t.Context())
 		return err == nil, status
 	})

@@ -25,14 +25,14 @@ func TestStoreWithAWorkerProcess(t *testing.T) {
 		return instance.CommandIn(t, a.Dir, nil, nil, append([]string{"publish", "--socket", a.Socket, "--id", "export-1"}, words...)...)
 	}
 	publish("export", strconv.Quote(gate)).Want(t, 0)
-	instance.Eventually(t, "the record has the progress", func() (bool, any) {
+	testenv.Eventually(t, "the record has the progress", func() (bool, any) {
 		r, err := jobs.Get(t.Context(), "export-1")
 		return r.Progress != nil && *r.Progress == store.Progress{Percent: 40, Message: "page 4"}, fmt.Sprint(r, err)
 	})
 	if err := os.WriteFile(gate, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	instance.Eventually(t, "the record has the result", func() (bool, any) {
+	testenv.Eventually(t, "the record has the result", func() (bool, any) {
 		r, err := jobs.Get(t.Context(), "export-1")
 		return r.State == store.Done && len(r.Result) > 0, fmt.Sprint(r, err)
 	})

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/internal/test/instance"
+	"github.com/magne-actors/magne-actors/internal/test/testenv"
 )
 
 // TestRunOnATerminal: whoever looks sees each task, and why one has failed. The end of the
@@ -25,7 +26,7 @@ func runOnATerminal(t *testing.T, processes string) {
 	a := instance.Setup{Top: "processes: " + processes, Pools: "p: {queue: work, tasks: {hello: {builtin: echo}}}"}.Write(t)
 	tm := inTerminal(t, a, "run", "-c", a.Config)
 	tm.shows("data="+a.Data(), "consuming", "queue=work")
-	instance.Eventually(t, "it listens for others, too", func() (bool, any) {
+	testenv.Eventually(t, "it listens for others, too", func() (bool, any) {
 		conn, err := net.Dial("tcp", a.Listen)
 		if err == nil {
 			_ = conn.Close()
@@ -44,7 +45,7 @@ func runOnATerminal(t *testing.T, processes string) {
 		if err != nil {
 			t.Errorf("the end of run: %v", err)
 		}
-	case <-time.After(instance.Patience):
+	case <-time.After(testenv.Timeout):
 		t.Error("run outlives its terminal")
 	}
 }

@@ -18,6 +18,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/magne-actors/magne-actors/internal/test/instance"
+	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
@@ -113,7 +114,7 @@ func (tm *terminal) press(keys string) {
 func (tm *terminal) shows(texts ...string) time.Duration {
 	tm.t.Helper()
 	began := time.Now()
-	deadline := time.NewTimer(instance.Patience)
+	deadline := time.NewTimer(testenv.Timeout)
 	defer deadline.Stop()
 	for {
 		screen := tm.screen.String()
@@ -156,8 +157,8 @@ func (tm *terminal) ended() {
 		if err != nil && !tm.libraryRace() {
 			tm.t.Errorf("the command: %v", err)
 		}
-	case <-time.After(instance.Patience):
-		tm.t.Fatalf("the command has not ended after %v:\n%s", instance.Patience, tm.screen.String())
+	case <-time.After(testenv.Timeout):
+		tm.t.Fatalf("the command has not ended after %v:\n%s", testenv.Timeout, tm.screen.String())
 	}
 	after, err := term.GetState(int(tm.tty.Fd()))
 	if err != nil {
@@ -166,7 +167,7 @@ func (tm *terminal) ended() {
 	if before, after := fmt.Sprintf("%+v", tm.before), fmt.Sprintf("%+v", after); before != after {
 		tm.t.Errorf("the terminal was\n%s\nand is\n%s", before, after)
 	}
-	instance.Eventually(tm.t, "the cursor is shown and the screen is the old one", func() (bool, any) {
+	testenv.Eventually(tm.t, "the cursor is shown and the screen is the old one", func() (bool, any) {
 		screen := tm.screen.String()
 		tm.screen.Lock()
 		defer tm.screen.Unlock()
@@ -256,7 +257,7 @@ func TestTopSamples(t *testing.T) {
 	t.Parallel()
 	a := instance.Start(t, instance.Setup{Pools: "p:\n  queue: work\n  workers: 3\n  tasks: {nap: {builtin: sleep}}\n"})
 	w := instance.Spawn(t, a.Dir, nil, nil, "top", "-o", "json", "-n", "50", "--interval", "50ms", "--socket", a.Socket)
-	instance.Eventually(t, "there is a first sample", func() (bool, any) { return w.Stdout.String() != "", nil })
+	testenv.Eventually(t, "there is a first sample", func() (bool, any) { return w.Stdout.String() != "", nil })
 	instance.CommandIn(t, a.Dir, nil, nil, "publish", "-c", a.Config, "-n", "200", "nap", "0.01").Want(t, 0)
 	if code := w.Wait(); code != 0 {
 		t.Fatalf("exit code: got %d, want 0", code)

@@ -77,7 +77,7 @@ func TestWatchSources(t *testing.T) {
 				"p: {mode: process, workers: 1, process: {command: [python3, -B, worker.py], cwd: %q, env: {PYTHONPATH: %q}}}", dir, testenv.File(t, "sdk/python"))})
 			runs := func(version string) {
 				t.Helper()
-				instance.Eventually(t, "version "+version+" runs", func() (bool, any) {
+				testenv.Eventually(t, "version "+version+" runs", func() (bool, any) {
 					got := a.Look(0, "publish", "--wait", "version")
 					return strings.Contains(got, version), got
 				})
@@ -90,7 +90,7 @@ func TestWatchSources(t *testing.T) {
 			a.Look(0, "publish", "hold")
 			a.Says("holding")
 			write("shop.py", "VERSION = 'second'")
-			instance.Eventually(t, "the second change is noticed", func() (bool, any) {
+			testenv.Eventually(t, "the second change is noticed", func() (bool, any) {
 				return strings.Count(a.Stderr.String(), "a source file has changed") == 2, a.Stderr.Tail()
 			})
 			write("release", "")

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/magne-actors/magne-actors/internal/test/instance"
+	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
@@ -28,7 +29,7 @@ func TestWatermarks(t *testing.T) {
 	a.Again(t, s)
 	a.Until("answers", func(*supervisor.Node, int) bool { return true })
 	peak, pauses, looks := 0, 0, 0
-	instance.Eventually(t, "all tasks done", func() (bool, any) {
+	testenv.Eventually(t, "all tasks done", func() (bool, any) {
 		a.Running()
 		root, _ := a.Tree()
 		n := instance.Find(root, "router:p")

@@ -116,14 +116,3 @@ func limited(t *testing.T) context.Context {
 	t.Cleanup(cancel)
 	return ctx
 }
-
-func eventually(t *testing.T, what string, holds func() bool) {
-	t.Helper()
-	for ctx := limited(t); !holds(); {
-		select {
-		case <-time.After(20 * time.Millisecond):
-		case <-ctx.Done():
-			t.Fatalf("timed out waiting until %s", what)
-		}
-	}
-}

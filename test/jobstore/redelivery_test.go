@@ -7,6 +7,7 @@ import (
 	"time"
 
 	magne "github.com/magne-actors/magne-actors"
+	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/store"
 )
 
@@ -15,7 +16,7 @@ func testExpiryAfterCrash(t *testing.T, db *sql.DB) {
 	m := start(t, "", db, magne.Job[int]{Name: "work"}.Do(func(context.Context, int) error { return nil }))
 	claim(t, m.System().Store(), store.Job{ID: "a"}, store.Run)
 	publish(t, m, "work", "a", map[string]any{"x-magne-expires": "2020-01-01T00:00:00Z"})
-	eventually(t, "the message is settled", func() bool { s := stats(m); return s.Delivered > 0 && s.InFlight == 0 })
+	testenv.Eventually(t, "the message is settled", func() bool { s := stats(m); return s.Delivered > 0 && s.InFlight == 0 })
 	want(t, "messages dropped during the lease", stats(m).Expired, 0)
 	exec(t, db, "UPDATE magne_job SET until = 0")
 	want(t, "state", must(m.System().Store().Wait(limited(t), "a"))(t).State, store.Expired)
@@ -28,7 +29,7 @@ func testDuplicateStep(t *testing.T, db *sql.DB) {
 	s := m.System().Store()
 	finish(s, claim(t, s, store.Job{ID: "c.2"}, store.Run), store.Outcome{State: store.Done, Next: "c.3"})
 	publishCall(t, m, "work", "c.2", "caller", map[string]any{"x-magne-parent": "c"})
-	eventually(t, "the message is acked", func() bool { s := stats(m); return s.Delivered > 0 && s.InFlight == 0 })
+	testenv.Eventually(t, "the message is acked", func() bool { s := stats(m); return s.Delivered > 0 && s.InFlight == 0 })
 	want(t, "replies", stats(m).Answered+stats(m).Unanswered, 0)
 	want(t, "dead letters", stats(m).DeadLettered, 0)
 }
@@ -48,7 +49,7 @@ func testChildSendTime(t *testing.T, db *sql.DB) {
 	must(magne.Wait[any](ctx, m, must(child.Send(ctx, m, 1))(t)))(t)
 	// Move the start of that run just beyond the margin of 2 s after the call of Send.
 	must(db.ExecContext(ctx, "UPDATE magne_job SET started = $1 WHERE task = 'child'", second.UnixMilli()+2001))(t)
-	eventually(t, "the next second has begun", func() bool { return time.Since(second) > time.Second })
+	testenv.Eventually(t, "the next second has begun", func() bool { return time.Since(second) > time.Second })
 	close(release)
 	want(t, "state", must(m.System().Store().Wait(ctx, "child"))(t).State, store.Done)
 }

@@ -23,6 +23,7 @@ import (
 	"github.com/magne-actors/magne-actors/broker/publisher"
 	"github.com/magne-actors/magne-actors/control"
 	api "github.com/magne-actors/magne-actors/internal/control"
+	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/supervisor"
 	"github.com/magne-actors/magne-actors/task"
@@ -126,7 +127,7 @@ func testControlAPI(t *testing.T, m *magne.Runtime) {
 	server.Go(func() { _ = control.Serve(t.Context(), socket, m.System(), control.Options{}) })
 	t.Cleanup(server.Wait)
 	jobs := api.Client{Socket: socket}.Jobs()
-	eventually(t, "the control API answers", func() bool { _, err := jobs.Get(ctx, "a"); return err == nil })
+	testenv.Eventually(t, "the control API answers", func() bool { _, err := jobs.Get(ctx, "a"); return err == nil })
 	want(t, "arguments", must(jobs.Wait(ctx, "a"))(t).Args, `{"args":[3],"kwargs":{}}`)
 	want(t, "state", must(jobs.Cancel(ctx, "../a b&c"))(t).State, store.Cancelled)
 	want(t, "cancelled jobs", fmt.Sprint(must(jobs.List(ctx, store.Filter{State: store.Cancelled}))(t).Jobs[0].ID), "../a b&c")
@@ -142,7 +143,7 @@ func testCancel(t *testing.T, db *sql.DB) {
 		return 0, ctx.Err()
 	}))
 	id := must(export.Send(ctx, m, 1))(t)
-	eventually(t, "the progress is visible", func() bool {
+	testenv.Eventually(t, "the progress is visible", func() bool {
 		r := must(magne.Status(ctx, m, id))(t)
 		return r.State == store.Running && r.Progress != nil && *r.Progress == store.Progress{Percent: 40, Message: "page 4"}
 	})
@@ -190,7 +191,7 @@ func testUnique(t *testing.T, db *sql.DB) {
 	first := must(reindex.Send(ctx, m, "a"))(t)
 	<-started
 	second := must(reindex.Send(ctx, other, "a"))(t)
-	eventually(t, "the second job is deferred", func() bool { return must(magne.Status(ctx, m, second))(t).State == store.Waiting })
+	testenv.Eventually(t, "the second job is deferred", func() bool { return must(magne.Status(ctx, m, second))(t).State == store.Waiting })
 	must(reindex.Send(ctx, m, "b"))(t)
 	want(t, "the next job to start", <-started, "b")
 	exec(t, db, "UPDATE magne_job SET started = started + 600000 WHERE id = '"+first+"'") // as if it had started well after the second was sent
@@ -205,7 +206,7 @@ func testUnique(t *testing.T, db *sql.DB) {
 func testMismatch(t *testing.T, db *sql.DB) {
 	role, url := magne.Job[int]{Name: "work"}.Do(func(context.Context, int) error { return nil }), startBroker(t)
 	first := must(magne.Start(limited(t), options(t, url, db), role))(t)
-	eventually(t, "the first instance leads", func() bool { return first.System().Fleet().Status().Leads() })
+	testenv.Eventually(t, "the first instance leads", func() bool { return first.System().Fleet().Status().Leads() })
 	// Start would wait until the pools consume, so build the second instance by hand.
 	var system actors.Options
 	o := options(t, url, open(t, "sqlite:"+filepath.Join(t.TempDir(), "other.db")))
@@ -215,13 +216,13 @@ func testMismatch(t *testing.T, db *sql.DB) {
 	var run sync.WaitGroup
 	run.Go(func() { _ = second.Run(t.Context()) })
 	t.Cleanup(run.Wait)
-	eventually(t, "the second instance warns", func() bool { return warned(second, "store_mismatch", "is not the one") })
-	eventually(t, "none of its pools consumes", func() bool {
+	testenv.Eventually(t, "the second instance warns", func() bool { return warned(second, "store_mismatch", "is not the one") })
+	testenv.Eventually(t, "none of its pools consumes", func() bool {
 		return !slices.ContainsFunc(second.Stats(), func(s actors.PoolStats) bool { return s.Consuming })
 	})
 	want(t, "the first instance warns", warned(first.System(), "store_mismatch", ""), false)
 	_ = first.Stop(t.Context())
-	eventually(t, "the second instance takes over", func() bool { return second.Stats()[0].Consuming })
+	testenv.Eventually(t, "the second instance takes over", func() bool { return second.Stats()[0].Consuming })
 }
 
 // A message that crashes the instance finds its own lease after each restart, and is deferred.
@@ -236,7 +237,7 @@ func testDeferral(t *testing.T, db *sql.DB) {
 	crashed := []*store.Claim{claim(t, s, store.Job{ID: "a"}, store.Run), claim(t, s, store.Job{ID: "b"}, store.Run)}
 	publish(t, m, "work", "a", map[string]any{broker.HeaderSuspect: true})
 	publish(t, m, "work", "b", map[string]any{broker.HeaderReturns: int64(1)})
-	eventually(t, "the jobs are deferred", func() bool { return stats(m).Retried >= 2 })
+	testenv.Eventually(t, "the jobs are deferred", func() bool { return stats(m).Retried >= 2 })
 	for _, c := range crashed {
 		finish(s, c, store.Outcome{State: store.Waiting})
 	}
@@ -253,20 +254,20 @@ func testOutage(t *testing.T, db *sql.DB, cause string, fail, repair func()) {
 		return strings.Repeat("a", 16<<10), nil
 	}))
 	ids := []string{must(work.Send(ctx, m, 0))(t)}
-	eventually(t, "the task runs", func() bool { return runs.Load() == 1 })
+	testenv.Eventually(t, "the task runs", func() bool { return runs.Load() == 1 })
 	fail()
 	close(release)
-	eventually(t, "a warning names the cause", func() bool { return warned(m.System(), "store_unavailable", cause) })
+	testenv.Eventually(t, "a warning names the cause", func() bool { return warned(m.System(), "store_unavailable", cause) })
 	for i := range 10 {
 		ids = append(ids, must(work.Send(ctx, m, i))(t))
 	}
-	eventually(t, "the pool has stopped", func() bool { s := stats(m); return !s.Consuming && s.Running == 0 && s.InFlight == 1 })
+	testenv.Eventually(t, "the pool has stopped", func() bool { s := stats(m); return !s.Consuming && s.Running == 0 && s.InFlight == 1 })
 	want(t, "acks during the outage", stats(m).Acked, 0)
 	repair()
 	for _, id := range ids {
 		want(t, "size of the result", len(must(work.Wait(ctx, m, id))(t)), 16<<10)
 	}
-	eventually(t, "all jobs are acked", func() bool { return stats(m).Acked == 11 })
+	testenv.Eventually(t, "all jobs are acked", func() bool { return stats(m).Acked == 11 })
 	want(t, "runs", runs.Load(), 11)
 	want(t, "the warning stays", warned(m.System(), "store_unavailable", ""), false)
 }

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/store"
 )
 
@@ -58,7 +59,7 @@ func testSchema(t *testing.T, db *sql.DB) {
 	}
 	s := running(t, db, store.Options{})
 	exec(t, db, "DROP TABLE magne_job")
-	eventually(t, "the table has been created again", func() bool {
+	testenv.Eventually(t, "the table has been created again", func() bool {
 		_, _, err := s.Claim(t.Context(), store.Job{ID: "a"})
 		return err == nil
 	})
@@ -66,7 +67,7 @@ func testSchema(t *testing.T, db *sql.DB) {
 	if _, err := store.Open(t.Context(), db, store.Options{}); !errors.Is(err, store.ErrNewerSchema) {
 		t.Errorf("got %v, want ErrNewerSchema", err)
 	}
-	eventually(t, "the running store notices", func() bool { o := s.Outage(); return o != nil && errors.Is(o.Err, store.ErrNewerSchema) })
+	testenv.Eventually(t, "the running store notices", func() bool { o := s.Outage(); return o != nil && errors.Is(o.Err, store.ErrNewerSchema) })
 }
 
 func testClaims(t *testing.T, db *sql.DB) {

@@ -17,11 +17,9 @@ import (
 	"github.com/magne-actors/magne-actors/internal/control"
 	"github.com/magne-actors/magne-actors/internal/osproc"
 	"github.com/magne-actors/magne-actors/internal/server/multiproc"
+	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
-
-// patience is how long anything may take on a busy machine.
-const patience = 60 * time.Second
 
 // safe is a buffer for several goroutines.
 type safe struct {
@@ -106,7 +104,7 @@ func (r *running) end() error {
 	select {
 	case err := <-r.ended:
 		return err
-	case <-time.After(patience):
+	case <-time.After(testenv.Timeout):
 		r.t.Fatal("it does not end")
 		return nil
 	}
@@ -115,23 +113,20 @@ func (r *running) end() error {
 // until waits for something.
 func (r *running) until(what string, ok func() bool) {
 	r.t.Helper()
-	deadline := time.NewTimer(patience)
-	defer deadline.Stop()
-	tick := time.NewTicker(5 * time.Millisecond)
-	defer tick.Stop()
-	for !ok() {
-		select {
-		case <-tick.C:
-		case err := <-r.ended:
-			r.t.Fatalf("it has ended with %v, and not: %s", err, what)
-		case <-deadline.C:
-			shown := "no tree"
-			if n := r.Tree(); n != nil {
-				shown = tree(n)
-			}
-			r.t.Fatalf("still not: %s\n%s", what, shown)
+	testenv.Eventually(r.t, what, func() (bool, any) {
+		if ok() {
+			return true, nil
 		}
-	}
+		select {
+		case err := <-r.ended:
+			r.t.Fatalf("the group ended with %v while waiting for: %s", err, what)
+		default:
+		}
+		if n := r.Tree(); n != nil {
+			return false, tree(n)
+		}
+		return false, "no tree"
+	})
 }
 
 func (r *running) up() *running {
@@ -142,7 +137,7 @@ func (r *running) up() *running {
 
 // do gives an order: its verb, what it is about, and how many workers or which signal.
 func (r *running) do(order string) error {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), testenv.Timeout)
 	defer cancel()
 	w := append(strings.Fields(order), "", "")
 	n, _ := strconv.Atoi(w[2])
@@ -197,7 +192,7 @@ func TestCopiesAreOneInstance(t *testing.T) {
 	if got := strings.Join(ids, ", "); got != "p#1@3 p/1@3, p#1@2 p/1@2, p#1@1 p/1@1" {
 		t.Errorf("tasks: %s", got)
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), testenv.Timeout)
 	defer cancel()
 	if rep := r.Report(ctx); rep.Ready || fmt.Sprint(rep.Reasons) != "[copy/2: it is the second]" || len(rep.Pools) != 3 {
 		t.Errorf("report: %+v", rep)
@@ -228,7 +223,7 @@ func TestCopiesAreOneInstance(t *testing.T) {
 
 func TestOperationsGoToCopies(t *testing.T) {
 	r := begin(t, 3, "good", nil).up()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), testenv.Timeout)
 	defer cancel()
 	high := func() (list [3]int64) {
 		for i := range list {

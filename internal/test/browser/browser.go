@@ -34,11 +34,12 @@ type object = map[string]any
 // Start starts a browser with a 1280×800 window. It is closed when the test ends.
 func Start(t testing.TB) *Browser {
 	t.Helper()
+	testenv.Integration(t)
 	chromium, address := testenv.Program(t, "chromium"), instance.FreeAddress(t)
 	_, port, _ := net.SplitHostPort(address)
 	b := &Browser{t: t, url: "http://" + address, Downloads: t.TempDir()}
 	instance.Follow(t, instance.Prepare("", testenv.Program(t, "chromedriver"), "--port="+port))
-	instance.Eventually(t, "chromedriver answers", func() (bool, any) {
+	testenv.Eventually(t, "chromedriver answers", func() (bool, any) {
 		err := b.try(http.MethodGet, "/status", nil, nil)
 		return err == nil, err
 	})
@@ -87,7 +88,7 @@ func (b *Browser) try(method, path string, in object, out any) error {
 	if err != nil {
 		return err
 	}
-	w, err := (&http.Client{Timeout: 2 * instance.Patience}).Do(r)
+	w, err := (&http.Client{Timeout: 2 * testenv.Timeout}).Do(r)
 	if err != nil {
 		return err
 	}
@@ -131,7 +132,7 @@ func (b *Browser) Eval(expression string) (value string) {
 func (b *Browser) Sees(texts ...string) {
 	b.t.Helper()
 	for _, text := range texts {
-		instance.Eventually(b.t, "the page says "+text, func() (bool, any) {
+		testenv.Eventually(b.t, "the page says "+text, func() (bool, any) {
 			var shown string
 			if err := b.try(http.MethodPost, "/execute/sync", object{"script": "return document.body.innerText", "args": []any{}}, &shown); err != nil {
 				return false, err // the page is navigating; try again
@@ -148,7 +149,7 @@ func (b *Browser) Click(text string) {
 		const found = [...document.querySelectorAll("a, button")].find((e) => e.checkVisibility() && e.innerText.trim().startsWith(arguments[0]));
 		if (!found) throw new Error("there is none in: " + document.body.innerText);
 		return found`
-	instance.Eventually(b.t, "a click on "+text, func() (bool, any) {
+	testenv.Eventually(b.t, "a click on "+text, func() (bool, any) {
 		var element map[string]string
 		err := b.try(http.MethodPost, "/execute/sync", object{"script": find, "args": []any{text}}, &element)
 		for _, id := range element {

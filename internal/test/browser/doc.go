@@ -7,7 +7,7 @@
 //
 // It sends the few WebDriver commands that it needs directly to chromedriver, because the Go
 // libraries for Chromium's DevTools protocol take longer to compile than these tests take to run.
-// Every wait times out after instance.Patience. The browser can reach only 127.0.0.1 and is closed
+// Every wait times out after testenv.Timeout. The browser can reach only 127.0.0.1 and is closed
 // when the test ends. The test fails if a script threw an exception or the page violated its
 // Content-Security-Policy.
 package browser

@@ -117,7 +117,7 @@ func (a *App) Again(t testing.TB, s Setup) {
 // nil if the instance does not respond. code is the exit code that `magne-actors tree` would have.
 func (a *App) Tree() (root *supervisor.Node, code int) {
 	a.T.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), Patience)
+	ctx, cancel := context.WithTimeout(context.Background(), testenv.Timeout)
 	defer cancel()
 	root, err := control.Client{Socket: a.Socket}.Tree(ctx)
 	if err != nil {
@@ -129,7 +129,7 @@ func (a *App) Tree() (root *supervisor.Node, code int) {
 // Until polls the supervision tree until ok returns true.
 func (a *App) Until(what string, ok func(root *supervisor.Node, code int) bool) {
 	a.T.Helper()
-	Eventually(a.T, what, func() (bool, any) {
+	testenv.Eventually(a.T, what, func() (bool, any) {
 		a.Running()
 		root, code := a.Tree()
 		shown, _ := json.Marshal(root)
@@ -186,7 +186,7 @@ func (a *App) Get(path string) (code int, body string) {
 // Ready waits until /readyz responds with the status code and a body that contains text.
 func (a *App) Ready(code int, text string) {
 	a.T.Helper()
-	Eventually(a.T, fmt.Sprintf("/readyz answers %d with %q", code, text), func() (bool, any) {
+	testenv.Eventually(a.T, fmt.Sprintf("/readyz answers %d with %q", code, text), func() (bool, any) {
 		a.Running()
 		got, body := a.Get("/readyz")
 		if got != 0 && !json.Valid([]byte(body)) {

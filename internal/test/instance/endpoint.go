@@ -9,6 +9,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"github.com/magne-actors/magne-actors/internal/test/testenv"
 )
 
 // Request is the JSON body that an HTTP task sends to its endpoint.
@@ -132,7 +134,7 @@ func (e *Endpoint) Seen(key string) []Request {
 // HasBegun waits until requests for at least n different keys have arrived.
 func (e *Endpoint) HasBegun(t testing.TB, n int) {
 	t.Helper()
-	Eventually(t, fmt.Sprintf("%d tasks begun", n), func() (bool, any) {
+	testenv.Eventually(t, fmt.Sprintf("%d tasks begun", n), func() (bool, any) {
 		got := len(e.BegunRuns())
 		return got >= n, got
 	})
@@ -141,7 +143,7 @@ func (e *Endpoint) HasBegun(t testing.TB, n int) {
 // HasDone waits until requests for at least n different keys have been answered.
 func (e *Endpoint) HasDone(t testing.TB, n int) {
 	t.Helper()
-	Eventually(t, fmt.Sprintf("%d tasks done", n), func() (bool, any) {
+	testenv.Eventually(t, fmt.Sprintf("%d tasks done", n), func() (bool, any) {
 		got := len(e.DoneRuns())
 		return got >= n, got
 	})

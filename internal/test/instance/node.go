@@ -60,7 +60,7 @@ func AllAcked(t testing.TB, node *testenv.Node, queue string) {
 	t.Helper()
 	ask := fmt.Sprintf(`{ok, Q} = rabbit_amqqueue:lookup(rabbit_misc:r(<<"/">>, queue, <<%q>>)),
 		{ok, {_, N}, _} = ra:local_query(amqqueue:get_pid(Q), fun rabbit_fifo:query_messages_total/1), N`, queue)
-	Eventually(t, "no message in "+queue+", ready or unacked", func() (bool, any) {
+	testenv.Eventually(t, "no message in "+queue+", ready or unacked", func() (bool, any) {
 		n, err := node.Eval(t.Context(), ask)
 		if err != nil {
 			return false, err

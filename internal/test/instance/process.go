@@ -140,8 +140,8 @@ func (p *Process) Wait() int {
 	p.T.Helper()
 	select {
 	case <-p.Exited:
-	case <-time.After(Patience):
-		p.T.Fatalf("%s has not ended after %v", p.Cmd, Patience)
+	case <-time.After(testenv.Timeout):
+		p.T.Fatalf("%s has not ended after %v", p.Cmd, testenv.Timeout)
 	}
 	return p.Code
 }
@@ -176,7 +176,7 @@ func (p *Process) Stop() {
 // Says waits until the process has written text to stderr.
 func (p *Process) Says(text string) {
 	p.T.Helper()
-	Eventually(p.T, fmt.Sprintf("%q on stderr", text), func() (bool, any) {
+	testenv.Eventually(p.T, fmt.Sprintf("%q on stderr", text), func() (bool, any) {
 		stderr := p.Stderr.String()
 		return strings.Contains(stderr, text), stderr
 	})
@@ -204,10 +204,10 @@ func CommandIn(t testing.TB, dir string, env []string, stdin io.Reader, args ...
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	late := time.AfterFunc(Patience, func() { _ = cmd.Process.Kill() })
+	late := time.AfterFunc(testenv.Timeout, func() { _ = cmd.Process.Kill() })
 	err := cmd.Wait()
 	if !late.Stop() {
-		t.Fatalf("magne-actors %v has not ended after %v\n%s", args, Patience, stderr.String())
+		t.Fatalf("magne-actors %v has not ended after %v\n%s", args, testenv.Timeout, stderr.String())
 	}
 	if exit := (*exec.ExitError)(nil); err != nil && !errors.As(err, &exit) {
 		t.Fatalf("magne-actors %v: %v", args, err)

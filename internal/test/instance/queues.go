@@ -75,7 +75,7 @@ type Queues struct {
 func Dial(t testing.TB, url string) *Queues {
 	t.Helper()
 	// With the default 10 s heartbeat, a busy machine can lose the connection.
-	conn, err := amqp091.DialConfig(url, amqp091.Config{Heartbeat: Patience, Locale: "en_US"})
+	conn, err := amqp091.DialConfig(url, amqp091.Config{Heartbeat: testenv.Timeout, Locale: "en_US"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -142,7 +142,7 @@ func (r *Queues) Ready(queue string) int {
 // Holds waits until n messages wait in the queue.
 func (r *Queues) Holds(queue string, n int) {
 	r.T.Helper()
-	Eventually(r.T, fmt.Sprintf("%d messages in %s", n, queue), func() (bool, any) {
+	testenv.Eventually(r.T, fmt.Sprintf("%d messages in %s", n, queue), func() (bool, any) {
 		got := r.Ready(queue)
 		return got == n, got
 	})
@@ -152,7 +152,7 @@ func (r *Queues) Holds(queue string, n int) {
 // messages of a closed channel a moment after the close was confirmed.
 func (r *Queues) Returned(queue string, n int) {
 	r.T.Helper()
-	Eventually(r.T, fmt.Sprintf("%d messages back in %s", n, queue), func() (bool, any) {
+	testenv.Eventually(r.T, fmt.Sprintf("%d messages back in %s", n, queue), func() (bool, any) {
 		got := r.Ready(queue)
 		return got >= n, got
 	})
@@ -161,7 +161,7 @@ func (r *Queues) Returned(queue string, n int) {
 // Publish sends a message to a queue and waits for the confirm.
 func (r *Queues) Publish(queue string, p amqp091.Publishing) {
 	r.T.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), Patience)
+	ctx, cancel := context.WithTimeout(context.Background(), testenv.Timeout)
 	defer cancel()
 	answer, err := r.Ch.PublishWithDeferredConfirmWithContext(ctx, "", queue, true, false, p)
 	if err == nil {
@@ -191,7 +191,7 @@ func (r *Queues) Take(queue string, n int) []amqp091.Delivery {
 	ch := r.Channel()
 	defer func() { _ = ch.Close() }()
 	var got []amqp091.Delivery
-	Eventually(r.T, fmt.Sprintf("%d messages to take from %s", n, queue), func() (bool, any) {
+	testenv.Eventually(r.T, fmt.Sprintf("%d messages to take from %s", n, queue), func() (bool, any) {
 		for {
 			d, ok, err := ch.Get(queue, true)
 			if err != nil {

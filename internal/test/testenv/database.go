@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strconv"
 	"testing"
-	"time"
 )
 
 // Recipe says how to run a private server that only this machine can reach. The server
@@ -85,6 +84,7 @@ func Postgres(t testing.TB) string {
 
 func database(t testing.TB, variable, name, program string, recipe func(program, dir, port string) Recipe) string {
 	t.Helper()
+	Integration(t)
 	if url := os.Getenv(variable); url != "" {
 		return url
 	}
@@ -116,6 +116,7 @@ func (d *Database) Stop() { d.stop() }
 
 func startDatabase(t testing.TB, name, program string, recipe func(program, dir, port string) Recipe) *Database {
 	t.Helper()
+	Integration(t)
 	if program == "" {
 		Missing(t, "%s is missing (installed only with the option --all)", name)
 	}
@@ -158,17 +159,12 @@ func serve(t testing.TB, r Recipe, dir string) (stop func()) {
 		_ = cmd.Wait() // the exit status after an interrupt does not matter
 	}
 	t.Cleanup(stop)
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
-	tick := time.NewTicker(20 * time.Millisecond)
-	defer tick.Stop()
-	for exec.CommandContext(ctx, r.Ready[0], r.Ready[1:]...).Run() != nil {
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			out, _ := os.ReadFile(log.Name())
-			t.Fatalf("%v is not ready after a minute:\n%s", r.Serve, out)
-		}
-	}
+	Eventually(t, r.Serve[0]+" to accept clients", func() (bool, any) {
+		ctx, cancel := context.WithTimeout(t.Context(), Timeout)
+		defer cancel()
+		err := exec.CommandContext(ctx, r.Ready[0], r.Ready[1:]...).Run()
+		out, _ := os.ReadFile(log.Name())
+		return err == nil, string(out)
+	})
 	return stop
 }

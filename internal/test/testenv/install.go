@@ -107,6 +107,7 @@ func PromtoolProgram() string { return firstProgram("promtool", cached("promtool
 // Conda(t, "python-new", "python3"). It calls [Missing] if the environment is not installed.
 func Conda(t testing.TB, env, program string) string {
 	t.Helper()
+	Integration(t)
 	path := filepath.Join(cached(env), "bin", program)
 	for _, file := range []string{filepath.Join(cached(env), "complete"), path} {
 		if _, err := os.Stat(file); err != nil {

@@ -8,7 +8,6 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/magne-actors/magne-actors/internal/test/instance"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 )
 
@@ -33,7 +32,7 @@ func TestInternalErrors(t *testing.T) {
 	if good, refused := declare("a", "quorum"), declare("a", "classic"); good != nil || refused == nil {
 		t.Fatalf("got %v and %v, want only the second declaration to fail", good, refused)
 	}
-	instance.Eventually(t, "the refusal is in the log", func() (bool, any) {
+	testenv.Eventually(t, "the refusal is in the log", func() (bool, any) {
 		log, err := os.ReadFile(filepath.Join(n.Dir, "log", n.Name+".log"))
 		return strings.Contains(string(log), "precondition_failed"), err
 	})
@@ -45,7 +44,7 @@ func TestInternalErrors(t *testing.T) {
 	if len(files) != 1 {
 		t.Fatalf("got %q, want one names.dets", files)
 	}
-	instance.Eventually(t, "the damaged file is reported", func() (bool, any) {
+	testenv.Eventually(t, "the damaged file is reported", func() (bool, any) {
 		if err := os.Truncate(files[0], 100); err != nil {
 			t.Fatal(err)
 		}

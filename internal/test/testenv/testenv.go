@@ -34,6 +34,7 @@ type sharedKey struct {
 // node boots. Without RabbitMQ it skips t, or fails it when CI=true.
 func RabbitMQ(t testing.TB) string {
 	t.Helper()
+	Integration(t)
 	if url := os.Getenv(URLVariable); url != "" {
 		return url
 	}
@@ -82,6 +83,7 @@ func Require4(t testing.TB) {
 
 func skipForeign(t testing.TB) {
 	t.Helper()
+	Integration(t)
 	if os.Getenv(URLVariable) != "" {
 		t.Skipf("%s is set, and the test needs a broker that it can control", URLVariable)
 	}
@@ -104,6 +106,7 @@ func sharedNode(t testing.TB, o Options) *Node {
 // installed.
 func Private(t testing.TB, o Options) *Node {
 	t.Helper()
+	Integration(t)
 	n, err := Start(t.Context(), o)
 	check(t, err)
 	t.Cleanup(func() {
@@ -142,6 +145,16 @@ func Slow(t testing.TB) {
 	t.Helper()
 	if testing.Short() {
 		t.Skip("a slow test: make test-all runs it")
+	}
+}
+
+// Integration skips t under -short, because it needs a server or a package that only `make test-all`
+// installs. The functions that provide these call it themselves. Benchmarks are not skipped: for
+// them, -short selects smaller sizes.
+func Integration(t testing.TB) {
+	t.Helper()
+	if _, benchmark := t.(*testing.B); testing.Short() && !benchmark {
+		t.Skip("an integration test: make test-all runs it")
 	}
 }
 

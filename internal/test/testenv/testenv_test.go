@@ -200,24 +200,9 @@ func TestNodeDiesWithItsProcess(t *testing.T) {
 	if err := cmd.Wait(); err == nil {
 		t.Error("the child ended well, want killed")
 	}
-	eventually(t, "the node is gone", func() bool { return !listens(address(t, amqpURL)) })
-	eventually(t, "its directory is gone", func() bool { _, err := os.Stat(dir); return errors.Is(err, os.ErrNotExist) })
-	eventually(t, "its processes are gone", func() bool { return processesOf(t, dir) == "" })
-}
-
-func eventually(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	deadline := time.After(20 * time.Second)
-	tick := time.NewTicker(20 * time.Millisecond)
-	defer tick.Stop()
-	for !ok() {
-		select {
-		case <-tick.C:
-		case <-deadline:
-			t.Errorf("not within 20 s: %s", what)
-			return
-		}
-	}
+	testenv.Eventually(t, "the node is gone", func() bool { return !listens(address(t, amqpURL)) })
+	testenv.Eventually(t, "its directory is gone", func() bool { _, err := os.Stat(dir); return errors.Is(err, os.ErrNotExist) })
+	testenv.Eventually(t, "its processes are gone", func() bool { return processesOf(t, dir) == "" })
 }
 
 // processesOf lists the processes whose environment mentions dir.

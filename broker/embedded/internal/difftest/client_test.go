@@ -7,10 +7,8 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/broker/embedded/internal/wire"
+	"github.com/magne-actors/magne-actors/internal/test/testenv"
 )
-
-// patience is how long the test waits for a broker's reply.
-const patience = 20 * time.Second
 
 // client is one connection, read when an answer is expected and not otherwise.
 type client struct {
@@ -135,7 +133,7 @@ func (ch *channel) until(done func() bool) error {
 }
 
 func (c *client) flush() error {
-	if err := c.nc.SetDeadline(time.Now().Add(patience)); err != nil {
+	if err := c.nc.SetDeadline(time.Now().Add(testenv.Timeout)); err != nil {
 		return err
 	}
 	if len(c.out) == 0 {
