@@ -89,7 +89,7 @@ if TYPE_CHECKING:
 
     P = ParamSpec("P")
 
-__version__ = "0.3.0-dev"
+__version__ = "0.4.0-dev"
 __all__ = ["Cancelled", "Context", "Discard", "LogHandler", "Retry", "Sender", "Worker", "current"]
 
 F = TypeVar("F", bound=Callable[..., Any])
