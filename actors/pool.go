@@ -307,6 +307,7 @@ func (t *workerTable) grow(n int, fresh func(i int) *workerRow) {
 // poolList holds the pools of a System. Any goroutine may read it. A change replaces the whole list.
 type poolList struct {
 	list    atomic.Pointer[[]*pool]
+	byName  atomic.Pointer[map[string]*pool]
 	readers atomic.Pointer[map[string]*Pool]
 }
 
@@ -322,9 +323,11 @@ func (l *poolList) put(list []*pool) {
 	if old := l.readers.Load(); old != nil {
 		maps.Copy(readers, *old)
 	}
+	byName := make(map[string]*pool, len(list))
 	for _, p := range list {
-		readers[p.Queue.Name] = new(p.Pool)
+		readers[p.Queue.Name], byName[p.Name] = new(p.Pool), p
 	}
+	l.byName.Store(&byName)
 	l.readers.Store(&readers)
 	l.list.Store(&list)
 }
@@ -340,10 +343,8 @@ func without(list []*pool, p *pool) []*pool {
 // find finds a pool by its name, or by the id of its router or supervisor.
 func (l *poolList) find(name string) (*pool, error) {
 	bare := strings.TrimPrefix(strings.TrimPrefix(name, "router:"), "pool:")
-	for _, p := range l.all() {
-		if p.Name == bare {
-			return p, nil
-		}
+	if byName := l.byName.Load(); byName != nil && (*byName)[bare] != nil {
+		return (*byName)[bare], nil
 	}
 	return nil, fmt.Errorf("actors: pool %q: %w", name, supervisor.ErrNotFound)
 }

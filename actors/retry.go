@@ -218,7 +218,8 @@ type delayPause struct {
 
 // delayQueues is the state of the broker's delay queues that all pools share.
 type delayQueues struct {
-	declared atomic.Bool // this process has declared them
+	declared   atomic.Bool // this process has declared them, or has found their exchanges
+	incomplete atomic.Bool // they have not accepted a message, so finding their exchanges is not enough
 }
 
 // poolDelays is the state of the delay queues for one pool. The broker actor's goroutines write exits
@@ -310,13 +311,20 @@ func (e *delayQueueError) Unwrap() error { return e.err }
 func nextQueue(p *pool) string { return cmp.Or(p.Forward, p.Queue.Name) }
 
 // prepare declares the delay queues and binds the pool's queue to them, unless that has been done.
-// The first call blocks for about 2 s. A pool that does not create its own queue declares nothing.
+// Declaring takes about 2 s even if they exist, and would make the first delayed job late. So if the
+// binding succeeds, prepare assumes that they exist until a message is unroutable.
+// A pool that does not create its own queue declares nothing.
 func (p *pool) prepare(ctx context.Context, s broker.Session) error {
 	if p.Queue.Declare != broker.DeclareCreate || p.ladder.declared.Load() && p.delays.exits.Load() {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, applyTimeout)
 	defer cancel()
+	if !p.ladder.declared.Load() && !p.ladder.incomplete.Load() && s.Apply(ctx, ladder.Exit(nextQueue(p))) == nil {
+		p.ladder.declared.Store(true)
+		p.delays.exits.Store(true)
+		return nil
+	}
 	if !p.ladder.declared.Load() {
 		if err := s.Apply(ctx, ladder.Topology()); err != nil {
 			return asDelayQueueError(s, err)

@@ -60,6 +60,7 @@ type ladderFaults struct {
 	hangs   atomic.Bool           // Apply of a whole ladder, for as long as it may
 	hung    atomic.Int64          // how often it did
 	missing atomic.Bool           // there is no exchange of the ladder until it is applied
+	exists  atomic.Bool           // the delay queues were declared before the start
 }
 
 func (s ladderSession) Apply(ctx context.Context, t broker.Topology) error {
@@ -76,6 +77,9 @@ func (s ladderSession) Apply(ctx context.Context, t broker.Topology) error {
 		s.missing.Store(false)
 	} else {
 		s.exits.Add(1)
+		if s.applied.Load() == 0 && !s.exists.Load() {
+			return fmt.Errorf("no exchange %q: %w", ladder.DeliverExchange, broker.ErrTopology)
+		}
 	}
 	return s.Session.Apply(ctx, t)
 }
@@ -161,6 +165,54 @@ func TestALongWaitIsSpentOnTheBroker(t *testing.T) {
 		}
 		r.expect(r.finish())
 	})
+}
+
+func TestExistingDelayQueuesAreNotDeclaredAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var faults ladderFaults
+		faults.exists.Store(true)
+		faults.hangs.Store(true)
+		r, began := startFailing(t, &faults, Pool{Retry: tenSeconds()})
+		r.put(1, "t")
+		r.until("it is done", func() bool { return r.broker.Acked() == 3 })
+		if want := []time.Duration{0, 10 * time.Second, 20 * time.Second}; !slices.Equal(began(), want) {
+			t.Errorf("got runs at %v, want %v", began(), want)
+		}
+
+		// An unroutable retry shows that a part of them is missing.
+		faults.hangs.Store(false)
+		faults.missing.Store(true)
+		r.put(1, "t")
+		r.until("it is done", func() bool { return r.broker.Acked() == 6 })
+		if n := faults.applied.Load(); n != 1 {
+			t.Errorf("got %d declarations of the delay queues, want 1", n)
+		}
+		r.expect(r.finish())
+	})
+}
+
+// A policy with message-ttl makes a message leave the delay queues early.
+func TestEarlyMessageIsDelayedAgain(t *testing.T) {
+	for _, c := range []struct {
+		name             string
+		delay, due, want time.Duration // in the routing key, in the header, and the start of the task
+	}{
+		{"early", time.Hour, time.Hour, time.Hour},
+		{"on time", time.Hour, 0, 0},
+		{"the publisher's clock is a little ahead", time.Hour, 5 * time.Second, 0},
+		{"the publisher's clock is far ahead", time.Minute, time.Hour, 0},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			_, key := ladder.Route(c.delay, "work")
+			d := &broker.Delivery{Exchange: ladder.DeliverExchange, RoutingKey: key, Body: []byte(`{"task":"t"}`)}
+			d.Headers = map[string]any{ladder.HeaderETA: time.Now().Add(c.due).UTC().Format(ladder.ETAFormat)}
+			p := &pool{poolConfig: poolConfig{Pool: Pool{MaxBody: 100}}}
+			v := unread(p, d, 1)
+			if delayed := c.want > 0; v.after != c.want || v.uncounted != delayed || (p.outcomes.early.Load() == 1) != delayed {
+				t.Errorf("%s: got %+v, want a delay of %v that uses no attempt", c.name, v, c.want)
+			}
+		})
+	}
 }
 
 // TestALadderThatIsSlowToDeclare holds up the copies that wait for it once, and not

@@ -165,6 +165,7 @@ func (c *republisher) undelayed(x *run, err error) {
 	d := &c.pool.delays
 	_, refused := errors.AsType[*delayQueueError](err)
 	if c.pool.Queue.Declare == broker.DeclareCreate {
+		c.pool.ladder.incomplete.Store(true)
 		c.pool.ladder.declared.Store(false)
 		d.exits.Store(false)
 		if !refused && x.tries == 0 {

@@ -77,7 +77,7 @@ func (r *router) abandon(x *run) {
 	r.pool.log.Error("task abandoned", r.pool.logAttrs(x, "worker", r.pool.workerID(x.worker), "err", err)...)
 	x.verdict = new(judge(r.pool.policyFor(x), historyOf(x.message), err, err, 0.5))
 	if x.verdict.failure() {
-		r.pool.outcomes.noteFailure(err)
+		r.pool.outcomes.noteFailure("", err)
 	}
 	r.conclude(x)
 }

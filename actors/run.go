@@ -81,6 +81,7 @@ type runProgress struct {
 	began  time.Time
 	record atomic.Pointer[record] // nil unless the job is being claimed in the store, or has been
 	waits  atomic.Bool            // the task waits for its worker process. The slot resets began, then clears this
+	alive  atomic.Uint32          // for how long after began the task is known to be alive, in units of aliveUnit
 }
 
 // runResult is written by the task's goroutine. It belongs to the router once the state is stateDone.

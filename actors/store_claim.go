@@ -197,6 +197,7 @@ func digest(m *task.Message) int64 {
 
 // Progress implements task.Progress.
 func (t *taskContext) Progress(percent float64, message string) {
+	t.run.aliveFor(0)
 	if r := t.run.record.Load(); r != nil && r.claim != nil {
 		r.claim.SetProgress(percent, message)
 	}

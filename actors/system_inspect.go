@@ -86,25 +86,6 @@ func (s *System) Tasks() []Task {
 	return list
 }
 
-// Overdue returns how many tasks of a pool have been running for longer than limit, and the oldest
-// of them. Like Tasks, it asks no actor.
-func (s *System) Overdue(pool string, limit time.Duration) (count int, oldest Task) {
-	p, err := s.pools.find(pool)
-	if err != nil {
-		return 0, Task{}
-	}
-	before := time.Now().Add(-limit)
-	p.running(func(x *run, m *task.Message) {
-		if x.waits.Load() || !x.began.Before(before) {
-			return
-		}
-		if count++; count == 1 || x.began.Before(oldest.Since) {
-			oldest = *x.shown(m)
-		}
-	})
-	return count, oldest
-}
-
 // Taken is a message that a pool has received from its queue and has not finished.
 type Taken struct {
 	Pool    string

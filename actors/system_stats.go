@@ -9,6 +9,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/job"
 	"github.com/magne-actors/magne-actors/internal/ladder"
 	"github.com/magne-actors/magne-actors/supervisor"
+	"github.com/magne-actors/magne-actors/task"
 )
 
 // PoolStats are the statistics of one pool. Counters start at zero when the pool starts.
@@ -74,6 +75,8 @@ type PoolStats struct {
 	Retrying     int64     // retries that this pool has scheduled and that are not yet due
 	RetryingHere int64     // retries in Retrying that wait in this process, or that a worker has published itself
 	NextRetry    time.Time // when the first of Retrying is due
+
+	Early int64 // messages that left the delay queues before they were due, and were delayed again
 
 	Outcomes  Outcomes
 	Durations Histogram // how long tasks ran
@@ -229,6 +232,14 @@ type Outcomes struct {
 	LastError    string        // error of the last failed attempt
 	Cancelled    int64         // attempts that an operator cancelled
 
+	// TaskFailingSince is when the task of the last failed attempt began to fail. It is zero if a job
+	// of that task has succeeded since.
+	TaskFailingSince time.Time
+
+	SnoozedInARow int64     // attempts since the last success in which the task asked to run later
+	SnoozingSince time.Time // when the first of SnoozedInARow ended
+	LastSnooze    string    // the reason that the last snooze gave
+
 	Crashes   int64  // worker crashes
 	LastCrash string // description of the last crash
 }
@@ -237,16 +248,20 @@ type Outcomes struct {
 // rest, and any goroutine may read.
 type outcomes struct {
 	succeeded, successTime, longestTime atomic.Int64
-	failed, failedInARow, failingSince  atomic.Int64
-	cancelled, crashes                  atomic.Int64
-	lastError, lastCrash                atomic.Pointer[string]
+	failed, cancelled, crashes, early   atomic.Int64
+	lastCrash                           atomic.Pointer[string]
+	failures, snoozes                   streak
+	tasks                               failingTasks
 
 	waits             durations        // how long jobs waited in the queue
 	retries, deferred duecount.Counter // messages that wait in the delay queues
 	heldRetries       duecount.Counter // retries that wait in this process, or that a worker has published
 }
 
-// ownRetry is a failed attempt whose retry the worker has published itself.
+// kindSnooze is the error kind with which a worker reports a retry of its own that is not a failure.
+const kindSnooze = "Retry"
+
+// ownRetry is an attempt whose retry the worker has published itself.
 type ownRetry struct {
 	err   error
 	after time.Duration
@@ -269,7 +284,7 @@ func (p *pool) noteOutcome(x *run) {
 	o, v := &p.outcomes, x.verdict
 	if x.began.IsZero() { // it could not be decoded, has expired, or is not due
 		if v.failure() {
-			o.noteFailure(v.err)
+			o.noteFailure("", v.err)
 		}
 		return
 	}
@@ -281,38 +296,41 @@ func (p *pool) noteOutcome(x *run) {
 		}
 		o.waits.add(max(wait, 0))
 	}
-	switch own := x.context.retried.Load(); {
+	switch own, name := x.context.retried.Load(), x.task.Load().Name; {
 	case own != nil:
-		o.noteFailure(own.err)
+		if task.ErrorKind(own.err) == kindSnooze {
+			o.snoozes.add(own.err)
+		} else {
+			o.noteFailure(name, own.err)
+		}
 		o.heldRetries.Add(x.ended, own.after) // it may not have reached the delay queues yet
 	case v.action == ackIt:
-		o.noteSuccess(x.ended.Sub(x.began))
+		o.noteSuccess(name, x.ended.Sub(x.began))
+	case v.action == retryIt && v.snoozes > 0:
+		o.snoozes.add(v.err)
 	case v.failure():
-		o.noteFailure(v.err)
+		o.noteFailure(name, v.err)
 		if p.Mode == Oneshot && v.deaths > 0 { // in this mode no slot reports crashes
 			o.noteCrash(clip(v.err))
 		}
 	}
 }
 
-func (o *outcomes) noteSuccess(took time.Duration) {
+func (o *outcomes) noteSuccess(name string, took time.Duration) {
 	o.succeeded.Add(1)
 	o.successTime.Add(int64(took))
 	if int64(took) > o.longestTime.Load() {
 		o.longestTime.Store(int64(took))
 	}
-	if o.failedInARow.Load() > 0 {
-		o.failedInARow.Store(0)
-	}
+	o.failures.end()
+	o.snoozes.end()
+	o.tasks.succeeded(name)
 }
 
-func (o *outcomes) noteFailure(err error) {
-	if o.failedInARow.Load() == 0 {
-		o.failingSince.Store(time.Now().UnixNano())
-	}
-	o.lastError.Store(new(clip(err)))
+func (o *outcomes) noteFailure(name string, err error) {
 	o.failed.Add(1)
-	o.failedInARow.Add(1)
+	o.failures.add(err)
+	o.tasks.failed(name)
 }
 
 func (o *outcomes) noteCrash(how string) {
@@ -339,14 +357,11 @@ func (o *outcomes) noteDelay(v *verdict, onBroker bool, now time.Time) {
 func (o *outcomes) fill(s *PoolStats, now time.Time) {
 	s.Outcomes = Outcomes{
 		Succeeded: o.succeeded.Load(), SuccessTime: time.Duration(o.successTime.Load()), LongestTime: time.Duration(o.longestTime.Load()),
-		Failed: o.failed.Load(), FailedInARow: o.failedInARow.Load(), Cancelled: o.cancelled.Load(), Crashes: o.crashes.Load(),
+		Failed: o.failed.Load(), Cancelled: o.cancelled.Load(), Crashes: o.crashes.Load(), TaskFailingSince: o.tasks.read(),
 	}
-	if s.Outcomes.FailedInARow > 0 {
-		s.Outcomes.FailingSince = time.Unix(0, o.failingSince.Load())
-	}
-	if text := o.lastError.Load(); text != nil {
-		s.Outcomes.LastError = *text
-	}
+	s.Outcomes.FailedInARow, s.Outcomes.FailingSince, s.Outcomes.LastError = o.failures.read()
+	s.Outcomes.SnoozedInARow, s.Outcomes.SnoozingSince, s.Outcomes.LastSnooze = o.snoozes.read()
+	s.Early = o.early.Load()
 	if text := o.lastCrash.Load(); text != nil {
 		s.Outcomes.LastCrash = *text
 	}

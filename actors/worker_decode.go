@@ -9,6 +9,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/internal/job"
+	"github.com/magne-actors/magne-actors/internal/ladder"
 	"github.com/magne-actors/magne-actors/task"
 	"github.com/magne-actors/magne-actors/task/codec"
 )
@@ -60,7 +61,12 @@ func unread(p *pool, d *broker.Delivery, n int) verdict {
 	if len(d.Headers) == 0 { // nothing to check, so avoid the cost of reading the clock
 		return verdict{}
 	}
-	return refuse(&p.Retry, d, time.Now())
+	now := time.Now()
+	if wait := ladder.Early(d, now); wait > 0 {
+		p.outcomes.early.Add(1)
+		return verdict{action: retryIt, attempt: n, after: wait, uncounted: true}
+	}
+	return refuse(&p.Retry, d, now)
 }
 
 // unreadable returns the verdict for attempt n of a message that the codec could not decode.

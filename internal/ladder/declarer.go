@@ -37,6 +37,26 @@ func Delayed(p *broker.Publication) (queue string, ok bool) {
 	return queue, ok && strings.HasPrefix(p.Exchange, QueuePrefix)
 }
 
+// clockMargin is how far the clocks of a publisher and a worker may differ before a message that is on
+// time counts as early.
+const clockMargin = 10 * time.Second
+
+// Early returns how long a delivery still has to wait if it has left the delay queues before it was
+// due, and otherwise 0. A policy with message-ttl causes that, because the shorter TTL wins.
+func Early(d *broker.Delivery, now time.Time) time.Duration {
+	if d.Exchange != DeliverExchange && !strings.HasPrefix(d.Exchange, QueuePrefix) {
+		return 0
+	}
+	text, _ := d.Headers[HeaderETA].(string)
+	due, err := time.Parse(time.RFC3339, text)
+	delay, _, routed := Parse(d.RoutingKey)
+	// A message with more time left than its whole delay shows only that the clocks differ.
+	if left := due.Sub(now); err == nil && routed && left > clockMargin && left <= delay {
+		return left
+	}
+	return 0
+}
+
 // Declarer declares the delay queues and their bindings to destination queues on demand, once per
 // session. The zero value is ready for use, and it is safe for concurrent use.
 type Declarer struct {

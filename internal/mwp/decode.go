@@ -218,6 +218,7 @@ func (d *decoder) worker(f *Frame) {
 		f.ID, f.After, f.Message = d.id(), d.millis(keyAfter), d.str(keyMsg)
 	case Begin:
 		f.ID, f.Settle, f.Limit, f.Keep = d.id(), d.boolean(keySettle), d.millis(keyLimit), d.boolean(keyKeep)
+		f.After = d.millis(keyAfter)
 	case Send, Decline:
 		f.ID = d.id()
 	case Progress:

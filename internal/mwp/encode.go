@@ -195,6 +195,7 @@ func (e *encoder) worker(f *Frame) {
 		e.flag(keySettle, f.Settle)
 		e.flag(keyKeep, f.Keep)
 		e.millis(keyLimit, f.Limit)
+		e.millis(keyAfter, f.After)
 	case Send, Decline:
 		e.integer(keyID, f.ID)
 	case Progress:

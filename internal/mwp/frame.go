@@ -69,7 +69,7 @@ const (
 	Error    Type = "error"    // ID, Kind, Message, Permanent, Body: a traceback
 	Retry    Type = "retry"    // ID, After, Message
 	Decline  Type = "decline"  // ID
-	Begin    Type = "begin"    // ID, Settle, Limit, Keep
+	Begin    Type = "begin"    // ID, Settle, Limit, After, Keep
 	Send     Type = "send"     // ID, Body: a job, which is published if the task succeeds
 	Progress Type = "progress" // ID, Percent, Message
 	Beat     Type = "beat"     //
@@ -128,7 +128,7 @@ type Frame struct {
 	Kind      string // error class, such as ValueError
 	Message   string
 	Permanent bool          // the task must not be retried
-	After     time.Duration // how long to wait before a retry
+	After     time.Duration // how long to wait before a retry; in Begin, a time limit that the worker enforces itself
 	Percent   float64
 	Settle    bool          // ack the message now, so that the job never runs again
 	Limit     time.Duration // stop the worker if the task runs longer than this; 0 means no limit

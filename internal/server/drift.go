@@ -107,13 +107,18 @@ func (d *drift) compareFile() []supervisor.Warning {
 
 // overrides returns a warning for each pool that an operator has changed by command.
 func (d *drift) overrides() (all []supervisor.Warning) {
+	stats := d.reloads.statsByPool()
 	for _, p := range d.pools {
-		if text := d.reloads.byOperator(p); text != "" {
-			all = append(all, supervisor.Warning{
-				Kind: "pool_overridden", Name: p.Name, Cause: "An operator has changed the pool" + text + ".",
-				Remedy: "Write the new value into the file and run `magne-actors reload`, or undo the command. A restart returns to the file's value.",
-			})
+		text := byOperator(p, stats)
+		if text == "" {
+			continue
 		}
+		remedy := "Write the new value into the file and run `magne-actors reload`, or undo the command. A restart returns to the file's value."
+		if d.reloads.file == "-" {
+			text = strings.Replace(text, "the file says", "it was started with", 1)
+			remedy = "Undo the command, or change how the instance is started, for example its concurrency option. A restart returns to the earlier value."
+		}
+		all = append(all, supervisor.Warning{Kind: "pool_overridden", Name: p.Name, Cause: "An operator has changed the pool" + text + ".", Remedy: remedy})
 	}
 	return all
 }

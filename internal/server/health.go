@@ -53,6 +53,7 @@ type watch struct {
 	notify    *sdnotify.Notifier
 	start     *health.StartProbe
 	quiet     quiet
+	consumed  map[string]bool // the pools' own queues; only the prober's goroutine uses it
 	log       *slog.Logger
 
 	drift  func() []supervisor.Warning // how the configuration in force differs from the file; set before it runs
@@ -113,10 +114,10 @@ func (w *watch) attach(src *control.Source, o *actors.Options) {
 
 // quiet decides when to ask the broker for queue lengths. Only the prober's goroutine uses it.
 type quiet struct {
-	asked time.Time
-	waits bool             // the last answer showed waiting messages
-	stuck bool             // a pool was not ready at the last answer, so check again soon
-	pools map[string]still // by pool name
+	asked  time.Time
+	queues map[string]health.Queue // the last answer
+	stuck  bool                    // a pool was not ready at the last answer, so check again soon
+	pools  map[string]still        // by pool name
 }
 
 // still is a pool's count of deliveries, and the time since which it has not changed.
@@ -127,7 +128,7 @@ type still struct {
 
 // due reports whether to ask the broker now. That is so every probeAnyway, and when a consuming pool
 // with room has received nothing since the last check although it recently did or messages are
-// waiting. Idle pools therefore put little load on the broker.
+// waiting in its own queue. Idle pools therefore put little load on the broker.
 func (q *quiet) due(now time.Time, pools []actors.PoolStats) bool {
 	due := now.Sub(q.asked) >= probeAnyway || q.stuck
 	next := make(map[string]still, len(pools))
@@ -137,7 +138,7 @@ func (q *quiet) due(now time.Time, pools []actors.PoolStats) bool {
 		if !known || s.delivered != p.Delivered {
 			s = still{p.Delivered, now}
 		}
-		due = due || !s.since.Equal(now) && p.Consuming && !p.Paused && (q.waits || now.Sub(s.since) <= probeAnyway)
+		due = due || !s.since.Equal(now) && p.Consuming && !p.Paused && (q.queues[p.Queue].Ready > 0 || now.Sub(s.since) <= probeAnyway)
 		next[p.Pool] = s
 	}
 	q.pools = next
@@ -149,10 +150,7 @@ func (q *quiet) due(now time.Time, pools []actors.PoolStats) bool {
 
 // answered records the broker's answer and the report made from it.
 func (q *quiet) answered(a health.Answer, r health.Report) {
-	q.waits, q.stuck = false, false
-	for _, queue := range a.Queues {
-		q.waits = q.waits || queue.Ready > 0
-	}
+	q.queues, q.stuck = a.Queues, false
 	for _, p := range r.Pools {
 		q.stuck = q.stuck || p.State == health.Unconfirmed || p.State == health.Hung || p.State == health.Connecting && !p.Ready
 	}
@@ -163,7 +161,9 @@ func (q *quiet) answered(a health.Answer, r health.Report) {
 func (w *watch) queues() []string {
 	var names []string
 	delayed := false
+	w.consumed = map[string]bool{}
 	for _, s := range w.system.Stats() {
+		w.consumed[s.Queue] = true
 		if names = append(names, s.Queue); s.DeadQueue != "" && (s.Consuming || s.Suspended && s.Delivered > 0) {
 			names = append(names, s.DeadQueue)
 		}
@@ -177,9 +177,7 @@ func (w *watch) queues() []string {
 
 func (w *watch) thrifty(dial func(context.Context) (health.Asker, error)) func(context.Context) (health.Asker, error) {
 	known := map[string]health.Queue{}
-	consumed := func(queue string) bool {
-		return slices.ContainsFunc(w.system.Stats(), func(s actors.PoolStats) bool { return s.Queue == queue })
-	}
+	consumed := func(queue string) bool { return w.consumed[queue] }
 	return func(ctx context.Context) (health.Asker, error) {
 		a, err := dial(ctx)
 		return thriftyAsker{a, consumed, known}, err
@@ -208,7 +206,10 @@ func (w *watch) work() control.Work {
 // judged makes a report, and has the tree and the log show its warnings.
 func (w *watch) judged(answer health.Answer) health.Report {
 	w.judging.Lock()
-	r := w.judge.Judge(health.Input{Now: time.Now(), Tree: w.system.Tree(), Pools: w.system.Stats(), Answer: answer, Overdue: w.system.Overdue})
+	r := w.judge.Judge(health.Input{
+		Now: time.Now(), Tree: w.system.Tree(), Pools: w.system.Stats(), Answer: answer,
+		Overdue: w.system.Overdue, AliveUntil: w.system.AliveUntil,
+	})
 	drift := w.drift()
 	r.Work.Warnings = append(r.Work.Warnings, drift...)
 	before, found := w.warned, slices.Concat(r.Found, drift)

@@ -12,12 +12,12 @@ import (
 // as long as something waits; and every 10 s in any case.
 func TestQuiet(t *testing.T) {
 	pool := func(delivered int64) actors.PoolStats {
-		return actors.PoolStats{Pool: "p", Consuming: true, Delivered: delivered}
+		return actors.PoolStats{Pool: "p", Queue: "a", Consuming: true, Delivered: delivered}
 	}
 	paused, away := pool(9), pool(9)
 	paused.Paused, away.Consuming = true, false
 	answer := func(ready int) *health.Answer {
-		return &health.Answer{Queues: map[string]health.Queue{"a": {Ready: ready}, "b": {}}}
+		return &health.Answer{Queues: map[string]health.Queue{"a": {Ready: ready}, "dead letters": {Ready: 1}}}
 	}
 	var q quiet
 	now := time.Unix(1_000_000, 0)

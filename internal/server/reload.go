@@ -296,12 +296,12 @@ func (r *reloader) plan(next *config.File, options map[string]actors.Pool) []con
 			all = append(all, shownChange(c))
 		}
 	}
-	running := *r.running.Load()
+	running, stats := *r.running.Load(), r.statsByPool()
 	for i := range next.Pools {
 		name := next.Pools[i].Name
 		c := r.planPool(running, next, name)
 		if c.Action == config.ActionKeep {
-			c.Text += r.byOperator(options[name])
+			c.Text += byOperator(options[name], stats)
 		}
 		all = append(all, c)
 	}
@@ -315,18 +315,25 @@ func (r *reloader) plan(next *config.File, options map[string]actors.Pool) []con
 
 // byOperator describes what `scale` or `limit` has changed in a pool, or returns "". Such a change
 // stays in force while the pool's configuration is unchanged.
-func (r *reloader) byOperator(want actors.Pool) string {
-	for _, s := range r.system.Stats() {
-		switch {
-		case s.Pool != want.Name:
-		case want.Size == nil && s.Size != int64(want.Workers):
-			return fmt.Sprintf("; it keeps the %d workers of `scale`, the file says %d", s.Size, want.Workers)
-		case want.Rise > 0 && s.Rise > 0: // the watermarks adapt to the pool's speed, so they may differ
-		case want.Size == nil && (s.High != int64(want.High) || s.Low != int64(want.Low)):
-			return fmt.Sprintf("; it keeps the watermarks %d/%d of `limit`, the file says %d/%d", s.High, s.Low, want.High, want.Low)
-		}
+func byOperator(want actors.Pool, running map[string]*actors.PoolStats) string {
+	switch s := running[want.Name]; {
+	case s == nil:
+	case want.Size == nil && s.Size != int64(want.Workers):
+		return fmt.Sprintf("; it keeps the %d workers of `scale`, the file says %d", s.Size, want.Workers)
+	case want.Rise > 0 && s.Rise > 0: // the watermarks adapt to the pool's speed, so they may differ
+	case want.Size == nil && (s.High != int64(want.High) || s.Low != int64(want.Low)):
+		return fmt.Sprintf("; it keeps the watermarks %d/%d of `limit`, the file says %d/%d", s.High, s.Low, want.High, want.Low)
 	}
 	return ""
+}
+
+// statsByPool returns the statistics of the running pools by name.
+func (r *reloader) statsByPool() map[string]*actors.PoolStats {
+	all, byName := r.system.Stats(), map[string]*actors.PoolStats{}
+	for i := range all {
+		byName[all[i].Pool] = &all[i]
+	}
+	return byName
 }
 
 // stillParked returns a note for a parked pool, because a reload does not start it again.

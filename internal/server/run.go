@@ -133,6 +133,7 @@ func runOne(ctx context.Context, in *instance, burst bool, socket string, tcp co
 	if in.watch, err = newWatch(ctx, f, o, log); err != nil {
 		return errors.Join(err, closeBroker())
 	}
+	in.watch.judge.NoFile = in.file == "-" && in.app != nil
 	err = runActors(ctx, in, socket, tcp)
 	// Close the broker last, so that it flushes the acks sent during the shutdown.
 	if closing := closeBroker(); err == nil && closing != nil {

@@ -198,7 +198,8 @@ class Tasks(CeleryCase):
     def test_retry_and_chain(self):
         s = self.worker()
         task = send(s, "raises", "self.retry(countdown=5)")
-        self.assertEqual(answer(s)[1]["t"], "ok")
+        head = answer(s)[1]
+        self.assertEqual((head["t"], head["kind"], head["after_ms"]), ("ok", "Retry", 5000))
         again, = self.published()
         self.assertEqual((again["id"], again["retries"], again["task"]), (task, 1, "proj.raises"))
         self.assertIsNotNone(again["eta"])

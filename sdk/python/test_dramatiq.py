@@ -97,6 +97,23 @@ class Dramatiq(DramatiqCase):
         self.assertEqual(answer(s)[1]["kind"], "DecodeError")
         self.assertEqual(s.end()[0], 0)
 
+    def test_a_rate_limit_is_not_a_failure(self):
+        s = self.worker()
+        for error in "Retry", "RateLimitExceeded":
+            self.send(s, "fails", f"dramatiq.{error}('not now')")
+            head = answer(s)[1]
+            self.assertEqual((head["t"], head["kind"], head["msg"]), ("ok", "Retry", "not now"))
+
+    def test_a_time_limit_is_reported(self):
+        s = self.worker("""
+            @dramatiq.actor(time_limit=3_600_000)
+            def export(): pass
+        """)
+        for options, want in ({}, 3_600_000), ({"time_limit": 5000}, 5000):
+            self.send(s, "export", **options)
+            self.assertEqual(s.wait("begin")[0]["after_ms"], want)
+            self.assertEqual(answer(s)[1]["t"], "ok")
+
     def test_an_actor_whose_code_has_not_run(self):
         s = self.worker("""
             async def save(): note("saved")

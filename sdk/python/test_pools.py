@@ -71,7 +71,7 @@ class Concurrent:
             reaches_soft_limit(self, s, how)
         for how in "sleeps", "spins", "blocked":
             task = send(s, "stuck", how, timelimit=[0.05, None])
-            self.assertEqual(s.wait("begin")[0], {"t": "begin", "id": s.ids, "settle": True})  # limit_ms would end the process
+            self.assertEqual(s.wait("begin")[0], {"t": "begin", "id": s.ids, "settle": True, "after_ms": 50})  # limit_ms would end the process
             self.assertEqual((answer(s)[1]["kind"], self.result(task)), ("TimeLimitExceeded", ("FAILURE", "TimeLimitExceeded")), how)
         self.notes()
         for how, name, want in (

@@ -44,6 +44,13 @@ func (c *call) succeeded() error {
 	return nil
 }
 
+// LimitObserver may be implemented by the context of a task.
+type LimitObserver interface {
+	// Limited is called when the worker declares the task's own time limit, counted from now. It must
+	// not block.
+	Limited(limit time.Duration)
+}
+
 // RetryObserver may be implemented by the context of a task. Celery and Dramatiq publish their
 // own retries, so the message of such a failed attempt is done, and Run returns nil for it.
 type RetryObserver interface {

@@ -133,7 +133,11 @@ type (
 		key  int
 		text string
 	}
-	effSettle   struct{ call *call } // ack the task's message before the task has ended
+	effSettle struct{ call *call } // ack the task's message before the task has ended
+	effLimit  struct {             // tell the task's context which time limit the task has declared
+		call  *call
+		limit time.Duration
+	}
 	effProgress struct {
 		key   int
 		frame *mwp.Frame
@@ -214,6 +218,7 @@ func (effTakeBack) isEffect()  {}
 func (effTree) isEffect()      {}
 func (effStep) isEffect()      {}
 func (effSettle) isEffect()    {}
+func (effLimit) isEffect()     {}
 func (effProgress) isEffect()  {}
 func (effDied) isEffect()      {}
 func (effResult) isEffect()    {}

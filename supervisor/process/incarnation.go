@@ -174,6 +174,10 @@ func (in *incarnation) actChild(e effect) {
 		in.kids[e.key].step.Store(&e.text)
 	case effLateFrame:
 		in.slot.lateFrames.Add(1)
+	case effLimit:
+		if o, ok := e.call.ctx.(LimitObserver); ok {
+			o.Limited(e.limit)
+		}
 	case effProgress:
 		in.kids[e.key].progress.Store(new(*e.frame))
 		task.Progress(e.call.ctx, e.frame.Percent, e.frame.Message)

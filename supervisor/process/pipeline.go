@@ -191,6 +191,9 @@ func (p *pipeline) onBeginFrame(f *mwp.Frame) {
 	if f.Settle {
 		p.do(effSettle{c})
 	}
+	if limit := max(f.Limit, f.After); limit > 0 {
+		p.do(effLimit{c, limit})
+	}
 	if f.Limit > 0 {
 		c.limit = earliest(c.limit, p.now.Add(f.Limit))
 		c.hard = earliest(c.hard, c.limit)

@@ -209,13 +209,13 @@ var incidents = []incident{
 		s.Healthy()
 	}},
 	{"workers hang, with a backlog", func(s *scene) {
-		s.run(instance.Setup{URL: s.rabbitMQ().URL, Env: impatient.Env}, "timeout: 1h")
+		s.run(instance.Setup{URL: s.rabbitMQ().URL, Env: impatient.Env}, "timeout: 0s")
 		s.send(192, "nap", "3600")
 	}, "tasks_hanging", nil, func(s *scene) {
 		s.metrics(`magne_tasks_waiting{pool="work"} 190`, `magne_pool_condition{condition="stuck",pool="work"} 1`)
 	}},
 	{"workers hang, without a backlog", func(s *scene) {
-		s.run(impatient, "timeout: 1h")
+		s.run(impatient, "timeout: 0s")
 		s.send(20, "quick")
 		s.Settled("work", 20)
 		s.send(2, "nap", "3600")

@@ -18,6 +18,9 @@ func throttled(n *supervisor.Node) (lines []string) {
 	if t.Waiting > 0 {
 		who = count(t.Waiting, "task waits", "tasks wait")
 	}
+	if t.Rate == 0 && t.Running == 0 { // the rate limits of a Celery application, which differ by task
+		return []string{who + " for a rate_limit. Each task's limit applies to this instance alone."}
+	}
 	var parts []string
 	if t.Burst > 0 {
 		parts = append(parts, fmt.Sprintf("%d of the burst permits", t.BurstParts))

@@ -34,6 +34,8 @@ type history struct {
 	waits    time.Time // since when tasks have been waiting
 	progress int64     // the highest sample.progress so far
 	delayed  time.Time // when the pool was last seen to send a message to the delay queues
+	snoozed  time.Time // when a task was last seen to ask to run later
+	early    time.Time // when a message was last seen to leave the delay queues too early
 	stuck    time.Time // since when the pool's condition has been Stuck
 	consumed bool      // whether the pool has ever had a consumer
 	failing  bool      // its tasks were failing at the last report
@@ -44,6 +46,7 @@ type sample struct {
 	at                              time.Time
 	finished, failed, retried, runs int64
 	errors, crashes, deferred       int64
+	snoozes, early                  int64
 	// progress counts the events that show that the pool is not hung. Tasks cancelled by an operator
 	// do not count.
 	progress int64
@@ -53,6 +56,7 @@ func sampleOf(s *actors.PoolStats, now time.Time) sample {
 	m := sample{
 		at: now, finished: s.Acked + s.Expired + s.DeadLettered, failed: s.DeadLettered, retried: s.Retried,
 		errors: s.Outcomes.Failed, crashes: s.Outcomes.Crashes, deferred: s.PutOff,
+		snoozes: s.Outcomes.SnoozedInARow, early: s.Early,
 	}
 	for _, n := range s.Durations.Counts {
 		m.runs += n
@@ -74,9 +78,7 @@ func (h *history) note(s *actors.PoolStats, messages int64, now time.Time) {
 	minute.Errors += max(0, m.errors-h.last.errors)
 	minute.Crashes += max(0, m.crashes-h.last.crashes)
 	minute.Waiting, minute.Messages = waiting, messages
-	if m.retried != h.last.retried || m.deferred != h.last.deferred || m.errors != h.last.errors || s.Copies > 0 {
-		h.delayed = now
-	}
+	h.noteDelays(m, s)
 	h.consumed = h.consumed || s.Consuming
 	if m.finished > h.last.finished {
 		h.finished = now
@@ -88,6 +90,20 @@ func (h *history) note(s *actors.PoolStats, messages int64, now time.Time) {
 	rationed := s.Throttle != nil && s.Throttle.Waiting > 0 && s.Throttle.Running == 0 // the tasks wait for a rate limit, not for running tasks
 	h.waits = trueSince(waiting > 0 && !rationed, h.waits, now)
 	h.keep(m)
+}
+
+// noteDelays records what has happened with delayed messages between the last sample and m.
+func (h *history) noteDelays(m sample, s *actors.PoolStats) {
+	snoozed := m.snoozes != h.last.snoozes && m.snoozes > 0
+	if snoozed {
+		h.snoozed = m.at
+	}
+	if snoozed || m.retried != h.last.retried || m.deferred != h.last.deferred || m.errors != h.last.errors || s.Copies > 0 {
+		h.delayed = m.at
+	}
+	if m.early > h.last.early {
+		h.early = m.at
+	}
 }
 
 // trueSince tracks when a condition became true. Given the previous result since, it returns that
@@ -170,16 +186,17 @@ func (h *history) overdueAfter(s *actors.PoolStats, least time.Duration) time.Du
 	return max(least, usualTimes*h.usual(s), 2*s.Outcomes.LongestTime)
 }
 
-// hung returns for how long no task has finished, if tasks are waiting and that time is too long.
-// Otherwise it returns 0. A pool in which nothing runs is not hung: something else, such as a
-// throttle, is holding its tasks back.
-func (h *history) hung(s *actors.PoolStats, least time.Duration) time.Duration {
+// hung returns for how long no task has finished, if tasks are waiting and neither that nor a sign of
+// life has happened for too long. Otherwise it returns 0. A pool in which nothing runs is not hung:
+// something else, such as a throttle, is holding its tasks back. aliveUntil may be nil.
+func (h *history) hung(s *actors.PoolStats, least time.Duration, aliveUntil func(pool string) time.Time) time.Duration {
 	now := h.last.at
 	if least == 0 || h.silent.IsZero() || h.waits.IsZero() || now.Sub(h.waits) < min(leastWait, least) {
 		return 0
 	}
-	if silence := now.Sub(h.silent); silence >= max(least, usualTimes*h.usual(s)) {
-		return silence
+	silence, limit := now.Sub(h.silent), max(least, usualTimes*h.usual(s))
+	if silence < limit || aliveUntil != nil && now.Sub(aliveUntil(s.Pool)) < limit {
+		return 0
 	}
-	return 0
+	return silence
 }

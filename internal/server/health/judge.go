@@ -43,6 +43,8 @@ type Input struct {
 
 	// Overdue is actors.System.Overdue. If it is nil, no task counts as hanging.
 	Overdue func(pool string, limit time.Duration) (count int, oldest actors.Task)
+	// AliveUntil is actors.System.AliveUntil. If it is nil, no task shows signs of life.
+	AliveUntil func(pool string) time.Time
 }
 
 // Judge makes readiness reports. It keeps an hour of history for each pool, so inputs must arrive in
@@ -51,6 +53,9 @@ type Judge struct {
 	// StuckAfter is the minimum time without a finished task before a pool counts as hung. 0 disables
 	// the check.
 	StuckAfter time.Duration
+	// NoFile means that the instance runs a Celery or Dramatiq application without a configuration
+	// file, so remedies must not refer to one.
+	NoFile bool
 
 	mu    sync.Mutex
 	pools map[string]*history
@@ -106,21 +111,23 @@ func (j *Judge) pool(r *Report, in *Input, s *actors.PoolStats, h *history, rout
 	q, known := in.Answer.queue(s.Queue)
 	h.stall = h.stall.step(s, q, known, in.Answer.At)
 	h.note(s, int64(q.Ready), in.Now)
-	v := view{queue: q, known: known, at: in.Answer.At, stall: h.stall, now: in.Now, hung: h.hung(s, j.StuckAfter), offline: r.Work.Connected.IsZero()}
+	v := view{queue: q, known: known, at: in.Answer.At, stall: h.stall, now: in.Now, hung: h.hung(s, j.StuckAfter, in.AliveUntil), offline: r.Work.Connected.IsZero()}
 	v.resubscribing = s.Delivered > 0 && s.Workers > 0 && !v.offline && s.Liveness.Cause == "" && in.Now.Sub(s.Liveness.Since) < resubscribeTime
-	v.wasFailing = h.failing
 	p := aboutPool(s, router, v)
 	w := figures(&p, s, h, &in.Answer)
-	f := facts{stats: s, work: &w, history: h, state: p.State, now: in.Now, stuckAfter: j.StuckAfter}
+	f := facts{stats: s, work: &w, history: h, state: p.State, now: in.Now, stuckAfter: j.StuckAfter, noFile: j.NoFile}
 	if in.Overdue != nil && j.StuckAfter > 0 && s.Running+s.Abandoned > 0 {
 		var n int
 		n, f.oldest = in.Overdue(s.Pool, h.overdueAfter(s, j.StuckAfter))
 		w.Overdue = int64(n)
 	}
+	var lastError string
+	f.failureText, lastError = f.failure()
+	v.failure, w.LastError = f.failureText, cmp.Or(lastError, w.LastError)
 	w.Condition, w.StopsAt, w.Sentence = condition(&p, s, &w, v)
 	h.stuck = trueSince(w.Condition == control.Stuck, h.stuck, in.Now)
 	r.Found = append(r.Found, f.warnings()...)
-	h.failing = failure(&w, in.Now, h.failing) != ""
+	h.failing = f.failureText != ""
 	p.Condition, p.Sentence = w.Condition, w.Sentence
 	if !p.Ready {
 		r.Reasons = append(r.Reasons, "pool "+p.Pool+" "+p.Text)
@@ -211,8 +218,8 @@ type view struct {
 	hung    time.Duration // see history.hung
 	offline bool          // whether the broker connection is down
 
-	wasFailing    bool // the last report found the pool failing
-	resubscribing bool // whether the pool had a consumer until a moment ago, and there was no error
+	failure       string // how the tasks are failing, or ""
+	resubscribing bool   // whether the pool had a consumer until a moment ago, and there was no error
 }
 
 // unconfirmed returns how long a full pool with no running task has waited for the broker to confirm

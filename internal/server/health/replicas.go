@@ -34,8 +34,15 @@ func addCondition(sum, p *control.PoolWork, now time.Time) {
 	const partly = " This applies to only some replicas."
 	still := func(c control.Condition) bool { return c.Rank() <= control.Stuck.Rank() || c == control.Paused }
 	if !still(sum.Condition) && !still(p.Condition) {
-		sum.Condition, sum.StopsAt, sum.Sentence = flow(sum, now, sum.Condition == control.Failing || p.Condition == control.Failing)
-		return
+		failing := sum.Condition == control.Failing || p.Condition == control.Failing
+		failure := deadLetters(sum, now)
+		if failure == "" && failing && sum.FailedInARow >= leastFailed {
+			failure = noSuccess(sum.FailedInARow, sum.FailingSince, now)
+		}
+		if failure != "" || !failing { // otherwise the totals do not show why a replica is failing, so keep its sentence
+			sum.Condition, sum.StopsAt, sum.Sentence = flow(sum, now, failure)
+			return
+		}
 	}
 	if sum.Condition == p.Condition {
 		return

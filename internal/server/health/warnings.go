@@ -25,13 +25,15 @@ const (
 
 // facts is the input of the warning rules for one pool.
 type facts struct {
-	stats      *actors.PoolStats
-	work       *control.PoolWork // the pool's numbers, with Condition already set
-	history    *history
-	state      State
-	oldest     actors.Task // the oldest overdue task
-	now        time.Time
-	stuckAfter time.Duration
+	stats       *actors.PoolStats
+	work        *control.PoolWork // the pool's numbers, with Condition already set
+	history     *history
+	state       State
+	oldest      actors.Task // the oldest overdue task
+	now         time.Time
+	stuckAfter  time.Duration
+	noFile      bool   // see Judge.NoFile
+	failureText string // the result of failure
 }
 
 // warnings returns the reasons why the work of a pool is not getting done, the most urgent first.
@@ -47,6 +49,7 @@ func (f *facts) warnings() (all []supervisor.Warning) {
 		{"tasks_failing", f.failing},
 		{"falling_behind", f.behind},
 		{"backlog_deferred", f.deferred},
+		{"delays_early", f.early},
 	} {
 		if cause, remedy := rule.check(); cause != "" {
 			all = append(all, supervisor.Warning{Kind: rule.kind, Name: f.work.Pool, Cause: cause, Remedy: remedy})
@@ -97,8 +100,11 @@ func (f *facts) hanging() (cause, remedy string) {
 	if w.Usual > 0 {
 		cause += " A task usually takes " + Span(w.Usual) + "."
 	}
-	return cause, "`magne-actors tasks` lists the running tasks and `magne-actors cancel ID` ends one. Give the pool a timeout. " +
-		"If tasks may take this long, raise control.stuck_after (now " + Span(f.stuckAfter) + ")."
+	remedy = "`magne-actors tasks` lists the running tasks and `magne-actors cancel ID` ends one. If tasks may take this long, "
+	if f.noFile {
+		return cause, remedy + "give them a time_limit, or restart with a higher MAGNE_CONTROL_STUCK_AFTER (now " + Span(f.stuckAfter) + ")."
+	}
+	return cause, remedy + "give the pool a timeout, let them report progress, or raise control.stuck_after (now " + Span(f.stuckAfter) + ")."
 }
 
 func (f *facts) crashing() (cause, remedy string) {
@@ -115,7 +121,7 @@ func (f *facts) crashing() (cause, remedy string) {
 
 func (f *facts) failing() (cause, remedy string) {
 	w := f.work
-	if cause = failure(w, f.now, f.history.failing); cause == "" {
+	if cause = f.failureText; cause == "" {
 		return "", ""
 	}
 	remedy = "Fix the cause of the error."
@@ -134,7 +140,11 @@ func (f *facts) behind() (cause, remedy string) {
 		return "", ""
 	}
 	remedy = fmt.Sprintf("Add workers with `magne-actors scale %s N`, or start more instances.", w.Pool)
-	if w.Throttle != nil && w.Throttle.Waiting > 0 {
+	switch {
+	case w.Throttle == nil || w.Throttle.Waiting == 0:
+	case hasRateLimits(w):
+		remedy = "Raise the rate_limit of the tasks, start more instances, or send fewer tasks."
+	default:
 		remedy = "Raise the limit of the throttle " + w.Throttle.Name + ", or send fewer tasks."
 	}
 	if w.Messages == nil {
@@ -145,11 +155,20 @@ func (f *facts) behind() (cause, remedy string) {
 
 func (f *facts) deferred() (cause, remedy string) {
 	w := f.work
-	if w.Deferred == 0 || w.DeferredUntil.Sub(f.now) < deferredGrace {
+	if w.Deferred == 0 || w.DeferredUntil.Sub(f.now) < deferredGrace || hasRateLimits(w) { // a rate limit is meant to hold tasks back
 		return "", ""
 	}
 	return deferred(w, f.now) + " They wait in the delay queues, so the length of the queue does not include them.",
 		fmt.Sprintf("They run when their turn comes; more workers make that sooner. `magne-actors queue purge %s` removes them together with the rest of the queue.", w.Queue)
+}
+
+func (f *facts) early() (cause, remedy string) {
+	if f.history.early.IsZero() || f.now.Sub(f.history.early) >= failingMinutes*time.Minute {
+		return "", ""
+	}
+	return "Delayed jobs have left the delay queues before they were due. The pool has delayed them again.",
+		"Exclude the queues magne.v1.* from any policy with message-ttl; `rabbitmqctl list_policies` lists the policies. " +
+			"If there is no such policy, synchronize the clocks of this machine and of the publishers."
 }
 
 // detail returns " label: text", or "" if text is empty.

@@ -9,9 +9,7 @@ import (
 )
 
 const (
-	failingMinutes = 10
-	leastFailed    = 3 // fewer failures than this do not make a pool count as failing
-	behindMinutes  = 15
+	behindMinutes = 15
 	// stride is the interval, in minutes, at which growth compares queue lengths. Even a pool that is
 	// falling behind has single minutes in which its queue shrinks.
 	stride = 5
@@ -71,13 +69,14 @@ func condition(p *Pool, s *actors.PoolStats, w *control.PoolWork, v view) (contr
 	case s.AloneIn != "":
 		return control.Busy, "", "No other task starts while a message of the pool " + s.AloneIn + " runs alone: it is suspected of crashing the instance."
 	}
-	return flow(w, v.now, v.wasFailing)
+	return flow(w, v.now, v.failure)
 }
 
-// flow returns the condition of a pool that is not stopped, paused or stuck.
-func flow(w *control.PoolWork, now time.Time, wasFailing bool) (control.Condition, control.Stage, string) {
-	if text := failure(w, now, wasFailing); text != "" {
-		return control.Failing, control.AtTasks, text + retries(w, now)
+// flow returns the condition of a pool that is not stopped, paused or stuck. failure says how its
+// tasks are failing, or is "" if they are not.
+func flow(w *control.PoolWork, now time.Time, failure string) (control.Condition, control.Stage, string) {
+	if failure != "" {
+		return control.Failing, control.AtTasks, failure + retries(w, now)
 	}
 	condition, stage, text := throughput(w, now)
 	return condition, stage, text + retries(w, now)
@@ -104,8 +103,13 @@ func throughput(w *control.PoolWork, now time.Time) (control.Condition, control.
 	return control.Idle, "", "Nothing to do. The last task finished at " + Clock(w.LastFinished, now) + "."
 }
 
+// hasRateLimits reports whether the pool's throttle stands for the rate limits of a Celery application.
+func hasRateLimits(w *control.PoolWork) bool {
+	return w.Throttle != nil && w.Throttle.Rate == 0 && w.Throttle.Running == 0
+}
+
 func deferred(w *control.PoolWork, now time.Time) string {
-	if w.Throttle != nil && w.Throttle.Rate == 0 && w.Throttle.Running == 0 { // the rate limits of a Celery application
+	if hasRateLimits(w) {
 		return "A rate limit has deferred " + Count(w.Deferred, "task") + ". The last returns to the queue at " + precisely(w.DeferredUntil, now) + "."
 	}
 	return "Fair queuing has deferred " + Count(w.Deferred, "task") + " of keys with a backlog. The last returns to the queue at " + precisely(w.DeferredUntil, now) + "."
@@ -152,77 +156,6 @@ func estimate(w *control.PoolWork) string {
 		return ""
 	}
 	return " A new task starts in about " + Span(wait) + "."
-}
-
-// failure says how the tasks of a pool are failing, or "" if they are not.
-func failure(w *control.PoolWork, now time.Time, wasFailing bool) string {
-	if share, since := failing(w.Hour); share != "" && !recovered(w) {
-		return share + " of its tasks have failed since " + Clock(since, now) + "."
-	}
-	// One bad message causes many failed attempts, so several tasks or some time must be involved.
-	// A pool that was failing stays so while its retries come and go.
-	lasting := (wasFailing || now.Sub(w.FailingSince) >= time.Minute) && w.Waiting()+w.Running+w.Retrying > 0
-	if w.FailedInARow >= leastFailed && (w.Retrying >= leastFailed || lasting && (w.Retrying > 0 || recent(w.Hour).Errors >= leastFailed)) {
-		return "None of " + Count(w.FailedInARow, "attempt") + " since " + Clock(w.FailingSince, now) + " has succeeded."
-	}
-	if m := recent(w.Hour); w.Retrying >= leastFailed && m.Errors > 2*(m.Finished-m.Failed) && m.Errors >= leastFailed {
-		return "Most attempts of the last " + Span(failingMinutes*time.Minute) + " have failed."
-	}
-	return ""
-}
-
-// recent returns the sum of the last failingMinutes entries of hour.
-func recent(hour []control.Minute) (sum control.Minute) {
-	for _, m := range hour[max(0, len(hour)-failingMinutes):] {
-		addMinute(&sum, m)
-	}
-	return sum
-}
-
-// recovered reports whether the cause of recent dead letters is gone: the last attempt succeeded,
-// and either the dead letters were replayed or dropped, or a minute has had only successes.
-func recovered(w *control.PoolWork) bool {
-	if w.FailedInARow > 0 {
-		return false
-	}
-	var succeeded int64
-	for _, m := range slices.Backward(w.Hour) {
-		if m.Errors+m.Failed > 0 {
-			break
-		}
-		succeeded += m.Finished
-	}
-	return succeeded >= leastFailed || w.DeadLetters != nil && *w.DeadLetters == 0
-}
-
-func addMinute(sum *control.Minute, m control.Minute) {
-	sum.Finished += m.Finished
-	sum.Failed += m.Failed
-	sum.Retried += m.Retried
-	sum.Errors += m.Errors
-	sum.Crashes += m.Crashes
-	sum.Waiting, sum.Messages = max(sum.Waiting, m.Waiting), max(sum.Messages, m.Messages)
-}
-
-// failing returns "All", "Most" or "Half" if that share of the recent tasks became dead letters, and
-// the minute of the first failure. share is "" if fewer than half did.
-func failing(hour []control.Minute) (share string, since time.Time) {
-	var finished, failed int64
-	for _, m := range slices.Backward(hour[max(0, len(hour)-failingMinutes):]) {
-		finished, failed = finished+m.Finished, failed+m.Failed
-		if m.Failed > 0 {
-			since = m.Start
-		}
-	}
-	switch {
-	case failed < leastFailed || 2*failed < finished:
-		return "", since
-	case failed == finished:
-		return "All", since
-	case 3*failed >= 2*finished:
-		return "Most", since
-	}
-	return "Half", since
 }
 
 // growth returns for how many minutes the queue has been growing. It returns 0 if the queue holds

@@ -1,6 +1,7 @@
 package health_test
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -18,6 +19,7 @@ type day struct {
 	others          int           // consumers
 	delayed         *int          // messages in the delay queues
 	oldest          time.Duration // for how long one task has been running
+	alive           time.Time     // the last sign of life of its running tasks
 }
 
 func (d *day) finish(n int64, each time.Duration) {
@@ -25,7 +27,7 @@ func (d *day) finish(n int64, each time.Duration) {
 	d.Outcomes.Succeeded += n
 	d.Outcomes.SuccessTime += time.Duration(n) * each
 	d.Outcomes.LongestTime = max(d.Outcomes.LongestTime, each)
-	d.Outcomes.FailedInARow = 0
+	d.Outcomes.FailedInARow, d.Outcomes.SnoozedInARow = 0, 0
 	d.Durations = actors.Histogram{Counts: []int64{d.Acked}, Sum: d.Durations.Sum + float64(n)*each.Seconds()}
 }
 
@@ -40,10 +42,23 @@ func (d *day) fail(n int64) {
 	d.Outcomes.LastError = "connection refused"
 }
 
+// snooze ends n attempts with a request to run later. jobs is how many jobs are then waiting.
+func (d *day) snooze(n, jobs int64) {
+	if d.Outcomes.SnoozedInARow == 0 {
+		d.Outcomes.SnoozingSince = d.now()
+	}
+	d.Retried += n
+	d.Outcomes.SnoozedInARow += n
+	d.Outcomes.LastSnooze, d.Running, d.Retrying, d.NextRetry = "503 Service Unavailable", 0, jobs, noon.Add(time.Hour)
+}
+
+func (d *day) now() time.Time { return noon.Add(time.Duration(d.minute) * time.Minute) }
+
 // down is a pool whose 200 tasks have failed at noon and are retried after an hour.
 func down(d *day) {
 	if d.Running, d.Retrying, d.NextRetry = 0, 200, noon.Add(time.Hour); d.minute == 0 {
 		d.fail(200)
+		d.Outcomes.TaskFailingSince = noon
 	}
 }
 
@@ -61,7 +76,8 @@ func live(minutes int, each func(*day)) (r health.Report) {
 		}
 		r = judge.Judge(health.Input{
 			Now: now, Pools: []actors.PoolStats{d.PoolStats}, Answer: health.Answer{At: now, Queues: queues},
-			Tree: &supervisor.Node{State: "up", Children: []*supervisor.Node{{ID: "broker", State: d.broker}}},
+			Tree:       &supervisor.Node{State: "up", Children: []*supervisor.Node{{ID: "broker", State: d.broker}}},
+			AliveUntil: func(string) time.Time { return d.alive },
 			Overdue: func(_ string, limit time.Duration) (int, actors.Task) {
 				if d.oldest <= limit {
 					return 0, actors.Task{}
@@ -106,10 +122,13 @@ func TestConditions(t *testing.T) {
 		{"work after a quiet hour", 60, func(d *day) { d.waiting, d.Running = d.minute/60, int64(d.minute/60*4) }, "Busy. All 4 workers have work."},
 		{"each hangs until its timeout", 4, func(d *day) { d.fail(8); d.waiting, d.Durations.Counts = 1, []int64{d.Retried} }, "Failing. None of 40 attempts since 12:00 has succeeded."},
 		{"retries that help", 4, func(d *day) { d.fail(8); d.finish(1, time.Second) }, "Works. No task has to wait."},
-		{"a service is down", 0, down, "Failing. None of 200 attempts since 12:00 has succeeded. 200 retries are waiting; the next is due at 13:00."},
+		{"a service has just gone down", 0, down, "Idle. No task is due. 200 retries are waiting; the next is due at 13:00."},
+		{"a task reports progress", 14, func(d *day) { hangs(time.Second)(d); d.alive = d.now() }, "Busy. All 4 workers have work."},
+		{"its reports have ended", 14, func(d *day) { hangs(time.Second)(d); d.alive = noon.Add(13 * time.Minute) }, "Stuck. Nothing has finished for 14 minutes."},
+		{"a task is within its time limit", 50, func(d *day) { hangs(time.Second)(d); d.alive = noon.Add(6 * time.Hour) }, "Busy. All 4 workers have work."},
 		{"a service is still down", 50, down, "Failing. None of 200 attempts since 12:00 has succeeded. 200 retries are waiting; the next is due at 13:00:00."},
 		{"the retries were deleted", 5, func(d *day) { down(d); d.delayed = new(0) }, "Idle. Nothing to do."},
-		{"the delay queues were counted too early", 0, func(d *day) { down(d); d.delayed = new(0) }, "Failing. None of 200 attempts since 12:00 has succeeded. 200 retries are waiting; the next is due at 13:00."},
+		{"the delay queues were counted too early", 0, func(d *day) { down(d); d.delayed = new(0) }, "Idle. No task is due. 200 retries are waiting; the next is due at 13:00."},
 		{"one retry", 0, func(d *day) { down(d); d.Retrying, d.Outcomes.FailedInARow = 1, 1 }, "Idle. No task is due. 1 retry is due at 13:00."},
 		{"jobs sent for later", 5, func(d *day) { d.Retried += 8 }, "Works. No task has to wait."},
 		{"a queue shared with other instances", 9, func(d *day) { steady(d); d.others = 2 }, "Busy. All 4 workers have work."},
@@ -157,6 +176,29 @@ func TestWarnings(t *testing.T) {
 		{"a busy pool", 90, steady, ""},
 		{"a service is down", 1, down, "tasks_failing: None of 200 attempts since 12:00 has succeeded. 200 retries are waiting; the next is due at 13:00:00. Last error: connection refused"},
 		{"other tasks still succeed", 1, func(d *day) { down(d); d.finish(5, time.Second) }, "tasks_failing: Most attempts of the last 10 minutes have failed. 200 retries are waiting; the next is due at 13:00:00. Last error: connection refused"},
+		{"an endpoint answers 503", 2, func(d *day) { d.snooze(40, 20) }, "tasks_failing: None of 120 attempts since 12:00 has succeeded. The tasks keep asking to run later. 20 retries are waiting; the next is due at 13:00:00. Last error: 503 Service Unavailable"},
+		{"it has done so for a minute", 1, func(d *day) { d.snooze(40, 20) }, ""},
+		{"each job snoozes once", 30, func(d *day) { d.snooze(10, 10*int64(d.minute+1)) }, ""},
+		{"one job polls", 9, func(d *day) { d.snooze(6, 1) }, ""},
+		{"it polls for too long", 10, func(d *day) { d.snooze(6, 1) }, "tasks_failing: None of 66 attempts since 12:00 has succeeded. The tasks keep asking to run later. 1 retry is due at 13:00:00. Last error: 503 Service Unavailable"},
+		{"a rate limiter snoozes", 30, func(d *day) { d.finish(1, time.Second); d.snooze(900, 60) }, ""},
+		{"a rate limiter raises errors", 30, func(d *day) {
+			d.finish(30, 2*time.Second)
+			d.fail(900)
+			d.Retrying, d.Outcomes.TaskFailingSince = 60, d.now()
+		}, ""},
+		{"jobs wait for a long one that holds a lock", 9, func(d *day) {
+			if d.minute == 0 {
+				d.finish(1, 10*time.Minute)
+			}
+			d.snooze(900, 60)
+			d.Running = 1
+		}, ""},
+		{"a Celery rate limit defers a backlog", 0, func(d *day) {
+			d.Deferred, d.DeferredUntil, d.Throttle = 500, noon.Add(time.Hour), &supervisor.Throttle{Name: "rate_limit"}
+		}, ""},
+		{"a delayed job came early", 9, func(d *day) { d.Early = 1 }, "delays_early: Delayed jobs have left the delay queues before they were due. The pool has delayed them again."},
+		{"it came early long ago", 10, func(d *day) { d.Early = 1 }, ""},
 		{"it has recovered", 3, func(d *day) {
 			if d.minute < 3 {
 				d.DeadLettered += 50
@@ -192,6 +234,17 @@ func TestWarnings(t *testing.T) {
 		if got != c.want {
 			t.Errorf("%s: got %q, want %q", c.name, got, c.want)
 		}
+	}
+}
+
+func TestRemedyWithoutAFile(t *testing.T) {
+	judge := health.Judge{StuckAfter: time.Minute, NoFile: true}
+	r := judge.Judge(health.Input{
+		Now: noon, Pools: []actors.PoolStats{{Pool: "p", Consuming: true, Running: 1}},
+		Overdue: func(string, time.Duration) (int, actors.Task) { return 1, actors.Task{Since: noon} },
+	})
+	if len(r.Found) != 1 || !strings.Contains(r.Found[0].Remedy, "time_limit") || !strings.Contains(r.Found[0].Remedy, "MAGNE_CONTROL_STUCK_AFTER") {
+		t.Errorf("got %+v, want a remedy that names time_limit and the environment variable", r.Found)
 	}
 }
 
@@ -247,7 +300,7 @@ func TestARestDoesNotLengthenTheWait(t *testing.T) {
 func TestFailingLastsWhileRetriesComeAndGo(t *testing.T) {
 	var judge health.Judge
 	for second, waiting := range []int64{3, 1, 2, 3} {
-		s := actors.PoolStats{Pool: "p", Consuming: true, Retrying: waiting, Outcomes: actors.Outcomes{Failed: 3, FailedInARow: 3, FailingSince: noon}}
+		s := actors.PoolStats{Pool: "p", Consuming: true, Retrying: waiting, Outcomes: actors.Outcomes{Failed: 3, FailedInARow: 3, FailingSince: noon.Add(-10 * time.Second)}}
 		tree := &supervisor.Node{State: "up", Children: []*supervisor.Node{{ID: "broker", State: "connected"}}}
 		r := judge.Judge(health.Input{Now: noon.Add(time.Duration(second) * time.Second), Pools: []actors.PoolStats{s}, Tree: tree})
 		if w := r.Work; w.Pools[0].Condition != control.Failing || len(w.Warnings) != 1 {

@@ -63,13 +63,15 @@ class Task:
         self.alone = alone  # whether it has the process to itself, so that the hard time limit may end the process
         self.hard, self.soft = task.time_limit or hard, task.soft_time_limit or soft
         self.late = bool(task.acks_late)
-        self.begin = self.beginning(self.hard)
+        self.begin = self.beginning(self.hard, self.soft)
 
-    def beginning(self, hard: Optional[float]) -> bytes:
+    def beginning(self, hard: Optional[float], soft: Optional[float]) -> bytes:
         """Return the `begin` frame, with %d in place of the id, or b"" if the frame is not needed."""
         rest = b"" if self.late else b',"settle":true'
         if hard and self.alone:
             rest += b',"limit_ms":%d' % max(1, hard * 1000)
+        elif hard or soft:  # the task does not count as hanging within its time limit
+            rest += b',"after_ms":%d' % max(1, (hard or soft or 0) * 1000)
         return rest and b'{"t":"begin","id":%d' + rest + b"}\n"
 
     def again(self, why: str) -> bool:
@@ -239,8 +241,8 @@ class Worker:
     def _trace(self, id: int, task: Task, request: Dict[str, Any]) -> bytes:
         link, begin, hard, soft, limits = self._link, task.begin, task.hard, task.soft, request.get("timelimit")
         if limits:
-            begin = task.beginning(limits[0]) if limits[0] else begin
             hard, soft = limits[0] or hard, limits[1] or soft
+            begin = task.beginning(hard, soft) if limits[0] or limits[1] else begin
         link.begin(begin and begin % id)
         result = info = runtime = text = None
         attempt = Attempt(self, id, task, request)
@@ -276,9 +278,11 @@ class Worker:
         """Return the reply for a task that raised an exception, which Celery has already recorded."""
         if task.task.Request != _REQUEST:
             self._request(task, request).on_failure(result, return_ok=True)
-        if info.state == "RETRY" and isinstance(getattr(info.retval, "exc", None), BaseException):
+        if info.state == "RETRY" and isinstance(info.retval, BaseException):
             body = _event("RETRY", str(info.retval)) if self._events else b""
-            return retried(self._link, id, info.retval.exc, _seconds_until(info.retval.when), body)
+            cause = getattr(info.retval, "exc", None)  # without one, the kind is Retry, which marks a snooze
+            error = cause if isinstance(cause, BaseException) else info.retval
+            return retried(self._link, id, error, _seconds_until(getattr(info.retval, "when", None)), body)
         if info.state in ("RETRY", "IGNORED") or info.state == "REJECTED" and not task.late:
             return self._ok(id, "RETRY" if info.state == "RETRY" else "IGNORED", str(info.retval))
         if info.state == "REJECTED" and info.retval.requeue:

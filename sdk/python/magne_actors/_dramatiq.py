@@ -248,7 +248,9 @@ class Answers:
 
     def ack(self, message: Delivered) -> None:
         error = message._exception
-        if error is not None and not isinstance(error, dramatiq.Retry):
+        if isinstance(error, (dramatiq.Retry, dramatiq.RateLimitExceeded)):
+            error = dramatiq.Retry(magne_worker._text(error))  # the kind Retry marks a snooze, which is not a failed attempt
+        if error is not None:
             return self._worker.answer(message.task, retried(self._link, message.task, error, getattr(_here, "delay", 0)))
         self._worker.answer(message.task, b'{"t":"ok","id":%d}\n' % message.task)
 
@@ -414,6 +416,9 @@ class Worker(dramatiq.Worker):
             self._process(delivered)
 
     def _process(self, delivered: Delivered) -> None:
+        limit = delivered.options.get("time_limit") or self.broker.actors[delivered.actor_name].options.get("time_limit")
+        if isinstance(limit, (int, float)) and limit > 0:  # the actor does not count as hanging within its time limit
+            self.link.begin(b'{"t":"begin","id":%d,"after_ms":%d}\n' % (delivered.task, min(limit, 1e12)))
         if self.here is None:
             return self._waiting.put(tuple.__new__(Item, (0, delivered)))
         self.link.flush()
