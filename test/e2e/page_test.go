@@ -36,7 +36,7 @@ func TestPage(t *testing.T) {
 	t.Parallel()
 	web := instance.FreeAddress(t)
 	setup := instance.Setup{
-		Pools: "mail: {workers: 1, timeout: 10m, shutdown: 100ms, tasks: {nap: {builtin: sleep}, fail: {builtin: fail}, echo: {builtin: echo}}}", HTTP: true,
+		Pools: "mail: {workers: 1, shutdown: 100ms, tasks: {nap: {builtin: sleep}, fail: {builtin: fail}, echo: {builtin: echo}}}", HTTP: true,
 		Env: []string{"TZ=UTC", "MAGNE_CONTROL_STUCK_AFTER=200ms", "MAGNE_CONTROL_WEB_LISTEN=" + web, "MAGNE_CONTROL_READ_TOKEN=" + pageToken},
 	}
 	a := instance.Start(t, setup)
