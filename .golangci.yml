@@ -3,7 +3,6 @@
 version: "2"
 
 run:
-  timeout: 60m # in CI the linters get only the processor time that the tests leave
   go: "1.26"
 
 linters:

@@ -1,10 +1,9 @@
-# Targets for developers. `make` alone lists them. They need Go and a shell. On Debian,
-# scripts/install-deps.sh installs what else is missing, such as RabbitMQ, python3-pika and gcc. With
-# micromamba it also installs RabbitMQ 4.2.
+# Targets for developers. `make` alone lists them. `make test` needs only Go. On Debian, the targets that
+# need more install it with scripts/install-deps.sh; RabbitMQ 4.2 and two Pythons need micromamba.
 
 GO        ?= go
 TOOL      := $(GO) tool -modfile=tools/go.mod
-GOTEST    := GO=$(GO) scripts/gotest.sh
+GOTEST    := GO=$(GO) $(GO) run ./scripts/gotest
 TESTFLAGS ?=
 PACKAGES  ?= ./... ./test/...
 CHAOS     ?=
@@ -41,13 +40,14 @@ export RAPID_SEED ?= $(or $(MAGNE_TEST_SEED),1)
 suite = $(GO) -C test build -o ../$(BUILD)/ ./$(1) && $(BUILD)/$(1)
 
 .DEFAULT_GOAL := help
-.PHONY: help check check-release amqp091-suite demo-rabbitmq fmt cross fix lint-scripts lint deps test test-all test-rabbitmq3 race portable newcomer test-chaos chaos chaos-docs soak fuzz bench-smoke bench-deps bench demo stat surface build release packages clean
+.PHONY: help check check-release amqp091-suite demo-rabbitmq fmt cross fix lint-scripts lint deps test test-sdk test-all test-rabbitmq3 race portable newcomer test-chaos chaos chaos-docs soak fuzz bench-smoke bench-deps bench demo stat surface build release packages clean
 
 help: ## list the targets
 	@test -t 1 && bold='\033[1m' plain='\033[0m'; \
 	awk -v b="$$bold" -v p="$$plain" 'BEGIN {FS = ":[^#]*## "} /^[a-z-]+:[^#]*## / {printf "  %s%-15s%s %s\n", b, $$1, p, $$2}' $(MAKEFILE_LIST)
 
-check: lint race portable ## what every change must pass: format, linters, other systems, tests under -race
+check: ## what CI runs: test, lint, surface, race, test-all and newcomer
+	@.ci/run
 
 check-release: test-rabbitmq3 amqp091-suite demo-rabbitmq bench-smoke packages portable cross ## the checks that ordinary changes rarely break
 
@@ -83,7 +83,7 @@ fix: ## apply the rewrites of `go fix`
 lint-scripts: ## flake8 and mypy for all Python, eslint and tsc for all JavaScript; installs them
 	@scripts/lint-scripts.sh
 
-lint: cross lint-scripts ## run all linters; they also report what make fmt and make fix would change
+lint: lint-scripts ## run all linters; they also report what make fmt and make fix would change
 	$(TOOL) golangci-lint run
 	$(TOOL) golangci-lint run --build-tags portable ./internal/osproc
 	linter=$$($(TOOL) -n golangci-lint) && (cd test && $$linter run) && (cd tools && $$linter run ./cross)
@@ -94,16 +94,24 @@ deps:
 test: ## the quick tests, with the embedded broker; needs only Go and installs nothing
 	$(GOTEST) -short -timeout=20m $(TESTFLAGS) -- $(PACKAGES)
 
-test-all: ## all tests, including the slow ones and those on Redis and PostgreSQL
+test-sdk: ## the tests that the Python and Node.js SDKs have in their own language
+	$(GOTEST) -short $(TESTFLAGS) -- ./test/sdk
+
+# In CI, -remaining leaves out the tests that `make test` and `make race` have run.
+test-all: ## all tests, also those on RabbitMQ, PostgreSQL, Redis and Chromium; installs what is missing
 	@scripts/install-deps.sh --all
-	$(GOTEST) -timeout=30m $(TESTFLAGS) -- $(PACKAGES)
+	$(GOTEST) -remaining -timeout=30m $(TESTFLAGS) -- $(PACKAGES)
 
 test-rabbitmq3: export MAGNE_TEST_RABBITMQ = 3.10
 test-rabbitmq3: deps ## the tests that depend most on the broker's version, against RabbitMQ 3.10
 	$(GO) test $(TESTFLAGS) -skip '^TestConformance$$/classic' ./broker/amqp ./internal/ladder
 	$(GOTEST) $(TESTFLAGS) -run '^Test(Dlq|Delayed|Denied|Topology|Permissions|Queue|Retries|Poison|Fleet|Throttle|TermWhile|Reading|Requeueing)' -- ./test/e2e
 
-race: ## all tests under the race detector
+# The race detector takes five times the CPU time, so the default is the packages whose goroutines
+# share memory.
+race: PACKAGES = $(filter-out %/difftest,$(shell $(GO) list ./actors/... ./broker/... ./sdk/... ./supervisor/... \
+	$(addprefix ./internal/,control osproc sendqueue spool)))
+race: ## the concurrent packages under the race detector; PACKAGES='./... ./test/...' for all
 	@scripts/install-deps.sh --race
 	$(GOTEST) -race -timeout=30m $(TESTFLAGS) -- $(PACKAGES)
 
@@ -133,7 +141,7 @@ fuzz: deps ## the packages that have randomized tests, with a new seed; then eac
 	@scripts/fuzz.sh $(FUZZTIME)
 
 bench-smoke: deps ## every micro benchmark once, so that they keep working; the tests of ./bench run the others
-	$(GOTEST) -vet=off -short -ldflags=-w -run '^$$' -bench . -skip '^Benchmark(Due|Refused)$$/00000' -benchtime 1x -- $$(grep -rl --include='*_test.go' '^func Benchmark' . | xargs -n 1 dirname | sort -u)
+	$(GOTEST) -short -run '^$$' -bench . -skip '^Benchmark(Due|Refused)$$/00000' -benchtime 1x -- $$(grep -rl --include='*_test.go' '^func Benchmark' . | xargs -n 1 dirname | sort -u)
 
 bench-deps: ## install the other task queues that `go run ./bench compare` measures; install Dramatiq with pip yourself
 	@scripts/install-deps.sh --bench

@@ -5,6 +5,8 @@ on:
     branches: [main]
     tags: ["v*"]
   pull_request:
+  schedule:
+    - cron: "17 3 * * *" # nightly, for make check-release
 
 permissions:
   contents: read
@@ -12,7 +14,7 @@ permissions:
 jobs:
   test:
     runs-on: ubuntu-24.04
-    timeout-minutes: 90
+    timeout-minutes: 120
     # The tests need the packages of Debian 12, such as RabbitMQ 3.10. They also create namespaces
     # and cgroups, and need an init process that reaps orphans.
     container:
@@ -30,11 +32,16 @@ jobs:
         run: |
           git config --global --add safe.directory "$GITHUB_WORKSPACE"
           apt-get update
+          apt-get install -y --no-install-recommends python3-pip python3-gevent
+          # Debian 12 has no package of Dramatiq.
+          /usr/bin/python3 -m pip install --break-system-packages 'dramatiq==2.2.*'
       - uses: mamba-org/setup-micromamba@v2
         with:
           micromamba-binary-path: /usr/local/bin/micromamba
           init-shell: none
       - run: .ci/run
+      - if: ${{ !cancelled() && (github.event_name == 'schedule' || startsWith(github.ref, 'refs/tags/v')) }}
+        run: make -k check-release
 
   release:
     if: startsWith(github.ref, 'refs/tags/v')

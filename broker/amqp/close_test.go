@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/internal/test/testenv"
 )
 
 // TestCloseEndsWithItsContext although somebody else is ending the channels, and does not
@@ -28,7 +29,7 @@ func TestCloseEndsWithItsContext(t *testing.T) {
 		if !errors.Is(err, context.DeadlineExceeded) || !c.isDead() {
 			t.Errorf("got %v, dead: %v", err, c.isDead())
 		}
-	case <-time.After(time.Minute):
+	case <-time.After(testenv.Timeout):
 		t.Error("it outlasts its context")
 	}
 	c.teardown.Unlock()

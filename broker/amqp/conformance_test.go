@@ -3,7 +3,6 @@ package amqp_test
 import (
 	"context"
 	"testing"
-	"time"
 
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/broker/amqp"
@@ -18,7 +17,7 @@ func TestConformance(t *testing.T) {
 	n := testenv.Private(t, testenv.Options{})
 	ctl := func(t *testing.T, args ...string) {
 		t.Helper()
-		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+		ctx, cancel := context.WithTimeout(context.Background(), testenv.Timeout)
 		defer cancel()
 		if _, err := n.Ctl(ctx, args...); err != nil {
 			t.Error(err)

@@ -34,7 +34,7 @@ func TestChannelClosed(t *testing.T) {
 		}
 		select {
 		case <-c.Done():
-		case <-time.After(30 * time.Second):
+		case <-time.After(testenv.Timeout):
 			t.Fatal("the consumer lives on")
 		}
 		if err := c.Err(); err == nil || !strings.Contains(err.Error(), "unknown delivery tag 4711") {

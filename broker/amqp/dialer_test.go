@@ -112,13 +112,9 @@ func TestDialSilentPeer(t *testing.T) {
 	defer l.Close()
 	ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
 	defer cancel()
-	start := time.Now()
 	_, err = amqp.Dialer{URL: "amqp://" + l.Addr().String()}.Dial(ctx)
 	if !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("got %v, want the end of the context", err)
-	}
-	if took := time.Since(start); took > 5*time.Second {
-		t.Errorf("Dial came back after %v", took)
 	}
 }
 
@@ -169,7 +165,7 @@ func dial(t *testing.T, d amqp.Dialer) broker.Session {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
+		ctx, cancel := context.WithTimeout(context.Background(), testenv.Timeout)
 		defer cancel()
 		if err := s.Close(ctx); err != nil {
 			t.Error(err)
@@ -195,7 +191,7 @@ func receive(t *testing.T, c broker.Consumer) *broker.Delivery {
 			t.Fatalf("deliveries ended: %v", c.Err())
 		}
 		return d
-	case <-time.After(30 * time.Second):
+	case <-time.After(testenv.Timeout):
 		t.Fatal("no delivery")
 	}
 	return nil

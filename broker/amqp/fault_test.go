@@ -126,7 +126,7 @@ func subscribed(t *testing.T, url string) (broker.Session, broker.Consumer) {
 	}
 	select {
 	case <-c.Deliveries():
-	case <-time.After(time.Minute):
+	case <-time.After(testenv.Timeout):
 		t.Fatal("no delivery")
 	}
 	return s, c
@@ -136,7 +136,7 @@ func wantEnd(t *testing.T, c broker.Consumer, fault broker.Fault, code int) {
 	t.Helper()
 	select {
 	case <-c.Done():
-	case <-time.After(time.Minute):
+	case <-time.After(testenv.Timeout):
 		t.Fatal("the consumer goes on")
 	}
 	if err := c.Err(); broker.FaultOf(err) != fault || broker.ErrorCode(err) != code {

@@ -11,7 +11,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/broker/amqp"
@@ -143,7 +142,7 @@ func TestRequeueDuringAnAlarm(t *testing.T) {
 	instance.Alarm(t, node, true)
 	failures := make(chan error, n)
 	holdAll(t, s, broker.Source{Queue: q, Republish: &broker.Republish{Failed: func(_ int, err error) { failures <- err }}}, n)
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), testenv.Timeout)
 	defer cancel()
 	if err := errors.Join(s.Close(ctx), ctx.Err()); err != nil {
 		t.Fatal(err)

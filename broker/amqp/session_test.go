@@ -191,7 +191,7 @@ func TestPeerVanishes(t *testing.T) {
 	// More than the buffers on the way take.
 	answers, accepted := make(chan error, 1000), 0
 	for range 1000 {
-		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+		ctx, cancel := context.WithTimeout(t.Context(), testenv.Timeout)
 		err := s.Publish(ctx, p, func(err error) { answers <- err })
 		cancel()
 		if errors.Is(err, context.DeadlineExceeded) {
@@ -208,13 +208,13 @@ func TestPeerVanishes(t *testing.T) {
 			if !errors.Is(err, broker.ErrUnknown) {
 				t.Errorf("got %v, want ErrUnknown", err)
 			}
-		case <-time.After(20 * time.Second):
+		case <-time.After(testenv.Timeout):
 			t.Fatal("no answer")
 		}
 	}
 	select {
 	case <-s.Done():
-	case <-time.After(20 * time.Second):
+	case <-time.After(testenv.Timeout):
 		t.Fatal("the session does not notice")
 	}
 	if err := s.Err(); !errors.Is(err, broker.ErrSilent) || broker.FaultOf(err) != broker.FaultSilent {

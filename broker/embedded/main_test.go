@@ -11,6 +11,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/magne-actors/magne-actors/broker/embedded"
+	"github.com/magne-actors/magne-actors/internal/test/testenv"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -93,13 +94,5 @@ func channel(t testing.TB, conn *amqp.Connection) *amqp.Channel {
 // settled polls until ok reports true, for conditions that have no notification.
 func settled(t testing.TB, ok func() bool) {
 	t.Helper()
-	tick := time.NewTicker(time.Millisecond)
-	defer tick.Stop()
-	for range 10_000 {
-		if ok() {
-			return
-		}
-		<-tick.C
-	}
-	t.Fatal("it does not come to that")
+	testenv.Eventually(t, "the broker has reached the expected state", ok)
 }

@@ -12,6 +12,7 @@ import (
 // TestPika runs testdata/pika_client.py, which uses what Python programs use of
 // pika. It is skipped where pika is not installed, but not in CI.
 func TestPika(t *testing.T) {
+	testenv.Integration(t)
 	const python = "/usr/bin/python3" // Debian's, which has python3-pika
 	if out, err := exec.Command(python, "-c", "import pika").CombinedOutput(); err != nil {
 		testenv.Missing(t, "python3-pika is missing: %v %s", err, out)

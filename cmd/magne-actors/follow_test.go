@@ -13,6 +13,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/internal/control"
 	"github.com/magne-actors/magne-actors/internal/exit"
+	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
@@ -63,7 +64,7 @@ func followed(t *testing.T, src control.Source, args ...string) (lines <-chan st
 // nudge is called again and again.
 func next(t *testing.T, lines <-chan string, nudge func()) string {
 	t.Helper()
-	limit := time.NewTimer(20 * time.Second)
+	limit := time.NewTimer(testenv.Timeout)
 	defer limit.Stop()
 	tick := time.NewTicker(20 * time.Millisecond)
 	defer tick.Stop()
@@ -120,17 +121,24 @@ func TestWatchWakes(t *testing.T) {
 	src := fakeSource()
 	lines, end := followed(t, src, "tree", "-w")
 	next(t, lines, func() {})
-	begun, n := time.Now(), 0
-	for n < 10 { // by the second it would take ten
+	refresh := func() {
 		src.Events.Add(supervisor.Event{Type: supervisor.EventStarted, ID: "mail/1"})
 		for line := next(t, lines, func() { src.Events.Add(supervisor.Event{}) }); !strings.HasPrefix(line, "magne-actors"); {
 			line = next(t, lines, func() {})
 		}
-		n++
 	}
-	if took := time.Since(begun); took > 8*time.Second || took < 900*time.Millisecond {
-		t.Errorf("%d looks took %v, want some tenths of a second each", n, took)
+	begun := time.Now()
+	for range 10 {
+		refresh()
 	}
+	if took := time.Since(begun); took < 900*time.Millisecond {
+		t.Errorf("10 refreshes took %v, want a tenth of a second between two", took)
+	}
+	testenv.Eventually(t, "a refresh comes before the periodic one", func() (bool, any) {
+		begun := time.Now()
+		refresh()
+		return time.Since(begun) < 800*time.Millisecond, time.Since(begun)
+	})
 	if code, _ := end(); code != exit.CodeUnreachable {
 		t.Errorf("exit status: got %d, want %d", code, exit.CodeUnreachable)
 	}

@@ -1,18 +1,15 @@
 package main
 
 import (
-	"bytes"
 	"io"
 	"strings"
 	"testing"
-	"time"
 	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
 	"github.com/magne-actors/magne-actors/internal/exit"
-	"github.com/magne-actors/magne-actors/internal/test/testenv"
 )
 
 // TestFlagsThatAreRefused: in words of ours, and of what was typed alone. What is empty is
@@ -86,38 +83,6 @@ func TestHelpLacksOlderFlags(t *testing.T) {
 		if name, _, _ := strings.Cut(c.older, "="); strings.Contains(cmd.UsageString(), " "+name) {
 			t.Errorf("%s: the help shows %s", c.command, name)
 		}
-	}
-}
-
-// TestPublishDuringAlarm publishes to a real broker without memory.
-func TestPublishDuringAlarm(t *testing.T) {
-	n := testenv.Private(t, testenv.Options{})
-	publish := func(number string) (int, string) {
-		var out bytes.Buffer
-		code := run(t.Context(), []string{"publish", "--url", n.URL, "--queue", "alarm", "--codec", "magne", "--timeout", "1s", "-n", number, "t"}, strings.NewReader(""), &out, &out)
-		return code, out.String()
-	}
-	if code, out := publish("1"); code != exit.CodeError || !strings.Contains(out, "1 unroutable") {
-		t.Fatalf("without the queue: exit status %d\n%s", code, out)
-	}
-	if _, err := n.Ctl(t.Context(), "set_vm_memory_high_watermark", "0.00000001"); err != nil {
-		t.Fatal(err)
-	}
-	for _, number := range []string{"1", "2000"} {
-		begin := time.Now()
-		code, out := publish(number)
-		if code != exit.CodeTemporary || !strings.Contains(out, "the broker blocks publishers (memory or disk alarm?)") || !strings.Contains(out, "stopped after 0 confirmed") {
-			t.Errorf("%s during an alarm: exit status %d\n%s", number, code, out)
-		}
-		if took := time.Since(begin); took > 10*time.Second {
-			t.Errorf("%s during an alarm took %v", number, took)
-		}
-	}
-	if _, err := n.Ctl(t.Context(), "set_vm_memory_high_watermark", "0.4"); err != nil {
-		t.Fatal(err)
-	}
-	if code, out := publish("1"); code != exit.CodeError {
-		t.Errorf("after the alarm: exit status %d\n%s", code, out)
 	}
 }
 

@@ -6,7 +6,6 @@ import (
 	"os"
 	"os/exec"
 	"testing"
-	"time"
 
 	"github.com/magne-actors/magne-actors/internal/test/instance"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
@@ -45,7 +44,7 @@ func ask(t *testing.T, method, url string, want int) string {
 	request.Close = true
 	var body []byte
 	testenv.Eventually(t, "it listens", func() (bool, any) {
-		answer, err := (&http.Client{Timeout: time.Minute}).Do(request)
+		answer, err := (&http.Client{Timeout: testenv.Timeout}).Do(request)
 		if err != nil {
 			return false, err
 		}

@@ -56,7 +56,7 @@ func session(t *testing.T, d amqp.Dialer) broker.Session {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+		ctx, cancel := context.WithTimeout(context.Background(), testenv.Timeout)
 		defer cancel()
 		_ = s.Close(ctx) // the consumers are not settled
 	})
@@ -113,7 +113,7 @@ func next(t *testing.T, c broker.Consumer) *broker.Delivery {
 			t.Fatal(err)
 		}
 		return d
-	case <-time.After(2 * time.Minute):
+	case <-time.After(testenv.Timeout):
 		t.Fatal("nothing was delivered for two minutes")
 		return nil
 	}

@@ -359,19 +359,3 @@ func TestSDKByHand(t *testing.T) {
 		})
 	}
 }
-
-// TestSDKOwnTests runs the tests that the SDKs have in their own language.
-func TestSDKOwnTests(t *testing.T) {
-	for dir, command := range map[string][]string{
-		"python": {"python3", "-B", "-m", "unittest"},
-		"node":   {"node", "--test"},
-	} {
-		t.Run(dir, func(t *testing.T) {
-			cmd := exec.Command(testenv.Program(t, command[0]), command[1:]...)
-			cmd.Dir = filepath.Join("../../sdk", dir)
-			if out, err := cmd.CombinedOutput(); err != nil {
-				t.Errorf("%v:\n%s", err, out)
-			}
-		})
-	}
-}

@@ -247,7 +247,7 @@ func TestReplacedSQLiteFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer db.Close()
-	ctx, stop := context.WithTimeout(t.Context(), time.Minute)
+	ctx, stop := context.WithTimeout(t.Context(), testenv.Timeout)
 	defer stop()
 	r := &rig{t: t, db: db, answer: func(string) error { return nil }}
 	r.Relay = r.newRelay()

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/task"
 	"github.com/magne-actors/magne-actors/task/httptask"
 )
@@ -25,7 +26,7 @@ func TestBodyMayTrickle(t *testing.T) {
 	})
 	start := time.Now()
 	err := mustNew(t, httptask.Options{URL: url}).Handle(t.Context(), &task.Message{Name: "a"})
-	if d := time.Since(start); err != nil || d > 10*time.Second {
+	if d := time.Since(start); err != nil || d > testenv.Timeout {
 		t.Errorf("got %v after %v, want nil after about 1s", err, d)
 	}
 }

@@ -49,6 +49,7 @@ func serveEmbedded(t *testing.T) string {
 
 func needModule(t *testing.T, module string) {
 	t.Helper()
+	testenv.Integration(t)
 	if exec.Command(python, "-c", "import "+module).Run() != nil {
 		testenv.Missing(t, "python3-%s is missing", module)
 	}
@@ -165,6 +166,7 @@ func amqplib(t *testing.T) string {
 // npmInstall installs the dependencies of the package.json in source, and returns their directory.
 func npmInstall(t *testing.T, source string) string {
 	t.Helper()
+	testenv.Integration(t)
 	for _, program := range []string{"node", "npm"} {
 		testenv.Program(t, program)
 	}

@@ -92,13 +92,3 @@ func pythonCertificate(t *testing.T) (string, tls.Certificate) {
 	}
 	return file, certificate
 }
-
-// TestPythonVersions runs the SDK's own tests with the oldest and the newest supported Python. Only
-// the newest has pydantic, Django 6 and Sentry.
-func TestPythonVersions(t *testing.T) {
-	for _, env := range []string{"python-old", "python-new"} {
-		t.Run(env, func(t *testing.T) {
-			runIn(t, testenv.File(t, "sdk/python"), nil, testenv.Conda(t, env, "python3"), "-B", "-m", "unittest", "test_jobs", "test_frames", "test_decoding", "test_hooks", "test_status", "test_tracing")
-		})
-	}
-}

@@ -31,6 +31,7 @@ func relays(t *testing.T, r *instance.Queues, command string) (a *instance.App, 
 
 // TestJobsFromTasks: all SDKs send the same, with the same ids, and nothing unless all is well.
 func TestJobsFromTasks(t *testing.T) {
+	instance.Smoke(t)
 	t.Parallel()
 	inGo := filepath.Join(t.TempDir(), "worker")
 	if out, err := exec.Command("go", "build", "-o", inGo, "./testdata/relay").CombinedOutput(); err != nil {
@@ -38,9 +39,11 @@ func TestJobsFromTasks(t *testing.T) {
 	}
 	long, first := strings.Repeat("l", 199), "first[a \"b\" \\ ü\t<\n\n]"
 	want := map[string]string{"p/1": first, "p/2": "second[1]", task.SentID(long, 1): first, task.SentID(long, 2): "second[1]"}
-	for language, command := range map[string]string{"python": python + ", -B, worker.py", "node": "node, worker.js", "sh": "sh, worker.sh", "go": inGo} {
+	for language, command := range map[string]string{"python": "python3, -B, worker.py", "node": "node, worker.js", "sh": "sh, worker.sh", "go": inGo} {
 		t.Run(language, func(t *testing.T) {
 			t.Parallel()
+			program, _, _ := strings.Cut(command, ",")
+			testenv.Program(t, program)
 			r := instance.Dial(t, serveEmbedded(t))
 			r.Declare("out", nil)
 			a, run := relays(t, r, command)
@@ -107,11 +110,14 @@ func TestShop(t *testing.T) {
 	for _, language := range []string{"python", "node"} {
 		cmd := exec.CommandContext(t.Context(), testenv.File(t, "examples/shop/run.sh"), language)
 		cmd.Env = append([]string{"LISTEN=" + instance.FreeAddress(t)}, env...)
-		out, err := cmd.CombinedOutput()
+		// In one pipe, a log line of the instance could land inside a line of the application.
+		var log strings.Builder
+		cmd.Stderr = &log
+		out, err := cmd.Output()
 		if err != nil {
-			t.Errorf("%s: %v", language, err)
+			t.Errorf("%s: %v\n%s", language, err, &log)
 		}
-		instance.Contains(t, string(out), "sent: welcome-ada", "called: 1150", "chained: a parcel for ada", "we have no cake",
-			"mail to ada: welcome", "mail to ada: you have paid 1150")
+		instance.Contains(t, string(out), "sent: welcome-ada", "called: 1150", "chained: a parcel for ada", "we have no cake")
+		instance.Contains(t, log.String(), "mail to ada: welcome", "mail to ada: you have paid 1150")
 	}
 }

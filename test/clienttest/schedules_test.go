@@ -12,6 +12,7 @@ import (
 
 // TestSchedulesOfWorkers: an instance joins the fleet for them, and a wrong one is not deployed.
 func TestSchedulesOfWorkers(t *testing.T) {
+	testenv.Integration(t)
 	t.Parallel()
 	inGo := filepath.Join(t.TempDir(), "worker")
 	if out, err := exec.Command("go", "build", "-o", inGo, "./testdata/scheduled").CombinedOutput(); err != nil {

@@ -9,7 +9,6 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/magne-actors/magne-actors/internal/test/instance"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
@@ -89,17 +88,10 @@ func copyFiles(t *testing.T, from, to string) {
 // awaitOutput blocks until the process has printed text.
 func awaitOutput(t *testing.T, p *instance.Process, text string) {
 	t.Helper()
-	late, again := time.After(testenv.Timeout), time.NewTicker(20*time.Millisecond)
-	defer again.Stop()
-	for !strings.Contains(p.Stdout.String()+p.Stderr.String(), text) {
-		select {
-		case <-again.C:
-		case <-p.Exited:
-			t.Fatalf("the program has ended without printing %q", text)
-		case <-late:
-			t.Fatalf("the program has not printed %q", text)
-		}
-	}
+	testenv.Eventually(t, "the program prints "+text, func() bool {
+		p.Running()
+		return strings.Contains(p.Stdout.String()+p.Stderr.String(), text)
+	})
 }
 
 // post sends JSON and returns the response's body.

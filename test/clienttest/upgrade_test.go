@@ -31,7 +31,7 @@ func buildPrevious(t *testing.T) release {
 	for _, args := range [][]string{
 		{"git", "-C", root, "archive", "-o", archive, previousRelease},
 		{"tar", "-xf", archive},
-		{"go", "build", "-buildvcs=false", "./cmd/magne-actors"}, // -trimpath would compile all dependencies again
+		{"go", "build", "-buildvcs=false", "./cmd/magne-actors"},
 	} {
 		cmd := exec.CommandContext(t.Context(), args[0], args[1:]...)
 		cmd.Dir = dir

@@ -44,6 +44,7 @@ func seeds(t *testing.T) []uint64 {
 }
 
 func TestCombinations(t *testing.T) {
+	testenv.Integration(t)
 	monitor, hosts := &loadMonitor{}, &virtualHosts{}
 	go monitor.run(t.Context())
 	for _, seed := range seeds(t) {

@@ -79,6 +79,7 @@ func TestUnitWaitsForTheShutdown(t *testing.T) {
 // systemd itself has nothing against the unit. An older one does not know
 // notify-reload, as the unit says.
 func TestUnitIsVerified(t *testing.T) {
+	testenv.Integration(t)
 	analyze := testenv.Program(t, "systemd-analyze")
 	text := strings.ReplaceAll(read(t, unitFile), "/usr/local/bin/magne-actors", "/bin/true")
 	path := filepath.Join(t.TempDir(), "magne-actors.service")

@@ -63,6 +63,7 @@ func newWorld(t *testing.T) *world {
 // newEmbeddedWorld has no broker but the one that is embedded in the service.
 func newEmbeddedWorld(t *testing.T) *world {
 	t.Helper()
+	testenv.Integration(t)
 	if err := programs(); err != nil {
 		t.Fatal(err)
 	}

@@ -15,6 +15,7 @@ import (
 
 // TestCeleryControl: Celery's own tools look at a worker that is busy, and take tasks back.
 func TestCeleryControl(t *testing.T) {
+	testenv.Integration(t)
 	t.Parallel()
 	if out, err := exec.Command(python, "-c", "import celery").CombinedOutput(); err != nil {
 		testenv.Missing(t, "python3-celery is missing: %v %s", err, out)

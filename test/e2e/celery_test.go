@@ -29,6 +29,7 @@ func runApplication(t *testing.T, modules, dir string, command ...string) applic
 // runApplicationWith gives the instance further environment variables.
 func runApplicationWith(t *testing.T, modules, dir string, more []string, command ...string) application {
 	t.Helper()
+	testenv.Integration(t)
 	if out, err := exec.Command(python, "-c", "import "+modules).CombinedOutput(); err != nil {
 		testenv.Missing(t, "%s cannot import %s: %v %s", python, modules, err, out)
 	}
@@ -134,6 +135,7 @@ func TestDramatiqMiddlewareForks(t *testing.T) {
 
 func needDramatiq(t *testing.T) {
 	t.Helper()
+	testenv.Integration(t)
 	if exec.Command(python, "-c", "import dramatiq").Run() != nil {
 		t.Skip("Debian has no Dramatiq to install: name a directory that has it in PYTHONPATH")
 	}

@@ -7,7 +7,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -44,29 +43,16 @@ type delayChange struct {
 func delayedOf(t testing.TB, r *instance.Queues, args ...string) instance.Result {
 	t.Helper()
 	var got instance.Result
-	testenv.Eventually(t, "no other test is reading the shared delay queues", func() (bool, any) {
+	testenv.Eventually(t, "the previous reader has returned the delayed messages", func() (bool, any) {
 		got = instance.Command(t, nil, slices.Concat([]string{"delayed", args[0], "--url", r.URL}, args[1:])...)
 		return args[0] != "list" || !strings.Contains(got.Stderr, "another client is reading"), got
 	})
 	return got
 }
 
-// delayReaders has a *sync.Mutex for each broker's URL.
-var delayReaders sync.Map
-
-// readDelayQueues waits until no other test reads the broker's delay queues. A reader hides the
-// messages from the others, so a command that changes them would fail halfway.
-func readDelayQueues(r *instance.Queues) (done func()) {
-	entry, _ := delayReaders.LoadOrStore(r.URL, new(sync.Mutex))
-	mu := entry.(*sync.Mutex)
-	mu.Lock()
-	return mu.Unlock
-}
-
-// TestDelayed: delayed tasks, one test after the other. They look at the delay queues
-// of the shared node, and a look takes what is in them, and gives it back at its end.
+// TestDelayed runs its cases one after the other, because each reads the delay queues.
 func TestDelayed(t *testing.T) {
-	instance.OnBoth(t, func(t *testing.T, broker *instance.Queues) {
+	instance.OnBothIsolated(t, func(t *testing.T, broker *instance.Queues) {
 		for _, test := range []struct {
 			name string
 			run  func(t *testing.T, r *instance.Queues)
@@ -74,7 +60,6 @@ func TestDelayed(t *testing.T) {
 			{"publish", publishDelayed}, {"change", changeDelayed}, {"undelivered", delayedUndelivered}, {"reschedule killed", rescheduleKilled},
 		} {
 			t.Run(test.name, func(t *testing.T) {
-				defer readDelayQueues(broker)()
 				test.run(t, instance.Dial(t, broker.URL))
 			})
 		}

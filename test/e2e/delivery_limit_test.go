@@ -38,7 +38,7 @@ func limitedPools() map[string]func(*instance.Queues) limitedPool {
 		},
 		"dramatiq": func(r *instance.Queues) limitedPool { // as with default_queue_type = quorum
 			queue := r.Name("")
-			r.T.Cleanup(func() { r.Remove(queue + ".XQ") })
+			r.RemoveAtEnd(queue + ".XQ")
 			r.Declare(queue+".XQ", amqp091.Table{"x-queue-type": "quorum", "x-message-ttl": int64(604_800_000)})
 			r.Declare(queue, amqp091.Table{"x-queue-type": "quorum", "x-dead-letter-exchange": "", "x-dead-letter-routing-key": queue + ".XQ"})
 			return limitedPool{queue, queue + ".XQ", "codec: dramatiq\ndeclare: passive"}
@@ -212,11 +212,10 @@ func TestRequeueingLosesNothing(t *testing.T) {
 
 // TestReadingDelayedTasks: a copy would start its delay again, so delayed tasks return in place.
 func TestReadingDelayedTasks(t *testing.T) {
-	instance.OnBoth(t, func(t *testing.T, r *instance.Queues) {
+	instance.OnBothIsolated(t, func(t *testing.T, r *instance.Queues) {
 		queue := r.Name("")
 		a := instance.Start(t, instance.Setup{URL: r.URL, Pools: "p: {queue: " + queue + ", tasks: {echo: {builtin: echo}}}"})
 		a.PublishTo(queue, 3, "echo", "--in", "10h")
-		defer readDelayQueues(r)()
 		for range *limitRounds {
 			testenv.Eventually(t, "three tasks wait", func() (bool, any) {
 				got := instance.Command(t, nil, "delayed", "list", "--url", r.URL, "--queue", queue, "-o", "json")

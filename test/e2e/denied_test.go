@@ -74,6 +74,7 @@ func TestPermittedTransientQueue(t *testing.T) {
 // client runs it as a program. MAGNE_TEST_CELERY names a python3 with another version of Celery.
 func deniedCelery(t *testing.T, mailbox string) (s instance.Setup, client func(args ...string) map[string]any) {
 	t.Helper()
+	testenv.Integration(t)
 	program := cmp.Or(os.Getenv("MAGNE_TEST_CELERY"), python)
 	if out, err := exec.Command(program, "-c", "import celery").CombinedOutput(); err != nil {
 		testenv.Missing(t, "python3-celery is missing: %v %s", err, out)

@@ -81,7 +81,7 @@ func TestDlqReplay(t *testing.T) {
 		}
 		r.Take(queue, 9)
 		other := queue + ".other"
-		t.Cleanup(func() { r.Remove(other) })
+		r.RemoveAtEnd(other)
 		r.Declare(other, nil)
 		if got := report(0, "--all", "--yes", "--to", other); got.Replayed != 9 || got.To[other] != 9 {
 			t.Errorf("--to: got %+v", got)
@@ -102,6 +102,7 @@ func TestDlqReplay(t *testing.T) {
 // TestDlqReplayRuns: a replayed task has all its attempts again, and when it fails
 // again its letter knows of both.
 func TestDlqReplayRuns(t *testing.T) {
+	instance.Smoke(t)
 	instance.OnBoth(t, func(t *testing.T, r *instance.Queues) {
 		name := r.Name("")
 		a := instance.Start(t, instance.Setup{URL: r.URL, Pools: fmt.Sprintf("p: {queue: %s, retry: {max_attempts: 2, initial: 1ms, max: 1ms}, tasks: {broken: {builtin: fail}}}", name)})
@@ -148,7 +149,7 @@ func TestDlqUnroutable(t *testing.T) {
 		r.Holds(instance.Dead(queue), 300)
 
 		full := queue + ".full"
-		t.Cleanup(func() { r.Remove(full) })
+		r.RemoveAtEnd(full)
 		r.Declare(full, amqp091.Table{"x-max-length": int32(5), "x-overflow": "reject-publish"})
 		got = dlqOf(t, r, "replay", queue, "--all", "--to", full, "-o", "json").Want(t, 75)
 		report := instance.Decode[replayReport](t, got.Stdout)

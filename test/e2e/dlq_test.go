@@ -72,7 +72,7 @@ func TestDlqList(t *testing.T) {
 	instance.OnBoth(t, func(t *testing.T, r *instance.Queues) {
 		name := r.Name("")
 		a := instance.Start(t, instance.Setup{URL: r.URL, Pools: fmt.Sprintf("p: {queue: %s, tasks: {hello: {builtin: echo}}}\nq: {queue: %s.q, tasks: {hello: {builtin: echo}}}", name, name)})
-		t.Cleanup(func() { r.Remove(name + ".q") })
+		r.RemoveAtEnd(name + ".q")
 		for _, task := range []string{"nope", "nope", "other"} {
 			instance.CommandIn(t, a.Dir, nil, nil, "publish", "-c", a.Config, "--queue", name, task).Want(t, 0)
 		}

@@ -6,11 +6,11 @@
 //   - no job is lost and no acked job runs again after a graceful shutdown, a forced shutdown, a kill
 //     or a broker failure;
 //   - malformed messages go to the dead-letter queue and do not block other messages;
-//   - every clause of testdata/contract.md is either tested or listed as not implemented in
-//     contract_test.go.
+//   - the names in testdata/contract.md, which users' scripts read, do not change.
 //
 // The helpers are in internal/test/instance. Tests wait for an observable condition, with a timeout,
 // and never sleep for a fixed time. Under -race the binary is also built with the race detector.
 //
+// Under -short only the tests that call instance.Smoke run, on the embedded broker.
 // Without RabbitMQ, tests that need it are skipped, or fail when CI=true; see internal/test/testenv.
 package e2e

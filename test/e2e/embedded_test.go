@@ -37,6 +37,7 @@ func quick(t *testing.T) (a *instance.App, s instance.Setup) {
 
 // TestEmbedded is the quick start of the README.
 func TestEmbedded(t *testing.T) {
+	instance.Smoke(t)
 	t.Parallel()
 	a, s := quick(t)
 	instance.CommandIn(t, a.Dir, s.Env, nil, "publish", "-c", a.Config, "-n", "1000", "hello", "world").Want(t, 0)
@@ -63,6 +64,7 @@ func TestEmbedded(t *testing.T) {
 // TestEmbeddedRestart: what was confirmed and not done is done by the next start,
 // however the first one ended; and after a warm stop nothing twice.
 func TestEmbeddedRestart(t *testing.T) {
+	instance.Smoke(t)
 	for _, sig := range []syscall.Signal{syscall.SIGTERM, syscall.SIGKILL} {
 		t.Run(sig.String(), func(t *testing.T) {
 			t.Parallel()

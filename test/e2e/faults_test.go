@@ -86,12 +86,15 @@ func TestBrokerDies(t *testing.T) {
 	})
 }
 
-// TestQueueDeleted: the broker cancels the consumer, and the pool consumes again.
+// TestQueueDeleted: the broker cancels the consumer, and the pool consumes again. The test has its own
+// node, because deleting a new quorum queue can break a node; see instance.Queues.RemoveAtEnd.
 func TestQueueDeleted(t *testing.T) {
+	t.Parallel()
+	node := testenv.Private(t, testenv.Options{})
 	for _, codec := range []string{"json", "magne"} {
 		t.Run(codec, func(t *testing.T) {
-			r, queue := instance.Begin(t)
-			e := instance.NewEndpoint(t)
+			r := instance.Dial(t, node.URL)
+			queue, e := r.Name(""), instance.NewEndpoint(t)
 			a := instance.Start(t, instance.Setup{URL: r.URL, Pools: instance.Hook(queue, e.URL, "slots: 10\ncodec: "+codec)})
 			e.Hold()
 			instance.PublishNumbers(t, a, "hook", 0, 3)

@@ -30,6 +30,7 @@ func pika(t *testing.T, url, count string) {
 // needPika ends the test where pika is missing.
 func needPika(t *testing.T) {
 	t.Helper()
+	testenv.Integration(t)
 	if out, err := exec.Command(python, "-c", "import pika").CombinedOutput(); err != nil {
 		testenv.Missing(t, "python3-pika is missing: %v %s", err, out)
 	}
@@ -49,7 +50,7 @@ func TestPika(t *testing.T) {
 	for _, first := range []string{"publish.py", "run"} {
 		t.Run(first+" first", func(t *testing.T) {
 			r.Remove(queue)
-			t.Cleanup(func() { r.Remove(queue) })
+			r.RemoveAtEnd(queue)
 			if first == "publish.py" {
 				pika(t, r.URL, tasks)
 				r.Holds(queue, 40)

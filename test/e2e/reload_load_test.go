@@ -151,7 +151,7 @@ func TestReloadUnderLoad(t *testing.T) {
 		r := instance.Dial(t, testenv.RabbitMQ(t))
 		queue := r.Name("")
 		for _, suffix := range []string{".same", ".procs"} {
-			t.Cleanup(func() { r.Remove(queue + suffix) })
+			r.RemoveAtEnd(queue + suffix)
 		}
 		reloadUnderLoad(t, instance.Setup{URL: r.URL}, queue)
 	})

@@ -15,6 +15,7 @@ import (
 // what has not changed goes on as if nothing had happened; a wrong one changes
 // nothing.
 func TestReload(t *testing.T) {
+	instance.Smoke(t)
 	t.Parallel()
 	e := instance.NewEndpoint(t)
 	pools := instance.Hook("p", e.URL, "workers: 2\nwatermarks: {high: 20, low: 10}") + "same: {queue: same, tasks: {t: {builtin: echo}}}\n" +

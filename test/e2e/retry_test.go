@@ -70,7 +70,10 @@ func recorded(t *testing.T, file string) map[int][]run {
 // TestRetries: every task fails three times and then succeeds, some waits in the
 // process and some on the broker, while workers are killed. Each task has done each
 // attempt once; an attempt was made again only if its process was killed.
-func TestRetries(t *testing.T) { instance.OnBoth(t, retries) }
+func TestRetries(t *testing.T) {
+	instance.Smoke(t)
+	instance.OnBoth(t, retries)
+}
 
 func retries(t *testing.T, r *instance.Queues) {
 	const failures = 3

@@ -72,6 +72,7 @@ func TestAlarm(t *testing.T) {
 		run  func(t *testing.T, node *testenv.Node)
 	}{
 		{"spool", spoolDuringAlarm}, {"spool killed", spoolKilled}, {"remove a pool", removeWithCopies}, {"publish", publishWaitsForTheAlarm},
+		{"publish times out", publishTimesOutDuringAlarm},
 	} {
 		t.Run(test.name, func(t *testing.T) { test.run(t, node) })
 	}
@@ -188,6 +189,21 @@ func publishWaitsForTheAlarm(t *testing.T, node *testenv.Node) {
 		t.Errorf("stderr: %s", said)
 	}
 	instance.Dial(t, node.URL).Holds(queue, 1500)
+}
+
+// publishTimesOutDuringAlarm: publish exits with 75 and names the alarm, for one message and for many.
+func publishTimesOutDuringAlarm(t *testing.T, node *testenv.Node) {
+	t.Helper()
+	publish := func(timeout, number string, code int) string {
+		r := instance.Command(t, nil, "publish", "--url", node.URL, "--queue", "missing", "--codec", "magne", "--timeout", timeout, "-n", number, "t").Want(t, code)
+		return r.Stdout + r.Stderr
+	}
+	instance.Alarm(t, node, true)
+	for _, number := range []string{"1", "2000"} {
+		instance.Contains(t, publish("3s", number, 75), "the broker blocks publishers (memory or disk alarm?)", "stopped after 0 confirmed")
+	}
+	instance.Alarm(t, node, false)
+	instance.Contains(t, publish("1m", "1", 1), "1 unroutable")
 }
 
 // TestRotation: the password changes on the broker and in its file; the instance

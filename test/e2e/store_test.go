@@ -16,10 +16,11 @@ import (
 // TestStoreWithAWorkerProcess follows a Python task through the default store. The instance has two
 // replicas, so the control API is served by a process that runs no jobs.
 func TestStoreWithAWorkerProcess(t *testing.T) {
+	instance.Smoke(t)
 	t.Parallel()
 	a := instance.Start(t, instance.Setup{Top: "processes: 2", Pools: fmt.Sprintf(
 		"work: {store: true, mode: process, process: {command: [%q, -B, %q], env: {PYTHONPATH: %q}}}",
-		python, testenv.File(t, "test/e2e/testdata/store_worker.py"), testenv.File(t, "sdk/python"))})
+		testenv.Program(t, "python3"), testenv.File(t, "test/e2e/testdata/store_worker.py"), testenv.File(t, "sdk/python"))})
 	gate, jobs := filepath.Join(t.TempDir(), "gate"), control.Client{Socket: a.Socket}.Jobs()
 	publish := func(words ...string) instance.Result {
 		return instance.CommandIn(t, a.Dir, nil, nil, append([]string{"publish", "--socket", a.Socket, "--id", "export-1"}, words...)...)

@@ -38,9 +38,7 @@ func (p *planned) queue(t testing.TB, name string) (state, why, do string) {
 // vhost makes a virtual host of the test's own, with guest in it.
 func vhost(t testing.TB, node *testenv.Node) (name, address string) {
 	t.Helper()
-	name = testenv.Name(t)
-	eval(t, node, fmt.Sprintf(`rabbit_vhost:add(<<%q>>, <<"test">>), rabbit_auth_backend_internal:set_permissions(<<"guest">>, <<%[1]q>>, <<".*">>, <<".*">>, <<".*">>, <<"test">>).`, name))
-	return name, as(t, node.URL, "guest:guest", name)
+	return node.VirtualHost(t)
 }
 
 // eval runs Erlang on the node: a single call of rabbitmqctl takes seconds on a busy

@@ -8,7 +8,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/magne-actors/magne-actors/internal/database"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
@@ -112,7 +111,7 @@ func wantError(t *testing.T, err error, text string) {
 
 // limited returns a context that ends after a time that only a broken test reaches.
 func limited(t *testing.T) context.Context {
-	ctx, cancel := context.WithTimeout(t.Context(), 90*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), testenv.Timeout)
 	t.Cleanup(cancel)
 	return ctx
 }

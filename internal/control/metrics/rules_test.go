@@ -59,6 +59,7 @@ func readRules(t *testing.T) (all []rule, tests []ruleTest) {
 }
 
 func TestAlertsWithPromtool(t *testing.T) {
+	testenv.Integration(t)
 	promtool := testenv.PromtoolProgram()
 	if promtool == "" {
 		testenv.Missing(t, "promtool is not installed")

@@ -5,9 +5,9 @@ import (
 	"io"
 	"net/http"
 	"testing"
-	"time"
 
 	"github.com/magne-actors/magne-actors/internal/control/metrics"
+	"github.com/magne-actors/magne-actors/internal/test/testenv"
 )
 
 func routes() metrics.Routes {
@@ -46,7 +46,7 @@ func TestServer(t *testing.T) {
 	}
 }
 
-func client() *http.Client { return &http.Client{Timeout: 10 * time.Second} }
+func client() *http.Client { return &http.Client{Timeout: testenv.Timeout} }
 
 func fetch(t *testing.T, method, url string) (code int, body string) {
 	t.Helper()

@@ -19,6 +19,7 @@ var update = flag.Bool("update", false, "rewrite docs/framework-options.md")
 // TestOptionsAreComplete fails if an installed framework has an option that its table lacks, or a flag
 // that takes a value where the table says it does not.
 func TestOptionsAreComplete(t *testing.T) {
+	testenv.Integration(t)
 	for name, tt := range map[string]struct {
 		framework string
 		python    func(t *testing.T) string

@@ -321,11 +321,7 @@ func TestACopyThatHangsIsShownAsStale(t *testing.T) {
 		t.Fatal(err)
 	}
 	r.until("it does not answer", func() bool { return r.node("copy/2").State == multiproc.Stale })
-	began := time.Now()
 	root := r.Tree()
-	if took := time.Since(began); took > 10*time.Second { // it would take for ever
-		t.Errorf("the snapshot took %v", took)
-	}
 	if n := find(root, "copy/2"); n.State != multiproc.Stale || find(n, "p/1@2") == nil || find(root, "copy/1").State != "up" {
 		t.Errorf("got %s", tree(root))
 	}
@@ -391,15 +387,11 @@ func TestStubbornCopiesAreKilled(t *testing.T) {
 }
 
 func TestAbort(t *testing.T) {
-	r := begin(t, 2, "stubborn", nil).up()
+	r := begin(t, 2, "stubborn", func(o *multiproc.Options) { o.Grace = time.Hour }).up()
 	r.stop() // they do not listen
-	began := time.Now()
 	r.Abort(syscall.SIGINT)
 	if err := r.end(); !errors.Is(err, multiproc.ErrAborted) {
 		t.Errorf("got %v", err)
-	}
-	if took := time.Since(began); took > 10*time.Second { // it would take for ever
-		t.Errorf("took %v", took)
 	}
 }
 

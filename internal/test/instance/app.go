@@ -10,7 +10,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/magne-actors/magne-actors/internal/control"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
@@ -170,7 +169,7 @@ func (a *App) Empty(pool string) {
 // request fails.
 func (a *App) Get(path string) (code int, body string) {
 	a.T.Helper()
-	client := http.Client{Timeout: 10 * time.Second}
+	client := http.Client{Timeout: testenv.Timeout}
 	answer, err := client.Get("http://" + a.HTTP + path)
 	if err != nil {
 		return 0, err.Error()

@@ -26,8 +26,8 @@ var binary struct {
 }
 
 // Main runs the tests, cleans up the shared binary and brokers, and returns the exit code. Unless
-// -parallel is given, it runs at least four tests in parallel, because they mostly wait for other
-// processes.
+// -parallel is given, it runs at least four tests in parallel, because many wait for the program's
+// timers.
 func Main(m *testing.M) int {
 	flag.Parse()
 	chosen := false
@@ -51,9 +51,11 @@ func Main(m *testing.M) int {
 }
 
 // Program returns the path of the magne-actors binary. The first call builds it, with the race
-// detector if the test uses it, and blocks until the build is done.
+// detector if the test uses it, and blocks until the build is done. Under -short it skips t, unless
+// the test has called [Smoke].
 func Program(t testing.TB) string {
 	t.Helper()
+	skipUnlessSmoke(t)
 	binary.once.Do(func() {
 		if binary.dir, binary.err = os.MkdirTemp("", "magne-test-"); binary.err != nil { //nolint:usetesting // the directory outlives this test
 			return

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"os"
 	"strings"
 	"testing"
 
@@ -39,13 +40,28 @@ func (r *Queues) Declare(queue string, args amqp091.Table) {
 	}
 }
 
-// OnBoth runs a test with RabbitMQ and with the embedded broker.
+// OnBoth runs a test with the shared RabbitMQ and with an embedded broker.
 func OnBoth(t *testing.T, test func(t *testing.T, r *Queues)) {
+	t.Helper()
+	onBoth(t, func(t *testing.T) string { return testenv.SharedNode(t).URL }, test)
+}
+
+// OnBothIsolated is like OnBoth, with a new virtual host on RabbitMQ. It is for tests that read the
+// delay queues, because a reader hides their messages from other clients.
+func OnBothIsolated(t *testing.T, test func(t *testing.T, r *Queues)) {
+	t.Helper()
+	onBoth(t, func(t *testing.T) string {
+		_, url := testenv.SharedNode(t).VirtualHost(t)
+		return url
+	}, test)
+}
+
+func onBoth(t *testing.T, rabbitURL func(*testing.T) string, test func(t *testing.T, r *Queues)) {
 	t.Helper()
 	t.Parallel()
 	t.Run("RabbitMQ", func(t *testing.T) {
 		t.Parallel()
-		test(t, Dial(t, testenv.SharedNode(t).URL))
+		test(t, Dial(t, rabbitURL(t)))
 	})
 	t.Run("embedded", func(t *testing.T) {
 		t.Parallel()
@@ -98,13 +114,22 @@ func (r *Queues) Channel() *amqp091.Channel {
 	return ch
 }
 
-// Name returns a queue name that is unique to the test. The queue, its dead-letter queue and its
-// exchange are deleted when the test ends.
+// Name returns a queue name that is unique to the test, and calls RemoveAtEnd for it.
 func (r *Queues) Name(suffix string) string {
 	r.T.Helper()
 	name := testenv.Name(r.T) + suffix
-	r.T.Cleanup(func() { r.Remove(name) })
+	r.RemoveAtEnd(name)
 	return name
+}
+
+// RemoveAtEnd calls Remove when the test ends, but only on the broker of MAGNE_TEST_AMQP_URL. Other
+// brokers are thrown away, and deleting is not safe: if a pool's queue is deleted just after it was
+// declared, RabbitMQ can stop all at-least-once dead-lettering on the node, and later declarations
+// fail with cluster_not_formed (github.com/rabbitmq/rabbitmq-server/issues/16652).
+func (r *Queues) RemoveAtEnd(name string) {
+	if r.URL == os.Getenv(testenv.URLVariable) {
+		r.T.Cleanup(func() { r.Remove(name) })
+	}
 }
 
 // Remove deletes a queue, its dead-letter queue and its exchange. It ignores errors, since any of
@@ -233,6 +258,6 @@ func BeginNamed(t *testing.T, queue string) (*Queues, string) {
 	t.Helper()
 	r := Dial(t, testenv.RabbitMQ(t))
 	r.Remove(queue)
-	t.Cleanup(func() { r.Remove(queue) })
+	r.RemoveAtEnd(queue)
 	return r, queue
 }

@@ -5,11 +5,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	neturl "net/url"
 	"os"
 	"os/exec"
 	"strconv"
 	"strings"
 	"syscall"
+	"testing"
 )
 
 // Eval evaluates comma-separated Erlang expressions in the node and returns the value of the last
@@ -41,6 +43,16 @@ func (n *Node) Eval(ctx context.Context, expressions string) (string, error) {
 		return "", fmt.Errorf("testenv: eval %s: %s", text, bytes.TrimSpace(out))
 	}
 	return value, nil
+}
+
+// VirtualHost creates a virtual host in which the user guest may do everything.
+func (n *Node) VirtualHost(t testing.TB) (name, url string) {
+	t.Helper()
+	name = Name(t)
+	_, err := n.Eval(t.Context(), fmt.Sprintf(`ok = rabbit_vhost:add(<<%q>>, <<"test">>),
+		rabbit_auth_backend_internal:set_permissions(<<"guest">>, <<%[1]q>>, <<".*">>, <<".*">>, <<".*">>, <<"test">>)`, name))
+	check(t, err)
+	return name, strings.TrimSuffix(n.URL, "/") + "/" + neturl.PathEscape(name)
 }
 
 // evalTries is how many times Eval tries to connect. Retrying is safe, because a failed connection

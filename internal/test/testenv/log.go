@@ -12,6 +12,8 @@ import (
 // quorum queues), and the next lines of the same severity, which give the reason.
 var internalError = regexp.MustCompile(`(?m)^.* \[error\] \S+ +(?:crasher:|ra: ).*\n(?:.* \[error\] .*\n){0,12}`)
 
+var deadLetteringStopped = regexp.MustCompile(`supervisor: \{local,rabbit_fifo_dlx_sup\}.*\n.*\n.*reached_max_restart_intensity`)
+
 // InternalErrors returns the first internal errors in the node's log, or "" if there are none. Errors
 // that clients cause, such as a refused declaration, are left out.
 func (n *Node) InternalErrors() string {
@@ -20,5 +22,10 @@ func (n *Node) InternalErrors() string {
 		return fmt.Sprintf("cannot read the log: %v\n", err)
 	}
 	const most = 3 // later errors are usually consequences of the first
-	return strings.Join(internalError.FindAllString(string(log), most), "\n")
+	text := strings.Join(internalError.FindAllString(string(log), most), "\n")
+	if deadLetteringStopped.Match(log) {
+		text += "rabbit_fifo_dlx_sup gave up, so dead-lettering has stopped on this node. " +
+			"A test has probably deleted a quorum queue just after it was declared.\n"
+	}
+	return text
 }

@@ -83,7 +83,7 @@ func launch(n *Node) (*run, error) {
 
 // readPID waits until the watchdog has written the file.
 func (r *run) readPID(file string) (int, error) {
-	deadline := time.After(10 * time.Second)
+	deadline := time.After(Timeout)
 	tick := time.NewTicker(2 * time.Millisecond)
 	defer tick.Stop()
 	for {

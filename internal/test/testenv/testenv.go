@@ -139,12 +139,14 @@ func Missing(t testing.TB, format string, args ...any) {
 	}
 }
 
+const skippedInShort = "slow or needs a server: make test-all runs it"
+
 // Slow skips t under -short, which `make test` uses. `make test-all` and CI run it. It is for
-// tests that take more than about ten seconds.
+// tests that take more than a few seconds.
 func Slow(t testing.TB) {
 	t.Helper()
 	if testing.Short() {
-		t.Skip("a slow test: make test-all runs it")
+		t.Skip(skippedInShort)
 	}
 }
 
@@ -154,7 +156,7 @@ func Slow(t testing.TB) {
 func Integration(t testing.TB) {
 	t.Helper()
 	if _, benchmark := t.(*testing.B); testing.Short() && !benchmark {
-		t.Skip("an integration test: make test-all runs it")
+		t.Skip(skippedInShort)
 	}
 }
 

@@ -8,11 +8,11 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/magne-actors/magne-actors/broker/embedded/internal/engine"
 	"github.com/magne-actors/magne-actors/broker/embedded/internal/store"
 	"github.com/magne-actors/magne-actors/broker/embedded/internal/wire"
+	"github.com/magne-actors/magne-actors/internal/test/testenv"
 )
 
 // A declaration that could not be written to the journal must not count as existing when it is
@@ -55,17 +55,10 @@ func TestDeclareOnFullDisk(t *testing.T) {
 				t.Error("the queue is there though it was refused")
 			}
 			full.Store(false)
-			tick := time.NewTicker(20 * time.Millisecond)
-			defer tick.Stop()
-			for begin := time.Now(); ; <-tick.C { // until the store has checked for free space
+			testenv.Eventually(t, "the store has noticed the free space", func() (bool, any) {
 				err := do(e, c.owner)
-				if err == nil {
-					break
-				}
-				if time.Since(begin) > 10*time.Second {
-					t.Fatal(err)
-				}
-			}
+				return err == nil, err
+			})
 			e = crash(t, o.Dir, engine.Options{})
 			c = connect(t, e)
 			switch what {

@@ -1,5 +1,5 @@
 // Package rabbit43 contains only tests. They run package amqp and a worker pool against a fake broker
-// that simulates how RabbitMQ 4.3 differs from 3.10, the version that all other tests use.
+// that simulates how RabbitMQ 4.3 differs from 4.2 and 3.10, the versions that the other tests use.
 //
 // The fake broker has one quorum queue and just enough AMQP for a consumer and a publisher. It
 // follows the RabbitMQ sources cited below. If the client breaks one of these rules, it closes the

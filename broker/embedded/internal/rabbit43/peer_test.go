@@ -13,6 +13,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/broker/embedded/internal/wire"
+	"github.com/magne-actors/magne-actors/internal/test/testenv"
 )
 
 const frameMax = 131072
@@ -85,7 +86,7 @@ func (p *peer) change() {
 // until waits until the state of the peer is so.
 func (p *peer) until(what string, is func() bool) {
 	p.t.Helper()
-	late := time.NewTimer(time.Minute)
+	late := time.NewTimer(testenv.Timeout)
 	defer late.Stop()
 	for {
 		p.mu.Lock()
@@ -212,7 +213,7 @@ func (c *conn) send(channel uint16, ms ...wire.Method) {
 
 // write ignores what fails: the reader sees the end of the connection.
 func (c *conn) write(b []byte) {
-	_ = c.nc.SetWriteDeadline(time.Now().Add(time.Minute))
+	_ = c.nc.SetWriteDeadline(time.Now().Add(testenv.Timeout))
 	_, _ = c.nc.Write(b)
 }
 

@@ -12,6 +12,7 @@ import (
 	amqp091 "github.com/rabbitmq/amqp091-go"
 
 	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/internal/test/testenv"
 )
 
 // work is a queue that may exist already.
@@ -39,7 +40,7 @@ func consume(t *testing.T, s broker.Session, credit int) broker.Consumer {
 // receive returns the next deliveries, by their bodies.
 func receive(t *testing.T, c broker.Consumer, n int) map[string]*broker.Delivery {
 	t.Helper()
-	late := time.NewTimer(time.Minute)
+	late := time.NewTimer(testenv.Timeout)
 	defer late.Stop()
 	got := map[string]*broker.Delivery{}
 	for range n {
@@ -68,7 +69,7 @@ func ended(t *testing.T, c broker.Consumer) error {
 	select {
 	case <-c.Done():
 		return c.Err()
-	case <-time.After(time.Minute):
+	case <-time.After(testenv.Timeout):
 		t.Fatal("the consumer lives")
 		return nil
 	}

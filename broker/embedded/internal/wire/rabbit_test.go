@@ -20,6 +20,7 @@ import (
 // testdata/rabbit.escript. The test is skipped where RabbitMQ is not installed, except in CI.
 func askRabbit(t *testing.T, lines []string) []string {
 	t.Helper()
+	testenv.Integration(t)
 	dirs, err := filepath.Glob("/usr/lib/rabbitmq/lib/rabbitmq_server-*/plugins/rabbit_common-*/ebin")
 	if err != nil {
 		t.Fatal(err)

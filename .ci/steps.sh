@@ -1,0 +1,36 @@
+# Defines `step` for .ci/run, and prints a summary when that script exits.
+
+work=$(mktemp -d)
+touch "$work"/{packages,failures,times}
+# scripts/gotest records here which tests have run.
+export MAGNE_TEST_RESULTS=$work/results
+
+step() { # COMMAND...
+	local result=ok wall user system TIMEFORMAT='%0R %0U %0S'
+	printf '\n== %s\n' "$*"
+	{ time "$@" 2>&1 | tee "$work/output"; } 2>"$work/time" || result=FAILED
+	read -r wall user system <"$work/time"
+	printf '%-14s %-6s %5d s wall %5d s CPU\n' "$*" "$result" "$wall" $((user + system)) | tee -a "$work/times"
+	grep -aE '^(ok|FAIL)[[:space:]]' "$work/output" >>"$work/packages" || true
+	if [ "$result" = FAILED ]; then
+		{ echo "== $* failed" && failures "$work/output"; } >>"$work/failures"
+	fi
+}
+
+# failures FILE: prints the first lines of each failed test, and the end of the output.
+failures() {
+	grep -aE -A 12 -m 20 '^(--- FAIL|panic:|WARNING: DATA RACE)' "$1" | grep -av '^ok ' | cut -c 1-300 || true
+	echo ...
+	grep -avE '^(ok |SKIPPED:)' "$1" | tail -n 30 | cut -c 1-300 || true
+}
+
+summary() {
+	local code=$?
+	printf '\n== summary\n'
+	cat "$work"/{packages,failures,times}
+	echo "total: $SECONDS s wall"
+	if [ -s "$work/failures" ]; then code=1; fi
+	rm -rf "$work"
+	exit "$code"
+}
+trap summary EXIT

@@ -1,0 +1,145 @@
+// Command gotest runs `go test` on packages of both modules of this repository:
+//
+//	gotest [-remaining] FLAG... -- PACKAGE...
+//
+// It runs in the root of the repository. Packages below ./test belong to the module of the
+// whole-program tests. The output is that of `go test`, followed by the tests that were skipped and
+// those that failed.
+//
+// Go's test cache does not see what a subprocess builds or reads, so gotest does not use it for
+// packages whose tests can start one.
+//
+// If MAGNE_TEST_RESULTS names a file, gotest appends the result of every test to it. With -remaining
+// it leaves out the tests that have passed or failed according to that file. CI uses this so that
+// `make test-all` does not repeat the earlier steps.
+package main
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+)
+
+func main() {
+	if err := run(os.Stdout, os.Args[1:]); err != nil {
+		fmt.Fprintln(os.Stderr, "gotest:", err)
+		os.Exit(1)
+	}
+}
+
+func run(out io.Writer, args []string) error {
+	remaining := len(args) > 0 && args[0] == "-remaining"
+	if remaining {
+		args = args[1:]
+	}
+	end := slices.Index(args, "--")
+	if end < 0 || end == len(args)-1 {
+		return errors.New("usage: gotest [-remaining] FLAG... -- PACKAGE")
+	}
+	flags, file := args[:end], os.Getenv("MAGNE_TEST_RESULTS")
+	packages, err := list(args[end+1:])
+	if err != nil {
+		return err
+	}
+	commands, concurrency := plan(packages), 1 // go test runs the packages of one command concurrently
+	if remaining && file != "" {
+		earlier, err := readResults(file)
+		if err != nil {
+			return err
+		}
+		commands, concurrency = planRemaining(packages, earlier), 2
+	}
+	bypassPythonWrapper()
+	r := newReport(out, slices.Contains(flags, "-v") || slices.Contains(flags, "-bench"))
+	err = runAll(commands, concurrency, flags, r)
+	r.summarize()
+	if file != "" {
+		err = errors.Join(err, appendResults(file, r.results))
+	}
+	return err
+}
+
+func goCommand(module string, args ...string) *exec.Cmd {
+	cmd := exec.Command(cmp.Or(os.Getenv("GO"), "go"), args...)
+	cmd.Dir, cmd.Stderr = module, os.Stderr
+	return cmd
+}
+
+// list expands patterns such as ./... into packages.
+func list(patterns []string) ([]pkg, error) {
+	byModule := map[string][]string{}
+	for _, pattern := range patterns {
+		if rest, ok := strings.CutPrefix(pattern, "./test/"); ok {
+			byModule[testModule] = append(byModule[testModule], "./"+rest)
+		} else {
+			byModule[mainModule] = append(byModule[mainModule], pattern)
+		}
+	}
+	const format = `-f={{.ImportPath}} {{join .TestImports " "}} {{join .XTestImports " "}}`
+	var packages []pkg
+	for module, patterns := range byModule {
+		out, err := goCommand(module, append([]string{"list", format}, patterns...)...).Output()
+		if err != nil {
+			return nil, fmt.Errorf("list the packages %v: %w", patterns, err)
+		}
+		for line := range strings.Lines(string(out)) {
+			fields := strings.Fields(line)
+			packages = append(packages, pkg{module: module, path: fields[0], testImports: fields[1:]})
+		}
+	}
+	return packages, nil
+}
+
+// bypassPythonWrapper puts the real python3 first in PATH. The wrapper of a version manager such as
+// pyenv starts several shells for each worker process.
+func bypassPythonWrapper() {
+	wrapper, err := exec.LookPath("python3")
+	if err != nil {
+		return // the tests that need Python report it
+	}
+	out, err := exec.Command(wrapper, "-c", "import sys; print(sys.executable)").Output()
+	if dir := filepath.Dir(string(bytes.TrimSpace(out))); err == nil && dir != filepath.Dir(wrapper) {
+		_ = os.Setenv("PATH", dir+string(os.PathListSeparator)+os.Getenv("PATH")) // the value is valid
+	}
+}
+
+// runAll runs every command, even after one has failed.
+func runAll(commands []command, concurrency int, flags []string, r *report) error {
+	slots, errs := make(chan struct{}, concurrency), make([]error, len(commands))
+	var running sync.WaitGroup
+	for i, c := range commands {
+		slots <- struct{}{}
+		// Goroutines: one for each command; it ends with the command.
+		running.Go(func() {
+			defer func() { <-slots }()
+			errs[i] = runCommand(c, flags, r)
+		})
+	}
+	running.Wait()
+	if err := cmp.Or(errs...); err != nil {
+		return fmt.Errorf("go test: %w", err)
+	}
+	return nil
+}
+
+func runCommand(c command, flags []string, r *report) error {
+	// The caller's flags come last, so that its -count wins.
+	cmd := goCommand(c.module, slices.Concat([]string{"test", "-json"}, c.flags, c.packages, flags)...)
+	out, err := cmd.StdoutPipe()
+	if err != nil {
+		return err
+	}
+	if err := cmd.Start(); err != nil {
+		return err
+	}
+	r.read(out)
+	return cmd.Wait()
+}

@@ -1,0 +1,61 @@
+package sdk
+
+import (
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/magne-actors/magne-actors/internal/test/instance"
+	"github.com/magne-actors/magne-actors/internal/test/testenv"
+)
+
+func TestNode(t *testing.T) {
+	t.Parallel()
+	run(t, "sdk/node", testenv.Program(t, "node"), "--test")
+}
+
+// needsFramework matches the test modules that use the helpers for Celery and Dramatiq.
+var needsFramework = regexp.MustCompile(`\b(python_with|test_celery|test_dramatiq)\b`)
+
+// TestPython runs the modules that need only the standard library, with the python3 in PATH.
+func TestPython(t *testing.T) {
+	t.Parallel()
+	python := testenv.Program(t, "python3")
+	files, _ := filepath.Glob(testenv.File(t, "sdk/python/test_*.py")) // the pattern is valid
+	args := []string{"-B", "-m", "unittest", "discover"} // only discovery lets a module skip itself
+	for _, file := range files {
+		text, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if !needsFramework.Match(text) {
+			args = append(args, "-k", strings.TrimSuffix(filepath.Base(file), "py")+"*")
+		}
+	}
+	run(t, "sdk/python", python, args...)
+}
+
+// TestPythonVersions runs all modules with the newest supported Python and Celery, and in CI also
+// with the oldest. tools/conda lists the versions.
+func TestPythonVersions(t *testing.T) {
+	t.Parallel()
+	for _, env := range []string{"python-new", "python-old"} {
+		t.Run(env, func(t *testing.T) {
+			python := testenv.Conda(t, env, "python3")
+			if env == "python-old" && os.Getenv("CI") != "true" {
+				t.Skip("the oldest supported versions are tested when CI=true")
+			}
+			t.Parallel()
+			run(t, "sdk/python", python, "-B", "-m", "unittest")
+		})
+	}
+}
+
+func run(t *testing.T, dir, program string, args ...string) {
+	t.Helper()
+	if out, err := instance.Prepare(testenv.File(t, dir), program, args...).CombinedOutput(); err != nil {
+		t.Errorf("%s %s: %v\n%s", program, strings.Join(args, " "), err, out)
+	}
+}
