@@ -113,7 +113,7 @@ func (p *pool) replyFromRecord(x *run, j *store.Job, v *verdict) {
 	if !x.isCall() {
 		return
 	}
-	r, err := p.records.Get(x.generation.ctx, j.ID)
+	r, err := p.records.GetIn(x.generation.ctx, j.ID, j.Queue)
 	switch {
 	case err != nil:
 		*v = busy(x)

@@ -1,12 +1,14 @@
 package store
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"encoding/json"
 	"fmt"
 	"math"
 	"math/rand/v2"
+	"slices"
 	"sync/atomic"
 	"time"
 )
@@ -43,9 +45,10 @@ const (
 // Claim is the right to run one attempt of a job and to write its outcome.
 type Claim struct {
 	job      Job
-	id       int64 // random and positive, or noClaim or overrideClaim
-	version  int64 // the version that the claim gives the record
-	uncancel int64 // the time of a cancellation that a replay has undone, or 0
+	key      string // the key of the record; empty for a job that has not run
+	id       int64  // random and positive, or noClaim or overrideClaim
+	version  int64  // the version that the claim gives the record
+	uncancel int64  // the time of a cancellation that a replay has undone, or 0
 	progress atomic.Pointer[Progress]
 
 	// Only Renew uses these fields once Claim has returned.
@@ -71,22 +74,24 @@ const (
 // expired. Its outcome does not replace a running attempt, unless that attempt is known to have
 // crashed.
 func Unclaimed(j Job, crashed bool) *Claim {
-	j.Args = clean(j.Args, maxArgs)
+	j.clean()
 	if crashed {
 		return &Claim{job: j, id: overrideClaim, version: 1}
 	}
 	return &Claim{job: j, id: noClaim, version: 1}
 }
 
-// Leased reports whether an attempt of the job holds a valid lease, so that [Unclaimed] could not
-// replace it. It blocks until the database has answered or ctx ends.
+func (j *Job) clean() { j.Args, j.Queue = clean(j.Args, maxArgs), clean(j.Queue, MaxID) }
+
+// Leased reports whether an attempt of the job holds a valid lease in any queue, so that
+// [Unclaimed] might not replace it. It blocks until the database has answered or ctx ends.
 func (s *Store) Leased(ctx context.Context, id string) (bool, error) {
-	r, err := s.load(ctx, id)
+	all, err := s.copiesOf(ctx, id)
 	if err != nil {
 		s.fail(ctx, err)
 		return false, fmt.Errorf("store: read job %q: %w", id, err)
 	}
-	return r.State == Running && s.leased(r.until, r.now), nil
+	return slices.ContainsFunc(all, func(r *row) bool { return r.State == Running && s.leased(r.until, r.now) }), nil
 }
 
 // Claim decides whether a job may run, and if so marks it as running. It blocks until that is
@@ -115,24 +120,25 @@ func (s *Store) Claim(ctx context.Context, j Job) (*Claim, Decision, error) {
 
 // claim first assumes that the job has no record, which saves most jobs a read.
 func (s *Store) claim(ctx context.Context, j Job) (*Claim, Decision, error) {
-	j.Args = clean(j.Args, maxArgs)
+	j.clean()
 	if CheckID(j.Previous) == nil { // the previous step may have succeeded although it was cancelled
-		if previous, err := s.load(ctx, j.Previous); err != nil || previous.cancels(&j) {
+		if previous, err := s.copiesOf(ctx, j.Previous); err != nil || previous.cancels(&j) {
 			return nil, WasCancelled, err
 		}
 	}
-	for old := new(row); ; {
-		c := &Claim{job: j, id: 1 + rand.Int64N(math.MaxInt64), version: old.version + 1, uncancel: old.cancelled, renewed: time.Now()}
+	for old := (&row{key: j.ID}); ; {
+		c := &Claim{job: j, key: old.key, id: 1 + rand.Int64N(math.MaxInt64), version: old.version + 1, uncancel: old.cancelled, renewed: time.Now()}
 		if written, err := s.tryClaim(ctx, c); err != nil {
 			return nil, 0, err
 		} else if written {
 			return c, Run, nil
 		}
-		var err error
-		if old, err = s.load(ctx, j.ID); err != nil {
+		all, err := s.copiesOf(ctx, j.ID)
+		if err != nil {
 			return nil, 0, err
 		}
-		if d := old.decide(&j, s.leased(old.until, old.now)); d != Run {
+		old = all.recordFor(&j)
+		if d := old.decide(&j, s.leased(old.until, old.now), all.cancels(&j)); d != Run {
 			return nil, d, nil
 		}
 	}
@@ -144,7 +150,7 @@ func (s *Store) tryClaim(ctx context.Context, c *Claim) (written bool, err error
 		err     error
 	}
 	answers := make(chan answer, 1)
-	s.queue.add(&change{claim: c, outcome: Outcome{State: Running, After: s.options.Lease}, done: func(written bool, err error) {
+	s.queue.add(&change{claim: c, key: c.key, outcome: Outcome{State: Running, After: s.options.Lease}, done: func(written bool, err error) {
 		answers <- answer{written, err}
 	}})
 	select {
@@ -156,11 +162,11 @@ func (s *Store) tryClaim(ctx context.Context, c *Claim) (written bool, err error
 	}
 }
 
-// decide says what to do with a job whose id has the record r. It has no side effects.
+// decide says what to do with a job that has the record r. It has no side effects.
 //
 // A failed job may be sent again with corrected arguments. An operator who replays a dead letter
 // wants it to run, even if its id was reused.
-func (r *row) decide(j *Job, leased bool) Decision {
+func (r *row) decide(j *Job, leased, cancelled bool) Decision {
 	other := r.digest != 0 && r.digest != j.Digest
 	switch {
 	case other && r.State != Failed && j.Replayed.IsZero():
@@ -169,14 +175,11 @@ func (r *row) decide(j *Job, leased bool) Decision {
 		return Busy
 	case r.State == Done && !other:
 		return AlreadyDone
-	case r.cancels(j):
+	case cancelled:
 		return WasCancelled
 	}
 	return Run
 }
-
-// cancels reports whether r has a request to cancel that no later replay of j has undone.
-func (r *row) cancels(j *Job) bool { return r.cancelled != 0 && j.Replayed.UnixMilli() < r.cancelled }
 
 // lockKey takes the unique key of a claimed job. A key is held for as long as its holder's record
 // says that it is running, so it needs no lease of its own and is never unlocked.
@@ -206,7 +209,7 @@ func (s *Store) lockKey(ctx context.Context, c *Claim) (Decision, error) {
 		SELECT $1, $2, CAST($3 AS BIGINT), CAST($4 AS BIGINT), {now} WHERE {unsynced}
 		ON CONFLICT (key) DO UPDATE SET job = excluded.job, claim = excluded.claim, covered = excluded.covered, updated = excluded.updated
 		WHERE k.claim = $5 RETURNING 1`,
-		[]any{c.job.Key, c.job.ID, c.id, covered, holder},
+		[]any{c.job.Key, c.key, c.id, covered, holder},
 		func(*sql.Rows) error { d = Run; return nil },
 	})
 	return d, err
@@ -230,7 +233,7 @@ func (s *Store) Finish(c *Claim, o Outcome, done func(written bool)) {
 			"raise that limit, or save the data elsewhere and return a reference", len(o.Result), limit)}
 		o.Result = nil
 	}
-	next := &change{claim: c, outcome: o}
+	next := &change{claim: c, key: cmp.Or(c.key, c.job.ID), outcome: o}
 	if done != nil {
 		next.done = func(written bool, _ error) { done(written) }
 	}
@@ -252,11 +255,11 @@ func (s *Store) Renew(ctx context.Context, claims []*Claim) (cancelled, lost []*
 	if len(claims) == 0 {
 		return nil, nil
 	}
-	var ids [][]string
-	byID := map[string][]*Claim{}
+	var keys []string
+	byKey := map[string][]*Claim{}
 	for _, c := range claims {
-		if byID[c.job.ID] = append(byID[c.job.ID], c); len(byID[c.job.ID]) == 1 {
-			ids = append(ids, []string{c.job.ID})
+		if byKey[c.key] = append(byKey[c.key], c); len(byKey[c.key]) == 1 {
+			keys = append(keys, c.key)
 		}
 	}
 	err := twice(func() error { return s.extend(ctx, claims) })
@@ -266,12 +269,12 @@ func (s *Store) Renew(ctx context.Context, claims []*Claim) (cancelled, lost []*
 	}
 	// If this read fails, the next call makes up for it.
 	_ = s.read(ctx, statement{
-		`SELECT j.id, j.claim, j.cancelled IS NOT NULL FROM {rows} AS r CROSS JOIN magne_job j WHERE j.id = r.value->>0`,
-		[]any{encode(ids)},
+		`SELECT id, claim, cancelled IS NOT NULL FROM magne_job WHERE id {among}`,
+		[]any{encode(keys)},
 		func(r *sql.Rows) error {
 			id, holder, marked := "", int64(0), false
 			err := r.Scan(&id, &holder, &marked)
-			for _, c := range byID[id] {
+			for _, c := range byKey[id] {
 				if holder != c.id {
 					lost = append(lost, c)
 				} else if marked {
@@ -289,7 +292,7 @@ func (s *Store) extend(ctx context.Context, claims []*Claim) error {
 	due := map[*Claim]*Progress{}
 	for _, c := range claims {
 		if p := c.progress.Load(); p != c.reported || time.Since(c.renewed) >= s.options.Lease/3 {
-			rows, due[c] = append(rows, []any{c.job.ID, c.id, encode(p)}), p
+			rows, due[c] = append(rows, []any{c.key, c.id, encode(p)}), p
 		}
 	}
 	if len(rows) == 0 {

@@ -17,8 +17,13 @@ import (
 type row struct {
 	Record
 	version, digest, until, cancelled, now int64
-	next                                   string
+	key, next                              string
 }
+
+// continues reports whether r is a step of a chain that has sent the next step.
+func (r *row) continues() bool { return r.State == Done && r.next != "" }
+
+func (r *row) isDeadLetter() bool { return r.State == Failed || r.State == Cancelled }
 
 // columns are what scan reads, except for the result.
 const columns = `id, state, version, COALESCE(digest, 0), COALESCE(until, 0), COALESCE(cancelled, 0), {now}, COALESCE(next, ''),
@@ -28,11 +33,12 @@ const columns = `id, state, version, COALESCE(digest, 0), COALESCE(until, 0), CO
 func (r *row) scan(rows *sql.Rows) error {
 	var started, updated int64
 	var progress, failure, result []byte
-	err := rows.Scan(&r.ID, &r.State, &r.version, &r.digest, &r.until, &r.cancelled, &r.now, &r.next,
+	err := rows.Scan(&r.key, &r.State, &r.version, &r.digest, &r.until, &r.cancelled, &r.now, &r.next,
 		&r.Task, &r.Queue, &r.Attempt, &r.Node, &r.Args, &started, &updated, &progress, &failure, &result)
 	if err != nil {
 		return err
 	}
+	r.ID = strings.TrimRight(r.key, copyMark)
 	r.Result, r.Updated, r.CancelRequested = result, time.UnixMilli(updated).UTC(), r.cancelled != 0
 	if started != 0 {
 		r.Started = time.UnixMilli(started).UTC()
@@ -47,36 +53,30 @@ func (r *row) scan(rows *sql.Rows) error {
 	return err
 }
 
-// load reads one record. If there is none, its state is Unknown.
-func (s *Store) load(ctx context.Context, id string) (*row, error) {
-	r := &row{Record: Record{ID: id, State: Unknown}}
-	return r, twice(func() error {
-		return s.read(ctx, statement{"SELECT " + columns + ", result FROM magne_job WHERE id = $1", []any{id}, r.scan})
-	})
-}
-
-// maxSteps keeps Get from following a chain whose ids form a cycle.
-const maxSteps = 64
-
 // Get returns the record of a job. If there is none, the state is Unknown and the error is nil.
-func (s *Store) Get(ctx context.Context, id string) (Record, error) {
-	if err := CheckID(id); err != nil {
+//
+// If several queues have run the id, Get returns the first record in this order of states: Running,
+// Waiting, Failed, Cancelled, Expired, Dropped, Done. [Store.List] shows all of them.
+func (s *Store) Get(ctx context.Context, id string) (Record, error) { return s.GetIn(ctx, id, "") }
+
+// GetIn is like [Store.Get], but if the job has a record in the given queue, it ignores other queues.
+func (s *Store) GetIn(ctx context.Context, id, queue string) (Record, error) {
+	current, err := s.current(ctx, id, queue)
+	if err != nil {
 		return Record{}, err
 	}
-	r, err := s.load(ctx, id)
-	for n := 1; err == nil && r.State == Done && r.next != "" && n < maxSteps; n++ {
-		before := r
-		if r, err = s.load(ctx, r.next); r.State == Unknown {
-			r.State, r.Updated = Waiting, before.Updated
-		}
+	return summary(id, current), nil
+}
+
+func (s *Store) current(ctx context.Context, id, queue string) ([]*row, error) {
+	if err := CheckID(id); err != nil {
+		return nil, err
 	}
+	found, err := s.loadChains(ctx, id)
 	if err != nil {
-		return Record{}, fmt.Errorf("store: read job %q: %w", id, err)
+		return nil, fmt.Errorf("store: read job %q: %w", id, err)
 	}
-	if r.ID != id {
-		r.ID, r.Step = id, r.ID
-	}
-	return r.Record, nil
+	return found.current(id, queue), nil
 }
 
 // Wait blocks until the job has ended or ctx ends, and returns the latest record. It keeps trying
@@ -97,23 +97,32 @@ func (s *Store) Wait(ctx context.Context, id string) (Record, error) {
 	}
 }
 
-// Cancel cancels a job, or the current step of a chain, and returns its record. A running task is
-// asked to stop within about a second, and may still succeed. A job that is not running becomes a
-// dead letter when it reaches a worker. That includes a job without a record, because it may still be
-// in its queue. Cancel does not change a job that has ended.
+// Cancel cancels a job, or the current step of a chain, in all queues, and returns its record. A
+// running task is asked to stop within about a second, and may still succeed. A job that is not
+// running becomes a dead letter when it reaches a worker. That includes a job without a record,
+// because it may still be in its queue. Cancel does not change a job that has ended.
 func (s *Store) Cancel(ctx context.Context, id string) (Record, error) {
 	for {
-		r, err := s.Get(ctx, id)
-		if err != nil || r.State.Final() || r.CancelRequested {
-			return r, err
+		current, err := s.current(ctx, id, "")
+		if err != nil {
+			return Record{}, err
 		}
+		key := id
+		if i := slices.IndexFunc(current, func(r *row) bool { return !r.State.Final() && !r.CancelRequested }); i >= 0 {
+			key = current[i].key
+		} else if len(current) > 0 {
+			return summary(id, current), nil
+		}
+		// until also keeps an instance of release 0.3.0 from deleting the record too early.
 		err = s.write(ctx, true, statement{
-			sql: `INSERT INTO magne_job AS j (id, state, version, claim, updated, cancelled) VALUES ($1, 'cancelled', 1, 0, {now}, {now})
+			sql: `INSERT INTO magne_job AS j (id, state, version, claim, updated, cancelled, until)
+			VALUES ($1, 'cancelled', 1, 0, {now}, {now}, {now} + CAST($2 AS BIGINT))
 			ON CONFLICT (id) DO UPDATE SET cancelled = excluded.cancelled, version = j.version + 1,
 			  state = CASE WHEN j.state = 'running' THEN j.state ELSE 'cancelled' END,
-			  updated = CASE WHEN j.state = 'running' THEN j.updated ELSE excluded.updated END
+			  updated = CASE WHEN j.state = 'running' THEN j.updated ELSE excluded.updated END,
+			  until = CASE WHEN j.state = 'running' THEN j.until ELSE excluded.until END
 			WHERE j.state IN ('running', 'waiting')`,
-			args: []any{cmp.Or(r.Step, id)},
+			args: []any{key, longestDelay.Milliseconds()},
 		})
 		if err != nil {
 			return Record{}, fmt.Errorf("store: cancel job %q: %w", id, err)
@@ -145,7 +154,8 @@ type Page struct {
 }
 
 // List returns a page of records, without their results. The most recently changed come first, but
-// with IDPrefix they are sorted by id. Each step of a chain has its own record.
+// with IDPrefix they are sorted by id. Each step of a chain has its own record, and so has each queue
+// that has run an id.
 func (s *Store) List(ctx context.Context, f Filter) (Page, error) {
 	f.Limit = cmp.Or(f.Limit, 50)
 	st, err := f.statement()
@@ -153,10 +163,11 @@ func (s *Store) List(ctx context.Context, f Filter) (Page, error) {
 		return Page{}, err
 	}
 	page := Page{Jobs: []Record{}}
+	var keys []string
 	st.row = func(rows *sql.Rows) error {
 		var r row
 		err := r.scan(rows)
-		page.Jobs = append(page.Jobs, r.Record)
+		page.Jobs, keys = append(page.Jobs, r.Record), append(keys, r.key)
 		return err
 	}
 	if err := s.read(ctx, st); errors.Is(err, context.DeadlineExceeded) && f.Grep != "" {
@@ -166,8 +177,7 @@ func (s *Store) List(ctx context.Context, f Filter) (Page, error) {
 	}
 	if len(page.Jobs) > f.Limit {
 		page.Jobs = page.Jobs[:f.Limit]
-		last := &page.Jobs[f.Limit-1]
-		page.Next = fmt.Sprintf("%d:%s", last.Updated.UnixMilli(), last.ID)
+		page.Next = fmt.Sprintf("%d:%s", page.Jobs[f.Limit-1].Updated.UnixMilli(), keys[f.Limit-1])
 	}
 	return page, nil
 }

@@ -30,7 +30,7 @@ func States() []State { return []State{Running, Waiting, Done, Failed, Cancelled
 // Final reports whether a job in this state has ended.
 func (s State) Final() bool { return s != Unknown && s != Running && s != Waiting }
 
-// Record is what the store knows about a job. For a chain, it describes the current step.
+// Record is what the store knows about a job in one queue. For a chain, it describes the current step.
 type Record struct {
 	ID    string `json:"id"`
 	State State  `json:"state"`
@@ -82,6 +82,8 @@ func CheckID(id string) error {
 		return fmt.Errorf("%w: the job id %.40q... has %d bytes, and the limit is %d", ErrInvalid, id, len(id), MaxID)
 	case clean(id, MaxID) != id:
 		return fmt.Errorf("%w: the job id %.40q contains a NUL character or is not UTF-8", ErrInvalid, id)
+	case strings.HasSuffix(id, copyMark):
+		return fmt.Errorf("%w: the job id %.40q ends with U+FDD0, which is reserved", ErrInvalid, id)
 	}
 	return nil
 }

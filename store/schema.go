@@ -18,9 +18,10 @@ var ErrNewerSchema = errors.New("the database has a newer schema")
 
 // schema creates whatever is missing. Times are Unix milliseconds by the database's clock.
 //
-// In magne_job, claim identifies the attempt that may write the outcome. until is the end of its
-// lease, or the due time of a waiting job. cancelled is when cancellation was requested, and next is
-// the id of the chain's next step.
+// In magne_job, id is the key of a record; see copies.go. claim identifies the attempt that may write
+// the outcome. until is the end of its lease, the due time of a waiting job, or the latest time at
+// which the message of a cancelled job can be due. cancelled is when cancellation was requested. next
+// is the id of the chain's next step, and until is then 0 once the sweep has seen that step's record.
 //
 // The indexes by task and by queue are on an expression, so that each list has only one index that it
 // can use; see Filter.byState. With separate columns, the planners may choose one that matches most rows.
@@ -55,6 +56,7 @@ func postgres() *dialect {
 		"{collate}", ` COLLATE "C"`,
 		"{now}", "CAST(EXTRACT(EPOCH FROM statement_timestamp()) * 1000 AS BIGINT)",
 		"{rows}", "jsonb_array_elements(CAST(CAST($1 AS TEXT) AS jsonb))",
+		"{among}", "= ANY (ARRAY(SELECT jsonb_array_elements_text(CAST(CAST($1 AS TEXT) AS jsonb))))",
 		"{unsynced}", "set_config('synchronous_commit', 'off', true) IS NOT NULL",
 	)}
 }
@@ -64,6 +66,7 @@ func sqlite() *dialect {
 		"{collate}", "",
 		"{now}", "CAST(ROUND((julianday('now') - 2440587.5) * 86400000) AS INTEGER)",
 		"{rows}", "json_each($1)",
+		"{among}", "IN (SELECT value FROM json_each($1))",
 		"{unsynced}", "true",
 	)}
 }

@@ -24,6 +24,7 @@ const (
 // change is one pending write of a record.
 type change struct {
 	claim   *Claim
+	key     string
 	outcome Outcome // its State is Running for the claim itself
 	queued  time.Time
 	done    func(written bool, err error) // may be nil; only a claim can get an error
@@ -48,17 +49,16 @@ func (q *writeQueue) add(c *change) {
 }
 
 // take removes and returns a batch of final outcomes, or of the other changes. PostgreSQL refuses a
-// batch that has an id twice.
+// batch that has a key twice.
 func (q *writeQueue) take(final bool) (batch []*change) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	ids, bytes := map[string]bool{}, 0
+	keys, bytes := map[string]bool{}, 0
 	q.changes = slices.DeleteFunc(q.changes, func(c *change) bool {
-		id := c.claim.job.ID
-		if c.outcome.State.Final() != final || ids[id] || len(batch) == batchRows || bytes > batchBytes {
+		if c.outcome.State.Final() != final || keys[c.key] || len(batch) == batchRows || bytes > batchBytes {
 			return false
 		}
-		ids[id], batch, bytes = true, append(batch, c), bytes+len(c.outcome.Result)
+		keys[c.key], batch, bytes = true, append(batch, c), bytes+len(c.outcome.Result)
 		return true
 	})
 	return batch
@@ -159,7 +159,7 @@ func (s *Store) flush(ctx context.Context) error {
 //
 // A claim is written if the record has not changed since it was read. Its outcome is written if no
 // other claim has replaced it. An outcome without a claim (see noClaim) never replaces a different
-// final state.
+// final state, or the record of another queue.
 const upsert = `INSERT INTO magne_job AS j
   (id, state, version, claim, queue, task, digest, attempt, node, next, started, updated, until, cancelled, args, progress, error, result)
 SELECT value->>0, value->>1, CAST(value->>2 AS BIGINT), CAST(value->>3 AS BIGINT), value->>4, value->>5,
@@ -176,6 +176,7 @@ ON CONFLICT (id) DO UPDATE SET
   args = COALESCE(excluded.args, j.args), progress = excluded.progress, result = excluded.result,
   error = CASE WHEN excluded.state = 'waiting' OR excluded.state = 'running' THEN COALESCE(excluded.error, j.error) ELSE excluded.error END
 WHERE CASE
+  WHEN excluded.claim <= 0 AND excluded.queue <> '' AND j.queue NOT IN ('', excluded.queue) THEN false
   WHEN excluded.claim <= 0 THEN j.state IN ('waiting', excluded.state) OR j.state = 'running' AND (j.until < excluded.updated OR excluded.claim < 0)
   WHEN excluded.claim = j.claim THEN j.state IN ('running', 'waiting') OR excluded.state NOT IN ('running', 'waiting')
   ELSE j.version = excluded.version - 1 END
@@ -188,7 +189,7 @@ func (s *Store) commit(ctx context.Context, batch []*change) error {
 		return nil
 	}
 	// Instances that lock rows in the same order cannot deadlock.
-	slices.SortFunc(batch, func(a, b *change) int { return strings.Compare(a.claim.job.ID, b.claim.job.ID) })
+	slices.SortFunc(batch, func(a, b *change) int { return strings.Compare(a.key, b.key) })
 	rows := make([][]any, len(batch))
 	for i, c := range batch {
 		rows[i] = c.row()
@@ -208,12 +209,42 @@ func (s *Store) commit(ctx context.Context, batch []*change) error {
 		s.queue.putBack(batch)
 		return err
 	}
+	return s.report(ctx, batch, written)
+}
+
+// report tells the senders of a committed batch what has been written. An outcome without a claim
+// first tries the first record of its id. If its queue has another record, it goes back into the queue
+// of changes with that key.
+func (s *Store) report(ctx context.Context, batch []*change, written map[string]bool) error {
+	var refused []*change
+	var ids []string
 	for _, c := range batch {
-		if s.latency.add(time.Since(c.queued)); c.done != nil {
-			c.done(written[c.claim.job.ID], nil)
+		if c.claim.key == "" && !written[c.key] {
+			refused, ids = append(refused, c), append(ids, c.claim.job.ID)
+		} else {
+			s.finish(c, written[c.key])
+		}
+	}
+	found := snapshot{}
+	if err := s.load(ctx, found, ids...); err != nil {
+		s.queue.putBack(refused)
+		return err
+	}
+	for _, c := range refused {
+		if key := found[c.claim.job.ID].recordFor(&c.claim.job).key; key > c.key {
+			c.key = key
+			s.queue.putBack([]*change{c})
+		} else {
+			s.finish(c, false)
 		}
 	}
 	return nil
+}
+
+func (s *Store) finish(c *change, written bool) {
+	if s.latency.add(time.Since(c.queued)); c.done != nil {
+		c.done(written, nil)
+	}
 }
 
 // row returns the values of a change for upsert.
@@ -230,7 +261,7 @@ func (c *change) row() []any {
 		progress = encode(p)
 	}
 	return []any{
-		j.ID, o.State, c.claim.version, c.claim.id, clean(j.Queue, MaxID), null(clean(j.Task, MaxID)), null(j.Digest), j.Attempt,
+		c.key, o.State, c.claim.version, c.claim.id, j.Queue, null(clean(j.Task, MaxID)), null(j.Digest), j.Attempt,
 		clean(j.Node, MaxID), null(clean(o.Next, MaxID)), until, null(c.claim.uncancel),
 		null(j.Args), progress, failure, null(string(o.Result)),
 	}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -23,22 +22,7 @@ type release struct{ name, program, sdk string }
 // buildPrevious builds the previous release from the history of this clone.
 func buildPrevious(t *testing.T) release {
 	t.Helper()
-	root, dir := filepath.Dir(testenv.File(t, "go.mod")), t.TempDir()
-	if exec.Command("git", "-C", root, "cat-file", "-e", previousRelease+"^{commit}").Run() != nil {
-		t.Skipf("this clone lacks the commit %s; `git fetch --unshallow` gets it", previousRelease)
-	}
-	archive := filepath.Join(dir, "source.tar")
-	for _, args := range [][]string{
-		{"git", "-C", root, "archive", "-o", archive, previousRelease},
-		{"tar", "-xf", archive},
-		{"go", "build", "-buildvcs=false", "./cmd/magne-actors"},
-	} {
-		cmd := exec.CommandContext(t.Context(), args[0], args[1:]...)
-		cmd.Dir = dir
-		if out, err := cmd.CombinedOutput(); err != nil {
-			t.Fatalf("%v: %v\n%s", args, err, out)
-		}
-	}
+	dir := instance.Release(t, previousRelease)
 	return release{"old", filepath.Join(dir, "magne-actors"), filepath.Join(dir, "sdk")}
 }
 

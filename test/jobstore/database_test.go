@@ -49,6 +49,10 @@ func TestPostgres(t *testing.T) {
 		_, err := store.Open(t.Context(), open(t, server.URL+"&dbname=ascii"), store.Options{})
 		wantError(t, err, "SQL_ASCII")
 	})
+	t.Run("the dump of a release", func(t *testing.T) {
+		exec(t, admin, "CREATE DATABASE stored")
+		testStoredPostgres(t, server.URL+"&dbname=stored")
+	})
 	t.Run("the server is stopped", func(t *testing.T) {
 		testOutage(t, open(t, server.URL), "connect", server.Stop, server.Start)
 	})

@@ -22,6 +22,12 @@ func storeCases() []testCase {
 		{"one of many claims wins", testRace},
 		{"unique keys", testKeys},
 		{"list and sweep", testListAndSweep},
+		{"an id in several queues", testCopies},
+		{"cancelling an id in several queues", testCancelCopies},
+		{"one claim wins in each queue", testRaceOfCopies},
+		{"the sweep keeps cancellations", testSweepOfCancellations},
+		{"the sweep keeps chains", testSweepOfChains},
+		{"keep_failed is shorter than keep", testShortKeepFailed},
 	}
 }
 

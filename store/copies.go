@@ -1,0 +1,173 @@
+package store
+
+import (
+	"cmp"
+	"context"
+	"database/sql"
+	"slices"
+	"strings"
+)
+
+// This file reads the records of an id. Each queue that gets a message with the id has its own record.
+//
+// The first record has the id as its primary key, which is all that release 0.3.0 reads and writes.
+// Each further one has the key of the one before, followed by copyMark. So the schema is the same for
+// all releases, and every record can be found by its exact key. The sweep deletes the last one first,
+// which leaves no gaps.
+
+// copyMark is a noncharacter, which Unicode reserves for internal use. No id may end with it.
+const copyMark = "\uFDD0"
+
+// copies holds the records of one id, in the order of their keys.
+type copies []*row
+
+// of returns the record of a queue, or nil. A record without a queue, such as a cancellation whose
+// message has not arrived yet, belongs to whichever queue asks.
+//
+// Release 0.3.0 moves the first record to the queue that last ran the id. A queue may then have two
+// records, and the newer one counts.
+func (all copies) of(queue string) (own *row) {
+	for _, r := range all {
+		if (r.Queue == queue || r.Queue == "" || queue == "") && (own == nil || r.Updated.After(own.Updated)) {
+			own = r
+		}
+	}
+	return own
+}
+
+// recordFor returns the record that a job has to use. If it has none yet, the state is Unknown.
+func (all copies) recordFor(j *Job) *row {
+	if own := all.of(j.Queue); own != nil {
+		return own
+	}
+	for _, r := range all { // a dead letter that was replayed to another queue keeps its record
+		if !j.Replayed.IsZero() && r.isDeadLetter() && (r.digest == 0 || r.digest == j.Digest) {
+			return r
+		}
+	}
+	key := j.ID
+	for _, r := range all {
+		if r.key == key {
+			key += copyMark
+		}
+	}
+	return &row{Record: Record{ID: j.ID, State: Unknown}, key: key}
+}
+
+// cancels reports whether the id has a request to cancel that no later replay of j has undone.
+func (all copies) cancels(j *Job) bool {
+	return slices.ContainsFunc(all, func(r *row) bool { return r.cancelled != 0 && j.Replayed.UnixMilli() < r.cancelled })
+}
+
+// snapshot holds the records of several ids. It has an empty entry for an id without records.
+type snapshot map[string]copies
+
+// load adds the records of ids to the snapshot. It needs one query, unless an id has several records.
+func (s *Store) load(ctx context.Context, into snapshot, ids ...string) error {
+	for _, id := range ids {
+		into[id] = nil
+	}
+	for from, to := 0, 2; len(ids) > 0; from, to = to, 4*to {
+		var keys []string
+		for _, id := range ids {
+			for n := from; n < to; n++ {
+				keys = append(keys, id+strings.Repeat(copyMark, n))
+			}
+		}
+		found, err := s.loadKeys(ctx, keys)
+		if err != nil {
+			return err
+		}
+		ids = nil
+		for _, r := range found {
+			if into[r.ID] = append(into[r.ID], r); len(r.key) == len(r.ID)+(to-1)*len(copyMark) {
+				ids = append(ids, r.ID) // it may have more
+			}
+		}
+	}
+	return nil
+}
+
+func (s *Store) loadKeys(ctx context.Context, keys []string) (found []*row, err error) {
+	st := statement{
+		"SELECT " + columns + ", result FROM magne_job WHERE id {among}",
+		[]any{encode(keys)},
+		func(rows *sql.Rows) error {
+			found = append(found, new(row))
+			return found[len(found)-1].scan(rows)
+		},
+	}
+	err = twice(func() error { found = nil; return s.read(ctx, st) })
+	slices.SortFunc(found, func(a, b *row) int { return cmp.Compare(a.key, b.key) })
+	return found, err
+}
+
+func (s *Store) copiesOf(ctx context.Context, id string) (copies, error) {
+	found := snapshot{}
+	err := s.load(ctx, found, id)
+	return found[id], err
+}
+
+// maxSteps is the greatest number of steps in a chain.
+const maxSteps = 64
+
+// loadChains returns the records of ids, and those of the later steps of their chains.
+func (s *Store) loadChains(ctx context.Context, ids ...string) (snapshot, error) {
+	found := snapshot{}
+	for n := 0; len(ids) > 0 && n < maxSteps; n++ {
+		if err := s.load(ctx, found, ids...); err != nil {
+			return nil, err
+		}
+		var next []string
+		for _, id := range ids {
+			for _, r := range found[id] {
+				if _, loaded := found[r.next]; r.continues() && !loaded {
+					next, found[r.next] = append(next, r.next), nil
+				}
+			}
+		}
+		ids = next
+	}
+	return found, nil
+}
+
+// current returns the record of each copy of a job, or of the current step if the copy is a chain. A
+// step that has not started yet is Waiting. If queue is not empty, only the copy of that queue counts.
+func (found snapshot) current(id, queue string) (all []*row) {
+	steps := []string{id}
+	for i := 0; i < len(steps); i++ {
+		records := found[steps[i]]
+		if own := records.of(queue); queue != "" && own != nil {
+			records = copies{own}
+		}
+		for _, r := range records {
+			switch {
+			case r != records.of(r.Queue) && r.Queue != "": // replaced by a newer record
+			case !r.continues():
+				all = append(all, r)
+			case len(found[r.next]) == 0:
+				all = append(all, &row{Record: Record{ID: r.next, State: Waiting, Updated: r.Updated}, key: r.next})
+			case !slices.Contains(steps, r.next):
+				steps = append(steps, r.next)
+			}
+		}
+	}
+	if len(all) == 0 { // there is no record, or the ids of the steps form a cycle
+		return found[id]
+	}
+	return all
+}
+
+// summary returns the record that stands for all copies of a job: one that has not ended if there is
+// one, and otherwise one that has not succeeded. So the job is Done only if every copy is.
+func summary(id string, current []*row) Record {
+	if len(current) == 0 {
+		return Record{ID: id, State: Unknown}
+	}
+	order := []State{Running, Waiting, Failed, Cancelled, Expired, Dropped, Done}
+	r := slices.MinFunc(current, func(a, b *row) int { return slices.Index(order, a.State) - slices.Index(order, b.State) }).Record
+	if r.ID != id {
+		r.ID, r.Step = id, r.ID
+	}
+	return r
+}
