@@ -17,11 +17,14 @@ step() { # COMMAND...
 	fi
 }
 
-# failures FILE: prints the first lines of each failed test, and the end of the output.
+# failures FILE: prints the first lines of each failed test, or else the end of the output.
 failures() {
-	grep -aE -A 12 -m 20 '^(--- FAIL|panic:|WARNING: DATA RACE)' "$1" | grep -av '^ok ' | cut -c 1-300 || true
-	echo ...
-	grep -avE '^(ok |SKIPPED:)' "$1" | tail -n 30 | cut -c 1-300 || true
+	if grep -aqE '^(--- FAIL|panic:)' "$1"; then
+		grep -aE -A 12 -m 20 '^(--- FAIL|panic:|WARNING: DATA RACE)' "$1" | grep -avE '^(ok |SKIPPED:|FAILED:)'
+		grep -a '^FAILED:' "$1"
+	else
+		grep -avE '^(ok |SKIPPED:)' "$1" | tail -n 40
+	fi | cut -c 1-300 || true
 }
 
 summary() {

@@ -28,6 +28,8 @@ import (
 	"sync"
 )
 
+const resultsVariable = "MAGNE_TEST_RESULTS"
+
 func main() {
 	if err := run(os.Stdout, os.Args[1:]); err != nil {
 		fmt.Fprintln(os.Stderr, "gotest:", err)
@@ -44,7 +46,7 @@ func run(out io.Writer, args []string) error {
 	if end < 0 || end == len(args)-1 {
 		return errors.New("usage: gotest [-remaining] FLAG... -- PACKAGE")
 	}
-	flags, file := args[:end], os.Getenv("MAGNE_TEST_RESULTS")
+	flags, file := args[:end], os.Getenv(resultsVariable)
 	packages, err := list(args[end+1:])
 	if err != nil {
 		return err
@@ -70,6 +72,8 @@ func run(out io.Writer, args []string) error {
 func goCommand(module string, args ...string) *exec.Cmd {
 	cmd := exec.Command(cmp.Or(os.Getenv("GO"), "go"), args...)
 	cmd.Dir, cmd.Stderr = module, os.Stderr
+	// The program under test reads variables that begin with MAGNE_.
+	cmd.Env = slices.DeleteFunc(cmd.Environ(), func(v string) bool { return strings.HasPrefix(v, resultsVariable+"=") })
 	return cmd
 }
 

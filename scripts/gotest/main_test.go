@@ -79,7 +79,7 @@ func TestEveryTestRunsOnce(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	t.Setenv("MAGNE_TEST_RESULTS", filepath.Join(t.TempDir(), "results"))
+	t.Setenv(resultsVariable, filepath.Join(t.TempDir(), "results"))
 	var out strings.Builder
 	if err := run(&out, []string{"-short", "--", "./..."}); err == nil {
 		t.Error("a failed test caused no error")

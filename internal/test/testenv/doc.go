@@ -13,6 +13,9 @@
 // stops it. If MAGNE_TEST_AMQP_URL is set, tests use that broker instead. If RabbitMQ is not
 // installed, the test is skipped, or fails when CI=true.
 //
+// Under -short, every function that provides a server skips the test; see [Integration]. Tests wait
+// with [Eventually], and [Timeout] is their one time limit.
+//
 // Nodes run RabbitMQ 4.2 if scripts/install-deps.sh has installed it, and otherwise the system's
 // RabbitMQ. MAGNE_TEST_RABBITMQ selects another one, by version (3.10) or by the path of a conda
 // prefix. A test that depends on the version reads [Node.Version], or uses [Require4], [DenyingNode]
