@@ -71,7 +71,10 @@ func TestAlarm(t *testing.T) {
 		name string
 		run  func(t *testing.T, node *testenv.Node)
 	}{
-		{"spool", spoolDuringAlarm}, {"spool killed", spoolKilled}, {"remove a pool", removeWithCopies}, {"publish", publishWaitsForTheAlarm},
+		{"spool", spoolDuringAlarm},
+		{"spool killed", spoolKilled},
+		{"remove a pool", removeWithCopies},
+		{"publish", publishWaitsForTheAlarm},
 		{"publish times out", publishTimesOutDuringAlarm},
 	} {
 		t.Run(test.name, func(t *testing.T) { test.run(t, node) })

@@ -24,7 +24,7 @@ func TestPython(t *testing.T) {
 	t.Parallel()
 	python := testenv.Program(t, "python3")
 	files, _ := filepath.Glob(testenv.File(t, "sdk/python/test_*.py")) // the pattern is valid
-	args := []string{"-B", "-m", "unittest", "discover"} // only discovery lets a module skip itself
+	args := []string{"-B", "-m", "unittest", "discover"}               // only discovery lets a module skip itself
 	for _, file := range files {
 		text, err := os.ReadFile(file)
 		if err != nil {
