@@ -260,6 +260,7 @@ func (r *router) endLost(x *run) bool {
 // of first settles all its deliveries.
 func (r *router) join(first, x *run) {
 	if r.hasNoDelivery(first) {
+		first.adopted = true
 		r.pool.counters.adopted.Add(1)
 		r.pool.log.Debug("a redelivered message is still running", r.pool.logAttrs(first)...)
 	} else {

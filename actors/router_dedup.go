@@ -129,7 +129,7 @@ func (r *results) lost(s *subscription) {
 
 // acked remembers that x was acked on the consumer of s, in case the ack does not reach the broker.
 func (r *results) acked(x *run, s *subscription) {
-	if x.key.ID == "" {
+	if x.key.ID == "" || !x.early && x.verdict.unconfirmed && !x.copied {
 		return
 	}
 	var at time.Time

@@ -31,6 +31,10 @@ func (r *router) onFinished(x *run) {
 
 // conclude carries out the verdict of a run that no worker holds any more.
 func (r *router) conclude(x *run) {
+	if r.mustRunAgain(x) {
+		r.pool.log.Info("the job runs again, because the connection was lost and a message that its task has published may be lost too", r.pool.logAttrs(x)...)
+		x.verdict = &verdict{action: requeueIt, attempt: x.verdict.attempt}
+	}
 	if x.isCall() && x.verdict.acksAtOnce() && x.state.Load() == stateDone { // otherwise the reply was built when the task first ran
 		x.verdict.reply = x.reply()
 	}
@@ -50,6 +54,10 @@ func (r *router) conclude(x *run) {
 		r.settle(x, broker.Ack)
 	case v.action == requeueIt:
 		r.settle(x, broker.Requeue)
+	case v.rejection == rejectOnly:
+		r.pool.log.Info("rejecting a message, for the queue's dead-letter exchange", v.attrs(r.pool.logAttrs(x)...)...)
+		x.published()
+		r.settle(x, broker.Reject)
 	case v.action == reassignIt:
 		r.reassign(x)
 	default:
@@ -87,6 +95,9 @@ func (r *router) abandon(x *run) {
 func (r *router) settle(x *run, v broker.Verdict) bool {
 	if !r.remove(x) {
 		return false
+	}
+	if v == broker.Ack && !x.early && x.verdict.rejection != notRejected {
+		v = broker.Reject
 	}
 	told, lost := x.early, 0
 	switch {

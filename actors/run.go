@@ -113,6 +113,7 @@ type runTracking struct {
 	stage      stage
 	early      bool       // the deliveries were acked before the task ended; see task.Settle
 	owed       bool       // that early ack failed, so the message will be redelivered
+	adopted    bool       // its delivery was lost, and a redelivery has joined it
 	orphan     bool       // counted in routerStats.orphans
 	warned     bool       // the warning about the ack timeout has been logged
 	until      time.Time  // when the task is abandoned; zero means never
@@ -151,7 +152,7 @@ var (
 // setVerdict gives x a verdict that equals v. A call and a job with a record need their own, because
 // the router adds the reply and the record to it.
 func (x *run) setVerdict(v *verdict) {
-	if v.acksAtOnce() && v.attempt == 1 && v.reason == "" && !x.isCall() && !x.generation.pool.Store {
+	if v.acksAtOnce() && v.attempt == 1 && v.reason == "" && !v.unconfirmed && !x.isCall() && !x.generation.pool.Store {
 		x.verdict = firstSuccess
 	} else {
 		x.verdict = new(*v)

@@ -47,6 +47,11 @@ type verdict struct {
 	followUps   *followUps    // for ackIt: jobs to publish before the ack, or nil
 	record      *record       // where the final outcome is written before the ack, or nil
 
+	// unconfirmed means that the task has published a message on its own connection without getting a
+	// confirm. The verdict then holds only for the delivery that the task ran for.
+	unconfirmed bool
+	rejection   rejection // for deadLetterIt
+
 	// For reasonReturned: the values to record in the republished message's headers.
 	returns uint8
 	suspect bool
@@ -58,9 +63,9 @@ type verdict struct {
 func (v *verdict) acksAtOnce() bool { return v.action == ackIt && v.followUps == nil && v.reply == nil }
 
 // isResult reports whether the verdict is worth storing for a redelivery, which it is not if the job
-// is only requeued or reassigned.
+// is only requeued or reassigned, or if a message that its task has published may be lost.
 func (v *verdict) isResult() bool {
-	return v.action == ackIt || v.action == retryIt || v.action == deadLetterIt
+	return !v.unconfirmed && (v.action == ackIt || v.action == retryIt || v.action == deadLetterIt)
 }
 
 // flatten replaces the error with its text, on the task's goroutine. The Error method of a handler's

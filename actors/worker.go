@@ -230,6 +230,7 @@ func (w *worker) end(x *run, err error) {
 	} else {
 		v = w.pool.verdictOn(x, err, context.Cause(&x.context))
 	}
+	v.addSettlement(x, err)
 }
 
 // finish reports the verdict of a run to the router. It runs in a deferred call, and panicked is the

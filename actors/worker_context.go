@@ -28,10 +28,11 @@ type taskContext struct {
 	onCancel  atomic.Pointer[func()] // see WatchCancel
 	stopTimer context.CancelFunc     // cancels base; nil if the pool has no timeout
 
-	settled atomic.Bool // the task has called task.Settle
-	retried atomic.Pointer[ownRetry]
-	result  atomic.Pointer[result]
-	sent    atomic.Pointer[sentList]
+	settled    atomic.Bool   // the task has called task.Settle
+	settlement atomic.Uint32 // the process.Settlement in the worker's reply
+	retried    atomic.Pointer[ownRetry]
+	result     atomic.Pointer[result]
+	sent       atomic.Pointer[sentList]
 }
 
 type cancellable struct {

@@ -1,6 +1,12 @@
 package publisher
 
-import "fmt"
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/magne-actors/magne-actors/broker"
+)
 
 // Outcome says where an accepted publication is stored. The zero value means that it was not
 // accepted.
@@ -63,6 +69,13 @@ func (e *Error) Error() string {
 		return fmt.Sprintf("publish message %s, try %d: %v", e.MessageID, e.Tries, e.Err)
 	}
 	return fmt.Sprintf("publish message %s: %v", e.MessageID, e.Err)
+}
+
+// Unconfirmed reports whether the Publisher gave up waiting for the broker, as it does during an
+// outage. If a task fails with such an error and its own delivery was lost too, its job runs again
+// without using up an attempt.
+func (e *Error) Unconfirmed() bool {
+	return errors.Is(e.Err, broker.ErrUnknown) || errors.Is(e.Err, context.DeadlineExceeded) || errors.Is(e.Err, context.Canceled)
 }
 
 // Unwrap returns the reason.

@@ -210,10 +210,10 @@ func (d *decoder) worker(f *Frame) {
 		f.SDK, f.PID = d.str(keySDK), d.count(keyPID, 0, 0)
 	case OK:
 		f.ID, f.Message = d.id(), d.str(keyMsg)
-		f.Kind, f.After = d.str(keyKind), d.millis(keyAfter)
+		f.Kind, f.After, f.Unconfirmed = d.str(keyKind), d.millis(keyAfter), d.boolean(keyUnconfirmed)
 	case Error:
 		f.ID, f.Kind, f.Message = d.id(), d.str(keyKind), d.str(keyMsg)
-		f.Permanent = d.boolean(keyPermanent)
+		f.Permanent, f.Unconfirmed, f.Reject = d.boolean(keyPermanent), d.boolean(keyUnconfirmed), d.boolean(keyReject)
 	case Retry:
 		f.ID, f.After, f.Message = d.id(), d.millis(keyAfter), d.str(keyMsg)
 	case Begin:

@@ -181,11 +181,14 @@ func (e *encoder) worker(f *Frame) {
 		e.str(keyKind, f.Kind)
 		e.millis(keyAfter, f.After)
 		e.str(keyMsg, f.Message)
+		e.flag(keyUnconfirmed, f.Unconfirmed)
 	case Error:
 		e.integer(keyID, f.ID)
 		e.str(keyKind, f.Kind)
 		e.str(keyMsg, f.Message)
 		e.flag(keyPermanent, f.Permanent)
+		e.flag(keyUnconfirmed, f.Unconfirmed)
+		e.flag(keyReject, f.Reject)
 	case Retry:
 		e.integer(keyID, f.ID)
 		e.millis(keyAfter, f.After)

@@ -65,8 +65,8 @@ const (
 const (
 	Step     Type = "step"     // Message
 	Hello    Type = "hello"    // Proto, Tasks, Concurrency, Caps, SDK, PID
-	OK       Type = "ok"       // ID, Body (the result), Message (why the result was dropped); Kind and After if the worker published a retry itself
-	Error    Type = "error"    // ID, Kind, Message, Permanent, Body: a traceback
+	OK       Type = "ok"       // ID, Body (the result), Message (why the result was dropped), Unconfirmed; Kind and After if the worker published a retry itself
+	Error    Type = "error"    // ID, Kind, Message, Permanent, Unconfirmed, Reject, Body: a traceback
 	Retry    Type = "retry"    // ID, After, Message
 	Decline  Type = "decline"  // ID
 	Begin    Type = "begin"    // ID, Settle, Limit, After, Keep
@@ -138,6 +138,9 @@ type Frame struct {
 	Level     string          // log level: debug, info, warning, error, or the worker's own name for it
 	Fields    json.RawMessage // log attributes as a JSON object, or nil
 	N         uint64          // ping number, which the pong repeats
+
+	Unconfirmed bool // the task has published a message on its own connection, and the broker has not confirmed it
+	Reject      bool // reject the message instead of acking it; with Permanent, publish a dead letter first
 }
 
 // Limits are the maximum sizes of the frames that are read and written. The zero value uses the

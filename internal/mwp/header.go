@@ -45,6 +45,8 @@ const (
 	keyMark
 	keySignal
 	keyKeep
+	keyUnconfirmed
+	keyReject
 	numKeys
 )
 
@@ -52,7 +54,7 @@ const (
 var keyNames = [numKeys]string{
 	"t", "len", "id", "name", "attempt", "deadline_ms", "ct", "hdr", "proto", "tasks", "concurrency", "caps", "sdk", "pid",
 	"slot", "max_header", "max_body", "beat_ms", "kind", "msg", "permanent", "after_ms", "pct", "reason", "level", "f", "n",
-	"settle", "limit_ms", "mark", "signal", "keep",
+	"settle", "limit_ms", "mark", "signal", "keep", "unconfirmed", "reject",
 }
 
 func (k key) String() string { return keyNames[k] }

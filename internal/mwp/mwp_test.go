@@ -173,8 +173,9 @@ func frames() *rapid.Generator[mwp.Frame] {
 			f.Proto, f.Tasks, f.Concurrency = count.Draw(t, "proto"), texts.Draw(t, "tasks"), max(1, count.Draw(t, "c"))
 			f.Caps, f.SDK, f.PID = texts.Draw(t, "caps"), text.Draw(t, "sdk"), count.Draw(t, "pid")
 		case mwp.OK:
-			f.ID, f.Body = id.Draw(t, "id"), body.Draw(t, "body")
+			f.ID, f.Body, f.Unconfirmed = id.Draw(t, "id"), body.Draw(t, "body"), rapid.Bool().Draw(t, "unconfirmed")
 		case mwp.Error:
+			f.Unconfirmed, f.Reject = rapid.Bool().Draw(t, "unconfirmed"), rapid.Bool().Draw(t, "reject")
 			f.ID, f.Kind, f.Message = id.Draw(t, "id"), text.Draw(t, "kind"), text.Draw(t, "msg")
 			f.Permanent, f.Body = rapid.Bool().Draw(t, "permanent"), body.Draw(t, "body")
 		case mwp.Retry:

@@ -115,7 +115,10 @@ func replyFor(id uint64, err error, cancelled *CancelError) *mwp.Frame {
 		f.Permanent = true
 		return f
 	default:
-		return failure(id, err, cancelled)
+		f := failure(id, err, cancelled)
+		var publishing interface{ Unconfirmed() bool } // an error of broker/publisher
+		f.Unconfirmed = errors.As(err, &publishing) && publishing.Unconfirmed()
+		return f
 	}
 }
 

@@ -14,6 +14,10 @@ class SendError extends Error {
     this.name = new.target.name
     this.id = id
   }
+
+  get [internal.UNCONFIRMED]() {
+    return !(this instanceof Unroutable)
+  }
 }
 
 /** The job was not sent. */

@@ -48,6 +48,7 @@ const OPTIONS = ['queue', 'delay', 'at', 'id', 'priority', 'expires', 'headers']
 const HEADERS = 128 // the most headers that a job may have
 const DEFINITION = Symbol.for('magne-actors.definition') // marks what define() returns
 const TASKS = Symbol.for('magne-actors.tasks') // how Jobs.fake reaches the tasks of a Worker
+const UNCONFIRMED = Symbol.for('magne-actors.unconfirmed') // marks the errors of Jobs that a broker outage can cause
 const OPENTELEMETRY = Symbol.for('opentelemetry.js.api.1') // the global under which an OpenTelemetry SDK registers
 const UNREAD = 20 // milliseconds for which a busy worker leaves tasks in its pipe; the supervisor takes them back after 10
 const EMPTY = Buffer.alloc(0)
@@ -957,8 +958,17 @@ function fail(channel, ctx, e) {
     return
   }
   const head = { t: 'error', id: ctx.id, kind: clip(e?.constructor?.name ?? typeof e).slice(0, 256), msg: message, permanent: e instanceof Discard }
+  if (!head.permanent && failedToSend(e)) Object.assign(head, { unconfirmed: true })
   const trace = Buffer.from(util.inspect(e))
   channel.send(head, trace.subarray(-Math.min(TRACE, channel.maxBody)))
+}
+
+/** Whether e, or one of its causes, says that the broker has not confirmed a job. @param {any} e */
+function failedToSend(e) {
+  for (let depth = 0; e && depth < 16; e = e.cause, depth++) { // causes can form a cycle
+    if (e[UNCONFIRMED]) return true
+  }
+  return false
 }
 
 /** Converts seconds to milliseconds. Invalid values such as Infinity become 0, which uses the pool's backoff. @param {any} seconds */
@@ -989,7 +999,7 @@ function clip(text) {
 
 // For the other files of the package magne-actors, which check jobs in the same way.
 const internal = {
-  HEADERS, LONGEST, TASKS, VERSION, argument, checkInput, checkOptions, checkText, checkTime, definitionOf, delayOf, encode, known, merge, only,
+  HEADERS, LONGEST, TASKS, UNCONFIRMED, VERSION, argument, checkInput, checkOptions, checkText, checkTime, definitionOf, delayOf, encode, known, merge, only,
   openTelemetry, parse, storage, written,
 }
 

@@ -1440,8 +1440,19 @@ def _reply(channel: _Channel, ctx: Context, result: Any, error: Optional[BaseExc
     head = {"t": "error", "id": ctx.id, "kind": type(error).__name__[:256], "msg": message}
     if isinstance(error, Discard):
         head["permanent"] = True
+    elif any(getattr(type(cause), "_unconfirmed", False) for cause in _causes(error)):
+        head["unconfirmed"] = True
     trace = "".join(traceback.format_exception(type(error), error, error.__traceback__))
     channel.send(head, trace[-_TRACE:].encode(errors="replace")[-channel.max_body :])
+
+
+def _causes(error: Optional[BaseException]) -> Iterator[BaseException]:
+    """Yield an exception, and those that it was raised from or during."""
+    for _ in range(16):  # causes can form a cycle
+        if error is None:
+            return
+        yield error
+        error = error.__cause__ or error.__context__
 
 
 def _milliseconds(seconds: Union[float, datetime.timedelta]) -> int:

@@ -129,6 +129,7 @@ func (w *worker) settled(f *mwp.Frame) bool {
 	}
 	w.done++
 	c.result = f
+	c.tellSettlement()
 	w.tasks.noteEnd(c)
 	if isUnknownTask(c, f, w.defined) {
 		w.tasks.finishCall(c, unknownTask(c, f, w.defined))

@@ -25,7 +25,8 @@ from celery.app import trace as tracing
 from celery.app.task import Context
 from celery.exceptions import InvalidTaskError, NotRegistered, SoftTimeLimitExceeded, TimeLimitExceeded, WorkerLostError
 from celery.utils.time import maybe_iso8601, maybe_make_aware
-from kombu.exceptions import ContentDisallowed, DecodeError
+from kombu import Producer
+from kombu.exceptions import ContentDisallowed, DecodeError, OperationalError
 from kombu.serialization import loads, prepare_accept_content, registry
 from kombu.utils import json as kombu_json
 
@@ -130,6 +131,29 @@ def _as_published(message: Dict[str, Any], headers: Dict[str, Any], queue: str) 
         message.update(exchange="", routing_key=queue)
 
 
+def _watch_publishing(link: Link) -> None:
+    """Note the tasks that publish without getting a confirm, or for which Celery does so: retries, callbacks and results."""
+    publish = Producer.publish
+
+    @functools.wraps(publish)
+    def watched(producer: Any, *args: Any, **kwargs: Any) -> Any:
+        confirmed = False
+        try:
+            result = publish(producer, *args, **kwargs)
+            confirmed = getattr(producer.connection, "transport_options", {}).get("confirm_publish")
+            return result
+        finally:
+            if not confirmed and link.task:
+                link.unconfirmed.add(link.task)
+
+    Producer.publish = watched
+
+
+def _broker_unreachable(error: BaseException) -> bool:
+    """Whether kombu's error for an unreachable broker is among the causes of an error."""
+    return any(isinstance(cause, OperationalError) for cause in magne_worker._causes(error))
+
+
 def _load_large(body: bytes) -> Any:
     """Decode JSON with kombu's decoder, which restores dates and registered types, but skip its slow scan of long strings."""
     return magne_worker._load_json(body, lambda text, **options: kombu_json.loads(text, functools.partial(json.loads, **options)))
@@ -160,6 +184,7 @@ class Worker:
         self._monitors = Events(app)
         self._pool = make_pool(instance.pool_cls, link)
         self._alone = self._pool.concurrency == 1
+        _watch_publishing(link)
 
     def serve(self) -> None:
         """Say hello, and run tasks until magne-actors stops the worker."""
@@ -168,9 +193,10 @@ class Worker:
 
     def _answer(self, id: int, hdr: Dict[str, str], body: bytes) -> bytes:
         try:
-            return self._run(id, hdr, body)
+            reply = self._run(id, hdr, body)
         except Exception as e:
-            return self._broken(id, e)
+            reply = self._broken(id, e)
+        return self._link.completed(id, reply)
 
     def _broken(self, id: int, error: Exception) -> bytes:
         """Return the reply after an error outside the task, for example if the result backend is unreachable."""
@@ -283,6 +309,8 @@ class Worker:
             cause = getattr(info.retval, "exc", None)  # without one, the kind is Retry, which marks a snooze
             error = cause if isinstance(cause, BaseException) else info.retval
             return retried(self._link, id, error, _seconds_until(getattr(info.retval, "when", None)), body)
+        if info.state == "REJECTED" and isinstance(info.retval.reason, OperationalError) and not task.late:
+            return self._failed(id, info.retval.reason, result)  # its retry could not be published, so keep the job as a dead letter
         if info.state in ("RETRY", "IGNORED") or info.state == "REJECTED" and not task.late:
             return self._ok(id, "RETRY" if info.state == "RETRY" else "IGNORED", str(info.retval))
         if info.state == "REJECTED" and info.retval.requeue:
@@ -296,6 +324,8 @@ class Worker:
 
     def _failed(self, id: int, error: BaseException, info: Any) -> bytes:
         error = getattr(error, "exc", None) or error  # billiard's ExceptionWithTraceback
+        if _broker_unreachable(error):  # Celery may fail to connect before it publishes
+            self._link.unconfirmed.add(id)
         return failure(self._link, id, type(error).__name__, magne_worker._text(error), str(info.traceback))
 
     def _read(self, body: bytes, properties: Dict[str, Any], request: Dict[str, Any]) -> Any:

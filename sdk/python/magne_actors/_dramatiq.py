@@ -21,6 +21,7 @@ from typing import Any, Callable, Dict, Iterator, List, NamedTuple, Optional, Ty
 import dramatiq
 import magne_worker
 from dramatiq.common import q_name
+from dramatiq.errors import ConnectionClosed
 from dramatiq.middleware import Interrupt, Middleware, MiddlewareError, Pipelines, TimeLimitExceeded
 from dramatiq.worker import _ConsumerThread, _WorkerThread
 
@@ -223,21 +224,40 @@ def _if_piped(hook: Callable[..., None]) -> Callable[..., None]:
     return after_process_message
 
 
-class FailIfNotRun(Middleware):
-    """Fails an actor that returned a generator or an unawaited coroutine, which Dramatiq would ack although it never ran."""
+class AfterActor(Middleware):
+    """Runs between the actor and the hooks of all other middleware.
+
+    It fails an actor that returned a generator or an unawaited coroutine, which Dramatiq would ack although it never ran.
+    """
 
     def after_process_message(self, broker: Any, message: Any, *, result: Any = None, exception: Optional[BaseException] = None) -> None:
+        _here.unsent = None  # the actor has had its exception. Dramatiq only logs that of a hook
         error = None if result is None else not_run(f"the actor {message.actor_name}", result)
         if error is not None:
             message.stuff_exception(error)
             message.fail()
 
 
-class NoteDelay(Middleware):
-    """Records the delay of the last message that this thread sent, which after a failure is the retry delay."""
+def _watch_enqueue(broker: Any, link: Link) -> None:
+    """Note what becomes of the messages that an actor sends, or that a middleware sends for it."""
+    enqueue = broker.enqueue
 
-    def after_enqueue(self, broker: Any, message: Any, delay: Optional[int]) -> None:
-        _here.delay = (delay or 0) / 1000
+    @functools.wraps(enqueue)
+    def watched(*args: Any, **kwargs: Any) -> Any:
+        confirmed = False
+        try:
+            sent = enqueue(*args, **kwargs)
+            confirmed = getattr(broker, "confirm_delivery", True)
+            _here.delay = (kwargs.get("delay") or 0) / 1000  # after a failure, the last message is the retry
+            return sent
+        except ConnectionClosed as e:
+            _here.unsent = e
+            raise
+        finally:
+            if not confirmed and current_task():
+                link.unconfirmed.add(current_task())
+
+    broker.enqueue = watched
 
 
 class Answers:
@@ -247,7 +267,10 @@ class Answers:
         self._worker, self._link = worker, worker.link
 
     def ack(self, message: Delivered) -> None:
-        error = message._exception
+        error, unsent = message._exception, _here.unsent
+        if unsent is not None:
+            text = f"a retry, pipeline step or callback could not be sent: {unsent.message!r}"
+            return self._worker.answer(message.task, failure(self._link, message.task, type(unsent).__name__, text, permanent=False))
         if isinstance(error, (dramatiq.Retry, dramatiq.RateLimitExceeded)):
             error = dramatiq.Retry(magne_worker._text(error))  # the kind Retry marks a snooze, which is not a failed attempt
         if error is not None:
@@ -256,6 +279,8 @@ class Answers:
 
     def nack(self, message: Delivered) -> None:
         error = message._exception
+        if any(isinstance(cause, ConnectionClosed) for cause in magne_worker._causes(error)):  # an async actor sends from another thread
+            self._link.unconfirmed.add(message.task)
         if message.actor_name not in self._worker.broker.get_declared_actors():
             kind, trace = "ActorNotFound", ""
             text = f"the application has no actor {message.actor_name}: is its module among those that magne-actors dramatiq was given?"
@@ -269,7 +294,7 @@ class Answers:
 
 class Thread(_WorkerThread):
     def process_message(self, message: Any) -> None:
-        _here.task = message.task
+        _here.task, _here.unsent = message.task, None
         try:
             super().process_message(message)
         finally:
@@ -315,8 +340,8 @@ class Worker(dramatiq.Worker):
         self._announcing, self._announced = threading.Lock(), False
         link.busy = lambda: bool(self.open)
         link.interrupted = self._interrupt
-        broker.add_middleware(NoteDelay())
-        broker.add_middleware(FailIfNotRun())  # as the last one, it sees the result first
+        _watch_enqueue(broker, link)
+        broker.add_middleware(AfterActor())  # as the last one, it sees the result first
         for when, usual in _EMIT.items():
             if getattr(getattr(broker, f"emit_{when}"), "__func__", None) is usual:
                 setattr(broker, f"emit_{when}", Hooks(broker, when).emit)
@@ -337,6 +362,7 @@ class Worker(dramatiq.Worker):
 
     def answer(self, task: int, frame: bytes) -> None:
         self.open.discard(task)
+        frame = self.link.completed(task, frame)
         if self.here is None:
             with self._waiting.answering:
                 self.link.channel.write(frame)
@@ -468,7 +494,7 @@ class GeventWorker(Worker):
 
     def answer(self, task: int, frame: bytes) -> None:
         self.open.discard(task)
-        self._replies[task] = frame
+        self._replies[task] = self.link.completed(task, frame)
 
     def _process(self, delivered: Delivered) -> None:
         try:

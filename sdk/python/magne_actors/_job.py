@@ -19,6 +19,8 @@ _DEFAULT_MAX_BODY = 1 << 20  # the default of a pool's max_body
 class SendError(Exception):
     """Base class of errors for a job that the broker has not confirmed. id is the job's id."""
 
+    _unconfirmed = True  # a broker outage can cause it; see magne_worker._reply
+
     def __init__(self, message: str, id: str = "") -> None:
         super().__init__(message)
         self.id = id
@@ -30,6 +32,8 @@ class Unsent(SendError):
 
 class Unroutable(Unsent):
     """The job was not sent: there is no such queue."""
+
+    _unconfirmed = False
 
 
 class Unknown(SendError):

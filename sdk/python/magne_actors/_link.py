@@ -16,7 +16,7 @@ import select
 import signal
 import sys
 import time
-from typing import Any, Callable, Iterator, List, Optional
+from typing import Any, Callable, Iterator, List, Optional, Set
 
 import magne_worker
 from magne_worker import Frame
@@ -46,6 +46,7 @@ class Link:
         self.running = 0  # the id of the current task while it may be interrupted; otherwise 0
         self.interrupted: Callable[[str], None] = lambda reason: None  # raises inside the running task
         self.busy: Callable[[], bool] = lambda: self._task != 0  # for the watchdog
+        self.unconfirmed: Set[int] = set()  # the tasks that have published a message without getting a confirm
         self._held = b""
         self._cancels = False  # there may be a cancel frame for a task that waits
         self._beat_every = self._beat_at = math.inf  # heartbeats of frames(), in seconds and time.monotonic
@@ -156,6 +157,13 @@ class Link:
     def answer(self, frame: bytes) -> None:
         """Buffer a task's reply frame."""
         self._held += frame
+
+    def completed(self, id: int, frame: bytes) -> bytes:
+        """Return a task's reply frame, with `unconfirmed` added if that applies."""
+        if id not in self.unconfirmed:
+            return frame
+        self.unconfirmed.discard(id)
+        return b'{"unconfirmed":true,' + frame[1:]
 
     def cancelled(self, id: int) -> Optional[str]:
         """Return the reason if the task has been cancelled, or None."""

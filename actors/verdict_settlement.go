@@ -1,0 +1,59 @@
+package actors
+
+import (
+	"errors"
+
+	"github.com/magne-actors/magne-actors/supervisor/process"
+	"github.com/magne-actors/magne-actors/task"
+)
+
+// This file has the parts of a verdict that concern the task's message and not its outcome.
+
+// rejection says whether a failed message is rejected instead of acked. The broker then passes it to
+// the queue's own dead-letter exchange, if the queue has one.
+type rejection uint8
+
+const (
+	notRejected     rejection = iota
+	rejectAfterCopy           // publish a dead letter first, because the broker may discard the message
+	rejectOnly                // the application has a dead-letter exchange that receives the message
+)
+
+// Settlement implements process.SettlementObserver.
+func (t *taskContext) Settlement(s process.Settlement) { t.settlement.Store(uint32(s)) }
+
+// addSettlement adds to v what the worker's reply, or the handler's error, says about the message of
+// x. None of it applies to a message that was acked before its task ended.
+func (v *verdict) addSettlement(x *run, err error) {
+	s := process.Settlement(x.context.settlement.Load())
+	if s == 0 && err == nil || x.context.settled.Load() {
+		return
+	}
+	v.unconfirmed = s&process.Unconfirmed != 0 || failedToPublish(err)
+	switch {
+	case s&process.Reject == 0 || v.reason == reasonCancelled:
+	case task.OutcomeOf(err).Kind != task.KindDiscard:
+		v.action, v.reason, v.after, v.rejection = deadLetterIt, reasonDiscarded, 0, rejectOnly
+	case !deadLettersToUs(x.generation.pool):
+		v.rejection = rejectAfterCopy
+	}
+}
+
+// failedToPublish reports whether a Go handler failed because the broker did not confirm a message of
+// its publisher. A handler that returns task.Discard has decided that the job must not run again.
+func failedToPublish(err error) bool {
+	var e interface{ Unconfirmed() bool }
+	return errors.As(err, &e) && e.Unconfirmed() && task.OutcomeOf(err).Kind != task.KindDiscard
+}
+
+// deadLettersToUs reports whether the pool's queue is declared to dead-letter into the pool's own
+// dead-letter queue. A rejection would then put a second copy there.
+func deadLettersToUs(p *pool) bool {
+	return p.Queue.Args["x-dead-letter-exchange"] == any(p.Queue.Dead.Exchange)
+}
+
+// mustRunAgain reports whether the outcome of x is void, because the connection was lost while its task
+// had published a message without a confirm.
+func (r *router) mustRunAgain(x *run) bool {
+	return x.verdict.unconfirmed && (x.adopted || r.hasNoDelivery(x))
+}
