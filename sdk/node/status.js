@@ -56,7 +56,7 @@ class Store {
     const closes = this.#closes
     const deadline = performance.now() + 1000 * timeout
     const left = () => Math.max(0, deadline - performance.now()) / 1000
-    while (closes === this.#closes) {
+    for (let first = true; closes === this.#closes; first = false) {
       const hold = Math.min(left(), LONGEST_REQUEST)
       let cause
       let pause = 0
@@ -65,7 +65,9 @@ class Store {
         if (hasEnded(record)) return record
         cause = `its state is ${record.state}`
       } catch (e) {
-        if (!(e instanceof Interrupted)) throw e
+        if (!(e instanceof StoreUnavailable)) throw e
+        const restarting = !first && !(e.cause instanceof Unroutable) // the broker was reachable at first
+        if (!(e instanceof Interrupted) && !restarting) throw e
         cause = e.message
         pause = 0.5
       }

@@ -141,7 +141,7 @@ async def final_record(jobs: Jobs, id: str, timeout: float, blocking: bool) -> R
     """Wait until the job has ended, also through an outage of the store. Raise JobTimeout after timeout seconds."""
     import asyncio
 
-    deadline = time.monotonic() + timeout
+    deadline, first = time.monotonic() + timeout, True
     while True:
         try:
             record = await request(jobs, "magne.wait", id, blocking, min(max(0.0, deadline - time.monotonic()), _LONGEST_REQUEST))
@@ -149,9 +149,12 @@ async def final_record(jobs: Jobs, id: str, timeout: float, blocking: bool) -> R
                 return record
             pause, cause = 0.0, f"its state is {record['state']}"
         except StoreUnavailable as e:
-            if not e._temporary:
+            # A broker that was reachable at first is presumably restarting.
+            restarting = not first and not isinstance(e.__cause__, Unroutable)
+            if not e._temporary and not restarting:
                 raise
             pause, cause = 0.5, str(e)
+        first = False
         if time.monotonic() + pause >= deadline:
             raise timed_out(id, timeout, cause)
         if blocking:

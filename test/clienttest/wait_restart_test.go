@@ -1,0 +1,45 @@
+package clienttest_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/magne-actors/magne-actors/internal/control"
+	"github.com/magne-actors/magne-actors/internal/test/instance"
+	"github.com/magne-actors/magne-actors/internal/test/testenv"
+)
+
+// TestWaitThroughARestart stops an instance together with its embedded broker, for longer than the
+// clients try to connect.
+func TestWaitThroughARestart(t *testing.T) {
+	t.Parallel()
+	needModule(t, "pika")
+	env := append(sdks(t), "NODE_PATH="+amqplib(t), "SDK="+testenv.File(t, "sdk/node"))
+	setup := instance.Setup{Pools: "work: {store: true, tasks: {hello: {builtin: echo}}}"}
+	a := instance.Start(t, setup)
+	var clients []*instance.Process
+	for _, words := range [][]string{
+		{python, "-B", "-c", "import sys, magne_actors; print(magne_actors.Jobs(sys.argv[1], timeout=1).wait('a', timeout=120))"},
+		{"node", "-e", "const jobs = new (require(process.env.SDK).Jobs)(process.argv[1], { timeout: 1 }); " +
+			"jobs.wait('a', undefined, { timeout: 120 }).then(r => { console.log(JSON.stringify(r)); return jobs.close() })"},
+	} {
+		cmd := instance.Prepare(a.Dir, words[0], append(words[1:], "amqp://guest:guest@"+a.Listen+"/")...)
+		cmd.Env = instance.Environment(env...)
+		clients = append(clients, instance.Follow(t, cmd))
+	}
+	testenv.Eventually(t, "both clients are waiting", func() (bool, any) {
+		tasks, err := control.Client{Socket: a.Socket}.Tasks(t.Context())
+		return len(tasks) == 2, err
+	})
+	a.Stop()
+	<-time.After(5 * time.Second) // the length of the outage
+	a.Again(t, setup)
+	a.Healthy()
+	a.Look(0, "publish", "--id", "a", "hello", "17")
+	for _, p := range clients {
+		if code := p.Wait(); code != 0 {
+			t.Errorf("got exit status %d: %s", code, p.Stderr)
+		}
+		instance.Contains(t, p.Stdout.String(), "[17]")
+	}
+}
