@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -39,6 +40,7 @@ type jobStore struct {
 	system   *System
 	updating sync.Mutex                // Mutex: serializes update, which only sends messages
 	hold     atomic.Pointer[storeHold] // nil while the store can be used
+	slow     atomic.Int64              // the mean time of a write while the store is slow, and otherwise 0
 	offered  string                    // the store id that the fleet has been told; guarded by updating
 }
 
@@ -72,12 +74,12 @@ func (j *jobStore) service() Service {
 // run blocks until ctx ends. The three loops are separate because each may wait for the database.
 func (j *jobStore) run(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
-	logged := new(storeHold)
+	logged, meter := new(storeHold), new(writeMeter)
 	loops := []func(){
 		func() { _ = j.Run(ctx) }, // it returns only nil
 		func() { repeat(ctx, renewEvery, func() { j.renew(ctx) }) },
 		func() {
-			repeat(ctx, storeCheckEvery, func() { j.update(); j.endWaits(); logged = j.logWarnings(logged) })
+			repeat(ctx, storeCheckEvery, func() { j.update(); j.endWaits(); j.measure(meter); logged = j.logWarnings(logged) })
 		},
 	}
 	ended := make(chan error, len(loops))
@@ -135,7 +137,12 @@ func (j *jobStore) warnings(h *storeHold) (all []supervisor.Warning) {
 		return nil
 	}
 	remedy := "Check that the database is running, accepts the login and has free disk space. Nothing is lost, and the pool continues by itself."
-	if h.kind == warnStoreMismatch {
+	switch {
+	case strings.Contains(h.cause, "42501"), strings.Contains(h.cause, "42P01"): // a permission or a table is missing
+		remedy = "Have an administrator run the SQL that `magne-actors job schema ROLE` prints, with the database user as ROLE. The pool then continues by itself."
+	case strings.Contains(h.cause, "prepared statement"):
+		remedy = "Behind a pooler in transaction mode, add default_query_exec_mode=exec to the database's URL."
+	case h.kind == warnStoreMismatch:
 		remedy = "Give all instances of this virtual host the same store.url. To move to another database, stop all instances that use the old one."
 	}
 	for _, p := range j.system.pools.all() {
@@ -179,6 +186,7 @@ func (j *jobStore) holds(p *pool) string {
 // inspect adds a warning for each pool that the store stops.
 func (j *jobStore) inspect(n *supervisor.Node) {
 	n.Detail = j.Options().Name
+	n.Warnings = append(n.Warnings, j.slowWarnings(time.Duration(j.slow.Load()))...)
 	h := j.hold.Load()
 	if h == nil || h.kind == "" || n.State != "up" {
 		return

@@ -155,6 +155,11 @@ func (w *why) ended(router *supervisor.Node) {
 			return
 		}
 	}
+	for _, x := range supervisor.Warnings(w.root) {
+		if x.Kind == "store_slow" && router.ID == "router:"+x.Name {
+			return // that warning names the cause
+		}
+	}
 	w.addf("No task is running: the tasks of its %s have finished. They wait for a retry, or for the broker to confirm their retries and dead letters. "+
 		"If this persists, check whether the dead-letter queue is full or has no leader.",
 		count(value(router.InFlight), "delivery", "deliveries"))

@@ -1,0 +1,68 @@
+package actors
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/magne-actors/magne-actors/store"
+	"github.com/magne-actors/magne-actors/supervisor"
+)
+
+// This file warns when the job store works, but so slowly that it holds up the jobs.
+
+const (
+	warnStoreSlow = "store_slow"
+
+	slowWindow = 5 * time.Second
+	slowWrite  = 500 * time.Millisecond // the mean time of a write in one window that raises the warning
+)
+
+// writeMeter measures the mean time of the store's writes in consecutive windows.
+type writeMeter struct {
+	began time.Time
+	first store.Latency
+	slow  time.Duration // the mean of the last window if it was slow, and otherwise 0
+}
+
+// observe updates m.slow. Writes that have waited for an outage do not count.
+func (m *writeMeter) observe(now time.Time, l store.Latency, usable bool) {
+	if usable && now.Sub(m.began) < slowWindow {
+		return
+	}
+	mean := (l.Sum - m.first.Sum) / time.Duration(max(l.Count-m.first.Count, 1))
+	if *m = (writeMeter{began: now, first: l}); usable && mean >= slowWrite {
+		m.slow = mean
+	}
+}
+
+// measure raises or clears the warning. Only one goroutine calls it.
+func (j *jobStore) measure(m *writeMeter) {
+	m.observe(time.Now(), j.Latency(), j.hold.Load() == nil)
+	switch old := time.Duration(j.slow.Swap(int64(m.slow))); {
+	case old == 0:
+		for _, w := range j.slowWarnings(m.slow) {
+			j.system.log.Warn("warning raised", "kind", w.Kind, "name", w.Name, "cause", w.Cause, "remedy", w.Remedy)
+		}
+	case m.slow == 0:
+		for _, w := range j.slowWarnings(old) {
+			j.system.log.Info("warning cleared", "kind", w.Kind, "name", w.Name)
+		}
+	}
+}
+
+// slowWarnings returns a warning for each pool with records, or none if mean is 0.
+func (j *jobStore) slowWarnings(mean time.Duration) (all []supervisor.Warning) {
+	if mean == 0 {
+		return nil
+	}
+	for _, p := range j.system.pools.all() {
+		if p.Store {
+			all = append(all, supervisor.Warning{
+				Kind: warnStoreSlow, Name: p.Name,
+				Cause:  fmt.Sprintf("The job store %s is slow: a write takes %v, and each job waits for two.", j.name(), mean.Round(100*time.Millisecond)),
+				Remedy: "Check the database's load, its disk and the network. Nothing is lost.",
+			})
+		}
+	}
+	return all
+}

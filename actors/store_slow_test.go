@@ -1,0 +1,23 @@
+package actors
+
+import (
+	"testing"
+	"time"
+
+	"github.com/magne-actors/magne-actors/store"
+)
+
+func TestWriteMeter(t *testing.T) {
+	var m writeMeter
+	var l store.Latency
+	now := time.Now()
+	for i, c := range []struct {
+		each, want time.Duration // of ten writes
+		usable     bool
+	}{{time.Millisecond, 0, true}, {time.Second, time.Second, true}, {time.Minute, 0, false}, {400 * time.Millisecond, 0, true}} {
+		l.Count, l.Sum, now = l.Count+10, l.Sum+10*c.each, now.Add(slowWindow)
+		if m.observe(now, l, c.usable); m.slow != c.want {
+			t.Errorf("window %d: got %v, want %v", i, m.slow, c.want)
+		}
+	}
+}
