@@ -103,6 +103,7 @@ func (f *File) AMQP(log *slog.Logger) (amqp.Dialer, error) {
 		d.TLS, err = f.Broker.Embedded.TLS.clientTLS()
 	} else {
 		d.TLS, err = f.Broker.TLS.config()
+		d.RootCAs = f.Broker.TLS.currentRoots()
 	}
 	if err != nil {
 		return amqp.Dialer{}, Errors{f.read.at(at, "%v", err)}

@@ -28,7 +28,7 @@ func outboxKeys() []key {
 		},
 		{
 			path: at + ".url", kind: secret, required: true, shown: "postgres://shop@127.0.0.1/shop",
-			pattern: `^(postgres(ql)?://|sqlite:|file:|.*\$\{)`, patternDoc: "postgres://user:password@host/database, sqlite:PATH or file:/path",
+			pattern: `^(postgres(ql)?(\+\w+)?://|sqlite(\+\w+)?:|file:|.*\$\{)`, patternDoc: "postgres://user:password@host/database, sqlite:PATH or file:/path",
 			doc: "The application's database: postgres://user:password@host/database or sqlite:PATH.",
 		},
 		{

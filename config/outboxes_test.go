@@ -18,7 +18,7 @@ func TestInvalidOutboxes(t *testing.T) {
 		`{}`:                                 "outboxes.shop.url: missing",
 		`{url: "mysql://u:hunter2@db/shop"}`: "postgres://user:password@host/database",
 		`{url: "postgres://u:a@hunter2@db"}`: "write %40 for @",
-		`{url: "sqlite:///shop.db"}`:         "write the path directly after sqlite:",
+		`{url: "sqlite://shop.db"}`:          "write the path directly after sqlite:",
 		`{url: "sqlite:a", send_to: ["["]}`:  "is not a pattern",
 	} {
 		_, err := parseOutbox("magne.yaml", outbox)

@@ -24,8 +24,9 @@ func (f *File) settings() []setting {
 	w := settingWriter{read: f.read}
 	w.structure(reflect.ValueOf(*f), "")
 	for i, s := range w.list {
-		if file := f.read.files[s.key]; file != "" && (s.key == "control.token" || s.key == "control.read_token") {
-			w.list[i].value = "file:" + file // a new content needs no restart; see CurrentToken
+		reread := s.key == "control.token" || s.key == "control.read_token" || s.key == "store.url" && strings.HasPrefix(f.Store.URL.Reveal(), "postgres")
+		if file := f.read.files[s.key]; file != "" && reread {
+			w.list[i].value = "file:" + file // a new content needs no restart; see CurrentToken and CurrentURL
 		}
 	}
 	if f.HasStore() {

@@ -32,7 +32,7 @@ func storeKeys() []key {
 		},
 		{
 			path: "store.url", kind: secret, rule: "the SQLite file " + storeFile + " in broker.embedded.dir; required with broker.url", shown: "postgres://magne@127.0.0.1/jobs",
-			pattern: `^(postgres(ql)?://|sqlite:|file:|.*\$\{)`, patternDoc: "postgres://user:password@host/database, sqlite:PATH or file:/path",
+			pattern: `^(postgres(ql)?(\+\w+)?://|sqlite(\+\w+)?:|file:|.*\$\{)`, patternDoc: "postgres://user:password@host/database, sqlite:PATH or file:/path",
 			doc: "The database: postgres://user:password@host/database, or sqlite:PATH for one machine. All instances of a virtual host must use the same one.",
 		},
 		{
@@ -156,4 +156,14 @@ func (l *linter) store() {
 	if l.file.HasStore() && !l.file.keepsRecords() {
 		l.read.warn("store", "no pool keeps records: write store: true in a pool")
 	}
+}
+
+// CurrentURL returns a function that reads the URL of a database again, or nil if that URL does not
+// come from a file. key is store.url, or the url below an [OutboxPath].
+func (f *File) CurrentURL(key string) func() (string, error) {
+	file := f.read.files[key]
+	if file == "" {
+		return nil
+	}
+	return func() (string, error) { return readSecret(file) }
 }

@@ -32,6 +32,14 @@ func (t TLS) config() (*tls.Config, error) {
 	return c, nil
 }
 
+// currentRoots returns a function that reads the CA file again, or nil if there is none.
+func (t TLS) currentRoots() func() (*x509.CertPool, error) {
+	if t.CAFile == "" {
+		return nil
+	}
+	return func() (*x509.CertPool, error) { return authorities(t.CAFile) }
+}
+
 // pair reads the certificate and its key.
 func (t TLS) pair() (*tls.Certificate, error) { return keyPair(t.CertFile, t.KeyFile) }
 

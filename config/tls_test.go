@@ -1,6 +1,7 @@
 package config_test
 
 import (
+	"context"
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
@@ -87,10 +88,29 @@ pools: {p: {tasks: {t: {builtin: echo}}}}
 		t.Errorf("the client showed certificate %v, not the renewed one", got.SerialNumber)
 	}
 
+	testNewAuthority(t, options(t, text, nil).Dialer.(amqp.Dialer), dir)
+
 	// A key that belongs to another certificate is found before the start.
 	selfSigned(t, filepath.Join(dir, "other.pem"), filepath.Join(dir, "key.pem"))
 	_, err := config.Parse(strings.NewReader(text), "magne.yaml", nil)
 	if err == nil || !strings.Contains(err.Error(), "broker.tls.cert_file: cannot use it with key_file: private key does not match public key") {
 		t.Errorf("another key: %v", err)
+	}
+}
+
+// testNewAuthority replaces the CA file, and checks that the dialer's next handshake trusts it.
+func testNewAuthority(t *testing.T, d amqp.Dialer, dir string) {
+	server := selfSigned(t, filepath.Join(dir, "ca.pem"), filepath.Join(dir, "ca.key"))
+	a, b := net.Pipe()
+	d.NetDial = func(context.Context, string, string) (net.Conn, error) { return b, nil }
+	done := make(chan error, 1)
+	go func() {
+		done <- tls.Server(a, &tls.Config{Certificates: []tls.Certificate{server}, SessionTicketsDisabled: true}).Handshake()
+		_ = a.Close()
+	}()
+	_, _ = d.Dial(t.Context()) // it fails after the handshake, because the server speaks no AMQP
+	_ = b.Close()
+	if err := <-done; err != nil {
+		t.Errorf("the handshake with the new authority: %v", err)
 	}
 }

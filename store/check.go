@@ -2,8 +2,11 @@ package store
 
 import (
 	"context"
+	"database/sql"
 	"errors"
 	"strings"
+
+	"github.com/magne-actors/magne-actors/internal/database/failover"
 )
 
 // Check verifies that an instance could use the database, and changes nothing. exists is false if the
@@ -29,6 +32,14 @@ func (s *Store) Check(ctx context.Context) (exists bool, err error) {
 	return true, nil
 }
 
+// checkWritable notices a read-only server even while there is nothing to write.
+func (s *Store) checkWritable(ctx context.Context) error {
+	if !s.dialect.Load().postgres {
+		return nil
+	}
+	return s.read(ctx, statement{sql: "SELECT 1 WHERE " + failover.ReadOnly, row: func(*sql.Rows) error { return failover.ErrReadOnly }})
+}
+
 // isMissingTable recognizes PostgreSQL's error by its code, and SQLite's by its text.
 func isMissingTable(err error) bool {
 	return err != nil && (strings.Contains(err.Error(), "42P01") || strings.Contains(err.Error(), "no such table"))
@@ -41,7 +52,7 @@ func (s *Store) checkCreate(ctx context.Context, d *dialect) error {
 	var allowed bool
 	err := s.db.QueryRowContext(ctx, "SELECT coalesce(has_schema_privilege(current_schema(), 'CREATE'), false)").Scan(&allowed)
 	if err == nil && !allowed {
-		return errors.New("its tables are missing, and this user may not create them")
+		return errors.New("its tables are missing, and this user may not create them: `magne-actors job schema ROLE` prints the SQL for an administrator")
 	}
 	return err
 }

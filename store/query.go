@@ -79,24 +79,6 @@ func (s *Store) current(ctx context.Context, id, queue string) ([]*row, error) {
 	return found.current(id, queue), nil
 }
 
-// Wait blocks until the job has ended or ctx ends, and returns the latest record. It keeps trying
-// while the database fails, and returns an error only if the last read has failed.
-func (s *Store) Wait(ctx context.Context, id string) (Record, error) {
-	const longest = 500 * time.Millisecond
-	read := context.WithoutCancel(ctx) // so that there is a record even if ctx has ended
-	for pause := 10 * time.Millisecond; ; pause = min(pause*3/2, longest) {
-		r, err := s.Get(read, id)
-		if err == nil && r.State.Final() || errors.Is(err, ErrInvalid) {
-			return r, err
-		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
-			return r, err
-		}
-	}
-}
-
 // Cancel cancels a job, or the current step of a chain, in all queues, and returns its record. A
 // running task is asked to stop within about a second, and may still succeed. A job that is not
 // running becomes a dead letter when it reaches a worker. That includes a job without a record,

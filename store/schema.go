@@ -89,7 +89,11 @@ func detect(ctx context.Context, db *sql.DB) (*dialect, error) {
 	}
 	defer conn.Close()
 	var text string
-	if conn.QueryRowContext(ctx, "SELECT version()").Scan(&text) == nil {
+	err = conn.QueryRowContext(ctx, "SELECT version()").Scan(&text)
+	if err != nil && !strings.Contains(err.Error(), "no such function") {
+		return nil, err
+	}
+	if err == nil {
 		if !strings.HasPrefix(text, "PostgreSQL") {
 			return nil, fmt.Errorf("the database is neither PostgreSQL nor SQLite, but %.40q", text)
 		}

@@ -40,6 +40,7 @@ type Store struct {
 	outage    atomic.Pointer[Outage]
 	recovered atomic.Pointer[time.Time] // when the last outage ended
 	latency   latency
+	waiters   waiters
 }
 
 // statementTimeout is how long the database may take for one statement before it counts as down.

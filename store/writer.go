@@ -8,6 +8,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/magne-actors/magne-actors/internal/database/failover"
 )
 
 const (
@@ -118,7 +120,9 @@ func (s *Store) Run(ctx context.Context) error {
 func (s *Store) step(ctx context.Context, check bool) {
 	var err error
 	if check {
-		err = s.prepare(ctx)
+		if err = s.prepare(ctx); err == nil {
+			err = twice(func() error { return s.checkWritable(ctx) })
+		}
 	} else if o := s.Outage(); o != nil {
 		s.queue.refuseClaims(o.Err)
 		return
@@ -131,6 +135,9 @@ func (s *Store) step(ctx context.Context, check bool) {
 		s.queue.refuseClaims(err)
 	} else if check {
 		s.endOutage()
+	}
+	if failover.IsReadOnly(err) {
+		failover.Reconnect(ctx, s.db)
 	}
 }
 
@@ -242,6 +249,9 @@ func (s *Store) report(ctx context.Context, batch []*change, written map[string]
 }
 
 func (s *Store) finish(c *change, written bool) {
+	if c.outcome.State.Final() {
+		s.waiters.notify(c.claim.job.ID)
+	}
 	if s.latency.add(time.Since(c.queued)); c.done != nil {
 		c.done(written, nil)
 	}

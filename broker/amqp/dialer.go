@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -47,6 +48,9 @@ type Dialer struct {
 	// TLS configures amqps connections. Default: TLS 1.3 with the system's root certificates, or with
 	// the files named in the URL's query (cacertfile, certfile, keyfile).
 	TLS *tls.Config
+	// RootCAs, if not nil, returns the certificate authorities for each connection, in place of those
+	// of TLS.
+	RootCAs func() (*x509.CertPool, error)
 	// RequireTLS rejects any URL whose scheme is not amqps.
 	RequireTLS bool
 	// Login, if not nil, is called for each connection to get the user and password, which override

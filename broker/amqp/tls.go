@@ -69,6 +69,12 @@ func (d Dialer) secure(ctx context.Context, socket *coalescer, u uri) (*headerFi
 			return nil, err
 		}
 	}
+	if d.RootCAs != nil {
+		var err error
+		if config.RootCAs, err = d.RootCAs(); err != nil {
+			return nil, fmt.Errorf("read the certificate authorities: %w", err)
+		}
+	}
 	if config.ServerName == "" {
 		config.ServerName = u.Host
 	}

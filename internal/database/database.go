@@ -1,20 +1,12 @@
 package database
 
 import (
-	"context"
 	"database/sql"
-	"database/sql/driver"
-	"errors"
 	"fmt"
-	"io/fs"
 	"net/url"
 	"path/filepath"
-	"slices"
-	"strings"
 	"time"
 
-	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/stdlib"
 	"modernc.org/sqlite"
 
 	"github.com/magne-actors/magne-actors/internal/database/dburl"
@@ -30,6 +22,8 @@ type Options struct {
 	// Existing marks a database that belongs to an application. A missing SQLite file is then an
 	// error instead of being created, and the file's journal mode is left as it is.
 	Existing bool
+	// CurrentURL, if not nil, returns the URL for each new connection to PostgreSQL.
+	CurrentURL func() (string, error)
 }
 
 // Open returns a connection pool for postgres://... or sqlite:PATH. It does not connect.
@@ -54,45 +48,6 @@ func Open(rawURL string, o Options) (*sql.DB, error) {
 	db.SetConnMaxIdleTime(time.Minute)
 	return db, nil
 }
-
-func openPostgres(rawURL string, _ Options) (*sql.DB, error) {
-	config, err := pgx.ParseConfig(rawURL)
-	if err != nil {
-		// The driver's message quotes the URL, and does not promise to hide the password.
-		if file, ok := errors.AsType[*fs.PathError](err); ok {
-			return nil, file
-		}
-		return nil, errors.New("the URL or a PG... environment variable has an invalid value: check the port and the parameters, such as sslmode")
-	}
-	if config.ConnectTimeout == 0 {
-		config.ConnectTimeout = connectTimeout
-	}
-	if config.RuntimeParams["application_name"] == "" {
-		config.RuntimeParams["application_name"] = "magne-actors"
-	}
-	return sql.OpenDB(postgresConnector{stdlib.GetConnector(*config)}), nil
-}
-
-// postgresConnector shortens pgx's connection errors, which appear in warnings and in replies to clients.
-type postgresConnector struct{ driver.Connector }
-
-func (c postgresConnector) Connect(ctx context.Context) (driver.Conn, error) {
-	conn, err := c.Connector.Connect(ctx)
-	if err != nil {
-		return nil, connectError{err}
-	}
-	return conn, nil
-}
-
-// connectError puts pgx's message on one line. pgx writes a line for each attempt, and by default
-// tries each address with and without TLS, so the same line often appears twice.
-type connectError struct{ error }
-
-func (e connectError) Error() string {
-	return strings.Join(slices.Compact(strings.Split(e.error.Error(), "\n\t")), " ")
-}
-
-func (e connectError) Unwrap() error { return e.error }
 
 func openSQLite(path string, o Options) (*sql.DB, error) {
 	path, err := filepath.Abs(path)

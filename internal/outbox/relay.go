@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/internal/database/failover"
 	"github.com/magne-actors/magne-actors/internal/job"
 	"github.com/magne-actors/magne-actors/task"
 )
@@ -30,6 +31,8 @@ const (
 	stopTimeout     = 3 * time.Second // for finishing the current batch; less than a supervisor waits
 	minRetry        = time.Second
 	maxRetry        = 30 * time.Second
+
+	retriesPerSecond = 100 // of all failing rows together
 )
 
 // Options configures a Relay. Only Logger is optional.
@@ -82,7 +85,9 @@ func (r *Relay) Run(ctx context.Context) {
 		if ctx.Err() != nil {
 			return
 		}
-		r.report(err)
+		if r.report(err); failover.IsReadOnly(err) {
+			failover.Reconnect(working, r.o.DB)
+		}
 		wait := pollEvery
 		if err != nil {
 			wait = minRetry
@@ -228,10 +233,14 @@ func (r *Relay) classify(err error, queue string) error {
 // settle deletes the confirmed rows, and releases the others for a later attempt.
 func (r *Relay) settle(ctx context.Context, rows []Row, errs []error) error {
 	var failed []change
+	var failing int64
+	if s := r.state.summary; s != nil {
+		failing = s.Failed
+	}
 	for i, err := range errs {
 		row := &rows[i]
 		if _, own := errors.AsType[rowError](err); own {
-			failed = append(failed, row.change(retryAfter(time.Since(row.Created)), oneLine(err)))
+			failed = append(failed, row.change(retryAfter(time.Since(row.Created), failing), oneLine(err)))
 		} else if err != nil {
 			failed = append(failed, row.change(minRetry, ""))
 		} else {
@@ -248,8 +257,11 @@ func (r *Relay) settle(ctx context.Context, rows []Row, errs []error) error {
 }
 
 // retryAfter is the backoff of a failed row. It grows with the row's age, so the table needs no
-// count of attempts.
-func retryAfter(age time.Duration) time.Duration { return min(max(age/4, minRetry), maxRetry) }
+// count of attempts. It also grows with the number of failing rows, so that their retries together
+// put only a small load on the application's database.
+func retryAfter(age time.Duration, failing int64) time.Duration {
+	return max(min(max(age/4, minRetry), maxRetry), time.Duration(failing)*time.Second/retriesPerSecond)
+}
 
 // count refreshes the summary every second. It does so less often in a table so large that counting
 // would take more than a twentieth of the relay's time.

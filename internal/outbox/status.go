@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/internal/clip"
+	"github.com/magne-actors/magne-actors/internal/database/failover"
 	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
@@ -103,7 +104,7 @@ func (s *state) warnings(name string, now time.Time) (all []supervisor.Warning) 
 // ExplainFailed describes the rows that have an error, and says what to do.
 func (s *Summary) ExplainFailed(name string) (cause, remedy string) {
 	return fmt.Sprintf("%s of the outbox cannot be published. The first has seq %d: %s", display.Count(int(s.Failed), "row"), s.FirstFailed, s.FirstError),
-		fmt.Sprintf("`magne-actors outbox list %s --failed` shows the rows. Fix the cause, or correct or delete the rows in magne_outbox. They are tried again at least every %v.", name, maxRetry)
+		fmt.Sprintf("`magne-actors outbox list %s --failed` shows the rows. Fix the cause, or correct or delete the rows in magne_outbox. They are tried again at least every %v.", name, retryAfter(time.Hour, s.Failed).Round(time.Second))
 }
 
 // Explain describes an error of the database as a clause in lower case, and says what to do.
@@ -130,6 +131,9 @@ func Explain(err error) (cause, remedy string) {
 		if strings.HasPrefix(code, known.code) || code == "" && known.text != "" && strings.Contains(text, known.text) {
 			return known.cause + " (" + text + ")", known.remedy
 		}
+	}
+	if errors.Is(err, failover.ErrReadOnly) {
+		return text, "Use the primary server."
 	}
 	if errors.Is(err, context.DeadlineExceeded) {
 		return "the database did not respond in time (" + text + ")", "Check the database, the network, and whether a transaction locks magne_outbox."

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/magne-actors/magne-actors/internal/database/failover"
 )
 
 // Version is the version of the table and of its rows. A table for a later version has another
@@ -53,6 +55,7 @@ func Open(ctx context.Context, db *sql.DB) (*Table, error) {
 	case err == nil:
 		return &Table{db, strings.NewReplacer(
 			"{now}", "CAST(extract(epoch FROM statement_timestamp()) * 1000 AS BIGINT)",
+			"{read-only}", failover.ReadOnly,
 			"{size}", "octet_length(job)", "{lock}", "FOR UPDATE SKIP LOCKED", "{each}", "json_array_elements(CAST(CAST($1 AS TEXT) AS JSON))",
 		)}, nil
 	case strings.Contains(err.Error(), "no such function"):
@@ -62,7 +65,7 @@ func Open(ctx context.Context, db *sql.DB) (*Table, error) {
 		}
 		return &Table{db, strings.NewReplacer(
 			"{now}", "CAST((julianday('now') - 2440587.5) * 86400000 AS BIGINT)",
-			"{size}", size, "{lock}", "", "{each}", "json_each($1)",
+			"{read-only}", "false", "{size}", size, "{lock}", "", "{each}", "json_each($1)",
 		)}, nil
 	}
 	return nil, err
@@ -104,8 +107,12 @@ func (t *Table) List(ctx context.Context, onlyFailed bool, limit int) ([]Row, er
 // the order of their insertion.
 func (t *Table) claim(ctx context.Context, lease time.Duration) ([]Row, error) {
 	// Read first, because in SQLite even an update of no rows locks out the application's writes.
-	var found bool
-	err := t.db.QueryRowContext(ctx, t.dialect.Replace("SELECT EXISTS (SELECT 1 FROM magne_outbox WHERE due <= {now})")).Scan(&found)
+	// A former primary would never show the new rows, so a read-only server is an error even without rows.
+	var found, readOnly bool
+	err := t.db.QueryRowContext(ctx, t.dialect.Replace("SELECT EXISTS (SELECT 1 FROM magne_outbox WHERE due <= {now}), {read-only}")).Scan(&found, &readOnly)
+	if readOnly {
+		return nil, failover.ErrReadOnly
+	}
 	if err != nil || !found {
 		return nil, err
 	}

@@ -32,7 +32,7 @@ type outboxes struct {
 func openOutboxes(f *config.File, o *actors.Options, log *slog.Logger) (*outboxes, error) {
 	all := &outboxes{log: log, running: map[string]config.Outbox{}, databases: map[string]*sql.DB{}}
 	for i, box := range o.Outboxes {
-		db, err := openOutbox(box.Name, f.Outboxes[box.Name])
+		db, err := openOutbox(f, box.Name)
 		if err != nil {
 			all.close()
 			return nil, exit.UsageError(err, "correct the outbox's url")
@@ -43,8 +43,8 @@ func openOutboxes(f *config.File, o *actors.Options, log *slog.Logger) (*outboxe
 	return all, nil
 }
 
-func openOutbox(name string, o config.Outbox) (*sql.DB, error) {
-	db, err := database.Open(o.URL.Reveal(), database.Options{Existing: true})
+func openOutbox(f *config.File, name string) (*sql.DB, error) {
+	db, err := database.Open(f.Outboxes[name].URL.Reveal(), database.Options{Existing: true, CurrentURL: f.CurrentURL(config.OutboxPath(name) + ".url")})
 	if err != nil {
 		return nil, fmt.Errorf("outbox %s: %w", name, err)
 	}
@@ -113,7 +113,7 @@ func (b *outboxes) replace(ctx context.Context, name string, next *config.File) 
 	var db *sql.DB
 	o, wanted := next.Outboxes[name]
 	if wanted {
-		if db, err = openOutbox(name, o); err != nil {
+		if db, err = openOutbox(next, name); err != nil {
 			return err
 		}
 	}

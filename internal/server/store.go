@@ -19,7 +19,7 @@ func storeFor(ctx context.Context, f *config.File, o *actors.Options, log *slog.
 	if !f.HasStore() {
 		return func() {}, nil
 	}
-	db, err := database.Open(f.StoreURL().Reveal(), database.Options{})
+	db, err := database.Open(f.StoreURL().Reveal(), database.Options{CurrentURL: f.CurrentURL("store.url")})
 	if err != nil {
 		return nil, exit.Failed(exit.CodeError, err, "check store.url")
 	}

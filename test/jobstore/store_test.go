@@ -28,6 +28,7 @@ func storeCases() []testCase {
 		{"the sweep keeps cancellations", testSweepOfCancellations},
 		{"the sweep keeps chains", testSweepOfChains},
 		{"keep_failed is shorter than keep", testShortKeepFailed},
+		{"many calls wait at once", testManyWaiters},
 	}
 }
 

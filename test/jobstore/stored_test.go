@@ -85,7 +85,9 @@ func testStoredInUse(t *testing.T, db *sql.DB) {
 	defer admin.Close(ctx)
 	double := magne.Func[int, any]{Name: "double", Queue: "work"}
 	o := options(t, url, db)
-	o.Configure = func(o *actors.Options) { o.Outboxes = []actors.Outbox{{Name: "shop", DB: db, SendTo: []string{"mail"}}} }
+	o.Configure = func(o *actors.Options) {
+		o.Outboxes = []actors.Outbox{{Name: "shop", DB: db, SendTo: []string{"mail"}}}
+	}
 	_ = start(t, url, db, magne.Job[int]{Name: "mail"}.Do(func(context.Context, int) error { return nil })).Stop(ctx) // creates the queue
 	m := must(magne.Start(ctx, o, double.Do(func(context.Context, int) (any, error) { return "it ran again", nil })))(t)
 	defer func() { _ = m.Stop(ctx) }()

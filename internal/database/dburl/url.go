@@ -16,9 +16,11 @@ type URL struct {
 // String returns the URL without its password, and without any parameters but host and port.
 func (u URL) String() string { return u.text }
 
-// Parse checks that raw is postgres://..., postgresql://... or sqlite:PATH. Its errors do not quote raw.
+// Parse checks that raw is postgres://..., postgresql://... or sqlite:PATH. As in SQLAlchemy, the
+// scheme may name a driver after a plus sign, which is ignored. Its errors do not quote raw.
 func Parse(raw string) (URL, error) {
 	scheme, rest, _ := strings.Cut(raw, ":")
+	scheme, _, _ = strings.Cut(scheme, "+")
 	switch {
 	case scheme == "sqlite":
 		return parseSQLite(rest)
@@ -30,10 +32,15 @@ func Parse(raw string) (URL, error) {
 }
 
 func parseSQLite(path string) (URL, error) {
+	// As in SQLAlchemy and dj-database-url, sqlite:///a.db is relative and sqlite:////a.db is absolute.
+	path, slashes := strings.CutPrefix(path, "///")
+	if slashes {
+		path, _, _ = strings.Cut(path, "?")
+	}
 	switch {
 	case path == "", path == ":memory:":
 		return URL{}, errors.New("the URL names no file: write sqlite:PATH, for example sqlite:shop.db")
-	case strings.HasPrefix(path, "//"): // libraries disagree on whether sqlite:///a.db is absolute
+	case strings.HasPrefix(path, "//"):
 		return URL{}, errors.New("write the path directly after sqlite:, for example sqlite:shop.db or sqlite:/var/lib/shop.db")
 	}
 	return URL{Path: path, text: "sqlite:" + path}, nil

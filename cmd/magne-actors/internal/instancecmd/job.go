@@ -29,7 +29,7 @@ func NewJobCmd(e *term.Env) *cobra.Command {
 
 		SuggestionsMinimumDistance: 2,
 	}
-	cmd.AddCommand(newJobStatusCmd(e), newJobWaitCmd(e), newJobCancelCmd(e), newJobListCmd(e))
+	cmd.AddCommand(newJobStatusCmd(e), newJobWaitCmd(e), newJobCancelCmd(e), newJobListCmd(e), newJobSchemaCmd(e))
 	return cmd
 }
 

@@ -1,0 +1,99 @@
+package database
+
+import (
+	"context"
+	"database/sql"
+	"database/sql/driver"
+	"errors"
+	"io/fs"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/stdlib"
+
+	"github.com/magne-actors/magne-actors/internal/database/dburl"
+)
+
+func openPostgres(rawURL string, o Options) (*sql.DB, error) {
+	config, err := postgresConfig(rawURL)
+	if err != nil {
+		return nil, err
+	}
+	// Parsing the URL again also reads the password file and the TLS files again.
+	reread := stdlib.OptionBeforeConnect(func(_ context.Context, next *pgx.ConnConfig) (err error) {
+		current := rawURL
+		if o.CurrentURL != nil {
+			if current, err = o.CurrentURL(); err != nil {
+				return err
+			}
+		}
+		fresh, err := postgresConfig(current)
+		if err == nil {
+			*next = *fresh
+		}
+		return err
+	})
+	db := sql.OpenDB(postgresConnector{stdlib.GetConnector(*config, reread)})
+	db.SetConnMaxLifetime(5 * time.Minute) // the regular checks keep connections from ever being idle
+	return db, nil
+}
+
+func postgresConfig(rawURL string) (*pgx.ConnConfig, error) {
+	if _, err := dburl.Parse(rawURL); err != nil {
+		return nil, err
+	}
+	_, rest, _ := strings.Cut(rawURL, ":")
+	// ssl is asyncpg's name for sslmode.
+	config, err := pgx.ParseConfig("postgres:" + strings.NewReplacer("?ssl=true", "?sslmode=require", "&ssl=true", "&sslmode=require", "?ssl=", "?sslmode=", "&ssl=", "&sslmode=").Replace(rest))
+	if err != nil {
+		// The driver's message quotes the URL, and does not promise to hide the password.
+		if file, ok := errors.AsType[*fs.PathError](err); ok {
+			return nil, file
+		}
+		return nil, errors.New("the URL or a PG... environment variable has an invalid value: check the port and the parameters, such as sslmode")
+	}
+	if config.RuntimeParams["gssencmode"] == "require" {
+		return nil, errors.New("gssencmode=require is not supported: use TLS, with sslmode=verify-full")
+	}
+	// pgx would send these options of other clients to the server, which refuses them. Go turns on TCP
+	// keepalives by itself.
+	for _, name := range []string{
+		"keepalives", "keepalives_idle", "keepalives_interval", "keepalives_count", "tcp_user_timeout", "gssencmode", "gsslib", "gssdelegation",
+		"sslcompression", "fallback_application_name", "load_balance_hosts", "prepared_statement_cache_size",
+	} {
+		delete(config.RuntimeParams, name)
+	}
+	if !strings.Contains(rest, "default_query_exec_mode=") {
+		config.DefaultQueryExecMode = pgx.QueryExecModeExec // a pooler in transaction mode loses prepared statements
+	}
+	if config.ConnectTimeout == 0 {
+		config.ConnectTimeout = connectTimeout
+	}
+	if config.RuntimeParams["application_name"] == "" {
+		config.RuntimeParams["application_name"] = "magne-actors"
+	}
+	return config, nil
+}
+
+// postgresConnector shortens pgx's connection errors, which appear in warnings and in replies to clients.
+type postgresConnector struct{ driver.Connector }
+
+func (c postgresConnector) Connect(ctx context.Context) (driver.Conn, error) {
+	conn, err := c.Connector.Connect(ctx)
+	if err != nil {
+		return nil, connectError{err}
+	}
+	return conn, nil
+}
+
+// connectError puts pgx's message on one line. pgx writes a line for each attempt, and by default
+// tries each address with and without TLS, so the same line often appears twice.
+type connectError struct{ error }
+
+func (e connectError) Error() string {
+	return strings.Join(slices.Compact(strings.Split(e.error.Error(), "\n\t")), " ")
+}
+
+func (e connectError) Unwrap() error { return e.error }

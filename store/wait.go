@@ -1,0 +1,145 @@
+package store
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"time"
+)
+
+// This file lets all calls of Wait share their queries. One goroutine reads the ids that are new or
+// whose outcome this instance has just written, and from time to time all ids.
+
+const (
+	waitTick     = 20 * time.Millisecond // the shortest time between two reads
+	waitPoll     = 100 * time.Millisecond
+	waitPollCost = 20 // reading all ids may take one part in this many of the time
+)
+
+// waiter is one call of Wait. Its fields are guarded by waiters.mu.
+type waiter struct {
+	record Record
+	err    error
+	read   chan struct{} // closed after the first read
+	ended  chan struct{} // closed when the record is final
+}
+
+type waiters struct {
+	mu      sync.Mutex
+	byID    map[string]map[*waiter]bool // true once the record has been read
+	changed map[string]bool             // the ids to read next
+	polling bool
+}
+
+// Wait blocks until the job has ended or ctx ends, and returns the latest record. It keeps trying
+// while the database fails, and returns an error only if the last read has failed. Concurrent calls
+// share their queries.
+func (s *Store) Wait(ctx context.Context, id string) (Record, error) {
+	if err := CheckID(id); err != nil {
+		return Record{}, err
+	}
+	all, w := &s.waiters, &waiter{read: make(chan struct{}), ended: make(chan struct{})}
+	if all.add(id, w) {
+		// Goroutines: reads the records; ends when nobody is waiting.
+		go s.pollWaiters(context.WithoutCancel(ctx))
+	}
+	<-w.read // so that there is a record even if ctx has ended
+	select {
+	case <-w.ended:
+	case <-ctx.Done():
+	}
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	all.remove(id, w)
+	return w.record, w.err
+}
+
+// add registers a waiter, and reports whether the caller must start the polling.
+func (all *waiters) add(id string, w *waiter) (start bool) {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	if start = !all.polling; start {
+		all.polling, all.byID, all.changed = true, map[string]map[*waiter]bool{}, map[string]bool{}
+	}
+	if all.byID[id] == nil {
+		all.byID[id] = map[*waiter]bool{}
+	}
+	all.byID[id][w], all.changed[id] = false, true
+	return start
+}
+
+func (all *waiters) remove(id string, w *waiter) {
+	if delete(all.byID[id], w); len(all.byID[id]) == 0 {
+		delete(all.byID, id)
+	}
+}
+
+// notify has the record of id read soon, if somebody waits for it.
+func (all *waiters) notify(id string) {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	if all.byID[id] != nil {
+		all.changed[id] = true
+	}
+}
+
+// take returns the waiters to serve now. A waiter that arrives later must not get the result of this
+// read, which may be older than its job. ok is false if the polling has to end.
+func (all *waiters) take(everyone bool) (due map[string][]*waiter, ok bool) {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	due = map[string][]*waiter{}
+	for id, list := range all.byID {
+		if everyone || all.changed[id] {
+			for w := range list {
+				due[id] = append(due[id], w)
+			}
+		}
+	}
+	clear(all.changed)
+	all.polling = len(all.byID) > 0
+	return due, all.polling
+}
+
+func (s *Store) pollWaiters(ctx context.Context) {
+	for nextPoll := time.Now(); ; <-time.After(waitTick) {
+		began := time.Now()
+		everyone := !began.Before(nextPoll)
+		due, ok := s.waiters.take(everyone)
+		if !ok {
+			return
+		}
+		ids := make([]string, 0, len(due))
+		for id := range due {
+			ids = append(ids, id)
+		}
+		found, err := s.loadChains(ctx, ids...)
+		s.waiters.deliver(due, found, err)
+		if everyone {
+			nextPoll = time.Now().Add(min(max(waitPoll, waitPollCost*time.Since(began)), MaxWait/2))
+		}
+	}
+}
+
+func (all *waiters) deliver(due map[string][]*waiter, found snapshot, err error) {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	for id, list := range due {
+		for _, w := range list {
+			read, waiting := all.byID[id][w]
+			if !waiting {
+				continue
+			}
+			if w.record, w.err = summary(id, found.current(id, "")), nil; err != nil {
+				w.record, w.err = Record{}, fmt.Errorf("store: read job %q: %w", id, err)
+			}
+			if all.byID[id][w] = true; !read {
+				close(w.read)
+			}
+			if err == nil && w.record.State.Final() {
+				close(w.ended)
+				all.remove(id, w)
+			}
+		}
+	}
+}
