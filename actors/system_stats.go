@@ -178,6 +178,11 @@ func (s *System) Stats() []PoolStats {
 	return list
 }
 
+// UsesDelayQueues reports whether a pool has tried to send a message to the delay queues.
+func (s *System) UsesDelayQueues() bool {
+	return s.ladder.declared.Load() || s.ladder.incomplete.Load()
+}
+
 // Reconnects returns how often the connection to the broker was lost.
 func (s *System) Reconnects() int64 { return s.status.reconnects.Load() }
 

@@ -23,6 +23,7 @@ func (l *linter) all() {
 	for i := range l.file.Pools {
 		p := &l.file.Pools[i]
 		l.queue(p)
+		l.lengthLimit(p)
 		l.priorities(p)
 		l.fair(p)
 		l.times(p)

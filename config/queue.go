@@ -2,6 +2,7 @@ package config
 
 import (
 	"maps"
+	"strings"
 
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/broker/amqp"
@@ -72,5 +73,17 @@ func (l *linter) priorities(p *Pool) {
 	if p.Priorities > 0 && p.Codec == (codec.JSON{}).Name() && p.Arguments["x-queue-type"] == nil && p.Declare != "passive" && !l.file.Broker.IsEmbedded() {
 		l.read.warn(poolPath(p.Name)+".priorities", "the queue is a classic one, which is not replicated: "+
 			"if that is fine, add queue_arguments: {x-queue-type: classic}; docs/throttles.md says what a quorum queue does with priorities")
+	}
+}
+
+// lengthLimit warns about a queue that rejects messages when it is full. RabbitMQ keeps rejected jobs
+// in the delay queues, which all queues share, and soon forwards nothing else from them.
+func (l *linter) lengthLimit(p *Pool) {
+	args := p.BrokerQueue().Args
+	overflow, _ := args["x-overflow"].(string)
+	limited := args["x-max-length"] != nil || args["x-max-length-bytes"] != nil
+	if limited && strings.HasPrefix(overflow, "reject-publish") && !l.file.Broker.IsEmbedded() {
+		l.read.warn(poolPath(p.Name)+".queue_arguments", "while this queue is full, its due delayed jobs and retries hold up those of all other queues: "+
+			"remove the length limit, keep it far above any backlog, or move the queue to a virtual host of its own")
 	}
 }

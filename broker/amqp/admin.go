@@ -73,6 +73,15 @@ func (a *Admin) Product() (name, version string) {
 	return name, version
 }
 
+// Session returns a session that consumes and publishes on the Admin's connection. Call it at most
+// once, and close the session instead of the Admin. While the broker blocks the session, the methods of
+// the Admin get no reply either.
+func (a *Admin) Session() broker.Session {
+	d := a.d
+	d.OneConnection = true
+	return newSession(d, a.connection)
+}
+
 // Close closes the connection. It takes at most about two seconds, and returns immediately when ctx
 // ends.
 func (a *Admin) Close(ctx context.Context) {

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"net"
 	"slices"
+	"time"
 
 	"github.com/magne-actors/magne-actors/broker/embedded/internal/wire"
 )
@@ -26,6 +27,7 @@ type authenticator struct {
 	dummyHash Hash            // checked for unknown users, so that their logins take equally long
 	slots     chan struct{}   // semaphore that limits concurrent password checks
 	cache     *loginCache
+	limit     loginLimit
 	matches   func(Hash, string) bool
 }
 
@@ -58,6 +60,9 @@ func (a *authenticator) check(user, password string, from net.Addr, gone func() 
 			}
 			valid = a.verify(user, password)
 			a.cache.put(user, password, valid)
+			if !valid { // a cached failure does not count: a client that repeats an old password is not guessing
+				a.limit.failed(from, time.Now())
+			}
 		}
 	}
 	if !valid {

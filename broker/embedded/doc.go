@@ -38,8 +38,8 @@
 //
 // Without Options.Users, only the user guest with the password guest can connect, and only from this
 // machine, as with RabbitMQ. Passwords are given as argon2id or bcrypt hashes; see HashPassword. A
-// failed login is logged with the user and address, and the socket is kept open for up to three
-// seconds to slow down guessing. For TLS, wrap the listener with tls.NewListener.
+// failed login is logged with the user and address. After five wrong passwords, an address may try
+// one a second. For TLS, wrap the listener with tls.NewListener.
 //
 // # Testing
 //

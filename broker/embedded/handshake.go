@@ -12,7 +12,7 @@ import (
 )
 
 // refusedDelay is the longest that the broker waits before it closes the socket after a failed login.
-// The wait slows down password guessing.
+// It slows down only clients that wait for the close; loginLimit slows down the others.
 const refusedDelay = 3 * time.Second
 
 // module is this module's path. Clients get it as the URL for information about the broker.
@@ -151,9 +151,12 @@ func (c *conn) login() error {
 	if f != nil {
 		return f.withMethod(m)
 	}
-	refused := c.b.auth.check(user, password, c.nc.RemoteAddr(), func() bool {
-		return time.Since(c.since) > c.b.o.Limits.Handshake || hungUp(c.nc)
-	})
+	refused := "too many failed logins from this address"
+	if c.awaitLoginTurn() {
+		refused = c.b.auth.check(user, password, c.nc.RemoteAddr(), func() bool {
+			return time.Since(c.since) > c.b.o.Limits.Handshake || hungUp(c.nc)
+		})
+	}
 	if refused == "" {
 		c.user = user
 		return nil

@@ -1,4 +1,4 @@
-# Scales the workers by the number of waiting jobs. The cluster must provide the external metric
+# Scales the workers by the number of waiting and running jobs. The cluster must provide the external metric
 # magne_backlog; docs/kubernetes.md has the rule for prometheus-adapter.
 apiVersion: autoscaling/v2
 kind: HorizontalPodAutoscaler
@@ -16,7 +16,7 @@ spec:
           name: magne_backlog
           selector:
             matchLabels: {pool: work}
-        target: {type: AverageValue, averageValue: "100"} # waiting jobs for each pod
+        target: {type: AverageValue, averageValue: "100"} # waiting and running jobs for each pod
   behavior:
     scaleDown:
       policies:

@@ -372,3 +372,66 @@ tests:
           - {labels: 'ALERTS{alertname="MagneOtherWarning", alertstate="firing", severity="warning", job="magne", instance="a", kind="throttle_key_missing", name="mail"}', value: 1}
           - {labels: 'ALERTS{alertname="MagneOtherWarning", alertstate="firing", severity="warning", job="magne", instance="a", kind="backlog_deferred", name="mail"}', value: 1}
           - {labels: 'ALERTS{alertname="MagneOtherWarning", alertstate="firing", severity="warning", job="magne", instance="a", kind="of_a_later_release", name="mail"}', value: 1}
+
+  - name: all pods have vanished
+    interval: 1m
+    input_series:
+      - {series: 'up{job="magne", instance="a"}', values: 1x4 stale}
+      - {series: 'magne_up{job="magne", instance="a"}', values: 1x4 stale}
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 9m
+        exp_samples:
+          - {labels: 'ALERTS{alertname="MagneAllInstancesGone", alertstate="firing", severity="critical", job="magne"}', value: 1}
+
+  - name: a new pod replaces an old one
+    interval: 1m
+    input_series:
+      - {series: 'magne_up{job="magne", instance="a"}', values: 1x4 stale}
+      - {series: 'magne_up{job="magne", instance="b"}', values: _x6 1x20}
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 15m
+        exp_samples: []
+
+  - name: the broker has an alarm
+    interval: 1m
+    input_series:
+      - {series: 'magne_fleet_members{job="magne", instance="a"}', values: 0x20}
+      - {series: 'magne_warning{job="magne", instance="a", kind="publishing_failing", name="broker"}', values: 1x20}
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 18m
+        exp_samples:
+          - {labels: 'ALERTS{alertname="MagnePublishingFailing", alertstate="firing", severity="critical", job="magne", instance="a"}', value: 1}
+
+  - name: delayed jobs are late
+    interval: 1m
+    input_series:
+      - {series: 'magne_warning{job="magne", instance="a", kind="delays_late", name="broker"}', values: 1x20}
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 18m
+        exp_samples:
+          - {labels: 'ALERTS{alertname="MagneDelaysFailing", alertstate="firing", severity="critical", kind="delays_late", job="magne", instance="a"}', value: 1}
+
+  - name: the broker dead-letters messages
+    interval: 1m
+    input_series:
+      - {series: 'magne_dead_letters{job="magne", instance="a", pool="mail"}', values: 7x4 50x10}
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 6m
+        exp_samples:
+          - {labels: 'ALERTS{alertname="MagneNewDeadLetters", alertstate="firing", severity="warning", job="magne", pool="mail"}', value: 1}
+
+  - name: a new instance makes dead letters before its first scrape
+    interval: 1m
+    input_series:
+      - {series: 'process_start_time_seconds{job="magne", instance="a"}', values: _x5 270x10}
+      - {series: 'magne_settlements_total{job="magne", instance="a", pool="mail", verdict="dead_lettered"}', values: _x5 50x10}
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 6m
+        exp_samples:
+          - {labels: 'ALERTS{alertname="MagneNewDeadLetters", alertstate="firing", severity="warning", job="magne", pool="mail"}', value: 1}

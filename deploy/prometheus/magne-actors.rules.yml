@@ -17,6 +17,33 @@ groups:
           summary: "magne-actors on {{ $labels.instance }} is down or cannot be scraped."
           description: "Check that the process is running, and read the end of its log. Its tasks stay in their queues."
 
+      # Service discovery removes the targets of pods that are gone, so no series says that they are down.
+      - alert: MagneAllInstancesGone
+        expr: |
+          max by (job, namespace) (present_over_time(magne_up[1d]))
+          unless on (job, namespace) (magne_up or (up and on (job, instance) present_over_time(magne_up[1d])))
+        for: 3m
+        labels: {severity: critical}
+        annotations:
+          summary: "The job {{ $labels.job }} had instances of magne-actors, and now has none."
+          description: "Check whether its pods were evicted or cannot be scheduled. Its tasks stay in their queues."
+
+      - alert: MagnePublishingFailing
+        expr: max without (kind, name, copy) (magne_warning{kind="publishing_failing"})
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The broker of {{ $labels.instance }} accepts no messages, usually because of a memory or disk alarm."
+          description: "`magne-actors status` shows the broker's reason and the remedy."
+
+      - alert: MagneDelaysFailing
+        expr: max without (name, copy) (magne_warning{kind=~"delays_late|delays_missing"})
+        for: 3m
+        labels: {severity: critical}
+        annotations:
+          summary: "The broker of {{ $labels.instance }} does not deliver delayed jobs and retries ({{ $labels.kind }})."
+          description: "`magne-actors status` shows the affected delay queues and the remedy."
+
       - alert: MagneBrokerUnreachable
         expr: magne_broker_up == 0
         for: 3m
@@ -26,7 +53,7 @@ groups:
           description: "Check the broker, the network and the credentials. `magne-actors why broker` shows the last error. The instance keeps reconnecting."
 
       - alert: MagneNoFleetLeader
-        expr: magne_fleet_members == 0 unless on (job, instance) magne_broker_up == 0
+        expr: magne_fleet_members == 0 unless on (job, instance) (magne_broker_up == 0 or magne_warning{kind="publishing_failing"})
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -98,7 +125,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Tasks of the pool {{ $labels.name }} on {{ $labels.instance }} have been running far longer than usual."
-          description: "`magne-actors tasks` lists them and `magne-actors cancel ID` ends one. Give the pool a timeout, or raise control.stuck_after if tasks may take this long."
+          description: "`magne-actors tasks` lists them and `magne-actors cancel ID` ends one. If tasks may take this long, give them a time limit or let them report progress."
 
       - alert: MagneWorkersCrashing
         expr: sum without (copy) (increase(magne_worker_crashes_total[10m])) >= 3
@@ -115,8 +142,13 @@ groups:
           summary: "The backlog of the pool {{ $labels.name }} keeps growing."
           description: "Add workers with `magne-actors scale {{ $labels.name }} N`, start more instances, or raise the pool's throttle."
 
+      # The second line covers messages that the broker dead-letters. The third covers a new instance
+      # that makes dead letters before its first scrape.
       - alert: MagneNewDeadLetters
-        expr: sum by (job, pool) (increase(magne_settlements_total{verdict="dead_lettered"}[10m])) > 0
+        expr: |
+          sum by (job, pool) (increase(magne_settlements_total{verdict="dead_lettered"}[10m])) > 0
+          or max by (job, pool) (magne_dead_letters) > min by (job, pool) (min_over_time(magne_dead_letters[10m]))
+          or sum by (job, pool) (magne_settlements_total{verdict="dead_lettered"} and on (job, instance) time() - process_start_time_seconds < 600) > 0
         labels: {severity: warning}
         annotations:
           summary: "Tasks of the pool {{ $labels.pool }} were moved to the dead-letter queue."
@@ -170,6 +202,7 @@ groups:
         expr: |
           max without (copy) (magne_warning{
             kind!~"pool_stopped|pool_stuck|tasks_failing|tasks_hanging|workers_crashing|falling_behind",
+            kind!~"publishing_failing|delays_late|delays_missing",
             kind!~"schedule_task_unknown|schedule_missed|schedule_failing",
             kind!~"schedule_overruled|throttle_overruled|config_differs|pool_overridden"
           })

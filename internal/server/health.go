@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"net/http"
@@ -10,10 +11,13 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/actors"
+	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/config"
 	"github.com/magne-actors/magne-actors/internal/control"
 	"github.com/magne-actors/magne-actors/internal/control/metrics"
 	"github.com/magne-actors/magne-actors/internal/exit"
+	"github.com/magne-actors/magne-actors/internal/guard"
+	"github.com/magne-actors/magne-actors/internal/probe"
 	"github.com/magne-actors/magne-actors/internal/server/health"
 	"github.com/magne-actors/magne-actors/internal/server/sdnotify"
 	"github.com/magne-actors/magne-actors/internal/version"
@@ -48,6 +52,7 @@ type watch struct {
 	judge     health.Judge
 	judging   sync.Mutex // keeps samples in order; a counter that went back would look like a replaced pool
 	prober    *health.Prober
+	probe     *probe.Probe
 	collector *metrics.Collector
 	figures   http.Handler
 	notify    *sdnotify.Notifier
@@ -81,7 +86,9 @@ func newWatch(ctx context.Context, f *config.File, o *actors.Options, log *slog.
 	w.figures = metrics.Handler(w.collector, log)
 	w.notify = w.newNotifier(log)
 	w.start = &health.StartProbe{Tree: func() *supervisor.Node { return w.system.Tree() }, Started: w.started}
-	o.Services = append(o.Services, actors.Service{ID: proberID, Kind: "control", Run: w.prober.Run})
+	dialer, _ := o.Dialer.(amqp.Dialer) // the program has no other kind
+	w.probe = probe.New(probe.Options{Dialer: dialer, DelaysUsed: func() bool { return w.system.UsesDelayQueues() }, Logger: log})
+	o.Services = append(o.Services, actors.Service{ID: proberID, Kind: "control", Run: w.poll})
 	if f.Metrics.Listen != "" && !isCopy() {
 		s, err := metrics.Listen(ctx, f.Metrics.Listen, metrics.Routes{Metrics: w.figures, Live: livez(w.alive), Ready: w.readyz(), Started: startedz(w.start)}, log)
 		if err != nil {
@@ -93,6 +100,21 @@ func newWatch(ctx context.Context, f *config.File, o *actors.Options, log *slog.
 		o.Services = append(o.Services, actors.Service{ID: notifyID, Kind: "control", Run: w.notify.Run})
 	}
 	return w, nil
+}
+
+// poll runs the prober and the probe until ctx ends.
+func (w *watch) poll(ctx context.Context) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	// Goroutines: runs the probe, which must not delay the prober. It ends with ctx and is waited for.
+	ended := make(chan error, 1)
+	go func() {
+		defer cancel()
+		guard.Call(func() { ended <- w.probe.Run(ctx) }, func(v any) { ended <- fmt.Errorf("probe: panic: %v", v) })
+	}()
+	err := w.prober.Run(ctx)
+	cancel()
+	return errors.Join(err, <-ended)
 }
 
 // attach adds the health reports and metrics to the control API, and has supervision events counted.
@@ -207,7 +229,7 @@ func (w *watch) work() control.Work {
 func (w *watch) judged(answer health.Answer) health.Report {
 	w.judging.Lock()
 	r := w.judge.Judge(health.Input{
-		Now: time.Now(), Tree: w.system.Tree(), Pools: w.system.Stats(), Answer: answer,
+		Now: time.Now(), Tree: w.system.Tree(), Pools: w.system.Stats(), Answer: answer, Probe: w.probe.Result(),
 		Overdue: w.system.Overdue, AliveUntil: w.system.AliveUntil,
 	})
 	drift := w.drift()

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 
@@ -99,6 +100,19 @@ func (s *scene) warnings() []supervisor.Warning {
 func (s *scene) cleared() {
 	s.t.Helper()
 	testenv.Eventually(s.t, "no warning is left", func() (bool, any) { return len(s.warnings()) == 0, s.warnings() })
+}
+
+// continues removes the cause, and checks that the pool then works again without a restart.
+func (s *scene) continues() {
+	s.t.Helper()
+	s.fix()
+	s.cleared()
+	s.Healthy()
+	s.send(1, "quick")
+	testenv.Eventually(s.t, "a task has succeeded", func() (bool, any) {
+		_, text := s.Get("/metrics")
+		return !strings.Contains(text, `magne_settlements_total{pool="work",verdict="acked"} 0`), text
+	})
 }
 
 func (s *scene) command(args ...string) instance.Result {
@@ -259,7 +273,8 @@ var incidents = []incident{
 		b := instance.StartBroker(s.t)
 		s.run(instance.Setup{URL: b.URL}, "timeout: 1h")
 		b.Kill()
-	}, "pool_stuck", []string{"broker"}, nil},
+		s.fix = func() { b.Again(s.t) }
+	}, "pool_stuck", []string{"broker"}, (*scene).continues},
 	{"the job store is down", func(s *scene) {
 		s.launch(instance.Setup{Top: fmt.Sprintf("store: {url: 'postgres://magne@/jobs?host=%s'}", s.t.TempDir())}, "store: true, tasks: {quick: {builtin: echo}}")
 	}, "store_unavailable", []string{"postgres://magne@/jobs", "failed to connect"}, func(s *scene) {
@@ -279,7 +294,21 @@ var incidents = []incident{
 	}, "store_mismatch", []string{"jobs.db", "is not the one"}, nil},
 	{"the queue does not exist", func(s *scene) {
 		s.launch(instance.Setup{}, "declare: passive, tasks: {quick: {builtin: echo}}")
-	}, "pool_stuck", []string{"cannot consume"}, nil},
+		s.fix = func() { s.command("topology", "apply", "-c", s.Config).Want(s.t, 0) }
+	}, "pool_stuck", []string{"cannot consume"}, (*scene).continues},
+	{"an endpoint answers 503", func(s *scene) {
+		var up atomic.Bool
+		e := instance.NewEndpoint(s.t)
+		e.Answer = func(w http.ResponseWriter, _ *instance.Request) {
+			if !up.Load() {
+				w.WriteHeader(http.StatusServiceUnavailable)
+			}
+		}
+		s.launch(impatient, fmt.Sprintf("retry: {initial: 500ms, max: 500ms, max_snoozes: 10000}, tasks: {quick: {http: {url: %q}}}", e.URL))
+		s.Healthy()
+		s.send(5, "quick")
+		s.fix = func() { up.Store(true) }
+	}, "tasks_failing", []string{"keep asking to run later", "503"}, (*scene).continues},
 	{"the file was edited and not reloaded", func(s *scene) {
 		s.run(instance.Setup{}, "timeout: 1h")
 		s.Rewrite("workers: 2", "workers: 1")

@@ -8,6 +8,7 @@ import (
 	"github.com/magne-actors/magne-actors/config"
 	"github.com/magne-actors/magne-actors/internal/admin/management"
 	"github.com/magne-actors/magne-actors/internal/admin/topology"
+	"github.com/magne-actors/magne-actors/internal/probe"
 )
 
 // Facts is the input of [Judge]: everything known about a configuration, its broker and this machine.
@@ -25,14 +26,15 @@ type Facts struct {
 	Frameworks map[string]string // for each queue declared by Celery or Dramatiq, that framework's codec
 	// Quorum maps the name of each queue that AMQP has shown to be a quorum queue to its arguments.
 	Quorum    map[string]map[string]any
-	Transient amqp.Grant // whether the broker permits non-durable queues; "" if not checked
-	VHost     string     // the virtual host in the broker URL
-	Rights    []Right    // the permissions that the user needs, and whether it has them
-	Blocked   string     // the broker's reason for blocking publishers, or ""
-	API       *API       // nil if no management API is configured
-	Settings  *Settings  // the broker's own settings; nil without --environment
-	User      string     // the user name in the broker URL
-	Remote    bool       // whether the broker is on another machine
+	Transient amqp.Grant    // whether the broker permits non-durable queues; "" if not checked
+	VHost     string        // the virtual host in the broker URL
+	Rights    []Right       // the permissions that the user needs, and whether it has them
+	Blocked   string        // the broker's reason for blocking publishers, or ""
+	Probe     *probe.Result // nil if no test messages were sent
+	API       *API          // nil if no management API is configured
+	Settings  *Settings     // the broker's own settings; nil without --environment
+	User      string        // the user name in the broker URL
+	Remote    bool          // whether the broker is on another machine
 	Files     Files
 	Control   Control
 	Overruled []Overruled

@@ -265,6 +265,9 @@ func (o *findings) lengths(f *Facts, c *topology.Change, s map[string]setting) {
 		n, _ := number(limit.value)
 		overflow, _ := s["overflow"].value.(string)
 		switch {
+		case overflow == "reject-publish" && !isDead(c) && !f.Embedded:
+			o.add(Warning, "policy", pathOf(c), "remove the limit, keep it far above any backlog, or move this queue to a virtual host of its own",
+				"queue %s refuses messages beyond %s %.0f, by %s: while it is full, its due delayed jobs and retries hold up those of all other queues", c.Name, key, n, limit.by)
 		case overflow == "reject-publish":
 			o.add(Info, "policy", pathOf(c), "", "queue %s refuses messages beyond %s %.0f, by %s", c.Name, key, n, limit.by)
 		case isDead(c):

@@ -9,6 +9,7 @@ import (
 	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/internal/dlq"
 	"github.com/magne-actors/magne-actors/internal/ladder"
+	"github.com/magne-actors/magne-actors/internal/probe"
 )
 
 // DelayedMessage describes a message in the delay queues. It is the JSON output of `delayed list`.
@@ -27,7 +28,8 @@ type DelayedMessage struct {
 }
 
 // readDelayed describes a message from a delay queue. ok is false if the message has no valid
-// delay routing key, which happens when a client publishes directly to the queue.
+// delay routing key, which happens when a client publishes directly to the queue, or if it
+// is a test message of the probe.
 func readDelayed(d *broker.Delivery, l *dlq.Letter) (m DelayedMessage, ok bool) {
 	_, queue, ok := ladder.Parse(d.RoutingKey)
 	m = DelayedMessage{ID: l.ID, Task: l.Task, Queue: queue, Attempts: l.Attempts, Error: l.Error, Bytes: len(d.Body), In: d.Queue}
@@ -40,7 +42,7 @@ func readDelayed(d *broker.Delivery, l *dlq.Letter) (m DelayedMessage, ok bool) 
 	if len(l.Deaths) > 0 {
 		m.Passed = l.Deaths[0].Time
 	}
-	return m, ok
+	return m, ok && !probe.IsQueue(queue)
 }
 
 // SortKey orders messages by due time. Messages without a due time come last.

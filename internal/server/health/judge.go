@@ -9,6 +9,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/actors"
 	"github.com/magne-actors/magne-actors/internal/control"
+	"github.com/magne-actors/magne-actors/internal/probe"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
@@ -39,7 +40,8 @@ type Input struct {
 	Now    time.Time
 	Tree   *supervisor.Node // nil until the supervision tree has started
 	Pools  []actors.PoolStats
-	Answer Answer // the latest probe of the broker
+	Answer Answer       // the latest queue lengths
+	Probe  probe.Result // whether the broker confirms publishes and returns delayed messages
 
 	// Overdue is actors.System.Overdue. If it is nil, no task counts as hanging.
 	Overdue func(pool string, limit time.Duration) (count int, oldest actors.Task)
@@ -90,6 +92,7 @@ func (j *Judge) Judge(in Input) Report {
 	default:
 		r.Work.Asked = in.Answer.At
 	}
+	r.Found = aboutProbe(&in.Probe, r.Work.Connected)
 	next := make(map[string]*history, len(in.Pools))
 	for i := range in.Pools {
 		s := &in.Pools[i]

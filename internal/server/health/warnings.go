@@ -7,6 +7,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/actors"
 	"github.com/magne-actors/magne-actors/internal/control"
+	"github.com/magne-actors/magne-actors/internal/probe"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
@@ -22,6 +23,18 @@ const (
 	// deferredGrace is the longest wait for deferred tasks that raises no backlog warning.
 	deferredGrace = 10 * time.Second
 )
+
+// aboutProbe returns the warnings of the probe. connected is when the pools connected to the broker.
+// While they have no connection, pool_stuck reports that, and the probe's failures add nothing.
+func aboutProbe(p *probe.Result, connected time.Time) (all []supervisor.Warning) {
+	if connected.IsZero() {
+		return nil
+	}
+	if p.PublishingFails(connected) {
+		all = append(all, p.PublishWarning())
+	}
+	return append(all, p.DelayWarnings()...)
+}
 
 // facts is the input of the warning rules for one pool.
 type facts struct {

@@ -57,14 +57,30 @@ func newExporter(ctx context.Context) (sdktrace.SpanExporter, error) {
 	if name := cmp.Or(os.Getenv("OTEL_TRACES_EXPORTER"), "otlp"); name != "otlp" {
 		return nil, fmt.Errorf("OTEL_TRACES_EXPORTER is %q: want otlp or none", name)
 	}
+	// The specification's default endpoint is plain HTTP on localhost, but the exporters default to TLS.
+	var httpOptions []otlptracehttp.Option
+	var grpcOptions []otlptracegrpc.Option
+	if !hasOTLPVariable("ENDPOINT", "INSECURE", "CERTIFICATE", "CLIENT_CERTIFICATE") {
+		httpOptions, grpcOptions = append(httpOptions, otlptracehttp.WithInsecure()), append(grpcOptions, otlptracegrpc.WithInsecure())
+	}
 	switch protocol := cmp.Or(os.Getenv("OTEL_EXPORTER_OTLP_TRACES_PROTOCOL"), os.Getenv("OTEL_EXPORTER_OTLP_PROTOCOL")); protocol {
 	case "", "http/protobuf", "http/json":
-		return otlptracehttp.New(ctx)
+		return otlptracehttp.New(ctx, httpOptions...)
 	case "grpc":
-		return otlptracegrpc.New(ctx)
+		return otlptracegrpc.New(ctx, grpcOptions...)
 	default:
 		return nil, fmt.Errorf("the OTLP protocol is %q: want http/protobuf or grpc in OTEL_EXPORTER_OTLP_PROTOCOL", protocol)
 	}
+}
+
+// hasOTLPVariable reports whether one of the named settings of the exporter is in the environment.
+func hasOTLPVariable(names ...string) bool {
+	for _, name := range names {
+		if os.Getenv("OTEL_EXPORTER_OTLP_"+name) != "" || os.Getenv("OTEL_EXPORTER_OTLP_TRACES_"+name) != "" {
+			return true
+		}
+	}
+	return false
 }
 
 // logErrors sends the SDK's errors to log. A collector that is down fails every batch, so export errors

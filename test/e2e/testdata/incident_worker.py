@@ -3,7 +3,7 @@ import os
 import signal
 import time
 
-from magne_worker import Retry, Worker
+from magne_worker import Retry, Worker, current
 
 worker = Worker()
 
@@ -26,6 +26,29 @@ def call_service(*args):
 @worker.task
 def later(*args):
     raise Retry("not yet", after=3600)
+
+
+@worker.task
+def export(seconds):
+    for step in range(seconds * 5):
+        current().progress(step * 20 / seconds)
+        time.sleep(0.2)
+
+
+@worker.task
+def limited(lock):
+    """Runs one at a time, and asks to run later while another holds the lock."""
+    try:
+        os.mkdir(lock)
+    except FileExistsError:
+        raise Retry("the rate limit is reached", after=0.3) from None
+    time.sleep(0.3)
+    os.rmdir(lock)
+
+
+@worker.task
+def debounced(*args):
+    raise Retry("waiting for more changes", after=300)
 
 
 @worker.task

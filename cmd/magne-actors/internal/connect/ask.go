@@ -19,11 +19,11 @@ import (
 // asks reports whether to get the configuration from a running instance. That is the case without
 // --url and --config, if --socket is given or the default configuration file does not exist.
 func (f *BrokerFlags) asks() bool {
-	if !f.mayAsk || f.URL != "" || f.given("config") {
+	if !f.mayAsk && !f.AskWithoutFile || f.URL != "" || f.given("config") {
 		return false
 	}
 	_, err := os.Stat(f.File)
-	return f.Socket != "" || errors.Is(err, fs.ErrNotExist)
+	return f.mayAsk && f.Socket != "" || errors.Is(err, fs.ErrNotExist)
 }
 
 // ask fetches and parses the configuration of a running instance. Its secrets are never written to

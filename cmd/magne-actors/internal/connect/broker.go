@@ -24,6 +24,10 @@ type BrokerFlags struct {
 	File, URL, management, Socket string
 	Timeout                       time.Duration
 
+	// AskWithoutFile makes a command that needs a whole configuration fetch it from a running instance,
+	// but only if the default file does not exist, as with `magne-actors celery`.
+	AskWithoutFile bool
+
 	mayAsk bool // the configuration may be fetched from a running instance
 	given  func(flag string) bool
 	only   bool // the broker has no listener and is reachable only through Socket

@@ -26,6 +26,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/control"
 	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/exit"
+	"github.com/magne-actors/magne-actors/internal/probe"
 )
 
 // NewDoctorCmd returns the `doctor` command.
@@ -35,7 +36,9 @@ func NewDoctorCmd(e *term.Env) *cobra.Command {
 		Short: "Diagnose problems with a configuration and its broker",
 		Long: "doctor checks a configuration against its broker: connectivity, version differences, permissions,\n" +
 			"queues that exist with other arguments, policies that drop messages, timeouts, prefetch, clock skew\n" +
-			"and the limit on open files. It also checks the databases that the configuration names. It changes nothing.\n" +
+			"and the limit on open files. It also checks the databases that the configuration names. It sends test\n" +
+			"messages to queues of its own, also through the delay queues if they exist, and changes nothing else.\n" +
+			"Without a configuration file, it uses the configuration of the running instance.\n" +
 			"If neither AMQP nor the management API can answer a check,\n" +
 			"doctor reports it as unknown and says how to check by hand.\n\n" +
 			"Exit status: 0 no errors (warnings are allowed), 1 errors, 2 usage or configuration, 3 the broker cannot be reached,\n" +
@@ -168,6 +171,10 @@ func (x *examination) ask(ctx context.Context) (reached bool, err error) {
 	x.questions.Progress = func(n int) { p.Show(n, len(x.questions.Want), "nothing is changed") }
 	err = x.facts.Ask(ctx, admin, x.questions)
 	p.End()
+	if err == nil && x.facts.Blocked == "" {
+		x.facts.Probe = new(probe.Once(ctx, x.Dialer))
+		err = ctx.Err() // the probe cannot tell a timeout from a fault of the broker
+	}
 	for _, o := range x.Overruled(ctx) {
 		x.facts.Overruled = append(x.facts.Overruled, doctor.Overruled{Path: o.Path, What: display.Harmless(o.What), Do: connect.OverruledRemedy})
 	}

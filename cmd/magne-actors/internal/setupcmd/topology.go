@@ -46,6 +46,7 @@ type topologyFlags struct {
 
 func addTopologyFlags(cmd *cobra.Command) *topologyFlags {
 	f := &topologyFlags{given: cmd.Flags().Changed}
+	f.AskWithoutFile = true
 	f.Add(cmd, "`url` of the broker, to connect as another user than the workers (default: broker.url)", time.Minute)
 	cmd.Flags().BoolVar(&f.delays, "delays", false, "include the delay queues; --delays=false excludes them\n(default: included if a pool's retries wait on the broker)")
 	f.AddDetailFlags(cmd)
@@ -73,8 +74,10 @@ func wanted(e *term.Env, f *topologyFlags, pools []string) (*connect.Broker, []t
 		return nil, nil, connect.BadURL()
 	}
 	own := f.BrokerFlags
-	own.URL = ""                                              // read the configuration even if --url is given
-	q, err := connect.BrokerOf(context.Background(), e, &own) // only reads a file, so it needs no timeout
+	own.URL = "" // read the configuration even if --url is given
+	ctx, cancel := context.WithTimeout(context.Background(), f.Timeout)
+	defer cancel()
+	q, err := connect.BrokerOf(ctx, e, &own)
 	if err != nil {
 		return nil, nil, err
 	}

@@ -1,0 +1,98 @@
+package probe
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/magne-actors/magne-actors/internal/display"
+	"github.com/magne-actors/magne-actors/supervisor"
+)
+
+// The kinds of the probe's warnings.
+const (
+	PublishingFailing = "publishing_failing"
+	DelaysMissing     = "delays_missing"
+	DelaysLate        = "delays_late"
+)
+
+// Result is what the probe has observed. The zero value has no findings.
+type Result struct {
+	At       time.Time // when the last round began
+	Embedded bool      // the broker is the embedded one
+
+	Confirmed    bool      // the broker confirmed the last round's publish
+	PublishError string    // why it did not; "" if it did, or if the user may not publish
+	Blocked      bool      // PublishError is the reason that the broker gave for blocking publishers
+	FailingSince time.Time // since when publishing has been failing
+
+	DelaysTested bool     // the delay queues exist, and messages are sent through them
+	Missing      []string // delay queues and exchanges that do not exist, or are not bound
+	Late         []string // delay queues from which the probe's messages have not come back
+	OthersWork   bool     // other delay queues have returned a message since the last of Late was tested
+
+	Untested string // which check the broker does not permit, and why; "" if it permits all
+}
+
+// PublishingFails reports whether publishing has been failing for long enough to warn. Short blocks
+// are normal on the embedded broker. Failures before the given time do not count.
+func (r *Result) PublishingFails(after time.Time) bool {
+	return r.PublishError != "" && min(r.At.Sub(r.FailingSince), r.At.Sub(after)) >= retryEvery
+}
+
+// PublishWarning describes the failure to publish.
+func (r *Result) PublishWarning() supervisor.Warning {
+	const effect = ". No application can send jobs, and retries, dead letters and schedules wait."
+	w := supervisor.Warning{Kind: PublishingFailing, Name: "broker", Cause: "The broker blocks all publishers: " + r.PublishError + effect}
+	switch {
+	case !r.Blocked:
+		w.Cause = "The broker does not accept a test message on a new connection: " + r.PublishError + ". Sending jobs, retries and dead letters may fail too."
+		w.Remedy = "Check the broker's log, its limit on connections, and the user's password."
+	case r.Embedded:
+		w.Remedy = "Free disk space or let the pools work off the backlog; `magne-actors broker status` shows the queues. Publishing then continues by itself."
+	default:
+		w.Remedy = "Free memory or disk space on the node that `rabbitmq-diagnostics alarms` names, or change vm_memory_high_watermark or disk_free_limit. " +
+			"Publishing then continues by itself."
+	}
+	return w
+}
+
+// DelayWarnings describes the faults of the delay queues.
+func (r *Result) DelayWarnings() (all []supervisor.Warning) {
+	if len(r.Missing) > 0 {
+		all = append(all, supervisor.Warning{
+			Kind: DelaysMissing, Name: "broker",
+			Cause: fmt.Sprintf("The set of delay queues is incomplete, so some delayed jobs and retries cannot be delivered. Missing or not bound: %s.", some(r.Missing)),
+			Remedy: "Run `magne-actors topology apply --delays` as a user who may configure magne.v1.*. " +
+				"The delay queues need room for 106 queues under the max-queues limit of the virtual host.",
+		})
+	}
+	if len(r.Late) == 0 {
+		return all
+	}
+	const (
+		full    = "A queue that is full and rejects publishes holds up the due jobs of all queues: raise its length limit, or let it be consumed. "
+		stopped = "If RabbitMQ's log mentions rabbit_fifo_dlx_sup, its dead-lettering has stopped: restart that node. "
+		deleted = "`magne-actors topology apply --delays` restores deleted bindings. "
+	)
+	remedy := stopped + full + deleted
+	if r.Embedded {
+		remedy = deleted
+	} else if r.OthersWork {
+		remedy = full + stopped + deleted
+	}
+	return append(all, supervisor.Warning{
+		Kind: DelaysLate, Name: "broker", Remedy: strings.TrimSpace(remedy),
+		Cause: fmt.Sprintf("Delayed jobs and retries are not delivered when they are due. Test messages have not come back from %s: %s.",
+			display.Count(len(r.Late), "delay queue"), some(r.Late)),
+	})
+}
+
+// some lists the first names, and counts the rest.
+func some(names []string) string {
+	const most = 3
+	if len(names) <= most {
+		return strings.Join(names, ", ")
+	}
+	return fmt.Sprintf("%s and %d more", strings.Join(names[:most], ", "), len(names)-most)
+}
