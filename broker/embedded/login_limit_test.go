@@ -1,13 +1,13 @@
 package embedded
 
 import (
+	"encoding/binary"
 	"fmt"
+	"io"
 	"net"
 	"testing"
 	"testing/synctest"
 	"time"
-
-	amqp091 "github.com/rabbitmq/amqp091-go"
 )
 
 // remoteConn is an in-process connection that seems to come from another machine.
@@ -17,6 +17,30 @@ type remoteConn struct {
 }
 
 func (c remoteConn) RemoteAddr() net.Addr { return &net.TCPAddr{IP: net.ParseIP(c.ip), Port: 1} }
+
+// tryPassword logs in as ann, and reads no further than the broker's answer.
+func tryPassword(t *testing.T, c net.Conn, password string) (accepted bool) {
+	t.Helper()
+	sized := func(s string) string { return string(binary.BigEndian.AppendUint32(nil, uint32(len(s)))) + s }
+	properties := sized("\x0ccapabilitiesF" + sized("\x1cauthentication_failure_closet\x01"))
+	startOk := "\x00\x0a\x00\x0b" + properties + "\x05PLAIN" + sized("\x00ann\x00"+password) + "\x05en_US"
+	if _, err := io.WriteString(c, "AMQP\x00\x00\x09\x01\x01\x00\x00"+sized(startOk)+"\xce"); err != nil {
+		t.Fatal(err)
+	}
+	var payload []byte
+	for range 2 { // connection.start, and then connection.tune or connection.close
+		var header [7]byte
+		if _, err := io.ReadFull(c, header[:]); err != nil {
+			t.Fatal(err)
+		}
+		payload = make([]byte, binary.BigEndian.Uint32(header[3:])+1)
+		if _, err := io.ReadFull(c, payload); err != nil {
+			t.Fatal(err)
+		}
+	}
+	const tune = 30
+	return payload[3] == tune
+}
 
 func TestFailedLoginsAreSlowedDown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -35,9 +59,8 @@ func TestFailedLoginsAreSlowedDown(t *testing.T) {
 				t.Fatal(err)
 			}
 			began := time.Now()
-			_, err := amqp091.Open(client, amqp091.Config{Vhost: "/", SASL: []amqp091.Authentication{&amqp091.PlainAuth{Username: "ann", Password: password}}})
-			if (err == nil) != (password == "right") {
-				t.Errorf("password %s: got %v", password, err)
+			if accepted := tryPassword(t, client, password); accepted != (password == "right") {
+				t.Errorf("password %s: got accepted %v", password, accepted)
 			}
 			return time.Since(began)
 		}

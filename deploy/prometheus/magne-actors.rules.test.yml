@@ -379,6 +379,7 @@ tests:
       - {series: 'up{job="magne", instance="a"}', values: 1x4 stale}
       - {series: 'magne_up{job="magne", instance="a"}', values: 1x4 stale}
     promql_expr_test:
+      - {expr: 'ALERTS{alertstate="firing"}', eval_time: 7m, exp_samples: []}
       - expr: ALERTS{alertstate="firing"}
         eval_time: 9m
         exp_samples:
@@ -400,6 +401,7 @@ tests:
       - {series: 'magne_fleet_members{job="magne", instance="a"}', values: 0x20}
       - {series: 'magne_warning{job="magne", instance="a", kind="publishing_failing", name="broker"}', values: 1x20}
     promql_expr_test:
+      - {expr: 'ALERTS{alertstate="firing"}', eval_time: 0m, exp_samples: []}
       - expr: ALERTS{alertstate="firing"}
         eval_time: 18m
         exp_samples:
@@ -410,6 +412,7 @@ tests:
     input_series:
       - {series: 'magne_warning{job="magne", instance="a", kind="delays_late", name="broker"}', values: 1x20}
     promql_expr_test:
+      - {expr: 'ALERTS{alertstate="firing"}', eval_time: 2m, exp_samples: []}
       - expr: ALERTS{alertstate="firing"}
         eval_time: 18m
         exp_samples:

@@ -208,8 +208,7 @@ func (p *Probe) checkPublishing(ctx context.Context, now time.Time) (err error) 
 // refused pauses a check that the broker does not permit.
 func (p *Probe) refused(until *time.Time, what string, err error) {
 	if p.state.Untested == "" {
-		p.o.Logger.Info("the broker does not permit a health check", "check", what, "err", err,
-			"do", "give the user the permissions that `magne-actors topology permissions` prints")
+		p.o.Logger.Info("the broker does not permit a health check", "check", what, "err", err, "do", UntestedRemedy)
 	}
 	*until, p.state.Untested = time.Now().Add(refusedPause), what+": "+strings.TrimPrefix(err.Error(), "amqp: ")
 }

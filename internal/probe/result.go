@@ -16,6 +16,9 @@ const (
 	DelaysLate        = "delays_late"
 )
 
+// UntestedRemedy says what the probe needs from the broker; see Result.Untested.
+const UntestedRemedy = `give the user configure, write and read permission on ^magne\.v1\.(probe|delay|deliver), write permission on amq.default, and room for two more queues`
+
 // Result is what the probe has observed. The zero value has no findings.
 type Result struct {
 	At       time.Time // when the last round began

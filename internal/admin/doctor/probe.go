@@ -1,6 +1,10 @@
 package doctor
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/magne-actors/magne-actors/internal/probe"
+)
 
 // probed reports what has become of the probe's test messages.
 func (o *findings) probed(f *Facts) {
@@ -25,6 +29,6 @@ func (o *findings) probed(f *Facts) {
 		o.add(Info, "probe", "", "", "test messages have come back from the delay queues")
 	}
 	if r.Untested != "" {
-		o.add(Unknown, "probe", "", "give the user the permissions that `magne-actors topology permissions` prints", "the broker does not permit the test of %s", r.Untested)
+		o.add(Unknown, "probe", "", probe.UntestedRemedy, "the broker does not permit the test of %s", r.Untested)
 	}
 }
