@@ -23,7 +23,11 @@ func (o *findings) probed(f *Facts) {
 	}
 	faults := r.DelayWarnings()
 	for _, w := range faults {
-		o.add(Error, "delays", "", w.Remedy, "%s", w.Cause)
+		severity := Error
+		if w.Kind == probe.DelaysMissing {
+			severity = Warning // another client may be declaring them just now
+		}
+		o.add(severity, "delays", "", w.Remedy, "%s", w.Cause)
 	}
 	if r.DelaysTested && len(faults) == 0 {
 		o.add(Info, "probe", "", "", "test messages have come back from the delay queues")
