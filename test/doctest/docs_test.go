@@ -210,7 +210,9 @@ func (r *reader) js(f fence) {
 }
 
 func (r *reader) yaml(f fence) {
-	c, err := config.Parse(strings.NewReader(f.text), f.file, nil)
+	// Parse checks that folders are writable, and an ordinary user may not write to /var/lib.
+	text := strings.ReplaceAll(f.text, "/var/lib/", r.t.TempDir()+"/")
+	c, err := config.Parse(strings.NewReader(text), f.file, nil)
 	if err != nil {
 		r.t.Errorf("%s:%d: %v", f.file, f.line, err)
 		return
