@@ -1,6 +1,7 @@
 package embedded
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/magne-actors/magne-actors/broker/embedded/internal/engine"
 	"github.com/magne-actors/magne-actors/broker/embedded/internal/wire"
 )
 
@@ -229,7 +231,8 @@ func (b *Broker) enforceConsumerTimeout() {
 	if b.o.ConsumerTimeout < 0 {
 		return
 	}
-	ticker := time.NewTicker(min(max(b.o.ConsumerTimeout/10, 10*time.Millisecond), time.Minute))
+	timeout := cmp.Or(b.o.ConsumerTimeout, engine.DefaultConsumerTimeout)
+	ticker := time.NewTicker(min(max(timeout/10, 10*time.Millisecond), time.Minute))
 	defer ticker.Stop()
 	for {
 		select {
