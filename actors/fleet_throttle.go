@@ -83,7 +83,7 @@ func (d *dispatcher) enterThrottle(l *waitQueue) bool {
 	if d.pool.throttle.gate == nil {
 		return true
 	}
-	free := int(d.pool.up.Load())*d.pool.Slots - d.ledger.count[assigned]
+	free := int(d.pool.up.Load())*d.pool.workerSlots() - d.ledger.count[assigned]
 	ok, again := d.pool.throttle.gate.Enter(l.head.fairKey, max(min(l.n, free), 1))
 	if !ok {
 		if again <= 0 {

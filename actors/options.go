@@ -179,6 +179,10 @@ type Pool struct {
 	// cannot be killed.
 	Timeout, AbandonAfter time.Duration
 
+	// BaseContext, if not nil, returns a context whose values the pool's tasks inherit. Its
+	// cancellation is ignored.
+	BaseContext func() context.Context
+
 	// OnPanic says whether a panic in a task also crashes its worker.
 	OnPanic OnPanic
 
@@ -298,6 +302,17 @@ func FairHigh(tasks int) int { return min(max(4*tasks, 64), MaxHigh) }
 // concurrently.
 func StoreHigh(tasks int) int { return min(2*tasks, MaxHigh) }
 
+// defaultHigh returns the default of High for a pool that runs that many tasks concurrently.
+func (p *Pool) defaultHigh(tasks int) int {
+	switch {
+	case p.Fair != "":
+		return FairHigh(tasks)
+	case p.Store:
+		return StoreHigh(tasks)
+	}
+	return min(tasks, MaxHigh)
+}
+
 func (o Options) withDefaults() Options {
 	o.AckTimeout = cmp.Or(o.AckTimeout, DefaultAckTimeout)
 	o.Shutdown = cmp.Or(o.Shutdown, 30*time.Second)
@@ -334,13 +349,7 @@ func (p Pool) withDefaults() Pool {
 	}
 	p.Slots = cmp.Or(p.Slots, 1)
 	p.Quarantine.Slots = cmp.Or(p.Quarantine.Slots, 1)
-	if p.Fair != "" {
-		p.High = cmp.Or(p.High, FairHigh(most*p.Slots))
-	}
-	if p.Store {
-		p.High = cmp.Or(p.High, StoreHigh(most*p.Slots))
-	}
-	p.High = cmp.Or(p.High, most*p.Slots)
+	p.High = cmp.Or(p.High, p.defaultHigh(most*p.Slots))
 	if p.Low == 0 && p.High > 1 {
 		p.Low = newLimits(p.High, p.Rise, most*p.Slots).low
 	}

@@ -95,6 +95,7 @@ type routerStats struct {
 	problem   atomic.Pointer[string] // why publishing fails, or nil
 	noWorkers atomic.Bool            // no worker has been up since the router started
 	up        atomic.Int64           // workers that are up
+	announced atomic.Int64           // the concurrency of the worker processes, if they choose it; otherwise 0
 	backlog   atomic.Int64           // runs that wait for a worker
 	suspects  atomic.Int64           // runs in the backlog that are suspected of causing a crash
 	orphans   atomic.Int64           // running tasks whose delivery is lost
@@ -144,9 +145,9 @@ func newLimits(high, rise, slots int) *limits {
 // slotsOf returns how many tasks a pool can run concurrently at its largest size.
 func slotsOf(p *pool) int {
 	if size := p.sizing.Load(); size != nil {
-		return size.Max * p.Slots
+		return size.Max * p.workerSlots()
 	}
-	return int(p.size.Load()) * p.Slots
+	return int(p.size.Load()) * p.workerSlots()
 }
 
 // shutdownState records that the System is shutting down. It outlives a restarting actor.
@@ -179,6 +180,14 @@ func (p *pool) heldBy() string {
 		return heldNoWorkers
 	}
 	return cmp.Or(p.overrides.holds(p), p.records.holds(p))
+}
+
+// baseContext returns the parent of the contexts of the pool's tasks.
+func (p *pool) baseContext() context.Context {
+	if p.BaseContext == nil {
+		return context.Background()
+	}
+	return context.WithoutCancel(p.BaseContext())
 }
 
 func (p *pool) setProblem(err error) {

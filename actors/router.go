@@ -97,7 +97,7 @@ func (r *router) tell(message any) { r.pool.system.Send(r.self, message) }
 
 func (r *router) onStarted(self *actor.PID) {
 	r.self = self
-	ctx, cancel := context.WithCancelCause(context.Background())
+	ctx, cancel := context.WithCancelCause(r.pool.baseContext())
 	r.cancel = cancel
 	limits := r.pool.limits.Load()
 	old := r.pool.generation.Swap(&generation{r.pool, credit.NewWatermark(limits.high, limits.low), ctx})

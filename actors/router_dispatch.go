@@ -30,7 +30,7 @@ type dispatcher struct {
 }
 
 func newDispatcher(p *pool, l *ledger) *dispatcher {
-	d := &dispatcher{pool: p, ledger: l, mailboxes: credit.NewBalancer(0, p.Slots), quarantine: quarantine.New(p.Quarantine.Slots, p.Slots)}
+	d := &dispatcher{pool: p, ledger: l, mailboxes: credit.NewBalancer(0, p.workerSlots()), quarantine: quarantine.New(p.Quarantine.Slots, p.workerSlots())}
 	d.fair, d.held = newFairQueue(&p.Pool), heldRuns{}
 	for i, w := range p.workers.all() {
 		w.mailboxFill.Store(0)
@@ -97,6 +97,7 @@ func (d *dispatcher) open(i int) {
 	if w.slot != nil {
 		// Read from the slot: it may have reported a change before the worker was up.
 		c := w.slot.Capacity()
+		d.followWorkers(c.Running)
 		d.mailboxes.SetCapacity(i, c.Running, c.Queued)
 	}
 	if w.up {

@@ -157,7 +157,7 @@ func (o *deferrer) deferOne(now time.Time) bool {
 // speed returns how many tasks of a key can run concurrently, and the minimum time between two
 // starts.
 func (o *deferrer) speed() (slots int, gap time.Duration) {
-	slots = int(o.pool.size.Load()) * o.pool.Slots
+	slots = int(o.pool.size.Load()) * o.pool.workerSlots()
 	if gate := o.pool.throttle.gate; gate != nil {
 		t := gate.Limit()
 		if t.Running > 0 {

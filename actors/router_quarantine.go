@@ -136,7 +136,7 @@ func (p *pool) quarantines() bool {
 		return false
 	}
 	o := p.processOptions.Load()
-	return o != nil && o.Concurrency > 1
+	return o != nil && (o.Concurrency > 1 || p.announced.Load() > 1)
 }
 
 // crashHistory returns the values of run.deaths and run.groupSize for a delivery.

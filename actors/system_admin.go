@@ -52,9 +52,9 @@ func (s *System) Scale(ctx context.Context, name string, workers int) error {
 		return err
 	}
 	defer s.changes.unlock()
-	l := p.limits.Load()
-	if slots := int(p.size.Load()) * p.Slots; l.base == slots || l.rise > 0 && p.Fair == "" && l.base%slots == 0 {
-		newLimits(min(l.base/slots*workers*p.Slots, MaxHigh), l.rise, workers*p.Slots).set(p)
+	l, each := p.limits.Load(), p.workerSlots()
+	if slots := int(p.size.Load()) * each; l.base == slots || l.rise > 0 && p.Fair == "" && l.base%slots == 0 {
+		newLimits(min(l.base/slots*workers*each, MaxHigh), l.rise, workers*each).set(p)
 	}
 	p.workers.grow(workers, p.freshWorker) // in one step: adding 100,000 rows one at a time takes minutes
 	err = p.scale(ctx, workers)
@@ -155,7 +155,7 @@ func (s *System) Unlimit(ctx context.Context, name string, high, rise int) error
 		return err
 	}
 	defer s.changes.unlock()
-	newLimits(high, rise, slotsOf(p)).set(p)
+	p.configuredLimits(newLimits(high, rise, slotsOf(p)), slotsOf(p)/p.workerSlots()).set(p)
 	return nil
 }
 

@@ -229,7 +229,7 @@ func (p *pool) inspectWorker(i int) func(*supervisor.Node) {
 	return func(n *supervisor.Node) {
 		s := p.workers.all()[i]
 		running, abandoned := s.runs(), s.abandoned.Load()
-		fill, size := s.mailboxFill.Load(), int64(s.mailboxSize(p.Slots))
+		fill, size := s.mailboxFill.Load(), int64(s.mailboxSize(p.workerSlots()))
 		queued := max(0, fill-running)
 		n.Queued, n.Running, n.MailboxFill, n.MailboxSize = &queued, &running, &fill, &size
 		if abandoned > 0 {

@@ -77,6 +77,9 @@ func (p *Pool) canUpdateInPlace(o Pool) bool {
 	if p.Mode != Process || o.Mode != Process || p.Slots != o.Slots || (p.Size == nil) != (o.Size == nil) || p.slotLimit() != o.slotLimit() {
 		return false
 	}
+	if (p.Process.MaxConcurrency == 0) != (o.Process.MaxConcurrency == 0) {
+		return false
+	}
 	rest := func(o Pool) Pool {
 		o.Process, o.Roll, o.Size, o.Workers, o.High, o.Low, o.Rise = nil, Roll{}, nil, 0, 0, 0, 0
 		return o
@@ -100,8 +103,9 @@ func (s *System) updateInPlace(ctx context.Context, p *pool, o Pool) error {
 			return fmt.Errorf("actors: pool %q has new workers, but not its companion: %w", p.Name, err)
 		}
 	}
-	if l := p.limits.Load(); l.base != o.High || l.rise != o.Rise || l.rise == 0 && l.low != o.Low {
-		(&limits{o.High, o.Low, o.High, o.Rise}).set(p)
+	want := p.configuredLimits(&limits{o.High, o.Low, o.High, o.Rise}, cmp.Or(o.Size, &Size{Max: o.Workers}).Max)
+	if l := p.limits.Load(); l.base != want.base || l.rise != want.rise || l.rise == 0 && l.low != want.low {
+		want.set(p)
 	}
 	p.sizing.Store(o.Size)
 	if o.Size != nil || int(p.size.Load()) == o.Workers {

@@ -32,7 +32,7 @@ func taskOf(p *pool, x *run, v *verdict) *task.Message {
 		p.decoded.Store(true)
 	}
 	m.Queue, m.Attempt, m.Redelivered, m.Lost = p.Queue.Name, n, mayHaveReturned(d), x.deaths
-	m.Priority = d.Priority
+	m.Priority, m.LastAttempt = d.Priority, n >= p.Retry.forTask(m.Name).MaxAttempts
 	if m.Expires.IsZero() {
 		m.Expires, _ = job.Expires(d.Headers) // refuse has already checked the error
 	} else if *v = expired(d, m.Expires, p.Codec.Name(), time.Now()); v.action != 0 {

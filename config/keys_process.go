@@ -13,7 +13,8 @@ func workerKeys() []key {
 		},
 		{
 			path: "pools.<pool>.concurrency", kind: whole, def: "1", lo: "1", hi: "10000", modes: process, hint: "use slots",
-			doc: "How many tasks each process runs concurrently.",
+			doc: "How many tasks each process runs concurrently. If this key is not set, the worker program's own value applies, which is 1 by default. " +
+				"If it is set, the lower of the two applies.",
 		},
 		{
 			path: "pools.<pool>.pipeline", kind: whole, rule: "concurrency", lo: "1", hi: "10000", shown: "1", modes: process, hint: "use slots",
@@ -167,7 +168,7 @@ func processKeys() []key {
 		},
 		{
 			path: at + ".env_inherit", kind: list, def: "[PATH, LANG, TZ]",
-			doc: "The environment variables that the process inherits from magne-actors. `\"*\"` inherits all of them. " +
+			doc: "The environment variables that the process inherits from magne-actors. `\"*\"` inherits all of them, which most applications need. " +
 				"Unless the list is empty, the process also inherits HOME, USER, TMPDIR, SSL_CERT_FILE and a few similar ones; see docs/workers.md.",
 		},
 		{path: at + ".secrets", kind: names, doc: "Environment variables whose values are never shown, not even in what the process prints."},

@@ -35,7 +35,7 @@ func (f *File) processPool(p *Pool, o *actors.Pool, log *slog.Logger) error {
 	o.Timeout = 0 // the timeout in o.Process applies instead
 	o.Process = &process.Options{
 		Pool: p.Name, Spec: p.Process.spec(env), Secrets: p.Process.secretValues(),
-		Concurrency: p.Concurrency, Pipeline: p.Pipeline,
+		Concurrency: p.Concurrency, Pipeline: p.Pipeline, MaxConcurrency: f.maxConcurrency(p),
 		StartTimeout: p.StartTimeout, DrainTimeout: drain, Watchdog: p.Watchdog,
 		Timeout: process.Timeout{
 			Soft: p.Timeout.Soft, Hard: p.Timeout.Hard, KillAfter: p.Timeout.KillAfter, DumpSignal: dumpSignal(p.Timeout.DumpSignal),
@@ -66,6 +66,23 @@ func (f *File) processPool(p *Pool, o *actors.Pool, log *slog.Logger) error {
 		}
 	}
 	return nil
+}
+
+// autoConcurrency reports whether the pool leaves its concurrency to the worker program.
+func (f *File) autoConcurrency(p *Pool) bool {
+	return p.Mode == modeProcess && p.App == "" && !f.read.given(poolPath(p.Name)+".concurrency")
+}
+
+// maxConcurrency returns the highest concurrency that the worker program may choose, or 0 if the pool
+// sets it.
+func (f *File) maxConcurrency(p *Pool) int {
+	switch {
+	case !f.autoConcurrency(p):
+		return 0
+	case f.read.given(poolPath(p.Name) + ".pipeline"):
+		return p.Pipeline
+	}
+	return maxConcurrent / max(p.MaxWorkers(), 1)
 }
 
 // defaultFrame is the default of process.Options.MaxBody, in bytes. A body may grow slightly when it

@@ -54,6 +54,8 @@ func (f *File) poolSettings(p *Pool) []setting {
 	w.structure(reflect.ValueOf(*p), "")
 	for i := range w.list {
 		switch s := &w.list[i]; s.key {
+		case "concurrency":
+			s.auto = f.autoConcurrency(p)
 		case "pipeline":
 			s.auto = f.autoPipeline(p)
 		case "watermarks.high":

@@ -86,3 +86,16 @@ func hasPasswdEntry() bool {
 	_, err := user.LookupId(strconv.Itoa(os.Getuid()))
 	return err == nil
 }
+
+// Notes returns one line for each default in the file that often surprises. Unlike a warning, a note
+// does not suggest that anything is wrong.
+func (f *File) Notes() (notes []string) {
+	for i := range f.Pools {
+		p := &f.Pools[i]
+		if p.Process != nil && p.App == "" && !f.read.given(poolPath(p.Name)+".process.env_inherit") {
+			notes = append(notes, fmt.Sprintf("pool %s: the environment is withheld from its workers, except for PATH, HOME and a few similar variables; "+
+				`set process.env_inherit to ["*"] to pass it on`, p.Name))
+		}
+	}
+	return notes
+}

@@ -20,6 +20,9 @@ type Message struct {
 	// broker has delivered the message before, so this attempt may already have run.
 	Attempt     int
 	Redelivered bool
+	// LastAttempt is true if the job has no attempts left, so that it becomes a dead letter if this one
+	// fails.
+	LastAttempt bool
 	// Lost is the number of worker processes that crashed while running this job. If it is above 0,
 	// the job is suspected of causing the crashes; see docs/workers.md.
 	Lost     int
@@ -94,7 +97,7 @@ type Codec interface {
 	Name() string
 	// Decode reads a message. It never panics, whatever the input, and returns
 	// an error that says what is wrong and where; m.Queue, Attempt, Redelivered,
-	// Lost and Deadline are left to the runtime.
+	// LastAttempt, Lost and Deadline are left to the runtime.
 	Decode(r *Raw) (*Message, error)
 	// Encode writes the message as a publisher of that format would.
 	Encode(m *Message) (*Raw, error)

@@ -219,6 +219,7 @@ func (d *decoder) worker(f *Frame) {
 	case Begin:
 		f.ID, f.Settle, f.Limit, f.Keep = d.id(), d.boolean(keySettle), d.millis(keyLimit), d.boolean(keyKeep)
 		f.After = d.millis(keyAfter)
+		f.Timeout = d.millis(keyTimeout)
 	case Send, Decline:
 		f.ID = d.id()
 	case Progress:

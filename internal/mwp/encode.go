@@ -199,6 +199,7 @@ func (e *encoder) worker(f *Frame) {
 		e.flag(keyKeep, f.Keep)
 		e.millis(keyLimit, f.Limit)
 		e.millis(keyAfter, f.After)
+		e.millis(keyTimeout, f.Timeout)
 	case Send, Decline:
 		e.integer(keyID, f.ID)
 	case Progress:

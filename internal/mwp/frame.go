@@ -30,12 +30,13 @@ const (
 
 // Headers that the supervisor adds to a task. They replace message headers of the same name.
 const (
-	HeaderID          = "magne-id"          // the message id; absent if the publisher set none
-	HeaderQueue       = "magne-queue"       // the queue that the message came from
-	HeaderRedelivered = "magne-redelivered" // "true" if the broker has delivered the message before, otherwise absent
-	HeaderLost        = "magne-lost"        // how many workers have died while running the job; absent if none
-	HeaderLostOut     = "magne-lost-out"    // "true" if too many have died, so the job must not run again
-	HeaderLostWhy     = "magne-lost-why"    // cause of the last crash: "timeout", or a description
+	HeaderID          = "magne-id"           // the message id; absent if the publisher set none
+	HeaderQueue       = "magne-queue"        // the queue that the message came from
+	HeaderRedelivered = "magne-redelivered"  // "true" if the broker has delivered the message before, otherwise absent
+	HeaderLastAttempt = "magne-last-attempt" // "true" if the job is not retried when this attempt fails, otherwise absent
+	HeaderLost        = "magne-lost"         // how many workers have died while running the job; absent if none
+	HeaderLostOut     = "magne-lost-out"     // "true" if too many have died, so the job must not run again
+	HeaderLostWhy     = "magne-lost-why"     // cause of the last crash: "timeout", or a description
 )
 
 // ContentTypeRaw marks a task whose body is the undecoded message, for workers that decode the
@@ -69,7 +70,7 @@ const (
 	Error    Type = "error"    // ID, Kind, Message, Permanent, Unconfirmed, Reject, Body: a traceback
 	Retry    Type = "retry"    // ID, After, Message
 	Decline  Type = "decline"  // ID
-	Begin    Type = "begin"    // ID, Settle, Limit, After, Keep
+	Begin    Type = "begin"    // ID, Settle, Limit, After, Timeout, Keep
 	Send     Type = "send"     // ID, Body: a job, which is published if the task succeeds
 	Progress Type = "progress" // ID, Percent, Message
 	Beat     Type = "beat"     //
@@ -94,6 +95,10 @@ const (
 // CapSend in a welcome frame tells the worker that the supervisor supports send frames. Older
 // supervisors ignore them.
 const CapSend = "send"
+
+// CapTimeout in a welcome frame tells the worker that the supervisor applies the Timeout of a begin
+// frame.
+const CapTimeout = "timeout"
 
 // Frame is one protocol message, in either direction. The Type constants list the fields that each
 // type uses. A Writer ignores the other fields, and a Reader leaves them zero.
@@ -132,6 +137,7 @@ type Frame struct {
 	Percent   float64
 	Settle    bool          // ack the message now, so that the job never runs again
 	Limit     time.Duration // stop the worker if the task runs longer than this; 0 means no limit
+	Timeout   time.Duration // the task's own timeout, which replaces that of the pool; 0 means none
 	Keep      bool          // do not stop the worker if the task, which was revoked, does not end
 	Reason    string
 	Signal    string          // the signal that the operator has named for a revoked task, such as SIGUSR1

@@ -166,6 +166,9 @@ func initHost(o process.HostOptions) (*process.Host, error) {
 // announce logs the start of the instance, and warns if the limit on open files is too low.
 func announce(f *config.File, file, socket string, log *slog.Logger) {
 	log.Info("starting", about(f, file, socket)...)
+	for _, note := range f.Notes() {
+		log.Info("configuration", "note", note)
+	}
 	for _, x := range doctor.FewFiles(f) {
 		log.Warn(x.What, "do", x.Do) //nolint:sloglint // the finding is the message
 	}

@@ -35,6 +35,8 @@ type child struct {
 	credit chan *mwp.Frame // free frame buffers: the reader takes one for each frame, and the actor returns it
 	dead   chan struct{}   // closed when the process has exited, which stops the writer
 
+	raised atomic.Pointer[raisedLimits] // nil unless the worker has raised its concurrency
+
 	proc     atomic.Pointer[osproc.Proc]
 	head     atomic.Pointer[call] // the longest-running task, or nil
 	tasks    openTasks
@@ -54,6 +56,24 @@ type child struct {
 	sampled time.Time     // when the last sample was taken
 	used    time.Duration // CPU time at the last sample
 }
+
+// raisedLimits replaces the options and the frame queue of a child whose worker has raised its
+// concurrency; see Options.MaxConcurrency. The writer changes to the new queue after the welcome frame.
+type raisedLimits struct {
+	opts *Options
+	out  chan outgoing
+}
+
+// limits returns the options and the frame queue that are in force.
+func (c *child) limits() (*Options, chan outgoing) {
+	if r := c.raised.Load(); r != nil {
+		return r.opts, r.out
+	}
+	return c.opts, c.out
+}
+
+// newFrameQueue has room for a task frame and a cancel frame for each task that a worker may hold.
+func newFrameQueue(o *Options) chan outgoing { return make(chan outgoing, 2*(o.Pipeline+o.Ahead)+16) }
 
 // Phases of a child, as shown by Inspect.
 const (
@@ -81,7 +101,7 @@ func newChild(in *incarnation, key int, o *Options) *child {
 	c := &child{
 		in: in, key: key, generation: s.generation.Add(1), opts: o, began: time.Now(), redact: newRedactor(o.Secrets),
 		log:    o.Logger.With("pool", o.Pool, "slot", s.id),
-		out:    make(chan outgoing, 2*(o.Pipeline+o.Ahead)+16),
+		out:    newFrameQueue(o),
 		credit: make(chan *mwp.Frame, maxQueuedFrames),
 		dead:   make(chan struct{}),
 	}
@@ -100,6 +120,9 @@ func newChild(in *incarnation, key int, o *Options) *child {
 // output. An unmarked line is attributed to the running task if that has run long enough for the
 // previous task's output to have been read.
 func (c *child) task(mark string) taskRef {
+	if c.raised.Load() != nil { // any of its tasks may have printed the line
+		return taskRef{}
+	}
 	r := c.marks.printed(mark)
 	if t := c.head.Load(); mark == "" && t != nil && time.Since(t.began) > linesRead {
 		return t.taskRef
@@ -154,8 +177,12 @@ func reserved(v string) bool {
 // send queues a frame for the writer. If the queue is full, the process is not reading and is
 // reported as hung.
 func (c *child) send(o outgoing) {
+	_, out := c.limits()
+	if o.frame != nil && o.frame.Type == mwp.Welcome {
+		out = c.out
+	}
 	select {
-	case c.out <- o:
+	case out <- o:
 	default:
 		c.in.notify(evBroken{key: c.key, hung: true, err: errFull})
 	}
@@ -163,14 +190,17 @@ func (c *child) send(o outgoing) {
 
 func (c *child) welcome(concurrency, announced int) {
 	c.phase.Store(childReady)
-	const unlimited = 10_000 // the highest concurrency of a pool; a program that offers it leaves the choice to the pool
-	if announced != c.opts.Concurrency && announced < unlimited {
+	o := c.opts.forWorker(announced)
+	if o != c.opts {
+		c.raised.Store(&raisedLimits{o, newFrameQueue(o)})
+	}
+	if announced != o.Concurrency && announced < anyConcurrency {
 		c.log.Warn("the worker program's concurrency differs from the pool's; using the lower of the two",
-			"program", announced, "concurrency", c.opts.Concurrency)
+			"program", announced, "concurrency", o.Concurrency)
 	}
 	c.send(outgoing{frame: &mwp.Frame{
 		Type: mwp.Welcome, Proto: mwp.Proto, Slot: c.in.slot.id, MaxHeader: 64 << 10, MaxBody: c.opts.MaxBody,
-		Concurrency: concurrency, Beat: c.opts.Watchdog / 3, Caps: []string{mwp.CapSend, mwp.CapDecline},
+		Concurrency: concurrency, Beat: c.opts.Watchdog / 3, Caps: []string{mwp.CapSend, mwp.CapDecline, mwp.CapTimeout},
 	}})
 }
 
@@ -178,7 +208,7 @@ func (c *child) sendTask(e effTask, now time.Time) {
 	f := e.call.frame
 	e.call.frame = nil
 	f.id, f.left = e.call.frameID, e.left
-	if c.opts.Concurrency == 1 && e.call.taskRef != (taskRef{}) {
+	if o, _ := c.limits(); o.Concurrency == 1 && e.call.taskRef != (taskRef{}) {
 		f.mark = c.marks.forTask(e.call.taskRef, now)
 	}
 	c.tasks.add(e.call)

@@ -208,9 +208,9 @@ func (s *pipeWriter) firstUnread(unread int64) uint64 {
 func (c *child) write(p *osproc.Proc, log *pipeWriter) {
 	w := c.newFrameWriter(log)
 	var buffer mwp.Frame
-	for {
+	for out := c.out; ; {
 		select {
-		case o := <-c.out:
+		case o := <-out:
 			if o.task != nil {
 				o.frame = o.task.build(&buffer)
 			}
@@ -218,6 +218,8 @@ func (c *child) write(p *osproc.Proc, log *pipeWriter) {
 				c.in.notify(evTakenBack{c.key, c.takeBack(p, log)})
 			} else if !w.write(o) {
 				return
+			} else if o.frame.Type == mwp.Welcome {
+				_, out = c.limits()
 			}
 		case <-c.dead:
 			return
@@ -258,6 +260,7 @@ func (c *child) newFrameWriter(pipe *pipeWriter) *frameWriter {
 // still usable.
 func (w *frameWriter) write(o outgoing) bool {
 	c := w.child
+	opts, out := c.limits()
 	id := uint64(0)
 	if o.frame.Type == mwp.Task {
 		id = o.frame.ID
@@ -265,14 +268,14 @@ func (w *frameWriter) write(o outgoing) bool {
 	err := w.frames.Write(o.frame)
 	switch {
 	case err == nil:
-		w.pipe.record(o.frame, w.batch.Buffered(), c.opts.Pipeline+c.opts.Ahead)
+		w.pipe.record(o.frame, w.batch.Buffered(), opts.Pipeline+opts.Ahead)
 	case errors.Is(err, mwp.ErrTooLarge):
 		if id != 0 {
 			c.in.notify(evRefused{c.key, id, err})
 		}
 		err = nil
 	}
-	if err == nil && (len(c.out) == 0 || o.signal != 0 || c.packets.Load()) {
+	if err == nil && (len(out) == 0 || o.signal != 0 || c.packets.Load()) {
 		err = w.batch.Flush()
 	}
 	if err != nil {

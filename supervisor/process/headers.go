@@ -30,6 +30,10 @@ func frameHeader(h map[string]string, m *task.Message, maxLost int) map[string]s
 	if m.Redelivered {
 		set(mwp.HeaderRedelivered, "true")
 	}
+	set(mwp.HeaderLastAttempt, "")
+	if m.LastAttempt && m.Published == nil { // Celery and Dramatiq count their own attempts
+		set(mwp.HeaderLastAttempt, "true")
+	}
 	set(mwp.HeaderLost, "")
 	set(mwp.HeaderLostWhy, "")
 	set(mwp.HeaderLostOut, "")

@@ -34,6 +34,9 @@ type Options struct {
 	// Concurrency is how many tasks a worker runs concurrently; 1 by default. Pipeline is how many it
 	// may hold, including those that are waiting to run; by default it equals Concurrency.
 	Concurrency, Pipeline int
+	// MaxConcurrency, if it is above Concurrency, lets a worker raise its concurrency to the value in its
+	// hello frame, up to this limit. Pipeline then rises to at least that value, and Ahead does not apply.
+	MaxConcurrency int
 
 	// Ahead is how many additional tasks may wait in a worker's pipe; 0 by default. It requires Linux
 	// and a worker with the capability pull or decline, which keeps a task only when it can start it.

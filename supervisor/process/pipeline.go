@@ -184,15 +184,21 @@ func (p *pipeline) begin(c *call) {
 	}
 }
 
-// onBeginFrame applies the requests in a begin frame: an early ack, a time limit for the task, and
-// more time for a revoked task.
+// onBeginFrame applies the requests in a begin frame: an early ack, a timeout or a time limit for
+// the task, and more time for a revoked task.
 func (p *pipeline) onBeginFrame(f *mwp.Frame) {
 	c := p.find(f.ID)
 	if f.Settle {
 		p.do(effSettle{c})
 	}
-	if limit := max(f.Limit, f.After); limit > 0 {
+	if limit := max(f.Limit, f.After, f.Timeout); limit > 0 {
 		p.do(effLimit{c, limit})
+	}
+	if f.Timeout > 0 && c.cancelled == "" {
+		c.soft = p.now.Add(f.Timeout)
+		c.hard = c.soft.Add(p.opts.grace())
+		c.limit = c.hard
+		p.watch(c)
 	}
 	if f.Limit > 0 {
 		c.limit = earliest(c.limit, p.now.Add(f.Limit))

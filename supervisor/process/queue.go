@@ -67,11 +67,11 @@ func (m *machine) onRun(c *call) {
 		return
 	}
 	held := len(w.tasks.open) + len(m.waiting)
-	if held >= w.opts.Pipeline+w.tasks.ahead {
+	if held >= w.tasks.opts.Pipeline+w.tasks.ahead {
 		m.do(effResult{0, c, ErrNotStarted})
 		return
 	}
-	c.pinned = !c.offered && held < w.opts.Pipeline
+	c.pinned = !c.offered && held < w.tasks.opts.Pipeline
 	m.waiting = append(m.waiting, c)
 	m.dispatch() // now, before the timers are checked, because a new task changes when the next ping is due
 }

@@ -83,12 +83,13 @@ func (w *worker) hello(f *mwp.Frame) bool {
 		return false
 	}
 	w.phase, w.until.hello, w.defined = ready, time.Time{}, f.Tasks
-	w.tasks.slots = min(w.opts.Concurrency, w.opts.Pipeline, f.Concurrency)
+	o := w.opts.forWorker(f.Concurrency)
+	w.tasks.opts, w.tasks.slots = o, min(o.Concurrency, o.Pipeline, f.Concurrency)
 	w.liveness.beats = slices.Contains(f.Caps, mwp.CapBeat)
 	w.tasks.pull = slices.Contains(f.Caps, mwp.CapPull) || slices.Contains(f.Caps, mwp.CapDecline)
-	queues := w.opts.Ahead > 0 || w.opts.Pipeline > w.opts.Concurrency
+	queues := o.Ahead > 0 || o.Pipeline > o.Concurrency
 	if queues && w.tasks.pull && w.enablePackets != nil && w.enablePackets(w.key) {
-		w.tasks.packets, w.tasks.ahead = true, w.opts.Ahead
+		w.tasks.packets, w.tasks.ahead = true, o.Ahead
 	}
 	w.wantsStopSignal = slices.Contains(f.Caps, mwp.CapStopSignal)
 	w.tasks.keep = slices.Contains(f.Caps, mwp.CapKeep)
@@ -102,4 +103,19 @@ func (w *worker) hello(f *mwp.Frame) bool {
 	}
 	w.do(effWelcome{w.key, w.tasks.slots, w.tasks.ahead, f.Concurrency})
 	return true
+}
+
+// anyConcurrency is the highest concurrency of a pool. A worker that announces it leaves the choice to
+// the pool.
+const anyConcurrency = 10_000
+
+// forWorker returns the options for a worker that has announced a concurrency; see MaxConcurrency.
+func (o *Options) forWorker(announced int) *Options {
+	n := min(announced, o.MaxConcurrency)
+	if n <= o.Concurrency || announced >= anyConcurrency {
+		return o
+	}
+	raised := *o
+	raised.Concurrency, raised.Pipeline, raised.Ahead = n, max(o.Pipeline, n), 0
+	return &raised
 }

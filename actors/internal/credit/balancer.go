@@ -42,8 +42,19 @@ func (b *Balancer) Grow(n int) {
 	}
 }
 
-// SetCapacity sets how many slots the worker has, at most as many as NewBalancer was given, and
-// how many tasks may wait for them.
+// Widen raises the most slots that a worker may have. It changes no worker's capacity.
+func (b *Balancer) Widen(slots int) {
+	for i := range b.workers {
+		b.unlink(i)
+	}
+	b.slots = max(b.slots, slots)
+	for i := range b.workers {
+		b.link(i)
+	}
+}
+
+// SetCapacity sets how many slots the worker has, at most as many as NewBalancer or Widen was given,
+// and how many tasks may wait for them.
 func (b *Balancer) SetCapacity(worker, slots, queue int) {
 	b.unlink(worker)
 	b.workers[worker].slots, b.workers[worker].queue = min(slots, b.slots), queue

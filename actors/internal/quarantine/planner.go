@@ -63,6 +63,9 @@ type Act struct {
 // other tasks run between two groups if there is only one worker. Both are raised to at least 1.
 func New(most, round int) *Planner { return &Planner{most: max(most, 1), round: max(round, 1)} }
 
+// SetRound changes the round that New was given.
+func (p *Planner) SetRound(round int) { p.round = max(round, 1) }
+
 // Keeps reports whether the worker is reserved for suspects.
 func (p *Planner) Keeps(worker int) bool { return worker < len(p.states) && p.states[worker] != shared }
 

@@ -133,5 +133,9 @@ func summary(file string, f *config.File) string {
 		}
 		t.Row(p.Name, p.Queue, p.Codec, p.Mode, workers, p.Slots, p.High, p.Low, timeout, tasks)
 	}
-	return head + t.String()
+	text := []string{head, t.String()}
+	for _, note := range f.Notes() {
+		text = append(text, note, "\n")
+	}
+	return strings.Join(text, "")
 }

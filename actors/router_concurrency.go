@@ -1,0 +1,54 @@
+package actors
+
+import "github.com/magne-actors/magne-actors/actors/internal/redelivery"
+
+// This file lets a pool follow the concurrency that its worker processes announce; see
+// process.Options.MaxConcurrency.
+
+// workerSlots returns how many tasks one worker can hold: Pool.Slots, or the concurrency of the worker
+// processes if that is higher.
+func (p *pool) workerSlots() int { return max(p.Slots, int(p.announced.Load())) }
+
+// followWorkers adjusts the pool when a worker process reports that it runs that many tasks
+// concurrently. While old and new processes differ, the highest value applies.
+func (d *dispatcher) followWorkers(running int) {
+	p := d.pool
+	if running == 0 || running == int(p.announced.Load()) || p.processOptions.Load().MaxConcurrency == 0 {
+		return
+	}
+	for _, w := range p.workers.all() {
+		running = max(running, w.slot.Capacity().Running)
+	}
+	before := p.workerSlots()
+	p.announced.Store(int64(running))
+	slots := p.workerSlots()
+	if slots == before {
+		return
+	}
+	d.mailboxes.Widen(slots)
+	d.quarantine.SetRound(slots)
+	p.log.Info("using the concurrency of the worker program", "concurrency", running)
+	old := p.limits.Load()
+	if old.rise == 0 {
+		if old.high < slotsOf(p) {
+			p.log.Warn("the high watermark is below the number of tasks that the workers could run: raise it, or remove the watermarks",
+				"high", old.high, "tasks", slotsOf(p))
+		}
+		return
+	}
+	l := newLimits(p.defaultHigh(slotsOf(p)), old.rise, slotsOf(p))
+	if p.limits.CompareAndSwap(old, l) { // fails if an operator has just changed the limits
+		p.results.memory.Resize(redelivery.RecentFor(l.high))
+		l.tell(p)
+	}
+}
+
+// configuredLimits returns l, which was computed from Pool.Slots, or larger limits if the watermarks
+// are automatic and the worker processes have announced a higher concurrency.
+func (p *pool) configuredLimits(l *limits, workers int) *limits {
+	if l.rise == 0 || p.workerSlots() == p.Slots {
+		return l
+	}
+	tasks := workers * p.workerSlots()
+	return newLimits(p.defaultHigh(tasks), l.rise, tasks)
+}
