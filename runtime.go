@@ -26,6 +26,7 @@ type Runtime struct {
 	stop    context.CancelFunc // stops system
 	done    <-chan struct{}    // closed when system has ended
 	err     error              // the result of system.Run, set before done is closed
+	opened  chan struct{}      // closed by Start when sender is set, or the start has failed
 	refused chan error         // capacity 1: the first error with which the broker refused a queue
 }
 
@@ -116,13 +117,53 @@ func (r *Runtime) missing() string {
 	return text.String()
 }
 
+type runtimeKey struct{}
+
+// From returns the Runtime that runs the handler whose context is ctx, or nil outside a handler.
+// Handlers can run before [Start] has returned, so they must not use the variable that receives its
+// result.
+func From(ctx context.Context) *Runtime {
+	r, _ := ctx.Value(runtimeKey{}).(*Runtime)
+	return r
+}
+
+func (r *Runtime) baseContext() context.Context {
+	return context.WithValue(context.Background(), runtimeKey{}, r)
+}
+
+// awaitOpen blocks a handler that runs during the start until all queues exist and jobs can be sent.
+func (r *Runtime) awaitOpen(ctx context.Context) error {
+	if r == nil {
+		return errors.New("the Runtime is nil: in a handler, use magne.From with the handler's context")
+	}
+	select {
+	case <-r.opened:
+	default:
+		select {
+		case <-r.opened:
+		case <-ctx.Done():
+			return fmt.Errorf("the runtime is still starting: %w", ctx.Err())
+		}
+	}
+	if r.sender == nil {
+		return errors.New("the runtime has failed to start")
+	}
+	return nil
+}
+
 // Send implements [Sender].
 func (r *Runtime) Send(ctx context.Context, queue string, m *task.Message, opts ...publisher.TaskOption) error {
+	if err := r.awaitOpen(ctx); err != nil {
+		return err
+	}
 	return r.sender.Send(ctx, queue, m, opts...)
 }
 
 // Call implements [Caller].
 func (r *Runtime) Call(ctx context.Context, queue string, m *task.Message, opts ...publisher.TaskOption) (json.RawMessage, error) {
+	if err := r.awaitOpen(ctx); err != nil {
+		return nil, err
+	}
 	return r.sender.Call(ctx, queue, m, opts...)
 }
 

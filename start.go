@@ -52,14 +52,16 @@ type Options struct {
 // Runtime.
 func Start(ctx context.Context, o Options, roles ...Role) (*Runtime, error) {
 	o.Concurrency, o.Logger = cmp.Or(o.Concurrency, runtime.GOMAXPROCS(0)), cmp.Or(o.Logger, slog.Default())
-	r := &Runtime{refused: make(chan error, 1)}
+	r := &Runtime{refused: make(chan error, 1), opened: make(chan struct{})}
 	system, sent, err := o.systemOptions(r, roles)
 	if err != nil {
 		return nil, fmt.Errorf("magne: %w", err)
 	}
 	running, stop := context.WithCancel(context.WithoutCancel(ctx))
 	r.stop, r.done = stop, running.Done()
-	if err := r.open(ctx, running, o, system, sent); err != nil {
+	err = r.open(ctx, running, o, system, sent)
+	close(r.opened)
+	if err != nil {
 		return nil, fmt.Errorf("magne: start: %w", errors.Join(err, r.Stop(context.WithoutCancel(ctx))))
 	}
 	return r, nil
@@ -97,6 +99,7 @@ func (o *Options) systemOptions(to *Runtime, roles []Role) (system actors.Option
 	errs = append(errs, err)
 	system.Store = o.Store
 	for i := range system.Pools {
+		system.Pools[i].BaseContext = to.baseContext
 		system.Pools[i].Store = o.Store != nil || len(system.Pools[i].Unique) > 0
 	}
 	o.allowQueues(&system, sent)

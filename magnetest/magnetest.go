@@ -96,7 +96,14 @@ func Sent[A any](t testing.TB, r *Recorder, j magne.Job[A]) []A {
 // Start runs jobs with an in-memory broker until the test ends. It logs to the test's output.
 func Start(t testing.TB, roles ...magne.Role) *magne.Runtime {
 	t.Helper()
-	m, err := magne.Start(t.Context(), magne.Options{Logger: slog.New(slog.NewTextHandler(t.Output(), nil))}, roles...)
+	return StartWith(t, magne.Options{}, roles...)
+}
+
+// StartWith is like [Start], with options such as a job store.
+func StartWith(t testing.TB, o magne.Options, roles ...magne.Role) *magne.Runtime {
+	t.Helper()
+	o.Logger = cmp.Or(o.Logger, slog.New(slog.NewTextHandler(t.Output(), nil)))
+	m, err := magne.Start(t.Context(), o, roles...)
 	if err != nil {
 		t.Fatal(err)
 	}

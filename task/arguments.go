@@ -9,11 +9,14 @@ import (
 // Arguments encodes a as message arguments; it is the inverse of the decoding that [Func] does.
 // Struct fields and map keys become named arguments, so handlers in other languages get them by name.
 // Slice elements become positional arguments, and any other value becomes a single positional
-// argument. It fails if encoding/json cannot encode a.
+// argument. It fails if encoding/json cannot encode a, or if a would not be decoded as an equal value.
 func Arguments[A any](a A) (args, kwargs json.RawMessage, err error) {
 	text, err := json.Marshal(a)
 	if err != nil {
 		return nil, nil, fmt.Errorf("the arguments (%T) are no JSON: %w", a, err)
+	}
+	if err := checkRoundTrip(a, text); err != nil {
+		return nil, nil, fmt.Errorf("the arguments would not arrive unchanged: %w", err)
 	}
 	t := pointee[A]()
 	none := string(text) == "null"

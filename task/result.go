@@ -31,13 +31,25 @@ func encode(v any) (result []byte, err error) {
 	return json.Marshal(v)
 }
 
+func encodeUnchanged[R any](r R) (text []byte, err error) {
+	defer recoverTo(&err)
+	if text, err = json.Marshal(r); err != nil {
+		return nil, err
+	}
+	if err := checkRoundTrip(r, text); err != nil {
+		return nil, err
+	}
+	return text, nil
+}
+
 // FuncResult is like Func for a function that returns a result. If the error is nil, the result is
-// passed to [Return].
+// passed on as by [Return]. A result that would not be decoded as an equal value counts as one that
+// cannot be encoded.
 func FuncResult[A, R any](f func(context.Context, A) (R, error)) Handler {
 	return Func(func(ctx context.Context, a A) error {
 		result, err := f(ctx, a)
-		if err == nil {
-			Return(ctx, result)
+		if r, ok := ctx.Value(ResultKey{}).(Returner); ok && err == nil {
+			r.Return(encodeUnchanged(result))
 		}
 		return err
 	})

@@ -121,6 +121,9 @@ func TestTalk(t *testing.T) {
 			if f := p.want(mwp.Bye); f.Reason != "memory" {
 				t.Errorf("got %+v", f)
 			}
+			if f := p.want(mwp.Progress); f.Percent != 41 {
+				t.Errorf("got %+v, want the newest report", f)
+			}
 			p.want(mwp.OK)
 			p.write(mwp.Frame{Type: mwp.Drain, Deadline: time.Second})
 			p.exit(0)

@@ -90,12 +90,12 @@ func handlers() *task.Mux {
 	add("talk", func(ctx context.Context, m *task.Message) error {
 		fmt.Println(`{"t":"ok","id":1}`)
 		child.Progress(ctx, 40, "page 4/10")
-		child.Progress(ctx, 41, "too soon")
 		log.WithGroup("g").With("n", 3).WarnContext(ctx, `say "hi"`, "f", strings.Repeat("x", len(m.Headers)))
 		log.InfoContext(ctx, "huge", "f", strings.Repeat("x", 100<<10))
 		log.DebugContext(ctx, "not enabled")
 		log.Info("of no task")
 		child.Bye(ctx, "memory")
+		child.Progress(ctx, 41, "too soon, so it is sent when the task ends")
 		return nil
 	})
 	add("message", func(ctx context.Context, m *task.Message) error {

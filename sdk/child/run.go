@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -27,9 +28,10 @@ var errGoexit = errors.New("the handler has ended its goroutine (runtime.Goexit)
 // run runs a task and always sends a reply, even if the handler calls runtime.Goexit.
 func (s *server) run(ctx context.Context, f *mwp.Frame) {
 	err := errGoexit
-	c := &current{link: s.link, id: f.ID, began: time.Now()}
+	c := &current{link: s.link, id: f.ID}
 	defer func() {
 		c.ended.Store(true)
+		c.sendProgress(true)
 		if f.Mark != "" {
 			mark("")
 		}
@@ -75,7 +77,8 @@ func mark(text string) {
 func message(f *mwp.Frame, now time.Time) (*task.Message, error) {
 	m := &task.Message{Name: f.Name, Headers: f.Header, Attempt: max(f.Attempt, 1)}
 	m.ID, m.Queue, m.Redelivered = f.Header[mwp.HeaderID], f.Header[mwp.HeaderQueue], f.Header[mwp.HeaderRedelivered] != ""
-	for _, name := range []string{mwp.HeaderID, mwp.HeaderQueue, mwp.HeaderRedelivered} {
+	m.LastAttempt = f.Header[mwp.HeaderLastAttempt] != ""
+	for _, name := range []string{mwp.HeaderID, mwp.HeaderQueue, mwp.HeaderRedelivered, mwp.HeaderLastAttempt} {
 		delete(m.Headers, name)
 	}
 	if f.Deadline > 0 {
@@ -173,8 +176,7 @@ type current struct {
 	message  *task.Message
 	link     *link
 	id       uint64
-	began    time.Time
-	progress atomic.Int64 // when progress was last sent, in nanoseconds after began; 0: never
+	progress progress
 	result   atomic.Pointer[result]
 	sent     atomic.Int64 // the number of child jobs sent so far
 	ended    atomic.Bool
@@ -212,8 +214,8 @@ func taskOf(ctx context.Context) *current {
 }
 
 // Progress reports the progress of the task in ctx, as a percentage and a message, and tells the
-// pool's watchdog that the task is alive. At most ten reports per second are sent; the rest are
-// dropped. Progress blocks while the pipe to the supervisor is full, and does nothing outside a
+// pool's watchdog that the task is alive. At most ten reports per second are sent, and the newest
+// is never dropped. Progress blocks while the pipe to the supervisor is full, and does nothing outside a
 // worker process.
 func Progress(ctx context.Context, percent float64, message string) {
 	if c := taskOf(ctx); c != nil {
@@ -221,15 +223,40 @@ func Progress(ctx context.Context, percent float64, message string) {
 	}
 }
 
+// progress limits the rate of a task's progress reports.
+type progress struct {
+	mu     sync.Mutex // held while a report is written, so that reports stay in order and precede the reply
+	newest *mwp.Frame // the report that waits to be sent, or nil
+	next   time.Time  // when the next report may be sent
+	closed bool       // the task has ended
+}
+
 // Progress implements task.ProgressReporter.
 func (c *current) Progress(percent float64, message string) {
-	// Use the monotonic clock: a wall clock that was set back would suppress reports until it caught
-	// up.
-	now, last := max(1, int64(time.Since(c.began))), c.progress.Load()
-	if last != 0 && now-last < int64(100*time.Millisecond) || !c.progress.CompareAndSwap(last, now) {
-		return
+	p := &c.progress
+	p.mu.Lock()
+	scheduled, wait := p.newest != nil, time.Until(p.next)
+	p.newest = &mwp.Frame{Type: mwp.Progress, ID: c.id, Percent: percent, Message: clip.Text(message, maxText)}
+	p.mu.Unlock()
+	switch {
+	case scheduled:
+	case wait > 0:
+		time.AfterFunc(wait, func() { c.sendProgress(false) })
+	default:
+		c.sendProgress(false)
 	}
-	_ = c.link.send(&mwp.Frame{Type: mwp.Progress, ID: c.id, Percent: percent, Message: clip.Text(message, maxText)}) // Serve sees the error
+}
+
+// sendProgress sends the report that waits, if there is one. last says that the task has ended.
+func (c *current) sendProgress(last bool) {
+	p := &c.progress
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.newest != nil && !p.closed {
+		_ = c.link.send(p.newest) // Serve sees the error
+		p.newest, p.next = nil, time.Now().Add(100*time.Millisecond)
+	}
+	p.closed = p.closed || last
 }
 
 // Bye asks the supervisor to replace this process. The process finishes the tasks it holds, and new
