@@ -3,6 +3,7 @@ package queuecmd
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"iter"
@@ -36,6 +37,7 @@ type publishFlags struct {
 	where                         *connect.BrokerFlags
 	spool, flush                  bool
 	spoolDir                      string
+	kwargs                        []string
 	n, priority                   int
 	timeout                       time.Duration
 	due                           dueFlags
@@ -61,6 +63,7 @@ func NewPublishCmd(e *term.Env) *cobra.Command {
 			"early; `magne-actors delayed` shows them. A task that is already due is published immediately.\n\n" + waitHelp,
 		Example: "  magne-actors publish --wait=1m measure '\"cat.png\"'\n" +
 			"  magne-actors publish resize '\"cat.png\"' 640 480\n" +
+			"  magne-actors publish resize cat.png --kwarg width=640\n" +
 			"  magne-actors publish -n 10000 magne_latency_bench\n" +
 			"  magne-actors publish --in 10m resize '\"cat.png\"' 640 480\n" +
 			"  magne-actors publish --at 2026-12-01T08:00Z resize '\"cat.png\"' 640 480\n" +
@@ -97,6 +100,7 @@ func (f *publishFlags) add(cmd *cobra.Command) {
 	fs.StringVar(&f.exchange, "exchange", "", "`exchange` to publish to with the queue's name as routing key, such as "+topology.EntryExchange+"\n(default: the queue's own, or the default exchange)")
 	fs.StringVar(&f.codec, "codec", f.codec, "with --url, the body format: "+strings.Join(codec.Names(), "|"))
 	fs.StringVar(&f.from, "from", "", "`file` with a JSON array of arguments on each line, one task each; - for stdin")
+	fs.StringArrayVar(&f.kwargs, "kwarg", nil, "a named argument as `NAME=VALUE`, where VALUE is read like an ARG; may be repeated")
 	fs.IntVarP(&f.n, "number", "n", 1, "how many messages to publish, all with this task")
 	fs.IntVar(&f.priority, "priority", 0, "message priority; a higher one starts sooner, up to the pool's setting priorities")
 	fs.StringVar(&f.id, "id", "", "the job's `id`, by which the job store knows it (default: a random one)")
@@ -126,7 +130,8 @@ type target struct {
 	in      time.Duration // the value of --in
 
 	priority uint8
-	id       string // the value of --id
+	id       string          // the value of --id
+	kwargs   json.RawMessage // the values of --kwarg as an object, or nil
 }
 
 // setPriority sets the messages' priority. It rejects one that the queue is known not to support.

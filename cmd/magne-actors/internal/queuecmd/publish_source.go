@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"strings"
 	"unicode/utf8"
 
 	"github.com/google/uuid"
@@ -33,6 +34,9 @@ func (t *target) messages(ctx context.Context, e *term.Env, f *publishFlags, nam
 	if err != nil {
 		return nil, 0, nil, err
 	}
+	if t.kwargs, err = namedArgs(f.kwargs); err != nil {
+		return nil, 0, nil, err
+	}
 	if _, err := t.encode(name, list); err != nil {
 		return nil, 0, nil, exit.UsageError(err, "nothing was published")
 	}
@@ -55,7 +59,7 @@ func (t *target) messages(ctx context.Context, e *term.Env, f *publishFlags, nam
 
 // encode builds the message for one job.
 func (t *target) encode(name string, args json.RawMessage) (*task.Raw, error) {
-	raw, err := t.codec.Encode(&task.Message{Name: name, ID: cmp.Or(t.id, uuid.NewString()), Args: args})
+	raw, err := t.codec.Encode(&task.Message{Name: name, ID: cmp.Or(t.id, uuid.NewString()), Args: args, Kwargs: t.kwargs})
 	if err == nil && t.maxBody > 0 && len(raw.Body) > t.maxBody {
 		return nil, fmt.Errorf("the message has %d bytes, the pool takes %d (max_body)", len(raw.Body), t.maxBody)
 	}
@@ -70,16 +74,39 @@ func argList(args []string) (json.RawMessage, error) {
 		if !utf8.ValidString(a) { // encoding/json would silently replace the invalid bytes
 			return nil, exit.UsageError(fmt.Errorf("argument %d of the task is not UTF-8", i+1), "set the terminal or the script to UTF-8")
 		}
-		if !json.Valid([]byte(a)) {
-			quoted, err := json.Marshal(a)
-			if err != nil {
-				return nil, err
-			}
-			a = string(quoted)
-		}
-		list[i] = json.RawMessage(a)
+		list[i] = argValue(a)
 	}
 	return json.Marshal(list)
+}
+
+// namedArgs builds a JSON object from the values of --kwarg. It returns nil if there are none.
+func namedArgs(pairs []string) (json.RawMessage, error) {
+	if len(pairs) == 0 {
+		return nil, nil
+	}
+	named := map[string]json.RawMessage{}
+	for i, pair := range pairs {
+		name, value, found := strings.Cut(pair, "=")
+		switch {
+		case !utf8.ValidString(pair):
+			return nil, exit.UsageError(fmt.Errorf("named argument %d is not UTF-8", i+1), "set the terminal or the script to UTF-8")
+		case !found || name == "":
+			return nil, exit.UsageError(fmt.Errorf("named argument %d is not NAME=VALUE", i+1), "write it like --kwarg width=640")
+		case named[name] != nil:
+			return nil, exit.UsageError(fmt.Errorf("the named argument %q is given twice", name), "remove one of them")
+		}
+		named[name] = argValue(value)
+	}
+	return json.Marshal(named)
+}
+
+// argValue returns text if it is valid JSON, and otherwise text as a JSON string.
+func argValue(text string) json.RawMessage {
+	if json.Valid([]byte(text)) {
+		return json.RawMessage(text)
+	}
+	quoted, _ := json.Marshal(text) // cannot fail for a string
+	return quoted
 }
 
 func (t *target) repeat(n int, name string, args json.RawMessage) iter.Seq2[*task.Raw, error] {
