@@ -5,7 +5,6 @@ pools:
     store: true
     mode: process
     workers: 1
-    concurrency: 20
     process:
       command: [python3, -m, magne_actors, "tasks:worker"]
-      env_inherit: [PATH, LANG, TZ, AMQP_URL]
+      env_inherit: ["*"] # pass the whole environment to the workers

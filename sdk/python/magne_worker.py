@@ -27,7 +27,7 @@ jobs from applications, and its Worker decodes arguments by their annotations.
 A task is called with the job's args and kwargs. If the message's content type is
 not application/json, the only argument is the body, as bytes. The return value
 is sent to the caller, if one is waiting for it. The environment has only the
-variables named in process.env, process.secrets and process.env_inherit.
+variables named in process.env, process.secrets and process.env_inherit; ["*"] passes all.
 
 With concurrency 1 and only plain functions, tasks run one after the other in the
 main thread, and cancelling a task raises Cancelled in it. If any task or hook is
@@ -76,6 +76,7 @@ import sys
 import threading
 import time
 import traceback
+import weakref
 from typing import (
     TYPE_CHECKING, Any, AsyncIterator, Awaitable, Callable, Coroutine, Deque, Dict, Hashable, Iterator, List, Mapping, Optional, Set, Tuple, TypeVar,
     Union, overload,
@@ -142,6 +143,7 @@ class Context:
     """The running task."""
 
     _sent = 0  # the number of child jobs sent
+    _progress: Optional[_Progress] = None  # created by the first report
     _interrupt: Optional[Callable[[], object]] = None  # cancels the task once it runs on an asyncio loop
     _described: Tuple[Optional[BaseException], str] = None, ""  # an exception, and the message to report in place of its own
 
@@ -159,25 +161,28 @@ class Context:
         left = head.get("deadline_ms")
         self._ends = None if left is None else time.monotonic() + left / 1000
         self._channel = channel
-        self._next_progress = 0.0
 
     @property
     def job_id(self) -> str:
         """The id of the job, the same in every attempt; empty if it has none. `id` is only a counter of this process."""
         return self.headers.get("magne-id", "")
 
+    @property
+    def last_attempt(self) -> bool:
+        """Whether the job has no attempts left, so that it becomes a dead letter if this one fails."""
+        return "magne-last-attempt" in self.headers
+
     def remaining(self) -> Optional[float]:
         """Seconds until the deadline, None if there is none."""
         return None if self._ends is None else max(0.0, self._ends - time.monotonic())
 
     def progress(self, percent: float, message: str = "") -> None:
-        """Report the task's progress. At most ten reports per second are sent; the rest are dropped."""
-        now = time.monotonic()
-        if self._channel is None or now < self._next_progress:
+        """Report the task's progress. At most ten reports per second are sent, and the newest is never dropped."""
+        if self._channel is None or self._channel.forked:
             return
-        self._next_progress = now + 0.1
-        head: Dict[str, Any] = {"t": "progress", "id": self.id, "pct": _number(percent), "msg": str(message)[:_TEXT]}
-        self._channel.send(head)
+        if self._progress is None:
+            self._progress = _Progress(self._channel)
+        self._progress.report({"t": "progress", "id": self.id, "pct": _number(percent), "msg": str(message)[:_TEXT]})
 
     @overload
     def send(self, task: Callable[P, object], /, *args: P.args, **kwargs: P.kwargs) -> str: ...
@@ -237,6 +242,35 @@ class Context:
         return args, kwargs
 
 
+class _Progress:
+    """Sends a task's progress reports, at most ten per second. The newest report waits for its turn."""
+
+    def __init__(self, channel: _Channel) -> None:
+        self.channel, self.lock = channel, threading.Lock()
+        self.newest: Optional[Dict[str, Any]] = None
+        self.timer: Optional[threading.Timer] = None
+        self.next = 0.0  # when the next report may be sent
+
+    def report(self, head: Dict[str, Any]) -> None:
+        with self.lock:
+            self.newest, wait = head, self.next - time.monotonic()
+            if wait > 0 and self.timer is None:
+                self.timer = threading.Timer(wait, self.flush)
+                self.timer.daemon = True
+                self.timer.start()
+        if wait <= 0:
+            self.flush()
+
+    def flush(self) -> None:
+        with self.lock:
+            if self.timer is not None:
+                self.timer.cancel()
+            head, self.newest, self.timer = self.newest, None, None
+            if head is not None:
+                self.next = time.monotonic() + 0.1
+                self.channel.send(head)
+
+
 class Sender:
     """See Context.options."""
 
@@ -259,9 +293,24 @@ class _Task:
 
     decodes = False
 
-    def __init__(self, function: Callable[..., Any], name: str, queue: Optional[str]) -> None:
+    def __init__(self, function: Callable[..., Any], name: str, queue: Optional[str], timeout: Optional[Seconds] = None) -> None:
         self.function, self.name, self.queue = function, name, _short("queue", queue or "")
         self.is_async = inspect.iscoroutinefunction(function)
+        self.timeout = None if timeout is None else _seconds("timeout", timeout)
+        if self.timeout == 0:
+            raise ValueError("timeout 0: want more than 0 seconds, or None for the pool's timeout")
+
+    def encode(self, args: Any, kwargs: Dict[str, Any], placeholder: str = "") -> Tuple[List[Any], Dict[str, Any]]:
+        """Return a JSON copy of a job's arguments. placeholder is the position or name of one that a chain replaces."""
+        copies = _copies(args, kwargs, self)
+        for name, sent, copy in [*zip(range(1, len(args) + 1), args, copies[0]), *zip(kwargs, kwargs.values(), copies[1].values())]:
+            if sent is not copy and not _has_string_keys(sent):
+                raise TypeError(f"the task {self.name} would receive the keys in argument {name} as strings: convert them, or use Worker(decode=True)")
+        return copies
+
+    def encode_result(self, result: Any) -> bytes:
+        """Return the JSON of what the function has returned."""
+        return _result_json(result, self.decodes)
 
     def check(self, args: Any, kwargs: Dict[str, Any]) -> None:
         """Raise TypeError if a job with these arguments is known to fail."""
@@ -286,18 +335,23 @@ def _find(function: Any) -> _Task:
     return task
 
 
-def _job_fields(task: Any, args: Any, kwargs: Dict[str, Any]) -> Dict[str, Any]:
+def _has_string_keys(value: Any) -> bool:
+    if isinstance(value, dict):
+        return all(isinstance(key, str) and _has_string_keys(item) for key, item in value.items())
+    return not isinstance(value, (list, tuple)) or all(map(_has_string_keys, value))
+
+
+def _copies(args: Any, kwargs: Dict[str, Any], task: Optional[_Task]) -> Tuple[List[Any], Dict[str, Any]]:
+    return [_copy(i, value, task) for i, value in enumerate(args, 1)], {key: _copy(key, value, task) for key, value in kwargs.items()}
+
+
+def _job_fields(task: Any, args: Any, kwargs: Dict[str, Any], placeholder: str = "") -> Dict[str, Any]:
     """Return a job's task name, a JSON copy of its arguments, and the task's own queue if it has one."""
     known = _find(task) if callable(task) else None
     name = known.name if known else task
     _check_name(name)
-    if known:
-        known.check(args, kwargs)
-    fields = {
-        "task": name,
-        "args": [_copy(i, value, known) for i, value in enumerate(args, 1)],
-        "kwargs": {key: _copy(key, value, known) for key, value in kwargs.items()},
-    }
+    args, kwargs = known.encode(args, kwargs, placeholder) if known else _copies(args, kwargs, None)
+    fields = {"task": name, "args": args, "kwargs": kwargs}
     return {**fields, "queue": known.queue} if known and known.queue else fields
 
 
@@ -714,6 +768,7 @@ class LogHandler(logging.Handler):
     """Sends records to the log of magne-actors with their task and their extra fields."""
 
     _standard = set(logging.makeLogRecord({}).__dict__) | {"message", "asctime", "taskName"}
+    _sent: weakref.WeakSet[logging.LogRecord] = weakref.WeakSet()  # a record may reach the handlers of several loggers
 
     def __init__(self, channel: _Channel, task: Callable[[], int] = lambda: current().id) -> None:
         super().__init__()
@@ -721,12 +776,21 @@ class LogHandler(logging.Handler):
 
     def emit(self, record: logging.LogRecord) -> None:
         try:
+            if record in self._sent:
+                return
+            self._sent.add(record)
             message = self.format(record)
             if self._channel.forked:
                 sys.stderr.write(message + "\n")
                 return
-            head = {"t": "log", "id": self._task(), "level": record.levelname.lower(), "msg": message[:_TEXT]}
             fields = {k: v for k, v in record.__dict__.items() if k not in self._standard}
+            if self.formatter is not None and message.startswith("{"):  # the application's formatter may write JSON
+                with contextlib.suppress(ValueError):
+                    fields = json.loads(message)
+                    message = str(next((fields.pop(key) for key in ("message", "msg", "event") if key in fields), ""))
+            if len(message) > _TEXT:  # a traceback names the error at its end
+                message = message[: _TEXT // 2 - 5] + "\n...\n" + message[-_TEXT // 2 :]
+            head = {"t": "log", "id": self._task(), "level": record.levelname.lower(), "msg": message}
             fields["logger"] = record.name
             try:
                 self._channel.send({**head, "f": fields})
@@ -734,6 +798,26 @@ class LogHandler(logging.Handler):
                 self._channel.send(head)
         except Exception:
             self.handleError(record)
+
+
+def _capture_logging(channel: _Channel) -> None:
+    """Replace the handlers that write to the console with LogHandlers, which keep a record's level and add the job's id."""
+    root = logging.root
+    for logger in [root, *root.manager.loggerDict.values()]:
+        for old in list(logger.handlers) if isinstance(logger, logging.Logger) else []:
+            if type(old) is logging.StreamHandler and old.stream in (sys.stdout, sys.stderr) and isinstance(logger, logging.Logger):
+                new = LogHandler(channel)
+                new.level, new.filters = old.level, old.filters
+                if type(old.formatter) is not logging.Formatter:  # the log already has the time, the level and the logger
+                    new.formatter = old.formatter
+                logger.handlers[logger.handlers.index(old)] = new
+    if not root.handlers:
+        root.addHandler(LogHandler(channel))
+        if root.level == logging.WARNING:  # the default
+            root.setLevel(logging.INFO)
+    pika = logging.getLogger("pika")  # it logs each step of a connection at INFO
+    if pika.level == logging.NOTSET:
+        pika.setLevel(max(root.level, logging.WARNING))
 
 
 class Worker:
@@ -753,6 +837,7 @@ class Worker:
         self._lifespans: List[Callable[[], Any]] = []  # each returns a context manager
         self._async_lifespans: List[Callable[[], Any]] = []
         self._schedules: List[str] = []  # as JSON
+        self._load_task: Callable[[str], None] = lambda name: None  # may register a task that is not known yet
         self._running: Optional[Context] = None  # the task running in the main thread
         self._draining = False
         self._channel = _connect()
@@ -761,20 +846,21 @@ class Worker:
     def task(self, name: F) -> F: ...
 
     @overload
-    def task(self, name: Optional[str] = None, *, queue: Optional[str] = None) -> Callable[[F], F]: ...
+    def task(self, name: Optional[str] = None, *, queue: Optional[str] = None, timeout: Optional[Seconds] = None) -> Callable[[F], F]: ...
 
-    def task(self, name: Any = None, *, queue: Optional[str] = None) -> Any:
+    def task(self, name: Any = None, *, queue: Optional[str] = None, timeout: Optional[Seconds] = None) -> Any:
         """Register a function as a task, under its own name or the given one.
 
         queue is where jobs go that are sent by this function, unless their options name a queue.
+        timeout limits each attempt, and replaces the pool's timeout.
         """
         if callable(name):
-            return self.add(name, queue=queue)
-        return lambda function: self.add(function, name, queue=queue)
+            return self.add(name, queue=queue, timeout=timeout)
+        return lambda function: self.add(function, name, queue=queue, timeout=timeout)
 
-    def add(self, function: F, name: Optional[str] = None, *, queue: Optional[str] = None) -> F:
+    def add(self, function: F, name: Optional[str] = None, *, queue: Optional[str] = None, timeout: Optional[Seconds] = None) -> F:
         """Register a function as a task, like `task` but without a decorator."""
-        self._register(_Task(function, name or function.__name__, queue))
+        self._register(_Task(function, name or function.__name__, queue, timeout))
         return function
 
     def _register(self, task: _Task) -> None:
@@ -892,10 +978,9 @@ class Worker:
         if channel is None:
             sys.exit("This program is a worker of magne-actors: name it in the process.command of a pool and use `magne-actors run`.")
         _console()
-        if not logging.root.handlers:
-            logging.root.addHandler(LogHandler(channel))
-            logging.root.setLevel(logging.INFO)
+        _capture_logging(channel)
         with _flushing_spans(), self._started():
+            _capture_logging(channel)  # a lifespan may have configured logging
             if self._needs_loop():
                 _import_asyncio()
                 asyncio.run(_Loop(self, channel).serve())
@@ -955,7 +1040,7 @@ class Worker:
         channel.after_write = None
         if ctx._mark:
             _mark("")
-        _reply(channel, ctx, result, error, run.decodes)
+        _reply(channel, ctx, result, error, run.encode_result)
         _current.set(_idle)
         if trace_token is not None:
             sys.modules["opentelemetry.context"].detach(trace_token)
@@ -1100,9 +1185,20 @@ class _Run:
     def prepare(self) -> None:
         tasks = self.executor.worker._tasks
         if self.ctx.name not in tasks:
+            self.executor.worker._load_task(self.ctx.name)
+        if self.ctx.name not in tasks:
             raise Discard(f"no task {self.ctx.name!r} here")  # magne-actors appends the worker's tasks
         self.task = tasks[self.ctx.name]
         self.decodes = self.task.decodes
+        ctx, timeout = self.ctx, self.task.timeout
+        if timeout is not None and ctx._channel is not None:
+            if "timeout" not in ctx._channel.caps:
+                raise RuntimeError("this release of magne-actors does not support timeouts for single tasks: upgrade it")
+            ctx._ends = time.monotonic() + timeout
+            ctx._channel.send({"t": "begin", "id": ctx.id, "timeout_ms": max(1, _milliseconds(timeout))})
+
+    def encode_result(self, result: Any) -> bytes:
+        return self.task.encode_result(result)
 
     def blocking(self, depth: int) -> Any:
         """Run the hooks from depth on, and the task, from a thread that may block."""
@@ -1347,7 +1443,7 @@ class _Loop:
             error = run.failure(e)
         if ctx._mark:
             _mark("")
-        _reply(self.channel, ctx, result, error, run.decodes)
+        _reply(self.channel, ctx, result, error, run.encode_result)
         del self.running[ctx.id]
         self._advance()
         if isinstance(error, KeyboardInterrupt):
@@ -1418,14 +1514,16 @@ def _check_cancelled(channel: _Channel, ctx: Context) -> None:
         raise Cancelled(ctx.cancelled)
 
 
-def _reply(channel: _Channel, ctx: Context, result: Any, error: Optional[BaseException], decodes: bool = False) -> None:
+def _reply(channel: _Channel, ctx: Context, result: Any, error: Optional[BaseException], encode: Optional[Callable[[Any], bytes]] = None) -> None:
     """Send the one reply to a task."""
+    if ctx._progress is not None:
+        ctx._progress.flush()
     if error is None:
         try:
             if result is None:
                 channel.done(ctx.id)
                 return
-            channel.send({"t": "ok", "id": ctx.id}, _result_json(result, decodes))
+            channel.send({"t": "ok", "id": ctx.id}, encode(result) if encode else _result_json(result, False))
         except OSError:
             raise  # the supervisor is gone
         except Exception as e:  # a model's serializer can raise anything
@@ -1442,8 +1540,15 @@ def _reply(channel: _Channel, ctx: Context, result: Any, error: Optional[BaseExc
         head["permanent"] = True
     elif any(getattr(type(cause), "_unconfirmed", False) for cause in _causes(error)):
         head["unconfirmed"] = True
-    trace = "".join(traceback.format_exception(type(error), error, error.__traceback__))
-    channel.send(head, trace[-_TRACE:].encode(errors="replace")[-channel.max_body :])
+    channel.send(head, _traceback(error)[-_TRACE:].encode(errors="replace")[-channel.max_body :])
+
+
+def _traceback(error: BaseException) -> str:
+    """Format an error with its causes. The frames of this SDK are left out, unless there are no others."""
+    report = traceback.TracebackException.from_exception(error)
+    ours = (__file__, os.path.join(os.path.dirname(__file__), "magne_actors", ""))
+    report.stack[:] = [frame for frame in report.stack if not frame.filename.startswith(ours)] or report.stack
+    return "".join(report.format())
 
 
 def _causes(error: Optional[BaseException]) -> Iterator[BaseException]:

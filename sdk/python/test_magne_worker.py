@@ -297,13 +297,13 @@ class Running(unittest.TestCase):
             def f():
                 c = current()
                 c.progress(40, "page 4/10")
-                c.progress(41)  # too soon
                 logging.getLogger("app").info("hello %s", "you", extra={"user": 7, "odd": {1}})
                 logging.debug("not at this level")
                 try:
                     1 / 0
                 except ZeroDivisionError:
                     logging.exception("oh")
+                c.progress(41)  # too soon, so it is sent when the task ends
                 return [c.id, c.name, c.attempt, c.headers, 0 < c.remaining() <= 30, current() is c]
             worker.run()
         """) as s:
@@ -317,8 +317,34 @@ class Running(unittest.TestCase):
             head, _ = s.read()
             self.assertEqual((head["level"], head["f"]), ("error", {"logger": "root"}))
             self.assertIn("ZeroDivisionError", head["msg"])
+            self.assertEqual(s.read()[0]["pct"], 41)
             _, body = s.read()
             self.assertEqual(json.loads(body), [1, "f", 3, {"trace": "x"}, True, True])
+
+    def test_own_logging_newest_progress_and_traceback(self):
+        with Supervisor("""
+            import logging, threading
+            logging.basicConfig(level=logging.ERROR)
+            worker = Worker()
+            @worker.task
+            def f():
+                logging.warning("below the application's level")
+                logging.error("refused")
+                raise ValueError(current().last_attempt)
+            @worker.task
+            def long():
+                current().progress(0)
+                current().progress(10)
+                threading.Event().wait()
+            worker.run()
+        """) as s:
+            s.hello()
+            s.task("f", hdr={"magne-last-attempt": "true"})
+            self.assertEqual(s.read()[0], {"t": "log", "id": 1, "level": "error", "msg": "refused", "f": {"logger": "root"}})
+            head, trace = s.read()
+            self.assertEqual((head["msg"], trace.count(b'File "')), ("True", 1))
+            s.task("long")
+            self.assertEqual([s.read()[0]["pct"], s.read()[0]["pct"]], [0, 10])
 
     def test_progress_that_is_no_number(self):
         for percent, want in (("Decimal('50')", 50), ("'.5'", 0.5), ("'50%'", None), ("float('nan')", None), ("None", None)):
@@ -368,7 +394,7 @@ class Running(unittest.TestCase):
             def f():
                 c = current()
                 while True:
-                    c._next_progress = 0
+                    c._progress = None
                     c.progress(1, "x" * 4000)
             worker.run()
         """) as s:

@@ -20,10 +20,10 @@ from . import _copies  # noqa: F401  # isort: skip  # it must run before magne_w
 
 from magne_worker import Cancelled, Context, Discard, Retry, __version__, current
 
+from ._api import FakeJobs, Jobs
 from ._chain import RESULT, Chain, Step, job
-from ._fake import Done, FakeJobs, Sent
+from ._fake import Done, Sent
 from ._job import JobFailed, JobTimeout, PartlySent, SendError, Unknown, Unroutable, Unsent
-from ._jobs import Jobs
 from ._status import Failure, Progress, Status, StoreUnavailable
 from ._url import TLS
 from ._worker import Worker

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import dataclasses
 import datetime
-from typing import TYPE_CHECKING, Any, Callable, Dict, Mapping, Optional, Sequence, Tuple, overload
+from typing import TYPE_CHECKING, Any, Callable, Dict, List, Mapping, Optional, Protocol, Sequence, Tuple, overload
 
 from magne_worker import Seconds, _job_fields, _options, current
 
@@ -12,8 +12,6 @@ from ._job import Options
 
 if TYPE_CHECKING:
     from magne_worker import P
-
-    from ._jobs import Jobs
 
 _STEPS = 64
 
@@ -76,14 +74,30 @@ def job(task: Any, /, *args: Any, **kwargs: Any) -> Step:
             raise ValueError(f"task {getattr(task, '__name__', task)}: RESULT needs an argument whose name is an identifier")
         args = tuple(None if value is RESULT else value for value in args)
         kwargs = {name: None if value is RESULT else value for name, value in kwargs.items()}
-    fields = _job_fields(task, args, kwargs)
+    fields = _job_fields(task, args, kwargs, into[0] if into else "")
     return Step({**fields, "into": into[0]} if into else fields, (), task if callable(task) else None)
+
+
+class _Sender(Protocol):
+    """What a chain needs of Jobs."""
+
+    def _resolve(self, steps: Sequence[Step]) -> Tuple[Options, List[Dict[str, Any]]]: ...
+
+    def _send(self, steps: Sequence[Step]) -> str: ...
+
+    async def _asend(self, steps: Sequence[Step]) -> str: ...
+
+    def _call(self, steps: Sequence[Step]) -> Any: ...
+
+    async def _acall(self, steps: Sequence[Step]) -> Any: ...
+
+    def _on_commit(self, steps: Sequence[Step]) -> str: ...
 
 
 class Chain:
     """A chain created by Jobs.chain. Its id is the first step's id; the second step's id has ".2" appended, and so on."""
 
-    def __init__(self, jobs: Jobs, steps: Sequence[Step]) -> None:
+    def __init__(self, jobs: _Sender, steps: Sequence[Step]) -> None:
         if not all(isinstance(step, Step) for step in steps):
             raise TypeError("the steps of a chain are made by job(task, ...), and each is an argument of its own")
         if not 1 <= len(steps) <= _STEPS:

@@ -86,6 +86,9 @@ def _union(choices: Tuple[Any, ...], value: Any, path: str, exact: bool) -> Any:
     if value is None and type(None) in choices:
         return None
     others = [choice for choice in choices if choice is not type(None)]  # noqa: E721
+    models = [choice for choice in others if hasattr(choice, "__pydantic_validator__")]
+    if len(models) > 1:  # pydantic chooses the model that fits best
+        others = [_union_of(*models) if choice is models[0] else choice for choice in others if choice not in models[1:]]
     if len(others) == 1:
         return decode(others[0], value, path, exact)
     errors: List[str] = []
@@ -97,6 +100,12 @@ def _union(choices: Tuple[Any, ...], value: Any, path: str, exact: bool) -> Any:
             except Mismatch as e:
                 errors.append(str(e))
     raise Mismatch("; or ".join(errors))
+
+
+@functools.lru_cache(maxsize=None)
+def _union_of(*models: Any) -> Any:
+    """Return a hint for a union that decode passes to pydantic as a whole."""
+    return typing.Annotated[typing.Union[models], sys.modules["pydantic"].Field()]
 
 
 def _array(kind: Any, args: Tuple[Any, ...], value: Any, path: str, exact: bool) -> Any:

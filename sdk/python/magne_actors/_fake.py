@@ -17,7 +17,7 @@ from magne_worker import Context, Discard, Retry, Worker, _current, _Executor, _
 
 from ._chain import Step
 from ._job import Job, JobFailed, timed_out
-from ._jobs import Jobs, Outcome, _block
+from ._jobs import BaseJobs, Outcome, _block
 from ._outbox import Outbox
 from ._status import Record
 
@@ -50,13 +50,8 @@ class Done(Sent):
     result: Any = None  # what the task returned
 
 
-class FakeJobs(Jobs):
-    """See Jobs.fake.
-
-    `results` maps task names to results. These tasks are never run, and need not belong to a worker.
-    For other tasks, `call` runs the task if the fake has a worker, and otherwise returns None.
-    `wait` also runs a job that has been sent. `within` accepts any object, and sees no rollback.
-    """
+class BaseFake(BaseJobs):
+    """The implementation of FakeJobs."""
 
     def __init__(self, queue: str = "", *, priorities: int = 0, max_body: Optional[int] = None, worker: Union[Worker, Sequence[Worker], None] = None) -> None:
         super().__init__(queue=queue, priorities=priorities, max_body=max_body)
@@ -261,7 +256,7 @@ def _recorded(fields: Dict[str, Any]) -> Sent:
 class _FakeTask(Context):
     """The context of a task that the fake runs. It records child jobs."""
 
-    def __init__(self, fake: FakeJobs, queue: str, job: Optional[Sent] = None) -> None:
+    def __init__(self, fake: BaseFake, queue: str, job: Optional[Sent] = None) -> None:
         if job is None:
             super().__init__()
         else:
@@ -287,7 +282,7 @@ class _Runner:
     see its database transaction, and async code runs on a private event loop.
     """
 
-    def __init__(self, fake: FakeJobs, blocking: bool, lifespan: bool) -> None:
+    def __init__(self, fake: BaseFake, blocking: bool, lifespan: bool) -> None:
         self.fake, self.blocking, self.lifespan = fake, blocking, lifespan
         self.stack = contextlib.AsyncExitStack()
         self.executors: Dict[Worker, _Executor] = {}

@@ -13,7 +13,7 @@ from typing import (
     TYPE_CHECKING, Any, Awaitable, Callable, Coroutine, Dict, Iterable, List, Mapping, Optional, Sequence, Tuple, TypeVar, Union, cast, overload,
 )  # fmt: skip
 
-from magne_worker import Seconds, Worker, _seconds
+from magne_worker import Seconds, _seconds
 
 from . import _status, _url
 from ._chain import Chain, Step, job
@@ -25,9 +25,8 @@ if TYPE_CHECKING:
     from magne_worker import P
 
     from ._amqp import Publisher
-    from ._fake import FakeJobs
 
-J = TypeVar("J", bound="Jobs")
+J = TypeVar("J", bound="BaseJobs")
 T = TypeVar("T")
 A = TypeVar("A")
 B = TypeVar("B")
@@ -36,20 +35,8 @@ C = TypeVar("C")
 Outcome = Union[SendError, bytes, None]  # why a job was not confirmed, or the reply to a call, or None
 
 
-class Jobs:
-    """Sends jobs to the queues of a broker, from any thread, process and event loop.
-
-        jobs = Jobs("amqp://guest:guest@127.0.0.1:5672/", queue="images")
-        id = jobs.send(resize, "a.png", width=640)
-        jobs.options(delay=600, id="welcome-17", queue="mail").send("welcome", "ada@example.com")
-
-    It connects when it is first used, and again when a connection is lost.
-
-    timeout: how many seconds `send` waits for the broker. priorities: the highest priority of the
-    queues, if they have been declared with x-max-priority. exchange: for users who may not write
-    to the default exchange. tls: the certificates for amqps://. max_body: the pool's max_body in
-    bytes; a larger job raises ValueError.
-    """
+class BaseJobs:
+    """All of Jobs except for `fake`, so that the fake can be built on it."""
 
     def __init__(
         self,
@@ -325,16 +312,6 @@ class Jobs:
 
     async def __aexit__(self, *_: object) -> None:
         await self.aclose()
-
-    @staticmethod
-    def fake(queue: str = "", *, priorities: int = 0, max_body: Optional[int] = None, worker: Union[Worker, Sequence[Worker], None] = None) -> FakeJobs:
-        """Return a fake for tests, which records jobs in `sent` instead of publishing them.
-
-        With one or several workers, it rejects jobs that they could not run, and `drain` runs the jobs.
-        """
-        from ._fake import FakeJobs
-
-        return FakeJobs(queue=queue, priorities=priorities, max_body=max_body, worker=worker)
 
     def _send(self, steps: Sequence[Step]) -> str:
         return _block(self._send_job(self._build(steps), blocking=True))

@@ -7,14 +7,11 @@ import datetime
 import json
 import time
 import uuid
-from typing import TYPE_CHECKING, Any, Callable, Dict, Generic, Optional, TypeVar
+from typing import Any, Callable, Dict, Generic, List, Optional, Protocol, Sequence, TypeVar, Union
 
 from magne_worker import _short
 
 from ._job import Job, JobFailed, Options, SendError, Unknown, Unroutable, decode_result, encode, timed_out
-
-if TYPE_CHECKING:
-    from ._jobs import Jobs
 
 T = TypeVar("T")
 Record = Dict[str, Any]
@@ -24,6 +21,14 @@ _UNFINISHED = ("unknown", "running", "waiting")
 _LONGEST_REQUEST = 10.0  # seconds; an instance replies to magne.wait after this time at the latest
 _REPLY_TIME = 2.0  # seconds that `wait` allows for a reply to arrive
 _CLOCK_SKEW = 60.0  # seconds by which the instance's clock may be ahead before it drops requests as expired
+
+
+class _Publisher(Protocol):
+    """What a request needs of Jobs."""
+
+    _options: Options
+
+    async def _publish(self, batch: Sequence[Job], blocking: bool, call: bool = False) -> List[Union[SendError, bytes, None]]: ...
 
 
 class StoreUnavailable(Exception):
@@ -105,7 +110,7 @@ def result_of(record: Record, function: Optional[Callable[..., Any]]) -> Any:
     return status.result
 
 
-async def request(jobs: Jobs, task: str, id: str, blocking: bool, hold: Optional[float] = None) -> Record:
+async def request(jobs: _Publisher, task: str, id: str, blocking: bool, hold: Optional[float] = None) -> Record:
     """Call a task of the job store. hold is how long the instance may wait for the job to end."""
     patience = (jobs._options.wait or Options.wait) if hold is None else hold + _REPLY_TIME
     options, request_id = Options(_QUEUE, wait=patience, expires=patience + _CLOCK_SKEW), str(uuid.uuid4())
@@ -137,7 +142,7 @@ def _unavailable(message: str, temporary: bool) -> StoreUnavailable:
     return error
 
 
-async def final_record(jobs: Jobs, id: str, timeout: float, blocking: bool) -> Record:
+async def final_record(jobs: _Publisher, id: str, timeout: float, blocking: bool) -> Record:
     """Wait until the job has ended, also through an outage of the store. Raise JobTimeout after timeout seconds."""
     import asyncio
 

@@ -4,14 +4,15 @@ from __future__ import annotations
 
 import functools
 import inspect
+import json
 import sys
 from typing import TYPE_CHECKING, Any, Callable, Dict, List, Optional, Tuple, overload
 
 import magne_worker
-from magne_worker import Discard, F, _Task
+from magne_worker import Discard, F, Seconds, _copies, _encode_result, _Task
 
 if TYPE_CHECKING:
-    from ._jobs import Jobs
+    from ._api import Jobs
 
 
 class Worker(magne_worker.Worker):
@@ -33,22 +34,26 @@ class Worker(magne_worker.Worker):
     def task(self, name: F) -> F: ...
 
     @overload
-    def task(self, name: Optional[str] = None, *, queue: Optional[str] = None, decode: Optional[bool] = None) -> Callable[[F], F]: ...
+    def task(
+        self, name: Optional[str] = None, *, queue: Optional[str] = None, decode: Optional[bool] = None, timeout: Optional[Seconds] = None,
+    ) -> Callable[[F], F]: ...  # fmt: skip
 
-    def task(self, name: Any = None, *, queue: Optional[str] = None, decode: Optional[bool] = None) -> Any:
+    def task(self, name: Any = None, *, queue: Optional[str] = None, decode: Optional[bool] = None, timeout: Optional[Seconds] = None) -> Any:
         """Register a function as a task, under its own name or the given one.
 
         queue is where jobs go that are sent by this function, unless their options name a queue.
-        decode overrides the worker's setting for this task.
+        decode overrides the worker's setting for this task. timeout limits each attempt, and replaces the pool's timeout.
         """
         if callable(name):
-            return self.add(name, queue=queue, decode=decode)
-        return lambda function: self.add(function, name, queue=queue, decode=decode)
+            return self.add(name, queue=queue, decode=decode, timeout=timeout)
+        return lambda function: self.add(function, name, queue=queue, decode=decode, timeout=timeout)
 
-    def add(self, function: F, name: Optional[str] = None, *, queue: Optional[str] = None, decode: Optional[bool] = None) -> F:
+    def add(
+        self, function: F, name: Optional[str] = None, *, queue: Optional[str] = None, decode: Optional[bool] = None, timeout: Optional[Seconds] = None,
+    ) -> F:  # fmt: skip
         """Register a function as a task, like `task` but without a decorator."""
         kind = DecodingTask if (self._decode if decode is None else decode) else _Task
-        self._register(kind(function, name or function.__name__, queue))
+        self._register(kind(function, name or function.__name__, queue, timeout))
         return function
 
     def run(self) -> None:
@@ -96,6 +101,48 @@ class DecodingTask(_Task):
 
     def check(self, args: Any, kwargs: Dict[str, Any]) -> None:
         self._bind(args, kwargs)
+
+    def encode(self, args: Any, kwargs: Dict[str, Any], placeholder: str = "") -> Tuple[List[Any], Dict[str, Any]]:
+        self._bind(args, kwargs)
+        positional, named = _copies(args, kwargs, self)
+        parameters = self.signature.parameters
+        by_position = [p for p in parameters.values() if p.kind in (p.POSITIONAL_ONLY, p.POSITIONAL_OR_KEYWORD, p.VAR_POSITIONAL)]
+        for i, value in enumerate(args):
+            if str(i) != placeholder:
+                positional[i] = self._unchanged(by_position[min(i, len(by_position) - 1)], value, positional[i])
+        for name, value in kwargs.items():
+            p = parameters.get(name)
+            if p is None or p.kind not in (p.POSITIONAL_OR_KEYWORD, p.KEYWORD_ONLY):
+                p = list(parameters.values())[-1]  # **kwargs
+            if name != placeholder:
+                named[name] = self._unchanged(p, value, named[name])
+        return positional, named
+
+    def _unchanged(self, parameter: inspect.Parameter, value: Any, plain: Any) -> Any:
+        """Return JSON from which the task decodes a value equal to this one, or raise TypeError."""
+        hint = self.hints[parameter.name]
+        if (value is plain and type(value) is hint) or (value is None and parameter.default is None):
+            return plain
+        from ._decode import Mismatch
+        from ._roundtrip import argument_json
+
+        try:
+            return argument_json(hint, value, plain, parameter.name)
+        except Mismatch as e:
+            raise TypeError(f"task {self.name}: argument {e}") from None
+
+    def encode_result(self, result: Any) -> bytes:
+        body = super().encode_result(result)
+        if type(result) in (str, int, float, bool):
+            return body
+        from ._decode import annotation
+        from ._roundtrip import result_json
+
+        try:
+            hint = annotation(self.function, self.signature.return_annotation)
+        except (NameError, TypeError, AttributeError, SyntaxError):
+            return body  # a caller that needs the annotation reports this
+        return body if hint is Any else _encode_result(result_json(hint, result, json.loads(body))).encode()
 
     def _bind(self, args: Any, kwargs: Dict[str, Any]) -> inspect.BoundArguments:
         signature = self.signature

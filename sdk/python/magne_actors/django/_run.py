@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import datetime
+import importlib
 import inspect
 import socket
 import traceback
 from typing import Any, Dict, List
 
-from django.tasks import TaskContext, TaskResultStatus, task_backends
+from django.apps import apps
+from django.tasks import Task, TaskContext, TaskResultStatus, task_backends
 from django.tasks.base import TaskError
 from django.tasks.signals import task_finished, task_started
 from django.utils import timezone
@@ -25,10 +27,35 @@ _MESSAGE = 500  # bytes of an error's kind and message that fit into a job's rec
 def add_tasks(worker: Worker) -> None:
     """Add all imported tasks to the worker, if the project uses this backend. Task.using can send any of them here."""
     backends = [backend for backend in task_backends.all() if isinstance(backend, Backend)]
-    for task in loaded_tasks() if backends else []:
+
+    def add(task: Any) -> None:
         if task.module_path not in worker._tasks:
             backend = next((backend for backend in backends if backend.alias == task.backend), backends[0])
-            worker._register(_Task(_function(backend, task), task.module_path, None))
+            worker._register(_DjangoTask(_function(backend, task), task.module_path, None))
+
+    def load(name: str) -> None:
+        """Add a task that is defined in another module of an installed app than tasks."""
+        module, _, attribute = name.rpartition(".")
+        if "__" in module or not apps.get_containing_app_config(module):  # importing __main__ would run a program
+            return
+        try:
+            task = getattr(importlib.import_module(module), attribute, None)
+        except ModuleNotFoundError as e:
+            if not f"{module}.".startswith(f"{e.name}."):
+                raise
+            return
+        if issubclass(type(task), Task):
+            add(task)
+
+    if backends:
+        worker._load_task = load
+        for task in loaded_tasks():
+            add(task)
+
+
+class _DjangoTask(_Task):
+    def encode_result(self, result: Any) -> bytes:
+        return super().encode_result(normalize_json(result))
 
 
 def _function(backend: Backend, task: Any) -> Any:
@@ -44,7 +71,7 @@ def _function(backend: Backend, task: Any) -> Any:
             task_finished.send_robust(type(backend), task_result=attempt.result)
             raise
         task_finished.send_robust(type(backend), task_result=attempt.result)  # a receiver's error must not repeat the task
-        return attempt.result.return_value
+        return attempt.returned
 
     async def run_async(*args: Any, **kwargs: Any) -> Any:
         attempt = _Attempt(backend, task, args, kwargs)
@@ -58,7 +85,7 @@ def _function(backend: Backend, task: Any) -> Any:
             await task_finished.asend_robust(type(backend), task_result=attempt.result)
             raise
         await task_finished.asend_robust(type(backend), task_result=attempt.result)
-        return attempt.result.return_value
+        return attempt.returned
 
     return run_async if inspect.iscoroutinefunction(task.func) else run
 
@@ -77,8 +104,13 @@ class _Attempt:
         return task.func(*context, *self.result.args, **self.result.kwargs)
 
     def succeeded(self, value: Any) -> None:
-        object.__setattr__(self.result, "_return_value", normalize_json(value))
-        self._finish(TaskResultStatus.SUCCESSFUL)
+        self.returned = value
+        try:
+            object.__setattr__(self.result, "_return_value", normalize_json(value))
+        except (TypeError, ValueError) as e:  # the task must not run again; the reply says why there is no result
+            self.failed(e)
+        else:
+            self._finish(TaskResultStatus.SUCCESSFUL)
 
     def failed(self, error: BaseException) -> None:
         path = f"{type(error).__module__}.{type(error).__qualname__}"

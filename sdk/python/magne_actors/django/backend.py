@@ -24,7 +24,7 @@ from django.tasks.signals import task_enqueued
 from django.utils import timezone
 from django.utils.module_loading import autodiscover_modules
 
-from .._jobs import Jobs
+from .._api import Jobs
 from .._status import Failure, Status
 
 # A queued job has no record yet, so its id holds a hash of the task's path, and the time in milliseconds.

@@ -1,0 +1,43 @@
+"""The public classes Jobs and FakeJobs. Each refers to the other, so their code is in _jobs and _fake."""
+
+from __future__ import annotations
+
+from typing import Optional, Sequence, Union
+
+from magne_worker import Worker
+
+from ._fake import BaseFake
+from ._jobs import BaseJobs
+
+
+class Jobs(BaseJobs):
+    """Sends jobs to the queues of a broker, from any thread, process and event loop.
+
+        jobs = Jobs("amqp://guest:guest@127.0.0.1:5672/", queue="images")
+        id = jobs.send(resize, "a.png", width=640)
+        jobs.options(delay=600, id="welcome-17", queue="mail").send("welcome", "ada@example.com")
+
+    It connects when it is first used, and again when a connection is lost.
+
+    timeout: how many seconds `send` waits for the broker. priorities: the highest priority of the
+    queues, if they have been declared with x-max-priority. exchange: for users who may not write
+    to the default exchange. tls: the certificates for amqps://. max_body: the pool's max_body in
+    bytes; a larger job raises ValueError.
+    """
+
+    @staticmethod
+    def fake(queue: str = "", *, priorities: int = 0, max_body: Optional[int] = None, worker: Union[Worker, Sequence[Worker], None] = None) -> FakeJobs:
+        """Return a fake for tests, which records jobs in `sent` instead of publishing them.
+
+        With one or several workers, it rejects jobs that they could not run, and `drain` runs the jobs.
+        """
+        return FakeJobs(queue=queue, priorities=priorities, max_body=max_body, worker=worker)
+
+
+class FakeJobs(BaseFake, Jobs):
+    """See Jobs.fake.
+
+    `results` maps task names to results. These tasks are never run, and need not belong to a worker.
+    For other tasks, `call` runs the task if the fake has a worker, and otherwise returns None.
+    `wait` also runs a job that has been sent. `within` accepts any object, and sees no rollback.
+    """
