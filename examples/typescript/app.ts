@@ -9,7 +9,8 @@ const app = express().use(express.json())
 
 app.post('/exports', async (req, res) => {
   const headers = { 'request-id': req.get('x-request-id') ?? crypto.randomUUID() }
-  res.status(202).json({ id: await jobs.options({ headers }).send(exportCsv, Export.parse(req.body)) })
+  Export.parse(req.body) // only to reject a bad request: the worker parses the body, so a parsed one would be transformed twice
+  res.status(202).json({ id: await jobs.options({ headers }).send(exportCsv, req.body) })
 })
 
 app.get('/exports/:id', async (req, res) => {

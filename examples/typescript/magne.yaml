@@ -5,8 +5,7 @@ pools:
     store: true
     mode: process
     workers: 1
-    concurrency: 20
     timeout: {soft: 25s, hard: 30s}
     process:
       command: [npx, tsx, worker.ts]
-      env_inherit: [PATH, HOME, LANG, TZ]
+      env_inherit: ["*"] # pass the whole environment to the workers

@@ -35,7 +35,7 @@ function job(task, ...args) {
   const at = args.indexOf(RESULT)
   if (at !== args.lastIndexOf(RESULT)) throw new RangeError(`task ${definition.name}: RESULT may be one of its arguments, not several`)
   const copies = args.map((value, i) => i === at ? null : JSON.parse(internal.argument(value, i)))
-  if (at < 0) internal.checkInput(definition, copies)?.catch(() => {}) // too late to throw; the worker checks again
+  if (at < 0) internal.checkInput(definition, copies, args[0])?.catch(() => {}) // too late to throw; the worker checks again
   return new Step(definition, { args: copies, into: at < 0 ? undefined : String(at) }, {})
 }
 

@@ -304,9 +304,9 @@ export class TimeoutError extends Error {
 /** Registers tasks and runs them. */
 export class Worker {
   constructor(options?: { concurrency?: number; heartbeat?: boolean; console?: boolean })
-  task<D extends Definition>(definition: D, task: Handler<D>): Handler<D>
-  task<F extends (...args: any[]) => unknown>(name: string, task: F): F
-  task<F extends (...args: any[]) => unknown>(task: F): F
+  task<D extends Definition>(definition: D, task: Handler<D>, options?: { timeout?: number }): Handler<D>
+  task<F extends (...args: any[]) => unknown>(name: string, task: F, options?: { timeout?: number }): F
+  task<F extends (...args: any[]) => unknown>(task: F, options?: { timeout?: number }): F
   /** Defines a periodic job. Each job is sent once, however many workers and instances run. */
   schedule<D extends Definition>(task: D, options: Schedule & ([] extends ArgsOf<D> ? { args?: ArgsOf<D> } : { args: ArgsOf<D> })): void
   schedule(task: string, options: Schedule): void
@@ -347,6 +347,8 @@ export interface Context {
   readonly jobId: string
   readonly name: string
   readonly attempt: number
+  /** Whether the job has no attempts left, so that it becomes a dead letter if this one fails. */
+  readonly lastAttempt: boolean
   readonly headers: Record<string, string>
   readonly contentType: string
   readonly body: Buffer

@@ -1,9 +1,9 @@
 'use strict'
 // Send jobs and run them. amqplib is needed only for sending.
+const { Cancelled, Discard, Retry, Worker, current, define } = require('./magne-worker') // first, because it prepares a bundle
 const { RESULT, job } = require('./chain')
 const { JobFailed, PartlySent, SendError, TimeoutError, Unknown, Unroutable, Unsent } = require('./job')
 const { Jobs } = require('./jobs')
-const { Cancelled, Discard, Retry, Worker, current, define } = require('./magne-worker')
 const { StoreUnavailable } = require('./status')
 
 // Keep this a list of plain names: Node.js reads it to provide named imports to ES modules.

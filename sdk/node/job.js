@@ -124,7 +124,7 @@ function encode(definition, args, options, limits, then = []) {
   const more = (headers ? `,"headers":${JSON.stringify(headers)}` : '') + (then.length ? `,"then":${JSON.stringify(then)}` : '')
   const body = Buffer.from(`{"task":"${task}","id":${JSON.stringify(id)},"args":${list}${more}}`)
   checkSize(body.length, limits)
-  const checked = definition.input && internal.checkInput(definition, JSON.parse(list))
+  const checked = definition.input && internal.checkInput(definition, JSON.parse(list), args[0])
   checked?.catch(() => {}) // it can fail before it is awaited
   return { task, id, body, chain: then.length > 0, options: { ...options, queue }, last: definition, checked }
 }

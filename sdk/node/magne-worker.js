@@ -33,6 +33,11 @@
  * written to process.stdout gets the id only with concurrency 1. Do not block the
  * event loop: a blocked worker cannot receive a cancellation or send heartbeats.
  */
+try {
+  require('node:fs')
+} catch { // a bundle in ESM format has no require, which this package and amqplib need for Node's own modules
+  /** @type {any} */ (globalThis).require = /** @type {any} */ (process).getBuiltinModule?.('node:module').createRequire(process.argv[1] ?? process.execPath)
+}
 const { AsyncLocalStorage } = require('node:async_hooks')
 const fs = require('node:fs')
 const net = require('node:net')
@@ -42,7 +47,8 @@ const util = require('node:util')
 const VERSION = '0.4.0-dev'
 const PROTO = 1
 const TEXT = 4096 // characters of a message; fits into a frame header even if all are escaped
-const TRACE = 256 << 10 // bytes of a stack
+const TRACE = 4000 // bytes of the stacks of an error and its causes; magne-actors keeps only the last 4096
+const CAUSES = 5 // the most errors that are reported for one failure
 const LONGEST = 366 * 24 * 3600 // the longest delay of a job, in seconds
 const OPTIONS = ['queue', 'delay', 'at', 'id', 'priority', 'expires', 'headers']
 const HEADERS = 128 // the most headers that a job may have
@@ -98,6 +104,8 @@ class Context {
   #channel
   #ends
   #nextProgress = 0
+  /** @type {Record<string, any> | undefined} */ #progress // the newest report, until it is sent
+  /** @type {NodeJS.Timeout | undefined} */ #progressTimer
   #sent = 0
   /** @type {AbortController | undefined} */ #abort // created on first use, which saves 8% of the CPU time of an empty task
 
@@ -123,6 +131,19 @@ class Context {
     return this.headers['magne-id'] ?? ''
   }
 
+  /** Whether the job has no attempts left, so that it becomes a dead letter if this one fails. */
+  get lastAttempt() {
+    return 'magne-last-attempt' in this.headers
+  }
+
+  /** Replaces the pool's timeout for this task. @param {number} seconds */
+  limit(seconds) {
+    if (!this.#channel) return
+    if (!this.#channel.caps.includes('timeout')) throw new Error('this release of magne-actors does not support timeouts for single tasks: upgrade it')
+    this.#ends = performance.now() + seconds * 1000
+    this.#channel.send({ t: 'begin', id: this.id, timeout_ms: Math.max(1, milliseconds(seconds)) })
+  }
+
   /** Aborted when the task is cancelled. */
   get signal() {
     return (this.#abort ??= new AbortController()).signal
@@ -140,15 +161,25 @@ class Context {
   }
 
   /**
-   * Reports the task's progress. At most ten reports per second are sent; the rest are dropped.
+   * Reports the task's progress. At most ten reports per second are sent, and the newest is never dropped.
    * @param {number} percent
    * @param {string} [message]
    */
   progress(percent, message = '') {
-    const now = performance.now()
-    if (!this.#channel || now < this.#nextProgress) return
-    this.#nextProgress = now + 100
-    this.#channel.send({ t: 'progress', id: this.id, pct: Number(percent), msg: clip(message) })
+    if (!this.#channel) return
+    this.#progress = { t: 'progress', id: this.id, pct: Number(percent), msg: clip(message) }
+    const wait = this.#nextProgress - performance.now()
+    if (wait <= 0) this.flushProgress()
+    else this.#progressTimer ??= setTimeout(() => this.flushProgress(), wait)
+  }
+
+  /** Sends the progress report that waits, if there is one. */
+  flushProgress() {
+    if (!this.#progress) return
+    clearTimeout(this.#progressTimer)
+    this.#channel?.send(this.#progress)
+    this.#progress = this.#progressTimer = undefined
+    this.#nextProgress = performance.now() + 100
   }
 
   /**
@@ -180,7 +211,7 @@ class Context {
       send: (task, ...args) => {
         const definition = definitionOf(task)
         const copies = args.map((value, i) => JSON.parse(argument(value, i)))
-        checkInput(definition, copies)?.catch(() => {}) // too late to throw; the worker checks again
+        checkInput(definition, copies, args[0])?.catch(() => {}) // too late to throw; the worker checks again
         return this.handOver({ ...written(merge(definition.options, given)), task: definition.name, args: copies })
       },
     }
@@ -282,11 +313,46 @@ function parseInput(name, input, args, Invalid) {
 /**
  * Throws TypeError if a worker would reject these arguments. An asynchronous schema reports that
  * through the returned promise.
- * @param {Definition} definition @param {unknown[]} args as decoded from JSON
+ * @param {Definition} definition @param {unknown[]} args as decoded from JSON @param {unknown} [original] the argument before it became JSON
  */
-function checkInput({ name, input }, args) {
+function checkInput({ name, input }, args, original = args[0]) {
   const parsed = input && parseInput(name, input, args, TypeError)
-  return parsed instanceof Promise ? parsed : undefined
+  if (parsed instanceof Promise) return parsed
+  const lost = input && !util.isDeepStrictEqual(original, args[0]) && lostDate(parseQuietly(input, original)?.value, parsed, 'the argument')
+  if (lost) throw new TypeError(`task ${name}: ${lost} is a Date that would arrive as a string: convert it in the schema, as z.coerce.date() does`)
+  if (input && !warnedSchemas.has(input) && !util.isDeepStrictEqual(parsed, args[0]) && changesItsOutput(input, parsed)) {
+    warnedSchemas.add(input)
+    process.emitWarning(`the schema of the task ${name} changes a value each time it parses it, and the worker parses what you send: ` +
+      'send the unparsed value, or move the conversion into the task', 'MagneActorsWarning')
+  }
+  return undefined
+}
+
+/** @type {WeakSet<Schema>} */
+const warnedSchemas = new WeakSet()
+
+/** Returns undefined if the schema rejects the value, throws or is asynchronous. @param {Schema} schema @param {unknown} value */
+function parseQuietly(schema, value) {
+  try {
+    const result = schema['~standard'].validate(value)
+    if (!(result instanceof Promise)) return result.issues ? undefined : result
+    result.catch(() => {})
+  } catch { // a transform need not expect this value
+  }
+  return undefined
+}
+
+/** Reports whether a schema accepts its own output and makes another value of it. @param {Schema} schema @param {unknown} output */
+function changesItsOutput(schema, output) {
+  const again = parseQuietly(schema, output)
+  return again !== undefined && !util.isDeepStrictEqual(again.value, output)
+}
+
+/** Returns the path of a Date in sent that is a string in received, or ''. @param {any} sent @param {any} received @param {string} path @returns {string} */
+function lostDate(sent, received, path) {
+  if (util.types.isDate(sent)) return typeof received === 'string' ? path : ''
+  if (!(isPlain(sent) || Array.isArray(sent)) || Object(received) !== received) return ''
+  return Object.keys(sent).map((key) => lostDate(sent[key], received[key], `${path}.${key}`)).find(Boolean) ?? ''
 }
 
 /** Returns options, or throws if it has a key that is not in names. @template {object} O @param {O} options @param {string[]} names */
@@ -508,7 +574,7 @@ class Channel {
   log(id, level, message, fields) {
     const head = { t: 'log', id, level, msg: clip(message) }
     try {
-      this.send(fields ? { ...head, f: fields } : head)
+      this.send(fields ? { ...head, f: withoutErrors(fields) } : head)
     } catch { // fields that are too long, or no JSON
       this.send(head)
     }
@@ -629,7 +695,7 @@ function period(name, value) {
 
 /** Registers tasks and runs them. */
 class Worker {
-  /** @type {Map<string, {definition: Definition, fn: Function}>} */ #tasks = new Map()
+  /** @type {Map<string, {definition: Definition, fn: Function, timeout?: number}>} */ #tasks = new Map()
   /** @type {Middleware[]} */ #middleware = []
   /** @type {object[]} */ #schedules = []
   /** @type {Context[]} */ #waiting = []
@@ -665,15 +731,20 @@ class Worker {
    * @template {Function} F
    * @param {string | Definition | F} task
    * @param {F} [fn]
+   * @param {{timeout?: number}} [options] timeout: the seconds that each attempt may take; it replaces the pool's timeout
    * @returns {F}
    */
-  task(task, fn) {
+  task(task, fn, options = {}) {
+    if (typeof task === 'function' && typeof fn === 'object') options = fn
+    const { timeout } = only(options, ['timeout'])
+    checkTime('timeout', timeout)
+    if (timeout === 0) throw new RangeError("timeout 0: want more than 0 seconds, or none for the pool's timeout")
     if (typeof task === 'function') [task, fn] = [task.name, task]
     if (typeof fn !== 'function' || !task) throw new TypeError('a task needs a name and a function')
     const definition = typeof task === 'string' ? { name: task, options: {} } : definitionOf(task)
     const { name } = definition
     if (this.#tasks.has(name)) throw new Error(`two tasks ${JSON.stringify(name)}`)
-    this.#tasks.set(name, { definition, fn })
+    this.#tasks.set(name, { definition, fn, timeout })
     return fn
   }
 
@@ -713,7 +784,7 @@ class Worker {
     if (!Object.values(headers ?? {}).every((value) => typeof value === 'string')) throw new TypeError('the values of headers are strings')
     if (typeof enabled !== 'boolean') throw new TypeError('enabled is true or false')
     const json = `[${args.map(argument).join()}]`
-    checkInput(definition, JSON.parse(json))?.catch(() => {}) // too late to throw; the worker checks again
+    checkInput(definition, JSON.parse(json), args[0])?.catch(() => {}) // too late to throw; the worker checks again
     this.#schedules.push({
       task, cron, timezone, name, queue, missed, priority, headers, enabled, args: JSON.parse(json),
       every: period('every', every), jitter: period('jitter', jitter), expires: period('expires', expires),
@@ -850,6 +921,7 @@ class Worker {
   #execute(ctx) {
     const task = this.#tasks.get(ctx.name)
     if (!task) throw new Discard(`no task ${JSON.stringify(ctx.name)} here`) // magne-actors appends the worker's tasks
+    if (task.timeout) ctx.limit(task.timeout)
     /** @param {number} depth @returns {Promise<unknown>} */
     const run = (depth) => depth < this.#middleware.length ? wrap(this.#middleware[depth], ctx, () => run(depth + 1)) : invoke(task, ctx)
     return storage.run(ctx, run, 0)
@@ -929,6 +1001,7 @@ async function wrap(middleware, ctx, run) {
 
 /** @param {Channel} channel @param {Context} ctx @param {any} result */
 function succeed(channel, ctx, result) {
+  ctx.flushProgress()
   try {
     channel.send({ t: 'ok', id: ctx.id }, encode(result))
   } catch (e) {
@@ -943,6 +1016,7 @@ function encode(result) {
   if (result === undefined || result instanceof Uint8Array) return result
   const text = JSON.stringify(result, (key, v) => {
     if (util.types.isMap(v) || util.types.isSet(v)) throw new TypeError(`${key ? `${key} is ` : ''}a ${v.constructor.name}, which JSON would turn into {}`)
+    if (typeof v === 'number' && !Number.isFinite(v)) throw new TypeError(`${key ? `${key} is ` : ''}${v}, which JSON would turn into null`)
     return v
   })
   if (text === undefined) throw new TypeError(`a ${typeof result} is no JSON`)
@@ -951,16 +1025,63 @@ function encode(result) {
 
 /** @param {Channel} channel @param {Context} ctx @param {any} e what was thrown: anything */
 function fail(channel, ctx, e) {
+  ctx.flushProgress()
   if (ctx.signal.aborted && e?.name === 'AbortError') e = ctx.signal.reason // report why the task was cancelled
-  const message = clip(e instanceof Error ? e.message : util.inspect(e))
+  const message = clip(messageOf(e))
   if (e instanceof Retry) {
     channel.send({ t: 'retry', id: ctx.id, after_ms: milliseconds(e.after), msg: message })
     return
   }
-  const head = { t: 'error', id: ctx.id, kind: clip(e?.constructor?.name ?? typeof e).slice(0, 256), msg: message, permanent: e instanceof Discard }
+  const head = { t: 'error', id: ctx.id, kind: clip(kindOf(e)).slice(0, 256), msg: message, permanent: e instanceof Discard }
   if (!head.permanent && failedToSend(e)) Object.assign(head, { unconfirmed: true })
-  const trace = Buffer.from(util.inspect(e))
-  channel.send(head, trace.subarray(-Math.min(TRACE, channel.maxBody)))
+  channel.send(head, Buffer.from(traceOf(e)).subarray(0, channel.maxBody))
+}
+
+/** @param {unknown} e */
+function isError(e) {
+  return e instanceof Error || util.types.isNativeError(e)
+}
+
+/** Returns the text of what was thrown. The other properties of an object may hold credentials. @param {any} e */
+function messageOf(e) {
+  if (Object(e) !== e) return util.inspect(e)
+  return isError(e) || typeof e.message === 'string' ? String(e.message) : 'an object that is not an Error and has no message'
+}
+
+/** Returns an error's name, which survives minification. A name that only a base class has given it does not count. @param {any} e */
+function kindOf(e) {
+  let own = typeof e?.name === 'string' && isError(e) && !/^(error)?$/i.test(e.name)
+  for (let base = own && Object.getPrototypeOf(e.constructor ?? {}); base; base = Object.getPrototypeOf(base)) own &&= base.name !== e.name
+  return own ? e.name : e?.constructor?.name ?? typeof e
+}
+
+/** Returns the beginning of the stack of an error and of each of its causes, and nothing else. @param {any} error */
+function traceOf(error) {
+  const errors = new Set([error])
+  for (const e of errors) {
+    for (const cause of [e?.cause, ...(e instanceof AggregateError ? e.errors : [])]) {
+      if (cause !== undefined && cause !== null && errors.size < CAUSES) errors.add(cause)
+    }
+  }
+  const share = Math.floor(TRACE / errors.size)
+  const first = (/** @type {string} */ text, /** @type {number} */ bytes) => Buffer.from(text).toString('utf8', 0, bytes)
+  return [...errors].map((e) => {
+    const stack = isError(e) && typeof e.stack === 'string' ? e.stack : messageOf(e)
+    const frames = stack.indexOf('\n    at ')
+    return first(frames < 0 ? stack : first(stack.slice(0, frames), share >> 1) + stack.slice(frames), share)
+  }).join('\nCaused by: ')
+}
+
+/** Returns value with the errors in its arrays and plain objects replaced by their stacks. @param {any} value @returns {any} */
+function withoutErrors(value, depth = 4) {
+  if (isError(value)) return traceOf(value)
+  if (!depth || Object(value) !== value || !(Array.isArray(value) || Object.getPrototypeOf(value) === Object.prototype)) return value
+  let copy = value
+  for (const [key, { value: item }] of Object.entries(Object.getOwnPropertyDescriptors(value))) {
+    const replaced = withoutErrors(item, depth - 1)
+    if (!Object.is(replaced, item)) copy = Object.assign(Array.isArray(copy) ? [...copy] : { ...copy }, { [key]: replaced })
+  }
+  return copy
 }
 
 /** Whether e, or one of its causes, says that the broker has not confirmed a job. @param {any} e */
@@ -988,7 +1109,7 @@ function mark(text) {
 function bridge(channel) {
   for (const [method, level] of Object.entries({ debug: 'debug', log: 'info', info: 'info', warn: 'warning', error: 'error' })) {
     // @ts-ignore: by name
-    console[method] = (...args) => channel.log(current().id, level, util.format(...args))
+    console[method] = (...args) => channel.log(current().id, level, util.format(...args.map((arg) => withoutErrors(arg))))
   }
 }
 

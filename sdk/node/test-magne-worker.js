@@ -89,12 +89,12 @@ worker.task('bad', () => 1n)
 worker.task('context', async () => {
   const c = current()
   c.progress(40, 'page 4/10')
-  c.progress(41) // too soon
   console.warn('hello %s', 'you')
   c.log('info', 'fields', { user: 7 })
   c.log('info', 'no fields', { user: 7n })
   process.stdout.write('{"t":"ok","id":1}\\n')
   await null
+  c.progress(41) // too soon, so it is sent when the task ends
   return [c === current(), c.id, c.name, c.attempt, c.headers, c.remaining() > 29]
 })
 worker.task('hangs', () => new Promise((_, reject) => {
@@ -233,10 +233,27 @@ test('context, logs and stdout', options, async (t) => {
   assert.deepEqual((await s.read())[0], { t: 'log', id: 1, level: 'warning', msg: 'hello you' })
   assert.deepEqual((await s.read())[0], { t: 'log', id: 1, level: 'info', msg: 'fields', f: { user: 7 } })
   assert.deepEqual((await s.read())[0], { t: 'log', id: 1, level: 'info', msg: 'no fields' })
+  assert.equal((await s.read())[0].pct, 41)
   assert.deepEqual(JSON.parse((await s.read())[1]), [true, 1, 'context', 3, { trace: 'x' }, true])
   s.to.end()
   await once(s.child, 'close')
   assert.equal(s.stdout, '{"t":"ok","id":1}\n')
+})
+
+test('an error is reported without its properties', options, async (t) => {
+  const s = new Supervisor(t, SOURCE.replace('worker.run(', `worker.task('secret', () => {
+    const e = Object.assign(new Error('404', { cause: new Error('socket') }), { name: 'Declined', config: { token: 'SECRET' } })
+    console.error(e, { e })
+    current().log('error', 'fields', { e })
+    throw e
+  })
+  worker.run(`))
+  await s.hello()
+  s.task('secret')
+  const frames = [await s.read(), await s.read(), await s.read()]
+  assert.doesNotMatch(frames.map(([head, body]) => JSON.stringify(head) + body).join(), /SECRET/)
+  assert.equal(frames[2][0].kind, 'Declined')
+  assert.match(String(frames[2][1]), /404\n {4}at [^]*Caused by: Error: socket\n {4}at /)
 })
 
 test('cancel, beats, concurrency, drain', options, async (t) => {

@@ -88,3 +88,13 @@ test('middleware cannot lose a task by accident', async () => {
   await assert.rejects(wrapped(() => { throw new Error('failed') }, forgetsAwait), /failed/)
   await assert.rejects(wrapped(() => {}, () => {}), /without calling run/)
 })
+
+test('a schema that changes its own output gets one warning', async (t) => {
+  const warn = t.mock.method(process, 'emitWarning', () => {})
+  const jobs = Jobs.fake({ queue: 'q' })
+  const send = (task) => Promise.all([jobs.send(task, 1.5), jobs.send(task, 2.5)])
+  await send(define('round', { input: { '~standard': { validate: (n) => ({ value: Math.round(n) }) } } }))
+  assert.equal(warn.mock.callCount(), 0)
+  await send(define('cents', { input: { '~standard': { validate: (n) => ({ value: 100 * n }) } } }))
+  assert.equal(warn.mock.callCount(), 1)
+})

@@ -31,7 +31,8 @@ func TestTypeScript(t *testing.T) {
 	starter := filepath.Join(example, "starter")
 	succeed(t, starter, nil, "sh", "-c", "mkdir node_modules && tar -xzf magne-actors-*.tgz && mv package node_modules/magne-actors")
 	succeed(t, example, nil, "npm", "install", "--prefer-offline", "--no-audit", "--no-fund", "--ignore-scripts")
-	succeed(t, ".", nil, "cp", "testdata/types.ts", example)
+	succeed(t, ".", nil, "cp", "testdata/types.ts", "testdata/zod_values.cjs", example)
+	succeed(t, example, nil, "node", "zod_values.cjs")
 	succeed(t, example, nil, "node_modules/.bin/tsc", "--strict")
 
 	t.Run("example", func(t *testing.T) { runExpressExample(t, example) })
