@@ -7,4 +7,4 @@ pools:
     workers: 1
     process:
       command: [python3, -m, magne_actors, --settings, mysite.settings, "mysite.jobs:worker"]
-      env_inherit: [PATH, LANG, TZ, AMQP_URL] # every variable that the settings read
+      env_inherit: ["*"] # pass the whole environment to the workers

@@ -11,4 +11,4 @@ pools:
       # For trying it out. In production, run the compiled binary and omit transport.
       command: [go, run, ./examples/go-child]
       transport: stdio                    # go run does not pass on extra file descriptors
-      env_inherit: [PATH, HOME, GOCACHE, GOPATH, GOFLAGS]
+      env_inherit: ["*"] # pass the whole environment to the workers

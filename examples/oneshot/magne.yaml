@@ -9,4 +9,4 @@ pools:
     process:
       command: [sh, report.sh]
       cwd: examples/oneshot               # relative to where magne-actors is started
-      env_inherit: [PATH, HOME, LANG, TZ] # the variables that report.sh inherits; add your own
+      env_inherit: ["*"] # pass the whole environment to the workers

@@ -12,4 +12,4 @@ pools:
       command: [python3, -u, worker.py]
       cwd: examples/python                # relative to where magne-actors is started
       env: {PYTHONPATH: ../../sdk/python} # or copy magne_worker.py beside worker.py
-      env_inherit: [PATH, HOME, LANG, TZ] # the variables that worker.py inherits; add your own
+      env_inherit: ["*"] # pass the whole environment to the workers

@@ -9,4 +9,4 @@ pools:
     process:
       command: [bash, worker.sh]          # any POSIX shell will do
       cwd: examples/shell                 # relative to where magne-actors is started
-      env_inherit: [PATH, HOME, LANG, TZ] # the variables that worker.sh inherits; add your own
+      env_inherit: ["*"] # pass the whole environment to the workers

@@ -5,3 +5,4 @@ pools:
     workers: 1
     process:
       command: [node, worker.js]
+      env_inherit: ["*"] # pass the whole environment to the workers

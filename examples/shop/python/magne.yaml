@@ -5,4 +5,5 @@ pools:
     workers: 1
     process:
       command: [python3, worker.py]
+      env_inherit: ["*"] # pass the whole environment to the workers
       env: {PYTHONPATH: ../../../sdk/python} # not needed if the package is installed

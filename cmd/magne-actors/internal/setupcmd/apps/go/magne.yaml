@@ -11,4 +11,4 @@ pools:
       command: [go, run, -mod=mod, .]     # in production, run the output of `go build` and remove transport
       transport: stdio                    # needed because `go run` passes on no other file descriptors
       # The environment variables that the worker receives. Add your own.
-      env_inherit: [PATH, HOME, LANG, TZ, GOCACHE, GOFLAGS, GOMODCACHE, GOPATH, GOPRIVATE, GOPROXY]
+      env_inherit: ["*"] # pass the whole environment to the workers

@@ -8,4 +8,4 @@ pools:
     timeout: {soft: 25s, hard: 30s}       # soft raises Cancelled in the task; hard kills the process
     process:
       command: [python3, -u, worker.py]
-      env_inherit: [PATH, HOME, LANG, TZ] # the environment variables for worker.py; add your own
+      env_inherit: ["*"] # pass the whole environment to the workers

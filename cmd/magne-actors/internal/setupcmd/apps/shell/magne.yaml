@@ -8,4 +8,4 @@ pools:
     timeout: {hard: 30s}                  # the process is killed if a task takes longer
     process:
       command: [sh, worker.sh]
-      env_inherit: [PATH, HOME, LANG, TZ] # the environment variables for worker.sh; add your own
+      env_inherit: ["*"] # pass the whole environment to the workers
