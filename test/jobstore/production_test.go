@@ -136,7 +136,7 @@ func testPgBouncer(t *testing.T, server string) {
 	ini := filepath.Join(at.Get("host"), "pgbouncer.ini") // the server's user can read this directory
 	text := fmt.Sprintf("[databases]\npooled = host=%s port=%s user=magne\n[pgbouncer]\nlisten_addr = 127.0.0.1\nlisten_port = %s\nunix_socket_dir =\n"+
 		"auth_type = any\npool_mode = transaction\ndefault_pool_size = 2\n", at.Get("host"), at.Get("port"), port)
-	if err := os.WriteFile(ini, []byte(text), 0o644); err != nil { //nolint:gosec // PgBouncer runs as another user
+	if err := os.WriteFile(ini, []byte(text), 0o644); err != nil { // PgBouncer runs as another user
 		t.Fatal(err)
 	}
 	cmd := osexec.CommandContext(t.Context(), program, ini)
