@@ -72,6 +72,9 @@ func (f *File) fillApp(p *Pool) {
 	if unset("process.kill_scope") && p.Process.Cgroup == (Cgroup{}) { // a program that a task has detached outlives the frameworks' workers too
 		p.Process.KillScope = "session"
 	}
+	if unset("logs.rate") { // the frameworks drop no log lines
+		p.Logs.Rate = 0
+	}
 	if unset("start_timeout") {
 		p.StartTimeout = appStart
 	}

@@ -98,7 +98,7 @@ func (in *instance) signalled(dump io.Writer) signalled {
 			in.system.Abort()
 		},
 		reloads: in.reloads, watch: in.watchSources, stopping: in.watch.stopping, log: in.log, dump: dump,
-		softShutdown: in.remotes.softShutdown(),
+		softShutdown: in.remotes.softShutdown(), celery: len(in.remotes) > 0,
 	}
 }
 

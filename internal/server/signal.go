@@ -49,6 +49,7 @@ type signalled struct {
 	dump     io.Writer // receives the dump after SIGQUIT
 
 	softShutdown time.Duration // if not 0, how long running tasks may continue after the first SIGQUIT
+	celery       bool          // a pool runs a Celery application, for which SIGTERM never forces a shutdown
 }
 
 // until runs s and handles signals until it has ended.
@@ -141,9 +142,14 @@ func onSignal(ctx context.Context, sig os.Signal, s signalled, warm func()) {
 		_, _ = dump.WriteTo(s.dump)
 	case ctx.Err() != nil && sig == syscall.SIGTERM && isCopy():
 		// A replica gets SIGTERM from its parent, and again if the whole process group is signalled.
+	case ctx.Err() != nil && sig == syscall.SIGTERM && s.celery:
+		s.log.Info("the graceful shutdown continues; send SIGINT or SIGQUIT to force it", "signal", sig.String())
 	case ctx.Err() != nil:
 		s.log.Warn("starting a forced shutdown", "signal", sig.String())
 		s.abort(sig)
+	case sig == syscall.SIGTERM && s.celery:
+		s.log.Info("starting a graceful shutdown; send SIGINT or SIGQUIT to force it", "signal", sig.String())
+		warm()
 	default:
 		s.log.Info("starting a graceful shutdown; send the signal again to force it", "signal", sig.String())
 		warm()

@@ -66,7 +66,7 @@ func (n *Node) onGreetings(body []byte, now time.Time) error {
 				theirs[i].at = now.Add(-time.Duration(g.Ages[i] * float64(time.Second)))
 			}
 		}
-		n.revoked.merge(now, theirs)
+		n.revoked.merge(theirs)
 	}
 	return nil
 }

@@ -303,12 +303,12 @@ func TestRevokedTasksAreMarked(t *testing.T) {
 	})
 }
 
-func TestRevokedAreForgotten(t *testing.T) {
+func TestRevokedAreForgottenWhenTheSetIsFull(t *testing.T) {
 	var r revoked
 	now := time.Now()
 	r.add(now, "old")
 	r.add(now.Add(time.Hour), "a", "b", "a")
-	if got := r.all(now.Add(revokedTime)); !cmp.Equal(got, []string{"b", "a"}) || r.has("old") || !r.has("a") {
+	if got := r.all(now.Add(revokedTime)); !cmp.Equal(got, []string{"b", "a"}) || !r.has("old") || !r.has("a") {
 		t.Errorf("after 3 hours: %v", got)
 	}
 	for i := range maxRevoked {

@@ -8,7 +8,8 @@ import (
 	"time"
 )
 
-// Limits on how many revoked ids are kept, and for how long. They are Celery's defaults.
+// Limits on how many revoked ids are kept, and for how long they are listed and passed on to other
+// workers. They are Celery's defaults.
 const (
 	maxRevoked  = 50_000
 	revokedTime = 3 * time.Hour
@@ -29,18 +30,19 @@ type entry struct {
 	at time.Time
 }
 
-// add adds ids to the set, and removes the oldest entries that exceed the limits.
+// add adds ids to the set, and removes the oldest entries if it is full. As in Celery, an old id stays
+// while there is room, because its task may still be waiting for its ETA.
 func (r *revoked) add(now time.Time, ids ...string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, id := range ids {
 		r.put(entry{id, now})
 	}
-	r.expire(now)
+	r.trim()
 }
 
 // merge adds the entries of another node.
-func (r *revoked) merge(now time.Time, theirs []entry) {
+func (r *revoked) merge(theirs []entry) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	all := append(r.list(), theirs...)
@@ -48,7 +50,7 @@ func (r *revoked) merge(now time.Time, theirs []entry) {
 	for _, e := range all {
 		r.put(e)
 	}
-	r.expire(now)
+	r.trim()
 }
 
 // put stores e as the newest entry.
@@ -62,14 +64,10 @@ func (r *revoked) put(e entry) {
 	r.ids[e.id] = r.order.PushBack(e)
 }
 
-func (r *revoked) expire(now time.Time) {
-	for first := r.order.Front(); first != nil; first = r.order.Front() {
-		e, _ := first.Value.(entry)
-		if len(r.ids) <= cmp.Or(r.most, maxRevoked) && now.Sub(e.at) < cmp.Or(r.keep, revokedTime) {
-			return
-		}
+func (r *revoked) trim() {
+	for len(r.ids) > cmp.Or(r.most, maxRevoked) {
+		e, _ := r.order.Remove(r.order.Front()).(entry)
 		delete(r.ids, e.id)
-		r.order.Remove(first)
 	}
 }
 
@@ -85,8 +83,7 @@ func (r *revoked) has(id string) bool {
 func (r *revoked) entries(now time.Time) []entry {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.expire(now)
-	return r.list()
+	return slices.DeleteFunc(r.list(), func(e entry) bool { return now.Sub(e.at) >= cmp.Or(r.keep, revokedTime) })
 }
 
 func (r *revoked) list() []entry {

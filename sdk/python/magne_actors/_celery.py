@@ -315,18 +315,20 @@ class Worker:
             return self._ok(id, "RETRY" if info.state == "RETRY" else "IGNORED", str(info.retval))
         if info.state == "REJECTED" and info.retval.requeue:
             return self._link.channel.frame({"t": "retry", "id": id, "msg": magne_worker._text(info.retval)})
-        return self._failed(id, info.retval, result)
+        acks = getattr(task.task, "acks_on_failure", None)  # from Celery 5.7 on
+        rejected = info.state == "REJECTED" or not (task.task.acks_on_failure_or_timeout if acks is None else acks)
+        return self._failed(id, info.retval, result, reject=task.late and rejected)
 
     def _ok(self, id: int, state: str, text: Optional[str] = None, runtime: Optional[float] = None) -> bytes:
         if not self._events:
             return b'{"t":"ok","id":%d}\n' % id
         return self._link.channel.frame({"t": "ok", "id": id}, _event(state, text, runtime))
 
-    def _failed(self, id: int, error: BaseException, info: Any) -> bytes:
+    def _failed(self, id: int, error: BaseException, info: Any, reject: bool = False) -> bytes:
         error = getattr(error, "exc", None) or error  # billiard's ExceptionWithTraceback
         if _broker_unreachable(error):  # Celery may fail to connect before it publishes
             self._link.unconfirmed.add(id)
-        return failure(self._link, id, type(error).__name__, magne_worker._text(error), str(info.traceback))
+        return failure(self._link, id, type(error).__name__, magne_worker._text(error), str(info.traceback), reject=reject)
 
     def _read(self, body: bytes, properties: Dict[str, Any], request: Dict[str, Any]) -> Any:
         """Decode the body into args, kwargs and the embedded workflow (callbacks, chain, chord)."""
@@ -387,7 +389,7 @@ class Worker:
             signals.task_unknown.send(sender=None, message=None, exc=error, name=request["task"], id=request["id"])
         else:
             signals.task_rejected.send(sender=None, message=None, exc=error)
-        return failure(self._link, id, type(error).__name__, str(refused))
+        return failure(self._link, id, type(error).__name__, str(refused), reject=not isinstance(error, (ContentDisallowed, DecodeError)))
 
     def _received(self, task: Task, request: Dict[str, Any]) -> None:
         what = {"id": request["id"], "name": request.get("shadow") or task.task.name, "args": repr(request["args"]), "kwargs": repr(request["kwargs"])}

@@ -194,9 +194,11 @@ class Link:
                 _native.raise_in_main(e, lambda: self.running == id)
 
 
-def failure(link: Link, id: int, kind: str, message: str, trace: str = "", permanent: bool = True) -> bytes:
+def failure(link: Link, id: int, kind: str, message: str, trace: str = "", permanent: bool = True, reject: bool = False) -> bytes:
     """Return an `error` reply frame."""
     head = {"t": "error", "id": id, "kind": kind[:256], "msg": message[: magne_worker._TEXT], "permanent": permanent}
+    if reject:
+        head["reject"] = True
     return link.channel.frame(head, trace[-magne_worker._TRACE :].encode(errors="replace")[-link.channel.max_body :])
 
 

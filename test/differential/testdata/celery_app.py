@@ -1,9 +1,12 @@
 """The Celery application of all sessions."""
 
+import logging
 import os
 
 from celery import Celery, signals
-from notes import HERE, PREFIX, note, noted, wait_at
+from celery.exceptions import Reject
+from kombu import Queue
+from notes import HERE, PREFIX, SESSION, note, noted, wait_at
 
 os.makedirs(f"{HERE}/results", exist_ok=True)
 app = Celery("celery_app", broker=os.environ["BROKER"], backend=f"file://{HERE}/results")
@@ -13,6 +16,8 @@ app.conf.update(
     broker_transport_options={"max_retries": 0},  # so that publishing fails quickly during an outage
     broker_connection_retry_on_startup=True,
 )
+if SESSION == "work":
+    app.conf.task_queues = [Queue(PREFIX, queue_arguments={"x-dead-letter-exchange": "", "x-dead-letter-routing-key": f"{PREFIX}.rejected"})]
 
 
 @signals.task_postrun.connect
@@ -23,6 +28,25 @@ def ended(task_id, **_):
 @app.task
 def say(*words):
     note(str(words[-1]))
+
+
+@app.task(bind=True, acks_late=True, acks_on_failure_or_timeout=False)
+def fails(self, how):
+    note(f"began {self.request.id}")
+    raise Reject("no", requeue=False) if how == "reject" else ValueError("no")
+
+
+@app.task(bind=True, max_retries=2)
+def retries(self):
+    note(f"retries {self.request.retries}")
+    raise self.retry(exc=ValueError("no"), countdown=0)
+
+
+@app.task
+def logs():
+    for i in range(3000):
+        logging.warning("chatter %d", i)
+    logging.error("the last line")
 
 
 def publishing(task, how, gate):

@@ -1,7 +1,9 @@
 """The sessions of Celery. See ../doc.go."""
 
-from celery_app import early, late, say
-from harness import length, main, session, wait_for
+import time
+
+from celery_app import app, early, fails, late, logs, retries, say
+from harness import channel, length, main, session, take, wait, wait_for
 from notes import PREFIX, noted, open_gate
 
 
@@ -12,6 +14,50 @@ def start(w, *flags, **env):
 
 def dead_letters():
     return length(f"magne.v1.dead.{PREFIX}") or 0
+
+
+def state(id):
+    result = app.AsyncResult(id)
+    wait(f"the result of {id}", result.ready)
+    return result.state
+
+
+@session
+def work(w):
+    with channel() as c:
+        c.queue_declare(f"{PREFIX}.rejected", durable=True)
+    start(w, "-c", "1", CELERY_WORKER_REVOKE_EXPIRES="0.5")
+    fails.apply_async(("reject",), task_id="reject")
+    fails.apply_async(("fail",), task_id="fail")
+    app.send_task("nobody", task_id="unknown")
+    with w.scenario("rejection") as seen:
+        seen["rejected"] = sorted(properties.correlation_id for properties, _ in take(f"{PREFIX}.rejected", 3))
+        seen.update(runs=noted("began"), states=[state("fail"), state("unknown")])
+    with w.scenario("retries") as seen:
+        seen.update(state=state(retries.delay().id), runs=noted("retries"))
+    with w.scenario("many-log-lines") as seen:
+        logs.delay()
+        wait("the last log line", lambda: "the last line" in w.log())
+        seen["lines"] = w.log().count("chatter ")
+    with w.scenario("old-revocation") as seen:
+        wait("the remote control", lambda: app.control.ping(timeout=1, limit=1))
+        app.control.revoke("revoked", reply=True, timeout=60, limit=1)
+        time.sleep(0.6)  # longer than the revocation's expiry
+        app.control.revoke("another", reply=True, timeout=60, limit=1)
+        say.apply_async(("revoked task ran",), task_id="revoked")
+        say.delay("after the revoked task")
+        wait_for("after the revoked task")
+        seen.update(runs=len(noted("revoked task ran")), state=state("revoked"))
+    with w.scenario("sigterm-during-shutdown") as seen:
+        early.apply_async(("", "stopping"), task_id="long")
+        wait_for("began long")
+        for _ in range(3):
+            w.signal("SIGTERM")
+            time.sleep(0.5)  # so that the signals arrive separately
+        open_gate("stopping")
+        seen.update(status=w.exit_status(), state=state("long"))
+    with w.scenario("rejection-kept") as seen:
+        seen["dead_letters"] = dead_letters()
 
 
 @session
