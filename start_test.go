@@ -266,3 +266,37 @@ func TestStopWaits(t *testing.T) {
 		}
 	})
 }
+
+// Stop says how many jobs end with the in-memory broker, and nothing if none does.
+func TestStopReportsDiscardedJobs(t *testing.T) {
+	for name, c := range map[string]struct {
+		dir     string
+		delayed int
+		want    string
+	}{
+		"in memory":       {delayed: 7, want: "messages=7"},
+		"nothing is left": {},
+		"on disk":         {dir: t.TempDir(), delayed: 7},
+	} {
+		t.Run(name, func(t *testing.T) {
+			var log strings.Builder
+			o := magne.Options{Dir: c.dir, Logger: slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelWarn}))}
+			job := magne.Job[int]{Name: "job"}
+			m, err := magne.Start(t.Context(), o, job.Do(ignore))
+			if err != nil {
+				t.Fatal(err)
+			}
+			for i := range c.delayed {
+				if _, err := job.Send(t.Context(), m, i, magne.In(time.Hour)); err != nil {
+					t.Error(err)
+				}
+			}
+			if err := m.Stop(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			if got := log.String(); strings.Contains(got, "discarding") != (c.want != "") || !strings.Contains(got, c.want) {
+				t.Errorf("got the log %q, want %q", got, c.want)
+			}
+		})
+	}
+}

@@ -207,7 +207,7 @@ func (b *Broker) connections() []*conn {
 
 // Close shuts the broker down. It closes all connections with 320 CONNECTION_FORCED, waits briefly
 // for the clients to reply, and writes pending data to disk. Unacked deliveries return to their
-// queues. Further calls do nothing.
+// queues. Messages that are only in memory are discarded, with a warning. Further calls do nothing.
 func (b *Broker) Close() error {
 	b.mu.Lock()
 	if b.closed {
@@ -222,6 +222,7 @@ func (b *Broker) Close() error {
 		b.running.Go(func() { c.forceClose(failf(wire.CodeConnectionForced, shutdownText)) })
 	}
 	b.running.Wait()
+	b.warnDiscarded()
 	return b.engine.Close()
 }
 

@@ -88,6 +88,27 @@ func (b *Broker) Status() Status {
 	return s
 }
 
+// fleetQueue holds the state of the fleet, which the members publish again by themselves.
+const fleetQueue = "magne.v1.leader"
+
+// warnDiscarded logs how many messages end with the broker. It leaves out temporary queues, such as
+// those for replies.
+func (b *Broker) warnDiscarded() {
+	total, queues := 0, []string{}
+	for _, q := range b.engine.Queues() {
+		if n := q.Ready + q.Unacked - q.Persistent; n > 0 && !q.AutoDelete && !q.Exclusive && q.Args["x-expires"] == nil && q.Name != fleetQueue {
+			total, queues = total+n, append(queues, q.Name)
+		}
+	}
+	why := "they are not persistent, or their queue is not durable"
+	if b.o.Dir == "" {
+		why = "the broker keeps them only in memory; set Options.Dir to keep them"
+	}
+	if total > 0 {
+		b.o.Logger.Warn("discarding messages that are still queued: "+why, "messages", total, "queues", queues)
+	}
+}
+
 func queueStatus(q engine.QueueInfo) QueueStatus {
 	return QueueStatus{
 		Name: q.Name, Type: q.Type, Durable: q.Durable, AutoDelete: q.AutoDelete, Exclusive: q.Exclusive,

@@ -48,6 +48,7 @@ func routes(s magne.Sender) *http.ServeMux {
 }
 
 func run(ctx context.Context) error {
+	// Without DATA, jobs are kept only in memory, and those that have not run are lost at the exit.
 	m, err := magne.Start(ctx, magne.Options{Dir: os.Getenv("DATA"), Concurrency: 20, Timeout: 30 * time.Second}, mail.Do(sendMail))
 	if err != nil {
 		return err
