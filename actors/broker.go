@@ -27,6 +27,7 @@ type brokerActor struct {
 	connection
 	ackTimeout ackTimeout
 	sends      *sendqueue.Queue
+	pools      *poolList
 	intakes    map[*pool]*intake
 	retired    map[broker.Consumer]*closingConsumer
 	ready      func() // called when a pool starts consuming or is paused
@@ -113,6 +114,9 @@ func (b *brokerActor) onConnected(m *connected) {
 		b.own(func() { b.spool.Flush(ctx, session) })
 	}
 	b.own(func() { b.watchSession(ctx, session, m.epoch, over) })
+	if keeper, ok := session.(broker.Keeper); ok {
+		b.own(func() { keeper.Keep(ctx, b.pools.unconsumed) })
+	}
 	for _, in := range b.intakes {
 		b.subscribeNow(in)
 	}

@@ -23,7 +23,7 @@ func (s *System) children() []supervisor.Child {
 		{
 			ID: "broker", Kind: "broker",
 			Producer: func() actor.Actor {
-				return &brokerActor{ackTimeout: ackTimeout{s.opts.AckTimeout}, ready: func() { s.pools.noteReady(s.ready) }, connection: connection{
+				return &brokerActor{pools: &s.pools, ackTimeout: ackTimeout{s.opts.AckTimeout}, ready: func() { s.pools.noteReady(s.ready) }, connection: connection{
 					dialer: s.opts.Dialer, reconnect: restart.Backoff(s.opts.Reconnect), log: s.log,
 					system: s.system, stop: &s.stop, status: &s.status, denied: s.failed.deny,
 					notify: s.opts.Observe, spool: s.opts.Spool,

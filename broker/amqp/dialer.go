@@ -254,7 +254,8 @@ func (d Dialer) connect(ctx context.Context, role string) (*connection, error) {
 			socket = newCoalescer(c, d.WriteTimeout)
 			// amqp091-go takes no context, so interrupt its handshake by closing the socket.
 			release = context.AfterFunc(ctx, socket.abort)
-			filter, err = d.secure(ctx, socket, u)
+			secured, err := d.secure(ctx, socket, u)
+			filter = newHeaderFilter(secured)
 			in = newReceiver(filter)
 			return in, err
 		},

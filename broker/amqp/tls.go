@@ -58,9 +58,9 @@ func (u *uri) address() string { return net.JoinHostPort(u.Host, strconv.Itoa(u.
 
 // secure performs the TLS handshake if the scheme is amqps, and wraps the result in a headerFilter.
 // TLS is done here and not by amqp091-go because the filter needs the decrypted data.
-func (d Dialer) secure(ctx context.Context, socket *coalescer, u uri) (*headerFilter, error) {
+func (d Dialer) secure(ctx context.Context, socket net.Conn, u uri) (net.Conn, error) {
 	if u.Scheme != "amqps" {
-		return newHeaderFilter(socket), nil
+		return socket, nil
 	}
 	config := d.TLS.Clone()
 	if config == nil {
@@ -85,7 +85,7 @@ func (d Dialer) secure(ctx context.Context, socket *coalescer, u uri) (*headerFi
 		}
 		return nil, err
 	}
-	return newHeaderFilter(client), nil
+	return client, nil
 }
 
 // tlsConfig builds a TLS configuration from the URL's query parameters cacertfile, certfile, keyfile

@@ -58,6 +58,7 @@ func Project() Rules {
 		ThirdParty: []ThirdParty{
 			{Path: "github.com/asynkron/protoactor-go", Packages: []string{"actors", "supervisor"}},
 			{Path: "github.com/rabbitmq/amqp091-go", Packages: []string{"broker/amqp", "bench", "internal/test"}},
+			{Path: "github.com/Azure/go-amqp", Packages: []string{"broker/amqp"}},
 			{Path: "github.com/spf13/viper", Packages: []string{"config"}},
 			{Path: "github.com/spf13/cobra", Packages: []string{"cmd/magne-actors"}},
 			{Path: "github.com/redis/go-redis/v9", Packages: []string{"task/dedup/redisstore"}},
