@@ -17,6 +17,7 @@ import (
 	"github.com/magne-actors/magne-actors/actors"
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/broker/amqp"
+	"github.com/magne-actors/magne-actors/internal/crashlog"
 	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/task/codec"
 )
@@ -110,6 +111,9 @@ func (o *Options) systemOptions(to *Runtime, roles []Role) (system actors.Option
 		errs = append(errs, fmt.Errorf("Options.URL: %w", err))
 	}
 	system.Dialer, system.Logger, system.TracerProvider = dialer, o.Logger, o.TracerProvider
+	if o.URL != "" || o.Dir != "" { // otherwise no job outlives a crash
+		system.CrashDir = crashlog.DefaultDir()
+	}
 	if o.Configure != nil {
 		o.Configure(&system)
 	}

@@ -229,7 +229,8 @@ func (b *brokerActor) onSubscribe(m *subscribe) {
 	in.pending = b.nextAttempt(in)
 	generation, credit := in.pending.generation, in.pending.credit
 	source := broker.Source{Queue: m.pool.Queue, Credit: credit, Settled: generation.watermark.Done}
-	source.Republish = &broker.Republish{Failed: func(n int, err error) {
+	source.Republish = &broker.Republish{Limit: m.pool.deliveryLimit(), Failed: func(n int, err error) {
+		m.pool.crashes.cannotRepublish.Store(time.Now().Add(time.Minute).Unix())
 		m.pool.log.Warn("cannot republish messages, so they are requeued in place, which counts towards the queue's delivery limit", "messages", n, "err", err)
 	}}
 	session := b.session
@@ -272,7 +273,6 @@ func (b *brokerActor) onSubscribed(m *subscribed) {
 	in := b.intakes[m.pool]
 	if in == nil || m.try != in.try || m.pool.isDraining() || b.ctx.Err() != nil {
 		if m.consumer != nil {
-			m.pool.crashes.requeued.Add(int64(len(m.consumer.Deliveries()))) // closing the consumer requeues them
 			b.own(func() { closeSoon(m.consumer.Close) })
 		}
 		return

@@ -16,10 +16,10 @@ import (
 // onPublish never blocks.
 func (b *brokerActor) onPublish(m *publish) {
 	answer := func(a sendqueue.Result) {
-		m.pool.toRouter(&published{run: m.run, err: a.Err, errs: a.Errs, release: a.Release})
+		m.pool.toRouter(&published{run: m.run, reply: m.reply, err: a.Err, errs: a.Errs, release: a.Release})
 	}
 	err := b.sends.Put(context.Background(), sendqueue.Batch{
-		Publications: m.what, DeclareDelays: m.declareDelays, Refused: m.run.tries, NoSpool: m.reply,
+		Publications: m.what, DeclareDelays: m.declareDelays, Refused: m.tries, NoSpool: m.reply,
 		Before: func(ctx context.Context, s broker.Session) error { return b.prepare(ctx, s, m) },
 		Done:   answer,
 	})
@@ -42,7 +42,7 @@ func (b *brokerActor) prepare(ctx context.Context, s broker.Session, m *publish)
 	if m.consumer != nil && isDone(m.consumer.Done()) { // whoever receives the redelivery will publish the message
 		return broker.ErrStale
 	}
-	if !m.run.delayed {
+	if !m.delayed {
 		return nil
 	}
 	last, declares := b.unprepared.Load(), m.pool.Queue.Declare == broker.DeclareCreate

@@ -123,13 +123,10 @@ func (p *pump) requeueBuffered() {
 			tags = append(tags, d.Tag)
 		}
 	}
-	p.pool.crashes.requeued.Add(int64(len(tags)))
-	for _, tag := range tags {
+	for range tags {
 		watermark.Add() // the consumer lowers the count for every settlement
-		if p.from.consumer.Settle(tag, broker.Requeue) != nil {
-			watermark.Done(1)
-		}
 	}
+	p.pool.toRouter(&unreadDeliveries{p.from, tags})
 }
 
 // end notifies the router if the consumer has died. It waits, because the deliveries channel may be

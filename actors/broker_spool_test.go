@@ -276,7 +276,7 @@ func TestSpoolAtStart(t *testing.T) {
 	})
 }
 
-// The dead letter of a call goes into the spool. Its reply waits for the broker, and so does its ack.
+// The dead letter of a call goes into the spool. Its reply waits in memory.
 func TestRepliesStayOutOfTheSpool(t *testing.T) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
@@ -284,8 +284,8 @@ func TestRepliesStayOutOfTheSpool(t *testing.T) {
 		r.broker.Block("memory alarm")
 		r.call("1", `{"task":"fail"}`)
 		wait(time.Hour / 10)
-		if acked, stored := r.broker.Acked(), s.Stats().Messages; acked != 0 || stored != 1 {
-			t.Errorf("during the alarm: got %d acked and %d in the spool, want 0 and 1", acked, stored)
+		if acked, stored := r.broker.Acked(), s.Stats().Messages; acked != 1 || stored != 1 {
+			t.Errorf("during the alarm: got %d acked and %d in the spool, want 1 and 1", acked, stored)
 		}
 		r.broker.Block("")
 		r.until("the call is acked and the spool is empty", func() bool { return r.broker.Acked() == 1 && s.Stats().Messages == 0 })

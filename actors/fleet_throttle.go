@@ -84,6 +84,7 @@ func (d *dispatcher) enterThrottle(l *waitQueue) bool {
 		return true
 	}
 	free := int(d.pool.up.Load())*d.pool.workerSlots() - d.ledger.count[assigned]
+	l.head.permitted = time.Since(d.pool.throttle.opened)
 	ok, again := d.pool.throttle.gate.Enter(l.head.fairKey, max(min(l.n, free), 1))
 	if !ok {
 		if again <= 0 {
@@ -108,6 +109,7 @@ func (d *dispatcher) begun() int {
 type poolThrottle struct {
 	pool    *pool
 	gate    *throttle.Gate // nil if the pool has no throttle
+	opened  time.Time      // when gate was opened
 	waiting atomic.Int64   // runs that the throttle holds back although a worker is free
 	ceiling atomic.Int64   // the highest prefetch; 0: no limit
 	keys    keyCheck
@@ -119,6 +121,7 @@ type poolThrottle struct {
 func (t *poolThrottle) open(f *Fleet) {
 	if t.pool.Throttle != "" {
 		t.gate = f.member.Throttles().Open(t.pool.Name, t.pool.Throttle, t.wake)
+		t.opened = time.Now()
 		t.fit(0)
 		f.join()
 	}
@@ -134,10 +137,14 @@ func (t *poolThrottle) wake() { t.pool.toRouter(&dispatchDue{}) }
 
 // leave releases the throttle's permit for x, once its task has ended or was revoked. An abandoned
 // task, or one that outlives its router, therefore keeps its permit while it runs.
-func (t *poolThrottle) leave(x *run) {
-	if t.gate != nil {
-		t.gate.Leave(x.fairKey)
+func (t *poolThrottle) leave(x *run, started bool) {
+	if t.gate == nil {
+		return
 	}
+	if !started {
+		t.gate.Refund(x.fairKey, t.opened.Add(x.permitted))
+	}
+	t.gate.Leave(x.fairKey)
 }
 
 // credit returns the prefetch count for the pool's consumer. The jobs that adaptive prefetch adds do
@@ -183,8 +190,11 @@ func (t *poolThrottle) inspect() *supervisor.Throttle {
 	return seen
 }
 
-// inspectWarnings adds the warnings about the pool's throttle and key to its router's node.
+// inspectWarnings adds the warnings about the pool's suspects, throttle and key to its router's node.
 func (t *poolThrottle) inspectWarnings(n *supervisor.Node) {
+	if t.pool.crashes.trials.Alone(time.Now()) == t.pool.Name {
+		n.Warnings = append(n.Warnings, t.pool.aloneWarning())
+	}
 	if w, ok := t.exhausted(); ok {
 		n.Warnings = append(n.Warnings, w)
 	}

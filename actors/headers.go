@@ -53,11 +53,8 @@ func nextAttempt(d *broker.Delivery, p *pool, v *verdict, now time.Time) *broker
 	if v.reason == reasonTurn {
 		c.Headers[ladder.HeaderDeferred] = c.Headers[ladder.HeaderCopies]
 	}
-	if v.reason == reasonBusy && d.Returns() > 0 { // a poison message waits for its own lease after each crash
-		c.Headers[broker.HeaderReturns] = int64(d.Returns())
-	}
-	if suspect := d.Headers[broker.HeaderSuspect]; v.reason == reasonBusy && suspect != nil {
-		c.Headers[broker.HeaderSuspect] = suspect
+	if (v.reason == reasonBusy || v.reason == reasonTurn) && mayHaveReturned(d) { // a poison message stays known when it is deferred
+		c.Headers[broker.HeaderReturns] = int64(0)
 	}
 	routeDirect(c, nextQueue(p), c.Expiration)
 	c.Headers[job.HeaderAttempt] = int64(v.attempt + 1)

@@ -50,6 +50,12 @@ type (
 		done chan<- struct{}
 	}
 
+	// unreadDeliveries has the deliveries of a cancelled consumer that the pump has not made runs of.
+	unreadDeliveries struct {
+		from *subscription
+		tags []uint64
+	}
+
 	// speedCheckDue tells the router to check whether the pool has become slow.
 	speedCheckDue struct{}
 
@@ -64,6 +70,7 @@ type (
 	publishDue struct{ run *run }
 	published  struct {
 		run     *run
+		reply   bool // the message was the reply to a call
 		err     error
 		errs    []error         // one entry for each publication, unless err is nil
 		release func(keep bool) // if not nil, the spool holds the message until this is called
@@ -151,10 +158,12 @@ type (
 	publish struct {
 		pool          *pool
 		run           *run
-		consumer      broker.Consumer // consumer of the original delivery; nil if that was acked early
+		consumer      broker.Consumer // consumer of the original delivery; nil if the message is published without it
 		what          []*broker.Publication
 		declareDelays bool // declare the delay queues for the jobs that have a delay
+		delayed       bool // the message is a retry that goes through the delay queues
 		reply         bool // the message is the reply to a call
+		tries         int  // earlier attempts that have failed
 		asked         time.Time
 	}
 	// starving says that a consumer gets nothing although messages wait.

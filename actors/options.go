@@ -69,6 +69,11 @@ type Options struct {
 	// the original as well. Close the Spool after Run has returned.
 	Spool broker.Spool
 
+	// CrashDir, if not empty, is a directory in which the System notes the redelivered jobs that are
+	// running. After a crash of the whole program, the next System finds a poison message with these
+	// notes; see docs/workers.md. Processes that run the same pools may share the directory.
+	CrashDir string
+
 	// Schedules are periodic jobs. Of all Systems that share the virtual host, one sends them. A
 	// schedule without a Queue goes to the pool that has its task.
 	Schedules []task.Schedule
@@ -125,6 +130,9 @@ const (
 type Pool struct {
 	Name  string
 	Queue broker.Queue
+	// DeliveryLimit is the delivery limit of the queue, if a policy or another program has set one
+	// that broker.Queue.DeliveryLimit does not know. A message is republished before it reaches the limit.
+	DeliveryLimit int
 	// SendTo lists the queues that the pool's child jobs and chain steps may go to, in addition to
 	// the queues of the System's pools. Entries may be patterns, as in Retry.RetryOn.
 	SendTo []string

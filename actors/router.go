@@ -6,6 +6,7 @@ import (
 
 	"github.com/asynkron/protoactor-go/actor"
 
+	"github.com/magne-actors/magne-actors/actors/internal/completion"
 	"github.com/magne-actors/magne-actors/actors/internal/credit"
 	"github.com/magne-actors/magne-actors/actors/internal/redelivery"
 	"github.com/magne-actors/magne-actors/broker"
@@ -15,7 +16,7 @@ import (
 // router owns every delivery of a pool from its arrival to its settlement. It assigns the delivery to
 // the least loaded worker, and it alone decides whether the delivery is acked, requeued, retried or
 // dead-lettered. This file has the router's life cycle and the path from arrival to a worker.
-// router_settle.go has what happens when a run ends, and router_stop.go when the pool stops.
+// router_complete.go has what happens when a run ends, and router_stop.go when the pool stops.
 type router struct {
 	pool        *pool
 	self        *actor.PID
@@ -25,6 +26,7 @@ type router struct {
 	republisher republisher
 	prefetch    adaptivePrefetch
 	deferrer    deferrer
+	replies     replies
 
 	sweeping  bool // a sweep message is scheduled
 	draining  bool
@@ -41,16 +43,18 @@ func (r *router) Receive(ctx actor.Context) {
 	case *settleEarly:
 		r.onSettleEarly((*run)(m))
 	case *published:
-		r.onPublished(m)
+		if delete(r.republisher.pending, m.run); m.reply {
+			r.onReplied(m)
+		} else {
+			r.onPublished(m)
+		}
 		r.checkStopped(ctx)
 	case *recorded:
 		r.onRecorded((*run)(m))
 	case *publishDue:
-		if r.ledger.has(m.run) && m.run.timer != nil {
-			r.republisher.publish(m.run)
-		}
-	case *republishLate:
-		r.runAnyway(m.run, errNotConfirmed)
+		r.onDue(m.run)
+	case *replyCheckDue:
+		r.checkReplies()
 	case *consumerLost:
 		r.onConsumerLost(m.from)
 		r.checkStopped(ctx)
@@ -64,6 +68,8 @@ func (r *router) Receive(ctx actor.Context) {
 	case *checkAges:
 		r.deferrer.refresh(m.old / 2)
 		m.check(r.pool, r.ledger)
+	case *unreadDeliveries:
+		r.onUnread(m)
 	case *requeueWaiting:
 		r.onRequeueWaiting(m)
 	case *limits:
@@ -114,8 +120,9 @@ func (r *router) onStarted(self *actor.PID) {
 	r.workers = newDispatcher(r.pool, r.ledger)
 	r.prefetch = adaptivePrefetch{pool: r.pool, workers: r.workers, tell: r.tell}
 	r.prefetch.scheduleCheck()
-	r.republisher = republisher{pool: r.pool, ledger: r.ledger, tell: r.tell, refusals: map[string]refusal{}}
-	r.deferrer = deferrer{pool: r.pool, workers: r.workers, republisher: &r.republisher, keys: map[subqueueID]*credit.Spacing{}}
+	r.republisher = republisher{pool: r.pool, ledger: r.ledger, tell: r.tell}
+	r.replies.refusals = map[string]refusal{}
+	r.deferrer = deferrer{pool: r.pool, workers: r.workers, conclude: r.conclude, keys: map[subqueueID]*credit.Spacing{}}
 	if before := r.pool.ledger.Swap(r.ledger); before != nil {
 		before.each(r.takeOver)
 	}
@@ -141,18 +148,16 @@ func (r *router) takeOver(x *run) {
 // goes down. It revokes the runs that have not started, because their messages will be redelivered.
 func (r *router) onStopping() {
 	r.cancel(errReplaced)
-	r.pool.crashes.alone.CompareAndSwap(r.pool, nil)
 	if r.ledger.len() > 0 {
 		r.pool.crashes.lostConsumer.Store(true)
 	}
 	r.ledger.each(func(x *run) {
-		if x.timer != nil {
-			x.timer.Stop()
-		}
+		x.end.stopTimer()
+		r.pool.crashes.trials.Remove(x.trial)
 		r.pool.counters.lost.Add(int64(len(x.deliveries)))
 		revoked := x.state.CompareAndSwap(stateQueued, stateRevoked)
 		if revoked && x.stage == assigned {
-			r.pool.leave(x)
+			r.pool.leave(x, false)
 		}
 		switch x.stage {
 		case onHold, recording, publishing:
@@ -189,7 +194,7 @@ func (r *router) onArrivals(m *arrivals) {
 			continue
 		}
 		r.pool.throttle.noteKey(x)
-		if r.republisher.screen(x) {
+		if !mayHaveReturned(x.message) || r.screen(x) {
 			r.workers.queueFor(x).push(x)
 		}
 	}
@@ -210,7 +215,7 @@ func (r *router) dispatch() {
 	if r.pool.Fair != "" && r.takes() {
 		r.deferrer.deferExcess()
 	}
-	if len(r.workers.held) > 0 && r.takes() {
+	if r.pool.RateLimits != nil && r.takes() {
 		r.deferrer.deferHeld()
 	}
 }
@@ -233,26 +238,14 @@ func (r *router) isDuplicate(x *run) bool {
 		r.join(first, x)
 		return true
 	}
-	v, ok := r.pool.results.recall(x)
+	e, ok := r.pool.results.recall(x)
 	if ok {
 		r.pool.counters.recalled.Add(1)
 		r.pool.log.Debug("a redelivered message has already run", r.pool.logAttrs(x)...)
-		x.verdict = new(v)
 		r.ledger.add(x)
-		r.conclude(x)
+		r.resume(x, e)
 	}
 	return ok
-}
-
-// endLost ends x if its task has ended and its deliveries are lost, and reports whether it did. The
-// loss may have gone unnoticed, because publishing a retry waits for as long as the broker blocks
-// publishers.
-func (r *router) endLost(x *run) bool {
-	if x.stage != onHold && x.stage != recording && x.stage != publishing || !r.hasNoDelivery(x) {
-		return false
-	}
-	r.endUnsettled(x)
-	return true
 }
 
 // join adds the delivery of x to first, which is a run of the same message. Either first has lost its
@@ -271,6 +264,8 @@ func (r *router) join(first, x *run) {
 	first.warned = false
 	if first.early {
 		r.settleAll(first, broker.Ack)
+	} else if first.end != nil {
+		r.tellEnding(first, completion.Adopted)
 	}
 }
 

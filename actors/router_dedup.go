@@ -16,15 +16,17 @@ import (
 // results stores the outcomes of a pool's runs, so that a redelivered message need not run again.
 // Only the router uses it, and a restarted router inherits it.
 type results struct {
-	memory *redelivery.Memory[verdict, *subscription]
-	latest *subscription // the subscription that delivered most recently
-	seed   maphash.Seed  // seed for hashing message contents
+	memory   *redelivery.Memory[*ending, *subscription] // a nil ending needs only an ack
+	timeouts map[uint64]int                             // how often a message has outlasted the consumer timeout, by the hash of its content
+	latest   *subscription                              // the subscription that delivered most recently
+	seed     maphash.Seed                               // seed for hashing message contents
 }
 
 func newResults(high int) *results {
 	return &results{
-		memory: redelivery.NewMemory[verdict, *subscription](redelivery.RecentFor(high), verdict{action: ackIt}),
-		seed:   maphash.MakeSeed(),
+		memory:   redelivery.NewMemory[*ending, *subscription](redelivery.RecentFor(high), nil),
+		timeouts: map[uint64]int{},
+		seed:     maphash.MakeSeed(),
 	}
 }
 
@@ -90,21 +92,22 @@ func withoutSendTime(d *broker.Delivery) *broker.Delivery {
 // sum returns the hash of the content of x. If the task has finished, the worker has already computed
 // it.
 func (r *results) sum(x *run) uint64 {
-	if x.summed || x.state.Load() == stateDone {
+	if x.summed || x.key.ID != "" && x.state.Load() == stateDone {
 		return x.sum
 	}
 	return redelivery.Sum(r.seed, x.message)
 }
 
-// recall returns the stored verdict for x, if its message has already run.
-func (r *results) recall(x *run) (verdict, bool) {
-	if x.message.Redelivered {
+// recall returns what remains to be done for x, if its message has already run.
+func (r *results) recall(x *run) (*ending, bool) {
+	returned := mayHaveReturned(x.message)
+	if returned {
 		r.findLost()
 	}
 	if r.memory.Empty() {
-		return verdict{}, false
+		return nil, false
 	}
-	return r.memory.Recall(x.key, x.message.Redelivered, func() uint64 { return r.sum(x) }, time.Now())
+	return r.memory.Recall(x.key, returned, func() uint64 { return r.sum(x) }, time.Now())
 }
 
 // findLost looks for dead consumers. It is needed because the router may not have been notified yet
@@ -129,11 +132,11 @@ func (r *results) lost(s *subscription) {
 
 // acked remembers that x was acked on the consumer of s, in case the ack does not reach the broker.
 func (r *results) acked(x *run, s *subscription) {
-	if x.key.ID == "" || !x.early && x.verdict.unconfirmed && !x.copied {
+	if x.key.ID == "" || !x.early && x.verdict.unconfirmed && x.verdict.acksAtOnce() {
 		return
 	}
 	var at time.Time
-	if x.state.Load() == stateDone && x.verdict.acksAtOnce() {
+	if x.state.Load() == stateDone && x.verdict.acksAtOnce() && x.end == nil {
 		at = x.ended
 	} else { // it was abandoned, or a message had to be published first
 		at = time.Now()
@@ -146,24 +149,15 @@ func (r *results) unsettled(x *run) {
 	if x.key.ID == "" || !x.verdict.isResult() {
 		return
 	}
-	v := *x.verdict
-	v.stack, v.traceback = nil, "" // they were logged
-	if x.copied {
-		v = verdict{action: ackIt, reply: v.reply, record: v.record} // its retry or dead letter is already published
+	r.memory.Unsent(x.key, r.sum(x), x.end, time.Now())
+	if x.timedOut {
+		r.memory.Extend(x.key)
 	}
-	r.memory.Unsent(x.key, r.sum(x), v, time.Now())
 }
 
 // notRun records that the delivery of x was lost before its task ran.
 func (r *results) notRun(x *run) {
 	if x.key.ID != "" {
 		r.memory.Forget(x.key)
-	}
-}
-
-// copied records that the broker confirmed the retry or dead letter of x after its delivery was lost.
-func (r *results) copied(x *run) {
-	if x.key.ID != "" {
-		r.memory.Copied(x.key, r.sum(x), verdict{action: ackIt, reply: x.verdict.reply, record: x.verdict.record})
 	}
 }

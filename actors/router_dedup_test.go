@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/magne-actors/magne-actors/actors/internal/completion"
 	"github.com/magne-actors/magne-actors/actors/internal/redelivery"
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/internal/job"
@@ -545,7 +546,10 @@ func TestLateLoss(t *testing.T) {
 			first := runOf(mortal{done: c.gone})
 			first.key = keyOf(first.message)
 			r.ledger.add(first)
-			r.ledger.move(first, c.stage)
+			if r.ledger.move(first, c.stage); c.stage != assigned {
+				first.end = new(ending)
+				first.end.State, _ = completion.Begin(completion.Plan{Publish: true}, true)
+			}
 			second := runOf(mortal{})
 			if got := r.isDuplicate(second); got != c.known || r.ledger.has(first) != c.known {
 				t.Errorf("%+v: known %v, and the first is in the books: %v", c, got, r.ledger.has(first))

@@ -24,7 +24,7 @@ type dispatcher struct {
 	refreshing bool // waiting runs are being republished to avoid the ack timeout
 	wantsSlot  bool // the current dispatch was refused a slot of the pool's group; see Size.Running
 	suspects   waitQueue
-	poison     poisonQueues
+	poison     waitQueue // runs that are suspected of crashing the instance
 	quarantine *quarantine.Planner
 	view       []quarantine.Worker // buffer that runSuspects reuses
 }
@@ -137,7 +137,7 @@ func (d *dispatcher) revoke(x *run) bool {
 	if !x.state.CompareAndSwap(stateQueued, stateRevoked) {
 		return false
 	}
-	d.pool.leave(x)
+	d.pool.leave(x, false)
 	d.free(x)
 	return true
 }
@@ -151,8 +151,8 @@ func (d *dispatcher) renew(x *run) {
 
 // queueFor returns the queue in which x waits for a worker.
 func (d *dispatcher) queueFor(x *run) *waitQueue {
-	if x.suspicion != unsuspected {
-		return &d.poison.queues[x.suspicion]
+	if x.trial != nil {
+		return &d.poison
 	}
 	if x.groupSize > 0 && d.pool.quarantines() {
 		return &d.suspects
@@ -164,7 +164,7 @@ func (d *dispatcher) queueFor(x *run) *waitQueue {
 }
 
 // others returns how many waiting runs are not suspects.
-func (d *dispatcher) others() int { return d.ledger.count[waiting] - d.suspects.n - d.poison.len() }
+func (d *dispatcher) others() int { return d.ledger.count[waiting] - d.suspects.n - d.poison.n }
 
 // next assigns runs to workers until it runs out of either, and returns how many it assigned.
 func (d *dispatcher) next() (n int) {
@@ -234,7 +234,7 @@ func (d *dispatcher) count() {
 	if d.fair == nil && d.pool.RateLimits != nil {
 		d.pool.throttle.waiting.Store(int64(d.held.len()))
 	}
-	d.pool.suspects.Store(int64(d.suspects.n + d.poison.len()))
+	d.pool.suspects.Store(int64(d.suspects.n + d.poison.n))
 	d.pool.backlog.Store(int64(d.ledger.count[waiting]))
 }
 

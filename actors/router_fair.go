@@ -111,7 +111,8 @@ const (
 type deferrer struct {
 	pool        *pool
 	workers     *dispatcher
-	republisher *republisher
+	conclude    func(*run)
+	limited     limitedTime
 	keys        map[subqueueID]*credit.Spacing // keys that have recently had too many runs
 	swept       time.Time                      // when expired entries were last removed from keys
 	pausedUntil time.Time                      // see pausePerKey
@@ -195,11 +196,11 @@ func (o *deferrer) done(x *run) {
 	}
 }
 
-// refresh republishes the runs of a throttled pool that have waited for longer than old, which moves
-// them to the end of the queue. Requeueing them before each ack timeout would reach the queue's
-// delivery limit, whereas a republished message starts with a count of zero.
+// refresh republishes the runs that have waited for a limit for longer than old, which moves them to
+// the end of the queue. Otherwise a slow limit would make the pool replace its consumer before each ack
+// timeout.
 func (o *deferrer) refresh(old time.Duration) {
-	if o.pool.throttle.gate == nil && len(o.workers.held) == 0 {
+	if o.pool.throttle.gate == nil && !o.limited.isBottleneck() || o.pool.throttle.waiting.Load() == 0 {
 		return
 	}
 	o.workers.ledger.each(func(x *run) {
@@ -213,6 +214,6 @@ func (o *deferrer) refresh(old time.Duration) {
 func (o *deferrer) deferRun(x *run, wait time.Duration) {
 	x.leave()
 	x.verdict = &verdict{action: retryIt, reason: reasonTurn, attempt: attemptOf(x.message), after: wait, uncounted: true}
-	o.republisher.begin(x)
+	o.conclude(x)
 	o.workers.count()
 }

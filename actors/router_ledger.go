@@ -18,8 +18,6 @@ type ledger struct {
 	free   []int               // used indexes that are free again
 	count  [publishing + 1]int // number of runs in each stage
 	keys   map[redelivery.Key]*run
-
-	suspects [runAlone + 1][publishing + 1]int // number of runs for each suspicion and stage
 }
 
 const chunkSize = 256
@@ -92,18 +90,7 @@ func (l *ledger) replace(old, fresh *run) {
 func (l *ledger) move(x *run, to stage) {
 	l.count[x.stage]--
 	l.count[to]++
-	if x.suspicion != unsuspected {
-		l.suspects[x.suspicion][x.stage]--
-		l.suspects[x.suspicion][to]++
-	}
 	x.stage = to
-}
-
-// suspect sets the suspicion of x, which has just been added.
-func (l *ledger) suspect(x *run, s suspicion) {
-	l.move(x, unknown)
-	x.suspicion = s
-	l.move(x, waiting)
 }
 
 func (l *ledger) len() int { return l.used - len(l.free) }

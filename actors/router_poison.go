@@ -1,195 +1,112 @@
 package actors
 
 import (
+	"cmp"
+	"encoding/hex"
 	"errors"
 	"fmt"
+	"hash/fnv"
+	"log/slog"
+	"path/filepath"
 	"slices"
 	"sync/atomic"
 	"time"
 
+	"github.com/magne-actors/magne-actors/actors/internal/trial"
 	"github.com/magne-actors/magne-actors/broker"
-	"github.com/magne-actors/magne-actors/internal/ladder"
+	"github.com/magne-actors/magne-actors/internal/crashlog"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
-// This file finds a poison message that kills the whole instance, for example by running the
-// container out of memory. Nothing in the process survives that, so the evidence is how often a
-// message has returned to its queue. An orderly return never raises that number above 1; see
-// broker.Source.Republish. A crash raises it for every message in flight, so the poison message has
-// to be separated from the others.
-//
-// First, a message that has returned suspectAfter times is republished with broker.HeaderSuspect.
-// That resets its count, and lets the rest of the queue go first.
-//
-// Second, suspects start slowly: one at first, and one more concurrently for each that ends.
-//
-// Third, after the next crash, one of the suspects that were in flight runs with no other task in the
-// instance. The others are republished, so only its count keeps rising.
-//
-// Finally, a suspect that has returned deadLetterAfter times becomes a dead letter.
+// This file checks a redelivered message before it runs. It normally runs in its place, like any other.
+// The crash log says whether it was running when the instance crashed, for example at a container's
+// memory limit, and package trial decides when such a suspect starts.
 
 const (
-	suspectAfter = 3
-	// deadLetterAfter allows for one crash together with other suspects, and two alone.
+	// These count the crashes in the crash log, which lacks the one during a job's first delivery.
+	suspectAfter    = 2
 	deadLetterAfter = 3
-	// republishWithin is how long a message waits for the confirm of its republication before it runs
-	// anyway. A broker with a memory alarm confirms nothing until its queues have been consumed.
-	republishWithin = 10 * time.Second
+	// aloneCrashes is how many of those must have happened with no other job running.
+	aloneCrashes = 2
 
-	// reasonReturned marks a run that is republished without starting, to record how often it has
-	// returned.
-	reasonReturned = "returned"
+	// lastReturns is how close to its delivery limit a message is republished before it runs.
+	lastReturns = 2
 )
 
-// suspicion says how carefully a message is run.
-type suspicion uint8
-
-const (
-	unsuspected suspicion = iota
-	slowStart             // with few other suspects
-	runAlone              // with no other task in the instance
-)
-
-// crashEvidence is the state about poison messages that all pools of an instance share.
+// crashEvidence is the state about crashes that all pools of an instance share.
 type crashEvidence struct {
-	// lostConsumer is set once the instance has lost a consumer, which could explain any later
-	// redelivery. If a poison message kills the instance, it restarts with the flag cleared.
-	lostConsumer atomic.Bool
+	log    *crashlog.Log // nil without Options.CrashDir
+	trials trial.Schedule
 
-	requeued        atomic.Int64         // messages that this instance has requeued and not received again
-	cannotRepublish atomic.Int64         // Unix time until which no returns are recorded
-	alone           atomic.Pointer[pool] // the pool whose suspect has the instance to itself, or nil
+	lostConsumer    atomic.Bool  // the instance has lost a consumer, whose messages have returned
+	cannotRepublish atomic.Int64 // Unix time until which republishing is expected to fail
 }
 
-// expected reports whether a redelivery is explained by a message that the instance has returned.
-func (e *crashEvidence) expected() bool {
-	for n := e.requeued.Load(); n > 0; n = e.requeued.Load() {
-		if e.requeued.CompareAndSwap(n, n-1) {
-			return true
-		}
+// open opens the crash log. Each set of queues has its own subdirectory, so that unrelated programs can
+// share dir.
+func (e *crashEvidence) open(dir string, pools []*pool, log *slog.Logger) {
+	if dir == "" {
+		return
 	}
-	return false
-}
-
-// returnHistory holds the inputs for deciding about a message that has returned to its queue.
-type returnHistory struct {
-	returns      int  // broker.Delivery.Returns
-	suspect      bool // it has broker.HeaderSuspect
-	redelivered  bool
-	counted      bool // the queue counts returns; a classic queue only sets redelivered
-	lostConsumer bool // see crashEvidence
-	requeued     bool // see crashEvidence.expected
-	aloneTaken   bool // another suspect runs alone, or is about to
-}
-
-// treatment is the decision about a message that has returned.
-type treatment struct {
-	action    action // 0: run it; retryIt: republish it; deadLetterIt
-	suspicion suspicion
-	returns   int // return count to record in the republished message
-}
-
-// treat decides what to do with the message. It has no side effects.
-func (h returnHistory) treat() treatment {
-	t := treatment{}
-	if h.suspect {
-		t.suspicion = slowStart
+	h := fnv.New64a()
+	for _, p := range pools {
+		fmt.Fprintf(h, "%q", p.Queue.Name)
 	}
-	switch uncounted := h.redelivered && !h.counted; {
-	case h.returns == 0, uncounted && (h.lostConsumer || h.requeued):
-	case h.redelivered && h.lostConsumer:
-		// Reset the count, or a bad network would use up the delivery limit and look like crashes.
-		if h.suspect || h.returns >= suspectAfter {
-			t.action = retryIt
-		}
-	case h.suspect && h.returns >= deadLetterAfter:
-		t.action = deadLetterIt
-	case !h.suspect && h.returns >= suspectAfter:
-		t.action, t.suspicion = retryIt, slowStart
-	case uncounted:
-		t.action, t.returns = retryIt, h.returns
-	case h.suspect && h.aloneTaken:
-		t.action = retryIt
-	case h.suspect:
-		t.suspicion = runAlone
-	}
-	return t
+	e.log = crashlog.Open(filepath.Join(dir, hex.EncodeToString(h.Sum(nil))), log)
 }
 
-// mayHaveReturned is a cheap check that rules out most deliveries.
+// mayHaveReturned reports whether the message, or the one that it is a copy of, has been delivered
+// before.
 func mayHaveReturned(d *broker.Delivery) bool {
 	return d.Redelivered || len(d.Headers) > 0 && (d.Headers[broker.HeaderSuspect] != nil || d.Headers[broker.HeaderReturns] != nil)
 }
 
-// screen checks whether a new run may be a poison message, and reports whether it should wait for a
-// worker. Otherwise screen has begun to republish or dead-letter it.
-func (c *republisher) screen(x *run) bool {
-	p, d := c.pool, x.message
-	if !mayHaveReturned(d) || p.Forward != "" || d.Headers[broker.HeaderDropped] != nil {
-		return true
+// crashKey identifies a redelivered job in the crash log, and is 0 for any other. A retry and a replay
+// get new keys.
+func (p *pool) crashKey(d *broker.Delivery) uint64 {
+	if !mayHaveReturned(d) {
+		return 0
 	}
-	h := returnHistory{
-		returns: d.Returns(), suspect: d.Headers[broker.HeaderSuspect] != nil, redelivered: d.Redelivered,
-		counted:      d.Headers["x-delivery-count"] != nil || d.Headers["x-acquired-count"] != nil,
-		lostConsumer: p.crashes.lostConsumer.Load(), requeued: d.Redelivered && p.crashes.expected(), aloneTaken: p.crashes.alone.Load() != nil,
-	}
-	t := h.treat()
-	if t.suspicion == runAlone && !p.crashes.alone.CompareAndSwap(nil, p) { // another pool was quicker
-		h.aloneTaken = true
-		t = h.treat()
-	}
-	c.ledger.suspect(x, t.suspicion)
-	x.verdict = &verdict{action: t.action, attempt: attemptOf(d), uncounted: true}
+	k, h := keyOf(d), fnv.New64a()
+	fmt.Fprintf(h, "%q %q %q %d %d ", p.Queue.Name, d.MessageID, d.CorrelationID, attemptOf(d), k.Replays)
+	_, _ = h.Write(d.Body) // a hash returns no error
+	return h.Sum64() | 1
+}
+
+func (p *pool) deliveryLimit() int { return cmp.Or(p.DeliveryLimit, p.Queue.DeliveryLimit()) }
+
+// screen reports whether a redelivered run should wait for a worker. Otherwise it has dealt with it.
+func (r *router) screen(x *run) bool {
+	p, d := r.pool, x.message
+	h := p.crashes.log.Find(p.crashKey(d))
 	switch {
-	case t.action == deadLetterIt:
-		x.verdict.reason = reasonInstanceLost
-		x.verdict.err = errors.New("the instance ended each time this task was in flight, also when it ran alone; it may need more memory than the instance has")
+	case h.Crashes >= deadLetterAfter && h.Alone >= aloneCrashes:
+		err := errors.New("the instance crashed repeatedly while it ran this job and no other; the job may need more memory than the instance has")
+		x.verdict = new(undecodable(attemptOf(d), reasonInstanceLost, err))
 		p.counters.convicted.Add(1)
 		x.report(EventConvicted, "is a dead letter: the instance ended while it ran alone")
-	case t.action == retryIt && time.Now().Unix() >= p.crashes.cannotRepublish.Load():
-		if !h.suspect && t.suspicion != unsuspected {
-			p.log.Warn("a message keeps coming back and may be crashing the instance: moving it to the end of its queue as a suspect",
-				p.logAttrs(x, "returns", h.returns)...)
-		}
-		x.verdict.reason, x.verdict.returns, x.verdict.suspect = reasonReturned, uint8(t.returns), t.suspicion != unsuspected
+	case p.results.keepsTimingOut(x):
+		x.verdict = new(undecodable(attemptOf(d), reasonAckTimeout, errAckTimeout))
+	case p.crashes.explains(d, p.deliveryLimit()):
+		x.verdict = &verdict{action: requeueIt} // the consumer republishes it
+	case h.Crashes >= suspectAfter:
+		x.trial = &trial.Trial{Pool: p.Name, Crashes: int(h.Crashes - suspectAfter), Started: h.Started}
+		p.crashes.trials.Add(x.trial, time.Now())
+		p.log.Warn("a job was running in several crashes of the instance, and may be their cause", p.logAttrs(x, "crashes", h.Crashes)...)
+		return true
 	default:
-		x.verdict = noVerdict
 		return true
 	}
-	c.begin(x)
+	r.conclude(x)
 	return false
 }
 
-// republishReturned republishes the message of x with headers that record how often it has returned.
-func (c *republisher) republishReturned(x *run) {
-	x.outgoing = x.message.Republication()
-	headers := x.outgoing.Headers
-	headers[ladder.HeaderCopies] = int64(count(headers[ladder.HeaderCopies], 0)) + 1 // or it could be taken for a duplicate of x
-	headers[broker.HeaderReturns] = int64(x.verdict.returns)
-	if x.verdict.suspect {
-		headers[broker.HeaderSuspect] = true
-	}
-	c.publish(x)
-	time.AfterFunc(republishWithin, func() { c.tell(&republishLate{x}) })
-}
-
-// republishLate tells the router that republishWithin has passed without a confirm.
-type republishLate struct{ run *run }
-
-// runAnyway starts a message that could not be republished. Running it matters more than counting its
-// returns.
-func (r *router) runAnyway(x *run, err error) {
-	if !r.ledger.has(x) || r.republisher.pending != nil {
-		return
-	}
-	now := time.Now()
-	if r.pool.crashes.cannotRepublish.Swap(now.Add(time.Minute).Unix()) < now.Unix() {
-		r.pool.log.Warn("cannot republish messages that were redelivered, so a poison message that crashes the instance will not be detected",
-			"queue", r.pool.Queue.Name, "err", err)
-	}
-	r.reassign(x)
-	r.pool.unconfirmed.set(r.ledger.count[publishing])
-	r.dispatch()
+// explains reports whether lost connections or crashes that the instance knows of have almost used up
+// the delivery limit of d. Without such a cause, the limit stays the last protection against a poison
+// message.
+func (e *crashEvidence) explains(d *broker.Delivery, limit int) bool {
+	return d.ReturnsLeft(limit) <= lastReturns && d.NearLimit(limit) && d.Returns() > lastReturns &&
+		(e.lostConsumer.Load() || e.log.Crashed()) && time.Now().Unix() >= e.cannotRepublish.Load()
 }
 
 // report emits an event about the task of x.
@@ -198,120 +115,69 @@ func (x *run) report(t supervisor.EventType, what string) {
 	p.emit(supervisor.Event{Type: t, Error: "task " + p.id(x) + " " + what})
 }
 
-var errNotConfirmed = fmt.Errorf("the broker has not confirmed the copy within %v", republishWithin)
-
-// The code below starts the suspects: slowly at first, and alone after another crash.
-
-// aloneWait is how long a suspect waits for the instance's other tasks to end. It then starts anyway,
-// because nothing else can start meanwhile and those tasks may take hours.
-const aloneWait = 30 * time.Second
-
-// settleWait is how long the instance must have been idle before a suspect runs alone. In that time
-// the other suspects arrive, and the acks of those that were republished reach the broker. If the
-// instance died before that, their counts would rise with the poison message's, up to
-// deadLetterAfter.
-const settleWait = 500 * time.Millisecond
-
-// poisonQueues is where the suspects of a pool wait. It belongs to the dispatcher.
-type poisonQueues struct {
-	queues  [runAlone + 1]waitQueue // by suspicion
-	ended   int                     // suspects that the instance has survived
-	since   time.Time               // when the suspect that is to run alone began to wait
-	busy    time.Time               // when that suspect last found a task running or a suspect being republished
-	unacked time.Time               // when a suspect that had run alone was last seen unsettled
-}
-
-func (q *poisonQueues) len() int { return q.queues[slowStart].n + q.queues[runAlone].n }
-
 // runPoison starts the suspects that may start and returns how many. open is false while a suspect
 // has the instance to itself: then no other task may start.
 func (d *dispatcher) runPoison() (n int, open bool) {
-	owner := d.pool.crashes.alone.Load()
-	if owner == d.pool {
-		if c := &d.ledger.suspects[runAlone]; c[waiting]+c[assigned] == 0 {
-			d.pool.crashes.alone.Store(nil)
-			d.poison.since, d.poison.unacked, owner = time.Time{}, time.Now(), nil
-		} else if d.startAlone() {
-			n++
+	p, trials := d.pool, &d.pool.crashes.trials
+	if d.poison.n == 0 && !trials.Active() {
+		return 0, true
+	}
+	now := time.Now()
+	trials.Advance(now, slices.ContainsFunc(p.pools.all(), hasTasks))
+	open = trials.Alone(now) == ""
+	for next := d.poison.head; next != nil; {
+		x := next
+		if next = x.next; !trials.Admitted(x.trial) {
+			continue
+		}
+		if !d.startSuspect(x) {
+			break
+		}
+		n++
+		p.counters.quarantined.Add(1)
+		if !open {
+			x.report(EventQuarantined, "runs alone in the instance, which has crashed several times while running it")
 		}
 	}
-	if owner != nil {
-		d.alarm.within(d.pool, recheckAfter)
-		return n, false
-	}
-	// The next suspect may be the poison message. It waits for the ack of the one that ran alone,
-	// which comes late if that one has failed and is retried.
-	if d.poison.len() > 0 && !d.poison.unacked.IsZero() {
-		if c := &d.ledger.suspects[runAlone]; c[onHold]+c[recording]+c[publishing] > 0 {
-			d.poison.unacked = time.Now()
-		}
-		if time.Since(d.poison.unacked) < settleWait {
-			d.alarm.within(d.pool, recheckAfter)
-			return n, true
-		}
-	}
-	// A runAlone suspect inherited from the previous router does not get the instance to itself.
-	for _, l := range []*waitQueue{&d.poison.queues[runAlone], &d.poison.queues[slowStart]} {
-		for l.n > 0 && d.ledger.suspects[slowStart][assigned] <= d.poison.ended && d.startFirst(l) {
-			n++
-		}
-	}
-	return n, true
-}
-
-// startAlone starts the suspect that is to run alone, once the other tasks have ended and the
-// other suspects have been republished.
-func (d *dispatcher) startAlone() bool {
-	p, l := d.pool, &d.poison.queues[runAlone]
-	x := l.head
-	if x == nil {
-		return false
-	}
-	if d.poison.since.IsZero() {
-		d.poison.since, d.poison.busy = time.Now(), time.Now()
-		p.log.Warn("a suspected poison message is to run alone: this instance starts no other task until it has ended",
-			p.logAttrs(x, "returns", x.message.Returns(), "dead_letter_at", deadLetterAfter)...)
-	}
-	// Other republished messages do not count: a pool with fair queuing keeps deferring jobs for as
-	// long as none starts.
-	if d.ledger.suspects[slowStart][publishing] > 0 || slices.ContainsFunc(p.pools.all(), hasTasks) {
-		d.poison.busy = time.Now()
-	}
-	if time.Since(d.poison.since) < aloneWait && time.Since(d.poison.busy) < settleWait || !d.startFirst(l) {
-		return false
-	}
-	p.counters.quarantined.Add(1)
-	x.report(EventQuarantined, "runs alone in the instance, which has ended several times with it in flight")
-	return true
+	d.alarm.within(p, recheckAfter)
+	return n, open
 }
 
 func hasTasks(p *pool) bool {
 	return slices.ContainsFunc(p.workers.all(), func(w *workerRow) bool { return w.mailboxFill.Load() > 0 })
 }
 
-// startFirst assigns the first run of l to a worker with a free slot, if the throttle allows it.
-func (d *dispatcher) startFirst(l *waitQueue) bool {
+// startSuspect assigns x to a worker with a free slot, if there is one and the throttle allows it.
+func (d *dispatcher) startSuspect(x *run) bool {
 	i, ok := d.mailboxes.Acquire(0)
 	if !ok {
 		return false
 	}
-	if !d.enter(l) {
+	if !d.enter(&waitQueue{head: x, n: 1}) {
 		d.mailboxes.Release(i)
 		return false
 	}
-	d.assign(l.pop(), i)
+	x.leave()
+	d.assign(x, i)
 	return true
 }
 
-// survived is called when a task ends. If the task was a suspect, one more suspect may run
-// concurrently.
-func (d *dispatcher) survived(x *run) {
-	if x.suspicion == unsuspected {
+// endTrial is called when a worker has returned x.
+func (d *dispatcher) endTrial(x *run) {
+	if x.trial == nil || x.verdict.action == reassignIt {
 		return
 	}
-	d.poison.ended++
-	if x.suspicion == runAlone && x.verdict.action == ackIt {
+	d.pool.crashes.trials.Remove(x.trial)
+	if x.verdict.action == ackIt {
 		d.pool.counters.cleared.Add(1)
-		x.report(EventCleared, "has succeeded, alone in the instance")
+		x.report(EventCleared, "has succeeded without crashing the instance")
+	}
+}
+
+func (p *pool) aloneWarning() supervisor.Warning {
+	return supervisor.Warning{
+		Kind: "suspect_alone", Name: p.Name,
+		Cause:  "The instance starts no other job while a job of this pool runs alone, because it has crashed several times while running that job.",
+		Remedy: "Wait: this ends within 10 s at first, and takes twice as long after each further crash. The log names the job. Check whether it needs more memory than the instance has.",
 	}
 }

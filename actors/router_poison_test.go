@@ -2,221 +2,153 @@ package actors
 
 import (
 	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/magne-actors/magne-actors/broker"
-	"github.com/magne-actors/magne-actors/supervisor"
+	"github.com/magne-actors/magne-actors/internal/job"
 	"github.com/magne-actors/magne-actors/task"
 )
 
-func TestTreatmentOfReturnedMessages(t *testing.T) {
-	type h = returnHistory
-	for name, c := range map[string]struct {
-		history returnHistory
-		want    treatment
-	}{
-		"returned twice":               {h{returns: 2, redelivered: true, counted: true}, treatment{}},
-		"returned three times":         {h{returns: 3, redelivered: true, counted: true}, treatment{retryIt, slowStart, 0}},
-		"after a pause here":           {h{returns: 3, redelivered: true, counted: true, requeued: true}, treatment{retryIt, slowStart, 0}},
-		"after lost connections":       {h{returns: 3, redelivered: true, counted: true, lostConsumer: true}, treatment{retryIt, unsuspected, 0}},
-		"after one lost connection":    {h{returns: 1, redelivered: true, counted: true, lostConsumer: true}, treatment{}},
-		"new suspect":                  {h{suspect: true}, treatment{0, slowStart, 0}},
-		"suspect after a crash":        {h{returns: 1, suspect: true, redelivered: true, counted: true}, treatment{0, runAlone, 0}},
-		"second suspect after a crash": {h{returns: 2, suspect: true, redelivered: true, counted: true, aloneTaken: true}, treatment{retryIt, slowStart, 0}},
-		"suspect after three crashes":  {h{returns: 3, suspect: true, redelivered: true, counted: true}, treatment{deadLetterIt, slowStart, 0}},
-		"suspect on a bad network":     {h{returns: 3, suspect: true, redelivered: true, counted: true, lostConsumer: true}, treatment{retryIt, slowStart, 0}},
-		"classic":                      {h{returns: 2, redelivered: true}, treatment{retryIt, unsuspected, 2}},
-		"classic, recorded":            {h{returns: 2}, treatment{}},
-		"classic after a pause here":   {h{returns: 3, redelivered: true, requeued: true}, treatment{}},
-		"classic suspect":              {h{returns: 1, suspect: true, redelivered: true}, treatment{retryIt, slowStart, 1}},
-		"classic suspect, recorded":    {h{returns: 1, suspect: true, lostConsumer: true}, treatment{0, runAlone, 0}},
-	} {
-		if got := c.history.treat(); got != c.want {
-			t.Errorf("%s: got %+v, want %+v", name, got, c.want)
-		}
-	}
-}
-
-// company records the most tasks that ran at once while the task "suspect" did.
-type company struct{ running, most atomic.Int32 }
-
-func (c *company) mux() *task.Mux {
-	return handlers(map[string]task.HandlerFunc{
-		"suspect": func(context.Context, *task.Message) error {
-			for range 10 {
-				c.most.Store(max(c.most.Load(), c.running.Load()))
-				wait(time.Second)
-			}
-			return nil
-		},
-		"nap": func(ctx context.Context, m *task.Message) error {
-			c.running.Add(1)
-			defer c.running.Add(-1)
-			return sleeper(3*time.Second)(ctx, m)
-		},
-	})
-}
-
-func returnedMessage(name string, returns int, suspect bool) broker.Publication {
-	p := broker.Publication{Body: []byte(`{"task":"` + name + `"}`)}
-	p.Headers = map[string]any{broker.HeaderReturns: int64(returns)}
-	if suspect {
-		p.Headers[broker.HeaderSuspect] = true
-	}
+// redelivered is a message that has been delivered before.
+func redelivered(id, name string) broker.Publication {
+	p := broker.Publication{Body: fmt.Appendf(nil, `{"task":%q}`, name)}
+	p.MessageID, p.Headers = id, map[string]any{broker.HeaderReturns: int64(0)}
 	return p
 }
 
-func TestASuspectRunsAloneInTheInstance(t *testing.T) {
+// life is one run of an instance, which ends when a job "poison" has run for its time or after an hour.
+type life struct {
+	mu       sync.Mutex
+	finished []string
+	dead     []broker.Publication
+	next     string // a copy of the crash log as it was at the crash; empty without a crash
+}
+
+// live starts an instance with the crash log in dir, and gives it the jobs. A job's id begins with the
+// name of its task. The pool "work" gets the poison messages, and the pool "other" the long jobs.
+func live(t *testing.T, dir string, number, slots int, jobs []string) *life {
+	t.Helper()
+	l, next := new(life), t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
-		var c company
-		r := start(t, Pool{Slots: 4, High: 20, Mux: c.mux()}, func(o *Options) {
-			o.Pools = append(o.Pools, withQueue(Pool{Queue: broker.Queue{Name: "other", Dead: &broker.Queue{Name: "dead"}}, Slots: 2, Mux: c.mux()}))
+		run := func(d time.Duration) task.HandlerFunc {
+			return func(ctx context.Context, m *task.Message) error {
+				err := sleeper(d)(ctx, m)
+				l.mu.Lock()
+				defer l.mu.Unlock()
+				switch {
+				case l.next != "" || err != nil:
+				case m.Name == "poison":
+					l.next, err = next, os.CopyFS(next, os.DirFS(dir))
+				default:
+					l.finished = append(l.finished, m.ID)
+				}
+				return err
+			}
+		}
+		mux := handlers(map[string]task.HandlerFunc{"poison": run(1500 * time.Millisecond), "long": run(30 * time.Minute), "nap": run(time.Second)})
+		r := start(t, Pool{Slots: slots, Mux: mux}, func(o *Options) {
+			o.CrashDir, o.Logger = dir, nil
+			o.Pools = append(o.Pools, withQueue(Pool{Queue: broker.Queue{Name: "other", Dead: &broker.Queue{Name: "dead"}}, Slots: slots, Mux: mux}))
 		})
-		for range 6 {
-			r.broker.Put("other", broker.Publication{Body: []byte(`{"task":"nap"}`)})
+		wait(time.Duration(number) * 2 * time.Hour) // each bubble's clock starts at the same time
+		for _, id := range jobs {
+			name := map[byte]string{'p': "poison", 'l': "long", 'n': "nap"}[id[0]]
+			r.broker.Put(map[bool]string{true: "other", false: "work"}[name == "long"], redelivered(id, name))
 		}
-		synctest.Wait()
-		r.broker.Put("work", returnedMessage("suspect", 1, true))
-		r.put(6, "nap")
-		wait(5 * time.Second)
-		if s := r.system.Stats(); s[0].AloneIn != "work" || s[1].AloneIn != "work" || s[0].Running != 1 {
-			t.Errorf("got alone in %q and %q with %d running, want the suspect to run in work", s[0].AloneIn, s[1].AloneIn, s[0].Running)
-		}
-		r.until("all are done", func() bool { return r.broker.Acked() == 13 })
-		if s := r.system.Stats()[0]; c.most.Load() != 0 || s.Cleared != 1 || s.AloneIn != "" {
-			t.Errorf("got %d tasks beside the suspect, %d cleared, alone in %q, want 0, 1, none", c.most.Load(), s.Cleared, s.AloneIn)
-		}
+		wait(time.Hour)
+		l.dead = r.broker.Ready("dead")
 		r.expect(r.finish())
 	})
+	return l
 }
 
-// A suspect does not wait for hours for a long task, since nothing else starts meanwhile.
-func TestASuspectWaitsOnlySoLongToBeAlone(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r := start(t, Pool{Slots: 2, Mux: handlers(map[string]task.HandlerFunc{"long": sleeper(time.Hour), "nap": sleeper(time.Second)})})
-		r.put(1, "long")
-		synctest.Wait()
-		r.broker.Put("work", returnedMessage("nap", 1, true))
-		if wait(aloneWait + 2*time.Second); r.broker.Acked() != 1 {
-			t.Error("the suspect has not run")
-		}
-		r.expect(r.finish())
-	})
-}
-
-func TestSuspectsStartSlowly(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var c company
-		r := start(t, Pool{Slots: 100, Mux: c.mux()})
-		for range 15 {
-			r.broker.Put("work", returnedMessage("nap", suspectAfter, false))
-		}
-		wait(time.Second)
-		for _, want := range []int32{1, 2, 4, 8, 0} {
-			if got := c.running.Load(); got != want {
-				t.Errorf("got %d running, want %d", got, want)
-			}
-			wait(3 * time.Second)
-		}
-		if s := r.stats(); s.Acked != 15 || s.Retried != 0 || s.Requeued != 15 {
-			t.Errorf("got %d done, %d retried, %d requeued, want 15, 0, 15", s.Acked, s.Retried, s.Requeued)
-		}
-		r.expect(r.finish())
-	})
-}
-
-// silent is a broker that never confirms a publication.
-type silent struct{ broker.Dialer }
-
-type silentSession struct{ broker.Session }
-
-func (d silent) Dial(ctx context.Context) (broker.Session, error) {
-	s, err := d.Dialer.Dial(ctx)
-	return silentSession{s}, err
-}
-
-func (silentSession) Publish(context.Context, *broker.Publication, func(error)) error { return nil }
-
-// If the suspect killed the instance before its neighbour was republished, both would return
-// equally often, and both would become dead letters.
-func TestASuspectWaitsUntilItsNeighboursAreRepublished(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r := start(t, Pool{Slots: 2, Mux: naps(0)}, func(o *Options) { o.Dialer = silent{o.Dialer} })
-		r.broker.Put("work", returnedMessage("nap", 1, true))
-		r.broker.Put("work", returnedMessage("nap", 1, true))
-		if wait(republishWithin / 2); r.stats().Acked != 0 {
-			t.Error("the suspect ran before the broker had confirmed the copy of its neighbour")
-		}
-		r.until("both have run", func() bool { return r.stats().Acked == 2 })
-		r.expect(r.finish())
-	})
-}
-
-// If the next suspect killed the instance earlier, the one that has just survived its run
-// would return again, and in the end become a dead letter.
-func TestASuspectWaitsForTheAckOfTheOneThatRanAlone(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var started atomic.Bool
-		retry := Retry{Delay: DelayMemory, Backoff: supervisor.Backoff{Initial: 5 * time.Second, Max: 5 * time.Second}}
-		r := start(t, Pool{Slots: 2, High: 20, Retry: retry, Mux: handlers(map[string]task.HandlerFunc{
-			"flaky": func(_ context.Context, m *task.Message) error {
-				if m.Attempt == 1 {
-					return errFlaky
+// Only the poison messages become dead letters, and every other job finishes.
+func TestPoisonMessagesAreFound(t *testing.T) {
+	for name, c := range map[string]struct {
+		slots, crashes int
+		jobs           []string
+	}{
+		"alone":                {1, 3, []string{"poison"}},
+		"among short jobs":     {4, 4, []string{"nap1", "poison", "nap2", "nap3", "nap4", "nap5", "nap6", "nap7", "nap8"}},
+		"among long jobs":      {8, 8, []string{"long1", "long2", "long3", "poison", "long4", "long5", "long6", "long7"}},
+		"three and a long one": {1, 14, []string{"long", "poison1", "poison2", "poison3"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			dir, jobs := t.TempDir(), c.jobs
+			for crashes := 0; dir != ""; crashes++ {
+				if crashes > c.crashes {
+					t.Fatalf("%v are left after %d crashes", jobs, c.crashes)
 				}
-				return nil
-			},
-			"next": func(context.Context, *task.Message) error { started.Store(true); return nil },
-		})})
-		r.broker.Put("work", returnedMessage("flaky", 1, true))
-		r.broker.Put("work", returnedMessage("next", 0, true))
-		if wait(2 * time.Second); started.Load() {
-			t.Error("the next suspect started while the first was unsettled")
+				l := live(t, dir, crashes, c.slots, jobs)
+				for _, d := range l.dead {
+					if d.MessageID[0] != 'p' || d.Headers[job.HeaderReason] != reasonInstanceLost {
+						t.Fatalf("got the dead letter %s with the headers %v", d.MessageID, d.Headers)
+					}
+					l.finished = append(l.finished, d.MessageID)
+				}
+				dir, jobs = l.next, slices.DeleteFunc(jobs, func(id string) bool { return slices.Contains(l.finished, id) })
+			}
+			if len(jobs) > 0 {
+				t.Errorf("%v have not ended", jobs)
+			}
+		})
+	}
+}
+
+// Neither redeliveries nor the headers of release 0.3.0 are evidence of a crash.
+func TestARedeliveredMessageRunsInItsPlace(t *testing.T) {
+	dir := t.TempDir()
+	synctest.Test(t, func(t *testing.T) {
+		var order []string
+		r := start(t, Pool{High: 5, Mux: handlers(map[string]task.HandlerFunc{"nap": func(_ context.Context, m *task.Message) error {
+			order = append(order, m.ID)
+			wait(time.Minute)
+			return nil
+		}})}, func(o *Options) { o.CrashDir = dir })
+		want := []string{"a", "b", "c", "d", "e", "f"}
+		for i, id := range want {
+			p := redelivered(id, "nap")
+			p.Headers[broker.HeaderReturns], p.Headers[broker.HeaderSuspect] = int64(5-i), true
+			r.broker.Put("work", p)
 		}
-		r.until("both have succeeded", func() bool { return r.stats().Acked == 2 })
+		for range 10 {
+			wait(25 * time.Second)
+			r.broker.CutSessions()
+		}
+		wait(time.Hour)
 		r.expect(r.finish())
+		if s := r.stats(); !slices.Equal(order, want) || s.Requeued+s.DeadLettered+s.Quarantined != 0 {
+			t.Errorf("got the order %v, %d requeued, %d dead letters, %d suspects, want %v and none", order, s.Requeued, s.DeadLettered, s.Quarantined, want)
+		}
 	})
 }
 
-func TestAReturnedMessageRunsIfItCannotBeRepublished(t *testing.T) {
-	for _, refused := range []bool{true, false} {
+func TestAJobThatOutlastsTheConsumerTimeout(t *testing.T) {
+	for id, want := range map[string]struct{ runs, dead int }{"id": {1, 0}, "": {maxTimeouts, 1}} {
 		synctest.Test(t, func(t *testing.T) {
-			r := start(t, Pool{Mux: naps(0)}, func(o *Options) {
-				if !refused {
-					o.Dialer = silent{o.Dialer}
-				}
-			})
-			r.broker.Refuse(broker.ErrForbidden)
+			var runs atomic.Int64
+			r := start(t, Pool{Mux: counted(40*time.Minute, &runs, nil)}, func(o *Options) { o.AckTimeout = -1 })
+			r.broker.Put("work", named(id))
 			for range 5 {
-				r.broker.Put("work", returnedMessage("nap", suspectAfter, false))
+				wait(30 * time.Minute)
+				r.broker.Deny(errors.New("down")) // as if another instance had the message for an hour
+				r.broker.CutSessionsFor(broker.ErrAckTimeout)
+				wait(time.Hour)
+				r.broker.Deny(nil)
 			}
-			if !refused {
-				wait(republishWithin)
-			}
-			if wait(time.Second); r.stats().Acked != 5 {
-				t.Errorf("refused %v: got %d done, want 5", refused, r.stats().Acked)
+			dead := r.broker.Ready("dead")
+			if int(runs.Load()) != want.runs || len(dead) != want.dead || want.dead > 0 && dead[0].Headers[job.HeaderReason] != reasonAckTimeout {
+				t.Errorf("id %q: got %d runs and the dead letters %v, want %+v", id, runs.Load(), dead, want)
 			}
 			r.expect(r.finish())
 		})
 	}
-}
-
-// Lost connections make no suspect and no dead letter of a message that waits.
-func TestLostConnectionsAccuseNoMessage(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r := start(t, Pool{High: 5, Mux: handlers(map[string]task.HandlerFunc{"long": sleeper(12 * time.Minute), "nap": sleeper(0)})})
-		r.broker.Put("work", broker.Publication{Properties: broker.Properties{MessageID: "long"}, Body: []byte(`{"task":"long"}`)})
-		r.put(3, "nap")
-		for range 10 {
-			wait(time.Minute)
-			r.broker.CutSessions()
-		}
-		wait(time.Hour)
-		if s := r.stats(); s.Acked != 4 || s.Requeued != 0 || s.DeadLettered != 0 {
-			t.Errorf("got %d done, %d republished, %d dead letters, want 4, 0, 0", s.Acked, s.Requeued, s.DeadLettered)
-		}
-		r.expect(r.finish())
-	})
 }

@@ -68,6 +68,20 @@ func (r *RateLimits) count(d *broker.Delivery) {
 	}
 }
 
+// refund takes back the count for a task that did not start.
+func (r *RateLimits) refund(d *broker.Delivery) {
+	if !r.isActive() {
+		return
+	}
+	name := r.Name(d)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if l, limited := r.byName[name]; limited {
+		l.next = l.next.Add(-l.gap)
+		r.byName[name] = l
+	}
+}
+
 // rateLimitName is the name under which a pool reports its RateLimits in place of a throttle.
 const rateLimitName = "rate_limit"
 
@@ -136,11 +150,38 @@ func (d *dispatcher) releaseHeld() {
 	})
 }
 
+// limitedAfter is how long workers must have been idle because of a rate limit before runs are deferred.
+const limitedAfter = time.Second
+
+// limitedTime measures whether runs wait for their rate limit or for a worker. It rises while a worker
+// is free and runs are held, and falls at other times.
+type limitedTime struct {
+	sum     time.Duration
+	limited bool // the state since at
+	at      time.Time
+}
+
+func (t *limitedTime) note(limited bool, now time.Time) {
+	if passed := min(now.Sub(t.at), 2*limitedAfter); t.limited {
+		t.sum = min(t.sum+passed, 2*limitedAfter)
+	} else {
+		t.sum = max(t.sum-passed, 0)
+	}
+	t.limited, t.at = limited, now
+}
+
+func (t *limitedTime) isBottleneck() bool { return t.sum >= limitedAfter }
+
 // deferHeld defers the held runs that the pool has no room for. Otherwise they would use up its
-// prefetch, and other tasks would wait behind them in the broker's queue.
+// prefetch, and other tasks would wait behind them in the broker's queue. It leaves runs alone that
+// mostly wait for a worker, because deferring changes their order.
 func (o *deferrer) deferHeld() {
 	held, p := o.workers.held, o.pool
-	if len(held) == 0 || p.burst != nil || p.Retry.Delay == DelayMemory {
+	if !p.RateLimits.isActive() {
+		return
+	}
+	o.limited.note(len(held) > 0 && o.workers.ledger.count[assigned] < int(p.up.Load())*p.workerSlots(), time.Now())
+	if len(held) == 0 || !o.limited.isBottleneck() || p.burst != nil || p.Retry.Delay == DelayMemory {
 		return
 	}
 	room := max(p.limits.Load().low-int(p.size.Load())*p.workerSlots(), 0)

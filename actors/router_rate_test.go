@@ -66,3 +66,32 @@ func TestRateLimits(t *testing.T) {
 		})
 	}
 }
+
+// Jobs that wait for a worker keep their order under a rate limit that they never reach.
+func TestARateLimitThatIsNotReachedDefersNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		limits := &RateLimits{Name: func(*broker.Delivery) string { return "nap" }}
+		limits.Set("nap", 100)
+		r := start(t, Pool{Workers: 2, High: 8, Mux: naps(2 * time.Second), RateLimits: limits})
+		r.put(100, "nap")
+		r.until("all are done", func() bool { return r.stats().Acked == 100 })
+		if n := r.stats().PutOff; n != 0 {
+			t.Errorf("got %d deferred jobs, want 0", n)
+		}
+		r.expect(r.finish())
+	})
+}
+
+func TestAJobThatDoesNotStartSpendsNoPermit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		limits := &RateLimits{Name: func(*broker.Delivery) string { return "fine" }}
+		limits.Set("fine", 0.001)
+		r := start(t, Pool{Mux: fineTasks(), RateLimits: limits})
+		r.broker.Put("work", broker.Publication{Body: []byte("{")})
+		r.put(1, "fine")
+		if wait(time.Second); r.stats().Acked != 1 {
+			t.Error("a message that cannot be decoded has used up the rate limit")
+		}
+		r.expect(r.finish())
+	})
+}

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/magne-actors/magne-actors/actors/internal/completion"
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/internal/job"
 	"github.com/magne-actors/magne-actors/internal/restart"
@@ -16,7 +17,8 @@ import (
 // This file sends the reply to a call, which is a message with the property reply_to. The reply is
 // published last, after the dead letter or the follow-up jobs, and the call is acked when the broker
 // has confirmed it. So the watermark slows down a pool that finishes calls faster than the broker
-// takes their replies, and a crash before the confirm leaves the call in its queue.
+// takes their replies, and a crash before the confirm leaves the call in its queue. The exception is a
+// broker that blocks publishers; see checkReplies.
 
 // result is what a task has returned, or why that cannot be sent.
 type result struct {
@@ -51,23 +53,13 @@ func (x *run) isCall() bool {
 	return x.message.ReplyTo != "" && x.generation.pool.Codec.Name() != "celery"
 }
 
-// reply returns the reply to x, or nil if x is not a call or will be retried.
-func (x *run) reply() *broker.Publication {
-	if !x.isCall() || x.verdict.action == retryIt || x.verdict.noReply {
-		return nil
+// outcome returns the reply for the caller, or nil if a later step of the chain will send it.
+func (e *ending) outcome() *job.Reply {
+	v, r := e.verdict, e.result
+	if e.followUps.continues {
+		return e.followUps.broken
 	}
-	return replyFor(x)
-}
-
-// outcomeOf returns the reply for the caller of x, or nil if a later step of the chain will send it.
-func outcomeOf(x *run, id string) *job.Reply {
-	v, r := x.verdict, x.context.result.Load()
-	if s := v.followUps; s != nil {
-		if r = s.result; s.continues {
-			return s.broken
-		}
-	}
-	a := &job.Reply{ID: id, State: job.Done}
+	a := &job.Reply{ID: e.id, State: job.Done}
 	if v.action == deadLetterIt || v.err != nil {
 		a.State, a.Error = stateOf(v), failureOf(v)
 	} else if r != nil && r.state != "" {
@@ -87,11 +79,7 @@ func failureOf(v *verdict) *job.Failure {
 // replyFor builds the reply message for x. It returns nil if there is no reply or it cannot be
 // encoded.
 func replyFor(x *run) *broker.Publication {
-	d, id := x.message, x.message.MessageID
-	if m := x.task.Load(); m != nil {
-		id = cmp.Or(m.ID, id)
-	}
-	a := outcomeOf(x, id)
+	d, a := x.message, x.end.outcome()
 	if a == nil {
 		return nil
 	}
@@ -100,7 +88,7 @@ func replyFor(x *run) *broker.Publication {
 		return nil
 	}
 	p := &broker.Publication{RoutingKey: d.ReplyTo, Body: body}
-	p.CorrelationID, p.ContentType, p.AppID = cmp.Or(d.CorrelationID, id), "application/json", job.AppID
+	p.CorrelationID, p.ContentType, p.AppID = cmp.Or(d.CorrelationID, x.end.id), "application/json", job.AppID
 	p.Timestamp = time.Now().Truncate(time.Second)
 	return p
 }
@@ -132,48 +120,120 @@ const directReplies = "amq.rabbitmq.reply-to."
 // refusal is the period in which a reply queue has refused every reply.
 type refusal struct{ first, last time.Time }
 
-// replyEnded takes the outcome of publishing the reply to x. It returns nil if the reply was
-// delivered or dropped, and the error if it should be published again.
-func (c *republisher) replyEnded(x *run, err error) error {
-	queue := x.verdict.reply.RoutingKey
+// maxLateReplies is how many replies of a pool may wait in memory after their calls were acked.
+const maxLateReplies = 1000
+
+var errTooManyReplies = errors.New("the broker blocks publishers, and too many replies are already waiting for it")
+
+// replies is the router's state about the replies that are being published.
+type replies struct {
+	refusals map[string]refusal // by reply queue
+	checking bool               // a replyCheckDue is scheduled
+	blocked  bool               // at the last check, the broker had been blocking publishers for a while
+	late     int                // unconfirmed replies whose calls have been acked
+}
+
+// replyCheckDue tells the router to check whether replies wait for a broker that blocks publishers.
+type replyCheckDue struct{}
+
+// reply publishes the reply to x, if it has one.
+func (r *router) reply(x *run) {
+	if x.end.reply = replyFor(x); x.end.reply != nil && r.replies.blocked && r.replies.late >= maxLateReplies {
+		x.dropReply(errTooManyReplies)
+	}
+	if x.end.reply == nil {
+		r.tellEnding(x, completion.Confirmed)
+		return
+	}
+	r.republisher.publish(x)
+	if r.checkRepliesLater(); r.replies.blocked {
+		r.ackBeforeReply(x)
+	}
+}
+
+func (r *router) checkRepliesLater() {
+	if !r.replies.checking {
+		r.replies.checking = true
+		time.AfterFunc(blockedEvery, func() { r.tell(&replyCheckDue{}) })
+	}
+}
+
+// checkReplies acks the calls whose replies wait for a broker that blocks publishers. RabbitMQ relies
+// on its consumers to end an alarm. The replies are still sent when the alarm ends.
+func (r *router) checkReplies() {
+	reason, since := r.pool.status.blocked()
+	blocked := !since.IsZero() && time.Since(since) >= spoolAfter
+	if blocked && !r.replies.blocked {
+		r.pool.log.Warn("the broker blocks publishers: calls are acknowledged, and their replies wait in memory", "reason", reason, "at_most", maxLateReplies)
+	}
+	r.replies.checking, r.replies.blocked = false, blocked
+	if blocked {
+		r.ledger.each(r.ackBeforeReply)
+	}
+	if blocked || r.ledger.count[publishing] > 0 {
+		r.checkRepliesLater()
+	}
+}
+
+func (r *router) ackBeforeReply(x *run) {
+	if x.end != nil && x.end.Doing == completion.Reply && !r.endLost(x) {
+		r.replies.late++
+		r.tellEnding(x, completion.Blocked)
+	}
+}
+
+// onReplied takes the result of publishing the reply to x.
+func (r *router) onReplied(m *published) {
+	x, e, err := m.run, m.run.end, m.err
+	if e.reply == nil { // it was dropped at the end of the shutdown time
+		return
+	}
+	late, queue := !e.Reply, e.reply.RoutingKey
+	if late {
+		r.replies.late = max(r.replies.late-1, 0)
+	}
 	switch {
 	case err == nil, errors.Is(err, broker.ErrUnroutable) && strings.HasPrefix(queue, directReplies):
-		delete(c.refusals, queue)
-		c.pool.counters.answered.Add(1)
-		x.verdict.reply = nil
+		delete(r.replies.refusals, queue)
+		r.pool.counters.answered.Add(1)
 	case errors.Is(err, broker.ErrUnroutable):
-		c.pool.log.Debug("dropping the reply to a call: its reply queue does not exist", c.pool.logAttrs(x, "reply_to", queue, "err", err)...)
-		c.pool.counters.unanswered.Add(1)
-		x.verdict.reply = nil
-	case !x.early && (len(x.deliveries) == 0 || x.deliveries[0].lost()):
-		return err // the reply is sent when the call is delivered again
-	case isUndeliverable(err), errors.Is(err, broker.ErrInvalid), c.draining, c.refusedFor(queue, time.Now()) >= replyPatience:
+		r.pool.log.Debug("dropping the reply to a call: its reply queue does not exist", r.pool.logAttrs(x, "reply_to", queue, "err", err)...)
+		r.pool.counters.unanswered.Add(1)
+	case !late && r.endLost(x):
+		return // the reply is sent when the call is delivered again
+	case late, isUndeliverable(err), errors.Is(err, broker.ErrInvalid), r.draining, r.refusedFor(queue, time.Now()) >= replyPatience:
 		x.dropReply(err)
 	default:
-		return err
+		e.tries++
+		e.after = replyBackoff.Delay(e.tries, 0.5)
+		r.tellEnding(x, completion.Refused)
+		return
 	}
-	return nil
+	r.pool.unconfirmed.touch()
+	e.reply, e.Reply = nil, false // also for a redelivery, if the delivery is lost
+	r.advance(x, completion.Confirmed)
 }
 
 // refusedFor records a refusal, and returns how long the queue has been refusing replies.
-func (c *republisher) refusedFor(queue string, now time.Time) time.Duration {
-	r, known := c.refusals[queue]
-	if !known || now.Sub(r.last) > replyPatience {
-		maps.DeleteFunc(c.refusals, func(_ string, r refusal) bool { return now.Sub(r.last) > replyPatience })
-		c.pool.log.Warn("the broker does not take replies for a queue: its calls stay unacknowledged while they are tried again",
+func (r *router) refusedFor(queue string, now time.Time) time.Duration {
+	all := r.replies.refusals
+	period, known := all[queue]
+	if !known || now.Sub(period.last) > replyPatience {
+		maps.DeleteFunc(all, func(_ string, r refusal) bool { return now.Sub(r.last) > replyPatience })
+		r.pool.log.Warn("the broker does not take replies for a queue: its calls stay unacknowledged while they are tried again",
 			"reply_to", queue, "for_at_most", replyPatience)
-		r.first = now
+		period.first = now
 	}
-	r.last = now
-	c.refusals[queue] = r
-	return now.Sub(r.first)
+	period.last = now
+	all[queue] = period
+	return now.Sub(period.first)
 }
 
 // dropReply gives up on the reply to x, although the caller may still be waiting for it.
 func (x *run) dropReply(err error) {
-	p := x.generation.pool
+	p, reply := x.generation.pool, x.end.reply
 	p.log.Warn("dropping the reply to a call: check that the caller reads its reply queue, and that this user may publish to it",
-		p.logAttrs(x, "reply_to", x.verdict.reply.RoutingKey, "correlation_id", x.verdict.reply.CorrelationID, "err", err)...)
+		p.logAttrs(x, "reply_to", reply.RoutingKey, "correlation_id", reply.CorrelationID, "err", err)...)
 	p.counters.unanswered.Add(1)
-	x.verdict.reply = nil
+	x.end.reply = nil
 }

@@ -235,3 +235,24 @@ func TestNoAnswersForCelery(t *testing.T) {
 		}
 	})
 }
+
+// Calls do not stop a pool during an alarm, and their replies are sent after it.
+func TestCallsDuringAnAlarm(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const calls = maxLateReplies + 50
+		r := start(t, Pool{High: 2, Mux: fineTasks()}, func(o *Options) { o.Dialer = gate{o.Dialer} })
+		r.broker.Block("memory alarm")
+		for i := range calls {
+			r.call(fmt.Sprint(i), `{"task":"fine"}`)
+		}
+		if wait(2 * spoolAfter); r.broker.Acked() != calls {
+			t.Errorf("got %d calls acked during the alarm, want %d", r.broker.Acked(), calls)
+		}
+		r.broker.Block("")
+		wait(time.Second)
+		if s := r.stats(); len(r.answers()) != maxLateReplies || s.Answered != maxLateReplies || s.Unanswered != 50 {
+			t.Errorf("got %d replies, %d counted, %d dropped, want %d and 50 dropped", len(r.answers()), s.Answered, s.Unanswered, maxLateReplies)
+		}
+		r.expect(r.finish())
+	})
+}

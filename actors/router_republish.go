@@ -3,6 +3,7 @@ package actors
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -12,49 +13,40 @@ import (
 	"github.com/magne-actors/magne-actors/internal/ladder"
 )
 
-// republisher publishes retries, dead letters, child jobs and replies, and handles the delay before a
+// republisher publishes retries, dead letters and child jobs, and handles the delay before a
 // retry. Only the router uses it. The router acks a delivery once the broker has confirmed these
 // messages. Until then the delivery stays unsettled, however often publishing fails.
 type republisher struct {
 	pool     *pool
 	ledger   *ledger
-	tell     func(message any)  // sends to the router
-	draining bool               // the pool is shutting down, so retries no longer wait in this process
-	pending  map[*run]bool      // not nil once the router is stopping: the runs that still await a confirm
-	refusals map[string]refusal // by reply queue
+	tell     func(message any) // sends to the router
+	draining bool              // the pool is shutting down, so retries no longer wait in this process
+	pending  map[*run]bool     // not nil once the router is stopping: the runs that still await a confirm
 }
 
-// begin publishes the messages that the verdict of x requires.
-func (c *republisher) begin(x *run) {
-	v := x.verdict
-	if v.reply != nil {
-		c.publish(x)
-		return
+// prepare builds what the verdict of x publishes, and reports whether a delay in this process comes
+// first.
+func (c *republisher) prepare(x *run) (delay bool) {
+	switch v, e := x.verdict, x.end; {
+	case v.followUps != nil:
+		c.checkFollowUps(x)
+	case v.action == retryIt:
+		e.outgoing = nextAttempt(x.message, c.pool, v, time.Now())
+		return c.placeRetry(x) == inProcess
+	case v.rejection == rejectOnly:
+		c.pool.log.Info("rejecting a message, for the queue's dead-letter exchange", v.attrs(c.pool.logAttrs(x)...)...)
+	case v.action == deadLetterIt:
+		c.pool.log.Warn("dead-lettering a message", v.attrs(c.pool.logAttrs(x,
+			"queue", c.pool.Queue.Dead.Name, "reason", v.reason, "attempt", v.attempt)...)...)
+		e.outgoing = deadLetter(x.message, c.pool, v, time.Now())
 	}
-	if v.followUps != nil {
-		c.beginFollowUps(x)
-		return
-	}
-	if v.reason == reasonReturned {
-		c.republishReturned(x)
-		return
-	}
-	if v.action == retryIt {
-		x.outgoing = nextAttempt(x.message, c.pool, v, time.Now())
-		c.hold(x)
-		return
-	}
-	c.pool.log.Warn("dead-lettering a message", v.attrs(c.pool.logAttrs(x,
-		"queue", c.pool.Queue.Dead.Name, "reason", v.reason, "attempt", v.attempt)...)...)
-	x.outgoing = deadLetter(x.message, c.pool, v, time.Now())
-	c.publish(x)
+	return false
 }
 
-// hold applies the delay before a retry, either in the router or in the broker's delay queues. While
-// a retry waits in the router its delivery stays unsettled, so the broker still has the message if
-// this process dies.
-func (c *republisher) hold(x *run) {
-	v, policy, now := x.verdict, c.pool.policyOf(x), time.Now()
+// placeRetry decides where a retry waits: in the router or in the broker's delay queues. While it waits
+// in the router its delivery stays unsettled, so the broker still has the message if this process dies.
+func (c *republisher) placeRetry(x *run) place {
+	v, policy, now := *x.verdict, c.pool.policyFor(x), time.Now()
 	s := situation{
 		wait: v.after, hold: policy.Hold, delay: policy.Delay, draining: c.draining,
 		// With a high watermark below ten, even one held retry would block too many other jobs.
@@ -69,23 +61,17 @@ func (c *republisher) hold(x *run) {
 		v.after = ladder.RetryDelay(v.after)
 	}
 	if where != nowhere {
-		c.pool.outcomes.noteDelay(v, where == onBroker, now)
+		c.pool.outcomes.noteDelay(&v, where == onBroker, now)
 	}
 	if v.err != nil {
 		c.pool.log.Info("attempt failed", v.attrs(c.pool.logAttrs(x, "attempt", v.attempt, "retry_in", v.after, "on_broker", where == onBroker)...)...)
 	} else {
 		c.pool.log.Debug("the task is deferred", c.pool.logAttrs(x, "in", v.after, "on_broker", where == onBroker)...)
 	}
-	switch where {
-	case inProcess:
-		c.wait(x, onHold, v.after)
-		return
-	case onBroker:
-		x.delayed = true
-		routeDelayed(x.outgoing, v.after, nextQueue(c.pool), now)
-	case nowhere:
+	if x.end.after, x.end.delayed = v.after, where == onBroker; x.end.delayed {
+		routeDelayed(x.end.outgoing, v.after, nextQueue(c.pool), now)
 	}
-	c.publish(x)
+	return where
 }
 
 // holdable returns how many retries may wait in the router, or 0 if x must not wait there. A message
@@ -98,10 +84,14 @@ func (c *republisher) holdable(x *run) int {
 	return c.pool.limits.Load().high / 10
 }
 
-// wait moves x to the given stage and publishes its message after the delay.
-func (c *republisher) wait(x *run, at stage, wait time.Duration) {
+// wait moves x to the given stage until its delay or backoff is over. A retry that waits for its next
+// attempt is on hold, also if the delay queues have refused it.
+func (c *republisher) wait(x *run, at stage) {
+	if x.end.Delay {
+		at = onHold
+	}
 	c.move(x, at)
-	x.timer = time.AfterFunc(wait, func() { c.tell(&publishDue{x}) })
+	x.end.timer = time.AfterFunc(x.end.after, func() { c.tell(&publishDue{x}) })
 }
 
 func (c *republisher) move(x *run, to stage) {
@@ -109,118 +99,102 @@ func (c *republisher) move(x *run, to stage) {
 	c.pool.unconfirmed.set(c.ledger.count[publishing])
 }
 
+// publish sends the reply of x if it has one, and otherwise its follow-up jobs, retry or dead letter.
 func (c *republisher) publish(x *run) {
-	c.move(x, publishing)
-	x.timer = nil
-	if c.pending == nil {
-		m := &publish{pool: c.pool, run: x, what: []*broker.Publication{x.outgoing}, asked: time.Now()}
-		if reply := x.verdict.reply; reply != nil {
-			m.what[0], m.reply = reply, true
-		} else if s := x.verdict.followUps; s != nil {
-			m.what, m.declareDelays = s.publications(), c.pool.Queue.Declare == broker.DeclareCreate
-		}
-		if !x.early {
-			m.consumer = x.deliveries[0].from.consumer
-		}
-		c.pool.send(c.pool.broker, m)
+	if c.move(x, publishing); c.pending != nil {
+		return
 	}
+	e := x.end
+	m := &publish{pool: c.pool, run: x, tries: e.tries, asked: time.Now()}
+	switch {
+	case e.reply != nil:
+		m.what, m.reply = []*broker.Publication{e.reply}, true
+	case e.outgoing != nil: // a copy, because a redelivery may change its own while this one is being sent
+		m.what, m.delayed = []*broker.Publication{new(*e.outgoing)}, e.delayed
+		m.what[0].Headers = maps.Clone(e.outgoing.Headers)
+	default:
+		m.what, m.declareDelays = e.followUps.publications(), c.pool.Queue.Declare == broker.DeclareCreate
+	}
+	if !x.early && (m.reply || !e.Claimed) {
+		m.consumer = x.deliveries[0].from.consumer
+	}
+	c.pool.send(c.pool.broker, m)
 }
 
-// refused handles a failed attempt to publish the retry, dead letter or reply of x.
+// refused handles a failed attempt to publish the retry or dead letter of x, and sets the backoff.
 func (c *republisher) refused(x *run, err error) {
+	e := x.end
 	switch {
-	case x.verdict.reply != nil:
-		x.tries++
-		c.wait(x, publishing, replyBackoff.Delay(x.tries, 0.5))
-	case x.delayed && cannotDelay(err):
+	case e.delayed && cannotDelay(err):
 		c.undelayed(x, err)
-	case errors.Is(err, broker.ErrInvalid) && !errors.Is(err, broker.ErrTooLarge) && (shorten(x.outgoing) || strip(x.outgoing)):
+	case errors.Is(err, broker.ErrInvalid) && !errors.Is(err, broker.ErrTooLarge) && (shorten(e.outgoing) || strip(e.outgoing)):
 		c.pool.log.Warn("the broker refused a retry or dead letter, publishing it with fewer headers", c.pool.logAttrs(x, "err", err)...)
-		c.publish(x)
+		e.after = 0
 	default:
-		c.tryLater(x, x.outgoing, err)
+		c.tryLater(x, e.outgoing, err)
 	}
 }
 
 func (c *republisher) tryLater(x *run, p *broker.Publication, err error) {
-	x.tries++
+	e := x.end
+	e.tries++
 	if errors.Is(err, broker.ErrUnroutable) {
 		c.pool.send(c.pool.broker, &redeclare{c.pool, p.Exchange == "" && p.RoutingKey == c.pool.Queue.Name})
 	}
-	wait := republishBackoff.Delay(x.tries, 0.5)
+	e.after = republishBackoff.Delay(e.tries, 0.5)
 	c.pool.setProblem(err)
-	attrs := c.pool.logAttrs(x, "exchange", p.Exchange, "routing_key", p.RoutingKey, "err", err, "retry_in", wait)
+	attrs := c.pool.logAttrs(x, "exchange", p.Exchange, "routing_key", p.RoutingKey, "err", err, "retry_in", e.after)
 	if x.verdict.followUps != nil {
 		c.pool.log.Error("cannot publish a job that the task has sent, keeping its message", attrs...)
 	} else {
 		c.pool.log.Error("cannot publish a retry or dead letter, keeping the original message unacknowledged", attrs...)
 	}
-	c.wait(x, publishing, wait)
 }
 
 // undelayed handles a retry that the delay queues did not accept. They may have been deleted, so it
 // first tries to declare them again. If that fails, the retry waits in this process, unless the
 // policy is DelayDurable.
 func (c *republisher) undelayed(x *run, err error) {
-	d := &c.pool.delays
+	d, e := &c.pool.delays, x.end
 	_, refused := errors.AsType[*delayQueueError](err)
 	if c.pool.Queue.Declare == broker.DeclareCreate {
 		c.pool.ladder.incomplete.Store(true)
 		c.pool.ladder.declared.Store(false)
 		d.exits.Store(false)
-		if !refused && x.tries == 0 {
-			x.tries++
-			c.publish(x)
+		if !refused && e.tries == 0 {
+			e.tries, e.after = 1, 0
 			return
 		}
 	}
 	what := fmt.Errorf("%w: messages cannot wait on the broker before they are tried again; %s", err, remedy(err))
 	policy := c.pool.policyOf(x)
 	if policy.Delay == DelayDurable {
-		c.tryLater(x, x.outgoing, what)
+		c.tryLater(x, e.outgoing, what)
 		return
 	}
 	if d.pause.Swap(&delayPause{time.Now().Add(pauseTime), what}) == nil {
 		c.pool.log.Warn("retries wait in this process, with their deliveries unsettled", "queue", c.pool.Queue.Name, "err", what)
 	}
 	c.pool.setProblem(what)
-	x.delayed = false
-	routeDirect(x.outgoing, nextQueue(c.pool), x.message.Expiration)
-	x.verdict.after = policy.inMemory(x.verdict.after)
-	if c.draining {
-		c.publish(x)
-		return
+	routeDirect(e.outgoing, nextQueue(c.pool), x.message.Expiration)
+	if e.delayed, e.Delay, e.after = false, true, policy.inMemory(x.verdict.after); c.draining {
+		e.after = 0
 	}
-	c.wait(x, onHold, x.verdict.after)
 }
 
 // confirmed records that the broker has confirmed a message. It clears the pool's publishing error,
 // and the error about the delay queues if the message went there.
 func (c *republisher) confirmed(x *run) {
 	d := &c.pool.delays
-	if x.delayed && d.pause.Swap(nil) != nil {
+	if x.end.delayed && d.pause.Swap(nil) != nil {
 		c.pool.log.Info("retries wait on the broker again", "queue", c.pool.Queue.Name)
 	}
-	if s := x.verdict.followUps; s != nil {
-		c.confirmedJobs(s.jobs)
-	}
+	c.confirmedJobs(x.end.followUps.jobs)
 	c.pool.unconfirmed.touch()
 	c.pool.problem.Store(nil)
 	if pause := d.pause.Load(); pause != nil {
 		c.pool.setProblem(pause.why)
 	}
-}
-
-// drain immediately publishes the retries that wait in the router. Requeueing the originals would
-// lose the count of their failed attempts.
-func (c *republisher) drain() {
-	c.draining = true
-	c.ledger.each(func(x *run) {
-		if x.stage == onHold {
-			x.timer.Stop()
-			c.publish(x)
-		}
-	})
 }
 
 // stop starts no more publications, and records those that still await a confirm. If the router ended
@@ -229,7 +203,7 @@ func (c *republisher) drain() {
 func (c *republisher) stop() {
 	c.pending = map[*run]bool{}
 	c.ledger.each(func(x *run) {
-		if x.stage == publishing && x.timer == nil {
+		if x.stage == publishing && x.end.timer == nil {
 			c.pending[x] = true
 		}
 	})
@@ -277,11 +251,10 @@ func (c *unconfirmedCount) read() (n int64, since time.Time) {
 }
 
 // followUps holds the jobs that a successful task sent, and the next step of its chain. The broker
-// must confirm them before the task's message is acked. They are part of the verdict, so they survive
-// a lost connection and the task need not run again. Only the router uses them.
+// must confirm them before the task's message is acked. They outlive a lost connection, so the task
+// need not run again.
 type followUps struct {
 	jobs      []childJob // jobs that the broker has not confirmed yet
-	result    *result    // the task's result, which is sent to the caller after the jobs
 	continues bool       // the chain continues, and a later step sends the reply
 	next      string     // the id of the chain's next step
 	broken    *job.Reply // the reply to send if the chain's next step cannot be delivered
@@ -305,17 +278,17 @@ func (s *followUps) publications() []*broker.Publication {
 	return all
 }
 
-// beginFollowUps publishes the jobs of a task. It checks their queues against Pool.SendTo, so that a
-// publisher of a chain or the author of a worker cannot reach every queue that this instance may
-// write to.
-func (c *republisher) beginFollowUps(x *run) {
-	for i := range x.verdict.followUps.jobs {
-		j := &x.verdict.followUps.jobs[i]
+// checkFollowUps checks the queues of a task's jobs against Pool.SendTo, so that a publisher of a chain
+// or the author of a worker cannot reach every queue that this instance may write to.
+func (c *republisher) checkFollowUps(x *run) {
+	s := &x.end.followUps
+	s.jobs = slices.Clone(s.jobs)
+	for i := range s.jobs {
+		j := &s.jobs[i]
 		if !j.dead && c.pool.pools.reader(j.queue) == nil && !matches(c.pool.SendTo, j.queue) {
 			c.undelivered(x, j, fmt.Errorf("no pool of this instance has the queue %q, and send_to of the pool %q does not name it", j.queue, c.pool.Name))
 		}
 	}
-	c.publish(x)
 }
 
 // undelivered turns a child job into a dead letter, which a replay sends to the job's queue. The
@@ -327,18 +300,19 @@ func (c *republisher) undelivered(x *run, j *childJob, err error) {
 	j.Publication, j.dead = *deadLetter(&broker.Delivery{Properties: j.Properties, Body: j.Body}, c.pool, &v, time.Now()), true
 	j.Headers[job.HeaderQueue] = j.queue
 	c.pool.counters.undelivered.Add(1)
-	if c.pool.Store && j.MessageID == x.verdict.followUps.next {
+	if c.pool.Store && j.MessageID == x.end.followUps.next {
 		c.pool.recordBrokenChain(j, failureOf(&v))
 	}
 	if j.ReplyTo != "" {
-		x.verdict.followUps.broken = &job.Reply{ID: j.MessageID, State: job.Failed, Error: failureOf(&v)}
+		x.end.followUps.broken = &job.Reply{ID: j.MessageID, State: job.Failed, Error: failureOf(&v)}
 	}
 }
 
 // refusedJobs handles a partly failed publication; errs has an entry for each job. Only the failed
-// jobs are published again. Otherwise one full queue would fill the other queues with duplicates.
-func (c *republisher) refusedJobs(x *run, errs []error) {
-	s := x.verdict.followUps
+// jobs are published again. Otherwise one full queue would fill the other queues with duplicates. It
+// returns an error if a job can never be published.
+func (c *republisher) refusedJobs(x *run, errs []error) error {
+	s := &x.end.followUps
 	var left []childJob
 	var later error // why some jobs must be retried later
 	var waits broker.Publication
@@ -348,21 +322,18 @@ func (c *republisher) refusedJobs(x *run, errs []error) {
 			c.confirmedJobs(s.jobs[i : i+1])
 			continue
 		case errors.Is(err, broker.ErrInvalid):
-			x.verdict = new(unsent(x.verdict.attempt, fmt.Errorf("the job %q: %w", j.Type, err)))
-			c.begin(x)
-			return
-		case !j.dead && isUndeliverable(err) && (x.tries >= declareTries || c.pool.pools.reader(j.queue) == nil):
+			return fmt.Errorf("the job %q: %w", j.Type, err)
+		case !j.dead && isUndeliverable(err) && (x.end.tries >= declareTries || c.pool.pools.reader(j.queue) == nil):
 			c.undelivered(x, j, fmt.Errorf("the queue %q does not exist, or this user may not publish to it: %w", j.queue, err))
 		default:
 			later, waits = fmt.Errorf("the job %q for the queue %q: %w", j.Type, j.queue, err), j.Publication
 		}
 		left = append(left, s.jobs[i])
 	}
-	if s.jobs = left; later != nil {
+	if s.jobs, x.end.after = left, 0; later != nil {
 		c.tryLater(x, &waits, later)
-	} else {
-		c.publish(x)
 	}
+	return nil
 }
 
 // declareTries is how often an unroutable job is retried when a pool of this instance is about to

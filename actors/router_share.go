@@ -54,9 +54,13 @@ func (d *dispatcher) withdrawIfServed() {
 	d.wantsSlot = false
 }
 
-// leave releases what enter has acquired for x, once its task has ended or was revoked.
-func (p *pool) leave(x *run) {
-	p.throttle.leave(x)
+// leave releases what enter has acquired for x, once its task has ended or was revoked. A task that
+// has not started does not count towards any rate limit.
+func (p *pool) leave(x *run, started bool) {
+	if !started {
+		p.RateLimits.refund(x.message)
+	}
+	p.throttle.leave(x, started)
 	if slots := p.sharedSlots(); slots != nil {
 		slots.Release()
 	}

@@ -1,6 +1,8 @@
 package actors
 
 import (
+	"cmp"
+	"slices"
 	"time"
 
 	"github.com/asynkron/protoactor-go/actor"
@@ -32,12 +34,31 @@ func (r *router) onRequeueWaiting(m *requeueWaiting) {
 
 // requeueWaiting requeues the runs that have not started and for which of returns true.
 func (r *router) requeueWaiting(of func(*run) bool) {
+	var list []*run
 	r.ledger.each(func(x *run) {
 		if of(x) && (x.stage == waiting || x.stage == assigned && r.workers.revoke(x)) {
-			r.settle(x, broker.Requeue)
+			list = append(list, x)
 		}
 	})
+	// A quorum queue redelivers messages in the order in which they were requeued.
+	slices.SortFunc(list, func(a, b *run) int { return cmp.Compare(a.number, b.number) })
+	for _, x := range list {
+		r.settle(x, broker.Requeue)
+	}
 	r.dispatch()
+}
+
+// onUnread requeues the deliveries that a cancelled consumer had buffered, after the older ones that
+// wait in the router.
+func (r *router) onUnread(m *unreadDeliveries) {
+	if !r.takes() {
+		r.requeueWaiting(func(*run) bool { return true })
+	}
+	for _, tag := range m.tags {
+		if m.from.consumer.Settle(tag, broker.Requeue) != nil {
+			m.from.generation.watermark.Done(1)
+		}
+	}
 }
 
 // closeRetired asks the broker actor to close a cancelled consumer once its last delivery is settled.
@@ -52,7 +73,12 @@ func (r *router) closeRetired(s *subscription) {
 func (r *router) onDrain() {
 	r.draining = true
 	r.requeueWaiting(func(*run) bool { return true })
-	r.republisher.drain()
+	r.republisher.draining = true
+	r.ledger.each(func(x *run) {
+		if x.stage == onHold { // requeueing the original would lose the count of its failed attempts
+			r.onDue(x)
+		}
+	})
 	tellStopping(r.pool)
 	r.checkDrained()
 }

@@ -8,7 +8,9 @@ import (
 
 	"github.com/magne-actors/magne-actors/actors/internal/credit"
 	"github.com/magne-actors/magne-actors/actors/internal/redelivery"
+	"github.com/magne-actors/magne-actors/actors/internal/trial"
 	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/internal/crashlog"
 	"github.com/magne-actors/magne-actors/task"
 )
 
@@ -35,8 +37,9 @@ type subscription struct {
 	isolated   atomic.Bool // the consumer was cancelled because it has deliveries near the ack timeout
 
 	// Owned by the router.
-	open    int  // deliveries that are neither settled nor lost
-	retired bool // the consumer is to be closed when open is 0
+	open    int           // deliveries that are neither settled nor lost
+	oldest  time.Duration // once the consumer has timed out: the age of its oldest delivery
+	retired bool          // the consumer is to be closed when open is 0
 }
 
 // generation holds what lasts for one incarnation of a router: the count of its deliveries in flight,
@@ -72,7 +75,6 @@ type run struct {
 	runResult
 	runAssignment
 	runTracking
-	republishState
 }
 
 // runProgress is written by the task's goroutine. Any goroutine may read it once task is set.
@@ -81,6 +83,7 @@ type runProgress struct {
 	began  time.Time
 	record atomic.Pointer[record] // nil unless the job is being claimed in the store, or has been
 	waits  atomic.Bool            // the task waits for its worker process. The slot resets began, then clears this
+	logged *crashlog.Entry        // the task's entry in the crash log while it runs; only its goroutines use it
 	alive  atomic.Uint32          // for how long after began the task is known to be alive, in units of aliveUnit
 }
 
@@ -99,10 +102,11 @@ type runAssignment struct {
 	key       redelivery.Key // identifies redeliveries of the message; zero if nothing does
 	deaths    int            // worker processes that have died while running the task
 	groupSize int            // the most suspects that may run in one process with it, including itself; 0 if it is no suspect
+	permitted time.Duration  // when it asked the throttle for its permit, measured from the start of the pool
 	worker    int            // index of the assigned worker
 	summed    bool           // sum has been computed already
 	isolated  bool           // it runs on a worker that is reserved for suspects
-	suspicion suspicion      // whether it may be a poison message; set by ledger.suspect
+	trial     *trial.Trial   // not nil if it was running when the instance crashed, and may be the cause
 }
 
 // runTracking is used only by the router.
@@ -110,7 +114,9 @@ type runTracking struct {
 	index      int // position in the ledger
 	deliveries []delivery
 	first      [1]delivery // backing array for deliveries, which usually has one element
+	end        *ending     // nil until the run has a verdict that takes more than an ack
 	stage      stage
+	timedOut   bool       // the broker has taken a delivery back at its consumer timeout
 	early      bool       // the deliveries were acked before the task ended; see task.Settle
 	owed       bool       // that early ack failed, so the message will be redelivered
 	adopted    bool       // its delivery was lost, and a redelivery has joined it
@@ -119,15 +125,6 @@ type runTracking struct {
 	until      time.Time  // when the task is abandoned; zero means never
 	queue      *waitQueue // the queue that the run waits in, or nil
 	prev, next *run       // neighbours in that queue
-}
-
-// republishState tracks the retry or dead letter of a run. Only the router uses it.
-type republishState struct {
-	outgoing *broker.Publication // the retry or dead letter
-	delayed  bool                // outgoing goes through the delay queues
-	copied   bool                // the broker has confirmed outgoing
-	tries    int                 // failed attempts to publish
-	timer    *time.Timer         // fires when it is time to publish
 }
 
 // stage is the router's view of a run's progress.
@@ -142,17 +139,16 @@ const (
 	publishing              // its retry, dead letter, child jobs or reply are being published
 )
 
-// Runs share these verdicts, so they must not be modified. With them, a task that succeeds allocates
+// Runs share these verdicts. With them, a task that succeeds allocates
 // 448 bytes for its run, instead of 640 for a run that contains its verdict.
 var (
 	noVerdict    = new(verdict)
 	firstSuccess = &verdict{action: ackIt, attempt: 1}
 )
 
-// setVerdict gives x a verdict that equals v. A call and a job with a record need their own, because
-// the router adds the reply and the record to it.
+// setVerdict gives x a verdict that equals v.
 func (x *run) setVerdict(v *verdict) {
-	if v.acksAtOnce() && v.attempt == 1 && v.reason == "" && !v.unconfirmed && !x.isCall() && !x.generation.pool.Store {
+	if v.acksAtOnce() && v.attempt == 1 && v.reason == "" && !v.unconfirmed {
 		x.verdict = firstSuccess
 	} else {
 		x.verdict = new(*v)
@@ -176,7 +172,7 @@ func newRun(d *broker.Delivery, from *subscription, arrived time.Duration) *run 
 // generation, because the context of an earlier router has been cancelled.
 func (x *run) renewed(current *generation) *run {
 	fresh := &run{message: x.message, generation: current, fairKey: x.fairKey}
-	fresh.number, fresh.key, fresh.deaths, fresh.warned, fresh.suspicion = x.number, x.key, x.deaths, x.warned, x.suspicion
+	fresh.number, fresh.key, fresh.deaths, fresh.warned, fresh.trial = x.number, x.key, x.deaths, x.warned, x.trial
 	fresh.groupSize, fresh.verdict = x.groupSize, noVerdict
 	fresh.deliveries = append(fresh.first[:0], x.deliveries...)
 	x.deliveries = nil

@@ -42,9 +42,8 @@ type record struct {
 	claim   *store.Claim // nil if the run must not change the record
 	claimed time.Time    // when the store answered; zero until then
 	leased  atomic.Bool  // the record says that this run is running
-	written atomic.Bool  // outcome has been committed
 
-	outcome *store.Outcome // the final outcome, once it is certain; only the router uses it
+	final bool // the final outcome is being written; only the router uses it
 }
 
 // claim reports whether the task of x may run. Otherwise it sets v. It blocks until the store has

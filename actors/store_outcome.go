@@ -3,7 +3,6 @@ package actors
 import (
 	"time"
 
-	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/internal/job"
 	"github.com/magne-actors/magne-actors/store"
 )
@@ -15,31 +14,19 @@ import (
 // recorded tells the router that the final outcome of a run has been committed.
 type recorded run
 
-// noteVerdict attaches the record to the verdict, so that both outlive a lost delivery. It writes the
-// outcome unless something has to be published first.
-func (x *run) noteVerdict() {
-	switch v := x.verdict; {
-	case v.action == ackIt && v.followUps == nil, v.record != nil && v.record.outcome != nil:
-		x.writeOutcome()
-	case v.action == ackIt, v.action == deadLetterIt:
-		v.record = x.recordOf()
-	case x.early: // concludeEarly may turn the verdict into a dead letter
-	default:
-		x.releaseClaim()
-	}
-}
-
-// recordOf returns the record of x, or nil if it has none. A job that has ended before it could be
-// claimed gets a record too, because somebody may be waiting for it.
-func (x *run) recordOf() *record {
+// recordToWrite returns the record that gets the final outcome of x, or nil if there is none. A job that
+// has ended before it could be claimed gets a record too, because somebody may be waiting for it.
+func (x *run) recordToWrite() *record {
 	v, d, p := x.verdict, x.message, x.generation.pool
-	if v.record != nil {
-		return v.record
-	}
-	if r := x.record.Load(); r != nil {
+	switch r := x.record.Load(); {
+	case v.action == retryIt:
+		x.releaseClaim()
+		return nil
+	case r != nil && r.claim == nil:
+		return nil
+	case r != nil:
 		return r
-	}
-	if v.action != deadLetterIt && v.reason != reasonExpired || store.CheckID(d.MessageID) != nil {
+	case v.action != deadLetterIt && v.reason != reasonExpired, store.CheckID(d.MessageID) != nil:
 		return nil
 	}
 	j := store.Job{ID: d.MessageID, Queue: p.Queue.Name, Task: d.Type, Attempt: v.attempt, Node: p.node}
@@ -50,7 +37,7 @@ func (x *run) recordOf() *record {
 // write: if the next attempt arrives before it, that attempt is deferred.
 func (x *run) releaseClaim() {
 	r := x.record.Load()
-	if r == nil || r.outcome != nil || !r.leased.Swap(false) {
+	if r == nil || r.final || !r.leased.Swap(false) {
 		return
 	}
 	o := store.Outcome{State: store.Waiting}
@@ -64,60 +51,24 @@ func (x *run) releaseClaim() {
 	x.generation.pool.records.Finish(r.claim, o, nil)
 }
 
-// writeOutcome begins to write the final outcome of x, if it has one that is not written yet. The
-// write continues if the delivery is lost. A redelivery then repeats it, to learn when it has ended.
+// writeOutcome begins to write the final outcome of x. The router gets recorded when it is committed.
 func (x *run) writeOutcome() {
-	v, p := x.verdict, x.generation.pool
-	if v.action != ackIt && v.action != deadLetterIt {
-		return
-	}
-	r := x.recordOf()
-	if r == nil || r.claim == nil || r.written.Load() {
-		return
-	}
-	if v.record = r; r.outcome == nil {
-		r.outcome = finalOutcome(x)
-	}
-	p.records.Finish(r.claim, *r.outcome, func(written bool) {
+	r, p := x.end.record, x.generation.pool
+	r.final = true
+	p.records.Finish(r.claim, x.end.finalOutcome(), func(written bool) {
 		if r.leased.Swap(false) && !written {
 			p.log.Warn("the outcome of a job is not recorded, because its lease had expired and another worker has claimed it", p.logAttrs(x)...)
 		}
-		r.written.Store(true)
 		p.toRouter((*recorded)(x))
 	})
 }
 
-func finalOutcome(x *run) *store.Outcome {
-	if s := x.verdict.followUps; s != nil && s.continues {
-		return &store.Outcome{State: store.Done, Next: s.next}
+func (e *ending) finalOutcome() store.Outcome {
+	if e.followUps.continues {
+		return store.Outcome{State: store.Done, Next: e.followUps.next}
 	}
-	a := outcomeOf(x, "")
-	return &store.Outcome{State: store.State(a.State), Result: a.Result, Error: (*store.Failure)(a.Error)}
-}
-
-// awaitsRecord reports whether the outcome of x is still being written, and if so keeps x until it
-// has been.
-func (r *router) awaitsRecord(x *run) bool {
-	record := x.verdict.record
-	if record == nil || record.outcome == nil || record.written.Load() {
-		return false
-	}
-	r.republisher.move(x, recording)
-	return true
-}
-
-// onRecorded replies to x and acks it.
-func (r *router) onRecorded(x *run) {
-	switch {
-	case !r.ledger.has(x) || x.stage != recording:
-	case r.hasNoDelivery(x):
-		r.endUnsettled(x)
-	case x.verdict.reply != nil:
-		x.tries = 0
-		r.republisher.publish(x)
-	default:
-		r.settle(x, broker.Ack)
-	}
+	a := e.outcome()
+	return store.Outcome{State: store.State(a.State), Result: a.Result, Error: (*store.Failure)(a.Error)}
 }
 
 // recordBrokenChain records that the next step of a chain has become a dead letter without reaching

@@ -156,6 +156,8 @@ func (s *System) openHost() (err error) {
 // credentials of the first connection, and a *supervisor.ExhaustedError if the root supervisor gives
 // up.
 func (s *System) Run(ctx context.Context) error {
+	s.crashes.open(s.opts.CrashDir, s.pools.all(), s.log)
+	defer s.crashes.log.Close()
 	defer s.system.Close()
 	if s.host != nil {
 		defer s.host.Close()
@@ -178,6 +180,7 @@ func (s *System) Run(ctx context.Context) error {
 	case <-ctx.Done():
 	case <-s.abort:
 	}
+	s.crashes.log.Close() // a kill at the end of a grace period is no evidence against a job
 	d := drainer{s, ended}
 	over, early := d.run()
 	stopRoot()

@@ -152,7 +152,7 @@ type counters struct {
 // count counts a settlement of x.
 func (c *counters) count(x *run, v broker.Verdict) {
 	switch {
-	case v.Returns(), x.verdict.reason == reasonReturned:
+	case v.Returns():
 		c.requeued.Add(1)
 	case x.verdict.reason == reasonTurn:
 		c.deferred.Add(1)
@@ -213,9 +213,7 @@ func (p *pool) stats() PoolStats {
 		s.Abandoned += w.abandoned.Load()
 	}
 	s.Workers, s.Liveness = p.up.Load(), p.liveness()
-	if owner := p.crashes.alone.Load(); owner != nil {
-		s.AloneIn = owner.Name
-	}
+	s.AloneIn = p.crashes.trials.Alone(time.Now())
 	s.Reorders = p.Fair != "" || p.Queue.MaxPriority() > 0
 	p.outcomes.fill(&s, time.Now())
 	s.Copies, s.CopiesSince = p.unconfirmed.read()

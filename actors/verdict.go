@@ -9,7 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/internal/restart"
 	"github.com/magne-actors/magne-actors/supervisor/process"
 	"github.com/magne-actors/magne-actors/task"
@@ -26,7 +25,8 @@ const (
 	reassignIt   // the task did not start, so assign it to another worker
 )
 
-// verdict is the outcome of one attempt, and says what the router does with the delivery.
+// verdict is the outcome of one attempt, and says what the router does with the delivery. It does not
+// change once a run has it.
 type verdict struct {
 	action      action
 	attempt     int           // number of this attempt, from 1
@@ -45,22 +45,14 @@ type verdict struct {
 	noReply     bool          // a later step of the chain replies to the caller
 	crash       bool          // err also crashes the worker actor
 	followUps   *followUps    // for ackIt: jobs to publish before the ack, or nil
-	record      *record       // where the final outcome is written before the ack, or nil
 
 	// unconfirmed means that the task has published a message on its own connection without getting a
 	// confirm. The verdict then holds only for the delivery that the task ran for.
 	unconfirmed bool
 	rejection   rejection // for deadLetterIt
-
-	// For reasonReturned: the values to record in the republished message's headers.
-	returns uint8
-	suspect bool
-
-	// reply is set when the reply to the caller is all that remains to be published.
-	reply *broker.Publication
 }
 
-func (v *verdict) acksAtOnce() bool { return v.action == ackIt && v.followUps == nil && v.reply == nil }
+func (v *verdict) acksAtOnce() bool { return v.action == ackIt && v.followUps == nil }
 
 // isResult reports whether the verdict is worth storing for a redelivery, which it is not if the job
 // is only requeued or reassigned, or if a message that its task has published may be lost.
@@ -114,7 +106,8 @@ const (
 	reasonExpired     = "expired"      // the job failed, and expired before its next attempt
 	reasonUndelivered = "undelivered"  // a child job could not reach its queue
 
-	reasonInstanceLost = "instance_lost" // the whole instance crashed repeatedly while running the job
+	reasonInstanceLost = "instance_lost"    // the whole instance crashed repeatedly while running the job
+	reasonAckTimeout   = "consumer_timeout" // the job keeps outlasting the broker's time limit for an ack
 
 	reasonIDReused  = "id_reused"  // the store has the id for a job with another task or other arguments
 	reasonInvalidID = "invalid_id" // no record in the store can have the id
@@ -260,6 +253,21 @@ func (p *pool) verdictOnLoss(x *run, v verdict, lost *process.LostError) verdict
 // does not run the task. It records the failure where the publisher's framework looks for results.
 func (v *verdict) reportCrashToWorker() {
 	v.action, v.reason, v.after, v.uncounted, v.deaths = retryIt, "", 0, true, 1
+}
+
+// afterEarlyAck returns the verdict for the task m, which acked its message before it ended. That
+// message cannot be requeued, and must not run again unless the task has asked for it.
+func (v verdict) afterEarlyAck(m *task.Message) *verdict {
+	switch {
+	case v.action == ackIt, v.action == deadLetterIt, v.snoozes > 0:
+	case v.crashReport == "":
+		v.action, v.reason = deadLetterIt, exhausted(v.kind, v.err)
+	case m.Published != nil && m.Lost == 0:
+		v.reportCrashToWorker()
+	default:
+		v.action, v.reason = deadLetterIt, reasonLost
+	}
+	return &v
 }
 
 // judgeCrash decides about a task whose worker process has died. earlier is the number of crashes that

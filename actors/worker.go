@@ -249,9 +249,13 @@ func (w *worker) finish(x *run, v *verdict, panicked any) {
 		endSpan(x, v)
 	}
 	w.row.running.Add(-1)
-	w.pool.leave(x)
+	started := x.task.Load() != nil && v.action != reassignIt && !x.waits.Load()
+	w.pool.leave(x, started)
+	if x.task.Load() != nil {
+		w.pool.crashes.log.End(x.logged, started && v.isResult())
+	}
 	x.ended = time.Now()
-	if x.task.Load() != nil && v.action != reassignIt && !x.waits.Load() {
+	if started {
 		if v.reason == reasonCancelled {
 			w.pool.outcomes.cancelled.Add(1)
 		}
@@ -320,6 +324,7 @@ func (p *pool) setUp(x *run, v *verdict) bool {
 	}
 	x.began = time.Now()
 	x.waits.Store(p.Mode == Process)
+	x.logged = p.crashes.log.Begin(p.crashKey(x.message))
 	x.task.Store(m)
 	if p.overrides.cancels(x) { // checked after the Store, so that a later cancellation finds the task running
 		v.action, v.attempt, v.reason, v.err = deadLetterIt, m.Attempt, reasonCancelled, ErrCancelled

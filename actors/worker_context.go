@@ -171,7 +171,7 @@ func (t *taskContext) succeeded(m *task.Message) verdict {
 	if list == nil && len(m.Then) == 0 {
 		return verdict{action: ackIt, attempt: m.Attempt}
 	}
-	s := &followUps{result: t.result.Load(), continues: len(m.Then) > 0}
+	s := &followUps{continues: len(m.Then) > 0}
 	for now := time.Now().Truncate(time.Second); list != nil; list = list.before {
 		// The jobs count as sent now. With the time of Send, a unique job could be dropped in favour of
 		// a run that has missed the task's later changes.

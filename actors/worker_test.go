@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"log/slog"
 	"runtime"
 	"runtime/debug"
 	"slices"
@@ -159,24 +158,15 @@ func TestTheTimeoutOfATaskEndsWithIt(t *testing.T) {
 	})
 }
 
-// The router modifies the verdict of a call and of a job with a record.
 func TestOnlyAPlainFirstSuccessSharesItsVerdict(t *testing.T) {
-	for name, c := range map[string]struct {
-		v       verdict
-		replyTo string
-		store   bool
-	}{
-		"plain":          {v: *firstSuccess},
-		"call":           {v: *firstSuccess, replyTo: "replies"},
-		"record":         {v: *firstSuccess, store: true},
-		"second attempt": {v: verdict{action: ackIt, attempt: 2}},
-		"expired":        {v: verdict{action: ackIt, attempt: 1, reason: reasonExpired}},
-		"child jobs":     {v: verdict{action: ackIt, attempt: 1, followUps: new(followUps)}},
+	for name, v := range map[string]verdict{
+		"plain":          *firstSuccess,
+		"second attempt": {action: ackIt, attempt: 2},
+		"expired":        {action: ackIt, attempt: 1, reason: reasonExpired},
+		"child jobs":     {action: ackIt, attempt: 1, followUps: new(followUps)},
 	} {
-		p := newPool(withQueue(Pool{Workers: 1, Slots: 1, High: 1}), slog.New(slog.DiscardHandler))
-		p.Store = c.store
-		x := &run{message: &broker.Delivery{Properties: broker.Properties{ReplyTo: c.replyTo}}, generation: &generation{pool: p}}
-		x.setVerdict(&c.v)
+		x := new(run)
+		x.setVerdict(&v)
 		if shared := x.verdict == firstSuccess; shared != (name == "plain") {
 			t.Errorf("%s: shared is %t", name, shared)
 		}

@@ -109,10 +109,13 @@ type Source struct {
 // Republish makes a consumer replace repeatedly requeued messages with copies, so that they do not
 // reach the queue's delivery limit.
 //
-// A message is requeued in place (with basic.nack) only if [Delivery.Returns] is 0 and it has no
-// [HeaderSuspect]. When any other message is settled with Requeue or is unsettled at Close, the
-// consumer publishes [Delivery.Republication] and acks the original after the confirm.
+// A message is requeued in place (with basic.nack) unless it is [Delivery.NearLimit] or has
+// [HeaderSuspect]. When such a message is settled with Requeue or is unsettled at Close, the consumer
+// publishes [Delivery.Republication] with [HeaderReturns], and acks the original after the confirm.
 type Republish struct {
+	// Limit is the queue's delivery limit. With 0, a message is requeued in place only once.
+	Limit int
+
 	// Failed, if not nil, is called when n messages are requeued in place because republishing them
 	// failed. It runs on a goroutine of the consumer and must not block.
 	Failed func(n int, err error)

@@ -7,11 +7,11 @@ import (
 
 // Headers of messages that have been requeued or republished.
 const (
-	// HeaderReturns counts the times a message was requeued before it was republished. Republishing
-	// resets the broker's own count.
+	// HeaderReturns marks a republished message as one that has been delivered before. Release 0.3.0
+	// counts its returns there. Later releases write 0.
 	HeaderReturns = "x-magne-returns"
-	// HeaderSuspect marks a message that may have crashed an instance. A consumer with
-	// [Source.Republish] always republishes such a message instead of requeueing it.
+	// HeaderSuspect marks a message that release 0.3.0 suspects of crashing an instance. That release
+	// takes each return of it for a crash, so a consumer with [Source.Republish] never requeues it.
 	HeaderSuspect = "x-magne-suspect"
 	// HeaderRoute preserves the original exchange and routing key of a republished message, as the
 	// first two strings of a list. See [Delivery.RestoreRoute].
@@ -32,6 +32,35 @@ func (d *Delivery) Returns() int {
 		n += max(1, counter(d.Headers[headerDeliveryCount]), counter(d.Headers[headerAcquiredCount]))
 	}
 	return n
+}
+
+// DefaultDeliveryLimit is the delivery limit of a quorum queue from RabbitMQ 4.0 on, unless an argument
+// or a policy sets another.
+const DefaultDeliveryLimit = 20
+
+// DeliveryLimit returns the delivery limit that q is declared with, or else [DefaultDeliveryLimit]. A
+// policy may set a lower one, which a client cannot see.
+func (q *Queue) DeliveryLimit() int {
+	if n := counter(q.Args["x-delivery-limit"]); n > 0 && q.Declare != DeclarePassive {
+		return n
+	}
+	return DefaultDeliveryLimit
+}
+
+// ReturnsLeft returns how often the message can still return to a queue with that delivery limit. A
+// classic queue does not count returns, and RabbitMQ 4.3 counts only those that use up the limit.
+func (d *Delivery) ReturnsLeft(limit int) int {
+	if !d.Redelivered { // any counter was copied from another message
+		return limit
+	}
+	return limit - counter(d.Headers[headerDeliveryCount])
+}
+
+// NearLimit reports whether the message has to be republished instead of requeued. A few returns are
+// kept in reserve for crashes and lost connections.
+func (d *Delivery) NearLimit(limit int) bool {
+	const reserve = 5
+	return d.ReturnsLeft(limit) <= min(reserve, limit/2, limit-1)
 }
 
 // counter returns the value of a counter header, or 0 if it is not a positive integer.

@@ -176,36 +176,37 @@ type Backoff struct {
 // Pool is one queue and the workers that serve it. All defaults are filled in;
 // what does not apply to its Mode is zero.
 type Pool struct {
-	Name         string `mapstructure:"-"`
-	Queue        string
-	Codec        string
-	App          string // the Celery or Dramatiq application; empty: none
-	Declare      string
-	Arguments    map[string]any `mapstructure:"queue_arguments"`
-	Durable      *bool          // nil: the codec's default
-	Exchange     *Exchange      // nil: the codec's default
-	Priorities   int            // the highest priority; 0: no priorities
-	Fair         Fair
-	Throttle     string // a key of File.Throttles; empty: none
-	Mode         string
-	Workers      int // 0 with Size
-	Slots        int // 0 with mode process
-	Watermarks   Watermarks
-	Timeout      Timeout
-	AbandonAfter time.Duration `mapstructure:"abandon_after"`
-	MaxBody      int           `mapstructure:"max_body"` // bytes
-	Retry        Retry
-	Intensity    int
-	Period       time.Duration
-	OnPanic      string   `mapstructure:"on_panic"`
-	SendTo       []string `mapstructure:"send_to"`
-	Dedup        string
-	Store        bool              // the pool keeps a record of each job
-	Unique       map[string]string // an actors.Key by task name
-	OnExhausted  string            `mapstructure:"on_exhausted"`
-	Restart      string
-	Shutdown     time.Duration   // may be supervisor.Infinity or supervisor.BrutalKill
-	Tasks        map[string]Task // by task name; empty: the program brings handlers
+	Name          string `mapstructure:"-"`
+	Queue         string
+	Codec         string
+	App           string // the Celery or Dramatiq application; empty: none
+	Declare       string
+	Arguments     map[string]any `mapstructure:"queue_arguments"`
+	Durable       *bool          // nil: the codec's default
+	Exchange      *Exchange      // nil: the codec's default
+	DeliveryLimit int            `mapstructure:"delivery_limit"` // 0: what the queue is declared with, or RabbitMQ's default
+	Priorities    int            // the highest priority; 0: no priorities
+	Fair          Fair
+	Throttle      string // a key of File.Throttles; empty: none
+	Mode          string
+	Workers       int // 0 with Size
+	Slots         int // 0 with mode process
+	Watermarks    Watermarks
+	Timeout       Timeout
+	AbandonAfter  time.Duration `mapstructure:"abandon_after"`
+	MaxBody       int           `mapstructure:"max_body"` // bytes
+	Retry         Retry
+	Intensity     int
+	Period        time.Duration
+	OnPanic       string   `mapstructure:"on_panic"`
+	SendTo        []string `mapstructure:"send_to"`
+	Dedup         string
+	Store         bool              // the pool keeps a record of each job
+	Unique        map[string]string // an actors.Key by task name
+	OnExhausted   string            `mapstructure:"on_exhausted"`
+	Restart       string
+	Shutdown      time.Duration   // may be supervisor.Infinity or supervisor.BrutalKill
+	Tasks         map[string]Task // by task name; empty: the program brings handlers
 
 	// Process is the worker program. Process, MaxLost and Logs apply only to the modes process and
 	// oneshot.

@@ -141,7 +141,7 @@ func (f *File) pool(p *Pool, log *slog.Logger, mux *task.Mux) (actors.Pool, erro
 	if f.autoWatermarks(p) {
 		o.Rise = actors.UsualRise
 	}
-	o.Store, o.Unique = p.Store, p.uniqueKeys()
+	o.Store, o.Unique, o.DeliveryLimit = p.Store, p.uniqueKeys(), p.DeliveryLimit
 	o.SendTo = append(o.SendTo, p.SendTo...)
 	if p.Dedup == "off" {
 		o.Dedup = actors.DedupOff

@@ -38,6 +38,7 @@ type Admin struct {
 	blocked    string // the broker's reason for blocking the connection; see Blocked
 
 	inPlace bool     // see ReturnInPlace
+	limit   int      // see SetDeliveryLimit
 	copies  *session // publishes copies of messages that were read; nil until it is needed
 }
 

@@ -12,8 +12,7 @@ import (
 )
 
 // A quorum queue drops or dead-letters a message that has been requeued more often than its delivery
-// limit allows. A client cannot query the limit, and a policy may set it to 1. A message is therefore
-// requeued in place only once. After that, a copy is published to the end of the queue, and the
+// limit allows. Shortly before that, a copy is therefore published to the end of the queue, and the
 // original is acked when the copy is confirmed.
 
 const (
@@ -38,7 +37,9 @@ func (s *session) republish(ctx context.Context, list []*broker.Delivery) []erro
 		if _, dropped := d.Headers[broker.HeaderDropped]; dropped {
 			errs[i] = errHeadersDropped
 		} else if errs[i] = refusal; refusal == nil {
-			copies, index = append(copies, d.Republication()), append(index, i)
+			p := d.Republication()
+			p.Headers[broker.HeaderReturns] = int64(0)
+			copies, index = append(copies, p), append(index, i)
 		}
 	}
 	for i, err := range s.publishAll(ctx, copies) {

@@ -13,6 +13,7 @@ import (
 // copies. It is guarded by the settler's mutex, which each settlement takes anyway.
 type republisher struct {
 	onFailure func(n int, err error)
+	limit     int
 
 	unsettled map[uint64]*broker.Delivery // deliveries that must not be requeued in place, by Tag
 	requeued  []*broker.Delivery          // deliveries waiting to be republished
@@ -30,7 +31,7 @@ func newRepublisher(r *broker.Republish) *republisher {
 		onFailure = func(int, error) {}
 	}
 	return &republisher{
-		onFailure: onFailure, unsettled: map[uint64]*broker.Delivery{},
+		onFailure: onFailure, limit: r.Limit, unsettled: map[uint64]*broker.Delivery{},
 		wake: make(chan struct{}, 1), flushes: make(chan chan struct{}),
 	}
 }
@@ -39,7 +40,7 @@ func newRepublisher(r *broker.Republish) *republisher {
 // a copy.
 func (s *settler) track(d *broker.Delivery) {
 	d.RestoreRoute()
-	if _, suspect := d.Headers[broker.HeaderSuspect]; suspect || d.Returns() > 0 {
+	if _, suspect := d.Headers[broker.HeaderSuspect]; suspect || d.NearLimit(s.republisher.limit) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		s.republisher.unsettled[d.Tag] = d

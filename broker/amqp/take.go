@@ -14,8 +14,8 @@ import (
 // message until it is acked. Unacked messages are requeued by Close, or when the connection or the
 // process ends for any reason. A Taking is not safe for concurrent use.
 //
-// A quorum queue counts each requeue towards its delivery limit. A message that has been requeued
-// before is therefore replaced with a copy at the end of the queue, as [broker.Republish] describes.
+// A quorum queue counts each requeue towards its delivery limit. A message that may be near it
+// is therefore replaced with a copy at the end of the queue, as [broker.Republish] describes.
 // Call Pass for each message that stays in the queue, and KeepOrder after the last one.
 type Taking struct {
 	// Ready is the number of ready messages in the queue when reading began.

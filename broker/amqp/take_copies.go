@@ -62,8 +62,7 @@ func (t *Taking) track(d *broker.Delivery) {
 		return
 	}
 	_, suspect := d.Headers[broker.HeaderSuspect]
-	counted := d.Redelivered && (d.Headers["x-delivery-count"] != nil || d.Headers["x-acquired-count"] != nil)
-	if c.begun = c.begun || counted; c.begun || suspect {
+	if c.begun = c.begun || d.NearLimit(t.admin.limit); c.begun || suspect {
 		c.tracked[d.Tag] = d
 	}
 }
@@ -138,7 +137,7 @@ func (t *Taking) republish() error {
 		copies[i] = d.Republication()
 		copies[i].Headers[broker.HeaderRoute] = []any{d.Exchange, d.RoutingKey, c.id}
 		if n, ok := d.Headers[broker.HeaderReturns]; ok {
-			copies[i].Headers[broker.HeaderReturns] = n // pools use this count to detect crashes, so reading must not reset it
+			copies[i].Headers[broker.HeaderReturns] = n // pools recognize a redelivered job by it
 		}
 	}
 	var (

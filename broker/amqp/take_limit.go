@@ -20,6 +20,10 @@ var ErrCannotRepublish = errors.New("reading could make the broker drop messages
 // quorum queue.
 func (a *Admin) ReturnInPlace() { a.inPlace = true }
 
+// SetDeliveryLimit tells later calls of Take, Pick and Peek the queue's delivery limit, so that they
+// requeue a message in place until it is near that limit. By default they do so only once.
+func (a *Admin) SetDeliveryLimit(limit int) { a.limit = limit }
+
 // copierFor returns a copier that keeps a queue's messages below its delivery limit, or nil if they
 // can be requeued in place. This must be decided before reading: a message's delivery count is
 // visible only once it is delivered, and by then it may be at the limit.

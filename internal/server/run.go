@@ -15,6 +15,7 @@ import (
 	"github.com/magne-actors/magne-actors/config"
 	"github.com/magne-actors/magne-actors/internal/admin/doctor"
 	"github.com/magne-actors/magne-actors/internal/control"
+	"github.com/magne-actors/magne-actors/internal/crashlog"
 	"github.com/magne-actors/magne-actors/internal/exit"
 	"github.com/magne-actors/magne-actors/internal/gcballast"
 	"github.com/magne-actors/magne-actors/internal/osproc"
@@ -59,6 +60,7 @@ func Run(ctx context.Context, o Options) error {
 	if err != nil {
 		return err
 	}
+	options.CrashDir = crashDir(f)
 	if !onlyFeeds(f, &options) {
 		defer gcballast.Program()()
 	}
@@ -242,4 +244,12 @@ func spoolFor(f *config.File, o *actors.Options, log *slog.Logger) (closeSpool f
 	}
 	o.Spool = s
 	return func() { _ = closing() }, nil // its messages were already synced to disk
+}
+
+// crashDir returns the directory in which the instance notes the redelivered jobs that are running.
+func crashDir(f *config.File) string {
+	if f.StateDir == "" {
+		return crashlog.DefaultDir()
+	}
+	return filepath.Join(statedir.Dir(f.StateDir).Cache(), "running")
 }

@@ -51,7 +51,7 @@ func limitedPools() map[string]func(*instance.Queues) limitedPool {
 			for _, name := range []string{queue, instance.Dead(queue)} {
 				r.Declare(name, amqp091.Table{"x-queue-type": "quorum", "x-delivery-limit": int32(2)})
 			}
-			return limitedPool{queue, instance.Dead(queue), "declare: passive"}
+			return limitedPool{queue, instance.Dead(queue), "declare: passive\ndelivery_limit: 2"}
 		},
 	}
 }

@@ -39,9 +39,6 @@ func TestPoisonThatEndsTheInstance(t *testing.T) {
 					if !runs {
 						break
 					}
-					if strings.Contains(a.Stderr.String(), "is to run alone") {
-						instance.Contains(t, instance.Command(t, nil, "status", "--socket", a.Socket).Stdout, "suspected of crashing the instance")
-					}
 					a.Kill()
 					if log += a.Stderr.String(); kills == 10 {
 						t.Fatalf("the poison message still runs after %d kills:\n%s", kills, log)
@@ -52,10 +49,10 @@ func TestPoisonThatEndsTheInstance(t *testing.T) {
 				a.Stop()
 				r.Holds(queue, 0)
 				dead := r.Take(instance.Dead(queue), 1)[0]
-				if dead.MessageId != "poison" || dead.Headers["x-reason"] != "instance_lost" || kills < 6 {
-					t.Errorf("after %d kills the dead letter is %q with the headers %v, want poison as instance_lost after at least 6", kills, dead.MessageId, dead.Headers)
+				if dead.MessageId != "poison" || dead.Headers["x-reason"] != "instance_lost" || kills < 4 {
+					t.Errorf("after %d kills the dead letter is %q with the headers %v, want poison as instance_lost after at least 4", kills, dead.MessageId, dead.Headers)
 				}
-				instance.Contains(t, log, "keeps coming back", "is to run alone")
+				instance.Contains(t, log, "was running in several crashes of the instance")
 			})
 		})
 	}

@@ -40,10 +40,10 @@ func Sum(seed maphash.Seed, d *broker.Delivery) uint64 {
 	return h
 }
 
-// sumOfHeaders hashes the headers that the broker did not add, independently of their order.
+// sumOfHeaders hashes the headers that neither the broker nor republishing has added, in any order.
 func sumOfHeaders(seed maphash.Seed, headers map[string]any) (sum uint64) {
 	for name, value := range headers {
-		if !ByBroker(name) {
+		if !ByBroker(name) && name != broker.HeaderReturns {
 			sum += mixField(seed, maphash.String(seed, name), value)
 		}
 	}

@@ -13,8 +13,9 @@ const (
 	// could receive the redelivery. RabbitMQ puts such messages at the head of the queue, but may
 	// take 2 heartbeats to notice the loss. If the ack was never sent, the message is certain to be
 	// redelivered, so its result is kept longer.
-	rememberSent   = 2 * time.Minute
-	rememberUnsent = 10 * time.Minute
+	rememberSent     = 2 * time.Minute
+	rememberUnsent   = 10 * time.Minute
+	rememberExtended = 24 * time.Hour
 	// maxKept limits the results that wait for redeliveries. Each takes about 250 bytes with its
 	// message-id, or 16 MB in total.
 	maxKept = 1 << 16
@@ -56,12 +57,13 @@ type done[C comparable] struct {
 
 // result is the outcome of a run whose message may be redelivered.
 type result[R any] struct {
-	key    Key
-	sum    uint64
-	value  R
-	n      int  // number of redeliveries that are expected
-	unsent bool // no settlement was sent: the message is certain to come again
-	until  time.Time
+	key      Key
+	sum      uint64
+	value    R
+	n        int  // number of redeliveries that are expected
+	unsent   bool // no settlement was sent: the message is certain to come again
+	extended bool // see Memory.Extend
+	until    time.Time
 }
 
 // NewMemory returns a Memory that remembers the last limit acks, and recalls success for them.
@@ -164,6 +166,9 @@ func (r *result[R]) expire(now time.Time) {
 	if r.unsent {
 		r.until = now.Add(rememberUnsent)
 	}
+	if r.extended {
+		r.until = now.Add(rememberExtended)
+	}
 }
 
 // Arrived records that c is delivering. That starts the expiry time of the results that wait for
@@ -217,11 +222,14 @@ func (m *Memory[R, C]) Forget(k Key) {
 	}
 }
 
-// Copied records that the broker has confirmed the retry or dead letter of a stored result. It
-// replaces the result with what remains to be done.
-func (m *Memory[R, C]) Copied(k Key, sum uint64, remains R) {
-	if r := m.kept[k]; r != nil && r.sum == sum {
-		r.value = remains
+// Extend keeps the stored result for a day. It is for a job that outlasts the broker's consumer
+// timeout, whose message visits other instances for that long each before it comes back.
+func (m *Memory[R, C]) Extend(k Key) {
+	if r := m.kept[k]; r != nil {
+		r.extended = true
+		if !r.until.IsZero() {
+			r.until = r.until.Add(rememberExtended - rememberUnsent)
+		}
 	}
 }
 

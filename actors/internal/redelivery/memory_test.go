@@ -54,8 +54,8 @@ func TestMemory(t *testing.T) {
 				m.Closed(from(w[1]))
 			case "unsent":
 				m.Unsent(k, sum, "retry", now)
-			case "copied":
-				m.Copied(k, sum, m.success)
+			case "extend":
+				m.Extend(k)
 			case "unrun":
 				m.Forget(k)
 			case "consumer":

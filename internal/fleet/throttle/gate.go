@@ -3,6 +3,7 @@ package throttle
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/magne-actors/magne-actors/supervisor"
@@ -60,6 +61,23 @@ func (g *Gate) Enter(key string, ready int) (ok bool, again time.Duration) {
 	}
 	h.scheduleCheck(now, now)
 	return g.uses[key].enter(l, h.may[g.scopeOf(key)], ready, h.table.Round, now)
+}
+
+// Refund gives back the start of a task that entered at the given time or just after, and then did not
+// run. Call it before Leave.
+func (g *Gate) Refund(key string, entered time.Time) {
+	g.holder.mu.Lock()
+	defer g.holder.mu.Unlock()
+	if g.limit().Per == "" {
+		key = ""
+	}
+	u := g.uses[key]
+	if u == nil || time.Since(entered) >= g.limit().Period() { // the start no longer counts
+		return
+	}
+	if i, _ := slices.BinarySearchFunc(u.began, entered, time.Time.Compare); i < len(u.began) {
+		u.began = slices.Delete(u.began, i, i+1)
+	}
 }
 
 // Leave is called once for each task that has entered, when it has ended.

@@ -1,6 +1,7 @@
 package queuecmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -19,6 +20,7 @@ import (
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/connect"
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
 	"github.com/magne-actors/magne-actors/internal/admin/messages"
+	"github.com/magne-actors/magne-actors/config"
 	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/dlq"
 	"github.com/magne-actors/magne-actors/internal/exit"
@@ -32,14 +34,15 @@ func newQueuePeekCmd(e *term.Env) *cobra.Command {
 		Use:   "peek QUEUE",
 		Short: "Show the next messages of a queue without removing them",
 		Long: "peek shows the messages at the head of a queue and leaves them there. The broker marks them as\n" +
-			"redelivered. A quorum queue counts that towards its x-delivery-limit, so a message that has returned\n" +
-			"before is republished to the end of the queue instead. That can change the order of the messages, and\n" +
+			"redelivered. A quorum queue counts that towards its x-delivery-limit, so a message that is near\n" +
+			"the limit is republished to the end of the queue instead. That can change the order of the messages, and\n" +
 			"needs write permission on the exchange amq.default.",
 		Example: "  magne-actors queue peek magne.v1.dead.work\n  magne-actors queue peek -n 100 work -o json",
 		Args:    term.Exactly("a queue"),
 	}
 	f := connect.AddBrokerFlags(cmd, queueTimeout)
 	n := cmd.Flags().IntP("number", "n", 10, "maximum number of messages to show")
+	limit := cmd.Flags().Int("delivery-limit", 0, "the queue's delivery limit (default: that of its pool, or 20)")
 	var inPlace bool
 	addInPlaceFlag(cmd, &inPlace)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -50,6 +53,7 @@ func newQueuePeekCmd(e *term.Env) *cobra.Command {
 			if inPlace {
 				q.Admin.ReturnInPlace()
 			}
+			q.Admin.SetDeliveryLimit(cmp.Or(*limit, deliveryLimit(q.File, args[0])))
 			list, err := q.Admin.Peek(ctx, args[0], *n)
 			if errors.Is(err, amqp.ErrCannotRepublish) {
 				return explainRepublish(err)
@@ -61,6 +65,22 @@ func newQueuePeekCmd(e *term.Env) *cobra.Command {
 		})
 	}
 	return cmd
+}
+
+// deliveryLimit returns the delivery limit to assume for a queue. f may be nil. Dead letters wait for
+// long and are read often, so nothing is assumed for them.
+func deliveryLimit(f *config.File, queue string) int {
+	if strings.HasPrefix(queue, amqp.DeadQueue("")) || strings.HasSuffix(queue, ".XQ") {
+		return 0
+	}
+	if f != nil {
+		for _, p := range f.Pools {
+			if p.Queue == queue && p.DeliveryLimit > 0 {
+				return p.DeliveryLimit
+			}
+		}
+	}
+	return broker.DefaultDeliveryLimit
 }
 
 func printPeeked(e *term.Env, queue string, list []*broker.Delivery) error {

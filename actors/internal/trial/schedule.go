@@ -1,0 +1,124 @@
+package trial
+
+import (
+	"cmp"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+const (
+	firstLimit = 5 * time.Second
+	maxLimit   = 10 * time.Minute
+	// gather is how long the first suspect waits for the others to be redelivered.
+	gather = 500 * time.Millisecond
+)
+
+// Trial is one suspect.
+type Trial struct {
+	Pool    string
+	Crashes int   // crashes that it has been running in, beyond those that made it a suspect
+	Started int64 // when it last started
+
+	listed   bool      // it has not passed yet
+	admitted time.Time // when it was allowed to start; zero until then
+}
+
+// Limit returns how long the suspect waits for other jobs to end, and how long its trial lasts.
+func (t *Trial) Limit() time.Duration { return min(firstLimit<<min(t.Crashes, 10), maxLimit) }
+
+// Schedule holds the suspects of an instance. The zero value is empty.
+type Schedule struct {
+	active atomic.Bool // there is a suspect that has not passed
+
+	// Mutex: the routers share the schedule. It is held only to compute.
+	mu      sync.Mutex
+	waiting []*Trial // in the order of their starts, so the next one is last
+	running []*Trial
+	passed  int
+	since   time.Time // when the next suspect began to wait for the instance
+}
+
+// Active reports whether there is any suspect that has not passed.
+func (s *Schedule) Active() bool { return s.active.Load() }
+
+// Add adds a suspect that has arrived.
+func (s *Schedule) Add(t *Trial, now time.Time) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !s.active.Swap(true) {
+		s.passed, s.since = 0, now
+	}
+	i, _ := slices.BinarySearchFunc(s.waiting, t, func(a, b *Trial) int { return cmp.Compare(a.Started, b.Started) })
+	s.waiting, t.listed = slices.Insert(s.waiting, i, t), true
+}
+
+// Remove takes out a suspect whose job has ended or has left the instance. t may be nil.
+func (s *Schedule) Remove(t *Trial) {
+	if t == nil {
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.remove(t)
+}
+
+func (s *Schedule) remove(t *Trial) {
+	if !t.listed {
+		return
+	}
+	list := &s.waiting
+	if t.listed = false; !t.admitted.IsZero() {
+		list, s.since = &s.running, time.Time{}
+		s.passed++
+	}
+	*list = slices.DeleteFunc(*list, func(other *Trial) bool { return other == t })
+	s.active.Store(len(s.waiting)+len(s.running) > 0)
+}
+
+// Advance ends the trials whose time is over, and admits the next suspects. busy says that a job is
+// running in the instance.
+func (s *Schedule) Advance(now time.Time, busy bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, t := range slices.Clone(s.running) {
+		if now.Sub(t.admitted) >= t.Limit() {
+			s.remove(t)
+		}
+	}
+	if s.since.IsZero() {
+		s.since = now
+	}
+	for n := len(s.waiting); n > 0 && len(s.running) < max(s.passed, 1); n-- {
+		t := s.waiting[n-1]
+		if waited := now.Sub(s.since); s.passed == 0 && (waited < gather || busy && waited < t.Limit()) {
+			return
+		}
+		t.admitted, s.waiting, s.running = now, s.waiting[:n-1], append(s.running, t)
+	}
+}
+
+// Admitted reports whether a suspect may start.
+func (s *Schedule) Admitted(t *Trial) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return !t.listed || !t.admitted.IsZero()
+}
+
+// Alone returns the pool of the suspect that has the instance to itself, or "" if other jobs may start.
+func (s *Schedule) Alone(now time.Time) string {
+	if !s.Active() {
+		return ""
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch {
+	case s.passed > 0:
+	case len(s.running) > 0 && now.Sub(s.running[0].admitted) < s.running[0].Limit():
+		return s.running[0].Pool
+	case len(s.running) == 0 && len(s.waiting) > 0:
+		return s.waiting[len(s.waiting)-1].Pool
+	}
+	return ""
+}

@@ -1,0 +1,253 @@
+package actors
+
+import (
+	"cmp"
+	"errors"
+	"time"
+
+	"github.com/magne-actors/magne-actors/actors/internal/completion"
+	"github.com/magne-actors/magne-actors/broker"
+)
+
+// This file takes a finished job to its settlement. Package completion decides on each step. The code
+// here turns what happens into its events, and carries out its steps.
+
+// ending is a job's verdict together with the progress of carrying it out. It outlives a lost
+// delivery, so that the redelivery continues from it. A plain success needs none. Only the router uses
+// it.
+type ending struct {
+	completion.State
+	verdict   *verdict
+	id        string    // the job's id, for the reply
+	result    *result   // what the task has returned, or nil
+	followUps followUps // a copy of the verdict's, without the jobs that are confirmed
+	record    *record   // where the outcome is written, or nil
+	began     time.Time
+
+	outgoing *broker.Publication // the retry or dead letter
+	reply    *broker.Publication // the reply, from when it is due until it is confirmed or dropped
+	after    time.Duration       // the delay before the retry, or the backoff after a refusal
+	delayed  bool                // outgoing goes through the delay queues
+	tries    int                 // failed attempts at the step in progress
+	timer    *time.Timer         // ends the delay or the backoff; nil at other times
+}
+
+// undeliveredFor is how long a job that has lost its delivery keeps trying to publish its follow-up
+// jobs. It then releases its claim, so that an instance that can reach the broker may run it.
+const undeliveredFor = 5 * time.Minute
+
+// conclude carries out the verdict of a run that no worker holds any more.
+func (r *router) conclude(x *run) {
+	if r.mustRunAgain(x) {
+		r.pool.log.Info("the job runs again, because the connection was lost and a message that its task has published may be lost too", r.pool.logAttrs(x)...)
+		x.verdict = &verdict{action: requeueIt, attempt: x.verdict.attempt}
+	}
+	if x.early {
+		x.verdict = x.verdict.afterEarlyAck(x.task.Load())
+	}
+	v, delivered := x.verdict, !r.hasNoDelivery(x)
+	if !delivered && v.isResult() {
+		r.pool.counters.resultAfterLoss.Add(1)
+	}
+	switch {
+	case v.action == reassignIt && delivered && r.takes():
+		// Requeueing it on the broker would count towards the queue's delivery limit.
+		x.releaseClaim()
+		r.workers.renew(x)
+	case v.action == reassignIt, v.action == requeueIt:
+		r.settle(x, broker.Requeue)
+	case v.acksAtOnce() && delivered && !r.pool.Store && !x.isCall():
+		r.settle(x, broker.Ack)
+	default:
+		r.perform(x, r.plan(x, delivered))
+	}
+}
+
+// plan gives x its ending, and returns the first step.
+func (r *router) plan(x *run, delivered bool) (step completion.Step) {
+	v := x.verdict
+	e := &ending{verdict: v, id: x.message.MessageID, result: x.context.result.Load(), began: time.Now()}
+	if x.end = e; v.followUps != nil {
+		e.followUps = *v.followUps
+	}
+	if m := x.task.Load(); m != nil {
+		e.id = cmp.Or(m.ID, e.id)
+	}
+	if r.pool.Store {
+		e.record = x.recordToWrite()
+	}
+	e.State, step = completion.Begin(completion.Plan{
+		Delay:   r.republisher.prepare(x),
+		Publish: e.outgoing != nil || v.followUps != nil,
+		Record:  e.record != nil,
+		Reply:   x.isCall() && v.action != retryIt && !v.noReply,
+		Acked:   x.early,
+		Claimed: e.record != nil && v.action == ackIt && !v.unconfirmed,
+	}, delivered)
+	return step
+}
+
+// resume continues the ending of an earlier delivery of the message of x. e is nil if only the ack
+// remains.
+func (r *router) resume(x *run, e *ending) {
+	if e == nil {
+		x.verdict = firstSuccess
+		r.settle(x, broker.Ack)
+		return
+	}
+	own := *e // a late confirm may still change e
+	own.tries, own.timer, own.reply, own.Acked = 0, nil, nil, false
+	x.verdict, x.end = e.verdict, &own
+	r.tellEnding(x, completion.Resumed)
+}
+
+// tellEnding reports an event to the ending of x, and carries out the next step.
+func (r *router) tellEnding(x *run, e completion.Event) { r.perform(x, x.end.Next(e)) }
+
+// advance is like tellEnding, but first checks whether x has lost its delivery unnoticed.
+func (r *router) advance(x *run, e completion.Event) {
+	r.endLost(x)
+	r.tellEnding(x, e)
+}
+
+// endLost tells the ending of x if its deliveries are lost, and reports whether x has left the ledger.
+// The loss may have gone unnoticed, because publishing waits for as long as the broker blocks
+// publishers.
+func (r *router) endLost(x *run) bool {
+	if x.end != nil && r.ledger.has(x) && r.hasNoDelivery(x) {
+		r.tellEnding(x, completion.Lost)
+	}
+	return !r.ledger.has(x)
+}
+
+func (r *router) perform(x *run, step completion.Step) {
+	switch step {
+	case completion.None:
+	case completion.Delay:
+		r.republisher.wait(x, onHold)
+	case completion.Backoff:
+		r.republisher.wait(x, publishing)
+	case completion.Publish:
+		r.republisher.publish(x)
+	case completion.Record:
+		r.republisher.move(x, recording)
+		x.writeOutcome()
+	case completion.Reply:
+		r.reply(x)
+	case completion.Ack:
+		r.settle(x, x.settlement())
+	case completion.Return:
+		r.settle(x, x.returned())
+	case completion.Remember:
+		if r.remove(x) {
+			r.pool.results.unsettled(x)
+		}
+		r.checkDrained()
+	}
+}
+
+// settlement says how to settle a job that is complete.
+func (x *run) settlement() broker.Verdict {
+	if !x.early && x.verdict.rejection != notRejected {
+		return broker.Reject
+	}
+	return broker.Ack
+}
+
+// returned says how to return the delivery of x to its queue. If an attempt has failed and its retry
+// could not be published, the delivery is returned as failed, so that the broker counts it towards
+// x-delivery-limit. If the task did not run, was interrupted or does not count as an attempt, it is
+// simply requeued.
+func (x *run) returned() broker.Verdict {
+	if x.end.outgoing == nil || x.verdict.uncounted {
+		return broker.Requeue
+	}
+	return broker.Failed
+}
+
+// onDue ends the delay or the backoff of x, unless that has happened already.
+func (r *router) onDue(x *run) {
+	if r.ledger.has(x) && x.end.timer != nil {
+		x.end.stopTimer()
+		r.advance(x, completion.Due)
+	}
+}
+
+func (e *ending) stopTimer() {
+	if e != nil && e.timer != nil {
+		e.timer.Stop()
+		e.timer = nil
+	}
+}
+
+func (r *router) onRecorded(x *run) {
+	if r.ledger.has(x) {
+		r.advance(x, completion.Recorded)
+	}
+}
+
+// onPublished takes the result of publishing a retry, a dead letter or follow-up jobs.
+func (r *router) onPublished(m *published) {
+	x := m.run
+	switch ended := r.endLost(x); {
+	case ended:
+		// The spool withdraws its copy, so only the broker's confirm counts for the redelivery.
+		if m.resolve(false); m.err == nil && m.release == nil {
+			x.end.Next(completion.Confirmed)
+		}
+	case m.err != nil:
+		r.onRefused(m)
+	default:
+		r.republisher.confirmed(x)
+		x.end.tries = 0
+		m.resolve(true)
+		r.tellEnding(x, completion.Confirmed)
+	}
+}
+
+// onRefused handles a failed publication of a job that is still being completed.
+func (r *router) onRefused(m *published) {
+	x, e := m.run, m.run.end
+	undelivered := !x.early && len(x.deliveries) == 0
+	switch {
+	case r.cancelled != nil, undelivered && (r.draining || time.Since(e.began) > undeliveredFor):
+		m.resolve(x.early)
+		r.giveUp(x)
+		return
+	case x.verdict.followUps != nil:
+		m.resolve(true) // keep the jobs that are in the spool, which are not published again
+		if invalid := r.republisher.refusedJobs(x, m.errs); invalid != nil {
+			x.verdict = new(unsent(x.verdict.attempt, invalid))
+			r.perform(x, r.plan(x, !undelivered))
+			return
+		}
+	case errors.Is(m.err, broker.ErrTooLarge) && deadLettersRejected(&r.pool.Queue) && !x.early:
+		r.pool.log.Error("the message is too large to republish, so it is rejected and the broker dead-letters it", r.pool.logAttrs(x, "attempt", x.verdict.attempt, "err", m.err)...)
+		rejected := *x.verdict
+		rejected.action, rejected.rejection = deadLetterIt, rejectOnly
+		x.verdict = &rejected
+		r.perform(x, r.plan(x, true))
+		return
+	default:
+		r.republisher.refused(x, m.err)
+	}
+	r.tellEnding(x, completion.Refused)
+}
+
+// giveUp ends a run for which there is no more time.
+func (r *router) giveUp(x *run) {
+	if x.end == nil {
+		r.settle(x, broker.Requeue)
+		return
+	}
+	if x.end.reply != nil && len(x.deliveries) > 0 {
+		x.dropReply(r.cancelled)
+	}
+	r.advance(x, completion.GiveUp)
+}
+
+// deadLettersRejected reports whether the broker is certain to dead-letter a rejected message of q.
+// Otherwise it would discard the message.
+func deadLettersRejected(q *broker.Queue) bool {
+	return q.Declare != broker.DeclarePassive && q.Args["x-dead-letter-exchange"] != nil
+}

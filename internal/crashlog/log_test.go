@@ -1,0 +1,60 @@
+package crashlog
+
+import (
+	"fmt"
+	"log/slog"
+	"os"
+	"testing"
+)
+
+func open(dir string) *Log { return Open(dir, slog.New(slog.DiscardHandler)) }
+
+// crash releases the file as the end of the process would.
+func (l *Log) crash() { _ = l.file.Close() }
+
+func Example() {
+	dir, _ := os.MkdirTemp("", "crashlog")
+	defer os.RemoveAll(dir)
+	l := open(dir)
+	l.Begin(7)
+	l.crash()
+
+	l = open(dir)
+	defer l.Close()
+	fmt.Println(l.Find(7).Crashes, l.Find(7).Alone)
+	// Output: 1 1
+}
+
+func TestWhatCountsAsACrash(t *testing.T) {
+	for name, c := range map[string]struct {
+		do             func(*Log)
+		crashes, alone uint16
+	}{
+		"beside a job without a key": {func(l *Log) { l.Begin(0); l.Begin(7); l.crash() }, 1, 0},
+		"beside a later job":         {func(l *Log) { l.Begin(7); l.Begin(0); l.crash() }, 1, 0},
+		"after the other has ended":  {func(l *Log) { l.Begin(0); l.Begin(7); l.End(nil, true); l.crash() }, 1, 1},
+		"after the job has ended":    {func(l *Log) { l.End(l.Begin(7), true); l.crash() }, 0, 0},
+		"after a shutdown has begun": {func(l *Log) { l.Begin(7); l.Close() }, 0, 0},
+		"the process is alive":       {func(l *Log) { l.Begin(7) }, 0, 0},
+	} {
+		dir := t.TempDir()
+		first := open(dir)
+		c.do(first)
+		open(dir).Close() // a clean run in between forgets nothing
+		last := open(dir)
+		if h := last.Find(7); h.Crashes != c.crashes || h.Alone != c.alone {
+			t.Errorf("%s: got %+v, want %d crashes and %d alone", name, h, c.crashes, c.alone)
+		}
+		first.Close()
+		last.Close()
+	}
+}
+
+func TestJobsWithoutAKeyWriteNothing(t *testing.T) {
+	dir := t.TempDir()
+	l := open(dir)
+	l.End(l.Begin(0), true)
+	if files, _ := os.ReadDir(dir); len(files) > 0 {
+		t.Errorf("got the files %v, want none", files)
+	}
+}
