@@ -9,12 +9,14 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/config"
+	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/supervisor/process"
 	"github.com/magne-actors/magne-actors/task/codec"
 )
 
 // TestApplications: a pool of another framework needs no more than its application.
 func TestApplications(t *testing.T) {
+	testenv.Program(t, "python3") // Parse looks for it
 	t.Setenv("XDG_CACHE_HOME", t.TempDir())
 	f, err := config.Parse(strings.NewReader(`
 version: 1

@@ -26,6 +26,7 @@ func TestPublishingDocument(t *testing.T) {
 
 // The configurations and the excerpts in documents that are not run are right, too.
 func TestYAMLOfDocuments(t *testing.T) {
+	needWorkerPrograms(t)
 	checked := 0
 	for _, doc := range documents(t) {
 		for _, f := range fences(t, doc) {

@@ -20,6 +20,7 @@ import (
 // Each magne.yaml in examples passes `magne-actors check` without a warning. Those
 // of library programs name no tasks, and that is all that is said against them.
 func TestExamplesAreValid(t *testing.T) {
+	needWorkerPrograms(t)
 	if err := programs(); err != nil {
 		t.Fatal(err)
 	}

@@ -44,6 +44,14 @@ func runIn(root string, m *testing.M) int {
 	return testenv.Main(m).Run()
 }
 
+// needWorkerPrograms is for tests that check configurations, because the check looks for the programs
+// that run the workers.
+func needWorkerPrograms(t *testing.T) {
+	t.Helper()
+	testenv.Program(t, "python3")
+	testenv.Program(t, "node")
+}
+
 // world is what a program of a test sees: a broker, a directory for sockets, and
 // the programs of this repository in PATH.
 type world struct {
