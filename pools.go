@@ -2,7 +2,6 @@ package magne
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -38,12 +37,13 @@ func (o *Options) poolsOf(handled []role) (pools []actors.Pool, err error) {
 }
 
 // poolOf builds the pool for the jobs of one queue. The pool gets the longest of their timeouts, and a
-// job with a shorter one limits its own context.
+// job with a shorter one keeps it.
 func poolOf(jobs []role) (actors.Pool, error) {
 	first := jobs[0]
 	p := actors.Pool{
 		Name: poolName.Replace(first.queue), Queue: amqp.PriorityQueue(first.queue, first.priorities),
 		Codec: codec.JSON{}, Mux: task.NewMux(), Slots: first.concurrency, Unique: map[string]actors.Key{},
+		Timeouts: map[string]time.Duration{},
 	}
 	if !slices.ContainsFunc(jobs, func(r role) bool { return r.timeout == 0 }) {
 		p.Timeout = slices.MaxFunc(jobs, func(a, b role) int { return cmp.Compare(a.timeout, b.timeout) }).timeout
@@ -65,19 +65,11 @@ func poolOf(jobs []role) (actors.Pool, error) {
 			r.handler = task.IgnoreUnknownFields(r.handler)
 		}
 		if r.timeout != p.Timeout {
-			r.handler = withTimeout(r.handler, r.timeout)
+			p.Timeouts[r.name] = r.timeout
 		}
 		p.Mux.Handle(r.name, r.handler)
 	}
 	return p, errors.Join(errs...)
-}
-
-func withTimeout(next task.Handler, limit time.Duration) task.Handler {
-	return task.HandlerFunc(func(ctx context.Context, m *task.Message) error {
-		ctx, cancel := context.WithTimeoutCause(ctx, limit, actors.ErrTimeout)
-		defer cancel()
-		return next.Handle(ctx, m)
-	})
 }
 
 // enableAdaptivePrefetch lets the prefetch of pools without explicit watermarks rise while tasks are short,

@@ -107,6 +107,10 @@ func (b *brokerActor) showHeld(in *intake) {
 	case "":
 	case heldNoWorkers, heldJoining, heldOpeningStore:
 		in.pool.transition(liveEvent{kind: liveRetired})
+	case heldNoSlots:
+		if err := in.pool.noSlots.Load(); err != nil {
+			in.pool.transition(liveEvent{kind: liveNoSlots, err: *err})
+		}
 	case in.pool.records.holds(in.pool):
 		in.pool.transition(liveEvent{kind: liveStoreFailed, err: errors.New(by)})
 	default:

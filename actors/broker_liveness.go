@@ -19,7 +19,7 @@ const (
 	LiveBlocked       = "blocked"        // consuming, but the broker blocks publishers, so retries and dead letters wait
 	LiveCancelled     = "cancelled"      // the broker has sent basic.cancel
 	LiveChannelClosed = "channel_closed" // the broker has closed the channel; Code says why
-	LiveFailed        = "failed"         // the broker refuses the queue or the subscription
+	LiveFailed        = "failed"         // the broker refuses the queue or the subscription, or abandoned tasks occupy all slots
 	LiveDraining      = "draining"
 )
 
@@ -47,6 +47,9 @@ type consumerState struct {
 // FaultStore is the Liveness.Fault of a pool that does not consume because of its job store.
 const FaultStore = "store"
 
+// FaultAbandoned is the Liveness.Fault of a pool whose slots are all occupied by abandoned tasks.
+const FaultAbandoned = "abandoned"
+
 // liveKind is a kind of event in the life of a consumer.
 type liveKind uint8
 
@@ -59,6 +62,7 @@ const (
 	liveRetired                     // the consumer is being replaced, or no worker is up yet
 	liveHeld                        // the pool is paused or parked
 	liveStoreFailed                 // the job store cannot be used
+	liveNoSlots                     // abandoned tasks occupy all slots
 	liveDrained                     // the pool is shutting down
 )
 
@@ -87,7 +91,7 @@ func (l consumerState) after(e liveEvent) consumerState {
 	switch e.kind {
 	case liveTrying:
 		l.next = time.Time{}
-		if l.state == LiveSuspended || l.state == LiveConsuming || l.fault == FaultStore {
+		if l.state == LiveSuspended || l.state == LiveConsuming || l.fault == FaultStore || l.fault == FaultAbandoned {
 			return consumerState{state: LiveConnecting, since: l.since}
 		}
 		return l // keep showing the last failure until the consumer works
@@ -99,6 +103,8 @@ func (l consumerState) after(e liveEvent) consumerState {
 		return consumerState{state: LiveSuspended, since: l.since}
 	case liveStoreFailed:
 		return consumerState{state: LiveConnecting, since: l.since, cause: e.err.Error(), fault: FaultStore}
+	case liveNoSlots:
+		return consumerState{state: LiveFailed, since: l.since, cause: e.err.Error(), fault: FaultAbandoned}
 	case liveDrained:
 		return consumerState{state: LiveDraining, since: l.since, tag: l.tag}
 	case liveOffline, liveRefused, liveEnded:
@@ -280,14 +286,17 @@ func (p *pool) liveness() Liveness {
 	return c
 }
 
-func (p *pool) inspectIntake(n *supervisor.Node, paused bool, at time.Time) {
+func (p *pool) inspectIntake(n *supervisor.Node, paused bool) {
 	c := p.liveness()
 	n.Consumer = &c
 	if n.State != "up" {
 		return
 	}
 	l := p.live.Load()
-	n.State, n.Since = l.nodeState(), &l.since
+	n.State = l.nodeState()
+	if l.state != LiveConsuming { // a working router shows its uptime, however often it pauses or replaces its consumer
+		n.Since = &l.since
+	}
 	if problem := p.problem.Load(); problem != nil {
 		n.LastError = *problem
 	}
@@ -299,12 +308,9 @@ func (p *pool) inspectIntake(n *supervisor.Node, paused bool, at time.Time) {
 	}
 	if paused && l.state == LiveConsuming {
 		n.State = LivePaused
-		if at.After(l.since) {
-			n.Since = &at
-		}
 	}
 	n.Detail = "queue " + p.Queue.Name
-	if by := p.heldBy(); by != "" && by != l.cause {
+	if by := p.heldBy(); by != "" && l.fault != FaultAbandoned && by != l.cause {
 		n.Detail += ", " + by
 	}
 }

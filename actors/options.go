@@ -108,8 +108,7 @@ type Options struct {
 // Service is a blocking function that runs as a supervised actor.
 type Service struct {
 	ID, Kind string
-	// Run blocks until ctx ends. Returning earlier is a failure, and the service
-	// is restarted.
+	// Run blocks until ctx ends. If it returns earlier, the service is restarted.
 	Run func(ctx context.Context) error
 	// Inspect, if not nil, adds details to the service's node; see [supervisor.Child].
 	Inspect func(*supervisor.Node)
@@ -182,10 +181,16 @@ type Pool struct {
 
 	// Timeout is how long a task may run before its context is cancelled; 0 is
 	// no limit. A handler that has not returned AbandonAfter (5 s by default)
-	// after that is abandoned: the task counts as failed, its slot is free
-	// again, and its goroutine is counted until it ends, because a goroutine
-	// cannot be killed.
+	// after that is abandoned: the task counts as failed, and its goroutine is
+	// counted until it ends, because a goroutine cannot be killed.
+	//
+	// A worker reuses the slots of its first Slots abandoned tasks. Further ones keep their slots
+	// until they end. When they occupy all slots of the pool, it returns its jobs to the queue. If no
+	// slot is free 30 s later, Run shuts down and returns a *supervisor.ExhaustedError, unless
+	// Supervise has OnExhausted Park.
 	Timeout, AbandonAfter time.Duration
+	// Timeouts gives single tasks a shorter timeout than Timeout, by task name.
+	Timeouts map[string]time.Duration
 
 	// BaseContext, if not nil, returns a context whose values the pool's tasks inherit. Its
 	// cancellation is ignored.
@@ -212,7 +217,8 @@ type Pool struct {
 	Unique map[string]Key
 
 	// Supervise is the specification of the workers' supervisor; by default
-	// one_for_one with 5 restarts in 60 s, 100 ms doubling to 30 s.
+	// one_for_one with 5 restarts in 60 s, 100 ms doubling to 30 s. The default of
+	// OnExhausted is ParkAndRetry in the modes Process and Oneshot, and otherwise Escalate.
 	Supervise *supervisor.Spec
 
 	// WorkerRestart says after which kinds of exit a worker is restarted. WorkerShutdown is how long
@@ -368,6 +374,9 @@ func (p Pool) withDefaults() Pool {
 		p.Supervise = &supervisor.Spec{
 			Strategy: supervisor.OneForOne, Intensity: 5, Period: time.Minute, Parallel: true,
 			Backoff: supervisor.Backoff{Initial: 100 * time.Millisecond, Factor: 2, Max: 30 * time.Second, Jitter: 0.2, ResetAfter: 30 * time.Second},
+		}
+		if p.Process != nil {
+			p.Supervise.OnExhausted = supervisor.ParkAndRetry
 		}
 	}
 	return p

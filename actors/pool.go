@@ -49,6 +49,7 @@ type poolConfig struct {
 	ackTimeout time.Duration
 	worker     func(i int) actor.Actor // creates the actor of worker i
 	notify     func(supervisor.Event)  // nil if nobody listens
+	escalate   func(error)             // shuts the System down, and makes Run return the error
 
 	burst func(ctx context.Context, queue string) (ready int, err error) // see Options.Burst
 
@@ -77,6 +78,7 @@ type poolControl struct {
 	declared       atomic.Pointer[scheduleSet]     // schedules of the newest worker process
 	suspended      atomic.Bool                     // paused by an operator
 	parked         atomic.Bool                     // the workers or the router exceeded their restart limit
+	retrying       atomic.Bool                     // the pool is parked, and retries one worker at a time
 	leaving        atomic.Bool                     // the pool is being removed
 	gaveUp         atomic.Pointer[error]           // why the pool's subtree is down; nil while it is up
 	probed         atomic.Pointer[probe]           // latest result of polling the broker about the queue
@@ -104,6 +106,8 @@ type routerStats struct {
 	pauses    atomic.Int64           // times that earlier routers reached the high watermark
 	old       atomic.Int64           // deliveries that have been unsettled for half of the ack timeout
 	oldest    atomic.Int64           // when the oldest of those arrived, in Unix nanoseconds
+
+	noSlots atomic.Pointer[error] // set while abandoned tasks occupy all slots
 
 	unconfirmed unconfirmedCount
 	counters    counters
@@ -174,6 +178,8 @@ func (p *pool) heldBy() string {
 	switch {
 	case p.parked.Load():
 		return "parked"
+	case p.noSlots.Load() != nil:
+		return heldNoSlots
 	case p.suspended.Load():
 		return "by an operator"
 	case p.noWorkers.Load():
@@ -200,6 +206,7 @@ func (p *pool) workerID(i int) string { return fmt.Sprintf("%s/%d", p.Name, i+1)
 func newPool(o Pool, log *slog.Logger) *pool {
 	p := &pool{poolConfig: poolConfig{
 		Pool: o, log: log.With("pool", o.Name), overrides: new(fleetOverrides), ladder: new(delayQueues), shares: new(credit.Shares),
+		stop: new(shutdownState), broker: new(address),
 	}}
 	p.results, p.drained = newResults(o.High), make(chan struct{})
 	p.throttle.pool, p.crashes = p, new(crashEvidence)
@@ -250,6 +257,8 @@ type workerRow struct {
 	// starts counts how often the worker has come up. The supervisor's own count restarts at zero
 	// when a worker is removed and added again.
 	starts atomic.Int64
+
+	restarts localRestarts
 
 	slot    *process.Slot    // mode process
 	oneshot *process.Oneshot // mode oneshot

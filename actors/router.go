@@ -284,6 +284,9 @@ func (r *router) onSweep() {
 	now, next := time.Now(), time.Time{}
 	r.ledger.each(func(x *run) {
 		switch {
+		case x.stage == assigned && x.overdue.Load() && x.state.CompareAndSwap(stateRunning, stateAbandoned):
+			r.abandon(x)
+			return
 		case x.stage != assigned || x.until.IsZero():
 			return
 		case x.state.Load() == stateDone: // it may have sent its result to the previous router

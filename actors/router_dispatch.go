@@ -63,6 +63,7 @@ func (d *dispatcher) onWorkerMessage(message any) {
 	case *capacityChanged:
 		d.onAble(m)
 	}
+	d.checkSlots()
 }
 
 func (d *dispatcher) onUp(m *workerUp) {
@@ -277,6 +278,7 @@ func (d *dispatcher) abandon(x *run) {
 	d.leaveQuarantine(x)
 	if w.abandoned.Add(1) > int64(d.maxAbandoned()) {
 		w.stuck++
+		d.checkSlots()
 		return
 	}
 	d.release(x.worker)
@@ -308,6 +310,7 @@ func (d *dispatcher) over(x *run) {
 		// still stuck.
 		d.pool.system.Send(w.pid, &abandon{x})
 	}
+	d.checkSlots()
 }
 
 // name returns an id for the run that does not require decoding its message.

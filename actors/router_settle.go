@@ -33,7 +33,7 @@ func (r *router) onFinished(x *run) {
 // abandon gives up waiting for a running task.
 func (r *router) abandon(x *run) {
 	r.workers.abandon(x)
-	err := overdue(r.pool.Timeout, r.pool.AbandonAfter)
+	err := overdue(r.pool.timeoutOf(x.task.Load()), r.pool.AbandonAfter)
 	if x.generation != r.pool.generation.Load() {
 		err = errReplaced
 	}

@@ -84,7 +84,9 @@ type runProgress struct {
 	record atomic.Pointer[record] // nil unless the job is being claimed in the store, or has been
 	waits  atomic.Bool            // the task waits for its worker process. The slot resets began, then clears this
 	logged *crashlog.Entry        // the task's entry in the crash log while it runs; only its goroutines use it
-	alive  atomic.Uint32          // for how long after began the task is known to be alive, in units of aliveUnit
+
+	overdue atomic.Bool   // the task has outlived its own timeout; see watchOwnTimeout
+	alive   atomic.Uint32 // for how long after began the task is known to be alive, in units of aliveUnit
 }
 
 // runResult is written by the task's goroutine. It belongs to the router once the state is stateDone.

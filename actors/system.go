@@ -41,7 +41,7 @@ type System struct {
 	crashes crashEvidence
 	abort   chan struct{}             // closed by Abort
 	aborted atomic.Pointer[time.Time] // when Abort was first called
-	failed  denial                    // receives the error if the broker refuses the first login
+	failed  failure                   // receives the error that ends Run
 	log     *slog.Logger
 
 	watchers watchers
@@ -122,6 +122,7 @@ func (s *System) newPool(o Pool) (*pool, error) {
 	p.node, p.system, p.broker, p.stop, p.notify = s.node, s.system, &s.broker, &s.stop, s.opts.Observe
 	p.burst, p.status, p.ladder, p.shares, p.ackTimeout = s.opts.Burst, &s.status, &s.ladder, &s.shares, s.opts.AckTimeout
 	p.crashes, p.tracer = &s.crashes, spans.New(s.opts.TracerProvider)
+	p.escalate = s.failed.send
 	if o.Store || o.Name == store.Queue {
 		p.records = s.records
 	}
@@ -154,7 +155,8 @@ func (s *System) openHost() (err error) {
 //
 // Run returns ErrAborted after Abort, an error that wraps broker.ErrDenied if the broker refuses the
 // credentials of the first connection, and a *supervisor.ExhaustedError if the root supervisor gives
-// up.
+// up or abandoned tasks occupy all slots of a pool; see Pool.Timeout. If a Service is still running
+// because it did not stop in time, the error wraps a *supervisor.AbandonedError.
 func (s *System) Run(ctx context.Context) error {
 	s.crashes.open(s.opts.CrashDir, s.pools.all(), s.log)
 	defer s.crashes.log.Close()

@@ -120,6 +120,9 @@ func (s *System) Resume(ctx context.Context, name string) error {
 	if pause := p.overrides.pauseOf(p); pause != nil {
 		return fmt.Errorf("actors: resume %s: it is paused on all instances %s; resume it with --all", p.Name, pause.Told())
 	}
+	if p.retrying.Load() {
+		return fmt.Errorf("actors: resume %s: it is parked after too many restarts, and consumes nothing until a worker is up again", p.Name)
+	}
 	if p.parked.Load() {
 		return fmt.Errorf("actors: resume %s: it is parked after too many restarts, and consumes nothing until it is restarted", p.Name)
 	}

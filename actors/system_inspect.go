@@ -211,9 +211,6 @@ func (p *pool) inspectRouter(n *supervisor.Node) {
 	for _, w := range p.workers.all() {
 		running += w.runs()
 		abandoned += w.abandoned.Load()
-		if w.abandoned.Load() > int64(p.Slots) {
-			n.LastError = errStuck
-		}
 	}
 	n.Running = &running
 	if abandoned > 0 {
@@ -222,7 +219,8 @@ func (p *pool) inspectRouter(n *supervisor.Node) {
 	n.Throttle = p.throttle.inspect()
 	p.throttle.inspectWarnings(n)
 	p.inspectQuarantine(n)
-	p.inspectIntake(n, paused, w.PausedAt())
+	p.inspectAbandoned(n)
+	p.inspectIntake(n, paused)
 }
 
 func (p *pool) inspectWorker(i int) func(*supervisor.Node) {
@@ -235,6 +233,7 @@ func (p *pool) inspectWorker(i int) func(*supervisor.Node) {
 		if abandoned > 0 {
 			n.Abandoned = &abandoned
 		}
+		s.restarts.inspect(n)
 		switch {
 		case s.slot != nil:
 			s.slot.Inspect(n)

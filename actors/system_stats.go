@@ -22,6 +22,7 @@ type PoolStats struct {
 	Paused    bool // the high watermark has paused the pool
 	Suspended bool // an operator has paused the pool
 	Parked    bool // the pool has exceeded its restart limit
+	Recovers  bool // the pool is parked, but keeps retrying and resumes by itself
 
 	Liveness Liveness // detailed state of the consumer
 
@@ -214,14 +215,15 @@ func (p *pool) stats() PoolStats {
 	}
 	s.Workers, s.Liveness = p.up.Load(), p.liveness()
 	s.AloneIn = p.crashes.trials.Alone(time.Now())
+	s.Recovers = p.retrying.Load()
 	s.Reorders = p.Fair != "" || p.Queue.MaxPriority() > 0
 	p.outcomes.fill(&s, time.Now())
 	s.Copies, s.CopiesSince = p.unconfirmed.read()
 	return s
 }
 
-// EventCrashed is the event of a worker process that ended unexpectedly and was replaced without
-// a restart by its supervisor. Its ID is that of the worker.
+// EventCrashed is the event of a crash that needs no restart by the supervisor: a panic in a task, or
+// a process that ended unexpectedly and was replaced. Its ID is that of the worker or companion.
 const EventCrashed supervisor.EventType = "crashed"
 
 // Outcomes describe how the attempts of a pool have ended since it started.
@@ -243,7 +245,7 @@ type Outcomes struct {
 	SnoozingSince time.Time // when the first of SnoozedInARow ended
 	LastSnooze    string    // the reason that the last snooze gave
 
-	Crashes   int64  // worker crashes
+	Crashes   int64  // panics in tasks, and crashes of workers and their processes
 	LastCrash string // description of the last crash
 }
 
@@ -313,9 +315,6 @@ func (p *pool) noteOutcome(x *run) {
 		o.snoozes.add(v.err)
 	case v.failure():
 		o.noteFailure(name, v.err)
-		if p.Mode == Oneshot && v.deaths > 0 { // in this mode no slot reports crashes
-			o.noteCrash(clip(v.err))
-		}
 	}
 }
 

@@ -194,8 +194,8 @@ func TestTreeAnswersWhileEveryWorkerIsBlocked(t *testing.T) {
 			t.Errorf("root is %s of kind %s", root.ID, root.Kind)
 		}
 		n := find(root, "router:work")
-		if *n.Running != 3 || *n.Queued != 2 || *n.InFlight != 5 || n.State != "paused" || !n.Since.Equal(paused) {
-			t.Errorf("router: %d running, %d queued, %d in flight, %s since %v, want 3, 2, 5, paused since %v", *n.Running, *n.Queued, *n.InFlight, n.State, n.Since, paused)
+		if *n.Running != 3 || *n.Queued != 2 || *n.InFlight != 5 || n.State != "paused" || !n.Consumer.Since.Equal(paused) {
+			t.Errorf("router: %d running, %d queued, %d in flight, %s since %v, want 3, 2, 5, paused since %v", *n.Running, *n.Queued, *n.InFlight, n.State, n.Consumer.Since, paused)
 		}
 		for i := range 3 {
 			w := find(root, fmt.Sprintf("work/%d", i+1))
@@ -458,7 +458,7 @@ func TestAbandonedTasksAreBounded(t *testing.T) {
 			"stuck": func(context.Context, *task.Message) error { started.Add(1); <-stuck; return nil },
 		})})
 		r.put(10, "stuck")
-		wait(time.Minute)
+		wait(escalateAfter)
 		n := find(r.system.Tree(), "router:work")
 		if started.Load() != 4 || *n.Abandoned != 4 || !strings.Contains(n.LastError, "abandoned") {
 			t.Errorf("started %d, abandoned %d, last error %q", started.Load(), *n.Abandoned, n.LastError)

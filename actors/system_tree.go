@@ -72,16 +72,19 @@ func escalateImmediately(o supervisor.OnExhausted) supervisor.OnExhausted {
 	return o
 }
 
-// denial passes a refused login to Run. Its capacity is 1.
-type denial chan error
+// failure passes Run the error with which it shuts down. Its capacity is 1.
+type failure chan error
 
-// deny ends Run because the broker has refused our first connection.
-func (d denial) deny(err error) {
+// send does not block. Only the first error counts.
+func (f failure) send(err error) {
 	select {
-	case d <- fmt.Errorf("connect to the broker: %w", err):
+	case f <- err:
 	default:
 	}
 }
+
+// deny ends Run because the broker has refused our first connection.
+func (f failure) deny(err error) { f.send(fmt.Errorf("connect to the broker: %w", err)) }
 
 // child returns a pool's subtree: the router, followed by the supervisor of the workers, which is
 // restarted whenever the router is.
@@ -91,6 +94,12 @@ func (p *pool) child() supervisor.Child {
 	pair := &supervisor.Spec{
 		Strategy: supervisor.RestForOne, Intensity: 3, Period: time.Minute,
 		Backoff: workers.Backoff, OnExhausted: workers.OnExhausted,
+	}
+	if workers.OnExhausted == supervisor.ParkAndRetry {
+		pair.OnExhausted = supervisor.Escalate // a router depends on nothing that could come back
+		if p.burst != nil {                    // burst mode must end
+			workers.OnExhausted = supervisor.Escalate
+		}
 	}
 	workers.OnExhausted = escalateImmediately(workers.OnExhausted)
 	child := supervisor.Child{ID: p.Name, Kind: "sup", Supervisor: pair, Up: p.onPairUp, Down: p.onPairDown}
@@ -104,7 +113,7 @@ func (p *pool) child() supervisor.Child {
 		router,
 		{
 			ID: "pool:" + p.Name, Kind: "pool", Supervisor: &workers, Size: int(p.size.Load()),
-			Template: p.workerChild, Up: p.onUp, Down: p.onDown, Inspect: p.inspectWorkers,
+			Template: p.workerChild, Up: p.onUp, Down: p.onDown, Parked: p.onParked, Inspect: p.inspectWorkers,
 		},
 	}
 	if p.Companion != nil { // the sidecar process stops after the workers
@@ -136,8 +145,11 @@ func (p *pool) workerChild(n int) supervisor.Child {
 		ID: p.workerID(i), Kind: "worker", Restart: p.WorkerRestart, Shutdown: p.WorkerShutdown,
 		Producer: func() actor.Actor { return p.worker(i) },
 		Up:       func(pid *actor.PID, _ int) { p.toRouter(&workerUp{i, state.starts.Add(1), pid}) },
-		Down:     func(supervisor.Exit) { p.toRouter(&workerDown{i, state.starts.Load()}) },
-		Inspect:  p.inspectWorker(i),
+		Down: func(e supervisor.Exit) {
+			state.restarts.onDown(e)
+			p.toRouter(&workerDown{i, state.starts.Load()})
+		},
+		Inspect: p.inspectWorker(i),
 	}
 	if state.slot != nil {
 		c.Kind = "slot"
@@ -151,8 +163,20 @@ func (p *pool) workerChild(n int) supervisor.Child {
 // pool's own supervisor is no evidence: it also counts as up if the workers gave up while it was
 // starting.
 func (p *pool) onDown(e supervisor.Exit) {
+	p.retrying.Store(false)
 	if e.Parked {
-		p.parked.Store(true)
+		p.setParked(true)
+	}
+}
+
+// onParked parks a pool that keeps retrying, or lets it resume.
+func (p *pool) onParked(parked bool) {
+	p.retrying.Store(parked)
+	p.setParked(parked)
+}
+
+func (p *pool) setParked(parked bool) {
+	if p.parked.Swap(parked) != parked {
 		p.send(p.broker, &intakeChanged{pool: p})
 	}
 }
@@ -167,8 +191,4 @@ func (p *pool) onPairDown(e supervisor.Exit) {
 	p.onDown(e)
 }
 
-func (p *pool) onUp(*actor.PID, int) {
-	if p.parked.CompareAndSwap(true, false) {
-		p.send(p.broker, &intakeChanged{pool: p})
-	}
-}
+func (p *pool) onUp(*actor.PID, int) { p.setParked(false) }

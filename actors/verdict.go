@@ -172,9 +172,6 @@ func undecodable(attempt int, reason string, err error) verdict {
 	return verdict{action: deadLetterIt, attempt: attempt, reason: reason, err: err}
 }
 
-// errStuck is shown while abandoned tasks occupy slots of a worker.
-const errStuck = "abandoned tasks keep slots of a worker: their handlers ignore the cancellation of their context; restart the process to end them"
-
 // republishBackoff is the delay before a failed publication is tried again.
 var republishBackoff = restart.Backoff{Initial: time.Second, Max: 30 * time.Second}
 

@@ -28,6 +28,7 @@ type worker struct {
 	thread   chan *run   // passes runs to the worker's OS thread; nil unless the mode is Thread
 	tasks    chan *run   // runs that no goroutine has started yet; nil in mode Thread
 	spawning atomic.Bool // a goroutine has been started and has not read from tasks yet
+	failing  atomic.Bool // a task has called crash
 
 	sinceShort atomic.Int64 // tasks that have begun since a short task ended; see longStreak
 }
@@ -281,8 +282,8 @@ func (w *worker) finish(x *run, v *verdict, panicked any) {
 	}
 	w.pool.toRouter((*finished)(x))
 	w.noteDone(x, v)
-	if w.pool.OnPanic == CrashWorker && v.stack != nil {
-		w.crash(panicOf(v))
+	if v.stack != nil {
+		w.onPanic(v)
 	}
 }
 
@@ -315,9 +316,12 @@ func (p *pool) setUp(x *run, v *verdict) bool {
 	}
 	ctx := &x.context
 	ctx.run, ctx.base = x, x.generation.ctx
-	if p.Timeout > 0 {
-		ctx.base, ctx.stopTimer = context.WithTimeoutCause(ctx.base, p.Timeout, ErrTimeout)
+	if limit := p.timeoutOf(m); limit > 0 {
+		ctx.base, ctx.stopTimer = context.WithTimeoutCause(ctx.base, limit, ErrTimeout)
 		m.Deadline, _ = ctx.base.Deadline()
+		if limit != p.Timeout {
+			p.watchOwnTimeout(ctx, limit)
+		}
 	}
 	if p.tracer != nil {
 		p.startSpan(x, m)
@@ -335,8 +339,12 @@ func (p *pool) setUp(x *run, v *verdict) bool {
 
 // crash makes the worker actor fail with the error of one of its tasks. Its other running tasks
 // continue and are settled; only new tasks wait for the restart. If several tasks call crash, the
-// first one counts.
-func (w *worker) crash(err error) { w.pool.system.Send(w.self, &crashed{err}) }
+// first one counts, and the others get false.
+func (w *worker) crash(err error) bool {
+	first := !w.failing.Swap(true)
+	w.pool.system.Send(w.self, &crashed{err})
+	return first
+}
 
 // panicOf rebuilds the error of a task's panic from a verdict that has been flattened.
 func panicOf(v *verdict) error {

@@ -70,21 +70,13 @@ func (p *pool) freshWorker(i int) *workerRow {
 	switch p.Mode {
 	case Process:
 		s.slot = process.NewSlot(p.workerID(i), *p.processOptions.Load())
-		s.slot.WatchCrashes(func(c process.Crash) { p.onCrash(p.workerID(i), c) })
+		s.slot.WatchCrashes(p.processCrashes(&s.restarts, p.workerID(i), "slot"))
 	case Oneshot:
 		s.oneshot = process.NewOneshot(*p.processOptions.Load())
+		s.oneshot.WatchCrashes(p.processCrashes(&s.restarts, p.workerID(i), "worker"))
 	case Coroutine, Thread: // these modes keep no state outside the actor
 	}
 	return s
-}
-
-// onCrash counts the crash of a worker process. It emits an event only if the slot replaced the
-// process itself; otherwise the supervisor does.
-func (p *pool) onCrash(worker string, c process.Crash) {
-	p.outcomes.noteCrash(c.Exit)
-	if c.Replaced && p.notify != nil {
-		p.notify(supervisor.Event{Time: time.Now(), Type: EventCrashed, ID: worker, Kind: "slot", Error: c.Exit})
-	}
 }
 
 // newWorker creates the actor of worker i.
@@ -96,9 +88,39 @@ func newWorker(p *pool, i int) actor.Actor {
 		return &slotWorker{w, w.row.slot.Actor()}
 	case Oneshot:
 		w.handle = w.row.oneshot.Run
+		if p.retrying.Load() {
+			return &oneshotTrial{w}
+		}
 	case Coroutine, Thread: // the pool's Mux runs the tasks
 	}
 	return w
+}
+
+// oneshotTrial is the worker with which a parked pool in mode Oneshot retries. It has no process to
+// start, so it is up once it has found the program. Otherwise the pool would resume and take jobs that
+// it cannot run.
+type oneshotTrial struct{ *worker }
+
+// programChecked is the result of looking for the program of a oneshotTrial.
+type programChecked struct{ err error }
+
+// Starts implements supervisor.Starter.
+func (w *oneshotTrial) Starts() {}
+
+// Receive never blocks.
+func (w *oneshotTrial) Receive(ctx actor.Context) {
+	w.worker.Receive(ctx)
+	switch m := ctx.Message().(type) {
+	case *actor.Started:
+		report := func(err error) { w.pool.system.Send(w.self, &programChecked{err}) }
+		goSafe(func() { report(w.row.oneshot.Check()) }, report)
+	case *programChecked:
+		if m.err != nil {
+			w.crash(m.err)
+			return
+		}
+		supervisor.Ready(ctx)
+	}
 }
 
 // tellStopping notifies the pool's processes that a graceful shutdown has begun.
@@ -163,6 +185,7 @@ func (c *Companion) child(p *pool) supervisor.Child {
 			f(s)
 		}
 	}
+	restarts := new(localRestarts)
 	one := supervisor.Child{
 		ID: companionID(p.Name), Kind: "control", Shutdown: companionDrain + 10*time.Second,
 		Producer: func() actor.Actor {
@@ -173,12 +196,17 @@ func (c *Companion) child(p *pool) supervisor.Child {
 				Pool: o.Pool, Host: o.Host, Spec: spec, Secrets: o.Secrets, Log: o.Log, Logger: o.Logger,
 				StartTimeout: o.StartTimeout, DrainTimeout: companionDrain,
 			})
+			s.WatchCrashes(p.processCrashes(restarts, companionID(p.Name), "control"))
 			p.companion.Store(s)
 			c.slot.Store(s)
 			return unawaited{s.Actor()}
 		},
-		Kill:    func(*actor.PID, int) { with(func(s *process.Slot) { _ = s.Kill() }) }, // Kill fails only if the process has already exited
-		Inspect: func(n *supervisor.Node) { with(func(s *process.Slot) { s.Inspect(n) }) },
+		Kill: func(*actor.PID, int) { with(func(s *process.Slot) { _ = s.Kill() }) }, // Kill fails only if the process has already exited
+		Down: restarts.onDown,
+		Inspect: func(n *supervisor.Node) {
+			restarts.inspect(n)
+			with(func(s *process.Slot) { s.Inspect(n) })
+		},
 	}
 	patient := &supervisor.Spec{ // the backoff keeps the restarts below the limit
 		Intensity: 20, Period: time.Second,

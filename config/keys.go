@@ -324,7 +324,7 @@ func attemptKeys() []key {
 		{
 			path: "pools.<pool>.abandon_after", kind: duration, def: "5s", lo: "1ms", hi: "24h",
 			modes: []string{modeCoroutine, modeThread}, hint: "a process that does not end is killed, see timeout.kill_after",
-			doc: "How long to wait for a task that has timed out before abandoning it. Its slot is then reused, and its goroutine is counted as abandoned until it ends.",
+			doc: "How long to wait for a task that has timed out before abandoning it. Its goroutine is counted as abandoned until it ends. A worker reuses the slots of only as many abandoned tasks as it has slots. A pool that has no usable slot for 30s ends the program with exit status 70.",
 		},
 		{
 			path: "pools.<pool>.max_body", kind: size, def: "1MiB", lo: "1B", hi: "128MiB",

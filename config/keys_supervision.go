@@ -68,8 +68,9 @@ func poolSupervisionKeys() []key {
 			doc: "What happens when a Go handler panics. fail: the attempt fails. crash: the worker also crashes and is restarted, which counts towards intensity; its other tasks keep running.",
 		},
 		{
-			path: "pools.<pool>.on_exhausted", kind: text, def: "park", enum: []string{"park", "escalate"},
-			doc: "What happens to a pool that gives up. park: it stops consuming until `magne-actors restart`, and the other pools continue. " +
+			path: "pools.<pool>.on_exhausted", kind: text, def: "retry", enum: []string{"retry", "park", "escalate"},
+			doc: "What happens to a pool that gives up. retry: it is parked, tries one worker after each wait of supervision.defaults.backoff.max, and resumes when that worker is up. " +
+				"park: it is parked until `magne-actors restart`. A parked pool consumes nothing, and the other pools continue. " +
 				"escalate: supervision.pools restarts it, or ends the program with exit status 70.",
 		},
 		{
@@ -94,7 +95,7 @@ func controlKeys() []key {
 		{
 			path: "control.socket", kind: text, rule: "run/magne.sock in state_dir if that is set, else $XDG_RUNTIME_DIR/magne-actors/magne.sock, or magne.sock in the working directory without XDG_RUNTIME_DIR", shown: "./magne.sock",
 			pattern: `^[^@\x00][^\x00]{0,106}$`, patternDoc: "a path of at most 107 bytes that does not begin with @",
-			doc: "The Unix socket of the control API, which only its owner can open. Two instances of the same user need different paths.",
+			doc: "The Unix socket of the control API, which only its owner can open. If another instance has the default path, the next one uses magne-2.sock beside it, and so on. A path that is set here is used by one instance only.",
 		},
 		{
 			path: "control.listen", kind: text, shown: "127.0.0.1:9671", pattern: addressPattern, patternDoc: "host:port",

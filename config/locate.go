@@ -14,6 +14,13 @@ import (
 // for Control.Socket: an instance creates the socket, and only its clients look it up.
 func (f *File) Locate(path string) string { return f.read.locate("", path) }
 
+// Path returns the name of the file that the configuration was read from.
+func (f *File) Path() string { return f.read.file }
+
+// SetsSocket reports whether the file or the environment sets control.socket. Otherwise Control.Socket
+// is empty, or is the default in state_dir.
+func (f *File) SetsSocket() bool { return f.read.given("control.socket") }
+
 // locate is like Locate, but looks in dir first; "" means the working directory.
 func (r *reader) locate(dir, name string) string {
 	if name == "" || filepath.IsAbs(name) || !missing(filepath.Join(dir, name)) {

@@ -128,9 +128,7 @@ func (f *File) pool(p *Pool, log *slog.Logger, mux *task.Mux) (actors.Pool, erro
 	}
 	workers := f.spec(Supervisor{Strategy: "one_for_one", Intensity: p.Intensity, Period: p.Period})
 	workers.Parallel = true
-	if p.OnExhausted == "park" {
-		workers.OnExhausted = supervisor.Park
-	}
+	workers.OnExhausted = map[string]supervisor.OnExhausted{"retry": supervisor.ParkAndRetry, "park": supervisor.Park}[p.OnExhausted]
 	o := actors.Pool{
 		Name: p.Name, Queue: p.BrokerQueue(), Forward: p.forward(), Codec: c, Mux: mux, Mode: mode(p.Mode),
 		Workers: p.MaxWorkers(), Slots: p.PerWorker(), High: p.Watermarks.High, Low: p.Watermarks.Low,

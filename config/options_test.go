@@ -84,7 +84,7 @@ func TestOptionsCarryEveryKey(t *testing.T) {
 			MaxBody: 1 << 20, Retry: usual,
 			Quarantine: actors.Quarantine{Slots: 2},
 			Size:       &actors.Size{Min: 2, Max: 8, Spare: 1, IdleTTL: 30 * time.Second, ScaleUpAfter: 100 * time.Millisecond, Share: "resizers", Running: 16},
-			Supervise:  supervise(supervisor.Spec{Intensity: 5, Period: time.Minute, Parallel: true, OnExhausted: supervisor.Park, MaxStarting: 2}),
+			Supervise:  supervise(supervisor.Spec{Intensity: 5, Period: time.Minute, Parallel: true, OnExhausted: supervisor.ParkAndRetry, MaxStarting: 2}),
 			Process: &process.Options{
 				Pool: "resize",
 				Spec: process.Spec{
@@ -104,7 +104,7 @@ func TestOptionsCarryEveryKey(t *testing.T) {
 		}, {
 			Name: "script", Queue: amqp.QuorumQueue("script"), Codec: codec.JSON{}, Mode: actors.Oneshot, Workers: 1, Slots: 2, High: 2, Low: 1, Rise: 1000,
 			MaxBody: 1 << 20, Retry: usual,
-			Supervise: supervise(supervisor.Spec{Intensity: 5, Period: time.Minute, Parallel: true, OnExhausted: supervisor.Park}),
+			Supervise: supervise(supervisor.Spec{Intensity: 5, Period: time.Minute, Parallel: true, OnExhausted: supervisor.ParkAndRetry}),
 			Process: &process.Options{
 				Pool:    "script",
 				Spec:    process.Spec{Command: []string{"./script.sh"}, Env: []string{"HOME=/home/app", "PATH=/bin"}, Rlimits: map[string]uint64{}, Transport: osproc.Frames},

@@ -272,7 +272,7 @@ func processPool() config.Pool {
 		Name: "resize", Queue: "RESIZE", Codec: "magne", Declare: "create", Mode: "process",
 		Watermarks: config.Watermarks{High: 32, Low: 31},
 		Timeout:    config.Timeout{Soft: 5 * time.Second, Hard: 6 * time.Second, KillAfter: time.Second, DumpSignal: "ABRT"},
-		MaxBody:    1 << 20, Retry: usualRetry(), Intensity: 5, Period: time.Minute, Dedup: "process", OnExhausted: "park", Restart: "transient", Shutdown: 9 * time.Second,
+		MaxBody:    1 << 20, Retry: usualRetry(), Intensity: 5, Period: time.Minute, Dedup: "process", OnExhausted: "retry", Restart: "transient", Shutdown: 9 * time.Second,
 		Process: &config.Process{
 			Command: []string{"python3", "-u", "worker.py", "5"}, CWD: "/srv/app",
 			Env: map[string]string{"PYTHONUNBUFFERED": "1", "Empty": ""}, EnvInherit: []string{"HOME", "NOT_SET"},
@@ -294,7 +294,7 @@ func oneshotPool() config.Pool {
 	return config.Pool{
 		Name: "script", Queue: "script", Codec: "json", Declare: "create", Mode: "oneshot", Workers: 1, Slots: 2,
 		Watermarks: config.Watermarks{High: 2, Low: 1}, Timeout: config.Timeout{Hard: 8 * time.Second, KillAfter: 3 * time.Second, DumpSignal: "none"},
-		MaxBody: 1 << 20, Retry: usualRetry(), Intensity: 5, Period: time.Minute, Dedup: "process", OnExhausted: "park", Restart: "transient", Shutdown: supervisor.Infinity,
+		MaxBody: 1 << 20, Retry: usualRetry(), Intensity: 5, Period: time.Minute, Dedup: "process", OnExhausted: "retry", Restart: "transient", Shutdown: supervisor.Infinity,
 		Process: &config.Process{
 			Command: []string{"./script.sh"}, Env: map[string]string{}, EnvInherit: []string{"PATH", "LANG", "TZ"},
 			Secrets: map[string]config.ProcessSecret{}, Rlimits: map[string]uint64{}, KillScope: "auto",

@@ -465,9 +465,10 @@ components:
         handled: {type: integer, description: Messages that the actor has handled.}
         busy_since: {type: string, format: date-time, description: When the message came that the actor handles now.}
         failures: {type: integer, description: How often it ended with an error.}
-        restarts: {type: integer, description: How often it was restarted.}
+        restarts: {type: integer, description: "How often it was restarted, including local_restarts."}
+        local_restarts: {type: integer, description: "Crashes that needed no restart by its supervisor: panics in tasks, and processes that were replaced."}
         since: {type: string, format: date-time, description: "When it last started. Of a slot, when its process did."}
-        backoff_until: {type: string, format: date-time, description: "In the state backoff, when it is started again."}
+        backoff_until: {type: string, format: date-time, description: "In the state backoff, when it is started again. Of a parked pool that retries, the time of its next or current retry."}
         last_error: {type: string, description: "Why it last failed, in one line."}
         warnings: {type: array, items: {$ref: "#/components/schemas/Warning"}}
         stack: {type: string, description: Of the panic in last_error. Only of the one node that is asked for.}
@@ -599,6 +600,8 @@ components:
         since: {type: string, format: date-time, description: When the instance started.}
         health: {enum: [healthy, degraded, failed], description: Of the worst node.}
         nodes: {type: integer, description: How many the tree has.}
+        config: {type: string, description: The absolute path of the instance's configuration file. Absent if it has none.}
+        dir: {type: string, description: The instance's working directory.}
         in_flight: {type: integer, description: Sum over the pools.}
         running: {type: integer, description: Sum over the workers.}
         settled: {type: integer, description: Sum over the pools.}

@@ -271,7 +271,7 @@ class Image(PackageTest):
         self.assertGreater((root / "etc/ssl/certs/ca-certificates.crt").read_text().count("BEGIN CERTIFICATE"), 50)
         for mount_point in "proc", "dev":
             (root / mount_point).mkdir()
-        shutil.copy("release/deb/magne.yaml", root / config["WorkingDir"][1:])
+        (root / config["WorkingDir"][1:] / "magne.yaml").write_text("version: 1\npools: {work: {tasks: {hello: {builtin: echo}}}}\n")
         container = self.container(root, config)
 
         self.user = UNKNOWN_USER

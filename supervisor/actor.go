@@ -76,6 +76,8 @@ func (s *supervisor) Receive(ctx actor.Context) {
 		s.handle(evEnding{m.inc.key, m.inc.gen, m.exit})
 	case childDown:
 		s.handle(evExit{m.inc.key, m.inc.gen, m.exit})
+	case childParked:
+		s.onChildParked(m)
 	case timerFired:
 		s.fired(m)
 	case *request:
@@ -158,6 +160,10 @@ func (s *supervisor) act(a action) event {
 		s.replies = append(s.replies, a)
 	case actGiveUp:
 		s.giveUp(a.err)
+	case actPark:
+		s.park(a)
+	case actResume:
+		s.resume()
 	case actFinish:
 		s.finish(a.err)
 	}

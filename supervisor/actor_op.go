@@ -43,10 +43,10 @@ func (s *supervisor) scale(ev scale) {
 	s.add(evAdd{ev.req, kids})
 }
 
-// add passes new children to the machine. A machine that is shutting down rejects them, so their
-// nodes are removed from the tree.
+// add passes new children to the machine. A machine that is shutting down or parked rejects them, so
+// their nodes are removed from the tree.
 func (s *supervisor) add(ev evAdd) {
-	if s.m.ending {
+	if s.m.refusal() != nil {
 		s.inc.node.tree.drop(ev.kids...)
 	}
 	s.handle(ev)

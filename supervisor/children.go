@@ -115,7 +115,7 @@ func newKid(n *node, b restart.Backoff) *kid {
 	return &kid{
 		slot: n.slot, id: c.ID, gen: n.generation(),
 		restart: c.Restart, shutdown: c.shutdown(), startTimeout: c.StartTimeout, significant: c.Significant,
-		parks:     c.Supervisor != nil && c.Supervisor.OnExhausted == Park,
+		parks:     c.Supervisor != nil && c.Supervisor.OnExhausted.parks(),
 		escalates: c.Supervisor != nil && c.Supervisor.OnExhausted == EscalateAtOnce,
 		kills:     c.Kill != nil,
 		series:    restart.Series{Backoff: b},

@@ -10,10 +10,7 @@ import (
 	"time"
 )
 
-var (
-	errGoexit        = errors.New("runtime.Goexit ended the goroutine")
-	errReturnedEarly = errors.New("the service returned before it was told to stop")
-)
+var errGoexit = errors.New("runtime.Goexit ended the goroutine")
 
 // PanicError is the error for a panic. Its text is a single line. The stack is a separate field so
 // that it can be logged as its own attribute.
@@ -59,6 +56,17 @@ func (e *ExhaustedError) Error() string {
 // Unwrap returns the error of the last exit. If that child was itself a supervisor that gave up, this
 // is its ExhaustedError.
 func (e *ExhaustedError) Unwrap() error { return e.Last.Err }
+
+// AbandonedError means that Run has returned while services are still running, because they did not
+// stop within their shutdown time. They may still use the resources that they were given.
+type AbandonedError struct {
+	Services []string // their ids, in start order
+}
+
+// Error returns a single line that names the services.
+func (e *AbandonedError) Error() string {
+	return "supervisor: these services did not stop within their shutdown time and are still running: " + strings.Join(e.Services, ", ")
+}
 
 // FatalError means that a child failed for a reason that a restart cannot fix, such as a
 // configuration error. See Fatal.

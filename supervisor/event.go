@@ -19,7 +19,8 @@ const (
 	EventAbandoned EventType = "abandoned" // the child did not stop in time and may still be running
 	EventBackoff   EventType = "backoff"   // the child will be restarted after Delay
 	EventGaveUp    EventType = "gave_up"   // a supervisor gave up, and is stopping its children and then itself
-	EventParked    EventType = "parked"    // a supervisor gave up and stays stopped until an operator restarts it
+	EventParked    EventType = "parked"    // a supervisor gave up; it retries after Delay, or waits for an operator if Delay is 0
+	EventResumed   EventType = "resumed"   // a parked supervisor has recovered by itself
 	EventAdded     EventType = "added"
 	EventRemoved   EventType = "removed"
 )
@@ -61,6 +62,8 @@ func (t EventType) logEntry() (slog.Level, string) {
 		return slog.LevelError, "supervisor gave up"
 	case EventParked:
 		return slog.LevelError, "child parked"
+	case EventResumed:
+		return slog.LevelInfo, "parked child resumed"
 	case EventAdded:
 		return slog.LevelInfo, "child added"
 	case EventRemoved:
@@ -95,6 +98,9 @@ func (e *Event) attrs() []any {
 	case EventBackoff:
 		attrs = append(attrs, "restart_in", e.Delay)
 	case EventParked:
+		if e.Delay > 0 {
+			return append(attrs, "retry_in", e.Delay, "do", "fix the cause; it keeps retrying and resumes by itself")
+		}
 		attrs = append(attrs, "do", "fix the cause, then run `magne-actors restart "+e.ID+"`")
 	default: // the other types need no extra attributes
 	}

@@ -14,7 +14,8 @@ import (
 // At most one plan is in progress at a time. A plan stops children from last to first, may wait for a
 // backoff, and then starts them from first to last. Starting the tree, restarting a group and
 // shutting down are all plans. Under one_for_one, a failed child goes through its backoff and restart
-// on its own, independently of the plan. A dynamic supervisor uses a plan only to shut down.
+// on its own, independently of the plan. A dynamic supervisor uses a plan only to shut down or to
+// park.
 //
 // Events and actions refer to a child by its key, which never changes. The methods refer to it by its
 // position p in kids, which changes when an earlier child is removed.
@@ -29,6 +30,7 @@ type machine struct {
 	plan     plan
 	ready    bool
 	ending   bool // the supervisor is shutting down
+	parked   bool // it has exceeded its restart limit and keeps retrying; see ParkAndRetry
 	gaveUp   *ExhaustedError
 	requests requests
 
@@ -151,6 +153,12 @@ type (
 	actReady  struct{} // all children are up for the first time
 	actGiveUp struct{ err *ExhaustedError }
 	actFinish struct{ err *ExhaustedError } // all children have stopped; err is nil for an orderly shutdown
+	actPark   struct {                      // the supervisor is parked, and retries after delay
+		err   *ExhaustedError
+		delay time.Duration
+		again bool // it was parked already, and a retry has failed
+	}
+	actResume struct{} // the supervisor is no longer parked
 	actAdd    struct {
 		i    int // the key of the new child
 		node *node
@@ -179,6 +187,8 @@ func (actAdd) isAction()     {}
 func (actRemove) isAction()  {}
 func (actReply) isAction()   {}
 func (actDown) isAction()    {}
+func (actPark) isAction()    {}
+func (actResume) isAction()  {}
 
 // Defaults for Spec and Child. The intensity and the period are those of OTP.
 const (

@@ -141,8 +141,8 @@ func (m *machine) restart(p int, exit Exit) {
 	k.setPhase(idle)
 	_, exhausted := errors.AsType[*ExhaustedError](exit.Err)
 	toppled := k.escalates && exhausted
-	if toppled || fatal(exit.Err) || !m.window.Add(m.now) {
-		m.end(&ExhaustedError{Supervisor: m.id, Intensity: m.spec.Intensity, Period: m.spec.Period, Last: exit, Toppled: toppled})
+	if toppled || fatal(exit.Err) || m.parked || !m.window.Add(m.now) {
+		m.giveUp(&ExhaustedError{Supervisor: m.id, Intensity: m.spec.Intensity, Period: m.spec.Period, Last: exit, Toppled: toppled})
 		return
 	}
 	m.do(actCount{})

@@ -93,14 +93,25 @@ func (r *requests) complete(k *kid, err error, which func(waiter) bool) {
 	k.waiters = rest
 }
 
+// refusal returns why the supervisor accepts no requests, or nil if it does.
+func (m *machine) refusal() error {
+	switch {
+	case m.ending:
+		return errStopping
+	case m.parked:
+		return ErrNotRunning
+	}
+	return nil
+}
+
 // on opens a request about one child and calls f with the child's position. The request fails instead
-// if the supervisor is shutting down or the child has been removed.
+// if the supervisor is shutting down or parked, or the child has been removed.
 func (m *machine) on(req, key int, f func(p int)) {
 	m.requests.begin(req)
 	p, found := m.find(key)
 	switch {
-	case m.ending:
-		m.requests.done(req, errStopping)
+	case m.refusal() != nil:
+		m.requests.done(req, m.refusal())
 	case !found || m.kids[p].forget:
 		m.requests.done(req, errNoChild)
 	default:
@@ -112,8 +123,8 @@ func (m *machine) on(req, key int, f func(p int)) {
 // onAdd appends new children and starts them.
 func (m *machine) onAdd(ev evAdd) {
 	m.requests.begin(ev.req)
-	if m.ending {
-		m.requests.done(ev.req, errStopping)
+	if err := m.refusal(); err != nil {
+		m.requests.done(ev.req, err)
 		return
 	}
 	for _, n := range ev.kids {
@@ -167,8 +178,8 @@ func (m *machine) terminated(p int) {
 // onShrink removes the children with the highest slot numbers.
 func (m *machine) onShrink(ev evShrink) {
 	m.requests.begin(ev.req)
-	if m.ending {
-		m.requests.done(ev.req, errStopping)
+	if err := m.refusal(); err != nil {
+		m.requests.done(ev.req, err)
 		return
 	}
 	slots := m.slots()

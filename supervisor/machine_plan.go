@@ -14,6 +14,9 @@ func (m *machine) advance() {
 	if m.plan.step == startAll {
 		m.startNext()
 	}
+	if m.parked && !m.ending && m.plan.step == none {
+		m.retry()
+	}
 	m.startQueued()
 }
 
@@ -23,6 +26,10 @@ func (m *machine) advance() {
 func (m *machine) startFrom(p int) {
 	if m.spec.Strategy != Dynamic {
 		m.plan = plan{step: startAll, from: p, cursor: p}
+		return
+	}
+	m.plan = plan{}
+	if m.parked { // retry starts a single child
 		return
 	}
 	for p := range m.kids {

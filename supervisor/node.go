@@ -1,6 +1,7 @@
 package supervisor
 
 import (
+	"slices"
 	"sync/atomic"
 	"time"
 )
@@ -40,6 +41,7 @@ type node struct {
 	failures  atomic.Int64
 	abandoned atomic.Int64 // abandoned incarnations that may still be running
 	parked    atomic.Bool
+	service   atomic.Bool // its actor runs a function; see Service
 	failure   atomic.Pointer[failure]
 	trace     atomic.Pointer[trace]          // stack trace of the last panic
 	box       atomic.Pointer[mailbox]        // mailbox of the latest incarnation
@@ -116,4 +118,17 @@ func (n *node) ended(gen int) {
 
 func (n *node) fail(err error) {
 	n.failure.Store(&failure{line: firstLine(err.Error()), err: err})
+}
+
+// abandonedServices returns the ids of the services in n's subtree that were abandoned and still run.
+// With BrutalKill the caller has chosen not to wait, so such a service is left out.
+func (n *node) abandonedServices() (ids []string) {
+	if n.service.Load() && n.abandoned.Load() > 0 && n.spec.Shutdown != BrutalKill {
+		ids = append(ids, n.id)
+	}
+	list := n.children.Load()
+	for _, c := range slices.Concat(list.kids, list.removed) {
+		ids = append(ids, c.abandonedServices()...)
+	}
+	return ids
 }

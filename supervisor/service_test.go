@@ -5,6 +5,8 @@ import (
 	"errors"
 	"log/slog"
 	"runtime"
+	"slices"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -42,7 +44,6 @@ func TestAServiceThatEndsEarlyIsRestarted(t *testing.T) {
 		want string
 	}{
 		"error":  {func() error { return errBoom }, "boom"},
-		"nil":    {func() error { return nil }, "the service returned before it was told to stop"},
 		"panic":  {func() error { panic("x") }, "panic: x"},
 		"goexit": {func() error { runtime.Goexit(); return nil }, "runtime.Goexit ended the goroutine"},
 	} {
@@ -74,8 +75,9 @@ func TestAServiceThatDoesNotStopIsAbandoned(t *testing.T) {
 		c.Shutdown = time.Second
 		tr.run(supervisor.Spec{}, c)
 		tr.cancel()
-		if err := <-tr.done; err != nil {
-			t.Errorf("Run: got %v", err)
+		err := <-tr.done
+		if e, ok := errors.AsType[*supervisor.AbandonedError](err); !ok || !slices.Equal(e.Services, []string{"svc"}) {
+			t.Errorf("Run: got %v, want an error that names svc", err)
 		}
 		if n := tr.node("svc"); n.State != "abandoned" || *n.Abandoned != 1 {
 			t.Errorf("node: got %s", n.State)
@@ -89,5 +91,47 @@ func TestAServiceThatDoesNotStopIsAbandoned(t *testing.T) {
 		if got, want := lines[len(lines)-1], "WARN error while stopping actor=svc#1 err=late"; got != want {
 			t.Errorf("log: got %q, want %q", got, want)
 		}
+	})
+}
+
+func TestAServiceCanFinishNormally(t *testing.T) {
+	for restart, wantRuns := range map[supervisor.Restart]int64{supervisor.Permanent: 2, supervisor.Transient: 1, supervisor.Temporary: 1} {
+		inBubble(t, func(tr *tree) {
+			var runs atomic.Int64
+			c := tr.service(func(ctx context.Context) error {
+				if runs.Add(1) > 1 {
+					<-ctx.Done()
+				}
+				return nil
+			})
+			c.Restart = restart
+			want(t, tr.run(supervisor.Spec{}, c), "svc: normal")
+			if n := tr.node("svc"); runs.Load() != wantRuns || n.LastError != "" {
+				t.Errorf("restart type %d: got %d runs and the error %q, want %d and none", restart, runs.Load(), n.LastError, wantRuns)
+			}
+		})
+	}
+}
+
+func TestTheNextChildWaitsForAService(t *testing.T) {
+	inBubble(t, func(tr *tree) {
+		migration := supervisor.ServiceWithReady(nil, func(context.Context, func()) error {
+			pass(time.Minute)
+			tr.note("migrated")
+			return nil
+		})
+		cache := supervisor.ServiceWithReady(nil, func(ctx context.Context, ready func()) error {
+			pass(time.Minute)
+			tr.note("loaded")
+			ready()
+			ready()
+			<-ctx.Done()
+			return nil
+		})
+		want(t, tr.run(supervisor.Spec{},
+			supervisor.Child{ID: "migration", Restart: supervisor.Transient, Producer: migration},
+			supervisor.Child{ID: "cache", Producer: cache}, tr.child("server")), "")
+		pass(2 * time.Minute)
+		want(t, tr.rest(), "migrated, loaded, +server")
 	})
 }

@@ -30,11 +30,15 @@ type Node struct {
 	Failures  *int64     `json:"failures,omitempty"`   // exits with an error
 	Restarts  *int64     `json:"restarts,omitempty"`
 	Since     *time.Time `json:"since,omitempty"`
-	Until     *time.Time `json:"backoff_until,omitempty"`
+	Until     *time.Time `json:"backoff_until,omitempty"` // the next restart; for a parked supervisor, its next or current retry
 	LastError string     `json:"last_error,omitempty"`
 	Stack     string     `json:"stack,omitempty"` // stack trace of the panic in LastError; set only by System.Inspect
 	PID       *int       `json:"pid,omitempty"`
 	Window    *Window    `json:"window,omitempty"`
+
+	// LocalRestarts is how many of Restarts are crashes that the child has handled without its
+	// supervisor, such as a panic in a task or a worker process that its slot has replaced.
+	LocalRestarts int64 `json:"local_restarts,omitempty"`
 
 	// These fields are set for the workers of a pool, and count jobs. Mailbox counts actor messages.
 	MailboxFill *int64 `json:"mailbox_fill,omitempty"` // jobs assigned to the worker, waiting or running
@@ -272,6 +276,9 @@ func (n *node) readSupervisor(s *Node, now time.Time) {
 	s.Detail = n.spec.Supervisor.Strategy.String()
 	if n.parked.Load() {
 		s.Detail = "parked"
+		if s.State == stateUp.String() { // with ParkAndRetry, the actor keeps running
+			s.State, s.Until = stateFailed.String(), new(time.Unix(0, n.until.Load()))
+		}
 	}
 	spec := n.spec.Supervisor.withDefaults()
 	s.Window = &Window{Intensity: int64(spec.Intensity), Period: spec.Period}

@@ -55,7 +55,14 @@ const (
 	// level retries up to its own limit, so the attempts multiply. With a backoff, they can also be
 	// spread so widely that the parent's limit is never reached.
 	EscalateAtOnce
+	// ParkAndRetry is like Park, but the supervisor recovers by itself. It stops its children, waits
+	// for its longest backoff (Backoff.Max, or Period without that), and starts the first child. If
+	// that fails, it waits and tries again, without limit. A Dynamic supervisor resumes when that
+	// child is up, and any other when all its children are. After a Fatal error it does not retry.
+	ParkAndRetry
 )
+
+func (o OnExhausted) parks() bool { return o == Park || o == ParkAndRetry }
 
 // Special values for Child.Shutdown. Zero means 5 s, or Infinity for a supervisor.
 const (
@@ -92,7 +99,7 @@ type Spec struct {
 	Parallel bool
 
 	AutoShutdown AutoShutdown
-	OnExhausted  OnExhausted // the root cannot use Park
+	OnExhausted  OnExhausted // the root cannot use Park or ParkAndRetry
 
 	// MaxStarting is how many children of a Dynamic supervisor may be starting concurrently. The
 	// default is GOMAXPROCS. After three consecutive failed starts the limit drops to one, until a
@@ -147,6 +154,9 @@ type Child struct {
 	Up func(pid *actor.PID, generation int)
 	// Down is called each time a spawned child exits or is abandoned, before any restart.
 	Down func(Exit)
+	// Parked is called with true when a supervisor with ParkAndRetry is parked and begins to retry,
+	// and with false when it resumes. The supervisor does not exit meanwhile, so Down is not called.
+	Parked func(parked bool)
 	// Kill forcibly ends a child that has not stopped within its shutdown time, or immediately with
 	// BrutalKill. Leave it nil for a child that cannot be killed, such as a goroutine. A child that
 	// has not exited 5 s after Kill is abandoned.

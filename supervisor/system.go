@@ -46,8 +46,9 @@ func (s *System) Send(pid *actor.PID, msg any) {
 // Run starts a tree whose root supervisor has the given id, and blocks until the tree has stopped.
 // When ctx ends, Run stops the children in reverse order, each within its shutdown time, and returns
 // nil. It also returns nil if the root shuts down by itself; see AutoShutdown. If the root gives up,
-// Run returns an *ExhaustedError. If the specification is invalid or Run has been called before, it
-// returns an error without starting anything.
+// Run returns an *ExhaustedError. If a Service was abandoned and is still running, the error wraps an
+// *AbandonedError. If the specification is invalid or Run has been called before, Run returns an error
+// without starting anything.
 func (s *System) Run(ctx context.Context, id string, spec Spec, children ...Child) error {
 	root, err := newTree(&Child{ID: id, Kind: "root", Supervisor: &spec, Children: children})
 	if err != nil {
@@ -66,13 +67,16 @@ func (s *System) Run(ctx context.Context, id string, spec Spec, children ...Chil
 	if err != nil {
 		return fmt.Errorf("supervisor: start %s: %w", id, err)
 	}
+	var exit Exit
 	select {
-	case exit := <-down:
-		return exit.Err
+	case exit = <-down:
 	case <-ctx.Done():
+		s.stop(pid, inc)
+		exit = <-down
 	}
-	s.stop(pid, inc)
-	exit := <-down
+	if ids := root.abandonedServices(); len(ids) > 0 {
+		return errors.Join(exit.Err, &AbandonedError{ids})
+	}
 	return exit.Err
 }
 
@@ -104,6 +108,10 @@ func (s *System) spawn(inc *incarnation) (pid *actor.PID, err error) {
 		a := s.produce(inc)
 		_, inc.drains = a.(Drainer)
 		_, inc.starts = a.(Starter)
+		if service, ok := a.(*service); ok {
+			inc.starts = service.waits
+			inc.node.service.Store(true)
+		}
 		return a
 	}, actor.WithMailbox(func() actor.Mailbox { return box }), actor.WithDispatcher(s.dispatcher))
 	n.set(inc.gen, stateStarting)

@@ -11,7 +11,7 @@ type tree struct{ nodes sync.Map } // string -> *node
 
 // newTree validates the specification of a tree and creates its nodes.
 func newTree(spec *Child) (*node, error) {
-	if spec.Supervisor.OnExhausted == Park {
+	if spec.Supervisor.OnExhausted.parks() {
 		return nil, fmt.Errorf("supervisor: child %q: the root cannot be parked", spec.ID)
 	}
 	n, err := new(tree).addNode(nil, spec, 0)
@@ -151,7 +151,7 @@ func (c *Child) checkSupervisor() error {
 		return fmt.Errorf("intensity of %d is more than %d", s.Intensity, maxIntensity)
 	case s.AutoShutdown > AllSignificant:
 		return fmt.Errorf("unknown auto shutdown %d", s.AutoShutdown)
-	case s.OnExhausted > EscalateAtOnce:
+	case s.OnExhausted > ParkAndRetry:
 		return fmt.Errorf("unknown value %d for OnExhausted", s.OnExhausted)
 	case s.MaxStarting < 0:
 		return fmt.Errorf("max starting of %d is negative", s.MaxStarting)

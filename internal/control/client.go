@@ -53,6 +53,9 @@ const maxResponse = 64 << 20
 // It keeps no connection open between calls and is safe for concurrent use.
 type Client struct {
 	Socket string
+	// Config, if not empty, is the absolute path of a configuration file. An instance that was not
+	// started with that file refuses the client's calls; see ErrOtherInstance.
+	Config string
 
 	Address string         // host:port, or https://host:port
 	Token   string         // bearer token for requests to Address
@@ -155,6 +158,9 @@ func (c Client) exchange(ctx context.Context, limit time.Duration, q request) (r
 	if c.Address != "" && c.Token != "" {
 		req.Header.Set("Authorization", "Bearer "+c.Token)
 	}
+	if c.Config != "" {
+		req.Header.Set(configHeader, url.PathEscape(c.Config))
+	}
 	resp, err := c.Transport().RoundTrip(req)
 	if err != nil {
 		return r, fmt.Errorf("control: %s: %w: %w", c, ErrUnreachable, err)
@@ -217,6 +223,8 @@ func (c Client) refused(r reply) error {
 		return fmt.Errorf("control: %s: %w: %s", c, ErrNotOffered, p.Error)
 	case http.StatusTooManyRequests:
 		return fmt.Errorf("control: %s: %w", c, ErrBusy)
+	case http.StatusMisdirectedRequest:
+		return fmt.Errorf("control: %w for %s: %s: %w: %s", ErrUnreachable, c.Config, c, ErrOtherInstance, p.Error)
 	case http.StatusForbidden:
 		return fmt.Errorf("control: %s: %w: %w: %w", c, ErrUnreachable, ErrDenied, ReplyError(p.Error))
 	case http.StatusUnauthorized:

@@ -22,8 +22,7 @@ const maxPath = 107
 //	$XDG_RUNTIME_DIR/magne-actors/magne.sock   if XDG_RUNTIME_DIR is an absolute path of a directory
 //	magne.sock                                 in the working directory otherwise
 //
-// A second instance of the same user needs a control.socket of its own; with
-// the same one it refuses to start and names the path. getenv is os.Getenv
+// Further instances listen on numbered paths beside it; see FreeSocket and Find. getenv is os.Getenv
 // outside tests.
 func DefaultSocket(getenv func(string) string) string {
 	if state := getenv(statedir.Variable); state != "" {

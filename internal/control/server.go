@@ -20,12 +20,16 @@ const (
 
 // Serve serves the control API on the unix socket at path until ctx ends, and then returns nil.
 // Requests in progress get one more second. It returns an error immediately if it cannot listen:
-// ErrInUse if another instance is listening there. log may be nil.
+// ErrInUse if another instance is listening there, unless src has SharedSocket. log may be nil.
 func Serve(ctx context.Context, path string, src Source, log *slog.Logger) error {
 	if log == nil {
 		log = slog.New(slog.DiscardHandler)
 	}
 	sock, err := listen(ctx, path)
+	for src.SharedSocket && errors.Is(err, ErrInUse) {
+		path = nextSocket(path)
+		sock, err = listen(ctx, path)
+	}
 	if err != nil {
 		return err
 	}
@@ -41,7 +45,7 @@ func serve(ctx context.Context, sock *socket, src Source, log *slog.Logger) erro
 	defer cancel()
 	// Goroutines: recreates the socket file if it is removed; ends before serve returns.
 	keeper.Go(func() { sock.watchFile(ctx, log) })
-	if err := AnswerOn(ctx, sock, &http.Server{Handler: newHandler(ctx, src)}, log); err != nil {
+	if err := AnswerOn(ctx, sock, &http.Server{Handler: onlyFor(src.Origin, newHandler(ctx, src))}, log); err != nil {
 		return fmt.Errorf("control: serve %q: %w", sock.path, err)
 	}
 	return nil

@@ -14,6 +14,12 @@ import (
 // not offer the features whose fields are nil.
 type Source struct {
 	Version string
+	// Origin says how the instance was started. If it is set, Serve refuses requests that are meant for
+	// an instance with another configuration file.
+	Origin Origin
+	// SharedSocket says that the socket's path is a default. If another instance has taken it, Serve
+	// listens on the next numbered path.
+	SharedSocket bool
 	// Tree takes a snapshot of the supervision tree, or returns nil if the tree has not started. It
 	// is called on a goroutine of the server, one call at a time, and should only read atomics.
 	Tree func() *supervisor.Node

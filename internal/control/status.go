@@ -15,6 +15,7 @@ type Status struct {
 	Since   *time.Time `json:"since,omitempty"` // when the root started
 	Health  Health     `json:"health"`
 	Nodes   int        `json:"nodes"`
+	Origin
 
 	InFlight int64 `json:"in_flight"`               // accepted and not settled, sum over the routers
 	Running  int64 `json:"running"`                 // tasks that run, sum over the workers and slots
@@ -53,6 +54,7 @@ func (src Source) status() (Status, error) {
 		return Status{}, errNoTree
 	}
 	s := summary(src.Version, os.Getpid(), root)
+	s.Origin = src.Origin
 	for _, p := range pools {
 		p.Hour = nil
 		s.Pools = append(s.Pools, p)

@@ -6,7 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"os"
 	"os/exec"
+	"path/filepath"
 	"strings"
 	"syscall"
 	"time"
@@ -157,6 +159,25 @@ func (s *Spec) program() (string, error) {
 		return s.Command[0], nil
 	}
 	return exec.LookPath(s.Command[0])
+}
+
+// CheckProgram returns an error if the program of s is missing or not executable, or if its working
+// directory is missing. It starts nothing.
+func CheckProgram(s *Spec) error {
+	path, err := s.program()
+	if err != nil {
+		return err
+	}
+	if s.Dir != "" {
+		if _, err := os.Stat(s.Dir); err != nil {
+			return err
+		}
+		if !filepath.IsAbs(path) {
+			path = s.Dir + "/" + path
+		}
+	}
+	_, err = exec.LookPath(path)
+	return err
 }
 
 // Stop calls Terminate and waits until every process in the scope has exited. If ctx ends first, it

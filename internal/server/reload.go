@@ -339,6 +339,9 @@ func (r *reloader) statsByPool() map[string]*actors.PoolStats {
 // stillParked returns a note for a parked pool, because a reload does not start it again.
 func (r *reloader) stillParked(pool string) string {
 	for _, s := range r.system.Stats() {
+		if s.Pool == pool && s.Recovers {
+			return "; it is parked, and its next retry uses the new configuration"
+		}
 		if s.Pool == pool && s.Parked {
 			return fmt.Sprintf("; it was given up before and is not started by this: `magne-actors why %s` says how", pool)
 		}

@@ -65,6 +65,10 @@ func Run(ctx context.Context, o Options) error {
 		defer gcballast.Program()()
 	}
 	tcp := tcpOf(f)
+	origin := control.NewOrigin(o.File)
+	if !f.SetsSocket() {
+		o.Socket = chooseSocket(ctx, origin, o.Socket)
+	}
 	if err := checkControl(ctx, o.Socket, tcp); err != nil {
 		return err
 	}
@@ -76,6 +80,7 @@ func Run(ctx context.Context, o Options) error {
 		file: o.File, config: f, options: options, source: control.Source{Version: version.Current(), Logs: logs, Configuration: o.Source},
 		log: log, stderr: o.Stderr, summarize: o.Summarize, signals: o.Signals, changes: o.Changes, app: o.App,
 	}
+	in.source.Origin, in.source.SharedSocket = origin, !f.SetsSocket()
 	if f.Processes > 1 {
 		return runSeveral(ctx, in, o.Burst, o.Socket, tcp)
 	}
@@ -186,6 +191,18 @@ func about(f *config.File, file, socket string) []any {
 	return all
 }
 
+// chooseSocket returns the first free variant of the default socket path. If an instance with the same
+// configuration file is running, it returns the socket of that one, so that checkControl refuses to
+// start it a second time.
+func chooseSocket(ctx context.Context, origin control.Origin, path string) string {
+	if origin.Config != "" {
+		if same := control.Running(ctx, origin.Config, path); len(same) > 0 {
+			return same[0].Socket
+		}
+	}
+	return control.FreeSocket(path)
+}
+
 // checkControl verifies that the control API's socket and address are free, before anything is
 // started.
 func checkControl(ctx context.Context, socket string, tcp control.TCP) error {
@@ -222,7 +239,7 @@ func stopped(err error) error {
 		return exit.Failed(exit.CodeGaveUp, err, "the log above says what kept failing; deliveries in flight return to their queues")
 	}
 	switch {
-	case err == nil:
+	case onlyAbandoned(err): // the supervisor has logged the services, and they end with the program
 		return nil
 	case errors.Is(err, actors.ErrAborted):
 		return exit.Failed(exit.CodeError, err, "the tasks that were running return to their queues")
@@ -230,6 +247,15 @@ func stopped(err error) error {
 		return exit.Failed(exit.CodeUnreachable, err, "check user, password and virtual host of broker.url")
 	}
 	return err
+}
+
+// onlyAbandoned reports whether err is nil or only says that services were abandoned.
+func onlyAbandoned(err error) bool {
+	if all, joined := err.(interface{ Unwrap() []error }); joined { //nolint:errorlint // each joined error is examined
+		return !slices.ContainsFunc(all.Unwrap(), func(e error) bool { return !onlyAbandoned(e) })
+	}
+	_, abandoned := errors.AsType[*supervisor.AbandonedError](err)
+	return err == nil || abandoned
 }
 
 // isCopy reports whether this process is a replica. The parent process of the replicas runs the

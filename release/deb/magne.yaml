@@ -5,6 +5,8 @@
 #   systemctl enable --now magne-actors
 version: 1
 # broker: {url: "amqp://guest:guest@127.0.0.1:5672/"}   # RabbitMQ instead of the embedded broker
+control:
+  socket: /run/magne-actors/magne.sock   # where the service listens, so that `magne-actors status -c` finds it
 pools:
   work:                      # replace this example with your own pools
     tasks:

@@ -22,8 +22,8 @@ func (c counts) String() string {
 }
 
 func (c *counts) add(n *supervisor.Node) {
-	if n.TasksDone != nil && n.TasksFailed != nil && n.Generation > 0 {
-		crashes := n.Generation - 1
+	if n.TasksDone != nil && n.TasksFailed != nil && n.Restarts != nil {
+		crashes := *n.Restarts
 		c.succeeded += *n.TasksDone
 		c.retried += *n.TasksFailed - crashes
 		c.crashes += crashes

@@ -166,7 +166,7 @@ func (p project) steps(ctx context.Context) (counts, error) {
 		{0, "2. Send tasks.", fmt.Sprintf("publish -n %d resize cat.png", resizes)},
 		{resizes, "3. This task fails on its first attempt. It is retried after a short wait.", "publish --wait charge order-17"},
 		{resizes + 1, "4. This task crashes its worker process. The supervisor restarts the worker,\n   and the task runs again.", "publish --wait render report.pdf"},
-		{resizes + 2, "5. The supervision tree: one worker has a new process, and shows how the last one ended.", "tree"},
+		{resizes + 2, "5. The supervision tree: one worker has 1 under RESTARTS, and shows how its last process ended.", "tree"},
 		{resizes + 2, "6. Shut down gracefully.", "stop"},
 	} {
 		var err error

@@ -2,6 +2,7 @@ package process
 
 import (
 	"fmt"
+	"slices"
 	"time"
 )
 
@@ -63,8 +64,12 @@ func (w *worker) watchdogAt() time.Time {
 	return w.liveness.heartbeatDeadline(w.opts.Watchdog)
 }
 
+// pingAt returns when the worker is next pinged, or zero if it is not. A task can keep a healthy process
+// from replying, for example by holding Python's GIL. Unless the watchdog is on, a worker is therefore
+// not pinged while it runs a task that is within its time limit.
 func (w *worker) pingAt() time.Time {
-	if w.leaving || w.tasks.notReading() {
+	inTime := func(c *call) bool { return c.cancelled != cancelTimeout }
+	if w.leaving || w.tasks.notReading() || w.opts.Watchdog <= 0 && slices.ContainsFunc(w.tasks.open, inTime) {
 		return time.Time{}
 	}
 	return w.liveness.pingAt(w.opts.PingInterval)

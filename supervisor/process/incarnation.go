@@ -200,8 +200,12 @@ func (in *incarnation) died(e effDied) {
 	s.children.Store(&list)
 	a := c.autopsy(e.autopsy)
 	s.recordExit(a)
-	if e.fatal {
+	switch {
+	case e.fatal:
 		in.fatal = a.line()
+		s.lastError.Store(nil)
+	case !e.asked:
+		s.lastError.Store(new(a.line()))
 	}
 	c.report(a, e.asked, e.fatal)
 	if s.crashed != nil && !e.asked && !slices.Contains([]string{WhyTimeout, WhyOperator, WhyShutdown, WhyNeighbour}, a.Why) {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/internal/clip"
 	"github.com/magne-actors/magne-actors/internal/mwp"
+	"github.com/magne-actors/magne-actors/internal/osproc"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
@@ -16,6 +17,9 @@ func (s *Slot) Inspect(n *supervisor.Node) {
 	done, failed := s.done.Load(), s.failed.Load()
 	n.TasksDone, n.TasksFailed, n.Generation = &done, &failed, s.generation.Load()
 	s.inspectExits(n)
+	if text := s.lastError.Load(); text != nil {
+		n.LastError = *text
+	}
 	c := s.current.Load()
 	if c == nil {
 		return
@@ -129,7 +133,7 @@ func (c *child) autopsy(a Autopsy) Autopsy {
 }
 
 // line summarizes the exit in one line: the status, the cause, the task or startup step, and the
-// error or the last line of output.
+// error or the line of output that explains the exit.
 func (a Autopsy) line() string {
 	text := a.Exit.String()
 	if a.Exit.PID == 0 {
@@ -144,11 +148,11 @@ func (a Autopsy) line() string {
 	if a.Step != "" {
 		text += fmt.Sprintf(" at step %q", clip.Text(a.Step, 80))
 	}
-	switch n := len(a.Exit.Tail); {
+	switch output := osproc.ErrorLine(a.Exit.Tail); {
 	case a.Error != "":
 		text += ": " + clip.Text(a.Error, 200)
-	case n > 0 && a.Why != "":
-		text += fmt.Sprintf(": %q", clip.Text(a.Exit.Tail[n-1].Text, 200))
+	case output != "" && a.Why != "":
+		text += fmt.Sprintf(": %q", clip.Text(output, 200))
 	}
 	return text
 }

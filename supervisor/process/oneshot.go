@@ -53,6 +53,8 @@ type Oneshot struct {
 	redact *redactor
 	log    *slog.Logger
 
+	crashed func(Crash) // callback, set before the first Run; may be nil
+
 	running      atomic.Int64
 	started      atomic.Int64 // processes
 	done, failed atomic.Int64 // tasks
@@ -79,6 +81,23 @@ func NewOneshot(o Options) *Oneshot {
 	return s
 }
 
+// WatchCrashes registers f to be called when a signal or a lack of memory has ended a process
+// unexpectedly. f runs on the goroutine that has called Run. Call WatchCrashes before the first Run.
+func (s *Oneshot) WatchCrashes(f func(Crash)) { s.crashed = f }
+
+// Check returns an error that wraps ErrCannotStart if the program is missing or not executable. It
+// reads the file system, and starts no process.
+func (s *Oneshot) Check() error {
+	if err := osproc.CheckProgram(&s.o.Spec); err != nil {
+		return s.cannotStart(err)
+	}
+	return nil
+}
+
+func (s *Oneshot) cannotStart(err error) error {
+	return fmt.Errorf("pool %q: %w: %w (check the pool's process settings)", s.o.Pool, ErrCannotStart, err)
+}
+
 // Run runs a task and blocks until its process and all descendants have exited. When ctx ends, they
 // get SIGTERM immediately and SIGKILL after Timeout.KillAfter.
 //
@@ -103,7 +122,7 @@ func (s *Oneshot) Run(ctx context.Context, m *task.Message) error {
 		s.failed.Add(1)
 		return fmt.Errorf("pool %q: %w", s.o.Pool, err)
 	default:
-		return fmt.Errorf("pool %q: %w: %w (check the pool's process settings)", s.o.Pool, ErrCannotStart, err)
+		return s.cannotStart(err)
 	}
 	s.running.Add(1)
 	s.started.Add(1)
@@ -185,6 +204,11 @@ func deadline(ctx context.Context, m *task.Message, t Timeout, now time.Time) ti
 func (s *Oneshot) recordExit(run *oneshotRun, exit osproc.Exit, why stopCause, err error) {
 	s.running.Add(-1)
 	a := Autopsy{Exit: exit, Why: why.why, Task: run.label, For: exit.Ended.Sub(exit.Started)}
+	if lost, ok := errors.AsType[*LostError](err); ok && s.crashed != nil && (lost.Why == WhyExit || lost.Why == WhyMemory) {
+		crash := a
+		crash.Why = lost.Why
+		s.crashed(Crash{Exit: crash.line(), Replaced: true})
+	}
 	if err == nil {
 		s.done.Add(1)
 	} else {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -70,7 +71,8 @@ func taskError(exit osproc.Exit, end stopCause) *TaskError {
 	if end.after > 0 {
 		e.Kind, e.Timeout = fmt.Sprintf("TERM after %v, %s", end.after, e.Kind), true
 	}
-	e.Message = lastLines(exit.Tail, 1, 512)
+	stderr := slices.DeleteFunc(slices.Clone(exit.Tail), func(l osproc.Line) bool { return l.Stream != osproc.Stderr })
+	e.Message = lastLines([]osproc.Line{{Stream: osproc.Stderr, Text: osproc.ErrorLine(stderr)}}, 1, 512)
 	if e.Message == "" {
 		e.Message = "nothing on stderr"
 	}

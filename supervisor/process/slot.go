@@ -39,6 +39,7 @@ type Slot struct {
 	running     atomic.Int64              // see Running
 	capacity    atomic.Pointer[Capacity]  // see Capacity
 	lateFrames  atomic.Int64              // frames that came too late or had an unknown type
+	lastError   atomic.Pointer[string]    // the last unrequested exit, unless the supervisor has a newer error
 	exits       atomic.Pointer[[]Autopsy] // the last maxExits exits, newest last; copied on write
 }
 

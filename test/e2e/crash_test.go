@@ -26,6 +26,7 @@ const fragile = `bad:
   workers: 1
   on_panic: crash
   intensity: 2
+  on_exhausted: park
   retry: {max_attempts: 5, initial: 1ms, max: 1ms}
   tasks: {poison: {builtin: fail}, fine: {builtin: echo}}
 good:

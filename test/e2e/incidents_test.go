@@ -208,6 +208,13 @@ var incidents = []incident{
 		s.metrics(`magne_worker_crashes_total{pool="work"} 3`, `magne_restarts_total{child="work",kind="slot",reason="error"} 3`)
 		instance.Contains(s.t, s.Look(0, "events"), "crashed")
 	}},
+	{"a replica keeps crashing", func(s *scene) {
+		s.launch(instance.Setup{Top: "processes: 2"}, "tasks: {quick: {builtin: echo}}")
+		for i := range 3 {
+			s.UntilNode("copy/1", "it is up", func(n *supervisor.Node) bool { return n.State == "up" && instance.Number(n.Restarts) == i })
+			s.killProcess("copy/1")
+		}
+	}, "replicas_crashing", []string{"crashed 3 times", "copy/1", "SIGKILL"}, nil},
 	{"workers cannot start", func(s *scene) {
 		s.launch(instance.Setup{}, `mode: process, workers: 1, process: {command: ["false"]}, intensity: 1, on_exhausted: park`)
 	}, "pool_stopped", []string{"crashed too often"}, nil},

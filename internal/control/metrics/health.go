@@ -24,7 +24,7 @@ func (f *families) ofHealth() {
 	h.dead = f.gauge("dead_letters", "Messages in the pool's dead-letter queue; the same on every instance.", "pool")
 	f.pool(prometheus.CounterValue, "attempts_failed_total", "Attempts that ended with an error, a timeout or a crash.",
 		func(s *actors.PoolStats) float64 { return float64(s.Outcomes.Failed) })
-	f.pool(prometheus.CounterValue, "worker_crashes_total", "Workers that ended unexpectedly.",
+	f.pool(prometheus.CounterValue, "worker_crashes_total", "Panics in tasks, and workers or their processes that ended unexpectedly.",
 		func(s *actors.PoolStats) float64 { return float64(s.Outcomes.Crashes) })
 	h.condition = f.gauge("pool_condition", "1 for the pool's present condition, 0 for the others.", "pool", "condition")
 	h.warning = f.gauge("warning", "1 while status shows this warning.", "kind", "name")

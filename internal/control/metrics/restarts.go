@@ -47,9 +47,13 @@ func (r *restarts) observe(e supervisor.Event) {
 	case supervisor.EventRemoved:
 		r.remove(e.ID)
 		return
-	case actors.EventCrashed: // the slot has restarted the process itself
+	case actors.EventCrashed: // the supervisor was not involved
 		pool, _ := splitWorkerID(e.ID)
-		r.count.WithLabelValues(e.Kind, pool, reasonError).Inc()
+		reason := reasonError
+		if e.Err != nil {
+			reason = reasonOf(e)
+		}
+		r.count.WithLabelValues(e.Kind, pool, reason).Inc()
 		return
 	case supervisor.EventStarted, supervisor.EventEnded, supervisor.EventFailed, supervisor.EventAbandoned,
 		supervisor.EventGaveUp, supervisor.EventParked:
@@ -135,7 +139,7 @@ func (r *restarts) meet(root *supervisor.Node) {
 	defer r.mu.Unlock()
 	walk(root, func(n *supervisor.Node) {
 		if _, known := r.last[n.ID]; !known && n.Restarts != nil {
-			r.last[n.ID] = incarnation{generation: int(*n.Restarts) + 1, reason: reasonError}
+			r.last[n.ID] = incarnation{generation: int(*n.Restarts-n.LocalRestarts) + 1, reason: reasonError}
 		}
 	})
 }

@@ -35,7 +35,7 @@ func reasonOf(e control.Event) string {
 
 func eventHealth(t supervisor.EventType) control.Health {
 	switch t {
-	case supervisor.EventFailed, supervisor.EventGaveUp, supervisor.EventParked:
+	case supervisor.EventFailed, "crashed", supervisor.EventGaveUp, supervisor.EventParked:
 		return control.Failed
 	case supervisor.EventKilled, supervisor.EventAbandoned, supervisor.EventBackoff, "connection_lost", "not_consuming", "suspended":
 		return control.Degraded

@@ -28,6 +28,11 @@ func deadLetters(n int64) string {
 // poolSummary returns the name and condition of a pool on one line.
 func poolSummary(p *control.PoolWork) string { return clean(p.Pool + ": " + p.Says()) }
 
+// Headline returns the text of an instance's health as `status` and `tree` show it.
+func Headline(h control.Health, warnings []supervisor.Warning) string {
+	return headline(&control.Status{Health: h, Warnings: warnings}, Options{})
+}
+
 // headline returns the health of an instance in capitals. An instance with warnings is never shown as
 // HEALTHY.
 func headline(s *control.Status, o Options) string {

@@ -27,6 +27,7 @@ func Why(root *supervisor.Node, id string, now time.Time, judged ...control.Pool
 		}
 		w.warnings(n)
 		w.node(n)
+		w.restarts(n)
 	}
 	return w.lines
 }
@@ -290,11 +291,13 @@ func (w *why) failures(n *supervisor.Node) {
 func (w *why) failed(n *supervisor.Node) {
 	switch {
 	case parked(n):
-		w.addf("%s is parked%s: %s. Its siblings keep running; `magne-actors restart %s` starts it again.", n.ID, w.lasting(n), w.reason(n), n.ID)
+		w.addf("%s is parked%s: %s. Its siblings keep running; %s", n.ID, w.lasting(n), w.reason(n), w.recovery(n))
 		w.failures(n)
 		for _, c := range Flat(n)[1:] {
 			w.explained[c] = true // they are down only because their supervisor is parked
 		}
+	case n.Consumer != nil && n.Consumer.Fault == "abandoned":
+		w.addf("%s has been unable to run jobs%s: %s.", n.ID, w.lasting(n), w.reason(n))
 	case n.Kind == "router" && value(n.High) > 0:
 		w.addf("%s has been unable to consume%s: %s. %s", n.ID, w.lasting(n), w.reason(n), w.again(n.Consumer))
 	default:
@@ -460,6 +463,9 @@ func (w *why) parent(n *supervisor.Node) *supervisor.Node {
 func (w *why) lasting(n *supervisor.Node) string {
 	if n.Since == nil {
 		return ""
+	}
+	if c := n.Consumer; c != nil && c.State == n.State && !c.Since.IsZero() { // the Since of a working router is its uptime
+		return " for " + since(&c.Since, w.now)
 	}
 	return " for " + since(n.Since, w.now)
 }

@@ -252,6 +252,9 @@ func aboutPool(s *actors.PoolStats, router *supervisor.Node, v view) Pool {
 		if router.Since != nil {
 			since = *router.Since
 		}
+		if router.Consumer != nil && s.Consuming { // the node's Since is then the router's uptime
+			since = router.Consumer.Since
+		}
 	}
 	p.State, p.Ready, p.Text = decide(s, v, state, lastError, since)
 	p.Starved = v.stall.stalled()
@@ -263,6 +266,8 @@ func aboutPool(s *actors.PoolStats, router *supervisor.Node, v view) Pool {
 func decide(s *actors.PoolStats, v view, intake, lastError string, since time.Time) (state State, ready bool, text string) {
 	waited, unconfirmed := v.unconfirmed(s)
 	switch {
+	case s.Parked && s.Recovers:
+		return Parked, false, because("is parked after too many crashes and keeps trying to start a worker", lastError)
 	case s.Parked:
 		return Parked, false, because("is parked after too many crashes and waits for `magne-actors restart`", lastError)
 	case intake == "draining":

@@ -75,8 +75,11 @@ func (f *facts) stopped() (cause, remedy string) {
 	if f.state != Parked {
 		return "", ""
 	}
-	return f.work.Sentence + detail("Last crash", f.work.LastCrash),
-		fmt.Sprintf("Fix the cause, which `magne-actors why %[1]s` shows, then run `magne-actors restart %[1]s`.", f.work.Pool)
+	remedy = "Fix the cause, which `magne-actors why %[1]s` shows, then run `magne-actors restart %[1]s`."
+	if f.stats.Recovers {
+		remedy = "Fix the cause, which `magne-actors why %[1]s` shows. The pool then resumes by itself, or at once with `magne-actors restart %[1]s`."
+	}
+	return f.work.Sentence + detail("Last crash", f.work.LastCrash), fmt.Sprintf(remedy, f.work.Pool)
 }
 
 func (f *facts) stuck() (cause, remedy string) {
@@ -87,7 +90,7 @@ func (f *facts) stuck() (cause, remedy string) {
 	if w.Condition != control.Stuck || w.StopsAt == control.AtTasks || f.now.Sub(f.history.stuck) < grace {
 		return "", ""
 	}
-	if f.stats.Liveness.Fault == actors.FaultStore { // the store raises its own warning
+	if fault := f.stats.Liveness.Fault; fault == actors.FaultStore || fault == actors.FaultAbandoned { // these have their own warnings
 		return "", ""
 	}
 	switch w.StopsAt {

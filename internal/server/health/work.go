@@ -50,6 +50,8 @@ func figures(p *Pool, s *actors.PoolStats, h *history, a *Answer) control.PoolWo
 // pool that is not ready is always Stuck or Stopped, so `status` and /readyz never disagree.
 func condition(p *Pool, s *actors.PoolStats, w *control.PoolWork, v view) (control.Condition, control.Stage, string) {
 	switch {
+	case p.State == Parked && s.Recovers:
+		return control.Stopped, control.AtWorkers, "Its workers crashed too often, so it is parked. It keeps trying to start one worker, and resumes when that is up."
 	case p.State == Parked:
 		return control.Stopped, control.AtWorkers, "Its workers crashed too often, so it was given up."
 	case p.State == Draining:

@@ -109,6 +109,7 @@ func (g *Group) children() []supervisor.Child {
 	spec := g.o.Copies
 	spec.Strategy, spec.Parallel, spec.OnExhausted = supervisor.OneForOne, true, supervisor.Escalate
 	all := supervisor.Child{ID: "copies", Kind: "sup", Supervisor: &spec}
+	all.Inspect = func(n *supervisor.Node) { n.Warnings = g.warnings(time.Now()) }
 	for _, m := range g.replicas {
 		all.Children = append(all.Children, supervisor.Child{
 			ID: m.id, Kind: kindCopy, Producer: supervisor.Service(g.log, m.run), Inspect: m.inspect,

@@ -35,6 +35,7 @@ type replica struct {
 	everUp    atomic.Bool                   // whether any of the replica's processes has finished starting
 	tree      atomic.Pointer[cachedTree]    // the last tree fetched from the current process
 	exits     atomic.Pointer[[]osproc.Exit] // the most recent exits, oldest first
+	crashes   atomic.Pointer[[]crash]       // its recent crashes, oldest first; nil before the first
 	spawned   atomic.Int64                  // the number of processes started so far
 	stopErr   atomic.Pointer[error]         // set if the last graceful shutdown failed
 	overrides overrides
@@ -180,6 +181,7 @@ func (m *replica) handleExit(ctx context.Context, exit osproc.Exit) error {
 	if message != "" {
 		err = fmt.Errorf("%w; the last error that it logged: %s", err, message)
 	}
+	m.noteCrash(err)
 	switch decide(exit.Code, m.everUp.Load(), m.gaveUp > max(spec.Intensity, 0)) {
 	case giveUp:
 		if message == "" {

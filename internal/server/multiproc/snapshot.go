@@ -201,6 +201,7 @@ func (g *Group) Work() control.Work {
 		}
 		health.AddCopy(&all, a.number, a.value, time.Now())
 	}
+	all.Warnings = append(all.Warnings, g.warnings(time.Now())...)
 	return all
 }
 

@@ -132,7 +132,7 @@ func atTasks(w *control.PoolWork, now time.Time) string {
 func eventRows(events []control.Event) (all []eventRow) {
 	words := map[string]string{
 		"backoff": "is waiting to restart", "killed": "was killed", "abandoned": "did not stop and was abandoned",
-		"parked": "was parked after too many restarts", "added": "was added", "removed": "was removed", "consuming": "started consuming",
+		"parked": "was parked after too many restarts", "resumed": "has recovered", "added": "was added", "removed": "was removed", "consuming": "started consuming",
 		"not_consuming": "stopped consuming", "suspended": "was paused", "draining": "is shutting down", "limited": "got new watermarks",
 		"starved": "receives no tasks although some are waiting", "flowing": "receives tasks again", "task_old": "has a very old task",
 	}

@@ -2,7 +2,6 @@ package connect
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"io/fs"
@@ -29,7 +28,14 @@ func (f *BrokerFlags) asks() bool {
 // ask fetches and parses the configuration of a running instance. Its secrets are never written to
 // disk.
 func (f *BrokerFlags) ask(ctx context.Context, e *term.Env) (*config.File, error) {
-	socket := cmp.Or(f.Socket, usualSocket())
+	socket := f.Socket
+	if socket == "" {
+		usual, err := usualInstance(ctx)
+		if err != nil {
+			return nil, err
+		}
+		socket = usual.Socket
+	}
 	c, err := control.Client{Socket: socket}.Configuration(ctx)
 	switch there := !errors.Is(err, control.ErrUnreachable) && !errors.Is(err, control.ErrAddress); {
 	case err == nil:

@@ -3,12 +3,14 @@ package connect
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"crypto/x509"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -51,33 +53,43 @@ func AddInstanceFlags(cmd *cobra.Command) func() (control.Client, error) {
 				return control.Client{}, exit.UsageError(fmt.Errorf("--%s is for --address", flag), "--address names the host and the port")
 			}
 		}
-		socket, err := f.local()
-		return control.Client{Socket: socket}, err
+		return f.local(cmp.Or(cmd.Context(), context.Background()))
 	}
 }
 
-// local returns the path of the control socket of an instance on this machine.
-func (f *instanceFlags) local() (string, error) {
+// local returns a client for an instance on this machine.
+func (f *instanceFlags) local(ctx context.Context) (control.Client, error) {
 	if f.socket != "" {
-		return f.socket, nil
+		return control.Client{Socket: f.socket}, nil
 	}
 	if f.file == "-" {
-		return "", exit.UsageError(errors.New("cannot locate the instance from a configuration on stdin"), "pass --socket or --address")
+		return control.Client{}, exit.UsageError(errors.New("cannot locate the instance from a configuration on stdin"), "pass --socket or --address")
 	}
 	file, err := config.LoadControl(f.file)
 	switch {
 	case file != nil: // ignore errors in the file; the commands check and run report them
-		return FindSocket(file), nil
+		return FindInstance(ctx, file)
 	case errors.Is(err, fs.ErrNotExist) && !f.given("config"):
-		return usualSocket(), nil
+		return usualInstance(ctx)
 	}
-	return "", exit.UsageError(err, "--socket names the control socket, -c the configuration it is in")
+	return control.Client{}, exit.UsageError(err, "--socket names the control socket, -c the configuration it is in")
 }
 
-// usualSocket returns the control socket of an instance that has no configuration file, such as one
-// started by `magne-actors celery`.
-func usualSocket() string {
-	return cmp.Or(os.Getenv("MAGNE_CONTROL_SOCKET"), control.DefaultSocket(os.Getenv))
+// usualInstance returns a client for a command that has no configuration file, as beside
+// `magne-actors celery`.
+func usualInstance(ctx context.Context) (control.Client, error) {
+	if socket := os.Getenv("MAGNE_CONTROL_SOCKET"); socket != "" {
+		return control.Client{Socket: socket}, nil
+	}
+	return find(ctx, control.NewOrigin("-"), control.DefaultSocket(os.Getenv))
+}
+
+func find(ctx context.Context, want control.Origin, defaults ...string) (control.Client, error) {
+	c, err := control.Find(ctx, want, defaults...)
+	if err != nil {
+		return c, exit.UsageError(err, "select one with --socket")
+	}
+	return c, nil
 }
 
 // remote returns a client for an instance that listens on TCP.
@@ -115,6 +127,8 @@ func NoInstance(err error) error {
 	switch {
 	case errors.Is(err, control.ErrDenied):
 		return exit.Failed(exit.CodeUnreachable, err, "the token is control.token of the instance: set %s or --token-file", tokenVariable)
+	case errors.Is(err, control.ErrOtherInstance):
+		return exit.Failed(exit.CodeUnreachable, err, "start this configuration with `magne-actors run`, or select the other instance with -c or --socket")
 	case errors.Is(err, control.ErrUnreachable):
 		return exit.Failed(exit.CodeUnreachable, err, "is `magne-actors run` running? --socket, --address or -c selects the instance")
 	case errors.Is(err, control.ErrAddress):
@@ -125,12 +139,26 @@ func NoInstance(err error) error {
 	return err
 }
 
-// FindSocket returns the control socket of an instance that was started with this configuration,
-// either in the current directory or in the configuration's directory.
-func FindSocket(f *config.File) string { return f.Locate(SocketOf(f)) }
+// FindInstance returns a client for the instance that was started with this configuration, either in
+// the current directory or in the configuration's directory. It blocks as control.Find does. The
+// client is usable even if the error says that several instances match.
+func FindInstance(ctx context.Context, f *config.File) (control.Client, error) {
+	socket := SocketOf(f)
+	if f.SetsSocket() {
+		return control.Client{Socket: f.Locate(socket)}, nil
+	}
+	if info, err := os.Stat(f.Path()); err != nil || !info.Mode().IsRegular() { // it came from stdin or a pipe
+		return find(ctx, control.NewOrigin("-"), socket)
+	}
+	defaults := []string{socket}
+	if !filepath.IsAbs(socket) {
+		defaults = append(defaults, filepath.Join(filepath.Dir(f.Path()), socket))
+	}
+	return find(ctx, control.NewOrigin(f.Path()), defaults...)
+}
 
 // SocketOf returns the control socket on which an instance with this configuration listens if it is
-// started in the current directory.
+// started in the current directory, unless another instance has taken the default path.
 func SocketOf(f *config.File) string {
 	if f.Control.Socket != "" {
 		return f.Control.Socket

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/magne-actors/magne-actors/internal/control"
 	"github.com/magne-actors/magne-actors/internal/fleet"
 )
 
@@ -52,7 +51,8 @@ func (q *Broker) fleetStatus(ctx context.Context) (s *fleet.Status) {
 	ctx, cancel := context.WithTimeout(ctx, fleet.Patience+time.Second)
 	defer cancel()
 	if q.File.Broker.IsEmbedded() || len(q.File.Fleet.Operators) > 0 {
-		s, _ = control.Client{Socket: FindSocket(q.File)}.Fleet(ctx) // it is not an error if no instance runs
+		instance, _ := FindInstance(ctx, q.File)
+		s, _ = instance.Fleet(ctx) // it is not an error if no instance runs
 		return s
 	}
 	c, err := fleet.Dial(ctx, q.Dialer)

@@ -126,7 +126,8 @@ func FindEmbedded(ctx context.Context, f *config.File, status any) (socket strin
 		return "", fmt.Errorf("find the embedded broker: %w", err)
 	}
 	var errs []error
-	for _, socket := range []string{FindSocket(f), SoloSocket(f.Broker.Embedded.Dir)} {
+	instance, _ := FindInstance(ctx, f) // the data directory identifies the right broker
+	for _, socket := range []string{instance.Socket, SoloSocket(f.Broker.Embedded.Dir)} {
 		var who brokerStatus
 		err := control.Client{Socket: socket}.Broker(ctx, &who)
 		if err == nil && who.Dir != dir {

@@ -23,8 +23,8 @@ func NewEventsCmd(e *term.Env) *cobra.Command {
 		Use:   "events [NODE]",
 		Short: "Show the supervision events of a running instance",
 		Long: "events shows what happened to the nodes of the tree, or to one of them and those below it, oldest\n" +
-			"first: started, ended, failed, backoff, killed, abandoned, gave_up, parked, added, removed, and what the\n" +
-			"nodes report themselves: connected, connection_lost, blocked, unblocked, consuming, not_consuming,\n" +
+			"first: started, ended, failed, crashed, backoff, killed, abandoned, gave_up, parked, resumed, added,\n" +
+			"removed, and what the nodes report themselves: connected, connection_lost, blocked, unblocked, consuming, not_consuming,\n" +
 			"starved, flowing, task_old, isolated, suspended, draining, limited, quarantined, cleared, convicted (see\n" +
 			"docs/workers.md), and for each fault of a connection or a consumer one of its own, see\n" +
 			"docs/liveness.md. An instance remembers the last 1024 events. With -w it\n" +

@@ -285,12 +285,16 @@ func userOf(address string) (user string, remote bool) {
 
 // controlOf checks the control socket, without creating it or its directory.
 func controlOf(ctx context.Context, f *config.File) doctor.Control {
-	c := doctor.Control{Socket: connect.FindSocket(f)}
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	if s, err := (control.Client{Socket: c.Socket}).Status(ctx); err == nil {
+	instance, _ := connect.FindInstance(ctx, f) // if several match, any of them will do
+	c := doctor.Control{Socket: instance.Socket}
+	switch s, err := instance.Status(ctx); {
+	case err == nil:
 		c.Answers, c.Version = true, s.Version
 		return c
+	case errors.Is(err, control.ErrOtherInstance):
+		c.Socket = control.FreeSocket(c.Socket)
 	}
 	if info, err := os.Lstat(c.Socket); err == nil {
 		c.Mode = info.Mode()

@@ -21,6 +21,8 @@ type Sample struct {
 	Seconds float64        `json:"seconds"` // time since the previous snapshot; 0 if there was none, and then there are no rates
 	Health  control.Health `json:"health"`
 
+	Warnings []supervisor.Warning `json:"warnings,omitempty"`
+
 	// Totals over the nodes that own each counter: routers, workers and slots.
 	InFlight    int64    `json:"in_flight"`
 	Queued      int64    `json:"queued"`
@@ -54,7 +56,7 @@ type Line struct {
 // no rates. A counter that has decreased is assumed to have restarted at 0. A new node has no rates
 // yet.
 func Measure(prev, cur Snapshot) *Sample {
-	s := &Sample{Time: cur.Time, Health: control.TreeHealth(cur.Root)}
+	s := &Sample{Time: cur.Time, Health: control.TreeHealth(cur.Root), Warnings: control.Distinct(supervisor.Warnings(cur.Root))}
 	if prev.Root != nil && cur.Time.After(prev.Time) {
 		s.Seconds = round(cur.Time.Sub(prev.Time).Seconds(), 1e6)
 	}

@@ -98,7 +98,11 @@ func (m *Model) title() string {
 	case root == nil:
 		parts = append(parts, "asking the instance ...")
 	default:
-		parts = append(parts, m.health(strings.ToUpper(m.sample.Health.String()), m.sample.Health))
+		health := m.sample.Health
+		if len(m.sample.Warnings) > 0 {
+			health = max(health, control.Degraded)
+		}
+		parts = append(parts, m.health(treeview.Headline(m.sample.Health, m.sample.Warnings), health))
 		if root.PID != nil {
 			parts = append(parts, "pid "+strconv.Itoa(*root.PID))
 		}

@@ -67,12 +67,11 @@ func describeExit(e osproc.Exit) string {
 	return text
 }
 
-// lastStderrLine returns the last non-blank line of stderr, quoted.
+// lastStderrLine returns the line of stderr that best explains the exit, quoted.
 func lastStderrLine(e osproc.Exit) string {
-	for _, line := range slices.Backward(e.Tail) {
-		if text := strings.TrimSpace(line.Text); line.Stream == osproc.Stderr && text != "" {
-			return fmt.Sprintf("%.200q", text)
-		}
+	stderr := slices.DeleteFunc(slices.Clone(e.Tail), func(l osproc.Line) bool { return l.Stream != osproc.Stderr })
+	if text := strings.TrimSpace(osproc.ErrorLine(stderr)); text != "" {
+		return fmt.Sprintf("%.200q", text)
 	}
 	return ""
 }

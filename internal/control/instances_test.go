@@ -1,0 +1,49 @@
+package control
+
+import (
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/magne-actors/magne-actors/internal/test/testenv"
+	"github.com/magne-actors/magne-actors/supervisor"
+)
+
+// TestInstancesShareTheDefaultSocket starts instances on one path at the same moment, as supervisord
+// does, and checks which one each command reaches.
+func TestInstancesShareTheDefaultSocket(t *testing.T) {
+	dir, err := os.MkdirTemp("", "sockets-") //nolint:usetesting // t.TempDir may be too long for a socket
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer os.RemoveAll(dir)
+	path := filepath.Join(dir, "magne.sock")
+	var servers sync.WaitGroup
+	defer servers.Wait()
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	hello, shop, celery := Origin{"/hello/magne.yaml", "/hello"}, Origin{"/shop/magne.yaml", "/shop"}, Origin{Dir: "/celery"}
+	for _, o := range []Origin{hello, shop, celery, celery} {
+		src := Source{Origin: o, SharedSocket: true, Tree: func() *supervisor.Node { return &supervisor.Node{ID: "root", State: "up"} }}
+		servers.Go(func() { _ = Serve(ctx, path, src, nil) })
+	}
+	testenv.Eventually(t, "four instances answer", func() (bool, any) { return len(Running(ctx, "", path)) == 4, sockets([]string{path}) })
+
+	for ask, want := range map[Origin]Origin{{Config: hello.Config, Dir: "/shop"}: hello, shop: shop, {Dir: "/shop"}: shop} {
+		c, _ := Find(ctx, ask, path)
+		if s, err := c.Status(ctx); err != nil || s.Origin != want {
+			t.Errorf("%v: got %+v, %v, want the instance %v", ask, s, err, want)
+		}
+	}
+	c, _ := Find(ctx, Origin{Config: "/other/magne.yaml", Dir: "/hello"}, path)
+	if _, err := c.Status(ctx); !errors.Is(err, ErrOtherInstance) {
+		t.Errorf("a configuration that is not running: got %v, want ErrOtherInstance", err)
+	}
+	if _, err := Find(ctx, celery, path); err == nil || strings.Count(err.Error(), "--socket") != 2 {
+		t.Errorf("two instances in one directory: got %v, want a list of both", err)
+	}
+}
