@@ -46,6 +46,7 @@ func check(s *scenario, r *record) []violation {
 		{name: "concurrency", all: a.checkConcurrency},
 		{name: "rate", all: a.checkRate},
 		{name: "pause", all: a.checkPause},
+		{name: "order", all: a.checkOrder},
 		{name: "idle", all: a.checkIdle},
 	} {
 		if rule.all != nil {
@@ -357,7 +358,7 @@ func (a *analysis) checkIdle() string {
 		if e.Kind == evDone && e.Name == killInstance && a.has(viaOutbox) {
 			since = max(since, e.Time.add(outboxLease))
 		}
-		if e.Kind == evDone && e.Name == killInstance && a.throttle != (throttle{}) {
+		if e.Kind == evDone && slices.Contains([]string{killInstance, restartBroker, killBroker}, e.Name) && a.throttle != (throttle{}) {
 			since = e.Time.add(throttleReset)
 		}
 		if changes[i] != nil && e.Kind == evStart {

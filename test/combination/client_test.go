@@ -14,18 +14,22 @@ import (
 	"github.com/magne-actors/magne-actors/internal/test/instance"
 )
 
-// client is the test's own connection to the broker. No fault touches it. It writes messages
-// as the manual describes them, without the codecs of the runtime.
+// client is the test's own connection to the broker. Only a restart of the broker ends it. It writes
+// messages as the manual describes them, without the codecs of the runtime.
 type client struct {
 	*instance.Queues
-	queue   string
-	celery  bool
-	replies <-chan amqp091.Delivery
+	queue    string
+	language string
+	dead     string // the dead-letter queue
+	replies  <-chan amqp091.Delivery
 }
 
-func newClient(t *testing.T, url, queue string, celery bool) *client {
+func newClient(t *testing.T, url, queue, language string) *client {
 	t.Helper()
-	c := &client{Queues: instance.Dial(t, url), queue: queue, celery: celery}
+	c := &client{Queues: instance.Dial(t, url), queue: queue, language: language, dead: instance.Dead(queue)}
+	if language == dramatiq {
+		c.dead = queue + ".XQ"
+	}
 	c.Declare(c.replyQueue(), nil)
 	var err error
 	if c.replies, err = c.Ch.Consume(c.replyQueue(), "replies", true, false, false, false, nil); err != nil {
@@ -69,10 +73,16 @@ func (c *client) message(j *job, expires micros) amqp091.Publishing {
 		m.Headers["unique"], m.Timestamp = j.unique, time.Now().Add(-j.age)
 	}
 	expiresHeader := "x-magne-expires"
-	if c.celery {
+	switch c.language {
+	case celery:
 		expiresHeader = "expires"
 		encodeCelery(&m, j)
-	} else {
+	case dramatiq:
+		m.Body = marshal(object{
+			"queue_name": c.queue, "actor_name": "run", "args": arguments(j), "kwargs": object{}, "options": object{},
+			"message_id": j.Key, "message_timestamp": time.Now().UnixMilli(),
+		})
+	default:
 		encodeJSON(&m, j)
 	}
 	if expires != 0 {
@@ -177,7 +187,7 @@ func (c *client) takeReplies(last bool) (replies []reply) {
 
 // takeDeadLetters empties the dead-letter queue.
 func (c *client) takeDeadLetters() (letters []deadLetter) {
-	for _, d := range c.Drain(instance.Dead(c.queue)) {
+	for _, d := range c.Drain(c.dead) {
 		l := deadLetter{key: keyOf(&d)}
 		l.reason, _ = d.Headers["x-reason"].(string)
 		l.err, _ = d.Headers["x-error"].(string)

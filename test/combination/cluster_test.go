@@ -50,6 +50,9 @@ type cluster struct {
 	url, queue   string
 	settings     settings
 	members      []*member
+	node         *testenv.Node     // a RabbitMQ node of its own, or nil
+	broker       *instance.Process // the embedded broker, if it has its own process
+	brokerDir    string
 	databases
 }
 
@@ -91,6 +94,8 @@ func (c *cluster) chooseLanguage() {
 		if out, err := exec.Command(debianPython, "-c", "import importlib.util as u; assert u.find_spec('celery')").CombinedOutput(); err != nil {
 			testenv.Missing(c.t, "%s cannot import celery: %v %s", debianPython, err, out)
 		}
+	case c.has(dramatiq):
+		c.settings.language = dramatiq
 	case c.has(node):
 		c.settings.language = node
 	case c.has(asyncPython):
@@ -105,6 +110,11 @@ func (c *cluster) createFile(name string) {
 }
 
 func (c *cluster) startBroker(hosts *virtualHosts) {
+	if c.has(rabbitMQ) && (c.has(restartBroker) || c.has(alarm)) {
+		c.node = testenv.Private(c.t, testenv.Options{})
+		c.url = c.node.URL
+		return
+	}
 	if c.has(rabbitMQ) {
 		c.url = hosts.take(c.t, c.queue)
 		return
@@ -112,8 +122,8 @@ func (c *cluster) startBroker(hosts *virtualHosts) {
 	listen := instance.FreeAddress(c.t)
 	c.url = "amqp://guest:guest@" + listen + "/"
 	if !c.has(brokerInside) {
-		dir := instance.Setup{}.Write(c.t).Dir // its path is short enough for a socket
-		instance.Follow(c.t, instance.Prepare(dir, c.program, "broker", "--dir", filepath.Join(dir, "data"), "--listen", listen)).Says("control socket open")
+		c.brokerDir = instance.Setup{}.Write(c.t).Dir // its path is short enough for a socket
+		c.startBrokerProcess()
 	}
 }
 
@@ -162,6 +172,9 @@ func (c *cluster) writeConfig(i int) {
 		lines, poolLines = append(lines, "throttles: {limit: {"+c.throttle.yaml()+"}}"), append(poolLines, "throttle: limit")
 	}
 	text := fmt.Sprintf("%s\npools:\n  %s:\n    %s\n", strings.Join(lines, "\n"), pool, strings.Join(poolLines, "\n    "))
+	if c.has(dramatiq) {
+		text += fmt.Sprintf("  delayed: {queue: %s.DQ, codec: dramatiq, watermarks: {high: 100}}\n", c.queue)
+	}
 	if err := os.WriteFile(m.Config, []byte(text+c.goPoolConfig()), 0o600); err != nil {
 		c.t.Fatal(err)
 	}
@@ -198,6 +211,10 @@ func (c *cluster) poolConfig(i int) []string {
 		command = append(command, "-m", "magne_actors.celery", "worker", "-A", "celery_app")
 		lines = append(lines, "codec: celery", "app: celery_app")
 		env["BROKER"], env["QUEUE"], env["MAX_ATTEMPTS"] = c.url, c.queue, strconv.Itoa(maxAttempts)
+	case dramatiq:
+		command = append(command, "-m", "magne_actors.dramatiq", "worker", "dramatiq_app")
+		lines = append(lines, "codec: dramatiq", "app: dramatiq_app")
+		env["BROKER"], env["QUEUE"], env["MAX_ATTEMPTS"], env["PYTHONPATH"] = c.url, c.queue, strconv.Itoa(maxAttempts), os.Getenv("PYTHONPATH")
 	case node:
 		command = []string{testenv.Program(c.t, "node"), "worker.js"}
 	default:

@@ -31,7 +31,7 @@
 //   - outcome: each job succeeds, becomes a dead letter or expires, as the scenario planned. A job
 //     whose outbox transaction was rolled back never appears.
 //   - duplicates: a job runs an attempt twice only if its process was killed, or after a
-//     connection cut or a kill -9 that was not over when the job was published.
+//     connection cut, a broker restart or a kill -9 that was not over when the job was published.
 //   - attempts: a job uses an attempt only when it fails by itself.
 //   - replies: each caller gets one reply, which agrees with the outcome.
 //   - payload: bodies, headers and the results in a chain arrive complete.
@@ -41,6 +41,7 @@
 //   - unique: jobs with one key do not overlap, and are dropped only after a later run.
 //   - concurrency, rate: the limits of processes, pools and throttles hold.
 //   - pause: a paused pool starts no new job.
+//   - order: with one worker and no fault, jobs finish in the order in which they were sent.
 //   - idle: no worker is idle for eight seconds while a job waits.
 //
 // The test measures the machine's load and extends its time limits accordingly. It does not

@@ -52,7 +52,7 @@ func newDriver(c *cluster, monitor *loadMonitor) *driver {
 		return f
 	}
 	return &driver{
-		cluster: c, monitor: monitor, client: newClient(c.t, c.url, c.queue, c.has(celery)),
+		cluster: c, monitor: monitor, client: newClient(c.t, c.url, c.queue, c.settings.language),
 		writer: open(os.O_WRONLY | os.O_APPEND), reader: bufio.NewReader(open(os.O_RDONLY)),
 		lastStart: map[string]event{}, succeeded: map[string]bool{}, failed: map[string]bool{},
 		cancelled: map[string]bool{}, replied: map[string]bool{}, expires: map[string]micros{},

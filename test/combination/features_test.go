@@ -35,7 +35,7 @@ const (
 
 // features lists all features in the order in which they are chosen.
 func features() []feature {
-	return slices.Concat(setupFeatures(), poolFeatures(), jobFeatures(), databaseFeatures(), loadFeatures(), operatorFeatures(), faultFeatures())
+	return slices.Concat(setupFeatures(), poolFeatures(), jobFeatures(), databaseFeatures(), loadFeatures(), operatorFeatures(), faultFeatures(), brokerFaults())
 }
 
 func setupFeatures() []feature {

@@ -181,12 +181,12 @@ func (a *analysis) markLostRuns() {
 // action is what the job does in an attempt.
 func (j *job) action(attempt int) string { return j.Plan[max(1, min(attempt, len(j.Plan)))-1] }
 
-// disconnects returns the connection cuts and instance kills that can have affected the job:
+// disconnects returns the connection cuts, instance kills and broker restarts that can have affected the job:
 // those that were not over when it, or the job that it descends from, was published.
 func (a *analysis) disconnects(h *history) []span {
 	var found []span
 	for _, s := range a.spans {
-		if (s.name == cutConnection || s.name == killInstance) && h.root().position < s.to {
+		if slices.Contains([]string{cutConnection, killInstance, restartBroker, killBroker}, s.name) && h.root().position < s.to {
 			found = append(found, s)
 		}
 	}

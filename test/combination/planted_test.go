@@ -133,6 +133,12 @@ func TestChecker(t *testing.T) {
 		{"child of a job that never ran", "outcome", func(e *example) { e.b.parent = e.a; e.run(e.b, 1, 1, "ok") }},
 
 		{"runs twice", "duplicates", func(e *example) { e.succeed(e.a); e.run(e.a, 1, 2, "ok") }},
+		{"out of order", "order", func(e *example) {
+			e.features = []string{inOrder}
+			e.publish(e.a, e.b)
+			e.run(e.b, 1, 1, "ok")
+			e.run(e.a, 1, 1, "ok")
+		}},
 		{"runs twice after a cut", "", func(e *example) { e.succeed(e.a); e.fault(cutConnection); e.run(e.a, 1, 2, "ok") }},
 		{"runs three times after one cut", "duplicates", func(e *example) {
 			e.succeed(e.a)

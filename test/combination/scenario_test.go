@@ -102,10 +102,20 @@ type generator struct {
 
 // generate returns the scenario of a seed.
 func generate(seed uint64) *scenario {
+	return build(seed, features(), func(g *generator, f feature) bool {
+		return g.IntN(100) < f.percent && !slices.ContainsFunc(f.excludes, g.has) && (f.needs == "" || g.has(f.needs))
+	})
+}
+
+// generateWith returns a scenario that has exactly the named features.
+func generateWith(seed uint64, names ...string) *scenario {
+	return build(seed, append(features(), orderFeatures()...), func(_ *generator, f feature) bool { return slices.Contains(names, f.name) })
+}
+
+func build(seed uint64, all []feature, chosen func(*generator, feature) bool) *scenario {
 	g := &generator{scenario: &scenario{seed: seed, instances: 1, workers: 2, concurrency: 1}}
-	for _, f := range features() {
-		g.use(f.name)
-		if g.IntN(100) < f.percent && !slices.ContainsFunc(f.excludes, g.has) && (f.needs == "" || g.has(f.needs)) {
+	for _, f := range all {
+		if g.use(f.name); chosen(g, f) {
 			g.features = append(g.features, f.name)
 			if f.apply != nil {
 				f.apply(g)

@@ -1,0 +1,49 @@
+package combination
+
+import "fmt"
+
+const inOrder = "jobs in order"
+
+// orderFeatures are for scenarios that a test chooses by hand, because most other features change the
+// order on purpose.
+func orderFeatures() []feature {
+	return []feature{
+		{name: dramatiq},
+		{name: "classic queue", apply: func(g *generator) { g.set("priorities: 1") }},
+		{name: inOrder, apply: func(g *generator) {
+			g.set("watermarks: {high: 4, low: 3}")
+			blocker, jobs := g.job(0, "wait"), g.plain(10, 0)
+			g.step(func(d *driver) { d.disturbOrder(blocker, jobs) })
+		}},
+	}
+}
+
+// disturbOrder returns the same waiting jobs to their queue several times.
+func (d *driver) disturbOrder(blocker *job, jobs []*job) {
+	d.publish(append([]*job{blocker}, jobs...)...)
+	d.waitFor(func() bool { return d.started(blocker) })
+	for range 4 {
+		d.whilePaused(func() {
+			d.client.Holds(d.queue, len(jobs))
+			d.mustRun(0, "queue", "peek", "-n", "5", d.queue)
+		})
+	}
+	d.release(blocker)
+}
+
+// checkOrder: without a fault, one worker finishes jobs in the order in which they were sent.
+func (a *analysis) checkOrder() string {
+	if !a.has(inOrder) {
+		return ""
+	}
+	var last *history
+	for i, e := range a.journal {
+		if h := a.byKey[e.Key]; e.Kind == evEnd && e.Result == "ok" && h != nil {
+			if last != nil && h.position < last.position {
+				return fmt.Sprintf("line %d: %s finished after %s, which was sent later", i+1, h.Key, last.Key)
+			}
+			last = h
+		}
+	}
+	return ""
+}
