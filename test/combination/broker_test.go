@@ -42,6 +42,7 @@ func (g *generator) interruptBroker(fault string) {
 		d.publish(flaky, parent)
 		d.waitFor(func() bool { return d.started(parent) })
 		d.during(fault, func() {
+			d.client.replies = nil // its connection ends with the broker
 			d.stopBroker(fault == killBroker)
 			d.release(parent)
 			d.waitFor(func() bool { return d.ended(parent) })

@@ -18,14 +18,15 @@ func orderFeatures() []feature {
 	}
 }
 
-// disturbOrder returns the same waiting jobs to their queue several times.
+// disturbOrder returns the same waiting jobs to their queue several times. It peeks at as many as the
+// pool prefetches, because a quorum queue puts a returned message behind those that returned earlier.
 func (d *driver) disturbOrder(blocker *job, jobs []*job) {
 	d.publish(append([]*job{blocker}, jobs...)...)
 	d.waitFor(func() bool { return d.started(blocker) })
 	for range 4 {
 		d.whilePaused(func() {
 			d.client.Holds(d.queue, len(jobs))
-			d.mustRun(0, "queue", "peek", "-n", "5", d.queue)
+			d.mustRun(0, "queue", "peek", "-n", "4", d.queue)
 		})
 	}
 	d.release(blocker)

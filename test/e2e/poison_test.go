@@ -2,6 +2,8 @@ package e2e_test
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 	"testing"
 
@@ -55,5 +57,39 @@ func TestPoisonThatEndsTheInstance(t *testing.T) {
 				instance.Contains(t, log, "was running in several crashes of the instance")
 			})
 		})
+	}
+}
+
+// A job that outlasts the consumer timeout runs at most once on each instance, and is no dead letter.
+func TestAJobOutlastsTheConsumerTimeout(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
+	e := instance.NewEndpoint(t)
+	e.Hold()
+	env := []string{"MAGNE_BROKER_EMBEDDED_CONSUMER_TIMEOUT=1s"}
+	first := instance.Start(t, instance.Setup{Pools: instance.Hook("work", e.URL, ""), Env: env})
+	url := "amqp://guest:guest@" + first.Listen + "/"
+	all := []*instance.App{first}
+	for range 2 {
+		all = append(all, instance.Start(t, instance.Setup{URL: url, Pools: instance.Hook("work", e.URL, "")}))
+	}
+	instance.PublishNumbers(t, first, "hook", 0, 1)
+	testenv.Eventually(t, "the broker has taken the job back six times", func() bool {
+		n := 0
+		for _, a := range all {
+			n += strings.Count(a.Stderr.String(), `"msg":"consuming"`)
+		}
+		return n >= len(all)+6
+	})
+	e.Release()
+	e.HasDone(t, 1)
+	r := instance.Dial(t, url)
+	for _, a := range all {
+		a.Empty("p")
+	}
+	r.Holds("work", 0)
+	r.Holds(instance.Dead("work"), 0)
+	if runs := e.BegunRuns(); len(runs) != 1 || slices.Max(slices.Collect(maps.Values(runs))) > len(all) {
+		t.Errorf("got the runs %v, want at most one on each of %d instances", runs, len(all))
 	}
 }

@@ -36,16 +36,19 @@ func runtimeCases() []testCase {
 		{"failures and chains", testChains},
 		{"unique jobs on two instances", testUnique},
 		{"another store", testMismatch},
-		{"a deferral keeps the count of crashes", testDeferral},
+		{"a deferred redelivery stays marked", testDeferral},
 		{"a job expires after a crash", testExpiryAfterCrash},
+		{"follow-up jobs after a lost delivery", testLostDelivery},
 		{"a step of a chain arrives twice", testDuplicateStep},
 		{"a child job counts as sent when its parent ends", testChildSendTime},
 	}
 }
 
 // startBroker returns the URL of a new broker.
-func startBroker(t *testing.T) string {
-	b := must(embedded.Open(embedded.Options{}))(t)
+func startBroker(t *testing.T) string { return startBrokerWith(t, embedded.Options{}) }
+
+func startBrokerWith(t *testing.T, o embedded.Options) string {
+	b := must(embedded.Open(o))(t)
 	l := must(new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0"))(t)
 	ctx, stop := context.WithCancel(context.Background())
 	var server sync.WaitGroup
@@ -242,6 +245,39 @@ func testDeferral(t *testing.T, db *sql.DB) {
 		finish(s, c, store.Outcome{State: store.Waiting})
 	}
 	want(t, "whether each has returned before, and its attempt", <-returns+", "+<-returns, "true 1, true 1")
+}
+
+// A task that succeeds after its delivery has gone to another instance does not run again there.
+func testLostDelivery(t *testing.T, db *sql.DB) {
+	var (
+		faults embedded.Faults
+		runs   atomic.Int64
+	)
+	url, ctx, release := startBrokerWith(t, embedded.Options{Faults: &faults}), limited(t), make(chan struct{})
+	work := magne.Job[int]{Name: "work"}
+	role := work.Do(func(ctx context.Context, n int) (err error) {
+		if n == 1 {
+			runs.Add(1)
+			<-release
+			_, err = task.Send(ctx, task.Job{Name: "work", ID: "child", Args: []byte("[2]")})
+		}
+		return err
+	})
+	first := start(t, url, db, role)
+	must(work.Send(ctx, first, 1, magne.ID("parent")))(t)
+	testenv.Eventually(t, "the task runs", func() bool { return runs.Load() == 1 })
+	if err := first.System().Pause(ctx, "work"); err != nil {
+		t.Fatal(err)
+	}
+	second := start(t, url, db, role)
+	faults.DropConnections()
+	testenv.Eventually(t, "the second instance defers the redelivery", func() bool { return stats(second).Retried > 0 })
+	close(release)
+	testenv.Eventually(t, "the second instance has run the child and ended the redelivery", func() bool {
+		s := stats(second)
+		return s.Acked > 0 && s.Acked+s.Duplicates >= 2
+	})
+	want(t, "runs", runs.Load(), 1)
 }
 
 // testOutage makes the database fail while a task is running. cause is a part of its error.
