@@ -784,7 +784,7 @@ class LogHandler(logging.Handler):
                 sys.stderr.write(message + "\n")
                 return
             fields = {k: v for k, v in record.__dict__.items() if k not in self._standard}
-            if self.formatter is not None and message.startswith("{"):  # the application's formatter may write JSON
+            if self.formatter is not None and type(self.formatter) is not logging.Formatter and message.startswith("{"):  # it may write JSON
                 with contextlib.suppress(ValueError):
                     fields = json.loads(message)
                     message = str(next((fields.pop(key) for key in ("message", "msg", "event") if key in fields), ""))
