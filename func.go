@@ -31,6 +31,11 @@ func (f Func[A, R]) Do(do func(context.Context, A) (R, error)) Role {
 	return r
 }
 
+// OnFailure registers the failure hook of these jobs; see [Job.OnFailure].
+func (f Func[A, R]) OnFailure(hook func(context.Context, A, task.Failure) error) Role {
+	return Job[A](f).OnFailure(hook)
+}
+
 // Send sends a job without waiting for its result; see [Job.Send].
 func (f Func[A, R]) Send(ctx context.Context, to Sender, a A, opts ...Option) (id string, err error) {
 	return Job[A](f).Send(ctx, to, a, opts...)

@@ -71,6 +71,14 @@ func (j Job[A]) Do(f func(context.Context, A) error) Role {
 	return r
 }
 
+// OnFailure registers f as the failure hook of these jobs. It runs as a job of its own, at least once,
+// when one of them has become a dead letter; see docs/dead-letters.md. Pass it to [Start] together with
+// [Job.Do].
+func (j Job[A]) OnFailure(f func(context.Context, A, task.Failure) error) Role {
+	j.Name, j.Queue, j.Unique = j.Name+task.FailureHookSuffix, j.queue(), ""
+	return j.Do(func(ctx context.Context, a A) error { return f(ctx, a, task.FailureOf(task.Current(ctx))) })
+}
+
 // Sender publishes messages to a queue. [*Runtime], [*publisher.Publisher], [OnSuccess] and
 // magnetest.Recorder implement it, and [InTx] returns one for a database transaction.
 type Sender interface {

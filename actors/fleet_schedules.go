@@ -71,7 +71,10 @@ func (in instance) Prepare(pool string, tasks []string, list []task.Schedule) (a
 			unknown = append(unknown, fmt.Errorf("schedule %q: %s", s.Name, cause))
 		}
 	}
-	return func() { in.adopt(&p.declared, t) }, errors.Join(unknown...)
+	return func() {
+		p.defined.Store(&tasks)
+		in.adopt(&p.declared, t)
+	}, errors.Join(unknown...)
 }
 
 // adopt replaces a set of schedules and notifies the fleet. A burst has no schedules, because it

@@ -76,6 +76,7 @@ type poolControl struct {
 	processOptions atomic.Pointer[process.Options] // options for the next worker process
 	companion      atomic.Pointer[process.Slot]    // the sidecar process, or nil
 	declared       atomic.Pointer[scheduleSet]     // schedules of the newest worker process
+	defined        atomic.Pointer[[]string]        // tasks of the newest worker process
 	suspended      atomic.Bool                     // paused by an operator
 	parked         atomic.Bool                     // the workers or the router exceeded their restart limit
 	retrying       atomic.Bool                     // the pool is parked, and retries one worker at a time

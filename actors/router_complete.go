@@ -25,6 +25,7 @@ type ending struct {
 	began     time.Time
 
 	outgoing *broker.Publication // the retry or dead letter
+	hook     *childJob           // the failure hook, which is published when the dead letter is confirmed
 	reply    *broker.Publication // the reply, from when it is due until it is confirmed or dropped
 	after    time.Duration       // the delay before the retry, or the backoff after a refusal
 	delayed  bool                // outgoing goes through the delay queues
@@ -192,7 +193,7 @@ func (r *router) onPublished(m *published) {
 	switch ended := r.endLost(x); {
 	case ended:
 		// The spool withdraws its copy, so only the broker's confirm counts for the redelivery.
-		if m.resolve(false); m.err == nil && m.release == nil {
+		if m.resolve(false); m.err == nil && m.release == nil && !x.end.hookIsNext() {
 			x.end.Next(completion.Confirmed)
 		}
 	case m.err != nil:
@@ -200,7 +201,10 @@ func (r *router) onPublished(m *published) {
 	default:
 		r.republisher.confirmed(x)
 		x.end.tries = 0
-		m.resolve(true)
+		if m.resolve(true); x.end.hookIsNext() {
+			r.republisher.publish(x)
+			return
+		}
 		r.tellEnding(x, completion.Confirmed)
 	}
 }
@@ -214,9 +218,13 @@ func (r *router) onRefused(m *published) {
 		m.resolve(x.early)
 		r.giveUp(x)
 		return
-	case x.verdict.followUps != nil:
+	case e.outgoing == nil:
 		m.resolve(true) // keep the jobs that are in the spool, which are not published again
-		if invalid := r.republisher.refusedJobs(x, m.errs); invalid != nil {
+		if invalid := r.republisher.refusedJobs(x, m.errs); invalid != nil && x.verdict.action == deadLetterIt {
+			r.pool.log.Error(hookNotSent, r.pool.logAttrs(x, "err", invalid)...)
+			r.tellEnding(x, completion.Confirmed)
+			return
+		} else if invalid != nil {
 			x.verdict = new(unsent(x.verdict.attempt, invalid))
 			r.perform(x, r.plan(x, !undelivered))
 			return

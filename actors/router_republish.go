@@ -1,8 +1,10 @@
 package actors
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"maps"
 	"slices"
 	"sync/atomic"
@@ -36,9 +38,9 @@ func (c *republisher) prepare(x *run) (delay bool) {
 	case v.rejection == rejectOnly:
 		c.pool.log.Info("rejecting a message, for the queue's dead-letter exchange", v.attrs(c.pool.logAttrs(x)...)...)
 	case v.action == deadLetterIt:
-		c.pool.log.Warn("dead-lettering a message", v.attrs(c.pool.logAttrs(x,
+		c.pool.log.Log(context.Background(), v.logLevel(slog.LevelWarn), "dead-lettering a message", v.attrs(c.pool.logAttrs(x,
 			"queue", c.pool.Queue.Dead.Name, "reason", v.reason, "attempt", v.attempt)...)...)
-		e.outgoing = deadLetter(x.message, c.pool, v, time.Now())
+		e.outgoing, e.hook = deadLetter(x.message, c.pool, v, time.Now()), c.pool.failureHook(x)
 	}
 	return false
 }
@@ -64,7 +66,8 @@ func (c *republisher) placeRetry(x *run) place {
 		c.pool.outcomes.noteDelay(&v, where == onBroker, now)
 	}
 	if v.err != nil {
-		c.pool.log.Info("attempt failed", v.attrs(c.pool.logAttrs(x, "attempt", v.attempt, "retry_in", v.after, "on_broker", where == onBroker)...)...)
+		c.pool.log.Log(context.Background(), v.logLevel(slog.LevelInfo), "attempt failed",
+			v.attrs(c.pool.logAttrs(x, "attempt", v.attempt, "retry_in", v.after, "on_broker", where == onBroker)...)...)
 	} else {
 		c.pool.log.Debug("the task is deferred", c.pool.logAttrs(x, "in", v.after, "on_broker", where == onBroker)...)
 	}
@@ -144,7 +147,7 @@ func (c *republisher) tryLater(x *run, p *broker.Publication, err error) {
 	e.after = republishBackoff.Delay(e.tries, 0.5)
 	c.pool.setProblem(err)
 	attrs := c.pool.logAttrs(x, "exchange", p.Exchange, "routing_key", p.RoutingKey, "err", err, "retry_in", e.after)
-	if x.verdict.followUps != nil {
+	if e.outgoing == nil {
 		c.pool.log.Error("cannot publish a job that the task has sent, keeping its message", attrs...)
 	} else {
 		c.pool.log.Error("cannot publish a retry or dead letter, keeping the original message unacknowledged", attrs...)

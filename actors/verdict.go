@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"math/rand/v2"
 	"strings"
 	"time"
@@ -76,6 +77,14 @@ func textOf(err error) (text string) {
 		}
 	}()
 	return err.Error()
+}
+
+// logLevel returns the level at which the failure is logged: ERROR for a panic, and otherwise usual.
+func (v *verdict) logLevel(usual slog.Level) slog.Level {
+	if len(v.stack) > 0 {
+		return slog.LevelError
+	}
+	return usual
 }
 
 // attrs adds the error, and the stack of a panic, to the attributes of a log line.

@@ -307,6 +307,9 @@ export class Worker {
   task<D extends Definition>(definition: D, task: Handler<D>, options?: { timeout?: number }): Handler<D>
   task<F extends (...args: any[]) => unknown>(name: string, task: F, options?: { timeout?: number }): F
   task<F extends (...args: any[]) => unknown>(task: F, options?: { timeout?: number }): F
+  /** Registers a function that runs at least once, with the same arguments, when a job of the task has become a dead letter. */
+  onFailure<D extends Definition>(definition: D, hook: (...args: Parameters<Handler<D>>) => unknown): void
+  onFailure(name: string, hook: (...args: any[]) => unknown): void
   /** Defines a periodic job. Each job is sent once, however many workers and instances run. */
   schedule<D extends Definition>(task: D, options: Schedule & ([] extends ArgsOf<D> ? { args?: ArgsOf<D> } : { args: ArgsOf<D> })): void
   schedule(task: string, options: Schedule): void
@@ -349,6 +352,8 @@ export interface Context {
   readonly attempt: number
   /** Whether the job has no attempts left, so that it becomes a dead letter if this one fails. */
   readonly lastAttempt: boolean
+  /** In a failure hook, the job that has failed. Elsewhere its fields are empty. */
+  readonly failure: { jobId: string, reason: string, kind: string, message: string, attempt: number }
   readonly headers: Record<string, string>
   readonly contentType: string
   readonly body: Buffer

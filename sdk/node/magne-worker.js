@@ -136,6 +136,12 @@ class Context {
     return 'magne-last-attempt' in this.headers
   }
 
+  /** In a failure hook, the job that has failed. Elsewhere its fields are empty. */
+  get failure() {
+    const [jobId, reason, kind, message, attempt] = ['id', 'reason', 'kind', 'message', 'attempt'].map((name) => this.headers[`magne-failed-${name}`] ?? '')
+    return { jobId, reason, kind, message, attempt: Number(attempt) }
+  }
+
   /** Replaces the pool's timeout for this task. @param {number} seconds */
   limit(seconds) {
     if (!this.#channel) return
@@ -745,6 +751,17 @@ class Worker {
     const { name } = definition
     if (this.#tasks.has(name)) throw new Error(`two tasks ${JSON.stringify(name)}`)
     this.#tasks.set(name, { definition, fn, timeout })
+    return fn
+  }
+
+  /**
+   * Registers a function that runs, as a job with the same arguments, when a job of the task has become
+   * a dead letter. It runs at least once, also after a timeout or a crash; see current().failure.
+   * @template {Function} F @param {string | Definition} task @param {F} fn @returns {F}
+   */
+  onFailure(task, fn) {
+    const { name, input } = definitionOf(task)
+    this.task(define(`${name}:on_failure`, { input }), fn)
     return fn
   }
 

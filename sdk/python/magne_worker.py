@@ -78,8 +78,8 @@ import time
 import traceback
 import weakref
 from typing import (
-    TYPE_CHECKING, Any, AsyncIterator, Awaitable, Callable, Coroutine, Deque, Dict, Hashable, Iterator, List, Mapping, Optional, Set, Tuple, TypeVar,
-    Union, overload,
+    TYPE_CHECKING, Any, AsyncIterator, Awaitable, Callable, Coroutine, Deque, Dict, Hashable, Iterator, List, Mapping, NamedTuple, Optional, Set, Tuple,
+    TypeVar, Union, overload,
 )  # fmt: skip
 
 if TYPE_CHECKING:
@@ -91,7 +91,7 @@ if TYPE_CHECKING:
     P = ParamSpec("P")
 
 __version__ = "0.4.0-dev"
-__all__ = ["Cancelled", "Context", "Discard", "LogHandler", "Retry", "Sender", "Worker", "current"]
+__all__ = ["Cancelled", "Context", "Discard", "FailedJob", "LogHandler", "Retry", "Sender", "Worker", "current"]
 
 F = TypeVar("F", bound=Callable[..., Any])
 Hook = TypeVar("Hook", bound=Callable[["Context", Callable[[], Any]], Any])
@@ -139,6 +139,16 @@ class Cancelled(BaseException):
         self.reason = reason
 
 
+class FailedJob(NamedTuple):
+    """The job for which a failure hook runs. reason is that of its dead letter; kind and message describe its last error."""
+
+    job_id: str
+    reason: str
+    kind: str
+    message: str
+    attempt: int
+
+
 class Context:
     """The running task."""
 
@@ -171,6 +181,12 @@ class Context:
     def last_attempt(self) -> bool:
         """Whether the job has no attempts left, so that it becomes a dead letter if this one fails."""
         return "magne-last-attempt" in self.headers
+
+    @property
+    def failure(self) -> FailedJob:
+        """In a failure hook, the job that has failed. Elsewhere its fields are empty."""
+        id, reason, kind, message, attempt = (self.headers.get(f"magne-failed-{name}", "") for name in ("id", "reason", "kind", "message", "attempt"))
+        return FailedJob(id, reason, kind, message, int(attempt or 0))
 
     def remaining(self) -> Optional[float]:
         """Seconds until the deadline, None if there is none."""
@@ -862,6 +878,15 @@ class Worker:
         """Register a function as a task, like `task` but without a decorator."""
         self._register(_Task(function, name or function.__name__, queue, timeout))
         return function
+
+    def on_failure(self, task: Union[str, Callable[..., Any]]) -> Callable[[F], F]:
+        """Register a function that runs, as a job with the same arguments, when a job of task has become a dead letter.
+
+        It runs at least once, also after a timeout or a crash. current().failure says what has happened.
+        """
+        name = _find(task).name if callable(task) else task
+        _check_name(name)
+        return lambda function: self.add(function, f"{name}:on_failure")
 
     def _register(self, task: _Task) -> None:
         if task.name in self._tasks:

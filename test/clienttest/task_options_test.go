@@ -13,7 +13,7 @@ import (
 // The task meet ends only when 30 of its jobs run at the same time.
 const (
 	pythonOptionsWorker = `
-import asyncio
+import asyncio, os
 from magne_worker import Worker, current
 worker, arrived = Worker(concurrency=30), []
 @worker.task
@@ -24,6 +24,12 @@ async def meet():
 @worker.task(timeout=0.1)
 async def hang():
     await asyncio.Event().wait()
+@worker.task
+def crash(row):
+    os._exit(1)
+@worker.on_failure(crash)
+def crashed(row):
+    print("hook", row, current().failure.reason)
 @worker.task
 def second(*, word):
     assert current().last_attempt
@@ -36,6 +42,8 @@ const { Worker, current } = require(process.env.SDK)
 const worker = new Worker({ concurrency: 30 }), arrived = []
 worker.task('meet', () => new Promise((resolve) => arrived.push(resolve) === 30 && arrived.forEach((f) => f())))
 worker.task('hang', () => once(current().signal, 'abort').then(() => current().signal.throwIfAborted()), { timeout: 0.1 })
+worker.task('crash', () => process.exit(1))
+worker.onFailure('crash', (row) => console.log('hook', row, current().failure.reason))
 worker.task('second', ({ word }) => {
   if (!current().lastAttempt) throw new Error('not yet')
   return word + ' ' + current().attempt
@@ -44,7 +52,7 @@ worker.run()
 `
 )
 
-func TestWorkerSetsConcurrencyAndTimeouts(t *testing.T) {
+func TestConcurrencyTimeoutsAndFailureHooks(t *testing.T) {
 	for program, source := range map[string]string{"python3": pythonOptionsWorker, "node": nodeOptionsWorker} {
 		t.Run(program, func(t *testing.T) {
 			testenv.Integration(t)
@@ -53,7 +61,7 @@ func TestWorkerSetsConcurrencyAndTimeouts(t *testing.T) {
 			if err := os.WriteFile(file, []byte(source), 0o600); err != nil {
 				t.Fatal(err)
 			}
-			app := instance.Start(t, instance.Setup{Env: sdks(t), Pools: fmt.Sprintf(`work: {mode: process, workers: 1,
+			app := instance.Start(t, instance.Setup{Env: sdks(t), Pools: fmt.Sprintf(`work: {mode: process, workers: 1, max_lost: 1,
   retry: {max_attempts: 2}, process: {command: [%s, %q], env_inherit: ["*"]}}`, program, file)})
 			app.PublishTo("work", 30, "meet")
 			app.Settled("work", 30)
@@ -63,6 +71,8 @@ func TestWorkerSetsConcurrencyAndTimeouts(t *testing.T) {
 			}
 			instance.Contains(t, call(0, "second", "--kwarg", "word=attempt").Stdout, "attempt 2")
 			instance.Contains(t, call(4, "hang").Stderr, "timeout")
+			call(4, "crash", "17")
+			app.Says("hook 17 worker_lost")
 		})
 	}
 }
