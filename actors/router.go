@@ -10,7 +10,6 @@ import (
 	"github.com/magne-actors/magne-actors/actors/internal/credit"
 	"github.com/magne-actors/magne-actors/actors/internal/redelivery"
 	"github.com/magne-actors/magne-actors/broker"
-	"github.com/magne-actors/magne-actors/supervisor"
 )
 
 // router owns every delivery of a pool from its arrival to its settlement. It assigns the delivery to
@@ -77,25 +76,12 @@ func (r *router) Receive(ctx actor.Context) {
 		r.pool.results.memory.Resize(redelivery.RecentFor(m.high))
 	case *speedCheckDue:
 		r.prefetch.checkSpeed()
-	case *burstOver:
-		r.onBurstOver(ctx)
-	case *drain:
-		r.onDrain()
-	case *intakeClosed:
-		r.closed = true
-		r.checkDrained()
-	case *cancelTasks:
-		r.onCancelTasks(m)
-	case *requeueAll:
-		r.onRequeueAll()
-	case *supervisor.Drain:
-		r.onStop(ctx)
-	case *stopNow:
-		r.onStopNow(ctx)
 	case *actor.Started:
 		r.onStarted(ctx.Self())
 	case *actor.Stopping:
 		r.onStopping()
+	default:
+		r.onShutdownMessage(ctx)
 	}
 }
 

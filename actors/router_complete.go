@@ -43,7 +43,7 @@ func (r *router) conclude(x *run) {
 		r.pool.log.Info("the job runs again, because the connection was lost and a message that its task has published may be lost too", r.pool.logAttrs(x)...)
 		x.verdict = &verdict{action: requeueIt, attempt: x.verdict.attempt}
 	}
-	if x.early {
+	if x.early && x.verdict.action != ackIt {
 		x.verdict = x.verdict.afterEarlyAck(x.task.Load())
 	}
 	v, delivered := x.verdict, !r.hasNoDelivery(x)

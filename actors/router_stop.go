@@ -13,6 +13,27 @@ import (
 
 // This file has what the router does when its pool is paused, drained or stopped.
 
+// onShutdownMessage handles the messages that end the pool.
+func (r *router) onShutdownMessage(ctx actor.Context) {
+	switch m := ctx.Message().(type) {
+	case *burstOver:
+		r.onBurstOver(ctx)
+	case *drain:
+		r.onDrain()
+	case *intakeClosed:
+		r.closed = true
+		r.checkDrained()
+	case *cancelTasks:
+		r.onCancelTasks(m)
+	case *requeueAll:
+		r.onRequeueAll()
+	case *supervisor.Drain:
+		r.onStop(ctx)
+	case *stopNow:
+		r.onStopNow(ctx)
+	}
+}
+
 // onRequeueWaiting is called after the last arrivals of a cancelled consumer, if there was one. If
 // the pool is paused or parked, the runs that have not started return to the queue.
 func (r *router) onRequeueWaiting(m *requeueWaiting) {

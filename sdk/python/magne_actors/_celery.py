@@ -140,7 +140,7 @@ def _watch_publishing(link: Link) -> None:
         confirmed = False
         try:
             result = publish(producer, *args, **kwargs)
-            confirmed = getattr(producer.connection, "transport_options", {}).get("confirm_publish")
+            confirmed = bool(getattr(producer.connection, "transport_options", {}).get("confirm_publish"))
             return result
         finally:
             if not confirmed and link.task:
