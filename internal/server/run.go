@@ -251,7 +251,7 @@ func stopped(err error) error {
 
 // onlyAbandoned reports whether err is nil or only says that services were abandoned.
 func onlyAbandoned(err error) bool {
-	if all, joined := err.(interface{ Unwrap() []error }); joined { //nolint:errorlint // each joined error is examined
+	if all, joined := err.(interface{ Unwrap() []error }); joined {
 		return !slices.ContainsFunc(all.Unwrap(), func(e error) bool { return !onlyAbandoned(e) })
 	}
 	_, abandoned := errors.AsType[*supervisor.AbandonedError](err)
