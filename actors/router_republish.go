@@ -118,7 +118,7 @@ func (c *republisher) publish(x *run) {
 	default:
 		m.what, m.declareDelays = e.followUps.publications(), c.pool.Queue.Declare == broker.DeclareCreate
 	}
-	if !x.early && (m.reply || !e.Claimed) {
+	if !x.early && !m.reply && !e.Claimed { // during an alarm, a reply outlasts its delivery
 		m.consumer = x.deliveries[0].from.consumer
 	}
 	c.pool.send(c.pool.broker, m)
