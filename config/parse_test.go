@@ -230,7 +230,7 @@ func TestEveryKeyReachesTheFile(t *testing.T) {
 			Name: "Mail.Out", Queue: "mail", Codec: "json", Declare: "passive", Mode: "thread", Workers: 4, Slots: 1,
 			Arguments: map[string]any{"x-max-length": int64(1000), "x-overflow": "drop-head", "x-single-active-consumer": true},
 			Durable:   new(bool), Exchange: &config.Exchange{Name: "tasks", Type: "topic", Key: "mail.#"}, Priorities: 5, Throttle: "api", Fair: config.Fair{By: "header:tenant"},
-			Watermarks: config.Watermarks{High: 40, Low: 10}, Timeout: config.Timeout{Hard: 90 * time.Second}, AbandonAfter: time.Second, MaxBody: 2_000_000,
+			Watermarks: config.Watermarks{High: 40, Low: 10}, Timeout: config.Timeout{Hard: 90 * time.Second}, AbandonAfter: time.Second, MaxBody: 2_000_000, DeliveryLimit: 7,
 			Retry:     everyRetry(),
 			Intensity: 7, Period: 30 * time.Second, OnPanic: "crash", Dedup: "off", SendTo: []string{"mail", "billing.*"}, OnExhausted: "escalate", Restart: "temporary", Shutdown: supervisor.BrutalKill,
 			Tasks: map[string]config.Task{

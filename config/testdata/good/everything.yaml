@@ -63,6 +63,7 @@ pools:
     timeout: 1m30s
     abandon_after: 1s
     max_body: 2MB
+    delivery_limit: 7
     retry:
       {max_attempts: 3, initial: 2s, factor: 4, max: 1m, jitter: 0, delay: durable, hold: 500ms, retry_on: [timeout, http_5*],
        discard_on: [ValueError], max_snoozes: 7, tasks: {Notify: {max_attempts: 9, jitter: 0.25, delay: memory, retry_on: ["*"]}}}
