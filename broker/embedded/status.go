@@ -105,7 +105,7 @@ func (b *Broker) warnDiscarded() {
 		why = "the broker keeps them only in memory; set Options.Dir to keep them"
 	}
 	if total > 0 {
-		b.o.Logger.Warn("discarding messages that are still queued: "+why, "messages", total, "queues", queues)
+		b.o.Logger.Warn("discarding messages that are still queued", "messages", total, "queues", queues, "why", why)
 	}
 }
 
