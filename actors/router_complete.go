@@ -98,6 +98,7 @@ func (r *router) resume(x *run, e *ending) {
 	}
 	own := *e // a late confirm may still change e
 	own.tries, own.timer, own.reply, own.Acked = 0, nil, nil, false
+	own.Record = own.Record && r.pool.Store // a reload may have turned the records off
 	x.verdict, x.end = e.verdict, &own
 	r.tellEnding(x, completion.Resumed)
 }

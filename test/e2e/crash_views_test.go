@@ -2,6 +2,7 @@ package e2e_test
 
 import (
 	"fmt"
+	"net/http"
 	"regexp"
 	"slices"
 	"strconv"
@@ -41,6 +42,13 @@ func TestAllViewsAgreeAboutACrash(t *testing.T) {
 			s.Settled("work", 1)
 			s.send(1, "die")
 		}},
+		{"companion", "companion:celery", "SIGKILL", func(s *scene) {
+			metrics := instance.FreeAddress(s.t)
+			env := []string{"MAGNE_CONTROL_WEB_LISTEN=" + s.web, "MAGNE_METRICS_LISTEN=" + metrics}
+			s.App = runApplicationWith(s.t, "celery", "testdata", env, "celery", "-A", "celery_companion", "worker", "-c", "1").App
+			s.HTTP = metrics
+			s.killProcess("companion:celery")
+		}},
 		{"replica", "copy/1", "SIGKILL", func(s *scene) {
 			s.launch(instance.Setup{Top: "processes: 2"}, "tasks: {quick: {builtin: echo}}")
 			s.Healthy()
@@ -57,8 +65,14 @@ func TestAllViewsAgreeAboutACrash(t *testing.T) {
 
 // killProcess kills the process of a node of the instance.
 func (s *scene) killProcess(id string) {
-	root, _ := s.Tree()
-	if err := syscall.Kill(*instance.Find(root, id).PID, syscall.SIGKILL); err != nil {
+	pid := 0
+	s.UntilNode(id, "it has a process", func(n *supervisor.Node) bool {
+		if n.State == "up" && n.PID != nil {
+			pid = *n.PID
+		}
+		return pid != 0
+	})
+	if err := syscall.Kill(pid, syscall.SIGKILL); err != nil {
 		s.t.Fatal(err)
 	}
 }
@@ -75,6 +89,17 @@ func (s *scene) showsOneCrash(id, says string) {
 		s.t.Errorf("tree: got no restart of %s with %q in:\n%s", id, says, tree)
 	}
 	instance.Contains(s.t, s.Look(0, "why"), id+" has had 1 restart", says)
+	type row struct {
+		ID       string
+		Restarts int
+	}
+	if top := s.Look(0, "top", "-o", "json", "--count", "1"); !slices.Contains(instance.Decode[struct{ Nodes []row }](s.t, top).Nodes, row{id, 1}) {
+		s.t.Errorf("top: got no restart of %s in %s", id, top)
+	}
+	if pool, isWorker := strings.CutSuffix(id, "/1"); isWorker && pool != "copy" { // the web UI lists only workers
+		page := webPage(s.t, http.MethodGet, "http://"+s.web+"/ui/pool?name="+pool)
+		instance.Contains(s.t, page, `data-unit="restarts">1`, says)
+	}
 	events := slices.DeleteFunc(s.Events(id), func(e supervisor.Event) bool { return e.ID != id || !strings.Contains(e.Error, says) })
 	if len(events) != 1 {
 		s.t.Errorf("events: got %v, want one", events)
