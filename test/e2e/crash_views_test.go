@@ -42,12 +42,12 @@ func TestAllViewsAgreeAboutACrash(t *testing.T) {
 			s.Settled("work", 1)
 			s.send(1, "die")
 		}},
-		{"companion", "companion:celery", "SIGKILL", func(s *scene) {
+		{"companion", "companion:celery/1", "SIGKILL", func(s *scene) {
 			metrics := instance.FreeAddress(s.t)
 			env := []string{"MAGNE_CONTROL_WEB_LISTEN=" + s.web, "MAGNE_METRICS_LISTEN=" + metrics}
 			s.App = runApplicationWith(s.t, "celery", "testdata", env, "celery", "-A", "celery_companion", "worker", "-c", "1").App
 			s.HTTP = metrics
-			s.killProcess("companion:celery")
+			s.killProcess("companion:celery/1")
 		}},
 		{"replica", "copy/1", "SIGKILL", func(s *scene) {
 			s.launch(instance.Setup{Top: "processes: 2"}, "tasks: {quick: {builtin: echo}}")
@@ -96,8 +96,8 @@ func (s *scene) showsOneCrash(id, says string) {
 	if top := s.Look(0, "top", "-o", "json", "--count", "1"); !slices.Contains(instance.Decode[struct{ Nodes []row }](s.t, top).Nodes, row{id, 1}) {
 		s.t.Errorf("top: got no restart of %s in %s", id, top)
 	}
-	if pool, isWorker := strings.CutSuffix(id, "/1"); isWorker && pool != "copy" { // the web UI lists only workers
-		page := webPage(s.t, http.MethodGet, "http://"+s.web+"/ui/pool?name="+pool)
+	if id == "work/1" { // the web UI lists only workers
+		page := webPage(s.t, http.MethodGet, "http://"+s.web+"/ui/pool?name=work")
 		instance.Contains(s.t, page, `data-unit="restarts">1`, says)
 	}
 	events := slices.DeleteFunc(s.Events(id), func(e supervisor.Event) bool { return e.ID != id || !strings.Contains(e.Error, says) })

@@ -115,11 +115,19 @@ func (b belongings) within(before belongings) bool {
 	return b.children <= before.children && len(more(before.goroutines, b.goroutines)) == 0 && len(more(before.descriptors, b.descriptors)) == 0
 }
 
-// more is what there is more of now.
+// more returns what there is more of now. It allows for what an instance opens once, some time after
+// its start: the connection and the two consumers of its probe, and its crash log.
 func more(before, now map[string]int) map[string]int {
 	m := map[string]int{}
 	for what, n := range now {
-		if n > before[what] {
+		allowed := 0
+		switch {
+		case strings.Contains(what, "amqp"):
+			allowed = 2
+		case what == "socket", strings.HasSuffix(what, ".jobs"):
+			allowed = 1
+		}
+		if n > before[what]+allowed {
 			m[what] = n - before[what]
 		}
 	}

@@ -108,7 +108,8 @@ func Start(t testing.TB, s Setup) *App {
 // Again starts the instance's process with the existing configuration. It must not be running.
 func (a *App) Again(t testing.TB, s Setup) {
 	t.Helper()
-	a.Process = Spawn(t, a.Dir, s.Env, nil, append([]string{"run", "-c", a.Config}, s.Args...)...)
+	env := append([]string{"XDG_CACHE_HOME=" + a.Dir}, s.Env...) // the crash log must not outlast the test
+	a.Process = Spawn(t, a.Dir, env, nil, append([]string{"run", "-c", a.Config}, s.Args...)...)
 	a.Panics = s.Panics
 }
 

@@ -1,11 +1,10 @@
 """An application with a worker_ready handler, which needs a companion process."""
 
-import os
 from typing import Any
 
 from celery import Celery, signals
 
-app = Celery("celery_companion", broker=os.environ["AMQP_URL"])
+app = Celery("celery_companion")
 
 
 @signals.worker_ready.connect
