@@ -183,12 +183,14 @@ func TestKubernetesConfiguration(t *testing.T) {
 	}
 	probes := regexp.MustCompile(`httpGet: \{path: (\S+), port: metrics\}`).FindAllStringSubmatch(read(t, manifests+"deployment.yaml"), -1)
 	metrics := regexp.MustCompile(`(magne_\w+)\{<<`).FindAllStringSubmatch(read(t, "docs/kubernetes.md"), -1)
-	if len(probes) != 3 || len(metrics) != 3 {
-		t.Fatalf("got probes %v and metrics %v, want three of each", probes, metrics)
+	if len(probes) != 3 || len(metrics) != 4 {
+		t.Fatalf("got probes %v and metrics %v, want three and four", probes, metrics)
 	}
-	for i := range 3 {
-		serves(probes[i][1], "ok")
-		serves("/metrics", "\n"+metrics[i][1]+`{pool="work"} `)
+	for _, probe := range probes {
+		serves(probe[1], "ok")
+	}
+	for _, metric := range metrics {
+		serves("/metrics", "\n"+metric[1]+`{pool="work"} `)
 	}
 	a.Stop()
 }
