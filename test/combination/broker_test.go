@@ -4,6 +4,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/magne-actors/magne-actors/internal/test/instance"
@@ -16,6 +17,7 @@ const (
 	restartBroker = "broker restart"
 	killBroker    = "kill -9 of the broker"
 	alarm         = "memory alarm"
+	ackTimeout    = "consumer timeout"
 	dramatiq      = "Dramatiq"
 )
 
@@ -60,7 +62,11 @@ func (g *generator) interruptBroker(fault string) {
 
 func (c *cluster) startBrokerProcess() {
 	data, listen := filepath.Join(c.brokerDir, "data"), c.brokerAddress().Host
-	c.broker = instance.Follow(c.t, instance.Prepare(c.brokerDir, c.program, "broker", "--dir", data, "--listen", listen))
+	cmd := instance.Prepare(c.brokerDir, c.program, "broker", "--dir", data, "--listen", listen)
+	if c.has(ackTimeout) {
+		cmd.Env = append(cmd.Env, "MAGNE_BROKER_EMBEDDED_CONSUMER_TIMEOUT=2s")
+	}
+	c.broker = instance.Follow(c.t, cmd)
 	c.broker.Says("control socket open")
 }
 
@@ -96,6 +102,31 @@ func (d *driver) raiseAlarm(jobs []*job) {
 	})
 }
 
+// outlastTimeout keeps a job running until the broker has taken it back four times.
+func (d *driver) outlastTimeout(long *job) {
+	d.during(ackTimeout, func() {
+		d.publish(long)
+		testenv.Eventually(d.t, "four consumer timeouts", func() bool {
+			return strings.Count(d.broker.Stderr.String(), "delivery acknowledgement on channel") >= 4
+		})
+		d.release(long)
+	})
+}
+
+// TestConsumerTimeout has a job that outlasts the timeout. It may run once on each instance.
+func TestConsumerTimeout(t *testing.T) {
+	testenv.Integration(t)
+	monitor := &loadMonitor{}
+	go monitor.run(t.Context())
+	for _, features := range [][]string{{"one instance"}, {"three instances"}, {"one instance", classic}, {"three instances", classic}} {
+		t.Run(strings.Join(features, ", "), func(t *testing.T) {
+			t.Parallel()
+			s := generateWith(1, append(features, "broker process", python, ackTimeout)...)
+			report(t, check(s, newDriver(newCluster(t, s, nil), monitor).play()))
+		})
+	}
+}
+
 // TestBrokerRestartUnderFrameworks covers the workers that publish on a connection of their own.
 func TestBrokerRestartUnderFrameworks(t *testing.T) {
 	testenv.Integration(t)
@@ -121,10 +152,15 @@ func TestOrder(t *testing.T) {
 	monitor, hosts := &loadMonitor{}, &virtualHosts{}
 	go monitor.run(t.Context())
 	for _, broker := range []string{rabbitMQ, "broker process"} {
-		for queue, arguments := range map[string]string{"quorum": "", "classic": "classic queue"} {
+		for queue, arguments := range map[string]string{"quorum": "", "classic": classic} {
 			t.Run(queue+" queue on "+broker, func(t *testing.T) {
 				t.Parallel()
-				s := generateWith(1, broker, python, "one worker", arguments, inOrder, "reload that restarts the pool", "pause", "graceful restart")
+				features := []string{broker, python, "one worker", arguments, inOrder}
+				// docs/retries.md: RabbitMQ's quorum queue can reorder a message that is in transit at a pause or stop.
+				if broker != rabbitMQ || arguments == classic {
+					features = append(features, "reload that restarts the pool", "pause", "graceful restart")
+				}
+				s := generateWith(1, features...)
 				report(t, check(s, newDriver(newCluster(t, s, hosts), monitor).play()))
 			})
 		}

@@ -197,6 +197,9 @@ func (a *analysis) disconnects(h *history) []span {
 // disconnect can double them: a message is republished, and the ack of the original is lost.
 // A Celery worker publishes retries and child jobs itself, so its death can do the same.
 func (a *analysis) copies(h *history, position int) int {
+	if a.has(ackTimeout) { // on a busy machine, any job can reach the timeout
+		return a.instances
+	}
 	doublings := count(a.disconnects(h), func(s span) bool { return s.from < position })
 	if h.root().outbox { // the relay may also publish its row again, as it does if it cannot delete it
 		doublings = 2*doublings + count(a.spans, func(s span) bool { return s.name == outage && a.has(postgres) && s.from < position })

@@ -1,15 +1,27 @@
 package combination
 
-import "fmt"
+import (
+	"fmt"
 
-const inOrder = "jobs in order"
+	"github.com/magne-actors/magne-actors/internal/test/instance"
+	"github.com/magne-actors/magne-actors/supervisor"
+)
 
-// orderFeatures are for scenarios that a test chooses by hand, because most other features change the
-// order on purpose.
-func orderFeatures() []feature {
+const (
+	inOrder = "jobs in order"
+	classic = "classic queue"
+)
+
+// fixedFeatures are only for scenarios that a test chooses by hand. Most other features change the order
+// on purpose, or hold jobs for longer than a short consumer timeout.
+func fixedFeatures() []feature {
 	return []feature{
 		{name: dramatiq},
-		{name: "classic queue", apply: func(g *generator) { g.set("priorities: 1") }},
+		{name: classic, apply: func(g *generator) { g.set("priorities: 1") }},
+		{name: ackTimeout, apply: func(g *generator) {
+			long := g.job(0, "wait")
+			g.step(func(d *driver) { d.outlastTimeout(long) })
+		}},
 		{name: inOrder, apply: func(g *generator) {
 			g.set("watermarks: {high: 4, low: 3}")
 			blocker, jobs := g.job(0, "wait"), g.plain(10, 0)
@@ -24,6 +36,7 @@ func (d *driver) disturbOrder(blocker *job, jobs []*job) {
 	d.publish(append([]*job{blocker}, jobs...)...)
 	d.waitFor(func() bool { return d.started(blocker) })
 	for range 4 {
+		d.members[0].UntilNode("router:"+pool, "has prefetched", func(n *supervisor.Node) bool { return instance.Number(n.InFlight) == 4 })
 		d.whilePaused(func() {
 			d.client.Holds(d.queue, len(jobs))
 			d.mustRun(0, "queue", "peek", "-n", "4", d.queue)

@@ -33,6 +33,8 @@ def work(w):
     with w.scenario("rejection") as seen:
         seen["rejected"] = sorted(properties.correlation_id for properties, _ in take(f"{PREFIX}.rejected", 3))
         seen.update(runs=noted("began"), states=[state("fail"), state("unknown")])
+    with w.scenario("rejection-kept") as seen:
+        seen["dead_letters"] = dead_letters()
     with w.scenario("retries") as seen:
         seen.update(state=state(retries.delay().id), runs=noted("retries"))
     with w.scenario("many-log-lines") as seen:
@@ -56,8 +58,6 @@ def work(w):
             time.sleep(0.5)  # so that the signals arrive separately
         open_gate("stopping")
         seen.update(status=w.exit_status(), state=state("long"))
-    with w.scenario("rejection-kept") as seen:
-        seen["dead_letters"] = dead_letters()
 
 
 @session
