@@ -175,6 +175,10 @@ func (d *driver) interruptDatabase(running *job, during []*job, kill bool) {
 	}
 	d.during(outage, func() {
 		repair()
+		if d.server != nil { // the restart has ended the test's own idle connections too
+			d.db.SetMaxIdleConns(0)
+			d.db.SetMaxIdleConns(2)
+		}
 		for _, m := range d.members {
 			m.Healthy()
 		}
