@@ -104,7 +104,7 @@ test-all: ## all tests, also those on RabbitMQ, PostgreSQL, Redis and Chromium; 
 
 test-rabbitmq3: export MAGNE_TEST_RABBITMQ = 3.10
 test-rabbitmq3: deps ## the tests that depend most on the broker's version, against RabbitMQ 3.10
-	$(GO) test $(TESTFLAGS) -skip '^TestConformance$$/classic' ./broker/amqp ./internal/ladder
+	$(GO) test $(TESTFLAGS) -skip '^TestConformance$$/classic' ./broker/amqp ./internal/delayqueue
 	$(GOTEST) $(TESTFLAGS) -run '^Test(Dlq|Delayed|Denied|Topology|Permissions|Queue|Retries|Poison|Fleet|Throttle|TermWhile|Reading|Requeueing)' -- ./test/e2e
 
 # The race detector takes five times the CPU time, so the default is the packages whose goroutines

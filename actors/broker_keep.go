@@ -2,7 +2,7 @@ package actors
 
 import (
 	"github.com/magne-actors/magne-actors/broker"
-	"github.com/magne-actors/magne-actors/internal/ladder"
+	"github.com/magne-actors/magne-actors/internal/delayqueue"
 )
 
 // unconsumed returns the queues that hold jobs of the pools and have no consumer, so that a broker
@@ -19,7 +19,7 @@ func (l *poolList) unconsumed() []broker.Unconsumed {
 		}
 	}
 	return append(groups, broker.Unconsumed{
-		Queues:  append([]string{ladder.UndeliveredQueue}, ladder.DelayQueues()...),
-		Binding: &broker.Binding{Exchange: ladder.UndeliveredExchange, Queue: ladder.UndeliveredQueue},
+		Queues:  append([]string{delayqueue.UndeliveredQueue}, delayqueue.DelayQueues()...),
+		Binding: &broker.Binding{Exchange: delayqueue.UndeliveredExchange, Queue: delayqueue.UndeliveredQueue},
 	})
 }

@@ -46,7 +46,7 @@ func (b *brokerActor) prepare(ctx context.Context, s broker.Session, m *publish)
 		return nil
 	}
 	last, declares := b.unprepared.Load(), m.pool.Queue.Declare == broker.DeclareCreate
-	if declares && last != nil && m.asked.Before(last.at) && (last.pool == m.pool || !m.pool.ladder.declared.Load()) {
+	if declares && last != nil && m.asked.Before(last.at) && (last.pool == m.pool || !m.pool.delayQueues.declared.Load()) {
 		return last.err
 	}
 	err := m.pool.prepare(ctx, s)

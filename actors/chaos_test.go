@@ -184,7 +184,7 @@ func breakThings(ctx context.Context, b *fakebroker.Broker, p *pool) {
 	}
 }
 
-// idle reports whether nothing is left to do. A retry on the ladder is neither in the
+// idle reports whether nothing is left to do. A retry in the delay queues is neither in the
 // queue nor in a pool.
 func idle(b *fakebroker.Broker, p *pool) bool {
 	return b.Delayed() == 0 && b.Unsettled() == 0 && b.Len("work") == 0 && held(p) == 0

@@ -8,13 +8,13 @@ import (
 
 	"github.com/magne-actors/magne-actors/actors/internal/redelivery"
 	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/internal/delayqueue"
 	"github.com/magne-actors/magne-actors/internal/job"
-	"github.com/magne-actors/magne-actors/internal/ladder"
 )
 
 const (
 	maxErrorHeader     = 512
-	maxAutopsyHeader   = 2048
+	maxCrashReport     = 2048
 	maxTracebackHeader = 4096
 )
 
@@ -49,9 +49,9 @@ func count(header any, least int) int {
 // exchange.
 func nextAttempt(d *broker.Delivery, p *pool, v *verdict, now time.Time) *broker.Publication {
 	c := copyOf(d)
-	c.Headers[ladder.HeaderCopies] = int64(count(d.Headers[ladder.HeaderCopies], 0)) + 1
+	c.Headers[delayqueue.HeaderCopies] = int64(count(d.Headers[delayqueue.HeaderCopies], 0)) + 1
 	if v.reason == reasonTurn {
-		c.Headers[ladder.HeaderDeferred] = c.Headers[ladder.HeaderCopies]
+		c.Headers[delayqueue.HeaderDeferred] = c.Headers[delayqueue.HeaderCopies]
 	}
 	if (v.reason == reasonBusy || v.reason == reasonTurn) && mayHaveReturned(d) { // a poison message stays known when it is deferred
 		c.Headers[broker.HeaderReturns] = int64(0)
@@ -106,7 +106,7 @@ func noteError(c *broker.Publication, v *verdict) {
 		delete(c.Headers, job.HeaderLostAmong)
 	}
 	if v.crashReport != "" {
-		c.Headers[job.HeaderAutopsy] = v.crashReport
+		c.Headers[job.HeaderCrashReport] = v.crashReport
 	}
 	if v.traceback != "" {
 		c.Headers[job.HeaderTraceback] = v.traceback
@@ -126,7 +126,7 @@ func noteFirstSeen(c *broker.Publication, now time.Time) {
 func shorten(c *broker.Publication) bool {
 	before := len(c.Headers)
 	delete(c.Headers, job.HeaderTraceback)
-	delete(c.Headers, job.HeaderAutopsy)
+	delete(c.Headers, job.HeaderCrashReport)
 	return len(c.Headers) < before
 }
 
@@ -173,9 +173,9 @@ func headerLength(v any) (n int) {
 
 func isOwnHeader(name string) bool {
 	switch name {
-	case job.HeaderAttempt, job.HeaderReason, job.HeaderError, job.HeaderFirstSeen, job.HeaderNode, job.HeaderQueue, job.HeaderLost, job.HeaderLostAmong, job.HeaderAutopsy, job.HeaderTraceback,
-		job.HeaderSnoozes, job.HeaderKind, ladder.HeaderETA, ladder.HeaderQueue, ladder.HeaderCopies, job.HeaderReplays, job.HeaderReplayedAt, job.HeaderStripped,
-		ladder.HeaderDeferred, job.HeaderNeeds, job.HeaderExpires:
+	case job.HeaderAttempt, job.HeaderReason, job.HeaderError, job.HeaderFirstSeen, job.HeaderNode, job.HeaderQueue, job.HeaderLost, job.HeaderLostAmong, job.HeaderCrashReport, job.HeaderTraceback,
+		job.HeaderSnoozes, job.HeaderKind, delayqueue.HeaderETA, delayqueue.HeaderQueue, delayqueue.HeaderCopies, job.HeaderReplays, job.HeaderReplayedAt, job.HeaderStripped,
+		delayqueue.HeaderDeferred, job.HeaderNeeds, job.HeaderExpires:
 		return true
 	}
 	return false
@@ -193,7 +193,7 @@ func copyOf(d *broker.Delivery) *broker.Publication {
 	}
 	maps.DeleteFunc(c.Headers, func(k string, _ any) bool {
 		switch strings.ToLower(k) {
-		case "cc", "bcc", broker.HeaderDropped, broker.HeaderReturns, broker.HeaderSuspect, ladder.HeaderDeferred:
+		case "cc", "bcc", broker.HeaderDropped, broker.HeaderReturns, broker.HeaderSuspect, delayqueue.HeaderDeferred:
 			return true
 		}
 		return redelivery.ByBroker(k)

@@ -12,7 +12,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/magne-actors/magne-actors/broker"
-	"github.com/magne-actors/magne-actors/internal/ladder"
+	"github.com/magne-actors/magne-actors/internal/delayqueue"
 	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/supervisor"
 	"github.com/magne-actors/magne-actors/supervisor/process"
@@ -447,7 +447,7 @@ func (p Pool) problems() []error {
 	}
 	check(p.Dedup <= DedupOff, "Dedup %d is unknown", p.Dedup)
 	check(p.MaxBody > 0, "MaxBody is %d, it must be at least 1", p.MaxBody)
-	if err := ladder.Routable(p.Queue.Name); err != nil && p.Retry.needsBroker() {
+	if err := delayqueue.Routable(p.Queue.Name); err != nil && p.Retry.needsBroker() {
 		errs = append(errs, fmt.Errorf("Retry.Delay is DelayDurable: %w", err))
 	}
 	return append(errs, p.Retry.problems()...)

@@ -17,8 +17,8 @@ import (
 	"github.com/asynkron/protoactor-go/actor"
 
 	"github.com/magne-actors/magne-actors/actors/internal/credit"
+	"github.com/magne-actors/magne-actors/internal/delayqueue"
 	"github.com/magne-actors/magne-actors/internal/guard"
-	"github.com/magne-actors/magne-actors/internal/ladder"
 	"github.com/magne-actors/magne-actors/internal/spans"
 	"github.com/magne-actors/magne-actors/supervisor"
 	"github.com/magne-actors/magne-actors/supervisor/process"
@@ -54,16 +54,16 @@ type poolConfig struct {
 	burst func(ctx context.Context, queue string) (ready int, err error) // see Options.Burst
 
 	// These point to state that all pools of the System share.
-	system    *supervisor.System
-	broker    *address // address of the broker actor
-	status    *brokerStatus
-	pools     *poolList
-	stop      *shutdownState
-	overrides *fleetOverrides
-	ladder    *delayQueues
-	shares    *credit.Shares
-	crashes   *crashEvidence
-	records   *jobStore // nil unless the pool keeps records or answers requests about them
+	system      *supervisor.System
+	broker      *address // address of the broker actor
+	status      *brokerStatus
+	pools       *poolList
+	stop        *shutdownState
+	overrides   *fleetOverrides
+	delayQueues *delayQueues
+	shares      *credit.Shares
+	crashes     *crashEvidence
+	records     *jobStore // nil unless the pool keeps records or answers requests about them
 }
 
 // poolControl is written by operator commands, the pool's supervisors and the System's services.
@@ -206,7 +206,7 @@ func (p *pool) workerID(i int) string { return fmt.Sprintf("%s/%d", p.Name, i+1)
 
 func newPool(o Pool, log *slog.Logger) *pool {
 	p := &pool{poolConfig: poolConfig{
-		Pool: o, log: log.With("pool", o.Name), overrides: new(fleetOverrides), ladder: new(delayQueues), shares: new(credit.Shares),
+		Pool: o, log: log.With("pool", o.Name), overrides: new(fleetOverrides), delayQueues: new(delayQueues), shares: new(credit.Shares),
 		stop: new(shutdownState), broker: new(address),
 	}}
 	p.results, p.drained = newResults(o.High), make(chan struct{})
@@ -220,7 +220,7 @@ func newPool(o Pool, log *slog.Logger) *pool {
 	p.workers.grow(o.Workers, p.freshWorker)
 	p.worker = func(i int) actor.Actor { return newWorker(p, i) }
 	p.live.Store(new(consumerState{state: LiveConnecting, since: time.Now()}))
-	p.delays.routes = ladder.Routable(cmp.Or(o.Forward, o.Queue.Name)) == nil
+	p.delays.routes = delayqueue.Routable(cmp.Or(o.Forward, o.Queue.Name)) == nil
 	return p
 }
 

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/broker"
-	"github.com/magne-actors/magne-actors/internal/ladder"
+	"github.com/magne-actors/magne-actors/internal/delayqueue"
 	"github.com/magne-actors/magne-actors/internal/restart"
 	"github.com/magne-actors/magne-actors/supervisor"
 	"github.com/magne-actors/magne-actors/task"
@@ -201,7 +201,7 @@ func (p *pool) policyFor(x *run) *Retry {
 }
 
 // The code below decides where a retry waits: in the router, with its delivery unsettled, or in the
-// broker's delay queues (package ladder).
+// broker's delay queues (package delayqueue).
 
 const (
 	// applyTimeout limits the declaration of the delay queues, which takes RabbitMQ about 2 s.
@@ -288,17 +288,17 @@ func (r *Retry) inMemory(wait time.Duration) time.Duration {
 // routeDelayed routes a message through the delay queues, so that it arrives in the queue after wait.
 // It removes the publisher's expiration, which would end the wait early.
 func routeDelayed(c *broker.Publication, wait time.Duration, queue string, now time.Time) {
-	c.Exchange, c.RoutingKey = ladder.Route(wait, queue)
+	c.Exchange, c.RoutingKey = delayqueue.Route(wait, queue)
 	c.Expiration = ""
-	c.Headers[ladder.HeaderETA] = now.Add(wait).UTC().Format(ladder.ETAFormat)
-	c.Headers[ladder.HeaderQueue] = queue
+	c.Headers[delayqueue.HeaderETA] = now.Add(wait).UTC().Format(delayqueue.ETAFormat)
+	c.Headers[delayqueue.HeaderQueue] = queue
 }
 
 // routeDirect routes a message straight to the queue, without a delay.
 func routeDirect(c *broker.Publication, queue, expiration string) {
 	c.Exchange, c.RoutingKey, c.Expiration = "", queue, expiration
-	delete(c.Headers, ladder.HeaderETA)
-	delete(c.Headers, ladder.HeaderQueue)
+	delete(c.Headers, delayqueue.HeaderETA)
+	delete(c.Headers, delayqueue.HeaderQueue)
 }
 
 // delayQueueError means that the delay queues could not be declared.
@@ -315,24 +315,24 @@ func nextQueue(p *pool) string { return cmp.Or(p.Forward, p.Queue.Name) }
 // binding succeeds, prepare assumes that they exist until a message is unroutable.
 // A pool that does not create its own queue declares nothing.
 func (p *pool) prepare(ctx context.Context, s broker.Session) error {
-	if p.Queue.Declare != broker.DeclareCreate || p.ladder.declared.Load() && p.delays.exits.Load() {
+	if p.Queue.Declare != broker.DeclareCreate || p.delayQueues.declared.Load() && p.delays.exits.Load() {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, applyTimeout)
 	defer cancel()
-	if !p.ladder.declared.Load() && !p.ladder.incomplete.Load() && s.Apply(ctx, ladder.Exit(nextQueue(p))) == nil {
-		p.ladder.declared.Store(true)
+	if !p.delayQueues.declared.Load() && !p.delayQueues.incomplete.Load() && s.Apply(ctx, delayqueue.Exit(nextQueue(p))) == nil {
+		p.delayQueues.declared.Store(true)
 		p.delays.exits.Store(true)
 		return nil
 	}
-	if !p.ladder.declared.Load() {
-		if err := s.Apply(ctx, ladder.Topology()); err != nil {
+	if !p.delayQueues.declared.Load() {
+		if err := s.Apply(ctx, delayqueue.Topology()); err != nil {
 			return asDelayQueueError(s, err)
 		}
-		p.ladder.declared.Store(true)
-		p.log.Info("declared the delay queues", "exchange", ladder.DelayExchange(0))
+		p.delayQueues.declared.Store(true)
+		p.log.Info("declared the delay queues", "exchange", delayqueue.DelayExchange(0))
 	}
-	if err := s.Apply(ctx, ladder.Exit(nextQueue(p))); err != nil {
+	if err := s.Apply(ctx, delayqueue.Exit(nextQueue(p))); err != nil {
 		return asDelayQueueError(s, err)
 	}
 	p.delays.exits.Store(true)
@@ -362,7 +362,7 @@ func (b *brokerActor) bindExit(p *pool) {
 	b.own(func() {
 		ctx, cancel := context.WithTimeout(b.ctx, applyTimeout)
 		defer cancel()
-		err := session.Apply(ctx, ladder.Exit(nextQueue(p)))
+		err := session.Apply(ctx, delayqueue.Exit(nextQueue(p)))
 		p.delays.exits.Store(err == nil)
 		if errors.Is(err, broker.ErrForbidden) && p.delays.warned.CompareAndSwap(false, true) {
 			p.warnUnbound(err)
@@ -379,9 +379,9 @@ func (b *brokerActor) bindExit(p *pool) {
 // bindings, and the broker accepts a delayed message whether or not the binding exists.
 func (p *pool) warnUnbound(err error) {
 	p.log.Warn("cannot tell whether retries that wait on the broker come back to the queue: without a binding from the exchange they end up in the queue for undelivered messages",
-		"queue", p.Queue.Name, "exchange", ladder.DeliverExchange, "other", ladder.UndeliveredQueue, "err", err, "longer_than", p.Retry.Hold,
+		"queue", p.Queue.Name, "exchange", delayqueue.DeliverExchange, "other", delayqueue.UndeliveredQueue, "err", err, "longer_than", p.Retry.Hold,
 		"do", fmt.Sprintf("`magne-actors topology apply` binds it, and `magne-actors topology plan --management URL` shows whether it is bound; "+
-			"a user who may write %s and read %s binds it here", p.Queue.Name, ladder.DeliverExchange))
+			"a user who may write %s and read %s binds it here", p.Queue.Name, delayqueue.DeliverExchange))
 }
 
 // cannotDelay reports whether a publication failed because the delay queues are missing or forbidden.

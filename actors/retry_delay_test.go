@@ -16,7 +16,7 @@ import (
 	"github.com/cockroachdb/datadriven"
 
 	"github.com/magne-actors/magne-actors/broker"
-	"github.com/magne-actors/magne-actors/internal/ladder"
+	"github.com/magne-actors/magne-actors/internal/delayqueue"
 	"github.com/magne-actors/magne-actors/supervisor"
 	"github.com/magne-actors/magne-actors/task"
 )
@@ -47,23 +47,23 @@ func TestPlace(t *testing.T) {
 	})
 }
 
-// ladderSession is a session whose ladder can be broken.
-type ladderSession struct {
+// delaySession is a session whose delay queues can be broken.
+type delaySession struct {
 	broker.Session
-	*ladderFaults
+	*delayFaults
 }
 
-type ladderFaults struct {
-	applied atomic.Int64 // whole ladders
+type delayFaults struct {
+	applied atomic.Int64 // declarations of all delay queues
 	exits   atomic.Int64
 	refuse  atomic.Pointer[error] // what Apply answers
-	hangs   atomic.Bool           // Apply of a whole ladder, for as long as it may
+	hangs   atomic.Bool           // Apply of all delay queues, for as long as it may
 	hung    atomic.Int64          // how often it did
-	missing atomic.Bool           // there is no exchange of the ladder until it is applied
+	missing atomic.Bool           // the delay exchanges are missing until they are declared
 	exists  atomic.Bool           // the delay queues were declared before the start
 }
 
-func (s ladderSession) Apply(ctx context.Context, t broker.Topology) error {
+func (s delaySession) Apply(ctx context.Context, t broker.Topology) error {
 	if err := s.refuse.Load(); err != nil {
 		return *err
 	}
@@ -78,13 +78,13 @@ func (s ladderSession) Apply(ctx context.Context, t broker.Topology) error {
 	} else {
 		s.exits.Add(1)
 		if s.applied.Load() == 0 && !s.exists.Load() {
-			return fmt.Errorf("no exchange %q: %w", ladder.DeliverExchange, broker.ErrTopology)
+			return fmt.Errorf("no exchange %q: %w", delayqueue.DeliverExchange, broker.ErrTopology)
 		}
 	}
 	return s.Session.Apply(ctx, t)
 }
 
-func (s ladderSession) Publish(ctx context.Context, p *broker.Publication, done func(error)) error {
+func (s delaySession) Publish(ctx context.Context, p *broker.Publication, done func(error)) error {
 	if s.missing.Load() && strings.HasPrefix(p.Exchange, "magne.v1.delay.") {
 		done(fmt.Errorf("no exchange %q: %w", p.Exchange, broker.ErrTopology))
 		return nil
@@ -94,7 +94,7 @@ func (s ladderSession) Publish(ctx context.Context, p *broker.Publication, done 
 
 // startFailing starts a pool whose task fails until its third attempt, on a broker with
 // these faults. The second result tells when its runs have begun.
-func startFailing(t *testing.T, faults *ladderFaults, pool Pool) (*rig, func() []time.Duration) {
+func startFailing(t *testing.T, faults *delayFaults, pool Pool) (*rig, func() []time.Duration) {
 	began, begin := make(chan time.Duration, 1000), time.Now()
 	pool.Mux = handlers(map[string]task.HandlerFunc{"t": func(_ context.Context, m *task.Message) error {
 		began <- time.Since(begin)
@@ -104,7 +104,7 @@ func startFailing(t *testing.T, faults *ladderFaults, pool Pool) (*rig, func() [
 		return nil
 	}})
 	r := start(t, pool, func(o *Options) {
-		o.Dialer = wrapDialer{o.Dialer, func(s broker.Session) broker.Session { return ladderSession{s, faults} }}
+		o.Dialer = wrapDialer{o.Dialer, func(s broker.Session) broker.Session { return delaySession{s, faults} }}
 	})
 	var all []time.Duration
 	return r, func() []time.Duration {
@@ -147,7 +147,7 @@ func TestTheLoggedRetryTimeIsTheRealOne(t *testing.T) {
 
 func TestALongWaitIsSpentOnTheBroker(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var faults ladderFaults
+		var faults delayFaults
 		r, began := startFailing(t, &faults, Pool{Retry: tenSeconds()})
 		r.broker.Put("work", broker.Publication{
 			Properties: broker.Properties{MessageID: "7", Expiration: "5000", Headers: map[string]any{"tenant": "a"}}, Body: []byte(`{"task":"t"}`),
@@ -161,7 +161,7 @@ func TestALongWaitIsSpentOnTheBroker(t *testing.T) {
 			t.Errorf("runs at %v, want %v", began(), want)
 		}
 		if faults.applied.Load() != 1 || r.stats().Retried != 2 {
-			t.Errorf("the ladder was declared %d times, %d retries", faults.applied.Load(), r.stats().Retried)
+			t.Errorf("the delay queues were declared %d times, %d retries", faults.applied.Load(), r.stats().Retried)
 		}
 		r.expect(r.finish())
 	})
@@ -169,7 +169,7 @@ func TestALongWaitIsSpentOnTheBroker(t *testing.T) {
 
 func TestExistingDelayQueuesAreNotDeclaredAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var faults ladderFaults
+		var faults delayFaults
 		faults.exists.Store(true)
 		faults.hangs.Store(true)
 		r, began := startFailing(t, &faults, Pool{Retry: tenSeconds()})
@@ -203,9 +203,9 @@ func TestEarlyMessageIsDelayedAgain(t *testing.T) {
 		{"the publisher's clock is far ahead", time.Minute, time.Hour, 0},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			_, key := ladder.Route(c.delay, "work")
-			d := &broker.Delivery{Exchange: ladder.DeliverExchange, RoutingKey: key, Body: []byte(`{"task":"t"}`)}
-			d.Headers = map[string]any{ladder.HeaderETA: time.Now().Add(c.due).UTC().Format(ladder.ETAFormat)}
+			_, key := delayqueue.Route(c.delay, "work")
+			d := &broker.Delivery{Exchange: delayqueue.DeliverExchange, RoutingKey: key, Body: []byte(`{"task":"t"}`)}
+			d.Headers = map[string]any{delayqueue.HeaderETA: time.Now().Add(c.due).UTC().Format(delayqueue.ETAFormat)}
 			p := &pool{poolConfig: poolConfig{Pool: Pool{MaxBody: 100}}}
 			v := unread(p, d, 1)
 			if delayed := c.want > 0; v.after != c.want || v.uncounted != delayed || (p.outcomes.early.Load() == 1) != delayed {
@@ -215,17 +215,17 @@ func TestEarlyMessageIsDelayedAgain(t *testing.T) {
 	}
 }
 
-// TestALadderThatIsSlowToDeclare holds up the copies that wait for it once, and not
+// TestDelayQueuesThatAreSlowToDeclare holds up the copies that wait for it once, and not
 // each of them in turn, nor for as long each the dead letters behind them.
-func TestALadderThatIsSlowToDeclare(t *testing.T) {
+func TestDelayQueuesThatAreSlowToDeclare(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var faults ladderFaults
+		var faults delayFaults
 		faults.hangs.Store(true)
 		r, began := startFailing(t, &faults, Pool{Slots: 20, High: 20, Retry: tenSeconds()})
 		r.put(20, "t")
 		wait(applyTimeout + 9*time.Second)
 		if n := faults.hung.Load(); n != 1 {
-			t.Errorf("the ladder was declared %d times, want once", n)
+			t.Errorf("the delay queues were declared %d times, want once", n)
 		}
 		if got := r.lastError(); !strings.Contains(got, "too slow") || strings.Contains(got, "as a user who may") {
 			t.Errorf("the router says %q", got)
@@ -244,20 +244,20 @@ func TestADelayedCopy(t *testing.T) {
 	now := time.Date(2026, 11, 23, 8, 0, 0, 0, time.UTC)
 	p := &pool{poolConfig: poolConfig{Pool: Pool{Queue: broker.Queue{Name: "work"}}}}
 	d := &broker.Delivery{Properties: broker.Properties{Expiration: "5000", Headers: map[string]any{
-		"x-death": []any{}, "x-first-death-queue": "magne.v1.delay.1.5", ladder.HeaderETA: "2026-11-23T07:00:00.000Z", ladder.HeaderQueue: "work",
+		"x-death": []any{}, "x-first-death-queue": "magne.v1.delay.1.5", delayqueue.HeaderETA: "2026-11-23T07:00:00.000Z", delayqueue.HeaderQueue: "work",
 	}}}
 	c := nextAttempt(d, p, &verdict{attempt: 1, err: errors.New("x")}, now)
 	for name := range c.Headers {
-		if strings.HasPrefix(name, "x-death") || strings.HasPrefix(name, "x-first-death") || name == ladder.HeaderETA {
+		if strings.HasPrefix(name, "x-death") || strings.HasPrefix(name, "x-first-death") || name == delayqueue.HeaderETA {
 			t.Errorf("the copy has the header %s", name)
 		}
 	}
 	routeDelayed(c, 10*time.Second, "work", now)
-	delay, queue, ok := ladder.Parse(c.RoutingKey)
-	if !ok || queue != "work" || delay != 10*time.Second || c.Expiration != "" || c.Headers[ladder.HeaderETA] != "2026-11-23T08:00:10.000Z" {
+	delay, queue, ok := delayqueue.Parse(c.RoutingKey)
+	if !ok || queue != "work" || delay != 10*time.Second || c.Expiration != "" || c.Headers[delayqueue.HeaderETA] != "2026-11-23T08:00:10.000Z" {
 		t.Errorf("to %s with key %s, %v: %v", c.Exchange, c.RoutingKey, delay, c.Headers)
 	}
-	if routeDirect(c, "work", "5000"); c.Exchange != "" || c.RoutingKey != "work" || c.Headers[ladder.HeaderETA] != nil || c.Expiration != "5000" {
+	if routeDirect(c, "work", "5000"); c.Exchange != "" || c.RoutingKey != "work" || c.Headers[delayqueue.HeaderETA] != nil || c.Expiration != "5000" {
 		t.Errorf("back in the queue: %q %q %v", c.Exchange, c.RoutingKey, c.Headers)
 	}
 }
@@ -271,7 +271,7 @@ func TestShortWaitsAreHeldInPart(t *testing.T) {
 
 func shortWaits(t *testing.T, high, held int) {
 	synctest.Test(t, func(t *testing.T) {
-		var faults ladderFaults
+		var faults delayFaults
 		retry := Retry{MaxAttempts: 3, Backoff: supervisor.Backoff{Initial: time.Second, Max: time.Second}}
 		r, began := startFailing(t, &faults, Pool{Slots: high, High: high, Retry: retry})
 		r.put(100, "t")
@@ -287,11 +287,11 @@ func shortWaits(t *testing.T, high, held int) {
 	})
 }
 
-func TestWithoutLadderWaitsAreSpentInTheProcess(t *testing.T) {
+func TestWithoutDelayQueuesWaitsAreSpentInTheProcess(t *testing.T) {
 	for _, declare := range []broker.Declare{broker.DeclareCreate, broker.DeclarePassive} {
 		t.Run(fmt.Sprint(declare), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				var faults ladderFaults
+				var faults delayFaults
 				faults.missing.Store(true)
 				faults.refuse.Store(new(fmt.Errorf("declare exchange: %w", broker.ErrForbidden)))
 				queue := broker.Queue{Name: "work", Declare: declare, Dead: &broker.Queue{Name: "dead"}}
@@ -332,9 +332,9 @@ func TestWithoutLadderWaitsAreSpentInTheProcess(t *testing.T) {
 	}
 }
 
-// TestAPassiveQueueIsBoundToTheLadder, or it is said, once, what becomes of retries
+// TestAPassiveQueueIsBoundToTheDelayQueues, or it is said, once, what becomes of retries
 // without that.
-func TestAPassiveQueueIsBoundToTheLadder(t *testing.T) {
+func TestAPassiveQueueIsBoundToTheDelayQueues(t *testing.T) {
 	for _, tt := range []struct {
 		name   string
 		refuse error
@@ -345,12 +345,12 @@ func TestAPassiveQueueIsBoundToTheLadder(t *testing.T) {
 		{"may bind", nil, DelayAuto, 2, 0},
 		{"may not", broker.ErrForbidden, DelayAuto, 0, 1},
 		{"may not and insists", broker.ErrForbidden, DelayDurable, 0, 1},
-		{"no ladder", broker.ErrTopology, DelayAuto, 0, 0},
+		{"no delay queues", broker.ErrTopology, DelayAuto, 0, 0},
 		{"may not and need not", broker.ErrForbidden, DelayMemory, 0, 0},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				var faults ladderFaults
+				var faults delayFaults
 				if tt.refuse != nil {
 					faults.refuse.Store(new(fmt.Errorf("bind queue: %w", tt.refuse)))
 				}
@@ -360,7 +360,7 @@ func TestAPassiveQueueIsBoundToTheLadder(t *testing.T) {
 				var log bytes.Buffer
 				mux := handlers(map[string]task.HandlerFunc{"t": func(context.Context, *task.Message) error { return nil }})
 				r := start(t, Pool{Queue: queue, Retry: retry, Mux: mux}, func(o *Options) {
-					o.Dialer = wrapDialer{o.Dialer, func(s broker.Session) broker.Session { return ladderSession{s, &faults} }}
+					o.Dialer = wrapDialer{o.Dialer, func(s broker.Session) broker.Session { return delaySession{s, &faults} }}
 					o.Logger = slog.New(slog.NewTextHandler(&log, nil))
 				})
 				synctest.Wait()
@@ -380,7 +380,7 @@ func TestAPassiveQueueIsBoundToTheLadder(t *testing.T) {
 // TestDurableInsists: the delivery is kept until the broker takes the copy.
 func TestDurableInsists(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var faults ladderFaults
+		var faults delayFaults
 		faults.refuse.Store(new(fmt.Errorf("declare exchange: %w", broker.ErrForbidden)))
 		retry := tenSeconds()
 		retry.Delay = DelayDurable
@@ -396,11 +396,11 @@ func TestDurableInsists(t *testing.T) {
 	})
 }
 
-// TestTheLadderIsMadeAgain when the broker has lost it, and its end leads into the
+// TestDelayQueuesAreDeclaredAgain when the broker has lost it, and its end leads into the
 // queue again after the queue may have been made anew.
-func TestTheLadderIsMadeAgain(t *testing.T) {
+func TestDelayQueuesAreDeclaredAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var faults ladderFaults
+		var faults delayFaults
 		r, _ := startFailing(t, &faults, Pool{Retry: tenSeconds()})
 		r.put(1, "t")
 		r.until("it is done", func() bool { return r.broker.Acked() == 3 })
@@ -409,13 +409,13 @@ func TestTheLadderIsMadeAgain(t *testing.T) {
 		r.until("it consumes", func() bool { return r.broker.Consumers("work") == 1 })
 		synctest.Wait()
 		if faults.exits.Load() != exits+1 || faults.applied.Load() != 1 {
-			t.Errorf("%d bindings, %d ladders", faults.exits.Load(), faults.applied.Load())
+			t.Errorf("%d bindings, %d declarations", faults.exits.Load(), faults.applied.Load())
 		}
 		faults.missing.Store(true)
 		r.put(1, "t")
 		r.until("it is done", func() bool { return r.broker.Acked() == 6 })
 		if faults.applied.Load() != 2 {
-			t.Errorf("the ladder was declared %d times, want twice", faults.applied.Load())
+			t.Errorf("the delay queues were declared %d times, want twice", faults.applied.Load())
 		}
 		r.expect(r.finish())
 	})
@@ -426,7 +426,7 @@ func TestTheLadderIsMadeAgain(t *testing.T) {
 func TestMemoryStaysHere(t *testing.T) {
 	for _, queue := range []string{"work", "work."} {
 		synctest.Test(t, func(t *testing.T) {
-			var faults ladderFaults
+			var faults delayFaults
 			retry := tenSeconds()
 			if queue == "work" {
 				retry.Delay = DelayMemory

@@ -8,8 +8,8 @@ import (
 
 	"github.com/magne-actors/magne-actors/actors/internal/redelivery"
 	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/internal/delayqueue"
 	"github.com/magne-actors/magne-actors/internal/job"
-	"github.com/magne-actors/magne-actors/internal/ladder"
 	"github.com/magne-actors/magne-actors/task"
 )
 
@@ -54,7 +54,7 @@ func keyOf(d *broker.Delivery) redelivery.Key {
 	}
 	return redelivery.Key{
 		ID: d.MessageID, Attempt: int32(attemptOf(d)),
-		Copies: int32(count(d.Headers[ladder.HeaderCopies], 0)), Replays: int32(count(d.Headers[job.HeaderReplays], 0)),
+		Copies: int32(count(d.Headers[delayqueue.HeaderCopies], 0)), Replays: int32(count(d.Headers[job.HeaderReplays], 0)),
 		Depth: int32(count(d.Headers[job.HeaderDepth], 0)),
 	}
 }
@@ -81,7 +81,7 @@ func withoutSendTime(d *broker.Delivery) *broker.Delivery {
 	}
 	c := *d
 	c.Timestamp, c.Headers = time.Time{}, maps.Clone(d.Headers)
-	delete(c.Headers, ladder.HeaderETA)
+	delete(c.Headers, delayqueue.HeaderETA)
 	delete(c.Headers, job.HeaderExpires)
 	for name := range job.TraceHeaders() {
 		delete(c.Headers, name)

@@ -14,8 +14,8 @@ import (
 	"github.com/magne-actors/magne-actors/actors/internal/completion"
 	"github.com/magne-actors/magne-actors/actors/internal/redelivery"
 	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/internal/delayqueue"
 	"github.com/magne-actors/magne-actors/internal/job"
-	"github.com/magne-actors/magne-actors/internal/ladder"
 	"github.com/magne-actors/magne-actors/internal/test/fakebroker"
 	"github.com/magne-actors/magne-actors/supervisor"
 	"github.com/magne-actors/magne-actors/task"
@@ -301,7 +301,7 @@ func TestAJobSentAgainJoinsTheRunningOne(t *testing.T) {
 			p := named("same")
 			p.AppID, p.Timestamp = job.AppID, time.Now()
 			p.Headers = map[string]any{
-				job.HeaderExpires: time.Now().Add(time.Hour).Format(time.RFC3339), ladder.HeaderETA: time.Now().Format(ladder.ETAFormat),
+				job.HeaderExpires: time.Now().Add(time.Hour).Format(time.RFC3339), delayqueue.HeaderETA: time.Now().Format(delayqueue.ETAFormat),
 				"traceparent": time.Now().String(),
 			}
 			r.broker.Put("work", p)

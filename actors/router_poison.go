@@ -20,11 +20,11 @@ import (
 
 // This file checks a redelivered message before it runs. It normally runs in its place, like any other.
 // The crash log says whether it was running when the instance crashed, for example at a container's
-// memory limit, and package trial decides when such a suspect starts.
+// memory limit, and package trial decides when such a poison message starts.
 
 const (
 	// These count the crashes in the crash log, which lacks the one during a job's first delivery.
-	suspectAfter    = 2
+	poisonAfter     = 2
 	deadLetterAfter = 3
 	// aloneCrashes is how many of those must have happened with no other job running.
 	aloneCrashes = 2
@@ -89,8 +89,8 @@ func (r *router) screen(x *run) bool {
 		x.verdict = new(undecodable(attemptOf(d), reasonAckTimeout, errAckTimeout))
 	case p.crashes.explains(d, p.deliveryLimit()):
 		x.verdict = &verdict{action: requeueIt} // the consumer republishes it
-	case h.Crashes >= suspectAfter:
-		x.trial = &trial.Trial{Pool: p.Name, Crashes: int(h.Crashes - suspectAfter), Started: h.Started}
+	case h.Crashes >= poisonAfter:
+		x.trial = &trial.Trial{Pool: p.Name, Crashes: int(h.Crashes - poisonAfter), Started: h.Started}
 		p.crashes.trials.Add(x.trial, time.Now())
 		p.log.Warn("a job was running in several crashes of the instance, and may be their cause", p.logAttrs(x, "crashes", h.Crashes)...)
 		return true
@@ -115,7 +115,7 @@ func (x *run) report(t supervisor.EventType, what string) {
 	p.emit(supervisor.Event{Type: t, Error: "task " + p.id(x) + " " + what})
 }
 
-// runPoison starts the suspects that may start and returns how many. open is false while a suspect
+// runPoison starts the poison messages that may start and returns how many. open is false while a poison message
 // has the instance to itself: then no other task may start.
 func (d *dispatcher) runPoison() (n int, open bool) {
 	p, trials := d.pool, &d.pool.crashes.trials
@@ -130,7 +130,7 @@ func (d *dispatcher) runPoison() (n int, open bool) {
 		if next = x.next; !trials.Admitted(x.trial) {
 			continue
 		}
-		if !d.startSuspect(x) {
+		if !d.startPoison(x) {
 			break
 		}
 		n++
@@ -147,8 +147,8 @@ func hasTasks(p *pool) bool {
 	return slices.ContainsFunc(p.workers.all(), func(w *workerRow) bool { return w.mailboxFill.Load() > 0 })
 }
 
-// startSuspect assigns x to a worker with a free slot, if there is one and the throttle allows it.
-func (d *dispatcher) startSuspect(x *run) bool {
+// startPoison assigns x to a worker with a free slot, if there is one and the throttle allows it.
+func (d *dispatcher) startPoison(x *run) bool {
 	i, ok := d.mailboxes.Acquire(0)
 	if !ok {
 		return false

@@ -59,7 +59,7 @@ func (d *dispatcher) startGroups() (n int) {
 			}
 			x := d.suspects.pop()
 			d.reportGroup(x, a.Worker)
-			d.isolate(x, a.Worker)
+			d.assignSuspect(x, a.Worker)
 			n++
 		}
 	}
@@ -73,14 +73,14 @@ func (d *dispatcher) fillGroups() (n int) {
 		if !ok || !d.enter(&d.suspects) {
 			break
 		}
-		d.isolate(d.suspects.pop(), i)
+		d.assignSuspect(d.suspects.pop(), i)
 	}
 	return n
 }
 
-// isolate assigns a suspect to a worker that is reserved for suspects.
-func (d *dispatcher) isolate(x *run, i int) {
-	x.isolated = true
+// assignSuspect assigns a suspect to a worker that is reserved for suspects.
+func (d *dispatcher) assignSuspect(x *run, i int) {
+	x.quarantined = true
 	d.quarantine.Started(i, x.groupSize)
 	d.pool.counters.quarantined.Add(1)
 	d.mailboxes.Take(i)
@@ -104,7 +104,7 @@ func (d *dispatcher) reportGroup(x *run, i int) {
 // leaveQuarantine reports the outcome of a suspect. It ignores runs taken over from the previous
 // router, which this planner does not know.
 func (d *dispatcher) leaveQuarantine(x *run) {
-	if !x.isolated || x.generation != d.pool.generation.Load() {
+	if !x.quarantined || x.generation != d.pool.generation.Load() {
 		return
 	}
 	if d.quarantine.Left(x.worker) {

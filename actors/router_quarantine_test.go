@@ -170,8 +170,8 @@ func TestOnePoisonInACrowd(t *testing.T) {
 			c.checkRuns(good, last)
 			d := c.broker.Ready("dead")[0]
 			for _, want := range []string{"SIGKILL", fmt.Sprintf("last words of turn %d", last)} {
-				if a := fmt.Sprint(d.Headers[job.HeaderAutopsy]); !strings.Contains(a, want) {
-					t.Errorf("autopsy %q lacks %q", a, want)
+				if a := fmt.Sprint(d.Headers[job.HeaderCrashReport]); !strings.Contains(a, want) {
+					t.Errorf("crash report %q lacks %q", a, want)
 				}
 			}
 			if d.Headers[job.HeaderReason] != reasonLost || d.Headers[job.HeaderLost] != int64(last) {
@@ -221,7 +221,7 @@ func TestSharedCrashesDoNotUseUpMaxLost(t *testing.T) {
 	p.processOptions.Store(&process.Options{MaxLost: 1})
 	for _, tt := range []struct {
 		earlier, among int
-		told           bool
+		reportsCrashes bool
 		want           int
 		action         action
 	}{
@@ -231,7 +231,7 @@ func TestSharedCrashesDoNotUseUpMaxLost(t *testing.T) {
 		{0, 8, true, 0, retryIt},
 		{0, 0, true, 1, retryIt},
 	} {
-		if v := p.judgeCrash(verdict{lostAmong: tt.among}, &Retry{}, tt.earlier, tt.told); v.deaths != tt.want || v.action != tt.action {
+		if v := p.judgeCrash(verdict{lostAmong: tt.among}, &Retry{}, tt.earlier, tt.reportsCrashes); v.deaths != tt.want || v.action != tt.action {
 			t.Errorf("%+v: got %d crashes and action %d", tt, v.deaths, v.action)
 		}
 	}

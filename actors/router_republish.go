@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/internal/delayqueue"
 	"github.com/magne-actors/magne-actors/internal/job"
-	"github.com/magne-actors/magne-actors/internal/ladder"
 )
 
 // republisher publishes retries, dead letters and child jobs, and handles the delay before a
@@ -60,7 +60,7 @@ func (c *republisher) placeRetry(x *run) place {
 	if where == inProcess {
 		v.after = policy.inMemory(v.after)
 	} else if where == onBroker && v.err != nil {
-		v.after = ladder.RetryDelay(v.after)
+		v.after = delayqueue.RetryDelay(v.after)
 	}
 	if where != nowhere {
 		c.pool.outcomes.noteDelay(&v, where == onBroker, now)
@@ -161,8 +161,8 @@ func (c *republisher) undelayed(x *run, err error) {
 	d, e := &c.pool.delays, x.end
 	_, refused := errors.AsType[*delayQueueError](err)
 	if c.pool.Queue.Declare == broker.DeclareCreate {
-		c.pool.ladder.incomplete.Store(true)
-		c.pool.ladder.declared.Store(false)
+		c.pool.delayQueues.incomplete.Store(true)
+		c.pool.delayQueues.declared.Store(false)
 		d.exits.Store(false)
 		if !refused && e.tries == 0 {
 			e.tries, e.after = 1, 0

@@ -41,7 +41,7 @@ func TestARouterWaitsForItsCopies(t *testing.T) {
 			o.Dialer = wrapDialer{o.Dialer, func(s broker.Session) broker.Session { return slowConfirm{s, 2 * time.Second} }}
 		})
 		r.put(20, "t")
-		wait(time.Second) // the copies are on the ladder, and nobody knows it here
+		wait(time.Second) // the copies are in the delay queues, and nobody knows it here
 		begin := time.Now()
 		r.expect(r.system.Restart(t.Context(), "router:work"))
 		if took := time.Since(begin); took < time.Second || r.broker.Acked() != 20 {

@@ -100,15 +100,15 @@ type runResult struct {
 
 // runAssignment is written by the router before the task starts.
 type runAssignment struct {
-	number    int64          // sequence number, in order of arrival
-	key       redelivery.Key // identifies redeliveries of the message; zero if nothing does
-	deaths    int            // worker processes that have died while running the task
-	groupSize int            // the most suspects that may run in one process with it, including itself; 0 if it is no suspect
-	permitted time.Duration  // when it asked the throttle for its permit, measured from the start of the pool
-	worker    int            // index of the assigned worker
-	summed    bool           // sum has been computed already
-	isolated  bool           // it runs on a worker that is reserved for suspects
-	trial     *trial.Trial   // not nil if it was running when the instance crashed, and may be the cause
+	number      int64          // sequence number, in order of arrival
+	key         redelivery.Key // identifies redeliveries of the message; zero if nothing does
+	deaths      int            // worker processes that have died while running the task
+	groupSize   int            // the most suspects that may run in one process with it, including itself; 0 if it is no suspect
+	permitted   time.Duration  // when it asked the throttle for its permit, measured from the start of the pool
+	worker      int            // index of the assigned worker
+	summed      bool           // sum has been computed already
+	quarantined bool           // it runs on a worker that is reserved for suspects
+	trial       *trial.Trial   // not nil if it was running when the instance crashed, and may be the cause
 }
 
 // runTracking is used only by the router.

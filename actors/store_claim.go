@@ -14,8 +14,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/magne-actors/magne-actors/internal/delayqueue"
 	"github.com/magne-actors/magne-actors/internal/job"
-	"github.com/magne-actors/magne-actors/internal/ladder"
 	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/task"
 )
@@ -118,7 +118,7 @@ func (p *pool) replyFromRecord(x *run, j *store.Job, v *verdict) {
 		*v = busy(x)
 	case r.State.Final():
 		x.context.result.Store(&result{raw: r.Result, state: string(r.State), failure: (*job.Failure)(r.Error)})
-	case mayHaveReturned(x.message), j.Previous != "", j.Attempt > 1, x.message.Headers[ladder.HeaderDeferred] != nil:
+	case mayHaveReturned(x.message), j.Previous != "", j.Attempt > 1, x.message.Headers[delayqueue.HeaderDeferred] != nil:
 		// The runtime may have duplicated this message. The chain's next step then has the same reply
 		// address, and a failure would be a wrong reply.
 		v.noReply = true

@@ -24,25 +24,25 @@ import (
 type System struct {
 	warnings atomic.Pointer[[]supervisor.Warning] // see SetWarnings
 
-	opts    Options
-	system  *supervisor.System
-	pools   poolList
-	changes changeLock    // serializes operator changes
-	node    string        // host name
-	host    *process.Host // the Host that the System created; nil without processes or with Options.Host
-	ready   chan struct{} // closed when all pools are consuming for the first time
-	emptied chan struct{} // closed when all pools have ended by themselves, see Options.Burst
-	broker  address
-	status  brokerStatus
-	self    osproc.Self
-	stop    shutdownState
-	ladder  delayQueues
-	shares  credit.Shares
-	crashes crashEvidence
-	abort   chan struct{}             // closed by Abort
-	aborted atomic.Pointer[time.Time] // when Abort was first called
-	failed  failure                   // receives the error that ends Run
-	log     *slog.Logger
+	opts        Options
+	system      *supervisor.System
+	pools       poolList
+	changes     changeLock    // serializes operator changes
+	node        string        // host name
+	host        *process.Host // the Host that the System created; nil without processes or with Options.Host
+	ready       chan struct{} // closed when all pools are consuming for the first time
+	emptied     chan struct{} // closed when all pools have ended by themselves, see Options.Burst
+	broker      address
+	status      brokerStatus
+	self        osproc.Self
+	stop        shutdownState
+	delayQueues delayQueues
+	shares      credit.Shares
+	crashes     crashEvidence
+	abort       chan struct{}             // closed by Abort
+	aborted     atomic.Pointer[time.Time] // when Abort was first called
+	failed      failure                   // receives the error that ends Run
+	log         *slog.Logger
 
 	watchers watchers
 	fleet    *Fleet
@@ -120,7 +120,7 @@ func (s *System) newPool(o Pool) (*pool, error) {
 	p := newPool(o, s.log)
 	p.overrides, p.pools = &s.fleet.overrides, &s.pools
 	p.node, p.system, p.broker, p.stop, p.notify = s.node, s.system, &s.broker, &s.stop, s.opts.Observe
-	p.burst, p.status, p.ladder, p.shares, p.ackTimeout = s.opts.Burst, &s.status, &s.ladder, &s.shares, s.opts.AckTimeout
+	p.burst, p.status, p.delayQueues, p.shares, p.ackTimeout = s.opts.Burst, &s.status, &s.delayQueues, &s.shares, s.opts.AckTimeout
 	p.crashes, p.tracer = &s.crashes, spans.New(s.opts.TracerProvider)
 	p.escalate = s.failed.send
 	if o.Store || o.Name == store.Queue {

@@ -68,7 +68,7 @@ func (x *run) shown(m *task.Message) *Task {
 	return &Task{
 		ID: p.id(x), Name: m.Name, Pool: p.Name, Worker: p.workerID(x.worker),
 		Attempt: m.Attempt, Since: x.began.Round(0), Abandoned: x.state.Load() == stateAbandoned,
-		Lost: x.deaths, Alone: x.isolated && x.groupSize == 1,
+		Lost: x.deaths, Alone: x.quarantined && x.groupSize == 1,
 	}
 }
 

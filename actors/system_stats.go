@@ -5,9 +5,9 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/internal/delayqueue"
 	"github.com/magne-actors/magne-actors/internal/duecount"
 	"github.com/magne-actors/magne-actors/internal/job"
-	"github.com/magne-actors/magne-actors/internal/ladder"
 	"github.com/magne-actors/magne-actors/supervisor"
 	"github.com/magne-actors/magne-actors/task"
 )
@@ -181,7 +181,7 @@ func (s *System) Stats() []PoolStats {
 
 // UsesDelayQueues reports whether a pool has tried to send a message to the delay queues.
 func (s *System) UsesDelayQueues() bool {
-	return s.ladder.declared.Load() || s.ladder.incomplete.Load()
+	return s.delayQueues.declared.Load() || s.delayQueues.incomplete.Load()
 }
 
 // Reconnects returns how often the connection to the broker was lost.
@@ -387,8 +387,8 @@ func waitingSince(d *broker.Delivery) (since time.Time) {
 	if ms, ok := d.Headers["timestamp_in_ms"].(int64); ok { // RabbitMQ can add it to every message
 		since = time.UnixMilli(ms)
 	}
-	due := headerTime(d, ladder.HeaderETA)
-	if ladder.Deferred(d.Headers) && d.Headers[job.HeaderError] == nil {
+	due := headerTime(d, delayqueue.HeaderETA)
+	if delayqueue.Deferred(d.Headers) && d.Headers[job.HeaderError] == nil {
 		due = headerTime(d, job.HeaderFirstSeen) // the time for which fair queuing has deferred it is waiting time
 	}
 	if due.IsZero() && d.Headers[job.HeaderError] != nil {

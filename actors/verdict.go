@@ -239,10 +239,10 @@ func (p *pool) verdictOnLoss(x *run, v verdict, lost *process.LostError) verdict
 		return v
 	}
 	m := x.task.Load()
-	told := m != nil && m.Published != nil // the worker program wants to be told about crashes
+	reportsCrashes := m != nil && m.Published != nil // the worker program wants to be told about crashes
 	switch lost.Why {
 	case process.WhyTimeout:
-		if told && before.deaths == 0 {
+		if reportsCrashes && before.deaths == 0 {
 			v.reportCrashToWorker()
 		}
 		return v // otherwise it is an ordinary failed attempt
@@ -252,7 +252,7 @@ func (p *pool) verdictOnLoss(x *run, v verdict, lost *process.LostError) verdict
 		return v
 	}
 	v.lostAmong = among
-	return p.judgeCrash(v, p.policyFor(x), before.deaths, told)
+	return p.judgeCrash(v, p.policyFor(x), before.deaths, reportsCrashes)
 }
 
 // reportCrashToWorker republishes the job so that the next worker learns of the crash. That worker
@@ -278,22 +278,22 @@ func (v verdict) afterEarlyAck(m *task.Message) *verdict {
 
 // judgeCrash decides about a task whose worker process has died. earlier is the number of crashes that
 // were counted before. The task may or may not be the cause, so a crash does not use up an attempt and
-// has its own limit. told means that the worker program is told about crashes.
+// has its own limit. With reportsCrashes, the worker program is told about crashes.
 //
 // A crash with other tasks in the process never makes the task a dead letter, and all such crashes
 // together count as one. A worker program that is told about crashes would record a failure, so for it
 // they do not count at all.
-func (p *pool) judgeCrash(v verdict, policy *Retry, earlier int, told bool) verdict {
+func (p *pool) judgeCrash(v verdict, policy *Retry, earlier int, reportsCrashes bool) verdict {
 	inCompany := v.lostAmong > 1
 	v.deaths, v.uncounted = earlier+1, true
-	if inCompany && (told || earlier > 0) {
+	if inCompany && (reportsCrashes || earlier > 0) {
 		v.deaths = earlier
 	}
 	most := process.DefaultMaxLost
 	if o := p.processOptions.Load(); o != nil {
 		most = cmp.Or(o.MaxLost, most)
 	}
-	if told {
+	if reportsCrashes {
 		most++ // on the last delivery the worker only records the failure
 	}
 	if v.deaths >= most && !inCompany || matches(policy.DiscardOn, v.kind) {
@@ -313,8 +313,8 @@ func crashReport(e *process.LostError) string {
 	for _, line := range e.Exit.Tail {
 		log.WriteString("\n" + line.Stream.String() + ": " + line.Text)
 	}
-	head = strings.ToValidUTF8(head[:min(len(head), maxAutopsyHeader/2)], "")
-	return head + tail(log.String(), maxAutopsyHeader-len(head))
+	head = strings.ToValidUTF8(head[:min(len(head), maxCrashReport/2)], "")
+	return head + tail(log.String(), maxCrashReport-len(head))
 }
 
 // tail shortens a text to limit bytes. It keeps the end, which usually says what went wrong.

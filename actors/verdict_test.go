@@ -28,16 +28,16 @@ func TestJudgeOfLostWorkers(t *testing.T) {
 		headers map[string]any
 		want    string
 	}{
-		{name: "first death", err: died, want: "retry attempt 1 lost 1 autopsy free"},
-		{name: "last death", err: died, headers: map[string]any{job.HeaderLost: int64(1)}, want: "dead worker_lost attempt 1 lost 2 autopsy free"},
-		{name: "death in the last attempt", err: died, headers: map[string]any{job.HeaderAttempt: int64(2)}, want: "retry attempt 2 lost 1 autopsy free"},
-		{name: "last death in company, where nobody is ever alone", err: beside, headers: map[string]any{job.HeaderLost: int64(1)}, want: "dead worker_lost attempt 1 lost 2 autopsy free"},
-		{name: "wrapped", err: fmt.Errorf("x: %w", died), want: "retry attempt 1 lost 1 autopsy free"},
-		{name: "neighbour", err: &process.LostError{Why: process.WhyNeighbour}, want: "retry attempt 1 lost 0 autopsy free"},
-		{name: "killed by an operator in the last attempt", err: &process.LostError{Why: process.WhyOperator}, headers: map[string]any{job.HeaderAttempt: int64(2)}, want: "retry attempt 2 lost 0 autopsy free"},
-		{name: "timeout", err: late, want: "retry attempt 1 lost 0 autopsy"},
-		{name: "last timeout", err: late, headers: map[string]any{job.HeaderAttempt: int64(2)}, want: "dead timeout attempt 2 lost 0 autopsy"},
-		{name: "killed at shutdown", err: died, cause: ErrShutdown, want: "requeue attempt 1 lost 0 autopsy"},
+		{name: "first death", err: died, want: "retry attempt 1 lost 1 report free"},
+		{name: "last death", err: died, headers: map[string]any{job.HeaderLost: int64(1)}, want: "dead worker_lost attempt 1 lost 2 report free"},
+		{name: "death in the last attempt", err: died, headers: map[string]any{job.HeaderAttempt: int64(2)}, want: "retry attempt 2 lost 1 report free"},
+		{name: "last death in company, where nobody is ever alone", err: beside, headers: map[string]any{job.HeaderLost: int64(1)}, want: "dead worker_lost attempt 1 lost 2 report free"},
+		{name: "wrapped", err: fmt.Errorf("x: %w", died), want: "retry attempt 1 lost 1 report free"},
+		{name: "neighbour", err: &process.LostError{Why: process.WhyNeighbour}, want: "retry attempt 1 lost 0 report free"},
+		{name: "killed by an operator in the last attempt", err: &process.LostError{Why: process.WhyOperator}, headers: map[string]any{job.HeaderAttempt: int64(2)}, want: "retry attempt 2 lost 0 report free"},
+		{name: "timeout", err: late, want: "retry attempt 1 lost 0 report"},
+		{name: "last timeout", err: late, headers: map[string]any{job.HeaderAttempt: int64(2)}, want: "dead timeout attempt 2 lost 0 report"},
+		{name: "killed at shutdown", err: died, cause: ErrShutdown, want: "requeue attempt 1 lost 0 report"},
 		{name: "killed because it was cancelled", err: died, cause: ErrCancelled, want: "dead cancelled attempt 1 lost 0"},
 		{name: "not started", err: process.ErrNotStarted, want: "again attempt 1 lost 0"},
 		{name: "cannot be started", err: fmt.Errorf("x: %w", process.ErrCannotStart), want: "again attempt 1 lost 0 crash"},
@@ -63,10 +63,10 @@ func TestADeathInCompanyConvictsNobody(t *testing.T) {
 		slots   int
 		want    string
 	}{
-		{name: "in company", company: 7, want: "retry attempt 1 lost 1 autopsy free"},
-		{name: "alone", want: "dead worker_lost attempt 1 lost 1 autopsy free"},
-		{name: "in company, without quarantine", company: 7, slots: -1, want: "dead worker_lost attempt 1 lost 1 autopsy free"},
-		{name: "in company, to be run once at most", company: 7, policy: Retry{DiscardOn: []string{"worker_lost"}}, want: "dead worker_lost attempt 1 lost 1 autopsy free"},
+		{name: "in company", company: 7, want: "retry attempt 1 lost 1 report free"},
+		{name: "alone", want: "dead worker_lost attempt 1 lost 1 report free"},
+		{name: "in company, without quarantine", company: 7, slots: -1, want: "dead worker_lost attempt 1 lost 1 report free"},
+		{name: "in company, to be run once at most", company: 7, policy: Retry{DiscardOn: []string{"worker_lost"}}, want: "dead worker_lost attempt 1 lost 1 report free"},
 	} {
 		p.Retry, p.Quarantine.Slots = c.policy, c.slots
 		f := &run{message: &broker.Delivery{}}
@@ -80,7 +80,7 @@ func words(v verdict) string {
 	action := map[action]string{ackIt: "ack", requeueIt: "requeue", retryIt: "retry", deadLetterIt: "dead " + v.reason, reassignIt: "again"}[v.action]
 	s := fmt.Sprintf("%s attempt %d lost %d", action, v.attempt, v.deaths)
 	if v.crashReport != "" {
-		s += " autopsy"
+		s += " report"
 	}
 	if v.uncounted {
 		s += " free"
@@ -96,14 +96,14 @@ func TestALostWorkerIsNoAttempt(t *testing.T) {
 	p := &pool{poolConfig: poolConfig{Pool: Pool{Queue: broker.Queue{Name: "q"}}}}
 	d := &broker.Delivery{Properties: broker.Properties{Headers: map[string]any{job.HeaderAttempt: int64(3)}}}
 	c := nextAttempt(d, p, &verdict{attempt: 3, deaths: 2, uncounted: true, crashReport: "died", err: errors.New("x")}, time.Now())
-	if c.Headers[job.HeaderAttempt] != int64(3) || c.Headers[job.HeaderLost] != int64(2) || c.Headers[job.HeaderAutopsy] != "died" {
+	if c.Headers[job.HeaderAttempt] != int64(3) || c.Headers[job.HeaderLost] != int64(2) || c.Headers[job.HeaderCrashReport] != "died" {
 		t.Errorf("headers %v", c.Headers)
 	}
 }
 
-// TestAutopsyFits: the header is bounded and says both what happened and how the
+// TestCrashReportFits: the header is bounded and says both what happened and how the
 // log ended.
-func TestAutopsyFits(t *testing.T) {
+func TestCrashReportFits(t *testing.T) {
 	e := &process.LostError{Why: process.WhyExit, Err: errors.New(strings.Repeat("long ", 1000))}
 	for i := range 500 {
 		e.Exit.Tail = append(e.Exit.Tail, osproc.Line{Text: fmt.Sprintf("line %d \xff %s", i, strings.Repeat("é", 20))})
@@ -111,7 +111,7 @@ func TestAutopsyFits(t *testing.T) {
 	for _, err := range []error{nil, errors.New("short"), e.Err} {
 		e.Err = err
 		s := crashReport(e)
-		if len(s) > maxAutopsyHeader || !utf8.ValidString(s) || !strings.HasPrefix(s, "the worker was lost (exit)") || !strings.Contains(s, "line 499") {
+		if len(s) > maxCrashReport || !utf8.ValidString(s) || !strings.HasPrefix(s, "the worker was lost (exit)") || !strings.Contains(s, "line 499") {
 			t.Errorf("%d bytes: %.60q ... %q", len(s), s, s[max(0, len(s)-60):])
 		}
 	}

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/internal/delayqueue"
 	"github.com/magne-actors/magne-actors/internal/job"
-	"github.com/magne-actors/magne-actors/internal/ladder"
 	"github.com/magne-actors/magne-actors/task"
 	"github.com/magne-actors/magne-actors/task/codec"
 )
@@ -62,7 +62,7 @@ func unread(p *pool, d *broker.Delivery, n int) verdict {
 		return verdict{}
 	}
 	now := time.Now()
-	if wait := ladder.Early(d, now); wait > 0 {
+	if wait := delayqueue.Early(d, now); wait > 0 {
 		p.outcomes.early.Add(1)
 		return verdict{action: retryIt, attempt: n, after: wait, uncounted: true}
 	}

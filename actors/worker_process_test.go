@@ -133,9 +133,9 @@ func TestPythonWorkersRunTasks(t *testing.T) {
 		}
 		reasons[id] = fmt.Sprint(d.Headers[job.HeaderReason])
 		if d.Headers[job.HeaderReason] == reasonLost {
-			a := fmt.Sprint(d.Headers[job.HeaderAutopsy])
+			a := fmt.Sprint(d.Headers[job.HeaderCrashReport])
 			if !strings.Contains(a, "SIGKILL") || !strings.Contains(a, "about to die") || d.Headers[job.HeaderLost] != int64(3) {
-				t.Errorf("autopsy %q, lost %v", a, d.Headers[job.HeaderLost])
+				t.Errorf("crash report %q, lost %v", a, d.Headers[job.HeaderLost])
 			}
 		}
 	}

@@ -8,8 +8,8 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/internal/delayqueue"
 	"github.com/magne-actors/magne-actors/internal/job"
-	"github.com/magne-actors/magne-actors/internal/ladder"
 	"github.com/magne-actors/magne-actors/internal/spans"
 	"github.com/magne-actors/magne-actors/task"
 )
@@ -29,7 +29,7 @@ func (p *pool) startSpan(x *run, m *task.Message) {
 
 // startsNewTrace reports whether a message is a replayed dead letter, or was due long after it was sent.
 func startsNewTrace(d *broker.Delivery) bool {
-	due := headerTime(d, ladder.HeaderETA)
+	due := headerTime(d, delayqueue.HeaderETA)
 	return d.Headers[job.HeaderReplays] != nil || !d.Timestamp.IsZero() && due.Sub(d.Timestamp) > longestTrace
 }
 

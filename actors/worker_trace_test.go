@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/internal/delayqueue"
 	"github.com/magne-actors/magne-actors/internal/job"
-	"github.com/magne-actors/magne-actors/internal/ladder"
 )
 
 func TestStartsNewTrace(t *testing.T) {
@@ -17,9 +17,9 @@ func TestStartsNewTrace(t *testing.T) {
 		want    bool
 	}{
 		"not delayed":         {sent, nil, false},
-		"due after an hour":   {sent, map[string]any{ladder.HeaderETA: "2026-01-01T13:00:00.000Z"}, false},
-		"due after 2 hours":   {sent, map[string]any{ladder.HeaderETA: "2026-01-01T14:00:00.000Z"}, true},
-		"without a timestamp": {time.Time{}, map[string]any{ladder.HeaderETA: "2026-01-01T14:00:00.000Z"}, false},
+		"due after an hour":   {sent, map[string]any{delayqueue.HeaderETA: "2026-01-01T13:00:00.000Z"}, false},
+		"due after 2 hours":   {sent, map[string]any{delayqueue.HeaderETA: "2026-01-01T14:00:00.000Z"}, true},
+		"without a timestamp": {time.Time{}, map[string]any{delayqueue.HeaderETA: "2026-01-01T14:00:00.000Z"}, false},
 		"replayed":            {sent, map[string]any{job.HeaderReplays: int64(1)}, true},
 	} {
 		d := new(broker.Delivery)

@@ -11,7 +11,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/broker/amqp"
-	"github.com/magne-actors/magne-actors/internal/ladder"
+	"github.com/magne-actors/magne-actors/internal/delayqueue"
 )
 
 // delayArg is the scenario that compares ways to delay messages on RabbitMQ.
@@ -246,11 +246,11 @@ func delaySystems() []delaySystem {
 		{
 			name: "base 16",
 			topology: func(queue string) broker.Topology {
-				t := ladder.Topology()
-				t.Bindings = append(t.Bindings, ladder.Exit(queue).Bindings...)
+				t := delayqueue.Topology()
+				t.Bindings = append(t.Bindings, delayqueue.Exit(queue).Bindings...)
 				return t
 			},
-			route: ladder.Route,
+			route: delayqueue.Route,
 		},
 		{name: "binary, NServiceBus", topology: binaryTopology, route: binaryRoute},
 		{name: "binary, Celery", topology: binaryTopology, route: func(delay time.Duration, queue string) (string, string) {

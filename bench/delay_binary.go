@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/broker"
-	"github.com/magne-actors/magne-actors/internal/ladder"
+	"github.com/magne-actors/magne-actors/internal/delayqueue"
 )
 
 // binaryLevels is the number of delay queues that NServiceBus and Celery use, one for each bit of the
@@ -33,7 +33,7 @@ func binaryTopology(queue string) broker.Topology {
 		}
 		t.Exchanges = append(t.Exchanges, broker.Exchange{Name: name, Kind: "topic", Durable: true})
 		t.Queues = append(t.Queues, broker.Queue{Name: name, Durable: true, Args: map[string]any{
-			"x-queue-type": "quorum", "x-message-ttl": int64(1) << level * ladder.Unit.Milliseconds(), "x-dead-letter-exchange": next,
+			"x-queue-type": "quorum", "x-message-ttl": int64(1) << level * delayqueue.Unit.Milliseconds(), "x-dead-letter-exchange": next,
 			"x-dead-letter-strategy": "at-least-once", "x-overflow": "reject-publish",
 		}})
 		above := strings.Repeat("*.", binaryLevels-1-level)
@@ -47,7 +47,7 @@ func binaryTopology(queue string) broker.Topology {
 
 // binaryRoute publishes to the exchange of the highest bit, as NServiceBus does.
 func binaryRoute(delay time.Duration, queue string) (exchange, key string) {
-	u := int((delay + ladder.Unit - 1) / ladder.Unit)
+	u := int((delay + delayqueue.Unit - 1) / delayqueue.Unit)
 	level := 0
 	var b strings.Builder
 	for i := binaryLevels - 1; i >= 0; i-- {

@@ -13,7 +13,7 @@ import (
 	"github.com/magne-actors/magne-actors/actors"
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/broker/amqp"
-	"github.com/magne-actors/magne-actors/internal/ladder"
+	"github.com/magne-actors/magne-actors/internal/delayqueue"
 	"github.com/magne-actors/magne-actors/internal/spool"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
@@ -84,7 +84,7 @@ func (r *fixture) declareDelayQueues(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(s.Apply(ctx, ladder.Topology()), s.Close(ctx))
+	return errors.Join(s.Apply(ctx, delayqueue.Topology()), s.Close(ctx))
 }
 
 // relateToPlain fills in each row's ratios to the first row, which is systemPlain. It takes the

@@ -8,13 +8,13 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/internal/delayqueue"
 	"github.com/magne-actors/magne-actors/internal/job"
-	"github.com/magne-actors/magne-actors/internal/ladder"
 	"github.com/magne-actors/magne-actors/task"
 )
 
 // MaxDelay is the longest delay of a job: 366 days.
-const MaxDelay = ladder.MaxDelay
+const MaxDelay = delayqueue.MaxDelay
 
 // TaskOption is [In] or [At].
 type TaskOption func(due *time.Time, now time.Time)

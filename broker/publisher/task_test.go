@@ -11,8 +11,8 @@ import (
 
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/broker/publisher"
+	"github.com/magne-actors/magne-actors/internal/delayqueue"
 	"github.com/magne-actors/magne-actors/internal/job"
-	"github.com/magne-actors/magne-actors/internal/ladder"
 	"github.com/magne-actors/magne-actors/task"
 	"github.com/magne-actors/magne-actors/task/codec"
 )
@@ -56,7 +56,7 @@ func TestExpires(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if at, err := job.Expires(out.Headers); err != nil || !at.Equal(soon.Expires) || out.Headers[ladder.HeaderQueue] != "work" {
+	if at, err := job.Expires(out.Headers); err != nil || !at.Equal(soon.Expires) || out.Headers[delayqueue.HeaderQueue] != "work" {
 		t.Errorf("got %v, %v, want %v", out.Headers, err, soon.Expires)
 	}
 	for _, late := range []publisher.TaskOption{publisher.In(time.Hour), publisher.At(soon.Expires)} {
@@ -99,10 +99,10 @@ func TestDelays(t *testing.T) {
 		}
 		for range 2 {
 			d := <-consumer.Deliveries()
-			if late := time.Since(begin) - time.Hour; late < 0 || late > ladder.Unit {
+			if late := time.Since(begin) - time.Hour; late < 0 || late > delayqueue.Unit {
 				t.Errorf("came %v after it was due", late)
 			}
-			if eta := d.Headers[ladder.HeaderETA]; eta != begin.Add(time.Hour).UTC().Format(ladder.ETAFormat) || d.Headers[ladder.HeaderQueue] != "work" {
+			if eta := d.Headers[delayqueue.HeaderETA]; eta != begin.Add(time.Hour).UTC().Format(delayqueue.ETAFormat) || d.Headers[delayqueue.HeaderQueue] != "work" {
 				t.Errorf("headers %v", d.Headers)
 			}
 			if err := consumer.Settle(d.Tag, broker.Ack); err != nil {
@@ -153,8 +153,8 @@ func (s *unlaidSession) Apply(ctx context.Context, t broker.Topology) error {
 	return s.Session.Apply(ctx, t)
 }
 
-// TestLadderCutOff checks that partly missing delay queues are declared again.
-func TestLadderCutOff(t *testing.T) {
+// TestDelayQueuesPartlyMissing checks that partly missing delay queues are declared again.
+func TestDelayQueuesPartlyMissing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		u := &unlaid{stage: newStage(), cutOff: true}
 		u.answer = func(*broker.Publication) error {
@@ -181,9 +181,9 @@ func TestLadderCutOff(t *testing.T) {
 	})
 }
 
-// TestLadder: it is declared where it is missing, once for each session, and not by
+// TestDelayQueues: they are declared if they are missing, once for each session, and not by
 // those who may not.
-func TestLadder(t *testing.T) {
+func TestDelayQueues(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for _, forbid := range []bool{false, true} {
 			u := &unlaid{stage: newStage(), forbid: forbid}

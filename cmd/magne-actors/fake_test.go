@@ -59,7 +59,7 @@ func fakeSource() control.Source {
 	}
 }
 
-func fakeDo(_ context.Context, o control.Order) (r control.Result, err error) {
+func fakeDo(_ context.Context, o control.Command) (r control.Result, err error) {
 	switch o.Verb {
 	case "limit":
 		if o.High > 100 {

@@ -148,7 +148,7 @@ func TestWatchWakes(t *testing.T) {
 func TestReloadByATask(t *testing.T) {
 	t.Setenv("MAGNE_POOL", "mail")
 	over := make(chan struct{})
-	src := control.Source{Tree: fakeTree, Operator: control.OperatorFunc(func(context.Context, control.Order) (r control.Result, err error) {
+	src := control.Source{Tree: fakeTree, Operator: control.OperatorFunc(func(context.Context, control.Command) (r control.Result, err error) {
 		<-over
 		return r, nil
 	})}

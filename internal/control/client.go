@@ -299,7 +299,7 @@ func (c Client) Logs(ctx context.Context, q Query) ([]Entry, error) {
 // Do implements Operator. It blocks for at most a minute, after which the operation continues in the
 // instance. The error wraps ErrUnreachable, ErrNotFound or ErrNotOffered, or is an *InvalidError, or
 // is the instance's explanation of the failure.
-func (c Client) Do(ctx context.Context, o Order) (Result, error) {
+func (c Client) Do(ctx context.Context, o Command) (Result, error) {
 	var r Result
 	err := c.ask(ctx, changeTimeout, request{http.MethodPost, o.path(), o.YAML}, r.body(o.Verb))
 	if refused, ok := errors.AsType[*refusal](err); ok {

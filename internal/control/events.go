@@ -61,11 +61,11 @@ func concerns(id, node string) bool {
 		return true
 	}
 	if node == "copies" {
-		_, number := CutCopy(id)
+		_, number := CutReplica(id)
 		return number > 0 || strings.HasPrefix(id, copyNode)
 	}
 	node, wanted := splitQueryNode(node)
-	id, number := CutCopy(id)
+	id, number := CutReplica(id)
 	if wanted > 0 && (number != wanted || node == "root") {
 		return number == wanted
 	}

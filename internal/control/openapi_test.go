@@ -243,7 +243,7 @@ func richSource(full *supervisor.Node) Source {
 		Configuration: func() (*Configuration, error) {
 			return &Configuration{Environment: []string{}, Text: []byte("version: 1")}, nil
 		},
-		Operator: OperatorFunc(func(context.Context, Order) (Result, error) { return Result{Cancelled: 1, Changes: changes}, nil }),
+		Operator: OperatorFunc(func(context.Context, Command) (Result, error) { return Result{Cancelled: 1, Changes: changes}, nil }),
 	}
 }
 
@@ -256,7 +256,7 @@ func unfitSource() Source {
 				"pool": "mail", "queue": "q", "ready": false, "state": "stalled", "messages": nil, "text": "it does not",
 			}}}, errors.New("router:mail does not consume")
 		},
-		Operator: OperatorFunc(func(_ context.Context, o Order) (Result, error) {
+		Operator: OperatorFunc(func(_ context.Context, o Command) (Result, error) {
 			switch o.Verb {
 			case "restart":
 				return Result{}, supervisor.ErrNotFound

@@ -41,7 +41,7 @@ func routes(closing <-chan struct{}, src Source) []route {
 		{"GET", "/debug/pprof/trace", slow(pprof.Trace)},
 		{"GET", "/debug/pprof/symbol", slow(pprof.Symbol)},
 		{"POST", "/debug/pprof/symbol", slow(pprof.Symbol)}, // the pprof tool uses POST to look up many symbols
-	}, h.jobRoutes(), src.orders())
+	}, h.jobRoutes(), src.commands())
 }
 
 // handlers holds the state of the HTTP handlers. Each kind of snapshot has its own semaphore, so one

@@ -270,7 +270,7 @@ func TestDestination(t *testing.T) {
 	}
 }
 
-// TestUndelivered: what has left the ladder of delays and found no queue says which one
+// TestUndelivered: what has left the delay queues and found no queue says which one
 // it was for.
 func TestUndelivered(t *testing.T) {
 	d := &broker.Delivery{RoutingKey: "0.0.0.0.1.a.4.mail.eu"}

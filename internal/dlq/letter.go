@@ -9,25 +9,25 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/internal/delayqueue"
 	"github.com/magne-actors/magne-actors/internal/job"
-	"github.com/magne-actors/magne-actors/internal/ladder"
 	"github.com/magne-actors/magne-actors/task"
 	"github.com/magne-actors/magne-actors/task/codec"
 )
 
 // The headers that are read and written here. docs/dead-letters.md describes them.
 const (
-	headerAttempt   = job.HeaderAttempt
-	headerReason    = job.HeaderReason
-	headerError     = job.HeaderError
-	headerFirstSeen = job.HeaderFirstSeen
-	headerNode      = job.HeaderNode
-	headerQueue     = job.HeaderQueue
-	headerLost      = job.HeaderLost
-	headerSnoozes   = job.HeaderSnoozes
-	headerKind      = job.HeaderKind
-	headerAutopsy   = job.HeaderAutopsy
-	headerTraceback = job.HeaderTraceback
+	headerAttempt     = job.HeaderAttempt
+	headerReason      = job.HeaderReason
+	headerError       = job.HeaderError
+	headerFirstSeen   = job.HeaderFirstSeen
+	headerNode        = job.HeaderNode
+	headerQueue       = job.HeaderQueue
+	headerLost        = job.HeaderLost
+	headerSnoozes     = job.HeaderSnoozes
+	headerKind        = job.HeaderKind
+	headerCrashReport = job.HeaderCrashReport
+	headerTraceback   = job.HeaderTraceback
 
 	headerReplays     = job.HeaderReplays
 	headerReplayedAt  = job.HeaderReplayedAt
@@ -43,14 +43,14 @@ const (
 
 // Letter is the information in the headers and properties of a dead letter. Missing values are zero.
 type Letter struct {
-	ID        string `json:"id"`    // see IDOf
-	Group     string `json:"group"` // see Groups
-	Task      string `json:"task,omitempty"`
-	Reason    string `json:"reason,omitempty"` // from x-reason, or else from RabbitMQ's x-death
-	Error     string `json:"error,omitempty"`
-	Kind      string `json:"error_kind,omitempty"` // see task.ErrorKind
-	Traceback string `json:"traceback,omitempty"`  // the stack trace of the error in the worker
-	Autopsy   string `json:"autopsy,omitempty"`    // the crash report of the last worker process that ran it
+	ID          string `json:"id"`    // see IDOf
+	Group       string `json:"group"` // see Groups
+	Task        string `json:"task,omitempty"`
+	Reason      string `json:"reason,omitempty"` // from x-reason, or else from RabbitMQ's x-death
+	Error       string `json:"error,omitempty"`
+	Kind        string `json:"error_kind,omitempty"` // see task.ErrorKind
+	Traceback   string `json:"traceback,omitempty"`  // the stack trace of the error in the worker
+	CrashReport string `json:"autopsy,omitempty"`    // the crash report of the last worker process that ran it
 
 	Attempts int    `json:"attempts,omitempty"`
 	Lost     int    `json:"workers_lost,omitempty"`
@@ -83,7 +83,7 @@ type Death struct {
 func Read(d *broker.Delivery) Letter {
 	h := d.Headers
 	l := Letter{
-		ID: IDOf(d), Task: taskOf(d), Reason: text(h, headerReason), Error: text(h, headerError), Kind: text(h, headerKind), Autopsy: text(h, headerAutopsy), Traceback: text(h, headerTraceback),
+		ID: IDOf(d), Task: taskOf(d), Reason: text(h, headerReason), Error: text(h, headerError), Kind: text(h, headerKind), CrashReport: text(h, headerCrashReport), Traceback: text(h, headerTraceback),
 		Attempts: number(h, headerAttempt), Lost: number(h, headerLost), Queue: text(h, headerQueue), Node: text(h, headerNode),
 		FirstSeen: parseTime(h[headerFirstSeen]),
 		Replays:   number(h, headerReplays), ReplayedAt: parseTime(h[headerReplayedAt]), FirstReason: text(h, headerFirstReason),
@@ -97,7 +97,7 @@ func Read(d *broker.Delivery) Letter {
 			l.FirstSeen = l.Deaths[len(l.Deaths)-1].Time
 		}
 	}
-	if _, queue, ok := ladder.Parse(d.RoutingKey); ok && l.Reason == reasonExpired && strings.HasPrefix(l.Queue, ladder.QueuePrefix) {
+	if _, queue, ok := delayqueue.Parse(d.RoutingKey); ok && l.Reason == reasonExpired && strings.HasPrefix(l.Queue, delayqueue.QueuePrefix) {
 		// The message left the delay queues, but its destination queue did not exist.
 		l.Reason, l.Queue = reasonUndelivered, queue
 	}

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/broker"
-	"github.com/magne-actors/magne-actors/internal/ladder"
+	"github.com/magne-actors/magne-actors/internal/delayqueue"
 	"github.com/magne-actors/magne-actors/task"
 )
 
@@ -50,16 +50,16 @@ func Publication(c task.Codec, queue string, m *task.Message, now time.Time) (*b
 func Postpone(p *broker.Publication, queue string, due, now time.Time) error {
 	err := canWait(queue, due, now)
 	if err == nil {
-		ladder.Postpone(p, queue, due, now)
+		delayqueue.Postpone(p, queue, due, now)
 	}
 	return err
 }
 
 func canWait(queue string, due, now time.Time) error {
-	if due.Sub(now) > ladder.MaxDelay {
+	if due.Sub(now) > delayqueue.MaxDelay {
 		return fmt.Errorf("the due time %s is more than a year from now", due.UTC().Format(time.RFC3339))
 	}
-	return ladder.Routable(queue)
+	return delayqueue.Routable(queue)
 }
 
 // Inherit sets the parent's id in the headers of p, and propagates the parent's trace context.

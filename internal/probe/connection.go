@@ -8,7 +8,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/broker/amqp"
-	"github.com/magne-actors/magne-actors/internal/ladder"
+	"github.com/magne-actors/magne-actors/internal/delayqueue"
 )
 
 const (
@@ -93,14 +93,14 @@ func (c *connection) listen(ctx context.Context) error {
 func (c *connection) bind(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	all := ladder.Exit(Queue + ".*").Bindings[0]
+	all := delayqueue.Exit(Queue + ".*").Bindings[0]
 	all.Queue = Queue
 	return c.session.Apply(ctx, broker.Topology{
 		Queues: []broker.Queue{{Name: Queue, Durable: true, Args: map[string]any{
 			"x-queue-type": "quorum", "x-message-ttl": int64(0),
 			"x-dead-letter-exchange": "", "x-dead-letter-routing-key": nobody, "x-dead-letter-strategy": "at-most-once",
 		}}},
-		Bindings: append(ladder.Exit(c.queue).Bindings, all),
+		Bindings: append(delayqueue.Exit(c.queue).Bindings, all),
 	})
 }
 
@@ -151,7 +151,7 @@ func (c *connection) checkPublishing(ctx context.Context) error {
 // send publishes a test message that passes through only the delay queue q.
 func (c *connection) send(ctx context.Context, q *delayQueue) error {
 	p := &broker.Publication{Properties: broker.Properties{CorrelationID: q.name, Expiration: "1"}}
-	p.Exchange, p.RoutingKey = ladder.Route(q.wait, c.queue)
+	p.Exchange, p.RoutingKey = delayqueue.Route(q.wait, c.queue)
 	return c.publish(ctx, p)
 }
 
@@ -167,6 +167,6 @@ func (c *connection) ready(ctx context.Context, queue string) (int, error) {
 func (c *connection) hasDelayQueues(ctx context.Context) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	seen, err := c.admin.LookExchange(ctx, broker.Exchange{Name: ladder.DelayExchange(0), Kind: "topic", Durable: true})
+	seen, err := c.admin.LookExchange(ctx, broker.Exchange{Name: delayqueue.DelayExchange(0), Kind: "topic", Durable: true})
 	return seen.Exists, err
 }

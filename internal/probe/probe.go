@@ -10,7 +10,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/broker/amqp"
-	"github.com/magne-actors/magne-actors/internal/ladder"
+	"github.com/magne-actors/magne-actors/internal/delayqueue"
 )
 
 const (
@@ -47,7 +47,7 @@ type Probe struct {
 	longest  time.Duration // the longest time for which a test message may wait behind jobs
 	used     bool          // the last result of DelaysUsed
 	boundAt  time.Time     // when the probe's queues were last bound; zero if they must be bound again
-	noExitAt time.Time     // since when ladder.DeliverExchange has been missing
+	noExitAt time.Time     // since when delayqueue.DeliverExchange has been missing
 
 	// These requests are paused until the given times.
 	noPublish, noListen, noDelays time.Time
@@ -111,7 +111,7 @@ func (p *Probe) store(limit time.Duration) {
 	r := p.state
 	if p.delays != nil {
 		if !p.noExitAt.IsZero() && r.At.Sub(p.noExitAt) >= limit {
-			r.Missing = []string{ladder.DeliverExchange}
+			r.Missing = []string{delayqueue.DeliverExchange}
 		}
 		p.delays.report(&r)
 	}

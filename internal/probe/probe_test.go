@@ -10,7 +10,7 @@ import (
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/broker/embedded"
-	"github.com/magne-actors/magne-actors/internal/ladder"
+	"github.com/magne-actors/magne-actors/internal/delayqueue"
 	"github.com/magne-actors/magne-actors/internal/probe"
 )
 
@@ -135,12 +135,12 @@ func TestNoConfirms(t *testing.T) {
 
 func TestHealthyDelayQueues(t *testing.T) {
 	withProbe(t, func(f *fixture) {
-		f.apply(ladder.Topology())
-		f.apply(broker.Topology{Queues: []broker.Queue{{Name: "work"}}, Bindings: ladder.Exit("work").Bindings})
+		f.apply(delayqueue.Topology())
+		f.apply(broker.Topology{Queues: []broker.Queue{{Name: "work"}}, Bindings: delayqueue.Exit("work").Bindings})
 		delay := func(d time.Duration) {
 			f.admin(func(_ *amqp.Admin, s broker.Session) error {
 				p := new(broker.Publication)
-				ladder.Postpone(p, "work", time.Now().Add(d), time.Now())
+				delayqueue.Postpone(p, "work", time.Now().Add(d), time.Now())
 				return broker.PublishAndWait(f.Context(), s, p)
 			})
 		}
@@ -163,7 +163,7 @@ func TestHealthyDelayQueues(t *testing.T) {
 
 func TestPartlyDeclaredDelayQueues(t *testing.T) {
 	withProbe(t, func(f *fixture) {
-		part := ladder.Topology()
+		part := delayqueue.Topology()
 		part.Queues, part.Bindings = part.Queues[:100], nil
 		f.apply(part)
 		f.quiet(25 * time.Second) // they may still be being declared
@@ -172,16 +172,16 @@ func TestPartlyDeclaredDelayQueues(t *testing.T) {
 			f.Errorf("Once: got %+v, want 105 queues that are missing or not bound", r)
 		}
 		f.after(time.Hour, probe.DelaysMissing)
-		f.apply(ladder.Topology())
+		f.apply(delayqueue.Topology())
 		f.after(25 * time.Second)
 	})
 }
 
 func TestDeletedDelayQueue(t *testing.T) {
 	withProbe(t, func(f *fixture) {
-		f.apply(ladder.Topology())
+		f.apply(delayqueue.Topology())
 		f.quiet(time.Minute)
-		name := ladder.DelayQueue(6, 3)
+		name := delayqueue.DelayQueue(6, 3)
 		f.admin(func(a *amqp.Admin, _ broker.Session) error {
 			_, err := a.Delete(f.Context(), name, false, false)
 			return err
@@ -195,13 +195,13 @@ func TestDeletedDelayQueue(t *testing.T) {
 
 func TestMessagesDoNotComeBack(t *testing.T) {
 	withProbe(t, func(f *fixture) {
-		broken := ladder.Topology()
+		broken := delayqueue.Topology()
 		broken.Bindings = slices.DeleteFunc(broken.Bindings, func(b broker.Binding) bool {
-			return b.Exchange == ladder.DelayExchange(2) && b.ToExchange != ""
+			return b.Exchange == delayqueue.DelayExchange(2) && b.ToExchange != ""
 		})
 		f.apply(broken)
 		f.after(35*time.Second, probe.DelaysLate)
-		if r := f.Result(); len(r.Late) != 15 || r.Late[0] != ladder.DelayQueue(3, 1) || !r.OthersWork {
+		if r := f.Result(); len(r.Late) != 15 || r.Late[0] != delayqueue.DelayQueue(3, 1) || !r.OthersWork {
 			f.Errorf("got %+v, want the 15 queues of level 3", r)
 		}
 		if r := probe.Once(f.Context(), amqp.Local(f.broker.Dial)); len(r.Late) != 15 {
@@ -209,7 +209,7 @@ func TestMessagesDoNotComeBack(t *testing.T) {
 		}
 		f.faults.DropConnections()
 		f.after(time.Hour, probe.DelaysLate)
-		f.apply(ladder.Topology())
+		f.apply(delayqueue.Topology())
 		f.after(6 * time.Minute)
 	})
 }

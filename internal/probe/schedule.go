@@ -3,7 +3,7 @@ package probe
 import (
 	"time"
 
-	"github.com/magne-actors/magne-actors/internal/ladder"
+	"github.com/magne-actors/magne-actors/internal/delayqueue"
 )
 
 // This file decides when each delay queue is tested, and when it counts as faulty. It does no I/O.
@@ -45,9 +45,9 @@ type schedule struct {
 // newSchedule returns a schedule whose first round tests all delay queues.
 func newSchedule() *schedule {
 	s := new(schedule)
-	for level := range ladder.Levels {
+	for level := range delayqueue.Levels {
 		for digit := 1; digit <= 15; digit++ {
-			s.queues = append(s.queues, delayQueue{name: ladder.DelayQueue(level, digit), wait: ladder.Wait(level, digit), urgent: true})
+			s.queues = append(s.queues, delayQueue{name: delayqueue.DelayQueue(level, digit), wait: delayqueue.Wait(level, digit), urgent: true})
 		}
 	}
 	return s

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/broker"
-	"github.com/magne-actors/magne-actors/internal/ladder"
+	"github.com/magne-actors/magne-actors/internal/delayqueue"
 )
 
 // Batch is a group of publications that get one Result.
@@ -71,7 +71,7 @@ func (q *Queue) Put(ctx context.Context, with Batch) error {
 			e.stored = unstorable
 		}
 		e.onConfirm = func(err error) { q.box.post(func() { q.onConfirm(e, err) }) }
-		if queue, delayed := ladder.Delayed(p); delayed && (with.Before == nil || with.DeclareDelays) {
+		if queue, delayed := delayqueue.Delayed(p); delayed && (with.Before == nil || with.DeclareDelays) {
 			e.delayed = queue
 		}
 	}

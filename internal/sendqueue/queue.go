@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/broker"
-	"github.com/magne-actors/magne-actors/internal/ladder"
+	"github.com/magne-actors/magne-actors/internal/delayqueue"
 	"github.com/magne-actors/magne-actors/internal/restart"
 )
 
@@ -61,7 +61,7 @@ type Queue struct {
 	box     *mailbox
 	tracker *tracker // used only by the event loop
 	sender  *sender  // used only by the event loop; nil if there is no session
-	delays  ladder.Declarer
+	delays  delayqueue.Declarer
 
 	slots     chan struct{} // semaphore with one slot per pending batch; nil without a Window
 	closing   chan struct{} // closed by Close

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/internal/delayqueue"
 	"github.com/magne-actors/magne-actors/internal/guard"
-	"github.com/magne-actors/magne-actors/internal/ladder"
 )
 
 // maxBurst is how many publications the sender may hold, so that it need not wait for the event loop
@@ -147,9 +147,9 @@ func (b *beforeError) Unwrap() error { return b.error }
 // reroute recomputes the route of a delayed publication from its due time, because it may have waited
 // for the broker since it was created.
 func reroute(p *broker.Publication, queue string, now time.Time) {
-	text, _ := p.Headers[ladder.HeaderETA].(string)
-	if due, err := time.Parse(ladder.ETAFormat, text); err == nil {
-		p.Exchange, p.RoutingKey = ladder.Route(due.Sub(now), queue)
+	text, _ := p.Headers[delayqueue.HeaderETA].(string)
+	if due, err := time.Parse(delayqueue.ETAFormat, text); err == nil {
+		p.Exchange, p.RoutingKey = delayqueue.Route(due.Sub(now), queue)
 	}
 }
 

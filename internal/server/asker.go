@@ -9,7 +9,7 @@ import (
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/config"
-	"github.com/magne-actors/magne-actors/internal/ladder"
+	"github.com/magne-actors/magne-actors/internal/delayqueue"
 	"github.com/magne-actors/magne-actors/internal/server/health"
 )
 
@@ -89,7 +89,7 @@ func (a thriftyAsker) Queue(ctx context.Context, name string) (q health.Queue, e
 // answer about the pools' own queues.
 func (a thriftyAsker) delayed(ctx context.Context) (sum health.Queue, err error) {
 	deadline := time.Now().Add(time.Second)
-	for _, name := range ladder.DelayQueues() {
+	for _, name := range delayqueue.DelayQueues() {
 		if time.Now().After(deadline) {
 			return health.Queue{Err: context.DeadlineExceeded}, nil
 		}

@@ -89,7 +89,7 @@ func newWatch(ctx context.Context, f *config.File, o *actors.Options, log *slog.
 	dialer, _ := o.Dialer.(amqp.Dialer) // the program has no other kind
 	w.probe = probe.New(probe.Options{Dialer: dialer, DelaysUsed: func() bool { return w.system.UsesDelayQueues() }, Logger: log})
 	o.Services = append(o.Services, actors.Service{ID: proberID, Kind: "control", Run: w.poll})
-	if f.Metrics.Listen != "" && !isCopy() {
+	if f.Metrics.Listen != "" && !isReplica() {
 		s, err := metrics.Listen(ctx, f.Metrics.Listen, metrics.Routes{Metrics: w.figures, Live: livez(w.alive), Ready: w.readyz(), Started: startedz(w.start)}, log)
 		if err != nil {
 			return nil, exit.Failed(exit.CodeError, err, "metrics.listen must be a free address of this machine")

@@ -44,7 +44,7 @@ type instance struct {
 
 // tcpOf returns the TCP settings of the control API. A replica has none.
 func tcpOf(f *config.File) control.TCP {
-	if isCopy() {
+	if isReplica() {
 		return control.TCP{}
 	}
 	c := &f.Control
@@ -116,7 +116,7 @@ func (in *instance) offer(s *actors.System) {
 }
 
 // do carries out an operator's command.
-func (in *instance) do(ctx context.Context, o control.Order) (r control.Result, err error) {
+func (in *instance) do(ctx context.Context, o control.Command) (r control.Result, err error) {
 	switch {
 	case o.Verb == "reload":
 		r.Changes, err = in.reloads.reload(ctx)

@@ -209,7 +209,7 @@ func lookup(env []string, name string) string {
 // use connects the nodes to the System before it runs. stop starts a graceful shutdown.
 func (r remotes) use(s *actors.System, stop func()) {
 	for _, n := range r.nodes() {
-		if n.System = s; !isCopy() {
+		if n.System = s; !isReplica() {
 			n.Stop = stop
 		}
 	}

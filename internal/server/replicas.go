@@ -31,12 +31,12 @@ import (
 // ScreenFlag is the hidden flag of `run` that tells a replica that its parent logs to a terminal.
 const ScreenFlag = "for-terminal"
 
-// copyGrace is how much longer than `shutdown` a replica may take to stop.
-const copyGrace = 5 * time.Second
+// replicaGrace is how much longer than `shutdown` a replica may take to stop.
+const replicaGrace = 5 * time.Second
 
-// several is an instance with `processes` above 1: this parent process and the replicas that it
+// parent is an instance with `processes` above 1: this parent process and the replicas that it
 // starts, each of which runs all pools.
-type several struct {
+type parent struct {
 	*instance
 	group     *multiproc.Group
 	options   multiproc.Options
@@ -45,8 +45,8 @@ type several struct {
 	start     *health.StartProbe
 }
 
-// runSeveral starts the replicas and runs until they have shut down.
-func runSeveral(ctx context.Context, in *instance, burst bool, socket string, tcp control.TCP) error {
+// runReplicas starts the replicas and runs until they have shut down.
+func runReplicas(ctx context.Context, in *instance, burst bool, socket string, tcp control.TCP) error {
 	if in.file == "-" {
 		return exit.UsageError(fmt.Errorf("processes: %d, and the configuration comes from stdin", in.config.Processes), "each replica reads the configuration, so name a file with -c")
 	}
@@ -64,12 +64,12 @@ func runSeveral(ctx context.Context, in *instance, burst bool, socket string, tc
 		return exit.Failed(exit.CodeError, fmt.Errorf("create a directory for the sockets of the replicas: %w", err), "set TMPDIR, or %s", statedir.Advice)
 	}
 	defer func() { _ = dir.Close() }() // if this fails, the next start removes the directory
-	s := &several{instance: in, options: multiproc.Options{
+	s := &parent{instance: in, options: multiproc.Options{
 		N: in.config.Processes, Environ: os.Environ(), Dir: dir.Path, Host: host, Burst: burst,
-		Grace: in.config.Shutdown + copyGrace,
-		Root:  *in.instanceRoot(), Copies: *in.instanceRoot(), Logger: in.log,
+		Grace: in.config.Shutdown + replicaGrace,
+		Root:  *in.instanceRoot(), Replicas: *in.instanceRoot(), Logger: in.log,
 	}}
-	if s.options.Command, err = copyCommand(ctx, in, burst); err != nil {
+	if s.options.Command, err = replicaCommand(ctx, in, burst); err != nil {
 		return err
 	}
 	closeBroker, err := s.broker(ctx)
@@ -95,8 +95,8 @@ func runSeveral(ctx context.Context, in *instance, burst bool, socket string, tc
 // instanceRoot returns the settings of supervision.root, which also govern restarts of replicas.
 func (in *instance) instanceRoot() *supervisor.Spec { return in.options.Root }
 
-// copyCommand returns the command line that starts a replica.
-func copyCommand(ctx context.Context, in *instance, burst bool) ([]string, error) {
+// replicaCommand returns the command line that starts a replica.
+func replicaCommand(ctx context.Context, in *instance, burst bool) ([]string, error) {
 	program, err := os.Executable()
 	if err != nil {
 		return nil, fmt.Errorf("find this program's path to start replicas: %w", err)
@@ -123,7 +123,7 @@ func leastLevel(ctx context.Context, log *slog.Logger) string {
 
 // broker opens the embedded broker, if one is configured, and has it start before the replicas. They
 // connect to it over TCP.
-func (s *several) broker(ctx context.Context) (closeBroker func() error, err error) {
+func (s *parent) broker(ctx context.Context) (closeBroker func() error, err error) {
 	if !s.config.Broker.IsEmbedded() {
 		return func() error { return nil }, nil
 	}
@@ -138,12 +138,12 @@ func (s *several) broker(ctx context.Context) (closeBroker func() error, err err
 	return own.close, nil
 }
 
-func (s *several) child(id, kind string, run func(context.Context) error) supervisor.Child {
+func (s *parent) child(id, kind string, run func(context.Context) error) supervisor.Child {
 	return supervisor.Child{ID: id, Kind: kind, Producer: supervisor.Service(s.log, run)}
 }
 
 // serve creates the group of replicas, and the control API, metrics and probes that report on it.
-func (s *several) serve(ctx context.Context, socket string, tcp control.TCP) (err error) {
+func (s *parent) serve(ctx context.Context, socket string, tcp control.TCP) (err error) {
 	after := func(id string, run func(context.Context) error) {
 		s.options.After = append(s.options.After, s.child(id, "control", run))
 	}
@@ -185,7 +185,7 @@ func (s *several) serve(ctx context.Context, socket string, tcp control.TCP) (er
 }
 
 // alive returns nil if the root supervisor responds and none of the parent's actors hangs.
-func (s *several) alive(ctx context.Context) error {
+func (s *parent) alive(ctx context.Context) error {
 	if err := s.group.Ping(ctx); err != nil {
 		return err
 	}
@@ -193,19 +193,19 @@ func (s *several) alive(ctx context.Context) error {
 }
 
 // stopping tells the probe and systemd that the shutdown has begun.
-func (s *several) stopping() {
+func (s *parent) stopping() {
 	s.start.Stopping()
 	s.notify.Stopping()
 }
 
-func (s *several) readyz(w http.ResponseWriter, r *http.Request) {
+func (s *parent) readyz(w http.ResponseWriter, r *http.Request) {
 	ctx, cancel := context.WithTimeout(r.Context(), liveTimeout)
 	defer cancel()
 	s.group.Report(ctx).ServeHTTP(w, r)
 }
 
 // offer connects the control API to the group of replicas.
-func (s *several) offer() {
+func (s *parent) offer() {
 	src, g := &s.source, s.group
 	src.Tree, src.Inspect, src.Tasks, src.Work = g.Tree, g.Inspect, g.Tasks, g.Work
 	src.Report = func(ctx context.Context) (any, error) {
@@ -220,7 +220,7 @@ func (s *several) offer() {
 }
 
 // do forwards an operator's command to the replicas.
-func (s *several) do(ctx context.Context, o control.Order) (r control.Result, err error) {
+func (s *parent) do(ctx context.Context, o control.Command) (r control.Result, err error) {
 	switch {
 	case o.Verb == "restart" && isControl(o.On):
 		return r, errOwnEnd
@@ -235,7 +235,7 @@ func (s *several) do(ctx context.Context, o control.Order) (r control.Result, er
 }
 
 // reloader returns a reloader that validates the file first, so that no replica gets an invalid one.
-func (s *several) reloader() *reloader {
+func (s *parent) reloader() *reloader {
 	r := &reloader{
 		log: s.log, begin: s.notify.Reloading, asked: make(chan chan<- outcome, 1), first: s.config, changes: s.changes,
 		read: func() (*config.File, error) { return readAgain(s.file) },
@@ -250,7 +250,7 @@ func (s *several) reloader() *reloader {
 		for _, c := range o.changes {
 			r.log.Warn("a reload cannot change this", "change", c.Text)
 		}
-		r, err := s.group.Do(ctx, control.Order{Verb: "reload"})
+		r, err := s.group.Do(ctx, control.Command{Verb: "reload"})
 		o.changes, o.err = append(o.changes, r.Changes...), err
 		return o
 	}
@@ -258,7 +258,7 @@ func (s *several) reloader() *reloader {
 }
 
 // diff returns what reloading the given configuration text would change.
-func (s *several) diff(ctx context.Context, o control.Order) ([]control.Change, error) {
+func (s *parent) diff(ctx context.Context, o control.Command) ([]control.Change, error) {
 	next, _, err := s.reloads.next(config.Parse(bytes.NewReader(o.YAML), display.FileName("-"), os.Environ()))
 	if err != nil {
 		return nil, err
@@ -279,7 +279,7 @@ func byHand(old, next *config.File) []control.Change {
 }
 
 // signalled returns the actions that signals trigger.
-func (s *several) signalled(dump io.Writer) signalled {
+func (s *parent) signalled(dump io.Writer) signalled {
 	return signalled{
 		run: s.api.around(s.group.Run), tree: s.group.Tree, reloads: s.reloads, watch: s.watchSources, stopping: s.stopping, log: s.log, dump: dump,
 		abort: func(sig os.Signal) {
@@ -294,7 +294,7 @@ func (s *several) signalled(dump io.Writer) signalled {
 }
 
 // stopped adds an exit status to the error with which the replicas have ended.
-func (s *several) stopped(err error) error {
+func (s *parent) stopped(err error) error {
 	if ended, ok := errors.AsType[*multiproc.ExitError](err); ok {
 		return exit.Failed(ended.Code, ended, "%s", ended.Hint)
 	}

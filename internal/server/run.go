@@ -82,7 +82,7 @@ func Run(ctx context.Context, o Options) error {
 	}
 	in.source.Origin, in.source.SharedSocket = origin, !f.SetsSocket()
 	if f.Processes > 1 {
-		return runSeveral(ctx, in, o.Burst, o.Socket, tcp)
+		return runReplicas(ctx, in, o.Burst, o.Socket, tcp)
 	}
 	if f.Tracing {
 		provider, stop, err := tracing.Start(ctx, log)
@@ -111,7 +111,7 @@ func onlyFeeds(f *config.File, o *actors.Options) bool {
 func runOne(ctx context.Context, in *instance, burst bool, socket string, tcp control.TCP) error {
 	f, o, log := in.config, &in.options, in.log
 	closeBroker := func() error { return nil }
-	if f.Broker.IsEmbedded() && !isCopy() {
+	if f.Broker.IsEmbedded() && !isReplica() {
 		own, err := openBroker(ctx, f, log)
 		if err != nil {
 			return err
@@ -258,9 +258,9 @@ func onlyAbandoned(err error) bool {
 	return err == nil || abandoned
 }
 
-// isCopy reports whether this process is a replica. The parent process of the replicas runs the
+// isReplica reports whether this process is a replica. The parent process of the replicas runs the
 // embedded broker and owns the TCP listeners.
-func isCopy() bool { return multiproc.Number() > 0 }
+func isReplica() bool { return multiproc.Number() > 0 }
 
 // spoolFor opens the spool, if one is configured, and adds it to o.
 func spoolFor(f *config.File, o *actors.Options, log *slog.Logger) (closeSpool func(), err error) {

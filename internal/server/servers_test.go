@@ -23,7 +23,7 @@ func TestTheControlAPIAnswersWhoRestartsWhatItStandsAfter(t *testing.T) {
 	sys := supervisor.NewSystem(nil)
 	defer sys.Close()
 	keeper := newServers(t.Context())
-	source := control.Source{Tree: sys.Snapshot, Operator: control.OperatorFunc(func(ctx context.Context, o control.Order) (r control.Result, err error) {
+	source := control.Source{Tree: sys.Snapshot, Operator: control.OperatorFunc(func(ctx context.Context, o control.Command) (r control.Result, err error) {
 		return r, sys.Restart(ctx, o.On)
 	})}
 	idle := func(ctx context.Context) error { <-ctx.Done(); return nil }

@@ -140,7 +140,7 @@ func onSignal(ctx context.Context, sig os.Signal, s signalled, warm func()) {
 		dump := dumpOf(s.tree())
 		s.abort(sig)
 		_, _ = dump.WriteTo(s.dump)
-	case ctx.Err() != nil && sig == syscall.SIGTERM && isCopy():
+	case ctx.Err() != nil && sig == syscall.SIGTERM && isReplica():
 		// A replica gets SIGTERM from its parent, and again if the whole process group is signalled.
 	case ctx.Err() != nil && sig == syscall.SIGTERM && s.celery:
 		s.log.Info("the graceful shutdown continues; send SIGINT or SIGQUIT to force it", "signal", sig.String())

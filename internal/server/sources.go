@@ -93,11 +93,11 @@ func (w *sourceWatch) poll(ctx context.Context) time.Duration {
 func (w *sourceWatch) replace(ctx context.Context, pool string) error {
 	slots := treeview.Slots(w.source.Tree(), pool)
 	if len(slots) == 0 || slices.ContainsFunc(slots, func(n *supervisor.Node) bool { return control.NodeHealth(n) != control.Healthy }) {
-		_, err := w.source.Operator.Do(ctx, control.Order{Verb: "restart", On: "pool:" + pool})
+		_, err := w.source.Operator.Do(ctx, control.Command{Verb: "restart", On: "pool:" + pool})
 		return err
 	}
 	for _, n := range slots {
-		_, err := w.source.Operator.Do(ctx, control.Order{Verb: "recycle", On: n.ID})
+		_, err := w.source.Operator.Do(ctx, control.Command{Verb: "recycle", On: n.ID})
 		if err != nil && !errors.Is(err, supervisor.ErrNotFound) { // autoscaling may have removed the worker
 			return err
 		}

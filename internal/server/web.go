@@ -21,8 +21,8 @@ import (
 // webID is the node that serves the page where that has an address of its own.
 const webID = "control:web"
 
-// lengthsFresh is how long the page's counts of dead letters and delayed tasks are good. The
-// ladder has a hundred queues to ask about.
+// lengthsFresh is how long the web UI reuses its counts of dead letters and delayed jobs. There are
+// about a hundred delay queues to ask about.
 const lengthsFresh = 15 * time.Second
 
 // serveControl has serve add what answers commands and browsers.
@@ -50,7 +50,7 @@ func (in *instance) serveControl(socket string, tcp control.TCP, serve func(id s
 // gateOf says who may see the page over TCP; it has no address if nobody may.
 func gateOf(f *config.File) *web.Gate {
 	c := &f.Control
-	if isCopy() || c.WebAddress() == "" {
+	if isReplica() || c.WebAddress() == "" {
 		return &web.Gate{}
 	}
 	g := &web.Gate{Address: c.WebAddress(), TLS: c.TLS.ServerTLS(), Hosts: c.Web.Hosts, Token: c.Token.Reveal(), ReadToken: c.ReadToken.Reveal()}

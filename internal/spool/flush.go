@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/broker"
-	"github.com/magne-actors/magne-actors/internal/ladder"
+	"github.com/magne-actors/magne-actors/internal/delayqueue"
 )
 
 const (
@@ -161,7 +161,7 @@ func (s *Spool) publish(ctx context.Context, session broker.Session, e *entry) e
 		s.dropUnreadable(e, err)
 		return nil
 	default:
-		queue, delayed := ladder.Delayed(p)
+		queue, delayed := delayqueue.Delayed(p)
 		if delayed {
 			// The process that spooled the message may not have been able to declare the delay
 			// queues.

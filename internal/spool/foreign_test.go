@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/broker"
-	"github.com/magne-actors/magne-actors/internal/ladder"
+	"github.com/magne-actors/magne-actors/internal/delayqueue"
 	"github.com/magne-actors/magne-actors/internal/spool"
 )
 
@@ -91,19 +91,19 @@ func TestLeftovers(t *testing.T) {
 	}
 }
 
-// ladderless is a broker without ladder until somebody declares it, and perhaps without
+// noDelayQueues is a broker without delay queues until somebody declares them, and perhaps without
 // the queue.
-type ladderless struct {
+type noDelayQueues struct {
 	recorder
-	ladders, exits int
-	queue          bool
+	declarations, exits int
+	queue               bool
 }
 
-func (s *ladderless) Apply(_ context.Context, t broker.Topology) error {
+func (s *noDelayQueues) Apply(_ context.Context, t broker.Topology) error {
 	switch {
 	case len(t.Exchanges) > 0:
-		s.ladders++
-	case s.ladders == 0 || !s.queue:
+		s.declarations++
+	case s.declarations == 0 || !s.queue:
 		return fmt.Errorf("bind: %w", broker.ErrTopology)
 	default:
 		s.exits++
@@ -111,26 +111,26 @@ func (s *ladderless) Apply(_ context.Context, t broker.Topology) error {
 	return nil
 }
 
-// TestDelayedMessagesMakeTheLadder where it is missing, once for a session; a message
+// TestDelayedMessagesDeclareTheDelayQueues if they are missing, once for a session; a message
 // whose queue is missing stays.
-func TestDelayedMessagesMakeTheLadder(t *testing.T) {
+func TestDelayedMessagesDeclareTheDelayQueues(t *testing.T) {
 	s := open(t, t.TempDir(), 0)
 	defer shut(t, s)
 	for _, id := range []string{"1", "2", "3"} {
 		m := message(id)
-		m.Exchange, m.RoutingKey = ladder.Route(time.Hour, "work")
-		m.Headers = map[string]any{ladder.HeaderQueue: "work"}
+		m.Exchange, m.RoutingKey = delayqueue.Route(time.Hour, "work")
+		m.Headers = map[string]any{delayqueue.HeaderQueue: "work"}
 		accepted(t, s, m)(true)
 	}
-	c := &ladderless{}
-	if left, err := s.Drain(t.Context(), c); left != 3 || err != nil || c.ladders != 1 || len(c.got) != 0 {
-		t.Errorf("without the queue: %d left, %v, %d ladders, %d published", left, err, c.ladders, len(c.got))
+	c := &noDelayQueues{}
+	if left, err := s.Drain(t.Context(), c); left != 3 || err != nil || c.declarations != 1 || len(c.got) != 0 {
+		t.Errorf("without the queue: %d left, %v, %d declarations, %d published", left, err, c.declarations, len(c.got))
 	}
 	if e := s.Stats().LastError; !strings.Contains(e, `queue "work"`) {
 		t.Errorf("the spool says %q", e)
 	}
 	c.queue = true
-	if left, err := s.Drain(t.Context(), c); left != 0 || err != nil || c.ladders != 1 || c.exits != 1 || len(c.got) != 3 {
-		t.Errorf("%d left, %v, %d ladders, %d bindings, %d published", left, err, c.ladders, c.exits, len(c.got))
+	if left, err := s.Drain(t.Context(), c); left != 0 || err != nil || c.declarations != 1 || c.exits != 1 || len(c.got) != 3 {
+		t.Errorf("%d left, %v, %d declarations, %d bindings, %d published", left, err, c.declarations, c.exits, len(c.got))
 	}
 }

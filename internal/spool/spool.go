@@ -12,7 +12,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/broker/amqp"
-	"github.com/magne-actors/magne-actors/internal/ladder"
+	"github.com/magne-actors/magne-actors/internal/delayqueue"
 )
 
 // DefaultMaxBytes is the default of Options.MaxBytes.
@@ -56,7 +56,7 @@ type Spool struct {
 	stats       broker.SpoolStats
 	entries     map[*entry]struct{} // all messages that are not done; Stats finds the oldest here
 
-	delays ladder.Declarer // declares the delay queues for delayed messages
+	delays delayqueue.Declarer // declares the delay queues for delayed messages
 
 	active   *segment              // receives the next message; used only by the committer
 	foreign  map[string]bool       // foreign files that were already logged; used only by the committer

@@ -1,7 +1,7 @@
 'use strict'
 // Publishes delayed jobs on one connection, and first creates what they need on the broker. Concurrent
 // jobs share that work.
-const ladder = require('./ladder')
+const delayQueues = require('./delay-queues')
 const { Refused } = require('./link')
 
 /** There is no such queue. */
@@ -25,10 +25,10 @@ class Delays {
   async publish(queue, due, body, properties, deadline) {
     const link = this.#link
     await this.#bound(queue, deadline)
-    const priority = ladder.priority(properties.priority, link.server)
+    const priority = delayQueues.priority(properties.priority, link.server)
     for (const repaired of [false, true]) {
       const before = this.#declaration
-      const [exchange, key] = ladder.route(Math.max(1, due - Date.now()) / 1000, queue)
+      const [exchange, key] = delayQueues.route(Math.max(1, due - Date.now()) / 1000, queue)
       if (await link.publish(exchange, key, body, { ...properties, priority }, link.extended(deadline))) return
       if (repaired) throw new Refused(`the exchange ${exchange} routes to no queue: \`magne-actors topology apply\` repairs it`)
       await (this.#declaration === before ? this.#declare(deadline) : this.declareOnce(deadline))
@@ -42,7 +42,7 @@ class Delays {
 
   /** @param {number} deadline */
   #declare(deadline) {
-    return this.#declaration = this.#link.ask(deadline, ladder.declare).catch((e) => {
+    return this.#declaration = this.#link.ask(deadline, delayQueues.declare).catch((e) => {
       this.#declaration = undefined
       throw e
     })
@@ -64,7 +64,7 @@ class Delays {
    * @param {string} queue @param {number} deadline
    */
   async #bind(queue, deadline) {
-    const bind = () => this.#link.ask(deadline, (channel) => [channel.bindQueue(...ladder.exit(queue))]).catch(unlessForbidden)
+    const bind = () => this.#link.ask(deadline, (channel) => [channel.bindQueue(...delayQueues.exit(queue))]).catch(unlessForbidden)
     await this.#link.ask(deadline, (channel) => [channel.checkQueue(queue)]).catch(unlessForbidden).catch((e) => {
       throw e.code === 404 ? new NoQueue(queue) : e
     })

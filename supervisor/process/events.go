@@ -145,10 +145,10 @@ type (
 	}
 	effLateFrame struct{} // count a frame that came too late or has an unknown type
 	effDied      struct { // record and log the exit of a worker
-		key     int
-		autopsy Autopsy
-		asked   bool
-		fatal   bool // the slot's actor fails because of this exit
+		key         int
+		crashReport Autopsy
+		asked       bool
+		fatal       bool // the slot's actor fails because of this exit
 	}
 	effResult struct {
 		key  int // the worker that had the task, or 0

@@ -198,7 +198,7 @@ func (in *incarnation) died(e effDied) {
 	delete(in.kids, e.key)
 	list := slices.DeleteFunc(slices.Clone(*s.children.Load()), func(o *child) bool { return o == c })
 	s.children.Store(&list)
-	a := c.autopsy(e.autopsy)
+	a := c.crashReport(e.crashReport)
 	s.recordExit(a)
 	switch {
 	case e.fatal:

@@ -120,8 +120,8 @@ func (s *Slot) recordExit(a Autopsy) {
 	s.exits.Store(&list)
 }
 
-// autopsy completes a crash report with the data that the state machine does not have.
-func (c *child) autopsy(a Autopsy) Autopsy {
+// crashReport completes a crash report with the data that the state machine does not have.
+func (c *child) crashReport(a Autopsy) Autopsy {
 	if where := c.wchan.Load(); where != nil {
 		a.Wchan = *where
 	}

@@ -319,7 +319,7 @@ func (m *machine) onReady(w *worker) {
 func (m *machine) workerDied(w *worker, exit osproc.Exit) {
 	m.workers = slices.DeleteFunc(m.workers, func(o *worker) bool { return o == w })
 	why := w.cause(exit)
-	a, blameless := w.autopsy(why, exit), w.blameless(why)
+	a, blameless := w.crashReport(why, exit), w.blameless(why)
 	w.phase = ended
 	m.reportCapacity() // before the results, because a caller may offer its next task as soon as it gets one
 	m.do(effRun{w.key, nil})

@@ -374,11 +374,11 @@ func (g *golden) formatBuried(e effDied) string {
 	if e.asked {
 		text += " as asked"
 	}
-	if e.autopsy.Why != "" {
-		text += " " + e.autopsy.Why
+	if e.crashReport.Why != "" {
+		text += " " + e.crashReport.Why
 	}
-	if e.autopsy.Task != "" {
-		text += fmt.Sprintf(" (%s for %v)", e.autopsy.Task, e.autopsy.For)
+	if e.crashReport.Task != "" {
+		text += fmt.Sprintf(" (%s for %v)", e.crashReport.Task, e.crashReport.For)
 	}
 	return text
 }

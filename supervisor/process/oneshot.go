@@ -148,7 +148,7 @@ func (s *Oneshot) Run(ctx context.Context, m *task.Message) error {
 
 // await blocks until the process has exited. It stops the process at its timeout or when ctx ends.
 func (s *Oneshot) await(ctx context.Context, p *osproc.Proc) stopCause {
-	at, ladder := stopPlan(s.o.Timeout)
+	at, stop := stopPlan(s.o.Timeout)
 	var late <-chan time.Time
 	if at > 0 {
 		timer := time.NewTimer(at)
@@ -166,7 +166,7 @@ func (s *Oneshot) await(ctx context.Context, p *osproc.Proc) stopCause {
 			if sig := s.o.Timeout.DumpSignal; sig != 0 {
 				_ = p.Signal(sig) // fails only if the process has already exited
 			}
-			p.Terminate(ladder)
+			p.Terminate(stop)
 		case <-cancelled:
 			cancelled, late = nil, nil
 			why = cancelledBy(context.Cause(ctx))

@@ -161,8 +161,8 @@ func (w *worker) cause(exit osproc.Exit) string {
 	}
 }
 
-// autopsy returns the crash report for a worker that has exited.
-func (w *worker) autopsy(why string, exit osproc.Exit) Autopsy {
+// crashReport returns the crash report for a worker that has exited.
+func (w *worker) crashReport(why string, exit osproc.Exit) Autopsy {
 	a := Autopsy{Exit: exit, Why: why}
 	if w.tasks.slots == 0 { // it never sent its hello frame
 		a.Step = w.step

@@ -148,7 +148,7 @@ func TestWitnesses(t *testing.T) {
 func TestTablesOfHeadersAndReasons(t *testing.T) {
 	doc := read(t, "docs/dead-letters.md")
 	for section, want := range map[string][]string{
-		"## Headers": slices.Concat(constants(t, "internal/job/failure_headers.go", "Header"), constants(t, "internal/ladder/ladder.go", "Header")),
+		"## Headers": slices.Concat(constants(t, "internal/job/failure_headers.go", "Header"), constants(t, "internal/delayqueue/route.go", "Header")),
 		"## Reasons": constants(t, "actors/verdict.go", "reason"),
 	} {
 		slices.Sort(want)

@@ -11,7 +11,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/broker/amqp"
-	"github.com/magne-actors/magne-actors/internal/ladder"
+	"github.com/magne-actors/magne-actors/internal/delayqueue"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 )
@@ -97,9 +97,9 @@ func publishLater(t testing.TB, url, queue string, n int) {
 	}
 	defer s.Close(t.Context())
 	work := broker.Queue{Name: queue, Durable: true, Args: map[string]any{"x-queue-type": "quorum"}}
-	top := ladder.Topology()
+	top := delayqueue.Topology()
 	top.Queues = append(top.Queues, work)
-	top.Bindings = append(top.Bindings, ladder.Exit(queue).Bindings...)
+	top.Bindings = append(top.Bindings, delayqueue.Exit(queue).Bindings...)
 	if err := s.Apply(t.Context(), top); err != nil {
 		t.Fatal(err)
 	}
@@ -107,7 +107,7 @@ func publishLater(t testing.TB, url, queue string, n int) {
 	for i := range n {
 		p := &broker.Publication{}
 		p.MessageID, p.Persistent = fmt.Sprint(i), true
-		p.Exchange, p.RoutingKey = ladder.Route(500*time.Millisecond+time.Duration(i)*19500*time.Millisecond/time.Duration(n), queue)
+		p.Exchange, p.RoutingKey = delayqueue.Route(500*time.Millisecond+time.Duration(i)*19500*time.Millisecond/time.Duration(n), queue)
 		if err := s.Publish(t.Context(), p, func(err error) { answers <- err }); err != nil {
 			t.Fatal(err)
 		}

@@ -31,7 +31,7 @@ func TestPageCost(t *testing.T) {
 			Pools: fmt.Sprintf("p: {workers: %d, watermarks: {high: 1000}, tasks: {fail: {builtin: fail}}}", size.workers),
 			Env:   []string{"MAGNE_CONTROL_WEB_LISTEN=" + web}, Args: []string{"--log-level", "error"}, HTTP: true,
 		})
-		a.PublishTo("p", 1, "fail", "--in", "1h") // there is a ladder to count then
+		a.PublishTo("p", 1, "fail", "--in", "1h") // so that there are delay queues to count
 		a.PublishTo("p", size.letters, "fail", "no", "discard")
 		a.Settled("p", size.letters)
 		closed := busyShare(a)

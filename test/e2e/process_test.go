@@ -78,7 +78,7 @@ func noneMarked(t *testing.T, mark string) {
 // lives.
 func TestProcessFaults(t *testing.T) {
 	t.Parallel()
-	faults := []struct{ task, reason, autopsy string }{
+	faults := []struct{ task, reason, report string }{
 		{"garbage", "worker_lost", "the header is not UTF-8"},
 		{"half", "worker_lost", "the pipe was closed in the middle of a header"},
 		{"half_body", "worker_lost", "the pipe was closed in the middle of a body"},
@@ -93,7 +93,7 @@ func TestProcessFaults(t *testing.T) {
 	mark := newMark(t)
 	const limits = "max_lost: 1\nintensity: 100\nretry: {max_attempts: 1}\ntimeout: {hard: 3s, kill_after: 200ms}\n"
 	var pools strings.Builder
-	for _, f := range append(faults, struct{ task, reason, autopsy string }{task: "twice"}) {
+	for _, f := range append(faults, struct{ task, reason, report string }{task: "twice"}) {
 		pools.WriteString(workers(t, f.task, mark, "", limits))
 	}
 	a := instance.Start(t, instance.Setup{Pools: pools.String()})
@@ -106,7 +106,7 @@ func TestProcessFaults(t *testing.T) {
 		if got := fmt.Sprint(d.Headers["x-reason"]); got != f.reason {
 			t.Errorf("%s: reason %s, want %s", f.task, got, f.reason)
 		}
-		instance.Contains(t, fmt.Sprint(d.Headers["x-autopsy"]), f.autopsy)
+		instance.Contains(t, fmt.Sprint(d.Headers["x-autopsy"]), f.report)
 		a.PublishTo(f.task, 1, "fine")
 		a.Settled(f.task, 2)
 	}

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/magne-actors/magne-actors/internal/ladder"
+	"github.com/magne-actors/magne-actors/internal/delayqueue"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 )
@@ -214,7 +214,7 @@ func TestPermissions(t *testing.T) {
 	by("producer", 1, "topology permissions", "topology", "plan")
 	by("deployer", 0, "0 differ", "topology", "apply", "--delays")
 	by("worker", 0, "If a queue lacks that binding", "topology", "plan", "--delays")
-	exit := ladder.Exit("work").Bindings[0]
+	exit := delayqueue.Exit("work").Bindings[0]
 	if err := instance.Dial(t, address).Channel().QueueUnbind("work", exit.Key, exit.Exchange, nil); err != nil {
 		t.Fatal(err)
 	}

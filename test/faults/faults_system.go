@@ -59,7 +59,7 @@ func (r *fixture) addWorker(ctx context.Context) (pid int, err error) {
 	if err != nil {
 		return 0, err
 	}
-	if _, err := r.in.client.Do(ctx, control.Order{Verb: "reload"}); err != nil {
+	if _, err := r.in.client.Do(ctx, control.Command{Verb: "reload"}); err != nil {
 		return 0, err
 	}
 	err = r.until(ctx, "the worker process to start", func() bool {

@@ -26,7 +26,7 @@ func (in *instance) topology(ctx context.Context, s snapshot) error {
 	if err := json.Unmarshal([]byte(text), &items); err != nil {
 		return fmt.Errorf("magne-actors topology show: %w", err)
 	}
-	var own, ladder []string
+	var own, delays []string
 	for _, i := range items {
 		arguments, err := json.Marshal(i.Arguments)
 		if err != nil {
@@ -37,14 +37,14 @@ func (in *instance) topology(ctx context.Context, s snapshot) error {
 			line = fmt.Sprintf("binding %s to %s: %s", i.Exchange, i.Name, i.Key)
 		}
 		if strings.HasPrefix(i.Name, "magne.v1.delay.") || strings.HasPrefix(i.Exchange, "magne.v1.delay.") {
-			ladder = append(ladder, line)
+			delays = append(delays, line)
 		} else {
 			own = append(own, line)
 		}
 	}
 	slices.Sort(own)
-	slices.Sort(ladder)
+	slices.Sort(delays)
 	s["topology.txt"] = fmt.Sprintf("%s\nladder of delays: %d, sha256 %x\n",
-		strings.Join(own, "\n"), len(ladder), sha256.Sum256([]byte(strings.Join(ladder, "\n"))))
+		strings.Join(own, "\n"), len(delays), sha256.Sum256([]byte(strings.Join(delays, "\n"))))
 	return nil
 }

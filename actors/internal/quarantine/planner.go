@@ -5,7 +5,7 @@ type Planner struct {
 	most     int     // the most workers to reserve while other tasks wait
 	round    int     // other tasks that run between two groups if there is only one worker
 	states   []state // state of each worker
-	groups   []group // the suspects of each worker whose state is isolating
+	groups   []group // the suspects of each worker whose state is running
 	reserved int     // workers that are not shared
 	owed     int     // other tasks that may still run in the current round
 	acts     []Act
@@ -15,9 +15,9 @@ type Planner struct {
 type state uint8
 
 const (
-	shared    state = iota // it gets other tasks
-	kept                   // it is reserved: it finishes its tasks and gets no new ones
-	isolating              // it runs a group of suspects
+	shared  state = iota // it gets other tasks
+	kept                 // it is reserved: it finishes its tasks and gets no new ones
+	running              // it runs a group of suspects
 )
 
 // group is the suspects that one worker runs together.
@@ -122,7 +122,7 @@ func (p *Planner) Next(v View) []Act {
 		if o.Up {
 			up++
 		}
-		if p.states[i] == isolating {
+		if p.states[i] == running {
 			busy++
 		}
 	}
@@ -151,7 +151,7 @@ func (p *Planner) startGroups(v View, n int) int {
 	for _, of := range []state{kept, shared} {
 		for i, o := range v.Workers {
 			if begun < n && o.Up && o.Busy == 0 && p.states[i] == of {
-				p.do(Run, i, isolating)
+				p.do(Run, i, running)
 				begun++
 			}
 		}

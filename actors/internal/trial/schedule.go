@@ -11,39 +11,39 @@ import (
 const (
 	firstLimit = 5 * time.Second
 	maxLimit   = 10 * time.Minute
-	// gather is how long the first suspect waits for the others to be redelivered.
+	// gather is how long the first poison message waits for the others to be redelivered.
 	gather = 500 * time.Millisecond
 )
 
-// Trial is one suspect.
+// Trial is one poison message.
 type Trial struct {
 	Pool    string
-	Crashes int   // crashes that it has been running in, beyond those that made it a suspect
+	Crashes int   // crashes that it has been running in, beyond those that made it a poison message
 	Started int64 // when it last started
 
 	listed   bool      // it has not passed yet
 	admitted time.Time // when it was allowed to start; zero until then
 }
 
-// Limit returns how long the suspect waits for other jobs to end, and how long its trial lasts.
+// Limit returns how long the poison message waits for other jobs to end, and how long its trial lasts.
 func (t *Trial) Limit() time.Duration { return min(firstLimit<<min(t.Crashes, 10), maxLimit) }
 
-// Schedule holds the suspects of an instance. The zero value is empty.
+// Schedule holds the poison messages of an instance. The zero value is empty.
 type Schedule struct {
-	active atomic.Bool // there is a suspect that has not passed
+	active atomic.Bool // there is a poison message that has not passed
 
 	// Mutex: the routers share the schedule. It is held only to compute.
 	mu      sync.Mutex
 	waiting []*Trial // in the order of their starts, so the next one is last
 	running []*Trial
 	passed  int
-	since   time.Time // when the next suspect began to wait for the instance
+	since   time.Time // when the next poison message began to wait for the instance
 }
 
-// Active reports whether there is any suspect that has not passed.
+// Active reports whether there is any poison message that has not passed.
 func (s *Schedule) Active() bool { return s.active.Load() }
 
-// Add adds a suspect that has arrived.
+// Add adds a poison message that has arrived.
 func (s *Schedule) Add(t *Trial, now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -54,7 +54,7 @@ func (s *Schedule) Add(t *Trial, now time.Time) {
 	s.waiting, t.listed = slices.Insert(s.waiting, i, t), true
 }
 
-// Remove takes out a suspect whose job has ended or has left the instance. t may be nil.
+// Remove takes out a poison message whose job has ended or has left the instance. t may be nil.
 func (s *Schedule) Remove(t *Trial) {
 	if t == nil {
 		return
@@ -77,7 +77,7 @@ func (s *Schedule) remove(t *Trial) {
 	s.active.Store(len(s.waiting)+len(s.running) > 0)
 }
 
-// Advance ends the trials whose time is over, and admits the next suspects. busy says that a job is
+// Advance ends the trials whose time is over, and admits the next poison messages. busy says that a job is
 // running in the instance.
 func (s *Schedule) Advance(now time.Time, busy bool) {
 	s.mu.Lock()
@@ -99,14 +99,14 @@ func (s *Schedule) Advance(now time.Time, busy bool) {
 	}
 }
 
-// Admitted reports whether a suspect may start.
+// Admitted reports whether a poison message may start.
 func (s *Schedule) Admitted(t *Trial) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return !t.listed || !t.admitted.IsZero()
 }
 
-// Alone returns the pool of the suspect that has the instance to itself, or "" if other jobs may start.
+// Alone returns the pool of the poison message that has the instance to itself, or "" if other jobs may start.
 func (s *Schedule) Alone(now time.Time) string {
 	if !s.Active() {
 		return ""

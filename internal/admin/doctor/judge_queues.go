@@ -9,7 +9,7 @@ import (
 	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/internal/admin/management"
 	"github.com/magne-actors/magne-actors/internal/admin/topology"
-	"github.com/magne-actors/magne-actors/internal/ladder"
+	"github.com/magne-actors/magne-actors/internal/delayqueue"
 )
 
 // isDead reports whether the object is a dead-letter queue, ours or Dramatiq's.
@@ -174,7 +174,7 @@ func (o *findings) delayQueues(f *Facts) {
 // queues, so that their retries would never return. It skips pools with declare: create, which bind
 // their queue whenever they subscribe.
 func (o *findings) exits(f *Facts) {
-	const end = "retries that wait on the broker, longer than retry.hold, end in the queue " + ladder.UndeliveredQueue
+	const end = "retries that wait on the broker, longer than retry.hold, end in the queue " + delayqueue.UndeliveredQueue
 	for i := range f.Objects {
 		c := &f.Objects[i]
 		if !c.IsExit() || declared(f, c) {

@@ -7,8 +7,8 @@ import (
 
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/broker/amqp"
+	"github.com/magne-actors/magne-actors/internal/delayqueue"
 	"github.com/magne-actors/magne-actors/internal/dlq"
-	"github.com/magne-actors/magne-actors/internal/ladder"
 	"github.com/magne-actors/magne-actors/internal/probe"
 )
 
@@ -31,10 +31,10 @@ type DelayedMessage struct {
 // delay routing key, which happens when a client publishes directly to the queue, or if it
 // is a test message of the probe.
 func readDelayed(d *broker.Delivery, l *dlq.Letter) (m DelayedMessage, ok bool) {
-	_, queue, ok := ladder.Parse(d.RoutingKey)
+	_, queue, ok := delayqueue.Parse(d.RoutingKey)
 	m = DelayedMessage{ID: l.ID, Task: l.Task, Queue: queue, Attempts: l.Attempts, Error: l.Error, Bytes: len(d.Body), In: d.Queue}
 	m.Kind, m.Attempt = delayKind(d, l)
-	if text, is := d.Headers[ladder.HeaderETA].(string); is {
+	if text, is := d.Headers[delayqueue.HeaderETA].(string); is {
 		if due, err := time.Parse(time.RFC3339, text); err == nil {
 			m.Due = new(due.UTC())
 		}

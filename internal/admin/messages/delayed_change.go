@@ -6,9 +6,9 @@ import (
 
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/broker/amqp"
+	"github.com/magne-actors/magne-actors/internal/delayqueue"
 	"github.com/magne-actors/magne-actors/internal/dlq"
 	"github.com/magne-actors/magne-actors/internal/exit"
-	"github.com/magne-actors/magne-actors/internal/ladder"
 )
 
 // maxListed is the maximum length of DelayedChange.Messages.
@@ -91,7 +91,7 @@ func (c *Client) Reschedule(ctx context.Context, filter *DelayedFilter, due time
 		if dryRun {
 			return nil
 		}
-		ladder.Postpone(p, m.Queue, due, time.Now())
+		delayqueue.Postpone(p, m.Queue, due, time.Now())
 		mv.onConfirm = t.Ack
 		return mv.publish(ctx, d.Tag, p)
 	}

@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/internal/delayqueue"
 	"github.com/magne-actors/magne-actors/internal/dlq"
-	"github.com/magne-actors/magne-actors/internal/ladder"
 )
 
 // DelayKind says why a message waits in the delay queues.
@@ -59,9 +59,9 @@ func (c KindCounts) String() string {
 // delayKind returns why a message waits, and the number of the attempt that it waits for.
 func delayKind(d *broker.Delivery, l *dlq.Letter) (kind DelayKind, attempt int) {
 	attempt = max(l.Attempts, 1) + frameworkRetries(d)
-	_, hasTime := d.Headers[ladder.HeaderETA]
+	_, hasTime := d.Headers[delayqueue.HeaderETA]
 	switch {
-	case ladder.Deferred(d.Headers):
+	case delayqueue.Deferred(d.Headers):
 		return KindDeferred, attempt
 	case attempt > 1 || l.Error != "" || !hasTime: // the retries of release 0.1 have no time
 		return KindRetry, attempt

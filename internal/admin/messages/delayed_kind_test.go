@@ -5,8 +5,8 @@ import (
 	"testing"
 
 	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/internal/delayqueue"
 	"github.com/magne-actors/magne-actors/internal/dlq"
-	"github.com/magne-actors/magne-actors/internal/ladder"
 )
 
 func TestDelayKind(t *testing.T) {
@@ -31,7 +31,7 @@ func TestDelayKind(t *testing.T) {
 		},
 	} {
 		d := &broker.Delivery{}
-		d.Headers, d.Body = headers{ladder.HeaderETA: "2026-12-18T14:32:47.000Z"}, []byte(c.body)
+		d.Headers, d.Body = headers{delayqueue.HeaderETA: "2026-12-18T14:32:47.000Z"}, []byte(c.body)
 		maps.Copy(d.Headers, c.headers)
 		if kind, attempt := delayKind(d, new(dlq.Read(d))); kind != c.kind || attempt != c.attempt {
 			t.Errorf("%s: got %s for attempt %d, want %s for attempt %d", name, kind, attempt, c.kind, c.attempt)

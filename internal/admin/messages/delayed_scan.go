@@ -8,9 +8,9 @@ import (
 
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/broker/amqp"
+	"github.com/magne-actors/magne-actors/internal/delayqueue"
 	"github.com/magne-actors/magne-actors/internal/dlq"
 	"github.com/magne-actors/magne-actors/internal/exit"
-	"github.com/magne-actors/magne-actors/internal/ladder"
 )
 
 // DelayedScan is a scan of all delay queues. Its exported fields describe the result.
@@ -47,7 +47,7 @@ func (s *DelayedScan) run(ctx context.Context, c *Client) error {
 		limit = NoLimit
 	}
 	var lengths []int
-	for i, name := range ladder.DelayQueues() {
+	for i, name := range delayqueue.DelayQueues() {
 		counts, err := c.admin.Queue(ctx, name)
 		if errors.Is(err, amqp.ErrNoQueue) && i == 0 {
 			return nil // nothing was ever delayed
@@ -85,7 +85,7 @@ func (s *DelayedScan) run(ctx context.Context, c *Client) error {
 // pass scans each delay queue once. limits has the limit for each queue, or is nil for no limit.
 func (s *DelayedScan) pass(ctx context.Context, limits []int) error {
 	c := *s.client // the copy has its own limit, but shares the set of missing ids
-	for i, name := range ladder.DelayQueues() {
+	for i, name := range delayqueue.DelayQueues() {
 		if err := ctx.Err(); err != nil {
 			return err
 		}

@@ -8,9 +8,9 @@ import (
 
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/broker/amqp"
+	"github.com/magne-actors/magne-actors/internal/delayqueue"
 	"github.com/magne-actors/magne-actors/internal/dlq"
 	"github.com/magne-actors/magne-actors/internal/exit"
-	"github.com/magne-actors/magne-actors/internal/ladder"
 )
 
 // longestDeferral is the longest time for which fair queuing defers a task. The delay queues for
@@ -60,12 +60,12 @@ func (c *Client) dropDeferred(ctx context.Context, queue string) (dropped int, e
 		dropped++
 		return t.Ack(d.Tag)
 	}
-	for level := ladder.Levels - 1; level >= 0; level-- {
+	for level := delayqueue.Levels - 1; level >= 0; level-- {
 		for digit := 15; digit > 0; digit-- {
-			if ladder.Wait(level, digit) > longestDeferral {
+			if delayqueue.Wait(level, digit) > longestDeferral {
 				continue
 			}
-			name := ladder.DelayQueue(level, digit)
+			name := delayqueue.DelayQueue(level, digit)
 			counts, err := c.admin.Queue(ctx, name)
 			if errors.Is(err, amqp.ErrNoQueue) || errors.Is(err, broker.ErrDenied) {
 				return dropped, nil // nothing was ever delayed, or this user may not access the delay queues

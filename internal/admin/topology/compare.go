@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/magne-actors/magne-actors/broker/amqp"
-	"github.com/magne-actors/magne-actors/internal/ladder"
+	"github.com/magne-actors/magne-actors/internal/delayqueue"
 )
 
 // State is the result of comparing a wanted object with the broker.
@@ -152,7 +152,7 @@ func binding(o Object, exists, known bool) Change {
 	case exists:
 		return Change{Object: o, State: Same}
 	case known && o.IsExit():
-		return Change{Object: o, State: Create, Why: fmt.Sprintf("without this binding, retries and delayed messages for queue %s end in %s", o.Name, ladder.UndeliveredQueue)}
+		return Change{Object: o, State: Create, Why: fmt.Sprintf("without this binding, retries and delayed messages for queue %s end in %s", o.Name, delayqueue.UndeliveredQueue)}
 	case known:
 		return Change{Object: o, State: Create}
 	}

@@ -19,9 +19,9 @@ type Permission struct {
 	For       string `json:"for"` // what this kind of user is for
 }
 
-// ladderExit is a regular expression for ladder.DeliverExchange, through which messages leave the
+// deliverExchange is a regular expression for delayqueue.DeliverExchange, through which messages leave the
 // delay queues.
-const ladderExit = `magne\.v1\.deliver`
+const deliverExchange = `magne\.v1\.deliver`
 
 // nothing is a regular expression that matches no name.
 const nothing = "^$"
@@ -36,11 +36,11 @@ const nothing = "^$"
 // to check that it exists.
 func Permissions(want []Object) []Permission {
 	var exchanges, queues, dead, entries []string
-	ladder := false
+	delays := false
 	for _, o := range want {
 		switch {
 		case strings.HasPrefix(o.Name, "magne.v1.delay.") || o.Exchange == "magne.v1.deliver":
-			ladder = true
+			delays = true
 		case o.Kind == KindExchange:
 			exchanges = append(exchanges, o.Name)
 		case o.Kind == KindQueue && strings.HasPrefix(o.Name, amqp.DeadExchange+"."):
@@ -54,9 +54,9 @@ func Permissions(want []Object) []Permission {
 			entries = append(entries, name)
 		}
 	}
-	delay := map[bool][]string{true: {`magne\.v1\.delay\.[0-6]`}}[ladder]
-	waiting := map[bool][]string{true: {`magne\.v1\.delay\.[0-6]\.[1-9a-f]`}}[ladder]
-	exit, bound := map[bool][]string{true: {ladderExit}}[ladder], map[bool][]string{true: queues}[ladder]
+	delay := map[bool][]string{true: {`magne\.v1\.delay\.[0-6]`}}[delays]
+	waiting := map[bool][]string{true: {`magne\.v1\.delay\.[0-6]\.[1-9a-f]`}}[delays]
+	exit, bound := map[bool][]string{true: {deliverExchange}}[delays], map[bool][]string{true: queues}[delays]
 	all := pattern([]string{`magne\.v1\..+`}, slices.Concat(userNames(exchanges), queues))
 	list := []Permission{
 		{"deployer", all, or(all, regexp.QuoteMeta("amq.default")), all, "topology plan and apply; run with declare: create or match"},

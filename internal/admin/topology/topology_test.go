@@ -49,7 +49,7 @@ func TestGolden(t *testing.T) {
 	})
 }
 
-// short leaves out what would make the ladder too long to read.
+// short leaves out most of the delay queues, which are too many to read.
 func short(o *topology.Object) bool {
 	return strings.HasPrefix(o.Name, "magne.v1.delay.") && !strings.HasSuffix(o.Name, ".6") && o.Name != "magne.v1.delay.0.1" || strings.HasPrefix(o.Exchange, "magne.v1.delay.")
 }
@@ -64,7 +64,7 @@ func objects(list []topology.Object) string {
 		}
 		args, _ := json.Marshal(o.Args)
 		if strings.HasPrefix(o.Name, "magne.v1.delay.") {
-			args = []byte("...") // the golden files of package ladder have them
+			args = []byte("...") // the golden files of package delayqueue have them
 		}
 		if o.Kind == topology.KindBinding {
 			fmt.Fprintf(&b, "binding %s -> %s key %q %v\n", o.Exchange, o.Name, o.Key, o.Pools)
@@ -73,7 +73,7 @@ func objects(list []topology.Object) string {
 		fmt.Fprintf(&b, "%s %s %s durable=%v %s %v as it is: %v\n", o.Kind, o.Name, o.Type, o.Durable, args, o.Pools, o.AsItIs)
 	}
 	if skipped > 0 {
-		fmt.Fprintf(&b, "and %d more of the ladder\n", skipped)
+		fmt.Fprintf(&b, "and %d more for delays\n", skipped)
 	}
 	return b.String()
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/config"
-	"github.com/magne-actors/magne-actors/internal/ladder"
+	"github.com/magne-actors/magne-actors/internal/delayqueue"
 	"github.com/magne-actors/magne-actors/task/codec"
 )
 
@@ -72,7 +72,7 @@ func (o *Object) Binding() broker.Binding {
 // IsExit reports whether the object is a binding that routes messages from the delay queues to their
 // destination queue.
 func (o *Object) IsExit() bool {
-	return o.Kind == KindBinding && o.Exchange == ladder.DeliverExchange
+	return o.Kind == KindBinding && o.Exchange == delayqueue.DeliverExchange
 }
 
 // Options select the parts of a configuration that [Of] includes.
@@ -83,7 +83,7 @@ type Options struct {
 	Delays Delays
 }
 
-// Delays says when a topology includes the delay queues (see package ladder).
+// Delays says when a topology includes the delay queues (see package delayqueue).
 type Delays uint8
 
 const (
@@ -154,7 +154,7 @@ func (w *objectSet) pool(p *config.Pool, delays Delays) error {
 	if delays == DelaysNever || delays == DelaysAsNeeded && !waits {
 		return nil
 	}
-	if err := ladder.Routable(q.Name); err != nil {
+	if err := delayqueue.Routable(q.Name); err != nil {
 		if delays == DelaysAsNeeded && !durable {
 			return nil // the pool's retries wait in memory instead
 		}
@@ -162,10 +162,10 @@ func (w *objectSet) pool(p *config.Pool, delays Delays) error {
 	}
 	// The runtime owns the delay queues, so their arguments must match even if the pool has declare:
 	// passive.
-	if err := w.topology(ladder.Topology(), p.Name, false); err != nil {
+	if err := w.topology(delayqueue.Topology(), p.Name, false); err != nil {
 		return err
 	}
-	return w.topology(ladder.Exit(q.Name), p.Name, asItIs)
+	return w.topology(delayqueue.Exit(q.Name), p.Name, asItIs)
 }
 
 // Waits reports whether a retry policy uses the broker's delay queues (waits), and whether it forbids

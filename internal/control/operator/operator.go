@@ -12,7 +12,7 @@ import (
 func Source(s *actors.System) control.Source {
 	src := control.Source{
 		Tree: s.Tree, Inspect: s.Inspect, Fleet: s.Fleet().Status, Tasks: func() []control.Task { return tasks(s) },
-		Operator: control.OperatorFunc(func(ctx context.Context, o control.Order) (control.Result, error) { return Do(ctx, s, o) }),
+		Operator: control.OperatorFunc(func(ctx context.Context, o control.Command) (control.Result, error) { return Do(ctx, s, o) }),
 	}
 	if jobs := s.Store(); jobs != nil {
 		src.Jobs = jobs
@@ -22,7 +22,7 @@ func Source(s *actors.System) control.Source {
 
 // Do applies an operator's command to a System. It returns control.ErrNotOffered for commands that
 // only the surrounding program can handle, such as reload.
-func Do(ctx context.Context, s *actors.System, o control.Order) (r control.Result, err error) {
+func Do(ctx context.Context, s *actors.System, o control.Command) (r control.Result, err error) {
 	switch o.Verb {
 	case "restart":
 		err = s.Restart(ctx, o.On)

@@ -61,7 +61,7 @@ func Flat(root *supervisor.Node) []*supervisor.Node {
 // process pool.
 func Slots(root *supervisor.Node, pool string) (slots []*supervisor.Node) {
 	for _, p := range Flat(root) {
-		if base, _ := control.CutCopy(p.ID); p.Kind != "pool" || p.ID != "pool:"+pool && base != "pool:"+pool {
+		if base, _ := control.CutReplica(p.ID); p.Kind != "pool" || p.ID != "pool:"+pool && base != "pool:"+pool {
 			continue
 		}
 		for _, n := range Flat(p) {
@@ -80,7 +80,7 @@ func FindAll(root *supervisor.Node, id string) []*supervisor.Node {
 		return []*supervisor.Node{n}
 	}
 	return slices.DeleteFunc(Flat(root), func(n *supervisor.Node) bool {
-		base, copied := control.CutCopy(n.ID)
+		base, copied := control.CutReplica(n.ID)
 		return copied == 0 || base != id
 	})
 }

@@ -168,7 +168,7 @@ func outdated(c *supervisor.Consumer) bool {
 
 // session returns the broker connection node that n uses. Each replica has its own.
 func (w *why) session(n *supervisor.Node) *supervisor.Node {
-	if _, number := control.CutCopy(n.ID); number > 0 {
+	if _, number := control.CutReplica(n.ID); number > 0 {
 		return Find(w.root, control.At("broker", number))
 	}
 	return Find(w.root, "broker")

@@ -10,10 +10,10 @@ import (
 	"github.com/magne-actors/magne-actors/internal/control"
 )
 
-// AddCopy merges the status of the replica with the given number into all. A pool that is stopped,
+// AddReplica merges the status of the replica with the given number into all. A pool that is stopped,
 // stuck or paused in any replica is reported as such. Otherwise its condition is computed from the
 // totals.
-func AddCopy(all *control.Work, number int, one control.Work, now time.Time) {
+func AddReplica(all *control.Work, number int, one control.Work, now time.Time) {
 	all.Connected, all.Asked = cmp.Or(all.Connected, one.Connected), cmp.Or(all.Asked, one.Asked)
 	for _, trouble := range one.Troubles {
 		all.Troubles = append(all.Troubles, fmt.Sprintf("copy/%d: %s", number, trouble))

@@ -264,7 +264,7 @@ func TestTheHourOutlivesAReload(t *testing.T) {
 	}
 }
 
-func TestCopiesAreOnePool(t *testing.T) {
+func TestReplicasAreOnePool(t *testing.T) {
 	var all control.Work
 	for i, c := range []struct {
 		each func(*day)
@@ -275,7 +275,7 @@ func TestCopiesAreOnePool(t *testing.T) {
 		{hangs(time.Second), "Stuck. Nothing has finished for 5 minutes. This applies to only some replicas."},
 		{steady, "Stuck. Nothing has finished for 5 minutes. This applies to only some replicas."},
 	} {
-		health.AddCopy(&all, i+1, live(5, c.each).Work, noon)
+		health.AddReplica(&all, i+1, live(5, c.each).Work, noon)
 		if got := all.Pools[0].Says(); got != c.want || len(all.Pools) != 1 {
 			t.Errorf("%d copies: got %q of %d pools, want %q of one", i+1, got, len(all.Pools), c.want)
 		}

@@ -19,8 +19,8 @@ func ExampleMerge() {
 		{ID: "copy/2", Kind: "copy", State: "up"},
 	}}
 	multiproc.Merge(root, []multiproc.Part{
-		{Copy: 1, Tree: multiproc.Relabel(tree(), 1)},
-		{Copy: 2, Tree: multiproc.Relabel(tree(), 2)},
+		{Replica: 1, Tree: multiproc.Relabel(tree(), 1)},
+		{Replica: 2, Tree: multiproc.Relabel(tree(), 2)},
 	})
 	var show func(n *supervisor.Node, indent string)
 	show = func(n *supervisor.Node, indent string) {

@@ -28,14 +28,14 @@ var ErrAborted = errors.New("replicas: forced shutdown")
 
 // ExitError reports that a replica has exited for a reason that a restart would not fix.
 type ExitError struct {
-	Copy    int
+	Replica int
 	Code    int
 	Message string // the replica's error message, without the program name
 	Hint    string // the replica's advice on what to do; may be empty
 }
 
 // Error returns the replica's number and error message.
-func (e *ExitError) Error() string { return fmt.Sprintf("replica %d: %s", e.Copy, e.Message) }
+func (e *ExitError) Error() string { return fmt.Sprintf("replica %d: %s", e.Replica, e.Message) }
 
 // Options configure a Group. N, Command, Environ, Dir and Host are required; all other fields have
 // defaults.
@@ -54,8 +54,8 @@ type Options struct {
 	Burst bool
 
 	Root supervisor.Spec // the root supervisor's settings
-	// Copies sets the restart intensity, period and backoff for the replicas.
-	Copies supervisor.Spec
+	// Replicas sets the restart intensity, period and backoff for the replicas.
+	Replicas supervisor.Spec
 	// Before and After are additional children of the root supervisor. Those in Before start before
 	// the replicas, and those in After start after them.
 	Before, After []supervisor.Child
@@ -106,13 +106,13 @@ func New(o Options) (*Group, error) {
 
 // children returns the children of the root supervisor.
 func (g *Group) children() []supervisor.Child {
-	spec := g.o.Copies
+	spec := g.o.Replicas
 	spec.Strategy, spec.Parallel, spec.OnExhausted = supervisor.OneForOne, true, supervisor.Escalate
 	all := supervisor.Child{ID: "copies", Kind: "sup", Supervisor: &spec}
 	all.Inspect = func(n *supervisor.Node) { n.Warnings = g.warnings(time.Now()) }
 	for _, m := range g.replicas {
 		all.Children = append(all.Children, supervisor.Child{
-			ID: m.id, Kind: kindCopy, Producer: supervisor.Service(g.log, m.run), Inspect: m.inspect,
+			ID: m.id, Kind: kindReplica, Producer: supervisor.Service(g.log, m.run), Inspect: m.inspect,
 			Shutdown: g.o.Grace + 2*abortTimeout,
 		})
 	}

@@ -75,9 +75,9 @@ func begin(t *testing.T, n int, role string, change func(*multiproc.Options)) *r
 	}
 	o := multiproc.Options{
 		N: n, Command: []string{program}, Dir: dir.Path, Host: host, Events: new(control.Events), Logger: logger,
-		Environ: append(os.Environ(), roleVariable+"="+role, "COPIES_TEST_DIR="+dir.Path),
-		Root:    supervisor.Spec{Strategy: supervisor.RestForOne, Intensity: 1, Period: time.Minute},
-		Copies:  supervisor.Spec{Intensity: 3, Period: time.Minute, Backoff: supervisor.Backoff{Initial: 10 * time.Millisecond}},
+		Environ:  append(os.Environ(), roleVariable+"="+role, "COPIES_TEST_DIR="+dir.Path),
+		Root:     supervisor.Spec{Strategy: supervisor.RestForOne, Intensity: 1, Period: time.Minute},
+		Replicas: supervisor.Spec{Intensity: 3, Period: time.Minute, Backoff: supervisor.Backoff{Initial: 10 * time.Millisecond}},
 	}
 	if change != nil {
 		change(&o)
@@ -141,7 +141,7 @@ func (r *running) do(order string) error {
 	defer cancel()
 	w := append(strings.Fields(order), "", "")
 	n, _ := strconv.Atoi(w[2])
-	_, err := r.Do(ctx, control.Order{Verb: w[0], On: w[1], Workers: n, Signal: w[2]})
+	_, err := r.Do(ctx, control.Command{Verb: w[0], On: w[1], Workers: n, Signal: w[2]})
 	return err
 }
 
@@ -159,7 +159,7 @@ func find(n *supervisor.Node, id string) *supervisor.Node {
 	return nil
 }
 
-func TestCopiesAreOneInstance(t *testing.T) {
+func TestReplicasAreOneInstance(t *testing.T) {
 	r := begin(t, 3, "good", nil).up()
 	got := tree(r.Tree())
 	one := "[copy/%d up [root@%d up [broker@%d connected] [router:p@%d consuming] [p/1@%d up]]]"
@@ -221,7 +221,7 @@ func TestCopiesAreOneInstance(t *testing.T) {
 	}
 }
 
-func TestOperationsGoToCopies(t *testing.T) {
+func TestOperationsGoToReplicas(t *testing.T) {
 	r := begin(t, 3, "good", nil).up()
 	ctx, cancel := context.WithTimeout(context.Background(), testenv.Timeout)
 	defer cancel()
@@ -255,12 +255,12 @@ func TestOperationsGoToCopies(t *testing.T) {
 		t.Errorf("restart p/1: %v", err)
 	}
 	for id, want := range map[string]string{"p#1": "3 <nil>", "p#1@2": "1 <nil>", "odd@2": "1 <nil>", "p#2@1": "0 no such child"} {
-		c, err := r.Do(ctx, control.Order{Verb: "cancel", On: id})
+		c, err := r.Do(ctx, control.Command{Verb: "cancel", On: id})
 		if got := fmt.Sprint(c.Cancelled, " ", err); got != want {
 			t.Errorf("cancel %s: got %s, want %s", id, got, want)
 		}
 	}
-	list, err := r.Do(ctx, control.Order{Verb: "reload"})
+	list, err := r.Do(ctx, control.Command{Verb: "reload"})
 	if got := fmt.Sprint(list.Changes, err); got != "[{p scale [] 1 -> 2}] <nil>" {
 		t.Errorf("reload: %s", got)
 	}
@@ -278,7 +278,7 @@ func TestOperationsGoToCopies(t *testing.T) {
 	}
 }
 
-func TestACopyThatDiesIsStartedAgain(t *testing.T) {
+func TestAReplicaThatDiesIsStartedAgain(t *testing.T) {
 	r := begin(t, 2, "good", nil).up()
 	if err := errors.Join(r.do("scale p 7"), r.do("pause p@1")); err != nil {
 		t.Fatal(err)
@@ -314,7 +314,7 @@ func TestACopyThatDiesIsStartedAgain(t *testing.T) {
 	})
 }
 
-func TestACopyThatHangsIsShownAsStale(t *testing.T) {
+func TestAReplicaThatHangsIsShownAsStale(t *testing.T) {
 	r := begin(t, 2, "good", nil).up()
 	r.Tree()
 	if err := r.do("signal copy/2 STOP"); err != nil {
@@ -363,7 +363,7 @@ func TestWhatARestartDoesNotChange(t *testing.T) {
 }
 
 func TestGivingUpAgainAndAgain(t *testing.T) {
-	r := begin(t, 1, "exit 70", func(o *multiproc.Options) { o.Copies.Intensity, o.Copies.Period = 3, time.Second })
+	r := begin(t, 1, "exit 70", func(o *multiproc.Options) { o.Replicas.Intensity, o.Replicas.Period = 3, time.Second })
 	err := r.end()
 	_, exhausted := errors.AsType[*supervisor.ExhaustedError](err)
 	if exit, ok := errors.AsType[*multiproc.ExitError](err); !exhausted && (!ok || exit.Code != 70) {
@@ -371,14 +371,14 @@ func TestGivingUpAgainAndAgain(t *testing.T) {
 	}
 }
 
-func TestBurstEndsWithTheLastCopy(t *testing.T) {
+func TestBurstEndsWithTheLastReplica(t *testing.T) {
 	r := begin(t, 3, "exit 0", func(o *multiproc.Options) { o.Burst = true })
 	if err := r.end(); err != nil {
 		t.Errorf("got %v", err)
 	}
 }
 
-func TestStubbornCopiesAreKilled(t *testing.T) {
+func TestStubbornReplicasAreKilled(t *testing.T) {
 	r := begin(t, 2, "stubborn", func(o *multiproc.Options) { o.Grace = 50 * time.Millisecond }).up()
 	r.stop()
 	if err := r.end(); err == nil || !strings.Contains(err.Error(), "copy/1 did not shut down gracefully: killed by the supervisor") || !strings.Contains(err.Error(), "copy/2") {

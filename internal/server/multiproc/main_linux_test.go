@@ -87,7 +87,7 @@ func sourceOf(number int, events *control.Events) control.Source {
 			{ID: "p/1", Kind: "worker", State: "up"},
 		}}
 	}
-	do := func(_ context.Context, o control.Order) (r control.Result, err error) {
+	do := func(_ context.Context, o control.Command) (r control.Result, err error) {
 		switch {
 		case o.Verb == "reload":
 			r.Changes = []control.Change{{Pool: "p", Action: "scale", Text: "1 -> 2"}}

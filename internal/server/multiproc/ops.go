@@ -14,8 +14,8 @@ import (
 // Do implements control.Operator. The verbs in the switch get special handling. Any other command is
 // for a pool: it goes to every replica, or to one if the name ends in its number, and is replayed
 // when a replica restarts.
-func (g *Group) Do(ctx context.Context, o control.Order) (r control.Result, err error) {
-	base, number := control.CutCopy(o.On)
+func (g *Group) Do(ctx context.Context, o control.Command) (r control.Result, err error) {
+	base, number := control.CutReplica(o.On)
 	m, of := g.replica(number), o
 	of.On = base
 	switch o.Verb {
@@ -57,7 +57,7 @@ func (g *Group) Do(ctx context.Context, o control.Order) (r control.Result, err 
 
 // restart restarts a node of the parent process. A pool is restarted in every replica. A worker,
 // whose id has a slash, must be named with its replica.
-func (g *Group) restart(ctx context.Context, o control.Order) error {
+func (g *Group) restart(ctx context.Context, o control.Command) error {
 	if err := g.system.Restart(ctx, o.On); !errors.Is(err, supervisor.ErrNotFound) || strings.Contains(o.On, "/") {
 		return err
 	}
@@ -65,16 +65,16 @@ func (g *Group) restart(ctx context.Context, o control.Order) error {
 }
 
 // do sends a command to the replica and translates its error.
-func (m *replica) do(ctx context.Context, o control.Order) error {
+func (m *replica) do(ctx context.Context, o control.Command) error {
 	_, err := m.client.Do(ctx, o)
 	return translate(err)
 }
 
 // cancel cancels the running tasks with an id, and returns how many.
-func (g *Group) cancel(ctx context.Context, o control.Order) (int, error) {
-	base, number := control.CutCopy(o.On)
+func (g *Group) cancel(ctx context.Context, o control.Command) (int, error) {
+	base, number := control.CutReplica(o.On)
 	if m := g.replica(number); m != nil {
-		r, err := m.client.Do(ctx, control.Order{Verb: o.Verb, On: base})
+		r, err := m.client.Do(ctx, control.Command{Verb: o.Verb, On: base})
 		if err == nil && r.Cancelled > 0 || !errors.Is(err, control.ErrNotFound) && err != nil {
 			return r.Cancelled, err
 		}
@@ -93,7 +93,7 @@ func (g *Group) cancel(ctx context.Context, o control.Order) (int, error) {
 
 // controlProcess carries out a command on a replica's process: "signal" signals it, "kill" kills it
 // and its children, and "recycle" replaces it after its running tasks have finished.
-func (g *Group) controlProcess(ctx context.Context, o control.Order) error {
+func (g *Group) controlProcess(ctx context.Context, o control.Command) error {
 	i := slices.IndexFunc(g.replicas, func(m *replica) bool { return m.id == o.On })
 	if i < 0 {
 		return fmt.Errorf("%s: %w", o.On, supervisor.ErrNotFound)

@@ -15,25 +15,25 @@ import (
 // be replayed after a restart. It keeps the latest command of each verb.
 type overrides struct {
 	mu  sync.Mutex
-	all map[string][]control.Order // by pool
+	all map[string][]control.Command // by pool
 }
 
 // note stores a command, replacing the previous one with the same verb.
-func (s *overrides) note(o control.Order) {
-	s.forget(o.On, func(old control.Order) bool { return old.Verb == o.Verb || old.Verb == "pause" && o.Verb == "resume" })
+func (s *overrides) note(o control.Command) {
+	s.forget(o.On, func(old control.Command) bool { return old.Verb == o.Verb || old.Verb == "pause" && o.Verb == "resume" })
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch o.Verb {
 	case "resume": // nothing to store, because a new process starts unpaused
 	case "pause": // replay it first, because the pool takes jobs until it is paused
-		s.all[o.On] = slices.Concat([]control.Order{o}, s.all[o.On])
+		s.all[o.On] = slices.Concat([]control.Command{o}, s.all[o.On])
 	default:
-		s.all[o.On] = slices.Concat(s.all[o.On], []control.Order{o})
+		s.all[o.On] = slices.Concat(s.all[o.On], []control.Command{o})
 	}
 }
 
 // forget removes the pool's commands for which over returns true.
-func (s *overrides) forget(pool string, over func(control.Order) bool) {
+func (s *overrides) forget(pool string, over func(control.Command) bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if left := slices.DeleteFunc(slices.Clone(s.all[pool]), over); len(left) > 0 {
@@ -46,7 +46,7 @@ func (s *overrides) forget(pool string, over func(control.Order) bool) {
 // reloaded forgets the commands that a reload has superseded. A paused pool stays paused.
 func (s *overrides) reloaded(changes []control.Change) {
 	for _, c := range changes {
-		s.forget(c.Pool, func(o control.Order) bool {
+		s.forget(c.Pool, func(o control.Command) bool {
 			switch c.Action {
 			case "remove":
 				return true
@@ -72,7 +72,7 @@ func (m *replica) replay(ctx context.Context) error {
 		err := translate(errors.Join(errs...))
 		switch {
 		case errors.Is(err, supervisor.ErrNotFound): // the pool is no longer configured
-			m.overrides.forget(pool, func(control.Order) bool { return true })
+			m.overrides.forget(pool, func(control.Command) bool { return true })
 		case err != nil:
 			return err
 		default:

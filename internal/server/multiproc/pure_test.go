@@ -202,7 +202,7 @@ func above(states ...string) *supervisor.Node {
 func TestMergeShowsWhatDoesNotAnswer(t *testing.T) {
 	one := multiproc.Relabel(&supervisor.Node{ID: "root", State: "up"}, 1)
 	three := multiproc.Relabel(&supervisor.Node{ID: "root", State: "up"}, 3)
-	root := multiproc.Merge(above("up", "backoff", "up"), []multiproc.Part{{Copy: 1, Tree: one}, {Copy: 2}, {Copy: 3, Tree: three, Age: 3 * time.Second}})
+	root := multiproc.Merge(above("up", "backoff", "up"), []multiproc.Part{{Replica: 1, Tree: one}, {Replica: 2}, {Replica: 3, Tree: three, Age: 3 * time.Second}})
 	if got, want := tree(root), "root up [copy/1 up [root@1 up]] [copy/2 backoff] [copy/3 stale [root@3 up]]"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
@@ -244,7 +244,7 @@ func TestChangesAreSaidOnce(t *testing.T) {
 	}
 }
 
-func TestErrorsOfCopies(t *testing.T) {
+func TestErrorsOfReplicas(t *testing.T) {
 	boom := errors.New("boom")
 	for _, c := range []struct {
 		errs []error

@@ -11,7 +11,7 @@ import (
 
 // compare sends a "reload" or "diff" command to all replicas, and returns the changes that they
 // report. Only one reload runs at a time.
-func (g *Group) compare(ctx context.Context, o control.Order) ([]control.Change, error) {
+func (g *Group) compare(ctx context.Context, o control.Command) ([]control.Change, error) {
 	if o.Verb == "reload" {
 		select {
 		case g.reloading <- struct{}{}:

@@ -44,7 +44,7 @@ type replica struct {
 }
 
 func newReplica(g *Group, number int) *replica {
-	m := &replica{g: g, number: number, id: nodeID(number), overrides: overrides{all: map[string][]control.Order{}}}
+	m := &replica{g: g, number: number, id: nodeID(number), overrides: overrides{all: map[string][]control.Command{}}}
 	m.client = control.Client{Socket: socketPath(g.o.Dir, number)}
 	m.exits.Store(new([]osproc.Exit))
 	return m
@@ -175,7 +175,7 @@ func (m *replica) handleExit(ctx context.Context, exit osproc.Exit) error {
 		<-ctx.Done()
 		return nil
 	}
-	spec := &m.g.o.Copies
+	spec := &m.g.o.Replicas
 	m.gaveUp = countGaveUp(m.gaveUp, exit, sinceGaveUp*spec.Period)
 	err := fmt.Errorf("%s: %s", m.id, exit)
 	if message != "" {
@@ -187,7 +187,7 @@ func (m *replica) handleExit(ctx context.Context, exit osproc.Exit) error {
 		if message == "" {
 			message = exit.String()
 		}
-		m.g.fail(&ExitError{Copy: m.number, Code: exit.Code, Message: message, Hint: hint})
+		m.g.fail(&ExitError{Replica: m.number, Code: exit.Code, Message: message, Hint: hint})
 		<-ctx.Done()
 		return nil
 	case pause:

@@ -37,7 +37,7 @@ func (m *replica) fetchTree(ctx context.Context) (*supervisor.Node, error) {
 
 // part returns the replica's current tree, or the cached tree if the replica does not respond.
 func (m *replica) part(ctx context.Context) (Part, error) {
-	part := Part{Copy: m.number}
+	part := Part{Replica: m.number}
 	if m.proc.Load() == nil {
 		return part, nil
 	}
@@ -86,7 +86,7 @@ func (g *Group) measure(root *supervisor.Node) {
 // Inspect returns the subtree with the given id in full detail, or nil if there is none. It blocks
 // for at most two seconds.
 func (g *Group) Inspect(id string) *supervisor.Node {
-	base, number := control.CutCopy(id)
+	base, number := control.CutReplica(id)
 	if m := g.replica(number); m != nil {
 		ctx, cancel := context.WithTimeout(context.Background(), 3*snapshotTimeout)
 		defer cancel()
@@ -99,7 +99,7 @@ func (g *Group) Inspect(id string) *supervisor.Node {
 	if n != nil && n.Kind == "root" {
 		g.measure(n)
 	}
-	if n != nil && len(n.Children) == 0 && n.Kind != kindCopy {
+	if n != nil && len(n.Children) == 0 && n.Kind != kindReplica {
 		return n
 	}
 	return Merge(n, g.parts())
@@ -199,7 +199,7 @@ func (g *Group) Work() control.Work {
 		if a.err != nil {
 			a.value = control.Work{Troubles: []string{"it does not answer"}}
 		}
-		health.AddCopy(&all, a.number, a.value, time.Now())
+		health.AddReplica(&all, a.number, a.value, time.Now())
 	}
 	all.Warnings = append(all.Warnings, g.warnings(time.Now())...)
 	return all

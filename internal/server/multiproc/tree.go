@@ -24,9 +24,9 @@ func Relabel(n *supervisor.Node, number int) *supervisor.Node {
 
 // Part is the supervision tree of one replica.
 type Part struct {
-	Copy int
-	Tree *supervisor.Node // already passed through Relabel; nil if the replica has not responded yet
-	Age  time.Duration    // the age of a cached Tree; 0 if Tree is current
+	Replica int
+	Tree    *supervisor.Node // already passed through Relabel; nil if the replica has not responded yet
+	Age     time.Duration    // the age of a cached Tree; 0 if Tree is current
 }
 
 // Stale is the state of a replica that does not respond, and whose cached tree is shown instead.
@@ -40,7 +40,7 @@ func Merge(root *supervisor.Node, parts []Part) *supervisor.Node {
 	}
 	byID := make(map[string]*Part, len(parts))
 	for i := range parts {
-		byID[nodeID(parts[i].Copy)] = &parts[i]
+		byID[nodeID(parts[i].Replica)] = &parts[i]
 	}
 	var walk func(n *supervisor.Node)
 	walk = func(n *supervisor.Node) {
@@ -48,7 +48,7 @@ func Merge(root *supervisor.Node, parts []Part) *supervisor.Node {
 			walk(c)
 		}
 		p := byID[n.ID]
-		if p == nil || n.Kind != kindCopy || p.Tree == nil {
+		if p == nil || n.Kind != kindReplica || p.Tree == nil {
 			return
 		}
 		n.Children = []*supervisor.Node{p.Tree}
@@ -63,7 +63,7 @@ func Merge(root *supervisor.Node, parts []Part) *supervisor.Node {
 	return root
 }
 
-const kindCopy = "copy"
+const kindReplica = "copy"
 
 func nodeID(number int) string { return fmt.Sprintf("copy/%d", number) }
 
@@ -87,11 +87,11 @@ func Started(tree *supervisor.Node) bool {
 
 // Summary describes the merged tree in one line: "3/3 replicas, 24/24 workers ready, 7 in flight".
 func Summary(root *supervisor.Node) string {
-	var copies, up, workers, ready, flights int64
+	var replicas, up, workers, ready, flights int64
 	visit(root, func(n *supervisor.Node) {
 		switch n.Kind {
-		case kindCopy:
-			copies++
+		case kindReplica:
+			replicas++
 			up += truth(n.State == "up")
 		case "worker", "slot":
 			workers++
@@ -102,7 +102,7 @@ func Summary(root *supervisor.Node) string {
 			}
 		}
 	})
-	return fmt.Sprintf("%d/%d replicas, %d/%d workers ready, %d in flight", up, copies, ready, workers, flights)
+	return fmt.Sprintf("%d/%d replicas, %d/%d workers ready, %d in flight", up, replicas, ready, workers, flights)
 }
 
 func truth(b bool) int64 {

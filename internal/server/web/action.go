@@ -97,7 +97,7 @@ func outcome(did string, n, meant int, all string, err error) (string, error) {
 
 // order sends an operator command to the instance, once for each target in the form.
 func (p *Page) order(_ http.ResponseWriter, r *http.Request) (string, error) {
-	o := control.Order{Verb: r.PostFormValue("verb")}
+	o := control.Command{Verb: r.PostFormValue("verb")}
 	o.Workers, _ = strconv.Atoi(r.PostFormValue("workers"))
 	done, offered := map[string]string{
 		"pause":   "The pool is paused.",

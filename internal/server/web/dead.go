@@ -164,7 +164,7 @@ func (read *deadSnapshot) keep(d *broker.Delivery, l *dlq.Letter, withBody bool)
 		body := plainBody(d)
 		kept.Body, kept.Cut = clip(keptBody, string(body)), len(body) > keptBody
 	}
-	read.bytes += len(kept.Body) + len(l.Traceback) + len(l.Autopsy) + len(l.Error) + rest
+	read.bytes += len(kept.Body) + len(l.Traceback) + len(l.CrashReport) + len(l.Error) + rest
 	return kept
 }
 

@@ -12,8 +12,8 @@ import (
 
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/internal/admin/messages"
+	"github.com/magne-actors/magne-actors/internal/delayqueue"
 	"github.com/magne-actors/magne-actors/internal/dlq"
-	"github.com/magne-actors/magne-actors/internal/ladder"
 	"github.com/magne-actors/magne-actors/internal/server/health"
 )
 
@@ -153,7 +153,7 @@ func (p *Page) reschedule(w http.ResponseWriter, r *http.Request) (string, error
 		return "", errors.New("that is not a valid time: enter a day, an hour and a minute")
 	case due.Before(now):
 		return "", errors.New("that time is in the past: choose a later one, or “Start now”")
-	case due.Sub(now) > ladder.MaxDelay:
+	case due.Sub(now) > delayqueue.MaxDelay:
 		return "", errors.New("a task can wait for 366 days at most")
 	}
 	return p.changeDelayed(w, r, "Rescheduled", func(tasks []messages.DelayedJob) (int, error) {

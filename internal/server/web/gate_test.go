@@ -13,7 +13,7 @@ import (
 
 func TestGate(t *testing.T) {
 	s := newShop()
-	s.Options.Source.Operator = control.OperatorFunc(func(context.Context, control.Order) (control.Result, error) { return control.Result{}, nil })
+	s.Options.Source.Operator = control.OperatorFunc(func(context.Context, control.Command) (control.Result, error) { return control.Result{}, nil })
 	h := (&Gate{Address: "localhost:1", Hosts: []string{"Queues.example"}, Token: "change", ReadToken: "look"}).Before(s.page(t))
 	signedIn := func(token string) string {
 		set := ask(h, "POST sign-in token="+token, "Origin", "https://localhost").Header().Get("Set-Cookie")

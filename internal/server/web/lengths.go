@@ -9,7 +9,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/internal/control"
-	"github.com/magne-actors/magne-actors/internal/ladder"
+	"github.com/magne-actors/magne-actors/internal/delayqueue"
 	"github.com/magne-actors/magne-actors/internal/server/health"
 )
 
@@ -30,10 +30,10 @@ type lengths struct {
 func newLengths(o health.ProberOptions) *lengths {
 	l, dial := &lengths{}, o.Dial
 	l.last.Store(&counts{})
-	o.Queues = func() []string { return append(ladder.DelayQueues(), *l.dead.Load()...) }
+	o.Queues = func() []string { return append(delayqueue.DelayQueues(), *l.dead.Load()...) }
 	o.Dial = func(ctx context.Context) (health.Asker, error) {
 		a, err := dial(ctx)
-		return &delayQueueAsker{Asker: a, queues: append(ladder.DelayQueues(), ladder.UndeliveredQueue)}, err
+		return &delayQueueAsker{Asker: a, queues: append(delayqueue.DelayQueues(), delayqueue.UndeliveredQueue)}, err
 	}
 	l.prober = health.NewProber(o)
 	return l
@@ -58,7 +58,7 @@ func (l *lengths) of(ctx context.Context, pools []control.PoolWork, taken bool) 
 	for _, name := range dead {
 		c.Dead += int64(c.queues[name].Ready)
 	}
-	for _, name := range ladder.DelayQueues() {
+	for _, name := range delayqueue.DelayQueues() {
 		c.Delayed += int64(c.queues[name].Ready)
 	}
 	l.last.Store(&c)
@@ -101,7 +101,7 @@ func deadQueues(pools []control.PoolWork) (all []deadQueue) {
 			all = append(all, deadQueue{deadQueueOf(p), p.Pool, p.Queue})
 		}
 	}
-	return append(all, deadQueue{Name: ladder.UndeliveredQueue})
+	return append(all, deadQueue{Name: delayqueue.UndeliveredQueue})
 }
 
 // deadQueueOf returns the name of a pool's dead-letter queue. Dramatiq pools use their own naming

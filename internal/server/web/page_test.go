@@ -184,7 +184,7 @@ func TestBodiesAreKeptFromWhoMayNotSeeThem(t *testing.T) {
 
 func TestFormsThatAreRefused(t *testing.T) {
 	s := newShop()
-	s.Options.Source.Operator = control.OperatorFunc(func(context.Context, control.Order) (control.Result, error) {
+	s.Options.Source.Operator = control.OperatorFunc(func(context.Context, control.Command) (control.Result, error) {
 		return control.Result{}, errors.New("it was given up")
 	})
 	p := read(s.page(t))

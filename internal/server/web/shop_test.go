@@ -17,9 +17,9 @@ import (
 	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/internal/admin/messages"
 	"github.com/magne-actors/magne-actors/internal/control"
+	"github.com/magne-actors/magne-actors/internal/delayqueue"
 	"github.com/magne-actors/magne-actors/internal/dlq"
 	"github.com/magne-actors/magne-actors/internal/fleet"
-	"github.com/magne-actors/magne-actors/internal/ladder"
 	"github.com/magne-actors/magne-actors/internal/server/health"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
@@ -192,7 +192,7 @@ func (s *shop) Queue(_ context.Context, name string) (q health.Queue, _ error) {
 			q.Ready += f.n
 		}
 	}
-	if name == ladder.DelayQueues()[0] {
+	if name == delayqueue.DelayQueues()[0] {
 		q.Ready = 29
 	}
 	return q, nil

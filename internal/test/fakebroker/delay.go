@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/broker"
-	"github.com/magne-actors/magne-actors/internal/ladder"
+	"github.com/magne-actors/magne-actors/internal/delayqueue"
 )
 
 // Apply creates the topology's queues and ignores its exchanges and bindings. The fake simulates the
@@ -35,12 +35,12 @@ func (b *Broker) Delayed() int {
 // delay and returns true. The message arrives as RabbitMQ would dead-letter it: from the delivery
 // exchange, with its original routing key and with the x-death headers of an expired message.
 func (b *Broker) delay(p *broker.Publication) (ok bool) {
-	after, queue, isKey := ladder.Parse(p.RoutingKey)
-	if !isKey || !strings.HasPrefix(p.Exchange, strings.TrimSuffix(ladder.DelayExchange(0), "0")) {
+	after, queue, isKey := delayqueue.Parse(p.RoutingKey)
+	if !isKey || !strings.HasPrefix(p.Exchange, strings.TrimSuffix(delayqueue.DelayExchange(0), "0")) {
 		return false
 	}
 	m := &message{pub: *p}
-	m.pub.Exchange = ladder.DeliverExchange
+	m.pub.Exchange = delayqueue.DeliverExchange
 	if after > 0 {
 		m.pub.Headers = maps.Clone(p.Headers)
 		if m.pub.Headers == nil {

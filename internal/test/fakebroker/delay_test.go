@@ -6,11 +6,11 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/broker"
-	"github.com/magne-actors/magne-actors/internal/ladder"
+	"github.com/magne-actors/magne-actors/internal/delayqueue"
 	"github.com/magne-actors/magne-actors/internal/test/fakebroker"
 )
 
-// TestDelay: the ladder takes as long as it says and adds what dead-lettering adds.
+// TestDelay: a delayed message arrives after its delay, with what dead-lettering adds.
 func TestDelay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := fakebroker.New()
@@ -18,7 +18,7 @@ func TestDelay(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := s.Apply(t.Context(), ladder.Topology()); err != nil {
+		if err := s.Apply(t.Context(), delayqueue.Topology()); err != nil {
 			t.Fatal(err)
 		}
 		c, err := s.Consume(t.Context(), broker.Source{Queue: broker.Queue{Name: "work"}, Credit: 10})
@@ -28,7 +28,7 @@ func TestDelay(t *testing.T) {
 		begin := time.Now()
 		for _, delay := range []time.Duration{time.Hour, 0, time.Minute} {
 			p := &broker.Publication{Body: []byte(delay.String())}
-			p.Exchange, p.RoutingKey = ladder.Route(delay, "work")
+			p.Exchange, p.RoutingKey = delayqueue.Route(delay, "work")
 			if err := broker.PublishAndWait(t.Context(), s, p); err != nil {
 				t.Fatal(err)
 			}
@@ -41,7 +41,7 @@ func TestDelay(t *testing.T) {
 		}
 		for _, want := range []time.Duration{0, time.Minute, time.Hour} {
 			d := <-c.Deliveries()
-			if string(d.Body) != want.String() || time.Since(begin) != want || d.Exchange != ladder.DeliverExchange {
+			if string(d.Body) != want.String() || time.Since(begin) != want || d.Exchange != delayqueue.DeliverExchange {
 				t.Errorf("got %s from %s after %v, want %v", d.Body, d.Exchange, time.Since(begin), want)
 			}
 			if (d.Headers["x-death"] != nil) != (want > 0) {

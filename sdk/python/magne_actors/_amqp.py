@@ -19,7 +19,7 @@ from typing import Any, Deque, Dict, List, Optional, Sequence, Set, Union
 
 import pika
 
-from . import _ladder
+from . import _delay_queues
 from ._connection import REPLIES, Confirm, Connection, Lost, Pending, Refused
 from ._connection_pool import WINDOW, AsyncPool, BlockingPool, Pool
 from ._frames import Properties, Publication
@@ -201,8 +201,8 @@ class _Batch:
         options = message.job.options
         exchange, key = self.publisher.exchange, options.queue
         if message.delay:
-            exchange, key = _ladder.route(max(options.due_in(), 0.001), options.queue)
-            message.properties.priority = _ladder.priority(options.priority, connection.server())
+            exchange, key = _delay_queues.route(max(options.due_in(), 0.001), options.queue)
+            message.properties.priority = _delay_queues.priority(options.priority, connection.server())
         message.published_at = time.monotonic()
         return Publication(exchange, key, message.job.body, message.properties)
 
@@ -251,7 +251,7 @@ class _Batch:
                     self._fail(message, e)
 
     async def _declare(self, connection: Connection) -> None:
-        await connection.request(_ladder.declare, max(self.deadline, time.monotonic() + _DECLARE_TIMEOUT))
+        await connection.request(_delay_queues.declare, max(self.deadline, time.monotonic() + _DECLARE_TIMEOUT))
         self.publisher.declared_at = time.monotonic()
         self.publisher.bound.clear()
 
@@ -269,9 +269,9 @@ class _Batch:
 
         if await code_of("queue_declare", queue=queue, passive=True) == 404:
             raise NoQueue(queue)
-        if await code_of("queue_bind", **_ladder.exit(queue)) == 404:
+        if await code_of("queue_bind", **_delay_queues.exit(queue)) == 404:
             await self._declare(connection)
-            if await code_of("queue_bind", **_ladder.exit(queue)) == 404:
+            if await code_of("queue_bind", **_delay_queues.exit(queue)) == 404:
                 raise NoQueue(queue)
         self.publisher.bound.add(queue)
 

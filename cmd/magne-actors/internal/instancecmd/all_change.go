@@ -18,9 +18,9 @@ const poolsHint = "magne-actors tree --all lists the pools and nodes"
 
 // poolOfAll returns the --all implementation of a pool command. keep is nil for a command without
 // --keep.
-func poolOfAll(order poolOrder, keep *expiryFlags) forAll {
+func poolOfAll(parse poolCommand, keep *expiryFlags) forAll {
 	return func(ctx context.Context, l *runner, c *fleet.Client, args []string) error {
-		o, done, text, err := order(args[1:])
+		o, done, text, err := parse(args[1:])
 		if err != nil {
 			return err
 		}

@@ -33,7 +33,7 @@ func NewCancelCmd(e *term.Env) *cobra.Command {
 	}
 	newRunner(e, cmd, func(ctx context.Context, l *runner, args []string) error {
 		id := args[0]
-		r, err := l.client.Do(ctx, control.Order{Verb: "cancel", On: id})
+		r, err := l.client.Do(ctx, control.Command{Verb: "cancel", On: id})
 		switch {
 		case errors.Is(err, control.ErrNotFound), err == nil && r.Cancelled == 0:
 			return exit.UsageError(errors.New("no running task has the id "+display.Printable(id)), "magne-actors tasks lists the running tasks; use --all for a task that is queued or on another instance")

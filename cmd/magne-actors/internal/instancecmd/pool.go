@@ -28,14 +28,14 @@ type pooled struct {
 	Low     *int   `json:"low,omitempty"`
 }
 
-// poolOrder parses the arguments after the pool name. It returns the order, the JSON output, and the
+// poolCommand parses the arguments after the pool name. It returns the command, the JSON output, and the
 // text to print after the pool's name on success.
-type poolOrder func(args []string) (control.Order, pooled, string, error)
+type poolCommand func(args []string) (control.Command, pooled, string, error)
 
-// onPool makes cmd send an order for the pool named by its first argument.
-func onPool(e *term.Env, cmd *cobra.Command, order poolOrder) *cobra.Command {
+// onPool makes cmd send a command for the pool named by its first argument.
+func onPool(e *term.Env, cmd *cobra.Command, parse poolCommand) *cobra.Command {
 	l := newRunner(e, cmd, func(ctx context.Context, l *runner, args []string) error {
-		o, done, text, err := order(args[1:])
+		o, done, text, err := parse(args[1:])
 		if err != nil {
 			return err
 		}
@@ -50,9 +50,9 @@ func onPool(e *term.Env, cmd *cobra.Command, order poolOrder) *cobra.Command {
 	case "pause":
 		keep := addExpiryFlags(cmd, "with --keep: how long the pause lasts", 24*time.Hour).withReason()
 		cmd.Flags().BoolVar(&keep.wanted, "keep", false, "with --all: pause the pool's queue for instances that start later, too")
-		l.orAll(cmd, poolOfAll(order, keep), append(expiryFlagNames(), "keep")...)
+		l.orAll(cmd, poolOfAll(parse, keep), append(expiryFlagNames(), "keep")...)
 	case "resume", "scale":
-		l.orAll(cmd, poolOfAll(order, nil))
+		l.orAll(cmd, poolOfAll(parse, nil))
 	}
 	return cmd
 }
@@ -65,12 +65,12 @@ func NewScaleCmd(e *term.Env) *cobra.Command {
 			"the others down. Running tasks may finish first. The change lasts until a reload changes the pool or the instance restarts.\n\n" + poolStatus,
 		Example: "  magne-actors scale mail 16",
 		Args:    term.Exactly("a pool", "a number of workers"),
-	}, func(args []string) (o control.Order, done pooled, text string, err error) {
+	}, func(args []string) (o control.Command, done pooled, text string, err error) {
 		n, err := strconv.Atoi(args[0])
 		if err != nil || n < 1 {
 			err = exit.UsageError(fmt.Errorf("%s is not a valid number of workers", display.Printable(args[0])), "write a number of at least 1; use pause to stop a pool from consuming")
 		}
-		return control.Order{Verb: "scale", Workers: n}, pooled{Workers: &n}, "has " + display.Count(n, "worker"), err
+		return control.Command{Verb: "scale", Workers: n}, pooled{Workers: &n}, "has " + display.Count(n, "worker"), err
 	})
 }
 
@@ -82,8 +82,8 @@ func NewPauseCmd(e *term.Env) *cobra.Command {
 			"tasks continue. The pause survives a reload, but not a restart of the instance.\n\n" + poolStatus,
 		Example: "  magne-actors pause mail\n  magne-actors resume mail\n  magne-actors pause mail --all --keep --reason \"database move\" --until 18:00",
 		Args:    term.Exactly("a pool"),
-	}, func([]string) (control.Order, pooled, string, error) {
-		return control.Order{Verb: "pause"}, pooled{Paused: new(true)}, "is paused", nil
+	}, func([]string) (control.Command, pooled, string, error) {
+		return control.Command{Verb: "pause"}, pooled{Paused: new(true)}, "is paused", nil
 	})
 }
 
@@ -94,8 +94,8 @@ func NewResumeCmd(e *term.Env) *cobra.Command {
 		Long:    "resume ends a pause: the pool consumes again as its watermarks allow.\n\n" + poolStatus,
 		Example: "  magne-actors resume mail",
 		Args:    term.Exactly("a pool"),
-	}, func([]string) (control.Order, pooled, string, error) {
-		return control.Order{Verb: "resume"}, pooled{Paused: new(false)}, "takes tasks again", nil
+	}, func([]string) (control.Command, pooled, string, error) {
+		return control.Command{Verb: "resume"}, pooled{Paused: new(false)}, "takes tasks again", nil
 	})
 }
 
@@ -116,9 +116,9 @@ func NewLimitCmd(e *term.Env) *cobra.Command {
 			_, _, err := watermarks(args[1:])
 			return err
 		},
-	}, func(args []string) (control.Order, pooled, string, error) {
+	}, func(args []string) (control.Command, pooled, string, error) {
 		high, low, err := watermarks(args)
-		return control.Order{Verb: "limit", High: high, Low: low}, pooled{High: &high, Low: &low}, fmt.Sprintf("now has the watermarks high=%d, low=%d", high, low), err
+		return control.Command{Verb: "limit", High: high, Low: low}, pooled{High: &high, Low: &low}, fmt.Sprintf("now has the watermarks high=%d, low=%d", high, low), err
 	})
 }
 

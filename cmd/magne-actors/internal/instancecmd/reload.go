@@ -42,7 +42,7 @@ func NewReloadCmd(e *term.Env) *cobra.Command {
 			asked, cancel = context.WithTimeout(ctx, reloadFromTaskTimeout)
 		}
 		defer cancel()
-		r, err := l.client.Do(asked, control.Order{Verb: "reload"})
+		r, err := l.client.Do(asked, control.Command{Verb: "reload"})
 		if asked.Err() != nil && ctx.Err() == nil {
 			return l.Print([]control.Change{}, "the reload continues in the background, because it may wait for this task to finish; `magne-actors logs` shows what it changes\n")
 		}
@@ -85,7 +85,7 @@ func NewDiffCmd(e *term.Env) *cobra.Command {
 		if err != nil {
 			return exit.UsageError(err, "-c names the configuration to compare")
 		}
-		r, err := l.client.Do(ctx, control.Order{Verb: "diff", YAML: text})
+		r, err := l.client.Do(ctx, control.Command{Verb: "diff", YAML: text})
 		if err != nil {
 			return l.invalid(err, display.FileName(file))
 		}

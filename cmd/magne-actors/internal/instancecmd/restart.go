@@ -33,7 +33,7 @@ func NewRestartCmd(e *term.Env) *cobra.Command {
 	}
 	newRunner(e, cmd, func(ctx context.Context, l *runner, args []string) error {
 		id := args[0]
-		_, err := l.client.Do(ctx, control.Order{Verb: "restart", On: id})
+		_, err := l.client.Do(ctx, control.Command{Verb: "restart", On: id})
 		switch {
 		case errors.Is(err, control.ErrNotFound):
 			return l.notFound(ctx, err, id)

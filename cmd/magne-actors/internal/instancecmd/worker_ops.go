@@ -38,7 +38,7 @@ func newWorkerSignalCmd(e *term.Env) *cobra.Command {
 		if _, err := control.ParseSignal(args[1]); err != nil {
 			return exit.UsageError(err, "kill -l lists them")
 		}
-		if _, err := l.client.Do(ctx, control.Order{Verb: "signal", On: args[0], Signal: args[1]}); err != nil {
+		if _, err := l.client.Do(ctx, control.Command{Verb: "signal", On: args[0], Signal: args[1]}); err != nil {
 			return l.slotError(ctx, err, args[0])
 		}
 		return l.Print(operated{Slot: args[0], Done: "signal", Signal: args[1]}, display.Printable(args[0])+" got "+display.Printable(args[1])+"\n")
@@ -66,7 +66,7 @@ func newWorkerRestartCmd(e *term.Env) *cobra.Command {
 		if slots := treeview.Slots(root, poolName(args[0])); len(slots) > 0 {
 			return l.roll(ctx, poolName(args[0]), slots)
 		}
-		if _, err := l.client.Do(ctx, control.Order{Verb: "recycle", On: args[0]}); err != nil {
+		if _, err := l.client.Do(ctx, control.Command{Verb: "recycle", On: args[0]}); err != nil {
 			return l.slotError(ctx, err, args[0])
 		}
 		return l.Print(operated{Slot: args[0], Done: "restart"}, display.Printable(args[0])+" has a new process\n")
@@ -80,7 +80,7 @@ func (l *runner) roll(ctx context.Context, pool string, slots []*supervisor.Node
 	done := operated{Slot: pool, Done: "restart"}
 	for _, slot := range slots {
 		id := slot.ID
-		switch _, err := l.client.Do(ctx, control.Order{Verb: "recycle", On: id}); {
+		switch _, err := l.client.Do(ctx, control.Command{Verb: "recycle", On: id}); {
 		case errors.Is(err, control.ErrNotFound):
 		case err != nil:
 			return l.refused(fmt.Errorf("%d of %d processes were replaced: %w", len(done.Slots), len(slots), err), id)
@@ -101,7 +101,7 @@ func newWorkerKillCmd(e *term.Env) *cobra.Command {
 		Args:    term.Exactly("a worker"),
 	}
 	newRunner(e, cmd, func(ctx context.Context, l *runner, args []string) error {
-		if _, err := l.client.Do(ctx, control.Order{Verb: "kill", On: args[0]}); err != nil {
+		if _, err := l.client.Do(ctx, control.Command{Verb: "kill", On: args[0]}); err != nil {
 			return l.slotError(ctx, err, args[0])
 		}
 		return l.Print(operated{Slot: args[0], Done: "kill"}, display.Printable(args[0])+" is killed\n")

@@ -17,8 +17,8 @@ import (
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
 	"github.com/magne-actors/magne-actors/config"
 	"github.com/magne-actors/magne-actors/internal/admin/messages"
+	"github.com/magne-actors/magne-actors/internal/delayqueue"
 	"github.com/magne-actors/magne-actors/internal/exit"
-	"github.com/magne-actors/magne-actors/internal/ladder"
 )
 
 // NewDlqCmd returns the command `dlq`.
@@ -119,13 +119,13 @@ func browse(e *term.Env, cmd *cobra.Command, f *scanFlags, do func(context.Conte
 func (br *browser) find(name string, asIs bool) (messages.DeadQueue, error) {
 	if asIs {
 		work, _ := strings.CutPrefix(name, amqp.DeadQueue(""))
-		if work == name || work == ladder.DeliverExchange {
+		if work == name || work == delayqueue.DeliverExchange {
 			work = "" // unknown: each message names its own queue
 		}
 		return messages.DeadQueue{Work: work, Name: name}, nil
 	}
-	if name == ladder.DeliverExchange || name == ladder.UndeliveredQueue {
-		return messages.DeadQueue{Name: ladder.UndeliveredQueue}, nil
+	if name == delayqueue.DeliverExchange || name == delayqueue.UndeliveredQueue {
+		return messages.DeadQueue{Name: delayqueue.UndeliveredQueue}, nil
 	}
 	if br.File == nil || len(br.File.Pools) == 0 {
 		name = strings.TrimPrefix(name, amqp.DeadQueue(""))

@@ -15,10 +15,10 @@ import (
 	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
 	"github.com/magne-actors/magne-actors/internal/admin/messages"
+	"github.com/magne-actors/magne-actors/internal/delayqueue"
 	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/dlq"
 	"github.com/magne-actors/magne-actors/internal/exit"
-	"github.com/magne-actors/magne-actors/internal/ladder"
 )
 
 const (
@@ -64,7 +64,7 @@ func newDlqListCmd(e *term.Env) *cobra.Command {
 func (br *browser) list(ctx context.Context) error {
 	rows := []deadRow{}
 	// Also list the queue of undelivered delayed jobs. It belongs to no pool and is easy to overlook.
-	for _, q := range append(br.deadQueues(), messages.DeadQueue{Name: ladder.UndeliveredQueue}) {
+	for _, q := range append(br.deadQueues(), messages.DeadQueue{Name: delayqueue.UndeliveredQueue}) {
 		row := deadRow{Pool: q.Pool, Queue: q.Work, Name: q.Name}
 		err := br.fill(ctx, &row)
 		if errors.Is(err, amqp.ErrCannotRepublish) { // the row still has the number of messages

@@ -146,7 +146,7 @@ func (s *shownLetter) write(b *strings.Builder) {
 	for text := range strings.Lines(s.Traceback) {
 		line("traceback", "%s", strings.TrimRight(text, "\r\n"))
 	}
-	for text := range strings.Lines(s.Autopsy) {
+	for text := range strings.Lines(s.CrashReport) {
 		line("autopsy", "%s", strings.TrimRight(text, "\r\n"))
 	}
 	for _, d := range s.Deaths {

@@ -11,8 +11,8 @@ import (
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/connect"
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
+	"github.com/magne-actors/magne-actors/internal/delayqueue"
 	"github.com/magne-actors/magne-actors/internal/exit"
-	"github.com/magne-actors/magne-actors/internal/ladder"
 	"github.com/magne-actors/magne-actors/internal/units"
 )
 
@@ -44,7 +44,7 @@ func (f *dueFlags) read(now time.Time) (*time.Time, error) {
 	default:
 		return nil, nil //nolint:nilnil // at once
 	}
-	if due.Sub(now) > ladder.MaxDelay {
+	if due.Sub(now) > delayqueue.MaxDelay {
 		return nil, exit.UsageError(fmt.Errorf("%s is more than a year from now", due.UTC().Format(time.RFC3339)), "a task can wait for 366 days at most")
 	}
 	due = due.UTC().Truncate(time.Millisecond)
@@ -102,19 +102,19 @@ func (t *target) restartDelay() {
 
 // declareDelay declares any missing delay queues and binds them to queue, which must exist.
 func declareDelay(ctx context.Context, session broker.Session, queue string, timeout time.Duration) error {
-	if err := ladder.Routable(queue); err != nil {
+	if err := delayqueue.Routable(queue); err != nil {
 		return exit.UsageError(err, "tasks for this queue cannot be delayed")
 	}
 	timeout = max(timeout, declareTime)
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	err := new(ladder.Declarer).Declare(ctx, session, queue)
+	err := new(delayqueue.Declarer).Declare(ctx, session, queue)
 	switch {
 	case err == nil:
 		return nil
 	case errors.Is(ctx.Err(), context.DeadlineExceeded):
 		return connect.TimeoutError(timeout, idleTimeout)
-	case errors.Is(err, ladder.ErrQueue):
+	case errors.Is(err, delayqueue.ErrQueue):
 		return exit.Failed(exit.CodeError, err, "the queue %q does not exist: check the name, or start `magne-actors run` to declare the pools' queues", queue)
 	case errors.Is(err, broker.ErrTopology):
 		return exit.Failed(exit.CodeError, err, "an existing queue or exchange has the name of a delay queue or exchange, but other properties")
@@ -127,7 +127,7 @@ func (t *target) delay(p *broker.Publication) {
 	if t.due == nil {
 		return
 	}
-	ladder.Postpone(p, t.queue.Name, *t.due, time.Now())
+	delayqueue.Postpone(p, t.queue.Name, *t.due, time.Now())
 }
 
 func (t *target) dueText() string {

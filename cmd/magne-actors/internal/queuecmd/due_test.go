@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/broker"
-	"github.com/magne-actors/magne-actors/internal/ladder"
+	"github.com/magne-actors/magne-actors/internal/delayqueue"
 )
 
 func TestDueFlags(t *testing.T) {
@@ -66,13 +66,13 @@ func TestParseBefore(t *testing.T) {
 	}
 }
 
-// slowLadder is a broker whose ladder takes its time.
-type slowLadder struct {
+// slowDeclarer is a broker that is slow to declare the delay queues.
+type slowDeclarer struct {
 	broker.Session
 	takes time.Duration
 }
 
-func (s slowLadder) Apply(context.Context, broker.Topology) error {
+func (s slowDeclarer) Apply(context.Context, broker.Topology) error {
 	<-time.After(s.takes)
 	return nil
 }
@@ -84,7 +84,7 @@ func TestInCountsFromThePublication(t *testing.T) {
 			at := time.Now().Add(10 * time.Second)
 			x := &target{due: &at, in: in, timeout: time.Minute}
 			x.queue.Name = "work"
-			if err := x.prepare(t.Context(), slowLadder{takes: 2 * time.Second}); err != nil {
+			if err := x.prepare(t.Context(), slowDeclarer{takes: 2 * time.Second}); err != nil {
 				t.Fatal(err)
 			}
 			if got := time.Until(*x.due); got != want {
@@ -112,15 +112,15 @@ func TestPostpone(t *testing.T) {
 	headers := map[string]any{"mine": 1}
 	p := &broker.Publication{Exchange: "x", RoutingKey: "work"}
 	p.Headers = headers
-	ladder.Postpone(p, "work", now, now)
-	if p.Exchange != "x" || p.RoutingKey != "work" || p.Headers["mine"] != 1 || p.Headers[ladder.HeaderQueue] != "work" {
+	delayqueue.Postpone(p, "work", now, now)
+	if p.Exchange != "x" || p.RoutingKey != "work" || p.Headers["mine"] != 1 || p.Headers[delayqueue.HeaderQueue] != "work" {
 		t.Errorf("due already: got %+v", p)
 	}
-	ladder.Postpone(p, "work", now.Add(time.Minute), now)
-	if delay, queue, ok := ladder.Parse(p.RoutingKey); !ok || delay != time.Minute || queue != "work" || !p.Persistent {
+	delayqueue.Postpone(p, "work", now.Add(time.Minute), now)
+	if delay, queue, ok := delayqueue.Parse(p.RoutingKey); !ok || delay != time.Minute || queue != "work" || !p.Persistent {
 		t.Errorf("due in a minute: got %+v", p)
 	}
-	if p.Headers[ladder.HeaderETA] != "2026-11-23T10:01:00.000Z" || len(headers) != 1 {
+	if p.Headers[delayqueue.HeaderETA] != "2026-11-23T10:01:00.000Z" || len(headers) != 1 {
 		t.Errorf("headers: got %v, of the caller %v", p.Headers, headers)
 	}
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/spool"
 )
 
-// Who lacks a right is told which one: for delays it is that of the ladder.
+// The error names the missing permission. For a delayed job, that is the one for the delay queues.
 func TestForbiddenHint(t *testing.T) {
 	for name, c := range map[string]struct {
 		due  *time.Time

@@ -13,9 +13,9 @@ import (
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/connect"
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
 	"github.com/magne-actors/magne-actors/internal/admin/topology"
+	"github.com/magne-actors/magne-actors/internal/delayqueue"
 	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/exit"
-	"github.com/magne-actors/magne-actors/internal/ladder"
 )
 
 func newTopologyPlanCmd(e *term.Env) *cobra.Command {
@@ -146,7 +146,7 @@ func (o *planned) text(all bool) string {
 	}
 	for _, state := range []topology.State{topology.Create, topology.Forbidden} {
 		if n := summed[state]; n > 0 {
-			t.Row(state, "ladder", "magne.v1.delay.*", fmt.Sprintf("%d exchanges, queues and bindings for delays; --verbose shows them", n))
+			t.Row(state, "delays", "magne.v1.delay.*", fmt.Sprintf("%d exchanges, queues and bindings for delays; --verbose shows them", n))
 		}
 	}
 	b.WriteString(t.String())
@@ -156,7 +156,7 @@ func (o *planned) text(all bool) string {
 	}
 	if len(exits) > 0 {
 		fmt.Fprintf(&b, "They include bindings from the exchange %s. If a queue lacks that binding, its retries and delayed messages\n"+
-			"end in the queue %s. This concerns: %s.\n", ladder.DeliverExchange, ladder.UndeliveredQueue, strings.Join(exits, ", "))
+			"end in the queue %s. This concerns: %s.\n", delayqueue.DeliverExchange, delayqueue.UndeliveredQueue, strings.Join(exits, ", "))
 	}
 	fmt.Fprintf(&b, "%d to create, %d unchanged, %d differ", o.Create, o.Same, o.Differs)
 	for _, more := range []struct {

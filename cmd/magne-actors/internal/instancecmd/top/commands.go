@@ -100,9 +100,9 @@ func (m *Model) describe(d described) {
 	m.details.id, m.details.lines = d.id, d.lines
 }
 
-// change returns the command that sends an order to the instance in the background. It refuses while
+// change returns the tea.Cmd that sends a command to the instance in the background. It refuses while
 // another order is in progress.
-func (m *Model) change(what string, o control.Order) tea.Cmd {
+func (m *Model) change(what string, o control.Command) tea.Cmd {
 	if m.acting {
 		m.note = "not done: the change before this one goes on"
 		return nil

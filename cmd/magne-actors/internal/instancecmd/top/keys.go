@@ -55,7 +55,7 @@ func changes(o Options) []key {
 	}
 	confirmed := func(name, help, what, verb string, on func(*Model) string) key {
 		return key{[]string{name}, name, help + ", after a question", func(m *Model) tea.Cmd {
-			return m.confirm(what, control.Order{Verb: verb, On: on(m)})
+			return m.confirm(what, control.Command{Verb: verb, On: on(m)})
 		}}
 	}
 	return []key{
@@ -227,13 +227,13 @@ func (m *Model) askScale(pool string) tea.Cmd {
 			m.note = "not done: a count of workers is a number, not " + strconv.Quote(text)
 			return nil
 		}
-		return m.change("scale the pool "+pool+" to "+strconv.Itoa(n), control.Order{Verb: "scale", On: pool, Workers: n})
+		return m.change("scale the pool "+pool+" to "+strconv.Itoa(n), control.Command{Verb: "scale", On: pool, Workers: n})
 	}}
 	return nil
 }
 
-// confirm asks for confirmation and then sends the order.
-func (m *Model) confirm(what string, o control.Order) tea.Cmd {
+// confirm asks for confirmation and then sends the command.
+func (m *Model) confirm(what string, o control.Command) tea.Cmd {
 	if o.On == "" {
 		return m.nothing()
 	}

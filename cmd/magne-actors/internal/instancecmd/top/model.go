@@ -38,7 +38,7 @@ type Model struct {
 	details details
 	help    bool
 	prompt  *prompt // the open prompt, which receives the key presses
-	acting  bool    // an order is in progress
+	acting  bool    // a command is in progress
 	note    string  // outcome of the last order, shown until a key is pressed
 }
 

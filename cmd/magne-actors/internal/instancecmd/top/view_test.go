@@ -32,7 +32,7 @@ type screen struct {
 func newScreen(tb testing.TB, color bool, width, height int) *screen {
 	tb.Helper()
 	s := &screen{t: tb, now: time.Date(2026, 1, 2, 15, 0, 0, 0, time.UTC)}
-	do := func(_ context.Context, o control.Order) (r control.Result, err error) {
+	do := func(_ context.Context, o control.Command) (r control.Result, err error) {
 		if o.Verb == "scale" {
 			o.Verb += " to " + strconv.Itoa(o.Workers)
 		}

@@ -19,11 +19,11 @@ import (
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
-// copiesOf are the processes of the copies of an instance, by their numbers.
-func copiesOf(a *instance.App, n int) map[int]int {
+// replicasOf are the processes of the replicas of an instance, by their numbers.
+func replicasOf(a *instance.App, n int) map[int]int {
 	a.T.Helper()
 	pids := map[int]int{}
-	a.Until(fmt.Sprintf("%d copies are up", n), func(root *supervisor.Node, code int) bool {
+	a.Until(fmt.Sprintf("%d replicas are up", n), func(root *supervisor.Node, code int) bool {
 		clear(pids)
 		for i := 1; i <= n; i++ {
 			c := instance.Find(root, fmt.Sprintf("copy/%d", i))
@@ -37,7 +37,7 @@ func copiesOf(a *instance.App, n int) map[int]int {
 	return pids
 }
 
-// sum adds up a figure of the routers of all copies.
+// sum adds up a figure of the routers of all replicas.
 func sum(root *supervisor.Node, pool string, figure func(n *supervisor.Node) *int64) (total int) {
 	for i := 1; ; i++ {
 		n := instance.Find(root, fmt.Sprintf("router:%s@%d", pool, i))
@@ -56,9 +56,9 @@ func alive(pid int) bool {
 	return err == nil && !strings.Contains(string(stat), ") Z ")
 }
 
-// TestCopies: three processes consume and are one instance; one of them is killed in
+// TestReplicas: three processes consume and are one instance; one of them is killed in
 // the middle of its tasks, and nothing is lost.
-func TestCopies(t *testing.T) {
+func TestReplicas(t *testing.T) {
 	for _, broker := range []string{"rabbitmq", "embedded"} {
 		t.Run(broker, func(t *testing.T) {
 			s, queue := instance.Setup{Top: "processes: 3\n"}, "work"
@@ -72,11 +72,11 @@ func TestCopies(t *testing.T) {
 			e := instance.NewEndpoint(t)
 			s.Pools = instance.Hook(queue, e.URL, "slots: 5\nwatermarks: {high: 5}")
 			a := instance.Start(t, s)
-			before := copiesOf(a, 3)
+			before := replicasOf(a, 3)
 			e.Hold()
 			instance.PublishNumbers(t, a, "hook", 0, 60)
 			e.HasBegun(t, 15)
-			a.Until("five in each copy", func(root *supervisor.Node, _ int) bool {
+			a.Until("five in each replica", func(root *supervisor.Node, _ int) bool {
 				return instance.Number(instance.Find(root, "router:p@1").InFlight) == 5 && sum(root, "p", inFlight) == 15
 			})
 			one := instance.Find(mustTree(a), "root@2")
@@ -85,7 +85,7 @@ func TestCopies(t *testing.T) {
 			}
 			e.Release()
 			e.HasDone(t, 60)
-			after := copiesOf(a, 3)
+			after := replicasOf(a, 3)
 			if after[2] == before[2] || after[1] != before[1] || after[3] != before[3] || one.PID == nil || *one.PID != before[2] {
 				t.Errorf("processes before: %v, after: %v", before, after)
 			}
@@ -114,13 +114,13 @@ func mustTree(a *instance.App) *supervisor.Node {
 	return root
 }
 
-// TestCopiesAreOperatedTogether: what an operator does goes to all copies, or to the
+// TestReplicasAreOperatedTogether: what an operator does goes to all replicas, or to the
 // one that is named, and ids are unique.
-func TestCopiesAreOperatedTogether(t *testing.T) {
+func TestReplicasAreOperatedTogether(t *testing.T) {
 	t.Parallel()
 	e := instance.NewEndpoint(t)
 	a := instance.Start(t, instance.Setup{HTTP: true, Top: "processes: 3\n", Pools: instance.Hook("p", e.URL, "workers: 1\nwatermarks: {high: 10}")})
-	copiesOf(a, 3)
+	replicasOf(a, 3)
 	a.Ready(200, `"pool":"p@3"`)
 	e.Hold()
 	instance.PublishNumbers(t, a, "hook", 0, 12)
@@ -176,14 +176,14 @@ func idsOf(n *supervisor.Node) []string {
 	return ids
 }
 
-// TestCopiesDieWithTheirParent: kill -9 leaves no copy and no worker process of one
+// TestReplicasDieWithTheirParent: kill -9 leaves no replica and no worker process of one
 // behind, and what they ran returns.
-func TestCopiesDieWithTheirParent(t *testing.T) {
+func TestReplicasDieWithTheirParent(t *testing.T) {
 	r, queue := instance.Begin(t)
 	a := instance.Start(t, instance.Setup{URL: r.URL, Top: "processes: 3\n", Pools: fmt.Sprintf(
 		"p: {queue: %s, mode: process, size: {min: 1, max: 1}, process: {command: [python3, -u, %q], env: {WORKER: %q}}}",
 		queue, sleeper(t), queue)})
-	pids := copiesOf(a, 3)
+	pids := replicasOf(a, 3)
 	workers := withVariable("WORKER=" + queue)
 	if len(workers) != 3 {
 		t.Fatalf("worker processes: %v", workers)
@@ -235,9 +235,9 @@ func withVariable(text string) (pids []string) {
 	return pids
 }
 
-// TestCopiesStop: warm, what runs ends and the tree can be seen meanwhile; cold,
+// TestReplicasStop: warm, what runs ends and the tree can be seen meanwhile; cold,
 // everything returns.
-func TestCopiesStop(t *testing.T) {
+func TestReplicasStop(t *testing.T) {
 	r, queue := instance.Begin(t)
 	e := instance.NewEndpoint(t)
 	s := instance.Setup{URL: r.URL, Top: "processes: 2\nshutdown: 10m\n", Pools: instance.Hook(queue, e.URL, "slots: 3\nwatermarks: {high: 3}")}
@@ -259,14 +259,14 @@ func TestCopiesStop(t *testing.T) {
 	e.Hold()
 	a.Again(t, s)
 	e.HasBegun(t, 10)
-	pids := copiesOf(a, 2)
+	pids := replicasOf(a, 2)
 	for _, pid := range pids { // whoever ends a whole control group does this
 		if err := syscall.Kill(pid, syscall.SIGTERM); err != nil {
 			t.Fatal(err)
 		}
 	}
 	a.Signal(syscall.SIGTERM)
-	a.Says(`"signal":"terminated"}`) // by itself, not by a copy: two signals at once are one
+	a.Says(`"signal":"terminated"}`) // by itself, not by a replica: two signals at once are one
 	a.Signal(os.Interrupt)
 	if code := a.Wait(); code != 1 { // a graceful shutdown would outlast the wait
 		t.Errorf("forced shutdown: got exit code %d, want 1", code)
@@ -274,11 +274,11 @@ func TestCopiesStop(t *testing.T) {
 	r.Holds(queue, 4)
 }
 
-// TestCopiesReload: all copies take a new configuration over, or none does.
-func TestCopiesReload(t *testing.T) {
+// TestReplicasReload: all replicas take a new configuration over, or none does.
+func TestReplicasReload(t *testing.T) {
 	t.Parallel()
 	a := instance.Start(t, instance.Setup{Top: "processes: 2", Pools: "p: {queue: p, workers: 2, watermarks: {high: 20, low: 10}, tasks: {t: {builtin: echo}}}\n"})
-	before := copiesOf(a, 2)
+	before := replicasOf(a, 2)
 	high := func(want int) func(root *supervisor.Node, code int) bool {
 		return func(root *supervisor.Node, _ int) bool {
 			one, two := instance.Find(root, "router:p@1"), instance.Find(root, "router:p@2")
@@ -299,20 +299,20 @@ func TestCopiesReload(t *testing.T) {
 	a.Says("the configuration is not valid, nothing was changed")
 	for line := range strings.Lines(a.Stderr.String()) {
 		if strings.Contains(line, "nothing was changed") && strings.Contains(line, `"copy"`) {
-			t.Errorf("a copy was told of it: %s", line)
+			t.Errorf("a replica was told of it: %s", line)
 		}
 	}
 	a.Rewrite("high: 3O", "high: 40")
 	a.Signal(syscall.SIGHUP)
 	a.Until("high is 40", high(40))
-	if after := copiesOf(a, 2); after[1] != before[1] || after[2] != before[2] {
+	if after := replicasOf(a, 2); after[1] != before[1] || after[2] != before[2] {
 		t.Errorf("the processes are others: %v, %v", before, after)
 	}
 	a.Stop()
 }
 
-// TestCopiesThatCannotStart: the instance says why, as without copies.
-func TestCopiesThatCannotStart(t *testing.T) {
+// TestReplicasThatCannotStart: the instance says why, as without replicas.
+func TestReplicasThatCannotStart(t *testing.T) {
 	r, queue := instance.Begin(t)
 	pools := fmt.Sprintf("p: {queue: %s, tasks: {hello: {builtin: echo}}}", queue)
 	a := instance.Launch(t, instance.Setup{URL: instance.WrongPassword(t, r.URL, "nonsense"), Top: "processes: 2", Pools: pools})
@@ -334,8 +334,8 @@ func TestCopiesThatCannotStart(t *testing.T) {
 	instance.Contains(t, instance.CommandIn(t, a.Dir, nil, strings.NewReader(stdin), "run", "-c", "-").Want(t, 2).Stderr, "comes from stdin")
 }
 
-// TestCopiesBurst: the instance ends when all copies have found nothing more to do.
-func TestCopiesBurst(t *testing.T) {
+// TestReplicasBurst: the instance ends when all replicas have found nothing more to do.
+func TestReplicasBurst(t *testing.T) {
 	r, queue := instance.Begin(t)
 	s := instance.Setup{URL: r.URL, Top: "processes: 3", Pools: fmt.Sprintf("p: {queue: %s, tasks: {hello: {builtin: echo}}}", queue)}
 	a := instance.Start(t, s)
@@ -358,7 +358,7 @@ func TestProcessTable(t *testing.T) {
 	t.Parallel()
 	const tasks, places, unit = 100, 8, 100 * time.Millisecond
 	a := instance.Start(t, instance.Setup{Top: "processes: 8", Pools: "p: {queue: p, watermarks: {high: 1}, tasks: {nap: {builtin: sleep}}}"})
-	copiesOf(a, places)
+	replicasOf(a, places)
 	var lines strings.Builder
 	var free [places]time.Duration
 	rnd := rand.New(rand.NewPCG(1, 2))

@@ -1,6 +1,6 @@
 'use strict'
 // Prints the delay queues that the Node.js client would declare, and where it would publish.
-const ladder = require(process.env.SDK + '/ladder')
+const delayQueues = require(process.env.SDK + '/delay-queues')
 
 const lines = []
 const channel = {
@@ -10,6 +10,6 @@ const channel = {
   bindExchange: (to, exchange, key) => lines.push(['binding', exchange, key, to]),
 }
 
-ladder.declare(channel)
-const routes = JSON.parse(process.argv[2]).map((seconds) => ladder.route(seconds, 'a.queue'))
-console.log(JSON.stringify({ ladder: lines, routes, exit: ladder.exit('a.queue')[2] }))
+delayQueues.declare(channel)
+const routes = JSON.parse(process.argv[2]).map((seconds) => delayQueues.route(seconds, 'a.queue'))
+console.log(JSON.stringify({ topology: lines, routes, exit: delayQueues.exit('a.queue')[2] }))

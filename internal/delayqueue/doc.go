@@ -1,4 +1,4 @@
-// Package ladder implements delayed messages without a broker plugin, using delay queues. Each delay
+// Package delayqueue implements delayed messages without a broker plugin, using delay queues. Each delay
 // queue has a fixed TTL, and dead-letters expired messages towards the next queue.
 //
 // A delay is written as seven hexadecimal digits, in units of 125 ms. Each digit position is a level,
@@ -24,4 +24,4 @@
 //
 // The package consists of pure functions, except for [Declarer], which declares the queues on a
 // broker.
-package ladder
+package delayqueue

@@ -14,8 +14,8 @@ const copyNode = "copy/"
 // At returns the id that a replica's node has in the combined tree of all replicas.
 func At(id string, number int) string { return id + "@" + strconv.Itoa(number) }
 
-// CutCopy is the inverse of At. number is 0 if the id has no replica number.
-func CutCopy(id string) (base string, number int) {
+// CutReplica is the inverse of At. number is 0 if the id has no replica number.
+func CutReplica(id string) (base string, number int) {
 	i := strings.LastIndexByte(id, '@')
 	if i < 0 {
 		return id, 0
@@ -35,7 +35,7 @@ func splitQueryNode(node string) (base string, number int) {
 			return "root", n
 		}
 	}
-	return CutCopy(node)
+	return CutReplica(node)
 }
 
 // copy returns the number of the replica that a log entry is about, or 0.

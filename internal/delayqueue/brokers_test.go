@@ -1,4 +1,4 @@
-package ladder_test
+package delayqueue_test
 
 import (
 	"context"
@@ -11,7 +11,7 @@ import (
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/broker/embedded"
-	"github.com/magne-actors/magne-actors/internal/ladder"
+	"github.com/magne-actors/magne-actors/internal/delayqueue"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 )
 
@@ -40,7 +40,7 @@ func onBoth(t *testing.T, run func(*testing.T, amqp.Dialer, broker.Session)) {
 			d := dialer(t)
 			s := session(t, d)
 			for range 2 { // the second time everything is there
-				if err := s.Apply(t.Context(), ladder.Topology()); err != nil {
+				if err := s.Apply(t.Context(), delayqueue.Topology()); err != nil {
 					t.Fatal(err)
 				}
 			}
@@ -71,7 +71,7 @@ func work(t *testing.T, s broker.Session, suffix string) (string, broker.Consume
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := s.Apply(t.Context(), ladder.Exit(q.Name)); err != nil {
+	if err := s.Apply(t.Context(), delayqueue.Exit(q.Name)); err != nil {
 		t.Fatal(err)
 	}
 	return q.Name, c
@@ -130,10 +130,10 @@ func TestDelays(t *testing.T) {
 		for i := range n {
 			delay := time.Duration(seeded.Int64N(int64(longest)))
 			m := delayed{due: begin.Add(delay), body: fmt.Sprint(i)}
-			m.exchange, m.key = ladder.Route(delay, queue)
+			m.exchange, m.key = delayqueue.Route(delay, queue)
 			if i%3 == 0 {
-				m.due = begin.Add(ladder.RetryDelay(delay))
-				m.exchange, m.key = ladder.Route(ladder.RetryDelay(delay), queue)
+				m.due = begin.Add(delayqueue.RetryDelay(delay))
+				m.exchange, m.key = delayqueue.Route(delayqueue.RetryDelay(delay), queue)
 			}
 			list = append(list, m)
 		}
@@ -173,7 +173,7 @@ func TestDestinationMissing(t *testing.T) {
 		for i := range n {
 			for _, to := range []string{gone, queue} {
 				m := delayed{body: fmt.Sprint(to, i)}
-				m.exchange, m.key = ladder.Route(ladder.Unit*time.Duration(1+i%20), to)
+				m.exchange, m.key = delayqueue.Route(delayqueue.Unit*time.Duration(1+i%20), to)
 				list = append(list, m)
 			}
 		}
@@ -181,13 +181,13 @@ func TestDestinationMissing(t *testing.T) {
 		for range n {
 			next(t, c)
 		}
-		lost, err := s.Consume(t.Context(), broker.Source{Queue: broker.Queue{Name: ladder.UndeliveredQueue, Declare: broker.DeclarePassive}, Credit: 2 * n})
+		lost, err := s.Consume(t.Context(), broker.Source{Queue: broker.Queue{Name: delayqueue.UndeliveredQueue, Declare: broker.DeclarePassive}, Credit: 2 * n})
 		if err != nil {
 			t.Fatal(err)
 		}
 		for range n {
 			m := next(t, lost)
-			if _, to, ok := ladder.Parse(m.RoutingKey); !ok || to != gone {
+			if _, to, ok := delayqueue.Parse(m.RoutingKey); !ok || to != gone {
 				t.Errorf("undelivered: %q", m.RoutingKey)
 			}
 		}
@@ -222,16 +222,16 @@ func lookInTime(t *testing.T, s broker.Session, a *amqp.Admin, c broker.Consumer
 	var early, later []delayed
 	for i := range 20 {
 		m := delayed{body: fmt.Sprint("early ", i)}
-		m.exchange, m.key = ladder.Route(ladder.Wait(level, digit), queue)
+		m.exchange, m.key = delayqueue.Route(delayqueue.Wait(level, digit), queue)
 		early = append(early, m)
 		m.body = fmt.Sprint("later ", i)
 		later = append(later, m)
 	}
 	begin := time.Now()
-	inTime := func() bool { return time.Since(begin) <= ladder.Wait(level, digit)-2*time.Second }
+	inTime := func() bool { return time.Since(begin) <= delayqueue.Wait(level, digit)-2*time.Second }
 	publish(t, s, early)
 	for range 3 {
-		look, err := a.Take(t.Context(), ladder.DelayQueue(level, digit))
+		look, err := a.Take(t.Context(), delayqueue.DelayQueue(level, digit))
 		if err != nil {
 			t.Fatal(err)
 		}

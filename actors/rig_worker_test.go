@@ -24,10 +24,10 @@ func (r *rig) adopt(o Pool, wrap func(*worker) actorFunc) *pool {
 	return p
 }
 
-// failing panics at each task as long as it is ill.
-func failing(w *worker, ill *atomic.Bool) actorFunc {
+// failing panics at each task while broken is true.
+func failing(w *worker, broken *atomic.Bool) actorFunc {
 	return func(ctx actor.Context) {
-		if _, ok := ctx.Message().(*assign); ok && ill.Load() {
+		if _, ok := ctx.Message().(*assign); ok && broken.Load() {
 			panic(errors.New("sick"))
 		}
 		w.Receive(ctx)

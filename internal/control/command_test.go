@@ -13,10 +13,10 @@ import (
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
-// TestOrders: each order of a Client arrives as it is meant.
+// TestOrders: each command of a Client arrives as it is meant.
 func TestOrders(t *testing.T) {
-	var got Order
-	c := Client{Socket: start(t, Source{Tree: sampleTree, Operator: OperatorFunc(func(_ context.Context, o Order) (r Result, err error) {
+	var got Command
+	c := Client{Socket: start(t, Source{Tree: sampleTree, Operator: OperatorFunc(func(_ context.Context, o Command) (r Result, err error) {
 		got = o
 		switch o.On {
 		case "nobody":
@@ -27,7 +27,7 @@ func TestOrders(t *testing.T) {
 		return Result{Cancelled: 2}, err
 	})})}
 	for _, id := range []string{"mail", "a b#c%2f?d=é"} {
-		for _, order := range []Order{
+		for _, command := range []Command{
 			{Verb: "restart", On: id},
 			{Verb: "scale", On: id, Workers: 3},
 			{Verb: "pause", On: id},
@@ -39,30 +39,30 @@ func TestOrders(t *testing.T) {
 			{Verb: "recycle", On: id + "/1"},
 			{Verb: "kill", On: id + "/1"},
 		} {
-			_, err := c.Do(t.Context(), order)
-			if order.Low < 0 {
-				order.Low = map[int]int{9: 5, 1: 0}[order.High]
+			_, err := c.Do(t.Context(), command)
+			if command.Low < 0 {
+				command.Low = map[int]int{9: 5, 1: 0}[command.High]
 			}
-			if diff := cmp.Diff(order, got); diff != "" || err != nil {
+			if diff := cmp.Diff(command, got); diff != "" || err != nil {
 				t.Errorf("%v, -want +got:\n%s", err, diff)
 			}
 		}
 	}
 	// The id of a message may be anything.
-	if r, err := c.Do(t.Context(), Order{Verb: "cancel", On: "../a//b"}); err != nil || r.Cancelled != 2 || got.On != "../a//b" {
+	if r, err := c.Do(t.Context(), Command{Verb: "cancel", On: "../a//b"}); err != nil || r.Cancelled != 2 || got.On != "../a//b" {
 		t.Errorf("got %d, %q, %v", r.Cancelled, got.On, err)
 	}
-	if _, err := c.Do(t.Context(), Order{Verb: "pause", On: "nobody"}); !errors.Is(err, ErrNotFound) {
+	if _, err := c.Do(t.Context(), Command{Verb: "pause", On: "nobody"}); !errors.Is(err, ErrNotFound) {
 		t.Errorf("got %v, want ErrNotFound", err)
 	}
-	for want, order := range map[string]Order{
+	for want, command := range map[string]Command{
 		"it is broken":             {Verb: "pause", On: "broken"},
 		"workers must be a number": {Verb: "scale", On: "mail"},
 		"low must be a number":     {Verb: "limit", On: "mail", High: 5, Low: 5},
 		"high must be a number":    {Verb: "limit", On: "mail", Low: -1},
 		`no signal "WINK"`:         {Verb: "signal", On: "mail/1", Signal: "WINK"},
 	} {
-		if _, err := c.Do(t.Context(), order); err == nil || errors.Is(err, ErrUnreachable) || !strings.Contains(err.Error(), want) {
+		if _, err := c.Do(t.Context(), command); err == nil || errors.Is(err, ErrUnreachable) || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %s", err, want)
 		}
 	}
@@ -71,7 +71,7 @@ func TestOrders(t *testing.T) {
 func TestNothingIsOffered(t *testing.T) {
 	c := Client{Socket: start(t, Source{Tree: sampleTree})}
 	for _, v := range verbs() {
-		if _, err := c.Do(t.Context(), Order{Verb: v[0], On: "mail"}); !errors.Is(err, ErrNotOffered) || errors.Is(err, ErrUnreachable) {
+		if _, err := c.Do(t.Context(), Command{Verb: v[0], On: "mail"}); !errors.Is(err, ErrNotOffered) || errors.Is(err, ErrUnreachable) {
 			t.Errorf("%s: got %v, want ErrNotOffered", v[0], err)
 		}
 	}
@@ -80,28 +80,28 @@ func TestNothingIsOffered(t *testing.T) {
 func TestReloadAndDiff(t *testing.T) {
 	want := []Change{{Pool: "mail", Action: "scale", Keys: []string{"workers"}, Text: "workers 8 -> 16"}}
 	var failure error
-	c := Client{Socket: start(t, Source{Tree: sampleTree, Operator: OperatorFunc(func(_ context.Context, o Order) (Result, error) {
+	c := Client{Socket: start(t, Source{Tree: sampleTree, Operator: OperatorFunc(func(_ context.Context, o Command) (Result, error) {
 		if o.Verb == "diff" && string(o.YAML) != "version: 1\n" {
 			return Result{}, &InvalidError{[]string{"stdin:1:1: no", "stdin:2:1: neither"}}
 		}
 		return Result{Changes: want}, failure
 	})})}
-	for _, order := range []Order{{Verb: "reload"}, {Verb: "diff", YAML: []byte("version: 1\n")}} {
-		got, err := c.Do(t.Context(), order)
+	for _, command := range []Command{{Verb: "reload"}, {Verb: "diff", YAML: []byte("version: 1\n")}} {
+		got, err := c.Do(t.Context(), command)
 		if diff := cmp.Diff(want, got.Changes); diff != "" || err != nil {
-			t.Errorf("%s: %v, -want +got:\n%s", order.Verb, err, diff)
+			t.Errorf("%s: %v, -want +got:\n%s", command.Verb, err, diff)
 		}
 	}
-	_, err := c.Do(t.Context(), Order{Verb: "diff", YAML: []byte("version: 2\n")})
+	_, err := c.Do(t.Context(), Command{Verb: "diff", YAML: []byte("version: 2\n")})
 	if invalid, ok := errors.AsType[*InvalidError](err); !ok || len(invalid.Mistakes) != 2 || !strings.Contains(err.Error(), "stdin:1:1: no") {
 		t.Errorf("a wrong file: got %v", err)
 	}
-	if _, err = c.Do(t.Context(), Order{Verb: "diff", YAML: make([]byte, maxYAML+1)}); err == nil || !strings.Contains(err.Error(), "too large") {
+	if _, err = c.Do(t.Context(), Command{Verb: "diff", YAML: make([]byte, maxYAML+1)}); err == nil || !strings.Contains(err.Error(), "too large") {
 		t.Errorf("a huge file: got %v", err)
 	}
 	// What was changed before it failed is said.
 	failure = errors.New("the second pool does not start")
-	got, err := c.Do(t.Context(), Order{Verb: "reload"})
+	got, err := c.Do(t.Context(), Command{Verb: "reload"})
 	if diff := cmp.Diff(want, got.Changes); diff != "" || err == nil || err.Error() != failure.Error() {
 		t.Errorf("half a reload: %v, -want +got:\n%s", err, diff)
 	}

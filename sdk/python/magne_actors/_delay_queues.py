@@ -1,6 +1,6 @@
 """The delay queues, in which delayed jobs wait (docs/delays.md).
 
-Names and arguments must match the Go package internal/ladder, because a queue's arguments cannot be
+Names and arguments must match the Go package internal/delayqueue, because a queue's arguments cannot be
 changed.
 """
 

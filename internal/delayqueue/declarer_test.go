@@ -1,4 +1,4 @@
-package ladder_test
+package delayqueue_test
 
 import (
 	"context"
@@ -10,20 +10,20 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/broker"
-	"github.com/magne-actors/magne-actors/internal/ladder"
+	"github.com/magne-actors/magne-actors/internal/delayqueue"
 )
 
 // ground is a fake session that records declarations and returns preset errors.
 type ground struct {
 	broker.Session
 	did  []string
-	exit error // of the way to a queue, while there is no ladder
-	all  error // of the ladder
+	exit error // of the way to a queue, while there are no delay queues
+	all  error // of the delay queues
 }
 
 func (g *ground) Apply(_ context.Context, t broker.Topology) error {
 	if len(t.Queues) > 0 {
-		g.did = append(g.did, "ladder")
+		g.did = append(g.did, "all")
 		if g.all == nil {
 			g.exit = nil
 		}
@@ -43,15 +43,15 @@ func TestDeclarer(t *testing.T) {
 		err    error  // of the last one
 	}{
 		"all is there":     {queues: "a a b a", want: "a b"},
-		"no ladder":        {ground: ground{exit: broker.ErrTopology}, queues: "a a b", want: "a ladder a b"},
-		"no queue":         {ground: ground{exit: broker.ErrTopology, all: broker.ErrTopology}, queues: "a a", want: "a ladder a", err: broker.ErrTopology},
+		"no delay queues":  {ground: ground{exit: broker.ErrTopology}, queues: "a a b", want: "a all a b"},
+		"no queue":         {ground: ground{exit: broker.ErrTopology, all: broker.ErrTopology}, queues: "a a", want: "a all a", err: broker.ErrTopology},
 		"no right":         {ground: ground{exit: broker.ErrForbidden}, queues: "a a", want: "a"},
-		"no right to all":  {ground: ground{exit: broker.ErrTopology, all: broker.ErrForbidden}, queues: "a a", want: "a ladder"},
+		"no right to all":  {ground: ground{exit: broker.ErrTopology, all: broker.ErrForbidden}, queues: "a a", want: "a all"},
 		"lost":             {ground: ground{exit: broker.ErrUnknown}, queues: "a a", want: "a a", err: broker.ErrUnknown},
-		"something misses": {doubt: true, queues: "a a b", want: "ladder a b"},
+		"something misses": {doubt: true, queues: "a a b", want: "all a b"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			var d ladder.Declarer
+			var d delayqueue.Declarer
 			for range 2 { // a new session begins anew
 				g := tt.ground
 				if tt.doubt {
@@ -79,8 +79,8 @@ func TestPostpone(t *testing.T) {
 	for wait, delayed := range map[time.Duration]bool{time.Minute: true, 0: false, -time.Minute: false} {
 		p := &broker.Publication{RoutingKey: "work"}
 		p.Headers = headers
-		ladder.Postpone(p, "work", now.Add(wait), now)
-		queue, ok := ladder.Delayed(p)
+		delayqueue.Postpone(p, "work", now.Add(wait), now)
+		queue, ok := delayqueue.Delayed(p)
 		if queue != "work" || ok != delayed || delayed == (p.RoutingKey == "work") {
 			t.Errorf("%v: %q, %t; %+v", wait, queue, ok, p)
 		}

@@ -10,12 +10,12 @@ import (
 func TestIdsOfCopies(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		id, n := rapid.StringMatching(`[a-z:/@.0-9]{0,12}`).Draw(t, "id"), rapid.IntRange(1, 256).Draw(t, "copy")
-		if base, number := CutCopy(At(id, n)); base != id || number != n {
+		if base, number := CutReplica(At(id, n)); base != id || number != n {
 			t.Fatalf("got %q and %d", base, number)
 		}
 	})
 	for _, id := range []string{"", "mail/3", "a@", "a@0", "a@-1", "a@01", "a@b", "a@+1", "<x@host.example>", "@"} {
-		if base, number := CutCopy(id); base != id || number != 0 {
+		if base, number := CutReplica(id); base != id || number != 0 {
 			t.Errorf("%q: got %q and %d", id, base, number)
 		}
 	}

@@ -13,14 +13,14 @@ import (
 
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/broker/amqp"
-	"github.com/magne-actors/magne-actors/internal/ladder"
+	"github.com/magne-actors/magne-actors/internal/delayqueue"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 )
 
-// TestLadderOfClients: the clients declare and use the same delay queues as we do. Another
+// TestDelayQueuesOfClients: the clients declare and use the same delay queues as we do. Another
 // argument would be refused, another binding would lose jobs.
-func TestLadderOfClients(t *testing.T) {
+func TestDelayQueuesOfClients(t *testing.T) {
 	delays := []float64{0.001, 0.125, 0.126, 1.5, 2, 52.5, 3600, 86400.3, 366 * 86400}
 	text, err := json.Marshal(delays)
 	if err != nil {
@@ -28,23 +28,23 @@ func TestLadderOfClients(t *testing.T) {
 	}
 	var routes []any
 	for _, seconds := range delays {
-		exchange, key := ladder.Route(time.Duration(seconds*float64(time.Second)), "a.queue")
+		exchange, key := delayqueue.Route(time.Duration(seconds*float64(time.Second)), "a.queue")
 		routes = append(routes, []any{exchange, key})
 	}
-	want := map[string]any{"ladder": lines(ladder.Topology()), "routes": routes, "exit": ladder.Exit("a.queue").Bindings[0].Key}
+	want := map[string]any{"topology": lines(delayqueue.Topology()), "routes": routes, "exit": delayqueue.Exit("a.queue").Bindings[0].Key}
 	all, err := json.Marshal(want)
 	if err != nil {
 		t.Fatal(err)
 	}
 	for name, command := range map[string][]string{
-		"python": {testenv.Program(t, "python3"), "-B", "testdata/ladder.py"},
-		"node":   {testenv.Program(t, "node"), "testdata/ladder.js"},
+		"python": {testenv.Program(t, "python3"), "-B", "testdata/delay_queues.py"},
+		"node":   {testenv.Program(t, "node"), "testdata/delay_queues.js"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			got := script(t, sdks(t), append(command, string(text))...)
-			sorted(got.(map[string]any)["ladder"].([]any))
+			sorted(got.(map[string]any)["topology"].([]any))
 			if diff := gocmp.Diff(parse(t, string(all)), got); diff != "" {
-				t.Errorf("another ladder (-ours +the client's):\n%s", diff)
+				t.Errorf("the delay queues differ (-ours +the client's):\n%s", diff)
 			}
 		})
 	}

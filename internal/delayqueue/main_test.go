@@ -1,4 +1,4 @@
-package ladder_test
+package delayqueue_test
 
 import (
 	"os"

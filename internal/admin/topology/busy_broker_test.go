@@ -31,7 +31,7 @@ func (busy) May(_ context.Context, r amqp.Right) (g amqp.Grant, words string, er
 	return amqp.Refused, "no right to " + r.Name, nil
 }
 
-// The commands have a minute by default, and the ladder has 106 queues.
+// The commands have a minute by default, and there are 106 delay queues.
 func TestLookAtBusyQueues(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		want := []topology.Object{{Kind: topology.KindExchange, Name: "x"}}

@@ -3,7 +3,7 @@
 import json
 import sys
 
-from magne_actors import _ladder
+from magne_actors import _delay_queues
 
 lines = []
 
@@ -22,6 +22,6 @@ class Channel:
         lines.append(["binding", exchange, key, to])
 
 
-_ladder.declare(Channel(), print)
-routes = [_ladder.route(seconds, "a.queue") for seconds in json.loads(sys.argv[1])]
-print(json.dumps({"ladder": lines, "routes": routes, "exit": _ladder.exit("a.queue")["routing_key"]}))
+_delay_queues.declare(Channel(), print)
+routes = [_delay_queues.route(seconds, "a.queue") for seconds in json.loads(sys.argv[1])]
+print(json.dumps({"topology": lines, "routes": routes, "exit": _delay_queues.exit("a.queue")["routing_key"]}))

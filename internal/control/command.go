@@ -14,9 +14,9 @@ import (
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
-// Order is an operator's command to an instance. It is plain data, so code that forwards it to one or
+// Command is what an operator tells an instance to do. It is plain data, so code that forwards it to one or
 // more instances does not need to know the verb.
-type Order struct {
+type Command struct {
 	Verb string // one of those in verbs
 	On   string // the target pool, node or task
 
@@ -26,26 +26,26 @@ type Order struct {
 	YAML      []byte // for diff: the configuration to compare with
 }
 
-// Result is the outcome of an Order.
+// Result is the outcome of a Command.
 type Result struct {
 	Cancelled int      `json:"cancelled"` // for cancel: the number of cancelled tasks
 	Changes   []Change `json:"-"`         // for reload and diff; a reload may return changes together with an error
 }
 
-// Operator executes orders. An instance, a group of replicas and Client implement it. Do blocks until
-// the order is done or ctx ends, and may be called concurrently. Its error wraps
+// Operator executes commands. An instance, a group of replicas and Client implement it. Do blocks until
+// the command is done or ctx ends, and may be called concurrently. Its error wraps
 // supervisor.ErrNotFound (ErrNotFound for a Client) if there is no such pool, node or task, and
 // ErrNotOffered if the verb is unknown. For an invalid configuration it is an *InvalidError, and
 // nothing is changed.
 type Operator interface {
-	Do(ctx context.Context, o Order) (Result, error)
+	Do(ctx context.Context, o Command) (Result, error)
 }
 
 // OperatorFunc adapts a function to the Operator interface.
-type OperatorFunc func(ctx context.Context, o Order) (Result, error)
+type OperatorFunc func(ctx context.Context, o Command) (Result, error)
 
 // Do implements Operator.
-func (f OperatorFunc) Do(ctx context.Context, o Order) (Result, error) { return f(ctx, o) }
+func (f OperatorFunc) Do(ctx context.Context, o Command) (Result, error) { return f(ctx, o) }
 
 // verbs returns the supported verbs, each with the pattern that follows it in the URL path.
 func verbs() [][2]string {
@@ -64,8 +64,8 @@ func verbs() [][2]string {
 	}
 }
 
-// path returns the URL path and query that request the order.
-func (o *Order) path() string {
+// path returns the URL path and query that request the command.
+func (o *Command) path() string {
 	path, v := "/v1/"+o.Verb+"/"+escape(o.On), url.Values{}
 	switch o.Verb {
 	case "scale":
@@ -99,9 +99,9 @@ func badRequest(format string, args ...any) error {
 	return fmt.Errorf("%w: "+format, append([]any{errRequest}, args...)...)
 }
 
-// orderOf parses and validates the order in a request.
-func orderOf(verb string, r *http.Request) (Order, error) {
-	o := Order{Verb: verb, On: cmp.Or(r.PathValue("id"), r.PathValue("pool"))}
+// commandOf parses and validates the command in a request.
+func commandOf(verb string, r *http.Request) (Command, error) {
+	o := Command{Verb: verb, On: cmp.Or(r.PathValue("id"), r.PathValue("pool"))}
 	q := r.URL.Query()
 	number := func(name string) int {
 		if n, err := strconv.Atoi(q.Get(name)); err == nil {
@@ -154,8 +154,8 @@ func (r *Result) body(verb string) any {
 	return &struct{}{}
 }
 
-// orders returns one POST route for each verb.
-func (s *Source) orders() []route {
+// commands returns one POST route for each verb.
+func (s *Source) commands() []route {
 	var all []route
 	for _, v := range verbs() {
 		all = append(all, route{"POST", "/v1/" + v[0] + v[1], s.carryOut(v[0])})
@@ -163,7 +163,7 @@ func (s *Source) orders() []route {
 	return all
 }
 
-// carryOut returns the handler for a verb. It responds when the order has finished, failed or timed
+// carryOut returns the handler for a verb. It responds when the command has finished, failed or timed
 // out. After a timeout the operation continues.
 func (s *Source) carryOut(verb string) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
@@ -180,9 +180,9 @@ func (s *Source) carryOut(verb string) http.HandlerFunc {
 		ctx, cancel := context.WithTimeoutCause(r.Context(), limit, fmt.Errorf("the operation takes longer than %v and continues in the background", limit))
 		defer cancel()
 		var result Result
-		order, err := orderOf(verb, r)
+		command, err := commandOf(verb, r)
 		if err == nil {
-			result, err = s.Operator.Do(ctx, order)
+			result, err = s.Operator.Do(ctx, command)
 		}
 		result.Changes = append([]Change{}, result.Changes...) // encode as [], never as null
 		for i := range result.Changes {
