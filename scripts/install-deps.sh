@@ -63,9 +63,10 @@ need=()
 # rabbitmq-server is in /usr/sbin, which is not on everybody's PATH.
 PATH=$PATH:/usr/sbin:/sbin command -v rabbitmq-server >/dev/null || need+=(rabbitmq-server)
 # Debian's own Python: one from pyenv does not see Debian's modules.
-for module in pika kombu celery django; do
+for module in pika kombu celery django wheel; do
 	/usr/bin/python3 -c "import $module" 2>/dev/null || need+=("python3-$module")
 done
+/usr/bin/python3 -c "import ensurepip" 2>/dev/null || need+=(python3-venv) # for the README's commands
 # The SDKs and the examples of worker processes.
 for program in python3 bash; do
 	command -v "$program" >/dev/null || need+=("$program")

@@ -11,5 +11,5 @@ pools:
     process:
       command: [python3, -u, worker.py]
       cwd: examples/python                # relative to where magne-actors is started
-      env: {PYTHONPATH: ../../sdk/python} # or copy magne_worker.py beside worker.py
+      env: {PYTHONPATH: ../../sdk/python} # not needed once the package is installed
       env_inherit: ["*"] # pass the whole environment to the workers

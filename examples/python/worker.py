@@ -5,7 +5,7 @@ import gzip
 import logging
 import os
 
-from magne_worker import Discard, Retry, Worker, current
+from magne_actors import Discard, Retry, Worker, current
 
 worker = Worker()
 CHUNK = 1 << 20

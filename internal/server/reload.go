@@ -89,7 +89,7 @@ func newReloader(in *instance) *reloader {
 // readAgain reads a configuration file.
 func readAgain(file string) (*config.File, error) {
 	if file == "-" {
-		return nil, &control.InvalidError{Mistakes: []string{"the configuration was read from stdin, which cannot be read again, or comes from an application: run -c FILE can reload, and restart POOL loads new code"}}
+		return nil, &control.InvalidError{Mistakes: []string{"the configuration was read from stdin, which cannot be read again, or comes from an application: run -c FILE can reload, and worker restart POOL loads new code"}}
 	}
 	f, err := config.Load(file)
 	return f, osproc.ExplainMissingCwd(err, file)

@@ -144,7 +144,7 @@ func TestKubernetesConfiguration(t *testing.T) {
 	if err := os.Remove(filepath.Join(app, "magne.yaml")); err != nil {
 		t.Fatal(err)
 	}
-	instance.CommandIn(t, app, nil, nil, "init", "--python").Want(t, 0)
+	instance.CommandIn(t, app, []string{"PATH="}, nil, "init", "--python").Want(t, 0) // without a Python, it writes worker.py
 	writeIn(t, app, "magne.yaml", text)
 	values := map[string]string{"MAGNE_STATE_DIR": filepath.Join(app, "state"), "MAGNE_BROKER_URL": "amqp://" + broker + "/", "MAGNE_CONTROL_TOKEN": rand.Text()}
 	var env []string

@@ -52,7 +52,7 @@ func NewReloadCmd(e *term.Env) *cobra.Command {
 		}
 		text := treeview.Changes(list, l.options())
 		if len(list) == 0 {
-			text = "nothing differs in the file that the instance was started with, nothing was done; for new code of workers: `magne-actors restart POOL`\n"
+			text = "nothing differs in the file that the instance was started with, nothing was done; for new code of workers: `magne-actors worker restart POOL`\n"
 		}
 		if err := l.Print(list, text); err != nil {
 			return err

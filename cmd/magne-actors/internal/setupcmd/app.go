@@ -38,7 +38,7 @@ func languages() []language {
 	return []language{
 		{flag: "go", name: "Go", adapt: addGoMod},
 		{flag: "node", name: "JavaScript", sdk: "node", adapt: adaptToESModules},
-		{flag: "python", name: "Python", sdk: "python"},
+		{flag: "python", name: "Python", adapt: adaptToMissingPackage},
 		{flag: "shell", name: "shell", sdk: "sh"},
 		{flag: "typescript", name: "TypeScript", install: npmInstall, adapt: addTypeScriptProject},
 	}
@@ -101,22 +101,24 @@ func (l language) printCommands(e *term.Env, dir string, files map[string][]byte
 // files returns the contents of the app's files, by file name.
 func (l language) files(target string) (map[string][]byte, error) {
 	files := map[string][]byte{}
-	add := func(from fs.FS, dir string) error {
-		names, err := fs.Glob(from, dir+"/*")
-		for _, name := range names {
-			text, readErr := fs.ReadFile(from, name)
-			files[filepath.Base(name)], err = text, errors.Join(err, readErr)
-		}
-		return err
-	}
-	err := add(apps, "apps/"+l.flag)
+	err := addFiles(files, apps, "apps/"+l.flag)
 	if err == nil && l.sdk != "" {
-		err = add(sdk.Files, l.sdk)
+		err = addFiles(files, sdk.Files, l.sdk)
 	}
 	if err == nil && l.adapt != nil {
 		err = l.adapt(files, target)
 	}
 	return files, err
+}
+
+// addFiles adds the files of a directory to an app.
+func addFiles(files map[string][]byte, from fs.FS, dir string) error {
+	names, err := fs.Glob(from, dir+"/*")
+	for _, name := range names {
+		text, readErr := fs.ReadFile(from, name)
+		files[filepath.Base(name)], err = text, errors.Join(err, readErr)
+	}
+	return err
 }
 
 func addGoMod(files map[string][]byte, _ string) error {

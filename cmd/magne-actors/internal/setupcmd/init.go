@@ -22,7 +22,9 @@ func NewInitCmd(e *term.Env) *cobra.Command {
 		Long: "init writes a valid configuration that shows every key with its default and what it means.\n" +
 			"FILE is ./magne.yaml by default; - is stdout. A file that exists is not changed without --force.\n\n" +
 			"With a language flag it writes an app into FOLDER (default: .): a short magne.yaml, a worker with\n" +
-			"two tasks, and the files that it needs. It prints the commands to run the app and send it a job.",
+			"two tasks, and the files that it needs. It prints the commands to run the app and send it a job.\n" +
+			"--python uses the package magne_actors if python3 can import it. Otherwise it copies magne_worker.py,\n" +
+			"which needs no installation, but does not decode arguments and has no client for sending jobs.",
 		Example: "  magne-actors init --python mailer\n  magne-actors init\n  magne-actors init - | less",
 		Args:    cobra.MaximumNArgs(1),
 	}

@@ -7,5 +7,5 @@ pools:
     workers: 2                            # the number of worker processes
     timeout: {soft: 25s, hard: 30s}       # soft raises Cancelled in the task; hard kills the process
     process:
-      command: [python3, -u, worker.py]
+      command: [python3, -m, magne_actors, "tasks:worker"]
       env_inherit: ["*"] # pass the whole environment to the workers
