@@ -42,3 +42,8 @@ func ratios() []report.Ratio {
 func headline() []string {
 	return []string{"magne-go", "asynq", "river", "magne-node", "bullmq", "magne-python", "magne-celery", "celery-prefork", "magne-dramatiq", "dramatiq-threads"}
 }
+
+// headlineRates returns the names of further targets in the README, whose latency is not measured.
+func headlineRates() []string {
+	return []string{"celery-gevent", "plain", "plain-live", "store-sqlite", "store-postgres"}
+}

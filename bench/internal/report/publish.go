@@ -170,5 +170,9 @@ func (r *Report) headline(files map[string]string) string {
 	files[headlinePlot] = r.plot(title, panels)
 	rows := slices.DeleteFunc(slices.Clone(r.Targets), func(c Target) bool { return !slices.Contains(r.Headline, c.Name) })
 	table, _ := r.medians(rows, []series{emptyRate(), latencyOf(p50()), latencyOf(p99()), emptyMemory()})
+	features := []series{{"empty jobs per second on magne-actors, Go", Features, 0, Rate()}}
+	if more, counts := r.medians(rows, features); len(counts) > 0 {
+		table += more
+	}
 	return table + fmt.Sprintf("[![%s](%s)](docs/benchmarks.md)\n\n", title, headlinePlot)
 }

@@ -29,7 +29,7 @@ type Report struct {
 	Targets  []Target
 	Runs     []Run
 	Ratios   []Ratio
-	Headline []string // the names of the targets in the README
+	Headline []string // the names of the targets in the README; those of the Features workload get a table of their own
 }
 
 // section is a table with its heading.
