@@ -31,6 +31,11 @@ as_user=(env -i "HOME=$home" "PATH=$(dirname "$(command -v go)"):/usr/local/bin:
 	GIT_CONFIG_COUNT=1 "GIT_CONFIG_KEY_0=url.file://$top/origin.insteadOf"
 	GIT_CONFIG_VALUE_0=https://github.com/magne-actors/magne-actors)
 
+# The README's pip install needs no registry: it gets pika and wheel from Debian.
+mkdir "$top/python"
+ln -s /usr/lib/python3/dist-packages/{pika,wheel}{,-*-info} "$top/python"
+as_user+=("PYTHONPATH=$top/python" PIP_NO_INDEX=1 PIP_NO_BUILD_ISOLATION=0) # to pip, 0 means no isolation
+
 # Compiling the dependencies again takes minutes, so the user gets Go's caches. Under root they
 # are in root's home: the user keeps the capability to read them, and cannot write to them.
 nobody=(setpriv --reuid=65534 --regid=65534 --clear-groups)
@@ -74,15 +79,17 @@ session() {
 in_folder() { (cd "$1" && shift && exec "${as_user[@]}" "$@"); }
 
 # readme: types the README's blocks into two shells. The first ends with `magne-actors run`,
-# and the second begins when that has started.
+# and the second begins when that has started. The Python files are saved just before that command,
+# with the broker's port changed to a free one.
 readme() {
 	echo "-- README"
-	awk -v file="$top/terminal1" -v second="$top/terminal2" '
+	awk -v file="$top/terminal1" -v second="$top/terminal2" -v port="$port" '
 		/^```sh newcomer$/ { inside = 1; next }
-		/^```python save:/ { inside = 1; end = "EOF"; print "cat >" substr($2, 6) " <<\\EOF" >file; next }
-		/^```/ { if (end) print end >file; inside = 0; end = ""; next }
+		/^```python save:/ { saving = 1; saved = saved "cat >" substr($2, 6) " <<\\EOF\n"; next }
+		/^```/ { if (saving) saved = saved "EOF\n"; inside = saving = 0; next }
+		saving { sub(/:5672/, ":" port); saved = saved $0 "\n" }
+		inside && $0 == "magne-actors run" { print saved $0 >file; file = second; next }
 		inside { print >file }
-		inside && $0 == "magne-actors run" { file = second }
 	' README.md
 	: >"$home/log"
 	in_folder "$home" bash -e "$top/terminal1" >"$home/log" 2>&1 &
@@ -95,7 +102,7 @@ readme() {
 	wait "$running"
 	running=
 	grep '^Summary: ' "$home/log"
-	grep -qx 5 "$top/output"
+	grep -qx report-20300102.csv "$top/output"
 }
 
 # apps PLACE LANGUAGE...: creates an application for each language, and runs the commands that init
@@ -116,5 +123,10 @@ git clone -q --bare --depth 1 "file://$PWD" "$top/origin"
 # Directories only: the linked files of the cache must remain root's.
 if [ "$(id -u)" -eq 0 ]; then find "$top" -type d -exec chown 65534:65534 {} +; fi
 readme
-as_user+=("PATH=$home/go/bin:$(dirname "$(command -v go)"):/usr/local/bin:/usr/bin:/bin")
-apps installed node shell go
+as_user+=("PATH=$home/venv/bin:$(dirname "$(command -v go)"):/usr/local/bin:/usr/bin:/bin")
+apps installed python node shell go
+# Without the virtual environment, `init --python` copies the single file.
+mkdir -m 755 "$top/bin"
+ln -s "$home/venv/bin/magne-actors" "$top/bin"
+as_user+=("PATH=$top/bin:/usr/local/bin:/usr/bin:/bin")
+apps single-file python

@@ -21,7 +21,6 @@
 //   - text output, text log: each line must occur in the output of the last commands, or
 //     appear in the log of the service. "..." stands for any text.
 //   - sh until-output: repeated until it succeeds and prints the output that follows.
-//   - sh not-run: skipped.
 //
 // Every link must resolve, and every reference such as `dir/file.go:(*type).method` in any
 // document must exist. The programs in examples are built and run.

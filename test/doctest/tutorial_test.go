@@ -26,7 +26,6 @@ func TestTutorial(t *testing.T) {
 			s.repeat(f, blocks[i+1])
 		case kind == "sh service":
 			s.serve(f)
-		case kind == "sh not-run": // pip install; PYTHONPATH stands in for it
 		case kind == "text output":
 			if !matches(s.output, f.text) {
 				t.Fatalf("%s:%d: got the output\n%s\nwant\n%s", f.file, f.line, s.output, f.text)
