@@ -170,14 +170,37 @@ func TestAThrottledPoolPrefetchesMoreWhileItsTasksAreShort(t *testing.T) {
 		synctest.Wait()
 		inFlight := func() int64 { return f.systems[0].Stats()[1].InFlight }
 		f.put("short", "a", 1500)
-		if f.after(500*time.Millisecond, "a", 500); inFlight() < 100 {
-			f.Errorf("got %d jobs in flight, want about those of 100 ms", inFlight())
+		f.after(500*time.Millisecond, "a", 500)
+		if peak := f.systems[0].pools.all()[1].generation.Load().watermark.Peak(); peak < 100 { // the current number moves between the watermarks
+			f.Errorf("got at most %d jobs in flight, want about those of 100 ms", peak)
 		}
 		f.mu.Lock()
 		f.takes = time.Second
 		f.mu.Unlock()
 		if wait(40 * time.Second); inFlight() > 20 {
 			f.Errorf("got %d jobs in flight after the tasks became slow, want at most 20", inFlight())
+		}
+	})
+}
+
+// A changed throttle replaces the consumer, so the waiting jobs belong to two consumers when adaptive
+// prefetch lowers the watermarks.
+func TestALowerPrefetchRequeuesTheJobsOfEarlierConsumers(t *testing.T) {
+	withThrottle(t, 1, Throttle{Running: 2}, time.Millisecond, func(f *throttled) {
+		p := f.pool("short")
+		p.Rise = 300
+		f.check(f.systems[0].AddPool(f.Context(), p))
+		synctest.Wait()
+		f.put("short", "a", 1500)
+		f.after(500*time.Millisecond, "a", 500)
+		f.mu.Lock()
+		f.takes, f.limit = time.Second, Throttle{Running: 6}
+		f.mu.Unlock()
+		wait(27 * time.Second)
+		f.check(f.systems[0].Fleet().SetThrottles(map[string]Throttle{"api": f.limit}))
+		wait(3 * time.Second) // the watermarks are lowered after idleChecks seconds
+		if got := f.systems[0].Stats()[1].InFlight; got > 30 {
+			t.Errorf("got %d jobs in flight, want at most 6 running ones and a prefetch of 24", got)
 		}
 	})
 }

@@ -41,8 +41,11 @@ func (r *router) onRequeueWaiting(m *requeueWaiting) {
 		r.requeueWaiting(func(*run) bool { return true })
 	}
 	if s := m.from; s != nil {
-		l := r.pool.limits.Load()
-		if s.isolated.Load() || l.rise > 0 && r.ledger.len() > l.high { // the waiting runs would start too late
+		// After the prefetch was lowered, the waiting runs would start too late. That includes those of
+		// earlier consumers.
+		if r.pool.limits.Load().rise > 0 && r.ledger.len() > r.pool.throttle.credit() {
+			r.requeueWaiting(func(*run) bool { return true })
+		} else if s.isolated.Load() {
 			r.requeueWaiting(func(x *run) bool { return x.isFrom(s) })
 		}
 		s.retired = true
