@@ -183,15 +183,6 @@ func kindOf(err error) string {
 	return kind
 }
 
-// policyOf returns the retry policy for a run that has a verdict. The verdict may be a stored one
-// from an earlier delivery, in which case x has not been decoded.
-func (p *pool) policyOf(x *run) *Retry {
-	if x.verdict.task != "" {
-		return p.Retry.forTask(x.verdict.task)
-	}
-	return p.policyFor(x)
-}
-
 // policyFor returns the retry policy of the run's task, or the pool's if the task has none.
 func (p *pool) policyFor(x *run) *Retry {
 	if m := x.task.Load(); m != nil && len(p.Retry.Tasks) > 0 {

@@ -28,6 +28,7 @@ type ending struct {
 	hook     *childJob           // the failure hook, which is published when the dead letter is confirmed
 	reply    *broker.Publication // the reply, from when it is due until it is confirmed or dropped
 	after    time.Duration       // the delay before the retry, or the backoff after a refusal
+	policy   *Retry              // of a retry; the run of a redelivery is not decoded, so it cannot look this up
 	delayed  bool                // outgoing goes through the delay queues
 	tries    int                 // failed attempts at the step in progress
 	timer    *time.Timer         // ends the delay or the backoff; nil at other times

@@ -3,17 +3,16 @@ package actors
 import (
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"maps"
-	"slices"
 	"sync/atomic"
 	"time"
 
 	"github.com/magne-actors/magne-actors/broker"
-	"github.com/magne-actors/magne-actors/internal/delayqueue"
-	"github.com/magne-actors/magne-actors/internal/job"
 )
+
+// This file publishes what a verdict requires, and tracks the confirms. router_retry.go decides where a
+// retry waits, and router_followups.go handles the jobs that a task has sent.
 
 // republisher publishes retries, dead letters and child jobs, and handles the delay before a
 // retry. Only the router uses it. The router acks a delivery once the broker has confirmed these
@@ -43,48 +42,6 @@ func (c *republisher) prepare(x *run) (delay bool) {
 		e.outgoing, e.hook = deadLetter(x.message, c.pool, v, time.Now()), c.pool.failureHook(x)
 	}
 	return false
-}
-
-// placeRetry decides where a retry waits: in the router or in the broker's delay queues. While it waits
-// in the router its delivery stays unsettled, so the broker still has the message if this process dies.
-func (c *republisher) placeRetry(x *run) place {
-	v, policy, now := *x.verdict, c.pool.policyFor(x), time.Now()
-	s := situation{
-		wait: v.after, hold: policy.Hold, delay: policy.Delay, draining: c.draining,
-		// With a high watermark below ten, even one held retry would block too many other jobs.
-		held: c.ledger.count[onHold], room: c.holdable(x),
-		// Burst mode ends when the queue is empty, and would miss messages in the delay queues.
-		usable: c.pool.burst == nil && c.pool.delays.usable(now),
-	}
-	where := s.place()
-	if where == inProcess {
-		v.after = policy.inMemory(v.after)
-	} else if where == onBroker && v.err != nil {
-		v.after = delayqueue.RetryDelay(v.after)
-	}
-	if where != nowhere {
-		c.pool.outcomes.noteDelay(&v, where == onBroker, now)
-	}
-	if v.err != nil {
-		c.pool.log.Log(context.Background(), v.logLevel(slog.LevelInfo), "attempt failed",
-			v.attrs(c.pool.logAttrs(x, "attempt", v.attempt, "retry_in", v.after, "on_broker", where == onBroker)...)...)
-	} else {
-		c.pool.log.Debug("the task is deferred", c.pool.logAttrs(x, "in", v.after, "on_broker", where == onBroker)...)
-	}
-	if x.end.after, x.end.delayed = v.after, where == onBroker; x.end.delayed {
-		routeDelayed(x.end.outgoing, v.after, nextQueue(c.pool), now)
-	}
-	return where
-}
-
-// holdable returns how many retries may wait in the router, or 0 if x must not wait there. A message
-// that was acked early is safe only on the broker. A job that fair queuing defers would free no room
-// by waiting here.
-func (c *republisher) holdable(x *run) int {
-	if x.early || x.verdict.reason == reasonTurn {
-		return 0
-	}
-	return c.pool.limits.Load().high / 10
 }
 
 // wait moves x to the given stage until its delay or backoff is over. A retry that waits for its next
@@ -154,37 +111,6 @@ func (c *republisher) tryLater(x *run, p *broker.Publication, err error) {
 	}
 }
 
-// undelayed handles a retry that the delay queues did not accept. They may have been deleted, so it
-// first tries to declare them again. If that fails, the retry waits in this process, unless the
-// policy is DelayDurable.
-func (c *republisher) undelayed(x *run, err error) {
-	d, e := &c.pool.delays, x.end
-	_, refused := errors.AsType[*delayQueueError](err)
-	if c.pool.Queue.Declare == broker.DeclareCreate {
-		c.pool.delayQueues.incomplete.Store(true)
-		c.pool.delayQueues.declared.Store(false)
-		d.exits.Store(false)
-		if !refused && e.tries == 0 {
-			e.tries, e.after = 1, 0
-			return
-		}
-	}
-	what := fmt.Errorf("%w: messages cannot wait on the broker before they are tried again; %s", err, remedy(err))
-	policy := c.pool.policyOf(x)
-	if policy.Delay == DelayDurable {
-		c.tryLater(x, e.outgoing, what)
-		return
-	}
-	if d.pause.Swap(&delayPause{time.Now().Add(pauseTime), what}) == nil {
-		c.pool.log.Warn("retries wait in this process, with their deliveries unsettled", "queue", c.pool.Queue.Name, "err", what)
-	}
-	c.pool.setProblem(what)
-	routeDirect(e.outgoing, nextQueue(c.pool), x.message.Expiration)
-	if e.delayed, e.Delay, e.after = false, true, policy.inMemory(x.verdict.after); c.draining {
-		e.after = 0
-	}
-}
-
 // confirmed records that the broker has confirmed a message. It clears the pool's publishing error,
 // and the error about the delay queues if the message went there.
 func (c *republisher) confirmed(x *run) {
@@ -251,106 +177,4 @@ func (c *unconfirmedCount) read() (n int64, since time.Time) {
 		since = *at
 	}
 	return n, since
-}
-
-// followUps holds the jobs that a successful task sent, and the next step of its chain. The broker
-// must confirm them before the task's message is acked. They outlive a lost connection, so the task
-// need not run again.
-type followUps struct {
-	jobs      []childJob // jobs that the broker has not confirmed yet
-	continues bool       // the chain continues, and a later step sends the reply
-	next      string     // the id of the chain's next step
-	broken    *job.Reply // the reply to send if the chain's next step cannot be delivered
-}
-
-// childJob is a job that a task has sent. If dead is set, it goes to the sending pool's dead-letter
-// queue instead of its own queue.
-type childJob struct {
-	broker.Publication
-	queue string
-	dead  bool
-}
-
-// publications returns copies of the jobs, because the send queue modifies the routing of delayed
-// messages.
-func (s *followUps) publications() []*broker.Publication {
-	all := make([]*broker.Publication, len(s.jobs))
-	for i := range s.jobs {
-		all[i] = new(s.jobs[i].Publication)
-	}
-	return all
-}
-
-// checkFollowUps checks the queues of a task's jobs against Pool.SendTo, so that a publisher of a chain
-// or the author of a worker cannot reach every queue that this instance may write to.
-func (c *republisher) checkFollowUps(x *run) {
-	s := &x.end.followUps
-	s.jobs = slices.Clone(s.jobs)
-	for i := range s.jobs {
-		j := &s.jobs[i]
-		if !j.dead && c.pool.pools.reader(j.queue) == nil && !matches(c.pool.SendTo, j.queue) {
-			c.undelivered(x, j, fmt.Errorf("no pool of this instance has the queue %q, and send_to of the pool %q does not name it", j.queue, c.pool.Name))
-		}
-	}
-}
-
-// undelivered turns a child job into a dead letter, which a replay sends to the job's queue. The
-// parent task still counts as successful: running it again would repeat its work and its other jobs.
-func (c *republisher) undelivered(x *run, j *childJob, err error) {
-	c.pool.log.Warn("dead-lettering a job that a task has sent", c.pool.logAttrs(x,
-		"queue", c.pool.Queue.Dead.Name, "reason", reasonUndelivered, "job", j.Type, "job_id", j.MessageID, "err", err)...)
-	v := verdict{reason: reasonUndelivered, err: err}
-	j.Publication, j.dead = *deadLetter(&broker.Delivery{Properties: j.Properties, Body: j.Body}, c.pool, &v, time.Now()), true
-	j.Headers[job.HeaderQueue] = j.queue
-	c.pool.counters.undelivered.Add(1)
-	if c.pool.Store && j.MessageID == x.end.followUps.next {
-		c.pool.recordBrokenChain(j, failureOf(&v))
-	}
-	if j.ReplyTo != "" {
-		x.end.followUps.broken = &job.Reply{ID: j.MessageID, State: job.Failed, Error: failureOf(&v)}
-	}
-}
-
-// refusedJobs handles a partly failed publication; errs has an entry for each job. Only the failed
-// jobs are published again. Otherwise one full queue would fill the other queues with duplicates. It
-// returns an error if a job can never be published.
-func (c *republisher) refusedJobs(x *run, errs []error) error {
-	s := &x.end.followUps
-	var left []childJob
-	var later error // why some jobs must be retried later
-	var waits broker.Publication
-	for i, err := range errs {
-		switch j := &s.jobs[i]; {
-		case err == nil:
-			c.confirmedJobs(s.jobs[i : i+1])
-			continue
-		case errors.Is(err, broker.ErrInvalid):
-			return fmt.Errorf("the job %q: %w", j.Type, err)
-		case !j.dead && isUndeliverable(err) && (x.end.tries >= declareTries || c.pool.pools.reader(j.queue) == nil):
-			c.undelivered(x, j, fmt.Errorf("the queue %q does not exist, or this user may not publish to it: %w", j.queue, err))
-		default:
-			later, waits = fmt.Errorf("the job %q for the queue %q: %w", j.Type, j.queue, err), j.Publication
-		}
-		left = append(left, s.jobs[i])
-	}
-	if s.jobs, x.end.after = left, 0; later != nil {
-		c.tryLater(x, &waits, later)
-	}
-	return nil
-}
-
-// declareTries is how often an unroutable job is retried when a pool of this instance is about to
-// declare its queue.
-const declareTries = 3
-
-func isUndeliverable(err error) bool {
-	return slices.ContainsFunc([]error{broker.ErrUnroutable, broker.ErrTopology, broker.ErrForbidden}, func(is error) bool { return errors.Is(err, is) })
-}
-
-func (c *republisher) confirmedJobs(jobs []childJob) {
-	for i := range jobs {
-		if !jobs[i].dead {
-			c.pool.counters.sent.Add(1)
-		}
-	}
 }

@@ -42,7 +42,6 @@ type verdict struct {
 	lostAmong   int           // tasks that the last of those processes was running, if there were several; otherwise 0
 	crashReport string        // how the last of those processes ended
 	traceback   string        // traceback from the worker process, if it sent one
-	task        string        // name of the task, if it has its own retry policy
 	noReply     bool          // a later step of the chain replies to the caller
 	crash       bool          // err also crashes the worker actor
 	followUps   *followUps    // for ackIt: jobs to publish before the ack, or nil
@@ -197,11 +196,7 @@ func (p *pool) verdictOn(x *run, err, cause error) verdict {
 	if errors.Is(err, process.ErrNotStarted) && cause == nil || timedOutWaiting {
 		return verdict{action: reassignIt, attempt: before.attempt, err: err, crash: errors.Is(err, process.ErrCannotStart)}
 	}
-	policy := p.policyFor(x)
-	v := judge(policy, before, err, cause, rand.Float64())
-	if policy != &p.Retry {
-		v.task = x.task.Load().Name
-	}
+	v := judge(p.policyFor(x), before, err, cause, rand.Float64())
 	if failed, ok := errors.AsType[*process.TaskError](err); ok {
 		v.traceback = tail(failed.Traceback, maxTracebackHeader)
 	}

@@ -115,7 +115,7 @@ func (t *taskContext) Settle() {
 }
 
 // The code below collects and encodes the child jobs of a task, on the task's goroutines.
-// router_republish.go publishes them.
+// router_followups.go handles them from there.
 
 // Limits on what one task may send, because its jobs stay in memory until the broker has confirmed
 // them.

@@ -1,0 +1,87 @@
+package actors
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"time"
+
+	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/internal/delayqueue"
+)
+
+// This file chooses where a retry waits, and what happens if the delay queues refuse it.
+
+// placeRetry decides where a retry waits: in the router or in the broker's delay queues. While it waits
+// in the router its delivery stays unsettled, so the broker still has the message if this process dies.
+func (c *republisher) placeRetry(x *run) place {
+	v, policy, now := *x.verdict, c.pool.policyFor(x), time.Now()
+	x.end.policy = policy
+	s := situation{
+		wait: v.after, hold: policy.Hold, delay: policy.Delay, draining: c.draining,
+		// With a high watermark below ten, even one held retry would block too many other jobs.
+		held: c.ledger.count[onHold], room: c.holdable(x),
+		// Burst mode ends when the queue is empty, and would miss messages in the delay queues.
+		usable: c.pool.burst == nil && c.pool.delays.usable(now),
+	}
+	where := s.place()
+	if where == inProcess {
+		v.after = policy.inMemory(v.after)
+	} else if where == onBroker && v.err != nil {
+		v.after = delayqueue.RetryDelay(v.after)
+	}
+	if where != nowhere {
+		c.pool.outcomes.noteDelay(&v, where == onBroker, now)
+	}
+	if v.err != nil {
+		c.pool.log.Log(context.Background(), v.logLevel(slog.LevelInfo), "attempt failed",
+			v.attrs(c.pool.logAttrs(x, "attempt", v.attempt, "retry_in", v.after, "on_broker", where == onBroker)...)...)
+	} else {
+		c.pool.log.Debug("the task is deferred", c.pool.logAttrs(x, "in", v.after, "on_broker", where == onBroker)...)
+	}
+	if x.end.after, x.end.delayed = v.after, where == onBroker; x.end.delayed {
+		routeDelayed(x.end.outgoing, v.after, nextQueue(c.pool), now)
+	}
+	return where
+}
+
+// holdable returns how many retries may wait in the router, or 0 if x must not wait there. A message
+// that was acked early is safe only on the broker. A job that fair queuing defers would free no room
+// by waiting here.
+func (c *republisher) holdable(x *run) int {
+	if x.early || x.verdict.reason == reasonTurn {
+		return 0
+	}
+	return c.pool.limits.Load().high / 10
+}
+
+// undelayed handles a retry that the delay queues did not accept. They may have been deleted, so it
+// first tries to declare them again. If that fails, the retry waits in this process, unless the
+// policy is DelayDurable.
+func (c *republisher) undelayed(x *run, err error) {
+	d, e := &c.pool.delays, x.end
+	_, refused := errors.AsType[*delayQueueError](err)
+	if c.pool.Queue.Declare == broker.DeclareCreate {
+		c.pool.delayQueues.incomplete.Store(true)
+		c.pool.delayQueues.declared.Store(false)
+		d.exits.Store(false)
+		if !refused && e.tries == 0 {
+			e.tries, e.after = 1, 0
+			return
+		}
+	}
+	what := fmt.Errorf("%w: messages cannot wait on the broker before they are tried again; %s", err, remedy(err))
+	if e.policy.Delay == DelayDurable {
+		c.tryLater(x, e.outgoing, what)
+		return
+	}
+	if d.pause.Swap(&delayPause{time.Now().Add(pauseTime), what}) == nil {
+		c.pool.log.Warn("retries wait in this process, with their deliveries unsettled", "queue", c.pool.Queue.Name, "err", what)
+	}
+	c.pool.setProblem(what)
+	routeDirect(e.outgoing, nextQueue(c.pool), x.message.Expiration)
+	if e.delayed, e.Delay, e.after = false, true, e.policy.inMemory(x.verdict.after); c.draining {
+		e.after = 0
+	}
+}
