@@ -106,7 +106,7 @@ func (b *brokerActor) onIsolatedEnded(m *isolatedEnded) {
 	fault := broker.FaultOf(m.err)
 	switch fault {
 	case broker.FaultAckTimeout, broker.FaultCancelled:
-		m.pool.log.Warn("the broker has requeued deliveries after its ack timeout; their tasks keep running, and newer deliveries are not affected",
+		m.pool.log.Warn("the broker has requeued deliveries after its ack timeout; their jobs keep running, and newer deliveries are not affected",
 			"queue", m.pool.Queue.Name, "err", m.err)
 		m.pool.emit(supervisor.Event{Type: supervisor.EventType(fault), Error: m.err.Error()})
 	default: // we closed it, or the lost session is reported elsewhere
@@ -163,5 +163,5 @@ func (m *checkAges) warn(p *pool, x *run, age time.Duration) {
 	}
 	age = age.Round(time.Millisecond)
 	p.log.Warn("a delivery is unsettled for half of the broker's ack timeout", "task", name, "task_id", id, "age", age, "limit", p.ackTimeout)
-	p.emit(supervisor.Event{Type: EventTaskOld, Error: fmt.Sprintf("task %s %s is unsettled for %v of %v", name, id, age, p.ackTimeout)})
+	p.emit(supervisor.Event{Type: EventTaskOld, Error: fmt.Sprintf("job %s %s is unsettled for %v of %v", name, id, age, p.ackTimeout)})
 }

@@ -151,7 +151,7 @@ func (c *connection) onSessionBlocked(m *sessionBlocked) {
 	c.blocked = m.blocked
 	if m.blocked {
 		c.report(supervisor.Event{Type: EventBlocked, Error: m.reason})
-		c.log.Warn("the broker blocks publishers: retries and dead letters wait, and tasks run on", "reason", m.reason)
+		c.log.Warn("the broker blocks publishers: retries and dead letters wait, and jobs run on", "reason", m.reason)
 		return
 	}
 	c.report(supervisor.Event{Type: EventUnblocked})

@@ -202,7 +202,7 @@ func TestNewJoinsAllProblems(t *testing.T) {
 		{Name: "a", Mode: 7, High: MaxHigh + 1, Timeout: -1, MaxBody: -1, Retry: Retry{MaxAttempts: -1}},
 	}})
 	for _, want := range []string{
-		"Dialer is missing", "Workers is -1", "Low is 2, it must be below High (2)", "a thread runs one task at a time",
+		"Dialer is missing", "Workers is -1", "Low is 2, it must be below High (2)", "a thread runs one job at a time",
 		"Queue.Name is empty", "Queue.Dead is missing", "Codec is missing", "Mux is missing", "Mode 7 is unknown",
 		"Queue.Dead.Name has more than 255 bytes", "High is 1000001", "must not be negative", "MaxBody is -1", "MaxAttempts is -1", `the name "a" is taken`,
 	} {

@@ -246,9 +246,9 @@ func (t *poolThrottle) exhausted() (w supervisor.Warning, ok bool) {
 
 func exhaustedCause(name string, l Throttle, d throttle.Delay) string {
 	if d.Exhausted == 0 {
-		return fmt.Sprintf("Tasks with new keys wait because the throttle %s (%v) already counts starts for %d keys, the most that one pool can track.", name, l, throttle.MaxKeys)
+		return fmt.Sprintf("Jobs with new keys wait because the throttle %s (%v) already counts starts for %d keys, the most that one pool can track.", name, l, throttle.MaxKeys)
 	}
-	cause := fmt.Sprintf("Tasks wait because the rate limit of the throttle %s (%v) is used up", name, l)
+	cause := fmt.Sprintf("Jobs wait because the rate limit of the throttle %s (%v) is used up", name, l)
 	switch {
 	case l.Per == "":
 	case d.Exhausted == 1:
@@ -341,6 +341,6 @@ func (t *poolThrottle) keyMissing(m *missingKeys) supervisor.Warning {
 	}
 	return supervisor.Warning{
 		Kind: "throttle_key_missing", Name: t.pool.Name, Cause: cause,
-		Remedy: fmt.Sprintf("Send %s with every task, or set %s to a key that the messages have: kwarg:NAME, arg:N, header:NAME or task.", t.pool.Fair, setting),
+		Remedy: fmt.Sprintf("Send %s with every job, or set %s to a key that the messages have: kwarg:NAME, arg:N, header:NAME or task.", t.pool.Fair, setting),
 	}
 }

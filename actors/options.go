@@ -425,8 +425,8 @@ func (p Pool) problems() []error {
 	check(p.Codec != nil, "Codec is missing")
 	check(p.Mode <= Oneshot, "Mode %d is unknown", p.Mode)
 	if p.Mode == Process || p.Mode == Oneshot {
-		check(p.Process != nil && len(p.Process.Spec.Command) > 0, "Process.Spec.Command is missing: with this mode a program runs the tasks")
-		check(p.Mux == nil, "Mux is set, but a program runs the tasks")
+		check(p.Process != nil && len(p.Process.Spec.Command) > 0, "Process.Spec.Command is missing: with this mode a program runs the jobs")
+		check(p.Mux == nil, "Mux is set, but a program runs the jobs")
 	} else {
 		check(p.Forward != "" || p.Mux != nil && len(p.Mux.Names()) > 0, "Mux is missing or has no handler")
 		check(p.Process == nil, "Process is set, but the mode is not Process or Oneshot")
@@ -434,7 +434,7 @@ func (p Pool) problems() []error {
 	check(p.Size == nil || p.Mode == Process, "Size is for the mode Process only")
 	check(p.Companion == nil || p.Mode == Process, "Companion is for the mode Process only")
 	check(p.Size == nil || p.Size.Min >= 1 && p.Size.Spare >= 0, "Size.Min is at least 1 and Size.Spare at least 0")
-	check(p.Mode != Thread || p.Slots == 1, "Slots is %d, but a thread runs one task at a time", p.Slots)
+	check(p.Mode != Thread || p.Slots == 1, "Slots is %d, but a thread runs one job at a time", p.Slots)
 	check(p.Workers > 0, "Workers is %d, it must be at least 1", p.Workers)
 	check(p.Slots > 0, "Slots is %d, it must be at least 1", p.Slots)
 	check(p.High > 0 && p.High <= MaxHigh, "High is %d, it must be from 1 to %d", p.High, MaxHigh)

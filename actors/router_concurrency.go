@@ -31,7 +31,7 @@ func (d *dispatcher) followWorkers(running int) {
 	old := p.limits.Load()
 	if old.rise == 0 {
 		if old.high < slotsOf(p) {
-			p.log.Warn("the high watermark is below the number of tasks that the workers could run: raise it, or remove the watermarks",
+			p.log.Warn("the high watermark is below the number of jobs that the workers could run: raise it, or remove the watermarks",
 				"high", old.high, "tasks", slotsOf(p))
 		}
 		return

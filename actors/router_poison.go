@@ -112,7 +112,7 @@ func (e *crashEvidence) explains(d *broker.Delivery, limit int) bool {
 // report emits an event about the task of x.
 func (x *run) report(t supervisor.EventType, what string) {
 	p := x.generation.pool
-	p.emit(supervisor.Event{Type: t, Error: "task " + p.id(x) + " " + what})
+	p.emit(supervisor.Event{Type: t, Error: "job " + p.id(x) + " " + what})
 }
 
 // runPoison starts the poison messages that may start and returns how many. open is false while a poison message

@@ -97,7 +97,7 @@ func (d *dispatcher) reportGroup(x *run, i int) {
 		d.emit(EventQuarantined, x.name(p), fmt.Sprintf("runs alone in %s: its worker died %s", p.workerID(i), times(lost)))
 		return
 	}
-	p.log.Info("a group of suspects runs apart from other tasks", "task_id", x.name(p), "worker", p.workerID(i), "most", x.groupSize)
+	p.log.Info("a group of suspects runs apart from other jobs", "task_id", x.name(p), "worker", p.workerID(i), "most", x.groupSize)
 	d.emit(EventQuarantined, x.name(p), fmt.Sprintf("runs in %s in a group of up to %d suspects", p.workerID(i), x.groupSize))
 }
 
@@ -126,7 +126,7 @@ func (d *dispatcher) leaveQuarantine(x *run) {
 }
 
 func (d *dispatcher) emit(t supervisor.EventType, id, what string) {
-	d.pool.emit(supervisor.Event{Type: t, Error: "task " + id + " " + what})
+	d.pool.emit(supervisor.Event{Type: t, Error: "job " + id + " " + what})
 }
 
 // quarantines reports whether the pool reserves workers for suspects. That is unnecessary when each

@@ -38,7 +38,7 @@ func (c *republisher) placeRetry(x *run) place {
 		c.pool.log.Log(context.Background(), v.logLevel(slog.LevelInfo), "attempt failed",
 			v.attrs(c.pool.logAttrs(x, "attempt", v.attempt, "retry_in", v.after, "on_broker", where == onBroker)...)...)
 	} else {
-		c.pool.log.Debug("the task is deferred", c.pool.logAttrs(x, "in", v.after, "on_broker", where == onBroker)...)
+		c.pool.log.Debug("the job is deferred", c.pool.logAttrs(x, "in", v.after, "on_broker", where == onBroker)...)
 	}
 	if x.end.after, x.end.delayed = v.after, where == onBroker; x.end.delayed {
 		routeDelayed(x.end.outgoing, v.after, nextQueue(c.pool), now)

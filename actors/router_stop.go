@@ -163,7 +163,7 @@ func (r *router) onStop(ctx actor.Context) {
 }
 
 func (r *router) onStopNow(ctx actor.Context) {
-	r.pool.log.Warn("stopping before the broker has confirmed retries or dead letters: their tasks may run twice", "copies", len(r.republisher.pending))
+	r.pool.log.Warn("stopping before the broker has confirmed retries or dead letters: their jobs may run twice", "copies", len(r.republisher.pending))
 	supervisor.Quit(ctx, nil)
 }
 

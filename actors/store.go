@@ -226,7 +226,7 @@ func (j *jobStore) renew(ctx context.Context) {
 func (x *run) interrupt(cause error) {
 	if x.task.Load() != nil && x.state.Load() == stateRunning && x.context.Err() == nil {
 		p := x.generation.pool
-		p.log.Warn("cancelling a task", p.logAttrs(x, "cause", cause)...)
+		p.log.Warn("cancelling a job", p.logAttrs(x, "cause", cause)...)
 		x.context.cancel(cause)
 	}
 }

@@ -275,7 +275,7 @@ func (s *System) remove(ctx context.Context, p *pool) error {
 	p.leaving.Store(true)
 	s.tellBroker(&drainPool{p})
 	if !p.awaitDrained(ctx.Done(), s.opts.Shutdown) {
-		p.log.Warn("cancelling the running tasks of a pool that is removed", "cause", ErrShutdown)
+		p.log.Warn("cancelling the running jobs of a pool that is removed", "cause", ErrShutdown)
 		p.toRouter(&cancelTasks{ErrShutdown, gracefulCancelWait})
 		p.awaitDrained(nil, 2*gracefulCancelWait)
 	}
@@ -355,7 +355,7 @@ func (s *System) slot(id string) (*process.Slot, error) {
 			case w.slot != nil:
 				return w.slot, nil
 			case w.oneshot != nil:
-				return nil, fmt.Errorf("actors: %q starts a process for each task (mode oneshot): cancel the task to end its process", id)
+				return nil, fmt.Errorf("actors: %q starts a process for each job (mode oneshot): cancel the job to end its process", id)
 			}
 		}
 	}

@@ -139,7 +139,7 @@ func (s *System) Terminate(_ context.Context, id, signal string) (int, error) {
 func cancelID(pools []*pool, id string, cause error) (int, error) {
 	n := cancelRunning(pools, cause, func(x *run) bool { return !x.waits.Load() && x.generation.pool.id(x) == id })
 	if n == 0 {
-		return 0, fmt.Errorf("actors: cancel %q: no such task runs: %w", id, supervisor.ErrNotFound)
+		return 0, fmt.Errorf("actors: cancel %q: no such job runs: %w", id, supervisor.ErrNotFound)
 	}
 	return n, nil
 }
@@ -151,7 +151,7 @@ func cancelRunning(pools []*pool, cause error, meant func(*run) bool) int {
 	for _, p := range pools {
 		p.running(func(x *run, _ *task.Message) {
 			if meant(x) && x.state.Load() == stateRunning {
-				p.log.Warn("cancelling a task at an operator's request", p.logAttrs(x, "worker", p.workerID(x.worker))...)
+				p.log.Warn("cancelling a job at an operator's request", p.logAttrs(x, "worker", p.workerID(x.worker))...)
 				x.context.cancel(cause)
 				n++
 			}

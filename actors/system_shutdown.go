@@ -47,7 +47,7 @@ func (s drainer) run() (over bool, err error) {
 }
 
 func (s drainer) cancelTasks(cause error, grace time.Duration) {
-	s.log.Warn("cancelling the running tasks", "in_flight", s.pools.inFlight(), "cause", cause)
+	s.log.Warn("cancelling the running jobs", "in_flight", s.pools.inFlight(), "cause", cause)
 	for _, p := range s.pools.all() {
 		p.toRouter(&cancelTasks{cause, grace})
 	}
@@ -107,7 +107,7 @@ func (s drainer) awaitDrained(abort <-chan struct{}, within time.Duration) (drai
 			case <-limit.C:
 				return drainLate, nil
 			case <-report.C:
-				s.log.Info("waiting for running tasks", "in_flight", s.pools.inFlight())
+				s.log.Info("waiting for running jobs", "in_flight", s.pools.inFlight())
 			}
 		}
 	}

@@ -124,7 +124,7 @@ const (
 // Causes of a cancelled task context; context.Cause tells a handler which.
 var (
 	// ErrTimeout means that the task has reached its pool's timeout.
-	ErrTimeout = errors.New("the task's timeout is over")
+	ErrTimeout = errors.New("the job's timeout is over")
 	// ErrShutdown means that the task did not finish within Options.Shutdown.
 	ErrShutdown error = task.StopError("the shutdown time is over")
 	// ErrAborted means that System.Abort has forced a shutdown.

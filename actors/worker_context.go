@@ -16,7 +16,7 @@ import (
 )
 
 // ErrCancelled is the cause of a task's context that an operator cancelled.
-var ErrCancelled = errors.New("the task was cancelled by an operator")
+var ErrCancelled = errors.New("the job was cancelled by an operator")
 
 // taskContext is the context of one task. It creates a cancellable context only on first use, because
 // most tasks never call Done and are never cancelled. Creating one for every task costs 5.5 µs of CPU

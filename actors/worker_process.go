@@ -47,7 +47,7 @@ func (w *slotWorker) Receive(ctx actor.Context) {
 }
 
 // errSubmitted is what submit returns, because its task has not ended yet.
-var errSubmitted = errors.New("the task was submitted to a worker process")
+var errSubmitted = errors.New("the job was submitted to a worker process")
 
 // submit passes a task to the worker's process slot, where it may have to wait. When the slot returns
 // the result, the run is queued again, because ending it may block. No goroutine waits in between,

@@ -166,17 +166,17 @@ func (c *checker) slots(p *Pool, at string) {
 	}
 	switch {
 	case p.Mode == "thread" && p.Slots != 1:
-		c.read.addError(at+".slots", "%d slots with mode thread, where each worker runs one task at a time: remove slots and set workers to %d, or use mode coroutine",
+		c.read.addError(at+".slots", "%d slots with mode thread, where each worker runs one job at a time: remove slots and set workers to %d, or use mode coroutine",
 			p.Slots, p.Workers*p.Slots)
 	case p.Mode == "thread" && p.Workers > actors.MaxThreads:
 		c.read.addError(at+".workers", "%d workers with mode thread: at most %d, since Go ends a program that has 10,000 threads; mode coroutine has no such limit",
 			p.Workers, actors.MaxThreads)
 	case p.Mode == modeProcess && p.Capacity() > maxConcurrent:
-		c.read.addError(at+".pipeline", "%d processes that hold %d tasks are more than %d tasks at once: lower one of them", p.MaxWorkers(), p.Pipeline, maxConcurrent)
+		c.read.addError(at+".pipeline", "%d processes that hold %d jobs are more than %d jobs at once: lower one of them", p.MaxWorkers(), p.Pipeline, maxConcurrent)
 	case p.HasProcesses() && p.processes() > maxProcesses:
 		c.read.addError(c.read.later(at+".workers", at+".slots"), "%d processes at once: at most %d", p.processes(), maxProcesses)
 	case p.Capacity() > maxConcurrent:
-		c.read.addError(c.read.later(at+".workers", at+".slots"), "%d workers with %d slots are more than %d tasks at once: lower one of them",
+		c.read.addError(c.read.later(at+".workers", at+".slots"), "%d workers with %d slots are more than %d jobs at once: lower one of them",
 			p.Workers, p.Slots, maxConcurrent)
 	}
 }
@@ -249,7 +249,7 @@ func (c *checker) task(at string, t Task) {
 		return
 	}
 	if t.HTTP == nil || t.HTTP.URL == "" {
-		c.read.addError(at+".http.url", "missing: the address to send the task to, for example http://127.0.0.1:8080/hooks/{task}")
+		c.read.addError(at+".http.url", "missing: the address to send the job to, for example http://127.0.0.1:8080/hooks/{task}")
 		return
 	}
 	c.http(at+".http", t.HTTP)

@@ -169,13 +169,13 @@ func (c *checker) size(p *Pool, at string) {
 func (c *checker) times(p *Pool, at string) {
 	r, t := c.read, p.Timeout
 	if soft := at + ".timeout.soft"; r.set(soft) && r.usable(at+".timeout", at+".timeout.hard") && t.Hard > 0 && t.Soft >= t.Hard {
-		r.addError(soft, "soft (%v) is not below hard (%v): the process would be stopped before it can cancel the task; lower soft or raise hard", short(t.Soft), short(t.Hard))
+		r.addError(soft, "soft (%v) is not below hard (%v): the process would be stopped before it can cancel the job; lower soft or raise hard", short(t.Soft), short(t.Hard))
 	}
 	if r.usable(at+".pipeline", at+".concurrency") && p.Pipeline < p.Concurrency {
-		r.addError(at+".pipeline", "%d is below concurrency (%d): a process cannot run more tasks than it holds; remove pipeline or raise it", p.Pipeline, p.Concurrency)
+		r.addError(at+".pipeline", "%d is below concurrency (%d): a process cannot run more jobs than it holds; remove pipeline or raise it", p.Pipeline, p.Concurrency)
 	}
 	rss, hard := at+".recycle.max_rss", at+".recycle.max_rss_hard"
 	if c := p.Recycle; r.usable(rss, hard) && c.MaxRSSHard > 0 && c.MaxRSS >= c.MaxRSSHard {
-		r.addError(r.later(rss, hard), "max_rss (%d bytes) is not below max_rss_hard (%d bytes): the process would be killed in a task before it is replaced", c.MaxRSS, c.MaxRSSHard)
+		r.addError(r.later(rss, hard), "max_rss (%d bytes) is not below max_rss_hard (%d bytes): the process would be killed in a job before it is replaced", c.MaxRSS, c.MaxRSSHard)
 	}
 }

@@ -117,7 +117,7 @@ func (c *Control) checkWeb(check *checker) {
 	case (isRemote(address) || len(c.Web.Hosts) > 0 || c.Web.URL != "") && c.Token == "" && c.ReadToken == "":
 		r.addError(at, "other machines can reach the web UI, so it needs control.token or control.read_token: `openssl rand -hex 32` makes one")
 	case isRemote(address) && c.TLS == (Certificate{}) && !strings.HasPrefix(c.Web.URL, "https://"):
-		r.addError(at, "other machines can reach %s, and tokens and tasks would cross the network in the clear: set control.tls, or control.web.listen to a port of 127.0.0.1, "+
+		r.addError(at, "other machines can reach %s, and tokens and jobs would cross the network in the clear: set control.tls, or control.web.listen to a port of 127.0.0.1, "+
 			"or control.web.url to the https:// address of a proxy that terminates TLS", address)
 	case address != c.Listen && address == check.file.Metrics.Listen:
 		r.addError(at, "%s is metrics.listen: give control.web.listen another port", address)

@@ -63,7 +63,7 @@ func Diff(old, next *File) []Change {
 	}
 	for i := range old.Pools {
 		if p := &old.Pools[i]; before[p.Name] != nil {
-			all = append(all, Change{Pool: p.Name, Action: ActionRemove, Text: "gone; its running tasks finish first" + next.leftBy(p)})
+			all = append(all, Change{Pool: p.Name, Action: ActionRemove, Text: "gone; its running jobs finish first" + next.leftBy(p)})
 		}
 	}
 	return all

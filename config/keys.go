@@ -141,7 +141,7 @@ func keys() []key {
 			}),
 			{
 				path: "shutdown", kind: duration, def: "30s", lo: "1ms", hi: "24h",
-				doc: "How long running tasks may continue in a graceful shutdown (SIGTERM or SIGINT). Jobs that have not finished by then return to their queue. In a container, set it 10 s below the grace period, which is 30 s by default in Kubernetes.",
+				doc: "How long running jobs may continue in a graceful shutdown (SIGTERM or SIGINT). Jobs that have not finished by then return to their queue. In a container, set it 10 s below the grace period, which is 30 s by default in Kubernetes.",
 			},
 			{
 				path: "processes", kind: whole, def: "1", lo: "1", hi: "256",
@@ -259,15 +259,15 @@ func intakeKeys() []key {
 		},
 		{
 			path: "pools.<pool>.slots", kind: whole, def: "1", sample: "50", lo: "1", hi: "1000000",
-			modes: []string{modeCoroutine, modeThread, modeOneshot}, hint: "a process runs as many tasks at once as concurrency says",
-			doc: "How many tasks each worker runs concurrently. With mode thread it is always 1.",
+			modes: []string{modeCoroutine, modeThread, modeOneshot}, hint: "a process runs as many jobs at once as concurrency says",
+			doc: "How many jobs each worker runs concurrently. With mode thread it is always 1.",
 		},
 		{path: "pools.<pool>.watermarks", kind: section, reload: ActionLimit, doc: "Backpressure: how many unacked messages the pool holds, both running and waiting."},
 		{
 			path: "pools.<pool>.watermarks.high", kind: whole, rule: "the capacity of all workers, which is workers * slots, or size.max * pipeline with mode process; four times that for a Celery app; with fair, four times that and at least 64; with store, twice that", shown: "100", lo: "1", hi: "1000000",
 			doc: "The pool stops taking messages when it holds this many. This is also the prefetch count. " +
-				"If it is not set, it rises while tasks are short, to a tenth of a second's work but at most 1000 messages and about 8 MiB. " +
-				"When tasks get longer, waiting messages are requeued. It never rises in a pool with one worker and one slot, which therefore keeps the order of the queue.",
+				"If it is not set, it rises while jobs are short, to a tenth of a second's work but at most 1000 messages and about 8 MiB. " +
+				"When jobs get longer, waiting messages are requeued. It never rises in a pool with one worker and one slot, which therefore keeps the order of the queue.",
 		},
 		{
 			path: "pools.<pool>.watermarks.low", kind: whole, rule: "half of high, rounded up; 0 when high is 1", shown: "99", lo: "1", hi: "1000000",

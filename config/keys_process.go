@@ -13,13 +13,13 @@ func workerKeys() []key {
 		},
 		{
 			path: "pools.<pool>.concurrency", kind: whole, def: "1", lo: "1", hi: "10000", modes: process, hint: "use slots",
-			doc: "How many tasks each process runs concurrently. If this key is not set, the worker program's own value applies, which is 1 by default. " +
+			doc: "How many jobs each process runs concurrently. If this key is not set, the worker program's own value applies, which is 1 by default. " +
 				"If it is set, the lower of the two applies.",
 		},
 		{
 			path: "pools.<pool>.pipeline", kind: whole, rule: "concurrency", lo: "1", hi: "10000", shown: "1", modes: process, hint: "use slots",
 			doc: "The maximum number of jobs that one process is running or has waiting. " +
-				"Jobs wait only while tasks are short, and go to another process if the task ahead of them takes longer than 10 ms. " +
+				"Jobs wait only while jobs are short, and go to another process if the job ahead of them takes longer than 10 ms. " +
 				"If this key is not set, up to 48 jobs wait for a Python or Node.js process with concurrency 1, or for a process of an app.",
 		},
 		{
@@ -125,8 +125,8 @@ func recycleKeys() []key {
 	return []key{
 		{path: at, kind: section, reload: ActionRoll, modes: []string{modeProcess}, doc: "When to replace a worker process with a fresh one. The new process starts first, and the replacement does not count as a restart."},
 		{path: at + ".max_tasks", kind: whole, def: "0", lo: "0", hi: "1000000000", doc: "Replace a process after it has run this many jobs; 0 means never."},
-		{path: at + ".max_rss", kind: size, def: "0", lo: "0", hi: "1024GiB", doc: "Replace a process after its current task if it and its children use more memory than this; 0 means never."},
-		{path: at + ".max_rss_hard", kind: size, def: "0", lo: "0", hi: "1024GiB", doc: "Kill a process immediately, even during a task, if it and its children use more memory than this; 0 means never."},
+		{path: at + ".max_rss", kind: size, def: "0", lo: "0", hi: "1024GiB", doc: "Replace a process after its current job if it and its children use more memory than this; 0 means never."},
+		{path: at + ".max_rss_hard", kind: size, def: "0", lo: "0", hi: "1024GiB", doc: "Kill a process immediately, even during a job, if it and its children use more memory than this; 0 means never."},
 		{path: at + ".lifetime", kind: duration, def: "0s", lo: "0s", hi: "8760h", doc: "Replace a process after it has been running for this long; 0s means never."},
 		{path: at + ".jitter", kind: number, def: "0.15", lo: "0", hi: "1", doc: "Varies max_tasks and lifetime at random by up to this fraction, so that the processes are not all replaced at the same time."},
 		{path: at + ".strict", kind: boolean, def: "false", doc: "If true, the old process gets no job beyond its limit and exits before the new one starts. The pool then briefly has one process fewer."},

@@ -65,7 +65,7 @@ func poolSupervisionKeys() []key {
 		{
 			path: "pools.<pool>.on_panic", kind: text, def: "fail", enum: []string{"fail", "crash"},
 			modes: []string{modeCoroutine, modeThread}, hint: "a worker process that ends counts as a crash",
-			doc: "What happens when a Go handler panics. fail: the attempt fails. crash: the worker also crashes and is restarted, which counts towards intensity; its other tasks keep running.",
+			doc: "What happens when a Go handler panics. fail: the attempt fails. crash: the worker also crashes and is restarted, which counts towards intensity; its other jobs keep running.",
 		},
 		{
 			path: "pools.<pool>.on_exhausted", kind: text, def: "retry", enum: []string{"retry", "park", "escalate"},
@@ -80,7 +80,7 @@ func poolSupervisionKeys() []key {
 		{
 			path: "pools.<pool>.shutdown", kind: duration, lo: "1ms", hi: "24h", words: shutdownKeywords(), shown: "5s",
 			rule: "supervision.defaults.shutdown",
-			doc: "How long a worker may take to stop when it is restarted, replaced or removed by scaling. A worker process has this long to finish its tasks. " +
+			doc: "How long a worker may take to stop when it is restarted, replaced or removed by scaling. A worker process has this long to finish its jobs. " +
 				"It then gets SIGTERM, and SIGKILL after timeout.kill_after. With brutal_kill, it gets SIGKILL immediately.",
 		},
 	}
@@ -111,7 +111,7 @@ func controlKeys() []key {
 		},
 		{
 			path: "control.stuck_after", kind: duration, def: "1m", lo: "0s",
-			doc: "A pool counts as stuck if jobs are waiting and none has finished for this long, and for ten times its usual task duration. The instance is then not ready. 0s turns this check off.",
+			doc: "A pool counts as stuck if jobs are waiting and none has finished for this long, and for ten times its jobs' usual duration. The instance is then not ready. 0s turns this check off.",
 		},
 		{
 			path: "control.web", kind: section, shorthand: "enabled",

@@ -79,11 +79,11 @@ func (l *linter) times(p *Pool) {
 	}
 	l.retry(p, at+".retry", who, key, limit)
 	if hard > l.file.Shutdown {
-		l.read.warn(timeout, "%v is longer than shutdown (%v): tasks that still run then are cut off and run again; raise shutdown to %v",
+		l.read.warn(timeout, "%v is longer than shutdown (%v): jobs that still run then are cut off and run again; raise shutdown to %v",
 			short(hard), short(l.file.Shutdown), short(hard))
 	}
 	if p.Mode == modeProcess && p.Shutdown > 0 && hard > p.Shutdown {
-		l.read.warn(at+".shutdown", "%v is shorter than timeout.hard (%v): when a process is replaced or scaled away, a task that still runs then is cut off and runs again; "+
+		l.read.warn(at+".shutdown", "%v is shorter than timeout.hard (%v): when a process is replaced or scaled away, a job that still runs then is cut off and runs again; "+
 			"raise it to %v", short(p.Shutdown), short(hard), short(hard))
 	}
 }
@@ -94,7 +94,7 @@ func (l *linter) sizes(p *Pool) {
 		idle, lower = "processes", "their number"
 	}
 	if p.Watermarks.High < capacity {
-		l.read.warn(poolPath(p.Name)+".watermarks.high", "%d is below %s (%d): %d tasks at most run at once and the rest of the %s idle; "+
+		l.read.warn(poolPath(p.Name)+".watermarks.high", "%d is below %s (%d): %d jobs at most run at once and the rest of the %s idle; "+
 			"raise high or lower %s", p.Watermarks.High, p.capacityName(), capacity, p.Watermarks.High, idle, lower)
 	}
 }

@@ -57,7 +57,7 @@ func fleetKeys() []key {
 		},
 		{
 			path: "schedules", kind: names, aliases: []string{"cron", "crontab", "beat", "beat_schedule", "periodic"},
-			doc: "Periodic tasks (cron). Only one of all instances sends each job. See docs/schedules.md.",
+			doc: "Periodic jobs (cron). Only one of all instances sends each job. See docs/schedules.md.",
 		},
 		{
 			path: each, kind: section, sample: "nightly", word: calendar.NamePattern, wordDoc: calendar.NameRule, either: []string{"cron", "every"},

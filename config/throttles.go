@@ -27,7 +27,7 @@ func throttleKeys() []key {
 		{path: at + ".rate", kind: rate, rule: "none", shown: "100/s", lo: "1/31d", hi: "1000000/s", doc: "The rate limit: how many jobs may start in a given time."},
 		{
 			path: at + ".burst", kind: whole, rule: "what rate allows in a fifth of a second, at least 1", shown: "20", lo: "1", hi: "1000000",
-			doc: "How many tasks may start without a pause. For a quota such as 1000/d, set it to the whole count; otherwise the starts are spread evenly.",
+			doc: "How many jobs may start without a pause. For a quota such as 1000/d, set it to the whole count; otherwise the starts are spread evenly.",
 		},
 		{
 			path: at + ".running", kind: whole, rule: "any number", shown: "10", lo: "1", hi: "1000000", aliases: []string{"concurrency"},
@@ -85,7 +85,7 @@ func (l *linter) quota(t actors.Throttle, at string) {
 		return
 	}
 	if t.Burst = int(r.Count); t.Check() == nil {
-		l.read.warn(at+".rate", "without burst, tasks start evenly, one every %s: add burst: %d to let them start immediately until the quota is used up, or burst: %d to keep them spread",
+		l.read.warn(at+".rate", "without burst, jobs start evenly, one every %s: add burst: %d to let them start immediately until the quota is used up, or burst: %d to keep them spread",
 			short(time.Duration(float64(time.Second)/t.Rate)), t.Burst, int(math.Ceil(t.Rate/5)))
 	}
 }

@@ -65,7 +65,7 @@ paths:
         "503": {$ref: "#/components/responses/Problem"}
   /v1/tasks:
     get:
-      summary: The tasks that run.
+      summary: The jobs that run.
       responses:
         "200": {description: The tasks., content: {application/json: {schema: {type: array, items: {$ref: "#/components/schemas/Task"}}}}}
         "503": {$ref: "#/components/responses/Problem"}
@@ -138,7 +138,7 @@ paths:
         "501": {$ref: "#/components/responses/Problem"}
   /v1/pause/{pool}:
     post:
-      summary: Have a pool take no more tasks until it is resumed.
+      summary: Have a pool take no more jobs until it is resumed.
       parameters: [{$ref: "#/components/parameters/pool"}]
       responses:
         "200": {$ref: "#/components/responses/Done"}
@@ -147,7 +147,7 @@ paths:
         "501": {$ref: "#/components/responses/Problem"}
   /v1/resume/{pool}:
     post:
-      summary: Have a pool take tasks again.
+      summary: Have a pool take jobs again.
       parameters: [{$ref: "#/components/parameters/pool"}]
       responses:
         "200": {$ref: "#/components/responses/Done"}
@@ -176,7 +176,7 @@ paths:
         "501": {$ref: "#/components/responses/Problem"}
   /v1/recycle/{id}:
     post:
-      summary: Put another process in the place of that of a slot, once its tasks have ended.
+      summary: Put another process in the place of that of a slot, once its jobs have ended.
       parameters: [{$ref: "#/components/parameters/id"}]
       responses:
         "200": {$ref: "#/components/responses/Done"}
@@ -194,7 +194,7 @@ paths:
         "501": {$ref: "#/components/responses/Problem"}
   /v1/cancel:
     post:
-      summary: Cancel the running tasks with an id.
+      summary: Cancel the running jobs with an id.
       parameters: [{name: task, in: query, required: true, description: "The id of a message, or of a task as /v1/tasks has it.", schema: {type: string}}]
       responses:
         "200": {description: They are told., content: {application/json: {schema: {$ref: "#/components/schemas/Canceled"}}}}
@@ -448,8 +448,8 @@ components:
         kind: {enum: [root, sup, broker, router, pool, worker, slot, control, copy, outbox]}
         state: {type: string, description: control-api.md lists the words and their health. More may come.}
         detail: {type: string, description: "For people: the strategy of a supervisor, the address of the broker."}
-        queued: {type: integer, description: Tasks that wait for a worker.}
-        running: {type: integer, description: Tasks that run now.}
+        queued: {type: integer, description: Jobs that wait for a worker.}
+        running: {type: integer, description: Jobs that run now.}
         in_flight: {type: integer, description: Deliveries taken and not settled. The watermarks limit it.}
         peak: {type: integer, description: The largest in_flight since the router started.}
         high: {type: integer, description: High watermark.}
@@ -461,12 +461,12 @@ components:
         abandoned: {type: integer, description: Tasks that were given up after their timeout and still run.}
         mailbox: {type: integer, description: Messages that wait for the actor.}
         mailbox_fill: {type: integer, description: "Jobs assigned to a worker, waiting or running."}
-        mailbox_size: {type: integer, description: "The most jobs that the router assigns to a worker at a time. For a worker process it is 0 until the process is ready, and grows while tasks are short."}
+        mailbox_size: {type: integer, description: "The most jobs that the router assigns to a worker at a time. For a worker process it is 0 until the process is ready, and grows while jobs are short."}
         handled: {type: integer, description: Messages that the actor has handled.}
         busy_since: {type: string, format: date-time, description: When the message came that the actor handles now.}
         failures: {type: integer, description: How often it ended with an error.}
         restarts: {type: integer, description: "How often it was restarted, including local_restarts."}
-        local_restarts: {type: integer, description: "Crashes that needed no restart by its supervisor: panics in tasks, and processes that were replaced."}
+        local_restarts: {type: integer, description: "Crashes that needed no restart by its supervisor: panics in jobs, and processes that were replaced."}
         since: {type: string, format: date-time, description: "When it last started. Of a slot, when its process did."}
         backoff_until: {type: string, format: date-time, description: "In the state backoff, when it is started again. Of a parked pool that retries, the time of its next or current retry."}
         last_error: {type: string, description: "Why it last failed, in one line."}
@@ -533,7 +533,7 @@ components:
       properties:
         waiting: {type: integer, description: "Of a router: suspects that wait to run."}
         running: {type: integer, description: "Of a router: processes that run suspects."}
-        kept: {type: boolean, description: "Of a slot: it gets no other tasks."}
+        kept: {type: boolean, description: "Of a slot: it gets no other jobs."}
         lost: {type: integer, description: "Of a slot: it runs a suspect, under which as many processes have died; absent while it ends what it has first."}
         since: {type: string, format: date-time, description: "Of lost."}
         group: {type: integer, description: "Of a slot: the most suspects that it runs together; absent if it runs one alone."}
@@ -695,7 +695,7 @@ components:
         jitter_seconds: {type: integer}
         last: {type: string, format: date-time}
         next: {type: string, format: date-time}
-        error: {type: string, description: Why its task cannot be sent.}
+        error: {type: string, description: Why its job cannot be sent.}
         pause: {$ref: "#/components/schemas/Pause"}
         versions: {type: integer, description: How many different definitions of it the instances have.}
         defined_by: {type: string, description: "While the instances differ about it: those whose definition is in force."}

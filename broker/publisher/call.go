@@ -31,9 +31,9 @@ func (e *TaskError) Error() string {
 		text += ": " + e.Message
 	}
 	if e.State == job.Done {
-		return fmt.Sprintf("task %s is done, but has no result: %s", e.ID, text)
+		return fmt.Sprintf("job %s is done, but has no result: %s", e.ID, text)
 	}
-	return fmt.Sprintf("task %s %s: %s", e.ID, past(e.State), text)
+	return fmt.Sprintf("job %s %s: %s", e.ID, past(e.State), text)
 }
 
 func past(state string) string {
@@ -114,16 +114,16 @@ func (c *Call) Result(ctx context.Context) (json.RawMessage, error) {
 	case d := <-c.reply:
 		return resultOf(c.id, d)
 	case <-ctx.Done():
-		return nil, fmt.Errorf("publisher: no reply to task %s: it is still queued or running, or its worker runs an older release that does not reply: %w", c.id, ctx.Err())
+		return nil, fmt.Errorf("publisher: no reply to job %s: it is still queued or running, or its worker runs an older release that does not reply: %w", c.id, ctx.Err())
 	case <-c.closed:
-		return nil, fmt.Errorf("publisher: no reply to task %s: %w", c.id, ErrClosed)
+		return nil, fmt.Errorf("publisher: no reply to job %s: %w", c.id, ErrClosed)
 	}
 }
 
 func resultOf(id string, d *broker.Delivery) (json.RawMessage, error) {
 	a, err := job.ReadReply(d.Body)
 	if err != nil {
-		return nil, fmt.Errorf("publisher: task %s: %w", id, err)
+		return nil, fmt.Errorf("publisher: job %s: %w", id, err)
 	}
 	if a.Error == nil && a.State == job.Done {
 		return a.Result, nil

@@ -66,7 +66,7 @@ func TestCall(t *testing.T) {
 	}
 	_, err = half(7)
 	want := &publisher.TaskError{ID: "7", State: "failed", Kind: "error", Message: "7 is odd", Reason: "discarded"}
-	if got, _ := errors.AsType[*publisher.TaskError](err); !cmp.Equal(got, want) || err.Error() != "task 7 has failed: error: 7 is odd" {
+	if got, _ := errors.AsType[*publisher.TaskError](err); !cmp.Equal(got, want) || err.Error() != "job 7 has failed: error: 7 is odd" {
 		t.Errorf("got %v, want %v", err, want)
 	}
 	if _, err := p.Call(ctx, "wrok", &task.Message{Name: "half"}); !errors.Is(err, broker.ErrUnroutable) {

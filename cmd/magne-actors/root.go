@@ -41,10 +41,10 @@ func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.
 func newRoot(e *term.Env) *cobra.Command {
 	root := &cobra.Command{
 		Use:   "magne-actors",
-		Short: "Run tasks from AMQP queues under a supervision tree",
-		Long: "magne-actors consumes tasks from its embedded broker or from RabbitMQ, runs them on supervised\n" +
+		Short: "Run jobs from AMQP queues under a supervision tree",
+		Long: "magne-actors consumes jobs from its embedded broker or from RabbitMQ, runs them on supervised\n" +
 			"workers within watermarks. The guarantee is at-least-once\n" +
-			"delivery: after a crash or a lost connection a task can run again, so make\n" +
+			"delivery: after a crash or a lost connection a job can run again, so make\n" +
 			"tasks idempotent (docs/idempotency.md).\n\n" +
 			"Exit status: 0 ok, 1 error, 2 usage or configuration, 3 unreachable,\n" +
 			"70 the root supervisor gave up, 75 temporary failure, try again.",

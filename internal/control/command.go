@@ -127,7 +127,7 @@ func commandOf(verb string, r *http.Request) (Command, error) {
 		}
 	case "cancel":
 		if o.On = q.Get("task"); o.On == "" {
-			return o, badRequest("task must be the id of a task")
+			return o, badRequest("task must be the id of a job")
 		}
 	case "signal":
 		o.Signal = q.Get("signal")

@@ -123,7 +123,7 @@ func (f *firing) change(name string, change func(*progress)) {
 
 func (f *firing) fail(name string, err error) {
 	if f.state.Progress[name].Error != err.Error() {
-		f.leader.log.Error("a schedule cannot send its task", "schedule", name, "err", err)
+		f.leader.log.Error("a schedule cannot send its job", "schedule", name, "err", err)
 		f.change(name, func(p *progress) { p.Error = err.Error() })
 	}
 }

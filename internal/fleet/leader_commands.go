@@ -96,7 +96,7 @@ func (l *leader) markCancelled(id string, m Mark) {
 	marks := l.state.Cancelled
 	if _, again := marks[id]; !again && len(marks) >= maxCancelled {
 		oldest := slices.MinFunc(slices.Sorted(maps.Keys(marks)), func(a, b string) int { return marks[a].At.Compare(marks[b].At) })
-		l.log.Warn("too many tasks are cancelled: forgetting the oldest, which will run if it is still queued", "task_id", oldest, "most", maxCancelled)
+		l.log.Warn("too many jobs are cancelled: forgetting the oldest, which will run if it is still queued", "task_id", oldest, "most", maxCancelled)
 		delete(marks, oldest)
 	}
 	marks[id] = m

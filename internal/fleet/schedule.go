@@ -107,7 +107,7 @@ func (s *schedule) check() error {
 		mistakes = append(mistakes, err.Error())
 	}
 	if s.Queue == "" {
-		mistakes = append(mistakes, "queue: missing: say where the task is sent")
+		mistakes = append(mistakes, "queue: missing: say where the job is sent")
 	}
 	if err := CheckHeaders(s.Headers, s.codec); err != nil {
 		mistakes = append(mistakes, "headers: "+err.Error())

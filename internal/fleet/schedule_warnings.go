@@ -64,7 +64,7 @@ func unknownTaskWarning(name, cause string) supervisor.Warning {
 func failingWarning(name, why string) supervisor.Warning {
 	return supervisor.Warning{
 		Kind: "schedule_failing", Name: name,
-		Cause:  fmt.Sprintf("Schedule %s cannot send its task: %s.", name, why),
+		Cause:  fmt.Sprintf("Schedule %s cannot send its job: %s.", name, why),
 		Remedy: "Make sure that its queue exists and accepts messages, or correct the schedule. The leader tries again every 5 s.",
 	}
 }
@@ -74,7 +74,7 @@ func missedWarning(name string, first time.Time) supervisor.Warning {
 		Kind: "schedule_missed", Name: name,
 		Cause: fmt.Sprintf("Schedule %s missed its run of %s and has sent nothing since. "+
 			"No instance could send it in time, and `missed: skip` or `expires` drops late runs.", name, first.Format("2006-01-02 15:04:05 MST")),
-		Remedy: fmt.Sprintf("Run `magne-actors schedule trigger %s` to send the task now, or wait for the next run.", name),
+		Remedy: fmt.Sprintf("Run `magne-actors schedule trigger %s` to send the job now, or wait for the next run.", name),
 	}
 }
 

@@ -242,7 +242,7 @@ func stopped(err error) error {
 	case onlyAbandoned(err): // the supervisor has logged the services, and they end with the program
 		return nil
 	case errors.Is(err, actors.ErrAborted):
-		return exit.Failed(exit.CodeError, err, "the tasks that were running return to their queues")
+		return exit.Failed(exit.CodeError, err, "the jobs that were running return to their queues")
 	case errors.Is(err, broker.ErrDenied):
 		return exit.Failed(exit.CodeUnreachable, err, "check user, password and virtual host of broker.url")
 	}

@@ -18,7 +18,7 @@ type counts struct {
 }
 
 func (c counts) String() string {
-	return fmt.Sprintf("%d tasks succeeded, %d failed attempt was retried, %d crashed worker was restarted", c.succeeded, c.retried, c.crashes)
+	return fmt.Sprintf("%d jobs succeeded, %d failed attempt was retried, %d crashed worker was restarted", c.succeeded, c.retried, c.crashes)
 }
 
 func (c *counts) add(n *supervisor.Node) {
@@ -50,7 +50,7 @@ func (p project) await(ctx context.Context, succeeded int64) (counts, error) {
 			return c, nil
 		}
 		if wait(ctx, 100*time.Millisecond) != nil {
-			return c, fmt.Errorf("waiting for %d idle workers and %d finished tasks: %w", workers, succeeded, context.Cause(ctx))
+			return c, fmt.Errorf("waiting for %d idle workers and %d finished jobs: %w", workers, succeeded, context.Cause(ctx))
 		}
 	}
 }

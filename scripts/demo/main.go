@@ -163,9 +163,9 @@ func (p project) steps(ctx context.Context) (counts, error) {
 		succeeded         int64 // tasks that must have succeeded before this step
 		explanation, args string
 	}{
-		{0, "2. Send tasks.", fmt.Sprintf("publish -n %d resize cat.png", resizes)},
-		{resizes, "3. This task fails on its first attempt. It is retried after a short wait.", "publish --wait charge order-17"},
-		{resizes + 1, "4. This task crashes its worker process. The supervisor restarts the worker,\n   and the task runs again.", "publish --wait render report.pdf"},
+		{0, "2. Send jobs.", fmt.Sprintf("publish -n %d resize cat.png", resizes)},
+		{resizes, "3. This job fails on its first attempt. It is retried after a short wait.", "publish --wait charge order-17"},
+		{resizes + 1, "4. This job crashes its worker process. The supervisor restarts the worker,\n   and the job runs again.", "publish --wait render report.pdf"},
 		{resizes + 2, "5. The supervision tree: one worker has 1 under RESTARTS, and shows how its last process ended.", "tree"},
 		{resizes + 2, "6. Shut down gracefully.", "stop"},
 	} {

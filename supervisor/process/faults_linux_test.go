@@ -181,7 +181,7 @@ func TestNoDescriptors(t *testing.T) {
 	if err := g.slots[0].Kill(); err != nil {
 		t.Fatal(err)
 	}
-	log.await(t, "the process of a task cannot be started now")
+	log.await(t, "the process of a job cannot be started now")
 	g.await("the slot waits", func() bool { return strings.Contains(g.node(0).Step, "too many open files") })
 	enough()
 	g.ready()

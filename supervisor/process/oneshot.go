@@ -111,7 +111,7 @@ func (s *Oneshot) cannotStart(err error) error {
 func (s *Oneshot) Run(ctx context.Context, m *task.Message) error {
 	job := s.newJob(m, deadline(ctx, m, s.o.Timeout, time.Now()))
 	p, err := start(ctx, s.o.Host, job.spec, func(err error) {
-		s.log.WarnContext(ctx, "the process of a task cannot be started now and will be retried; raise the limit on open files or processes",
+		s.log.WarnContext(ctx, "the process of a job cannot be started now and will be retried; raise the limit on open files or processes",
 			"task_id", m.ID, "err", err)
 	})
 	switch {

@@ -33,7 +33,7 @@ func TestDelayedKinds(t *testing.T) {
 		t.Errorf("got %+v, want attempt 2 and the error", w)
 	}
 	instance.Contains(t, delayed("list", "--queue", "mail"), "KIND", "retry", "later", "the server is down")
-	instance.Contains(t, delayed("cancel", "--queue", "mail", "--dry-run"), "would cancel 2 retries, 1 task sent for later;")
-	instance.Contains(t, delayed("cancel", "--kind", "later", "--yes"), "cancelled 1 task sent for later;")
+	instance.Contains(t, delayed("cancel", "--queue", "mail", "--dry-run"), "would cancel 2 retries, 1 job sent for later;")
+	instance.Contains(t, delayed("cancel", "--kind", "later", "--yes"), "cancelled 1 job sent for later;")
 	instance.CommandIn(t, a.Dir, nil, nil, "delayed", "list", "--kind", "soon").Want(t, 2)
 }

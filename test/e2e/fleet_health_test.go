@@ -35,7 +35,7 @@ func TestWarningsOfAnotherInstance(t *testing.T) {
 		defer response.Body.Close()
 		body, _ := io.ReadAll(response.Body)
 		html = string(body)
-		return strings.Contains(html, "1 of 2 instances needs attention") && strings.Contains(html, "tasks failing"), html
+		return strings.Contains(html, "1 of 2 instances needs attention") && strings.Contains(html, "jobs failing"), html
 	})
 	instance.Contains(t, html, `title="The name of this instance">calm<`, "the server is down", "Fix the cause")
 }

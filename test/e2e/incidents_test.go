@@ -186,7 +186,7 @@ var incidents = []incident{
 	{"a service is down, without retries", func(s *scene) {
 		s.run(s.rabbitMQ(), "retry: {max_attempts: 1}")
 		s.send(7, "call_service")
-	}, "tasks_failing", []string{"All of its tasks have failed", refused}, func(s *scene) { s.metrics(`magne_dead_letters{pool="work"} 7`) }},
+	}, "tasks_failing", []string{"All of its jobs have failed", refused}, func(s *scene) { s.metrics(`magne_dead_letters{pool="work"} 7`) }},
 	{"Celery retries by itself", func(s *scene) {
 		s.framework("celery", "celery", "-A", "celery_down", "-c", "1")
 	}, "tasks_failing", []string{"5 retries are waiting", refused}, nil},
@@ -240,7 +240,7 @@ var incidents = []incident{
 		s.send(20, "quick")
 		s.Settled("work", 20)
 		s.send(2, "nap", "3600")
-	}, "tasks_hanging", []string{"2 tasks may be hanging", "nap"}, nil},
+	}, "tasks_hanging", []string{"2 jobs may be hanging", "nap"}, nil},
 	{"the quota is used up", func(s *scene) {
 		s.run(instance.Setup{Top: "throttles: {api: {rate: 3/h, burst: 3}}"}, "throttle: api")
 		s.send(10, "quick")

@@ -33,7 +33,7 @@ func TestLookWhileBlocked(t *testing.T) {
 	if err := json.Unmarshal([]byte(a.Look(0, "ps", "-o", "json")), &nodes); err != nil || nodes[0].ID != "root" || len(nodes) < 7 {
 		t.Errorf("ps -o json: %d nodes, %v", len(nodes), err)
 	}
-	instance.Contains(t, a.Look(0, "status"), "HEALTHY", "2 tasks running, 5 deliveries in flight, 0 settled")
+	instance.Contains(t, a.Look(0, "status"), "HEALTHY", "2 jobs running, 5 deliveries in flight, 0 settled")
 	instance.Contains(t, a.Look(0, "status", "-o", "yaml"), "health: healthy\n", "in_flight: 5\n", "problems: []\n")
 	if text := a.Look(0, "tree", "pool:p"); strings.Contains(text, "router:p") || !strings.Contains(text, "`- p/2") || !strings.Contains(text, "mailbox ") {
 		t.Errorf("tree pool:p:\n%s", text)
@@ -41,7 +41,7 @@ func TestLookWhileBlocked(t *testing.T) {
 	a.Look(2, "tree", "nobody")
 	instance.Contains(t, a.Look(0, "inspect", "router:p"), "state      full", "in flight  5", "low        2", "handled")
 	a.Look(2, "inspect", "p/")
-	instance.Contains(t, a.Look(0, "why", "router:p"), "router:p is full for ", "5 of 5 deliveries in flight (high), it resumes at 2; 2 running, 3 waiting.", "2 of its 2 workers run tasks.")
+	instance.Contains(t, a.Look(0, "why", "router:p"), "router:p is full for ", "5 of 5 deliveries in flight (high), it resumes at 2; 2 running, 3 waiting.", "2 of its 2 workers run jobs.")
 	a.Look(2, "why", "nobody")
 	events := strings.Join(strings.Fields(a.Look(0, "events")), " ") // whatever the widths
 	instance.Contains(t, events, "started router:p", "started p/2", "started broker")

@@ -78,7 +78,7 @@ func cancelOne(t *testing.T, a *instance.App) string {
 	t.Helper()
 	tasks := instance.Decode[[]struct{ ID, Worker string }](t, a.Look(0, "tasks", "-o", "json"))
 	i := slices.IndexFunc(tasks, func(task struct{ ID, Worker string }) bool { return task.Worker != "mail/1" })
-	instance.Contains(t, a.Look(0, "cancel", tasks[i].ID), "is cancelled: 1 task")
+	instance.Contains(t, a.Look(0, "cancel", tasks[i].ID), "is cancelled: 1 job")
 	a.UntilNode("router:mail", "one less runs", func(n *supervisor.Node) bool { return instance.Number(n.Running) == len(tasks)-1 })
 	return tasks[i].ID
 }

@@ -114,9 +114,9 @@ func (v visit) hangingPool() {
 	v.app.Ready(503, `"condition":"stuck","sentence":"Nothing has finished for`)
 	instance.Contains(v.t, v.app.Look(1, "status"), "mail: "+says)
 	instance.Contains(v.t, v.app.Look(1, "why", "mail"), "mail: "+says)
-	v.Sees("One pool is stuck: mail", says, "Pool mail: tasks hanging.", "magne-actors cancel ID")
+	v.Sees("One pool is stuck: mail", says, "Pool mail: jobs hanging.", "magne-actors cancel ID")
 	v.Click("See the pool")
-	v.does("Cancel task", "Cancel the task", "The task was told to stop.")
+	v.does("Cancel job", "Cancel the job", "The job was told to stop.")
 	v.app.Settled("mail", 2)
 	v.app.Look(0, "status")
 }
@@ -144,14 +144,14 @@ func (v visit) deadLetters() {
 	v.Sees("Message 2 of 6")
 	v.wants("document.activeElement.innerText", "Next")
 	id := v.Eval(`document.querySelector("#letter code").innerText`)
-	v.does("Replay this one", "Replay this task", "Replayed 1 dead letter.")
+	v.does("Replay this one", "Replay this job", "Replayed 1 dead letter.")
 	if got := v.queues.Take("mail", 1)[0].MessageId; got != id {
 		v.t.Errorf("replayed %s, want %s", got, id)
 	}
 	v.Click("Replay all 5")
-	v.Sees("Replay 5 tasks into mail?", "mail is paused on this instance")
+	v.Sees("Replay 5 jobs into mail?", "mail is paused on this instance")
 	v.Click("Replay one first")
-	v.does("Replay all 4", "Replay 4 tasks", "Replayed 4 dead letters.", "2 times in "+markup)
+	v.does("Replay all 4", "Replay 4 jobs", "Replayed 4 dead letters.", "2 times in "+markup)
 	v.queues.Take("mail", 5)
 	v.wants(`document.querySelectorAll("main img, main script").length`, "0")
 
@@ -173,15 +173,15 @@ func (v visit) delayedTasks() {
 	v.app.PublishTo("mail", 3, "echo", "soon", "--at", day+"T08:00Z")
 	v.app.PublishTo("mail", 1, "echo", "later", "--at", day+"T09:00Z")
 	v.Click("Delayed")
-	v.Sees("4 delayed tasks", "4 tasks sent for later. The next is due at 08:00", `"soon"`)
+	v.Sees("4 delayed jobs", "4 jobs sent for later. The next is due at 08:00", `"soon"`)
 	v.Click("Change time")
-	for _, try := range [][2]string{{"2001-01-01", "That time is in the past"}, {day, "Rescheduled 3 tasks sent for later."}} {
+	for _, try := range [][2]string{{"2001-01-01", "That time is in the past"}, {day, "Rescheduled 3 jobs sent for later."}} {
 		v.Eval(`document.querySelector("[name=at]").value = "` + try[0] + `T10:00"`)
-		v.Click("Reschedule 3 tasks")
+		v.Click("Reschedule 3 jobs")
 		v.Sees(try[1])
 	}
-	v.does("Delete", "Delete 1 task sent for later", "Deleted 1 task sent for later.", "The next is due at 10:00")
-	v.does("Change time", "Start now", "No delayed tasks")
+	v.does("Delete", "Delete 1 job sent for later", "Deleted 1 job sent for later.", "The next is due at 10:00")
+	v.does("Change time", "Start now", "No delayed jobs")
 	v.app.Settled("mail", 14)
 }
 

@@ -88,7 +88,7 @@ func TestOperate(t *testing.T) {
 	if err := json.Unmarshal([]byte(a.Look(0, "tasks", "-o", "json")), &tasks); err != nil || len(tasks) != 3 {
 		t.Fatalf("tasks: %v, %v", tasks, err)
 	}
-	instance.Contains(t, a.Look(0, "cancel", tasks[0].ID), "is cancelled: 1 task")
+	instance.Contains(t, a.Look(0, "cancel", tasks[0].ID), "is cancelled: 1 job")
 	a.UntilNode("router:p", "two run", func(n *supervisor.Node) bool { return instance.Number(n.Running) == 2 })
 	a.Look(2, "cancel", "nobody")
 	a.Look(1, "worker", "kill", "p/1") // it is a thread

@@ -144,7 +144,7 @@ func TestReplicasAreOperatedTogether(t *testing.T) {
 	if err := json.Unmarshal([]byte(a.Look(0, "tasks", "-o", "json")), &tasks); err != nil || len(tasks) != 7 {
 		t.Fatalf("tasks: %v, %v", tasks, err)
 	}
-	instance.Contains(t, a.Look(0, "cancel", tasks[0].ID), "1 task")
+	instance.Contains(t, a.Look(0, "cancel", tasks[0].ID), "1 job")
 	a.Look(2, "cancel", "nobody@1")
 	a.Look(0, "why", "router:p@1")
 	instance.Contains(t, a.Look(0, "why", "router:p"), "router:p@1 ", "router:p@2 ", "router:p@3 ")

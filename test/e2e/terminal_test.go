@@ -36,7 +36,7 @@ func runOnATerminal(t *testing.T, processes string) {
 	instance.CommandIn(t, a.Dir, nil, nil, "publish", "-c", a.Config, "hello", "world").Want(t, 0)
 	tm.shows("task done", "task=hello")
 	instance.CommandIn(t, a.Dir, nil, nil, "publish", "-c", a.Config, "-n", "500", "hello").Want(t, 0)
-	tm.shows("tasks=") // of those that had no line
+	tm.shows("jobs=") // of those that had no line
 	_ = tm.tty.Close()
 	_ = tm.own.Close() // takes effect at the latest when the read that goes on has returned
 	instance.CommandIn(t, a.Dir, nil, nil, "publish", "-c", a.Config, "hello")

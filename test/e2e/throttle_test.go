@@ -50,7 +50,7 @@ func TestThrottleAndPriorities(t *testing.T) {
 
 	a.Healthy()
 	a.UntilNode("router:work", "three are held back", func(n *supervisor.Node) bool { return n.Throttle.Waiting == 3 })
-	instance.Contains(t, a.Look(0, "why", "work"), "3 tasks wait for the throttle api: 1/h, burst 1, 1 running, over all instances.")
+	instance.Contains(t, a.Look(0, "why", "work"), "3 jobs wait for the throttle api: 1/h, burst 1, 1 running, over all instances.")
 	_, figures := a.Get("/metrics")
 	instance.Contains(t, figures, `magne_tasks_throttled{pool="work",throttle="api"} 3`, `magne_throttle_parts{limit="burst",pool="work",throttle="api"} 1`)
 

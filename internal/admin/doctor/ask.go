@@ -136,7 +136,7 @@ func (f *Facts) needed() []Right {
 	for _, p := range f.Pools {
 		at := "pools." + p.Name
 		need("read", "queue", p.Queue, at+".queue", "consume")
-		need("write", "exchange", "", at+".retry", "retry a task, or return it to its queue without using up its delivery limit")
+		need("write", "exchange", "", at+".retry", "retry a job, or return it to its queue without using up its delivery limit")
 		need("write", "exchange", amqp.DeadExchange, at+".queue", "publish dead letters")
 		if p.Delays {
 			need("write", "exchange", "magne.v1.delay.0", at+".retry.delay", "send retries to the delay queues")

@@ -383,7 +383,7 @@ func (o *findings) ackTimeout(f *Facts) {
 	}
 	if least > 0 && (f.AckTimeout == 0 || f.AckTimeout > least) {
 		o.add(Warning, "consumer_timeout", "broker.ack_timeout", fmt.Sprintf("broker.ack_timeout: %v", least),
-			"broker.ack_timeout is %v, but RabbitMQ requeues unacknowledged deliveries after %v (%s): if one task takes that long, the other tasks on its channel run again too", f.AckTimeout, least, by)
+			"broker.ack_timeout is %v, but RabbitMQ requeues unacknowledged deliveries after %v (%s): if one job takes that long, the other jobs on its channel run again too", f.AckTimeout, least, by)
 	}
 }
 

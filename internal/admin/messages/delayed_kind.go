@@ -25,12 +25,12 @@ func DelayKinds() []DelayKind { return []DelayKind{KindRetry, KindDeferred, Kind
 
 // Noun names one or several messages of this kind.
 func (k DelayKind) Noun(n int) string {
-	one, many := "task sent for later", "tasks sent for later"
+	one, many := "job sent for later", "jobs sent for later"
 	switch k {
 	case KindRetry:
 		one, many = "retry", "retries"
 	case KindDeferred:
-		one, many = "deferred task", "deferred tasks"
+		one, many = "deferred job", "deferred jobs"
 	case KindLater:
 	}
 	if n == 1 {

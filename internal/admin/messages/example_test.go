@@ -8,5 +8,5 @@ import (
 
 func ExampleKindCounts() {
 	fmt.Println(messages.KindCounts{messages.KindRetry: 3, messages.KindLater: 1})
-	// Output: 3 retries, 1 task sent for later
+	// Output: 3 retries, 1 job sent for later
 }

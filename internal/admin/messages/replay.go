@@ -133,7 +133,7 @@ func (r *replay) check(s *Scan) error {
 	switch {
 	case errors.Is(r.refusal, dlq.ErrLoop):
 		return exit.Failed(exit.CodeError, fmt.Errorf("%s refused: %w", display.Count(r.result.Refused, "message"), r.refusal),
-			"the task keeps failing: inspect it with `magne-actors dlq show`, or use --force to replay it anyway")
+			"the job keeps failing: inspect it with `magne-actors dlq show`, or use --force to replay it anyway")
 	case r.refusal != nil:
 		return exit.Failed(exit.CodeError, fmt.Errorf("%s refused: %w", display.Count(r.result.Refused, "message"), r.refusal), "if the destination queue is unknown, name it with --to")
 	}

@@ -167,7 +167,7 @@ magne_slot_resident_memory_bytes{pool="resize",slot="1"} 1.048576e+06
 # HELP magne_slot_cpu_usage_ratio CPUs that a worker process and its descendants use.
 # TYPE magne_slot_cpu_usage_ratio gauge
 magne_slot_cpu_usage_ratio{pool="resize",slot="1"} 1.5
-# HELP magne_slot_tasks_total Tasks that ended in a worker process.
+# HELP magne_slot_tasks_total Jobs that ended in a worker process.
 # TYPE magne_slot_tasks_total counter
 magne_slot_tasks_total{pool="resize",result="done",slot="1"} 9
 magne_slot_tasks_total{pool="resize",result="failed",slot="1"} 1

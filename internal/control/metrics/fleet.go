@@ -12,8 +12,8 @@ func (f *families) addFleet() {
 		refused: f.counter("fleet_refused_total", "Fleet messages that were refused because of their user, route or format.", "reason"),
 		last:    f.gauge("schedule_last_timestamp_seconds", "Unix time of a schedule's last run, on any instance; 0 before the first.", "schedule"),
 		next:    f.gauge("schedule_next_timestamp_seconds", "Unix time of a schedule's next run; 0 if none is planned.", "schedule"),
-		failing: f.gauge("schedule_failing", "1 while the task of a schedule cannot be sent.", "schedule"),
-		fires:   f.counter("schedule_fires_total", "Tasks of a schedule that this instance has sent as the leader.", "schedule"),
+		failing: f.gauge("schedule_failing", "1 while the job of a schedule cannot be sent.", "schedule"),
+		fires:   f.counter("schedule_fires_total", "Jobs of a schedule that this instance has sent as the leader.", "schedule"),
 	}
 }
 

@@ -17,14 +17,14 @@ type healthFamilies struct {
 func (f *families) ofHealth() {
 	h := &f.health
 	h.messages = f.gauge("queue_messages", "Messages ready in the pool's queue on the broker; the same on every instance.", "pool")
-	h.deferred = f.gauge("tasks_deferred", "Tasks that this instance's fair queuing has deferred and that are not yet back in the queue.", "pool")
+	h.deferred = f.gauge("tasks_deferred", "Jobs that this instance's fair queuing has deferred and that are not yet back in the queue.", "pool")
 	h.waiting = f.gauge("tasks_waiting", "The backlog: magne_queue_messages plus magne_tasks_queued plus magne_tasks_deferred.", "pool")
-	h.waits = f.add("histogram", prometheus.UntypedValue, "queue_wait_seconds", "How long tasks waited from being sent or due until they started; up to 1 s too low.", "pool")
+	h.waits = f.add("histogram", prometheus.UntypedValue, "queue_wait_seconds", "How long jobs waited from being sent or due until they started; up to 1 s too low.", "pool")
 	h.retries = f.gauge("retries_waiting", "Retries that this instance has scheduled and that are not yet due.", "pool")
 	h.dead = f.gauge("dead_letters", "Messages in the pool's dead-letter queue; the same on every instance.", "pool")
 	f.pool(prometheus.CounterValue, "attempts_failed_total", "Attempts that ended with an error, a timeout or a crash.",
 		func(s *actors.PoolStats) float64 { return float64(s.Outcomes.Failed) })
-	f.pool(prometheus.CounterValue, "worker_crashes_total", "Panics in tasks, and workers or their processes that ended unexpectedly.",
+	f.pool(prometheus.CounterValue, "worker_crashes_total", "Panics in jobs, and workers or their processes that ended unexpectedly.",
 		func(s *actors.PoolStats) float64 { return float64(s.Outcomes.Crashes) })
 	h.condition = f.gauge("pool_condition", "1 for the pool's present condition, 0 for the others.", "pool", "condition")
 	h.warning = f.gauge("warning", "1 while status shows this warning.", "kind", "name")

@@ -7,7 +7,7 @@ import "github.com/magne-actors/magne-actors/actors"
 type throttleFamilies struct{ waiting, parts *family }
 
 func (f *families) ofThrottles() {
-	f.throttles.waiting = f.gauge("tasks_throttled", "Tasks that wait for a throttle although a worker is free; also in magne_tasks_queued.", "pool", "throttle")
+	f.throttles.waiting = f.gauge("tasks_throttled", "Jobs that wait for a throttle although a worker is free; also in magne_tasks_queued.", "pool", "throttle")
 	f.throttles.parts = f.gauge("throttle_parts", "The pool's share of a throttle's limit, which is burst or running.", "pool", "throttle", "limit")
 }
 

@@ -25,5 +25,5 @@ func Example() {
 	}
 	_, err = operator.Source(s).Operator.Do(context.Background(), control.Command{Verb: "cancel", On: "17"})
 	fmt.Println(err)
-	// Output: actors: cancel "17": no such task runs: no such child
+	// Output: actors: cancel "17": no such job runs: no such child
 }

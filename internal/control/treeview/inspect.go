@@ -112,7 +112,7 @@ func quarantineFields(q *supervisor.Quarantine, now time.Time, field func(name, 
 	case q.Lost > 0:
 		field("quarantine", fmt.Sprintf("has been running a suspect alone for %s: %s died while running it", since(q.Since, now), count(int64(q.Lost), "worker has", "workers have")))
 	case q.Kept:
-		field("quarantine", "reserved for a suspect; finishing its current tasks")
+		field("quarantine", "reserved for a suspect; finishing its current jobs")
 	default:
 		field("quarantine", fmt.Sprintf("%d suspects run alone, %d wait", q.Running, q.Waiting))
 	}

@@ -20,8 +20,8 @@ func process(n *supervisor.Node, now time.Time, field func(name, text string)) {
 	if !hasProcesses(n) {
 		return
 	}
-	field("tasks done", figure(n.TasksDone))
-	field("tasks failed", figure(n.TasksFailed))
+	field("jobs done", figure(n.TasksDone))
+	field("jobs failed", figure(n.TasksFailed))
 	field("processes", orNone(n.Generation, strconv.FormatInt(n.Generation, 10)))
 	field("log dropped", orNone(n.LogDropped, count(n.LogDropped, "line", "lines")))
 	field("step", clean(n.Step))

@@ -80,7 +80,7 @@ func WhySchedule(s *fleet.ScheduleStatus) string {
 	case s.Pause != nil:
 		text = fmt.Sprintf("is paused %s. End that with `magne-actors schedule resume %s`.", s.Pause.Told(), s.Name)
 	case s.Error != "":
-		text = "cannot send its task: " + s.Error + "."
+		text = "cannot send its job: " + s.Error + "."
 	case s.Last.IsZero() && len(s.Warnings()) > 0:
 		text = "fires next at " + inZone(s.Next, s) + "."
 	case s.Last.IsZero():

@@ -59,7 +59,7 @@ func Status(s *control.Status, now time.Time, o Options) string {
 	fmt.Fprintf(&b, "%s%spid %d%sup %s%s%s%s\n", strings.TrimSpace("magne-actors "+clean(s.Version)), gap, s.PID, gap, since(s.Since, now), gap,
 		headline(s, o), suspended(pausedPools(s)))
 	fmt.Fprintf(&b, "%s, %s\n", count(int64(s.Nodes), "node", "nodes"), count(s.Restarts, "restart", "restarts"))
-	fmt.Fprintf(&b, "%s running, %d deliveries in flight, %d settled%s\n", count(s.Running, "task", "tasks"), s.InFlight, s.Settled, deadLetters(s.Dead))
+	fmt.Fprintf(&b, "%s running, %d deliveries in flight, %d settled%s\n", count(s.Running, "job", "jobs"), s.InFlight, s.Settled, deadLetters(s.Dead))
 	for i := range s.Pools {
 		fmt.Fprintln(&b, poolSummary(&s.Pools[i]))
 	}

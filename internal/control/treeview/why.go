@@ -152,7 +152,7 @@ func (w *why) state(n *supervisor.Node) {
 		}
 		w.addf("%s is starting%s%s%s.", n.ID, w.lasting(n), step, w.before(n))
 	case "stopping", "draining":
-		w.addf("%s is stopping%s: it accepts no new tasks and lets running tasks finish.", n.ID, w.lasting(n))
+		w.addf("%s is stopping%s: it accepts no new jobs and lets running jobs finish.", n.ID, w.lasting(n))
 	case "abandoned":
 		w.addf("%s is abandoned%s: it did not stop within its shutdown timeout and may still be running. Restart the instance to be sure that it ends.", n.ID, w.lasting(n))
 	case "down":
@@ -176,7 +176,7 @@ func (w *why) working(n *supervisor.Node) {
 		w.addf("%s is %s%s: %d of %d deliveries in flight (high); %d running, %d waiting.",
 			n.ID, n.State, w.lasting(n), value(n.InFlight), value(n.High), value(n.Running), value(n.Queued))
 	case n.Running != nil && value(n.Running) == 0:
-		w.addf("%s is %s%s and idle: no task is assigned to it.", n.ID, n.State, w.lasting(n))
+		w.addf("%s is %s%s and idle: no job is assigned to it.", n.ID, n.State, w.lasting(n))
 	case n.Running != nil:
 		w.addf("%s is %s%s and %s: %d running, %d waiting.", n.ID, n.State, w.lasting(n), w.busy(n), value(n.Running), value(n.Queued))
 	case n.Kind == "broker" && n.Detail != "":
@@ -211,7 +211,7 @@ func (w *why) busy(n *supervisor.Node) string {
 // pool is parked.
 func (w *why) suspended(n *supervisor.Node) {
 	pool := poolOf(n)
-	running := fmt.Sprintf("%d running, and no new tasks are accepted", value(n.Running))
+	running := fmt.Sprintf("%d running, and no new jobs are accepted", value(n.Running))
 	if _, how, kept := strings.Cut(n.Detail, fleetPause); kept {
 		w.addf("%s is paused on all instances %s. %s. End that with `magne-actors resume %s`.", n.ID, how, running, toResume(pool, n.Detail))
 		return
@@ -354,11 +354,11 @@ func (w *why) busyWorkers(busy, all int) {
 	case all == 1 && busy == 1:
 		w.addf("Its only worker is busy.")
 	case all == 1:
-		w.addf("Its only worker is not running a task.")
+		w.addf("Its only worker is not running a job.")
 	case busy == 1:
-		w.addf("1 of its %d workers runs tasks.", all)
+		w.addf("1 of its %d workers runs jobs.", all)
 	default:
-		w.addf("%d of its %d workers run tasks.", busy, all)
+		w.addf("%d of its %d workers run jobs.", busy, all)
 	}
 }
 

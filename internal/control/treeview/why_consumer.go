@@ -17,7 +17,7 @@ func (w *why) consumer(n *supervisor.Node) {
 		return
 	}
 	if c.State == "blocked" {
-		w.addf("The broker has blocked publishes for %s: %s. Tasks keep running; retries and dead letters wait for the broker and count as in flight.",
+		w.addf("The broker has blocked publishes for %s: %s. Jobs keep running; retries and dead letters wait for the broker and count as in flight.",
 			age(w.now.Sub(c.Since)), c.Cause)
 	}
 	if n.LastError != "" && n.LastError != c.Cause && c.State == "consuming" {

@@ -14,9 +14,9 @@ func throttled(n *supervisor.Node) (lines []string) {
 	if t == nil {
 		return nil
 	}
-	who := "No task waits"
+	who := "No job waits"
 	if t.Waiting > 0 {
-		who = count(t.Waiting, "task waits", "tasks wait")
+		who = count(t.Waiting, "job waits", "jobs wait")
 	}
 	if t.Rate == 0 && t.Running == 0 { // the rate limits of a Celery application, which differ by task
 		return []string{who + " for a rate_limit. Each task's limit applies to this instance alone."}

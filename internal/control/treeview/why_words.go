@@ -98,18 +98,18 @@ func (w *why) quarantine(n *supervisor.Node) {
 	switch {
 	case q == nil:
 	case q.Group > 0:
-		w.addf("%s runs a group of up to %d suspects (tasks whose worker died), to find the cause. It gets other tasks when they have finished.", n.ID, q.Group)
+		w.addf("%s runs a group of up to %d suspects (jobs whose worker died), to find the cause. It gets other jobs when they have finished.", n.ID, q.Group)
 	case q.Lost > 0:
 		times := "once"
 		if q.Lost > 1 {
 			times = count(int64(q.Lost), "time", "times")
 		}
-		w.addf("%s runs task %s alone: its worker died %s. It gets other tasks when this one has finished.", n.ID, cmp.Or(n.Task, "without id"), times)
+		w.addf("%s runs job %s alone: its worker died %s. It gets other jobs when this one has finished.", n.ID, cmp.Or(n.Task, "without id"), times)
 	case q.Kept:
-		w.addf("%s gets no new tasks: it is reserved for a suspect (a task whose worker died), which runs alone after the current tasks finish.", n.ID)
+		w.addf("%s gets no new jobs: it is reserved for a suspect (a job whose worker died), which runs alone after the current jobs finish.", n.ID)
 	default:
 		if q.Waiting > 0 {
-			w.addf("%s to run alone, because a worker died while running each of them.", count(q.Waiting, "task waits", "tasks wait"))
+			w.addf("%s to run alone, because a worker died while running each of them.", count(q.Waiting, "job waits", "jobs wait"))
 		}
 		slots := slices.DeleteFunc(Flat(w.parent(n)), func(c *supervisor.Node) bool { return !isWorker(c) || c.Quarantine == nil })
 		for _, c := range slots[:min(len(slots), maxCauses)] {
@@ -160,7 +160,7 @@ func (w *why) ended(router *supervisor.Node) {
 			return // that warning names the cause
 		}
 	}
-	w.addf("No task is running: the tasks of its %s have finished. They wait for a retry, or for the broker to confirm their retries and dead letters. "+
+	w.addf("No job is running: the jobs of its %s have finished. They wait for a retry, or for the broker to confirm their retries and dead letters. "+
 		"If this persists, check whether the dead-letter queue is full or has no leader.",
 		count(value(router.InFlight), "delivery", "deliveries"))
 }

@@ -141,7 +141,7 @@ func (g *Gate) Inspect() *supervisor.Throttle {
 	l := g.limit()
 	t := &supervisor.Throttle{Name: g.scope.Throttle, Rate: l.Rate, Burst: l.Burst, Running: l.Running, Per: l.Per}
 	if h.lapsed(time.Now()) {
-		t.Problem = "the leader of the fleet is not heard, so no task starts"
+		t.Problem = "the leader of the fleet is not heard, so no job starts"
 		return t
 	}
 	var until time.Time

@@ -39,7 +39,7 @@ func (l Limit) Check() error {
 	case math.IsNaN(l.Rate) || l.Rate < 0 || l.Rate > Max || min(l.Burst, l.Running) < 0 || max(l.Burst, l.Running) > Max:
 		return fmt.Errorf("rate, burst and running are from 0 to %d", Max)
 	case l.Rate == 0 && l.Burst > 0:
-		return errors.New("a burst needs a rate: add one, such as 100/s, or limit the tasks that run at once with running")
+		return errors.New("a burst needs a rate: add one, such as 100/s, or limit the jobs that run at once with running")
 	case l.Rate == 0 && l.Running == 0:
 		return errors.New("it limits nothing: give it rate, running or both")
 	case l.Rate > 0 && float64(l.parts()[Starts])/l.Rate > maxPeriod+0.5: // the division may round up

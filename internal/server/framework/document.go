@@ -176,7 +176,7 @@ func Warnings(a *App, w Wishes) []string {
 		return a.settingWarnings()
 	}
 	return append(a.settingWarnings(), fmt.Sprintf("each of the %d queues has a process of its own, which is more than the %d asked for: "+
-		"tasks that must not run at the same time need one queue", queues, n))
+		"jobs that must not run at the same time need one queue", queues, n))
 }
 
 // processOf returns a pool's process settings, or nil if none are needed. If the broker differs from

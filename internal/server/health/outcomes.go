@@ -34,7 +34,7 @@ func (f *facts) failure() (text, lastError string) {
 	case f.keepsFailing():
 		return noSuccess(w.FailedInARow, w.FailingSince, f.now), o.LastError
 	case f.keepsSnoozing():
-		return noSuccess(o.SnoozedInARow+o.FailedInARow, earlier(o.SnoozingSince, o.FailingSince), f.now) + " The tasks keep asking to run later.", o.LastSnooze
+		return noSuccess(o.SnoozedInARow+o.FailedInARow, earlier(o.SnoozingSince, o.FailingSince), f.now) + " The jobs keep asking to run later.", o.LastSnooze
 	case f.oneTaskKeepsFailing():
 		return "Most attempts of the last " + Span(failingMinutes*time.Minute) + " have failed.", o.LastError
 	}
@@ -106,7 +106,7 @@ func (f *facts) oneTaskKeepsFailing() bool {
 // or the pool has recovered.
 func deadLetters(w *control.PoolWork, now time.Time) string {
 	if share, since := failing(w.Hour); share != "" && !recovered(w) {
-		return share + " of its tasks have failed since " + Clock(since, now) + "."
+		return share + " of its jobs have failed since " + Clock(since, now) + "."
 	}
 	return ""
 }

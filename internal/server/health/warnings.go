@@ -107,16 +107,16 @@ func (f *facts) hanging() (cause, remedy string) {
 	w := f.work
 	switch {
 	case w.Overdue > 0:
-		cause = fmt.Sprintf("%s may be hanging. The oldest, %s (id %s), has been running for %s.", Count(w.Overdue, "task"), f.oldest.Name, f.oldest.ID, Span(f.now.Sub(f.oldest.Since)))
+		cause = fmt.Sprintf("%s may be hanging. The oldest, %s (id %s), has been running for %s.", Count(w.Overdue, "job"), f.oldest.Name, f.oldest.ID, Span(f.now.Sub(f.oldest.Since)))
 	case w.StopsAt == control.AtTasks && w.Condition == control.Stuck:
 		cause = w.Sentence
 	default:
 		return "", ""
 	}
 	if w.Usual > 0 {
-		cause += " A task usually takes " + Span(w.Usual) + "."
+		cause += " A job usually takes " + Span(w.Usual) + "."
 	}
-	remedy = "`magne-actors tasks` lists the running tasks and `magne-actors cancel ID` ends one. If tasks may take this long, "
+	remedy = "`magne-actors tasks` lists the running jobs and `magne-actors cancel ID` ends one. If jobs may take this long, "
 	if f.noFile {
 		return cause, remedy + "give them a time_limit, or restart with a higher MAGNE_CONTROL_STUCK_AFTER (now " + Span(f.stuckAfter) + ")."
 	}
@@ -159,14 +159,14 @@ func (f *facts) behind() (cause, remedy string) {
 	switch {
 	case w.Throttle == nil || w.Throttle.Waiting == 0:
 	case hasRateLimits(w):
-		remedy = "Raise the rate_limit of the tasks, start more instances, or send fewer tasks."
+		remedy = "Raise the rate_limit of the tasks, start more instances, or send fewer jobs."
 	default:
-		remedy = "Raise the limit of the throttle " + w.Throttle.Name + ", or send fewer tasks."
+		remedy = "Raise the limit of the throttle " + w.Throttle.Name + ", or send fewer jobs."
 	}
 	if w.Messages == nil {
 		return w.Sentence, remedy
 	}
-	return w.Sentence + " The queue holds " + Count(int64(*w.Messages), "task") + ".", remedy
+	return w.Sentence + " The queue holds " + Count(int64(*w.Messages), "job") + ".", remedy
 }
 
 func (f *facts) deferred() (cause, remedy string) {

@@ -55,7 +55,7 @@ func condition(p *Pool, s *actors.PoolStats, w *control.PoolWork, v view) (contr
 	case p.State == Parked:
 		return control.Stopped, control.AtWorkers, "Its workers crashed too often, so it was given up."
 	case p.State == Draining:
-		return control.Stopped, control.AtQueue, "The instance is shutting down. Running tasks may finish."
+		return control.Stopped, control.AtQueue, "The instance is shutting down. Running jobs may finish."
 	case p.State == Suspended:
 		return control.Paused, control.AtQueue, "By an operator, since " + Clock(s.Liveness.Since, v.now) + "."
 	case v.offline:
@@ -69,7 +69,7 @@ func condition(p *Pool, s *actors.PoolStats, w *control.PoolWork, v view) (contr
 	case !p.Ready:
 		return control.Stuck, control.AtQueue, "It " + p.Text + "."
 	case s.AloneIn != "":
-		return control.Busy, "", "No other task starts while a message of the pool " + s.AloneIn + " runs alone: it is suspected of crashing the instance."
+		return control.Busy, "", "No other job starts while a message of the pool " + s.AloneIn + " runs alone: it is suspected of crashing the instance."
 	}
 	return flow(w, v.now, v.failure)
 }
@@ -88,21 +88,21 @@ func flow(w *control.PoolWork, now time.Time, failure string) (control.Condition
 func throughput(w *control.PoolWork, now time.Time) (control.Condition, control.Stage, string) {
 	switch grown := growth(w.Hour); {
 	case grown >= behindMinutes:
-		return control.Behind, control.AtWorkers, "For " + Span(time.Duration(grown)*time.Minute) + ", more tasks have arrived than it has finished."
+		return control.Behind, control.AtWorkers, "For " + Span(time.Duration(grown)*time.Minute) + ", more jobs have arrived than it has finished."
 	case w.Overdue > 0:
-		return control.Busy, "", Count(w.Overdue, "task") + " may be hanging."
+		return control.Busy, "", Count(w.Overdue, "job") + " may be hanging."
 	case w.Deferred > 0:
 		return control.Busy, "", deferred(w, now)
 	case w.Waiting() > 0:
 		return control.Busy, "", busy(w) + estimate(w)
 	case w.Running > 0 || w.PerMinute > 0:
-		return control.Works, "", "No task has to wait."
+		return control.Works, "", "No job has to wait."
 	case w.Retrying > 0:
-		return control.Idle, "", "No task is due."
+		return control.Idle, "", "No job is due."
 	case w.LastFinished.IsZero():
 		return control.Idle, "", "Nothing to do."
 	}
-	return control.Idle, "", "Nothing to do. The last task finished at " + Clock(w.LastFinished, now) + "."
+	return control.Idle, "", "Nothing to do. The last job finished at " + Clock(w.LastFinished, now) + "."
 }
 
 // hasRateLimits reports whether the pool's throttle stands for the rate limits of a Celery application.
@@ -112,9 +112,9 @@ func hasRateLimits(w *control.PoolWork) bool {
 
 func deferred(w *control.PoolWork, now time.Time) string {
 	if hasRateLimits(w) {
-		return "A rate limit has deferred " + Count(w.Deferred, "task") + ". The last returns to the queue at " + precisely(w.DeferredUntil, now) + "."
+		return "A rate limit has deferred " + Count(w.Deferred, "job") + ". The last returns to the queue at " + precisely(w.DeferredUntil, now) + "."
 	}
-	return "Fair queuing has deferred " + Count(w.Deferred, "task") + " of keys with a backlog. The last returns to the queue at " + precisely(w.DeferredUntil, now) + "."
+	return "Fair queuing has deferred " + Count(w.Deferred, "job") + " of keys with a backlog. The last returns to the queue at " + precisely(w.DeferredUntil, now) + "."
 }
 
 // retries returns a sentence about the waiting retries, with a leading space, or "" if there are
@@ -132,9 +132,9 @@ func retries(w *control.PoolWork, now time.Time) string {
 func busy(w *control.PoolWork) string {
 	switch {
 	case w.Throttle != nil && w.Throttle.Waiting > 0:
-		return "Tasks wait for the throttle " + w.Throttle.Name + "."
+		return "Jobs wait for the throttle " + w.Throttle.Name + "."
 	case w.Running < w.Workers || w.Workers == 0:
-		return "Tasks wait for their turn."
+		return "Jobs wait for their turn."
 	case w.Workers == 2:
 		return "Both workers have work."
 	case w.Workers == 1:
@@ -157,7 +157,7 @@ func estimate(w *control.PoolWork) string {
 	if wait < sampleEvery { // the samples are too far apart to estimate such a short wait
 		return ""
 	}
-	return " A new task starts in about " + Span(wait) + "."
+	return " A new job starts in about " + Span(wait) + "."
 }
 
 // growth returns for how many minutes the queue has been growing. It returns 0 if the queue holds

@@ -107,35 +107,35 @@ func TestConditions(t *testing.T) {
 		each    func(*day)
 		want    string
 	}{
-		{"done", 5, func(d *day) { d.Running, d.Acked = 0, 1 }, "Idle. Nothing to do. The last task finished at 12:00."},
-		{"long tasks that keep nobody waiting", 50, func(*day) {}, "Works. No task has to wait."},
-		{"a deferred backlog", 0, func(d *day) { d.Running, d.Deferred, d.DeferredUntil = 0, 886, noon.Add(20*time.Second) }, "Busy. Fair queuing has deferred 886 tasks of keys with a backlog. The last returns to the queue at 12:00:20."},
-		{"a suspect", 0, func(d *day) { d.AloneIn = "q" }, "Busy. No other task starts while a message of the pool q runs alone: it is suspected of crashing the instance."},
-		{"a backlog", 90, steady, "Busy. All 4 workers have work. A new task starts in about 8 minutes."},
-		{"a growing one", 25, func(d *day) { d.waiting += 20; d.finish(100, time.Second) }, "Falling behind. For 25 minutes, more tasks have arrived than it has finished."},
-		{"dead letters", 30, func(d *day) { d.Acked++; d.DeadLettered++ }, "Failing. Half of its tasks have failed since 12:21."},
-		{"one dead letter", 1, func(d *day) { d.DeadLettered = 1 }, "Works. No task has to wait."},
+		{"done", 5, func(d *day) { d.Running, d.Acked = 0, 1 }, "Idle. Nothing to do. The last job finished at 12:00."},
+		{"long tasks that keep nobody waiting", 50, func(*day) {}, "Works. No job has to wait."},
+		{"a deferred backlog", 0, func(d *day) { d.Running, d.Deferred, d.DeferredUntil = 0, 886, noon.Add(20*time.Second) }, "Busy. Fair queuing has deferred 886 jobs of keys with a backlog. The last returns to the queue at 12:00:20."},
+		{"a suspect", 0, func(d *day) { d.AloneIn = "q" }, "Busy. No other job starts while a message of the pool q runs alone: it is suspected of crashing the instance."},
+		{"a backlog", 90, steady, "Busy. All 4 workers have work. A new job starts in about 8 minutes."},
+		{"a growing one", 25, func(d *day) { d.waiting += 20; d.finish(100, time.Second) }, "Falling behind. For 25 minutes, more jobs have arrived than it has finished."},
+		{"dead letters", 30, func(d *day) { d.Acked++; d.DeadLettered++ }, "Failing. Half of its jobs have failed since 12:21."},
+		{"one dead letter", 1, func(d *day) { d.DeadLettered = 1 }, "Works. No job has to wait."},
 		{"quick tasks hang", 14, hangs(time.Second), "Stuck. Nothing has finished for 14 minutes."},
 		{"slow ones have their time", 49, hangs(5 * time.Minute), "Busy. All 4 workers have work."},
 		{"and no more", 50, hangs(5 * time.Minute), "Stuck. Nothing has finished for 50 minutes."},
 		{"the first ones hang", 1, func(d *day) { d.waiting = 1 }, "Stuck. Nothing has finished for 60 seconds."},
 		{"work after a quiet hour", 60, func(d *day) { d.waiting, d.Running = d.minute/60, int64(d.minute/60*4) }, "Busy. All 4 workers have work."},
 		{"each hangs until its timeout", 4, func(d *day) { d.fail(8); d.waiting, d.Durations.Counts = 1, []int64{d.Retried} }, "Failing. None of 40 attempts since 12:00 has succeeded."},
-		{"retries that help", 4, func(d *day) { d.fail(8); d.finish(1, time.Second) }, "Works. No task has to wait."},
-		{"a service has just gone down", 0, down, "Idle. No task is due. 200 retries are waiting; the next is due at 13:00."},
+		{"retries that help", 4, func(d *day) { d.fail(8); d.finish(1, time.Second) }, "Works. No job has to wait."},
+		{"a service has just gone down", 0, down, "Idle. No job is due. 200 retries are waiting; the next is due at 13:00."},
 		{"a task reports progress", 14, func(d *day) { hangs(time.Second)(d); d.alive = d.now() }, "Busy. All 4 workers have work."},
 		{"its reports have ended", 14, func(d *day) { hangs(time.Second)(d); d.alive = noon.Add(13 * time.Minute) }, "Stuck. Nothing has finished for 14 minutes."},
 		{"a task is within its time limit", 50, func(d *day) { hangs(time.Second)(d); d.alive = noon.Add(6 * time.Hour) }, "Busy. All 4 workers have work."},
 		{"a service is still down", 50, down, "Failing. None of 200 attempts since 12:00 has succeeded. 200 retries are waiting; the next is due at 13:00:00."},
 		{"the retries were deleted", 5, func(d *day) { down(d); d.delayed = new(0) }, "Idle. Nothing to do."},
-		{"the delay queues were counted too early", 0, func(d *day) { down(d); d.delayed = new(0) }, "Idle. No task is due. 200 retries are waiting; the next is due at 13:00."},
-		{"one retry", 0, func(d *day) { down(d); d.Retrying, d.Outcomes.FailedInARow = 1, 1 }, "Idle. No task is due. 1 retry is due at 13:00."},
-		{"jobs sent for later", 5, func(d *day) { d.Retried += 8 }, "Works. No task has to wait."},
+		{"the delay queues were counted too early", 0, func(d *day) { down(d); d.delayed = new(0) }, "Idle. No job is due. 200 retries are waiting; the next is due at 13:00."},
+		{"one retry", 0, func(d *day) { down(d); d.Retrying, d.Outcomes.FailedInARow = 1, 1 }, "Idle. No job is due. 1 retry is due at 13:00."},
+		{"jobs sent for later", 5, func(d *day) { d.Retried += 8 }, "Works. No job has to wait."},
 		{"a queue shared with other instances", 9, func(d *day) { steady(d); d.others = 2 }, "Busy. All 4 workers have work."},
 		{"a queue with priorities", 9, func(d *day) { steady(d); d.Reorders = true }, "Busy. All 4 workers have work."},
 		{"a rate that has dropped", 9, func(d *day) { d.waiting = 800; d.finish(100-int64(d.minute/9*80), time.Second) }, "Busy. All 4 workers have work."},
 		{"a burst", 9, func(d *day) { steady(d); d.Throttle = &supervisor.Throttle{Rate: 0.1, Burst: 1000} }, "Busy. All 4 workers have work."},
-		{"a hanging task was cancelled", 5, func(d *day) {
+		{"a hanging job was cancelled", 5, func(d *day) {
 			if hangs(time.Second)(d); d.minute == 5 {
 				d.DeadLettered, d.Outcomes.Cancelled, d.Durations = 1, 1, actors.Histogram{Counts: []int64{2}, Sum: 301}
 			}
@@ -143,10 +143,10 @@ func TestConditions(t *testing.T) {
 		{"it replaces its consumer", 5, func(d *day) {
 			steady(d)
 			d.Delivered, d.Consuming, d.Liveness.Since = d.Acked, d.minute < 5, noon.Add(5*time.Minute-time.Second/10)
-		}, "Busy. All 4 workers have work. A new task starts in about 8 minutes."},
+		}, "Busy. All 4 workers have work. A new job starts in about 8 minutes."},
 		{"throttled", 9, func(d *day) {
 			d.Running, d.Queued, d.Throttle = 1, 3, &supervisor.Throttle{Name: "api", Rate: 0.001, Waiting: 3}
-		}, "Busy. Tasks wait for the throttle api."},
+		}, "Busy. Jobs wait for the throttle api."},
 		{"no worker", 2, func(d *day) { d.Running, d.Workers, d.Queued = 0, 0, 4 }, "Stuck. None of its workers is up."},
 		{"no broker", 0, func(d *day) { d.broker, d.Consuming = "connecting", false }, "Stuck. The broker does not answer."},
 		{"paused", 9, func(d *day) { d.waiting, d.Suspended, d.Liveness.Since = 5, true, noon }, "Paused. By an operator, since 12:00."},
@@ -175,12 +175,12 @@ func TestWarnings(t *testing.T) {
 	}{
 		{"a busy pool", 90, steady, ""},
 		{"a service is down", 1, down, "tasks_failing: None of 200 attempts since 12:00 has succeeded. 200 retries are waiting; the next is due at 13:00:00. Last error: connection refused"},
-		{"other tasks still succeed", 1, func(d *day) { down(d); d.finish(5, time.Second) }, "tasks_failing: Most attempts of the last 10 minutes have failed. 200 retries are waiting; the next is due at 13:00:00. Last error: connection refused"},
-		{"an endpoint answers 503", 2, func(d *day) { d.snooze(40, 20) }, "tasks_failing: None of 120 attempts since 12:00 has succeeded. The tasks keep asking to run later. 20 retries are waiting; the next is due at 13:00:00. Last error: 503 Service Unavailable"},
+		{"other jobs still succeed", 1, func(d *day) { down(d); d.finish(5, time.Second) }, "tasks_failing: Most attempts of the last 10 minutes have failed. 200 retries are waiting; the next is due at 13:00:00. Last error: connection refused"},
+		{"an endpoint answers 503", 2, func(d *day) { d.snooze(40, 20) }, "tasks_failing: None of 120 attempts since 12:00 has succeeded. The jobs keep asking to run later. 20 retries are waiting; the next is due at 13:00:00. Last error: 503 Service Unavailable"},
 		{"it has done so for a minute", 1, func(d *day) { d.snooze(40, 20) }, ""},
 		{"each job snoozes once", 30, func(d *day) { d.snooze(10, 10*int64(d.minute+1)) }, ""},
 		{"one job polls", 9, func(d *day) { d.snooze(6, 1) }, ""},
-		{"it polls for too long", 10, func(d *day) { d.snooze(6, 1) }, "tasks_failing: None of 66 attempts since 12:00 has succeeded. The tasks keep asking to run later. 1 retry is due at 13:00:00. Last error: 503 Service Unavailable"},
+		{"it polls for too long", 10, func(d *day) { d.snooze(6, 1) }, "tasks_failing: None of 66 attempts since 12:00 has succeeded. The jobs keep asking to run later. 1 retry is due at 13:00:00. Last error: 503 Service Unavailable"},
 		{"a rate limiter snoozes", 30, func(d *day) { d.finish(1, time.Second); d.snooze(900, 60) }, ""},
 		{"a rate limiter raises errors", 30, func(d *day) {
 			d.finish(30, 2*time.Second)
@@ -207,11 +207,11 @@ func TestWarnings(t *testing.T) {
 			}
 		}, ""},
 		{"a few of many fail", 20, func(d *day) { d.fail(5); d.finish(100, time.Second); d.Retrying = 50 }, ""},
-		{"one hangs", 5, quick(4 * time.Minute), "tasks_hanging: 1 task may be hanging. The oldest, resize (id 7), has been running for 4 minutes. A task usually takes 100 milliseconds."},
+		{"one hangs", 5, quick(4 * time.Minute), "tasks_hanging: 1 job may be hanging. The oldest, resize (id 7), has been running for 4 minutes. A job usually takes 100 milliseconds."},
 		{"one is a little slow", 5, quick(50 * time.Second), ""},
 		{"long tasks have succeeded before", 5, func(d *day) { quick(4 * time.Minute)(d); d.Outcomes.LongestTime = 3 * time.Minute }, ""},
 		{"the first task is long", 9, func(d *day) { d.oldest = 9 * time.Minute }, ""},
-		{"the first task hangs", 11, func(d *day) { d.oldest = 11 * time.Minute }, "tasks_hanging: 1 task may be hanging. The oldest, resize (id 7), has been running for 11 minutes."},
+		{"the first task hangs", 11, func(d *day) { d.oldest = 11 * time.Minute }, "tasks_hanging: 1 job may be hanging. The oldest, resize (id 7), has been running for 11 minutes."},
 		{"two crashes", 1, func(d *day) { d.Outcomes.Crashes++ }, ""},
 		{"three crashes", 2, func(d *day) { d.Outcomes.Crashes++; d.Outcomes.LastCrash = "signal 9" }, "workers_crashing: Workers have crashed 3 times in the last 10 minutes. Last crash: signal 9"},
 		{"crashes long ago", 10, func(d *day) { d.Outcomes.Crashes = 8 }, ""},
@@ -221,7 +221,7 @@ func TestWarnings(t *testing.T) {
 			}
 		}, ""},
 		{"no broker", 1, func(d *day) { d.broker, d.Consuming = "connecting", false }, "pool_stuck: The broker does not answer."},
-		{"a growing queue", 25, func(d *day) { d.waiting += 20; d.finish(100, time.Second) }, "falling_behind: For 25 minutes, more tasks have arrived than it has finished. The queue holds 520 tasks."},
+		{"a growing queue", 25, func(d *day) { d.waiting += 20; d.finish(100, time.Second) }, "falling_behind: For 25 minutes, more jobs have arrived than it has finished. The queue holds 520 jobs."},
 		{"briefly deferred", 0, func(d *day) { d.Deferred, d.DeferredUntil = 5, noon.Add(time.Second) }, ""},
 		{"paused", 9, func(d *day) { d.waiting, d.Running, d.Suspended = 5, 0, true }, ""},
 	} {
@@ -271,7 +271,7 @@ func TestReplicasAreOnePool(t *testing.T) {
 		want string
 	}{
 		{func(d *day) { steady(d); d.others = 1 }, "Busy. All 4 workers have work."},
-		{steady, "Busy. All 8 workers have work. A new task starts in about 4 minutes."},
+		{steady, "Busy. All 8 workers have work. A new job starts in about 4 minutes."},
 		{hangs(time.Second), "Stuck. Nothing has finished for 5 minutes. This applies to only some replicas."},
 		{steady, "Stuck. Nothing has finished for 5 minutes. This applies to only some replicas."},
 	} {

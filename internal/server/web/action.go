@@ -104,7 +104,7 @@ func (p *Page) order(_ http.ResponseWriter, r *http.Request) (string, error) {
 		"resume":  "The pool is resumed.",
 		"scale":   "The number of workers is changed.",
 		"restart": "The workers are restarted.",
-		"cancel":  "The task was told to stop.",
+		"cancel":  "The job was told to stop.",
 	}[o.Verb]
 	switch {
 	case !offered || r.PostFormValue("on") == "":
@@ -117,7 +117,7 @@ func (p *Page) order(_ http.ResponseWriter, r *http.Request) (string, error) {
 	for _, o.On = range r.PostForm["on"] {
 		switch _, err := p.o.Source.Operator.Do(ctx, o); {
 		case o.Verb == "cancel" && errors.Is(err, supervisor.ErrNotFound):
-			return "", errors.New("this task is no longer running")
+			return "", errors.New("this job is no longer running")
 		case errors.Is(err, context.DeadlineExceeded):
 			return "", errors.New("the action has not finished after a minute; it continues in the background")
 		case err != nil:

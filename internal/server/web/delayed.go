@@ -154,7 +154,7 @@ func (p *Page) reschedule(w http.ResponseWriter, r *http.Request) (string, error
 	case due.Before(now):
 		return "", errors.New("that time is in the past: choose a later one, or “Start now”")
 	case due.Sub(now) > delayqueue.MaxDelay:
-		return "", errors.New("a task can wait for 366 days at most")
+		return "", errors.New("a job can wait for 366 days at most")
 	}
 	return p.changeDelayed(w, r, "Rescheduled", func(tasks []messages.DelayedJob) (int, error) {
 		if tasks[0].Due.Truncate(time.Minute).Equal(due) {
@@ -177,5 +177,5 @@ func (p *Page) changeDelayed(w http.ResponseWriter, r *http.Request, did string,
 		}
 		return outcome(did, n, len(b.tasks), b.Counted(), err)
 	}
-	return "", errors.New("these tasks have changed since they were shown, so nothing was done: read them again")
+	return "", errors.New("these jobs have changed since they were shown, so nothing was done: read them again")
 }

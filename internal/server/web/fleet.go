@@ -131,7 +131,7 @@ func (v *fleetView) headline(ownWarnings int) (class, head string) {
 	case unhealthy > 0 || ownWarnings > 0:
 		return "warn", "This instance needs attention"
 	case slices.ContainsFunc(v.Schedules, func(s fleet.ScheduleStatus) bool { return s.State == fleet.ScheduleFailing }):
-		return "warn", "A schedule cannot send its task"
+		return "warn", "A schedule cannot send its job"
 	case tones["good"] < all:
 		return "idle", "The fleet has " + health.Count(all, "instance")
 	case all == 2:

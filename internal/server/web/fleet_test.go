@@ -40,7 +40,7 @@ func TestFleetShowsTheHealthOfEachInstance(t *testing.T) {
 	}{
 		"healthy": {replies: replies(up, up, up), wants: []string{"All 3 instances are healthy", "mq-worker-2 process 848, this instance Healthy."}},
 		"unhealthy": {replies: replies(warned, up, degraded), wants: []string{
-			"2 of 3 instances need attention", "leader 1 warning. Pool mail: tasks failing. The cause. The remedy.", "Degraded. mail/1 is backoff: exit status 3",
+			"2 of 3 instances need attention", "leader 1 warning. Pool mail: jobs failing. The cause. The remedy.", "Degraded. mail/1 is backoff: exit status 3",
 		}},
 		"own schedule": {replies: replies(up, &supervisor.Node{State: "up", Warnings: []supervisor.Warning{{Kind: "schedule_missed"}}}, up), wants: []string{
 			"1 of 3 instances needs attention", "1 warning is shown at the top of this view.",

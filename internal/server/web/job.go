@@ -91,5 +91,5 @@ func (p *Page) cancelJob(_ http.ResponseWriter, r *http.Request) (string, error)
 	case record.State.Final():
 		return "", fmt.Errorf("the job was not cancelled: it has already ended in the state %s", record.State)
 	}
-	return "The task was told to stop.", nil
+	return "The job was told to stop.", nil
 }

@@ -162,7 +162,7 @@ func TestLinkToADeadLetterBeyondThoseKept(t *testing.T) {
 	instance.Contains(t, missing, "This list has no dead letter with the id", "data-due", `name="job" value="`+id)
 	lacks(t, missing, "Replay")
 	ask(p, "POST dead/read job="+id)
-	instance.Contains(t, text(p, "dead?id="+id), "Id "+id, "Replay this task")
+	instance.Contains(t, text(p, "dead?id="+id), "Id "+id, "Replay this job")
 }
 
 func TestJobDataIsHiddenWithBodies(t *testing.T) {

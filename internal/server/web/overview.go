@@ -88,7 +88,7 @@ func headline(w *control.Work, rows []poolRow) (class, head, rest string) {
 	case len(rows) == 0:
 		return "bad", "No pool responds", ""
 	case w.Connected.IsZero():
-		return "bad", "The broker is unreachable", "No pool of this instance receives tasks."
+		return "bad", "The broker is unreachable", "No pool of this instance receives jobs."
 	case rows[0].Condition.Rank() >= control.Busy.Rank():
 		return headlineOfWorking(w)
 	}

@@ -54,12 +54,12 @@ func TestViews(t *testing.T) {
 	for view, wants := range map[string][]string{
 		"": {
 			"magne-actors mq-worker-2", "Dead letters 346 Delayed 29", "One pool is stuck: invoices", "The other 3 are healthy.", "Stuck. Nothing has finished for 14 minutes. 386",
-			"Pool invoices: tasks hanging.", "render_pdf", "This instance moved 324 tasks of invoices to the dead-letter queue, 13:51 to 14:17. Last error: KeyError: 'SE'",
+			"Pool invoices: jobs hanging.", "render_pdf", "This instance moved 324 jobs of invoices to the dead-letter queue, 13:51 to 14:17. Last error: KeyError: 'SE'",
 		},
-		"pool?name=invoices":       {"386 tasks wait in the queue", "It grew by 27", "none has finished since 14:18", "render_pdf 2026-11834, 50% page 1 of 2", "started. And 3 more"},
+		"pool?name=invoices":       {"386 jobs wait in the queue", "It grew by 27", "none has finished since 14:18", "render_pdf 2026-11834, 50% page 1 of 2", "started. And 3 more"},
 		"pool?name=gone":           {"There is no pool gone"},
 		"dead":                     {"346 dead letters", "yesterday, 22:32 to 22:33", "behind the 386 in the queue", "invoices is stuck on this instance", "line 31, in create_invoice"},
-		"dead?pool=mail&letter=99": {"Replay 17 tasks into mail?", "Message 17 of 17"},
+		"dead?pool=mail&letter=99": {"Replay 17 jobs into mail?", "Message 17 of 17"},
 		"delayed?from=-1":          {"The next is due at 14:34.", "Tomorrow 02:00 in 11 h export_statements"},
 		"fleet":                    {"Sends export_statements to nightly-export", "Paused by ada", "30/m, 4 running at a time", "no heartbeat from it for 25 s"},
 	} {
@@ -100,9 +100,9 @@ func TestDelayedTellsKindsApart(t *testing.T) {
 	deferred.Kind = messages.KindDeferred
 	s.retries[0].Error, s.retries[1].Error = "no mailbox user1@example.com", "no mailbox user2@example.com"
 	s.retries = append(s.retries, later, deferred)
-	instance.Contains(t, text(read(s.page(t)), "delayed"), "For all instances: 2 retries, 1 deferred task, 28 tasks sent for later.",
+	instance.Contains(t, text(read(s.page(t)), "delayed"), "For all instances: 2 retries, 1 deferred job, 28 jobs sent for later.",
 		"Retry. Waits for attempt 3. Last error: no mailbox user<n>@example.com", "Delete 2 retries in mail? A deleted retry",
-		"Deferred by fair queuing.", "Delete 1 deferred task in mail?", "Delete 1 task sent for later in mail?")
+		"Deferred by fair queuing.", "Delete 1 deferred job in mail?", "Delete 1 job sent for later in mail?")
 }
 
 func TestGroupTitleFitsAllItsErrors(t *testing.T) {
@@ -125,7 +125,7 @@ func TestWithoutBrokerAndLetters(t *testing.T) {
 	s := newShop()
 	s.letters, s.work.Connected, s.Options.Source.Fleet = nil, time.Time{}, nil
 	p := read(s.page(t))
-	instance.Contains(t, text(p, ""), "The broker is unreachable", "No pool of this instance receives tasks.")
+	instance.Contains(t, text(p, ""), "The broker is unreachable", "No pool of this instance receives jobs.")
 	instance.Contains(t, text(p, "dead"), "No dead letters")
 	instance.Contains(t, text(p, "fleet"), "This instance is not in a fleet")
 }

@@ -63,15 +63,15 @@ func (p *Page) tasksOf(pool string) []control.Task {
 
 func stages(f *frame, w *control.PoolWork) []stage {
 	all := []stage{
-		{at: control.AtBroker, Text: atBroker(f)},
-		{at: control.AtQueue, Text: atQueue(w)},
-		{at: control.AtWorkers, Text: fmt.Sprintf("%s of %s %s up on this instance.", health.Number(w.Workers), health.Number(w.Size), verb(w.Workers, "is", "are"))},
-		{at: control.AtTasks, Text: atTasks(w, f.Now)},
+		{at: control.AtBroker, Name: "Broker", Text: atBroker(f)},
+		{at: control.AtQueue, Name: "Queue", Text: atQueue(w)},
+		{at: control.AtWorkers, Name: "Workers", Text: fmt.Sprintf("%s of %s %s up on this instance.", health.Number(w.Workers), health.Number(w.Size), verb(w.Workers, "is", "are"))},
+		{at: control.AtTasks, Name: "Jobs", Text: atTasks(w, f.Now)},
 	}
 	class := "good"
 	for i := range all {
 		s := &all[i]
-		if s.Name, s.Tone = capital(string(s.at)), class; s.at != w.StopsAt {
+		if s.Tone = class; s.at != w.StopsAt {
 			continue
 		}
 		if s.Tone = tone(w.Condition); s.Tone != "warn" {
@@ -101,7 +101,7 @@ func atQueue(w *control.PoolWork) string {
 		return "Empty."
 	}
 	n := int64(*w.Messages)
-	text := health.Count(n, "task") + verb(n, " waits", " wait") + " in the queue that all instances share."
+	text := health.Count(n, "job") + verb(n, " waits", " wait") + " in the queue that all instances share."
 	if last := len(w.Hour) - 2; last > 0 { // the last complete minute
 		switch change := w.Hour[last].Messages - w.Hour[last-1].Messages; {
 		case change > 0:
@@ -134,7 +134,7 @@ func eventRows(events []control.Event) (all []eventRow) {
 		"backoff": "is waiting to restart", "killed": "was killed", "abandoned": "did not stop and was abandoned",
 		"parked": "was parked after too many restarts", "resumed": "has recovered", "added": "was added", "removed": "was removed", "consuming": "started consuming",
 		"not_consuming": "stopped consuming", "suspended": "was paused", "draining": "is shutting down", "limited": "got new watermarks",
-		"starved": "receives no tasks although some are waiting", "flowing": "receives tasks again", "task_old": "has a very old task",
+		"starved": "receives no jobs although some are waiting", "flowing": "receives jobs again", "task_old": "has a very old job",
 	}
 	for _, e := range slices.Backward(events) {
 		h := eventRow{Time: e.Time, ID: e.ID, What: cmp.Or(words[string(e.Type)], strings.ReplaceAll(string(e.Type), "_", " ")), Error: e.Error}

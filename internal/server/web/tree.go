@@ -132,7 +132,7 @@ func (p treeRow) Does() string {
 	case n.State == "suspended":
 		return "Paused."
 	case n.Kind == "router" && n.InFlight != nil && n.High != nil:
-		return fmt.Sprintf("Takes tasks from the queue. It holds %s of at most %s.", health.Number(*n.InFlight), health.Number(*n.High))
+		return fmt.Sprintf("Takes jobs from the queue. It holds %s of at most %s.", health.Number(*n.InFlight), health.Number(*n.High))
 	case n.Kind == "pool":
 		return "Supervises " + health.Count(int64(len(n.Children)), "worker") + "."
 	}

@@ -41,9 +41,9 @@ func (w warning) About() string {
 	return aboutPool
 }
 
-// Title returns the warning's kind in words, such as "tasks failing", or "overruled" for a schedule.
+// Title returns the warning's kind in words, such as "jobs failing", or "overruled" for a schedule.
 func (w warning) Title() string {
-	return strings.ReplaceAll(strings.TrimPrefix(w.Kind, w.About()+"_"), "_", " ")
+	return strings.NewReplacer("tasks_", "jobs ", "_", " ").Replace(strings.TrimPrefix(w.Kind, w.About()+"_"))
 }
 
 // Link is the relative address of the view that the warning concerns, or "" if there is none.

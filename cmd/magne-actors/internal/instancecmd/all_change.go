@@ -91,10 +91,10 @@ func cancelOfAll(cmd *cobra.Command) forAll {
 		if err != nil {
 			return err
 		}
-		text := fmt.Sprintf("%s is cancelled: %s%s\n", display.Printable(id), display.Count(running, "running task"), g.where())
+		text := fmt.Sprintf("%s is cancelled: %s%s\n", display.Printable(id), display.Count(running, "running job"), g.where())
 		if g.Kept, err = askLeader[*fleet.Pause](ctx, c, marking, ""); err == nil {
 			text += fmt.Sprintf("if it is queued or delayed, it becomes a dead letter if it is delivered before %s\n", display.When(&marking.Until))
 		}
-		return cmp.Or(notKept(err, "if the task is still queued, it will run"), g.print(l, text))
+		return cmp.Or(notKept(err, "if the job is still queued, it will run"), g.print(l, text))
 	}
 }

@@ -89,5 +89,5 @@ func tasksOfAll(ctx context.Context, l *runner, c *fleet.Client, _ []string) err
 	if err != nil {
 		return err
 	}
-	return g.print(l, treeview.Tasks(rows, time.Now(), l.options())+display.Count(len(rows), "task")+g.where()+"\n")
+	return g.print(l, treeview.Tasks(rows, time.Now(), l.options())+display.Count(len(rows), "job")+g.where()+"\n")
 }

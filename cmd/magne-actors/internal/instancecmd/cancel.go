@@ -22,27 +22,27 @@ type canceled struct {
 func NewCancelCmd(e *term.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "cancel TASK",
-		Short: "Cancel a running task",
-		Long: "cancel cancels the context of the running tasks with this id (see `tasks`). In a worker process the task\n" +
-			"is notified, and the process is killed if the task does not stop. The message goes to the dead-letter queue\n" +
-			"with the reason cancelled, and is not retried. A task that ignores its context keeps running. With --all a\n" +
-			"queued or delayed task is cancelled too: no instance will start it.\n\n" +
-			"Exit status: 0 cancelled, 1 failed, 2 no such task is running, 3 no instance answers.",
+		Short: "Cancel a running job",
+		Long: "cancel cancels the context of the running jobs with this id (see `tasks`). In a worker process the job\n" +
+			"is notified, and the process is killed if the job does not stop. The message goes to the dead-letter queue\n" +
+			"with the reason cancelled, and is not retried. A job that ignores its context keeps running. With --all a\n" +
+			"queued or delayed job is cancelled too: no instance will start it.\n\n" +
+			"Exit status: 0 cancelled, 1 failed, 2 no such job is running, 3 no instance answers.",
 		Example: "  magne-actors tasks\n  magne-actors cancel 6f1c3a52-9d0e-4c55-a0f1-2f6f3a3f7a1e\n  magne-actors cancel mail#17",
-		Args:    term.Exactly("the id of a task"),
+		Args:    term.Exactly("the id of a job"),
 	}
 	newRunner(e, cmd, func(ctx context.Context, l *runner, args []string) error {
 		id := args[0]
 		r, err := l.client.Do(ctx, control.Command{Verb: "cancel", On: id})
 		switch {
 		case errors.Is(err, control.ErrNotFound), err == nil && r.Cancelled == 0:
-			return exit.UsageError(errors.New("no running task has the id "+display.Printable(id)), "magne-actors tasks lists the running tasks; use --all for a task that is queued or on another instance")
+			return exit.UsageError(errors.New("no running job has the id "+display.Printable(id)), "magne-actors tasks lists the running jobs; use --all for a job that is queued or on another instance")
 		case errors.Is(err, control.ErrUnreachable), errors.Is(err, control.ErrNotOffered):
 			return err
 		case err != nil:
-			return exit.Failed(exit.CodeError, err, "magne-actors tasks lists the running tasks")
+			return exit.Failed(exit.CodeError, err, "magne-actors tasks lists the running jobs")
 		}
-		return l.Print(canceled{id, r.Cancelled}, fmt.Sprintf("%s is cancelled: %s\n", display.Printable(id), display.Count(r.Cancelled, "task")))
+		return l.Print(canceled{id, r.Cancelled}, fmt.Sprintf("%s is cancelled: %s\n", display.Printable(id), display.Count(r.Cancelled, "job")))
 	}).orAll(cmd, cancelOfAll(cmd), "for", "until")
 	return cmd
 }

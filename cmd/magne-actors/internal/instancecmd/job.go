@@ -98,7 +98,7 @@ func newJobCancelCmd(e *term.Env) *cobra.Command {
 	return onJob(e, &cobra.Command{
 		Use:   "cancel ID",
 		Short: "Cancel a job that is running, queued or delayed",
-		Long: "cancel marks a job as cancelled in the job store, which affects all instances. A running task is told to stop\n" +
+		Long: "cancel marks a job as cancelled in the job store, which affects all instances. A running job is told to stop\n" +
 			"within about a second and may still succeed; `job wait` shows how it ends. Any other job becomes a dead letter\n" +
 			"when it reaches a worker. That includes an id without a record, because its job may still be queued.\n" +
 			"A replay of the dead letter undoes the cancellation.\n\n" +

@@ -62,7 +62,7 @@ func NewScaleCmd(e *term.Env) *cobra.Command {
 		Use:   "scale POOL WORKERS",
 		Short: "Change the number of workers in a pool of a running instance",
 		Long: "scale starts workers, or stops those with the highest numbers, and waits until the new ones are up or\n" +
-			"the others down. Running tasks may finish first. The change lasts until a reload changes the pool or the instance restarts.\n\n" + poolStatus,
+			"the others down. Running jobs may finish first. The change lasts until a reload changes the pool or the instance restarts.\n\n" + poolStatus,
 		Example: "  magne-actors scale mail 16",
 		Args:    term.Exactly("a pool", "a number of workers"),
 	}, func(args []string) (o control.Command, done pooled, text string, err error) {
@@ -77,9 +77,9 @@ func NewScaleCmd(e *term.Env) *cobra.Command {
 func NewPauseCmd(e *term.Env) *cobra.Command {
 	return onPool(e, &cobra.Command{
 		Use:   "pause POOL",
-		Short: "Stop a pool of a running instance from consuming tasks",
-		Long: "pause stops a pool from consuming until resume. Tasks that have not started are requeued, and running\n" +
-			"tasks continue. The pause survives a reload, but not a restart of the instance.\n\n" + poolStatus,
+		Short: "Stop a pool of a running instance from consuming jobs",
+		Long: "pause stops a pool from consuming until resume. Jobs that have not started are requeued, and running\n" +
+			"jobs continue. The pause survives a reload, but not a restart of the instance.\n\n" + poolStatus,
 		Example: "  magne-actors pause mail\n  magne-actors resume mail\n  magne-actors pause mail --all --keep --reason \"database move\" --until 18:00",
 		Args:    term.Exactly("a pool"),
 	}, func([]string) (control.Command, pooled, string, error) {
@@ -95,7 +95,7 @@ func NewResumeCmd(e *term.Env) *cobra.Command {
 		Example: "  magne-actors resume mail",
 		Args:    term.Exactly("a pool"),
 	}, func([]string) (control.Command, pooled, string, error) {
-		return control.Command{Verb: "resume"}, pooled{Paused: new(false)}, "takes tasks again", nil
+		return control.Command{Verb: "resume"}, pooled{Paused: new(false)}, "takes jobs again", nil
 	})
 }
 

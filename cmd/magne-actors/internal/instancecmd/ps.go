@@ -16,7 +16,7 @@ func NewPsCmd(e *term.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "ps",
 		Short: "List the actors of a running instance",
-		Long: "ps lists every node of the supervision tree, one per line: its queued and running tasks, how\n" +
+		Long: "ps lists every node of the supervision tree, one per line: its queued and running jobs, how\n" +
 			"long it has been busy with one message, how often it was restarted, and its last error. With -o json\n" +
 			"it is a list of nodes whose children are left out. It works even if actors are blocked.\n\n" + healthText,
 		Example: "  magne-actors ps\n  magne-actors ps -w\n  magne-actors ps -o json",

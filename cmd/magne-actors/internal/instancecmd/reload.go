@@ -29,7 +29,7 @@ func NewReloadCmd(e *term.Env) *cobra.Command {
 		Short: "Reload the configuration of a running instance",
 		Long: "reload makes an instance reread the file that it was started with, as SIGHUP does, and apply the\n" +
 			"differences; -c only locates the instance. Unchanged pools keep running, and changed pools finish\n" +
-			"their tasks first. A file with errors changes nothing. A change that needs a restart of\n" +
+			"their jobs first. A file with errors changes nothing. A change that needs a restart of\n" +
 			"the program is shown as manual. Only the configuration is compared: to deploy a new version of a\n" +
 			"worker program, use `worker restart POOL`.\n\n" +
 			"Exit status: 0 ok, 1 some of it failed, 2 the file has errors, 3 no instance answers.",

@@ -33,8 +33,8 @@ const (
 func NewScheduleCmd(e *term.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "schedule",
-		Short: "List, preview, pause or trigger periodic tasks",
-		Long: "Schedules are defined in magne.yaml or in the code of workers. One instance, the leader, sends their tasks.\n" +
+		Short: "List, preview, pause or trigger periodic jobs",
+		Long: "Schedules are defined in magne.yaml or in the code of workers. One instance, the leader, sends their jobs.\n" +
 			"These commands reach the leader through the broker.",
 		Example: "  magne-actors schedule list\n  magne-actors schedule preview nightly",
 		Args:    term.NoSuchCommand,
@@ -105,8 +105,8 @@ func newScheduleListCmd(e *term.Env) *cobra.Command {
 func newTriggerCmd(e *term.Env) *cobra.Command {
 	return onFleet(e, &cobra.Command{
 		Use:     "trigger NAME",
-		Short:   "Send the task of a schedule now",
-		Long:    "trigger sends the task once, even if the schedule is paused or disabled, and prints its id. The regular runs do not change.",
+		Short:   "Send the job of a schedule now",
+		Long:    "trigger sends the job once, even if the schedule is paused or disabled, and prints its id. The regular runs do not change.",
 		Example: "  magne-actors schedule trigger nightly",
 		Args:    term.Exactly("a schedule"),
 	}, func(ctx context.Context, c *fleet.Client, args []string) error {
@@ -176,7 +176,7 @@ func newPreviewCmd(e *term.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "preview NAME",
 		Short: "Show the next times of a schedule",
-		Long: "preview shows when the tasks of a schedule will be sent, and with which ids. A schedule in the configuration\n" +
+		Long: "preview shows when the jobs of a schedule will be sent, and with which ids. A schedule in the configuration\n" +
 			"needs no running instance; for any other, preview asks the instances." + scheduleStatus,
 		Example: "  magne-actors schedule preview nightly\n  magne-actors schedule preview nightly --from 2027-03-27T00:00:00Z -n 3",
 		Args:    term.Exactly("a schedule"),

@@ -18,7 +18,7 @@ func NewStatusCmd(e *term.Env) *cobra.Command {
 		Short: "Show the health of a running instance",
 		Long: "status summarizes a running instance on one screen: its health, the condition of each pool, warnings with\n" +
 			"their causes and remedies, and the nodes that are not healthy with their last errors.\n\n" + healthText + "\n" +
-			"A warning, such as failing tasks, does not change the exit status, because a restart would not help.\n" +
+			"A warning, such as failing jobs, does not change the exit status, because a restart would not help.\n" +
 			"With --strict it counts as degraded.",
 		Example: "  magne-actors status\n  magne-actors status -o yaml\n  magne-actors status --strict >/dev/null || alert",
 		Args:    term.NoArgs,

@@ -27,7 +27,7 @@ func NewStopCmd(e *term.Env) *cobra.Command {
 		Use:   "stop",
 		Short: "Stop a running instance",
 		Long: "stop starts a graceful shutdown of an instance on this machine, as SIGTERM does, and waits until it has\n" +
-			"exited. The instance stops consuming and lets its running tasks finish. Tasks that are still running\n" +
+			"exited. The instance stops consuming and lets its running jobs finish. Jobs that are still running\n" +
 			"after `shutdown` are requeued.\n\n" +
 			"Exit status: 0 stopped, 1 failed, 2 usage, 3 no instance answers.",
 		Example: "  magne-actors stop\n  magne-actors stop -c /etc/magne/magne.yaml",

@@ -33,7 +33,7 @@ func newThrottleResetCmd(e *term.Env) *cobra.Command {
 		Use:   "reset NAME",
 		Short: "Forget the starts that a throttle has counted",
 		Long: "reset makes all instances forget the starts that count against a throttle, for all its keys, so that a\n" +
-			"whole burst can start again. Use it only when the protected service allows that. Running tasks still count.\n" +
+			"whole burst can start again. Use it only when the protected service allows that. Running jobs still count.\n" +
 			"The command goes through the broker, and needs a user in fleet.operators.\n\n" +
 			"Exit status: 0 ok, 1 refused or an instance is silent, 2 no such throttle, 3 no broker or no instance answers,\n" +
 			"75 the leader does not answer.",

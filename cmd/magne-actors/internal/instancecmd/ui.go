@@ -26,7 +26,7 @@ func NewUICmd(e *term.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "ui",
 		Short: "Open the web UI of a running instance in the browser",
-		Long: "ui opens the web UI, which shows pools, warnings, jobs, dead letters, delayed tasks and the fleet, and lets you\n" +
+		Long: "ui opens the web UI, which shows pools, warnings, jobs, dead letters, delayed jobs and the fleet, and lets you\n" +
 			"change them. It forwards a port on 127.0.0.1 to the instance's control socket until you interrupt it.\n" +
 			"The address that it prints gives full access to anybody on this machine, so keep it private. $BROWSER\n" +
 			"names the browser. With control.web the instance serves the web UI itself; see docs/page.md.\n\n" +

@@ -51,7 +51,7 @@ func newWorkerRestartCmd(e *term.Env) *cobra.Command {
 		Use:   "restart WORKER|POOL",
 		Short: "Replace worker processes one by one, without downtime",
 		Long: "restart starts another process for a worker such as mail/3 and waits until it is ready; then the old one\n" +
-			"finishes its tasks and exits, which is not counted as a restart. With the name of a pool it does so for each of its\n" +
+			"finishes its jobs and exits, which is not counted as a restart. With the name of a pool it does so for each of its\n" +
 			"workers, one after the other, and stops at the first one whose new process does not get ready: the old\n" +
 			"ones stay. This is how a pool gets a new version of its program. For a worker that is down, or whose\n" +
 			"process hangs, there are `magne-actors restart WORKER` and `worker kill`.\n\n" + workerStatus,
@@ -96,7 +96,7 @@ func newWorkerKillCmd(e *term.Env) *cobra.Command {
 		Use:   "kill WORKER",
 		Short: "Kill a worker process, with all that it has started",
 		Long: "kill ends the process of a worker, and those that it has started, at once. Its supervisor starts another\n" +
-			"one, and the tasks that it ran run again, as after a crash.\n\n" + workerStatus,
+			"one, and the jobs that it ran run again, as after a crash.\n\n" + workerStatus,
 		Example: "  magne-actors worker kill mail/3",
 		Args:    term.Exactly("a worker"),
 	}

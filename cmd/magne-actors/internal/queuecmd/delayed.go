@@ -14,7 +14,7 @@ import (
 func NewDelayedCmd(e *term.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "delayed",
-		Short: "List, cancel and reschedule delayed tasks and waiting retries",
+		Short: "List, cancel and reschedule delayed jobs and waiting retries",
 		Long: "delayed works on the messages in the broker's delay queues, on RabbitMQ and on the embedded broker.\n" +
 			"There are three kinds:\n\n" +
 			"  later      sent with a delay, for example by `publish --in` or `--at`\n" +

@@ -63,8 +63,8 @@ func (f *changeFlags) ask(ctx context.Context, br *browser, what string) error {
 func newDelayedCancelCmd(e *term.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "cancel [ID...]",
-		Short: "Delete delayed tasks or waiting retries",
-		Long: "cancel deletes messages from the delay queues, so their tasks never run. A deleted retry does not become a\n" +
+		Short: "Delete delayed jobs or waiting retries",
+		Long: "cancel deletes messages from the delay queues, so their jobs never run. A deleted retry does not become a\n" +
 			"dead letter. This cannot be undone.\n\n" +
 			"Name the messages by id, or select them with --queue, --task and --kind. For a selection, cancel says how\n" +
 			"many of each kind it would delete and asks first; without a terminal it needs --yes. A message that is\n" +

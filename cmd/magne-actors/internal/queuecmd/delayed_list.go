@@ -21,7 +21,7 @@ import (
 func newDelayedListCmd(e *term.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "list",
-		Short: "List delayed tasks and waiting retries",
+		Short: "List delayed jobs and waiting retries",
 		Long: "list shows the messages in the delay queues, the earliest first. KIND is later (sent with a delay), retry\n" +
 			"or deferred (by fair queuing). ATTEMPT is the attempt that the message waits for, and ERROR is the error\n" +
 			"of its last failed attempt.",
@@ -84,7 +84,7 @@ func remaining(due *time.Time, now time.Time) string {
 func newDelayedShowCmd(e *term.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "show ID...",
-		Short: "Show delayed tasks with their headers and bodies",
+		Short: "Show delayed jobs with their headers and bodies",
 		Long: "show prints delayed messages in full. ID is the message id; a message without one has an id derived\n" +
 			"from its content, which list shows.",
 		Example: "  magne-actors delayed show 7c9e6679-7425-40de-944b-e07fc1f90ae7 -o json",

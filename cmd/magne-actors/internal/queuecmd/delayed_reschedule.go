@@ -16,9 +16,9 @@ import (
 func newDelayedRescheduleCmd(e *term.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "reschedule [ID...] --in TIME | --at TIME",
-		Short: "Change the due time of delayed tasks",
+		Short: "Change the due time of delayed jobs",
 		Long: "reschedule publishes a copy of each message for the new time, and removes the old one when the broker has\n" +
-			"confirmed the copy. If the command is killed, both may remain, and such a task runs twice.\n" +
+			"confirmed the copy. If the command is killed, both may remain, and such a job runs twice.\n" +
 			"Select the messages as for cancel. If the new time is in the past, they are delivered immediately.",
 		Example: "  magne-actors delayed reschedule 7c9e6679-7425-40de-944b-e07fc1f90ae7 --in 2h\n" +
 			"  magne-actors delayed reschedule --queue mail --at 2026-12-01T08:00Z --yes",

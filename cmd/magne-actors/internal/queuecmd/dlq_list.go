@@ -45,7 +45,7 @@ func newDlqListCmd(e *term.Env) *cobra.Command {
 		Short: "List the pools' dead-letter queues",
 		Long: "list shows how many dead letters the pools of the configuration have, when the oldest of them failed\n" +
 			"first, and in how many groups they are. The last two are - (null with -o json) for a queue with more\n" +
-			"than --limit messages: they require reading every message. Delayed tasks whose queue was missing when they\n" +
+			"than --limit messages: they require reading every message. Delayed jobs whose queue was missing when they\n" +
 			"were due are listed last, without a pool.",
 		Example: "  magne-actors dlq list\n  magne-actors dlq list --limit 100000 -o json",
 		Args:    term.NoArgs,

@@ -30,12 +30,12 @@ type replayFlags struct {
 func newDlqReplayCmd(e *term.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "replay POOL",
-		Short: "Replay dead letters, so that their tasks run again",
+		Short: "Replay dead letters, so that their jobs run again",
 		Long: "replay publishes copies of dead letters to the queue that they came from, starting at attempt 1.\n" +
 			"A dead letter is removed only after the broker has confirmed its copy, so it stays if the copy is\n" +
 			"refused or unroutable, or if the command is interrupted. If the command is killed, up to a few hundred\n" +
-			"dead letters may remain although their copies were published, so their tasks may run twice.\n\n" +
-			"A message must match all given filters. Only messages that were there at the start are scanned, so a task\n" +
+			"dead letters may remain although their copies were published, so their jobs may run twice.\n\n" +
+			"A message must match all given filters. Only messages that were there at the start are scanned, so a job\n" +
 			"that fails again is not replayed twice. The header x-replays counts replays; a message that was replayed\n" +
 			"--max-replays times is refused without --force. See docs/dead-letters.md.",
 		Example: "  magne-actors dlq replay work --group 1f0c9a3e --dry-run\n" +

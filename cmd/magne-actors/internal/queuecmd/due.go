@@ -45,7 +45,7 @@ func (f *dueFlags) read(now time.Time) (*time.Time, error) {
 		return nil, nil //nolint:nilnil // at once
 	}
 	if due.Sub(now) > delayqueue.MaxDelay {
-		return nil, exit.UsageError(fmt.Errorf("%s is more than a year from now", due.UTC().Format(time.RFC3339)), "a task can wait for 366 days at most")
+		return nil, exit.UsageError(fmt.Errorf("%s is more than a year from now", due.UTC().Format(time.RFC3339)), "a job can wait for 366 days at most")
 	}
 	due = due.UTC().Truncate(time.Millisecond)
 	return &due, nil
@@ -103,7 +103,7 @@ func (t *target) restartDelay() {
 // declareDelay declares any missing delay queues and binds them to queue, which must exist.
 func declareDelay(ctx context.Context, session broker.Session, queue string, timeout time.Duration) error {
 	if err := delayqueue.Routable(queue); err != nil {
-		return exit.UsageError(err, "tasks for this queue cannot be delayed")
+		return exit.UsageError(err, "jobs for this queue cannot be delayed")
 	}
 	timeout = max(timeout, declareTime)
 	ctx, cancel := context.WithTimeout(ctx, timeout)

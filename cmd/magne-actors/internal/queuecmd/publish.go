@@ -49,7 +49,7 @@ func NewPublishCmd(e *term.Env) *cobra.Command {
 	f := publishFlags{codec: "json"}
 	cmd := &cobra.Command{
 		Use:   "publish TASK [ARG...]",
-		Short: "Publish tasks and wait for the broker's confirms",
+		Short: "Publish jobs and wait for the broker's confirms",
 		Long: "publish sends a task to the queue of the pool that lists it, or else of the only pool, if that runs\n" +
 			"a worker program. Each ARG is JSON; anything else is sent as a string.\nWith --url instead of -c it sends to --queue, without any configuration.\n\n" +
 			"For a single job it prints the job's id, which `magne-actors job status` accepts; with -o json it is the field id.\n\n" +
@@ -59,8 +59,8 @@ func NewPublishCmd(e *term.Env) *cobra.Command {
 			"cannot be reached.\n\n" +
 			"With --spool, a message that the broker does not accept goes to the spool and counts as accepted: it is on\n" +
 			"the disk, and `magne-actors run` with the same broker.spool.dir, or publish --flush, publishes it later.\n\n" +
-			"With --in or --at the tasks wait on the broker until they are due, at most a year. They may be late, but not\n" +
-			"early; `magne-actors delayed` shows them. A task that is already due is published immediately.\n\n" + waitHelp,
+			"With --in or --at the jobs wait on the broker until they are due, at most a year. They may be late, but not\n" +
+			"early; `magne-actors delayed` shows them. A job that is already due is published immediately.\n\n" + waitHelp,
 		Example: "  magne-actors publish --wait=1m measure '\"cat.png\"'\n" +
 			"  magne-actors publish resize '\"cat.png\"' 640 480\n" +
 			"  magne-actors publish resize cat.png --kwarg width=640\n" +
@@ -99,7 +99,7 @@ func (f *publishFlags) add(cmd *cobra.Command) {
 	fs.StringVar(&f.queue, "queue", "", "queue to publish to (default: that of the pool that knows TASK)")
 	fs.StringVar(&f.exchange, "exchange", "", "`exchange` to publish to with the queue's name as routing key, such as "+topology.EntryExchange+"\n(default: the queue's own, or the default exchange)")
 	fs.StringVar(&f.codec, "codec", f.codec, "with --url, the body format: "+strings.Join(codec.Names(), "|"))
-	fs.StringVar(&f.from, "from", "", "`file` with a JSON array of arguments on each line, one task each; - for stdin")
+	fs.StringVar(&f.from, "from", "", "`file` with a JSON array of arguments on each line, one job each; - for stdin")
 	fs.StringArrayVar(&f.kwargs, "kwarg", nil, "a named argument as `NAME=VALUE`, where VALUE is read like an ARG; may be repeated")
 	fs.IntVarP(&f.n, "number", "n", 1, "how many messages to publish, all with this task")
 	fs.IntVar(&f.priority, "priority", 0, "message priority; a higher one starts sooner, up to the pool's setting priorities")

@@ -72,7 +72,7 @@ func argList(args []string) (json.RawMessage, error) {
 	list := make([]json.RawMessage, len(args))
 	for i, a := range args {
 		if !utf8.ValidString(a) { // encoding/json would silently replace the invalid bytes
-			return nil, exit.UsageError(fmt.Errorf("argument %d of the task is not UTF-8", i+1), "set the terminal or the script to UTF-8")
+			return nil, exit.UsageError(fmt.Errorf("argument %d of the job is not UTF-8", i+1), "set the terminal or the script to UTF-8")
 		}
 		list[i] = argValue(a)
 	}
@@ -172,7 +172,7 @@ func (t *target) check(ctx context.Context, e *term.Env, s *source, name string)
 		}
 	}
 	if tasks == 1 && len(lists) > 1 {
-		fmt.Fprintf(e.Stderr, "%s is one task with %d lists as its arguments: for %[2]d tasks write each list on a line of its own\n", s.name, len(lists))
+		fmt.Fprintf(e.Stderr, "%s is one job with %d lists as its arguments: for %[2]d jobs write each list on a line of its own\n", s.name, len(lists))
 	}
 	return tasks, s.rewind()
 }

@@ -105,7 +105,7 @@ func TestFrom(t *testing.T) {
 		"nested":               {text: strings.Repeat("[", 64) + strings.Repeat("]", 64), want: ":1: json: encode: args: nested deeper than 63 levels at byte 63"},
 		"larger than the pool": {text: "[1]\n[\"" + strings.Repeat("x", 1000) + "\"]", good: 1, want: ":2: the message has 1068 bytes, the pool takes 1000 (max_body)"},
 		"a line too long":      {text: "[1]\n" + strings.Repeat("x", maxLine+1), good: 1, want: ":2: the line is longer than 16 MiB"},
-		"an array of them":     {text: `[["a", 1], ["b", 2]]`, good: 1, said: " is one task with 2 lists as its arguments: for 2 tasks write each list on a line of its own\n"},
+		"an array of them":     {text: `[["a", 1], ["b", 2]]`, good: 1, said: " is one job with 2 lists as its arguments: for 2 jobs write each list on a line of its own\n"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			file := filepath.Join(t.TempDir(), "args.jsonl")
@@ -150,7 +150,7 @@ func TestArgumentsAreUTF8(t *testing.T) {
 		t.Errorf("got %s, %v", got, err)
 	}
 	for _, bad := range []string{"Z\xfcrich", "\"Z\xfcrich\""} {
-		if got, err := argList([]string{"1", bad}); err == nil || err.Error() != "argument 2 of the task is not UTF-8" {
+		if got, err := argList([]string{"1", bad}); err == nil || err.Error() != "argument 2 of the job is not UTF-8" {
 			t.Errorf("%q: got %s, %v", bad, got, err)
 		}
 	}

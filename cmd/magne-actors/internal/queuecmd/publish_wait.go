@@ -27,15 +27,15 @@ type waitFlag struct {
 }
 
 func (w *waitFlag) add(cmd *cobra.Command) {
-	flag := cmd.Flags().VarPF(w, "wait", "", "wait for the task and print its result; --wait=10s: at most that long")
+	flag := cmd.Flags().VarPF(w, "wait", "", "wait for the job and print its result; --wait=10s: at most that long")
 	flag.NoOptDefVal = forEver
 	for _, other := range []string{"number", "from", "spool", "flush"} {
 		term.Exclusive(cmd, "wait", other)
 	}
 }
 
-const waitHelp = "With --wait it waits until the task has ended, and prints its result as JSON. The exit status is 4 when\n" +
-	"the task has failed permanently, was cancelled or has expired, and 5 when no reply came in time: it may still run."
+const waitHelp = "With --wait it waits until the job has ended, and prints its result as JSON. The exit status is 4 when\n" +
+	"the job has failed permanently, was cancelled or has expired, and 5 when no reply came in time: it may still run."
 
 // forEver is the value of --wait when no time is given.
 const forEver = "for ever"
@@ -141,7 +141,7 @@ func (t *target) await(ctx context.Context, e *term.Env, limit time.Duration, p 
 	}
 	result, err := call.Result(ctx)
 	if errors.Is(err, context.DeadlineExceeded) {
-		err = fmt.Errorf("no reply to task %s in %v", m.MessageID, limit)
+		err = fmt.Errorf("no reply to job %s in %v", m.MessageID, limit)
 	}
 	out := waitResult{ID: m.MessageID, State: "done", Result: result, Seconds: time.Since(begin).Seconds()}
 	failed, ended := errors.AsType[*publisher.TaskError](err)
@@ -177,9 +177,9 @@ func (t *target) resultError(err error, failed *publisher.TaskError) error {
 	case err == nil:
 		return nil
 	case failed == nil && errors.Is(err, context.Canceled):
-		return exit.Failed(exit.CodeError, errors.New("interrupted"), "the task was published: it will still run")
+		return exit.Failed(exit.CodeError, errors.New("interrupted"), "the job was published: it will still run")
 	case failed == nil:
-		return exit.Failed(exit.CodeNoAnswer, err, "the task is still queued or running: see `magne-actors tasks` and `magne-actors why POOL`;\n  workers of earlier releases send no reply")
+		return exit.Failed(exit.CodeNoAnswer, err, "the job is still queued or running: see `magne-actors tasks` and `magne-actors why POOL`;\n  workers of earlier releases send no reply")
 	case failed.State == "done":
 		return exit.Failed(exit.CodeError, failed, "its result must be JSON and not larger than the pool's max_body")
 	case failed.State == "expired":

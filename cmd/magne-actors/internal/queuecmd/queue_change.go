@@ -33,7 +33,7 @@ func newQueuePurgeCmd(e *term.Env) *cobra.Command {
 		Use:   "purge QUEUE...",
 		Short: "Delete the messages in queues",
 		Long: "purge removes the messages that are ready, and those that fair queuing has deferred. It leaves messages\n" +
-			"that a consumer holds, waiting retries and tasks sent for later; `delayed cancel --queue` removes the last two.\n" +
+			"that a consumer holds, waiting retries and jobs sent for later; `delayed cancel --queue` removes the last two.\n" +
 			"It cannot be undone: it asks first on a terminal, and elsewhere needs --yes.",
 		Example: "  magne-actors queue purge magne.v1.dead.work\n  magne-actors queue purge --yes work -o json",
 		Args:    cobra.MinimumNArgs(1),

@@ -112,7 +112,7 @@ func (p *published) failure(sent, first error) error {
 	switch {
 	case errors.Is(first, broker.ErrForbidden) && p.Due != nil:
 		return exit.Failed(exit.CodeError, fmt.Errorf("%s: %w", said, first),
-			"delaying tasks needs write permission on the delay exchanges, ^magne\\.v1\\.delay\\.: `magne-actors topology permissions`")
+			"delaying jobs needs write permission on the delay exchanges, ^magne\\.v1\\.delay\\.: `magne-actors topology permissions`")
 	case errors.Is(first, broker.ErrForbidden):
 		return exit.Failed(exit.CodeError, fmt.Errorf("%s: %w", said, first), "the user needs write permission on that exchange: `magne-actors topology permissions`; "+
 			"a producer\n  that may not use the default exchange, amq.default, publishes with --exchange %s", topology.EntryExchange)

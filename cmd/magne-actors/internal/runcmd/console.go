@@ -122,7 +122,7 @@ func (c *console) summarize(ctx context.Context, stats func() []actors.PoolStats
 		c.tasks.lines = 0
 		c.tasks.mu.Unlock()
 		if n := done - before; n > lines {
-			slog.New(c.Handler).Info("tasks done", "in", summaryEvery, "tasks", n, "running", running)
+			slog.New(c.Handler).Info("jobs done", "in", summaryEvery, "jobs", n, "running", running)
 		}
 		before = done
 	}

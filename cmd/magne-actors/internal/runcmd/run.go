@@ -19,13 +19,13 @@ import (
 func NewRunCmd(e *term.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "run",
-		Short: "Consume tasks and run them",
-		Long: "run consumes the queues of a configuration and runs their tasks until it is stopped. With `processes`\n" +
+		Short: "Consume jobs and run them",
+		Long: "run consumes the queues of a configuration and runs their jobs until it is stopped. With `processes`\n" +
 			"above 1 it starts that many replicas of itself and presents them as one instance. The log goes to\n" +
 			"stderr: text on a terminal and JSON lines otherwise, unless -o says which.\n\n" +
-			"SIGTERM or SIGINT starts a graceful shutdown: run stops consuming, gives running tasks up to `shutdown`\n" +
+			"SIGTERM or SIGINT starts a graceful shutdown: run stops consuming, gives running jobs up to `shutdown`\n" +
 			"to finish, requeues the rest and exits with 0. Closing its terminal does the same.\n\n" +
-			"A second signal forces the shutdown: run cancels and requeues all tasks, and exits with 1 within 2 s.\n" +
+			"A second signal forces the shutdown: run cancels and requeues all jobs, and exits with 1 within 2 s.\n" +
 			"SIGQUIT forces it immediately, and prints the supervision tree and all goroutines.\n\n" +
 			"SIGHUP reloads the configuration, as `magne-actors reload` does.\n\n" +
 			"Without broker.url, run uses the embedded broker, which stores its queues in broker.embedded.dir and\n" +

@@ -95,7 +95,7 @@ func (l language) printCommands(e *term.Env, dir string, files map[string][]byte
 		result["install"] = install
 		text += "install its dependencies:\n  " + install + "\n"
 	}
-	return e.Print(result, fmt.Sprintf("%srun it, and send it a task from another terminal:\n  %s\n  %s\n", text, run, publish))
+	return e.Print(result, fmt.Sprintf("%srun it, and send it a job from another terminal:\n  %s\n  %s\n", text, run, publish))
 }
 
 // files returns the contents of the app's files, by file name.
