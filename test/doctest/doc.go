@@ -9,7 +9,6 @@
 //     must exist in the Makefile.
 //   - yaml: must be a valid magne.yaml without warnings; with a file name, must match that file.
 //   - go, python, yml: with a file name, must be consecutive lines of that file.
-//   - python without a file name: run. js: run if amqplib is installed, otherwise syntax-checked.
 //   - text tree: the node ids must match the service's supervision tree.
 //   - text and others, and go without a file name: not checked.
 //

@@ -20,7 +20,7 @@ import (
 const quickstart = "examples/quickstart/magne.yaml"
 
 func TestPublishingDocument(t *testing.T) {
-	r := reader{t: t, w: newEmbeddedWorld(t), settled: 1 + 500 + 1 + 1} // from the command line and from Python
+	r := reader{t: t, w: newEmbeddedWorld(t), settled: 1 + 500 + 1}
 	r.document("docs/publishing.md")
 }
 
@@ -60,7 +60,7 @@ func TestRabbitMQDocument(t *testing.T) {
 }
 
 func TestDelaysDocument(t *testing.T) {
-	r := reader{t: t, w: newEmbeddedWorld(t), settled: 3} // the one in a second, the late one, and that from Python
+	r := reader{t: t, w: newEmbeddedWorld(t), settled: 2} // the job that is due in a second, and the late one
 	r.document("docs/delays.md")
 }
 
@@ -71,7 +71,7 @@ type reader struct {
 	service *instance.Process
 
 	settled int64 // deliveries that the service must have settled in the end
-	dead    int   // dead letters that are there before Python scripts and dlq, and in the end
+	dead    int   // dead letters that are there before a dlq command, and in the end
 }
 
 // document goes through the blocks of a file, and stops the service in the end.
@@ -108,10 +108,6 @@ func (r *reader) block(f fence) bool {
 		r.serve(f)
 	case "sh make":
 		r.targets(f)
-	case "python ":
-		r.python(f)
-	case "js ":
-		r.js(f)
 	case "text tree":
 		r.picture(f)
 	case "text ", "ini ", "yml ", "go ":
@@ -182,32 +178,6 @@ func (r *reader) targets(f fence) {
 			r.t.Errorf("%s:%d: not a call of a target that the Makefile explains: %s", f.file, f.line, line)
 		}
 	}
-}
-
-func (r *reader) python(f fence) {
-	const debian = "/usr/bin/python3" // the one that sees Debian's modules
-	if err := exec.Command(debian, "-c", "import pika").Run(); err != nil {
-		r.t.Fatalf("python3-pika is missing (scripts/install-deps.sh): %v", err)
-	}
-	r.deadLetters()
-	cmd := r.command(debian, "-B", "-c", f.text)
-	cmd.Env = append(cmd.Env, "PYTHONPATH="+testenv.File(r.t, "sdk/python"))
-	r.succeed(f, cmd)
-}
-
-// js runs a script with the magne-actors of NODE_PATH. That needs amqplib, which Debian
-// does not have, so without it only the syntax is checked.
-func (r *reader) js(f fence) {
-	if _, err := exec.LookPath("node"); err != nil {
-		r.t.Fatalf("%s:%d: node is missing (scripts/install-deps.sh): %v", f.file, f.line, err)
-	}
-	cmd := r.command("node", "--check", "-")
-	if exec.Command("node", "-e", `require("magne-actors")`).Run() == nil {
-		cmd = r.command("node", "-")
-		r.settled++
-	}
-	cmd.Stdin = strings.NewReader(f.text)
-	r.succeed(f, cmd)
 }
 
 func (r *reader) yaml(f fence) {

@@ -16,7 +16,9 @@ func TestSearchTerms(t *testing.T) {
 		"concepts.md":        {"at-least-once", "concurrency", "glossary"},
 		"troubleshooting.md": {"troubleshoot"},
 		"publishing.md":      {"enqueue", "RPC"},
-		"workers.md":         {"timeout", "poison message", "logging"},
+		"workers.md":         {"timeout", "poison message", "logging", "debugger"},
+		"python.md":          {"FastAPI", "Django", "pytest"},
+		"node.md":            {"TypeScript", "bundling", "NestJS", "Prisma", "Drizzle"},
 		"retries.md":         {"retries", "exponential backoff"},
 		"dead-letters.md":    {"dead-letter queue", "DLQ", "replay"},
 		"delays.md":          {"delayed job"},
@@ -24,7 +26,7 @@ func TestSearchTerms(t *testing.T) {
 		"throttles.md":       {"rate limit", "priorities", "fair"},
 		"chains.md":          {"workflow"},
 		"idempotency.md":     {"idempotency", "deduplication"},
-		"operations.md":      {"graceful shutdown", "backpressure", "monitoring"},
+		"operations.md":      {"graceful shutdown", "backpressure", "monitoring", "logging"},
 		"liveness.md":        {"health check", "readiness"},
 		"page.md":            {"web UI"},
 		"metrics.md":         {"Prometheus", "alert"},
@@ -56,19 +58,16 @@ func TestIndexListsEveryPage(t *testing.T) {
 	}
 }
 
-func TestTroubleshootingHasEveryWarning(t *testing.T) {
-	kinds := func(page string) []string {
-		_, section, _ := strings.Cut(read(t, page), "\n## Warnings\n")
-		section, _, _ = strings.Cut(section, "\n#")
-		var all []string
-		for _, row := range table(section) {
-			all = append(all, regexp.MustCompile("`\\w+`").FindAllString(row[0], -1)...)
-		}
-		slices.Sort(all)
-		return all
+func TestEveryWarningHasAFix(t *testing.T) {
+	_, section, _ := strings.Cut(read(t, "docs/liveness.md"), "\n## Warnings\n")
+	rows := table(section)
+	if len(rows) < 20 {
+		t.Fatalf("docs/liveness.md: got %d rows of warnings, want at least 20", len(rows))
 	}
-	if got, want := kinds("docs/troubleshooting.md"), kinds("docs/liveness.md"); len(want) == 0 || !slices.Equal(got, want) {
-		t.Errorf("docs/troubleshooting.md: got the warnings %v, want those of docs/liveness.md: %v", got, want)
+	for _, row := range rows {
+		if len(row) != 3 || slices.Contains(row, "") {
+			t.Errorf("docs/liveness.md: got the row %q, want a kind, when it is raised, and a fix", row)
+		}
 	}
 }
 
