@@ -25,5 +25,5 @@ data:
         timeout: {soft: 25s, hard: 30s}
         on_exhausted: escalate # exit if the workers keep crashing, so that Kubernetes restarts the container
         process:
-          command: [python3, -u, worker.py]
+          command: [python3, -m, magne_actors, "tasks:worker"]
           env_inherit: ["*"] # all variables of the container except MAGNE_*

@@ -144,10 +144,10 @@ func TestKubernetesConfiguration(t *testing.T) {
 	if err := os.Remove(filepath.Join(app, "magne.yaml")); err != nil {
 		t.Fatal(err)
 	}
-	instance.CommandIn(t, app, []string{"PATH="}, nil, "init", "--python").Want(t, 0) // without a Python, it writes worker.py
+	env := []string{"PYTHONPATH=" + testenv.File(t, "sdk/python"), "PYTHONDONTWRITEBYTECODE=1"} // as if the package were installed
+	instance.CommandIn(t, app, env, nil, "init", "--python").Want(t, 0)
 	writeIn(t, app, "magne.yaml", text)
 	values := map[string]string{"MAGNE_STATE_DIR": filepath.Join(app, "state"), "MAGNE_BROKER_URL": "amqp://" + broker + "/", "MAGNE_CONTROL_TOKEN": rand.Text()}
-	var env []string
 	for _, v := range pod.Containers[0].Env {
 		env = append(env, v.Name+"="+values[v.Name])
 	}
