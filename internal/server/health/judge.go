@@ -97,7 +97,7 @@ func (j *Judge) Judge(in Input) Report {
 	for i := range in.Pools {
 		s := &in.Pools[i]
 		next[s.Pool] = cmp.Or(j.pools[s.Pool], new(history))
-		j.pool(&r, &in, s, next[s.Pool], nodes["router:"+s.Pool])
+		j.pool(&r, &in, s, next[s.Pool], nodes)
 	}
 	r.Work.Warnings = slices.Clone(r.Found)
 	if in.Tree != nil {
@@ -110,15 +110,18 @@ func (j *Judge) Judge(in Input) Report {
 }
 
 // pool adds one pool to its history and to the report.
-func (j *Judge) pool(r *Report, in *Input, s *actors.PoolStats, h *history, router *supervisor.Node) {
+func (j *Judge) pool(r *Report, in *Input, s *actors.PoolStats, h *history, nodes map[string]*supervisor.Node) {
 	q, known := in.Answer.queue(s.Queue)
 	h.stall = h.stall.step(s, q, known, in.Answer.At)
 	h.note(s, int64(q.Ready), in.Now)
 	v := view{queue: q, known: known, at: in.Answer.At, stall: h.stall, now: in.Now, hung: h.hung(s, j.StuckAfter, in.AliveUntil), offline: r.Work.Connected.IsZero()}
+	if b := nodes["broker"]; b != nil && v.offline {
+		v.brokerError = b.LastError
+	}
 	v.resubscribing = s.Delivered > 0 && s.Workers > 0 && !v.offline && s.Liveness.Cause == "" && in.Now.Sub(s.Liveness.Since) < resubscribeTime
-	p := aboutPool(s, router, v)
+	p := aboutPool(s, nodes["router:"+s.Pool], v)
 	w := figures(&p, s, h, &in.Answer)
-	f := facts{stats: s, work: &w, history: h, state: p.State, now: in.Now, stuckAfter: j.StuckAfter, noFile: j.NoFile}
+	f := facts{stats: s, work: &w, history: h, state: p.State, now: in.Now, stuckAfter: j.StuckAfter, noFile: j.NoFile, brokerError: v.brokerError}
 	if in.Overdue != nil && j.StuckAfter > 0 && s.Running+s.Abandoned > 0 {
 		var n int
 		n, f.oldest = in.Overdue(s.Pool, h.overdueAfter(s, j.StuckAfter))
@@ -220,6 +223,8 @@ type view struct {
 
 	hung    time.Duration // see history.hung
 	offline bool          // whether the broker connection is down
+
+	brokerError string // why it is down
 
 	failure       string // how the tasks are failing, or ""
 	resubscribing bool   // whether the pool had a consumer until a moment ago, and there was no error

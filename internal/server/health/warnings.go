@@ -47,6 +47,7 @@ type facts struct {
 	stuckAfter  time.Duration
 	noFile      bool   // see Judge.NoFile
 	failureText string // the result of failure
+	brokerError string // why there is no connection to the broker
 }
 
 // warnings returns the reasons why the work of a pool is not getting done, the most urgent first.
@@ -95,6 +96,10 @@ func (f *facts) stuck() (cause, remedy string) {
 	}
 	switch w.StopsAt {
 	case control.AtBroker:
+		if isTLSError(f.brokerError) {
+			return w.Sentence + detail("Last error", f.brokerError),
+				"Check the broker's certificate and the files in broker.tls. They are read again for each connection, so the pool continues by itself once they are correct."
+		}
 		return w.Sentence, "Check the broker and the network. `magne-actors why broker` shows the last error. The pool continues by itself when the broker is back."
 	case control.AtWorkers:
 		return w.Sentence + detail("Last crash", w.LastCrash), fmt.Sprintf("Run `magne-actors logs %s` to see why the workers do not start.", w.Pool)
@@ -185,6 +190,11 @@ func (f *facts) early() (cause, remedy string) {
 	return "Delayed jobs have left the delay queues before they were due. The pool has delayed them again.",
 		"Exclude the queues magne.v1.* from any policy with message-ttl; `rabbitmqctl list_policies` lists the policies. " +
 			"If there is no such policy, synchronize the clocks of this machine and of the publishers."
+}
+
+// isTLSError reports whether a connection has failed because of a certificate or the TLS handshake.
+func isTLSError(text string) bool {
+	return strings.Contains(text, "tls: ") || strings.Contains(text, "certificate")
 }
 
 // detail returns " label: text", or "" if text is empty.
