@@ -140,7 +140,7 @@ func (j *jobStore) warnings(h *storeHold) (all []supervisor.Warning) {
 	switch {
 	case strings.Contains(h.cause, "42501"), strings.Contains(h.cause, "42P01"): // a permission or a table is missing
 		remedy = "Have an administrator run the SQL that `magne-actors job schema ROLE` prints, with the database user as ROLE. The pool then continues by itself."
-	case strings.Contains(h.cause, "prepared statement"):
+	case strings.Contains(h.cause, "prepared statement"): // the program has wrapped pgx in another driver
 		remedy = "Behind a pooler in transaction mode, add default_query_exec_mode=exec to the database's URL."
 	case h.kind == warnStoreMismatch:
 		remedy = "Give all instances of this virtual host the same store.url. To move to another database, stop all instances that use the old one."

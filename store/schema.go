@@ -3,11 +3,12 @@ package store
 import (
 	"context"
 	"crypto/rand"
-	"database/sql"
 	"errors"
 	"fmt"
 	"strconv"
 	"strings"
+
+	"github.com/magne-actors/magne-actors/internal/database/pooler"
 )
 
 // Version is the version of the schema that this release reads and writes.
@@ -82,14 +83,9 @@ func Schema(forPostgres bool) string {
 }
 
 // detect asks the database what it is. The driver's type would not tell, because it may be wrapped.
-func detect(ctx context.Context, db *sql.DB) (*dialect, error) {
-	conn, err := db.Conn(ctx)
-	if err != nil {
-		return nil, err
-	}
-	defer conn.Close()
+func detect(ctx context.Context, db *pooler.DB) (*dialect, error) {
 	var text string
-	err = conn.QueryRowContext(ctx, "SELECT version()").Scan(&text)
+	err := db.QueryRowContext(ctx, "SELECT version()").Scan(&text)
 	if err != nil && !strings.Contains(err.Error(), "no such function") {
 		return nil, err
 	}
@@ -98,7 +94,7 @@ func detect(ctx context.Context, db *sql.DB) (*dialect, error) {
 			return nil, fmt.Errorf("the database is neither PostgreSQL nor SQLite, but %.40q", text)
 		}
 		// In any other encoding, one character that cannot be converted would fail its batch forever.
-		if err := conn.QueryRowContext(ctx, "SHOW server_encoding").Scan(&text); err != nil {
+		if err := db.QueryRowContext(ctx, "SHOW server_encoding").Scan(&text); err != nil {
 			return nil, err
 		} else if text != "UTF8" {
 			return nil, fmt.Errorf("the database has the encoding %s: use one that was created with ENCODING 'UTF8'", text)
@@ -106,10 +102,10 @@ func detect(ctx context.Context, db *sql.DB) (*dialect, error) {
 		return postgres(), nil
 	}
 	d := sqlite()
-	if err := conn.QueryRowContext(ctx, "PRAGMA journal_mode").Scan(&text); err != nil || text != "wal" {
+	if err := db.QueryRowContext(ctx, "PRAGMA journal_mode").Scan(&text); err != nil || text != "wal" {
 		return d, err // without a write-ahead log, a commit that is not synced can corrupt the file
 	}
-	return d, conn.QueryRowContext(ctx, "PRAGMA synchronous").Scan(&d.synchronous)
+	return d, db.QueryRowContext(ctx, "PRAGMA synchronous").Scan(&d.synchronous)
 }
 
 // Prepare checks the schema's version and creates the tables that are missing. [Open] and
@@ -140,7 +136,7 @@ func (s *Store) prepare(ctx context.Context) error {
 	}
 	existed := s.ID() != ""
 	if err := s.create(ctx, d); err != nil {
-		return fmt.Errorf("cannot read the store's tables (%w) or create them: %w", missing, err)
+		return fmt.Errorf("cannot read the store's tables (%w) or create them (`magne-actors job schema ROLE` prints the SQL): %w", missing, err)
 	}
 	if existed {
 		s.options.Logger.Error("a table of the job store was missing and has been created again, without its records", "err", missing)

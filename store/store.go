@@ -9,6 +9,8 @@ import (
 	"log/slog"
 	"sync/atomic"
 	"time"
+
+	"github.com/magne-actors/magne-actors/internal/database/pooler"
 )
 
 // Options configures a Store. The zero value works.
@@ -28,7 +30,7 @@ type Options struct {
 
 // Store holds the records of jobs. It is safe for concurrent use.
 type Store struct {
-	db      *sql.DB
+	db      *pooler.DB
 	options Options
 	dialect atomic.Pointer[dialect] // nil until the database has been reached
 	id      atomic.Pointer[string]  // nil until the schema has been checked
@@ -58,7 +60,7 @@ func New(db *sql.DB, o Options) (*Store, error) {
 	o.Keep, o.KeepFailed = cmp.Or(o.Keep, 24*time.Hour), cmp.Or(o.KeepFailed, 30*24*time.Hour)
 	o.MaxResult, o.Lease = cmp.Or(o.MaxResult, 64<<10), cmp.Or(o.Lease, 15*time.Second)
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
-	return &Store{db: db, options: o, writing: make(chan struct{}, 1), queue: writeQueue{wake: make(chan struct{}, 1)}}, nil
+	return &Store{db: pooler.Wrap(db), options: o, writing: make(chan struct{}, 1), queue: writeQueue{wake: make(chan struct{}, 1)}}, nil
 }
 
 // Open returns a Store on an SQLite or PostgreSQL database, and creates its tables if necessary. It

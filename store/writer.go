@@ -137,7 +137,7 @@ func (s *Store) step(ctx context.Context, check bool) {
 		s.endOutage()
 	}
 	if failover.IsReadOnly(err) {
-		failover.Reconnect(ctx, s.db)
+		failover.Reconnect(ctx, s.db.DB)
 	}
 }
 

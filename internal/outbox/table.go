@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/internal/database/failover"
+	"github.com/magne-actors/magne-actors/internal/database/pooler"
 )
 
 // Version is the version of the table and of its rows. A table for a later version has another
@@ -44,12 +45,13 @@ const (
 
 // Table is the outbox table of one database.
 type Table struct {
-	db      *sql.DB
+	db      *pooler.DB
 	dialect *strings.Replacer // fills in the parts of a statement that differ between the databases
 }
 
 // Open connects to the database to find out whether it is PostgreSQL or SQLite.
-func Open(ctx context.Context, db *sql.DB) (*Table, error) {
+func Open(ctx context.Context, database *sql.DB) (*Table, error) {
+	db := pooler.Wrap(database)
 	_, err := db.ExecContext(ctx, "SELECT version()")
 	switch {
 	case err == nil:

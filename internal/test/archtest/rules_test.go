@@ -41,7 +41,7 @@ func Project() Rules {
 			"internal/version":    nil,
 			"internal/clip":       nil,
 			"sdk/child":           {"internal/clip", "internal/mwp", "internal/version", "task"},
-			"store":               {"internal/database/failover"},
+			"store":               {"internal/database/failover", "internal/database/pooler"},
 			"task":                {"internal/clip", "internal/rawjson"},
 			"internal/rawjson":    nil,
 			"task/builtin":        {"task", "internal/clip"},
