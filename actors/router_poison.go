@@ -15,6 +15,7 @@ import (
 	"github.com/magne-actors/magne-actors/actors/internal/trial"
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/internal/crashlog"
+	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
@@ -62,9 +63,9 @@ func mayHaveReturned(d *broker.Delivery) bool {
 }
 
 // crashKey identifies a redelivered job in the crash log, and is 0 for any other. A retry and a replay
-// get new keys.
+// get new keys. Requests to the job store run no user code, so they are never suspects.
 func (p *pool) crashKey(d *broker.Delivery) uint64 {
-	if !mayHaveReturned(d) {
+	if !mayHaveReturned(d) || p.Name == store.Queue {
 		return 0
 	}
 	k, h := keyOf(d), fnv.New64a()

@@ -20,10 +20,11 @@ import (
 // This file has the built-in pool that answers requests about jobs; see store.Queue.
 
 const (
-	requestSlots = 512
-	// When more than maxLongWaits requests are waiting for a job, further ones wait only for
-	// shortWait. That keeps slots free for the other requests.
-	maxLongWaits = 384
+	// A request that waits for a job holds a slot and a goroutine, and shares its queries with all others.
+	// Beyond maxLongWaits, further ones wait only for shortWait. That limits the memory, and keeps slots
+	// free for the other requests.
+	requestSlots = 16384
+	maxLongWaits = requestSlots - 128
 	shortWait    = 100 * time.Millisecond
 )
 
@@ -32,7 +33,8 @@ const (
 func (j *jobStore) requestPool(others []Pool) Pool {
 	var waits atomic.Int64
 	mux := task.NewMux()
-	mux.Handle(store.TaskStatus, answer(func(ctx context.Context, r request) (store.Record, error) { return j.Get(ctx, r.id) }))
+	mux.Handle(store.TaskStatus, answer(j.status))
+	mux.Handle(store.TaskReplayed, task.HandlerFunc(j.replayed))
 	mux.Handle(store.TaskCancel, answer(func(ctx context.Context, r request) (store.Record, error) { return j.Cancel(ctx, r.id) }))
 	mux.Handle(store.TaskWait, answer(func(ctx context.Context, r request) (store.Record, error) {
 		defer waits.Add(-1)
@@ -54,6 +56,25 @@ func (j *jobStore) requestPool(others []Pool) Pool {
 	}.withDefaults()
 }
 
+func (j *jobStore) status(ctx context.Context, r request) (store.Record, error) {
+	found, err := j.Get(ctx, r.id)
+	var options struct {
+		Now bool `json:"now"`
+	}
+	if err == nil && json.Unmarshal(task.Current(ctx).Kwargs, &options) == nil && options.Now {
+		found.Now, err = j.Now(ctx)
+	}
+	return found, err
+}
+
+func (j *jobStore) replayed(ctx context.Context, m *task.Message) error {
+	var r store.Replay
+	if json.Unmarshal(m.Kwargs, &r) != nil || r.Queue == "" || r.Began.IsZero() {
+		return respond(ctx, nil, fmt.Errorf("%w: the kwargs of %s must be queue, ids and began", store.ErrInvalid, store.TaskReplayed))
+	}
+	return respond(ctx, nil, j.Replayed(ctx, r))
+}
+
 // request holds the arguments of a request.
 type request struct {
 	id      string
@@ -69,8 +90,7 @@ func readRequest(m *task.Message) (r request, err error) {
 	return r, nil
 }
 
-// answer returns a handler that replies with the record from f. An error goes to the caller instead
-// of into the dead-letter queue. Without a caller, the request is retried like any other job.
+// answer returns a handler that replies with the record from f.
 func answer(f func(context.Context, request) (store.Record, error)) task.HandlerFunc {
 	return func(ctx context.Context, m *task.Message) error {
 		var found store.Record
@@ -78,23 +98,29 @@ func answer(f func(context.Context, request) (store.Record, error)) task.Handler
 		if err == nil {
 			found, err = f(ctx, r)
 		}
-		t, _ := ctx.Value(task.ResultKey{}).(*taskContext)
-		invalid := errors.Is(err, store.ErrInvalid)
-		switch {
-		case err == nil:
-			found.Args = "" // knowing a job's id does not entitle a caller to its arguments
-			task.Return(ctx, found)
-		case t == nil && invalid:
-			return task.Discard(err)
-		case t == nil:
-			return task.Retry(err, 0)
-		case invalid:
-			t.result.Store(&result{state: job.Failed, failure: &job.Failure{Kind: store.KindInvalid, Message: clip(err)}})
-		default:
-			t.result.Store(&result{state: job.Failed, failure: &job.Failure{Kind: store.KindUnavailable, Message: clip(err)}})
-		}
-		return nil
+		found.Args = "" // knowing a job's id does not entitle a caller to its arguments
+		return respond(ctx, found, err)
 	}
+}
+
+// respond ends a request. An error goes to the caller instead of into the dead-letter queue. Without a
+// caller, the request is retried like any other job.
+func respond(ctx context.Context, value any, err error) error {
+	t, _ := ctx.Value(task.ResultKey{}).(*taskContext)
+	invalid := errors.Is(err, store.ErrInvalid)
+	switch {
+	case err == nil:
+		task.Return(ctx, value)
+	case t == nil && invalid:
+		return task.Discard(err)
+	case t == nil:
+		return task.Retry(err, 0)
+	case invalid:
+		t.result.Store(&result{state: job.Failed, failure: &job.Failure{Kind: store.KindInvalid, Message: clip(err)}})
+	default:
+		t.result.Store(&result{state: job.Failed, failure: &job.Failure{Kind: store.KindUnavailable, Message: clip(err)}})
+	}
+	return nil
 }
 
 // endWaits makes waiting requests reply during a shutdown, so that they do not delay it. Their

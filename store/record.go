@@ -52,6 +52,9 @@ type Record struct {
 	Updated         time.Time `json:"updated,omitzero"` // when the state last changed
 	Due             time.Time `json:"due,omitzero"`     // in the state Waiting: when the next attempt is due
 	CancelRequested bool      `json:"cancel_requested,omitempty"`
+
+	// Now is the time by the database's clock. Only the reply to a TaskStatus that asks for it has it.
+	Now time.Time `json:"now,omitzero"`
 }
 
 // Progress is what a task has last reported about its progress.

@@ -14,6 +14,10 @@ const (
 	TaskCancel = "magne.cancel"
 )
 
+// TaskReplayed is the task of Queue that calls [Store.Replayed]. Its keyword arguments are a [Replay],
+// and it has no result. A TaskStatus with the keyword argument now returns the time for it.
+const TaskReplayed = "magne.replayed"
+
 // MaxWait is the longest time that one request of TaskWait waits for the job to end. The caller
 // repeats the request until the state is final.
 const MaxWait = 10 * time.Second

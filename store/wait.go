@@ -3,6 +3,7 @@ package store
 import (
 	"context"
 	"fmt"
+	"maps"
 	"sync"
 	"time"
 )
@@ -89,11 +90,13 @@ func (all *waiters) take(everyone bool) (due map[string][]*waiter, ok bool) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	due = map[string][]*waiter{}
-	for id, list := range all.byID {
-		if everyone || all.changed[id] {
-			for w := range list {
-				due[id] = append(due[id], w)
-			}
+	ids := maps.Keys(all.changed)
+	if everyone {
+		ids = maps.Keys(all.byID)
+	}
+	for id := range ids {
+		for w := range all.byID[id] {
+			due[id] = append(due[id], w)
 		}
 	}
 	clear(all.changed)

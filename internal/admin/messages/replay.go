@@ -49,6 +49,7 @@ func (c *Client) Replay(ctx context.Context, q DeadQueue, filter *dlq.Filter, o 
 			return nil, err
 		}
 		defer r.mover.close()
+		r.records, r.unconfirmed = c.newRecordUpdater(ctx), map[uint64]replayedJob{}
 	}
 	c.searchFor(filter.IDs)
 	out, progress := &r.result, c.progress(scanTitle)
@@ -61,6 +62,9 @@ func (c *Client) Replay(ctx context.Context, q DeadQueue, filter *dlq.Filter, o 
 	out.Ready, out.LookedAt, out.Seconds = s.Ready, s.Seen, time.Since(begin).Seconds()
 	if r.mover != nil {
 		out.Replayed, out.Failed = r.mover.confirmed, r.mover.failed
+		if err := r.records.finish(c.ctx); err != nil && out.Replayed > 0 { //nolint:contextcheck // also after an interrupt
+			c.warn(fmt.Sprintf("the replayed jobs will run, but their records show the old failure until they start: %v", err))
+		}
 	}
 	if err == nil && o.DryRun {
 		err = c.checkQueues(ctx, slices.Sorted(maps.Keys(out.To)))
@@ -90,6 +94,9 @@ type replay struct {
 	result  ReplayResult
 	mover   *mover // nil in a dry run
 	refusal error  // why the first refused message was refused
+
+	records     *recordUpdater         // nil in a dry run
+	unconfirmed map[uint64]replayedJob // by the tag of the dead letter
 }
 
 func (r *replay) visit(ctx context.Context, t *amqp.Taking, d *broker.Delivery, l *dlq.Letter) error {
@@ -98,7 +105,12 @@ func (r *replay) visit(ctx context.Context, t *amqp.Taking, d *broker.Delivery, 
 		t.Pass(d.Tag)
 		return nil
 	}
-	r.mover.onConfirm = t.Ack
+	r.unconfirmed[d.Tag] = replayedJob{p.RoutingKey, p.MessageID}
+	r.mover.onConfirm = func(tag uint64) error {
+		r.records.add(r.unconfirmed[tag])
+		delete(r.unconfirmed, tag)
+		return t.Ack(tag)
+	}
 	return r.mover.publish(ctx, d.Tag, p)
 }
 

@@ -23,6 +23,9 @@ type Permission struct {
 // delay queues.
 const deliverExchange = `magne\.v1\.deliver`
 
+// replyQueues is a regular expression for the queues on which a Go publisher receives replies.
+const replyQueues = `magne\.v1\.reply\..+`
+
 // nothing is a regular expression that matches no name.
 const nothing = "^$"
 
@@ -63,6 +66,10 @@ func Permissions(want []Object) []Permission {
 		{"worker", nothing, pattern(delay, slices.Concat([]string{"amq.default", amqp.DeadExchange}, bound, dead)), pattern(exit, queues), "run with declare: passive"},
 		{"producer", nothing, pattern(delay, entries), nothing, "publish --exchange " + EntryExchange},
 		{"operator", nothing, pattern(delay, []string{"amq.default", amqp.DeadExchange}), pattern(waiting, slices.Concat(queues, dead)), "dlq, queue peek and purge, delayed"},
+	}
+	if slices.Contains(queues, store.Queue) { // dlq replay calls the job store
+		operator := &list[len(list)-1]
+		operator.Configure, operator.Read = or(operator.Configure, replyQueues), or(operator.Read, replyQueues)
 	}
 	if slices.ContainsFunc(want, func(o Object) bool { return o.OfFleet() }) {
 		return withFleet(list)
