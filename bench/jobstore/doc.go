@@ -1,4 +1,5 @@
-// Package jobstore has the benchmarks of the job store's queries and expiry. It has no other code.
+// Package jobstore has the benchmarks of the job store's queries, of its expiry, and of many
+// concurrent waits. It has no other code.
 //
 //	go test ./bench/jobstore -run '^$' -bench . -benchtime 3x -records 1000000
 //

@@ -1,9 +1,13 @@
 package clienttest_test
 
 import (
+	"context"
+	"fmt"
+	"log/slog"
 	"testing"
 	"time"
 
+	magne "github.com/magne-actors/magne-actors"
 	"github.com/magne-actors/magne-actors/internal/control"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
@@ -27,9 +31,18 @@ func TestWaitThroughARestart(t *testing.T) {
 		cmd.Env = instance.Environment(env...)
 		clients = append(clients, instance.Follow(t, cmd))
 	}
-	testenv.Eventually(t, "both clients are waiting", func() (bool, any) {
+	ctx, cancel := context.WithTimeout(t.Context(), testenv.Timeout)
+	defer cancel()
+	m, err := magne.Start(ctx, magne.Options{URL: "amqp://guest:guest@" + a.Listen + "/", Logger: slog.New(slog.DiscardHandler)}, magne.Job[int]{Name: "work"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer m.Stop(ctx)
+	inGo := make(chan string, 1)
+	go func() { inGo <- fmt.Sprint(magne.Wait[[]int](ctx, m, "a")) }()
+	testenv.Eventually(t, "all clients are waiting", func() (bool, any) {
 		tasks, err := control.Client{Socket: a.Socket}.Tasks(t.Context())
-		return len(tasks) == 2, err
+		return len(tasks) == 3, err
 	})
 	a.Stop()
 	<-time.After(5 * time.Second) // the length of the outage
@@ -42,4 +55,5 @@ func TestWaitThroughARestart(t *testing.T) {
 		}
 		instance.Contains(t, p.Stdout.String(), "[17]")
 	}
+	instance.Contains(t, <-inGo, "[17] <nil>")
 }

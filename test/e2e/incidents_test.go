@@ -4,7 +4,9 @@ import (
 	"fmt"
 	"html"
 	"io"
+	"log/slog"
 	"net/http"
+	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -16,6 +18,7 @@ import (
 	"testing"
 
 	"github.com/magne-actors/magne-actors/internal/control"
+	"github.com/magne-actors/magne-actors/internal/database"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/supervisor"
@@ -75,6 +78,18 @@ func (s *scene) framework(module string, command ...string) {
 	a := runApplicationWith(s.t, module, "testdata", []string{"MAGNE_CONTROL_WEB_LISTEN=" + s.web, "MAGNE_METRICS_LISTEN=" + http}, command...)
 	s.App, a.HTTP = a.App, http
 	a.publisher(module+"_down.py", "")
+}
+
+func (s *scene) sql(url, statements string) {
+	s.t.Helper()
+	db, err := database.Open(url, database.Options{})
+	if err == nil {
+		defer db.Close()
+		_, err = db.ExecContext(s.t.Context(), statements)
+	}
+	if err != nil {
+		s.t.Fatal(err)
+	}
 }
 
 func (s *scene) send(n int, words ...string) { s.PublishTo(s.queue, n, words...) }
@@ -287,6 +302,24 @@ var incidents = []incident{
 	}, "store_unavailable", []string{"postgres://magne@/jobs", "failed to connect"}, func(s *scene) {
 		s.metrics("magne_store_up 0", `magne_pool_condition{condition="stuck",pool="work"} 1`)
 	}},
+	{"the job store is slow", func(s *scene) {
+		url := testenv.StartPostgres(s.t).URL
+		s.launch(instance.Setup{Top: fmt.Sprintf("store: {url: %q}", url)}, "store: true, tasks: {quick: {builtin: echo}}")
+		s.Healthy()
+		s.sql(url, `CREATE FUNCTION delay() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN PERFORM pg_sleep(1); RETURN NULL; END';
+			CREATE TRIGGER delay BEFORE INSERT ON magne_job EXECUTE FUNCTION delay()`)
+		s.send(500, "quick")
+		s.fix = func() {
+			s.sql(url, "CREATE OR REPLACE FUNCTION delay() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NULL; END'")
+		}
+	}, "store_slow", []string{"is slow: a write takes"}, (*scene).continues},
+	{"the broker's certificate is not trusted", func(s *scene) {
+		b := httptest.NewUnstartedServer(nil) // the handshake fails before the protocol matters
+		b.Config.ErrorLog = slog.NewLogLogger(slog.DiscardHandler, slog.LevelError)
+		b.StartTLS()
+		s.t.Cleanup(b.Close)
+		s.launch(instance.Setup{URL: "amqps://guest:guest@" + b.Listener.Addr().String()}, "tasks: {quick: {builtin: echo}}")
+	}, "pool_stuck", []string{"TLS connection to the broker fails", "certificate signed by unknown authority"}, nil},
 	{"another instance has another job store", func(s *scene) {
 		b := instance.StartBroker(s.t)
 		const pool = "store: true, tasks: {quick: {builtin: echo}}"

@@ -3,142 +3,176 @@ package jobstore
 import (
 	"context"
 	"database/sql"
+	"errors"
 	"fmt"
-	"net/url"
+	"log/slog"
 	"os"
 	osexec "os/exec"
 	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	magne "github.com/magne-actors/magne-actors"
 	"github.com/magne-actors/magne-actors/internal/outbox"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/store"
+	"github.com/magne-actors/magne-actors/supervisor"
 )
 
-// application is a database with an outbox, which is also the job store.
+// application is a database with an outbox, which is also the job store, and the instance that uses it.
 type application struct {
 	t    *testing.T
+	name string  // of the database
 	db   *sql.DB // a superuser's connections
 	sent int
+
+	warnings func() string // the instance's current warnings
+	log      func() string
 }
 
 func newApplication(t *testing.T, server, name string) *application {
 	exec(t, open(t, server), "CREATE DATABASE "+name)
-	a := &application{t: t, db: open(t, server+"&application_name=test&options=-c%20default_transaction_read_only%3Doff&dbname="+name)}
+	a := &application{t: t, name: name}
+	a.connect(server)
 	exec(t, a.db, outbox.PostgresSchema)
 	return a
 }
 
-// works commits jobs to the outbox, and waits until all jobs so far are recorded as done.
+func (a *application) connect(server string) {
+	a.db = open(a.t, server+"&application_name=test&dbname="+a.name)
+}
+
+// startBoth returns an application that the program serves, and one that the Go library serves. url
+// returns the URL with which an instance reaches a database.
+func startBoth(t *testing.T, server, name string, url func(database string) string) []*application {
+	program, library := newApplication(t, server, name+"_program"), newApplication(t, server, name+"_library")
+	program.startProgram("", url(program.name))
+	library.startLibrary("", url(library.name))
+	return []*application{program, library}
+}
+
+func (a *application) startProgram(broker, url string) {
+	p := instance.Launch(a.t, instance.Setup{
+		URL: broker, Top: fmt.Sprintf("store: {url: %[1]q}\noutboxes: {shop: {url: %[1]q}}", url), Pools: "work: {store: true, tasks: {work: {builtin: echo}}}",
+	})
+	a.log = p.Stderr.String
+	a.warnings = func() string {
+		if root, _ := p.Tree(); root != nil {
+			return fmt.Sprint(supervisor.Warnings(root))
+		}
+		return ""
+	}
+}
+
+// startLibrary opens the database as a Go program does, without any setting of ours.
+func (a *application) startLibrary(broker, url string) {
+	t, db, log := a.t, must(sql.Open("pgx", url))(a.t), new(instance.Output)
+	t.Cleanup(func() { _ = db.Close() })
+	o := magne.Options{URL: broker, Outbox: db, Logger: slog.New(slog.NewTextHandler(log, nil))}
+	o.Store = must(store.Open(t.Context(), db, store.Options{Logger: o.Logger}))(t)
+	echo := magne.Func[int, []int]{Name: "work"}.Do(func(_ context.Context, n int) ([]int, error) { return []int{n}, nil })
+	m := must(magne.Start(limited(t), o, echo))(t)
+	t.Cleanup(func() { _ = m.Stop(context.Background()) })
+	a.log, a.warnings = log.String, func() string { return fmt.Sprint(supervisor.Warnings(m.System().Tree())) }
+}
+
+// send commits jobs to the outbox. The id and the argument of each are its number.
+func (a *application) send() {
+	exec(a.t, a.db, fmt.Sprintf(`INSERT INTO magne_outbox (job) SELECT format('{"queue": "work", "task": "work", "id": "%%s", "args": [%%s]}', n, n)
+		FROM generate_series(%d, %d) AS n`, a.sent+1, a.sent+50))
+	a.sent += 50
+}
+
+// works sends jobs, and waits until all jobs so far have a record with their result.
 func (a *application) works() {
 	a.t.Helper()
 	a.send()
-	testenv.Eventually(a.t, "all jobs are done", func() (bool, any) {
-		var done int
-		err := a.db.QueryRowContext(a.t.Context(), "SELECT COUNT(*) FROM magne_job WHERE state = 'done'").Scan(&done)
-		return done == a.sent, fmt.Sprint(done, err)
+	testenv.Eventually(a.t, a.name+": all jobs are done", func() (bool, any) {
+		var done, all int
+		err := a.db.QueryRowContext(a.t.Context(),
+			"SELECT COUNT(*) FILTER (WHERE state = 'done' AND result = '[' || id || ']'), COUNT(*) FROM magne_job").Scan(&done, &all)
+		return done == a.sent && all == a.sent, fmt.Sprint(done, all, err, a.warnings())
 	})
 }
 
-func (a *application) send() {
-	exec(a.t, a.db, `INSERT INTO magne_outbox (job) SELECT '{"queue": "work", "task": "work", "args": [1]}' FROM generate_series(1, 50)`)
-	a.sent += 50
+func (a *application) warns(texts ...string) {
+	a.t.Helper()
+	for _, text := range texts {
+		testenv.Eventually(a.t, a.name+": a warning says "+text, func() (bool, any) { w := a.warnings(); return strings.Contains(w, text), w })
+	}
 }
 
 func (a *application) disconnect() {
 	exec(a.t, a.db, "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE datname = current_database() AND application_name <> 'test' AND backend_type = 'client backend'")
 }
 
-func setup(url string) instance.Setup {
-	return instance.Setup{Top: fmt.Sprintf("store: {url: %[1]q}\noutboxes: {shop: {url: %[1]q}}", url), Pools: "work: {store: true, tasks: {work: {builtin: echo}}}"}
+func each(all []*application, f func(*application)) {
+	for _, a := range all {
+		f(a)
+	}
 }
 
-func awaitStatus(t *testing.T, a *instance.App, texts ...string) {
-	t.Helper()
-	for _, text := range texts {
-		testenv.Eventually(t, "status shows "+text, func() (bool, any) {
-			out := instance.CommandIn(t, a.Dir, nil, nil, "status", "--socket", a.Socket).Stdout
-			return strings.Contains(out, text), out
-		})
+// TestFailover stops the primary during work. The address then leads to a standby that stays
+// read-only, and finally to another one that has been promoted.
+func TestFailover(t *testing.T) {
+	t.Parallel()
+	primary, address := testenv.StartPostgres(t), filepath.Join(t.TempDir(), "db")
+	point := func(to *testenv.Database) { // like a change in DNS, it leaves open connections alone
+		if err := errors.Join(os.Symlink(to.Dir(), address+".new"), os.Rename(address+".new", address)); err != nil {
+			t.Fatal(err)
+		}
 	}
+	point(primary)
+	readOnly, promoted := primary.Standby(), primary.Standby()
+	apps := startBoth(t, primary.URL, "failover", func(database string) string {
+		url := fmt.Sprintf("://magne@/%s?host=%s&port=%s", database, address, primary.Port())
+		if strings.HasSuffix(database, "program") {
+			return "postgresql+asyncpg" + url + "&keepalives=1&keepalives_idle=30&gssencmode=disable"
+		}
+		return "postgres" + url
+	})
+	each(apps, (*application).works)
+	testenv.Eventually(t, "both standbys are streaming", func() (bool, any) {
+		var n int
+		err := apps[0].db.QueryRowContext(t.Context(), "SELECT COUNT(*) FROM pg_stat_replication WHERE state = 'streaming'").Scan(&n)
+		return n == 2, err
+	})
+	each(apps, (*application).send)
+	primary.Stop() // it first sends the standbys all that it has committed
+	point(readOnly)
+	each(apps, func(a *application) { a.warns("store_unavailable", "outbox_failing", "read-only") })
+	exec(t, open(t, promoted.URL), "SELECT pg_promote()")
+	point(promoted)
+	began := time.Now()
+	each(apps, func(a *application) { a.connect(promoted.URL); a.works() })
+	t.Logf("all jobs were done %v after the address had changed", time.Since(began))
 }
 
 func TestProduction(t *testing.T) {
 	t.Parallel()
-	server := testenv.StartPostgres(t).URL
-	for name, test := range map[string]func(*testing.T, string){
-		"read-only period":              testReadOnlyProgram,
-		"read-only period with library": testReadOnlyLibrary,
-		"slow writes":                   testSlowStore,
-		"PgBouncer":                     testPgBouncer,
-		"grants and a new login":        testGrantsAndLogin,
+	server := testenv.StartPostgres(t)
+	for name, test := range map[string]func(*testing.T, *testenv.Database){
+		"PgBouncer":              testPgBouncer,
+		"grants and a new login": testGrantsAndLogin,
+		"the broker restarts":    testBrokerRestart,
 	} {
 		t.Run(name, func(t *testing.T) { t.Parallel(); test(t, server) })
 	}
 }
 
-// readOnlyPeriod leaves the instance with read-only connections while new ones can write, as after a
-// failover whose address has changed late.
-func (a *application) readOnlyPeriod(name string, awaitWarnings func()) {
-	a.works()
-	exec(a.t, a.db, "ALTER DATABASE "+name+" SET default_transaction_read_only = on")
-	a.disconnect()
-	a.send()
-	awaitWarnings()
-	exec(a.t, a.db, "ALTER DATABASE "+name+" RESET default_transaction_read_only")
-	a.works()
-}
-
-func testReadOnlyProgram(t *testing.T, server string) {
-	app := newApplication(t, server, "program")
-	a := instance.Start(t, setup(strings.Replace(server, "postgres:", "postgresql+asyncpg:", 1)+"&dbname=program&keepalives=1&keepalives_idle=30&gssencmode=disable"))
-	app.readOnlyPeriod("program", func() { awaitStatus(t, a, "store_unavailable", "outbox_failing", "read-only") })
-}
-
-func testReadOnlyLibrary(t *testing.T, server string) {
-	app, db := newApplication(t, server, "library"), must(sql.Open("pgx", server+"&dbname=library"))(t)
-	t.Cleanup(func() { _ = db.Close() })
-	o := options(t, "", db)
-	o.Outbox = db
-	m := must(magne.Start(limited(t), o, magne.Job[int]{Name: "work"}.Do(func(context.Context, int) error { return nil })))(t)
-	t.Cleanup(func() { _ = m.Stop(context.Background()) })
-	app.readOnlyPeriod("library", func() {
-		testenv.Eventually(t, "both warn", func() bool {
-			return warned(m.System(), "store_unavailable", "read-only") && warned(m.System(), "outbox_failing", "read-only")
-		})
-	})
-}
-
-func testSlowStore(t *testing.T, server string) {
-	app := newApplication(t, server, "slow")
-	a := instance.Start(t, setup(server+"&dbname=slow"))
-	app.works()
-	exec(t, app.db, `CREATE FUNCTION delay() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN PERFORM pg_sleep(1); RETURN NULL; END';
-		CREATE TRIGGER delay BEFORE INSERT ON magne_job EXECUTE FUNCTION delay()`)
-	for range 10 {
-		app.send()
-	}
-	awaitStatus(t, a, "store_slow")
-	instance.Contains(t, instance.CommandIn(t, a.Dir, nil, nil, "why", "work", "--socket", a.Socket).Stdout, "is slow: a write takes")
-}
-
-func testPgBouncer(t *testing.T, server string) {
+func testPgBouncer(t *testing.T, server *testenv.Database) {
 	program, err := osexec.LookPath("pgbouncer")
 	if err != nil {
 		program = testenv.Program(t, "/usr/sbin/pgbouncer")
 	}
-	app, at, address := newApplication(t, server, "pooled"), must(url.Parse(server))(t).Query(), instance.FreeAddress(t)
+	address := instance.FreeAddress(t)
 	_, port, _ := strings.Cut(address, ":")
-	ini := filepath.Join(at.Get("host"), "pgbouncer.ini") // the server's user can read this directory
-	text := fmt.Sprintf("[databases]\npooled = host=%s port=%s user=magne\n[pgbouncer]\nlisten_addr = 127.0.0.1\nlisten_port = %s\nunix_socket_dir =\n"+
-		"auth_type = any\npool_mode = transaction\ndefault_pool_size = 2\n", at.Get("host"), at.Get("port"), port)
-	if err := os.WriteFile(ini, []byte(text), 0o644); err != nil { // PgBouncer runs as another user
-		t.Fatal(err)
-	}
+	server.WriteFile("pgbouncer.ini", fmt.Appendf(nil, "[databases]\n* = host=%s port=%s user=magne\n[pgbouncer]\nlisten_addr = 127.0.0.1\nlisten_port = %s\nunix_socket_dir =\n"+
+		"auth_type = any\npool_mode = transaction\ndefault_pool_size = 2\nserver_reset_query_always = 1\n", server.Dir(), server.Port(), port))
+	ini := filepath.Join(server.Dir(), "pgbouncer.ini")
 	cmd := osexec.CommandContext(t.Context(), program, ini)
 	if os.Geteuid() == 0 {
 		cmd.Args = []string{program, "-u", "postgres", ini}
@@ -147,50 +181,68 @@ func testPgBouncer(t *testing.T, server string) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = cmd.Wait() })
-	pooled := "postgres://magne@" + address + "/pooled"
-	db := open(t, pooled)
+	pooled := func(database string) string { return "postgres://magne@" + address + "/" + database }
+	db := open(t, pooled("postgres"))
 	testenv.Eventually(t, "PgBouncer answers", func() (bool, any) { err := db.PingContext(t.Context()); return err == nil, err })
-	a := instance.Start(t, setup(pooled))
-	app.works()
-	app.works()
-	want(t, "the log mentions a prepared statement", strings.Contains(a.Stderr.String(), "prepared statement"), false)
+	each(startBoth(t, server.URL, "pooled", pooled), func(a *application) {
+		a.works()
+		a.works()
+		if log := a.log(); strings.Contains(log, "prepared statement") {
+			t.Errorf("%s: got the log %s, want none about prepared statements", a.name, log)
+		}
+	})
 }
 
-func testGrantsAndLogin(t *testing.T, server string) {
-	app, file := newApplication(t, server, "granted"), filepath.Join(t.TempDir(), "url")
-	login := func(user string) {
-		if err := os.WriteFile(file, []byte(server+"&dbname=granted&user="+user), 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
+func testGrantsAndLogin(t *testing.T, server *testenv.Database) {
+	app, file := newApplication(t, server.URL, "granted"), filepath.Join(t.TempDir(), "url")
+	url := server.URL + "&dbname=granted&user="
 	exec(t, app.db, "CREATE ROLE first LOGIN; REVOKE CREATE ON SCHEMA public FROM PUBLIC; GRANT SELECT, UPDATE, DELETE ON magne_outbox TO first")
-	login("first")
-	a := instance.Launch(t, setup("file:"+file))
-	awaitStatus(t, a, "magne-actors job schema")
+	_, err := store.Open(t.Context(), open(t, url+"first"), store.Options{})
+	wantError(t, err, "magne-actors job schema")
+	writeFile(t, file, []byte(url+"first"))
+	app.startProgram("", "file:"+file)
+	app.warns("magne-actors job schema")
 	exec(t, app.db, instance.Command(t, nil, "job", "schema", "first").Want(t, 0).Stdout)
 	app.works()
+	must(store.Open(t.Context(), open(t, url+"first"), store.Options{}))(t)
 
 	exec(t, app.db, "CREATE ROLE second LOGIN IN ROLE first; ALTER ROLE first NOLOGIN")
-	login("second")
+	writeFile(t, file, []byte(url+"second"))
 	app.disconnect()
 	app.works()
 }
 
-func testManyWaiters(t *testing.T, db *sql.DB) {
-	s, other, ctx := running(t, db, store.Options{}), must(store.Open(t.Context(), db, store.Options{}))(t), limited(t)
-	var all sync.WaitGroup
-	for i := range 2000 {
-		all.Go(func() {
-			if r, err := []*store.Store{s, other}[i%2].Wait(ctx, fmt.Sprint(i%25)); err != nil || string(r.Result) != fmt.Sprint(i%25) {
-				t.Errorf("job %d: got %+v, %v, want its result", i%25, r, err)
-			}
+// testBrokerRestart waits for a job that is committed to the outbox while the broker is down.
+func testBrokerRestart(t *testing.T, server *testenv.Database) {
+	for name, start := range map[string]func(*application, string, string){"program": (*application).startProgram, "library": (*application).startLibrary} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			b, app := instance.StartBroker(t), newApplication(t, server.URL, "restart_"+name)
+			start(app, b.URL, server.URL+"&dbname="+app.name)
+			app.works()
+			client := &countingCaller{Runtime: must(magne.Start(limited(t), magne.Options{URL: b.URL, Logger: slog.New(slog.DiscardHandler)}, magne.Job[int]{Name: "work"}))(t)}
+			t.Cleanup(func() { _ = client.Stop(context.Background()) })
+			var waiting sync.WaitGroup
+			defer waiting.Wait()
+			waiting.Go(func() {
+				if result, err := magne.Wait[[]int](limited(t), client, "51"); err != nil || fmt.Sprint(result) != "[51]" {
+					t.Errorf("got %v, %v, want the job's result", result, err)
+				}
+			})
+			testenv.Eventually(t, "the wait has begun", func() bool { return client.calls.Load() > 0 })
+			must(magne.Status(limited(t), client, "1"))(t) // gives the wait's request time to arrive
+			b.Kill()
+			app.send()
+			app.warns("outbox_delayed")
+			b.Again(t)
+			app.works()
 		})
 	}
-	for i := range 25 {
-		finish(s, claim(t, s, store.Job{ID: fmt.Sprint(i)}, store.Run), store.Outcome{State: store.Done, Result: fmt.Append(nil, i)})
+}
+
+func writeFile(t *testing.T, path string, data []byte) {
+	t.Helper()
+	if err := errors.Join(os.WriteFile(path+".new", data, 0o600), os.Rename(path+".new", path)); err != nil {
+		t.Fatal(err)
 	}
-	all.Wait()
-	ended, cancel := context.WithCancel(ctx)
-	cancel()
-	want(t, "the state after the context has ended", must(s.Wait(ended, "none"))(t).State, store.Unknown)
 }

@@ -41,6 +41,7 @@ func runtimeCases() []testCase {
 		{"follow-up jobs after a lost delivery", testLostDelivery},
 		{"a step of a chain arrives twice", testDuplicateStep},
 		{"a child job counts as sent when its parent ends", testChildSendTime},
+		{"many requests wait at once", testManyWaitRequests},
 	}
 }
 

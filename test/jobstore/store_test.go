@@ -29,6 +29,7 @@ func storeCases() []testCase {
 		{"the sweep keeps chains", testSweepOfChains},
 		{"keep_failed is shorter than keep", testShortKeepFailed},
 		{"many calls wait at once", testManyWaiters},
+		{"replayed jobs", testReplayed},
 	}
 }
 

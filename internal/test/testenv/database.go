@@ -98,6 +98,7 @@ type Database struct {
 	t      testing.TB
 	recipe Recipe
 	dir    string
+	port   string
 	stop   func()
 }
 
@@ -134,7 +135,7 @@ func startDatabase(t testing.TB, name, program string, recipe func(program, dir,
 			t.Fatalf("%v: %v\n%s", words, err, out)
 		}
 	}
-	d := &Database{URL: r.URL, t: t, recipe: r, dir: dir}
+	d := &Database{URL: r.URL, t: t, recipe: r, dir: dir, port: strconv.Itoa(port)}
 	d.Start()
 	return d
 }

@@ -1,0 +1,77 @@
+package jobstore
+
+import (
+	"database/sql"
+	"fmt"
+	"testing"
+
+	"github.com/magne-actors/magne-actors/internal/test/instance"
+	"github.com/magne-actors/magne-actors/store"
+)
+
+func testReplayed(t *testing.T, db *sql.DB) {
+	s, ctx := running(t, db, store.Options{}), t.Context()
+	end := func(id, queue string, state store.State) {
+		finish(s, claim(t, s, store.Job{ID: id, Queue: queue}, store.Run), store.Outcome{State: state, Error: &store.Failure{Kind: "old"}})
+	}
+	end("failed", "work", store.Failed)
+	end("done", "work", store.Done)
+	end("moved", "other", store.Failed)
+	end("two queues", "other", store.Failed)
+	end("two queues", "work", store.Failed)
+	end("cancelled", "work", store.Waiting)
+	must(s.Cancel(ctx, "cancelled"))(t)
+	claim(t, s, store.Job{ID: "running", Queue: "work"}, store.Run)
+	exec(t, db, "UPDATE magne_job SET updated = updated - 1") // they may have ended in this very millisecond
+	began := must(s.Now(ctx))(t)
+	end("failed again", "work", store.Failed)
+
+	states := map[string]store.State{
+		"failed": store.Waiting, "cancelled": store.Waiting, "two queues": store.Waiting,
+		"done": store.Done, "moved": store.Failed, "running": store.Running, "failed again": store.Failed, "none": store.Unknown,
+	}
+	ids := []string{"invalid\x00"}
+	for id := range states {
+		ids = append(ids, id)
+	}
+	if err := s.Replayed(ctx, store.Replay{Queue: "work", IDs: ids, Began: began}); err != nil {
+		t.Fatal(err)
+	}
+	for id, state := range states {
+		r := must(s.Get(ctx, id))(t)
+		want(t, id, r.State, state)
+		want(t, id+" is waiting with an old error or cancellation", state == store.Waiting && (r.Error != nil || r.CancelRequested), false)
+	}
+	want(t, "the other queue's copy", must(s.GetIn(ctx, "two queues", "other"))(t).State, store.Failed)
+}
+
+func TestReplayedJobsAreWaiting(t *testing.T) {
+	onBoth(t, func(t *testing.T, r *instance.Queues) {
+		a := instance.Start(t, instance.Setup{URL: r.URL, Top: sqliteStore(t, ""), Pools: "work: {store: true, retry: {max_attempts: 1}, tasks: {hello: {builtin: echo}, fail: {builtin: fail}}}"})
+		for _, id := range []string{"runs", "cancelled"} {
+			a.Look(0, "job", "cancel", id)
+			a.Look(0, "publish", "--queue", "work", "--id", id, "hello", "17")
+		}
+		a.Look(0, "publish", "--queue", "work", "--id", "fails", "fail")
+		a.Settled("work", 3)
+		r.Holds(instance.Dead("work"), 3)
+		replay := func() string {
+			return instance.Command(t, nil, "dlq", "replay", "work", "--all", "-c", a.Config).Want(t, 0).Stderr
+		}
+		a.Look(0, "pause", "work")
+		want(t, "the warnings of the replay", replay(), "")
+		want(t, "waiting jobs", len(must(jobsOf(a).List(t.Context(), store.Filter{State: store.Waiting}))(t).Jobs), 3)
+		a.Look(0, "job", "cancel", "cancelled")
+		a.Look(0, "resume", "work")
+		instance.Contains(t, a.Look(0, "job", "wait", "runs"), "[17]")
+		a.Settled("work", 6)
+		for id, state := range map[string]store.State{"cancelled": store.Cancelled, "fails": store.Failed} {
+			want(t, fmt.Sprint("the state of ", id), must(jobsOf(a).Get(t.Context(), id))(t).State, state)
+		}
+
+		a.Stop()
+		r.Holds(instance.Dead("work"), 2)
+		instance.Contains(t, replay(), "their records show the old failure")
+		r.Holds("work", 2)
+	})
+}

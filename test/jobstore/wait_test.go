@@ -1,0 +1,68 @@
+package jobstore
+
+import (
+	"context"
+	"database/sql"
+	"encoding/json"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	magne "github.com/magne-actors/magne-actors"
+	"github.com/magne-actors/magne-actors/broker/publisher"
+	"github.com/magne-actors/magne-actors/internal/test/testenv"
+	"github.com/magne-actors/magne-actors/store"
+	"github.com/magne-actors/magne-actors/task"
+)
+
+type countingCaller struct {
+	*magne.Runtime
+	calls atomic.Int64
+}
+
+func (c *countingCaller) Call(ctx context.Context, queue string, m *task.Message, opts ...publisher.TaskOption) (json.RawMessage, error) {
+	c.calls.Add(1)
+	return c.Runtime.Call(ctx, queue, m, opts...)
+}
+
+// testManyWaitRequests checks that an instance holds all requests, instead of having most of them repeated.
+func testManyWaitRequests(t *testing.T, db *sql.DB) {
+	const waits = 1000
+	work, ctx := magne.Func[int, int]{Name: "work"}, limited(t)
+	m := start(t, "", db, work.Do(func(_ context.Context, n int) (int, error) { return n, nil }))
+	var all sync.WaitGroup
+	defer all.Wait()
+	for range waits {
+		all.Go(func() {
+			if n, err := work.Wait(ctx, m, "a"); n != 17 {
+				t.Errorf("got %d, %v, want 17", n, err)
+			}
+		})
+	}
+	testenv.Eventually(t, "all requests are waiting", func() (bool, any) {
+		s := m.System().Stats()[1]
+		return s.Pool == store.Queue && s.Running == waits, s.Running
+	})
+	want(t, "state", must(magne.Status(ctx, m, "a"))(t).State, store.Unknown)
+	must(work.Send(ctx, m, 17, magne.ID("a")))(t)
+}
+
+func testManyWaiters(t *testing.T, db *sql.DB) {
+	s, other, ctx := running(t, db, store.Options{}), must(store.Open(t.Context(), db, store.Options{}))(t), limited(t)
+	var all sync.WaitGroup
+	for i := range 2000 {
+		all.Go(func() {
+			if r, err := []*store.Store{s, other}[i%2].Wait(ctx, fmt.Sprint(i%25)); err != nil || string(r.Result) != fmt.Sprint(i%25) {
+				t.Errorf("job %d: got %+v, %v, want its result", i%25, r, err)
+			}
+		})
+	}
+	for i := range 25 {
+		finish(s, claim(t, s, store.Job{ID: fmt.Sprint(i)}, store.Run), store.Outcome{State: store.Done, Result: fmt.Append(nil, i)})
+	}
+	all.Wait()
+	ended, cancel := context.WithCancel(ctx)
+	cancel()
+	want(t, "the state after the context has ended", must(s.Wait(ended, "none"))(t).State, store.Unknown)
+}
