@@ -136,7 +136,8 @@ type Pool struct {
 	// the queues of the System's pools. Entries may be patterns, as in Retry.RetryOn.
 	SendTo []string
 	// Forward, if not empty, makes the pool move each message to that queue when it is due, instead
-	// of running it. Dramatiq needs this because it keeps delayed messages in a separate queue.
+	// of running it. Dramatiq needs this because it keeps delayed messages in a separate queue. In mode
+	// Process, a message whose due time the codec cannot read goes to a worker, which must defer it.
 	Forward string
 	Codec   task.Codec
 	Mux     *task.Mux // which tasks the pool knows; nil for Process and Oneshot

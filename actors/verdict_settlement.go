@@ -49,7 +49,9 @@ func failedToPublish(err error) bool {
 // deadLettersToUs reports whether the pool's queue is declared to dead-letter into the pool's own
 // dead-letter queue. A rejection would then put a second copy there.
 func deadLettersToUs(p *pool) bool {
-	return p.Queue.Args["x-dead-letter-exchange"] == any(p.Queue.Dead.Exchange)
+	dead := p.Queue.Dead
+	key, hasKey := p.Queue.Args["x-dead-letter-routing-key"]
+	return p.Queue.Args["x-dead-letter-exchange"] == any(dead.Exchange) && (dead.Exchange != "" || !hasKey || key == any(dead.Name))
 }
 
 // mustRunAgain reports whether the outcome of x is void, because the connection was lost while its task

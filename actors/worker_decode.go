@@ -38,7 +38,7 @@ func taskOf(p *pool, x *run, v *verdict) *task.Message {
 	} else if *v = expired(d, m.Expires, p.Codec.Name(), time.Now()); v.action != 0 {
 		return nil
 	}
-	if m.NotBefore.IsZero() && p.Forward == "" {
+	if m.NotBefore.IsZero() && (p.Forward == "" || p.Mode == Process) { // a worker may be able to read when the message is due
 		return m
 	}
 	if wait := time.Until(m.NotBefore); wait > 0 || p.Forward != "" {

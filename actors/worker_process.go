@@ -187,14 +187,14 @@ func (c *Companion) child(p *pool) supervisor.Child {
 	}
 	restarts := new(localRestarts)
 	one := supervisor.Child{
-		ID: companionID(p.Name), Kind: "control", Shutdown: companionDrain + 10*time.Second,
+		ID: companionID(p.Name), Kind: "control", Shutdown: max(companionDrain, p.processOptions.Load().ExitTimeout) + 10*time.Second,
 		Producer: func() actor.Actor {
 			o := p.processOptions.Load()
 			spec := o.Spec
 			spec.Main = spec.Template // so it has the threads and servers that the application started while loading
 			s := process.NewSlot(companionID(p.Name), process.Options{
 				Pool: o.Pool, Host: o.Host, Spec: spec, Secrets: o.Secrets, Log: o.Log, Logger: o.Logger,
-				StartTimeout: o.StartTimeout, DrainTimeout: companionDrain,
+				StartTimeout: o.StartTimeout, DrainTimeout: max(companionDrain, o.ExitTimeout), ExitTimeout: o.ExitTimeout,
 			})
 			s.WatchCrashes(p.processCrashes(restarts, companionID(p.Name), "control"))
 			p.companion.Store(s)
@@ -215,7 +215,8 @@ func (c *Companion) child(p *pool) supervisor.Child {
 	return supervisor.Child{ID: "companion:" + p.Name, Kind: "sup", Supervisor: patient, Children: []supervisor.Child{one}}
 }
 
-// companionDrain is how long a stopping companion has to finish its current call.
+// companionDrain is how long a stopping companion has to finish its current call, unless its pool has
+// a longer ExitTimeout.
 const companionDrain = 5 * time.Second
 
 // unawaited hides that a slot's actor is a supervisor.Starter. An application that takes a minute to

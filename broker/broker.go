@@ -237,6 +237,10 @@ type Queue struct {
 	// Dead, if not nil, is the dead-letter queue. It is declared in the same mode as this queue. With
 	// DeclarePassive it is not created and must already exist.
 	Dead *Queue
+
+	// Topology, if not nil, is what DeclareCreate declares in place of the queue, its exchange and its
+	// dead-letter queue. A queue or exchange of it that exists with other arguments is used as it is.
+	Topology *Topology
 }
 
 // BindingKey returns the routing key that binds q to q.Exchange.

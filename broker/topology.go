@@ -14,6 +14,9 @@ type Exchange struct {
 	Kind    string         // direct, topic, fanout or headers
 	Durable bool           // survives a broker restart
 	Args    map[string]any // exchange arguments, such as alternate-exchange
+
+	AutoDelete bool // the broker deletes it when its last binding is gone
+	Internal   bool // only other exchanges can publish to it
 }
 
 // Binding routes messages whose routing key matches Key from an exchange to a queue or to another

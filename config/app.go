@@ -48,8 +48,10 @@ func (r *reader) apps(settings map[string]any) {
 // workers have no such limits.
 const (
 	appMaxBody  = 128 << 20
+	appMaxLine  = 1 << 20
 	appStart    = 5 * time.Minute
-	appShutdown = 24 * time.Hour // how long a running task may continue when its process is replaced or scaled down
+	appExit     = 5 * time.Second // the least time for the application's shutdown hooks
+	appShutdown = 24 * time.Hour  // how long a running task may continue when its process is replaced or scaled down
 )
 
 // fillApp sets the defaults for a pool with an application, including the worker command. The workers
@@ -74,6 +76,12 @@ func (f *File) fillApp(p *Pool) {
 	}
 	if unset("logs.rate") { // the frameworks drop no log lines
 		p.Logs.Rate = 0
+	}
+	if unset("logs.parse") { // existing log queries must keep matching
+		p.Logs.Parse = "raw"
+	}
+	if unset("logs.max_line") {
+		p.Logs.MaxLine = appMaxLine
 	}
 	if unset("start_timeout") {
 		p.StartTimeout = appStart

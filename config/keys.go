@@ -246,7 +246,8 @@ func intakeKeys() []key {
 		},
 		{
 			path: "pools.<pool>.declare", kind: text, def: "create", enum: []string{"passive", "match", "create"},
-			doc: "How the queue is declared before consuming. create: create it if it is missing. match: it must exist with exactly these arguments. passive: use the existing queue as it is.",
+			doc: "How the queue is declared before consuming. create: create it if it is missing. match: it must exist with exactly these arguments. passive: use the existing queue as it is. " +
+				"With app, create declares what the application would, and accepts an existing queue as it is.",
 		},
 		{
 			path: "pools.<pool>.mode", kind: text, def: modeCoroutine, enum: []string{modeCoroutine, modeThread, modeProcess, modeOneshot}, per: map[string]string{"resize": modeProcess},

@@ -137,12 +137,13 @@ func logKeys() []key {
 	const at = "pools.<pool>.logs"
 	return []key{
 		{path: at, kind: section, reload: ActionRoll, modes: withProcess(), doc: "What a process prints to stdout and stderr is logged line by line."},
-		{path: at + ".max_line", kind: size, def: "16KiB", lo: "64B", hi: "1MiB", doc: "Longer lines are truncated."},
+		{path: at + ".max_line", kind: size, def: "16KiB", lo: "64B", hi: "1MiB", doc: "Longer lines are truncated. With app, the default is 1MiB."},
 		{path: at + ".rate", kind: rate, def: "500/s", lo: "0/s", hi: "1000000/s", doc: "Lines above this rate are dropped and counted; 0/s means no limit, which is the default with app."},
 		{path: at + ".burst", kind: whole, def: "1000", lo: "1", hi: "1000000", doc: "How many lines may be logged in a burst above the rate."},
 		{
-			path: at + ".parse", kind: text, def: "auto", enum: []string{"auto", "text"},
-			doc: "How lines are parsed. auto: a line that is a JSON object is split into level, message and attributes. text: every line is plain text.",
+			path: at + ".parse", kind: text, def: "auto", enum: []string{"auto", "text", "raw"},
+			doc: "How lines are parsed. auto: a line that is a JSON object is split into level, message and attributes. text: every line is plain text. " +
+				"raw, the default with app: every line is passed on unchanged, to the same stream.",
 		},
 		{path: at + ".tail", kind: whole, def: "64", lo: "1", hi: "10000", doc: "How many of the last lines are kept for a crash report."},
 	}

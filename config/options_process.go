@@ -46,6 +46,9 @@ func (f *File) processPool(p *Pool, o *actors.Pool, log *slog.Logger) error {
 		},
 		MaxBody: max(defaultFrame, 2*p.MaxBody), MaxLost: p.MaxLost, Log: p.Logs.options(), Logger: log,
 	}
+	if p.App != "" { // the frameworks wait for their shutdown hooks
+		o.Process.ExitTimeout = min(drain, max(f.Shutdown, appExit))
+	}
 	if f.autoPipeline(p) {
 		o.Process.Ahead = maxAhead
 	}
@@ -126,9 +129,7 @@ func (o *Process) secretValues() []string {
 
 func (l Logs) options() process.Log {
 	o := process.Log{MaxLine: l.MaxLine, Rate: orNone(l.Rate), Burst: l.Burst, Tail: l.Tail}
-	if l.Parse == "text" {
-		o.Parse = process.ParseText
-	}
+	o.Parse = map[string]process.Parse{"text": process.ParseText, "raw": process.ParseRaw}[l.Parse]
 	return o
 }
 

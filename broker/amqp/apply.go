@@ -2,6 +2,7 @@ package amqp
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	amqp091 "github.com/rabbitmq/amqp091-go"
@@ -29,16 +30,25 @@ type applier struct {
 	ctx context.Context
 	s   *session
 	ch  *amqp091.Channel // nil if a new channel has to be opened
+
+	lenient bool // an object that exists with other arguments is not an error
 }
 
 func (a *applier) run(t broker.Topology) error {
 	for i := range t.Exchanges {
-		if err := a.exchange(&t.Exchanges[i]); err != nil {
+		x := &t.Exchanges[i]
+		if err := a.accept(a.exchange(x), func(ch *amqp091.Channel) error {
+			return ch.ExchangeDeclarePassive(x.Name, x.Kind, false, false, false, false, nil)
+		}); err != nil {
 			return err
 		}
 	}
 	for i := range t.Queues {
-		if err := a.queue(&t.Queues[i]); err != nil {
+		q := &t.Queues[i]
+		if err := a.accept(a.queue(q), func(ch *amqp091.Channel) error {
+			_, err := ch.QueueDeclarePassive(q.Name, false, false, false, false, nil)
+			return err
+		}); err != nil {
 			return err
 		}
 	}
@@ -52,6 +62,21 @@ func (a *applier) run(t broker.Topology) error {
 	}
 	if err := a.ch.Close(); err != nil {
 		return fmt.Errorf("amqp: declare a topology: %w", err)
+	}
+	return nil
+}
+
+// accept returns err, the result of a declaration. If the applier is lenient and the object exists with
+// other arguments, it logs a warning instead. The broker also refuses invalid arguments with
+// PRECONDITION_FAILED, so exists has to confirm that the object is there.
+func (a *applier) accept(err error, exists func(*amqp091.Channel) error) error {
+	reply, refused := errors.AsType[*broker.ReplyError](err)
+	if !a.lenient || !refused || reply.Code != amqp091.PreconditionFailed || a.step("check", exists) != nil {
+		return err
+	}
+	if _, logged := a.s.accepted.LoadOrStore(reply.Text, true); !logged {
+		a.s.d.Logger.Warn("using a queue or exchange as it is, although the application declares it differently", "reply", reply.Text,
+			"effect", "senders that declare it fail with this reply", "do", "change the application's settings to match, or delete the object once it is empty")
 	}
 	return nil
 }
@@ -81,7 +106,7 @@ func (a *applier) exchange(x *broker.Exchange) error {
 		return fmt.Errorf("amqp: arguments of exchange %q: %w", x.Name, err)
 	}
 	return a.step(fmt.Sprintf("declare exchange %q", x.Name), func(ch *amqp091.Channel) error {
-		return ch.ExchangeDeclare(x.Name, x.Kind, x.Durable, false, false, false, args)
+		return ch.ExchangeDeclare(x.Name, x.Kind, x.Durable, x.AutoDelete, x.Internal, false, args)
 	})
 }
 
@@ -91,7 +116,7 @@ func (a *applier) queue(q *broker.Queue) error {
 	if err := a.ctx.Err(); err != nil {
 		return fmt.Errorf("amqp: declare queue %q: %w", q.Name, err)
 	}
-	if q.Dead != nil || q.Exchange != "" || q.Declare != broker.DeclareCreate || mayDenyTransient(q, a.s.connection.Properties) {
+	if q.Topology != nil || q.Dead != nil || q.Exchange != "" || q.Declare != broker.DeclareCreate || mayDenyTransient(q, a.s.connection.Properties) {
 		return a.s.declare(*q)
 	}
 	args, err := toTable(q.Args)
@@ -133,7 +158,7 @@ func classifyDeclare(what string, err error) error {
 	case amqp091.NotFound:
 		return fmt.Errorf("amqp: %s: %w: %s; declare it first", what, broker.ErrTopology, errorText(err))
 	case amqp091.PreconditionFailed, amqp091.CommandInvalid:
-		return fmt.Errorf("amqp: %s: %w: %s; it exists with other arguments: delete it, or choose another name", what, broker.ErrTopology, errorText(err))
+		return fmt.Errorf("amqp: %s: %w: %w; it exists with other arguments: delete it, or choose another name", what, broker.ErrTopology, toReplyError(reply))
 	}
 	return classify(what, err)
 }

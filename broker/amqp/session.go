@@ -23,6 +23,7 @@ type session struct {
 	consumerCount atomic.Int64 // number of consumers created, used to name them
 
 	transientDenial atomic.Pointer[amqp091.Error] // the broker's reply, once it has denied a transient queue
+	accepted        sync.Map                      // the broker's replies about differing declarations that have been logged
 
 	done chan struct{}
 	wg   sync.WaitGroup // goroutines of the session and its consumers

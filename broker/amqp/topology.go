@@ -1,6 +1,7 @@
 package amqp
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"strings"
@@ -84,6 +85,9 @@ func deadQueue(name string) *broker.Queue {
 func (s *session) declare(q broker.Queue) error {
 	if why := lackingPriorities(&q, s.connection.Properties); why != "" {
 		s.d.Logger.Warn("the broker does not fully support the priorities of the queue", "queue", q.Name, "why", why, "do", "use a classic queue")
+	}
+	if q.Topology != nil && q.Declare == broker.DeclareCreate {
+		return (&applier{ctx: context.Background(), s: s, lenient: true}).run(*q.Topology)
 	}
 	if q.Dead != nil {
 		dead := *q.Dead

@@ -112,3 +112,26 @@ func TestTopologyErrorsAdvise(t *testing.T) {
 		}
 	}
 }
+
+// TestTopologyOfAQueue checks that existing objects are accepted, but invalid arguments are not.
+func TestTopologyOfAQueue(t *testing.T) {
+	s, name := dial(t, amqp.Dialer{URL: testenv.RabbitMQ(t)}), testenv.Name(t)
+	if err := s.Declare(t.Context(), broker.Queue{Name: name, Durable: true, Exchange: name}); err != nil {
+		t.Fatal(err)
+	}
+	c := consume(t, s, broker.Queue{Name: name, Topology: &broker.Topology{
+		Exchanges: []broker.Exchange{{Name: name, Kind: "topic"}},
+		Queues:    []broker.Queue{{Name: name, Durable: true, Args: map[string]any{"x-max-priority": 5}}},
+		Bindings:  []broker.Binding{{Exchange: name, Key: "added", Queue: name}},
+	}}, 1)
+	if err := broker.PublishAndWait(t.Context(), s, &broker.Publication{Exchange: name, RoutingKey: "added"}); err != nil {
+		t.Fatal(err)
+	}
+	receive(t, c)
+
+	invalid := broker.Queue{Name: name + ".invalid", Durable: true, Args: map[string]any{"x-message-ttl": "long"}}
+	err := s.Declare(t.Context(), broker.Queue{Name: invalid.Name, Topology: &broker.Topology{Queues: []broker.Queue{invalid}}})
+	if !errors.Is(err, broker.ErrTopology) || !strings.Contains(err.Error(), "x-message-ttl") {
+		t.Errorf("got %v, want the broker's refusal of x-message-ttl", err)
+	}
+}

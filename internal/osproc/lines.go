@@ -3,6 +3,7 @@ package osproc
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"io"
 	"slices"
 	"sync"
@@ -33,6 +34,20 @@ type Line struct {
 	// the same stream. Marks are not output lines: they do not count towards the rate limit or the
 	// tail.
 	Mark string
+}
+
+type rawLineKey struct{}
+
+// WithRawLine returns the context for a log record that was made from l. It asks a log handler to write
+// l as it is, in place of the record.
+func WithRawLine(ctx context.Context, l Line) context.Context {
+	return context.WithValue(ctx, rawLineKey{}, l)
+}
+
+// RawLine returns the line that was given to [WithRawLine], if any.
+func RawLine(ctx context.Context) (Line, bool) {
+	l, ok := ctx.Value(rawLineKey{}).(Line)
+	return l, ok
 }
 
 // Log configures how a process's stdout and stderr are handled. The zero value keeps the last 64

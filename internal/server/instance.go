@@ -37,6 +37,8 @@ type instance struct {
 	outboxes  *outboxes
 	forks     map[string]*actors.Companion // the sidecar processes of Dramatiq applications, by their command
 
+	declarations framework.Declarations // how the applications declare their queues
+
 	system  *actors.System // set before it runs
 	reloads *reloader
 	api     *servers // the control API's servers
@@ -91,15 +93,20 @@ func runActors(ctx context.Context, in *instance, socket string, tcp control.TCP
 }
 
 func (in *instance) signalled(dump io.Writer) signalled {
-	return signalled{
+	s := signalled{
 		run: in.api.around(in.system.Run), tree: in.system.Tree,
 		abort: func(os.Signal) {
 			in.api.stop() // otherwise a slow request would delay the forced shutdown by a second
 			in.system.Abort()
 		},
 		reloads: in.reloads, watch: in.watchSources, stopping: in.watch.stopping, log: in.log, dump: dump,
-		softShutdown: in.remotes.softShutdown(), celery: len(in.remotes) > 0,
+		softShutdown: in.remotes.softShutdown(), celery: hasCeleryApp(in.config),
 	}
+	if in.app != nil { // there is no file to reload, and the frameworks load new code at SIGHUP
+		hangups := make(chan struct{}, 1)
+		s.hangup, s.watch = hangups, func(ctx context.Context) { in.replaceWorkersAt(ctx, hangups) }
+	}
+	return s
 }
 
 // isControl reports whether a node serves the control API. Restarting such a node would deadlock,

@@ -1,8 +1,8 @@
 package server
 
 import (
-	"cmp"
 	"context"
+	"errors"
 	"io"
 	"log/slog"
 	"slices"
@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/actors"
+	"github.com/magne-actors/magne-actors/config"
 	"github.com/magne-actors/magne-actors/internal/server/framework"
 	"github.com/magne-actors/magne-actors/internal/server/multiproc"
 	"github.com/magne-actors/magne-actors/internal/server/pidbox"
@@ -30,12 +31,13 @@ type remote struct {
 type remotes []*remote
 
 // withoutNode says what else an application loses if it has no node.
-const withoutNode = "its rate limits do not apply, and -B does not start beat"
+const withoutNode = "its rate limits and queue settings do not apply, and -B does not start beat"
 
 // findRemotes asks each Celery application for its remote control settings, and adds the services
 // that answer Celery's commands. It must run before worker processes start, because their host then
 // reaps every child process, including the one that is asked here.
 func findRemotes(ctx context.Context, stderr io.Writer, in *instance) {
+	in.findDeclarations(ctx, stderr)
 	var found remotes
 	for i := range in.options.Pools {
 		p := &in.options.Pools[i]
@@ -63,6 +65,18 @@ func findRemotes(ctx context.Context, stderr io.Writer, in *instance) {
 			r.addBeat(&in.options)
 		}
 	}
+}
+
+// findDeclarations asks the Dramatiq applications how they declare their queues. A Celery application
+// reports that together with its remote control settings.
+func (in *instance) findDeclarations(ctx context.Context, stderr io.Writer) {
+	if in.app != nil {
+		in.declarations.Add(in.app, nil)
+		return
+	}
+	in.declarations.AskPools(ctx, stderr, in.options.Pools, func(pool string, err error) {
+		in.log.Warn("the application did not report its queues, so they are declared with Dramatiq's defaults", "pool", pool, "err", err)
+	}, codec.Dramatiq{App: true})
 }
 
 // concurrency returns what -c would be for the application's pools: the tasks of one process with
@@ -121,10 +135,18 @@ func attachForks(pools []actors.Pool, companions map[string]*actors.Companion) {
 	}
 }
 
-// attach connects the pools of a configuration to the sidecar processes and remote control nodes.
+// attach connects the pools of a configuration to their applications' declarations, sidecar processes and
+// remote control nodes.
 func (in *instance) attach(pools []actors.Pool) {
+	for i := range pools {
+		pools[i].Queue = in.declarations.Apply(pools[i].Queue, pools[i].Codec.Name())
+	}
 	in.remotes.attach(pools)
 	attachForks(pools, in.forks)
+}
+
+func hasCeleryApp(f *config.File) bool {
+	return slices.ContainsFunc(f.Pools, func(p config.Pool) bool { return p.App != "" && p.Codec == codec.Celery{}.Name() })
 }
 
 func runsCelery(p *actors.Pool) bool {
@@ -169,19 +191,17 @@ func (r remotes) nodes() (nodes []*pidbox.Node) {
 // node returns the remote control node for a pool's application, or nil.
 func (in *instance) node(ctx context.Context, stderr io.Writer, p *actors.Pool) *pidbox.Node {
 	app := in.app
-	if s := &p.Process.Spec; app == nil && s.User+s.Group != "" { // inspecting it would run its code with our privileges
-		in.log.Warn("Celery's remote control will not reach this pool: its workers run as another user", "pool", p.Name,
-			"effect", withoutNode, "do", "run magne-actors itself as that user, without process.user and process.group")
-	} else if app == nil {
-		ctx, cancel := context.WithTimeout(ctx, cmp.Or(p.Process.StartTimeout, time.Minute))
-		defer cancel()
+	if app == nil {
 		var err error
-		if app, err = framework.AskWorker(ctx, stderr, s.Command, s.Dir, s.Env); err != nil {
+		if app, err = in.declarations.AskPool(ctx, stderr, p, in.options.Pools); errors.Is(err, framework.ErrOtherUser) {
+			in.log.Warn("Celery's remote control will not reach this pool: its workers run as another user", "pool", p.Name,
+				"effect", withoutNode, "do", "run magne-actors itself as that user, without process.user and process.group")
+		} else if err != nil {
 			in.log.Warn("Celery's remote control will not reach this pool: its application did not report its settings", "pool", p.Name, "err", err, "effect", withoutNode)
 			return nil
 		}
 		if app != nil {
-			for _, r := range app.Refused(func(name string) string { return lookup(s.Env, name) }) {
+			for _, r := range app.Refused(func(name string) string { return lookup(p.Process.Spec.Env, name) }) {
 				in.log.Warn("the application uses something that magne-actors does not support", "pool", p.Name, "what", r.What, "do", r.Do)
 			}
 		}

@@ -282,6 +282,7 @@ func byHand(old, next *config.File) []control.Change {
 func (s *parent) signalled(dump io.Writer) signalled {
 	return signalled{
 		run: s.api.around(s.group.Run), tree: s.group.Tree, reloads: s.reloads, watch: s.watchSources, stopping: s.stopping, log: s.log, dump: dump,
+		celery: hasCeleryApp(s.config),
 		abort: func(sig os.Signal) {
 			cold := syscall.SIGINT // a second SIGINT forces a replica's shutdown
 			if sig == syscall.SIGQUIT {

@@ -48,6 +48,8 @@ type signalled struct {
 	log      *slog.Logger
 	dump     io.Writer // receives the dump after SIGQUIT
 
+	hangup chan<- struct{} // if not nil, SIGHUP is sent here instead of causing a reload; it has room for one
+
 	softShutdown time.Duration // if not 0, how long running tasks may continue after the first SIGQUIT
 	celery       bool          // a pool runs a Celery application, for which SIGTERM never forces a shutdown
 }
@@ -128,6 +130,11 @@ func (l *lastSignal) repeats(sig os.Signal, now time.Time) bool {
 // onSignal handles one signal.
 func onSignal(ctx context.Context, sig os.Signal, s signalled, warm func()) {
 	switch {
+	case sig == syscall.SIGHUP && s.hangup != nil:
+		select {
+		case s.hangup <- struct{}{}:
+		default: // a request is already waiting
+		}
 	case sig == syscall.SIGHUP:
 		s.log.Info("reloading", "signal", sig.String())
 		s.reloads.signal()

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"syscall"
 	"time"
 
 	"github.com/magne-actors/magne-actors/internal/control"
@@ -96,8 +97,35 @@ func (w *sourceWatch) replace(ctx context.Context, pool string) error {
 		_, err := w.source.Operator.Do(ctx, control.Command{Verb: "restart", On: "pool:" + pool})
 		return err
 	}
+	return w.recycle(ctx, slots)
+}
+
+// replaceWorkersAt starts to replace the worker processes of all pools after each request, as `worker
+// restart` does, until ctx ends.
+func (in *instance) replaceWorkersAt(ctx context.Context, requests <-chan struct{}) {
+	// Goroutines: one that waits for the requests and ends with ctx.
+	go func() {
+		for {
+			select {
+			case <-requests:
+			case <-ctx.Done():
+				return
+			}
+			in.log.Info("replacing the worker processes", "signal", syscall.SIGHUP.String())
+			for i := range in.config.Pools {
+				pool := in.config.Pools[i].Name
+				if err := in.recycle(ctx, treeview.Slots(in.source.Tree(), pool)); err != nil && ctx.Err() == nil {
+					in.log.Error("a worker process could not be replaced; the remaining ones keep the old code", "pool", pool, "err", err)
+				}
+			}
+		}
+	}()
+}
+
+// recycle gives the workers new processes, one at a time.
+func (in *instance) recycle(ctx context.Context, slots []*supervisor.Node) error {
 	for _, n := range slots {
-		_, err := w.source.Operator.Do(ctx, control.Command{Verb: "recycle", On: n.ID})
+		_, err := in.source.Operator.Do(ctx, control.Command{Verb: "recycle", On: n.ID})
 		if err != nil && !errors.Is(err, supervisor.ErrNotFound) { // autoscaling may have removed the worker
 			return err
 		}

@@ -585,12 +585,14 @@ class Inspect(CeleryCase):
         self.assertIn("more.another", found["tasks"])
         self.assertIn("from a program", stderr)
         self.assertEqual((found["remote"]["rate_limits"], found["refusals"], found["changed"]), ({"more.another": 0.15}, [], []))
-        common = {"transient": False}
-        self.assertEqual(found["queues"], [
-            {"name": "a", "exchange": "a", "exchange_type": "direct", "routing_key": "a", "arguments": {}, **common},
-            {"name": "b", "exchange": "x", "exchange_type": "topic", "routing_key": "b.#",
-             "arguments": {"x-queue-type": "quorum", "x-max-priority": 5}, **common},
-        ])  # fmt: skip
+        self.assertEqual([q["name"] for q in found["queues"]], ["a", "b"])
+        self.assertEqual(found["queues"][1]["topology"], {
+            "Exchanges": [{"Name": "x", "Kind": "topic", "Durable": True, "AutoDelete": False, "Internal": False, "Args": {}}],
+            "Queues": [{"Name": "b", "Durable": True, "Exclusive": False, "AutoDelete": False, "Args": {"x-queue-type": "quorum", "x-max-priority": 5}}],
+            "Bindings": [{"Queue": "b", "Exchange": "x", "Key": "b.#", "Args": {}}],
+        })  # fmt: skip
+        self.env["MAGNE_QUEUES"] = '["c"]'
+        self.assertEqual([q["name"] for q in self.inspect("-A", "proj", "-Q", "a")[1]["queues"]], ["a", "c"])
         self.assertEqual(self.inspect("-A", "proj", "-b", "redis://other")[1]["broker_url"], "redis://other")
 
     def test_what_handlers_of_the_start_change(self):

@@ -171,6 +171,43 @@ class Dramatiq(DramatiqCase):
                 want.discard(s.read()[0]["t"])
             self.assertEqual((self.notes(), s.end()[0]), (["heard"], 0))
 
+    def test_a_process_that_is_scaled_down_interrupts_no_actor(self):
+        s = self.worker("""
+            @dramatiq.actor(notify_shutdown=True)
+            def polite():
+                note("began")
+                for _ in range(50): time.sleep(0.01)
+                note("finished")
+        """, "--threads", "2")
+        self.send(s, "polite")
+        self.assertEqual(self.notes(1), ["began"])
+        s.send({"t": "drain", "deadline_ms": 60000})
+        self.assertEqual((answer(s)[1], self.notes()), ({"t": "ok", "id": 1}, ["finished"]))
+
+    def test_a_paused_worker_returns_its_message_at_the_shutdown(self):
+        source = """
+            class Pausing(Middleware):
+                def after_worker_boot(self, broker, worker): worker.pause()
+            broker.add_middleware(Pausing())
+        """
+        for threads in "1", "2":
+            s = self.worker(source, "--threads", threads)
+            self.send(s, "add", 1, 2)
+            s.process.send_signal(signal.SIGINT)
+            self.assertEqual((answer(s)[1]["t"], self.notes(), s.end()[0]), ("retry", [], 0))
+
+    def test_a_thread_that_never_ends_does_not_prevent_the_exit(self):
+        s = self.worker("import threading; threading.Thread(target=time.sleep, args=(600,)).start()")
+        self.assertEqual(s.end()[0], 0)
+
+    def test_a_queue_that_is_declared_too_late_is_reported(self):
+        s = self.worker("""
+            class Late(Middleware):
+                def before_worker_boot(self, broker, worker): broker.declare_queue("late")
+            broker.add_middleware(Late())
+        """)
+        self.assertEqual([line.split()[3] for line in s.end()[1].splitlines() if "was not declared" in line], ["late"])
+
     def test_logging_is_set_up_before_the_import(self):
         s = self.worker("""
             import logging
@@ -298,8 +335,26 @@ class Dramatiq(DramatiqCase):
     def test_inspect_without_a_broker_from_elsewhere(self):
         self.write("import dramatiq, os\nassert os.getcwd() == '/'\ndramatiq.actor(lambda: None)")
         _, found, stderr = self.inspect("proj", "--path", self.folder, "--queue", "more", cwd="/")
-        self.assertEqual((found["broker_url"], [q["name"] for q in found["queues"]][::3]), (None, ["default", "more"]))
+        self.assertEqual((found["broker_url"], [q["name"] for q in found["queues"]]), (None, ["default", "more"]))
         self.assertIn("no actor of the application has the queue more", stderr)
+
+    def test_inspect_a_django_project(self):
+        self.python = python_with("django, django_dramatiq, dramatiq, pika", needed=False)
+        os.mkdir(os.path.join(self.folder, "shop"))
+        files = {
+            "manage.py": "import os, sys\nfrom django.core.management import execute_from_command_line\n"
+                         "os.environ.setdefault('DJANGO_SETTINGS_MODULE', 'proj')\nsys.exit(execute_from_command_line(sys.argv))",
+            "shop/__init__.py": "",
+            "shop/tasks.py": "import dramatiq\n@dramatiq.actor(queue_name='orders')\ndef ship(): pass",
+            "proj.py": "INSTALLED_APPS = ['django_dramatiq', 'shop']\n"
+                       "DRAMATIQ_BROKER = {'BROKER': 'dramatiq.brokers.rabbitmq.RabbitmqBroker', 'OPTIONS': {}, 'MIDDLEWARE': []}",
+        }  # fmt: skip
+        for name, text in files.items():
+            with open(os.path.join(self.folder, name), "w") as f:
+                f.write(text)
+        _, found, stderr = self.inspect("django_dramatiq.setup")
+        self.assertEqual(found.get("tasks"), ["delete_old_tasks", "ship"], stderr)
+        self.assertEqual([q["name"] for q in found["queues"]], ["default", "orders"])
 
     def test_inspect(self):
         self.write(textwrap.dedent("""
@@ -319,7 +374,7 @@ class Dramatiq(DramatiqCase):
             if code == 0:
                 arguments = {"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "q.XQ", "x-max-priority": 5}
                 self.assertEqual((found["broker_url"], found["tasks"]), ("amqps://u:p%2F@host:5673/v", ["add"]))
-                queues = [(q["name"], q["arguments"]) for q in found["queues"]]
+                queues = [(q["Name"], q["Args"]) for q in found["queues"][0]["topology"]["Queues"]]
                 self.assertEqual(queues, [("q", arguments), ("q.DQ", arguments), ("q.XQ", {"x-message-ttl": 604800000})])
 
 

@@ -69,12 +69,15 @@ func (l *lineLog) add(line osproc.Line) {
 
 func (l *lineLog) write(line osproc.Line, pid int64) {
 	ctx := context.Background()
-	level, message, attrs := l.read(l.redact.line(line))
+	line.Text = l.redact.line(line)
+	level, message, attrs := l.read(line.Text)
 	if l.missed.Add(int64(line.Dropped)) > 0 && line.Time.Sub(l.reported) >= dropReportInterval {
 		l.reported = line.Time
 		l.reportDropped(0, pid)
 	}
-	if !l.log.Enabled(ctx, level) {
+	if l.parse == ParseRaw && !l.redact.escapedIn(line.Text) {
+		ctx = osproc.WithRawLine(ctx, line)
+	} else if !l.log.Enabled(ctx, level) {
 		return
 	}
 	r := slog.NewRecord(line.Time, level, message, 0)
@@ -101,7 +104,7 @@ func (l *lineLog) reportDropped(lines int, pid int64) {
 // line becomes the message, at level info.
 func (l *lineLog) read(text string) (slog.Level, string, []slog.Attr) {
 	var fields map[string]any
-	if l.parse != ParseAuto || !strings.HasPrefix(text, "{") || json.Unmarshal([]byte(text), &fields) != nil {
+	if l.parse == ParseText || !strings.HasPrefix(text, "{") || json.Unmarshal([]byte(text), &fields) != nil {
 		return slog.LevelInfo, text, nil
 	}
 	l.redact.fields(fields)

@@ -45,6 +45,7 @@ type Options struct {
 
 	StartTimeout time.Duration // time from the start of the process to its hello frame; 10 s by default
 	DrainTimeout time.Duration // time that a worker gets to finish its tasks at shutdown; 30 s by default
+	ExitTimeout  time.Duration // time that a stopping worker gets to exit after its last task; 5 s by default
 	PingInterval time.Duration // how often an idle worker is pinged; after two missed pings it is hung; 30 s by default
 	WriteTimeout time.Duration // time allowed for writing one frame to a worker; 5 s by default
 	Watchdog     time.Duration // longest silence of a busy worker that supports heartbeats; 0 means no limit
@@ -105,6 +106,9 @@ type Parse uint8
 const (
 	ParseAuto Parse = iota // parse JSON log records, and log other lines as text
 	ParseText              // log every line as text
+	// ParseRaw is like ParseAuto, but the program magne-actors writes each line to its own output
+	// unchanged. Lines are passed to the logger whatever their level.
+	ParseRaw
 )
 
 type (

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
+	"reflect"
 	"slices"
 	"strings"
 	"unicode/utf16"
@@ -88,6 +89,16 @@ func (r *redactor) fields(object map[string]any) {
 		delete(object, name)
 		object[r.text(name)] = v
 	}
+}
+
+// escapedIn reports whether text is a JSON object with a secret that only fields can redact.
+func (r *redactor) escapedIn(text string) bool {
+	var plain, without map[string]any
+	if len(r.words) == 0 || json.Unmarshal([]byte(text), &plain) != nil || json.Unmarshal([]byte(text), &without) != nil {
+		return false
+	}
+	r.fields(without)
+	return !reflect.DeepEqual(plain, without)
 }
 
 func (r *redactor) value(v any) any {

@@ -141,7 +141,7 @@ func (w *worker) drain(left time.Duration) {
 // limitExit limits how long a drained worker may live after its last task has ended.
 func (w *worker) limitExit() {
 	if w.leaving && w.phase == ready && w.tasks.empty() {
-		w.until.leave = earliest(w.until.leave, w.now.Add(exitTime))
+		w.until.leave = earliest(w.until.leave, w.now.Add(cmp.Or(w.opts.ExitTimeout, exitTime)))
 	}
 }
 

@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"testing"
 
+	amqp091 "github.com/rabbitmq/amqp091-go"
+
 	"github.com/magne-actors/magne-actors/internal/test/instance"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 )
@@ -85,6 +87,37 @@ func TestCeleryQueues(t *testing.T) {
 	t.Parallel()
 	a := runApplication(t, "celery", "testdata", "celery", "-A", "celery_queues", "-c", "1", "--prefetch-multiplier", "1")
 	a.publisher("celery_queues.py", "0 1 2 3 4\nnews True\n")
+	a.Stop()
+}
+
+// TestCeleryQueuesWithAFile checks a magne.yaml that says nothing about the application's queues.
+// `topology apply` and `run` declare them as the application does, and an existing queue with other
+// arguments is consumed as it is.
+func TestCeleryQueuesWithAFile(t *testing.T) {
+	t.Parallel()
+	r := instance.Dial(t, instance.StartBroker(t).URL)
+	r.Declare("feeds", nil) // as release 0.3.0 declared it for this file
+	s := instance.Setup{
+		URL: r.URL, Pools: "work: {codec: celery, app: celery_queues}\nfeeds: {codec: celery, app: celery_queues}",
+		Env: []string{
+			"PATH=" + filepath.Dir(testenv.Conda(t, "python-new", "python3")) + ":/bin", "PYTHONDONTWRITEBYTECODE=1",
+			"PYTHONPATH=" + testenv.File(t, "test/e2e/testdata"), "CELERY_BROKER_URL=" + r.URL,
+		},
+	}
+	priorities := amqp091.Table{"x-max-priority": int32(9)}
+	instance.CommandIn(t, s.Write(t).Dir, s.Env, nil, "topology", "apply", "--delays=false").Want(t, 0)
+	r.Holds("work", 0)
+	r.Declare("work", priorities)
+
+	a := instance.Start(t, s)
+	a.Says("using a queue or exchange as it is")
+	r.Remove("work")
+	testenv.Eventually(t, "the queue to be declared again", func() bool {
+		_, err := r.Channel().QueueDeclarePassive("work", true, false, false, false, nil)
+		return err == nil
+	})
+	r.Declare("work", priorities)
+	a.Healthy()
 	a.Stop()
 }
 

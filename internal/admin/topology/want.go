@@ -46,7 +46,7 @@ type Object struct {
 
 	// Pools names the pools that need the object.
 	Pools []string `json:"pools,omitempty"`
-	// AsItIs is true if all those pools have declare: passive, and so accept any arguments.
+	// AsItIs is true if all those pools have an app or declare: passive, and so accept any arguments.
 	AsItIs bool `json:"as_it_is,omitempty"`
 }
 
@@ -81,6 +81,8 @@ type Options struct {
 	Pools []string
 	// Delays says whether to include the delay queues.
 	Delays Delays
+	// Queue returns the queue of a pool. If it is nil, the configuration alone decides.
+	Queue func(*config.Pool) broker.Queue
 }
 
 // Delays says when a topology includes the delay queues (see package delayqueue).
@@ -105,13 +107,16 @@ func Of(f *config.File, o Options) ([]Object, error) {
 			return nil, fmt.Errorf("topology: no pool is called %q", name)
 		}
 	}
+	if o.Queue == nil {
+		o.Queue = (*config.Pool).BrokerQueue
+	}
 	var w objectSet
 	for i := range f.Pools {
 		p := &f.Pools[i]
 		if len(o.Pools) > 0 && !slices.Contains(o.Pools, p.Name) {
 			continue
 		}
-		if err := w.pool(p, o.Delays); err != nil {
+		if err := w.pool(p, o.Queue(p), o.Delays); err != nil {
 			return nil, err
 		}
 	}
@@ -135,8 +140,7 @@ type objectSet struct {
 }
 
 // pool adds the objects that one pool needs.
-func (w *objectSet) pool(p *config.Pool, delays Delays) error {
-	q := p.BrokerQueue()
+func (w *objectSet) pool(p *config.Pool, q broker.Queue, delays Delays) error {
 	asItIs := q.Declare == broker.DeclarePassive
 	if err := w.queue(q, p.Name, asItIs); err != nil {
 		return err
@@ -183,6 +187,9 @@ func Waits(r *config.Retry) (insists, waits bool) {
 
 // queue adds a queue with its exchange and its dead-letter queue.
 func (w *objectSet) queue(q broker.Queue, pool string, asItIs bool) error {
+	if q.Topology != nil {
+		return w.application(&q, pool)
+	}
 	t := broker.Topology{Queues: []broker.Queue{q}}
 	if q.Exchange != "" {
 		t.Exchanges = []broker.Exchange{q.Source()}
@@ -194,6 +201,26 @@ func (w *objectSet) queue(q broker.Queue, pool string, asItIs bool) error {
 		}
 	}
 	return w.topology(t, pool, asItIs)
+}
+
+// application adds what an application declares for q. Like `run`, it accepts existing objects as they
+// are. It leaves out what an Object cannot describe, which `run` declares.
+func (w *objectSet) application(q *broker.Queue, pool string) error {
+	var t broker.Topology
+	omitted := map[string]bool{} // by name
+	for _, x := range q.Topology.Exchanges {
+		if omitted[x.Name] = x.AutoDelete || x.Internal; !omitted[x.Name] {
+			t.Exchanges = append(t.Exchanges, x)
+		}
+	}
+	t.Queues = q.Topology.Queues
+	for _, b := range q.Topology.Bindings {
+		if len(b.Args) == 0 && !omitted[b.Exchange] && !omitted[b.ToExchange] {
+			b.Args = nil
+			t.Bindings = append(t.Bindings, b)
+		}
+	}
+	return w.topology(t, pool, true)
 }
 
 func (w *objectSet) topology(t broker.Topology, pool string, asItIs bool) error {
@@ -231,7 +258,7 @@ func (w *objectSet) add(o Object) error {
 		w.list = append(w.list, &o)
 		return nil
 	}
-	if was.Type != o.Type || was.Durable != o.Durable || !reflect.DeepEqual(was.Args, o.Args) {
+	if was.Type != o.Type || was.Durable != o.Durable || len(was.Args)+len(o.Args) > 0 && !reflect.DeepEqual(was.Args, o.Args) {
 		return fmt.Errorf("topology: the pools %s and %s want the %s %q with different arguments: give one of them another queue, or the same codec",
 			was.Pools[0], o.Pools[0], o.Kind, o.Name)
 	}

@@ -41,7 +41,9 @@ type App struct {
 	SoftShutdown float64 `json:"soft_shutdown"` // worker_soft_shutdown_timeout, in seconds
 	RemapSigterm bool    `json:"remap_sigterm"` // whether SIGTERM means what SIGQUIT means
 
-	Forks []string `json:"forks"` // the functions that Dramatiq's middleware runs in processes of their own
+	// These fields are set only for Dramatiq.
+	Forks         []string `json:"forks"`          // the functions that its middleware runs in processes of their own
+	CustomEncoder bool     `json:"custom_encoder"` // whether only the application can read the eta of its messages
 
 	Changed  []string       `json:"changed"`  // the worker_* settings that differ from Celery's defaults
 	Refusals []RefusalError `json:"refusals"` // the parts of the application that cannot run here
@@ -49,16 +51,6 @@ type App struct {
 	// If the application cannot be used, Error says why and Do says how to fix it.
 	Error string `json:"error"`
 	Do    string `json:"do"`
-}
-
-// Queue is a queue that the application consumes, as its framework declares it.
-type Queue struct {
-	Name         string         `json:"name"`
-	Transient    bool           `json:"transient"` // whether the queue is lost when the broker restarts
-	Arguments    map[string]any `json:"arguments"`
-	Exchange     string         `json:"exchange"` // the exchange that the queue is bound to, if any
-	ExchangeType string         `json:"exchange_type"`
-	RoutingKey   string         `json:"routing_key"`
 }
 
 // Remote holds the settings and data that Celery's remote control needs about an application.
@@ -111,20 +103,6 @@ func Ask(ctx context.Context, stderr io.Writer, env []string, module string, arg
 	for name, dir := range dirs {
 		cmd.Env = append(cmd.Env, name+"="+dir)
 	}
-	return runInspect(cmd, stderr)
-}
-
-// AskWorker is like Ask, but takes the command of a worker process. It returns nil if that is not a
-// Celery worker.
-func AskWorker(ctx context.Context, stderr io.Writer, command []string, dir string, env []string) (*App, error) {
-	args := slices.Clone(command)
-	at := slices.Index(args, "magne_actors.celery") + 1
-	if at == 0 || at == len(args) || args[at] != "worker" {
-		return nil, nil
-	}
-	args[at] = "inspect"
-	cmd := exec.CommandContext(ctx, args[0], args[1:]...)
-	cmd.Dir, cmd.Env = dir, env
 	return runInspect(cmd, stderr)
 }
 

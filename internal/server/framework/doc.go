@@ -1,3 +1,4 @@
 // Package framework generates a configuration for an existing Celery or Dramatiq application. It
 // reads the application's broker, queues and settings, and writes the equivalent magne.yaml.
+// [Declarations] makes the pools declare their queues as the application does.
 package framework

@@ -52,9 +52,6 @@ type pool struct {
 	Queue      string         `yaml:"queue,omitempty"`
 	Codec      string         `yaml:"codec"`
 	App        string         `yaml:"app,omitempty"`
-	Arguments  map[string]any `yaml:"queue_arguments,omitempty,flow"`
-	Durable    *bool          `yaml:"durable,omitempty"`
-	Exchange   *exchange      `yaml:"exchange,omitempty,flow"`
 	Workers    int            `yaml:"workers,omitempty"`
 	Threads    int            `yaml:"concurrency,omitempty"`
 	Size       *size          `yaml:"size,omitempty,flow"`
@@ -68,12 +65,6 @@ type size struct {
 	Max     int    `yaml:"max"`
 	Share   string `yaml:"share,omitempty"`
 	Running int    `yaml:"running,omitempty"`
-}
-
-type exchange struct {
-	Name string `yaml:"name"`
-	Type string `yaml:"type,omitempty"`
-	Key  string `yaml:"key,omitempty"`
 }
 
 type process struct {
@@ -104,7 +95,6 @@ func Document(a *App, w Wishes) ([]byte, error) {
 			return nil, fmt.Errorf("the queues %s and %s would get the same pool name, %s: run one of them with a magne.yaml of your own (--print)", d.Pools[name].Queue, q, name)
 		}
 		p := pool{Queue: queueKey(q, name), Codec: a.Framework, App: a.Name, Threads: w.Threads, Recycle: recycle(a, w), Process: processOf(a, w)}
-		p.declare(a, q)
 		if len(queues) == 1 && w.Least > 0 {
 			p.Size = &size{Min: w.Least, Max: n}
 		} else if len(queues) == 1 {
@@ -115,9 +105,7 @@ func Document(a *App, w Wishes) ([]byte, error) {
 		p.Watermarks = watermarks(a, w, n)
 		d.Pools[name] = p
 		if a.Framework == "dramatiq" {
-			delayed := pool{Queue: queueKey(q, name, ".DQ"), Codec: a.Framework, Watermarks: map[string]int{"high": 100}}
-			delayed.declare(a, q+".DQ")
-			d.Pools[name+".DQ"] = delayed
+			d.Pools[name+".DQ"] = delayPool(a, &p, queueKey(q, name, ".DQ"))
 		}
 	}
 	var text bytes.Buffer
@@ -127,6 +115,16 @@ func Document(a *App, w Wishes) ([]byte, error) {
 		return nil, err
 	}
 	return text.Bytes(), nil
+}
+
+// delayPool returns the pool for the delay queue of p, a Dramatiq pool. It needs a worker only if no one
+// else can read when a message is due.
+func delayPool(a *App, p *pool, queue string) pool {
+	delayed := pool{Queue: queue, Codec: a.Framework, Watermarks: map[string]int{"high": 100}}
+	if a.CustomEncoder {
+		delayed.App, delayed.Threads, delayed.Process = p.App, p.Threads, p.Process
+	}
+	return delayed
 }
 
 // watermarks returns the watermarks of a pool with n processes, or nil for adaptive prefetch.
@@ -158,8 +156,7 @@ func shutdownOf(a *App) string {
 // flags to its list, because its signal handlers may add queues.
 func queuesOf(a *App, w Wishes) (queues []string) {
 	for _, q := range a.Queues {
-		helps := strings.HasSuffix(q.Name, ".DQ") || strings.HasSuffix(q.Name, ".XQ")
-		if a.Framework != "dramatiq" || !helps && (w.Queues == nil || slices.Contains(w.Queues, q.Name)) {
+		if a.Framework != "dramatiq" || w.Queues == nil || slices.Contains(w.Queues, q.Name) {
 			queues = append(queues, q.Name)
 		}
 	}

@@ -14,7 +14,7 @@ func TestDocument(t *testing.T) {
 		}
 		return a
 	}
-	dramatiq := &App{Framework: "dramatiq", Name: "proj.tasks", BrokerURL: "amqp://mq:5672/%2F", Queues: []Queue{{Name: "mail"}, {Name: "mail.DQ"}, {Name: "mail.XQ"}}}
+	dramatiq := &App{Framework: "dramatiq", Name: "proj.tasks", BrokerURL: "amqp://mq:5672/%2F", Queues: []Queue{{Name: "mail"}}}
 	for name, tt := range map[string]struct {
 		app    *App
 		wishes Wishes
@@ -27,13 +27,8 @@ func TestDocument(t *testing.T) {
 			[]string{"  mail:\n    codec: celery\n", "  a-b:\n    queue: a b\n", "size: {min: 1, max: 2, share: celery}"},
 			"",
 		},
-		"a queue as the settings have it": {
-			celery(func(a *App) {
-				a.Queues = []Queue{{"mail", true, map[string]any{"x-max-priority": 10.0, "x-queue-mode": "${lazy}"}, "tasks", "topic", "mail.#"}}
-			}),
-			Wishes{Prefetch: -1},
-			[]string{"queue_arguments: {x-max-priority: 10, x-queue-mode: '$${lazy}'}\n", "durable: false\n", "exchange: {name: tasks, type: topic, key: mail.#}\n"},
-			"",
+		"only the application can read an eta": {
+			&App{Framework: "dramatiq", Name: "m", Queues: dramatiq.Queues, CustomEncoder: true}, Wishes{Prefetch: -1}, []string{"  mail.DQ:\n    codec: dramatiq\n    app: m\n"}, "",
 		},
 		"processes that follow the load": {celery(nil), Wishes{Prefetch: -1, Concurrency: 8, Least: 2}, []string{"size: {min: 2, max: 8}\n"}, ""},
 		"gevent runs -c tasks in one process": {

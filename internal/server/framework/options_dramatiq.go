@@ -19,11 +19,11 @@ func dramatiqOptions() []Option {
 		{Names: "--watch-use-polling", Switch: true, Handling: Irrelevant, Note: onlyWatch},
 		{Names: "--watch-include -i", Handling: Irrelevant, Note: onlyWatch},
 		{Names: "--watch-exclude -x", Handling: Irrelevant, Note: onlyWatch},
-		{Names: "--watch", Handling: Refused, Note: "run `magne-actors worker restart POOL` to load new code"},
+		{Names: "--watch", Handling: Refused, Note: "run `magne-actors worker restart POOL` or send SIGHUP to load new code"},
 		{Names: "--version", Switch: true, Handling: Refused, Note: "run `magne-actors version` or `dramatiq --version`"},
 
 		{Names: "dramatiq_queue_prefetch", Handling: Honoured},
-		{Names: "dramatiq_dead_message_ttl", Handling: Honoured},
+		{Names: "dramatiq_dead_message_ttl", Handling: Honoured, Note: "a dead-letter queue that exists already keeps its own value"},
 		{Names: "dramatiq_group_callback_barrier_ttl", Handling: Honoured},
 		{Names: "dramatiq_prom_db", Handling: Honoured},
 		{Names: "dramatiq_prom_host", Handling: Honoured},

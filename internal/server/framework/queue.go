@@ -1,43 +1,149 @@
 package framework
 
 import (
-	"fmt"
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"reflect"
 	"slices"
+	"strings"
 
+	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/config"
+	"github.com/magne-actors/magne-actors/task/codec"
 )
 
-// declare configures the pool to declare its queue exactly as the application does, or the
-// application's next declaration of that queue would fail. It sets only what differs from the codec's
-// defaults.
-func (p *pool) declare(a *App, name string) {
-	at := slices.IndexFunc(a.Queues, func(q Queue) bool { return q.Name == name })
-	if at < 0 {
-		return
+// Queue is a queue that the application consumes.
+type Queue struct {
+	Name     string   `json:"name"`
+	Topology Topology `json:"topology"`
+}
+
+// Topology holds the declarations that the framework's own worker sends before it consumes a queue.
+type Topology broker.Topology
+
+// UnmarshalJSON keeps whole numbers in arguments as integers, because RabbitMQ checks their type.
+func (t *Topology) UnmarshalJSON(text []byte) error {
+	d := json.NewDecoder(bytes.NewReader(text))
+	d.UseNumber()
+	err := d.Decode((*broker.Topology)(t))
+	for _, x := range t.Exchanges {
+		convertNumbers(x.Args)
 	}
-	q, usual := &a.Queues[at], (&config.Pool{Queue: name, Codec: a.Framework}).BrokerQueue()
-	for key, value := range q.Arguments {
-		if n, ok := value.(float64); ok { // JSON decodes every number as float64
-			value = int64(n)
-		}
-		if fmt.Sprint(value) == fmt.Sprint(usual.Args[key]) {
-			continue
-		}
-		if p.Arguments == nil {
-			p.Arguments = map[string]any{}
-		}
-		if text, ok := value.(string); ok {
-			value = literal(text)
-		}
-		p.Arguments[key] = value
+	for i := range t.Queues {
+		convertNumbers(t.Queues[i].Args)
 	}
-	if q.Transient {
-		p.Durable = new(bool)
+	for _, b := range t.Bindings {
+		convertNumbers(b.Args)
 	}
-	if x := usual.Source(); q.Exchange != "" && (q.Exchange != x.Name || q.ExchangeType != x.Kind || q.RoutingKey != usual.BindingKey() || q.Transient) {
-		p.Exchange = &exchange{literal(q.Exchange), "", literal(q.RoutingKey)}
-		if q.ExchangeType != x.Kind {
-			p.Exchange.Type = q.ExchangeType
+	return err
+}
+
+// convertNumbers replaces each json.Number in value with an int64 or a float64, and returns the result.
+func convertNumbers(value any) any {
+	switch v := value.(type) {
+	case json.Number:
+		if n, err := v.Int64(); err == nil {
+			return n
+		}
+		f, _ := v.Float64() // a number that is too large becomes infinity
+		return f
+	case map[string]any:
+		for key := range v {
+			v[key] = convertNumbers(v[key])
+		}
+	case []any:
+		for i := range v {
+			v[i] = convertNumbers(v[i])
 		}
 	}
+	return value
+}
+
+// Declarations holds what applications declare for their queues. The zero value is empty.
+type Declarations struct {
+	queues map[string]declared
+}
+
+type declared struct {
+	framework string
+	topology  broker.Topology
+}
+
+// Add adds the queues of an application. If several applications know a queue, the one that has it
+// in own counts.
+func (d *Declarations) Add(a *App, own []string) {
+	if d.queues == nil {
+		d.queues = map[string]declared{}
+	}
+	for _, q := range a.Queues {
+		if _, known := d.queues[q.Name]; !known || slices.Contains(own, q.Name) {
+			d.queues[q.Name] = declared{a.Framework, broker.Topology(q.Topology)}
+		}
+	}
+}
+
+// LeftToApp reports whether magne.yaml says nothing about how to declare q, the queue of a pool with
+// that codec.
+func LeftToApp(q *broker.Queue, codecName string) bool {
+	return reflect.DeepEqual(*q, (&config.Pool{Queue: q.Name, Codec: codecName}).BrokerQueue())
+}
+
+// Apply returns q, the queue of a pool with that codec, as its application declares it. What magne.yaml
+// says about the queue takes precedence. q is unchanged if no application is known to have it, or if
+// the pool does not create its queue.
+func (d *Declarations) Apply(q broker.Queue, codecName string) broker.Queue {
+	name, isDramatiq := q.Name, codecName == (codec.Dramatiq{}).Name()
+	if isDramatiq {
+		name = strings.TrimSuffix(name, ".DQ")
+	}
+	app, found := d.queues[name]
+	if !found || app.framework != codecName || q.Declare != broker.DeclareCreate {
+		return q
+	}
+	t := broker.Topology{Exchanges: slices.Clone(app.topology.Exchanges), Queues: slices.Clone(app.topology.Queues), Bindings: slices.Clone(app.topology.Bindings)}
+	if LeftToApp(&q, codecName) {
+		theirs := cmp.Or(findQueue(&t, q.Name), &broker.Queue{Durable: true}) // an administrator may have created it
+		q.Durable, q.Args, q.Exchange = theirs.Durable, theirs.Args, ""
+	} else {
+		addQueue(&t, q)
+	}
+	if findQueue(&t, q.Dead.Name) == nil {
+		addQueue(&t, *q.Dead)
+	}
+	if isDramatiq {
+		q.Dead = deadRoute(&t, &q, name)
+	}
+	q.Topology = &t
+	return q
+}
+
+func findQueue(t *broker.Topology, name string) *broker.Queue {
+	if i := slices.IndexFunc(t.Queues, func(q broker.Queue) bool { return q.Name == name }); i >= 0 {
+		return &t.Queues[i]
+	}
+	return nil
+}
+
+// addQueue adds q with its exchange and binding to t, in place of any objects with the same names.
+func addQueue(t *broker.Topology, q broker.Queue) {
+	others := slices.DeleteFunc(t.Queues, func(other broker.Queue) bool { return other.Name == q.Name })
+	t.Queues = slices.Insert(others, 0, broker.Queue{Name: q.Name, Durable: q.Durable, Args: q.Args})
+	if q.Exchange != "" {
+		t.Exchanges = append(slices.DeleteFunc(t.Exchanges, func(x broker.Exchange) bool { return x.Name == q.Exchange }), q.Source())
+		t.Bindings = append(t.Bindings, broker.Binding{Exchange: q.Exchange, Key: q.BindingKey(), Queue: q.Name})
+	}
+}
+
+// deadRoute returns the dead-letter queue of a Dramatiq queue. If the application has bound it to a
+// dead-letter exchange of its own, dead letters are published to that exchange, so that each of its
+// queues gets one copy. key is the routing key of the queue's messages.
+func deadRoute(t *broker.Topology, q *broker.Queue, key string) *broker.Queue {
+	dead := *q.Dead
+	exchange, _ := q.Args["x-dead-letter-exchange"].(string)
+	if slices.ContainsFunc(t.Bindings, func(b broker.Binding) bool { return b.Exchange == exchange && b.Queue == dead.Name }) {
+		own, _ := q.Args["x-dead-letter-routing-key"].(string)
+		dead.Exchange, dead.Key = exchange, cmp.Or(own, key)
+	}
+	return &dead
 }

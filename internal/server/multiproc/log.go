@@ -23,11 +23,49 @@ func (m *replica) forwardLine(l osproc.Line) {
 			record.Level = slog.LevelWarn
 		}
 	}
-	if !m.g.log.Enabled(ctx, record.Level) {
+	if rest, line, raw := takeRawLine(record); raw {
+		record, ctx = rest, osproc.WithRawLine(ctx, line)
+	} else if !m.g.log.Enabled(ctx, record.Level) {
 		return
 	}
 	record.AddAttrs(slog.Int("copy", m.number))
 	_ = m.g.log.Handler().Handle(ctx, record) // slog.Logger ignores this error too
+}
+
+// The attributes in which a replica passes on a line that its parent must write unchanged.
+const (
+	rawStdout = "raw_stdout"
+	rawStderr = "raw_stderr"
+)
+
+// WithRawLine returns the record with which a replica asks its parent to write line unchanged. r is the
+// record that was made from the line.
+func WithRawLine(r slog.Record, line osproc.Line) slog.Record {
+	key := rawStderr
+	if line.Stream == osproc.Stdout {
+		key = rawStdout
+	}
+	r = r.Clone()
+	r.Level = max(r.Level, slog.LevelInfo) // the handler for a terminal drops the lower levels
+	r.AddAttrs(slog.String(key, line.Text))
+	return r
+}
+
+// takeRawLine reverses [WithRawLine].
+func takeRawLine(r slog.Record) (rest slog.Record, line osproc.Line, found bool) {
+	rest = slog.NewRecord(r.Time, r.Level, r.Message, 0)
+	r.Attrs(func(a slog.Attr) bool {
+		switch a.Key {
+		case rawStdout:
+			line, found = osproc.Line{Stream: osproc.Stdout, Text: a.Value.String()}, true
+		case rawStderr:
+			line, found = osproc.Line{Stream: osproc.Stderr, Text: a.Value.String()}, true
+		default:
+			rest.AddAttrs(a)
+		}
+		return true
+	})
+	return rest, line, found
 }
 
 // ParseLine parses a line written by slog.JSONHandler. It keeps the order of the attributes, and

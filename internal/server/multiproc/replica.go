@@ -19,8 +19,8 @@ const (
 	// whose broker refuses access.
 	slowRestartDelay = 30 * time.Second
 
-	maxLine  = 256 << 10 // the longest log line in bytes; a line may contain a stack trace
-	maxExits = 5         // how many past exits are kept
+	maxLine  = 4 << 20 // the longest log line in bytes; it may contain a worker's longest line twice
+	maxExits = 5       // how many past exits are kept
 )
 
 // replica is the state of one replica, which outlives the restarts of its process.

@@ -43,6 +43,22 @@ def pose_as(program: str, *arguments: str) -> None:
     sys.argv[:] = [os.path.join(os.path.dirname(sys.executable), program), *arguments]
 
 
+def limit_exit() -> None:
+    """End the process if it has not exited in five seconds. Call it after the framework's shutdown hooks.
+
+    magne-actors waits for those hooks, but a thread that the application never ends must not hold up the shutdown.
+    """
+    from magne_actors import _native
+
+    def wait() -> None:
+        never = _native.Lock()
+        never.acquire()
+        never.acquire(True, 5)
+        os._exit(0)
+
+    _native.start_thread(wait, ())
+
+
 def enter(directory: Optional[str]) -> None:
     """Go to the directory of the application."""
     try:

@@ -156,8 +156,8 @@ def log_to(link: Link, instance: Instance) -> None:
             if getattr(handler, "stream", None) is sys.__stderr__ and written in (DEFAULT_PROCESS_LOG_FMT, DEFAULT_TASK_LOG_FMT):
                 logger.removeHandler(handler)
                 logger.addHandler(Log(link, lambda: link.task))
-    app, others = instance.app, not all(isinstance(handler, Log) for handler in logging.root.handlers)
-    if others and app.conf.worker_redirect_stdouts and not instance.own_logging:  # with only our handlers, printed output already reaches the log
+    app = instance.app
+    if app.conf.worker_redirect_stdouts and not instance.own_logging:
         app.log.redirect_stdouts(app.conf.worker_redirect_stdouts_level)
 
 

@@ -1,7 +1,7 @@
 """The sidecar process of a Celery application. It runs no tasks, and does the work of Celery's main
 process.
 
-It sends the once-per-worker signals, declares the bindings that magne-actors does not, and runs the
+It sends the once-per-worker signals, declares Celery's own delay exchanges, and runs the
 application's bootsteps, its custom remote control commands and beat.
 """
 
@@ -49,12 +49,7 @@ def needed(instance: Any) -> bool:
     """Whether the application needs a sidecar process."""
     app = instance.app
     listens = any(each.receivers for each in _SIGNALS) or instance.beat or _bootsteps.classes(app)
-    return bool(listens or commands() or marks_revoked(app) or app.conf.task_serializer != "json" or _bound(app) or _delays(app))
-
-
-def _bound(app: Any) -> List[Any]:
-    """The queues with a list of bindings."""
-    return [queue for queue in app.amqp.queues.consume_from.values() if queue.bindings and not (queue.auto_delete or queue.exclusive)]
+    return bool(listens or commands() or marks_revoked(app) or app.conf.task_serializer != "json" or _delays(app))
 
 
 def _delays(app: Any) -> bool:
@@ -66,21 +61,14 @@ def _delays(app: Any) -> bool:
     return bool(detect_quorum_queues(app, "amqp")[0])
 
 
-def _declare(instance: Any) -> None:
-    """Declare the extra bindings and the delayed delivery exchanges. Blocks until the broker is reachable."""
-    app = instance.app
+def _declare_delays(instance: Any) -> None:
+    """Declare the exchanges of native delayed delivery. Blocks until the broker is reachable."""
     try:
-        if _bound(app):
-            with app.connection_for_read() as connection:
-                connection.ensure_connection()
-                for queue in _bound(app):
-                    queue(connection.default_channel).declare()
-        if _delays(app):
-            from celery.worker.consumer.delayed_delivery import DelayedDelivery
+        from celery.worker.consumer.delayed_delivery import DelayedDelivery
 
-            DelayedDelivery(instance).start(instance)
+        DelayedDelivery(instance).start(instance)
     except Exception:
-        _log.exception("the bindings of the application's queues, or the exchanges for tasks with an eta, could not be declared")
+        _log.exception("the exchanges for tasks with an eta could not be declared")
 
 
 def _heartbeat(instance: Any) -> None:
@@ -127,7 +115,8 @@ def accompany(instance: Any, link: Link) -> None:
     on_term(shutting_down)  # a service manager may send SIGTERM to every process
     link.hello([], stopping=shutting_down)
     when_outdated(lambda: link.channel.send({"t": "bye"}))
-    threading.Thread(target=_declare, args=(instance,), daemon=True).start()
+    if _delays(instance.app):
+        threading.Thread(target=_declare_delays, args=(instance,), daemon=True).start()
     _bootsteps.start(instance)
     signals.worker_ready.send(sender=instance)
     if signals.heartbeat_sent.receivers and not instance.options["without_heartbeat"]:

@@ -1,9 +1,8 @@
 """Runs the messages of a Dramatiq application with Dramatiq's own worker.
 
-Its threads, its middleware and its rules are Dramatiq's. Only the consumers are ours: they take
-messages from magne-actors, and ack and nack are the answers. Dramatiq has no public way to
-replace a worker's consumers, so this overrides _add_consumer and _add_worker, which are the
-same in all versions from 1.14 on.
+Its middleware and its rules are Dramatiq's. The messages come from an execution pool (see _pool), and
+ack and nack become the replies. Dramatiq has no public way to replace a worker's consumers and threads,
+so this overrides _add_consumer and _add_worker, which are the same in all versions from 1.14 on.
 """
 
 from __future__ import annotations
@@ -15,8 +14,8 @@ import json
 import threading
 import time
 import traceback
-from queue import Empty
-from typing import Any, Callable, Dict, Iterator, List, NamedTuple, Optional, Type, cast
+from types import SimpleNamespace
+from typing import Any, Callable, Dict, Iterator, List, Optional, Set, Type, cast
 
 import dramatiq
 import magne_worker
@@ -26,7 +25,7 @@ from dramatiq.middleware import Interrupt, Middleware, MiddlewareError, Pipeline
 from dramatiq.worker import _ConsumerThread, _WorkerThread
 
 from magne_actors._link import Link, failure, later, not_run, retried
-from magne_actors._pool import make_pool
+from magne_actors._pool import Pool, Readers, Serial, make_pool
 
 _here = threading.local()  # the task of this thread, for the log
 
@@ -36,7 +35,7 @@ _EMIT = {"before": dramatiq.Broker.emit_before, "after": dramatiq.Broker.emit_af
 _PIPE = Pipelines.after_process_message
 _DECODE = vars(dramatiq.Message)["decode"], dramatiq.JSONEncoder.decode
 
-_QUIET = 0.02  # seconds; a busy process may wait almost this long for a CPU or its next message
+_PAUSED = 0.05  # seconds between two checks while the worker is paused
 
 
 def current_task() -> int:
@@ -105,71 +104,6 @@ class Delivered(dramatiq.MessageProxy):
             return Revoked
         # In a shutdown, the process is killed instead and the message is redelivered unchanged.
         return TimeLimitExceeded if reason == "timeout" else None
-
-
-class Item(NamedTuple):
-    """A work queue item that works both as a pair (Dramatiq 1) and as an object with a message (Dramatiq 2)."""
-
-    priority: int
-    message: Delivered
-
-
-class WorkQueue:
-    """Replaces Dramatiq's in-memory work queue.
-
-    Messages wait in the pipe instead, where magne-actors can take them back, and a free thread
-    reads the next one.
-    """
-
-    def __init__(self, read: Callable[[], bool]) -> None:
-        self._read, self._reading, self._spare = read, threading.Lock(), threading.Lock()
-        self.items: List[Any] = []
-        self.put = self.items.append
-        self.ended = threading.Event()
-        self.answering = threading.Lock()  # held by a thread that is replying and about to become free
-        self._taken = self._seen = 0  # the number of reads, and its value when a spare thread last checked
-        self._since = 0.0  # when _seen last changed
-
-    def get(self, timeout: float) -> Any:
-        if self._attended():
-            self._stand_by()
-        with self._reading:
-            self._taken += 1
-            try:
-                while not self.items and self._read():
-                    pass
-            finally:
-                if not self.items:
-                    self.ended.set()
-            if self.items:
-                return self.items.pop()
-        time.sleep(0.01)  # until the worker has stopped this thread
-        raise Empty
-
-    def _attended(self) -> bool:
-        return self._reading.locked() or self.answering.locked()
-
-    def _stand_by(self) -> None:
-        """Keep a spare thread waiting while the other threads keep up.
-
-        Passing the GIL between threads takes longer than a short actor. Spare threads resume one by
-        one when all others are running actors. They all resume when no message has come for a
-        while, so that an idle process does not poll.
-        """
-        with self._spare:
-            pause = 0.001
-            while not self.ended.is_set():
-                if self._taken != self._seen:
-                    self._seen, self._since = self._taken, time.monotonic()
-                elif time.monotonic() - self._since > _QUIET:
-                    return
-                time.sleep(pause)
-                if not self._attended():
-                    return
-                pause = min(2 * pause, 0.008)
-
-    def task_done(self) -> None:
-        pass
 
 
 class Hooks:
@@ -289,10 +223,12 @@ class Answers:
         else:
             kind, text = type(error).__name__, magne_worker._text(error)
             trace = "".join(traceback.format_exception(type(error), error, error.__traceback__))
-        self._worker.answer(message.task, failure(self._link, message.task, kind, text, trace))
+        self._worker.answer(message.task, failure(self._link, message.task, kind, text, trace, reject=True))
 
 
 class Thread(_WorkerThread):
+    """A worker thread of Dramatiq. It is never started: a thread or greenlet of the pool calls it."""
+
     def process_message(self, message: Any) -> None:
         _here.task, _here.unsent = message.task, None
         try:
@@ -323,23 +259,27 @@ class Consumers(Dict[str, _ConsumerThread]):
 class Worker(dramatiq.Worker):
     """A worker of Dramatiq whose messages come from magne-actors.
 
-    With one thread it runs them in the main thread: handing each to another takes longer than
-    an empty actor.
+    With one thread it runs them in the main thread: handing each to another takes longer than an empty
+    actor. With gevent, its worker threads are greenlets that start as they are needed.
     """
 
-    def __init__(self, broker: Any, link: Link, threads: int) -> None:
+    def __init__(self, broker: Any, link: Link, threads: int, gevent: bool) -> None:
         super().__init__(broker, worker_threads=threads)
-        self.link, self._tasks = link, link.tasks()
-        self._waiting = WorkQueue(self._read)
-        self.work_queue = cast(Any, self._waiting)
-        self.open: set[int] = set()  # ids of tasks that have not been replied to
-        self.here: Any = None
+        self.link, self._gevent = link, gevent
+        self._pool: Pool
+        if gevent:
+            self._pool = make_pool("gevent", link, self._thread_lifetime)
+        else:
+            self._pool = Readers(link, threads, self._thread_lifetime) if threads > 1 else Serial(link)
+        self.work_queue = cast(Any, SimpleNamespace(task_done=lambda: None))  # the messages wait in the pipe
         self.consumers = cast(Any, Consumers(self))
-        self._running: Any = None
+        self._unused: List[Thread] = []  # the worker threads that the pool has not taken yet
+        self._queues = broker.get_declared_queues()  # those that magne-actors knows of
+        self._replies: Dict[int, bytes] = {}
+        self._running: Set[int] = set()
+        self._paused = False
         self._decode = Decoder().decode
         self._announcing, self._announced = threading.Lock(), False
-        link.busy = lambda: bool(self.open)
-        link.interrupted = self._interrupt
         _watch_enqueue(broker, link)
         broker.add_middleware(AfterActor())  # as the last one, it sees the result first
         for when, usual in _EMIT.items():
@@ -347,50 +287,48 @@ class Worker(dramatiq.Worker):
                 setattr(broker, f"emit_{when}", Hooks(broker, when).emit)
 
     def _add_consumer(self, queue_name: str, *, delay: bool = False) -> None:
-        if self.link.ready and not delay:
+        if queue_name == q_name(queue_name) and queue_name not in self._queues:
             self.logger.warning("the queue %s was not declared when the application was imported: it is consumed only if -Q names it", queue_name)
 
     def _add_worker(self) -> None:
+        if not self._gevent:
+            self._unused.append(self._new_thread())
+
+    def _new_thread(self) -> Thread:
         thread = Thread(broker=self.broker, consumers=self.consumers, work_queue=self.work_queue, worker_timeout=self.worker_timeout)
-        if self.worker_threads > 1:
-            thread.start()
-            self.workers.append(thread)
-            return
-        self.here = thread
+        self.workers.append(thread)
+        return thread
+
+    @contextlib.contextmanager
+    def _thread_lifetime(self) -> Iterator[None]:
+        """Make the caller a worker thread. The pools end the block only when no actor runs any more."""
+        _here.thread = thread = self._unused.pop() if self._unused else self._new_thread()
         if hasattr(Middleware, "after_worker_thread_boot"):
             self.broker.emit_after("worker_thread_boot", thread)
-
-    def answer(self, task: int, frame: bytes) -> None:
-        self.open.discard(task)
-        frame = self.link.completed(task, frame)
-        if self.here is None:
-            with self._waiting.answering:
-                self.link.channel.write(frame)
-        else:
-            self.link.answer(frame)
-
-    def hello(self) -> None:
-        self.link.hello(sorted(self.broker.get_declared_actors()), self.worker_threads, self.stopping)
-
-    def _run_actors(self) -> None:
-        """Return when no further message will come."""
-        if self.here is None:
-            self._waiting.ended.wait()
-        else:
-            while self._read():
-                pass
-            self.link.flush()
-            self.broker.emit_before("worker_thread_shutdown", self.here)
+        yield
+        self._announce()
+        self.broker.emit_before("worker_thread_shutdown", thread)
 
     def serve(self) -> None:
-        self._run_actors()
+        """Say hello, and run actors until magne-actors stops the worker."""
+        with self._thread_lifetime() if isinstance(self._pool, Serial) else contextlib.nullcontext():
+            self.link.hello(sorted(self.broker.get_declared_actors()), self._pool.concurrency, self.stopping, pull=not self._gevent)
+            self._pool.serve(self._run)
         self._announce()
-        self.logger.info("Shutting down...")
-        for thread in self.workers:
-            thread.stop()
-        for thread in self.workers:
-            thread.join()  # magne-actors enforces the shutdown timeout
         self.broker.emit_after("worker_shutdown", self)
+
+    def pause(self) -> None:
+        """Start no further actor, and wait for those that are running."""
+        self._paused = True
+        while self._running - {current_task()}:
+            time.sleep(_PAUSED)
+
+    def resume(self) -> None:
+        self._paused = False
+
+    def stop(self, timeout: int = 0) -> None:
+        """Have this process replaced once its actors have ended."""
+        self.stopping(bye=True)
 
     def stopping(self, bye: bool = False) -> None:
         """Begin the shutdown from a signal handler, possibly during an actor. With bye, also ask magne-actors to stop this process."""
@@ -410,97 +348,61 @@ class Worker(dramatiq.Worker):
             if not self._announced:
                 self._announced = True
                 self.broker.emit_before("worker_shutdown", self)
+                self.logger.info("Shutting down...")
 
-    def _read(self) -> bool:
-        """Take the next message; False if none will come."""
-        for head, body in self._tasks:
-            self._take(head["id"], head["hdr"], body)
-            return True
-        return False
+    def answer(self, task: int, frame: bytes) -> None:
+        self._replies[task] = frame
 
-    def _take(self, id: int, hdr: Dict[str, str], body: bytes) -> None:
+    def _run(self, id: int, hdr: Dict[str, str], body: bytes) -> bytes:
+        """Run a message and return the reply frame."""
+        self._running.add(id)
+        try:
+            reply = self._reply(id, hdr, body) if not self._paused or self._resumed(id) else later(self.link, id, 0.001)
+        finally:
+            self._running.discard(id)
+        return self.link.completed(id, reply)
+
+    def _resumed(self, id: int) -> bool:
+        """Wait while the worker is paused. Return False if it shuts down instead."""
+        self.link.flush()
+        while self._paused:
+            self._running.discard(id)
+            if self._announced:
+                return False
+            time.sleep(_PAUSED)
+            self._running.add(id)
+        return True
+
+    def _reply(self, id: int, hdr: Dict[str, str], body: bytes) -> bytes:
         try:
             message = self._decode(body.partition(b"\n")[2])
         except dramatiq.DecodeError as e:
-            cause = e.__cause__ or e
-            frame = failure(self.link, id, "DecodeError", f"the message cannot be read with the encoder of the application: {cause!r}")
-            return self.answer(id, frame)
+            text = f"the message cannot be read with the encoder of the application: {e.__cause__ or e!r}"
+            return failure(self.link, id, "DecodeError", text, reject=True)
         reason = self.link.cancelled(id)
         if reason:
-            return self.answer(id, failure(self.link, id, "Cancelled", reason, permanent=reason == "revoked"))
+            return failure(self.link, id, "Cancelled", reason, permanent=reason == "revoked")
         if "eta" in message.options:
             eta = message.options["eta"]
-            if isinstance(eta, (int, float)) and eta > time.time() * 1000:  # magne-actors cannot read the eta of a non-JSON message
-                return self.answer(id, later(self.link, id, max(eta / 1000 - time.time(), 0.001)))
+            wait = eta / 1000 - time.time() if isinstance(eta, (int, float)) else 0
+            if wait > 0 or hdr.get("magne-queue", "").endswith(".DQ"):  # magne-actors cannot read the eta of a non-JSON message
+                return later(self.link, id, max(wait, 0.001))
             message = message.copy(queue_name=q_name(message.queue_name))
             del message.options["eta"]
         delivered = Delivered(id, message, "magne-redelivered" in hdr)
-        self.open.add(id)
-        if message.actor_name not in self.broker.actors:
-            self.consumers[message.queue_name].handle_message(delivered)  # which fails it
-        else:
+        if message.actor_name in self.broker.actors:
             self._process(delivered)
+        else:
+            self.consumers[message.queue_name].handle_message(delivered)  # which fails it
+        return self._replies.pop(id, b"") or failure(self.link, id, "Failed", "Dramatiq has neither acked nor rejected the message", permanent=False)
 
     def _process(self, delivered: Delivered) -> None:
-        limit = delivered.options.get("time_limit") or self.broker.actors[delivered.actor_name].options.get("time_limit")
-        if isinstance(limit, (int, float)) and limit > 0:  # the actor does not count as hanging within its time limit
-            self.link.begin(b'{"t":"begin","id":%d,"after_ms":%d}\n' % (delivered.task, min(limit, 1e12)))
-        if self.here is None:
-            return self._waiting.put(tuple.__new__(Item, (0, delivered)))
-        self.link.flush()
-        self._running, self.link.running = delivered, delivered.task
+        id, limit = delivered.task, delivered.options.get("time_limit") or self.broker.actors[delivered.actor_name].options.get("time_limit")
+        limited = isinstance(limit, (int, float)) and limit > 0  # the actor does not count as hanging within its time limit
+        self.link.begin(b'{"t":"begin","id":%d,"after_ms":%d}\n' % (id, min(limit, 1e12)) if limited else b"")
         try:
-            self.here.process_message(delivered)
-        finally:
-            self.link.running = 0
-        if self.link.channel.forked:
-            magne_worker._end(None)
-
-    def _interrupt(self, reason: str) -> None:
-        """Interrupt the running actor. Called from a signal handler in the main thread."""
-        error = self._running.exception(reason, "")
-        if error is not None:
-            raise error()
-
-
-class GeventWorker(Worker):
-    """The worker of `dramatiq-gevent`. Its worker threads are greenlets, which start as they are needed."""
-
-    def __init__(self, broker: Any, link: Link, threads: int) -> None:
-        super().__init__(broker, link, threads)
-        self._pool = make_pool("gevent", link, self._greenlet_lifetime)
-        self._replies: Dict[int, bytes] = {}
-
-    def _add_worker(self) -> None:
-        pass
-
-    @contextlib.contextmanager
-    def _greenlet_lifetime(self) -> Iterator[None]:
-        _here.thread = thread = Thread(broker=self.broker, consumers=self.consumers, work_queue=self.work_queue, worker_timeout=self.worker_timeout)
-        if hasattr(Middleware, "after_worker_thread_boot"):
-            self.broker.emit_after("worker_thread_boot", thread)
-        yield
-        self.broker.emit_before("worker_thread_shutdown", thread)
-
-    def hello(self) -> None:
-        self.link.hello(sorted(self.broker.get_declared_actors()), self._pool.concurrency, self.stopping, pull=False)
-
-    def _run_actors(self) -> None:
-        self._pool.serve(self._run)
-
-    def _run(self, id: int, hdr: Dict[str, str], body: bytes) -> bytes:
-        self._take(id, hdr, body)
-        return self._replies.pop(id)
-
-    def answer(self, task: int, frame: bytes) -> None:
-        self.open.discard(task)
-        self._replies[task] = self.link.completed(task, frame)
-
-    def _process(self, delivered: Delivered) -> None:
-        try:
-            self._pool.call(delivered.task, delivered, functools.partial(_here.thread.process_message, delivered), None, None)
+            self._pool.call(id, delivered, functools.partial(_here.thread.process_message, delivered), None, None)
         except Interrupt as e:  # it arrived before or after the part in which Dramatiq catches it
-            if delivered.task in self.open:
-                self.answer(delivered.task, failure(self.link, delivered.task, type(e).__name__, "interrupted", permanent=isinstance(e, Revoked)))
+            self._replies.setdefault(id, failure(self.link, id, type(e).__name__, "interrupted", permanent=isinstance(e, Revoked)))
         if self.link.channel.forked:
             magne_worker._end(None)

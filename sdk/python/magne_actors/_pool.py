@@ -2,6 +2,7 @@
 
 Serial runs one task at a time in the main thread. Threads and _gevent.Greenlets run many. They
 enforce time limits and cancellations for each task, so that no task ends the process of the others.
+Readers runs short tasks faster than Threads, but leaves interrupting them to the framework.
 """
 
 from __future__ import annotations
@@ -15,7 +16,9 @@ import sys
 import threading
 import time
 import traceback
-from typing import Any, Callable, ContextManager, Dict, List, NoReturn, Optional, Protocol, Type, TypeVar
+from typing import Any, Callable, ContextManager, Dict, Iterator, List, NoReturn, Optional, Protocol, Set, Type, TypeVar
+
+from magne_worker import Frame
 
 from magne_actors import _native
 from magne_actors._app import Unusable
@@ -31,6 +34,7 @@ HARD_LIMIT = "time limit"
 MOST = 10000  # the most tasks that magne-actors gives one process
 _TICK = 0.05  # seconds between checks of the time limits
 _GRACE = 1.0  # seconds that an interrupted task has to end before its outcome is recorded without it
+_QUIET = 0.02  # seconds; a busy process may wait almost this long for a CPU or its next task
 
 _CELERY_POOLS = {"prefork": "prefork", "processes": "prefork", "solo": "solo", "threads": "threads", "thread": "threads", "gevent": "gevent"}
 
@@ -130,6 +134,79 @@ class Serial:
         error = self._task.exception(reason, signal)
         if error is not None:
             raise error()
+
+
+class Readers:
+    """Runs tasks in a fixed number of threads, and interrupts none of them.
+
+    A free thread reads the next task itself. The tasks therefore wait in the pipe, where magne-actors
+    can take them back, and none is handed from one thread to another. The whole life of each thread is
+    wrapped in the context manager lifetime.
+    """
+
+    def __init__(self, link: Link, threads: int, lifetime: Callable[[], ContextManager[Any]]) -> None:
+        self.concurrency, self._link, self._lifetime = threads, link, lifetime
+        self._tasks: Iterator[Frame] = link.tasks()
+        self._reading, self._spare = threading.Lock(), threading.Lock()
+        self._replying = threading.Lock()  # held by a thread that is about to become free
+        self._finished = threading.Barrier(threads)
+        self._open: Set[int] = set()  # the ids of the tasks that have not been replied to
+        self._taken = self._seen = 0  # the number of reads, and its value when a spare thread last checked
+        self._since = 0.0  # when _seen last changed
+        link.busy = lambda: bool(self._open)
+
+    def serve(self, run: Run) -> None:
+        threads = [threading.Thread(target=self._work, args=(run,), daemon=True) for _ in range(self.concurrency)]
+        for thread in threads:
+            thread.start()
+        for thread in threads:
+            thread.join()  # magne-actors enforces the shutdown timeout
+
+    def call(self, id: int, task: Interruptible, function: Callable[[], T], soft: Optional[float], hard: Optional[float]) -> T:
+        return function()
+
+    def _work(self, run: Run) -> None:
+        try:
+            with self._lifetime():
+                for head, body in iter(self._take, None):
+                    id = head["id"]
+                    self._open.add(id)
+                    reply = run(id, head["hdr"], body)
+                    with self._replying:
+                        self._link.channel.write(reply)
+                    self._open.discard(id)
+                self._finished.wait()
+        except BaseException:
+            crash()
+
+    def _take(self) -> Optional[Frame]:
+        if self._attended():
+            self._stand_by()
+        with self._reading:
+            self._taken += 1
+            return next(self._tasks, None)
+
+    def _attended(self) -> bool:
+        return self._reading.locked() or self._replying.locked()
+
+    def _stand_by(self) -> None:
+        """Keep a spare thread waiting while the other threads keep up.
+
+        Passing the GIL between threads takes longer than a short task. Spare threads resume one by one
+        when all others are running tasks. They all resume when no task has come for a while, so that an
+        idle process does not poll.
+        """
+        with self._spare:
+            pause = 0.001
+            while True:
+                if self._taken != self._seen:
+                    self._seen, self._since = self._taken, time.monotonic()
+                elif time.monotonic() - self._since > _QUIET:
+                    return
+                time.sleep(pause)
+                if not self._attended():
+                    return
+                pause = min(2 * pause, 0.008)
 
 
 class Abandoned(BaseException):

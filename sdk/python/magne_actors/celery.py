@@ -11,12 +11,14 @@ retries and the next steps of a chain. For Celery 5.2 and later.
 from __future__ import annotations
 
 import argparse
+import contextlib
 import os
 import sys
 import traceback
-from typing import Any, Dict, Optional
+from typing import Any, Dict, List, Optional
 
-from magne_actors._app import Inspection, Unusable, enter, importing, pose_as
+from magne_actors import _declarations
+from magne_actors._app import Inspection, Unusable, enter, importing, limit_exit, pose_as
 from magne_actors._link import Link
 from magne_actors._pool import patch_gevent
 from magne_actors._template import decline, expected, share
@@ -101,6 +103,7 @@ def inspect(args: argparse.Namespace) -> None:
         found = describe(app, args.app)
         found["pool"] = instance.pool_cls
         found["remote"] = remote(instance, args)
+        found["queues"] = _queues(app)  # last, because it may add queues
     except Unusable as e:
         out.fail(e.error, e.do, **known)
     except Exception as e:  # for example, Celery imports the client library of broker_url just to mask the password
@@ -130,7 +133,6 @@ def describe(app: Any, name: str) -> Dict[str, Any]:
         "tls": _tls(conf.broker_use_ssl),
         "concurrency": conf.worker_concurrency,
         "prefetch_multiplier": conf.worker_prefetch_multiplier,
-        "queues": [_queue(q) for q in app.amqp.queues.consume_from.values() if not (q.auto_delete or q.exclusive)],
         "default_queue": conf.task_default_queue,
         "tasks": sorted(app.tasks),
         "time_limit": conf.task_time_limit,
@@ -159,21 +161,19 @@ def _tls(ssl: Any) -> Optional[Dict[str, str]]:
     return {**tls, "min_version": "1.2"}  # Python's default
 
 
-def _queue(queue: Any) -> Dict[str, Any]:
-    """Describe a kombu.Queue with its exact arguments. Any difference would make a publisher's next declare fail."""
-    from kombu.transport.base import to_rabbitmq_queue_arguments
-
-    limits = ("expires", "message_ttl", "max_length", "max_length_bytes", "max_priority")
-    arguments = to_rabbitmq_queue_arguments(queue.queue_arguments or {}, **{k: getattr(queue, k) for k in limits})
-    exchange = queue.exchange
-    return {
-        "name": queue.name,
-        "exchange": exchange.name if exchange else "",
-        "exchange_type": exchange.type if exchange else "direct",
-        "routing_key": queue.routing_key or "",
-        "transient": not queue.durable,
-        "arguments": arguments,
-    }
+def _queues(app: Any) -> List[Dict[str, Any]]:
+    """Let kombu declare each queue on a recording channel, as it does for Celery's consumer."""
+    queues = dict(app.amqp.queues.consume_from)
+    for name in _declarations.requested():
+        with contextlib.suppress(KeyError):  # task_create_missing_queues is off
+            queues[name] = app.amqp.queues[name]
+    found = []
+    for queue in queues.values():
+        if not (queue.auto_delete or queue.exclusive):
+            channel = _declarations.Recorder()
+            queue(channel).declare()
+            found.append(channel.describe(queue.name))
+    return found
 
 
 def work(args: argparse.Namespace) -> None:
@@ -241,7 +241,10 @@ def main() -> None:
     without_app.add_argument("-A", "--app")
     without_app.add_argument("--user-arg")
     pose_as("celery", "-A", args.app, "worker", *without_app.parse_known_args(sys.argv[2:])[1], *args.user_arg)
-    args.run(args)
+    try:
+        args.run(args)
+    finally:
+        limit_exit()
 
 
 if __name__ == "__main__":

@@ -4,7 +4,8 @@
     python3 -m magne_actors.dramatiq worker proj.tasks     # a worker process of magne-actors
 
 As for `dramatiq`, the first module may name its broker, or a function that sets one up, after
-a colon. For Dramatiq 1.14 and later.
+a colon. The module django_dramatiq.setup alone stands for all task modules of a Django project.
+For Dramatiq 1.14 and later.
 """
 
 from __future__ import annotations
@@ -13,15 +14,16 @@ import argparse
 import contextlib
 import functools
 import importlib
+import json
 import logging
 import os
 import sys
-from types import SimpleNamespace
+import traceback
 from typing import Any, Dict, List
 from urllib.parse import quote
 
-from magne_actors import _forks
-from magne_actors._app import Inspection, Unusable, importing, pose_as
+from magne_actors import _declarations, _django_dramatiq, _forks
+from magne_actors._app import Inspection, Unusable, importing, limit_exit, pose_as
 from magne_actors._link import Link, Log, on_term
 from magne_actors._pool import patch_gevent
 from magne_actors._template import settle, share
@@ -43,8 +45,8 @@ def find_dramatiq(args: argparse.Namespace) -> None:
         importlib.import_module("dramatiq.brokers.rabbitmq")
 
 
-def load(args: argparse.Namespace, booted: bool) -> Any:
-    """Import the application and return its broker. booted is True in a process that runs actors."""
+def load(args: argparse.Namespace) -> Any:
+    """Import the application and return its broker."""
     import dramatiq
 
     first, *more = args.modules
@@ -65,11 +67,15 @@ def load(args: argparse.Namespace, booted: bool) -> Any:
         broker: Any = found if isinstance(found, dramatiq.Broker) else dramatiq.get_broker()
         if args.broker:
             broker.parameters = importlib.import_module("pika").URLParameters(args.broker)
-        if booted:
-            broker.emit_after("process_boot")
+        broker.emit_after("process_boot")  # also for inspect, because its hooks may add actors and queues
         return broker
 
+    discover = args.modules == [_django_dramatiq.SETUP]
+    if discover:
+        importing("manage.py", option, _django_dramatiq.prepare)
     broker = importing(first, option, find)
+    if discover:
+        more = importing(first, option, _django_dramatiq.task_modules)
     for module in more:
         importing(module, option, functools.partial(importlib.import_module, module))
     return broker
@@ -80,9 +86,10 @@ def inspect(args: argparse.Namespace) -> None:
     try:
         find_dramatiq(args)
         defaults = watch_defaults()
-        broker = load(args, booted=False)
+        broker = load(args)
         for queue in sorted(set(args.queue) - broker.get_declared_queues()):
             print(f"no actor of the application has the queue {queue}: it is declared as their queues are (warning)", file=sys.stderr)
+        for queue in {*args.queue, *_declarations.requested()}:
             broker.declare_queue(queue)
         found = describe(broker, args.modules)
     except Unusable as e:
@@ -121,6 +128,7 @@ def describe(broker: Any, modules: List[str]) -> Dict[str, Any]:
         "broker_url": _url(broker.parameters),
         "queues": _queues(broker),
         "default_queue": "default",
+        "custom_encoder": _has_custom_encoder(),
         "forks": _forks.of_middleware(broker),
         "tasks": sorted(broker.get_declared_actors()),
     }
@@ -135,32 +143,43 @@ def _url(parameters: Any) -> str:
 
 
 def _queues(broker: Any) -> List[Dict[str, Any]]:
-    """Return the queues that the broker would declare, by letting it declare them on a recording
-    channel.
-
-    The arguments must match exactly, or a publisher's next declare would fail.
-    """
+    """Let the broker declare each queue on a recording channel, as it does before it consumes."""
     found = []
-
-    def declare(queue: str, arguments: Any = None, **_: Any) -> None:
-        found.append({"name": queue, "arguments": arguments or {}})
-
-    broker.state.channel = SimpleNamespace(queue_declare=declare)
-    try:
-        for queue in sorted(broker.get_declared_queues()):
-            broker._declare_queue(queue)
-            broker._declare_dq_queue(queue)
-            broker._declare_xq_queue(queue)
-    finally:
-        del broker.state.channel
+    for queue in sorted(broker.get_declared_queues()):
+        broker.state.channel = broker.state.connection = channel = _declarations.Recorder()
+        try:
+            broker.queues_pending.add(queue)  # the application may have sent a message already
+            broker.declare_queue(queue, ensure=True)
+        except Exception as e:
+            traceback.print_exc()
+            raise Unusable(f"the broker could not declare the queue {queue}: {e!r}",
+                           "while it declares queues, its channel can only declare and bind queues and exchanges") from None
+        finally:
+            vars(broker.state).clear()
+        found.append(channel.describe(queue))
     return found
+
+
+def _has_custom_encoder() -> bool:
+    """Whether the encoder writes messages in which magne-actors cannot find the eta."""
+    from dramatiq import Message
+
+    try:
+        for text in "", "x" * 100_000:  # an encoder may compress only large messages
+            message: Any = Message(queue_name="", actor_name="", args=(text,), kwargs={}, options={"eta": 1})
+            if json.loads(message.encode())["options"]["eta"] != 1:
+                return True
+    except Exception:
+        return True
+    return False
 
 
 def work(args: argparse.Namespace) -> None:
     link = Link()  # before the application can start a process
+    sys.stdout = sys.stderr  # Dramatiq's worker writes both to its log
     try:
         find_dramatiq(args)
-        from magne_actors._dramatiq import GeventWorker, Worker, current_task  # which needs Dramatiq
+        from magne_actors._dramatiq import Worker, current_task  # which needs Dramatiq
 
         if share():  # fork before importing the application, which may open connections; Dramatiq does the same
             link = Link()
@@ -172,16 +191,15 @@ def work(args: argparse.Namespace) -> None:
             logging.basicConfig(level=logging.DEBUG if args.verbose else logging.INFO, format="%(message)s", handlers=[Log(link, current_task)])
         logging.getLogger("pika").setLevel(logging.CRITICAL)
         link.step(f"importing {args.modules[0]}")
-        broker = load(args, booted=True)
+        broker = load(args)
     except Unusable as e:
         sys.exit(str(e))
     for fork in sorted(set(_forks.of_middleware(broker)) - set(args.fork_function)):
         logging.getLogger("dramatiq").warning("the fork function %s of a middleware is not started: add --fork-function=%s to process.command", fork, fork)
-    worker = (GeventWorker if args.gevent else Worker)(broker, link, args.threads)
+    worker = Worker(broker, link, args.threads, args.gevent)
     worker.start()
     settle()
     on_term(lambda: worker.stopping(bye=True))  # a service manager may send SIGTERM to every process
-    worker.hello()
     worker.serve()
     broker.close()
 
@@ -197,13 +215,16 @@ def main() -> None:
         command.add_argument("-Q", "--queue", action="append", default=[])
         command.add_argument("--broker", metavar="URL", help="in place of the application's")
         command.add_argument("--gevent", action="store_true", help="run the actors in greenlets, as dramatiq-gevent does")
-    command.add_argument("--skip-logging", action="store_true")
-    command.add_argument("-t", "--threads", type=int, default=1)
-    command.add_argument("-v", "--verbose", action="count", default=0)
-    command.add_argument("-f", "--fork-function", action="append", default=[])
+        command.add_argument("--skip-logging", action="store_true")
+        command.add_argument("-t", "--threads", type=int, default=1)
+        command.add_argument("-v", "--verbose", action="count", default=0)
+        command.add_argument("-f", "--fork-function", action="append", default=[])
     args = parser.parse_args()
     pose_as("dramatiq", *sys.argv[2:])
-    args.run(args)
+    try:
+        args.run(args)
+    finally:
+        limit_exit()
 
 
 if __name__ == "__main__":

@@ -25,6 +25,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/exit"
 	"github.com/magne-actors/magne-actors/internal/sendqueue"
+	"github.com/magne-actors/magne-actors/internal/server/framework"
 	"github.com/magne-actors/magne-actors/internal/spool"
 	"github.com/magne-actors/magne-actors/task"
 	"github.com/magne-actors/magne-actors/task/codec"
@@ -182,7 +183,11 @@ func targetOf(ctx context.Context, e *term.Env, f *publishFlags, name string) (*
 	if err != nil {
 		return nil, err
 	}
-	return &target{file: file, dialer: publishDialer(at.Dialer), queue: pool.BrokerQueue(), codec: c, maxBody: pool.MaxBody, timeout: f.timeout}, nil
+	q := pool.BrokerQueue()
+	if pool.App != "" && framework.LeftToApp(&q, pool.Codec) { // only the application knows its exchange and priorities
+		q.Exchange, q.Priorities = "", math.MaxUint8
+	}
+	return &target{file: file, dialer: publishDialer(at.Dialer), queue: q, codec: c, maxBody: pool.MaxBody, timeout: f.timeout}, nil
 }
 
 // choosePool returns the pool that consumes queue or, if queue is empty, the pool that defines the

@@ -152,7 +152,9 @@ func newQueueDeclareCmd(e *term.Env) *cobra.Command {
 					return exit.UsageError(fmt.Errorf("--%s: %s is the queue of a pool, so the configuration sets its properties", given, display.Printable(spec.Name)),
 						"leave it out, or see pools.<pool>.declare")
 				}
-				declare = func() (amqp.Counts, error) { return declareLikeRun(ctx, q, new(own.BrokerQueue())) }
+				declare = func() (amqp.Counts, error) {
+					return declareLikeRun(ctx, q, new(connect.DeclaredQueues(ctx, e, q.File)(own)))
+				}
 			}
 			counts, err := declare()
 			if err != nil {

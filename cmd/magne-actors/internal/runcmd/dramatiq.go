@@ -22,17 +22,19 @@ import (
 func NewDramatiqCmd(e *term.Env) *cobra.Command {
 	f := &dramatiqFlags{foreign: foreign{module: "magne_actors.dramatiq"}}
 	cmd := &cobra.Command{
-		Use:     "dramatiq MODULE...",
+		Use:     "dramatiq [MODULE...]",
 		Aliases: []string{"dramatiq-gevent"},
 		Short:   "Run a Dramatiq application as it is, in place of `dramatiq`",
 		Long: "dramatiq runs the actors of an unchanged Dramatiq application. Dramatiq's own code runs them in supervised\n" +
 			"processes. The broker comes from the application; if it sets none, the embedded broker is used.\n\n" +
+			"Without a MODULE, it finds the task modules of the django_dramatiq project in this directory, as\n" +
+			"`manage.py rundramatiq` does.\n\n" +
 			"The flags have the same names and meanings as those of `dramatiq`. Called as dramatiq-gevent, it runs the\n" +
 			"actors in greenlets, and -t is their number in each process.",
 		Example: "  magne-actors dramatiq proj.tasks\n  magne-actors dramatiq proj.tasks -p 4 -t 8 -Q mail video\n  magne-actors dramatiq proj.tasks --print >magne.yaml",
 		Args: func(_ *cobra.Command, args []string) error {
-			if len(args) == 0 {
-				return errors.New("name the modules of the application, as for the command dramatiq")
+			if len(args) == 0 && !inDjangoProject() {
+				return errors.New("name the modules of the application, as for the command dramatiq; for django_dramatiq, start in the directory of manage.py")
 			}
 			return nil
 		},
@@ -41,7 +43,12 @@ func NewDramatiqCmd(e *term.Env) *cobra.Command {
 	cmd.RunE = func(cmd *cobra.Command, words []string) error {
 		f.gevent = cmd.CalledAs() == "dramatiq-gevent"
 		f.refused = readOptions(cmd.Flags(), framework.Options("dramatiq"), os.Getenv)
-		if err := f.settle(f.modules(words, cmd.ArgsLenAtDash())); err != nil {
+		modules := f.modules(words, cmd.ArgsLenAtDash())
+		if modules == nil {
+			modules = []string{"django_dramatiq.setup"} // the adapter finds the other modules
+			f.useDjangoVariables(cmd.Flags())
+		}
+		if err := f.settle(modules); err != nil {
 			return f.refuse(nil, exit.UsageError(err, "the flags mean what they mean for `dramatiq`"))
 		}
 		if f.logPath != "" && !f.print && f.refused == nil {
@@ -59,6 +66,20 @@ func NewDramatiqCmd(e *term.Env) *cobra.Command {
 		return logging(e, &least, func(ctx context.Context, log *slog.Logger) error { return f.run(ctx, e, log) })(cmd, nil)
 	}
 	return cmd
+}
+
+func inDjangoProject() bool {
+	_, err := os.Stat("manage.py")
+	return err == nil || os.Getenv("DJANGO_SETTINGS_MODULE") != ""
+}
+
+// useDjangoVariables applies the variables from which rundramatiq takes the defaults of -p and -t.
+func (f *dramatiqFlags) useDjangoVariables(fs *pflag.FlagSet) {
+	for _, v := range [][2]string{{"processes", "DRAMATIQ_NPROCS"}, {"threads", "DRAMATIQ_NTHREADS"}} {
+		if value := os.Getenv(v[1]); value != "" && !fs.Changed(v[0]) && fs.Set(v[0], value) != nil {
+			f.refused = append(f.refused, framework.RefusalError{What: v[1] + "=" + value, Do: "want a number"})
+		}
+	}
 }
 
 // dramatiqFlags are the supported flags of `dramatiq`.

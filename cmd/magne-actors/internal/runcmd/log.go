@@ -9,7 +9,9 @@ import (
 
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
 	"github.com/magne-actors/magne-actors/internal/exit"
+	"github.com/magne-actors/magne-actors/internal/osproc"
 	"github.com/magne-actors/magne-actors/internal/server"
+	"github.com/magne-actors/magne-actors/internal/server/multiproc"
 )
 
 // addLogLevel adds --log-level.
@@ -27,13 +29,49 @@ func logging(e *term.Env, level *string, run func(ctx context.Context, log *slog
 		if err != nil {
 			return err
 		}
-		out := newUnread(e.Stderr, func(out io.Writer, lines int) {
+		gap := func(out io.Writer, lines int) {
 			logger(out).Error("log lines were dropped because nobody was reading the log; `magne-actors logs` shows the latest", "lines", lines)
-		})
-		defer out.close()
-		e.Stderr = out
-		return exit.Silent(e.Report(run(cmd.Context(), logger(out))))
+		}
+		stderr, stdout := newUnread(e.Stderr, gap), newUnread(e.Stdout, gap)
+		defer stderr.close()
+		defer stdout.close()
+		e.Stderr = stderr
+		return exit.Silent(e.Report(run(cmd.Context(), slog.New(rawLines{logger(stderr).Handler(), stdout, stderr}))))
 	}
+}
+
+// rawLines is a log handler that writes the output of worker processes unchanged, if their pool has
+// logs.parse: raw.
+type rawLines struct {
+	slog.Handler
+	stdout, stderr io.Writer
+}
+
+// Handle implements slog.Handler.
+func (h rawLines) Handle(ctx context.Context, r slog.Record) error {
+	line, raw := osproc.RawLine(ctx)
+	switch {
+	case !raw:
+		return h.Handler.Handle(ctx, r)
+	case multiproc.Number() > 0: // the parent of the replicas writes it
+		return h.Handler.Handle(ctx, multiproc.WithRawLine(r, line))
+	}
+	out := h.stderr
+	if line.Stream == osproc.Stdout {
+		out = h.stdout
+	}
+	_, err := io.WriteString(out, line.Text+"\n")
+	return err
+}
+
+// WithAttrs implements slog.Handler.
+func (h rawLines) WithAttrs(attrs []slog.Attr) slog.Handler {
+	return rawLines{h.Handler.WithAttrs(attrs), h.stdout, h.stderr}
+}
+
+// WithGroup implements slog.Handler.
+func (h rawLines) WithGroup(name string) slog.Handler {
+	return rawLines{h.Handler.WithGroup(name), h.stdout, h.stderr}
 }
 
 // loggers returns a function that makes loggers in the right format: text on a terminal and JSON

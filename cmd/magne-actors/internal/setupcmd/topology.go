@@ -85,7 +85,7 @@ func wanted(e *term.Env, f *topologyFlags, pools []string) (*connect.Broker, []t
 		q.Dialer.URL, q.Dialer.URLs, q.Dialer.Product = f.URL, nil, ""
 	}
 	q.Dialer.ConnectionName = "magne-actors topology"
-	o := topology.Options{Pools: pools}
+	o := topology.Options{Pools: pools, Queue: connect.DeclaredQueues(context.Background(), e, q.File)} // an import has its own timeout
 	switch {
 	case f.delays:
 		o.Delays = topology.DelaysAlways

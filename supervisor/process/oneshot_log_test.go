@@ -1,0 +1,36 @@
+package process
+
+import (
+	"context"
+	"log/slog"
+	"slices"
+	"testing"
+
+	"github.com/magne-actors/magne-actors/internal/osproc"
+)
+
+// rawRecorder keeps the raw line of each record, or else its message.
+type rawRecorder struct {
+	slog.Handler
+	got *[]string
+}
+
+func (r rawRecorder) Handle(ctx context.Context, record slog.Record) error {
+	text := "record: " + record.Message
+	if line, raw := osproc.RawLine(ctx); raw {
+		text = line.Text
+	}
+	*r.got = append(*r.got, text)
+	return nil
+}
+
+func TestRawLinesHaveNoSecrets(t *testing.T) {
+	var got []string
+	l := newLineLog(slog.New(rawRecorder{slog.Default().Handler(), &got}), newRedactor([]string{"hunter2"}), ParseRaw)
+	for _, text := range []string{`{"event": "a", "level": "debug"}`, "text with hunter2", `{"event": "hunter\u0032"}`} {
+		l.write(osproc.Line{Text: text}, 1)
+	}
+	if want := []string{`{"event": "a", "level": "debug"}`, "text with [redacted]", "record: [redacted]"}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
