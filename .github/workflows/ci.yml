@@ -35,11 +35,15 @@ jobs:
           apt-get install -y --no-install-recommends python3-pip python3-gevent
           # Debian 12 has no package of Dramatiq.
           /usr/bin/python3 -m pip install --break-system-packages 'dramatiq==2.2.*'
+          /usr/bin/python3 -m pip install --break-system-packages --no-deps django-dramatiq
+          /usr/bin/python3 -m pip install --break-system-packages --target /opt/dramatiq-1 'dramatiq==1.17.*'
       - uses: mamba-org/setup-micromamba@v2
         with:
           micromamba-binary-path: /usr/local/bin/micromamba
           init-shell: none
       - run: .ci/run
+      - name: Compare with Dramatiq 1.17
+        run: PYTHONPATH=/opt/dramatiq-1 go -C test test ./differential -count=1 -run TestDramatiq
       - if: ${{ !cancelled() && (github.event_name == 'schedule' || startsWith(github.ref, 'refs/tags/v')) }}
         run: make -k check-release
 

@@ -2,11 +2,14 @@
 
 import logging
 import os
+import signal
+import sys
+import time
 
 from celery import Celery, signals
 from celery.exceptions import Reject
-from kombu import Queue
-from notes import HERE, PREFIX, SESSION, note, noted, wait_at
+from kombu import Exchange, Queue, binding
+from notes import HERE, PREFIX, SESSION, log_own_lines, note, noted, wait_at
 
 os.makedirs(f"{HERE}/results", exist_ok=True)
 app = Celery("celery_app", broker=os.environ["BROKER"], backend=f"file://{HERE}/results")
@@ -15,9 +18,29 @@ app.conf.update(
     control_exchange=PREFIX,
     broker_transport_options={"max_retries": 0},  # so that publishing fails quickly during an outage
     broker_connection_retry_on_startup=True,
+    worker_lost_wait=0.5,
 )
 if SESSION == "work":
     app.conf.task_queues = [Queue(PREFIX, queue_arguments={"x-dead-letter-exchange": "", "x-dead-letter-routing-key": f"{PREFIX}.rejected"})]
+
+QUEUES = {
+    "transient-exchange": Queue(f"{PREFIX}.t", Exchange(f"{PREFIX}.t", durable=False), "key"),
+    "alternate-exchange": Queue(f"{PREFIX}.a", Exchange(f"{PREFIX}.a", arguments={"alternate-exchange": f"{PREFIX}.other"}), "key"),
+    "headers-exchange": Queue(f"{PREFIX}.h", Exchange(f"{PREFIX}.h", "headers"), binding_arguments={"x-match": "all", "region": "north"}),
+    "several-bindings": Queue(f"{PREFIX}.b", bindings=[binding(Exchange(f"{PREFIX}.b", "topic"), key) for key in ("other.#", "key")]),
+    "no-declare": Queue(f"{PREFIX}.n", no_declare=True),
+}
+if SESSION == "topology":
+    app.conf.task_queues = [Queue(PREFIX, max_priority=5), *QUEUES.values()]
+
+    @signals.worker_shutting_down.connect
+    def shutting_down(how, **_):
+        note(f"signal worker_shutting_down {how}")
+
+    @signals.worker_shutdown.connect
+    def shut_down(**_):
+        time.sleep(8)  # longer than other worker programs get to exit
+        note("signal worker_shutdown")
 
 
 @signals.task_postrun.connect
@@ -47,6 +70,23 @@ def logs():
     for i in range(3000):
         logging.warning("chatter %d", i)
     logging.error("the last line")
+
+
+@app.task
+def logs_itself():
+    log_own_lines(sys.__stdout__)
+    print("a printed line")
+
+
+def dying(task):
+    """Kill the process in the first run."""
+    note(f"began {task.request.id}")
+    if len(noted(f"began {task.request.id}")) == 1:
+        os.kill(os.getpid(), signal.SIGKILL)
+
+
+dies_late = app.task(dying, name="dies_late", bind=True, acks_late=True)
+dies_early = app.task(dying, name="dies_early", bind=True)
 
 
 def publishing(task, how, gate):

@@ -1,15 +1,18 @@
 """The sessions of Celery. See ../doc.go."""
 
+import json
 import time
+from datetime import datetime, timedelta, timezone
 
-from celery_app import app, early, fails, late, logs, retries, say
-from harness import channel, length, main, session, take, wait, wait_for
-from notes import PREFIX, noted, open_gate
+import pika
+from celery_app import QUEUES, app, dies_early, dies_late, early, fails, late, logs, logs_itself, retries, say
+from harness import channel, length, main, session, take, wait, wait_for, wait_for_consumers
+from notes import HERE, PREFIX, noted, open_gate
 
 
-def start(w, *flags, **env):
+def start(w, *flags, ours=None, **env):
     arguments = ["celery", "-A", "celery_app", "worker", "--without-mingle", "--without-gossip", "--without-heartbeat", *flags]
-    w.start(["-m", *arguments], arguments, **env)
+    w.start(["-m", *arguments], ours or arguments, **env)
 
 
 def dead_letters():
@@ -20,6 +23,20 @@ def state(id):
     result = app.AsyncResult(id)
     wait(f"the result of {id}", result.ready)
     return result.state
+
+
+def outcome(id):
+    return {"state": state(id), "result": type(app.AsyncResult(id).result).__name__, "runs": len(noted(f"began {id}"))}
+
+
+def repeated_sigterm(w):
+    early.apply_async(("", "stopping"), task_id="long")
+    wait_for("began long")
+    for _ in range(3):
+        w.signal("SIGTERM")
+        time.sleep(0.5)  # so that the signals arrive separately
+    open_gate("stopping")
+    return {"status": w.exit_status(), "state": state("long")}
 
 
 @session
@@ -50,14 +67,63 @@ def work(w):
         say.delay("after the revoked task")
         wait_for("after the revoked task")
         seen.update(runs=len(noted("revoked task ran")), state=state("revoked"))
+    with w.scenario("own-log-handlers") as seen:
+        logs_itself.delay()
+        seen.update(w.own_lines())
+        seen["printed"] = wait("the printed line", lambda: w.output("stderr").count("a printed line"))
+    with w.scenario("expiry") as seen:
+        early.apply_async(("", "expired"), task_id="blocking")
+        wait_for("began blocking")
+        for id, seconds in ("expired", -1), ("expires-waiting", 0.5), ("expires-later", 3600):
+            expires = datetime.now(timezone.utc) + timedelta(seconds=seconds)  # as a header only, or the broker might drop the message
+            say.apply_async((f"began {id}",), task_id=id, headers={"expires": expires.isoformat()})
+        time.sleep(0.6)
+        open_gate("expired")
+        seen.update({id: outcome(id) for id in ("expired", "expires-waiting", "expires-later")})
+    with w.scenario("killed") as seen:
+        seen.update(outcome(dies_early.apply_async(task_id="killed").id))
+    with w.scenario("killed-acks-late") as seen:
+        seen.update(outcome(dies_late.apply_async(task_id="late-killed").id))
     with w.scenario("sigterm-during-shutdown") as seen:
-        early.apply_async(("", "stopping"), task_id="long")
-        wait_for("began long")
-        for _ in range(3):
-            w.signal("SIGTERM")
-            time.sleep(0.5)  # so that the signals arrive separately
-        open_gate("stopping")
-        seen.update(status=w.exit_status(), state=state("long"))
+        seen.update(repeated_sigterm(w))
+
+
+@session
+def replicas(w):
+    pool = {"queue": PREFIX, "codec": "celery", "app": "celery_app"}
+    with open(f"{HERE}/magne.yaml", "w") as f:
+        json.dump({"version": 1, "processes": 2, "shutdown": "1h", "broker": {"url": w.network.url}, "pools": {"celery": pool}}, f)
+    start(w, "-c", "1", ours=["run"])
+    with w.scenario("replicas-log-handlers") as seen:
+        logs_itself.delay()
+        seen.update(w.own_lines())
+    with w.scenario("replicas-sigterm") as seen:
+        seen.update(repeated_sigterm(w))
+
+
+@session
+def topology(w):
+    with channel() as c:
+        c.queue_declare(f"{PREFIX}.n", durable=True, arguments={"x-max-length": 100})
+    for priority in 1, 5, 0, 3:
+        say.apply_async((f"priority {priority}",), priority=priority)
+    start(w, "-c", "1")
+    with w.scenario("priorities") as seen:
+        wait_for("priority", times=4)
+        seen["order"] = noted("priority")
+    for name, queue in QUEUES.items():
+        with w.scenario(name) as seen, channel() as c:
+            wait_for_consumers(queue.name)
+            exchange, key = ("", queue.name) if queue.no_declare else (queue.name, "key")
+            headers = {"task": say.name, "id": name, "region": "north"}
+            properties = pika.BasicProperties(content_type="application/json", content_encoding="utf-8", headers=headers)
+            c.basic_publish(exchange, key, json.dumps([[f"began {name}"], {}, {}]), properties)  # only the worker has bound the queue
+            seen.update(outcome(name))
+            with app.connection_for_write() as connection:
+                queue(connection.default_channel).declare()  # as every sender does
+    with w.scenario("slow-shutdown-handler") as seen:
+        w.signal("SIGTERM")
+        seen.update(status=w.exit_status(), signals=noted("signal"))
 
 
 @session

@@ -1,11 +1,35 @@
 """The Dramatiq application of all sessions."""
 
 import os
+import signal
+import sys
+import threading
+import time
 
-import dramatiq
-from dramatiq import middleware
-from dramatiq.brokers.rabbitmq import RabbitmqBroker
-from notes import PREFIX, note, noted, wait_at
+from notes import HERE, PREFIX, SESSION, log_own_lines, note, noted, wait_at
+
+if SESSION == "work":
+    os.environ["dramatiq_dead_message_ttl"] = "2592000000"
+
+import dramatiq  # noqa: E402
+from dramatiq import middleware  # noqa: E402
+from dramatiq.brokers.rabbitmq import RabbitmqBroker  # noqa: E402
+
+RELEASE = 2 if os.path.exists(f"{HERE}/gate-release") else 1
+
+
+class OwnDeadLetters(RabbitmqBroker):
+    """Sends dead letters to an exchange with a queue of alerts. Only the first queue has its .XQ bound to it."""
+
+    def _build_queue_arguments(self, queue_name):
+        return {"x-dead-letter-exchange": f"{queue_name}.dead"}
+
+    def _declare_xq_queue(self, queue_name):
+        self.channel.exchange_declare(f"{queue_name}.dead", "fanout", durable=True)
+        self.channel.queue_declare(f"{queue_name}.XQ", durable=True, arguments={"x-queue-type": "quorum"})
+        self.channel.queue_declare(f"{queue_name}.alerts", durable=True)
+        for end in (".alerts", ".XQ") if queue_name == PREFIX else (".alerts",):
+            self.channel.queue_bind(queue_name + end, f"{queue_name}.dead")
 
 
 class Hooks(middleware.Middleware):
@@ -15,9 +39,24 @@ class Hooks(middleware.Middleware):
 
     after_nack = after_ack
 
+    def after_process_boot(self, broker):
+        if SESSION == "work":
+            actor(actor_name="booted", queue_name=f"{PREFIX}.boot")(lambda: note("booted"))
+
+    def after_worker_boot(self, broker, worker):
+        Hooks.worker = worker
+
+    def after_worker_shutdown(self, broker, worker):
+        if SESSION == "encoder":
+            time.sleep(8)  # longer than other worker programs get to exit
+            note("after_worker_shutdown")
+
 
 usual = middleware.AgeLimit, middleware.TimeLimit, middleware.ShutdownNotifications, middleware.Callbacks, middleware.Pipelines, middleware.Retries
-broker = RabbitmqBroker(url=os.environ["BROKER"], middleware=[each() for each in (*usual, Hooks)])
+kind = OwnDeadLetters if SESSION == "topology" else RabbitmqBroker
+broker = kind(url=os.environ["BROKER"], middleware=[each() for each in (*usual, Hooks)], max_priority=5 if SESSION == "work" else None)
+if SESSION == "encoder":
+    dramatiq.set_encoder(dramatiq.PickleEncoder())
 dramatiq.set_broker(broker)
 
 
@@ -28,6 +67,60 @@ def actor(**options):
 @actor()
 def say(text, *_):
     note(text)
+
+
+@actor(max_retries=2)
+def fails(name):
+    note(f"began {name}")
+    raise ValueError("no")
+
+
+if SESSION in ("topology", "scaling"):
+    fails_elsewhere = actor(actor_name="fails_elsewhere", queue_name=f"{PREFIX}.second", max_retries=0)(fails.fn)
+    sleeps = actor(actor_name="sleeps", queue_name=f"{PREFIX}.second")(lambda: time.sleep(0.3) or note("slept"))
+
+
+@actor(max_age=1)
+def expires():
+    note("began expires")
+
+
+@actor()
+def logs_itself():
+    log_own_lines(sys.stdout)
+
+
+@actor()
+def release():
+    note(f"release {RELEASE}")
+
+
+@actor()
+def pauses():
+    def pause():
+        Hooks.worker.pause()
+        note("paused")
+        wait_at("resume")
+        Hooks.worker.resume()
+
+    threading.Thread(target=pause).start()
+
+
+@actor(notify_shutdown=True, max_retries=0)
+def polite(gate):
+    try:
+        note("began polite")
+        wait_at(gate)
+        note("polite finished")
+    except middleware.Shutdown:
+        note("polite interrupted")
+
+
+@actor()
+def dies():
+    note("began dies")
+    if len(noted("began dies")) == 1:
+        os.kill(os.getpid(), signal.SIGKILL)
 
 
 @actor()

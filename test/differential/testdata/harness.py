@@ -13,7 +13,7 @@ import time
 import urllib.parse
 
 import pika
-from notes import HERE, SESSION, noted
+from notes import HERE, PADDING, SESSION, noted
 
 BROKER = os.environ["BROKER"]
 PROGRAM = os.environ["PROGRAM"]  # magne-actors, or "" for the framework's own worker
@@ -53,13 +53,21 @@ def channel():
         yield connection.channel()
 
 
-def length(queue):
-    """Return the number of ready messages in a queue, or None if it does not exist."""
+def _counts(queue):
     with channel() as c:
         try:
-            return c.queue_declare(queue, passive=True).method.message_count
+            return c.queue_declare(queue, passive=True).method
         except pika.exceptions.ChannelClosedByBroker:
             return None
+
+
+def length(queue):
+    """Return the number of ready messages in a queue, or None if it does not exist."""
+    return getattr(_counts(queue), "message_count", None)
+
+
+def wait_for_consumers(queue, least=1):
+    wait(f"{least} consumers of {queue}", lambda: getattr(_counts(queue), "consumer_count", 0) >= least)
 
 
 def take(queue, least=0):
@@ -144,6 +152,11 @@ class Worker:
 
     def log(self):
         return self.output("stdout") + self.output("stderr")
+
+    def own_lines(self):
+        """Return what the worker has made of the lines of notes.log_own_lines, by stream."""
+        wait("the application's log lines", lambda: self.log().count("own-line") >= 3)
+        return {stream: [line.replace(PADDING, "...") for line in self.output(stream).splitlines() if "own-line" in line] for stream in ("stdout", "stderr")}
 
     def signal(self, name):
         self.process.send_signal(getattr(signal, name))
