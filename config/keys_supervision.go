@@ -128,7 +128,7 @@ func controlKeys() []key {
 				"https:// declares that the proxy terminates TLS, so control.tls is not required. It requires a token.",
 		},
 		{path: "control.web.hosts", kind: list, shown: "[queues.example.com]", doc: "Host names under which browsers reach the web UI through a proxy. They require a token."},
-		{path: "control.web.bodies", kind: boolean, def: "true", doc: "Whether the web UI can show and export message bodies."},
+		{path: "control.web.bodies", kind: boolean, def: "true", doc: "Whether the web UI shows and exports the data of jobs: message bodies, arguments, results, tracebacks and the values of steps."},
 		{path: "control.tls", kind: section, doc: "TLS for control.listen. Without it, the token crosses the network unencrypted."},
 		pathKey(key{
 			path: "control.tls.cert_file",

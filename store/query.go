@@ -179,51 +179,68 @@ func (f *Filter) check() error {
 	return nil
 }
 
+// conditions is a WHERE clause with the arguments of its placeholders.
+type conditions struct {
+	where string
+	args  []any
+}
+
+func (c *conditions) add(applies bool, condition string, value any) {
+	if applies {
+		c.args = append(c.args, value)
+		c.where += " AND " + strings.ReplaceAll(condition, "?", "$"+strconv.Itoa(len(c.args)))
+	}
+}
+
+// conditions returns the conditions for all fields but State and After. Without IDPrefix, they begin
+// with the condition for an index, in which the caller replaces {state}.
+func (f *Filter) conditions() conditions {
+	c, task, queue := conditions{where: "state = '{state}'"}, f.Task, f.Queue
+	switch {
+	case f.IDPrefix != "":
+		c.where = "true"
+	case task != "":
+		c, task = conditions{"state || ':' || task = '{state}:' || $1", []any{task}}, ""
+	case queue != "":
+		c, queue = conditions{"state || ':' || queue = '{state}:' || $1", []any{queue}}, ""
+	}
+	c.add(task != "", "task = ?", task)
+	c.add(queue != "", "queue = ?", queue)
+	c.add(!f.Since.IsZero(), "updated >= ?", f.Since.UnixMilli())
+	c.add(f.IDPrefix != "", "id >= ?", f.IDPrefix)
+	c.add(f.IDPrefix != "", "id < ?", f.IDPrefix+"\U0010FFFF")
+	if f.Grep != "" {
+		c.where += " AND (false"
+		for _, pattern := range grepPatterns(f.Grep) {
+			c.args = append(c.args, pattern)
+			for _, column := range []string{"args", "result", "error"} {
+				c.where += fmt.Sprintf(" OR lower(%s) LIKE lower($%d) ESCAPE '!'", column, len(c.args))
+			}
+		}
+		c.where += ")"
+	}
+	return c
+}
+
 // statement returns the query for one page. It reads one more record, to find out if there is a next
 // page.
 func (f *Filter) statement() (st statement, err error) {
-	where := "true"
-	add := func(applies bool, condition string, value any) {
-		if applies {
-			st.args = append(st.args, value)
-			where += " AND " + strings.ReplaceAll(condition, "?", "$"+strconv.Itoa(len(st.args)))
-		}
-	}
-	indexed, task, queue := "state = '{state}'", f.Task, f.Queue
-	if f.IDPrefix == "" && task != "" {
-		indexed, st.args, task = "state || ':' || task = '{state}:' || $1", []any{task}, ""
-	} else if f.IDPrefix == "" && queue != "" {
-		indexed, st.args, queue = "state || ':' || queue = '{state}:' || $1", []any{queue}, ""
-	}
-	add(task != "", "task = ?", task)
-	add(queue != "", "queue = ?", queue)
-	add(!f.Since.IsZero(), "updated >= ?", f.Since.UnixMilli())
-	add(f.IDPrefix != "", "id >= ?", f.IDPrefix)
-	add(f.IDPrefix != "", "id < ?", f.IDPrefix+"\U0010FFFF")
-	if f.Grep != "" {
-		where += " AND (false"
-		for _, pattern := range grepPatterns(f.Grep) {
-			st.args = append(st.args, pattern)
-			for _, column := range []string{"args", "result", "error"} {
-				where += fmt.Sprintf(" OR lower(%s) LIKE lower($%d) ESCAPE '!'", column, len(st.args)) //nolint:modernize // only a few short terms
-			}
-		}
-		where += ")"
-	}
+	c := f.conditions()
 	text, id, _ := strings.Cut(f.After, ":")
 	updated, err := strconv.ParseInt(text, 10, 64)
 	switch {
 	case f.After != "" && err != nil:
 		return st, fmt.Errorf("%w: %.40q is not the position of a page", ErrInvalid, f.After)
 	case f.IDPrefix != "":
-		add(f.After != "", "id > ?", id)
-		add(f.State != "", "CAST(state AS TEXT) = ?", string(f.State)) // CAST keeps SQLite on the primary key, and PostgreSQL ignores it
-		st.sql = fmt.Sprintf("SELECT %s, NULL FROM magne_job WHERE %s ORDER BY id LIMIT %d", columns, where, f.Limit+1)
+		c.add(f.After != "", "id > ?", id)
+		c.add(f.State != "", "CAST(state AS TEXT) = ?", string(f.State)) // CAST keeps SQLite on the primary key, and PostgreSQL ignores it
+		st.sql = fmt.Sprintf("SELECT %s, NULL FROM magne_job WHERE %s ORDER BY id LIMIT %d", columns, c.where, f.Limit+1)
 	default:
-		add(f.After != "", "updated <= ?", updated)
-		add(f.After != "", fmt.Sprintf("(updated < %d OR id < ?)", updated), id)
-		st.sql = f.byState(indexed + " AND " + where)
+		c.add(f.After != "", "updated <= ?", updated)
+		c.add(f.After != "", fmt.Sprintf("(updated < %d OR id < ?)", updated), id)
+		st.sql = f.byState(c.where)
 	}
+	st.args = c.args
 	return st, f.check()
 }
 

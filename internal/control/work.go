@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
@@ -71,6 +72,13 @@ func (p *PoolWork) Waiting() int64 {
 		return p.Queued
 	}
 	return p.Queued + int64(*p.Messages)
+}
+
+// Listed reports whether a list of pools for people includes this one. The built-in pool that answers
+// requests about jobs is left out, unless it has a problem.
+func (p *PoolWork) Listed(warnings []supervisor.Warning) bool {
+	return p.Pool != store.Queue || p.Condition.Rank() < Busy.Rank() ||
+		slices.ContainsFunc(warnings, func(w supervisor.Warning) bool { return w.Name == p.Pool })
 }
 
 // Says returns the condition followed by its explanation: "Stuck. Nothing has finished for 14

@@ -18,16 +18,16 @@ import (
 	"github.com/magne-actors/magne-actors/internal/server/web"
 )
 
-// webID is the node that serves the page where that has an address of its own.
+// webID is the node that serves the web UI if that has its own address.
 const webID = "control:web"
 
 // lengthsFresh is how long the web UI reuses its counts of dead letters and delayed jobs. There are
 // about a hundred delay queues to ask about.
 const lengthsFresh = 15 * time.Second
 
-// serveControl has serve add what answers commands and browsers.
+// serveControl passes the servers of the control API and the web UI to serve.
 func (in *instance) serveControl(socket string, tcp control.TCP, serve func(id string, run func(context.Context) error)) {
-	made := sync.OnceValue(in.newPage) // who never opens it pays nothing
+	made := sync.OnceValue(in.newPage) // created on the first request, so that it costs nothing if nobody opens it
 	in.source.Page = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { made().ServeHTTP(w, r) })
 	gate, tokens := gateOf(in.config), newTokenSource(in.config, in.log)
 	tcp.Tokens, gate.Tokens = tokens.current, tokens.current
@@ -47,7 +47,7 @@ func (in *instance) serveControl(socket string, tcp control.TCP, serve func(id s
 	}
 }
 
-// gateOf says who may see the page over TCP; it has no address if nobody may.
+// gateOf returns the web UI's authentication for TCP. Its address is empty if the web UI is not served there.
 func gateOf(f *config.File) *web.Gate {
 	c := &f.Control
 	if isReplica() || c.WebAddress() == "" {
@@ -60,21 +60,19 @@ func gateOf(f *config.File) *web.Gate {
 	return g
 }
 
-// fleetTrees asks as `status --all` does, on a connection of its own.
-func fleetTrees(dialer amqp.Dialer) func(context.Context) (*fleet.Replies, error) {
-	return func(ctx context.Context) (*fleet.Replies, error) {
-		c, err := fleet.Dial(ctx, dialer)
-		if err != nil {
-			return nil, err
-		}
-		defer c.Close(ctx)
-		return c.All(ctx, fleet.Command{Op: fleet.OpTree})
+// askFleet calls ask with a client on a connection of its own, as the commands do.
+func askFleet[R any](ctx context.Context, dialer amqp.Dialer, ask func(*fleet.Client) (R, error)) (result R, err error) {
+	c, err := fleet.Dial(ctx, dialer)
+	if err != nil {
+		return result, err
 	}
+	defer c.Close(ctx)
+	return ask(c)
 }
 
 func (in *instance) newPage() http.Handler {
 	f := in.config
-	dialer, _ := in.options.Dialer.(amqp.Dialer) // a configuration makes no other
+	dialer, _ := in.options.Dialer.(amqp.Dialer) // a configuration always creates this type
 	dialer.ConnectionName = "magne-actors page"
 	o := web.Options{
 		Source: in.source, Messages: messages.Service{Dialer: dialer}, Logger: in.log,
@@ -82,10 +80,18 @@ func (in *instance) newPage() http.Handler {
 		Lengths: health.ProberOptions{Dial: askerOf(f, dialer), Fresh: lengthsFresh, MaxRest: lengthsFresh, Wait: glance},
 	}
 	host, _ := os.Hostname() // the header then has no name
-	o.Instance, o.Trees = cmp.Or(f.Fleet.Name, host), fleetTrees(dialer)
+	o.Instance = cmp.Or(f.Fleet.Name, host)
+	o.Trees = func(ctx context.Context) (*fleet.Replies, error) {
+		return askFleet(ctx, dialer, func(c *fleet.Client) (*fleet.Replies, error) { return c.All(ctx, fleet.Command{Op: fleet.OpTree}) })
+	}
+	o.Leader = func(ctx context.Context, cmd fleet.Command) (fleet.Answer, error) {
+		return askFleet(ctx, dialer, func(c *fleet.Client) (fleet.Answer, error) { return c.Leader(ctx, cmd) })
+	}
+	if jobs := in.options.Store; jobs != nil {
+		o.CountJobs = jobs.Count
+	}
 	p := web.New(o)
-	// Goroutines: counts messages while somebody looks; ends with the servers, one of which has
-	// called this.
+	// Goroutines: counts messages while a view is open; ends with the control API's servers.
 	in.api.all.Go(func() { _ = p.Run(in.api.life) })
 	return p
 }

@@ -21,7 +21,7 @@ const (
 	pageToken = "a-token-that-may-only-look"
 )
 
-// visit is somebody at the page of an instance.
+// visit is a browser that shows an instance's web UI.
 type visit struct {
 	*browser.Browser
 	t      *testing.T
@@ -29,8 +29,8 @@ type visit struct {
 	queues *instance.Queues
 }
 
-// TestPage goes through each view and each action. One browser does for all: to start it costs
-// more than any of the steps.
+// TestPage goes through each view and each action. They share one browser, because starting it
+// takes longer than any of the steps.
 func TestPage(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
@@ -40,16 +40,14 @@ func TestPage(t *testing.T) {
 		Env: []string{"TZ=UTC", "MAGNE_CONTROL_STUCK_AFTER=200ms", "MAGNE_CONTROL_WEB_LISTEN=" + web, "MAGNE_CONTROL_READ_TOKEN=" + pageToken},
 	}
 	a := instance.Start(t, setup)
-	ui := instance.Spawn(t, a.Dir, nil, nil, "ui", "--print")
 	v := visit{browser.Start(t), t, a, instance.Dial(t, "amqp://guest:guest@"+a.Listen+"/")}
-	testenv.Eventually(t, "ui says the address", func() (bool, any) { return strings.HasSuffix(ui.Stdout.String(), "\n"), ui.Stderr })
-	v.Open(strings.TrimSpace(ui.Stdout.String()))
+	ui := v.openUI()
 	v.Sees("The pool mail is healthy", "Idle. Nothing to do.")
 
 	v.hangingPool()
 	v.deadLetters()
-	v.delayedTasks()
-	v.orders()
+	v.delayedJobs()
+	v.commands()
 
 	a.Stop()
 	v.glance()
@@ -84,7 +82,7 @@ func (v visit) search() {
 	v.Sees("Id "+id, "no such order")
 }
 
-// glance is a return to the tab, which refreshes it at once.
+// glance simulates a return to the tab, which refreshes it immediately.
 func (v visit) glance() { v.Eval(`document.dispatchEvent(new Event("visibilitychange"))`) }
 
 func (v visit) wants(expression, want string) {
@@ -94,7 +92,7 @@ func (v visit) wants(expression, want string) {
 	}
 }
 
-// does clicks a button and the answer to its question, and waits for what comes of it.
+// does clicks a button, confirms with answer, and waits for the texts of the outcome.
 func (v visit) does(button, answer string, outcome ...string) {
 	v.t.Helper()
 	v.Click(button)
@@ -155,7 +153,7 @@ func (v visit) deadLetters() {
 	v.queues.Take("mail", 5)
 	v.wants(`document.querySelectorAll("main img, main script").length`, "0")
 
-	// By keyboard; and a letter that comes while the question is open is not deleted.
+	// The keyboard works. A dead letter that arrives while the confirmation is open is not deleted.
 	v.Click("Delete all 2")
 	v.Press(browser.Enter + browser.Escape)
 	v.wants("document.activeElement.innerText", "Delete all 2")
@@ -168,7 +166,7 @@ func (v visit) deadLetters() {
 	v.app.Look(0, "dlq", "show", "mail", "odd-3")
 }
 
-func (v visit) delayedTasks() {
+func (v visit) delayedJobs() {
 	day := time.Now().UTC().AddDate(0, 0, 3).Format(time.DateOnly)
 	v.app.PublishTo("mail", 3, "echo", "soon", "--at", day+"T08:00Z")
 	v.app.PublishTo("mail", 1, "echo", "later", "--at", day+"T09:00Z")
@@ -185,7 +183,7 @@ func (v visit) delayedTasks() {
 	v.app.Settled("mail", 14)
 }
 
-func (v visit) orders() {
+func (v visit) commands() {
 	v.app.Look(0, "pause", "mail")
 	v.Click("Pools")
 	v.Sees("One pool is paused: mail", "Last error: ")
@@ -197,7 +195,7 @@ func (v visit) orders() {
 	v.does("Restart workers", "Restart them", "The workers are restarted.", "ended.")
 }
 
-// onAPhone is somebody who may only look, at the instance's own address.
+// onAPhone signs in with the read-only token, on a narrow screen.
 func (v visit) onAPhone(address string) {
 	v.Screen(360, 700, "dark")
 	v.Open("http://" + address + "/ui/dead")

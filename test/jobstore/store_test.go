@@ -187,6 +187,13 @@ func testListAndSweep(t *testing.T, db *sql.DB) {
 		{Grep: "tAX 2%"}: "j2", {Grep: "T_x"}: "", {Since: time.Now().Add(time.Hour)}: "", {Queue: "' OR true --"}: "",
 	} {
 		want(t, fmt.Sprintf("%+v", f), list(f), ids)
+		counts, counted := must(s.Count(ctx, f))(t), 0
+		for state, n := range counts {
+			if f.State == "" || f.State == state {
+				counted += n
+			}
+		}
+		want(t, fmt.Sprintf("the count of %+v", f), counted, len(ids)/2)
 	}
 	for _, f := range []store.Filter{{State: "gone"}, {Limit: -1}, {Task: "\x00"}, {After: "x"}} {
 		if _, err := s.List(ctx, f); !errors.Is(err, store.ErrInvalid) {

@@ -61,7 +61,9 @@ func Status(s *control.Status, now time.Time, o Options) string {
 	fmt.Fprintf(&b, "%s, %s\n", count(int64(s.Nodes), "node", "nodes"), count(s.Restarts, "restart", "restarts"))
 	fmt.Fprintf(&b, "%s running, %d deliveries in flight, %d settled%s\n", count(s.Running, "job", "jobs"), s.InFlight, s.Settled, deadLetters(s.Dead))
 	for i := range s.Pools {
-		fmt.Fprintln(&b, poolSummary(&s.Pools[i]))
+		if p := &s.Pools[i]; p.Listed(s.Warnings) {
+			fmt.Fprintln(&b, poolSummary(p))
+		}
 	}
 	for _, p := range s.Suspended {
 		pool := strings.TrimPrefix(p.ID, "router:")

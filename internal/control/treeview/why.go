@@ -21,7 +21,7 @@ func Why(root *supervisor.Node, id string, now time.Time, judged ...control.Pool
 			w.pool(Find(root, "router:"+strings.TrimPrefix(id, "pool:")), judged)
 		}
 		for i := range judged {
-			if n == root {
+			if n == root && judged[i].Listed(supervisor.Warnings(root)) {
 				w.addf("%s", poolSummary(&judged[i]))
 			}
 		}

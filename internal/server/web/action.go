@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	maxForm      = 64 << 10
-	orderTimeout = time.Minute
+	maxForm        = 64 << 10
+	commandTimeout = time.Minute
 	// actionTimeout covers a change and the scan after it, each of which may take
 	// messages.MaxTimeout.
 	actionTimeout = 31 * time.Minute
@@ -95,8 +95,8 @@ func outcome(did string, n, meant int, all string, err error) (string, error) {
 	return did + " " + all + ".", nil
 }
 
-// order sends an operator command to the instance, once for each target in the form.
-func (p *Page) order(_ http.ResponseWriter, r *http.Request) (string, error) {
+// command sends an operator command to the instance, once for each target in the form.
+func (p *Page) command(_ http.ResponseWriter, r *http.Request) (string, error) {
 	o := control.Command{Verb: r.PostFormValue("verb")}
 	o.Workers, _ = strconv.Atoi(r.PostFormValue("workers"))
 	done, offered := map[string]string{
@@ -112,7 +112,7 @@ func (p *Page) order(_ http.ResponseWriter, r *http.Request) (string, error) {
 	case o.Verb == "scale" && o.Workers < 1:
 		return "", errors.New("a pool needs at least one worker; to stop it, pause it")
 	}
-	ctx, cancel := context.WithTimeout(detached(r), orderTimeout)
+	ctx, cancel := context.WithTimeout(detached(r), commandTimeout)
 	defer cancel()
 	for _, o.On = range r.PostForm["on"] {
 		switch _, err := p.o.Source.Operator.Do(ctx, o); {

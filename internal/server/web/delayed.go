@@ -75,7 +75,7 @@ type delayedRow struct {
 	Field   string // the initial value of the reschedule form's time input
 }
 
-func (p *Page) delayedTasks(f *frame, r *http.Request) any {
+func (p *Page) delayedJobs(f *frame, r *http.Request) any {
 	f.Title = "Delayed"
 	read := cmp.Or(p.delayed.Load(), &delayedSnapshot{})
 	from, to, pages := pageOf(r, "from", len(read.batches), batchesPerPage)

@@ -1,7 +1,7 @@
 // Package web is the web UI of an instance. It shows the pools with their warnings, the jobs, the
-// dead letters, the delayed tasks and the fleet.
+// dead letters, the delayed jobs, the schedules and the fleet.
 //
-//	p := web.New(web.Options{Source: source, Messages: service, Lengths: lengths, Trees: trees})
+//	p := web.New(web.Options{Source: source, Messages: service, Lengths: lengths, Trees: trees, Leader: leader})
 //	go p.Run(ctx)
 //	err := (&web.Gate{Address: address, Token: token}).Serve(ctx, p, log)
 //
@@ -13,7 +13,7 @@
 // Each view is a Go file that gathers the data, and a file of the same name in templates. The
 // server renders all HTML, and html/template escapes all text. static/page.js is the same for all
 // views: it fetches the open address again and patches what differs, opens confirmations, and
-// posts forms. There is no build step. scripts/screenshot.sh shows each view with made-up data.
+// posts forms. There is no build step. scripts/screenshot.sh takes a picture of each view.
 //
 // Each figure is labelled as this instance's or as that of all instances. Do not show a sum of
 // both kinds, such as control.PoolWork.Waiting.

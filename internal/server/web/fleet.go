@@ -17,10 +17,7 @@ import (
 // mostFindings is how many warnings, and how many unhealthy nodes, are shown of each instance.
 const mostFindings = 5
 
-const schedulesPerPage = 50
-
-// fleetView is the data of the Fleet view: the instances, and the schedules and throttles that they
-// share.
+// fleetView is the data of the Fleet view: the instances, and the throttles that they share.
 type fleetView struct {
 	*fleet.Status
 	Tone, Headline string
@@ -28,9 +25,6 @@ type fleetView struct {
 	Members        []member
 	Checked        time.Time // when the members last reported their health; zero if they have not
 	Throttles      []*throttle
-
-	Listed []fleet.ScheduleStatus // one page of the schedules
-	Pager  pager
 }
 
 // member is an instance with its health.
@@ -64,8 +58,6 @@ func (p *Page) fleet(f *frame, r *http.Request) any {
 	for _, in := range v.Instances {
 		v.Members = append(v.Members, memberOf(in, in.ID == v.Self, report, f.Now))
 	}
-	from, to, pages := pageOf(r, "from", len(v.Schedules), schedulesPerPage)
-	v.Listed, v.Pager = v.Schedules[from:to], pages
 	v.Tone, v.Headline = v.headline(len(f.Warnings))
 	for i := range f.Pools {
 		if w := &f.Pools[i]; w.Throttle != nil {
@@ -130,7 +122,7 @@ func (v *fleetView) headline(ownWarnings int) (class, head string) {
 		return "warn", fmt.Sprintf("%d of %d instances %s attention", unhealthy, all, verb(unhealthy, "needs", "need"))
 	case unhealthy > 0 || ownWarnings > 0:
 		return "warn", "This instance needs attention"
-	case slices.ContainsFunc(v.Schedules, func(s fleet.ScheduleStatus) bool { return s.State == fleet.ScheduleFailing }):
+	case v.FailingSchedule() != nil:
 		return "warn", "A schedule cannot send its job"
 	case tones["good"] < all:
 		return "idle", "The fleet has " + health.Count(all, "instance")
@@ -138,6 +130,14 @@ func (v *fleetView) headline(ownWarnings int) (class, head string) {
 		return "good", "Both instances are healthy"
 	}
 	return "good", verb(all, "The only instance is", fmt.Sprintf("All %d instances are", all)) + " healthy"
+}
+
+// FailingSchedule returns the first schedule that cannot send its job, or nil.
+func (v *fleetView) FailingSchedule() *fleet.ScheduleStatus {
+	if i := slices.IndexFunc(v.Schedules, func(s fleet.ScheduleStatus) bool { return s.State == fleet.ScheduleFailing }); i >= 0 {
+		return &v.Schedules[i]
+	}
+	return nil
 }
 
 func (v *fleetView) add(pool string, of *supervisor.Throttle) *throttle {

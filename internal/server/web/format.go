@@ -20,11 +20,12 @@ func parse(now func() time.Time, pattern string) *template.Template {
 	return template.Must(template.New("").Funcs(template.FuncMap{
 		"number": health.Number, "count": health.Count, "span": health.Span, "bytes": display.BytesText, "shell": display.ShellWord,
 		"capital": capital, "marked": marked, "sentence": sentence, "clip": clip, "static": staticURL,
-		"clock":  func(t time.Time) string { return health.Clock(t, now()) },
-		"hhmm":   func(t time.Time) string { return t.In(now().Location()).Format("15:04") },
-		"since":  func(t time.Time) string { return brief(now().Sub(t)) },
-		"until":  func(t time.Time) string { return brief(t.Sub(now())) },
-		"period": func(from, to time.Time) string { return period(from, to, now()) },
+		"seconds": func(t time.Time) string { return withSeconds(t, now()) },
+		"clock":   func(t time.Time) string { return health.Clock(t, now()) },
+		"hhmm":    func(t time.Time) string { return t.In(now().Location()).Format("15:04") },
+		"since":   func(t time.Time) string { return brief(now().Sub(t)) },
+		"until":   func(t time.Time) string { return brief(t.Sub(now())) },
+		"period":  func(from, to time.Time) string { return period(from, to, now()) },
 	}).ParseFS(files, "templates/frame.html", "templates/"+pattern+".html"))
 }
 
@@ -55,6 +56,11 @@ func brief(d time.Duration) string {
 		return fmt.Sprintf("%d h", d/time.Hour)
 	}
 	return health.Span(d)
+}
+
+// withSeconds formats a time of day with its seconds, after its day unless that is today.
+func withSeconds(t, now time.Time) string {
+	return strings.TrimPrefix(day(t, now)+", ", "today, ") + t.In(now.Location()).Format(time.TimeOnly)
 }
 
 // day returns "today", "tomorrow", "yesterday" or a date.

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 
 	"github.com/magne-actors/magne-actors/internal/control"
@@ -19,9 +20,11 @@ type jobView struct {
 	Invalid   string // why no job can have this id
 	Failure   string // why the record could not be read
 
-	Running []control.Task // on this instance
-	Search  *jobSearch     // the latest search of the queues; its At is zero if there was none
-	Due     bool           // the browser should request a search
+	Running   []control.Task // on this instance
+	Search    *jobSearch     // the latest search of the queues; its At is zero if there was none
+	SearchDue bool           // the browser should request a search
+	Letter    *deadMatch     // the job's dead letter, if the search has found it
+	Pool      *poolRow       // the pool that a replay would send to, or nil
 }
 
 func (p *Page) job(f *frame, r *http.Request) any {
@@ -49,9 +52,34 @@ func (p *Page) job(f *frame, r *http.Request) any {
 			v.Running = append(v.Running, t)
 		}
 	}
-	v.Search = p.searches.latest(v.MessageID(), f.Now)
-	v.Due = !v.Recorded() && len(v.Running) == 0 && v.Search.due(r, f.Now)
+	v.Search = p.searches.latest(v.MessageID(), v.Version(), f.Now)
+	v.SearchDue = (v.MayBeDead() || !v.Recorded() && len(v.Running) == 0) && v.Search.due(r, f.Now)
+	if v.Letter = v.deadLetter(); v.Letter != nil {
+		if w := f.pool(v.Letter.In.Pool); w != nil {
+			v.Pool = new(rowOf(f, w))
+		}
+	}
 	return v
+}
+
+// Version identifies the state of the record. A search that was made for another version is outdated:
+// the job may have been replayed and have failed again.
+func (v *jobView) Version() string {
+	if !v.Recorded() {
+		return ""
+	}
+	return fmt.Sprint(v.State, "-", v.Updated.UnixMilli())
+}
+
+// deadLetter returns the last dead letter that fits the record. Ids need not be unique, so the search
+// may also have found those of other jobs.
+func (v *jobView) deadLetter() *deadMatch {
+	for _, m := range slices.Backward(v.Search.Dead) {
+		if !v.Recorded() || v.MayBeDead() && m.Queue == v.Queue && (v.Error == nil || m.Reason == v.Error.Reason) {
+			return &m
+		}
+	}
+	return nil
 }
 
 // Recorded reports whether the job has a record.
@@ -73,11 +101,29 @@ func (v *jobView) Cancellable() bool {
 	return v.HasStore && v.Failure == "" && len(v.Running)+len(v.Search.Dead) == 0
 }
 
-// Arguments returns the job's arguments for display.
-func (v *jobView) Arguments() string { return indented(v.Args) }
+// Stoppable reports whether the store or this instance can cancel the job.
+func (v *jobView) Stoppable() bool { return v.Cancellable() || !v.Recorded() && len(v.Running) > 0 }
 
-// ResultText returns the job's result for display.
-func (v *jobView) ResultText() string { return indented(clip(keptBody, string(v.Result))) }
+// replayJob replays one dead letter, and searches again so that the job's view no longer shows it.
+func (p *Page) replayJob(w http.ResponseWriter, r *http.Request) (string, error) {
+	which, err := p.selectionOf(r)
+	if err != nil {
+		return "", err
+	}
+	which.ID, which.Max = r.PostFormValue("job"), 1
+	if err := store.CheckID(which.ID); err != nil {
+		return "", err
+	}
+	n, err := p.o.Messages.Replay(detached(r), which)
+	_, _ = p.searchQueues(w, r) // if it fails, the view shows the time of the earlier search
+	switch {
+	case n > 0:
+		return "The job is back in its queue.", nil
+	case err != nil:
+		return "", err
+	}
+	return "", errors.New("its dead letter is no longer there: somebody has replayed or deleted it, or is reading it")
+}
 
 func (p *Page) cancelJob(_ http.ResponseWriter, r *http.Request) (string, error) {
 	if p.o.Source.Jobs == nil {

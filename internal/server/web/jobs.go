@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/magne-actors/magne-actors/internal/server/health"
 	"github.com/magne-actors/magne-actors/internal/units"
 	"github.com/magne-actors/magne-actors/store"
 )
@@ -17,6 +18,8 @@ const (
 	// storeTimeout is shorter than the time for which page.js waits for a refresh, so that a slow
 	// database is not shown as an unreachable instance.
 	storeTimeout = 5 * time.Second
+	// countTimeout is how long the Jobs view waits for its counts, before it shows the list without them.
+	countTimeout = 2 * time.Second
 	// refreshPerQueryTime limits an open Jobs view to about 2% of one database connection's time.
 	refreshPerQueryTime = 50
 )
@@ -26,65 +29,37 @@ type jobsView struct {
 	HasStore bool
 	Query    url.Values // the filters as the user entered them
 	Filtered bool
-	States   []store.State
+	States   []stateLink
 	Rows     []jobRecord
 	Failure  string
 	// Links to other pages, or "".
 	First, Next string
 }
 
-// jobRecord is a record without the parts that the visitor may not see.
-type jobRecord struct{ store.Record }
-
-func visibleRecord(f *frame, r store.Record) jobRecord {
-	if !f.Bodies {
-		r.Args, r.Result = "", nil
-		if r.Error != nil {
-			r.Error = &store.Failure{Reason: r.Error.Reason}
-		}
-	}
-	return jobRecord{r}
-}
-
-// Tone returns the CSS class for the job's state.
-func (r jobRecord) Tone() string {
-	switch r.State {
-	case store.Failed:
-		return "bad"
-	case store.Waiting, store.Expired:
-		return "warn"
-	case store.Running, store.Done:
-		return "good"
-	default:
-		return "idle"
-	}
-}
-
-// Word returns the job's state for display.
-func (r jobRecord) Word() string {
-	if r.CancelRequested && !r.State.Final() {
-		return "Cancelling"
-	}
-	return capital(string(r.State))
+// stateLink is a link that filters the list by a state, or shows all states.
+type stateLink struct {
+	Name, Tone, Link string
+	Count            string // empty if it is not known
+	Current          bool
 }
 
 func (p *Page) jobs(f *frame, r *http.Request) any {
 	f.Title = "Jobs"
 	q := r.URL.Query()
-	v := &jobsView{HasStore: p.o.Source.Jobs != nil, Query: q, States: store.States()}
+	v := &jobsView{HasStore: p.o.Source.Jobs != nil, Query: q}
 	if !v.HasStore {
 		return v
 	}
 	filter, err := filterOf(q, f)
 	v.Filtered = err != nil || filter != store.Filter{After: filter.After}
 	var page store.Page
+	var counts map[store.State]int
 	if err == nil {
-		ctx, cancel := context.WithTimeout(r.Context(), storeTimeout)
-		defer cancel()
 		begin := time.Now()
-		page, err = p.o.Source.Jobs.List(ctx, filter)
+		page, counts, err = p.readJobs(r.Context(), filter)
 		f.extraRest = refreshPerQueryTime * time.Since(begin)
 	}
+	v.States = stateLinks(r.URL.Query(), counts)
 	if err != nil {
 		v.Failure = sentence(strings.TrimPrefix(err.Error(), "store: "))
 	}
@@ -99,6 +74,50 @@ func (p *Page) jobs(f *frame, r *http.Request) any {
 		v.Next = "jobs?" + link.Encode()
 	}
 	return v
+}
+
+// readJobs returns one page of records, and the counts by state. The counts are nil if they take too
+// long, as they may with a text search in a large store.
+func (p *Page) readJobs(ctx context.Context, filter store.Filter) (store.Page, map[store.State]int, error) {
+	listing, cancel := context.WithTimeout(ctx, storeTimeout)
+	defer cancel()
+	page, err := p.o.Source.Jobs.List(listing, filter)
+	if err != nil {
+		return page, nil, err
+	}
+	counting, cancel := context.WithTimeout(ctx, countTimeout)
+	defer cancel()
+	counts, _ := p.o.CountJobs(counting, filter) // the list is useful without them
+	return page, counts, nil
+}
+
+// stateLinks returns the links for all states and for each state. They keep the other filters of q.
+func stateLinks(q url.Values, counts map[store.State]int) []stateLink {
+	current := store.State(q.Get("state"))
+	q.Del("after")
+	q.Del("state")
+	all := []stateLink{{Name: "All", Link: strings.TrimSuffix("jobs?"+q.Encode(), "?"), Current: current == ""}}
+	total, capped := 0, false
+	for _, state := range store.States() {
+		q.Set("state", string(state))
+		n, link := counts[state], stateLink{Name: capital(string(state)), Tone: "idle", Link: "jobs?" + q.Encode(), Current: state == current}
+		if total, capped = total+n, capped || n >= store.MaxCount; n > 0 {
+			link.Tone = stateTone(state)
+		}
+		if counts != nil {
+			link.Count = countText(n, n >= store.MaxCount)
+			all[0].Count = countText(total, capped)
+		}
+		all = append(all, link)
+	}
+	return all
+}
+
+func countText(n int, orMore bool) string {
+	if orMore {
+		return health.Number(int64(n)) + "+"
+	}
+	return health.Number(int64(n))
 }
 
 // filterOf returns the filter that a query describes. It refuses a text search for a visitor who may

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"net/http"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -25,13 +26,14 @@ type shopJobs struct {
 	records      []store.Record
 	filters      chan store.Filter
 	err          error
+	counts       map[store.State]int
 }
 
 func newShopJobs() *shopJobs {
 	job := func(id string, state store.State, task, queue string, ago time.Duration) store.Record {
 		return store.Record{
 			ID: id, State: state, Task: task, Queue: queue, Attempt: 1, Node: "mq-worker-2",
-			Args: `["2026-11702",{"name":"Example AB"}]`, Started: afternoon.Add(-ago - time.Second), Updated: afternoon.Add(-ago),
+			Args: `{"args":["2026-11702"],"kwargs":{"to":{"name":"Example AB"}}}`, Started: afternoon.Add(-ago - time.Second), Updated: afternoon.Add(-ago),
 		}
 	}
 	all := []store.Record{
@@ -40,11 +42,11 @@ func newShopJobs() *shopJobs {
 		job(deadID, store.Failed, "create_invoice", "invoices", 42*time.Minute),
 		job("export-17", store.Done, "export_statements", "nightly-export", 12*time.Hour),
 	}
-	all[0].Attempt, all[0].Due, all[0].Error = 2, afternoon.Add(90*time.Second), &store.Failure{Kind: "SMTPServerDisconnected", Message: smtpError}
+	all[0].Attempt, all[0].Due, all[0].Error = 2, afternoon.Add(90*time.Second), &store.Failure{Kind: "SMTPServerDisconnected", Message: "Connection unexpectedly closed"}
 	all[1].Progress = &store.Progress{Percent: 50, Message: "page 1 of 2"}
-	all[2].Attempt, all[2].Error = 5, &store.Failure{Kind: "KeyError", Message: "KeyError: 'SE'", Reason: "max_attempts"}
+	all[2].Attempt, all[2].Error = 5, &store.Failure{Kind: "KeyError", Message: "'SE'", Reason: "max_attempts"}
 	all[3].Result = json.RawMessage(`{"file":"statements.csv"}`)
-	return &shopJobs{records: all, filters: make(chan store.Filter, 1)}
+	return &shopJobs{records: all, filters: make(chan store.Filter, 1), counts: map[store.State]int{store.Done: 8112, store.Failed: 346}}
 }
 
 func (j *shopJobs) Get(_ context.Context, id string) (store.Record, error) {
@@ -68,6 +70,10 @@ func (j *shopJobs) List(_ context.Context, f store.Filter) (store.Page, error) {
 	return store.Page{Jobs: j.records, Next: "17:a&b"}, j.err
 }
 
+func (j *shopJobs) Count(context.Context, store.Filter) (map[store.State]int, error) {
+	return j.counts, nil
+}
+
 func (s *shop) FindDead(ctx context.Context, queue, id string, see func(*broker.Delivery, *dlq.Letter)) (messages.Coverage, error) {
 	_, err := s.ReadDead(ctx, queue, func(d *broker.Delivery, l *dlq.Letter) {
 		if l.ID == id {
@@ -85,9 +91,16 @@ func (s *shop) FindDelayed(ctx context.Context, id string, see func(*broker.Deli
 	})
 }
 
+var hiddenFields = regexp.MustCompile(`type="hidden" name="(\w+)" value="([^"]*)"`)
+
 // search looks for an id as the browser does, and returns what the job's view then says.
 func search(h http.Handler, id string) string {
-	ask(h, "POST job/search job="+id)
+	var form []string
+	_, search, _ := strings.Cut(ask(h, "GET job?id="+id).Body.String(), `<form id="read"`)
+	for _, field := range hiddenFields.FindAllStringSubmatch(search, -1) {
+		form = append(form, field[1]+"="+field[2])
+	}
+	ask(h, "POST job/search "+strings.Join(form, "&"))
 	return text(h, "job?q=+"+id+"+")
 }
 
@@ -99,9 +112,54 @@ func TestJobsViewPassesItsFilters(t *testing.T) {
 	if diff := cmp.Diff(want, <-s.jobs.filters); diff != "" {
 		t.Errorf("the filter (-want +got):\n%s", diff)
 	}
-	instance.Contains(t, body, `href="jobs?after=17%3Aa%26b&amp;grep=ada&amp;prefix=order-`, `href="jobs?grep=ada&amp;`, "<option selected>failed")
-	instance.Contains(t, text(p, "jobs"), "receipt-4711 Waitingattempt 2", "50% page 1 of 2", "KeyError: 'SE'")
+	instance.Contains(t, body, `href="jobs?after=17%3Aa%26b&amp;grep=ada&amp;prefix=order-`, `href="jobs?grep=ada&amp;`, `name="state" value="failed"`,
+		`href="jobs?grep=ada&amp;prefix=order-&amp;queue=mail&amp;since=2h&amp;state=done&amp;task=t"`)
+	instance.Contains(t, text(p, "jobs"), "All 8,458 Running 0 Waiting 0 Done 8,112 Failed 346", `Waiting attempt 2 send_receipt "2026-11702", to={"name":"Example AB"}`,
+		"50% page 1 of 2 Ran for 14 min", "KeyError: 'SE'", "Ran for 1.0 s")
 	instance.Contains(t, text(p, "jobs?since=soon"), `"soon" is not a valid time`)
+}
+
+func TestCountsThatAreCappedOrMissing(t *testing.T) {
+	s := newShop()
+	s.jobs.counts[store.Done] = store.MaxCount
+	instance.Contains(t, text(s.page(t), "jobs"), "All 100,346+", "Done 100,000+ Failed 346")
+	s.Options.CountJobs = func(context.Context, store.Filter) (map[store.State]int, error) { return nil, context.DeadlineExceeded }
+	instance.Contains(t, text(s.page(t), "jobs"), "Done ? Failed ?", "export-17")
+}
+
+func TestArgumentLine(t *testing.T) {
+	for args, want := range map[string]string{
+		`{"args":[],"kwargs":{}}`:                   ``,
+		`{"args":[1,"a"],"kwargs":{"z":1,"a":[2]}}`: `1, "a", z=1, a=[2]`,
+		`{"args":["M\u00fcller \ud83d\ude00"]}`:     `"Müller 😀"`,
+		`{"args":["\\u00fc \u202e \u0022 \ud83d"]}`: `"\\u00fc \u202e \u0022 \ud83d"`,
+		`{"args":["cut off…`:                        `"cut off…`,
+		`{"args":[1],"kwargs":null}`:                `1`,
+	} {
+		if got := (jobRecord{Record: store.Record{Args: args}}).ArgumentLine(); got != want {
+			t.Errorf("%s: got %s, want %s", args, got, want)
+		}
+	}
+}
+
+func TestFailedJobShowsItsOwnDeadLetter(t *testing.T) {
+	s := newShop()
+	p := s.page(t)
+	instance.Contains(t, ask(p, "GET job?id="+deadID).Body.String(), "data-due")
+	instance.Contains(t, search(p, deadID), "line 31, in create_invoice", "Replay the job", "behind the 386 in the queue")
+	if got := s.reads.Load(); got != 2 {
+		t.Errorf("got %d reads, want 2: the dead letters of invoices and the undelivered jobs", got)
+	}
+	guests := new(Gate).Before(p)
+	lacks(t, text(guests, "job?id="+deadID), "Replay the job")
+	if got := ask(guests, "POST job/replay job="+deadID).Code; got != http.StatusForbidden {
+		t.Errorf("a guest replays: got status %d, want 403", got)
+	}
+
+	// The job has failed again, so the earlier search is outdated.
+	s.jobs.records[2].Updated, s.jobs.records[2].Error.Reason = afternoon, "timeout"
+	lacks(t, text(p, "job?id="+deadID), "line 31")
+	lacks(t, search(p, deadID), "line 31", "Replay the job") // that dead letter has another reason
 }
 
 func TestJobView(t *testing.T) {
@@ -109,8 +167,8 @@ func TestJobView(t *testing.T) {
 	for id, wants := range map[string][]string{
 		"export-17":                 {"Done.", `"file": "statements.csv"`, `"name": "Example AB"`},
 		"2026-11834":                {"Running.", "50% page 1 of 2", "on worker invoices/1", "Cancel the job"},
-		"receipt-4711":              {"Its next attempt is due at 14:34.", "Attempts2", "Error of the last failed attemptCopy" + smtpError},
-		deadID:                      {"Failed.", "Open its dead letter", "max_attempts"},
+		"receipt-4711":              {"Its next attempt is due at 14:34:17.", "Attempts2", "Error of the last failed attemptCopy " + smtpError},
+		deadID:                      {"Failed.", "KeyError: 'SE'", "max_attempts"},
 		"other":                     {"The queues have not been searched yet.", "has no record of this id"},
 		"a%00b":                     {"Invalid job id", "contains a NUL character"},
 		strings.Repeat("x", 10_000): {"has 10000 bytes, and the limit is 255"},
@@ -172,12 +230,12 @@ func TestJobDataIsHiddenWithBodies(t *testing.T) {
 	all := func(h http.Handler) string {
 		return text(h, "jobs") + search(h, deadID) + search(h, "receipt-4711") + search(h, "export-17")
 	}
-	secrets, p := []string{"Example AB", "statements.csv", "KeyError", "SMTP"}, open.page(t)
+	secrets, p := []string{"Example AB", "statements.csv", "KeyError", "SMTP", "line 31", "last output"}, open.page(t)
 	instance.Contains(t, all(p), secrets...)
 	for _, h := range []http.Handler{hiding.page(t), new(Gate).Before(p)} {
 		got := all(h)
 		lacks(t, got, secrets...)
-		instance.Contains(t, got, "max_attempts", "Arguments, results and errors are not shown here.")
+		instance.Contains(t, got, "max_attempts", "Arguments, results, errors and tracebacks are not shown here.")
 		got = text(h, "jobs?grep=Example")
 		instance.Contains(t, got, "so they cannot be searched")
 		lacks(t, got, "export-17")

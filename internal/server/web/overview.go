@@ -66,8 +66,8 @@ func (r poolRow) place() int {
 
 func (p *Page) overview(f *frame, r *http.Request) any {
 	v := &overview{Warnings: listWarnings(r, f.Warnings, func(warning) bool { return true })}
-	for i := range f.Pools {
-		v.Rows = append(v.Rows, rowOf(f, &f.Pools[i]))
+	for _, w := range f.ListedPools() {
+		v.Rows = append(v.Rows, rowOf(f, w))
 	}
 	slices.SortStableFunc(v.Rows, func(a, b poolRow) int { return a.place() - b.place() })
 	v.Tone, v.Headline, v.Rest = headline(&f.Work, v.Rows)
@@ -90,7 +90,7 @@ func headline(w *control.Work, rows []poolRow) (class, head, rest string) {
 	case w.Connected.IsZero():
 		return "bad", "The broker is unreachable", "No pool of this instance receives jobs."
 	case rows[0].Condition.Rank() >= control.Busy.Rank():
-		return headlineOfWorking(w)
+		return headlineOfWorking(w, rows)
 	}
 	worst := rows[0].Condition
 	var names []string
@@ -114,13 +114,13 @@ func headline(w *control.Work, rows []poolRow) (class, head, rest string) {
 }
 
 // headlineOfWorking is the headline when all pools are busy, working or idle.
-func headlineOfWorking(w *control.Work) (class, head, rest string) {
+func headlineOfWorking(w *control.Work, rows []poolRow) (class, head, rest string) {
 	if n := int64(len(w.Warnings)); n > 0 {
 		return "warn", verb(n, "One warning needs", health.Number(n)+" warnings need") + " attention", ""
 	}
-	switch head = fmt.Sprintf("All %d pools are healthy", len(w.Pools)); len(w.Pools) {
+	switch head = fmt.Sprintf("All %d pools are healthy", len(rows)); len(rows) {
 	case 1:
-		head = "The pool " + w.Pools[0].Pool + " is healthy"
+		head = "The pool " + rows[0].Pool + " is healthy"
 	case 2:
 		head = "Both pools are healthy"
 	}

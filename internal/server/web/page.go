@@ -22,6 +22,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/dlq"
 	"github.com/magne-actors/magne-actors/internal/fleet"
 	"github.com/magne-actors/magne-actors/internal/server/health"
+	"github.com/magne-actors/magne-actors/store"
 )
 
 //go:embed templates static
@@ -55,7 +56,7 @@ type Messages interface {
 	Reschedule(ctx context.Context, tasks []messages.DelayedJob, due time.Time) (int, error)
 }
 
-// Options configure a Page. The first four fields are required.
+// Options configure a Page. The first five fields are required.
 type Options struct {
 	Source   control.Source // must have Work, Inspect, Tasks and Operator
 	Messages Messages
@@ -63,6 +64,10 @@ type Options struct {
 	// Trees asks all instances of the fleet for their supervision trees. It blocks until they have
 	// replied or ctx ends.
 	Trees func(ctx context.Context) (*fleet.Replies, error)
+	// Leader sends a command to the fleet's leader. It blocks until the leader has replied or ctx ends.
+	Leader func(ctx context.Context, c fleet.Command) (fleet.Answer, error)
+	// CountJobs is store.Store.Count. It is required if Source has Jobs.
+	CountJobs func(ctx context.Context, f store.Filter) (map[store.State]int, error)
 
 	Instance, Broker string // the names to display
 	HideBodies       bool
@@ -99,11 +104,14 @@ func New(o Options) *Page {
 	p.show("jobs", "jobs", p.jobs)
 	p.show("job", "job", p.job)
 	p.show("dead", "dead", p.deadLetters)
-	p.show("delayed", "delayed", p.delayedTasks)
+	p.show("delayed", "delayed", p.delayedJobs)
+	p.show("schedules", "schedules", p.schedules)
 	p.show("fleet", "fleet", p.fleet)
-	p.act("order", operator, p.order)
+	p.act("order", operator, p.command)
 	p.act("job/search", guest, p.exclusive(p.searchQueues))
 	p.act("job/cancel", operator, p.cancelJob)
+	p.act("job/replay", operator, p.exclusive(p.replayJob))
+	p.act("schedule", operator, p.changeSchedule)
 	p.act("dead/read", guest, p.exclusive(p.readDead))
 	p.act("dead/save", reader, p.exclusive(p.save))
 	p.act("dead/replay", operator, p.exclusive(p.replay))
@@ -173,6 +181,16 @@ func (f *frame) pool(name string) *control.PoolWork {
 		}
 	}
 	return nil
+}
+
+// ListedPools returns the pools that the views list.
+func (f *frame) ListedPools() (pools []*control.PoolWork) {
+	for i := range f.Pools {
+		if w := &f.Pools[i]; w.Listed(f.Warnings) {
+			pools = append(pools, w)
+		}
+	}
+	return pools
 }
 
 // show registers a GET handler for path that renders the named template with the data from view.

@@ -16,10 +16,11 @@ import (
 	"github.com/magne-actors/magne-actors/internal/control"
 	"github.com/magne-actors/magne-actors/internal/fleet"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
+	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
-var views = []string{"", "pool?name=invoices", "jobs", "job?id=export-17", "job?id=other", "dead", "dead?id=other", "delayed", "fleet"}
+var views = []string{"", "pool?name=invoices", "jobs", "job?id=export-17", "job?id=other", "dead", "dead?id=other", "delayed", "schedules", "fleet"}
 
 // ask sends a request such as "POST order verb=pause", with pairs of headers.
 func ask(h http.Handler, request string, headers ...string) *httptest.ResponseRecorder {
@@ -61,7 +62,8 @@ func TestViews(t *testing.T) {
 		"dead":                     {"346 dead letters", "yesterday, 22:32 to 22:33", "behind the 386 in the queue", "invoices is stuck on this instance", "line 31, in create_invoice"},
 		"dead?pool=mail&letter=99": {"Replay 17 jobs into mail?", "Message 17 of 17"},
 		"delayed?from=-1":          {"The next is due at 14:34.", "Tomorrow 02:00 in 11 h export_statements"},
-		"fleet":                    {"Sends export_statements to nightly-export", "Paused by ada", "30/m, 4 running at a time", "no heartbeat from it for 25 s"},
+		"schedules":                {"2 schedules", "Sends export_statements to nightly-export", "Last 12 h ago 02:00 Next in 11 h 02:00 on 19 Dec Pause Run now", "Paused by ada", "Resume reminders?"},
+		"fleet":                    {"30/m, 4 running at a time", "no heartbeat from it for 25 s"},
 	} {
 		instance.Contains(t, text(p, view), wants...)
 	}
@@ -141,7 +143,29 @@ func TestWhatNeedsAttention(t *testing.T) {
 	p := s.page(t)
 	instance.Contains(t, text(p, ""), "One pool is stopped: nightly-export", "2 more need attention. The other one is healthy.")
 	instance.Contains(t, text(p, "pool?name=mail"), "Paused on all instances by ada since 14:32: “migration”.")
-	instance.Contains(t, text(p, "fleet"), "mail is paused on all instances by ada", "Failing. No such queue.")
+	instance.Contains(t, text(p, "fleet"), "mail is paused on all instances by ada", "The schedule statements is failing. No such queue.")
+	instance.Contains(t, text(p, "schedules"), "Failing. No such queue.")
+}
+
+func TestBuiltInPoolIsListedOnlyWithAProblem(t *testing.T) {
+	s := newShop()
+	builtIn := &s.work.Pools[3]
+	builtIn.Pool = store.Queue
+	instance.Contains(t, text(s.page(t), ""), "The other 2 are healthy.")
+	lacks(t, text(s.page(t), ""), store.Queue)
+	builtIn.Condition = control.Stopped
+	instance.Contains(t, text(s.page(t), ""), "One pool is stopped: "+store.Queue)
+	builtIn.Condition = control.Works
+	s.work.Warnings = append(s.work.Warnings, supervisor.Warning{Kind: "tasks_failing", Name: store.Queue})
+	instance.Contains(t, text(s.page(t), ""), store.Queue+" Works.")
+}
+
+func TestGuestCannotChangeSchedules(t *testing.T) {
+	guests := new(Gate).Before(newShop().page(t))
+	lacks(t, text(guests, "schedules"), "Run now", "Resume")
+	if got := ask(guests, "POST schedule verb=run&name=reminders").Code; got != http.StatusForbidden {
+		t.Errorf("got status %d, want 403", got)
+	}
 }
 
 func TestMuchStaysSmall(t *testing.T) {
@@ -173,7 +197,7 @@ func TestBodiesAreKeptFromWhoMayNotSeeThem(t *testing.T) {
 	open := read(newShop().page(t))
 	instance.Contains(t, text(open, "dead")+text(open, "delayed"), "Example AB", "basket")
 	for name, h := range map[string]http.Handler{"bodies: false": read(hiding.page(t)), "a guest": new(Gate).Before(open)} {
-		if got := text(h, "dead") + text(h, "delayed"); strings.Contains(got, "Example AB") || strings.Contains(got, "basket") || !strings.Contains(got, "KeyError") {
+		if got := text(h, "dead") + text(h, "delayed"); strings.Contains(got, "Example AB") || strings.Contains(got, "basket") || strings.Contains(got, "line 31") || strings.Contains(got, "last output") || !strings.Contains(got, "KeyError") {
 			t.Errorf("%s: want errors without bodies, got %s", name, got)
 		}
 		if w := ask(h, "POST dead/save queue=magne.v1.dead.invoices&group=0&count=1"); w.Code < 400 {
@@ -187,8 +211,15 @@ func TestFormsThatAreRefused(t *testing.T) {
 	s.Options.Source.Operator = control.OperatorFunc(func(context.Context, control.Command) (control.Result, error) {
 		return control.Result{}, errors.New("it was given up")
 	})
+	s.Options.Leader = func(context.Context, fleet.Command) (fleet.Answer, error) {
+		return fleet.Answer{Error: "no instance has a schedule"}, nil
+	}
 	p := read(s.page(t))
 	for form, want := range map[string]string{
+		"schedule verb=run&name=gone":                                      "No instance has a schedule.",
+		"schedule verb=delete&name=reminders":                              "no such action",
+		"job/replay queue=invoices&group=0&count=1&job=1":                  "no pool of this instance",
+		"job/replay queue=magne.v1.dead.mail&group=1&count=1":              "the job id is empty",
 		"order verb=resume&on=mail":                                        "It was given up.",
 		"order verb=kill&on=mail/1":                                        "no such action",
 		"order verb=scale&on=mail&workers=0":                               "at least one worker",

@@ -12,7 +12,7 @@ import (
 
 var screenshots = flag.String("screenshots", "", "the `directory` for pictures of each view; see scripts/screenshot.sh")
 
-// TestScreenshots pictures each view, and wants none to be wider than its screen.
+// TestScreenshots takes a picture of each view, and checks that none is wider than its screen.
 func TestScreenshots(t *testing.T) {
 	if *screenshots == "" {
 		t.Skip("scripts/screenshot.sh runs it")
@@ -38,8 +38,7 @@ func TestScreenshots(t *testing.T) {
 	picture("pools")
 	b.Open(server.URL + root + "jobs")
 	picture("jobs")
-	b.Click(deadID)
-	b.Click("Search the queues")
+	b.Click("create_invoice")
 	b.Sees("First failed at")
 	picture("job")
 	b.Open(server.URL + root + "dead?pool=invoices")
@@ -48,6 +47,9 @@ func TestScreenshots(t *testing.T) {
 	b.Open(server.URL + root + "delayed")
 	b.Click("Change time")
 	picture("delayed")
+	b.Open(server.URL + root + "schedules")
+	b.Click("Pause")
+	picture("schedules")
 	b.Open(server.URL + root + "fleet")
 	b.Sees("health checked")
 	picture("fleet")

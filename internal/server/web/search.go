@@ -1,6 +1,8 @@
 package web
 
 import (
+	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"net/http"
@@ -24,6 +26,7 @@ const (
 type jobSearch struct {
 	snapshot
 	id      string
+	version string // of the job's record; see jobView.Version
 	Delayed []delayedMatch
 	Dead    []deadMatch
 }
@@ -34,8 +37,9 @@ type delayedMatch struct {
 }
 
 type deadMatch struct {
-	Pool, Task, Reason, Error, Preview string
-	FirstSeen                          *time.Time
+	dlq.Letter
+	In      deadQueue
+	Preview string
 }
 
 // Omitted returns the number of matches that were counted but not kept.
@@ -53,12 +57,12 @@ func (s *searches) add(search *jobSearch) {
 	s.recent = slices.Insert(s.recent[:min(len(s.recent), keptSearches-1)], 0, search)
 }
 
-// latest returns the last search for id, or an empty one.
-func (s *searches) latest(id string, now time.Time) *jobSearch {
+// latest returns the last search for this version of a job, or an empty one.
+func (s *searches) latest(id, version string, now time.Time) *jobSearch {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, search := range s.recent {
-		if search.id == id && now.Sub(search.At) < snapshotRetention {
+		if search.id == id && search.version == version && now.Sub(search.At) < snapshotRetention {
 			return search
 		}
 	}
@@ -66,35 +70,47 @@ func (s *searches) latest(id string, now time.Time) *jobSearch {
 }
 
 // searchQueues looks for a job's id among the delayed jobs and the dead letters, and stores the result.
-// It reads the delay queues first, because a job can move from there to a dead-letter queue.
+// It reads the delay queues first, because a job can move from there to a dead-letter queue. If the
+// form names the queue in which the job has failed, only that queue's dead letters are read.
 func (p *Page) searchQueues(_ http.ResponseWriter, r *http.Request) (string, error) {
-	s := &jobSearch{id: r.FormValue("job")}
+	s := &jobSearch{id: r.FormValue("job"), version: r.FormValue("version")}
 	if err := store.CheckID(s.id); err != nil {
 		return "", err
 	}
-	coverage, err := p.o.Messages.FindDelayed(detached(r), s.id, func(d *broker.Delivery, job messages.DelayedJob) {
-		if s.Total++; len(s.Delayed) < keptMatches {
-			s.Delayed = append(s.Delayed, delayedMatch{job, preview(d)})
-		}
-	})
-	if unreachable(err) {
-		return "", err
-	}
-	s.noteGaps("the delay queues", "delayed show ID", coverage, err)
-	for _, q := range deadQueues(p.o.Source.Work().Pools) {
-		coverage, err := p.o.Messages.FindDead(detached(r), q.Name, s.id, func(d *broker.Delivery, l *dlq.Letter) {
-			if s.Total++; len(s.Dead) < keptMatches {
-				s.Dead = append(s.Dead, deadMatch{Pool: q.Pool, Task: l.Task, Reason: l.Reason, Error: l.Error, Preview: preview(d), FirstSeen: l.FirstSeen})
+	failedIn := r.FormValue("failed_in")
+	if failedIn == "" {
+		coverage, err := p.o.Messages.FindDelayed(detached(r), s.id, func(d *broker.Delivery, job messages.DelayedJob) {
+			if s.Total++; len(s.Delayed) < keptMatches {
+				s.Delayed = append(s.Delayed, delayedMatch{job, preview(d)})
 			}
 		})
-		if errors.Is(err, broker.ErrDenied) {
-			err = errors.New("the broker's user may not read it")
+		if unreachable(err) {
+			return "", err
 		}
-		s.noteGaps(q.Name, "dlq show POOL ID", coverage, err)
+		s.noteGaps("the delay queues", "delayed show ID", coverage, err)
+	}
+	for _, q := range deadQueues(p.o.Source.Work().Pools) {
+		if failedIn == "" || q.Work == failedIn || q.Work == "" {
+			p.searchDead(detached(r), s, q)
+		}
 	}
 	s.At = p.o.Now()
 	p.searches.add(s)
 	return "", nil
+}
+
+func (p *Page) searchDead(ctx context.Context, s *jobSearch, q deadQueue) {
+	coverage, err := p.o.Messages.FindDead(ctx, q.Name, s.id, func(d *broker.Delivery, l *dlq.Letter) {
+		if s.Total++; len(s.Dead) < keptMatches {
+			m := deadMatch{*l, q, preview(d)}
+			m.Queue = cmp.Or(q.Work, m.Queue)
+			s.Dead = append(s.Dead, m)
+		}
+	})
+	if errors.Is(err, broker.ErrDenied) {
+		err = errors.New("the broker's user may not read it")
+	}
+	s.noteGaps(q.Name, "dlq show POOL ID", coverage, err)
 }
 
 // noteGaps records why a part of the search was incomplete. command is the one that has no scan limit.

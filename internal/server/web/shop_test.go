@@ -24,8 +24,8 @@ import (
 	"github.com/magne-actors/magne-actors/supervisor"
 )
 
-// shop is a made-up instance on a bad afternoon: its invoices have failed for half an hour, and
-// now they hang. Its counters are invented; what is said of them is the real judge's.
+// shop is a made-up instance whose pool invoices has failed for half an hour, and now hangs. Its
+// counters are made up, but the real health.Judge evaluates them.
 type shop struct {
 	Messages // nil: a test that changes messages has a real broker
 	Options  Options
@@ -72,7 +72,7 @@ func newShop() *shop {
 		events.Add(supervisor.Event{Time: afternoon.Add(-43 * time.Minute), Type: "started", ID: fmt.Sprint("invoices/", i+1)})
 	}
 	s.Options = Options{
-		Instance: "mq-worker-2", Trees: s.trees, Broker: "mq.internal:5672", Now: func() time.Time { return afternoon }, Messages: s,
+		Instance: "mq-worker-2", Trees: s.trees, Broker: "mq.internal:5672", Now: func() time.Time { return afternoon }, Messages: s, CountJobs: s.jobs.Count,
 		Source:  control.Source{Version: "1.4.0", Work: s.judged, Inspect: s.tree, Tasks: s.tasks, Events: events, Logs: logs, Fleet: s.fleet, Jobs: s.jobs},
 		Lengths: health.ProberOptions{Dial: func(context.Context) (health.Asker, error) { return s, nil }, Wait: time.Minute},
 	}
@@ -206,7 +206,7 @@ func (s *shop) ReadDead(_ context.Context, queue string, see func(*broker.Delive
 		if amqp.DeadQueue(f.queue) != queue {
 			continue
 		}
-		l := dlq.Letter{Group: fmt.Sprint(g), Task: f.task, Reason: "max_attempts", Error: f.error, Traceback: traceback, Attempts: 5}
+		l := dlq.Letter{Group: fmt.Sprint(g), Task: f.task, Reason: "max_attempts", Error: f.error, Traceback: traceback, CrashReport: "last output", Attempts: 5}
 		for i := range f.n {
 			if l.ID = fmt.Sprint(f.queue, "-", i); g+i == 0 {
 				l.ID = deadID

@@ -51,6 +51,8 @@ func (w warning) Link() string {
 	switch w.About() {
 	case aboutPool:
 		return "pool?name=" + url.QueryEscape(w.Name)
+	case aboutSchedule:
+		return "schedules"
 	case aboutFile, aboutOutbox:
 		return ""
 	}
@@ -64,7 +66,7 @@ func (w warning) concerns(p *control.PoolWork) bool {
 	return w.is(aboutPool, p.Pool) || p.Throttle != nil && w.is(aboutThrottle, p.Throttle.Name)
 }
 
-// onFleetView reports whether the warning is about something that the Fleet view lists.
+// onFleetView reports whether the warning is about something that all instances share.
 func (w warning) onFleetView() bool {
 	return w.About() == aboutSchedule || w.About() == aboutThrottle || w.Kind == "throttle_exhausted"
 }
@@ -90,11 +92,6 @@ func listWarnings(r *http.Request, all []supervisor.Warning, keep func(warning) 
 	kept := selectWarnings(all, keep)
 	from, to, pages := pageOf(r, "warning", len(kept), warningsPerPage)
 	return warningList{kept[from:to], pages}
-}
-
-// ScheduleWarned reports whether this instance has a warning about that schedule.
-func (f *frame) ScheduleWarned(name string) bool {
-	return slices.ContainsFunc(f.Warnings, func(w supervisor.Warning) bool { return warning(w).is(aboutSchedule, name) })
 }
 
 // poolTone returns the CSS class of a pool's condition, raised to "warn" if a warning concerns the

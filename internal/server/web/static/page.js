@@ -3,10 +3,11 @@
 
 const answerWithin = 8000; // milliseconds
 const retryAfter = 2000;
-const toldFor = 10000;
+const messageFor = 10000;
 
 let nextRefresh = 0;
 let forget = 0;
+let scanned = document.getElementById("read")?.dataset.version; // of the job's record
 let latest = 0; // the number of the newest refresh; responses to older ones are ignored
 
 /** @param {string} id the id of an element that every view has */
@@ -26,6 +27,7 @@ function patch(shown, fresh) {
     shown.nodeValue = fresh.nodeValue;
     return;
   }
+  if (shown instanceof HTMLDetailsElement) fresh.toggleAttribute("open", shown.open);
   for (const name of shown.getAttributeNames()) {
     if (!fresh.hasAttribute(name)) shown.removeAttribute(name);
   }
@@ -79,13 +81,14 @@ async function refresh() {
   nextRefresh = window.setTimeout(refresh, rest || retryAfter);
   setLost(!rest);
   if (rest) show(fresh);
+  if (rest) scanIfChanged();
 }
 
 /** @param {string} text */
 function tell(text) {
   part("done").textContent = text;
   clearTimeout(forget);
-  forget = window.setTimeout(() => part("done").replaceChildren(), toldFor);
+  forget = window.setTimeout(() => part("done").replaceChildren(), messageFor);
 }
 
 /** @param {Element} button */
@@ -172,7 +175,7 @@ async function post(form, button) {
   if (!ok) return;
   closeQuestion();
   await refresh();
-  tell(text);
+  if (text) tell(text);
 }
 
 /** @param {Element} button the Copy button above the text */
@@ -209,6 +212,19 @@ document.addEventListener("keydown", (event) => {
 document.addEventListener("visibilitychange", refresh);
 nextRefresh = window.setTimeout(refresh, Number(document.body.dataset.rest));
 
-// Messages are scanned only here and by the Read and Search buttons, never by a refresh.
-const reading = document.querySelector("form[data-due]");
-if (reading instanceof HTMLFormElement) void post(reading, null);
+function scan() {
+  const form = document.querySelector("form[data-due]");
+  if (form instanceof HTMLFormElement) void post(form, null);
+}
+
+/** Fetches the traceback of a job that fails while its view is open. */
+function scanIfChanged() {
+  const version = document.getElementById("read")?.dataset.version;
+  if (version === scanned) return;
+  scanned = version;
+  scan();
+}
+
+// Messages are scanned when a view is opened, when its job has changed, and by the Read and Search
+// buttons. Any other refresh reads no message.
+scan();

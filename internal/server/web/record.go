@@ -1,0 +1,155 @@
+package web
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"regexp"
+	"strings"
+	"time"
+	"unicode"
+
+	"github.com/magne-actors/magne-actors/store"
+)
+
+// jobRecord is a record without the parts that the visitor may not see.
+type jobRecord struct {
+	store.Record
+	Now time.Time
+}
+
+func visibleRecord(f *frame, r store.Record) jobRecord {
+	if !f.Bodies {
+		r.Args, r.Result = "", nil
+		if r.Error != nil {
+			r.Error = &store.Failure{Reason: r.Error.Reason}
+		}
+	}
+	return jobRecord{r, f.Now}
+}
+
+// Tone returns the CSS class for the job's state.
+func (r jobRecord) Tone() string { return stateTone(r.State) }
+
+func stateTone(s store.State) string {
+	switch s {
+	case store.Failed:
+		return "bad"
+	case store.Waiting, store.Expired:
+		return "warn"
+	case store.Running:
+		return "active"
+	case store.Done:
+		return "good"
+	default:
+		return "idle"
+	}
+}
+
+// Word returns the job's state for display.
+func (r jobRecord) Word() string {
+	if r.CancelRequested && !r.State.Final() {
+		return "Cancelling"
+	}
+	return capital(string(r.State))
+}
+
+// ErrorKind returns the kind of the job's error, or "" if it has none that says more than "error".
+func (r jobRecord) ErrorKind() string {
+	if r.Error == nil || r.Error.Kind == "error" {
+		return ""
+	}
+	return r.Error.Kind
+}
+
+// Duration returns how long the latest attempt has run, or "" if the record does not tell. The last
+// change of a job that was cancelled or has expired may be long after that attempt.
+func (r jobRecord) Duration() string {
+	switch {
+	case r.Started.IsZero():
+		return ""
+	case r.State == store.Running:
+		return brief(r.Now.Sub(r.Started))
+	case r.State == store.Done, r.State == store.Failed, r.State == store.Waiting:
+		return precise(r.Updated.Sub(r.Started))
+	}
+	return ""
+}
+
+// precise is like brief, but shows fractions of a second.
+func precise(d time.Duration) string {
+	switch {
+	case d < time.Second:
+		return fmt.Sprintf("%d ms", max(d, 0).Milliseconds())
+	case d < time.Minute:
+		return fmt.Sprintf("%.1f s", d.Seconds())
+	case d < time.Hour:
+		return fmt.Sprintf("%d min %d s", d/time.Minute, d%time.Minute/time.Second)
+	}
+	return brief(d)
+}
+
+// argument is one argument of a job as JSON. Only a named argument has a Name.
+type argument struct{ Name, Value string }
+
+// arguments returns the job's arguments in their order. If the store has cut their text off, the only
+// element is that text.
+func (r jobRecord) arguments() (all []argument) {
+	var parsed struct {
+		Args   []json.RawMessage
+		Kwargs json.RawMessage
+	}
+	if r.Args == "" {
+		return nil
+	} else if json.Unmarshal([]byte(r.Args), &parsed) != nil {
+		return []argument{{Value: strings.TrimPrefix(r.Args, `{"args":[`)}}
+	}
+	for _, value := range parsed.Args {
+		all = append(all, argument{Value: string(value)})
+	}
+	named := json.NewDecoder(bytes.NewReader(parsed.Kwargs))
+	for start, _ := named.Token(); start == json.Delim('{') && named.More(); {
+		var value json.RawMessage
+		name, _ := named.Token() // the text is valid JSON, so neither call fails
+		_ = named.Decode(&value)
+		all = append(all, argument{fmt.Sprint(name), string(value)})
+	}
+	return all
+}
+
+// ArgumentLine returns the arguments on one line, as in a call: "tea", count=2.
+func (r jobRecord) ArgumentLine() string {
+	return clip(300, r.joinArguments(", ", func(value string) string { return value }))
+}
+
+// Arguments returns the arguments indented, each beginning on a new line.
+func (r jobRecord) Arguments() string { return r.joinArguments(",\n", indented) }
+
+func (r jobRecord) joinArguments(separator string, format func(string) string) string {
+	var parts []string
+	for _, a := range r.arguments() {
+		if a.Name != "" {
+			a.Name += "="
+		}
+		parts = append(parts, a.Name+unescaped(format(a.Value)))
+	}
+	return strings.Join(parts, separator)
+}
+
+// ResultText returns the job's result for display.
+func (r jobRecord) ResultText() string { return unescaped(indented(clip(keptBody, string(r.Result)))) }
+
+var jsonEscapes = regexp.MustCompile(`\\\\|(\\u[0-9a-fA-F]{4})+`)
+
+// unescaped replaces the \u escapes in JSON with their characters, if those are visible. Python escapes
+// all characters outside ASCII, and Go escapes <, > and &.
+func unescaped(text string) string {
+	return jsonEscapes.ReplaceAllStringFunc(text, func(escapes string) string {
+		var plain string
+		_ = json.Unmarshal([]byte(`"`+escapes+`"`), &plain) // the pattern matches only valid escapes
+		if strings.ContainsFunc(plain, func(c rune) bool { return !unicode.IsPrint(c) || strings.ContainsRune("\"\\\uFFFD", c) }) {
+			return escapes
+		}
+		return plain
+	})
+}
