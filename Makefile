@@ -91,6 +91,11 @@ lint: lint-scripts ## run all linters; they also report what make fmt and make f
 deps:
 	@scripts/install-deps.sh
 
+# CI sets WITHOUT=race, because `make race` runs those packages' tests anyway. Package osproc stays: it
+# counts allocations, which the race detector changes.
+ifeq ($(WITHOUT),race)
+test: PACKAGES = $(filter-out $(filter-out %/osproc,$(RACE_PACKAGES)),$(shell $(GO) list ./...)) ./test/...
+endif
 test: ## the quick tests, with the embedded broker; needs only Go and installs nothing
 	$(GOTEST) -short -timeout=20m $(TESTFLAGS) -- $(PACKAGES)
 
@@ -109,8 +114,9 @@ test-rabbitmq3: deps ## the tests that depend most on the broker's version, agai
 
 # The race detector takes five times the CPU time, so the default is the packages whose goroutines
 # share memory.
-race: PACKAGES = $(filter-out %/difftest,$(shell $(GO) list ./actors/... ./broker/... ./sdk/... ./supervisor/... \
+RACE_PACKAGES = $(filter-out %/difftest,$(shell $(GO) list ./actors/... ./broker/... ./sdk/... ./supervisor/... \
 	$(addprefix ./internal/,control osproc sendqueue spool)))
+race: PACKAGES = $(RACE_PACKAGES)
 race: ## the concurrent packages under the race detector; PACKAGES='./... ./test/...' for all
 	@scripts/install-deps.sh --race
 	$(GOTEST) -race -timeout=30m $(TESTFLAGS) -- $(PACKAGES)

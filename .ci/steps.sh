@@ -10,7 +10,7 @@ step() { # COMMAND...
 	printf '\n== %s\n' "$*"
 	{ time "$@" 2>&1 | tee "$work/output"; } 2>"$work/time" || result=FAILED
 	read -r wall user system <"$work/time"
-	printf '%-14s %-6s %5d s wall %5d s CPU\n' "$*" "$result" "$wall" $((user + system)) | tee -a "$work/times"
+	printf '%-22s %-6s %5d s wall %5d s CPU\n' "$*" "$result" "$wall" $((user + system)) | tee -a "$work/times"
 	grep -aE '^(ok|FAIL)[[:space:]]' "$work/output" >>"$work/packages" || true
 	if [ "$result" = FAILED ]; then
 		{ echo "== $* failed" && failures "$work/output"; } >>"$work/failures"

@@ -22,15 +22,12 @@ import (
 	"github.com/magne-actors/magne-actors/broker/embedded"
 )
 
-// settledFor is how long before the kill an ack must have been sent to count as durable. The broker
-// guarantees store.AckDelay plus one fsync after reading the ack; the rest is a margin for a busy
-// machine.
-const settledFor = 500 * time.Millisecond
+// acksPerSync is how many acks the consumer sends before it makes sure that they are on disk.
+const acksPerSync = 500
 
 // TestKill repeatedly kills the broker's process while a publisher and a consumer are working. No
-// confirmed message may be lost, and none that was acked at least settledFor earlier may be
-// redelivered. MAGNE_KILLS and MAGNE_KILL_MESSAGES make the test longer; the documented guarantee is
-// tested with 50 and 200000.
+// confirmed message may be lost, and none may be redelivered once its ack is on disk. MAGNE_KILLS and
+// MAGNE_KILL_MESSAGES make the test longer; the documented guarantee is tested with 50 and 200000.
 func TestKill(t *testing.T) {
 	r := newKillRun(t, fromEnv(t, "MAGNE_KILL_MESSAGES", 20_000))
 	kills := fromEnv(t, "MAGNE_KILLS", 5)
@@ -65,9 +62,9 @@ type killRun struct {
 	next      int // next to publish; earlier ones are confirmed or were in flight at a kill
 	confirmed []atomic.Bool
 	received  []atomic.Int32
-	acked     []atomic.Int64 // unix nanoseconds of the last ack; 0: none
+	acked     []atomic.Bool
+	synced    []atomic.Bool // the ack is on disk
 
-	killed  atomic.Int64 // when the last broker was killed
 	done    atomic.Int64 // confirms so far
 	again   atomic.Int64 // deliveries after an ack
 	slowest time.Duration
@@ -76,7 +73,8 @@ type killRun struct {
 func newKillRun(t *testing.T, total int) *killRun {
 	return &killRun{
 		t: t, dir: filepath.Join(t.TempDir(), "data"), total: total,
-		confirmed: make([]atomic.Bool, total), received: make([]atomic.Int32, total), acked: make([]atomic.Int64, total),
+		confirmed: make([]atomic.Bool, total), received: make([]atomic.Int32, total),
+		acked: make([]atomic.Bool, total), synced: make([]atomic.Bool, total),
 	}
 }
 
@@ -89,7 +87,6 @@ func (r *killRun) round(until int) {
 	reached := make(chan struct{})
 	wg.Go(func() { r.publish(conn, until, reached) })
 	<-reached
-	r.killed.Store(time.Now().UnixNano())
 	b.kill()
 	wg.Wait()
 }
@@ -211,8 +208,13 @@ func (r *killRun) publishAll(ch *amqp091.Channel, room chan<- struct{}, lost <-c
 
 // consume acks what comes until the connection is lost.
 func (r *killRun) consume(conn *amqp091.Connection) {
-	killed := time.Unix(0, r.killed.Load())
 	ch, err := conn.Channel()
+	if err == nil {
+		err = ch.Confirm(false)
+	}
+	if err == nil {
+		_, err = ch.QueueDeclare("sync", true, false, false, false, nil)
+	}
 	if err == nil {
 		_, err = ch.QueueDeclare("kill", true, false, false, false, nil)
 	}
@@ -228,20 +230,33 @@ func (r *killRun) consume(conn *amqp091.Connection) {
 		r.t.Error(err)
 		return
 	}
+	var unsynced []uint64
 	for d := range deliveries {
 		i := binary.BigEndian.Uint64(d.Body)
 		r.received[i].Add(1)
-		if at := r.acked[i].Load(); at > 0 {
+		if r.synced[i].Load() {
+			r.t.Errorf("message %d was redelivered although its ack was on disk", i)
+		}
+		if r.acked[i].Swap(true) {
 			r.again.Add(1)
-			if before := killed.Sub(time.Unix(0, at)); before > settledFor {
-				r.t.Errorf("message %d comes again: it was acked %v before the kill", i, before)
-			}
 		}
 		if err := d.Ack(false); err != nil {
 			return
 		}
-		r.acked[i].Store(time.Now().UnixNano())
+		if unsynced = append(unsynced, i); len(unsynced) >= acksPerSync && syncAcks(ch) {
+			for _, i := range unsynced {
+				r.synced[i].Store(true)
+			}
+			unsynced = unsynced[:0]
+		}
 	}
+}
+
+// syncAcks reports whether the channel's earlier acks are on disk. The broker writes them no later than
+// the next persistent message.
+func syncAcks(ch *amqp091.Channel) bool {
+	confirm, err := ch.PublishWithDeferredConfirm("", "sync", false, false, amqp091.Publishing{DeliveryMode: amqp091.Persistent})
+	return err == nil && confirm.Wait()
 }
 
 // killable is a broker in a process of its own.

@@ -2,6 +2,7 @@ package control
 
 import (
 	"bufio"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -11,6 +12,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -70,23 +72,44 @@ func TestManyClients(t *testing.T) {
 	}
 }
 
-// TestSilentClients: who comes when all places are taken is turned away at once.
+// TestSilentClients checks that clients that send nothing count towards the limit of connections.
 func TestSilentClients(t *testing.T) {
-	address, _ := overTCP(t, TCP{Address: "127.0.0.1:0", Token: token}, Source{Tree: sampleTree})
-	for range maxConns {
-		conn, err := net.Dial("tcp", address)
-		if err != nil {
-			t.Fatal(err)
+	synctest.Test(t, func(t *testing.T) {
+		l := make(pipeListener)
+		ctx, stop := context.WithCancel(t.Context())
+		var server sync.WaitGroup
+		server.Go(func() { _ = AnswerOn(ctx, l, &http.Server{}, slog.New(slog.DiscardHandler)) })
+		defer server.Wait()
+		defer stop()
+		for range maxConns {
+			defer l.dial().Close()
 		}
-		defer conn.Close()
-	}
-	conn, err := net.Dial("tcp", address)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer conn.Close()
-	_ = conn.SetReadDeadline(time.Now().Add(3 * time.Second)) // the headers of the others have longer
-	if _, err := conn.Read(make([]byte, 1)); !errors.Is(err, io.EOF) {
-		t.Errorf("got %v, want the end", err)
-	}
+		begin := time.Now()
+		if _, err := l.dial().Read(make([]byte, 1)); !errors.Is(err, io.EOF) || time.Since(begin) > 0 {
+			t.Errorf("got %v after %v, want the connection closed at once", err, time.Since(begin))
+		}
+	})
 }
+
+// pipeListener accepts connections in memory, so that synctest can control their deadlines.
+type pipeListener chan net.Conn
+
+func (l pipeListener) dial() net.Conn {
+	client, server := net.Pipe()
+	l <- server
+	return client
+}
+
+func (l pipeListener) Accept() (net.Conn, error) {
+	if conn, ok := <-l; ok {
+		return conn, nil
+	}
+	return nil, net.ErrClosed
+}
+
+func (l pipeListener) Close() error {
+	close(l)
+	return nil
+}
+
+func (l pipeListener) Addr() net.Addr { return &net.UnixAddr{Name: "pipe"} }

@@ -379,7 +379,14 @@ func TestStat(t *testing.T) {
 	if name := p.Wchan(); !strings.Contains(name, "pipe") && name != "" {
 		t.Errorf("it sleeps in %q", name)
 	}
-	if n := testing.AllocsPerRun(100, func() { _, _ = p.Stat() }); n != 0 && !raceEnabled {
+}
+
+func TestStatDoesNotAllocate(t *testing.T) {
+	if raceEnabled {
+		t.Skip("the race detector causes allocations")
+	}
+	p, _ := shell(t, newHost(t, osproc.Options{}), "exec sleep 600")
+	if n := testing.AllocsPerRun(100, func() { _, _ = p.Stat() }); n != 0 {
 		t.Errorf("%v allocations", n)
 	}
 }

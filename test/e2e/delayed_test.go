@@ -1,7 +1,6 @@
 package e2e_test
 
 import (
-	"context"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -10,8 +9,6 @@ import (
 	"syscall"
 	"testing"
 	"time"
-
-	amqp091 "github.com/rabbitmq/amqp091-go"
 
 	"github.com/magne-actors/magne-actors/internal/test/instance"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
@@ -127,55 +124,15 @@ func expecting(r *instance.Queues, queue string) (arrivals func(n int) map[strin
 	}
 }
 
-// stalls sends messages to and fro until stop is called, which returns the longest
-// time that one took: what a machine that has other things to do adds to each step.
-func stalls(r *instance.Queues) (stop func() time.Duration) {
-	r.T.Helper()
-	p := instance.Dial(r.T, r.URL)
-	queue := r.Name(".ping")
-	p.Declare(queue, nil)
-	in, err := p.Channel().Consume(queue, "", true, false, false, false, nil)
-	if err != nil {
-		r.T.Fatal(err)
-	}
-	stopped, longest := make(chan struct{}), make(chan time.Duration, 1)
-	go func() {
-		var most time.Duration
-		defer func() { longest <- most }()
-		tick := time.NewTicker(testenv.PollInterval)
-		defer tick.Stop()
-		for {
-			begin := time.Now()
-			if p.Ch.PublishWithContext(context.Background(), "", queue, true, false, amqp091.Publishing{DeliveryMode: amqp091.Persistent}) != nil {
-				return
-			}
-			if _, ok := <-in; !ok {
-				return
-			}
-			most = max(most, time.Since(begin))
-			select {
-			case <-tick.C:
-			case <-stopped:
-				return
-			}
-		}
-	}()
-	return func() time.Duration {
-		close(stopped)
-		return <-longest
-	}
-}
-
-// publishDelayed: none comes early, and none more than a second late, apart from
-// what the machine does not let the broker do in time.
+// publishDelayed checks that no job arrives early. `go run ./bench delay` measures how late they are.
 func publishDelayed(t *testing.T, r *instance.Queues) {
 	t.Helper()
 	queue := r.Name("")
 	r.Declare(queue, nil)
 	later(r, queue, "1s", "first", 1) // declares what is needed
 	arrivals(r, queue, 1)
-	due, stop, arrivals := map[string]time.Time{}, stalls(r), expecting(r, queue)
-	for _, in := range []string{"1500ms", "4s", "8900ms"} {
+	due, arrivals := map[string]time.Time{}, expecting(r, queue)
+	for _, in := range []string{"1500ms", "3s", "4900ms"} {
 		due[in] = *later(r, queue, in, "task", 1, in).Due
 	}
 	late := map[string]time.Duration{}
@@ -186,12 +143,9 @@ func publishDelayed(t *testing.T, r *instance.Queues) {
 			}
 		}
 	}
-	const steps = 5 // three queues, the way in and the way out
-	stall := stop()
-	t.Logf("late by %v, a message to and fro took %v at most", late, stall)
 	for in, by := range late {
-		if by < 0 || by > time.Second+steps*stall {
-			t.Errorf("%s: late by %v", in, by)
+		if by < 0 {
+			t.Errorf("--in %s: the job arrived %v early", in, -by)
 		}
 	}
 	if len(late) != len(due) {

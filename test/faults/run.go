@@ -15,7 +15,8 @@ type Options struct {
 	Program string // path of the magne-actors binary
 	Seed    uint64 // seeds the random delay before each fault
 	Rate    int    // messages per second; default 100
-	// Slack is added to each recovery limit, for machines that are under other load.
+	// Slack is added to the limits for reporting a fault and for recovering from it, for machines that
+	// are under other load.
 	Slack time.Duration
 	// Row, if not nil, is called with the result of each fault as soon as it is known.
 	Row func(Row)
@@ -137,7 +138,7 @@ func runOne(ctx context.Context, f *Fault, o Options, random *rand.Rand, setUp f
 		return row, err
 	}
 	pause(ctx, time.Duration(random.Int64N(int64(settle))))
-	t, err := r.injectAndRecover(ctx, f)
+	t, err := r.injectAndRecover(ctx, f, o.Slack)
 	row.record(f, t, r)
 	if err == nil {
 		err = r.finish(ctx)
@@ -156,7 +157,7 @@ var errSuite = errors.New("faults: the suite could not inject or repair the faul
 
 // injectAndRecover injects the fault, repairs it, and waits until the instance consumes and is ready
 // again.
-func (r *fixture) injectAndRecover(ctx context.Context, f *Fault) (t times, err error) {
+func (r *fixture) injectAndRecover(ctx context.Context, f *Fault, slack time.Duration) (t times, err error) {
 	pause(ctx, f.after)
 	t.subscriptions = -1
 	if f.resubscribes {
@@ -168,6 +169,7 @@ func (r *fixture) injectAndRecover(ctx context.Context, f *Fault) (t times, err 
 	}
 	t.injected = time.Now()
 	pause(ctx, f.lasts)
+	r.awaitSymptoms(ctx, f, t.begun, slack)
 	if t.healing = time.Now(); f.lasts == 0 {
 		t.healing = t.begun
 	}
@@ -198,6 +200,19 @@ func (r *fixture) injectAndRecover(ctx context.Context, f *Fault) (t times, err 
 		t.ready = time.Now()
 	}
 	return t, err
+}
+
+// awaitSymptoms prolongs a fault by at most slack, until `why` and /readyz have reported it.
+func (r *fixture) awaitSymptoms(ctx context.Context, f *Fault, begun time.Time, slack time.Duration) {
+	if f.lasts == 0 || f.brief {
+		return
+	}
+	for end := time.Now().Add(slack); time.Now().Before(end); {
+		_, reported := named(f, r.watch.whyBetween(begun, time.Now()))
+		if reported && (f.keepsConsuming || !r.watch.isReady()) || !pause(ctx, pollInterval) {
+			return
+		}
+	}
 }
 
 // finish stops the load, waits for the confirmed messages to be processed, and stops the instance.

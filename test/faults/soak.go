@@ -111,7 +111,7 @@ func (l *lap) run(ctx context.Context) error {
 		pause(ctx, time.Duration(l.random.Int64N(int64(3*time.Second))))
 		f := soakFaults()[l.random.IntN(len(soakFaults()))]
 		order = append(order, fmt.Sprintf("%s at %d", f.Name, r.ledger.count()))
-		t, err := r.injectAndRecover(ctx, &f)
+		t, err := r.injectAndRecover(ctx, &f, 0)
 		if errors.Is(err, errSuite) { // do not count messages as lost when the broker itself did not come back
 			return errors.Join(fmt.Errorf("faults: the lap is not counted: %s: %w", f.Name, err), r.close(ctx))
 		}

@@ -122,10 +122,13 @@ func release(t *testing.T, s dedup.Store, _ func(time.Duration)) {
 }
 
 func lease(t *testing.T, s dedup.Store, pass func(time.Duration)) {
-	first := begin(t, s, time.Second, dedup.Fresh)
-	expect(t, "Renew", s.Renew(t.Context(), t.Name(), first, 3*time.Second), nil)
+	// Nothing has to happen before a short lease ends, so a slow machine cannot fail the test.
+	begin(t, s, time.Second, dedup.Fresh)
 	pass(2 * time.Second)
+	first := begin(t, s, long, dedup.Fresh)
+	expect(t, "Renew", s.Renew(t.Context(), t.Name(), first, long), nil)
 	begin(t, s, long, dedup.Running)
+	expect(t, "Renew for a second", s.Renew(t.Context(), t.Name(), first, time.Second), nil)
 	pass(2 * time.Second)
 	second := begin(t, s, long, dedup.Fresh)
 	if second <= first {

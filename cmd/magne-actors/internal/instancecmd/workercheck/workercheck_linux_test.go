@@ -191,12 +191,11 @@ func (b *bad) task(name string, id uint64) {
 	}
 }
 
-// options are those of the test binary in a role. Waits for what does not come are
-// short.
+// options run the test binary in a role.
 func options(role string) workercheck.Options {
 	return workercheck.Options{
 		Command: []string{os.Args[0]}, Env: []string{roleVariable + "=" + role, "PATH=" + os.Getenv("PATH"), "GORACE=atexit_sleep_ms=0"},
-		Timeout: 2 * time.Second,
+		Timeout: testenv.Timeout,
 	}
 }
 
@@ -215,7 +214,7 @@ func TestBadWorkers(t *testing.T) {
 		{"hang by hand", "by-hand", "MAGNE_PROTO"},
 		{"ok by hand", "by-hand", "exits with status 0"},
 		{"crash at start", "hello", "no module named resize"},
-		{"silent", "hello", "nothing within 2s"},
+		{"silent", "hello", "nothing within"},
 		{"stdout", "hello", "on stdout: write frames to the descriptor in MAGNE_FD_OUT"},
 		{"old", "hello", "version 0"},
 		{"no tasks", "hello", "tasks is empty"},
@@ -224,7 +223,7 @@ func TestBadWorkers(t *testing.T) {
 		{"twice", "task", "second reply to task 1"},
 		{"wrong id", "task", "task 1001, which was never issued"},
 		{"mute", "task", "nothing within"},
-		{"only beats", "task", "no reply within 2s, only beats and the like"},
+		{"only beats", "task", "only beats and the like"},
 		{"print", "task", "fd 4 is for frames only"},
 		{"reverse", "order", "in the order [6 5 4 3 2]"},
 		{"blind", "binary-body", ""},
@@ -239,7 +238,7 @@ func TestBadWorkers(t *testing.T) {
 	} {
 		t.Run(tt.role, func(t *testing.T) {
 			t.Parallel()
-			r := run(t, options(tt.role))
+			r := runBad(t, tt.role, tt.row, tt.detail)
 			found := false
 			for _, row := range r.Rows {
 				if bad := row.Result == workercheck.Failed || row.Result == workercheck.Warning; row.Name == tt.row {
@@ -252,6 +251,29 @@ func TestBadWorkers(t *testing.T) {
 				t.Errorf("row %s does not say %q: %+v", tt.row, tt.detail, r.Rows)
 			}
 		})
+	}
+}
+
+// runBad checks a worker that should fail in the given row. Some faults show only as a timeout, so those
+// roles start with a short one. It is raised while the worker times out before it reaches its fault,
+// which happens on a busy machine.
+func runBad(t *testing.T, role, row, detail string) *workercheck.Report {
+	t.Helper()
+	o := options(role)
+	if slices.Contains([]string{"hang by hand", "silent", "stdout", "deaf", "mute", "only beats", "reverse", "blind", "no drain", "immortal"}, role) {
+		o.Timeout = time.Second
+	}
+	for ; ; o.Timeout *= 3 {
+		r := run(t, o)
+		own := slices.IndexFunc(r.Rows, func(r workercheck.Row) bool { return r.Name == row })
+		others := slices.Delete(slices.Clone(r.Rows), own, own+1)
+		if follows(role) {
+			others = others[:own]
+		}
+		delayed := slices.ContainsFunc(others, func(r workercheck.Row) bool { return r.Result == workercheck.Failed })
+		if o.Timeout >= testenv.Timeout || !delayed && strings.Contains(r.Rows[own].Detail, detail) {
+			return r
+		}
 	}
 }
 
@@ -275,7 +297,7 @@ func TestSDKs(t *testing.T) {
 			t.Parallel()
 			testenv.Program(t, command[0])
 			o := options("good")
-			o.Command, o.Timeout = command, 30*time.Second
+			o.Command = command
 			o.Env = append(o.Env, "MAGNE_SDK="+sdk, "PYTHONPATH="+filepath.Join(sdk, "python"), "PYTHONDONTWRITEBYTECODE=1")
 			if len(command) > 1 {
 				o.Task = "nothing"
