@@ -155,6 +155,9 @@ func slotsOf(p *pool) int {
 	return int(p.size.Load()) * p.workerSlots()
 }
 
+// isSerial reports whether the pool runs one task at a time, and so keeps the order of its queue.
+func (p *pool) isSerial() bool { return p.workerSlots() == 1 && p.size.Load() == 1 }
+
 // shutdownState records that the System is shutting down. It outlives a restarting actor.
 type shutdownState struct{ draining atomic.Bool }
 

@@ -160,6 +160,9 @@ func (r *router) onArrivals(m *arrivals) {
 	if r.republisher.pending != nil {
 		return // the router is stopping; the messages return to the queue when the consumer closes
 	}
+	if r.pool.isSerial() && !r.takes() { // the older runs must return to the queue first
+		r.requeueWaiting(func(*run) bool { return true })
+	}
 	n := int64(len(m.runs))
 	r.pool.counters.delivered.Add(n)
 	number := r.pool.numbers.Add(n) - n

@@ -55,7 +55,7 @@ func (c *adaptivePrefetch) done(x *run) {
 // a pool that runs one task at a time: that pool preserves the queue's order, which pipelining or a
 // change of prefetch would break.
 func (c *adaptivePrefetch) worth(d time.Duration) int {
-	if c.pool.workerSlots() == 1 && c.pool.size.Load() == 1 {
+	if c.pool.isSerial() {
 		return 0
 	}
 	return min(c.In(d), fetchBytes/max(c.size, 1))

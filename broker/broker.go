@@ -104,6 +104,11 @@ type Source struct {
 
 	// Republish, if not nil, prevents requeueing from using up the queue's delivery limit.
 	Republish *Republish
+
+	// Ordered asks the consumer to keep the queue's order when it is cancelled and its deliveries are
+	// requeued, oldest first. For that it may delay settlements for a second after a Requeue, and for
+	// a few seconds while Cancel waits for the broker.
+	Ordered bool
 }
 
 // Republish makes a consumer replace repeatedly requeued messages with copies, so that they do not

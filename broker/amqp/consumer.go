@@ -115,6 +115,7 @@ func newConsumer(s *session, src broker.Source) *consumer {
 	}
 	c.settler = newSettler(c.channels, src.Settled)
 	c.settler.republisher = newRepublisher(src.Republish)
+	c.settler.ordered = src.Ordered && src.Credit > 1 && len(c.channels) == 1
 	return c
 }
 
@@ -267,6 +268,8 @@ func (c *consumer) Cancel(ctx context.Context) error {
 		c.cancelled = make(chan struct{})
 		c.s.wg.Go(func() {
 			defer close(c.cancelled)
+			defer c.settler.release()
+			c.awaitDeliveries()
 			start := time.Now()
 			defer func() { c.cancelTook = time.Since(start) }()
 			c.cancelErr = c.cancelChannels()

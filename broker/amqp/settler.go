@@ -25,11 +25,15 @@ type settler struct {
 	dead   bool // stopped: Settle returns ErrStale
 	gone   bool // the goroutine has exited and reported the dropped settlements
 
+	ordered   bool // Source.Ordered applies, and the consumer is not cancelled yet
+	heldUntil time.Time
+
 	wake    chan struct{}      // capacity 1
 	flushes chan chan struct{} // flush requests; the goroutine closes each when it is done
 	ended   chan struct{}      // closed when run returns
 
 	lastSent atomic.Pointer[time.Time] // when the latest frame was written; nil if none was
+	written  atomic.Uint64             // number of deliveries that those frames have settled
 
 	// These fields are used only by the settler's goroutine.
 	spare  []settlement
@@ -81,6 +85,9 @@ func (s *settler) add(x settlement) error {
 	if s.republisher.intercept(x) {
 		s.mu.Unlock()
 		return nil
+	}
+	if x.verdict == broker.Requeue {
+		s.expectCancelLocked()
 	}
 	s.queue = append(s.queue, x)
 	wake := len(s.queue) == s.wakeAt
@@ -137,14 +144,15 @@ func (s *settler) run(done <-chan struct{}) {
 			s.drop()
 			return
 		}
+		held := false
 		for again := true; again; {
-			s.pass(flush != nil)
-			again = s.sleep()
+			held = !s.pass(flush != nil)
+			again = !held && s.sleep()
 		}
 		if flush != nil {
 			close(flush)
 		}
-		if len(s.dirty) > 0 {
+		if held || len(s.dirty) > 0 {
 			timer.Reset(settleTick)
 		} else {
 			timer.Stop()
@@ -152,9 +160,14 @@ func (s *settler) run(done <-chan struct{}) {
 	}
 }
 
-// pass gives the queued settlements to the ack planners and sends the frames that are due.
-func (s *settler) pass(flush bool) {
+// pass gives the queued settlements to the ack planners and sends the frames that are due. While
+// settlements are held back, it does nothing and returns false.
+func (s *settler) pass(flush bool) bool {
 	s.mu.Lock()
+	if s.heldLocked() {
+		s.mu.Unlock()
+		return false
+	}
 	batch := s.queue
 	s.queue = s.spare[:0]
 	s.wakeAt = math.MaxInt // the goroutine is awake, so add need not wake it
@@ -179,6 +192,7 @@ func (s *settler) pass(flush bool) {
 		for _, f := range s.frames {
 			l.send(f)
 			n += f.n
+			s.written.Add(uint64(f.n))
 		}
 		if l.dirty = l.acks.waiting(); l.dirty {
 			still = append(still, l)
@@ -190,6 +204,7 @@ func (s *settler) pass(flush bool) {
 		s.lastSent.Store(&now)
 		s.settled(n)
 	}
+	return true
 }
 
 // sleep sets the queue length at which add wakes the goroutine. If no acks are held, that is the
@@ -245,7 +260,7 @@ func (s *settler) drop() {
 	}
 }
 
-// flush waits until all previously queued settlements have been written.
+// flush waits until all previously queued settlements have been written, unless they are held back.
 func (s *settler) flush(ctx context.Context) error {
 	return awaitFlush(ctx, s.flushes, s.ended)
 }
