@@ -1,6 +1,7 @@
 package combination
 
 import (
+	"flag"
 	"os/exec"
 	"path/filepath"
 	"slices"
@@ -26,8 +27,7 @@ func brokerFaults() []feature {
 	noRestart := []string{brokerInside, "calls", "jobs that send themselves"}
 	return []feature{
 		{name: restartBroker, percent: 50, needs: faults, excludes: noRestart, apply: func(g *generator) { g.interruptBroker(restartBroker) }},
-		// docs/delays.md: after RabbitMQ is killed, delayed jobs can be 3 minutes late.
-		{name: killBroker, percent: 40, needs: faults, excludes: append(noRestart, rabbitMQ), apply: func(g *generator) { g.interruptBroker(killBroker) }},
+		{name: killBroker, percent: 40, needs: faults, excludes: noRestart, apply: func(g *generator) { g.interruptBroker(killBroker) }},
 		{name: alarm, percent: 15, needs: faults, excludes: []string{brokerInside, "broker process", "rate limit", "running limit", "fair", timeouts}, apply: func(g *generator) {
 			jobs := g.plain(20, 0)
 			g.step(func(d *driver) { d.raiseAlarm(jobs) })
@@ -56,6 +56,8 @@ func (g *generator) interruptBroker(fault string) {
 		})
 		if d.throttle != (throttle{}) {
 			d.notBefore = now().add(throttleReset)
+		} else if d.has(rabbitMQ) && fault == killBroker {
+			d.notBefore = now().add(delaysResume)
 		}
 	})
 }
@@ -70,8 +72,33 @@ func (c *cluster) startBrokerProcess() {
 	c.broker.Says("control socket open")
 }
 
+func (c *cluster) startNode() {
+	c.node = testenv.Private(c.t, testenv.Options{})
+	c.url = c.node.URL
+	if !c.has(ackTimeout) {
+		return
+	}
+	const short = "application:set_env(rabbit, channel_tick_interval, 500), application:set_env(rabbit, consumer_timeout, 2000)"
+	if _, err := c.node.Eval(c.t.Context(), short); err != nil {
+		c.t.Fatal(err)
+	}
+}
+
+func (c *cluster) brokerLog() string {
+	if c.node == nil {
+		return c.broker.Stderr.String()
+	}
+	log, err := c.node.Log()
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	return log
+}
+
 func (c *cluster) stopBroker(kill bool) {
 	switch {
+	case c.node != nil && kill:
+		instance.KillNode(c.t, c.node)
 	case c.node != nil:
 		if _, err := c.node.Eval(c.t.Context(), "rabbit:stop()"); err != nil {
 			c.t.Fatal(err)
@@ -107,7 +134,7 @@ func (d *driver) outlastTimeout(long *job) {
 	d.during(ackTimeout, func() {
 		d.publish(long)
 		testenv.Eventually(d.t, "four consumer timeouts", func() bool {
-			return strings.Count(d.broker.Stderr.String(), "delivery acknowledgement on channel") >= 4
+			return strings.Count(d.brokerLog(), "delivery acknowledgement on channel") >= 4
 		})
 		d.release(long)
 	})
@@ -124,6 +151,26 @@ func TestConsumerTimeout(t *testing.T) {
 			s := generateWith(1, append(features, "broker process", python, ackTimeout)...)
 			report(t, check(s, newDriver(newCluster(t, s, nil), monitor).play()))
 		})
+	}
+}
+
+var rabbitFaults = flag.Bool("rabbitmq-faults", false, "run TestFaultsOfRabbitMQ")
+
+// TestFaultsOfRabbitMQ boots a node for each case, so it is part of `make check-release`.
+func TestFaultsOfRabbitMQ(t *testing.T) {
+	if !*rabbitFaults {
+		t.Skip("`make rabbitmq-faults` runs it")
+	}
+	monitor := &loadMonitor{}
+	go monitor.run(t.Context())
+	for _, fault := range []string{ackTimeout, killBroker, alarm} {
+		for _, features := range [][]string{{"one instance"}, {"three instances"}, {"one instance", classic}, {"three instances", classic}} {
+			t.Run(fault+", "+strings.Join(features, ", "), func(t *testing.T) {
+				t.Parallel()
+				s := generateWith(1, append(features, rabbitMQ, python, "retries", fault)...)
+				report(t, check(s, newDriver(newCluster(t, s, nil), monitor).play()))
+			})
+		}
 	}
 }
 
@@ -155,12 +202,7 @@ func TestOrder(t *testing.T) {
 		for queue, arguments := range map[string]string{"quorum": "", "classic": classic} {
 			t.Run(queue+" queue on "+broker, func(t *testing.T) {
 				t.Parallel()
-				features := []string{broker, python, "one worker", arguments, inOrder}
-				// docs/retries.md: RabbitMQ's quorum queue can reorder a message that is in transit at a pause or stop.
-				if broker != rabbitMQ || arguments == classic {
-					features = append(features, "reload that restarts the pool", "pause", "graceful restart")
-				}
-				s := generateWith(1, features...)
+				s := generateWith(1, broker, python, "one worker", arguments, inOrder, "reload that restarts the pool", "pause", "graceful restart")
 				report(t, check(s, newDriver(newCluster(t, s, hosts), monitor).play()))
 			})
 		}

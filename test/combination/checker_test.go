@@ -14,6 +14,8 @@ const (
 	maxIdle       = 8 * time.Second  // a worker may be idle this long while a job waits
 	maxLateStart  = 3 * time.Second  // between the runtime's expiry check and the start event
 	throttleReset = 45 * time.Second // docs/throttles.md: how long a killed instance keeps its share
+	// docs/delays.md: how late delayed jobs can be after RabbitMQ was killed, with the advised setting.
+	delaysResume = 10 * time.Second
 
 	// docs/worker-protocol.md: all headers of a task must fit into a frame header of this size.
 	maxWorkerHeader = 64 << 10
@@ -357,6 +359,9 @@ func (a *analysis) checkIdle() string {
 		}
 		if e.Kind == evDone && e.Name == killInstance && a.has(viaOutbox) {
 			since = max(since, e.Time.add(outboxLease))
+		}
+		if e.Kind == evDone && e.Name == killBroker && a.has(rabbitMQ) {
+			since = max(since, e.Time.add(delaysResume))
 		}
 		if e.Kind == evDone && slices.Contains([]string{killInstance, restartBroker, killBroker}, e.Name) && a.throttle != (throttle{}) {
 			since = e.Time.add(throttleReset)

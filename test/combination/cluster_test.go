@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -110,9 +111,8 @@ func (c *cluster) createFile(name string) {
 }
 
 func (c *cluster) startBroker(hosts *virtualHosts) {
-	if c.has(rabbitMQ) && (c.has(restartBroker) || c.has(alarm)) {
-		c.node = testenv.Private(c.t, testenv.Options{})
-		c.url = c.node.URL
+	if c.has(rabbitMQ) && slices.ContainsFunc([]string{restartBroker, killBroker, alarm, ackTimeout}, c.has) {
+		c.startNode()
 		return
 	}
 	if c.has(rabbitMQ) {

@@ -14,16 +14,25 @@ var internalError = regexp.MustCompile(`(?m)^.* \[error\] \S+ +(?:crasher:|ra: )
 
 var deadLetteringStopped = regexp.MustCompile(`supervisor: \{local,rabbit_fifo_dlx_sup\}.*\n.*\n.*reached_max_restart_intensity`)
 
+// Log returns the node's log.
+func (n *Node) Log() (string, error) {
+	log, err := os.ReadFile(filepath.Join(n.Dir, "log", n.Name+".log"))
+	if err != nil {
+		return "", fmt.Errorf("testenv: %w", err)
+	}
+	return string(log), nil
+}
+
 // InternalErrors returns the first internal errors in the node's log, or "" if there are none. Errors
 // that clients cause, such as a refused declaration, are left out.
 func (n *Node) InternalErrors() string {
-	log, err := os.ReadFile(filepath.Join(n.Dir, "log", n.Name+".log"))
+	log, err := n.Log()
 	if err != nil {
 		return fmt.Sprintf("cannot read the log: %v\n", err)
 	}
 	const most = 3 // later errors are usually consequences of the first
-	text := strings.Join(internalError.FindAllString(string(log), most), "\n")
-	if deadLetteringStopped.Match(log) {
+	text := strings.Join(internalError.FindAllString(log, most), "\n")
+	if deadLetteringStopped.MatchString(log) {
 		text += "rabbit_fifo_dlx_sup gave up, so dead-lettering has stopped on this node. " +
 			"A test has probably deleted a quorum queue just after it was declared.\n"
 	}
