@@ -74,6 +74,16 @@ func (h rawLines) WithGroup(name string) slog.Handler {
 	return rawLines{h.Handler.WithGroup(name), h.stdout, h.stderr}
 }
 
+// consoleOf returns the console that log writes to, or nil if the log is not for a terminal.
+func consoleOf(log *slog.Logger) *console {
+	h := log.Handler()
+	if raw, ok := h.(rawLines); ok {
+		h = raw.Handler
+	}
+	screen, _ := h.(*console)
+	return screen
+}
+
 // loggers returns a function that makes loggers in the right format: text on a terminal and JSON
 // lines otherwise, unless -o says which.
 func loggers(e *term.Env, cmd *cobra.Command, word string) (func(io.Writer) *slog.Logger, error) {

@@ -66,7 +66,7 @@ func runInstance(ctx context.Context, e *term.Env, o server.Options) error {
 	if multiproc.Number() == 0 { // a replica leaves the warnings to its parent
 		connect.Warn(e, o.Config)
 	}
-	if screen, ok := o.Logger.Handler().(*console); ok {
+	if screen := consoleOf(o.Logger); screen != nil {
 		o.Summarize = screen.summarize
 	}
 	o.Socket, o.Stderr, o.Source = connect.SocketOf(o.Config), e.Stderr, connect.ConfigProvider(o.File, stdin, os.Environ(), false)
