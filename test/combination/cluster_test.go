@@ -194,6 +194,8 @@ func (t throttle) yaml() string {
 	return strings.Join(keys, ", ")
 }
 
+const celeryOnQuorum = "Celery on a quorum queue"
+
 func (c *cluster) poolConfig(i int) []string {
 	testdata := testenv.File(c.t, "test/combination/testdata")
 	env := map[string]string{
@@ -210,6 +212,9 @@ func (c *cluster) poolConfig(i int) []string {
 	case celery:
 		command = append(command, "-m", "magne_actors.celery", "worker", "-A", "celery_app")
 		lines = append(lines, "codec: celery", "app: celery_app")
+		if !c.has(celeryOnQuorum) { // the application has no_declare, so the pool declares only a queue that has arguments
+			lines = append(lines, "queue_arguments: {x-queue-type: classic}")
+		}
 		env["BROKER"], env["QUEUE"], env["MAX_ATTEMPTS"] = c.url, c.queue, strconv.Itoa(maxAttempts)
 	case dramatiq:
 		command = append(command, "-m", "magne_actors.dramatiq", "worker", "dramatiq_app")

@@ -69,7 +69,7 @@ func poolFeatures() []feature {
 			g.set("priorities: 5")
 			g.some(50, func(j *job) { j.priority = g.IntN(6) })
 		}},
-		{name: "Celery on a quorum queue", percent: 60, needs: celery, excludes: []string{"priorities"}, apply: func(g *generator) {
+		{name: celeryOnQuorum, percent: 60, needs: celery, excludes: []string{"priorities"}, apply: func(g *generator) {
 			g.set("queue_arguments: {x-queue-type: quorum}")
 		}},
 		{name: "fair", percent: 35, apply: func(g *generator) {
