@@ -73,7 +73,6 @@ type walk[Q comparable] struct {
 
 	toVisit []*exchange[Q] // exchanges still to visit
 	seen    []string       // names of all exchanges ever added to toVisit
-	has     map[Q]struct{} // the routed queues as a set, once there are more than fewQueues
 }
 
 func (w *walk[Q]) visit(x *exchange[Q]) {
@@ -147,7 +146,7 @@ func (w *walk[Q]) followNode(n *node[counted[Q]], first bool) {
 func (w *walk[Q]) reach(t *target[Q]) {
 	if name, ok := t.toExchange(); ok {
 		w.exchange(name)
-	} else if !w.reached(t.queue) {
+	} else if !slices.Contains(w.dst[w.base:], t.queue) {
 		w.dst = append(w.dst, t.queue)
 	}
 }
@@ -161,25 +160,4 @@ func (w *walk[Q]) exchange(name string) {
 		w.seen = append(w.seen, name)
 		w.toVisit = append(w.toVisit, x)
 	}
-}
-
-// fewQueues is the largest number of routed queues for which reached searches linearly. For more, it
-// uses a map, so that routing to many queues does not take quadratic time.
-const fewQueues = 32
-
-// reached reports whether the queue is already in dst. If not, the caller must append it.
-func (w *walk[Q]) reached(q Q) bool {
-	queues := w.dst[w.base:]
-	if len(queues) <= fewQueues {
-		return slices.Contains(queues, q)
-	}
-	if w.has == nil {
-		w.has = make(map[Q]struct{}, 2*len(queues))
-	}
-	// Add the queues that were appended to dst since the last call.
-	for i := len(w.has); i < len(queues); i++ {
-		w.has[queues[i]] = struct{}{}
-	}
-	_, ok := w.has[q]
-	return ok
 }

@@ -2,9 +2,6 @@ package store
 
 import "fmt"
 
-// readAhead is how many bytes Read fetches first, before it knows the record's length.
-const readAhead = 4 << 10
-
 // Read reads the message at loc into m, even if it has not been written to disk yet. It may block for
 // a disk read. m.Props and m.Body point into a buffer that the next Read into m reuses. If compaction
 // has moved the message, Read returns ErrMoved, and the index has the new Loc.
@@ -61,7 +58,7 @@ func (m *Record) read(seg *segment, loc Loc, size int64) error {
 	if left < recHeader || off < fileHeader {
 		return corrupt(seg.number, off, "no record begins here")
 	}
-	m.grow(min(readAhead, left))
+	m.grow(recHeader)
 	if _, err := seg.file.ReadAt(m.buf, off); err != nil {
 		return fmt.Errorf("store: read %s: %w", loc, err)
 	}
@@ -69,15 +66,11 @@ func (m *Record) read(seg *segment, loc Loc, size int64) error {
 	if n > left {
 		return corrupt(seg.number, off, "record is longer than the segment")
 	}
-	if have := int64(len(m.buf)); n > have {
-		head := m.buf
-		m.grow(n)
-		copy(m.buf, head)
-		if _, err := seg.file.ReadAt(m.buf[have:], off+have); err != nil {
-			return fmt.Errorf("store: read %s: %w", loc, err)
-		}
+	m.grow(n)
+	if _, err := seg.file.ReadAt(m.buf, off); err != nil {
+		return fmt.Errorf("store: read %s: %w", loc, err)
 	}
-	return m.decode(loc, seg.salt, m.buf[:n])
+	return m.decode(loc, seg.salt, m.buf)
 }
 
 // grow resizes m.buf to n bytes. Its previous contents may be lost.

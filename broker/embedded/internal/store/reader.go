@@ -5,8 +5,9 @@ import (
 	"slices"
 )
 
-// maxReadAhead is the most that a Reader reads with one system call.
-const maxReadAhead = 64 << 10
+// The least and the most that a Reader reads with one system call. Reading ahead takes 0.3 µs instead of
+// 1.4 µs for each of many consecutive records of 100 bytes.
+const minReadAhead, maxReadAhead = 4 << 10, 64 << 10
 
 // Reader reads records that are mostly consecutive in the log. It fetches many records with one
 // system call, and doubles its read-ahead while access stays sequential. The zero value is ready to
@@ -75,7 +76,7 @@ func (r *Reader) fill(s *Store, loc Loc) error {
 	s.mu.Unlock()
 	defer s.release(seg)
 	if r.ahead = min(2*r.ahead, maxReadAhead); !goesOn {
-		r.ahead = readAhead
+		r.ahead = minReadAhead
 	}
 	n := max(min(r.ahead, written), 0)
 	r.buf = slices.Grow(r.buf, int(n))[:n]
