@@ -8,5 +8,8 @@ func Text(s string, n int) string {
 	if len(s) <= n {
 		return s
 	}
-	return strings.ToValidUTF8(s[:n], "") + "..."
+	return Prefix(s, n) + "..."
 }
+
+// Prefix returns the valid UTF-8 in the first n bytes of s.
+func Prefix(s string, n int) string { return strings.ToValidUTF8(s[:min(len(s), n)], "") }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/internal/clip"
 	"github.com/magne-actors/magne-actors/internal/delayqueue"
 	"github.com/magne-actors/magne-actors/internal/job"
 	"github.com/magne-actors/magne-actors/task"
@@ -140,29 +141,24 @@ func taskOf(d *broker.Delivery) string {
 	if err == nil && len(plain) <= maxTaskBody && json.Unmarshal(plain, &body) == nil {
 		switch {
 		case body.Task != "":
-			return clip(body.Task)
+			return clip.Prefix(body.Task, maxErrorText)
 		case body.Func != "":
-			return clip(body.Func)
+			return clip.Prefix(body.Func, maxErrorText)
 		case body.Actor != "":
-			return clip(body.Actor)
+			return clip.Prefix(body.Actor, maxErrorText)
 		}
 	}
-	return clip(d.Type)
+	return clip.Prefix(d.Type, maxErrorText)
 }
 
 func text(h map[string]any, name string) string {
 	switch v := h[name].(type) {
 	case string:
-		return clip(v)
+		return clip.Prefix(v, maxErrorText)
 	case []byte: // some clients write all strings as bytes
-		return clip(string(v))
+		return clip.Prefix(string(v), maxErrorText)
 	}
 	return ""
-}
-
-// clip truncates untrusted text to maxErrorText bytes and removes invalid UTF-8.
-func clip(s string) string {
-	return strings.ToValidUTF8(s[:min(len(s), maxErrorText)], "")
 }
 
 func number(h map[string]any, name string) int {

@@ -101,7 +101,7 @@ func (m *Member) reportSoon() {
 // returns nil. It can be called again afterwards.
 func (m *Member) Run(ctx context.Context) error {
 	tries := restart.Series{Backoff: restart.Backoff{Initial: 100 * time.Millisecond, Max: 2 * time.Second, Jitter: 0.5, ResetAfter: beat}}
-	var told broker.Fault
+	var logged broker.Fault
 	for {
 		tries.Up(time.Now())
 		err := m.runSession(ctx)
@@ -113,9 +113,9 @@ func (m *Member) Run(ctx context.Context) error {
 		if refused && tries.Attempts() > 3 { // retry slowly: an operator has to fix this, and the broker logs each attempt
 			wait, level = goneAfter, slog.LevelError
 		}
-		if fault := broker.FaultOf(err); fault != told || m.problem == "" || level == slog.LevelError {
+		if fault := broker.FaultOf(err); fault != logged || m.problem == "" || level == slog.LevelError {
 			m.log.Log(ctx, level, "not in the fleet: this instance fires no schedules and receives no commands", "err", err)
-			told = fault
+			logged = fault
 		}
 		m.locked(func() { m.problem = err.Error() })
 		if !errors.Is(err, broker.ErrUnreachable) { // the pools may be able to consume although the member cannot join

@@ -3,7 +3,6 @@ package server
 import (
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"os"
 	"time"
@@ -34,18 +33,11 @@ func RunBroker(ctx context.Context, f *config.File, socket string, source func()
 		return err
 	}
 	log.Info("broker listening", "version", version.Current(), "pid", os.Getpid(), "address", own.address, "dir", own.Status().Dir, "control", socket)
-	err = own.serveAlone(ctx, socket, logs, source)
-	if closing := own.close(); err == nil && closing != nil {
-		err = fmt.Errorf("close the embedded broker: %w", closing)
-	}
-	if err == nil {
-		log.Info("stopped")
-	}
-	return err
+	return finish(own, log, own.serveAlone(ctx, socket, logs, source))
 }
 
 // serveAlone serves AMQP and the control socket until ctx ends or either fails.
-func (o *ownBroker) serveAlone(ctx context.Context, socket string, logs *control.Logs, told func() (*control.Configuration, error)) error {
+func (o *ownBroker) serveAlone(ctx context.Context, socket string, logs *control.Logs, configuration func() (*control.Configuration, error)) error {
 	if err := control.Check(socket); err != nil {
 		return exit.Failed(exit.CodeError, err, "choose another path with --socket")
 	}
@@ -53,7 +45,7 @@ func (o *ownBroker) serveAlone(ctx context.Context, socket string, logs *control
 	defer cancel()
 	started := time.Now()
 	source := control.Source{
-		Version: version.Current(), Logs: logs, Configuration: told,
+		Version: version.Current(), Logs: logs, Configuration: configuration,
 		Tree: func() *supervisor.Node { return o.soloTree(started) },
 	}
 	o.offer(&source)

@@ -70,7 +70,7 @@ type watch struct {
 func newWatch(ctx context.Context, f *config.File, o *actors.Options, log *slog.Logger) (*watch, error) {
 	w := &watch{judge: health.Judge{StuckAfter: f.Control.StuckAfter}, log: log}
 	w.prober = health.NewProber(health.ProberOptions{
-		Dial: w.thrifty(askerOf(f, o.Dialer)), Queues: w.queues, Told: w.told,
+		Dial: w.thrifty(askerOf(f, o.Dialer)), Queues: w.queues, OnAnswer: w.onAnswer,
 		Every: probeEvery, Idle: func() bool { return !w.quiet.due(time.Now(), w.system.Stats()) },
 		Fresh: probeEvery / 2, MaxRest: probeRest,
 	})
@@ -254,8 +254,8 @@ func missing(all, others []supervisor.Warning) []supervisor.Warning {
 	})
 }
 
-// told handles each answer of the broker: it checks health and tells each pool the result.
-func (w *watch) told(answer health.Answer) {
+// onAnswer handles each answer of the broker: it checks health and tells each pool the result.
+func (w *watch) onAnswer(answer health.Answer) {
 	report := w.judged(answer)
 	w.quiet.answered(answer, report)
 	for _, p := range report.Pools {

@@ -84,10 +84,10 @@ func runActors(ctx context.Context, in *instance, socket string, tcp control.TCP
 	in.watch.drift = in.reloads.drift.warnings
 	in.offer(in.system)
 	if in.summarize != nil {
-		told, over := context.WithCancel(ctx)
-		defer over()
+		running, stop := context.WithCancel(ctx)
+		defer stop()
 		// Goroutines: prints progress summaries on the terminal; ends with the System.
-		go in.summarize(told, in.system.Stats)
+		go in.summarize(running, in.system.Stats)
 	}
 	return in.signals.until(ctx, in.signalled(in.stderr))
 }
@@ -119,21 +119,29 @@ var errOwnEnd = errors.New("the control API cannot restart itself")
 func (in *instance) offer(s *actors.System) {
 	src, of := &in.source, operator.Source(s)
 	src.Fleet, src.Jobs = of.Fleet, of.Jobs
-	src.Tree, src.Inspect, src.Tasks, src.Operator = of.Tree, of.Inspect, of.Tasks, control.OperatorFunc(in.do)
+	src.Tree, src.Inspect, src.Tasks, src.Operator = of.Tree, of.Inspect, of.Tasks, in.operator(in.reloads.diff, in.do)
 }
 
-// do carries out an operator's command.
-func (in *instance) do(ctx context.Context, o control.Command) (r control.Result, err error) {
-	switch {
-	case o.Verb == "reload":
-		r.Changes, err = in.reloads.reload(ctx)
+// operator returns a handler for an operator's commands. It handles reloads itself, and passes the
+// commands for the pools to do.
+func (in *instance) operator(diff func(ctx context.Context, yaml []byte) ([]control.Change, error), do control.OperatorFunc) control.OperatorFunc {
+	return func(ctx context.Context, c control.Command) (r control.Result, err error) {
+		switch {
+		case c.Verb == "reload":
+			r.Changes, err = in.reloads.reload(ctx)
+		case c.Verb == "diff":
+			r.Changes, err = diff(ctx, c.YAML)
+		case c.Verb == "restart" && isControl(c.On):
+			err = errOwnEnd
+		default:
+			return do(ctx, c)
+		}
 		return r, err
-	case o.Verb == "diff":
-		r.Changes, err = in.reloads.diff(ctx, o.YAML)
-		return r, err
-	case o.Verb == "restart" && isControl(o.On):
-		return r, errOwnEnd
 	}
+}
+
+// do carries out an operator's command on the System.
+func (in *instance) do(ctx context.Context, o control.Command) (r control.Result, err error) {
 	if r, err = operator.Do(ctx, in.system, o); err == nil && o.Verb == "cancel" {
 		in.remotes.revoke(o.On)
 	}

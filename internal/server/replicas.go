@@ -67,33 +67,24 @@ func runReplicas(ctx context.Context, in *instance, burst bool, socket string, t
 	s := &parent{instance: in, options: multiproc.Options{
 		N: in.config.Processes, Environ: os.Environ(), Dir: dir.Path, Host: host, Burst: burst,
 		Grace: in.config.Shutdown + replicaGrace,
-		Root:  *in.instanceRoot(), Replicas: *in.instanceRoot(), Logger: in.log,
+		Root:  *in.options.Root, Replicas: *in.options.Root, Logger: in.log,
 	}}
 	if s.options.Command, err = replicaCommand(ctx, in, burst); err != nil {
 		return err
 	}
-	closeBroker, err := s.broker(ctx)
-	if err != nil {
-		return err
-	}
-	closeStore, err := storeFor(ctx, in.config, &in.options, in.log) // only for the control API
-	if err != nil {
-		return errors.Join(err, closeBroker())
-	}
-	defer closeStore()
-	s.api = newServers(ctx)
-	err = s.serve(ctx, socket, tcp)
-	if err == nil {
-		err = s.signals.until(ctx, s.signalled(s.stderr))
-	}
-	if closing := closeBroker(); err == nil && closing != nil {
-		err = fmt.Errorf("close the embedded broker: %w", closing)
-	}
-	return s.stopped(err)
+	return in.withBrokerAndStore(ctx, func(own *ownBroker) error { // only the control API uses the store here
+		if own != nil { // it starts before the replicas, which connect to it over TCP
+			c := s.child(embeddedID, "broker", own.serve)
+			c.Inspect = own.inspect
+			s.options.Before = append(s.options.Before, c)
+		}
+		s.api = newServers(ctx)
+		if err := s.serve(ctx, socket, tcp); err != nil {
+			return err
+		}
+		return replicasStopped(s.signals.until(ctx, s.signalled(s.stderr)))
+	})
 }
-
-// instanceRoot returns the settings of supervision.root, which also govern restarts of replicas.
-func (in *instance) instanceRoot() *supervisor.Spec { return in.options.Root }
 
 // replicaCommand returns the command line that starts a replica.
 func replicaCommand(ctx context.Context, in *instance, burst bool) ([]string, error) {
@@ -119,23 +110,6 @@ func leastLevel(ctx context.Context, log *slog.Logger) string {
 		}
 	}
 	return slog.LevelError.String()
-}
-
-// broker opens the embedded broker, if one is configured, and has it start before the replicas. They
-// connect to it over TCP.
-func (s *parent) broker(ctx context.Context) (closeBroker func() error, err error) {
-	if !s.config.Broker.IsEmbedded() {
-		return func() error { return nil }, nil
-	}
-	own, err := openBroker(ctx, s.config, s.log)
-	if err != nil {
-		return nil, err
-	}
-	own.offer(&s.source)
-	c := s.child(embeddedID, "broker", own.serve)
-	c.Inspect = own.inspect
-	s.options.Before = append(s.options.Before, c)
-	return own.close, nil
 }
 
 func (s *parent) child(id, kind string, run func(context.Context) error) supervisor.Child {
@@ -216,22 +190,7 @@ func (s *parent) offer() {
 	if jobs := s.instance.options.Store; jobs != nil {
 		src.Jobs = jobs
 	}
-	src.Operator = control.OperatorFunc(s.do)
-}
-
-// do forwards an operator's command to the replicas.
-func (s *parent) do(ctx context.Context, o control.Command) (r control.Result, err error) {
-	switch {
-	case o.Verb == "restart" && isControl(o.On):
-		return r, errOwnEnd
-	case o.Verb == "reload":
-		r.Changes, err = s.reloads.reload(ctx)
-		return r, err
-	case o.Verb == "diff":
-		r.Changes, err = s.diff(ctx, o)
-		return r, err
-	}
-	return s.group.Do(ctx, o)
+	src.Operator = s.operator(s.diff, g.Do)
 }
 
 // reloader returns a reloader that validates the file first, so that no replica gets an invalid one.
@@ -258,12 +217,12 @@ func (s *parent) reloader() *reloader {
 }
 
 // diff returns what reloading the given configuration text would change.
-func (s *parent) diff(ctx context.Context, o control.Command) ([]control.Change, error) {
-	next, _, err := s.reloads.next(config.Parse(bytes.NewReader(o.YAML), display.FileName("-"), os.Environ()))
+func (s *parent) diff(ctx context.Context, yaml []byte) ([]control.Change, error) {
+	next, _, err := s.reloads.next(config.Parse(bytes.NewReader(yaml), display.FileName("-"), os.Environ()))
 	if err != nil {
 		return nil, err
 	}
-	r, err := s.group.Do(ctx, o)
+	r, err := s.group.Do(ctx, control.Command{Verb: "diff", YAML: yaml})
 	return append(byHand(s.config, next), r.Changes...), err
 }
 
@@ -294,16 +253,13 @@ func (s *parent) signalled(dump io.Writer) signalled {
 	}
 }
 
-// stopped adds an exit status to the error with which the replicas have ended.
-func (s *parent) stopped(err error) error {
+// replicasStopped adds an exit status to the error with which the replicas have ended.
+func replicasStopped(err error) error {
 	if ended, ok := errors.AsType[*multiproc.ExitError](err); ok {
 		return exit.Failed(ended.Code, ended, "%s", ended.Hint)
 	}
 	if errors.Is(err, multiproc.ErrAborted) {
 		err = actors.ErrAborted
-	}
-	if err == nil {
-		s.log.Info("stopped")
 	}
 	return stopped(err)
 }

@@ -92,7 +92,39 @@ func Run(ctx context.Context, o Options) error {
 		defer stop()
 		in.options.TracerProvider = provider
 	}
-	return runOne(ctx, in, o.Burst, o.Socket, tcp)
+	return in.withBrokerAndStore(ctx, func(own *ownBroker) error { return runOne(ctx, in, own, o.Burst, o.Socket, tcp) })
+}
+
+// withBrokerAndStore opens the embedded broker and the job store, calls run, and closes them. own is nil
+// if this process runs no broker.
+func (in *instance) withBrokerAndStore(ctx context.Context, run func(own *ownBroker) error) (err error) {
+	var own *ownBroker
+	if in.config.Broker.IsEmbedded() && !isReplica() {
+		if own, err = openBroker(ctx, in.config, in.log); err != nil {
+			return err
+		}
+		own.offer(&in.source)
+	}
+	closeStore, err := storeFor(ctx, in.config, &in.options, in.log)
+	if err == nil {
+		err = run(own)
+		closeStore()
+	}
+	return finish(own, in.log, err)
+}
+
+// finish closes the embedded broker, if own is not nil, and logs a shutdown without errors. The broker
+// is closed last, so that it flushes the acks sent during the shutdown.
+func finish(own *ownBroker, log *slog.Logger, err error) error {
+	if own != nil {
+		if closing := own.close(); err == nil && closing != nil {
+			err = fmt.Errorf("close the embedded broker: %w", closing)
+		}
+	}
+	if err == nil {
+		log.Info("stopped")
+	}
+	return err
 }
 
 // remember wraps log so that recent records are also kept for `magne-actors logs`.
@@ -108,19 +140,12 @@ func onlyFeeds(f *config.File, o *actors.Options) bool {
 }
 
 // runOne runs a single-process instance until it has shut down.
-func runOne(ctx context.Context, in *instance, burst bool, socket string, tcp control.TCP) error {
+func runOne(ctx context.Context, in *instance, own *ownBroker, burst bool, socket string, tcp control.TCP) (err error) {
 	f, o, log := in.config, &in.options, in.log
-	closeBroker := func() error { return nil }
-	if f.Broker.IsEmbedded() && !isReplica() {
-		own, err := openBroker(ctx, f, log)
-		if err != nil {
-			return err
-		}
-		closeBroker = own.close
-		own.offer(&in.source)
+	if own != nil {
 		o.Services = append(o.Services, own.service())
 		if o.Dialer, err = inProcess(f, own, log); err != nil {
-			return errors.Join(err, own.close())
+			return err
 		}
 	}
 	if burst {
@@ -129,27 +154,14 @@ func runOne(ctx context.Context, in *instance, burst bool, socket string, tcp co
 	findRemotes(ctx, in.stderr, in)
 	closeSpool, err := spoolFor(f, o, log)
 	if err != nil {
-		return errors.Join(err, closeBroker())
+		return err
 	}
 	defer closeSpool()
-	closeStore, err := storeFor(ctx, f, o, log)
-	if err != nil {
-		return errors.Join(err, closeBroker())
-	}
-	defer closeStore()
 	if in.watch, err = newWatch(ctx, f, o, log); err != nil {
-		return errors.Join(err, closeBroker())
+		return err
 	}
 	in.watch.judge.NoFile = in.file == "-" && in.app != nil
-	err = runActors(ctx, in, socket, tcp)
-	// Close the broker last, so that it flushes the acks sent during the shutdown.
-	if closing := closeBroker(); err == nil && closing != nil {
-		err = fmt.Errorf("close the embedded broker: %w", closing)
-	}
-	if err == nil {
-		log.Info("stopped")
-	}
-	return stopped(err)
+	return stopped(runActors(ctx, in, socket, tcp))
 }
 
 // hostOptions configure how worker processes and replicas are started. The program starts no other

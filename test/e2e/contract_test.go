@@ -170,7 +170,7 @@ func holdNode(t *testing.T, n map[string]any, seen, ids map[string]bool) {
 	}
 	ids[id], seen["kind "+kind] = true, true
 	want, known := fieldsOf[kind]
-	if !known { // slot comes with issue 5
+	if !known {
 		t.Errorf("%s: unknown kind %q", id, kind)
 	}
 	for _, field := range append([]string{"id", "kind", "state", "children"}, want...) {

@@ -32,7 +32,7 @@ func Inspect(n *supervisor.Node, now time.Time, o Options) string {
 	field("busy since", moment(n.BusySince, now))
 	field("backoff until", moment(n.Until, now))
 	if n.Window != nil {
-		field("window", fmt.Sprintf("%d of %d restarts within %s", n.Window.Restarts, n.Window.Intensity, age(n.Window.Period)))
+		field("window", fmt.Sprintf("%d of %d restarts within %s", n.Window.Restarts, n.Window.Intensity, Age(n.Window.Period)))
 	}
 	field("last error", clean(n.LastError))
 	for _, x := range n.Warnings {
@@ -138,7 +138,7 @@ func moment(t *time.Time, now time.Time) string {
 	case t == nil:
 		return ""
 	case t.After(now):
-		return t.UTC().Format(time.RFC3339) + ", in " + age(t.Sub(now))
+		return t.UTC().Format(time.RFC3339) + ", in " + Age(t.Sub(now))
 	}
-	return t.UTC().Format(time.RFC3339) + ", " + age(now.Sub(*t)) + " ago"
+	return t.UTC().Format(time.RFC3339) + ", " + Age(now.Sub(*t)) + " ago"
 }

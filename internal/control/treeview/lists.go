@@ -53,7 +53,7 @@ func Tasks(list []control.Task, now time.Time, o Options) string {
 			id = strings.TrimSpace(id + " (" + words + ")")
 		}
 		g.rows = append(g.rows, row{cells: []string{
-			clean(t.Pool), clean(t.Worker), age(now.Sub(t.Since)), strconv.Itoa(t.Attempt), clean(t.Name), id,
+			clean(t.Pool), clean(t.Worker), Age(now.Sub(t.Since)), strconv.Itoa(t.Attempt), clean(t.Name), id,
 		}})
 	}
 	var b strings.Builder

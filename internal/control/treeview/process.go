@@ -14,7 +14,7 @@ import (
 func process(n *supervisor.Node, now time.Time, field func(name, text string)) {
 	field("task", runs(n, now))
 	if n.RSS > 0 {
-		field("rss", size(n.RSS))
+		field("rss", Size(n.RSS))
 		field("cpu", strconv.FormatFloat(n.CPU, 'f', 1, 64)+"%")
 	}
 	if !hasProcesses(n) {
@@ -75,16 +75,16 @@ func exitTask(x *supervisor.ProcessExit) string {
 	if x.Task == "" {
 		return ""
 	}
-	return fmt.Sprintf("it ran %s for %s", clean(x.Task), age(x.For))
+	return fmt.Sprintf("it ran %s for %s", clean(x.Task), Age(x.For))
 }
 
 func exitUsage(x *supervisor.ProcessExit) string {
 	if x.PID == 0 { // the process never started
 		return ""
 	}
-	text := fmt.Sprintf("pid %d, cpu %s user, %s system", x.PID, age(x.User), age(x.System))
+	text := fmt.Sprintf("pid %d, cpu %s user, %s system", x.PID, Age(x.User), Age(x.System))
 	if x.MaxRSS > 0 {
-		text += ", at most " + size(x.MaxRSS)
+		text += ", at most " + Size(x.MaxRSS)
 	}
 	return text
 }

@@ -66,7 +66,7 @@ func title(root *supervisor.Node, now time.Time, o Options) string {
 		parts = append(parts, "pid "+strconv.Itoa(*root.PID))
 	}
 	if root != nil && root.Since != nil {
-		parts = append(parts, "up "+age(now.Sub(*root.Since)))
+		parts = append(parts, "up "+Age(now.Sub(*root.Since)))
 	}
 	parts = append(parts, headline(&control.Status{Health: control.TreeHealth(root), Warnings: control.Distinct(supervisor.Warnings(root))}, o))
 	return strings.Join(parts, gap) + "\n"
@@ -136,7 +136,7 @@ func since(t *time.Time, now time.Time) string {
 	if t == nil {
 		return "-"
 	}
-	return age(now.Sub(*t))
+	return Age(now.Sub(*t))
 }
 
 func figure(p *int64) string {
@@ -157,8 +157,8 @@ func inFlight(n *supervisor.Node) string {
 	return figure(n.InFlight) + " (" + figure(n.High) + "/" + figure(n.Low) + ")"
 }
 
-// age is a duration in at most two units: 4.2s, 52s, 41m, 3h12m, 5d3h.
-func age(d time.Duration) string {
+// Age formats a duration in at most two units: 4.2s, 52s, 41m, 3h12m, 5d3h. A negative one is 0.0s.
+func Age(d time.Duration) string {
 	d = max(d, 0)
 	switch {
 	case d < 10*time.Second:

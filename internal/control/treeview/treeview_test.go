@@ -95,8 +95,8 @@ func TestAge(t *testing.T) {
 		24 * time.Hour:                 "1d0h",
 		100*24*time.Hour + 5*time.Hour: "100d5h",
 	} {
-		if got := age(d); got != want {
-			t.Errorf("age(%v) = %q, want %q", d, got, want)
+		if got := Age(d); got != want {
+			t.Errorf("Age(%v) = %q, want %q", d, got, want)
 		}
 	}
 }

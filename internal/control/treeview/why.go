@@ -135,7 +135,7 @@ func (w *why) state(n *supervisor.Node) {
 	case "backoff":
 		next := "restarts soon"
 		if n.Until != nil {
-			next = "restarts in " + age(n.Until.Sub(w.now))
+			next = "restarts in " + Age(n.Until.Sub(w.now))
 		}
 		w.addf("%s is in backoff%s: it ended with %s, and %s (restarts so far: %d).", n.ID, w.lasting(n), w.reason(n), next, value(n.Restarts))
 	case "paused":
@@ -320,7 +320,7 @@ func (w *why) otherProblems(n *supervisor.Node) {
 		w.addf("The log of %s has dropped %s: its process logs faster than the pool's logs.rate allows.", n.ID, count(n.LogDropped, "line", "lines"))
 	}
 	if win := n.Window; win != nil && win.Restarts > 0 && !parked(n) {
-		w.addf("%s has restarted children %s within %s; at more than %d it gives up.", n.ID, count(win.Restarts, "time", "times"), age(win.Period), win.Intensity)
+		w.addf("%s has restarted children %s within %s; at more than %d it gives up.", n.ID, count(win.Restarts, "time", "times"), Age(win.Period), win.Intensity)
 	}
 }
 

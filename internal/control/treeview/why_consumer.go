@@ -18,14 +18,14 @@ func (w *why) consumer(n *supervisor.Node) {
 	}
 	if c.State == "blocked" {
 		w.addf("The broker has blocked publishes for %s: %s. Jobs keep running; retries and dead letters wait for the broker and count as in flight.",
-			age(w.now.Sub(c.Since)), c.Cause)
+			Age(w.now.Sub(c.Since)), c.Cause)
 	}
 	if n.LastError != "" && n.LastError != c.Cause && c.State == "consuming" {
 		w.addf("It cannot publish retries or dead letters: %s. The original messages stay unsettled, and it retries automatically.", w.reason(n))
 	}
 	if c.Old > 0 {
 		w.addf("%s for more than half of the broker's ack timeout, the oldest for %s. They are isolated on their own consumer; at the timeout the broker requeues them.",
-			count(c.Old, "delivery has been unsettled", "deliveries have been unsettled"), age(w.now.Sub(c.Oldest)))
+			count(c.Old, "delivery has been unsettled", "deliveries have been unsettled"), Age(w.now.Sub(c.Oldest)))
 	}
 	if evidence := w.evidence(c); evidence != "" {
 		w.addf("%s", evidence)
@@ -80,7 +80,7 @@ func (w *why) lostConsumer(n *supervisor.Node) bool {
 	if b := w.session(n); c.State == "connecting" && (b == nil || b.State != "connected") {
 		return false
 	}
-	w.addf("%s has had no consumer for %s: %s. %s", n.ID, age(w.now.Sub(c.Since)), c.Cause, w.again(c))
+	w.addf("%s has had no consumer for %s: %s. %s", n.ID, Age(w.now.Sub(c.Since)), c.Cause, w.again(c))
 	return true
 }
 
@@ -90,7 +90,7 @@ func (w *why) again(c *supervisor.Consumer) string {
 	case c == nil:
 		return "It retries automatically."
 	case c.NextTry.After(w.now):
-		return "It retries in " + age(c.NextTry.Sub(w.now)) + "."
+		return "It retries in " + Age(c.NextTry.Sub(w.now)) + "."
 	}
 	return "It is retrying now."
 }
@@ -101,10 +101,10 @@ func (w *why) redial(n *supervisor.Node) string {
 	if n.Kind != "broker" || n.Until == nil || !n.Until.After(w.now) {
 		return ""
 	}
-	return " The next connection attempt is in " + age(n.Until.Sub(w.now)) + "."
+	return " The next connection attempt is in " + Age(n.Until.Sub(w.now)) + "."
 }
 
-func ago(t, now time.Time) string { return age(now.Sub(t)) + " ago" }
+func ago(t, now time.Time) string { return Age(now.Sub(t)) + " ago" }
 
 // consumption returns the CONSUMER cell: the consumer's state and the time since its last delivery.
 func consumption(n *supervisor.Node, now time.Time) string {
@@ -117,7 +117,7 @@ func consumption(n *supervisor.Node, now time.Time) string {
 		text += " starved"
 	}
 	if !c.LastDelivery.IsZero() {
-		text += ", last " + age(now.Sub(c.LastDelivery))
+		text += ", last " + Age(now.Sub(c.LastDelivery))
 	}
 	return text
 }

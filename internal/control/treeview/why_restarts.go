@@ -26,7 +26,7 @@ func (w *why) recovery(n *supervisor.Node) string {
 	case n.Until == nil:
 		return fmt.Sprintf("`magne-actors restart %s` starts it again.", n.ID)
 	case n.Until.After(w.now):
-		return fmt.Sprintf("it tries one worker again in %s, or all of them now with `magne-actors restart %s`.", age(n.Until.Sub(w.now)), n.ID)
+		return fmt.Sprintf("it tries one worker again in %s, or all of them now with `magne-actors restart %s`.", Age(n.Until.Sub(w.now)), n.ID)
 	}
 	return "it is trying one worker now, and resumes when that is up."
 }

@@ -129,7 +129,7 @@ func (w *why) spool(n *supervisor.Node) {
 	}
 	s, since := n.Spool, ""
 	if s.Oldest != nil {
-		since = ", the oldest for " + age(w.now.Sub(*s.Oldest))
+		since = ", the oldest for " + Age(w.now.Sub(*s.Oldest))
 	}
 	text := count(int64(s.Messages), "message waits", "messages wait") + " in the spool on disk" + since
 	if s.Retrying > 0 {

@@ -45,7 +45,7 @@ func moreColumns(root *supervisor.Node, o Options) []extra {
 			figures("CPU%", func(n *supervisor.Node, _ time.Time) string {
 				return orNone(n.RSS, strconv.FormatFloat(n.CPU, 'f', 1, 64))
 			}),
-			figures("RSS", func(n *supervisor.Node, _ time.Time) string { return orNone(n.RSS, size(n.RSS)) }))
+			figures("RSS", func(n *supervisor.Node, _ time.Time) string { return orNone(n.RSS, Size(n.RSS)) }))
 	}
 	if !processes {
 		return all
@@ -79,7 +79,7 @@ func window(w *supervisor.Window) string {
 	if w == nil {
 		return "-"
 	}
-	return fmt.Sprintf("%d/%d %s", w.Restarts, w.Intensity, age(w.Period))
+	return fmt.Sprintf("%d/%d %s", w.Restarts, w.Intensity, Age(w.Period))
 }
 
 // runs returns the task that a process is running and for how long.
@@ -90,7 +90,7 @@ func runs(n *supervisor.Node, now time.Time) string {
 	case n.TaskSince == nil:
 		return clean(n.Task)
 	}
-	return clean(n.Task) + " " + age(now.Sub(*n.TaskSince))
+	return clean(n.Task) + " " + Age(now.Sub(*n.TaskSince))
 }
 
 func doneFailed(n *supervisor.Node) string {
@@ -100,12 +100,12 @@ func doneFailed(n *supervisor.Node) string {
 	return fmt.Sprintf("%d/%d", value(n.TasksDone), value(n.TasksFailed))
 }
 
-// size is a number of bytes: 512K, 148M, 1.2G.
-func size(bytes int64) string {
+// Size formats a number of bytes for a narrow column: 512K, 148M, 1.2G.
+func Size(bytes int64) string {
 	switch {
 	case bytes < 1<<20:
 		return strconv.FormatInt(bytes>>10, 10) + "K"
-	case bytes < 1<<30:
+	case bytes < 1000<<20:
 		return strconv.FormatInt(bytes>>20, 10) + "M"
 	}
 	return strconv.FormatFloat(float64(bytes)/(1<<30), 'f', 1, 64) + "G"

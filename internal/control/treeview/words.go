@@ -2,7 +2,6 @@ package treeview
 
 import (
 	"slices"
-	"time"
 
 	"github.com/magne-actors/magne-actors/supervisor"
 )
@@ -10,10 +9,6 @@ import (
 // Clean makes s safe to print on one terminal line. Each whitespace character becomes a space, and
 // unprintable characters, including escape sequences, become Go escapes.
 func Clean(s string) string { return clean(s) }
-
-// Age returns a duration in at most two units: 4.2s, 52s, 41m, 3h12m, 5d3h. A
-// negative one is 0.0s.
-func Age(d time.Duration) string { return age(d) }
 
 // StateWord returns the state of a node as it is shown to users. The state "paused" means that a pool
 // has reached its high watermark. It is shown as "full", so that it does not look like a fault or an

@@ -52,11 +52,11 @@ type ProberOptions struct {
 	Queues func() []string // returns the names of the queues to probe
 
 	// Every, if not 0, makes Run also probe at that interval, without a call to Ask. Run skips such a
-	// probe if Idle is set and returns true; Idle must not block. Told, if set, is called with every
+	// probe if Idle is set and returns true; Idle must not block. OnAnswer, if set, is called with every
 	// answer, on Run's goroutine.
-	Every time.Duration
-	Idle  func() bool
-	Told  func(Answer)
+	Every    time.Duration
+	Idle     func() bool
+	OnAnswer func(Answer)
 
 	Fresh   time.Duration // how long an answer is reused; 5 s by default
 	Wait    time.Duration // the longest time that Ask blocks; 2 s by default
@@ -157,8 +157,8 @@ func (p *Prober) Run(ctx context.Context) error {
 		}
 		p.now.Store(&cached{Answer: answer, until: time.Now().Add(rest), replaced: make(chan struct{})})
 		close(old.replaced)
-		if p.o.Told != nil && ctx.Err() == nil {
-			p.o.Told(answer)
+		if p.o.OnAnswer != nil && ctx.Err() == nil {
+			p.o.OnAnswer(answer)
 		}
 	}
 }

@@ -178,7 +178,7 @@ func TestProberAsksByItself(t *testing.T) {
 		ticks := 0
 		p := health.NewProber(health.ProberOptions{
 			Dial: f.dial, Queues: func() []string { return []string{"a"} },
-			Every: 5 * time.Second, Told: func(a health.Answer) { told <- a },
+			Every: 5 * time.Second, OnAnswer: func(a health.Answer) { told <- a },
 			Idle: func() bool { ticks++; return ticks%2 == 1 }, // it asks each second time
 		})
 		ctx, stop := context.WithCancel(t.Context())

@@ -251,13 +251,13 @@ func (m *replica) follow(life context.Context) *sync.WaitGroup {
 // awaitUp polls the process until it has finished starting and the operators' earlier commands have
 // been replayed to it.
 func (m *replica) awaitUp(life context.Context) {
-	told := false
+	replayed := false
 	for wait := pollInterval; life.Err() == nil; wait = min(2*wait, time.Second) {
 		tree, err := m.fetchTree(life)
-		if err == nil && !told {
-			told = m.replay(life) == nil
+		if err == nil && !replayed {
+			replayed = m.replay(life) == nil
 		}
-		if err == nil && told && Started(tree) {
+		if err == nil && replayed && Started(tree) {
 			m.up.Store(true)
 			m.everUp.Store(true)
 			return

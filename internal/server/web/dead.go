@@ -14,6 +14,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/internal/admin/messages"
+	"github.com/magne-actors/magne-actors/internal/clip"
 	"github.com/magne-actors/magne-actors/internal/dlq"
 	"github.com/magne-actors/magne-actors/internal/server/health"
 )
@@ -162,7 +163,7 @@ func (read *deadSnapshot) keep(d *broker.Delivery, l *dlq.Letter, withBody bool)
 	kept := letter{Letter: *l}
 	if withBody {
 		body := plainBody(d)
-		kept.Body, kept.Cut = clip(keptBody, string(body)), len(body) > keptBody
+		kept.Body, kept.Cut = clip.Text(string(body), keptBody), len(body) > keptBody
 	}
 	read.bytes += len(kept.Body) + len(l.Traceback) + len(l.CrashReport) + len(l.Error) + rest
 	return kept

@@ -10,6 +10,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/magne-actors/magne-actors/internal/clip"
 	"github.com/magne-actors/magne-actors/internal/control"
 	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/server/health"
@@ -19,7 +20,8 @@ import (
 func parse(now func() time.Time, pattern string) *template.Template {
 	return template.Must(template.New("").Funcs(template.FuncMap{
 		"number": health.Number, "count": health.Count, "span": health.Span, "bytes": display.BytesText, "shell": display.ShellWord,
-		"capital": capital, "marked": marked, "sentence": sentence, "clip": clip, "static": staticURL,
+		"capital": capital, "marked": marked, "sentence": sentence, "static": staticURL,
+		"clip":    func(most int, text string) string { return clip.Text(text, most) },
 		"seconds": func(t time.Time) string { return withSeconds(t, now()) },
 		"clock":   func(t time.Time) string { return health.Clock(t, now()) },
 		"hhmm":    func(t time.Time) string { return t.In(now().Location()).Format("15:04") },
@@ -108,21 +110,13 @@ func capital(text string) string {
 
 // marked escapes text for HTML and wraps the parts between backquotes in <code>.
 func marked(text string) template.HTML {
-	return template.HTML(backquoted.ReplaceAllString(template.HTMLEscapeString(clip(2000, text)), "<code>$1</code>")) //nolint:gosec // it is escaped first
+	return template.HTML(backquoted.ReplaceAllString(template.HTMLEscapeString(clip.Text(text, 2000)), "<code>$1</code>")) //nolint:gosec // it is escaped first
 }
 
 var backquoted = regexp.MustCompile("`([^`]+)`")
 
 // sentence capitalises an error message and ends it with a full stop.
 func sentence(text string) string { return capital(strings.TrimSuffix(text, ".")) + "." }
-
-// clip truncates text to most bytes, and adds an ellipsis if it removed anything.
-func clip(most int, text string) string {
-	if len(text) <= most {
-		return text
-	}
-	return strings.ToValidUTF8(text[:most], "") + "…"
-}
 
 // key hashes arbitrary strings into a value that is safe as an HTML id or form value.
 func key(parts ...string) string {

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/magne-actors/magne-actors/internal/clip"
 	"github.com/magne-actors/magne-actors/internal/control"
 	"github.com/magne-actors/magne-actors/store"
 )
@@ -30,7 +31,7 @@ type jobView struct {
 func (p *Page) job(f *frame, r *http.Request) any {
 	// The search field sends q. It is trimmed, because a pasted id often has spaces around it.
 	id := cmp.Or(r.FormValue("id"), strings.TrimSpace(r.FormValue("q")))
-	f.Title = "Job " + clip(80, id)
+	f.Title = "Job " + clip.Text(id, 80)
 	v := &jobView{HasStore: p.o.Source.Jobs != nil}
 	if err := store.CheckID(id); err != nil {
 		f.Title, f.status = "Invalid job id", http.StatusBadRequest

@@ -9,6 +9,7 @@ import (
 	"time"
 	"unicode"
 
+	"github.com/magne-actors/magne-actors/internal/clip"
 	"github.com/magne-actors/magne-actors/store"
 )
 
@@ -119,7 +120,7 @@ func (r jobRecord) arguments() (all []argument) {
 
 // ArgumentLine returns the arguments on one line, as in a call: "tea", count=2.
 func (r jobRecord) ArgumentLine() string {
-	return clip(300, r.joinArguments(", ", func(value string) string { return value }))
+	return clip.Text(r.joinArguments(", ", func(value string) string { return value }), 300)
 }
 
 // Arguments returns the arguments indented, each beginning on a new line.
@@ -137,7 +138,9 @@ func (r jobRecord) joinArguments(separator string, format func(string) string) s
 }
 
 // ResultText returns the job's result for display.
-func (r jobRecord) ResultText() string { return unescaped(indented(clip(keptBody, string(r.Result)))) }
+func (r jobRecord) ResultText() string {
+	return unescaped(indented(clip.Text(string(r.Result), keptBody)))
+}
 
 var jsonEscapes = regexp.MustCompile(`\\\\|(\\u[0-9a-fA-F]{4})+`)
 

@@ -10,6 +10,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/internal/admin/messages"
+	"github.com/magne-actors/magne-actors/internal/clip"
 	"github.com/magne-actors/magne-actors/task"
 	"github.com/magne-actors/magne-actors/task/codec"
 )
@@ -67,5 +68,5 @@ func preview(d *broker.Delivery) string {
 	if json.Unmarshal(body, &known) == nil && bytes.HasPrefix(known.Args, []byte("[")) {
 		body = known.Args[1 : len(known.Args)-1]
 	}
-	return clip(120, string(body))
+	return clip.Text(string(body), 120)
 }

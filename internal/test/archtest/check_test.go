@@ -161,8 +161,8 @@ func (c *checker) funcSize() {
 	}
 }
 
-// documentation wants a doc.go from each package, and an Example from each that
-// exports something. Programs are exempt.
+// documentation requires a doc.go in each package, and an Example in each that users can import.
+// Programs are exempt.
 func (c *checker) documentation(dir string) {
 	doc, example, exports := false, false, false
 	for _, f := range c.in(dir) {
@@ -181,7 +181,7 @@ func (c *checker) documentation(dir string) {
 	if !doc {
 		c.report(dir, "no doc.go with a package comment: say what it is, how it is used, what blocks, who closes what")
 	}
-	if exports && !example {
+	if exports && !example && !slices.Contains(strings.Split(dir, "/"), "internal") && !below(dir, testModule) {
 		c.report(dir, "no Example: show in example_test.go how the package is used")
 	}
 }

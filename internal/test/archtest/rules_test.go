@@ -57,13 +57,13 @@ func Project() Rules {
 		},
 		ThirdParty: []ThirdParty{
 			{Path: "github.com/asynkron/protoactor-go", Packages: []string{"actors", "supervisor"}},
-			{Path: "github.com/rabbitmq/amqp091-go", Packages: []string{"broker/amqp", "bench", "internal/test"}},
+			{Path: "github.com/rabbitmq/amqp091-go", Packages: []string{"broker/amqp", "bench", "internal/test", testModule}},
 			{Path: "github.com/Azure/go-amqp", Packages: []string{"broker/amqp"}},
 			{Path: "github.com/spf13/viper", Packages: []string{"config"}},
 			{Path: "github.com/spf13/cobra", Packages: []string{"cmd/magne-actors"}},
 			{Path: "github.com/redis/go-redis/v9", Packages: []string{"task/dedup/redisstore"}},
 			// Nobody's program should link these.
-			{Path: "github.com/Shopify/toxiproxy/v2", Packages: []string{"internal/test"}},
+			{Path: "github.com/Shopify/toxiproxy/v2", Packages: []string{"internal/test", testModule}},
 			// Only the program links the database drivers.
 			{Path: "github.com/jackc/pgx/v5", Packages: []string{"internal/database"}},
 			{Path: "modernc.org/sqlite", Packages: []string{"internal/database"}},

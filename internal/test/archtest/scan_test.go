@@ -29,8 +29,10 @@ type tree struct {
 	files []*file
 }
 
-// scan parses every Go file below root that belongs to the module: nothing
-// hidden, no testdata, no vendor, no nested module.
+// testModule is the directory of the whole-program tests. It is the only nested module that is checked.
+const testModule = "test"
+
+// scan parses the Go files below root. It skips hidden files, testdata, vendor and other modules.
 func scan(root string) (*tree, error) {
 	t := &tree{fset: token.NewFileSet()}
 	err := filepath.WalkDir(root, func(name string, d fs.DirEntry, err error) error {
@@ -38,7 +40,7 @@ func scan(root string) (*tree, error) {
 			return err
 		}
 		if d.IsDir() {
-			if name != root && foreign(name, d.Name()) {
+			if name != root && name != filepath.Join(root, testModule) && foreign(name, d.Name()) {
 				return filepath.SkipDir
 			}
 			return nil

@@ -43,8 +43,8 @@ func WithFleet(ctx context.Context, e *term.Env, f *BrokerFlags, do func(context
 	} else if !errors.Is(err, fleet.ErrNobody) && !errors.Is(err, broker.ErrForbidden) {
 		return Unreachable(b.File, err)
 	}
-	switch _, told := errors.AsType[*exit.StatusError](err); {
-	case told:
+	switch _, explained := errors.AsType[*exit.StatusError](err); {
+	case explained:
 		return err
 	case errors.Is(err, fleet.ErrNobody):
 		return exit.Failed(exit.CodeUnreachable, err, "is `magne-actors run` running on this broker? It is in the fleet when it has a schedule, or `fleet: {}` in magne.yaml")

@@ -147,7 +147,7 @@ func (s *shownLetter) write(b *strings.Builder) {
 		line("traceback", "%s", strings.TrimRight(text, "\r\n"))
 	}
 	for text := range strings.Lines(s.CrashReport) {
-		line("autopsy", "%s", strings.TrimRight(text, "\r\n"))
+		line("crash", "%s", strings.TrimRight(text, "\r\n"))
 	}
 	for _, d := range s.Deaths {
 		line("x-death", "%s in queue %s, %s, first %s", d.Reason, d.Queue, display.Count(int(d.Count), "time"), display.When(d.Time))

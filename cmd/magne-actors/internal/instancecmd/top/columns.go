@@ -189,17 +189,12 @@ func rate(p *float64) string {
 	return strconv.FormatFloat(*p/1e6, 'f', 1, 64) + "M"
 }
 
-// size is a number of bytes in binary units: 812K, 148M, 1.2G.
+// size formats a number of bytes that may be unknown.
 func size(n int64) string {
-	switch {
-	case n <= 0:
+	if n <= 0 {
 		return "-"
-	case n < 1<<20:
-		return strconv.FormatInt(n>>10, 10) + "K"
-	case n < 1000<<20:
-		return strconv.FormatInt(n>>20, 10) + "M"
 	}
-	return strconv.FormatFloat(float64(n)/(1<<30), 'f', 1, 64) + "G"
+	return treeview.Size(n)
 }
 
 func since(t *time.Time, now time.Time) string {
