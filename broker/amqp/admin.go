@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	amqp091 "github.com/rabbitmq/amqp091-go"
 
@@ -40,6 +41,8 @@ type Admin struct {
 	inPlace bool     // see ReturnInPlace
 	limit   int      // see SetDeliveryLimit
 	copies  *session // publishes copies of messages that were read; nil until it is needed
+
+	renewalLasts time.Duration // tests set it; 0 means the constant
 }
 
 // Counts holds the numbers that AMQP reports for a queue. AMQP does not report the number of

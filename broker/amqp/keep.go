@@ -1,6 +1,7 @@
 package amqp
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -25,7 +26,28 @@ const (
 	firstTrial   = time.Minute // also the age of the session at which the test queue is declared
 	longestTrial = 8 * time.Minute
 	renewTimeout = time.Minute
+	// renewalLasts is how long a renewal may appear as a consumer of its queue. It usually takes a few
+	// milliseconds.
+	renewalLasts = time.Second
 )
+
+// isRenewed reports whether instances renew queues on this broker.
+func (c *connection) isRenewed() bool {
+	product, _ := c.Properties["product"].(string)
+	version, _ := c.Properties["version"].(string)
+	return product == rabbitMQ && atLeast(version, [2]int{4, 0})
+}
+
+// countAfterRenewal returns the counts of a queue. If it has consumers, it waits briefly for them to
+// leave, because the receiver of a renewal counts as one although it holds no message.
+func (a *Admin) countAfterRenewal(ch *amqp091.Channel, queue string) (amqp091.Queue, error) {
+	for end := time.Now().Add(cmp.Or(a.renewalLasts, renewalLasts)); ; <-time.After(10 * time.Millisecond) {
+		q, err := ch.QueueDeclarePassive(queue, false, false, false, false, nil)
+		if err != nil || q.Consumers == 0 || !a.connection.isRenewed() || time.Now().After(end) {
+			return q, err
+		}
+	}
+}
 
 // expiry is what is known about how long the broker keeps an unused queue.
 type expiry struct {
@@ -59,9 +81,7 @@ var _ broker.Keeper = (*session)(nil)
 // Keep implements [broker.Keeper]. It returns immediately unless the broker is RabbitMQ 4.0 or later:
 // older releases need a plugin for AMQP 1.0, and the embedded broker has no policies.
 func (s *session) Keep(ctx context.Context, list func() []broker.Unconsumed) {
-	product, _ := s.connection.Properties["product"].(string)
-	version, _ := s.connection.Properties["version"].(string)
-	if product != rabbitMQ || !atLeast(version, [2]int{4, 0}) {
+	if !s.connection.isRenewed() {
 		return
 	}
 	k := &keeper{s: s, used: time.Now(), kept: map[string]bool{}}

@@ -89,7 +89,7 @@ func (a *Admin) begin(ctx context.Context, queue string) (*Taking, error) {
 		err error
 	)
 	if t.ch, err = a.connection.Channel(); err == nil {
-		q, err = t.ch.QueueDeclarePassive(queue, false, false, false, false, nil)
+		q, err = a.countAfterRenewal(t.ch, queue)
 	}
 	if err != nil {
 		t.release()
