@@ -50,6 +50,8 @@ func (r *router) Receive(ctx actor.Context) {
 		r.checkStopped(ctx)
 	case *recorded:
 		r.onRecorded((*run)(m))
+	case *notSuspended:
+		r.onNotSuspended((*run)(m))
 	case *publishDue:
 		r.onDue(m.run)
 	case *replyCheckDue:

@@ -63,8 +63,8 @@ func (c *republisher) undelivered(x *run, j *childJob, err error) {
 	j.Publication, j.dead = *deadLetter(&broker.Delivery{Properties: j.Properties, Body: j.Body}, c.pool, &v, time.Now()), true
 	j.Headers[job.HeaderQueue] = j.queue
 	c.pool.counters.undelivered.Add(1)
-	if c.pool.Store && j.MessageID == x.end.followUps.next {
-		c.pool.recordBrokenChain(j, failureOf(&v))
+	if c.pool.Store && (j.MessageID == x.end.followUps.next || x.verdict.suspension != nil) {
+		c.pool.recordUndelivered(j, failureOf(&v))
 	}
 	if j.ReplyTo != "" {
 		x.end.followUps.broken = &job.Reply{ID: j.MessageID, State: job.Failed, Error: failureOf(&v)}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/internal/job"
 )
 
 // This file publishes what a verdict requires, and tracks the confirms. router_retry.go decides where a
@@ -32,7 +33,9 @@ func (c *republisher) prepare(x *run) (delay bool) {
 	case v.followUps != nil:
 		c.checkFollowUps(x)
 	case v.action == retryIt:
-		e.outgoing = nextAttempt(x.message, c.pool, v, time.Now())
+		if e.outgoing = nextAttempt(x.message, c.pool, v, time.Now()); x.context.steps.Load() != nil {
+			job.NeedSteps(e.outgoing.Headers)
+		}
 		return c.placeRetry(x) == inProcess
 	case v.rejection == rejectOnly:
 		c.pool.log.Info("rejecting a message, for the queue's dead-letter exchange", v.attrs(c.pool.logAttrs(x)...)...)

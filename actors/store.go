@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -41,6 +42,7 @@ type jobStore struct {
 	updating sync.Mutex                // Mutex: serializes update, which only sends messages
 	hold     atomic.Pointer[storeHold] // nil while the store can be used
 	slow     atomic.Int64              // the mean time of a write while the store is slow, and otherwise 0
+	resumer  resumer
 	offered  string                    // the store id that the fleet has been told; guarded by updating
 }
 
@@ -52,6 +54,8 @@ type storeHold struct {
 func newJobStore(s *System) *jobStore {
 	j := &jobStore{Store: s.opts.Store, system: s}
 	j.hold.Store(new(storeHold))
+	j.resumer.records = j
+	s.relays.Store(&j.resumer, nil)
 	s.fleet.join()
 	return j
 }
@@ -71,13 +75,15 @@ func (j *jobStore) service() Service {
 	return Service{ID: storeID, Kind: "control", Run: j.run, Inspect: j.inspect}
 }
 
-// run blocks until ctx ends. The three loops are separate because each may wait for the database.
+// run blocks until ctx ends. The loops are separate because each may wait for the database.
 func (j *jobStore) run(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	logged, meter := new(storeHold), new(writeMeter)
 	loops := []func(){
 		func() { _ = j.Run(ctx) }, // it returns only nil
 		func() { repeat(ctx, renewEvery, func() { j.renew(ctx) }) },
+		func() { j.resumer.resume(ctx) },
+		func() { j.resumer.count(ctx) },
 		func() {
 			repeat(ctx, storeCheckEvery, func() { j.update(); j.endWaits(); j.measure(meter); logged = j.logWarnings(logged) })
 		},
@@ -88,7 +94,10 @@ func (j *jobStore) run(ctx context.Context) error {
 	}
 	err := <-ended
 	cancel()
-	return errors.Join(err, <-ended, <-ended)
+	for range loops[1:] {
+		err = errors.Join(err, <-ended)
+	}
+	return err
 }
 
 // repeat calls f immediately and then at each interval, until ctx ends.
@@ -159,13 +168,25 @@ func (j *jobStore) logWarnings(last *storeHold) *storeHold {
 	if h.kind == last.kind {
 		return last
 	}
-	for _, w := range j.warnings(last) {
-		j.system.log.Info("warning cleared", "kind", w.Kind, "name", w.Name)
-	}
-	for _, w := range j.warnings(h) {
-		j.system.log.Warn("warning raised", "kind", w.Kind, "name", w.Name, "cause", w.Cause, "remedy", w.Remedy)
-	}
+	j.logChanges(j.warnings(last), j.warnings(h))
 	return h
+}
+
+// logChanges logs the warnings that are in only one of the two lists.
+func (j *jobStore) logChanges(before, after []supervisor.Warning) {
+	has := func(all []supervisor.Warning, w supervisor.Warning) bool {
+		return slices.ContainsFunc(all, func(o supervisor.Warning) bool { return o.Kind == w.Kind && o.Name == w.Name })
+	}
+	for _, w := range before {
+		if !has(after, w) {
+			j.system.log.Info("warning cleared", "kind", w.Kind, "name", w.Name)
+		}
+	}
+	for _, w := range after {
+		if !has(before, w) {
+			j.system.log.Warn("warning raised", "kind", w.Kind, "name", w.Name, "cause", w.Cause, "remedy", w.Remedy)
+		}
+	}
 }
 
 func (j *jobStore) name() string { return cmp.Or(j.Options().Name, "of this program") }
@@ -186,7 +207,7 @@ func (j *jobStore) holds(p *pool) string {
 // inspect adds a warning for each pool that the store stops.
 func (j *jobStore) inspect(n *supervisor.Node) {
 	n.Detail = j.Options().Name
-	n.Warnings = append(n.Warnings, j.slowWarnings(time.Duration(j.slow.Load()))...)
+	n.Warnings = slices.Concat(n.Warnings, j.slowWarnings(time.Duration(j.slow.Load())), j.resumer.current())
 	h := j.hold.Load()
 	if h == nil || h.kind == "" || n.State != "up" {
 		return

@@ -75,6 +75,7 @@ func (p *pool) claim(x *run, m *task.Message, v *verdict) bool {
 	case decision == store.Covered:
 		v.action, v.reason, v.err = ackIt, reasonDropped, errDropped
 	}
+	p.reportUnclaimedMember(x, &j, v)
 	x.record.Store(r)
 	return v.action == 0
 }
@@ -137,7 +138,7 @@ func (p *pool) storeJob(x *run, m *task.Message) store.Job {
 	if j.ID == "" {
 		return j
 	}
-	j.Args, j.Digest = argumentsText(m), digest(m)
+	j.Args, j.Digest, j.Member = argumentsText(m), digest(m), membershipOf(d.Headers)
 	if parent, _ := d.Headers[job.HeaderParent].(string); chainOf(j.ID, parent) != j.ID {
 		j.Previous = parent
 	}

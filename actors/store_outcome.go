@@ -29,7 +29,7 @@ func (x *run) recordToWrite() *record {
 	case v.action != deadLetterIt && v.reason != reasonExpired, store.CheckID(d.MessageID) != nil:
 		return nil
 	}
-	j := store.Job{ID: d.MessageID, Queue: p.Queue.Name, Task: d.Type, Attempt: v.attempt, Node: p.node}
+	j := store.Job{ID: d.MessageID, Queue: p.Queue.Name, Task: d.Type, Attempt: v.attempt, Node: p.node, Member: membershipOf(d.Headers)}
 	return &record{claim: store.Unclaimed(j, v.reason == reasonInstanceLost)}
 }
 
@@ -54,7 +54,10 @@ func (x *run) releaseClaim() {
 // writeOutcome begins to write the final outcome of x. The router gets recorded when it is committed.
 func (x *run) writeOutcome() {
 	r, p := x.end.record, x.generation.pool
-	r.final = true
+	if r.final = true; x.verdict.suspension != nil {
+		x.writeSuspension()
+		return
+	}
 	p.records.Finish(r.claim, x.end.finalOutcome(), func(written bool) {
 		if r.leased.Swap(false) && !written {
 			p.log.Warn("the outcome of a job is not recorded, because its lease had expired and another worker has claimed it", p.logAttrs(x)...)
@@ -71,11 +74,11 @@ func (e *ending) finalOutcome() store.Outcome {
 	return store.Outcome{State: store.State(a.State), Result: a.Result, Error: (*store.Failure)(a.Error)}
 }
 
-// recordBrokenChain records that the next step of a chain has become a dead letter without reaching
-// its queue. Otherwise the chain would seem to be waiting.
-func (p *pool) recordBrokenChain(j *childJob, failure *job.Failure) {
+// recordUndelivered records that the next step of a chain, or a member of a gather, has become a dead
+// letter without reaching its queue. Otherwise the chain or the parent would keep waiting.
+func (p *pool) recordUndelivered(j *childJob, failure *job.Failure) {
 	if store.CheckID(j.MessageID) == nil {
-		c := store.Unclaimed(store.Job{ID: j.MessageID, Queue: j.queue, Task: j.Type, Node: p.node}, false)
+		c := store.Unclaimed(store.Job{ID: j.MessageID, Queue: j.queue, Task: j.Type, Node: p.node, Member: membershipOf(j.Headers)}, false)
 		p.records.Finish(c, store.Outcome{State: store.Failed, Error: (*store.Failure)(failure)}, nil)
 	}
 }

@@ -38,16 +38,8 @@ func (m *writeMeter) observe(now time.Time, l store.Latency, usable bool) {
 // measure raises or clears the warning. Only one goroutine calls it.
 func (j *jobStore) measure(m *writeMeter) {
 	m.observe(time.Now(), j.Latency(), j.hold.Load() == nil)
-	switch old := time.Duration(j.slow.Swap(int64(m.slow))); {
-	case old == 0:
-		for _, w := range j.slowWarnings(m.slow) {
-			j.system.log.Warn("warning raised", "kind", w.Kind, "name", w.Name, "cause", w.Cause, "remedy", w.Remedy)
-		}
-	case m.slow == 0:
-		for _, w := range j.slowWarnings(old) {
-			j.system.log.Info("warning cleared", "kind", w.Kind, "name", w.Name)
-		}
-	}
+	old := time.Duration(j.slow.Swap(int64(m.slow)))
+	j.logChanges(j.slowWarnings(old), j.slowWarnings(m.slow))
 }
 
 // slowWarnings returns a warning for each pool with records, or none if mean is 0.

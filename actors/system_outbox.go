@@ -90,7 +90,8 @@ func (s *System) relayChild(o Outbox) supervisor.Child {
 	return supervisor.Child{ID: "outbox:" + o.Name, Kind: "outbox", Producer: supervisor.Service(s.log, run), Inspect: relay.Inspect}
 }
 
-// relaySet holds the relays of a System as its keys.
+// relaySet holds, as its keys, what publishes jobs from a database: the relays of the outboxes, and the
+// resumer of the job store.
 type relaySet struct{ sync.Map }
 
 // beforeBurst wraps Options.Burst, so that no queue counts as empty until each relay has published
@@ -101,8 +102,8 @@ func (r *relaySet) beforeBurst(ready func(context.Context, string) (int, error))
 	}
 	return func(ctx context.Context, queue string) (int, error) {
 		for relay := range r.Range {
-			if !relay.(*outbox.Relay).CaughtUp() {
-				return 0, errors.New("an outbox may still have jobs for the queue")
+			if !relay.(interface{ CaughtUp() bool }).CaughtUp() {
+				return 0, errors.New("an outbox or the job store may still have jobs for the queue")
 			}
 		}
 		return ready(ctx, queue)

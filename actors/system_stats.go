@@ -8,6 +8,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/delayqueue"
 	"github.com/magne-actors/magne-actors/internal/duecount"
 	"github.com/magne-actors/magne-actors/internal/job"
+	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/supervisor"
 	"github.com/magne-actors/magne-actors/task"
 )
@@ -76,6 +77,11 @@ type PoolStats struct {
 	Retrying     int64     // retries that this pool has scheduled and that are not yet due
 	RetryingHere int64     // retries in Retrying that wait in this process, or that a worker has published itself
 	NextRetry    time.Time // when the first of Retrying is due
+
+	// Suspensions counts the runs that ended because their job sleeps or waits; they are not in Acked.
+	// WaitingJobs counts such jobs of the queue on all instances, as of a few seconds ago.
+	Suspensions int64
+	WaitingJobs store.SuspendedJobs
 
 	Early int64 // messages that left the delay queues before they were due, and were delayed again
 
@@ -148,6 +154,7 @@ type counters struct {
 	adopted, resultAfterLoss, recalled, duplicates    atomic.Int64
 	quarantined, cleared, convicted, expired          atomic.Int64
 	answered, unanswered, deferred, sent, undelivered atomic.Int64
+	suspensions atomic.Int64
 }
 
 // count counts a settlement of x.
@@ -163,6 +170,8 @@ func (c *counters) count(x *run, v broker.Verdict) {
 		c.dead.Add(1)
 	case x.verdict.reason == reasonDuplicate, x.verdict.reason == reasonDropped:
 		c.duplicates.Add(1)
+	case x.verdict.reason == reasonSuspended:
+		c.suspensions.Add(1)
 	case x.verdict.reason == reasonExpired:
 		c.expired.Add(1)
 	default:
@@ -202,6 +211,9 @@ func (p *pool) stats() PoolStats {
 	}
 	if dead := p.Queue.Dead; dead != nil {
 		s.DeadQueue = dead.Name
+	}
+	if s.Suspensions = c.suspensions.Load(); p.Store {
+		s.WaitingJobs = p.records.Suspended()[p.Queue.Name]
 	}
 	limits := p.limits.Load()
 	s.Size = p.size.Load()

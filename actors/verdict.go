@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/internal/restart"
+	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/supervisor/process"
 	"github.com/magne-actors/magne-actors/task"
 )
@@ -50,6 +51,8 @@ type verdict struct {
 	// confirm. The verdict then holds only for the delivery that the task ran for.
 	unconfirmed bool
 	rejection   rejection // for deadLetterIt
+
+	suspension *store.Suspension // for reasonSuspended: what the job waits for
 }
 
 func (v *verdict) acksAtOnce() bool { return v.action == ackIt && v.followUps == nil }

@@ -226,7 +226,9 @@ func (w *worker) execute(x *run, h task.Handler) {
 func (w *worker) end(x *run, err error) {
 	var v verdict
 	defer func() { w.finish(x, &v, recover()) }()
-	if err == nil {
+	if suspension, ok := x.context.endSteps(err); ok {
+		v = suspension
+	} else if err == nil {
 		v = x.context.succeeded(x.task.Load())
 	} else {
 		v = w.pool.verdictOn(x, err, context.Cause(&x.context))
@@ -297,6 +299,8 @@ func (w *worker) noteDone(x *run, v *verdict) {
 	case v.action != ackIt:
 	case v.reason == reasonExpired:
 		log.Info("dropping a job that has expired", w.pool.logAttrs(x, "err", v.err)...)
+	case v.reason == reasonSuspended:
+		log.Debug("the job is suspended until its wait is over", w.pool.logAttrs(x, "step", v.suspension.Waits[0].Name)...)
 	case v.reason == reasonDuplicate, v.reason == reasonDropped:
 		log.Info("skipping a job whose work is already done", w.pool.logAttrs(x, "reason", v.reason)...)
 	case log.Enabled(context.Background(), slog.LevelDebug):

@@ -33,6 +33,7 @@ type taskContext struct {
 	retried    atomic.Pointer[ownRetry]
 	result     atomic.Pointer[result]
 	sent       atomic.Pointer[sentList]
+	steps      atomic.Pointer[steps] // nil until the task uses a durable step
 }
 
 type cancellable struct {
@@ -94,12 +95,12 @@ func (t *taskContext) Done() <-chan struct{} { return t.get().Done() }
 // Err implements context.Context.
 func (t *taskContext) Err() error { return t.current().Err() }
 
-// Value returns t itself for the keys of task.Settle, task.Send, task.Progress and task.Return, and
+// Value returns t itself for the keys of task.Settle, task.Send, task.Progress, task.Step and task.Return, and
 // the message for task.Current.
 // Other keys go to the inner context, which context.Cause and derived contexts rely on.
 func (t *taskContext) Value(key any) any {
 	switch {
-	case key == (task.SettleKey{}), key == (task.SendKey{}), key == (task.ProgressKey{}),
+	case key == (task.SettleKey{}), key == (task.SendKey{}), key == (task.ProgressKey{}), key == (task.StepsKey{}),
 		key == (task.ResultKey{}) && (t.run.isCall() || t.run.record.Load() != nil || passesResult(t.run.task.Load())):
 		return t
 	case key == (task.CurrentKey{}):

@@ -35,6 +35,8 @@ func taskOf(p *pool, x *run, v *verdict) *task.Message {
 	m.Priority, m.LastAttempt = d.Priority, n >= p.Retry.forTask(m.Name).MaxAttempts
 	if m.Expires.IsZero() {
 		m.Expires, _ = job.Expires(d.Headers) // refuse has already checked the error
+	} else if d.Headers[job.HeaderSuspended] != nil { // it has started in time
+		m.Expires = time.Time{}
 	} else if *v = expired(d, m.Expires, p.Codec.Name(), time.Now()); v.action != 0 {
 		return nil
 	}
@@ -65,6 +67,9 @@ func unread(p *pool, d *broker.Delivery, n int) verdict {
 	if wait := delayqueue.Early(d, now); wait > 0 {
 		p.outcomes.early.Add(1)
 		return verdict{action: retryIt, attempt: n, after: wait, uncounted: true}
+	}
+	if !p.Store && job.NeedsSteps(d.Headers) {
+		return undecodable(n, reasonUnsupported, errStepsNeedRecords)
 	}
 	return refuse(&p.Retry, d, now)
 }

@@ -41,6 +41,10 @@ func endSpan(x *run, v *verdict) {
 	}
 	span, outcome := trace.SpanFromContext(x.context.base), spanOutcome(v)
 	span.SetAttributes(attribute.String("magne.outcome", outcome))
+	if v.suspension != nil {
+		first := v.suspension.Waits[0]
+		span.SetAttributes(attribute.String("magne.waits_for", string(first.Kind)+" "+first.Name))
+	}
 	if v.err != nil && (outcome == "retry" || outcome == "dead_letter") {
 		spans.Fail(span, cmp.Or(v.kind, v.reason, "error"), clip(v.err))
 	}
@@ -49,6 +53,8 @@ func endSpan(x *run, v *verdict) {
 
 func spanOutcome(v *verdict) string {
 	switch {
+	case v.reason == reasonSuspended:
+		return reasonSuspended
 	case v.action == ackIt:
 		return "done"
 	case v.action == deadLetterIt:

@@ -27,6 +27,8 @@ type Job struct {
 	// job is never dropped.
 	Key  string
 	Sent time.Time
+
+	Member Membership // the job that gathers this one, if any
 }
 
 // Decision says what to do with a job.
@@ -141,6 +143,11 @@ func (s *Store) claim(ctx context.Context, j Job) (*Claim, Decision, error) {
 		if d := old.decide(&j, s.leased(old.until, old.now), all.cancels(&j)); d != Run {
 			return nil, d, nil
 		}
+		if old.isOtherJob(&j) {
+			if err := s.forgetSteps(ctx, old); err != nil {
+				return nil, 0, err
+			}
+		}
 	}
 }
 
@@ -167,7 +174,7 @@ func (s *Store) tryClaim(ctx context.Context, c *Claim) (written bool, err error
 // A failed job may be sent again with corrected arguments. An operator who replays a dead letter
 // wants it to run, even if its id was reused.
 func (r *row) decide(j *Job, leased, cancelled bool) Decision {
-	other := r.digest != 0 && r.digest != j.Digest
+	other := r.isOtherJob(j)
 	switch {
 	case other && r.State != Failed && j.Replayed.IsZero():
 		return Reused
@@ -180,6 +187,9 @@ func (r *row) decide(j *Job, leased, cancelled bool) Decision {
 	}
 	return Run
 }
+
+// isOtherJob reports whether the record belongs to a job with another task or other arguments.
+func (r *row) isOtherJob(j *Job) bool { return r.digest != 0 && r.digest != j.Digest }
 
 // lockKey takes the unique key of a claimed job. A key is held for as long as its holder's record
 // says that it is running, so it needs no lease of its own and is never unlocked.
@@ -236,6 +246,15 @@ func (s *Store) Finish(c *Claim, o Outcome, done func(written bool)) {
 	next := &change{claim: c, key: cmp.Or(c.key, c.job.ID), outcome: o}
 	if done != nil {
 		next.done = func(written bool, _ error) { done(written) }
+	}
+	if j := &c.job; j.Member.Parent != "" && o.State.Final() {
+		// The parent comes first. After a crash in between, the member runs again and no report is missing.
+		r := Record{ID: j.ID, State: o.State, Task: j.Task, Queue: j.Queue, Attempt: j.Attempt, Result: o.Result, Error: o.Error}
+		if v := s.memberValue(j.Member, &r); v != nil {
+			v.done = func() { s.queue.add(next) }
+			s.queueValue(v)
+			return
+		}
 	}
 	s.queue.add(next)
 }

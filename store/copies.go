@@ -164,10 +164,14 @@ func summary(id string, current []*row) Record {
 	if len(current) == 0 {
 		return Record{ID: id, State: Unknown}
 	}
-	order := []State{Running, Waiting, Failed, Cancelled, Expired, Dropped, Done}
-	r := slices.MinFunc(current, func(a, b *row) int { return slices.Index(order, a.State) - slices.Index(order, b.State) }).Record
+	r := representative(current).Record
 	if r.ID != id {
 		r.ID, r.Step = id, r.ID
 	}
 	return r
+}
+
+func representative(current []*row) *row {
+	order := []State{Running, Waiting, Failed, Cancelled, Expired, Dropped, Done}
+	return slices.MinFunc(current, func(a, b *row) int { return slices.Index(order, a.State) - slices.Index(order, b.State) })
 }

@@ -6,12 +6,13 @@
 // to [Open], and put the Store into magne.Options or actors.Options. The caller closes the database
 // after the runtime has stopped.
 //
-// Applications and operators use [Store.Get], [Store.Wait], [Store.Cancel] and [Store.List]. Each
-// blocks until the database has answered or its context ends.
+// Applications and operators use [Store.Get], [Store.Wait], [Store.Cancel], [Store.Signal] and
+// [Store.List]. Each blocks until the database has answered or its context ends.
 //
 // The runtime uses the rest. It calls [Store.Claim] before each attempt, [Store.Renew] while the
 // task runs, and [Store.Finish] before it acks the message. [Store.Run] writes claims and outcomes
-// in batches, and deletes expired records.
+// in batches, and deletes expired records. For a job with steps, the runtime also calls
+// [Store.LoadSteps], [Store.RecordStep], [Store.Suspend] and [Store.ResumeDue].
 //
 // No transaction spans more than one statement. Every change of a record raises its version, and a
 // claim succeeds only if the version is still the one that it has read.

@@ -43,7 +43,9 @@ func (r *row) scan(rows *sql.Rows) error {
 	if started != 0 {
 		r.Started = time.UnixMilli(started).UTC()
 	}
-	if r.State == Waiting {
+	if r.State == Waiting && r.isSuspended() {
+		r.Due = time.UnixMilli(r.until - suspendedFor.Milliseconds()).UTC()
+	} else if r.State == Waiting && r.Queue != "" { // without a queue, only a signal has arrived
 		r.Due = time.UnixMilli(r.until).UTC()
 	}
 	err = errors.Join(json.Unmarshal(progress, &r.Progress), json.Unmarshal(failure, &r.Error))
@@ -57,9 +59,20 @@ func (r *row) scan(rows *sql.Rows) error {
 //
 // If several queues have run the id, Get returns the first record in this order of states: Running,
 // Waiting, Failed, Cancelled, Expired, Dropped, Done. [Store.List] shows all of them.
-func (s *Store) Get(ctx context.Context, id string) (Record, error) { return s.GetIn(ctx, id, "") }
+func (s *Store) Get(ctx context.Context, id string) (Record, error) {
+	current, err := s.current(ctx, id, "")
+	if err != nil {
+		return Record{}, err
+	}
+	r := summary(id, current)
+	if len(current) > 0 {
+		r.Steps, err = s.timeline(ctx, representative(current).key)
+	}
+	return r, err
+}
 
-// GetIn is like [Store.Get], but if the job has a record in the given queue, it ignores other queues.
+// GetIn is like [Store.Get], but leaves out the steps. If the job has a record in the given queue, it
+// ignores other queues.
 func (s *Store) GetIn(ctx context.Context, id, queue string) (Record, error) {
 	current, err := s.current(ctx, id, queue)
 	if err != nil {
@@ -93,7 +106,7 @@ func (s *Store) Cancel(ctx context.Context, id string) (Record, error) {
 		if i := slices.IndexFunc(current, func(r *row) bool { return !r.State.Final() && !r.CancelRequested }); i >= 0 {
 			key = current[i].key
 		} else if len(current) > 0 {
-			return summary(id, current), nil
+			return summary(id, current), s.wakeCancelled(ctx, current)
 		}
 		// until also keeps an instance of release 0.3.0 from deleting the record too early.
 		err = s.write(ctx, true, statement{
@@ -110,6 +123,20 @@ func (s *Store) Cancel(ctx context.Context, id string) (Record, error) {
 			return Record{}, fmt.Errorf("store: cancel job %q: %w", id, err)
 		}
 	}
+}
+
+// wakeCancelled resumes the suspended jobs among the records, so that they become dead letters now.
+func (s *Store) wakeCancelled(ctx context.Context, records []*row) error {
+	var keys []string
+	for _, r := range records {
+		if r.State == Cancelled {
+			keys = append(keys, r.key)
+		}
+	}
+	if err := s.wake(ctx, keys); err != nil {
+		return fmt.Errorf("store: cancel job %q: %w", records[0].ID, err)
+	}
+	return nil
 }
 
 // Filter selects records. A record must match all fields that are set.

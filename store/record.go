@@ -16,7 +16,7 @@ type State string
 const (
 	Unknown   State = "unknown"   // there is no record: the job is still queued, was never sent, or ended long ago
 	Running   State = "running"   // a worker has claimed the job
-	Waiting   State = "waiting"   // the job waits for its next attempt or its next step
+	Waiting   State = "waiting"   // the job waits for its next attempt or step, sleeps, or waits for a signal or other jobs
 	Done      State = "done"      // the task has succeeded
 	Failed    State = "failed"    // the job is a dead letter
 	Cancelled State = "cancelled" // the job was cancelled
@@ -50,11 +50,13 @@ type Record struct {
 
 	Started         time.Time `json:"started,omitzero"` // when the latest attempt started
 	Updated         time.Time `json:"updated,omitzero"` // when the state last changed
-	Due             time.Time `json:"due,omitzero"`     // in the state Waiting: when the next attempt is due
+	Due             time.Time `json:"due,omitzero"`     // in the state Waiting: when the job continues at the latest
 	CancelRequested bool      `json:"cancel_requested,omitempty"`
 
 	// Now is the time by the database's clock. Only the reply to a TaskStatus that asks for it has it.
 	Now time.Time `json:"now,omitzero"`
+
+	Steps []Step `json:"steps,omitempty"` // the job's durable steps, oldest first; only Store.Get sets it
 }
 
 // Progress is what a task has last reported about its progress.

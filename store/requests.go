@@ -12,6 +12,7 @@ const (
 	TaskStatus = "magne.status"
 	TaskWait   = "magne.wait" // its optional second argument is a timeout in seconds
 	TaskCancel = "magne.cancel"
+	TaskSignal = "magne.signal" // its further arguments are the signal's name and, optionally, its value
 )
 
 // TaskReplayed is the task of Queue that calls [Store.Replayed]. Its keyword arguments are a [Replay],

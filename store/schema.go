@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/magne-actors/magne-actors/internal/database/pooler"
 )
@@ -44,6 +45,25 @@ CREATE TABLE IF NOT EXISTS magne_meta (one INTEGER PRIMARY KEY, version INTEGER 
 INSERT INTO magne_meta VALUES (1, {version}, '{id}') ON CONFLICT DO NOTHING;
 `
 
+// stepSchema creates the tables for steps. Release 0.3.0 does not know them and can share the database,
+// so they do not change Version. When any release deletes a record, the database deletes its rows here.
+//
+// In magne_step, job is the key of a record, and name begins with the StepKind. value is NULL while the
+// job waits for the step, and empty if the time due came first. claim is that of the last attempt that
+// waited for it.
+//
+// In magne_suspended, claim is that of the attempt that suspended the job. retry is the time until
+// which an instance is publishing the message.
+const stepSchema = `CREATE TABLE IF NOT EXISTS magne_step (
+  job TEXT{collate} NOT NULL{cascade}, name TEXT{collate} NOT NULL,
+  number INTEGER NOT NULL, at BIGINT NOT NULL, due BIGINT, claim BIGINT, value TEXT, PRIMARY KEY (job, name));
+CREATE TABLE IF NOT EXISTS magne_suspended (
+  job TEXT{collate} PRIMARY KEY{cascade}, claim BIGINT NOT NULL,
+  queue TEXT NOT NULL, kind TEXT NOT NULL, due BIGINT NOT NULL, retry BIGINT NOT NULL, message TEXT NOT NULL);
+CREATE INDEX IF NOT EXISTS magne_suspended_due ON magne_suspended (due);
+CREATE INDEX IF NOT EXISTS magne_suspended_queue ON magne_suspended (queue, kind, due);
+{trigger}`
+
 // dialect holds the differences between the two databases.
 type dialect struct {
 	*strings.Replacer // fills the placeholders in a statement
@@ -58,6 +78,10 @@ func postgres() *dialect {
 		"{now}", "CAST(EXTRACT(EPOCH FROM statement_timestamp()) * 1000 AS BIGINT)",
 		"{rows}", "jsonb_array_elements(CAST(CAST($1 AS TEXT) AS jsonb))",
 		"{among}", "= ANY (ARRAY(SELECT jsonb_array_elements_text(CAST(CAST($1 AS TEXT) AS jsonb))))",
+		"{among2}", "IN (SELECT jsonb_array_elements_text(CAST(CAST($2 AS TEXT) AS jsonb)))",
+		"{skipLocked}", "FOR UPDATE SKIP LOCKED",
+		"{cascade}", " REFERENCES magne_job ON DELETE CASCADE",
+		"{trigger}", "",
 		"{unsynced}", "set_config('synchronous_commit', 'off', true) IS NOT NULL",
 	)}
 }
@@ -68,6 +92,11 @@ func sqlite() *dialect {
 		"{now}", "CAST(ROUND((julianday('now') - 2440587.5) * 86400000) AS INTEGER)",
 		"{rows}", "json_each($1)",
 		"{among}", "IN (SELECT value FROM json_each($1))",
+		"{among2}", "IN (SELECT value FROM json_each($2))",
+		"{skipLocked}", "",
+		"{cascade}", "", // SQLite ignores foreign keys by default
+		"{trigger}", "CREATE TRIGGER IF NOT EXISTS magne_job_deleted AFTER DELETE ON magne_job BEGIN "+
+			"DELETE FROM magne_step WHERE job = old.id; DELETE FROM magne_suspended WHERE job = old.id; END;\n",
 		"{unsynced}", "true",
 	)}
 }
@@ -79,7 +108,7 @@ func Schema(forPostgres bool) string {
 	if forPostgres {
 		d = postgres()
 	}
-	return strings.NewReplacer("{version}", strconv.Itoa(Version), "{id}", rand.Text()).Replace(d.Replace(schema))
+	return strings.NewReplacer("{version}", strconv.Itoa(Version), "{id}", rand.Text()).Replace(d.Replace(schema + stepSchema))
 }
 
 // detect asks the database what it is. The driver's type would not tell, because it may be wrapped.
@@ -125,6 +154,9 @@ func (s *Store) prepare(ctx context.Context) error {
 		return err
 	}
 	missing := s.checkSchema(ctx)
+	if missing == nil {
+		s.addStepTables(ctx, d)
+	}
 	if missing == nil || errors.Is(missing, ErrNewerSchema) {
 		return missing
 	}
@@ -135,13 +167,42 @@ func (s *Store) prepare(ctx context.Context) error {
 		return nil
 	}
 	existed := s.ID() != ""
-	if err := s.create(ctx, d); err != nil {
+	if err := s.create(ctx, d, Schema(d.postgres)); err != nil {
 		return fmt.Errorf("cannot read the store's tables (%w) or create them (`magne-actors job schema ROLE` prints the SQL): %w", missing, err)
 	}
 	if existed {
 		s.options.Logger.Error("a table of the job store was missing and has been created again, without its records", "err", missing)
 	}
+	s.stepTables.Store(true)
 	return s.checkSchema(ctx)
+}
+
+// migrateEvery is how often a failed attempt to add the tables for steps is repeated.
+const migrateEvery = 10 * time.Second
+
+// addStepTables migrates a database of release 0.3.0. Records keep working if that fails.
+func (s *Store) addStepTables(ctx context.Context, d *dialect) {
+	if s.stepTables.Load() {
+		return
+	}
+	_, err := s.db.ExecContext(ctx, "SELECT 1 FROM magne_step, magne_suspended WHERE 1 = 0")
+	if last := s.migrated.Load(); err != nil && (last == nil || time.Since(*last) >= migrateEvery) {
+		s.migrated.Store(new(time.Now()))
+		statements := d.Replace(stepSchema)
+		if d.postgres { // while it waits for its lock on magne_job, all other writes wait too
+			statements = "SET LOCAL lock_timeout = '500ms';\n" + statements
+		}
+		if err = s.create(ctx, d, statements); err == nil {
+			_, err = s.db.ExecContext(ctx, "SELECT 1 FROM magne_step, magne_suspended WHERE 1 = 0")
+		}
+		if err != nil && last == nil && ctx.Err() == nil {
+			s.options.Logger.Warn("cannot add the tables for steps to the job store, so only jobs without steps can run; "+
+				"`magne-actors job schema ROLE` prints the SQL for an administrator", "store", s.options.Name, "err", err)
+		}
+	}
+	if err == nil {
+		s.stepTables.Store(true)
+	}
 }
 
 func (s *Store) checkSchema(ctx context.Context) error {
@@ -153,20 +214,23 @@ func (s *Store) checkSchema(ctx context.Context) error {
 	if version > Version {
 		return fmt.Errorf("%w: it has version %d, and this release supports version %d; upgrade magne-actors", ErrNewerSchema, version, Version)
 	}
-	if _, err := s.db.ExecContext(ctx, "SELECT 1 FROM magne_job, magne_key WHERE 1 = 0"); err != nil {
+	tables := "magne_job, magne_key"
+	if s.stepTables.Load() {
+		tables += ", magne_step, magne_suspended"
+	}
+	if _, err := s.db.ExecContext(ctx, "SELECT 1 FROM "+tables+" WHERE 1 = 0"); err != nil {
 		return err
 	}
 	s.id.Store(&id)
 	return nil
 }
 
-func (s *Store) create(ctx context.Context, d *dialect) error {
+func (s *Store) create(ctx context.Context, d *dialect, statements string) error {
 	tx, err := s.db.BeginTx(ctx, nil)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = tx.Rollback() }() // does nothing after the commit
-	statements := Schema(d.postgres)
 	if d.postgres { // IF NOT EXISTS fails if another instance is creating the same table
 		statements = "SELECT pg_advisory_xact_lock(469853302373);\n" + statements
 	}

@@ -43,6 +43,12 @@ type Store struct {
 	recovered atomic.Pointer[time.Time] // when the last outage ended
 	latency   latency
 	waiters   waiters
+
+	stepTables atomic.Bool               // the database has the tables for steps
+	migrated   atomic.Pointer[time.Time] // when this Store last tried to add them
+	values     batchQueue[*stepValue]
+	suspending batchQueue[*suspending]
+	suspended  suspendedState
 }
 
 // statementTimeout is how long the database may take for one statement before it counts as down.
@@ -60,7 +66,9 @@ func New(db *sql.DB, o Options) (*Store, error) {
 	o.Keep, o.KeepFailed = cmp.Or(o.Keep, 24*time.Hour), cmp.Or(o.KeepFailed, 30*24*time.Hour)
 	o.MaxResult, o.Lease = cmp.Or(o.MaxResult, 64<<10), cmp.Or(o.Lease, 15*time.Second)
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
-	return &Store{db: pooler.Wrap(db), options: o, writing: make(chan struct{}, 1), queue: writeQueue{wake: make(chan struct{}, 1)}}, nil
+	s := &Store{db: pooler.Wrap(db), options: o, writing: make(chan struct{}, 1), queue: writeQueue{wake: make(chan struct{}, 1)}}
+	s.suspended.notice = make(chan struct{}, 1)
+	return s, nil
 }
 
 // Open returns a Store on an SQLite or PostgreSQL database, and creates its tables if necessary. It

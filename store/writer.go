@@ -44,6 +44,10 @@ func (q *writeQueue) add(c *change) {
 	q.mu.Lock()
 	q.changes = append(q.changes, c)
 	q.mu.Unlock()
+	q.notify()
+}
+
+func (q *writeQueue) notify() {
 	select {
 	case q.wake <- struct{}{}:
 	default:
@@ -144,6 +148,9 @@ func (s *Store) step(ctx context.Context, check bool) {
 // flush writes batches until the queue is empty or a write fails.
 func (s *Store) flush(ctx context.Context) error {
 	for first := true; ; first = false {
+		if err := s.commitSteps(ctx); err != nil { // first, so that a job's next attempt finds its steps
+			return err
+		}
 		claims := s.queue.take(false)
 		if first && len(claims) == 0 {
 			select {
@@ -156,7 +163,7 @@ func (s *Store) flush(ctx context.Context) error {
 			return err
 		}
 		outcomes := s.queue.take(true)
-		if err := s.commit(ctx, outcomes); err != nil || len(claims)+len(outcomes) == 0 {
+		if err := s.commit(ctx, outcomes); err != nil || len(claims)+len(outcomes) == 0 && s.stepsWritten() {
 			return err
 		}
 	}
@@ -166,7 +173,7 @@ func (s *Store) flush(ctx context.Context) error {
 //
 // A claim is written if the record has not changed since it was read. Its outcome is written if no
 // other claim has replaced it. An outcome without a claim (see noClaim) never replaces a different
-// final state, or the record of another queue.
+// final state, a suspended job, or the record of another queue. 94867200000 is suspendedFor.
 const upsert = `INSERT INTO magne_job AS j
   (id, state, version, claim, queue, task, digest, attempt, node, next, started, updated, until, cancelled, args, progress, error, result)
 SELECT value->>0, value->>1, CAST(value->>2 AS BIGINT), CAST(value->>3 AS BIGINT), value->>4, value->>5,
@@ -184,6 +191,7 @@ ON CONFLICT (id) DO UPDATE SET
   error = CASE WHEN excluded.state = 'waiting' OR excluded.state = 'running' THEN COALESCE(excluded.error, j.error) ELSE excluded.error END
 WHERE CASE
   WHEN excluded.claim <= 0 AND excluded.queue <> '' AND j.queue NOT IN ('', excluded.queue) THEN false
+  WHEN excluded.claim <= 0 AND j.state = 'waiting' AND j.until - j.updated >= 94867200000 THEN false
   WHEN excluded.claim <= 0 THEN j.state IN ('waiting', excluded.state) OR j.state = 'running' AND (j.until < excluded.updated OR excluded.claim < 0)
   WHEN excluded.claim = j.claim THEN j.state IN ('running', 'waiting') OR excluded.state NOT IN ('running', 'waiting')
   ELSE j.version = excluded.version - 1 END

@@ -34,6 +34,9 @@ var ErrNotRunning = errors.New("the context is not that of a running task")
 // A task that runs twice sends its jobs twice. Its nth job has the same id each time, so that
 // duplicates can be detected; see [SentID].
 func Send(ctx context.Context, j Job) (id string, err error) {
+	if err := checkOutsideStep(ctx, "sending a child job"); err != nil {
+		return "", err
+	}
 	to, ok := ctx.Value(SendKey{}).(Sender)
 	if !ok {
 		err = ErrNotRunning

@@ -23,6 +23,11 @@ const (
 	// HeaderDepth counts a job's ancestors, so it is 1 if the parent was sent by an application. It
 	// prevents a child job that has the same id as its parent from being treated as a duplicate.
 	HeaderDepth = "x-magne-depth"
+	// HeaderMemberOf names the record of the job that gathers this one, and HeaderMember that job's step.
+	HeaderMemberOf = "x-magne-member-of"
+	HeaderMember   = "x-magne-member"
+	// HeaderSuspended holds when a job with steps last began to wait, in Unix nanoseconds.
+	HeaderSuspended = "x-magne-suspended"
 	// AppID is the app-id of the messages that the clients and commands of magne-actors send.
 	AppID = "magne-actors"
 )
@@ -30,7 +35,20 @@ const (
 // Needs returns the features in HeaderNeeds that this release does not support.
 func Needs(headers map[string]any) ([]string, error) {
 	text, err := textOf(headers, HeaderNeeds)
-	return slices.DeleteFunc(strings.Fields(text), func(word string) bool { return word == codec.NeedsThen }), err
+	return slices.DeleteFunc(strings.Fields(text), func(word string) bool { return word == codec.NeedsThen || word == codec.NeedsSteps }), err
+}
+
+// NeedsSteps reports whether HeaderNeeds lists durable steps.
+func NeedsSteps(headers map[string]any) bool {
+	text, _ := headers[HeaderNeeds].(string)
+	return slices.Contains(strings.Fields(text), codec.NeedsSteps)
+}
+
+// NeedSteps adds durable steps to HeaderNeeds, so that older releases leave the message to newer ones.
+func NeedSteps(headers map[string]any) {
+	if text, _ := headers[HeaderNeeds].(string); !NeedsSteps(headers) {
+		headers[HeaderNeeds] = strings.TrimSpace(text + " " + codec.NeedsSteps)
+	}
 }
 
 // Expires returns the time in HeaderExpires, or the zero time if the header is absent.

@@ -193,6 +193,8 @@ func (d *decoder) supervisor(f *Frame) bool {
 		f.N = d.integer(keyN, 0, maxInt, 0)
 	case Drain:
 		f.Deadline = d.millis(keyDeadline)
+	case Response:
+		f.ID, f.N, f.Kind, f.Message = d.id(), d.integer(keyN, 0, maxInt, 0), d.str(keyKind), d.str(keyMsg)
 	default:
 		return false
 	}
@@ -224,6 +226,9 @@ func (d *decoder) worker(f *Frame) {
 		f.ID = d.id()
 	case Progress:
 		f.ID, f.Percent, f.Message = d.id(), d.number(keyPct), d.str(keyMsg)
+	case Request:
+		f.ID, f.N, f.Kind, f.Message = d.id(), d.integer(keyN, 0, maxInt, 0), d.str(keyKind), d.str(keyMsg)
+		f.Name, f.Timeout = d.str(keyName), d.millis(keyTimeout)
 	case Log:
 		f.ID = d.integer(keyID, 0, maxInt, 0)
 		f.Level, f.Message, f.Fields = d.str(keyLevel), d.str(keyMsg), d.object(keyF)
@@ -238,4 +243,6 @@ func (d *decoder) worker(f *Frame) {
 
 // hasBody reports whether frames of this type have a body. If another type arrives with one, the body
 // is read and discarded.
-func (t Type) hasBody() bool { return t == Task || t == OK || t == Error || t == Send || t == Hello }
+func (t Type) hasBody() bool {
+	return t == Task || t == OK || t == Error || t == Send || t == Hello || t == Request || t == Response
+}

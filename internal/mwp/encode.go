@@ -163,6 +163,8 @@ func (e *encoder) supervisor(f *Frame) bool {
 		e.integer(keyN, f.N)
 	case Drain:
 		e.millis(keyDeadline, f.Deadline)
+	case Response:
+		e.exchange(f)
 	default:
 		return false
 	}
@@ -206,6 +208,10 @@ func (e *encoder) worker(f *Frame) {
 		e.integer(keyID, f.ID)
 		e.number(keyPct, f.Percent)
 		e.str(keyMsg, f.Message)
+	case Request:
+		e.exchange(f)
+		e.str(keyName, f.Name)
+		e.millis(keyTimeout, f.Timeout)
 	case Log:
 		e.integer(keyID, f.ID)
 		e.str(keyLevel, f.Level)
@@ -227,4 +233,12 @@ func (e *encoder) hello(f *Frame) {
 	e.strings(keyCaps, f.Caps)
 	e.str(keySDK, f.SDK)
 	e.count(keyPID, f.PID)
+}
+
+// exchange encodes the fields that a request and a response have in common.
+func (e *encoder) exchange(f *Frame) {
+	e.integer(keyID, f.ID)
+	e.integer(keyN, f.N)
+	e.str(keyKind, f.Kind)
+	e.str(keyMsg, f.Message)
 }

@@ -60,6 +60,8 @@ const (
 	Cancel  Type = "cancel"  // ID, Reason (timeout, revoked, shutdown), Signal
 	Ping    Type = "ping"    // N
 	Drain   Type = "drain"   // Deadline
+
+	Response Type = "response" // ID and N of the request, Kind, Message, Body; see NewResponse
 )
 
 // Frame types that a worker sends, each with the Frame fields that it uses.
@@ -73,6 +75,7 @@ const (
 	Begin    Type = "begin"    // ID, Settle, Limit, After, Timeout, Keep
 	Send     Type = "send"     // ID, Body: a job, which is published if the task succeeds
 	Progress Type = "progress" // ID, Percent, Message
+	Request  Type = "request"  // ID, N, Kind (a task.StepOp), Name, Timeout, Message, Body: about a durable step
 	Beat     Type = "beat"     //
 	Log      Type = "log"      // ID, Level, Message, Fields
 	Pong     Type = "pong"     // N
@@ -99,6 +102,9 @@ const CapSend = "send"
 // CapTimeout in a welcome frame tells the worker that the supervisor applies the Timeout of a begin
 // frame.
 const CapTimeout = "timeout"
+
+// CapSteps in a welcome frame tells the worker that the supervisor responds to request frames.
+const CapSteps = "steps"
 
 // Frame is one protocol message, in either direction. The Type constants list the fields that each
 // type uses. A Writer ignores the other fields, and a Reader leaves them zero.
@@ -143,7 +149,7 @@ type Frame struct {
 	Signal    string          // the signal that the operator has named for a revoked task, such as SIGUSR1
 	Level     string          // log level: debug, info, warning, error, or the worker's own name for it
 	Fields    json.RawMessage // log attributes as a JSON object, or nil
-	N         uint64          // ping number, which the pong repeats
+	N         uint64          // number of a ping or request, which the pong or response repeats
 
 	Unconfirmed bool // the task has published a message on its own connection, and the broker has not confirmed it
 	Reject      bool // reject the message instead of acking it; with Permanent, publish a dead letter first

@@ -14,7 +14,7 @@ const (
 	Ready                  // the hello frame; see CheckHello
 	Settled                // the reply to a task
 	Late                   // a frame about a task that is already settled; harmless, and only counted
-	Note                   // begin, send, progress, beat, log, pong, bye
+	Note                   // begin, send, progress, request, beat, log, pong, bye
 	Unknown                // a frame type that this version does not know; only counted
 )
 
@@ -69,7 +69,7 @@ func (s *Session) Receive(f *Frame) (Meaning, error) {
 		return 0, &ProtocolError{What: "a second hello"}
 	case OK, Error, Retry, Decline:
 		return s.reply(f)
-	case Begin, Send, Progress:
+	case Begin, Send, Progress, Request:
 		if _, ok := s.open[f.ID]; !ok {
 			return Late, nil
 		}

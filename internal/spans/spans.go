@@ -117,6 +117,27 @@ func (t *Tracer) Process(ctx context.Context, m *task.Message, d *broker.Deliver
 	return ctx, span
 }
 
+// Step starts the span for the function of a durable step, as a child of the span in ctx. The caller must
+// pass it to EndStep. If t is nil, both do nothing.
+func (t *Tracer) Step(ctx context.Context, name string) trace.Span {
+	if t == nil {
+		return nil
+	}
+	_, span := t.tracer.Start(ctx, "step "+name, trace.WithAttributes(attribute.String("magne.step", name))) //nolint:spancheck // EndStep ends it
+	return span //nolint:spancheck // likewise
+}
+
+// EndStep ends the span of a step. failure is the kind of its error, or "".
+func (t *Tracer) EndStep(span trace.Span, failure string) {
+	if t == nil {
+		return
+	}
+	if failure != "" {
+		Fail(span, failure, failure)
+	}
+	span.End()
+}
+
 // Fail marks a span as failed.
 func Fail(span trace.Span, kind, text string) {
 	span.SetAttributes(attribute.String("error.type", valid(kind)))

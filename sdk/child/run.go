@@ -186,7 +186,7 @@ type current struct {
 // task.
 func (c *current) Value(key any) any {
 	switch key.(type) {
-	case currentKey, task.ResultKey, task.SendKey, task.ProgressKey:
+	case currentKey, task.ResultKey, task.SendKey, task.ProgressKey, task.StepsKey:
 		return c
 	case task.CurrentKey:
 		return c.message

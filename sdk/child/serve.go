@@ -193,6 +193,7 @@ func (s *server) handleFrame(f *mwp.Frame) {
 	case mwp.Welcome:
 		s.link.limit(mwp.Limits{MaxHeader: f.MaxHeader, MaxBody: f.MaxBody})
 		s.link.takesJobs.Store(slices.Contains(f.Caps, mwp.CapSend))
+		s.link.takesSteps.Store(slices.Contains(f.Caps, mwp.CapSteps))
 		s.concurrency = min(s.concurrency, f.Concurrency)
 		if f.Beat > 0 {
 			s.beat.Reset(f.Beat)
@@ -203,6 +204,8 @@ func (s *server) handleFrame(f *mwp.Frame) {
 		}
 	case mwp.Cancel:
 		s.cancel(f)
+	case mwp.Response:
+		s.link.respond(f)
 	case mwp.Ping:
 		_ = s.link.send(&mwp.Frame{Type: mwp.Pong, N: f.N})
 	case mwp.Drain:

@@ -35,6 +35,8 @@ type child struct {
 	credit chan *mwp.Frame // free frame buffers: the reader takes one for each frame, and the actor returns it
 	dead   chan struct{}   // closed when the process has exited, which stops the writer
 
+	responses chan *mwp.Frame // for the writer, like out; a task may wait for any number of them
+
 	raised atomic.Pointer[raisedLimits] // nil unless the worker has raised its concurrency
 
 	proc     atomic.Pointer[osproc.Proc]
@@ -104,6 +106,8 @@ func newChild(in *incarnation, key int, o *Options) *child {
 		out:    newFrameQueue(o),
 		credit: make(chan *mwp.Frame, maxQueuedFrames),
 		dead:   make(chan struct{}),
+
+		responses: make(chan *mwp.Frame),
 	}
 	for range maxQueuedFrames {
 		c.credit <- new(mwp.Frame)
@@ -200,7 +204,7 @@ func (c *child) welcome(concurrency, announced int) {
 	}
 	c.send(outgoing{frame: &mwp.Frame{
 		Type: mwp.Welcome, Proto: mwp.Proto, Slot: c.in.slot.id, MaxHeader: 64 << 10, MaxBody: c.opts.MaxBody,
-		Concurrency: concurrency, Beat: c.opts.Watchdog / 3, Caps: []string{mwp.CapSend, mwp.CapDecline, mwp.CapTimeout},
+		Concurrency: concurrency, Beat: c.opts.Watchdog / 3, Caps: []string{mwp.CapSend, mwp.CapDecline, mwp.CapTimeout, mwp.CapSteps},
 	}})
 }
 

@@ -208,19 +208,26 @@ func (s *pipeWriter) firstUnread(unread int64) uint64 {
 func (c *child) write(p *osproc.Proc, log *pipeWriter) {
 	w := c.newFrameWriter(log)
 	var buffer mwp.Frame
-	for out := c.out; ; {
+	out, usable := c.out, true
+	handle := func(o outgoing) {
+		if o.task != nil {
+			o.frame = o.task.build(&buffer)
+		}
+		if o.frame == nil {
+			c.in.notify(evTakenBack{c.key, c.takeBack(p, log)})
+		} else if usable = w.write(o); o.frame.Type == mwp.Welcome {
+			_, out = c.limits()
+		}
+	}
+	for usable {
 		select {
 		case o := <-out:
-			if o.task != nil {
-				o.frame = o.task.build(&buffer)
+			handle(o)
+		case f := <-c.responses:
+			for usable && len(out) > 0 { // a large response must not be in the pipe while tasks are taken back
+				handle(<-out)
 			}
-			if o.frame == nil {
-				c.in.notify(evTakenBack{c.key, c.takeBack(p, log)})
-			} else if !w.write(o) {
-				return
-			} else if o.frame.Type == mwp.Welcome {
-				_, out = c.limits()
-			}
+			usable = usable && w.write(outgoing{frame: f})
 		case <-c.dead:
 			return
 		}

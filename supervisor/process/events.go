@@ -138,6 +138,11 @@ type (
 		call  *call
 		limit time.Duration
 	}
+	effRequest struct { // carry out a request about a durable step
+		key   int
+		frame *mwp.Frame
+		call  *call
+	}
 	effProgress struct {
 		key   int
 		frame *mwp.Frame
@@ -219,6 +224,7 @@ func (effTree) isEffect()      {}
 func (effStep) isEffect()      {}
 func (effSettle) isEffect()    {}
 func (effLimit) isEffect()     {}
+func (effRequest) isEffect() {}
 func (effProgress) isEffect()  {}
 func (effDied) isEffect()      {}
 func (effResult) isEffect()    {}

@@ -178,6 +178,8 @@ func (in *incarnation) actChild(e effect) {
 		if o, ok := e.call.ctx.(LimitObserver); ok {
 			o.Limited(e.limit)
 		}
+	case effRequest:
+		in.kids[e.key].request(e)
 	case effProgress:
 		in.kids[e.key].progress.Store(new(*e.frame))
 		task.Progress(e.call.ctx, e.frame.Percent, e.frame.Message)

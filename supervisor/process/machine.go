@@ -295,6 +295,8 @@ func (m *machine) onFrame(w *worker, f *mwp.Frame) {
 			w.tasks.onBeginFrame(f)
 		case mwp.Progress:
 			m.do(effProgress{w.key, f, w.tasks.find(f.ID)})
+		case mwp.Request:
+			w.tasks.onRequestFrame(f)
 		case mwp.Bye:
 			m.onBye(w)
 		default: // the other types only show that the worker is alive, which was recorded above

@@ -41,6 +41,8 @@ type call struct {
 	unsendable atomic.Pointer[TaskError] // error for the first child job that could not be sent; set by the reader goroutine
 	signal     atomic.Pointer[string]    // the signal that its cancellation names, or nil; set when ctx ends
 
+	lastRequest chan struct{} // closed when its latest request has been carried out; only the actor sets it
+
 	unwatch func() bool // stops watching ctx; nil until the actor has the task
 
 	// The state machine owns these fields. frameID and began do not change after other
@@ -125,6 +127,7 @@ type pipeline struct {
 	packets   bool    // tasks can be taken back from its pipe
 	ahead     int     // Options.Ahead if packets is set
 	fast      bool    // the worker's tasks are short, so further ones may be queued for it
+	requests  bool    // the worker has sent a request frame, so no task is queued in its pipe
 	large     int     // number of open tasks whose frames may not fit in one pipe packet
 
 	// nextTimeout is a time before which no task reaches a timeout, or zero if no task has one. It

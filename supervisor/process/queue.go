@@ -130,7 +130,7 @@ func (p *pipeline) queueSize() int { return max(p.opts.Pipeline-p.opts.Concurren
 // have read part of it.
 func (p *pipeline) fitsPipe(c *call) bool {
 	switch {
-	case !p.packets || !p.fast || c.pinned:
+	case !p.packets || !p.fast || p.requests || c.pinned:
 		return false
 	case c.large || p.large > 0 || len(p.open) >= pipeTasks:
 		return false

@@ -22,6 +22,8 @@ const (
 	// Without the feature in HeaderNeeds the key is ignored, since a publisher may use it for
 	// something else.
 	NeedsThen = "then"
+	// NeedsSteps is the feature name for a job that has durable steps, or that another job gathers.
+	NeedsSteps = "steps"
 )
 
 func isChain(r *task.Raw) bool {

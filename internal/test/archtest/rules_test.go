@@ -37,7 +37,7 @@ func Project() Rules {
 		Module: "github.com/magne-actors/magne-actors",
 		Standard: map[string][]string{ // what a user's handlers and children link
 			"broker":              nil,
-			"internal/mwp":        {"internal/rawjson"},
+			"internal/mwp":        {"internal/clip", "internal/rawjson", "task"},
 			"internal/version":    nil,
 			"internal/clip":       nil,
 			"sdk/child":           {"internal/clip", "internal/mwp", "internal/version", "task"},

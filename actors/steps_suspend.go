@@ -1,0 +1,128 @@
+package actors
+
+import (
+	"errors"
+	"fmt"
+	"strconv"
+	"time"
+
+	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/internal/delayqueue"
+	"github.com/magne-actors/magne-actors/internal/dlq"
+	"github.com/magne-actors/magne-actors/internal/job"
+	"github.com/magne-actors/magne-actors/store"
+	"github.com/magne-actors/magne-actors/supervisor/process"
+	"github.com/magne-actors/magne-actors/task"
+)
+
+// This file ends a run that has to wait. A suspension is completed like a success: publish the members,
+// write the record, ack. The record then holds the job's message.
+
+// reasonSuspended is the reason of the verdict that acks a job which the store keeps from now on.
+const reasonSuspended = "suspended"
+
+// endSteps ends the steps of a run whose handler has returned err. ok is true if the run is suspended,
+// whatever the handler has made of that. Only a crash still counts as one.
+func (t *taskContext) endSteps(err error) (v verdict, ok bool) {
+	s := t.steps.Load()
+	if s == nil {
+		return v, false
+	}
+	waits, members := s.end()
+	if len(waits) == 0 || errors.As(err, new(*process.LostError)) || errors.As(err, new(*task.PanicError)) {
+		return v, false
+	}
+	t.sent.Store(sentAll) // the last run sends the child jobs
+	attempt := t.run.task.Load().Attempt
+	message, err := dlq.Encode(suspendedMessage(t.run.message, time.Now()))
+	if err != nil {
+		return undecodable(attempt, reasonDiscarded, fmt.Errorf("the job's message cannot be stored while it waits: %w", err)), true
+	}
+	v = verdict{action: ackIt, attempt: attempt, reason: reasonSuspended, noReply: true, suspension: &store.Suspension{Waits: waits, Message: message}}
+	if len(members) > 0 {
+		v.followUps = &followUps{jobs: members}
+	}
+	return v, true
+}
+
+func (s *steps) end() ([]store.Wait, []childJob) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, span := range s.running {
+		s.pool.tracer.EndStep(span, "interrupted")
+	}
+	clear(s.running)
+	s.ended = true
+	return s.waits, s.members
+}
+
+// suspendedMessage returns the message with which a job continues after its wait. The job has started, so
+// it no longer expires, and its next run has all its attempts.
+func suspendedMessage(d *broker.Delivery, now time.Time) *broker.Delivery {
+	c := copyOf(d)
+	for _, name := range []string{
+		job.HeaderAttempt, job.HeaderSnoozes, job.HeaderError, job.HeaderKind, job.HeaderTraceback, job.HeaderCrashReport, job.HeaderLost,
+		job.HeaderLostAmong, job.HeaderFirstSeen, job.HeaderExpires, delayqueue.HeaderQueue,
+	} {
+		delete(c.Headers, name)
+	}
+	// Neither the earlier message nor that of another suspension may be taken for a duplicate of this one.
+	c.Headers[delayqueue.HeaderCopies] = int64(count(d.Headers[delayqueue.HeaderCopies], 0)) + 1
+	c.Headers[job.HeaderSuspended] = strconv.FormatInt(now.UnixNano(), 10)
+	job.NeedSteps(c.Headers)
+	c.Persistent, c.Expiration = true, ""
+	return &broker.Delivery{Properties: c.Properties, Body: c.Body}
+}
+
+// notSuspended tells the router that the store has refused to keep a job, because its claim was lost.
+type notSuspended run
+
+// writeSuspension is like writeOutcome.
+func (x *run) writeSuspension() {
+	r, p := x.end.record, x.generation.pool
+	p.records.Suspend(r.claim, *x.verdict.suspension, func(written bool) {
+		if r.leased.Store(false); written {
+			p.toRouter((*recorded)(x))
+		} else {
+			p.toRouter((*notSuspended)(x))
+		}
+	})
+}
+
+// onNotSuspended requeues the job. The attempt that has taken over its claim may have had this very
+// message, so an ack could lose it.
+func (r *router) onNotSuspended(x *run) {
+	if r.ledger.has(x) {
+		r.pool.log.Warn("a job is requeued instead of suspended, because another worker has claimed it", r.pool.logAttrs(x)...)
+		r.settle(x, broker.Requeue)
+	}
+}
+
+// membershipOf returns the job that gathers the message with these headers, if there is one.
+func membershipOf(headers map[string]any) (m store.Membership) {
+	m.Parent, _ = headers[job.HeaderMemberOf].(string)
+	m.Name, _ = headers[job.HeaderMember].(string)
+	return m
+}
+
+// reportUnclaimedMember tells a member's parent about the verdict v, which writes no outcome: the member's
+// id is done already, or belongs to another job. It blocks until the store has answered.
+func (p *pool) reportUnclaimedMember(x *run, j *store.Job, v *verdict) {
+	if j.Member.Parent == "" || v.reason != reasonDuplicate && v.reason != reasonIDReused {
+		return
+	}
+	r, err := store.Record{ID: j.ID, State: store.Failed, Task: j.Task, Queue: j.Queue}, error(nil)
+	if v.reason == reasonDuplicate {
+		r, err = p.records.GetIn(x.generation.ctx, j.ID, j.Queue)
+	} else {
+		r.Error = (*store.Failure)(failureOf(v))
+	}
+	if err == nil && r.State.Final() {
+		err = p.records.ReportMember(x.generation.ctx, j.Member, r)
+	}
+	if err != nil {
+		*v = busy(x)
+	}
+}
+
+var errStepsNeedRecords = errors.New("the job has steps or is gathered by another job, and this pool keeps no records: set store: true in it, and replay the job")

@@ -1,0 +1,44 @@
+package child
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+
+	"github.com/magne-actors/magne-actors/internal/mwp"
+	"github.com/magne-actors/magne-actors/task"
+)
+
+// RunStep passes a request to the supervisor and waits for the response; task.Step and the other
+// functions for durable steps call it.
+func (c *current) RunStep(r task.StepRequest) (json.RawMessage, error) {
+	switch {
+	case !c.link.takesSteps.Load(): // during an upgrade, a newer instance may get the retry
+		return nil, task.Retry(errors.New("this release of magne-actors does not support steps: upgrade it"), 0)
+	case c.ended.Load():
+		return nil, task.ErrNotRunning
+	}
+	n, response := c.link.requests.Add(1), make(chan mwp.Frame, 1)
+	c.link.responses.Store(n, response)
+	defer c.link.responses.Delete(n)
+	err := c.link.send(&mwp.Frame{Type: mwp.Request, ID: c.id, N: n, Kind: string(r.Op), Name: r.Name, Timeout: r.Timeout, Body: r.Value, Message: r.Message})
+	if errors.Is(err, mwp.ErrTooLarge) {
+		return nil, task.StepError(fmt.Errorf("%s %.100q: %w", r.Op, r.Name, err))
+	} else if err != nil {
+		return nil, err
+	}
+	select {
+	case f := <-response:
+		return f.StepResult()
+	case <-c.Done():
+		return nil, context.Cause(c)
+	}
+}
+
+// respond passes a response to the task that waits for it, if it still does.
+func (l *link) respond(f *mwp.Frame) {
+	if response, waits := l.responses.LoadAndDelete(f.N); waits {
+		response.(chan mwp.Frame) <- *f
+	}
+}

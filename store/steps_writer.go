@@ -1,0 +1,213 @@
+package store
+
+import (
+	"cmp"
+	"context"
+	"database/sql"
+	"slices"
+	"sync"
+)
+
+// This file writes the values of steps and the suspended jobs in batches, on the goroutine of Run.
+// Each statement is safe to repeat.
+
+// stepValue is one pending write of a step.
+type stepValue struct {
+	key, name string
+	number    int
+	wakes     bool // the job may be waiting for this step
+	done      func()
+
+	// The write replaces value with the recorded one, and sets holder to the claim that has the job.
+	value  string
+	holder int64
+}
+
+func (v *stepValue) identity() (string, int) { return v.key + "\x00" + v.name, len(v.value) }
+
+func (u *suspending) identity() (string, int) { return u.claim.key, len(u.Message) + 64*len(u.Waits) }
+
+// batchQueue holds writes that wait for the writer. identity returns a write's row and its size.
+type batchQueue[T interface{ identity() (string, int) }] struct {
+	mu    sync.Mutex
+	items []T
+}
+
+func (q *batchQueue[T]) add(item T) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.items = append(q.items, item)
+}
+
+func (q *batchQueue[T]) empty() bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return len(q.items) == 0
+}
+
+// commit passes one batch to write, and keeps it if that fails. A batch has no row twice, which
+// PostgreSQL refuses. It is sorted, so that instances lock rows in the same order.
+func (q *batchQueue[T]) commit(write func([]T) error) error {
+	var batch []T
+	rows, bytes := map[string]bool{}, 0
+	q.mu.Lock()
+	q.items = slices.DeleteFunc(q.items, func(item T) bool {
+		row, size := item.identity()
+		if rows[row] || len(batch) == batchRows || bytes > batchBytes {
+			return false
+		}
+		rows[row], batch, bytes = true, append(batch, item), bytes+size
+		return true
+	})
+	q.mu.Unlock()
+	if len(batch) == 0 {
+		return nil
+	}
+	slices.SortFunc(batch, func(a, b T) int {
+		first, _ := a.identity()
+		second, _ := b.identity()
+		return cmp.Compare(first, second)
+	})
+	err := twice(func() error { return write(batch) })
+	if err != nil {
+		q.mu.Lock()
+		q.items = append(batch, q.items...)
+		q.mu.Unlock()
+	}
+	return err
+}
+
+func (s *Store) queueValue(v *stepValue) {
+	s.values.add(v)
+	s.queue.notify()
+}
+
+// commitSteps writes one batch of values and one of suspended jobs.
+func (s *Store) commitSteps(ctx context.Context) error {
+	if s.stepsWritten() {
+		return nil
+	}
+	if err := s.values.commit(func(batch []*stepValue) error { return s.writeValues(ctx, batch) }); err != nil {
+		return err
+	}
+	return s.suspending.commit(func(batch []*suspending) error { return s.writeSuspended(ctx, batch) })
+}
+
+func (s *Store) stepsWritten() bool { return s.values.empty() && s.suspending.empty() }
+
+// putValues keeps the first value of each step. It also records the value of an attempt that has lost
+// its claim, because that step has run. A job without a record gets no value.
+const putValues = `INSERT INTO magne_step (job, name, number, at, value)
+SELECT r.job, r.name, r.number, {now}, r.text
+FROM (SELECT value->>0 AS job, value->>1 AS name, CAST(value->>2 AS INTEGER) AS number, value->>3 AS text FROM {rows}) AS r
+WHERE (SELECT 1 FROM magne_job WHERE id = r.job) IS NOT NULL
+ON CONFLICT (job, name) DO UPDATE SET value = COALESCE(magne_step.value, excluded.value),
+  at = CASE WHEN magne_step.value IS NULL THEN excluded.at ELSE magne_step.at END
+RETURNING job, name, value, (SELECT j.claim FROM magne_job j WHERE j.id = magne_step.job)`
+
+func (s *Store) writeValues(ctx context.Context, batch []*stepValue) error {
+	var rows [][]any
+	var waking []string
+	byRow := make(map[[2]string]*stepValue, len(batch))
+	for _, v := range batch {
+		rows, byRow[[2]string{v.key, v.name}] = append(rows, []any{v.key, v.name, v.number, v.value}), v
+		if v.wakes {
+			waking = append(waking, v.key)
+		}
+	}
+	err := s.write(ctx, true, statement{putValues, []any{encode(rows)}, func(r *sql.Rows) error {
+		var got stepValue
+		err := r.Scan(&got.key, &got.name, &got.value, &got.holder)
+		if v := byRow[[2]string{got.key, got.name}]; v != nil && err == nil {
+			v.value, v.holder = got.value, got.holder
+		}
+		return err
+	}})
+	if err == nil {
+		err = s.wake(ctx, slices.Compact(waking))
+	}
+	if err != nil {
+		return err
+	}
+	for _, v := range batch {
+		v.done()
+	}
+	return nil
+}
+
+// stillSuspended is the condition that the record of r.job says that the claim r.claim has suspended it.
+const stillSuspended = `(SELECT 1 FROM magne_job j WHERE j.id = r.job AND j.claim = r.claim AND j.state || '' IN ('waiting', 'cancelled')) IS NOT NULL`
+
+// openWaits notes which steps each job waits for. A step that exists keeps its due time.
+const openWaits = `INSERT INTO magne_step (job, name, number, at, due, claim)
+SELECT r.job, r.name, r.number, {now}, {now} + r.timeout, r.claim
+FROM (SELECT value->>0 AS job, value->>1 AS name, CAST(value->>2 AS INTEGER) AS number,
+  CAST(value->>3 AS BIGINT) AS timeout, CAST(value->>4 AS BIGINT) AS claim FROM {rows}) AS r
+WHERE {unsynced} AND ` + stillSuspended + `
+ON CONFLICT (job, name) DO UPDATE SET claim = excluded.claim`
+
+// putSuspended stores the messages. Each is due with the first timeout of its waits, or now if they
+// have all ended.
+const putSuspended = `INSERT INTO magne_suspended (job, claim, queue, kind, due, retry, message)
+SELECT r.job, r.claim, r.queue, r.kind,
+  COALESCE((SELECT MIN(w.due) FROM magne_step w WHERE w.job = r.job AND w.claim = r.claim AND w.value IS NULL), {now}), 0, r.message
+FROM (SELECT value->>0 AS job, CAST(value->>1 AS BIGINT) AS claim, value->>2 AS queue, value->>3 AS kind, value->>4 AS message FROM {rows}) AS r
+WHERE ` + stillSuspended + `
+ON CONFLICT (job) DO UPDATE SET claim = excluded.claim, queue = excluded.queue, kind = excluded.kind,
+  due = excluded.due, retry = 0, message = excluded.message
+RETURNING job`
+
+// writeSuspended ends with a wake, because a signal, a member or a cancellation that was written at the
+// same time may not have seen the suspended job.
+func (s *Store) writeSuspended(ctx context.Context, batch []*suspending) error {
+	var waits, jobs [][]any
+	var keys []string
+	for _, u := range batch {
+		c := u.claim
+		for _, w := range u.Waits {
+			waits = append(waits, []any{c.key, w.column(), w.Number, w.Timeout.Milliseconds(), c.id})
+		}
+		jobs, keys = append(jobs, []any{c.key, c.id, c.job.Queue, u.Waits[0].Kind, string(u.Message)}), append(keys, c.key)
+	}
+	if err := s.write(ctx, false, statement{sql: openWaits, args: []any{encode(waits)}}); err != nil {
+		return err
+	}
+	written := map[string]bool{}
+	err := s.write(ctx, true, statement{putSuspended, []any{encode(jobs)}, func(r *sql.Rows) error {
+		var key string
+		err := r.Scan(&key)
+		written[key] = true
+		return err
+	}})
+	if err == nil {
+		err = s.wake(ctx, keys)
+	}
+	if err != nil {
+		return err
+	}
+	s.suspended.changed()
+	for _, u := range batch {
+		u.done(written[u.claim.key])
+	}
+	return nil
+}
+
+// wake makes suspended jobs due if they are cancelled, or if all their waits have ended.
+func (s *Store) wake(ctx context.Context, keys []string) error {
+	if len(keys) == 0 || !s.stepTables.Load() {
+		return nil
+	}
+	woken := false
+	err := s.write(ctx, true, statement{
+		`UPDATE magne_suspended SET due = {now} WHERE job {among} AND due + 0 > {now} AND (
+		  (SELECT j.state FROM magne_job j WHERE j.id = magne_suspended.job) = 'cancelled' OR
+		  (SELECT 1 FROM magne_step w WHERE w.job = magne_suspended.job AND w.claim = magne_suspended.claim AND w.value IS NULL LIMIT 1) IS NULL)
+		RETURNING 1`, // + 0 keeps the planners on the primary key
+		[]any{encode(keys)},
+		func(*sql.Rows) error { woken = true; return nil },
+	})
+	if woken {
+		s.suspended.changed()
+	}
+	return err
+}

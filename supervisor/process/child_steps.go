@@ -1,0 +1,50 @@
+package process
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/magne-actors/magne-actors/internal/mwp"
+	"github.com/magne-actors/magne-actors/task"
+)
+
+// onRequestFrame also ends the queueing of tasks in the worker's pipe, where they would be ahead of the
+// responses. A worker that has read such a task already declines it.
+func (p *pipeline) onRequestFrame(f *mwp.Frame) {
+	if !p.requests {
+		p.requests = true
+		p.stopQueueing()
+	}
+	p.do(effRequest{p.worker, f, p.find(f.ID)})
+}
+
+// request carries out a request in the background, because it waits for the job store. The requests of a
+// task take effect in the order in which the worker has sent them. Only results are recorded concurrently.
+func (c *child) request(e effRequest) {
+	f, before, done := e.frame, e.call.lastRequest, make(chan struct{})
+	r := task.StepRequest{Op: task.StepOp(f.Kind), Name: f.Name, Timeout: f.Timeout, Value: f.Body, Message: f.Message}
+	if r.Op != task.StepRecord {
+		e.call.lastRequest = done
+	}
+	id, n := f.ID, f.N
+	respond := func(value []byte, err error) {
+		if len(value) > c.opts.MaxBody {
+			err = task.StepError(fmt.Errorf("%s %q: its value has %d bytes, more than fit in a frame", r.Op, r.Name, len(value)))
+		}
+		select {
+		case c.responses <- mwp.NewResponse(id, n, value, err):
+		case <-c.dead:
+		}
+	}
+	goSafe(func() {
+		defer close(done)
+		if before != nil {
+			<-before
+		}
+		if runner, ok := e.call.ctx.Value(task.StepsKey{}).(task.StepRunner); ok {
+			respond(runner.RunStep(r))
+		} else {
+			respond(nil, task.StepError(errors.New("steps need a job of a pool with records")))
+		}
+	}, func(err error) { respond(nil, err) })
+}
