@@ -30,13 +30,20 @@ func Cancel(ctx context.Context, to Caller, id string) (store.Record, error) {
 // [*publisher.TaskError].
 func Wait[R any](ctx context.Context, to Caller, id string) (result R, err error) {
 	r, err := awaitEnd(ctx, to, id)
+	if err != nil {
+		return result, err
+	}
+	return resultOf[R](&r)
+}
+
+// resultOf returns the result of a job that has ended.
+func resultOf[R any](r *store.Record) (result R, err error) {
 	switch {
-	case err != nil:
 	case r.Error != nil:
-		err = fmt.Errorf("magne: %w", &publisher.TaskError{ID: id, State: string(r.State), Kind: r.Error.Kind, Message: r.Error.Message, Reason: r.Error.Reason})
+		err = fmt.Errorf("magne: %w", &publisher.TaskError{ID: r.ID, State: string(r.State), Kind: r.Error.Kind, Message: r.Error.Message, Reason: r.Error.Reason})
 	case len(r.Result) > 0:
 		if err = json.Unmarshal(r.Result, &result); err != nil {
-			err = fmt.Errorf("magne: the result of job %q: %w", id, err)
+			err = fmt.Errorf("magne: the result of job %q: %w", r.ID, err)
 		}
 	}
 	return result, err
@@ -70,11 +77,11 @@ func awaitEnd(ctx context.Context, to Caller, id string) (store.Record, error) {
 	return store.Record{}, fmt.Errorf("magne: job %q has not ended: %s: %w", id, last, ctx.Err())
 }
 
-func askStore(ctx context.Context, to Caller, name, id string) (r store.Record, err error) {
+func askStore(ctx context.Context, to Caller, name, id string, more ...any) (r store.Record, err error) {
 	if err := store.CheckID(id); err != nil {
 		return r, fmt.Errorf("magne: %w", err)
 	}
-	m, args := &task.Message{Name: name}, []any{id}
+	m, args := &task.Message{Name: name}, append([]any{id}, more...)
 	if deadline, ok := ctx.Deadline(); ok && name == store.TaskWait {
 		args = append(args, max(0, time.Until(deadline).Seconds()*0.9)) // leaves time for the reply
 	}

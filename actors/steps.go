@@ -24,10 +24,10 @@ import (
 
 // steps is the state of a run that has used a step.
 type steps struct {
-	task    *taskContext
-	pool    *pool
-	claim   *store.Claim
-	load    func() error // fills known, once
+	task  *taskContext
+	pool  *pool
+	claim *store.Claim
+	load  func() error // fills known, once
 
 	// Mutex: a task may run steps concurrently. It is never held while blocking.
 	mu       sync.Mutex

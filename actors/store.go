@@ -43,7 +43,7 @@ type jobStore struct {
 	hold     atomic.Pointer[storeHold] // nil while the store can be used
 	slow     atomic.Int64              // the mean time of a write while the store is slow, and otherwise 0
 	resumer  resumer
-	offered  string                    // the store id that the fleet has been told; guarded by updating
+	offered  string // the store id that the fleet has been told; guarded by updating
 }
 
 // storeHold says why the pools with records must not consume.

@@ -35,6 +35,7 @@ func (j *jobStore) requestPool(others []Pool) Pool {
 	mux := task.NewMux()
 	mux.Handle(store.TaskStatus, answer(j.status))
 	mux.Handle(store.TaskReplayed, task.HandlerFunc(j.replayed))
+	mux.Handle(store.TaskSignal, task.HandlerFunc(j.signal))
 	mux.Handle(store.TaskCancel, answer(func(ctx context.Context, r request) (store.Record, error) { return j.Cancel(ctx, r.id) }))
 	mux.Handle(store.TaskWait, answer(func(ctx context.Context, r request) (store.Record, error) {
 		defer waits.Add(-1)
@@ -57,7 +58,7 @@ func (j *jobStore) requestPool(others []Pool) Pool {
 }
 
 func (j *jobStore) status(ctx context.Context, r request) (store.Record, error) {
-	found, err := j.Get(ctx, r.id)
+	found, err := j.GetIn(ctx, r.id, "") // without the steps, which are as private as the arguments
 	var options struct {
 		Now bool `json:"now"`
 	}
@@ -73,6 +74,17 @@ func (j *jobStore) replayed(ctx context.Context, m *task.Message) error {
 		return respond(ctx, nil, fmt.Errorf("%w: the kwargs of %s must be queue, ids and began", store.ErrInvalid, store.TaskReplayed))
 	}
 	return respond(ctx, nil, j.Replayed(ctx, r))
+}
+
+func (j *jobStore) signal(ctx context.Context, m *task.Message) error {
+	var id, name string
+	var value json.RawMessage
+	if args := []any{&id, &name, &value}; json.Unmarshal(m.Args, &args) != nil || len(args) > 3 {
+		return respond(ctx, nil, fmt.Errorf("%w: the args of %s must be the job's id, the signal's name and optionally its value", store.ErrInvalid, store.TaskSignal))
+	}
+	found, err := j.Signal(ctx, id, name, value)
+	found.Args, found.Steps = "", nil
+	return respond(ctx, found, err)
 }
 
 // request holds the arguments of a request.

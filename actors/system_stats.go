@@ -154,7 +154,7 @@ type counters struct {
 	adopted, resultAfterLoss, recalled, duplicates    atomic.Int64
 	quarantined, cleared, convicted, expired          atomic.Int64
 	answered, unanswered, deferred, sent, undelivered atomic.Int64
-	suspensions atomic.Int64
+	suspensions                                       atomic.Int64
 }
 
 // count counts a settlement of x.

@@ -117,6 +117,18 @@ paths:
         "400": {$ref: "#/components/responses/Problem"}
         "501": {$ref: "#/components/responses/Problem"}
         "503": {$ref: "#/components/responses/Problem"}
+  /v1/jobs/signal:
+    post:
+      summary: Send a signal to a job with steps. Only the first signal of a name counts.
+      parameters:
+        - {name: id, in: query, required: true, description: The id of the job., schema: {type: string}}
+        - {name: name, in: query, required: true, description: The name of the signal., schema: {type: string}}
+      requestBody: {description: The value of the signal; null if the body is empty., content: {application/json: {schema: {}}}}
+      responses:
+        "200": {$ref: "#/components/responses/Job"}
+        "400": {$ref: "#/components/responses/Problem"}
+        "501": {$ref: "#/components/responses/Problem"}
+        "503": {$ref: "#/components/responses/Problem"}
   /v1/restart/{id}:
     post:
       summary: Restart a node, and answer when it is up.
@@ -427,6 +439,19 @@ components:
         updated: {type: string, format: date-time}
         due: {type: string, format: date-time}
         cancel_requested: {type: boolean}
+        steps:
+          type: array
+          description: The durable steps, oldest first. Only status and signal return them. steps.md explains the fields.
+          items:
+            type: object
+            required: [name, kind, state, at]
+            properties:
+              name: {type: string}
+              kind: {enum: [step, sleep, signal, member]}
+              state: {enum: [done, waiting, timed_out]}
+              at: {type: string, format: date-time}
+              due: {type: string, format: date-time}
+              value: {description: "Any JSON value, left out above 4 KiB."}
     Canceled:
       type: object
       required: [cancelled]

@@ -26,6 +26,9 @@ type Recorder struct {
 	mu    sync.Mutex
 	sent  []Message
 	stubs map[stubKey]task.Handler
+
+	steps   []string
+	signals sync.Map
 }
 
 // Message is a recorded job.
@@ -54,8 +57,10 @@ func (r *Recorder) Send(_ context.Context, queue string, m *task.Message, opts .
 }
 
 // Context returns a context for calling a handler directly in a test. Jobs that the handler sends
-// through magne.OnSuccess or task.Send are recorded immediately.
+// through magne.OnSuccess or task.Send are recorded immediately. Durable steps run without a job store:
+// sleeps are skipped, a gather runs the [Stub] of each member, and signals come from [Recorder.Signal].
 func (r *Recorder) Context(ctx context.Context) context.Context {
+	ctx = context.WithValue(ctx, task.StepsKey{}, &stepRunner{ctx: ctx, recorder: r})
 	return context.WithValue(ctx, task.SendKey{}, sender(func(j task.Job) (string, error) {
 		parent := task.Current(ctx)
 		j.ID = cmp.Or(j.ID, task.SentID(parent.ID, len(r.Messages())+1))

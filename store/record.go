@@ -56,7 +56,7 @@ type Record struct {
 	// Now is the time by the database's clock. Only the reply to a TaskStatus that asks for it has it.
 	Now time.Time `json:"now,omitzero"`
 
-	Steps []Step `json:"steps,omitempty"` // the job's durable steps, oldest first; only Store.Get sets it
+	Steps []Step `json:"steps,omitempty"` // the job's durable steps, oldest first; only Store.Get and Store.Signal set it
 }
 
 // Progress is what a task has last reported about its progress.

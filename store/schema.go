@@ -231,7 +231,7 @@ func (s *Store) create(ctx context.Context, d *dialect, statements string) error
 		return err
 	}
 	defer func() { _ = tx.Rollback() }() // does nothing after the commit
-	if d.postgres { // IF NOT EXISTS fails if another instance is creating the same table
+	if d.postgres {                      // IF NOT EXISTS fails if another instance is creating the same table
 		statements = "SELECT pg_advisory_xact_lock(469853302373);\n" + statements
 	}
 	for statement := range strings.SplitSeq(strings.TrimSuffix(statements, ";\n"), ";\n") {

@@ -219,7 +219,7 @@ func (s *Store) Signal(ctx context.Context, id, name string, value json.RawMessa
 	} else if err != nil {
 		return Record{}, fmt.Errorf("store: signal job %q: %w", id, err)
 	}
-	return s.GetIn(ctx, id, "")
+	return s.Get(ctx, id)
 }
 
 func (s *Store) signal(ctx context.Context, id string, k StepKey, value string) error {

@@ -2,8 +2,10 @@ package control
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -19,6 +21,7 @@ type Jobs interface {
 	Get(ctx context.Context, id string) (store.Record, error)
 	Wait(ctx context.Context, id string) (store.Record, error)
 	Cancel(ctx context.Context, id string) (store.Record, error)
+	Signal(ctx context.Context, id, name string, value json.RawMessage) (store.Record, error)
 	List(ctx context.Context, f store.Filter) (store.Page, error)
 }
 
@@ -37,6 +40,7 @@ func (h *handlers) jobRoutes() []route {
 		{"GET", jobsPath + "/status", byID(Jobs.Get)},
 		{"GET", jobsPath + "/wait", h.serveJobs(h.waitForJob)},
 		{"POST", jobsPath + "/cancel", byID(Jobs.Cancel)},
+		{"POST", jobsPath + "/signal", h.signalJob},
 	}
 }
 
@@ -60,6 +64,21 @@ func (h *handlers) serveJobs(answer func(context.Context, url.Values) (any, erro
 			write(w, http.StatusServiceUnavailable, problem{Error: err.Error()})
 		}
 	}
+}
+
+// maxSignal limits the memory for a request. The store has its own limit on the value.
+const maxSignal = store.MaxStepBytes
+
+// signalJob takes the signal's value from the body.
+func (h *handlers) signalJob(w http.ResponseWriter, r *http.Request) {
+	h.serveJobs(func(ctx context.Context, q url.Values) (any, error) {
+		value, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxSignal))
+		if err != nil {
+			return nil, badRequest("cannot read the signal's value: " + err.Error())
+		}
+		_ = http.NewResponseController(w).SetReadDeadline(time.Time{}) // as for a request without a body
+		return h.src.Jobs.Signal(ctx, q.Get("id"), q.Get("name"), value)
+	})(w, r)
 }
 
 func (h *handlers) listJobs(ctx context.Context, q url.Values) (_ any, err error) {
@@ -124,6 +143,13 @@ func (c clientJobs) Cancel(ctx context.Context, id string) (store.Record, error)
 	return c.record(ctx, http.MethodPost, "cancel", url.Values{"id": {id}})
 }
 
+// Signal implements Jobs.
+func (c clientJobs) Signal(ctx context.Context, id, name string, value json.RawMessage) (r store.Record, err error) {
+	q := url.Values{"id": {id}, "name": {name}}
+	err = c.ask(ctx, jobsTimeout, request{http.MethodPost, jobsPath + "/signal?" + q.Encode(), value}, &r)
+	return r, asInvalid(err)
+}
+
 // Wait implements Jobs. It repeats the request until the job has ended or ctx ends.
 func (c clientJobs) Wait(ctx context.Context, id string) (store.Record, error) {
 	last, err := c.Get(ctx, id)
@@ -148,8 +174,13 @@ func (c clientJobs) List(ctx context.Context, f store.Filter) (page store.Page, 
 		q.Set("since", f.Since.Format(time.RFC3339Nano))
 	}
 	err = c.ask(ctx, jobsTimeout, request{method: http.MethodGet, path: jobsPath + "?" + q.Encode()}, &page)
+	return page, asInvalid(err)
+}
+
+// asInvalid converts the instance's refusal of a request back to store.ErrInvalid.
+func asInvalid(err error) error {
 	if refused, ok := errors.AsType[*refusal](err); ok {
 		err = fmt.Errorf("%w: %s", store.ErrInvalid, strings.TrimPrefix(refused.Error(), store.ErrInvalid.Error()+": "))
 	}
-	return page, err
+	return err
 }

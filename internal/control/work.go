@@ -44,6 +44,9 @@ type PoolWork struct {
 	Deferred      int64     `json:"deferred,omitempty"`      // put off by fair queuing, and not yet back in the queue
 	DeferredUntil time.Time `json:"deferred_until,omitzero"` // when the last of them is due
 
+	Sleeping int64 `json:"sleeping,omitempty"` // jobs with steps that sleep, on all instances
+	Awaiting int64 `json:"awaiting,omitempty"` // those that wait for a signal or for the jobs that they gather
+
 	Consumers   *int `json:"consumers,omitempty"`    // consumers of the queue on all instances; nil if unknown
 	DeadLetters *int `json:"dead_letters,omitempty"` // in its dead-letter queue, from all instances; nil: not known
 

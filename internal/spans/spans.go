@@ -124,7 +124,7 @@ func (t *Tracer) Step(ctx context.Context, name string) trace.Span {
 		return nil
 	}
 	_, span := t.tracer.Start(ctx, "step "+name, trace.WithAttributes(attribute.String("magne.step", name))) //nolint:spancheck // EndStep ends it
-	return span //nolint:spancheck // likewise
+	return span                                                                                              //nolint:spancheck // likewise
 }
 
 // EndStep ends the span of a step. failure is the kind of its error, or "".

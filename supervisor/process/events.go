@@ -224,7 +224,7 @@ func (effTree) isEffect()      {}
 func (effStep) isEffect()      {}
 func (effSettle) isEffect()    {}
 func (effLimit) isEffect()     {}
-func (effRequest) isEffect() {}
+func (effRequest) isEffect()   {}
 func (effProgress) isEffect()  {}
 func (effDied) isEffect()      {}
 func (effResult) isEffect()    {}

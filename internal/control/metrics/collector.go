@@ -91,7 +91,10 @@ func (c *Collector) collectPool(e emitter, s *actors.PoolStats) {
 	for _, v := range []struct {
 		verdict string
 		n       int64
-	}{{"acked", s.Acked}, {"requeued", s.Requeued}, {"retried", s.Retried}, {"dead_lettered", s.DeadLettered}, {"expired", s.Expired}, {"put_off", s.PutOff}} {
+	}{
+		{"acked", s.Acked}, {"requeued", s.Requeued}, {"retried", s.Retried}, {"dead_lettered", s.DeadLettered}, {"expired", s.Expired},
+		{"put_off", s.PutOff}, {"suspended", s.Suspensions},
+	} {
 		e.emit(c.fams.settlements, float64(v.n), s.Pool, v.verdict)
 	}
 	c.fams.throttles.collect(e, s)

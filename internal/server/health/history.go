@@ -54,7 +54,7 @@ type sample struct {
 
 func sampleOf(s *actors.PoolStats, now time.Time) sample {
 	m := sample{
-		at: now, finished: s.Acked + s.Expired + s.DeadLettered, failed: s.DeadLettered, retried: s.Retried,
+		at: now, finished: s.Acked + s.Suspensions + s.Expired + s.DeadLettered, failed: s.DeadLettered, retried: s.Retried,
 		errors: s.Outcomes.Failed, crashes: s.Outcomes.Crashes, deferred: s.PutOff,
 		snoozes: s.Outcomes.SnoozedInARow, early: s.Early,
 	}

@@ -59,6 +59,7 @@ func addFigures(sum, p *control.PoolWork) {
 	sum.Nodes = append(sum.Nodes, p.Nodes...)
 	sum.Messages, sum.Usual = cmp.Or(sum.Messages, p.Messages), max(sum.Usual, p.Usual)
 	sum.Consumers, sum.DeadLetters = cmp.Or(sum.Consumers, p.Consumers), cmp.Or(sum.DeadLetters, p.DeadLetters)
+	sum.Sleeping, sum.Awaiting = max(sum.Sleeping, p.Sleeping), max(sum.Awaiting, p.Awaiting)
 	sum.Predictable = sum.Predictable && p.Predictable
 	addFailures(sum, p)
 	sum.Queued += p.Queued

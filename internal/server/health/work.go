@@ -22,6 +22,7 @@ func figures(p *Pool, s *actors.PoolStats, h *history, a *Answer) control.PoolWo
 		Pool: s.Pool, Queue: s.Queue, DeadQueue: s.DeadQueue, Nodes: []string{s.Pool},
 		Messages: p.Messages, Queued: s.Queued, Running: s.Running, Workers: s.Workers, Size: s.Size, Throttle: s.Throttle,
 		Deferred: s.Deferred, DeferredUntil: s.DeferredUntil, Retrying: s.Retrying, NextRetry: s.NextRetry,
+		Sleeping: s.WaitingJobs.Sleep, Awaiting: s.WaitingJobs.Signal + s.WaitingJobs.Gather,
 		LastError: o.LastError, FailedInARow: o.FailedInARow, FailingSince: o.FailingSince, Crashes: o.Crashes, LastCrash: o.LastCrash,
 		PerMinute: h.perMinute(), Predictable: h.steady() && !s.Reorders, Usual: h.usual(s), LastFinished: h.finished, Hour: slices.Clone(h.hour),
 	}
@@ -83,7 +84,7 @@ func flow(w *control.PoolWork, now time.Time, failure string) (control.Condition
 		return control.Failing, control.AtTasks, failure + retries(w, now)
 	}
 	condition, stage, text := throughput(w, now)
-	return condition, stage, text + retries(w, now)
+	return condition, stage, text + retries(w, now) + suspended(w)
 }
 
 // throughput returns the condition of a pool whose tasks are not failing.
@@ -99,7 +100,7 @@ func throughput(w *control.PoolWork, now time.Time) (control.Condition, control.
 		return control.Busy, "", busy(w) + estimate(w)
 	case w.Running > 0 || w.PerMinute > 0:
 		return control.Works, "", "No job has to wait."
-	case w.Retrying > 0:
+	case w.Retrying > 0, w.Sleeping+w.Awaiting > 0:
 		return control.Idle, "", "No job is due."
 	case w.LastFinished.IsZero():
 		return control.Idle, "", "Nothing to do."
@@ -129,6 +130,14 @@ func retries(w *control.PoolWork, now time.Time) string {
 		return " 1 retry is due at " + precisely(w.NextRetry, now) + "."
 	}
 	return " " + Number(w.Retrying) + " retries are waiting; the next is due at " + precisely(w.NextRetry, now) + "."
+}
+
+// suspended returns a sentence about the jobs that sleep or wait, with a leading space, or "".
+func suspended(w *control.PoolWork) string {
+	if w.Sleeping+w.Awaiting == 0 {
+		return ""
+	}
+	return " Jobs with steps: " + Number(w.Sleeping) + " sleeping, " + Number(w.Awaiting) + " waiting for a signal or other jobs."
 }
 
 func busy(w *control.PoolWork) string {

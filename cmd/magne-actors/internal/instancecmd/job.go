@@ -20,7 +20,7 @@ import (
 func NewJobCmd(e *term.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "job",
-		Short: "Show, wait for, cancel and list jobs in the job store",
+		Short: "Show, wait for, cancel, signal and list jobs in the job store",
 		Long: "The job commands ask a running instance for the records in its job store. Only pools with store: true\n" +
 			"keep records; see docs/store.md. `publish` prints the id of the job that it sends.",
 		Example: "  magne-actors job status export-17\n  magne-actors job wait export-17\n  magne-actors job list --state failed",
@@ -29,7 +29,7 @@ func NewJobCmd(e *term.Env) *cobra.Command {
 
 		SuggestionsMinimumDistance: 2,
 	}
-	cmd.AddCommand(newJobStatusCmd(e), newJobWaitCmd(e), newJobCancelCmd(e), newJobListCmd(e), newJobSchemaCmd(e))
+	cmd.AddCommand(newJobStatusCmd(e), newJobWaitCmd(e), newJobCancelCmd(e), newJobSignalCmd(e), newJobListCmd(e), newJobSchemaCmd(e))
 	return cmd
 }
 
@@ -49,7 +49,7 @@ func onJob(e *term.Env, cmd *cobra.Command, do func(ctx context.Context, l *runn
 func newJobStatusCmd(e *term.Env) *cobra.Command {
 	return onJob(e, &cobra.Command{
 		Use:   "status ID",
-		Short: "Show the state, progress, result and error of a job",
+		Short: "Show the state, progress, steps, result and error of a job",
 		Long: "status prints the record of a job. A job has no record until a worker starts it, so the state of a queued\n" +
 			"or delayed job is unknown.\n\n" +
 			"Exit status: 0 the job has a record, in any state; 1 the instance has no job store; 2 the id is invalid or\n" +
@@ -169,6 +169,7 @@ func recordText(r *store.Record) string {
 	row("host", r.Node)
 	row("started", timeText(r.Started))
 	row("updated", timeText(r.Updated))
+	row("waits for", waitsText(r))
 	row("due", timeText(r.Due))
 	row("progress", progressText(r))
 	row("arguments", r.Args)
@@ -178,7 +179,7 @@ func recordText(r *store.Record) string {
 		row("error kind", r.Error.Kind)
 		row("reason", r.Error.Reason)
 	}
-	return t.String()
+	return t.String() + stepsText(r.Steps)
 }
 
 func stateText(r *store.Record) string {

@@ -27,7 +27,7 @@ func newJobSchemaCmd(e *term.Env) *cobra.Command {
 		RunE: func(_ *cobra.Command, args []string) error {
 			role := `"` + strings.ReplaceAll(args[0], `"`, `""`) + `"`
 			s := storeSchema{store.Version, store.Schema(true) +
-				fmt.Sprintf("GRANT SELECT, INSERT, UPDATE, DELETE ON magne_job, magne_key TO %[1]s;\nGRANT SELECT ON magne_meta TO %[1]s;\n", role)}
+				fmt.Sprintf("GRANT SELECT, INSERT, UPDATE, DELETE ON magne_job, magne_key, magne_step, magne_suspended TO %[1]s;\nGRANT SELECT ON magne_meta TO %[1]s;\n", role)}
 			return e.Print(s, s.SQL)
 		},
 	}

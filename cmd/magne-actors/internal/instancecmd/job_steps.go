@@ -1,0 +1,119 @@
+package instancecmd
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
+	"github.com/magne-actors/magne-actors/internal/clip"
+	"github.com/magne-actors/magne-actors/internal/display"
+	"github.com/magne-actors/magne-actors/internal/exit"
+	"github.com/magne-actors/magne-actors/store"
+)
+
+func newJobSignalCmd(e *term.Env) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "signal ID NAME [JSON]",
+		Short: "Send a signal to a job with steps",
+		Long: "signal gives a value to the job that waits for NAME, or that will wait for it later; see docs/steps.md.\n" +
+			"The value is null unless JSON is given. Only the first signal of a name counts.\n\n" +
+			"Exit status: 0 the job has a signal of that name; 1 the job has ended, its wait has timed out, or the instance\n" +
+			"has no job store; 2 the id, name or value is invalid; 3 the instance or its database does not answer.",
+		Example: "  magne-actors job signal order-17 approved '{\"by\": \"ada\"}'",
+		Args: func(cmd *cobra.Command, args []string) error {
+			if len(args) == 3 {
+				return nil
+			}
+			return term.Exactly("the id of a job", "the name of a signal")(cmd, args)
+		},
+	}
+	cmd.ValidArgsFunction = newRunner(e, cmd, signalJob).completeJobID
+	return cmd
+}
+
+func signalJob(ctx context.Context, l *runner, args []string) error {
+	id, name, value := args[0], args[1], json.RawMessage(append(args, "null")[2])
+	if err := errors.Join(store.CheckID(id), store.CheckStepName(name)); err != nil {
+		return exit.UsageError(err, "try: magne-actors job signal --help")
+	} else if !json.Valid(value) {
+		return exit.UsageError(fmt.Errorf("the value %.40q is not JSON", value), `write a string with its quotes, as in '"yes"'`)
+	}
+	if err := l.runsWithoutRecord(ctx, id); err != nil {
+		return err
+	}
+	r, err := l.client.Jobs().Signal(ctx, id, name, value)
+	if errors.Is(err, store.ErrInvalid) {
+		return exit.UsageError(err, "try: magne-actors job signal --help")
+	} else if err != nil {
+		return jobError(err)
+	}
+	note, err := signalOutcome(&r, name, value)
+	if err != nil {
+		return errors.Join(l.Print(r, ""), exit.Failed(exit.CodeError, err, "%s shows the details", statusCommand(id)))
+	}
+	if note != "" {
+		fmt.Fprintln(l.Stderr, note)
+	}
+	return l.Print(r, fmt.Sprintf("job %s has the signal %s\n", display.Printable(id), display.Printable(name)))
+}
+
+// signalOutcome returns an error if the job with the record r will not see a signal, and otherwise what
+// the sender should know about it.
+func signalOutcome(r *store.Record, name string, value json.RawMessage) (note string, err error) {
+	var got store.Step
+	for _, s := range r.Steps {
+		if s.Kind == store.StepSignal && s.Name == name {
+			got = s
+		}
+	}
+	switch id := display.Printable(r.ID); {
+	case got.State == store.StepTimedOut:
+		return "", fmt.Errorf("the signal is too late: the wait of job %s has timed out", id)
+	case got.State != store.StepDone:
+		return "", fmt.Errorf("job %s has already ended in the state %s", id, r.State)
+	case got.Value != nil && display.JSON(got.Value) != display.JSON(value):
+		return "an earlier signal of that name counts instead, with the value " + valueText(got.Value), nil
+	case r.State == store.Failed, r.State == store.Cancelled:
+		return "the job is a dead letter, and gets the signal when it is replayed", nil
+	case r.Task == "" && r.Step == "":
+		return "no worker has started a job with the id " + id + ", so check the id; the signal is kept for it", nil
+	}
+	return "", nil
+}
+
+// stepsText formats the steps of a job as a timeline. The members of a gather share one line.
+func stepsText(steps []store.Step) string {
+	if len(steps) == 0 {
+		return ""
+	}
+	t := term.NewTable("AT", "KIND", "NAME", "STATE", "VALUE")
+	for _, s := range store.Timeline(steps) {
+		state, value := strings.ReplaceAll(string(s.State), "_", " "), valueText(s.Value)
+		if s.State == store.StepWaiting {
+			state += " until " + timeText(s.Due)
+		}
+		if s.Kind == store.StepGather {
+			value = fmt.Sprintf("%d of %s ended", s.Ended, display.Count(s.Members, "job"))
+		}
+		t.Row(timeText(s.At), string(s.Kind), display.Printable(s.Name), state, value)
+	}
+	return "\n" + t.String()
+}
+
+func valueText(value json.RawMessage) string { return clip.Text(string(display.Escaped(value)), 80) }
+
+// waitsText says what a waiting job waits for, or returns "".
+func waitsText(r *store.Record) string {
+	var waits []string
+	for _, s := range store.Timeline(r.Steps) {
+		if s.State == store.StepWaiting && r.State == store.Waiting {
+			waits = append(waits, string(s.Kind)+" "+display.Printable(s.Name))
+		}
+	}
+	return strings.Join(waits, ", ")
+}
