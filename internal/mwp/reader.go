@@ -53,7 +53,7 @@ func (r *Reader) next() (Frame, error) {
 	case n == 0:
 		return f, nil
 	}
-	head := clip(line) // reading the body overwrites the line
+	head := firstBytes(line) // reading the body overwrites the line
 	if f.Body, err = r.body(int(n), f.Type.hasBody()); errors.Is(err, io.EOF) {
 		return Frame{}, violation("the pipe was closed in the middle of a body", head, io.ErrUnexpectedEOF)
 	} else if err != nil {
@@ -110,10 +110,10 @@ func (r *Reader) body(n int, keep bool) ([]byte, error) {
 }
 
 func violation(what string, head []byte, err error) *ProtocolError {
-	return &ProtocolError{What: what, Head: clip(head), Err: err}
+	return &ProtocolError{What: what, Head: firstBytes(head), Err: err}
 }
 
-// clip copies the first bytes of a frame, for an error message.
-func clip(head []byte) []byte {
+// firstBytes copies the first bytes of a frame, for an error message.
+func firstBytes(head []byte) []byte {
 	return append([]byte{}, head[:min(len(head), 256)]...)
 }

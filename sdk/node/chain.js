@@ -1,7 +1,8 @@
 'use strict'
 // Chains: jobs that run in sequence. A chain is sent as one message.
 const { check } = require('./job')
-const { internal } = require('./magne-worker')
+const { StepError, internal } = require('./magne-worker')
+const { statusOf } = require('./status')
 
 /** @typedef {import('./job').Options} Options */
 /** @typedef {import('./job').Definition} Definition */
@@ -23,10 +24,18 @@ class Step {
   options(options) {
     return new Step(this.definition, this.fields, internal.merge(this.given, internal.known(options)))
   }
+
+  /** Returns the job for Context.gather, and the function that converts its record. */
+  [internal.MEMBER]() {
+    const { definition, fields, given } = this
+    if (fields.into) throw new StepError('a member of a gather cannot take RESULT')
+    const job = written(new Step(definition, fields, internal.merge(definition.options, given)))
+    return { job, status: (/** @type {import('./status').JobRecord} */ record) => statusOf(record, definition) }
+  }
 }
 
 /**
- * Creates a job for Jobs.chain or Jobs.sendMany. The arguments are copied now; one of them may be RESULT.
+ * Creates a job for Jobs.chain, Jobs.sendMany or Context.gather. The arguments are copied now; one of them may be RESULT.
  * @param {string | Definition} task
  * @param {...unknown} args
  */

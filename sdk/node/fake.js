@@ -2,7 +2,7 @@
 // The broker of Jobs.fake: it records jobs, and can run them in the tasks of a Worker. It also takes
 // the place of the job store and the outbox.
 const { TimeoutError } = require('./job')
-const { Context, Retry, internal } = require('./magne-worker')
+const { Context, Retry, StepError, internal } = require('./magne-worker')
 const { hasEnded } = require('./status')
 
 /**
@@ -17,6 +17,8 @@ const DRAIN_LIMIT = 10_000 // jobs that the tasks may send during one drain
 class FakeBroker {
   /** @type {Sent[]} */ sent = []
   /** @type {Record<string, any>} */ results = {}
+  /** @type {string[]} */ steps = []
+  /** @type {{id: string, name: string, value: string}[]} */ #signals = []
   /** @type {WeakSet<Sent>} */ #started = new WeakSet() // jobs that drain must not run
   /** @type {WeakMap<Sent, {id: string, step: number}>} */ #chains = new WeakMap() // for a later step, the chain's id and the step's number
   /** @type {Map<string, import('./status').JobRecord>} */ #records = new Map() // by job id
@@ -49,8 +51,12 @@ class FakeBroker {
   }
 
   /** Like Store.request. A task that is running is not interrupted. @param {string} task @param {any[]} args @returns {Promise<import('./status').JobRecord>} */
-  async request(task, [id]) {
+  async request(task, [id, name, value]) {
     const step = this.#currentStep(id)
+    if (task === 'magne.signal') {
+      this.#signals.push({ id: step, name, value: internal.argument(value, 2) })
+      if (!this.#records.has(step)) this.#records.set(step, { state: 'waiting' })
+    }
     const record = this.#records.get(step) ?? { state: step === id ? 'unknown' : 'waiting' }
     if (task === 'magne.cancel' && !hasEnded(record)) {
       this.#records.set(step, Object.assign(record, { cancel_requested: true }, record.state !== 'running' && { state: 'cancelled' }))
@@ -179,10 +185,50 @@ class FakeBroker {
     const send = (/** @type {{t: string}} */ frame, /** @type {Buffer} */ json) => {
       if (frame.t === 'send') children.push(recorded(JSON.parse(json.toString()), queue))
     }
-    const result = await fn(new Context(head, body, /** @type {any} */ ({ caps: ['send'], send, log() {} })))
+    const used = new Set()
+    const request = (/** @type {any} */ frame, /** @type {Buffer} */ value) => this.#answer(frame, value.toString(), used, ctx.jobId, queue)
+    /** @type {Context} */
+    const ctx = new Context(head, body, /** @type {any} */ ({ caps: ['send', 'timeout', 'steps'], send, request, log() {} }))
+    const result = await fn(ctx)
+    await ctx.finishSteps()
     await Promise.all(children.flatMap((child) => this.#check(child)))
     this.sent.push(...children)
     return result
+  }
+
+  /**
+   * Responds to a request for a step as an instance would, except that no time passes.
+   * @param {{kind: string, name: string}} frame @param {string} value @param {Set<string>} used the steps of this run
+   * @param {string} id the job's, or '' for a function that run calls @param {string | undefined} queue
+   */
+  async #answer({ kind, name }, value, used, id, queue) {
+    const step = `${kind === 'record' || kind === 'fail' ? 'step' : kind} ${name}`
+    if (kind === 'fail') used.delete(step)
+    else if (kind !== 'record') {
+      if (used.has(step) || !name || Buffer.byteLength(name) > 100) throw new StepError(`${kind} "${name}": each step of a run needs its own name, of 1 to 100 bytes`)
+      used.add(step)
+    }
+    if (kind === 'step' || kind === 'fail') return { kind: 'ok', value: '' }
+    if (kind === 'gather') value = JSON.stringify(await this.#gather(`${id}/${name}`, JSON.parse(value), queue))
+    this.steps.push(step)
+    if (kind !== 'signal') return { kind: 'ok', value }
+    const signal = this.#signals.find((sent) => sent.name === name && (!id || sent.id === id))
+    return signal ? { kind: 'ok', value: signal.value } : { kind: 'timeout', msg: `signal "${name}": no signal has arrived in time` }
+  }
+
+  /** Runs the members of a gather, and returns their records. @param {string} prefix of their ids @param {any[]} members @param {string | undefined} queue */
+  async #gather(prefix, members, queue) {
+    if (members.length > 1000 || members.some(({ id }) => id)) throw new StepError('a gather can have 1000 members, which have no ids of their own')
+    const records = []
+    for (const [i, fields] of members.entries()) {
+      const member = recorded({ ...fields, id: internal.sentID(prefix, i + 1) }, queue)
+      if (!Object.hasOwn(this.results, member.task)) await Promise.all(this.#check(member))
+      this.sent.push(member)
+      await this.#call(member)
+      const record = this.#records.get(member.id)
+      records.push({ id: member.id, ...(record?.state === 'waiting' ? { state: 'unknown' } : record) })
+    }
+    return records
   }
 
   /**

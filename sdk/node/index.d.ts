@@ -83,7 +83,7 @@ export interface Sent extends Options {
 /** Placeholder argument that is replaced by the previous step's result. */
 export const RESULT: unique symbol
 
-/** Creates a job for `Jobs.chain` or `Jobs.sendMany`. The arguments are copied now; one of them may be RESULT. */
+/** Creates a job for `Jobs.chain`, `Jobs.sendMany` or `Context.gather`. The arguments are copied now; one of them may be RESULT. */
 export function job<D extends Definition>(task: D, ...args: OrResult<ArgsOf<D>>): Step<ResultOf<D>>
 export function job(task: string, ...args: unknown[]): Step
 type OrResult<A extends unknown[]> = Extract<{ [K in keyof A]: A[K] | typeof RESULT }, unknown[]>
@@ -151,6 +151,11 @@ export interface FakeJobs extends Jobs {
   sent: Sent[]
   /** What `call` resolves to, by task. */
   results: Record<string, any>
+  /**
+   * The durable steps that have ended, such as 'step charge'. A task with steps runs once: sleeps are skipped,
+   * `gather` runs its members, and `waitFor` times out unless `signal` was called first.
+   */
+  steps: string[]
   /** Runs a function as a task. If it succeeds, the jobs it sent through `current()` are added to `sent`. */
   run<A extends unknown[], R>(task: (...args: A) => R, ...args: A): Promise<Awaited<R>>
   /**
@@ -250,6 +255,12 @@ export class Jobs {
    * @throws StoreUnavailable: the job may still be cancelled.
    */
   cancel(id: string): Promise<Status>
+  /**
+   * Sends a signal to a job, whose task gets the value from `current().waitFor(name, ...)`, and resolves to the job's
+   * status. The job need not be waiting yet. Only the first signal of a name counts.
+   * @throws StoreUnavailable: the signal may have arrived, and is safe to repeat.
+   */
+  signal(id: string, name: string, value?: unknown): Promise<Status>
   /**
    * Waits for the sends in progress, and closes the connection, even if the broker does not respond.
    * The next job opens another one.
@@ -371,7 +382,30 @@ export interface Context {
   send(task: string, ...args: unknown[]): string
   /** Returns a sender that uses these options. */
   options(options: Omit<Options, 'wait'>): Pick<Context, 'send'>
+  /**
+   * Calls a function and records its result as JSON. If the job has already recorded a step of this name,
+   * resolves to that result instead. An error is not recorded, and an interrupted function is called again.
+   */
+  step<R>(name: string, run: () => R): Promise<Recorded<Awaited<R>>>
+  /**
+   * Pauses the job for some seconds or until a time, at most 366 days, without occupying a worker.
+   * @throws Suspended until then.
+   */
+  sleep(name: string, time: number | Date): Promise<void>
+  /**
+   * Resolves to the value of the job's signal of this name. A value that does not match the schema makes the job a dead letter.
+   * @throws Suspended until it arrives. WaitTimeout after `timeout` seconds.
+   */
+  waitFor<S extends Schema<any>>(name: string, timeout: number, schema: S): Promise<OutputOf<S>>
+  waitFor<V = unknown>(name: string, timeout: number): Promise<V>
+  /**
+   * Sends up to 1,000 jobs, and resolves to the status of each, also if it has failed. One that has not
+   * ended within `timeout` seconds has the state `unknown`.
+   * @throws Suspended until then.
+   */
+  gather<S extends readonly Step[] | []>(name: string, jobs: S, timeout: number): Promise<{ -readonly [K in keyof S]: S[K] extends Step<infer R> ? Status<R> : never }>
 }
+type Recorded<T> = unknown extends T ? T : T extends undefined | void ? null : Json<T>
 
 /** Returns the running task. Outside a task, returns a Context with id 0 that reports nothing and cannot send jobs. */
 export function current(): Context
@@ -385,6 +419,12 @@ export class Retry extends Error {
 export class Discard extends Error {
   constructor(message?: string)
 }
+/** Ends a task whose job has to wait. Let it pass: the task runs again, from its first line, when the wait is over. */
+export class Suspended extends Retry {}
+/** Thrown by `waitFor` if no signal has arrived in time. */
+export class WaitTimeout extends Error {}
+/** The task uses steps wrongly, so its job becomes a dead letter. */
+export class StepError extends Discard {}
 /** The abort reason of a cancelled task's signal: timeout, revoked or shutdown. */
 export class Cancelled extends Error {
   readonly reason: string

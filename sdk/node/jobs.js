@@ -147,6 +147,12 @@ class Jobs {
     return statusOf(await this.#request('magne.cancel', id))
   }
 
+  /** @param {string} id @param {string} name @param {unknown} [value] */
+  async signal(id, name, value = null) {
+    if (this.#outbox) throw new RangeError('a signal cannot be part of a transaction: commit, and then send it without within')
+    return statusOf(await this.#request('magne.signal', id, name, value))
+  }
+
   async close() {
     this.#shared.store.close()
     await Promise.allSettled(this.#shared.pending) // otherwise they would open a new connection
@@ -184,10 +190,10 @@ class Jobs {
     return await this.#shared.broker.publish(job, wait)
   }
 
-  /** Calls a task of the job store. @param {string} task @param {string} id */
-  #request(task, id) {
+  /** Calls a task of the job store. @param {string} task @param {string} id @param {...unknown} more */
+  #request(task, id, ...more) {
     internal.checkTime('wait', this.#options.wait)
-    return this.#shared.store.request(task, [checkId(id)], this.#options.wait || WAIT)
+    return this.#shared.store.request(task, [checkId(id), ...more], this.#options.wait || WAIT)
   }
 
   /** @param {Job} job */
@@ -242,8 +248,9 @@ class Jobs {
   static fake(options = {}) {
     const { queue, worker } = internal.only(options, ['queue', 'priorities', 'maxBody', 'worker'])
     const broker = new FakeBroker(queue, worker)
-    const { sent, results } = broker
-    return Object.assign(new Jobs(new Shared(broker, queue, limitsOf(options))), { sent, results, run: broker.run.bind(broker), drain: broker.drain.bind(broker) })
+    const { sent, results, steps } = broker
+    const jobs = new Jobs(new Shared(broker, queue, limitsOf(options)))
+    return Object.assign(jobs, { sent, results, steps, run: broker.run.bind(broker), drain: broker.drain.bind(broker) })
   }
 }
 

@@ -25,6 +25,7 @@
  * caller, if one is waiting for it. The environment has only the variables named in
  * process.env, process.secrets and process.env_inherit of magne.yaml.
  *
+ * current().step, sleep, waitFor and gather make a job durable; see docs/steps.md.
  * define() gives a task a schema for its argument, and worker.use() adds middleware.
  * If the program has registered OpenTelemetry, each task runs in its job's trace.
  * The manual is docs/node.md in the repository of magne-actors.
@@ -54,6 +55,7 @@ const OPTIONS = ['queue', 'delay', 'at', 'id', 'priority', 'expires', 'headers']
 const HEADERS = 128 // the most headers that a job may have
 const DEFINITION = Symbol.for('magne-actors.definition') // marks what define() returns
 const TASKS = Symbol.for('magne-actors.tasks') // how Jobs.fake reaches the tasks of a Worker
+const MEMBER = Symbol.for('magne-actors.member') // how gather reads what job() returns
 const UNCONFIRMED = Symbol.for('magne-actors.unconfirmed') // marks the errors of Jobs that a broker outage can cause
 const OPENTELEMETRY = Symbol.for('opentelemetry.js.api.1') // the global under which an OpenTelemetry SDK registers
 const UNREAD = 20 // milliseconds for which a busy worker leaves tasks in its pipe; the supervisor takes them back after 10
@@ -99,6 +101,33 @@ const Cancelled = shared('Cancelled', class Cancelled extends Error {
   }
 })
 
+/** Ends a task whose job has to wait. The task runs again, from its first line, when the wait is over. */
+const Suspended = shared('Suspended', class Suspended extends Retry {
+  name = 'Suspended'
+})
+
+/** Thrown by waitFor if no signal has arrived in time. */
+const WaitTimeout = shared('WaitTimeout', class WaitTimeout extends Error {
+  name = 'WaitTimeout'
+})
+
+/** The task uses steps wrongly, so its job becomes a dead letter. */
+const StepError = shared('StepError', class StepError extends Discard {
+  name = 'StepError'
+})
+
+/** @type {Record<string, new (message: string) => Error>} */
+const STEP_ERRORS = { suspended: Suspended, timeout: WaitTimeout, refused: StepError, retry: Retry } // by the kind of a response
+
+/** @type {AsyncLocalStorage<string>} */
+const runningStep = shared('step', new AsyncLocalStorage()) // the name of the step whose function is running
+
+/** @param {string} what */
+function checkOutsideStep(what) {
+  const step = runningStep.getStore()
+  if (step !== undefined) throw new StepError(`${what} is inside the step "${step}", which later runs skip: move it out of the step`)
+}
+
 /** The running task. */
 class Context {
   #channel
@@ -107,6 +136,8 @@ class Context {
   /** @type {Record<string, any> | undefined} */ #progress // the newest report, until it is sent
   /** @type {NodeJS.Timeout | undefined} */ #progressTimer
   #sent = 0
+  /** @type {Set<Promise<unknown>> | undefined} */ #steps // those that have not ended
+  #replied = false
   /** @type {AbortController | undefined} */ #abort // created on first use, which saves 8% of the CPU time of an empty task
 
   /**
@@ -223,8 +254,97 @@ class Context {
     }
   }
 
+  /**
+   * Calls fn and records its result as JSON. If the job has already recorded a step of this name,
+   * resolves to that result instead. An error is not recorded, and an interrupted fn is called again.
+   * @param {string} name @param {() => unknown} fn
+   */
+  step(name, fn) {
+    return this.#track(async () => {
+      if (typeof fn !== 'function') throw new StepError(`step "${name}": pass a function, instead of calling it`)
+      let value = await this.#request('step', name)
+      if (value) return JSON.parse(value)
+      try {
+        value = stepValue(name, await runningStep.run(name, fn))
+      } catch (e) {
+        await this.#request('fail', name, 0, '', clip(kindOf(e))).catch(() => {}) // the error of fn matters more
+        throw e
+      }
+      return JSON.parse(await this.#request('record', name, 0, value))
+    })
+  }
+
+  /** Pauses the job without occupying a worker. Rejects with Suspended until then. @param {string} name @param {number | Date} time seconds, or when it ends */
+  sleep(name, time) {
+    return this.#track(async () => { await this.#request('sleep', name, util.types.isDate(time) ? delayOf({ at: time }) : time) })
+  }
+
+  /**
+   * Resolves to the value of the job's signal of this name. Rejects with Suspended until it arrives,
+   * and with WaitTimeout after the timeout.
+   * @param {string} name @param {number} timeout seconds @param {Schema} [schema] parses the value
+   */
+  waitFor(name, timeout, schema) {
+    return this.#track(async () => {
+      const value = JSON.parse(await this.#request('signal', name, timeout ?? NaN))
+      return schema ? parse(schema, value, (problems) => new StepError(`the signal "${name}" does not match the schema: ${problems}`)) : value
+    })
+  }
+
+  /**
+   * Sends jobs that job() has made, and resolves to the status of each. Rejects with Suspended until all
+   * have ended or the timeout is over.
+   * @param {string} name @param {Iterable<any>} jobs @param {number} timeout seconds
+   */
+  gather(name, jobs, timeout) {
+    return this.#track(async () => {
+      const members = Array.from(jobs, (job) => job?.[MEMBER]?.())
+      if (members.includes(undefined)) throw new StepError(`gather "${name}": make each member with job(task, ...) of the package magne-actors`)
+      const records = JSON.parse(await this.#request('gather', name, timeout ?? NaN, JSON.stringify(members.map(({ job }) => job))))
+      return Promise.all(members.map(({ status }, i) => status(records[i])))
+    })
+  }
+
+  /** @template T @param {() => Promise<T>} run */
+  #track(run) {
+    const steps = this.#steps ??= new Set()
+    const step = run()
+    steps.add(step)
+    const end = () => steps.delete(step)
+    step.then(end, end)
+    return step
+  }
+
+  /**
+   * Waits for the steps that still run, and rejects if one of them fails. Promise.all does not wait for
+   * them when another step fails or suspends the job. Returns undefined if there are none.
+   * @returns {Promise<void> | undefined}
+   */
+  finishSteps() {
+    if (!this.#steps?.size) return void (this.#replied = true)
+    return Promise.allSettled(this.#steps).then(async (outcomes) => {
+      await nextTurn() // the task may continue with further steps
+      await this.finishSteps()
+      for (const outcome of outcomes) if (outcome.status === 'rejected') throw outcome.reason
+    })
+  }
+
+  /** Passes a step on to magne-actors, which decides about it. @param {string} kind @param {string} name @param {number} seconds */
+  async #request(kind, name, seconds = 0, value = '', msg = '') {
+    checkOutsideStep(`${kind} "${name}"`)
+    if (!this.#channel || this.#replied) throw new Error('not inside a task: await each step, and use Jobs.fake() in a test')
+    if (!this.#channel.caps.includes('steps')) throw new Retry('this release of magne-actors does not support steps: upgrade it')
+    if (typeof name !== 'string' || !Number.isFinite(seconds)) throw new StepError(`${kind} ${util.inspect(name)}: want a name, and a time in seconds`)
+    const body = Buffer.from(value)
+    if (body.length > this.#channel.maxBody) throw new StepError(`${kind} "${name}": its value of ${body.length} bytes is too large`)
+    const response = await this.#channel.request({ t: 'request', id: this.id, kind, name: clip(name), timeout_ms: milliseconds(seconds), msg }, body)
+    if (response.kind === 'ok') return response.value
+    throw this.#abort?.signal.reason ?? new (STEP_ERRORS[response.kind] ?? Error)(response.msg ?? '')
+  }
+
   /** @param {{id?: string, [key: string]: unknown}} job that has been checked */
   handOver(job) {
+    checkOutsideStep(`sending the job ${job.task}`)
     if (!this.#channel) throw new Error('not inside a task: use Jobs of the package magne-actors, or Jobs.fake().run(task, ...args) in a test')
     if (!this.#channel.caps.includes('send')) throw new Error('this release of magne-actors does not support sending jobs from tasks: upgrade it')
     this.#sent++
@@ -247,6 +367,15 @@ class Context {
       throw new Discard('the body is not an object with args and kwargs')
     }
     return Object.keys(kwargs).length ? [...args, kwargs] : args
+  }
+}
+
+/** Returns the JSON of a step's result. @param {string} name @param {unknown} result */
+function stepValue(name, result) {
+  try {
+    return argument(result ?? null, 0)
+  } catch (/** @type {any} */ e) {
+    throw new StepError(`the step "${name}" has run, but its result cannot be recorded: ${e.message.replace('argument 1', 'it')}`)
   }
 }
 
@@ -534,6 +663,8 @@ class Channel {
   /** @type {NodeJS.Timeout | undefined} */ #paused // ends the pause
 
   #socket
+  #requests = 0
+  /** @type {Map<number, (response: {kind: string, msg?: string, value: string}) => void>} */ #responses = new Map() // by request
 
   /** @param {number} fdIn @param {number} fdOut @param {string} [path] of the fallback socket, to use instead of both */
   constructor(fdIn, fdOut, path) {
@@ -586,6 +717,20 @@ class Channel {
     }
   }
 
+  /** Sends a task's request. @param {Record<string, any>} head @param {Buffer} body @returns {Promise<{kind: string, msg?: string, value: string}>} */
+  request(head, body) {
+    const n = head.n = ++this.#requests
+    this.send(head, body)
+    this.resume()
+    return new Promise((resolve) => this.#responses.set(n, resolve))
+  }
+
+  /** @param {Record<string, any>} head of a response @param {Buffer} body */
+  onResponse({ n, kind, msg }, body) {
+    this.#responses.get(n)?.({ kind, msg, value: body.toString() })
+    this.#responses.delete(n)
+  }
+
   /** Reports whether the supervisor writes to a pipe of this process, from which it can take tasks back. */
   get direct() {
     return !this.#socket && this.fdIn !== 0 // a program such as docker may be forwarding stdin
@@ -606,6 +751,7 @@ class Channel {
 
   /** Stops reading for some milliseconds, or until resume is called. @param {number} time */
   pause(time) {
+    if (this.#responses.size) return
     this.#input?.pause()
     this.#paused ??= setTimeout(() => this.resume(), time)
   }
@@ -863,6 +1009,8 @@ class Worker {
         return
       case 'cancel':
         return this.#cancel(channel, head)
+      case 'response':
+        return channel.onResponse(head, body)
       case 'ping':
         return channel.send({ t: 'pong', n: head.n })
       case 'drain':
@@ -920,8 +1068,12 @@ class Worker {
   async #run(channel, ctx) {
     if (ctx.mark) mark(ctx.mark)
     try {
-      succeed(channel, ctx, await inTrace(ctx.headers, () => this.#execute(ctx)))
+      const result = await inTrace(ctx.headers, () => this.#execute(ctx))
+      const steps = ctx.finishSteps()
+      if (steps) await steps
+      succeed(channel, ctx, result)
     } catch (e) {
+      await ctx.finishSteps()?.catch(() => {}) // the task's own error matters more
       try {
         fail(channel, ctx, e)
       } catch { // inspecting the thrown value threw as well
@@ -1137,8 +1289,8 @@ function clip(text) {
 
 // For the other files of the package magne-actors, which check jobs in the same way.
 const internal = {
-  HEADERS, LONGEST, TASKS, UNCONFIRMED, VERSION, argument, checkInput, checkOptions, checkText, checkTime, definitionOf, delayOf, encode, known, merge, only,
-  openTelemetry, parse, storage, written,
+  HEADERS, LONGEST, MEMBER, TASKS, UNCONFIRMED, VERSION, argument, checkInput, checkOptions, checkText, checkTime, definitionOf, delayOf, encode, known, merge, only,
+  openTelemetry, parse, sentID, storage, written,
 }
 
-module.exports = { Cancelled, Context, Discard, Retry, Worker, current, define, internal }
+module.exports = { Cancelled, Context, Discard, Retry, StepError, Suspended, WaitTimeout, Worker, current, define, internal }

@@ -35,6 +35,9 @@ async, or concurrency is above 1, the worker uses an asyncio loop. Async tasks r
 on the loop and are cancelled in asyncio's usual way. Plain functions each run in
 a thread, and should check current().cancelled.
 
+current().step, sleep, wait_for and gather make a job durable: see docs/steps.md
+in the repository of magne-actors.
+
 @worker.lifespan runs code when the process starts and stops, and @worker.around
 runs code around each task. If Django is loaded, its database connections are
 handled around each task as they are around a request. If OpenTelemetry is loaded,
@@ -64,6 +67,7 @@ import faulthandler
 import functools
 import gc
 import inspect
+import itertools
 import json
 import logging
 import math
@@ -78,8 +82,8 @@ import time
 import traceback
 import weakref
 from typing import (
-    TYPE_CHECKING, Any, AsyncIterator, Awaitable, Callable, Coroutine, Deque, Dict, Hashable, Iterator, List, Mapping, NamedTuple, Optional, Set, Tuple,
-    TypeVar, Union, overload,
+    TYPE_CHECKING, Any, AsyncIterator, Awaitable, Callable, Coroutine, Deque, Dict, Hashable, Iterable, Iterator, List, Mapping, NamedTuple, Optional,
+    Protocol, Set, Tuple, Type, TypeVar, Union, cast, overload,
 )  # fmt: skip
 
 if TYPE_CHECKING:
@@ -91,8 +95,10 @@ if TYPE_CHECKING:
     P = ParamSpec("P")
 
 __version__ = "0.4.0-dev"
-__all__ = ["Cancelled", "Context", "Discard", "FailedJob", "LogHandler", "Retry", "Sender", "Worker", "current"]
+__all__ = ["Cancelled", "Context", "Discard", "FailedJob", "LogHandler", "Retry", "Sender", "StepError", "Suspended", "WaitTimeout", "Worker", "current"]
 
+T = TypeVar("T")
+T_co = TypeVar("T_co", covariant=True)
 F = TypeVar("F", bound=Callable[..., Any])
 Hook = TypeVar("Hook", bound=Callable[["Context", Callable[[], Any]], Any])
 Lifespan = TypeVar("Lifespan", bound=Callable[[], Any])
@@ -139,6 +145,21 @@ class Cancelled(BaseException):
         self.reason = reason
 
 
+class Suspended(BaseException):
+    """Ends a task whose job has to wait. The task runs again, from its first line, when the wait is over.
+
+    Not an Exception, so that `except Exception` in a task does not swallow it.
+    """
+
+
+class WaitTimeout(TimeoutError):
+    """Raised by Context.wait_for if no signal has arrived in time."""
+
+
+class StepError(Discard):
+    """The task uses steps wrongly, so its job becomes a dead letter."""
+
+
 class FailedJob(NamedTuple):
     """The job for which a failure hook runs. reason is that of its dead letter; kind and message describe its last error."""
 
@@ -149,9 +170,20 @@ class FailedJob(NamedTuple):
     attempt: int
 
 
+class _Member(Protocol[T_co]):
+    """What gather needs of a job. magne_actors.job creates one."""
+
+    def _member(self, queue: str) -> Dict[str, Any]: ...
+
+    def _status(self, record: Dict[str, Any]) -> T_co: ...
+
+
 class Context:
     """The running task."""
 
+    _task: Optional[_Task] = None
+    _steps: Optional[_Steps] = None  # created by the first step
+    _replied = False
     _sent = 0  # the number of child jobs sent
     _progress: Optional[_Progress] = None  # created by the first report
     _interrupt: Optional[Callable[[], object]] = None  # cancels the task once it runs on an asyncio loop
@@ -228,7 +260,74 @@ class Context:
             raise ValueError("give either at or delay, not both")
         return Sender(self, _options(queue, delay if at is None else _until(at), id, priority, expires, headers))
 
+    def step(self, name: str, function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T:
+        """Call a function and record its result. If the job has already recorded a step of this name, return that result instead.
+
+        An exception is not recorded, and an interrupted function is called again. The result is stored as JSON.
+        If the task decodes its arguments, the result is decoded by the function's return annotation.
+        """
+        return cast(T, _block(self._durable().step(name, function, args, kwargs, blocking=True)))
+
+    @overload
+    async def astep(self, name: str, function: Callable[P, Awaitable[T]], /, *args: P.args, **kwargs: P.kwargs) -> T: ...
+
+    @overload
+    async def astep(self, name: str, function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T: ...
+
+    async def astep(self, name: str, function: Any, /, *args: Any, **kwargs: Any) -> Any:
+        """Like `step`, for an async task. The function is called on the event loop."""
+        return await self._durable().step(name, function, args, kwargs, blocking=False)
+
+    def sleep(self, name: str, duration: Union[Seconds, datetime.datetime]) -> None:
+        """Pause the job for a duration or until a time, at most 366 days, without occupying a worker. Raises Suspended until then."""
+        _block(self._durable().request("sleep", name, True, duration))
+
+    async def asleep(self, name: str, duration: Union[Seconds, datetime.datetime]) -> None:
+        """Like `sleep`, for an async task."""
+        await self._durable().request("sleep", name, False, duration)
+
+    @overload
+    def wait_for(self, name: str, timeout: Seconds, *, type: Type[T]) -> T: ...
+
+    @overload
+    def wait_for(self, name: str, timeout: Seconds, *, type: Any = Any) -> Any: ...
+
+    def wait_for(self, name: str, timeout: Seconds, *, type: Any = Any) -> Any:
+        """Return the value of the job's signal of this name, as the given type. Raises Suspended until it arrives, and WaitTimeout after the timeout."""
+        return _block(self._durable().wait_for(name, timeout, type, blocking=True))
+
+    @overload
+    async def await_for(self, name: str, timeout: Seconds, *, type: Type[T]) -> T: ...
+
+    @overload
+    async def await_for(self, name: str, timeout: Seconds, *, type: Any = Any) -> Any: ...
+
+    async def await_for(self, name: str, timeout: Seconds, *, type: Any = Any) -> Any:
+        """Like `wait_for`, for an async task."""
+        return await self._durable().wait_for(name, timeout, type, blocking=False)
+
+    def gather(self, name: str, jobs: Iterable[_Member[T]], timeout: Seconds) -> List[T]:
+        """Send up to 1,000 jobs that magne_actors.job has made, and return the Status of each. Raises Suspended until all have ended.
+
+        A job that has failed raises nothing. One that has not ended within the timeout has the state unknown.
+        """
+        return _block(self._durable().gather(name, list(jobs), timeout, blocking=True))
+
+    async def agather(self, name: str, jobs: Iterable[_Member[T]], timeout: Seconds) -> List[T]:
+        """Like `gather`, for an async task."""
+        return await self._durable().gather(name, list(jobs), timeout, blocking=False)
+
+    def _durable(self) -> _Steps:
+        if self._channel is None or self._channel.forked or self._task is None:
+            raise RuntimeError("not inside a task: pass current() to threads that a task starts, and use Jobs.fake() in a unit test")
+        if "steps" not in self._channel.caps:
+            raise Retry("this release of magne-actors does not support steps: upgrade it")
+        with _numbering:
+            self._steps = self._steps or _Steps(self, self._task, self._channel.ask)
+        return self._steps
+
     def _send(self, job: Dict[str, Any]) -> str:
+        _check_outside_step(f"sending the job {job['task']}")
         with _numbering:
             self._sent = n = self._sent + 1
         id: str = job.get("id") or _sent_id(self.headers.get("magne-id"), n)
@@ -256,6 +355,118 @@ class Context:
         if not isinstance(args, list) or not isinstance(kwargs, dict):
             raise Discard("args is not a list, or kwargs not an object")
         return args, kwargs
+
+
+_step: contextvars.ContextVar[Optional[str]] = contextvars.ContextVar("magne_step", default=None)  # the step whose function is running
+_STEP_ERRORS = {"suspended": Suspended, "timeout": WaitTimeout, "refused": StepError, "retry": Retry}  # by the kind of a response
+
+
+def _check_outside_step(what: str) -> None:
+    if _step.get() is not None:
+        raise StepError(f"{what} is inside the step {_step.get()!r}, which later runs skip: move it out of the step")
+
+
+class _Steps:
+    """Passes a task's durable steps on to magne-actors, which decides about each. With blocking, the coroutines never suspend."""
+
+    def __init__(self, ctx: Context, task: _Task, ask: Callable[[Context, Dict[str, Any], bytes, bool], Awaitable[Frame]]) -> None:
+        self.ctx, self.task, self.ask = ctx, task, ask
+        self.unfinished = 0  # the steps that are running
+        self.idle: Optional[asyncio.Event] = None
+
+    async def request(self, kind: str, name: str, blocking: bool, timeout: Any = 0, body: bytes = b"", error: str = "") -> bytes:
+        _check_outside_step(f"{kind} {name!r}")
+        if isinstance(timeout, datetime.timedelta):
+            timeout = timeout.total_seconds()
+        elif isinstance(timeout, datetime.datetime) and timeout.utcoffset() is not None:
+            timeout = timeout.timestamp() - time.time()
+        if not isinstance(name, str) or not isinstance(timeout, (int, float)) or not math.isfinite(timeout):
+            raise StepError(f"{kind} {name!r:.100}: want a name, and a time in seconds, as a timedelta, or as a datetime with a time zone")
+        head = {"t": "request", "id": self.ctx.id, "kind": kind, "name": name[:_TEXT], "timeout_ms": _milliseconds(timeout), "msg": error}
+        response, value = await self.ask(self.ctx, head, body, blocking)
+        if response["kind"] == "ok":
+            return value
+        if self.ctx.cancelled is not None:
+            raise Cancelled(self.ctx.cancelled)
+        raise _STEP_ERRORS.get(response["kind"], RuntimeError)(response.get("msg", ""))
+
+    async def step(self, name: str, function: Callable[..., Any], args: Any, kwargs: Dict[str, Any], blocking: bool) -> Any:
+        if not callable(function):
+            raise StepError(f"step {name!r}: pass the function and then its arguments, instead of calling it")
+        hint = self.task.result_type(function)
+        with self.running():
+            value = await self.request("step", name, blocking)
+            if not value:
+                try:
+                    value = await self.call(name, functools.partial(function, *args, **kwargs), hint, blocking)
+                except Exception as e:
+                    with contextlib.suppress(Exception):  # the function's error matters more
+                        await self.request("fail", name, blocking, error=type(e).__name__)
+                    raise
+                value = await self.request("record", name, blocking, body=value)
+        return self.decode(name, hint, value)
+
+    async def call(self, name: str, function: Callable[[], Any], hint: Any, blocking: bool) -> bytes:
+        token = _step.set(name)
+        try:
+            result = function()
+            if inspect.isawaitable(result) and blocking:
+                getattr(result, "close", lambda: None)()
+                raise StepError(f"the function of the step {name!r} is async: use `await current().astep(...)` in an async task")
+            while inspect.isawaitable(result):
+                result = await result
+        finally:
+            _step.reset(token)
+        try:
+            return self.task.encode_value(hint, result).encode()
+        except (TypeError, ValueError, RecursionError) as e:
+            raise StepError(f"the step {name!r} has run, but its result cannot be recorded: {e}") from None
+
+    def decode(self, name: str, hint: Any, value: bytes) -> Any:
+        try:
+            return self.task.decode_value(hint, json.loads(value))
+        except TypeError as e:
+            raise StepError(f"the recorded value of {name!r} does not fit its type: {e}") from None
+
+    async def wait_for(self, name: str, timeout: Seconds, hint: Any, blocking: bool) -> Any:
+        return self.decode(name, hint, await self.request("signal", name, blocking, timeout))
+
+    async def gather(self, name: str, members: List[_Member[T]], timeout: Seconds, blocking: bool) -> List[T]:
+        if not all(hasattr(member, "_member") for member in members):
+            raise StepError(f"gather {name!r}: make each member with magne_actors.job(task, ...)")
+        body = _encode_job([member._member(self.ctx.headers.get("magne-queue", "")) for member in members]).encode()
+        records = json.loads(await self.request("gather", name, blocking, timeout, body))
+        return [member._status(record) for member, record in zip(members, records)]
+
+    @contextlib.contextmanager
+    def running(self) -> Iterator[None]:
+        with _numbering:
+            self.unfinished += 1
+        try:
+            yield
+        finally:
+            with _numbering:
+                self.unfinished -= 1
+                if not self.unfinished and self.idle is not None:
+                    self.loop.call_soon_threadsafe(self.idle.set)
+
+    async def finish(self) -> None:
+        """Wait for the steps that still run. asyncio.gather does not wait for them when another step fails or suspends the job."""
+        with _numbering:
+            if not self.unfinished:
+                return
+            self.loop, self.idle = asyncio.get_running_loop(), asyncio.Event()
+        await self.idle.wait()
+
+
+def _block(coroutine: Coroutine[Any, Any, T]) -> T:
+    """Run a coroutine that never suspends. This lets the blocking and the async methods share their code."""
+    try:
+        coroutine.send(None)
+    except StopIteration as stop:
+        return cast(T, stop.value)
+    coroutine.close()
+    raise RuntimeError("a blocking call has suspended")
 
 
 class _Progress:
@@ -327,6 +538,26 @@ class _Task:
     def encode_result(self, result: Any) -> bytes:
         """Return the JSON of what the function has returned."""
         return _result_json(result, self.decodes)
+
+    def result_type(self, function: Callable[..., Any]) -> Any:
+        """Return the type of a step's result."""
+        return Any
+
+    def encode_value(self, hint: Any, value: Any) -> str:
+        """Return the JSON of a step's result, or raise TypeError if decode_value would return another value."""
+        advice = "return plain JSON, or annotate the function's return type and use magne_actors.Worker(decode=True)"
+        if not _has_string_keys(value):
+            raise TypeError(f"its keys would become strings: {advice}")
+        try:
+            return _encode_result(value)
+        except TypeError as e:
+            raise TypeError(f"{e}: {advice}") from None
+
+    def decode_value(self, hint: Any, value: Any) -> Any:
+        """Convert the JSON value of a step or a signal, or raise TypeError."""
+        if hint is not Any:
+            raise TypeError("converting a value needs magne_actors.Worker(decode=True)")
+        return value
 
     def check(self, args: Any, kwargs: Dict[str, Any]) -> None:
         """Raise TypeError if a job with these arguments is known to fail."""
@@ -578,6 +809,9 @@ def current() -> Context:
     return _current.get()
 
 
+_TASK_ENDED: Frame = {"kind": "failed", "msg": "the task has ended, so it cannot run further steps"}, b""
+
+
 class _Channel:
     """Reads and writes frames on two file descriptors. Any thread may send; only one may read."""
 
@@ -605,6 +839,10 @@ class _Channel:
         # A signal handler must not raise in the middle of a frame.
         self.writing = False
         self.after_write: Optional[Callable[[], None]] = None
+        self._requests = itertools.count(1)
+        self.responses: Optional[Dict[int, concurrent.futures.Future[Frame]]] = None  # by request, if an event loop reads the frames
+        self.reading = threading.Lock()  # without that loop, it is held by a task that reads frames
+        self.signalled = False  # SIGUSR1 has arrived, and its handler has not read the frames yet
         os.register_at_fork(after_in_child=self._after_fork)
 
     def cancelled(self, id: int) -> Optional[str]:
@@ -613,6 +851,44 @@ class _Channel:
             if head["t"] == "cancel" and head.get("id") == id:
                 return head.get("reason") or "cancelled"
         return None
+
+    async def ask(self, ctx: Context, head: Dict[str, Any], body: bytes, blocking: bool) -> Frame:
+        """Send a task's request, and return the response."""
+        head["n"] = n = next(self._requests)
+        try:
+            request = self.frame(head, body)
+        except ValueError as e:
+            raise StepError(f"{head['kind']} {head['name']!r}: its value is too large: {e}") from None
+        if self.responses is None:
+            return self._exchange(ctx, n, request)
+        if blocking and threading.get_ident() == self._main:
+            raise StepError(f"{head['kind']} {head['name']!r} would block the event loop: in an async task, use astep, asleep, await_for and agather")
+        if ctx._replied or self._ended:
+            return _TASK_ENDED
+        response = self.responses[n] = concurrent.futures.Future()
+        response.set_running_or_notify_cancel()  # from now on, cancelling the task does not cancel the future
+        self.write(request)
+        return response.result() if blocking else await asyncio.wrap_future(response)
+
+    def _exchange(self, ctx: Context, n: int, request: bytes) -> Frame:
+        """Write a request, and read frames until its response. Tasks that were queued in the pipe go to other workers."""
+        try:
+            with self.reading:
+                if ctx._replied:
+                    return _TASK_ENDED
+                self.write(request)
+                while not self._ended:
+                    for frame in [frame for frame in self._frames if frame[0]["t"] in ("task", "response")]:
+                        self._frames.remove(frame)
+                        if frame[0]["t"] == "task":
+                            self.send({"t": "decline", "id": frame[0]["id"]})
+                        elif frame[0].get("n") == n:
+                            return frame
+                    self.fill()
+                return _TASK_ENDED
+        finally:
+            if self.signalled:
+                signal.pthread_kill(self._main or 0, signal.SIGUSR1)
 
     def _after_fork(self) -> None:
         """A forked process is no worker: it must not write frames, nor hold the pipe open."""
@@ -1063,6 +1339,9 @@ class Worker:
             self._running = None
             error = run.failure(e)
         channel.after_write = None
+        if ctx._steps is not None:
+            with channel.reading:  # a thread of the task may still be reading
+                ctx._replied = True
         if ctx._mark:
             _mark("")
         _reply(channel, ctx, result, error, run.encode_result)
@@ -1080,8 +1359,15 @@ class Worker:
         if channel.writing:
             channel.after_write = lambda: self._cancel_signal()
             return
-        if ctx.cancelled is None:
+        channel.signalled = True
+        if not channel.reading.acquire(blocking=False):
+            return  # the reader repeats the signal
+        try:
+            channel.signalled = False
             channel.poll()
+        finally:
+            channel.reading.release()
+        if ctx.cancelled is None:
             if ctx._interrupt is None:
                 _check_cancelled(channel, ctx)
                 return
@@ -1213,7 +1499,7 @@ class _Run:
             self.executor.worker._load_task(self.ctx.name)
         if self.ctx.name not in tasks:
             raise Discard(f"no task {self.ctx.name!r} here")  # magne-actors appends the worker's tasks
-        self.task = tasks[self.ctx.name]
+        self.task = self.ctx._task = tasks[self.ctx.name]
         self.decodes = self.task.decodes
         ctx, timeout = self.ctx, self.task.timeout
         if timeout is not None and ctx._channel is not None:
@@ -1391,6 +1677,8 @@ class _Loop:
         self.running: Dict[int, Tuple[Context, asyncio.Task[None]]] = {}
         self.background: Set[asyncio.Task[None]] = set()
         self.draining = False
+        self.responses: Dict[int, concurrent.futures.Future[Frame]] = {}
+        channel.responses = self.responses
 
     async def serve(self) -> None:
         self.over = asyncio.Event()
@@ -1413,6 +1701,8 @@ class _Loop:
         if self.channel.ended:
             asyncio.get_running_loop().remove_reader(self.channel.fd_in)
             self.draining = True
+            while self.responses:
+                self.responses.popitem()[1].set_result(_TASK_ENDED)
         self._advance()
 
     def _take(self, head: Dict[str, Any], body: bytes) -> None:
@@ -1426,6 +1716,8 @@ class _Loop:
                 self.background.add(asyncio.ensure_future(self._beat(head["beat_ms"] / 1000)))
         elif kind == "cancel":
             self._cancel(head)
+        elif kind == "response" and head.get("n") in self.responses:
+            self.responses.pop(head["n"]).set_result((head, body))
         elif kind == "ping":
             self.channel.send({"t": "pong", "n": head.get("n")})
         elif kind == "drain":
@@ -1466,6 +1758,8 @@ class _Loop:
             result = await run.start()
         except BaseException as e:
             error = run.failure(e)
+        if ctx._steps is not None and ctx.cancelled is None:
+            await ctx._steps.finish()
         if ctx._mark:
             _mark("")
         _reply(self.channel, ctx, result, error, run.encode_result)
@@ -1541,6 +1835,7 @@ def _check_cancelled(channel: _Channel, ctx: Context) -> None:
 
 def _reply(channel: _Channel, ctx: Context, result: Any, error: Optional[BaseException], encode: Optional[Callable[[Any], bytes]] = None) -> None:
     """Send the one reply to a task."""
+    ctx._replied = True
     if ctx._progress is not None:
         ctx._progress.flush()
     if error is None:
@@ -1556,8 +1851,8 @@ def _reply(channel: _Channel, ctx: Context, result: Any, error: Optional[BaseExc
             channel.send({"t": "log", "id": ctx.id, "level": "warning", "msg": message[:_TEXT]})
             channel.send({"t": "ok", "id": ctx.id, "msg": _text(e)})
         return
-    if isinstance(error, Retry):
-        channel.send({"t": "retry", "id": ctx.id, "after_ms": _milliseconds(error.after), "msg": _text(error)})
+    if isinstance(error, (Retry, Suspended)):
+        channel.send({"t": "retry", "id": ctx.id, "after_ms": _milliseconds(getattr(error, "after", 0)), "msg": _text(error)})
         return
     message = ctx._described[1][:_TEXT] if ctx._described[0] is error else _text(error)
     head = {"t": "error", "id": ctx.id, "kind": type(error).__name__[:256], "msg": message}

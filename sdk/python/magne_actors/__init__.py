@@ -18,7 +18,7 @@ as they are; `magne-actors celery` and `magne-actors dramatiq` start them.
 
 from . import _copies  # noqa: F401  # isort: skip  # it must run before magne_worker is imported
 
-from magne_worker import Cancelled, Context, Discard, FailedJob, Retry, __version__, current
+from magne_worker import Cancelled, Context, Discard, FailedJob, Retry, StepError, Suspended, WaitTimeout, __version__, current
 
 from ._api import FakeJobs, Jobs
 from ._chain import RESULT, Chain, Step, job
@@ -31,5 +31,5 @@ from ._worker import Worker
 __all__ = [
     "RESULT", "TLS", "Cancelled", "Chain", "Context", "Discard", "Done", "Failure", "FakeJobs", "JobFailed", "JobTimeout", "Jobs", "PartlySent",
     "Progress", "Retry", "SendError", "Sent", "Status", "Step", "StoreUnavailable", "Unknown", "Unroutable", "Unsent", "Worker", "__version__",
-    "current", "job", "FailedJob",
+    "current", "job", "FailedJob", "StepError", "Suspended", "WaitTimeout",
 ]  # fmt: skip

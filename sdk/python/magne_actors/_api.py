@@ -40,4 +40,7 @@ class FakeJobs(BaseFake, Jobs):
     `results` maps task names to results. These tasks are never run, and need not belong to a worker.
     For other tasks, `call` runs the task if the fake has a worker, and otherwise returns None.
     `wait` also runs a job that has been sent. `within` accepts any object, and sees no rollback.
+
+    A task with durable steps runs once: sleeps are skipped, gather runs its members, and wait_for times
+    out unless `signal` was called first. `steps` lists the steps that have ended, such as "step charge".
     """

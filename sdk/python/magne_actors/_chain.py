@@ -6,9 +6,10 @@ import dataclasses
 import datetime
 from typing import TYPE_CHECKING, Any, Callable, Dict, List, Mapping, Optional, Protocol, Sequence, Tuple, overload
 
-from magne_worker import Seconds, _job_fields, _options, current
+from magne_worker import Seconds, StepError, _job_fields, _options, current
 
 from ._job import Options
+from ._status import Record, Status, status_of
 
 if TYPE_CHECKING:
     from magne_worker import P
@@ -55,6 +56,15 @@ class Step:
         """Return the step in the format of chains and child jobs."""
         return {**self._fields, **_options(o.queue, o.due_in(), o.id, o.priority, o.expires, o.headers)}
 
+    def _member(self, queue: str) -> Dict[str, Any]:
+        """Return the job for Context.gather. queue is that of the gathering job."""
+        if "into" in self._fields:
+            raise StepError("a member of a gather cannot take RESULT")
+        return self._written(self._resolve(Options(""), queue, 255))
+
+    def _status(self, record: Record) -> Status[Any]:
+        return status_of(record, self._function)
+
 
 @overload
 def job(task: Callable[P, object], /, *args: P.args, **kwargs: P.kwargs) -> Step: ...
@@ -65,7 +75,7 @@ def job(task: str, /, *args: Any, **kwargs: Any) -> Step: ...
 
 
 def job(task: Any, /, *args: Any, **kwargs: Any) -> Step:
-    """Describe a job for Jobs.chain or Jobs.send_many. The arguments are copied now. In a chain, one of them may be RESULT."""
+    """Describe a job for Jobs.chain, Jobs.send_many or Context.gather. The arguments are copied now. In a chain, one of them may be RESULT."""
     into = [str(place) for place, value in [*enumerate(args), *kwargs.items()] if value is RESULT]
     if into:
         if len(into) > 1:

@@ -41,6 +41,12 @@ def annotation(function: Callable[..., Any], hint: Any) -> Any:
     return typing.get_type_hints(holder, names, {p.__name__: p for p in getattr(inner, "__type_params__", ())}, include_extras=True)["hint"]
 
 
+def return_type(function: Callable[..., Any]) -> Any:
+    """Return the type of what a function returns, after awaiting it. Raises like annotation, or ValueError for a builtin."""
+    hint = annotation(function, inspect.signature(function).return_annotation)
+    return typing.get_args(hint)[-1] if getattr(typing.get_origin(hint), "__name__", "") in ("Awaitable", "Coroutine") else hint
+
+
 def decode(hint: Any, value: Any, path: str, exact: bool = False) -> Any:
     """Convert a JSON value to the type hint, or raise Mismatch. exact rejects unknown fields, which are otherwise ignored."""
     origin, args = typing.get_origin(hint) or hint, typing.get_args(hint)

@@ -10,16 +10,17 @@ import heapq
 import inspect
 import json
 import time
-from typing import Any, Callable, Dict, Iterator, List, Optional, Sequence, Tuple, TypeVar, Union, cast
+from typing import Any, Callable, Dict, Iterator, List, Optional, Sequence, Set, Tuple, TypeVar, Union, cast
 
 import magne_worker
-from magne_worker import Context, Discard, Retry, Worker, _current, _Executor, _number, _result_json, _Run
+from magne_worker import Context, Discard, Frame, Retry, Worker, _block, _current, _Executor, _number, _registry, _result_json, _Run, _Steps
 
 from ._chain import Step
 from ._job import Job, JobFailed, timed_out
-from ._jobs import BaseJobs, Outcome, _block
+from ._jobs import BaseJobs, Outcome
 from ._outbox import Outbox
 from ._status import Record
+from ._worker import DecodingTask
 
 T = TypeVar("T")
 
@@ -59,6 +60,8 @@ class BaseFake(BaseJobs):
         # These are shared with the copies that options() returns.
         self.sent: List[Sent] = []
         self.results: Dict[str, Any] = {}
+        self.steps: List[str] = []
+        self._signals: Dict[Tuple[str, str], Any] = {}  # by job id and name
         self._ran: Dict[int, Sent] = {}  # by id(); the value keeps that id from being reused
         self._records: Dict[str, Record] = {}  # by job id; the key next has the id of a chain's next step
         self._runners: List[_Runner] = []  # the one that is running jobs, if any
@@ -70,6 +73,7 @@ class BaseFake(BaseJobs):
         For an async function, use run(asyncio.run, function(...)).
         """
         task = _FakeTask(self, self._options.queue or self._queue)
+        task._task = _registry.get(magne_worker._key(function)) or DecodingTask(function, "", None)
         before = _current.set(task)
         try:
             value = function(*args, **kwargs)
@@ -140,8 +144,11 @@ class BaseFake(BaseJobs):
         following = self._records.get(id, {}).get("next")
         return id if following is None else self._current_step(following)
 
-    async def _request(self, task: str, id: str, blocking: bool) -> Record:
+    async def _request(self, task: str, id: str, blocking: bool, more: Sequence[Any] = ()) -> Record:
         step = self._current_step(id)
+        if task == "magne.signal":
+            self._signals.setdefault((step, more[0]), more[1])
+            self._records.setdefault(step, {"state": "waiting"})
         record = self._records.get(step) or {"state": "unknown" if step == id else "waiting"}
         if task == "magne.cancel" and record["state"] in ("unknown", "waiting"):
             record = self._records[step] = {**record, "state": "cancelled", "cancel_requested": True}
@@ -254,16 +261,17 @@ def _recorded(fields: Dict[str, Any]) -> Sent:
 
 
 class _FakeTask(Context):
-    """The context of a task that the fake runs. It records child jobs."""
+    """The context of a task that the fake runs. It records child jobs, and runs steps without suspending the job."""
 
     def __init__(self, fake: BaseFake, queue: str, job: Optional[Sent] = None) -> None:
         if job is None:
-            super().__init__()
+            super().__init__({"hdr": {"magne-queue": queue}} if queue else None)
         else:
             head = {"name": job.task, "ct": "application/json", "hdr": {**job.headers, "magne-id": job.id, "magne-queue": queue}}
             super().__init__(head, json.dumps({"args": job.args, "kwargs": job.kwargs}).encode())
         self.fake, self.queue = fake, queue
         self.sent: List[Sent] = []
+        self.used: Set[str] = set()  # the steps of this run
 
     def progress(self, percent: float, message: str = "") -> None:
         if self.job_id in self.fake._records:
@@ -273,6 +281,43 @@ class _FakeTask(Context):
         fields = json.loads(job)
         self.fake._check(fields)
         self.sent.append(_recorded({"queue": self.queue, **fields}))
+
+    def _durable(self) -> _Steps:
+        assert self._task is not None
+        return _Steps(self, self._task, self._answer)
+
+    async def _answer(self, _: Context, head: Dict[str, Any], body: bytes, blocking: bool) -> Frame:
+        """Respond to a request as an instance would, except that no time passes."""
+        kind, name = head["kind"], head["name"]
+        step = f"step {name}" if kind in ("record", "fail") else f"{kind} {name}"
+        if kind == "fail":
+            self.used.discard(step)
+        elif kind != "record":
+            if step in self.used or not 0 < len(name.encode()) <= 100:
+                return {"kind": "refused", "msg": f"{kind} {name!r}: each step of a run needs its own name, of 1 to 100 bytes"}, b""
+            self.used.add(step)
+        if kind in ("step", "fail"):
+            return {"kind": "ok"}, b""
+        if kind == "gather":
+            body = json.dumps([await self._run_member(name, i, fields, blocking) for i, fields in enumerate(json.loads(body), 1)]).encode()
+        self.fake.steps.append(step)
+        if kind == "signal":  # a function that `run` calls has no job id, and gets the signals of all jobs
+            values = [value for (id, sent), value in self.fake._signals.items() if sent == name and self.job_id in (id, "")]
+            if not values:
+                return {"kind": "timeout", "msg": f"signal {name!r}: no signal has arrived in time"}, b""
+            body = json.dumps(values[0]).encode()
+        return {"kind": "ok"}, body
+
+    async def _run_member(self, gather: str, number: int, fields: Dict[str, Any], blocking: bool) -> Record:
+        if "id" in fields or number > 1000:
+            raise magne_worker.StepError(f"gather {gather!r}: it can have 1000 members, which have no ids of their own")
+        self.fake._check(fields)
+        member = _recorded({**fields, "id": magne_worker._sent_id(f"{self.job_id}/{gather}", number)})
+        self.fake.sent.append(member)
+        with contextlib.suppress(JobFailed):
+            await self.fake._reply(member, blocking)
+        record = self.fake._records[member.id]
+        return {"id": member.id, **({"state": "unknown"} if record["state"] == "waiting" else record)}
 
 
 class _Runner:

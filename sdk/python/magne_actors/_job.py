@@ -189,14 +189,12 @@ def decode_result(id: str, function: Optional[Callable[..., Any]], value: Any) -
     """Convert a JSON result to the function's return type. Raise JobFailed if it does not fit."""
     if function is None:
         return value
-    from ._decode import Mismatch, annotation, decode
+    from ._decode import Mismatch, decode, return_type
 
     try:
-        hint = annotation(function, inspect.signature(function).return_annotation)
+        hint = return_type(function)
     except (NameError, TypeError, AttributeError, ValueError) as e:
         raise JobFailed(id, "done", "TypeError", f"cannot evaluate the task's return annotation: {e}") from None
-    if getattr(typing.get_origin(hint), "__name__", "") in ("Awaitable", "Coroutine"):
-        hint = typing.get_args(hint)[-1]
     if hint is bytes and not _find(function).decodes:
         raise JobFailed(id, "done", "TypeError", "a result of type bytes needs a worker with decode=True")
     try:

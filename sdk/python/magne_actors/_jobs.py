@@ -13,13 +13,13 @@ from typing import (
     TYPE_CHECKING, Any, Awaitable, Callable, Coroutine, Dict, Iterable, List, Mapping, Optional, Sequence, Tuple, TypeVar, Union, cast, overload,
 )  # fmt: skip
 
-from magne_worker import Seconds, _seconds
+from magne_worker import Seconds, _block, _seconds
 
 from . import _status, _url
 from ._chain import Chain, Step, job
 from ._job import Job, Options, PartlySent, SendError, encode, result
 from ._outbox import Outbox
-from ._status import Record, Status, check_id, result_of, status_of
+from ._status import Record, Status, check_id, result_of, signal_json, status_of
 
 if TYPE_CHECKING:
     from magne_worker import P
@@ -291,6 +291,17 @@ class BaseJobs:
         """Like `cancel`, for asyncio."""
         return status_of(await self._request("magne.cancel", check_id(id), blocking=False), None)
 
+    def signal(self, id: str, name: str, value: Any = None) -> Status[Any]:
+        """Send a signal to a job, whose task gets the value from current().wait_for(name, ...), and return the job's status.
+
+        The job need not be waiting yet. Only the first signal of a name counts, so it is safe to repeat after StoreUnavailable.
+        """
+        return status_of(_block(self._request("magne.signal", check_id(id), True, (name, signal_json(value)))), None)
+
+    async def asignal(self, id: str, name: str, value: Any = None) -> Status[Any]:
+        """Like `signal`, for asyncio."""
+        return status_of(await self._request("magne.signal", check_id(id), False, (name, signal_json(value))), None)
+
     def close(self) -> None:
         """Close the connections. The next job opens another one."""
         for publisher in self._publisher.values():
@@ -351,8 +362,10 @@ class BaseJobs:
     def _timeout(self, given: Optional[Seconds]) -> float:
         return self._options.wait if given is None else _seconds("timeout", given)
 
-    async def _request(self, task: str, id: str, blocking: bool) -> Record:
-        return await _status.request(self, task, id, blocking)
+    async def _request(self, task: str, id: str, blocking: bool, more: Sequence[Any] = ()) -> Record:
+        if more and self._outbox is not None:
+            raise ValueError("a signal cannot be part of a transaction: commit, and then send it without within")
+        return await _status.request(self, task, [id, *more], blocking)
 
     async def _final_record(self, id: str, timeout: float, blocking: bool) -> Record:
         return await _status.final_record(self, id, timeout, blocking)
@@ -409,16 +422,6 @@ class BaseJobs:
                 raise ModuleNotFoundError(f"{e}: sending jobs requires pika (pip install pika)", name=e.name) from None
             self._publisher.setdefault("", Publisher(*self._broker))
         return await self._publisher[""].publish(batch, blocking, call)
-
-
-def _block(coroutine: Coroutine[Any, Any, T]) -> T:
-    """Run a coroutine that never suspends. This lets the blocking and the async methods share their code."""
-    try:
-        coroutine.send(None)
-    except StopIteration as stop:
-        return cast(T, stop.value)
-    coroutine.close()
-    raise RuntimeError("a blocking send has suspended")
 
 
 def _only(outcomes: List[Outcome]) -> Optional[bytes]:

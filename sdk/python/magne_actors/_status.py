@@ -9,7 +9,7 @@ import time
 import uuid
 from typing import Any, Callable, Dict, Generic, List, Optional, Protocol, Sequence, TypeVar, Union
 
-from magne_worker import _short
+from magne_worker import _copy, _short
 
 from ._job import Job, JobFailed, Options, SendError, Unknown, Unroutable, decode_result, encode, timed_out
 
@@ -89,6 +89,17 @@ def check_id(id: str) -> str:
     return id
 
 
+def signal_json(value: Any) -> Any:
+    """Return a signal's value as JSON from which a task decodes it unchanged, if it names the value's type."""
+    from ._decode import Mismatch
+    from ._roundtrip import argument_json
+
+    try:
+        return argument_json(type(value), value, _copy("value", value, None), "value")
+    except Mismatch as e:
+        raise TypeError(f"the signal's {e}") from None
+
+
 def status_of(record: Record, function: Optional[Callable[..., Any]]) -> Status[Any]:
     """Convert a record. A result that does not fit the function's return type becomes an error."""
     from ._decode import decode
@@ -110,11 +121,11 @@ def result_of(record: Record, function: Optional[Callable[..., Any]]) -> Any:
     return status.result
 
 
-async def request(jobs: _Publisher, task: str, id: str, blocking: bool, hold: Optional[float] = None) -> Record:
+async def request(jobs: _Publisher, task: str, args: List[Any], blocking: bool, hold: Optional[float] = None) -> Record:
     """Call a task of the job store. hold is how long the instance may wait for the job to end."""
     patience = (jobs._options.wait or Options.wait) if hold is None else hold + _REPLY_TIME
     options, request_id = Options(_QUEUE, wait=patience, expires=patience + _CLOCK_SKEW), str(uuid.uuid4())
-    body = encode({"task": task, "args": [id] if hold is None else [id, hold], "kwargs": {}}, request_id, options, [], None)
+    body = encode({"task": task, "args": args if hold is None else [*args, hold], "kwargs": {}}, request_id, options, [], None)
     (reply,) = await jobs._publish([Job(task, request_id, body, options)], blocking, call=True)
     if isinstance(reply, Unroutable):
         raise StoreUnavailable(
@@ -149,7 +160,7 @@ async def final_record(jobs: _Publisher, id: str, timeout: float, blocking: bool
     deadline, first = time.monotonic() + timeout, True
     while True:
         try:
-            record = await request(jobs, "magne.wait", id, blocking, min(max(0.0, deadline - time.monotonic()), _LONGEST_REQUEST))
+            record = await request(jobs, "magne.wait", [id], blocking, min(max(0.0, deadline - time.monotonic()), _LONGEST_REQUEST))
             if record["state"] not in _UNFINISHED:
                 return record
             pause, cause = 0.0, f"its state is {record['state']}"

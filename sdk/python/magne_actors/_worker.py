@@ -9,7 +9,7 @@ import sys
 from typing import TYPE_CHECKING, Any, Callable, Dict, List, Optional, Tuple, overload
 
 import magne_worker
-from magne_worker import Discard, F, Seconds, _copies, _encode_result, _Task
+from magne_worker import Discard, F, Seconds, _copies, _encode_result, _plain, _Task
 
 if TYPE_CHECKING:
     from ._api import Jobs
@@ -143,6 +143,31 @@ class DecodingTask(_Task):
         except (NameError, TypeError, AttributeError, SyntaxError):
             return body  # a caller that needs the annotation reports this
         return body if hint is Any else _encode_result(result_json(hint, result, json.loads(body))).encode()
+
+    def result_type(self, function: Callable[..., Any]) -> Any:
+        from ._decode import return_type
+
+        try:
+            return return_type(function)
+        except (NameError, TypeError, AttributeError, SyntaxError, ValueError):
+            return Any  # then only plain JSON is accepted
+
+    def encode_value(self, hint: Any, value: Any) -> str:
+        from ._decode import Mismatch
+        from ._roundtrip import argument_json
+
+        try:
+            return _encode_result(argument_json(hint, value, _plain(value, True), "result"))
+        except Mismatch as e:
+            raise TypeError(str(e)) from None
+
+    def decode_value(self, hint: Any, value: Any) -> Any:
+        from ._decode import Mismatch, decode
+
+        try:
+            return decode(hint, value, "value")
+        except Mismatch as e:
+            raise TypeError(str(e)) from None
 
     def _bind(self, args: Any, kwargs: Dict[str, Any]) -> inspect.BoundArguments:
         signature = self.signature
