@@ -549,7 +549,7 @@ class _Task:
         if not _has_string_keys(value):
             raise TypeError(f"its keys would become strings: {advice}")
         try:
-            return _encode_result(value)
+            return _encode_job(value)
         except TypeError as e:
             raise TypeError(f"{e}: {advice}") from None
 

@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -59,7 +60,7 @@ func TestPostgres(t *testing.T) {
 }
 
 func runAll(t *testing.T, url func(t *testing.T, n int) string) {
-	for i, c := range append(storeCases(), runtimeCases()...) {
+	for i, c := range slices.Concat(storeCases(), runtimeCases(), stepCases()) {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			c.run(t, open(t, url(t, i)))

@@ -15,7 +15,14 @@ import (
 	"github.com/magne-actors/magne-actors/store"
 )
 
-func TestMain(m *testing.M) { os.Exit(instance.Main(m)) }
+func TestMain(m *testing.M) {
+	if os.Getenv("MAGNE_PROTO") == "" {
+		os.Exit(instance.Main(m))
+	} else if err := goWorker(); err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		os.Exit(1)
+	}
+}
 
 // onBoth runs a test with each broker. All instances of a virtual host must have the same store, so
 // the test gets its own.

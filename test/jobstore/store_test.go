@@ -66,7 +66,9 @@ func testSchema(t *testing.T, db *sql.DB) {
 		t.Errorf("got the store ids %q, want one", ids)
 	}
 	s := running(t, db, store.Options{})
-	exec(t, db, "DROP TABLE magne_job")
+	for _, table := range []string{"magne_step", "magne_suspended", "magne_job"} {
+		exec(t, db, "DROP TABLE "+table)
+	}
 	testenv.Eventually(t, "the table has been created again", func() bool {
 		_, _, err := s.Claim(t.Context(), store.Job{ID: "a"})
 		return err == nil

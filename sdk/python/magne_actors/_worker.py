@@ -9,7 +9,7 @@ import sys
 from typing import TYPE_CHECKING, Any, Callable, Dict, List, Optional, Tuple, overload
 
 import magne_worker
-from magne_worker import Discard, F, Seconds, _copies, _encode_result, _plain, _Task
+from magne_worker import Discard, F, Seconds, _copies, _encode_job, _encode_result, _plain, _Task
 
 if TYPE_CHECKING:
     from ._api import Jobs
@@ -157,7 +157,7 @@ class DecodingTask(_Task):
         from ._roundtrip import argument_json
 
         try:
-            return _encode_result(argument_json(hint, value, _plain(value, True), "result"))
+            return _encode_job(argument_json(hint, value, _plain(value, True), "result"))
         except Mismatch as e:
             raise TypeError(str(e)) from None
 

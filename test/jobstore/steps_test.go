@@ -1,0 +1,387 @@
+package jobstore
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"math"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	magne "github.com/magne-actors/magne-actors"
+	"github.com/magne-actors/magne-actors/broker/publisher"
+	"github.com/magne-actors/magne-actors/internal/test/testenv"
+	"github.com/magne-actors/magne-actors/store"
+	"github.com/magne-actors/magne-actors/task"
+)
+
+func stepCases() []testCase {
+	return []testCase{
+		{"all four kinds of steps", testOrder},
+		{"signals", testSignals},
+		{"a gather of 1000 members", testLargeGather},
+		{"a gather times out", testGatherTimeout},
+		{"cancelling a job that waits", testCancelSuspended},
+		{"misuse of steps", testStepMisuse},
+		{"a task ignores its suspension", testIgnoredSuspension},
+		{"a duplicate of a suspended job", testDuplicateOfSuspended},
+		{"a job is suspended again before its row is deleted", testSuspendedTwice},
+		{"a signal arrives before the suspension is written", testSignalBeforeSuspension},
+		{"an attempt has lost its claim", testStepAfterLostClaim},
+		{"the sweep keeps suspended jobs", testSweepOfSteps},
+		{"the tables for steps are added", testAddStepTables},
+	}
+}
+
+// timeline returns the steps of a job as one line.
+func timeline(t *testing.T, s *store.Store, id string) string {
+	t.Helper()
+	var all []string
+	for _, step := range store.Timeline(must(s.Get(t.Context(), id))(t).Steps) {
+		all = append(all, fmt.Sprint(step.Kind, " ", step.Name, " ", step.State))
+	}
+	return strings.Join(all, ", ")
+}
+
+func awaitTimeline(t *testing.T, m *magne.Runtime, id, suffix string) {
+	t.Helper()
+	testenv.Eventually(t, "the steps end with: "+suffix, func() (bool, any) {
+		got := timeline(t, m.System().Store(), id)
+		return strings.HasSuffix(got, suffix) && stats(m).InFlight == 0, got
+	})
+}
+
+// passTime makes all waits due.
+func passTime(t *testing.T, db *sql.DB) {
+	exec(t, db, "UPDATE magne_step SET due = at WHERE value IS NULL")
+	exec(t, db, "UPDATE magne_suspended SET due = 1")
+}
+
+func rows(t *testing.T, db *sql.DB, table string) (n int) {
+	t.Helper()
+	if err := db.QueryRowContext(t.Context(), "SELECT COUNT(*) FROM "+table).Scan(&n); err != nil {
+		t.Fatal(err)
+	}
+	return n
+}
+
+// counted returns a step's function that counts its calls.
+func counted(n *atomic.Int64) func(context.Context) (int64, error) {
+	return func(context.Context) (int64, error) { return n.Add(1), nil }
+}
+
+func testOrder(t *testing.T, db *sql.DB) {
+	var charges, mails, failures atomic.Int64
+	order, label, mail := magne.Func[int, string]{Name: "order"}, magne.Func[int, int]{Name: "label"}, magne.Job[int]{Name: "mail"}
+	ctx := limited(t)
+	m := start(t, "", db, order.Do(func(ctx context.Context, _ int) (string, error) {
+		if _, err := mail.Send(ctx, magne.OnSuccess{}, 1); err != nil {
+			return "", err
+		}
+		paid, err := task.Step(ctx, "charge", counted(&charges))
+		if err == nil && failures.Add(1)%2 == 1 { // each run after a wait has both attempts again
+			err = errors.New("a failure between steps")
+		}
+		if err == nil {
+			err = task.Sleep(ctx, "cooling-off", 72*time.Hour)
+		}
+		if err != nil {
+			return "", err
+		}
+		by, err := task.WaitFor[string](ctx, "approved", time.Hour)
+		if err != nil {
+			return "", err
+		}
+		labels, err := magne.Gather(ctx, "labels", time.Hour, label.With(1), label.With(-1), label.With(3))
+		if err != nil {
+			return "", err
+		}
+		return fmt.Sprintln(paid, by, labels[0].Result, labels[1].State, labels[1].ID, labels[2].Result, labels[2].Err), nil
+	}), label.Do(func(_ context.Context, n int) (int, error) {
+		if n < 0 {
+			return 0, task.Discard(errors.New("no such parcel"))
+		}
+		return 10 * n, nil
+	}), mail.Do(func(context.Context, int) error { mails.Add(1); return nil }))
+	must(order.Send(ctx, m, 1, magne.ID("o")))(t)
+	awaitTimeline(t, m, "o", "step charge done, sleep cooling-off waiting")
+	r := must(magne.Status(ctx, m, "o"))(t)
+	want(t, "state, error and hours until it is due", fmt.Sprint(r.State, r.Error, math.Round(time.Until(r.Due).Hours())), "waiting<nil> 72")
+	want(t, "steps in a reply", len(r.Steps), 0)
+	testenv.Eventually(t, "the job is counted", func() bool { return m.System().Store().Suspended()["order"].Sleep == 1 })
+	passTime(t, db)
+	awaitTimeline(t, m, "o", "sleep cooling-off done, signal approved waiting")
+	want(t, "mails before the end", mails.Load(), 0)
+	must(magne.Signal(ctx, m, "o", "approved", "ada"))(t)
+	want(t, "result", must(order.Wait(ctx, m, "o"))(t), "1 ada 10 failed o/labels/2 30 <nil>\n")
+	want(t, "timeline", timeline(t, m.System().Store(), "o"), "step charge done, sleep cooling-off done, signal approved done, gather labels done")
+	testenv.Eventually(t, "the child job has run and no job is suspended", func() bool { return mails.Load() == 1 && rows(t, db, "magne_suspended") == 0 })
+	want(t, "charges", charges.Load(), 1)
+}
+
+// approval returns a task that waits for the signal "approved" for as many hours as its argument says.
+func approval() (magne.Func[int, string], magne.Role) {
+	f := magne.Func[int, string]{Name: "approval"}
+	return f, f.Do(func(ctx context.Context, hours int) (string, error) {
+		by, err := task.WaitFor[string](ctx, "approved", time.Duration(hours)*time.Hour)
+		if errors.Is(err, task.ErrWaitTimeout) {
+			by, err = "nobody", task.Sleep(ctx, "after the timeout", time.Hour)
+		}
+		return by, err
+	})
+}
+
+func testSignals(t *testing.T, db *sql.DB) {
+	f, role := approval()
+	m, ctx := start(t, "", db, role), limited(t)
+	want(t, "the state of an id with only a signal", must(magne.Signal(ctx, m, "early", "approved", "first"))(t).State, store.Waiting)
+	must(magne.Signal(ctx, m, "early", "approved", "second"))(t)
+	want(t, "result", must(f.Call(ctx, m, 1, magne.ID("early")))(t), "first")
+	want(t, "suspensions", stats(m).Suspensions, 0)
+
+	must(f.Send(ctx, m, 0, magne.ID("late")))(t)
+	awaitTimeline(t, m, "late", "signal approved timed_out, sleep after the timeout waiting")
+	must(magne.Signal(ctx, m, "late", "approved", "too late"))(t)
+	must(magne.Signal(ctx, m, "late", "after the timeout", "a signal does not end a sleep"))(t)
+	want(t, "state", must(magne.Status(ctx, m, "late"))(t).State, store.Waiting)
+	passTime(t, db)
+	want(t, "result", must(f.Wait(ctx, m, "late"))(t), "nobody")
+
+	must(magne.Signal(ctx, m, "wrong type", "approved", 17))(t)
+	_, err := f.Call(ctx, m, 1, magne.ID("wrong type"))
+	wantError(t, err, "does not fit the type string")
+	_, err = magne.Signal(ctx, m, "a", "", 1)
+	wantError(t, err, "1 to 100 bytes")
+	_, err = magne.Signal(ctx, m, "a", "large", strings.Repeat("a", 30<<10))
+	wantError(t, err, "store.max_result")
+	want(t, "state after refused signals", must(magne.Status(ctx, m, "a"))(t).State, store.Unknown)
+}
+
+func testLargeGather(t *testing.T, db *sql.DB) {
+	var runs atomic.Int64
+	sum, double, ctx := magne.Func[int, int]{Name: "sum"}, magne.Func[int, int]{Name: "double"}, limited(t)
+	m := start(t, "", db, sum.Do(func(ctx context.Context, n int) (total int, err error) {
+		runs.Add(1)
+		var members []magne.Chain[int]
+		for i := range n {
+			members = append(members, double.With(i))
+		}
+		outcomes, err := magne.Gather(ctx, "all", time.Hour, members...)
+		for i, o := range outcomes {
+			if o.Result == 2*i {
+				total++
+			}
+		}
+		return total, err
+	}), double.Do(func(_ context.Context, n int) (int, error) { return 2 * n, nil }))
+	want(t, "results in their places", must(sum.Wait(ctx, m, must(sum.Send(ctx, m, 1000))(t)))(t), 1000)
+	want(t, "runs", runs.Load(), 2)
+	want(t, "the result without members", must(sum.Call(ctx, m, 0))(t), 0)
+	want(t, "the reply to a call", must(sum.Call(ctx, m, 2))(t), 2)
+	_, err := sum.Call(ctx, m, 1001)
+	wantError(t, err, "the limit is 1000")
+}
+
+func testGatherTimeout(t *testing.T, db *sql.DB) {
+	child, role := approval()
+	parent, ctx := magne.Func[int, string]{Name: "parent"}, limited(t)
+	m := start(t, "", db, role, parent.Do(func(ctx context.Context, _ int) (string, error) {
+		all, err := magne.Gather(ctx, "g", time.Hour, child.With(9), child.With(9), child.With(9), magne.Func[int, string]{Name: "nowhere"}.With(1))
+		if err != nil {
+			return "", err
+		}
+		return fmt.Sprintln(all[0].Result, all[1].State, all[2].State, all[3].State), nil
+	}))
+	must(parent.Send(ctx, m, 0, magne.ID("p")))(t)
+	testenv.Eventually(t, "the parent and three members wait", func() bool { return rows(t, db, "magne_suspended") == 4 })
+	must(magne.Signal(ctx, m, "p/g/1", "approved", "ada"))(t)
+	must(magne.Cancel(ctx, m, "p/g/2"))(t)
+	testenv.Eventually(t, "one member is left", func() bool { return rows(t, db, "magne_step WHERE job = 'p' AND value IS NULL") == 1 })
+	exec(t, db, "UPDATE magne_step SET due = at WHERE job = 'p' AND value IS NULL")
+	exec(t, db, "UPDATE magne_suspended SET due = 1 WHERE job = 'p'")
+	want(t, "outcomes", must(parent.Wait(ctx, m, "p"))(t), "ada cancelled unknown failed\n")
+}
+
+func testCancelSuspended(t *testing.T, db *sql.DB) {
+	f, role := approval()
+	m, ctx := start(t, "", db, role), limited(t)
+	must(f.Send(ctx, m, 24, magne.ID("a")))(t)
+	awaitTimeline(t, m, "a", "signal approved waiting")
+	want(t, "state", must(magne.Cancel(ctx, m, "a"))(t).State, store.Cancelled)
+	testenv.Eventually(t, "the job is a dead letter", func() bool { return stats(m).DeadLettered == 1 && rows(t, db, "magne_suspended") == 0 })
+	_, err := f.Wait(ctx, m, "a")
+	wantError(t, err, "was cancelled")
+}
+
+func testStepMisuse(t *testing.T, db *sql.DB) {
+	work, ctx := magne.Job[string]{Name: "work"}, limited(t)
+	step := func(ctx context.Context, name string, result any) error {
+		_, err := task.Step(ctx, name, func(context.Context) (any, error) { return result, nil })
+		return err
+	}
+	inside := func(f func(context.Context) error) func(context.Context) error {
+		return func(ctx context.Context) error {
+			_, err := task.Step(ctx, "outer", func(ctx context.Context) (int, error) { return 0, f(ctx) })
+			return err
+		}
+	}
+	cases := map[string]func(context.Context) error{ // by a part of the error
+		"has already used that name": func(ctx context.Context) error { return errors.Join(step(ctx, "a", "1"), step(ctx, "a", "2")) },
+		"store.max_result":           func(ctx context.Context) error { return step(ctx, "a", strings.Repeat("a", 30<<10)) },
+		"cannot be recorded":         func(ctx context.Context) error { return step(ctx, "a", math.NaN()) },
+		"1 to 100 bytes":             func(ctx context.Context) error { return step(ctx, "a\x00", "") },
+		"at most 366 days":           func(ctx context.Context) error { return task.Sleep(ctx, "a", 367*day) },
+		`sleep "a" is inside`:        inside(func(ctx context.Context) error { return task.Sleep(ctx, "a", 0) }),
+		`is inside the step "outer"`: inside(func(ctx context.Context) error { _, err := work.Send(ctx, magne.OnSuccess{}, ""); return err }),
+		"an id of its own": func(ctx context.Context) error {
+			_, err := magne.Gather(ctx, "g", time.Hour, work.With("", magne.ID("x")))
+			return err
+		},
+	}
+	unique := magne.Job[string]{Name: "unique", Unique: "arg:0"}
+	m := start(t, "", db, work.Do(func(ctx context.Context, text string) error { return cases[text](ctx) }),
+		unique.Do(func(ctx context.Context, _ string) error { return step(ctx, "a", "") }))
+	check := func(j magne.Job[string], text string) {
+		_, err := magne.Wait[any](ctx, m, must(j.Send(ctx, m, text))(t))
+		if failed, ok := errors.AsType[*publisher.TaskError](err); !ok || failed.Kind != task.KindStepError || failed.Reason != "discarded" || !strings.Contains(failed.Message, text) {
+			t.Errorf("got %v, want a dead letter with %q", err, text)
+		}
+	}
+	for text := range cases {
+		check(work, text)
+	}
+	check(unique, "a unique task cannot have steps")
+}
+
+func testIgnoredSuspension(t *testing.T, db *sql.DB) {
+	var shipped, tries atomic.Int64
+	work, ctx := magne.Job[int]{Name: "work"}, limited(t)
+	m := start(t, "", db, work.Do(func(ctx context.Context, _ int) error {
+		for range 2 { // a failed step can be tried again under its name
+			_, _ = task.Step(ctx, "flaky", func(context.Context) (int, error) {
+				if tries.Add(1) == 1 {
+					return 0, errors.New("the first try")
+				}
+				return 0, nil
+			})
+		}
+		_ = task.Sleep(ctx, "long", time.Hour)
+		_, _ = task.Step(ctx, "ship", counted(&shipped))
+		return nil
+	}))
+	must(work.Send(ctx, m, 0, magne.ID("a")))(t)
+	awaitTimeline(t, m, "a", "step flaky done, sleep long waiting")
+	want(t, "shipments during the sleep", shipped.Load(), 0)
+	passTime(t, db)
+	must(magne.Wait[any](ctx, m, "a"))(t)
+	want(t, "shipments and tries", fmt.Sprint(shipped.Load(), tries.Load()), "1 2")
+}
+
+// A second message of a job must neither shorten its sleep nor end it, even if that message has expired.
+func testDuplicateOfSuspended(t *testing.T, db *sql.DB) {
+	f, role := approval()
+	m, ctx := start(t, "", db, role), limited(t)
+	publish(t, m, "approval", "a", nil)
+	awaitTimeline(t, m, "a", "signal approved waiting")
+	due := must(m.System().Store().Get(ctx, "a"))(t).Steps[0].Due
+	publish(t, m, "approval", "a", nil)
+	testenv.Eventually(t, "the duplicate is suspended", func() bool { return stats(m).Suspensions == 2 })
+	publish(t, m, "approval", "a", map[string]any{"x-magne-expires": "2020-01-01T00:00:00Z"})
+	testenv.Eventually(t, "the expired duplicate is settled", func() bool { return stats(m).Expired == 1 && stats(m).InFlight == 0 })
+	r := must(m.System().Store().Get(ctx, "a"))(t)
+	want(t, "state", r.State, store.Waiting)
+	want(t, "due", r.Steps[0].Due, due)
+	must(magne.Signal(ctx, m, "a", "approved", "ada"))(t)
+	want(t, "result", must(f.Wait(ctx, m, "a"))(t), "ada")
+}
+
+func suspend(s *store.Store, c *store.Claim, kind store.StepKind, name string, timeout time.Duration) bool {
+	done := make(chan bool, 1)
+	wait := store.Wait{StepKey: store.StepKey{Kind: kind, Name: name}, Number: 1, Timeout: timeout}
+	s.Suspend(c, store.Suspension{Waits: []store.Wait{wait}, Message: []byte(name)}, func(written bool) { done <- written })
+	return <-done
+}
+
+// resume returns the messages of the due jobs. during runs between their publication and its confirmation.
+func resume(t *testing.T, s *store.Store, during func()) string {
+	t.Helper()
+	var messages []string
+	must(s.ResumeDue(t.Context(), func(due []store.DueJob) []store.DueJob {
+		for _, j := range due {
+			messages = append(messages, string(j.Message))
+		}
+		during()
+		return due
+	}))(t)
+	return strings.Join(messages, " ")
+}
+
+func testSuspendedTwice(t *testing.T, db *sql.DB) {
+	s := running(t, db, store.Options{})
+	want(t, "written", suspend(s, claim(t, s, store.Job{ID: "a", Queue: "q"}, store.Run), store.StepSleep, "first", 0), true)
+	want(t, "due", resume(t, s, func() {
+		want(t, "due for another instance meanwhile", resume(t, s, func() {}), "")
+		c := claim(t, s, store.Job{ID: "a", Queue: "q"}, store.Run)
+		must(s.LoadSteps(t.Context(), c))(t)
+		suspend(s, c, store.StepSleep, "second", 0)
+	}), "first")
+	want(t, "due afterwards", resume(t, s, func() {}), "second")
+	want(t, "suspended jobs", rows(t, db, "magne_suspended"), 0)
+}
+
+func testSignalBeforeSuspension(t *testing.T, db *sql.DB) {
+	s, ctx := running(t, db, store.Options{}), t.Context()
+	signalled, cancelled := claim(t, s, store.Job{ID: "a", Queue: "q"}, store.Run), claim(t, s, store.Job{ID: "b", Queue: "q"}, store.Run)
+	must(s.Signal(ctx, "a", "go", nil))(t)
+	suspend(s, signalled, store.StepSignal, "go", time.Hour)
+	want(t, "due", resume(t, s, func() {}), "go")
+	must(s.Cancel(ctx, "b"))(t)
+	if suspend(s, cancelled, store.StepSleep, "cancelled", time.Hour) { // otherwise its message is requeued
+		want(t, "due", resume(t, s, func() {}), "cancelled")
+	}
+}
+
+func testStepAfterLostClaim(t *testing.T, db *sql.DB) {
+	s, ctx, k := running(t, db, store.Options{}), t.Context(), store.StepKey{Kind: store.StepFunction, Name: "charge"}
+	old := claim(t, s, store.Job{ID: "a", Queue: "q"}, store.Run)
+	exec(t, db, "UPDATE magne_job SET until = 1")
+	current := claim(t, running(t, db, store.Options{}), store.Job{ID: "a", Queue: "q"}, store.Run)
+	if _, err := s.RecordStep(ctx, old, k, 1, []byte("1")); !errors.Is(err, store.ErrClaimLost) {
+		t.Errorf("got %v, want ErrClaimLost", err)
+	}
+	want(t, "the value of the step that has run first", string(must(s.RecordStep(ctx, current, k, 1, []byte("2")))(t)), "1")
+	want(t, "the old attempt suspends the job", suspend(s, old, store.StepSleep, "s", 0), false)
+	want(t, "suspended jobs", rows(t, db, "magne_suspended"), 0)
+}
+
+func testSweepOfSteps(t *testing.T, db *sql.DB) {
+	s := running(t, db, store.Options{})
+	suspend(s, claim(t, s, store.Job{ID: "sleeps", Queue: "q"}, store.Run), store.StepSleep, "s", time.Second)
+	done := claim(t, s, store.Job{ID: "done", Queue: "q"}, store.Run)
+	must(s.RecordStep(t.Context(), done, store.StepKey{Kind: store.StepFunction, Name: "a"}, 1, []byte("1")))(t)
+	finish(s, done, store.Outcome{State: store.Done})
+	age(t, db, 400*day)
+	want(t, "records after 400 days without an instance", remaining(t, s), "sleeps")
+	want(t, "steps", rows(t, db, "magne_step"), 1)
+}
+
+func testAddStepTables(t *testing.T, db *sql.DB) {
+	must(store.Open(t.Context(), db, store.Options{}))(t)
+	exec(t, db, "DROP TABLE magne_step")
+	exec(t, db, "DROP TABLE magne_suspended")
+	var all sync.WaitGroup
+	for range 3 {
+		all.Go(func() {
+			if _, err := store.Open(t.Context(), db, store.Options{}); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+	all.Wait()
+	want(t, "steps", rows(t, db, "magne_step"), 0)
+	want(t, "stores of version 1", rows(t, db, "magne_meta WHERE version = 1"), 1)
+}
