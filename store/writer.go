@@ -188,7 +188,8 @@ ON CONFLICT (id) DO UPDATE SET
   digest = COALESCE(excluded.digest, j.digest), attempt = excluded.attempt, node = excluded.node, next = excluded.next,
   started = COALESCE(excluded.started, j.started), updated = excluded.updated, until = excluded.until,
   args = COALESCE(excluded.args, j.args), progress = excluded.progress, result = excluded.result,
-  error = CASE WHEN excluded.state = 'waiting' OR excluded.state = 'running' THEN COALESCE(excluded.error, j.error) ELSE excluded.error END
+  error = CASE WHEN excluded.state IN ('waiting', 'running') AND excluded.until - excluded.updated < 94867200000
+    THEN COALESCE(excluded.error, j.error) ELSE excluded.error END
 WHERE CASE
   WHEN excluded.claim <= 0 AND excluded.queue <> '' AND j.queue NOT IN ('', excluded.queue) THEN false
   WHEN excluded.claim <= 0 AND j.state = 'waiting' AND j.until - j.updated >= 94867200000 THEN false

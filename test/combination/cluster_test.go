@@ -70,6 +70,7 @@ func newCluster(t *testing.T, s *scenario, hosts *virtualHosts) *cluster {
 	}
 	c.chooseLanguage()
 	c.createFile("journal")
+	c.createFile("steps")
 	c.startBroker(hosts)
 	c.startDatabases()
 	for i := range s.instances {
@@ -208,6 +209,10 @@ func (c *cluster) poolConfig(i int) []string {
 		fmt.Sprintf("retry: {max_attempts: %d, initial: 20ms, max: 100ms, max_snoozes: %d}", maxAttempts, c.settings.maxSnoozes),
 	}
 	command := []string{testenv.Program(c.t, debianPython)}
+	worker := "worker"
+	if c.has(durable) {
+		worker = "durable"
+	}
 	switch c.settings.language {
 	case celery:
 		command = append(command, "-m", "magne_actors.celery", "worker", "-A", "celery_app")
@@ -221,9 +226,9 @@ func (c *cluster) poolConfig(i int) []string {
 		lines = append(lines, "codec: dramatiq", "app: dramatiq_app")
 		env["BROKER"], env["QUEUE"], env["MAX_ATTEMPTS"], env["PYTHONPATH"] = c.url, c.queue, strconv.Itoa(maxAttempts), os.Getenv("PYTHONPATH")
 	case node:
-		command = []string{testenv.Program(c.t, "node"), "worker.js"}
+		command = []string{testenv.Program(c.t, "node"), worker + ".js"}
 	default:
-		command, env["PYTHONPATH"] = append(command, "-S", "worker.py"), filepath.Join(c.sdk, "python")
+		command, env["PYTHONPATH"] = append(command, "-S", worker+".py"), filepath.Join(c.sdk, "python")
 	}
 	return append(lines, "process: "+string(marshal(object{"command": command, "cwd": testdata, "env": env})))
 }

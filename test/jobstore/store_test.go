@@ -66,8 +66,8 @@ func testSchema(t *testing.T, db *sql.DB) {
 		t.Errorf("got the store ids %q, want one", ids)
 	}
 	s := running(t, db, store.Options{})
-	for _, table := range []string{"magne_step", "magne_suspended", "magne_job"} {
-		exec(t, db, "DROP TABLE "+table)
+	if _, err := db.ExecContext(t.Context(), "DROP TABLE magne_job CASCADE"); err != nil {
+		exec(t, db, "DROP TABLE magne_job") // SQLite has no CASCADE
 	}
 	testenv.Eventually(t, "the table has been created again", func() bool {
 		_, _, err := s.Claim(t.Context(), store.Job{ID: "a"})
