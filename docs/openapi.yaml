@@ -369,6 +369,8 @@ components:
         size: {type: integer, description: Workers that it is to have.}
         throttle: {$ref: "#/components/schemas/Node/properties/throttle"}
         deferred: {type: integer, description: Tasks that fair queuing has put off and that are not yet back in the queue.}
+        sleeping: {type: integer, description: "Jobs with steps that sleep, on all instances."}
+        awaiting: {type: integer, description: Jobs with steps that wait for a signal or for the jobs that they gather.}
         deferred_until: {type: string, format: date-time, description: When the last of them is due.}
         consumers: {type: integer, description: "Of its queue, on all instances. Absent if not known."}
         dead_letters: {type: integer, description: "In its dead-letter queue, from all instances. Absent if not known."}
@@ -441,7 +443,7 @@ components:
         cancel_requested: {type: boolean}
         steps:
           type: array
-          description: The durable steps, oldest first. Only status and signal return them. steps.md explains the fields.
+          description: The durable steps, oldest first. Only status and signal return them.
           items:
             type: object
             required: [name, kind, state, at]

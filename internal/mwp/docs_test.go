@@ -34,7 +34,7 @@ func TestDocument(t *testing.T) {
 			}
 		}
 	}
-	for _, typ := range []Type{Welcome, Task, Cancel, Ping, Drain, Step, Hello, OK, Error, Retry, Decline, Progress, Beat, Log, Pong, Bye} {
+	for _, typ := range []Type{Welcome, Task, Cancel, Ping, Drain, Step, Hello, OK, Error, Retry, Decline, Progress, Beat, Log, Pong, Bye, Request, Response} {
 		if !types[typ] {
 			t.Errorf("no %s frame in the document", typ)
 		}

@@ -419,3 +419,32 @@ test('a library', () => {
   assert.throws(() => worker.task('x'), TypeError)
   assert.throws(() => new Worker({ concurrency: 0 }), RangeError)
 })
+
+test('running steps finish before the reply', options, async (t) => {
+  const source = `const worker = new Worker()
+    worker.task('both', () => {
+      let end
+      const suspended = new Promise((resolve) => { end = resolve })
+      return Promise.all([current().step('slow', () => suspended), current().sleep('pause', 1.5)]).finally(() => end(7))
+    })
+    worker.run()`
+  const s = new Supervisor(t, source)
+  const respond = ({ id, n }, kind, body) => s.send({ t: 'response', id, n, kind }, body)
+  await s.hello({ caps: ['steps', 'decline'] })
+  s.task('both')
+  const [[step], [sleep]] = [await s.wait('request'), await s.wait('request')]
+  assert.equal(sleep.timeout_ms, 1500)
+  const queued = s.task('both')
+  assert.deepEqual((await s.read())[0], { t: 'decline', id: queued })
+  respond(step, 'ok')
+  respond(sleep, 'suspended')
+  const [record, value] = await s.read()
+  assert.deepEqual([record.kind, String(value)], ['record', '7'])
+  respond(record, 'ok', value)
+  assert.equal((await s.read())[0].t, 'retry')
+
+  const older = new Supervisor(t, source)
+  await older.hello({ caps: ['send'] })
+  older.task('both')
+  assert.match((await older.wait('retry'))[0].msg, /upgrade/)
+})

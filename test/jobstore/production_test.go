@@ -157,6 +157,7 @@ func TestProduction(t *testing.T) {
 	for name, test := range map[string]func(*testing.T, *testenv.Database){
 		"PgBouncer":              testPgBouncer,
 		"grants and a new login": testGrantsAndLogin,
+		"steps without grants":   testStepTablesWithoutGrants,
 		"the broker restarts":    testBrokerRestart,
 	} {
 		t.Run(name, func(t *testing.T) { t.Parallel(); test(t, server) })
@@ -213,6 +214,28 @@ func testGrantsAndLogin(t *testing.T, server *testenv.Database) {
 }
 
 // testBrokerRestart waits for a job that is committed to the outbox while the broker is down.
+// testStepTablesWithoutGrants has the tables of release 0.3.0, and a role that may not add any.
+func testStepTablesWithoutGrants(t *testing.T, server *testenv.Database) {
+	exec(t, open(t, server.URL), "CREATE DATABASE upgraded")
+	url, ctx := server.URL+"&dbname=upgraded", limited(t)
+	admin := open(t, url)
+	exec(t, admin, "CREATE ROLE limited LOGIN; REVOKE CREATE ON SCHEMA public FROM PUBLIC")
+	schema := instance.Command(t, nil, "job", "schema", "limited").Want(t, 0).Stdout
+	exec(t, admin, schema)
+	exec(t, admin, "DROP TABLE magne_step, magne_suspended")
+	waits, role := approval()
+	plain := magne.Func[int, int]{Name: "plain"}
+	m := start(t, "", open(t, url+"&user=limited"), role, plain.Do(func(_ context.Context, n int) (int, error) { return n, nil }))
+	want(t, "the result of a job without steps", must(plain.Wait(ctx, m, must(plain.Send(ctx, m, 7))(t)))(t), 7)
+	must(waits.Send(ctx, m, 1, magne.ID("a")))(t)
+	testenv.Eventually(t, "the job's error names the remedy", func() bool {
+		return strings.Contains(fmt.Sprint(must(magne.Status(ctx, m, "a"))(t).Error), "job schema")
+	})
+	exec(t, admin, schema)
+	testenv.Eventually(t, "a signal is accepted", func() bool { _, err := magne.Signal(ctx, m, "a", "approved", "ada"); return err == nil })
+	want(t, "result", must(waits.Wait(ctx, m, "a"))(t), "ada")
+}
+
 func testBrokerRestart(t *testing.T, server *testenv.Database) {
 	for name, start := range map[string]func(*application, string, string){"program": (*application).startProgram, "library": (*application).startLibrary} {
 		t.Run(name, func(t *testing.T) {

@@ -254,3 +254,15 @@ func TestStepsBesideTheRelease(t *testing.T) {
 		old.Running()
 	})
 }
+
+func TestStepsExample(t *testing.T) {
+	t.Parallel()
+	testenv.Program(t, "python3")
+	cmd := instance.Prepare(t.TempDir(), testenv.File(t, "examples/steps/run.sh"))
+	cmd.Env = append(cmd.Env, "MAGNE="+instance.Program(t), "LISTEN="+instance.FreeAddress(t))
+	out, err := cmd.CombinedOutput()
+	if err != nil || strings.Count(string(out), "charged the card") != 1 || strings.Count(string(out), "shipped parcel") != 3 {
+		t.Errorf("got %v and the output:\n%s", err, out)
+	}
+	instance.Contains(t, string(out), "approved by ada", "3 of 3 jobs ended", "sent one mail for 3 parcels")
+}

@@ -6,11 +6,16 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"go.opentelemetry.io/otel/attribute"
+	sdktrace "go.opentelemetry.io/otel/sdk/trace"
+	"go.opentelemetry.io/otel/sdk/trace/tracetest"
 
 	magne "github.com/magne-actors/magne-actors"
 	"github.com/magne-actors/magne-actors/broker/publisher"
@@ -34,6 +39,7 @@ func stepCases() []testCase {
 		{"an attempt has lost its claim", testStepAfterLostClaim},
 		{"the sweep keeps suspended jobs", testSweepOfSteps},
 		{"the tables for steps are added", testAddStepTables},
+		{"steps in a trace", testStepSpans},
 	}
 }
 
@@ -384,4 +390,27 @@ func testAddStepTables(t *testing.T, db *sql.DB) {
 	all.Wait()
 	want(t, "steps", rows(t, db, "magne_step"), 0)
 	want(t, "stores of version 1", rows(t, db, "magne_meta WHERE version = 1"), 1)
+}
+
+func testStepSpans(t *testing.T, db *sql.DB) {
+	recorder, o := tracetest.NewSpanRecorder(), options(t, "", db)
+	o.TracerProvider = sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(recorder))
+	work, ctx := magne.Job[int]{Name: "work"}, limited(t)
+	m := must(magne.Start(ctx, o, work.Do(func(ctx context.Context, _ int) error {
+		_, err := task.Step(ctx, "charge", counted(new(atomic.Int64)))
+		return errors.Join(err, task.Sleep(ctx, "pause", 0))
+	})))(t)
+	defer func() { _ = m.Stop(ctx) }()
+	must(work.Send(ctx, m, 0))(t)
+	testenv.Eventually(t, "all spans have ended", func() bool { return len(recorder.Ended()) == 4 })
+	var got []string
+	for _, s := range recorder.Ended() {
+		attributes := attribute.NewSet(s.Attributes()...)
+		outcome, _ := attributes.Value("magne.outcome")
+		waitsFor, _ := attributes.Value("magne.waits_for")
+		got = append(got, strings.TrimSpace(s.Name()+" "+outcome.AsString()+" "+waitsFor.AsString()))
+		want(t, "trace", s.SpanContext().TraceID(), recorder.Ended()[0].SpanContext().TraceID())
+	}
+	slices.Sort(got)
+	want(t, "spans", strings.Join(got, ", "), "process work done, process work suspended sleep pause, send work, step charge")
 }

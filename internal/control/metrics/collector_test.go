@@ -101,6 +101,7 @@ magne_settlements_total{pool="mail",verdict="expired"} 7
 magne_settlements_total{pool="mail",verdict="put_off"} 8
 magne_settlements_total{pool="mail",verdict="requeued"} 4
 magne_settlements_total{pool="mail",verdict="retried"} 5
+magne_settlements_total{pool="mail",verdict="suspended"} 0
 # HELP magne_task_duration_seconds How long handlers ran.
 # TYPE magne_task_duration_seconds histogram
 magne_task_duration_seconds_bucket{pool="mail",le="0.1"} 10
@@ -212,7 +213,7 @@ func names() []string {
 
 // Labels that a message could fill would be without bound.
 func TestLabelsAreBounded(t *testing.T) {
-	allowed := []string{"pool", "slot", "kind", "child", "state", "reason", "type", "verdict", "result", "version", "goversion", "schedule", "throttle", "limit", "condition", "name", "outbox"}
+	allowed := []string{"pool", "slot", "kind", "child", "state", "reason", "type", "verdict", "result", "version", "goversion", "schedule", "throttle", "limit", "condition", "name", "outbox", "queue", "waits_for"}
 	for _, m := range metrics.Describe() {
 		for _, l := range m.Labels {
 			if !slices.Contains(allowed, l) {

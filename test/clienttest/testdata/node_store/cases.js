@@ -46,6 +46,13 @@ test.describe('the job store and the outbox', () => {
     await assert.rejects(jobs.wait(id), { name: 'JobFailed', state: 'cancelled' })
   })
 
+  test.it('signals a job', async () => {
+    const id = await jobs.send('approval')
+    await jobs.signal(id, 'approved', { by: 'ada' })
+    assert.deepEqual(await jobs.wait(id), { by: 'ada' })
+    await assert.rejects(jobs.signal(id, ''), { name: 'RangeError', message: /1 to 100 bytes/ })
+  })
+
   test.it('says why there is no store', async () => {
     const other = new Jobs(process.env.NO_STORE, { timeout: 60 })
     for (const method of ['status', 'wait', 'cancel']) {

@@ -11,4 +11,5 @@ worker.task('hold', async () => {
   await once(signal, 'abort')
   throw signal.reason
 })
+worker.task('approval', () => current().waitFor('approved', 600))
 worker.run()

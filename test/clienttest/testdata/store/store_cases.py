@@ -28,7 +28,7 @@ from opentelemetry import trace
 from opentelemetry.sdk.trace import TracerProvider
 from opentelemetry.sdk.trace.export import SimpleSpanProcessor
 from opentelemetry.sdk.trace.export.in_memory_span_exporter import InMemorySpanExporter
-from store_tasks import Refusal, Report, add, describe, echo, endless, jobs, refuse, report, signals_of
+from store_tasks import Refusal, Report, add, approval, describe, echo, endless, jobs, refuse, report, signals_of
 
 from magne_actors import RESULT, JobFailed, Jobs, JobTimeout, Progress, StoreUnavailable, Unroutable, job
 
@@ -63,6 +63,14 @@ class Records(unittest.IsolatedAsyncioTestCase):
         self.assertRaises(JobTimeout, jobs.wait, id, timeout=0.1)
         self.assertTrue(jobs.cancel(id).cancel_requested)
         self.assertRaisesRegex(JobFailed, "cancelled", jobs.wait, id)
+
+    def test_signals(self):
+        value, first, second = Report(datetime.date(2030, 1, 2)), jobs.send(approval), jobs.send(approval)
+        until(lambda: jobs.status(first).due)
+        jobs.signal(first, "approved", value)
+        asyncio.run(jobs.asignal(second, "approved", value))
+        self.assertEqual([jobs.wait(id, approval) for id in (first, second)], [value, value])
+        self.assertRaisesRegex(ValueError, "1 to 100 bytes", jobs.signal, first, "")
 
     def test_id_is_an_idempotency_key(self):
         first = jobs.options(id="once", headers={"n": "1"}).call(echo, 1)

@@ -42,6 +42,11 @@ async def endless():
 
 
 @worker.task
+async def approval() -> Report:
+    return await current().await_for("approved", 600, type=Report)
+
+
+@worker.task
 def signals_of(id):
     return [status for result_id, status in signals if result_id == id]
 
