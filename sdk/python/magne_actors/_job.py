@@ -4,10 +4,8 @@ from __future__ import annotations
 
 import dataclasses
 import datetime
-import inspect
 import json
 import logging
-import typing
 from typing import Any, Callable, Dict, List, Mapping, Optional, Sequence, Union
 
 from magne_worker import Seconds, _encode_job, _find, _headers, _seconds, _short, _until

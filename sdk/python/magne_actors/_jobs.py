@@ -9,9 +9,7 @@ from __future__ import annotations
 import copy
 import datetime
 import uuid
-from typing import (
-    TYPE_CHECKING, Any, Awaitable, Callable, Coroutine, Dict, Iterable, List, Mapping, Optional, Sequence, Tuple, TypeVar, Union, cast, overload,
-)  # fmt: skip
+from typing import TYPE_CHECKING, Any, Awaitable, Callable, Dict, Iterable, List, Mapping, Optional, Sequence, Tuple, TypeVar, Union, overload
 
 from magne_worker import Seconds, _block, _seconds
 

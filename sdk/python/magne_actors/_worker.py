@@ -157,7 +157,7 @@ class DecodingTask(_Task):
         from ._roundtrip import argument_json
 
         try:
-            return _encode_job(argument_json(hint, value, _plain(value, True), "result"))
+            return _encode_job(argument_json(hint, value, json.loads(_encode_job(_plain(value, True))), "result"))
         except Mismatch as e:
             raise TypeError(str(e)) from None
 
