@@ -92,8 +92,13 @@ func (c *Collector) collectPool(e emitter, s *actors.PoolStats) {
 		verdict string
 		n       int64
 	}{
-		{"acked", s.Acked}, {"requeued", s.Requeued}, {"retried", s.Retried}, {"dead_lettered", s.DeadLettered}, {"expired", s.Expired},
-		{"put_off", s.PutOff}, {"suspended", s.Suspensions},
+		{"acked", s.Acked},
+		{"requeued", s.Requeued},
+		{"retried", s.Retried},
+		{"dead_lettered", s.DeadLettered},
+		{"expired", s.Expired},
+		{"put_off", s.PutOff},
+		{"suspended", s.Suspensions},
 	} {
 		e.emit(c.fams.settlements, float64(v.n), s.Pool, v.verdict)
 	}
