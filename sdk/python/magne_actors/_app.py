@@ -50,13 +50,17 @@ def limit_exit() -> None:
     """
     from magne_actors import _native
 
+    started, never = _native.Lock(), _native.Lock()
+
     def wait() -> None:
-        never = _native.Lock()
-        never.acquire()
+        started.release()
         never.acquire(True, 5)
         os._exit(0)
 
+    started.acquire()
+    never.acquire()
     _native.start_thread(wait, ())
+    started.acquire()  # Python before 3.12 can crash if a thread starts while the interpreter is being finalized
 
 
 def enter(directory: Optional[str]) -> None:

@@ -22,7 +22,7 @@ def stop(w):
 def work(w):
     for priority in 1, 5, 0, 3:
         say.send_with_options(args=(f"priority {priority}",), broker_priority=priority)
-    start(w, "-p", "1", "-t", "1")
+    start(w, "-p", "1", "-t", "1", dramatiq_queue_prefetch="1")  # Dramatiq 1 runs prefetched messages in any order
     with w.scenario("priorities") as seen:
         wait_for("priority", times=4)
         seen["order"] = noted("priority")
