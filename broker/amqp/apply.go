@@ -75,8 +75,9 @@ func (a *applier) accept(err error, exists func(*amqp091.Channel) error) error {
 		return err
 	}
 	if _, logged := a.s.accepted.LoadOrStore(reply.Text, true); !logged {
-		a.s.d.Logger.Warn("using a queue or exchange as it is, although the application declares it differently", "reply", reply.Text,
-			"effect", "senders that declare it fail with this reply", "do", "change the application's settings to match, or delete the object once it is empty")
+		a.s.d.Logger.Warn("using a queue or exchange as it is, although it has other arguments than expected", "reply", reply.Text,
+			"effect", "senders that declare it with the expected arguments fail with this reply",
+			"do", "if they do, change the application's settings to match, or delete the object once it is empty")
 	}
 	return nil
 }

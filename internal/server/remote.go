@@ -139,7 +139,15 @@ func attachForks(pools []actors.Pool, companions map[string]*actors.Companion) {
 // remote control nodes.
 func (in *instance) attach(pools []actors.Pool) {
 	for i := range pools {
-		pools[i].Queue = in.declarations.Apply(pools[i].Queue, pools[i].Codec.Name())
+		p := &pools[i]
+		p.Queue = in.declarations.Apply(p.Queue, p.Codec.Name())
+		isDramatiq := p.Codec == codec.Dramatiq{App: true}
+		if p.Queue.Topology == nil && (isDramatiq || runsCelery(p)) { // a reload has added it, or its application could not be imported
+			p.Queue = framework.AcceptExisting(p.Queue, p.Codec.Name())
+		}
+		if isDramatiq && in.app != nil && p.Process != nil {
+			p.Process.Spec.Env = append(slices.Clip(p.Process.Spec.Env), in.app.QueuesVariable())
+		}
 	}
 	in.remotes.attach(pools)
 	attachForks(pools, in.forks)

@@ -26,7 +26,7 @@ type App struct {
 	Pool               string   `json:"pool"`       // Celery's execution pool: prefork, solo, threads or gevent
 	Concurrency        int      `json:"concurrency"`
 	PrefetchMultiplier *int     `json:"prefetch_multiplier"`
-	Queues             []Queue  `json:"queues"`
+	Queues             Queues   `json:"queues"`
 	Tasks              []string `json:"tasks"`
 	MaxTasks           int      `json:"max_tasks_per_child"`
 	MaxMemory          int      `json:"max_memory_per_child"` // KiB

@@ -38,16 +38,31 @@ func (d *Declarations) AskPool(ctx context.Context, stderr io.Writer, p *actors.
 			queues = append(queues, other.Queue.Name)
 		}
 	}
-	list, _ := json.Marshal(queues) // cannot fail for strings
 	ctx, cancel := context.WithTimeout(ctx, cmp.Or(p.Process.StartTimeout, time.Minute))
 	defer cancel()
 	cmd := exec.CommandContext(ctx, args[0], args[1:]...)
-	cmd.Dir, cmd.Env = s.Dir, slices.Concat(s.Env, []string{"MAGNE_QUEUES=" + string(list)})
+	cmd.Dir, cmd.Env = s.Dir, slices.Concat(s.Env, []string{queuesVariable(queues)})
 	app, err := runInspect(cmd, stderr)
 	if err == nil {
 		d.Add(app, queues)
 	}
 	return app, err
+}
+
+// queuesVariable returns the environment variable that tells the Python package which queues the instance knows.
+func queuesVariable(queues []string) string {
+	list, _ := json.Marshal(queues) // cannot fail for strings
+	return "MAGNE_QUEUES=" + string(list)
+}
+
+// QueuesVariable returns the environment variable with which a Dramatiq worker can tell that new code
+// declares a queue that a did not have.
+func (a *App) QueuesVariable() string {
+	var names []string
+	for _, q := range a.Queues {
+		names = append(names, q.Name)
+	}
+	return queuesVariable(names)
 }
 
 // SameApp reports whether two pools start their workers with the same command in the same directory.

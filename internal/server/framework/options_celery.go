@@ -60,7 +60,7 @@ func celeryWorkerFlags() []Option {
 		{Names: "--beat -B", Switch: true, Handling: Honoured, Note: "only one of several instances runs beat"},
 		{Names: "--schedule-filename --schedule -s", Handling: Honoured},
 		{Names: "--scheduler", Handling: Honoured},
-		{Names: "--loglevel -l", Handling: Honoured, Note: "for the application's log. The lines of magne-actors and printed output always appear"},
+		{Names: "--loglevel -l", Handling: Honoured, Note: "for the application's log, which includes what tasks print. The lines of magne-actors always appear"},
 		{Names: "--logfile -f", Handling: Honoured, Note: "for the application's log. The lines of magne-actors go to stderr"},
 		{Names: "--pidfile", Handling: Honoured},
 		{Names: "--uid", Handling: Honoured, Note: "the application is imported as that user too"},

@@ -80,13 +80,42 @@ This page lists every flag, environment variable and ` + "`worker_*`" + ` settin
 * **irrelevant**: it is accepted, but controls something that does not exist here.
 * **refused**: the worker does not start. One error lists everything that was refused.
 
-A flag takes precedence over its variables. A setting is refused only if it differs from Celery's default.
+A flag's other names and its variables follow it in parentheses. The flag takes precedence. A setting is refused only if it differs from Celery's default.
 
 <!-- Generated from internal/server/framework: go test ./internal/server/framework -run TestOptionsDoc -update -->
 `
 
+// describeOptions returns a list of the options that need no note, and a table of the others.
+// Consecutive options with the same note share a row.
+func describeOptions(t *testing.T, options []Option) string {
+	var plain []string
+	var rows []Option // Names holds the text of the first column
+	for _, o := range options {
+		names := strings.Fields(o.Names + " " + o.Variables)
+		text := "`" + names[0] + "`"
+		if len(names) > 1 {
+			text += " (`" + strings.Join(names[1:], "`, `") + "`)"
+		}
+		switch last := len(rows) - 1; {
+		case o.Note == "" && o.Handling != Honoured:
+			t.Errorf("%s is %s and has no note", o.Name(), o.Handling)
+		case o.Note == "":
+			plain = append(plain, text)
+		case last >= 0 && rows[last].Handling == o.Handling && rows[last].Note == o.Note:
+			rows[last].Names += ", " + text
+		default:
+			rows = append(rows, Option{Names: text, Handling: o.Handling, Note: o.Note})
+		}
+	}
+	var page strings.Builder
+	fmt.Fprintf(&page, "Honoured without a difference: %s.\n\n| option | handling | note |\n|---|---|---|\n", strings.Join(plain, ", "))
+	for _, o := range rows {
+		fmt.Fprintf(&page, "| %s | %s | %s |\n", o.Names, o.Handling, o.Note)
+	}
+	return page.String()
+}
+
 func TestOptionsDoc(t *testing.T) {
-	code := func(names string) string { return "`" + strings.Join(strings.Fields(names), "`, `") + "`" }
 	var want strings.Builder
 	want.WriteString(optionsIntro)
 	for _, section := range []struct {
@@ -98,13 +127,7 @@ func TestOptionsDoc(t *testing.T) {
 		{"Celery: settings", celerySettings()},
 		{"Dramatiq", dramatiqOptions()},
 	} {
-		fmt.Fprintf(&want, "\n## %s\n\n| option | handling | note |\n|---|---|---|\n", section.title)
-		for _, o := range section.options {
-			if o.Handling != Honoured && o.Note == "" {
-				t.Errorf("%s is %s and has no note", o.Name(), o.Handling)
-			}
-			fmt.Fprintf(&want, "| %s | %s | %s |\n", code(o.Names+" "+o.Variables), o.Handling, o.Note)
-		}
+		fmt.Fprintf(&want, "\n## %s\n\n%s", section.title, describeOptions(t, section.options))
 	}
 	path := testenv.File(t, "docs") + "/framework-options.md"
 	if *update {

@@ -118,6 +118,18 @@ func (d *Declarations) Apply(q broker.Queue, codecName string) broker.Queue {
 	return q
 }
 
+// AcceptExisting returns q, the queue of a pool whose application has not reported it. If magne.yaml says
+// nothing about the queue, the codec's defaults are only a guess, so an existing queue is used as it is.
+func AcceptExisting(q broker.Queue, codecName string) broker.Queue {
+	if LeftToApp(&q, codecName) {
+		t := new(broker.Topology)
+		addQueue(t, q)
+		addQueue(t, *q.Dead)
+		q.Topology = t
+	}
+	return q
+}
+
 func findQueue(t *broker.Topology, name string) *broker.Queue {
 	if i := slices.IndexFunc(t.Queues, func(q broker.Queue) bool { return q.Name == name }); i >= 0 {
 		return &t.Queues[i]

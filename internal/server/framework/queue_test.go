@@ -57,6 +57,29 @@ func TestCeleryDeclarations(t *testing.T) {
 	}
 }
 
+// TestQueuesOfAnOldPackage checks what the Python package of release 0.3.0 prints.
+func TestQueuesOfAnOldPackage(t *testing.T) {
+	for text, want := range map[string]Queues{
+		`[{"name": "q", "exchange": "x", "exchange_type": "topic", "routing_key": "k", "transient": true, "arguments": {"x-max-priority": 5}}]`: {{"q", Topology{
+			Exchanges: []broker.Exchange{{Name: "x", Kind: "topic", Durable: true}},
+			Queues:    []broker.Queue{{Name: "q", Args: map[string]any{"x-max-priority": int64(5)}}},
+			Bindings:  []broker.Binding{{Exchange: "x", Key: "k", Queue: "q"}},
+		}}},
+		`[{"name": "q"}, {"name": "q.DQ"}, {"name": "q.XQ"}, {"name": "r"}]`: {
+			{"q", Topology{Queues: []broker.Queue{{Name: "q", Durable: true}, {Name: "q.DQ", Durable: true}, {Name: "q.XQ", Durable: true}}}},
+			{"r", Topology{Queues: []broker.Queue{{Name: "r", Durable: true}}}},
+		},
+	} {
+		var got Queues
+		if err := json.Unmarshal([]byte(text), &got); err != nil {
+			t.Fatal(err)
+		}
+		if diff := cmp.Diff(want, got); diff != "" {
+			t.Errorf("%s (-want +got):\n%s", text, diff)
+		}
+	}
+}
+
 func TestDramatiqDeadLetterExchange(t *testing.T) {
 	const queues = `"Queues": [{"Name": "q", "Args": {"x-dead-letter-exchange": "x"}}, {"Name": "q.DQ", "Args": {"x-dead-letter-exchange": "x"}}, {"Name": "q.XQ"}]`
 	for bound, want := range map[string][2]string{"q.XQ": {"x", "q"}, "alerts": {}} {

@@ -16,7 +16,7 @@ Arguments = Optional[Dict[str, Any]]
 
 
 def requested() -> List[str]:
-    """Return the queues of the application's pools in a magne.yaml. The application's settings need not name them."""
+    """Return the queues that magne-actors has for this application, or nothing. The application's settings need not name them."""
     names: List[str] = json.loads(os.environ.get("MAGNE_QUEUES", "[]"))
     return names
 

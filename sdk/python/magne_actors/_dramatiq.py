@@ -24,6 +24,7 @@ from dramatiq.errors import ConnectionClosed
 from dramatiq.middleware import Interrupt, Middleware, MiddlewareError, Pipelines, TimeLimitExceeded
 from dramatiq.worker import _ConsumerThread, _WorkerThread
 
+from magne_actors import _declarations
 from magne_actors._link import Link, failure, later, not_run, retried
 from magne_actors._pool import Pool, Readers, Serial, make_pool
 
@@ -274,7 +275,7 @@ class Worker(dramatiq.Worker):
         self.work_queue = cast(Any, SimpleNamespace(task_done=lambda: None))  # the messages wait in the pipe
         self.consumers = cast(Any, Consumers(self))
         self._unused: List[Thread] = []  # the worker threads that the pool has not taken yet
-        self._queues = broker.get_declared_queues()  # those that magne-actors knows of
+        self._queues = set(_declarations.requested()) or broker.get_declared_queues()  # those that magne-actors knows of
         self._replies: Dict[int, bytes] = {}
         self._running: Set[int] = set()
         self._paused = False
@@ -288,7 +289,8 @@ class Worker(dramatiq.Worker):
 
     def _add_consumer(self, queue_name: str, *, delay: bool = False) -> None:
         if queue_name == q_name(queue_name) and queue_name not in self._queues:
-            self.logger.warning("the queue %s was not declared when the application was imported: it is consumed only if -Q names it", queue_name)
+            self.logger.warning("the queue %s was not declared when magne-actors started, so it is not consumed: restart magne-actors, "
+                                "and name the queue with -Q if the application declares it only after its import", queue_name)
 
     def _add_worker(self) -> None:
         if not self._gevent:

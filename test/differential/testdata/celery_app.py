@@ -11,6 +11,8 @@ from celery.exceptions import Reject
 from kombu import Exchange, Queue, binding
 from notes import HERE, PREFIX, SESSION, log_own_lines, note, noted, wait_at
 
+RELEASE = 2 if os.path.exists(f"{HERE}/gate-release") else 1
+
 os.makedirs(f"{HERE}/results", exist_ok=True)
 app = Celery("celery_app", broker=os.environ["BROKER"], backend=f"file://{HERE}/results")
 app.conf.update(
@@ -31,7 +33,8 @@ QUEUES = {
     "no-declare": Queue(f"{PREFIX}.n", no_declare=True),
 }
 if SESSION == "topology":
-    app.conf.task_queues = [Queue(PREFIX, max_priority=5), *QUEUES.values()]
+    looping = Queue(f"{PREFIX}.l", routing_key="l", queue_arguments={"x-dead-letter-exchange": "", "x-dead-letter-routing-key": f"{PREFIX}.wait"})
+    app.conf.task_queues = [Queue(PREFIX, max_priority=5), looping, *QUEUES.values()]
 
     @signals.worker_shutting_down.connect
     def shutting_down(how, **_):
@@ -48,6 +51,14 @@ def ended(task_id, **_):
     note(f"ended {task_id}")
 
 
+def record(signal, task_id=None, id=None, request=None, sender=None, **_):
+    note(f"sent {task_id or id or (request or sender.request).id} {signal.name}")
+
+
+for name in "received", "prerun", "postrun", "success", "failure", "retry", "revoked", "unknown":
+    getattr(signals, f"task_{name}").connect(record)
+
+
 @app.task
 def say(*words):
     note(str(words[-1]))
@@ -57,6 +68,18 @@ def say(*words):
 def fails(self, how):
     note(f"began {self.request.id}")
     raise Reject("no", requeue=False) if how == "reject" else ValueError("no")
+
+
+@app.task(bind=True, acks_late=True)
+def rejects_once(self):
+    note(f"began {self.request.id}")
+    if len(noted(f"began {self.request.id}")) == 1:
+        raise Reject("not yet", requeue=False)
+
+
+@app.task
+def release():
+    note(f"release {RELEASE}")
 
 
 @app.task(bind=True, max_retries=2)

@@ -1,18 +1,21 @@
 """The sessions of Celery. See ../doc.go."""
 
 import json
+import os
+import sys
 import time
 from datetime import datetime, timedelta, timezone
 
 import pika
-from celery_app import QUEUES, app, dies_early, dies_late, early, fails, late, logs, logs_itself, retries, say
-from harness import channel, length, main, session, take, wait, wait_for, wait_for_consumers
+from celery_app import QUEUES, app, dies_early, dies_late, early, fails, late, logs, logs_itself, rejects_once, release, retries, say
+from harness import channel, counted, length, main, session, take, wait, wait_for, wait_for_consumers
 from notes import HERE, PREFIX, noted, open_gate
 
 
 def start(w, *flags, ours=None, **env):
-    arguments = ["celery", "-A", "celery_app", "worker", "--without-mingle", "--without-gossip", "--without-heartbeat", *flags]
-    w.start(["-m", *arguments], ours or arguments, **env)
+    arguments = ["-A", "celery_app", "worker", "--without-mingle", "--without-gossip", "--without-heartbeat", *flags]
+    script = os.path.join(os.path.dirname(sys.executable), "celery")  # `python3 -m celery` cannot restart itself at SIGHUP
+    w.start([script, *arguments], ours or ["celery", *arguments], **env)
 
 
 def dead_letters():
@@ -29,12 +32,24 @@ def outcome(id):
     return {"state": state(id), "result": type(app.AsyncResult(id).result).__name__, "runs": len(noted(f"began {id}"))}
 
 
-def repeated_sigterm(w):
+def wait_until_active(*ids):
+    """Wait until the worker's main process knows that these jobs have started."""
+
+    def active():
+        replies = app.control.inspect(timeout=5, limit=1).active() or {}
+        return {job["id"] for jobs in replies.values() for job in jobs}
+
+    wait(f"{ids} to be active", lambda: active() >= set(ids))
+
+
+def sigterm_during_shutdown(w, begin):
     early.apply_async(("", "stopping"), task_id="long")
     wait_for("began long")
-    for _ in range(3):
+    begin()
+    for _ in range(2):
+        time.sleep(0.5)  # so that the requests arrive separately
         w.signal("SIGTERM")
-        time.sleep(0.5)  # so that the signals arrive separately
+    time.sleep(0.5)
     open_gate("stopping")
     return {"status": w.exit_status(), "state": state("long")}
 
@@ -53,11 +68,13 @@ def work(w):
     with w.scenario("rejection-kept") as seen:
         seen["dead_letters"] = dead_letters()
     with w.scenario("retries") as seen:
-        seen.update(state=state(retries.delay().id), runs=noted("retries"))
+        seen.update(state=state(retries.apply_async(task_id="retries").id), runs=noted("retries"))
     with w.scenario("many-log-lines") as seen:
         logs.delay()
         wait("the last log line", lambda: "the last line" in w.log())
         seen["lines"] = w.log().count("chatter ")
+    with w.scenario("default-log-format") as seen:
+        seen["json"] = next(line for line in w.log().splitlines() if "the last line" in line).startswith("{")
     with w.scenario("old-revocation") as seen:
         wait("the remote control", lambda: app.control.ping(timeout=1, limit=1))
         app.control.revoke("revoked", reply=True, timeout=60, limit=1)
@@ -67,6 +84,13 @@ def work(w):
         say.delay("after the revoked task")
         wait_for("after the revoked task")
         seen.update(runs=len(noted("revoked task ran")), state=state("revoked"))
+    with w.scenario("terminate") as seen:
+        early.apply_async(("", "never"), task_id="terminated")
+        wait_for("began terminated")
+        wait_until_active("terminated")
+        app.control.revoke("terminated", terminate=True, reply=True, timeout=60, limit=1)
+        wait_for("sent terminated task_revoked")
+        seen.update(outcome("terminated"))
     with w.scenario("own-log-handlers") as seen:
         logs_itself.delay()
         seen.update(w.own_lines())
@@ -80,12 +104,34 @@ def work(w):
         time.sleep(0.6)
         open_gate("expired")
         seen.update({id: outcome(id) for id in ("expired", "expires-waiting", "expires-later")})
+    with w.scenario("sighup") as seen:
+        open_gate("release")
+        w.signal("SIGHUP")
+        seen["new_code"] = wait("the new code", lambda: release.delay() and time.sleep(0.3) or bool(noted("release 2")))
     with w.scenario("killed") as seen:
         seen.update(outcome(dies_early.apply_async(task_id="killed").id))
     with w.scenario("killed-acks-late") as seen:
         seen.update(outcome(dies_late.apply_async(task_id="late-killed").id))
     with w.scenario("sigterm-during-shutdown") as seen:
-        seen.update(repeated_sigterm(w))
+        seen.update(sigterm_during_shutdown(w, app.control.shutdown))  # as after a preStop hook
+    with w.scenario("task-signals") as seen:
+        seen.update({id: counted(f"sent {id} ") for id in ("long", "retries", "fail", "reject", "unknown", "killed", "terminated")})
+    with w.scenario("discarded-signals") as seen:
+        seen.update({id: sorted(counted(f"sent {id} ")) for id in ("revoked", "expired")})
+
+
+@session
+def cold(w):
+    start(w, "-c", "2")
+    late.apply_async(("", "never"), task_id="late")
+    early.apply_async(("", "never"), task_id="early")
+    wait_for("began", times=2)
+    wait_until_active("late", "early")
+    with w.scenario("cold-shutdown") as seen:
+        w.signal("SIGQUIT")
+        seen["status"] = w.exit_status()
+        seen["queued"] = [properties.correlation_id for properties, _ in take(PREFIX, 1)]
+        seen.update({id: app.AsyncResult(id).state for id in ("late", "early")})
 
 
 @session
@@ -98,13 +144,14 @@ def replicas(w):
         logs_itself.delay()
         seen.update(w.own_lines())
     with w.scenario("replicas-sigterm") as seen:
-        seen.update(repeated_sigterm(w))
+        seen.update(sigterm_during_shutdown(w, lambda: w.signal("SIGTERM")))
 
 
 @session
 def topology(w):
     with channel() as c:
         c.queue_declare(f"{PREFIX}.n", durable=True, arguments={"x-max-length": 100})
+        c.queue_declare(f"{PREFIX}.wait", durable=True, arguments={"x-message-ttl": 100, "x-dead-letter-exchange": "", "x-dead-letter-routing-key": f"{PREFIX}.l"})
     for priority in 1, 5, 0, 3:
         say.apply_async((f"priority {priority}",), priority=priority)
     start(w, "-c", "1")
@@ -121,6 +168,8 @@ def topology(w):
             seen.update(outcome(name))
             with app.connection_for_write() as connection:
                 queue(connection.default_channel).declare()  # as every sender does
+    with w.scenario("retry-through-a-ttl-queue") as seen:
+        seen.update(outcome(rejects_once.apply_async(task_id="loop", queue=f"{PREFIX}.l").id))
     with w.scenario("slow-shutdown-handler") as seen:
         w.signal("SIGTERM")
         seen.update(status=w.exit_status(), signals=noted("signal"))

@@ -52,9 +52,16 @@ class Hooks(middleware.Middleware):
             note("after_worker_shutdown")
 
 
+def recorder(hook):
+    return lambda self, broker, message, *_, **__: note(f"hook {message.actor_name} {hook}")
+
+
+NAMES = [f"{when}_{what}" for when in ("before", "after") for what in ("process_message", "ack", "nack")] + ["after_skip_message"]
+Recorder = type("Recorder", (middleware.Middleware,), {name: recorder(name) for name in NAMES})
+
 usual = middleware.AgeLimit, middleware.TimeLimit, middleware.ShutdownNotifications, middleware.Callbacks, middleware.Pipelines, middleware.Retries
 kind = OwnDeadLetters if SESSION == "topology" else RabbitmqBroker
-broker = kind(url=os.environ["BROKER"], middleware=[each() for each in (*usual, Hooks)], max_priority=5 if SESSION == "work" else None)
+broker = kind(url=os.environ["BROKER"], middleware=[each() for each in (*usual, Hooks, Recorder)], max_priority=5 if SESSION == "work" else None)
 if SESSION == "encoder":
     dramatiq.set_encoder(dramatiq.PickleEncoder())
 dramatiq.set_broker(broker)
@@ -93,6 +100,15 @@ def logs_itself():
 @actor()
 def release():
     note(f"release {RELEASE}")
+
+
+@actor()
+def asks_for_new_processes():
+    os.kill(os.getppid(), signal.SIGHUP)  # as a middleware does that limits the tasks of a process
+
+
+if RELEASE == 2:
+    actor(actor_name="added", queue_name=f"{PREFIX}.added")(say.fn)
 
 
 @actor()

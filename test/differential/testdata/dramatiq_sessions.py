@@ -4,7 +4,7 @@ import time
 
 import dramatiq_app as app
 from dramatiq_app import broker, called_back, publishing, publishing_once, say
-from harness import PROGRAM, counted, length, main, session, take, wait, wait_for, wait_for_consumers
+from harness import PROGRAM, consumers, counted, length, main, session, take, wait, wait_for, wait_for_consumers
 from notes import PREFIX, noted, open_gate
 
 
@@ -55,8 +55,12 @@ def work(w):
         seen["runs"] = wait("the delayed actor", lambda: noted("delayed"))
     with w.scenario("sighup") as seen:
         open_gate("release")
-        w.signal("SIGHUP")
+        app.asks_for_new_processes.send()
         seen["new_code"] = wait("the new code", lambda: app.release.send() and time.sleep(0.3) or bool(noted("release 2")))
+    with w.scenario("sighup-new-queue") as seen:
+        warning = f"the queue {PREFIX}.added was not declared"
+        wait("a consumer or the warning", lambda: consumers(f"{PREFIX}.added") or warning in w.log())
+        seen["consumed"] = consumers(f"{PREFIX}.added") > 0
     with w.scenario("shutdown-notification") as seen:
         say.send_with_options(args=("tomorrow",), delay=86_400_000)
         app.polite.send("never")
@@ -65,6 +69,12 @@ def work(w):
         seen.update(status=stop(w), ends=counted("polite"))
     with w.scenario("delayed-after-stop") as seen:
         seen["counts"] = broker.get_queue_message_counts(PREFIX)[1:]
+    with w.scenario("hooks") as seen:
+        seen.update({name: [line.split()[-1] for line in noted(f"hook {name} ")] for name in ("logs_itself", "expires")})
+    with w.scenario("delayed-hooks") as seen:
+        seen.update(counted("hook fails "))
+    with w.scenario("default-log-format") as seen:
+        seen["json"] = next(line for line in w.log().splitlines() if "Retries exceeded" in line).startswith("{")
 
 
 @session

@@ -66,8 +66,12 @@ def length(queue):
     return getattr(_counts(queue), "message_count", None)
 
 
+def consumers(queue):
+    return getattr(_counts(queue), "consumer_count", 0)
+
+
 def wait_for_consumers(queue, least=1):
-    wait(f"{least} consumers of {queue}", lambda: getattr(_counts(queue), "consumer_count", 0) >= least)
+    wait(f"{least} consumers of {queue}", lambda: consumers(queue) >= least)
 
 
 def take(queue, least=0):
