@@ -519,6 +519,24 @@ class Process(CeleryCase):
         send(s, "prints")
         self.assertEqual((answer(s)[1]["t"], self.notes()), ("ok", ["a line"]))
 
+    def test_printed_lines_are_logged_whole(self):
+        s = self.worker("""
+            @app.task
+            def prints():
+                print("a", "line")
+                print("x" * 3000 + "\\n" + "y" * 5000)
+                if os.fork() == 0:
+                    print("from a child")
+                    os._exit(0)
+                os.wait()
+                print("no end", end="")
+        """)
+        send(s, "prints")
+        frames = [s.read()[0] for _ in range(7)]
+        self.assertEqual([head.get("msg", head["t"]) for head in frames], ["begin", "a line", "x" * 3000, "y" * 4096, "y" * 904, "no end", "ok"])
+        self.assertEqual({head["id"] for head in frames}, {1})
+        self.assertIn("from a child", s.end()[1])
+
     def test_a_task_that_is_ended_gets_to_its_finally(self):
         s = self.worker("""
             @app.task

@@ -196,6 +196,8 @@ class Worker:
             reply = self._run(id, hdr, body)
         except Exception as e:
             reply = self._broken(id, e)
+        if self._instance.printed:
+            self._instance.printed.flush()
         return self._link.completed(id, reply)
 
     def _broken(self, id: int, error: Exception) -> bytes:

@@ -10,13 +10,14 @@ import os
 import signal
 import sys
 from types import SimpleNamespace
-from typing import Any, Callable, Dict, Iterator
+from typing import Any, Callable, Dict, Iterator, Optional
 
 import billiard
 from celery import _state, platforms, signals
 from celery.app import trace
 from celery.app.defaults import DEFAULT_PROCESS_LOG_FMT, DEFAULT_TASK_LOG_FMT
 from celery.utils.nodenames import default_nodename, host_format, worker_direct
+from kombu.utils.encoding import safe_str
 
 from magne_actors import _bootsteps, _native, _refusals
 from magne_actors._app import Unusable
@@ -31,6 +32,7 @@ class Instance(SimpleNamespace):
 
     __hash__ = object.__hash__  # type: ignore[assignment]
     pool_cls = "prefork"  # or solo, threads, gevent. Celery closes Django's connection pools after each task only with prefork
+    printed: Optional[Printed] = None  # set if printed output goes to the log of magne-actors
 
     @property
     def controller(self) -> Instance:
@@ -159,6 +161,30 @@ def log_to(link: Link, instance: Instance) -> None:
     app = instance.app
     if app.conf.worker_redirect_stdouts and not instance.own_logging:
         app.log.redirect_stdouts(app.conf.worker_redirect_stdouts_level)
+        if all(isinstance(handler, Log) for handler in logging.root.handlers):
+            instance.printed = Printed(sys.stdout, link)
+
+
+class Printed:
+    """Makes Celery's replacement for stdout log whole lines. It would log each argument of print as a record of its own."""
+
+    def __init__(self, proxy: Any, link: Link) -> None:
+        self._link, self._log = link, proxy.write
+        self._pending: Dict[int, str] = {}  # the incomplete line of each task
+        proxy.write, proxy.flush = self.write, self.flush
+
+    def write(self, data: Any) -> int:
+        task = self._link.task
+        lines, _, rest = (self._pending.pop(task, "") + safe_str(data)).rpartition("\n")
+        if rest:
+            self._pending[task] = rest
+        if lines:
+            self._log(lines)
+        return len(data)
+
+    def flush(self) -> None:
+        if self._pending:
+            self._log(self._pending.pop(self._link.task, ""))
 
 
 @contextlib.contextmanager

@@ -12,9 +12,11 @@ import json
 import logging
 import math
 import os
+import re
 import select
 import signal
 import sys
+import threading
 import time
 from typing import Any, Callable, Iterator, List, Optional, Set
 
@@ -24,6 +26,7 @@ from magne_worker import Frame
 from magne_actors import _native
 
 _HELLO = 60000  # bytes of task names: a header may have 65,536
+_PLAIN = logging.Formatter()  # writes the message and the traceback
 
 current_task = contextvars.ContextVar("magne_task_id", default=0)  # set by the pools that run tasks concurrently
 
@@ -231,7 +234,11 @@ def later(link: Link, id: int, seconds: float) -> bytes:
 
 
 class Log(magne_worker.LogHandler):
-    """A log handler that writes to stderr until the hello frame is sent, because log frames are not allowed before it."""
+    """Replaces a framework's default log handler. Like that handler, it shortens no record.
+
+    It writes to the original stderr where it cannot send frames: before the hello frame, in a process
+    that a task has forked, and in a signal handler that has interrupted a write.
+    """
 
     _standard = magne_worker.LogHandler._standard | {"data"}  # Celery has that in the text already
 
@@ -240,10 +247,26 @@ class Log(magne_worker.LogHandler):
         self._link = link
 
     def emit(self, record: logging.LogRecord) -> None:
-        if self._link.ready:
-            super().emit(record)
-        else:
-            print(record.levelname, self.format(record), file=sys.__stderr__)
+        channel = self._link.channel
+        try:
+            if not self._link.ready or channel.forked or channel.writing and threading.get_ident() == channel._main:
+                print(record.levelname, self.format(record), file=sys.__stderr__, flush=True)
+            elif record not in self._sent:
+                for part in _parts(record):
+                    super().emit(part)
+                self._sent.add(record)
+        except Exception:
+            self.handleError(record)
+
+
+def _parts(record: logging.LogRecord) -> Iterator[logging.LogRecord]:
+    """Split a record that is too long for a log frame, at the ends of lines if possible."""
+    text, most = _PLAIN.format(record), magne_worker._TEXT
+    if len(text) <= most:
+        yield record
+        return
+    for part in re.findall(r".{1,%d}(?:\n|\Z)|.{%d}" % (most - 1, most), text, re.DOTALL):
+        yield logging.makeLogRecord({**vars(record), "msg": part.removesuffix("\n"), "args": (), "exc_info": None, "exc_text": None, "stack_info": None})
 
 
 class Alarm:
