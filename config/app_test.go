@@ -63,6 +63,14 @@ pools:
 	}
 }
 
+// TestScheduleWithThePrioritiesOfAnApplication checks that the file need not repeat the application's priorities.
+func TestScheduleWithThePrioritiesOfAnApplication(t *testing.T) {
+	const text = "version: 1\npools: {a: {codec: celery, app: proj}}\nschedules: {s: {every: 1m, task: report, priority: 3}}\n"
+	if _, err := config.Parse(strings.NewReader(text), "magne.yaml", nil); err != nil {
+		t.Error(err)
+	}
+}
+
 func TestAnApplicationNeedsItsCodec(t *testing.T) {
 	_, err := config.Parse(strings.NewReader("version: 1\npools: {a: {app: proj}}\n"), "magne.yaml", nil)
 	if err == nil || !strings.Contains(err.Error(), "set codec: celery") {

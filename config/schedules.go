@@ -200,7 +200,9 @@ func (c *checker) scheduleOptions(s Schedule, codecName, at string) {
 	}
 	for i := range c.file.Pools {
 		p := &c.file.Pools[i]
-		if q := p.BrokerQueue(); p.Queue == s.Queue && q.Declare != broker.DeclarePassive {
+		q := p.BrokerQueue()
+		leftToApp := p.App != "" && q.MaxPriority() == 0 // the instance checks the priority once the application has reported its queue
+		if p.Queue == s.Queue && q.Declare != broker.DeclarePassive && !leftToApp {
 			if err := q.CheckPriority(s.Priority); err != nil {
 				c.read.addError(at+".priority", "%v: remove it, or write `priorities: %d` in the pool %s", err, s.Priority, p.Name)
 			}
