@@ -946,12 +946,22 @@ class _Channel:
 
     def receive(self) -> Optional[Frame]:
         """Block until there is a frame; None at the end."""
-        while True:
-            if self._frames:
-                return self._frames.popleft()
-            if self._ended:
-                return None
+        while (frame := self.take()) is None and not self._ended:
             self.fill()
+        return frame
+
+    def take(self) -> Optional[Frame]:
+        """Return the next frame that has been read, if any. It answers pings, and applies the limits in the welcome frame."""
+        while self._frames:
+            frame = head, _ = self._frames.popleft()
+            if head["t"] == "welcome":
+                self.max_header = head.get("max_header") or self.max_header
+                self.max_body = head.get("max_body") or self.max_body
+                self.caps = head.get("caps") or []
+            if head["t"] != "ping":
+                return frame
+            self.send({"t": "pong", "n": head.get("n")})
+        return None
 
     def fill(self) -> None:
         """Read once, which blocks unless there is something, and parse what is complete."""
@@ -980,13 +990,12 @@ class _Channel:
                 return
             self._frames.append((head, data[end:at]))
 
-    def poll(self) -> Deque[Frame]:
-        """Read the available input without blocking, and return the frames queued for receive()."""
+    def poll(self) -> None:
+        """Read the available input without blocking."""
         readable = select.poll()
         readable.register(self.fd_in, select.POLLIN)
         while not self._ended and readable.poll(0):
             self.fill()
-        return self._frames
 
     @property
     def ended(self) -> bool:
@@ -1310,12 +1319,8 @@ class Worker:
             kind = head["t"]
             if kind == "task":
                 self._run_here(channel, _Run(executor, Context(head, body, channel)))
-            elif kind == "welcome":
-                _welcome(channel, head)
-                if self.heartbeat:
-                    _beat(channel, head, lambda: self._running is not None)
-            elif kind == "ping":
-                channel.send({"t": "pong", "n": head.get("n")})
+            elif kind == "welcome" and self.heartbeat:
+                _beat(channel, head, lambda: self._running is not None)
             elif kind == "drain":
                 self._draining = True
 
@@ -1695,9 +1700,9 @@ class _Loop:
                     task.cancel()
 
     def _readable(self) -> None:
-        frames = self.channel.poll()
-        while frames:
-            self._take(*frames.popleft())
+        self.channel.poll()
+        for frame in iter(self.channel.take, None):
+            self._take(*frame)
         if self.channel.ended:
             asyncio.get_running_loop().remove_reader(self.channel.fd_in)
             self.draining = True
@@ -1710,7 +1715,6 @@ class _Loop:
         if kind == "task" and not self.draining:
             self.waiting.append(Context(head, body, self.channel))
         elif kind == "welcome":
-            _welcome(self.channel, head)
             self.concurrency = min(self.concurrency, head.get("concurrency") or self.concurrency)
             if self.worker.heartbeat and head.get("beat_ms"):
                 self.background.add(asyncio.ensure_future(self._beat(head["beat_ms"] / 1000)))
@@ -1718,8 +1722,6 @@ class _Loop:
             self._cancel(head)
         elif kind == "response" and head.get("n") in self.responses:
             self.responses.pop(head["n"]).set_result((head, body))
-        elif kind == "ping":
-            self.channel.send({"t": "pong", "n": head.get("n")})
         elif kind == "drain":
             self.draining = True
 
@@ -1819,12 +1821,6 @@ def _beat(channel: _Channel, welcome: Dict[str, Any], busy: Callable[[], bool]) 
 
     if every:
         threading.Thread(target=beat, daemon=True).start()
-
-
-def _welcome(channel: _Channel, head: Dict[str, Any]) -> None:
-    channel.max_header = head.get("max_header") or channel.max_header
-    channel.max_body = head.get("max_body") or channel.max_body
-    channel.caps = head.get("caps") or []
 
 
 def _check_cancelled(channel: _Channel, ctx: Context) -> None:

@@ -68,7 +68,8 @@ class Frames(unittest.TestCase):
                 for at in range(0, len(stream), size):
                     os.write(writing, stream[at : at + size])
                     channel.fill()
-                self.assertEqual(list(channel.poll()), want, f"reads of {size} bytes")
+                channel.poll()
+                self.assertEqual(list(channel._frames), want, f"reads of {size} bytes")
 
     def test_a_task_gets_large_arguments(self):
         with Supervisor(ECHO + "    worker.run()") as s:

@@ -270,9 +270,11 @@ class Worker(dramatiq.Worker):
         self._pool: Pool
         if gevent:
             self._pool = make_pool("gevent", link, self._thread_lifetime)
+        elif threads > 1:
+            self._pool = Readers(link, threads, self._thread_lifetime)
         else:
-            self._pool = Readers(link, threads, self._thread_lifetime) if threads > 1 else Serial(link)
-        self.work_queue = cast(Any, SimpleNamespace(task_done=lambda: None))  # the messages wait in the pipe
+            self._pool = Serial(link)
+        self.work_queue: Any = SimpleNamespace(task_done=lambda: None)  # the messages wait in the pipe
         self.consumers = cast(Any, Consumers(self))
         self._unused: List[Thread] = []  # the worker threads that the pool has not taken yet
         self._queues = set(_declarations.requested()) or broker.get_declared_queues()  # those that magne-actors knows of

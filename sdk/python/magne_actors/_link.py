@@ -88,10 +88,7 @@ class Link:
         """Yield task frames until the supervisor stops the worker."""
         channel = self.channel
         os.set_blocking(channel.fd_in, False)
-        while True:
-            frame = self._next()
-            if frame is None:
-                return
+        for frame in iter(self._next, None):
             head = frame[0]
             kind = head["t"]
             if kind == "task":
@@ -103,10 +100,7 @@ class Link:
                     magne_worker._mark("")
                 self._task = 0
             elif kind == "welcome":
-                magne_worker._welcome(channel, head)
                 magne_worker._beat(channel, head, self.busy)
-            elif kind == "ping":
-                channel.send({"t": "pong", "n": head.get("n")})
             elif kind == "drain":
                 self.flush()
                 return
@@ -118,17 +112,12 @@ class Link:
             readable.register(channel.fd_in, select.POLLIN)
         if readable.poll(None if timeout is None else timeout * 1000):
             channel.fill()
-        while channel._frames:
-            frame = channel._frames.popleft()
-            head = frame[0]
+        for head, body in iter(channel.take, None):
             if head["t"] == "welcome":
-                magne_worker._welcome(channel, head)
                 self._beat_every = (head.get("beat_ms") or math.inf) / 1000
                 self._beat_at = time.monotonic() + self._beat_every
-            elif head["t"] == "ping":
-                channel.send({"t": "pong", "n": head.get("n")})
             else:
-                yield frame
+                yield head, body
         if self._reading and channel.ended:
             self._reading = False
             yield {"t": "drain"}, b""
@@ -139,7 +128,7 @@ class Link:
     def _next(self) -> Optional[Frame]:
         """Return the next frame, or None at the end of the pipe. Flushes buffered replies before it blocks."""
         channel = self.channel
-        while not channel._frames and not channel.ended:
+        while (frame := channel.take()) is None and not channel.ended:
             try:
                 channel.fill()
             except BlockingIOError:
@@ -147,7 +136,7 @@ class Link:
                 readable = select.poll()
                 readable.register(channel.fd_in, select.POLLIN)
                 readable.poll()
-        return channel.receive()
+        return frame
 
     def begin(self, frame: bytes = b"") -> None:
         """Write the buffered replies and frame. Call it before any application code runs for a task."""

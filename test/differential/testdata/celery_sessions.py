@@ -151,7 +151,8 @@ def replicas(w):
 def topology(w):
     with channel() as c:
         c.queue_declare(f"{PREFIX}.n", durable=True, arguments={"x-max-length": 100})
-        c.queue_declare(f"{PREFIX}.wait", durable=True, arguments={"x-message-ttl": 100, "x-dead-letter-exchange": "", "x-dead-letter-routing-key": f"{PREFIX}.l"})
+        returning = {"x-message-ttl": 100, "x-dead-letter-exchange": "", "x-dead-letter-routing-key": f"{PREFIX}.l"}
+        c.queue_declare(f"{PREFIX}.wait", durable=True, arguments=returning)
     for priority in 1, 5, 0, 3:
         say.apply_async((f"priority {priority}",), priority=priority)
     start(w, "-c", "1")

@@ -84,7 +84,11 @@ def fails(name):
 
 if SESSION in ("topology", "scaling"):
     fails_elsewhere = actor(actor_name="fails_elsewhere", queue_name=f"{PREFIX}.second", max_retries=0)(fails.fn)
-    sleeps = actor(actor_name="sleeps", queue_name=f"{PREFIX}.second")(lambda: time.sleep(0.3) or note("slept"))
+
+    @actor(queue_name=f"{PREFIX}.second")
+    def sleeps():
+        time.sleep(0.3)
+        note("slept")
 
 
 @actor(max_age=1)
