@@ -38,6 +38,7 @@ func TestPageJobs(t *testing.T) {
 	v.failedJob()
 	v.unfinishedJobs()
 	v.schedules()
+	v.jobWithSteps()
 	v.pausedBuiltInPool()
 
 	v.Open("http://" + web + "/ui/job?id=watched")
@@ -58,10 +59,10 @@ func TestPageJobs(t *testing.T) {
 	setup.Env = append(setup.Env, "MAGNE_CONTROL_WEB_BODIES=false")
 	a.Again(t, setup)
 	a.Healthy()
-	for view, loaded := range map[string]string{"job?id=watched": "First failed at", "jobs": "watched", "dead?id=watched": "Message 1 of 1"} {
+	for view, loaded := range map[string]string{"job?id=watched": "First failed at", "job?id=steps": "cooling-off", "jobs": "watched", "dead?id=watched": "Message 1 of 1"} {
 		v.Open("http://" + web + "/ui/" + view)
 		v.Sees(loaded)
-		v.lacks("Traceback (most", "page_worker.py", "gate-file", "sku-18")
+		v.lacks("Traceback (most", "page_worker.py", "gate-file", "sku-18", "payment-17", "by ada")
 	}
 	ui.Stop()
 }
@@ -160,6 +161,25 @@ func (v visit) schedules() {
 	v.does("Resume", "Resume the schedule", "The schedule is resumed.", "Active.")
 	v.Click("report")
 	v.Sees("Done\n2", "yearly")
+}
+
+func (v visit) jobWithSteps() {
+	const signal = "<img src=x>approved"
+	v.sendAndAwait("steps", store.Waiting, "order", strconv.Quote(signal))
+	v.Click("Jobs")
+	v.Click("order")
+	v.Sees("It waits for the signal "+signal+", until", `"payment-17"`, "cooling-off", "Times out in")
+	v.wants(`document.querySelectorAll("main img").length`, "0")
+	v.app.Look(0, "job", "signal", "steps", signal, `"by ada"`)
+	v.Sees("It waits for the jobs of parcels", "Received", `"by ada"`, "1 of 2 jobs ended")
+	v.Click("1 of 2 jobs ended")
+	v.Sees("All\n2", "steps/parcels/1", "steps/parcels/2")
+	v.Click("Pools")
+	v.Click("shop")
+	v.Sees("Waiting for a signal or jobs")
+	v.Click("Jobs")
+	v.Click("order")
+	v.does("Cancel job", "Cancel the job", "Cancelled.", "Not finished")
 }
 
 func (v visit) pausedBuiltInPool() {

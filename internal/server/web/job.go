@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/magne-actors/magne-actors/internal/clip"
 	"github.com/magne-actors/magne-actors/internal/control"
@@ -20,6 +21,7 @@ type jobView struct {
 	HasStore  bool   // the instance has a job store
 	Invalid   string // why no job can have this id
 	Failure   string // why the record could not be read
+	Timeline  timeline
 
 	Running   []control.Task // on this instance
 	Search    *jobSearch     // the latest search of the queues; its At is zero if there was none
@@ -47,6 +49,7 @@ func (p *Page) job(f *frame, r *http.Request) any {
 		} else {
 			v.jobRecord = visibleRecord(f, record)
 		}
+		v.Timeline, f.extraRest = timelineOf(r, v), time.Duration(len(v.Steps))*restPerStep
 	}
 	for _, t := range p.o.Source.Tasks() {
 		if t.ID == v.MessageID() {

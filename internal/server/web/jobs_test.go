@@ -248,6 +248,7 @@ func TestJobDataStaysText(t *testing.T) {
 	s.jobs.records = []store.Record{{
 		ID: markup, State: store.Running, Task: markup, Queue: markup, Args: markup, Result: []byte(markup),
 		Progress: &store.Progress{Message: markup}, Error: &store.Failure{Kind: markup, Message: markup, Reason: markup},
+		Steps: []store.Step{{StepKey: store.StepKey{Name: markup, Kind: markup}, Value: []byte(strings.Repeat(markup, 4))}, {StepKey: store.StepKey{Name: markup + "/1", Kind: store.StepMember}}},
 	}}
 	p := s.page(t)
 	for _, view := range []string{"jobs?task=", "job?id=", "dead?id="} {

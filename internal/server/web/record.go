@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 	"unicode"
@@ -21,7 +22,10 @@ type jobRecord struct {
 
 func visibleRecord(f *frame, r store.Record) jobRecord {
 	if !f.Bodies {
-		r.Args, r.Result = "", nil
+		r.Args, r.Result, r.Steps = "", nil, slices.Clone(r.Steps)
+		for i := range r.Steps {
+			r.Steps[i].Value = nil
+		}
 		if r.Error != nil {
 			r.Error = &store.Failure{Reason: r.Error.Reason}
 		}
@@ -64,14 +68,14 @@ func (r jobRecord) ErrorKind() string {
 }
 
 // Duration returns how long the latest attempt has run, or "" if the record does not tell. The last
-// change of a job that was cancelled or has expired may be long after that attempt.
+// change of a job that was cancelled, has expired or was replayed may be long after that attempt.
 func (r jobRecord) Duration() string {
 	switch {
 	case r.Started.IsZero():
 		return ""
 	case r.State == store.Running:
 		return brief(r.Now.Sub(r.Started))
-	case r.State == store.Done, r.State == store.Failed, r.State == store.Waiting:
+	case r.State == store.Done, r.State == store.Failed, r.State == store.Waiting && r.Due.After(r.Updated):
 		return precise(r.Updated.Sub(r.Started))
 	}
 	return ""

@@ -17,7 +17,9 @@ func TestScreenshots(t *testing.T) {
 	if *screenshots == "" {
 		t.Skip("scripts/screenshot.sh runs it")
 	}
-	server := httptest.NewServer(newShop().page(t))
+	s := newShop()
+	s.jobs.addOrder()
+	server := httptest.NewServer(s.page(t))
 	defer server.Close()
 	b := browser.Start(t)
 	picture := func(view string) {
@@ -41,6 +43,8 @@ func TestScreenshots(t *testing.T) {
 	b.Click("create_invoice")
 	b.Sees("First failed at")
 	picture("job")
+	b.Open(server.URL + root + "job?id=order-17")
+	picture("steps")
 	b.Open(server.URL + root + "dead?pool=invoices")
 	b.Click("Replay all")
 	picture("dead")

@@ -3,7 +3,7 @@
 import os
 import time
 
-from magne_worker import Retry, Worker, current
+from magne_actors import Retry, Worker, current, job
 
 worker = Worker(concurrency=4)
 
@@ -31,6 +31,15 @@ def poll():
 @worker.task
 def report():
     return "sent"
+
+
+@worker.task
+def order(note):
+    t = current()
+    t.step("charge", lambda: "payment-17")
+    t.sleep("cooling-off", 0.01)
+    t.wait_for(note, timeout=3600)
+    t.gather("parcels", [job(report), job(poll)], timeout=3600)
 
 
 worker.run()

@@ -1,0 +1,93 @@
+package web
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/magne-actors/magne-actors/internal/test/instance"
+	"github.com/magne-actors/magne-actors/store"
+)
+
+// addOrder adds the record order-17 of a job that waits for a signal and for a gather.
+func (j *shopJobs) addOrder() *store.Record {
+	step := func(kind store.StepKind, name string, state store.StepState, value string) store.Step {
+		s := store.Step{StepKey: store.StepKey{Name: name, Kind: kind}, State: state, At: afternoon.Add(-time.Hour), Due: afternoon.Add(3 * time.Hour)}
+		if value != "" {
+			s.Value = json.RawMessage(value)
+		}
+		return s
+	}
+	j.records = append(j.records, store.Record{
+		ID: "order-17", State: store.Waiting, Task: "order", Queue: "invoices", Attempt: 1, Args: `{"args":[17]}`,
+		Started: afternoon.Add(-time.Hour), Updated: afternoon.Add(-time.Hour), Due: afternoon.Add(3 * time.Hour),
+		Steps: []store.Step{
+			step(store.StepFunction, "charge", store.StepDone, `"payment-17"`),
+			step(store.StepFunction, "basket", store.StepDone, `{"note":"`+strings.Repeat("tea ", 30)+`","total":1150}`),
+			step(store.StepFunction, "invoice", store.StepDone, ""),
+			step(store.StepSleep, "cooling-off", store.StepDone, ""),
+			step(store.StepSignal, "coupon", store.StepTimedOut, ""),
+			step(store.StepMember, "parcels/1", store.StepDone, `{"id":"order-17/parcels/1","state":"done","result":"label-1"}`),
+			step(store.StepMember, "parcels/2", store.StepWaiting, ""),
+			step(store.StepSignal, "approved", store.StepWaiting, ""),
+		},
+	})
+	return &j.records[len(j.records)-1]
+}
+
+func TestTimeline(t *testing.T) {
+	s := newShop()
+	order, p := s.jobs.addOrder(), s.page(t)
+	instance.Contains(t, text(p, "job?id=order-17"),
+		"Waiting. It waits for the jobs of parcels and the signal approved, until 17:32:47 at the latest.",
+		`charge step Done "payment-17"`, `"total": 1150`, "invoice step Done too large to show", "cooling-off sleep Done", "coupon signal Timed out",
+		"parcels gather Times out in 3 h 0 min 1 of 2 jobs ended", "approved signal Times out in 3 h")
+	instance.Contains(t, ask(p, "GET job?id=order-17").Body.String(), `href="jobs?prefix=order-17%2fparcels%2f"`)
+
+	order.State = store.Cancelled
+	instance.Contains(t, text(p, "job?id=order-17"), "approved signal Not finished")
+	lacks(t, text(p, "job?id=order-17"), "It waits for", "Times out")
+}
+
+func TestLongTimelineShowsTheWaitOnEveryPage(t *testing.T) {
+	s := newShop()
+	order := s.jobs.addOrder()
+	order.Steps = nil
+	for i := range 2 * stepsPerPage {
+		order.Steps = append(order.Steps, store.Step{StepKey: store.StepKey{Name: fmt.Sprint("round-", i+1), Kind: store.StepSleep}, State: store.StepDone})
+	}
+	order.Steps[2*stepsPerPage-1].State = store.StepWaiting
+	first := text(s.page(t), "job?id=order-17")
+	instance.Contains(t, first, "It waits for the end of the sleep round-200, until 17:32:47.", "round-100", "1 to 100 of 200")
+	lacks(t, first, "round-101")
+	instance.Contains(t, text(s.page(t), "job?id=order-17&from=100"), "round-101")
+}
+
+func TestJobsThatWaitForNoStep(t *testing.T) {
+	for want, r := range map[string]store.Record{
+		"A signal has arrived, but no worker has started the job.": {Steps: []store.Step{{State: store.StepDone}}},
+		"The next step of its chain has not started yet.":          {Task: "order", Step: "other"},
+		"It is due, and continues when a worker is free.":          {Task: "order", Started: afternoon.Add(-time.Hour), Updated: afternoon, Due: afternoon}, // replayed
+	} {
+		s := newShop()
+		r.ID, r.State = "order-17", store.Waiting
+		s.jobs.records = []store.Record{r}
+		instance.Contains(t, text(s.page(t), "job?id=order-17"), "Waiting. "+want)
+		lacks(t, text(s.page(t), "job?id=order-17"), "Duration")
+	}
+}
+
+func TestValuesOfStepsAreHiddenWithBodies(t *testing.T) {
+	hiding, open := newShop(), newShop()
+	hiding.Options.HideBodies = true
+	hiding.jobs.addOrder()
+	open.jobs.addOrder()
+	for _, h := range []http.Handler{hiding.page(t), new(Gate).Before(open.page(t))} {
+		got := text(h, "job?id=order-17")
+		instance.Contains(t, got, "charge step Done", "1 of 2 jobs ended")
+		lacks(t, got, "payment-17", "1150", "label-1", "too large")
+	}
+}
