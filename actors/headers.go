@@ -8,6 +8,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/actors/internal/redelivery"
 	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/internal/clip"
 	"github.com/magne-actors/magne-actors/internal/delayqueue"
 	"github.com/magne-actors/magne-actors/internal/job"
 )
@@ -90,7 +91,7 @@ func noteError(c *broker.Publication, v *verdict) {
 	if v.err == nil { // the task has not run
 		return
 	}
-	c.Headers[job.HeaderError] = clip(v.err)
+	c.Headers[job.HeaderError] = errorText(v.err)
 	if v.kind != "" {
 		c.Headers[job.HeaderKind] = v.kind
 	}
@@ -201,14 +202,10 @@ func copyOf(d *broker.Delivery) *broker.Publication {
 	return c
 }
 
-// clip returns the error's text as valid UTF-8, shortened to fit in a header.
-func clip(err error) string {
+// errorText returns the error's text as valid UTF-8, shortened to fit in a header.
+func errorText(err error) string {
 	if err == nil {
 		return ""
 	}
-	s := err.Error()
-	if len(s) > maxErrorHeader {
-		s = s[:maxErrorHeader]
-	}
-	return strings.ToValidUTF8(s, "")
+	return clip.Prefix(err.Error(), maxErrorHeader)
 }

@@ -73,7 +73,7 @@ func (e *ending) outcome() *job.Reply {
 }
 
 func failureOf(v *verdict) *job.Failure {
-	return &job.Failure{Kind: cmp.Or(v.kind, v.reason), Message: strings.TrimPrefix(clip(v.err), v.kind+": "), Reason: v.reason}
+	return &job.Failure{Kind: cmp.Or(v.kind, v.reason), Message: strings.TrimPrefix(errorText(v.err), v.kind+": "), Reason: v.reason}
 }
 
 // replyFor builds the reply message for x. It returns nil if there is no reply or it cannot be

@@ -94,7 +94,7 @@ func (r *resumer) publish(ctx context.Context, due []store.DueJob) (confirmed []
 	case errs := <-results:
 		for i, err := range errs {
 			if err != nil {
-				problems[jobs[i].Queue] = clip(err)
+				problems[jobs[i].Queue] = errorText(err)
 			} else {
 				confirmed = append(confirmed, jobs[i])
 			}

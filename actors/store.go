@@ -124,7 +124,7 @@ func (j *jobStore) update() {
 	}
 	var next *storeHold
 	if o := j.Outage(); o != nil {
-		next = &storeHold{warnStoreUnavailable, fmt.Sprintf("the job store %s is unavailable: %s", j.name(), clip(o.Err))}
+		next = &storeHold{warnStoreUnavailable, fmt.Sprintf("the job store %s is unavailable: %s", j.name(), errorText(o.Err))}
 	} else if id == "" {
 		next = new(storeHold)
 	} else if other := member.OtherStore(id); other != "" {

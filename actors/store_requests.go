@@ -128,9 +128,9 @@ func respond(ctx context.Context, value any, err error) error {
 	case t == nil:
 		return task.Retry(err, 0)
 	case invalid:
-		t.result.Store(&result{state: job.Failed, failure: &job.Failure{Kind: store.KindInvalid, Message: clip(err)}})
+		t.result.Store(&result{state: job.Failed, failure: &job.Failure{Kind: store.KindInvalid, Message: errorText(err)}})
 	default:
-		t.result.Store(&result{state: job.Failed, failure: &job.Failure{Kind: store.KindUnavailable, Message: clip(err)}})
+		t.result.Store(&result{state: job.Failed, failure: &job.Failure{Kind: store.KindUnavailable, Message: errorText(err)}})
 	}
 	return nil
 }

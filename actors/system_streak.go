@@ -16,7 +16,7 @@ func (s *streak) add(err error) {
 	if s.count.Load() == 0 {
 		s.since.Store(time.Now().UnixNano())
 	}
-	s.lastError.Store(new(clip(err)))
+	s.lastError.Store(new(errorText(err)))
 	s.count.Add(1)
 }
 

@@ -41,7 +41,7 @@ func (w *worker) Receive(ctx actor.Context) {
 	case *abandon:
 		w.onAbandon()
 	case *crashed:
-		w.pool.outcomes.noteCrash(clip(m.err))
+		w.pool.outcomes.noteCrash(errorText(m.err))
 		supervisor.Quit(ctx, m.err)
 	case *actor.Started:
 		w.self = ctx.Self()

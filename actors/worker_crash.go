@@ -60,6 +60,6 @@ func (w *worker) onPanic(v *verdict) {
 	if w.pool.OnPanic == CrashWorker && w.crash(err) {
 		return
 	}
-	w.pool.outcomes.noteCrash(clip(err))
-	w.pool.restartedLocally(&w.row.restarts, supervisor.Event{ID: w.pool.workerID(w.index), Kind: "worker", Error: clip(err), Err: err})
+	w.pool.outcomes.noteCrash(errorText(err))
+	w.pool.restartedLocally(&w.row.restarts, supervisor.Event{ID: w.pool.workerID(w.index), Kind: "worker", Error: errorText(err), Err: err})
 }

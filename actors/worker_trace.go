@@ -46,7 +46,7 @@ func endSpan(x *run, v *verdict) {
 		span.SetAttributes(attribute.String("magne.waits_for", string(first.Kind)+" "+first.Name))
 	}
 	if v.err != nil && (outcome == "retry" || outcome == "dead_letter") {
-		spans.Fail(span, cmp.Or(v.kind, v.reason, "error"), clip(v.err))
+		spans.Fail(span, cmp.Or(v.kind, v.reason, "error"), errorText(v.err))
 	}
 	span.End()
 }
