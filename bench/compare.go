@@ -170,7 +170,7 @@ func (c *comparison) keep(r report.Run) error {
 }
 
 func reportOf(runs []report.Run) *report.Report {
-	r := &report.Report{Runs: runs, Ratios: ratios(), Headline: append(headline(), headlineRates()...)}
+	r := &report.Report{Runs: runs, Ratios: ratios(), Headline: headline()}
 	for _, c := range targets() {
 		r.Targets = append(r.Targets, c.Target)
 	}

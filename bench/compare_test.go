@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"encoding/json"
 	"fmt"
 	"io"
 	"os/exec"
@@ -105,31 +106,30 @@ func TestCompareFitsTheSize(t *testing.T) {
 	}
 }
 
-func TestLatencyUsesHalfTheTargetsMedianRate(t *testing.T) {
-	runs := []report.Run{
-		{Work: report.Live, System: "bare", N: 1, Done: 1, TasksPerS: 50},
-		{Work: report.Empty, System: "magne-go", N: 1, Done: 1, TasksPerS: 30_000},
+func TestPacedWorkloadsGetTheirRate(t *testing.T) {
+	live := trialOf(report.Live, 0)
+	if err := live.fit(nil); err == nil || !strings.Contains(err.Error(), "add empty to -work") {
+		t.Errorf("without a rate of empty jobs: got %v, want an error that names that workload", err)
 	}
-	if live := trialOf(report.Live, 0); live.fit(runs) != nil || live.rate != 30_000 {
+	if live.fit([]report.Run{{Work: report.Empty, System: "magne-go", N: 1, Done: 1, TasksPerS: 30_000}}) != nil || live.rate != 30_000 {
 		t.Errorf("live: got the rate %v, want that of empty jobs", live.rate)
 	}
-	tr := trialOf(report.Latency, 0)
-	if err := tr.fit(runs); err == nil || !strings.Contains(err.Error(), "add live to -work") {
-		t.Errorf("without a rate of its own: got %v, want an error that names the workload", err)
+	if latency := trialOf(report.Latency, 2500); latency.fit(nil) != nil || latency.rate != 500 {
+		t.Errorf("latency: got the rate %v, want 500", latency.rate)
 	}
-	for _, rate := range []float64{90_000, 8000, 7000} {
-		runs = append(runs, report.Run{Work: report.Live, System: "magne-go", N: 1, Done: 1, TasksPerS: rate})
-	}
-	if err := tr.fit(runs); err != nil || tr.rate != 4000 || tr.n != 12_000 {
-		t.Errorf("got %d jobs at %v a second and %v, want 12000 at 4000", tr.n, tr.rate, err)
+}
+
+func TestNestedJSON(t *testing.T) {
+	if text := nestedJSON(100_000); !json.Valid(text) || len(text)/1000 != 100 {
+		t.Errorf("got %d bytes that end with %s, want 100 KB of JSON", len(text), text[len(text)-50:])
 	}
 }
 
 func TestPlanPutsTheMainTrialsFirst(t *testing.T) {
 	for args, want := range map[string][]string{
 		"-runs 2": {
-			"empty bare 0", "empty asynq 0", "empty asynq 0", "empty bare 0", "sleep bare 100000", "100kb bare 0", "100kb asynq 0", "live bare 0", "live asynq 0",
-			"latency bare 0", "latency asynq 0", "sleep bare 10000", "sleep asynq 10000", "latency asynq 0", "latency bare 0",
+			"empty bare 0", "empty asynq 0", "empty asynq 0", "empty bare 0", "sleep bare 100000", "100kb bare 0", "100kb asynq 0",
+			"latency bare 2500", "latency asynq 2500", "sleep bare 10000", "sleep asynq 10000", "latency asynq 2500", "latency bare 2500",
 		},
 		"-work sleep -n 100000 -other-runs 2": {"sleep bare 100000", "sleep asynq 100000", "sleep asynq 100000", "sleep bare 100000"},
 	} {

@@ -121,7 +121,7 @@ func (v *environment) findNode(ctx context.Context) {
 		return
 	}
 	v.programs["node"], v.modules["node"] = "node", strings.Trim(string(out), "v\n")
-	for _, name := range []string{"amqplib", "bullmq", "ioredis"} {
+	for _, name := range []string{"amqplib", "bullmq", "ioredis", dbosPackage} {
 		var found struct{ Version string }
 		if text, err := os.ReadFile(filepath.Join(v.nodeModules(), name, "package.json")); err == nil && json.Unmarshal(text, &found) == nil {
 			v.modules[name] = found.Version

@@ -11,6 +11,9 @@ import (
 	"os"
 	"os/exec"
 
+	"github.com/google/uuid"
+
+	"github.com/magne-actors/magne-actors/bench/internal/report"
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/task"
 	"github.com/magne-actors/magne-actors/task/builtin"
@@ -30,6 +33,8 @@ type batch struct {
 	First   int // index of the first job
 	Seconds []float64
 	Text    string
+
+	nested []byte // if not nil, this JSON replaces Text; only amqpFeed supports it
 }
 
 // batch returns n jobs, which are identical for every target. The text is random so that PostgreSQL
@@ -39,11 +44,25 @@ func (w workload) batch(first, n int) batch {
 	for i := range text {
 		text[i] = 'a' + byte(r.IntN(26))
 	}
-	b := batch{first, make([]float64, n), string(text)}
+	b := batch{First: first, Seconds: make([]float64, n), Text: string(text)}
+	if w.name == report.Nested {
+		b.nested = nestedJSON(w.bytes)
+	}
 	if w.sleeps() {
 		b.Seconds = sleepSeconds(n)
 	}
 	return b
+}
+
+// nestedJSON returns a list of orders with about that many bytes. It has objects, lists, numbers and
+// short strings, some of them with escapes.
+func nestedJSON(size int) []byte {
+	list := []byte("[")
+	for i := 0; len(list) < size; i++ {
+		list = fmt.Appendf(list, `{"id":%d,"customer":{"name":"Zo\u00eb \"%[1]d\"","email":"user%[1]d@example.com","active":true},`+
+			`"items":[{"sku":"A-%[1]d","count":2,"price":19.99},{"sku":"B-%[1]d","count":1,"price":5.5}],"tags":["new","gift"],"note":null},`, 10_000+i)
+	}
+	return append(list[:len(list)-1], ']')
 }
 
 // sleepSeconds returns how long each of n tasks sleeps. The sequence is the same in every run.
@@ -58,11 +77,20 @@ func sleepSeconds(n int) []float64 {
 // amqpFeed publishes jobs from the benchmark's own process.
 type amqpFeed struct {
 	*publisher
+
+	ids bool // see store.ids
 }
 
 func (f amqpFeed) send(ctx context.Context, b batch) error {
+	last := b.nested
+	if last == nil {
+		last = []byte(`"` + b.Text + `"`)
+	}
 	for i, seconds := range b.Seconds {
-		m := &task.Message{Name: "chore", Queue: f.queue.Name, Args: fmt.Appendf(nil, `[%d,%v,"%s"]`, b.First+i, seconds, b.Text)}
+		m := &task.Message{Name: "chore", Queue: f.queue.Name, Args: fmt.Appendf(nil, `[%d,%v,%s]`, b.First+i, seconds, last)}
+		if f.ids {
+			m.ID = uuid.NewString()
+		}
 		if err := f.publish(ctx, m); err != nil {
 			return err
 		}

@@ -21,16 +21,25 @@ func workloads() []workload {
 		{report.Send, 16, []int{0}},
 		{report.Features, 16, []int{0}},
 		{report.Large, 100_000, []int{0}},
+		{report.Nested, 100_000, []int{1000}},
+		{report.Steps, 16, []int{0}},
 		{report.Sleep, 16, []int{10_000, manySleepers}},
 		{report.Live, 16, []int{0}},
-		{report.Latency, 16, []int{0}},
+		{report.Latency, 16, []int{2500}},
+		{report.StepLatency, 16, []int{100}},
 	}
 }
 
 func (w workload) sleeps() bool { return w.name == report.Sleep }
 
 // paced reports whether the jobs are sent at a fixed rate while the workers run.
-func (w workload) paced() bool { return w.name == report.Live || w.name == report.Latency }
+func (w workload) paced() bool { return w.name == report.Live || w.latencyRate() > 0 }
+
+// latencyRate returns the jobs per second at which the workload measures latency, or 0 if it does not.
+// The rate is the same for all targets. With steps it is so low that one job runs at a time.
+func (w workload) latencyRate() float64 {
+	return map[string]float64{report.Latency: 500, report.StepLatency: 20}[w.name]
+}
 
 // trial is a planned run of one workload on one target.
 type trial struct {
@@ -73,29 +82,33 @@ const (
 	stageMain = iota
 	stageManySleepers
 	stageOther
-	stageLatency // needs the results of Live
+	stageLatency
 	stageSleep
 	stageLatencyAgain
 )
 
 // mainTargets returns, for each short workload, the targets whose figures matter most.
 func mainTargets() map[string][]string {
+	frameworks := []string{
+		"magne-celery", "celery-prefork", "celery-solo", "magne-celery-gevent", "celery-gevent",
+		"magne-dramatiq", "dramatiq-threads", "magne-dramatiq-gevent", "dramatiq-gevent",
+	}
 	return map[string][]string{
 		report.Empty:    append(headline(), "bare", "magne-node-default"),
+		report.Live:     {"magne-postgres", "river"},
+		report.Steps:    {"magne-steps", "dbos"},
+		report.Nested:   frameworks,
 		report.Send:     {"node-send-many", "bullmq-add-bulk", "python-send-many", "python-send"},
 		report.Features: {"plain", "calls", "chains", "priorities", "fair", "throttle", "tracing"},
-		report.Large: {
-			"magne-celery", "celery-prefork", "celery-solo", "magne-celery-gevent", "celery-gevent",
-			"magne-dramatiq", "dramatiq-threads", "magne-dramatiq-gevent", "dramatiq-gevent",
-		},
+		report.Large:    frameworks,
 	}
 }
 
 func (t *trial) stage() int {
 	switch {
-	case t.work.name == report.Latency && t.round == 0:
+	case t.work.latencyRate() > 0 && t.round == 0:
 		return stageLatency
-	case t.work.name == report.Latency:
+	case t.work.latencyRate() > 0:
 		return stageLatencyAgain
 	case t.work.sleeps() && t.n >= manySleepers:
 		return stageManySleepers
@@ -114,7 +127,7 @@ func (c *comparison) planned(t *trial) bool {
 		return false
 	case t.stage() == stageManySleepers && !t.target.manySleepers && !c.sized:
 		return false
-	case t.stage() == stageMain || t.work.name == report.Latency:
+	case t.stage() == stageMain || t.work.latencyRate() > 0:
 		return t.round < c.runs
 	}
 	return t.round < c.otherRuns
@@ -160,27 +173,27 @@ func (t *trial) due(runs []report.Run) bool {
 
 // fit sets the job count, unless that is fixed, so that the run lasts about 2 s at the target's median
 // rate, or 3 s if it is paced. Node.js gets twice as long, because its compiler needs longer to warm
-// up. The upper limits keep the time to fill the queue short.
+// up, and so does a target with a database, whose tables start empty. The upper limits keep the time to fill the queue short.
 //
 // It also sets the send rate of a paced trial. Live uses the target's rate of empty jobs, which it
-// cannot sustain while jobs are being sent, and Latency uses half of what Live has reached.
+// cannot sustain while jobs are being sent.
 func (t *trial) fit(runs []report.Run) error {
-	var n int
+	n, least := 0, 2000
+	if t.work.name == report.Steps {
+		least = 1000
+	}
 	length := 1
-	if slices.Contains(t.target.modules, "node") {
+	if slices.Contains(t.target.modules, "node") || t.target.store.ids || t.target.store.server == serverPostgres {
 		length = 2
 	}
-	if t.work.paced() {
-		from, share := report.Empty, 1.0
-		if t.work.name == report.Latency {
-			from, share = report.Live, 0.5
+	switch t.rate = t.work.latencyRate(); {
+	case t.rate > 0:
+	case t.work.name == report.Live:
+		if t.rate = medianRate(runs, report.Empty, t.target.Name); t.rate == 0 {
+			return fmt.Errorf("the results have no rate to start from: add %s to -work", report.Empty)
 		}
-		most := medianRate(runs, from, t.target.Name)
-		if most == 0 {
-			return fmt.Errorf("the results have no rate to start from: add %s to -work", from)
-		}
-		t.rate, n = share*most, min(3*length*int(most/2), 300_000)
-	} else {
+		n = min(3*length*int(t.rate/2), 300_000)
+	default:
 		rate := int(medianRate(runs, t.work.name, t.target.Name))
 		if rate == 0 {
 			rate = t.target.estimatedRate / 2 // the machine may be slow
@@ -191,7 +204,7 @@ func (t *trial) fit(runs []report.Run) error {
 		n = (n + 5000) / 10_000 * 10_000 // so that the warm-up ends with a whole batch of 1,000
 	}
 	if t.n == 0 {
-		t.n = max(n, 2000)
+		t.n = max(n, least)
 	}
 	return nil
 }

@@ -13,6 +13,9 @@ func ratios() []report.Ratio {
 	celery, dramatiq := []string{"celery-prefork", "celery-solo", "celery-gevent"}, []string{"dramatiq-threads", "dramatiq-gevent"}
 	all := []report.Ratio{
 		rate(report.Empty, "magne-go", "bare"),
+		rate(report.Empty, "magne-postgres", "river"),
+		rate(report.Live, "magne-postgres", "river"),
+		rate(report.Steps, "magne-steps", "dbos"),
 		rate(report.Empty, "magne-node", "bullmq"),
 		rate(report.Empty, "magne-node-default", "magne-python"),
 		rate(report.Empty, "magne-celery", "celery-prefork"),
@@ -22,6 +25,8 @@ func ratios() []report.Ratio {
 		rate(report.Large, "magne-celery-gevent", celery...),
 		rate(report.Large, "magne-dramatiq", dramatiq...),
 		rate(report.Large, "magne-dramatiq-gevent", dramatiq...),
+		rate(report.Nested, "magne-celery", celery...),
+		rate(report.Nested, "magne-dramatiq", dramatiq...),
 		rate(report.Send, "node-send-many", "bullmq-add-bulk"),
 		rate(report.Send, "python-send-many", "python-send"),
 		rate(report.Send, "python-send", "pika"),
@@ -30,6 +35,17 @@ func ratios() []report.Ratio {
 		sleep(report.Memory(), "magne-go", "bare"),
 		sleep(report.Seconds(), "magne-python", "bare"),
 		sleep(report.Memory(), "magne-python", "bare"),
+	}
+	for _, m := range []report.Metric{report.P50(), report.P99()} {
+		latency := func(work, ours string, others ...string) {
+			all = append(all, report.Ratio{Work: work, Metric: m, Ours: ours, Others: others})
+		}
+		latency(report.Latency, "magne-go", "asynq")
+		latency(report.Latency, "magne-postgres", "river")
+		latency(report.Latency, "magne-node", "bullmq")
+		latency(report.Latency, "magne-celery", celery...)
+		latency(report.Latency, "magne-dramatiq", dramatiq...)
+		latency(report.StepLatency, "magne-steps", "dbos")
 	}
 	features := featureTargets()
 	for _, c := range features[1:] {
@@ -40,10 +56,8 @@ func ratios() []report.Ratio {
 
 // headline returns the names of the targets in the README's table.
 func headline() []string {
-	return []string{"magne-go", "asynq", "river", "magne-node", "bullmq", "magne-python", "magne-celery", "celery-prefork", "magne-dramatiq", "dramatiq-threads"}
-}
-
-// headlineRates returns the names of further targets in the README, whose latency is not measured.
-func headlineRates() []string {
-	return []string{"celery-gevent", "plain", "plain-live", "store-sqlite", "store-postgres"}
+	return []string{
+		"magne-go", "asynq", "magne-postgres", "river", "magne-node", "bullmq", "magne-python",
+		"magne-celery", "celery-prefork", "celery-solo", "celery-gevent", "magne-dramatiq", "dramatiq-threads",
+	}
 }

@@ -28,6 +28,7 @@ type server struct {
 	url, version string
 	fixture      *fixture // set only for AMQP brokers
 	waitIdle     func(context.Context) error
+	cpu          func() (time.Duration, error) // the CPU time so far
 	stop         func() error
 }
 
@@ -64,7 +65,11 @@ func startRabbitServer(ctx context.Context, url string) (*server, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &server{r.url, r.version(), r, r.waitIdle, r.close}, nil
+	cpu := func() (time.Duration, error) { return 0, nil }
+	if r.node != nil {
+		cpu = r.node.CPU
+	}
+	return &server{r.url, r.version(), r, r.waitIdle, cpu, r.close}, nil
 }
 
 func (v *environment) startEmbedded(ctx context.Context) (*server, error) {
@@ -128,7 +133,8 @@ func startServer(ctx context.Context, name, program string) (*server, error) {
 	var f processGroup
 	r := recipeOf(name, program, dir, strconv.Itoa(port))
 	s := &server{url: r.URL, version: name + " " + string(regexp.MustCompile(`\d[\d.]+`).Find(version))}
-	s.waitIdle = func(ctx context.Context) error { return waitIdle(ctx, f.cpu) }
+	s.cpu = func() (time.Duration, error) { return f.cpu() } // f is still empty
+	s.waitIdle = func(ctx context.Context) error { return waitIdle(ctx, s.cpu) }
 	s.stop = func() error {
 		for _, p := range f {
 			_ = p.Process.Signal(syscall.SIGINT) // with SIGKILL, PostgreSQL would leak its shared memory
@@ -140,6 +146,19 @@ func startServer(ctx context.Context, name, program string) (*server, error) {
 		return nil, errors.Join(err, s.stop())
 	}
 	return s, nil
+}
+
+// psql runs a statement on PostgreSQL. A driver would add to the memory of the Go workers, which are
+// this same program.
+func psql(ctx context.Context, url, statement string) error {
+	server, err := filepath.EvalSymlinks(testenv.PostgresProgram())
+	if err != nil {
+		return err
+	}
+	if out, err := exec.CommandContext(ctx, filepath.Join(filepath.Dir(server), "psql"), "-X", "-c", statement, url).CombinedOutput(); err != nil {
+		return fmt.Errorf("%s: %w\n%s", statement, err, out)
+	}
+	return nil
 }
 
 func followRecipe(ctx context.Context, r testenv.Recipe, f *processGroup) error {

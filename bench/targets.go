@@ -43,6 +43,7 @@ type store struct {
 	server string
 	queue  func(name string) broker.Queue // nil unless the server is an AMQP broker
 	codec  task.Codec
+	ids    bool // whether each job gets a random id
 	// client is the command of a program that takes the argument "feed" (see childFeed), and also
 	// "remove" if queue is nil. It is empty if the benchmark publishes the jobs itself, with codec.
 	client string
@@ -55,13 +56,16 @@ func quorumStore() store {
 
 // targets returns all targets, in the order of the report's rows.
 func targets() []*target {
-	workers := slices.Concat(goTargets(), nodeTargets(), pythonTargets(), dramatiqTargets())
+	workers := slices.Concat(goTargets(), recordTargets(), nodeTargets(), pythonTargets(), dramatiqTargets())
 	for _, c := range workers {
 		if c.works == nil {
 			c.works = []string{report.Empty, report.Large, report.Sleep, report.Live, report.Latency}
 		}
+		if slices.Contains(c.modules, "celery") || slices.Contains(c.modules, "dramatiq") {
+			c.works = append(c.works, report.Nested)
+		}
 	}
-	return slices.Concat(workers, sendTargets(), featureTargets())
+	return slices.Concat(workers, stepTargets(), sendTargets(), featureTargets())
 }
 
 func goTargets() []*target {
@@ -83,13 +87,6 @@ func goTargets() []*target {
 				About: "Redis persistence is off. An empty queue is polled every 10 ms instead of every second. The number is `Concurrency`.",
 			},
 			estimatedRate: 8000, store: store{server: serverRedis, client: "peers asynq", module: "github.com/hibiken/asynq"}, single: true, command: goCommand("peers asynq work", 100),
-		},
-		{
-			Target: report.Target{
-				Name: "river", Label: "River", Against: "magne-go",
-				About: "As in its own benchmark: `FetchCooldown` 2 ms, `FetchPollInterval` 20 ms; the number is `MaxWorkers`. PostgreSQL has 1 GB of buffers.",
-			},
-			estimatedRate: 15_000, most: 10_000, store: store{server: serverPostgres, client: "peers river", module: "github.com/riverqueue/river"}, single: true, command: goCommand("peers river work", 2000),
 		},
 		{
 			Target:        report.Target{Name: "magne-embedded", Label: "magne-actors, Go, embedded broker", About: "As the first row, with `magne-actors broker` in place of RabbitMQ: over TCP, with fsync before each confirm."},
@@ -129,8 +126,10 @@ func nodeTargets() []*target {
 	}
 }
 
-// geventWorks returns the workloads of the gevent pools. Latency is measured with the default pools only.
-func geventWorks() []string { return []string{report.Empty, report.Large, report.Sleep} }
+// geventWorks returns the workloads of the gevent pools.
+func geventWorks() []string {
+	return []string{report.Empty, report.Large, report.Sleep, report.Latency}
+}
 
 // maxTasks is the maximum concurrency of one of our worker processes. gevent gets the same limit.
 const maxTasks = 10_000
@@ -158,7 +157,7 @@ func pythonTargets() []*target {
 		},
 		{
 			Target: report.Target{Name: "celery-solo", Label: "Celery solo", Against: "magne-celery", About: "As prefork, with a worker for each core that runs the tasks in its main process."},
-			works:  []string{report.Empty, report.Large}, estimatedRate: 4000, slots: 1, modules: []string{"celery"}, store: celery, single: true,
+			works:  []string{report.Empty, report.Large, report.Latency}, estimatedRate: 4000, slots: 1, modules: []string{"celery"}, store: celery, single: true,
 			command: func(t *trial) string { return celeryWorker(t, "-P solo -c 1", 128) },
 		},
 		{

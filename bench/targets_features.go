@@ -28,10 +28,6 @@ func featureTargets() []*target {
 			target{estimatedRate: 30_000}),
 		feature("tracing", "tracing", "Tracing", "Every job is sampled. The worker exports its spans over OTLP/HTTP to a collector that counts and discards them, and waits instead of dropping any.",
 			target{estimatedRate: 20_000, uses: usesCollector}),
-		feature("store-sqlite", "store", "Job store, SQLite", "A new database.",
-			target{estimatedRate: 4000, uses: usesSQLite}),
-		feature("store-postgres", "store", "Job store, PostgreSQL", "The server has 1 GB of buffers.",
-			target{estimatedRate: 5000, uses: serverPostgres}),
 	}
 }
 

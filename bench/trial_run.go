@@ -26,8 +26,16 @@ type trialRun struct {
 	collector *collector // nil unless the target exports spans
 	commands  []*exec.Cmd
 	workers   processGroup
+	servers   []*server // the broker and the database
 	cleanups  []func() error
 	began     time.Time // when the workers were started, or if paced, when the first timed job was due
+	warm      usedCPU   // at the end of the warm-up
+}
+
+// usedCPU is the CPU time that had been used when a number of tasks were done.
+type usedCPU struct {
+	done             int
+	workers, servers time.Duration // servers leaves out an external broker
 }
 
 // runTrial prepares a trial, measures it and removes what it has created.
@@ -53,6 +61,7 @@ func (l *trialRun) prepare(ctx context.Context, v *environment) error {
 	if err != nil {
 		return err
 	}
+	l.servers = append(l.servers, s)
 	env, err := l.variables(ctx, v, s.url, queue)
 	if err != nil {
 		return err
@@ -133,7 +142,14 @@ func (l *trialRun) variables(ctx context.Context, v *environment, url, queue str
 		if err != nil {
 			return nil, err
 		}
-		env = append(env, "BENCH_STORE="+s.url)
+		if !slices.Contains(l.servers, s) {
+			l.servers = append(l.servers, s)
+		}
+		if err := psql(ctx, s.url, "CREATE DATABASE "+queue); err != nil {
+			return nil, err
+		}
+		l.cleanups = append(l.cleanups, func() error { return psql(context.WithoutCancel(ctx), s.url, "DROP DATABASE "+queue+" WITH (FORCE)") })
+		env = append(env, "BENCH_STORE="+s.url+"&dbname="+queue)
 	}
 	return env, nil
 }
@@ -149,7 +165,7 @@ func (l *trialRun) openFeed(ctx context.Context, v *environment, s *server, queu
 	}
 	if st.client == "" {
 		p, err := newPublisher(ctx, s.url, st.queue(queue), st.codec)
-		l.feed = amqpFeed{p}
+		l.feed = amqpFeed{p, st.ids}
 		return err
 	}
 	cmd, err := v.command(ctx, st.client+" feed", env)
@@ -184,7 +200,7 @@ var errTimeLimit = errors.New("the run reached its time limit")
 func (l *trialRun) measure(ctx context.Context) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, l.bound, errTimeLimit)
 	defer cancel()
-	l.began = time.Now()
+	l.warm.servers, l.began = l.serversCPU(), time.Now()
 	l.run.At = l.began.UTC().Truncate(time.Second)
 	err := l.launch(ctx)
 	if err == nil {
@@ -235,6 +251,9 @@ func (l *trialRun) sendAtRate(ctx context.Context) (err error) {
 	if err == nil {
 		err = waitIdle(ctx, l.workers.cpu)
 	}
+	if err == nil {
+		l.warm, err = l.usedCPU()
+	}
 	l.began = time.Now()
 	for next := first; next < l.n && err == nil; {
 		if due := min(l.n, first+1+int(time.Since(l.began).Seconds()*l.rate)); due > next {
@@ -254,27 +273,42 @@ func (l *trialRun) sendAtRate(ctx context.Context) (err error) {
 // the CPU time of the first tenth as warm-up, unless the run is too fast for polling to catch that
 // point.
 func (l *trialRun) watch(ctx context.Context) (err error) {
-	var before time.Duration
-	warm, sampleEvery := 0, 15 // sample memory every 15 polls; it is expensive, as the kernel walks all pages
+	sampleEvery := 15 // sample memory every 15 polls; it is expensive, as the kernel walks all pages
 	if l.work.sleeps() {
 		sampleEvery = 100
 	}
 	for poll := 1; err == nil; poll++ {
 		done := l.tally.Done()
 		if done == l.n {
-			after, err := l.workers.cpu()
-			l.run.CPUMicros = float64((after - before).Microseconds()) / float64(l.n-warm)
+			used, err := l.usedCPU()
+			tasks := float64(max(l.n-l.warm.done, 1))
+			l.run.CPUMicros = float64((used.workers - l.warm.workers).Microseconds()) / tasks
+			l.run.ServerMicros = float64(max(used.servers-l.warm.servers, 0).Microseconds()) / tasks
 			return errors.Join(err, l.sampleMemory())
 		}
-		if warm == 0 && !l.work.sleeps() && done >= l.n/10 && done <= l.n/2 {
-			before, err = l.workers.cpu()
-			warm = min(l.tally.Done(), l.n-1)
+		if l.warm.done == 0 && !l.work.sleeps() && done >= l.n/10 && done <= l.n/2 {
+			l.warm, err = l.usedCPU()
 		} else if poll%sampleEvery == 0 {
 			err = l.sampleMemory()
 		}
 		err = errors.Join(err, pause(ctx, pollEvery), l.workers.check())
 	}
 	return err
+}
+
+func (l *trialRun) usedCPU() (used usedCPU, err error) {
+	used.workers, err = l.workers.cpu()
+	used.servers, used.done = l.serversCPU(), l.tally.Done()
+	return used, err
+}
+
+func (l *trialRun) serversCPU() (sum time.Duration) {
+	for _, s := range l.servers {
+		if d, err := s.cpu(); err == nil {
+			sum += d
+		}
+	}
+	return sum
 }
 
 func (l *trialRun) sampleMemory() error {
@@ -293,7 +327,7 @@ func evaluate(r *report.Run, done []int64, began int64) {
 	case report.Sleep:
 	case report.Live: // from the first send on, because the sender may run far ahead of the workers
 		r.TasksPerS = float64(len(done)-tenth) / r.Seconds
-	case report.Latency:
+	case report.Latency, report.StepLatency:
 		var waits []float64
 		for i := 2 * tenth; i < len(done); i++ {
 			due := float64(i-tenth) * 1000 / r.IntendedPerS

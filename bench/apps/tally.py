@@ -8,7 +8,7 @@ with open(os.environ["BENCH_TALLY"], "r+b") as _file:
     _times = memoryview(mmap.mmap(_file.fileno(), 0)).cast("q")
 
 
-def chore(index: int, seconds: float, _text: str) -> None:
+def chore(index: int, seconds: float, _payload: object) -> None:
     """The task that every Python worker in the comparison runs."""
     if seconds:
         time.sleep(seconds)

@@ -94,6 +94,12 @@ func (p *program) work(ctx context.Context, o magne.Options) error {
 	if p.feature == "calls" { // the caller records the time when it has the reply
 		role = p.call.Do(func(_ context.Context, a args) (int, error) { return a.Index, nil })
 	}
+	if p.feature == "store" { // its jobs come from the benchmark itself, with the arguments of all other workers
+		role = magne.Job[tally.Args]{Name: "chore", Queue: p.job.Queue}.Do(func(_ context.Context, a tally.Args) error {
+			p.tally.Do(a)
+			return nil
+		})
+	}
 	m, err := magne.Start(ctx, o, role)
 	if err != nil {
 		return err

@@ -31,11 +31,19 @@ func Memory() Metric { return Metric{"memory, MiB", func(r Run) float64 { return
 // Seconds is the time from the start of the program until all jobs are done.
 func Seconds() Metric { return Metric{"seconds", func(r Run) float64 { return r.Seconds }, lower} }
 
+func serverCPU() Metric {
+	return Metric{"CPU per job in the broker and the database, µs", func(r Run) float64 { return r.ServerMicros }, lower}
+}
+
 func cpu() Metric {
 	return Metric{"CPU per job, µs", func(r Run) float64 { return r.CPUMicros }, lower}
 }
-func p50() Metric { return Metric{"p50, ms", func(r Run) float64 { return r.MedianMS }, lower} }
-func p99() Metric { return Metric{"p99, ms", func(r Run) float64 { return r.P99MS }, lower} }
+
+// P50 is the median latency.
+func P50() Metric { return Metric{"p50, ms", func(r Run) float64 { return r.MedianMS }, lower} }
+
+// P99 is the 99th percentile of the latency.
+func P99() Metric { return Metric{"p99, ms", func(r Run) float64 { return r.P99MS }, lower} }
 
 func intended() Metric {
 	return Metric{"intended jobs per second", func(r Run) float64 { return r.IntendedPerS }, neither}

@@ -14,9 +14,9 @@ func invented() *report.Report {
 			{Work: report.Large, Metric: report.Rate(), Ours: "a", Others: []string{"b"}},
 		},
 		Runs: []report.Run{
-			{Work: report.Empty, System: "a", N: 10, Done: 10, TasksPerS: 91_234, CPUMicros: 5, PSSMiB: 20},
-			{Work: report.Empty, System: "a", N: 20, Done: 20, TasksPerS: 108_766, CPUMicros: 7, PSSMiB: 20},
-			{Work: report.Empty, System: "b", N: 10, Done: 10, TasksPerS: 999.9, CPUMicros: 5.5, PSSMiB: 12},
+			{Work: report.Empty, System: "a", N: 10, Done: 10, TasksPerS: 91_234, CPUMicros: 5, ServerMicros: 30, PSSMiB: 20},
+			{Work: report.Empty, System: "a", N: 20, Done: 20, TasksPerS: 108_766, CPUMicros: 7, ServerMicros: 30, PSSMiB: 20},
+			{Work: report.Empty, System: "b", N: 10, Done: 10, TasksPerS: 999.9, CPUMicros: 5.5, ServerMicros: 40, PSSMiB: 12},
 			{Work: report.Empty, System: "c", N: 10, Missing: "Redis"},
 			{Work: report.Sleep, System: "a", N: 100, Done: 100, Seconds: 10.1, CPUMicros: 30, PSSMiB: 25},
 			{Work: report.Sleep, System: "b", N: 100, Done: 42, Seconds: 60},
@@ -29,10 +29,10 @@ func ExampleReport_Tables() {
 	// Output:
 	// ### Empty jobs
 	//
-	// | | jobs per second | CPU per job, µs | memory, MiB | runs |
-	// |---|--:|--:|--:|--:|
-	// | **Ours** | 100,000 (91,200–109,000) | 6.00 (5.00–7.00) | 20.0 | 2 |
-	// | B & B | 1,000 | 5.50 | 12.0 | 1 |
+	// | | jobs per second | CPU per job, µs | memory, MiB | CPU per job in the broker and the database, µs | runs |
+	// |---|--:|--:|--:|--:|--:|
+	// | **Ours** | 100,000 (91,200–109,000) | 6.00 (5.00–7.00) | 20.0 | 30.0 | 2 |
+	// | B & B | 1,000 | 5.50 | 12.0 | 40.0 | 1 |
 	//
 	// Ahead of the magne-actors row above them: B & B (memory).
 	//

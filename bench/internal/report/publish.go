@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"path"
 	"path/filepath"
@@ -25,13 +26,15 @@ const (
 
 // Publish writes the report into the repository at root: the headline into README.md, the summary
 // into docs/benchmarks.md, and all tables and plots into bench/results. It writes nothing if a
-// document lacks the marks for its part, or if the runs are from more than one build.
+// document lacks the marks for its part, or if the runs of one workload are from more than one build.
 func (r *Report) Publish(root string) error {
 	if !slices.ContainsFunc(r.Runs, Run.Finished) {
 		return errors.New("no run has finished: measure with `go run ./bench compare` first")
 	}
-	if builds := r.builds(); strings.Contains(builds, ", ") {
-		return fmt.Errorf("the runs are from several builds (%s): delete the lines of the older ones, and run `go run ./bench compare` again", builds)
+	for _, work := range r.workloads() {
+		if builds := r.of(work).builds(); strings.Contains(builds, ", ") {
+			return fmt.Errorf("the runs of the workload %s are from several builds (%s): delete the lines of the older ones, and run `go run ./bench compare` again", work, builds)
+		}
 	}
 	files := map[string]string{}
 	files[detailsFile] = r.details(files)
@@ -70,11 +73,33 @@ func (r *Report) builds() string {
 	return r.distinct(func(run Run) []string { return only(run.Done > 0, cmp.Or(run.Build, "unknown")) })
 }
 
-// origin returns a sentence naming the commit, machine and software that were measured.
+// origin returns a sentence naming the commits, machines and software that were measured.
 func (r *Report) origin() string {
 	brokers := r.distinct(func(run Run) []string { return only(run.Done > 0, run.Broker) })
 	versions := r.distinct(func(run Run) []string { return only(run.Done > 0, run.Versions...) })
-	return fmt.Sprintf("Measured with `go run ./bench compare` at commit `%s`, on %s. Brokers: %s. Software: %s.\n\n", r.builds(), r.machines(), brokers, versions)
+	works := map[string][]string{} // by commit and machine
+	for _, work := range r.workloads() {
+		where := fmt.Sprintf("at commit `%s`, on %s", r.of(work).builds(), r.of(work).machines())
+		works[where] = append(works[where], "`"+work+"`")
+	}
+	var parts []string
+	for _, where := range slices.Sorted(maps.Keys(works)) {
+		if len(works) > 1 {
+			where = "for " + strings.Join(works[where], ", ") + " " + where
+		}
+		parts = append(parts, where)
+	}
+	return fmt.Sprintf("Measured with `go run ./bench compare` %s. Brokers: %s. Software: %s.\n\n", strings.Join(parts, "; "), brokers, versions)
+}
+
+// workloads returns the names of the workloads that have been measured.
+func (r *Report) workloads() []string {
+	return strings.Split(r.distinct(func(run Run) []string { return only(run.Done > 0, run.Work) }), ", ")
+}
+
+// of returns a report with only the runs of one workload.
+func (r *Report) of(work string) *Report {
+	return &Report{Runs: slices.DeleteFunc(slices.Clone(r.Runs), func(run Run) bool { return run.Work != work })}
 }
 
 // summary returns the text for docs/benchmarks.md: a table of medians, and the table of ratios.
@@ -82,7 +107,7 @@ func (r *Report) summary() string {
 	table, counts := r.medians(r.Targets, append([]series{
 		emptyRate(), largeRate(),
 		{"CPU per empty job, µs", Empty, 0, cpu()},
-		emptyMemory(), latencyOf(p50()), latencyOf(p99()),
+		emptyMemory(), latencyOf(P50()), latencyOf(P99()),
 	}, r.sleepSeconds()...))
 	return r.origin() + r.absent() + table + fmt.Sprintf("Each figure is the median of %s runs. "+
 		"*Too slow* means that the jobs did not finish, or could not have finished, within the time limit of a run. A dash means not measured. "+
@@ -93,7 +118,7 @@ func (r *Report) summary() string {
 func emptyRate() series         { return series{"empty jobs per second", Empty, 0, Rate()} }
 func largeRate() series         { return series{"100 KB jobs per second", Large, 0, Rate()} }
 func emptyMemory() series       { return series{"memory with empty jobs, MiB", Empty, 0, Memory()} }
-func latencyOf(m Metric) series { return series{"latency " + m.name, Latency, 0, m} }
+func latencyOf(m Metric) series { return series{"latency at 500 a second, " + m.name, Latency, 0, m} }
 
 // sleepSeconds returns a series for each size of the Sleep workload, in ascending order.
 func (r *Report) sleepSeconds() (all []series) {
@@ -169,10 +194,6 @@ func (r *Report) headline(files map[string]string) string {
 	}
 	files[headlinePlot] = r.plot(title, panels)
 	rows := slices.DeleteFunc(slices.Clone(r.Targets), func(c Target) bool { return !slices.Contains(r.Headline, c.Name) })
-	table, _ := r.medians(rows, []series{emptyRate(), latencyOf(p50()), latencyOf(p99()), emptyMemory()})
-	features := []series{{"empty jobs per second on magne-actors, Go", Features, 0, Rate()}}
-	if more, counts := r.medians(rows, features); len(counts) > 0 {
-		table += more
-	}
+	table, _ := r.medians(rows, []series{emptyRate(), latencyOf(P50()), latencyOf(P99()), emptyMemory()})
 	return table + fmt.Sprintf("[![%s](%s)](docs/benchmarks.md)\n\n", title, headlinePlot)
 }

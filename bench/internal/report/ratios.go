@@ -61,6 +61,16 @@ func (s series) question() string {
 		return "empty " + s.metric.name
 	case Large:
 		return "100 KB " + s.metric.name
+	case Nested:
+		return "100 KB of nested JSON, " + s.metric.name
+	case Live:
+		return "empty jobs per second, sent while they run"
+	case Latency:
+		return "latency at 500 jobs a second, " + s.metric.name
+	case Steps:
+		return "jobs of five steps per second"
+	case StepLatency:
+		return "latency of a job of five steps, " + s.metric.name
 	case Send:
 		return "jobs sent per second"
 	case Features:

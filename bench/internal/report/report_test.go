@@ -122,6 +122,21 @@ func TestPublishRefusesSeveralBuilds(t *testing.T) {
 	}
 }
 
+func TestPublishNamesTheBuildOfEachWorkload(t *testing.T) {
+	root, read := documents(t, document)
+	r := invented()
+	for i, run := range r.Runs {
+		r.Runs[i].Build, r.Runs[i].Machine = "build-"+run.Work, "a laptop"
+	}
+	if err := r.Publish(root); err != nil {
+		t.Fatal(err)
+	}
+	want := "for `empty` at commit `build-empty`, on a laptop; for `sleep` at commit `build-sleep`, on a laptop."
+	if got := read("docs/benchmarks.md"); !strings.Contains(got, want) {
+		t.Errorf("got\n%s\nwant %s", got, want)
+	}
+}
+
 func TestPublishWritesAllOrNothing(t *testing.T) {
 	root, read := documents(t, "no marks\n")
 	if err := invented().Publish(root); err == nil || !strings.Contains(err.Error(), "README.md lacks the markers") {

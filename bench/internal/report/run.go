@@ -16,9 +16,13 @@ const (
 	Large    = "100kb"    // empty tasks with a 100 KB argument
 	Sleep    = "sleep"    // tasks that sleep for 1 to 10 s
 	Live     = "live"     // empty tasks that are sent while they run, as fast as possible
-	Latency  = "latency"  // empty tasks that are sent at half the target's Live rate
+	Latency  = "latency"  // empty tasks that are sent at 500 a second
 	Send     = "send"     // sending jobs, without a worker
 	Features = "features" // empty Go tasks with one feature turned on
+
+	Nested      = "nested"       // empty tasks with 100 KB of nested JSON
+	Steps       = "steps"        // tasks of five empty durable steps
+	StepLatency = "step-latency" // the same, sent so slowly that one runs at a time
 )
 
 // Run is the result of running one workload on one target.
@@ -38,7 +42,9 @@ type Run struct {
 	Seconds   float64 `json:"seconds,omitempty"` // duration, measured from the start of the worker program
 	TasksPerS float64 `json:"tasks_per_s,omitempty"`
 	CPUMicros float64 `json:"client_cpu_us_per_task,omitempty"`
-	PSSMiB    float64 `json:"pss_mib,omitempty"` // peak memory of all the target's processes together
+	// ServerMicros is the CPU time of the broker and the database for one task.
+	ServerMicros float64 `json:"server_cpu_us_per_task,omitempty"`
+	PSSMiB       float64 `json:"pss_mib,omitempty"` // peak memory of all the target's processes together
 
 	// For Latency: the time from when a job was due to be sent until its task ran, the rate at which
 	// jobs were due, and the rate at which the server accepted them.
@@ -59,8 +65,10 @@ type Run struct {
 // Finished reports whether all tasks of the run completed.
 func (r Run) Finished() bool { return r.N > 0 && r.Done == r.N }
 
+func (r Run) measuresLatency() bool { return r.Work == Latency || r.Work == StepLatency }
+
 // senderBehind reports whether the sender of a Latency run missed its rate by more than 5 %.
-func (r Run) senderBehind() bool { return r.Work == Latency && r.OfferedPerS < 0.95*r.IntendedPerS }
+func (r Run) senderBehind() bool { return r.measuresLatency() && r.OfferedPerS < 0.95*r.IntendedPerS }
 
 // Column returns the task count that selects the table column of a Sleep run, and 0 for other runs.
 // Runs with the same workload, target and column are repetitions of one measurement.
@@ -80,10 +88,10 @@ func (r Run) String() string {
 		return fmt.Sprintf("not run: ≥ %s s", figure(r.LeastSeconds))
 	case !r.Finished():
 		return fmt.Sprintf("%s done in %g s", grouped(r.Done), r.Seconds)
-	case r.Work == Latency:
+	case r.measuresLatency():
 		return fmt.Sprintf("p50 %s ms, p99 %s ms at %s of %s tasks/s", figure(r.MedianMS), figure(r.P99MS), figure(r.OfferedPerS), figure(r.IntendedPerS))
 	case r.TasksPerS > 0:
-		return fmt.Sprintf("%s tasks/s, %s µs of CPU each", figure(r.TasksPerS), figure(r.CPUMicros))
+		return fmt.Sprintf("%s tasks/s, %s µs of CPU each, and %s µs in the servers", figure(r.TasksPerS), figure(r.CPUMicros), figure(r.ServerMicros))
 	}
 	return fmt.Sprintf("%s s, %s MiB", figure(r.Seconds), figure(r.PSSMiB))
 }

@@ -29,7 +29,7 @@ type Report struct {
 	Targets  []Target
 	Runs     []Run
 	Ratios   []Ratio
-	Headline []string // the names of the targets in the README; those of the Features workload get a table of their own
+	Headline []string // the names of the targets in the README
 }
 
 // section is a table with its heading.
@@ -50,12 +50,15 @@ func (r *Report) sections() []section {
 		return s
 	}
 	all := []section{
-		plain("Empty jobs", "", Empty, 0, Rate(), cpu(), Memory()),
+		plain("Empty jobs", "", Empty, 0, Rate(), cpu(), Memory(), serverCPU()),
 		plain("Jobs with 100 KB of arguments", "", Large, 0, Rate(), cpu(), Memory()),
-		plain("Empty jobs that are sent while they run", "This is the most that a system sustains if the sender shares its cores.", Live, 0, Rate()),
-		plain("Latency at half the maximum rate", "Each system gets half of its own rate in the table of jobs that are sent while they run, so a faster system has a higher load. "+
+		plain("Empty jobs that are sent while they run", "This is the most that a system sustains if the sender shares its cores.", Live, 0, Rate(), cpu(), serverCPU()),
+		plain("Latency at 500 jobs a second",
 			"A quorum queue and PostgreSQL write a job to disk before they deliver it. A classic queue, the embedded broker and Redis do not.",
-			Latency, 0, p50(), p99(), offered(), intended()),
+			Latency, 0, P50(), P99(), offered(), intended()),
+		plain("Jobs with 100 KB of nested JSON", "", Nested, 0, Rate(), cpu(), Memory()),
+		plain("Jobs of five steps", "", Steps, 0, Rate(), cpu(), serverCPU()),
+		plain("Latency of a single job of five steps", "This is the time from sending the job until its last step has been recorded.", StepLatency, 0, P50(), P99()),
 		plain("Sending jobs", "", Send, 0, Rate(), cpu()),
 		plain("Features", "A call is one job here, and a chain is one job for each step. CPU and memory are the worker's.", Features, 0, Rate(), cpu(), Memory()),
 	}
@@ -194,7 +197,7 @@ func (r *Report) setups() string {
 	b.WriteString("## How each system was set up\n\n| system | setup | command for empty jobs | command for sleeping jobs |\n|---|---|---|---|\n")
 	for _, target := range r.Targets {
 		if slices.ContainsFunc(r.Runs, func(run Run) bool { return run.System == target.Name && run.Done > 0 }) {
-			fmt.Fprintf(&b, "| %s | %s | %s | %s |\n", target.Label, target.About, r.command(target, Empty, Send, Features), r.command(target, Sleep))
+			fmt.Fprintf(&b, "| %s | %s | %s | %s |\n", target.Label, target.About, r.command(target, Empty, Steps, Send, Features), r.command(target, Sleep))
 		}
 	}
 	return b.String()

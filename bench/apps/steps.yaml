@@ -1,0 +1,11 @@
+version: 1
+broker: {url: "${BENCH_URL}"}
+store: {url: "${BENCH_STORE}"}
+pools:
+  work:
+    queue: ${BENCH_QUEUE}
+    store: true
+    mode: process
+    workers: 1
+    process: {command: ["${PROGRAM}", "${APP}"], env_inherit: ["*"]}
+    concurrency: ${CONCURRENCY}

@@ -1,0 +1,51 @@
+package main
+
+import "github.com/magne-actors/magne-actors/bench/internal/report"
+
+// recordTargets returns the Go workers that keep a record of each job.
+func recordTargets() []*target {
+	ours := quorumStore()
+	ours.ids = true
+	return []*target{
+		{
+			Target:        report.Target{Name: "magne-sqlite", Label: "magne-actors, Go, records in SQLite", About: "As the first row, with the job store in a new file. Each job has a random UUID."},
+			works:         []string{report.Empty},
+			estimatedRate: 10_000, uses: usesSQLite, store: ours, command: goCommand("features store work", 2000),
+		},
+		{
+			Target:        report.Target{Name: "magne-postgres", Label: "magne-actors, Go, records in PostgreSQL", About: "As with SQLite, with a new database on River's server, and River's concurrency."},
+			works:         []string{report.Empty, report.Live, report.Latency},
+			estimatedRate: 15_000, uses: serverPostgres, store: ours, command: goCommand("features store work", 2000),
+		},
+		{
+			Target: report.Target{
+				Name: "river", Label: "River", Against: "magne-postgres",
+				About: "As in its own benchmark: `FetchCooldown` 2 ms, `FetchPollInterval` 20 ms; the number is `MaxWorkers`. PostgreSQL has 1 GB of buffers.",
+			},
+			estimatedRate: 15_000, most: 10_000, store: store{server: serverPostgres, client: "peers river", module: "github.com/riverqueue/river"}, single: true, command: goCommand("peers river work", 2000),
+		},
+	}
+}
+
+const dbosPackage = "@dbos-inc/dbos-sdk"
+
+// stepTargets returns the targets whose jobs have five durable steps.
+func stepTargets() []*target {
+	works, ours := []string{report.Steps, report.StepLatency}, quorumStore()
+	ours.ids = true
+	return []*target{
+		{
+			Target: report.Target{Name: "magne-steps", Label: "magne-actors, Node.js, five steps", About: "The Node.js SDK in one process with a concurrency of 100, a quorum queue, and the job store in PostgreSQL."},
+			works:  works, estimatedRate: 1500, oneProcess: true, modules: []string{"node"}, uses: serverPostgres, store: ours,
+			command: fixedCommand("PROGRAM=node APP=app_steps.js CONCURRENCY=100 magne-actors run -c steps.yaml"),
+		},
+		{
+			Target: report.Target{
+				Name: "dbos", Label: "DBOS, five steps", Against: "magne-steps",
+				About: "Queued workflows in one process, on the same PostgreSQL. The number is `workerConcurrency`. The queue is polled every 10 ms instead of every second, and the pool has 20 connections instead of 10.",
+			},
+			works: works, estimatedRate: 300, oneProcess: true, modules: []string{"node", dbosPackage}, uses: serverPostgres,
+			store: store{server: serverPostgres, client: "node app_dbos.js"}, command: fixedCommand("node app_dbos.js work 100"),
+		},
+	}
+}
