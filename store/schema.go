@@ -75,7 +75,7 @@ type dialect struct {
 func postgres() *dialect {
 	return &dialect{postgres: true, Replacer: strings.NewReplacer(
 		"{collate}", ` COLLATE "C"`,
-		"{now}", "CAST(EXTRACT(EPOCH FROM statement_timestamp()) * 1000 AS BIGINT)",
+		"{now}", "CAST(date_part('epoch', statement_timestamp()) * 1000 AS BIGINT)",
 		"{rows}", "jsonb_array_elements(CAST(CAST($1 AS TEXT) AS jsonb))",
 		"{among}", "= ANY (ARRAY(SELECT jsonb_array_elements_text(CAST(CAST($1 AS TEXT) AS jsonb))))",
 		"{among2}", "IN (SELECT jsonb_array_elements_text(CAST(CAST($2 AS TEXT) AS jsonb)))",
@@ -86,11 +86,12 @@ func postgres() *dialect {
 	)}
 }
 
-func sqlite() *dialect {
+// sqlite returns the dialect in which the function each reads the rows of a batch.
+func sqlite(each string) *dialect {
 	return &dialect{Replacer: strings.NewReplacer(
 		"{collate}", "",
 		"{now}", "CAST(ROUND((julianday('now') - 2440587.5) * 86400000) AS INTEGER)",
-		"{rows}", "json_each($1)",
+		"{rows}", each+"($1)",
 		"{among}", "IN (SELECT value FROM json_each($1))",
 		"{among2}", "IN (SELECT value FROM json_each($2))",
 		"{skipLocked}", "",
@@ -104,7 +105,7 @@ func sqlite() *dialect {
 // Schema returns the statements that create the store's tables, for PostgreSQL or else for SQLite.
 // They are needed only if the store's database user may not create tables.
 func Schema(forPostgres bool) string {
-	d := sqlite()
+	d := sqlite("json_each")
 	if forPostgres {
 		d = postgres()
 	}
@@ -130,7 +131,12 @@ func detect(ctx context.Context, db *pooler.DB) (*dialect, error) {
 		}
 		return postgres(), nil
 	}
-	d := sqlite()
+	// json_each formats a row as text again for each column. jsonb_each, of SQLite 3.51, saves a third of
+	// the CPU time of a write.
+	d := sqlite("jsonb_each")
+	if _, err := db.ExecContext(ctx, "SELECT 1 FROM jsonb_each('[]')"); err != nil {
+		d = sqlite("json_each")
+	}
 	if err := db.QueryRowContext(ctx, "PRAGMA journal_mode").Scan(&text); err != nil || text != "wal" {
 		return d, err // without a write-ahead log, a commit that is not synced can corrupt the file
 	}

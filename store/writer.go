@@ -2,7 +2,6 @@ package store
 
 import (
 	"context"
-	"database/sql"
 	"encoding/json"
 	"slices"
 	"strings"
@@ -13,7 +12,9 @@ import (
 )
 
 const (
-	batchRows  = 500
+	// batchRows is reached only with a backlog. Compared with 500, it saves PostgreSQL a quarter of its
+	// CPU time, and SQLite a tenth.
+	batchRows  = 2000
 	batchBytes = 4 << 20
 	// checkEvery is how often the schema is checked, which also detects an outage while nothing is
 	// written, and how often writing is tried again during an outage.
@@ -64,7 +65,7 @@ func (q *writeQueue) take(final bool) (batch []*change) {
 		if c.outcome.State.Final() != final || keys[c.key] || len(batch) == batchRows || bytes > batchBytes {
 			return false
 		}
-		keys[c.key], batch, bytes = true, append(batch, c), bytes+len(c.outcome.Result)
+		keys[c.key], batch, bytes = true, append(batch, c), bytes+len(c.outcome.Result)+len(c.claim.job.Args)
 		return true
 	})
 	return batch
@@ -206,22 +207,8 @@ func (s *Store) commit(ctx context.Context, batch []*change) error {
 	}
 	// Instances that lock rows in the same order cannot deadlock.
 	slices.SortFunc(batch, func(a, b *change) int { return strings.Compare(a.key, b.key) })
-	rows := make([][]any, len(batch))
-	for i, c := range batch {
-		rows[i] = c.row()
-	}
-	final, durability := batch[0].outcome.State.Final(), "{unsynced}"
-	if final {
-		durability = "true"
-	}
 	written := make(map[string]bool, len(batch))
-	st := statement{strings.Replace(upsert, "{durability}", durability, 1), []any{encode(rows)}, func(r *sql.Rows) error {
-		var id string
-		err := r.Scan(&id)
-		written[id] = true
-		return err
-	}}
-	if err := twice(func() error { clear(written); return s.write(ctx, final, st) }); err != nil {
+	if err := twice(func() error { clear(written); return s.writeBatch(ctx, batch, written) }); err != nil {
 		s.queue.putBack(batch)
 		return err
 	}
@@ -269,20 +256,14 @@ func (s *Store) finish(c *change, written bool) {
 // row returns the values of a change for upsert.
 func (c *change) row() []any {
 	j, o := &c.claim.job, &c.outcome
-	var until, failure, progress any
+	var until any
 	if !o.State.Final() {
 		until = o.After.Milliseconds()
-	}
-	if o.Error != nil {
-		failure = encode(o.Error)
-	}
-	if p := c.claim.progress.Load(); p != nil {
-		progress = encode(p)
 	}
 	return []any{
 		c.key, o.State, c.claim.version, c.claim.id, j.Queue, null(clean(j.Task, MaxID)), null(j.Digest), j.Attempt,
 		clean(j.Node, MaxID), null(clean(o.Next, MaxID)), until, null(c.claim.uncancel),
-		null(j.Args), progress, failure, null(string(o.Result)),
+		null(j.Args), encodeIfSet(c.claim.progress.Load()), encodeIfSet(o.Error), null(string(o.Result)),
 	}
 }
 

@@ -19,6 +19,7 @@ func storeCases() []testCase {
 		{"schema", testSchema},
 		{"claims", testClaims},
 		{"lease", testLease},
+		{"the database has lost a claim", testLostClaim},
 		{"one of many claims wins", testRace},
 		{"unique keys", testKeys},
 		{"list and sweep", testListAndSweep},
@@ -127,6 +128,23 @@ func testLease(t *testing.T, db *sql.DB) {
 	}
 	want(t, "the first outcome is written", finish(s, first, store.Outcome{State: store.Failed}), false)
 	want(t, "the second outcome is written", finish(s, second, store.Outcome{State: store.Done}), true)
+}
+
+// A crash of the database can lose a claim, because its commit does not wait for the disk.
+func testLostClaim(t *testing.T, db *sql.DB) {
+	s := running(t, db, store.Options{Lease: time.Hour})
+	claims := map[string]*store.Claim{}
+	for _, id := range []string{"kept", "lost"} {
+		claims[id] = claim(t, s, store.Job{ID: id, Queue: "q", Task: "t", Args: "[1]", Digest: 7, Attempt: 2, Node: "n"}, store.Run)
+	}
+	exec(t, db, "DELETE FROM magne_job WHERE id = 'lost'")
+	for id, c := range claims {
+		c.SetProgress(50, "half")
+		want(t, id+": the outcome is written", finish(s, c, store.Outcome{State: store.Done, Result: []byte(`{"a":1}`)}), true)
+		r := must(s.Get(t.Context(), id))(t)
+		want(t, id, fmt.Sprintf("%s %s %s %s %d %s %v %s", r.State, r.Queue, r.Task, r.Args, r.Attempt, r.Node, r.Progress, r.Result), `done q t [1] 2 n &{50 half} {"a":1}`)
+		claim(t, s, store.Job{ID: id, Queue: "q", Digest: 9}, store.Reused)
+	}
 }
 
 func testRace(t *testing.T, db *sql.DB) {
