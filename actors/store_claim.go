@@ -16,6 +16,7 @@ import (
 
 	"github.com/magne-actors/magne-actors/internal/delayqueue"
 	"github.com/magne-actors/magne-actors/internal/job"
+	"github.com/magne-actors/magne-actors/internal/rawjson"
 	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/task"
 )
@@ -180,19 +181,33 @@ func argumentsText(m *task.Message) string {
 // digest hashes a job's task, its arguments and the tasks of its later steps. It ignores the spacing,
 // escapes and key order in which JSON encoders differ.
 func digest(m *task.Message) int64 {
-	var arguments any
-	text := argumentsText(m)
-	d := json.NewDecoder(bytes.NewBufferString(text))
-	if d.UseNumber(); d.Decode(&arguments) != nil {
-		arguments = text
-	}
-	parts := []any{m.Name, arguments}
+	text := []byte(argumentsText(m))
+	parts := appendJSON(append(make([]byte, 0, len(text)+64), '['), m.Name)
+	parts = appendArguments(append(parts, ','), text)
 	for i := range m.Then {
-		parts = append(parts, m.Then[i].Name)
+		parts = appendJSON(append(parts, ','), m.Then[i].Name)
 	}
-	canonical, _ := json.Marshal(parts) // all parts are strings or were decoded from JSON
-	sum := sha256.Sum256(canonical)
+	sum := sha256.Sum256(append(parts, ']'))
 	return int64(binary.BigEndian.Uint64(sum[:])>>1 | 1)
+}
+
+// appendArguments appends the arguments in the form that digest hashes. rawjson takes less than half
+// the time of encoding/json, which remains for the unchecked text of a program's own codec.
+func appendArguments(dst, text []byte) []byte {
+	if rawjson.Check(text, '{', 100) == nil {
+		return rawjson.AppendCanonical(dst, text)
+	}
+	var arguments any
+	d := json.NewDecoder(bytes.NewReader(text))
+	if d.UseNumber(); d.Decode(&arguments) != nil {
+		arguments = string(text)
+	}
+	return appendJSON(dst, arguments)
+}
+
+func appendJSON(dst []byte, v any) []byte {
+	text, _ := json.Marshal(v) // v is a string or was decoded from JSON
+	return append(dst, text...)
 }
 
 // Progress implements task.Progress.
