@@ -79,6 +79,21 @@ class Frames(unittest.TestCase):
 
 
 class Celery(test_celery.CeleryCase):
+    def test_escaped_keys_are_decoded_as_kombu_does(self):
+        s = self.worker(r"""
+            from kombu.utils.json import loads
+            from magne_actors._celery import _load_large
+
+            @app.task
+            def same():
+                bodies = b'[{"a": 1}]', rb'{"\u005f_type__": "decimal", "_\u005Fvalue__": "1.5"}'
+                assert [_load_large(body) for body in bodies] == [loads(body) for body in bodies]
+                return True
+        """)
+        task = test_celery.send(s, "same")
+        answer(s)
+        self.assertEqual(self.result(task), ("SUCCESS", True))
+
     def test_a_task_gets_what_kombu_decodes(self):
         s = self.worker("""
             from kombu.utils.json import loads
