@@ -173,7 +173,8 @@ func (t *trial) due(runs []report.Run) bool {
 
 // fit sets the job count, unless that is fixed, so that the run lasts about 2 s at the target's median
 // rate, or 3 s if it is paced. Node.js gets twice as long, because its compiler needs longer to warm
-// up, and so does a target with a database, whose tables start empty. The upper limits keep the time to fill the queue short.
+// up, and so does a target with a database, whose tables start empty. The upper limits keep the time to
+// fill the queue short.
 //
 // It also sets the send rate of a paced trial. Live uses the target's rate of empty jobs, which it
 // cannot sustain while jobs are being sent.

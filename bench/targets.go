@@ -59,7 +59,7 @@ func targets() []*target {
 	workers := slices.Concat(goTargets(), recordTargets(), nodeTargets(), pythonTargets(), dramatiqTargets())
 	for _, c := range workers {
 		if c.works == nil {
-			c.works = []string{report.Empty, report.Large, report.Sleep, report.Live, report.Latency}
+			c.works = []string{report.Empty, report.Large, report.Sleep, report.Latency}
 		}
 		if slices.Contains(c.modules, "celery") || slices.Contains(c.modules, "dramatiq") {
 			c.works = append(c.works, report.Nested)
@@ -72,6 +72,7 @@ func goTargets() []*target {
 	return []*target{
 		{
 			Target:        report.Target{Name: "magne-go", Label: "magne-actors, Go", About: "`magne.Start` on a quorum queue; the number is `Concurrency`."},
+			works:         []string{report.Empty, report.Large, report.Sleep, report.Live, report.Latency},
 			estimatedRate: 60_000, store: quorumStore(), manySleepers: true, single: true, command: goCommand("bench worker magne", 1000),
 		},
 		{
@@ -101,7 +102,7 @@ func bullMQStore() store { return store{server: serverRedis, client: "node app_b
 
 func nodeTargets() []*target {
 	const app = "PROGRAM=node APP=app_magne.js "
-	works := []string{report.Empty, report.Large, report.Live, report.Latency}
+	works := []string{report.Empty, report.Large, report.Latency}
 	return []*target{
 		{
 			Target: report.Target{Name: "magne-node", Label: "magne-actors, Node.js, concurrency 100", About: "The Node.js SDK on a quorum queue, in one process."},
@@ -124,11 +125,6 @@ func nodeTargets() []*target {
 			},
 		},
 	}
-}
-
-// geventWorks returns the workloads of the gevent pools.
-func geventWorks() []string {
-	return []string{report.Empty, report.Large, report.Sleep, report.Latency}
 }
 
 // maxTasks is the maximum concurrency of one of our worker processes. gevent gets the same limit.
@@ -162,14 +158,14 @@ func pythonTargets() []*target {
 		},
 		{
 			Target: report.Target{Name: "magne-celery-gevent", Label: "magne-actors, Celery app, gevent", About: "The same application, processes and greenlets as in the row for Celery gevent."},
-			works:  geventWorks(), estimatedRate: 8000, most: maxTasks, modules: []string{"celery", "gevent"}, store: celery,
+			works:  []string{report.Empty, report.Large, report.Sleep}, estimatedRate: 8000, most: maxTasks, modules: []string{"celery", "gevent"}, store: celery,
 			command: func(t *trial) string {
 				return magneCelery(t, fmt.Sprintf("-P gevent -c %d --processes", t.concurrency(100)))
 			},
 		},
 		{
-			Target: report.Target{Name: "celery-gevent", Label: "Celery gevent", Against: "magne-celery-gevent", About: "As prefork, with a worker for each core and one result backend for all greenlets. Short jobs use an unlimited prefetch, because this pool waits 2 s before it acks when it reaches the limit."},
-			works:  geventWorks(), estimatedRate: 3000, most: maxTasks, modules: []string{"celery", "gevent"}, store: celery, single: true,
+			Target:        report.Target{Name: "celery-gevent", Label: "Celery gevent", Against: "magne-celery-gevent", About: "As prefork, with a worker for each core and one result backend for all greenlets. Short jobs use an unlimited prefetch, because this pool waits 2 s before it acks when it reaches the limit."},
+			estimatedRate: 3000, most: maxTasks, modules: []string{"celery", "gevent"}, store: celery, single: true,
 			command: func(t *trial) string { return celeryWorker(t, fmt.Sprint("-P gevent -c ", t.concurrency(100)), 0) },
 		},
 	}
@@ -195,14 +191,14 @@ func dramatiqTargets() []*target {
 		},
 		{
 			Target: report.Target{Name: "magne-dramatiq-gevent", Label: "magne-actors, Dramatiq app, gevent", About: "The same application, processes and greenlets as in the row for Dramatiq gevent."},
-			works:  geventWorks(), estimatedRate: 8000, most: maxTasks, modules: []string{"dramatiq", "pika", "gevent"}, store: dramatiq,
+			works:  []string{report.Empty, report.Large, report.Sleep}, estimatedRate: 8000, most: maxTasks, modules: []string{"dramatiq", "pika", "gevent"}, store: dramatiq,
 			command: func(t *trial) string {
 				return fmt.Sprintf("magne-actors dramatiq-gevent app_dramatiq -p %d -t %d", t.processes(), t.concurrency(8))
 			},
 		},
 		{
-			Target: report.Target{Name: "dramatiq-gevent", Label: "Dramatiq gevent", Against: "magne-dramatiq-gevent", About: "As with threads, patched by gevent as `dramatiq-gevent` does it."},
-			works:  geventWorks(), estimatedRate: 4000, most: maxTasks, modules: []string{"dramatiq", "pika", "gevent"}, store: dramatiq,
+			Target:        report.Target{Name: "dramatiq-gevent", Label: "Dramatiq gevent", Against: "magne-dramatiq-gevent", About: "As with threads, patched by gevent as `dramatiq-gevent` does it."},
+			estimatedRate: 4000, most: maxTasks, modules: []string{"dramatiq", "pika", "gevent"}, store: dramatiq,
 			command: func(t *trial) string { return dramatiqWorker(t, "gevent.monkey --module dramatiq") },
 		},
 	}

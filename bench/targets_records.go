@@ -10,19 +10,20 @@ func recordTargets() []*target {
 		{
 			Target:        report.Target{Name: "magne-sqlite", Label: "magne-actors, Go, records in SQLite", About: "As the first row, with the job store in a new file. Each job has a random UUID."},
 			works:         []string{report.Empty},
-			estimatedRate: 10_000, uses: usesSQLite, store: ours, command: goCommand("features store work", 2000),
+			estimatedRate: 20_000, uses: usesSQLite, store: ours, command: goCommand("features store work", 2000),
 		},
 		{
-			Target:        report.Target{Name: "magne-postgres", Label: "magne-actors, Go, records in PostgreSQL", About: "As with SQLite, with a new database on River's server, and River's concurrency."},
+			Target:        report.Target{Name: "magne-postgres", Label: "magne-actors, Go, records in PostgreSQL", About: "As with SQLite, with a new database on River's server."},
 			works:         []string{report.Empty, report.Live, report.Latency},
-			estimatedRate: 15_000, uses: serverPostgres, store: ours, command: goCommand("features store work", 2000),
+			estimatedRate: 25_000, uses: serverPostgres, store: ours, command: goCommand("features store work", 2000),
 		},
 		{
 			Target: report.Target{
 				Name: "river", Label: "River", Against: "magne-postgres",
 				About: "As in its own benchmark: `FetchCooldown` 2 ms, `FetchPollInterval` 20 ms; the number is `MaxWorkers`. PostgreSQL has 1 GB of buffers.",
 			},
-			estimatedRate: 15_000, most: 10_000, store: store{server: serverPostgres, client: "peers river", module: "github.com/riverqueue/river"}, single: true, command: goCommand("peers river work", 2000),
+			works:         []string{report.Empty, report.Large, report.Sleep, report.Live, report.Latency},
+			estimatedRate: 25_000, most: 10_000, store: store{server: serverPostgres, client: "peers river", module: "github.com/riverqueue/river"}, single: true, command: goCommand("peers river work", 2000),
 		},
 	}
 }

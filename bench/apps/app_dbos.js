@@ -3,6 +3,7 @@
 // batches of jobs from stdin as ../feed.go describes, or `remove`.
 const readline = require('node:readline')
 const { DBOS, DBOSClient } = require('@dbos-inc/dbos-sdk')
+const pg = require('pg') // a dependency of DBOS
 const tally = require('./tally')
 
 const queueName = process.env.BENCH_QUEUE
@@ -20,7 +21,16 @@ async function launch () {
 
 async function addBatch (client, { First, Seconds, Text }) {
   await Promise.all(Seconds.map((seconds, i) => client.enqueue({ workflowName: 'chore', queueName }, First + i, seconds, Text)))
+  if (First === 0) await analyze()
   console.log('accepted')
+}
+
+// Updates the statistics, as for River. Without them, the query planner assumes that the tables are empty.
+async function analyze () {
+  const db = new pg.Client(systemDatabaseUrl)
+  await db.connect()
+  await db.query('ANALYZE dbos.workflow_status')
+  await db.end()
 }
 
 const commands = {

@@ -195,5 +195,8 @@ func (r *Report) headline(files map[string]string) string {
 	files[headlinePlot] = r.plot(title, panels)
 	rows := slices.DeleteFunc(slices.Clone(r.Targets), func(c Target) bool { return !slices.Contains(r.Headline, c.Name) })
 	table, _ := r.medians(rows, []series{emptyRate(), latencyOf(P50()), latencyOf(P99()), emptyMemory()})
+	if len(r.present([]series{latencyOf(P50())})) > 0 {
+		table += "Latency is the time from sending a job to its start, with the same load for every system.\n\n"
+	}
 	return table + fmt.Sprintf("[![%s](%s)](docs/benchmarks.md)\n\n", title, headlinePlot)
 }
