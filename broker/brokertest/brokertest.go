@@ -98,7 +98,7 @@ func (e *env) dial() broker.Session {
 	}
 	e.Cleanup(func() {
 		// e.ctx may already have ended, so use a new context.
-		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
+		ctx, cancel := context.WithTimeout(context.Background(), timeout)
 		defer cancel()
 		if err := s.Close(ctx); err != nil {
 			e.Errorf("close the session: %v", err)

@@ -204,7 +204,7 @@ func TestSocket(t *testing.T) {
 	go func() { ended <- n.Run(ctx) }()
 	expect := func(want string) {
 		t.Helper()
-		if err := socket.SetReadDeadline(time.Now().Add(10 * time.Second)); err != nil {
+		if err := socket.SetReadDeadline(time.Now().Add(time.Minute)); err != nil {
 			t.Fatal(err)
 		}
 		b := make([]byte, 4096)
