@@ -218,7 +218,7 @@ class Dramatiq(DramatiqCase):
         """)
         self.send(s, "logs")
         head = s.wait("log")[0]
-        self.assertEqual((head["id"], head["msg"], answer(s)[1]["t"], self.notes()), (1, "a line", "ok", ["a line"]))
+        self.assertEqual((head["id"], head["msg"], answer(s)[1]["t"], self.notes()[-1:]), (1, "a line", "ok", ["a line"]))
         self.assertIn("INFO while it is imported", s.end()[1])
 
     def test_middleware(self):

@@ -22,14 +22,14 @@ def dead_letters():
     return length(f"magne.v1.dead.{PREFIX}") or 0
 
 
-def state(id):
-    result = app.AsyncResult(id)
-    wait(f"the result of {id}", result.ready)
-    return result.state
-
-
 def outcome(id):
-    return {"state": state(id), "result": type(app.AsyncResult(id).result).__name__, "runs": len(noted(f"began {id}"))}
+    result = app.AsyncResult(id)  # it keeps what it has read once it is ready; the file is empty while a worker writes it again
+    wait(f"the result of {id}", result.ready)
+    return {"state": result.state, "result": type(result.result).__name__, "runs": len(noted(f"began {id}"))}
+
+
+def state(id):
+    return outcome(id)["state"]
 
 
 def wait_until_active(*ids):
