@@ -39,6 +39,7 @@ type steps struct {
 	running  map[string]trace.Span // the functions that have begun; a span is nil if tracing is off
 	waits    []store.Wait          // not empty once the run is suspended
 	members  []childJob            // the members to send when the run ends
+	failed   string                // the last step whose function has failed, unless it has begun again
 	ended    bool
 }
 
@@ -180,6 +181,9 @@ func (s *steps) begin(name string) (json.RawMessage, error) {
 	case s.task.Err() != nil:
 		return nil, context.Cause(s.task)
 	}
+	if s.failed == name {
+		s.failed = ""
+	}
 	s.running[name] = s.pool.tracer.Step(s.task, name)
 	return nil, nil
 }
@@ -197,6 +201,7 @@ func (s *steps) finish(name, failure string, size int) (int, error) {
 	s.pool.tracer.EndStep(span, failure)
 	if failure != "" { // the task may try the step again
 		delete(s.used, k)
+		s.failed = name
 	} else if s.bytes += size; s.bytes > store.MaxStepBytes {
 		return 0, store.ErrTooManySteps
 	}
@@ -242,9 +247,19 @@ func (s *steps) await(k store.StepKey, timeout time.Duration) (store.Step, error
 		timeout = step.Left - time.Since(s.loaded)
 	}
 	if err == nil && (step.State == "" || step.State == store.StepWaiting) {
+		s.warnOfFailedStep()
 		s.waits = append(s.waits, store.Wait{StepKey: k, Number: number, Timeout: max(timeout, 0)})
 	}
 	return step, err
+}
+
+// warnOfFailedStep is called before a wait. The caller holds the mutex.
+func (s *steps) warnOfFailedStep() {
+	if s.failed != "" {
+		s.pool.log.Warn("a job waits after one of its steps has failed, so that step runs again afterwards; "+
+			"to continue without it, catch the error inside the step and return a value", s.pool.logAttrs(s.task.run, "step", s.failed)...)
+		s.failed = ""
+	}
 }
 
 func (s *steps) gather(r task.StepRequest) (json.RawMessage, error) {
@@ -254,7 +269,7 @@ func (s *steps) gather(r task.StepRequest) (json.RawMessage, error) {
 	}
 	members, err := s.encodeMembers(r.Name, jobs)
 	if err == nil {
-		err = s.beginGather(r.Name)
+		err = s.beginGather(r.Name, len(members))
 	}
 	if err != nil {
 		return nil, err
@@ -282,16 +297,19 @@ func (s *steps) gather(r task.StepRequest) (json.RawMessage, error) {
 
 func memberName(gather string, index int) string { return gather + "/" + strconv.Itoa(index+1) }
 
-// beginGather records that a gather has begun. That also puts the job's claim on disk, without which a
-// crash of the database could leave the members with no record to report to.
-func (s *steps) beginGather(name string) error {
-	k := store.StepKey{Kind: store.StepGather, Name: name}
+// beginGather records how many members a gather has. That also puts the job's claim on disk, without
+// which a crash of the database could leave the members with no record to report to.
+func (s *steps) beginGather(name string, members int) error {
+	k, count := store.StepKey{Kind: store.StepGather, Name: name}, strconv.Itoa(members)
 	s.mu.Lock()
 	number, err := s.use(k)
-	begun := s.known[k].State == store.StepDone
+	recorded := s.known[k].Value
 	s.mu.Unlock()
-	if err == nil && !begun {
-		_, err = s.pool.records.RecordStep(s.task, s.claim, k, number, json.RawMessage("null"))
+	if err == nil && recorded == nil {
+		recorded, err = s.pool.records.RecordStep(s.task, s.claim, k, number, json.RawMessage(count))
+	}
+	if err == nil && string(recorded) != count {
+		return misuse(fmt.Sprintf("it has %s members, and had %s in an earlier run: make the list from the result of a step", count, recorded))
 	}
 	return err
 }

@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"github.com/magne-actors/magne-actors/broker/publisher"
+	"github.com/magne-actors/magne-actors/internal/delayqueue"
 	"github.com/magne-actors/magne-actors/internal/job"
 	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/task"
@@ -46,6 +47,8 @@ func (s *stepRunner) RunStep(r task.StepRequest) (value json.RawMessage, err err
 		step = string(task.StepBegin) + " " + r.Name
 	} else if err := store.CheckStepName(r.Name); err != nil {
 		return nil, task.StepError(err)
+	} else if r.Timeout > delayqueue.MaxDelay {
+		return nil, task.StepError(fmt.Errorf("%s %q: a job can wait for at most 366 days at a time", r.Op, r.Name))
 	} else if _, twice := s.used.LoadOrStore(step, nil); twice {
 		return nil, task.StepError(fmt.Errorf("%s %q: this run has already used that name", r.Op, r.Name))
 	}

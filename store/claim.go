@@ -143,7 +143,7 @@ func (s *Store) claim(ctx context.Context, j Job) (*Claim, Decision, error) {
 		if d := old.decide(&j, s.leased(old.until, old.now), all.cancels(&j)); d != Run {
 			return nil, d, nil
 		}
-		if old.isOtherJob(&j) {
+		if old.isOtherJob(&j) && !old.isCorrectedBy(&j) {
 			if err := s.forgetSteps(ctx, old); err != nil {
 				return nil, 0, err
 			}
@@ -190,6 +190,12 @@ func (r *row) decide(j *Job, leased, cancelled bool) Decision {
 
 // isOtherJob reports whether the record belongs to a job with another task or other arguments.
 func (r *row) isOtherJob(j *Job) bool { return r.digest != 0 && r.digest != j.Digest }
+
+// isCorrectedBy reports whether j is this dead letter with edited arguments, and so keeps its steps. A
+// replay has already made the record Waiting.
+func (r *row) isCorrectedBy(j *Job) bool {
+	return r.Task == j.Task && (r.State == Failed || r.State == Cancelled || r.State == Waiting && !r.isSuspended())
+}
 
 // lockKey takes the unique key of a claimed job. A key is held for as long as its holder's record
 // says that it is running, so it needs no lease of its own and is never unlocked.

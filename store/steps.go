@@ -11,6 +11,8 @@ import (
 	"time"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/magne-actors/magne-actors/task"
 )
 
 // This file reads and records the steps of jobs; see docs/steps.md. suspend.go has the jobs that wait.
@@ -24,7 +26,7 @@ const (
 	StepSleep    StepKind = "sleep"  // a pause, which has no value
 	StepSignal   StepKind = "signal" // a signal, which may arrive before the job waits for it
 	StepMember   StepKind = "member" // a job that was gathered; its value is a Record
-	StepGather   StepKind = "gather" // marks that a gather has begun; Record.Steps leaves it out
+	StepGather   StepKind = "gather" // holds the number of members of a gather; Record.Steps leaves it out
 )
 
 // StepState is the state of a step.
@@ -206,7 +208,8 @@ func (s *Store) putAndWait(ctx context.Context, v *stepValue) error {
 // Signal sends a signal to a job, or to the current step of a chain, in all queues, and returns the
 // job's record. Only the first signal of a name counts. The job need not have started: an id without a
 // record gets one in the state Waiting. A job that has succeeded does not change. A dead letter keeps
-// the signal for its replay. An empty value is null.
+// the signal for its replay, and if its error is a task.StepError, the signal replaces an earlier one.
+// An empty value is null.
 func (s *Store) Signal(ctx context.Context, id, name string, value json.RawMessage) (Record, error) {
 	if len(value) == 0 {
 		value = json.RawMessage("null")
@@ -242,6 +245,12 @@ func (s *Store) signal(ctx context.Context, id string, k StepKey, value string) 
 				sql: `INSERT INTO magne_job (id, state, version, claim, updated, until)
 				VALUES ($1, 'waiting', 1, 0, {now}, {now} + CAST($2 AS BIGINT)) ON CONFLICT DO NOTHING`,
 				args: []any{r.key, longestDelay.Milliseconds()},
+			})
+		}
+		if r.State == Failed && r.Error != nil && r.Error.Kind == task.KindStepError { // it may have refused the first value
+			err = s.write(ctx, true, statement{
+				sql:  "UPDATE magne_step SET value = $3 WHERE job = $1 AND name = $2 AND value <> ''",
+				args: []any{r.key, k.column(), value},
 			})
 		}
 		if err == nil && r.State != Done {

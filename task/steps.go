@@ -62,7 +62,8 @@ func runStep[R any](ctx context.Context, name string, f func(context.Context) (R
 
 func decodeStep[R any](name string, value json.RawMessage) (result R, err error) {
 	if err := json.Unmarshal(value, &result); err != nil {
-		return result, StepError(fmt.Errorf("the recorded value of %q does not fit the type %T: %w", name, result, err))
+		return result, StepError(fmt.Errorf("the recorded value of %q does not fit the type %T: %w; "+
+			"change the type, or send a signal again with a correct value, and replay the job", name, result, err))
 	}
 	return result, nil
 }

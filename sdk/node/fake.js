@@ -198,10 +198,11 @@ class FakeBroker {
 
   /**
    * Responds to a request for a step as an instance would, except that no time passes.
-   * @param {{kind: string, name: string}} frame @param {string} value @param {Set<string>} used the steps of this run
+   * @param {{kind: string, name: string, timeout_ms: number}} frame @param {string} value @param {Set<string>} used the steps of this run
    * @param {string} id the job's, or '' for a function that run calls @param {string | undefined} queue
    */
-  async #answer({ kind, name }, value, used, id, queue) {
+  async #answer({ kind, name, timeout_ms: timeout }, value, used, id, queue) {
+    if (timeout > 1000 * internal.LONGEST) throw new StepError(`${kind} "${name}": a job can wait for at most 366 days at a time`)
     const step = `${kind === 'record' || kind === 'fail' ? 'step' : kind} ${name}`
     if (kind === 'fail') used.delete(step)
     else if (kind !== 'record') {

@@ -287,7 +287,8 @@ class Context {
   waitFor(name, timeout, schema) {
     return this.#track(async () => {
       const value = JSON.parse(await this.#request('signal', name, timeout ?? NaN))
-      return schema ? parse(schema, value, (problems) => new StepError(`the signal "${name}" does not match the schema: ${problems}`)) : value
+      const advice = 'send it again with a correct value, and replay the job'
+      return schema ? parse(schema, value, (problems) => new StepError(`the signal "${name}" does not match the schema: ${problems}; ${advice}`)) : value
     })
   }
 

@@ -178,9 +178,45 @@ class _Member(Protocol[T_co]):
     def _status(self, record: Dict[str, Any]) -> T_co: ...
 
 
+class _Unstarted(Coroutine[Any, Any, Any]):
+    """The coroutine of an async step. It notices a missing await, which would skip the step or an approval."""
+
+    def __init__(self, ctx: Context, method: str, coroutine: Coroutine[Any, Any, Any]) -> None:
+        self.ctx, self.method, self.coroutine = ctx, method, coroutine
+
+    def __await__(self) -> Any:
+        return (yield from self.coroutine.__await__())  # a generator keeps self alive
+
+    def send(self, value: Any) -> Any:
+        return self.coroutine.send(value)
+
+    def throw(self, *error: Any) -> Any:
+        return self.coroutine.throw(*error)
+
+    def close(self) -> None:
+        self.coroutine.close()
+
+    def __bool__(self) -> bool:
+        raise StepError(f"{self.method}(...) is used without await")
+
+    def __del__(self) -> None:
+        if inspect.getcoroutinestate(self.coroutine) == inspect.CORO_CREATED:
+            self.ctx._mistake = StepError(f"{self.method}(...) was called without await")
+            self.coroutine.close()
+
+
+def _must_await(method: F) -> F:
+    @functools.wraps(method)
+    def call(ctx: Context, /, *args: Any, **kwargs: Any) -> _Unstarted:
+        return _Unstarted(ctx, method.__name__, method(ctx, *args, **kwargs))
+
+    return cast(F, call)
+
+
 class Context:
     """The running task."""
 
+    _mistake: Optional[StepError] = None  # keeps the task from starting a step and from succeeding
     _task: Optional[_Task] = None
     _steps: Optional[_Steps] = None  # created by the first step
     _replied = False
@@ -274,6 +310,7 @@ class Context:
     @overload
     async def astep(self, name: str, function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T: ...
 
+    @_must_await
     async def astep(self, name: str, function: Any, /, *args: Any, **kwargs: Any) -> Any:
         """Like `step`, for an async task. The function is called on the event loop."""
         return await self._durable().step(name, function, args, kwargs, blocking=False)
@@ -282,6 +319,7 @@ class Context:
         """Pause the job for a duration or until a time, at most 366 days, without occupying a worker. Raises Suspended until then."""
         _block(self._durable().request("sleep", name, True, duration))
 
+    @_must_await
     async def asleep(self, name: str, duration: Union[Seconds, datetime.datetime]) -> None:
         """Like `sleep`, for an async task."""
         await self._durable().request("sleep", name, False, duration)
@@ -302,6 +340,7 @@ class Context:
     @overload
     async def await_for(self, name: str, timeout: Seconds, *, type: Any = Any) -> Any: ...
 
+    @_must_await
     async def await_for(self, name: str, timeout: Seconds, *, type: Any = Any) -> Any:
         """Like `wait_for`, for an async task."""
         return await self._durable().wait_for(name, timeout, type, blocking=False)
@@ -313,6 +352,7 @@ class Context:
         """
         return _block(self._durable().gather(name, list(jobs), timeout, blocking=True))
 
+    @_must_await
     async def agather(self, name: str, jobs: Iterable[_Member[T]], timeout: Seconds) -> List[T]:
         """Like `gather`, for an async task."""
         return await self._durable().gather(name, list(jobs), timeout, blocking=False)
@@ -376,6 +416,8 @@ class _Steps:
 
     async def request(self, kind: str, name: str, blocking: bool, timeout: Any = 0, body: bytes = b"", error: str = "") -> bytes:
         _check_outside_step(f"{kind} {name!r}")
+        if self.ctx._mistake is not None and kind not in ("record", "fail"):
+            raise self.ctx._mistake
         if isinstance(timeout, datetime.timedelta):
             timeout = timeout.total_seconds()
         elif isinstance(timeout, datetime.datetime) and timeout.utcoffset() is not None:
@@ -398,15 +440,18 @@ class _Steps:
             value = await self.request("step", name, blocking)
             if not value:
                 try:
-                    value = await self.call(name, functools.partial(function, *args, **kwargs), hint, blocking)
+                    value, problem = await self.call(name, functools.partial(function, *args, **kwargs), hint, blocking)
                 except Exception as e:
                     with contextlib.suppress(Exception):  # the function's error matters more
                         await self.request("fail", name, blocking, error=type(e).__name__)
                     raise
                 value = await self.request("record", name, blocking, body=value)
+                if problem:
+                    raise StepError(f"the step {name!r} has run and is recorded as plain JSON, but {problem}. Then replay the job")
         return self.decode(name, hint, value)
 
-    async def call(self, name: str, function: Callable[[], Any], hint: Any, blocking: bool) -> bytes:
+    async def call(self, name: str, function: Callable[[], Any], hint: Any, blocking: bool) -> Tuple[bytes, str]:
+        """Return the JSON of the function's result, and why it would be decoded as another value, if it would."""
         token = _step.set(name)
         try:
             result = function()
@@ -418,7 +463,10 @@ class _Steps:
         finally:
             _step.reset(token)
         try:
-            return self.task.encode_value(hint, result).encode()
+            try:
+                return self.task.encode_value(hint, result).encode(), ""
+            except TypeError as e:  # recording it keeps a replay from calling the function again
+                return _encode_job(_plain(result, True)).encode(), str(e)
         except (TypeError, ValueError, RecursionError) as e:
             raise StepError(f"the step {name!r} has run, but its result cannot be recorded: {e}") from None
 
@@ -426,7 +474,8 @@ class _Steps:
         try:
             return self.task.decode_value(hint, json.loads(value))
         except TypeError as e:
-            raise StepError(f"the recorded value of {name!r} does not fit its type: {e}") from None
+            advice = "change the type, or send a signal again with a correct value, and replay the job"
+            raise StepError(f"the recorded value of {name!r} does not fit its type: {e}; {advice}") from None
 
     async def wait_for(self, name: str, timeout: Seconds, hint: Any, blocking: bool) -> Any:
         return self.decode(name, hint, await self.request("signal", name, blocking, timeout))
@@ -547,11 +596,11 @@ class _Task:
         """Return the JSON of a step's result, or raise TypeError if decode_value would return another value."""
         advice = "return plain JSON, or annotate the function's return type and use magne_actors.Worker(decode=True)"
         if not _has_string_keys(value):
-            raise TypeError(f"its keys would become strings: {advice}")
+            raise TypeError(f"the keys of its result become strings: {advice}")
         try:
             return _encode_job(value)
-        except TypeError as e:
-            raise TypeError(f"{e}: {advice}") from None
+        except TypeError:
+            raise TypeError(f"its result changes its type: {advice}") from None
 
     def decode_value(self, hint: Any, value: Any) -> Any:
         """Convert the JSON value of a step or a signal, or raise TypeError."""
@@ -1831,7 +1880,7 @@ def _check_cancelled(channel: _Channel, ctx: Context) -> None:
 
 def _reply(channel: _Channel, ctx: Context, result: Any, error: Optional[BaseException], encode: Optional[Callable[[Any], bytes]] = None) -> None:
     """Send the one reply to a task."""
-    ctx._replied = True
+    ctx._replied, error = True, ctx._mistake if error is None else error
     if ctx._progress is not None:
         ctx._progress.flush()
     if error is None:

@@ -83,10 +83,31 @@ class Fake(unittest.TestCase):
             "ship is inside": lambda t: t.step("a", t.send, ship, 1),
             "with a time zone": lambda t: t.sleep("a", datetime.datetime.now()),
             "does not fit its type": lambda t: t.wait_for("number", 1, type=Payment),
+            "at most 366 days": lambda t: t.sleep("a", 400 * 86400),
+            "asleep.* was called without await": lambda t: t.asleep("a", 1) is None,
+            "await_for.* is used without await": lambda t: t.await_for("a", 1) and None,
             "make each member": lambda t: t.gather("a", [ship], 1),
         }.items():
             with self.subTest(text), self.assertRaisesRegex(StepError, text):
                 self.fake.run(lambda: misuse(current()))
+
+    def test_a_result_that_changes_its_type_is_still_recorded(self):
+        with self.assertRaisesRegex(StepError, "is recorded as plain JSON"):
+            self.fake.run(lambda: current().step("a", lambda: charge()))
+        self.assertEqual(self.fake.steps, ["step a"])
+
+    def test_no_step_starts_after_a_missing_await(self):
+        async def pay():
+            current().await_for("approved", 60)
+            await current().astep("pay", self.fail)
+
+        async def concurrent():
+            later = current().astep("later", int, "3")
+            task = asyncio.create_task(current().astep("task", int, "1"))
+            return [*await asyncio.gather(task, asyncio.wait_for(current().astep("b", int, "2"), 60)), await later]
+
+        self.assertRaisesRegex(StepError, "without await", self.fake.run, asyncio.run, pay())
+        self.assertEqual(self.fake.run(asyncio.run, concurrent()), [1, 2, 3])
 
 
 SOURCE = """
@@ -101,6 +122,9 @@ CONCURRENT = """
     @worker.task
     async def blocks():
         plain()
+    @worker.task
+    async def forgets():
+        current().asleep("pause", 1)
     @worker.task
     async def both():
         suspended = asyncio.Event()
@@ -158,6 +182,8 @@ class Protocol(unittest.TestCase):
             self.assertEqual(s.read()[0]["t"], "retry")
             s.task("blocks")
             self.assertIn("would block the event loop", s.wait("error")[0]["msg"])
+            s.task("forgets")
+            self.assertIn("without await", s.wait("error")[0]["msg"])
 
     def test_a_worker_ends_with_its_supervisor(self):
         for source in SOURCE, SOURCE + CONCURRENT:

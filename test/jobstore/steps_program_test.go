@@ -170,6 +170,7 @@ func testReplayWithSteps(t *testing.T, a *instance.App, send func(id, task strin
 	})
 	a.Look(2, "job", "signal", "order", "approved", "ada")
 	a.Look(1, "job", "signal", "order", "never")
+	instance.Contains(t, instance.Command(t, nil, "job", "signal", "order", "aproved", "-c", a.Config).Want(t, 0).Stderr, "waits for the signal approved")
 	a.Look(0, "job", "signal", "order", "approved", `"ada"`)
 	a.Look(4, "job", "wait", "order")
 	a.Empty("work")

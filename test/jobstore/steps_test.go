@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"log/slog"
 	"math"
 	"slices"
 	"strings"
@@ -19,6 +20,7 @@ import (
 
 	magne "github.com/magne-actors/magne-actors"
 	"github.com/magne-actors/magne-actors/broker/publisher"
+	"github.com/magne-actors/magne-actors/internal/test/instance"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/task"
@@ -31,6 +33,9 @@ func stepCases() []testCase {
 		{"a gather of 1000 members", testLargeGather},
 		{"a gather times out", testGatherTimeout},
 		{"cancelling a job that waits", testCancelSuspended},
+		{"a corrected job keeps its steps", testCorrectedJob},
+		{"a gather changes its size", testChangedGather},
+		{"a job waits after a failed step", testWaitAfterFailedStep},
 		{"misuse of steps", testStepMisuse},
 		{"a task ignores its suspension", testIgnoredSuspension},
 		{"a duplicate of a suspended job", testDuplicateOfSuspended},
@@ -160,6 +165,8 @@ func testSignals(t *testing.T, db *sql.DB) {
 	must(magne.Signal(ctx, m, "wrong type", "approved", 17))(t)
 	_, err := f.Call(ctx, m, 1, magne.ID("wrong type"))
 	wantError(t, err, "does not fit the type string")
+	must(magne.Signal(ctx, m, "wrong type", "approved", "corrected"))(t)
+	want(t, "result", must(f.Call(ctx, m, 1, magne.ID("wrong type")))(t), "corrected")
 	_, err = magne.Signal(ctx, m, "a", "", 1)
 	wantError(t, err, "1 to 100 bytes")
 	_, err = magne.Signal(ctx, m, "a", "large", strings.Repeat("a", 30<<10))
@@ -223,6 +230,36 @@ func testCancelSuspended(t *testing.T, db *sql.DB) {
 	wantError(t, err, "was cancelled")
 }
 
+func testCorrectedJob(t *testing.T, db *sql.DB) {
+	s, ctx, k := running(t, db, store.Options{}), t.Context(), store.StepKey{Kind: store.StepFunction, Name: "charge"}
+	for id, c := range map[string]struct {
+		state store.State
+		task  string
+		steps int
+	}{
+		"edited": {store.Failed, "order", 1}, "edited and replayed": {store.Waiting, "order", 1},
+		"another task": {store.Failed, "mail", 0}, "a reused id": {store.Done, "order", 0},
+	} {
+		first := claim(t, s, store.Job{ID: id, Queue: "q", Task: "order", Digest: 1}, store.Run)
+		must(s.RecordStep(ctx, first, k, 1, []byte("1")))(t)
+		finish(s, first, store.Outcome{State: c.state})
+		second := claim(t, s, store.Job{ID: id, Queue: "q", Task: c.task, Digest: 2, Replayed: time.Now()}, store.Run)
+		want(t, "steps of the job "+id, len(must(s.LoadSteps(ctx, second))(t)), c.steps)
+	}
+}
+
+func testChangedGather(t *testing.T, db *sql.DB) {
+	var members []magne.Chain[any]
+	parent, child := magne.Func[int, int]{Name: "parent"}, magne.Func[int, any]{Name: "child"}
+	m := start(t, "", db, parent.Do(func(ctx context.Context, _ int) (int, error) {
+		members = append(members, child.With(1))
+		_, err := magne.Gather(ctx, "g", time.Hour, members...)
+		return 0, err
+	}), child.Do(func(context.Context, int) (any, error) { return 0, nil }))
+	_, err := parent.Call(limited(t), m, 0)
+	wantError(t, err, "it has 2 members, and had 1 in an earlier run")
+}
+
 func testStepMisuse(t *testing.T, db *sql.DB) {
 	work, ctx := magne.Job[string]{Name: "work"}, limited(t)
 	step := func(ctx context.Context, name string, result any) error {
@@ -261,6 +298,25 @@ func testStepMisuse(t *testing.T, db *sql.DB) {
 		check(work, text)
 	}
 	check(unique, "a unique task cannot have steps")
+}
+
+func testWaitAfterFailedStep(t *testing.T, db *sql.DB) {
+	var log instance.Output
+	work, ctx, o := magne.Func[bool, int]{Name: "work"}, limited(t), options(t, "", db)
+	o.Logger = slog.New(slog.NewTextHandler(&log, nil))
+	m := must(magne.Start(ctx, o, work.Do(func(ctx context.Context, triesAgain bool) (int, error) {
+		_, _ = task.Step(ctx, "card", func(context.Context) (int, error) { return 0, errors.New("declined") })
+		if triesAgain {
+			_, _ = task.Step(ctx, "card", func(context.Context) (int, error) { return 0, nil })
+		}
+		return 0, task.Sleep(ctx, "pause", time.Hour)
+	})))(t)
+	defer func() { _ = m.Stop(ctx) }()
+	for i, triesAgain := range []bool{true, false} {
+		must(work.Send(ctx, m, triesAgain))(t)
+		testenv.Eventually(t, "the job is suspended", func() bool { return stats(m).Suspensions > int64(i) })
+		want(t, "warnings", strings.Count(log.String(), "that step runs again afterwards"), i)
+	}
 }
 
 func testIgnoredSuspension(t *testing.T, db *sql.DB) {

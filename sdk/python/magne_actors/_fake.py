@@ -79,6 +79,8 @@ class BaseFake(BaseJobs):
             value = function(*args, **kwargs)
         finally:
             _current.reset(before)
+        if task._mistake is not None:
+            raise task._mistake
         self.sent += task.sent
         return value
 
@@ -288,7 +290,13 @@ class _FakeTask(Context):
 
     async def _answer(self, _: Context, head: Dict[str, Any], body: bytes, blocking: bool) -> Frame:
         """Respond to a request as an instance would, except that no time passes."""
+        import asyncio
+
         kind, name = head["kind"], head["name"]
+        if head["timeout_ms"] > 1000 * magne_worker._LONGEST:
+            return {"kind": "refused", "msg": f"{kind} {name!r}: a job can wait for at most 366 days at a time"}, b""
+        if blocking and self._task is not None and self._task.is_async and asyncio._get_running_loop() is not None:
+            return {"kind": "refused", "msg": f"{kind} {name!r} would block the event loop: in an async task, use astep, asleep, await_for and agather"}, b""
         step = f"step {name}" if kind in ("record", "fail") else f"{kind} {name}"
         if kind == "fail":
             self.used.discard(step)
@@ -360,9 +368,12 @@ class _Runner:
         run.prepare()
         before = _current.set(task)
         try:
-            return run.blocking(0) if self.blocking else await run.on_loop(0)
+            result = run.blocking(0) if self.blocking else await run.on_loop(0)
         finally:
             _current.reset(before)
+        if task._mistake is not None:
+            raise task._mistake
+        return result
 
 
 @contextlib.contextmanager

@@ -159,7 +159,7 @@ class DecodingTask(_Task):
         try:
             return _encode_job(argument_json(hint, value, json.loads(_encode_job(_plain(value, True))), "result"))
         except Mismatch as e:
-            raise TypeError(str(e)) from None
+            raise TypeError(f"{str(e).split(';')[0]}: pass a function with the right return annotation, which a lambda cannot have") from None
 
     def decode_value(self, hint: Any, value: Any) -> Any:
         from ._decode import Mismatch, decode

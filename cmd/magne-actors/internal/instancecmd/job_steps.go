@@ -22,7 +22,7 @@ func newJobSignalCmd(e *term.Env) *cobra.Command {
 		Short: "Send a signal to a job with steps",
 		Long: "signal gives a value to the job that waits for NAME, or that will wait for it later; see docs/steps.md.\n" +
 			"The value is null unless JSON is given. Only the first signal of a name counts.\n\n" +
-			"Exit status: 0 the job has a signal of that name; 1 the job has ended, its wait has timed out, or the instance\n" +
+			"Exit status: 0 the job has a signal of that name; 1 the job has succeeded without it, its wait has timed out, or the instance\n" +
 			"has no job store; 2 the id, name or value is invalid; 3 the instance or its database does not answer.",
 		Example: "  magne-actors job signal order-17 approved '{\"by\": \"ada\"}'",
 		Args: func(cmd *cobra.Command, args []string) error {
@@ -66,9 +66,12 @@ func signalJob(ctx context.Context, l *runner, args []string) error {
 // the sender should know about it.
 func signalOutcome(r *store.Record, name string, value json.RawMessage) (note string, err error) {
 	var got store.Step
+	var awaited string
 	for _, s := range r.Steps {
 		if s.Kind == store.StepSignal && s.Name == name {
 			got = s
+		} else if s.Kind == store.StepSignal && s.State == store.StepWaiting {
+			awaited = s.Name
 		}
 	}
 	switch id := display.Printable(r.ID); {
@@ -80,6 +83,8 @@ func signalOutcome(r *store.Record, name string, value json.RawMessage) (note st
 		return "an earlier signal of that name counts instead, with the value " + valueText(got.Value), nil
 	case r.State == store.Failed, r.State == store.Cancelled:
 		return "the job is a dead letter, and gets the signal when it is replayed", nil
+	case awaited != "" && r.State == store.Waiting:
+		return "the job waits for the signal " + display.Printable(awaited) + ", so check the name", nil
 	case r.Task == "" && r.Step == "":
 		return "no worker has started a job with the id " + id + ", so check the id; the signal is kept for it", nil
 	}
@@ -87,14 +92,16 @@ func signalOutcome(r *store.Record, name string, value json.RawMessage) (note st
 }
 
 // stepsText formats the steps of a job as a timeline. The members of a gather share one line.
-func stepsText(steps []store.Step) string {
-	if len(steps) == 0 {
+func stepsText(r *store.Record) string {
+	if len(r.Steps) == 0 {
 		return ""
 	}
 	t := term.NewTable("AT", "KIND", "NAME", "STATE", "VALUE")
-	for _, s := range store.Timeline(steps) {
+	for _, s := range store.Timeline(r.Steps) {
 		state, value := strings.ReplaceAll(string(s.State), "_", " "), valueText(s.Value)
-		if s.State == store.StepWaiting {
+		if s.State == store.StepWaiting && r.State.Final() {
+			state = "not ended"
+		} else if s.State == store.StepWaiting {
 			state += " until " + timeText(s.Due)
 		}
 		if s.Kind == store.StepGather {
