@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	// batchRows is reached only with a backlog. Compared with 500, it saves PostgreSQL a quarter of its
-	// CPU time, and SQLite a tenth.
+	// batchRows is reached only with a backlog. Compared with 500, it saves either database about a
+	// tenth of its CPU time or more.
 	batchRows  = 2000
 	batchBytes = 4 << 20
 	// checkEvery is how often the schema is checked, which also detects an outage while nothing is

@@ -8,11 +8,12 @@ import (
 )
 
 // This file writes one batch of changes. Most jobs have only two: the claim that creates the record,
-// and a final outcome. Short statements write those, and upsert does the rest.
+// and a final outcome. Short statements write those, and upsert does the rest. PostgreSQL plans each
+// statement anew, so a job that runs alone costs it 1.3 ms of CPU time instead of 1.7 ms. With a backlog
+// and batches of batchRows, a job costs it 38 µs, against 48 µs with upsert and batches of 500.
 
 // insertClaims writes claims for which no record was expected. Its rows are those of change.claimRow.
-// It changes an existing record only if it is repeated. PostgreSQL plans each statement anew, so for a
-// job that runs alone this takes a fifth less of its CPU time than upsert.
+// It changes an existing record only if it is repeated.
 const insertClaims = `INSERT INTO magne_job AS j (id, state, version, claim, queue, task, digest, attempt, node, started, updated, until, args)
 SELECT value->>0, 'running', 1, CAST(value->>1 AS BIGINT), value->>2, value->>3, CAST(value->>4 AS BIGINT), CAST(value->>5 AS INTEGER),
   value->>6, {now}, {now}, {now} + CAST($2 AS BIGINT), value->>7
@@ -21,7 +22,7 @@ ON CONFLICT (id) DO UPDATE SET until = excluded.until WHERE j.claim = excluded.c
 RETURNING id`
 
 // updateOutcomes writes final outcomes into the records that still have their claims. Its rows are
-// those of change.outcomeRow. With a backlog it saves PostgreSQL a quarter of its CPU time.
+// those of change.outcomeRow.
 //
 // The condition on the type makes PostgreSQL expect a single row. It then looks up each key, instead
 // of reading the whole table. SQLite does not use this statement: it gains little, and with outdated
