@@ -43,10 +43,18 @@ func stepTargets() []*target {
 		{
 			Target: report.Target{
 				Name: "dbos", Label: "DBOS, five steps", Against: "magne-steps",
-				About: "Queued workflows in one process, on the same PostgreSQL. The number is `workerConcurrency`. The queue is polled every 10 ms instead of every second, and the pool has 20 connections instead of 10.",
+				About: "Queued workflows in one process, on the same PostgreSQL. The numbers are `workerConcurrency` and the polling interval in ms, which is 10 for latency and 1,000 by default. The pool has 20 connections instead of 10.",
 			},
 			works: works, estimatedRate: 300, oneProcess: true, modules: []string{"node", dbosPackage}, uses: serverPostgres,
-			store: store{server: serverPostgres, client: "node app_dbos.js"}, command: fixedCommand("node app_dbos.js work 100"),
+			store: store{server: serverPostgres, client: "node app_dbos.js"}, command: dbosWorker,
 		},
 	}
+}
+
+// dbosWorker polls less often with a backlog, because each poll takes CPU time from the jobs.
+func dbosWorker(t *trial) string {
+	if t.work.paced() {
+		return "node app_dbos.js work 100 10"
+	}
+	return "node app_dbos.js work 100 50"
 }

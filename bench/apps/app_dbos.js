@@ -1,6 +1,6 @@
 'use strict'
-// Runs DBOS workflows of five empty steps. The argument is `work CONCURRENCY`, `feed`, which reads
-// batches of jobs from stdin as ../feed.go describes, or `remove`.
+// Runs DBOS workflows of five empty steps. The argument is `work CONCURRENCY POLL_MS`, `feed`,
+// which reads batches of jobs from stdin as ../feed.go describes, or `remove`.
 const readline = require('node:readline')
 const { DBOS, DBOSClient } = require('@dbos-inc/dbos-sdk')
 const pg = require('pg') // a dependency of DBOS
@@ -34,9 +34,9 @@ async function analyze () {
 }
 
 const commands = {
-  async work (concurrency) {
+  async work (concurrency, pollMs) {
     await launch()
-    await DBOS.registerQueue(queueName, { workerConcurrency: Number(concurrency), minPollingIntervalMs: 10 })
+    await DBOS.registerQueue(queueName, { workerConcurrency: Number(concurrency), minPollingIntervalMs: Number(pollMs) })
   },
   async feed () {
     await launch() // creates the tables
@@ -47,4 +47,4 @@ const commands = {
   },
   remove () {}, // the benchmark drops the database
 }
-commands[process.argv[2]](process.argv[3])
+commands[process.argv[2]](...process.argv.slice(3))
