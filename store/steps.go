@@ -11,8 +11,6 @@ import (
 	"time"
 	"unicode"
 	"unicode/utf8"
-
-	"github.com/magne-actors/magne-actors/task"
 )
 
 // This file reads and records the steps of jobs; see docs/steps.md. suspend.go has the jobs that wait.
@@ -247,7 +245,7 @@ func (s *Store) signal(ctx context.Context, id string, k StepKey, value string) 
 				args: []any{r.key, longestDelay.Milliseconds()},
 			})
 		}
-		if r.State == Failed && r.Error != nil && r.Error.Kind == task.KindStepError { // it may have refused the first value
+		if r.State == Failed && r.Error != nil && r.Error.Kind == "StepError" { // it may have refused the first value
 			err = s.write(ctx, true, statement{
 				sql:  "UPDATE magne_step SET value = $3 WHERE job = $1 AND name = $2 AND value <> ''",
 				args: []any{r.key, k.column(), value},
