@@ -269,7 +269,7 @@ func (c *consumer) Cancel(ctx context.Context) error {
 		c.s.wg.Go(func() {
 			defer close(c.cancelled)
 			defer c.settler.release()
-			c.awaitDeliveries()
+			c.awaitDeliveries(c.ctx)
 			start := time.Now()
 			defer func() { c.cancelTook = time.Since(start) }()
 			c.cancelErr = c.cancelChannels()

@@ -43,7 +43,7 @@ func (s *settler) release() {
 
 // awaitDeliveries holds back the settlements of an ordered consumer. It then blocks until no delivery
 // can be in transit, because the prefetch count is used up or the queue is empty.
-func (c *consumer) awaitDeliveries() {
+func (c *consumer) awaitDeliveries(ctx context.Context) {
 	s, l := c.settler, c.channels[0]
 	s.mu.Lock()
 	ordered := s.ordered
@@ -52,7 +52,7 @@ func (c *consumer) awaitDeliveries() {
 	if !ordered || l.last.Load() == 0 { // the second is usually a standby of a single active consumer
 		return
 	}
-	ctx, cancel := context.WithTimeout(c.ctx, refillTimeout)
+	ctx, cancel := context.WithTimeout(ctx, refillTimeout)
 	defer cancel()
 	if s.flush(ctx) != nil { // afterwards no settlement is being written
 		return
