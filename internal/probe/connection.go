@@ -109,11 +109,13 @@ func (c *connection) bind(ctx context.Context) error {
 func (c *connection) publish(ctx context.Context, p *broker.Publication) error {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	if _, since := c.session.Blocked(); !since.IsZero() {
+	if c.blocked() {
 		return errBlocked
 	}
 	confirm := make(chan error, 1)
-	if err := c.session.Publish(ctx, p, func(err error) { confirm <- err }); err != nil {
+	if err := c.session.Publish(ctx, p, func(err error) { confirm <- err }); err != nil && c.blocked() {
+		return errBlocked // the broker's notice came just after the check above
+	} else if err != nil {
 		return err
 	}
 	check := time.NewTicker(blockedCheck)
@@ -125,11 +127,16 @@ func (c *connection) publish(ctx context.Context, p *broker.Publication) error {
 		case <-ctx.Done():
 			return errors.New("no confirm within " + requestTimeout.String())
 		case <-check.C:
-			if _, since := c.session.Blocked(); !since.IsZero() {
+			if c.blocked() {
 				return errBlocked
 			}
 		}
 	}
+}
+
+func (c *connection) blocked() bool {
+	_, since := c.session.Blocked()
+	return !since.IsZero()
 }
 
 // checkPublishing publishes two messages, because during an alarm RabbitMQ still accepts the first.

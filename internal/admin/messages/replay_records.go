@@ -43,7 +43,7 @@ func (c *Client) newRecordUpdater(ctx context.Context) *recordUpdater {
 	case q.Consumers == 0:
 		u.err = errors.New("no instance with the job store is running")
 	default:
-		u.caller, u.err = publisher.New(publisher.Options{Dialer: c.opts.Dialer})
+		u.caller, u.err = publisher.New(publisher.Options{Dialer: c.opts.Dialer}) //nolint:contextcheck // closing the publisher ends its sessions
 	}
 	if u.err != nil {
 		return u
