@@ -21,9 +21,9 @@ const (
 	// confirmWait is shorter than the time after which the store offers a due job again.
 	confirmWait = 8 * time.Second
 
-	countEvery = 2 * time.Second
-	countCost  = 1000 // counting may take one part in this many of the time, but see countAtLeastEvery
-	// countAtLeastEvery limits how old the counts, and the warning about overdue jobs, can be.
+	// Counting reads an index entry for each suspended job, so it becomes rarer as their number grows.
+	countEvery        = 2 * time.Second
+	countPausePerJob  = 500 * time.Microsecond
 	countAtLeastEvery = time.Minute
 
 	warnJobsOverdue = "jobs_overdue"
@@ -108,16 +108,23 @@ func (r *resumer) publish(ctx context.Context, due []store.DueJob) (confirmed []
 func (r *resumer) count(ctx context.Context) {
 	stuck := map[string]stuckJob{}
 	for ctx.Err() == nil {
-		began := time.Now()
 		if r.records.hold.Load() == nil && r.records.CountSuspended(ctx) == nil {
 			stuck = stillDue(stuck, r.records.Suspended(), time.Now())
 			r.warn(stuck, time.Now())
 		}
 		select {
-		case <-time.After(min(max(countEvery, countCost*time.Since(began)), countAtLeastEvery)):
+		case <-time.After(countPause(r.records.Suspended())):
 		case <-ctx.Done():
 		}
 	}
+}
+
+func countPause(counts map[string]store.SuspendedJobs) time.Duration {
+	var jobs int64
+	for _, c := range counts {
+		jobs += c.Sleep + c.Signal + c.Gather
+	}
+	return min(max(countEvery, time.Duration(jobs)*countPausePerJob), countAtLeastEvery)
 }
 
 // stuckJob is the job of a queue that has been due for the longest.
