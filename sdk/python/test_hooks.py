@@ -4,14 +4,13 @@ import importlib.util
 import json
 import os
 import pathlib
-import re
 import signal
 import sys
 import tempfile
 import textwrap
 import unittest
 
-from test_magne_worker import HERE, Supervisor
+from test_magne_worker import Supervisor
 
 HOOKS = """
     import asyncio, contextvars, sys, threading, time
@@ -134,8 +133,6 @@ class Hooks(unittest.TestCase):
 
     @unittest.skipUnless(importlib.util.find_spec("sentry_sdk"), "needs sentry_sdk")
     def test_sentry_as_documented(self):
-        manual = pathlib.Path(HERE, "../../docs/reference/python.md").read_text("utf-8")
-        documented = re.search(r"## Sentry\n.*?```python[^\n]*\n(.*?)```", manual, re.DOTALL)[1]
         source = textwrap.dedent("""
             import functools, sentry_sdk
             worker, events = Worker(concurrency=2), []
@@ -150,7 +147,26 @@ class Hooks(unittest.TestCase):
             async def on_loop(): raise KeyError()
             worker.add(lambda: 1 / 0, "plain")
             worker.add(lambda: events, "events")
-        """) + documented + "worker.run()"
+
+            import sentry_sdk
+
+            from magne_actors import Retry
+
+            sentry_sdk.init()
+
+            @worker.around
+            def report_errors(task, run):
+                with sentry_sdk.isolation_scope() as scope:
+                    scope.set_tags({"task": task.name, "job_id": task.job_id, "attempt": task.attempt})
+                    try:
+                        return run()
+                    except Exception as error:
+                        if not isinstance(error, Retry):
+                            sentry_sdk.capture_exception()
+                        raise
+
+            worker.run()
+        """)
         with Supervisor(source) as s:
             s.hello()
             self.assertEqual([result(s, task)["t"] for task in ("later", "on_loop", "plain")], ["retry", "error", "error"])

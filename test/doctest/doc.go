@@ -10,9 +10,10 @@
 //   - yaml: must be a valid magne.yaml without warnings; with a file name, must match that file.
 //   - go, python, ts, js, yml: with a file name, must be consecutive lines of that file.
 //   - text tree: the node ids must match the service's supervision tree.
-//   - text and others, and go without a file name: not checked.
+//   - text and others: not checked.
 //
-// scripts/newcomer.sh runs the blocks "sh newcomer" and "python save:FILE" of README.md.
+// scripts/newcomer.sh runs the blocks "sh newcomer" and "python save:FILE" of README.md, and
+// `make packages` its block "js save:FILE".
 // TestTutorial runs docs/tutorial.md, which has these kinds besides sh and "sh service":
 //
 //   - save:FILE after any language: the block is written to that file.
@@ -22,9 +23,14 @@
 //   - sh rabbitmq: sets MAGNE_BROKER_URL and MAGNE_STORE_URL. The test sets them to its own servers.
 //   - sh until-output: repeated until it succeeds and prints the output that follows.
 //
-// In a guide, which is a page directly in docs/, every block of Python, TypeScript, JavaScript or Go
-// must name a file in examples. TestGuideSamples runs the folders of examples/guide, as the README
-// there describes.
+// In every other place, a block of Python, TypeScript, JavaScript or Go must name a file that a test runs:
+//
+//   - a file in a folder of examples/guide, which TestGuideSamples runs as the README there describes;
+//   - a Go test file, if the lines are not in an Example without output, which is only compiled;
+//   - a file that is listed with its test in samples_test.go.
+//
+// A test in cmd/magne-actors checks the commands and flags of every magne-actors command line, also in
+// blocks that are not run.
 //
 // Every link must resolve, also one in the source of the program or an SDK, and every reference
 // such as `dir/file.go:(*type).method` in any document must exist. The programs in examples are built and run.

@@ -110,7 +110,7 @@ func (r *reader) block(f fence) bool {
 		r.targets(f)
 	case "text tree":
 		r.picture(f)
-	case "text ", "ini ", "yml ", "go ":
+	case "text ", "ini ", "yml ":
 	default:
 		switch {
 		case f.lang == "yaml":
@@ -199,11 +199,26 @@ func (r *reader) yaml(f fence) {
 	}
 }
 
-// excerpt checks that the block is in the file, apart from its indentation.
+// excerpt checks that the block is in the file, apart from its indentation. In Python, the lines must
+// also be indented alike relative to each other.
 func (r *reader) excerpt(f fence) {
-	if !strings.Contains("\n"+trim(read(r.t, f.word)), "\n"+trim(f.text)) {
+	source := read(r.t, f.word)
+	if !strings.Contains("\n"+trim(source), "\n"+trim(f.text)) {
 		r.t.Errorf("%s:%d: these are not lines of %s", f.file, f.line, f.word)
+	} else if f.lang == "python" && !containsIndented(source, f.text) {
+		r.t.Errorf("%s:%d: these lines are indented differently in %s", f.file, f.line, f.word)
 	}
+}
+
+// containsIndented reports whether source has the lines of text, each indented by the same number of spaces.
+func containsIndented(source, text string) bool {
+	lineStart := regexp.MustCompile(`(?m)^.`)
+	for spaces := 0; spaces <= 24; spaces += 4 {
+		if strings.Contains("\n"+source, "\n"+lineStart.ReplaceAllString(text, strings.Repeat(" ", spaces)+"$0")) {
+			return true
+		}
+	}
+	return false
 }
 
 // trim takes the indentation away.

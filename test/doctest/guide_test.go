@@ -17,21 +17,6 @@ import (
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 )
 
-func TestCodeInGuidesComesFromSamples(t *testing.T) {
-	for _, page := range documents(t) {
-		if filepath.Dir(page) != "docs" {
-			continue
-		}
-		for _, f := range fences(t, page) {
-			tested := strings.HasPrefix(f.word, "examples/") || strings.HasSuffix(f.word, "_test.go") ||
-				page == "docs/tutorial.md" && strings.HasPrefix(f.word, savePrefix)
-			if f.isCode() && !tested {
-				t.Errorf("%s:%d: the block names no file that a test runs; see examples/guide/README.md", page, f.line)
-			}
-		}
-	}
-}
-
 // Messages and comments of the program and the SDKs name pages of the manual.
 func TestPagesNamedInSourceExist(t *testing.T) {
 	page := regexp.MustCompile(`\b(docs/[\w/-]+\.(?:md|yaml))(?:#([\w-]+))?`)

@@ -66,7 +66,7 @@ func read(t *testing.T, file string) string {
 func documents(t *testing.T) []string {
 	t.Helper()
 	var all []string
-	for _, pattern := range []string{"*.md", "docs/*.md", "docs/*/*.md", "supervisor/*.md", "examples/*/*.md", "test/*.md", "sdk/source/*.md"} {
+	for _, pattern := range []string{"*.md", "docs/*.md", "docs/*/*.md", "supervisor/*.md", "examples/*/*.md", "examples/*/*/*.md", "test/*.md", "sdk/*/*.md", "broker/*/*.md"} {
 		found, err := filepath.Glob(pattern)
 		if err != nil {
 			t.Fatal(err)

@@ -2,6 +2,7 @@ package redisstore_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"testing"
 	"time"
@@ -10,6 +11,8 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/magne-actors/magne-actors/internal/test/deduptest"
+	"github.com/magne-actors/magne-actors/task"
+	"github.com/magne-actors/magne-actors/task/dedup"
 	"github.com/magne-actors/magne-actors/task/dedup/redisstore"
 )
 
@@ -35,6 +38,29 @@ func TestAFinishedKeyExpires(t *testing.T) {
 	server.FastForward(2 * time.Hour)
 	if state, _, err := s.Begin(t.Context(), "k", time.Second); err != nil || state.String() != "fresh" {
 		t.Errorf("%v, %v, want fresh", state, err)
+	}
+}
+
+// docs/reference/idempotency.md shows how this test adds the middleware.
+func TestTwoInstancesRunAJobOnce(t *testing.T) {
+	address := miniredis.RunT(t).Addr()
+	runs := 0
+	for range 2 {
+		mux := task.NewMux()
+		client := redis.NewClient(&redis.Options{Addr: address})
+		store := redisstore.New(client, redisstore.Options{})
+		mux.Use(dedup.New(store, dedup.Options{Lease: time.Minute}))
+		mux.Handle("charge", task.HandlerFunc(func(context.Context, *task.Message) error {
+			runs++
+			return nil
+		}))
+		err := mux.Run(t.Context(), &task.Message{ID: "order-17", Name: "charge", Queue: "payments"})
+		if err := errors.Join(err, client.Close()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if runs != 1 {
+		t.Errorf("got %d runs, want 1", runs)
 	}
 }
 

@@ -2,6 +2,7 @@
 
 import os
 import urllib.parse
+from typing import Any
 
 AMQP_URL, SQLITE, POSTGRES = os.environ["AMQP_URL"], os.environ["SQLITE"], os.environ["POSTGRES"]
 _url = urllib.parse.urlsplit(POSTGRES)
@@ -16,8 +17,14 @@ DATABASES = {
         "HOST": _url.hostname, "PORT": _url.port, "OPTIONS": dict(urllib.parse.parse_qsl(_url.query)),
     },
 }  # fmt: skip
-_backend: dict[str, object] = {"BACKEND": "magne_actors.django.backend.Backend", "QUEUES": ["default", "other"]}
-TASKS: dict[str, dict[str, object]] = {
-    "default": {**_backend, "OPTIONS": {"url": AMQP_URL, "priorities": 4, "timeout": 60}},
-    "outbox": {**_backend, "OPTIONS": {"url": AMQP_URL, "outbox": "postgres"}},
+TASKS: dict[str, dict[str, Any]]  # docs/reference/python.md shows the next statement
+TASKS = {
+    "default": {
+        "BACKEND": "magne_actors.django.backend.Backend",
+        "QUEUES": ["default"],
+        "OPTIONS": {"url": os.environ["AMQP_URL"], "priorities": 4},
+    }
 }
+TASKS["default"]["QUEUES"].append("other")
+TASKS["default"]["OPTIONS"]["timeout"] = 60
+TASKS["outbox"] = {**TASKS["default"], "OPTIONS": {"url": AMQP_URL, "outbox": "postgres"}}
