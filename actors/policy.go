@@ -70,7 +70,7 @@ func (p *Pool) checkPolicies(tasks []string, declared map[string]task.Policy) er
 
 func (p *Pool) checkPolicy(name string, declared task.Policy) error {
 	if declared.Retry != nil {
-		if err := declared.Retry.Check(); err != nil {
+		if err := checkRetryPolicy(declared.Retry); err != nil {
 			return fmt.Errorf("retry: %w", err)
 		}
 	}

@@ -3,12 +3,38 @@ package actors
 import (
 	"cmp"
 	"errors"
+	"fmt"
+	"path"
+	"slices"
 	"strings"
 
+	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/supervisor"
 	"github.com/magne-actors/magne-actors/supervisor/process"
 	"github.com/magne-actors/magne-actors/task"
 )
+
+// checkRetryPolicy says what is wrong with a policy that a task or a step declares.
+func checkRetryPolicy(r *task.RetryPolicy) error {
+	switch {
+	case r.MaxAttempts < 0 || r.MaxSnoozes < 0:
+		return errors.New("max_attempts and max_snoozes must not be negative")
+	case min(r.Initial, r.Max) < 0 || max(r.Initial, r.Max) > durable.LongestBackoff:
+		return durable.ErrBackoffRange
+	case r.Max > 0 && r.Max < r.Initial:
+		return fmt.Errorf("max (%v) must not be below initial (%v)", r.Max, r.Initial)
+	case r.Factor != 0 && !(r.Factor >= 1):
+		return fmt.Errorf("factor is %v, and must be at least 1", r.Factor)
+	case r.Jitter != nil && !(*r.Jitter >= 0 && *r.Jitter <= 1):
+		return fmt.Errorf("jitter is %v, and must be a fraction from 0 to 1", *r.Jitter)
+	}
+	for _, pattern := range slices.Concat(r.RetryOn, r.DiscardOn) {
+		if _, err := path.Match(pattern, ""); err != nil || pattern == "" {
+			return fmt.Errorf("%q is not a pattern for kinds of error: use * for any characters and ? for one", pattern)
+		}
+	}
+	return nil
+}
 
 // with returns r with the fields that p sets. p may be nil.
 func (r Retry) with(p *task.RetryPolicy) Retry {

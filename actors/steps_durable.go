@@ -94,7 +94,7 @@ func (s *steps) attemptFailed(r task.StepRequest) (json.RawMessage, error) {
 		err = json.Unmarshal(a.Retry, &own)
 	}
 	if err == nil && own != nil {
-		err = own.Check()
+		err = checkRetryPolicy(own)
 	}
 	if err != nil {
 		return nil, misuse("its retry policy is invalid: " + err.Error())

@@ -2,11 +2,9 @@ package task
 
 import (
 	"encoding/json"
-	"errors"
-	"fmt"
-	"path"
-	"slices"
 	"time"
+
+	"github.com/magne-actors/magne-actors/internal/durable"
 )
 
 // Policy is what a task declares about its own jobs; see [Mux.SetPolicy]. A zero field declares
@@ -48,33 +46,6 @@ type RetryPolicy struct {
 	MaxSnoozes int `json:"max_snoozes,omitempty"` // how often [Retry] may defer a job
 }
 
-// longestBackoff is the upper limit of RetryPolicy.Initial and RetryPolicy.Max.
-const longestBackoff = 366 * 24 * time.Hour
-
-var errBackoffRange = errors.New("initial and max must be from 0 to 366 days")
-
-// Check says what is wrong with the policy.
-func (r *RetryPolicy) Check() error {
-	switch {
-	case r.MaxAttempts < 0 || r.MaxSnoozes < 0:
-		return errors.New("max_attempts and max_snoozes must not be negative")
-	case min(r.Initial, r.Max) < 0 || max(r.Initial, r.Max) > longestBackoff:
-		return errBackoffRange
-	case r.Max > 0 && r.Max < r.Initial:
-		return fmt.Errorf("max (%v) must not be below initial (%v)", r.Max, r.Initial)
-	case r.Factor != 0 && !(r.Factor >= 1):
-		return fmt.Errorf("factor is %v, and must be at least 1", r.Factor)
-	case r.Jitter != nil && !(*r.Jitter >= 0 && *r.Jitter <= 1):
-		return fmt.Errorf("jitter is %v, and must be a fraction from 0 to 1", *r.Jitter)
-	}
-	for _, pattern := range slices.Concat(r.RetryOn, r.DiscardOn) {
-		if _, err := path.Match(pattern, ""); err != nil || pattern == "" {
-			return fmt.Errorf("%q is not a pattern for kinds of error: use * for any characters and ? for one", pattern)
-		}
-	}
-	return nil
-}
-
 // retryPolicyJSON is a RetryPolicy as workers in any language write it: with the keys of magne.yaml,
 // and times in seconds.
 type retryPolicyJSON struct {
@@ -96,8 +67,8 @@ func (r *RetryPolicy) UnmarshalJSON(text []byte) error {
 	if err := json.Unmarshal(text, &j); err != nil {
 		return err
 	}
-	if min(j.Initial, j.Max) < 0 || max(j.Initial, j.Max) > longestBackoff.Seconds() { // the conversion could overflow
-		return errBackoffRange
+	if min(j.Initial, j.Max) < 0 || max(j.Initial, j.Max) > durable.LongestBackoff.Seconds() { // the conversion could overflow
+		return durable.ErrBackoffRange
 	}
 	*r = RetryPolicy(j.retryPolicyFields)
 	r.Initial = time.Duration(j.Initial*1e6) * time.Microsecond

@@ -1,3 +1,3 @@
-// Package durable holds the types that the runtime and the job store share, and that applications do
-// not need. It imports only the standard library.
+// Package durable holds the types and limits that the runtime shares with packages task and store, and that
+// applications do not need. It imports only the standard library.
 package durable
