@@ -94,7 +94,7 @@ func TestAnswers(t *testing.T) {
 			"c-useless": `{"id":"useless","state":"failed","error":{"kind":"error","message":"no use","reason":"discarded"}}`,
 			"c-nobody":  `{"id":"nobody","state":"failed","error":{"kind":"error","message":"unknown task \"nobody\"","reason":"unknown_task"}}`,
 			"c-body":    `{"id":"body","state":"failed","error":{"kind":"decode","message":"json: body: not JSON: unexpected end of JSON input at byte 1","reason":"decode"}}`,
-			"c-waits":   `{"id":"waits","state":"cancelled","error":{"kind":"error","message":"the job was cancelled by an operator","reason":"cancelled"}}`,
+			"c-waits":   `{"id":"waits","state":"cancelled","error":{"kind":"error","message":"the job was cancelled","reason":"cancelled"}}`,
 			"late":      `{"id":"late","state":"expired","error":{"kind":"expired","message":"it was to begin before 1999-01-01T00:00:00Z (x-magne-expires)","reason":"expired"}}`,
 		}, r.answers()); diff != "" {
 			t.Error(diff)

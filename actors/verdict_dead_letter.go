@@ -10,7 +10,7 @@ const (
 	reasonPanic       = "panic"        // every attempt has failed, the last by a panic
 	reasonTimeout     = "timeout"      // every attempt has failed, the last by its timeout
 	reasonMaxSnoozes  = "max_snoozes"  // task.Retry deferred the job too often
-	reasonCancelled   = "cancelled"    // an operator cancelled the job
+	reasonCancelled   = "cancelled"    // an operator or the application cancelled the job
 	reasonLost        = "worker_lost"  // too many worker processes died while running the job
 	reasonUnsupported = "unsupported"  // the job needs a feature of a newer release, or steps in a pool without records
 	reasonExpired     = "expired"      // the job failed, and expired before its next attempt

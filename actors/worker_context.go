@@ -16,8 +16,8 @@ import (
 	"github.com/magne-actors/magne-actors/task/codec"
 )
 
-// ErrCancelled is the cause of a task's context that an operator cancelled.
-var ErrCancelled = errors.New("the job was cancelled by an operator")
+// ErrCancelled is the cause of a task's context when an operator or the application has cancelled its job.
+var ErrCancelled = errors.New("the job was cancelled")
 
 // taskContext is the context of one task. It creates a cancellable context only on first use, because
 // most tasks never call Done and are never cancelled. Creating one for every task costs 5.5 µs of CPU

@@ -12,7 +12,7 @@ import (
 const (
 	Done      = "done"
 	Failed    = "failed"    // the message became a dead letter
-	Cancelled = "cancelled" // cancelled by an operator; the message became a dead letter
+	Cancelled = "cancelled" // cancelled by an operator or the application; the message became a dead letter
 	Expired   = "expired"   // the job expired before it started
 )
 

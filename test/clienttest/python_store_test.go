@@ -21,9 +21,10 @@ func TestPythonStore(t *testing.T) {
 
 	pool := fmt.Sprintf(`{store: true, priorities: 4, mode: process, workers: 1, concurrency: 4, retry: {max_attempts: 1}, process: {
   command: [%q, -B, -m, magne_actors, store_tasks], cwd: %q, env_inherit: [PYTHONPATH, DJANGO_SETTINGS_MODULE, AMQP_URL, SQLITE, POSTGRES]}}`, interpreter, dir)
-	instance.Start(t, instance.Setup{
+	a := instance.Start(t, instance.Setup{
 		URL: broker, Env: env, Pools: "default: " + pool + "\nother: " + pool + "\n",
 		Top: fmt.Sprintf("store: {url: %q}\noutboxes: {a: {url: %q}, b: {url: %q}}", "sqlite:"+filepath.Join(t.TempDir(), "jobs.db"), "sqlite:"+sqlite, postgres),
 	})
 	runIn(t, dir, append(env, "PROGRAM="+instance.Program(t), "NO_STORE_URL="+serveEmbedded(t)), interpreter, "-B", "store_main.py")
+	a.Says(`"cause":"the job was cancelled"`) // the application has cancelled it, and no operator
 }
