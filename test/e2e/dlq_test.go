@@ -106,6 +106,9 @@ func TestDlqList(t *testing.T) {
 			if len(groups) != 2 || groups[0].Count != 2 || groups[0].Task != "nope" || groups[0].Reason != "unknown_task" || groups[0].First == nil {
 				t.Errorf("groups %s: got %+v", arg, groups)
 			}
+			if rows := list(arg); len(rows) != 1 || rows[0]["pool"] != "p" || rows[0]["ready"] != 3.0 {
+				t.Errorf("list %s: got %v, want only the pool p", arg, rows)
+			}
 		}
 		if got := instance.CommandIn(t, a.Dir, nil, nil, "dlq", "groups", "no-such", "-c", a.Config).Want(t, 2); !strings.Contains(got.Stderr, "p, q") {
 			t.Errorf("no such pool: %s", got.Stderr)
@@ -114,7 +117,10 @@ func TestDlqList(t *testing.T) {
 		if rows := list(); len(rows) != 1 {
 			t.Errorf("a queue that is not declared: got %v", rows)
 		}
+		instance.CommandIn(t, a.Dir, nil, nil, "dlq", "list", "no-such", "-c", a.Config).Want(t, 2)
 		dlqOf(t, r, "list").Want(t, 2)
+		instance.Contains(t, dlqOf(t, r, "list", name).Want(t, 0).Stdout, instance.Dead(name))
+		dlqOf(t, r, "list", "no-such").Want(t, 1)
 		dlqOf(t, r, "groups", "no-such").Want(t, 1)
 		dlqOf(t, r, "groups", name, "--limit", "0").Want(t, 2)
 	})

@@ -41,36 +41,43 @@ type deadRow struct {
 
 func newDlqListCmd(e *term.Env) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "list",
+		Use:   "list [POOL]",
 		Short: "List the pools' dead-letter queues",
 		Long: "list shows how many dead letters the pools of the configuration have, when the oldest of them failed\n" +
 			"first, and in how many groups they are. The last two are - (null with -o json) for a queue with more\n" +
 			"than --limit messages: they require reading every message. Delayed jobs whose queue was missing when they\n" +
-			"were due are listed last, without a pool.",
-		Example: "  magne-actors dlq list\n  magne-actors dlq list --limit 100000 -o json",
-		Args:    term.NoArgs,
+			"were due are listed last, without a pool. With POOL, list shows only that pool.",
+		Example: "  magne-actors dlq list\n  magne-actors dlq list work --limit 100000 -o json",
+		Args:    cobra.MaximumNArgs(1),
 	}
-	f := addScanFlags(cmd, listLimit, scanTimeout)
-	addInPlaceFlag(cmd, &f.inPlace)
-	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		if f.URL != "" {
-			return exit.UsageError(errors.New("without a configuration there are no pools"), "`magne-actors dlq groups` and `show` take a queue with --url")
+	f := addDeadFlags(cmd, listLimit, scanTimeout)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if f.URL != "" && len(args) == 0 {
+			return exit.UsageError(errors.New("without a configuration there are no pools"), "with --url, name a queue: `magne-actors dlq list QUEUE`")
 		}
-		return browse(e, cmd, f, func(ctx context.Context, br *browser) error { return br.list(ctx) })
+		return browse(e, cmd, f, func(ctx context.Context, br *browser) error {
+			if len(args) == 0 {
+				return br.listAll(ctx)
+			}
+			q, err := br.find(args[0], f.asIs)
+			if err != nil {
+				return err
+			}
+			row, err := br.rowOf(ctx, q)
+			if err != nil {
+				return err
+			}
+			return br.printRows([]deadRow{row})
+		})
 	}
 	return cmd
 }
 
-func (br *browser) list(ctx context.Context) error {
+func (br *browser) listAll(ctx context.Context) error {
 	rows := []deadRow{}
 	// Also list the queue of undelivered delayed jobs. It belongs to no pool and is easy to overlook.
 	for _, q := range append(br.deadQueues(), messages.DeadQueue{Name: delayqueue.UndeliveredQueue}) {
-		row := deadRow{Pool: q.Pool, Queue: q.Work, Name: q.Name}
-		err := br.fill(ctx, &row)
-		if errors.Is(err, amqp.ErrCannotRepublish) { // the row still has the number of messages
-			fmt.Fprintln(br.Env.Stderr, err)
-			err = nil
-		}
+		row, err := br.rowOf(ctx, q)
 		if q.Pool == "" && (err != nil || row.Ready == 0) {
 			continue // the queue is empty or missing, or the user may not read it
 		}
@@ -83,6 +90,20 @@ func (br *browser) list(ctx context.Context) error {
 		}
 		rows = append(rows, row)
 	}
+	return br.printRows(rows)
+}
+
+func (br *browser) rowOf(ctx context.Context, q messages.DeadQueue) (deadRow, error) {
+	row := deadRow{Pool: q.Pool, Queue: q.Work, Name: q.Name}
+	err := br.fill(ctx, &row)
+	if errors.Is(err, amqp.ErrCannotRepublish) { // the row still has the number of messages
+		fmt.Fprintln(br.Env.Stderr, err)
+		err = nil
+	}
+	return row, err
+}
+
+func (br *browser) printRows(rows []deadRow) error {
 	t := term.NewTable("POOL", "DEAD LETTERS IN", "READY", "OLDEST", "GROUPS")
 	for _, r := range rows {
 		t.Row(display.Word(r.Pool), display.Printable(r.Name), r.Ready, display.When(r.Oldest), display.Known(r.Groups))
