@@ -171,6 +171,29 @@ func TestOneFileHasRetriesRecordsAScheduleAndTheWebUI(t *testing.T) {
 	})
 }
 
+func TestDoctorAndReloadNameNoFileWhenThereIsNone(t *testing.T) {
+	t.Parallel()
+	testenv.Program(t, "python3")
+	p := newProject(t, sourceProgram{file: "tasks.py", text: pythonProgram})
+	p.run("tasks:worker")
+	check := func(output string, want ...string) {
+		t.Helper()
+		instance.Contains(t, output, want...)
+		for _, wrong := range []string{"magne.yaml", "stdin", "the file", "magne-actors init"} {
+			if strings.Contains(output, wrong) {
+				t.Errorf("got %q in:\n%s", wrong, output)
+			}
+		}
+	}
+	check(p.command(0, "doctor", "--verbose"), "the running instance: broker", "at store.url", "at MAGNE_BROKER_EMBEDDED_LISTEN")
+	check(p.command(0, "doctor", "-o", "json"), `"file": ""`)
+	check(p.command(0, "reload"), "the program needs the same pools")
+	p.appendTo("tasks.py", "\nsyntax error(\n")
+	check(p.command(2, "reload"), "was not reloaded")
+	p.Says("SyntaxError")
+	p.Stop()
+}
+
 func TestThePrintedFileRunsAndOverridesThePoliciesInTheCode(t *testing.T) {
 	t.Parallel()
 	testenv.Program(t, "python3")

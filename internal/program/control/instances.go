@@ -34,6 +34,10 @@ func NewOrigin(file string) (o Origin) {
 	return o
 }
 
+// WithoutFile reports whether the instance is known to have no configuration file. Instances of the first
+// releases do not report their Origin.
+func (o Origin) WithoutFile() bool { return o.Dir != "" && o.Config == "" }
+
 // describe returns "with FILE", or "in DIR without a configuration file".
 func (o Origin) describe() string {
 	if o.Config != "" {

@@ -44,6 +44,7 @@ func (f *BrokerFlags) ask(ctx context.Context, e *term.Env) (*config.File, error
 	default:
 		return nil, NoInstance(err)
 	}
+	f.asked = true
 	f.Socket = socket
 	f.only = c.SocketOnly
 	for _, kv := range os.Environ() { // the caller may want to log in as another broker user

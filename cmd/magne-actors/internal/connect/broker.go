@@ -15,6 +15,7 @@ import (
 	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/cmd/magne-actors/internal/term"
 	"github.com/magne-actors/magne-actors/config"
+	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/internal/program/exit"
 )
@@ -30,6 +31,7 @@ type BrokerFlags struct {
 
 	mayAsk bool // the configuration may be fetched from a running instance
 	given  func(flag string) bool
+	asked  bool // the configuration came from the instance at Socket
 	only   bool // the broker has no listener and is reachable only through Socket
 }
 
@@ -131,6 +133,19 @@ func BrokerOf(ctx context.Context, e *term.Env, f *BrokerFlags) (*Broker, error)
 	}
 	q.Dialer.ConnectionName = "magne-actors queue"
 	return q, nil
+}
+
+// FileName returns the name of the configuration's file. It returns "" if the configuration came from an
+// instance that has no file, as after `magne-actors run tasks:worker`.
+func (q *Broker) FileName(ctx context.Context) string {
+	if !q.Flags.asked {
+		return display.FileName(q.Flags.File)
+	}
+	status, err := control.Client{Socket: q.Flags.Socket}.Status(ctx)
+	if err == nil && status.WithoutFile() {
+		return ""
+	}
+	return q.File.Path()
 }
 
 // Connect opens Admin. The caller must close it.

@@ -32,6 +32,7 @@ func NewReloadCmd(e *term.Env) *cobra.Command {
 			"their jobs first. A file with errors changes nothing. A change that needs a restart of\n" +
 			"the program is shown as manual. Only the configuration is compared: to deploy a new version of a\n" +
 			"worker program, use `worker restart POOL`.\n\n" +
+			"After `run PROGRAM` there is no file: reload loads the program again, and applies changes to its queues.\n\n" +
 			"Exit status: 0 ok, 1 some of it failed, 2 the file has errors, 3 no instance answers.",
 		Example: "  magne-actors diff -c magne.yaml && magne-actors reload",
 		Args:    term.NoArgs,
@@ -49,11 +50,11 @@ func NewReloadCmd(e *term.Env) *cobra.Command {
 		}
 		list := r.Changes
 		if err != nil && len(list) == 0 {
-			return l.invalid(err, "")
+			return l.reloadFailed(ctx, err)
 		}
 		text := treeview.Changes(list, l.options())
 		if len(list) == 0 {
-			text = "nothing differs in the file that the instance was started with, nothing was done; for new code of workers: `magne-actors worker restart POOL`\n"
+			text = l.nothingDiffers(ctx) + ", so nothing was done; to load new code of workers, run `magne-actors worker restart POOL`\n"
 		}
 		if err := l.Print(list, text); err != nil {
 			return err
@@ -64,6 +65,31 @@ func NewReloadCmd(e *term.Env) *cobra.Command {
 		return nil
 	})
 	return cmd
+}
+
+// withoutFile reports whether the instance has no configuration file, as after `run tasks:worker`.
+func (l *runner) withoutFile(ctx context.Context) bool {
+	status, err := l.client.Status(ctx)
+	return err == nil && status.WithoutFile()
+}
+
+func (l *runner) nothingDiffers(ctx context.Context) string {
+	if l.withoutFile(ctx) {
+		return "the program needs the same pools as before"
+	}
+	return "nothing differs in the file that the instance was started with"
+}
+
+// reloadFailed is like invalid, but does not suggest correcting a file that does not exist.
+func (l *runner) reloadFailed(ctx context.Context, err error) error {
+	refused, ok := errors.AsType[*control.InvalidError](err)
+	if !ok || !l.withoutFile(ctx) {
+		return l.invalid(err, "")
+	}
+	for _, each := range refused.Mistakes {
+		fmt.Fprintln(l.Stderr, treeview.Clean(each))
+	}
+	return exit.UsageError(errors.New("the instance was not reloaded"), "nothing was changed; if a program could not be loaded, the instance's stderr says why")
 }
 
 func NewDiffCmd(e *term.Env) *cobra.Command {

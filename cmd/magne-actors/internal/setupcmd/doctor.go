@@ -1,6 +1,7 @@
 package setupcmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -64,7 +65,7 @@ type doctorFlags struct {
 
 // diagnosis is the output of `doctor -o json`.
 type diagnosis struct {
-	File     string           `json:"file"`
+	File     string           `json:"file"` // empty if the running instance has no configuration file
 	Broker   string           `json:"broker"`
 	Product  string           `json:"product,omitempty"`
 	Version  string           `json:"version,omitempty"`
@@ -89,7 +90,7 @@ func runDoctor(e *term.Env, cmd *cobra.Command, f *doctorFlags) error {
 		if err != nil {
 			return err
 		}
-		d := x.diagnosis(display.FileName(f.File))
+		d := x.diagnosis(x.FileName(ctx))
 		if err := e.Print(d, d.text(f.verbose)); err != nil {
 			return err
 		}
@@ -229,12 +230,18 @@ func (x *examination) reach(ctx context.Context, address doctor.Address) (*amqp.
 	return first, nil
 }
 
-// diagnosis runs the checks, and adds to each finding its position in the configuration file.
+// diagnosis runs the checks, and adds to each finding its position in the configuration file, if there is one.
 func (x *examination) diagnosis(file string) *diagnosis {
 	list := doctor.Judge(x.facts)
 	for i := range list {
-		if l := &list[i]; l.Path != "" && l.Source == "" {
+		l := &list[i]
+		if l.Path != "" && l.Source == "" {
 			l.Source, l.Line, l.Column = x.File.Place(l.Path)
+		}
+		if file == "" && l.Source == x.File.Path() { // the name of an environment variable stays
+			l.Source = ""
+			l.Line = 0
+			l.Column = 0
 		}
 	}
 	d := &diagnosis{
@@ -252,7 +259,7 @@ func (x *examination) diagnosis(file string) *diagnosis {
 // text formats the diagnosis for a terminal. It omits Info findings unless all is true.
 func (d *diagnosis) text(all bool) string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "%s: broker %s", d.File, d.Broker)
+	fmt.Fprintf(&b, "%s: broker %s", cmp.Or(d.File, "the running instance"), d.Broker)
 	if d.Product != "" {
 		fmt.Fprintf(&b, ", %s %s", d.Product, d.Version)
 	}
