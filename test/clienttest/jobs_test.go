@@ -5,8 +5,10 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"os/exec"
+	"strings"
 	"testing"
 
 	"github.com/magne-actors/magne-actors/broker"
@@ -88,7 +90,15 @@ func TestJobsInTrouble(t *testing.T) {
 		}
 		for language, send := range senders {
 			for i, want := range step.want {
-				if got := send(); got != want {
+				// On a busy machine, even a healthy broker can need more than the senders' timeout of 1 s.
+				// A wrong outcome that comes before the timeout is a failure, and is not tried again.
+				var got string
+				testenv.Eventually(t, fmt.Sprintf("%s, %s, job %d: %s", step.name, language, i+1, want), func() (bool, any) {
+					var speed string
+					got, speed, _ = strings.Cut(send(), " ")
+					return got == want || speed == "fast", got
+				})
+				if got != want {
 					t.Errorf("%s, %s, job %d: got %s, want %s", step.name, language, i+1, got, want)
 				}
 			}

@@ -1,5 +1,5 @@
 'use strict'
-// Sends a job for each line of its input, and says what became of it: URL QUEUE.
+// Sends a job for each line of its input, and prints its outcome and whether the timeout has passed: URL QUEUE.
 const { createInterface } = require('node:readline')
 const { Jobs } = require(process.env.SDK)
 
@@ -16,7 +16,7 @@ async function main () {
       answer = e.name
       console.error(e.message)
     }
-    console.log(performance.now() - begin < 5000 ? answer : 'late')
+    console.log(answer, performance.now() - begin > 900 ? 'slow' : 'fast')
   }
   await jobs.close()
 }

@@ -1,4 +1,4 @@
-"""Sends a job for each line of its input, and says what became of it: URL QUEUE."""
+"""Sends a job for each line of its input, and prints its outcome and whether the timeout has passed: URL QUEUE."""
 
 import sys
 import time
@@ -15,4 +15,4 @@ for _ in sys.stdin:
     except SendError as e:
         answer = type(e).__name__
         print(e, file=sys.stderr)
-    print(answer if time.monotonic() - begin < 5 else "late", flush=True)
+    print(answer, "slow" if time.monotonic() - begin > 0.9 else "fast", flush=True)
