@@ -406,6 +406,32 @@ func TestJobThatItsFailureHookHasUndoneIsNotReplayed(t *testing.T) {
 	})
 }
 
+func TestRecordOfStoppedBranchesReachesEveryRunButNoFailureHook(t *testing.T) {
+	const name = "(stopped branches)#1"
+	var j journal
+	withDurable(t, map[string]task.HandlerFunc{
+		"order": func(ctx context.Context, _ *task.Message) error {
+			_, err := task.Step(ctx, name, func(context.Context) (string, error) { return strings.Repeat("x", 2*maxStartValue), nil })
+			if err = errors.Join(err, task.Sleep(ctx, "pause", time.Second)); err != nil {
+				return err
+			}
+			start, err := ctx.Value(task.StepsKey{}).(task.StepRunner).RunStep(task.StepRequest{Op: durable.OpStart})
+			j.add("start:", strings.Contains(string(start), name))
+			return task.Discard(errors.Join(err, errors.New("no stock")))
+		},
+		"order:on_failure": func(ctx context.Context, _ *task.Message) error {
+			_, found, err := task.Recorded[string](ctx, name)
+			j.add("hook:", found)
+			return err
+		},
+	}, func(r *stepsRig) {
+		r.send("a", "order")
+		r.awaitState("a", store.Failed)
+		wait(time.Second)
+		r.want("who gets the record", &j, "start:true hook:false")
+	})
+}
+
 func TestFailureHookUndoesAJobThatIsCancelledAndReplaced(t *testing.T) {
 	var charges atomic.Int64
 	var j journal

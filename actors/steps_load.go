@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -236,7 +237,7 @@ func (s *steps) start() (json.RawMessage, error) {
 		switch {
 		case r.Kind == durable.KindFailure:
 			start.Failures[k.Name] = r.Value
-		case r.Open || len(r.Value) > maxStartValue || len(values) > maxStartBytes:
+		case r.Open, !durable.IsStoppedStep(k.Name) && (len(r.Value) > maxStartValue || len(values) > maxStartBytes):
 		case k.Kind == store.StepFunction, k.Kind == store.StepSleep, r.Kind == durable.KindWait:
 			values = append(appendJSON(values, r.Kind+":"+r.Name), ':')
 			values = append(values, r.Value...)
@@ -275,5 +276,6 @@ func (t *taskContext) resultsOfFailedJob() (json.RawMessage, error) {
 	if err != nil {
 		return nil, err
 	}
+	maps.DeleteFunc(results, func(name string, _ json.RawMessage) bool { return durable.IsStoppedStep(name) })
 	return json.Marshal(results)
 }

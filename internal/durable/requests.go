@@ -70,6 +70,10 @@ func Occurrence(name string, n int) string {
 	return name + "#" + strconv.Itoa(n)
 }
 
+// IsStoppedStep reports whether a step is one in which an SDK records where the failure of a branch has
+// stopped the other branches. Start always has its value, and a failure hook does not get it.
+func IsStoppedStep(name string) bool { return strings.HasPrefix(name, "(stopped branches)#") }
+
 // SignalNames returns the names of the signals in the name of a wait. That name has the signals' names
 // with | between them, and then always # and the number of its use, so that a name may end with #2 itself.
 func SignalNames(wait string) []string {

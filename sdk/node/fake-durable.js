@@ -4,6 +4,7 @@ const { StepError, internal } = require('./magne-worker')
 const { hasEnded } = require('./status')
 
 const SUSPENDED = { kind: 'suspended', msg: 'the job is suspended until its wait is over' }
+const STOPPED = `step:${internal.STOPPED_STEP}`
 const DEFAULT_RETRY = { max_attempts: 5, initial: 1, factor: 2, max: 30, max_snoozes: 100 } // that of a pool
 
 /** The state that all jobs of a fake share. */
@@ -66,7 +67,8 @@ class DurableJob {
   }
 
   results() {
-    return Object.fromEntries(Object.entries(this.#start.values).filter(([key]) => key.startsWith('step:')).map(([key, v]) => [key.slice(5), v]))
+    const steps = Object.entries(this.#start.values).filter(([key]) => key.startsWith('step:') && !key.startsWith(STOPPED))
+    return Object.fromEntries(steps.map(([key, v]) => [key.slice(5), v]))
   }
 
   /** @param {{kind: string, name: string, timeout_ms: number, msg: string}} frame @param {string} body */
@@ -116,7 +118,7 @@ class DurableJob {
   /** @param {string} key @param {string} shown @param {unknown} value */
   #end(key, shown, value) {
     this.#start.values[key] = value
-    this.#timeline.steps.push(shown)
+    if (!key.startsWith(STOPPED)) this.#timeline.steps.push(shown)
     return ok(value)
   }
 

@@ -135,6 +135,52 @@ function encode(result) {
   return Buffer.from(text)
 }
 
+// stopped.js: Records where the failure of a branch has stopped the other branches, so that later runs stop them at the same steps and waits.
+
+const STOPPED_STEP = '(stopped branches)' // magne-actors knows this name
+
+class StoppedOperations {
+  /** @type {Set<string>} */ #recorded = new Set()
+  /** @type {string[]} */ #new = []
+  #steps = 0
+  /** @type {Promise<void> | undefined} */ #saving
+  #request
+
+  /**
+   * @param {Record<string, any>} values what earlier runs have recorded
+   * @param {(kind: string, name: string, seconds?: number, value?: string) => Promise<string>} request
+   */
+  constructor(values, request) {
+    this.#request = request
+    while (`step:${STOPPED_STEP}#${this.#steps + 1}` in values) {
+      for (const id of values[`step:${STOPPED_STEP}#${++this.#steps}`]) this.#recorded.add(id)
+    }
+  }
+
+  /** Whether an earlier run has stopped at this operation. @param {string} id */
+  has(id) {
+    return this.#recorded.has(id)
+  }
+
+  /** @param {string} id */
+  add(id) {
+    if (!this.has(id)) this.#new.push(id)
+  }
+
+  /** Called only when the task continues after the failure, because a replay does not try a failed step again if anything was recorded after it. */
+  save() {
+    if (this.#new.length) this.#saving = this.#record(`${STOPPED_STEP}#${++this.#steps}`, this.#new.splice(0))
+    return this.#saving
+  }
+
+  /** @param {string} name @param {string[]} ids */
+  async #record(name, ids) {
+    await this.#saving
+    await this.#request('step', name)
+    await this.#request('record', name, 0, JSON.stringify(ids))
+  }
+}
+
 // mistakes.js: Explains mistakes that would otherwise show late, or without saying what to write.
 
 /** What to write in place of the options of other task queues. @type {Record<string, [ours: string, advice: string] | undefined>} */
@@ -938,7 +984,7 @@ function notDurable(what) {
 // waiting for, so the combinators of Promise are wrapped when the first durable task runs. Outside such a
 // task, and inside its steps, they are the original functions.
 
-/** @type {AsyncLocalStorage<{onBranches: (branches: Promise<unknown>[], all: Promise<unknown>) => void, onRace: (name: string) => void}>} */
+/** @type {AsyncLocalStorage<{onBranches: (branches: Promise<unknown>[], all: Promise<unknown>) => Promise<unknown>, onRace: (name: string) => void}>} */
 const durableRun = shared('durable', new AsyncLocalStorage())
 const combinators = shared('combinators', { wrapped: false })
 
@@ -953,10 +999,36 @@ function watchCombinators() {
       if (!run || runningStep.getStore() !== undefined || !values?.[Symbol.iterator]) return original.call(this, values)
       const branches = Array.from(values, (value) => Promise.resolve(value))
       const combined = original.call(this, branches)
-      if (name.startsWith('all')) run.onBranches(branches, combined)
-      else run.onRace(name)
+      if (name.startsWith('all')) return run.onBranches(branches, combined)
+      run.onRace(name)
       return combined
     }, 'name', { value: name })
+  }
+}
+
+/** The branches of one call of Promise.all or Promise.allSettled. */
+class BranchGroup {
+  /** @type {Set<number>} */ pending // the positions of the branches that have not ended
+  failed = false // Promise.all has a failure that it has not reported yet
+  mustEnd = false // the run cannot tell these branches from others, so it cannot stop them
+  /** @type {() => void} */ report = () => {}
+  /** @type {Map<number, unknown>} */ #errors = new Map()
+
+  /** @param {Promise<unknown>[]} branches */
+  constructor(branches) {
+    this.branches = branches
+    this.pending = new Set(branches.keys())
+    branches.forEach((branch, i) => branch.then(undefined, (error) => this.#errors.set(i, error)).then(() => {
+      this.pending.delete(i)
+      if (!this.pending.size) this.report()
+    }))
+  }
+
+  /** Rejects when all branches have ended, or when report is called. The error is chosen by position, which is the same in every run. */
+  async holdFailure() {
+    this.failed = true
+    if (this.pending.size) await new Promise((resolve) => { this.report = () => resolve(undefined) })
+    throw this.#errors.get(this.branches.findIndex((_, i) => this.#errors.has(i)))
   }
 }
 
@@ -979,7 +1051,10 @@ function watchAwait(promise, awaited) {
 const GRACE = 5000 // milliseconds for which a job that has to wait lets its other branches do work outside steps
 
 /** @typedef {(kind: string, name: string, seconds?: number, value?: string, message?: string) => Promise<string>} Request */
-/** @typedef {{awaited: boolean, error?: unknown}} Operation */
+/**
+ * A step or a wait. It has resume while it is held back after the failure of a branch.
+ * @typedef {{kind: string, key: string, id: string, awaited: boolean, error?: unknown, resume?: () => void, stopped?: boolean}} Operation
+ */
 
 /** One run of a durable job. A wait that is not over never settles, so no catch can take it for a failure. */
 class DurableRun {
@@ -988,6 +1063,8 @@ class DurableRun {
   /** @type {Record<string, any>} */ #values
   /** @type {Record<string, {kind: string, message: string}>} */ #failures
   #round
+  #stopped
+  /** @type {Set<BranchGroup>} */ #groups = new Set() // those that the task still waits for
   /** @type {Map<string, number>} */ #uses = new Map() // how often the run has used each name
   /** @type {Set<string>} */ #inUse = new Set()
   /** @type {Operation[]} */ #open = [] // the waits that are not over
@@ -995,6 +1072,7 @@ class DurableRun {
   /** @type {unknown} */ #stop // a misuse or a restart. The task may catch it, so nothing starts afterwards
   #running = 0 // operations that neither have ended nor wait
   #branches = 1 // those that can each reach a wait
+  #begun = 0 // all operations of this run
   #begunThisTurn = false
   #ended = false
   /** @type {() => void} */ #changed = () => {}
@@ -1006,6 +1084,7 @@ class DurableRun {
     this.#round = start.round ?? 0
     this.#request = request
     this.#log = log
+    this.#stopped = new StoppedOperations(this.#values, request)
   }
 
   /** Calls the task. Rejects with Suspended when all its branches have ended or wait. @param {() => Promise<unknown>} task */
@@ -1018,10 +1097,18 @@ class DurableRun {
       this.#ended = true
       this.#changed()
     })
-    await this.#untilIdle()
+    let late
+    do late = await this.#untilIdle()
+    while (this.#stopBranches())
     this.#ended = true
     if (this.#stop) throw this.#stop
     if (!outcome) {
+      if (this.#open.every(({ id }) => this.#stopped.has(id))) {
+        throw new StepError(`${this.#open[0].key} was stopped by the failure of another branch, which no longer fails: give it a new name`)
+      }
+      if (late) this.#log('the job waits although one of its branches is still busy: put slow work into a step')
+      if ([...this.#groups].some(({ failed }) => failed)) this.#log('a branch has failed, and Promise.all reports that after the waits of its other branches')
+      await this.#stopped.save()
       await this.#request('suspend', '')
       throw new Suspended('the job is suspended until its wait is over')
     }
@@ -1032,32 +1119,104 @@ class DurableRun {
     return outcome.result
   }
 
+  /** Resolves to true if a branch is still busy outside steps. */
   async #untilIdle() {
     const waits = () => !this.#running && this.#open.length > 0
     const idle = () => !this.#running && this.#ended || waits() && (this.#stop || this.#open.filter(({ awaited }) => awaited).length >= this.#branches)
     for (;;) {
       if (idle()) await nextTurn() // the task may continue from a step that has just ended
-      if (idle()) return
+      if (idle()) return false
       /** @type {NodeJS.Timeout | undefined} */
       let timer
       const late = await new Promise((resolve) => {
         this.#changed = () => resolve(false)
-        if (waits()) timer = setTimeout(resolve, GRACE, true)
+        if (waits() && this.#open.some(({ id }) => !this.#stopped.has(id))) timer = setTimeout(resolve, GRACE, true)
       })
       clearTimeout(timer)
-      if (late) return this.#log('the job waits although one of its branches is still busy: put slow work into a step')
+      if (late) return true
     }
   }
 
-  /** @param {Promise<unknown>[]} branches @param {Promise<unknown>} all the branch that has combined them waits for this */
+  /**
+   * Returns what the task gets in place of all. If the branches use steps, it reports a failure only when none of them can continue.
+   * @param {Promise<unknown>[]} branches @param {Promise<unknown>} all
+   */
   onBranches(branches, all) {
+    if (this.#ended) return all
     const add = (/** @type {number} */ n) => () => {
       this.#branches += n
       this.#changed()
     }
     this.#branches += branches.length - 1
     for (const branch of branches) branch.then(add(-1), add(-1))
-    all.then(add(1), add(1))
+    const group = new BranchGroup(branches)
+    group.mustEnd = this.#inUse.size > branches.length || this.#open.some(({ awaited }) => awaited)
+    this.#groups.add(group)
+    const begunBefore = this.#begun - this.#inUse.size
+    const reported = all.then(undefined, (error) => this.#begun === begunBefore || this.#stop || this.#ended ? Promise.reject(error) : group.holdFailure())
+    const end = () => {
+      this.#groups.delete(group)
+      if (group.failed) this.#resumeSteps()
+      add(1)()
+    }
+    reported.then(end, end)
+    return reported
+  }
+
+  /** Returns the group that has failed, if it is the only group. JavaScript does not show which branch a step is in. */
+  #failedGroup() {
+    const [group] = this.#groups
+    return this.#groups.size === 1 && group.failed ? group : undefined
+  }
+
+  /**
+   * Called when all branches wait. After a failure, stops the other branches for good and reports it. If the waits may belong
+   * to other code too, it lets the branches run to their end instead. Returns whether the run continues.
+   */
+  #stopBranches() {
+    if (this.#ended || this.#stop) return false
+    const group = this.#failedGroup()
+    const waits = this.#open.filter(({ awaited }) => awaited)
+    if (group?.pending.size !== waits.length || group.mustEnd && !waits.every(({ id }) => this.#stopped.has(id))) return this.#resumeSteps()
+    if (waits.some(({ kind }) => kind === 'gather')) return false // its members must not run after the task has handled the failure
+    for (const operation of this.#open.filter(({ awaited, resume }) => awaited || resume)) {
+      operation.stopped = true
+      this.#stopped.add(operation.id)
+      this.#inUse.delete(operation.key)
+    }
+    this.#open = this.#open.filter(({ stopped }) => !stopped)
+    for (const i of group.pending) watchAwait(group.branches[i], () => this.#refuseStopped())
+    this.#branches -= group.pending.size
+    group.report()
+    return true
+  }
+
+  #refuseStopped() {
+    this.#stop ??= new StepError('the task awaits a branch that Promise.all has stopped after the failure of another: use Promise.allSettled instead')
+    this.#ended = true
+    this.#changed()
+  }
+
+  /** Keeps a step from starting after the failure of a branch. @param {Operation} operation */
+  async #holdStep(operation) {
+    this.#running--
+    this.#open.push(operation)
+    this.#changed()
+    await new Promise((resolve) => { operation.resume = () => resolve(undefined) })
+  }
+
+  /** Starts the steps that were held back, and returns whether there were any. */
+  #resumeSteps() {
+    const held = this.#open.filter(({ resume }) => resume)
+    if (!held.length || this.#ended || this.#stop) return false
+    for (const group of this.#groups) group.mustEnd = true
+    this.#open = this.#open.filter(({ resume }) => !resume)
+    this.#running += held.length
+    for (const operation of held) {
+      operation.resume?.()
+      delete operation.resume
+    }
+    return true
   }
 
   /** @param {string} name of the combinator */
@@ -1068,30 +1227,36 @@ class DurableRun {
     this.#changed()
   }
 
-  /** Carries out the nth use of a name. @template T @param {string} kind @param {string} name @param {(n: number) => Promise<T>} body */
+  /** Carries out the nth use of a name. @template T @param {string} kind @param {string} name @param {(n: number, operation: Operation) => Promise<T>} body */
   #perform(kind, name, body) {
     /** @type {Operation} */
-    const operation = { awaited: false }
+    const operation = { kind, key: `${kind} "${name}"`, id: '', awaited: false }
     if (!this.#begunThisTurn) queueMicrotask(() => { this.#begunThisTurn = false })
     this.#begunThisTurn = true
-    return watchAwait(this.#carryOut(operation, `${kind} "${name}"`, body), () => {
+    return watchAwait(this.#carryOut(operation, body), () => {
+      if (operation.stopped) this.#refuseStopped()
       operation.awaited = true
       this.#changed()
     })
   }
 
-  /** @template T @param {Operation} operation @param {string} key @param {(n: number) => Promise<T>} body @returns {Promise<T>} */
-  async #carryOut(operation, key, body) {
+  /** @template T @param {Operation} operation @param {(n: number, operation: Operation) => Promise<T>} body @returns {Promise<T>} */
+  async #carryOut(operation, body) {
+    const { key } = operation
     checkOutsideStep(key)
     if (this.#inUse.has(key)) this.#stop ??= new StepError(`${key} is used by two branches at the same time: give each branch its own names`)
     if (this.#ended || this.#stop instanceof Suspended) return new Promise(() => {})
     const n = this.#count(key)
+    operation.id = occurrence(key, n)
     this.#inUse.add(key)
+    this.#begun++
     this.#running++
     try {
       await undefined // a race is found in this turn, before anything has started
+      if (!this.#stop) await this.#stopped.save()
       if (this.#stop) throw this.#stop
-      const result = await body(n)
+      if (this.#stopped.has(operation.id)) throw new Suspended('an earlier run has stopped this branch')
+      const result = await body(n, operation)
       this.#inUse.delete(key)
       return result
     } catch (e) {
@@ -1118,12 +1283,14 @@ class DurableRun {
 
   /** @param {string} name @param {() => unknown} fn @param {object} [retry] the step's own policy */
   step(name, fn, retry) {
-    return this.#perform('step', name, async (n) => {
+    return this.#perform('step', name, async (n, operation) => {
       if (typeof fn !== 'function') throw new StepError(`step "${name}": pass a function, instead of calling it`)
       const key = occurrence(name, n)
       if (Object.hasOwn(this.#failures, key)) throw stepFailed(key, this.#failures[key])
       if (`step:${key}` in this.#values) return this.#values[`step:${key}`]
-      return JSON.parse(await this.#request('step', key) || await this.#attempt(key, fn, retry))
+      const recorded = await this.#request('step', key)
+      if (!recorded && this.#failedGroup()?.mustEnd === false) await this.#holdStep(operation)
+      return JSON.parse(recorded || await this.#attempt(key, fn, retry))
     })
   }
 
@@ -1806,8 +1973,8 @@ function afterMicrotasks(turns, then) {
 
 // For the other files of the package magne-actors, which check jobs in the same way.
 const internal = {
-  HEADERS, HOOK, LONGEST, MEMBER, QUEUE, TASKS, UNCONFIRMED, VERSION, argument, checkInput, checkOptions, checkText, checkTime, definitionOf, delayOf, encode,
-  isPlain, known, merge, only, openTelemetry, parse, sentID, storage, written,
+  HEADERS, HOOK, LONGEST, MEMBER, QUEUE, STOPPED_STEP, TASKS, UNCONFIRMED, VERSION, argument, checkInput, checkOptions, checkText, checkTime, definitionOf,
+  delayOf, encode, isPlain, known, merge, only, openTelemetry, parse, sentID, storage, written,
 }
 
 module.exports = { Cancelled, Context, Discard, Retry, StepError, StepFailed, Suspended, WaitTimeout, Worker, current, define, internal }

@@ -8,7 +8,7 @@ import json
 import math
 from typing import Any, Callable, Dict, List, Optional, Set, Tuple
 
-from magne_worker import _LONGEST, Frame, _sent_id
+from magne_worker import _LONGEST, _STOPPED_STEP, Frame, _sent_id
 
 from ._status import _UNFINISHED, Record
 
@@ -71,7 +71,8 @@ class DurableJob:
         return [id for id in ids if self.timeline.records.get(id, {}).get("state", "unknown") in _UNFINISHED]
 
     def results(self) -> Dict[str, Any]:
-        return {key[len("step:") :]: value for key, value in self.start["values"].items() if key.startswith("step:")}
+        steps = {key[len("step:") :]: value for key, value in self.start["values"].items() if key.startswith("step:")}
+        return {name: value for name, value in steps.items() if not name.startswith(_STOPPED_STEP)}
 
     def answer(self, head: Dict[str, Any], body: bytes) -> Frame:
         kind, name, timeout = head["kind"], head["name"], head["timeout_ms"] / 1000
@@ -110,7 +111,8 @@ class DurableJob:
 
     def end(self, key: str, shown: str, value: Any) -> Frame:
         self.start["values"][key] = value
-        self.timeline.steps.append(shown)
+        if not key.startswith(f"step:{_STOPPED_STEP}"):
+            self.timeline.steps.append(shown)
         return _ok(value)
 
     def failed(self, name: str, attempt: Dict[str, Any], message: str, after: float) -> Frame:

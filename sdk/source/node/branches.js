@@ -6,7 +6,7 @@ const { AsyncLocalStorage } = require('node:async_hooks')
 const { shared } = require('./constants')
 const { runningStep } = require('./steps')
 
-/** @type {AsyncLocalStorage<{onBranches: (branches: Promise<unknown>[], all: Promise<unknown>) => void, onRace: (name: string) => void}>} */
+/** @type {AsyncLocalStorage<{onBranches: (branches: Promise<unknown>[], all: Promise<unknown>) => Promise<unknown>, onRace: (name: string) => void}>} */
 const durableRun = shared('durable', new AsyncLocalStorage())
 const combinators = shared('combinators', { wrapped: false })
 
@@ -21,10 +21,36 @@ function watchCombinators() {
       if (!run || runningStep.getStore() !== undefined || !values?.[Symbol.iterator]) return original.call(this, values)
       const branches = Array.from(values, (value) => Promise.resolve(value))
       const combined = original.call(this, branches)
-      if (name.startsWith('all')) run.onBranches(branches, combined)
-      else run.onRace(name)
+      if (name.startsWith('all')) return run.onBranches(branches, combined)
+      run.onRace(name)
       return combined
     }, 'name', { value: name })
+  }
+}
+
+/** The branches of one call of Promise.all or Promise.allSettled. */
+class BranchGroup {
+  /** @type {Set<number>} */ pending // the positions of the branches that have not ended
+  failed = false // Promise.all has a failure that it has not reported yet
+  mustEnd = false // the run cannot tell these branches from others, so it cannot stop them
+  /** @type {() => void} */ report = () => {}
+  /** @type {Map<number, unknown>} */ #errors = new Map()
+
+  /** @param {Promise<unknown>[]} branches */
+  constructor(branches) {
+    this.branches = branches
+    this.pending = new Set(branches.keys())
+    branches.forEach((branch, i) => branch.then(undefined, (error) => this.#errors.set(i, error)).then(() => {
+      this.pending.delete(i)
+      if (!this.pending.size) this.report()
+    }))
+  }
+
+  /** Rejects when all branches have ended, or when report is called. The error is chosen by position, which is the same in every run. */
+  async holdFailure() {
+    this.failed = true
+    if (this.pending.size) await new Promise((resolve) => { this.report = () => resolve(undefined) })
+    throw this.#errors.get(this.branches.findIndex((_, i) => this.#errors.has(i)))
   }
 }
 
@@ -42,4 +68,4 @@ function watchAwait(promise, awaited) {
   })
 }
 
-module.exports = { durableRun, watchAwait, watchCombinators }
+module.exports = { BranchGroup, durableRun, watchAwait, watchCombinators }

@@ -44,14 +44,15 @@ const { Context, current, storage } = require('./context')
 const { argument, encode } = require('./encoding')
 const { Cancelled, Discard, Retry, StepError, StepFailed, Suspended, WaitTimeout } = require('./errors')
 const { checkOptions, checkText, checkTime, delayOf, isPlain, known, merge, only, sentID, written } = require('./options')
+const { STOPPED_STEP } = require('./stopped')
 const { checkInput, define, definitionOf, parse } = require('./tasks')
 const { openTelemetry } = require('./tracing')
 const { Worker } = require('./worker')
 
 // For the other files of the package magne-actors, which check jobs in the same way.
 const internal = {
-  HEADERS, HOOK, LONGEST, MEMBER, QUEUE, TASKS, UNCONFIRMED, VERSION, argument, checkInput, checkOptions, checkText, checkTime, definitionOf, delayOf, encode,
-  isPlain, known, merge, only, openTelemetry, parse, sentID, storage, written,
+  HEADERS, HOOK, LONGEST, MEMBER, QUEUE, STOPPED_STEP, TASKS, UNCONFIRMED, VERSION, argument, checkInput, checkOptions, checkText, checkTime, definitionOf,
+  delayOf, encode, isPlain, known, merge, only, openTelemetry, parse, sentID, storage, written,
 }
 
 module.exports = { Cancelled, Context, Discard, Retry, StepError, StepFailed, Suspended, WaitTimeout, Worker, current, define, internal }

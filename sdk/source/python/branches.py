@@ -2,16 +2,41 @@
 
 asyncio has no public way to ask that, so this module reads a few of its attributes and local variables.
 A future that it does not recognize counts as busy, which only delays the suspension of the job.
+It also lets a durable run delay the failure of asyncio.gather.
 """
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, Collection, Dict, Tuple
+import contextvars
+from typing import TYPE_CHECKING, Any, Callable, Collection, Dict, Optional, Tuple
 
 if TYPE_CHECKING:
     import asyncio
 
 _RACE, _GROUP = "race", "group"
+
+# Set in a durable task. It gets a gather and its error, and returns whether it has taken over the reporting of that error.
+_hold_failure: contextvars.ContextVar[Optional[Callable[[Any, BaseException], bool]]] = contextvars.ContextVar("magne_hold_failure", default=None)
+
+
+def _watch_gather() -> None:
+    """Change the future that asyncio.gather returns. Replacing the function would miss `from asyncio import gather`."""
+    gathering = getattr(asyncio.tasks, "_GatheringFuture")
+    if "set_exception" in vars(gathering):
+        return
+
+    def set_exception(gather: Any, error: BaseException) -> None:
+        hold = _hold_failure.get()
+        if hold is None or not hold(gather, error):
+            asyncio.Future.set_exception(gather, error)
+
+    gathering.set_exception = set_exception
+
+
+def _first_error(gather: Any, default: BaseException) -> BaseException:
+    """Choose among the errors of ended branches by position, which is the same in every run."""
+    errors = [child.exception() for child in gather._children if not child.cancelled()]
+    return next((error for error in errors if error is not None), default)
 
 
 def _awaited(future: Any) -> Tuple[Collection[Any], str]:
@@ -52,3 +77,10 @@ def _find_branches(future: Any, how: str, found: Dict[Any, str]) -> None:
         if isinstance(branch, asyncio.Task):
             found[branch] = combined
         _find_branches(branch, combined, found)
+
+
+def _branches_of(future: Any) -> Collection[Any]:
+    """Return the tasks that a future is waiting for, directly or through other tasks."""
+    found: Dict[Any, str] = {}
+    _find_branches(future, "", found)
+    return found

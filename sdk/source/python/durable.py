@@ -12,14 +12,15 @@ import time
 from typing import TYPE_CHECKING, Any, Awaitable, Callable, Dict, List, NoReturn, Optional, Sequence, Set, Tuple
 
 from .aliases import Seconds
-from .branches import _GROUP, _RACE, _find_branches, _only_waits
+from .branches import _GROUP, _RACE, _branches_of, _find_branches, _first_error, _hold_failure, _only_waits, _watch_gather
 from .constants import _TEXT
 from .encoding import _encode_job
 from .errors import Discard, Retry, StepError, StepFailed, Suspended, WaitTimeout, _text
 from .executor import _outcome, _unpack
 from .options import _milliseconds, _sent_id
 from .policies import _bases, _class_name
-from .steps import _Steps, _block, _check_function, _check_outside_step, _numbering
+from .steps import _Steps, _block, _check_function, _check_outside_step, _numbering, _step
+from .stopped import _StoppedOperations
 
 if TYPE_CHECKING:
     import asyncio
@@ -39,10 +40,13 @@ class _DurableSteps(_Steps):
         self.in_use: Set[str] = set()
         self.stop: Optional[BaseException] = None  # Suspended or a misuse. The task may catch it, so nothing starts afterwards
         self.has_failed = False  # a step or a wait has raised an error, after which the task may abandon other branches
+        self.stopped = _StoppedOperations(self.values)
         # These are used only by an async task.
         self.root: Optional[asyncio.Future[Any]] = None
         self.branches: Dict[Any, str] = {}
-        self.open_waits: Set[asyncio.Future[None]] = set()
+        self.open_waits: Dict[asyncio.Future[None], Tuple[Any, str]] = {}  # with the asyncio task and the operation of each
+        self.failing: List[Any] = []  # the gathers with a failed branch, until their other branches are cancelled
+        self.held: Set[Any] = set()  # the gathers that have not reported their failure yet
         self.changed: Optional[asyncio.Future[None]] = None
 
     # Running the task.
@@ -56,9 +60,19 @@ class _DurableSteps(_Steps):
         return self.run_async(result) if inspect.isawaitable(result) else _block(self.end((result, None), True))
 
     async def run_async(self, awaitable: Awaitable[Any]) -> Any:
+        _watch_gather()
+        token = _hold_failure.set(self.hold_failure)
         root = self.root = asyncio.ensure_future(_outcome(awaitable))
+        _hold_failure.reset(token)
         try:
-            await self.until_idle(root)
+            late = await self.until_idle(root)
+            while not root.done() and self.stop is None and self.stop_branches():
+                late = await self.until_idle(root)
+            if late:
+                logging.getLogger("magne_worker").warning("the job waits although one of its branches is still busy: put slow work into a step")
+            if not root.done() and self.open_waits and not self.has_real_wait():
+                operation = next(iter(self.open_waits.values()))[1]
+                self.stop = self.stop or StepError(f"{operation} was stopped by the failure of another branch, which no longer fails: give it a new name")
             if not root.done():
                 self.stop = self.stop or Suspended("the job is suspended until its wait is over")
             elif root.result()[1] is None and not self.has_failed and any(not wait.done() for wait in self.open_waits):
@@ -71,19 +85,23 @@ class _DurableSteps(_Steps):
                 await asyncio.wait([root])
         return await self.end((None, None) if root.cancelled() else root.result(), False)
 
-    async def until_idle(self, root: asyncio.Future[Any]) -> None:
-        """Return when no step is running, and the task has ended or all its branches wait."""
+    async def until_idle(self, root: asyncio.Future[Any]) -> bool:
+        """Return when no step is running, and the task has ended or all its branches wait. The result is true if one is still busy instead."""
         active, pause = time.monotonic(), 0.001
         while self.unfinished or not root.done():
-            waits = not self.unfinished and bool(self.open_waits)
+            waits = not self.unfinished and bool(self.open_waits or self.failing)
             if waits and (self.stop is not None or await self.all_wait(root)):
-                return
-            if waits and time.monotonic() - active > _GRACE:
-                logging.getLogger("magne_worker").warning("the job waits although one of its branches is still busy: put slow work into a step")
-                return
+                return False
+            if waits and time.monotonic() - active > _GRACE and (self.failing or self.has_real_wait()):
+                return True
             changed = self.changed = root.get_loop().create_future()
             await asyncio.wait([changed] if root.done() else [changed, root], timeout=pause if waits else None, return_when=asyncio.FIRST_COMPLETED)
             active, pause = (time.monotonic(), 0.001) if changed.done() else (active, min(2 * pause, 0.05))
+        return False
+
+    def has_real_wait(self) -> bool:
+        """Whether a branch waits at another place than where an earlier run has stopped it."""
+        return any(operation not in self.stopped.recorded for _, operation in self.open_waits.values())
 
     async def all_wait(self, root: asyncio.Future[Any]) -> bool:
         for _ in range(3):  # a branch may be about to start, or to pass on its end
@@ -96,18 +114,66 @@ class _DurableSteps(_Steps):
 
     async def end(self, outcome: Tuple[Any, Optional[BaseException]], blocking: bool) -> Any:
         if isinstance(self.stop, Suspended):
+            await self.stopped.save(self, blocking)
             await self.request("suspend", "", blocking)
         if self.stop is not None:
             raise self.stop
         self.stop = StepError("the task has ended, so it cannot run further steps")
         return _unpack(outcome)
 
+    # The failure of a branch of asyncio.gather.
+
+    def hold_failure(self, gather: Any, error: BaseException) -> bool:
+        """Make a gather whose branches use steps report its failure only when all of them have ended."""
+        if gather in self.held:
+            return True
+        if self.root is None or self.stop is not None or _step.get() is not None:
+            return False
+        cancelled = isinstance(error, asyncio.CancelledError)
+        if cancelled and not (self.held and gather._cancel_requested):  # the branches inside a stopped branch have to end too
+            return False
+        if not any(task in self.branches for task in _branches_of(gather)):
+            return False
+        left = set(gather._children)
+
+        def on_end(child: Any) -> None:
+            left.remove(child)
+            if not left:
+                self.held.remove(gather)
+                self.failing = [other for other in self.failing if other is not gather]
+                first = _first_error(gather, error)
+                asyncio.Future.set_exception(gather, asyncio.CancelledError() if gather._cancel_requested else first)
+
+        gather.set_result = lambda results: None  # asyncio calls it when the last branch has succeeded
+        self.held.add(gather)
+        if not cancelled:
+            self.failing.append(gather)
+        for child in left:
+            child.add_done_callback(on_end)
+        self.notify()
+        return True
+
+    def stop_branches(self) -> bool:
+        """Called when all branches wait. Cancel those of the innermost gather that has failed, and return whether there was one."""
+        for gather in sorted(self.failing, key=lambda gather: len(_branches_of(gather))):
+            tasks = _branches_of(gather)
+            operations = [operation for task, operation in self.open_waits.values() if task in tasks]
+            if any(operation.startswith("gather ") for operation in operations):
+                continue  # its members must not run after the task has handled the failure
+            for operation in operations:
+                self.stopped.add(operation)
+            self.failing.remove(gather)
+            for child in gather._children:
+                child.cancel()
+            return True
+        return False
+
     # The operations.
 
     async def perform(self, kind: str, name: str, blocking: bool, operation: Callable[[int], Awaitable[Any]]) -> Any:
         """Carry out the nth use of a name. If that has to wait, an async branch stops here, and the others continue."""
         _check_outside_step(f"{kind} {name!r}")
-        key, owned = f"{kind}:{name}", False
+        key, owned, label = f"{kind}:{name}", False, ""
         try:
             in_branch = not blocking and self.enter_branch(kind, name)
             with _numbering:
@@ -118,10 +184,14 @@ class _DurableSteps(_Steps):
                 self.in_use.add(key)
                 self.uses[key] = n = self.uses[key] + 1
                 owned = True
+            label = _occurrence(f"{kind} {name!r}", n)
             try:
                 with self.running():
                     if in_branch:  # a recorded value takes a turn too, so that branches that share a name meet
                         await asyncio.sleep(0)
+                    await self.stopped.save(self, blocking)
+                    if not blocking and label in self.stopped.recorded:
+                        raise Suspended("an earlier run has stopped this branch")
                     return await operation(n)
             finally:
                 if not blocking:
@@ -132,16 +202,25 @@ class _DurableSteps(_Steps):
             if blocking or self.root is None:
                 self.stop = self.stop or e
                 raise
-            await self.pause()
+            await self.pause(label)
         except (StepFailed, WaitTimeout):
             self.has_failed = True
             raise
         except Exception as e:  # the task must not take it for the failure of a step
             self.stop = self.stop or e
             raise
+        except BaseException as e:
+            if not blocking and isinstance(e, asyncio.CancelledError):
+                self.note_cancellation(label)
+            raise
         finally:
             if owned:
                 self.in_use.discard(key)
+
+    def note_cancellation(self, operation: str) -> None:
+        """What a TaskGroup cancels after a failure must stay cancelled in a run that takes longer to reach the failure."""
+        if self.root is not None and self.has_failed and self.branches.get(asyncio.current_task()) == _GROUP:
+            self.stopped.add(operation)
 
     def enter_branch(self, kind: str, name: str) -> bool:
         """Whether the caller is another asyncio task than the job's own."""
@@ -159,15 +238,18 @@ class _DurableSteps(_Steps):
             )
         return True
 
-    async def pause(self) -> NoReturn:
-        """Stop this branch until the run ends, which cancels it."""
+    async def pause(self, operation: str) -> NoReturn:
+        """Stop this branch until it is cancelled, by the end of the run or the failure of another branch."""
         wait: asyncio.Future[None] = asyncio.get_running_loop().create_future()
-        self.open_waits.add(wait)
+        self.open_waits[wait] = asyncio.current_task(), operation
         self.notify()
         try:
             await wait
+        except asyncio.CancelledError:
+            self.note_cancellation(operation)
+            raise
         finally:
-            self.open_waits.discard(wait)
+            del self.open_waits[wait]
         raise AssertionError("an open wait has a result")
 
     async def step(self, name: str, function: Callable[..., Any], args: Any, kwargs: Dict[str, Any], blocking: bool, retry: Any = None) -> Any:
@@ -179,6 +261,8 @@ class _DurableSteps(_Steps):
             if f"step:{key}" in self.values:
                 return self.convert(key, hint, self.values[f"step:{key}"])
             value = await self.request("step", key, blocking)
+            if not value and not blocking and any(asyncio.current_task() in _branches_of(gather) for gather in self.failing):
+                raise Suspended("another branch has failed")
             return self.decode(key, hint, value or await self.attempt(key, functools.partial(function, *args, **kwargs), hint, blocking, retry))
 
         return await self.perform("step", name, blocking, operation)
