@@ -172,20 +172,21 @@ def _only_waits(future: Any, open_waits: Collection[Any]) -> bool:
     return bool(branches) and all(_only_waits(branch, open_waits) for branch in branches)
 
 
-def _find_branches(future: Any, how: str, found: Dict[Any, str]) -> None:
-    """Add the tasks that a future is waiting for, each with how it is combined with others."""
+def _find_branches(future: Any, how: str, found: Dict[Any, str], parents: Dict[Any, Any]) -> None:
+    """Add the tasks that a future is waiting for, each with how it is combined with others. parents gets what waits for each future."""
     branches, inner = _awaited(future)
     for branch in branches:
         combined = how if how == _RACE else inner or how
         if isinstance(branch, asyncio.Task):
             found[branch] = combined
-        _find_branches(branch, combined, found)
+        parents[branch] = future
+        _find_branches(branch, combined, found, parents)
 
 
 def _branches_of(future: Any) -> Collection[Any]:
     """Return the tasks that a future is waiting for, directly or through other tasks."""
     found: Dict[Any, str] = {}
-    _find_branches(future, "", found)
+    _find_branches(future, "", found, {})
     return found
 
 
@@ -1707,6 +1708,8 @@ class _DurableSteps(_Steps):
         # These are used only by an async task.
         self.root: Optional[asyncio.Future[Any]] = None
         self.branches: Dict[Any, str] = {}
+        self.parents: Dict[Any, Any] = {}  # the future that waits for each branch
+        self.with_steps: Set[Any] = set()  # the branches that have begun a step or a wait, and the futures that wait for them
         self.open_waits: Dict[asyncio.Future[None], Tuple[Any, str]] = {}  # with the asyncio task and the operation of each
         self.failing: List[Any] = []  # the gathers with a failed branch, until their other branches are cancelled
         self.held: Set[Any] = set()  # the gathers that have not reported their failure yet
@@ -1795,7 +1798,7 @@ class _DurableSteps(_Steps):
         cancelled = isinstance(error, asyncio.CancelledError)
         if cancelled and not (self.held and gather._cancel_requested):  # the branches inside a stopped branch have to end too
             return False
-        if not any(task in self.branches for task in _branches_of(gather)):
+        if not any(task in self.with_steps for task in _branches_of(gather)):
             return False
         left = set(gather._children)
 
@@ -1893,7 +1896,11 @@ class _DurableSteps(_Steps):
             raise Suspended("the task has ended")
         if task not in self.branches:
             self.branches[task] = ""
-            _find_branches(self.root, "", self.branches)
+            _find_branches(self.root, "", self.branches, self.parents)
+        future: Any = task
+        while future is not None and future not in self.with_steps:
+            self.with_steps.add(future)
+            future = self.parents.get(future)
         if self.branches[task] == _RACE:
             raise StepError(
                 f"{kind} {name!r} races with other branches, and could lose in the next run: "

@@ -152,6 +152,21 @@ class Failures(Case):
         self.jobs.wait(self.start(order))
         self.assertEqual(self.calls, ["refund", "other"])
 
+    def test_a_failure_in_a_nested_gather_stops_an_outer_branch_that_has_not_begun_a_step(self):
+        async def reserve():
+            await gather(fail())
+
+        async def ship():
+            await asyncio.sleep(0.03)
+            await self.step("ship")
+
+        async def order():
+            await self.refund_on_failure(reserve(), ship())
+            await asyncio.sleep(0.06)
+
+        self.jobs.wait(self.start(order))
+        self.assertEqual(self.calls[-1], "refund")
+
     def test_a_stopped_branch_can_clean_up_with_steps_before_the_failure_is_reported(self):
         async def ship():
             try:
@@ -213,6 +228,13 @@ class Unchanged(Case):
             return await self.fails_at_once()
 
         self.assertIs(self.jobs.wait(self.start(order)), True)
+
+    def test_gather_without_steps_fails_at_once_beside_a_branch_with_steps(self):
+        async def order():
+            return await gather(self.fails_at_once(), self.step("other"))
+
+        with mock.patch("magne_worker._GRACE", 0.5):
+            self.assertEqual(self.jobs.wait(self.start(order)), [True, None])
 
     def test_gather_inside_a_step_fails_at_once(self):
         async def order():

@@ -69,18 +69,19 @@ def _only_waits(future: Any, open_waits: Collection[Any]) -> bool:
     return bool(branches) and all(_only_waits(branch, open_waits) for branch in branches)
 
 
-def _find_branches(future: Any, how: str, found: Dict[Any, str]) -> None:
-    """Add the tasks that a future is waiting for, each with how it is combined with others."""
+def _find_branches(future: Any, how: str, found: Dict[Any, str], parents: Dict[Any, Any]) -> None:
+    """Add the tasks that a future is waiting for, each with how it is combined with others. parents gets what waits for each future."""
     branches, inner = _awaited(future)
     for branch in branches:
         combined = how if how == _RACE else inner or how
         if isinstance(branch, asyncio.Task):
             found[branch] = combined
-        _find_branches(branch, combined, found)
+        parents[branch] = future
+        _find_branches(branch, combined, found, parents)
 
 
 def _branches_of(future: Any) -> Collection[Any]:
     """Return the tasks that a future is waiting for, directly or through other tasks."""
     found: Dict[Any, str] = {}
-    _find_branches(future, "", found)
+    _find_branches(future, "", found, {})
     return found

@@ -44,6 +44,8 @@ class _DurableSteps(_Steps):
         # These are used only by an async task.
         self.root: Optional[asyncio.Future[Any]] = None
         self.branches: Dict[Any, str] = {}
+        self.parents: Dict[Any, Any] = {}  # the future that waits for each branch
+        self.with_steps: Set[Any] = set()  # the branches that have begun a step or a wait, and the futures that wait for them
         self.open_waits: Dict[asyncio.Future[None], Tuple[Any, str]] = {}  # with the asyncio task and the operation of each
         self.failing: List[Any] = []  # the gathers with a failed branch, until their other branches are cancelled
         self.held: Set[Any] = set()  # the gathers that have not reported their failure yet
@@ -132,7 +134,7 @@ class _DurableSteps(_Steps):
         cancelled = isinstance(error, asyncio.CancelledError)
         if cancelled and not (self.held and gather._cancel_requested):  # the branches inside a stopped branch have to end too
             return False
-        if not any(task in self.branches for task in _branches_of(gather)):
+        if not any(task in self.with_steps for task in _branches_of(gather)):
             return False
         left = set(gather._children)
 
@@ -230,7 +232,11 @@ class _DurableSteps(_Steps):
             raise Suspended("the task has ended")
         if task not in self.branches:
             self.branches[task] = ""
-            _find_branches(self.root, "", self.branches)
+            _find_branches(self.root, "", self.branches, self.parents)
+        future: Any = task
+        while future is not None and future not in self.with_steps:
+            self.with_steps.add(future)
+            future = self.parents.get(future)
         if self.branches[task] == _RACE:
             raise StepError(
                 f"{kind} {name!r} races with other branches, and could lose in the next run: "
