@@ -45,7 +45,7 @@ func fleetKeys() []key {
 	return append([]key{
 		{
 			path: "fleet", kind: section,
-			doc: "With this section, even if it is empty, the instance joins the fleet and receives commands with --all. An instance that has a schedule joins the fleet anyway. See docs/fleet.md.",
+			doc: "With this section, even if it is empty, the instance joins the fleet and receives commands with --all. An instance that has a job store, a schedule, or a rate or concurrency limit joins the fleet anyway. See docs/fleet.md.",
 		},
 		{
 			path: "fleet.name", kind: text, rule: "the host name", shown: "web-1", pattern: `^[^\x00-\x20\x7f]{1,100}$`, patternDoc: "at most 100 characters, no spaces",
