@@ -233,7 +233,7 @@ func (p *pool) inspectThrottle() *supervisor.Throttle {
 	if p.throttle.gate != nil {
 		return p.throttle.inspect()
 	}
-	return cmp.Or(p.inspectTaskThrottles(), p.inspectRateLimits())
+	return cmp.Or(p.inspectTaskThrottles(), p.inspectRateLimits(), p.inspectDeferringThrottle())
 }
 
 func (t *poolThrottle) inspect() *supervisor.Throttle {

@@ -93,6 +93,19 @@ func TestATasksLimitAppliesToEachKey(t *testing.T) {
 	})
 }
 
+func TestAPausedPoolReportsTheThrottleThatHasDeferredItsJobs(t *testing.T) {
+	withPolicy(t, 1, task.Policy{RateLimit: "1/m", Per: "arg:0"}, 0, func(f *throttled) {
+		f.put("work", "a", 400)
+		f.after(10*time.Second, "a", 1)
+		s := f.systems[0]
+		f.check(s.Pause(f.Context(), s.Stats()[0].Pool))
+		wait(time.Second)
+		if got := s.Stats()[0]; got.Deferred == 0 || got.Throttle == nil || got.Throttle.Name != TaskThrottle+"call" {
+			f.Errorf("got %d deferred jobs and the throttle %+v, want some and the throttle of the task", got.Deferred, got.Throttle)
+		}
+	})
+}
+
 func TestFairQueuingHoldsIfATasksLimitHasAnotherKey(t *testing.T) {
 	withPolicy(t, 1, task.Policy{MaxRunning: 1, Per: "arg:1"}, time.Second, func(f *throttled) {
 		f.mu.Lock()

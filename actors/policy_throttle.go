@@ -279,3 +279,14 @@ func (p *pool) inspectTaskThrottles() *supervisor.Throttle {
 	}
 	return most.inspect()
 }
+
+// inspectDeferringThrottle returns the state of a task's throttle if jobs are deferred in a pool
+// without fair queuing, or nil. They remain deferred while no job waits in the pool, for example
+// while it is paused. Deferred jobs are not counted by task, so it takes the first throttle by name.
+func (p *pool) inspectDeferringThrottle() *supervisor.Throttle {
+	throttles := p.policies.current.Load().throttles
+	if p.Fair != "" || len(throttles) == 0 || p.outcomes.deferred.Read(time.Now()).Count == 0 {
+		return nil
+	}
+	return throttles[slices.Min(slices.Collect(maps.Keys(throttles)))].inspect()
+}
