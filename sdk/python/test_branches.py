@@ -107,6 +107,21 @@ class Failures(Case):
         self.jobs.wait(self.start(order))
         self.assertEqual(self.calls, ["refund", "refund", "ship"])
 
+    def test_a_failure_just_before_the_job_would_be_suspended_is_reported_in_that_run(self):
+        async def fail_after(turns):
+            for _ in range(turns):
+                await asyncio.sleep(0)
+            raise StepFailed()
+
+        async def order(turns):
+            await self.refund_on_failure(self.later("ship", DAY), fail_after(turns))
+
+        task = self.worker.add(order, durable=True)
+        for turns in range(30):
+            self.jobs.send(task, turns)
+        self.jobs.advance()
+        self.assertEqual(self.calls, ["refund"] * 30)
+
     def test_of_two_failures_every_run_gets_that_of_the_first_branch(self):
         async def order():
             try:

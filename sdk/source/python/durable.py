@@ -108,6 +108,12 @@ class _DurableSteps(_Steps):
     async def all_wait(self, root: asyncio.Future[Any]) -> bool:
         for _ in range(3):  # a branch may be about to start, or to pass on its end
             await asyncio.sleep(0)
+        if not self.is_blocked(root):
+            return False
+        await asyncio.sleep(0)  # if a branch has just failed, its gather or TaskGroup learns that in the next turn
+        return self.is_blocked(root)
+
+    def is_blocked(self, root: asyncio.Future[Any]) -> bool:
         return not self.unfinished and not root.done() and all(task.done() or _only_waits(task, self.open_waits) for task in [root, *self.branches])
 
     def notify(self) -> None:
