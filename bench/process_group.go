@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -9,6 +10,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"syscall"
 	"time"
 )
 
@@ -58,6 +60,19 @@ func (f processGroup) check() (err error) {
 		err = errors.Join(err, p.check())
 	}
 	return err
+}
+
+// stop asks the programs to shut down, and waits a moment for that.
+func (f processGroup) stop(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
+	defer cancel()
+	for _, p := range f {
+		_ = p.Process.Signal(syscall.SIGTERM) // the program may have exited already
+		select {
+		case <-p.ended:
+		case <-ctx.Done():
+		}
+	}
 }
 
 // kill kills all processes of the group and waits for the programs to exit.

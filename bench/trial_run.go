@@ -215,6 +215,10 @@ func (l *trialRun) measure(ctx context.Context) error {
 	}
 	l.run.Done = l.tally.Done()
 	late := errors.Is(context.Cause(ctx), errTimeLimit)
+	if err == nil && (l.target.uses == usesSQLite || l.target.uses == serverPostgres) {
+		// The next run has another job store. It would wait for a killed instance to leave the fleet.
+		l.workers.stop(ctx)
+	}
 	l.workers.kill()
 	switch {
 	case err == nil:

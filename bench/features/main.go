@@ -7,9 +7,11 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"os/signal"
 	"strconv"
 	"sync"
 	"sync/atomic"
+	"syscall"
 
 	"go.opentelemetry.io/otel/exporters/otlp/otlptrace/otlptracehttp"
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
@@ -82,7 +84,7 @@ func run(ctx context.Context, words []string) (err error) {
 	return p.work(ctx, o)
 }
 
-// work runs jobs until the process is killed or the runtime fails.
+// work runs jobs until the process gets SIGTERM or the runtime fails.
 func (p *program) work(ctx context.Context, o magne.Options) error {
 	if err := p.configure(ctx, &o); err != nil {
 		return err
@@ -104,7 +106,12 @@ func (p *program) work(ctx context.Context, o magne.Options) error {
 	if err != nil {
 		return err
 	}
-	<-m.Done()
+	stopped, cancel := signal.NotifyContext(ctx, syscall.SIGTERM)
+	defer cancel()
+	select {
+	case <-m.Done():
+	case <-stopped.Done():
+	}
 	return m.Stop(ctx)
 }
 
