@@ -40,7 +40,7 @@ type comparison struct {
 }
 
 func (c *comparison) parse(args []string, w io.Writer) error {
-	c.runs = 3
+	c.runs = 5
 	c.workloads = workloads()
 	c.targets = targets()
 	var sizes []int
