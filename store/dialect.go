@@ -26,7 +26,7 @@ func postgres() *dialect {
 		"{among}", "= ANY (ARRAY(SELECT jsonb_array_elements_text(CAST(CAST($1 AS TEXT) AS jsonb))))",
 		"{among2}", "IN (SELECT jsonb_array_elements_text(CAST(CAST($2 AS TEXT) AS jsonb)))",
 		"{skipLocked}", "FOR UPDATE SKIP LOCKED",
-		"{unsynced}", "set_config('synchronous_commit', 'off', true) IS NOT NULL",
+		"{unsynced}", "(SELECT set_config('synchronous_commit', 'off', true)) IS NOT NULL",
 	)}
 }
 

@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"fmt"
 	"regexp"
 	"strconv"
@@ -19,11 +20,11 @@ RETURNING id`
 
 // updateOutcomes writes final outcomes into the records that still have their claims.
 //
-// The condition on the type makes PostgreSQL expect a single row. It then looks up each key, instead
-// of reading the whole table. SQLite does not use this statement: it gains little, and with outdated
+// The two conditions that are always true make PostgreSQL expect a single row. It then looks up each key,
+// instead of reading the whole table. SQLite does not use this statement: it gains little, and with outdated
 // statistics it would read the whole table.
 const updateOutcomes = `UPDATE magne_job AS j SET {assignments}
-FROM {changes} WHERE jsonb_typeof(r.value) = 'array' AND j.id = r.id AND j.claim = r.claim
+FROM {changes} WHERE r.claim - r.claim = 0 AND r.id || '' = r.id AND j.id = r.id AND j.claim = r.claim
 RETURNING j.id`
 
 // upsert writes any changes. It is safe to repeat.
@@ -51,10 +52,10 @@ type statements struct {
 	insertClaims, updateOutcomes, upsertFinal, upsertOthers batchStatement
 }
 
-// batchStatement writes a batch of changes. Its argument is a JSON array with an array for each change.
+// batchStatement writes a batch of changes. batch_arguments.go encodes them.
 type batchStatement struct {
-	sql    string
-	values []func(*change) any // the elements of a change's array
+	sqlite, postgres string
+	values           []func(*change) any // the columns of the table r
 }
 
 // statements returns the statements for the migrations that have been applied.
@@ -121,16 +122,17 @@ func buildBatch(template string, columns []column, inserted, assigned func(colum
 		"{names}", strings.Join(names, ", "), "{values}", strings.Join(values, ", "), "{assignments}", strings.Join(assignments, ", "),
 	).Replace(template)
 	var b batchStatement
-	fields := []string{"value"}
+	var fields, arrays []string
 	for _, c := range columns {
 		if regexp.MustCompile(`\br\.` + c.name + `\b`).MatchString(text) {
 			fields = append(fields, c.field(len(b.values)))
+			arrays = append(arrays, c.array(len(b.values)))
 			b.values = append(b.values, c.value)
 		}
 	}
-	b.sql = strings.NewReplacer(
-		"{changes}", "(SELECT "+strings.Join(fields, ", ")+" FROM {rows}) AS r", "{suspendedFor}", strconv.FormatInt(suspendedFor.Milliseconds(), 10),
-	).Replace(text)
+	text = strings.ReplaceAll(text, "{suspendedFor}", strconv.FormatInt(suspendedFor.Milliseconds(), 10))
+	b.sqlite = strings.Replace(text, "{changes}", "(SELECT "+strings.Join(fields, ", ")+" FROM {rows}) AS r", 1)
+	b.postgres = strings.Replace(text, "{changes}", "(SELECT "+strings.Join(arrays, ", ")+") AS r", 1)
 	return b
 }
 
@@ -142,60 +144,7 @@ func (c *column) field(position int) string {
 	return fmt.Sprintf("CAST(value->>%d AS %s) AS %s", position, c.kind, c.name)
 }
 
-// argument returns the statement's argument for a batch.
-func (b *batchStatement) argument(batch []*change) string {
-	var text strings.Builder
-	text.Grow(len(batch) * 256)
-	text.WriteByte('[')
-	for i, c := range batch {
-		if i > 0 {
-			text.WriteByte(',')
-		}
-		separator := byte('[')
-		for _, value := range b.values {
-			text.WriteByte(separator)
-			writeJSON(&text, value(c))
-			separator = ','
-		}
-		text.WriteByte(']')
-	}
-	text.WriteByte(']')
-	return text.String()
-}
-
-// writeJSON is like encode, but needs no reflection for the usual values of a column.
-func writeJSON(text *strings.Builder, value any) {
-	var digits [20]byte
-	switch v := value.(type) {
-	case nil:
-		text.WriteString("null")
-	case int:
-		text.Write(strconv.AppendInt(digits[:0], int64(v), 10))
-	case int64:
-		text.Write(strconv.AppendInt(digits[:0], v, 10))
-	case string:
-		writeString(text, v)
-	default:
-		text.WriteString(encode(v))
-	}
-}
-
-func writeString(text *strings.Builder, s string) {
-	s = strings.ToValidUTF8(s, "\uFFFD")
-	text.WriteByte('"')
-	from := 0
-	for i := range len(s) {
-		switch c := s[i]; {
-		case c == '"', c == '\\':
-			text.WriteString(s[from:i])
-			text.WriteByte('\\')
-			from = i
-		case c < ' ':
-			text.WriteString(s[from:i])
-			fmt.Fprintf(text, `\u%04x`, c)
-			from = i + 1
-		}
-	}
-	text.WriteString(s[from:])
-	text.WriteByte('"')
+// array returns the expression that takes the column's values from the argument at a position.
+func (c *column) array(position int) string {
+	return fmt.Sprintf("unnest(CAST($%d AS %s[])) AS %s", position+1, cmp.Or(c.kind, "TEXT"), c.name)
 }

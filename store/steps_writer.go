@@ -53,8 +53,9 @@ func (q *batchQueue[T]) empty() bool {
 }
 
 // commit passes one batch to write, and keeps it if that fails. A batch has no row twice, which
-// PostgreSQL refuses. It is sorted, so that instances lock rows in the same order.
-func (q *batchQueue[T]) commit(write func([]T) error) error {
+// PostgreSQL refuses. write gets it sorted, so that instances lock rows in the same order. commit returns
+// it in the order of arrival.
+func (q *batchQueue[T]) commit(write func([]T) error) ([]T, error) {
 	var batch []T
 	rows := map[string]bool{}
 	bytes := 0
@@ -71,20 +72,22 @@ func (q *batchQueue[T]) commit(write func([]T) error) error {
 	})
 	q.mu.Unlock()
 	if len(batch) == 0 {
-		return nil
+		return nil, nil
 	}
-	slices.SortFunc(batch, func(a, b T) int {
+	sorted := slices.Clone(batch)
+	slices.SortFunc(sorted, func(a, b T) int {
 		first, _ := a.identity()
 		second, _ := b.identity()
 		return cmp.Compare(first, second)
 	})
-	err := twice(func() error { return write(batch) })
+	err := twice(func() error { return write(sorted) })
 	if err != nil {
 		q.mu.Lock()
 		q.items = append(batch, q.items...)
 		q.mu.Unlock()
+		return nil, err
 	}
-	return err
+	return batch, nil
 }
 
 func (s *Store) queueValue(v *stepValue) {
@@ -97,10 +100,11 @@ func (s *Store) commitSteps(ctx context.Context) error {
 	if s.stepsWritten() {
 		return nil
 	}
-	if err := s.values.commit(func(batch []*stepValue) error { return s.writeValues(ctx, batch) }); err != nil {
+	if _, err := s.values.commit(func(batch []*stepValue) error { return s.writeValues(ctx, batch) }); err != nil {
 		return err
 	}
-	return s.suspending.commit(func(batch []*suspending) error { return s.writeSuspended(ctx, batch) })
+	_, err := s.suspending.commit(func(batch []*suspending) error { return s.writeSuspended(ctx, batch) })
+	return err
 }
 
 func (s *Store) stepsWritten() bool { return s.values.empty() && s.suspending.empty() }

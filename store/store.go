@@ -44,7 +44,7 @@ type Store struct {
 
 	session   session // for SQLite; guarded by writing
 	queue     writeQueue
-	lastBatch atomic.Int64 // the size of the latest batch of final outcomes
+	finished  atomic.Int64 // the final outcomes that were written since the sweep last looked
 	outage    atomic.Pointer[Outage]
 	recovered atomic.Pointer[time.Time] // when the last outage ended
 	latency   latency

@@ -9,15 +9,12 @@ import (
 	"time"
 )
 
-// This file changes the old rows of a table in small pages, so that jobs never wait long for it. It
-// reads keys from an index with a plain query, and then changes the rows by key. PostgreSQL would
-// compile a single statement that does both, which takes 0.5 s in a large store.
+// This file finds the old rows of a table. It reads their keys from an index with a plain query, and
+// sweep_page.go then changes the rows by key. PostgreSQL would compile a single statement that does
+// both, which takes 0.5 s in a large store.
 
 const (
 	scanRows = 1000 // the keys that one query reads
-	pageRows = 100  // the rows that one statement changes, unless the writer's batches are larger
-	// pauseFactor is how much longer than a statement the pause after it is.
-	pauseFactor = 2
 
 	// A scan continues where the last one has ended, and so does not see the rows that have stayed, such as
 	// those of sleeping jobs. It starts from the beginning again after rereadPerRow for each of them.
@@ -124,59 +121,4 @@ func (s *Store) readCandidates(ctx context.Context, sc *scan, where string) (fou
 		},
 	})
 	return found, err
-}
-
-// changeInPages changes the rows with these keys that meet the condition. A page grows with the
-// writer's batches, so that the sweep keeps up with a busy store. It shrinks after a failure, because
-// records with many steps may take too long to delete together.
-func (s *Store) changeInPages(ctx context.Context, sc *scan, c *cursor, keys []string) (changed int, err error) {
-	st := statement{
-		// CASE keeps the planners from choosing an index for the condition.
-		sql: fmt.Sprintf("%s WHERE %s {among} AND (CASE WHEN %s THEN 1 END) = 1 AND {unsynced} RETURNING 1", sc.change, sc.key, sc.condition),
-		row: func(*sql.Rows) error { changed++; return nil },
-	}
-	for len(keys) > 0 {
-		size := max(pageRows, int(s.lastBatch.Load())) >> c.shrunk
-		page := keys[:min(max(size, 1), len(keys))]
-		keys = keys[len(page):]
-		st.args = []any{encode(page)}
-		took, err := s.writeInBackground(ctx, st)
-		if err != nil {
-			c.shrunk = min(c.shrunk+2, 10)
-			return changed, err
-		}
-		c.shrunk = max(c.shrunk-1, 0)
-		if err := pause(ctx, took); err != nil {
-			return changed, err
-		}
-	}
-	return changed, nil
-}
-
-// writeInBackground runs a statement whose commit need not wait for the disk, and returns how long the
-// database has worked on it. In PostgreSQL it runs beside the writer, which does not need these rows.
-func (s *Store) writeInBackground(ctx context.Context, st statement) (time.Duration, error) {
-	d, err := s.dialectOf(ctx)
-	if err != nil {
-		return 0, err
-	}
-	if !d.postgres {
-		if err := s.writing.acquire(ctx); err != nil {
-			return 0, err
-		}
-		defer s.writing.release()
-	}
-	began := time.Now()
-	err = s.writeLocked(ctx, s.db.QueryContext, false, st)
-	return time.Since(began), err
-}
-
-// pause leaves the database to the jobs after a statement that took this long.
-func pause(ctx context.Context, took time.Duration) error {
-	select {
-	case <-time.After(min(pauseFactor*took, time.Second)):
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
 }

@@ -194,25 +194,25 @@ func (s *Store) awaitClaim() {
 // commit writes one batch from a queue, or leaves it there. Only final outcomes wait for the disk. If the
 // database loses a claim in a crash, the outcome creates the record.
 func (s *Store) commit(ctx context.Context, q *batchQueue[*change]) error {
-	var batch []*change
 	var written map[string]bool
-	err := q.commit(func(changes []*change) error {
-		batch = changes
-		written = make(map[string]bool, len(batch))
-		return s.writeBatch(ctx, batch, written)
+	batch, err := q.commit(func(sorted []*change) error {
+		written = make(map[string]bool, len(sorted))
+		return s.writeBatch(ctx, sorted, written)
 	})
 	if err != nil || len(batch) == 0 {
 		return err
 	}
 	if q == &s.queue.outcomes {
-		s.lastBatch.Store(int64(len(batch)))
+		s.finished.Add(int64(len(batch)))
 	}
 	return s.report(ctx, q, batch, written)
 }
 
-// report tells the senders of a committed batch what has been written. An outcome without a claim
-// first tries the first record of its id. If its queue has another record, it goes back into the queue
-// of changes with that key.
+// report tells the senders of a committed batch what has been written. It does so in the order of arrival,
+// because the broker then gets one ack for many messages.
+//
+// An outcome without a claim first tries the first record of its id. If its queue has another record, it
+// goes back into the queue of changes with that key.
 func (s *Store) report(ctx context.Context, q *batchQueue[*change], batch []*change, written map[string]bool) error {
 	var refused []*change
 	var ids []string

@@ -31,17 +31,19 @@ func (s *Store) writeBatch(ctx context.Context, batch []*change, written map[str
 	}
 	defer l.release()
 	all := s.statements()
-	write := func(st *batchStatement, send sender, applies func(*change) bool) error {
+	write := func(b *batchStatement, send sender, applies func(*change) bool) error {
 		changes := slices.DeleteFunc(slices.Clone(batch), func(c *change) bool { return !applies(c) })
 		if len(changes) == 0 {
 			return nil
 		}
-		return s.writeLocked(ctx, send, final, statement{st.sql, []any{st.argument(changes)}, func(r *sql.Rows) error {
+		st := b.with(d, changes)
+		st.row = func(r *sql.Rows) error {
 			var key string
 			err := r.Scan(&key)
 			written[key] = true
 			return err
-		}})
+		}
+		return s.writeLocked(ctx, send, final, st)
 	}
 	rest := &all.upsertFinal
 	if !final {

@@ -20,6 +20,7 @@ func storeCases() []testCase {
 		{"several instances migrate at once", testConcurrentMigrations},
 		{"a column that has disappeared is added again", testRestoreOfAnOlderSchema},
 		{"claims", testClaims},
+		{"a large batch keeps its texts and its order", testLargeBatch},
 		{"lease", testLease},
 		{"the database has lost a claim", testLostClaim},
 		{"one of many claims wins", testRace},

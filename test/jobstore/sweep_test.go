@@ -118,7 +118,7 @@ func TestSweepMakesProgressIfLargePagesFail(t *testing.T) {
 	db := open(t, "sqlite:"+filepath.Join(t.TempDir(), "jobs.db"))
 	must(store.Open(t.Context(), db, store.Options{}))(t)
 	fill(t, db, "j", 60, store.Done, "n", "NULL")
-	exec(t, db, `CREATE TRIGGER refuse AFTER DELETE ON magne_job WHEN old.id = 'j55' AND (SELECT at FROM first) = unixepoch('subsec')
+	exec(t, db, `CREATE TRIGGER refuse AFTER DELETE ON magne_job WHEN old.id = 'j15' AND (SELECT at FROM first) = unixepoch('subsec')
 		BEGIN SELECT RAISE(ABORT, 'too slow'); END`)
 	exec(t, db, "CREATE TABLE first (at)")
 	exec(t, db, "CREATE TRIGGER note AFTER DELETE ON magne_job WHEN old.id = 'j1' BEGIN INSERT INTO first VALUES (unixepoch('subsec')); END")

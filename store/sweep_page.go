@@ -1,0 +1,99 @@
+package store
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"time"
+)
+
+// This file changes rows in small pages with pauses between them, so that jobs never wait long for the sweep.
+
+const (
+	// These are the rows that one statement changes in an idle store. In SQLite, jobs wait for each statement.
+	postgresPage, sqlitePage = 100, 20
+	// pauseFactor is how much longer than a statement the pause after it is.
+	pauseFactor = 2
+)
+
+// changeInPages changes the rows with these keys that meet the condition.
+func (s *Store) changeInPages(ctx context.Context, sc *scan, c *cursor, keys []string) (changed int, err error) {
+	d, err := s.dialectOf(ctx)
+	if err != nil {
+		return 0, err
+	}
+	usual, writePage := sqlitePage, s.writeSQLitePage
+	if d.postgres {
+		usual, writePage = postgresPage, s.writePostgresPage
+	}
+	st := statement{
+		// CASE keeps the planners from choosing an index for the condition.
+		sql: fmt.Sprintf("%s WHERE %s {among} AND (CASE WHEN %s THEN 1 END) = 1 AND {unsynced} RETURNING 1", sc.change, sc.key, sc.condition),
+		row: func(*sql.Rows) error { changed++; return nil },
+	}
+	for len(keys) > 0 {
+		finished := int(s.finished.Swap(0))
+		page := keys[:min(pageSize(usual, finished, c.shrunk), len(keys))]
+		keys = keys[len(page):]
+		st.args = []any{encode(page)}
+		took, err := writePage(ctx, sc, st)
+		if err != nil {
+			c.shrunk = min(c.shrunk+2, 10)
+			return changed, err
+		}
+		c.shrunk = max(c.shrunk-1, 0)
+		if err := pause(ctx, timeOfUsualPage(took, usual, len(page))); err != nil {
+			return changed, err
+		}
+	}
+	return changed, nil
+}
+
+// pageSize returns how many rows the next statement changes. It adds one for each job that has finished
+// since the last statement, so that the sweep keeps up with a busy store. Pages shrink after
+// a failure, because records with many steps may take too long to delete together.
+func pageSize(usual, finished, shrunk int) int {
+	return max((usual+finished)>>shrunk, 1)
+}
+
+// timeOfUsualPage returns how long a statement would have taken with at most the usual rows. The pause depends
+// only on that. Otherwise more jobs would finish after a larger page, and the pages would keep growing.
+func timeOfUsualPage(took time.Duration, usual, rows int) time.Duration {
+	return took * time.Duration(usual) / time.Duration(max(rows, usual))
+}
+
+// writePostgresPage runs a statement beside the writer, which does not need these rows, and returns its duration.
+func (s *Store) writePostgresPage(ctx context.Context, _ *scan, st statement) (time.Duration, error) {
+	began := time.Now()
+	err := s.writeLocked(ctx, s.db.QueryContext, false, st)
+	return time.Since(began), err
+}
+
+// writeSQLitePage runs a statement, and returns how long it has kept the writer waiting. Two other
+// statements do part of the work without the lock. They only save time, so their errors are ignored.
+func (s *Store) writeSQLitePage(ctx context.Context, sc *scan, st statement) (time.Duration, error) {
+	// The keys are spread over the whole index, so most of their pages have to be read from the file.
+	_ = s.read(ctx, statement{sql: fmt.Sprintf("SELECT count(*) FROM %s WHERE %s {among}", sc.table, sc.key), args: st.args})
+	if err := s.writing.acquire(ctx); err != nil {
+		return 0, err
+	}
+	began := time.Now()
+	err := s.writeLocked(ctx, s.db.QueryContext, false, st)
+	took := time.Since(began)
+	s.writing.release()
+	if err == nil {
+		// Otherwise the commit of a job would copy the changed pages from the log into the database.
+		_ = s.read(ctx, statement{sql: "PRAGMA wal_checkpoint(PASSIVE)"})
+	}
+	return took, err
+}
+
+// pause leaves the database to the jobs after a statement that took this long.
+func pause(ctx context.Context, took time.Duration) error {
+	select {
+	case <-time.After(min(pauseFactor*took, time.Second)):
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
