@@ -88,7 +88,8 @@ func TestReadmePoolStartsFourWorkers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		started := make(startLog, 10)
 		newWorker := started.producer("worker")
-		pool := supervisor.Child{ID: "pool:mail", Kind: "pool", Size: 4,
+		pool := supervisor.Child{
+			ID: "pool:mail", Kind: "pool", Size: 4,
 			Template: func(n int) supervisor.Child {
 				return supervisor.Child{ID: "mail/" + strconv.Itoa(n), Producer: newWorker}
 			},
