@@ -22,9 +22,11 @@ func (s *Store) changeInPages(ctx context.Context, sc *scan, c *cursor, keys []s
 	if err != nil {
 		return 0, err
 	}
-	usual, writePage := sqlitePage, s.writeSQLitePage
+	usual := sqlitePage
+	writePage := s.writeSQLitePage
 	if d.postgres {
-		usual, writePage = postgresPage, s.writePostgresPage
+		usual = postgresPage
+		writePage = s.writePostgresPage
 	}
 	st := statement{
 		// CASE keeps the planners from choosing an index for the condition.
