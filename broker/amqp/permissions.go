@@ -55,7 +55,7 @@ func (a *Admin) May(ctx context.Context, r Right) (g Grant, words string, err er
 	ask, ok := map[Right]func(*amqp091.Channel, string) error{
 		{Permission: "configure", Kind: "queue"}:    askConfigureQueue,
 		{Permission: "configure", Kind: "exchange"}: askConfigureExchange,
-		{Permission: "write", Kind: "exchange"}:     a.askWrite,
+		{Permission: "write", Kind: "exchange"}:     askWrite,
 		{Permission: "read", Kind: "queue"}:         askRead,
 	}[Right{Permission: r.Permission, Kind: r.Kind}]
 	if !ok {
@@ -64,7 +64,11 @@ func (a *Admin) May(ctx context.Context, r Right) (g Grant, words string, err er
 	if a.blocked != "" {
 		return Unclear, a.blocked, nil
 	}
-	err = a.try(ctx, func(ch *amqp091.Channel) error { return ask(ch, r.Name) })
+	try := a.try
+	if r.Permission == "write" {
+		try = a.tryUnlessBlocked
+	}
+	err = try(ctx, func(ch *amqp091.Channel) error { return ask(ch, r.Name) })
 	reply, isReply := replyOf(err)
 	switch {
 	case a.blocked != "":
@@ -79,6 +83,25 @@ func (a *Admin) May(ctx context.Context, r Right) (g Grant, words string, err er
 		return Granted, errorText(err), nil
 	}
 	return Unclear, errorText(err), nil
+}
+
+// tryUnlessBlocked calls try, and gives up when the broker blocks the connection. The broker may still
+// refuse the message that causes the block, so it can be the next check that gets no reply.
+func (a *Admin) tryUnlessBlocked(ctx context.Context, f func(*amqp091.Channel) error) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	done := make(chan error, 1)
+	go func() { done <- a.try(ctx, f) }()
+	select {
+	case err := <-done:
+		return err
+	case b, open := <-a.connection.blocks:
+		if open {
+			a.blocked = cmp.Or(b.Reason, "no reason given")
+			cancel()
+		}
+		return <-done
+	}
 }
 
 // wrongType is an invalid value for the string arguments that it is used for.
@@ -100,9 +123,9 @@ func askRead(ch *amqp091.Channel, name string) error {
 	return err
 }
 
-// askWrite publishes an invalid message and waits until the broker closes the channel, returns the
-// message, or blocks the connection.
-func (a *Admin) askWrite(ch *amqp091.Channel, exchange string) error {
+// askWrite publishes an invalid message and waits until the broker closes the channel or returns the
+// message.
+func askWrite(ch *amqp091.Channel, exchange string) error {
 	if err := ch.Confirm(false); err != nil {
 		return err
 	}
@@ -118,9 +141,6 @@ func (a *Admin) askWrite(ch *amqp091.Channel, exchange string) error {
 			return amqp091.ErrClosed
 		}
 		return reason
-	case b := <-a.connection.blocks:
-		a.blocked = cmp.Or(b.Reason, "no reason given")
-		return nil
 	case <-returned: // the user may write, and may also publish under other user names
 		return &amqp091.Error{Code: amqp091.PreconditionFailed, Reason: "the test message was accepted and returned as unroutable", Server: true}
 	}
