@@ -58,10 +58,14 @@ func TestPoisonThatEndsTheInstance(t *testing.T) {
 						t.Fatalf("the poison message still runs after %d kills:\n%s", kills, log)
 					}
 				}
+				// The jobs that were suspects too may still be waiting for their turn in the delay queues.
+				testenv.Eventually(t, "no job is delayed", func() (bool, any) {
+					got := instance.Command(t, nil, "delayed", "list", "--url", r.URL, "--queue", queue, "-o", "json")
+					return got.Code == 0 && !strings.Contains(got.Stdout, `"nap"`), got
+				})
 				r.Holds(queue, 0)
 				a.Empty("p")
 				a.Stop()
-				r.Holds(queue, 0)
 				dead := r.Take(instance.Dead(queue), 1)[0]
 				if dead.MessageId != "poison" || dead.Headers["x-reason"] != "instance_lost" || kills < 4 {
 					t.Errorf("after %d kills the dead letter is %q with the headers %v, want poison as instance_lost after at least 4", kills, dead.MessageId, dead.Headers)
