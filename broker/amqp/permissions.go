@@ -87,6 +87,9 @@ func (a *Admin) May(ctx context.Context, r Right) (g Grant, words string, err er
 
 // tryUnlessBlocked calls try, and gives up when the broker blocks the connection. The broker may still
 // refuse the message that causes the block, so it can be the next check that gets no reply.
+//
+// Goroutines: the one that calls try has ended when this function returns. It runs no user code, so a
+// panic is a bug and ends the program.
 func (a *Admin) tryUnlessBlocked(ctx context.Context, f func(*amqp091.Channel) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
