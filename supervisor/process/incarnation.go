@@ -202,6 +202,7 @@ func (in *incarnation) spawn(e effSpawn) {
 func (in *incarnation) died(e effDied) {
 	s := in.slot
 	c := in.kids[e.key]
+	s.current.CompareAndSwap(c, nil) // first, so that Inspect never shows a crash beside the crashed process as up
 	delete(in.kids, e.key)
 	list := slices.DeleteFunc(slices.Clone(*s.children.Load()), func(o *child) bool { return o == c })
 	s.children.Store(&list)

@@ -26,6 +26,7 @@ func (s *Slot) Inspect(n *supervisor.Node) {
 	}
 	c := s.current.Load()
 	if c == nil {
+		showStarting(n)
 		return
 	}
 	n.Since = &c.began // show the age of the process, not that of the slot
@@ -53,14 +54,18 @@ func (s *Slot) Inspect(n *supervisor.Node) {
 	s.inspectState(n, phase)
 }
 
-// inspectState describes what the process is doing in n.Detail. It changes n.State in one case only:
-// a slot that is up while its new process is still starting is shown as starting.
+// showStarting is for a slot without a ready process. Its actor may be up, but it cannot run a task.
+func showStarting(n *supervisor.Node) {
+	if n.State == treenode.Up {
+		n.State = treenode.Starting
+	}
+}
+
+// inspectState describes what the process is doing.
 func (s *Slot) inspectState(n *supervisor.Node, phase int32) {
 	switch phase {
 	case childBooting:
-		if n.State == treenode.Up {
-			n.State = treenode.Starting
-		}
+		showStarting(n)
 		if n.Step != "" {
 			n.Detail = fmt.Sprintf("step %q", n.Step)
 		}

@@ -50,6 +50,7 @@ type rigOptions struct {
 	slots   int
 	spec    supervisor.Spec
 	options process.Options
+	onCrash func(*rig) // is called on the slot's actor
 }
 
 // options returns the options for a pool whose workers are the test binary in the given role.
@@ -79,6 +80,9 @@ func newRig(t testing.TB, r rigOptions) *rig {
 			g.able[i].Store(able)
 			g.changed()
 		})
+		if r.onCrash != nil {
+			s.WatchCrashes(func(process.Crash) { r.onCrash(g) })
+		}
 		g.slots = append(g.slots, s)
 	}
 	r.spec.Strategy = supervisor.Dynamic

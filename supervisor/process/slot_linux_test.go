@@ -128,6 +128,22 @@ func TestADeathAfterATaskIsNotCounted(t *testing.T) {
 	}
 }
 
+// Whoever is told about a crash must not find the crashed process in the tree as a working one.
+func TestACrashedProcessIsNotShownAsUp(t *testing.T) {
+	shown := make(chan *supervisor.Node, 1)
+	g := newRig(t, rigOptions{options: options("worker"), onCrash: func(g *rig) { shown <- g.node(0) }})
+	if err := g.persist("ok"); err != nil {
+		t.Fatal(err)
+	}
+	g.await("up", func() bool { return g.node(0).State == "up" })
+	if err := g.do("dies"); err == nil {
+		t.Fatal("the task is done")
+	}
+	if n := <-shown; n.State != "starting" || n.PID != nil {
+		t.Errorf("got the state %q and the pid %v, want starting and no pid", n.State, n.PID)
+	}
+}
+
 func TestPipeline(t *testing.T) {
 	o := options("worker")
 	o.Pipeline = 3
