@@ -3,6 +3,7 @@ package process
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"io"
 	"slices"
 	"time"
@@ -200,6 +201,9 @@ func (w *worker) loss(c *call, why string, exit osproc.Exit) error {
 		return ErrNotStarted
 	case c.overdue && !c.excused: // however the process has ended
 		why, err := c.overdueCause()
+		if why == WhyTimeout { // the exit gives only the age of the process
+			err = fmt.Errorf("the job had run for the last %v", w.now.Sub(c.began).Round(time.Millisecond))
+		}
 		return &LostError{Why: why, Exit: exit, Err: err, Company: len(running) - 1}
 	case w.culprit != nil:
 		why = WhyNeighbour
