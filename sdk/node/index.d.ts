@@ -356,8 +356,8 @@ export interface RetryPolicy {
 export interface TaskOptions {
   /** Lets the task use steps, so that its jobs continue where they were after a crash, a retry or a wait. */
   durable?: boolean
-  /** The seconds that each attempt may take. It replaces the pool's timeout. */
-  timeout?: number
+  /** The seconds that each attempt may take, or a text such as '5m'. It replaces the pool's timeout. */
+  timeout?: number | string
   /** The number of attempts, or a whole policy. */
   retry?: number | RetryPolicy
   /** Jobs with the same value of this key never run at the same time. It needs job records. */

@@ -443,6 +443,16 @@ function milliseconds(seconds) {
   return Number.isFinite(n) ? Math.min(Math.max(0, n), 2 ** 48) : 0
 }
 
+/**
+ * Converts an optional time in a task's options to seconds. It may be a number, or a text such as '15m'.
+ * @param {string} name @param {number | string | undefined} time
+ */
+function secondsOf(name, time) {
+  const seconds = typeof time === 'string' ? period(name, time) : time
+  checkTime(name, seconds, typeof time !== 'string')
+  return seconds
+}
+
 // protocol.js: The connection to the supervisor, and the frames of MWP/1.
 
 /** Frames over two file descriptors. */
@@ -727,8 +737,7 @@ function retryJSON(retry) {
 
 /** @param {string} name @param {number | string | undefined} time */
 function backoffTime(name, time) {
-  const seconds = typeof time === 'string' ? period(name, time) : time
-  checkTime(name, seconds, typeof time !== 'string')
+  const seconds = secondsOf(name, time)
   if (seconds !== undefined && seconds < 0.001) throw new RangeError(`${name} ${seconds}: want at least 0.001 seconds`)
   return seconds
 }
@@ -1723,13 +1732,12 @@ class Worker {
    * @template {Function} F
    * @param {string | Definition | F} task
    * @param {F} [fn]
-   * @param {{timeout?: number} & Policy} [options] timeout: the seconds that each attempt may take; it replaces the pool's timeout
+   * @param {{timeout?: number | string} & Policy} [options] timeout: the seconds that each attempt may take, or a text such as '5m'; it replaces the pool's timeout
    * @returns {F}
    */
   task(task, fn, options = {}) {
     if (typeof task === 'function' && typeof fn === 'object') options = fn
-    const { timeout } = only(options, ['timeout', ...POLICY])
-    checkTime('timeout', timeout)
+    const timeout = secondsOf('timeout', only(options, ['timeout', ...POLICY]).timeout)
     if (timeout === 0) throw new RangeError("timeout 0: want more than 0 seconds, or none for the pool's timeout")
     if (typeof task === 'function') [task, fn] = [task.name, task]
     if (typeof fn !== 'function' || !task) throw new TypeError('a task needs a name and a function')

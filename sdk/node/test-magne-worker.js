@@ -420,6 +420,15 @@ test('a library', () => {
   assert.throws(() => new Worker({ concurrency: 0 }), RangeError)
 })
 
+test('a timeout may be a duration', options, async (t) => {
+  const s = new Supervisor(t, `const worker = new Worker()
+    worker.task('t', () => {}, { timeout: '1m30s' })
+    worker.run()`)
+  await s.hello({ caps: ['timeout'] })
+  s.task('t')
+  assert.equal((await s.wait('begin'))[0].timeout_ms, 90_000)
+})
+
 test('running steps finish before the reply', options, async (t) => {
   const source = `const worker = new Worker()
     worker.task('both', () => {

@@ -10,6 +10,7 @@ test('a wrong option says what to write', () => {
   const mistakes = [
     [{ retries: 3 }, /write retry: N/], [{ retry: 0 }, /1 for no retry/], [{ rateLimit: 10 }, /'10\/s'/], [{ unique: 'user' }, /kwarg:FIELD/],
     [{ retry: { discardOn: TypeError } }, /an array of error classes/], [{ timeout: 86_400_000 }, /not milliseconds/],
+    [{ timeout: '5 minutes' }, /90s/],
   ]
   for (const [options, want] of mistakes) assert.throws(() => new Worker().task('t', () => {}, options), want)
   assert.throws(() => Jobs.fake().options(/** @type {any} */ ({ attempts: 3 })), /declare retries with the task/)

@@ -1295,11 +1295,12 @@ class _Task:
     decodes = False
 
     def __init__(
-        self, function: Callable[..., Any], name: str, queue: Optional[str], timeout: Optional[Seconds] = None, policy: Optional[Dict[str, Any]] = None,
+        self, function: Callable[..., Any], name: str, queue: Optional[str], timeout: Union[Seconds, str, None] = None,
+        policy: Optional[Dict[str, Any]] = None,
     ) -> None:  # fmt: skip
         self.function, self.name, self.queue = function, name, _short("queue", queue or "")
         self.is_async = inspect.iscoroutinefunction(function)
-        self.timeout = None if timeout is None else _seconds("timeout", timeout)
+        self.timeout = None if timeout is None else _period("timeout", timeout)
         if self.timeout == 0:
             raise ValueError("timeout 0: want more than 0 seconds, or None for the pool's timeout")
         self.policy = _policy_json(function, policy or {})
@@ -2564,16 +2565,16 @@ class Worker:
 
     @overload
     def task(
-        self, name: Optional[str] = None, *, queue: Optional[str] = None, timeout: Optional[Seconds] = None,
+        self, name: Optional[str] = None, *, queue: Optional[str] = None, timeout: Union[Seconds, str, None] = None,
         retry: Union[int, RetryPolicy, None] = None, unique: Optional[str] = None, rate_limit: Optional[str] = None, burst: Optional[int] = None,
         max_running: Optional[int] = None, per: Optional[str] = None, durable: bool = False,
     ) -> Callable[[F], F]: ...  # fmt: skip
 
-    def task(self, name: Any = None, *, queue: Optional[str] = None, timeout: Optional[Seconds] = None, **policy: Any) -> Any:
+    def task(self, name: Any = None, *, queue: Optional[str] = None, timeout: Union[Seconds, str, None] = None, **policy: Any) -> Any:
         """Register a function as a task, under its own name or the given one.
 
         queue is where jobs go that are sent by this function, unless their options name a queue.
-        timeout limits each attempt, and replaces the pool's timeout.
+        timeout limits each attempt, and replaces the pool's timeout. It may be a string such as "5m".
 
         durable lets the task use steps; see docs/steps.md.
 
@@ -2587,7 +2588,7 @@ class Worker:
         return lambda function: self.add(function, name, queue=queue, timeout=timeout, **policy)
 
     def add(
-        self, function: F, name: Optional[str] = None, *, queue: Optional[str] = None, timeout: Optional[Seconds] = None, **policy: Any,
+        self, function: F, name: Optional[str] = None, *, queue: Optional[str] = None, timeout: Union[Seconds, str, None] = None, **policy: Any,
     ) -> F:  # fmt: skip
         """Register a function as a task, like `task` but without a decorator."""
         self._register(_Task(function, name or function.__name__, queue, timeout, policy))

@@ -54,6 +54,13 @@ class Policies(unittest.TestCase):
                 Worker().add(task, **options)
             self.assertIn(want, str(caught.exception))
 
+    def test_a_timeout_may_be_a_duration(self):
+        worker = Worker()
+        worker.add(lambda: 0, "t", timeout="1m30s")
+        self.assertEqual(worker._tasks["t"].timeout, 90)
+        with self.assertRaisesRegex(ValueError, 'write it like "90s"'):
+            worker.add(lambda: 0, "u", timeout="5 minutes")
+
     def test_keys_that_every_job_has_are_accepted(self):
         for function, key in [(lambda order: 0, "kwarg:id"), (lambda **rest: 0, "kwarg:id"), (lambda a, /: 0, "arg:0"), (lambda *all: 0, "arg:3")]:
             Worker().add(function, "t", unique=key)

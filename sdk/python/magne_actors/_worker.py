@@ -35,13 +35,14 @@ class Worker(magne_worker.Worker):
 
     @overload
     def task(
-        self, name: Optional[str] = None, *, queue: Optional[str] = None, decode: Optional[bool] = None, timeout: Optional[Seconds] = None,
+        self, name: Optional[str] = None, *, queue: Optional[str] = None, decode: Optional[bool] = None, timeout: Union[Seconds, str, None] = None,
         retry: Union[int, RetryPolicy, None] = None, unique: Optional[str] = None, rate_limit: Optional[str] = None, burst: Optional[int] = None,
         max_running: Optional[int] = None, per: Optional[str] = None, durable: bool = False,
     ) -> Callable[[F], F]: ...  # fmt: skip
 
     def task(
-        self, name: Any = None, *, queue: Optional[str] = None, decode: Optional[bool] = None, timeout: Optional[Seconds] = None, **policy: Any,
+        self, name: Any = None, *, queue: Optional[str] = None, decode: Optional[bool] = None, timeout: Union[Seconds, str, None] = None,
+        **policy: Any,
     ) -> Any:  # fmt: skip
         """Register a function as a task, under its own name or the given one.
 
@@ -58,8 +59,8 @@ class Worker(magne_worker.Worker):
         return lambda function: self.add(function, name, queue=queue, decode=decode, timeout=timeout, **policy)
 
     def add(
-        self, function: F, name: Optional[str] = None, *, queue: Optional[str] = None, decode: Optional[bool] = None, timeout: Optional[Seconds] = None,
-        **policy: Any,
+        self, function: F, name: Optional[str] = None, *, queue: Optional[str] = None, decode: Optional[bool] = None,
+        timeout: Union[Seconds, str, None] = None, **policy: Any,
     ) -> F:  # fmt: skip
         """Register a function as a task, like `task` but without a decorator."""
         kind = DecodingTask if (self._decode if decode is None else decode) else _Task

@@ -131,4 +131,14 @@ function milliseconds(seconds) {
   return Number.isFinite(n) ? Math.min(Math.max(0, n), 2 ** 48) : 0
 }
 
-module.exports = { checkOptions, checkText, checkTime, delayOf, isPlain, known, merge, milliseconds, only, period, sentID, written }
+/**
+ * Converts an optional time in a task's options to seconds. It may be a number, or a text such as '15m'.
+ * @param {string} name @param {number | string | undefined} time
+ */
+function secondsOf(name, time) {
+  const seconds = typeof time === 'string' ? period(name, time) : time
+  checkTime(name, seconds, typeof time !== 'string')
+  return seconds
+}
+
+module.exports = { checkOptions, checkText, checkTime, delayOf, isPlain, known, merge, milliseconds, only, period, secondsOf, sentID, written }

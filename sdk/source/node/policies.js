@@ -1,6 +1,6 @@
 'use strict'
 // The policies that a task declares: retries, a unique key and limits.
-const { checkTime, only, period } = require('./options')
+const { only, secondsOf } = require('./options')
 
 /**
  * @typedef {{maxAttempts?: number, initial?: number | string, max?: number | string, factor?: number, jitter?: number,
@@ -46,8 +46,7 @@ function retryJSON(retry) {
 
 /** @param {string} name @param {number | string | undefined} time */
 function backoffTime(name, time) {
-  const seconds = typeof time === 'string' ? period(name, time) : time
-  checkTime(name, seconds, typeof time !== 'string')
+  const seconds = secondsOf(name, time)
   if (seconds !== undefined && seconds < 0.001) throw new RangeError(`${name} ${seconds}: want at least 0.001 seconds`)
   return seconds
 }

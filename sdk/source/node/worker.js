@@ -9,7 +9,7 @@ const { Cancelled, Discard } = require('./errors')
 const { bridge, mark } = require('./logs')
 const { invoke, wrap } = require('./middleware')
 const { warnOfExtraParameters } = require('./mistakes')
-const { checkTime, only, period } = require('./options')
+const { only, period, secondsOf } = require('./options')
 const { POLICY, policyJSON } = require('./policies')
 const { connect } = require('./protocol')
 const { fail, succeed } = require('./replies')
@@ -62,13 +62,12 @@ class Worker {
    * @template {Function} F
    * @param {string | Definition | F} task
    * @param {F} [fn]
-   * @param {{timeout?: number} & Policy} [options] timeout: the seconds that each attempt may take; it replaces the pool's timeout
+   * @param {{timeout?: number | string} & Policy} [options] timeout: the seconds that each attempt may take, or a text such as '5m'; it replaces the pool's timeout
    * @returns {F}
    */
   task(task, fn, options = {}) {
     if (typeof task === 'function' && typeof fn === 'object') options = fn
-    const { timeout } = only(options, ['timeout', ...POLICY])
-    checkTime('timeout', timeout)
+    const timeout = secondsOf('timeout', only(options, ['timeout', ...POLICY]).timeout)
     if (timeout === 0) throw new RangeError("timeout 0: want more than 0 seconds, or none for the pool's timeout")
     if (typeof task === 'function') [task, fn] = [task.name, task]
     if (typeof fn !== 'function' || !task) throw new TypeError('a task needs a name and a function')

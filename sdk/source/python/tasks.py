@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import inspect
 import json
-from typing import Any, Callable, Dict, Hashable, List, Optional, Tuple
+from typing import Any, Callable, Dict, Hashable, List, Optional, Tuple, Union
 
 from .aliases import Seconds
 from .encoding import _encode_job, _has_string_keys, _plain, _result_json
-from .options import _check_name, _seconds, _short
+from .options import _check_name, _period, _short
 from .policies import _policy_json
 
 
@@ -18,11 +18,12 @@ class _Task:
     decodes = False
 
     def __init__(
-        self, function: Callable[..., Any], name: str, queue: Optional[str], timeout: Optional[Seconds] = None, policy: Optional[Dict[str, Any]] = None,
+        self, function: Callable[..., Any], name: str, queue: Optional[str], timeout: Union[Seconds, str, None] = None,
+        policy: Optional[Dict[str, Any]] = None,
     ) -> None:  # fmt: skip
         self.function, self.name, self.queue = function, name, _short("queue", queue or "")
         self.is_async = inspect.iscoroutinefunction(function)
-        self.timeout = None if timeout is None else _seconds("timeout", timeout)
+        self.timeout = None if timeout is None else _period("timeout", timeout)
         if self.timeout == 0:
             raise ValueError("timeout 0: want more than 0 seconds, or None for the pool's timeout")
         self.policy = _policy_json(function, policy or {})

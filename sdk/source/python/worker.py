@@ -58,16 +58,16 @@ class Worker:
 
     @overload
     def task(
-        self, name: Optional[str] = None, *, queue: Optional[str] = None, timeout: Optional[Seconds] = None,
+        self, name: Optional[str] = None, *, queue: Optional[str] = None, timeout: Union[Seconds, str, None] = None,
         retry: Union[int, RetryPolicy, None] = None, unique: Optional[str] = None, rate_limit: Optional[str] = None, burst: Optional[int] = None,
         max_running: Optional[int] = None, per: Optional[str] = None, durable: bool = False,
     ) -> Callable[[F], F]: ...  # fmt: skip
 
-    def task(self, name: Any = None, *, queue: Optional[str] = None, timeout: Optional[Seconds] = None, **policy: Any) -> Any:
+    def task(self, name: Any = None, *, queue: Optional[str] = None, timeout: Union[Seconds, str, None] = None, **policy: Any) -> Any:
         """Register a function as a task, under its own name or the given one.
 
         queue is where jobs go that are sent by this function, unless their options name a queue.
-        timeout limits each attempt, and replaces the pool's timeout.
+        timeout limits each attempt, and replaces the pool's timeout. It may be a string such as "5m".
 
         durable lets the task use steps; see docs/steps.md.
 
@@ -81,7 +81,7 @@ class Worker:
         return lambda function: self.add(function, name, queue=queue, timeout=timeout, **policy)
 
     def add(
-        self, function: F, name: Optional[str] = None, *, queue: Optional[str] = None, timeout: Optional[Seconds] = None, **policy: Any,
+        self, function: F, name: Optional[str] = None, *, queue: Optional[str] = None, timeout: Union[Seconds, str, None] = None, **policy: Any,
     ) -> F:  # fmt: skip
         """Register a function as a task, like `task` but without a decorator."""
         self._register(_Task(function, name or function.__name__, queue, timeout, policy))
