@@ -41,6 +41,12 @@ func TestFleetCommands(t *testing.T) {
 	said(b, 0, "why p", `"move"`, "resume p --all")
 	said(b, 1, "resume p", "with --all")
 	said(b, 0, "tasks --all", "runs", "1 job on a[", ", b[")
+	elsewhere := func(env ...string) instance.Result { // as on a machine without a file or an instance
+		dir := t.TempDir()
+		return instance.CommandIn(t, dir, append(env, "MAGNE_CONTROL_SOCKET="+dir+"/none"), nil, "tasks", "--all")
+	}
+	instance.Contains(t, elsewhere("MAGNE_BROKER_URL="+r.URL).Want(t, 0).Stdout, "1 job on a[")
+	instance.Contains(t, elsewhere().Want(t, 2).Stderr, "magne.yaml")
 	said(b, 0, "cancel runs --all", "1 running job")
 	said(b, 0, "cancel waits --all", "0 running jobs")
 	said(b, 0, "scale p 3 --all", "p has 3 workers on a[", ", b[")

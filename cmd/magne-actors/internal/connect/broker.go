@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"os/signal"
 	"syscall"
@@ -30,6 +31,7 @@ type BrokerFlags struct {
 	AskWithoutFile bool
 
 	mayAsk bool // the configuration may be fetched from a running instance
+	orEnv  bool // without a file and an instance, MAGNE_BROKER_URL is enough
 	given  func(flag string) bool
 	asked  bool // the configuration came from the instance at Socket
 	only   bool // the broker has no listener and is reachable only through Socket
@@ -55,9 +57,8 @@ func AddSocketFlag(cmd *cobra.Command) *BrokerFlags {
 func (f *BrokerFlags) Add(cmd *cobra.Command, url string, timeout time.Duration) {
 	file := AddConfigFlag(cmd)
 	f.given = cmd.Flags().Changed
-	fs := cmd.Flags()
-	fs.StringVar(&f.URL, "url", "", url)
-	fs.DurationVar(&f.Timeout, "timeout", timeout, "how long the whole command may take")
+	cmd.Flags().StringVar(&f.URL, "url", "", url)
+	cmd.Flags().DurationVar(&f.Timeout, "timeout", timeout, "how long the whole command may take")
 	cmd.PreRunE = func(*cobra.Command, []string) error {
 		f.File = *file
 		if f.Timeout <= 0 {
@@ -117,6 +118,10 @@ func BrokerOf(ctx context.Context, e *term.Env, f *BrokerFlags) (*Broker, error)
 		var err error
 		if f.asks() {
 			q.File, err = f.ask(ctx, e)
+			if url := os.Getenv("MAGNE_BROKER_URL"); f.orEnv && f.Socket == "" && errors.Is(err, fs.ErrNotExist) && PlausibleURL(url) {
+				f.URL = url
+				return BrokerOf(ctx, e, f)
+			}
 		} else {
 			q.File, err = Read(e, f.File)
 		}
