@@ -39,7 +39,7 @@ func (j *jobStore) requestPool(others []Pool) Pool {
 	mux.Handle(job.TaskRevision, task.HandlerFunc(j.nextRevision))
 	mux.Handle(job.TaskReplace, task.HandlerFunc(j.replace))
 	mux.Handle(store.TaskSignal, task.HandlerFunc(j.signal))
-	mux.Handle(store.TaskCancel, answer(func(ctx context.Context, r request) (store.Record, error) { return j.Cancel(ctx, r.id) }))
+	mux.Handle(store.TaskCancel, task.HandlerFunc(j.cancel))
 	mux.Handle(store.TaskWait, answer(func(ctx context.Context, r request) (store.Record, error) {
 		defer waits.Add(-1)
 		if waits.Add(1) > maxLongWaits {
@@ -69,6 +69,26 @@ func (j *jobStore) status(ctx context.Context, r request) (store.Record, error) 
 		found.Now, err = j.Now(ctx)
 	}
 	return found, err
+}
+
+// cancel cancels the job with the request's id, or the jobs of a job.Deleted.
+func (j *jobStore) cancel(ctx context.Context, m *task.Message) error {
+	var deleted job.Deleted
+	if json.Unmarshal(m.Kwargs, &deleted) != nil || deleted.Jobs == nil {
+		return answer(func(ctx context.Context, r request) (store.Record, error) { return j.Cancel(ctx, r.id) })(ctx, m)
+	}
+	records := j.Runtime(durable.Access{})
+	for _, d := range deleted.Jobs {
+		if store.CheckID(d.ID) != nil { // it cannot have a record
+			continue
+		}
+		gone := store.Job{ID: d.ID, Queue: d.Queue}
+		records.SetOrigin(&gone, durable.Origin{Revision: d.Revision})
+		if err := records.CancelDeleted(ctx, &gone, deleted.ByID); err != nil {
+			return respond(ctx, nil, err)
+		}
+	}
+	return respond(ctx, nil, nil)
 }
 
 func (j *jobStore) replayed(ctx context.Context, m *task.Message) error {

@@ -37,6 +37,7 @@ func storeCases() []testCase {
 		{"the history of failed attempts", testHistoryOfAttempts},
 		{"many calls wait at once", testManyWaiters},
 		{"replayed jobs", testReplayed},
+		{"deleted jobs", testCancelDeleted},
 		{"observations give the same record in any order", testObservationsInAnyOrder},
 		{"observations keep a cancellation", testObservedCancellation},
 		{"observations do not change the record of a claimed job", testObservationOfAClaimedID},

@@ -2,13 +2,16 @@ package messages
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/internal/delayqueue"
 	"github.com/magne-actors/magne-actors/internal/dlq"
+	"github.com/magne-actors/magne-actors/internal/job"
 	"github.com/magne-actors/magne-actors/internal/program/exit"
+	"github.com/magne-actors/magne-actors/store"
 )
 
 // maxListed is the maximum length of DelayedChange.Messages.
@@ -41,9 +44,15 @@ func changeScan(filter *DelayedFilter, dryRun bool) *DelayedScan {
 	return &DelayedScan{filter: filter, headsFirst: !dryRun || len(filter.IDs) > 0}
 }
 
-// Cancel deletes the delayed messages that match filter. A dry run only counts them.
+// Cancel deletes the delayed messages that match filter, and cancels the records that wait for them. A dry
+// run only counts them.
 func (c *Client) Cancel(ctx context.Context, filter *DelayedFilter, dryRun bool) (*DelayedChange, error) {
 	out := &DelayedChange{Cancelled: new(0), DryRun: dryRun, Messages: []DelayedMessage{}, Kinds: KindCounts{}}
+	records := new(recordUpdater[job.DeletedJob])
+	if !dryRun {
+		byID := len(filter.IDs) > 0 && c.only == nil // the web UI selects messages, although it searches by id
+		records = newRecordUpdater(ctx, c, store.TaskCancel, cancelRequests(byID))
+	}
 	s := changeScan(filter, dryRun)
 	s.visit = func(t *amqp.Taking, d *broker.Delivery, m *DelayedMessage) error {
 		out.add(m)
@@ -52,11 +61,15 @@ func (c *Client) Cancel(ctx context.Context, filter *DelayedFilter, dryRun bool)
 				return err
 			}
 			*out.Cancelled++
+			records.add(job.DeletedJob{ID: m.ID, Queue: m.Queue, Revision: revisionOf(d)})
 		}
 		out.Kinds[m.Kind]++
 		return nil
 	}
 	err := s.run(ctx, c)
+	if err := records.finish(c.ctx); err != nil && *out.Cancelled > 0 { //nolint:contextcheck // also after an interrupt
+		c.warn(fmt.Sprintf("the messages are deleted, but the records of their jobs may still say waiting: %v; `magne-actors job cancel ID` corrects a record", err))
+	}
 	out.LookedAt = s.Seen
 	out.Matched = s.Matched
 	if err == nil {

@@ -15,6 +15,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/dlq"
 	"github.com/magne-actors/magne-actors/internal/job"
 	"github.com/magne-actors/magne-actors/internal/program/exit"
+	"github.com/magne-actors/magne-actors/store"
 )
 
 // ReplayOptions configure Client.Replay.
@@ -52,7 +53,7 @@ func (c *Client) Replay(ctx context.Context, q DeadQueue, filter *dlq.Filter, o 
 			return nil, err
 		}
 		defer r.mover.close()
-		r.records = c.newRecordUpdater(ctx)
+		r.records = newRecordUpdater(ctx, c, store.TaskReplayed, replayRequests)
 		r.unconfirmed = map[uint64]replayedJob{}
 	}
 	c.searchFor(filter.IDs)
@@ -103,8 +104,8 @@ type replay struct {
 	mover   *mover // nil in a dry run
 	refusal error  // why the first refused message was refused
 
-	records     *recordUpdater         // nil in a dry run
-	unconfirmed map[uint64]replayedJob // by the tag of the dead letter
+	records     *recordUpdater[replayedJob] // nil in a dry run
+	unconfirmed map[uint64]replayedJob      // by the tag of the dead letter
 }
 
 func (r *replay) visit(ctx context.Context, t *amqp.Taking, d *broker.Delivery, l *dlq.Letter) error {
