@@ -1,0 +1,24 @@
+import sqlite3
+from contextlib import closing
+
+from magne_actors import Jobs, RetryPolicy, Worker, current
+
+jobs = Jobs(queue="work")
+worker = Worker(jobs=jobs)
+
+
+@worker.task
+def withdraw(account: int, amount: int) -> None:
+    with closing(sqlite3.connect("bank.db")) as db, db:  # one transaction
+        first = db.execute("INSERT INTO done (job_id) VALUES (?) ON CONFLICT DO NOTHING", [current().job_id]).rowcount
+        if first:
+            db.execute("UPDATE accounts SET balance = balance - ? WHERE id = ?", [amount, account])
+
+
+@worker.task(retry=RetryPolicy(initial=0.1))
+def withdraw_and_fail_once(account: int, amount: int) -> int:
+    """Fails after its effect, so that the job runs a second time."""
+    withdraw(account, amount)
+    if current().attempt == 1:
+        raise ConnectionError("the reply was lost")
+    return current().attempt
