@@ -46,7 +46,7 @@ func TestFaultsInATask(t *testing.T) {
 		{task: "dies", why: process.WhyExit, text: "killed by SIGKILL"},
 		{task: "exits", why: process.WhyExit, text: "exit status 0"},
 		{task: "says a half", why: process.WhyExit, text: "exit status 1"},
-		{task: "hangs", why: process.WhyTimeout, text: "the job had run for the last", soon: hardTimeout},
+		{task: "hangs", why: process.WhyTimeout, text: "the job did not stop at its timeout, and had run for", soon: hardTimeout},
 		{task: "hangs with a family", why: process.WhyTimeout, text: "killed by the supervisor", soon: hardTimeout},
 		{task: "grows and grows", why: process.WhyMemory, text: "hard limit of 100 MiB", soon: func(o *process.Options) { o.Recycle.MaxRSSHard = 100 << 20 }},
 		{task: "print"},

@@ -68,6 +68,9 @@ type LostError struct {
 
 // Error returns a single line.
 func (e *LostError) Error() string {
+	if e.Why == WhyTimeout && e.Err != nil {
+		return fmt.Sprintf("%v (its worker process: %v)", e.Err, e.Exit)
+	}
 	s := fmt.Sprintf("the worker was lost (%s): %v", e.Why, e.Exit)
 	if e.Err != nil {
 		s += ": " + e.Err.Error()
