@@ -46,7 +46,7 @@ func TestFleetCommands(t *testing.T) {
 		return instance.CommandIn(t, dir, append(env, "MAGNE_CONTROL_SOCKET="+dir+"/none"), nil, "tasks", "--all")
 	}
 	instance.Contains(t, elsewhere("MAGNE_BROKER_URL="+r.URL).Want(t, 0).Stdout, "1 job on a[")
-	instance.Contains(t, elsewhere().Want(t, 2).Stderr, "magne.yaml")
+	instance.Contains(t, elsewhere().Want(t, 2).Stderr, "magne.yaml", "--url")
 	said(b, 0, "cancel runs --all", "1 running job")
 	said(b, 0, "cancel waits --all", "0 running jobs")
 	said(b, 0, "scale p 3 --all", "p has 3 workers on a[", ", b[")

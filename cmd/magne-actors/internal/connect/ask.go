@@ -13,6 +13,7 @@ import (
 	"github.com/magne-actors/magne-actors/config"
 	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/program/control"
+	"github.com/magne-actors/magne-actors/internal/program/exit"
 )
 
 // asks reports whether to get the configuration from a running instance. That is the case without
@@ -40,7 +41,7 @@ func (f *BrokerFlags) ask(ctx context.Context, e *term.Env) (*config.File, error
 	switch there := !errors.Is(err, control.ErrUnreachable) && !errors.Is(err, control.ErrAddress); {
 	case err == nil:
 	case f.Socket == "" || there: // no instance runs, or it is too old to offer its configuration
-		return Read(e, f.File)
+		return f.readOrAdvise(e)
 	default:
 		return nil, NoInstance(err)
 	}
@@ -59,6 +60,16 @@ func (f *BrokerFlags) ask(ctx context.Context, e *term.Env) (*config.File, error
 	file, err := parse(bytes.NewReader(c.Text), c.File, c.Environment)
 	if _, mistakes := errors.AsType[config.Errors](err); mistakes && file != nil && file.Broker.Address() != "" {
 		err = nil // errors such as relative paths that do not resolve here only matter to the instance
+	}
+	return file, err
+}
+
+// readOrAdvise reads the default file. If that is missing, the error also names --url, unless the command
+// needs a whole configuration.
+func (f *BrokerFlags) readOrAdvise(e *term.Env) (*config.File, error) {
+	file, err := Read(e, f.File)
+	if failure, ok := errors.AsType[*exit.StatusError](err); ok && f.mayAsk && errors.Is(err, fs.ErrNotExist) {
+		failure.Hint = "run this command in the directory of an instance, or name the broker with --url; to start an instance, " + failure.Hint
 	}
 	return file, err
 }

@@ -181,5 +181,5 @@ func (s *DelayedScan) NotFound() error {
 	case s.Shared:
 		return s.Incomplete()
 	}
-	return exit.Failed(exit.CodeError, errors.New("no such message in the delay queues"), "it may have been delivered already; `magne-actors delayed list` shows the delayed messages")
+	return exit.Failed(exit.CodeError, errors.New("no such message in the delay queues"), "it may have been delivered already; `magne-actors delayed list` shows the delayed messages. A durable job that sleeps or waits is not among them: use `magne-actors job cancel ID` or `job status ID`")
 }
