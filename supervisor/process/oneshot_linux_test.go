@@ -277,12 +277,12 @@ func TestOneshotTimeout(t *testing.T) {
 		timeout      process.Timeout
 		err          string // empty: done
 	}{
-		{"soft", "sleep 600", process.Timeout{Soft: 50 * ms, Hard: time.Hour}, "the worker was lost (timeout): stopped by SIGTERM"},
+		{"soft", "sleep 600", process.Timeout{Soft: 50 * ms, Hard: time.Hour}, "the task ran longer than 50ms (its worker process: stopped by SIGTERM"},
 		{"verdict", "trap 'exit 0' TERM; sleep 600 & wait", process.Timeout{Soft: 50 * ms, Hard: time.Hour}, ""},
 		{"own status", "trap 'echo half done >&2; exit 4' TERM; sleep 600 & wait", process.Timeout{Soft: 50 * ms}, "TERM after 50ms, exit status 4: half done"},
-		{"hard", "trap '' TERM; sleep 600", process.Timeout{Soft: 50 * ms, Hard: 100 * ms}, "the worker was lost (timeout): killed by the supervisor"},
-		{"soft alone", "trap '' TERM; sleep 600", process.Timeout{Soft: 50 * ms, KillAfter: 10 * ms}, "the worker was lost (timeout): killed by the supervisor"},
-		{"hard alone", "trap '' TERM; sleep 600", process.Timeout{Hard: 50 * ms, KillAfter: 10 * ms}, "the worker was lost (timeout): killed by the supervisor"},
+		{"hard", "trap '' TERM; sleep 600", process.Timeout{Soft: 50 * ms, Hard: 100 * ms}, "the task ran longer than 50ms (its worker process: killed by the supervisor"},
+		{"soft alone", "trap '' TERM; sleep 600", process.Timeout{Soft: 50 * ms, KillAfter: 10 * ms}, "the task ran longer than 50ms (its worker process: killed by the supervisor"},
+		{"hard alone", "trap '' TERM; sleep 600", process.Timeout{Hard: 50 * ms, KillAfter: 10 * ms}, "the task ran longer than 50ms (its worker process: killed by the supervisor"},
 		{"dump", "trap 'echo stacks >&2' QUIT; trap 'exit 5' TERM; sleep 600 & wait; wait", process.Timeout{Hard: 50 * ms, DumpSignal: syscall.SIGQUIT}, "TERM after 50ms, exit status 5: stacks"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
