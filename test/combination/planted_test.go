@@ -85,6 +85,16 @@ func (e *example) fault(name string) {
 	e.add(event{Kind: evBegin, Name: name}, event{Kind: evDone, Name: name})
 }
 
+// repeatAfter has a succeed, and then run n more times after a fault.
+func (e *example) repeatAfter(fault string, instances, n int) {
+	e.instances = instances
+	e.succeed(e.a)
+	e.fault(fault)
+	for range n {
+		e.run(e.a, 1, 2, "ok")
+	}
+}
+
 func (e *example) deadLetter(j *job, reason string) {
 	e.dead = append(e.dead, deadLetter{key: j.Key, reason: reason})
 }
@@ -146,6 +156,10 @@ func TestChecker(t *testing.T) {
 			e.run(e.a, 1, 2, "ok")
 			e.run(e.a, 1, 2, "ok")
 		}},
+		{"runs on each of three instances while the broker shuts down, and once more", "", func(e *example) { e.repeatAfter(restartBroker, 3, 3) }},
+		{"runs five times on three instances after a broker restart", "duplicates", func(e *example) { e.repeatAfter(restartBroker, 3, 4) }},
+		{"runs three times on one instance after a broker restart", "duplicates", func(e *example) { e.repeatAfter(restartBroker, 1, 2) }},
+		{"runs three times on three instances after a kill -9 of the broker", "duplicates", func(e *example) { e.repeatAfter(killBroker, 3, 2) }},
 		{"runs twice before a cut", "duplicates", func(e *example) { e.succeed(e.a); e.run(e.a, 1, 2, "ok"); e.fault(cutConnection) }},
 		{"published after a cut, runs twice", "duplicates", func(e *example) { e.fault(cutConnection); e.succeed(e.a); e.run(e.a, 1, 2, "ok") }},
 		{"runs twice after a reload", "duplicates", func(e *example) { e.succeed(e.a); e.fault("reload"); e.run(e.a, 1, 2, "ok") }},
