@@ -5,7 +5,7 @@ package job
 // missing, whereas it would dead-letter a request with a new name.
 type Deleted struct {
 	Jobs []DeletedJob `json:"deleted"`
-	// ByID means that the operator has named the jobs, and so also means the jobs that have replaced them.
+	// ByID is true if the operator selected the jobs by id. The jobs that have replaced them are then cancelled too.
 	ByID bool `json:"by_id,omitempty"`
 }
 
