@@ -382,7 +382,7 @@ components:
         last_error: {type: string, description: The error of the last attempt that failed.}
         failed_in_a_row: {type: integer, description: Attempts that have failed since the last success.}
         failing_since: {type: string, format: date-time, description: When the first of them ended.}
-        overdue: {type: integer, description: "Of running: tasks that have run far longer than usual."}
+        overdue: {type: integer, description: "Of running: tasks that have run far longer than usual, or beyond their timeout."}
         predictable: {type: boolean, description: The backlog is worked off in order and at a steady rate.}
         crashes: {type: integer, description: Worker crashes since the pool started.}
         last_crash: {type: string, description: How the last worker that crashed ended.}
@@ -545,7 +545,9 @@ components:
         task_name: {type: string, description: The name of that task.}
         progress: {type: string, description: "What that task has reported, such as 40% page 2 of 5."}
         task_since: {type: string, format: date-time, description: When that task began.}
-        rss_bytes: {type: integer, description: Of a worker process, and of the root.}
+        processes: {type: integer, description: "How many processes the slot has, including those that are starting or draining."}
+        overdue: {$ref: "#/components/schemas/Overdue"}
+        rss_bytes: {type: integer, description: "Of all processes of a slot, and of the root."}
         cpu_percent: {type: number, description: 'Of the same; 100 is one CPU.'}
         tasks_done: {type: integer, description: By all processes of the slot.}
         tasks_failed: {type: integer, description: By all processes of the slot.}
@@ -556,6 +558,15 @@ components:
         last_exit_why: {type: string, description: "The cause of that exit, as why in ProcessExit. Absent if the exit was requested."}
         exits: {type: array, description: The newest first. Only of the one node that is asked for., items: {$ref: "#/components/schemas/ProcessExit"}}
         children: {type: array, items: {$ref: "#/components/schemas/Node"}, description: In start order; empty for a leaf.}
+    Overdue:
+      type: object
+      description: The jobs of a slot that keep running after their hard timeout or cancellation.
+      required: [count, task, task_name, since]
+      properties:
+        count: {type: integer}
+        task: {type: string, description: Id of the job that has been overdue the longest.}
+        task_name: {type: string, description: The name of its task.}
+        since: {type: string, format: date-time, description: When it became overdue.}
     Setting:
       type: object
       description: One effective setting of a task's policy.

@@ -64,8 +64,10 @@ type Node struct {
 	Throttle   *Throttle   `json:"throttle,omitempty"`   // set for a router
 	Policies   []Setting   `json:"policies,omitempty"`   // set for a router, only by System.Inspect
 
-	// These fields describe the worker process of a slot and its predecessors. On the root node, RSS
-	// and CPU are those of the program itself.
+	// These fields describe the worker process of a slot and its predecessors. RSS and CPU are the
+	// totals of its Processes. On the root node, they are those of the program itself.
+	Processes   int           `json:"processes,omitempty"` // including those that are starting or draining
+	Overdue     Overdue       `json:"overdue,omitzero"`
 	Task        string        `json:"task,omitempty"` // id of the longest-running task
 	TaskName    string        `json:"task_name,omitempty"`
 	Progress    string        `json:"progress,omitempty"` // what that task has reported, such as "40% page 2 of 5"
@@ -91,6 +93,15 @@ type Node struct {
 	// InDetail is set by System.Inspect. It tells Child.Inspect to add details that would be too long
 	// for a view of the whole tree.
 	InDetail bool `json:"-"`
+}
+
+// Overdue describes the jobs of a slot that keep running after their hard timeout or cancellation,
+// because their process has other jobs to finish.
+type Overdue struct {
+	Count    int       `json:"count"`
+	Task     string    `json:"task"` // id of the job that has been overdue the longest
+	TaskName string    `json:"task_name"`
+	Since    time.Time `json:"since"` // when that job became overdue
 }
 
 // Workers counts the workers of a pool.

@@ -1,14 +1,24 @@
 package process
 
-import "sync"
+import (
+	"slices"
+	"sync"
+	"time"
+)
 
 // openTasks lets the reader goroutine of a process find the task that a log or send frame belongs to.
-// The zero value is empty.
+// It also lets Inspect find the overdue tasks. The zero value is empty.
 type openTasks struct {
 	// Mutex: the actor adds and removes tasks while the reader looks them up. It is never held while
 	// blocking.
-	mu   sync.Mutex
-	byID map[uint64]*call
+	mu      sync.Mutex
+	byID    map[uint64]*call
+	overdue []overdueTask // oldest first
+}
+
+type overdueTask struct {
+	call  *call
+	since time.Time
 }
 
 func (o *openTasks) add(c *call) {
@@ -24,6 +34,25 @@ func (o *openTasks) remove(c *call) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	delete(o.byID, c.frameID)
+	if c.overdue {
+		o.overdue = slices.DeleteFunc(o.overdue, func(t overdueTask) bool { return t.call == c })
+	}
+}
+
+func (o *openTasks) markOverdue(c *call, now time.Time) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.overdue = append(o.overdue, overdueTask{c, now})
+}
+
+// countOverdue returns the number of overdue tasks, and the oldest of them.
+func (o *openTasks) countOverdue() (int, overdueTask) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if len(o.overdue) == 0 {
+		return 0, overdueTask{}
+	}
+	return len(o.overdue), o.overdue[0]
 }
 
 // find returns the open task with the given frame id, or nil.

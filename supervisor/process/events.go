@@ -112,7 +112,7 @@ type (
 		reason string
 		signal bool
 	}
-	effOverdue struct { // log that an overdue task keeps running, because its worker has other tasks
+	effOverdue struct { // report that an overdue task keeps running, because its worker has other tasks
 		key    int
 		call   *call
 		others int

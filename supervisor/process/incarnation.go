@@ -157,7 +157,7 @@ func (in *incarnation) actChild(e effect) {
 	case effCancel:
 		in.kids[e.key].sendCancel(e)
 	case effOverdue:
-		in.kids[e.key].logOverdue(e)
+		in.kids[e.key].noteOverdue(e, in.m.now)
 	case effTakeBack:
 		in.kids[e.key].send(outgoing{})
 	case effPing:

@@ -13,7 +13,7 @@ import (
 )
 
 // Inspect adds the state of the slot and its process to n. Use it as supervisor.Child.Inspect. It
-// reads only atomic variables. For System.Inspect, it also adds the details of the last exits.
+// does not ask the actor. For System.Inspect, it also adds the details of the last exits.
 func (s *Slot) Inspect(n *supervisor.Node) {
 	done := s.done.Load()
 	failed := s.failed.Load()
@@ -23,6 +23,9 @@ func (s *Slot) Inspect(n *supervisor.Node) {
 	s.inspectExits(n)
 	if text := s.lastError.Load(); text != nil {
 		n.LastError = *text
+	}
+	for _, c := range *s.children.Load() {
+		c.addUsage(n)
 	}
 	c := s.current.Load()
 	if c == nil {
@@ -34,8 +37,6 @@ func (s *Slot) Inspect(n *supervisor.Node) {
 		pid := p.PID()
 		n.PID = &pid
 	}
-	n.RSS = c.rss.Load()
-	n.CPU = float64(c.cpu.Load()) / 10
 	n.LogDropped = c.droppedLogs()
 	if t := c.head.Load(); t != nil {
 		began := t.began
@@ -52,6 +53,32 @@ func (s *Slot) Inspect(n *supervisor.Node) {
 		n.Step = *step
 	}
 	s.inspectState(n, phase)
+}
+
+// addUsage adds the process, its resources and its overdue tasks to the totals of its slot.
+func (c *child) addUsage(n *supervisor.Node) {
+	if c.proc.Load() == nil {
+		return
+	}
+	select {
+	case <-c.dead:
+		return
+	default:
+	}
+	n.Processes++
+	n.RSS += c.rss.Load()
+	n.CPU += float64(c.cpu.Load()) / 10
+	count, oldest := c.tasks.countOverdue()
+	if count == 0 {
+		return
+	}
+	o := &n.Overdue
+	if o.Count == 0 || oldest.since.Before(o.Since) {
+		o.Task = oldest.call.label()
+		o.TaskName = oldest.call.name
+		o.Since = oldest.since
+	}
+	o.Count += count
 }
 
 // showStarting is for a slot without a ready process. Its actor may be up, but it cannot run a task.

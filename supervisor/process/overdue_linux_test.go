@@ -55,6 +55,9 @@ func TestABlockedTaskInAGoWorkerDoesNotInterruptAnother(t *testing.T) {
 			if err := g.persist("wait", strconv.Quote(os.Args[0])); err != nil {
 				t.Errorf("a task in the new process: got %v, want success", err)
 			}
+			if n := g.node(0); n.Processes != 2 || n.Overdue.Count != 1 || n.Overdue.TaskName != "blocked" {
+				t.Errorf("got %d processes and the overdue jobs %+v, want 2 and the blocked one", n.Processes, n.Overdue)
+			}
 			if len(blocked) > 0 {
 				t.Error("the blocked task has a result while it is still running")
 			}

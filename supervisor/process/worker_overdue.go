@@ -6,6 +6,9 @@ import "time"
 // cancellation. Only the end of its process can stop it. If the process has other tasks, it gets no new
 // ones and is replaced, and is stopped when the others have ended. It is stopped earlier only if it no
 // longer responds, because it then cannot finish them.
+//
+// A process is not replaced while an earlier one of its slot still exists, and keeps taking tasks until
+// then. Otherwise each timeout could add a process, until the machine runs out of memory.
 
 const (
 	// silenceLimit is how long a worker with an overdue task may take to respond.
@@ -16,7 +19,8 @@ const (
 
 // overdueState is what a worker knows about its overdue tasks.
 type overdueState struct {
-	since time.Time // when its first task became overdue; zero if none has
+	since   time.Time // when it last went from no overdue task to one
+	drained bool      // it was drained because of an overdue task, so it needs a successor
 	// recent are the tasks that have become overdue since the worker's last frame. The first may have
 	// blocked the whole process, so the others are not at fault until the worker has responded.
 	recent []*call
@@ -31,22 +35,24 @@ func (w *worker) checkOverdue() {
 		return
 	}
 	o := &w.overdue
+	first := len(found) == w.tasks.overdue
+	if first {
+		o.since = w.now
+	}
 	o.recent = append(o.recent, found...)
 	if len(o.recent) > 0 {
 		o.last = o.recent[0]
 	}
 	others := len(w.tasks.running()) - w.tasks.overdue
-	if others <= 0 && len(o.recent) <= 1 || w.due(w.silentAt()) {
+	nothingToWaitFor := others <= 0 && len(o.recent) <= 1
+	silent := !first && w.due(w.silentAt())
+	if nothingToWaitFor || silent {
 		w.stopForOverdue()
 		return
 	}
 	for _, c := range found {
 		w.tasks.cancel(c, cancelTimeout) // without a soft timeout it has not been asked yet
 		w.do(effOverdue{w.key, c, others})
-	}
-	if len(found) > 0 && o.since.IsZero() {
-		o.since = w.now
-		w.leave()
 	}
 }
 
@@ -93,7 +99,7 @@ func (w *worker) overduePingAt() time.Time {
 func (w *worker) silentAt() time.Time {
 	l := &w.liveness
 	switch {
-	case w.tasks.overdue == 0 || w.overdue.since.IsZero():
+	case w.tasks.overdue == 0:
 		return time.Time{}
 	case !w.tasks.pull && l.pinged.IsZero():
 		return time.Time{}
@@ -115,21 +121,27 @@ func (w *worker) beatInterval() time.Duration {
 	return every
 }
 
-// replaceOverdue starts the successor of the current worker, if that has had an overdue task and is
-// finishing its other tasks. Unlike in strict recycling, it does not wait for the worker to exit, which
-// may take as long as the longest of them.
+// replaceOverdue drains the current worker if it has an overdue task and no predecessor, and starts its
+// successor. Unlike in strict recycling, it does not wait for the worker to exit, which may take as long
+// as the longest of its other tasks.
 func (m *machine) replaceOverdue() {
 	w := m.current
-	if w == nil || w.overdue.since.IsZero() || w.phase != ready {
+	if w == nil || w.phase != ready || w != m.workers[0] {
 		return
 	}
-	if m.next == nil && !m.ending && !m.stopping && !m.now.Before(m.retryAt) {
+	if w.tasks.overdue > 0 {
+		w.overdue.drained = true
+		w.leave()
+	}
+	if w.overdue.drained && m.next == nil && !m.ending && !m.stopping && !m.now.Before(m.retryAt) {
 		m.startNext(m.opts)
 	}
 }
 
-// logOverdue explains why a task keeps running after its timeout or cancellation.
-func (c *child) logOverdue(e effOverdue) {
-	c.log.Warn("a job has not ended after its timeout or cancellation: its process gets no new jobs, and is stopped when its other jobs have ended",
+// noteOverdue records for Inspect that a task keeps running after its timeout or cancellation, and logs
+// why.
+func (c *child) noteOverdue(e effOverdue, now time.Time) {
+	c.tasks.markOverdue(e.call, now)
+	c.log.Warn("a job has not ended after its timeout or cancellation: its process is stopped when its other jobs have ended",
 		"task", e.call.name, "task_id", e.call.label(), "other_jobs", e.others)
 }

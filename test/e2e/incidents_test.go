@@ -273,6 +273,22 @@ var incidents = []incident{
 		s.Settled("work", 20)
 		s.send(2, "nap", "3600")
 	}, "tasks_hanging", []string{"2 jobs may be hanging", "nap"}, nil},
+	{"jobs ignore their timeout", func(s *scene) {
+		s.launch(instance.Setup{}, fmt.Sprintf("mode: process, workers: 1, shutdown: 100ms, process: {command: [%q, -B, %q, '10'], env: {PYTHONPATH: %q}}",
+			python, testenv.File(s.t, "test/e2e/testdata/incident_worker.py"), testenv.File(s.t, "sdk/python")))
+		s.Healthy()
+		for i := range 2 {
+			s.send(1, "nap", "3600")
+			s.send(1, "block")
+			s.metrics(fmt.Sprint(`magne_slot_overdue_jobs{pool="work",slot="1"} `, i+1))
+		}
+	}, "tasks_ignore_timeout", []string{"2 jobs did not stop", "block"}, func(s *scene) {
+		s.send(1, "quick")
+		s.metrics(`magne_settlements_total{pool="work",verdict="acked"} 1`, `magne_slot_processes{pool="work",slot="1"} 2`)
+		s.Look(0, "pause", "work")
+		s.Look(0, "worker", "kill", "work/1")
+		s.metrics(`magne_slot_processes{pool="work",slot="1"} 1`, `magne_slot_overdue_jobs{pool="work",slot="1"} 0`)
+	}},
 	{"the quota is used up", func(s *scene) {
 		s.run(instance.Setup{Top: "throttles: {api: {rate: 3/h, burst: 3}}"}, "throttle: api")
 		s.send(10, "quick")

@@ -59,7 +59,7 @@ type PoolWork struct {
 	FailedInARow int64     `json:"failed_in_a_row,omitempty"` // attempts since the last success
 	FailingSince time.Time `json:"failing_since,omitzero"`    // when the first of them ended
 
-	Overdue int64 `json:"overdue,omitempty"` // how many of Running have run far longer than usual
+	Overdue int64 `json:"overdue,omitempty"` // how many of Running have run far longer than usual, or beyond their timeout
 
 	Crashes   int64  `json:"crashes,omitempty"`    // worker crashes since the pool started
 	LastCrash string `json:"last_crash,omitempty"` // how the last crashed worker exited

@@ -1,11 +1,12 @@
 """A worker with one task for each kind of incident."""
 import os
 import signal
+import sys
 import time
 
 from magne_worker import Retry, Worker, current
 
-worker = Worker()
+worker = Worker(concurrency=int(sys.argv[1])) if sys.argv[1:] else Worker()
 
 
 @worker.task
@@ -16,6 +17,11 @@ def quick(*args):
 @worker.task
 def nap(seconds):
     time.sleep(seconds)
+
+
+@worker.task(timeout=0.1)
+def block() -> None:
+    time.sleep(3600)
 
 
 @worker.task

@@ -162,10 +162,10 @@ magne_nodes{kind="worker",state="up"} 2
 # HELP magne_slots Slots of worker processes.
 # TYPE magne_slots gauge
 magne_slots{pool="resize",state="busy"} 1
-# HELP magne_slot_resident_memory_bytes Memory of a worker process and its descendants.
+# HELP magne_slot_resident_memory_bytes Memory of all processes of a worker.
 # TYPE magne_slot_resident_memory_bytes gauge
 magne_slot_resident_memory_bytes{pool="resize",slot="1"} 1.048576e+06
-# HELP magne_slot_cpu_usage_ratio CPUs that a worker process and its descendants use.
+# HELP magne_slot_cpu_usage_ratio CPUs that all processes of a worker use.
 # TYPE magne_slot_cpu_usage_ratio gauge
 magne_slot_cpu_usage_ratio{pool="resize",slot="1"} 1.5
 # HELP magne_slot_tasks_total Jobs that ended in a worker process.

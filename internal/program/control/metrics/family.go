@@ -49,11 +49,11 @@ type families struct {
 	perPool []poolFamily
 	fleet   fleetFamilies
 
-	build, up, nodes, events, restarts    *family
-	brokerUp, reconnects, consumerState   *family
-	spool                                 []spoolFamily
-	settlements, durations                *family
-	slots, slotMemory, slotCPU, slotTasks *family
+	build, up, nodes, events, restarts                                *family
+	brokerUp, reconnects, consumerState                               *family
+	spool                                                             []spoolFamily
+	settlements, durations                                            *family
+	slots, slotProcesses, slotOverdue, slotMemory, slotCPU, slotTasks *family
 }
 
 // spoolFamily is a metric that is emitted only if the instance has a spool.
@@ -155,8 +155,10 @@ func (f *families) ofPools() {
 
 func (f *families) ofSlots() {
 	f.slots = f.gauge("slots", "Slots of worker processes.", "pool", "state")
-	f.slotMemory = f.gauge("slot_resident_memory_bytes", "Memory of a worker process and its descendants.", "pool", "slot")
-	f.slotCPU = f.gauge("slot_cpu_usage_ratio", "CPUs that a worker process and its descendants use.", "pool", "slot")
+	f.slotProcesses = f.gauge("slot_processes", "Processes of a worker, including those that are starting or draining.", "pool", "slot")
+	f.slotOverdue = f.gauge("slot_overdue_jobs", "Jobs that keep running after their timeout or cancellation.", "pool", "slot")
+	f.slotMemory = f.gauge("slot_resident_memory_bytes", "Memory of all processes of a worker.", "pool", "slot")
+	f.slotCPU = f.gauge("slot_cpu_usage_ratio", "CPUs that all processes of a worker use.", "pool", "slot")
 	f.slotTasks = f.counter("slot_tasks_total", "Jobs that ended in a worker process.", "pool", "slot", "result")
 }
 

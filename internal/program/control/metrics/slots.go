@@ -6,6 +6,8 @@ import "github.com/magne-actors/magne-actors/supervisor"
 // is not running, are omitted.
 func (c *Collector) collectSlot(e emitter, n *supervisor.Node) {
 	pool, slot := splitWorkerID(n.ID)
+	e.emit(c.fams.slotProcesses, float64(n.Processes), pool, slot)
+	e.emit(c.fams.slotOverdue, float64(n.Overdue.Count), pool, slot)
 	if n.RSS > 0 {
 		e.emit(c.fams.slotMemory, float64(n.RSS), pool, slot)
 		e.emit(c.fams.slotCPU, n.CPU/100, pool, slot)

@@ -134,6 +134,8 @@ func (j *Judge) pool(r *Report, in *Input, s *actors.PoolStats, h *history, node
 		n, f.oldest = in.Overdue(s.Pool, h.overdueAfter(s, j.StuckAfter))
 		w.Overdue = int64(n)
 	}
+	f.timedOut = findTimedOut(nodes[s.Pool], in.Now)
+	w.Overdue = max(w.Overdue, int64(f.timedOut.Count))
 	var lastError string
 	f.failureText, lastError = f.failure()
 	v.failure = f.failureText

@@ -49,6 +49,7 @@ type facts struct {
 	history     *history
 	state       State
 	oldest      actors.Task // the oldest overdue task
+	timedOut    timedOut
 	now         time.Time
 	stuckAfter  time.Duration
 	noFile      bool   // see Judge.NoFile
@@ -66,6 +67,7 @@ func (f *facts) warnings() (all []supervisor.Warning) {
 	}{
 		{"pool_stopped", f.stopped},
 		{"pool_stuck", f.stuck},
+		{"tasks_ignore_timeout", f.ignoringTimeout},
 		{"tasks_hanging", f.hanging},
 		{"workers_crashing", f.crashing},
 		{"tasks_failing", f.failing},
@@ -123,6 +125,8 @@ func (f *facts) stuck() (cause, remedy string) {
 func (f *facts) hanging() (cause, remedy string) {
 	w := f.work
 	switch {
+	case f.timedOut.Count > 0 && w.Overdue == int64(f.timedOut.Count): // these have their own warning
+		return "", ""
 	case w.Overdue > 0:
 		cause = fmt.Sprintf("%s may be hanging. The oldest, %s (id %s), has been running for %s.", Count(w.Overdue, "job"), f.oldest.Name, f.oldest.ID, Span(f.now.Sub(f.oldest.Since)))
 	case w.StopsAt == control.AtTasks && w.Condition == control.Stuck:
