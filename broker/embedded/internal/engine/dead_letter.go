@@ -33,10 +33,11 @@ type deadLetters struct {
 // deadLetter is a message waiting to be dead-lettered. Its entry stays in the source queue until the
 // dead letter is in the destination queues, so a crash cannot lose both.
 type deadLetter struct {
-	pq     *priorityQueue // nil if the queue was full and never accepted the message
-	seq    uint64
-	msg    *message
-	reason deadletter.Reason
+	pq      *priorityQueue // nil if the queue was full and never accepted the message
+	seq     uint64
+	msg     *message
+	reason  deadletter.Reason
+	expires int64 // see entry.expires
 }
 
 // discard removes a ready or unacked message from the queue. If the queue has a dead-letter exchange,
@@ -57,7 +58,7 @@ func (q *Queue) discard(pq *priorityQueue, seq uint64, ent *entry, reason deadle
 		q.finish(pq, seq, ent, to)
 	}
 	if to == stateDead && msg != nil { // a message that cannot be read stays on disk
-		q.dead.waiting = append(q.dead.waiting, deadLetter{pq, seq, msg, reason})
+		q.dead.waiting = append(q.dead.waiting, deadLetter{pq, seq, msg, reason, ent.expires})
 	}
 }
 
@@ -223,6 +224,7 @@ func (d *deadLetters) publish(dead *deadLetter) bool {
 	})
 	queues = slices.DeleteFunc(queues, func(to *Queue) bool { return letter.Cycle(to.name) })
 	in.arrival.msg = &message{exchange: letter.Exchange, key: letter.Key, props: letter.Props, body: m.body}
+	in.late = lateness(dead, q, queues, in.now)
 	_, err = e.enqueue(&in, queues, nil, true)
 	if err != nil {
 		e.log.Warn("cannot write a dead letter to disk; it is kept in memory only", "queue", q.name, "err", err)

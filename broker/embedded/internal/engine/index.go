@@ -56,6 +56,9 @@ func (e *Engine) openStore() error {
 		e.table.Store(t)
 	}
 	for _, q := range e.table.Load().Queues() {
+		q.rebuildExpiryIndex() // before any queue receives dead letters
+	}
+	for _, q := range e.table.Load().Queues() {
 		for _, at := range q.overDeliveryLimit() {
 			q.mu.Lock()
 			q.discardOverLimit(at)

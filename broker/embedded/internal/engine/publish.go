@@ -228,7 +228,7 @@ func (e *Engine) save(in *inbound, queues []*Queue, w *confirm) (loc store.Loc, 
 	m := in.msg
 	// Store wall-clock time, not the engine's time: the clock may have been corrected since Open, and
 	// the value is read only after a restart.
-	r := store.Record{Time: time.Now().UnixMicro(), Exchange: m.exchange, Key: m.key, Props: m.props, Body: m.body}
+	r := store.Record{Time: time.Now().UnixMicro() - in.late, Exchange: m.exchange, Key: m.key, Props: m.props, Body: m.body}
 	var waiter store.Waiter
 	if w != nil {
 		waiter = w

@@ -28,9 +28,10 @@ type Queue struct {
 	consumers consumerSet
 	dead      deadLetters
 
-	hasExpiry bool  // the queue has x-expires, or has held a message with a TTL
-	idleSince int64 // when the queue was last used, in Unix microseconds
-	timer     expiryTimer
+	hasExpiry  bool  // the queue has x-expires, or has held a message with a TTL
+	idleSince  int64 // when the queue was last used, in Unix microseconds
+	timer      expiryTimer
+	outOfOrder expiryIndex
 
 	reader     store.Reader
 	record     *store.Record // the message most recently read from disk
@@ -60,6 +61,7 @@ type arrival struct {
 	priority uint8
 	ttl      int64 // the message's own TTL in microseconds; -1 if it has none
 	now      int64
+	late     int64 // its TTL began this many microseconds before now; see lateness
 }
 
 // push adds a message to the queue and delivers ready messages to consumers. A message with a TTL of
@@ -73,6 +75,7 @@ func (q *Queue) push(a *arrival, loc store.Loc) {
 	pq := q.forPriority(a.priority)
 	q.countAdded(&ent)
 	seq := pq.add(ent)
+	q.indexExpiry(pq, seq, ent.expires)
 	q.dispatch(a.now, justPublished{pq, seq, a.msg})
 	q.trim(a.now)
 }

@@ -116,6 +116,7 @@ func (q *Queue) settle(items []unackedDelivery, how outcome) {
 				q.discard(p.pq, p.seq, ent, deliveryLimit)
 			} else {
 				q.requeue(p.pq, p.seq, ent)
+				q.indexRequeued(p.pq, p.seq, ent)
 			}
 		}
 	}

@@ -46,7 +46,7 @@ func (q *Queue) expiry(a *arrival) int64 {
 	if ttl < 0 {
 		return 0
 	}
-	return a.now + ttl
+	return a.now - a.late + ttl
 }
 
 // trim discards messages at the head of the queue that exceed the length limit or have expired, and
@@ -85,7 +85,8 @@ func (q *Queue) tooLong(messages int, bytes int64) bool {
 }
 
 // expire discards expired messages at the head of each priority and reports whether there were any.
-// As in RabbitMQ, an expired message behind an unexpired one stays until it reaches the head.
+// As in RabbitMQ, an expired message behind an unexpired one stays until it reaches the head,
+// except in a delay queue.
 func (q *Queue) expire(now int64) (any bool) {
 	for i := range q.byPriority {
 		pq := &q.byPriority[i]
@@ -94,11 +95,13 @@ func (q *Queue) expire(now int64) (any bool) {
 			if ent == nil || !ent.isExpired(now) {
 				break
 			}
-			q.discard(pq, seq, ent, expired)
+			if !q.expireIndexed(ent.expires - 1) { // those that expired before the head go first
+				q.discard(pq, seq, ent, expired)
+			}
 			any = true
 		}
 	}
-	return any
+	return q.expireIndexed(now) || any
 }
 
 // arm sets the timer for the next expiry of a message at the head, or of the unused queue itself. It
@@ -108,7 +111,7 @@ func (q *Queue) arm(now int64) {
 	if q.dead.full() {
 		return
 	}
-	at := int64(0)
+	at := q.outOfOrder.next()
 	for i := range q.byPriority {
 		if _, ent := q.byPriority[i].head(); ent != nil && ent.expires != 0 && (at == 0 || ent.expires < at) {
 			at = ent.expires
