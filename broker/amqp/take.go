@@ -37,7 +37,7 @@ type Taking struct {
 	newest          uint64   // tag of the latest delivery
 	taken           int
 	bytes           int
-	picked          bool               // created by Pick, so there is nothing more to fetch
+	picked          bool               // nothing more may be fetched, as after Pick
 	single          bool               // use only basic.get, because a consumer received fewer messages than expected
 	unconfirmedAcks int                // number of acks sent since the last reply from the queue
 	next            []*broker.Delivery // fetched messages that Next has not returned yet
@@ -47,6 +47,8 @@ type Taking struct {
 	prepared bool
 	copier   *copier             // nil if all messages are requeued in place
 	uncopied map[uint64]struct{} // tags of the messages that Uncopied counts
+
+	delayed *delayReader // nil unless this is a delay queue on RabbitMQ
 }
 
 const (
@@ -61,7 +63,8 @@ const (
 
 // Take starts reading the messages of a queue. When ctx ends, the connection is closed, the messages
 // are requeued, and the Admin can no longer be used. The error wraps ErrCannotRepublish if reading
-// could make the broker drop messages.
+// could make the broker drop messages. For a delay queue on RabbitMQ, Take waits up to 5 s for another
+// reader to finish.
 func (a *Admin) Take(ctx context.Context, queue string) (*Taking, error) {
 	t, err := a.begin(ctx, queue)
 	if err != nil {
@@ -84,19 +87,18 @@ func (a *Admin) Take(ctx context.Context, queue string) (*Taking, error) {
 func (a *Admin) begin(ctx context.Context, queue string) (*Taking, error) {
 	t := &Taking{admin: a, queue: queue, ctx: ctx, uncopied: map[uint64]struct{}{}}
 	t.release = context.AfterFunc(ctx, a.connection.socket.abort)
-	var (
-		q   amqp091.Queue
-		err error
-	)
+	var err error
 	if t.ch, err = a.connection.Channel(); err == nil {
-		q, err = a.countAfterRenewal(t.ch, queue)
+		err = t.count()
+	}
+	if err == nil {
+		err = t.beginDelayed()
 	}
 	if err != nil {
+		t.unlock()
 		t.release()
 		return nil, t.failed("look at", err)
 	}
-	t.Ready = q.Messages
-	t.Shared = q.Consumers > 0
 	if t.Ready > 0 {
 		if err := t.prepare(); err != nil {
 			_ = t.Close() // no message was fetched
@@ -104,6 +106,14 @@ func (a *Admin) begin(ctx context.Context, queue string) (*Taking, error) {
 		}
 	}
 	return t, nil
+}
+
+// count sets Ready and Shared.
+func (t *Taking) count() error {
+	q, err := t.admin.countAfterRenewal(t.ch, t.queue)
+	t.Ready = q.Messages
+	t.Shared = q.Consumers > 0
+	return err
 }
 
 // prepare decides, once, whether messages are republished or requeued in place. That can open a
@@ -250,6 +260,9 @@ func (t *Taking) take(d *amqp091.Delivery) {
 	}
 	m.RestoreRoute()
 	t.track(m)
+	if t.delayed != nil {
+		t.delayed.note(m)
+	}
 	t.taken++
 	t.bytes += len(d.Body)
 	t.next = append(t.next, m)
@@ -290,8 +303,15 @@ func (t *Taking) ack(list ...uint64) error {
 // the embedded broker, each message returns to its old position. A RabbitMQ quorum queue without a
 // delivery limit puts them behind the unread messages. Republished messages go to the end of the
 // queue. If republishing fails, they are requeued in place and Close returns the error.
+//
+// The messages of a delay queue keep their due times. On RabbitMQ, Close has to fetch all messages for
+// this that were ever read before.
 func (t *Taking) Close() error {
 	defer t.release()
+	defer t.unlock()
+	if err := t.takeRequeued(); err != nil {
+		return err
+	}
 	copying := t.copier != nil && t.copier.begun
 	if t.unconfirmedAcks > 0 && !copying { // while copying, get could fetch a copy and requeue it out of order
 		if err := t.get(); err != nil {

@@ -20,12 +20,20 @@ const (
 	requeueTimeout = 2 * time.Second
 	// requeueStall is how long the queue's length must stop growing before one such wait ends.
 	requeueStall = 100 * time.Millisecond
+
+	// A delayed message is late if it loses its position, so a busy broker gets more time while the
+	// message is not about to expire. delayedStall applies until the queue's length begins to grow.
+	delayedTimeout = time.Minute
+	delayedStall   = 2 * time.Second
 )
 
 // requeueHeld requeues the held messages in order, no faster than the queue can accept them. Each
 // basic.nack covers messages of only one batch, because each batch had its own consumer.
 func (t *Taking) requeueHeld() error {
 	r := requeuer{t: t}
+	if sorted := t.delayed.sortedByArrival(t.held); sorted != nil {
+		return r.requeueEach(sorted)
+	}
 	batches := t.batches
 	last := uint64(0)
 	n := 0
@@ -58,6 +66,19 @@ type requeuer struct {
 	ready  int // expected number of ready messages once all requeued ones have arrived
 	open   int // commands sent since the queue's length was last checked
 	wasted time.Duration
+
+	counted int    // the queue's length at that check
+	last    uint64 // the tag of the last command
+}
+
+// requeueEach requeues messages one by one, in the given order.
+func (r *requeuer) requeueEach(list []uint64) error {
+	for _, tag := range list {
+		if err := r.requeue(tag, 1); err != nil {
+			return err
+		}
+	}
+	return r.await()
 }
 
 // requeue requeues the n held messages up to and including tag.
@@ -67,7 +88,7 @@ func (r *requeuer) requeue(tag uint64, n int) error {
 		if err != nil {
 			return err
 		}
-		r.ready = q.Messages
+		r.setLength(q.Messages)
 	}
 	if r.open == requeueBatch {
 		if err := r.await(); err != nil {
@@ -76,7 +97,13 @@ func (r *requeuer) requeue(tag uint64, n int) error {
 	}
 	r.ready += n
 	r.open++
-	return r.t.ch.Nack(tag, true, true)
+	r.last = tag
+	return r.t.ch.Nack(tag, n > 1, true)
+}
+
+func (r *requeuer) setLength(n int) {
+	r.counted = n
+	r.ready = n
 }
 
 func (r *requeuer) inspect() (amqp091.Queue, error) {
@@ -88,20 +115,26 @@ func (r *requeuer) await() error {
 	r.open = 0
 	tick := time.NewTicker(time.Millisecond)
 	defer tick.Stop()
-	most := -1
+	timeout, stall := requeueTimeout, requeueStall
+	if r.t.delayed.hasTimeLeft(r.last) {
+		timeout, stall = delayedTimeout, delayedStall
+	}
+	most := r.counted
 	rose := time.Now()
-	for r.wasted < requeueTimeout {
+	for r.wasted < timeout {
 		q, err := r.inspect()
 		if err != nil || q.Messages >= r.ready {
+			r.setLength(q.Messages) // new messages must not count as requeued ones in later waits
 			return err
 		}
 		if q.Messages > most {
 			most = q.Messages
 			rose = time.Now()
+			stall = requeueStall
 		}
-		if silent := time.Since(rose); silent > requeueStall {
+		if silent := time.Since(rose); silent > stall {
 			r.wasted += silent
-			r.ready = q.Messages
+			r.setLength(q.Messages)
 			return nil
 		}
 		<-tick.C

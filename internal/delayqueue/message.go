@@ -17,6 +17,7 @@ func Postpone(p *broker.Publication, queue string, due, now time.Time) {
 	}
 	p.Headers[HeaderETA] = due.UTC().Format(ETAFormat)
 	p.Headers[HeaderQueue] = queue
+	delete(p.Headers, HeaderLead) // it belongs to an earlier route
 	if wait := due.Sub(now); wait > 0 {
 		p.Exchange, p.RoutingKey = Route(wait, queue)
 		p.Persistent = true
@@ -56,14 +57,47 @@ func Early(d *broker.Delivery, now time.Time) time.Duration {
 	if d.Exchange != DeliverExchange && !strings.HasPrefix(d.Exchange, QueuePrefix) {
 		return 0
 	}
-	text, _ := d.Headers[HeaderETA].(string)
-	due, err := time.Parse(time.RFC3339, text)
-	lead, _ := d.Headers[HeaderLead].(int64)
-	due = due.Add(-time.Duration(lead) * time.Millisecond)
+	due, err := routeEnd(d)
 	delay, _, routed := Parse(d.RoutingKey)
 	// A message with more time left than its whole delay shows only that the clocks differ.
 	if left := due.Sub(now); err == nil && routed && left > clockMargin && left <= delay {
 		return left
 	}
 	return 0
+}
+
+// Arrival estimates when a message entered the delay queue from which it was delivered: when it left the
+// previous delay queue, or else when it was published. It returns the zero time if the headers do not say.
+func Arrival(d *broker.Delivery) time.Time {
+	delay, _, routed := Parse(d.RoutingKey)
+	if !routed {
+		return time.Time{}
+	}
+	if isFirstQueue := strings.HasPrefix(d.Queue, DelayExchange(LevelsFor(delay)-1)); !isFirstQueue {
+		return lastDeath(d)
+	}
+	end, err := routeEnd(d)
+	if err != nil {
+		return time.Time{}
+	}
+	return end.Add(-delay)
+}
+
+// routeEnd returns when a message is meant to leave the last delay queue.
+func routeEnd(d *broker.Delivery) (time.Time, error) {
+	text, _ := d.Headers[HeaderETA].(string)
+	due, err := time.Parse(time.RFC3339, text)
+	lead, _ := d.Headers[HeaderLead].(int64)
+	return due.Add(-time.Duration(lead) * time.Millisecond), err
+}
+
+// lastDeath returns when a message was last dead-lettered, or the zero time.
+func lastDeath(d *broker.Delivery) time.Time {
+	deaths, _ := d.Headers["x-death"].([]any)
+	if len(deaths) == 0 {
+		return time.Time{}
+	}
+	death, _ := deaths[0].(map[string]any)
+	at, _ := death["time"].(time.Time)
+	return at
 }

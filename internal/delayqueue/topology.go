@@ -1,6 +1,7 @@
 package delayqueue
 
 import (
+	"fmt"
 	"strconv"
 	"strings"
 	"time"
@@ -57,6 +58,15 @@ func LevelsFor(delay time.Duration) int { return len(strconv.FormatInt(int64(uni
 
 // Wait returns how long a message stays in DelayQueue(level, digit).
 func Wait(level, digit int) time.Duration { return time.Duration(digit<<(4*level)) * Unit }
+
+// TTL is like Wait, for the name of a delay queue. It returns 0 for any other name.
+func TTL(queue string) time.Duration {
+	var level, digit uint8
+	if _, err := fmt.Sscanf(queue, QueuePrefix+"%d.%x", &level, &digit); err != nil {
+		return 0
+	}
+	return Wait(int(level), int(digit))
+}
 
 // Topology returns the seven delay exchanges with their 105 queues and 420 queue bindings, together
 // with DeliverExchange, UndeliveredExchange and UndeliveredQueue.

@@ -56,7 +56,7 @@ func Project() Rules {
 			"task/httptask":       {"task", "internal/clip"},
 		},
 		Seams: map[string][]string{
-			"broker/amqp":     {"broker", "internal/brokerlimit"},
+			"broker/amqp":     {"broker", "internal/brokerlimit", "internal/delayqueue"},
 			"broker/embedded": {"internal/version"},
 			"supervisor":      {"internal/clip", "internal/guard", "internal/mwp", "internal/osproc", "internal/restart", "internal/treenode", "task"},
 		},
