@@ -203,9 +203,9 @@ func (ch *channel) Deliver(d *engine.Delivery) {
 	w.work.Signal()
 }
 
-// Writable implements engine.Out. It reports whether the connection's send buffer has room for more
-// deliveries.
-func (ch *channel) Writable() bool { return !ch.conn.out.full(ch) }
+// Writable implements engine.Out. It reports whether the connection takes deliveries, and its send
+// buffer has room for more.
+func (ch *channel) Writable() bool { return !ch.conn.stopping.Load() && !ch.conn.out.full(ch) }
 
 // Cancelled implements engine.Out. It sends basic.cancel if the client supports consumer cancel
 // notifications.

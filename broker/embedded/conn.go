@@ -39,6 +39,8 @@ type conn struct {
 	read atomic.Uint64 // number of socket reads that returned data
 	busy atomic.Bool   // the reader is doing something other than reading the socket
 
+	stopping atomic.Bool // a shutdown is about to close the connection, so it gets no more deliveries
+
 	pending bool // counted in b.pending; protected by b.mu
 
 	since time.Time

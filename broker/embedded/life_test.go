@@ -310,3 +310,49 @@ func TestHeartbeatsBehindAnswers(t *testing.T) {
 		<-ended
 	})
 }
+
+// A message that one connection returns at a shutdown must not reach another that is about to close.
+func TestAShutdownRedeliversNothing(t *testing.T) {
+	const clients = 16
+	for _, ends := range []string{"Close", "Serve"} {
+		t.Run(ends, func(t *testing.T) {
+			b := open(t, embedded.Options{})
+			l, err := net.Listen("tcp", "127.0.0.1:0")
+			if err != nil {
+				t.Fatal(err)
+			}
+			ctx, endServe := context.WithCancel(t.Context())
+			defer endServe()
+			served := make(chan error, 1)
+			go func() { served <- b.Serve(ctx, l) }()
+			var ch *amqp.Channel
+			for i := range clients {
+				if ends == "Close" && i%2 == 0 {
+					ch = channel(t, dial(t, b, amqp.Config{}))
+				} else {
+					ch = channel(t, dialTCP(t, l.Addr().String()))
+				}
+				_, declareErr := ch.QueueDeclare("q", true, false, false, false, nil)
+				_, consumeErr := ch.Consume("q", "", false, false, false, false, nil)
+				if err := errors.Join(declareErr, consumeErr); err != nil {
+					t.Fatal(err)
+				}
+			}
+			for range clients {
+				if err := ch.Publish("", "q", false, false, amqp.Publishing{}); err != nil {
+					t.Fatal(err)
+				}
+			}
+			settled(t, func() bool { return b.Status().Delivered == clients })
+			if ends == "Serve" {
+				endServe()
+			} else if err := b.Close(); err != nil {
+				t.Fatal(err)
+			}
+			<-served
+			if got := b.Status().Delivered; got != clients {
+				t.Errorf("got %d deliveries, want %d", got, clients)
+			}
+		})
+	}
+}

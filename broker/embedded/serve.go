@@ -5,6 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
+	"maps"
 	"net"
 	"sync"
 	"time"
@@ -84,6 +86,7 @@ type connGroup struct {
 // end closes all connections in the group and waits until they have ended.
 func (s *connGroup) end() {
 	s.mu.Lock()
+	stopDeliveries(maps.Keys(s.conns))
 	for c := range s.conns {
 		// Goroutines: one per connection, and a short one to close each connection. All are counted
 		// in a WaitGroup that Serve or Close waits for.
@@ -91,6 +94,14 @@ func (s *connGroup) end() {
 	}
 	s.mu.Unlock()
 	s.running.Wait()
+}
+
+// stopDeliveries is called before any of the connections is closed. Otherwise the messages that one of
+// them returns would be delivered to the next, and a job could start once on each.
+func stopDeliveries(conns iter.Seq[*conn]) {
+	for c := range conns {
+		c.stopping.Store(true)
+	}
 }
 
 // Dial returns an in-process connection to the broker, for example for amqp091.Config.Dial. Like a
@@ -205,9 +216,10 @@ func (b *Broker) connections() []*conn {
 	return all
 }
 
-// Close shuts the broker down. It closes all connections with 320 CONNECTION_FORCED, waits briefly
-// for the clients to reply, and writes pending data to disk. Unacked deliveries return to their
-// queues. Messages that are only in memory are discarded, with a warning. Further calls do nothing.
+// Close shuts the broker down. It stops all deliveries, closes all connections with 320
+// CONNECTION_FORCED, waits briefly for the clients to reply, and writes pending data to disk. Unacked
+// deliveries return to their queues. Messages that are only in memory are discarded, with a warning.
+// Further calls do nothing.
 func (b *Broker) Close() error {
 	b.mu.Lock()
 	if b.closed {
@@ -215,6 +227,7 @@ func (b *Broker) Close() error {
 		return nil
 	}
 	b.closed = true
+	stopDeliveries(maps.Keys(b.conns)) // before cancel, which makes Serve close its connections
 	b.mu.Unlock()
 	b.o.Faults.detach()
 	b.cancel()

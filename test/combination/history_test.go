@@ -207,9 +207,9 @@ func (a *analysis) copies(h *history, position int) int {
 	if h.root().outbox { // the relay may also publish its row again, as it does if it cannot delete it
 		doublings = 2*doublings + count(a.spans, func(s span) bool { return s.name == outage && a.has(postgres) && s.from < position })
 	}
-	// A broker that shuts down closes its connections one after another, so it can still redeliver a job
+	// At a shutdown, RabbitMQ closes its connections one after another, so it can still redeliver a job
 	// to each of the other instances. With three instances, that allows four runs.
-	if a.instances > 1 {
+	if a.instances > 1 && a.has(rabbitMQ) {
 		doublings += count(a.disconnects(h), func(s span) bool { return s.name == restartBroker && s.from < position })
 	}
 	if a.has(celery) {

@@ -86,8 +86,9 @@ func (e *example) fault(name string) {
 }
 
 // repeatAfter has a succeed, and then run n more times after a fault.
-func (e *example) repeatAfter(fault string, instances, n int) {
+func (e *example) repeatAfter(fault string, instances, n int, features ...string) {
 	e.instances = instances
+	e.features = features
 	e.succeed(e.a)
 	e.fault(fault)
 	for range n {
@@ -156,10 +157,11 @@ func TestChecker(t *testing.T) {
 			e.run(e.a, 1, 2, "ok")
 			e.run(e.a, 1, 2, "ok")
 		}},
-		{"runs on each of three instances while the broker shuts down, and once more", "", func(e *example) { e.repeatAfter(restartBroker, 3, 3) }},
-		{"runs five times on three instances after a broker restart", "duplicates", func(e *example) { e.repeatAfter(restartBroker, 3, 4) }},
-		{"runs three times on one instance after a broker restart", "duplicates", func(e *example) { e.repeatAfter(restartBroker, 1, 2) }},
-		{"runs three times on three instances after a kill -9 of the broker", "duplicates", func(e *example) { e.repeatAfter(killBroker, 3, 2) }},
+		{"runs on each of three instances while RabbitMQ shuts down, and once more", "", func(e *example) { e.repeatAfter(restartBroker, 3, 3, rabbitMQ) }},
+		{"runs three times on three instances after a restart of the embedded broker", "duplicates", func(e *example) { e.repeatAfter(restartBroker, 3, 2) }},
+		{"runs five times on three instances after a broker restart", "duplicates", func(e *example) { e.repeatAfter(restartBroker, 3, 4, rabbitMQ) }},
+		{"runs three times on one instance after a broker restart", "duplicates", func(e *example) { e.repeatAfter(restartBroker, 1, 2, rabbitMQ) }},
+		{"runs three times on three instances after a kill -9 of the broker", "duplicates", func(e *example) { e.repeatAfter(killBroker, 3, 2, rabbitMQ) }},
 		{"runs twice before a cut", "duplicates", func(e *example) { e.succeed(e.a); e.run(e.a, 1, 2, "ok"); e.fault(cutConnection) }},
 		{"published after a cut, runs twice", "duplicates", func(e *example) { e.fault(cutConnection); e.succeed(e.a); e.run(e.a, 1, 2, "ok") }},
 		{"runs twice after a reload", "duplicates", func(e *example) { e.succeed(e.a); e.fault("reload"); e.run(e.a, 1, 2, "ok") }},
