@@ -54,7 +54,7 @@ func nextAttempt(d *broker.Delivery, p *pool, v *verdict, now time.Time) *broker
 	if v.reason == reasonTurn {
 		c.Headers[delayqueue.HeaderDeferred] = c.Headers[delayqueue.HeaderCopies]
 	}
-	if (v.reason == reasonBusy || v.reason == reasonTurn || v.reason == reasonSuspect) && mayHaveReturned(d) {
+	if (v.reason == reasonBusy || v.reason == reasonTurn) && mayHaveReturned(d) {
 		keepEvidence(c, d, v)
 	}
 	routeDirect(c, nextQueue(p), c.Expiration)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/actors/internal/redelivery"
+	"github.com/magne-actors/magne-actors/actors/internal/trial"
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/internal/delayqueue"
 	"github.com/magne-actors/magne-actors/internal/job"
@@ -18,6 +19,7 @@ import (
 type results struct {
 	memory   *redelivery.Memory[*ending, *subscription] // a nil ending needs only an ack
 	timeouts map[uint64]int                             // how often a message has outlasted the consumer timeout, by the hash of its content
+	marks    map[uint64]trial.Mark                      // the last mark that this process has given to a job, by its crashKey
 	latest   *subscription                              // the subscription that delivered most recently
 	seed     maphash.Seed                               // seed for hashing message contents
 }
@@ -26,6 +28,7 @@ func newResults(high int) *results {
 	return &results{
 		memory:   redelivery.NewMemory[*ending, *subscription](redelivery.RecentFor(high), nil),
 		timeouts: map[uint64]int{},
+		marks:    map[uint64]trial.Mark{},
 		seed:     maphash.MakeSeed(),
 	}
 }
@@ -83,7 +86,6 @@ func withoutSendTime(d *broker.Delivery) *broker.Delivery {
 	c := *d
 	c.Timestamp = time.Time{}
 	c.Headers = maps.Clone(d.Headers)
-	delete(c.Headers, delayqueue.HeaderETA)
 	delete(c.Headers, job.HeaderExpires)
 	for name := range job.TraceHeaders() {
 		delete(c.Headers, name)

@@ -56,8 +56,10 @@ func (e *crashEvidence) open(dir string, pools []*pool, log *slog.Logger) {
 		fmt.Fprintf(h, "%q", p.Queue.Name)
 	}
 	dir = filepath.Join(dir, hex.EncodeToString(h.Sum(nil)))
-	warnIfNew(dir, pools, log)
 	e.log = crashlog.Open(dir, log)
+	if e.log.New() {
+		warnAboutNewDir(dir, pools, log)
+	}
 }
 
 // mayHaveReturned reports whether the message, or the one that it is a copy of, has been delivered
@@ -85,17 +87,20 @@ func (p *pool) deliveryLimit() int { return cmp.Or(p.DeliveryLimit, p.Queue.Deli
 func (r *router) screen(x *run) bool {
 	p := r.pool
 	d := x.message
-	h := p.crashes.log.Find(p.crashKey(d))
+	key := p.crashKey(d)
+	h := p.crashes.log.Find(key)
+	evidence := r.evidenceOn(x, key, h)
+	mark := evidence.SuspectMark()
 	switch {
 	case h.Crashes >= deadLetterAfter && h.Alone >= aloneCrashes:
 		x.convict(errors.New("the instance crashed repeatedly while it ran this job and no other; the job may need more memory than the instance has"))
 	case p.results.keepsTimingOut(x):
 		x.verdict = new(deadLetter(attemptOf(d), reasonAckTimeout, errAckTimeout))
-	case r.judgeReturn(x, h):
+	case r.judgeReturn(x, evidence):
 	case p.crashes.explains(d, p.deliveryLimit()):
 		x.verdict = &verdict{action: requeueIt} // the consumer republishes it
-	case r.admit(x):
-		p.beginTrial(x, h)
+	case r.admit(x, mark):
+		p.beginTrial(x, mark, h)
 		return true
 	}
 	r.conclude(x)
@@ -110,8 +115,8 @@ func (x *run) convict(err error) {
 }
 
 // beginTrial puts x on trial if its mark or the crash log asks for that.
-func (p *pool) beginTrial(x *run, h crashlog.History) {
-	switch mark := markOf(x.message); {
+func (p *pool) beginTrial(x *run, mark trial.Mark, h crashlog.History) {
+	switch {
 	case mark.Alone():
 		x.trial = &trial.Trial{Pool: p.Name, Crashes: mark.Crashes()}
 	case mark == 0 && h.Crashes >= poisonAfter:
@@ -129,11 +134,12 @@ func (e *crashEvidence) forget(x *run) {
 	e.group.Leave(x.member)
 }
 
-// explains reports whether lost connections or crashes that the instance knows of have almost used up
-// the delivery limit of d.
+// explains reports whether d has almost used up its delivery limit, and that count is not needed as
+// evidence: the instance has returned messages itself, or has a crash log.
 func (e *crashEvidence) explains(d *broker.Delivery, limit int) bool {
-	return d.ReturnsLeft(limit) <= lastReturns && d.NearLimit(limit) && d.Returns() > lastReturns &&
-		(e.returned.Load() || e.log.Crashed()) && e.mayRepublish()
+	almostUsedUp := d.ReturnsLeft(limit) <= lastReturns && d.NearLimit(limit) && d.Returns() > lastReturns
+	knowsCause := e.returned.Load() || e.log.Lasting()
+	return almostUsedUp && knowsCause && e.mayRepublish()
 }
 
 func (e *crashEvidence) republishFailed() {

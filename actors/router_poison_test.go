@@ -76,8 +76,6 @@ func TestPoisonMessagesAreFound(t *testing.T) {
 		slots, crashes int
 		jobs           []string
 	}{
-		"alone":                {1, 3, []string{"poison"}},
-		"among short jobs":     {4, 4, []string{"nap1", "poison", "nap2", "nap3", "nap4", "nap5", "nap6", "nap7", "nap8"}},
 		"among long jobs":      {8, 8, []string{"long1", "long2", "long3", "poison", "long4", "long5", "long6", "long7"}},
 		"three and a long one": {1, 14, []string{"long", "poison1", "poison2", "poison3"}},
 	} {

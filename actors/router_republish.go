@@ -31,6 +31,9 @@ func (c *republisher) prepare(x *run) (delay bool) {
 	switch v, e := x.verdict, x.end; {
 	case v.followUps != nil:
 		c.checkFollowUps(x)
+	case v.reason == reasonSuspect:
+		e.outgoing = markedCopy(x.message, c.pool, v)
+		return c.placeRetry(x) == inProcess
 	case v.action == retryIt:
 		e.outgoing = nextAttempt(x.message, c.pool, v, time.Now())
 		x.addStepHeaders(e.outgoing.Headers)

@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"github.com/magne-actors/magne-actors/actors/internal/redelivery"
 	"github.com/magne-actors/magne-actors/actors/internal/trial"
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/internal/crashlog"
@@ -21,6 +22,9 @@ const reasonSuspect = "suspect"
 
 // ownReturnsWithin is how soon a new consumer receives the messages that its instance has returned.
 const ownReturnsWithin = time.Minute
+
+// maxMarks limits the number of jobs whose marks a pool remembers.
+const maxMarks = 10_000
 
 var errInstanceLost = errors.New("the instance crashed repeatedly while it ran this job apart from other suspects; the job may need more memory than the instance has")
 
@@ -62,18 +66,24 @@ func (p *pool) mayMark(d *broker.Delivery) bool {
 	return p.runsUserCode() && d.Headers[broker.HeaderDropped] == nil && blocked.IsZero() && p.crashes.mayRepublish()
 }
 
-// judgeReturn gives x a verdict if its redelivery counts as a crash, and reports whether it did.
-func (r *router) judgeReturn(x *run, h crashlog.History) bool {
+// evidenceOn returns what the instance knows about the returns of x, which has that crashKey.
+func (r *router) evidenceOn(x *run, key uint64, h crashlog.History) trial.Delivery {
 	p := r.pool
-	d := x.message
-	if !d.Redelivered || !p.mayMark(d) {
+	justReturned := p.crashes.returned.Load() && x.deliveries[0].arrived < ownReturnsWithin
+	return trial.Delivery{
+		Mark: markOf(x.message), Returns: returnsOf(x.message), Limit: p.deliveryLimit(), Crashes: int(h.Crashes),
+		Slots: slotsOf(p), Number: x.number, Held: r.ledger.len() - r.ledger.count[scheduled],
+		ReturnedHere: justReturned, MarkedHere: p.results.marks[key], HasCrashLog: p.crashes.log.Lasting(),
+	}
+}
+
+// judgeReturn gives x a verdict if its redelivery may be due to a crash, and reports whether it did.
+func (r *router) judgeReturn(x *run, evidence trial.Delivery) bool {
+	p := r.pool
+	if !x.message.Redelivered || !p.mayMark(x.message) {
 		return false
 	}
-	decision, mark := trial.Delivery{
-		Mark: markOf(d), Returns: returnsOf(d), Limit: p.deliveryLimit(), Crashes: int(h.Crashes),
-		Slots: slotsOf(p), Number: x.number, Held: r.ledger.len() - r.ledger.count[scheduled],
-		ReturnedHere: p.crashes.returned.Load() && x.deliveries[0].arrived < ownReturnsWithin, HasCrashLog: p.crashes.log.Crashed(),
-	}.Decide()
+	decision, mark := evidence.Decide()
 	switch decision {
 	case trial.Keep:
 		return false
@@ -81,35 +91,62 @@ func (r *router) judgeReturn(x *run, h crashlog.History) bool {
 		x.convict(errInstanceLost)
 	case trial.Republish:
 		var wait time.Duration
-		if markOf(d) != 0 { // in a random order, so that the same suspects do not meet again
+		if evidence.Mark.IsSuspect() { // in a random order, so that the same suspects do not meet again
 			wait = time.Second + rand.N(time.Second)
 		}
-		x.republishWith(mark, wait)
+		r.republishWith(x, mark, wait)
+		p.results.noteMark(p.crashKey(x.message), mark)
+		if mark == trial.Watched {
+			p.log.Info("a job keeps returning to its queue: it moves to the end of the queue, with a header that tells crashes from graceful shutdowns",
+				p.logAttrs(x, "returns", evidence.Returns)...)
+			break
+		}
 		p.log.Warn("a job keeps returning to its queue, and may be crashing the instance: it moves to the end of the queue as a suspect",
-			p.logAttrs(x, "returns", returnsOf(d), "crashes_left", int(mark))...)
+			p.logAttrs(x, "returns", evidence.Returns, "crashes_left", int(mark))...)
 	}
 	return true
 }
 
+// noteMark remembers that this process has given the job a new mark.
+func (r *results) noteMark(key uint64, mark trial.Mark) {
+	if len(r.marks) >= maxMarks {
+		clear(r.marks)
+	}
+	r.marks[key] = mark
+}
+
 // admit adds x to the instance's group of suspects, and reports whether it did. Otherwise it gives x
 // the verdict that defers it.
-func (r *router) admit(x *run) bool {
+func (r *router) admit(x *run, mark trial.Mark) bool {
 	p := r.pool
-	mark := markOf(x.message)
-	if mark == 0 && !x.message.Redelivered || !p.mayMark(x.message) {
+	mayBePoison := markOf(x.message) != 0 || x.message.Redelivered
+	if !mayBePoison || !p.mayMark(x.message) {
 		return true
 	}
 	member, wait := p.crashes.group.Join(mark, time.Now())
 	if member == nil {
-		x.republishWith(mark, wait+rand.N(wait/2))
+		r.republishWith(x, mark, wait+rand.N(wait/2))
 		return false
 	}
 	x.member = member
 	return true
 }
 
-func (x *run) republishWith(mark trial.Mark, wait time.Duration) {
+// republishWith gives x the verdict that replaces its message with a marked copy. The copy has the same
+// key, so x gives up its own. Otherwise the copy could be acked as a duplicate of x, which never ran.
+func (r *router) republishWith(x *run, mark trial.Mark, wait time.Duration) {
+	delete(r.ledger.keys, x.key)
+	x.key = redelivery.Key{}
 	x.verdict = &verdict{action: retryIt, reason: reasonSuspect, attempt: attemptOf(x.message), uncounted: true, after: wait, mark: mark}
+}
+
+// markedCopy builds the message for a verdict with reasonSuspect. Unlike a retry, it keeps the key and the
+// hash of d, so that an instance that is running the job or has finished it does not run it again.
+func markedCopy(d *broker.Delivery, p *pool, v *verdict) *broker.Publication {
+	c := copyOf(d)
+	keepEvidence(c, d, v)
+	routeDirect(c, p.Queue.Name, c.Expiration)
+	return c
 }
 
 // onMarkRefused requeues a suspect whose copy the broker has refused. It then runs in its place. If it
@@ -120,16 +157,15 @@ func (r *router) onMarkRefused(x *run, err error) {
 	r.giveUp(x)
 }
 
-// warnIfNew warns if dir may be lost at each restart while a pool depends on it. A directory that
-// exists already has outlasted an earlier run.
-func warnIfNew(dir string, pools []*pool, log *slog.Logger) {
+// warnAboutNewDir warns if a pool depends on dir, which may be lost at each restart.
+func warnAboutNewDir(dir string, pools []*pool, log *slog.Logger) {
 	var queues []string
 	for _, p := range pools {
 		if p.runsUserCode() && p.Queue.Args["x-queue-type"] != "quorum" {
 			queues = append(queues, p.Queue.Name)
 		}
 	}
-	if len(queues) > 0 && !crashlog.Prepare(dir) {
+	if len(queues) > 0 {
 		log.Warn("the directory for the crash log is new. If each restart loses it, a job that crashes the instance is never stopped in a classic queue: "+
 			"put state_dir on a volume that outlasts a restart, or use quorum queues", "dir", dir, "queues", queues)
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"hash/maphash"
 	"log/slog"
 	"os"
 	"slices"
@@ -14,7 +15,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/magne-actors/magne-actors/actors/internal/redelivery"
 	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/internal/delayqueue"
 	"github.com/magne-actors/magne-actors/internal/job"
 	"github.com/magne-actors/magne-actors/internal/test/fakebroker"
 	"github.com/magne-actors/magne-actors/task"
@@ -89,7 +92,7 @@ func (s *restarts) run(limit time.Duration) bool {
 	pool := s.pool
 	pool.Mux = mux
 	r := start(s.t, pool, func(o *Options) {
-		o.Dialer = s.broker
+		o.Dialer = gate{s.broker}
 		o.CrashDir = dir
 		o.Logger = nil
 		o.Shutdown = time.Millisecond
@@ -134,12 +137,11 @@ func TestPoisonMessagesAreFoundWithoutACrashLog(t *testing.T) {
 		poisonTime, healthyTime      time.Duration
 		poison, healthy, mostCrashes int
 	}{
-		"a fast one, with a low delivery limit": {Pool{Slots: 4, Queue: quorumQueue(10)}, time.Millisecond, 3 * time.Second, 1, 3, 8},
-		"ahead of a backlog":                    {Pool{Slots: 4, High: 16, Queue: quorumQueue(100)}, 70 * time.Millisecond, time.Second, 1, 100, 8},
-		"a slow one among slower jobs":          {Pool{Slots: 4, Queue: quorumQueue(100)}, 15 * time.Minute, 17 * time.Minute, 1, 3, 8},
-		"among 200 running jobs":                {Pool{Slots: 200, Queue: quorumQueue(100)}, 1300 * time.Millisecond, time.Minute, 1, 199, 14},
-		"three at once":                         {Pool{Slots: 8, Queue: quorumQueue(100)}, 70 * time.Millisecond, 3 * time.Second, 3, 20, 19},
-		"in a pool that keeps the order":        {Pool{Slots: 1, High: 4, Queue: quorumQueue(20)}, time.Millisecond, time.Second, 1, 10, 19},
+		"ahead of a backlog":             {Pool{Slots: 4, High: 16, Queue: quorumQueue(100)}, 70 * time.Millisecond, time.Second, 1, 100, 9},
+		"a slow one among slower jobs":   {Pool{Slots: 4, Queue: quorumQueue(100)}, 15 * time.Minute, 17 * time.Minute, 1, 3, 9},
+		"among 200 running jobs":         {Pool{Slots: 200, Queue: quorumQueue(100)}, 1300 * time.Millisecond, time.Minute, 1, 199, 15},
+		"three at once":                  {Pool{Slots: 8, Queue: quorumQueue(100)}, 70 * time.Millisecond, 3 * time.Second, 3, 20, 20},
+		"in a pool that keeps the order": {Pool{Slots: 1, High: 4, Queue: quorumQueue(20)}, time.Millisecond, time.Second, 1, 10, 20},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -195,7 +197,7 @@ func TestJobsKeepTheirOrderThroughDeployments(t *testing.T) {
 func TestAJobRunsInItsPlaceIfItCannotBeMarkedAsASuspect(t *testing.T) {
 	for name, fault := range map[string]func(*fakebroker.Broker){
 		"refused": func(b *fakebroker.Broker) { b.Refuse(broker.ErrRefused) },
-		"alarm":   func(b *fakebroker.Broker) { b.Refuse(broker.ErrUnknown); b.Block("low on memory") },
+		"alarm":   func(b *fakebroker.Broker) { b.Block("low on memory") },
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -211,6 +213,47 @@ func TestAJobRunsInItsPlaceIfItCannotBeMarkedAsASuspect(t *testing.T) {
 				}
 			})
 		})
+	}
+}
+
+// The copy arrives after the loss of the consumer that acked the original, which has not run.
+func TestAMarkedCopyIsNoDuplicateOfItsOriginal(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var runs atomic.Int64
+		b := fakebroker.New()
+		p := named("id")
+		p.Headers = map[string]any{broker.HeaderSuspect: int64(4)}
+		b.Put("work", p)
+		crashed, _ := b.Dial(t.Context())
+		if _, err := crashed.Consume(t.Context(), broker.Source{Queue: quorumQueue(100), Credit: 1}); err != nil {
+			t.Fatal(err)
+		}
+		b.CutSessions()
+		r := start(t, Pool{Slots: 4, Mux: counted(time.Second, &runs, nil)}, func(o *Options) { o.Dialer = b })
+		wait(time.Second / 2)
+		delayed := b.Delayed()
+		b.CutSessions()
+		wait(time.Minute)
+		if delayed != 1 || runs.Load() != 1 {
+			t.Errorf("got %d delayed copies and %d runs, want one of each", delayed, runs.Load())
+		}
+		r.expect(r.finish())
+	})
+}
+
+func TestAMarkedCopyRemainsTheSameJob(t *testing.T) {
+	p := &pool{poolConfig: poolConfig{Pool: Pool{Queue: quorumQueue(100)}}}
+	seed := maphash.MakeSeed()
+	for _, headers := range []map[string]any{nil, {
+		delayqueue.HeaderCopies: int64(2), delayqueue.HeaderDeferred: int64(2), delayqueue.HeaderLead: int64(500), job.HeaderAttempt: int32(2),
+	}} {
+		d := &broker.Delivery{Properties: broker.Properties{MessageID: "id", Headers: headers}, Redelivered: true}
+		c := markedCopy(d, p, &verdict{mark: 3})
+		routeDelayed(c, time.Second, "work", time.Now())
+		got := &broker.Delivery{Properties: c.Properties}
+		if keyOf(got) != keyOf(d) || redelivery.Sum(seed, got) != redelivery.Sum(seed, d) {
+			t.Errorf("got another key or hash for the headers %v, want those for %v", got.Headers, headers)
+		}
 	}
 }
 

@@ -5,7 +5,7 @@
 // nobody has locked, and counts a crash for each job that they show as running. The files are not
 // synced: they have to outlive the process, not the machine.
 //
-// Only redelivered jobs get a key, so a process without redeliveries writes nothing. Begin, End, Open
-// and Close may block on the file. [Log.Find] and [Log.Crashed] never block. All methods are safe for
+// Only redelivered jobs get a key, so a process without redeliveries keeps no file. Begin, End, Open
+// and Close may block on the file. The other methods never block. All methods are safe for
 // concurrent use, and do nothing on a nil Log.
 package crashlog

@@ -6,7 +6,6 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
-	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -44,24 +43,27 @@ type Entry struct {
 type Log struct {
 	dir     string
 	logger  *slog.Logger
-	crashed bool
+	isNew   bool
+	lasting bool
 	known   sync.Map     // the History of each key that has one
 	keyed   atomic.Int64 // running jobs with a key
 	others  atomic.Int64 // running jobs without one
 
 	mu      sync.Mutex
 	file    *os.File // nil until the first write
+	created *os.File // the locked directory, if this process has created it
 	name    string
 	closed  bool
 	entries map[uint64]*Entry
 	free    []int // indexes that no entry has
 }
 
-// Open takes over the files that crashed or stopped processes have left in dir.
+// Open creates dir if necessary, and takes over the files that crashed or stopped processes have left there.
 func Open(dir string, logger *slog.Logger) *Log {
 	l := &Log{dir: dir, logger: logger, entries: map[uint64]*Entry{}}
+	l.prepareDir()
 	histories, crashed := merge(takeOver(dir), time.Now())
-	l.crashed = crashed
+	l.lasting = l.lasting || crashed
 	for key, h := range histories {
 		l.known.Store(key, h)
 		e := l.entry(key)
@@ -69,15 +71,6 @@ func Open(dir string, logger *slog.Logger) *Log {
 		l.write(e.index, e.record)
 	}
 	return l
-}
-
-// Prepare creates dir, and reports whether an earlier process has done that already.
-func Prepare(dir string) (existed bool) {
-	if _, err := os.Stat(dir); err == nil {
-		return true
-	}
-	_ = os.MkdirAll(dir, 0o700) // a Log reports the error when it needs the directory
-	return false
 }
 
 // takeOver returns the records of all files whose process has ended, and removes the files.
@@ -131,9 +124,6 @@ func merge(records []record, now time.Time) (all map[uint64]History, crashed boo
 	}
 	return all, crashed
 }
-
-// Crashed reports whether Open has found a process that crashed.
-func (l *Log) Crashed() bool { return l != nil && l.crashed }
 
 // Find returns the history of a job, which is zero for most.
 func (l *Log) Find(key uint64) (h History) {
@@ -271,6 +261,7 @@ func (l *Log) Close() {
 		l.write(0, record{})
 	}
 	l.close(keep)
+	_ = l.created.Close() // it may be nil or closed
 }
 
 func (l *Log) close(keep bool) {
@@ -283,13 +274,4 @@ func (l *Log) close(keep bool) {
 	}
 	_ = l.file.Close() // the writes have been checked
 	l.file = nil
-}
-
-// DefaultDir returns the directory for a program that has none of its own.
-func DefaultDir() string {
-	dir, err := os.UserCacheDir()
-	if err != nil {
-		return filepath.Join(os.TempDir(), "magne-actors-running-"+strconv.Itoa(os.Getuid()))
-	}
-	return filepath.Join(dir, "magne-actors", "running")
 }

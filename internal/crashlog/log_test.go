@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"path/filepath"
 	"testing"
 	"time"
 )
@@ -90,5 +91,29 @@ func TestCrashesExpireAWeekAfterTheLastStart(t *testing.T) {
 		if all, _ := merge(records, started.Add(age)); all[7].Crashes != want {
 			t.Errorf("after %v: got %d crashes, want %d", age, all[7].Crashes, want)
 		}
+	}
+}
+
+func TestADirectoryLastsOnceItsCreatorHasEnded(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "new")
+	creator := open(dir)
+	replica := open(dir)
+	defer replica.Close()
+	creator.Close()
+	successor := open(dir)
+	defer successor.Close()
+	got := [3]bool{creator.Lasting(), replica.Lasting(), successor.Lasting()}
+	if want := [3]bool{false, false, true}; got != want {
+		t.Errorf("for the creator, a replica beside it and its successor: got %v, want %v", got, want)
+	}
+}
+
+func TestALogThatCannotBeWrittenDoesNotLast(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "file") // permissions would not stop root
+	if err := os.WriteFile(dir, nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if open(dir).Lasting() {
+		t.Error("got a lasting log, want none")
 	}
 }

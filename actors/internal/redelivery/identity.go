@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/internal/delayqueue"
 )
 
 // Key identifies one intended run of a message. Redeliveries have the same key, and a retry or a
@@ -43,11 +44,22 @@ func Sum(seed maphash.Seed, d *broker.Delivery) uint64 {
 // sumOfHeaders hashes the headers that neither the broker nor republishing has added, in any order.
 func sumOfHeaders(seed maphash.Seed, headers map[string]any) (sum uint64) {
 	for name, value := range headers {
-		if !ByBroker(name) && name != broker.HeaderReturns {
+		if !ByBroker(name) && !byRepublishing(name) {
 			sum += mixField(seed, maphash.String(seed, name), value)
 		}
 	}
 	return sum
+}
+
+// byRepublishing reports whether the header can change when a message is republished without having
+// run, either directly or through the delay queues.
+func byRepublishing(name string) bool {
+	switch name {
+	case broker.HeaderReturns, broker.HeaderSuspect,
+		delayqueue.HeaderETA, delayqueue.HeaderQueue, delayqueue.HeaderLead, delayqueue.HeaderDeferred:
+		return true
+	}
+	return false
 }
 
 func mixField(seed maphash.Seed, h uint64, value any) uint64 {

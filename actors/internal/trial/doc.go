@@ -9,6 +9,7 @@
 // That needs a crash log. Without one, or if the trials are too short, [Delivery.Decide] gives the
 // message a [Mark], which the broker stores. Each further crash lowers the mark, and halves the [Group]
 // of suspects that an instance may hold. The last three crashes must happen with no other suspect.
+// A count of returns also includes deployments, so it leads only to [Watched], which restricts nothing.
 //
 // The routers of all pools share one Schedule and one Group. The package reads no clock and never blocks.
 package trial

@@ -3,8 +3,13 @@ package trial
 import "math/bits"
 
 // Mark is the number of further crashes after which a suspect becomes a dead letter. The suspect's
-// message carries it in a header. It is 0 for a job that is no suspect.
+// message carries it in a header. It is 0 or Watched for a job that is no suspect.
 type Mark int
+
+// Watched marks a message that has returned often, for unknown reasons. It runs like any other. From
+// now on it is republished whenever it is returned on purpose, so its next redelivery is evidence of a
+// crash. Release 0.5.0 reads this value as the mark of a suspect with a group of practically any size.
+const Watched = maxMark
 
 const (
 	// aloneMarks is how many crashes a suspect must cause as the only suspect in the instance.
@@ -22,8 +27,11 @@ const (
 	manyCrashes = 6
 )
 
-// Valid reports whether m is the mark of a suspect.
+// Valid reports whether m is Watched or the mark of a suspect.
 func (m Mark) Valid() bool { return m > 0 && m <= maxMark }
+
+// IsSuspect reports whether m is the mark of a suspect.
+func (m Mark) IsSuspect() bool { return m.Valid() && m != Watched }
 
 // Alone reports whether the suspect must be the only one in its instance.
 func (m Mark) Alone() bool { return m.Valid() && m <= aloneMarks }
@@ -41,10 +49,10 @@ func firstMark(slots int) Mark {
 	if slots == 1 {
 		return aloneMarks
 	}
-	return min(aloneMarks+Mark(max(bits.Len(uint(slots-1))-1, 1)), maxMark)
+	return min(aloneMarks+Mark(max(bits.Len(uint(slots-1))-1, 1)), Watched-1)
 }
 
-// Delivery describes a message that the broker has redelivered.
+// Delivery describes a message that has been delivered before.
 type Delivery struct {
 	Mark    Mark
 	Returns int // how often it has returned to its queue
@@ -55,8 +63,19 @@ type Delivery struct {
 	Number int64 // how many deliveries the pool has had, including this one
 	Held   int   // how many deliveries the pool holds, including this one
 
+	MarkedHere   Mark // the mark that this process has given to the job before, or 0
 	ReturnedHere bool // this instance has just returned messages, or has lost its consumer
-	HasCrashLog  bool // a crash log has outlasted a crash, so it shows which jobs were running
+	HasCrashLog  bool // the crash log outlasts a restart, so it shows which jobs were running in a crash
+}
+
+// SuspectMark returns the mark by which this instance restricts the job, or 0 if it does not. An
+// instance with a crash log accepts a mark only if it has itself crashed while running the job.
+func (d Delivery) SuspectMark() Mark {
+	unconfirmed := d.HasCrashLog && d.Crashes == 0
+	if unconfirmed || !d.Mark.IsSuspect() {
+		return 0
+	}
+	return d.Mark
 }
 
 // Decision says what becomes of a redelivered message.
@@ -74,15 +93,25 @@ const (
 // A marked message is republished whenever it is returned on purpose. Its redelivery therefore means
 // that an instance has ended, or has lost its connection, while it held the message.
 func (d Delivery) Decide() (Decision, Mark) {
-	switch {
-	case d.Mark.Valid() && d.ReturnedHere:
+	switch mark := d.SuspectMark(); {
+	case mark != 0 && d.ReturnedHere:
 		return Keep, d.Mark
-	case d.Mark == 1:
+	case d.Mark.Valid() && d.Mark <= d.MarkedHere:
+		// Another instance may keep losing the message without a crash, as at a consumer timeout. So each
+		// process counts only one return, and then runs the job itself.
+		return Keep, d.Mark
+	case mark == 1:
 		return DeadLetter, 0
-	case d.Mark.Valid():
-		return Republish, d.Mark - 1
-	case d.Crashes >= manyCrashes, d.suspicious():
+	case mark != 0:
+		return Republish, min(mark-1, firstMark(d.Slots)) // release 0.5.0 lowers Watched only by one
+	case d.Crashes >= manyCrashes:
 		return Republish, firstMark(d.Slots)
+	case d.ReturnedHere || d.HasCrashLog:
+		return Keep, d.Mark
+	case d.Mark == Watched:
+		return Republish, firstMark(d.Slots)
+	case d.suspicious():
+		return Republish, Watched
 	default:
 		return Keep, 0
 	}
@@ -91,8 +120,6 @@ func (d Delivery) Decide() (Decision, Mark) {
 // suspicious reports whether the message has returned so often that it may be crashing the instances.
 func (d Delivery) suspicious() bool {
 	switch {
-	case d.ReturnedHere || d.HasCrashLog:
-		return false
 	case d.Returns >= max(d.Limit-lastReturns, 2):
 		return true
 	case d.Slots > 1 && d.Number <= int64(d.Slots):

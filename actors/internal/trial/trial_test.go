@@ -85,7 +85,7 @@ func TestDecide(t *testing.T) {
 		mark := 0
 		number := 1
 		for name, field := range map[string]*int{
-			"mark": &mark, "number": &number, "returns": &delivery.Returns, "limit": &delivery.Limit,
+			"mark": &mark, "marked-here": (*int)(&delivery.MarkedHere), "number": &number, "returns": &delivery.Returns, "limit": &delivery.Limit,
 			"crashes": &delivery.Crashes, "slots": &delivery.Slots, "held": &delivery.Held,
 		} {
 			d.MaybeScanArgs(t, name, field)
@@ -97,6 +97,8 @@ func TestDecide(t *testing.T) {
 			return "dead letter"
 		case decision == Keep:
 			return "keep"
+		case next == Watched:
+			return "watched"
 		case next.Alone():
 			return fmt.Sprintf("mark %d, alone for %v", next, (&Trial{Crashes: next.Crashes()}).Limit())
 		default:
