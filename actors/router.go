@@ -57,9 +57,8 @@ func (r *router) Receive(ctx actor.Context) {
 		r.onNotSuspended((*run)(m))
 	case *publishDue:
 		r.onDue(m.run)
-	case *jobDue:
-		r.wake(m.run)
-		r.dispatch()
+	case *jobDue, *excessCheckDue, *queueChecked:
+		r.onScheduleMessage(m)
 	case *replyCheckDue:
 		r.checkReplies()
 	case *consumerLost:

@@ -235,6 +235,9 @@ func (r *router) onRefused(m *published) {
 	case x.verdict.reason == reasonSuspect && (!e.delayed || !cannotDelay(m.err)):
 		r.onMarkRefused(x, m.err)
 		return
+	case x.verdict.excess:
+		r.onExcessRefused(x, m.err)
+		return
 	case e.outgoing == nil:
 		m.resolve(true) // keep the jobs that are in the spool, which are not published again
 		if invalid := r.republisher.refusedJobs(x, m.errs); invalid != nil && x.verdict.action == deadLetterIt {

@@ -30,12 +30,16 @@ type renewer interface {
 type jobDue struct{ run *run }
 
 // schedule holds the scheduled runs of a pool. Their deliveries count neither towards the watermark
-// nor towards the prefetch count, also after they have become due. Only the router uses it.
+// nor towards the prefetch count, also after they have become due; router_schedule_excess.go gives
+// those to other instances. Only the router uses it.
 type schedule struct {
 	timers map[*run]*time.Timer // of the runs in the stage scheduled
 	sizes  map[delivery]int     // the body sizes of the deliveries that are not counted
 	bytes  int                  // the sum of sizes
 	short  *subscription        // the subscription that has less than its full prefetch count, or nil
+
+	checking  bool      // an excessCheckDue or a queueChecked is to come
+	refusedAt time.Time // when the broker last refused a job that was republished for another instance
 }
 
 func newSchedule() schedule {
@@ -139,6 +143,21 @@ func (s *schedule) stopTimer(x *run) bool {
 	timer.Stop()
 	delete(s.timers, x)
 	return true
+}
+
+func (r *router) onScheduleMessage(message any) {
+	switch m := message.(type) {
+	case *jobDue:
+		r.wake(m.run)
+		r.dispatch()
+		if !r.schedule.checking {
+			r.checkExcessIn(excessCheckEvery)
+		}
+	case *excessCheckDue:
+		r.checkExcess()
+	case *queueChecked:
+		r.onQueueChecked(m)
+	}
 }
 
 // wake puts a scheduled run ahead of the waiting runs that arrived after it. Its worker checks the due

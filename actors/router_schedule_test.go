@@ -21,7 +21,7 @@ type scheduleRig struct {
 	began map[string][]time.Time // by job id
 }
 
-func startScheduling(t *testing.T, p Pool) *scheduleRig {
+func startScheduling(t *testing.T, p Pool, change ...func(*Options)) *scheduleRig {
 	r := &scheduleRig{began: map[string][]time.Time{}}
 	note := func(_ context.Context, m *task.Message) error {
 		r.mu.Lock()
@@ -33,6 +33,10 @@ func startScheduling(t *testing.T, p Pool) *scheduleRig {
 	p.Mux = handlers(map[string]task.HandlerFunc{
 		"note": note,
 		"busy": func(context.Context, *task.Message) error { wait(time.Second); return nil },
+		"slow": func(ctx context.Context, m *task.Message) error {
+			defer wait(time.Minute)
+			return note(ctx, m)
+		},
 		"signed": func(ctx context.Context, m *task.Message) error { // only the worker knows its due time
 			if left := time.Until(time.Unix(m.Published.Headers["due"].(int64), 0)); left > 0 {
 				return task.Retry(&process.TaskError{Kind: kindNotDue}, left)
@@ -43,7 +47,7 @@ func startScheduling(t *testing.T, p Pool) *scheduleRig {
 			return task.Discard(&process.TaskError{Kind: "DecodeError"})
 		},
 	})
-	r.rig = start(t, p)
+	r.rig = start(t, p, change...)
 	return r
 }
 

@@ -112,9 +112,9 @@ type unconsumed struct {
 	readers *map[string]*Pool // the instance's pools at that time
 }
 
-// consumerCounter is implemented by a session that can count the consumers of a queue.
-type consumerCounter interface {
-	CountConsumers(ctx context.Context, queue string) (int, error)
+// queueCounter is implemented by a session that can count the messages and consumers of a queue.
+type queueCounter interface {
+	QueueCounts(ctx context.Context, queue string) (ready, consumers int, err error)
 }
 
 // update asks the broker about the queues that have no pool here. It rarely asks the store, which has to
@@ -125,7 +125,7 @@ func (u *unconsumed) update(ctx context.Context, r *resumer) {
 	if session == nil {
 		return
 	}
-	counter, canCount := (*session).(consumerCounter)
+	counter, canCount := (*session).(queueCounter)
 	if readers := system.pools.readers.Load(); !canCount || readers != u.readers && !u.read(ctx, r) {
 		return
 	}
@@ -138,7 +138,7 @@ func (u *unconsumed) update(ctx context.Context, r *resumer) {
 	overdue := false
 	for queue, since := range u.queues {
 		limited, cancel := context.WithTimeout(ctx, confirmWait)
-		n, err := counter.CountConsumers(limited, queue)
+		_, n, err := counter.QueueCounts(limited, queue)
 		cancel()
 		if n > 0 || r.hasPool(queue) || errors.Is(err, broker.ErrForbidden) {
 			delete(u.queues, queue)

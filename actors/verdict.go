@@ -38,6 +38,7 @@ type verdict struct {
 	err         error         // what went wrong; nil for ackIt
 	stack       []byte        // stack trace, if the task panicked
 	schedulable bool          // for retryIt: the job of an application is not due yet; see router_schedule.go
+	excess      bool          // for reasonTurn: the job is republished for another instance; see router_schedule_excess.go
 	uncounted   bool          // the attempt does not count
 	kind        string        // task.ErrorKind of err
 	snoozes     int           // runs that ended by task.Retry, this one included; 0 if this one did not

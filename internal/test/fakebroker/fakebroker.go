@@ -384,7 +384,7 @@ func (c *consumer) end(err error) {
 	c.q.deliver(c.b)
 }
 
-// CountConsumers is like the method of an AMQP session.
-func (s *session) CountConsumers(_ context.Context, queue string) (int, error) {
-	return s.b.Consumers(queue), nil
+// QueueCounts is like the method of an AMQP session.
+func (s *session) QueueCounts(_ context.Context, queue string) (ready, consumers int, err error) {
+	return s.b.Len(queue), s.b.Consumers(queue), nil
 }
