@@ -527,3 +527,53 @@ func TestDurableTaskIsRefusedWithoutRecordsOrWithAUniqueKey(t *testing.T) {
 		t.Errorf("got the errors %q", errs)
 	}
 }
+
+func TestStepKeepsItsBackoffWhenAnotherBranchWakesTheJob(t *testing.T) {
+	for _, failure := range []error{errors.New("no stock"), task.Retry(nil, 10*time.Second)} {
+		var j journal
+		withDurable(t, map[string]task.HandlerFunc{"order": func(ctx context.Context, _ *task.Message) error {
+			j.add("run")
+			// Like a branch in Python or Node.js, this sleep lets the rest of the task continue.
+			_, sleepErr := ctx.Value(task.StepsKey{}).(task.StepRunner).RunStep(task.StepRequest{Op: task.StepSleep, Name: "pause", Timeout: time.Second})
+			ctx = task.WithRetry(ctx, task.RetryPolicy{Initial: 10 * time.Second, Max: 10 * time.Second})
+			return errors.Join(sleepErr, j.step(ctx, "ship", failure))
+		}}, func(r *stepsRig) {
+			r.send("a", "order")
+			r.awaitSuspended(1)
+			wait(4 * time.Second)
+			r.want("during the backoff", &j, "run ship run")
+			r.within(time.Minute, "the step runs again", func() bool { return strings.Count(j.String(), "ship") > 1 })
+		})
+	}
+}
+
+func TestJobOfAChainGetsASignalSentBeforeThePreviousOutcomeIsWritten(t *testing.T) {
+	var j journal
+	withDurable(t, map[string]task.HandlerFunc{"chat": chat(&j), "slow": sleeper(3 * time.Second)}, func(r *stepsRig) {
+		r.send("a", "slow")
+		r.within(time.Minute, "the first job runs", func() bool { return r.get("a").State == store.Running })
+		next := broker.Publication{Body: []byte(`{"task":"chat"}`)} // a chain sends it before it writes that outcome
+		next.MessageID = task.StepID("a", 2)
+		next.Headers = map[string]any{job.HeaderParent: "a"}
+		r.broker.Put("work", next)
+		wait(time.Second)
+		r.signal("a", "end", `"hello"`)
+		wait(6 * time.Second)
+		r.want("messages", &j, "hello")
+	})
+}
+
+func TestTaskCannotForwardTheHeaderThatReplacesJobs(t *testing.T) {
+	var j journal
+	withSteps(t, store.Options{}, map[string]task.HandlerFunc{"note": func(_ context.Context, m *task.Message) error {
+		j.add("replaces:", m.Headers[job.HeaderRevision], " own:", m.Headers[durable.HeaderRevision])
+		return nil
+	}}, func(r *stepsRig) {
+		p := broker.Publication{Body: []byte(`{"task":"note"}`)}
+		p.MessageID = "a"
+		p.Headers = map[string]any{job.HeaderRevision: "7"}
+		r.broker.Put("work", p)
+		r.awaitState("a", store.Done)
+		r.want("headers", &j, "replaces: own:7")
+	})
+}
