@@ -50,10 +50,12 @@ func describeCelery(d *broker.Delivery) durable.Observation {
 		ID: cmp.Or(header("id"), d.CorrelationID), Task: cmp.Or(header("shadow"), header("task"), "celery"), Attempt: retriesOf(d.Headers["retries"]) + 1,
 	}
 	isJSON := d.ContentType == "application/json" && header("compression") == ""
-	args := header("argsrepr")
-	kwargs := header("kwargsrepr")
+	args, hasArgs := d.Headers["argsrepr"].(string)
+	kwargs, hasKwargs := d.Headers["kwargsrepr"].(string)
+	hasRepr := hasArgs || hasKwargs
 	switch {
-	case args+kwargs != "":
+	case hasRepr && o.Attempt > 1: // Celery forgets a custom argsrepr when it retries, so this one may show a secret
+	case hasRepr:
 		o.Args = clip.Prefix(strings.TrimSuffix(args+" "+kwargs, " {}"), maxShownArgs)
 	case isJSON && header("task") == "": // protocol 1
 		body := rawjson.Fields(d.Body, "task", "args", "kwargs", "retries")

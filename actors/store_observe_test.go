@@ -31,14 +31,21 @@ func TestObservationsAreDroppedOnlyWhileTheBufferIsFull(t *testing.T) {
 
 func TestACeleryRecordShowsArgumentsOnlyFromTheirReprOrJSON(t *testing.T) {
 	const body = `[["secret"], {}, {}]`
-	for _, c := range []struct{ contentType, argsrepr, want string }{
-		{"application/json", "(<hidden>,)", "(<hidden>,)"},
-		{"application/json", "", `{"args":["secret"],"kwargs":{}}`},
-		{"application/x-python-serialize", "", ""},
+	for _, c := range []struct {
+		contentType string
+		argsrepr    any
+		retries     int32
+		want        string
+	}{
+		{"application/json", "(<hidden>,)", 0, "(<hidden>,)"},
+		{"application/json", "", 0, ""},
+		{"application/json", "('secret',)", 1, ""},
+		{"application/json", nil, 0, `{"args":["secret"],"kwargs":{}}`},
+		{"application/x-python-serialize", nil, 0, ""},
 	} {
 		d := &broker.Delivery{Body: []byte(body)}
 		d.ContentType = c.contentType
-		d.Headers = map[string]any{"task": "charge", "id": "a", "argsrepr": c.argsrepr}
+		d.Headers = map[string]any{"task": "charge", "id": "a", "argsrepr": c.argsrepr, "retries": c.retries}
 		if got := strings.TrimSpace(describeCelery(d).Args); got != c.want {
 			t.Errorf("%+v: got %q", c, got)
 		}

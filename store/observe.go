@@ -131,7 +131,7 @@ func (r *row) observe(o *durable.Observation, now time.Time, options Options) {
 	if o.Failed {
 		r.addFailure(o)
 	}
-	// Celery forgets a job's argsrepr when it retries, so a later attempt may show what the first has hidden.
+	// Only a first attempt replaces the arguments, because the observation of a Celery retry has none.
 	if r.Args == "" || o.Attempt == 1 && !o.Started.IsZero() {
 		r.Args = clean(o.Args, maxArgs)
 	}

@@ -405,7 +405,12 @@ class Worker:
         return failure(self._link, id, type(error).__name__, str(refused), reject=not isinstance(error, (ContentDisallowed, DecodeError)))
 
     def _received(self, task: Task, request: Dict[str, Any]) -> None:
-        what = {"id": request["id"], "name": request.get("shadow") or task.task.name, "args": repr(request["args"]), "kwargs": repr(request["kwargs"])}
+        what = {
+            "id": request["id"],
+            "name": request.get("shadow") or task.task.name,
+            "args": request.get("argsrepr", ""),  # the publisher may have hidden the real arguments
+            "kwargs": request.get("kwargsrepr", ""),
+        }
         _log.info(tracing.LOG_RECEIVED, what, extra={"data": what})
         if signals.task_received.receivers:
             self._link.flush()

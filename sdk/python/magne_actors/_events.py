@@ -72,8 +72,8 @@ class Events:
             "received",
             request.id,
             name=request.shadow or task.name,
-            args=request.get("argsrepr") or safe_repr(request.args),
-            kwargs=request.get("kwargsrepr") or safe_repr(request.kwargs),
+            args=_shown(request.get("argsrepr"), request.args),
+            kwargs=_shown(request.get("kwargsrepr"), request.kwargs),
             root_id=request.root_id,
             parent_id=request.parent_id,
             retries=request.retries or 0,
@@ -132,6 +132,11 @@ class Events:
         end = time.monotonic() + 1
         while self._pid == os.getpid() and self._queue.unfinished_tasks and time.monotonic() < end:
             time.sleep(0.01)
+
+
+def _shown(header: Optional[str], arguments: Any) -> str:
+    """Return the text for arguments. An empty argsrepr or kwargsrepr hides them too."""
+    return str(safe_repr(arguments)) if header is None else header
 
 
 def _plain(fields: Dict[str, Any]) -> Dict[str, Any]:
