@@ -40,7 +40,7 @@ export RAPID_SEED ?= $(or $(MAGNE_TEST_SEED),1)
 suite = $(GO) -C test build -o ../$(BUILD)/ ./$(1) && $(BUILD)/$(1)
 
 .DEFAULT_GOAL := help
-.PHONY: help check check-release amqp091-suite demo-rabbitmq fmt cross sdk fix lint-scripts lint deps test test-sdk test-all test-rabbitmq3 rabbitmq-faults hosted steps-faults race portable newcomer test-chaos chaos chaos-docs soak fuzz bench-smoke bench-deps bench demo stat surface build release packages clean
+.PHONY: help check check-release amqp091-suite demo-rabbitmq fmt cross sdk fix lint-scripts lint deps test test-sdk test-all test-rabbitmq3 rabbitmq-faults hosted drivers steps-faults race portable newcomer test-chaos chaos chaos-docs soak fuzz bench-smoke bench-deps bench demo stat surface build release packages clean
 
 help: ## list the targets
 	@test -t 1 && bold='\033[1m' plain='\033[0m'; \
@@ -49,7 +49,7 @@ help: ## list the targets
 check: ## what CI runs: test, lint, surface, race, test-all and newcomer
 	@.ci/run
 
-check-release: test-rabbitmq3 rabbitmq-faults hosted steps-faults amqp091-suite demo-rabbitmq bench-smoke packages portable cross ## the checks that ordinary changes rarely break
+check-release: test-rabbitmq3 rabbitmq-faults hosted drivers steps-faults amqp091-suite demo-rabbitmq bench-smoke packages portable cross ## the checks that ordinary changes rarely break
 
 amqp091-suite: ## the tests of the Go AMQP client, against the embedded broker
 	scripts/amqp091-suite
@@ -119,6 +119,9 @@ rabbitmq-faults: deps ## consumer timeouts, kill -9 and memory alarms of RabbitM
 
 hosted: deps ## three disposable instances on a RabbitMQ with TLS, a restricted user, limits and a policy for all queues
 	$(GO) -C test test -count=1 -timeout=40m $(TESTFLAGS) -run '^TestHostedRabbitMQ$$' ./e2e -hosted
+
+drivers: deps ## the tests of the job store with lib/pq and go-sqlite3, which needs a C compiler
+	$(GO) -C test test -count=1 -tags drivers $(TESTFLAGS) -run '^TestDriver' ./jobstore
 
 steps-faults: deps ## 1,000 jobs with durable steps through crashes and outages, on both brokers and databases
 	$(GO) -C test test -count=1 -timeout=30m -parallel=2 $(TESTFLAGS) -run '^TestDurableSteps$$' ./combination -durable-jobs 1000

@@ -30,6 +30,22 @@ func postgres() *dialect {
 	)}
 }
 
+// raiseSynchronousCommit is a condition that is always true. It makes the transaction's commit wait for
+// the disk. Every value other than off does that already, and some also wait for replicas.
+const raiseSynchronousCommit = `(SELECT CASE current_setting('synchronous_commit')
+  WHEN 'off' THEN set_config('synchronous_commit', 'on', true) ELSE '' END) IS NOT NULL`
+
+// synced wraps an INSERT, UPDATE or DELETE for PostgreSQL, so that it is on disk when it returns, whatever
+// the database's default is. A setting of the session would not work behind a pooler, and would affect the
+// program's other users of the connection.
+func synced(statement string) string {
+	result := "SELECT * FROM written WHERE "
+	if !strings.Contains(statement, "RETURNING") {
+		result = "SELECT 1 WHERE NOT " // no row
+	}
+	return "WITH written AS (" + statement + ") " + result + raiseSynchronousCommit
+}
+
 // sqlite returns the dialect in which the function each reads the rows of a batch.
 func sqlite(each string) *dialect {
 	return &dialect{Replacer: strings.NewReplacer(

@@ -1,22 +1,25 @@
 package store
 
 import (
-	"slices"
 	"strings"
+
+	"github.com/magne-actors/magne-actors/internal/database/sqlstate"
 )
 
-// This file recognizes the errors of the databases. The package imports no driver, and a program may
-// wrap its driver, so it looks for PostgreSQL's code or SQLite's message in the text.
+// This file recognizes the errors of the databases without importing a driver: those of PostgreSQL by
+// their code, and those of SQLite by their message.
 
-func mentions(err error, texts ...string) bool {
-	return err != nil && slices.ContainsFunc(texts, func(text string) bool { return strings.Contains(err.Error(), text) })
+func mentions(err error, text string) bool { return err != nil && strings.Contains(err.Error(), text) }
+
+func isMissingTable(err error) bool {
+	return sqlstate.Is(err, "42P01") || mentions(err, "no such table")
 }
 
-func isMissingTable(err error) bool { return mentions(err, "42P01", "no such table") }
+func isMissingColumn(err error) bool {
+	return sqlstate.Is(err, "42703") || mentions(err, "no such column")
+}
 
-func isMissingColumn(err error) bool { return mentions(err, "42703", "no such column") }
-
-func isDenied(err error) bool { return mentions(err, "42501") }
+func isDenied(err error) bool { return sqlstate.Is(err, "42501") }
 
 // isDuplicateColumn recognizes only SQLite's error, which does not end the transaction.
 func isDuplicateColumn(err error) bool { return mentions(err, "duplicate column name") }

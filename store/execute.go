@@ -74,11 +74,19 @@ func (l lock) release() { <-l }
 // writeLocked is like write, but takes no lock. For SQLite the caller must hold Store.writing. For
 // PostgreSQL, send runs the statement.
 func (s *Store) writeLocked(ctx context.Context, send sender, durable bool, st statement) error {
-	d := s.dialect.Load()
-	if d == nil || d.postgres {
+	ctx, cancel := context.WithTimeout(ctx, statementTimeout)
+	defer cancel()
+	d, err := s.dialectOf(ctx)
+	if err != nil {
+		return err
+	}
+	if d.postgres {
+		if durable {
+			st.sql = synced(st.sql)
+		}
 		return s.query(ctx, send, st)
 	}
-	err := s.query(ctx, func(ctx context.Context, text string, args ...any) (*sql.Rows, error) {
+	err = s.query(ctx, func(ctx context.Context, text string, args ...any) (*sql.Rows, error) {
 		if err := s.session.open(ctx, s.db.DB, d.synchronous, durable); err != nil {
 			return nil, err
 		}

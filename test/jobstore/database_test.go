@@ -2,8 +2,8 @@ package jobstore
 
 import (
 	"context"
+	"crypto/rand"
 	"database/sql"
-	"fmt"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -23,7 +23,7 @@ type testCase struct {
 
 func TestSQLite(t *testing.T) {
 	t.Parallel()
-	runAll(t, func(t *testing.T, _ int) string { return "sqlite:" + filepath.Join(t.TempDir(), "jobs.db") })
+	runAll(t, allCases(), func(t *testing.T) *sql.DB { return open(t, "sqlite:"+filepath.Join(t.TempDir(), "jobs.db")) })
 	t.Run("the file is full", func(t *testing.T) {
 		t.Parallel()
 		db := open(t, "sqlite:"+filepath.Join(t.TempDir(), "jobs.db"))
@@ -40,11 +40,11 @@ func TestPostgres(t *testing.T) {
 	t.Parallel()
 	server := testenv.StartPostgres(t)
 	admin := open(t, server.URL)
-	schema := func(t *testing.T, n int) string {
-		exec(t, admin, fmt.Sprint("CREATE SCHEMA test", n))
-		return fmt.Sprint(server.URL, "&search_path=test", n)
-	}
-	t.Run("up", func(t *testing.T) { runAll(t, schema) })
+	t.Run("up", func(t *testing.T) {
+		runAll(t, allCases(), func(t *testing.T) *sql.DB { return open(t, server.URL+newSchema(t, admin)) })
+	})
+	t.Run("pq", func(t *testing.T) { testPQ(t, server.URL, admin) })
+	t.Run("synchronous_commit", func(t *testing.T) { testSynchronousCommit(t, server.URL, admin) })
 	t.Run("the encoding is not UTF-8", func(t *testing.T) {
 		exec(t, admin, "CREATE DATABASE ascii ENCODING 'SQL_ASCII' LOCALE 'C' TEMPLATE template0")
 		_, err := store.Open(t.Context(), open(t, server.URL+"&dbname=ascii"), store.Options{})
@@ -61,13 +61,24 @@ func TestPostgres(t *testing.T) {
 	t.Run("the server is stopped", func(t *testing.T) {
 		testOutage(t, open(t, server.URL), "connect", server.Stop, server.Start)
 	})
+	t.Run("the server crashes", func(t *testing.T) { testCrashWithoutSynchronousCommit(t, server) })
 }
 
-func runAll(t *testing.T, url func(t *testing.T, n int) string) {
-	for i, c := range slices.Concat(storeCases(), runtimeCases(), stepCases()) {
+// newSchema creates a schema in PostgreSQL, and returns the URL parameter that selects it.
+func newSchema(t *testing.T, admin *sql.DB) string {
+	t.Helper()
+	name := "test_" + strings.ToLower(rand.Text())
+	exec(t, admin, "CREATE SCHEMA "+name)
+	return "&search_path=" + name
+}
+
+func allCases() []testCase { return slices.Concat(storeCases(), runtimeCases(), stepCases()) }
+
+func runAll(t *testing.T, cases []testCase, empty func(*testing.T) *sql.DB) {
+	for _, c := range cases {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
-			c.run(t, open(t, url(t, i)))
+			c.run(t, empty(t))
 		})
 	}
 }

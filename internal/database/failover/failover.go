@@ -5,8 +5,9 @@ import (
 	"database/sql"
 	"database/sql/driver"
 	"errors"
-	"strings"
 	"time"
+
+	"github.com/magne-actors/magne-actors/internal/database/sqlstate"
 )
 
 // ReadOnly is an expression for PostgreSQL that is true if the connection cannot write.
@@ -17,7 +18,7 @@ var ErrReadOnly = errors.New("the server is read-only, as a standby is")
 
 // IsReadOnly reports whether err is ErrReadOnly, or PostgreSQL's refusal to write on such a connection.
 func IsReadOnly(err error) bool {
-	return errors.Is(err, ErrReadOnly) || err != nil && strings.Contains(err.Error(), "25006")
+	return errors.Is(err, ErrReadOnly) || sqlstate.Is(err, "25006")
 }
 
 // Reconnect closes the idle connections of db that are read-only, so that new ones can reach the

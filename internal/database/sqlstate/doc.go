@@ -1,0 +1,3 @@
+// Package sqlstate recognizes PostgreSQL's errors by their code, with any driver. It imports no driver,
+// and nothing in it blocks.
+package sqlstate
