@@ -304,12 +304,12 @@ func (t *Taking) ack(list ...uint64) error {
 // delivery limit puts them behind the unread messages. Republished messages go to the end of the
 // queue. If republishing fails, they are requeued in place and Close returns the error.
 //
-// The messages of a delay queue keep their due times. On RabbitMQ, Close has to fetch all messages for
-// this that were ever read before.
+// The messages of a delay queue keep their due times. On RabbitMQ, Close may have to fetch the rest
+// of the queue for this.
 func (t *Taking) Close() error {
 	defer t.release()
 	defer t.unlock()
-	if err := t.takeRequeued(); err != nil {
+	if err := t.takeRest(); err != nil {
 		return err
 	}
 	copying := t.copier != nil && t.copier.begun

@@ -36,6 +36,7 @@ type delayReader struct {
 	ttl          time.Duration
 	lock         string  // the exclusive queue, or "" if it is not held
 	pastRequeued bool    // a message was delivered for the first time, so no requeued one is left
+	priority     uint8   // the highest priority of any message
 	arrivals     []int64 // when each message entered the queue, in Unix milliseconds; the index is its tag - 1
 }
 
@@ -88,6 +89,7 @@ func (t *Taking) unlock() {
 // note records a delivery. One whose arrival time is unknown stays behind the previous one.
 func (r *delayReader) note(d *broker.Delivery) {
 	r.pastRequeued = r.pastRequeued || !d.Redelivered
+	r.priority = max(r.priority, d.Priority)
 	previous := int64(0)
 	if n := len(r.arrivals); n > 0 {
 		previous = r.arrivals[n-1]
@@ -105,14 +107,30 @@ func (r *delayReader) hasTimeLeft(tag uint64) bool {
 	return r != nil && r.ttl-time.Since(time.UnixMilli(r.arrivals[tag-1])) > delayedStall+arrivalTolerance
 }
 
-// takeRequeued fetches the remaining messages that earlier readers have requeued. They would otherwise
-// end up ahead of the older ones that this Taking holds.
-func (t *Taking) takeRequeued() error {
+// mayHaveOvertaken reports whether messages of up to this priority may have been delivered before older ones
+// that are still unread.
+func mayHaveOvertaken(version string, priority uint8, unread int) bool {
+	if atLeast(version, [2]int{4, 3}) {
+		// Messages without a priority overtake priorities 1 to 3. Only reading everything shows that.
+		return priority > 0 || unread <= maxRest
+	}
+	return atLeast(version, [2]int{4, 0}) && priority > normalPriority
+}
+
+// takeRest fetches the unread messages that requeueing would put out of order: those that earlier readers
+// have requeued, and those that a message of higher priority has overtaken.
+func (t *Taking) takeRest() error {
 	if t.delayed == nil || t.taken == 0 {
 		return nil
 	}
 	read := t.taken
-	for !t.delayed.pastRequeued {
+	_, version := t.admin.Product()
+	for {
+		unread := t.Ready - t.taken
+		overtaken := unread > 0 && mayHaveOvertaken(version, t.delayed.priority, unread)
+		if t.delayed.pastRequeued && !overtaken {
+			return nil
+		}
 		// The batches grow slowly, because every later reader has to fetch the surplus too.
 		t.Most = min(t.Ready, t.taken+(t.taken-read)/4)
 		t.next = nil
@@ -121,7 +139,6 @@ func (t *Taking) takeRequeued() error {
 			return err
 		}
 	}
-	return nil
 }
 
 // sortedByArrival returns the held tags, oldest message first, or nil if they were read in that order.

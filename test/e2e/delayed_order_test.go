@@ -123,7 +123,7 @@ func TestCommandsKeepTheDueTimesOfOtherJobs(t *testing.T) {
 		run("priorities", func(j *delayedJobs) {
 			j.add(3, 40*time.Second, 1)
 			j.add(3, 0, 9)
-			j.run("delayed", "list")
+			j.run("delayed", "show", j.ids[4])
 		})
 		run("list repairs the order", listRepairsTheOrder)
 		if strings.HasSuffix(t.Name(), "/RabbitMQ") {
