@@ -43,7 +43,13 @@ func testStoredStepsInPostgres(t *testing.T, url string) {
 }
 
 func testStoredSteps(t *testing.T, db *sql.DB, records string) {
-	// Move everything to the present, so that the result does not depend on today's date.
+	moveAndCompare(t, db, storedSteps(t, records))
+	t.Run("the jobs finish", func(t *testing.T) { testStoredJobsFinish(t, db) })
+}
+
+// moveAndCompare moves all times to the present, so that a test does not depend on today's date. It then
+// compares the records with those that the release has read.
+func moveAndCompare(t *testing.T, db *sql.DB, records []byte) {
 	var newest int64
 	if err := db.QueryRowContext(t.Context(), "SELECT MAX(updated) FROM magne_job").Scan(&newest); err != nil {
 		t.Fatal(err)
@@ -54,7 +60,7 @@ func testStoredSteps(t *testing.T, db *sql.DB, records string) {
 	exec(t, db, fmt.Sprintf("UPDATE magne_suspended SET due = due + %d", passed.Milliseconds()))
 
 	s := must(store.Open(t.Context(), db, store.Options{}))(t)
-	for line := range strings.Lines(string(storedSteps(t, records))) {
+	for line := range strings.Lines(string(records)) {
 		var old, got map[string]any
 		_ = json.Unmarshal([]byte(line), &old) // a mistake shows in the comparison
 		r := must(s.Get(t.Context(), fmt.Sprint(old["id"])))(t)
@@ -63,7 +69,6 @@ func testStoredSteps(t *testing.T, db *sql.DB, records string) {
 			t.Errorf("-stored +read:\n%s", diff)
 		}
 	}
-	t.Run("the jobs finish", func(t *testing.T) { testStoredJobsFinish(t, db) })
 }
 
 // movedBy adds d to every time in a JSON value.

@@ -1,4 +1,4 @@
-# The start of database/make.sh and steps/make.sh, which source it with the arguments PROGRAM and SDK.
+# The start of the scripts make.sh in the subfolders, which source it with the arguments PROGRAM and SDK.
 # It moves to a temporary folder that has their app.py, and starts PostgreSQL there.
 program=$(realpath "$1")
 PYTHONPATH=$(realpath "$2")
