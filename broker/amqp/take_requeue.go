@@ -115,9 +115,11 @@ func (r *requeuer) await() error {
 	r.open = 0
 	tick := time.NewTicker(time.Millisecond)
 	defer tick.Stop()
-	timeout, stall := requeueTimeout, requeueStall
+	timeout := requeueTimeout
+	stall := requeueStall
 	if r.t.delayed.hasTimeLeft(r.last) {
-		timeout, stall = delayedTimeout, delayedStall
+		timeout = delayedTimeout
+		stall = delayedStall
 	}
 	most := r.counted
 	rose := time.Now()

@@ -107,7 +107,8 @@ func (h *expiryHeap) Swap(i, j int) { (*h)[i], (*h)[j] = (*h)[j], (*h)[i] }
 func (h *expiryHeap) Push(v any)    { *h = append(*h, v.(indexEntry)) }
 
 func (h *expiryHeap) Less(i, j int) bool {
-	a, b := (*h)[i], (*h)[j]
+	a := (*h)[i]
+	b := (*h)[j]
 	if a.expires == b.expires {
 		return a.seq < b.seq
 	}

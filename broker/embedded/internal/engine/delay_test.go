@@ -11,18 +11,18 @@ import (
 )
 
 // delayRig is an engine in which the queue "first" holds a message for 10 s, and the queue "second" then
-// holds it for 60 s. It ends in the queue "work", which has a TTL of its own. Use it under synctest.
+// holds it for 60 s. It ends in the queue "work", which has a TTL of its own.
 type delayRig struct {
 	*client
 	test          *testing.T
 	engine        *engine.Engine
 	dir           string
-	began         time.Time
+	advanceTo     func(time.Duration)
 	first, second string
 }
 
 func newDelayRig(t *testing.T, prefix string) *delayRig {
-	r := &delayRig{test: t, dir: t.TempDir(), began: time.Now(), first: prefix + "first", second: prefix + "second"}
+	r := &delayRig{test: t, dir: t.TempDir(), first: prefix + "first", second: prefix + "second"}
 	r.start()
 	r.declare("work", wire.Table{"x-message-ttl": int32(5000)})
 	r.declare(r.first, wire.Table{"x-message-ttl": int32(10_000), "x-dead-letter-exchange": "", "x-dead-letter-routing-key": r.second})
@@ -35,9 +35,16 @@ func (r *delayRig) start() {
 	r.client = connect(r.test, r.engine)
 }
 
-func (r *delayRig) advanceTo(at time.Duration) {
-	time.Sleep(time.Until(r.began.Add(at)))
-	synctest.Wait()
+func withDelayRig(t *testing.T, prefix string, test func(*delayRig)) {
+	synctest.Test(t, func(t *testing.T) {
+		began := time.Now()
+		r := newDelayRig(t, prefix)
+		r.advanceTo = func(at time.Duration) {
+			time.Sleep(at - time.Since(began))
+			synctest.Wait()
+		}
+		test(r)
+	})
 }
 
 func (r *delayRig) stopUntil(at time.Duration) {
@@ -57,8 +64,7 @@ func (r *delayRig) expectAt(at time.Duration, body string) {
 }
 
 func TestOverdueMessagesArriveAtOnceAfterAStop(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r := newDelayRig(t, delayqueue.QueuePrefix)
+	withDelayRig(t, delayqueue.QueuePrefix, func(r *delayRig) {
 		var bodies []string
 		for i := range 600 { // more than two batches of dead letters
 			bodies = append(bodies, time.Duration(i).String())
@@ -72,8 +78,7 @@ func TestOverdueMessagesArriveAtOnceAfterAStop(t *testing.T) {
 }
 
 func TestStopsDoNotChangeDueTimes(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r := newDelayRig(t, delayqueue.QueuePrefix)
+	withDelayRig(t, delayqueue.QueuePrefix, func(r *delayRig) {
 		r.publish(r.first, "a")
 		r.stopUntil(30 * time.Second)
 		r.stopUntil(40 * time.Second)
@@ -82,8 +87,7 @@ func TestStopsDoNotChangeDueTimes(t *testing.T) {
 }
 
 func TestOtherQueuesStartTheirTTLOnArrival(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r := newDelayRig(t, "app.")
+	withDelayRig(t, "app.", func(r *delayRig) {
 		r.publish(r.first, "a")
 		r.stopUntil(30 * time.Second)
 		r.expectAt(90*time.Second, "a")
@@ -115,8 +119,7 @@ func TestALateMessageDoesNotWaitForThoseAheadOfIt(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				r := newDelayRig(t, delayqueue.QueuePrefix)
+			withDelayRig(t, delayqueue.QueuePrefix, func(r *delayRig) {
 				r.publish(r.first, "late")
 				requeue := hold(r, r.first)
 				r.advanceTo(30 * time.Second)
