@@ -1,0 +1,32 @@
+// Package lifecycle tests random sequences of what applications and operators do to a few job ids. It has
+// tests only.
+//
+// sequence_test.go draws a sequence, and driver_test.go carries it out with the Go SDK and the code behind
+// the commands. The instances run in the test's process. With the embedded broker and SQLite, time is
+// virtual, and both answer with a latency that is part of the sequence.
+//
+// # Running it
+//
+//	go -C test test ./lifecycle -run TestSequences -rapid.checks 1000   # new sequences, unless RAPID_SEED is set
+//	go -C test test ./lifecycle -run TestOnServers -sequences 20        # RabbitMQ, PostgreSQL and two instances
+//
+// rapid shrinks a failing sequence to a few steps. The failure shows them as Go code, which you can add to
+// TestKnownSequences. A sequence does not determine the order of goroutines, so a failure may need several
+// runs to appear again.
+//
+// # The model
+//
+// model_test.go is a pure function of what was done and seen. It shares no code with the runtime, and takes
+// its rules from the guides:
+//
+//   - vanished: an accepted job succeeds, is a dead letter, or has another documented end.
+//   - refused: the first job of an id, and its last replacement, run unless they are stopped.
+//   - cancelled: a cancelled job does not start, until a replay by id undoes that.
+//   - superseded: a replaced job never starts, and no bulk replay takes an id from another job.
+//   - overlap: the jobs of an id run one after the other.
+//   - attempts: a job succeeds once, and its attempts and backoff hold however often it is sent.
+//   - late: a due job starts while a worker is free and no limit applies.
+//   - status: in the end no id is waiting, and its status is that of its last job.
+//
+// views_test.go adds the rule that all views agree once nothing moves, also after a restart.
+package lifecycle

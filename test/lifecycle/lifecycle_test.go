@@ -1,0 +1,79 @@
+package lifecycle
+
+import (
+	"context"
+	"database/sql"
+	"flag"
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"modernc.org/sqlite"
+	"pgregory.net/rapid"
+
+	magne "github.com/magne-actors/magne-actors"
+	"github.com/magne-actors/magne-actors/broker/amqp"
+	"github.com/magne-actors/magne-actors/broker/embedded"
+	"github.com/magne-actors/magne-actors/internal/database"
+	"github.com/magne-actors/magne-actors/internal/test/testenv"
+)
+
+var onServers = flag.Int("sequences", 0, "how many sequences TestOnServers runs")
+
+func TestMain(m *testing.M) { os.Exit(testenv.Main(m).Run()) }
+
+// simulate runs a sequence in virtual time.
+func simulate(t *testing.T, s sequence) (h *history) {
+	t.Helper()
+	synctest.Test(t, func(t *testing.T) {
+		b := must(embedded.Open(embedded.Options{}))
+		defer b.Close()
+		file := must(sqlite.NewConnector("file:" + filepath.Join(t.TempDir(), "jobs.db") + "?_journal_mode=WAL&_synchronous=OFF&_busy_timeout=5000"))
+		db := sql.OpenDB(slowDatabase{file, time.Duration(s.storeMillis) * time.Millisecond})
+		defer db.Close()
+		db.SetMaxIdleConns(16)
+		c := &cluster{db: db, instances: make([]*magne.Runtime, 1), dialer: amqp.Local(func(ctx context.Context) (net.Conn, error) {
+			conn, err := b.Dial(ctx)
+			return slowConn{conn, time.Duration(s.brokerMillis) * time.Millisecond}, err
+		})}
+		c.observer = amqp.Local(b.Dial)
+		h = c.test(t.Context(), s.steps, 500*time.Millisecond)
+		elapse(time.Minute) // for the timers of closed connections
+	})
+	return h
+}
+
+func TestSequences(t *testing.T) {
+	rapid.Check(t, func(r *rapid.T) {
+		s := rapid.Custom(drawSequence).Draw(r, "sequence")
+		if h := simulate(t, s); h.violations != nil {
+			r.Log(h)
+			r.Fatal("the sequence violates a rule") // rapid shrinks a failure only if its text stays the same
+		}
+	})
+}
+
+func TestOnServers(t *testing.T) {
+	if *onServers == 0 {
+		return // it runs in real time, so it belongs to `make soak`
+	}
+	server := testenv.StartPostgres(t)
+	for n := range *onServers {
+		t.Run(fmt.Sprint(n), func(t *testing.T) {
+			t.Parallel()
+			db := must(database.Open(fmt.Sprint(server.URL, "&search_path=test", n), database.Options{}))
+			defer db.Close()
+			must(db.ExecContext(t.Context(), fmt.Sprint("CREATE SCHEMA test", n)))
+			_, url := testenv.SharedNode(t).VirtualHost(t)
+			c := &cluster{db: db, instances: make([]*magne.Runtime, 2), dialer: amqp.Dialer{URL: url}, observer: amqp.Dialer{URL: url}}
+			s := rapid.Custom(drawSequence).Example(int(testenv.Seed()%(1<<30)) + n)
+			if h := c.test(t.Context(), s.steps, 2*time.Second); h.violations != nil {
+				t.Errorf("%#v\n%v", s, h)
+			}
+		})
+	}
+}

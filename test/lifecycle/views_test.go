@@ -1,0 +1,123 @@
+package lifecycle
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"slices"
+	"strings"
+	"time"
+
+	magne "github.com/magne-actors/magne-actors"
+	"github.com/magne-actors/magne-actors/actors"
+	"github.com/magne-actors/magne-actors/internal/program/admin/messages"
+	"github.com/magne-actors/magne-actors/internal/program/control"
+	"github.com/magne-actors/magne-actors/internal/program/control/metrics"
+	"github.com/magne-actors/magne-actors/internal/program/control/operator"
+	"github.com/magne-actors/magne-actors/internal/program/server/health"
+	"github.com/magne-actors/magne-actors/internal/program/server/web"
+	"github.com/magne-actors/magne-actors/store"
+)
+
+// compareViews checks that everything which shows jobs agrees. The counts may be a few seconds old.
+func (s *session) compareViews(ctx context.Context) {
+	var differences []string
+	for range 4 {
+		v := viewsOf(s.instances[0], messages.Service{Dialer: s.observer})
+		v.delayed = s.delayed(ctx)
+		for _, id := range s.history.ids() {
+			v.compareJob(ctx, id)
+		}
+		v.compareCounts(ctx)
+		if differences = v.differences; differences == nil {
+			return
+		}
+		elapse(2 * time.Second)
+	}
+	s.history.violate("views", "at %v: %s", s.now(), strings.Join(differences, "; "))
+}
+
+// views has the views of one instance, built as the program builds them.
+type views struct {
+	m            *magne.Runtime
+	work         control.Work // what status and why print
+	metrics, web http.Handler
+	delayed      []message
+	differences  []string
+}
+
+func viewsOf(m *magne.Runtime, service messages.Service) *views {
+	system := m.System()
+	v := &views{m: m, work: workOf(system)}
+	source := operator.Source(system)
+	source.Work = func() control.Work { return v.work }
+	v.metrics = metrics.Handler(metrics.New(metrics.Source{Stats: system.Stats, Tree: system.Tree, Work: source.Work}), slog.Default())
+	v.web = web.New(web.Options{Source: source, Messages: service, CountJobs: system.Store().Count})
+	return v
+}
+
+func workOf(system *actors.System) control.Work {
+	return new(health.Judge).Judge(health.Input{Now: time.Now(), Tree: system.Tree(), Pools: system.Stats()}).Work
+}
+
+func get(ctx context.Context, h http.Handler, path string) string {
+	out := httptest.NewRecorder()
+	h.ServeHTTP(out, httptest.NewRequestWithContext(ctx, http.MethodGet, path, nil))
+	return out.Body.String()
+}
+
+func (v *views) expect(ok bool, format string, args ...any) {
+	if !ok {
+		v.differences = append(v.differences, fmt.Sprintf(format, args...))
+	}
+}
+
+func (v *views) compareJob(ctx context.Context, id string) {
+	r := must(magne.Status(ctx, v.m, id))
+	if r.State == store.Unknown {
+		return
+	}
+	briefly, cancel := context.WithTimeout(ctx, 100*time.Millisecond)
+	defer cancel()
+	records := v.m.System().Store()
+	waited := must(records.Wait(briefly, id))
+	v.expect(waited.State == r.State, "%s is %s, but %s for wait", id, r.State, waited.State)
+
+	listed := must(records.List(ctx, store.Filter{State: r.State, Queue: r.Queue})).Jobs
+	v.expect(slices.ContainsFunc(listed, func(l store.Record) bool { return l.ID == id && l.State == r.State }), "%s is %s, but not in job list", id, r.State)
+
+	_, lead, _ := strings.Cut(get(ctx, v.web, control.PagePath+"job?id="+id), `<p class="lead">`)
+	lead, _, _ = strings.Cut(lead, "</p>")
+	v.expect(strings.Contains(strings.ToLower(lead), string(r.State)), "%s is %s, but the web UI says %q", id, r.State, lead)
+
+	upcoming := filter(v.delayed, func(m message) bool { return m.id == id && m.reason == "" })
+	if r.State == store.Waiting && r.Task != "" { // otherwise only a signal or the undoing of a cancellation has created the record
+		isDueThen := func(m message) bool { return m.queue == r.Queue && m.due.Sub(r.Due).Abs() < 5*time.Minute }
+		v.expect(slices.ContainsFunc(upcoming, isDueThen), "%s is due at %v in %q, but delayed list has %v", id, r.Due, r.Queue, upcoming)
+	}
+	if r.State == store.Cancelled && r.CancelRequested {
+		v.expect(len(upcoming) == 0, "%s is cancelled, but delayed list has %v", id, upcoming)
+	}
+}
+
+func (v *views) compareCounts(ctx context.Context) {
+	exported := get(ctx, v.metrics, "/metrics")
+	for _, p := range v.work.Pools {
+		if p.Queue == store.Queue {
+			continue
+		}
+		retries := map[string]bool{}
+		for _, m := range v.delayed {
+			if m.queue == p.Queue && m.retry && m.reason == "" {
+				retries[m.id] = true
+			}
+		}
+		v.expect(int(p.Retrying) == len(retries), "status counts %d retries in %s, and delayed list %d", p.Retrying, p.Queue, len(retries))
+		line := fmt.Sprintf("magne_retries_waiting{pool=%q} %d\n", p.Pool, len(retries))
+		v.expect(strings.Contains(exported, line), "the metrics lack %q", line)
+		deniesWaiting := strings.Contains(p.Sentence, "Nothing to do") || strings.Contains(p.Sentence, "No job has to wait")
+		v.expect(len(retries) == 0 || !deniesWaiting, "status says %q while retries are waiting", p.Sentence)
+	}
+}
