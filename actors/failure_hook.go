@@ -3,6 +3,7 @@ package actors
 import (
 	"cmp"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -36,7 +37,9 @@ func (p *pool) failureHook(x *run) *childJob {
 			j.Headers[name] = value
 		}
 	}
-	if revision := cmp.Or(m.Headers[job.HeaderRevision], m.Headers[durable.HeaderRevision]); revision != "" {
+	if r := x.record.Load(); r != nil && r.revision > 0 {
+		j.Headers[durable.HeaderFailedRevision] = strconv.FormatInt(r.revision, 10)
+	} else if revision := m.Headers[job.HeaderRevision]; revision != "" {
 		j.Headers[durable.HeaderFailedRevision] = revision
 	}
 	out, err := p.pools.encode(&j, p.Queue.Name, time.Time{}, time.Now())

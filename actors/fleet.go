@@ -193,7 +193,7 @@ func (in instance) Obey(ctx context.Context, c fleet.Command) (any, error) {
 		return in.resetThrottle(c.On)
 	case fleet.OpCancel:
 		n := cancelRunning(s.pools.all(), ErrCancelled, func(x *run) bool { return x.givenID() == c.On })
-		_, err := s.records.cancelRecorded(ctx, c.On)
+		_, err := s.records.cancelRecorded(ctx, c.On, c.Kept)
 		return n, err
 	}
 	return nil, c.Unknown()
@@ -271,7 +271,7 @@ func (o *fleetOverrides) cancels(x *run) bool {
 	if !marked {
 		return false
 	}
-	if r := x.record.Load(); r != nil && r.replaces { // only the store knows whether it was sent after the cancellation
+	if r := x.record.Load(); r != nil && r.revision > 0 { // only the store knows whether it was sent after the cancellation
 		return false
 	}
 	return !replayedSince(x.message, mark.At)

@@ -57,11 +57,13 @@ func nextAttempt(d *broker.Delivery, p *pool, v *verdict, now time.Time) *broker
 	if (v.reason == reasonBusy || v.reason == reasonTurn) && mayHaveReturned(d) {
 		keepEvidence(c, d, v)
 	}
-	routeDirect(c, nextQueue(p), c.Expiration)
-	c.Headers[job.HeaderAttempt] = int64(v.attempt + 1)
-	if v.uncounted {
-		c.Headers[job.HeaderAttempt] = int64(v.attempt)
+	stillRepeats := job.Repeats(d) && v.err == nil // it has not run since
+	if v.repeats || stillRepeats {
+		replayed, _ := d.Headers[job.HeaderReplayedAt].(string)
+		c.Headers[job.HeaderRepeats] = replayed
 	}
+	routeDirect(c, nextQueue(p), c.Expiration)
+	c.Headers[job.HeaderAttempt] = int64(v.nextAttempt())
 	noteError(c, v)
 	noteFirstSeen(c, now)
 	return c
@@ -184,7 +186,7 @@ func isOwnHeader(name string) bool {
 	switch name {
 	case job.HeaderAttempt, job.HeaderReason, job.HeaderError, job.HeaderFirstSeen, job.HeaderNode, job.HeaderQueue, job.HeaderLost, job.HeaderLostAmong, job.HeaderCrashReport, job.HeaderTraceback,
 		job.HeaderSnoozes, job.HeaderInterruptions, job.HeaderKind, delayqueue.HeaderETA, delayqueue.HeaderQueue, delayqueue.HeaderCopies, job.HeaderReplays, job.HeaderReplayedAt, job.HeaderBulkReplay, job.HeaderStripped,
-		delayqueue.HeaderDeferred, job.HeaderNeeds, job.HeaderExpires, job.HeaderMemberOf, job.HeaderMember, job.HeaderSuspended, job.HeaderRecord:
+		delayqueue.HeaderDeferred, job.HeaderNeeds, job.HeaderExpires, job.HeaderMemberOf, job.HeaderMember, job.HeaderSuspended, job.HeaderRecord, job.HeaderRepeats:
 		return true
 	}
 	return false
@@ -202,7 +204,7 @@ func copyOf(d *broker.Delivery) *broker.Publication {
 	}
 	maps.DeleteFunc(c.Headers, func(k string, _ any) bool {
 		switch strings.ToLower(k) {
-		case "cc", "bcc", broker.HeaderDropped, broker.HeaderReturns, broker.HeaderSuspect, delayqueue.HeaderDeferred:
+		case "cc", "bcc", broker.HeaderDropped, broker.HeaderReturns, broker.HeaderSuspect, delayqueue.HeaderDeferred, job.HeaderRepeats:
 			return true
 		}
 		return redelivery.ByBroker(k)

@@ -32,7 +32,6 @@ import (
 // stepStore has the store's methods for steps that are not part of its API.
 type stepStore interface {
 	Reference(*store.Claim) string
-	Continue(j *store.Job, reference string)
 	Cancelled(*store.Claim) bool
 	SentAgain(*store.Claim) bool
 	LoadRows(context.Context, *store.Claim) (all []durable.Row, now int64, err error)

@@ -454,7 +454,7 @@ func TestFailureHookUndoesAJobThatIsCancelledAndReplaced(t *testing.T) {
 			wait(5 * time.Second)
 			_, err := r.records.Cancel(r.t.Context(), "a")
 			r.check(err)
-			revision, err := runtime.NextRevision(r.t.Context(), "a")
+			revision, err := runtime.NextRevision(r.t.Context(), "a", "")
 			r.check(err)
 			r.check(runtime.Replace(r.t.Context(), durable.Replacement{ID: "a", Task: "order", Revision: revision}))
 			wait(5 * time.Second)

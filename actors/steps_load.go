@@ -191,7 +191,7 @@ func (s *steps) readRound(rows []durable.Row) (restarted bool) {
 
 // hashOfArguments identifies the arguments in the job's message, whatever its task is called.
 func (s *steps) hashOfArguments() string {
-	return durable.Hash(string(appendArguments(nil, []byte(argumentsText(s.task.run.task.Load())))), 8)
+	return durable.Hash(string(job.AppendArguments(nil, []byte(job.ArgumentsText(s.task.run.task.Load())))), 8)
 }
 
 // failureToForget returns the step that a replay tries again. If the job has recorded anything after the

@@ -3,7 +3,6 @@ package actors
 import (
 	"context"
 	"fmt"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -147,6 +146,4 @@ func (r *resumer) publish(ctx context.Context, queue string, due []store.DueJob)
 	return confirmed
 }
 
-func (r *resumer) hasPool(queue string) bool {
-	return slices.ContainsFunc(r.records.system.pools.all(), func(p *pool) bool { return p.Queue.Name == queue })
-}
+func (r *resumer) hasPool(queue string) bool { return r.records.poolOf(queue) != nil }

@@ -126,15 +126,18 @@ func (x *run) addStepHeaders(headers map[string]any) {
 	x.addRecordHeader(headers)
 }
 
-// addRecordHeader lets the next message of x, or its dead letter, refer to the job's record. It does so for
-// every job that may have steps. One whose task has been renamed fails before it gets to them.
+// addRecordHeader lets the next message of x, or its dead letter, refer to the job's record. The job then finds
+// its record after an edit, and does not take over that of a later job.
 func (x *run) addRecordHeader(headers map[string]any) {
 	r := x.record.Load()
-	if r == nil || r.claim == nil || r.claim.Key() == "" {
+	if r == nil || r.claim == nil {
 		return
 	}
-	if x.context.steps.Load() != nil || job.NeedsSteps(headers) || x.verdict.reason == reasonUnknownTask {
-		headers[job.HeaderRecord] = x.generation.pool.records.steps.Reference(r.claim)
+	if r.claim.Key() == "" && headers[job.HeaderRecord] != nil { // the earlier reference is more exact
+		return
+	}
+	if reference := x.generation.pool.records.steps.Reference(r.claim); reference != "" {
+		headers[job.HeaderRecord] = reference
 	}
 }
 

@@ -93,6 +93,7 @@ func (j *jobStore) run(ctx context.Context) error {
 		func() { repeat(ctx, revokeEvery, func() { j.observer.revoker.poll(ctx, j) }) },
 		func() { j.resumer.resume(ctx) },
 		func() { j.resumer.count(ctx) },
+		func() { j.keepCounting(ctx) },
 		func() {
 			repeat(ctx, storeCheckEvery, func() { j.update(); j.endWaits(); j.measure(meter); logged = j.logWarnings(logged) })
 		},

@@ -1,12 +1,10 @@
 package actors
 
 import (
-	"bytes"
 	"cmp"
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/base64"
-	"encoding/binary"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -17,7 +15,6 @@ import (
 	"github.com/magne-actors/magne-actors/internal/delayqueue"
 	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/job"
-	"github.com/magne-actors/magne-actors/internal/rawjson"
 	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/task"
 )
@@ -28,13 +25,14 @@ import (
 // The reasons of verdicts that come from the store. They are not dead-letter reasons.
 const (
 	reasonBusy      = "busy"      // deferred, because a job with the same id or unique key is running
-	reasonDuplicate = "duplicate" // acked, because a job with the same id has succeeded
+	reasonDuplicate = "duplicate" // acked, because a job with the same id has succeeded, or has ended while this one waited for it
 	reasonDropped   = "dropped"   // acked, because a job with the same unique key has done the work
 )
 
 var (
-	errIDReused = errors.New("the job's id was already used for another task or other arguments: send the job with a new id, or replay it to replace that record")
-	errDropped  = errors.New("a job with the same unique key started after this one was sent, and has succeeded")
+	errIDReused   = errors.New("the job's id was already used for another task or other arguments: send the job with a new id, or replay it with --id to replace that record")
+	errSuperseded = errors.New("a job that was sent with replace has this id: to run this job instead, send it again with replace")
+	errDropped    = errors.New("a job with the same unique key started after this one was sent, and has succeeded")
 	// errLeaseLost is the cause of a task's context if another attempt has claimed its job.
 	errLeaseLost error = task.StopError("the job's lease has expired, and another worker has claimed it")
 )
@@ -45,7 +43,7 @@ type record struct {
 	claimed time.Time    // when the store answered; zero until then
 	leased  atomic.Bool  // the record says that this run is running
 
-	replaces bool // the job was sent to replace earlier ones with its id
+	revision int64 // see durable.Details
 
 	final bool // the final outcome is being written; only the router uses it
 }
@@ -53,14 +51,14 @@ type record struct {
 // claim reports whether the task of x may run. Otherwise it sets v. It blocks until the store has
 // answered.
 func (p *pool) claim(x *run, m *task.Message, v *verdict) bool {
-	replaces := m.Headers[job.HeaderRevision] != ""
 	j := p.storeJob(x, m)
 	if j.ID == "" {
 		return true
 	}
 	x.record.Store(new(record))
-	c, decision, err := p.records.Claim(x.generation.ctx, j)
-	r := &record{claim: c, claimed: time.Now(), replaces: replaces}
+	c, decision, details, err := p.records.Runtime(durable.Access{}).ClaimWithDetails(x.generation.ctx, j)
+	r := &record{claim: c, claimed: time.Now(), revision: details.Revision}
+	showRevision(m, details.Revision)
 	r.leased.Store(c != nil)
 	*v = verdict{attempt: m.Attempt}
 	switch {
@@ -71,15 +69,17 @@ func (p *pool) claim(x *run, m *task.Message, v *verdict) bool {
 		v.err = err
 		p.records.update() // so that the router requeues the job
 	case decision == store.Busy:
-		*v = busy(x)
+		*v = awaiting(x, details)
 	case decision == store.AlreadyDone:
 		p.replyFromRecord(x, &j, v)
 	case decision == store.WasCancelled:
 		r.claim = store.Unclaimed(j, false)
 		*v = deadLetter(m.Attempt, reasonCancelled, ErrCancelled)
+	case decision == store.Reused && details.Superseded:
+		*v = deadLetter(m.Attempt, reasonIDReused, errSuperseded)
 	case decision == store.Reused:
 		*v = deadLetter(m.Attempt, reasonIDReused, errIDReused)
-	case decision == durable.Replaced && x.message.Headers[job.HeaderRecord] != nil:
+	case decision == durable.Replaced && x.message.Headers[job.HeaderRecord] != nil && job.NeedsSteps(x.message.Headers):
 		// A job with steps has started, so it is only replaced after a cancellation. Its failure hook may have to undo them.
 		*v = deadLetter(m.Attempt, reasonCancelled, ErrCancelled)
 	case decision == durable.Replaced:
@@ -94,21 +94,38 @@ func (p *pool) claim(x *run, m *task.Message, v *verdict) bool {
 	return v.action == 0
 }
 
-// deferIfLeased replaces the verdict on an expired job while its record says that it is running. That
-// attempt may have crashed, and then only this message can give the record a final state.
-func (p *pool) deferIfLeased(x *run, v *verdict) {
-	id := x.message.MessageID
-	if store.CheckID(id) != nil {
+// checkExpired replaces the verdict on an expired message if the store says that it must wait, or that a
+// later job has replaced it.
+func (p *pool) checkExpired(x *run, v *verdict) {
+	j := p.unclaimedJob(x)
+	if store.CheckID(j.ID) != nil {
 		return
 	}
-	if leased, err := p.records.Leased(x.generation.ctx, id); err != nil {
+	switch decision, details, err := p.records.Runtime(durable.Access{}).CheckExpired(x.generation.ctx, j); {
+	case err != nil:
 		*v = verdict{action: reassignIt, attempt: v.attempt, err: err}
 		p.records.update()
-	} else if leased {
-		*v = busy(x)
-	} else {
-		p.skipIfReplaced(x, v)
+	case decision == store.Busy:
+		*v = awaiting(x, details)
+	case decision == durable.Replaced:
+		*v = replaced(v.attempt)
+	default:
+		x.record.Store(&record{claim: store.Unclaimed(j, false), claimed: time.Now(), revision: details.Revision})
 	}
+}
+
+// longestAwait limits one deferral behind a job that is not due, because an operator may end that job early.
+const longestAwait = time.Minute
+
+// awaiting returns the verdict that defers x behind another job or message with its id or unique key.
+func awaiting(x *run, d durable.Details) verdict {
+	v := busy(x)
+	v.attempt = cmp.Or(d.Attempt, v.attempt)
+	v.repeats = d.Repeats
+	if d.NotBefore > v.after {
+		v.after = min(d.NotBefore, longestAwait) + busyDelay(0, mathrand.Float64())
+	}
+	return v
 }
 
 // busy returns the verdict that defers x without using up an attempt.
@@ -148,27 +165,37 @@ func (p *pool) replyFromRecord(x *run, j *store.Job, v *verdict) {
 // storeJob describes a decoded job to the store. The id is empty if the job gets no record.
 func (p *pool) storeJob(x *run, m *task.Message) store.Job {
 	d := x.message
-	j := store.Job{ID: cmp.Or(d.MessageID, m.ID), Queue: p.Queue.Name, Task: m.Name, Attempt: m.Attempt, Node: p.node, Key: p.uniqueKey(x, m)}
-	if j.ID == "" && j.Key != "" { // only a record can hold a key
+	key := p.uniqueKey(x, m)
+	if d.MessageID == "" && m.ID == "" && key == "" {
+		return store.Job{}
+	}
+	described := job.Describe(d, m, p.Queue.Name, m.Attempt)
+	j := p.jobOf(described, m)
+	j.Key = key
+	if j.ID == "" { // only a record can hold a key
 		j.ID = rand.Text()
 	}
-	if j.ID == "" {
-		return j
-	}
-	j.Args = argumentsText(m)
-	j.Digest = digest(m)
-	j.Member = membershipOf(d.Headers)
-	reference, _ := d.Headers[job.HeaderRecord].(string)
-	p.records.steps.Continue(&j, reference)
-	p.setOrigin(&j, x, m)
-	if parent, _ := d.Headers[job.HeaderParent].(string); chainOf(j.ID, parent) != j.ID {
-		j.Previous = parent
-	}
-	if text, replayed := d.Headers[job.HeaderReplayedAt].(string); replayed {
-		j.Replayed, _ = time.Parse(time.RFC3339, text) // an invalid time counts as no replay
+	if chainOf(j.ID, described.Parent) != j.ID {
+		j.Previous = described.Parent
 	}
 	if !x.isCall() && len(m.Then) == 0 { // otherwise somebody needs the result of this very job
 		j.Sent = d.Timestamp
+	}
+	return j
+}
+
+// unclaimedJob describes a job that ends before it could be claimed.
+func (p *pool) unclaimedJob(x *run) store.Job {
+	m := peek(p, x.message)
+	return p.jobOf(job.Describe(x.message, m, p.Queue.Name, attemptOf(x.message)), m)
+}
+
+// jobOf adds to the description of a message what its record shows. m is nil if it cannot be decoded.
+func (p *pool) jobOf(described durable.Message, m *task.Message) store.Job {
+	j := p.records.Runtime(durable.Access{}).JobOf(described)
+	j.Node = p.node
+	if m != nil {
+		j.Args = job.ArgumentsText(m)
 	}
 	return j
 }
@@ -192,39 +219,6 @@ func (p *pool) uniqueKey(x *run, m *task.Message) string {
 	}
 	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q %q", p.Queue.Name, m.Name, value))
 	return base64.RawURLEncoding.EncodeToString(sum[:16])
-}
-
-// argumentsText returns the arguments of a job as a JSON object with the keys args and kwargs.
-func argumentsText(m *task.Message) string {
-	return `{"args":` + cmp.Or(string(m.Args), "[]") + `,"kwargs":` + cmp.Or(string(m.Kwargs), "{}") + "}"
-}
-
-// digest hashes a job's task, its arguments and the tasks of its later steps. It ignores the spacing,
-// escapes and key order in which JSON encoders differ.
-func digest(m *task.Message) int64 {
-	text := []byte(argumentsText(m))
-	parts := appendJSON(append(make([]byte, 0, len(text)+64), '['), m.Name)
-	parts = appendArguments(append(parts, ','), text)
-	for i := range m.Then {
-		parts = appendJSON(append(parts, ','), m.Then[i].Name)
-	}
-	sum := sha256.Sum256(append(parts, ']'))
-	return int64(binary.BigEndian.Uint64(sum[:])>>1 | 1)
-}
-
-// appendArguments appends the arguments in the form that digest hashes. rawjson takes less than half
-// the time of encoding/json, which remains for the unchecked text of a program's own codec.
-func appendArguments(dst, text []byte) []byte {
-	if rawjson.Check(text, '{', 100) == nil {
-		return rawjson.AppendCanonical(dst, text)
-	}
-	var arguments any
-	d := json.NewDecoder(bytes.NewReader(text))
-	d.UseNumber()
-	if d.Decode(&arguments) != nil {
-		arguments = string(text)
-	}
-	return appendJSON(dst, arguments)
 }
 
 func appendJSON(dst []byte, v any) []byte {

@@ -10,6 +10,7 @@ import (
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/internal/clip"
 	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/job"
 	"github.com/magne-actors/magne-actors/internal/rawjson"
 	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/task"
@@ -98,7 +99,7 @@ func jsonText(value []byte) string {
 }
 
 func shownArguments(args, kwargs []byte) string {
-	return argumentsText(&task.Message{Args: args[:min(len(args), maxShownArgs)], Kwargs: kwargs[:min(len(kwargs), maxShownArgs)]})
+	return job.ArgumentsText(&task.Message{Args: args[:min(len(args), maxShownArgs)], Kwargs: kwargs[:min(len(kwargs), maxShownArgs)]})
 }
 
 // observe notes how a run has ended. It does not block.

@@ -33,8 +33,7 @@ func (x *run) recordToWrite() *record {
 	case v.action != deadLetterIt && v.reason != reasonExpired, store.CheckID(d.MessageID) != nil:
 		return nil
 	}
-	j := store.Job{ID: d.MessageID, Queue: p.Queue.Name, Task: d.Type, Attempt: v.attempt, Node: p.node, Member: membershipOf(d.Headers)}
-	return &record{claim: store.Unclaimed(j, v.reason == reasonInstanceLost)}
+	return &record{claim: store.Unclaimed(p.unclaimedJob(x), v.reason == reasonInstanceLost)}
 }
 
 // noteFailure adds the attempt of x to the history of its job, if it has run and failed.
@@ -58,6 +57,7 @@ func (x *run) releaseClaim() {
 			o.After = v.after
 			if v.err != nil {
 				o.Error = (*store.Failure)(failureOf(v))
+				x.generation.pool.records.Runtime(durable.Access{}).NoteRetry(r.claim, v.nextAttempt())
 			}
 		}
 	}

@@ -26,33 +26,18 @@ func replaced(attempt int) verdict {
 	return verdict{action: ackIt, attempt: attempt, reason: reasonReplaced, err: errJobReplaced}
 }
 
-// setOrigin tells the store how a job was sent. It moves the revision to another header, so that a task
-// that passes its headers on to other jobs does not make them replace anything.
-func (p *pool) setOrigin(j *store.Job, x *run, m *task.Message) {
-	o := durable.Origin{BulkReplay: x.message.Headers[job.HeaderBulkReplay] == true}
+// showRevision moves a job's revision to another header, so that a task that passes its headers on to other
+// jobs does not make them replace anything.
+func showRevision(m *task.Message, revision int64) {
+	delete(m.Headers, job.HeaderRevision)
 	delete(m.Headers, durable.HeaderRevision)
-	if text, ok := m.Headers[job.HeaderRevision]; ok {
-		o.Revision, _ = strconv.ParseInt(text, 10, 63) // an invalid revision counts as none
-		delete(m.Headers, job.HeaderRevision)
-		m.Headers[durable.HeaderRevision] = strconv.FormatInt(o.Revision, 10)
-	}
-	p.records.Runtime(durable.Access{}).SetOrigin(j, o)
-}
-
-// skipIfReplaced replaces the verdict on an expired job that a later one has replaced. Its outcome would
-// otherwise go into the record of that job.
-func (p *pool) skipIfReplaced(x *run, v *verdict) {
-	m := peek(p, x.message)
-	j := store.Job{ID: x.message.MessageID, Queue: p.Queue.Name}
-	if m == nil || store.CheckID(j.ID) != nil {
+	if revision == 0 {
 		return
 	}
-	p.setOrigin(&j, x, m)
-	if is, err := p.records.Runtime(durable.Access{}).IsReplaced(x.generation.ctx, &j); err != nil {
-		*v = busy(x)
-	} else if is {
-		*v = replaced(v.attempt)
+	if m.Headers == nil {
+		m.Headers = map[string]string{}
 	}
+	m.Headers[durable.HeaderRevision] = strconv.FormatInt(revision, 10)
 }
 
 // nextRevision answers job.TaskRevision.
@@ -66,7 +51,7 @@ func (j *jobStore) nextRevision(ctx context.Context, m *task.Message) error {
 			return respond(ctx, nil, fmt.Errorf("%w: the pool %q keeps no records, so its jobs cannot be replaced: set store: true in it", store.ErrInvalid, p.Name))
 		}
 	}
-	revision, err := j.Runtime(durable.Access{}).NextRevision(ctx, id)
+	revision, err := j.Runtime(durable.Access{}).NextRevision(ctx, id, queue)
 	return respond(ctx, map[string]int64{"revision": revision}, err)
 }
 

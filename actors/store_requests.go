@@ -34,12 +34,12 @@ const (
 func (j *jobStore) requestPool(others []Pool) Pool {
 	var waits atomic.Int64
 	mux := task.NewMux()
-	mux.Handle(store.TaskStatus, answer(j.status))
+	mux.Handle(store.TaskStatus, j.orReport(answer(j.status)))
 	mux.Handle(store.TaskReplayed, task.HandlerFunc(j.replayed))
 	mux.Handle(job.TaskRevision, task.HandlerFunc(j.nextRevision))
 	mux.Handle(job.TaskReplace, task.HandlerFunc(j.replace))
 	mux.Handle(store.TaskSignal, task.HandlerFunc(j.signal))
-	mux.Handle(store.TaskCancel, task.HandlerFunc(j.cancel))
+	mux.Handle(store.TaskCancel, j.orReport(answer(func(ctx context.Context, r request) (store.Record, error) { return j.Cancel(ctx, r.id) })))
 	mux.Handle(store.TaskWait, answer(func(ctx context.Context, r request) (store.Record, error) {
 		defer waits.Add(-1)
 		if waits.Add(1) > maxLongWaits {
@@ -69,34 +69,6 @@ func (j *jobStore) status(ctx context.Context, r request) (store.Record, error) 
 		found.Now, err = j.Now(ctx)
 	}
 	return found, err
-}
-
-// cancel cancels the job with the request's id, or the jobs of a job.Deleted.
-func (j *jobStore) cancel(ctx context.Context, m *task.Message) error {
-	var deleted job.Deleted
-	if json.Unmarshal(m.Kwargs, &deleted) != nil || deleted.Jobs == nil {
-		return answer(func(ctx context.Context, r request) (store.Record, error) { return j.Cancel(ctx, r.id) })(ctx, m)
-	}
-	records := j.Runtime(durable.Access{})
-	for _, d := range deleted.Jobs {
-		if store.CheckID(d.ID) != nil { // it cannot have a record
-			continue
-		}
-		gone := store.Job{ID: d.ID, Queue: d.Queue}
-		records.SetOrigin(&gone, durable.Origin{Revision: d.Revision})
-		if err := records.CancelDeleted(ctx, &gone, deleted.ByID); err != nil {
-			return respond(ctx, nil, err)
-		}
-	}
-	return respond(ctx, nil, nil)
-}
-
-func (j *jobStore) replayed(ctx context.Context, m *task.Message) error {
-	var r store.Replay
-	if json.Unmarshal(m.Kwargs, &r) != nil || r.Queue == "" || r.Began.IsZero() {
-		return respond(ctx, nil, fmt.Errorf("%w: the kwargs of %s must be queue, ids and began", store.ErrInvalid, store.TaskReplayed))
-	}
-	return respond(ctx, nil, j.Replayed(ctx, r))
 }
 
 func (j *jobStore) signal(ctx context.Context, m *task.Message) error {
@@ -179,14 +151,15 @@ func (j *jobStore) endWaits() {
 	}
 }
 
-// cancelRecorded cancels a job that has a record and has not ended, and reports whether there is one. j
-// may be nil.
-func (j *jobStore) cancelRecorded(ctx context.Context, id string) (bool, error) {
+// cancelRecorded cancels a job that has a record and has not ended, and reports whether there is one. With
+// queued, it also cancels an id without a record. j may be nil.
+func (j *jobStore) cancelRecorded(ctx context.Context, id string, queued bool) (bool, error) {
 	if j == nil || store.CheckID(id) != nil {
 		return false, nil
 	}
 	r, err := j.GetIn(ctx, id, "")
-	found := err == nil && r.State != store.Unknown && !r.State.Final()
+	known := queued || r.State != store.Unknown
+	found := err == nil && known && !r.State.Final()
 	if found {
 		_, err = j.Cancel(ctx, id)
 	}

@@ -89,6 +89,8 @@ type PoolStats struct {
 	Suspensions int64
 	WaitingJobs store.SuspendedJobs
 
+	Records *RecordCounts // nil unless the pool keeps records and they have been counted
+
 	Early int64 // messages that left the delay queues before they were due, and were delayed again
 
 	Outcomes  Outcomes
@@ -291,6 +293,9 @@ type outcomes struct {
 	waits             durations        // how long jobs waited in the queue
 	retries, deferred duecount.Counter // messages that wait in the delay queues
 	heldRetries       duecount.Counter // retries that wait in this process, or that a worker has published
+
+	scheduled atomic.Int64                 // all retries that were given a delay
+	recorded  atomic.Pointer[recordCounts] // the job store writes it
 }
 
 // kindSnooze is the error kind with which a worker reports a retry of its own that is not a failure.
@@ -382,8 +387,10 @@ func (o *outcomes) noteDelay(v *verdict, onBroker bool, now time.Time) {
 	case v.err == nil:
 	case onBroker:
 		o.retries.Add(now, v.after)
+		o.scheduled.Add(1)
 	default:
 		o.heldRetries.Add(now, v.after)
+		o.scheduled.Add(1)
 	}
 }
 
@@ -411,6 +418,7 @@ func (o *outcomes) fill(s *PoolStats, now time.Time) {
 		s.NextRetry = held.First
 	}
 	s.Waits = o.waits.read()
+	o.fillRecorded(s)
 }
 
 // waitingSince returns when a message became ready to run, or zero if the message does not say.

@@ -46,6 +46,7 @@ type verdict struct {
 	lostAmong   int           // tasks that the last of those processes was running, if there were several; otherwise 0
 	crashReport string        // how the last of those processes ended
 	traceback   string        // traceback from the worker process, if it sent one
+	repeats     bool          // for reasonBusy: see job.HeaderRepeats
 	noReply     bool          // a later step of the chain replies to the caller
 	crash       bool          // err also crashes the worker actor
 	followUps   *followUps    // for ackIt: jobs to publish before the ack, or nil
@@ -64,6 +65,14 @@ type verdict struct {
 }
 
 func (v *verdict) acksAtOnce() bool { return v.action == ackIt && v.followUps == nil }
+
+// nextAttempt returns the number of the attempt that follows retryIt.
+func (v *verdict) nextAttempt() int {
+	if v.uncounted {
+		return v.attempt
+	}
+	return v.attempt + 1
+}
 
 // isResult reports whether the verdict is worth storing for a redelivery, which it is not if the job
 // is only requeued or reassigned, or if a message that its task has published may be lost.

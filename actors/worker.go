@@ -327,7 +327,7 @@ func (p *pool) setUp(x *run, v *verdict) bool {
 		refuseRequest(x, v)
 	}
 	if p.Store && v.reason == reasonExpired {
-		p.deferIfLeased(x, v)
+		p.checkExpired(x, v)
 	}
 	if m == nil || p.Store && !p.claim(x, m, v) {
 		return false

@@ -99,13 +99,8 @@ func unreadable(p *pool, err error, n int) verdict {
 
 // rawOf converts a delivery to the input of a codec.
 func rawOf(p *pool, d *broker.Delivery) *task.Raw {
-	raw := &task.Raw{
-		MessageID: d.MessageID, Type: d.Type, ContentType: d.ContentType, Headers: d.Headers, Body: d.Body,
-		ContentEncoding: d.ContentEncoding, MaxBody: p.MaxBody,
-	}
-	if raw.ContentType == job.ContentType {
-		raw.ContentType = "application/json"
-	}
+	raw := job.Raw(d)
+	raw.MaxBody = p.MaxBody
 	if _, plain := p.Codec.(codec.JSON); p.Mode == Process && !plain { // JSON never passes them on
 		raw.Properties = &task.Properties{
 			CorrelationID: d.CorrelationID, ReplyTo: d.ReplyTo, Expiration: d.Expiration, AppID: d.AppID, Timestamp: d.Timestamp,

@@ -377,7 +377,9 @@ components:
         consumers: {type: integer, description: "Of its queue, on all instances. Absent if not known."}
         dead_letters: {type: integer, description: "In its dead-letter queue, from all instances. Absent if not known."}
         not_failed: {type: integer, description: An estimate of how many of the dead letters are this instance's cancelled jobs and expected errors.}
-        retries_waiting: {type: integer, description: Retries that this instance has sent and that are not yet due.}
+        retries_waiting: {type: integer, description: "Retries that are not yet due: those of all instances with from_records, and otherwise those of this instance."}
+        from_records: {type: boolean, description: The retries are counted in the job store.}
+        replacements_waiting: {type: integer, description: Jobs that wait for the end of the job that they replace.}
         next_retry: {type: string, format: date-time, description: When the first of them is due.}
         last_error: {type: string, description: The error of the last attempt that failed.}
         failed_in_a_row: {type: integer, description: Attempts that have failed since the last success.}
@@ -444,6 +446,7 @@ components:
         updated: {type: string, format: date-time}
         due: {type: string, format: date-time}
         cancel_requested: {type: boolean}
+        replacement_waits: {type: boolean, description: A job that was sent to replace this one starts when this one has ended.}
         failures:
           type: array
           description: The latest 10 failed attempts, oldest first. Lists leave them out.

@@ -55,9 +55,13 @@ type Claim struct {
 	key      string // the key of the record; empty for a job that has not run
 	id       int64  // random and positive, or noClaim or overrideClaim
 	version  int64  // the version that the claim gives the record
-	uncancel int64  // the time of a cancellation that a replay has undone, or 0
 	progress atomic.Pointer[Progress]
 	history  *history // nil if nothing is known; a pointer, so that Claim is comparable
+
+	// cancellation is the time of a cancellation that a replay has undone, or that a deletion makes, or 0.
+	cancellation int64
+	deleted      *deletion // nil unless an operator has deleted the message
+	nextAttempt  int       // the attempt that follows a Waiting outcome; 0 if that is no retry
 
 	wasFailed bool        // the record was that of a dead letter
 	cancelled atomic.Bool // the write of a step has found a request to cancel the job
@@ -105,20 +109,31 @@ func (s *Store) Leased(ctx context.Context, id string) (bool, error) {
 		s.fail(ctx, err)
 		return false, fmt.Errorf("store: read job %q: %w", id, err)
 	}
-	return slices.ContainsFunc(all, func(r *row) bool { return r.State == Running && s.leased(r.until, r.now) }), nil
+	return slices.ContainsFunc(all, func(r *row) bool { return r.leased }), nil
 }
 
 // Claim decides whether a job may run, and if so marks it as running. It blocks until that is
 // committed, the database has failed, or ctx ends. If the Claim is not nil, pass it to
 // [Store.Finish] in the end, whatever the decision.
 func (s *Store) Claim(ctx context.Context, j Job) (*Claim, Decision, error) {
+	c, d, _, err := runtime{s}.ClaimWithDetails(ctx, j)
+	return c, d, err
+}
+
+// ClaimWithDetails is like [Store.Claim].
+func (s runtime) ClaimWithDetails(ctx context.Context, j Job) (_ *Claim, _ Decision, details durable.Details, _ error) {
 	if err := CheckID(j.ID); err != nil {
-		return nil, 0, err
+		return nil, 0, details, err
 	}
 	if o := s.Outage(); o != nil {
-		return nil, 0, fmt.Errorf("store: claim job %q: %w", j.ID, o.Err)
+		return nil, 0, details, fmt.Errorf("store: claim job %q: %w", j.ID, o.Err)
 	}
-	c, d, err := s.claim(ctx, j)
+	j.clean()
+	c, v, err := s.claim(ctx, &j)
+	d := v.action.decision()
+	if err == nil {
+		details, err = s.details(ctx, v, &j)
+	}
 	if err == nil && d == Run && j.Key != "" {
 		d, err = s.lockKey(ctx, c)
 	}
@@ -127,52 +142,41 @@ func (s *Store) Claim(ctx context.Context, j Job) (*Claim, Decision, error) {
 		if c != nil {
 			s.Finish(c, Outcome{State: Waiting}, nil)
 		}
-		return nil, 0, fmt.Errorf("store: claim job %q: %w", j.ID, err)
+		return nil, 0, details, fmt.Errorf("store: claim job %q: %w", j.ID, err)
 	}
-	return c, d, nil
+	return c, d, details, nil
 }
 
-// claim first assumes that the job has no record, which saves most jobs a read.
-func (s *Store) claim(ctx context.Context, j Job) (*Claim, Decision, error) {
-	j.clean()
+// claim first assumes that a job without a revision has no record, which saves most jobs a read.
+func (s *Store) claim(ctx context.Context, j *Job) (_ *Claim, v ruling, err error) {
+	v.record = &row{key: j.ID}
 	if CheckID(j.Previous) == nil { // the previous step may have succeeded although it was cancelled
-		if previous, err := s.copiesOf(ctx, j.Previous); err != nil || previous.cancels(&j) {
-			return nil, WasCancelled, err
+		if previous, err := s.copiesOf(ctx, j.Previous); err != nil || previous.cancels(j, 0) {
+			v.action = endCancelled
+			return nil, v, err
 		}
 	}
 	if j.origin.Revision > 0 {
-		if d, err := s.admit(ctx, &j); err != nil || d != Run {
-			return nil, d, err
-		}
+		v, err = s.readAndResolve(ctx, j)
 	}
-	for old := (&row{key: j.ID}); ; {
-		c := &Claim{job: j, key: old.key, id: 1 + rand.Int64N(math.MaxInt64), version: old.version + 1, uncancel: old.cancelled, renewed: time.Now()}
-		c.history = old.historyFor(&j)
-		c.inherit(old)
-		if written, err := s.tryClaim(ctx, c); err != nil {
-			return nil, 0, err
-		} else if written {
-			return c, Run, nil
-		}
-		all, err := s.copiesOf(ctx, j.ID)
-		if err != nil {
-			return nil, 0, err
-		}
-		if old, err = s.recordToClaim(ctx, all, &j); err != nil {
-			return nil, 0, err
-		}
-		if s.isReplaced(all, old, &j) {
-			return nil, durable.Replaced, nil
-		}
-		if d := old.decide(&j, s.leased(old.until, old.now), all.cancels(&j)); d != Run {
-			return nil, d, nil
-		}
-		if old.isOtherJob(&j) && !old.isCorrectedBy(&j) {
+	for err == nil && v.action.decision() == Run {
+		old := v.record
+		if v.action == takeOver && !old.isCorrectedBy(j) {
 			if err := s.forgetSteps(ctx, old); err != nil {
-				return nil, 0, err
+				return nil, v, err
 			}
 		}
+		c := &Claim{job: *j, key: old.key, id: 1 + rand.Int64N(math.MaxInt64), version: old.version + 1, cancellation: old.cancelled, renewed: time.Now()}
+		c.history = old.historyFor(j)
+		c.inherit(old)
+		if written, err := s.tryClaim(ctx, c); err != nil {
+			return nil, v, err
+		} else if written {
+			return c, v, nil
+		}
+		v, err = s.readAndResolve(ctx, j)
 	}
+	return nil, v, err
 }
 
 func (s *Store) tryClaim(ctx context.Context, c *Claim) (written bool, err error) {
@@ -191,36 +195,6 @@ func (s *Store) tryClaim(ctx context.Context, c *Claim) (written bool, err error
 		s.Finish(c, Outcome{State: Waiting}, nil)
 		return false, context.Cause(ctx)
 	}
-}
-
-// decide says what to do with a job that has the record r. It has no side effects.
-//
-// A failed job may be sent again with corrected arguments. An operator who replays a dead letter
-// wants it to run, even if its id was reused.
-func (r *row) decide(j *Job, leased, cancelled bool) Decision {
-	other := r.isOtherJob(j)
-	switch {
-	case other && r.State != Failed && j.Replayed.IsZero():
-		return Reused
-	case r.State == Running && leased:
-		return Busy
-	case r.State == Done && !other:
-		return AlreadyDone
-	case cancelled:
-		return WasCancelled
-	}
-	return Run
-}
-
-// isOtherJob reports whether the record belongs to a job with another task or other arguments.
-func (r *row) isOtherJob(j *Job) bool {
-	return r.digest != 0 && r.digest != j.Digest && !r.isContinuedBy(j)
-}
-
-// isCorrectedBy reports whether j is this dead letter with edited arguments, and so keeps its steps. A
-// replay has already made the record Waiting.
-func (r *row) isCorrectedBy(j *Job) bool {
-	return r.Task == j.Task && (r.State == Failed || r.State == Cancelled || r.State == Waiting && !r.isSuspended())
 }
 
 // lockKey takes the unique key of a claimed job. A key is held for as long as its holder's record
@@ -275,7 +249,7 @@ func (s *Store) Finish(c *Claim, o Outcome, done func(written bool)) {
 			"raise that limit, or save the data elsewhere and return a reference", len(o.Result), limit)}
 		o.Result = nil
 	}
-	next := &change{claim: c, key: cmp.Or(c.key, c.job.ID), outcome: o, failures: c.history.column()}
+	next := &change{claim: c, key: cmp.Or(c.key, c.job.ID), outcome: o, nextAttempt: c.nextAttempt, failures: c.history.column()}
 	if done != nil {
 		next.done = func(written bool, _ error) { done(written) }
 	}
@@ -290,6 +264,9 @@ func (s *Store) Finish(c *Claim, o Outcome, done func(written bool)) {
 	}
 	s.queue.add(next)
 }
+
+// NoteRetry notes which attempt follows the next [Store.Finish] of the claim, on the same goroutine.
+func (runtime) NoteRetry(c *Claim, attempt int) { c.nextAttempt = attempt }
 
 // SetProgress notes the task's progress, which the next [Store.Renew] writes. It does not block.
 func (c *Claim) SetProgress(percent float64, message string) {

@@ -43,7 +43,7 @@ var jobColumns = []column{
 		claim: "1", outcome: "j.version + 1", insert: "r.version", update: "j.version + 1",
 	},
 	{
-		name: "claim", kind: "BIGINT", value: func(c *change) any { return c.claim.id },
+		name: "claim", kind: "BIGINT", read: func(r *row) any { return &r.claim }, value: func(c *change) any { return c.claim.id },
 		claim: "r.claim", insert: "r.claim", update: "excluded.claim",
 	},
 	{
@@ -83,11 +83,12 @@ var jobColumns = []column{
 		claim: "{now} + r.until", outcome: "NULL", insert: "{now} + r.until", update: "excluded.until",
 	},
 	{
-		name: "cancelled", kind: "BIGINT", read: func(r *row) any { return orZero(&r.cancelled) }, value: func(c *change) any { return null(c.claim.uncancel) },
-		insert: "r.cancelled", update: "CASE WHEN " + cancelledSince + " THEN j.cancelled END",
+		name: "cancelled", kind: "BIGINT", read: func(r *row) any { return orZero(&r.cancelled) }, value: func(c *change) any { return null(c.claim.cancellation) },
+		insert: "r.cancelled", update: "CASE WHEN " + cancelledSince + " THEN j.cancelled WHEN excluded.claim = 0 THEN excluded.cancelled END",
 	},
 	{name: "revision", read: func(r *row) any { return orZero(&r.revision) }},
 	{name: "latest_revision", read: func(r *row) any { return orZero(&r.latestRevision) }},
+	{name: "replacement", read: func(r *row) any { return fromJSON(&r.replacement) }},
 	{
 		name: "args", read: func(r *row) any { return orZero(&r.Args) }, value: func(c *change) any { return null(c.claim.job.Args) },
 		claim: "r.args", insert: "r.args", update: "COALESCE(excluded.args, j.args)",
@@ -97,7 +98,7 @@ var jobColumns = []column{
 		outcome: "r.progress", insert: "r.progress", update: "excluded.progress",
 	},
 	{
-		name: "error", read: func(r *row) any { return fromJSON(&r.Error) }, value: func(c *change) any { return encodeIfSet(c.outcome.Error) },
+		name: "error", read: func(r *row) any { return unlessNull[[]byte](r.setError) }, value: (*change).storedError,
 		outcome: "r.error", insert: "r.error",
 		update: `CASE WHEN excluded.state IN ('waiting', 'running') AND excluded.until - excluded.updated < {suspendedFor}
 			THEN COALESCE(excluded.error, j.error) ELSE excluded.error END`,
@@ -118,6 +119,27 @@ func (c *change) remaining() any {
 		return nil
 	}
 	return c.outcome.After.Milliseconds()
+}
+
+// storedFailure is the JSON in the column error.
+type storedFailure struct {
+	Failure
+	NextAttempt int `json:"next,omitempty"`
+}
+
+func (c *change) storedError() any {
+	if c.outcome.Error == nil {
+		return nil
+	}
+	return encode(storedFailure{*c.outcome.Error, c.nextAttempt})
+}
+
+func (r *row) setError(text []byte) error {
+	var stored storedFailure
+	err := json.Unmarshal(text, &stored)
+	r.Error = &stored.Failure
+	r.nextAttempt = stored.NextAttempt
+	return err
 }
 
 // null returns nil for the zero value.

@@ -24,47 +24,58 @@ type copies []*row
 // of returns the record of a queue, or nil. A record without a queue, such as a cancellation whose
 // message has not arrived yet, belongs to whichever queue asks.
 //
-// Release 0.3.0 moves the first record to the queue that last ran the id. A queue may then have two
-// records, and the newer one counts.
+// A replacement moves a record to its own queue, and so does every job in release 0.3.0. A queue may then
+// have two records, and the newer one counts.
 func (all copies) of(queue string) (own *row) {
 	for _, r := range all {
-		if (r.Queue == queue || r.Queue == "" || queue == "") && (own == nil || r.Updated.After(own.Updated)) {
+		if r.isIn(queue) && r.isNewerThan(own) {
 			own = r
 		}
 	}
 	return own
 }
 
-// recordFor returns the record that a job has to use. If it has none yet, the state is Unknown.
-func (all copies) recordFor(j *Job) *row {
-	if i := slices.IndexFunc(all, func(r *row) bool { return r.isContinuedBy(j) }); i >= 0 {
+func (r *row) isIn(queue string) bool { return r.Queue == queue || r.Queue == "" || queue == "" }
+
+func (r *row) isNewerThan(other *row) bool {
+	return other == nil || cmp.Or(cmp.Compare(r.revision, other.revision), r.Updated.Compare(other.Updated)) > 0
+}
+
+// find returns the first record that matches, or nil.
+func (all copies) find(matches func(*row) bool) *row {
+	if i := slices.IndexFunc(all, matches); i >= 0 {
 		return all[i]
 	}
-	if own := all.of(j.Queue); own != nil {
-		return own
-	}
-	for _, r := range all { // a dead letter that was replayed to another queue keeps its record
-		if !j.Replayed.IsZero() && r.isDeadLetter() && (r.digest == 0 || r.digest == j.Digest) {
-			return r
-		}
-	}
-	key := j.ID
+	return nil
+}
+
+// unused returns a record that does not exist yet, with the next key.
+func (all copies) unused(id string) *row {
+	key := id
 	for _, r := range all {
 		if r.key == key {
 			key += copyMark
 		}
 	}
-	return &row{Record: Record{ID: j.ID, State: Unknown}, key: key}
+	return &row{Record: Record{ID: id, State: Unknown}, key: key}
 }
 
-// cancels reports whether the id has a request to cancel that neither a later replay of j has undone, nor
-// was meant for a job that j replaces.
-func (all copies) cancels(j *Job) bool {
-	return slices.ContainsFunc(all, func(r *row) bool {
-		undone := !j.origin.BulkReplay && j.Replayed.UnixMilli() >= r.cancelled
-		earlier := max(r.revision, r.cancelled) < j.origin.Revision
-		return r.cancelled != 0 && !undone && !earlier
-	})
+// visible returns the records that make up the status of the id: those of its latest revision, and those of
+// earlier jobs that are still in progress.
+func (all copies) visible() (shown copies) {
+	newest := all.newest()
+	for _, r := range all {
+		inQueue := all.of(r.Queue)
+		switch {
+		case r.State == Unknown:
+		case r == newest && r.hasNextJob():
+			shown = append(shown, r.orReplacement())
+		case r.Queue != "" && r != inQueue && r.revision == inQueue.revision:
+		case r.revision == newest.latestRevision || r.inProgress:
+			shown = append(shown, r)
+		}
+	}
+	return shown
 }
 
 // snapshot holds the records of several ids. It has an empty entry for an id without records.
@@ -102,8 +113,9 @@ func (s *Store) loadKeys(ctx context.Context, keys []string) (found []*row, err 
 		"SELECT " + s.statements().whole + " FROM magne_job WHERE id {among}",
 		[]any{encode(keys)},
 		func(rows *sql.Rows) error {
-			found = append(found, new(row))
-			return found[len(found)-1].scan(rows)
+			r := new(row)
+			found = append(found, r)
+			return s.scan(rows, r)
 		},
 	}
 	err = twice(func() error { found = nil; return s.read(ctx, st) })
@@ -145,24 +157,23 @@ func (s *Store) loadChains(ctx context.Context, ids ...string) (snapshot, error)
 func (found snapshot) current(id, queue string) (all []*row) {
 	steps := []string{id}
 	for i := 0; i < len(steps); i++ {
-		records := found[steps[i]]
+		records := found[steps[i]].visible()
 		if own := records.of(queue); queue != "" && own != nil {
 			records = copies{own}
 		}
 		for _, r := range records {
 			switch {
-			case r != records.of(r.Queue) && r.Queue != "": // replaced by a newer record
-			case !r.orReplacement().continues():
-				all = append(all, r.orReplacement())
-			case len(found[r.next]) == 0:
+			case !r.continues():
+				all = append(all, r)
+			case len(found[r.next].visible()) == 0:
 				all = append(all, &row{Record: Record{ID: r.next, State: Waiting, Updated: r.Updated}, key: r.next})
 			case !slices.Contains(steps, r.next):
 				steps = append(steps, r.next)
 			}
 		}
 	}
-	if len(all) == 0 { // there is no record, or the ids of the steps form a cycle
-		return found[id]
+	if r := found[id].newest(); len(all) == 0 && r != nil { // only its revision is left, or the ids of the steps form a cycle
+		return []*row{r}
 	}
 	return all
 }
@@ -173,14 +184,25 @@ func summary(id string, current []*row) Record {
 	if len(current) == 0 {
 		return Record{ID: id, State: Unknown}
 	}
-	r := representative(current).Record
+	shown := representative(current)
+	r := shown.Record
+	r.ReplacementWaits = slices.ContainsFunc(current, func(other *row) bool {
+		return other.ReplacementWaits || other.isWaitingFor(shown)
+	})
 	if r.ID != id {
 		r.ID, r.Step = id, r.ID
 	}
 	return r
 }
 
+// isWaitingFor reports whether r is a replacement that waits for the job of another record.
+func (r *row) isWaitingFor(other *row) bool {
+	return r.State == Waiting && r.ID == other.ID && r.revision > other.revision
+}
+
 func representative(current []*row) *row {
 	order := []State{Running, Waiting, Failed, Cancelled, Expired, Dropped, Done}
-	return slices.MinFunc(current, func(a, b *row) int { return slices.Index(order, a.State) - slices.Index(order, b.State) })
+	return slices.MinFunc(current, func(a, b *row) int {
+		return cmp.Or(slices.Index(order, a.State)-slices.Index(order, b.State), cmp.Compare(a.revision, b.revision))
+	})
 }

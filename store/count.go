@@ -5,6 +5,9 @@ import (
 	"database/sql"
 	"fmt"
 	"strings"
+
+	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/jobschema"
 )
 
 // MaxCount is where [Store.Count] stops counting the records of one state, so that a large store takes
@@ -40,6 +43,32 @@ func (s *Store) Count(ctx context.Context, f Filter) (map[State]int, error) {
 	}})
 	if err != nil {
 		return nil, fmt.Errorf("store: count jobs: %w", err)
+	}
+	return counts, nil
+}
+
+// countWaiting reads the records of all jobs that have not ended. A step's retry counts as a suspended job.
+const countWaiting = `SELECT queue, COUNT(retry), MIN(retry), COUNT(replacement) FROM (SELECT queue,
+  CASE WHEN state = 'waiting' AND error IS NOT NULL AND until > {now} AND until - updated < %d THEN until END AS retry,
+  CASE WHEN %s THEN 1 END AS replacement
+  FROM magne_job WHERE state IN ('waiting', 'running') AND queue IS NOT NULL) AS jobs GROUP BY queue`
+
+// CountWaiting counts the waiting retries and replacements, by queue.
+func (s runtime) CountWaiting(ctx context.Context) (map[string]durable.Waiting, error) {
+	replacementWaits := "false"
+	if s.has(jobschema.Replacements) {
+		replacementWaits = `latest_revision > COALESCE(revision, 0) AND latest_revision > COALESCE(cancelled, 0) AND COALESCE(replacement, '') NOT LIKE '%"state":%'`
+	}
+	counts := map[string]durable.Waiting{}
+	err := s.read(ctx, statement{sql: fmt.Sprintf(countWaiting, suspendedFor.Milliseconds(), replacementWaits), row: func(r *sql.Rows) error {
+		var queue string
+		var w durable.Waiting
+		err := r.Scan(&queue, &w.Retries, fromMillis(&w.NextRetry), &w.Replacements)
+		counts[queue] = w
+		return err
+	}})
+	if err != nil {
+		return nil, fmt.Errorf("store: count the waiting jobs: %w", err)
 	}
 	return counts, nil
 }

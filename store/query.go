@@ -12,49 +12,6 @@ import (
 	"time"
 )
 
-// row is a record with the columns that only the store uses.
-type row struct {
-	Record
-	version, digest, until, cancelled, now int64
-	key, next                              string
-
-	revision, latestRevision int64 // see replace.go
-	replacesEnded            bool  // the row stands for a replacement that has no record yet
-}
-
-// continues reports whether r is a step of a chain that has sent the next step.
-func (r *row) continues() bool { return r.State == Done && r.next != "" }
-
-func (r *row) isDeadLetter() bool { return r.State == Failed || r.State == Cancelled }
-
-// scan reads the columns of statements.whole or statements.listed.
-func (r *row) scan(rows *sql.Rows) error {
-	into := []any{&r.now}
-	for i := range jobColumns {
-		if read := jobColumns[i].read; read != nil {
-			into = append(into, read(r))
-		}
-	}
-	if err := rows.Scan(into...); err != nil {
-		return err
-	}
-	r.ID = strings.TrimRight(r.key, copyMark)
-	r.CancelRequested = r.cancelled != 0
-	if r.State == Waiting && r.isSuspended() {
-		r.Due = time.UnixMilli(r.until - suspendedFor.Milliseconds()).UTC()
-	} else if r.State == Waiting && (r.Queue != "" || r.revision != 0) { // otherwise only a signal has arrived
-		r.Due = time.UnixMilli(r.until).UTC()
-	}
-	if r.State == Cancelled && (r.Error == nil || r.Error.Reason != string(Cancelled)) { // its message has not arrived since
-		r.Error = notRunningWhenCancelled()
-	}
-	return nil
-}
-
-func notRunningWhenCancelled() *Failure {
-	return &Failure{Kind: string(Cancelled), Message: "the job was cancelled while it was not running", Reason: string(Cancelled)}
-}
-
 // Get returns the record of a job. If there is none, the state is Unknown and the error is nil.
 //
 // If several queues have run the id, Get returns the first record in this order of states: Running,
@@ -98,59 +55,6 @@ func (s *Store) current(ctx context.Context, id, queue string) ([]*row, error) {
 	return found.current(id, queue), nil
 }
 
-// Cancel cancels a job, or the current step of a chain, in all queues, and returns its record. A
-// running task is asked to stop within about a second, and may still succeed. A job that is not
-// running becomes a dead letter when it reaches a worker. That includes a job without a record,
-// because it may still be in its queue. Cancel does not change a job that has ended.
-func (s *Store) Cancel(ctx context.Context, id string) (Record, error) {
-	for {
-		current, err := s.current(ctx, id, "")
-		if err != nil {
-			return Record{}, err
-		}
-		if found, err := s.cancelReplacement(ctx, current); err != nil {
-			return Record{}, fmt.Errorf("store: cancel job %q: %w", id, err)
-		} else if found {
-			continue
-		}
-		key := id
-		if i := slices.IndexFunc(current, func(r *row) bool { return !r.State.Final() && !r.CancelRequested }); i >= 0 {
-			key = current[i].key
-		} else if len(current) > 0 {
-			return summary(id, current), s.wakeCancelled(ctx, current)
-		}
-		// until also keeps an instance of release 0.3.0 from deleting the record too early.
-		err = s.write(ctx, true, statement{
-			sql: `INSERT INTO magne_job AS j (id, state, version, claim, updated, cancelled, until)
-			VALUES ($1, 'cancelled', 1, 0, {now}, {now}, {now} + CAST($2 AS BIGINT))
-			ON CONFLICT (id) DO UPDATE SET cancelled = excluded.cancelled, version = j.version + 1,
-			  state = CASE WHEN j.state = 'running' THEN j.state ELSE 'cancelled' END,
-			  updated = CASE WHEN j.state = 'running' THEN j.updated ELSE excluded.updated END,
-			  until = CASE WHEN j.state = 'running' THEN j.until ELSE excluded.until END
-			WHERE j.state IN ('running', 'waiting')`,
-			args: []any{key, longestDelay.Milliseconds()},
-		})
-		if err != nil {
-			return Record{}, fmt.Errorf("store: cancel job %q: %w", id, err)
-		}
-	}
-}
-
-// wakeCancelled resumes the suspended jobs among the records, so that they become dead letters now. It
-// also cancels their members.
-func (s *Store) wakeCancelled(ctx context.Context, records []*row) error {
-	var keys []string
-	for _, r := range records {
-		if r.State == Cancelled || r.State == Running && r.CancelRequested {
-			keys = append(keys, r.key)
-		}
-	}
-	if err := errors.Join(s.cancelMembers(ctx, keys), s.wake(ctx, keys)); err != nil {
-		return fmt.Errorf("store: cancel job %q: %w", records[0].ID, err)
-	}
-	return nil
-}
-
 // Filter selects records. A record must match all fields that are set.
 type Filter struct {
 	State       State
@@ -187,7 +91,7 @@ func (s *Store) List(ctx context.Context, f Filter) (Page, error) {
 	var keys []string
 	st.row = func(rows *sql.Rows) error {
 		var r row
-		err := r.scan(rows)
+		err := s.scan(rows, &r)
 		page.Jobs = append(page.Jobs, r.Record)
 		keys = append(keys, r.key)
 		return err
@@ -250,7 +154,7 @@ func (f *Filter) conditions() conditions {
 	}
 	c.add(task != "", "task = ?", task)
 	c.add(queue != "", "queue = ?", queue)
-	c.add(!f.Since.IsZero(), "updated >= ?", f.Since.UnixMilli())
+	c.add(true, "updated >= ?", max(f.Since.UnixMilli(), 0)) // also leaves out the records of Store.forgetRecord
 	c.add(f.IDPrefix != "", "id >= ?", f.IDPrefix)
 	c.add(f.IDPrefix != "", "id < ?", f.IDPrefix+"\U0010FFFF")
 	if f.Grep != "" {

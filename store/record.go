@@ -55,6 +55,9 @@ type Record struct {
 	Due             time.Time `json:"due,omitzero"`     // in the state Waiting: when the job continues at the latest
 	CancelRequested bool      `json:"cancel_requested,omitempty"`
 
+	// ReplacementWaits means that a job which was sent to replace this one starts when this one has ended.
+	ReplacementWaits bool `json:"replacement_waits,omitempty"`
+
 	// Now is the time by the database's clock. Only the reply to a TaskStatus that asks for it has it.
 	Now time.Time `json:"now,omitzero"`
 

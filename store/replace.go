@@ -1,10 +1,13 @@
 package store
 
 import (
+	"cmp"
 	"context"
+	"database/sql"
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/jobschema"
@@ -14,61 +17,74 @@ import (
 //
 // The sender asks for a revision, publishes the job with it, and then calls Replace. So a sender that
 // fails in between has removed no job. A revision is a time by the database's clock, and is greater than
-// the id's earlier revisions and cancellations. A job that was sent without one has the revision 0.
+// the id's earlier revisions and cancellations. It belongs to the id, whatever the queue.
 //
 // A record describes the job with its revision. latest_revision is greater while a replacement waits for
-// a job that had already started.
+// a job that had already started. The record is reset for that replacement when the job ends.
 
 var errNoRevisions = fmt.Errorf("%w: the job store has no columns for replacing jobs yet: "+
 	"have an administrator run the SQL that `magne-actors job schema ROLE` prints", ErrInvalid)
 
-// SetOrigin adds to j how its message was sent.
-func (runtime) SetOrigin(j *Job, o durable.Origin) { j.origin = o }
+// replacement describes a job that has not started. It is the JSON in the column of that name.
+type replacement struct {
+	Revision int64    `json:"revision"`
+	Task     string   `json:"task,omitempty"`
+	Queue    string   `json:"queue,omitempty"`
+	Due      int64    `json:"due,omitempty"`   // 0 means now
+	State    State    `json:"state,omitempty"` // empty unless it has ended
+	Error    *Failure `json:"error,omitempty"`
+}
 
-// NextRevision returns the revision for a job that is to replace the one with this id. It changes nothing.
-func (s runtime) NextRevision(ctx context.Context, id string) (int64, error) {
+// reserveRevision hands out each revision of an id once, and keeps the job's queue for Replace.
+const reserveRevision = `INSERT INTO magne_key AS k (key, job, claim, covered, updated)
+SELECT $1, $2, 0, CASE WHEN CAST($3 AS BIGINT) > {now} THEN CAST($3 AS BIGINT) ELSE {now} END, {now} WHERE {unsynced}
+ON CONFLICT (key) DO UPDATE SET job = excluded.job, updated = excluded.updated,
+  covered = CASE WHEN k.covered < excluded.covered THEN excluded.covered ELSE k.covered + 1 END
+RETURNING covered`
+
+func revisionKey(id string) string { return "revision:" + id }
+
+// NextRevision returns the revision for a job that is to replace the one with this id. It changes no record.
+func (s runtime) NextRevision(ctx context.Context, id, queue string) (next int64, err error) {
 	all, err := s.revisedCopies(ctx, id)
 	if err != nil {
 		return 0, err
 	}
-	now, err := s.Now(ctx)
-	next := now.UnixMilli()
 	for _, r := range all {
 		next = max(next, r.latestRevision+1, r.cancelled+1)
 	}
-	return next, err
+	err = s.write(ctx, false, statement{reserveRevision, []any{revisionKey(id), clean(queue, MaxID), next}, func(r *sql.Rows) error { return r.Scan(&next) }})
+	if err != nil {
+		return 0, fmt.Errorf("store: replace job %q: %w", id, err)
+	}
+	return next, nil
 }
 
 // Replace notes that a job has been published with a revision, so that the earlier jobs with its id do not
 // start. It is safe to repeat, and blocks until the change is committed.
-func (s runtime) Replace(ctx context.Context, by durable.Replacement) error {
+func (s runtime) Replace(ctx context.Context, sent durable.Replacement) error {
 	for {
-		all, err := s.revisedCopies(ctx, by.ID)
-		if err != nil || all.latestRevision() >= by.Revision {
+		all, err := s.revisedCopies(ctx, sent.ID)
+		if err != nil || all.latestRevision() >= sent.Revision {
 			return err
 		}
-		first := &row{Record: Record{State: Unknown}, key: by.ID}
-		if len(all) > 0 {
-			first = all[0]
-		}
-		if s.inProgress(first) {
-			err = s.noteRevision(ctx, first, by.Revision)
-		} else {
-			err = s.restart(ctx, first, by, "")
+		by := replacement{Revision: sent.Revision, Task: sent.Task}
+		err = s.read(ctx, statement{
+			"SELECT (SELECT job FROM magne_key WHERE key = $1 AND covered = $2), {now} + CAST($3 AS BIGINT)",
+			[]any{revisionKey(sent.ID), sent.Revision, min(sent.Delay, longestDelay).Milliseconds()},
+			func(r *sql.Rows) error { return r.Scan(orZero(&by.Queue), &by.Due) },
+		})
+		switch r := cmp.Or(all.newest(), all.unused(sent.ID)); {
+		case err != nil:
+		case r.inProgress:
+			err = s.noteReplacement(ctx, r, by)
+		default:
+			err = s.reset(ctx, r, by)
 		}
 		if err != nil {
-			return fmt.Errorf("store: replace job %q: %w", by.ID, err)
+			return fmt.Errorf("store: replace job %q: %w", sent.ID, err)
 		}
 	}
-}
-
-// IsReplaced reports whether a later job has replaced j.
-func (s runtime) IsReplaced(ctx context.Context, j *Job) (bool, error) {
-	all, err := s.copiesOf(ctx, j.ID)
-	if err != nil {
-		return false, fmt.Errorf("store: read job %q: %w", j.ID, err)
-	}
-	return s.isReplaced(all, all.recordFor(j), j), nil
 }
 
 func (s *Store) revisedCopies(ctx context.Context, id string) (copies, error) {
@@ -92,120 +108,119 @@ func (all copies) latestRevision() (latest int64) {
 	return latest
 }
 
-// inProgress reports whether the job of r has started and not ended. Keep after its lease or due time, its
-// message is presumably gone.
-func (s *Store) inProgress(r *row) bool {
-	return !r.State.Final() && !r.Started.IsZero() && r.until+s.options.Keep.Milliseconds() > r.now
+// newest returns the first record that has the latest revision, or else the one whose replacement has it. It
+// returns nil if there is no record.
+func (all copies) newest() *row {
+	latest := all.latestRevision()
+	return cmp.Or(all.find(func(r *row) bool { return r.revision == latest }), all.find(func(r *row) bool { return r.latestRevision == latest }))
 }
 
-// isReplaced reports whether j must not run, because there is a later revision. A job that has started
-// continues.
-func (s *Store) isReplaced(all copies, own *row, j *Job) bool {
-	return j.origin.Revision < all.latestRevision() && !(j.origin.Revision == own.revision && s.inProgress(own))
+// ended returns the record whose job has ended while a replacement waits for it, or nil.
+func (all copies) ended() *row {
+	if r := all.newest(); r != nil && r.hasNextJob() && r.State.Final() {
+		return r
+	}
+	return nil
 }
 
-// admit gives a job with a revision its record, if that still describes an earlier job. It returns Busy while
-// that job is in progress. After Run, j is claimed like any other job.
-func (s *Store) admit(ctx context.Context, j *Job) (Decision, error) {
-	for revision := j.origin.Revision; s.has(jobschema.Revisions); {
-		all, err := s.copiesOf(ctx, j.ID)
-		if err != nil {
-			return 0, err
+// handOver gives the record of an id to the replacement that waits for it, if its job has ended.
+func (s *Store) handOver(ctx context.Context, id string) error {
+	for {
+		all, err := s.copiesOf(ctx, id)
+		r := all.ended()
+		if err != nil || r == nil {
+			return err
 		}
-		own, err := s.recordToClaim(ctx, all, j)
-		switch {
-		case err != nil:
-		case revision <= own.revision:
-			return Run, nil
-		case revision < all.latestRevision():
-			return durable.Replaced, nil
-		case !s.inProgress(own):
-			err = s.restart(ctx, own, durable.Replacement{Revision: revision, Task: j.Task}, j.Queue)
-		case own.latestRevision < revision: // the message has arrived before the sender's call of Replace
-			err = s.noteRevision(ctx, own, revision)
-		default:
-			return Busy, nil
-		}
-		if err != nil {
-			return 0, err
+		if err := s.reset(ctx, r, r.nextJob()); err != nil {
+			return err
 		}
 	}
-	return Run, nil
 }
 
-// noteRevision sets the latest revision of a record, unless the record has changed since it was read.
-func (s *Store) noteRevision(ctx context.Context, r *row, revision int64) error {
-	return s.write(ctx, true, statement{
-		sql:  "UPDATE magne_job SET latest_revision = $3, version = version + 1 WHERE id = $1 AND version = $2",
-		args: []any{r.key, r.version, revision},
-	})
+func (r *row) hasNextJob() bool { return r.latestRevision > r.revision }
+
+// nextJob returns the replacement that waits for the job of r. Release 0.5.0 writes only its revision.
+func (r *row) nextJob() replacement {
+	if r.replacement.Revision == r.latestRevision {
+		return r.replacement
+	}
+	return replacement{Revision: r.latestRevision, Task: r.Task}
 }
 
-// restartRecord replaces a record with that of a job that has not started, unless the record has changed
-// since it was read. Only a cancellation that came after the new job was sent remains.
-const restartRecord = `INSERT INTO magne_job AS j (id, state, version, claim, queue, task, updated, until, revision, latest_revision)
-VALUES ($1, 'waiting', 1, 0, NULLIF($3, ''), $4, {now}, {now} + CAST($5 AS BIGINT), CAST($6 AS BIGINT), CAST($6 AS BIGINT))
-ON CONFLICT (id) DO UPDATE SET version = j.version + 1,
-  state = CASE WHEN j.cancelled >= excluded.revision THEN 'cancelled' ELSE 'waiting' END,
-  cancelled = CASE WHEN j.cancelled >= excluded.revision THEN j.cancelled END, {others}
-WHERE j.version = $2`
+// canDescribe reports whether the message is a waiting replacement, and the record has the column for it.
+func (s *Store) canDescribe(v ruling) bool { return v.isNextJob() && s.has(jobschema.Replacements) }
 
-// restart runs restartRecord. A record without a queue belongs to whichever queue receives the job.
-func (s *Store) restart(ctx context.Context, old *row, by durable.Replacement, queue string) error {
+// noteReplacement describes the replacement that waits for r, unless r has changed since it was read.
+func (s *Store) noteReplacement(ctx context.Context, r *row, by replacement) error {
+	columns := "latest_revision = $3"
+	args := []any{r.key, r.version, by.Revision}
+	if s.has(jobschema.Replacements) {
+		by.Task = clean(by.Task, MaxID)
+		columns += ", replacement = $4"
+		args = append(args, encode(by))
+	}
+	return s.write(ctx, true, statement{sql: "UPDATE magne_job SET version = version + 1, " + columns + " WHERE id = $1 AND version = $2", args: args})
+}
+
+// replacedBy returns the record that a replacement gets in place of r. Only a cancellation that came after
+// it was sent remains.
+func (r *row) replacedBy(by replacement) *row {
+	next := &row{key: r.key, version: r.version, revision: by.Revision, latestRevision: by.Revision, until: max(by.Due, r.now), now: r.now, unwritten: true}
+	next.Record = Record{ID: r.ID, State: cmp.Or(by.State, Waiting), Task: by.Task, Queue: by.Queue, Error: by.Error, Updated: time.UnixMilli(r.now).UTC()}
+	switch {
+	case by.State != "":
+		next.until = r.now
+		if by.State == Cancelled && !next.isPurged() {
+			next.cancelled = by.Revision
+		}
+	case r.cancelled >= by.Revision:
+		next.State = Cancelled
+		next.cancelled = r.cancelled
+	}
+	next.derive()
+	return next
+}
+
+// orReplacement returns r, or the record that handOver is about to write.
+func (r *row) orReplacement() *row {
+	if r.hasNextJob() && r.State.Final() {
+		return r.replacedBy(r.nextJob())
+	}
+	return r
+}
+
+const writeReplacement = `INSERT INTO magne_job AS j (id, state, version, claim, queue, task, updated, until, revision, latest_revision, cancelled, error)
+VALUES ($1, $3, 1, 0, $4, $5, {now}, COALESCE(CAST($6 AS BIGINT), {now}), CAST($7 AS BIGINT), CAST($7 AS BIGINT), $8, $9)
+ON CONFLICT (id) DO UPDATE SET version = j.version + 1, {others} WHERE j.version = $2`
+
+// reset gives a record to a replacement, unless it has changed since it was read.
+func (s *Store) reset(ctx context.Context, old *row, by replacement) error {
+	if old.State == Cancelled { // afterwards, nothing shows that its members and its stored message must end
+		if err := s.wakeCancelled(ctx, []*row{old}); err != nil {
+			return err
+		}
+	}
 	if !old.Started.IsZero() { // otherwise its only steps are signals, which are meant for the new job too
 		if err := s.forgetReplacedSteps(ctx, old); err != nil {
 			return err
 		}
 	}
-	var others []string
+	r := old.replacedBy(by)
+	return s.write(ctx, true, statement{
+		sql: strings.Replace(writeReplacement, "{others}", s.assignAllBut("%[1]s = excluded.%[1]s", "id", "version"), 1),
+		args: []any{
+			r.key, r.version, string(r.State), null(r.Queue), null(clean(r.Task, MaxID)), null(r.until), r.revision, null(r.cancelled), encodeIfSet(by.Error),
+		},
+	})
+}
+
+// assignAllBut returns an assignment in this format for each column of magne_job that is not named.
+func (s *Store) assignAllBut(format string, names ...string) string {
+	var all []string
 	for _, c := range jobColumns {
-		if s.has(jobschema.AddedBy("magne_job", c.name)) && !slices.Contains([]string{"id", "version", "state", "cancelled"}, c.name) {
-			others = append(others, c.name+" = excluded."+c.name)
+		if s.has(jobschema.AddedBy("magne_job", c.name)) && !slices.Contains(names, c.name) {
+			all = append(all, fmt.Sprintf(format, c.name))
 		}
 	}
-	return s.write(ctx, true, statement{
-		sql:  strings.Replace(restartRecord, "{others}", strings.Join(others, ", "), 1),
-		args: []any{old.key, old.version, queue, clean(by.Task, MaxID), min(by.Delay, longestDelay).Milliseconds(), by.Revision},
-	})
-}
-
-// orReplacement returns r, or a record for the job that replaces it if the job of r has ended.
-func (r *row) orReplacement() *row {
-	if r.latestRevision <= r.revision || !r.State.Final() {
-		return r
-	}
-	next := *r
-	next.Record = Record{ID: r.ID, State: Waiting, Task: r.Task, Queue: r.Queue, Updated: r.Updated}
-	next.next = ""
-	next.replacesEnded = true
-	if r.cancelled >= r.latestRevision {
-		next.State = Cancelled
-		next.CancelRequested = true
-		next.Error = notRunningWhenCancelled()
-	}
-	return &next
-}
-
-// cancelReplacement cancels a replacement that waits behind an ended or cancelled job, whose record
-// [Store.Cancel] does not change. It reports whether there was one.
-func (s *Store) cancelReplacement(ctx context.Context, current []*row) (bool, error) {
-	i := slices.IndexFunc(current, func(r *row) bool {
-		return r.latestRevision > r.revision && r.cancelled < r.latestRevision && (r.replacesEnded || r.CancelRequested)
-	})
-	if i < 0 {
-		return false, nil
-	}
-	return true, s.write(ctx, true, statement{
-		sql:  "UPDATE magne_job SET cancelled = latest_revision, version = version + 1 WHERE id = $1 AND version = $2",
-		args: []any{current[i].key, current[i].version},
-	})
-}
-
-// noReplacedJob returns the part of an expiry condition which says that no replaced job can still be in the
-// delay queues at the time now.
-func (s *Store) noReplacedJob(now int64) string {
-	if !s.has(jobschema.Revisions) {
-		return ""
-	}
-	return fmt.Sprint(" AND COALESCE(latest_revision, 0) < ", now-(longestDelay+s.options.Keep).Milliseconds())
+	return strings.Join(all, ", ")
 }

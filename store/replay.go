@@ -46,7 +46,7 @@ func (s *Store) Replayed(ctx context.Context, replay Replay) error {
 	found := snapshot{}
 	err := s.load(ctx, found, ids...)
 	for _, all := range found {
-		if r := all.of(replay.Queue); r != nil && r.Queue != "" && r.Queue == replay.Queue && r.isDeadLetter() && !(replay.Bulk && r.CancelRequested) {
+		if r := all.visible().of(replay.Queue); r != nil && replay.restarts(r) {
 			keys = append(keys, r.key)
 		}
 	}
@@ -64,4 +64,9 @@ func (s *Store) Replayed(ctx context.Context, replay Replay) error {
 		return fmt.Errorf("store: mark replayed jobs as waiting: %w", err)
 	}
 	return nil
+}
+
+func (replay *Replay) restarts(r *row) bool {
+	staysCancelled := replay.Bulk && r.CancelRequested
+	return r.Queue != "" && r.Queue == replay.Queue && r.isDeadLetter() && !staysCancelled && !r.unwritten
 }

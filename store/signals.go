@@ -125,8 +125,8 @@ func (s *Store) keepForSignal(ctx context.Context, key string, sig *signal) erro
 	return s.write(ctx, true, statement{
 		sql: `INSERT INTO magne_job AS j (id, state, version, claim, updated, until)
 		VALUES ($1, 'waiting', 1, 0, {now}, {now} + CAST($2 AS BIGINT))
-		ON CONFLICT (id) DO UPDATE SET until = excluded.until, updated = excluded.updated
-		WHERE j.state = 'waiting' AND j.queue IS NULL AND j.until < excluded.until`,
+		ON CONFLICT (id) DO UPDATE SET state = 'waiting', until = excluded.until, updated = excluded.updated
+		WHERE j.updated < 0 OR (j.state = 'waiting' AND j.queue IS NULL AND j.task IS NULL AND j.until < excluded.until)`,
 		args: []any{key, cmp.Or(sig.Expires, longestDelay).Milliseconds()},
 	})
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -16,7 +17,7 @@ import (
 // is repeated.
 const insertClaims = `INSERT INTO magne_job AS j ({names}) SELECT {values} FROM {changes} WHERE {unsynced}
 ON CONFLICT (id) DO UPDATE SET until = excluded.until WHERE j.claim = excluded.claim AND j.state = 'running'
-RETURNING id`
+RETURNING id, false`
 
 // updateOutcomes writes final outcomes into the records that still have their claims.
 //
@@ -25,22 +26,18 @@ RETURNING id`
 // statistics it would read the whole table.
 const updateOutcomes = `UPDATE magne_job AS j SET {assignments}
 FROM {changes} WHERE r.claim - r.claim = 0 AND r.id || '' = r.id AND j.id = r.id AND j.claim = r.claim
-RETURNING j.id`
+RETURNING j.id, {hasNextJob}`
 
 // upsert writes any changes. It is safe to repeat.
 //
-// A claim is written if the record has not changed since it was read. Its outcome is written if no
-// other claim has replaced it. An outcome without a claim (see noClaim) never replaces a different
-// final state, a suspended job, or the record of another queue.
+// A claim, and an outcome without one, is written if the record has not changed since it was read. The
+// outcome of a claim is written if no other claim has replaced it.
 const upsert = `INSERT INTO magne_job AS j ({names}) SELECT {values} FROM {changes} WHERE {durability}
 ON CONFLICT (id) DO UPDATE SET {assignments}
 WHERE CASE
-  WHEN excluded.claim <= 0 AND excluded.queue <> '' AND j.queue NOT IN ('', excluded.queue) THEN false
-  WHEN excluded.claim <= 0 AND j.state = 'waiting' AND j.until - j.updated >= {suspendedFor} THEN false
-  WHEN excluded.claim <= 0 THEN j.state IN ('waiting', excluded.state) OR j.state = 'running' AND (j.until < excluded.updated OR excluded.claim < 0)
-  WHEN excluded.claim = j.claim THEN j.state IN ('running', 'waiting') OR excluded.state NOT IN ('running', 'waiting')
+  WHEN excluded.claim > 0 AND excluded.claim = j.claim THEN j.state IN ('running', 'waiting') OR excluded.state NOT IN ('running', 'waiting')
   ELSE j.version = excluded.version - 1 END
-RETURNING id`
+RETURNING id, {hasNextJob}`
 
 // statements holds the statements for a database with a certain migration.
 type statements struct {
@@ -118,7 +115,12 @@ func buildBatch(template string, columns []column, inserted, assigned func(colum
 			assignments = append(assignments, c.name+" = "+e)
 		}
 	}
+	hasNextJob := "false"
+	if slices.ContainsFunc(columns, func(c column) bool { return c.name == "revision" }) {
+		hasNextJob = "COALESCE(latest_revision, 0) > COALESCE(revision, 0)"
+	}
 	text := strings.NewReplacer(
+		"{hasNextJob}", hasNextJob,
 		"{names}", strings.Join(names, ", "), "{values}", strings.Join(values, ", "), "{assignments}", strings.Join(assignments, ", "),
 	).Replace(template)
 	var b batchStatement

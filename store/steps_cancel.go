@@ -11,15 +11,6 @@ import (
 	"github.com/magne-actors/magne-actors/internal/jobschema"
 )
 
-// cancelMany is like the statement in Store.Cancel, for a list of keys.
-const cancelMany = `INSERT INTO magne_job AS j (id, state, version, claim, updated, cancelled, until)
-SELECT value->>0, 'cancelled', 1, 0, {now}, {now}, {now} + CAST($2 AS BIGINT) FROM {rows} WHERE true
-ON CONFLICT (id) DO UPDATE SET cancelled = excluded.cancelled, version = j.version + 1,
-  state = CASE WHEN j.state = 'running' THEN j.state ELSE 'cancelled' END,
-  updated = CASE WHEN j.state = 'running' THEN j.updated ELSE excluded.updated END,
-  until = CASE WHEN j.state = 'running' THEN j.until ELSE excluded.until END
-WHERE j.state IN ('running', 'waiting') AND j.cancelled IS NULL`
-
 // cancelMembers cancels the members of durable jobs that have been cancelled, and their members in turn. A
 // run records a gather before it sends the members, and learns of a cancellation by that write. So no
 // member is sent that this function does not find.
@@ -30,11 +21,7 @@ func (s *Store) cancelMembers(ctx context.Context, parents []string) error {
 			return err
 		}
 		for batch := range slices.Chunk(members, batchRows) {
-			rows := make([][]string, len(batch))
-			for i, id := range batch {
-				rows[i] = []string{id}
-			}
-			if err := s.write(ctx, true, statement{sql: cancelMany, args: []any{encode(rows), longestDelay.Milliseconds()}}); err != nil {
+			if err := s.cancelKeys(ctx, 0, batch...); err != nil {
 				return err
 			}
 			if err := s.wake(ctx, batch); err != nil {

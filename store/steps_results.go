@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -26,12 +27,16 @@ func (s runtime) Results(ctx context.Context, id, queue, revision, hook string) 
 		return results, true, nil
 	}
 	all, err := s.copiesOf(ctx, id)
-	r := all.of(queue)
+	number := cmp.Or(revision, "0")
+	own := slices.DeleteFunc(slices.Clone(all), func(r *row) bool { return strconv.FormatInt(r.revision, 10) != number }).of(queue)
+	r := own
+	if own == nil && all.latestRevision() > 0 { // a replacement has its record, perhaps in another queue
+		r = all.newest()
+	}
 	if err != nil || r == nil {
 		return results, true, err
 	}
-	number := cmp.Or(revision, "0")
-	isCurrent := number == strconv.FormatInt(r.revision, 10)
+	isCurrent := r == own
 	if isCurrent && !r.isDeadLetter() {
 		return results, r.State.Final(), nil
 	}

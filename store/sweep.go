@@ -60,8 +60,8 @@ func (s *Store) Sweep(ctx context.Context) (deleted int, err error) {
 
 // sweepPosition has a cursor for each scan of a sweep.
 type sweepPosition struct {
-	nextSteps, keys cursor
-	records         map[State]*cursor
+	nextSteps, keys  cursor
+	records, revised map[State]*cursor
 }
 
 func (s *Store) sweep(ctx context.Context, p *sweepPosition) (deleted int, err error) {
@@ -73,6 +73,9 @@ func (s *Store) sweep(ctx context.Context, p *sweepPosition) (deleted int, err e
 	}
 	if err == nil {
 		deleted, err = s.deleteRecords(ctx, p, now)
+	}
+	if err == nil {
+		err = s.forgetRecords(ctx, p, now)
 	}
 	if err != nil {
 		return deleted, fmt.Errorf("store: delete expired records: %w", err)
@@ -126,7 +129,8 @@ func (s *Store) recordScan(state State, now int64) *scan {
 	before := now - s.keep(state).Milliseconds()
 	return &scan{
 		table: "magne_job", key: "id", indexed: fmt.Sprintf("state = '%s'", state), before: before,
-		likely: fmt.Sprint("COALESCE(until, 0) < ", before, s.noReplacedJob(now)), change: "DELETE FROM magne_job", condition: s.expired(state, now),
+		likely: fmt.Sprint("COALESCE(until, 0) < ", before, s.noReplacedJob(now)), change: "DELETE FROM magne_job",
+		condition: s.expired(state, now) + s.noReplacedJob(now) + " AND NOT " + hasRecord("magne_job.id || '"+copyMark+"'"),
 	}
 }
 
@@ -182,7 +186,7 @@ func (s *Store) noteNextSteps(ctx context.Context, c *cursor, now int64) error {
 	return err
 }
 
-// expired returns the condition for the records in a state that can be deleted at the time now. It
+// expired returns the condition for the records in a state that have expired at the time now. It
 // is asked only about records whose columns updated and until are older than Store.keep.
 func (s *Store) expired(state State, now int64) string {
 	older := func(age time.Duration) string {
@@ -190,7 +194,7 @@ func (s *Store) expired(state State, now int64) string {
 	}
 	keep := s.keep(state)
 	longer := max(s.options.Keep, s.options.KeepFailed)
-	where := fmt.Sprintf("state = '%s' AND %s AND NOT %s", state, older(keep), hasRecord("magne_job.id || '"+copyMark+"'"))
+	where := fmt.Sprintf("state = '%s' AND %s", state, older(keep))
 	if state == Running || state == Cancelled { // the error has this reason once the message is a dead letter
 		where += fmt.Sprintf(` AND (cancelled IS NULL OR error LIKE '%%"reason":"cancelled"%%' OR cancelled < %d)`, now-(longestDelay+keep).Milliseconds())
 	}
@@ -206,5 +210,5 @@ func (s *Store) expired(state State, now int64) string {
 		where += fmt.Sprintf(" AND (id NOT LIKE '%%._' AND id NOT LIKE '%%.__' OR %s)", older(longer))
 	default:
 	}
-	return where + s.noReplacedJob(now)
+	return where
 }

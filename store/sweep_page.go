@@ -28,9 +28,10 @@ func (s *Store) changeInPages(ctx context.Context, sc *scan, c *cursor, keys []s
 		usual = postgresPage
 		writePage = s.writePostgresPage
 	}
+	// CASE keeps the planners from choosing an index for the condition.
+	where := fmt.Sprintf(" WHERE %s {among} AND (CASE WHEN %s THEN 1 END) = 1 AND {unsynced}", sc.key, sc.condition)
 	st := statement{
-		// CASE keeps the planners from choosing an index for the condition.
-		sql: fmt.Sprintf("%s WHERE %s {among} AND (CASE WHEN %s THEN 1 END) = 1 AND {unsynced} RETURNING 1", sc.change, sc.key, sc.condition),
+		sql: sc.change + where + " RETURNING 1",
 		row: func(*sql.Rows) error { changed++; return nil },
 	}
 	for len(keys) > 0 {
@@ -38,7 +39,13 @@ func (s *Store) changeInPages(ctx context.Context, sc *scan, c *cursor, keys []s
 		page := keys[:min(pageSize(usual, finished, c.shrunk), len(keys))]
 		keys = keys[len(page):]
 		st.args = []any{encode(page)}
-		took, err := writePage(ctx, sc, st)
+		var took time.Duration
+		if sc.withSteps {
+			_, err = writePage(ctx, sc, statement{sql: "DELETE FROM magne_step WHERE job IN (SELECT id FROM magne_job" + where + ")", args: st.args})
+		}
+		if err == nil {
+			took, err = writePage(ctx, sc, st)
+		}
 		if err != nil {
 			c.shrunk = min(c.shrunk+2, 10)
 			return changed, err

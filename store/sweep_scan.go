@@ -30,6 +30,7 @@ type scan struct {
 	likely     string // a cheap condition that each row to change meets
 	change     string // the beginning of a DELETE or UPDATE
 	condition  string // the exact condition
+	withSteps  bool   // the rows are records, whose steps are deleted first
 }
 
 // cursor is the position of a scan, which lasts from one sweep to the next. The zero value is due to

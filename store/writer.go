@@ -32,6 +32,11 @@ type change struct {
 	failures string  // see history.column
 	queued   time.Time
 	done     func(written bool, err error) // may be nil; only a claim can get an error
+
+	nextAttempt int     // see Claim
+	unclaimed   *change // the outcome without a claim that this change writes, or nil
+
+	written, hasNextJob bool // what writeBatch has found
 }
 
 func (c *change) identity() (string, int) {
@@ -40,16 +45,20 @@ func (c *change) identity() (string, int) {
 
 // writeQueue holds the changes that wait for the writer.
 type writeQueue struct {
-	claims   batchQueue[*change] // also has the outcomes that are not final
-	outcomes batchQueue[*change]
-	wake     chan struct{} // capacity 1; notify sends
+	claims    batchQueue[*change] // also has the outcomes that are not final
+	outcomes  batchQueue[*change]
+	unclaimed batchQueue[*change] // outcomes whose records have not been read yet
+	wake      chan struct{}       // capacity 1; notify sends
 }
 
 func (q *writeQueue) add(c *change) {
 	c.queued = time.Now()
-	if c.outcome.State.Final() {
+	switch {
+	case c.claim.key == "":
+		q.unclaimed.add(c)
+	case c.outcome.State.Final():
 		q.outcomes.add(c)
-	} else {
+	default:
 		q.claims.add(c)
 	}
 	q.notify()
@@ -153,6 +162,9 @@ func (s *Store) flush(ctx context.Context) (err error) {
 		if err := s.commit(ctx, &s.queue.claims); err != nil {
 			return err
 		}
+		if err := s.commitUnclaimed(ctx); err != nil {
+			return err
+		}
 		if background != nil {
 			select {
 			case <-s.queue.wake:
@@ -179,7 +191,9 @@ func (s *Store) flush(ctx context.Context) (err error) {
 	}
 }
 
-func (s *Store) onlyOutcomesLeft() bool { return s.queue.claims.empty() && s.stepsWritten() }
+func (s *Store) onlyOutcomesLeft() bool {
+	return s.queue.claims.empty() && s.queue.unclaimed.empty() && s.stepsWritten()
+}
 
 // awaitClaim waits for the next change, or for outcomeDelay, if only final outcomes have to be written.
 func (s *Store) awaitClaim() {
@@ -194,52 +208,36 @@ func (s *Store) awaitClaim() {
 // commit writes one batch from a queue, or leaves it there. Only final outcomes wait for the disk. If the
 // database loses a claim in a crash, the outcome creates the record.
 func (s *Store) commit(ctx context.Context, q *batchQueue[*change]) error {
-	var written map[string]bool
-	batch, err := q.commit(func(sorted []*change) error {
-		written = make(map[string]bool, len(sorted))
-		return s.writeBatch(ctx, sorted, written)
-	})
+	batch, err := q.commit(func(sorted []*change) error { return s.writeBatch(ctx, sorted) })
 	if err != nil || len(batch) == 0 {
 		return err
 	}
 	if q == &s.queue.outcomes {
 		s.finished.Add(int64(len(batch)))
 	}
-	return s.report(ctx, q, batch, written)
+	s.report(ctx, batch)
+	return nil
 }
 
 // report tells the senders of a committed batch what has been written. It does so in the order of arrival,
 // because the broker then gets one ack for many messages.
-//
-// An outcome without a claim first tries the first record of its id. If its queue has another record, it
-// goes back into the queue of changes with that key.
-func (s *Store) report(ctx context.Context, q *batchQueue[*change], batch []*change, written map[string]bool) error {
-	var refused []*change
-	var ids []string
+func (s *Store) report(ctx context.Context, batch []*change) {
 	for _, c := range batch {
-		if c.claim.key == "" && !written[c.key] {
-			refused = append(refused, c)
-			ids = append(ids, c.claim.job.ID)
-		} else {
-			s.finish(c, written[c.key])
+		switch {
+		case c.unclaimed == nil:
+			s.finish(c, c.written)
+		case c.written:
+			s.finish(c.unclaimed, true)
+		default: // its record has changed
+			s.queue.add(c.unclaimed)
 		}
 	}
-	found := snapshot{}
-	if err := s.load(ctx, found, ids...); err != nil {
-		for _, c := range refused {
-			q.add(c)
-		}
-		return err
-	}
-	for _, c := range refused {
-		if key := found[c.claim.job.ID].recordFor(&c.claim.job).key; key > c.key {
-			c.key = key
-			q.add(c)
-		} else {
-			s.finish(c, false)
+	for _, c := range batch {
+		// After an error, the replacement's message does this. The status is right in the meantime.
+		if c.hasNextJob && c.outcome.State.Final() && s.handOver(ctx, c.claim.job.ID) != nil {
+			return
 		}
 	}
-	return nil
 }
 
 func (s *Store) finish(c *change, written bool) {

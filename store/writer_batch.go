@@ -14,9 +14,9 @@ import (
 // would read the whole table for each row.
 const largeBatch = 32
 
-// writeBatch writes either final outcomes or other changes, and adds the keys that it has written. It
+// writeBatch writes either final outcomes or other changes, and notes in them what it has written. It
 // is safe to repeat.
-func (s *Store) writeBatch(ctx context.Context, batch []*change, written map[string]bool) error {
+func (s *Store) writeBatch(ctx context.Context, batch []*change) error {
 	d, err := s.dialectOf(ctx)
 	if err != nil {
 		return err
@@ -31,6 +31,11 @@ func (s *Store) writeBatch(ctx context.Context, batch []*change, written map[str
 	}
 	defer l.release()
 	all := s.statements()
+	byKey := make(map[string]*change, len(batch))
+	for _, c := range batch {
+		c.written = false
+		byKey[c.key] = c
+	}
 	write := func(b *batchStatement, send sender, applies func(*change) bool) error {
 		changes := slices.DeleteFunc(slices.Clone(batch), func(c *change) bool { return !applies(c) })
 		if len(changes) == 0 {
@@ -39,8 +44,12 @@ func (s *Store) writeBatch(ctx context.Context, batch []*change, written map[str
 		st := b.with(d, changes)
 		st.row = func(r *sql.Rows) error {
 			var key string
-			err := r.Scan(&key)
-			written[key] = true
+			var hasNextJob bool
+			err := r.Scan(&key, &hasNextJob)
+			if c := byKey[key]; c != nil {
+				c.written = true
+				c.hasNextJob = hasNextJob
+			}
 			return err
 		}
 		return s.writeLocked(ctx, send, final, st)
@@ -55,7 +64,7 @@ func (s *Store) writeBatch(ctx context.Context, batch []*change, written map[str
 	if err != nil {
 		return err
 	}
-	return write(rest, s.db.QueryPrepared, func(c *change) bool { return !written[c.key] && !c.isFirstClaim() })
+	return write(rest, s.db.QueryPrepared, func(c *change) bool { return !c.written && !c.isFirstClaim() })
 }
 
 func (c *change) isFirstClaim() bool { return c.outcome.State == Running && c.claim.version == 1 }

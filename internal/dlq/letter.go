@@ -32,7 +32,7 @@ const (
 
 	headerReplays     = job.HeaderReplays
 	headerReplayedAt  = job.HeaderReplayedAt
-	headerFirstReason = "x-first-reason" // the reason why it was first dead-lettered
+	headerFirstReason = job.HeaderFirstReason // the reason why it was first dead-lettered
 
 	headerDeath = "x-death" // set by RabbitMQ
 )

@@ -2,10 +2,54 @@ package durable
 
 import "time"
 
-// Origin says how the message of a job was sent.
+// Origin says how the message of a job was sent, and what has happened to it since.
 type Origin struct {
-	Revision   int64 // 0 unless the job replaces the earlier ones with its id
-	BulkReplay bool  // its last replay does not undo a cancellation
+	Revision  int64 `json:"revision,omitempty"`  // 0 unless the job replaces the earlier ones with its id
+	Timestamp int64 `json:"timestamp,omitempty"` // when it was sent, in Unix milliseconds but rounded down to seconds
+
+	Direct     bool `json:"direct,omitempty"`      // it has been neither delayed, republished nor redelivered
+	Retry      bool `json:"retry,omitempty"`       // a pool has published it after a run
+	Resumed    bool `json:"resumed,omitempty"`     // the job has been suspended
+	Repeats    bool `json:"repeats,omitempty"`     // it has been deferred because another message of its job was in progress
+	WasDead    bool `json:"was_dead,omitempty"`    // it has been a dead letter
+	WasReused  bool `json:"was_reused,omitempty"`  // it first became a dead letter with the reason id_reused
+	BulkReplay bool `json:"bulk_replay,omitempty"` // its last replay did not select it by its id
+}
+
+// Message describes a message to the job store. Commands send it as JSON.
+type Message struct {
+	ID        string    `json:"id"`
+	Queue     string    `json:"queue"`
+	Task      string    `json:"task,omitempty"`
+	Digest    int64     `json:"digest,omitempty,string"` // 0 if the body cannot be decoded
+	Attempt   int       `json:"attempt,omitempty"`
+	Replayed  time.Time `json:"replayed,omitzero"`
+	Reference string    `json:"reference,omitempty"` // to the record that the job has had
+	Parent    string    `json:"parent,omitempty"`    // the job that has sent it
+	MemberOf  string    `json:"member_of,omitempty"`
+	Member    string    `json:"member,omitempty"`
+	Origin
+
+	NeedsRecord bool `json:"-"` // its deletion creates a record if there is none
+}
+
+// The reasons why a message will not run.
+const (
+	StateCancelled = "cancelled"
+	StateReplaced  = "replaced"
+	StateReused    = "id_reused"
+	StateDuplicate = "duplicate"
+)
+
+// Details are what the runtime needs to know about a message besides its store.Decision.
+type Details struct {
+	Revision   int64 // the revision that it counts as
+	Superseded bool  // its id has a later one
+
+	// These are for a message that has to wait.
+	Repeats   bool          // see Origin
+	Attempt   int           // the attempt as which it comes back, or 0 for its own
+	NotBefore time.Duration // how long the job that it waits for is not due
 }
 
 // Replacement describes a job that has been published to replace the earlier ones with its id.

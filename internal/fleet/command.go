@@ -29,6 +29,7 @@ const (
 	OpKeep           = "keep"           // stores a persistent pause of a pool's queue; the result is a Pause
 	OpRelease        = "release"        // removes a persistent pause; the result says whether there was one
 	OpMark           = "mark"           // stores a task id as cancelled; the result is a Pause
+	OpUnmark         = "unmark"         // forgets that a task id is cancelled
 	OpTrigger        = "trigger"        // fires a schedule now; the result is the id of the task
 	OpPauseSchedule  = "pause_schedule" // the result of this and the next command is a ScheduleStatus
 	OpResumeSchedule = "resume_schedule"
@@ -50,7 +51,7 @@ type Command struct {
 	Op      string    `json:"op"`
 	On      string    `json:"on,omitempty"` // the target pool, task or schedule
 	Workers int       `json:"workers,omitempty"`
-	Kept    bool      `json:"kept,omitempty"` // for OpPause: the pause is stored in the fleet's state, which decides when it ends
+	Kept    bool      `json:"kept,omitempty"` // for OpPause: the pause is stored in the fleet's state, which decides when it ends. For OpCancel: a job store also cancels an id without a record
 	Reason  string    `json:"reason,omitempty"`
 	Until   time.Time `json:"until,omitzero"`
 }

@@ -63,6 +63,9 @@ func (l *leader) amend(c Command, p Pause) (result any, err error) {
 	case OpMark:
 		l.markCancelled(c.On, Mark{At: p.Since, Until: p.Until})
 		return p, nil
+	case OpUnmark:
+		delete(l.state.Cancelled, c.On)
+		return true, nil
 	case OpResetThrottle:
 		return l.resetThrottle(c.On)
 	case OpPauseSchedule, OpResumeSchedule:

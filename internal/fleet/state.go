@@ -45,7 +45,8 @@ type presence struct {
 	Silent time.Time `json:"silent,omitzero"` // time of the member's last report, if its reports are overdue
 
 	Protocol int    `json:"protocol,omitempty"`
-	Store    string `json:"store,omitempty"` // the id of its job store
+	Store    string `json:"store,omitempty"`  // the id of its job store
+	Queues   string `json:"queues,omitempty"` // a hash of each queue that it consumes, if it has a job store
 }
 
 // Kept holds the persistent overrides that operators have set. They also apply to instances that

@@ -27,8 +27,15 @@ const HeaderReplays = "x-replays"
 const HeaderReplayedAt = "x-replayed-at"
 
 // HeaderBulkReplay is true if the last replay did not select the job by its id, or by a reason that is
-// not a failure. Such a replay does not undo a cancellation.
+// not a failure. Such a replay neither undoes a cancellation nor takes the id from another job.
 const HeaderBulkReplay = "x-magne-bulk-replay"
+
+// HeaderFirstReason is the reason for which a replayed job first became a dead letter.
+const HeaderFirstReason = "x-first-reason"
+
+// HeaderRepeats marks a message that is deferred because another message of the same job is in progress. Its
+// value is that of HeaderReplayedAt, or "". So a replay voids it, even by a release that does not know it.
+const HeaderRepeats = "x-magne-repeats"
 
 // ReasonExpected is the reason of a dead letter whose task has declared its error as expected.
 const ReasonExpected = "expected"

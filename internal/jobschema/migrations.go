@@ -13,6 +13,7 @@ const (
 	Steps
 	Revisions
 	Failures
+	Replacements
 )
 
 // Migration is one additive change of the schema.
@@ -39,6 +40,8 @@ func All() []Migration {
 		Revisions: {Feature: "replacing jobs", Columns: []Column{{"magne_job", "revision", "BIGINT"}, {"magne_job", "latest_revision", "BIGINT"}}},
 		// failures is a JSON array of store.FailedAttempt.
 		Failures: {Feature: "the history of failed attempts", Columns: []Column{{"magne_job", "failures", "TEXT"}}},
+		// replacement is a JSON object that describes the job with latest_revision; see store/replace.go.
+		Replacements: {Feature: "the status of waiting replacements", Columns: []Column{{"magne_job", "replacement", "TEXT"}}},
 	}
 }
 
@@ -60,11 +63,15 @@ func All() []Migration {
 //	an outcome without a claim         claim is 0 or -1
 //	a later step of a chain            id ends with a dot and one or two characters
 //
+// Two later facts are encoded so that older releases overwrite them together with the rest. updated is
+// negative in a record that has expired except for its revision, and error has the number of the next attempt.
+//
 // The indexes by task and by queue are on an expression, so that each list has only one index that it
 // can use; see store/query.go. With separate columns, the planners may choose one that matches most rows.
 //
 // In magne_key, job and claim identify the latest attempt that held a unique key. covered is the
-// start of the latest earlier attempt that succeeded.
+// start of the latest earlier attempt that succeeded. The row with the key revision:ID instead has the last
+// revision that a sender got for that id in covered, and the queue of its job in job.
 const recordTables = `CREATE TABLE IF NOT EXISTS magne_job (
   id TEXT{collate} PRIMARY KEY, state TEXT NOT NULL, version BIGINT NOT NULL, claim BIGINT NOT NULL,
   queue TEXT, task TEXT, digest BIGINT, attempt INTEGER, node TEXT, next TEXT,

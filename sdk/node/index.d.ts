@@ -141,6 +141,8 @@ export interface Status<Result = any> {
   failures?: { attempt: number; started: Date; seconds?: number; node?: string; kind: string; message: string }[]
   /** True once the job has been cancelled, even if it is still running. */
   cancelRequested: boolean
+  /** True if a job that was sent to replace this one starts when this one has ended. */
+  replacementWaits?: boolean
   /** What a suspended job waits for. The kind `retry` is a step that is tried again. */
   waitsFor?: { kind: 'sleep' | 'signal' | 'gather' | 'retry'; name: string }[]
 }

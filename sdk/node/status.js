@@ -107,9 +107,10 @@ function hasEnded({ state }) {
  * @param {JobRecord} record @param {Definition} [definition]
  */
 async function statusOf(record, definition) {
-  const { cancel_requested: cancelRequested = false, waits_for: waitsFor, ...fields } = record
+  const { cancel_requested: cancelRequested = false, waits_for: waitsFor, replacement_waits: replacementWaits, ...fields } = record
   /** @type {JobRecord} */
   const status = { attempt: 0, ...fields, cancelRequested, ...waitsFor && { waitsFor }, finished: hasEnded(record) }
+  if (replacementWaits) status.replacementWaits = true
   for (const time of ['started', 'updated', 'due']) {
     if (record[time]) status[time] = new Date(record[time])
   }

@@ -25,13 +25,13 @@ func testCancelDeleted(t *testing.T, db *sql.DB) {
 	}
 	deleted := func(what string, j store.Job, anyRevision bool, state store.State) {
 		t.Helper()
-		if err := s.Runtime(durable.Access{}).CancelDeleted(t.Context(), &j, anyRevision); err != nil {
+		if err := s.Runtime(durable.Access{}).Deleted(t.Context(), []durable.Message{messageOf(j)}, true, anyRevision); err != nil {
 			t.Fatal(err)
 		}
 		want(t, what, must(s.GetIn(t.Context(), j.ID, j.Queue))(t).State, state)
 	}
 
-	deleted("a job without a record", first("none", "work"), true, store.Unknown)
+	deleted("a job whose pool keeps no records", first("none", "work"), true, store.Unknown)
 	end(first("done", "work"), store.Done)
 	deleted("a duplicate of a job that has ended", first("done", "work"), true, store.Done)
 	claim(t, s, first("running", "work"), store.Run)

@@ -17,14 +17,22 @@ import (
 	"github.com/magne-actors/magne-actors/store"
 )
 
+// messageOf describes the message of a job. The digest of a job from revised is its revision.
+func messageOf(j store.Job) durable.Message {
+	m := durable.Message{ID: j.ID, Queue: j.Queue, Task: j.Task, Digest: j.Digest, Attempt: j.Attempt}
+	if j.Digest > 1000 {
+		m.Revision = j.Digest
+	}
+	return m
+}
+
 // revised returns a job that has been published with a new revision, and the function that completes the
 // replacement.
 func revised(t *testing.T, s *store.Store, id string) (store.Job, func()) {
 	t.Helper()
 	runtime := s.Runtime(durable.Access{})
-	revision := must(runtime.NextRevision(t.Context(), id))(t)
-	j := store.Job{ID: id, Queue: "work", Task: "remind", Digest: revision, Attempt: 1}
-	runtime.SetOrigin(&j, durable.Origin{Revision: revision})
+	revision := must(runtime.NextRevision(t.Context(), id, "work"))(t)
+	j := runtime.JobOf(messageOf(store.Job{ID: id, Queue: "work", Task: "remind", Digest: revision, Attempt: 1}))
 	return j, func() {
 		if err := runtime.Replace(t.Context(), durable.Replacement{ID: id, Task: j.Task, Revision: revision}); err != nil {
 			t.Fatal(err)
@@ -102,12 +110,52 @@ func testReplaceStarted(t *testing.T, db *sql.DB) {
 // The replaced job may be due long after its replacement has ended.
 func testSweepOfReplacements(t *testing.T, db *sql.DB) {
 	s := running(t, db, store.Options{})
-	finish(s, claim(t, s, replacement(t, s, "r"), store.Run), store.Outcome{State: store.Done})
-	for _, deleted := range []int{0, 1} {
-		exec(t, db, fmt.Sprintf("UPDATE magne_job SET updated = updated - %[1]d, latest_revision = latest_revision - %[1]d", (200*24*time.Hour).Milliseconds()))
-		must(s.Sweep(t.Context()))(t)
-		want(t, "the records", len(must(s.List(t.Context(), store.Filter{}))(t).Jobs), 1-deleted)
+	ctx := t.Context()
+	count := func(rows string) (n int) {
+		if err := db.QueryRowContext(ctx, "SELECT COUNT(*) FROM "+rows).Scan(&n); err != nil {
+			t.Fatal(err)
+		}
+		return n
 	}
+	sweepAfter200Days := func() {
+		exec(t, db, fmt.Sprintf("UPDATE magne_job SET updated = updated - %[1]d, revision = revision - %[1]d, latest_revision = latest_revision - %[1]d", (200*24*time.Hour).Milliseconds()))
+		must(s.Sweep(ctx))(t)
+	}
+	for _, id := range []string{"unused", "sent", "cancelled", "signalled"} {
+		j := replacement(t, s, id)
+		j.Args = "private"
+		must(s.Signal(ctx, id, "name", nil))(t)
+		finish(s, claim(t, s, j, store.Run), store.Outcome{State: store.Done, Result: []byte("1")})
+	}
+	must(s.Sweep(ctx))(t)
+	want(t, "a recent record", describe(t, s, "unused"), "work done")
+
+	sweepAfter200Days()
+	want(t, "an expired record", describe(t, s, "unused"), "unknown")
+	want(t, "the list", len(must(s.List(ctx, store.Filter{}))(t).Jobs), 0)
+	want(t, "the remaining data", count("magne_step")+count("magne_job WHERE args IS NOT NULL OR result IS NOT NULL"), 0)
+	claim(t, s, store.Job{ID: "unused", Queue: "work", Digest: 1}, durable.Replaced)
+	sentNow := func(id string) store.Job {
+		return s.Runtime(durable.Access{}).JobOf(durable.Message{ID: id, Queue: "work", Digest: 1, Origin: durable.Origin{Timestamp: time.Now().UnixMilli()}})
+	}
+	claim(t, s, sentNow("sent"), store.Run)
+	want(t, "after a cancellation", must(s.Cancel(ctx, "cancelled"))(t).State, store.Cancelled)
+	claim(t, s, sentNow("cancelled"), store.WasCancelled)
+	want(t, "after a signal", must(s.Signal(ctx, "signalled", "name", nil))(t).State, store.Waiting)
+	claim(t, s, sentNow("signalled"), store.Run)
+
+	sweepAfter200Days()
+	want(t, "the revisions that are older than any delay", count("magne_job WHERE id = 'unused'"), 0)
+}
+
+func testRevisionsDiffer(t *testing.T, db *sql.DB) {
+	s := running(t, db, store.Options{})
+	must(s.Cancel(t.Context(), "r"))(t)
+	exec(t, db, "UPDATE magne_job SET cancelled = cancelled + 3600000") // so that the clock does not make them differ
+	first, _ := revised(t, s, "r")
+	second := replacement(t, s, "r")
+	want(t, "the difference of the revisions", second.Digest-first.Digest, 1)
+	want(t, "the record", describe(t, s, "r"), "work waiting")
 }
 
 func TestReplaceMovesAReminder(t *testing.T) {

@@ -239,12 +239,15 @@ func testCorrectedJob(t *testing.T, db *sql.DB) {
 		task  string
 		steps int
 	}{
-		"edited": {store.Failed, "order", 1}, "edited and replayed": {store.Waiting, "order", 1},
+		"edited": {store.Failed, "order", 1}, "edited and replayed": {store.Failed, "order", 1},
 		"another task": {store.Failed, "mail", 0}, "a reused id": {store.Done, "order", 0},
 	} {
 		first := claim(t, s, store.Job{ID: id, Queue: "q", Task: "order", Digest: 1}, store.Run)
 		must(s.RecordStep(ctx, first, k, 1, []byte("1")))(t)
 		finish(s, first, store.Outcome{State: c.state})
+		if id == "edited and replayed" {
+			want(t, "the error of the replay", s.Replayed(ctx, store.Replay{Queue: "q", IDs: []string{id}, Began: time.Now().Add(time.Minute)}), nil)
+		}
 		second := claim(t, s, store.Job{ID: id, Queue: "q", Task: c.task, Digest: 2, Replayed: time.Now()}, store.Run)
 		want(t, "steps of the job "+id, len(must(s.LoadSteps(ctx, second))(t)), c.steps)
 	}

@@ -43,7 +43,8 @@ func storeCases() []testCase {
 		{"observations do not change the record of a claimed job", testObservationOfAClaimedID},
 		{"a job replaces one that has not started", testReplaceWaiting},
 		{"a replacement waits for a job that has started", testReplaceStarted},
-		{"the sweep keeps the record of a replacement", testSweepOfReplacements},
+		{"simultaneous replacements get different revisions", testRevisionsDiffer},
+		{"the sweep keeps only the revision of a replacement", testSweepOfReplacements},
 	}
 }
 

@@ -24,7 +24,7 @@ func testPreparedStatements(t *testing.T, server *testenv.Database) {
 	url := server.URL + "&dbname=prepared"
 	own := must(sql.Open("pgx", url))(t)
 	t.Cleanup(func() { _ = own.Close() })
-	const writes = "pg_prepared_statements WHERE statement LIKE 'INSERT INTO magne_job%'"
+	const writes = "pg_prepared_statements WHERE statement ~ '^(WITH written AS .)?INSERT INTO magne_job'"
 	for name, db := range map[string]*sql.DB{"program": open(t, url), "library": own} {
 		db.SetMaxOpenConns(1)
 		s := running(t, db, store.Options{})

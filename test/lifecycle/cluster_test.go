@@ -11,6 +11,7 @@ import (
 	magne "github.com/magne-actors/magne-actors"
 	"github.com/magne-actors/magne-actors/actors"
 	"github.com/magne-actors/magne-actors/broker/amqp"
+	"github.com/magne-actors/magne-actors/internal/delayqueue"
 	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/task"
 )
@@ -56,6 +57,13 @@ func definition(name string) magne.Func[arguments, int] {
 		f.RateLimit = "1/s"
 	}
 	return f
+}
+
+// declareDelays declares the delay queues in advance, as the manual advises, so that no retry waits for that.
+func (c *cluster) declareDelays(ctx context.Context) {
+	s := must(c.observer.Dial(ctx))
+	defer s.Close(ctx)
+	check(s.Apply(ctx, delayqueue.TopologyFor(seconds(2*anHour))))
 }
 
 func (c *cluster) start(ctx context.Context) {

@@ -51,6 +51,7 @@ func (c *cluster) test(ctx context.Context, steps []step, margin time.Duration) 
 			h.violate("error", "%v", err)
 		}
 	}()
+	c.declareDelays(ctx)
 	c.start(ctx)
 	for _, step := range steps {
 		s.do(ctx, step)
@@ -227,7 +228,8 @@ func (s *session) changeDeadLetters(ctx context.Context, e *event) {
 func (s *session) changeDelayed(ctx context.Context, e *event) {
 	command(ctx, s.dialer, func(c *messages.Client) (err error) {
 		var out *messages.DelayedChange
-		if selected := (&messages.DelayedFilter{IDs: idsOf(e)}); e.op == reschedule {
+		selected := &messages.DelayedFilter{IDs: idsOf(e)}
+		if e.op == reschedule {
 			out, err = c.Reschedule(ctx, selected, time.Now().Add(seconds(e.delay)).Truncate(time.Millisecond), false)
 		} else {
 			out, err = c.Cancel(ctx, selected, false)
@@ -237,11 +239,13 @@ func (s *session) changeDelayed(ctx context.Context, e *event) {
 	})
 }
 
-func (s *session) purge(ctx context.Context) bool {
-	admin := must(s.dialer.Admin(ctx))
-	defer admin.Close(ctx)
-	out := must(messages.Purge(ctx, admin, "work", true, nil))
-	return out.Messages+out.Deferred > 0
+func (s *session) purge(ctx context.Context) (changed bool) {
+	command(ctx, s.dialer, func(c *messages.Client) error {
+		out := must(c.Purge(ctx, "work", true))
+		changed = out.Messages+out.Deferred > 0
+		return nil
+	})
+	return changed
 }
 
 func jobOf(d *broker.Delivery) int {
@@ -265,9 +269,7 @@ func (s *session) deadLetters(ctx context.Context) (all []message) {
 func (s *session) delayed(ctx context.Context) (all []message) {
 	command(ctx, s.observer, func(c *messages.Client) error {
 		_, err := c.ListDelayed(ctx, &messages.DelayedFilter{}, func(d *broker.Delivery, m *messages.DelayedMessage) {
-			var shown struct{ State string }
-			check(json.Unmarshal(must(json.Marshal(m)), &shown))
-			all = append(all, message{id: m.ID, job: jobOf(d), queue: m.Queue, reason: shown.State, due: *m.Due, retry: m.Error != ""})
+			all = append(all, message{id: m.ID, job: jobOf(d), queue: m.Queue, reason: m.State, due: *m.Due, retry: m.Error != ""})
 		})
 		return err
 	})

@@ -8,6 +8,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"runtime/debug"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -24,7 +25,10 @@ import (
 
 var onServers = flag.Int("sequences", 0, "how many sequences TestOnServers runs")
 
-func TestMain(m *testing.M) { os.Exit(testenv.Main(m).Run()) }
+func TestMain(m *testing.M) {
+	debug.SetGCPercent(400) // saves about a quarter of the CPU time
+	os.Exit(testenv.Main(m).Run())
+}
 
 // simulate runs a sequence in virtual time.
 func simulate(t *testing.T, s sequence) (h *history) {

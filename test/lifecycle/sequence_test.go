@@ -2,6 +2,7 @@ package lifecycle
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -28,6 +29,10 @@ const (
 	resume        = "resume"
 	restart       = "restart"
 )
+
+func hasID(op string) bool {
+	return !slices.Contains([]string{replayAll, list, purge, pause, resume, restart}, op)
+}
 
 // The tasks. All but elsewhere use the queue work.
 const (
@@ -95,32 +100,44 @@ func oneOf[T any](t *rapid.T, label string, values ...T) T {
 	return rapid.SampledFrom(values).Draw(t, label)
 }
 
+// drawSequence uses only a few operations and tasks in each sequence, so that they meet each other often.
 func drawSequence(t *rapid.T) sequence {
 	s := sequence{brokerMillis: oneOf(t, "broker latency", 0, 20, 2), storeMillis: oneOf(t, "store latency", 0, 1, 5)}
+	ops := []string{oneOf(t, "way to send", send, replace, send)}
+	for range 3 {
+		ops = append(ops, oneOf(t, "operations",
+			[]string{send, replayAll}, []string{jobCancel, replace}, []string{sendAgain}, []string{jobCancel, replayOne},
+			[]string{pause, purge, resume}, []string{delayedCancel}, []string{reschedule}, []string{restart}, []string{replace},
+			[]string{cancelAll, cancelHere}, []string{signal}, []string{drop, list}, []string{replayOne}, []string{pause, purge},
+		)...)
+	}
+	var tasks []string
+	for range 2 {
+		tasks = append(tasks, oneOf(t, "task", ordinary, durable, elsewhere, longBackoff, unique, limited))
+	}
+	s.steps = []step{drawStep(t, ops[:1], tasks)}
+	next := rapid.Custom(func(t *rapid.T) step { return drawStep(t, ops, tasks) })
 	for range 2 { // rapid prefers short slices
-		s.steps = append(s.steps, rapid.SliceOfN(rapid.Custom(drawStep), 1, 12).Draw(t, "steps")...)
+		s.steps = append(s.steps, rapid.SliceOfN(next, 0, 10).Draw(t, "steps")...)
 	}
 	return s
 }
 
-func drawStep(t *rapid.T) step {
-	s := step{after: oneOf(t, "after", 0, 1, 0, 3, 5, 10)}
-	s.op = oneOf(t, "operation", send, replace, jobCancel, sendAgain, replayAll, replayOne, pause, purge, delayedCancel,
-		reschedule, resume, restart, cancelAll, signal, cancelHere, drop, list, purge)
-	switch s.op {
-	case replayAll, list, purge, pause, resume, restart:
+func drawStep(t *rapid.T, ops, tasks []string) step {
+	s := step{after: oneOf(t, "after", 0, 1, 0, 3, 5, 10), op: oneOf(t, "operation", ops...)}
+	if !hasID(s.op) {
 		return s
 	}
-	s.id = oneOf(t, "id", "a", "a", "a", "b", "a", "c")
+	s.id = oneOf(t, "id", "a", "a", "a", "b", "c", "a")
 	switch s.op {
 	case reschedule:
 		s.delay = oneOf(t, "delay", 0, 6, 2*anHour)
 	case send, replace:
-		s.task = oneOf(t, "task", ordinary, durable, elsewhere, longBackoff, unique, limited)
+		s.task = oneOf(t, "task", tasks...)
 		s.fails = oneOf(t, "fails", 0, 1, maxAttempts, 100)
 		s.takes = oneOf(t, "takes", 0, 0, 2)
-		s.delay = oneOf(t, "delay", 0, 0, 0, 6, anHour)
-		s.expires = oneOf(t, "expires", 0, 0, 0, 3)
+		s.delay = oneOf(t, "delay", 0, 0, 6, anHour, 0)
+		s.expires = oneOf(t, "expires", 0, 0, 3, 0)
 	}
 	return s
 }

@@ -6,7 +6,9 @@ import (
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
+	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -23,37 +25,41 @@ import (
 
 // compareViews checks that everything which shows jobs agrees. The counts may be a few seconds old.
 func (s *session) compareViews(ctx context.Context) {
-	var differences []string
+	v := viewsOf(s.instances, messages.Service{Dialer: s.observer})
 	for range 4 {
-		v := viewsOf(s.instances[0], messages.Service{Dialer: s.observer})
+		v.differences = nil
+		v.work = workOf(v.m.System())
 		v.delayed = s.delayed(ctx)
 		for _, id := range s.history.ids() {
 			v.compareJob(ctx, id)
 		}
 		v.compareCounts(ctx)
-		if differences = v.differences; differences == nil {
+		if v.differences == nil {
 			return
 		}
 		elapse(2 * time.Second)
 	}
-	s.history.violate("views", "at %v: %s", s.now(), strings.Join(differences, "; "))
+	s.history.violate("views", "at %v: %s", s.now(), strings.Join(v.differences, "; "))
 }
 
 // views has the views of one instance, built as the program builds them.
 type views struct {
-	m            *magne.Runtime
-	work         control.Work // what status and why print
-	metrics, web http.Handler
-	delayed      []message
-	differences  []string
+	m           *magne.Runtime
+	work        control.Work   // what status and why print
+	metrics     []http.Handler // of all instances
+	web         http.Handler
+	delayed     []message
+	differences []string
 }
 
-func viewsOf(m *magne.Runtime, service messages.Service) *views {
-	system := m.System()
-	v := &views{m: m, work: workOf(system)}
+func viewsOf(instances []*magne.Runtime, service messages.Service) *views {
+	system := instances[0].System()
+	v := &views{m: instances[0]}
 	source := operator.Source(system)
 	source.Work = func() control.Work { return v.work }
-	v.metrics = metrics.Handler(metrics.New(metrics.Source{Stats: system.Stats, Tree: system.Tree, Work: source.Work}), slog.Default())
+	for _, m := range instances {
+		v.metrics = append(v.metrics, metrics.Handler(metrics.New(metrics.Source{Stats: m.System().Stats, Work: source.Work}), slog.Default()))
+	}
 	v.web = web.New(web.Options{Source: source, Messages: service, CountJobs: system.Store().Count})
 	return v
 }
@@ -102,8 +108,15 @@ func (v *views) compareJob(ctx context.Context, id string) {
 	}
 }
 
+var retriesMetric = regexp.MustCompile(`magne_retries_waiting\{pool="(\w+)"\} (\d+)`)
+
 func (v *views) compareCounts(ctx context.Context) {
-	exported := get(ctx, v.metrics, "/metrics")
+	exported := map[string]int{}
+	for _, h := range v.metrics {
+		for _, match := range retriesMetric.FindAllStringSubmatch(get(ctx, h, "/metrics"), -1) {
+			exported[match[1]] += must(strconv.Atoi(match[2]))
+		}
+	}
 	for _, p := range v.work.Pools {
 		if p.Queue == store.Queue {
 			continue
@@ -115,8 +128,7 @@ func (v *views) compareCounts(ctx context.Context) {
 			}
 		}
 		v.expect(int(p.Retrying) == len(retries), "status counts %d retries in %s, and delayed list %d", p.Retrying, p.Queue, len(retries))
-		line := fmt.Sprintf("magne_retries_waiting{pool=%q} %d\n", p.Pool, len(retries))
-		v.expect(strings.Contains(exported, line), "the metrics lack %q", line)
+		v.expect(exported[p.Pool] == len(retries), "the metrics count %d retries in %s, and delayed list %d", exported[p.Pool], p.Queue, len(retries))
 		deniesWaiting := strings.Contains(p.Sentence, "Nothing to do") || strings.Contains(p.Sentence, "No job has to wait")
 		v.expect(len(retries) == 0 || !deniesWaiting, "status says %q while retries are waiting", p.Sentence)
 	}

@@ -52,9 +52,13 @@ type PoolWork struct {
 
 	NotFailed int64 `json:"not_failed,omitempty"` // how many of DeadLetters are presumably this instance's cancelled jobs and expected errors
 
-	Retrying  int64     `json:"retries_waiting,omitempty"` // retries that this instance has sent and that are not yet due
+	Retrying  int64     `json:"retries_waiting,omitempty"` // retries that are not yet due; only those of this instance unless FromRecords
 	NextRetry time.Time `json:"next_retry,omitzero"`       // when the first of them is due
 	LastError string    `json:"last_error,omitempty"`      // error of the last failed attempt
+
+	FromRecords  bool  `json:"from_records,omitempty"`         // Retrying comes from the job store
+	Replacements int64 `json:"replacements_waiting,omitempty"` // jobs that wait for the job that they replace, on all instances
+	OwnRetries   int64 `json:"-"`                              // this instance's waiting retries, including those of steps
 
 	FailedInARow int64     `json:"failed_in_a_row,omitempty"` // attempts since the last success
 	FailingSince time.Time `json:"failing_since,omitzero"`    // when the first of them ended

@@ -98,6 +98,7 @@ class Status(Generic[T]):
     cancel_requested: bool = False
     failures: Tuple[FailedAttempt, ...] = ()
     waits_for: Tuple[Wait, ...] = ()
+    replacement_waits: bool = False
 
     @property
     def finished(self) -> bool:

@@ -86,7 +86,8 @@ func cancelOfAll(cmd *cobra.Command) forAll {
 		if err != nil {
 			return err
 		}
-		g, err := gather(ctx, c, fleet.Command{Op: fleet.OpCancel, On: id}, func(_ fleet.Identity, n int) *canceled {
+		lasting := !cmd.Flags().Changed("for") && !cmd.Flags().Changed("until")
+		g, err := gather(ctx, c, fleet.Command{Op: fleet.OpCancel, On: id, Kept: lasting}, func(_ fleet.Identity, n int) *canceled {
 			running += n
 			return &canceled{id, n}
 		})
@@ -96,6 +97,9 @@ func cancelOfAll(cmd *cobra.Command) forAll {
 		text := fmt.Sprintf("%s is cancelled: %s%s\n", display.Printable(id), display.Count(running, "running job"), g.where())
 		if g.Kept, err = askLeader[*fleet.Pause](ctx, c, marking, ""); err == nil {
 			text += fmt.Sprintf("if it is queued or delayed, it becomes a dead letter if it is delivered before %s\n", display.When(&marking.Until))
+			if lasting {
+				text += "in a pool with job records, it also does so after that time\n"
+			}
 		}
 		return cmp.Or(notKept(err, "if the job is still queued, it will run"), g.print(l, text))
 	}

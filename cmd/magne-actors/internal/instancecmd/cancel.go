@@ -25,9 +25,10 @@ func NewCancelCmd(e *term.Env) *cobra.Command {
 		Short: "Cancel a running job",
 		Long: "cancel cancels the context of the running jobs with this id (see `tasks`). In a worker process the job\n" +
 			"is notified, and the process is killed if the job does not stop. The message goes to the dead-letter queue\n" +
-			"with the reason cancelled, and is not retried. A job that ignores its context keeps running. With --all a\n" +
-			"queued or delayed job is cancelled too: no instance will start it. A job that has a record is cancelled\n" +
-			"as by `job cancel`, also while it sleeps or runs on another instance.\n\n" +
+			"with the reason cancelled, and is not retried. A job that ignores its context keeps running.\n\n" +
+			"With job records, use `job cancel`, which also stops a job that is queued, delayed or on another instance.\n" +
+			"--all does the same, and in pools without records it keeps the job from starting for 7 days. With --for or\n" +
+			"--until, a job that has no record yet is cancelled only for that time.\n\n" +
 			"Exit status: 0 cancelled, 1 failed, 2 no such job is running or waiting, 3 no instance answers.",
 		Example: "  magne-actors tasks\n  magne-actors cancel 6f1c3a52-9d0e-4c55-a0f1-2f6f3a3f7a1e\n  magne-actors cancel mail#17",
 		Args:    term.Exactly("the id of a job"),
@@ -37,7 +38,7 @@ func NewCancelCmd(e *term.Env) *cobra.Command {
 		r, err := l.client.Do(ctx, control.Command{Verb: "cancel", On: id})
 		switch {
 		case errors.Is(err, control.ErrNotFound), err == nil && r.Cancelled == 0:
-			return exit.UsageError(errors.New("no running job has the id "+display.Printable(id)), "magne-actors tasks lists the running jobs; use --all for a job that is queued or on another instance")
+			return exit.UsageError(errors.New("no running job has the id "+display.Printable(id)), "magne-actors tasks lists the running jobs; for a job that is queued, delayed or on another instance, use `magne-actors job cancel ID`, or --all if its pool keeps no records")
 		case errors.Is(err, control.ErrUnreachable), errors.Is(err, control.ErrNotOffered):
 			return err
 		case err != nil:

@@ -186,6 +186,9 @@ func stateText(r *store.Record) string {
 	if r.CancelRequested && !r.State.Final() {
 		return string(r.State) + " (cancelling)"
 	}
+	if r.ReplacementWaits {
+		return string(r.State) + " (a replacement follows)"
+	}
 	return string(r.State)
 }
 

@@ -19,7 +19,7 @@ func NewDelayedCmd(e *term.Env) *cobra.Command {
 			"There are three kinds:\n\n" +
 			"  later      sent with a delay, for example by `publish --in` or `--at`\n" +
 			"  retry      has run and waits for its next attempt\n" +
-			"  deferred   deferred by fair queuing, because its key has a backlog\n\n" +
+			"  deferred   deferred by a limit or by fair queuing\n\n" +
 			"These commands read a message by taking it from its queue and returning it, so a command that is killed\n" +
 			"loses nothing. A message that becomes due meanwhile is delivered when the command ends. Reading very many\n" +
 			"messages can therefore make some late. --limit bounds how many are read, and a command that was given\n" +

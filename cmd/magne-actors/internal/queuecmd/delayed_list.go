@@ -23,8 +23,8 @@ func newDelayedListCmd(e *term.Env) *cobra.Command {
 		Use:   "list",
 		Short: "List delayed jobs and waiting retries",
 		Long: "list shows the messages in the delay queues, the earliest first. KIND is later (sent with a delay), retry\n" +
-			"or deferred (by fair queuing). ATTEMPT is the attempt that the message waits for, and ERROR is the error\n" +
-			"of its last failed attempt.",
+			"or deferred (by a limit or fair queuing). ATTEMPT is the attempt that the message waits for, and ERROR is the error\n" +
+			"of its last failed attempt. With job records, a job that will not run is marked, for example as cancelled or replaced.",
 		Example: "  magne-actors delayed list\n  magne-actors delayed list --task resize --limit 100000 -o json",
 		Args:    term.NoArgs,
 	}
@@ -68,10 +68,18 @@ func delayedTable(list []messages.DelayedMessage, now time.Time) string {
 	}
 	t := term.NewTable("ID", "TASK", "QUEUE", "KIND", "DUE", "IN", "ATTEMPT", "ERROR")
 	for _, m := range list {
-		t.Row(display.Printable(m.ID), display.Word(m.Task), display.Word(m.Queue), m.Kind, display.When(m.Due), remaining(m.Due, now),
+		t.Row(display.Printable(m.ID), display.Word(m.Task), display.Word(m.Queue), kindText(&m), display.When(m.Due), remaining(m.Due, now),
 			m.Attempt, shortened(cmp.Or(m.Error, "-")))
 	}
 	return t.String()
+}
+
+// kindText says why a message is delayed, and why it will not run if that is known.
+func kindText(m *messages.DelayedMessage) string {
+	if m.State == "" {
+		return string(m.Kind)
+	}
+	return string(m.Kind) + ", " + display.Printable(m.State)
 }
 
 // remaining formats the time left until due.
@@ -122,7 +130,7 @@ func (br *browser) showDelayed(ctx context.Context, ids []string, body int) erro
 	for i := range out {
 		m := &out[i]
 		fmt.Fprintf(&text, "%s: task %s for queue %s (%s, attempt %d), due %s (in %s), waits in %s\n", display.Printable(m.ID), display.Word(m.Task),
-			display.Word(m.Queue), m.Kind, m.Attempt, display.When(m.Due), remaining(m.Due, time.Now()), m.In)
+			display.Word(m.Queue), kindText(&m.DelayedMessage), m.Attempt, display.When(m.Due), remaining(m.Due, time.Now()), m.In)
 		m.Message.write(&text, i+1)
 	}
 	err = br.Env.Print(out, text.String())

@@ -110,6 +110,12 @@ func replayText(o *messages.ReplayResult) string {
 	for _, to := range slices.Sorted(maps.Keys(o.To)) {
 		fmt.Fprintf(&b, "   %d for queue %s\n", o.To[to], display.Printable(to))
 	}
+	if o.Superseded > 0 {
+		fmt.Fprintf(&b, "   %d will not run and return as id_reused, because another job has their id; `dlq show` then says how to run them\n", o.Superseded)
+	}
+	if o.Restored > 0 {
+		fmt.Fprintf(&b, "undid the cancellation of %s that had not reached a worker yet\n", display.Count(o.Restored, "job"))
+	}
 	if o.Skipped > 0 {
 		fmt.Fprintf(&b, "   %d left out, because they were cancelled or ended with an expected error; --id or --reason selects them\n", o.Skipped)
 	}

@@ -26,7 +26,16 @@ import (
 func purge(ctx context.Context, q *connect.Broker, name string) (*messages.PurgeResult, error) {
 	own := poolOfQueue(q, name)
 	noneDeferred := own != nil && !mayDefer(q.File, own) || strings.HasPrefix(name, amqp.DeadQueue(""))
-	return messages.Purge(ctx, q.Admin, name, !noneDeferred, func(text string) { fmt.Fprintln(q.Env.Stderr, text) })
+	before, _ := q.Admin.Queue(ctx, name) // Purge reports a missing queue
+	out, err := clientOn(ctx, q).Purge(ctx, name, !noneDeferred)
+	if err == nil && before.Consumers > 0 && out.Messages+out.Deferred > 0 {
+		fmt.Fprintf(q.Env.Stderr, "The consumers of %s keep the jobs that they have prefetched. To remove those too, pause the pool and purge again.\n", display.Printable(name))
+	}
+	return out, err
+}
+
+func clientOn(ctx context.Context, q *connect.Broker) *messages.Client {
+	return messages.On(ctx, q.Admin, messages.Options{Dialer: q.Dialer, Warn: func(text string) { fmt.Fprintln(q.Env.Stderr, text) }})
 }
 
 // mayDefer reports whether a pool may defer jobs. The code of a worker program can declare limits that
@@ -44,8 +53,9 @@ func newQueuePurgeCmd(e *term.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "purge QUEUE...",
 		Short: "Delete the messages in queues",
-		Long: "purge removes the messages that are ready, and those that fair queuing has deferred. It leaves messages\n" +
-			"that a consumer holds, waiting retries and jobs sent for later; `delayed cancel --queue` removes the last two.\n" +
+		Long: "purge removes the messages that are ready, and those that a limit or fair queuing has deferred. It leaves\n" +
+			"messages that a consumer holds, waiting retries and jobs sent for later; `delayed cancel --queue` removes the last two.\n" +
+			"Job records that wait for the removed messages become cancelled.\n" +
 			"It cannot be undone: it asks first on a terminal, and elsewhere needs --yes.",
 		Example: "  magne-actors queue purge magne.v1.dead.work\n  magne-actors queue purge --yes work -o json",
 		Args:    cobra.MinimumNArgs(1),
@@ -113,7 +123,7 @@ func changeQueues(e *term.Env, cmd *cobra.Command, f *connect.BrokerFlags, yes b
 		for _, c := range done {
 			fmt.Fprintf(&text, "%sd queue %s: %s gone\n", verb, display.Printable(c.Name), display.Count(c.Messages, "message"))
 			if c.Deferred > 0 {
-				fmt.Fprintf(&text, "also removed %s that fair queuing had deferred\n", display.Count(c.Deferred, "message"))
+				fmt.Fprintf(&text, "also removed %s that a limit or fair queuing had deferred\n", display.Count(c.Deferred, "message"))
 			}
 		}
 		return errors.Join(e.Print(done, text.String()), connect.Refused(err))

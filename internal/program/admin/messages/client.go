@@ -82,6 +82,11 @@ func Open(ctx context.Context, o Options, do func(*Client) error) error {
 	return do(c)
 }
 
+// On returns a Client for a connection that the caller closes. ctx limits all its operations.
+func On(ctx context.Context, admin *amqp.Admin, o Options) *Client {
+	return &Client{opts: o, admin: admin, ctx: ctx}
+}
+
 // Counts returns how many ready messages and consumers a queue has.
 func (c *Client) Counts(ctx context.Context, queue string) (amqp.Counts, error) {
 	return c.admin.Queue(ctx, queue)

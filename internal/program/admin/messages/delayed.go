@@ -25,6 +25,9 @@ type DelayedMessage struct {
 	Bytes    int        `json:"body_bytes"`
 	In       string     `json:"waits_in"`         // the delay queue that holds it now
 	Passed   *time.Time `json:"passed,omitempty"` // when it left the previous delay queue
+
+	// State says why the job store will not let the message run; see durable.StateCancelled.
+	State string `json:"state,omitempty"`
 }
 
 // readDelayed describes a message from a delay queue. ok is false if the message has no valid
@@ -82,6 +85,8 @@ func (c *Client) ListDelayed(ctx context.Context, filter *DelayedFilter, see fun
 		id  string
 		due int64
 	}
+	marked := c.withStates(ctx, see)
+	defer marked.close(ctx)
 	seenIn := map[identity]string{}
 	s := &DelayedScan{filter: filter}
 	s.visit = func(_ *amqp.Taking, d *broker.Delivery, m *DelayedMessage) error {
@@ -89,7 +94,7 @@ func (c *Client) ListDelayed(ctx context.Context, filter *DelayedFilter, see fun
 		key := identity{m.ID, m.SortKey()}
 		if queue, seen := seenIn[key]; !seen || queue == m.In {
 			seenIn[key] = m.In
-			see(d, m)
+			marked.add(ctx, d, m)
 		}
 		return nil
 	}
@@ -98,9 +103,11 @@ func (c *Client) ListDelayed(ctx context.Context, filter *DelayedFilter, see fun
 
 // FindDelayed calls see for the delayed messages with these ids, and changes nothing.
 func (c *Client) FindDelayed(ctx context.Context, ids []string, see func(*broker.Delivery, *DelayedMessage)) (*DelayedScan, error) {
+	marked := c.withStates(ctx, see)
+	defer marked.close(ctx)
 	s := &DelayedScan{filter: &DelayedFilter{IDs: ids}, headsFirst: true}
 	s.visit = func(_ *amqp.Taking, d *broker.Delivery, m *DelayedMessage) error {
-		see(d, m)
+		marked.add(ctx, d, m)
 		return nil
 	}
 	return s, s.run(ctx, c)

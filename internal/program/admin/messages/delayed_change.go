@@ -8,7 +8,9 @@ import (
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/internal/delayqueue"
+	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/dlq"
+	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/job"
 	"github.com/magne-actors/magne-actors/internal/program/exit"
 	"github.com/magne-actors/magne-actors/store"
@@ -16,6 +18,9 @@ import (
 
 // maxListed is the maximum length of DelayedChange.Messages.
 const maxListed = 100
+
+// cancelsPerRequest is small, because an instance of release 0.5.0 commits each cancellation separately.
+const cancelsPerRequest = 100
 
 // DelayedChange is the result of Client.Cancel and Client.Reschedule, and the JSON output of
 // `delayed cancel` and `delayed reschedule`.
@@ -44,14 +49,17 @@ func changeScan(filter *DelayedFilter, dryRun bool) *DelayedScan {
 	return &DelayedScan{filter: filter, headsFirst: !dryRun || len(filter.IDs) > 0}
 }
 
-// Cancel deletes the delayed messages that match filter, and cancels the records that wait for them. A dry
+// Cancel deletes the delayed messages that match filter, and cancels their jobs in the job store. A dry
 // run only counts them.
 func (c *Client) Cancel(ctx context.Context, filter *DelayedFilter, dryRun bool) (*DelayedChange, error) {
 	out := &DelayedChange{Cancelled: new(0), DryRun: dryRun, Messages: []DelayedMessage{}, Kinds: KindCounts{}}
-	records := new(recordUpdater[job.DeletedJob])
+	records := new(records)
 	if !dryRun {
 		byID := len(filter.IDs) > 0 && c.only == nil // the web UI selects messages, although it searches by id
-		records = newRecordUpdater(ctx, c, store.TaskCancel, cancelRequests(byID))
+		records = c.openRecords(ctx, storeTimeout)
+		records.report(cancelsPerRequest, func(all []durable.Message) {
+			records.ask(c.ctx, store.TaskCancel, job.Report{Deleted: all, ByID: byID})
+		}) //nolint:contextcheck // also after an interrupt
 	}
 	s := changeScan(filter, dryRun)
 	s.visit = func(t *amqp.Taking, d *broker.Delivery, m *DelayedMessage) error {
@@ -61,13 +69,13 @@ func (c *Client) Cancel(ctx context.Context, filter *DelayedFilter, dryRun bool)
 				return err
 			}
 			*out.Cancelled++
-			records.add(job.DeletedJob{ID: m.ID, Queue: m.Queue, Revision: revisionOf(d)})
+			records.add(records.describe(d, m.Queue))
 		}
 		out.Kinds[m.Kind]++
 		return nil
 	}
 	err := s.run(ctx, c)
-	if err := records.finish(c.ctx); err != nil && *out.Cancelled > 0 { //nolint:contextcheck // also after an interrupt
+	if err := records.close(c.ctx); err != nil && *out.Cancelled > 0 { //nolint:contextcheck // also after an interrupt
 		c.warn(fmt.Sprintf("the messages are deleted, but the records of their jobs may still say waiting: %v; `magne-actors job cancel ID` corrects a record", err))
 	}
 	out.LookedAt = s.Seen
@@ -78,17 +86,23 @@ func (c *Client) Cancel(ctx context.Context, filter *DelayedFilter, dryRun bool)
 	return out, err
 }
 
-// Reschedule gives the delayed messages that match filter a new due time. A dry run only counts
-// them. The result is nil if Reschedule could not connect for publishing.
+// Reschedule gives the delayed messages that match filter, and their records, a new due time. A dry run only
+// counts them. The result is nil if Reschedule could not connect for publishing.
 func (c *Client) Reschedule(ctx context.Context, filter *DelayedFilter, due time.Time, dryRun bool) (*DelayedChange, error) {
 	var mv *mover // nil in a dry run
+	records := new(records)
 	if !dryRun {
 		var err error
 		if mv, err = c.newMover(ctx, 0); err != nil {
 			return nil, err
 		}
 		defer mv.close()
+		records = c.openRecords(ctx, storeTimeout)
+		records.report(jobsPerBatch, func(all []durable.Message) {
+			records.ask(c.ctx, store.TaskCancel, job.Report{Rescheduled: all, Due: due})
+		}) //nolint:contextcheck // also after an interrupt
 	}
+	expiring := 0
 	out := &DelayedChange{Rescheduled: new(0), DryRun: dryRun, Messages: []DelayedMessage{}}
 	s := changeScan(filter, dryRun)
 	s.finish = mv.finish
@@ -102,17 +116,27 @@ func (c *Client) Reschedule(ctx context.Context, filter *DelayedFilter, due time
 			return exit.Failed(exit.CodeError, err, "cancel the message and publish it again")
 		}
 		out.add(m)
+		if expires, _ := job.Expires(d.Headers); !expires.IsZero() && !due.Before(expires) { // an invalid time makes it a dead letter anyway
+			expiring++
+		}
 		if dryRun {
 			return nil
 		}
 		delayqueue.Postpone(p, m.Queue, due, time.Now())
-		mv.onConfirm = t.Ack
+		mv.onConfirm = records.afterConfirm(t, d.Tag, records.describe(d, m.Queue))
 		return mv.publish(ctx, d.Tag, p)
 	}
 	err := s.run(ctx, c)
 	if !dryRun {
 		*out.Rescheduled = mv.confirmed
 		out.Failed = mv.failed
+	}
+	if err := records.close(c.ctx); err != nil && *out.Rescheduled > 0 { //nolint:contextcheck // also after an interrupt
+		c.warn(fmt.Sprintf("the jobs are rescheduled, but their records may still show the old time: %v", err))
+	}
+	if expiring > 0 {
+		c.warn(fmt.Sprintf("the new time is after the expiry time of %s, which will not run: choose an earlier time; `magne-actors delayed show ID` shows it as %s",
+			display.Count(expiring, "job"), job.HeaderExpires))
 	}
 	out.LookedAt = s.Seen - out.AlreadyDue
 	out.Matched = s.Matched - out.AlreadyDue

@@ -16,7 +16,7 @@ type DelayKind string
 // The kinds of delayed messages.
 const (
 	KindRetry    DelayKind = "retry"    // it has run and waits for its next attempt
-	KindDeferred DelayKind = "deferred" // fair queuing has deferred it
+	KindDeferred DelayKind = "deferred" // a limit or fair queuing has deferred it
 	KindLater    DelayKind = "later"    // its publisher asked for the delay
 )
 

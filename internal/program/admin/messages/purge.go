@@ -1,17 +1,23 @@
 package messages
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/internal/delayqueue"
+	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/dlq"
+	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/job"
 	"github.com/magne-actors/magne-actors/internal/program/admin/topology"
 	"github.com/magne-actors/magne-actors/internal/program/exit"
+	"github.com/magne-actors/magne-actors/store"
 )
 
 // longestDeferral is the longest time for which fair queuing defers a task. The delay queues for
@@ -26,42 +32,112 @@ type PurgeResult struct {
 	Deferred int    `json:"deferred,omitempty"` // deferred messages that were deleted from the delay queues
 }
 
-// Purge empties a queue. If withDeferred is set, it also deletes the part of the queue's backlog
-// that fair queuing has moved to the delay queues. The result is nil if nothing was deleted because
-// of an error. warn receives warnings and may be nil.
-func Purge(ctx context.Context, admin *amqp.Admin, name string, withDeferred bool, warn func(string)) (*PurgeResult, error) {
-	n, err := admin.Purge(ctx, name)
-	if err != nil {
+// alwaysRead is the length up to which a purge reads the messages of a queue with records. A longer queue is
+// read only if one of its records is waiting, because the broker deletes it much faster.
+const alwaysRead = 20_000
+
+// Purge empties a queue, and ends the records that wait for its messages. If withDeferred is set, it also
+// deletes the part of the queue's backlog that a limit or fair queuing has moved to the delay queues. The result
+// is nil if nothing was deleted because of an error.
+func (c *Client) Purge(ctx context.Context, name string, withDeferred bool) (*PurgeResult, error) {
+	p := &purge{Client: c, queue: name, records: new(records)}
+	if !strings.HasPrefix(name, amqp.DeadQueue("")) {
+		p.records = c.openRecords(ctx, stateTimeout)
+	}
+	p.inStore = p.records.ask(ctx, store.TaskStatus, job.Report{Purging: name})
+	if p.inStore.HasRecords {
+		p.records.timeout = storeTimeout
+		p.records.report(jobsPerBatch, func(all []durable.Message) { p.records.ask(c.ctx, store.TaskCancel, job.Report{Purged: all}) }) //nolint:contextcheck // also after an interrupt
+	}
+	out, err := p.run(ctx, withDeferred)
+	problem := cmp.Or(p.records.close(c.ctx), p.unread) //nolint:contextcheck // also after an interrupt
+	if problem != nil && out != nil && out.Messages+out.Deferred > 0 {
+		c.warn(fmt.Sprintf("the records of the deleted jobs may still say waiting: %v; `magne-actors job cancel ID` corrects a record", problem))
+	}
+	return out, err
+}
+
+// purge is the state of one call of Client.Purge.
+type purge struct {
+	*Client
+	queue   string
+	records *records
+	inStore job.ReportResult
+	unread  error // why messages were deleted without being reported
+}
+
+func (p *purge) run(ctx context.Context, withDeferred bool) (*PurgeResult, error) {
+	n, err := p.dropReady(ctx)
+	if err != nil && n == 0 {
 		return nil, err
 	}
-	out := &PurgeResult{Name: name, Messages: n}
-	if !withDeferred {
-		return out, nil
+	out := &PurgeResult{Name: p.queue, Messages: n}
+	if err != nil || !withDeferred {
+		return out, err
 	}
-	c := &Client{opts: Options{Warn: warn}, admin: admin, ctx: ctx}
-	out.Deferred, err = c.dropDeferred(ctx, name)
+	out.Deferred, err = p.dropDeferred(ctx)
 	if err == nil && out.Deferred > 0 { // other deferred messages may have become due meanwhile
-		n, err = admin.Purge(ctx, name)
+		n, err = p.dropReady(ctx)
 		out.Messages += n
 	}
 	if err != nil {
-		return out, exit.Failed(exit.CodeError, fmt.Errorf("messages that fair queuing has deferred may be left: %w", err),
+		return out, exit.Failed(exit.CodeError, fmt.Errorf("deferred messages may be left: %w", err),
 			"run the command again; a longer --timeout helps if there are very many")
 	}
 	return out, nil
 }
 
+// dropReady deletes the messages in the queue. If it reads them, it stops after half of the remaining time, and
+// has the broker delete the rest.
+func (p *purge) dropReady(ctx context.Context) (dropped int, err error) {
+	if !p.mustRead(ctx) {
+		return p.admin.Purge(ctx, p.queue)
+	}
+	limit := MaxTimeout
+	if deadline, ok := ctx.Deadline(); ok {
+		limit = time.Until(deadline) / 2
+	}
+	reading, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	_, err = p.scan(reading, p.queue, func(t *amqp.Taking, d *broker.Delivery, _ *dlq.Letter) error {
+		dropped++
+		return p.drop(t, d)
+	}, nil)
+	if err == nil {
+		return dropped, nil
+	}
+	p.unread = fmt.Errorf("only %s could be read first: %w", display.Count(dropped, "message"), err)
+	rest, err := p.admin.Purge(ctx, p.queue)
+	return dropped + rest, err
+}
+
+func (p *purge) mustRead(ctx context.Context) bool {
+	if !p.inStore.HasRecords {
+		return false
+	}
+	counts, err := p.admin.Queue(ctx, p.queue)
+	return err == nil && (counts.Ready <= alwaysRead || p.inStore.HasWaiting)
+}
+
+func (p *purge) drop(t *amqp.Taking, d *broker.Delivery) error {
+	err := t.Ack(d.Tag)
+	if err == nil {
+		p.records.add(p.records.describe(d, p.queue))
+	}
+	return err
+}
+
 // dropDeferred removes the deferred messages of a queue from the delay queues, in the order in
 // which a message passes through them.
-func (c *Client) dropDeferred(ctx context.Context, queue string) (dropped int, err error) {
+func (p *purge) dropDeferred(ctx context.Context) (dropped int, err error) {
 	drop := func(t *amqp.Taking, d *broker.Delivery, l *dlq.Letter) error {
-		if m, ok := readDelayed(d, l); !ok || m.Queue != queue || m.Kind != KindDeferred {
+		if m, ok := readDelayed(d, l); !ok || m.Queue != p.queue || m.Kind != KindDeferred {
 			return nil
 		}
 		dropped++
-		return t.Ack(d.Tag)
+		return p.drop(t, d)
 	}
-	levels, err := topology.DelayLevels(ctx, c.admin)
+	levels, err := topology.DelayLevels(ctx, p.admin)
 	if err != nil {
 		return 0, err
 	}
@@ -71,7 +147,7 @@ func (c *Client) dropDeferred(ctx context.Context, queue string) (dropped int, e
 				continue
 			}
 			name := delayqueue.DelayQueue(level, digit)
-			counts, err := c.admin.Queue(ctx, name)
+			counts, err := p.admin.Queue(ctx, name)
 			if errors.Is(err, broker.ErrDenied) {
 				return dropped, nil // this user may not access the delay queues
 			}
@@ -79,7 +155,7 @@ func (c *Client) dropDeferred(ctx context.Context, queue string) (dropped int, e
 				continue
 			}
 			if err == nil && counts.Ready > 0 {
-				_, err = c.scan(ctx, name, drop, nil)
+				_, err = p.scan(ctx, name, drop, nil)
 			}
 			if err != nil {
 				return dropped, err

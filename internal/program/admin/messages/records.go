@@ -9,105 +9,145 @@ import (
 	"github.com/magne-actors/magne-actors/broker"
 	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/broker/publisher"
+	"github.com/magne-actors/magne-actors/internal/dlq"
+	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/job"
 	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/task"
+	"github.com/magne-actors/magne-actors/task/codec"
 )
 
-// This file tells the job store about jobs whose messages a command has changed. A failure is only a
-// warning, because the messages have been changed in any case.
+// This file tells the job store about the messages that a command has changed, and asks it about others. A
+// failure is only a warning, because the command has done its work on the broker in any case.
 
 const (
 	storeTimeout = 10 * time.Second
 	jobsPerBatch = 500
 )
 
-// recordUpdater tells an instance with the job store about jobs of type J, in batches.
-type recordUpdater[J any] struct {
-	caller *publisher.Publisher
-	began  time.Time     // by the database's clock
-	jobs   chan J        // add sends and finish closes; nil if there is nobody to tell
-	done   chan struct{} // run closes it
-	err    error         // the first failure; run owns it until done is closed
+// records is a connection to an instance with the job store. The zero value does nothing.
+type records struct {
+	caller  *publisher.Publisher
+	timeout time.Duration // for one request
+	began   time.Time     // by the database's clock; zero if there is nobody to ask
+	err     error         // the first failure; the goroutine of report owns it until done is closed
+
+	changed     chan durable.Message // add sends and close closes; nil unless report has been called
+	done        chan struct{}
+	unconfirmed map[uint64]durable.Message // by the tag of the original
 }
 
-// storeRequests returns the keyword arguments of the requests that report a batch of jobs.
-type storeRequests[J any] func(jobs []J, began time.Time) []any
-
-// newRecordUpdater must be called before the first message is changed. name is the task of the requests. The
-// caller must call finish.
-func newRecordUpdater[J any](ctx context.Context, c *Client, name string, requests storeRequests[J]) *recordUpdater[J] {
-	u := &recordUpdater[J]{}
+// openRecords must be called before the first message is changed. The caller must call close.
+func (c *Client) openRecords(ctx context.Context, timeout time.Duration) *records {
+	r := &records{timeout: timeout, unconfirmed: map[uint64]durable.Message{}}
 	switch q, err := c.admin.Queue(ctx, store.Queue); {
 	case errors.Is(err, amqp.ErrNoQueue), errors.Is(err, broker.ErrDenied): // without a store, an operator has no permission on that name
-		return u
+		return r
 	case err != nil:
-		u.err = err
+		r.err = err
 	case q.Consumers == 0:
-		u.err = errors.New("no instance with the job store is running")
+		r.err = errors.New("no instance with the job store is running")
 	default:
-		u.caller, u.err = publisher.New(publisher.Options{Dialer: c.opts.Dialer}) //nolint:contextcheck // closing the publisher ends its sessions
+		r.caller, r.err = publisher.New(publisher.Options{Dialer: c.opts.Dialer}) //nolint:contextcheck // closing the publisher ends its sessions
 	}
-	if u.err != nil {
-		return u
+	if r.err == nil {
+		// Release 0.3.0 answers without the time. It would dead-letter a request of store.TaskReplayed.
+		var status store.Record
+		r.err = r.call(ctx, store.TaskStatus, map[string]bool{"now": true}, &status)
+		r.began = status.Now
 	}
-	// Release 0.3.0 answers without the time. It would dead-letter a request of store.TaskReplayed.
-	var r store.Record
-	if u.err = u.call(ctx, &task.Message{Name: store.TaskStatus, Args: []byte(`["-"]`), Kwargs: []byte(`{"now":true}`)}, &r); u.err == nil && !r.Now.IsZero() {
-		u.began = r.Now
-		u.jobs = make(chan J, jobsPerBatch)
-		u.done = make(chan struct{})
-		// Goroutines: sends the requests; ends in finish.
-		go u.run(c.ctx, name, requests) //nolint:contextcheck // jobs that were changed before an interrupt need their update too
-	}
-	return u
+	return r
 }
 
-func (u *recordUpdater[J]) call(ctx context.Context, m *task.Message, result any) error {
-	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
+func (r *records) usable() bool { return r.err == nil && !r.began.IsZero() }
+
+func (r *records) call(ctx context.Context, name string, kwargs, result any) (err error) {
+	ctx, cancel := context.WithTimeout(ctx, r.timeout)
 	defer cancel()
-	raw, err := u.caller.Call(ctx, store.Queue, m)
-	if err != nil || result == nil {
+	m := &task.Message{Name: name}
+	if name == store.TaskStatus { // an instance that does not know the keyword arguments answers for this id
+		m.Args = []byte(`["-"]`)
+	}
+	if m.Kwargs, err = json.Marshal(kwargs); err != nil {
+		return err
+	}
+	raw, err := r.caller.Call(ctx, store.Queue, m)
+	if err != nil || len(raw) == 0 {
 		return err
 	}
 	return json.Unmarshal(raw, result)
 }
 
-// add notes a job whose message has been changed. It blocks while too many jobs are waiting.
-func (u *recordUpdater[J]) add(j J) {
-	if u.jobs != nil {
-		u.jobs <- j
+// ask sends a request with a job.Report, unless an earlier one has failed.
+func (r *records) ask(ctx context.Context, name string, report any) (result job.ReportResult) {
+	if r.usable() {
+		r.err = r.call(ctx, name, report, &result)
+	}
+	return result
+}
+
+// report calls send in the background with batches of the messages from add. Until close, only send may call ask.
+func (r *records) report(batchSize int, send func([]durable.Message)) {
+	if !r.usable() {
+		return
+	}
+	r.changed = make(chan durable.Message, batchSize)
+	r.done = make(chan struct{})
+	// Goroutines: sends the requests; ends in close.
+	go func() {
+		defer close(r.done)
+		for first := range r.changed {
+			batch := []durable.Message{first}
+			for range len(r.changed) {
+				batch = append(batch, <-r.changed)
+			}
+			send(batch)
+		}
+	}()
+}
+
+// add notes a message that has been changed. It blocks while too many are waiting.
+func (r *records) add(m durable.Message) {
+	if r.changed != nil && m.ID != "" {
+		r.changed <- m
 	}
 }
 
-func (u *recordUpdater[J]) run(ctx context.Context, name string, requests storeRequests[J]) {
-	defer close(u.done)
-	for first := range u.jobs {
-		batch := []J{first}
-		for range len(u.jobs) {
-			batch = append(batch, <-u.jobs)
-		}
-		for _, kwargs := range requests(batch, u.began) {
-			m := &task.Message{Name: name}
-			if u.err == nil {
-				m.Kwargs, u.err = json.Marshal(kwargs)
-			}
-			if u.err == nil {
-				u.err = u.call(ctx, m, nil)
-			}
-		}
+// afterConfirm notes that the message with a tag is being republished as m. It returns the function for
+// mover.onConfirm, which reports a confirmed copy and acks its original.
+func (r *records) afterConfirm(t *amqp.Taking, tag uint64, m durable.Message) func(uint64) error {
+	r.unconfirmed[tag] = m
+	return func(confirmed uint64) error {
+		r.add(r.unconfirmed[confirmed])
+		delete(r.unconfirmed, confirmed)
+		return t.Ack(confirmed)
 	}
 }
 
-// finish blocks until the store has been told about all jobs, and returns the first failure.
-func (u *recordUpdater[J]) finish(ctx context.Context) error {
-	if u.jobs != nil {
-		close(u.jobs)
-		<-u.done
+// close blocks until the store has been told about all messages, and returns the first failure.
+func (r *records) close(ctx context.Context) error {
+	if r.changed != nil {
+		close(r.changed)
+		<-r.done
 	}
-	if u.caller != nil {
+	if r.caller != nil {
 		ctx, cancel := context.WithTimeout(ctx, time.Second)
 		defer cancel()
-		_ = u.caller.Close(ctx) // each request has already been answered or has failed
+		_ = r.caller.Close(ctx) // each request has already been answered or has failed
 	}
-	return u.err
+	return r.err
+}
+
+// describe describes a message for a queue to the store.
+func (r *records) describe(d *broker.Delivery, queue string) durable.Message {
+	if r.began.IsZero() {
+		return durable.Message{}
+	}
+	l := dlq.Read(d)
+	m, _ := codec.JSON{}.Decode(job.Raw(d)) // the store also accepts a message that cannot be decoded
+	described := job.Describe(d, m, queue, max(l.Attempts, 1))
+	if described.ID == "" && !isContentID(l.ID) {
+		described.ID = l.ID
+	}
+	return described
 }

@@ -13,9 +13,9 @@ import (
 	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/dlq"
+	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/job"
 	"github.com/magne-actors/magne-actors/internal/program/exit"
-	"github.com/magne-actors/magne-actors/store"
 )
 
 // ReplayOptions configure Client.Replay.
@@ -40,6 +40,9 @@ type ReplayResult struct {
 	To       map[string]int `json:"to"`       // the number of messages by destination queue
 	DryRun   bool           `json:"dry_run"`
 	Seconds  float64        `json:"seconds"`
+
+	Restored   int `json:"restored,omitempty"`   // cancellations that were undone before their jobs had become dead letters
+	Superseded int `json:"superseded,omitempty"` // jobs in Replayed that become dead letters again, because another job has their id
 }
 
 // Replay moves the dead letters that match filter back to their work queue. The result is nil if
@@ -53,8 +56,9 @@ func (c *Client) Replay(ctx context.Context, q DeadQueue, filter *dlq.Filter, o 
 			return nil, err
 		}
 		defer r.mover.close()
-		r.records = newRecordUpdater(ctx, c, store.TaskReplayed, replayRequests)
-		r.unconfirmed = map[uint64]replayedJob{}
+		r.records = c.openRecords(ctx, storeTimeout)
+		r.restore(ctx, c)
+		r.records.report(jobsPerBatch, func(all []durable.Message) { r.report(c.ctx, all) }) //nolint:contextcheck // also after an interrupt
 	}
 	c.searchFor(filter.IDs)
 	out := &r.result
@@ -71,7 +75,7 @@ func (c *Client) Replay(ctx context.Context, q DeadQueue, filter *dlq.Filter, o 
 	if r.mover != nil {
 		out.Replayed = r.mover.confirmed
 		out.Failed = r.mover.failed
-		if err := r.records.finish(c.ctx); err != nil && out.Replayed > 0 { //nolint:contextcheck // also after an interrupt
+		if err := r.records.close(c.ctx); err != nil && out.Replayed > 0 { //nolint:contextcheck // also after an interrupt
 			c.warn(fmt.Sprintf("the replayed jobs will run, but their records show the old failure until they start: %v", err))
 		}
 	}
@@ -104,8 +108,7 @@ type replay struct {
 	mover   *mover // nil in a dry run
 	refusal error  // why the first refused message was refused
 
-	records     *recordUpdater[replayedJob] // nil in a dry run
-	unconfirmed map[uint64]replayedJob      // by the tag of the dead letter
+	records *records // nil in a dry run
 }
 
 func (r *replay) visit(ctx context.Context, t *amqp.Taking, d *broker.Delivery, l *dlq.Letter) error {
@@ -114,12 +117,8 @@ func (r *replay) visit(ctx context.Context, t *amqp.Taking, d *broker.Delivery, 
 		t.Pass(d.Tag)
 		return nil
 	}
-	r.unconfirmed[d.Tag] = replayedJob{replayTarget{p.RoutingKey, !r.isExplicit(l)}, p.MessageID}
-	r.mover.onConfirm = func(tag uint64) error {
-		r.records.add(r.unconfirmed[tag])
-		delete(r.unconfirmed, tag)
-		return t.Ack(tag)
-	}
+	described := r.records.describe(&broker.Delivery{Properties: p.Properties, Body: p.Body}, p.RoutingKey)
+	r.mover.onConfirm = r.records.afterConfirm(t, d.Tag, described)
 	return r.mover.publish(ctx, d.Tag, p)
 }
 
@@ -171,5 +170,5 @@ func (r *replay) check(s *Scan) error {
 	case r.result.Matched == 0 && r.result.Skipped > 0 && !r.filter.Empty():
 		return exit.Failed(exit.CodeError, errors.New("the matching jobs were cancelled or ended with an expected error, so none was replayed"), "to run them, select them with --id or --reason")
 	}
-	return s.check(r.filter, r.result.Matched)
+	return s.check(r.filter, r.result.Matched+r.result.Restored)
 }

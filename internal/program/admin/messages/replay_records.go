@@ -1,32 +1,79 @@
 package messages
 
 import (
-	"time"
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
 
+	"github.com/magne-actors/magne-actors/internal/dlq"
+	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/fleet"
+	"github.com/magne-actors/magne-actors/internal/job"
 	"github.com/magne-actors/magne-actors/store"
 )
 
-// replayTarget is what the jobs of one request have in common.
-type replayTarget struct {
-	queue string
-	bulk  bool // see job.HeaderBulkReplay
-}
-
-type replayedJob struct {
-	replayTarget
-	id string
-}
-
-// replayRequests makes the records of replayed jobs say waiting.
-func replayRequests(jobs []replayedJob, began time.Time) (requests []any) {
-	byTarget := map[replayTarget][]string{}
-	for _, j := range jobs {
-		if j.id != "" {
-			byTarget[j.replayTarget] = append(byTarget[j.replayTarget], j.id)
+// report makes the records of replayed jobs say waiting.
+func (r *replay) report(ctx context.Context, all []durable.Message) {
+	type target struct {
+		queue string
+		bulk  bool
+	}
+	type request struct {
+		store.Replay
+		job.Report
+	}
+	requests := map[target]*request{}
+	for _, m := range all {
+		to := target{m.Queue, m.BulkReplay}
+		next := cmp.Or(requests[to], &request{Replay: store.Replay{Queue: to.queue, Began: r.records.began, Bulk: to.bulk}})
+		next.IDs = append(next.IDs, m.ID)
+		next.Replayed = append(next.Replayed, m)
+		requests[to] = next
+	}
+	for _, next := range requests {
+		for _, state := range r.records.ask(ctx, store.TaskReplayed, next).States {
+			if state == durable.StateReused {
+				r.result.Superseded++
+			}
 		}
 	}
-	for target, ids := range byTarget {
-		requests = append(requests, store.Replay{Queue: target.queue, IDs: ids, Began: began, Bulk: target.bulk})
+}
+
+// restore undoes the cancellations of the selected ids whose jobs are still queued or delayed.
+func (r *replay) restore(ctx context.Context, c *Client) {
+	if r.opts.To != "" || r.queue.Work == "" {
+		return
 	}
-	return requests
+	var selected []durable.Message
+	for _, id := range r.filter.IDs {
+		if r.filter.Match(&dlq.Letter{ID: id, Reason: job.Cancelled}) {
+			selected = append(selected, durable.Message{ID: id, Queue: r.queue.Work})
+		}
+	}
+	for some := range slices.Chunk(selected, jobsPerBatch) {
+		ids := r.records.ask(ctx, store.TaskStatus, job.Report{Restore: some}).Restored
+		r.result.Restored += len(ids)
+		if err := c.unmark(ctx, ids); err != nil {
+			c.warn(fmt.Sprintf("a job that was cancelled with `cancel --all` may still become a dead letter, and needs another replay then: %v", err))
+		}
+	}
+}
+
+// unmark removes ids from the fleet's list of cancelled jobs.
+func (c *Client) unmark(ctx context.Context, ids []string) error {
+	if len(ids) == 0 {
+		return nil
+	}
+	client, err := fleet.Dial(ctx, c.opts.Dialer)
+	if err != nil {
+		return err
+	}
+	defer client.Close(ctx)
+	for _, id := range ids {
+		if _, err := client.Leader(ctx, fleet.Command{Op: fleet.OpUnmark, On: id}); err != nil {
+			return err
+		}
+	}
+	return nil
 }

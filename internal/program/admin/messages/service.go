@@ -46,6 +46,7 @@ type DelayedJob struct {
 	Kind            DelayKind
 	Attempt         int    // the attempt that it waits for
 	Error           string // the error of its last failed attempt
+	State           string // see DelayedMessage
 }
 
 // Coverage says whether a Service has read all messages.
@@ -142,7 +143,7 @@ func (s Service) Export(ctx context.Context, sel Selection, to io.Writer) (int, 
 }
 
 func (m *DelayedMessage) job() DelayedJob {
-	j := DelayedJob{ID: m.ID, Task: m.Task, Queue: m.Queue, Kind: m.Kind, Attempt: m.Attempt, Error: m.Error}
+	j := DelayedJob{ID: m.ID, Task: m.Task, Queue: m.Queue, Kind: m.Kind, Attempt: m.Attempt, Error: m.Error, State: m.State}
 	if m.Due != nil {
 		j.Due = *m.Due
 	}
@@ -167,6 +168,7 @@ func (c *Client) readDelayedJobs(ctx context.Context, see func(*broker.Delivery,
 func restrictToJobs(c *Client, jobs []DelayedJob) *DelayedFilter {
 	left := map[DelayedJob]int{}
 	for _, j := range jobs {
+		j.State = "" // it is not a part of the message
 		left[j]++
 	}
 	c.only = func(d *broker.Delivery, l *dlq.Letter) bool {

@@ -17,10 +17,10 @@ type healthFamilies struct {
 func (f *families) ofHealth() {
 	h := &f.health
 	h.messages = f.gauge("queue_messages", "Messages ready in the pool's queue on the broker; the same on every instance.", "pool")
-	h.deferred = f.gauge("tasks_deferred", "Jobs that this instance's fair queuing has deferred and that are not yet back in the queue.", "pool")
+	h.deferred = f.gauge("tasks_deferred", "Jobs that this instance has deferred for a limit or fair queuing, and that are not yet back in the queue.", "pool")
 	h.waiting = f.gauge("tasks_waiting", "The backlog: magne_queue_messages plus magne_tasks_queued plus magne_tasks_deferred.", "pool")
 	h.waits = f.add("histogram", prometheus.UntypedValue, "queue_wait_seconds", "How long jobs waited from being sent or due until they started; up to 1 s too low.", "pool")
-	h.retries = f.gauge("retries_waiting", "Retries that this instance has scheduled and that are not yet due.", "pool")
+	h.retries = f.gauge("retries_waiting", "Retries that are not yet due. With job records, one instance reports those of all instances.", "pool")
 	h.dead = f.gauge("dead_letters", "Messages in the pool's dead-letter queue; the same on every instance.", "pool")
 	f.pool(prometheus.CounterValue, "attempts_failed_total", "Attempts that ended with an error, a timeout or a crash.",
 		func(s *actors.PoolStats) float64 { return float64(s.Outcomes.Failed) })
@@ -42,9 +42,31 @@ func (c *Collector) collectHealth(e emitter) {
 	for _, w := range control.Distinct(work.Warnings) {
 		e.emit(c.fams.health.warning, 1, w.Kind, w.Name)
 	}
-	for i := range work.Pools {
-		c.fams.health.collect(e, &work.Pools[i])
+	recorded := c.recordedRetries()
+	for _, p := range work.Pools {
+		if n, counted := recorded[p.Pool]; counted {
+			p.Retrying = n
+		}
+		c.fams.health.collect(e, &p)
 	}
+}
+
+// recordedRetries returns the waiting retries that this instance reports for each pool with records.
+func (c *Collector) recordedRetries() map[string]int64 {
+	retries := map[string]int64{}
+	if c.src.Stats == nil {
+		return retries
+	}
+	for _, s := range c.src.Stats() {
+		switch {
+		case s.Records == nil:
+		case s.Records.Exported:
+			retries[s.Pool] = s.Records.Retries
+		default:
+			retries[s.Pool] = 0
+		}
+	}
+	return retries
 }
 
 func (c *Collector) workWithoutHealthCheck() (work control.Work) {

@@ -72,10 +72,10 @@ func (f *facts) lasted(since time.Time, least time.Duration) bool {
 func (f *facts) keepsFailing() bool {
 	w := f.work
 	least := time.Minute
-	if w.Retrying >= leastFailed || f.history.failing {
+	if w.OwnRetries >= leastFailed || f.history.failing {
 		least = failingTime
 	}
-	goesOn := w.Retrying > 0 || w.Waiting()+w.Running > 0 && recent(w.Hour).Errors >= leastFailed
+	goesOn := w.OwnRetries > 0 || w.Waiting()+w.Running > 0 && recent(w.Hour).Errors >= leastFailed
 	return w.FailedInARow >= leastFailed && goesOn && f.lasted(w.FailingSince, least)
 }
 
@@ -85,16 +85,16 @@ func (f *facts) keepsSnoozing() bool {
 	w := f.work
 	o := &f.stats.Outcomes
 	least := 2 * cmp.Or(f.stuckAfter, time.Minute)
-	if w.Waiting()+w.Running+w.Retrying == 0 || o.SnoozedInARow < leastFailed || w.Retrying == 0 && f.now.Sub(f.history.snoozed) > least {
+	if w.Waiting()+w.Running+w.OwnRetries == 0 || o.SnoozedInARow < leastFailed || w.OwnRetries == 0 && f.now.Sub(f.history.snoozed) > least {
 		return false
 	}
 	if f.history.failing {
 		return f.lasted(o.SnoozingSince, least)
 	}
-	if w.Retrying+w.Waiting() < leastFailed {
+	if w.OwnRetries+w.Waiting() < leastFailed {
 		least *= fewJobsTimes
 	}
-	return o.SnoozedInARow >= snoozesPerJob*w.Retrying && f.lasted(o.SnoozingSince, least)
+	return o.SnoozedInARow >= snoozesPerJob*w.OwnRetries && f.lasted(o.SnoozingSince, least)
 }
 
 // oneTaskKeepsFailing reports whether most attempts fail because one task has no success, although
@@ -102,7 +102,7 @@ func (f *facts) keepsSnoozing() bool {
 func (f *facts) oneTaskKeepsFailing() bool {
 	m := recent(f.work.Hour)
 	mostly := m.Errors >= leastFailed && m.Errors > 2*(m.Finished-m.Failed)
-	return mostly && f.work.Retrying >= leastFailed && f.lasted(f.stats.Outcomes.TaskFailingSince, failingTime)
+	return mostly && f.work.OwnRetries >= leastFailed && f.lasted(f.stats.Outcomes.TaskFailingSince, failingTime)
 }
 
 // deadLetters says which share of the recent tasks became dead letters, or "" if it is less than half

@@ -67,6 +67,7 @@ func addFigures(sum, p *control.PoolWork) {
 	sum.NotFailed += p.NotFailed
 	sum.Sleeping = max(sum.Sleeping, p.Sleeping)
 	sum.Awaiting = max(sum.Awaiting, p.Awaiting)
+	sum.Replacements = max(sum.Replacements, p.Replacements)
 	sum.Predictable = sum.Predictable && p.Predictable
 	addFailures(sum, p)
 	sum.Queued += p.Queued
@@ -94,7 +95,12 @@ func addFigures(sum, p *control.PoolWork) {
 }
 
 func addFailures(sum, p *control.PoolWork) {
-	sum.Retrying += p.Retrying
+	sum.FromRecords = sum.FromRecords || p.FromRecords
+	if sum.FromRecords {
+		sum.Retrying = max(sum.Retrying, p.Retrying)
+	} else {
+		sum.Retrying += p.Retrying
+	}
 	sum.FailedInARow += p.FailedInARow
 	sum.Overdue += p.Overdue
 	sum.Crashes += p.Crashes

@@ -41,6 +41,14 @@ func figures(p *Pool, s *actors.PoolStats, h *history, a *Answer) control.PoolWo
 		w.Deferred = min(w.Deferred, int64(q.Ready))
 		w.Retrying = min(w.Retrying, s.RetryingHere+int64(q.Ready))
 	}
+	w.OwnRetries = w.Retrying
+	if r := s.Records; r != nil {
+		w.FromRecords = true
+		w.Retrying = r.Retries
+		w.NextRetry = r.NextRetry
+		w.Replacements = r.Replacements
+		w.OwnRetries = min(w.OwnRetries, r.Retries+s.RetryingHere)
+	}
 	if w.Deferred == 0 {
 		w.DeferredUntil = time.Time{}
 	}
@@ -89,11 +97,13 @@ func flow(w *control.PoolWork, now time.Time, failure string) (control.Condition
 		return control.Failing, control.AtTasks, failure + retries(w, now)
 	}
 	condition, stage, text := throughput(w, now)
-	return condition, stage, text + retries(w, now) + suspended(w)
+	return condition, stage, text + retries(w, now) + suspended(w) + replacements(w)
 }
 
 // throughput returns the condition of a pool whose tasks are not failing.
 func throughput(w *control.PoolWork, now time.Time) (control.Condition, control.Stage, string) {
+	active := w.Running > 0 || w.PerMinute > 0
+	waitsForLater := w.Retrying+w.Sleeping+w.Awaiting+w.Replacements > 0
 	switch grown := growth(w.Hour); {
 	case grown >= behindMinutes:
 		return control.Behind, control.AtWorkers, "For " + Span(time.Duration(grown)*time.Minute) + ", more jobs have arrived than it has finished."
@@ -103,9 +113,11 @@ func throughput(w *control.PoolWork, now time.Time) (control.Condition, control.
 		return control.Busy, "", deferred(w, now)
 	case w.Waiting() > 0:
 		return control.Busy, "", busy(w) + estimate(w)
-	case w.Running > 0 || w.PerMinute > 0:
+	case active && waitsForLater:
+		return control.Works, "", "Jobs start when they are due."
+	case active:
 		return control.Works, "", "No job has to wait."
-	case w.Retrying > 0, w.Sleeping+w.Awaiting > 0:
+	case waitsForLater:
 		return control.Idle, "", "No job is due."
 	case w.LastFinished.IsZero():
 		return control.Idle, "", "Nothing to do."
@@ -148,6 +160,14 @@ func suspended(w *control.PoolWork) string {
 		return ""
 	}
 	return " Jobs with steps: " + Number(w.Sleeping) + " sleeping, " + Number(w.Awaiting) + " waiting for a signal or other jobs."
+}
+
+// replacements returns a sentence about the waiting replacements, with a leading space, or "".
+func replacements(w *control.PoolWork) string {
+	if w.Replacements == 0 {
+		return ""
+	}
+	return " Replacements that wait for an earlier job with their id: " + Number(w.Replacements) + "."
 }
 
 func busy(w *control.PoolWork) string {

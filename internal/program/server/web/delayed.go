@@ -29,8 +29,8 @@ type delayedSnapshot struct {
 	kinds   map[messages.DelayKind]int
 }
 
-// batch groups the jobs that are due in the same minute and have the same task, queue, kind, attempt
-// and error.
+// batch groups the jobs that are due in the same minute and have the same task, queue, kind, attempt,
+// error and state.
 type batch struct {
 	messages.DelayedJob // the job that is due first
 	Key, Preview        string
@@ -81,7 +81,7 @@ func (p *Page) delayedJobs(f *frame, r *http.Request) any {
 	from, to, pages := pageOf(r, "from", len(read.batches), batchesPerPage)
 	v := &delayedView{snapshot: read.snapshot, Kinds: read.byKind(), Due: read.due(r, f.Now), Pager: pages}
 	for _, b := range read.batches {
-		if v.Next == nil && b.Due.After(f.Now) {
+		if v.Next == nil && b.State == "" && b.Due.After(f.Now) {
 			v.Next = b
 		}
 	}
@@ -113,7 +113,7 @@ func (p *Page) readDelayed(_ http.ResponseWriter, r *http.Request) (_ string, er
 	byKey := map[string]*batch{}
 	read.Coverage, err = p.o.Messages.ReadDelayed(detached(r), func(d *broker.Delivery, t messages.DelayedJob) {
 		common := dlq.Normalize(t.Error)
-		k := key(t.Queue, t.Task, t.Due.Format(localTime), string(t.Kind), strconv.Itoa(t.Attempt), common)
+		k := key(t.Queue, t.Task, t.Due.Format(localTime), string(t.Kind), strconv.Itoa(t.Attempt), common+t.State)
 		b := byKey[k]
 		if b == nil {
 			b = &batch{DelayedJob: t, Key: k, Preview: preview(d), LastError: t.Error}

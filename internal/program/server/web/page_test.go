@@ -105,7 +105,7 @@ func TestDelayedTellsKindsApart(t *testing.T) {
 	s.retries = append(s.retries, later, deferred)
 	instance.Contains(t, text(read(s.page(t)), "delayed"), "For all instances: 2 retries, 1 deferred job, 28 jobs sent for later.",
 		"Retry. Waits for attempt 3. Last error: no mailbox user<n>@example.com", "Delete 2 retries in mail? A deleted retry",
-		"Deferred by fair queuing.", "Delete 1 deferred job in mail?", "Delete 1 job sent for later in mail?")
+		"Deferred by a limit or by fair queuing.", "Delete 1 deferred job in mail?", "Delete 1 job sent for later in mail?")
 }
 
 func TestGroupTitleFitsAllItsErrors(t *testing.T) {

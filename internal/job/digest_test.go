@@ -1,4 +1,4 @@
-package actors
+package job
 
 import (
 	"testing"
@@ -13,7 +13,7 @@ func TestDigestIsStable(t *testing.T) {
 		6037093097683702557: {Name: "a<b", Args: []byte(`[ 1.0 ]`), Kwargs: []byte(`{"b": null, "a": "\u00eb"}`), Then: []task.Job{{Name: "next"}}},
 		8840892017326899203: {Name: "a", Args: []byte(`[NaN]`)},
 	} {
-		if got := digest(m); got != want {
+		if got := Digest(m); got != want {
 			t.Errorf("%s %s: got %d, want %d", m.Name, m.Args, got, want)
 		}
 	}

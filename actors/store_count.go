@@ -1,0 +1,81 @@
+package actors
+
+import (
+	"context"
+	"time"
+
+	"github.com/magne-actors/magne-actors/internal/durable"
+)
+
+// This file counts the waiting jobs from their records. Unlike a pool's own counts, those survive a restart,
+// and leave out the jobs that were cancelled or deleted.
+
+// RecordCounts counts the waiting jobs of a queue on all instances, as of a few seconds ago.
+type RecordCounts struct {
+	Retries      int64     // retries that are not yet due
+	NextRetry    time.Time // when the first of them is due
+	Replacements int64     // jobs that wait for the end of the job that they replace
+	// Exported is true on one of the queue's instances, which reports Retries as a metric. The sum of all
+	// instances is then right.
+	Exported bool
+}
+
+// countCost limits counting to one part in this many of the database's time.
+const countCost = 100
+
+// recordCounts is the result of one count for a pool.
+type recordCounts struct {
+	durable.Waiting
+	exported  bool
+	scheduled int64 // outcomes.scheduled before the count
+}
+
+// keepCounting counts until ctx ends. While that fails, the pools report their own counts.
+func (j *jobStore) keepCounting(ctx context.Context) {
+	for ctx.Err() == nil {
+		pause := storeCheckEvery
+		if j.ID() != "" {
+			began := time.Now()
+			j.count(ctx)
+			pause = min(max(countEvery, countCost*time.Since(began)), countAtLeastEvery)
+		}
+		select {
+		case <-time.After(pause):
+		case <-ctx.Done():
+		}
+	}
+}
+
+func (j *jobStore) count(ctx context.Context) {
+	scheduled := map[*pool]int64{}
+	for _, p := range j.system.pools.all() {
+		if p.Store {
+			scheduled[p] = p.outcomes.scheduled.Load()
+		}
+	}
+	if len(scheduled) == 0 {
+		return
+	}
+	counts, err := j.Runtime(durable.Access{}).CountWaiting(ctx)
+	for p, n := range scheduled {
+		var next *recordCounts
+		if err == nil {
+			next = &recordCounts{counts[p.Queue.Name], j.system.fleet.member.IsFirstFor(p.Queue.Name), n}
+		}
+		p.outcomes.recorded.Store(next)
+	}
+}
+
+// fillRecorded adds the last count to s, which has the pool's own counts. Retries that the pool has scheduled
+// since then show immediately.
+func (o *outcomes) fillRecorded(s *PoolStats) {
+	c := o.recorded.Load()
+	if c == nil {
+		return
+	}
+	s.Records = &RecordCounts{Retries: c.Retries, NextRetry: c.NextRetry, Replacements: c.Replacements, Exported: c.exported}
+	if recent := min(s.Retrying, o.scheduled.Load()-c.scheduled); recent > c.Retries {
+		s.Records.Retries = recent
+		s.Records.NextRetry = s.NextRetry
+	}
+}

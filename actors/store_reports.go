@@ -1,0 +1,112 @@
+package actors
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+
+	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/job"
+	"github.com/magne-actors/magne-actors/store"
+	"github.com/magne-actors/magne-actors/task"
+	"github.com/magne-actors/magne-actors/task/codec"
+)
+
+// This file answers the requests in which commands report messages; see job.Report.
+
+// orReport returns a handler that answers a report, and passes any other request on.
+func (j *jobStore) orReport(next task.HandlerFunc) task.HandlerFunc {
+	return func(ctx context.Context, m *task.Message) (err error) {
+		var r job.Report
+		if len(m.Kwargs) == 0 || json.Unmarshal(m.Kwargs, &r) != nil {
+			return next(ctx, m)
+		}
+		var out job.ReportResult
+		records := j.Runtime(durable.Access{})
+		switch {
+		case r.Deleted != nil:
+			return respond(ctx, nil, records.Deleted(ctx, j.completed(r.Deleted, true), true, r.ByID))
+		case r.Purged != nil:
+			err = records.Deleted(ctx, j.completed(r.Purged, false), false, false)
+		case r.Rescheduled != nil && !r.Due.IsZero():
+			err = records.Rescheduled(ctx, j.completed(r.Rescheduled, false), r.Due)
+		case r.Listed != nil:
+			out.States, err = records.Examine(ctx, j.completed(r.Listed, false))
+		case r.Restore != nil:
+			out.Restored, err = j.restore(ctx, r.Restore)
+		case r.Purging != "":
+			out, err = j.beforePurge(ctx, r.Purging)
+		default:
+			return next(ctx, m)
+		}
+		return respond(ctx, out, err)
+	}
+}
+
+// completed adds to the descriptions of messages what only an instance knows. A deleted job gets a record if
+// its id is to stay cancelled, or if a chain or another job waits for it.
+func (j *jobStore) completed(all []durable.Message, cancelled bool) []durable.Message {
+	for i := range all {
+		m := &all[i]
+		m.NeedsRecord = cancelled || m.MemberOf != "" || chainOf(m.ID, m.Parent) != m.ID
+		p := j.poolOf(m.Queue)
+		if p == nil {
+			continue
+		}
+		if _, plain := p.Codec.(codec.JSON); !plain { // commands decode only that format
+			m.Digest = 0
+		}
+		m.NeedsRecord = m.NeedsRecord && p.Store
+		if !p.Store && !p.RecordOnly { // no record applies to it
+			m.ID = ""
+		}
+	}
+	return all
+}
+
+// poolOf returns this instance's pool for a queue, or nil.
+func (j *jobStore) poolOf(queue string) *pool {
+	for _, p := range j.system.pools.all() {
+		if p.Queue.Name == queue {
+			return p
+		}
+	}
+	return nil
+}
+
+func (j *jobStore) beforePurge(ctx context.Context, queue string) (job.ReportResult, error) {
+	if p := j.poolOf(queue); p != nil && !p.Store && !p.RecordOnly {
+		return job.ReportResult{}, nil
+	}
+	waiting, err := j.List(ctx, store.Filter{State: store.Waiting, Queue: queue, Limit: 1})
+	return job.ReportResult{HasRecords: true, HasWaiting: len(waiting.Jobs) > 0}, err
+}
+
+func (j *jobStore) restore(ctx context.Context, all []durable.Message) (ids []string, err error) {
+	for _, m := range all {
+		if p := j.poolOf(m.Queue); p != nil && !p.Store { // a framework's revocation cannot be undone
+			continue
+		}
+		if restored, err := j.Runtime(durable.Access{}).Restore(ctx, m.ID, m.Queue); err != nil {
+			return nil, err
+		} else if restored {
+			ids = append(ids, m.ID)
+		}
+	}
+	return ids, nil
+}
+
+func (j *jobStore) replayed(ctx context.Context, m *task.Message) error {
+	var r struct {
+		store.Replay
+		job.Report
+	}
+	if json.Unmarshal(m.Kwargs, &r) != nil || r.Queue == "" || r.Began.IsZero() {
+		return respond(ctx, nil, fmt.Errorf("%w: the kwargs of %s must be queue, ids and began", store.ErrInvalid, store.TaskReplayed))
+	}
+	if r.Replayed == nil {
+		return respond(ctx, nil, j.Replayed(ctx, r.Replay))
+	}
+	states, err := j.Runtime(durable.Access{}).ReplayedMessages(ctx, r.Replay, j.completed(r.Replayed, false))
+	return respond(ctx, job.ReportResult{States: states}, err)
+}

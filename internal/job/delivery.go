@@ -1,0 +1,66 @@
+package job
+
+import (
+	"cmp"
+	"strconv"
+	"time"
+
+	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/internal/delayqueue"
+	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/task"
+)
+
+// Describe describes a message for a queue to the job store. m is nil if its body cannot be decoded.
+func Describe(d *broker.Delivery, m *task.Message, queue string, attempt int) durable.Message {
+	text := func(name string) string {
+		value, _ := d.Headers[name].(string)
+		return value
+	}
+	has := func(name string) bool { return d.Headers[name] != nil }
+	out := durable.Message{
+		ID: d.MessageID, Queue: queue, Task: d.Type, Attempt: attempt,
+		Reference: text(HeaderRecord), Parent: text(HeaderParent), MemberOf: text(HeaderMemberOf), Member: text(HeaderMember),
+		Origin: durable.Origin{
+			Timestamp:  max(d.Timestamp.UnixMilli(), 0),
+			Direct:     !d.Redelivered && !has(delayqueue.HeaderETA) && !has(delayqueue.HeaderCopies),
+			Retry:      has(HeaderError) && !has(HeaderReason), // another client may republish a dead letter with all its headers
+			Resumed:    has(HeaderSuspended),
+			Repeats:    Repeats(d),
+			WasDead:    has(HeaderReplayedAt) || has(HeaderReason),
+			WasReused:  text(HeaderFirstReason) == durable.StateReused,
+			BulkReplay: d.Headers[HeaderBulkReplay] == true,
+		},
+	}
+	revision := text(HeaderRevision)
+	if m != nil {
+		out.ID = cmp.Or(out.ID, m.ID)
+		out.Task = m.Name
+		out.Digest = Digest(m)
+		revision = cmp.Or(m.Headers[HeaderRevision], revision)
+	}
+	if revision != "" {
+		out.Revision, _ = strconv.ParseInt(revision, 10, 63) // an invalid revision counts as none
+		out.Revision = max(out.Revision, 0)
+	}
+	if has(HeaderReplayedAt) {
+		out.Replayed, _ = time.Parse(time.RFC3339, text(HeaderReplayedAt)) // an invalid time counts as no replay
+	}
+	return out
+}
+
+// Repeats reports whether a message has a valid HeaderRepeats.
+func Repeats(d *broker.Delivery) bool {
+	mark, marked := d.Headers[HeaderRepeats].(string)
+	replayed, _ := d.Headers[HeaderReplayedAt].(string)
+	return marked && mark == replayed && d.Headers[HeaderReason] == nil
+}
+
+// Raw converts a delivery to the input of a codec.
+func Raw(d *broker.Delivery) *task.Raw {
+	raw := &task.Raw{MessageID: d.MessageID, Type: d.Type, ContentType: d.ContentType, Headers: d.Headers, Body: d.Body, ContentEncoding: d.ContentEncoding}
+	if raw.ContentType == ContentType {
+		raw.ContentType = "application/json"
+	}
+	return raw
+}

@@ -1,0 +1,37 @@
+package job
+
+import (
+	"time"
+
+	"github.com/magne-actors/magne-actors/internal/durable"
+)
+
+// Report holds the keyword arguments with which a command tells the job store about messages. Each request has
+// one subject. They use the names of older requests, because an instance dead-letters a request with a name
+// that it does not know.
+type Report struct {
+	// These belong to "magne.cancel" without an id.
+	Deleted []durable.Message `json:"deleted,omitempty"`
+	// ByID is true if the operator selected the jobs by id. The jobs that have replaced them are then cancelled too.
+	ByID        bool              `json:"by_id,omitempty"`
+	Purged      []durable.Message `json:"purged,omitempty"`
+	Rescheduled []durable.Message `json:"rescheduled,omitempty"`
+	Due         time.Time         `json:"due,omitzero"`
+
+	// These belong to "magne.status". Restore has only ids and queues.
+	Listed  []durable.Message `json:"listed,omitempty"`
+	Restore []durable.Message `json:"restore,omitempty"`
+	Purging string            `json:"purging,omitempty"` // the queue that is about to be purged
+
+	// Replayed belongs to "magne.replayed".
+	Replayed []durable.Message `json:"replayed,omitempty"`
+}
+
+// ReportResult is the reply to a Report. An instance of release 0.5.0 leaves it empty.
+type ReportResult struct {
+	States   []string `json:"states,omitempty"`   // for each message, why it will not run, or ""
+	Restored []string `json:"restored,omitempty"` // the ids whose cancellation has been undone
+
+	HasRecords bool `json:"has_records,omitempty"` // the jobs of that queue may have records
+	HasWaiting bool `json:"has_waiting,omitempty"` // one of those records is waiting
+}

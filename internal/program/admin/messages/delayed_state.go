@@ -1,0 +1,68 @@
+package messages
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/job"
+	"github.com/magne-actors/magne-actors/store"
+)
+
+const (
+	// stateTimeout is short, because a listing is useful without the states, and holds messages while it waits.
+	stateTimeout = 2 * time.Second
+	batchBytes   = 8 << 20
+)
+
+// stateReader adds DelayedMessage.State to listed messages, in batches, and then passes them on.
+type stateReader struct {
+	client  *Client
+	records *records
+	see     func(*broker.Delivery, *DelayedMessage)
+
+	deliveries []*broker.Delivery
+	messages   []DelayedMessage
+	bytes      int
+}
+
+func (c *Client) withStates(ctx context.Context, see func(*broker.Delivery, *DelayedMessage)) *stateReader {
+	return &stateReader{client: c, records: c.openRecords(ctx, stateTimeout), see: see}
+}
+
+func (s *stateReader) add(ctx context.Context, d *broker.Delivery, m *DelayedMessage) {
+	s.deliveries = append(s.deliveries, d)
+	s.messages = append(s.messages, *m)
+	s.bytes += len(d.Body)
+	if len(s.messages) == jobsPerBatch || s.bytes > batchBytes {
+		s.flush(ctx)
+	}
+}
+
+func (s *stateReader) flush(ctx context.Context) {
+	listed := make([]durable.Message, len(s.messages))
+	for i, d := range s.deliveries {
+		listed[i] = s.records.describe(d, s.messages[i].Queue)
+	}
+	states := s.records.ask(ctx, store.TaskStatus, job.Report{Listed: listed}).States
+	for i, d := range s.deliveries {
+		if i < len(states) {
+			s.messages[i].State = states[i]
+		}
+		s.see(d, &s.messages[i])
+	}
+	s.deliveries = nil
+	s.messages = nil
+	s.bytes = 0
+}
+
+func (s *stateReader) close(ctx context.Context) {
+	if len(s.messages) > 0 {
+		s.flush(ctx)
+	}
+	if err := s.records.close(ctx); err != nil {
+		s.client.warn(fmt.Sprintf("cancelled and replaced jobs are not marked: %v", err))
+	}
+}

@@ -1,0 +1,122 @@
+package store
+
+import (
+	"context"
+	"errors"
+	"fmt"
+)
+
+// This file cancels jobs, and undoes that.
+
+// cancelRecords cancels the records with the keys in $1, at the time $3 or later. until becomes the due time plus
+// $2, the longest delay, which also keeps an instance of release 0.3.0 from deleting the record too early.
+const cancelRecords = `INSERT INTO magne_job AS j (id, state, version, claim, updated, cancelled, until)
+SELECT value->>0, 'cancelled', 1, 0, {now}, CASE WHEN CAST($3 AS BIGINT) > {now} THEN CAST($3 AS BIGINT) ELSE {now} END,
+  {now} + CAST($2 AS BIGINT) FROM {rows} WHERE true
+ON CONFLICT (id) DO UPDATE SET cancelled = excluded.cancelled, version = j.version + 1,
+  state = CASE WHEN j.state = 'running' THEN j.state ELSE 'cancelled' END,
+  updated = CASE WHEN j.state = 'running' THEN j.updated ELSE excluded.updated END,
+  until = CASE WHEN j.state = 'running' THEN j.until
+    WHEN j.until > excluded.updated AND j.task IS NOT NULL THEN j.until + CAST($2 AS BIGINT) ELSE excluded.until END
+WHERE (j.state IN ('running', 'waiting') OR j.updated < 0) AND COALESCE(j.cancelled, -1) < CAST($3 AS BIGINT)`
+
+// cancelKeys cancels records, and the replacements up to a revision that wait for them.
+func (s *Store) cancelKeys(ctx context.Context, revision int64, keys ...string) error {
+	rows := make([][]string, len(keys))
+	for i, key := range keys {
+		rows[i] = []string{key}
+	}
+	return s.write(ctx, true, statement{sql: cancelRecords, args: []any{encode(rows), longestDelay.Milliseconds(), revision}})
+}
+
+// Cancel cancels a job, or the current step of a chain, in all queues, and returns its record. A
+// running task is asked to stop within about a second, and may still succeed. A job that is not
+// running becomes a dead letter when it reaches a worker. That includes a job without a record,
+// because it may still be in its queue. Cancel does not change a job that has ended.
+func (s *Store) Cancel(ctx context.Context, id string) (Record, error) {
+	for {
+		current, err := s.handedOver(ctx, id)
+		if err != nil {
+			return Record{}, err
+		}
+		r := current.find(func(r *row) bool { return !r.State.Final() && r.cancelled < max(r.latestRevision, 1) })
+		if len(current) == 0 {
+			r = current.unused(id)
+		} else if r == nil {
+			return summary(id, current), s.wakeCancelled(ctx, current)
+		}
+		if err := s.cancelKeys(ctx, r.latestRevision, r.key); err != nil {
+			return Record{}, fmt.Errorf("store: cancel job %q: %w", id, err)
+		}
+	}
+}
+
+// handedOver is like Store.current, and first writes the records that it would only derive.
+func (s *Store) handedOver(ctx context.Context, id string) (copies, error) {
+	for {
+		current, err := s.current(ctx, id, "")
+		r := copies(current).find(func(r *row) bool { return r.unwritten })
+		if r == nil {
+			return current, err
+		}
+		if err := s.handOver(ctx, r.ID); err != nil {
+			return nil, fmt.Errorf("store: replace job %q: %w", id, err)
+		}
+	}
+}
+
+// wakeCancelled resumes the suspended jobs among the records, so that they become dead letters now. It
+// also cancels their members.
+func (s *Store) wakeCancelled(ctx context.Context, records []*row) error {
+	var keys []string
+	for _, r := range records {
+		if r.State == Cancelled || r.State == Running && r.CancelRequested {
+			keys = append(keys, r.key)
+		}
+	}
+	if err := errors.Join(s.cancelMembers(ctx, keys), s.wake(ctx, keys)); err != nil {
+		return fmt.Errorf("store: cancel job %q: %w", records[0].ID, err)
+	}
+	return nil
+}
+
+// Restore undoes a cancellation whose message has not arrived yet, and reports whether there was one. The job
+// of any other cancellation is a dead letter, or has been deleted.
+func (s runtime) Restore(ctx context.Context, id, queue string) (restored bool, err error) {
+	if CheckID(id) != nil {
+		return false, nil
+	}
+	for {
+		current, err := s.handedOver(ctx, id)
+		r := current.find(func(r *row) bool { return r.awaitsCancellation() && r.isIn(queue) })
+		if err != nil || r == nil {
+			return restored, err
+		}
+		if err := s.restore(ctx, r); err != nil {
+			return false, fmt.Errorf("store: undo the cancellation of job %q: %w", id, err)
+		}
+		restored = true
+	}
+}
+
+// restore gives a record the state that it had before its cancellation, unless it has changed since it was read.
+func (s *Store) restore(ctx context.Context, r *row) error {
+	const unchanged = " WHERE id = $1 AND version = $2"
+	hasSignals, err := s.hasSteps(ctx, r)
+	if err != nil {
+		return err
+	}
+	until := r.until
+	switch {
+	case r.Task == "" && !hasSignals: // the cancellation has created the record
+		return s.write(ctx, true, statement{sql: s.forgetRecord() + unchanged, args: []any{r.key, r.version}})
+	case r.isSuspended(): // the cancellation has returned it to its queue
+		until = r.now + suspendedFor.Milliseconds()
+	case r.Task != "" && until >= r.Updated.Add(longestDelay).UnixMilli():
+		until -= longestDelay.Milliseconds()
+	}
+	return s.write(ctx, true, statement{
+		sql:  "UPDATE magne_job SET state = 'waiting', cancelled = NULL, version = version + 1, updated = $3, until = $4" + unchanged,
+		args: []any{r.key, r.version, r.now, until},
+	})
+}

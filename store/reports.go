@@ -1,0 +1,148 @@
+package store
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/magne-actors/magne-actors/internal/durable"
+)
+
+// This file keeps the records in step with the commands that list, delete and reschedule messages. Its
+// functions block until their changes are committed, the database has failed, or ctx ends.
+
+// judgeAll calls see with the ruling on each message that can have a record. It changes nothing.
+func (s runtime) judgeAll(ctx context.Context, messages []durable.Message, see func(i int, j *Job, all copies, v ruling) error) error {
+	var ids []string
+	for _, m := range messages {
+		if CheckID(m.ID) == nil {
+			ids = append(ids, m.ID)
+		}
+	}
+	slices.Sort(ids)
+	found := snapshot{}
+	err := s.load(ctx, found, slices.Compact(ids)...)
+	for i, m := range messages {
+		if all, valid := found[m.ID]; valid && err == nil {
+			j := s.JobOf(m)
+			j.clean()
+			err = see(i, &j, all, all.judge(&j))
+		}
+	}
+	if err != nil {
+		return fmt.Errorf("store: the records of %d messages: %w", len(messages), err)
+	}
+	return nil
+}
+
+// Examine returns for each message why it would not run if it arrived now, or "".
+func (s runtime) Examine(ctx context.Context, messages []durable.Message) ([]string, error) {
+	reasons := make([]string, len(messages))
+	return reasons, s.judgeAll(ctx, messages, func(i int, j *Job, all copies, v ruling) error {
+		reasons[i] = all.whyNot(j, v)
+		return nil
+	})
+}
+
+func (all copies) whyNot(j *Job, v ruling) string {
+	switch {
+	case v.action == endReplaced:
+		return durable.StateReplaced
+	case v.action == endReused:
+		return durable.StateReused
+	case v.action == shareOutcome:
+		return durable.StateDuplicate
+	case all.cancels(j, v.revision):
+		return durable.StateCancelled
+	}
+	return ""
+}
+
+// Deleted ends the records that wait for messages which an operator has deleted. With lasting, their ids
+// stay cancelled as after [Store.Cancel]. With byID, the jobs that have replaced them are cancelled too.
+func (s runtime) Deleted(ctx context.Context, messages []durable.Message, lasting, byID bool) error {
+	if o := s.Outage(); o != nil {
+		return fmt.Errorf("store: cancel the records of deleted jobs: %w", o.Err)
+	}
+	var keys []string
+	done := make(chan struct{}, len(messages))
+	err := s.judgeAll(ctx, messages, func(i int, j *Job, all copies, v ruling) error {
+		if byID && v.action == endReplaced {
+			r := all.newest()
+			j = &Job{ID: j.ID, Queue: r.Queue, origin: durable.Origin{Revision: r.latestRevision}}
+			v = all.judge(j)
+		}
+		c := Unclaimed(*j, false)
+		c.deleted = &deletion{lasting: lasting, creates: messages[i].NeedsRecord}
+		if c.endsRecord(v) || v.isNextJob() || v.action == resetRecord {
+			keys = append(keys, v.record.key)
+			s.Finish(c, c.deleted.outcome(), func(bool) { done <- struct{}{} })
+		}
+		return nil
+	})
+	for range keys {
+		select {
+		case <-done:
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+	if err != nil || len(keys) == 0 {
+		return err
+	}
+	records, err := s.loadKeys(ctx, keys)
+	if err != nil {
+		return fmt.Errorf("store: read the records of deleted jobs: %w", err)
+	}
+	return s.wakeCancelled(ctx, records)
+}
+
+// Rescheduled changes the due time in the records that wait for these messages.
+func (s runtime) Rescheduled(ctx context.Context, messages []durable.Message, due time.Time) error {
+	var rows [][]any
+	err := s.judgeAll(ctx, messages, func(_ int, j *Job, _ copies, v ruling) error {
+		r := v.record
+		if s.canDescribe(v) {
+			by := r.nextJob()
+			by.Due = due.UnixMilli()
+			return s.noteReplacement(ctx, r, by)
+		}
+		if v.isAwaited(j) && r.Task != "" && !r.isSuspended() {
+			switch {
+			case r.State == Waiting:
+				rows = append(rows, []any{r.key, r.version, due.UnixMilli()})
+			case r.awaitsCancellation():
+				rows = append(rows, []any{r.key, r.version, due.Add(longestDelay).UnixMilli()})
+			}
+		}
+		return nil
+	})
+	if err != nil || len(rows) == 0 {
+		return err
+	}
+	return s.write(ctx, true, statement{
+		sql: `UPDATE magne_job SET until = r.until FROM (
+			SELECT value->>0 AS id, CAST(value->>1 AS BIGINT) AS version, CAST(value->>2 AS BIGINT) AS until FROM {rows}) AS r
+		WHERE magne_job.id = r.id AND magne_job.version = r.version`,
+		args: []any{encode(rows)},
+	})
+}
+
+// ReplayedMessages is like [Store.Replayed], and changes only the records that belong to these messages. It
+// returns what Examine would.
+func (s runtime) ReplayedMessages(ctx context.Context, replay Replay, messages []durable.Message) ([]string, error) {
+	reasons := make([]string, len(messages))
+	replay.IDs = nil
+	err := s.judgeAll(ctx, messages, func(i int, j *Job, all copies, v ruling) error {
+		reasons[i] = all.whyNot(j, v)
+		if v.isAwaited(j) {
+			replay.IDs = append(replay.IDs, j.ID)
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	return reasons, s.Replayed(ctx, replay)
+}

@@ -1,0 +1,122 @@
+package store
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/jobschema"
+)
+
+// This file applies the rule in rule.go to the database, and translates its result for the runtime.
+
+// JobOf returns the Job for a message.
+func (s runtime) JobOf(m durable.Message) Job {
+	if !s.has(jobschema.Revisions) {
+		m.Revision = 0
+	}
+	return Job{
+		ID: m.ID, Queue: m.Queue, Task: m.Task, Digest: m.Digest, Attempt: m.Attempt, Replayed: m.Replayed,
+		Member: Membership{Parent: m.MemberOf, Name: m.Member}, reference: m.Reference, origin: m.Origin,
+	}
+}
+
+// resolve judges a message, given the records of its id. It first writes what a later revision needs, so the
+// action is never resetRecord.
+func (s *Store) resolve(ctx context.Context, all copies, j *Job) (ruling, error) {
+	for {
+		err := s.findSteps(ctx, all, j)
+		v := all.judge(j)
+		by := replacement{Revision: v.revision, Queue: j.Queue}
+		if !j.isPlain() {
+			by.Task = j.Task
+		}
+		switch {
+		case err != nil:
+		case all.ended() != nil:
+			err = s.reset(ctx, all.ended(), all.ended().nextJob())
+		case v.action == resetRecord:
+			err = s.reset(ctx, v.record, by)
+		case v.isNextJob() && v.record.latestRevision < v.revision: // it has arrived before its sender's call of Replace
+			err = s.noteReplacement(ctx, v.record, by)
+		default:
+			return v, nil
+		}
+		if err == nil {
+			all, err = s.copiesOf(ctx, j.ID)
+		}
+		if err != nil {
+			return v, err
+		}
+	}
+}
+
+func (s *Store) readAndResolve(ctx context.Context, j *Job) (ruling, error) {
+	all, err := s.copiesOf(ctx, j.ID)
+	if err != nil {
+		return ruling{}, err
+	}
+	return s.resolve(ctx, all, j)
+}
+
+func (a action) decision() Decision {
+	switch a {
+	case awaitOther, awaitAttempt:
+		return Busy
+	case shareOutcome:
+		return AlreadyDone
+	case endCancelled:
+		return WasCancelled
+	case endReplaced:
+		return durable.Replaced
+	case endReused:
+		return Reused
+	default:
+		return Run
+	}
+}
+
+// details returns what the runtime needs besides the decision.
+func (s *Store) details(ctx context.Context, v ruling, j *Job) (durable.Details, error) {
+	d := durable.Details{Revision: v.revision, Superseded: v.revision < v.record.latestRevision}
+	r := v.awaited
+	if r == nil {
+		return d, nil
+	}
+	if v.action == awaitAttempt {
+		// A dead letter is published before its outcome is written, so its replay can find that attempt running.
+		d.Repeats = !r.leased || !j.origin.WasDead
+		if !r.leased && r.until <= r.now { // the retry may be lost, so this message becomes a copy of it
+			d.Attempt = r.awaitedAttempt()
+		}
+	}
+	var waits Record
+	err := s.addWaits(ctx, &waits, r)
+	mayEndEarly := slices.ContainsFunc(waits.WaitsFor, func(k StepKey) bool { return k.Kind == StepSignal || k.Kind == StepGather })
+	if r.State == Waiting && !mayEndEarly {
+		d.NotBefore = r.Due.Sub(time.UnixMilli(r.now))
+	}
+	return d, err
+}
+
+// CheckExpired decides on a message that has expired. The decision is Busy while the record waits for
+// another message of the job: that one may be lost, and then only this one can end the record. It is
+// durable.Replaced or Run otherwise.
+func (s runtime) CheckExpired(ctx context.Context, j Job) (Decision, durable.Details, error) {
+	j.clean()
+	v, err := s.readAndResolve(ctx, &j)
+	var details durable.Details
+	if err == nil {
+		details, err = s.details(ctx, v, &j)
+	}
+	if err != nil {
+		s.fail(ctx, err)
+		return 0, details, fmt.Errorf("store: read job %q: %w", j.ID, err)
+	}
+	if v.action == awaitAttempt || v.action == endReplaced {
+		return v.action.decision(), details, nil
+	}
+	return Run, details, nil
+}

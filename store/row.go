@@ -1,0 +1,70 @@
+package store
+
+import (
+	"cmp"
+	"database/sql"
+	"strings"
+	"time"
+)
+
+// row is a record with the columns that only the store uses.
+type row struct {
+	Record
+	version, claim, digest, until, cancelled, now int64
+	key, next                                     string
+
+	revision, latestRevision int64 // see replace.go
+	replacement              replacement
+	nextAttempt              int // see storedFailure
+
+	leased     bool // an attempt is running
+	inProgress bool // the job has started and not ended
+	unwritten  bool // see row.orReplacement
+	hasSteps   bool // see Store.findSteps
+}
+
+// continues reports whether r is a step of a chain that has sent the next step.
+func (r *row) continues() bool { return r.State == Done && r.next != "" }
+
+func (r *row) isDeadLetter() bool { return r.State == Failed || r.State == Cancelled }
+
+// scan reads the columns of statements.whole or statements.listed.
+func (s *Store) scan(rows *sql.Rows, r *row) error {
+	into := []any{&r.now}
+	for i := range jobColumns {
+		if read := jobColumns[i].read; read != nil {
+			into = append(into, read(r))
+		}
+	}
+	if err := rows.Scan(into...); err != nil {
+		return err
+	}
+	r.ID = strings.TrimRight(r.key, copyMark)
+	if r.Updated.UnixMilli() < 0 { // see Store.forgetRecord
+		r.Record = Record{ID: r.ID, State: Unknown}
+	}
+	r.derive()
+	r.leased = r.State == Running && s.leased(r.until, r.now)
+	// Keep after its lease or due time, a job's message is presumably gone.
+	expected := !r.Started.IsZero() && !r.State.Final() && !r.CancelRequested && r.until+s.options.Keep.Milliseconds() > r.now
+	r.inProgress = r.leased || expected
+	return nil
+}
+
+// derive sets the fields of the Record that have no column.
+func (r *row) derive() {
+	r.CancelRequested = r.cancelled != 0
+	r.ReplacementWaits = r.hasNextJob() && r.nextJob().State == "" && r.cancelled < r.latestRevision
+	if r.State == Waiting && r.isSuspended() {
+		r.Due = time.UnixMilli(r.until - suspendedFor.Milliseconds()).UTC()
+	} else if r.State == Waiting && cmp.Or(r.Queue, r.Task) != "" { // otherwise only a signal has arrived
+		r.Due = time.UnixMilli(r.until).UTC()
+	}
+	if r.State == Cancelled && (r.Error == nil || r.Error.Reason != string(Cancelled)) { // its message has not arrived since
+		r.Error = notRunningWhenCancelled()
+	}
+}
+
+func notRunningWhenCancelled() *Failure {
+	return &Failure{Kind: string(Cancelled), Message: "the job was cancelled while it was not running", Reason: string(Cancelled)}
+}
