@@ -87,6 +87,7 @@ func withoutSendTime(d *broker.Delivery) *broker.Delivery {
 	c.Timestamp = time.Time{}
 	c.Headers = maps.Clone(d.Headers)
 	delete(c.Headers, job.HeaderExpires)
+	delete(c.Headers, job.HeaderWritten)
 	for name := range job.TraceHeaders() {
 		delete(c.Headers, name)
 	}

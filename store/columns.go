@@ -113,9 +113,10 @@ var jobColumns = []column{
 	},
 }
 
-// remaining returns the milliseconds until the lease ends or the job is due, or nil if the job has ended.
+// remaining returns the milliseconds until the lease ends or the job is due, or nil if no message of
+// the job is expected.
 func (c *change) remaining() any {
-	if c.outcome.State.Final() {
+	if c.outcome.State.Final() && c.claim.deleted == nil {
 		return nil
 	}
 	return c.outcome.After.Milliseconds()

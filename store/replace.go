@@ -169,7 +169,6 @@ func (r *row) replacedBy(by replacement) *row {
 	next.Record = Record{ID: r.ID, State: cmp.Or(by.State, Waiting), Task: by.Task, Queue: by.Queue, Error: by.Error, Updated: time.UnixMilli(r.now).UTC()}
 	switch {
 	case by.State != "":
-		next.until = r.now
 		if by.State == Cancelled && !next.isPurged() {
 			next.cancelled = by.Revision
 		}

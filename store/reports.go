@@ -74,7 +74,7 @@ func (s runtime) Deleted(ctx context.Context, messages []durable.Message, lastin
 			v = all.judge(j)
 		}
 		c := Unclaimed(*j, false)
-		c.deleted = &deletion{lasting: lasting, creates: messages[i].NeedsRecord}
+		c.deleted = &deletion{lasting: lasting, byID: byID, creates: messages[i].NeedsRecord}
 		if c.endsRecord(v) || v.isNextJob() || v.action == resetRecord {
 			keys = append(keys, v.record.key)
 			s.Finish(c, c.deleted.outcome(), func(bool) { done <- struct{}{} })

@@ -86,8 +86,10 @@ func (s *Store) details(ctx context.Context, v ruling, j *Job) (durable.Details,
 		return d, nil
 	}
 	if v.action == awaitAttempt {
-		// A dead letter is published before its outcome is written, so its replay can find that attempt running.
-		d.Repeats = !r.leased || !j.origin.WasDead
+		// A dead letter and its failure hook are published before the outcome is written. So a replay, or a job
+		// that the hook has just sent, can find the failed attempt still running.
+		mayFollowFailure := r.leased && (j.origin.WasDead || j.origin.Direct)
+		d.Repeats = !mayFollowFailure
 		if !r.leased && r.until <= r.now { // the retry may be lost, so this message becomes a copy of it
 			d.Attempt = r.awaitedAttempt()
 		}

@@ -45,7 +45,7 @@ func (s *Store) scan(rows *sql.Rows, r *row) error {
 	}
 	r.derive()
 	r.leased = r.State == Running && s.leased(r.until, r.now)
-	// Keep after its lease or due time, a job's message is presumably gone.
+	// A job's message is presumably gone once its lease or due time is older than Options.Keep.
 	expected := !r.Started.IsZero() && !r.State.Final() && !r.CancelRequested && r.until+s.options.Keep.Milliseconds() > r.now
 	r.inProgress = r.leased || expected
 	return nil

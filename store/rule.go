@@ -172,7 +172,8 @@ func (r *row) yieldsTo(j *Job) bool {
 	case j.origin.Retry || j.origin.Repeats: // it belongs to a job that has lost the record
 		return false
 	case j.Replayed.IsZero():
-		return r.State == Failed || r.isPurged()
+		expiredUnstarted := r.State == Expired && r.Started.IsZero()
+		return r.State == Failed || r.isPurged() || expiredUnstarted
 	case j.isReplayedByID():
 		return !r.isUnstartedReplacement() || r.State.Final()
 	case j.reference != "" || j.origin.WasReused:

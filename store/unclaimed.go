@@ -11,6 +11,7 @@ import (
 // deletion says how an operator has deleted a message.
 type deletion struct {
 	lasting bool // the id stays cancelled
+	byID    bool // the command has stopped at the first message with the id, so others may still be delayed
 	creates bool // a job without a record gets one
 }
 
@@ -22,6 +23,9 @@ func (d *deletion) outcome() Outcome {
 	if d.lasting {
 		f.Kind = string(Cancelled)
 		f.Message = "the job was deleted from the delay queues"
+	}
+	if d.byID {
+		return Outcome{State: Cancelled, Error: f, After: longestDelay}
 	}
 	return Outcome{State: Cancelled, Error: f}
 }
@@ -84,6 +88,7 @@ func (c *change) forRecord(v ruling) *change {
 	}
 	claim := &Claim{job: c.claim.job, key: r.key, id: noClaim, version: r.version + 1}
 	if d := c.claim.deleted; d != nil {
+		claim.deleted = d
 		claim.job.Attempt = r.Attempt
 		claim.job.Node = r.Node
 		claim.job.Task = cmp.Or(r.Task, claim.job.Task)

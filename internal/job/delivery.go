@@ -11,6 +11,20 @@ import (
 	"github.com/magne-actors/magne-actors/task"
 )
 
+// HeaderWritten is when a job was written to the outbox, in Unix milliseconds, if it was published much later.
+const HeaderWritten = "x-magne-written"
+
+// NoteWritten sets HeaderWritten if necessary. Otherwise the job could seem to follow one that has replaced it.
+func NoteWritten(p *broker.Publication, written time.Time) {
+	if p.Timestamp.Sub(written) < time.Second {
+		return
+	}
+	if p.Headers == nil {
+		p.Headers = map[string]any{}
+	}
+	p.Headers[HeaderWritten] = written.UnixMilli()
+}
+
 // Describe describes a message for a queue to the job store. m is nil if its body cannot be decoded.
 func Describe(d *broker.Delivery, m *task.Message, queue string, attempt int) durable.Message {
 	text := func(name string) string {
@@ -31,6 +45,10 @@ func Describe(d *broker.Delivery, m *task.Message, queue string, attempt int) du
 			WasReused:  text(HeaderFirstReason) == durable.StateReused,
 			BulkReplay: d.Headers[HeaderBulkReplay] == true,
 		},
+	}
+	if written, late := d.Headers[HeaderWritten].(int64); late {
+		out.Timestamp = written
+		out.Direct = false
 	}
 	revision := text(HeaderRevision)
 	if m != nil {

@@ -180,6 +180,7 @@ func (r *Relay) message(row *Row) (p *broker.Publication, queue string, err erro
 	}
 	p.AppID = job.AppID
 	job.Inherit(p, &task.Message{Headers: j.Headers}) // copies the trace context to the AMQP headers
+	job.NoteWritten(p, row.Created)
 	return p, j.Queue, nil
 }
 

@@ -3,6 +3,8 @@ package jobstore
 import (
 	"context"
 	"database/sql"
+	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -58,9 +60,46 @@ func testCancelDeleted(t *testing.T, db *sql.DB) {
 	next = replacement(t, s, "ended")
 	finish(s, attempt, store.Outcome{State: store.Done})
 	deleted("the replacement of a job that has ended since", next, false, store.Cancelled)
+
+	// The replacement's own message may still be delayed when the cancellation is older than KeepFailed.
+	exec(t, db, fmt.Sprintf("UPDATE magne_job SET updated = updated - %[1]d, until = until - %[1]d", (60*24*time.Hour).Milliseconds()))
+	must(s.Sweep(t.Context()))(t)
+	want(t, "a job that was cancelled by its id two months ago", describe(t, s, "moved"), "work cancelled")
 }
 
-func TestDelayedCancelEndsTheRecords(t *testing.T) {
+// The dead letter of a cancelled job is published while a replacement takes its record.
+func testLateOutcomeOfAReplacedJob(t *testing.T, db *sql.DB) {
+	s := running(t, db, store.Options{})
+	old := store.Job{ID: "a", Queue: "work", Task: "remind", Digest: 1, Attempt: 1}
+	must(s.Cancel(t.Context(), "a"))(t)
+	claim(t, s, old, store.WasCancelled)
+	next := replacement(t, s, "a")
+	want(t, "the old outcome is written", finish(s, store.Unclaimed(old, false), store.Outcome{State: store.Cancelled}), false)
+	claim(t, s, next, store.Run)
+}
+
+func testRepeatedSend(t *testing.T, db *sql.DB) {
+	s := running(t, db, store.Options{Lease: time.Hour})
+	runtime := s.Runtime(durable.Access{})
+	message := func(o durable.Origin) store.Job {
+		return runtime.JobOf(durable.Message{ID: "a", Queue: "work", Digest: 1, Attempt: 1, Origin: o})
+	}
+	deferred := func(o durable.Origin) durable.Details {
+		t.Helper()
+		_, d, details, err := runtime.ClaimWithDetails(t.Context(), message(o))
+		want(t, "the decision", must(d, err)(t), store.Busy)
+		return details
+	}
+	c := claim(t, s, message(durable.Origin{}), store.Run)
+	want(t, "a job that a failure hook may have sent", deferred(durable.Origin{Direct: true}), durable.Details{})
+	want(t, "a replay", deferred(durable.Origin{WasDead: true}), durable.Details{})
+	want(t, "a job that was deferred before", deferred(durable.Origin{}), durable.Details{Repeats: true})
+	runtime.NoteRetry(c, 2)
+	finish(s, c, store.Outcome{State: store.Waiting, Error: &store.Failure{Kind: "error"}})
+	want(t, "its attempt once the retry is overdue", deferred(durable.Origin{Repeats: true}).Attempt, 2)
+}
+
+func TestCommandsUpdateTheRecords(t *testing.T) {
 	onBoth(t, func(t *testing.T, r *instance.Queues) {
 		a := instance.Start(t, instance.Setup{
 			URL: r.URL, Top: sqliteStore(t, ""),
@@ -100,6 +139,30 @@ func TestDelayedCancelEndsTheRecords(t *testing.T) {
 		send("remind", "named")
 		cancel("named", "--task", "old")
 		want(t, "a job that was named by its id", state("named"), store.Cancelled)
+
+		send("old", "listed")
+		send("remind", "listed")
+		command := func(args ...string) instance.Result {
+			return instance.Command(t, nil, append(args, "-c", a.Config)...)
+		}
+		testenv.Eventually(t, "the replaced job is marked", func() (bool, any) {
+			out := command("delayed", "list", "--task", "old").Stdout
+			return strings.Contains(out, "later, replaced"), out
+		})
+		a.Look(0, "job", "cancel", "listed")
+		instance.Contains(t, command("dlq", "replay", "work", "--id", "listed").Stdout, "undid the cancellation of 1 job")
+		want(t, "after the replay", state("listed"), store.Waiting)
+
+		a.Look(0, "pause", "work")
+		must(magne.Job[string]{Name: "remind", Queue: "work"}.Send(t.Context(), p, "", magne.ID("queued"), magne.Replace()))(t)
+		r.Holds("work", 1)
+		want(t, "the exit status of purge", command("queue", "purge", "work", "--yes").Code, 0)
+		want(t, "a purged job", state("queued"), store.Cancelled)
+
+		command("cancel", "briefly", "--all", "--for", "1m")
+		want(t, "after cancel --all --for", state("briefly"), store.Unknown)
+		command("cancel", "for good", "--all")
+		want(t, "after cancel --all", state("for good"), store.Cancelled)
 
 		a.Stop()
 		instance.Contains(t, cancel("named"), "may still say waiting")

@@ -37,6 +37,8 @@ func storeCases() []testCase {
 		{"the history of failed attempts", testHistoryOfAttempts},
 		{"many calls wait at once", testManyWaiters},
 		{"replayed jobs", testReplayed},
+		{"the late outcome of a replaced job", testLateOutcomeOfAReplacedJob},
+		{"a job is sent again", testRepeatedSend},
 		{"deleted jobs", testCancelDeleted},
 		{"observations give the same record in any order", testObservationsInAnyOrder},
 		{"observations keep a cancellation", testObservedCancellation},

@@ -85,6 +85,14 @@ func TestKnownSequences(t *testing.T) {
 			[]step{{op: send, task: longBackoff, fails: 1}, {after: 1, op: jobCancel}, {op: replayOne}},
 			"[1 1] [] {done 1}",
 		},
+		"the id of a job that has expired in its queue can be used again": {
+			[]step{{op: pause}, {op: send, expires: 3}, {after: 5, op: resume}, {after: 1, op: send}},
+			"[4] [] {done 4}",
+		},
+		"the replay of one job does not undo the cancellation of another": {
+			[]step{{op: send, task: longBackoff, fails: 1}, {after: 1, op: send}, {after: 1, op: jobCancel}, {op: replayOne}},
+			"[1 2] [1:id_reused] {done 2}",
+		},
 		"reschedule a replacement": {
 			[]step{{op: replace, delay: 6}, {op: reschedule, delay: 2 * anHour}},
 			"[1] [] {done 1}",

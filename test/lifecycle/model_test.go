@@ -12,6 +12,8 @@ const (
 	// sameTime is the time within which a message's timestamp does not show whether it was sent after a
 	// replacement.
 	sameTime = time.Second
+	// firstDeferral is the time after which a repeated send is known to have come before the end of a running job.
+	firstDeferral = 2 * time.Second
 	// longestDeferral is the longest time after which a job that waits for another one is tried again.
 	longestDeferral = 70 * time.Second
 )
@@ -195,7 +197,7 @@ func (h *history) mayStartAgain(job *event, lastAttempt, next *run) bool {
 	}
 	return slices.ContainsFunc(h.repeatsOf(job), func(e *event) bool {
 		mayBeHeldUp := job.delay > 0 || job.task == limited || h.unavailable(e.start, e.end+h.margin) || len(h.on(job.id, replace)) > 0
-		return e.end+h.margin >= lastAttempt.end || mayBeHeldUp
+		return e.end+h.margin+firstDeferral >= lastAttempt.end || mayBeHeldUp
 	})
 }
 

@@ -36,6 +36,9 @@ type PurgeResult struct {
 // read only if one of its records is waiting, because the broker deletes it much faster.
 const alwaysRead = 20_000
 
+// readWhileConsumed limits the reading of a queue whose consumers keep starting the jobs that are to be purged.
+const readWhileConsumed = 2 * time.Second
+
 // Purge empties a queue, and ends the records that wait for its messages. If withDeferred is set, it also
 // deletes the part of the queue's backlog that a limit or fair queuing has moved to the delay queues. The result
 // is nil if nothing was deleted because of an error.
@@ -87,15 +90,11 @@ func (p *purge) run(ctx context.Context, withDeferred bool) (*PurgeResult, error
 	return out, nil
 }
 
-// dropReady deletes the messages in the queue. If it reads them, it stops after half of the remaining time, and
-// has the broker delete the rest.
+// dropReady deletes the messages in the queue. The broker deletes those that there is no time to read.
 func (p *purge) dropReady(ctx context.Context) (dropped int, err error) {
-	if !p.mustRead(ctx) {
+	limit := p.readingTime(ctx)
+	if limit <= 0 {
 		return p.admin.Purge(ctx, p.queue)
-	}
-	limit := MaxTimeout
-	if deadline, ok := ctx.Deadline(); ok {
-		limit = time.Until(deadline) / 2
 	}
 	reading, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
@@ -111,12 +110,22 @@ func (p *purge) dropReady(ctx context.Context) (dropped int, err error) {
 	return dropped + rest, err
 }
 
-func (p *purge) mustRead(ctx context.Context) bool {
+// readingTime returns how long the purge may read the messages, or 0.
+func (p *purge) readingTime(ctx context.Context) time.Duration {
 	if !p.inStore.HasRecords {
-		return false
+		return 0
 	}
-	counts, err := p.admin.Queue(ctx, p.queue)
-	return err == nil && (counts.Ready <= alwaysRead || p.inStore.HasWaiting)
+	limit := MaxTimeout
+	if deadline, ok := ctx.Deadline(); ok {
+		limit = time.Until(deadline) / 2
+	}
+	switch counts, err := p.admin.Queue(ctx, p.queue); {
+	case err != nil, counts.Ready > alwaysRead && !p.inStore.HasWaiting:
+		return 0
+	case counts.Consumers > 0 && counts.Ready > jobsPerBatch:
+		return min(limit, readWhileConsumed)
+	}
+	return limit
 }
 
 func (p *purge) drop(t *amqp.Taking, d *broker.Delivery) error {
@@ -155,7 +164,10 @@ func (p *purge) dropDeferred(ctx context.Context) (dropped int, err error) {
 				continue
 			}
 			if err == nil && counts.Ready > 0 {
-				_, err = p.scan(ctx, name, drop, nil)
+				var s Scan
+				if s, err = p.scan(ctx, name, drop, nil); err == nil && s.Shared {
+					err = s.Incomplete()
+				}
 			}
 			if err != nil {
 				return dropped, err

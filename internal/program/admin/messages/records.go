@@ -32,7 +32,7 @@ type records struct {
 	began   time.Time     // by the database's clock; zero if there is nobody to ask
 	err     error         // the first failure; the goroutine of report owns it until done is closed
 
-	changed     chan durable.Message // add sends and close closes; nil unless report has been called
+	changed     chan durable.Message // add sends and flush closes; nil unless report has been called
 	done        chan struct{}
 	unconfirmed map[uint64]durable.Message // by the tag of the original
 }
@@ -86,14 +86,14 @@ func (r *records) ask(ctx context.Context, name string, report any) (result job.
 	return result
 }
 
-// report calls send in the background with batches of the messages from add. Until close, only send may call ask.
+// report calls send in the background with batches of the messages from add. Until flush, only send may call ask.
 func (r *records) report(batchSize int, send func([]durable.Message)) {
 	if !r.usable() {
 		return
 	}
 	r.changed = make(chan durable.Message, batchSize)
 	r.done = make(chan struct{})
-	// Goroutines: sends the requests; ends in close.
+	// Goroutines: sends the requests; ends in flush.
 	go func() {
 		defer close(r.done)
 		for first := range r.changed {
@@ -124,12 +124,18 @@ func (r *records) afterConfirm(t *amqp.Taking, tag uint64, m durable.Message) fu
 	}
 }
 
-// close blocks until the store has been told about all messages, and returns the first failure.
-func (r *records) close(ctx context.Context) error {
+// flush ends report, and blocks until the store has been told about all messages.
+func (r *records) flush() {
 	if r.changed != nil {
 		close(r.changed)
 		<-r.done
+		r.changed = nil
 	}
+}
+
+// close calls flush, and returns the first failure.
+func (r *records) close(ctx context.Context) error {
+	r.flush()
 	if r.caller != nil {
 		ctx, cancel := context.WithTimeout(ctx, time.Second)
 		defer cancel()

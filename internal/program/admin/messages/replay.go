@@ -57,7 +57,6 @@ func (c *Client) Replay(ctx context.Context, q DeadQueue, filter *dlq.Filter, o 
 		}
 		defer r.mover.close()
 		r.records = c.openRecords(ctx, storeTimeout)
-		r.restore(ctx, c)
 		r.records.report(jobsPerBatch, func(all []durable.Message) { r.report(c.ctx, all) }) //nolint:contextcheck // also after an interrupt
 	}
 	c.searchFor(filter.IDs)
@@ -75,6 +74,10 @@ func (c *Client) Replay(ctx context.Context, q DeadQueue, filter *dlq.Filter, o 
 	if r.mover != nil {
 		out.Replayed = r.mover.confirmed
 		out.Failed = r.mover.failed
+		r.records.flush()
+		if err == nil && !s.Limited && s.Incomplete() == nil {
+			r.restore(ctx, c)
+		}
 		if err := r.records.close(c.ctx); err != nil && out.Replayed > 0 { //nolint:contextcheck // also after an interrupt
 			c.warn(fmt.Sprintf("the replayed jobs will run, but their records show the old failure until they start: %v", err))
 		}

@@ -40,13 +40,14 @@ func (r *replay) report(ctx context.Context, all []durable.Message) {
 	}
 }
 
-// restore undoes the cancellations of the selected ids whose jobs are still queued or delayed.
+// restore undoes the cancellations of the selected ids whose jobs are still queued or delayed. If an id has a
+// dead letter, the operator means that one, which may be another job.
 func (r *replay) restore(ctx context.Context, c *Client) {
 	if r.opts.To != "" || r.queue.Work == "" {
 		return
 	}
 	var selected []durable.Message
-	for _, id := range r.filter.IDs {
+	for id := range c.missing {
 		if r.filter.Match(&dlq.Letter{ID: id, Reason: job.Cancelled}) {
 			selected = append(selected, durable.Message{ID: id, Queue: r.queue.Work})
 		}

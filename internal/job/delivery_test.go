@@ -1,0 +1,31 @@
+package job
+
+import (
+	"testing"
+	"time"
+
+	"github.com/magne-actors/magne-actors/broker"
+)
+
+func TestALateJobFromTheOutboxKeepsItsTime(t *testing.T) {
+	published := time.Unix(1000, 0)
+	for late, want := range map[time.Duration]int64{time.Millisecond: 1000_000, time.Minute: 940_000} {
+		p := &broker.Publication{Properties: broker.Properties{Timestamp: published}}
+		NoteWritten(p, published.Add(-late))
+		if got := Describe(&broker.Delivery{Properties: p.Properties}, nil, "work", 1).Timestamp; got != want {
+			t.Errorf("%v late: got the time %d, want %d", late, got, want)
+		}
+	}
+}
+
+// A dead letter that counted as a duplicate would be acked without running.
+func TestARepublishedDeadLetterIsNoDuplicate(t *testing.T) {
+	for name, headers := range map[string]map[string]any{
+		"by an earlier release": {HeaderRepeats: "", HeaderReplayedAt: "2026-12-01T00:00:00Z"},
+		"by another client":     {HeaderRepeats: "", HeaderError: "no", HeaderReason: "max_attempts"},
+	} {
+		if m := Describe(&broker.Delivery{Properties: broker.Properties{Headers: headers}}, nil, "work", 1); m.Repeats || m.Retry {
+			t.Errorf("%s: got %+v, want neither a repeated send nor a retry", name, m.Origin)
+		}
+	}
+}
