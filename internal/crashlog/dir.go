@@ -44,7 +44,7 @@ func isWritable(dir string) bool {
 	if err != nil {
 		return false
 	}
-	defer os.Remove(f.Name())
+	defer func() { _ = os.Remove(f.Name()) }()
 	_, err = f.Write([]byte{0})
 	return f.Close() == nil && err == nil
 }

@@ -6,16 +6,16 @@ import (
 	"testing"
 )
 
-type withState struct {
+type stateError struct {
 	error
 	code string
 }
 
-func (e withState) SQLState() string { return e.code }
+func (e stateError) SQLState() string { return e.code }
 
-type withFields struct{ error }
+type fieldsError struct{ error }
 
-func (withFields) Get(field byte) string { return map[byte]string{'C': "25006"}[field] }
+func (fieldsError) Get(field byte) string { return map[byte]string{'C': "25006"}[field] }
 
 func TestTheDriversCodeCountsBeforeTheText(t *testing.T) {
 	for _, c := range []struct {
@@ -23,9 +23,9 @@ func TestTheDriversCodeCountsBeforeTheText(t *testing.T) {
 		want bool
 	}{
 		{nil, false},
-		{fmt.Errorf("write: %w", withState{errors.New("read-only"), "25006"}), true},
-		{withState{errors.New("process 25006 is in a deadlock"), "40P01"}, false},
-		{withFields{errors.New("pq: read-only")}, true},
+		{fmt.Errorf("write: %w", stateError{errors.New("read-only"), "25006"}), true},
+		{stateError{errors.New("process 25006 is in a deadlock"), "40P01"}, false},
+		{fieldsError{errors.New("pq: read-only")}, true},
 		{errors.New("read-only (SQLSTATE 25006)"), true},
 	} {
 		if got := Is(c.err, "25006"); got != c.want {

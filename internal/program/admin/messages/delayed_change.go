@@ -59,7 +59,7 @@ func (c *Client) Cancel(ctx context.Context, filter *DelayedFilter, dryRun bool)
 		records = c.openRecords(ctx, storeTimeout)
 		records.report(cancelsPerRequest, func(all []durable.Message) {
 			records.ask(c.ctx, store.TaskCancel, job.Report{Deleted: all, ByID: byID})
-		}) //nolint:contextcheck // also after an interrupt
+		})
 	}
 	s := changeScan(filter, dryRun)
 	s.visit = func(t *amqp.Taking, d *broker.Delivery, m *DelayedMessage) error {
@@ -100,7 +100,7 @@ func (c *Client) Reschedule(ctx context.Context, filter *DelayedFilter, due time
 		records = c.openRecords(ctx, storeTimeout)
 		records.report(jobsPerBatch, func(all []durable.Message) {
 			records.ask(c.ctx, store.TaskCancel, job.Report{Rescheduled: all, Due: due})
-		}) //nolint:contextcheck // also after an interrupt
+		})
 	}
 	expiring := 0
 	out := &DelayedChange{Rescheduled: new(0), DryRun: dryRun, Messages: []DelayedMessage{}}

@@ -50,7 +50,7 @@ func (c *Client) Purge(ctx context.Context, name string, withDeferred bool) (*Pu
 	p.inStore = p.records.ask(ctx, store.TaskStatus, job.Report{Purging: name})
 	if p.inStore.HasRecords {
 		p.records.timeout = storeTimeout
-		p.records.report(jobsPerBatch, func(all []durable.Message) { p.records.ask(c.ctx, store.TaskCancel, job.Report{Purged: all}) }) //nolint:contextcheck // also after an interrupt
+		p.records.report(jobsPerBatch, func(all []durable.Message) { p.records.ask(c.ctx, store.TaskCancel, job.Report{Purged: all}) })
 	}
 	out, err := p.run(ctx, withDeferred)
 	problem := cmp.Or(p.records.close(c.ctx), p.unread) //nolint:contextcheck // also after an interrupt

@@ -57,7 +57,7 @@ func (c *Client) Replay(ctx context.Context, q DeadQueue, filter *dlq.Filter, o 
 		}
 		defer r.mover.close()
 		r.records = c.openRecords(ctx, storeTimeout)
-		r.records.report(jobsPerBatch, func(all []durable.Message) { r.report(c.ctx, all) }) //nolint:contextcheck // also after an interrupt
+		r.records.report(jobsPerBatch, func(all []durable.Message) { r.report(c.ctx, all) })
 	}
 	c.searchFor(filter.IDs)
 	out := &r.result
