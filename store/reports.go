@@ -13,7 +13,7 @@ import (
 // functions block until their changes are committed, the database has failed, or ctx ends.
 
 // judgeAll calls see with the ruling on each message that can have a record. It changes nothing.
-func (s runtime) judgeAll(ctx context.Context, messages []durable.Message, see func(i int, j *Job, all copies, v ruling) error) error {
+func (s runtime) judgeAll(ctx context.Context, messages []durable.Message, see func(i int, j *Job, all copies, v ruling)) error {
 	var ids []string
 	for _, m := range messages {
 		if CheckID(m.ID) == nil {
@@ -27,7 +27,7 @@ func (s runtime) judgeAll(ctx context.Context, messages []durable.Message, see f
 		if all, valid := found[m.ID]; valid && err == nil {
 			j := s.JobOf(m)
 			j.clean()
-			err = see(i, &j, all, all.judge(&j))
+			see(i, &j, all, all.judge(&j))
 		}
 	}
 	if err != nil {
@@ -39,9 +39,8 @@ func (s runtime) judgeAll(ctx context.Context, messages []durable.Message, see f
 // Examine returns for each message why it would not run if it arrived now, or "".
 func (s runtime) Examine(ctx context.Context, messages []durable.Message) ([]string, error) {
 	reasons := make([]string, len(messages))
-	return reasons, s.judgeAll(ctx, messages, func(i int, j *Job, all copies, v ruling) error {
+	return reasons, s.judgeAll(ctx, messages, func(i int, j *Job, all copies, v ruling) {
 		reasons[i] = all.whyNot(j, v)
-		return nil
 	})
 }
 
@@ -67,7 +66,7 @@ func (s runtime) Deleted(ctx context.Context, messages []durable.Message, lastin
 	}
 	var keys []string
 	done := make(chan struct{}, len(messages))
-	err := s.judgeAll(ctx, messages, func(i int, j *Job, all copies, v ruling) error {
+	err := s.judgeAll(ctx, messages, func(i int, j *Job, all copies, v ruling) {
 		if byID && v.action == endReplaced {
 			r := all.newest()
 			j = &Job{ID: j.ID, Queue: r.Queue, origin: durable.Origin{Revision: r.latestRevision}}
@@ -79,7 +78,6 @@ func (s runtime) Deleted(ctx context.Context, messages []durable.Message, lastin
 			keys = append(keys, v.record.key)
 			s.Finish(c, c.deleted.outcome(), func(bool) { done <- struct{}{} })
 		}
-		return nil
 	})
 	for range keys {
 		select {
@@ -98,35 +96,36 @@ func (s runtime) Deleted(ctx context.Context, messages []durable.Message, lastin
 	return s.wakeCancelled(ctx, records)
 }
 
+const setDueTimes = `UPDATE magne_job SET until = r.until FROM (
+  SELECT value->>0 AS id, CAST(value->>1 AS BIGINT) AS version, CAST(value->>2 AS BIGINT) AS until FROM {rows}) AS r
+WHERE magne_job.id = r.id AND magne_job.version = r.version`
+
 // Rescheduled changes the due time in the records that wait for these messages.
 func (s runtime) Rescheduled(ctx context.Context, messages []durable.Message, due time.Time) error {
 	var rows [][]any
-	err := s.judgeAll(ctx, messages, func(_ int, j *Job, _ copies, v ruling) error {
-		r := v.record
-		if s.canDescribe(v) {
-			by := r.nextJob()
-			by.Due = due.UnixMilli()
-			return s.noteReplacement(ctx, r, by)
+	var replaced []*row
+	err := s.judgeAll(ctx, messages, func(_ int, j *Job, _ copies, v ruling) {
+		switch r := v.record; {
+		case s.canDescribe(v):
+			replaced = append(replaced, r)
+		case !v.isAwaited(j) || r.Task == "" || r.isSuspended():
+		case r.State == Waiting:
+			rows = append(rows, []any{r.key, r.version, due.UnixMilli()})
+		case r.awaitsCancellation():
+			rows = append(rows, []any{r.key, r.version, due.Add(longestDelay).UnixMilli()})
 		}
-		if v.isAwaited(j) && r.Task != "" && !r.isSuspended() {
-			switch {
-			case r.State == Waiting:
-				rows = append(rows, []any{r.key, r.version, due.UnixMilli()})
-			case r.awaitsCancellation():
-				rows = append(rows, []any{r.key, r.version, due.Add(longestDelay).UnixMilli()})
-			}
-		}
-		return nil
 	})
-	if err != nil || len(rows) == 0 {
-		return err
+	if err == nil && len(rows) > 0 {
+		err = s.write(ctx, true, statement{sql: setDueTimes, args: []any{encode(rows)}})
 	}
-	return s.write(ctx, true, statement{
-		sql: `UPDATE magne_job SET until = r.until FROM (
-			SELECT value->>0 AS id, CAST(value->>1 AS BIGINT) AS version, CAST(value->>2 AS BIGINT) AS until FROM {rows}) AS r
-		WHERE magne_job.id = r.id AND magne_job.version = r.version`,
-		args: []any{encode(rows)},
-	})
+	for _, r := range replaced { // last, because this changes the versions
+		by := r.nextJob()
+		by.Due = due.UnixMilli()
+		if err == nil {
+			err = s.noteReplacement(ctx, r, by)
+		}
+	}
+	return err
 }
 
 // ReplayedMessages is like [Store.Replayed], and changes only the records that belong to these messages. It
@@ -134,12 +133,11 @@ func (s runtime) Rescheduled(ctx context.Context, messages []durable.Message, du
 func (s runtime) ReplayedMessages(ctx context.Context, replay Replay, messages []durable.Message) ([]string, error) {
 	reasons := make([]string, len(messages))
 	replay.IDs = nil
-	err := s.judgeAll(ctx, messages, func(i int, j *Job, all copies, v ruling) error {
+	err := s.judgeAll(ctx, messages, func(i int, j *Job, all copies, v ruling) {
 		reasons[i] = all.whyNot(j, v)
 		if v.isAwaited(j) {
 			replay.IDs = append(replay.IDs, j.ID)
 		}
-		return nil
 	})
 	if err != nil {
 		return nil, err

@@ -74,10 +74,10 @@ func (j *Job) isPlain() bool { return j.origin.Revision == 0 && j.Digest != 0 }
 
 func (j *Job) isReplayedByID() bool { return !j.Replayed.IsZero() && !j.origin.BulkReplay }
 
-// sentAfter reports whether j was sent after a revision, even if its sender's clock is a second ahead. The
-// replay of a job that was refused for its id counts as a new send.
+// sentAfter reports whether j was sent after a revision, even if its sender's clock is a second ahead. If a job
+// was refused for its id, a replay by id counts as a new send.
 func (j *Job) sentAfter(revision int64) bool {
-	if j.origin.WasReused {
+	if j.origin.WasReused && j.isReplayedByID() {
 		return j.Replayed.UnixMilli() >= revision
 	}
 	return j.origin.Timestamp > revision+clockMargin.Milliseconds()/2
@@ -98,9 +98,12 @@ func (all copies) revisionOf(j *Job) int64 {
 		mayBelong := r.revision == 0 || j.sentAfter(r.revision)
 		return mayBelong && r.inProgress && r.Queue == j.Queue && !r.isOtherJob(j)
 	})
+	taken := all.find(func(r *row) bool { return j.origin.WasReused && j.origin.BulkReplay && r.isContinuedBy(j) }) // by an earlier replay
 	switch {
 	case started != nil:
 		return started.revision
+	case taken != nil:
+		return taken.revision
 	case j.sentAfter(latest):
 		return latest
 	case j.Digest == 0 && !j.sentBefore(latest): // the revision may be in a body that cannot be decoded

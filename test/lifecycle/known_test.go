@@ -93,6 +93,14 @@ func TestKnownSequences(t *testing.T) {
 			[]step{{op: send, task: longBackoff, fails: 1}, {after: 1, op: send}, {after: 1, op: jobCancel}, {op: replayOne}},
 			"[1 2] [1:id_reused] {done 2}",
 		},
+		"a bulk replay of a reused id after a replacement in another queue": {
+			[]step{{op: send}, {after: 1, op: send}, {after: 5, op: replace, task: elsewhere}, {after: 5, op: replayAll}},
+			"[1 3] [2:id_reused] {done 3}",
+		},
+		"reschedule a retry together with its replacement": {
+			[]step{{op: send, task: longBackoff, fails: 1}, {after: 1, op: replace, delay: anHour}, {op: reschedule, delay: 2 * anHour}},
+			"[1 1 2] [] {done 2}",
+		},
 		"reschedule a replacement": {
 			[]step{{op: replace, delay: 6}, {op: reschedule, delay: 2 * anHour}},
 			"[1] [] {done 1}",

@@ -119,7 +119,7 @@ func replayText(o *messages.ReplayResult) string {
 	if o.Skipped > 0 {
 		fmt.Fprintf(&b, "   %d left out, because they were cancelled or ended with an expected error; --id or --reason selects them\n", o.Skipped)
 	}
-	if o.LookedAt < o.Ready {
+	if o.LookedAt < o.Ready && !o.Searched {
 		fmt.Fprintf(&b, "   %d were not scanned\n", o.Ready-o.LookedAt)
 	}
 	return b.String()

@@ -41,8 +41,9 @@ type ReplayResult struct {
 	DryRun   bool           `json:"dry_run"`
 	Seconds  float64        `json:"seconds"`
 
-	Restored   int `json:"restored,omitempty"`   // cancellations that were undone before their jobs had become dead letters
-	Superseded int `json:"superseded,omitempty"` // jobs in Replayed that become dead letters again, because another job has their id
+	Searched   bool `json:"-"`                    // the broker has searched the whole queue for the ids
+	Restored   int  `json:"restored,omitempty"`   // cancellations that were undone before their jobs had become dead letters
+	Superseded int  `json:"superseded,omitempty"` // jobs in Replayed that become dead letters again, because another job has their id
 }
 
 // Replay moves the dead letters that match filter back to their work queue. The result is nil if
@@ -70,6 +71,7 @@ func (c *Client) Replay(ctx context.Context, q DeadQueue, filter *dlq.Filter, o 
 	progress.End()
 	out.Ready = s.Ready
 	out.LookedAt = s.Seen
+	out.Searched = s.Searched
 	out.Seconds = time.Since(begin).Seconds()
 	if r.mover != nil {
 		out.Replayed = r.mover.confirmed
