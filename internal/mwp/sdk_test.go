@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -67,7 +68,7 @@ func start(tb testing.TB, s sdk) *peer {
 		"PYTHONDONTWRITEBYTECODE=1", "TMPDIR=" + tb.TempDir(), mwp.EnvProto + "=1", mwp.EnvFdIn + "=3", mwp.EnvFdOut + "=4",
 	}
 	p.cmd.ExtraFiles = []*os.File{theirIn, theirOut}
-	p.cmd.Stdout, p.cmd.Stderr = p.stdout, tb.Output()
+	p.cmd.Stdout, p.cmd.Stderr = p.stdout, outputOf(tb)
 	p.inodes = []string{inode(tb, theirIn), inode(tb, theirOut)}
 	if err := p.cmd.Start(); err != nil {
 		tb.Fatal(err)
@@ -84,6 +85,20 @@ func start(tb testing.TB, s sdk) *peer {
 		tb.Fatal(err)
 	}
 	return p
+}
+
+// outputOf returns a writer for the test's log. A child of a killed worker may still write to it after the
+// test has ended, at which tb.Output would panic.
+func outputOf(tb testing.TB) io.Writer {
+	tb.Helper()
+	r, w := io.Pipe()
+	var copying sync.WaitGroup
+	copying.Go(func() { _, _ = io.Copy(tb.Output(), r) })
+	tb.Cleanup(func() {
+		w.Close()
+		copying.Wait()
+	})
+	return w
 }
 
 func pipe(tb testing.TB) (r, w *os.File) {

@@ -4,7 +4,9 @@ import (
 	"database/sql"
 	"fmt"
 	"testing"
+	"time"
 
+	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
 	"github.com/magne-actors/magne-actors/store"
 )
@@ -74,4 +76,18 @@ func TestReplayedJobsAreWaiting(t *testing.T) {
 		instance.Contains(t, replay(), "their records show the old failure")
 		r.Holds("work", 2)
 	})
+}
+
+func testBulkReplayOfAnEditedJob(t *testing.T, db *sql.DB) {
+	s := running(t, db, store.Options{})
+	runtime := s.Runtime(durable.Access{})
+	for _, id := range []string{"with a reference", "of release 0.5.0"} {
+		first := claim(t, s, store.Job{ID: id, Queue: "work", Digest: 1}, store.Run)
+		finish(s, first, store.Outcome{State: store.Failed})
+		edited := durable.Message{ID: id, Queue: "work", Digest: 2, Replayed: time.Now(), Origin: durable.Origin{BulkReplay: true}}
+		if id == "with a reference" {
+			edited.Reference = runtime.Reference(first)
+		}
+		claim(t, s, runtime.JobOf(edited), store.Run)
+	}
 }

@@ -102,6 +102,8 @@ func testStoredInUse(t *testing.T, db *sql.DB) {
 	var got []*broker.Delivery
 	testenv.Eventually(t, "the row is published", func() bool { got = must(admin.Peek(ctx, "mail", 1))(t); return len(got) == 1 })
 	old, again := must(dlq.Decode(stored(t, "outbox.jsonl")))(t), must(dlq.Decode(must(dlq.Encode(got[0]))(t)))(t)
+	want(t, "the message says when its old row was written", again.Headers["x-magne-written"] != nil, true)
+	delete(again.Headers, "x-magne-written")
 	if diff := cmp.Diff(old, again, cmpopts.IgnoreTypes(time.Time{}), cmpopts.IgnoreMapEntries(func(name string, _ any) bool {
 		return strings.HasPrefix(name, "x-") && !strings.HasPrefix(name, "x-magne") // added by the broker
 	})); diff != "" {

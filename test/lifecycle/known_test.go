@@ -101,6 +101,14 @@ func TestKnownSequences(t *testing.T) {
 			[]step{{op: send, task: longBackoff, fails: 1}, {after: 1, op: replace, delay: anHour}, {op: reschedule, delay: 2 * anHour}},
 			"[1 1 2] [] {done 2}",
 		},
+		"a replacement waits for a copy in another queue": {
+			[]step{{op: send}, {after: 1, op: send, task: elsewhere, fails: 1}, {after: 1, op: replace}},
+			"[1 2 2 3] [] {done 3}",
+		},
+		"a send while a replacement waits": {
+			[]step{{op: send, task: durable}, {after: 1, op: replace, delay: anHour}, {after: 3, op: send, expires: 3}},
+			"[1 1 2] [3:id_reused] {done 2}",
+		},
 		"reschedule a replacement": {
 			[]step{{op: replace, delay: 6}, {op: reschedule, delay: 2 * anHour}},
 			"[1] [] {done 1}",
@@ -135,6 +143,12 @@ func TestEachWayToCancel(t *testing.T) {
 	}
 }
 
+func TestTwoInstancesCountARetryOnce(t *testing.T) {
+	if h := simulate(t, sequence{steps: []step{{op: send, id: "a", task: longBackoff, fails: 1}}}, 2); h.violations != nil {
+		t.Error(h)
+	}
+}
+
 // expect runs a sequence, and compares the end of its summary.
 func expect(t *testing.T, steps []step, want string) {
 	t.Helper()
@@ -145,7 +159,7 @@ func expect(t *testing.T, steps []step, want string) {
 			s.id = "a"
 		}
 	}
-	h := simulate(t, sequence{brokerMillis: 20, storeMillis: 1, steps: steps})
+	h := simulate(t, sequence{brokerMillis: 20, storeMillis: 1, steps: steps}, 1)
 	var runs, dead []string
 	for _, r := range h.runs {
 		runs = append(runs, fmt.Sprint(r.job))

@@ -31,7 +31,7 @@ func TestMain(m *testing.M) {
 }
 
 // simulate runs a sequence in virtual time.
-func simulate(t *testing.T, s sequence) (h *history) {
+func simulate(t *testing.T, s sequence, instances int) (h *history) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		b := must(embedded.Open(embedded.Options{}))
@@ -40,7 +40,7 @@ func simulate(t *testing.T, s sequence) (h *history) {
 		db := sql.OpenDB(slowDatabase{file, time.Duration(s.storeMillis) * time.Millisecond})
 		defer db.Close()
 		db.SetMaxIdleConns(16)
-		c := &cluster{db: db, instances: make([]*magne.Runtime, 1), dialer: amqp.Local(func(ctx context.Context) (net.Conn, error) {
+		c := &cluster{db: db, instances: make([]*magne.Runtime, instances), dialer: amqp.Local(func(ctx context.Context) (net.Conn, error) {
 			conn, err := b.Dial(ctx)
 			return slowConn{conn, time.Duration(s.brokerMillis) * time.Millisecond}, err
 		})}
@@ -54,7 +54,7 @@ func simulate(t *testing.T, s sequence) (h *history) {
 func TestSequences(t *testing.T) {
 	rapid.Check(t, func(r *rapid.T) {
 		s := rapid.Custom(drawSequence).Draw(r, "sequence")
-		if h := simulate(t, s); h.violations != nil {
+		if h := simulate(t, s, 1); h.violations != nil {
 			r.Log(h)
 			r.Fatal("the sequence violates a rule") // rapid shrinks a failure only if its text stays the same
 		}

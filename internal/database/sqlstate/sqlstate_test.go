@@ -6,12 +6,12 @@ import (
 	"testing"
 )
 
-type stateError struct {
+type codeError struct {
 	error
 	code string
 }
 
-func (e stateError) SQLState() string { return e.code }
+func (e codeError) SQLState() string { return e.code }
 
 type fieldsError struct{ error }
 
@@ -23,8 +23,8 @@ func TestTheDriversCodeCountsBeforeTheText(t *testing.T) {
 		want bool
 	}{
 		{nil, false},
-		{fmt.Errorf("write: %w", stateError{errors.New("read-only"), "25006"}), true},
-		{stateError{errors.New("process 25006 is in a deadlock"), "40P01"}, false},
+		{fmt.Errorf("write: %w", codeError{errors.New("read-only"), "25006"}), true},
+		{codeError{errors.New("process 25006 is in a deadlock"), "40P01"}, false},
 		{fieldsError{errors.New("pq: read-only")}, true},
 		{errors.New("read-only (SQLSTATE 25006)"), true},
 	} {
