@@ -299,7 +299,7 @@ var incidents = []incident{
 	}, "backlog_deferred", []string{"Fair queuing has deferred"}, func(s *scene) {
 		s.Look(0, "pause", "work")
 		s.Empty("work")
-		instance.Contains(s.t, s.command("queue", "purge", s.queue, "--yes").Want(s.t, 0).Stdout, "that fair queuing had deferred")
+		instance.Contains(s.t, s.command("queue", "purge", s.queue, "--yes").Want(s.t, 0).Stdout, "or fair queuing had deferred")
 		testenv.Eventually(s.t, "nothing waits after a purge", func() (bool, any) {
 			s.command("queue", "purge", s.queue, "--yes").Want(s.t, 0) // a message between two delay queues was in neither
 			_, text := s.Get("/metrics")
