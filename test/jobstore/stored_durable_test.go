@@ -66,9 +66,10 @@ func testStoredDurableJobs(t *testing.T, url, name string) {
 	} {
 		a.Look(0, "job", "signal", s.id, s.name, strconv.Quote(s.value), "--key", s.key)
 	}
-	testenv.Eventually(t, "the job that is being replaced has run to its end", func() bool {
-		return rows(t, db, `magne_job WHERE id = 'being-replaced' AND result = '"old first text, a"'`) == 1
+	testenv.Eventually(t, "the job that is being replaced has ended, and its replacement has the record", func() bool {
+		return rows(t, db, `magne_job WHERE id = 'being-replaced' AND revision = latest_revision AND state = 'waiting'`) == 1
 	})
+	want(t, "the dead letters", instance.Dial(t, broker).Ready(instance.Dead("work")), 0)
 	instance.Command(t, nil, "dlq", "import", storedDurable(t, name+"-queue.jsonl"), "--url", broker).Want(t, 0)
 
 	for id, result := range map[string]string{
