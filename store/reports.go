@@ -135,7 +135,8 @@ func (s runtime) ReplayedMessages(ctx context.Context, replay Replay, messages [
 	replay.IDs = nil
 	err := s.judgeAll(ctx, messages, func(i int, j *Job, all copies, v ruling) {
 		reasons[i] = all.whyNot(j, v)
-		if v.isAwaited(j) {
+		staysCancelled := replay.Bulk && v.action == endCancelled
+		if v.isAwaited(j) && !staysCancelled {
 			replay.IDs = append(replay.IDs, j.ID)
 		}
 	})

@@ -38,7 +38,11 @@ func (s *Store) resolve(ctx context.Context, all copies, j *Job) (ruling, error)
 		case all.ended() != nil:
 			err = s.reset(ctx, all.ended(), all.ended().nextJob())
 		case v.action == resetRecord:
-			err = s.reset(ctx, v.record, by)
+			old := *v.record
+			for _, r := range all { // a cancellation in any queue applies to the new record too
+				old.cancelled = max(old.cancelled, r.cancelled)
+			}
+			err = s.reset(ctx, &old, by)
 		case v.isNextJob() && v.record.latestRevision < v.revision: // it has arrived before its sender's call of Replace
 			err = s.noteReplacement(ctx, v.record, by)
 		default:

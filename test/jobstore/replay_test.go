@@ -91,3 +91,21 @@ func testBulkReplayOfAnEditedJob(t *testing.T, db *sql.DB) {
 		claim(t, s, runtime.JobOf(edited), store.Run)
 	}
 }
+
+func testCancellationInAnotherQueue(t *testing.T, db *sql.DB) {
+	s, ctx := running(t, db, store.Options{}), t.Context()
+	runtime := s.Runtime(durable.Access{})
+	later := time.Now().Add(time.Minute)
+
+	finish(s, claim(t, s, store.Job{ID: "a", Queue: "work", Digest: 1}, store.Run), store.Outcome{State: store.Failed})
+	claim(t, s, store.Job{ID: "a", Queue: "other", Digest: 1}, store.Run)
+	must(s.Cancel(ctx, "a"))(t)
+	replayed := durable.Message{ID: "a", Queue: "work", Digest: 1, Replayed: later, Origin: durable.Origin{BulkReplay: true}}
+	must(runtime.ReplayedMessages(ctx, store.Replay{Queue: "work", Began: later, Bulk: true}, []durable.Message{replayed}))(t)
+	want(t, "after a bulk replay that will not run", must(s.GetIn(ctx, "a", "work"))(t).State, store.Failed)
+
+	replacement(t, s, "b")
+	must(s.Cancel(ctx, "b"))(t)
+	claim(t, s, runtime.JobOf(durable.Message{ID: "b", Queue: "other", Digest: 1, Origin: durable.Origin{Timestamp: later.UnixMilli()}}), store.WasCancelled)
+	want(t, "after a later send has arrived", must(s.Get(ctx, "b"))(t).State, store.Cancelled)
+}

@@ -40,6 +40,7 @@ func storeCases() []testCase {
 		{"the late outcome of a replaced job", testLateOutcomeOfAReplacedJob},
 		{"a job is sent again", testRepeatedSend},
 		{"an edited job keeps its record in a bulk replay", testBulkReplayOfAnEditedJob},
+		{"a cancellation in another queue", testCancellationInAnotherQueue},
 		{"deleted jobs", testCancelDeleted},
 		{"observations give the same record in any order", testObservationsInAnyOrder},
 		{"observations keep a cancellation", testObservedCancellation},
