@@ -82,6 +82,8 @@ func (p *pool) claim(x *run, m *task.Message, v *verdict) bool {
 	case decision == durable.Replaced && x.message.Headers[job.HeaderRecord] != nil && job.NeedsSteps(x.message.Headers):
 		// A job with steps has started, so it is only replaced after a cancellation. Its failure hook may have to undo them.
 		*v = deadLetter(m.Attempt, reasonCancelled, ErrCancelled)
+	case decision == durable.Replaced && !j.Replayed.IsZero(): // the replay has deleted its dead letter
+		*v = deadLetter(m.Attempt, reasonIDReused, errSuperseded)
 	case decision == durable.Replaced:
 		*v = replaced(m.Attempt)
 	case decision == store.Covered:

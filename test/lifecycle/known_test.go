@@ -109,6 +109,10 @@ func TestKnownSequences(t *testing.T) {
 			[]step{{op: send, task: durable}, {after: 1, op: replace, delay: anHour}, {after: 3, op: send, expires: 3}},
 			"[1 1 2] [3:id_reused] {done 2}",
 		},
+		"a replayed dead letter is replaced again while it is queued": {
+			[]step{{op: send, fails: 3}, {after: 12, op: replace}, {after: 1, op: pause}, {op: replayAll}, {after: 1, op: replace}},
+			"[1 1 1 2 5] [1:id_reused] {done 5}",
+		},
 		"reschedule a replacement": {
 			[]step{{op: replace, delay: 6}, {op: reschedule, delay: 2 * anHour}},
 			"[1] [] {done 1}",
