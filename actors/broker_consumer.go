@@ -87,10 +87,11 @@ func (b *brokerActor) onIntakeChanged(m *intakeChanged) {
 	held := m.pool.heldBy() != ""
 	if in.consumer != nil && (held || in.credit != m.pool.throttle.credit()) {
 		b.retire(in, liveEvent{kind: liveRetired}, m.done)
-	} else {
-		m.pool.toRouter(&requeueWaiting{done: m.done})
+		b.reconcile(in)
+		return
 	}
 	b.reconcile(in)
+	m.pool.toRouter(&requeueWaiting{done: m.done}) // last, because the caller may then make its next change
 }
 
 // reconcile subscribes if the pool may consume. Otherwise it only makes sure that the queue exists.
