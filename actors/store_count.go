@@ -32,11 +32,12 @@ type recordCounts struct {
 
 // keepCounting counts until ctx ends. While that fails, the pools report their own counts.
 func (j *jobStore) keepCounting(ctx context.Context) {
+	var cursor durable.CountCursor
 	for ctx.Err() == nil {
 		pause := storeCheckEvery
 		if j.ID() != "" {
 			began := time.Now()
-			j.count(ctx)
+			j.count(ctx, &cursor)
 			pause = min(max(countEvery, countCost*time.Since(began)), countAtLeastEvery)
 		}
 		select {
@@ -46,7 +47,7 @@ func (j *jobStore) keepCounting(ctx context.Context) {
 	}
 }
 
-func (j *jobStore) count(ctx context.Context) {
+func (j *jobStore) count(ctx context.Context, cursor *durable.CountCursor) {
 	scheduled := map[*pool]int64{}
 	for _, p := range j.system.pools.all() {
 		if p.Store {
@@ -56,7 +57,7 @@ func (j *jobStore) count(ctx context.Context) {
 	if len(scheduled) == 0 {
 		return
 	}
-	counts, err := j.Runtime(durable.Access{}).CountWaiting(ctx)
+	counts, err := j.Runtime(durable.Access{}).CountWaiting(ctx, cursor)
 	for p, n := range scheduled {
 		var next *recordCounts
 		if err == nil {

@@ -169,10 +169,15 @@ func (s *Store) claim(ctx context.Context, j *Job) (_ *Claim, v ruling, err erro
 		c := &Claim{job: *j, key: old.key, id: 1 + rand.Int64N(math.MaxInt64), version: old.version + 1, cancellation: old.cancelled, renewed: time.Now()}
 		c.history = old.historyFor(j)
 		c.inherit(old)
-		if written, err := s.tryClaim(ctx, c); err != nil {
+		var held bool
+		if held, err = s.tryClaim(ctx, c); err != nil {
 			return nil, v, err
-		} else if written {
-			return c, v, nil
+		}
+		if held && v.shared && !old.inProgress {
+			held, err = s.confirmClaim(ctx, c, v.revision)
+		}
+		if held || err != nil {
+			return c, v, err
 		}
 		v, err = s.readAndResolve(ctx, j)
 	}

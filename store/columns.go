@@ -125,14 +125,19 @@ func (c *change) remaining() any {
 // storedFailure is the JSON in the column error.
 type storedFailure struct {
 	Failure
-	NextAttempt int `json:"next,omitempty"`
+	NextAttempt int   `json:"next,omitempty"`
+	Replayed    int64 `json:"replayed,omitempty"` // when the job of that attempt was last replayed
 }
 
 func (c *change) storedError() any {
 	if c.outcome.Error == nil {
 		return nil
 	}
-	return encode(storedFailure{*c.outcome.Error, c.nextAttempt})
+	stored := storedFailure{Failure: *c.outcome.Error, NextAttempt: c.nextAttempt}
+	if c.nextAttempt > 0 {
+		stored.Replayed = c.claim.job.replayedAt()
+	}
+	return encode(stored)
 }
 
 func (r *row) setError(text []byte) error {
@@ -140,6 +145,7 @@ func (r *row) setError(text []byte) error {
 	err := json.Unmarshal(text, &stored)
 	r.Error = &stored.Failure
 	r.nextAttempt = stored.NextAttempt
+	r.replayed = stored.Replayed
 	return err
 }
 

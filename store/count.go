@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/jobschema"
@@ -47,28 +48,47 @@ func (s *Store) Count(ctx context.Context, f Filter) (map[State]int, error) {
 	return counts, nil
 }
 
-// countWaiting reads the records of all jobs that have not ended. A step's retry counts as a suspended job.
-const countWaiting = `SELECT queue, COUNT(retry), MIN(retry), COUNT(replacement) FROM (SELECT queue,
+// countWaiting reads the records of the jobs that have not ended, from the time $1 on. A step's retry counts as a
+// suspended job. A replacement does not change the time of a record, so all are read if one was sent after $2.
+const countWaiting = `SELECT queue, COUNT(retry), MIN(retry), COUNT(replacement), MIN(updated) FROM (SELECT queue, updated,
   CASE WHEN state = 'waiting' AND error IS NOT NULL AND until > {now} AND until - updated < %d THEN until END AS retry,
   CASE WHEN %s THEN 1 END AS replacement
-  FROM magne_job WHERE state IN ('waiting', 'running') AND queue IS NOT NULL) AS jobs GROUP BY queue`
+  FROM magne_job WHERE state IN ('waiting', 'running') AND queue IS NOT NULL AND updated >= COALESCE(
+    (SELECT 0 FROM magne_key WHERE updated >= $2 AND key LIKE 'revision:%%' LIMIT 1), CAST($1 AS BIGINT))) AS jobs
+WHERE retry IS NOT NULL OR replacement IS NOT NULL GROUP BY queue`
 
-// CountWaiting counts the waiting retries and replacements, by queue.
-func (s runtime) CountWaiting(ctx context.Context) (map[string]durable.Waiting, error) {
+// commitMargin is how long after its time a change may become visible.
+const commitMargin = time.Minute
+
+// CountWaiting counts the waiting retries and replacements, by queue. It skips the old records that the previous
+// call with this cursor has not counted, so that jobs which sleep for weeks cost nothing.
+func (s runtime) CountWaiting(ctx context.Context, c *durable.CountCursor) (map[string]durable.Waiting, error) {
 	replacementWaits := "false"
 	if s.has(jobschema.Replacements) {
 		replacementWaits = `latest_revision > COALESCE(revision, 0) AND latest_revision > COALESCE(cancelled, 0) AND COALESCE(replacement, '') NOT LIKE '%"state":%'`
 	}
+	if time.Since(c.Began) > rereadLatest {
+		*c = durable.CountCursor{Began: time.Now()}
+	}
+	now, err := s.now(ctx)
+	seen := now - commitMargin.Milliseconds()
+	oldest := seen
 	counts := map[string]durable.Waiting{}
-	err := s.read(ctx, statement{sql: fmt.Sprintf(countWaiting, suspendedFor.Milliseconds(), replacementWaits), row: func(r *sql.Rows) error {
-		var queue string
-		var w durable.Waiting
-		err := r.Scan(&queue, &w.Retries, fromMillis(&w.NextRetry), &w.Replacements)
-		counts[queue] = w
-		return err
-	}})
+	if err == nil {
+		err = s.read(ctx, statement{fmt.Sprintf(countWaiting, suspendedFor.Milliseconds(), replacementWaits), []any{c.Oldest, c.Seen}, func(r *sql.Rows) error {
+			var queue string
+			var w durable.Waiting
+			var updated int64
+			err := r.Scan(&queue, &w.Retries, fromMillis(&w.NextRetry), &w.Replacements, &updated)
+			counts[queue] = w
+			oldest = min(oldest, updated)
+			return err
+		}})
+	}
 	if err != nil {
 		return nil, fmt.Errorf("store: count the waiting jobs: %w", err)
 	}
+	c.Oldest = oldest
+	c.Seen = seen
 	return counts, nil
 }

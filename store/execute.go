@@ -106,3 +106,9 @@ func twice(f func() error) error {
 	}
 	return err
 }
+
+// now returns the time by the database's clock, in Unix milliseconds.
+func (s *Store) now(ctx context.Context) (now int64, err error) {
+	err = s.read(ctx, statement{sql: "SELECT {now}", row: func(r *sql.Rows) error { return r.Scan(&now) }})
+	return now, err
+}

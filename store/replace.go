@@ -87,6 +87,23 @@ func (s runtime) Replace(ctx context.Context, sent durable.Replacement) error {
 	}
 }
 
+// confirmClaim gives up a new claim if another record of the id has got a later revision since the claim was
+// judged. The version of the claim's own record does not show that, and the replacement may already be running.
+func (s *Store) confirmClaim(ctx context.Context, c *Claim, revision int64) (held bool, err error) {
+	all, err := s.copiesOf(ctx, c.job.ID)
+	if err != nil || all.find(func(r *row) bool { return r.revision > revision }) == nil {
+		return true, err
+	}
+	done := make(chan struct{})
+	s.Finish(c, Outcome{State: Dropped}, func(bool) { close(done) })
+	select {
+	case <-done:
+		return false, nil
+	case <-ctx.Done():
+		return false, context.Cause(ctx)
+	}
+}
+
 func (s *Store) revisedCopies(ctx context.Context, id string) (copies, error) {
 	if err := CheckID(id); err != nil {
 		return nil, err

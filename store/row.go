@@ -15,7 +15,8 @@ type row struct {
 
 	revision, latestRevision int64 // see replace.go
 	replacement              replacement
-	nextAttempt              int // see storedFailure
+	nextAttempt              int   // see storedFailure
+	replayed                 int64 // see storedFailure
 
 	leased     bool // an attempt is running
 	inProgress bool // the job has started and not ended

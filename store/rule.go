@@ -30,6 +30,7 @@ type ruling struct {
 	record   *row  // its version is 0 if it does not exist yet
 	revision int64 // the revision that the message counts as
 	awaited  *row  // for awaitOther and awaitAttempt
+	shared   bool  // the id has another record
 }
 
 // judge compares a message with the records of its id. The first row of the table that applies decides.
@@ -41,6 +42,7 @@ func (all copies) judge(j *Job) ruling {
 	later := revision > own.revision
 	other := own.isOtherJob(j)
 	predecessor := all.find(func(r *row) bool { return r.revision < revision && r.inProgress })
+	shared := all.find(func(r *row) bool { return r != own }) != nil
 	table := []struct {
 		applies bool
 		action  action
@@ -63,14 +65,17 @@ func (all copies) judge(j *Job) ruling {
 	}
 	for _, line := range table {
 		if line.applies {
-			return ruling{line.action, own, revision, line.awaited}
+			return ruling{line.action, own, revision, line.awaited, shared}
 		}
 	}
-	return ruling{useRecord, own, revision, nil}
+	return ruling{useRecord, own, revision, nil, shared}
 }
 
 // isPlain reports whether j is known to have been sent without the option replace.
 func (j *Job) isPlain() bool { return j.origin.Revision == 0 && j.Digest != 0 }
+
+// replayedAt returns the time of the last replay in Unix milliseconds, or 0.
+func (j *Job) replayedAt() int64 { return max(j.Replayed.UnixMilli(), 0) }
 
 func (j *Job) isReplayedByID() bool { return !j.Replayed.IsZero() && !j.origin.BulkReplay }
 
@@ -227,7 +232,7 @@ func (r *row) awaitsAnotherMessage(j *Job) bool {
 	switch {
 	case next == 0 || j.Attempt == 0:
 		return false
-	case j.origin.Retry && !j.origin.Repeats:
+	case j.origin.Retry && !j.origin.Repeats && j.replayedAt() >= r.replayed:
 		return j.Attempt < next
 	}
 	return j.Attempt != next || r.until > r.now

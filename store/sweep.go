@@ -3,7 +3,6 @@ package store
 import (
 	"cmp"
 	"context"
-	"database/sql"
 	"fmt"
 	"time"
 
@@ -67,8 +66,8 @@ type sweepPosition struct {
 func (s *Store) sweep(ctx context.Context, p *sweepPosition) (deleted int, err error) {
 	s.finished.Store(0)
 	// All statements use the same time, so that no step expires before noteNextSteps has seen it.
-	var now int64
-	if err = s.read(ctx, statement{sql: "SELECT {now}", row: func(r *sql.Rows) error { return r.Scan(&now) }}); err == nil {
+	now, err := s.now(ctx)
+	if err == nil {
 		err = s.noteNextSteps(ctx, &p.nextSteps, now)
 	}
 	if err == nil {

@@ -36,6 +36,7 @@ func storeCases() []testCase {
 		{"the sweep does not read old records that stay again and again", testSweepKeepsItsPosition},
 		{"the history of failed attempts", testHistoryOfAttempts},
 		{"many calls wait at once", testManyWaiters},
+		{"the count of waiting jobs skips old records", testCountWaiting},
 		{"replayed jobs", testReplayed},
 		{"the late outcome of a replaced job", testLateOutcomeOfAReplacedJob},
 		{"a job is sent again", testRepeatedSend},

@@ -33,6 +33,10 @@ func TestKnownSequences(t *testing.T) {
 			[]step{{op: send, task: durable}, {after: 1, op: send}, {after: 1, op: replayOne}},
 			"[1 1 2] [] {done 2}",
 		},
+		"a retry from before a replay": {
+			[]step{{op: send, fails: 100}, {after: 11, op: replayOne}, {op: jobCancel}, {after: 1, op: sendAgain}, {op: replayOne}},
+			"{failed }",
+		},
 		"a replacement expires while it waits": {
 			[]step{{op: send, task: durable}, {after: 1, op: replace, expires: 3}},
 			"[1 1] [] {expired }",
@@ -150,6 +154,20 @@ func TestEachWayToCancel(t *testing.T) {
 func TestTwoInstancesCountARetryOnce(t *testing.T) {
 	if h := simulate(t, sequence{steps: []step{{op: send, id: "a", task: longBackoff, fails: 1}}}, 2); h.violations != nil {
 		t.Error(h)
+	}
+}
+
+// The two jobs claim different records of the id. Which goes first depends on the scheduler.
+func TestAReplacementDoesNotOverlapAJobThatIsJustStarting(t *testing.T) {
+	steps := []step{
+		{op: replace, id: "a", task: ordinary},
+		{after: 5, op: send, id: "a", task: elsewhere, takes: 2},
+		{op: replace, id: "a", task: elsewhere},
+	}
+	for range 10 {
+		if h := simulate(t, sequence{storeMillis: 5, steps: steps}, 1); h.violations != nil {
+			t.Fatal(h)
+		}
 	}
 }
 

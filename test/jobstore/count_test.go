@@ -1,0 +1,35 @@
+package jobstore
+
+import (
+	"database/sql"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/store"
+)
+
+func testCountWaiting(t *testing.T, db *sql.DB) {
+	s, ctx := running(t, db, store.Options{}), t.Context()
+	r := s.Runtime(durable.Access{})
+	var cursor durable.CountCursor
+	counts := func() string {
+		w := must(r.CountWaiting(ctx, &cursor))(t)["q"]
+		return fmt.Sprint(w.Retries, w.Replacements)
+	}
+	waits := func(id string, failure *store.Failure) {
+		finish(s, claim(t, s, store.Job{ID: id, Queue: "q"}, store.Run), store.Outcome{State: store.Waiting, After: time.Hour, Error: failure})
+		exec(t, db, "UPDATE magne_job SET updated = updated - 3600000")
+	}
+	waits("oldest", nil)
+	waits("retry", &store.Failure{Message: "failed"})
+	want(t, "at first", counts(), "1 0")
+	exec(t, db, "UPDATE magne_job SET error = '{}' WHERE id = 'oldest'") // shows whether the record is read
+	want(t, "the second time", counts(), "1 0")
+
+	exec(t, db, "UPDATE magne_job SET error = NULL WHERE id = 'oldest'")
+	revision := must(r.NextRevision(ctx, "oldest", "q"))(t)
+	want(t, "error", r.Replace(ctx, durable.Replacement{ID: "oldest", Task: "t", Revision: revision}), nil)
+	want(t, "after a replacement", counts(), "1 1")
+}
