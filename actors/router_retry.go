@@ -34,7 +34,7 @@ func (c *republisher) placeRetry(x *run) place {
 		v.after = delayqueue.RetryDelay(v.after)
 	}
 	if where != nowhere {
-		c.pool.outcomes.noteDelay(&v, where == onBroker, now)
+		c.pool.outcomes.noteDelay(&v, where == onBroker, x.record.Load() != nil, now)
 	}
 	if v.err != nil {
 		c.pool.log.Log(context.Background(), v.logLevel(slog.LevelInfo), "attempt failed",

@@ -15,6 +15,8 @@ type RecordCounts struct {
 	Retries      int64     // retries that are not yet due
 	NextRetry    time.Time // when the first of them is due
 	Replacements int64     // jobs that wait for the end of the job that they replace
+	// OtherRetries counts this pool's retries that are not in Retries: those of steps, and of jobs without an id.
+	OtherRetries int64
 	// Exported is true on one of the queue's instances, which reports Retries as a metric. The sum of all
 	// instances is then right.
 	Exported bool
@@ -69,12 +71,13 @@ func (j *jobStore) count(ctx context.Context, cursor *durable.CountCursor) {
 
 // fillRecorded adds the last count to s, which has the pool's own counts. Retries that the pool has scheduled
 // since then show immediately.
-func (o *outcomes) fillRecorded(s *PoolStats) {
+func (o *outcomes) fillRecorded(s *PoolStats, now time.Time) {
 	c := o.recorded.Load()
 	if c == nil {
 		return
 	}
 	s.Records = &RecordCounts{Retries: c.Retries, NextRetry: c.NextRetry, Replacements: c.Replacements, Exported: c.exported}
+	s.Records.OtherRetries = o.unrecorded.Read(now).Count
 	if recent := min(s.Retrying, o.scheduled.Load()-c.scheduled); recent > c.Retries {
 		s.Records.Retries = recent
 		s.Records.NextRetry = s.NextRetry

@@ -294,8 +294,9 @@ type outcomes struct {
 	retries, deferred duecount.Counter // messages that wait in the delay queues
 	heldRetries       duecount.Counter // retries that wait in this process, or that a worker has published
 
-	scheduled atomic.Int64                 // all retries that were given a delay
-	recorded  atomic.Pointer[recordCounts] // the job store writes it
+	unrecorded duecount.Counter             // the retries above that the job store does not count
+	scheduled  atomic.Int64                 // all other retries that were given a delay
+	recorded   atomic.Pointer[recordCounts] // the job store writes it
 }
 
 // kindSnooze is the error kind with which a worker reports a retry of its own that is not a failure.
@@ -346,6 +347,7 @@ func (p *pool) noteOutcome(x *run) {
 			o.noteFailure(name, own.err)
 		}
 		o.heldRetries.Add(x.ended, own.after) // it may not have reached the delay queues yet
+		o.unrecorded.Add(x.ended, own.after)
 	case v.action == ackIt:
 		o.noteSuccess(name, x.ended.Sub(x.began))
 	case v.action == retryIt && v.snoozes > 0:
@@ -379,7 +381,7 @@ func (o *outcomes) noteCrash(c process.Crash) {
 
 // noteDelay counts a message that is to wait before its next attempt or its turn. A job that was
 // sent for later is not counted, because nothing is overdue about it.
-func (o *outcomes) noteDelay(v *verdict, onBroker bool, now time.Time) {
+func (o *outcomes) noteDelay(v *verdict, onBroker, hasRecord bool, now time.Time) {
 	switch {
 	case v.after <= 0:
 	case v.reason == reasonTurn:
@@ -387,10 +389,15 @@ func (o *outcomes) noteDelay(v *verdict, onBroker bool, now time.Time) {
 	case v.err == nil:
 	case onBroker:
 		o.retries.Add(now, v.after)
-		o.scheduled.Add(1)
 	default:
 		o.heldRetries.Add(now, v.after)
+	}
+	switch {
+	case v.after <= 0 || v.err == nil:
+	case hasRecord:
 		o.scheduled.Add(1)
+	default:
+		o.unrecorded.Add(now, v.after)
 	}
 }
 
@@ -418,7 +425,7 @@ func (o *outcomes) fill(s *PoolStats, now time.Time) {
 		s.NextRetry = held.First
 	}
 	s.Waits = o.waits.read()
-	o.fillRecorded(s)
+	o.fillRecorded(s, now)
 }
 
 // waitingSince returns when a message became ready to run, or zero if the message does not say.

@@ -36,12 +36,24 @@ func (s runtime) judgeAll(ctx context.Context, messages []durable.Message, see f
 	return nil
 }
 
-// Examine returns for each message why it would not run if it arrived now, or "".
+// Examine returns for each message why it would not run when it is due, or "".
 func (s runtime) Examine(ctx context.Context, messages []durable.Message) ([]string, error) {
 	reasons := make([]string, len(messages))
 	return reasons, s.judgeAll(ctx, messages, func(i int, j *Job, all copies, v ruling) {
-		reasons[i] = all.whyNot(j, v)
+		reason := all.whyNot(j, v)
+		needsRecord := reason == durable.StateDuplicate || reason == durable.StateReused
+		if !needsRecord || messages[i].Due.Before(s.keptUntil(v.record)) {
+			reasons[i] = reason
+		}
 	})
+}
+
+// keptUntil returns the time until which a record is sure to be kept, if nothing ends its job early.
+func (s *Store) keptUntil(r *row) time.Time {
+	if r.State.Final() {
+		return r.Updated.Add(s.keep(r.State))
+	}
+	return time.UnixMilli(max(r.now, r.Due.UnixMilli())).Add(s.options.Keep)
 }
 
 func (all copies) whyNot(j *Job, v ruling) string {

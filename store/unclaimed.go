@@ -83,7 +83,8 @@ func (c *change) forRecord(v ruling) *change {
 		o = Outcome{State: Cancelled, Error: &Failure{Kind: string(Cancelled), Message: "the job was cancelled", Reason: string(Cancelled)}}
 	}
 	endedOtherwise := r.State.Final() && r.State != o.State
-	if endedOtherwise || !c.claim.endsRecord(v) {
+	keptForOthers := r.State == Cancelled && !r.awaitsCancellation() && r.until > r.now // see deletion.byID
+	if endedOtherwise || keptForOthers || !c.claim.endsRecord(v) {
 		return nil
 	}
 	claim := &Claim{job: c.claim.job, key: r.key, id: noClaim, version: r.version + 1}

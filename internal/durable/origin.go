@@ -24,6 +24,7 @@ type Message struct {
 	Digest    int64     `json:"digest,omitempty,string"` // 0 if the body cannot be decoded
 	Attempt   int       `json:"attempt,omitempty"`
 	Replayed  time.Time `json:"replayed,omitzero"`
+	Due       time.Time `json:"due,omitzero"`        // set for a message in the delay queues
 	Reference string    `json:"reference,omitempty"` // to the record that the job has had
 	Parent    string    `json:"parent,omitempty"`    // the job that has sent it
 	MemberOf  string    `json:"member_of,omitempty"`

@@ -1,13 +1,20 @@
 package jobstore
 
 import (
+	"context"
 	"database/sql"
+	"errors"
 	"fmt"
 	"testing"
 	"time"
 
+	"github.com/rabbitmq/amqp091-go"
+
+	magne "github.com/magne-actors/magne-actors"
 	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/store"
+	"github.com/magne-actors/magne-actors/task"
 )
 
 func testCountWaiting(t *testing.T, db *sql.DB) {
@@ -32,4 +39,20 @@ func testCountWaiting(t *testing.T, db *sql.DB) {
 	revision := must(r.NextRevision(ctx, "oldest", "q"))(t)
 	want(t, "error", r.Replace(ctx, durable.Replacement{ID: "oldest", Task: "t", Revision: revision}), nil)
 	want(t, "after a replacement", counts(), "1 1")
+}
+
+func testRetryWithoutID(t *testing.T, db *sql.DB) {
+	later := magne.Job[int]{Name: "later"}
+	url := startBroker(t)
+	m := start(t, url, db, later.Do(func(context.Context, int) error { return task.Retry(errors.New("not yet"), time.Hour) }))
+	conn := must(amqp091.Dial(url))(t)
+	defer conn.Close()
+	for _, id := range []string{"", "a"} {
+		p := amqp091.Publishing{MessageId: id, Body: []byte(`{"task":"later","args":[1]}`)}
+		want(t, "error", must(conn.Channel())(t).PublishWithContext(t.Context(), "", "later", false, false, p), nil)
+	}
+	testenv.Eventually(t, "each retry is counted once", func() bool {
+		s := stats(m)
+		return s.Retried == 2 && s.Records != nil && s.Records.Retries == 1 && s.Records.OtherRetries == 1
+	})
 }

@@ -44,6 +44,16 @@ func testCancelDeleted(t *testing.T, db *sql.DB) {
 	deleted("a retry", first("retry", "work"), false, store.Cancelled)
 	want(t, "its copy in another queue", must(s.GetIn(t.Context(), "retry", "other"))(t).State, store.Waiting)
 
+	end(first("thrice", "work"), store.Waiting)
+	deleted("one of three messages", first("thrice", "work"), true, store.Cancelled)
+	finish(s, store.Unclaimed(first("thrice", "work"), false), store.Outcome{State: store.Cancelled})
+	want(t, "records that are kept for the third", rows(t, db, "magne_job WHERE id = 'thrice' AND until > updated"), 1)
+
+	soon, late := messageOf(first("done", "work")), messageOf(first("done", "work"))
+	soon.Due, late.Due = time.Now().Add(time.Hour), time.Now().Add(72*time.Hour)
+	marks := must(s.Runtime(durable.Access{}).Examine(t.Context(), []durable.Message{soon, late}))(t)
+	want(t, "duplicates before and after the record expires", strings.Join(marks, ","), "duplicate,")
+
 	old := replacement(t, s, "moved")
 	latest := replacement(t, s, "moved")
 	deleted("a replaced job", old, false, store.Waiting)

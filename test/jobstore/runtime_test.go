@@ -36,6 +36,7 @@ func runtimeCases() []testCase {
 		{"failures and chains", testChains},
 		{"unique jobs on two instances", testUnique},
 		{"failed attempts are recorded, and snoozes are not", testRuntimeRecordsFailedAttempts},
+		{"the retry of a job without an id is counted", testRetryWithoutID},
 		{"another store", testMismatch},
 		{"a deferred redelivery stays marked", testDeferral},
 		{"a job expires after a crash", testExpiryAfterCrash},

@@ -45,6 +45,9 @@ func (s *stateReader) flush(ctx context.Context) {
 	listed := make([]durable.Message, len(s.messages))
 	for i, d := range s.deliveries {
 		listed[i] = s.records.describe(d, s.messages[i].Queue)
+		if due := s.messages[i].Due; due != nil {
+			listed[i].Due = *due
+		}
 	}
 	states := s.records.ask(ctx, store.TaskStatus, job.Report{Listed: listed}).States
 	for i, d := range s.deliveries {

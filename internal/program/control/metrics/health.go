@@ -61,9 +61,9 @@ func (c *Collector) recordedRetries() map[string]int64 {
 		switch {
 		case s.Records == nil:
 		case s.Records.Exported:
-			retries[s.Pool] = s.Records.Retries
+			retries[s.Pool] = s.Records.Retries + s.Records.OtherRetries
 		default:
-			retries[s.Pool] = 0
+			retries[s.Pool] = s.Records.OtherRetries
 		}
 	}
 	return retries

@@ -44,10 +44,12 @@ func figures(p *Pool, s *actors.PoolStats, h *history, a *Answer) control.PoolWo
 	w.OwnRetries = w.Retrying
 	if r := s.Records; r != nil {
 		w.FromRecords = true
-		w.Retrying = r.Retries
-		w.NextRetry = r.NextRetry
+		w.Retrying = r.Retries + min(w.OwnRetries, r.OtherRetries)
+		if r.Retries > 0 {
+			w.NextRetry = r.NextRetry
+		}
 		w.Replacements = r.Replacements
-		w.OwnRetries = min(w.OwnRetries, r.Retries+s.RetryingHere)
+		w.OwnRetries = min(w.OwnRetries, w.Retrying+s.RetryingHere)
 	}
 	if w.Deferred == 0 {
 		w.DeferredUntil = time.Time{}
