@@ -15,6 +15,8 @@ type RecordCounts struct {
 	Retries      int64     // retries that are not yet due
 	NextRetry    time.Time // when the first of them is due
 	Replacements int64     // jobs that wait for the end of the job that they replace
+	// Backlog counts the jobs that wait in the store, by the name of their limit. It must not be changed.
+	Backlog map[string]int64
 	// OtherRetries counts this pool's retries that are not in Retries: those of steps, and of jobs without an id.
 	OtherRetries int64
 	// Exported is true on one of the queue's instances, which reports Retries as a metric. The sum of all

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 )
 
 // This file cancels jobs, and undoes that.
@@ -68,13 +69,14 @@ func (s *Store) handedOver(ctx context.Context, id string) (copies, error) {
 // wakeCancelled resumes the suspended jobs among the records, so that they become dead letters now. It
 // also cancels their members.
 func (s *Store) wakeCancelled(ctx context.Context, records []*row) error {
-	var keys []string
+	var keys, ids []string
 	for _, r := range records {
 		if r.State == Cancelled || r.State == Running && r.CancelRequested {
 			keys = append(keys, r.key)
+			ids = append(ids, r.ID)
 		}
 	}
-	if err := errors.Join(s.cancelMembers(ctx, keys), s.wake(ctx, keys)); err != nil {
+	if err := errors.Join(s.cancelMembers(ctx, keys), s.wake(ctx, keys), s.endInBacklog(ctx, math.MaxInt64, ids...)); err != nil {
 		return fmt.Errorf("store: cancel job %q: %w", records[0].ID, err)
 	}
 	return nil

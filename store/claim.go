@@ -131,6 +131,9 @@ func (s runtime) ClaimWithDetails(ctx context.Context, j Job) (_ *Claim, _ Decis
 	j.clean()
 	c, v, err := s.claim(ctx, &j)
 	d := v.action.decision()
+	if mayRun := d == Run || d == Busy; mayRun && j.origin.OutOfTurn {
+		d = durable.NotEnded
+	}
 	if err == nil {
 		details, err = s.details(ctx, v, &j)
 	}
@@ -156,10 +159,10 @@ func (s *Store) claim(ctx context.Context, j *Job) (_ *Claim, v ruling, err erro
 			return nil, v, err
 		}
 	}
-	if j.origin.Revision > 0 {
+	if j.origin.Revision > 0 || j.origin.OutOfTurn {
 		v, err = s.readAndResolve(ctx, j)
 	}
-	for err == nil && v.action.decision() == Run {
+	for err == nil && v.action.decision() == Run && !j.origin.OutOfTurn {
 		old := v.record
 		if v.action == takeOver && !old.isCorrectedBy(j) {
 			if err := s.forgetSteps(ctx, old); err != nil {

@@ -25,6 +25,7 @@ func postgres() *dialect {
 		"{rows}", "jsonb_array_elements(CAST(CAST($1 AS TEXT) AS jsonb))",
 		"{among}", "= ANY (ARRAY(SELECT jsonb_array_elements_text(CAST(CAST($1 AS TEXT) AS jsonb))))",
 		"{among2}", "IN (SELECT jsonb_array_elements_text(CAST(CAST($2 AS TEXT) AS jsonb)))",
+		"{concat}", "string_agg",
 		"{skipLocked}", "FOR UPDATE SKIP LOCKED",
 		"{unsynced}", "(SELECT set_config('synchronous_commit', 'off', true)) IS NOT NULL",
 	)}
@@ -52,6 +53,7 @@ func sqlite(each string) *dialect {
 		"{rows}", each+"(?1)",
 		"{among}", "IN (SELECT value FROM json_each(?1))",
 		"{among2}", "IN (SELECT value FROM json_each(?2))",
+		"{concat}", "group_concat",
 		"{skipLocked}", "",
 		"{unsynced}", "true",
 		// Some drivers bind $N by the order of appearance, and only ?N by its number.

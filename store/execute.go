@@ -5,6 +5,8 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"fmt"
+	"strings"
 )
 
 // This file runs statements. session.go has the connection on which SQLite's writes run.
@@ -55,6 +57,37 @@ func (s *Store) write(ctx context.Context, durable bool, st statement) error {
 		defer l.release()
 	}
 	return s.writeLocked(ctx, s.db.QueryContext, durable, st)
+}
+
+// writeTogether commits several statements durably, either all or none. Each must use all arguments, and none may
+// depend on the changes of another. PostgreSQL gets them as one statement, so that an instance that hangs
+// between them holds no locks.
+func (s *Store) writeTogether(ctx context.Context, statements []string, args ...any) error {
+	if s.dialect.Load().postgres {
+		var parts []string
+		for i, text := range statements {
+			parts = append(parts, fmt.Sprintf("part%d AS (%s)", i, text))
+		}
+		return s.read(ctx, statement{sql: "WITH " + strings.Join(parts, ", ") + " SELECT 1 WHERE " + raiseSynchronousCommit, args: args})
+	}
+	if err := s.writing.acquire(ctx); err != nil {
+		return err
+	}
+	defer s.writing.release()
+	ctx, cancel := context.WithTimeout(ctx, statementTimeout)
+	defer cancel()
+	err := s.session.transact(ctx, s.db.DB, s.dialect.Load().synchronous, func(tx *sql.Tx) error {
+		for _, text := range statements {
+			if err := s.query(ctx, tx.QueryContext, statement{sql: text, args: args}); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	if err != nil || s.session.isDue() {
+		s.session.close(ctx)
+	}
+	return err
 }
 
 // lock is a mutex for which a caller can stop waiting. It has the capacity 1.

@@ -23,7 +23,8 @@ func (s *Store) Get(ctx context.Context, id string) (Record, error) {
 	}
 	r := summary(id, current)
 	if len(current) > 0 {
-		err = errors.Join(s.addTimeline(ctx, &r, representative(current)), s.addWaits(ctx, &r, representative(current)))
+		shown := representative(current)
+		err = errors.Join(s.addTimeline(ctx, &r, shown), s.addWaits(ctx, &r, shown), s.addLimit(ctx, &r, shown))
 	}
 	return r, err
 }
@@ -39,7 +40,8 @@ func (s *Store) GetIn(ctx context.Context, id, queue string) (Record, error) {
 	}
 	r := summary(id, current)
 	if len(current) > 0 {
-		err = s.addWaits(ctx, &r, representative(current))
+		shown := representative(current)
+		err = errors.Join(s.addWaits(ctx, &r, shown), s.addLimit(ctx, &r, shown))
 	}
 	return r, err
 }

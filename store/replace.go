@@ -65,8 +65,11 @@ func (s runtime) NextRevision(ctx context.Context, id, queue string) (next int64
 func (s runtime) Replace(ctx context.Context, sent durable.Replacement) error {
 	for {
 		all, err := s.revisedCopies(ctx, sent.ID)
-		if err != nil || all.latestRevision() >= sent.Revision {
+		if err != nil {
 			return err
+		}
+		if all.latestRevision() >= sent.Revision {
+			return s.endInBacklog(ctx, sent.Revision, sent.ID)
 		}
 		by := replacement{Revision: sent.Revision, Task: sent.Task}
 		err = s.read(ctx, statement{

@@ -27,6 +27,11 @@ type row struct {
 // continues reports whether r is a step of a chain that has sent the next step.
 func (r *row) continues() bool { return r.State == Done && r.next != "" }
 
+// isFromBacklog reports whether the record was created by AddToBacklog. Nobody knows when its job is due.
+func (r *row) isFromBacklog() bool {
+	return r.Task != "" && r.Attempt == 0 && r.revision == 0 && r.digest == 0 && r.Started.IsZero()
+}
+
 func (r *row) isDeadLetter() bool { return r.State == Failed || r.State == Cancelled }
 
 // scan reads the columns of statements.whole or statements.listed.
@@ -58,7 +63,7 @@ func (r *row) derive() {
 	r.ReplacementWaits = r.hasNextJob() && r.nextJob().State == "" && r.cancelled < r.latestRevision
 	if r.State == Waiting && r.isSuspended() {
 		r.Due = time.UnixMilli(r.until - suspendedFor.Milliseconds()).UTC()
-	} else if r.State == Waiting && cmp.Or(r.Queue, r.Task) != "" { // otherwise only a signal has arrived
+	} else if r.State == Waiting && cmp.Or(r.Queue, r.Task) != "" && !r.isFromBacklog() { // without a queue and a task, only a signal has arrived
 		r.Due = time.UnixMilli(r.until).UTC()
 	}
 	if r.State == Cancelled && (r.Error == nil || r.Error.Reason != string(Cancelled)) { // its message has not arrived since

@@ -75,6 +75,22 @@ func (c *session) query(ctx context.Context, text string, args []any) (*sql.Rows
 	return st.QueryContext(ctx, args...)
 }
 
+// transact runs write in a durable transaction.
+func (c *session) transact(ctx context.Context, db *sql.DB, usual int, write func(*sql.Tx) error) error {
+	if err := c.open(ctx, db, usual, true); err != nil {
+		return err
+	}
+	tx, err := c.conn.BeginTx(context.WithoutCancel(ctx), nil)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = tx.Rollback() }() // does nothing after the commit
+	if err := write(tx); err != nil {
+		return err
+	}
+	return tx.Commit()
+}
+
 func (c *session) isDue() bool { return !time.Now().Before(c.ends) }
 
 // close returns the connection to its pool as it was, or else discards it.

@@ -107,7 +107,7 @@ const dueGroups = `WITH RECURSIVE q (name) AS (
   UNION ALL SELECT name, (SELECT MIN(s.kind) FROM magne_suspended s WHERE s.queue = g.name AND s.kind > g.kind) FROM g WHERE g.kind IS NOT NULL
 )
 SELECT name, kind FROM g WHERE (
-  SELECT 1 FROM magne_suspended s WHERE s.queue = g.name AND s.kind = g.kind AND due <= {now} AND retry <= {now} ORDER BY due LIMIT 1) IS NOT NULL`
+  SELECT 1 FROM magne_suspended s WHERE s.queue = g.name AND s.kind = g.kind AND due >= 0 AND due <= {now} AND retry <= {now} ORDER BY due LIMIT 1) IS NOT NULL`
 
 // DueGroups returns the groups that have a due job which no instance is publishing.
 func (s runtime) DueGroups(ctx context.Context) (groups []durable.DueGroup, err error) {
@@ -180,7 +180,7 @@ func (s *Store) anyDue(ctx context.Context) (found bool, err error) {
 		return false, nil
 	}
 	err = s.read(ctx, statement{
-		sql: "SELECT 1 FROM magne_suspended WHERE due <= {now} AND retry <= {now} ORDER BY due LIMIT 1",
+		sql: "SELECT 1 FROM magne_suspended WHERE due >= 0 AND due <= {now} AND retry <= {now} ORDER BY due LIMIT 1",
 		row: func(*sql.Rows) error { found = true; return nil },
 	})
 	return found, err
@@ -233,7 +233,7 @@ func (s *Store) CountSuspended(ctx context.Context) error {
 	}
 	counts := map[string]SuspendedJobs{}
 	err := s.read(ctx, statement{
-		sql: "SELECT queue, kind, COUNT(*), MIN(due), {now} FROM magne_suspended GROUP BY queue, kind",
+		sql: "SELECT queue, kind, COUNT(*), MIN(due), {now} FROM magne_suspended WHERE kind <> 'backlog' GROUP BY queue, kind",
 		row: func(r *sql.Rows) error {
 			var queue string
 			var kind StepKind

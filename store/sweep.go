@@ -3,6 +3,7 @@ package store
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -59,8 +60,8 @@ func (s *Store) Sweep(ctx context.Context) (deleted int, err error) {
 
 // sweepPosition has a cursor for each scan of a sweep.
 type sweepPosition struct {
-	nextSteps, keys  cursor
-	records, revised map[State]*cursor
+	nextSteps, keys, starts, parents cursor
+	records, revised                 map[State]*cursor
 }
 
 func (s *Store) sweep(ctx context.Context, p *sweepPosition) (deleted int, err error) {
@@ -81,6 +82,9 @@ func (s *Store) sweep(ctx context.Context, p *sweepPosition) (deleted int, err e
 	}
 	if err := s.deleteKeys(ctx, &p.keys, now); err != nil {
 		return deleted, fmt.Errorf("store: delete expired unique keys: %w", err)
+	}
+	if err := errors.Join(s.deleteStarts(ctx, &p.starts, now), s.deleteBacklogParents(ctx, &p.parents)); err != nil {
+		return deleted, fmt.Errorf("store: delete old rows of limits: %w", err)
 	}
 	return deleted, nil
 }
@@ -128,9 +132,17 @@ func (s *Store) recordScan(state State, now int64) *scan {
 	before := now - s.keep(state).Milliseconds()
 	return &scan{
 		table: "magne_job", key: "id", indexed: fmt.Sprintf("state = '%s'", state), before: before,
-		likely: fmt.Sprint("COALESCE(until, 0) < ", before, s.noReplacedJob(now)), change: "DELETE FROM magne_job",
+		likely: fmt.Sprint("COALESCE(until, 0) < ", before, s.noReplacedJob(now), s.notInBacklog(state)), change: "DELETE FROM magne_job",
 		condition: s.expired(state, now) + s.noReplacedJob(now) + " AND NOT " + hasRecord("magne_job.id || '"+copyMark+"'"),
 	}
+}
+
+// notInBacklog returns the part of an expiry condition which says that the job does not wait for a limit.
+func (s *Store) notInBacklog(state State) string {
+	if state != Waiting || !s.has(jobschema.Backlogs) {
+		return ""
+	}
+	return " AND (SELECT 1 FROM magne_backlog b WHERE b.id = magne_job.id LIMIT 1) IS NULL"
 }
 
 // keep returns the shortest time for which a record in this state is kept.

@@ -14,6 +14,8 @@ type Origin struct {
 	WasDead    bool `json:"was_dead,omitempty"`    // it has been a dead letter
 	WasReused  bool `json:"was_reused,omitempty"`  // it first became a dead letter with the reason id_reused
 	BulkReplay bool `json:"bulk_replay,omitempty"` // its last replay did not select it by its id
+
+	OutOfTurn bool `json:"-"` // it has not passed its limits, so it may end but not run
 }
 
 // Message describes a message to the job store. Commands send it as JSON.
@@ -63,6 +65,9 @@ type Replacement struct {
 // Replaced is the store.Decision for a job that a later one with its id has replaced. Only the runtime needs
 // it, so package store does not export it.
 const Replaced = 100
+
+// NotEnded is the store.Decision for a message with Origin.OutOfTurn that has to keep waiting.
+const NotEnded = 101
 
 // Headers that a running task gets if a job was sent to replace earlier ones.
 const (

@@ -14,6 +14,7 @@ const (
 	Revisions
 	Failures
 	Replacements
+	Backlogs
 )
 
 // Migration is one additive change of the schema.
@@ -42,6 +43,7 @@ func All() []Migration {
 		Failures: {Feature: "the history of failed attempts", Columns: []Column{{"magne_job", "failures", "TEXT"}}},
 		// replacement is a JSON object that describes the job with latest_revision; see store/replace.go.
 		Replacements: {Feature: "the status of waiting replacements", Columns: []Column{{"magne_job", "replacement", "TEXT"}}},
+		Backlogs:     {Feature: "backlogs of limited jobs", Create: backlogTables, Tables: []string{"magne_backlog", "magne_start"}},
 	}
 }
 
@@ -105,3 +107,21 @@ CREATE TABLE IF NOT EXISTS magne_suspended (
 CREATE INDEX IF NOT EXISTS magne_suspended_due ON magne_suspended (due);
 CREATE INDEX IF NOT EXISTS magne_suspended_queue ON magne_suspended (queue, kind, due);
 {trigger}`
+
+// backlogTables creates the tables for jobs that wait for a limit; see store/backlog.go and store/quota.go.
+//
+// magne_backlog describes the rows of magne_suspended that have the kind backlog, and job is their key. id is the
+// job's id, and waits_for names its limit. From the time ends on, the job has probably expired, been cancelled or
+// been replaced.
+//
+// magne_start numbers the starts of each throttle and key. updated is when a start no longer counts.
+const backlogTables = `CREATE TABLE IF NOT EXISTS magne_backlog (
+  job TEXT{collate} PRIMARY KEY{backlogCascade}, id TEXT{collate}, revision BIGINT NOT NULL,
+  queue TEXT NOT NULL, task TEXT NOT NULL, waits_for TEXT NOT NULL, expires BIGINT, ends BIGINT);
+CREATE INDEX IF NOT EXISTS magne_backlog_id ON magne_backlog (id);
+CREATE INDEX IF NOT EXISTS magne_backlog_queue ON magne_backlog (queue, waits_for);
+CREATE INDEX IF NOT EXISTS magne_backlog_ends ON magne_backlog (queue, ends) WHERE ends IS NOT NULL;
+CREATE TABLE IF NOT EXISTS magne_start (
+  scope TEXT{collate} NOT NULL, number BIGINT NOT NULL, at BIGINT NOT NULL, updated BIGINT NOT NULL, PRIMARY KEY (scope, number));
+CREATE INDEX IF NOT EXISTS magne_start_updated ON magne_start (updated);
+{backlogTrigger}`

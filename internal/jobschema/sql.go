@@ -13,10 +13,14 @@ func placeholders(postgres bool) *strings.Replacer {
 	pairs := []string{"{version}", strconv.Itoa(Version), "{id}", rand.Text()}
 	if postgres {
 		pairs = append(pairs, "{collate}", ` COLLATE "C"`, "{cascade}", " REFERENCES magne_job ON DELETE CASCADE", "{trigger}", "")
+		pairs = append(pairs, "{backlogCascade}", " REFERENCES magne_suspended ON DELETE CASCADE", "{backlogTrigger}", "")
 	} else { // SQLite ignores foreign keys by default
 		pairs = append(pairs, "{collate}", "", "{cascade}", "", "{trigger}",
 			"CREATE TRIGGER IF NOT EXISTS magne_job_deleted AFTER DELETE ON magne_job BEGIN "+
 				"DELETE FROM magne_step WHERE job = old.id; DELETE FROM magne_suspended WHERE job = old.id; END;\n")
+		pairs = append(pairs, "{backlogCascade}", "", "{backlogTrigger}",
+			"CREATE TRIGGER IF NOT EXISTS magne_suspended_deleted AFTER DELETE ON magne_suspended BEGIN "+
+				"DELETE FROM magne_backlog WHERE job = old.job; END;\n")
 	}
 	return strings.NewReplacer(pairs...)
 }

@@ -1,0 +1,204 @@
+package store
+
+import (
+	"cmp"
+	"context"
+	"database/sql"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/magne-actors/magne-actors/internal/durable"
+)
+
+// This file leases the messages of backlogs to the instances. A lease lasts for Options.Lease, and is like an
+// unacknowledged delivery. The keys of a partition sort below its name followed by a tilde.
+
+// nextPartitions skips from one partition to the next, so its cost does not depend on the number of jobs.
+const nextPartitions = `WITH RECURSIVE p (name) AS (
+  SELECT substr(MIN(job), 1, %[1]d) FROM magne_suspended WHERE job > $1 AND job < $2
+  UNION ALL SELECT (SELECT substr(MIN(job), 1, %[1]d) FROM magne_suspended WHERE job > p.name || '~' AND job < $2) FROM p WHERE p.name IS NOT NULL
+) SELECT name FROM p WHERE name IS NOT NULL LIMIT %[2]d`
+
+// Partitions returns the partitions of a queue that have jobs.
+func (s runtime) Partitions(ctx context.Context, queue string) (all []durable.Partition, err error) {
+	if !s.HasBacklogs() {
+		return nil, nil
+	}
+	prefix := durable.BacklogPrefix(queue)
+	for after := prefix; ; after = string(all[len(all)-1]) + "~" {
+		before := len(all)
+		err := s.read(ctx, statement{fmt.Sprintf(nextPartitions, durable.PartitionLength, scanRows), []any{after, prefix + "~"}, appendTo(&all)})
+		if err != nil || len(all)-before < scanRows {
+			return all, err
+		}
+	}
+}
+
+// oldestKeys returns the keys of the oldest $2 messages of each partition. A star follows those that are leased.
+const oldestKeys = `SELECT r.name, (SELECT {concat}(marked, ' ') FROM (
+  SELECT job || CASE WHEN retry > {now} THEN '*' ELSE '' END AS marked FROM magne_suspended
+  WHERE job > r.name AND job < r.name || '~' ORDER BY job LIMIT $2) AS oldest)
+FROM (SELECT value->>0 AS name FROM {rows}) AS r`
+
+// ReadBacklog leases the oldest free jobs of several partitions. held reports whether the caller has a key's lease.
+func (s runtime) ReadBacklog(ctx context.Context, reads []durable.BacklogRead, held func(key string) bool) (map[durable.Partition]*durable.BacklogPage, error) {
+	pages := map[durable.Partition]*durable.BacklogPage{}
+	chosen := map[durable.Partition][]string{}
+	for factor := 1; len(reads) > 0; factor *= 4 { // other instances may have leased the oldest jobs
+		var names [][]durable.Partition
+		limit := 0
+		for _, r := range reads {
+			names = append(names, []durable.Partition{r.Partition})
+			limit = max(limit, factor*(r.Held+r.Count+1))
+		}
+		oldest := map[durable.Partition][]string{}
+		err := s.read(ctx, statement{oldestKeys, []any{encode(names), limit}, func(r *sql.Rows) error {
+			var name durable.Partition
+			var keys string
+			err := r.Scan(&name, orZero(&keys))
+			oldest[name] = slices.Sorted(strings.FieldsSeq(keys))
+			return err
+		}})
+		if err != nil {
+			return nil, err
+		}
+		reads = slices.DeleteFunc(slices.Clone(reads), func(r durable.BacklogRead) bool {
+			keys, left := chooseKeys(r, oldest[r.Partition], held)
+			seenAll := len(oldest[r.Partition]) < limit
+			chosen[r.Partition] = keys
+			pages[r.Partition] = &durable.BacklogPage{Last: seenAll && left == 0}
+			return seenAll || len(keys) == r.Count || r.Exclusive
+		})
+	}
+	return pages, s.leaseChosen(ctx, chosen, pages)
+}
+
+// chooseKeys returns the keys to lease among the result of oldestKeys, and how many others the caller lacks.
+func chooseKeys(r durable.BacklogRead, oldest []string, held func(string) bool) (keys []string, left int) {
+	blocked := false
+	for _, marked := range oldest {
+		key, leased := strings.CutSuffix(marked, "*")
+		switch {
+		case held(key):
+		case leased:
+			left++
+			blocked = r.Exclusive
+		case blocked || len(keys) == r.Count:
+			left++
+		default:
+			keys = append(keys, key)
+		}
+	}
+	return keys, left
+}
+
+// leaseChosen adds the jobs with the chosen keys to the pages. If another instance has just leased one of them,
+// the later jobs of that partition are released again, so that they do not overtake it.
+func (s runtime) leaseChosen(ctx context.Context, chosen map[durable.Partition][]string, pages map[durable.Partition]*durable.BacklogPage) error {
+	jobs, err := s.lease(ctx, slices.Concat(slices.Collect(maps.Values(chosen))...))
+	if err != nil {
+		return err
+	}
+	var late []durable.Lease
+	for _, j := range jobs {
+		name := durable.PartitionOf(j.Key)
+		if page := pages[name]; chosen[name][len(page.Jobs)] == j.Key {
+			page.Jobs = append(page.Jobs, j)
+		} else {
+			late = append(late, j.Lease)
+		}
+	}
+	for name, page := range pages {
+		page.Last = page.Last && len(page.Jobs) == len(chosen[name])
+	}
+	return s.ReleaseLeases(ctx, late, false)
+}
+
+// lease returns those of the messages that are free, in the order of their keys.
+func (s runtime) lease(ctx context.Context, keys []string) (jobs []durable.LeasedJob, err error) {
+	if len(keys) == 0 {
+		return nil, nil
+	}
+	err = s.write(ctx, false, statement{
+		`UPDATE magne_suspended SET claim = claim + 1, retry = {now} + CAST($2 AS BIGINT) WHERE job {among} AND retry <= {now} AND {unsynced}
+		RETURNING job, claim, due, message`,
+		[]any{encode(keys), s.options.Lease.Milliseconds()},
+		func(r *sql.Rows) error {
+			var j durable.LeasedJob
+			err := r.Scan(&j.Key, &j.Number, &j.Arrived, &j.Encoded)
+			j.Arrived += arrivalOffset
+			jobs = append(jobs, j)
+			return err
+		},
+	})
+	slices.SortFunc(jobs, func(a, b durable.LeasedJob) int { return cmp.Compare(a.Key, b.Key) })
+	return jobs, err
+}
+
+// LeaseEnded leases up to n free jobs of a queue that have probably expired, been cancelled or been replaced.
+func (s runtime) LeaseEnded(ctx context.Context, queue string, n int) ([]durable.LeasedJob, error) {
+	var keys []string
+	err := s.read(ctx, statement{
+		`SELECT job FROM magne_backlog b WHERE queue = $1 AND ends <= {now}
+		AND (SELECT retry FROM magne_suspended s WHERE s.job = b.job) <= {now} ORDER BY ends LIMIT $2`,
+		[]any{clean(queue, MaxID), n}, appendTo(&keys),
+	})
+	if err != nil {
+		return nil, err
+	}
+	return s.lease(ctx, keys)
+}
+
+// NotEnded notes that jobs from LeaseEnded may run after all. The second allows for a clock that is behind.
+func (s runtime) NotEnded(ctx context.Context, keys []string) error {
+	if len(keys) == 0 {
+		return nil
+	}
+	return s.write(ctx, false, statement{
+		sql:  "UPDATE magne_backlog SET ends = CASE WHEN expires <= {now} THEN {now} + 1000 ELSE expires END WHERE job {among} AND {unsynced}",
+		args: []any{encode(keys)},
+	})
+}
+
+// ownLeases is the condition for the arguments from leaseArguments.
+const ownLeases = "job {among} AND job || ' ' || CAST(claim AS TEXT) {among2}"
+
+func leaseArguments(all []durable.Lease) []any {
+	var keys, numbered []string
+	for _, l := range all {
+		keys = append(keys, l.Key)
+		numbered = append(numbered, fmt.Sprint(l.Key, " ", l.Number))
+	}
+	return []any{encode(keys), encode(numbered)}
+}
+
+// ReleaseLeases frees messages. If their jobs were interrupted, the next lease counts as a redelivery.
+func (s runtime) ReleaseLeases(ctx context.Context, all []durable.Lease, interrupted bool) error {
+	if interrupted {
+		return s.changeLeases(ctx, all, "retry = 0")
+	}
+	return s.changeLeases(ctx, all, "retry = 0, claim = claim - 1")
+}
+
+// RenewLeases extends the leases that nobody else has taken over.
+func (s runtime) RenewLeases(ctx context.Context, all []durable.Lease) error {
+	return s.changeLeases(ctx, all, fmt.Sprint("retry = {now} + ", s.options.Lease.Milliseconds()))
+}
+
+func (s runtime) changeLeases(ctx context.Context, all []durable.Lease, assignments string) error {
+	if len(all) == 0 {
+		return nil
+	}
+	return s.write(ctx, false, statement{sql: "UPDATE magne_suspended SET " + assignments + " WHERE " + ownLeases + " AND {unsynced}", args: leaseArguments(all)})
+}
+
+// StillWaiting returns the keys of the leases that are valid, and whose jobs have neither been deleted nor ended.
+func (s runtime) StillWaiting(ctx context.Context, all []durable.Lease) (keys []string, err error) {
+	err = s.read(ctx, statement{
+		"SELECT job FROM magne_suspended s WHERE " + ownLeases + " AND (SELECT 1 FROM magne_backlog b WHERE b.job = s.job AND b.ends <= {now}) IS NULL",
+		leaseArguments(all), appendTo(&keys),
+	})
+	return keys, err
+}

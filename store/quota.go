@@ -1,0 +1,86 @@
+package store
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"time"
+
+	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/jobschema"
+)
+
+// This file counts the starts of quotas with keys. The starts of a key are numbered. With a quota of n, a start is
+// allowed if the one n places before it is older than the period. Two instances cannot both insert the same number.
+
+const (
+	nextStart = "(SELECT COALESCE(MAX(number), 0) + 1 AS number FROM magne_start WHERE scope = $1) AS n"
+	// startWait is the time until the next start is allowed, with the quota $2 and the period $3.
+	startWait = `COALESCE((SELECT s.at + CAST($3 AS BIGINT) - {now} FROM magne_start s WHERE s.scope = $1 AND s.number <= n.number - CAST($2 AS BIGINT)
+  ORDER BY s.number DESC LIMIT 1), 0)`
+
+	insertStart = `INSERT INTO magne_start (scope, number, at, updated) SELECT $1, n.number, {now}, {now} + CAST($3 AS BIGINT)
+FROM ` + nextStart + ` WHERE ` + startWait + ` <= 0 AND {unsynced} ON CONFLICT DO NOTHING RETURNING number`
+)
+
+func quotaScope(q durable.Quota) string { return durable.LimitHash(q.Throttle) + q.Key }
+
+// CountStart counts a start and returns its number, or else returns how long the quota is used up. A failure
+// begins an [Outage].
+func (s runtime) CountStart(ctx context.Context, q durable.Quota) (number int64, wait time.Duration, err error) {
+	args := []any{quotaScope(q), q.Starts, q.Period.Milliseconds()}
+	var millis int64
+	for err == nil && number == 0 && millis <= 0 {
+		err = twice(func() error {
+			return s.write(ctx, false, statement{insertStart, args, func(r *sql.Rows) error { return r.Scan(&number) }})
+		})
+		if err == nil && number == 0 {
+			err = s.read(ctx, statement{"SELECT " + startWait + " FROM " + nextStart, args, func(r *sql.Rows) error { return r.Scan(&millis) }})
+		}
+	}
+	if err != nil {
+		s.fail(ctx, err)
+		return 0, 0, fmt.Errorf("store: count a start of the throttle %s: %w", q.Throttle, err)
+	}
+	return number, time.Duration(millis) * time.Millisecond, nil
+}
+
+// RefundStart takes back a start whose job did not run.
+func (s runtime) RefundStart(ctx context.Context, q durable.Quota, number int64) error {
+	return s.write(ctx, false, statement{sql: "DELETE FROM magne_start WHERE scope = $1 AND number = $2 AND {unsynced}", args: []any{quotaScope(q), number}})
+}
+
+// ResetQuota forgets the starts of a throttle, and returns their number.
+func (s runtime) ResetQuota(ctx context.Context, throttle string) (starts int, err error) {
+	if !s.HasBacklogs() {
+		return 0, nil
+	}
+	now, err := s.now(ctx)
+	for before := -1; err == nil && starts > before; {
+		before = starts
+		err = s.write(ctx, true, statement{
+			`DELETE FROM magne_start WHERE at <= $2 AND scope IN (
+			  SELECT scope FROM magne_start WHERE scope >= $1 AND scope < $1 || '~' AND at <= $2 LIMIT 1000) RETURNING 1`,
+			[]any{durable.LimitHash(throttle), now},
+			func(*sql.Rows) error { starts++; return nil },
+		})
+	}
+	if err != nil {
+		return starts, fmt.Errorf("store: reset the throttle %s: %w", throttle, err)
+	}
+	return starts, nil
+}
+
+// deleteStarts deletes the starts that no longer count.
+func (s *Store) deleteStarts(ctx context.Context, c *cursor, now int64) error {
+	if !s.has(jobschema.Backlogs) {
+		return nil
+	}
+	if c.due(time.Now(), s.sweepInterval(), rereadLatest) {
+		c.restart(time.Now())
+	}
+	_, err := s.advance(ctx, &scan{
+		table: "magne_start", key: "scope", indexed: "true", before: now, likely: "true", change: "DELETE FROM magne_start", condition: fmt.Sprint("updated < ", now),
+	}, c)
+	return err
+}
