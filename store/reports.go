@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -22,7 +23,11 @@ func (s runtime) judgeAll(ctx context.Context, messages []durable.Message, see f
 	}
 	slices.Sort(ids)
 	found := snapshot{}
-	err := s.load(ctx, found, slices.Compact(ids)...)
+	ids = slices.Compact(ids)
+	err := s.load(ctx, found, ids...)
+	if err == nil && slices.ContainsFunc(messages, found.lagsBehind) {
+		err = cmp.Or(pause(ctx, recordLag), s.load(ctx, found, ids...))
+	}
 	for i, m := range messages {
 		if all, valid := found[m.ID]; valid && err == nil {
 			j := s.JobOf(m)
@@ -34,6 +39,15 @@ func (s runtime) judgeAll(ctx context.Context, messages []durable.Message, see f
 		return fmt.Errorf("store: the records of %d messages: %w", len(messages), err)
 	}
 	return nil
+}
+
+// recordLag is about the longest time between the publication of a retry and the write of its record.
+const recordLag = 50 * time.Millisecond
+
+// lagsBehind reports whether m is the retry of an attempt whose record still says that it is running.
+func (found snapshot) lagsBehind(m durable.Message) bool {
+	r := found[m.ID].of(m.Queue)
+	return m.Retry && r != nil && r.leased && r.Attempt < m.Attempt
 }
 
 // Examine returns for each message why it would not run when it is due, or "".
