@@ -118,7 +118,8 @@ func (p *pump) requeueBuffered() {
 	watermark := p.from.generation.watermark
 	var tags []uint64
 	for d := range p.from.consumer.Deliveries() {
-		if p.wanted() && !watermark.Paused() {
+		fits := !watermark.Paused() || p.pool.hasOrderedKeys() // the next consumer would get later jobs first
+		if p.wanted() && fits {
 			p.forward(d)
 		} else {
 			tags = append(tags, d.Tag)

@@ -44,6 +44,7 @@ type Fleet struct {
 	schedules schedules
 	overrides fleetOverrides
 	joined    atomic.Bool
+	resets    atomic.Int64  // how often a throttle has been reset
 	wanted    chan struct{} // closed by join
 
 	taskThrottles *configuredThrottles // a pointer, so that Fleet is comparable
@@ -154,6 +155,8 @@ func (in instance) Offer() fleet.Offer {
 	if s := in.system.Store(); s != nil {
 		o.Store = s.ID()
 	}
+	o.Backlogs = true
+	o.StoredQuotas = in.system.countsQuotasInStore()
 	return o
 }
 
@@ -190,7 +193,7 @@ func (in instance) Obey(ctx context.Context, c fleet.Command) (any, error) {
 		}
 		return nil, s.intakeChanged(ctx, p)
 	case fleet.OpResetThrottle:
-		return in.resetThrottle(c.On)
+		return in.resetThrottle(ctx, c.On)
 	case fleet.OpCancel:
 		n := cancelRunning(s.pools.all(), ErrCancelled, func(x *run) bool { return x.givenID() == c.On })
 		_, err := s.records.cancelRecorded(ctx, c.On, c.Kept)

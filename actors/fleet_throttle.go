@@ -2,6 +2,7 @@ package actors
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"maps"
@@ -10,6 +11,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/magne-actors/magne-actors/actors/internal/backlog"
+	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/fleet/throttle"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
@@ -58,10 +61,15 @@ func checkNamedThrottle(name string, l Throttle) error {
 }
 
 // resetThrottle is this System's part of `throttle reset`.
-func (f *Fleet) resetThrottle(name string) (starts int, err error) {
+func (f *Fleet) resetThrottle(ctx context.Context, name string) (starts int, err error) {
 	starts, found := f.member.Throttles().Reset(name)
 	if !found {
 		return 0, fmt.Errorf("actors: throttle %q: %w", name, supervisor.ErrNotFound)
+	}
+	defer f.resets.Add(1)
+	if j := f.system.records; j != nil {
+		stored, err := j.Runtime(durable.Access{}).ResetQuota(ctx, name)
+		return max(starts, stored), err
 	}
 	return starts, nil
 }
@@ -109,14 +117,30 @@ func (d *dispatcher) enterThrottle(l *waitQueue) bool {
 		return true
 	}
 	l.head.permitted = time.Since(d.pool.throttle.opened)
-	return d.request(&d.pool.throttle, l.head.fairKey, l.n)
+	return d.request(&d.pool.throttle, l.head.fairKey, l)
 }
 
-// request asks a throttle for one permit, for the first of n waiting runs with that key.
-func (d *dispatcher) request(t *poolThrottle, key string, n int) bool {
+// throttleRefusal describes how a throttle holds the first run of a wait queue back. It is zero if none does.
+type throttleRefusal struct {
+	since time.Time
+	until time.Time // zero if that is unknown
+	byKey bool      // the jobs of other keys may be able to start
+}
+
+func (r throttleRefusal) applies() bool { return !r.since.IsZero() }
+
+// request asks a throttle for one permit, for the first run of q.
+func (d *dispatcher) request(t *poolThrottle, key string, q *waitQueue) bool {
 	free := int(d.pool.up.Load())*d.pool.workerSlots() - d.ledger.count[assigned]
-	ok, again := t.gate.Enter(key, max(min(n, free), 1))
+	ok, again := t.gate.Enter(key, max(min(q.n, free), 1))
 	if !ok {
+		now := time.Now()
+		q.refusal = throttleRefusal{since: cmp.Or(q.refusal.since, now)}
+		var exhausted bool
+		q.refusal.byKey, exhausted = t.gate.Refused(key)
+		if exhausted {
+			q.refusal.until = now.Add(again)
+		}
 		if again <= 0 {
 			again = recheckAfter
 		}
@@ -144,6 +168,7 @@ type poolThrottle struct {
 	waiting atomic.Int64   // runs that the throttle holds back although a worker is free
 	ceiling atomic.Int64   // the highest prefetch; 0: no limit
 	keys    keyCheck
+	stored  atomic.Pointer[backlog.Exhausted] // the keys whose jobs are all in the store; may be nil
 
 	// Owned by the router: when it last checked for throttle_exhausted, and last found it.
 	checked, lastExhausted time.Time
@@ -239,8 +264,17 @@ func (p *pool) inspectThrottle() *supervisor.Throttle {
 func (t *poolThrottle) inspect() *supervisor.Throttle {
 	seen := t.gate.Inspect()
 	seen.Waiting = t.waiting.Load()
-	seen.NextStart = t.gate.Delay().NextStart
+	seen.NextStart = t.delay().NextStart
 	return seen
+}
+
+// delay describes the jobs that wait for the rate limit, in the pool or in the store.
+func (t *poolThrottle) delay() throttle.Delay {
+	d := t.gate.Delay()
+	if e := t.stored.Load(); e != nil {
+		d.AddExhausted(e.Keys, e.Refill)
+	}
+	return d
 }
 
 // inspectWarnings adds the warnings about the pool's suspects, throttle and key to its router's node.
@@ -286,7 +320,7 @@ func (t *poolThrottle) exhausted() (w supervisor.Warning, ok bool) {
 	if t.gate == nil {
 		return w, false
 	}
-	d := t.gate.Delay()
+	d := t.delay()
 	if d.Exhausted == 0 && !d.TooManyKeys {
 		return w, false
 	}
@@ -301,7 +335,7 @@ func (t *poolThrottle) exhausted() (w supervisor.Warning, ok bool) {
 			"If the quota is not really used up, `magne-actors throttle reset %s` forgets the starts counted so far.", name)
 	}
 	if d.Exhausted == 0 {
-		w.Remedy = "Wait, or spread the keys over more instances, or use a limit with a shorter period (burst divided by rate)."
+		w.Remedy = "Keep records in all pools that have a quota with keys, which removes this limit. Or wait, or spread the keys over more instances, or use a limit with a shorter period (burst divided by rate)."
 	}
 	return w, true
 }

@@ -222,10 +222,11 @@ func (d *dispatcher) enterTaskThrottle(q *waitQueue) bool {
 	if l.throttle.closed.Load() {
 		l.entered = false
 		l.refused = false
+		q.refusal = throttleRefusal{}
 		return true
 	}
 	l.permitted = time.Since(l.throttle.opened)
-	l.entered = d.request(&l.throttle.poolThrottle, l.key, q.n)
+	l.entered = d.request(&l.throttle.poolThrottle, l.key, q)
 	l.refused = !l.entered
 	return l.entered
 }
@@ -285,8 +286,64 @@ func (p *pool) inspectTaskThrottles() *supervisor.Throttle {
 // while it is paused. Deferred jobs are not counted by task, so it takes the first throttle by name.
 func (p *pool) inspectDeferringThrottle() *supervisor.Throttle {
 	throttles := p.policies.current.Load().throttles
+	if t := p.throttleWithMostStored(); t != nil {
+		return t.inspect()
+	}
 	if p.Fair != "" || len(throttles) == 0 || p.outcomes.deferred.Read(time.Now()).Count == 0 {
 		return nil
 	}
 	return throttles[slices.Min(slices.Collect(maps.Keys(throttles)))].inspect()
 }
+
+// throttleWithMostStored returns the throttle for which the most jobs wait in the store, or nil.
+func (p *pool) throttleWithMostStored() (most *poolThrottle) {
+	counts := p.outcomes.recorded.Load()
+	if counts == nil {
+		return nil
+	}
+	var jobs int64
+	for t := range p.throttles {
+		if n := counts.backlog[t.name()]; n > jobs {
+			most = t
+			jobs = n
+		}
+	}
+	return most
+}
+
+// throttles yields the throttles of the pool and of its tasks.
+func (p *pool) throttles(yield func(*poolThrottle) bool) {
+	if p.throttle.gate != nil && !yield(&p.throttle) {
+		return
+	}
+	for _, t := range p.policies.current.Load().throttles {
+		if !yield(&t.poolThrottle) {
+			return
+		}
+	}
+}
+
+// ordersJobs reports whether the throttle promises to start the jobs of a key in the order of their arrival.
+func (t *poolThrottle) ordersJobs() bool {
+	hasPartitions := t.task != "" || t.pool.Fair != ""
+	return t.pool.Store && hasPartitions && t.gate != nil && t.gate.Limit().Running == 1
+}
+
+func (p *pool) runsInOrder(x *run) bool {
+	if x.limit != nil {
+		return x.limit.throttle.ordersJobs()
+	}
+	return p.throttle.ordersJobs()
+}
+
+func (p *pool) hasOrderedKeys() bool {
+	for t := range p.throttles {
+		if t.ordersJobs() {
+			return true
+		}
+	}
+	return false
+}
+
+// keepsOrder reports whether requeued messages must keep their order.
+func (p *pool) keepsOrder() bool { return p.isSerial() || p.hasOrderedKeys() }

@@ -111,6 +111,12 @@ type routerStats struct {
 	old       atomic.Int64           // deliveries that have been unsettled for half of the ack timeout
 	oldest    atomic.Int64           // when the oldest of those arrived, in Unix nanoseconds
 
+	leased        atomic.Int64           // runs in the backlog that come from the job store
+	leasedStarted atomic.Int64           // other unsettled runs that come from there
+	hasStored     atomic.Bool            // the job store may have jobs for the pool
+	uniqueWaits   atomic.Bool            // jobs wait in the store for a unique key
+	backlogError  atomic.Pointer[string] // why those and other stored jobs cannot be read, or nil
+
 	noSlots atomic.Pointer[error] // set while abandoned tasks occupy all slots
 
 	unconfirmed unconfirmedCount

@@ -10,6 +10,7 @@ import (
 	"github.com/magne-actors/magne-actors/actors/internal/credit"
 	"github.com/magne-actors/magne-actors/actors/internal/redelivery"
 	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/internal/delayqueue"
 	"github.com/magne-actors/magne-actors/internal/job"
 )
 
@@ -26,6 +27,7 @@ type router struct {
 	republisher republisher
 	prefetch    adaptivePrefetch
 	deferrer    deferrer
+	backlog     *storedBacklog // nil unless the pool keeps records
 	replies     replies
 	schedule    schedule
 
@@ -67,6 +69,11 @@ func (r *router) Receive(ctx actor.Context) {
 	case *workerUp, *workerDown, *capacityChanged:
 		r.workers.onWorkerMessage(m)
 		r.dispatch()
+	case *backlogDue:
+		r.backlog.onDue(m)
+	case *backlogBatch:
+		r.backlog.onSynced(m)
+		r.checkStopped(ctx)
 	case *sweep:
 		r.onSweep()
 	case *dispatchDue:
@@ -117,6 +124,11 @@ func (r *router) onStarted(self *actor.PID) {
 	r.republisher = republisher{pool: r.pool, ledger: r.ledger, tell: r.tell}
 	r.replies.refusals = map[string]refusal{}
 	r.deferrer = deferrer{pool: r.pool, workers: r.workers, conclude: r.conclude, keys: map[subqueueID]*credit.Spacing{}}
+	if r.pool.Store {
+		r.backlog = newStoredBacklog(r)
+		r.workers.backlog = r.backlog
+		r.republisher.backlog = r.backlog
+	}
 	if before := r.pool.ledger.Swap(r.ledger); before != nil {
 		before.each(r.takeOver)
 	}
@@ -143,6 +155,7 @@ func (r *router) takeOver(x *run) {
 // goes down. It revokes the runs that have not started, because their messages will be redelivered.
 func (r *router) onStopping() {
 	r.cancel(errReplaced)
+	r.backlog.stop()
 	if r.ledger.len() > 0 {
 		r.pool.crashes.returned.Store(true)
 	}
@@ -167,21 +180,29 @@ func (r *router) onStopping() {
 }
 
 func (r *router) onArrivals(m *arrivals) {
+	if r.backlog != nil {
+		r.backlog.noteArrivals(m.runs)
+	}
+	r.admitArrivals(m.runs)
+	r.dispatch()
+}
+
+func (r *router) admitArrivals(runs []*run) {
 	if r.republisher.pending != nil {
 		return // the router is stopping; the messages return to the queue when the consumer closes
 	}
-	if r.pool.isSerial() && !r.takes() { // the older runs must return to the queue first
+	if !r.takes() && r.pool.keepsOrder() { // the older runs must return to the queue first
 		r.requeueWaiting(func(*run) bool { return true })
 	}
-	n := int64(len(m.runs))
+	n := int64(len(runs))
 	r.pool.counters.delivered.Add(n)
 	number := r.pool.numbers.Add(n) - n
-	for _, x := range m.runs {
+	for _, x := range runs {
 		number++
 		x.number = number
 		x.deaths, x.groupSize = r.pool.crashHistory(x.message)
 		x.deliveries[0].from.open++
-		if x.message.Headers[job.HeaderReplays] != nil && attemptOf(x.message) == 1 {
+		if x.message.Headers[job.HeaderReplays] != nil && attemptOf(x.message) == 1 && !delayqueue.Deferred(x.message.Headers) {
 			r.pool.counters.netDead.Add(-1)
 		}
 		// A consumer of the previous router may deliver until it is closed. Its runs are requeued,
@@ -198,9 +219,9 @@ func (r *router) onArrivals(m *arrivals) {
 		r.pool.noteKeys(x)
 		if !mayHaveReturned(x.message) || r.screen(x) {
 			r.workers.queueFor(x).push(x)
+			r.backlog.joinLine(x)
 		}
 	}
-	r.dispatch()
 }
 
 // takes reports whether the router may start tasks at the moment.
@@ -211,6 +232,10 @@ func (r *router) dispatch() {
 	if r.republisher.pending != nil {
 		return
 	}
+	defer r.backlog.afterDispatch()
+	if r.workers.fair != nil && r.backlog.isUnknown() { // the store may have older jobs
+		return
+	}
 	if n := r.workers.next(); n > 0 && r.pool.Timeout > 0 {
 		r.sweepAt(time.Now().Add(r.pool.Timeout + r.pool.AbandonAfter))
 	}
@@ -218,7 +243,7 @@ func (r *router) dispatch() {
 	if limited {
 		r.pool.lookAhead()
 	}
-	if (r.pool.Fair != "" || limited) && r.workers.fair != nil && r.takes() {
+	if (r.pool.Fair != "" || limited) && r.workers.fair != nil && r.takes() && !r.backlog.accepts() {
 		r.deferrer.deferExcess()
 	}
 	if r.pool.RateLimits != nil && r.takes() {
@@ -229,7 +254,7 @@ func (r *router) dispatch() {
 // isDuplicate reports whether x, which has just arrived, must not run because its message is running
 // or has run. In that case it also takes care of the delivery.
 func (r *router) isDuplicate(x *run) bool {
-	if r.pool.Dedup == DedupOff {
+	if r.pool.Dedup == DedupOff || x.lease != nil { // a stored job relies on its record
 		return false
 	}
 	if x.key = r.pool.results.keyOf(r.pool.Codec, x); x.key.ID == "" {

@@ -47,6 +47,10 @@ func (r *router) conclude(x *run) {
 	if x.early && x.verdict.action != ackIt {
 		x.verdict = x.verdict.afterEarlyAck(x.task.Load())
 	}
+	if x.lease != nil && x.verdict.rejection != notRejected { // the broker does not have the message
+		x.verdict = new(*x.verdict)
+		x.verdict.rejection = notRejected
+	}
 	v := x.verdict
 	delivered := !r.hasNoDelivery(x)
 	if !delivered && v.isResult() {
@@ -235,6 +239,14 @@ func (r *router) onRefused(m *published) {
 	case x.verdict.reason == reasonSuspect && (!e.delayed || !cannotDelay(m.err)):
 		r.onMarkRefused(x, m.err)
 		return
+	case errors.Is(m.err, errNotStorable):
+		x.verdict = new(waitsFor(x, longestAwait))
+		r.perform(x, r.plan(x, true))
+		return
+	case x.verdict.line != nil: // the pool stops until the store works again
+		r.pool.records.update()
+		r.giveUp(x)
+		return
 	case x.verdict.excess:
 		r.onExcessRefused(x, m.err)
 		return
@@ -249,7 +261,7 @@ func (r *router) onRefused(m *published) {
 			r.perform(x, r.plan(x, !undelivered))
 			return
 		}
-	case errors.Is(m.err, broker.ErrTooLarge) && deadLettersRejected(&r.pool.Queue) && !x.early:
+	case errors.Is(m.err, broker.ErrTooLarge) && deadLettersRejected(&r.pool.Queue) && !x.early && x.lease == nil:
 		r.pool.log.Error("the message is too large to republish, so it is rejected and the broker dead-letters it", r.pool.logAttrs(x, "attempt", x.verdict.attempt, "err", m.err)...)
 		rejected := *x.verdict
 		rejected.deadLetter(rejected.reason)

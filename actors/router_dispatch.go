@@ -15,6 +15,7 @@ import (
 type dispatcher struct {
 	pool       *pool
 	ledger     *ledger
+	backlog    *storedBacklog // may be nil
 	mailboxes  *credit.Balancer
 	ahead      int // how many jobs may wait at a busy worker process
 	waiting    waitQueue
@@ -276,6 +277,9 @@ func (d *dispatcher) assign(x *run, i int) {
 	w.mailboxFill.Add(1)
 	d.pool.RateLimits.count(x.message)
 	x.worker = i
+	if x.lease != nil {
+		d.backlog.started(x.lease)
+	}
 	d.ledger.move(x, assigned)
 	if d.pool.Timeout > 0 {
 		x.until = time.Now().Add(d.pool.Timeout + d.pool.AbandonAfter)

@@ -32,6 +32,8 @@ type subqueueID struct {
 	priority uint8
 	key      string
 	limit    limitScope // zero unless the task of the runs has a throttle
+
+	outOfTurn bool // see lease
 }
 
 // wholeKey returns the id that stands for all subqueues of the same key and priority.
@@ -57,6 +59,7 @@ func (t *fairQueue) idOf(x *run) subqueueID {
 	if x.limit != nil {
 		id.limit = x.limit.limitScope
 	}
+	id.outOfTurn = x.isOutOfTurn()
 	return id
 }
 
@@ -105,7 +108,21 @@ func (t *fairQueue) take(l *subqueue) *run {
 		}
 	}
 	round.MoveToBack(l.place)
+	if !t.keyed && l.limit.key != "" {
+		t.promoteOtherTask(round, l)
+	}
 	return l.pop()
+}
+
+// promoteOtherTask gives the next turn to a task other than that of l. A task with many keys would otherwise get a
+// turn for each of them.
+func (t *fairQueue) promoteOtherTask(round *list.List, l *subqueue) {
+	for e := round.Front(); e != nil; e = e.Next() {
+		if other := e.Value.(*subqueue); other.limit.throttle != l.limit.throttle && other.n > 0 && !other.isLimited() {
+			round.MoveToFront(e)
+			return
+		}
+	}
 }
 
 // toDefer returns the subqueue whose last run is to be deferred first: the longest one of the key with
@@ -116,7 +133,7 @@ func (t *fairQueue) toDefer() (longest *subqueue, outranked bool) {
 	for l := range t.all {
 		l.backlog = max(l.n, backlogs[l.wholeKey()])
 		switch {
-		case !t.keyed && !l.isLimited(): // without fair queuing, runs that only wait for a worker keep their order
+		case !t.keyed && l.limit.throttle == nil: // without fair queuing, tasks without a limit keep their order
 		case longest != nil && l.priority < longest.priority:
 			longest = l
 			outranked = true
@@ -187,6 +204,10 @@ func (o *deferrer) deferOne(now time.Time) bool {
 	l, outranked := o.workers.fair.toDefer()
 	if l == nil || o.pool.burst != nil || o.pool.Retry.Delay == DelayMemory || !o.pool.delays.usable(now) {
 		return false // waiting in this process would free no room
+	}
+	if wait := l.refusal.until.Sub(now); l.refusal.byKey && wait > newKeyGrace {
+		o.deferRun(l.tail, min(wait, credit.LongestDeferral))
+		return true
 	}
 	if l.backlog == 1 && !outranked && (o.pool.throttle.waiting.Load() == 0 || l.head.deliveries[0].age() < newKeyGrace) {
 		return false
@@ -263,7 +284,7 @@ func (o *deferrer) refresh(old time.Duration) {
 		return
 	}
 	o.workers.ledger.each(func(x *run) {
-		if x.stage == waiting && x.deliveries[0].age() >= old {
+		if x.stage == waiting && x.lease == nil && x.deliveries[0].age() >= old {
 			o.workers.refreshing = true
 			o.deferRun(x, 0)
 		}

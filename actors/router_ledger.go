@@ -120,6 +120,7 @@ func (l *ledger) inspect(visit func(*run)) {
 type waitQueue struct {
 	head, tail *run
 	n          int
+	refusal    throttleRefusal
 }
 
 func (l *waitQueue) push(x *run) {

@@ -20,6 +20,7 @@ import (
 type republisher struct {
 	pool     *pool
 	ledger   *ledger
+	backlog  *storedBacklog    // may be nil
 	tell     func(message any) // sends to the router
 	draining bool              // the pool is shutting down, so retries no longer wait in this process
 	pending  map[*run]bool     // not nil once the router is stopping: the runs that still await a confirm
@@ -34,6 +35,8 @@ func (c *republisher) prepare(x *run) (delay bool) {
 	case v.reason == reasonSuspect:
 		e.outgoing = markedCopy(x.message, c.pool, v)
 		return c.placeRetry(x) == inProcess
+	case v.line != nil:
+		e.outgoing = storedCopy(x.message, c.pool, v)
 	case v.action == retryIt:
 		e.outgoing = nextAttempt(x.message, c.pool, v, time.Now())
 		x.addStepHeaders(e.outgoing.Headers)
@@ -73,6 +76,10 @@ func (c *republisher) move(x *run, to stage) {
 func (c *republisher) publish(x *run) {
 	c.move(x, publishing)
 	if c.pending != nil {
+		return
+	}
+	if x.verdict.line != nil && c.backlog != nil {
+		c.backlog.add(x)
 		return
 	}
 	e := x.end
@@ -128,6 +135,10 @@ func (c *republisher) tryLater(x *run, p *broker.Publication, err error) {
 // confirmed records that the broker has confirmed a message. It clears the pool's publishing error,
 // and the error about the delay queues if the message went there.
 func (c *republisher) confirmed(x *run) {
+	if x.verdict.line != nil { // the store has it, which says nothing about the broker
+		c.pool.unconfirmed.touch()
+		return
+	}
 	d := &c.pool.delays
 	if x.end.delayed && d.pause.Swap(nil) != nil {
 		c.pool.log.Info("retries wait on the broker again", "queue", c.pool.Queue.Name)

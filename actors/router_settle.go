@@ -24,6 +24,9 @@ func (r *router) onFinished(x *run) {
 			break
 		}
 		r.workers.endTrial(x)
+		if r.backlog.takeRefused(x) {
+			break
+		}
 		if x.verdict.action != reassignIt { // a task that has not run says nothing about speed
 			r.prefetch.done(x)
 			r.deferrer.done(x)
@@ -74,6 +77,7 @@ func (r *router) settle(x *run, v broker.Verdict) {
 		for range lost {
 			r.pool.results.unsettled(x)
 		}
+		r.backlog.finished(x)
 	}
 	r.checkDrained()
 }
@@ -207,4 +211,5 @@ func (r *router) onSettleEarly(x *run) {
 	x.early = true
 	x.owed = true
 	r.settleAll(x, broker.Ack)
+	r.backlog.flush()
 }

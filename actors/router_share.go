@@ -29,6 +29,9 @@ func (p *Pool) slotLimit() Size {
 // enter reports whether the first run of l may start. If so, the run holds a slot of the pool's group
 // and a permit of each of its throttles until pool.leave is called.
 func (d *dispatcher) enter(l *waitQueue) bool {
+	if l.head.isOutOfTurn() {
+		return true
+	}
 	if !d.enterTaskThrottle(l) {
 		return false
 	}
@@ -36,6 +39,7 @@ func (d *dispatcher) enter(l *waitQueue) bool {
 		l.head.limit.leave(false)
 		return false
 	}
+	l.refusal = throttleRefusal{}
 	return true
 }
 
@@ -71,6 +75,9 @@ func (d *dispatcher) withdrawIfServed() {
 func (p *pool) leave(x *run, started bool) {
 	if !started {
 		p.RateLimits.refund(x.message)
+	}
+	if x.isOutOfTurn() {
+		return
 	}
 	p.throttle.release(x.fairKey, x.permitted, started)
 	x.limit.leave(started)

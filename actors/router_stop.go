@@ -44,7 +44,7 @@ func (r *router) onRequeueWaiting(m *requeueWaiting) {
 		// After the prefetch was lowered, the waiting runs would start too late. That includes those of
 		// earlier consumers.
 		if r.pool.limits.Load().rise > 0 && r.ledger.len()-len(r.schedule.sizes) > r.pool.throttle.credit() {
-			r.requeueWaiting(func(x *run) bool { return !r.schedule.excludes(x) })
+			r.requeueWaiting(func(x *run) bool { return !r.schedule.excludes(x) && x.lease == nil && !r.pool.runsInOrder(x) })
 		}
 		if s.isolated.Load() {
 			r.requeueWaiting(func(x *run) bool { return x.isFrom(s) })
@@ -132,7 +132,7 @@ func (r *router) onRequeueAll() {
 
 // checkDrained closes pool.drained when the last delivery of a draining pool is settled.
 func (r *router) checkDrained() {
-	if r.draining && r.closed && r.ledger.len() == 0 && !isDone(r.pool.drained) {
+	if r.draining && r.closed && r.ledger.len() == 0 && !isDone(r.pool.drained) && r.backlog.flush() {
 		close(r.pool.drained)
 	}
 }

@@ -77,6 +77,7 @@ type run struct {
 	runResult
 	runAssignment
 	runTracking
+	runBacklog
 }
 
 // runProgress is written by the task's goroutine. Any goroutine may read it once task is set.
@@ -172,6 +173,9 @@ func newRun(d *broker.Delivery, from *subscription, arrived time.Duration) *run 
 		x.fairKey = p.Fair.of(p, d)
 	}
 	x.limit = p.limitFor(d)
+	if p.uniqueWaits.Load() {
+		x.unique = p.uniqueLine(x, peek(p, d))
+	}
 	return x
 }
 
@@ -180,6 +184,7 @@ func newRun(d *broker.Delivery, from *subscription, arrived time.Duration) *run 
 // generation, because the context of an earlier router has been cancelled.
 func (x *run) renewed(current *generation) *run {
 	fresh := &run{message: x.message, generation: current, fairKey: x.fairKey, limit: x.limit.renewed()}
+	fresh.runBacklog = x.runBacklog
 	fresh.number = x.number
 	fresh.key = x.key
 	fresh.deaths = x.deaths

@@ -34,6 +34,8 @@ type resumer struct {
 	problems sync.Map                             // by queue, why the last publication has failed
 	foreign  sync.Map                             // the queues without a pool here that have received a job; see unconsumed
 	warnings atomic.Pointer[[]supervisor.Warning] // about overdue jobs
+
+	abandoned atomic.Pointer[map[string]time.Time] // see findAbandoned
 }
 
 // CaughtUp reports whether a burst may end; see relaySet.
@@ -48,7 +50,7 @@ func (r *resumer) resume(ctx context.Context) {
 	for ctx.Err() == nil {
 		if r.usable() {
 			groups, err := r.records.steps.DueGroups(ctx)
-			for _, g := range groups {
+			for _, g := range append(groups, r.abandonedGroups()...) {
 				if !busy[g] {
 					busy[g] = true
 					r.startBatch(ctx, g, ended)
@@ -84,6 +86,8 @@ func (r *resumer) startBatch(ctx context.Context, g durable.DueGroup, ended chan
 		})
 		if err != nil { // the next poll would repeat it immediately
 			pause = resumeEvery
+		} else if n == 0 && g.Kind == durable.KindBacklog { // it stays abandoned until the next count
+			pause = countEvery
 		} else if n == 0 { // another instance is reserving these jobs
 			pause = 10 * time.Millisecond
 		}

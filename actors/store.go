@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/fleet"
 	"github.com/magne-actors/magne-actors/internal/treenode"
 	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/supervisor"
@@ -43,6 +44,7 @@ type jobStore struct {
 	updating   sync.Mutex                // Mutex: serializes update, which only sends messages
 	hold       atomic.Pointer[storeHold] // nil while the store can be used
 	slow       atomic.Int64              // the mean time of a write while the store is slow, and otherwise 0
+	fleetState atomic.Pointer[fleet.StoreUse]
 	resumer    resumer
 	observer   observer
 	steps      stepStore
@@ -58,6 +60,7 @@ type storeHold struct {
 func newJobStore(s *System) *jobStore {
 	j := &jobStore{Store: s.opts.Store, system: s}
 	j.hold.Store(new(storeHold))
+	j.fleetState.Store(new(fleet.StoreUse))
 	j.resumer.records = j
 	j.observer.records = j
 	j.steps = j.Runtime(durable.Access{})
@@ -133,6 +136,7 @@ func (j *jobStore) update() {
 		j.offered = id
 		member.Changed()
 	}
+	j.followFleet()
 	var next *storeHold
 	if o := j.Outage(); o != nil {
 		next = &storeHold{warnStoreUnavailable, fmt.Sprintf("the job store %s is unavailable: %s", j.name(), errorText(o.Err)), storeRemedy(o.Err)}
@@ -214,6 +218,9 @@ func (j *jobStore) inspect(n *supervisor.Node) {
 	n.Detail = j.Options().Name
 	n.Warnings = slices.Concat(n.Warnings, j.slowWarnings(time.Duration(j.slow.Load())), j.resumer.current(), j.observer.warnings(time.Now()))
 	h := j.hold.Load()
+	if h == nil {
+		n.Warnings = append(n.Warnings, j.backlogWarnings()...)
+	}
 	if h == nil || h.kind == "" || n.State != treenode.Up {
 		return
 	}

@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/magne-actors/magne-actors/actors/internal/backlog"
 	"github.com/magne-actors/magne-actors/internal/delayqueue"
 	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/job"
@@ -43,7 +44,8 @@ type record struct {
 	claimed time.Time    // when the store answered; zero until then
 	leased  atomic.Bool  // the record says that this run is running
 
-	revision int64 // see durable.Details
+	revision int64  // see durable.Details
+	key      string // the job's unique key, or ""
 
 	final bool // the final outcome is being written; only the router uses it
 }
@@ -52,12 +54,16 @@ type record struct {
 // answered.
 func (p *pool) claim(x *run, m *task.Message, v *verdict) bool {
 	j := p.storeJob(x, m)
+	if j.ID == "" && x.isOutOfTurn() {
+		*v = waitsFor(x, 0)
+		return false
+	}
 	if j.ID == "" {
 		return true
 	}
 	x.record.Store(new(record))
 	c, decision, details, err := p.records.Runtime(durable.Access{}).ClaimWithDetails(x.generation.ctx, j)
-	r := &record{claim: c, claimed: time.Now(), revision: details.Revision}
+	r := &record{claim: c, claimed: time.Now(), revision: details.Revision, key: j.Key}
 	showRevision(m, details.Revision)
 	r.leased.Store(c != nil)
 	*v = verdict{attempt: m.Attempt}
@@ -68,6 +74,12 @@ func (p *pool) claim(x *run, m *task.Message, v *verdict) bool {
 		v.action = reassignIt
 		v.err = err
 		p.records.update() // so that the router requeues the job
+	case decision == durable.NotEnded:
+		*v = waitsFor(x, 0)
+	case details.KeyHeld:
+		*v = busy(x)
+		v.wait = &backlog.Wait{Unique: true}
+		x.unique = p.newLine(0, durable.LimitUnique+m.Name, j.Key)
 	case decision == store.Busy:
 		*v = awaiting(x, details)
 	case decision == store.AlreadyDone:
@@ -172,6 +184,7 @@ func (p *pool) storeJob(x *run, m *task.Message) store.Job {
 		return store.Job{}
 	}
 	described := job.Describe(d, m, p.Queue.Name, m.Attempt)
+	described.OutOfTurn = x.isOutOfTurn()
 	j := p.jobOf(described, m)
 	j.Key = key
 	if j.ID == "" { // only a record can hold a key

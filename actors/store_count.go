@@ -2,6 +2,7 @@ package actors
 
 import (
 	"context"
+	"maps"
 	"time"
 
 	"github.com/magne-actors/magne-actors/internal/durable"
@@ -30,6 +31,7 @@ const countCost = 100
 // recordCounts is the result of one count for a pool.
 type recordCounts struct {
 	durable.Waiting
+	backlog   map[string]int64
 	exported  bool
 	scheduled int64 // outcomes.scheduled before the count
 }
@@ -58,14 +60,17 @@ func (j *jobStore) count(ctx context.Context, cursor *durable.CountCursor) {
 			scheduled[p] = p.outcomes.scheduled.Load()
 		}
 	}
+	backlogs, backlogErr := j.Runtime(durable.Access{}).CountBacklogs(ctx)
+	j.resumer.findAbandoned(backlogs, time.Now())
 	if len(scheduled) == 0 {
 		return
 	}
 	counts, err := j.Runtime(durable.Access{}).CountWaiting(ctx, cursor)
 	for p, n := range scheduled {
 		var next *recordCounts
-		if err == nil {
-			next = &recordCounts{counts[p.Queue.Name], j.system.fleet.member.IsFirstFor(p.Queue.Name), n}
+		if err == nil && backlogErr == nil {
+			maps.DeleteFunc(backlogs[p.Queue.Name], func(_ string, n int64) bool { return n <= 0 })
+			next = &recordCounts{counts[p.Queue.Name], backlogs[p.Queue.Name], j.system.fleet.member.IsFirstFor(p.Queue.Name), n}
 		}
 		p.outcomes.recorded.Store(next)
 	}
@@ -78,7 +83,7 @@ func (o *outcomes) fillRecorded(s *PoolStats, now time.Time) {
 	if c == nil {
 		return
 	}
-	s.Records = &RecordCounts{Retries: c.Retries, NextRetry: c.NextRetry, Replacements: c.Replacements, Exported: c.exported}
+	s.Records = &RecordCounts{Retries: c.Retries, NextRetry: c.NextRetry, Replacements: c.Replacements, Backlog: c.backlog, Exported: c.exported}
 	s.Records.OtherRetries = o.unrecorded.Read(now).Count
 	if recent := min(s.Retrying, o.scheduled.Load()-c.scheduled); recent > c.Retries {
 		s.Records.Retries = recent

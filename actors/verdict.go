@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/magne-actors/magne-actors/actors/internal/backlog"
 	"github.com/magne-actors/magne-actors/actors/internal/trial"
 	"github.com/magne-actors/magne-actors/internal/job"
 	"github.com/magne-actors/magne-actors/internal/restart"
@@ -62,6 +63,9 @@ type verdict struct {
 	mark          trial.Mark // for reasonSuspect
 
 	suspension *suspension // for reasonSuspended: what the job waits for
+
+	wait *backlog.Wait // for retryIt: the store has said that the job cannot start yet
+	line *backlogLine  // for reasonTurn: the job moves to the store instead of the delay queues
 }
 
 func (v *verdict) acksAtOnce() bool { return v.action == ackIt && v.followUps == nil }

@@ -329,7 +329,7 @@ func (p *pool) setUp(x *run, v *verdict) bool {
 	if p.Store && v.reason == reasonExpired {
 		p.checkExpired(x, v)
 	}
-	if m == nil || p.Store && !p.claim(x, m, v) {
+	if m == nil || p.Store && !p.claimWithinQuotas(x, m, v) {
 		return false
 	}
 	if p.RecordOnly && !p.prepareObserved(x, m) {

@@ -168,7 +168,7 @@ func (p *burstWatch) run(ctx context.Context) error {
 		}
 		delivered := p.counters.delivered.Load()
 		if ready, err := p.ready(ctx); err != nil || ready > 0 || p.live.Load().state != LiveConsuming || p.inFlight() > 0 ||
-			p.counters.delivered.Load() != delivered {
+			p.hasStored.Load() || p.counters.delivered.Load() != delivered {
 			empty = 0
 			continue
 		}

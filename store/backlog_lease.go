@@ -69,7 +69,8 @@ func (s runtime) ReadBacklog(ctx context.Context, reads []durable.BacklogRead, h
 			seenAll := len(oldest[r.Partition]) < limit
 			chosen[r.Partition] = keys
 			pages[r.Partition] = &durable.BacklogPage{Last: seenAll && left == 0}
-			return seenAll || len(keys) == r.Count || r.Exclusive
+			blocked := r.Exclusive && left > 0
+			return seenAll || len(keys) == r.Count || blocked
 		})
 	}
 	return pages, s.leaseChosen(ctx, chosen, pages)
@@ -113,7 +114,7 @@ func (s runtime) leaseChosen(ctx context.Context, chosen map[durable.Partition][
 	for name, page := range pages {
 		page.Last = page.Last && len(page.Jobs) == len(chosen[name])
 	}
-	return s.ReleaseLeases(ctx, late, false)
+	return s.ReleaseLeases(ctx, late)
 }
 
 // lease returns those of the messages that are free, in the order of their keys.
@@ -174,11 +175,8 @@ func leaseArguments(all []durable.Lease) []any {
 	return []any{encode(keys), encode(numbered)}
 }
 
-// ReleaseLeases frees messages. If their jobs were interrupted, the next lease counts as a redelivery.
-func (s runtime) ReleaseLeases(ctx context.Context, all []durable.Lease, interrupted bool) error {
-	if interrupted {
-		return s.changeLeases(ctx, all, "retry = 0")
-	}
+// ReleaseLeases frees messages whose jobs have not started.
+func (s runtime) ReleaseLeases(ctx context.Context, all []durable.Lease) error {
 	return s.changeLeases(ctx, all, "retry = 0, claim = claim - 1")
 }
 

@@ -139,6 +139,7 @@ func (s runtime) ClaimWithDetails(ctx context.Context, j Job) (_ *Claim, _ Decis
 	}
 	if err == nil && d == Run && j.Key != "" {
 		d, err = s.lockKey(ctx, c)
+		details.KeyHeld = d == Busy
 	}
 	if err != nil {
 		s.fail(ctx, err)

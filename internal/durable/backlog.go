@@ -70,7 +70,7 @@ type NewBacklogJob struct {
 // Lease is an instance's right to a message of a backlog.
 type Lease struct {
 	Key string
-	// Number is 1, plus the earlier leases that have expired or in which the job was interrupted.
+	// Number is 1, plus the earlier leases that have expired.
 	Number int64
 }
 

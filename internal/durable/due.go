@@ -12,3 +12,6 @@ type Woken struct {
 
 // ResumeBatch is the greatest number of due jobs that are published together.
 const ResumeBatch = 200
+
+// KindBacklog is the Kind of the jobs that wait for a limit.
+const KindBacklog = "backlog"

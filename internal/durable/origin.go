@@ -50,6 +50,7 @@ type Details struct {
 	Superseded bool  // its id has a later one
 
 	// These are for a message that has to wait.
+	KeyHeld   bool          // another job has its unique key
 	Repeats   bool          // see Origin
 	Attempt   int           // the attempt as which it comes back, or 0 for its own
 	NotBefore time.Duration // how long the job that it waits for is not due

@@ -25,10 +25,50 @@ func (m *Member) OtherStore(id string) string {
 func (m *Member) IsFirstFor(queue string) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	id := m.firstFor(queue)
+	return id == "" || id == m.id
+}
+
+// MayHavePoolFor is false if it is known that no member with a job store consumes the queue. It does not block.
+func (m *Member) MayHavePoolFor(queue string) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.problem != "" || m.firstFor(queue) != ""
+}
+
+func (m *Member) firstFor(queue string) string {
 	id, _ := m.firstWithStore(func(p presence) bool {
 		return p.Queues == "" || strings.Contains(p.Queues, queueHash(queue)) // a leader of release 0.5.0 leaves it empty
 	})
-	return id == "" || id == m.id
+	return id
+}
+
+// StoreSupport is what a member says about limits and the job store. It is empty up to release 0.5.0, and under a
+// leader of those releases.
+type StoreSupport struct {
+	Backlogs     bool `json:"backlogs,omitempty"`      // it leaves stored backlogs in the store
+	StoredQuotas bool `json:"stored_quotas,omitempty"` // it counts all its quotas with keys there
+}
+
+// StoreUse says what all members support.
+type StoreUse struct {
+	Backlogs, Quotas bool
+	Shared           bool // another member has a job store
+}
+
+// StoreUse does not block.
+func (m *Member) StoreUse() StoreUse {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	use := StoreUse{Backlogs: true, Quotas: len(m.copy.Members) > 0}
+	for id, p := range m.copy.Members {
+		use.Quotas = use.Quotas && p.StoredQuotas
+		if id != m.id && p.Store != "" {
+			use.Shared = true
+			use.Backlogs = use.Backlogs && p.Backlogs
+		}
+	}
+	return use
 }
 
 func (m *Member) firstWithStore(matches func(presence) bool) (firstID string, first presence) {

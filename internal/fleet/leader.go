@@ -66,6 +66,7 @@ func (l *leader) syncMembers() {
 		p := cmp.Or(l.state.Members[r.ID], presence{Identity: r.Identity, Joined: l.wall()})
 		p.Protocol = r.Protocol
 		p.Store = r.Store
+		p.StoreSupport = r.StoreSupport
 		p.Queues = r.queueHashes()
 		p.Roles = r.Roles // a leader of an older release has dropped the roles
 		l.state.Members[r.ID] = p

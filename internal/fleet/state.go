@@ -47,6 +47,7 @@ type presence struct {
 	Protocol int    `json:"protocol,omitempty"`
 	Store    string `json:"store,omitempty"`  // the id of its job store
 	Queues   string `json:"queues,omitempty"` // a hash of each queue that it consumes, if it has a job store
+	StoreSupport
 }
 
 // Kept holds the persistent overrides that operators have set. They also apply to instances that

@@ -94,11 +94,13 @@ type Offer struct {
 	Schedules Definitions       `json:"schedules,omitempty"`
 	Throttles Definitions       `json:"throttles,omitempty"`
 	Store     string            `json:"store,omitempty"` // the id of its job store
+	StoreSupport
 	ScheduleNotes
 }
 
 func (o Offer) equal(p Offer) bool {
-	return o.Store == p.Store && o.equalNotes(p.ScheduleNotes) && maps.Equal(o.Queues, p.Queues) && o.Schedules.equal(p.Schedules) && o.Throttles.equal(p.Throttles)
+	return o.Store == p.Store && o.StoreSupport == p.StoreSupport &&
+		o.equalNotes(p.ScheduleNotes) && maps.Equal(o.Queues, p.Queues) && o.Schedules.equal(p.Schedules) && o.Throttles.equal(p.Throttles)
 }
 
 func (d Definitions) equal(e Definitions) bool {

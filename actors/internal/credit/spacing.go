@@ -2,12 +2,15 @@ package credit
 
 import "time"
 
+// LongestDeferral bounds the time for which a deferred job does not notice that its limit has changed.
+const LongestDeferral = 10 * time.Minute
+
 const (
 	// minGap is the interval between starts below which deferring a task costs more than running it.
 	minGap = 2 * time.Millisecond
 	// A task is deferred for no longer than its key has had a backlog, within these bounds. So an
 	// estimate from a few slow tasks leaves workers idle no longer than those tasks took.
-	minAway, maxAway = time.Second, 10 * time.Minute
+	minAway, maxAway = time.Second, LongestDeferral
 	// forgetAfter is how long after its last deferred task has returned a key's Spacing expires.
 	forgetAfter = 30 * time.Second
 )

@@ -23,6 +23,7 @@ type Gate struct {
 	wake   func()          // nil: the gate is closed
 	uses   map[string]*use // by key
 
+	skipsQuota bool      // see SkipQuota
 	turnedAway time.Time // when a task last had to wait because of MaxKeys
 
 	// Most keys that had a single task never return, so their permits are given back without
@@ -31,8 +32,16 @@ type Gate struct {
 	rotated time.Time
 }
 
-// limit returns the limit in force.
+// limit returns the part of the limit in force that the gate enforces.
 func (g *Gate) limit() Limit {
+	l := g.wholeLimit()
+	if g.skipsQuota && l.isKeyedQuota() {
+		return Limit{Running: l.Running, Per: l.Per}
+	}
+	return l
+}
+
+func (g *Gate) wholeLimit() Limit {
 	return cmp.Or(g.holder.limits[g.scope.Throttle], g.holder.own[g.scope.Throttle])
 }
 
@@ -54,7 +63,7 @@ func (g *Gate) Enter(key string, ready int) (ok bool, again time.Duration) {
 		return false, 0
 	}
 	if g.uses[key] == nil {
-		if len(g.uses) >= MaxKeys {
+		if len(g.uses) >= MaxKeys && l.parts() != (Parts{}) {
 			g.turnedAway = now
 			return false, 0
 		}
@@ -62,6 +71,22 @@ func (g *Gate) Enter(key string, ready int) (ok bool, again time.Duration) {
 	}
 	h.scheduleCheck(now, now)
 	return g.uses[key].enter(l, h.may[g.scopeOf(key)], ready, h.table.Round, now)
+}
+
+// Refused describes why Enter has refused a key. If exhausted is false, the pool may get further permits before
+// the time that Enter has returned.
+func (g *Gate) Refused(key string) (byKey, exhausted bool) {
+	g.holder.mu.Lock()
+	defer g.holder.mu.Unlock()
+	l := g.limit()
+	if l.Per == "" {
+		key = ""
+	}
+	u := g.uses[key]
+	if g.holder.lapsed(time.Now()) {
+		return false, false
+	}
+	return l.Per != "", u != nil && l.Rate > 0 && len(u.began) >= l.parts()[Starts]
 }
 
 // Refund gives back the start of a task that entered at the given time or just after, and then did not
@@ -117,6 +142,11 @@ func (g *Gate) eachClaim(now time.Time, visit func(u *use, c Claim, l Limit, may
 		c.Scope = g.scopeOf(key)
 		switch {
 		case always && key == "":
+		case g.skipsQuota && l.parts() == (Parts{}): // it needs no permits
+			c = Claim{}
+			if u.running == 0 {
+				delete(g.uses, key)
+			}
 		case c.Want == (Parts{}) && u.running == 0 && now.Sub(u.asked) > linger:
 			delete(g.uses, key)
 			c = Claim{}
@@ -133,7 +163,7 @@ func (g *Gate) eachClaim(now time.Time, visit func(u *use, c Claim, l Limit, may
 func (g *Gate) Limit() Limit {
 	g.holder.mu.Lock()
 	defer g.holder.mu.Unlock()
-	return g.limit()
+	return g.wholeLimit()
 }
 
 // Inspect describes the throttle, except for Waiting and NextStart.
@@ -141,7 +171,7 @@ func (g *Gate) Inspect() *supervisor.Throttle {
 	h := g.holder
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	l := g.limit()
+	l := g.wholeLimit()
 	t := &supervisor.Throttle{Name: g.scope.Throttle, Rate: l.Rate, Burst: l.Burst, Running: l.Running, Per: l.Per}
 	if h.lapsed(time.Now()) {
 		t.Problem = "the leader of the fleet is not heard, so no job starts"

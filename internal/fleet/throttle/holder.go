@@ -15,13 +15,14 @@ type Holder struct {
 	member  string
 	changed func() // asks for a call of Report
 
-	mu     sync.Mutex // also guards the gates
-	own    map[string]Limit
-	limits map[string]Limit // in force in the fleet
-	gates  map[Scope]*Gate  // by a Scope without a key
-	table  Table
-	may    map[Scope]Parts
-	heard  time.Time // when the leader was last heard
+	mu       sync.Mutex // also guards the gates
+	own      map[string]Limit
+	limits   map[string]Limit // in force in the fleet
+	gates    map[Scope]*Gate  // by a Scope without a key
+	table    Table
+	may      map[Scope]Parts
+	departed map[Scope][]*Grant // see departedOf
+	heard    time.Time          // when the leader was last heard
 
 	reportedRound  int64
 	reportedClaims int
@@ -75,6 +76,7 @@ func (h *Holder) Open(pool, throttle string, wake func()) *Gate {
 		h.gates[scope] = &Gate{holder: h, scope: scope, uses: map[string]*use{}}
 	}
 	h.gates[scope].wake = wake
+	h.gates[scope].skipsQuota = false
 	h.changed()
 	return h.gates[scope]
 }
@@ -88,6 +90,7 @@ func (h *Holder) Heard(limits map[string]Limit, t Table) {
 		h.may = map[Scope]Parts{}
 	}
 	clear(h.may)
+	h.departed = nil
 	h.limits = limits
 	h.table = t
 	h.heard = now

@@ -28,6 +28,13 @@ type Delay struct {
 	TooManyKeys bool
 }
 
+// AddExhausted adds keys whose jobs wait outside the pool.
+func (d *Delay) AddExhausted(keys int, refill time.Time) {
+	d.Exhausted += keys
+	d.Refill = earliest(d.Refill, refill)
+	d.NextStart = earliest(d.NextStart, refill)
+}
+
 // Delay describes the tasks that wait for the rate limit now.
 func (g *Gate) Delay() (d Delay) {
 	h := g.holder

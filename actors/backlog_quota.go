@@ -1,0 +1,110 @@
+package actors
+
+import (
+	"time"
+
+	"github.com/magne-actors/magne-actors/actors/internal/backlog"
+	"github.com/magne-actors/magne-actors/actors/internal/credit"
+	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/task"
+)
+
+// This file counts the starts of quotas with keys in the store, on the task's goroutine. The fleet's state has
+// room for only a few thousand keys.
+
+// countedStart is a start that the store has counted.
+type countedStart struct {
+	quota  durable.Quota
+	number int64
+}
+
+// claimWithinQuotas is like claim, and first counts the start. A job that waits for its quota has not started, so it
+// can still be replaced.
+func (p *pool) claimWithinQuotas(x *run, m *task.Message, v *verdict) bool {
+	records := p.records.Runtime(durable.Access{})
+	unlimited := x.limit == nil && p.throttle.gate == nil
+	if unlimited || x.counted || x.isOutOfTurn() || !records.HasBacklogs() {
+		return p.claim(x, m, v)
+	}
+	starts := p.countStart(nil, x, &p.throttle, x.fairKey, v)
+	if l := x.limit; l != nil && v.action == 0 && !l.throttle.closed.Load() {
+		starts = p.countStart(starts, x, &l.throttle.poolThrottle, l.key, v)
+	}
+	if v.action == 0 && p.claim(x, m, v) {
+		x.counted = true
+		return true
+	}
+	for _, s := range starts {
+		_ = records.RefundStart(x.generation.ctx, s.quota, s.number) // after a failure, the quota is too strict by one start
+	}
+	if len(starts) > 0 {
+		x.refunded = true
+	}
+	return false
+}
+
+// countStart appends the start of x under a throttle, if that is a quota with keys. It sets v if x must not start.
+func (p *pool) countStart(starts []countedStart, x *run, t *poolThrottle, key string, v *verdict) []countedStart {
+	if t.gate == nil {
+		return starts
+	}
+	left, isQuota := t.gate.Quota(key)
+	if !isQuota {
+		return starts
+	}
+	s := countedStart{quota: durable.Quota{Throttle: t.name(), Key: key, Starts: left.Starts, Period: left.Period}}
+	wait := left.Period
+	var err error
+	if left.Starts > 0 {
+		s.number, wait, err = p.records.Runtime(durable.Access{}).CountStart(x.generation.ctx, s.quota)
+	}
+	switch {
+	case err != nil:
+		*v = verdict{action: reassignIt, attempt: attemptOf(x.message), err: err}
+		p.records.update()
+	case s.number > 0:
+		return append(starts, s)
+	case left.Rises.IsZero():
+		*v = waitsFor(x, wait)
+	default:
+		*v = waitsFor(x, min(wait, max(time.Until(left.Rises), time.Second)))
+	}
+	return starts
+}
+
+// waitsFor returns the verdict on a run that cannot start for that long.
+func waitsFor(x *run, wait time.Duration) verdict {
+	return verdict{
+		action: retryIt, reason: reasonTurn, attempt: attemptOf(x.message), uncounted: true,
+		after: min(wait, credit.LongestDeferral), wait: &backlog.Wait{Until: time.Now().Add(wait)},
+	}
+}
+
+// countsQuotasInStore reports whether every pool that has a quota with keys can count it in the store.
+func (s *System) countsQuotasInStore() bool {
+	for _, p := range s.pools.all() {
+		if p.Store && p.records.Runtime(durable.Access{}).HasBacklogs() {
+			continue
+		}
+		for t := range p.throttles {
+			if _, isQuota := t.gate.Quota(""); isQuota {
+				return false
+			}
+		}
+	}
+	return true
+}
+
+// followFleet notes what the fleet's other members allow. The pools count their quotas in the fleet as well, for as
+// long as one of those counts only there.
+func (j *jobStore) followFleet() {
+	state := j.system.fleet.member.StoreUse()
+	hasTables := j.Runtime(durable.Access{}).HasBacklogs()
+	state.Backlogs = state.Backlogs && hasTables
+	j.fleetState.Store(&state)
+	for _, p := range j.system.pools.all() {
+		for t := range p.throttles {
+			t.gate.SkipQuota(state.Quotas && hasTables && p.Store)
+		}
+	}
+}
