@@ -93,7 +93,7 @@ func (b *backlogBatch) add(ctx context.Context, p *pool) error {
 	}
 	for _, l := range b.replaced {
 		a := backlogAdd{line: backlogLine{l.partition, l.limit}, message: l.message.Republication(), arrived: l.arrived}
-		a.message.Headers[broker.HeaderReturns] = int64(l.message.Returns() + 1)
+		a.message.Headers[broker.HeaderReturns] = int64(0) // as in the copies of broker.Republish
 		j, err := a.encode(p)
 		if err != nil {
 			return err

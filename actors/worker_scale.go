@@ -189,7 +189,7 @@ func (p *burstWatch) ready(ctx context.Context) (int, error) {
 
 func (p *pool) inFlight() int64 {
 	if w := p.generation.Load(); w != nil {
-		return w.watermark.Depth()
+		return w.watermark.Depth() + p.leasedStarted.Load()
 	}
 	return 0
 }
