@@ -1,6 +1,7 @@
 package actors
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/base64"
 	"encoding/json"
@@ -9,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/internal/mwp"
 	"github.com/magne-actors/magne-actors/internal/rawjson"
 	"github.com/magne-actors/magne-actors/task"
 )
@@ -39,15 +41,15 @@ func (k Key) of(p *pool, d *broker.Delivery) string {
 	if value, _ := k.header(d); value != "" {
 		return hashKey(value)
 	}
-	return k.ofDecoded(d, peek(p, d), &p.throttle.keys)
+	return k.ofDecoded(p, d, peek(p, d), &p.throttle.keys)
 }
 
 // ofDecoded is like of, for a delivery that has been decoded to m. m is nil if that has failed. If
 // the key has no value, the reason is recorded in missing, for throttle_key_missing.
-func (k Key) ofDecoded(d *broker.Delivery, m *task.Message, missing *keyCheck) string {
+func (k Key) ofDecoded(p *pool, d *broker.Delivery, m *task.Message, missing *keyCheck) string {
 	value, found := k.header(d)
 	if !found && m != nil {
-		value = k.valueIn(m)
+		value = k.valueFor(p, m)
 	}
 	if value == "" {
 		missing.example.Store(new(k.whyMissing(m)))
@@ -72,6 +74,34 @@ func (k Key) header(d *broker.Delivery) (value string, found bool) {
 		return string(b), true
 	}
 	return fmt.Sprint(v), true
+}
+
+// valueFor is like valueIn, but follows the parameter that the task has declared for k.
+func (k Key) valueFor(p *pool, m *task.Message) string {
+	parameter, isDeclared := p.policies.current.Load().parameters[m.Name][string(k)]
+	switch {
+	case !isDeclared:
+		return k.valueIn(m)
+	case parameter.Field != "":
+		return cmp.Or(k.valueIn(m), unquoted(fieldOf(argumentFor(parameter, m), parameter.Field)))
+	}
+	return unquoted(argumentFor(parameter, m))
+}
+
+// argumentFor returns the value that the task receives for a parameter, or nil.
+func argumentFor(p mwp.Parameter, m *task.Message) []byte {
+	if value := fieldOf(m.Kwargs, p.Name); value != nil {
+		return value
+	}
+	if all := positionalArguments(m); int(p.Position) < len(all) {
+		return all[p.Position]
+	}
+	return p.Default
+}
+
+// fieldOf returns a field of a JSON object, or nil if there is no such object or field.
+func fieldOf(object []byte, name string) []byte {
+	return namedArgument(&task.Message{Kwargs: object}, name)
 }
 
 func (k Key) valueIn(m *task.Message) string {

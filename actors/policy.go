@@ -9,6 +9,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/magne-actors/magne-actors/internal/mwp"
 	"github.com/magne-actors/magne-actors/internal/units"
 	"github.com/magne-actors/magne-actors/supervisor"
 	"github.com/magne-actors/magne-actors/task"
@@ -35,6 +36,8 @@ type policySet struct {
 	limits    map[string]Throttle
 	throttles map[string]*taskThrottle
 	warnings  []supervisor.Warning
+
+	parameters map[string]map[string]mwp.Parameter // then by key
 }
 
 // retryOf returns the effective retry policy of a task.
@@ -114,13 +117,15 @@ func limitOf(declared task.Policy) (Throttle, error) {
 	return l, checkTaskThrottle(l)
 }
 
-// PreparePolicies is like Prepare, for the policies by task name. Package process looks for this method.
-func (in instance) PreparePolicies(pool string, tasks []string, declared map[string]task.Policy) (adopt func(), err error) {
+// PreparePolicies is like Prepare, for the policies and their parameters. Package process looks for this method.
+func (in instance) PreparePolicies(pool string, tasks []string, declared mwp.Declarations) (adopt func(), err error) {
 	p, err := in.system.pools.find(pool)
 	if err != nil {
 		return nil, err
 	}
-	return func() { in.adoptPolicies(p, &policySet{known: true, tasks: tasks, declared: declared}) }, p.checkPolicies(tasks, declared)
+	return func() {
+		in.adoptPolicies(p, &policySet{known: true, tasks: tasks, declared: declared.Policies, parameters: declared.Parameters})
+	}, p.checkPolicies(tasks, declared.Policies)
 }
 
 // openPolicies gives a new pool the policies that are known without a worker process.
@@ -140,7 +145,7 @@ func (f *Fleet) adoptPolicies(p *pool, next *policySet) {
 	defer p.policies.mu.Unlock()
 	old := p.policies.current.Load()
 	if next == nil {
-		next = &policySet{known: old.known, tasks: old.tasks, declared: old.declared}
+		next = &policySet{known: old.known, tasks: old.tasks, declared: old.declared, parameters: old.parameters}
 	}
 	if p.policies.removed || !next.known {
 		return

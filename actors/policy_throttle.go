@@ -192,7 +192,7 @@ func (p *pool) limitFor(d *broker.Delivery) *taskLimit {
 	}
 	l := &taskLimit{limitScope: limitScope{throttle: throttles[m.Name]}}
 	if k := l.throttle.key(); k != "" {
-		l.key = k.ofDecoded(d, m, &l.throttle.keys)
+		l.key = k.ofDecoded(p, d, m, &l.throttle.keys)
 	}
 	return l
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
 	"strconv"
 	"strings"
@@ -104,7 +105,7 @@ func TestABacklogHoldsUpNoOtherKey(t *testing.T) {
 }
 
 func TestKeyOfAMessage(t *testing.T) {
-	p := &pool{poolConfig: poolConfig{Pool: withQueue(Pool{}).withDefaults()}}
+	p := newPool(withQueue(Pool{}).withDefaults(), slog.Default())
 	d := &broker.Delivery{Body: []byte(`{"task":"t","args":[17,"\u00e4"],"kwargs":{"a":"17","b":null}}`)}
 	d.Headers = map[string]any{"text": "x", "bytes": []byte("x"), "number": int32(17)}
 	for key, want := range map[Key]string{
@@ -214,7 +215,7 @@ func TestABacklogIsDeferredAfterAPause(t *testing.T) {
 }
 
 func BenchmarkKey(b *testing.B) {
-	p := &pool{poolConfig: poolConfig{Pool: withQueue(Pool{}).withDefaults()}}
+	p := newPool(withQueue(Pool{}).withDefaults(), slog.Default())
 	d := &broker.Delivery{Body: []byte(`{"task":"charge","kwargs":{"order":12345,"tenant":17,"note":""}}`)}
 	for b.Loop() {
 		Key("kwarg:tenant").of(p, d)

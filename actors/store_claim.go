@@ -224,7 +224,7 @@ func (p *pool) uniqueKey(x *run, m *task.Message) string {
 	}
 	value, found := k.header(x.message)
 	if !found {
-		value = k.valueIn(m)
+		value = k.valueFor(p, m)
 	}
 	if value == "" {
 		if now := time.Now().Unix(); p.keyMissing.Swap(now/60) != now/60 {

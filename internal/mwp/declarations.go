@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/magne-actors/magne-actors/task"
 )
@@ -12,7 +13,21 @@ import (
 type Declarations struct {
 	Policies  map[string]task.Policy `json:"policies"` // by task name
 	Schedules []task.Schedule        `json:"schedules,omitempty"`
+
+	Parameters map[string]map[string]Parameter `json:"parameters,omitempty"` // by task name and key
 }
+
+// Parameter is the parameter of a task that has the value of a key. A job can pass it by name or by position.
+type Parameter struct {
+	Name     string          `json:"name"`
+	Position uint16          `json:"position"`
+	Default  json.RawMessage `json:"default,omitempty"`
+	Field    string          `json:"field,omitempty"` // if set, the key is this field of the argument
+}
+
+// needsParameters precedes a key that works only with its Parameter. Release 0.5.0 ignores parameters. It refuses
+// a worker with such a key before any job runs, and its error quotes the key.
+const needsParameters = "needs-newer-magne-actors:"
 
 // DeclarationsOf decodes the body of a hello frame.
 func DeclarationsOf(hello *Frame) (d Declarations, err error) {
@@ -25,6 +40,11 @@ func DeclarationsOf(hello *Frame) (d Declarations, err error) {
 		if err := json.Unmarshal(hello.Body, &d.Schedules); err != nil {
 			return d, fmt.Errorf("cannot decode the worker's schedules: %w", err)
 		}
+	}
+	for name, p := range d.Policies {
+		p.Unique = strings.TrimPrefix(p.Unique, needsParameters)
+		p.Per = strings.TrimPrefix(p.Per, needsParameters)
+		d.Policies[name] = p
 	}
 	return d, nil
 }

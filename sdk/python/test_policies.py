@@ -42,12 +42,12 @@ class Policies(unittest.TestCase):
             self.assertLessEqual({"Declined", "__main__.Declined"}, set(s.wait("error")[0]["bases"].split()))
 
     def test_a_wrong_option_says_what_to_write(self):
-        def task(user: int, *, tenant): ...
+        def task(user: int, /, *, tenant): ...
 
         for options, want in [
             ({"retries": 3}, "write retry=N"), ({"colour": 3}, "there are queue, timeout, retry"), ({"retry": 0}, "1 for no retry"),
             ({"retry": True}, "the number of attempts"), ({"rate_limit": 10}, '"10/s"'), ({"unique": "user"}, "kwarg:NAME"),
-            ({"unique": "kwarg:user"}, "make it keyword-only"), ({"per": "arg:0"}, "make it positional-only"), ({"unique": "kwarg:usr"}, "no parameter usr"),
+            ({"unique": "kwarg:user"}, 'write "arg:0"'), ({"per": "arg:1"}, "no positional parameter 1"), ({"unique": "kwarg:usr"}, "no parameter usr"),
             ({"retry": RetryPolicy(discard_on=KeyError)}, "a list of exception classes"), ({"timeout": 86_400_000}, "not milliseconds"),
         ]:  # fmt: skip
             with self.subTest(options), self.assertRaises((TypeError, ValueError)) as caught:
@@ -64,6 +64,17 @@ class Policies(unittest.TestCase):
     def test_keys_that_every_job_has_are_accepted(self):
         for function, key in [(lambda order: 0, "kwarg:id"), (lambda **rest: 0, "kwarg:id"), (lambda a, /: 0, "arg:0"), (lambda *all: 0, "arg:3")]:
             Worker().add(function, "t", unique=key)
+
+    def test_the_parameter_of_a_key_is_described_if_it_can_be_passed_in_two_ways(self):
+        for function, key, want in [
+            (lambda a, b: 0, "kwarg:b", {"name": "b", "position": 1}), (lambda a, /, b=None: 0, "arg:1", {"name": "b", "position": 1}),
+            (lambda a=socket.AF_UNSPEC: 0, "arg:0", {"name": "a", "position": 0, "default": 0}), (lambda a=object(): 0, "arg:0", {"name": "a", "position": 0}),
+            (lambda order: 0, "kwarg:id", {"name": "order", "position": 0, "field": "id"}),
+            (lambda *, a=1: 0, "kwarg:a", None), (lambda a, /: 0, "arg:0", None), (lambda a: 0, "header:a", None), (lambda a, **rest: 0, "kwarg:b", None),
+        ]:  # fmt: skip
+            worker = Worker()
+            worker.add(function, "t", max_running=1, per=key)
+            self.assertEqual(worker._tasks["t"].key_parameters.get(key), want)
 
     def test_only_a_hook_that_cannot_take_the_arguments_is_reported(self):
         for hook, wrong in [

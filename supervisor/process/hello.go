@@ -15,8 +15,8 @@ type Scheduler interface {
 
 // policyReceiver is a Scheduler that also receives the policies that workers declare for their tasks.
 type policyReceiver interface {
-	// PreparePolicies is like Prepare, for the policies by task name.
-	PreparePolicies(pool string, tasks []string, policies map[string]task.Policy) (adopt func(), err error)
+	// PreparePolicies is like Prepare, for the policies and their parameters.
+	PreparePolicies(pool string, tasks []string, declared mwp.Declarations) (adopt func(), err error)
 }
 
 // effAdopt activates the schedules and policies of a worker.
@@ -39,7 +39,7 @@ func checkHello(f *mwp.Frame, o *Options) (adopt func(), err error) {
 	if err != nil || !ok {
 		return adoptSchedules, err
 	}
-	adoptPolicies, err := receiver.PreparePolicies(o.Pool, f.Tasks, declared.Policies)
+	adoptPolicies, err := receiver.PreparePolicies(o.Pool, f.Tasks, declared)
 	return func() {
 		adoptPolicies()
 		adoptSchedules()

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import enum
 import inspect
 import re
 from typing import Any, Callable, Dict, List, Mapping, NamedTuple, Optional, Sequence, Type, Union
@@ -32,6 +33,7 @@ class RetryPolicy(NamedTuple):
 
 
 _POLICY = ("retry", "unique", "rate_limit", "burst", "max_running", "per", "durable")  # the options of Worker.task that make up a policy
+_KEYS = ("unique", "per")  # those whose value is a key
 
 # What to write in place of the options of other task queues.
 _OUR_SPELLING = {
@@ -60,7 +62,7 @@ def _policy_json(function: Callable[..., Any], given: Mapping[str, Any]) -> Dict
         raise ValueError("a durable task cannot be unique: give its jobs an id instead")
     for name in policy.keys() & {"burst", "max_running"}:
         _check_count(name, policy[name])
-    for name in policy.keys() & {"unique", "per"}:
+    for name in policy.keys() & set(_KEYS):
         _check_key(name, policy[name], function)
     if "rate_limit" in policy and not (isinstance(policy["rate_limit"], str) and re.search("/| per ", policy["rate_limit"])):
         raise ValueError(f'rate_limit {policy["rate_limit"]!r}: write a count and a period, as in "10/s", "100/15m" or "1000/d"')
@@ -108,14 +110,49 @@ def _bases(error: BaseException) -> str:
     return " ".join(f"{cls.__name__} {_class_name(cls)}" for cls in type(error).__mro__[:-1])[:4096]
 
 
+def _key_parameters(function: Callable[..., Any], policy: Mapping[str, Any]) -> Dict[str, Dict[str, Any]]:
+    """Describe, for each key of a policy, its parameter if a job can pass that by name or by position."""
+    described: Dict[str, Dict[str, Any]] = {}
+    for key in (policy[option] for option in _KEYS if option in policy):
+        where, _, name = key.partition(":")
+        parameters = _parameters_of(function) or []
+        for position, p in enumerate(parameters):
+            if p.kind is not p.POSITIONAL_OR_KEYWORD:
+                continue
+            is_position = where == "arg" and int(name) == position
+            if is_position or key == f"kwarg:{p.name}":
+                described[key] = {"name": p.name, "position": position, **_default_json(p.default)}
+            elif where == "kwarg" and len(parameters) == 1:
+                described[key] = {"name": p.name, "position": position, "field": name}
+    return described
+
+
+def _default_json(default: Any) -> Dict[str, Any]:
+    """Other defaults, such as None or a sentinel object, usually mean that the job has no value."""
+    value = default.value if isinstance(default, enum.Enum) else default
+    return {"default": value} if isinstance(value, (str, int)) else {}
+
+
+def _guarded_policy(policy: Mapping[str, Any], parameters: Mapping[str, Mapping[str, Any]]) -> Dict[str, Any]:
+    """Mark the keys that need their parameter, so that a supervisor that would ignore it refuses the worker."""
+    needed = {key for key, parameter in parameters.items() if "field" not in parameter}  # release 0.5.0 accepts a field as a key
+    return {**policy, **{option: f"needs-newer-magne-actors:{policy[option]}" for option in _KEYS if policy.get(option) in needed}}
+
+
+def _parameters_of(function: Callable[..., Any]) -> Optional[List[inspect.Parameter]]:
+    try:
+        return list(inspect.signature(function).parameters.values())
+    except (NameError, ValueError):
+        return None  # a builtin has no signature, and its annotations may not be defined yet
+
+
 def _check_key(option: str, key: Any, function: Callable[..., Any]) -> None:
     """Raise ValueError unless the key is valid, and has a value however a job's arguments are passed."""
     if not isinstance(key, str) or not re.fullmatch(r"task|(header|kwarg):\S+|arg:[0-9]{1,4}", key):
         raise ValueError(f'{option} {key!r}: want "kwarg:NAME", "arg:N", "header:NAME" or "task"')
-    try:
-        parameters = list(inspect.signature(function).parameters.values())
-    except (NameError, ValueError):
-        return  # a builtin has no signature, and its annotations may not be defined yet
+    parameters = _parameters_of(function)
+    if parameters is None:
+        return
     where, _, name = key.partition(":")
     mistake = _named_key_mistake(name, parameters) if where == "kwarg" else _positional_key_mistake(int(name), parameters) if where == "arg" else ""
     if mistake:
@@ -124,8 +161,10 @@ def _check_key(option: str, key: Any, function: Callable[..., Any]) -> None:
 
 def _named_key_mistake(name: str, parameters: List[inspect.Parameter]) -> str:
     p = next((p for p in parameters if p.name == name), None)
+    if p is not None and p.kind is p.POSITIONAL_ONLY:
+        return f'{name} is positional-only; write "arg:{parameters.index(p)}"'
     if p is not None:
-        return "" if p.kind is p.KEYWORD_ONLY else f"a job that passes {name} by position would have no key; make it keyword-only, as in (*, {name})"
+        return f"{name} collects several arguments; name one of them" if p.kind in (p.VAR_POSITIONAL, p.VAR_KEYWORD) else ""
     if any(p.kind is p.VAR_KEYWORD for p in parameters):
         return ""
     if len(parameters) == 1 and parameters[0].kind is not inspect.Parameter.KEYWORD_ONLY and parameters[0].annotation not in (int, str, "int", "str"):
@@ -135,8 +174,7 @@ def _named_key_mistake(name: str, parameters: List[inspect.Parameter]) -> str:
 
 def _positional_key_mistake(index: int, parameters: List[inspect.Parameter]) -> str:
     for i, p in enumerate(parameters):
-        if p.kind is p.VAR_POSITIONAL or i == index and p.kind is p.POSITIONAL_ONLY:
+        is_named_by_key = i == index and p.kind in (p.POSITIONAL_ONLY, p.POSITIONAL_OR_KEYWORD)
+        if is_named_by_key or p.kind is p.VAR_POSITIONAL:
             return ""
-        if i == index and p.kind is p.POSITIONAL_OR_KEYWORD:
-            return f"a job that passes {p.name} by name would have no key; make it positional-only, as in ({p.name}, /)"
     return f"the task has no positional parameter {index}, counted from 0"

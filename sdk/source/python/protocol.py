@@ -247,10 +247,12 @@ def _descriptors() -> Tuple[int, int]:
 
 def _hello(
     channel: _Channel, tasks: List[str], concurrency: int, caps: List[str], schedules: Optional[List[str]] = None, policies: Optional[Dict[str, Any]] = None,
+    parameters: Optional[Dict[str, Any]] = None,
 ) -> None:  # fmt: skip
     body = b""
     if policies:  # a supervisor that would ignore them cannot decode this body, and refuses the worker
-        caps, body = [*caps, "schedules", "policies"], f'{{"schedules":[{",".join(schedules or [])}],"policies":{json.dumps(policies)}}}'.encode()
+        caps = [*caps, "schedules", "policies"]
+        body = f'{{"schedules":[{",".join(schedules or [])}],"policies":{json.dumps(policies)},"parameters":{json.dumps(parameters or {})}}}'.encode()
     elif schedules:
         caps, body = [*caps, "schedules"], f"[{','.join(schedules)}]".encode()
     channel.send({

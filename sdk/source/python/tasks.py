@@ -9,7 +9,7 @@ from typing import Any, Callable, Dict, Hashable, List, Optional, Tuple, Union
 from .aliases import Seconds
 from .encoding import _encode_job, _has_string_keys, _plain, _result_json
 from .options import _check_name, _period, _short
-from .policies import _policy_json
+from .policies import _key_parameters, _policy_json
 
 
 class _Task:
@@ -27,6 +27,7 @@ class _Task:
         if self.timeout == 0:
             raise ValueError("timeout 0: want more than 0 seconds, or None for the pool's timeout")
         self.policy = _policy_json(function, policy or {})
+        self.key_parameters = _key_parameters(function, self.policy)
         self.durable: bool = self.policy.get("durable", False)
 
     def encode(self, args: Any, kwargs: Dict[str, Any], placeholder: str = "") -> Tuple[List[Any], Dict[str, Any]]:

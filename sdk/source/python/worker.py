@@ -21,7 +21,7 @@ from .logs import _capture_logging, _console, _mark
 from .loop import _Loop
 from .mistakes import _explain_celery_calls, _hook_mistakes
 from .options import _check_name, _headers, _period
-from .policies import RetryPolicy
+from .policies import RetryPolicy, _guarded_policy
 from .protocol import _Channel, _beat, _connect, _hello
 from .replies import _reply
 from .tasks import _Task, _find, _json, _key, _registry
@@ -244,8 +244,9 @@ class Worker:
         return self.concurrency > 1 or any(is_async) or bool(self._async_lifespans)
 
     def _ready(self, channel: _Channel, caps: List[str]) -> None:
-        policies = {name: task.policy for name, task in self._tasks.items() if task.policy}
-        _hello(channel, sorted(self._tasks), self.concurrency, caps + (["beat"] if self.heartbeat else []), self._schedules, policies)
+        policies = {name: _guarded_policy(task.policy, task.key_parameters) for name, task in self._tasks.items() if task.policy}
+        parameters = {name: task.key_parameters for name, task in self._tasks.items() if task.key_parameters}
+        _hello(channel, sorted(self._tasks), self.concurrency, caps + (["beat"] if self.heartbeat else []), self._schedules, policies, parameters)
         for mistake in _hook_mistakes(self._tasks):
             channel.send({"t": "log", "level": "warning", "msg": mistake[:_TEXT]})
 
