@@ -309,7 +309,11 @@ func (b *storedBacklog) checkWaiting(batch *backlogBatch) {
 func (b *storedBacklog) usableRuns(batch *backlogBatch, now time.Time) (runs []*run) {
 	for _, r := range batch.reads {
 		page := batch.pages[r.Partition]
-		if b.index.Read(r.Partition, len(page.runs), page.last, now) {
+		usable := b.index.Read(r.Partition, len(page.runs), page.last, now)
+		if batch.err != nil { // the next batch must show whether it can be read again
+			b.index.Resume(r.Partition)
+		}
+		if usable {
 			runs = append(runs, page.runs...)
 			continue
 		}

@@ -17,6 +17,9 @@ const (
 	maxConsumerChannels = 128
 	defaultSpan         = 1000  // default of Dialer.ChannelSpan
 	maxPrefetch         = 65535 // limit per channel, because the AMQP field has 16 bits
+	// maxOrdered is the prefetch count up to which an ordered consumer uses one channel. A quorum queue may deliver
+	// no more on one.
+	maxOrdered = 2000
 	// channelShift splits a Delivery.Tag into the channel index (high bits) and the AMQP delivery tag
 	// (low bits).
 	channelShift = 56
@@ -110,7 +113,11 @@ func newConsumer(s *session, src broker.Source) *consumer {
 	}
 	c.ctx, c.kill = context.WithCancel(context.Background())
 	c.done = c.ctx.Done()
-	for i, prefetch := range spread(src.Credit, s.d.ChannelSpan) {
+	span := s.d.ChannelSpan
+	if src.Ordered && src.Credit <= maxOrdered {
+		span = maxOrdered
+	}
+	for i, prefetch := range spread(src.Credit, span) {
 		c.channels = append(c.channels, &consumerChannel{
 			conn: s.connection, prefetch: prefetch, index: uint64(i),
 			tag:  fmt.Sprintf("%s-%d", c.name, i),
