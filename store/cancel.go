@@ -35,21 +35,42 @@ func (s *Store) cancelKeys(ctx context.Context, revision int64, keys ...string) 
 // running becomes a dead letter when it reaches a worker. That includes a job without a record,
 // because it may still be in its queue. Cancel does not change a job that has ended.
 func (s *Store) Cancel(ctx context.Context, id string) (Record, error) {
-	for {
+	for began := int64(-1); ; {
 		current, err := s.handedOver(ctx, id)
 		if err != nil {
 			return Record{}, err
+		}
+		if began < 0 {
+			began = current.readAt()
 		}
 		r := current.find(func(r *row) bool { return !r.State.Final() && r.cancelled < max(r.latestRevision, 1) })
 		if len(current) == 0 {
 			r = current.unused(id)
 		} else if r == nil {
-			return summary(id, current), s.wakeCancelled(ctx, current)
+			return summary(id, current), errors.Join(s.repeatCancellations(ctx, current, began), s.wakeCancelled(ctx, current))
 		}
 		if err := s.cancelKeys(ctx, r.latestRevision, r.key); err != nil {
 			return Record{}, fmt.Errorf("store: cancel job %q: %w", id, err)
 		}
 	}
+}
+
+// repeatCancellations moves earlier cancellations to the time began, so that they apply to a job that has been
+// replayed since then and is still in its queue.
+func (s *Store) repeatCancellations(ctx context.Context, records []*row, began int64) error {
+	var keys []string
+	for _, r := range records {
+		if r.State == Cancelled && r.cancelled != 0 && r.cancelled < began {
+			keys = append(keys, r.key)
+		}
+	}
+	if len(keys) == 0 {
+		return nil
+	}
+	return s.write(ctx, true, statement{
+		sql:  "UPDATE magne_job SET cancelled = $2, version = version + 1 WHERE id {among} AND cancelled < $2",
+		args: []any{encode(keys), began},
+	})
 }
 
 // handedOver is like Store.current, and first writes the records that it would only derive.

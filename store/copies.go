@@ -49,6 +49,14 @@ func (all copies) find(matches func(*row) bool) *row {
 	return nil
 }
 
+// readAt returns when the records were read, or 0 if there are none.
+func (all copies) readAt() int64 {
+	if len(all) == 0 {
+		return 0
+	}
+	return all[0].now
+}
+
 // unused returns a record that does not exist yet, with the next key.
 func (all copies) unused(id string) *row {
 	key := id

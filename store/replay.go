@@ -2,7 +2,6 @@ package store
 
 import (
 	"context"
-	"database/sql"
 	"fmt"
 	"time"
 )
@@ -11,8 +10,8 @@ import (
 //
 // It serves magne-actors itself; applications do not need it.
 func (s *Store) Now(ctx context.Context) (time.Time, error) {
-	var now int64
-	if err := s.read(ctx, statement{sql: "SELECT {now}", row: func(r *sql.Rows) error { return r.Scan(&now) }}); err != nil {
+	now, err := s.now(ctx)
+	if err != nil {
 		return time.Time{}, fmt.Errorf("store: read the database's clock: %w", err)
 	}
 	return time.UnixMilli(now).UTC(), nil

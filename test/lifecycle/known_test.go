@@ -33,6 +33,13 @@ func TestKnownSequences(t *testing.T) {
 			[]step{{op: send, task: durable}, {after: 1, op: send}, {after: 1, op: replayOne}},
 			"[1 1 2] [] {done 2}",
 		},
+		"a second cancellation while a replay is queued": {
+			[]step{
+				{op: send, task: durable}, {after: 1, op: jobCancel}, {after: 1, op: drop}, {op: send}, {after: 1, op: pause},
+				{op: replayOne}, {after: 1, op: jobCancel},
+			},
+			"[1] [4:cancelled] {cancelled }",
+		},
 		"a retry from before a replay": {
 			[]step{{op: send, fails: 100}, {after: 11, op: replayOne}, {op: jobCancel}, {after: 1, op: sendAgain}, {op: replayOne}},
 			"{failed }",
