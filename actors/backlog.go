@@ -14,20 +14,12 @@ import (
 // first. This file decides which runs move there. backlog_lease.go turns stored jobs into runs again, and
 // backlog_sync.go talks to the store.
 
-const (
-	// storeAfter is how long a run may wait for its limit in the pool. A new key needs a moment to get its permits.
-	storeAfter = time.Second
-	// storeWhenFullAfter replaces it while the waiting runs keep the pool from receiving other jobs, unless the pool
-	// finishes fastPool jobs a second. Storing them would then take about as long as running them.
-	storeWhenFullAfter = 100 * time.Millisecond
-	fastPool           = 500
-)
-
 // storedBacklog is the router's state for the jobs in the store. Only the router uses it.
 type storedBacklog struct {
 	router *router
 	pool   *pool
 	index  *backlog.Index
+	speed  backlog.Speed
 	leases leases
 	sync   syncState
 
@@ -105,11 +97,11 @@ func (b *storedBacklog) joinLine(x *run) {
 	if isSuspect || b.isLeasedFromItsLine(x) {
 		return
 	}
-	for _, line := range []*backlogLine{x.unique, b.pool.limitLine(x)} {
-		if line != nil && b.index.HasJobs(line.partition) {
-			b.moveTo(line, x)
-			return
-		}
+	switch line := b.pool.limitLine(x); {
+	case x.unique != nil && b.index.HasJobs(x.unique.partition):
+		b.moveTo(x.unique, x)
+	case line != nil && b.index.HasJobs(line.partition) && !b.mayOvertake(x, line):
+		b.moveTo(line, x)
 	}
 }
 
@@ -127,29 +119,6 @@ func (b *storedBacklog) moveTo(line *backlogLine, x *run) {
 	}
 	x.verdict = &verdict{action: retryIt, reason: reasonTurn, attempt: attemptOf(x.message), uncounted: true, line: line}
 	b.router.conclude(x)
-}
-
-// waitingLine describes the waiting runs of one subqueue to needsStoring.
-type waitingLine struct {
-	age        time.Duration // of its oldest run
-	refused    bool          // a throttle holds it back
-	nextStart  time.Duration // how long it will do so; not positive if that is unknown
-	blocks     bool          // the pool is full, and other jobs must be able to pass these
-	fast       bool          // see fastPool
-	othersWait bool          // stored jobs with the same limit already wait for room in the pool
-	ordered    bool          // other instances must know of its runs to keep their order
-}
-
-func (l waitingLine) needsStoring() bool {
-	switch {
-	case l.nextStart > storeAfter:
-		return true
-	case l.age >= storeAfter:
-		return l.refused || l.blocks || l.ordered
-	case l.blocks && !l.fast:
-		return l.othersWait || l.age >= storeWhenFullAfter
-	}
-	return false
 }
 
 // moveWaiting stores the subqueues that wait for long or fill the pool, and returns the leased runs of keys that
@@ -182,28 +151,78 @@ func (b *storedBacklog) moveWaiting(now time.Time) {
 }
 
 func (b *storedBacklog) moveSubqueue(l *subqueue, line *backlogLine, blocks bool, now time.Time) {
-	othersWait := b.index.OthersWait(line.partition, b.room())
-	keyWaits := l.refusal.byKey && max(l.refusal.until.Sub(now), now.Sub(l.refusal.since)) > storeAfter
-	isLeased := b.isLeasedFromItsLine(l.tail)
-	switch {
-	case !isLeased && !b.accepts():
-	case keyWaits && othersWait:
+	x := l.head // becomes the oldest run that is not in the store
+	for x != nil && b.isLeasedFromItsLine(x) {
+		x = x.next
+	}
+	w := backlog.Waiting{
+		Refused: l.refusal.applies(), NextStart: l.refusal.until.Sub(now), Blocks: blocks, OthersWait: b.index.OthersWait(line.partition, b.room()),
+	}
+	keyWaits := l.refusal.byKey && max(w.NextStart, now.Sub(l.refusal.since)) > backlog.Grace
+	if keyWaits && w.OthersWait {
 		b.pause(line, backlog.Wait{Until: l.refusal.until}, now)
-	case isLeased:
-	case b.describe(l, blocks, othersWait, now).needsStoring():
-		for l.n > 0 && !b.isLeasedFromItsLine(l.tail) {
-			b.moveTo(line, l.tail)
+		return
+	}
+	if x == nil || !b.accepts() {
+		return
+	}
+	w.Age = x.deliveries[0].age()
+	w.Slow = b.workersAreSlow(now) || b.limitIsSlow(l)
+	w.Ordered = b.pool.records.fleetState.Load().Shared && b.pool.runsInOrder(x)
+	if !w.NeedsStoring() {
+		if w.Age < backlog.Grace {
+			b.router.workers.alarm.within(b.pool, recheckAfter)
 		}
-	case l.head.deliveries[0].age() < storeAfter:
-		b.router.workers.alarm.within(b.pool, recheckAfter)
+		return
+	}
+	for x != nil {
+		next := x.next
+		if !b.isLeasedFromItsLine(x) {
+			b.moveTo(line, x)
+		}
+		x = next
 	}
 }
 
-func (b *storedBacklog) describe(l *subqueue, blocks, othersWait bool, now time.Time) waitingLine {
-	return waitingLine{
-		age: l.head.deliveries[0].age(), refused: l.refusal.applies(), nextStart: l.refusal.until.Sub(now),
-		blocks: blocks, fast: b.router.prefetch.PerSecond >= fastPool, othersWait: othersWait,
-		ordered: b.pool.records.fleetState.Load().Shared && b.pool.runsInOrder(l.head),
+func (b *storedBacklog) workersAreSlow(now time.Time) bool {
+	slots := int(b.pool.size.Load()) * b.pool.workerSlots()
+	allBusy := b.router.ledger.count[assigned] >= slots
+	stalled := allBusy && b.speed.IsStalled(now)
+	return stalled || b.speed.IsSlow(slots, 0)
+}
+
+// limitIsSlow is false for a single run that may only be waiting for the permits of a new key.
+func (b *storedBacklog) limitIsSlow(l *subqueue) bool {
+	mayBeNewKey := l.n == 1 && l.refusal.byKey && l.refusal.until.IsZero()
+	return l.refusal.applies() && !mayBeNewKey && b.speed.IsSlow(b.router.deferrer.speed(l.subqueueID))
+}
+
+// mayOvertake reports whether a waiting run may take turns with the stored jobs of its line, because those start
+// as fast as the pool can go. If all new jobs passed through the store too, a busy pool would never catch up.
+func (b *storedBacklog) mayOvertake(x *run, line *backlogLine) bool {
+	if x.queue.refusal.applies() || b.index.IsPaused(line.partition) || b.workersAreSlow(time.Now()) {
+		return false
+	}
+	return !b.pool.runsInOrder(x) && !b.speed.IsSlow(b.router.deferrer.speed(b.router.workers.fair.idOf(x)))
+}
+
+// noteStart is called when a run is given to a worker. b may be nil.
+func (b *storedBacklog) noteStart(x *run) {
+	if b == nil {
+		return
+	}
+	if b.router.workers.fair != nil {
+		b.speed.Started(time.Now())
+	}
+	if x.lease != nil {
+		b.started(x.lease)
+	}
+}
+
+// noteEnd is called when a worker has returned a run. b may be nil.
+func (b *storedBacklog) noteEnd(x *run) {
+	if b != nil && x.task.Load() != nil {
+		b.speed.Ended(x.ended.Sub(x.began), slotsOf(b.pool))
 	}
 }
 

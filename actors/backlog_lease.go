@@ -22,6 +22,7 @@ type lease struct {
 	arrived   int64
 	limit     string // the name of its partition's limit
 	outOfTurn bool   // see durable.Origin
+	newRecord bool   // see durable.Origin
 
 	started bool // it has been given to a worker
 	refused bool // its task has not run nevertheless
@@ -73,6 +74,7 @@ func leasedRun(j durable.LeasedJob, from *subscription, outOfTurn bool) *run {
 		x.unique = p.uniqueLine(x, peek(p, d))
 	}
 	x.lease = &lease{Lease: j.Lease, partition: durable.PartitionOf(j.Key), message: d, arrived: j.Arrived, limit: durable.LimitFair}
+	x.lease.newRecord = j.NewRecord
 	for _, line := range []*backlogLine{x.unique, p.limitLine(x)} {
 		if x.lease.isFrom(line) {
 			x.lease.limit = line.limit

@@ -342,3 +342,14 @@ func TestBacklogWithoutRecordsLetsOtherTasksPass(t *testing.T) {
 		})
 	})
 }
+
+func TestBacklogOfFastJobsStaysInItsQueue(t *testing.T) {
+	withBacklog(t, task.Policy{MaxRunning: 2}, 3*time.Millisecond, func(r *backlogRig) {
+		r.start()
+		r.put("a", 1, 300)
+		r.runsAfter(2*time.Second, 300)
+		if n := r.system.Stats()[0].PutOff; n != 0 {
+			t.Errorf("got %d stored jobs, want none", n)
+		}
+	})
+}

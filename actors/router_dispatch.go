@@ -277,9 +277,7 @@ func (d *dispatcher) assign(x *run, i int) {
 	w.mailboxFill.Add(1)
 	d.pool.RateLimits.count(x.message)
 	x.worker = i
-	if x.lease != nil {
-		d.backlog.started(x.lease)
-	}
+	d.backlog.noteStart(x)
 	d.ledger.move(x, assigned)
 	if d.pool.Timeout > 0 {
 		x.until = time.Now().Add(d.pool.Timeout + d.pool.AbandonAfter)

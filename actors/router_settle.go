@@ -30,6 +30,7 @@ func (r *router) onFinished(x *run) {
 		if x.verdict.action != reassignIt { // a task that has not run says nothing about speed
 			r.prefetch.done(x)
 			r.deferrer.done(x)
+			r.backlog.noteEnd(x)
 			r.pool.noteOutcome(x)
 		}
 		r.conclude(x)

@@ -185,6 +185,7 @@ func (p *pool) storeJob(x *run, m *task.Message) store.Job {
 	}
 	described := job.Describe(d, m, p.Queue.Name, m.Attempt)
 	described.OutOfTurn = x.isOutOfTurn()
+	described.NewRecord = x.lease != nil && x.lease.newRecord
 	j := p.jobOf(described, m)
 	j.Key = key
 	if j.ID == "" { // only a record can hold a key

@@ -154,6 +154,9 @@ func (s runtime) ClaimWithDetails(ctx context.Context, j Job) (_ *Claim, _ Decis
 // claim first assumes that a job without a revision has no record, which saves most jobs a read.
 func (s *Store) claim(ctx context.Context, j *Job) (_ *Claim, v ruling, err error) {
 	v.record = &row{key: j.ID}
+	if j.origin.NewRecord {
+		v.record.version = 1
+	}
 	if CheckID(j.Previous) == nil { // the previous step may have succeeded although it was cancelled
 		if previous, err := s.copiesOf(ctx, j.Previous); err != nil || previous.cancels(j, 0) {
 			v.action = endCancelled

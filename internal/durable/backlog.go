@@ -77,8 +77,9 @@ type Lease struct {
 // LeasedJob is a message that an instance has leased.
 type LeasedJob struct {
 	Lease
-	Arrived int64
-	Encoded []byte
+	Arrived   int64
+	Encoded   []byte
+	NewRecord bool // see Origin
 }
 
 // BacklogRead asks for the oldest jobs of a partition.

@@ -16,6 +16,7 @@ type Origin struct {
 	BulkReplay bool `json:"bulk_replay,omitempty"` // its last replay did not select it by its id
 
 	OutOfTurn bool `json:"-"` // it has not passed its limits, so it may end but not run
+	NewRecord bool `json:"-"` // its record is probably the one that it got in a backlog, which saves its claim a read
 }
 
 // Message describes a message to the job store. Commands send it as JSON.

@@ -36,6 +36,9 @@ func (x *Index) HasJobs(name durable.Partition) bool {
 	return p != nil && p.more
 }
 
+// IsPaused reports whether a partition, which must have jobs, waits for the end of a pause.
+func (x *Index) IsPaused(name durable.Partition) bool { return !x.partitions[name].due.IsZero() }
+
 // OthersWait reports whether the group of a partition has used up its room, and has partitions that wait for it.
 func (x *Index) OthersWait(name durable.Partition, room int) bool {
 	g := x.groupOf(name)
