@@ -81,6 +81,7 @@ type poolControl struct {
 	declared       atomic.Pointer[scheduleSet]     // schedules of the newest worker process
 	defined        atomic.Pointer[[]string]        // tasks of the newest worker process
 	suspended      atomic.Bool                     // paused by an operator
+	purges         purgePauses                     // paused by queue purge
 	parked         atomic.Bool                     // the workers or the router exceeded their restart limit
 	retrying       atomic.Bool                     // the pool is parked, and retries one worker at a time
 	leaving        atomic.Bool                     // the pool is being removed
@@ -198,6 +199,8 @@ func (p *pool) heldBy() string {
 		return heldNoSlots
 	case p.suspended.Load():
 		return heldByOperator
+	case p.purges.active():
+		return heldByPurge
 	case p.noWorkers.Load():
 		return heldNoWorkers
 	}

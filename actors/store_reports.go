@@ -36,6 +36,9 @@ func (j *jobStore) orReport(next task.HandlerFunc) task.HandlerFunc {
 			out.Restored, err = j.restore(ctx, r.Restore)
 		case r.Purging != "":
 			out, err = j.beforePurge(ctx, r.Purging)
+		case r.Backlog != nil:
+			out.HasBacklog = new(false)
+			*out.HasBacklog, err = records.AnyInBacklog(ctx, *r.Backlog)
 		default:
 			return next(ctx, m)
 		}

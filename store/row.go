@@ -61,9 +61,10 @@ func (s *Store) scan(rows *sql.Rows, r *row) error {
 func (r *row) derive() {
 	r.CancelRequested = r.cancelled != 0
 	r.ReplacementWaits = r.hasNextJob() && r.nextJob().State == "" && r.cancelled < r.latestRevision
+	hasDueTime := !r.isFromBacklog() || r.until > r.Updated.UnixMilli() // an operator may have rescheduled it
 	if r.State == Waiting && r.isSuspended() {
 		r.Due = time.UnixMilli(r.until - suspendedFor.Milliseconds()).UTC()
-	} else if r.State == Waiting && cmp.Or(r.Queue, r.Task) != "" && !r.isFromBacklog() { // without a queue and a task, only a signal has arrived
+	} else if r.State == Waiting && cmp.Or(r.Queue, r.Task) != "" && hasDueTime { // without a queue and a task, only a signal has arrived
 		r.Due = time.UnixMilli(r.until).UTC()
 	}
 	if r.State == Cancelled && (r.Error == nil || r.Error.Reason != string(Cancelled)) { // its message has not arrived since

@@ -80,6 +80,18 @@ func (c *Client) Leader(ctx context.Context, cmd Command) (Answer, error) {
 	return p.replies().Answers[0], nil
 }
 
+// One sends a command to the member with the ID of an earlier Answer, and waits for its reply.
+func (c *Client) One(ctx context.Context, member string, cmd Command) (Answer, error) {
+	p, err := c.ask(ctx, command{Command: cmd, member: member})
+	if err != nil {
+		return Answer{}, err
+	}
+	if len(p.answers) == 0 {
+		return Answer{}, errors.New("the instance has stopped answering")
+	}
+	return p.replies().Answers[0], nil
+}
+
 func (c *Client) ask(ctx context.Context, cmd command) (*poll, error) {
 	id := newID()
 	if err := c.send(ctx, cmd, id); err != nil {
@@ -91,7 +103,10 @@ func (c *Client) ask(ctx context.Context, cmd command) (*poll, error) {
 	if cmd.ForLeader {
 		limit = time.After(confirmLimit + Patience)
 	}
-	for !p.over(cmd.ForLeader, patience == nil) {
+	if cmd.member != "" { // it is known to exist, and may be busy
+		patience = time.After(confirmLimit)
+	}
+	for !p.over(cmd.ForLeader || cmd.member != "", patience == nil) {
 		select {
 		case d, ok := <-c.link.inbox.Deliveries():
 			if !ok {
@@ -117,7 +132,7 @@ func (c *Client) send(ctx context.Context, cmd command, id string) error {
 	if err != nil {
 		return err
 	}
-	p := message(kindCommand, keyAll, body)
+	p := message(kindCommand, cmp.Or(cmd.member, keyAll), body)
 	p.User = c.link.user()
 	p.ReplyTo = c.id
 	p.CorrelationID = id

@@ -54,13 +54,16 @@ type Command struct {
 	Kept    bool      `json:"kept,omitempty"` // for OpPause: the pause is stored in the fleet's state, which decides when it ends. For OpCancel: a job store also cancels an id without a record
 	Reason  string    `json:"reason,omitempty"`
 	Until   time.Time `json:"until,omitzero"`
+
+	Deferred *DeferredRequest `json:"deferred,omitempty"` // for OpDeferred
 }
 
 // command is the wire format of a Command.
 type command struct {
 	V format `json:"v"`
 	Command
-	ForLeader bool `json:"for_leader,omitempty"`
+	ForLeader bool   `json:"for_leader,omitempty"`
+	member    string // the id of its only receiver, or ""
 }
 
 // Answer is one instance's reply to a Command.
@@ -112,7 +115,7 @@ func (s *session) onCommand(life context.Context, d *broker.Delivery) error {
 	}
 	a := answer{Answer: Answer{ID: s.id, Identity: s.opts.Identity, Leads: s.leads()}}
 	s.out.post(answer{Answer: a.Answer, Pending: true, Members: s.copy.Members}.to(d))
-	if err := s.allow(d.User); err != nil {
+	if err := s.authorize(&c, d); err != nil {
 		s.refuse(refusedUser, d, err)
 		s.out.post(a.with(nil, err).to(d))
 		return nil
@@ -124,6 +127,20 @@ func (s *session) onCommand(life context.Context, d *broker.Delivery) error {
 		s.leader.applyCommand(c.Command, d.User, func(result any, err error) { s.out.post(a.with(result, err).to(d)) })
 	} else {
 		s.execute(life, c.Command, a, d)
+	}
+	return nil
+}
+
+// authorize checks that the sender of d may give the command, and restricts an OpDeferred to what it may do.
+func (s *session) authorize(c *command, d *broker.Delivery) error {
+	err := s.allow(d.User)
+	if !c.isDeferred() || c.ForLeader {
+		return err
+	}
+	c.Deferred.Client = d.ReplyTo
+	if err != nil {
+		c.Deferred.Pause = ""
+		c.Deferred.Resume = ""
 	}
 	return nil
 }
@@ -158,7 +175,7 @@ func (s *session) execute(life context.Context, c Command, a answer, d *broker.D
 		defer func() { <-s.commandSlots }()
 		ctx, cancel := context.WithTimeoutCause(life, commandTimeout, fmt.Errorf("the operation takes longer than %v and continues in the background", commandTimeout))
 		defer cancel()
-		guard.Call(func() { a = a.with(s.opts.Instance.Obey(ctx, c)) }, func(v any) { a = a.with(nil, fmt.Errorf("panic: %v", v)) })
+		guard.Call(func() { a = a.with(s.obey(ctx, c)) }, func(v any) { a = a.with(nil, fmt.Errorf("panic: %v", v)) })
 		_ = s.link.Publish(life, a.to(d), func(error) {}) // if this fails, the client reports the missing reply
 	})
 }

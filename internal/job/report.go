@@ -22,6 +22,7 @@ type Report struct {
 	Listed  []durable.Message `json:"listed,omitempty"`
 	Restore []durable.Message `json:"restore,omitempty"`
 	Purging string            `json:"purging,omitempty"` // the queue that is about to be purged
+	Backlog *string           `json:"backlog,omitempty"` // a queue, or "" for all queues
 
 	// Replayed belongs to "magne.replayed".
 	Replayed []durable.Message `json:"replayed,omitempty"`
@@ -34,4 +35,7 @@ type ReportResult struct {
 
 	HasRecords bool `json:"has_records,omitempty"` // the jobs of that queue may have records
 	HasWaiting bool `json:"has_waiting,omitempty"` // one of those records is waiting
+
+	// HasBacklog says whether jobs wait for a limit in the store. Senders may ask, so the reply has no details.
+	HasBacklog *bool `json:"has_backlog,omitempty"`
 }

@@ -78,7 +78,7 @@ func (in *instance) newPage() http.Handler {
 	dialer, _ := in.options.Dialer.(amqp.Dialer) // a configuration always creates this type
 	dialer.ConnectionName = "magne-actors page"
 	o := web.Options{
-		Source: in.source, Messages: messages.Service{Dialer: dialer}, Logger: in.log,
+		Source: in.source, Messages: messages.Service{Dialer: dialer, WithoutStore: !in.config.HasStore()}, Logger: in.log,
 		Broker: f.Broker.Address(), HideBodies: f.Control.Web != nil && !f.Control.Web.Bodies,
 		Lengths: health.ProberOptions{Dial: askerOf(f, dialer), Fresh: lengthsFresh, MaxRest: lengthsFresh, Wait: glance},
 	}

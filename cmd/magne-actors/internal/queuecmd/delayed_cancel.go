@@ -64,7 +64,7 @@ func newDelayedCancelCmd(e *term.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "cancel [ID...]",
 		Short: "Delete delayed jobs or waiting retries",
-		Long: "cancel deletes messages from the delay queues, so their jobs never run. A deleted retry does not become a\n" +
+		Long: "cancel deletes delayed messages, so their jobs never run. A deleted retry does not become a\n" +
 			"dead letter. With job records, the id stays cancelled as after `job cancel`. This cannot be undone.\n\n" +
 			"Name the messages by id, or select them with --queue, --task and --kind. For a selection, cancel says how\n" +
 			"many of each kind it would delete and asks first; without a terminal it needs --yes. A message that is\n" +

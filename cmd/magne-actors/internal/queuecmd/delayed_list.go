@@ -24,7 +24,8 @@ func newDelayedListCmd(e *term.Env) *cobra.Command {
 		Short: "List delayed jobs and waiting retries",
 		Long: "list shows the messages in the delay queues, the earliest first. KIND is later (sent with a delay), retry\n" +
 			"or deferred (by a limit or fair queuing). ATTEMPT is the attempt that the message waits for, and ERROR is the error\n" +
-			"of its last failed attempt. With job records, a job that will not run is marked, for example as cancelled or replaced.",
+			"of its last failed attempt. With job records, a job that will not run is marked, for example as cancelled or replaced.\n" +
+			"Jobs that wait in the job store have no due time. They come last, the oldest first, and KIND names their limit.",
 		Example: "  magne-actors delayed list\n  magne-actors delayed list --task resize --limit 100000 -o json",
 		Args:    term.NoArgs,
 	}
@@ -52,7 +53,11 @@ func (br *browser) listDelayed(ctx context.Context, filter *delayFilter, n int) 
 		list = list[:n]
 	}
 	text := delayedTable(list, time.Now())
-	if len(list) == 0 && (s.Limited || s.Shared) {
+	unread := s.StoreError()
+	if unread != nil {
+		fmt.Fprintln(br.Env.Stderr, unread)
+	}
+	if len(list) == 0 && (s.Limited || s.Shared || unread != nil) {
 		text = ""
 	}
 	err = br.Env.Print(list, text)
@@ -76,10 +81,14 @@ func delayedTable(list []messages.DelayedMessage, now time.Time) string {
 
 // kindText says why a message is delayed, and why it will not run if that is known.
 func kindText(m *messages.DelayedMessage) string {
-	if m.State == "" {
-		return string(m.Kind)
+	text := string(m.Kind)
+	if m.Limit != "" {
+		text += " by " + display.Printable(m.Limit)
 	}
-	return string(m.Kind) + ", " + display.Printable(m.State)
+	if m.State != "" {
+		text += ", " + display.Printable(m.State)
+	}
+	return text
 }
 
 // remaining formats the time left until due.
@@ -129,13 +138,17 @@ func (br *browser) showDelayed(ctx context.Context, ids []string, body int) erro
 	var text strings.Builder
 	for i := range out {
 		m := &out[i]
-		fmt.Fprintf(&text, "%s: task %s for queue %s (%s, attempt %d), due %s (in %s), waits in %s\n", display.Printable(m.ID), display.Word(m.Task),
-			display.Word(m.Queue), kindText(&m.DelayedMessage), m.Attempt, display.When(m.Due), remaining(m.Due, time.Now()), m.In)
+		due := fmt.Sprintf("due %s (in %s)", display.When(m.Due), remaining(m.Due, time.Now()))
+		if m.In == messages.InStore {
+			due = "starts when its turn comes"
+		}
+		fmt.Fprintf(&text, "%s: task %s for queue %s (%s, attempt %d), %s, waits in %s\n", display.Printable(m.ID), display.Word(m.Task),
+			display.Word(m.Queue), kindText(&m.DelayedMessage), m.Attempt, due, m.In)
 		m.Message.write(&text, i+1)
 	}
 	err = br.Env.Print(out, text.String())
 	if len(out) == 0 {
-		err = errors.Join(err, s.NotFound())
+		return errors.Join(err, s.NotFound())
 	}
-	return err
+	return errors.Join(err, s.StoreError())
 }

@@ -6,7 +6,10 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"os"
+	"os/signal"
 	"strings"
+	"syscall"
 	"unicode/utf8"
 
 	"github.com/spf13/cobra"
@@ -26,16 +29,14 @@ import (
 func purge(ctx context.Context, q *connect.Broker, name string) (*messages.PurgeResult, error) {
 	own := poolOfQueue(q, name)
 	noneDeferred := own != nil && !mayDefer(q.File, own) || strings.HasPrefix(name, amqp.DeadQueue(""))
-	before, _ := q.Admin.Queue(ctx, name) // Purge reports a missing queue
-	out, err := clientOn(ctx, q).Purge(ctx, name, !noneDeferred)
-	if err == nil && before.Consumers > 0 && out.Messages+out.Deferred > 0 {
-		fmt.Fprintf(q.Env.Stderr, "The consumers of %s keep the jobs that they have prefetched. To remove those too, pause the pool and purge again.\n", display.Printable(name))
-	}
-	return out, err
+	return clientOn(ctx, q).Purge(ctx, name, !noneDeferred)
 }
 
+// withoutStore reports whether the configuration is known and has no job store.
+func withoutStore(q *connect.Broker) bool { return q.File != nil && !q.File.HasStore() }
+
 func clientOn(ctx context.Context, q *connect.Broker) *messages.Client {
-	return messages.On(ctx, q.Admin, messages.Options{Dialer: q.Dialer, Warn: func(text string) { fmt.Fprintln(q.Env.Stderr, text) }})
+	return messages.On(ctx, q.Admin, messages.Options{Dialer: q.Dialer, WithoutStore: withoutStore(q), Warn: func(text string) { fmt.Fprintln(q.Env.Stderr, text) }})
 }
 
 // mayDefer reports whether a pool may defer jobs. The code of a worker program can declare limits that
@@ -55,6 +56,8 @@ func newQueuePurgeCmd(e *term.Env) *cobra.Command {
 		Short: "Delete the messages in queues",
 		Long: "purge removes the messages that are ready, and those that a limit or fair queuing has deferred. It leaves\n" +
 			"messages that a consumer holds, waiting retries and jobs sent for later; `delayed cancel --queue` removes the last two.\n" +
+			"Pools with limits are paused meanwhile, if you may pause them, so that their prefetched jobs are removed too.\n" +
+			"With a job store, an instance must be running, and the default timeout is 15 minutes if jobs wait there.\n" +
 			"Job records that wait for the removed messages become cancelled.\n" +
 			"It cannot be undone: it asks first on a terminal, and elsewhere needs --yes.",
 		Example: "  magne-actors queue purge magne.v1.dead.work\n  magne-actors queue purge --yes work -o json",
@@ -72,22 +75,19 @@ func newQueueDeleteCmd(e *term.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "delete QUEUE...",
 		Short: "Delete queues and their messages",
-		Long: "delete removes queues, their messages and bindings. This cannot be undone: it asks first on a\n" +
-			"terminal, and elsewhere needs --yes. RabbitMQ's quorum queues support neither --if-empty nor --if-unused.",
+		Long: "delete removes queues, their messages and bindings, and their jobs that wait for a limit in the job store.\n" +
+			"This cannot be undone: it asks first on a terminal, and elsewhere needs --yes.\n" +
+			"RabbitMQ's quorum queues support neither --if-empty nor --if-unused.",
 		Example: "  magne-actors queue delete old\n  magne-actors queue delete --if-empty --if-unused --yes old",
 		Args:    cobra.MinimumNArgs(1),
 	}
 	f := connect.AddBrokerFlags(cmd, queueTimeout)
 	yes := term.AddYesFlag(cmd)
-	ifEmpty := cmd.Flags().Bool("if-empty", false, "only a queue without ready messages")
+	ifEmpty := cmd.Flags().Bool("if-empty", false, "only a queue without ready messages or jobs in the job store")
 	ifUnused := cmd.Flags().Bool("if-unused", false, "only a queue without consumers")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		return changeQueues(e, cmd, f, *yes, "delete", args, func(ctx context.Context, q *connect.Broker, name string) (*messages.PurgeResult, error) {
-			n, err := q.Admin.Delete(ctx, name, *ifUnused, *ifEmpty)
-			if err != nil {
-				return nil, err
-			}
-			return &messages.PurgeResult{Name: name, Messages: n}, nil
+			return clientOn(ctx, q).Delete(ctx, name, *ifUnused, *ifEmpty)
 		})
 	}
 	return cmd
@@ -102,6 +102,11 @@ func changeQueues(e *term.Env, cmd *cobra.Command, f *connect.BrokerFlags, yes b
 		return exit.UsageError(errors.New(verb+" needs confirmation, but there is no terminal"), "pass --yes to confirm")
 	}
 	return connect.WithBroker(e, cmd, f, func(ctx context.Context, q *connect.Broker) error {
+		if !cmd.Flags().Changed("timeout") && clientOn(ctx, q).HasBacklog(ctx, names) {
+			var stop func()
+			ctx, stop = withLongTimeout(ctx)
+			defer stop()
+		}
 		done := []messages.PurgeResult{}
 		answers := bufio.NewReader(e.Stdin)
 		var err error
@@ -130,14 +135,26 @@ func changeQueues(e *term.Env, cmd *cobra.Command, f *connect.BrokerFlags, yes b
 	})
 }
 
+// withLongTimeout replaces the default timeout, which is too short to delete a large backlog from the job store.
+func withLongTimeout(ctx context.Context) (context.Context, func()) {
+	ctx, stop := signal.NotifyContext(context.WithoutCancel(ctx), os.Interrupt, syscall.SIGTERM)
+	ctx, cancel := context.WithTimeout(ctx, messages.MaxTimeout)
+	return ctx, func() {
+		cancel()
+		stop()
+	}
+}
+
 // askAbout shows the queue's message and consumer counts and asks for confirmation.
 func askAbout(ctx context.Context, q *connect.Broker, answers *bufio.Reader, verb, name string) error {
 	counts, err := q.Admin.Queue(ctx, name)
 	if err != nil {
 		return err
 	}
-	if own := poolOfQueue(q, name); verb == "purge" && own != nil && own.Fair.By != "" {
-		fmt.Fprintln(q.Env.Stderr, "Messages that fair queuing has deferred are removed too, and are not in this count.")
+	if own := poolOfQueue(q, name); verb == "purge" && own != nil && mayDefer(q.File, own) {
+		fmt.Fprintln(q.Env.Stderr, "Messages that a limit or fair queuing has deferred are removed too, and are not in this count.")
+	} else if own != nil && own.Store {
+		fmt.Fprintln(q.Env.Stderr, "Jobs that wait for a limit in the job store are removed too, and are not in this count.")
 	}
 	fmt.Fprintf(q.Env.Stderr, "%s queue %s with %s and %s? [y/N] ", verb, display.Printable(name),
 		display.Count(counts.Ready, "message"), display.Count(counts.Consumers, "consumer"))

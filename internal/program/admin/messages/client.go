@@ -29,6 +29,9 @@ type Options struct {
 	LimitIDs bool // whether Limit also applies to a search by message id
 	InPlace  bool // always requeue messages, although that counts towards a queue's delivery limit
 
+	// WithoutStore says that the configuration has no job store, so that no instance needs to be running.
+	WithoutStore bool
+
 	// DialError adds an exit status and advice to a failure to connect. The default adds only
 	// exit.CodeUnreachable.
 	DialError func(error) error
@@ -61,6 +64,8 @@ type Client struct {
 	missing map[string]struct{} // the ids not found yet; nil if the operation does not search by id
 
 	only func(*broker.Delivery, *dlq.Letter) bool // if set, scans skip the messages that it rejects
+	// storeFilter, if set, selects the jobs to read from the job store. It matches all that only accepts.
+	storeFilter *DelayedFilter
 }
 
 // Open connects to the broker, calls do, and closes the connection.

@@ -6,13 +6,13 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/broker"
-	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/internal/delayqueue"
 	"github.com/magne-actors/magne-actors/internal/dlq"
 	"github.com/magne-actors/magne-actors/internal/program/probe"
 )
 
-// DelayedMessage describes a message in the delay queues. It is the JSON output of `delayed list`.
+// DelayedMessage describes a message in the delay queues, or one that waits for a limit in the job store.
+// It is the JSON output of `delayed list`.
 type DelayedMessage struct {
 	ID       string     `json:"id"` // the message id, or a hash of the content if there is none
 	Task     string     `json:"task,omitempty"`
@@ -23,9 +23,11 @@ type DelayedMessage struct {
 	Attempts int        `json:"attempts,omitempty"` // the header x-attempt
 	Error    string     `json:"error,omitempty"`    // the error of its last failed attempt
 	Bytes    int        `json:"body_bytes"`
-	In       string     `json:"waits_in"`         // the delay queue that holds it now
+	In       string     `json:"waits_in"`         // the delay queue that holds it now, or InStore
 	Passed   *time.Time `json:"passed,omitempty"` // when it left the previous delay queue
 
+	// Limit names what a job in the job store waits for; see durable.KindLimit.
+	Limit string `json:"limit,omitempty"`
 	// State says why the job store will not let the message run; see durable.StateCancelled.
 	State string `json:"state,omitempty"`
 }
@@ -37,6 +39,11 @@ func readDelayed(d *broker.Delivery, l *dlq.Letter) (m DelayedMessage, ok bool) 
 	_, queue, ok := delayqueue.Parse(d.RoutingKey)
 	m = DelayedMessage{ID: l.ID, Task: l.Task, Queue: queue, Attempts: l.Attempts, Error: l.Error, Bytes: len(d.Body), In: d.Queue}
 	m.Kind, m.Attempt = delayKind(d, l)
+	if d.Queue == InStore {
+		m.Queue = d.RoutingKey
+		m.Kind = KindDeferred
+		return m, true
+	}
 	if text, is := d.Headers[delayqueue.HeaderETA].(string); is {
 		if due, err := time.Parse(time.RFC3339, text); err == nil {
 			m.Due = new(due.UTC())
@@ -88,8 +95,8 @@ func (c *Client) ListDelayed(ctx context.Context, filter *DelayedFilter, see fun
 	marked := c.withStates(ctx, see)
 	defer marked.close(ctx)
 	seenIn := map[identity]string{}
-	s := &DelayedScan{filter: filter}
-	s.visit = func(_ *amqp.Taking, d *broker.Delivery, m *DelayedMessage) error {
+	s := &DelayedScan{filter: filter, records: marked.records}
+	s.visit = func(_ removeFunc, d *broker.Delivery, m *DelayedMessage) error {
 		// A message that moves to the next delay queue during the scan is read a second time there.
 		key := identity{m.ID, m.SortKey()}
 		if queue, seen := seenIn[key]; !seen || queue == m.In {
@@ -105,8 +112,8 @@ func (c *Client) ListDelayed(ctx context.Context, filter *DelayedFilter, see fun
 func (c *Client) FindDelayed(ctx context.Context, ids []string, see func(*broker.Delivery, *DelayedMessage)) (*DelayedScan, error) {
 	marked := c.withStates(ctx, see)
 	defer marked.close(ctx)
-	s := &DelayedScan{filter: &DelayedFilter{IDs: ids}, headsFirst: true}
-	s.visit = func(_ *amqp.Taking, d *broker.Delivery, m *DelayedMessage) error {
+	s := &DelayedScan{filter: &DelayedFilter{IDs: ids}, headsFirst: true, records: marked.records}
+	s.visit = func(_ removeFunc, d *broker.Delivery, m *DelayedMessage) error {
 		marked.add(ctx, d, m)
 		return nil
 	}

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/magne-actors/magne-actors/broker"
-	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/internal/delayqueue"
 	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/dlq"
@@ -45,8 +44,11 @@ func (c *DelayedChange) add(m *DelayedMessage) {
 
 // changeScan returns the scan for Cancel or Reschedule. Two passes count no message twice if the
 // first pass removes its matches, or if the matches are recognized by id.
-func changeScan(filter *DelayedFilter, dryRun bool) *DelayedScan {
-	return &DelayedScan{filter: filter, headsFirst: !dryRun || len(filter.IDs) > 0}
+func changeScan(filter *DelayedFilter, r *records, dryRun bool) *DelayedScan {
+	if dryRun {
+		return &DelayedScan{filter: filter, headsFirst: len(filter.IDs) > 0}
+	}
+	return &DelayedScan{filter: filter, headsFirst: true, records: r}
 }
 
 // Cancel deletes the delayed messages that match filter, and cancels their jobs in the job store. A dry
@@ -61,18 +63,18 @@ func (c *Client) Cancel(ctx context.Context, filter *DelayedFilter, dryRun bool)
 			records.ask(c.ctx, store.TaskCancel, job.Report{Deleted: all, ByID: byID})
 		})
 	}
-	s := changeScan(filter, dryRun)
-	s.visit = func(t *amqp.Taking, d *broker.Delivery, m *DelayedMessage) error {
+	s := changeScan(filter, records, dryRun)
+	s.visit = func(remove removeFunc, d *broker.Delivery, m *DelayedMessage) error {
 		out.add(m)
-		if !dryRun {
-			if err := t.Ack(d.Tag); err != nil {
-				return err
-			}
-			*out.Cancelled++
-			records.add(records.describe(d, m.Queue))
+		if dryRun {
+			out.Kinds[m.Kind]++
+			return nil
 		}
-		out.Kinds[m.Kind]++
-		return nil
+		return remove(d.Tag, func() {
+			*out.Cancelled++
+			out.Kinds[m.Kind]++
+			records.add(records.describe(d, m.Queue))
+		})
 	}
 	err := s.run(ctx, c)
 	if err := records.close(c.ctx); err != nil && *out.Cancelled > 0 { //nolint:contextcheck // also after an interrupt
@@ -104,9 +106,9 @@ func (c *Client) Reschedule(ctx context.Context, filter *DelayedFilter, due time
 	}
 	expiring := 0
 	out := &DelayedChange{Rescheduled: new(0), DryRun: dryRun, Messages: []DelayedMessage{}}
-	s := changeScan(filter, dryRun)
+	s := changeScan(filter, records, dryRun)
 	s.finish = mv.finish
-	s.visit = func(t *amqp.Taking, d *broker.Delivery, m *DelayedMessage) error {
+	s.visit = func(remove removeFunc, d *broker.Delivery, m *DelayedMessage) error {
 		if m.Due != nil && m.Due.Equal(due) {
 			out.AlreadyDue++ // for example a copy that this call has published
 			return nil
@@ -123,7 +125,7 @@ func (c *Client) Reschedule(ctx context.Context, filter *DelayedFilter, due time
 			return nil
 		}
 		delayqueue.Postpone(p, m.Queue, due, time.Now())
-		mv.onConfirm = records.afterConfirm(t, d.Tag, records.describe(d, m.Queue))
+		mv.onConfirm = records.afterConfirm(remove, d.Tag, records.describe(d, m.Queue))
 		return mv.publish(ctx, d.Tag, p)
 	}
 	err := s.run(ctx, c)

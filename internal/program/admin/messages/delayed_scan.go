@@ -1,6 +1,7 @@
 package messages
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,7 +15,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/program/exit"
 )
 
-// DelayedScan is a scan of all delay queues. Its exported fields describe the result.
+// DelayedScan is a scan of all delay queues and of the backlogs in the job store. Its exported fields describe the result.
 type DelayedScan struct {
 	Seen, Matched int
 	Kinds         KindCounts // the matched messages by kind
@@ -22,13 +23,15 @@ type DelayedScan struct {
 	Shared        bool       // another client may have held messages that the scan did not see
 
 	filter *DelayedFilter
-	// visit, if set, is called for each match. A message that it does not ack is requeued.
-	visit  func(*amqp.Taking, *broker.Delivery, *DelayedMessage) error
+	// visit, if set, is called for each match. A message that it does not remove stays where it is.
+	visit  func(removeFunc, *broker.Delivery, *DelayedMessage) error
 	finish finishFunc // if set, called after each queue
 	// headsFirst allows an extra first pass over the heads of all queues, which finds messages
 	// that would become due during a long scan. The second pass reads those messages again.
 	headsFirst bool
 
+	records  *records    // if nil, the scan opens its own
+	unread   *storeError // why the jobs in the store were not scanned, or nil
 	client   *Client
 	progress Progress
 	queues   []string        // the delay queues that exist
@@ -39,7 +42,7 @@ type DelayedScan struct {
 // firstPassLimit is how many messages the first pass reads if headsFirst is set.
 const firstPassLimit = 10_000
 
-// run scans the delay queues. With a limit, it reads the messages at the head of each queue.
+// run scans the delay queues and then the job store. The limit applies to each of the two.
 func (s *DelayedScan) run(ctx context.Context, c *Client) error {
 	s.client = c
 	s.progress = c.progress(scanTitle)
@@ -50,6 +53,15 @@ func (s *DelayedScan) run(ctx context.Context, c *Client) error {
 	if c.missing != nil && !c.opts.LimitIDs {
 		limit = NoLimit
 	}
+	if err := s.scanQueues(ctx, limit); err != nil || c.foundAll() {
+		return err
+	}
+	return s.scanStore(ctx, limit)
+}
+
+// scanQueues scans the delay queues. With a limit, it reads the messages at the head of each queue.
+func (s *DelayedScan) scanQueues(ctx context.Context, limit int) error {
+	c := s.client
 	lengths, err := s.findQueues(ctx)
 	if err != nil {
 		return err
@@ -142,10 +154,15 @@ func shares(lengths []int, limit int) []int {
 }
 
 func (s *DelayedScan) inspect(t *amqp.Taking, d *broker.Delivery, l *dlq.Letter) error {
+	m, ok := readDelayed(d, l)
+	return s.count(ackIn(t), d, &m, ok && s.filter.match(&m) && !s.visited[m.ID])
+}
+
+// count counts a message, and visits it if it matches.
+func (s *DelayedScan) count(remove removeFunc, d *broker.Delivery, m *DelayedMessage, matches bool) error {
 	s.Seen++
 	defer func() { s.progress.Show(s.Seen, max(s.total, s.Seen), matchedFormat, s.Matched) }()
-	m, ok := readDelayed(d, l)
-	if !ok || !s.filter.match(&m) || s.visited[m.ID] {
+	if !matches {
 		return nil
 	}
 	s.Matched++
@@ -153,7 +170,7 @@ func (s *DelayedScan) inspect(t *amqp.Taking, d *broker.Delivery, l *dlq.Letter)
 	if s.visit == nil {
 		return nil
 	}
-	return s.visit(t, d, &m)
+	return s.visit(remove, d, m)
 }
 
 // check returns an error if a scan that ran to its end matched nothing or missed messages.
@@ -161,7 +178,15 @@ func (s *DelayedScan) check() error {
 	if s.Matched == 0 && !s.filter.Empty() {
 		return s.NotFound()
 	}
-	return s.Incomplete()
+	return cmp.Or(s.Incomplete(), s.StoreError())
+}
+
+// StoreError returns an error if the jobs that wait in the job store could not be scanned.
+func (s *DelayedScan) StoreError() error {
+	if s.unread == nil {
+		return nil
+	}
+	return s.unread.explained("the result is incomplete, because jobs that wait for a limit in the job store were not scanned")
 }
 
 // Incomplete returns an error if the scan may have missed messages because another client had them.
@@ -178,6 +203,8 @@ func (s *DelayedScan) NotFound() error {
 	switch {
 	case s.Limited:
 		return exit.Failed(exit.CodeError, fmt.Errorf("no such message among the %d scanned, of about %d", s.Seen, s.total), "raise --limit to scan more")
+	case s.unread != nil:
+		return s.StoreError()
 	case s.Shared:
 		return s.Incomplete()
 	}

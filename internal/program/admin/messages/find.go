@@ -45,6 +45,7 @@ func (s Service) findDead(ctx context.Context, queue, id string, limit int, see 
 func (s Service) FindDelayed(ctx context.Context, id string, see func(*broker.Delivery, DelayedJob)) (cov Coverage, err error) {
 	err = s.open(ctx, delayedSearchLimit, func(ctx context.Context, c *Client) (err error) {
 		c.only = hasID(id)
+		c.storeFilter = &DelayedFilter{IDs: []string{id}}
 		cov, err = c.readDelayedJobs(ctx, see)
 		return err
 	})

@@ -29,7 +29,7 @@ const longestDeferral = 10 * time.Minute
 type PurgeResult struct {
 	Name     string `json:"name"`
 	Messages int    `json:"messages"`           // ready messages that were deleted
-	Deferred int    `json:"deferred,omitempty"` // deferred messages that were deleted from the delay queues
+	Deferred int    `json:"deferred,omitempty"` // deferred messages that were deleted from the delay queues and the job store
 }
 
 // alwaysRead is the length up to which a purge reads the messages of a queue with records. A longer queue is
@@ -39,55 +39,124 @@ const alwaysRead = 20_000
 // readWhileConsumed limits the reading of a queue whose consumers keep starting the jobs that are to be purged.
 const readWhileConsumed = 2 * time.Second
 
-// Purge empties a queue, and ends the records that wait for its messages. If withDeferred is set, it also
-// deletes the part of the queue's backlog that a limit or fair queuing has moved to the delay queues. The result
-// is nil if nothing was deleted because of an error.
-func (c *Client) Purge(ctx context.Context, name string, withDeferred bool) (*PurgeResult, error) {
-	p := &purge{Client: c, queue: name, records: new(records)}
-	if !strings.HasPrefix(name, amqp.DeadQueue("")) {
-		p.records = c.openRecords(ctx, stateTimeout)
-	}
-	p.inStore = p.records.ask(ctx, store.TaskStatus, job.Report{Purging: name})
-	if p.inStore.HasRecords {
-		p.records.timeout = storeTimeout
-		p.records.report(jobsPerBatch, func(all []durable.Message) { p.records.ask(c.ctx, store.TaskCancel, job.Report{Purged: all}) })
-	}
-	out, err := p.run(ctx, withDeferred)
-	problem := cmp.Or(p.records.close(c.ctx), p.unread) //nolint:contextcheck // also after an interrupt
-	if problem != nil && out != nil && out.Messages+out.Deferred > 0 {
-		c.warn(fmt.Sprintf("the records of the deleted jobs may still say waiting: %v; `magne-actors job cancel ID` corrects a record", problem))
-	}
-	return out, err
-}
+// A purge repeats its passes, because deferred jobs move between the queue, the pools, the delay queues and the store.
+const (
+	maxPasses = 8
+	// betweenPasses lets the messages arrive that are on their way. A pool that is not paused needs
+	// betweenUnpausedPasses to move its waiting jobs to the store.
+	betweenPasses         = 300 * time.Millisecond
+	betweenUnpausedPasses = 1500 * time.Millisecond
+)
 
-// purge is the state of one call of Client.Purge.
-type purge struct {
-	*Client
-	queue   string
-	records *records
-	inStore job.ReportResult
-	unread  error // why messages were deleted without being reported
-}
-
-func (p *purge) run(ctx context.Context, withDeferred bool) (*PurgeResult, error) {
+// Purge empties a queue and its backlog in the job store, and ends the records that wait for those messages. If
+// withDeferred is set, it also deletes the jobs that a limit or fair queuing has moved to the delay queues. The
+// result is nil if nothing was deleted because of an error.
+func (c *Client) Purge(ctx context.Context, name string, withDeferred bool) (out *PurgeResult, err error) {
+	p := c.newPurge(ctx, name)
+	defer func() { p.close(ctx, out) }()
+	paused := false
+	if (withDeferred || p.inStore.HasRecords) && p.isConsumed(ctx) {
+		var resume func()
+		paused, resume = p.instances.pause(ctx, name)
+		defer resume()
+	}
 	n, err := p.dropReady(ctx)
 	if err != nil && n == 0 {
 		return nil, err
 	}
-	out := &PurgeResult{Name: p.queue, Messages: n}
-	if err != nil || !withDeferred {
+	out = &PurgeResult{Name: name, Messages: n}
+	if err != nil {
 		return out, err
 	}
-	out.Deferred, err = p.dropDeferred(ctx)
-	if err == nil && out.Deferred > 0 { // other deferred messages may have become due meanwhile
-		n, err = p.dropReady(ctx)
-		out.Messages += n
-	}
-	if err != nil {
+	if err := cmp.Or(p.repeatPasses(ctx, out, withDeferred, paused), ctx.Err()); err != nil {
 		return out, exit.Failed(exit.CodeError, fmt.Errorf("deferred messages may be left: %w", err),
 			"run the command again; a longer --timeout helps if there are very many")
 	}
+	if p.storeErr != nil {
+		return out, storeError{p.storeErr}.explained("the purge is incomplete, because jobs that wait for a limit may be left in the job store")
+	}
+	if out.Messages+out.Deferred > 0 && p.isConsumed(ctx) {
+		c.warn(fmt.Sprintf("The consumers of %s keep the jobs that they have prefetched. To remove those too, pause the pool and purge again.", display.Printable(name)))
+	}
 	return out, nil
+}
+
+// purge is the state of one call of Client.Purge or Client.Delete.
+type purge struct {
+	*Client
+	queue     string
+	records   *records
+	instances *instances
+	inStore   job.ReportResult
+	unread    error // why messages were deleted without being reported
+	storeErr  error // why jobs may be left in the store
+}
+
+func (c *Client) newPurge(ctx context.Context, name string) *purge {
+	p := &purge{Client: c, queue: name, records: new(records), instances: &instances{dialer: c.opts.Dialer}}
+	if !strings.HasPrefix(name, "magne.v1.") { // the runtime's own queues have no records
+		p.records = c.openRecords(ctx, stateTimeout)
+	}
+	p.inStore = p.records.ask(ctx, store.TaskStatus, job.Report{Purging: name})
+	if p.inStore.HasRecords {
+		p.reportRecords()
+	}
+	return p
+}
+
+// reportRecords begins to report the deleted messages to the store, unless that has begun.
+func (p *purge) reportRecords() {
+	if p.records.changed == nil {
+		p.records.timeout = storeTimeout
+		p.records.report(jobsPerBatch, func(all []durable.Message) {
+			p.records.ask(context.WithoutCancel(p.ctx), store.TaskCancel, job.Report{Purged: all}) // also after an interrupt
+		})
+	}
+}
+
+func (p *purge) close(ctx context.Context, out *PurgeResult) {
+	p.instances.close(ctx)
+	problem := cmp.Or(p.records.close(ctx), p.unread)
+	if problem != nil && out != nil && out.Messages+out.Deferred > 0 {
+		p.warn(fmt.Sprintf("the records of the deleted jobs may still say waiting: %v; `magne-actors job cancel ID` corrects a record", problem))
+	}
+}
+
+func (p *purge) isConsumed(ctx context.Context) bool {
+	counts, err := p.admin.Queue(ctx, p.queue)
+	return err == nil && counts.Consumers > 0
+}
+
+// repeatPasses deletes deferred jobs until it finds none, and adds them to out.
+func (p *purge) repeatPasses(ctx context.Context, out *PurgeResult, withDeferred, paused bool) (err error) {
+	for pass := range maxPasses {
+		n := 0
+		if withDeferred {
+			n, err = p.dropDeferred(ctx)
+		}
+		n += p.dropStored(ctx)
+		out.Deferred += n
+		justPaused := paused && pass == 0 // the pools may still be deferring their last jobs
+		done := n == 0 && !justPaused
+		if err == nil && (pass > 0 || !done) { // other deferred messages may have become due meanwhile
+			n, err = p.dropReady(ctx)
+			out.Messages += n
+		}
+		if err != nil || done {
+			return err
+		}
+		wait := betweenPasses
+		if p.isConsumed(ctx) {
+			wait = betweenUnpausedPasses
+		}
+		select {
+		case <-time.After(wait):
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	p.warn(fmt.Sprintf("New jobs for %s keep arriving and being deferred. Stop their sender, and purge again.", display.Printable(p.queue)))
+	return nil
 }
 
 // dropReady deletes the messages in the queue. The broker deletes those that there is no time to read.

@@ -25,11 +25,14 @@ const (
 	jobsPerBatch = 500
 )
 
+var errNoInstance = errors.New("no instance with the job store is running")
+
 // records is a connection to an instance with the job store. The zero value does nothing.
 type records struct {
 	caller  *publisher.Publisher
 	timeout time.Duration // for one request
 	began   time.Time     // by the database's clock; zero if there is nobody to ask
+	denied  bool          // this user may not see whether there is a store
 	err     error         // the first failure; the goroutine of report owns it until done is closed
 
 	changed     chan durable.Message // add sends and flush closes; nil unless report has been called
@@ -42,11 +45,12 @@ func (c *Client) openRecords(ctx context.Context, timeout time.Duration) *record
 	r := &records{timeout: timeout, unconfirmed: map[uint64]durable.Message{}}
 	switch q, err := c.admin.Queue(ctx, store.Queue); {
 	case errors.Is(err, amqp.ErrNoQueue), errors.Is(err, broker.ErrDenied): // without a store, an operator has no permission on that name
+		r.denied = errors.Is(err, broker.ErrDenied)
 		return r
 	case err != nil:
 		r.err = err
 	case q.Consumers == 0:
-		r.err = errors.New("no instance with the job store is running")
+		r.err = errNoInstance
 	default:
 		r.caller, r.err = publisher.New(publisher.Options{Dialer: c.opts.Dialer}) //nolint:contextcheck // closing the publisher ends its sessions
 	}
@@ -61,8 +65,12 @@ func (c *Client) openRecords(ctx context.Context, timeout time.Duration) *record
 
 func (r *records) usable() bool { return r.err == nil && !r.began.IsZero() }
 
-func (r *records) call(ctx context.Context, name string, kwargs, result any) (err error) {
-	ctx, cancel := context.WithTimeout(ctx, r.timeout)
+func (r *records) call(ctx context.Context, name string, kwargs, result any) error {
+	return r.callWithin(ctx, r.timeout, name, kwargs, result)
+}
+
+func (r *records) callWithin(ctx context.Context, timeout time.Duration, name string, kwargs, result any) (err error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	m := &task.Message{Name: name}
 	if name == store.TaskStatus { // an instance that does not know the keyword arguments answers for this id
@@ -115,12 +123,12 @@ func (r *records) add(m durable.Message) {
 
 // afterConfirm notes that the message with a tag is being republished as m. It returns the function for
 // mover.onConfirm, which reports a confirmed copy and acks its original.
-func (r *records) afterConfirm(t *amqp.Taking, tag uint64, m durable.Message) func(uint64) error {
+func (r *records) afterConfirm(remove removeFunc, tag uint64, m durable.Message) func(uint64) error {
 	r.unconfirmed[tag] = m
 	return func(confirmed uint64) error {
 		r.add(r.unconfirmed[confirmed])
 		delete(r.unconfirmed, confirmed)
-		return t.Ack(confirmed)
+		return remove(confirmed, func() {})
 	}
 }
 

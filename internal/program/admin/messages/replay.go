@@ -123,7 +123,7 @@ func (r *replay) visit(ctx context.Context, t *amqp.Taking, d *broker.Delivery, 
 		return nil
 	}
 	described := r.records.describe(&broker.Delivery{Properties: p.Properties, Body: p.Body}, p.RoutingKey)
-	r.mover.onConfirm = r.records.afterConfirm(t, d.Tag, described)
+	r.mover.onConfirm = r.records.afterConfirm(ackIn(t), d.Tag, described)
 	return r.mover.publish(ctx, d.Tag, p)
 }
 

@@ -22,6 +22,19 @@ type visitFunc func(*amqp.Taking, *broker.Delivery, *dlq.Letter) error
 // receives the error that ended the scan, if any, and returns the error to report.
 type finishFunc func(*amqp.Taking, error) error
 
+// removeFunc deletes a message that a scan has read, and calls then once it is deleted.
+type removeFunc func(tag uint64, then func()) error
+
+func ackIn(t *amqp.Taking) removeFunc {
+	return func(tag uint64, then func()) error {
+		err := t.Ack(tag)
+		if err == nil {
+			then()
+		}
+		return err
+	}
+}
+
 // Scan describes how much of a queue a scan has read.
 type Scan struct {
 	Queue    string

@@ -21,7 +21,10 @@ const (
 
 // Service runs each operation on a connection of its own, for at most MaxTimeout. The web UI uses
 // it. Methods that change messages return how many they changed, even together with an error.
-type Service struct{ Dialer amqp.Dialer }
+type Service struct {
+	Dialer       amqp.Dialer
+	WithoutStore bool // see Options
+}
 
 // Selection selects dead letters of one group, or those of certain jobs.
 type Selection struct {
@@ -46,19 +49,19 @@ type DelayedJob struct {
 	Kind            DelayKind
 	Attempt         int    // the attempt that it waits for
 	Error           string // the error of its last failed attempt
-	State           string // see DelayedMessage
+	State, Limit    string // see DelayedMessage
 }
 
 // Coverage says whether a Service has read all messages.
 type Coverage struct {
 	Partial bool   // some messages were not read
-	Warning string // the UncopiedWarning, or empty
+	Warning string // the UncopiedWarning, why the job store was not read, or empty
 }
 
 func (s Service) open(ctx context.Context, limit int, do func(context.Context, *Client) error) error {
 	ctx, cancel := context.WithTimeout(ctx, MaxTimeout)
 	defer cancel()
-	err := Open(ctx, Options{Dialer: s.Dialer, Limit: limit}, func(c *Client) error { return do(ctx, c) })
+	err := Open(ctx, Options{Dialer: s.Dialer, Limit: limit, WithoutStore: s.WithoutStore}, func(c *Client) error { return do(ctx, c) })
 	if errors.Is(err, context.DeadlineExceeded) && exit.Status(err) != exit.CodeUnreachable {
 		return fmt.Errorf("the operation timed out after %v", MaxTimeout)
 	}
@@ -143,7 +146,7 @@ func (s Service) Export(ctx context.Context, sel Selection, to io.Writer) (int, 
 }
 
 func (m *DelayedMessage) job() DelayedJob {
-	j := DelayedJob{ID: m.ID, Task: m.Task, Queue: m.Queue, Kind: m.Kind, Attempt: m.Attempt, Error: m.Error, State: m.State}
+	j := DelayedJob{ID: m.ID, Task: m.Task, Queue: m.Queue, Kind: m.Kind, Attempt: m.Attempt, Error: m.Error, State: m.State, Limit: m.Limit}
 	if m.Due != nil {
 		j.Due = *m.Due
 	}
@@ -161,14 +164,25 @@ func (s Service) ReadDelayed(ctx context.Context, see func(*broker.Delivery, Del
 
 func (c *Client) readDelayedJobs(ctx context.Context, see func(*broker.Delivery, DelayedJob)) (Coverage, error) {
 	scan, err := c.ListDelayed(ctx, &DelayedFilter{}, func(d *broker.Delivery, m *DelayedMessage) { see(d, m.job()) })
-	return Coverage{Partial: scan.Limited || scan.Shared}, err
+	cov := Coverage{Partial: scan.Limited || scan.Shared}
+	if scan.unread != nil {
+		cov.Warning = "Jobs that wait for a limit in the job store are missing: " + scan.unread.Error() + "."
+	}
+	return cov, err
 }
 
 // restrictToJobs makes c skip all messages except these jobs, and returns the filter to use with c.
 func restrictToJobs(c *Client, jobs []DelayedJob) *DelayedFilter {
 	left := map[DelayedJob]int{}
+	c.storeFilter = &DelayedFilter{Kind: KindLater} // no stored job has this kind
 	for _, j := range jobs {
-		j.State = "" // it is not a part of the message
+		if j.Limit != "" {
+			c.storeFilter.Kind = KindDeferred
+			c.storeFilter.IDs = append(c.storeFilter.IDs, j.ID)
+		}
+		// These are not parts of the message.
+		j.State = ""
+		j.Limit = ""
 		left[j]++
 	}
 	c.only = func(d *broker.Delivery, l *dlq.Letter) bool {

@@ -1,0 +1,112 @@
+package actors
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/magne-actors/magne-actors/internal/dlq"
+	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/fleet"
+	"github.com/magne-actors/magne-actors/task/codec"
+)
+
+// This file answers the commands that list and delete the jobs of stored backlogs, and pauses pools for a purge.
+
+// maxListedBytes keeps a reply well below the broker's limit for a message.
+const maxListedBytes = 4 << 20
+
+// HandleDeferred implements fleet.DeferredHandler.
+func (in instance) HandleDeferred(ctx context.Context, r fleet.DeferredRequest) (out fleet.DeferredResult, err error) {
+	s := in.system
+	j := s.records
+	out.HasStore = j != nil && (j.ID() == "" || in.member.OtherStore(j.ID()) == "")
+	switch {
+	case r.Pause != "":
+		out.Paused, err = s.pauseForPurge(ctx, r.Pause, r.Client)
+	case r.Resume != "":
+		for _, p := range s.pools.all() {
+			p.endPurgePause(r.Client)
+		}
+	case r.List == nil && len(r.Delete) == 0:
+	case !out.HasStore:
+		err = errors.New("this instance does not have the fleet's job store")
+	case r.List != nil:
+		out.Listing, err = j.Runtime(durable.Access{}).ListBacklog(ctx, *r.List)
+		for i := range out.Listing.Jobs {
+			omitLargeBody(&out.Listing.Jobs[i])
+		}
+	default:
+		out.Deleted, err = j.Runtime(durable.Access{}).DeleteListed(ctx, r.Delete)
+	}
+	return out, err
+}
+
+func omitLargeBody(j *durable.ListedJob) {
+	if len(j.Encoded) <= maxListedBytes {
+		return
+	}
+	d, err := dlq.Decode(j.Encoded)
+	j.Encoded = nil // the command shows a damaged message
+	if err != nil {
+		return
+	}
+	l := dlq.Read(d)
+	d.MessageID = l.ID
+	d.Type = l.Task
+	j.OmittedBytes = len(d.Body)
+	d.Body = nil
+	j.Encoded, _ = dlq.Encode(d) // it has been encoded before
+}
+
+// heldByPurge is the reason why a pool does not consume while a command purges its queue.
+const heldByPurge = "while its queue is purged"
+
+// purgePauses holds a pool's pauses for purges. They are independent of an operator's pause, and of each other.
+type purgePauses struct {
+	timers sync.Map // by client; each ends its pause in case the command dies
+}
+
+func (p *purgePauses) active() bool {
+	for range p.timers.Range {
+		return true
+	}
+	return false
+}
+
+// pauseForPurge pauses the pools of a queue that can defer jobs, and blocks until they have returned their waiting jobs.
+func (s *System) pauseForPurge(ctx context.Context, queue, client string) (paused bool, err error) {
+	for _, p := range s.pools.all() {
+		if p.Queue.Name != queue || !p.pausesForPurge() {
+			continue
+		}
+		paused = true
+		old, renewed := p.purges.timers.Swap(client, time.AfterFunc(fleet.PurgePause, func() { p.endPurgePause(client) }))
+		if renewed {
+			old.(*time.Timer).Stop()
+			continue
+		}
+		p.log.Info("paused while its queue is purged")
+		err = errors.Join(err, s.intakeChanged(ctx, p))
+	}
+	return paused, err
+}
+
+// pausesForPurge is false for a framework's pool. A pause would return its jobs for later to the queue, where the
+// purge would delete them.
+func (p *pool) pausesForPurge() bool {
+	switch p.Codec.Name() {
+	case codec.Celery{}.Name(), codec.Dramatiq{}.Name():
+		return false
+	}
+	return p.Fair != "" || p.Throttle != "" || p.hasTaskThrottles() || p.uniqueWaits.Load()
+}
+
+func (p *pool) endPurgePause(client string) {
+	if timer, found := p.purges.timers.LoadAndDelete(client); found {
+		timer.(*time.Timer).Stop()
+		p.log.Info("the pause for a purge has ended")
+		p.send(p.broker, &intakeChanged{pool: p})
+	}
+}

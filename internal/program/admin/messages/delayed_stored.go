@@ -1,0 +1,81 @@
+package messages
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/magne-actors/magne-actors/internal/dlq"
+)
+
+// scanStore continues a scan with up to limit jobs that wait in the job store. If the store fails, it sets
+// s.unread, because the result from the delay queues is still useful.
+func (s *DelayedScan) scanStore(ctx context.Context, limit int) error {
+	filter := cmp.Or(s.client.storeFilter, s.filter)
+	if filter.Kind != "" && filter.Kind != KindDeferred {
+		return nil
+	}
+	in := &instances{dialer: s.client.opts.Dialer}
+	defer in.close(ctx)
+	if s.records == nil {
+		s.records = s.client.openRecords(ctx, stateTimeout)
+		defer func() { _ = s.records.close(ctx) }() // openBacklog reports a failure
+	}
+	b, err := s.client.openBacklog(ctx, s.records, in, "")
+	if err == nil {
+		err = s.scanPages(ctx, b, filter, limit)
+	}
+	if failure, ok := errors.AsType[storeError](err); ok && ctx.Err() == nil {
+		s.unread = &failure
+		return nil
+	}
+	return err
+}
+
+func (s *DelayedScan) scanPages(ctx context.Context, b *backlog, filter *DelayedFilter, limit int) error {
+	left := limit
+	for page, err := range b.pages(ctx, filter) {
+		if err != nil {
+			return err
+		}
+		tooMany := limit != NoLimit && len(page.jobs) > left
+		if tooMany {
+			page.jobs = page.jobs[:left]
+		}
+		left -= len(page.jobs)
+		if err := s.scanPage(ctx, page); err != nil {
+			return err
+		}
+		if tooMany {
+			s.Limited = true
+			s.client.warn(fmt.Sprintf("scanned only the oldest %d of the jobs that wait in the job store: raise --limit to scan more; `magne-actors status` counts them", limit))
+			break
+		}
+	}
+	return nil
+}
+
+func (s *DelayedScan) scanPage(ctx context.Context, page *storedPage) (err error) {
+	c := s.client
+	s.total += len(page.jobs)
+	for i := 0; i < len(page.jobs) && err == nil; i++ {
+		d := page.delivery(i)
+		l := dlq.Read(d)
+		if c.only != nil && !c.only(d, &l) {
+			continue
+		}
+		m, _ := readDelayed(d, &l)
+		m.Limit = page.jobs[i].Limit
+		m.Bytes += page.jobs[i].OmittedBytes
+		err = s.count(page.remove, d, &m, s.filter.match(&m))
+		delete(c.missing, l.ID)
+	}
+	if s.finish != nil {
+		err = s.finish(nil, err)
+	}
+	if failure, ok := errors.AsType[storeError](page.commit(ctx)); ok {
+		return failure.explained("some of the selected jobs may still wait in the job store")
+	}
+	return err
+}

@@ -1,0 +1,99 @@
+package messages
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/broker/amqp"
+	"github.com/magne-actors/magne-actors/internal/fleet"
+)
+
+// instances sends fleet.OpDeferred. It connects with the first request, and its user must call close.
+type instances struct {
+	dialer amqp.Dialer
+	mu     sync.Mutex // a fleet.Client sends one command at a time
+	client *fleet.Client
+}
+
+func (in *instances) close(ctx context.Context) {
+	if in.client != nil {
+		in.client.Close(ctx)
+	}
+}
+
+// askAll returns the results by member id. It leaves out the instances that fail, as those of older releases do.
+func (in *instances) askAll(ctx context.Context, r fleet.DeferredRequest) (_ map[string]fleet.DeferredResult, err error) {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	if in.client == nil {
+		if in.client, err = fleet.Dial(ctx, in.dialer); errors.Is(err, broker.ErrForbidden) {
+			return nil, fmt.Errorf("this user needs an operator's permissions on %s, see `magne-actors topology permissions`: %w", fleet.Exchange, err)
+		} else if err != nil {
+			return nil, err
+		}
+	}
+	replies, err := in.client.All(ctx, fleet.Command{Op: fleet.OpDeferred, Deferred: &r})
+	if err != nil {
+		return nil, err
+	}
+	results := map[string]fleet.DeferredResult{}
+	for _, a := range replies.Answers {
+		var result fleet.DeferredResult
+		if a.Error == "" && json.Unmarshal(a.Result, &result) == nil {
+			results[a.ID] = result
+		}
+	}
+	return results, nil
+}
+
+// ask sends a request to a member that has answered askAll.
+func (in *instances) ask(ctx context.Context, member string, r fleet.DeferredRequest) (result fleet.DeferredResult, err error) {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	a, err := in.client.One(ctx, member, fleet.Command{Op: fleet.OpDeferred, Deferred: &r})
+	if err != nil {
+		return result, err
+	}
+	if a.Error != "" {
+		return result, fmt.Errorf("the instance %s: %s", a.Name, a.Error)
+	}
+	err = json.Unmarshal(a.Result, &result)
+	return result, err
+}
+
+// pause pauses the pools that defer the jobs of a queue, until resume is called. It ignores failures: a purge
+// also works without a pause, and a pause also ends by itself.
+func (in *instances) pause(ctx context.Context, queue string) (paused bool, resume func()) {
+	results, _ := in.askAll(ctx, fleet.DeferredRequest{Pause: queue})
+	for _, r := range results {
+		paused = paused || r.Paused
+	}
+	if !paused {
+		return false, func() {}
+	}
+	stop := make(chan struct{})
+	var renewing sync.WaitGroup
+	// Goroutines: renews the pause; ends in resume.
+	renewing.Go(func() {
+		for {
+			select {
+			case <-time.After(fleet.PurgePause / 4):
+				_, _ = in.askAll(ctx, fleet.DeferredRequest{Pause: queue})
+			case <-stop:
+				return
+			}
+		}
+	})
+	return true, func() {
+		close(stop)
+		renewing.Wait()
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), fleet.Patience)
+		defer cancel()
+		_, _ = in.askAll(ctx, fleet.DeferredRequest{Resume: queue})
+	}
+}

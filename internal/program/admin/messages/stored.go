@@ -1,0 +1,168 @@
+package messages
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"slices"
+
+	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/internal/dlq"
+	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/fleet"
+	"github.com/magne-actors/magne-actors/internal/job"
+	"github.com/magne-actors/magne-actors/internal/program/exit"
+	"github.com/magne-actors/magne-actors/store"
+)
+
+// This file reads and deletes the jobs that wait for a limit in the job store. It goes through the fleet, because
+// any sender of jobs may use the store's own queue.
+
+// InStore is DelayedMessage.In of a job that waits in the job store.
+const InStore = "the job store"
+
+// storeError says why the jobs in the store could not be read or deleted.
+type storeError struct{ error }
+
+func (e storeError) Unwrap() error { return e.error }
+
+// explained adds the consequence, an exit status and advice.
+func (e storeError) explained(consequence string) error {
+	advice := "run the command again when that is solved"
+	if errors.Is(e.error, errNoInstance) {
+		advice = "start an instance, and run the command again. If you no longer use a job store, delete the queue " + store.Queue
+	}
+	return exit.Failed(exit.CodeError, fmt.Errorf("%s: %w", consequence, e.error), advice)
+}
+
+// backlog gives access to the stored jobs through one instance.
+type backlog struct {
+	instances *instances
+	member    string
+}
+
+// openBacklog returns nil if no job of the queue waits in a store. An empty name stands for all queues.
+func (c *Client) openBacklog(ctx context.Context, r *records, in *instances, queue string) (*backlog, error) {
+	hasJobs, err := r.hasBacklog(ctx, queue)
+	known := hasJobs != nil
+	switch {
+	case errors.Is(err, errNoInstance) && c.opts.WithoutStore:
+		return nil, nil
+	case err != nil:
+		return nil, storeError{err}
+	case known && !*hasJobs:
+		return nil, nil
+	}
+	results, err := in.askAll(ctx, fleet.DeferredRequest{})
+	for member, result := range results {
+		if result.HasStore {
+			return &backlog{in, member}, nil
+		}
+	}
+	if !known { // older releases keep no backlogs, and return those that they find to the queue
+		return nil, nil
+	}
+	return nil, storeError{cmp.Or(err, errors.New("no instance with the job store answers in the fleet"))}
+}
+
+// hasBacklog returns nil if an older release has answered, or if this user may not ask. It is safe during report.
+func (r *records) hasBacklog(ctx context.Context, queue string) (*bool, error) {
+	switch {
+	case r.denied:
+		return nil, nil
+	case r.caller == nil:
+		return new(false), r.err
+	}
+	var result job.ReportResult
+	err := r.callWithin(ctx, storeTimeout, store.TaskStatus, job.Report{Backlog: &queue}, &result)
+	if errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil {
+		err = fmt.Errorf("the job store has not answered within %v", storeTimeout)
+	}
+	return result.HasBacklog, err
+}
+
+// storedPage is to stored jobs what an amqp.Taking is to the messages of a queue. A tag is an index of jobs.
+type storedPage struct {
+	backlog *backlog
+	jobs    []durable.ListedJob
+	acked   []string          // keys
+	deleted map[string]func() // by key
+}
+
+// pages yields the stored jobs that may match a filter. b may be nil.
+func (b *backlog) pages(ctx context.Context, f *DelayedFilter) iter.Seq2[*storedPage, error] {
+	return func(yield func(*storedPage, error) bool) {
+		for _, ids := range idBatches(f.IDs) {
+			for next := new(durable.BacklogCursor); next != nil && b != nil; {
+				query := &durable.BacklogQuery{IDs: ids, Queues: f.Queues, Tasks: f.Tasks, After: *next}
+				result, err := b.instances.ask(ctx, b.member, fleet.DeferredRequest{List: query})
+				if err != nil {
+					yield(nil, storeError{err})
+					return
+				}
+				if !yield(&storedPage{backlog: b, jobs: result.Listing.Jobs, deleted: map[string]func(){}}, nil) {
+					return
+				}
+				next = result.Listing.Next
+			}
+		}
+	}
+}
+
+// idBatches returns the ids for each query. If the store cannot search for one of them, all jobs must be read.
+func idBatches(ids []string) [][]string {
+	unknown := func(id string) bool { return isContentID(id) || store.CheckID(id) != nil }
+	if len(ids) == 0 || slices.ContainsFunc(ids, unknown) {
+		return [][]string{nil}
+	}
+	return slices.Collect(slices.Chunk(slices.Compact(slices.Sorted(slices.Values(ids))), durable.BacklogBatch))
+}
+
+// delivery decodes a job. An incomplete message is marked, so that it cannot be republished.
+func (p *storedPage) delivery(i int) *broker.Delivery {
+	j := &p.jobs[i]
+	d, err := dlq.Decode(j.Encoded)
+	if err != nil {
+		d = &broker.Delivery{Body: j.Encoded}
+	}
+	if d.Headers == nil {
+		d.Headers = map[string]any{}
+	}
+	if err != nil || j.OmittedBytes > 0 {
+		d.Headers[broker.HeaderDropped] = "the message in the job store is too large to show, or damaged"
+	}
+	d.Tag = uint64(i)
+	d.Queue = InStore
+	d.RoutingKey = j.Queue
+	return d
+}
+
+// remove is a removeFunc that takes effect in commit.
+func (p *storedPage) remove(tag uint64, then func()) error {
+	key := p.jobs[tag].Key
+	p.acked = append(p.acked, key)
+	p.deleted[key] = then
+	return nil
+}
+
+// commit deletes the jobs from remove, except those that have started meanwhile. It does so even after an interrupt,
+// because their copies may have been published.
+func (p *storedPage) commit(ctx context.Context) error {
+	if len(p.acked) == 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*storeTimeout)
+	defer cancel()
+	result, err := p.backlog.instances.ask(ctx, p.backlog.member, fleet.DeferredRequest{Delete: p.acked})
+	if err != nil {
+		return storeError{err}
+	}
+	for _, key := range result.Deleted {
+		if then := p.deleted[key]; then != nil {
+			then()
+		}
+	}
+	return nil
+}
