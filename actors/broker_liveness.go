@@ -1,6 +1,7 @@
 package actors
 
 import (
+	"maps"
 	"time"
 
 	"github.com/magne-actors/magne-actors/broker"
@@ -297,6 +298,9 @@ func (p *pool) liveness() Liveness {
 func (p *pool) inspectIntake(n *supervisor.Node, paused bool) {
 	c := p.liveness()
 	n.Consumer = &c
+	if counts := p.outcomes.recorded.Load(); counts != nil {
+		n.Backlog = maps.Clone(counts.backlog)
+	}
 	if n.State != treenode.Up {
 		return
 	}

@@ -373,6 +373,8 @@ components:
         deferred: {type: integer, description: Tasks that fair queuing has put off and that are not yet back in the queue.}
         sleeping: {type: integer, description: "Jobs with steps that sleep, on all instances."}
         awaiting: {type: integer, description: Jobs with steps that wait for a signal or for the jobs that they gather.}
+        backlog: {type: object, additionalProperties: {type: integer}, description: "Jobs of all instances that wait in the job store, by the name of their limit."}
+        other_delayed: {type: integer, description: Messages in the delay queues that may be jobs that were deferred before a restart.}
         deferred_until: {type: string, format: date-time, description: When the last of them is due.}
         consumers: {type: integer, description: "Of its queue, on all instances. Absent if not known."}
         dead_letters: {type: integer, description: "In its dead-letter queue, from all instances. Absent if not known."}
@@ -541,6 +543,7 @@ components:
         consumer: {$ref: "#/components/schemas/Consumer"}
         quarantine: {$ref: "#/components/schemas/Quarantine"}
         throttle: {$ref: "#/components/schemas/Throttle"}
+        backlog: {type: object, additionalProperties: {type: integer}, description: "Jobs of all instances that wait in the job store, by the name of their limit."}
         policies: {type: array, items: {$ref: "#/components/schemas/Setting"}, description: "For a router, the effective policies of its tasks. Only of the one node that is asked for."}
         spool: {$ref: "#/components/schemas/Spool"}
         outbox: {$ref: "#/components/schemas/Outbox"}

@@ -64,6 +64,9 @@ type Node struct {
 	Throttle   *Throttle   `json:"throttle,omitempty"`   // set for a router
 	Policies   []Setting   `json:"policies,omitempty"`   // set for a router, only by System.Inspect
 
+	// Backlog is set for a router. It counts the jobs of all instances that wait in the job store, by limit.
+	Backlog map[string]int64 `json:"backlog,omitempty"`
+
 	// These fields describe the worker process of a slot and its predecessors. RSS and CPU are the
 	// totals of its Processes. On the root node, they are those of the program itself.
 	Processes   int           `json:"processes,omitempty"` // including those that are starting or draining

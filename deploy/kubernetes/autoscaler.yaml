@@ -7,7 +7,7 @@ metadata:
   labels: {app.kubernetes.io/name: magne-actors}
 spec:
   scaleTargetRef: {apiVersion: apps/v1, kind: Deployment, name: magne-actors}
-  minReplicas: 2
+  minReplicas: 2 # never 0: jobs that wait in the job store need a running pod
   maxReplicas: 10
   metrics:
     - type: External

@@ -42,6 +42,7 @@ func storeCases() []testCase {
 		{"a job is sent again", testRepeatedSend},
 		{"an edited job keeps its record in a bulk replay", testBulkReplayOfAnEditedJob},
 		{"a cancellation in another queue", testCancellationInAnotherQueue},
+		{"commands list and delete a backlog", testListBacklog},
 		{"deleted jobs", testCancelDeleted},
 		{"observations give the same record in any order", testObservationsInAnyOrder},
 		{"observations keep a cancellation", testObservedCancellation},

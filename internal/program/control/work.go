@@ -44,6 +44,9 @@ type PoolWork struct {
 	Deferred      int64     `json:"deferred,omitempty"`      // put off by fair queuing, and not yet back in the queue
 	DeferredUntil time.Time `json:"deferred_until,omitzero"` // when the last of them is due
 
+	Backlog      Backlog `json:"backlog,omitempty"`       // jobs that wait in the job store, on all instances; not in Deferred
+	OtherDelayed int64   `json:"other_delayed,omitempty"` // messages in the delay queues that may be jobs deferred before a restart
+
 	Sleeping int64 `json:"sleeping,omitempty"` // jobs with steps that sleep, on all instances
 	Awaiting int64 `json:"awaiting,omitempty"` // those that wait for a signal or for the jobs that they gather
 

@@ -65,6 +65,7 @@ type watch struct {
 	consumed  map[string]bool // the pools' own queues; only the prober's goroutine uses it
 	atLimit   bool            // the pools need the prober's connection; only the prober's goroutine uses it
 	log       *slog.Logger
+	began     time.Time
 
 	drift  func() []supervisor.Warning // how the configuration in force differs from the file; set before it runs
 	warned []supervisor.Warning        // the warnings of the last report; guarded by judging
@@ -73,7 +74,7 @@ type watch struct {
 // newWatch creates a watch and adds its services to o. The caller must set w.system to the System
 // that it makes from o.
 func newWatch(ctx context.Context, f *config.File, o *actors.Options, log *slog.Logger) (*watch, error) {
-	w := &watch{judge: health.Judge{StuckAfter: f.Control.StuckAfter}, log: log}
+	w := &watch{judge: health.Judge{StuckAfter: f.Control.StuckAfter}, log: log, began: time.Now()}
 	dialer, _ := o.Dialer.(amqp.Dialer) // the program has no other kind
 	w.prober = health.NewProber(health.ProberOptions{
 		Dial: w.thrifty(w.afterDelivery(dialer, askerOf(f, o.Dialer))), Queues: w.queues, OnAnswer: w.onAnswer,
@@ -198,7 +199,7 @@ func (q *quiet) answered(a health.Answer, r health.Report) {
 }
 
 // queues returns the queues to ask the broker about. A dead-letter queue exists once its pool has
-// a consumer. The delay queues matter only while a pool does nothing but wait for them.
+// a consumer. The delay queues matter only while a pool does nothing but wait for them, and after a restart.
 func (w *watch) queues() []string {
 	var names []string
 	delayed := false
@@ -212,7 +213,9 @@ func (w *watch) queues() []string {
 		if s.DeadQueue != "" && (s.Consuming || s.Suspended && s.Delivered > 0) {
 			names = append(names, s.DeadQueue)
 		}
-		delayed = delayed || s.InFlight == 0 && s.Deferred+s.Retrying > s.RetryingHere
+		onlyWaits := s.InFlight == 0 && s.Deferred+s.Retrying > s.RetryingHere
+		mayMissJobs := health.DefersOnBroker(&s) && time.Since(w.began) < health.LongestDeferral
+		delayed = delayed || onlyWaits || mayMissJobs
 	}
 	if delayed {
 		names = append(names, health.Delayed)

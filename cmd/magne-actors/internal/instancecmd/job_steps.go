@@ -14,6 +14,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/clip"
 	"github.com/magne-actors/magne-actors/internal/display"
 	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/internal/program/exit"
 	"github.com/magne-actors/magne-actors/store"
 )
@@ -145,7 +146,11 @@ func valueText(value json.RawMessage) string { return clip.Text(string(display.E
 func waitsText(r *store.Record) string {
 	var waits []string
 	for _, w := range r.WaitsFor {
-		waits = append(waits, string(w.Kind)+" "+display.Printable(w.Name))
+		text := string(w.Kind) + " " + display.Printable(w.Name)
+		if w.Kind == durable.KindLimit {
+			text = display.Printable(control.LimitText(w.Name))
+		}
+		waits = append(waits, text)
 	}
 	return strings.Join(waits, ", ")
 }

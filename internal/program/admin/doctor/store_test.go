@@ -8,9 +8,21 @@ import (
 
 	"github.com/magne-actors/magne-actors/config"
 	"github.com/magne-actors/magne-actors/internal/database"
+	"github.com/magne-actors/magne-actors/internal/jobschema"
 	"github.com/magne-actors/magne-actors/internal/program/admin/doctor"
 	"github.com/magne-actors/magne-actors/store"
 )
+
+// addColumns returns the statements that store.Schema leaves to an instance with SQLite.
+func addColumns() string {
+	var statements []string
+	for _, m := range jobschema.All() {
+		for _, c := range m.Columns {
+			statements = append(statements, "ALTER TABLE "+c.Table+" ADD COLUMN "+c.Name+" "+c.Type)
+		}
+	}
+	return strings.Join(statements, ";")
+}
 
 func TestStore(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "data")
@@ -51,6 +63,9 @@ func TestStore(t *testing.T) {
 	}{
 		{"CREATE TABLE other (n)", doctor.Info, "has no tables yet"},
 		{store.Schema(false), doctor.Info, "can be used"},
+		{addColumns(), doctor.Info, "can be used"},
+		{"ALTER TABLE magne_start RENAME TO hidden", doctor.Info, "adds the tables or columns for: backlogs"},
+		{"ALTER TABLE hidden RENAME TO magne_start; DROP TRIGGER magne_suspended_deleted; DROP TABLE magne_backlog", doctor.Info, "adds the tables or columns for: backlogs"},
 		{"DROP TRIGGER magne_job_deleted; DROP TABLE magne_suspended", doctor.Info, "adds the tables or columns for: steps"},
 		{"UPDATE magne_meta SET version = version + 1", doctor.Error, "newer schema"},
 	} {

@@ -17,7 +17,7 @@ type healthFamilies struct {
 func (f *families) ofHealth() {
 	h := &f.health
 	h.messages = f.gauge("queue_messages", "Messages ready in the pool's queue on the broker; the same on every instance.", "pool")
-	h.deferred = f.gauge("tasks_deferred", "Jobs that this instance has deferred for a limit or fair queuing, and that are not yet back in the queue.", "pool")
+	h.deferred = f.gauge("tasks_deferred", "Jobs that this instance has deferred for a limit or fair queuing, and that are not yet back in the queue. One instance adds those that wait in the job store.", "pool")
 	h.waiting = f.gauge("tasks_waiting", "The backlog: magne_queue_messages plus magne_tasks_queued plus magne_tasks_deferred.", "pool")
 	h.waits = f.add("histogram", prometheus.UntypedValue, "queue_wait_seconds", "How long jobs waited from being sent or due until they started; up to 1 s too low.", "pool")
 	h.retries = f.gauge("retries_waiting", "Retries that are not yet due. With job records, one instance reports those of all instances.", "pool")
@@ -42,31 +42,28 @@ func (c *Collector) collectHealth(e emitter) {
 	for _, w := range control.Distinct(work.Warnings) {
 		e.emit(c.fams.health.warning, 1, w.Kind, w.Name)
 	}
-	recorded := c.recordedRetries()
+	recorded := c.recordCounts()
 	for _, p := range work.Pools {
-		if n, counted := recorded[p.Pool]; counted {
-			p.Retrying = n
+		if r := recorded[p.Pool]; r != nil {
+			p.Retrying = r.OtherRetries
+			if r.Exported {
+				p.Retrying += r.Retries
+				p.Deferred += control.Backlog(r.Backlog).Total()
+			}
 		}
 		c.fams.health.collect(e, &p)
 	}
 }
 
-// recordedRetries returns the waiting retries that this instance reports for each pool with records.
-func (c *Collector) recordedRetries() map[string]int64 {
-	retries := map[string]int64{}
-	if c.src.Stats == nil {
-		return retries
-	}
-	for _, s := range c.src.Stats() {
-		switch {
-		case s.Records == nil:
-		case s.Records.Exported:
-			retries[s.Pool] = s.Records.Retries + s.Records.OtherRetries
-		default:
-			retries[s.Pool] = s.Records.OtherRetries
+// recordCounts returns the counts from the job store by pool. They are nil for a pool without records.
+func (c *Collector) recordCounts() map[string]*actors.RecordCounts {
+	counts := map[string]*actors.RecordCounts{}
+	if c.src.Stats != nil {
+		for _, s := range c.src.Stats() {
+			counts[s.Pool] = s.Records
 		}
 	}
-	return retries
+	return counts
 }
 
 func (c *Collector) workWithoutHealthCheck() (work control.Work) {

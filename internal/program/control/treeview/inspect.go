@@ -94,6 +94,9 @@ func figures(n *supervisor.Node, field func(name, text string)) {
 	} {
 		field(f.name, figure(f.value))
 	}
+	for _, name := range control.Backlog(n.Backlog).Limits() {
+		field("backlog", fmt.Sprintf("%d for %s", n.Backlog[name], clean(control.LimitText(name))))
+	}
 	if n.Dead != nil {
 		field("dead letters", figure(n.Dead))
 	}

@@ -101,7 +101,7 @@ func (w *why) node(n *supervisor.Node) {
 	w.explained[n] = true
 	w.state(n)
 	w.ended(n)
-	for _, line := range throttled(n) {
+	for _, line := range append(throttled(n), stored(n)...) {
 		w.addf("%s", line)
 	}
 	w.consumer(n)
@@ -169,6 +169,8 @@ func (w *why) working(n *supervisor.Node) {
 	switch {
 	case n.Kind == treenode.Router && n.Consumer != nil && n.Consumer.Starved:
 		w.addf("%s is %s%s but starved: %s.", n.ID, n.State, w.lasting(n), n.Consumer.Probe)
+	case n.Kind == treenode.Router && value(n.InFlight) == 0 && len(n.Backlog) > 0:
+		w.addf("%s is %s%s and takes its jobs from the job store: %d running.", n.ID, n.State, w.lasting(n), value(n.Running))
 	case n.Kind == treenode.Router && value(n.InFlight) == 0 && outdated(n.Consumer):
 		w.addf("%s is %s%s and has received no message yet.", n.ID, n.State, w.lasting(n))
 	case n.Kind == treenode.Router && value(n.InFlight) == 0:

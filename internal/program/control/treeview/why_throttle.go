@@ -5,8 +5,19 @@ import (
 	"strings"
 
 	"github.com/magne-actors/magne-actors/internal/fleet/throttle"
+	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/supervisor"
 )
+
+// stored returns a sentence for each limit for which jobs wait in the job store, except the one that throttled covers.
+func stored(n *supervisor.Node) (lines []string) {
+	for _, name := range control.Backlog(n.Backlog).Limits() {
+		if n.Throttle == nil || n.Throttle.Name != name {
+			lines = append(lines, count(n.Backlog[name], "job waits", "jobs wait")+" for "+control.LimitText(name)+".")
+		}
+	}
+	return lines
+}
 
 // throttled returns the sentences about a router's throttle, or nil if it has none.
 func throttled(n *supervisor.Node) (lines []string) {
@@ -15,8 +26,8 @@ func throttled(n *supervisor.Node) (lines []string) {
 		return nil
 	}
 	who := "No job waits"
-	if t.Waiting > 0 {
-		who = count(t.Waiting, "job waits", "jobs wait")
+	if waiting := max(t.Waiting, n.Backlog[t.Name]); waiting > 0 {
+		who = count(waiting, "job waits", "jobs wait")
 	}
 	if t.Rate == 0 && t.Running == 0 { // the rate limits of a Celery application, which differ by task
 		return []string{who + " for a rate_limit. Each task's limit applies to this instance alone."}

@@ -42,6 +42,8 @@ type history struct {
 
 	notFailed   int64 // how many of PoolStats.NotFailed are presumably still in the dead-letter queue
 	deadLetters int   // the length of that queue at the last report
+
+	delaysExplained bool // see noteUncounted
 }
 
 // noteDeadLetters records the length of the dead-letter queue. Only a queue that has become shorter
@@ -77,10 +79,11 @@ func sampleOf(s *actors.PoolStats, now time.Time) sample {
 	return m
 }
 
-// note records the pool's current counters. messages is the length of its queue on the broker.
-func (h *history) note(s *actors.PoolStats, messages int64, now time.Time) {
+// note records the pool's current counters. messages is the length of its queue on the broker, and stored is the
+// result of storedAndReady.
+func (h *history) note(s *actors.PoolStats, messages, stored int64, now time.Time) {
 	m := sampleOf(s, now)
-	waiting := s.Queued + messages
+	waiting := s.Queued + messages + stored
 	if m.finished < h.last.finished || m.runs < h.last.runs { // a reload has replaced the pool
 		h.last = sample{}
 		h.samples = nil
@@ -105,7 +108,7 @@ func (h *history) note(s *actors.PoolStats, messages int64, now time.Time) {
 		h.silent = time.Time{}
 		h.progress = m.progress
 	}
-	h.silent = trueSince(s.Running+s.Abandoned > 0 || s.Workers == 0 && s.Queued > 0, h.silent, now)
+	h.silent = trueSince(s.Running+s.Abandoned > 0 || s.Workers == 0 && s.Queued+stored > 0, h.silent, now)
 	rationed := s.Throttle != nil && s.Throttle.Waiting > 0 && s.Throttle.Running == 0 // the tasks wait for a rate limit, not for running tasks
 	h.waits = trueSince(waiting > 0 && !rationed, h.waits, now)
 	h.keep(m)

@@ -115,7 +115,7 @@ func (j *Judge) Judge(in Input) Report {
 func (j *Judge) pool(r *Report, in *Input, s *actors.PoolStats, h *history, nodes map[string]*supervisor.Node) {
 	q, known := in.Answer.queue(s.Queue)
 	h.stall = h.stall.step(s, q, known, in.Answer.At)
-	h.note(s, int64(q.Ready), in.Now)
+	h.note(s, int64(q.Ready), storedAndReady(s, nodes["router:"+s.Pool]), in.Now)
 	v := view{queue: q, known: known, at: in.Answer.At, stall: h.stall, now: in.Now, hung: h.hung(s, j.StuckAfter, in.AliveUntil), offline: r.Work.Connected.IsZero()}
 	if b := nodes["broker"]; b != nil && v.offline {
 		v.brokerError = b.LastError

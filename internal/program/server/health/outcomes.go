@@ -75,7 +75,7 @@ func (f *facts) keepsFailing() bool {
 	if w.OwnRetries >= leastFailed || f.history.failing {
 		least = failingTime
 	}
-	goesOn := w.OwnRetries > 0 || w.Waiting()+w.Running > 0 && recent(w.Hour).Errors >= leastFailed
+	goesOn := w.OwnRetries > 0 || w.Waiting()+w.Running+w.Backlog.Total() > 0 && recent(w.Hour).Errors >= leastFailed
 	return w.FailedInARow >= leastFailed && goesOn && f.lasted(w.FailingSince, least)
 }
 

@@ -68,6 +68,10 @@ func addFigures(sum, p *control.PoolWork) {
 	sum.Sleeping = max(sum.Sleeping, p.Sleeping)
 	sum.Awaiting = max(sum.Awaiting, p.Awaiting)
 	sum.Replacements = max(sum.Replacements, p.Replacements)
+	sum.OtherDelayed = max(sum.OtherDelayed, p.OtherDelayed)
+	if p.Backlog.Total() > sum.Backlog.Total() {
+		sum.Backlog = p.Backlog
+	}
 	sum.Predictable = sum.Predictable && p.Predictable
 	addFailures(sum, p)
 	sum.Queued += p.Queued

@@ -41,9 +41,11 @@ func figures(p *Pool, s *actors.PoolStats, h *history, a *Answer) control.PoolWo
 		w.Deferred = min(w.Deferred, int64(q.Ready))
 		w.Retrying = min(w.Retrying, s.RetryingHere+int64(q.Ready))
 	}
+	w.OtherDelayed = h.noteUncounted(s, a)
 	w.OwnRetries = w.Retrying
 	if r := s.Records; r != nil {
 		w.FromRecords = true
+		w.Backlog = r.Backlog
 		w.Retrying = r.Retries + min(w.OwnRetries, r.OtherRetries)
 		if r.Retries > 0 {
 			w.NextRetry = r.NextRetry
@@ -71,7 +73,7 @@ func condition(p *Pool, s *actors.PoolStats, w *control.PoolWork, v view) (contr
 	case p.State == Draining:
 		return control.Stopped, control.AtQueue, "The instance is shutting down. Running jobs may finish."
 	case p.State == Suspended:
-		return control.Paused, control.AtQueue, "By an operator, since " + Clock(s.Liveness.Since, v.now) + "."
+		return control.Paused, control.AtQueue, "By an operator, since " + Clock(s.Liveness.Since, v.now) + "." + stored(w.Backlog)
 	case v.offline && v.tlsFailed:
 		return control.Stuck, control.AtBroker, "The TLS connection to the broker fails."
 	case v.offline && atConnectionLimit(s):
@@ -96,10 +98,10 @@ func condition(p *Pool, s *actors.PoolStats, w *control.PoolWork, v view) (contr
 // tasks are failing, or is "" if they are not.
 func flow(w *control.PoolWork, now time.Time, failure string) (control.Condition, control.Stage, string) {
 	if failure != "" {
-		return control.Failing, control.AtTasks, failure + retries(w, now)
+		return control.Failing, control.AtTasks, failure + stored(w.Backlog) + retries(w, now)
 	}
 	condition, stage, text := throughput(w, now)
-	return condition, stage, text + retries(w, now) + suspended(w) + replacements(w)
+	return condition, stage, strings.TrimSpace(text+stored(w.Backlog)) + retries(w, now) + suspended(w) + replacements(w)
 }
 
 // throughput returns the condition of a pool whose tasks are not failing.
@@ -115,6 +117,12 @@ func throughput(w *control.PoolWork, now time.Time) (control.Condition, control.
 		return control.Busy, "", deferred(w, now)
 	case w.Waiting() > 0:
 		return control.Busy, "", busy(w) + estimate(w)
+	case len(w.Backlog) > 0:
+		return control.Busy, "", "" // flow adds the sentence
+	case active && w.OtherDelayed > 0:
+		return control.Works, "", uncounted(w)
+	case w.OtherDelayed > 0:
+		return control.Idle, "", uncounted(w)
 	case active && waitsForLater:
 		return control.Works, "", "Jobs start when they are due."
 	case active:

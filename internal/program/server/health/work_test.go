@@ -16,6 +16,7 @@ type day struct {
 	actors.PoolStats
 	minute, waiting int
 	broker          string
+	leased          int64         // stored jobs that wait in the pool
 	others          int           // consumers
 	dead            int           // messages in the dead-letter queue
 	delayed         *int          // messages in the delay queues
@@ -78,7 +79,7 @@ func live(minutes int, each func(*day)) (r health.Report) {
 		}
 		r = judge.Judge(health.Input{
 			Now: now, Pools: []actors.PoolStats{d.PoolStats}, Answer: health.Answer{At: now, Queues: queues},
-			Tree:       &supervisor.Node{State: "up", Children: []*supervisor.Node{{ID: "broker", State: d.broker}}},
+			Tree:       &supervisor.Node{State: "up", Children: []*supervisor.Node{{ID: "broker", State: d.broker}, {ID: "router:p", Queued: new(d.Queued + d.leased)}}},
 			AliveUntil: func(string) time.Time { return d.alive },
 			Overdue: func(_ string, limit time.Duration) (int, actors.Task) {
 				if d.oldest <= limit {
@@ -99,6 +100,15 @@ func replaysBesideCancelled(d *day) {
 	d.NotFailed = 12
 	d.dead = 17 - 5*d.minute
 	d.finish(int64(d.minute), time.Second)
+}
+
+// storedJobs is a pool with a growing backlog in the job store, in which so many jobs finish each minute.
+func storedJobs(limit string, leased, finished int64) func(*day) {
+	return func(d *day) {
+		d.Records = &actors.RecordCounts{Backlog: map[string]int64{limit: 1000 + 100*int64(d.minute)}}
+		d.leased = leased
+		d.finish(finished, time.Second)
+	}
 }
 
 func steady(d *day) { d.waiting = 800; d.finish(100, time.Second) }
@@ -122,6 +132,15 @@ func TestConditions(t *testing.T) {
 	}{
 		{"done", 5, func(d *day) { d.Running, d.Acked = 0, 1 }, "Idle. Nothing to do. The last job finished at 12:00."},
 		{"long tasks that keep nobody waiting", 50, func(*day) {}, "Works. No job has to wait."},
+		{"duplicates of long unique jobs", 20, storedJobs("unique:sync", 0, 0), "Busy. 3,000 jobs wait in the job store for a unique key of the task sync."},
+		{"stored jobs and hanging workers", 20, storedJobs("task:mail", 8, 0), "Stuck. Nothing has finished for 20 minutes."},
+		{"stored jobs and too few workers", 20, storedJobs("task:mail", 8, 10), "Falling behind. For 20 minutes, more jobs have arrived than it has finished. 3,000 jobs wait in the job store for the throttle task:mail."},
+		{"stored jobs and a throttle", 20, func(d *day) {
+			storedJobs("task:mail", 8, 10)(d)
+			d.Throttle = &supervisor.Throttle{Name: "task:mail", Rate: 1, Waiting: 8}
+		}, "Busy. 3,000 jobs wait in the job store for the throttle task:mail."},
+		{"jobs that were deferred before a restart", 1, func(d *day) { d.Reorders, d.delayed = true, new(1800) }, "Works. Its queue is empty, but the delay queues hold 1,800 messages. `magne-actors delayed list --queue q` shows whether jobs of this pool are among them."},
+		{"jobs that were delayed after a restart", 1, func(d *day) { d.Reorders, d.delayed = true, new(d.minute) }, "Works. No job has to wait."},
 		{"a deferred backlog", 0, func(d *day) { d.Running, d.Deferred, d.DeferredUntil = 0, 886, noon.Add(20*time.Second) }, "Busy. Fair queuing has deferred 886 jobs of keys with a backlog. The last returns to the queue at 12:00:20."},
 		{"a suspect", 0, func(d *day) { d.AloneIn = "q" }, "Busy. No other job starts while a message of the pool q runs alone: it is suspected of crashing the instance."},
 		{"a backlog", 90, steady, "Busy. All 4 workers have work. A new job starts in about 8 minutes."},

@@ -14,6 +14,7 @@ import (
 	"github.com/magne-actors/magne-actors/internal/delayqueue"
 	"github.com/magne-actors/magne-actors/internal/dlq"
 	"github.com/magne-actors/magne-actors/internal/program/admin/messages"
+	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/internal/program/server/health"
 )
 
@@ -30,7 +31,7 @@ type delayedSnapshot struct {
 }
 
 // batch groups the jobs that are due in the same minute and have the same task, queue, kind, attempt,
-// error and state.
+// error, state and limit.
 type batch struct {
 	messages.DelayedJob // the job that is due first
 	Key, Preview        string
@@ -43,6 +44,9 @@ func (b *batch) Total() int64 { return int64(len(b.tasks)) }
 
 // Counted returns the number and kind of the jobs, such as "3 retries".
 func (b *batch) Counted() string { return counted(b.Kind, len(b.tasks)) }
+
+// LimitText names the limit of jobs that wait in the job store.
+func (b *batch) LimitText() string { return control.LimitText(b.Limit) }
 
 func counted(kind messages.DelayKind, n int) string {
 	return health.Number(int64(n)) + " " + kind.Noun(n)
@@ -102,6 +106,9 @@ func (p *Page) delayedJobs(f *frame, r *http.Request) any {
 }
 
 func (b *batch) day(now time.Time) string {
+	if b.Limit != "" {
+		return "Waiting for a limit"
+	}
 	if b.Due.IsZero() {
 		return "Due time unknown"
 	}
@@ -113,7 +120,7 @@ func (p *Page) readDelayed(_ http.ResponseWriter, r *http.Request) (_ string, er
 	byKey := map[string]*batch{}
 	read.Coverage, err = p.o.Messages.ReadDelayed(detached(r), func(d *broker.Delivery, t messages.DelayedJob) {
 		common := dlq.Normalize(t.Error)
-		k := key(t.Queue, t.Task, t.Due.Format(localTime), string(t.Kind), strconv.Itoa(t.Attempt), common+t.State)
+		k := key(t.Queue, t.Task, t.Due.Format(localTime), string(t.Kind), strconv.Itoa(t.Attempt), common+t.State+t.Limit)
 		b := byKey[k]
 		if b == nil {
 			b = &batch{DelayedJob: t, Key: k, Preview: preview(d), LastError: t.Error}
@@ -132,6 +139,9 @@ func (p *Page) readDelayed(_ http.ResponseWriter, r *http.Request) (_ string, er
 	})
 	if err != nil {
 		return "", err
+	}
+	if read.Warning != "" {
+		read.Failures = append(read.Failures, read.Warning)
 	}
 	sort.SliceStable(read.batches, func(i, j int) bool {
 		a := read.batches[i].Due

@@ -13,7 +13,8 @@ import (
 	"github.com/magne-actors/magne-actors/internal/program/server/health"
 )
 
-// counts holds the lengths of the dead-letter and delay queues. Getting them reads no message.
+// counts holds the lengths of the dead-letter and delay queues. Getting them reads no message. Delayed includes
+// the pools' backlogs in the job store.
 type counts struct {
 	Dead, Delayed int64
 	queues        map[string]health.Queue // nil if the broker has not reported them
@@ -61,6 +62,9 @@ func (l *lengths) of(ctx context.Context, pools []control.PoolWork, taken bool) 
 	}
 	for _, name := range delayqueue.DelayQueues() {
 		c.Delayed += int64(c.queues[name].Ready)
+	}
+	for i := range pools {
+		c.Delayed += pools[i].Backlog.Total()
 	}
 	l.last.Store(&c)
 	return c

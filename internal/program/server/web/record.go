@@ -11,6 +11,8 @@ import (
 	"unicode"
 
 	"github.com/magne-actors/magne-actors/internal/clip"
+	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/program/control"
 	"github.com/magne-actors/magne-actors/store"
 )
 
@@ -65,6 +67,16 @@ func (r jobRecord) Word() string {
 		return "Cancelling"
 	}
 	return capital(string(r.State))
+}
+
+// LimitText names the limit for which the job waits in the job store, or returns "".
+func (r jobRecord) LimitText() string {
+	for _, w := range r.WaitsFor {
+		if w.Kind == durable.KindLimit {
+			return control.LimitText(w.Name)
+		}
+	}
+	return ""
 }
 
 // ErrorKind returns the kind of the job's error, or "" if it has none that says more than "error".

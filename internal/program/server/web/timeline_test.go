@@ -105,3 +105,9 @@ func TestTimelineOfADurableJobNamesItsSignalsAndRetries(t *testing.T) {
 	instance.Contains(t, text(s.page(t), "job?id=order-17"),
 		"It waits for the retry of the step ship and the signal change or cancel,", "coupon step Failed", "note signal Unread")
 }
+
+func TestAJobNamesItsLimit(t *testing.T) {
+	s := newShop()
+	s.jobs.addOrder().WaitsFor = []store.StepKey{{Name: "unique:order", Kind: "limit"}}
+	instance.Contains(t, text(s.page(t), "job?id=order-17"), "It waits for a unique key of the task order.")
+}

@@ -2,6 +2,7 @@ package top
 
 import (
 	"math"
+	"strings"
 	"time"
 
 	"github.com/magne-actors/magne-actors/internal/program/control"
@@ -27,6 +28,7 @@ type Sample struct {
 	// Totals over the nodes that own each counter: routers, workers and slots.
 	InFlight    int64    `json:"in_flight"`
 	Queued      int64    `json:"queued"`
+	Backlog     int64    `json:"backlog,omitempty"` // jobs that wait in the job store
 	Running     int64    `json:"running"`
 	Settled     int64    `json:"settled"`
 	SettledRate *float64 `json:"settled_per_s,omitempty"`
@@ -86,9 +88,22 @@ func (s *Sample) add(n *supervisor.Node, parent int) {
 	s.Nodes[i].below = len(s.Nodes) - i - 1
 }
 
+// backlog counts the stored jobs of each pool once, although each replica reports them.
+func (s *Sample) backlog() int64 {
+	byRouter := control.Backlog{}
+	for i := range s.Nodes {
+		if l := &s.Nodes[i]; len(l.Backlog) > 0 {
+			router, _, _ := strings.Cut(l.ID, "@")
+			byRouter[router] = control.Backlog(l.Backlog).Total()
+		}
+	}
+	return byRouter.Total()
+}
+
 // sum computes the totals. Like control.Status, it counts each value only at the kind of node that
 // owns it, because ancestors may show sums of their own.
 func (s *Sample) sum() {
+	s.Backlog = s.backlog()
 	for i := len(s.Nodes) - 1; i >= 0; i-- { // children before their parent
 		l := &s.Nodes[i]
 		s.Restarts += value(l.Restarts)

@@ -131,6 +131,9 @@ func (m *Model) totals() string {
 		strconv.Itoa(len(s.Nodes)) + " nodes", strconv.FormatInt(s.Running, 10) + " run", strconv.FormatInt(s.InFlight, 10) + " in flight",
 		rate(s.SettledRate) + " settled/s", strconv.FormatInt(s.Restarts, 10) + " restarts",
 	}
+	if s.Backlog > 0 {
+		parts = append(parts, strconv.FormatInt(s.Backlog, 10)+" wait for a limit")
+	}
 	if s.RSS > 0 {
 		parts = append(parts, "cpu "+rate(&s.CPU)+"%", "rss "+size(s.RSS))
 	}

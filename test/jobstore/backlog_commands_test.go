@@ -1,0 +1,144 @@
+package jobstore
+
+import (
+	"database/sql"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/rabbitmq/amqp091-go"
+
+	"github.com/magne-actors/magne-actors/broker"
+	"github.com/magne-actors/magne-actors/broker/amqp"
+	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/program/admin/messages"
+	"github.com/magne-actors/magne-actors/internal/test/instance"
+	"github.com/magne-actors/magne-actors/internal/test/testenv"
+	"github.com/magne-actors/magne-actors/store"
+)
+
+func testListBacklog(t *testing.T, db *sql.DB) {
+	ctx := t.Context()
+	s := running(t, db, store.Options{})
+	r := s.Runtime(durable.Access{})
+	partition := durable.NewPartition("q", 0, "task:t", "")
+	add := func(from, n int) {
+		var jobs []durable.NewBacklogJob
+		for i := from; i < from+n; i++ { // three jobs share each time, also across the end of a page
+			jobs = append(jobs, durable.NewBacklogJob{Partition: partition, Arrived: int64(i+2) / 3, Limit: "task:t", ID: fmt.Sprint(i), Task: "t", Encoded: []byte("{}")})
+		}
+		want(t, "the error", r.AddToBacklog(ctx, "q", jobs), nil)
+	}
+	list := func(q durable.BacklogQuery) durable.BacklogListing { return must(r.ListBacklog(ctx, q))(t) }
+	want(t, "an empty backlog", len(list(durable.BacklogQuery{}).Jobs), 0)
+	add(0, 510)
+	first := list(durable.BacklogQuery{})
+	add(600, 1)
+	second := list(durable.BacklogQuery{After: *first.Next})
+	want(t, "the jobs from before the listing", len(first.Jobs)+len(second.Jobs), 510)
+	want(t, "the next page", second.Next, nil)
+	want(t, "another queue's jobs", len(list(durable.BacklogQuery{Queues: []string{"other"}}).Jobs), 0)
+	want(t, "another task's jobs", len(list(durable.BacklogQuery{Tasks: []string{"other"}}).Jobs), 0)
+	want(t, "another queue has jobs", must(r.AnyInBacklog(ctx, "other"))(t), false)
+
+	must(r.ReadBacklog(ctx, []durable.BacklogRead{{Partition: partition, Count: 4}}, func(string) bool { return false }))(t)
+	claim(t, s, store.Job{ID: "0", Queue: "q", Task: "t", Attempt: 1}, store.Run)
+	want(t, "the listed of a running and a leased job", len(list(durable.BacklogQuery{IDs: []string{"0", "1"}}).Jobs), 1)
+	deleted := must(r.DeleteListed(ctx, []string{first.Jobs[0].Key, first.Jobs[1].Key}))(t)
+	want(t, "the deleted job", strings.Join(deleted, " "), first.Jobs[1].Key)
+}
+
+const hourlyHello = "\nthrottles: {'task:hello': {rate: 1/h}}"
+
+func sendHellos(r *instance.Queues, prefix string, n int) {
+	for i := range n {
+		r.Publish("work", amqp091.Publishing{MessageId: fmt.Sprint(prefix, i), Body: []byte(`{"task": "hello", "args": ["newsletter"]}`)})
+	}
+}
+
+func awaitOutput(t *testing.T, a *instance.App, text string, args ...string) {
+	t.Helper()
+	testenv.Eventually(t, fmt.Sprintf("%v prints %q", args, text), func() (bool, any) {
+		out := instance.Command(t, nil, append(args, "--socket", a.Socket)...)
+		return strings.Contains(out.Stdout, text), out
+	})
+}
+
+func TestCommandsOnAStoredBacklog(t *testing.T) {
+	onBoth(t, func(t *testing.T, r *instance.Queues) {
+		setup := instance.Setup{
+			URL: r.URL, HTTP: true, Pools: "work: {store: true, tasks: {hello: {builtin: echo}}}",
+			Top: sqliteStore(t, "") + hourlyHello + "\nfleet: {operators: [somebody-else]}",
+		}
+		a := instance.Start(t, setup)
+		command := func(code int, args ...string) string {
+			t.Helper()
+			out := instance.Command(t, nil, append(args, "-c", a.Config)...).Want(t, code)
+			return out.Stdout + out.Stderr
+		}
+		record := func(id string) store.Record { return must(jobsOf(a).Get(t.Context(), id))(t) }
+		sendHellos(r, "first", 1)
+		awaitRecords(t, a, store.Filter{State: store.Done}, 1)
+		sendHellos(r, "j", 20)
+		awaitRecords(t, a, store.Filter{State: store.Waiting}, 20)
+
+		a.Stop()
+		instance.Contains(t, command(0, "delayed", "list"), "the result is incomplete")
+		instance.Contains(t, command(1, "delayed", "cancel", "--all", "--yes"), "the result is incomplete")
+		instance.Contains(t, command(1, "queue", "purge", "work", "--yes"), "the purge is incomplete")
+		a.Again(t, setup)
+		awaitOutput(t, a, "20 jobs wait in the job store for the throttle task:hello", "status")
+		awaitOutput(t, a, "20 jobs wait for the throttle task:hello", "why", "work")
+		testenv.Eventually(t, "the metrics count the backlog", func() (bool, any) {
+			_, text := a.Get("/metrics")
+			return strings.Contains(text, `magne_tasks_waiting{pool="work"} 20`), text
+		})
+		instance.Contains(t, a.Look(0, "job", "status", "j3"), "the throttle task:hello")
+		want(t, "the listed jobs", strings.Count(command(0, "delayed", "list", "--kind", "deferred"), "deferred by task:hello"), 20)
+		instance.Contains(t, command(0, "delayed", "list", "--limit", "5"), "only the oldest 5")
+		instance.Contains(t, command(0, "delayed", "show", "j3"), "waits in the job store", "newsletter")
+		instance.Contains(t, command(0, "delayed", "cancel", "--task", "hello", "--dry-run"), "would cancel 20 deferred jobs")
+		instance.Contains(t, command(0, "delayed", "cancel", "j3"), "cancelled 1 deferred job")
+		want(t, "a cancelled job", record("j3").State, store.Cancelled)
+		instance.Contains(t, command(0, "delayed", "reschedule", "j4", "--in", "8m"), "rescheduled 1 of 1")
+		want(t, "a rescheduled job is due later", record("j4").Due.Sub(record("j5").Updated).Minutes() > 7, true)
+		want(t, "the jobs that the web UI deletes", cancelLikeTheWebUI(t, r, "j5"), 1)
+
+		instance.Contains(t, command(1, "queue", "delete", "work", "--yes", "--if-empty"), "is not empty")
+		instance.Contains(t, command(0, "queue", "purge", "work", "--yes"), "also removed 18 messages", "keep the jobs that they have prefetched")
+		awaitRecords(t, a, store.Filter{State: store.Cancelled}, 20)
+
+		sendHellos(r, "k", 3)
+		awaitRecords(t, a, store.Filter{State: store.Waiting}, 3)
+		instance.Contains(t, command(0, "queue", "delete", "work", "--yes"), "also removed 3 messages")
+		awaitRecords(t, a, store.Filter{State: store.Cancelled}, 23)
+	})
+}
+
+func cancelLikeTheWebUI(t *testing.T, r *instance.Queues, id string) int {
+	service := messages.Service{Dialer: amqp.Dialer{URL: r.URL}}
+	var found []messages.DelayedJob
+	must(service.FindDelayed(t.Context(), id, func(_ *broker.Delivery, j messages.DelayedJob) { found = append(found, j) }))(t)
+	return must(service.Cancel(t.Context(), found))(t)
+}
+
+func TestPurgeLeavesNoLimitedJob(t *testing.T) {
+	t.Parallel()
+	for _, records := range []bool{false, true} {
+		t.Run(fmt.Sprint("records=", records), func(t *testing.T) {
+			t.Parallel()
+			r := instance.Dial(t, instance.StartBroker(t).URL)
+			a := instance.Start(t, instance.Setup{
+				URL: r.URL, Top: sqliteStore(t, "") + hourlyHello,
+				Pools: fmt.Sprintf("work: {store: %t, tasks: {hello: {builtin: echo}}}", records),
+			})
+			sendHellos(r, "first", 1)
+			a.Settled("work", 1)
+			sendHellos(r, "j", 200)
+			out := instance.Command(t, nil, "queue", "purge", "work", "--yes", "-o", "json", "-c", a.Config).Want(t, 0)
+			purged := instance.Decode[[]messages.PurgeResult](t, out.Stdout)[0]
+			want(t, "the purged jobs", purged.Messages+purged.Deferred, 200)
+			a.Says("the pause for a purge has ended")
+		})
+	}
+}
