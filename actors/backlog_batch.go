@@ -32,11 +32,11 @@ type backlogBatch struct {
 }
 
 type backlogAdd struct {
-	run     *run // only the router may use it
-	line    backlogLine
-	message *broker.Publication
-	arrived int64
-	err     error // wraps errNotStorable
+	run       *run // only the router may use it
+	partition namedPartition
+	message   *broker.Publication
+	arrived   int64
+	err       error // wraps errNotStorable
 }
 
 // backlogChanges are the settlements of leases.
@@ -92,7 +92,7 @@ func (b *backlogBatch) add(ctx context.Context, p *pool) error {
 		}
 	}
 	for _, l := range b.replaced {
-		a := backlogAdd{line: backlogLine{l.partition, l.limit}, message: l.message.Republication(), arrived: l.arrived}
+		a := backlogAdd{partition: namedPartition{l.partition, l.limit}, message: l.message.Republication(), arrived: l.arrived}
 		a.message.Headers[broker.HeaderReturns] = int64(0) // as in the copies of broker.Republish
 		j, err := a.encode(p)
 		if err != nil {
@@ -118,7 +118,7 @@ func (a *backlogAdd) encode(p *pool) (j durable.NewBacklogJob, err error) {
 	m := peek(p, d)
 	described := job.Describe(d, m, p.Queue.Name, attemptOf(d))
 	j = durable.NewBacklogJob{
-		Partition: a.line.partition, Limit: a.line.limit, Arrived: a.arrived, ID: described.ID, Task: described.Task, Revision: described.Revision,
+		Partition: a.partition.name, Limit: a.partition.limit, Arrived: a.arrived, ID: described.ID, Task: described.Task, Revision: described.Revision,
 	}
 	j.Expires, _ = job.Expires(d.Headers) // the worker reports an invalid time
 	if m != nil {

@@ -28,8 +28,8 @@ type lease struct {
 	refused bool // its task has not run nevertheless
 }
 
-func (l *lease) isFrom(line *backlogLine) bool {
-	return l != nil && line != nil && l.partition == line.partition
+func (l *lease) isFrom(partition *namedPartition) bool {
+	return l != nil && partition != nil && l.partition == partition.name
 }
 
 func (x *run) isOutOfTurn() bool { return x.lease != nil && x.lease.outOfTurn }
@@ -71,19 +71,19 @@ func leasedRun(j durable.LeasedJob, from *subscription, outOfTurn bool) *run {
 	x := newRun(d, from, time.Since(from.opened))
 	x.arrived = j.Arrived
 	if x.unique == nil {
-		x.unique = p.uniqueLine(x, peek(p, d))
+		x.unique = p.uniquePartition(x, peek(p, d))
 	}
 	x.lease = &lease{Lease: j.Lease, partition: durable.PartitionOf(j.Key), message: d, arrived: j.Arrived, limit: durable.LimitFair}
 	x.lease.newRecord = j.NewRecord
-	for _, line := range []*backlogLine{x.unique, p.limitLine(x)} {
-		if x.lease.isFrom(line) {
-			x.lease.limit = line.limit
+	for _, partition := range []*namedPartition{x.unique, p.limitPartition(x)} {
+		if x.lease.isFrom(partition) {
+			x.lease.limit = partition.limit
 		}
 	}
 	if outOfTurn {
 		x.lease.outOfTurn = true
 		x.limit = nil
-		x.line = nil
+		x.partition = nil
 	}
 	return x
 }

@@ -76,10 +76,10 @@ func (b *storedBacklog) flush() bool {
 	return written || !s.failed.IsZero() || b.pool.records.Outage() != nil
 }
 
-// add queues the message of a run whose verdict has a line. The router gets published when it is written.
+// add queues the message of a run whose verdict has a partition. The router gets published when it is written.
 func (b *storedBacklog) add(x *run) {
-	b.index.Adding(x.verdict.line.partition)
-	b.sync.adds = append(b.sync.adds, backlogAdd{run: x, line: *x.verdict.line, message: x.end.outgoing, arrived: x.arrived})
+	b.index.Adding(x.verdict.partition.name)
+	b.sync.adds = append(b.sync.adds, backlogAdd{run: x, partition: *x.verdict.partition, message: x.end.outgoing, arrived: x.arrived})
 	b.checkIn(0, time.Now())
 }
 
@@ -243,7 +243,7 @@ func (b *storedBacklog) onSynced(batch *backlogBatch) {
 	now := time.Now()
 	b.noteResult(batch, now)
 	for _, a := range batch.adds {
-		b.index.Added(a.line.partition)
+		b.index.Added(a.partition.name)
 		err := a.err
 		if !batch.added {
 			err = batch.err
@@ -300,7 +300,7 @@ func (b *storedBacklog) checkWaiting(batch *backlogBatch) {
 			b.putBack(x)
 			b.sync.moreEnded = true
 		default:
-			b.joinLine(x)
+			b.followStored(x)
 		}
 	})
 }

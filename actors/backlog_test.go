@@ -353,3 +353,21 @@ func TestBacklogOfFastJobsStaysInItsQueue(t *testing.T) {
 		}
 	})
 }
+
+func TestBacklogOfFastJobsIsCaughtUpInOrder(t *testing.T) {
+	withBacklog(t, task.Policy{RateLimit: "1/h"}, time.Millisecond, func(r *backlogRig) {
+		stop := r.start()
+		r.put("a", 1, 100)
+		r.runsAfter(2*time.Second, 1)
+		stop()
+		r.put("a", 101, 300)
+		r.policy = task.Policy{MaxRunning: 1}
+		r.start(func(o *Options) { o.Pools[0].High = 64 })
+		if ran := r.runsAfter(3*time.Second, 300); !slices.IsSorted(ran) {
+			t.Errorf("got %v, want the order of sending", ran)
+		}
+		if n := r.system.Stats()[0].PutOff; n != 0 {
+			t.Errorf("got %d further stored jobs, want none", n)
+		}
+	})
+}

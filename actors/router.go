@@ -218,8 +218,7 @@ func (r *router) admitArrivals(runs []*run) {
 		}
 		r.pool.noteKeys(x)
 		if !mayHaveReturned(x.message) || r.screen(x) {
-			r.workers.queueFor(x).push(x)
-			r.backlog.joinLine(x)
+			r.backlog.enqueue(x, r.workers.queueFor(x))
 		}
 	}
 }

@@ -243,7 +243,7 @@ func (r *router) onRefused(m *published) {
 		x.verdict = new(waitsFor(x, longestAwait))
 		r.perform(x, r.plan(x, true))
 		return
-	case x.verdict.line != nil: // the pool stops until the store works again
+	case x.verdict.partition != nil: // the pool stops until the store works again
 		r.pool.records.update()
 		r.giveUp(x)
 		return

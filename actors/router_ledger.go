@@ -1,6 +1,7 @@
 package actors
 
 import (
+	"cmp"
 	"slices"
 	"sync/atomic"
 
@@ -140,9 +141,19 @@ func (l *waitQueue) push(x *run) {
 // to search, because workers return runs in any order.
 func (l *waitQueue) pushFront(x *run) {
 	next := l.head
-	for next != nil && next.number < x.number {
+	for next != nil && next.precedes(x) {
 		next = next.next
 	}
+	l.insertBefore(x, next)
+}
+
+// precedes compares the arrivals of two runs. A stored job keeps the time of its first arrival.
+func (x *run) precedes(y *run) bool {
+	return cmp.Or(cmp.Compare(x.arrived, y.arrived), cmp.Compare(x.number, y.number)) < 0
+}
+
+// insertBefore appends x if next is nil.
+func (l *waitQueue) insertBefore(x, next *run) {
 	if next == nil {
 		l.push(x)
 		return

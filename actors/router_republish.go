@@ -35,7 +35,7 @@ func (c *republisher) prepare(x *run) (delay bool) {
 	case v.reason == reasonSuspect:
 		e.outgoing = markedCopy(x.message, c.pool, v)
 		return c.placeRetry(x) == inProcess
-	case v.line != nil:
+	case v.partition != nil:
 		e.outgoing = storedCopy(x.message, c.pool, v)
 	case v.action == retryIt:
 		e.outgoing = nextAttempt(x.message, c.pool, v, time.Now())
@@ -78,7 +78,7 @@ func (c *republisher) publish(x *run) {
 	if c.pending != nil {
 		return
 	}
-	if x.verdict.line != nil && c.backlog != nil {
+	if x.verdict.partition != nil && c.backlog != nil {
 		c.backlog.add(x)
 		return
 	}
@@ -135,7 +135,7 @@ func (c *republisher) tryLater(x *run, p *broker.Publication, err error) {
 // confirmed records that the broker has confirmed a message. It clears the pool's publishing error,
 // and the error about the delay queues if the message went there.
 func (c *republisher) confirmed(x *run) {
-	if x.verdict.line != nil { // the store has it, which says nothing about the broker
+	if x.verdict.partition != nil { // the store has it, which says nothing about the broker
 		c.pool.unconfirmed.touch()
 		return
 	}

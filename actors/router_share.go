@@ -32,7 +32,7 @@ func (d *dispatcher) enter(l *waitQueue) bool {
 	if l.head.isOutOfTurn() {
 		return true
 	}
-	if !d.enterTaskThrottle(l) {
+	if d.backlog.wouldOvertake(l.head) || !d.enterTaskThrottle(l) {
 		return false
 	}
 	if !d.enterPool(l) {

@@ -174,7 +174,7 @@ func newRun(d *broker.Delivery, from *subscription, arrived time.Duration) *run 
 	}
 	x.limit = p.limitFor(d)
 	if p.uniqueWaits.Load() {
-		x.unique = p.uniqueLine(x, peek(p, d))
+		x.unique = p.uniquePartition(x, peek(p, d))
 	}
 	return x
 }

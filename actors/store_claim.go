@@ -79,7 +79,7 @@ func (p *pool) claim(x *run, m *task.Message, v *verdict) bool {
 	case details.KeyHeld:
 		*v = busy(x)
 		v.wait = &backlog.Wait{Unique: true}
-		x.unique = p.newLine(0, durable.LimitUnique+m.Name, j.Key)
+		x.unique = p.newPartition(0, durable.LimitUnique+m.Name, j.Key)
 	case decision == store.Busy:
 		*v = awaiting(x, details)
 	case decision == store.AlreadyDone:

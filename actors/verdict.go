@@ -64,8 +64,8 @@ type verdict struct {
 
 	suspension *suspension // for reasonSuspended: what the job waits for
 
-	wait *backlog.Wait // for retryIt: the store has said that the job cannot start yet
-	line *backlogLine  // for reasonTurn: the job moves to the store instead of the delay queues
+	wait      *backlog.Wait   // for retryIt: the store has said that the job cannot start yet
+	partition *namedPartition // for reasonTurn: the job moves to the store instead of the delay queues
 }
 
 func (v *verdict) acksAtOnce() bool { return v.action == ackIt && v.followUps == nil }

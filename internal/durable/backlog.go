@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// Partition identifies the jobs of a backlog that wait in one line: those with the same queue, priority, task and
+// Partition identifies the jobs of a backlog that start in order: those with the same queue, priority, task and
 // key. It has a fixed length, and is the beginning of the keys of its jobs.
 type Partition string
 

@@ -38,8 +38,8 @@ func (s *Speed) IsStalled(now time.Time) bool { return now.Sub(s.started) >= Gra
 // Waiting describes the jobs of one partition that wait in the pool.
 type Waiting struct {
 	Age        time.Duration // of the oldest
-	Refused    bool          // a throttle holds them back
-	NextStart  time.Duration // how long it will do so; not positive if that is unknown
+	Refused    bool          // a throttle or older jobs in the store hold them back
+	NextStart  time.Duration // how long the throttle will do so; not positive if that is unknown
 	Blocks     bool          // the pool is full, and other jobs must be able to pass these
 	Slow       bool          // see Speed
 	OthersWait bool          // stored jobs with the same limit already wait for room in the pool

@@ -1,0 +1,107 @@
+package actors
+
+import (
+	"time"
+
+	"github.com/magne-actors/magne-actors/actors/internal/backlog"
+)
+
+// This file finds the runs that have waited in the pool for long enough to move to the store.
+
+// moveWaiting stores the subqueues that wait for long or fill the pool, and returns the leased runs of keys that
+// cannot start while other keys wait for their room.
+func (b *storedBacklog) moveWaiting(now time.Time) {
+	d := b.router.workers
+	count := &d.ledger.count
+	if d.fair == nil || count[waiting] == 0 {
+		return
+	}
+	full := count[waiting]+count[assigned]+count[onHold]-len(b.leases.byTag) > b.pool.limits.Load().low
+	pause := recheckAfter
+	if full {
+		pause = time.Duration(len(d.fair.subqueues)) * pausePerKey
+	}
+	if now.Sub(b.scannedAt) < pause {
+		d.alarm.within(b.pool, pause)
+		return
+	}
+	b.scannedAt = now
+	highest := uint8(0)
+	for l := range d.fair.all {
+		highest = max(highest, l.priority)
+		if partition := b.pool.limitPartition(l.head); partition != nil {
+			mayBePassed := l.limit.throttle != nil || l.n > 1 || l.refusal.applies() || l.priority < highest
+			b.moveSubqueue(l, partition, full && mayBePassed, now)
+		}
+	}
+	d.count()
+}
+
+func (b *storedBacklog) moveSubqueue(l *subqueue, partition *namedPartition, blocks bool, now time.Time) {
+	x := b.firstUnstored(&l.waitQueue)
+	w := backlog.Waiting{
+		Refused: l.refusal.applies(), NextStart: l.refusal.until.Sub(now), Blocks: blocks, OthersWait: b.index.OthersWait(partition.name, b.room()),
+	}
+	keyWaits := l.refusal.byKey && max(w.NextStart, now.Sub(l.refusal.since)) > backlog.Grace
+	if keyWaits && w.OthersWait {
+		b.pause(partition, backlog.Wait{Until: l.refusal.until}, now)
+		return
+	}
+	if x == nil || !b.accepts() {
+		return
+	}
+	w.Age = x.deliveries[0].age()
+	w.Slow = b.workersAreSlow(now) || b.limitIsSlow(l)
+	w.Ordered = b.pool.records.fleetState.Load().Shared && b.pool.runsInOrder(x)
+	w.Refused = w.Refused || b.wouldOvertake(x)
+	if w.NeedsStoring() {
+		b.moveAll(partition, &l.waitQueue)
+	} else if w.Age < backlog.Grace {
+		b.router.workers.alarm.within(b.pool, recheckAfter)
+	}
+}
+
+func (b *storedBacklog) workersAreSlow(now time.Time) bool {
+	slots := int(b.pool.size.Load()) * b.pool.workerSlots()
+	allBusy := b.router.ledger.count[assigned] >= slots
+	stalled := allBusy && b.speed.IsStalled(now)
+	return stalled || b.speed.IsSlow(slots, 0)
+}
+
+// limitIsSlow is false for a single run that may only be waiting for the permits of a new key.
+func (b *storedBacklog) limitIsSlow(l *subqueue) bool {
+	mayBeNewKey := l.n == 1 && l.refusal.byKey && l.refusal.until.IsZero()
+	return l.refusal.applies() && !mayBeNewKey && b.speed.IsSlow(b.router.deferrer.speed(l.subqueueID))
+}
+
+// catchesUp reports whether the stored jobs ahead of a waiting run start as fast as the pool can go. The run then
+// waits for them in the pool. If all new jobs passed through the store too, a busy pool would never catch up.
+func (b *storedBacklog) catchesUp(x *run, partition *namedPartition) bool {
+	now := time.Now()
+	refusal := x.queue.refusal
+	isStuck := refusal.applies() && now.Sub(refusal.since) > recheckAfter
+	if isStuck || b.index.IsPaused(partition.name) || b.workersAreSlow(now) {
+		return false
+	}
+	return !b.speed.IsSlow(b.router.deferrer.speed(b.router.workers.fair.idOf(x)))
+}
+
+// noteStart is called when a run is given to a worker. b may be nil.
+func (b *storedBacklog) noteStart(x *run) {
+	if b == nil {
+		return
+	}
+	if b.router.workers.fair != nil {
+		b.speed.Started(time.Now())
+	}
+	if x.lease != nil {
+		b.started(x.lease)
+	}
+}
+
+// noteEnd is called when a worker has returned a run. b may be nil.
+func (b *storedBacklog) noteEnd(x *run) {
+	if b != nil && x.task.Load() != nil {
+		b.speed.Ended(x.ended.Sub(x.began), slotsOf(b.pool))
+	}
+}
