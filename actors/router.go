@@ -239,7 +239,7 @@ func (r *router) dispatch() {
 		r.sweepAt(time.Now().Add(r.pool.Timeout + r.pool.AbandonAfter))
 	}
 	limited := r.pool.hasTaskThrottles()
-	if limited {
+	if limited && !r.pool.noWorkers.Load() { // before that, the router may have no address to get its new limits
 		r.pool.lookAhead()
 	}
 	if (r.pool.Fair != "" || limited) && r.workers.fair != nil && r.takes() && !r.backlog.accepts() {
