@@ -68,7 +68,7 @@ func (b *storedBacklog) flush() bool {
 		return true
 	}
 	s := &b.sync
-	if !s.next.empty() {
+	if !s.next.empty() && !s.urgent {
 		s.urgent = true
 		b.checkIn(0, time.Now())
 	}

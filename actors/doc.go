@@ -17,8 +17,8 @@
 // outcome goes straight back to the router. docs/internals/architecture.md follows one delivery through the
 // code.
 //
-// The prefix of a file names the part that it belongs to: system, broker, router, worker, fleet or
-// store. The other files are shared.
+// The prefix of a file names the part that it belongs to: system, broker, router, worker, fleet, policy,
+// store, steps or backlog. The other files are shared.
 //
 // # Guarantees
 //
