@@ -20,7 +20,7 @@ const notStarted = "(s.retry <= {now} OR (SELECT 1 FROM magne_job j WHERE j.id =
 
 // SQLite reads the left table of a CROSS JOIN first. The queries use the index of the due times and that of the ids.
 const (
-	listedColumns = "SELECT s.job, s.due, b.queue, b.task, b.waits_for, length(s.message) FROM "
+	listedColumns = "SELECT s.job, s.due, b.queue, b.task, b.waits_for, length(s.message), COALESCE(b.expires <= {now}, false) FROM "
 	listOldest    = listedColumns + `magne_suspended s CROSS JOIN magne_backlog b
 WHERE b.job = s.job AND s.due BETWEEN $1 AND $3 AND (s.due, s.job) > ($1, $2) AND ` + notStarted + " ORDER BY s.due, s.job LIMIT $4"
 	listByID = listedColumns + `magne_backlog b CROSS JOIN magne_suspended s
@@ -90,7 +90,7 @@ func (s runtime) listRows(ctx context.Context, q *durable.BacklogQuery) (rows []
 	}
 	st := statement{listOldest, []any{q.After.Due, q.After.Key, q.After.End, durable.BacklogBatch}, func(found *sql.Rows) error {
 		var r listedRow
-		err := found.Scan(&r.Key, &r.due, &r.Queue, &r.task, &r.Limit, &r.bytes)
+		err := found.Scan(&r.Key, &r.due, &r.Queue, &r.task, &r.Limit, &r.bytes, &r.Expired)
 		rows = append(rows, r)
 		return err
 	}}
@@ -131,7 +131,8 @@ func (s runtime) DeleteListed(ctx context.Context, keys []string) (deleted []str
 	var waiting []string
 	err = s.read(ctx, statement{
 		"SELECT s.job FROM magne_suspended s CROSS JOIN magne_backlog b WHERE b.job = s.job AND s.job {among} AND " + notStarted,
-		[]any{encode(keys)}, appendTo(&waiting),
+		[]any{encode(keys)},
+		appendTo(&waiting),
 	})
 	if err == nil && len(waiting) > 0 {
 		deleted, err = s.DeleteFromBacklog(ctx, waiting, true)

@@ -29,6 +29,7 @@ type ListedJob struct {
 	Key     string `json:"key"`
 	Queue   string `json:"queue"`
 	Limit   string `json:"limit"`
+	Expired bool   `json:"expired,omitempty"`
 	Encoded []byte `json:"message"` // see dlq.Encode
 	// OmittedBytes is the size of the body if that is too large for a reply, and so is missing from Encoded.
 	OmittedBytes int `json:"omitted_bytes,omitempty"`

@@ -3,8 +3,10 @@ package jobstore
 import (
 	"database/sql"
 	"fmt"
+	"net/url"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/rabbitmq/amqp091-go"
 
@@ -12,6 +14,7 @@ import (
 	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/program/admin/messages"
+	"github.com/magne-actors/magne-actors/internal/program/admin/topology"
 	"github.com/magne-actors/magne-actors/internal/test/instance"
 	"github.com/magne-actors/magne-actors/internal/test/testenv"
 	"github.com/magne-actors/magne-actors/store"
@@ -27,6 +30,7 @@ func testListBacklog(t *testing.T, db *sql.DB) {
 		for i := from; i < from+n; i++ { // three jobs share each time, also across the end of a page
 			jobs = append(jobs, durable.NewBacklogJob{Partition: partition, Arrived: int64(i+2) / 3, Limit: "task:t", ID: fmt.Sprint(i), Task: "t", Encoded: []byte("{}")})
 		}
+		jobs[0].Expires = time.Unix(1, 0)
 		want(t, "the error", r.AddToBacklog(ctx, "q", jobs), nil)
 	}
 	list := func(q durable.BacklogQuery) durable.BacklogListing { return must(r.ListBacklog(ctx, q))(t) }
@@ -36,6 +40,7 @@ func testListBacklog(t *testing.T, db *sql.DB) {
 	add(600, 1)
 	second := list(durable.BacklogQuery{After: *first.Next})
 	want(t, "the jobs from before the listing", len(first.Jobs)+len(second.Jobs), 510)
+	want(t, "which jobs have expired", [2]bool{first.Jobs[0].Expired, first.Jobs[1].Expired}, [2]bool{true, false})
 	want(t, "the next page", second.Next, nil)
 	want(t, "another queue's jobs", len(list(durable.BacklogQuery{Queues: []string{"other"}}).Jobs), 0)
 	want(t, "another task's jobs", len(list(durable.BacklogQuery{Tasks: []string{"other"}}).Jobs), 0)
@@ -141,4 +146,33 @@ func TestPurgeLeavesNoLimitedJob(t *testing.T) {
 			a.Says("the pause for a purge has ended")
 		})
 	}
+}
+
+func TestPermissionsForAStoredBacklog(t *testing.T) {
+	t.Parallel()
+	node, host := testenv.SharedNode(t), testenv.Name(t)
+	must(node.Eval(t.Context(), fmt.Sprintf(`ok = rabbit_vhost:add(<<%q>>, <<"guest">>)`, host)))(t)
+	addUser := func(p topology.Permission) string {
+		name := host + p.Identity
+		must(node.Eval(t.Context(), fmt.Sprintf(`U = <<%q>>, rabbit_auth_backend_internal:add_user(U, <<"secret">>, U),
+			ok = rabbit_auth_backend_internal:set_permissions(U, <<%q>>, <<%q>>, <<%q>>, <<%q>>, U)`, name, host, p.Configure, p.Write, p.Read)))(t)
+		address := must(url.Parse(node.URL))(t)
+		address.User = url.UserPassword(name, "secret")
+		return address.JoinPath(host).String()
+	}
+	r := instance.Dial(t, addUser(topology.Permission{Identity: "all", Configure: ".*", Write: ".*", Read: ".*"}))
+	a := instance.Start(t, instance.Setup{URL: r.URL, Top: sqliteStore(t, "") + hourlyHello, Pools: "work: {store: true, tasks: {hello: {builtin: echo}}}"})
+	sendHellos(r, "first", 1)
+	awaitRecords(t, a, store.Filter{State: store.Done}, 1)
+	sendHellos(r, "j", 3)
+	awaitRecords(t, a, store.Filter{State: store.Waiting}, 3)
+
+	sender := addUser(topology.Permission{Identity: "sender", Configure: "reply", Write: ".*", Read: "reply|delay"})
+	refused := instance.Command(t, nil, "delayed", "cancel", "--all", "--yes", "--url", sender).Want(t, 1)
+	instance.Contains(t, refused.Stderr, "the result is incomplete", "an operator's permissions")
+
+	roles := instance.Decode[[]topology.Permission](t, instance.Command(t, nil, "topology", "permissions", "--delays", "-c", a.Config, "-o", "json").Want(t, 0).Stdout)
+	operator := addUser(roles[len(roles)-1])
+	instance.Contains(t, instance.Command(t, nil, "delayed", "list", "--url", operator).Want(t, 0).Stdout, "j2")
+	instance.Contains(t, instance.Command(t, nil, "queue", "purge", "work", "--yes", "--url", operator).Want(t, 0).Stdout, "also removed 3 messages")
 }

@@ -51,8 +51,11 @@ func (s *stateReader) flush(ctx context.Context) {
 	}
 	states := s.records.ask(ctx, store.TaskStatus, job.Report{Listed: listed}).States
 	for i, d := range s.deliveries {
-		if i < len(states) {
+		if i < len(states) && states[i] != "" {
 			s.messages[i].State = states[i]
+		}
+		if m := &s.messages[i]; m.In == InStore && m.State == durable.StateDuplicate {
+			m.State = "" // a listing does not hold stored jobs, so this one may have run since it was read
 		}
 		s.see(d, &s.messages[i])
 	}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"github.com/magne-actors/magne-actors/internal/dlq"
+	"github.com/magne-actors/magne-actors/store"
 )
 
 // scanStore continues a scan with up to limit jobs that wait in the job store. If the store fails, it sets
@@ -68,6 +69,9 @@ func (s *DelayedScan) scanPage(ctx context.Context, page *storedPage) (err error
 		m, _ := readDelayed(d, &l)
 		m.Limit = page.jobs[i].Limit
 		m.Bytes += page.jobs[i].OmittedBytes
+		if page.jobs[i].Expired {
+			m.State = string(store.Expired)
+		}
 		err = s.count(page.remove, d, &m, s.filter.match(&m))
 		delete(c.missing, l.ID)
 	}

@@ -99,17 +99,17 @@ func (c *Client) newPurge(ctx context.Context, name string) *purge {
 	}
 	p.inStore = p.records.ask(ctx, store.TaskStatus, job.Report{Purging: name})
 	if p.inStore.HasRecords {
-		p.reportRecords()
+		p.reportRecords(ctx)
 	}
 	return p
 }
 
 // reportRecords begins to report the deleted messages to the store, unless that has begun.
-func (p *purge) reportRecords() {
+func (p *purge) reportRecords(ctx context.Context) {
 	if p.records.changed == nil {
 		p.records.timeout = storeTimeout
 		p.records.report(jobsPerBatch, func(all []durable.Message) {
-			p.records.ask(context.WithoutCancel(p.ctx), store.TaskCancel, job.Report{Purged: all}) // also after an interrupt
+			p.records.ask(context.WithoutCancel(ctx), store.TaskCancel, job.Report{Purged: all}) // also after an interrupt
 		})
 	}
 }

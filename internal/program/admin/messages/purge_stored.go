@@ -30,7 +30,7 @@ func (p *purge) dropStored(ctx context.Context) (dropped int) {
 	var b *backlog
 	b, p.storeErr = p.openBacklog(ctx, p.records, p.instances, p.queue)
 	for page, err := range b.pages(ctx, &DelayedFilter{Queues: []string{p.queue}}) {
-		p.reportRecords()
+		p.reportRecords(ctx)
 		for i := 0; err == nil && i < len(page.jobs); i++ {
 			d := page.delivery(i)
 			err = page.remove(d.Tag, func() {
@@ -78,5 +78,5 @@ func (c *Client) Delete(ctx context.Context, name string, ifUnused, ifEmpty bool
 		c.warn(err.Error() + "; " + advice)
 		return out, nil
 	}
-	return out, exit.Failed(exit.CodeError, err, advice)
+	return out, exit.Failed(exit.CodeError, err, "%s", advice)
 }

@@ -34,7 +34,7 @@ func (e storeError) explained(consequence string) error {
 	if errors.Is(e.error, errNoInstance) {
 		advice = "start an instance, and run the command again. If you no longer use a job store, delete the queue " + store.Queue
 	}
-	return exit.Failed(exit.CodeError, fmt.Errorf("%s: %w", consequence, e.error), advice)
+	return exit.Failed(exit.CodeError, fmt.Errorf("%s: %w", consequence, e.error), "%s", advice)
 }
 
 // backlog gives access to the stored jobs through one instance.
