@@ -75,7 +75,7 @@ func (s runtime) AddToBacklog(ctx context.Context, queue string, jobs []durable.
 func (s runtime) DeleteFromBacklog(ctx context.Context, keys []string, synced bool) (deleted []string, err error) {
 	text := "DELETE FROM magne_suspended WHERE job {among} AND due + 0 < 0 AND %s RETURNING job"
 	if s.dialect.Load().postgres {
-		text = "DELETE FROM magne_job WHERE id {among} AND state || '' = 'backlog' AND %s RETURNING id"
+		text = "DELETE FROM magne_job WHERE id {among} AND state || '' = 'backlog' AND " + planAgain + " AND %s RETURNING id"
 	}
 	durability := "{unsynced}"
 	if synced {

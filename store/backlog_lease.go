@@ -149,7 +149,8 @@ func (s runtime) LeaseEnded(ctx context.Context, queue string, n int) ([]durable
 	err := s.read(ctx, statement{
 		`SELECT job FROM magne_backlog b WHERE queue = $1 AND ends <= {now}
 		AND (SELECT retry FROM magne_suspended s WHERE s.job = b.job) <= {now} ORDER BY ends LIMIT $2`,
-		[]any{clean(queue, MaxID), n}, appendTo(&keys),
+		[]any{clean(queue, MaxID), n},
+		appendTo(&keys),
 	})
 	if err != nil {
 		return nil, err

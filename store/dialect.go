@@ -36,6 +36,10 @@ func postgres() *dialect {
 const raiseSynchronousCommit = `(SELECT CASE current_setting('synchronous_commit')
   WHEN 'off' THEN set_config('synchronous_commit', 'on', true) ELSE '' END) IS NOT NULL`
 
+// planAgain is a condition that is always true. It makes PostgreSQL plan the checks of foreign keys again. A plan
+// from when the table was empty would read all of a new backlog for each row, until the table is next analyzed.
+const planAgain = "(SELECT set_config('plan_cache_mode', 'force_custom_plan', true)) IS NOT NULL"
+
 // synced wraps an INSERT, UPDATE or DELETE for PostgreSQL, so that it is on disk when it returns, whatever
 // the database's default is. A setting of the session would not work behind a pooler, and would affect the
 // program's other users of the connection.

@@ -68,7 +68,7 @@ func (s *Store) writeTogether(ctx context.Context, statements []string, args ...
 		for i, text := range statements {
 			parts = append(parts, fmt.Sprintf("part%d AS (%s)", i, text))
 		}
-		return s.read(ctx, statement{sql: "WITH " + strings.Join(parts, ", ") + " SELECT 1 WHERE " + raiseSynchronousCommit, args: args})
+		return s.read(ctx, statement{sql: "WITH " + strings.Join(parts, ", ") + " SELECT 1 WHERE " + planAgain + " AND " + raiseSynchronousCommit, args: args})
 	}
 	if err := s.writing.acquire(ctx); err != nil {
 		return err
