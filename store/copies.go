@@ -76,6 +76,7 @@ func (all copies) visible() (shown copies) {
 		inQueue := all.of(r.Queue)
 		switch {
 		case r.State == Unknown:
+		case r != newest && r.isAboutToBeClaimed():
 		case r == newest && r.hasNextJob():
 			shown = append(shown, r.orReplacement())
 		case r.Queue != "" && r != inQueue && r.revision == inQueue.revision:
@@ -84,6 +85,12 @@ func (all copies) visible() (shown copies) {
 		}
 	}
 	return shown
+}
+
+// isAboutToBeClaimed reports whether the record was just reset for a job that was sent after a replacement. The job
+// counts as queued until then, because it may still turn out to be cancelled.
+func (r *row) isAboutToBeClaimed() bool {
+	return r.State == Waiting && r.revision > 0 && r.Task == "" && r.Queue != ""
 }
 
 // snapshot holds the records of several ids. It has an empty entry for an id without records.
