@@ -31,7 +31,7 @@ type cluster struct {
 	runs []*run
 }
 
-// must stops the sequence at an error that no operation may have; see cluster.test.
+// must stops the sequence at an error that no operation may have; see cluster.guarded.
 func must[T any](v T, err error) T {
 	check(err)
 	return v
@@ -71,14 +71,19 @@ func (c *cluster) start(ctx context.Context) {
 	for _, name := range []string{ordinary, longBackoff, unique, limited, durable, elsewhere} {
 		roles = append(roles, definition(name).Do(c.handle))
 	}
+	c.startWith(ctx, 8, func(*actors.Options) {}, func() []magne.Role { return roles })
+}
+
+func (c *cluster) startWith(ctx context.Context, workers int, configure func(*actors.Options), roles func() []magne.Role) {
 	for i := range c.instances {
 		c.instances[i] = must(magne.Start(ctx, magne.Options{
-			URL: c.dialer.URL, Concurrency: 8, Logger: slog.New(slog.DiscardHandler), Store: must(store.Open(ctx, c.db, store.Options{})),
+			URL: c.dialer.URL, Concurrency: workers, Logger: slog.New(slog.DiscardHandler), Store: must(store.Open(ctx, c.db, store.Options{})),
 			Configure: func(o *actors.Options) {
 				o.Dialer = c.dialer
 				o.CrashDir = ""
+				configure(o)
 			},
-		}, roles...))
+		}, roles()...))
 	}
 }
 

@@ -29,4 +29,25 @@
 //   - status: in the end no id is waiting, and its status is that of its last job.
 //
 // views_test.go adds the rule that all views agree once nothing moves, also after a restart.
+//
+// # Backlogs
+//
+// The files backlog*_test.go do the same for bursts of limited jobs that are larger than a pool, on one and
+// two instances. Each subtest is named after its seed. A failure shows Go code for TestKnownBacklogs.
+//
+//	MAGNE_TEST_SEED=500 go -C test test ./lifecycle -run TestBacklogs -backlogs 100        # the seeds 500 to 599
+//	MAGNE_TEST_SEED=517 go -C test test ./lifecycle -run TestBacklogs -backlogs 1 -shrink  # with as few steps as possible
+//
+// The rules are:
+//
+//   - lost: a job runs, unless it is cancelled, replaced, expired, purged or redundant.
+//   - twice: no job starts twice.
+//   - stopped: a cancelled, replaced or expired job does not start.
+//   - purge: only the jobs that the pools hold survive a purge.
+//   - limit: rate limits, quotas, max_running and unique keys hold.
+//   - order: each key starts its oldest job first, as far as docs/throttles.md promises that.
+//   - blocked: a job of another task does not wait behind a backlog.
+//   - late: jobs do not wait while both the workers and their limit are mostly unused.
+//   - status: in the end, a job is done if it has run, and no job is waiting.
+//   - views: delayed list, job status, status and the metrics show the same waiting jobs.
 package lifecycle

@@ -1,6 +1,7 @@
 package lifecycle
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -34,30 +35,39 @@ func (c *cluster) test(ctx context.Context, steps []step, margin time.Duration) 
 	s := &session{cluster: c, history: history{margin: margin, final: map[string]status{}}}
 	h = &s.history
 	c.began = time.Now()
+	err := c.guarded(ctx, func(ctx context.Context) {
+		c.start(ctx)
+		for _, step := range steps {
+			s.do(ctx, step)
+		}
+		s.finish(ctx)
+	})
+	h.runs = c.runs
+	if err != nil {
+		h.violate("error", "%v", err)
+		return h
+	}
+	h.check()
+	return h
+}
+
+// guarded prepares the broker, calls f and stops the instances. It returns the error at which must has stopped f.
+func (c *cluster) guarded(ctx context.Context, f func(context.Context)) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, 30*time.Minute)
 	defer cancel()
 	defer func() {
-		err := c.stop(ctx)
-		h.runs = c.runs
+		err = c.stop(ctx)
 		switch v := recover().(type) {
 		case nil:
-			h.check()
 		case unexpected:
 			err = v
 		default:
 			panic(v)
 		}
-		if err != nil {
-			h.violate("error", "%v", err)
-		}
 	}()
 	c.declareDelays(ctx)
-	c.start(ctx)
-	for _, step := range steps {
-		s.do(ctx, step)
-	}
-	s.finish(ctx)
-	return h
+	f(ctx)
+	return nil
 }
 
 // finish compares the views while jobs wait for a long time, and then makes those jobs due.
@@ -269,7 +279,7 @@ func (s *session) deadLetters(ctx context.Context) (all []message) {
 func (s *session) delayed(ctx context.Context) (all []message) {
 	command(ctx, s.observer, func(c *messages.Client) error {
 		_, err := c.ListDelayed(ctx, &messages.DelayedFilter{}, func(d *broker.Delivery, m *messages.DelayedMessage) {
-			all = append(all, message{id: m.ID, job: jobOf(d), queue: m.Queue, reason: m.State, due: *m.Due, retry: m.Error != ""})
+			all = append(all, message{id: m.ID, job: jobOf(d), queue: m.Queue, reason: m.State, due: *cmp.Or(m.Due, new(time.Time)), retry: m.Error != ""})
 		})
 		return err
 	})

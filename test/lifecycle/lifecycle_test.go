@@ -33,22 +33,28 @@ func TestMain(m *testing.M) {
 // simulate runs a sequence in virtual time.
 func simulate(t *testing.T, s sequence, instances int) (h *history) {
 	t.Helper()
+	inVirtualTime(t, s.brokerMillis, s.storeMillis, instances, func(ctx context.Context, c *cluster) { h = c.test(ctx, s.steps, 500*time.Millisecond) })
+	return h
+}
+
+// inVirtualTime calls test with a cluster on the embedded broker and SQLite, whose instances have not started.
+func inVirtualTime(t *testing.T, brokerMillis, storeMillis, instances int, test func(context.Context, *cluster)) {
+	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		b := must(embedded.Open(embedded.Options{}))
 		defer b.Close()
 		file := must(sqlite.NewConnector("file:" + filepath.Join(t.TempDir(), "jobs.db") + "?_journal_mode=WAL&_synchronous=OFF&_busy_timeout=5000"))
-		db := sql.OpenDB(slowDatabase{file, time.Duration(s.storeMillis) * time.Millisecond})
+		db := sql.OpenDB(slowDatabase{file, time.Duration(storeMillis) * time.Millisecond})
 		defer db.Close()
 		db.SetMaxIdleConns(16)
 		c := &cluster{db: db, instances: make([]*magne.Runtime, instances), dialer: amqp.Local(func(ctx context.Context) (net.Conn, error) {
 			conn, err := b.Dial(ctx)
-			return slowConn{conn, time.Duration(s.brokerMillis) * time.Millisecond}, err
+			return slowConn{conn, time.Duration(brokerMillis) * time.Millisecond}, err
 		})}
 		c.observer = amqp.Local(b.Dial)
-		h = c.test(t.Context(), s.steps, 500*time.Millisecond)
+		test(t.Context(), c)
 		elapse(time.Minute) // for the timers of closed connections
 	})
-	return h
 }
 
 func TestSequences(t *testing.T) {
