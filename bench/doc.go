@@ -32,7 +32,8 @@
 // brokers measures the publish rate, memory and startup time of the embedded broker and RabbitMQ.
 // delay measures what a delayed message costs RabbitMQ. fleet measures the CPU time and network
 // traffic per rate-limited task, with one schedule and with many. stop measures the shutdown time of
-// an instance with Python workers.
+// an instance with Python workers. backlog measures what a backlog of limited jobs costs, and how long
+// other tasks wait behind it.
 //
 // # Output
 //

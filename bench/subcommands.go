@@ -18,6 +18,7 @@ func subcommands() []subcommand {
 		{brokersArg, "the embedded broker compared with RabbitMQ: publish and consume rates, memory, startup time", runBrokers},
 		{delayArg, "RabbitMQ's CPU time per delayed message: our delay queues compared with Celery's and NServiceBus's", runDelay},
 		{fleetArg, "what a throttled task costs a fleet with one schedule and with thousands", runFleet},
+		{backlogArg, "a backlog of limited jobs: the wait of other tasks, CPU time, memory, a raised limit, many keys", runBacklog},
 		{stopArg, "the shutdown time of an instance with idle Python workers", runStop},
 	}
 }
