@@ -174,7 +174,10 @@ func (s *session) send(ctx context.Context, m *magne.Runtime, e *event) {
 func (s *session) cancel(ctx context.Context, m *magne.Runtime, e *event) {
 	switch e.op {
 	case jobCancel:
-		must(magne.Cancel(ctx, m, e.id))
+		if r := must(magne.Cancel(ctx, m, e.id)); r.State == store.Failed { // a later status may be that of the id's next job
+			e.state = string(r.State)
+			return
+		}
 	case cancelHere:
 		if _, err := m.System().Cancel(ctx, e.id); !errors.Is(err, supervisor.ErrNotFound) {
 			check(err)

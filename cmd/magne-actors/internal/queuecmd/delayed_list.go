@@ -150,5 +150,8 @@ func (br *browser) showDelayed(ctx context.Context, ids []string, body int) erro
 	if len(out) == 0 {
 		return errors.Join(err, s.NotFound())
 	}
-	return errors.Join(err, s.StoreError())
+	if unread := s.StoreError(); unread != nil {
+		fmt.Fprintln(br.Env.Stderr, unread)
+	}
+	return err
 }

@@ -178,7 +178,7 @@ func (s *DelayedScan) check() error {
 	if s.Matched == 0 && !s.filter.Empty() {
 		return s.NotFound()
 	}
-	return cmp.Or(s.Incomplete(), s.StoreError())
+	return cmp.Or(s.Incomplete(), s.client.warnIfStopped(s.StoreError()))
 }
 
 // StoreError returns an error if the jobs that wait in the job store could not be scanned.

@@ -73,7 +73,7 @@ func (c *Client) Purge(ctx context.Context, name string, withDeferred bool) (out
 			"run the command again; a longer --timeout helps if there are very many")
 	}
 	if p.storeErr != nil {
-		return out, storeError{p.storeErr}.explained("the purge is incomplete, because jobs that wait for a limit may be left in the job store")
+		return out, c.warnIfStopped(storeError{p.storeErr}.explained("jobs that wait for a limit may be left in the job store"))
 	}
 	if out.Messages+out.Deferred > 0 && p.isConsumed(ctx) {
 		c.warn(fmt.Sprintf("The consumers of %s keep the jobs that they have prefetched. To remove those too, pause the pool and purge again.", display.Printable(name)))

@@ -37,6 +37,16 @@ func (e storeError) explained(consequence string) error {
 	return exit.Failed(exit.CodeError, fmt.Errorf("%s: %w", consequence, e.error), "%s", advice)
 }
 
+// warnIfStopped turns an error into a warning if its cause is that no instance runs. That is a usual time to delete
+// jobs, and no sign that any are stored.
+func (c *Client) warnIfStopped(err error) error {
+	if !errors.Is(err, errNoInstance) {
+		return err
+	}
+	c.warn(err.Error() + "; if the tasks have limits, run the command again while an instance runs")
+	return nil
+}
+
 // backlog gives access to the stored jobs through one instance.
 type backlog struct {
 	instances *instances
