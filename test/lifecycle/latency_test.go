@@ -31,32 +31,64 @@ func (c slowConn) Read(p []byte) (int, error) {
 type slowDatabase struct {
 	driver.Connector
 	latency time.Duration
+	shared  bool // by several instances
 }
 
 func (d slowDatabase) Connect(ctx context.Context) (driver.Conn, error) {
 	c, err := d.Connector.Connect(ctx)
-	return slowSession{c, d.latency}, err
+	return &slowSession{c, d.latency, d.shared}, err
 }
 
 type slowSession struct {
 	driver.Conn
 	latency time.Duration
+	shared  bool
 }
 
-func (s slowSession) Prepare(query string) (driver.Stmt, error) {
+// BeginTx has the latency of the whole transaction if the database is shared. Another instance waits for SQLite's
+// lock in real time, and virtual time cannot pass meanwhile.
+func (s *slowSession) BeginTx(ctx context.Context, o driver.TxOptions) (driver.Tx, error) {
+	latency := s.latency
+	if s.shared {
+		elapse(latency)
+	}
+	tx, err := s.Conn.(driver.ConnBeginTx).BeginTx(context.WithoutCancel(ctx), o)
+	if err != nil || !s.shared {
+		return tx, err
+	}
+	s.latency = 0
+	return transaction{tx, func() { s.latency = latency }}, nil
+}
+
+type transaction struct {
+	driver.Tx
+	ended func()
+}
+
+func (t transaction) Commit() error {
+	defer t.ended()
+	return t.Tx.Commit()
+}
+
+func (t transaction) Rollback() error {
+	defer t.ended()
+	return t.Tx.Rollback()
+}
+
+func (s *slowSession) Prepare(query string) (driver.Stmt, error) {
 	st, err := s.Conn.Prepare(query)
 	if strings.Contains(query, "magne_meta") { // the schema is checked under a mutex, which would stop virtual time
 		return st, err
 	}
-	return slowStatement{st, s.latency}, err
+	return slowStatement{st, s}, err
 }
 
 type slowStatement struct {
 	driver.Stmt
-	latency time.Duration
+	session *slowSession
 }
 
 func (s slowStatement) QueryContext(ctx context.Context, args []driver.NamedValue) (driver.Rows, error) {
-	elapse(s.latency)
+	elapse(s.session.latency)
 	return s.Stmt.(driver.StmtQueryContext).QueryContext(context.WithoutCancel(ctx), args)
 }

@@ -44,7 +44,7 @@ func inVirtualTime(t *testing.T, brokerMillis, storeMillis, instances int, test 
 		b := must(embedded.Open(embedded.Options{}))
 		defer b.Close()
 		file := must(sqlite.NewConnector("file:" + filepath.Join(t.TempDir(), "jobs.db") + "?_journal_mode=WAL&_synchronous=OFF&_busy_timeout=5000"))
-		db := sql.OpenDB(slowDatabase{file, time.Duration(storeMillis) * time.Millisecond})
+		db := sql.OpenDB(slowDatabase{file, time.Duration(storeMillis) * time.Millisecond, instances > 1})
 		defer db.Close()
 		db.SetMaxIdleConns(16)
 		c := &cluster{db: db, instances: make([]*magne.Runtime, instances), dialer: amqp.Local(func(ctx context.Context) (net.Conn, error) {
