@@ -97,6 +97,8 @@ func measureBacklogs(ctx context.Context, o *backlogOptions, p *progress) (all [
 			rows := backlogWorkloads()[name](f, ctx)
 			f.stop()
 			if f.err != nil {
+				p.clear()
+				_ = backlogTable(p.out, all) // the finished rows have taken minutes
 				return nil, fmt.Errorf("%s, %s: %w", setup, name, f.err)
 			}
 			for _, r := range rows {
