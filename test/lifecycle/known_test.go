@@ -35,8 +35,13 @@ func TestKnownSequences(t *testing.T) {
 		},
 		"a second cancellation while a replay is queued": {
 			[]step{
-				{op: send, task: durable}, {after: 1, op: jobCancel}, {after: 1, op: drop}, {op: send}, {after: 1, op: pause},
-				{op: replayOne}, {after: 1, op: jobCancel},
+				{op: send, task: durable},
+				{after: 1, op: jobCancel},
+				{after: 1, op: drop},
+				{op: send},
+				{after: 1, op: pause},
+				{op: replayOne},
+				{after: 1, op: jobCancel},
 			},
 			"[1] [4:cancelled] {cancelled }",
 		},
