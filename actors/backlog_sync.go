@@ -248,6 +248,9 @@ func (b *storedBacklog) onSynced(batch *backlogBatch) {
 		if !batch.added {
 			err = batch.err
 		}
+		if b.router.workers.fair == nil { // such a pool prefetches too few duplicates of a unique job to store them quickly
+			b.router.prefetch.done(a.run, now)
+		}
 		delete(b.router.republisher.pending, a.run)
 		b.router.onPublished(&published{run: a.run, err: err})
 	}

@@ -37,9 +37,9 @@ type adaptivePrefetch struct {
 }
 
 // done records a finished task, and raises the watermarks if they limit the throughput.
-func (c *adaptivePrefetch) done(x *run) {
+func (c *adaptivePrefetch) done(x *run, at time.Time) {
 	c.size += (len(x.message.Body) - c.size) / 8
-	if !c.Done(x.ended) {
+	if !c.Done(at) {
 		return
 	}
 	c.workers.setAhead(c.worth(aheadFor))

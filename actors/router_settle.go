@@ -28,7 +28,7 @@ func (r *router) onFinished(x *run) {
 			break
 		}
 		if x.verdict.action != reassignIt { // a task that has not run says nothing about speed
-			r.prefetch.done(x)
+			r.prefetch.done(x, x.ended)
 			r.deferrer.done(x)
 			r.backlog.noteEnd(x)
 			r.pool.noteOutcome(x)

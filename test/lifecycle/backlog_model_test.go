@@ -86,12 +86,13 @@ func (h *backlogHistory) checkLimit(j *backlogJob, scope []*backlogJob) {
 }
 
 func (h *backlogHistory) checkOrder(j *backlogJob, scope []*backlogJob) {
-	if j.task == ordinary || j.task == unique {
+	leasedApart := j.task != serial && h.instances > 1 // a leased job waits for the workers of its own instance
+	if j.task == ordinary || j.task == unique || leasedApart {
 		return
 	}
 	stored := h.availableFor(j.sent, settleTime)
 	isExact := j.task == serial && h.instances == 1 && !h.happened(restart, j.sent, stored)
-	margin := settleTime // jobs that may run together can wait for the workers of different instances
+	margin := settleTime // jobs that may run together can begin in any order
 	if j.task == serial {
 		margin = 0
 	}
