@@ -110,7 +110,7 @@ func (b *storedBacklog) firstUnstored(q *waitQueue) *run {
 // followStored stores a waiting run if it has to wait for stored jobs. b may be nil.
 func (b *storedBacklog) followStored(x *run) {
 	switch {
-	case !b.mayHaveToFollow(x):
+	case !b.mayHaveToFollow(x) || !b.accepts():
 	case x.unique != nil && b.index.HasJobs(x.unique.name):
 		b.moveTo(x.unique, x)
 	case b.wouldOvertake(x) && !b.catchesUp(x, x.partition):
@@ -128,7 +128,7 @@ func (b *storedBacklog) wouldOvertake(x *run) bool {
 }
 
 func (b *storedBacklog) mayHaveToFollow(x *run) bool {
-	if b == nil || b.index.Empty() || !b.accepts() {
+	if b == nil || b.index.Empty() || !b.pool.records.fleetState.Load().Backlogs {
 		return false
 	}
 	isSuspect := x.trial != nil || x.groupSize > 0

@@ -33,10 +33,8 @@ func (r *resumer) findAbandoned(backlogs map[string]map[string]int64, now time.T
 
 // readsBacklog reports whether a pool of the fleet may read the backlog of a queue.
 func (j *jobStore) readsBacklog(queue string) bool {
-	if j.poolOf(queue) == nil {
-		return j.system.fleet.member.MayHavePoolFor(queue)
-	}
-	return slices.ContainsFunc(j.system.pools.all(), func(p *pool) bool { return p.Store && p.Queue.Name == queue })
+	reads := func(p *pool) bool { return p.Store && p.Queue.Name == queue }
+	return slices.ContainsFunc(j.system.pools.all(), reads) || j.system.fleet.member.MayHavePoolFor(queue)
 }
 
 // abandonedGroups returns the backlogs that are to return to their queues.

@@ -6,6 +6,7 @@ import (
 	"github.com/magne-actors/magne-actors/actors/internal/backlog"
 	"github.com/magne-actors/magne-actors/actors/internal/credit"
 	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/fleet"
 	"github.com/magne-actors/magne-actors/task"
 )
 
@@ -80,19 +81,28 @@ func waitsFor(x *run, wait time.Duration) verdict {
 	}
 }
 
-// countsQuotasInStore reports whether every pool that has a quota with keys can count it in the store.
-func (s *System) countsQuotasInStore() bool {
-	for _, p := range s.pools.all() {
-		if p.Store && p.records.Runtime(durable.Access{}).HasBacklogs() {
+// storeSupport returns what the instance tells the fleet. Starts that the store has not counted matter for one more
+// period after their pool has got records, or the store its tables.
+func (f *Fleet) storeSupport() fleet.StoreSupport {
+	var withoutRecords []string
+	now := time.Now()
+	for _, p := range f.system.pools.all() {
+		if !p.Store {
+			withoutRecords = append(withoutRecords, p.Queue.Name)
+		} else if p.records.ID() == "" || p.records.Runtime(durable.Access{}).HasBacklogs() { // without an id, no job starts
 			continue
 		}
 		for t := range p.throttles {
-			if _, isQuota := t.gate.Quota(""); isQuota {
-				return false
+			if q, isQuota := t.gate.Quota(""); isQuota {
+				f.uncountedUntil.Store(max(f.uncountedUntil.Load(), now.Add(q.Period).Unix()))
 			}
 		}
 	}
-	return true
+	support := fleet.StoreSupport{Backlogs: true, StoredQuotas: now.Unix() > f.uncountedUntil.Load()}
+	if f.system.Store() != nil {
+		support.WithoutRecords = fleet.QueueHashes(withoutRecords)
+	}
+	return support
 }
 
 // followFleet notes what the fleet's other members allow. The pools count their quotas in the fleet as well, for as

@@ -208,7 +208,7 @@ func (b *storedBacklog) nextQuestions(now time.Time) (q backlogQuestions) {
 		s.moreEnded = false
 		q.ended = b.room()
 	}
-	q.reads = b.index.Reads(now, b.room())
+	q.reads = b.index.Reads(now, b.room(), b.maxKeys)
 	for i := range q.reads {
 		q.reads[i].Exclusive = b.isOrdered(q.reads[i].Partition)
 	}
@@ -235,6 +235,23 @@ func (b *storedBacklog) followLimits() {
 func (b *storedBacklog) isOrdered(name durable.Partition) bool {
 	_, limit := name.Group()
 	return b.sync.limits[limit].Running == 1
+}
+
+// maxKeys returns for how many keys of a limit the pool may lease jobs. No other instance can run an ordered key
+// meanwhile, so it takes only about as many of those as it can start soon.
+func (b *storedBacklog) maxKeys(limit string) int {
+	if b.sync.limits[limit].Running != 1 || !b.pool.records.fleetState.Load().Shared {
+		return b.room()
+	}
+	keys := slotsOf(b.pool) + 1 + b.router.prefetch.In(2*fetchFor)
+	if fair := b.router.workers.fair; fair != nil {
+		for _, l := range fair.subqueues {
+			if l.n > 0 && l.refusal.isStuck() {
+				keys++
+			}
+		}
+	}
+	return keys
 }
 
 // onSynced takes the results of a batch.

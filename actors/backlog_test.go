@@ -16,6 +16,7 @@ import (
 	"github.com/magne-actors/magne-actors/broker/amqp"
 	"github.com/magne-actors/magne-actors/broker/embedded"
 	"github.com/magne-actors/magne-actors/internal/database"
+	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/job"
 	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/supervisor"
@@ -329,6 +330,15 @@ func TestBacklogWithoutRecordsLetsOtherTasksPass(t *testing.T) {
 			f.after(4*time.Second, "free", 1)
 		})
 	})
+	t.Run("one key has many jobs", func(t *testing.T) {
+		withPolicy(t, 1, task.Policy{RateLimit: "20/m", Burst: 1, Per: "arg:0"}, 0, func(f *throttled) {
+			f.put("work", "a", 150)
+			f.after(2*time.Minute, "a", 38)
+			if n := f.systems[0].Stats()[0].PutOff; n > 1500 {
+				f.Errorf("got %d deferrals, want a few for each job", n)
+			}
+		})
+	})
 	t.Run("many keys are used up", func(t *testing.T) {
 		withPolicy(t, 1, task.Policy{RateLimit: "1/h", Burst: 1, Per: "arg:0"}, 0, func(f *throttled) {
 			for range 2 {
@@ -368,6 +378,79 @@ func TestBacklogOfFastJobsIsCaughtUpInOrder(t *testing.T) {
 		}
 		if n := r.system.Stats()[0].PutOff; n != 0 {
 			t.Errorf("got %d further stored jobs, want none", n)
+		}
+	})
+}
+
+func TestBacklogOfOrderedKeysIsSharedWithANewInstance(t *testing.T) {
+	withBacklog(t, task.Policy{MaxRunning: 1, Per: "arg:0"}, 500*time.Millisecond, func(r *backlogRig) {
+		r.start()
+		for key := range 8 {
+			r.put(fmt.Sprint(key, "-"), 1, 25)
+		}
+		wait(3 * time.Second)
+		r.start()
+		r.within(20*time.Second, "the new instance runs stored jobs", func() bool { return r.system.Stats()[0].Acked > 20 })
+	})
+}
+
+func TestBacklogDoesNotDelayNewJobsWhileItsLastJobsRun(t *testing.T) {
+	withBacklog(t, task.Policy{RateLimit: "1/2s"}, time.Minute, func(r *backlogRig) {
+		r.start()
+		r.put("a", 1, 2)
+		r.runsAfter(4*time.Second, 2)
+		r.check(r.system.Pause(r.t.Context(), "work"))
+		r.start()
+		wait(4250 * time.Millisecond)
+		r.put("a", 3, 3)
+		r.runsAfter(900*time.Millisecond, 3)
+		r.wantStored(1)
+	})
+}
+
+func TestBacklogGoesFirstInBurstMode(t *testing.T) {
+	withBacklog(t, task.Policy{MaxRunning: 1}, 300*time.Millisecond, func(r *backlogRig) {
+		stop := r.start()
+		r.put("a", 1, 15)
+		wait(2 * time.Second)
+		stop()
+		r.put("a", 16, 16)
+		r.start(func(o *Options) { o.Burst = func(context.Context, string) (int, error) { return 0, nil } })
+		if ran := r.runsAfter(6*time.Second, 16); !slices.IsSorted(ran) {
+			t.Errorf("got %v, want the order of sending", ran)
+		}
+	})
+}
+
+func TestBacklogStaysWhileOneInstanceKeepsRecords(t *testing.T) {
+	withBacklog(t, task.Policy{RateLimit: "1/h"}, 0, func(r *backlogRig) {
+		r.start()
+		r.put("a", 1, 20)
+		wait(2 * time.Second)
+		r.start(withoutRecords)
+		r.runsAfter(abandonedAfter+5*time.Second, 1)
+		r.wantStored(19)
+	})
+}
+
+func TestBacklogQuotaHoldsWhenItsPoolGetsRecords(t *testing.T) {
+	withBacklog(t, task.Policy{RateLimit: "1/h", Per: "arg:0"}, 0, func(r *backlogRig) {
+		var withRecords Pool
+		r.start(func(o *Options) { withRecords = o.Pools[0] }, withoutRecords)
+		r.put("a", 1, 2)
+		r.runsAfter(2*time.Second, 1)
+		r.check(r.system.ReplacePool(r.t.Context(), withRecords))
+		r.runsAfter(10*time.Second, 1)
+	})
+}
+
+func TestBacklogIgnoresASuspendedJobWithASimilarID(t *testing.T) {
+	sleeps := func(ctx context.Context, _ *task.Message) error { return task.Sleep(ctx, "nap", time.Hour) }
+	withSteps(t, store.Options{}, map[string]task.HandlerFunc{"sleeps": sleeps}, func(r *stepsRig) {
+		r.send(durable.BacklogPrefix("work")+"x", "sleeps")
+		r.within(time.Minute, "it is suspended", func() bool { return r.rows("magne_suspended") == 1 })
+		if found, err := r.records.Runtime(durable.Access{}).Partitions(r.t.Context(), "work"); len(found) > 0 || err != nil {
+			t.Errorf("got the partitions %q and the error %v, want neither", found, err)
 		}
 	})
 }

@@ -77,10 +77,7 @@ func (b *storedBacklog) limitIsSlow(l *subqueue) bool {
 // catchesUp reports whether the stored jobs ahead of a waiting run start as fast as the pool can go. The run then
 // waits for them in the pool. If all new jobs passed through the store too, a busy pool would never catch up.
 func (b *storedBacklog) catchesUp(x *run, partition *namedPartition) bool {
-	now := time.Now()
-	refusal := x.queue.refusal
-	isStuck := refusal.applies() && now.Sub(refusal.since) > recheckAfter
-	if isStuck || b.index.IsPaused(partition.name) || b.workersAreSlow(now) {
+	if x.queue.refusal.isStuck() || b.index.IsPaused(partition.name) || b.workersAreSlow(time.Now()) {
 		return false
 	}
 	return !b.speed.IsSlow(b.router.deferrer.speed(b.router.workers.fair.idOf(x)))

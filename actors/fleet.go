@@ -47,6 +47,8 @@ type Fleet struct {
 	resets    atomic.Int64  // how often a throttle has been reset
 	wanted    chan struct{} // closed by join
 
+	uncountedUntil atomic.Int64 // in Unix seconds; see storeSupport
+
 	taskThrottles *configuredThrottles // a pointer, so that Fleet is comparable
 }
 
@@ -155,8 +157,7 @@ func (in instance) Offer() fleet.Offer {
 	if s := in.system.Store(); s != nil {
 		o.Store = s.ID()
 	}
-	o.Backlogs = true
-	o.StoredQuotas = in.system.countsQuotasInStore()
+	o.StoreSupport = in.storeSupport()
 	return o
 }
 

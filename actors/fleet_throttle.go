@@ -129,6 +129,11 @@ type throttleRefusal struct {
 
 func (r throttleRefusal) applies() bool { return !r.since.IsZero() }
 
+// isStuck is false while the run may only be waiting for permits from the leader, or for the end of a short job.
+func (r throttleRefusal) isStuck() bool {
+	return r.applies() && max(time.Since(r.since), time.Until(r.until)) > recheckAfter
+}
+
 // request asks a throttle for one permit, for the first run of q.
 func (d *dispatcher) request(t *poolThrottle, key string, q *waitQueue) bool {
 	free := int(d.pool.up.Load())*d.pool.workerSlots() - d.ledger.count[assigned]

@@ -205,11 +205,10 @@ func (o *deferrer) deferOne(now time.Time) bool {
 	if l == nil || o.pool.burst != nil || o.pool.Retry.Delay == DelayMemory || !o.pool.delays.usable(now) {
 		return false // waiting in this process would free no room
 	}
-	if wait := l.refusal.until.Sub(now); l.refusal.byKey && wait > newKeyGrace {
-		o.deferRun(l.tail, min(wait, credit.LongestDeferral))
-		return true
-	}
-	if l.backlog == 1 && !outranked && (o.pool.throttle.waiting.Load() == 0 || l.head.deliveries[0].age() < newKeyGrace) {
+	nextStart := l.refusal.until.Sub(now)
+	usedUp := l.refusal.byKey && nextStart > newKeyGrace
+	mayStartSoon := o.pool.throttle.waiting.Load() == 0 || l.head.deliveries[0].age() < newKeyGrace
+	if l.backlog == 1 && !outranked && !usedUp && mayStartSoon {
 		return false
 	}
 	id := l.subqueueID
@@ -218,7 +217,9 @@ func (o *deferrer) deferOne(now time.Time) bool {
 	}
 	slots, gap := o.speed(id)
 	wait, ok := o.spacing(id, now).Next(now, slots, gap, rand.Float64())
-	if !ok {
+	if usedUp {
+		wait = max(wait, min(nextStart, credit.LongestDeferral))
+	} else if !ok {
 		o.workers.alarm.within(o.pool, recheckAfter)
 		return false
 	}

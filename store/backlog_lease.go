@@ -13,12 +13,14 @@ import (
 )
 
 // This file leases the messages of backlogs to the instances. A lease lasts for Options.Lease, and is like an
-// unacknowledged delivery. The keys of a partition sort below its name followed by a tilde.
+// unacknowledged delivery. The keys of a partition sort below its name followed by a tilde. The due time tells
+// them from the id of a suspended job, which its sender chooses.
 
 // nextPartitions skips from one partition to the next, so its cost does not depend on the number of jobs.
 const nextPartitions = `WITH RECURSIVE p (name) AS (
-  SELECT substr(MIN(job), 1, %[1]d) FROM magne_suspended WHERE job > $1 AND job < $2
-  UNION ALL SELECT (SELECT substr(MIN(job), 1, %[1]d) FROM magne_suspended WHERE job > p.name || '~' AND job < $2) FROM p WHERE p.name IS NOT NULL
+  SELECT substr(MIN(job), 1, %[1]d) FROM magne_suspended WHERE job > $1 AND job < $2 AND due + 0 < 0
+  UNION ALL SELECT (SELECT substr(MIN(job), 1, %[1]d) FROM magne_suspended WHERE job > p.name || '~' AND job < $2 AND due + 0 < 0)
+  FROM p WHERE p.name IS NOT NULL
 ) SELECT name FROM p WHERE name IS NOT NULL LIMIT %[2]d`
 
 // Partitions returns the partitions of a queue that have jobs.
@@ -39,7 +41,7 @@ func (s runtime) Partitions(ctx context.Context, queue string) (all []durable.Pa
 // oldestKeys returns the keys of the oldest $2 messages of each partition. A star follows those that are leased.
 const oldestKeys = `SELECT r.name, (SELECT {concat}(marked, ' ') FROM (
   SELECT job || CASE WHEN retry > {now} THEN '*' ELSE '' END AS marked FROM magne_suspended
-  WHERE job > r.name AND job < r.name || '~' ORDER BY job LIMIT $2) AS oldest)
+  WHERE job > r.name AND job < r.name || '~' AND due + 0 < 0 ORDER BY job LIMIT $2) AS oldest)
 FROM (SELECT value->>0 AS name FROM {rows}) AS r`
 
 // ReadBacklog leases the oldest free jobs of several partitions. held reports whether the caller has a key's lease.
@@ -76,16 +78,16 @@ func (s runtime) ReadBacklog(ctx context.Context, reads []durable.BacklogRead, h
 	return pages, s.leaseChosen(ctx, chosen, pages)
 }
 
-// chooseKeys returns the keys to lease among the result of oldestKeys, and how many others the caller lacks.
+// chooseKeys returns the keys to lease among the result of oldestKeys, and how many others must start before a new job.
 func chooseKeys(r durable.BacklogRead, oldest []string, held func(string) bool) (keys []string, left int) {
 	blocked := false
 	for _, marked := range oldest {
 		key, leased := strings.CutSuffix(marked, "*")
 		switch {
-		case held(key):
+		case held(key), leased && !r.Exclusive:
 		case leased:
 			left++
-			blocked = r.Exclusive
+			blocked = true
 		case blocked || len(keys) == r.Count:
 			left++
 		default:

@@ -93,7 +93,7 @@ type BacklogRead struct {
 // BacklogPage is the result of a BacklogRead.
 type BacklogPage struct {
 	Jobs []LeasedJob
-	Last bool // the caller now has all jobs of the partition
+	Last bool // no job is left that a new one has to wait for
 }
 
 // Quota is a rate limit of one key whose starts the store counts.

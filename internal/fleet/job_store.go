@@ -29,7 +29,7 @@ func (m *Member) IsFirstFor(queue string) bool {
 	return id == "" || id == m.id
 }
 
-// MayHavePoolFor is false if it is known that no member with a job store consumes the queue. It does not block.
+// MayHavePoolFor is false if it is known that no member consumes the queue with records. It does not block.
 func (m *Member) MayHavePoolFor(queue string) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -38,7 +38,8 @@ func (m *Member) MayHavePoolFor(queue string) bool {
 
 func (m *Member) firstFor(queue string) string {
 	id, _ := m.firstWithStore(func(p presence) bool {
-		return p.Queues == "" || strings.Contains(p.Queues, queueHash(queue)) // a leader of release 0.5.0 leaves it empty
+		hash := queueHash(queue)
+		return p.Queues == "" || strings.Count(p.Queues, hash) > strings.Count(p.WithoutRecords, hash) // a leader of release 0.5.0 leaves both empty
 	})
 	return id
 }
@@ -48,6 +49,8 @@ func (m *Member) firstFor(queue string) string {
 type StoreSupport struct {
 	Backlogs     bool `json:"backlogs,omitempty"`      // it leaves stored backlogs in the store
 	StoredQuotas bool `json:"stored_quotas,omitempty"` // it counts all its quotas with keys there
+
+	WithoutRecords string `json:"without_records,omitempty"` // the QueueHashes of its pools that keep no records
 }
 
 // StoreUse says what all members support.
@@ -89,8 +92,13 @@ func (o *Offer) queueHashes() string {
 	if o.Store == "" {
 		return ""
 	}
+	return QueueHashes(slices.Collect(maps.Values(o.Queues)))
+}
+
+// QueueHashes returns the form in which the fleet's state lists queues.
+func QueueHashes(queues []string) string {
 	var hashes []string
-	for _, queue := range slices.Sorted(maps.Values(o.Queues)) {
+	for _, queue := range slices.Sorted(slices.Values(queues)) {
 		hashes = append(hashes, queueHash(queue))
 	}
 	return strings.Join(hashes, " ")

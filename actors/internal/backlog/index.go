@@ -20,6 +20,7 @@ type groupID struct{ priority, limit string }
 type group struct {
 	ready []*partition // in the order of their turns
 	held  int
+	keys  int // its partitions that have leased jobs
 }
 
 // NewIndex returns an empty Index.
@@ -113,16 +114,27 @@ func (x *Index) Found(names []durable.Partition) {
 	}
 }
 
-// Reads returns what to read now, if each group may hold that many leases. Read must follow for each.
-func (x *Index) Reads(now time.Time, room int) (reads []durable.BacklogRead) {
+// Reads returns what to read now, if each group may hold that many leases. maxKeys returns from how many
+// partitions, given the hash of the group's limit. Read must follow for each.
+func (x *Index) Reads(now time.Time, room int, maxKeys func(limit string) int) (reads []durable.BacklogRead) {
 	for len(x.paused) > 0 && !x.paused[0].due.After(now) {
 		x.resume(x.paused[0])
 	}
-	for _, g := range x.groups {
+	for id, g := range x.groups {
+		if len(g.ready) == 0 {
+			continue
+		}
+		freeKeys := maxKeys(id.limit) - g.keys
 		free := room - g.held
 		share := max(room/(len(g.ready)+1), 1)
 		for free > 0 && len(g.ready) > 0 {
 			p := g.ready[0]
+			if p.held == 0 && p.wantsJobs() {
+				freeKeys--
+			}
+			if freeKeys < 0 {
+				break
+			}
 			g.ready = g.ready[1:]
 			p.queued = false
 			if !p.wantsJobs() {
@@ -149,6 +161,9 @@ func (x *Index) Read(name durable.Partition, jobs int, last bool, now time.Time)
 	if p.outdated {
 		return false
 	}
+	if p.held == 0 && jobs > 0 {
+		p.group.keys++
+	}
 	p.held += jobs
 	p.waiting += jobs
 	p.group.held += jobs
@@ -171,6 +186,9 @@ func (x *Index) Settled(name durable.Partition, started bool) {
 	p := x.partitions[name]
 	p.held--
 	p.group.held--
+	if p.held == 0 {
+		p.group.keys--
+	}
 	if !started {
 		p.waiting--
 	}
