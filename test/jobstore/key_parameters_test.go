@@ -29,6 +29,7 @@ worker.run()
 `
 
 func writeTasksWithKeys(t *testing.T) *instance.App {
+	testenv.Program(t, "python3")
 	a := instance.Setup{Top: sqliteStore(t, ""), Pools: fmt.Sprintf(
 		"work: {store: true, mode: process, workers: 1, concurrency: 9, process: {command: [python3, tasks.py], env: {PYTHONPATH: %q}}}", testenv.File(t, "sdk/python"),
 	)}.Write(t)

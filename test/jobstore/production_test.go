@@ -226,7 +226,7 @@ func testStepTablesWithoutGrants(t *testing.T, server *testenv.Database) {
 	exec(t, admin, "CREATE ROLE limited LOGIN; REVOKE CREATE ON SCHEMA public FROM PUBLIC")
 	schema := instance.Command(t, nil, "job", "schema", "limited").Want(t, 0).Stdout
 	exec(t, admin, schema)
-	exec(t, admin, "DROP TABLE magne_step, magne_suspended")
+	exec(t, admin, "DROP TABLE magne_start, magne_backlog, magne_step, magne_suspended")
 	ctx := limited(t) // after the command, which may have had to build the program
 	waits, role := approval()
 	plain := magne.Func[int, int]{Name: "plain"}

@@ -438,8 +438,9 @@ func testSweepOfSteps(t *testing.T, db *sql.DB) {
 
 func testAddStepTables(t *testing.T, db *sql.DB) {
 	must(store.Open(t.Context(), db, store.Options{}))(t)
-	exec(t, db, "DROP TABLE magne_step")
-	exec(t, db, "DROP TABLE magne_suspended")
+	for _, table := range []string{"magne_start", "magne_backlog", "magne_step", "magne_suspended"} {
+		exec(t, db, "DROP TABLE "+table)
+	}
 	var all sync.WaitGroup
 	for range 3 {
 		all.Go(func() {
