@@ -49,7 +49,7 @@ func runBacklog(ctx context.Context, args []string, stdout, stderr io.Writer) in
 		fs.StringVar(&o.rows, "rows", allBacklogRows, "the workloads")
 		fs.StringVar(&o.setups, "setups", setupDefault+","+setupServers, "default is the embedded broker with SQLite, and servers is RabbitMQ with PostgreSQL")
 		fs.Float64Var(&o.scale, "scale", 1, "multiplies the numbers of jobs")
-		fs.DurationVar(&o.window, "for", 10*time.Second, "how long to measure CPU time")
+		fs.DurationVar(&o.window, "for", time.Minute, "how long to measure CPU time")
 		fs.DurationVar(&o.timeout, "timeout", 2*time.Minute, "how long to wait for jobs; a row says if that was too short")
 	}, o.check)
 	if err != nil {

@@ -11,6 +11,7 @@ import (
 // TestBacklog runs two of the workloads, with a few jobs.
 func TestBacklog(t *testing.T) {
 	testenv.Slow(t)
+	testenv.Program(t, "python3")
 	var out, errOut bytes.Buffer
 	args := []string{backlogArg, "-setups", setupDefault, "-rows", "unique,raise", "-scale", "0.01", "-for", "100ms", "-o", "json"}
 	if code := run(t.Context(), args, &out, &errOut); code != exitOK {

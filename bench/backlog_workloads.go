@@ -63,7 +63,7 @@ func (f *backlogFixture) usualWait(ctx context.Context) float64 {
 	began := time.Now()
 	waits := []time.Duration{f.callOther(ctx)}
 	for len(waits) < 5 && time.Since(began) < f.timeout {
-		f.fail(pause(ctx, f.window/40))
+		f.fail(pause(ctx, f.window/240))
 		waits = append(waits, f.callOther(ctx))
 	}
 	return median(waits, milliseconds)
@@ -89,7 +89,7 @@ func (f *backlogFixture) costWith(ctx context.Context, c backlogConfig, jobs int
 	if c.pool == "" { // a pool's throttle does not read the burst
 		f.callOther(ctx)
 	}
-	f.fail(pause(ctx, f.window/2))
+	f.fail(pause(ctx, f.window/12))
 	cpuBefore := f.cpu()
 	startsBefore := f.starts()
 	f.fail(pause(ctx, f.window))
@@ -109,7 +109,7 @@ func (f *backlogFixture) raisedLimit(ctx context.Context) []backlogRow {
 	f.start(ctx, taskLimit(fmt.Sprintf("rate: %d/d, burst: %[1]d", quota)))
 	f.send(ctx, quota+waiting, 1, 0)
 	f.awaitStarts(ctx, quota)
-	f.fail(pause(ctx, f.window/2))
+	f.fail(pause(ctx, f.window/12))
 	f.configure(taskLimit("rate: 100/s"))
 	began := time.Now()
 	f.fail(f.command(ctx, "", "reload"))
@@ -131,6 +131,6 @@ func (f *backlogFixture) manyKeys(ctx context.Context) []backlogRow {
 	keys := f.scaled(100_000)
 	return []backlogRow{{
 		Figure: fmt.Sprintf("time for each job with a quota for %d keys", keys), Unit: "ms", Value: timePerJob(taskLimit("rate: 5/d, burst: 5, per: 'arg:0'"), keys),
-		Against: "no limit", Baseline: timePerJob(backlogConfig{}, f.scaled(10_000)),
+		Against: "no limit", Baseline: timePerJob(backlogConfig{}, keys),
 	}}
 }
