@@ -244,6 +244,7 @@ func (b *storedBacklog) maxKeys(limit string) int {
 		return b.room()
 	}
 	keys := slotsOf(b.pool) + 1 + b.router.prefetch.In(2*fetchFor)
+	keys += b.router.ledger.count[onHold] // a job that waits for its retry keeps its key leased
 	if fair := b.router.workers.fair; fair != nil {
 		for _, l := range fair.subqueues {
 			if l.n > 0 && l.refusal.isStuck() {
@@ -266,7 +267,7 @@ func (b *storedBacklog) onSynced(batch *backlogBatch) {
 			err = batch.err
 		}
 		if b.router.workers.fair == nil { // such a pool prefetches too few duplicates of a unique job to store them quickly
-			b.router.prefetch.done(a.run, now)
+			b.router.prefetch.noteHandled(a.run, now)
 		}
 		delete(b.router.republisher.pending, a.run)
 		b.router.onPublished(&published{run: a.run, err: err})

@@ -2,6 +2,7 @@ package actors
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"path/filepath"
@@ -82,6 +83,9 @@ func (r *backlogRig) call(ctx context.Context, m *task.Message) error {
 	r.mu.Lock()
 	r.ran = append(r.ran, fmt.Sprint(string(m.Args), " ", m.Redelivered))
 	r.mu.Unlock()
+	if strings.Contains(string(m.Args), "failing") {
+		return errors.New("the service is down")
+	}
 	select {
 	case <-time.After(r.takes):
 		return nil
@@ -452,5 +456,22 @@ func TestBacklogIgnoresASuspendedJobWithASimilarID(t *testing.T) {
 		if found, err := r.records.Runtime(durable.Access{}).Partitions(r.t.Context(), "work"); len(found) > 0 || err != nil {
 			t.Errorf("got the partitions %q and the error %v, want neither", found, err)
 		}
+	})
+}
+
+func TestBacklogOfOrderedKeysIsNotHeldUpByFailingKeys(t *testing.T) {
+	withBacklog(t, task.Policy{RateLimit: "1/2s", MaxRunning: 1, Per: "arg:0"}, 0, func(r *backlogRig) {
+		retryInMemory := func(o *Options) {
+			o.Pools[0].Retry = Retry{MaxAttempts: 2, Delay: DelayMemory, Backoff: supervisor.Backoff{Initial: time.Minute, Max: time.Minute}}
+		}
+		r.start(retryInMemory)
+		r.check(r.system.Pause(r.t.Context(), "work"))
+		r.start(retryInMemory)
+		for key := range 4 {
+			r.put(fmt.Sprint("failing", key, "-"), 1, 3)
+		}
+		wait(6 * time.Second)
+		r.put("a", 1, 4)
+		r.within(15*time.Second, "the other key's jobs are done", func() bool { return r.get("a4").State == store.Done })
 	})
 }

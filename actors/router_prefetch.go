@@ -36,13 +36,20 @@ type adaptivePrefetch struct {
 	calm    int               // checks since the watermarks were last lowered; see idleChecks
 }
 
-// done records a finished task, and raises the watermarks if they limit the throughput.
+// done records a finished task.
 func (c *adaptivePrefetch) done(x *run, at time.Time) {
+	if c.noteHandled(x, at) {
+		c.workers.setAhead(c.worth(aheadFor))
+	}
+}
+
+// noteHandled records a job that has left the pool, and raises the watermarks if they limit the throughput. It
+// reports whether it has measured the speed again.
+func (c *adaptivePrefetch) noteHandled(x *run, at time.Time) bool {
 	c.size += (len(x.message.Body) - c.size) / 8
 	if !c.Done(at) {
-		return
+		return false
 	}
-	c.workers.setAhead(c.worth(aheadFor))
 	l := c.pool.limits.Load()
 	pauses := c.pool.generation.Load().watermark.Pauses()
 	limited := pauses != c.pauses || c.pool.throttle.credit() < l.high // a lower prefetch never reaches the watermark
@@ -50,6 +57,7 @@ func (c *adaptivePrefetch) done(x *run, at time.Time) {
 		c.follow(want, l)
 	}
 	c.pauses = pauses
+	return true
 }
 
 // worth returns how many jobs the pool finishes in d, and should therefore prefetch. It returns 0 for
@@ -95,6 +103,9 @@ func (c *adaptivePrefetch) scheduleCheck() {
 func (c *adaptivePrefetch) checkSpeed() {
 	c.looking = false
 	c.Look(time.Now())
+	if c.worth(aheadFor) == 0 {
+		c.workers.setAhead(0)
+	}
 	l := c.pool.limits.Load()
 	c.calm++
 	if c.workers.others() > int(c.pool.throttle.waiting.Load()) {

@@ -58,7 +58,15 @@ const LongestDeferral = 10 * time.Minute
 // DefersOnBroker reports whether a pool's limited jobs wait in the delay queues, where only the process that has
 // deferred them counts them.
 func DefersOnBroker(s *actors.PoolStats) bool {
-	return s.Records == nil && (s.Reorders || s.Throttle != nil)
+	if s.Records != nil {
+		return false
+	}
+	if s.Reorders || s.Throttle == nil {
+		return s.Reorders
+	}
+	// A throttle for the whole pool leaves its jobs in the queue. A framework's rate limits show no number here.
+	hasNumber := s.Throttle.Rate > 0 || s.Throttle.Running > 0
+	return s.Throttle.Per != "" || !hasNumber
 }
 
 // noteUncounted returns how many messages in the delay queues may be jobs that were deferred before a restart. Once
