@@ -90,15 +90,26 @@ func (s runtime) Replace(ctx context.Context, sent durable.Replacement) error {
 	}
 }
 
-// confirmClaim gives up a new claim if another record of the id has got a later revision since the claim was
-// judged. The version of the claim's own record does not show that, and the replacement may already be running.
+// confirmClaim gives up a new claim if another record of the id has got a later revision or a cancellation since
+// the claim was judged. The version of the claim's own record does not show that, and the replacement may already be running.
 func (s *Store) confirmClaim(ctx context.Context, c *Claim, revision int64) (held bool, err error) {
 	all, err := s.copiesOf(ctx, c.job.ID)
-	if err != nil || all.find(func(r *row) bool { return r.revision > revision }) == nil {
+	var state State
+	switch {
+	case err != nil:
 		return true, err
+	case all.find(func(r *row) bool { return r.revision > revision }) != nil:
+		state = Dropped
+	case all.cancels(&c.job, revision):
+		if err := s.cancelKeys(ctx, revision, c.key); err != nil {
+			return true, err
+		}
+		state = Waiting // which is written as Cancelled now
+	default:
+		return true, nil
 	}
 	done := make(chan struct{})
-	s.Finish(c, Outcome{State: Dropped}, func(bool) { close(done) })
+	s.Finish(c, Outcome{State: state}, func(bool) { close(done) })
 	select {
 	case <-done:
 		return false, nil

@@ -205,3 +205,19 @@ func expect(t *testing.T, steps []step, want string) {
 		t.Errorf("got %s, want %s\n%v", got, want, h)
 	}
 }
+
+func TestCancellationReachesAJobThatIsBeingClaimedInAnotherQueue(t *testing.T) {
+	steps := []step{
+		{after: 10, op: send, id: "a", task: "unique", fails: 3, delay: 6},
+		{after: 5, op: jobCancel, id: "a"},
+		{op: list},
+		{after: 1, op: replace, id: "a", task: "elsewhere", fails: 3, takes: 2},
+		{op: list},
+		{after: 1, op: list},
+		{after: 1, op: send, id: "a", task: "unique", fails: 100},
+		{op: jobCancel, id: "a"},
+	}
+	if h := simulate(t, sequence{brokerMillis: 2, storeMillis: 1, steps: steps}, 1); h.violations != nil {
+		t.Error(h)
+	}
+}
