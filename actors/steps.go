@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -20,12 +21,12 @@ import (
 )
 
 // This file carries out the steps of one run, on the task's goroutines. It makes all decisions for
-// workers in every language. steps_load.go reads what earlier runs have recorded, steps_suspend.go has
-// what follows when the run ends, and steps_resume.go brings the job back.
+// workers in every language. steps_load.go reads what earlier runs have recorded, steps_waits.go has the open
+// waits, steps_suspend.go what follows when the run ends, and steps_resume.go brings the job back.
 //
 // A job whose task was not durable when it recorded its first step has four exceptions from the rules:
 //   - The error of a step reaches the task, and is not recorded; see steps.fail.
-//   - A signal fills the one wait of its name; see steps.wait.
+//   - A signal fills the one wait of its name; see steps.waitForFirstSignal.
 //   - The first open wait suspends the run, which then starts no function; see steps.isSuspended.
 //   - Child jobs are sent only by the last run; see taskContext.endSteps.
 
@@ -34,7 +35,9 @@ type stepStore interface {
 	Reference(*store.Claim) string
 	Cancelled(*store.Claim) bool
 	SentAgain(*store.Claim) bool
-	LoadRows(context.Context, *store.Claim) (all []durable.Row, now int64, err error)
+	LoadRows(ctx context.Context, c *store.Claim, ordered bool) (all []durable.Row, now int64, err error)
+	Arrivals(ctx context.Context, c *store.Claim, members []durable.Row) (all []durable.Row, now int64, err error)
+	RecordRows(context.Context, *store.Claim, []durable.Row) error
 	DeleteRows(context.Context, *store.Claim, []durable.Row) error
 	MarkSignals(ctx context.Context, c *store.Claim, signals []durable.Row, rejected bool) error
 	AdoptSignals(ctx context.Context, c *store.Claim, earlier []string) (taken []durable.Row, ready bool, err error)
@@ -56,18 +59,28 @@ type steps struct {
 	// Mutex: a task may run steps concurrently. It is never held while blocking.
 	mu       sync.Mutex
 	known    map[store.StepKey]durable.Row
-	now      int64     // the database's time when known was read
+	now      int64     // the database's time at the last read
 	loaded   time.Time // the same moment by this machine's clock
 	bytes    int       // the size of the results of all functions
 	count    int       // the number of steps, without the signals that the task has not waited for
 	used     map[store.StepKey]bool
-	numbered int                   // the highest number of a row
-	running  map[string]trace.Span // the functions that have begun; a span is nil if tracing is off
-	waits    []store.Wait          // those that are not over
-	members  []childJob            // the members to send when the run is suspended
-	failed   string                // see warnOfFailedStep
+	numbered int // the highest number of a row
+	base     int // what is added to the sequence number of a request to get that of its row
+	running  map[string]runningStep
+	waits    map[string]*openWait // by operation
+	failed   string               // see warnOfFailedStep
 	ended    bool
 	durableRun
+}
+
+// runningStep is a function that has begun.
+type runningStep struct {
+	span  trace.Span // nil if tracing is off
+	after int        // the number of the last failure that the task had got by then
+}
+
+func keyOfRow(r durable.Row) store.StepKey {
+	return store.StepKey{Kind: store.StepKind(r.Kind), Name: r.Name}
 }
 
 // RunStep implements task.StepRunner.
@@ -75,7 +88,7 @@ func (t *taskContext) RunStep(r task.StepRequest) (value json.RawMessage, err er
 	if r.Op == durable.OpResults {
 		return t.resultsOfFailedJob()
 	}
-	s, err := t.stepsOf(r.Op == durable.OpStart)
+	s, err := t.stepsOf(r)
 	if err == nil {
 		value, err = s.run(r)
 	}
@@ -103,9 +116,8 @@ type misuse string
 
 func (m misuse) Error() string { return string(m) }
 
-// stepsOf returns the run's steps, or why it cannot have any. start is true for the first request of a
-// durable task.
-func (t *taskContext) stepsOf(start bool) (*steps, error) {
+// stepsOf returns the run's steps, or why it cannot have any.
+func (t *taskContext) stepsOf(request task.StepRequest) (*steps, error) {
 	x := t.run
 	p := t.run.generation.pool
 	unique := p.uniqueOf(x.task.Load().Name) != ""
@@ -119,8 +131,8 @@ func (t *taskContext) stepsOf(start bool) (*steps, error) {
 	case t.settled.Load():
 		return nil, misuse("a task that has acknowledged its message early cannot have steps")
 	case t.steps.Load() == nil:
-		s := &steps{task: t, pool: p, claim: r.claim, used: map[store.StepKey]bool{}, running: map[string]trace.Span{}}
-		s.load = sync.OnceValue(func() error { return s.loadKnown(start) })
+		s := &steps{task: t, pool: p, claim: r.claim, used: map[store.StepKey]bool{}, running: map[string]runningStep{}, waits: map[string]*openWait{}}
+		s.load = sync.OnceValue(func() error { return s.loadKnown(request.Op == durable.OpStart, isOrdered(request)) })
 		t.steps.CompareAndSwap(nil, s)
 	}
 	return t.steps.Load(), nil
@@ -136,7 +148,7 @@ func (s *steps) check(r task.StepRequest) error {
 		return context.Cause(s.task)
 	case r.Timeout > delayqueue.MaxDelay:
 		return misuse(fmt.Sprintf("a job can wait for at most 366 days at a time, not %.0f", r.Timeout.Hours()/24))
-	case r.Op == durable.OpStart, r.Op == durable.OpSuspend, r.Op == durable.OpRestart:
+	case r.Op == durable.OpStart, r.Op == durable.OpSuspend, r.Op == durable.OpRestart, r.Op == durable.OpPoll, r.Op == durable.OpIdle:
 		return nil
 	case !s.durable.Load() || len(r.Name) > maxRecordedName:
 		return store.CheckStepName(r.Name)
@@ -165,23 +177,25 @@ func (s *steps) run(r task.StepRequest) (json.RawMessage, error) {
 	if err := s.check(r); err != nil {
 		return nil, err
 	}
-	s.task.run.aliveFor(0)
+	if r.Op != durable.OpPoll && s.openWaitOf(r) == nil { // asking again says nothing about a step that hangs
+		s.task.run.aliveFor(0)
+	}
 	switch r.Op {
 	case durable.OpStart:
 		return s.start()
 	case task.StepBegin:
-		return s.begin(r.Name)
+		return s.begin(r)
 	case task.StepRecord:
-		return s.record(r.Name, r.Value)
+		return s.record(r)
 	case task.StepFail:
 		return nil, s.fail(r.Name, r.Message)
 	case task.StepSleep:
-		return s.wait(store.StepKey{Kind: store.StepSleep, Name: r.Name}, r.Timeout)
+		return s.wait(r, nil)
 	case task.StepGather:
 		return s.gather(r)
 	case task.StepSignal:
 		if !s.durable.Load() {
-			return s.wait(store.StepKey{Kind: store.StepSignal, Name: r.Name}, r.Timeout)
+			return s.waitForFirstSignal(r)
 		}
 	}
 	return s.runDurable(r)
@@ -201,6 +215,7 @@ func (s *steps) use(k store.StepKey) error {
 	switch {
 	case s.ended:
 		return task.ErrNotRunning
+	case s.used[k] && s.mayRepeat(k):
 	case s.used[k]:
 		return misuse("this run has already used that name: give each step its own, for example with the number of the loop's round")
 	case !known && s.count >= store.MaxJobSteps:
@@ -210,6 +225,24 @@ func (s *steps) use(k store.StepKey) error {
 	}
 	s.used[k] = true
 	return nil
+}
+
+// mayRepeat reports whether a request may come again, to ask whether a wait or a backoff is over. The caller
+// holds the mutex.
+func (s *steps) mayRepeat(k store.StepKey) bool {
+	if k.Kind == store.StepFunction {
+		return s.waits[durable.Operation(k.Kind, k.Name)] != nil
+	}
+	return s.durable.Load()
+}
+
+// numberOf returns the number for the row of a request. The caller holds the mutex.
+func (s *steps) numberOf(r task.StepRequest) int {
+	if r.Sequence == 0 {
+		return s.nextNumber()
+	}
+	s.numbered = max(s.numbered, s.base+r.Sequence)
+	return s.base + r.Sequence
 }
 
 // nextNumber returns the number for a new row. The caller holds the mutex.
@@ -224,51 +257,64 @@ func (s *steps) isSuspended() bool { return len(s.waits) > 0 && (s.suspending ||
 
 // begin starts no function in a suspended run. The task may have caught the suspension, and must not do
 // now what belongs after its wait.
-func (s *steps) begin(name string) (json.RawMessage, error) {
+func (s *steps) begin(r task.StepRequest) (json.RawMessage, error) {
+	value, backoff, err := s.reachStep(r)
+	if err != nil || value != nil {
+		return value, err
+	}
+	if backoff != nil {
+		if err := s.endIfOver(r, backoff); err != nil {
+			return nil, err
+		}
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	k := store.StepKey{Kind: store.StepFunction, Name: name}
-	if err := s.use(k); err != nil {
-		return nil, err
-	}
-	if value := s.known[k].Value; value != nil {
-		return value, nil
-	}
-	if s.isSuspended() || s.awaitsRetry(name) {
-		return nil, task.ErrSuspended
-	}
-	if s.failed == name {
+	if s.failed == r.Name {
 		s.failed = ""
 	}
-	s.running[name] = s.pool.tracer.Step(s.task, name)
+	s.running[r.Name] = runningStep{s.pool.tracer.Step(s.task, r.Name), s.reportedFailure}
 	return nil, nil
 }
 
-// finish ends a function that has begun, and returns the number for its row. failure is the kind of its
-// error, or "".
-func (s *steps) finish(name, failure string, size int) (int, error) {
+// reachStep returns the recorded value of a step, or the backoff before its next attempt, or neither.
+func (s *steps) reachStep(r task.StepRequest) (value json.RawMessage, backoff *openWait, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	span, begun := s.running[name]
+	k := store.StepKey{Kind: store.StepFunction, Name: r.Name}
+	if err := s.use(k); err != nil {
+		return nil, nil, err
+	}
+	if value := s.known[k].Value; value != nil {
+		return value, nil, nil
+	}
+	if s.isSuspended() {
+		return nil, nil, task.ErrSuspended
+	}
+	return nil, s.backoffOf(r), nil
+}
+
+// finish ends a function that has begun. failure is the kind of its error, or "". If another step has failed
+// meanwhile, it returns the row that says so. The caller holds the mutex.
+func (s *steps) finish(name, failure string) ([]durable.Row, error) {
+	step, begun := s.running[name]
 	if !begun {
-		return 0, task.ErrNotRunning
+		return nil, task.ErrNotRunning
 	}
 	delete(s.running, name)
-	s.pool.tracer.EndStep(span, failure)
-	s.bytes += size
-	if size > 0 && s.bytes > store.MaxStepBytes {
-		return 0, store.ErrTooManySteps
+	s.pool.tracer.EndStep(step.span, failure)
+	if step.after == s.lastFailure || durable.IsStoppedStep(name) {
+		return nil, nil
 	}
-	return s.nextNumber(), nil
+	return []durable.Row{{Kind: durable.KindBegan, Name: name, Number: step.after}}, nil
 }
 
 // fail ends a function without recording anything, so the task may try the step again.
 func (s *steps) fail(name, kind string) error {
-	if _, err := s.finish(name, cmp.Or(kind, "error"), 0); err != nil {
-		return err
-	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if _, err := s.finish(name, cmp.Or(kind, "error")); err != nil {
+		return err
+	}
 	delete(s.used, store.StepKey{Kind: store.StepFunction, Name: name})
 	if !s.durable.Load() {
 		s.failed = name
@@ -276,58 +322,39 @@ func (s *steps) fail(name, kind string) error {
 	return nil
 }
 
-func (s *steps) record(name string, value json.RawMessage) (json.RawMessage, error) {
-	if err := s.pool.records.CheckStepValue(value); err != nil {
-		return nil, errors.Join(err, s.fail(name, task.KindStepError))
+func (s *steps) record(r task.StepRequest) (json.RawMessage, error) {
+	if err := s.pool.records.CheckStepValue(r.Value); err != nil {
+		return nil, errors.Join(err, s.fail(r.Name, task.KindStepError))
 	}
-	number, err := s.finish(name, "", len(value))
+	checksum, _ := strconv.ParseInt(r.Message, 10, 32) // it is optional
+	s.mu.Lock()
+	rows, err := s.finish(r.Name, "")
+	rows = append(rows, durable.Row{Kind: string(store.StepFunction), Name: r.Name, Number: s.numberOf(r), Checksum: checksum, Value: r.Value})
+	s.bytes += len(r.Value)
+	if err == nil && s.bytes > store.MaxStepBytes {
+		err = store.ErrTooManySteps
+	}
+	s.mu.Unlock()
 	if err != nil {
 		return nil, err
 	}
-	return s.put(store.StepKey{Kind: store.StepFunction, Name: name}, number, value)
+	return s.put(rows...)
 }
 
-// put records a value, and returns the one that counts.
-func (s *steps) put(k store.StepKey, number int, value json.RawMessage) (json.RawMessage, error) {
-	value, err := s.pool.records.RecordStep(s.task, s.claim, k, number, value)
-	if err == nil && k.Kind != durable.KindRound {
+// put records rows in one commit, and returns the value that counts for the last one.
+func (s *steps) put(rows ...durable.Row) (json.RawMessage, error) {
+	if len(rows) == 0 {
+		return nil, nil
+	}
+	if err := s.pool.records.steps.RecordRows(s.task, s.claim, rows); err != nil {
+		return nil, err
+	}
+	last := rows[len(rows)-1]
+	switch last.Kind {
+	case string(store.StepFunction), string(store.StepGather), durable.KindWait, durable.KindFailure:
 		s.progressed.Store(true)
 	}
-	return value, err
-}
-
-// wait is a sleep, or the wait for the first signal of a name.
-func (s *steps) wait(k store.StepKey, timeout time.Duration) (json.RawMessage, error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	row, over, err := s.await(k, s.nextNumber(), timeout)
-	switch {
-	case err != nil:
-		return nil, err
-	case !over:
-		return nil, task.ErrSuspended
-	case row.Value == nil && k.Kind == store.StepSignal:
-		return nil, task.ErrWaitTimeout
-	}
-	return row.Value, nil
-}
-
-// await returns the row of a wait, and adds it to the run's waits unless it is over. The caller holds the
-// mutex.
-func (s *steps) await(k store.StepKey, number int, timeout time.Duration) (row durable.Row, over bool, err error) {
-	if err := s.use(k); err != nil {
-		return row, false, err
-	}
-	row, known := s.known[k]
-	if known && !row.Open {
-		return row, true, nil
-	}
-	if known {
-		timeout = time.Duration(row.Due-s.now)*time.Millisecond - time.Since(s.loaded)
-	}
-	s.warnOfFailedStep()
-	s.waits = append(s.waits, store.Wait{StepKey: k, Number: number, Timeout: max(timeout, 0)})
-	return row, false, nil
+	return last.Value, nil
 }
 
 // warnOfFailedStep is called before a wait. It warns if the function of a step has failed and has not begun

@@ -88,6 +88,7 @@ func TestOrderIsEitherShippedOrRefunded(t *testing.T) {
 			if err := j.step(ctx, "charge", nil); err != nil {
 				return err
 			}
+			ctx = task.WithRetry(ctx, task.RetryPolicy{Initial: 5 * time.Second, Max: 5 * time.Second})
 			if _, err := task.Step(ctx, "ship", failsWhile(&left)); err != nil {
 				return errors.Join(err, j.step(ctx, "refund", nil))
 			}
@@ -100,8 +101,9 @@ func TestOrderIsEitherShippedOrRefunded(t *testing.T) {
 				r.awaitState("a", store.Done)
 			} else {
 				r.awaitState("a", store.Failed)
+				r.want("error", *r.get("a").Error, "{OutOfStock a step has failed: ship: no stock max_attempts}")
 				r.replay("a", store.Failed)
-				r.want("error", *r.get("a").Error, "{OutOfStock a step has failed: ship: no stock discarded}")
+				r.want("the error is explained", strings.Contains(r.get("a").Error.Message, `no stock (the step "ship" has not run again`), true)
 				r.want("reason", r.broker.Ready("dead")[0].Headers[job.HeaderReason], reasonMaxAttempts)
 			}
 			r.want("steps", &j, want)

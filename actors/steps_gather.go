@@ -17,6 +17,11 @@ import (
 // This file has the step that sends jobs and waits for them.
 
 func (s *steps) gather(r task.StepRequest) (json.RawMessage, error) {
+	if w := s.openWaitOf(r); w != nil && s.durable.Load() && !isOrdered(r) { // this saves encoding the members again
+		if err := s.endIfOver(r, w); err != nil {
+			return nil, err
+		}
+	}
 	var jobs []task.Job
 	if err := json.Unmarshal(r.Value, &jobs); err != nil {
 		return nil, misuse("its members are not a list of jobs: " + err.Error())
@@ -29,48 +34,102 @@ func (s *steps) gather(r task.StepRequest) (json.RawMessage, error) {
 	if err != nil {
 		return nil, err
 	}
-	number, err := s.beginGather(name, len(members))
+	number, err := s.beginGather(r, name, len(members))
+	if err != nil {
+		return nil, err
+	}
+	keys := make([]store.StepKey, len(members))
+	for i := range keys {
+		keys[i] = store.StepKey{Kind: store.StepMember, Name: durable.Numbered(name, i+1)}
+	}
+	w, err := s.awaitMembers(r, number, keys, members)
+	if w != nil {
+		err = s.endIfOver(r, w)
+	}
 	if err != nil {
 		return nil, err
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if s.durable.Load() {
+		s.gathered[r.Name] = s.lastMember(keys)
+	}
 	records := make([]json.RawMessage, len(members))
-	before := len(s.waits)
 	for i, m := range members {
-		row, over, err := s.await(store.StepKey{Kind: store.StepMember, Name: durable.Numbered(name, i+1)}, number, r.Timeout)
-		records[i] = row.Value
-		switch {
-		case err != nil:
-			s.waits = s.waits[:before]
-			return nil, err
-		case !over && !row.Open:
-			s.members = append(s.members, m)
-		case over && row.Value == nil:
+		if records[i] = s.known[keys[i]].Value; records[i] == nil {
 			records[i], _ = json.Marshal(store.Record{ID: m.MessageID, State: store.Unknown, Task: m.Type, Queue: m.queue}) // it has only strings
 		}
 	}
-	if len(s.waits) > before {
-		return nil, task.ErrSuspended
-	}
 	return json.Marshal(records)
+}
+
+// awaitMembers returns the wait of a gather, or nil if it has ended.
+func (s *steps) awaitMembers(r task.StepRequest, number int, keys []store.StepKey, members []childJob) (*openWait, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	end := store.StepKey{Kind: durable.KindGathered, Name: r.Name}
+	ended := !isOrdered(r) || s.hasEnded(end)
+	for _, k := range keys {
+		if err := s.use(k); err != nil {
+			return nil, err
+		}
+		ended = ended && s.hasEnded(k)
+	}
+	if ended {
+		return s.waits[durable.Operation(r.Op, r.Name)], nil
+	}
+	w := s.open(r, end)
+	w.Number = number
+	w.members = keys
+	w.unsent = nil
+	for i, k := range keys {
+		row, known := s.known[k]
+		s.continueStored(w, row)
+		if !known {
+			w.unsent = append(w.unsent, members[i])
+			s.hasUnsentMembers = true
+		}
+	}
+	return w, nil
+}
+
+// openMembers returns empty rows for the members of a wait that have not ended. The caller holds the mutex.
+func (s *steps) openMembers(w *openWait) (rows []durable.Row) {
+	for _, k := range w.members {
+		if !s.hasEnded(k) {
+			rows = append(rows, durable.Row{Kind: string(k.Kind), Name: k.Name})
+		}
+	}
+	return rows
+}
+
+// lastMember returns the row of the member that has ended last. The caller holds the mutex.
+func (s *steps) lastMember(keys []store.StepKey) (last durable.Row) {
+	for _, k := range keys {
+		if row := s.known[k]; row.At > last.At {
+			last = row
+		}
+	}
+	last.Due = last.At // a member never has the number of its end
+	return last
 }
 
 // beginGather records how many members a gather has, and returns the number of that row. That also puts
 // the job's claim on disk, without which a crash of the database could leave the members with no record to
 // report to.
-func (s *steps) beginGather(name string, members int) (int, error) {
+func (s *steps) beginGather(r task.StepRequest, name string, members int) (int, error) {
 	k := store.StepKey{Kind: store.StepGather, Name: name}
 	count := strconv.Itoa(members)
 	s.mu.Lock()
 	err := s.use(k)
 	row, known := s.known[k]
 	if !known {
-		row.Number = s.nextNumber()
+		row = durable.Row{Kind: string(k.Kind), Name: name, Number: s.numberOf(r), Value: json.RawMessage(count)}
+		s.known[k] = row
 	}
 	s.mu.Unlock()
 	if err == nil && !known {
-		row.Value, err = s.put(k, row.Number, json.RawMessage(count))
+		row.Value, err = s.put(row)
 	}
 	s.noticeCancellation()
 	switch {

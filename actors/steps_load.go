@@ -51,7 +51,9 @@ func (t *taskContext) untilAnswered(f func() error) error {
 }
 
 // loadKnown reads the job's rows. declared says that the task is durable.
-func (s *steps) loadKnown(declared bool) error {
+func (s *steps) loadKnown(declared, ordered bool) error {
+	s.ordered = ordered
+	s.halfTime = s.halfOfTimeLimit()
 	var rows, earlier []durable.Row
 	err := s.task.untilAnswered(func() (err error) {
 		if ids := s.earlierInChain(); declared && len(ids) > 0 {
@@ -60,7 +62,7 @@ func (s *steps) loadKnown(declared bool) error {
 				return cmp.Or(err, errOutcomePending)
 			}
 		}
-		rows, s.now, err = s.pool.records.steps.LoadRows(s.task, s.claim)
+		rows, s.now, err = s.pool.records.steps.LoadRows(s.task, s.claim, ordered)
 		return err
 	})
 	s.loaded = time.Now()
@@ -78,9 +80,25 @@ func (s *steps) loadKnown(declared bool) error {
 	}
 	s.index(rows)
 	if err == nil && s.durable.Load() && !began {
-		_, err = s.put(store.StepKey{Kind: durable.KindRound, Name: "0"}, 0, json.RawMessage("{}"))
+		_, err = s.put(durable.Row{Kind: durable.KindRound, Name: "0", Value: json.RawMessage("{}")})
 	}
 	return err
+}
+
+// halfOfTimeLimit returns when half of the run's time has passed, or zero if it has no limit.
+func (s *steps) halfOfTimeLimit() time.Time {
+	x := s.task.run
+	limit := time.Duration(x.alive.Load()) * aliveUnit // a worker process has set this to the task's own limit
+	if o := s.pool.processOptions.Load(); o != nil {
+		limit = cmp.Or(limit, o.Timeout.Soft, o.Timeout.Hard)
+	}
+	if deadline := x.task.Load().Deadline; limit == 0 && !deadline.IsZero() {
+		limit = time.Until(deadline)
+	}
+	if limit == 0 {
+		return time.Time{}
+	}
+	return time.Now().Add(limit / 2)
 }
 
 // isRecordedByRun is false for the rows that senders of signals and failure hooks write.
@@ -97,15 +115,23 @@ func (s *steps) index(rows []durable.Row) {
 	defer s.mu.Unlock()
 	s.known = make(map[store.StepKey]durable.Row, len(rows))
 	for _, r := range rows {
-		s.known[store.StepKey{Kind: store.StepKind(r.Kind), Name: r.Name}] = r
+		s.known[keyOfRow(r)] = r
 		if r.Kind == string(store.StepFunction) {
 			s.bytes += len(r.Value)
 		}
-		if !isSignalRow(r) {
+		if r.Kind == durable.KindFailure {
+			s.lastFailure = max(s.lastFailure, r.Number)
+		}
+		if isSignalRow(r) {
+			continue
+		}
+		s.numbered = max(s.numbered, r.Number)
+		if !r.IsBookkeeping() {
 			s.count++
-			s.numbered = max(s.numbered, r.Number)
 		}
 	}
+	s.base = s.numbered
+	s.reportedFailure = s.lastFailure
 }
 
 func (s *steps) recommendDurable() {
@@ -150,9 +176,15 @@ func (s *steps) loadDurable(rows, earlier []durable.Row) ([]durable.Row, error) 
 			return r.Number == durable.Copy || !isSignalRow(r) && (r.Kind != durable.KindRound || r.Name != strconv.Itoa(s.round))
 		})
 	}
-	if name, replayed := s.failureToForget(rows); replayed {
-		remove(func(r durable.Row) bool { return r.Kind == durable.KindFailure && r.Name == name || isRetryOf(r, name) })
+	if forgets, kept := s.replay().Forgets(rows); forgets != nil {
+		if err := s.keepFailures(kept); err != nil {
+			return nil, err
+		}
+		remove(forgets)
 	}
+	s.order = durable.Order(rows, !s.ordered)
+	s.gathered = map[string]durable.Row{}
+	s.after = map[string]string{}
 	inbox, taken := durable.NewInbox(rows, earlier, s.now)
 	s.inbox = inbox
 	s.taken = map[string]durable.Row{}
@@ -194,27 +226,18 @@ func (s *steps) hashOfArguments() string {
 	return durable.Hash(string(job.AppendArguments(nil, []byte(job.ArgumentsText(s.task.run.task.Load())))), 8)
 }
 
-// failureToForget returns the step that a replay tries again. If the job has recorded anything after the
-// failure, such as a refund, it has taken the path for that failure and must stay on it.
-func (s *steps) failureToForget(rows []durable.Row) (name string, ok bool) {
-	var last durable.Row
-	for _, r := range rows {
-		if !isSignalRow(r) && r.Number > last.Number {
-			last = r
-		}
-	}
-	var f durable.Failure
-	if last.Kind != durable.KindFailure || json.Unmarshal(last.Value, &f) != nil {
-		return "", false
-	}
-	return last.Name, s.replays() > f.Replays || s.pool.records.steps.SentAgain(s.claim)
+func (s *steps) replay() durable.Replay {
+	headers := s.task.run.message.Headers
+	replays := count(headers[job.HeaderReplays], 0)
+	return durable.Replay{Count: replays, SentAgain: s.pool.records.steps.SentAgain(s.claim), Forced: count(headers[job.HeaderRetrySteps], -1) == replays}
 }
 
-func (s *steps) replays() int { return count(s.task.run.message.Headers[job.HeaderReplays], 0) }
-
-func isRetryOf(r durable.Row, step string) bool {
-	i := strings.LastIndex(r.Name, "/")
-	return (r.Kind == durable.KindRetry || r.Kind == durable.KindSnooze) && i >= 0 && r.Name[:i] == step
+// keepFailures records that a step has begun after the failure with this number, before a replay deletes that step's rows.
+func (s *steps) keepFailures(last int) (err error) {
+	if last > 0 {
+		_, err = s.put(durable.Row{Kind: durable.KindBegan, Name: durable.Pair("", strconv.Itoa(last)), Number: last})
+	}
+	return err
 }
 
 // The limits on the values that a run gets together. For a large value, the time of a request matters little.
@@ -230,14 +253,25 @@ func (s *steps) start() (json.RawMessage, error) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	start := durable.Start{Durable: true, Round: s.round, Arguments: s.arguments, Failures: map[string]json.RawMessage{}}
+	start := durable.Start{Durable: true, Round: s.round, Arguments: s.arguments, Order: s.order, Failures: map[string]json.RawMessage{}, Checksums: map[string]int64{}}
 	// encoding/json would sort and validate the values, which takes longer than reading them from the database.
 	values := []byte{'{'}
 	for k, r := range s.known {
+		if r.Checksum != 0 {
+			start.Checksums[r.Name] = r.Checksum
+		}
 		switch {
+		case r.Kind == durable.KindSent:
+			start.Children = true
 		case r.Kind == durable.KindFailure:
 			start.Failures[k.Name] = r.Value
-		case r.Open, !durable.IsStoppedStep(k.Name) && (len(r.Value) > maxStartValue || len(values) > maxStartBytes):
+		case r.Open && r.Kind == durable.KindWait:
+			start.Open = append(start.Open, durable.Operation(r.Kind, r.Name))
+		case r.Open:
+		case !durable.IsStoppedStep(k.Name) && (len(r.Value) > maxStartValue || len(values) > maxStartBytes):
+			if !s.ordered && k.Kind == store.StepFunction {
+				start.Order = append(start.Order, durable.Operation(k.Kind, k.Name))
+			}
 		case k.Kind == store.StepFunction, k.Kind == store.StepSleep, r.Kind == durable.KindWait:
 			values = append(appendJSON(values, r.Kind+":"+r.Name), ':')
 			values = append(values, r.Value...)

@@ -1,6 +1,7 @@
 package actors
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -67,32 +68,40 @@ func (t *taskContext) endSteps(err error) (v verdict, ok bool) {
 func (s *steps) reportRetry(u *suspension) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.retry == nil {
+	var retry *verdict
+	for _, w := range s.activeWaits() {
+		retry = cmp.Or(w.retry, retry)
+	}
+	if retry == nil {
 		return
 	}
-	u.failure = (*store.Failure)(failureOf(s.retry))
-	err := s.retry.err
-	if s.retry.uncounted {
+	u.failure = (*store.Failure)(failureOf(retry))
+	err := retry.err
+	if retry.uncounted {
 		err = task.WithKind(err, kindSnooze)
 	}
 	if !s.progressed.Load() {
-		s.task.Retried(err, s.retry.after)
+		s.task.Retried(err, retry.after)
 	}
 }
 
 // end returns nothing unless the run is suspended.
-func (s *steps) end() ([]store.Wait, []childJob) {
+func (s *steps) end() (waits []store.Wait, members []childJob) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, span := range s.running {
-		s.pool.tracer.EndStep(span, "interrupted")
+	for _, step := range s.running {
+		s.pool.tracer.EndStep(step.span, "interrupted")
 	}
 	clear(s.running)
 	s.ended = true
 	if !s.isSuspended() {
 		return nil, nil
 	}
-	return s.waits, s.members
+	for _, w := range s.activeWaits() {
+		waits = append(waits, s.storedWaits(w)...)
+		members = append(members, w.unsent...)
+	}
+	return waits, members
 }
 
 // suspendedMessage returns the message with which a job continues after its wait. The job has started, so
@@ -120,6 +129,7 @@ func (x *run) addStepHeaders(headers map[string]any) {
 		return
 	}
 	job.NeedSteps(headers)
+	delete(headers, job.HeaderRetrySteps) // it applies to one run
 	if s.durable.Load() {
 		job.NeedDurable(headers)
 	}

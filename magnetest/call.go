@@ -15,7 +15,7 @@ import (
 type stubKey struct{ queue, name string }
 
 // Stub makes r answer calls of f with the result of do. If f is durable, do runs again after each wait
-// and each retry of a step, as it does in an instance, but no time passes.
+// and each long backoff of a step, as it does in an instance, but no time passes.
 func Stub[A, R any](r *Recorder, f magne.Func[A, R], do func(context.Context, A) (R, error)) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

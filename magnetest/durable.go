@@ -10,25 +10,41 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/magne-actors/magne-actors/internal/durable"
+	"github.com/magne-actors/magne-actors/internal/restart"
+	"github.com/magne-actors/magne-actors/store"
 	"github.com/magne-actors/magne-actors/task"
 )
 
 // maxRuns ends a durable job that would run forever.
 const maxRuns = 10_000
 
+// The default settings of an instance.
+const (
+	maxAttempts = 5
+	maxSnoozes  = 100
+	hold        = 2 * time.Second
+	maxResult   = 64 << 10
+)
+
 // durableJob runs one job of a durable task. As in an instance, the handler runs again after each wait and
-// retry, but no time passes.
+// long backoff, but no time passes. sdk/testdata/durable.json has the cases in which the two must agree.
 type durableJob struct {
 	*stepRunner
 	policy task.RetryPolicy
 
 	mu       sync.Mutex
 	start    durable.Start
+	restart  *durable.Arguments // those of the next round
+	run      int
+	bytes    int
 	attempts map[string]int
-	waited   map[string]bool // the waits that have suspended the job
-	sent     map[string]bool // the ids of its child jobs
+	snoozes  map[string]int
+	waited   map[string]int         // by wait or backoff, the run that it suspends
+	sent     map[string]durable.Row // by the id of a child job
+	children []task.Job             // those of this run
 }
 
 // durableStub returns a handler that runs h until its job has ended.
@@ -37,18 +53,17 @@ func (r *Recorder) durableStub(name string, h task.Handler, policy *task.RetryPo
 	mux.Handle(name, h)
 	mux.SetPolicy(name, task.Policy{Durable: true})
 	return func(ctx context.Context, m *task.Message) error {
-		j := &durableJob{stepRunner: &stepRunner{ctx: ctx, recorder: r}, policy: *cmp.Or(policy, new(task.RetryPolicy)), sent: map[string]bool{}}
+		j := &durableJob{stepRunner: &stepRunner{ctx: ctx, recorder: r}, policy: *cmp.Or(policy, new(task.RetryPolicy))}
 		j.begin(durable.Start{})
 		send, _ := ctx.Value(task.SendKey{}).(task.Sender)
-		ctx = context.WithValue(ctx, task.SendKey{}, sender(func(child task.Job) (string, error) {
-			if j.wasSent(child.ID) {
-				return child.ID, nil
-			}
-			return send.Send(child)
-		}))
+		ctx = context.WithValue(context.WithValue(ctx, task.SendKey{}, j), task.StepsKey{}, j)
 		for range maxRuns {
-			if err := mux.Run(context.WithValue(ctx, task.StepsKey{}, j), m); !errors.Is(err, task.ErrSuspended) {
+			err := mux.Run(ctx, m)
+			if err != nil && !errors.Is(err, task.ErrSuspended) {
 				return err
+			}
+			if sendErr := j.sendChildren(send); sendErr != nil || err == nil {
+				return sendErr
 			}
 		}
 		return fmt.Errorf("magnetest: the job has not ended after %d runs", maxRuns)
@@ -61,51 +76,109 @@ func (j *durableJob) begin(start durable.Start) {
 	j.start.Durable = true
 	j.start.Values = map[string]json.RawMessage{}
 	j.start.Failures = map[string]json.RawMessage{}
+	j.start.Order = []string{}
+	j.restart = nil
+	j.bytes = 0
 	j.attempts = map[string]int{}
-	j.waited = map[string]bool{}
-	j.used.Clear()
+	j.snoozes = map[string]int{}
+	j.waited = map[string]int{}
+	j.sent = map[string]durable.Row{}
 }
 
-func (j *durableJob) wasSent(id string) bool {
+// Send implements task.Sender.
+func (j *durableJob) Send(child task.Job) (string, error) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	sent := j.sent[id]
-	j.sent[id] = true
-	return sent
+	j.children = append(j.children, child)
+	return child.ID, nil
+}
+
+// sendChildren sends the child jobs of a run that no earlier run has sent.
+func (j *durableJob) sendChildren(to task.Sender) error {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	unmatched := durable.Unmatched{}
+	for id, row := range j.sent {
+		if !slices.ContainsFunc(j.children, func(child task.Job) bool { return child.ID == id }) {
+			unmatched.Add(row)
+		}
+	}
+	for _, child := range j.children {
+		wait := durable.Row{Number: slices.Index(j.start.Order, child.Headers[durable.HeaderAfter]) + 1}
+		delete(child.Headers, durable.HeaderAfter)
+		if _, sent := j.sent[child.ID]; sent || unmatched.Take(child.Name, wait) {
+			continue
+		}
+		j.sent[child.ID] = durable.Row{Name: durable.Pair(child.Name, child.ID), Number: len(j.start.Order)}
+		if _, err := to.Send(child); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // RunStep implements task.StepRunner.
-func (j *durableJob) RunStep(r task.StepRequest) (value json.RawMessage, err error) {
+func (j *durableJob) RunStep(r task.StepRequest) (json.RawMessage, error) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	key := string(r.Op) + ":" + r.Name
 	switch string(r.Op) {
 	case durable.OpStart:
+		if j.restart != nil {
+			j.begin(durable.Start{Round: j.start.Round + 1, Arguments: j.restart})
+		}
+		j.run++
+		j.children = nil
+		j.start.Children = len(j.sent) > 0
+		j.used.Clear()
 		return json.Marshal(j.start)
-	case durable.OpSuspend, durable.OpReject:
+	case durable.OpSuspend, durable.OpReject, durable.OpIdle, durable.OpPoll:
 		return nil, nil
 	case durable.OpRestart:
-		next := durable.Start{Round: j.start.Round + 1}
-		err := json.Unmarshal(r.Value, &next.Arguments)
-		j.begin(next)
-		return nil, err
+		return nil, json.Unmarshal(r.Value, &j.restart)
 	case durable.OpFailed:
 		return j.failed(r)
 	case string(task.StepRecord):
-		key = string(task.StepBegin) + ":" + r.Name
-	case string(task.StepSleep), string(task.StepGather), durable.OpWait:
-		if !j.waited[key] {
-			j.waited[key] = true
-			return nil, task.ErrSuspended
-		}
+		return j.record(r)
 	}
-	if r.Op == durable.OpWait {
-		value, err = j.recorder.takeSignal(durable.SignalNames(r.Name))
-	} else {
+	return j.reach(r)
+}
+
+func (j *durableJob) record(r task.StepRequest) (json.RawMessage, error) {
+	j.bytes += len(r.Value)
+	switch {
+	case len(r.Value) > maxResult:
+		return nil, task.StepError(fmt.Errorf("the step %q has run, but its result has %d bytes, and store.max_result is %d: "+
+			"save the data elsewhere and use a reference", r.Name, len(r.Value), maxResult))
+	case j.bytes > store.MaxStepBytes:
+		return nil, task.StepError(store.ErrTooManySteps)
+	case !durable.IsStoppedStep(r.Name):
+		j.recorder.noteStep("step " + r.Name)
+	}
+	j.start.Values[durable.Operation(task.StepBegin, r.Name)] = r.Value
+	return r.Value, nil
+}
+
+// reach begins a step or a wait.
+func (j *durableJob) reach(r task.StepRequest) (value json.RawMessage, err error) {
+	key := durable.Operation(r.Op, r.Name)
+	if r.Op != task.StepBegin && j.waited[key] == 0 {
+		j.waited[key] = j.run
+	}
+	switch {
+	case len(j.start.Values) >= store.MaxJobSteps:
+		return nil, task.StepError(store.ErrTooManySteps)
+	case j.waited[key] == j.run:
+		return nil, task.ErrSuspended
+	case r.Op == durable.OpWait:
+		var names []string
+		_ = json.Unmarshal(r.Value, &names) // task.WaitForAny has encoded them
+		value, err = j.recorder.takeSignal(names)
+	default:
 		value, err = j.stepRunner.RunStep(r)
 	}
 	if err == nil && r.Op != task.StepBegin {
 		j.start.Values[key] = value
+		j.start.Order = append(j.start.Order, key)
 	}
 	return value, err
 }
@@ -129,17 +202,37 @@ func (j *durableJob) failed(r task.StepRequest) (json.RawMessage, error) {
 		return ok
 	}
 	retried := !a.Permanent && !slices.ContainsFunc(own.DiscardOn, isKind) && (len(own.RetryOn) == 0 || slices.ContainsFunc(own.RetryOn, isKind))
-	if !a.Snooze {
-		j.attempts[r.Name]++
+	earlier := j.attempts[r.Name] + j.snoozes[r.Name]
+	counts := j.attempts
+	attempts := cmp.Or(own.MaxAttempts, j.policy.MaxAttempts, maxAttempts)
+	retries := attempts - 1
+	if a.Snooze {
+		counts = j.snoozes
+		retries = cmp.Or(own.MaxSnoozes, j.policy.MaxSnoozes, maxSnoozes)
+		retried = true
 	}
+	counts[r.Name]++
 	j.used.Delete(string(task.StepBegin) + " " + r.Name)
-	if a.Snooze || retried && j.attempts[r.Name] < cmp.Or(own.MaxAttempts, j.policy.MaxAttempts, 5) {
+	if retried && counts[r.Name] <= retries {
+		unsent := slices.ContainsFunc(j.children, func(child task.Job) bool { return j.sent[child.ID].Name == "" })
+		backoff := durable.Backoff{Delay: cmp.Or(r.Timeout, j.backoff(own, counts[r.Name])), Earlier: earlier, MaxAttempts: attempts, UnsentJobs: unsent}
+		if !backoff.KeepsRun(hold) {
+			j.waited[durable.Operation(task.StepBegin, r.Name)] = j.run
+		}
 		return nil, task.ErrSuspended
 	}
 	j.recorder.noteStep("failure " + r.Name)
 	failure, err := json.Marshal(durable.Failure{Kind: a.Kind, Message: r.Message})
 	j.start.Failures[r.Name] = failure
 	return failure, err
+}
+
+// backoff returns the longest delay after the nth attempt of a step.
+func (j *durableJob) backoff(own task.RetryPolicy, n int) time.Duration {
+	initial := cmp.Or(own.Initial, j.policy.Initial, time.Second)
+	b := restart.Backoff{Initial: initial, Factor: cmp.Or(own.Factor, j.policy.Factor, 2), Max: max(initial, cmp.Or(own.Max, j.policy.Max, 30*time.Second))}
+	_, longest := b.Bounds(n)
+	return longest
 }
 
 // takeSignal returns the oldest unread signal with one of the names as a durable.Taken.

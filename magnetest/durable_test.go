@@ -47,7 +47,7 @@ func TestRecorderRunsADurableTaskAgainAfterEachWait(t *testing.T) {
 		t.Errorf("got %v, want the failure of ship", err)
 	}
 	got := fmt.Sprint(events, r.Steps(), len(r.Messages()))
-	if want := "[run charge run ship run ship run ship refund] [step charge signal approved failure ship step refund] 2"; got != want {
+	if want := "[run charge run ship ship ship refund] [step charge signal approved failure ship step refund] 2"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }

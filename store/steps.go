@@ -10,6 +10,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/magne-actors/magne-actors/internal/durable"
 	"github.com/magne-actors/magne-actors/internal/jobschema"
 )
 
@@ -110,7 +111,7 @@ func (c *Claim) Key() string { return c.key }
 //
 // It serves magne-actors itself; applications do not need it.
 func (s *Store) LoadSteps(ctx context.Context, c *Claim) ([]Step, error) {
-	rows, now, err := runtime{s}.LoadRows(ctx, c)
+	rows, now, err := runtime{s}.LoadRows(ctx, c, false)
 	return stepsOf(rows, now), err
 }
 
@@ -123,25 +124,20 @@ var ErrClaimLost = errors.New("another worker has claimed the job")
 //
 // It serves magne-actors itself; applications do not need it.
 func (s *Store) RecordStep(ctx context.Context, c *Claim, k StepKey, number int, value json.RawMessage) (json.RawMessage, error) {
-	v := &stepValue{key: c.key, name: k.column(), number: number, value: string(value)}
-	if err := s.putAndWait(ctx, v); err != nil {
+	rows := []durable.Row{{Kind: string(k.Kind), Name: k.Name, Number: number, Value: value}}
+	if err := (runtime{s}).RecordRows(ctx, c, rows); err != nil {
 		return nil, err
 	}
-	if v.holder != c.id {
-		return nil, ErrClaimLost
-	}
-	if v.cancelled {
-		c.cancelled.Store(true)
-	}
-	return json.RawMessage(v.value), nil
+	return rows[0].Value, nil
 }
 
 func (s *Store) putAndWait(ctx context.Context, values ...*stepValue) error {
 	written := make(chan struct{}, len(values))
 	for _, v := range values {
 		v.done = func() { written <- struct{}{} }
-		s.queueValue(v)
 	}
+	s.values.add(values...)
+	s.queue.notify()
 	for range values {
 		select {
 		case <-written:

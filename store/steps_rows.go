@@ -27,16 +27,22 @@ func columnsOf(rows []durable.Row) string {
 // expression for their values.
 func (s *Store) readRows(ctx context.Context, value, where string, args ...any) (all []durable.Row, now int64, err error) {
 	st := statement{
-		"SELECT name, number, at, COALESCE(due, 0), {now}, value IS NULL, claim IS NOT NULL, " + value + " FROM magne_step WHERE " + where,
+		"SELECT name, number, at, COALESCE(due, 0), {now}, value IS NULL, COALESCE(claim, 0), " + value + " FROM magne_step WHERE " + where,
 		args,
 		func(rows *sql.Rows) error {
 			var r durable.Row
 			var column string
 			var text []byte
-			err := rows.Scan(&column, &r.Number, &r.At, &r.Due, &now, &r.Open, &r.Waited, &text)
+			var claim int64
+			err := rows.Scan(&column, &r.Number, &r.At, &r.Due, &now, &r.Open, &claim, &text)
 			k := stepKeyOf(column)
 			r.Kind = string(k.Kind)
 			r.Name = k.Name
+			if k.Kind == StepFunction { // no claim waits for a function, so that column has its checksum
+				r.Checksum = claim
+			} else {
+				r.Waited = claim != 0
+			}
 			if len(text) > 0 {
 				r.Value = text
 			}
@@ -51,22 +57,29 @@ func (s *Store) readRows(ctx context.Context, value, where string, args ...any) 
 	return all, now, err
 }
 
+// notAmongBranches is false for a sleep if the job has another open wait, or has recorded an outcome since it began.
+const notAmongBranches = `(name NOT LIKE 'sleep:%' OR NOT EXISTS (SELECT 1 FROM magne_step o WHERE o.job = $1 AND o.name <> magne_step.name AND
+  (o.value IS NULL OR o.name LIKE 'member:%' AND o.claim = magne_step.claim OR o.number > magne_step.number AND o.name NOT LIKE 'sent:%')))`
+
 // LoadRows returns the rows of a claimed job and the database's time, after it has recorded the timeouts
-// that are due. Whether a wait for a queue of signals has timed out is left to the caller. The time is 0
-// if there are no rows.
-func (s runtime) LoadRows(ctx context.Context, c *Claim) (all []durable.Row, now int64, err error) {
+// that are due. Whether a wait for a queue of signals has timed out is left to the caller. With ordered, so is
+// a sleep whose place among the job's outcomes has to be recorded. The time is 0 if there are no rows.
+func (s runtime) LoadRows(ctx context.Context, c *Claim, ordered bool) (all []durable.Row, now int64, err error) {
 	switch {
 	case !s.has(jobschema.Steps):
 		return nil, 0, ErrNoStepTables
 	case c.version == 1 && c.job.Previous == "": // the claim has created the record
 		return nil, 0, nil
 	}
-	isDue := func(r durable.Row) bool { return r.Open && r.Due <= now && r.Kind != durable.KindWait }
+	timeouts := "UPDATE magne_step SET value = '', at = due WHERE job = $1 AND value IS NULL AND due <= {now} AND name NOT LIKE 'wait:%' AND {unsynced}"
+	if ordered {
+		timeouts += " AND " + notAmongBranches
+	}
+	isDue := func(r durable.Row) bool {
+		return r.Open && r.Due <= now && r.Kind != durable.KindWait && r.Kind != string(StepSleep)
+	}
 	for first := true; err == nil && (first || slices.ContainsFunc(all, isDue)); first = false {
-		err = s.write(ctx, false, statement{
-			sql:  "UPDATE magne_step SET value = '', at = due WHERE job = $1 AND value IS NULL AND due <= {now} AND name NOT LIKE 'wait:%' AND {unsynced}",
-			args: []any{c.key},
-		})
+		err = s.write(ctx, false, statement{sql: timeouts, args: []any{c.key}})
 		if err == nil {
 			all, now, err = s.readRows(ctx, "value", "job = $1 AND "+notReplaced, c.key)
 		}
@@ -75,6 +88,41 @@ func (s runtime) LoadRows(ctx context.Context, c *Claim) (all []durable.Row, now
 		return nil, 0, fmt.Errorf("store: read the steps of job %q: %w", c.job.ID, err)
 	}
 	return all, now, nil
+}
+
+// Arrivals returns the database's time, and rows that include the signals which MarkSignals has not marked for c,
+// and those of these members that have ended.
+func (s runtime) Arrivals(ctx context.Context, c *Claim, members []durable.Row) (all []durable.Row, now int64, err error) {
+	// With OR, the planners would read all rows of the job.
+	const where = `job = $2 AND name IN (
+	  SELECT name FROM magne_step WHERE job = $2 AND name > 'round:' AND name < 'round;' UNION ALL
+	  SELECT name FROM magne_step WHERE job = $2 AND name > 'inbox:' AND name < 'inbox;' AND COALESCE(claim, 0) <> $3 UNION ALL
+	  SELECT name FROM magne_step WHERE job = $2 AND name {among} AND value IS NOT NULL)`
+	return s.readRows(ctx, "CASE WHEN name NOT LIKE 'round:%' THEN value END", where, columnsOf(members), c.key, c.id)
+}
+
+// RecordRows is like [Store.RecordStep] for several rows, and replaces their values with those that count.
+func (s runtime) RecordRows(ctx context.Context, c *Claim, rows []durable.Row) error {
+	values := make([]*stepValue, len(rows))
+	for i, r := range rows {
+		values[i] = &stepValue{key: c.key, name: columnOf(r), number: r.Number, checksum: r.Checksum, value: string(r.Value)}
+	}
+	if err := s.putAndWait(ctx, values...); err != nil {
+		return err
+	}
+	for i, v := range values {
+		if v.holder != c.id {
+			return ErrClaimLost
+		}
+		if v.cancelled {
+			c.cancelled.Store(true)
+		}
+		rows[i].Value = nil
+		if v.value != "" {
+			rows[i].Value = []byte(v.value)
+		}
+	}
+	return nil
 }
 
 // DeleteRows deletes rows of a claimed job in one transaction.

@@ -18,6 +18,7 @@ import (
 type stepValue struct {
 	key, name string
 	number    int
+	checksum  int64
 	expires   time.Duration // for a signal; 0 means never
 	wakes     bool          // the job may be waiting for this step
 	done      func()
@@ -40,10 +41,10 @@ type batchQueue[T interface{ identity() (string, int) }] struct {
 	items []T
 }
 
-func (q *batchQueue[T]) add(item T) {
+func (q *batchQueue[T]) add(items ...T) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.items = append(q.items, item)
+	q.items = append(q.items, items...)
 }
 
 func (q *batchQueue[T]) empty() bool {
@@ -110,14 +111,17 @@ func (s *Store) commitSteps(ctx context.Context) error {
 func (s *Store) stepsWritten() bool { return s.values.empty() && s.suspending.empty() }
 
 // putValues keeps the first value of each step. It also records the value of an attempt that has lost
-// its claim, because that step has run. A job without a record gets no value.
-const putValues = `INSERT INTO magne_step (job, name, number, at, due, value)
-SELECT r.job, r.name, r.number, {now}, {now} + r.expires, r.text
+// its claim, because that step has run. A job without a record gets no value. An open wait gets the number of
+// its end in place of its due time; see durable.Order.
+const putValues = `INSERT INTO magne_step (job, name, number, at, due, value, claim)
+SELECT r.job, r.name, r.number, {now}, {now} + r.expires, r.text, r.checksum
 FROM (SELECT value->>0 AS job, value->>1 AS name, CAST(value->>2 AS INTEGER) AS number, value->>3 AS text,
-  CAST(value->>4 AS BIGINT) AS expires FROM {rows}) AS r
+  CAST(value->>4 AS BIGINT) AS expires, CAST(value->>5 AS BIGINT) AS checksum FROM {rows}) AS r
 WHERE (SELECT 1 FROM magne_job WHERE id = r.job) IS NOT NULL
 ON CONFLICT (job, name) DO UPDATE SET value = COALESCE(magne_step.value, excluded.value),
-  at = CASE WHEN magne_step.value IS NULL THEN excluded.at ELSE magne_step.at END
+  at = CASE WHEN magne_step.value IS NULL THEN excluded.at ELSE magne_step.at END,
+  number = CASE WHEN magne_step.value IS NULL AND excluded.number > 0 THEN excluded.number ELSE magne_step.number END,
+  due = CASE WHEN magne_step.value IS NULL AND excluded.number > 0 THEN NULL ELSE magne_step.due END
 RETURNING job, name, value, (SELECT j.claim FROM magne_job j WHERE j.id = magne_step.job),
   (SELECT j.cancelled FROM magne_job j WHERE j.id = magne_step.job) IS NOT NULL`
 
@@ -129,7 +133,7 @@ func (s *Store) writeValues(ctx context.Context, batch []*stepValue) error {
 	var waking []string
 	byRow := make(map[[2]string]*stepValue, len(batch))
 	for _, v := range batch {
-		rows = append(rows, []any{v.key, v.name, v.number, v.value, null((v.expires + time.Millisecond - 1).Milliseconds())})
+		rows = append(rows, []any{v.key, v.name, v.number, v.value, null((v.expires + time.Millisecond - 1).Milliseconds()), null(v.checksum)})
 		byRow[[2]string{v.key, v.name}] = v
 		if v.wakes {
 			waking = append(waking, v.key)

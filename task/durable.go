@@ -1,12 +1,16 @@
 package task
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"strconv"
 	"sync"
+	"time"
 
 	"github.com/magne-actors/magne-actors/internal/clip"
 	"github.com/magne-actors/magne-actors/internal/durable"
@@ -34,7 +38,7 @@ func (h durableHandler) Handle(ctx context.Context, m *Message) error {
 	if !ok { // a test that runs the Mux directly
 		return h.Handler.Handle(ctx, m)
 	}
-	d := &durableRun{runner: runner, uses: map[string]int{}, inUse: map[string]bool{}}
+	d := &durableRun{runner: runner, task: ctx, uses: map[string]int{}, inUse: map[string]bool{}}
 	value, err := runner.RunStep(StepRequest{Op: durable.OpStart})
 	if err == nil {
 		err = json.Unmarshal(value, &d.Start)
@@ -45,16 +49,20 @@ func (h durableHandler) Handle(ctx context.Context, m *Message) error {
 	if !d.Durable {
 		return h.Handler.Handle(ctx, m)
 	}
+	d.readStopped()
 	if a := d.Arguments; a != nil {
 		m = new(*m)
 		m.Args = a.Args
 		m.Kwargs = a.Kwargs
 		ctx = context.WithValue(ctx, CurrentKey{}, m)
 	}
-	err = h.Handler.Handle(context.WithValue(ctx, durableKey{}, d), m)
-	if stop := d.stopped(); stop != nil {
-		return stop
+	err = callDurable(context.WithValue(ctx, durableKey{}, d), h.Handler, m)
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.stop != nil {
+		return d.stop
 	}
+	d.stop = ErrNotRunning // for a goroutine that still waits
 	return err
 }
 
@@ -69,7 +77,10 @@ func durableOf(ctx context.Context) *durableRun {
 // durableRun is one run of a durable task.
 type durableRun struct {
 	durable.Start
-	runner StepRunner
+	runner          StepRunner
+	task            context.Context
+	cancelled       cancelledOperations
+	othersHaveBegun sync.Once
 
 	mu    sync.Mutex
 	uses  map[string]int  // how often the run has used each name
@@ -77,6 +88,10 @@ type durableRun struct {
 	// stop is ErrSuspended or a misuse of steps. The handler may take either for the failure of a step, so
 	// nothing starts after it.
 	stop error
+
+	paused   int       // how many of the names in use belong to goroutines that wait
+	released time.Time // when a name was last released while another was in use
+	lastWait string    // see durable.HeaderAfter
 }
 
 func (d *durableRun) stopped() error {
@@ -90,15 +105,18 @@ func (d *durableRun) note(err error) error {
 	if d == nil || err == nil {
 		return err
 	}
+	if errors.Is(err, ErrSuspended) {
+		err = cmp.Or(d.saveCancelled(), err)
+	}
 	d.mu.Lock()
 	first := d.stop == nil
 	if first {
 		d.stop = err
 	}
-	d.mu.Unlock()
-	if first && errors.Is(err, ErrSuspended) {
+	if first && errors.Is(err, ErrSuspended) { // under the lock, so that the handler cannot return before it
 		_, _ = d.runner.RunStep(StepRequest{Op: durable.OpSuspend}) // if it fails, the task has been cancelled
 	}
+	d.mu.Unlock()
 	return err
 }
 
@@ -119,27 +137,41 @@ func (d *durableRun) use(kind StepOp, name string) (n int, release func(), err e
 		d.mu.Lock()
 		defer d.mu.Unlock()
 		delete(d.inUse, key)
+		if len(d.inUse) > 0 {
+			d.released = time.Now()
+		}
 	}, nil
 }
 
 // request returns a recorded value, or asks for it.
-func (d *durableRun) request(r StepRequest) (json.RawMessage, error) {
-	if value, recorded := d.Values[string(r.Op)+":"+r.Name]; recorded {
-		return value, nil
+func (d *durableRun) request(ctx context.Context, r StepRequest) (json.RawMessage, error) {
+	if d.cancelled.recorded[string(r.Op)+":"+r.Name] {
+		return nil, d.awaitCancellation(ctx, r)
 	}
-	value, err := d.runner.RunStep(r)
-	return value, d.note(err)
+	value, recorded := d.Values[string(r.Op)+":"+r.Name]
+	if !recorded {
+		var err error
+		if value, err = d.await(ctx, r); err != nil {
+			return nil, err
+		}
+	}
+	if d.Children && r.Op != StepBegin && isHandlerGoroutine() {
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		d.lastWait = durable.Operation(r.Op, r.Name)
+	}
+	return value, nil
 }
 
 // wait makes a request for the next use of a name.
-func (d *durableRun) wait(r StepRequest) (json.RawMessage, error) {
+func (d *durableRun) wait(ctx context.Context, r StepRequest) (json.RawMessage, error) {
 	n, release, err := d.use(r.Op, r.Name)
 	if err != nil {
 		return nil, err
 	}
 	defer release()
 	r.Name = durable.Occurrence(r.Name, n)
-	return d.request(r)
+	return d.request(ctx, r)
 }
 
 // step returns the result of the next step with this name. call runs its function.
@@ -149,27 +181,56 @@ func (d *durableRun) step(ctx context.Context, name string, call func() (json.Ra
 		return nil, err
 	}
 	defer release()
-	name = durable.Occurrence(name, n)
-	if failure, failed := d.Failures[name]; failed {
-		return nil, stepFailure(name, failure)
+	begin := StepRequest{Op: StepBegin, Name: durable.Occurrence(name, n)}
+	if failure, failed := d.Failures[begin.Name]; failed {
+		return nil, stepFailure(begin.Name, failure)
 	}
-	value, err := d.request(StepRequest{Op: StepBegin, Name: name})
-	if err != nil || value != nil {
-		return value, err
+	for {
+		value, err := d.request(ctx, begin)
+		if err != nil || value != nil {
+			return value, err
+		}
+		began := time.Now()
+		if value, err = call(); err == nil {
+			value, err = d.runner.RunStep(StepRequest{Op: StepRecord, Name: begin.Name, Value: value})
+			return value, d.note(err)
+		}
+		if err := d.attemptFailed(ctx, begin, err); err != nil {
+			return nil, err
+		}
+		if d.Order == nil || !hasTime(ctx, time.Since(began)) { // the next run has a new context
+			return nil, d.note(ErrSuspended)
+		}
 	}
-	value, err = call()
+}
+
+// attemptFailed returns nil if the step is tried again.
+func (d *durableRun) attemptFailed(ctx context.Context, begin StepRequest, err error) error {
 	switch {
-	case err == nil:
-		value, err = d.runner.RunStep(StepRequest{Op: StepRecord, Name: name, Value: value})
-		return value, d.note(err)
 	case ErrorKind(err) == KindStepError:
-		return nil, d.note(err)
+		return d.note(err)
+	case ctx.Err() != nil && d.stopped() != nil: // the suspension has interrupted it, so the attempt does not count
+		return d.stopped()
+	case d.hasFailedSibling(ctx) && (errors.Is(err, context.Canceled) || errors.Is(err, context.Cause(ctx))):
+		return d.cancel(ctx, begin)
 	}
-	failure, err := d.request(failedAttempt(ctx, name, err))
-	if err != nil {
-		return nil, err
+	failure, err := d.runner.RunStep(failedAttempt(ctx, begin.Name, err))
+	switch {
+	case errors.Is(err, ErrSuspended):
+		return d.stopped()
+	case err != nil:
+		return d.note(err)
 	}
-	return nil, stepFailure(name, failure)
+	return stepFailure(begin.Name, failure)
+}
+
+// isRecorded reports whether an earlier run has recorded the next step with this name.
+func (d *durableRun) isRecorded(name string) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	name = durable.Occurrence(name, d.uses[durable.Operation(StepBegin, name)]+1)
+	operation := durable.Operation(StepBegin, name)
+	return d.Values[operation] != nil || d.Failures[name] != nil || slices.Contains(d.Order, operation)
 }
 
 func failedAttempt(ctx context.Context, name string, err error) StepRequest {
@@ -192,7 +253,7 @@ func stepFailure(name string, recorded json.RawMessage) error {
 }
 
 // childID returns the id of a child job. It depends on the job and not on its position, because goroutines
-// may send in another order in the next run.
+// may send in another order in the next run. It also adds the job's durable.HeaderAfter.
 func (d *durableRun) childID(parent string, j *Job) (string, error) {
 	name := j.Name + "-" + durable.Hash(fmt.Sprintf("%q %q %q", j.Queue, j.Args, j.Kwargs), 6)
 	if d.Round > 0 {
@@ -200,6 +261,10 @@ func (d *durableRun) childID(parent string, j *Job) (string, error) {
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	if d.lastWait != "" && isHandlerGoroutine() {
+		j.Headers = maps.Collect(maps.All(j.Headers))
+		j.Headers[durable.HeaderAfter] = d.lastWait
+	}
 	d.uses["send:"+name]++
 	return SentID(parent+"/"+name, d.uses["send:"+name]), d.stop
 }

@@ -41,7 +41,7 @@ var ErrStepFailed = errors.New("a step has failed")
 // Step calls f and records its result in the job store. If the job has already recorded this step, Step
 // returns that result without calling f.
 //
-// In a durable task, Step returns [ErrSuspended] after an error of f, until the retry is due. When there is
+// In a durable task, Step retries f after an error, and returns [ErrSuspended] if the backoff is long. When there is
 // no attempt left, the error wraps [ErrStepFailed]. In any other task, an error of f is returned and not
 // recorded, and a name can be used only once.
 //
@@ -80,6 +80,16 @@ func step(ctx context.Context, name string, call func() (json.RawMessage, error)
 		return nil, err
 	}
 	return requestStep(ctx, StepRequest{Op: StepRecord, Name: name, Value: value})
+}
+
+// IsRecorded reports whether an earlier run of a durable task has recorded the result or the failure of the
+// next step with this name. New code can use it to keep the jobs that have run an old step on their old path.
+func IsRecorded(ctx context.Context, name string) (bool, error) {
+	d, err := needDurable(ctx, "IsRecorded")
+	if err != nil {
+		return false, err
+	}
+	return d.isRecorded(name), nil
 }
 
 type retryKey struct{}
@@ -132,9 +142,9 @@ func WaitForAny[V any](ctx context.Context, timeout time.Duration, names ...stri
 		return "", v, err
 	}
 	defer release()
-	r := StepRequest{Op: durable.OpWait, Name: durable.WaitName(names, n), Timeout: timeout}
+	r := StepRequest{Op: durable.OpWait, Name: d.recordedWait(durable.WaitName(names, n), names), Timeout: timeout}
 	r.Value, _ = json.Marshal(names) // strings cannot fail
-	value, err := d.request(r)
+	value, err := d.request(ctx, r)
 	if err != nil {
 		return "", v, err
 	}
@@ -236,6 +246,9 @@ type StepRequest struct {
 	Timeout time.Duration
 	Value   json.RawMessage
 	Message string // for StepFail: the kind of the error
+
+	// Sequence counts the requests of a worker process for one task, from 1. Their outcomes are recorded in that order.
+	Sequence int
 }
 
 // StepRunner carries out the steps of a running task. It is safe for concurrent use.
@@ -251,7 +264,7 @@ func requestStep(ctx context.Context, r StepRequest) (json.RawMessage, error) {
 		return nil, err
 	}
 	if d := durableOf(ctx); d != nil {
-		return d.wait(r)
+		return d.wait(ctx, r)
 	}
 	runner, ok := ctx.Value(StepsKey{}).(StepRunner)
 	if !ok {

@@ -3,7 +3,9 @@ package durable
 import (
 	"cmp"
 	"encoding/json"
+	"maps"
 	"slices"
+	"sync"
 )
 
 // Signal is a signal that has arrived.
@@ -14,40 +16,58 @@ type Signal struct {
 
 // Inbox decides which signal each wait of a run gets.
 type Inbox struct {
-	unread []Signal // oldest first
-	taken  []string // ids, oldest first
+	unread   map[string][]Signal    // by name, oldest first
+	seen     map[string]bool        // ids
+	taken    []string               // ids, oldest first
+	recorded func() map[string]bool // the ids that earlier runs have taken
 }
 
 // NewInbox returns the inbox of a job with these rows, and the signals that can be deleted because they
 // have been taken or have expired. earlier has the rows of the previous jobs of its chain.
 func NewInbox(rows, earlier []Row, now int64) (in *Inbox, gone []Row) {
-	var signals []Signal
+	in = &Inbox{unread: map[string][]Signal{}, seen: map[string]bool{}}
 	for _, r := range rows {
-		if s, isSignal := signalOf(r); isSignal {
-			signals = append(signals, s)
-		} else if r.Kind == KindWait && r.Open { // a signal that has expired since then was still in time for this wait
+		if r.Kind == KindWait && r.Open { // a signal that has expired since then was still in time for this wait
 			now = min(now, r.At)
 		}
 	}
-	in = new(Inbox)
-	if len(signals) == 0 {
-		return in, nil
-	}
-	taken := map[string]bool{}
-	for _, id := range TakenIDs(slices.Concat(earlier, rows)) {
-		taken[id] = true
-	}
-	for _, s := range signals {
-		if taken[s.ID] || s.Row.Due != 0 && s.Row.Due < now {
-			gone = append(gone, s.Row)
-		} else {
-			in.unread = append(in.unread, s)
+	in.recorded = sync.OnceValue(func() map[string]bool {
+		taken := map[string]bool{}
+		for _, id := range TakenIDs(slices.Concat(earlier, rows)) {
+			taken[id] = true
 		}
-	}
-	slices.SortFunc(in.unread, func(a, b Signal) int {
-		return cmp.Or(cmp.Compare(a.Row.At, b.Row.At), cmp.Compare(a.Row.Number, b.Row.Number))
+		return taken
 	})
-	return in, gone
+	return in, in.Add(rows, now)
+}
+
+// Add adds the signals among the rows that it has not seen, and returns those that earlier runs have taken or
+// that have expired before now.
+func (in *Inbox) Add(rows []Row, now int64) (gone []Row) {
+	changed := map[string]bool{}
+	for _, r := range rows {
+		s, isSignal := signalOf(r)
+		if !isSignal || in.seen[s.ID] {
+			continue
+		}
+		if in.recorded()[s.ID] || s.expiresBefore(now) {
+			gone = append(gone, r)
+			continue
+		}
+		in.seen[s.ID] = true
+		in.unread[s.Name] = append(in.unread[s.Name], s)
+		changed[s.Name] = true
+	}
+	for name := range changed {
+		slices.SortFunc(in.unread[name], byArrival)
+	}
+	return gone
+}
+
+func (s Signal) expiresBefore(t int64) bool { return s.Row.Due != 0 && s.Row.Due < t }
+
+func byArrival(a, b Signal) int {
+	return cmp.Or(cmp.Compare(a.Row.At, b.Row.At), cmp.Compare(a.Row.Number, b.Row.Number))
 }
 
 // signalOf also accepts a signal that release 0.4.0 has stored.
@@ -86,21 +106,32 @@ func TakenIDs(rows []Row) []string {
 }
 
 // Unread returns the signals that no wait has taken, oldest first.
-func (in *Inbox) Unread() []Signal { return in.unread }
+func (in *Inbox) Unread() []Signal {
+	all := slices.Concat(slices.Collect(maps.Values(in.unread))...)
+	slices.SortFunc(all, byArrival)
+	return all
+}
 
-// Take removes the oldest signal that has one of the names, and was there at some time between from and
+// Find returns the oldest signal that has one of the names, and was there at some time between from and
 // until.
-func (in *Inbox) Take(names []string, from, until int64) (s Signal, ok bool) {
-	i := slices.IndexFunc(in.unread, func(s Signal) bool {
-		return slices.Contains(names, s.Name) && s.Row.At <= until && (s.Row.Due == 0 || s.Row.Due >= from)
-	})
-	if i < 0 {
-		return s, false
+func (in *Inbox) Find(names []string, from, until int64) (oldest Signal, found bool) {
+	for _, name := range names {
+		i := slices.IndexFunc(in.unread[name], func(s Signal) bool { return s.Row.At <= until && !s.expiresBefore(from) })
+		if i < 0 {
+			continue
+		}
+		if s := in.unread[name][i]; !found || byArrival(s, oldest) < 0 {
+			oldest = s
+			found = true
+		}
 	}
-	s = in.unread[i]
-	in.unread = slices.Delete(in.unread, i, i+1)
+	return oldest, found
+}
+
+// Take removes a signal that Find has returned.
+func (in *Inbox) Take(s Signal) {
+	in.unread[s.Name] = slices.DeleteFunc(in.unread[s.Name], func(other Signal) bool { return other.ID == s.ID })
 	in.taken = append(in.taken, s.ID)
-	return s, true
 }
 
 // maxKeys is how many keys of signals a job remembers across a restart.

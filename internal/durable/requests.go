@@ -17,7 +17,25 @@ const (
 	OpSuspend = "suspend" // ends the run, because each of its branches has ended or waits
 	OpRestart = "restart" // takes Arguments, and ends the run
 	OpResults = "results" // in a failure hook; returns the results of the failed job's steps by name
+	OpPoll    = "poll"    // takes the operations that the task no longer waits for; returns a Poll
+	OpIdle    = "idle"    // comes before OpSuspend; returns the milliseconds until a retry in this run, or nothing
 )
+
+// Ordered is the message of the requests of an SDK that hands outcomes to its task in the recorded order. Only
+// OpPoll ends a wait that has begun with it.
+const Ordered = "ordered"
+
+// HeaderAfter names the last wait before a child job was sent. It is removed before the job is published.
+const HeaderAfter = "x-magne-after"
+
+// Poll says which waits are over.
+type Poll struct {
+	Ended []string `json:"ended"`   // operations, in the order in which they have ended
+	Next  int64    `json:"next_ms"` // when to ask again
+}
+
+// Operation returns the key of a step or a wait in Start and Poll.
+func Operation[Kind ~string](kind Kind, name string) string { return string(kind) + ":" + name }
 
 // Start has what earlier runs have recorded, so that a run need not ask for each value.
 type Start struct {
@@ -28,6 +46,13 @@ type Start struct {
 	Arguments *Arguments                 `json:"arguments,omitempty"` // they replace those of the message
 	Values    map[string]json.RawMessage `json:"values,omitempty"`    // by the kind of request, a colon and the name; large ones are missing
 	Failures  map[string]json.RawMessage `json:"failures,omitempty"`  // a Failure for each step that has one
+
+	// Order has the operations that have ended. Unless the request was Ordered, it has only the waits for signals, and
+	// then the steps that Values lacks. It is nil from release 0.5.0, which has neither OpPoll nor OpIdle.
+	Order     []string         `json:"order,omitzero"`
+	Open      []string         `json:"open,omitempty"`      // the waits for signals that have begun and not ended
+	Checksums map[string]int64 `json:"checksums,omitempty"` // by step
+	Children  bool             `json:"children,omitempty"`  // an earlier run has sent child jobs; see HeaderAfter
 }
 
 // Arguments are the arguments of a task.
@@ -72,7 +97,12 @@ func Occurrence(name string, n int) string {
 
 // IsStoppedStep reports whether a step is one in which an SDK records where the failure of a branch has
 // stopped the other branches. Start always has its value, and a failure hook does not get it.
-func IsStoppedStep(name string) bool { return strings.HasPrefix(name, "(stopped branches)#") }
+func IsStoppedStep(name string) bool { return strings.HasPrefix(name, stoppedStep) }
+
+// StoppedStep returns the name of the nth such step.
+func StoppedStep(n int) string { return stoppedStep + strconv.Itoa(n) }
+
+const stoppedStep = "(stopped branches)#"
 
 // SignalNames returns the names of the signals in the name of a wait. That name has the signals' names
 // with | between them, and then always # and the number of its use, so that a name may end with #2 itself.

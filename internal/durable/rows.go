@@ -21,6 +21,9 @@ const (
 	KindSnooze  = "snooze"  // the same for a step that has asked to run later
 	KindSent    = "sent"    // a child job; its name is from Pair, with the job's task and id
 	KindHook    = "hook"    // a failure hook has read the results; its name is the failed job's revision, if any, and its value the id of the hook's job
+
+	KindGathered = "gathered" // the end of a gather; its number is its place among the outcomes
+	KindBegan    = "began"    // a step that was running when another failed; its number is that of the last failure before it began
 )
 
 // The states that a job's timeline has besides those of store.StepState.
@@ -37,8 +40,12 @@ type Row struct {
 	Due        int64 // when a wait ends at the latest, or when a signal expires; 0 means never
 	Open       bool  // the job waits for the value
 	Waited     bool  // a run has waited for it
+	Checksum   int64 // of the arguments of a step's function; 0 means none
 	Value      json.RawMessage
 }
+
+// IsBookkeeping reports whether the row only describes other rows, and so does not count as a step.
+func (r Row) IsBookkeeping() bool { return r.Kind == KindGathered || r.Kind == KindBegan }
 
 // Special values of Row.Number.
 const (

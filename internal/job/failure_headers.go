@@ -30,6 +30,9 @@ const HeaderReplayedAt = "x-replayed-at"
 // not a failure. Such a replay neither undoes a cancellation nor takes the id from another job.
 const HeaderBulkReplay = "x-magne-bulk-replay"
 
+// HeaderRetrySteps equals HeaderReplays if the last replay is to run all failed steps of a durable job again.
+const HeaderRetrySteps = "x-magne-retry-steps"
+
 // HeaderFirstReason is the reason for which a replayed job first became a dead letter.
 const HeaderFirstReason = "x-first-reason"
 

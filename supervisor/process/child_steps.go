@@ -26,7 +26,8 @@ func (c *child) request(e effRequest) {
 	f := e.frame
 	before := e.call.lastRequest
 	done := make(chan struct{})
-	r := task.StepRequest{Op: task.StepOp(f.Kind), Name: f.Name, Timeout: f.Timeout, Value: f.Body, Message: c.redact.text(f.Message)}
+	e.call.requests++
+	r := task.StepRequest{Sequence: e.call.requests, Op: task.StepOp(f.Kind), Name: f.Name, Timeout: f.Timeout, Value: f.Body, Message: c.redact.text(f.Message)}
 	if r.Op != task.StepRecord {
 		e.call.lastRequest = done
 	}

@@ -42,6 +42,7 @@ type call struct {
 	signal     atomic.Pointer[string]    // the signal that its cancellation names, or nil; set when ctx ends
 
 	lastRequest chan struct{} // closed when its latest request has been carried out; only the actor sets it
+	requests    int           // how many it has made
 
 	unwatch func() bool // stops watching ctx; nil until the actor has the task
 

@@ -76,10 +76,12 @@ func TestDlqReplay(t *testing.T) {
 		if len(groups) != 2 || groups[0].Count != 9 {
 			t.Fatalf("groups: got %+v", groups)
 		}
-		if got := report(0, "--group", groups[0].Group, "--task", "resize"); got.Replayed != 9 {
+		if got := report(0, "--group", groups[0].Group, "--task", "resize", "--retry-steps"); got.Replayed != 9 {
 			t.Errorf("by group: got %+v", got)
 		}
-		r.Take(queue, 9)
+		if h := r.Take(queue, 9)[0].Headers; h["x-magne-retry-steps"] != h["x-replays"] {
+			t.Errorf("--retry-steps: got the headers %v", h)
+		}
 		other := queue + ".other"
 		r.RemoveAtEnd(other)
 		r.Declare(other, nil)

@@ -25,6 +25,7 @@ type replayFlags struct {
 	rate, to   string
 	maxReplays int
 	force      bool
+	retrySteps bool
 }
 
 func newDlqReplayCmd(e *term.Env) *cobra.Command {
@@ -53,6 +54,7 @@ func newDlqReplayCmd(e *term.Env) *cobra.Command {
 	fs.StringVar(&f.to, "to", "", "the `queue` to replay to (default: the one that they came from)")
 	fs.IntVar(&f.maxReplays, "max-replays", 3, "refuse messages that were already replayed this many times")
 	fs.BoolVar(&f.force, "force", false, "ignore --max-replays")
+	fs.BoolVar(&f.retrySteps, "retry-steps", false, "run all failed steps of a durable job again, even if a step such as a refund has followed them")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		interval, err := f.check()
 		if err != nil {
@@ -66,7 +68,7 @@ func newDlqReplayCmd(e *term.Env) *cobra.Command {
 			if f.to == q.Name {
 				return exit.UsageError(errors.New("--to is the dead-letter queue itself"), "--to names the queue of a pool")
 			}
-			o := messages.ReplayOptions{To: f.to, MaxReplays: f.maxReplays, Interval: interval, DryRun: f.dryRun}
+			o := messages.ReplayOptions{To: f.to, MaxReplays: f.maxReplays, Interval: interval, DryRun: f.dryRun, RetrySteps: f.retrySteps}
 			out, err := br.Replay(ctx, q, &f.filter.Filter, o)
 			if out == nil {
 				return err

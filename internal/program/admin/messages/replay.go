@@ -25,6 +25,7 @@ type ReplayOptions struct {
 	Interval   time.Duration // the minimum time between two messages
 	DryRun     bool          // only count the messages
 	Explicit   bool          // the user has chosen each message, so cancelled jobs run too
+	RetrySteps bool          // run the failed steps of durable jobs again, even if other steps have followed them
 }
 
 // ReplayResult is the result of Client.Replay, and the JSON output of `dlq replay`.
@@ -150,6 +151,9 @@ func (r *replay) copyOf(d *broker.Delivery, l *dlq.Letter) *broker.Publication {
 	}
 	if !r.isExplicit(l) { // the job may have been cancelled although its dead letter has another reason
 		p.Headers[job.HeaderBulkReplay] = true
+	}
+	if r.opts.RetrySteps {
+		p.Headers[job.HeaderRetrySteps] = p.Headers[job.HeaderReplays]
 	}
 	r.result.To[to]++
 	return p

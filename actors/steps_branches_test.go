@@ -1,0 +1,244 @@
+package actors
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/magne-actors/magne-actors/internal/job"
+	"github.com/magne-actors/magne-actors/store"
+	"github.com/magne-actors/magne-actors/task"
+)
+
+// inGroup runs branches as errgroup.WithContext does.
+func inGroup(ctx context.Context, branches ...func(context.Context) error) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	var all sync.WaitGroup
+	for _, branch := range branches {
+		all.Go(func() {
+			if err := branch(ctx); err != nil {
+				cancel(err)
+			}
+		})
+	}
+	all.Wait()
+	return context.Cause(ctx)
+}
+
+// slowStep returns a branch with one step, which fails for good while broken is set.
+func (j *journal) slowStep(name string, takes time.Duration, broken *atomic.Bool) func(context.Context) error {
+	return func(ctx context.Context) error {
+		_, err := task.Step(ctx, name, func(context.Context) (any, error) {
+			<-time.After(takes)
+			if broken != nil && broken.Load() {
+				return nil, task.Discard(errors.New("it is broken"))
+			}
+			j.add(name)
+			return nil, nil
+		})
+		return err
+	}
+}
+
+func withOrder(t *testing.T, order func(context.Context) error, test func(*stepsRig)) {
+	tasks := map[string]task.HandlerFunc{"order": func(ctx context.Context, _ *task.Message) error { return order(ctx) }, "child": sleeper(0)}
+	withDurable(t, tasks, func(r *stepsRig) {
+		r.send("a", "order")
+		test(r)
+	})
+}
+
+func TestOneReplayRunsAllFailedParallelSteps(t *testing.T) {
+	var j journal
+	var broken atomic.Bool
+	broken.Store(true)
+	withOrder(t, func(ctx context.Context) error {
+		uncancelled := func(context.Context) error { return j.slowStep("b", 2*time.Second, &broken)(ctx) }
+		return inGroup(ctx, j.slowStep("a", time.Second, &broken), uncancelled, j.slowStep("c", 3*time.Second, &broken), j.slowStep("slow", 4*time.Second, nil))
+	}, func(r *stepsRig) {
+		r.awaitState("a", store.Failed)
+		broken.Store(false)
+		r.replay("a", store.Done)
+		r.want("steps", &j, "slow a b c")
+	})
+}
+
+func TestOperatorCanRetryAStepThatAnotherHasFollowed(t *testing.T) {
+	var j journal
+	var broken atomic.Bool
+	broken.Store(true)
+	withOrder(t, func(ctx context.Context) error {
+		return errors.Join(j.slowStep("ship", 0, &broken)(ctx), j.step(ctx, "unlock", nil))
+	}, func(r *stepsRig) {
+		r.awaitState("a", store.Failed)
+		broken.Store(false)
+		r.replay("a", store.Failed)
+		p := r.replayed("dead", "")
+		p.Headers[job.HeaderRetrySteps] = p.Headers[job.HeaderReplays]
+		r.broker.Put("work", p)
+		r.awaitState("a", store.Done)
+		r.want("steps", &j, "unlock ship")
+	})
+}
+
+func TestReplayOfAFailedRefundDoesNotShip(t *testing.T) {
+	var j journal
+	var broken atomic.Bool
+	var runs atomic.Int64
+	broken.Store(true)
+	withOrder(t, func(ctx context.Context) error {
+		if runs.Add(1) == 2 {
+			return errors.New("the first run of the replay is interrupted")
+		}
+		if j.slowStep("ship", 0, &broken)(ctx) != nil {
+			return j.slowStep("refund", 0, &broken)(ctx)
+		}
+		return nil
+	}, func(r *stepsRig) {
+		r.awaitState("a", store.Failed)
+		broken.Store(false)
+		r.replay("a", store.Done)
+		r.want("steps", &j, "refund")
+	})
+}
+
+func TestCancelledWaitStaysCancelled(t *testing.T) {
+	var j journal
+	var broken atomic.Bool
+	broken.Store(true)
+	withOrder(t, func(ctx context.Context) error {
+		err := inGroup(ctx, func(ctx context.Context) error {
+			defer func() { <-time.After(10 * time.Millisecond) }() // in a later run, the other branch comes first
+			return j.slowStep("reserve", time.Second, &broken)(ctx)
+		}, func(ctx context.Context) error {
+			if _, err := task.WaitFor[any](ctx, "ok", time.Hour); err != nil {
+				return err
+			}
+			return j.step(ctx, "ship", nil)
+		})
+		if errors.Is(err, task.ErrStepFailed) {
+			return errors.Join(j.step(ctx, "refund", nil), task.Sleep(ctx, "pause", 5*time.Second))
+		}
+		return err
+	}, func(r *stepsRig) {
+		r.awaitSuspended(1)
+		r.want("waits", r.get("a").WaitsFor, "[{pause sleep}]")
+		r.signal("a", "ok", "1")
+		r.awaitState("a", store.Done)
+		r.want("steps", &j, "refund")
+	})
+}
+
+func TestGracefulShutdownEndsARunAtItsNextStep(t *testing.T) {
+	testShutdownBetweenSteps(t, task.Policy{Durable: true}, "a")
+}
+
+func TestGracefulShutdownLetsAnOrderedJobFinish(t *testing.T) {
+	testShutdownBetweenSteps(t, task.Policy{Durable: true, MaxRunning: 1}, "a b")
+}
+
+func testShutdownBetweenSteps(t *testing.T, policy task.Policy, want string) {
+	withBacklog(t, task.Policy{}, 0, func(r *backlogRig) {
+		var j journal
+		steps := func(o *Options) {
+			o.Shutdown = time.Minute
+			o.Pools[0].Mux = handlers(map[string]task.HandlerFunc{"call": func(ctx context.Context, _ *task.Message) error {
+				return errors.Join(j.slowStep("a", 2*time.Second, nil)(ctx), j.step(ctx, "b", nil))
+			}})
+			o.Pools[0].Mux.SetPolicy("call", policy)
+		}
+		stop := r.start(steps)
+		r.put("a", 1, 1)
+		r.within(time.Minute, "the job runs", func() bool { return r.get("a1").State == store.Running })
+		wait(time.Second)
+		stop()
+		r.want("steps before the restart", &j, want)
+		r.start(steps)
+		r.within(2*time.Second, "the job continues", func() bool { return j.String() == "a b" })
+	})
+}
+
+func TestLoopsInParallelDoNotKeepAChildJobUnsent(t *testing.T) {
+	var j journal
+	poll := func(name string, takes time.Duration) func(context.Context) error {
+		return func(ctx context.Context) (err error) {
+			for i := 0; i < 10 && err == nil; i++ {
+				err = errors.Join(j.slowStep(name, takes, nil)(ctx), task.Sleep(ctx, name, time.Millisecond))
+			}
+			return err
+		}
+	}
+	withOrder(t, func(ctx context.Context) error {
+		_, err := task.Send(ctx, task.Job{Name: "child", ID: "child"})
+		return errors.Join(err, inGroup(ctx, poll("a", time.Second), poll("b", 1500*time.Millisecond)))
+	}, func(r *stepsRig) {
+		r.within(7*time.Second, "the child has run", func() bool { return r.get("child").State == store.Done })
+		r.awaitState("a", store.Done)
+	})
+}
+
+func TestTaskCanAskWhetherAStepIsRecorded(t *testing.T) {
+	var j journal
+	withOrder(t, func(ctx context.Context) error {
+		recorded, err := task.IsRecorded(ctx, "old")
+		j.add(recorded)
+		_, stepErr := task.Step(ctx, "old", func(context.Context) ([]byte, error) { return make([]byte, maxStartValue), nil })
+		return errors.Join(err, stepErr, task.Sleep(ctx, "pause", 0))
+	}, func(r *stepsRig) {
+		r.awaitState("a", store.Done)
+		r.want("answers", &j, "false true")
+	})
+}
+
+func TestWaitThatAFailedRunHasCancelledContinuesInTheRetry(t *testing.T) {
+	var runs atomic.Int64
+	withOrder(t, func(ctx context.Context) error {
+		return inGroup(ctx, func(ctx context.Context) error { return task.Sleep(ctx, "pause", time.Second) }, func(context.Context) error {
+			<-time.After(time.Millisecond)
+			if runs.Add(1) == 1 {
+				return context.Canceled
+			}
+			return nil
+		})
+	}, func(r *stepsRig) { r.awaitState("a", store.Done) })
+}
+
+func TestStepThatIgnoresTheContextOfAFailedGroupIsRetried(t *testing.T) {
+	var left atomic.Int64
+	left.Store(1)
+	withOrder(t, func(ctx context.Context) (err error) {
+		ctx, cancel := context.WithCancelCause(ctx)
+		cancel(task.ErrStepFailed)
+		var refunds sync.WaitGroup
+		refunds.Go(func() { _, err = task.Step(ctx, "refund", failsWhile(&left)) })
+		refunds.Wait()
+		return err
+	}, func(r *stepsRig) { r.awaitState("a", store.Done) })
+}
+
+func TestOpenWaitDoesNotGetTheOutcomeOfAnotherGoroutine(t *testing.T) {
+	var j journal
+	withOrder(t, func(ctx context.Context) error {
+		var other sync.WaitGroup
+		defer other.Wait()
+		other.Go(func() {
+			<-time.After(time.Second)
+			_, _ = task.WaitFor[any](ctx, "cancel", 0)
+		})
+		askErr := j.slowStep("ask", 2*time.Second, nil)(ctx)
+		name, _, err := task.WaitForAny[any](ctx, time.Hour, "approve", "cancel")
+		if !errors.Is(err, task.ErrSuspended) {
+			j.add(name)
+		}
+		return errors.Join(askErr, err)
+	}, func(r *stepsRig) {
+		r.awaitSuspended(1)
+		r.signal("a", "approve", "1")
+		r.awaitState("a", store.Done)
+		r.want("events", &j, "ask approve")
+	})
+}
