@@ -5,12 +5,24 @@ const { hasEnded } = require('./status')
 
 const SUSPENDED = { kind: 'suspended', msg: 'the job is suspended until its wait is over' }
 const STOPPED = `step:${internal.STOPPED_STEP}`
-const DEFAULT_RETRY = { max_attempts: 5, initial: 1, factor: 2, max: 30, max_snoozes: 100 } // that of a pool
+
+// The settings of `magne-actors run worker.js`, and the limits of every instance.
+const DEFAULT_RETRY = { max_attempts: 20, initial: 1, factor: 2, max: 4 * 3600, max_snoozes: 100 }
+const HOLD = 2
+const RETRIES_IN_RUN = 5
+const MAX_RESULT = 64 << 10
+const MAX_RESULTS = 8 << 20
+const MAX_STEPS = 10_000
+
+/**
+ * kind and names are those in a job's status. steps is how many the job had ended when the wait began, or -1 once it has been suspended.
+ * @typedef {{kind: string, names: string[], due: number, steps: number, keepsRun?: boolean, members?: string[]}} OpenWait
+ */
 
 /** The state that all jobs of a fake share. */
 class Timeline {
   now = 0
-  /** @type {{id: string, name: string, value: unknown, key?: string, expires: number, taken?: boolean}[]} */ signals = []
+  /** @type {{id: string, name: string, value: unknown, key?: string, at: number, expires: number, taken?: boolean}[]} */ signals = []
 
   /** @param {string[]} steps @param {Map<string, Record<string, any>>} records */
   constructor(steps, records) {
@@ -21,7 +33,7 @@ class Timeline {
   /** @param {string} id @param {string} name @param {unknown} value @param {{key?: string, expires?: number}} options */
   signal(id, name, value, { key, expires = Infinity }) {
     if (key && this.signals.some((s) => s.id === id && s.name === name && s.key === key)) return
-    this.signals.push({ id, name, value, key, expires: this.now + expires })
+    this.signals.push({ id, name, value, key, at: this.now, expires: this.now + expires })
   }
 
   /** @param {string} id @param {string} next */
@@ -30,14 +42,20 @@ class Timeline {
   }
 }
 
-/** One job. Its maps are indexed by the kind of request, a colon and the name. */
+/**
+ * One job. Its maps are indexed by the kind of request, a colon and the name. sdk/testdata/durable.json has the cases in
+ * which it must agree with an instance.
+ */
 class DurableJob {
-  /** @type {Set<string>} */ sent = new Set() // the ids of its child jobs
-  /** @type {Map<string, {kind: string, name: string}[]>} */ waits = new Map() // those of the last run, as in a status
-  /** @type {Record<string, any>} */ #start = { durable: true, round: 0, values: {}, failures: {} }
-  /** @type {Map<string, number>} */ #due = new Map()
+  /** @type {Map<string, {task: string, outcomes: number}>} */ #sent = new Map() // by the id of a child job
+  /** @type {Map<string, OpenWait>} */ #begun = new Map()
+  /** @type {Map<string, OpenWait>} */ #waits = new Map() // those that the last run has left open
+  /** @type {Record<string, any>} */ #start = { durable: true, round: 0, values: {}, failures: {}, order: [] }
   /** @type {Map<string, number>} */ #attempts = new Map()
-  /** @type {Map<string, string[]>} */ #members = new Map()
+  /** @type {unknown} */ #restart // the arguments for the next round
+  #steps = 0
+  #bytes = 0
+  #hasUnsentJobs = false
   #id
   #retry
   #timeline
@@ -54,15 +72,21 @@ class DurableJob {
   /** Returns when the job continues, unless a signal arrives or a member ends before. */
   wakesAt() {
     const { now } = this.#timeline
-    const times = [...this.waits.keys()].map((key) => {
-      const over = this.#findSignal(key) || this.#members.has(key) && !this.unfinished(this.#members.get(key)).length
-      return over ? now : this.#due.get(key) ?? now
-    })
-    return times.length ? Math.min(...times) : now
+    const times = [...this.#waits.values()].map((wait) => this.#endOf(wait))
+    return times.length ? Math.max(now, Math.min(...times)) : now
+  }
+
+  /** @param {string} id of a child job */
+  onSend(id) {
+    this.#hasUnsentJobs ||= !this.#sent.has(id)
+  }
+
+  waitsFor() {
+    return [...this.#waits.values()].flatMap(({ kind, names }) => names.map((name) => ({ kind, name })))
   }
 
   /** Returns the members that have not ended. */
-  unfinished(ids = [...this.#members.values()].flat()) {
+  unfinished(ids = [...this.#begun.values()].flatMap(({ members }) => members ?? [])) {
     return ids.filter((id) => !hasEnded(this.#timeline.records.get(id) ?? { state: 'unknown' }))
   }
 
@@ -71,55 +95,155 @@ class DurableJob {
     return Object.fromEntries(steps.map(([key, v]) => [key.slice(5), v]))
   }
 
+  /**
+   * Returns the child jobs that no earlier run has sent, with these arguments or, before the same wait, with others.
+   * @param {import('./fake').Sent[]} children
+   */
+  unsent(children) {
+    const { order } = this.#start
+    const ids = new Set(children.map(({ id }) => id))
+    const unmatched = [...this.#sent].filter(([id]) => !ids.has(id)).map(([, sent]) => sent)
+    const unsent = []
+    for (const { headers: given, ...child } of children.filter(({ id }) => !this.#sent.has(id))) {
+      const { [internal.AFTER]: wait, ...headers } = given ?? {}
+      const same = unmatched.findIndex(({ task, outcomes }) => task === child.task && outcomes > order.indexOf(wait))
+      if (same >= 0) unmatched.splice(same, 1)
+      else unsent.push(Object.keys(headers).length ? { ...child, headers } : child)
+    }
+    for (const { id, task } of unsent) this.#sent.set(id, { task, outcomes: order.length })
+    return unsent
+  }
+
   /** @param {{kind: string, name: string, timeout_ms: number, msg: string}} frame @param {string} body */
   async answer({ kind, name, timeout_ms: ms, msg }, body) {
-    const key = `${kind}:${name}`
     const value = body ? JSON.parse(body) : undefined
     const names = kind === 'wait' ? value : ['step', 'sleep', 'gather'].includes(kind) ? [name.replace(/(.)#\d+$/, '$1')] : []
     if (ms > 1000 * internal.LONGEST || names.some((/** @type {string} */ n) => !n || Buffer.byteLength(n) > 100)) {
       throw new StepError(`${kind} "${name}": a name has 1 to 100 bytes, and a job can wait for at most 366 days at a time`)
     }
+    if (names.length) return this.#reach(kind, name, ms / 1000, value)
     switch (kind) {
       case 'start':
-        this.waits.clear()
-        return ok(this.#start)
-      case 'restart':
-        this.#start = { durable: true, round: this.#start.round + 1, values: {}, failures: {}, arguments: value }
-        for (const map of [this.waits, this.#due, this.#attempts, this.#members]) map.clear()
-        return ok()
-      case 'step':
-        return this.#due.has(key) && this.#isOpen(key, 0, 'retry', [name]) ? SUSPENDED : ok()
+        return this.#beginRun()
       case 'record':
-        return this.#end(`step:${name}`, `step ${name}`, value)
+        return this.#record(name, value, Buffer.byteLength(body))
       case 'failed':
         return this.#failed(name, value, msg, ms / 1000)
-      case 'sleep':
-        return this.#isOpen(key, ms / 1000, 'sleep', [name]) ? SUSPENDED : this.#end(key, `sleep ${name}`, null)
-      case 'wait':
-        return this.#wait(key, value, ms / 1000)
-      case 'gather':
-        return this.#gather(name, value, ms / 1000)
+      case 'poll':
+        return this.#poll(value)
+      case 'idle':
+        return this.#skipBackoffs() ? ok(0) : ok()
+      case 'restart':
+        this.#restart = value
+        this.#waits.clear()
     }
     return ok()
   }
 
-  /**
-   * Notes a wait unless it is over. A new one suspends the job whatever its timeout is.
-   * @param {string} key @param {number} timeout @param {string} kind @param {string[]} names
-   */
-  #isOpen(key, timeout, kind, names) {
-    const due = this.#due.get(key)
-    if (due === undefined) this.#due.set(key, this.#timeline.now + timeout)
-    else if (due <= this.#timeline.now) return false
-    this.waits.set(key, names.map((name) => ({ kind, name })))
-    return true
+  #beginRun() {
+    if (this.#restart) {
+      this.#start = { durable: true, round: this.#start.round + 1, values: {}, failures: {}, order: [], arguments: this.#restart }
+      for (const map of [this.#sent, this.#begun, this.#attempts]) map.clear()
+      this.#restart = undefined
+      this.#bytes = 0
+    }
+    for (const wait of this.#waits.values()) wait.steps = -1
+    this.#waits.clear()
+    this.#hasUnsentJobs = false
+    return ok({ ...this.#start, children: this.#sent.size > 0 })
+  }
+
+  /** @param {string} kind @param {string} name @param {number} timeout @param {any} value */
+  async #reach(kind, name, timeout, value) {
+    const key = `${kind}:${name}`
+    if (key in this.#start.values) return ok(this.#start.values[key])
+    if (this.#start.order.length >= MAX_STEPS) throw new StepError(`${kind} "${name}": a job may have ${MAX_STEPS} steps: continue in a new job`)
+    let wait = this.#begun.get(key)
+    if (kind === 'step' && (!wait || this.#isOver(wait))) return ok()
+    wait ??= { kind, names: [name], ...kind === 'wait' && { kind: 'signal', names: value }, due: this.#timeline.now + timeout, steps: this.#steps }
+    if (kind === 'gather') await this.#sendMembers(wait, name, value)
+    this.#begun.set(key, wait)
+    this.#waits.set(key, wait)
+    return SUSPENDED
+  }
+
+  /** @param {OpenWait} wait @param {string} name @param {any[]} jobs */
+  async #sendMembers(wait, name, jobs) {
+    if (jobs.length > 1000 || jobs.some(({ id }) => id) || jobs.length !== (wait.members ?? jobs).length) {
+      throw new StepError(`gather "${name}": it can have 1000 members without ids of their own, and as many in every run`)
+    }
+    if (wait.members) return
+    this.#hasUnsentJobs = true
+    const ids = wait.members = jobs.map((_, i) => internal.sentID(`${this.#id}/${name}${this.#start.round ? `@${this.#start.round}` : ''}`, i + 1))
+    for (const [i, job] of jobs.entries()) await this.#sendMember({ ...job, id: ids[i] })
+  }
+
+  /** @param {OpenWait} wait */
+  #findSignal({ kind, names }) {
+    if (kind !== 'signal') return undefined
+    return this.#timeline.signals.find((s) => s.id === this.#id && !s.taken && names.includes(s.name) && s.expires >= this.#timeline.now)
+  }
+
+  /** @param {OpenWait} wait */
+  #endOf(wait) {
+    if (wait.members && !this.unfinished(wait.members).length) return this.#timeline.now
+    return this.#findSignal(wait)?.at ?? wait.due
+  }
+
+  /** Unless steps run beside it, a new wait suspends the job even with a signal. That reveals code that wrongly runs again. @param {OpenWait} wait */
+  #isOver(wait) {
+    return wait.steps < this.#steps && this.#endOf(wait) <= this.#timeline.now
+  }
+
+  /** @param {string[]} withdrawn */
+  #poll(withdrawn) {
+    for (const key of withdrawn) this.#waits.delete(key)
+    const over = [...this.#waits].filter(([, wait]) => this.#isOver(wait)).sort(([, a], [, b]) => this.#endOf(a) - this.#endOf(b))
+    const ended = []
+    for (const [key, wait] of over) {
+      if (ended.length && this.#findSignal(wait)) break
+      this.#close(key, wait)
+      ended.push(key)
+    }
+    const hasSignal = [...this.#waits.values()].some((wait) => this.#findSignal(wait))
+    return ok({ ended, next_ms: hasSignal ? 1 : 250 })
+  }
+
+  /** @param {string} key @param {OpenWait} wait */
+  #close(key, wait) {
+    this.#waits.delete(key)
+    if (wait.kind === 'retry') return
+    const signal = this.#findSignal(wait)
+    if (signal) signal.taken = true
+    const left = this.unfinished(wait.members ?? [])
+    const records = wait.members?.map((id) => ({ id, ...left.includes(id) ? { state: 'unknown' } : this.#timeline.records.get(id) }))
+    this.#end(key, `${wait.kind} ${wait.names.join('|')}`, records ?? { name: signal?.name, value: signal?.value })
+  }
+
+  /** A short backoff takes no time here. */
+  #skipBackoffs() {
+    const short = [...this.#waits.values()].filter(({ keepsRun }) => keepsRun)
+    for (const wait of short) wait.due = this.#timeline.now
+    return short.length > 0
   }
 
   /** @param {string} key @param {string} shown @param {unknown} value */
   #end(key, shown, value) {
     this.#start.values[key] = value
+    this.#start.order.push(key)
     if (!key.startsWith(STOPPED)) this.#timeline.steps.push(shown)
     return ok(value)
+  }
+
+  /** @param {string} name @param {unknown} value @param {number} bytes */
+  #record(name, value, bytes) {
+    this.#bytes += bytes
+    if (bytes > MAX_RESULT || this.#bytes > MAX_RESULTS) {
+      throw new StepError(`the step "${name}" has run, but its result of ${bytes} bytes is not recorded: store.max_result is ${MAX_RESULT}, ` +
+        "and a job's results may have 8 MiB in all; save the data elsewhere and use a reference")
+    }
+    this.#steps++
+    return this.#end(`step:${name}`, `step ${name}`, value)
   }
 
   /** @param {string} name @param {any} attempt @param {string} message @param {number} after */
@@ -130,44 +254,16 @@ class DurableJob {
     const listed = (/** @type {string[]} */ patterns) => patterns.some((pattern) => matches(pattern, kind) || bases.split(' ').includes(pattern))
     const retried = !permanent && !listed(policy.discard_on ?? []) && listed(policy.retry_on ?? ['*'])
     if (snooze ? n <= policy.max_snoozes : retried && n < policy.max_attempts) {
-      this.#due.delete(`step:${name}`)
-      this.#isOpen(`step:${name}`, after || Math.min(policy.initial * policy.factor ** (n - 1), Math.max(policy.max, policy.initial)), 'retry', [name])
+      const backoff = after || Math.min(policy.initial * policy.factor ** (n - 1), Math.max(policy.max, policy.initial))
+      const retries = this.#hasUnsentJobs ? Math.min(1, policy.max_attempts - 2) : RETRIES_IN_RUN
+      const keepsRun = backoff <= HOLD && n + (this.#attempts.get(`${!snooze}:${name}`) ?? 0) <= retries
+      const wait = { kind: 'retry', names: [name], due: this.#timeline.now + backoff, steps: -1, keepsRun }
+      for (const map of [this.#begun, this.#waits]) map.set(`step:${name}`, wait)
       return SUSPENDED
     }
+    this.#start.order.push(`step:${name}`)
     this.#timeline.steps.push(`failure ${name}`)
     return ok(this.#start.failures[name] = { kind, message })
-  }
-
-  /** @param {string} key */
-  #findSignal(key) {
-    const names = key.match(/^wait:(.*)#\d+$/)?.[1].split('|') ?? []
-    return this.#timeline.signals.find((s) => s.id === this.#id && !s.taken && names.includes(s.name) && s.expires >= this.#timeline.now)
-  }
-
-  /** @param {string} key @param {string[]} names @param {number} timeout */
-  #wait(key, names, timeout) {
-    const signal = this.#findSignal(key)
-    // Even with a signal, a new wait suspends the job, which reveals code that wrongly runs again.
-    if ((!this.#due.has(key) || !signal) && this.#isOpen(key, timeout, 'signal', names)) return SUSPENDED
-    if (signal) signal.taken = true
-    return this.#end(key, `signal ${names.join('|')}`, { name: signal?.name, value: signal?.value })
-  }
-
-  /** @param {string} name @param {any[]} jobs @param {number} timeout */
-  async #gather(name, jobs, timeout) {
-    const key = `gather:${name}`
-    if (key in this.#start.values) return ok(this.#start.values[key])
-    if (jobs.length > 1000 || jobs.some(({ id }) => id) || jobs.length !== (this.#members.get(key) ?? jobs).length) {
-      throw new StepError(`gather "${name}": it can have 1000 members without ids of their own, and as many in every run`)
-    }
-    const ids = jobs.map((_, i) => internal.sentID(`${this.#id}/${name}${this.#start.round ? `@${this.#start.round}` : ''}`, i + 1))
-    if (!this.#members.has(key)) {
-      this.#members.set(key, ids)
-      for (const [i, job] of jobs.entries()) await this.#sendMember({ ...job, id: ids[i] })
-    }
-    const left = this.unfinished(ids)
-    if ((!this.#due.has(key) || left.length) && this.#isOpen(key, timeout, 'gather', [name])) return SUSPENDED
-    return this.#end(key, `gather ${name}`, ids.map((id) => ({ id, ...left.includes(id) ? { state: 'unknown' } : this.#timeline.records.get(id) })))
   }
 }
 

@@ -18,6 +18,7 @@ const { hasEnded } = require('./status')
 
 const DRAIN_LIMIT = 10_000 // jobs that the tasks may send during one drain
 const RUN_LIMIT = 2_000 // runs of one durable job while the fake skips time
+const CLOCK_MARGIN = 2 // seconds by which a run must have begun after a unique job was sent, to have done its work
 
 class FakeBroker {
   /** @type {Sent[]} */ sent = []
@@ -34,6 +35,7 @@ class FakeBroker {
   /** @type {Map<string, DurableJob>} */ #durable = new Map() // by job id
   /** @type {Map<string, Sent>} */ #suspended = new Map() // by job id
   /** @type {WeakSet<Sent>} */ #members = new WeakSet() // of durable jobs
+  /** @type {Map<string, number>} */ #succeeded = new Map() // by unique key, when its last job began
   #queue
 
   /** @param {string | undefined} queue @param {any} [worker] one Worker or several */
@@ -150,6 +152,10 @@ class FakeBroker {
       if (!next || next.due > until) break
       if (next === waiting.at(-1) && waiting.pop() && !this.#isPending(next.job)) continue
       clock.now = Math.max(clock.now, next.due)
+      if (this.#isRedundant(next.job, next.due - internal.delayOf(next.job))) {
+        this.#start(next.job).state = 'dropped'
+        continue
+      }
       runs.set(next.job, countRun(next.job, runs.get(next.job) ?? 0))
       try {
         done.push({ ...next.job, result: (await this.#execute(next.job)).result })
@@ -159,6 +165,21 @@ class FakeBroker {
     }
     if (until < Infinity) clock.now = until
     return done
+  }
+
+  /** Returns an empty string if the job is not unique. @param {Sent} job */
+  #uniqueKey({ task, args, headers }) {
+    const [where, name = ''] = this.#workers.find((w) => w.definition(task))?.policy(task)?.unique?.split(/:(.*)/) ?? []
+    /** @type {Record<string, any>} */
+    const sources = { task: { '': '' }, header: headers, kwarg: args.length === 1 ? args[0] : undefined, arg: args }
+    const value = sources[where]?.[name] ?? null
+    return value === null ? '' : JSON.stringify([task, value])
+  }
+
+  /** @param {Sent} job @param {number} sentAt */
+  #isRedundant(job, sentAt) {
+    const key = this.#uniqueKey(job)
+    return Boolean(key) && !job.then && (this.#succeeded.get(key) ?? -Infinity) > sentAt + CLOCK_MARGIN
   }
 
   /** @param {Sent} job a suspended one */
@@ -228,12 +249,13 @@ class FakeBroker {
       Object.assign(record, e instanceof Retry ? { state: 'waiting' } : { state: 'failed', error: errorOf(e) })
       if (durable && e instanceof Suspended) {
         this.#suspended.set(job.id, job)
-        record.waits_for = [...durable.waits.values()].flat()
+        record.waits_for = durable.waitsFor()
       }
       if (!(e instanceof Retry)) await this.#runFailureHook(job, errorOf(e))
       throw e
     }
     record.state = 'done'
+    this.#succeeded.set(this.#uniqueKey(job), this.#timeline.now)
     const next = this.#nextStep(job, record.result)
     if (next) {
       this.sent.push(next)
@@ -292,7 +314,10 @@ class FakeBroker {
     /** @type {Sent[]} */
     const children = []
     const send = (/** @type {{t: string}} */ frame, /** @type {Buffer} */ json) => {
-      if (frame.t === 'send') children.push(recorded(JSON.parse(json.toString()), queue))
+      if (frame.t !== 'send') return
+      const child = recorded(JSON.parse(json.toString()), queue)
+      children.push(child)
+      durable?.onSend(child.id)
     }
     const used = new Set()
     const request = (/** @type {any} */ frame, /** @type {Buffer} */ value) => {
@@ -303,8 +328,7 @@ class FakeBroker {
     const ctx = new Context(head, body, /** @type {any} */ ({ caps: ['send', 'timeout', 'steps', 'durable'], send, request, log() {} }))
     const publish = async () => {
       await Promise.all(children.flatMap((child) => this.#check(child)))
-      this.sent.push(...children.filter(({ id }) => !durable?.sent.has(id)))
-      for (const { id } of children) durable?.sent.add(id)
+      this.sent.push(...durable?.unsent(children) ?? children)
     }
     let result
     try {

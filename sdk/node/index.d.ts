@@ -451,6 +451,10 @@ export interface Context {
    * @throws StepFailed
    */
   step<R>(name: string, run: () => R, options?: Pick<TaskOptions, 'retry'>): Promise<Recorded<Awaited<R>>>
+  /** Whether an earlier run of a durable task has recorded the result or the failure of the next step with this name. */
+  isRecorded(name: string): boolean
+  /** Makes the steps and waits of this run reject with `Suspended` when the job is suspended, so that `finally` blocks run. No step starts after that. */
+  throwOnSuspend(): void
   /** Like `waitFor`, for whichever of several signals comes first. */
   waitAny<N extends string, S extends Schema<any>>(names: readonly N[], timeout: number, schema: S): Promise<{ name: N; value: OutputOf<S> }>
   waitAny<N extends string>(names: readonly N[], timeout: number): Promise<{ name: N; value: unknown }>

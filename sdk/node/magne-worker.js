@@ -135,50 +135,99 @@ function encode(result) {
   return Buffer.from(text)
 }
 
-// stopped.js: Records where the failure of a branch has stopped the other branches, so that later runs stop them at the same steps and waits.
+// history.js: What the earlier runs of a durable job have recorded, and how far this run has repeated it.
 
-const STOPPED_STEP = '(stopped branches)' // magne-actors knows this name
+/** The nth use of a name in a run. */
+class Operation {
+  state = ''
+  turn = 0 // the scheduler's turn in which it began
+  consumers = 0 // how many callers wait for it
+  raced = false // it has been part of a race that is over
+  /** @type {unknown} */ error
+  /** @type {() => void} */ wake = () => {}
+  /** @type {(error: unknown) => void} */ reject = () => {}
 
-class StoppedOperations {
-  /** @type {Set<string>} */ #recorded = new Set()
-  /** @type {string[]} */ #new = []
-  #steps = 0
-  /** @type {Promise<void> | undefined} */ #saving
-  #request
+  /** @param {string} kind that of its request @param {string} name @param {number} n @param {string[]} signals */
+  constructor(kind, name, n, signals) {
+    this.kind = kind
+    this.signals = signals
+    this.title = `${kind === 'wait' ? 'signal' : kind} "${name}"`
+    this.label = occurrence(this.title, n) // its name in the record of stopped branches
+    this.name = kind === 'wait' ? `${name}#${n}` : occurrence(name, n)
+  }
 
-  /**
-   * @param {Record<string, any>} values what earlier runs have recorded
-   * @param {(kind: string, name: string, seconds?: number, value?: string) => Promise<string>} request
-   */
-  constructor(values, request) {
-    this.#request = request
-    while (`step:${STOPPED_STEP}#${this.#steps + 1}` in values) {
-      for (const id of values[`step:${STOPPED_STEP}#${++this.#steps}`]) this.#recorded.add(id)
+  /** Whether it has lost a race, and nothing waits for it. */
+  get isLoser() {
+    return this.raced && !this.consumers
+  }
+
+  get key() {
+    return `${this.kind}:${this.name}`
+  }
+}
+
+/** @param {string} name @param {number} n */
+function occurrence(name, n) {
+  return n === 1 ? name : `${name}#${n}`
+}
+
+class History {
+  cursor = 0 // the position of the outcome that the task should get next
+  /** @type {Set<string>} */ passed = new Set()
+  /** @type {Map<string, number>} */ #uses = new Map()
+
+  /** @param {any} start */
+  constructor(start) {
+    /** @type {Record<string, any>} */ this.values = start.values ?? {}
+    /** @type {Record<string, {kind: string, message: string}>} */ this.failures = start.failures ?? {}
+    this.hasOrder = 'order' in start // release 0.5.0 has no order, and ends no wait during a run
+    /** @type {string[]} */ this.order = start.order ?? []
+    this.open = new Set(start.open)
+    const keys = this.hasOrder ? this.order : [...Object.keys(this.values), ...Object.keys(this.failures).map((name) => `step:${name}`)]
+    this.positions = new Map(keys.map((key, i) => [key, this.hasOrder ? i : 0]))
+  }
+
+  /** @param {string} counter */
+  nextUse(counter) {
+    return (this.#uses.get(counter) ?? 0) + 1
+  }
+
+  /** @param {string} counter */
+  count(counter) {
+    const n = this.nextUse(counter)
+    this.#uses.set(counter, n)
+    return n
+  }
+
+  /** Returns the key of the next recorded outcome, if one is left. @returns {string | undefined} */
+  expected() {
+    while (this.passed.has(this.order[this.cursor])) this.cursor++
+    return this.order[this.cursor]
+  }
+
+  /** Gives a wait whose list of signals has changed the outcome that it had under its earlier name. @param {Operation} wait */
+  adopt(wait) {
+    if (this.open.has(wait.key)) return false
+    for (const key of this.order) {
+      const [, joined, n] = key.match(/^wait:(.*)#(\d+)$/) ?? []
+      const isNext = Number(n) === this.nextUse(`wait:${joined}`)
+      if (isNext && joined !== wait.signals.join('|') && accepts(wait.signals, joined.split('|'), this.values[key])) {
+        wait.name = `${joined}#${this.count(`wait:${joined}`)}`
+        return true
+      }
     }
+    return false
   }
+}
 
-  /** Whether an earlier run has stopped at this operation. @param {string} id */
-  has(id) {
-    return this.#recorded.has(id)
-  }
-
-  /** @param {string} id */
-  add(id) {
-    if (!this.has(id)) this.#new.push(id)
-  }
-
-  /** Called only when the task continues after the failure, because a replay does not try a failed step again if anything was recorded after it. */
-  save() {
-    if (this.#new.length) this.#saving = this.#record(`${STOPPED_STEP}#${++this.#steps}`, this.#new.splice(0))
-    return this.#saving
-  }
-
-  /** @param {string} name @param {string[]} ids */
-  async #record(name, ids) {
-    await this.#saving
-    await this.#request('step', name)
-    await this.#request('record', name, 0, JSON.stringify(ids))
-  }
+/**
+ * Whether a wait for signals could have had the outcome of a wait for the earlier ones.
+ * @param {string[]} signals @param {string[]} earlier @param {{name?: string}} [outcome]
+ */
+function accepts(signals, earlier, outcome) {
+  const isWanted = (/** @type {string} */ name) => signals.includes(name)
+  if (!outcome) return earlier.every(isWanted) // it was too large for the start of the run
+  return outcome.name ? isWanted(outcome.name) : earlier.some(isWanted)
 }
 
 // mistakes.js: Explains mistakes that would otherwise show late, or without saying what to write.
@@ -223,6 +272,45 @@ function warnOfExtraParameters({ definition: { name, input }, fn }, hook) {
   if (hook.length <= count) return
   process.emitWarning(`the failure hook of the task ${name} has ${hook.length} parameters, but gets only the arguments of the failed job: ` +
     'give it the same parameters as the task, and read the error from current().failure', 'MagneActorsWarning')
+}
+
+// stopped.js: Records where the failure of a branch has stopped the other branches, so that later runs stop them at the same steps and waits.
+// An entry "added LABEL" says instead that a step was added to the code before recorded steps.
+
+const STOPPED_STEP = '(stopped branches)' // magne-actors knows this name
+const ENTRIES_IN_STEP = 100 // keeps the value below store.max_result
+
+class StoppedOperations {
+  /** @type {Map<string, string>} */ recorded = new Map() // with the key of the step that has each entry
+  /** @type {string[]} */ unsaved = []
+  #steps = 0
+  #request
+
+  /**
+   * @param {Record<string, any>} values what earlier runs have recorded
+   * @param {(kind: string, name: string, seconds?: number, value?: string) => Promise<string>} request
+   */
+  constructor(values, request) {
+    this.#request = request
+    while (`step:${STOPPED_STEP}#${this.#steps + 1}` in values) {
+      const key = `step:${STOPPED_STEP}#${++this.#steps}`
+      for (const entry of values[key]) this.recorded.set(entry, key)
+    }
+  }
+
+  /** @param {string} entry */
+  add(entry) {
+    if (!this.recorded.has(entry)) this.unsaved.push(entry)
+  }
+
+  /** Called before the job starts anything else, or is suspended. */
+  async save() {
+    while (this.unsaved.length) {
+      const name = `${STOPPED_STEP}#${++this.#steps}`
+      await this.#request('step', name)
+      await this.#request('record', name, 0, JSON.stringify(this.unsaved.splice(0, ENTRIES_IN_STEP)))
+    }
+  }
 }
 
 // error-text.js: Describes what a task has thrown, for replies and for the log.
@@ -993,9 +1081,11 @@ function notDurable(what) {
 // waiting for, so the combinators of Promise are wrapped when the first durable task runs. Outside such a
 // task, and inside its steps, they are the original functions.
 
-/** @type {AsyncLocalStorage<{onBranches: (branches: Promise<unknown>[], all: Promise<unknown>) => Promise<unknown>, onRace: (name: string) => void}>} */
+/** @type {AsyncLocalStorage<Branches>} */
 const durableRun = shared('durable', new AsyncLocalStorage())
 const combinators = shared('combinators', { wrapped: false })
+/** @type {WeakMap<object, {operation: Operation, derived: boolean}>} */
+const sources = new WeakMap() // for the promise of an operation, and those that then has made from it
 
 function watchCombinators() {
   if (combinators.wrapped) return
@@ -1006,144 +1096,36 @@ function watchCombinators() {
     functions[name] = Object.defineProperty(/** @this {any} @param {any} values */ function (values) {
       const run = durableRun.getStore()
       if (!run || runningStep.getStore() !== undefined || !values?.[Symbol.iterator]) return original.call(this, values)
-      const branches = Array.from(values, (value) => Promise.resolve(value))
+      const given = Array.from(values)
+      const branches = given.map((value) => Promise.resolve(value))
       const combined = original.call(this, branches)
       if (name.startsWith('all')) return run.onBranches(branches, combined)
-      run.onRace(name)
+      run.onRace(name, given, branches, combined)
       return combined
     }, 'name', { value: name })
   }
 }
 
-/** The branches of one call of Promise.all or Promise.allSettled. */
-class BranchGroup {
-  /** @type {Set<number>} */ pending // the positions of the branches that have not ended
-  failed = false // Promise.all has a failure that it has not reported yet
-  mustEnd = false // the run cannot tell these branches from others, so it cannot stop them
-  /** @type {() => void} */ report = () => {}
-  /** @type {Map<number, unknown>} */ #errors = new Map()
+/** Counts the branches of one run, and stops those of a Promise.all that has failed. */
+class Branches {
+  /** @type {Set<BranchGroup>} */ #groups = new Set() // of all and allSettled, while the task waits for them
+  /** @type {Set<BranchGroup>} */ #races = new Set()
+  /** @type {Set<unknown>} */ #losers = new Set() // the branches that continue after their group has ended
+  /** @type {Set<BranchGroup>} */ failing = new Set()
+  #run
 
-  /** @param {Promise<unknown>[]} branches */
-  constructor(branches) {
-    this.branches = branches
-    this.pending = new Set(branches.keys())
-    branches.forEach((branch, i) => branch.then(undefined, (error) => this.#errors.set(i, error)).then(() => {
-      this.pending.delete(i)
-      if (!this.pending.size) this.report()
-    }))
+  /** @param {Scheduler} run */
+  constructor(run) {
+    this.#run = run
   }
 
-  /** Rejects when all branches have ended, or when report is called. The error is chosen by position, which is the same in every run. */
-  async holdFailure() {
-    this.failed = true
-    if (this.pending.size) await new Promise((resolve) => { this.report = () => resolve(undefined) })
-    throw this.#errors.get(this.branches.findIndex((_, i) => this.#errors.has(i)))
-  }
-}
-
-/** Calls awaited when something first waits for the promise. @template T @param {Promise<T>} promise @param {() => void} awaited */
-function watchAwait(promise, awaited) {
-  promise.catch(() => {}) // the run reports an error that nothing has waited for
-  return Object.defineProperties(promise, {
-    constructor: { value: undefined }, // makes await call then
-    then: {
-      value: (/** @type {any} */ fulfilled, /** @type {any} */ rejected) => {
-        awaited()
-        return Promise.prototype.then.call(promise, fulfilled, rejected)
-      },
-    },
-  })
-}
-
-// durable.js: The steps of a durable task: recorded failures, queues of signals, and branches that wait independently.
-
-const GRACE = 5000 // milliseconds for which a job that has to wait lets its other branches do work outside steps
-
-/** @typedef {(kind: string, name: string, seconds?: number, value?: string, message?: string) => Promise<string>} Request */
-/**
- * A step or a wait. It has resume while it is held back after the failure of a branch.
- * @typedef {{kind: string, key: string, id: string, awaited: boolean, error?: unknown, resume?: () => void, stopped?: boolean}} Operation
- */
-
-/** One run of a durable job. A wait that is not over never settles, so no catch can take it for a failure. */
-class DurableRun {
-  #request
-  #log
-  /** @type {Record<string, any>} */ #values
-  /** @type {Record<string, {kind: string, message: string}>} */ #failures
-  #round
-  #stopped
-  /** @type {Set<BranchGroup>} */ #groups = new Set() // those that the task still waits for
-  /** @type {Map<string, number>} */ #uses = new Map() // how often the run has used each name
-  /** @type {Set<string>} */ #inUse = new Set()
-  /** @type {Operation[]} */ #open = [] // the waits that are not over
-  /** @type {Operation[]} */ #failed = []
-  /** @type {unknown} */ #stop // a misuse or a restart. The task may catch it, so nothing starts afterwards
-  #running = 0 // operations that neither have ended nor wait
-  #branches = 1 // those that can each reach a wait
-  #begun = 0 // all operations of this run
-  #begunThisTurn = false
-  #ended = false
-  /** @type {() => void} */ #changed = () => {}
-
-  /** @param {any} start what earlier runs have recorded @param {Request} request @param {(message: string) => void} log */
-  constructor(start, request, log) {
-    this.#values = start.values ?? {}
-    this.#failures = start.failures ?? {}
-    this.#round = start.round ?? 0
-    this.#request = request
-    this.#log = log
-    this.#stopped = new StoppedOperations(this.#values, request)
+  /** Returns how many branches can each reach a wait. */
+  count() {
+    return [...this.#groups, ...this.#races].reduce((n, group) => n + group.pending.size - 1, 1 + this.#losers.size)
   }
 
-  /** Calls the task. Rejects with Suspended when all its branches have ended or wait. @param {() => Promise<unknown>} task */
-  async run(task) {
-    watchCombinators()
-    /** @type {{result?: unknown, error?: unknown} | undefined} */
-    let outcome
-    durableRun.run(this, task).then((result) => ({ result }), (error) => ({ error })).then((settled) => {
-      outcome = settled
-      this.#ended = true
-      this.#changed()
-    })
-    let late
-    do late = await this.#untilIdle()
-    while (this.#stopBranches())
-    this.#ended = true
-    if (this.#stop) throw this.#stop
-    if (!outcome) {
-      if (this.#open.every(({ id }) => this.#stopped.has(id))) {
-        throw new StepError(`${this.#open[0].key} was stopped by the failure of another branch, which no longer fails: give it a new name`)
-      }
-      if (late) this.#log('the job waits although one of its branches is still busy: put slow work into a step')
-      if ([...this.#groups].some(({ failed }) => failed)) this.#log('a branch has failed, and Promise.all reports that after the waits of its other branches')
-      await this.#stopped.save()
-      await this.#request('suspend', '')
-      throw new Suspended('the job is suspended until its wait is over')
-    }
-    if ('error' in outcome) throw outcome.error
-    const ignored = this.#failed.find(({ awaited }) => !awaited)
-    if (ignored) throw ignored.error
-    if (this.#open.length && !this.#failed.length) throw new StepError('the task has returned while one of its branches still waits: await each step and wait')
-    return outcome.result
-  }
-
-  /** Resolves to true if a branch is still busy outside steps. */
-  async #untilIdle() {
-    const waits = () => !this.#running && this.#open.length > 0
-    const idle = () => !this.#running && this.#ended || waits() && (this.#stop || this.#open.filter(({ awaited }) => awaited).length >= this.#branches)
-    for (;;) {
-      if (idle()) await nextTurn() // the task may continue from a step that has just ended
-      if (idle()) return false
-      /** @type {NodeJS.Timeout | undefined} */
-      let timer
-      const late = await new Promise((resolve) => {
-        this.#changed = () => resolve(false)
-        if (waits() && this.#open.some(({ id }) => !this.#stopped.has(id))) timer = setTimeout(resolve, GRACE, true)
-      })
-      clearTimeout(timer)
-      if (late) return true
-    }
+  get hasGroups() {
+    return this.#groups.size + this.#races.size > 0
   }
 
   /**
@@ -1151,177 +1133,759 @@ class DurableRun {
    * @param {Promise<unknown>[]} branches @param {Promise<unknown>} all
    */
   onBranches(branches, all) {
-    if (this.#ended) return all
-    const add = (/** @type {number} */ n) => () => {
-      this.#branches += n
-      this.#changed()
-    }
-    this.#branches += branches.length - 1
-    for (const branch of branches) branch.then(add(-1), add(-1))
-    const group = new BranchGroup(branches)
-    group.mustEnd = this.#inUse.size > branches.length || this.#open.some(({ awaited }) => awaited)
+    const run = this.#run
+    if (run.isEnding) return all
+    const group = new BranchGroup(branches, run.notify)
+    for (const branch of branches) this.#losers.delete(branch)
+    const isEarlierWait = (/** @type {Operation} */ o) => o.kind !== 'step' && o.consumers > 0 && o.turn < run.turn
+    const pending = run.pending.size - run.losers()
+    group.mustEnd = pending > branches.length || [...run.pending].some(isEarlierWait)
     this.#groups.add(group)
-    const begunBefore = this.#begun - this.#inUse.size
-    const reported = all.then(undefined, (error) => this.#begun === begunBefore || this.#stop || this.#ended ? Promise.reject(error) : group.holdFailure())
+    const begunBefore = run.begun - pending
+    const reported = all.then(undefined, (error) => {
+      if (run.begun === begunBefore || run.isEnding) {
+        for (const i of group.pending) this.#addLoser(branches[i], branches[i])
+        throw error
+      }
+      this.failing.add(group)
+      return group.holdFailure()
+    })
     const end = () => {
       this.#groups.delete(group)
-      if (group.failed) this.#resumeSteps()
-      add(1)()
+      this.failing.delete(group)
+      if (!group.pending.size) this.#forgetLosers()
+      run.notify()
     }
     reported.then(end, end)
     return reported
   }
 
+  /** @param {string} name @param {any[]} given @param {Promise<unknown>[]} branches @param {Promise<unknown>} race */
+  onRace(name, given, branches, race) {
+    const run = this.#run
+    const { turn } = run
+    const followsSteps = run.lastBegun?.turn === turn && run.pending.has(run.lastBegun)
+    const group = new BranchGroup(branches, run.notify)
+    this.#races.add(group)
+    for (const value of given) this.#losers.delete(value)
+    const end = () => {
+      this.#races.delete(group)
+      this.#forgetLosers()
+      const begun = [...run.pending].filter((o) => o.consumers > 0 && o.turn >= turn)
+      const isDirect = [...group.pending].some((i) => sources.get(given[i])?.operation.state)
+      const losesSteps = isDirect || (followsSteps && !this.hasGroups && !this.#losers.size && begun.length > 0)
+      if (!run.inOrder && run.turn > turn && losesSteps) {
+        const advice = 'could lose in the next run: race against current().sleep, or put the whole race inside one step'
+        if (isDirect) run.refuse(new StepError(`a timer or other work outside steps has won Promise.${name} against a step or a wait, and ${advice}`))
+        else run.warn(`work outside steps has won Promise.${name}. If a loser has steps, the winner ${advice}`)
+      }
+      if (!run.inOrder && !losesSteps) return
+      for (const operation of begun) operation.raced = true
+      for (const i of group.pending) this.#onLoser(given[i], branches[i])
+      run.mayAbandon ||= run.pending.size > 0
+    }
+    race.then(end, end)
+  }
+
+  /** A loser that is at no step or wait is usually a timer that was cleared, and never ends. */
+  #forgetLosers() {
+    if (!this.#run.pending.size && !this.hasGroups) this.#losers.clear()
+  }
+
+  /** @param {any} value @param {Promise<unknown>} branch */
+  #onLoser(value, branch) {
+    const { operation, derived } = sources.get(value) ?? {}
+    if (operation?.state && (!derived || operation.kind === 'wait')) this.#run.onLost(operation)
+    else if (this.#run.pending.size) this.#addLoser(value, branch)
+  }
+
+  /** @param {unknown} value @param {Promise<unknown>} branch */
+  #addLoser(value, branch) {
+    const end = () => this.#losers.delete(value)
+    this.#losers.add(value)
+    branch.then(end, end)
+  }
+
   /** Returns the group that has failed, if it is the only group. JavaScript does not show which branch a step is in. */
-  #failedGroup() {
-    const [group] = this.#groups
-    return this.#groups.size === 1 && group.failed ? group : undefined
+  failedGroup() {
+    const [group] = this.failing
+    return this.#groups.size === 1 ? group : undefined
+  }
+
+  /** Lets the branches run to their end, because the run cannot tell them from others. */
+  letEnd() {
+    for (const group of this.#groups) group.mustEnd = true
+  }
+}
+
+/** The branches of one call of a combinator. */
+class BranchGroup {
+  /** @type {Set<number>} */ pending // the positions of the branches that have not ended
+  mustEnd = false // the run cannot tell these branches from others, so it cannot stop them
+  /** @type {() => void} */ report = () => {}
+  /** @type {Map<number, unknown>} */ #errors = new Map()
+
+  /** @param {Promise<unknown>[]} branches @param {() => void} changed */
+  constructor(branches, changed) {
+    this.branches = branches
+    this.pending = new Set(branches.keys())
+    branches.forEach((branch, i) => branch.then(undefined, (error) => this.#errors.set(i, error)).then(() => {
+      this.pending.delete(i)
+      if (!this.pending.size) this.report()
+      changed()
+    }))
+  }
+
+  /** Rejects when all branches have ended, or when report is called. The error is chosen by position, which is the same in every run. */
+  async holdFailure() {
+    if (this.pending.size) await new Promise((resolve) => { this.report = () => resolve(undefined) })
+    throw this.#errors.get(this.branches.findIndex((_, i) => this.#errors.has(i)))
+  }
+}
+
+/**
+ * Calls awaited whenever something waits for the promise, with the promise that then returns.
+ * @template T @param {Promise<T>} promise @param {(next: Promise<unknown>) => void} awaited
+ */
+function watchAwait(promise, awaited) {
+  return Object.defineProperties(promise, {
+    constructor: { value: undefined }, // makes await call then
+    then: {
+      configurable: true,
+      value: (/** @type {any} */ fulfilled, /** @type {any} */ rejected) => {
+        const next = Promise.prototype.then.call(promise, fulfilled, rejected)
+        awaited(next)
+        return next
+      },
+    },
+  })
+}
+
+/**
+ * Calls awaited for each caller that waits for an operation. A chain of then counts once.
+ * @template T @param {Promise<T>} promise @param {Operation} operation @param {() => void} awaited @returns {Promise<T>}
+ */
+function watchOperation(promise, operation, awaited, derived = false) {
+  sources.set(promise, { operation, derived })
+  if (derived && operation.kind !== 'wait') return promise
+  let counted = derived
+  return watchAwait(promise, (next) => {
+    if (!counted) awaited()
+    counted = false
+    watchOperation(next, operation, awaited, true)
+  })
+}
+
+// scheduler.js: Hands the outcomes of steps and waits to a durable task one at a time, in the same order in every run.
+// The recorded outcomes come first, and nothing new starts before the task has them all. New outcomes follow in the order
+// of the requests that have recorded them. The order is given up only if the task cannot continue, as after a code change.
+
+const GRACE = 5000 // milliseconds for which a job that has to wait lets its other branches do work outside steps
+const HIDDEN_BRANCHES = 'hidden branches' // an entry in the record of stopped branches
+const { nextTick } = process // fake timers in a test may replace it later
+
+class Scheduler {
+  /** @type {Record<string, Set<Operation>>} */
+  states = {
+    held: new Set(), // they are new, and have not started
+    running: new Set(), // their function or a request is in progress
+    open: new Set(), // their wait or backoff is not over
+    ready: new Set(), // the task has not got their outcome yet
+    stopped: new Set(), // an earlier run has stopped their branch, and this one has not yet
+    lost: new Set(), // waits for signals that have lost a race, and take none until they are awaited again
+    abandoned: new Set(), // their branch is stopped
+  }
+
+  /** @type {Set<Operation>} */ pending = new Set() // all but the lost and the abandoned ones
+  /** @type {unknown} */ stop // a misuse or a suspension. The task may catch it, so nothing starts afterwards
+  /** @type {{result?: unknown, error?: unknown} | undefined} */ outcome // of the task
+  /** @type {Branches} */ branches = new Branches(this)
+  turn = 0
+  begun = 0
+  /** @type {Operation | undefined} */ lastBegun
+  inOrder = true // the task is continuing from an outcome, and not from work outside steps
+  mayAbandon = false // after a failure or a race, the task need not wait for all its branches
+  /** @type {Map<string, Operation>} */ #latest = new Map() // by title
+  /** @type {Operation[]} */ #recorded = [] // the ready operations that have a position, the earliest last
+  /** @type {Set<Operation>} */ #queue = new Set() // those whose new outcome is recorded, or is being recorded
+  /** @type {Set<Operation>} */ #failures = new Set() // those of the queue whose function has failed
+  /** @type {Set<string>} */ #withdrawn = new Set() // the keys of lost and abandoned operations, for the next poll
+  #nextPoll = Infinity
+  #active = performance.now()
+  #hasLeftOrder = false // it has waited in vain for a recorded outcome, and does not wait for the others
+  #hasHiddenBranches // a library such as p-map runs branches that Branches does not count
+  #refused = false
+  #changed = false
+  /** @type {() => void} */ #interruptSleep = () => {}
+  #history
+  #request
+
+  /** @param {History} history @param {Request} request @param {(message: string) => void} warn */
+  constructor(history, request, warn) {
+    this.warn = warn
+    this.#history = history
+    this.#request = request
+    this.stopped = new StoppedOperations(history.values, request)
+    this.#hasHiddenBranches = this.stopped.recorded.has(HIDDEN_BRANCHES)
+  }
+
+  notify = () => {
+    this.#changed = true
+    this.#active = performance.now()
+    this.#interruptSleep()
+  }
+
+  get isEnding() {
+    return Boolean(this.stop || this.outcome)
+  }
+
+  /** Ends the run without waiting for the task. @param {Error} error */
+  refuse(error) {
+    if (this.isEnding) return
+    this.stop = error
+    this.#refused = true
+    this.notify()
+  }
+
+  /** @template T @param {Operation} operation @param {(operation: Operation) => Promise<T>} attempt @returns {Promise<T>} */
+  async carryOut(operation, attempt) {
+    this.#enter(operation)
+    try {
+      if (this.stopped.recorded.has(operation.label)) {
+        this.#history.passed.add(operation.key)
+        await this.#park(operation, 'stopped')
+      }
+      if (!this.#history.positions.has(operation.key)) await this.#park(operation, 'held')
+      const result = await this.#untilEnded(operation, attempt)
+      if (this.#history.positions.has(operation.key)) this.#insertRecorded(operation)
+      else this.#queue.add(operation)
+      await this.#park(operation, 'ready')
+      if (operation.error) throw operation.error
+      return /** @type {T} */ (result)
+    } finally {
+      this.#leaveQueue(operation)
+      this.#move(operation, '')
+    }
+  }
+
+  /** @param {Operation} operation */
+  #enter(operation) {
+    const { title } = operation
+    const other = this.#latest.get(title)
+    if (other && ['held', 'running', 'open'].includes(other.state) && !this.#history.positions.has(other.key)) {
+      if (!this.#history.hasOrder) throw new Retry(`${title} is used by two branches, which this release of magne-actors does not support: upgrade it`)
+      if (!this.inOrder && other.turn !== this.turn && other.consumers) {
+        throw new StepError(`${title} is used by two branches, in an order that depends on work outside steps: give each branch its own names`)
+      }
+      if (other.kind === 'wait' && other.raced && other.consumers && other.turn < this.turn) {
+        const problem = `a function that has lost a race still waits for the ${title}, and takes the next value: use waitAny`
+        if (!this.branches.hasGroups) throw new StepError(problem)
+        this.warn(problem) // it may instead be another branch
+      }
+    }
+    this.#latest.set(title, operation)
+    operation.turn = this.turn
+    this.begun++
+    this.lastBegun = operation
+    this.#move(operation, 'running')
+  }
+
+  /** @template T @param {Operation} operation @param {(operation: Operation) => Promise<T>} attempt */
+  async #untilEnded(operation, attempt) {
+    for (;;) {
+      try {
+        return await attempt(operation)
+      } catch (e) {
+        if (e instanceof StepFailed || e instanceof WaitTimeout) return void (operation.error = e)
+        if (!(e instanceof Suspended)) throw e
+      }
+      this.#leaveQueue(operation)
+      this.#nextPoll = 0
+      await this.#park(operation, 'open')
+    }
+  }
+
+  /** @param {Operation} operation */
+  #position(operation) {
+    return this.#history.positions.get(operation.key) ?? Infinity
+  }
+
+  /** @param {Operation} operation */
+  #insertRecorded(operation) {
+    const position = this.#position(operation)
+    const before = this.#recorded.findIndex((other) => this.#position(other) <= position)
+    this.#recorded.splice(before < 0 ? this.#recorded.length : before, 0, operation)
+  }
+
+  /** Called just before the request that records the outcome of a step. @param {Operation} operation @param {boolean} failed */
+  joinQueue(operation, failed) {
+    this.#queue.add(operation)
+    if (failed) this.#failures.add(operation)
+  }
+
+  /** @param {Operation} operation */
+  #leaveQueue(operation) {
+    this.#queue.delete(operation)
+    this.#failures.delete(operation)
+  }
+
+  /** @param {Operation} operation @param {string} state @returns {Promise<void>} */
+  #park(operation, state) {
+    this.#move(operation, state)
+    this.#checkLost(operation)
+    return new Promise((wake, reject) => Object.assign(operation, { wake, reject }))
+  }
+
+  /** @param {Operation} operation */
+  #wake(operation) {
+    this.#move(operation, 'running')
+    operation.wake()
+  }
+
+  /** @param {Operation} operation @param {string} state */
+  #move(operation, state) {
+    this.states[operation.state]?.delete(operation)
+    this.states[state]?.add(operation)
+    operation.state = state
+    if (['', 'lost', 'abandoned'].includes(state)) this.pending.delete(operation)
+    else this.pending.add(operation)
+    this.notify()
+  }
+
+  /** @param {Operation} operation @param {string} state */
+  #withdraw(operation, state) {
+    this.#move(operation, state)
+    this.#withdrawn.add(operation.key)
+    this.#nextPoll = 0
+  }
+
+  /** @param {Operation} operation */
+  onAwait(operation) {
+    operation.consumers++
+    if (operation.state === 'abandoned') this.#refuseAbandoned()
+    if (operation.state === 'lost') {
+      this.#withdrawn.delete(operation.key)
+      this.#move(operation, 'held')
+    }
+    this.notify()
+  }
+
+  /** Called when an operation has lost a race. @param {Operation} operation */
+  onLost(operation) {
+    operation.raced = true
+    operation.consumers--
+    this.#checkLost(operation)
+  }
+
+  /** @param {Operation} operation */
+  #checkLost(operation) {
+    const isUnwanted = operation.kind === 'wait' && operation.isLoser
+    if (isUnwanted && ['held', 'open'].includes(operation.state)) this.#withdraw(operation, 'lost')
+  }
+
+  #refuseAbandoned() {
+    this.refuse(new StepError('the task awaits a branch that Promise.all has stopped after the failure of another: use Promise.allSettled instead'))
+  }
+
+  /** Does the next thing, or waits for a change. Resolves to whether the run continues. */
+  async takeTurn() {
+    await settle()
+    this.inOrder = false
+    this.turn++
+    this.#changed = false
+    this.#noteHiddenBranches()
+    if (this.#handOverNext() || await this.#startNext()) return true
+    const idle = this.states.running.size ? Infinity : await this.#whenIdle()
+    if (this.#changed || idle === 0) return true
+    if (idle === undefined) return false
+    // The task gets all other outcomes first, because a wait may then have lost a race, and must not have taken a signal.
+    const mayPoll = this.#history.hasOrder && !this.#queue.size && !this.isEnding && this.#hasCaughtUp()
+    await this.#sleep(Math.min(idle, mayPoll ? this.#nextPoll - performance.now() : Infinity))
+    return true
+  }
+
+  #noteHiddenBranches() {
+    if (this.#hasHiddenBranches || !this.#history.hasOrder || this.branches.hasGroups || this.pending.size < 2) return
+    this.#hasHiddenBranches = this.awaited().length > this.branches.count()
+    if (this.#hasHiddenBranches) this.stopped.add(HIDDEN_BRANCHES)
+  }
+
+  /** @param {number} ms */
+  async #sleep(ms) {
+    let timer
+    await new Promise((resolve) => {
+      this.#interruptSleep = () => resolve(undefined)
+      if (ms < Infinity) timer = setTimeout(resolve, Math.max(1, Math.ceil(ms)))
+    })
+    clearTimeout(timer)
+  }
+
+  #hasCaughtUp() {
+    return this.isEnding || (this.#history.expected() === undefined && !this.#recorded.length)
+  }
+
+  #passStoppedStep() {
+    const key = this.#history.expected()
+    if (!key?.startsWith(`step:${STOPPED_STEP}#`)) return false
+    this.#history.passed.add(key)
+    return true
+  }
+
+  #handOverNext() {
+    this.#history.expected()
+    if (!this.branches.failing.size && this.#passStoppedStep()) return true // otherwise it marks when the failure was reported
+    const recorded = this.#recorded.at(-1)
+    const [operation] = recorded ? [recorded] : this.#queue
+    const isDue = recorded ? this.#position(recorded) <= this.#history.cursor || this.isEnding : this.#hasCaughtUp()
+    if (operation?.state !== 'ready' || !isDue) return false
+    this.#handOver(operation)
+    return true
+  }
+
+  /** @param {Operation} operation */
+  #handOver(operation, movesCursor = true) {
+    const i = this.#recorded.lastIndexOf(operation)
+    if (i >= 0) this.#recorded.splice(i, 1)
+    if (i >= 0 && movesCursor) this.#history.cursor = this.#position(operation)
+    this.#history.passed.add(operation.key)
+    this.inOrder = true
+    this.#wake(operation)
+  }
+
+  /** No step starts beside a failure that the task does not know yet, or in a Promise.all that has failed. */
+  #startable() {
+    if (this.stop || this.#failures.size) return []
+    const holdsSteps = this.branches.failedGroup()?.mustEnd === false
+    return [...this.states.held].filter(({ kind }) => kind !== 'step' || !holdsSteps)
+  }
+
+  /** Asks which waits are over, and starts the new operations. */
+  async #startNext() {
+    if (!this.#hasCaughtUp()) return false
+    let polls = this.#history.hasOrder && !this.isEnding && performance.now() >= this.#nextPoll
+    if (polls && this.#queue.size) return false // new steps could keep the queue from ever being empty
+    const held = this.#startable()
+    if (!polls && !held.length) return false
+    if (this.stopped.unsaved.length && (held.length || this.states.open.size)) { // a task that is about to fail may stop nothing in its retry
+      await this.stopped.save()
+      return true
+    }
+    polls &&= held.every(({ kind }) => kind === 'step') // a new wait may have ended before the others
+    if (polls) await this.#poll()
+    for (const operation of this.#startable()) this.#wake(operation)
+    return this.#changed
+  }
+
+  async #poll() {
+    const withdrawn = JSON.stringify([...this.#withdrawn])
+    this.#withdrawn.clear()
+    this.#nextPoll = Infinity
+    /** @type {{ended: string[], next_ms: number}} */
+    const response = JSON.parse(await this.#request('poll', '', 0, withdrawn))
+    if (this.states.open.size) this.#nextPoll = Math.min(this.#nextPoll, performance.now() + response.next_ms)
+    if (!response.ended.length) return
+    this.#nextPoll = 0
+    this.notify()
+    await settle() // a wait may not have got the response to its own request yet
+    const waits = new Map([...this.states.open].map((operation) => [operation.key, operation]))
+    const ended = response.ended.flatMap((key) => waits.get(key) ?? [])
+    this.#queue = new Set([...ended.filter(({ kind }) => kind !== 'step'), ...this.#queue])
+    for (const operation of ended) {
+      if (operation.kind === 'step') this.#move(operation, 'held')
+      else this.#wake(operation)
+    }
+  }
+
+  awaited() {
+    return [...this.pending].filter(({ consumers }) => consumers > 0)
+  }
+
+  losers() {
+    return this.mayAbandon ? [...this.pending].filter(({ isLoser }) => isLoser).length : 0
+  }
+
+  allWait() {
+    return this.awaited().length >= this.branches.count()
+  }
+
+  /** Called while no step is running. Resolves to the milliseconds until the next turn, or to undefined to end the run. */
+  async #whenIdle() {
+    await nextTurn() // the task may continue from a step that has just ended
+    if (this.#changed) return 0
+    if (this.outcome || this.#refused || (this.stop && this.pending.size)) return undefined
+    if (!this.pending.size) return Infinity
+    const caughtUp = this.#hasCaughtUp()
+    const expectsOutcome = !this.#hasLeftOrder && (!this.allWait() || (this.#hasHiddenBranches && !this.branches.hasGroups))
+    if (caughtUp ? !this.allWait() : expectsOutcome) {
+      if (!this.allWait() && this.pending.size === this.states.stopped.size + this.losers()) return Infinity
+      const left = this.#active + GRACE - performance.now()
+      if (left > 0) return left
+      this.#hasLeftOrder = !caughtUp
+    }
+    if (this.#stopBranches() || this.#passStoppedStep()) return 0
+    if (caughtUp) return this.#untilRetry()
+    this.#leaveOrder()
+    return 0
+  }
+
+  /** Resolves to the milliseconds until a step is retried in this run, if one is. */
+  async #untilRetry() {
+    const hasBackoff = this.#history.hasOrder && [...this.states.open].some(({ kind }) => kind === 'step')
+    const ms = hasBackoff && await this.#request('idle', '')
+    if (!ms) return undefined
+    this.#nextPoll = Math.min(this.#nextPoll, performance.now() + Number(ms))
+    return Number(ms)
   }
 
   /**
-   * Called when all branches wait. After a failure, stops the other branches for good and reports it. If the waits may belong
-   * to other code too, it lets the branches run to their end instead. Returns whether the run continues.
+   * After a failure, stops the other branches for good and reports it. If the waits may belong to other code too, it lets
+   * the branches run to their end instead. Returns whether it has done either.
    */
   #stopBranches() {
-    if (this.#ended || this.#stop) return false
-    const group = this.#failedGroup()
-    const waits = this.#open.filter(({ awaited }) => awaited)
-    if (group?.pending.size !== waits.length || group.mustEnd && !waits.every(({ id }) => this.#stopped.has(id))) return this.#resumeSteps()
-    if (waits.some(({ kind }) => kind === 'gather')) return false // its members must not run after the task has handled the failure
-    for (const operation of this.#open.filter(({ awaited, resume }) => awaited || resume)) {
-      operation.stopped = true
-      this.#stopped.add(operation.id)
-      this.#inUse.delete(operation.key)
+    const group = this.branches.failedGroup()
+    if (!group) return false
+    const waits = this.awaited()
+    const { passed, hasOrder } = this.#history
+    const wasStopped = waits.every(({ label, state }) => hasOrder ? passed.has(this.stopped.recorded.get(label) ?? '') : state === 'stopped')
+    if (!wasStopped && !this.#hasCaughtUp()) return false
+    if (group.pending.size !== waits.length || (group.mustEnd && !waits.every(({ state }) => state === 'stopped'))) {
+      if (!this.#hasCaughtUp() || !this.states.held.size) return false
+      this.branches.letEnd()
+      return true
     }
-    this.#open = this.#open.filter(({ stopped }) => !stopped)
-    for (const i of group.pending) watchAwait(group.branches[i], () => this.#refuseStopped())
-    this.#branches -= group.pending.size
+    if (waits.some(({ kind }) => kind === 'gather')) return false // its members must not run after the task has handled the failure
+    for (const operation of new Set([...waits, ...this.#hasCaughtUp() ? this.states.held : []])) {
+      this.stopped.add(operation.label)
+      this.#withdraw(operation, 'abandoned')
+    }
+    for (const i of group.pending) watchAwait(group.branches[i], () => this.#refuseAbandoned())
+    this.inOrder = true
     group.report()
     return true
   }
 
-  #refuseStopped() {
-    this.#stop ??= new StepError('the task awaits a branch that Promise.all has stopped after the failure of another: use Promise.allSettled instead')
-    this.#ended = true
-    this.#changed()
-  }
-
-  /** Keeps a step from starting after the failure of a branch. @param {Operation} operation */
-  async #holdStep(operation) {
-    this.#running--
-    this.#open.push(operation)
-    this.#changed()
-    await new Promise((resolve) => { operation.resume = () => resolve(undefined) })
-  }
-
-  /** Starts the steps that were held back, and returns whether there were any. */
-  #resumeSteps() {
-    const held = this.#open.filter(({ resume }) => resume)
-    if (!held.length || this.#ended || this.#stop) return false
-    for (const group of this.#groups) group.mustEnd = true
-    this.#open = this.#open.filter(({ resume }) => !resume)
-    this.#running += held.length
-    for (const operation of held) {
-      operation.resume?.()
-      delete operation.resume
+  /** The task has not reached the next recorded outcome. Steps that were added to its code come first, and may lead there. */
+  #leaveOrder() {
+    const recorded = this.#recorded.at(-1)
+    const renamed = [...this.states.held].find((held) => held.kind === 'wait' && this.#history.adopt(held))
+    const added = [...this.states.ready].find((ready) => this.#queue.has(ready) || this.stopped.recorded.has(`added ${ready.label}`))
+    const steps = this.#startable().filter(({ kind }) => kind === 'step')
+    if (renamed) {
+      this.#wake(renamed)
+    } else if (!recorded) {
+      this.#history.cursor = this.#history.order.length
+    } else if (added) {
+      this.stopped.add(`added ${added.label}`)
+      this.#handOver(added, false)
+    } else if (steps.length) {
+      for (const step of steps) this.#wake(step)
+    } else {
+      this.#handOver(recorded)
     }
-    return true
+  }
+}
+
+/** Resolves when all promise callbacks have run, before any timer or I/O. */
+async function settle() {
+  await new Promise((resolve) => nextTick(resolve))
+  await new Promise((resolve) => nextTick(resolve))
+}
+
+// durable.js: The steps of a durable task: recorded failures, queues of signals, and branches that wait independently.
+
+const AFTER = 'x-magne-after' // the header that names the last wait before a child job
+
+/** @typedef {(kind: string, name: string, seconds?: number, value?: string, message?: string) => Promise<string>} Request */
+
+/** One run of a durable job. By default a wait that is not over never settles, so no catch can take it for a failure. */
+class DurableRun {
+  throwsOnSuspend = false
+  #request
+  #log
+  #history
+  #scheduler
+  #round
+  #hasChildren
+  #lastWait = ''
+  #ended = false
+  /** @type {Operation[]} */ #failed = []
+  /** @type {Set<string>} */ #warnings = new Set()
+
+  /** @param {any} start what earlier runs have recorded @param {Request} request @param {(message: string) => void} log */
+  constructor(start, request, log) {
+    this.#round = start.round ?? 0
+    this.#hasChildren = Boolean(start.children)
+    this.#request = request
+    this.#log = log
+    this.#history = new History(start)
+    this.#scheduler = new Scheduler(this.#history, request, (message) => this.#warn(message))
   }
 
-  /** @param {string} name of the combinator */
-  onRace(name) {
-    if (!this.#begunThisTurn && !(this.#inUse.size && this.#branches === 1)) return
-    this.#stop ??= new StepError(`Promise.${name} of steps or waits could have another winner in the next run: ` +
-      'use waitAny with a timeout for signals and times, and put any other race inside one step')
-    this.#changed()
+  /** Calls the task. Rejects with Suspended when all its branches have ended or wait. @param {() => Promise<unknown>} task */
+  async run(task) {
+    watchCombinators()
+    const scheduler = this.#scheduler
+    const settled = durableRun.run(scheduler.branches, task).then((result) => ({ result }), (error) => ({ error })).then((outcome) => {
+      this.#warnIfSuspended()
+      scheduler.outcome = outcome
+      scheduler.notify()
+    })
+    for (let continues = true; continues;) {
+      continues = await scheduler.takeTurn().catch((error) => Boolean(scheduler.stop ??= error)) // running steps still end
+    }
+    this.#ended = true
+    try {
+      if (scheduler.stop) throw scheduler.stop
+      return scheduler.outcome ? this.#result(scheduler.outcome) : await this.#suspend()
+    } finally {
+      await this.#unwind(settled)
+    }
   }
 
-  /** Carries out the nth use of a name. @template T @param {string} kind @param {string} name @param {(n: number, operation: Operation) => Promise<T>} body */
-  #perform(kind, name, body) {
-    /** @type {Operation} */
-    const operation = { kind, key: `${kind} "${name}"`, id: '', awaited: false }
-    if (!this.#begunThisTurn) queueMicrotask(() => { this.#begunThisTurn = false })
-    this.#begunThisTurn = true
-    return watchAwait(this.#carryOut(operation, body), () => {
-      if (operation.stopped) this.#refuseStopped()
-      operation.awaited = true
-      this.#changed()
+  /** @param {{result?: unknown, error?: unknown}} outcome */
+  #result(outcome) {
+    if ('error' in outcome) throw outcome.error
+    const ignored = this.#failed.find(({ consumers, raced }) => !consumers && !raced)
+    if (ignored) throw ignored.error
+    if (this.#scheduler.pending.size && !this.#scheduler.mayAbandon) {
+      throw new StepError('the task has returned while one of its branches still waits: await each step and wait')
+    }
+    return outcome.result
+  }
+
+  async #suspend() {
+    const scheduler = this.#scheduler
+    if (!scheduler.states.open.size) {
+      const [{ title }] = scheduler.pending
+      throw scheduler.stop = new StepError(`${title} was stopped by the failure of another branch, which no longer fails: give it a new name`)
+    }
+    scheduler.stop = new Suspended('the job is suspended until its wait is over')
+    if (!scheduler.allWait()) {
+      this.#warn('the job is suspended although one of its branches is not at a step or a wait: put slow work into a step, and use sleep in place of a timer')
+    }
+    if (scheduler.branches.failing.size) this.#warn('a branch has failed, and Promise.all reports that after the waits of its other branches')
+    await scheduler.stopped.save()
+    await this.#request('suspend', '')
+    throw scheduler.stop
+  }
+
+  /** Rejects the operations that have not ended, so that the task's finally blocks run. @param {Promise<void>} settled */
+  async #unwind(settled) {
+    const { stop, states } = this.#scheduler
+    const isInterrupted = Boolean(stop) && !(stop instanceof Suspended)
+    const operations = this.throwsOnSuspend
+      ? Object.values(states).flatMap((set) => [...set])
+      : [...states.held, ...states.open].filter(({ kind }) => isInterrupted && kind === 'step')
+    if (!operations.length) return
+    const error = this.#scheduler.stop ??= new Suspended('the run has ended')
+    await withoutCrash(error, async () => {
+      for (const operation of operations) operation.reject(error)
+      let timer
+      await Promise.race([settled, new Promise((resolve) => { timer = setTimeout(resolve, this.throwsOnSuspend ? GRACE : 0) })])
+      clearTimeout(timer)
     })
   }
 
-  /** @template T @param {Operation} operation @param {(n: number, operation: Operation) => Promise<T>} body @returns {Promise<T>} */
-  async #carryOut(operation, body) {
-    const { key } = operation
-    checkOutsideStep(key)
-    if (this.#inUse.has(key)) this.#stop ??= new StepError(`${key} is used by two branches at the same time: give each branch its own names`)
-    if (this.#ended || this.#stop instanceof Suspended) return new Promise(() => {})
-    const n = this.#count(key)
-    operation.id = occurrence(key, n)
-    this.#inUse.add(key)
-    this.#begun++
-    this.#running++
-    try {
-      await undefined // a race is found in this turn, before anything has started
-      if (!this.#stop) await this.#stopped.save()
-      if (this.#stop) throw this.#stop
-      if (this.#stopped.has(operation.id)) throw new Suspended('an earlier run has stopped this branch')
-      const result = await body(n, operation)
-      this.#inUse.delete(key)
-      return result
-    } catch (e) {
-      if (e instanceof Suspended) {
-        this.#open.push(operation)
-        return new Promise(() => {})
-      }
-      this.#inUse.delete(key)
-      if (e instanceof StepFailed || e instanceof WaitTimeout) this.#failed.push(Object.assign(operation, { error: e }))
-      else this.#stop ??= e
-      throw e
-    } finally {
-      this.#running--
-      this.#changed()
+  /** @param {string} message */
+  #warn(message) {
+    if (!this.#warnings.has(message)) this.#log(message)
+    this.#warnings.add(message)
+  }
+
+  #warnIfSuspended() {
+    if (this.#ended && this.#scheduler.stop instanceof Suspended && !this.throwsOnSuspend) {
+      this.#warn('a task has continued after its job was suspended, which has no effect: in place of a timer such as p-timeout, use the timeout of the wait')
     }
   }
 
-  /** @param {string} key */
-  #count(key) {
-    const n = (this.#uses.get(key) ?? 0) + 1
-    this.#uses.set(key, n)
-    return n
+  /**
+   * Carries out the next use of a name. attempt rejects with Suspended while it has to wait, and is then called again.
+   * @template T @param {string} kind @param {string} name @param {(operation: Operation) => Promise<T>} attempt @param {string[]} signals
+   */
+  #perform(kind, name, attempt, signals = []) {
+    const operation = new Operation(kind, name, this.#history.count(`${kind}:${name}`), signals)
+    const promise = this.#carryOut(operation, attempt)
+    promise.catch(() => {}) // the run reports an error that nothing has waited for
+    return watchOperation(promise, operation, () => this.#scheduler.onAwait(operation))
+  }
+
+  /** @template T @param {Operation} operation @param {(operation: Operation) => Promise<T>} attempt @returns {Promise<T>} */
+  async #carryOut(operation, attempt) {
+    const scheduler = this.#scheduler
+    checkOutsideStep(operation.title)
+    this.#warnIfSuspended()
+    const isOver = this.#ended || scheduler.outcome || scheduler.stop instanceof Suspended
+    if (isOver && !(this.throwsOnSuspend && scheduler.stop)) return new Promise(() => {})
+    if (scheduler.stop) throw scheduler.stop
+    try {
+      return await scheduler.carryOut(operation, attempt)
+    } catch (e) {
+      if (e === operation.error) this.#onFailure(operation)
+      else scheduler.stop ??= e
+      throw e
+    } finally {
+      if (this.#hasChildren && operation.kind !== 'step' && this.#isOutsideBranches()) this.#lastWait = operation.key
+    }
+  }
+
+  #isOutsideBranches() {
+    return !this.#scheduler.pending.size && !this.#scheduler.branches.hasGroups
+  }
+
+  /** @param {Operation} operation */
+  #onFailure(operation) {
+    const scheduler = this.#scheduler
+    this.#failed.push(operation)
+    scheduler.mayAbandon = true
+    const isNew = operation.kind === 'step' && !this.#history.positions.has(operation.key)
+    if (isNew && !scheduler.branches.hasGroups && scheduler.awaited().some(({ raced }) => !raced)) {
+      this.#warn('a step has failed beside other branches, which continue even if the task undoes its work: to stop them, use Promise.all')
+    }
+  }
+
+  /** @param {Operation} operation @param {number} [seconds] @param {string} [value] */
+  #begin(operation, seconds, value) {
+    return this.#request(operation.kind, operation.name, seconds, value, 'ordered')
+  }
+
+  /** @param {string} name */
+  isRecorded(name) {
+    return this.#history.positions.has(`step:${occurrence(name, this.#history.nextUse(`step:${name}`))}`)
   }
 
   /** @param {string} name @param {() => unknown} fn @param {object} [retry] the step's own policy */
   step(name, fn, retry) {
-    return this.#perform('step', name, async (n, operation) => {
+    const { failures, values } = this.#history
+    return this.#perform('step', name, async (operation) => {
       if (typeof fn !== 'function') throw new StepError(`step "${name}": pass a function, instead of calling it`)
-      const key = occurrence(name, n)
-      if (Object.hasOwn(this.#failures, key)) throw stepFailed(key, this.#failures[key])
-      if (`step:${key}` in this.#values) return this.#values[`step:${key}`]
-      const recorded = await this.#request('step', key)
-      if (!recorded && this.#failedGroup()?.mustEnd === false) await this.#holdStep(operation)
-      return JSON.parse(recorded || await this.#attempt(key, fn, retry))
+      if (Object.hasOwn(failures, operation.name)) throw stepFailed(operation.name, failures[operation.name])
+      if (operation.key in values) return values[operation.key]
+      return JSON.parse(await this.#begin(operation) || await this.#call(operation, fn, retry))
     })
   }
 
-  /** Calls a step's function, and records its outcome unless it is tried again. @param {string} key @param {() => unknown} fn @param {object} [retry] */
-  async #attempt(key, fn, retry) {
+  /** Calls a step's function, and records its outcome unless it is tried again. @param {Operation} operation @param {() => unknown} fn @param {object} [retry] */
+  async #call(operation, fn, retry) {
+    const { name } = operation
     let result
     try {
-      result = await runningStep.run(key, fn)
+      result = await runningStep.run(name, fn)
     } catch (e) {
       if (e instanceof StepError) throw e
       const attempt = { kind: clip(kindOf(e)).slice(0, 256), bases: basesOf(e), permanent: e instanceof Discard, snooze: e instanceof Retry, retry }
       const after = e instanceof Retry ? milliseconds(e.after) / 1000 : 0
-      const failure = await this.#request('failed', key, after, JSON.stringify(attempt), clip(messageOf(e)).slice(0, TEXT / 2))
-      throw stepFailed(key, JSON.parse(failure))
+      this.#scheduler.joinQueue(operation, true)
+      const failure = await this.#request('failed', name, after, JSON.stringify(attempt), clip(messageOf(e)).slice(0, TEXT / 2))
+      throw stepFailed(name, JSON.parse(failure))
     }
-    return this.#request('record', key, 0, stepValue(key, result))
+    this.#scheduler.joinQueue(operation, false)
+    return this.#request('record', name, 0, stepValue(name, result))
   }
 
   /** @param {string} name @param {number} seconds */
   sleep(name, seconds) {
-    return this.#perform('sleep', name, async (n) => {
-      if (!(`sleep:${occurrence(name, n)}` in this.#values)) await this.#request('sleep', occurrence(name, n), seconds)
+    return this.#perform('sleep', name, async (operation) => {
+      if (!(operation.key in this.#history.values)) await this.#begin(operation, seconds)
     })
   }
 
@@ -1330,49 +1894,63 @@ class DurableRun {
    * @param {(signal: {name: string, value: unknown}) => T} pick what the caller gets
    */
   wait(names, timeout, schema, pick) {
-    const joined = Array.isArray(names) ? names.join('|') : ''
-    return this.#perform('signal', joined, async (n) => {
-      if (!joined || !names.every((name) => typeof name === 'string')) throw new StepError('want the name of a signal, or for waitAny an array of names')
-      const key = `${joined}#${n}`
-      const { name, value } = this.#values[`wait:${key}`] ?? JSON.parse(await this.#request('wait', key, timeout, JSON.stringify(names)))
+    const signals = Array.isArray(names) ? [...names] : []
+    const joined = signals.join('|')
+    return this.#perform('wait', joined, async (operation) => {
+      if (!joined || !signals.every((name) => typeof name === 'string')) throw new StepError('want the name of a signal, or for waitAny an array of names')
+      const { name, value } = this.#history.values[operation.key] ?? JSON.parse(await this.#begin(operation, timeout, JSON.stringify(signals)))
       if (!name) throw new WaitTimeout(`signal "${joined}": no signal has arrived in time`)
       try {
         return pick({ name, value: await signalValue(name, value, schema) })
       } catch (e) {
-        await this.#request('reject', key).catch(() => {}) // the wrong type matters more
+        await this.#request('reject', operation.name).catch(() => {}) // the wrong type matters more
         throw e
       }
-    })
+    }, signals)
   }
 
-  /** @param {string} name @param {(name: string) => Promise<unknown>} gather */
+  /** @param {string} name @param {(name: string, message: string) => Promise<unknown>} gather */
   gather(name, gather) {
-    return this.#perform('gather', name, (n) => gather(occurrence(name, n)))
+    return this.#perform('gather', name, (operation) => gather(operation.name, 'ordered'))
   }
 
   /** @param {() => string} encode returns the new arguments as a JSON array */
   restart(encode) {
     return this.#perform('restart', '', async () => {
       await this.#request('restart', '', 0, `{"args":${encode()}}`)
-      throw this.#stop ??= new Suspended('the job starts again')
+      throw this.#scheduler.stop ??= new Suspended('the job starts again')
     })
   }
 
   /**
    * The id of a child job depends on the job and not on its position, because branches may send in another order in the next run.
-   * @param {string} parent @param {Record<string, unknown>} job
+   * @param {string} parent @param {Record<string, any>} job
    */
-  childID(parent, { queue, task, args }) {
-    if (this.#stop || this.#ended) throw this.#stop ?? new Suspended('the run has ended')
-    const digest = require('node:crypto').createHash('sha256').update(JSON.stringify([queue, args])).digest('hex').slice(0, 12)
-    const name = `${task}-${digest}${this.#round ? `@${this.#round}` : ''}`
-    return sentID(`${parent}/${name}`, this.#count(`send ${name}`))
+  childID(parent, job) {
+    if (this.#scheduler.isEnding) throw this.#scheduler.stop ?? new Suspended('the run has ended')
+    const digest = require('node:crypto').createHash('sha256').update(JSON.stringify([job.queue, job.args])).digest('hex').slice(0, 12)
+    const name = `${job.task}-${digest}${this.#round ? `@${this.#round}` : ''}`
+    if (this.#lastWait && this.#isOutsideBranches()) job.headers = { ...job.headers, [AFTER]: this.#lastWait }
+    return sentID(`${parent}/${name}`, this.#history.count(`send ${name}`))
   }
 }
 
-/** @param {string} name @param {number} n */
-function occurrence(name, n) {
-  return n === 1 ? name : `${name}#${n}`
+/** @type {Set<unknown>} */
+const expectedErrors = new Set()
+
+/** @param {unknown} error */
+function onUnhandled(error) {
+  if (!expectedErrors.has(error) && process.listenerCount('unhandledRejection') === 1) throw error
+}
+
+/** Keeps an error from ending the process if it reaches a branch that the task has not awaited yet. @param {unknown} error @param {() => Promise<void>} fn */
+async function withoutCrash(error, fn) {
+  if (!expectedErrors.size) process.on('unhandledRejection', onUnhandled)
+  expectedErrors.add(error)
+  await fn()
+  await nextTurn()
+  expectedErrors.delete(error)
+  if (!expectedErrors.size) process.off('unhandledRejection', onUnhandled)
 }
 
 /**
@@ -1536,6 +2114,17 @@ class Context {
     })
   }
 
+  /** Whether an earlier run of a durable task has recorded the result or the failure of the next step with this name. @param {string} name */
+  isRecorded(name) {
+    if (!this.#durable) throw new StepError('isRecorded needs a job that has been durable since its first step: register the task with { durable: true }')
+    return this.#durable.isRecorded(name)
+  }
+
+  /** Makes the steps and waits of this run reject with Suspended when the job is suspended, so that finally blocks run. */
+  throwOnSuspend() {
+    if (this.#durable) this.#durable.throwsOnSuspend = true // those of other tasks always do
+  }
+
   /** Pauses the job without occupying a worker. @param {string} name @param {number | Date} time seconds, or when it ends */
   sleep(name, time) {
     const seconds = util.types.isDate(time) ? delayOf({ at: time }) : time
@@ -1564,10 +2153,12 @@ class Context {
    * @param {string} name @param {Iterable<any>} jobs @param {number} timeout seconds
    */
   gather(name, jobs, timeout) {
-    const gather = async (/** @type {string} */ key) => {
-      const members = Array.from(jobs, (job) => job?.[MEMBER]?.())
+    /** @type {any[] | undefined} */
+    let members
+    const gather = async (/** @type {string} */ key, message = '') => {
+      members ??= Array.from(jobs, (job) => job?.[MEMBER]?.())
       if (members.includes(undefined)) throw new StepError(`gather "${name}": make each member with job(task, ...) of the package magne-actors`)
-      const records = JSON.parse(await this.#request('gather', key, timeout ?? NaN, JSON.stringify(members.map(({ job }) => job))))
+      const records = JSON.parse(await this.#request('gather', key, timeout ?? NaN, JSON.stringify(members.map(({ job }) => job)), message))
       return Promise.all(members.map(({ status }, i) => status(records[i])))
     }
     return this.#durable?.gather(name, gather) ?? this.#track(() => gather(name))
@@ -1585,7 +2176,7 @@ class Context {
 
   /** Calls a durable task with what its earlier runs have recorded. @param {() => Promise<unknown>} task */
   async runDurable(task) {
-    const start = JSON.parse(await this.#request('start', ''))
+    const start = JSON.parse(await this.#request('start', '', 0, '', 'ordered'))
     if (!start.durable) return task() // the job began before its task became durable
     if (start.arguments) Object.assign(this, { body: Buffer.from(JSON.stringify(start.arguments)), contentType: 'application/json' })
     this.#durable = new DurableRun(start, this.#request.bind(this), (message) => this.log('warning', message))
@@ -1981,8 +2572,8 @@ function afterMicrotasks(turns, then) {
 
 // For the other files of the package magne-actors, which check jobs in the same way.
 const internal = {
-  HEADERS, HOOK, LONGEST, MEMBER, QUEUE, STOPPED_STEP, TASKS, UNCONFIRMED, VERSION, argument, checkInput, checkOptions, checkText, checkTime, definitionOf,
-  delayOf, encode, isPlain, known, merge, only, openTelemetry, parse, sentID, storage, written,
+  AFTER, HEADERS, HOOK, LONGEST, MEMBER, QUEUE, STOPPED_STEP, TASKS, UNCONFIRMED, VERSION, argument, checkInput, checkOptions, checkText, checkTime,
+  definitionOf, delayOf, encode, isPlain, known, merge, only, openTelemetry, parse, sentID, storage, written,
 }
 
 module.exports = { Cancelled, Context, Discard, Retry, StepError, StepFailed, Suspended, WaitTimeout, Worker, current, define, internal }

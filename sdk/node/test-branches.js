@@ -128,7 +128,9 @@ test('a function that runs beside Promise.all is not stopped', async () => {
 
 test('a branch that another branch depends on continues, before the failure is reported', async (context) => {
   const original = setTimeout
-  context.mock.method(globalThis, 'setTimeout', (/** @type {any} */ f, /** @type {any} */ _, /** @type {any} */ value) => original(f, 50, value))
+  const now = performance.now.bind(performance)
+  context.mock.method(performance, 'now', () => 100 * now())
+  context.mock.method(globalThis, 'setTimeout', (/** @type {any} */ f, /** @type {number} */ ms) => original(f, ms / 100))
   const { jobs, calls, step, fail, start } = setUp()
   await jobs.wait(await start(() => {
     const packed = sleep(30).then(() => step('pack'))

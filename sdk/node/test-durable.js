@@ -137,8 +137,9 @@ test('a race inside a step, or of other promises, is allowed', async () => {
 
 /** @type {Record<string, (t: any, refund: () => unknown) => unknown>} */
 const misuses = {
-  'use waitAny': (t) => Promise.race([t.sleep('z', 1).then(() => 'timeout'), t.waitFor('s', 1)]),
-  'its own names': (t) => Promise.all([1, 2].map((n) => t.step('fetch', () => n))),
+  'race against current': (t) => Promise.race([t.step('slow', () => sleep(60)), sleep(1)]),
+  'its own names': (t) => Promise.all([t.sleep('z', 1), sleep(5).then(() => t.sleep('z', 1))]),
+  'use waitAny': (t) => Promise.race([t.sleep('z', 1), (async () => await t.waitFor('s', DAY))()]).then(() => t.waitFor('s', DAY)),
   'still waits': (t) => { t.sleep('z', 1) },
   'cannot be recorded': (t, refund) => t.step('ship', () => new Map()).catch(() => t.step('refund', refund)),
 }

@@ -67,6 +67,7 @@ import enum
 import faulthandler
 import functools
 import gc
+import heapq
 import inspect
 import itertools
 import json
@@ -82,6 +83,7 @@ import threading
 import time
 import traceback
 import weakref
+import zlib
 from typing import (
     Any, AsyncIterator, Awaitable, Callable, Collection, Coroutine, Deque, Dict, Hashable, Iterable, Iterator, List, Mapping, NamedTuple, NoReturn,
     Optional, Protocol, Sequence, Set, TYPE_CHECKING, Tuple, Type, TypeVar, Union, cast, overload,
@@ -108,86 +110,6 @@ Hook = TypeVar("Hook", bound=Callable[["Context", Callable[[], Any]], Any])
 Lifespan = TypeVar("Lifespan", bound=Callable[[], Any])
 Frame = Tuple[Dict[str, Any], bytes]
 Seconds = Union[float, datetime.timedelta]
-
-
-# branches.py: Finds out what the branches of an async task are waiting for.
-#
-# asyncio has no public way to ask that, so this module reads a few of its attributes and local variables.
-# A future that it does not recognize counts as busy, which only delays the suspension of the job.
-# It also lets a durable run delay the failure of asyncio.gather.
-
-_RACE, _GROUP = "race", "group"
-
-# Set in a durable task. It gets a gather and its error, and returns whether it has taken over the reporting of that error.
-_hold_failure: contextvars.ContextVar[Optional[Callable[[Any, BaseException], bool]]] = contextvars.ContextVar("magne_hold_failure", default=None)
-
-
-def _watch_gather() -> None:
-    """Change the future that asyncio.gather returns. Replacing the function would miss `from asyncio import gather`."""
-    gathering = getattr(asyncio.tasks, "_GatheringFuture")
-    if "set_exception" in vars(gathering):
-        return
-
-    def set_exception(gather: Any, error: BaseException) -> None:
-        hold = _hold_failure.get()
-        if hold is None or not hold(gather, error):
-            asyncio.Future.set_exception(gather, error)
-
-    gathering.set_exception = set_exception
-
-
-def _first_error(gather: Any, default: BaseException) -> BaseException:
-    """Choose among the errors of ended branches by position, which is the same in every run."""
-    errors = [child.exception() for child in gather._children if not child.cancelled()]
-    return next((error for error in errors if error is not None), default)
-
-
-def _awaited(future: Any) -> Tuple[Collection[Any], str]:
-    """Return the futures that a task or a gather is waiting for, and _RACE or _GROUP if they are combined that way."""
-    if not isinstance(future, asyncio.Task):
-        return getattr(future, "_children", ()), ""
-    waiter = getattr(future, "_fut_waiter", None)
-    if waiter is None or waiter.done():
-        return (), ""
-    coroutine: Any = future.get_coro()
-    while hasattr(getattr(coroutine, "cr_await", None), "cr_frame"):
-        coroutine = coroutine.cr_await
-    frame = getattr(coroutine, "cr_frame", None)
-    if frame is not None and frame.f_globals.get("__name__") in ("asyncio.tasks", "asyncio.taskgroups"):
-        names = frame.f_locals
-        if "fs" in names:
-            return names["fs"], _RACE if names.get("return_when") == asyncio.FIRST_COMPLETED else ""
-        if hasattr(names.get("self"), "_tasks"):
-            return names["self"]._tasks, _GROUP
-        if asyncio.isfuture(names.get("fut")):
-            return [names["fut"]], ""
-    return [waiter], ""
-
-
-def _only_waits(future: Any, open_waits: Collection[Any]) -> bool:
-    """Whether a future cannot continue before one of the open waits is over."""
-    if future in open_waits:
-        return True
-    branches = [branch for branch in _awaited(future)[0] if not branch.done()]
-    return bool(branches) and all(_only_waits(branch, open_waits) for branch in branches)
-
-
-def _find_branches(future: Any, how: str, found: Dict[Any, str], parents: Dict[Any, Any]) -> None:
-    """Add the tasks that a future is waiting for, each with how it is combined with others. parents gets what waits for each future."""
-    branches, inner = _awaited(future)
-    for branch in branches:
-        combined = how if how == _RACE else inner or how
-        if isinstance(branch, asyncio.Task):
-            found[branch] = combined
-        parents[branch] = future
-        _find_branches(branch, combined, found, parents)
-
-
-def _branches_of(future: Any) -> Collection[Any]:
-    """Return the tasks that a future is waiting for, directly or through other tasks."""
-    found: Dict[Any, str] = {}
-    _find_branches(future, "", found, {})
-    return found
 
 
 # constants.py: The version, and the limits of the protocol.
@@ -859,6 +781,7 @@ class _Channel:
         self.writing = False
         self.after_write: Optional[Callable[[], None]] = None
         self._requests = itertools.count(1)
+        self.running: Dict[int, Any] = {}  # the tasks of an event loop
         self.responses: Optional[Dict[int, concurrent.futures.Future[Frame]]] = None  # by request, if an event loop reads the frames
         self.reading = threading.Lock()  # without that loop, it is held by a task that reads frames
         self.signalled = False  # SIGUSR1 has arrived, and its handler has not read the frames yet
@@ -1102,8 +1025,13 @@ class _Member(Protocol[T_co]):
 class _Unstarted(Coroutine[Any, Any, Any]):
     """The coroutine of an async step. It notices a missing await, which would skip the step or an approval."""
 
-    def __init__(self, ctx: Context, method: str, coroutine: Coroutine[Any, Any, Any]) -> None:
+    def __init__(self, ctx: Context, method: str, coroutine: Coroutine[Any, Any, Any], name: object) -> None:
         self.ctx, self.method, self.coroutine = ctx, method, coroutine
+        self.hash = ctx._steps.hash_of(f"{method} {name}") if ctx._steps else id(self)
+
+    def __hash__(self) -> int:
+        """as_completed starts its coroutines in the order of a set, which must be the same in every run."""
+        return self.hash
 
     def __await__(self) -> Any:
         return (yield from self.coroutine.__await__())  # a generator keeps self alive
@@ -1129,7 +1057,7 @@ class _Unstarted(Coroutine[Any, Any, Any]):
 def _must_await(method: F) -> F:
     @functools.wraps(method)
     def call(ctx: Context, /, *args: Any, **kwargs: Any) -> _Unstarted:
-        return _Unstarted(ctx, method.__name__, method(ctx, *args, **kwargs))
+        return _Unstarted(ctx, method.__name__, method(ctx, *args, **kwargs), args[0] if args else "")
 
     return cast(F, call)
 
@@ -1153,10 +1081,15 @@ class _Steps:
 
     def __init__(self, ctx: Context, task: _Task, ask: Callable[[Context, Dict[str, Any], bytes, bool], Awaitable[Frame]]) -> None:
         self.ctx, self.task, self.ask = ctx, task, ask
+        self.hashes: Dict[str, int] = {}
         self.unfinished = 0  # the steps that are running
         self.idle: Optional[asyncio.Event] = None
 
-    async def request(self, kind: str, name: str, blocking: bool, timeout: Any = 0, body: bytes = b"", error: str = "") -> bytes:
+    def hash_of(self, name: str) -> int:
+        self.hashes[name] = self.hashes.get(name, zlib.crc32(ascii(name).encode())) + 1
+        return self.hashes[name]
+
+    async def request(self, kind: str, name: str, blocking: bool, timeout: Any = 0, body: bytes = b"", message: str = "") -> bytes:
         _check_outside_step(f"{kind} {name!r}")
         if self.ctx._mistake is not None and kind not in ("record", "fail", "suspend"):
             raise self.ctx._mistake
@@ -1166,7 +1099,7 @@ class _Steps:
             timeout = timeout.timestamp() - time.time()
         if not isinstance(name, str) or not isinstance(timeout, (int, float)) or not math.isfinite(timeout):
             raise StepError(f"{kind} {name!r:.100}: want a name, and a time in seconds, as a timedelta, or as a datetime with a time zone")
-        head = {"t": "request", "id": self.ctx.id, "kind": kind, "name": name[:_TEXT], "timeout_ms": _milliseconds(timeout), "msg": error}
+        head = {"t": "request", "id": self.ctx.id, "kind": kind, "name": name[:_TEXT], "timeout_ms": _milliseconds(timeout), "msg": message}
         response, value = await self.ask(self.ctx, head, body, blocking)
         if response["kind"] == "ok":
             return value
@@ -1188,13 +1121,13 @@ class _Steps:
                     raise
                 except BaseException as e:  # after a CancelledError, the task may try the step again
                     with contextlib.suppress(Exception):  # the function's error matters more
-                        await self.request("fail", name, blocking, error=type(e).__name__)
+                        await self.request("fail", name, blocking, message=type(e).__name__)
                     raise
                 value = await self.record(name, value, problem, blocking)
         return self.decode(name, hint, value)
 
-    async def record(self, name: str, value: bytes, problem: str, blocking: bool) -> bytes:
-        value = await self.request("record", name, blocking, body=value)
+    async def record(self, name: str, value: bytes, problem: str, blocking: bool, checksum: str = "") -> bytes:
+        value = await self.request("record", name, blocking, body=value, message=checksum)
         if problem:
             raise StepError(f"the step {name!r} has run and is recorded as plain JSON, but {problem}. Then replay the job")
         return value
@@ -1238,6 +1171,9 @@ class _Steps:
     async def restart(self, args: Any, kwargs: Dict[str, Any], blocking: bool) -> NoReturn:
         raise _not_durable("restart")
 
+    def is_recorded(self, name: str) -> bool:
+        raise _not_durable("is_recorded")
+
     def child_id(self, job: Dict[str, Any]) -> str:
         """Return the id of a child job, or an empty string if it depends on the job's position."""
         return ""
@@ -1246,11 +1182,15 @@ class _Steps:
         return self.decode(name, hint, await self.request("signal", name, blocking, timeout))
 
     async def gather(self, name: str, members: List[_Member[T]], timeout: Seconds, blocking: bool) -> List[T]:
+        return self.statuses(members, await self.request("gather", name, blocking, timeout, self.encode_members(name, members)))
+
+    def encode_members(self, name: str, members: List[_Member[T]]) -> bytes:
         if not all(hasattr(member, "_member") for member in members):
             raise StepError(f"gather {name!r}: make each member with magne_actors.job(task, ...)")
-        body = _encode_job([member._member(self.ctx.headers.get("magne-queue", "")) for member in members]).encode()
-        records = json.loads(await self.request("gather", name, blocking, timeout, body))
-        return [member._status(record) for member, record in zip(members, records)]
+        return _encode_job([member._member(self.ctx.headers.get("magne-queue", "")) for member in members]).encode()
+
+    def statuses(self, members: List[_Member[T]], records: bytes) -> List[T]:
+        return [member._status(record) for member, record in zip(members, json.loads(records))]
 
     @contextlib.contextmanager
     def running(self) -> Iterator[None]:
@@ -1440,6 +1380,367 @@ def _json(name: object, value: Any, task: Optional[_Task] = None) -> str:
             "create its worker with magne_actors.Worker(decode=True)"
         )
     return text
+
+
+# branches.py: Finds out what the branches of an async task are waiting for.
+#
+# asyncio has no public way to ask that, so this module reads a few of its attributes and local variables.
+# A future that it does not recognize counts as busy, which only delays the suspension of the job.
+# It also lets a durable run delay the failure of asyncio.gather.
+
+_branches: contextvars.ContextVar[Optional[_Branches]] = contextvars.ContextVar("magne_branches", default=None)  # set in a durable task
+_COMBINATORS = ("asyncio.tasks", "asyncio.taskgroups", "asyncio.timeouts", "anyio._backends._asyncio")  # modules
+
+
+class _Race(NamedTuple):
+    """A call of asyncio.wait that may return before all its branches have ended."""
+
+    waiter: Any
+    timer: Any
+
+
+class _Branches:
+    """The asyncio tasks of one run. on_change is called after a failure, and on_race when a race is over."""
+
+    def __init__(self, on_change: Callable[[], None], on_race: Callable[[_Race], None]) -> None:
+        self.on_change = on_change
+        self.on_race = on_race
+        self.loop = asyncio.get_running_loop()
+        self.root: Any = None
+        self.last: Any = None  # the task that has got the last outcome
+        self.ended = False
+        self.tasks: Set[Any] = set()
+        self.parents: Dict[Any, Any] = {}  # the future that waits for each branch
+        self.races: Dict[Any, _Race] = {}  # by branch
+        self.shuffled: Set[Any] = set()  # the branches that start in another order in each run, until their first outcome
+        self.with_steps: Set[Any] = set()  # the branches that have begun a step or a wait, and the futures that wait for them
+        self.failing: Dict[Any, None] = {}  # the gathers with a failed branch, until their other branches are cancelled
+        self.held: Set[Any] = set()  # the gathers that have not reported their failure yet
+
+    def start(self, coroutine: Any) -> Any:
+        _watch_gather()
+        token = _branches.set(self)
+        self.root = asyncio.ensure_future(coroutine)
+        _branches.reset(token)
+        self.tasks.add(self.root)
+        return self.root
+
+    def enter(self, task: Any) -> None:
+        """Note that a task has begun a step or a wait."""
+        if task not in self.tasks:
+            self.tasks.add(task)
+            for future in dict.fromkeys([*self.path(self.last), self.root]):
+                if task not in self.parents:
+                    self.find(future)
+        self.with_steps.update(self.path(task))
+
+    def find(self, future: Any) -> None:
+        """Add the branches that a future is waiting for."""
+        branches, race = _awaited(future)
+        if race is not None and self.races.get(next(iter(branches))) != race:
+            self.races.update(dict.fromkeys(branches, race))
+            race.waiter.add_done_callback(lambda _: self.on_race(race))
+        self.shuffled.update(_shuffled(future, [branch for branch in branches if branch not in self.parents]))
+        for branch in branches:
+            if isinstance(branch, asyncio.Task):
+                self.tasks.add(branch)
+            self.parents[branch] = future
+            self.find(branch)
+
+    def path(self, future: Any) -> List[Any]:
+        """Return a future and those that wait for it."""
+        path: List[Any] = []
+        while future is not None and future not in path:
+            path.append(future)
+            future = self.parents.get(future)
+        return path
+
+    def races_of(self, task: Any) -> List[_Race]:
+        return [self.races[future] for future in self.path(task) if future in self.races]
+
+    def is_failing(self, task: Any) -> bool:
+        return bool(self.failing) and any(future in self.failing for future in self.path(task))
+
+    def is_own(self, context: contextvars.Context) -> bool:
+        """Whether a context is that of the task's code outside steps."""
+        return context.get(_branches) is self and context.get(_step) is None
+
+    def owns(self, handle: Any) -> bool:
+        return not handle.cancelled() and self.is_own(handle._context)
+
+    def is_settled(self) -> bool:
+        ready = getattr(self.loop, "_ready", None)
+        return ready is not None and not any(map(self.owns, ready.copy()))
+
+    async def settle(self) -> None:
+        """Let the branches run until each waits for something."""
+        for _ in range(50):  # a branch may never stop, and uvloop does not show its callbacks
+            if self.is_settled():
+                return
+            await asyncio.sleep(0)
+
+    def timers(self) -> List[Any]:
+        return list(filter(self.owns, getattr(self.loop, "_scheduled", ())))
+
+    def deadlines(self, tasks: List[Any]) -> List[float]:
+        """Return for each task when the first timeout around it expires, by the loop's clock."""
+        times: Dict[Any, float] = {}  # by the task that a timeout cancels, or the future that it completes
+        for timer in sorted(self.timers(), reverse=True):
+            if getattr(timer._callback, "__module__", "") in _COMBINATORS:
+                scope = getattr(timer._callback, "__self__", None)
+                times[timer._args[0] if timer._args else getattr(scope, "_task", getattr(scope, "_host_task", timer))] = timer.when()
+        paths = ([*path, *(getattr(future, "_fut_waiter", future) for future in path)] for path in map(self.path, tasks))
+        return [min(times.get(future, math.inf) for future in path) for path in paths]
+
+    def all_wait_for(self, futures: Collection[Any], locks: Collection[Any]) -> bool:
+        """Whether no branch can continue before one of the futures. locks has the methods at which only this run can unblock a task."""
+        self.tasks = {task for task in self.tasks if not task.done()}
+        if all(_only_waits(task, futures, ()) for task in self.tasks):
+            return True
+        if not locks or not hasattr(self.loop, "_scheduled") or self.timers():
+            return False
+        tasks = [task for task in asyncio.all_tasks() if any(self.is_own(context) for _, context in _wakeups(task))]
+        return self.is_settled() and all(_only_waits(task, futures, locks) for task in [*self.tasks, *tasks])
+
+    def hold_failure(self, gather: Any, error: BaseException) -> bool:
+        """Make a gather whose branches use steps report its failure only when all of them have ended."""
+        if gather in self.held:
+            return True
+        if self.ended or _step.get() is not None:
+            return False
+        cancelled = isinstance(error, asyncio.CancelledError)
+        if cancelled and not (self.held and gather._cancel_requested):  # the branches inside a stopped branch have to end too
+            return False
+        if not self.uses_steps(gather):
+            return False
+        left = set(gather._children)
+
+        def on_end(child: Any) -> None:
+            left.remove(child)
+            if not left:
+                self.held.remove(gather)
+                self.failing.pop(gather, None)
+                first = _first_error(gather, error)
+                asyncio.Future.set_exception(gather, asyncio.CancelledError() if gather._cancel_requested else first)
+
+        gather.set_result = lambda results: None  # asyncio calls it when the last branch has succeeded
+        self.find(gather)
+        self.held.add(gather)
+        if not cancelled:
+            self.failing[gather] = None
+        for child in left:
+            child.add_done_callback(on_end)
+        self.on_change()
+        return True
+
+    def uses_steps(self, future: Any) -> bool:
+        return future in self.with_steps or any(map(self.uses_steps, _awaited(future)[0]))
+
+    def stop(self, gather: Any) -> None:
+        del self.failing[gather]
+        for child in gather._children:
+            child.cancel()
+
+
+def _watch_gather() -> None:
+    """Change the future that asyncio.gather returns. Replacing the function would miss `from asyncio import gather`."""
+    gathering = getattr(asyncio.tasks, "_GatheringFuture")
+    if "set_exception" in vars(gathering):
+        return
+
+    def set_exception(gather: Any, error: BaseException) -> None:
+        branches = _branches.get()
+        if branches is None or not branches.hold_failure(gather, error):
+            asyncio.Future.set_exception(gather, error)
+
+    gathering.set_exception = set_exception
+
+
+def _first_error(gather: Any, default: BaseException) -> BaseException:
+    """Choose among the errors of ended branches by position, which is the same in every run."""
+    errors = [child.exception() for child in gather._children if not child.cancelled()]
+    return next((error for error in errors if error is not None), default)
+
+
+def _frames(task: Any) -> List[Any]:
+    """Return the frames of the coroutines in which a task waits, innermost first."""
+    frames: List[Any] = []
+    coroutine = task.get_coro()
+    while getattr(coroutine, "cr_frame", None) is not None:
+        frames.insert(0, coroutine.cr_frame)
+        coroutine = coroutine.cr_await
+    return frames
+
+
+def _awaited(future: Any) -> Tuple[Collection[Any], Optional[_Race]]:
+    """Return the futures that a task or a gather is waiting for, and their race if they have one."""
+    if not isinstance(future, asyncio.Task):
+        return getattr(future, "_children", ()), None
+    waiter = getattr(future, "_fut_waiter", None)
+    if waiter is None or waiter.done():
+        return (), None
+    frames = _frames(future)
+    if len(frames) > 1 and frames[1].f_code.co_name == "_wait_for_one":  # as_completed
+        queue = frames[0].f_locals.get("self")
+        return [task for task in asyncio.all_tasks() if _reports_to(task, queue)], None
+    if frames and frames[0].f_globals.get("__name__") in _COMBINATORS:
+        names = frames[0].f_locals
+        if "fs" in names:
+            timer = names.get("timeout_handle")
+            is_race = timer is not None or names.get("return_when") != asyncio.ALL_COMPLETED
+            return names["fs"], _Race(waiter, timer) if is_race else None
+        if hasattr(names.get("self"), "_tasks"):
+            return names["self"]._tasks, None
+        if asyncio.isfuture(names.get("fut")):
+            return [names["fut"]], None
+    return [waiter], None
+
+
+def _shuffled(future: Any, branches: List[Any]) -> List[Any]:
+    """Return the branches that asyncio may have made from a set of coroutines. The caller has made those that it keeps in a variable."""
+    frames = _frames(future) if len(branches) > 1 and isinstance(future, asyncio.Task) else []
+    takes_coroutines = ("_wait_for_one", "_wait") if sys.version_info < (3, 11) else ("_wait_for_one",)
+    if not any(frame.f_code.co_name in takes_coroutines for frame in frames[:2]):
+        return []
+    variables = [value for frame in frames[2:3] for value in frame.f_locals.values()]
+    containers: List[Any] = [value.values() for value in variables if type(value) is dict]
+    containers += [value for value in variables if type(value) in (list, tuple, set, dict)]
+    kept = {id(item) for items in [variables, *containers] for item in items}
+    return [task for task in branches if isinstance(task, asyncio.Task) and id(task) not in kept and not isinstance(task.get_coro(), _Unstarted)]
+
+
+def _reports_to(task: Any, queue: Any) -> bool:
+    """Whether a task belongs to the call of as_completed that has this queue."""
+    for callback, _ in task._callbacks or ():
+        if getattr(callback, "__module__", "") != "asyncio.tasks":
+            continue
+        if callback.__name__ == "_on_completion" and "done" in callback.__code__.co_freevars:  # before Python 3.13
+            if callback.__closure__[callback.__code__.co_freevars.index("done")].cell_contents is queue:
+                return True
+        elif getattr(getattr(callback, "__self__", None), "_done", None) is queue:
+            return True
+    return False
+
+
+def _wakeups(task: Any) -> Any:
+    """Return the callbacks of the future that a task is waiting for, each with its context."""
+    return getattr(task._fut_waiter, "_callbacks", None) or ()
+
+
+def _only_waits(future: Any, futures: Collection[Any], locks: Collection[Any]) -> bool:
+    """Whether a future cannot continue before one of the futures, or is blocked in one of the methods in locks."""
+    if future in futures:
+        return True
+    branches = [branch for branch in _awaited(future)[0] if not branch.done()]
+    if branches and locks and isinstance(future, asyncio.Task):
+        if any(frame.f_code is method.__code__ for frame in _frames(future)[:1] for method in locks):
+            return True
+    return bool(branches) and all(_only_waits(branch, futures, locks) for branch in branches)
+
+
+# history.py: What the earlier runs of a durable job have recorded, and how far this run has repeated it.
+
+class _Operation:
+    """The nth use of a name in a run. kind is that of its request."""
+
+    def __init__(self, kind: str, name: str, n: int, signals: Sequence[str] = ()) -> None:
+        self.kind = kind
+        self.signals = signals
+        self.title = f"{'signal' if kind == 'wait' else kind} {name!r}"
+        self.label = _occurrence(self.title, n)  # its name in the record of stopped branches
+        self.name = f"{name}#{n}" if kind == "wait" else _occurrence(name, n)
+        # The scheduler of an async task sets these.
+        self.state = ""
+        self.turn = 0
+        self.task: Any = None
+        self.wakeup: Any = None
+
+    @property
+    def key(self) -> str:
+        return f"{self.kind}:{self.name}"
+
+
+def _occurrence(name: str, n: int) -> str:
+    return name if n == 1 else f"{name}#{n}"
+
+
+class _History:
+    def __init__(self, start: Dict[str, Any]) -> None:
+        self.values: Dict[str, Any] = start.get("values") or {}
+        self.failures: Dict[str, Dict[str, str]] = start.get("failures") or {}
+        self.checksums: Dict[str, int] = start.get("checksums") or {}
+        self.has_order = "order" in start  # release 0.5.0 has no order, and ends no wait during a run
+        self.order: List[str] = start.get("order") or []
+        self.positions = {key: i for i, key in enumerate(self.order)}
+        if not self.has_order:
+            self.positions = dict.fromkeys([*self.values, *(f"step:{name}" for name in self.failures)], 0)
+        self.open: Set[str] = set(start.get("open") or [])
+        self.cursor = 0  # the position of the outcome that the task should get next
+        self.passed: Set[str] = set()
+        self.unused_waits = dict.fromkeys(key for key in self.order if key.startswith("wait:"))
+        self.uses: Dict[str, int] = collections.defaultdict(int)
+        self.displaced: Set[Any] = set()  # the names and checksums of recorded steps whose results other calls have got
+
+    def count(self, key: str) -> int:
+        with _numbering:
+            self.uses[key] += 1
+            return self.uses[key]
+
+    def expected(self) -> Optional[str]:
+        """Return the key of the next recorded outcome, if one is left."""
+        while self.cursor < len(self.order) and self.order[self.cursor] in self.passed:
+            self.cursor += 1
+        return self.order[self.cursor] if self.cursor < len(self.order) else None
+
+    def earlier_key(self, wait: _Operation) -> str:
+        """If the wait's list of signals has changed, return the key under which it has ended."""
+        if not wait.signals or wait.key in self.positions or wait.key in self.open:
+            return ""
+        for key in list(self.unused_waits):
+            counter, _, n = key.rpartition("#")
+            is_next = int(n) == self.uses[counter] + 1
+            is_own = counter == wait.key.rpartition("#")[0]
+            if is_next and not is_own and _accepts_outcome(wait.signals, counter[len("wait:") :].split("|"), self.values.get(key)):
+                return key
+        return ""
+
+    def adopt(self, wait: _Operation) -> bool:
+        """Give a wait its earlier key, and return whether it has one."""
+        key = self.earlier_key(wait)
+        if key:
+            self.count(key.rpartition("#")[0])
+            self.unused_waits.pop(key, None)
+            wait.name = key[len("wait:") :]
+        return bool(key)
+
+    def check_arguments(self, step: _Operation, checksum: int) -> None:
+        """Warn if a new step has the arguments of a recorded one whose result has gone to another call."""
+        recorded = self.checksums.get(step.name)
+        if recorded is not None and recorded != checksum:
+            self.displaced.add((step.title, recorded))
+        elif step.key not in self.positions and (step.title, checksum) in self.displaced:
+            logging.getLogger("magne_worker").warning(
+                "%s runs again with the arguments of an earlier use, because its calls have changed their order, as in a loop over a set: "
+                "put the item into the step's name, or sort the items", step.title,
+            )  # fmt: skip
+
+
+def _accepts_outcome(signals: Sequence[str], earlier: List[str], outcome: Optional[Dict[str, Any]]) -> bool:
+    """Whether a wait for signals could have had the outcome of a wait for the earlier ones."""
+    if outcome is None:  # it was too large for the start of the run
+        return set(earlier) <= set(signals)
+    return outcome["name"] in signals if outcome else not set(earlier).isdisjoint(signals)
+
+
+def _checksum(args: Sequence[Any], kwargs: Dict[str, Any]) -> int:
+    """Summarize the arguments that usually identify an item. The result is 0 if there are none."""
+    parts = []
+    for value in [*args, *kwargs.values()]:
+        if type(value) is int:
+            parts.append(hex(value))
+        elif type(value).__name__ in ("str", "UUID"):
+            parts.append(str(value)[:1000])
+    return zlib.crc32(ascii(parts).encode()) >> 1 if parts else 0
 
 
 # hooks.py: Runs one attempt at a job, inside the around hooks and Django's handling of connections.
@@ -1645,42 +1946,42 @@ def _check_not_generator(ctx: Context, result: Any) -> None:
         raise Discard(f"the task {ctx.name} has returned a generator, whose code has not run: remove its yield, or iterate over it in the task")
 
 
-# stopped.py: Records where the failure of a branch has stopped the other branches, so that later runs stop them at the same steps and waits.
+# stopped.py: Records the steps and waits that a task has cancelled, so that later runs stop at them too.
+#
+# The same steps hold a few notes about the order of outcomes, each a word and a value:
+# "late LABEL" has lost a race against a timer, "added LABEL" was added to the code before recorded steps,
+# and "after SECONDS" is how long a run has taken to cancel something.
 
 _STOPPED_STEP = "(stopped branches)"  # magne-actors knows this name
+_ENTRIES_IN_STEP = 100  # keeps the value below store.max_result
 
 
 class _StoppedOperations:
     """values has what earlier runs have recorded."""
 
     def __init__(self, values: Dict[str, Any]) -> None:
-        self.recorded: Set[str] = set()
+        self.recorded: Dict[str, str] = {}  # with the key of the step that has each entry
         self.unsaved: List[str] = []
-        self.saving: Optional[asyncio.Future[None]] = None
         self.steps = 0
-        while f"step:{_STOPPED_STEP}#{self.steps + 1}" in values:
+        while (key := f"step:{_STOPPED_STEP}#{self.steps + 1}") in values:
             self.steps += 1
-            self.recorded.update(values[f"step:{_STOPPED_STEP}#{self.steps}"])
+            self.recorded.update(dict.fromkeys(values[key], key))
+        self.longest_timeout = max((int(entry.split()[1]) for entry in self.recorded if entry.startswith("after ")), default=0)
 
-    def add(self, operation: str) -> None:
-        if operation not in self.recorded:
-            self.unsaved.append(operation)
+    def add(self, entry: str) -> None:
+        if entry not in self.recorded:
+            self.unsaved.append(entry)
 
     async def save(self, steps: _Steps, blocking: bool) -> None:
-        """Called only when the task continues after the failure, because a replay does not try a failed step again if anything was recorded after it."""
-        if self.unsaved:
-            self.steps += 1
-            recording = self.record(steps, f"{_STOPPED_STEP}#{self.steps}", json.dumps(self.unsaved).encode(), blocking)
-            self.unsaved = []
-            if blocking:
-                return await recording
-            self.saving = asyncio.ensure_future(recording)  # other branches have to wait for it too
-        if self.saving is not None and not blocking:
-            await asyncio.shield(self.saving)
-
-    async def record(self, steps: _Steps, name: str, value: bytes, blocking: bool) -> None:
-        await steps.request("step", name, blocking)
-        await steps.request("record", name, blocking, body=value)
+        """Called before the job starts anything else, or is suspended."""
+        while self.unsaved:
+            with _numbering:
+                entries = self.unsaved[:_ENTRIES_IN_STEP]
+                del self.unsaved[: len(entries)]
+                self.steps += 1
+                name = f"{_STOPPED_STEP}#{self.steps}"
+            await steps.request("step", name, blocking)
+            await steps.request("record", name, blocking, body=json.dumps(entries).encode())
 
 
 # mistakes.py: Explains mistakes that Python would report late, or without saying what to write.
@@ -1728,9 +2029,504 @@ def _explain_celery_calls(function: Callable[..., Any]) -> None:
             vars(function).setdefault(method, explain)
 
 
-# durable.py: The steps of a durable task: recorded failures, queues of signals, and branches that wait independently.
+# threads.py: Carries out the steps and waits that block their thread. Their order is not repeated in later runs.
+
+_RECHECK = 0.05  # seconds between the requests of a thread that waits. The others have as long to begin their next step
+
+
+class _Threads:
+    def __init__(self, steps: _DurableSteps) -> None:
+        self.steps = steps
+        self.own = threading.get_ident()
+        self.in_use: Set[str] = set()
+        self.paused: Set[str] = set()
+        self.busy_until = 0.0
+        self.began = time.monotonic()
+
+    def is_own(self) -> bool:
+        """Whether the caller is the thread that has called the task."""
+        return threading.get_ident() == self.own
+
+    async def carry_out(self, operation: _Operation, attempt: Callable[[_Operation], Awaitable[Any]], may_wait: bool) -> Any:
+        history = self.steps.history
+        with _numbering:
+            if operation.title in self.in_use:
+                raise StepError(f"{operation.title} is used by two threads at the same time: give each thread its own names")
+            self.in_use.add(operation.title)
+        try:
+            if self.is_own() and history.earlier_key(operation):
+                time.sleep(max(0, self.began + 5 * _RECHECK - time.monotonic()))  # that wait may be one of another thread
+                history.adopt(operation)
+            history.passed.add(operation.key)
+            self.expect_others()
+            while True:
+                try:
+                    return await attempt(operation)
+                except Suspended:
+                    if not may_wait or not history.has_order or not await self.pause(operation):
+                        raise
+        finally:
+            self.expect_others()
+            self.in_use.discard(operation.title)
+
+    def expect_others(self) -> None:
+        if len(self.in_use) > 1 or not self.is_own():
+            self.busy_until = time.monotonic() + _RECHECK
+
+    def is_idle(self) -> bool:
+        return self.paused == self.in_use and time.monotonic() >= self.busy_until
+
+    async def pause(self, operation: _Operation) -> bool:
+        """Wait a moment, and return whether the run continues."""
+        self.paused.add(operation.title)
+        try:
+            seconds = await self.steps.until_retry(True) if self.is_idle() else _RECHECK
+            if seconds is None and self.is_idle():
+                return False
+            time.sleep(min(seconds or 0, _RECHECK))
+            return self.steps.stop is None
+        finally:
+            self.paused.discard(operation.title)
+
+
+# scheduler.py: Hands the outcomes of steps and waits to an async durable task one at a time, in the same order in every run.
+#
+# The recorded outcomes come first, and nothing new starts before the task has them all. New outcomes follow in the order
+# of the requests that have recorded them. The order is given up only if the task cannot continue, as after a code change.
 
 _GRACE = 5.0  # seconds for which a job that has to wait lets its other branches do work outside steps
+_LONGEST_RECHECK = 0.05  # seconds between two looks at those branches
+
+# The states of an operation.
+_HELD = "held"  # it is new, and has not started
+_RUNNING = "running"  # its function or a request is in progress
+_OPEN = "open"  # its wait or backoff is not over
+_READY = "ready"  # the task has not got its outcome yet
+_STOPPED = "stopped"  # it never ends
+
+
+class _Scheduler:
+    """Dictionaries without values are sets that keep their order."""
+
+    def __init__(self, steps: _DurableSteps) -> None:
+        self.steps = steps
+        self.history = steps.history
+        self.stopped = steps.stopped
+        self.branches = _Branches(self.notify, self.on_race)
+        self.loop = asyncio.get_running_loop()
+        self.states: Dict[str, Dict[_Operation, None]] = {state: {} for state in (_HELD, _RUNNING, _OPEN, _READY, _STOPPED)}
+        self.latest: Dict[str, _Operation] = {}  # by title
+        self.recorded: List[Tuple[int, int, _Operation]] = []  # a heap of the ready operations that have a position
+        self.numbers = itertools.count()
+        self.queue: Dict[_Operation, None] = {}  # those whose new outcome is recorded, or is being recorded
+        self.failures: Set[_Operation] = set()  # those of the queue whose function has failed
+        self.withdrawn: List[str] = []  # the keys of cancelled operations, for the next poll
+        self.next_poll = math.inf
+        self.cancelled: Set[str] = set()  # titles
+        self.has_left_order = False  # it has waited in vain for a recorded outcome, and does not wait for the others
+        self.turn = 0
+        self.in_order = True  # the task is continuing from an outcome, and not from work outside steps
+        self.has_failed = False  # the task has got an error, after which it may abandon other branches
+        self.began = self.active = self.loop.time()
+        self.changed: asyncio.Future[None] = self.loop.create_future()
+
+    # These methods run in the branches.
+
+    async def carry_out(self, operation: _Operation, attempt: Callable[[_Operation], Awaitable[Any]]) -> Any:
+        if self.is_only_repeated(operation):
+            self.history.passed.add(operation.key)
+            return await attempt(operation)
+        self.enter(operation)
+        try:
+            if operation.label in self.stopped.recorded or self.branches.root.done():
+                self.history.passed.add(operation.key)
+                await self.park(operation, _STOPPED)
+            if f"late {operation.label}" in self.stopped.recorded:
+                await self.lose_race(operation)
+            if operation.key not in self.history.positions:
+                await self.park(operation, _HELD)
+            outcome = await self.until_ended(operation, attempt)
+            if operation.key in self.history.positions:
+                heapq.heappush(self.recorded, (self.history.positions[operation.key], next(self.numbers), operation))
+            else:
+                self.queue.setdefault(operation)
+            await self.park(operation, _READY)
+            self.has_failed = self.has_failed or outcome[1] is not None
+            return _unpack(outcome)
+        except asyncio.CancelledError:
+            self.on_cancel(operation)
+            raise
+        finally:
+            self.leave_queue(operation)
+            self.move(operation, "")
+
+    def is_only_repeated(self, operation: _Operation) -> bool:
+        """Whether a task without other branches has reached its next recorded result, which then needs no turn."""
+        if operation.key != self.history.expected() or self.history.values.get(operation.key, {}) == {} or self.stopped.recorded:
+            return False
+        operation.task = asyncio.current_task()
+        return operation.task is self.branches.root and not any(self.states.values()) and self.branches.is_settled()
+
+    def enter(self, operation: _Operation) -> None:
+        operation.task = asyncio.current_task()
+        operation.turn = self.turn
+        self.branches.enter(operation.task)
+        other = self.latest.get(operation.title)
+        if other is not None and other.state in (_HELD, _RUNNING, _OPEN) and other.key not in self.history.positions:
+            self.check_shared_name(operation, other)
+        self.latest[operation.title] = operation
+        self.move(operation, _RUNNING)
+
+    def check_shared_name(self, operation: _Operation, other: _Operation) -> None:
+        if other.wakeup is not None and other.wakeup.cancelled():
+            return
+        if not self.history.has_order:
+            raise Retry(f"{other.title} is used by two branches, which this release of magne-actors does not support: upgrade it")
+        if not self.in_order and other.turn != self.turn:
+            raise StepError(f"{other.title} is used by two branches, in an order that depends on work outside steps: give each branch its own names")
+        if self.branches.shuffled.intersection(self.branches.path(operation.task)).difference(self.branches.path(other.task)):
+            raise StepError(
+                f"{other.title} is used by two coroutines that asyncio starts in a random order: give each its own names, "
+                "or pass a variable with a list of tasks from asyncio.create_task"
+            )
+        if other.signals and any(race.waiter.done() for race in self.branches.races_of(other.task)):
+            raise StepError(f"an earlier wait for the {other.title} has lost a race, and would take the next value: cancel it, or use await_any")
+
+    async def until_ended(self, operation: _Operation, attempt: Callable[[_Operation], Awaitable[Any]]) -> Tuple[Any, Optional[BaseException]]:
+        while True:
+            try:
+                return await attempt(operation), None
+            except (StepFailed, WaitTimeout) as e:
+                return None, e
+            except Suspended:
+                self.leave_queue(operation)
+                self.next_poll = 0
+            await self.park(operation, _OPEN)
+
+    def join_queue(self, operation: _Operation, failed: bool) -> None:
+        """Called just before the request that records the outcome of a step."""
+        self.queue[operation] = None
+        if failed:
+            self.failures.add(operation)
+
+    def leave_queue(self, operation: _Operation) -> None:
+        self.queue.pop(operation, None)
+        self.failures.discard(operation)
+
+    async def park(self, operation: _Operation, state: str) -> None:
+        if self.branches.ended:
+            raise self.steps.stop or Suspended("the run has ended")
+        operation.wakeup = self.loop.create_future()
+        self.move(operation, state)
+        await operation.wakeup
+
+    def on_cancel(self, operation: _Operation) -> None:
+        if not self.branches.ended:
+            self.note(operation.label)
+            self.cancelled.add(operation.title)
+            self.history.passed.add(operation.key)
+            self.withdrawn.append(operation.key)
+            self.next_poll = 0
+
+    def on_race(self, race: _Race) -> None:
+        """The order of outcomes does not show that a timer, or other work outside steps, has won a race."""
+        timed_out = race.timer is not None and race.timer.when() <= self.loop.time() + 0.001
+        if not race.waiter.cancelled() and (timed_out or not self.in_order):
+            for operation in self.operations(_HELD, _RUNNING, _OPEN, _READY):
+                if race in self.branches.races_of(operation.task):
+                    self.note(f"late {operation.label}")
+
+    async def lose_race(self, operation: _Operation) -> None:
+        waiters = [race.waiter for race in self.branches.races_of(operation.task)]
+        if waiters:
+            await asyncio.wait(waiters, timeout=self.patience(), return_when=asyncio.FIRST_COMPLETED)
+
+    def note(self, entry: str) -> None:
+        seconds = math.ceil(self.loop.time() - self.began)
+        if entry not in self.stopped.recorded and seconds > self.patience():
+            self.stopped.longest_timeout = seconds
+            self.stopped.add(f"after {seconds}")
+        self.stopped.add(entry)
+
+    def patience(self) -> float:
+        return max(_GRACE, self.stopped.longest_timeout)
+
+    def move(self, operation: _Operation, state: str) -> None:
+        self.states.get(operation.state, {}).pop(operation, None)
+        self.states.get(state, {})[operation] = None
+        operation.state = state
+        self.notify()
+
+    def notify(self) -> None:
+        self.active = self.loop.time()
+        self.interrupt_sleep()
+
+    def interrupt_sleep(self) -> None:
+        if not self.changed.done():
+            self.changed.set_result(None)
+
+    def operations(self, *states: str) -> List[_Operation]:
+        return [operation for state in states for operation in self.states[state]]
+
+    # These methods run beside the task.
+
+    async def run(self, task: Awaitable[Any]) -> Tuple[Any, Optional[BaseException]]:
+        """Return the task's result and its error. If the run ends in another way, set steps.stop."""
+        root: asyncio.Future[Tuple[Any, Optional[BaseException]]] = self.branches.start(_outcome(task))
+        root.add_done_callback(lambda _: self.notify())
+        try:
+            while await self.take_turn():
+                pass
+            # A thread has suspended all branches. Their waits that are over must not wake the job again and again.
+            while isinstance(self.steps.stop, Suspended) and self.is_poll_due():
+                await self.poll()
+            self.steps.stop = self.steps.stop or self.reason_to_stop()
+        except BaseException as e:
+            self.steps.stop = e
+            raise
+        finally:
+            self.branches.ended = True
+            root.cancel()
+            for operation in self.operations(_HELD, _OPEN, _READY, _STOPPED):
+                operation.wakeup.cancel()
+            if not root.done():
+                await asyncio.wait([root])
+        return (None, None) if root.cancelled() else root.result()
+
+    def reason_to_stop(self) -> Optional[BaseException]:
+        root = self.branches.root
+        if root.done():
+            forgotten = any(operation.task not in self.branches.parents for operation in self.operations(_HELD, _OPEN, _STOPPED))
+            if forgotten and root.result()[1] is None and not self.has_failed:
+                return StepError("the task has returned while one of its branches still waits: await that branch, or cancel it")
+            return None
+        if not self.states[_OPEN]:
+            label = self.operations(_STOPPED, _HELD)[0].label
+            return StepError(f"{label} was cancelled in an earlier run, and this run waits for it: give it a new name, or use `dlq replay --retry-steps`")
+        log = logging.getLogger("magne_worker")
+        if not self.all_wait():
+            log.warning("the job is suspended although one of its branches is not at a step or a wait: put slow work into a step")
+        if self.time_left(self.operations(_OPEN)) < math.inf:
+            log.warning("an asyncio timeout does not run while its job is suspended: use the timeout of the wait, or a race with asleep")
+        return Suspended("the job is suspended until its wait is over")
+
+    async def take_turn(self) -> bool:
+        """Do the next thing, or wait for a change. Return whether the run continues."""
+        await self.branches.settle()
+        self.in_order = False
+        self.turn += 1
+        self.changed = self.loop.create_future()
+        if self.hand_over_next() or await self.start_next():
+            return True
+        seconds = self.next_poll - self.loop.time() if self.may_poll() else math.inf
+        if not self.states[_RUNNING] and not self.steps.unfinished:
+            idle = await self.when_idle()
+            if idle is None:
+                return False
+            seconds = min(seconds, idle)
+        timer = self.loop.call_later(min(seconds, 3600), self.interrupt_sleep)
+        try:
+            await self.changed
+        finally:
+            timer.cancel()
+        return True
+
+    def is_ending(self) -> bool:
+        return self.steps.stop is not None or bool(self.branches.root.done())
+
+    def first_recorded(self) -> Optional[_Operation]:
+        while self.recorded and self.recorded[0][2].state != _READY:
+            heapq.heappop(self.recorded)
+        return self.recorded[0][2] if self.recorded else None
+
+    def has_caught_up(self) -> bool:
+        return self.is_ending() or (self.history.expected() is None and self.first_recorded() is None)
+
+    def pass_stopped_step(self) -> bool:
+        key = self.history.expected() or ""
+        if not key.startswith(f"step:{_STOPPED_STEP}#"):
+            return False
+        self.history.passed.add(key)
+        return True
+
+    def hand_over_next(self) -> bool:
+        self.history.expected()
+        if not self.branches.failing and self.pass_stopped_step():  # otherwise it marks when the failure was reported
+            return True
+        operation = self.first_recorded()
+        if operation is not None:
+            is_due = self.history.positions[operation.key] <= self.history.cursor or self.is_ending()
+        else:
+            operation = next(iter(self.queue), None)
+            is_due = self.has_caught_up()
+        if operation is None or operation.state != _READY or not is_due:
+            return False
+        self.hand_over(operation)
+        return True
+
+    def hand_over(self, operation: _Operation, moves_cursor: bool = True) -> None:
+        if operation.key in self.history.positions and moves_cursor:
+            self.history.cursor = self.history.positions[operation.key]
+        if operation.task is not self.branches.root and operation.task not in self.branches.parents:
+            self.branches.find(self.branches.root)
+        self.history.passed.add(operation.key)
+        self.branches.last = operation.task
+        self.branches.shuffled.difference_update(self.branches.path(operation.task))
+        self.in_order = True
+        self.wake(operation)
+
+    def wake(self, operation: _Operation) -> None:
+        if not operation.wakeup.done():
+            self.move(operation, _RUNNING)
+            operation.wakeup.set_result(None)
+
+    def startable(self) -> List[_Operation]:
+        """No step starts beside a failure that the task does not know yet, or in a gather that has failed."""
+        root = self.branches.root
+        if self.steps.stop is not None or self.failures or (root.done() and root.result()[1] is not None):
+            return []
+        return [held for held in self.states[_HELD] if held.kind != "step" or not self.branches.is_failing(held.task)]
+
+    def is_poll_due(self) -> bool:
+        return self.history.has_order and self.loop.time() >= self.next_poll
+
+    def may_poll(self) -> bool:
+        """The task gets all other outcomes first, because it may then cancel a wait, which must not have taken a signal."""
+        return self.history.has_order and not self.queue and not self.is_ending() and self.has_caught_up()
+
+    async def start_next(self) -> bool:
+        """Ask which waits are over, and start the new operations."""
+        if not self.has_caught_up():
+            return False
+        polls = self.is_poll_due() and not self.is_ending()
+        if polls and self.queue:  # new steps could keep the queue from ever being empty
+            return False
+        held = self.startable()
+        if self.stopped.unsaved and (held or (polls and self.states[_OPEN])):  # a task that is about to fail may cancel nothing in its retry
+            await self.stopped.save(self.steps, False)
+            return True
+        polls = polls and all(operation.kind == "step" for operation in held)  # a new wait may have ended before the others
+        if polls:
+            await self.poll()
+            held = [] if self.stopped.unsaved else self.startable()
+        for operation in held:
+            self.wake(operation)
+        return bool(held) or self.changed.done()
+
+    async def poll(self) -> None:
+        withdrawn = json.dumps(self.withdrawn).encode()
+        self.withdrawn = []
+        self.next_poll = math.inf
+        response = json.loads(await self.steps.request("poll", "", False, body=withdrawn))
+        if response["ended"]:
+            self.next_poll = 0
+            self.notify()
+        elif self.states[_OPEN]:
+            self.next_poll = min(self.next_poll, self.loop.time() + response["next_ms"] / 1000)
+        if not response["ended"] or self.steps.stop is not None:
+            return
+        await self.branches.settle()  # a wait may not have got the response to its own request yet
+        waits = {operation.key: operation for operation in self.states[_OPEN]}
+        ended = [waits[key] for key in response["ended"] if key in waits]
+        self.queue = {**dict.fromkeys(operation for operation in ended if operation.kind != "step"), **self.queue}
+        for operation in ended:
+            if operation.kind == "step":
+                self.move(operation, _HELD)
+            else:
+                self.wake(operation)
+
+    def all_wait(self) -> bool:
+        channel = self.steps.ctx._channel
+        futures = {operation.wakeup for operation in self.operations(_HELD, _OPEN, _READY, _STOPPED)}
+        locks: List[Any] = [asyncio.Semaphore.acquire]
+        if not self.has_caught_up():
+            locks += [asyncio.Lock.acquire]
+        has_other_jobs = channel is not None and len(channel.running) > 1
+        return self.branches.all_wait_for(futures, [] if has_other_jobs else locks)
+
+    def time_left(self, operations: List[_Operation]) -> float:
+        """Return the seconds from the last change until a timeout cancels one of the operations."""
+        return min(self.branches.deadlines([operation.task for operation in operations]), default=math.inf) - self.active
+
+    def hand_over_urgent(self) -> bool:
+        """A recorded outcome was in time, so it must not time out while it waits for its turn."""
+        ready = self.operations(_READY)
+        for operation, deadline in zip(ready, self.branches.deadlines([operation.task for operation in ready])):
+            if deadline < self.loop.time() + 3 * _LONGEST_RECHECK:
+                self.hand_over(operation, moves_cursor=False)
+                return True
+        return False
+
+    async def when_idle(self) -> Optional[float]:
+        """Called while no step is running. Return the seconds until the next turn, or None to end the run."""
+        waits = any(self.states.values()) or bool(self.branches.failing)
+        if self.branches.root.done() or (waits and self.steps.stop is not None):
+            return None
+        if not waits:
+            return math.inf
+        quiet = self.loop.time() - self.active
+        recheck = min(max(quiet, 0.001), _LONGEST_RECHECK)
+        is_overdue = quiet > _GRACE and bool(self.branches.failing or self.operations(_HELD, _OPEN, _READY))
+        if not self.has_caught_up():
+            is_overdue = self.has_left_order = is_overdue or self.has_left_order
+        if not is_overdue and not self.all_wait():
+            return 0 if self.hand_over_urgent() else recheck
+        if self.stop_branches() or self.pass_stopped_step():
+            return 0
+        repeats_timeout = self.time_left(self.operations(_STOPPED)) <= self.patience()
+        if not self.has_caught_up():
+            if repeats_timeout:
+                self.hand_over_urgent()
+            else:
+                self.leave_order()
+            return recheck
+        seconds = await self.steps.until_retry(False)
+        if seconds is not None:
+            self.next_poll = min(self.next_poll, self.loop.time() + seconds)
+            return seconds
+        # A loop that waits again after each timeout must not keep its worker.
+        first_waits = [wait for wait in self.states[_OPEN] if wait.kind != "step" and wait.title not in self.cancelled]
+        return recheck if repeats_timeout or self.time_left(first_waits) <= _GRACE or self.changed.done() else None
+
+    def stop_branches(self) -> bool:
+        """Cancel the branches of the innermost gather that has failed, and return whether there was one."""
+        for gather in sorted(self.branches.failing, key=lambda gather: -len(self.branches.path(gather))):
+            operations = [operation for operation in self.operations(*self.states) if gather in self.branches.path(operation.task)]
+            if self.has_caught_up():  # members must not run after the task has handled the failure
+                may_stop = all(operation.kind != "gather" or operation.state == _STOPPED for operation in operations)
+            else:
+                may_stop = all(self.stopped.recorded.get(operation.label) in self.history.passed for operation in operations)
+            if may_stop:
+                self.in_order = True
+                self.branches.stop(gather)
+                self.notify()
+                return True
+        return False
+
+    def leave_order(self) -> None:
+        """The task has not reached the next recorded outcome. Steps that were added to its code come first, and may lead there."""
+        recorded = self.first_recorded()
+        renamed = next((held for held in self.states[_HELD] if self.history.adopt(held)), None)
+        added = next((ready for ready in self.states[_READY] if ready in self.queue or f"added {ready.label}" in self.stopped.recorded), None)
+        steps = [held for held in self.startable() if held.kind == "step"]
+        if renamed is not None:
+            self.wake(renamed)
+        elif recorded is None:
+            self.history.cursor = len(self.history.order)
+        elif added is not None:
+            self.stopped.add(f"added {added.label}")
+            self.hand_over(added, moves_cursor=False)
+        elif steps:
+            for step in steps:
+                self.wake(step)
+        else:
+            self.hand_over(recorded)
+        self.interrupt_sleep()
+
+
+# durable.py: The steps of a durable task: recorded failures, queues of signals, and branches that wait independently.
+
+_AFTER = "x-magne-after"  # the header that names the last wait before a child job
 
 
 class _DurableSteps(_Steps):
@@ -1738,25 +2534,14 @@ class _DurableSteps(_Steps):
 
     def __init__(self, plain: _Steps, start: Dict[str, Any]) -> None:
         super().__init__(plain.ctx, plain.task, plain.ask)
-        self.values: Dict[str, Any] = start.get("values") or {}
-        self.failures: Dict[str, Dict[str, str]] = start.get("failures") or {}
+        self.history = _History(start)
         self.round: int = start.get("round", 0)
-        self.uses: Dict[str, int] = collections.defaultdict(int)  # how often the run has used each name
-        self.in_use: Set[str] = set()
+        self.has_children: bool = start.get("children", False)
+        self.last_wait = ""
         self.stop: Optional[BaseException] = None  # Suspended or a misuse. The task may catch it, so nothing starts afterwards
-        self.has_failed = False  # a step or a wait has raised an error, after which the task may abandon other branches
-        self.stopped = _StoppedOperations(self.values)
-        # These are used only by an async task.
-        self.root: Optional[asyncio.Future[Any]] = None
-        self.branches: Dict[Any, str] = {}
-        self.parents: Dict[Any, Any] = {}  # the future that waits for each branch
-        self.with_steps: Set[Any] = set()  # the branches that have begun a step or a wait, and the futures that wait for them
-        self.open_waits: Dict[asyncio.Future[None], Tuple[Any, str]] = {}  # with the asyncio task and the operation of each
-        self.failing: List[Any] = []  # the gathers with a failed branch, until their other branches are cancelled
-        self.held: Set[Any] = set()  # the gathers that have not reported their failure yet
-        self.changed: Optional[asyncio.Future[None]] = None
-
-    # Running the task.
+        self.stopped = _StoppedOperations(self.history.values)
+        self.threads = _Threads(self)
+        self.scheduler: Optional[_Scheduler] = None  # only an async task has one
 
     def run(self, function: Callable[[], Any]) -> Any:
         """Call the task's function. If that is async, return a coroutine that runs it."""
@@ -1767,63 +2552,8 @@ class _DurableSteps(_Steps):
         return self.run_async(result) if inspect.isawaitable(result) else _block(self.end((result, None), True))
 
     async def run_async(self, awaitable: Awaitable[Any]) -> Any:
-        _watch_gather()
-        token = _hold_failure.set(self.hold_failure)
-        root = self.root = asyncio.ensure_future(_outcome(awaitable))
-        _hold_failure.reset(token)
-        try:
-            late = await self.until_idle(root)
-            while not root.done() and self.stop is None and self.stop_branches():
-                late = await self.until_idle(root)
-            if late:
-                logging.getLogger("magne_worker").warning("the job waits although one of its branches is still busy: put slow work into a step")
-            if not root.done() and self.open_waits and not self.has_real_wait():
-                operation = next(iter(self.open_waits.values()))[1]
-                self.stop = self.stop or StepError(f"{operation} was stopped by the failure of another branch, which no longer fails: give it a new name")
-            if not root.done():
-                self.stop = self.stop or Suspended("the job is suspended until its wait is over")
-            elif root.result()[1] is None and not self.has_failed and any(not wait.done() for wait in self.open_waits):
-                self.stop = self.stop or StepError("the task has returned while one of its branches still waits: await that branch, or cancel it")
-        finally:
-            self.root = None
-            for future in [root, *self.open_waits]:
-                future.cancel()
-            if not root.done():
-                await asyncio.wait([root])
-        return await self.end((None, None) if root.cancelled() else root.result(), False)
-
-    async def until_idle(self, root: asyncio.Future[Any]) -> bool:
-        """Return when no step is running, and the task has ended or all its branches wait. The result is true if one is still busy instead."""
-        active, pause = time.monotonic(), 0.001
-        while self.unfinished or not root.done():
-            waits = not self.unfinished and bool(self.open_waits or self.failing)
-            if waits and (self.stop is not None or await self.all_wait(root)):
-                return False
-            if waits and time.monotonic() - active > _GRACE and (self.failing or self.has_real_wait()):
-                return True
-            changed = self.changed = root.get_loop().create_future()
-            await asyncio.wait([changed] if root.done() else [changed, root], timeout=pause if waits else None, return_when=asyncio.FIRST_COMPLETED)
-            active, pause = (time.monotonic(), 0.001) if changed.done() else (active, min(2 * pause, 0.05))
-        return False
-
-    def has_real_wait(self) -> bool:
-        """Whether a branch waits at another place than where an earlier run has stopped it."""
-        return any(operation not in self.stopped.recorded for _, operation in self.open_waits.values())
-
-    async def all_wait(self, root: asyncio.Future[Any]) -> bool:
-        for _ in range(3):  # a branch may be about to start, or to pass on its end
-            await asyncio.sleep(0)
-        if not self.is_blocked(root):
-            return False
-        await asyncio.sleep(0)  # if a branch has just failed, its gather or TaskGroup learns that in the next turn
-        return self.is_blocked(root)
-
-    def is_blocked(self, root: asyncio.Future[Any]) -> bool:
-        return not self.unfinished and not root.done() and all(task.done() or _only_waits(task, self.open_waits) for task in [root, *self.branches])
-
-    def notify(self) -> None:
-        if self.changed is not None and not self.changed.done():
-            self.changed.set_result(None)
+        self.scheduler = _Scheduler(self)
+        return await self.end(await self.scheduler.run(awaitable), False)
 
     async def end(self, outcome: Tuple[Any, Optional[BaseException]], blocking: bool) -> Any:
         if isinstance(self.stop, Suspended):
@@ -1834,160 +2564,71 @@ class _DurableSteps(_Steps):
         self.stop = StepError("the task has ended, so it cannot run further steps")
         return _unpack(outcome)
 
-    # The failure of a branch of asyncio.gather.
+    async def until_retry(self, blocking: bool) -> Optional[float]:
+        """Return the seconds until a step is retried in this run, or None if the job should be suspended."""
+        milliseconds = self.history.has_order and await self.request("idle", "", blocking)
+        return int(milliseconds) / 1000 if milliseconds else None
 
-    def hold_failure(self, gather: Any, error: BaseException) -> bool:
-        """Make a gather whose branches use steps report its failure only when all of them have ended."""
-        if gather in self.held:
-            return True
-        if self.root is None or self.stop is not None or _step.get() is not None:
-            return False
-        cancelled = isinstance(error, asyncio.CancelledError)
-        if cancelled and not (self.held and gather._cancel_requested):  # the branches inside a stopped branch have to end too
-            return False
-        if not any(task in self.with_steps for task in _branches_of(gather)):
-            return False
-        left = set(gather._children)
+    def is_on_loop(self) -> bool:
+        return self.scheduler is not None and asyncio._get_running_loop() is self.scheduler.loop
 
-        def on_end(child: Any) -> None:
-            left.remove(child)
-            if not left:
-                self.held.remove(gather)
-                self.failing = [other for other in self.failing if other is not gather]
-                first = _first_error(gather, error)
-                asyncio.Future.set_exception(gather, asyncio.CancelledError() if gather._cancel_requested else first)
+    def is_outside_branches(self) -> bool:
+        if self.scheduler is None:
+            return self.threads.is_own()
+        return self.is_on_loop() and asyncio.current_task() is self.scheduler.branches.root
 
-        gather.set_result = lambda results: None  # asyncio calls it when the last branch has succeeded
-        self.held.add(gather)
-        if not cancelled:
-            self.failing.append(gather)
-        for child in left:
-            child.add_done_callback(on_end)
-        self.notify()
-        return True
-
-    def stop_branches(self) -> bool:
-        """Called when all branches wait. Cancel those of the innermost gather that has failed, and return whether there was one."""
-        for gather in sorted(self.failing, key=lambda gather: len(_branches_of(gather))):
-            tasks = _branches_of(gather)
-            operations = [operation for task, operation in self.open_waits.values() if task in tasks]
-            if any(operation.startswith("gather ") for operation in operations):
-                continue  # its members must not run after the task has handled the failure
-            for operation in operations:
-                self.stopped.add(operation)
-            self.failing.remove(gather)
-            for child in gather._children:
-                child.cancel()
-            return True
-        return False
-
-    # The operations.
-
-    async def perform(self, kind: str, name: str, blocking: bool, operation: Callable[[int], Awaitable[Any]]) -> Any:
-        """Carry out the nth use of a name. If that has to wait, an async branch stops here, and the others continue."""
-        _check_outside_step(f"{kind} {name!r}")
-        key, owned, label = f"{kind}:{name}", False, ""
+    async def perform(self, kind: str, name: str, blocking: bool, attempt: Callable[[_Operation], Awaitable[Any]], signals: Sequence[str] = ()) -> Any:
+        """Carry out the next use of a name. attempt raises Suspended while it has to wait, and is then called again."""
+        _check_outside_step(f"{'signal' if signals else kind} {name!r}")
+        if self.stop is not None:
+            raise self.stop
+        operation = _Operation(kind, name, self.history.count(f"{kind}:{name}"), signals)
+        self.history.unused_waits.pop(operation.key, None)
         try:
-            in_branch = not blocking and self.enter_branch(kind, name)
-            with _numbering:
-                if self.stop is not None:
-                    raise self.stop
-                if key in self.in_use:
-                    raise StepError(f"{kind} {name!r} is used by two branches at the same time: give each branch its own names")
-                self.in_use.add(key)
-                self.uses[key] = n = self.uses[key] + 1
-                owned = True
-            label = _occurrence(f"{kind} {name!r}", n)
-            try:
-                with self.running():
-                    if in_branch:  # a recorded value takes a turn too, so that branches that share a name meet
-                        await asyncio.sleep(0)
-                    await self.stopped.save(self, blocking)
-                    if not blocking and label in self.stopped.recorded:
-                        raise Suspended("an earlier run has stopped this branch")
-                    return await operation(n)
-            finally:
-                if not blocking:
-                    self.notify()
-                elif self.root is not None:
-                    self.root.get_loop().call_soon_threadsafe(self.notify)
-        except Suspended as e:
-            if blocking or self.root is None:
-                self.stop = self.stop or e
-                raise
-            await self.pause(label)
+            if self.scheduler is not None and not blocking and self.is_on_loop():
+                return await self.scheduler.carry_out(operation, attempt)
+            with self.running():
+                await self.stopped.save(self, blocking)
+                return await self.threads.carry_out(operation, attempt, may_wait=blocking and self.scheduler is None)
         except (StepFailed, WaitTimeout):
-            self.has_failed = True
             raise
-        except Exception as e:  # the task must not take it for the failure of a step
+        except (Exception, Suspended) as e:  # the task must not take it for the failure of a step
             self.stop = self.stop or e
             raise
-        except BaseException as e:
-            if not blocking and isinstance(e, asyncio.CancelledError):
-                self.note_cancellation(label)
-            raise
         finally:
-            if owned:
-                self.in_use.discard(key)
+            if self.has_children and kind != "step" and self.is_outside_branches():
+                self.last_wait = operation.key
+            if self.scheduler is not None and operation.task is None:
+                self.scheduler.loop.call_soon_threadsafe(self.scheduler.notify)
 
-    def note_cancellation(self, operation: str) -> None:
-        """What a TaskGroup cancels after a failure must stay cancelled in a run that takes longer to reach the failure."""
-        if self.root is not None and self.has_failed and self.branches.get(asyncio.current_task()) == _GROUP:
-            self.stopped.add(operation)
+    async def begin(self, operation: _Operation, blocking: bool, timeout: Any = 0, body: bytes = b"") -> bytes:
+        return await self.request(operation.kind, operation.name, blocking, timeout, body, "" if operation.task is None else "ordered")
 
-    def enter_branch(self, kind: str, name: str) -> bool:
-        """Whether the caller is another asyncio task than the job's own."""
-        if self.root is None or (task := asyncio.current_task()) is self.root:
-            return False
-        if self.root.done():
-            raise Suspended("the task has ended")
-        if task not in self.branches:
-            self.branches[task] = ""
-            _find_branches(self.root, "", self.branches, self.parents)
-        future: Any = task
-        while future is not None and future not in self.with_steps:
-            self.with_steps.add(future)
-            future = self.parents.get(future)
-        if self.branches[task] == _RACE:
-            raise StepError(
-                f"{kind} {name!r} races with other branches, and could lose in the next run: "
-                "use await_any with a timeout for signals and times, and put any other race inside one step"
-            )
-        return True
-
-    async def pause(self, operation: str) -> NoReturn:
-        """Stop this branch until it is cancelled, by the end of the run or the failure of another branch."""
-        wait: asyncio.Future[None] = asyncio.get_running_loop().create_future()
-        self.open_waits[wait] = asyncio.current_task(), operation
-        self.notify()
-        try:
-            await wait
-        except asyncio.CancelledError:
-            self.note_cancellation(operation)
-            raise
-        finally:
-            del self.open_waits[wait]
-        raise AssertionError("an open wait has a result")
+    def is_recorded(self, name: str) -> bool:
+        return f"step:{_occurrence(name, self.history.uses[f'step:{name}'] + 1)}" in self.history.positions
 
     async def step(self, name: str, function: Callable[..., Any], args: Any, kwargs: Dict[str, Any], blocking: bool, retry: Any = None) -> Any:
-        async def operation(n: int) -> Any:
+        async def attempt(operation: _Operation) -> Any:
             _check_function(name, function)
-            key, hint = _occurrence(name, n), self.task.result_type(function)
-            if key in self.failures:
-                raise _step_failed(key, self.failures[key])
-            if f"step:{key}" in self.values:
-                return self.convert(key, hint, self.values[f"step:{key}"])
-            value = await self.request("step", key, blocking)
-            if not value and not blocking and any(asyncio.current_task() in _branches_of(gather) for gather in self.failing):
-                raise Suspended("another branch has failed")
-            return self.decode(key, hint, value or await self.attempt(key, functools.partial(function, *args, **kwargs), hint, blocking, retry))
+            hint = self.task.result_type(function)
+            checksum = _checksum(args, kwargs)
+            self.history.check_arguments(operation, checksum)
+            if operation.name in self.history.failures:
+                raise _step_failed(operation.name, self.history.failures[operation.name])
+            if operation.key in self.history.values:
+                return self.convert(operation.name, hint, self.history.values[operation.key])
+            value = await self.begin(operation, blocking)
+            if not value:
+                value, problem = await self.call_step(operation, functools.partial(function, *args, **kwargs), hint, blocking, retry)
+                value = await self.record(operation.name, value, problem, blocking, str(checksum))
+            return self.decode(operation.name, hint, value)
 
-        return await self.perform("step", name, blocking, operation)
+        return await self.perform("step", name, blocking, attempt)
 
-    async def attempt(self, key: str, function: Callable[[], Any], hint: Any, blocking: bool, retry: Any) -> bytes:
-        """Call a step's function, and record its outcome unless it is tried again."""
+    async def call_step(self, operation: _Operation, function: Callable[[], Any], hint: Any, blocking: bool, retry: Any) -> Tuple[bytes, str]:
+        """Like call, and report a failure of the function."""
         try:
-            value, problem = await self.call(key, function, hint, blocking)
+            result = await self.call(operation.name, function, hint, blocking)
         except StepError:
             raise
         except Exception as e:
@@ -1996,25 +2637,22 @@ class _DurableSteps(_Steps):
                 "snooze": isinstance(e, Retry), "retry": retry,
             }  # fmt: skip
             after = _milliseconds(e.after) / 1000 if isinstance(e, Retry) else 0
-            failure = await self.request("failed", key, blocking, after, _encode_job(attempt).encode(), _text(e)[: _TEXT // 2])
-            raise _step_failed(key, json.loads(failure)) from e
-        except BaseException as e:
-            if self.root is not None and not blocking and isinstance(e, asyncio.CancelledError):
-                self.check_cancellation(key)
-            raise
-        return await self.record(key, value, problem, blocking)
+            self.join_queue(operation, failed=True)
+            failure = await self.request("failed", operation.name, blocking, after, _encode_job(attempt).encode(), _text(e)[: _TEXT // 2])
+            raise _step_failed(operation.name, json.loads(failure)) from e
+        self.join_queue(operation, failed=False)
+        return result
 
-    def check_cancellation(self, key: str) -> None:
-        """A step that the task cancels is not recorded, and could succeed in the next run. That is harmless only after another failure."""
-        if self.ctx.cancelled is None and not self.has_failed and self.branches.get(asyncio.current_task()) != _GROUP:
-            self.stop = self.stop or StepError(f"the task has cancelled its step {key!r}: put asyncio.wait_for or asyncio.timeout inside the step's function")
+    def join_queue(self, operation: _Operation, failed: bool) -> None:
+        if self.scheduler is not None and operation.task is not None:
+            self.scheduler.join_queue(operation, failed)
 
     async def sleep(self, name: str, duration: Any, blocking: bool) -> None:
-        async def operation(n: int) -> None:
-            if f"sleep:{_occurrence(name, n)}" not in self.values:
-                await self.request("sleep", _occurrence(name, n), blocking, duration)
+        async def attempt(operation: _Operation) -> None:
+            if operation.key not in self.history.values:
+                await self.begin(operation, blocking, duration)
 
-        await self.perform("sleep", name, blocking, operation)
+        await self.perform("sleep", name, blocking, attempt)
 
     async def wait_for(self, name: str, timeout: Seconds, hint: Any, blocking: bool) -> Any:
         return (await self.wait_any([name], timeout, hint, blocking))[1]
@@ -2024,34 +2662,36 @@ class _DurableSteps(_Steps):
             raise StepError(f"want the name of a signal, or for wait_any a list of names, not {names!r:.100}")
         joined = "|".join(names)
 
-        async def operation(n: int) -> Tuple[str, Any]:
-            key = f"{joined}#{n}"
-            taken = self.values.get(f"wait:{key}")
+        async def attempt(operation: _Operation) -> Tuple[str, Any]:
+            taken = self.history.values.get(operation.key)
             if taken is None:
-                taken = json.loads(await self.request("wait", key, blocking, timeout, _encode_job(list(names)).encode()))
+                taken = json.loads(await self.begin(operation, blocking, timeout, _encode_job(list(names)).encode()))
             if not taken:
                 raise WaitTimeout(f"signal {joined!r}: no signal has arrived in time")
             try:
                 return taken["name"], self.convert(taken["name"], hint, taken.get("value"))
             except StepError:
                 with contextlib.suppress(Exception):  # the wrong type matters more
-                    await self.request("reject", key, blocking)
+                    await self.request("reject", operation.name, blocking)
                 raise
 
-        result: Tuple[str, Any] = await self.perform("signal", joined, blocking, operation)
+        result: Tuple[str, Any] = await self.perform("wait", joined, blocking, attempt, names)
         return result
 
     async def gather(self, name: str, members: List[Any], timeout: Seconds, blocking: bool) -> Any:
-        return await self.perform("gather", name, blocking, lambda n: _Steps.gather(self, _occurrence(name, n), members, timeout, blocking))
+        async def attempt(operation: _Operation) -> Any:
+            return self.statuses(members, await self.begin(operation, blocking, timeout, self.encode_members(name, members)))
+
+        return await self.perform("gather", name, blocking, attempt)
 
     async def restart(self, args: Any, kwargs: Dict[str, Any], blocking: bool) -> NoReturn:
-        async def operation(_: int) -> NoReturn:
+        async def attempt(_: _Operation) -> NoReturn:
             encoded = self.task.encode(args, kwargs)
             await self.request("restart", "", blocking, body=_encode_job({"args": encoded[0], "kwargs": encoded[1]}).encode())
             self.stop = Suspended("the job starts again")
             raise self.stop
 
-        await self.perform("restart", "", blocking, operation)
+        await self.perform("restart", "", blocking, attempt)
         raise AssertionError("a restart has returned")
 
     def child_id(self, job: Dict[str, Any]) -> str:
@@ -2062,13 +2702,9 @@ class _DurableSteps(_Steps):
             raise self.stop
         digest = hashlib.sha256(_encode_job([job.get("queue"), job["args"], job["kwargs"]]).encode()).hexdigest()[:12]
         name = f"{job['task']}-{digest}@{self.round}" if self.round else f"{job['task']}-{digest}"
-        with _numbering:
-            self.uses[f"send:{name}"] = n = self.uses[f"send:{name}"] + 1
-        return _sent_id(f"{self.ctx._child_prefix()}/{name}", n)
-
-
-def _occurrence(name: str, n: int) -> str:
-    return name if n == 1 else f"{name}#{n}"
+        if self.last_wait and self.is_outside_branches():
+            job["headers"] = {**job.get("headers", {}), _AFTER: self.last_wait}
+        return _sent_id(f"{self.ctx._child_prefix()}/{name}", self.history.count(f"send:{name}"))
 
 
 def _step_failed(step: str, failure: Dict[str, str]) -> StepFailed:
@@ -2212,6 +2848,10 @@ class Context:
         """Like `step`, for an async task. The function is called on the event loop."""
         return await self._durable().step(name, function, args, kwargs, blocking=False)
 
+    def is_recorded(self, name: str) -> bool:
+        """Whether an earlier run of a durable task has recorded the result or the failure of the next step with this name."""
+        return self._durable().is_recorded(name)
+
     def with_retry(self, retry: Union[int, RetryPolicy]) -> _Retrying:
         """Return an object whose methods step and astep use this number of attempts, or this policy, in place of the task's."""
         return _Retrying(self, _retry_json(retry))
@@ -2291,7 +2931,7 @@ class Context:
     async def _start(self, blocking: bool) -> Optional[_DurableSteps]:
         """Get what the earlier runs of a durable task have recorded. Return None if the job began before its task became durable."""
         plain = self._durable("durable")
-        start = json.loads(await plain.request("start", "", blocking))
+        start = json.loads(await plain.request("start", "", blocking, message="ordered"))
         if not start["durable"]:
             return None
         if "arguments" in start:
@@ -2363,7 +3003,7 @@ class _Retrying:
 
     def astep(self, name: str, function: Any, /, *args: Any, **kwargs: Any) -> Any:
         """See Context.astep."""
-        return _Unstarted(self._context, "astep", self._context._durable().step(name, function, args, kwargs, False, self._retry))
+        return _Unstarted(self._context, "astep", self._context._durable().step(name, function, args, kwargs, False, self._retry), name)
 
 
 class Sender:
@@ -2483,6 +3123,7 @@ class _Loop:
         self.draining = False
         self.responses: Dict[int, concurrent.futures.Future[Frame]] = {}
         channel.responses = self.responses
+        channel.running = self.running
 
     async def serve(self) -> None:
         self.over = asyncio.Event()

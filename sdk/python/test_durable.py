@@ -130,7 +130,7 @@ class Rules(Case):
         @self.durable
         def order():
             try:
-                current().step("ship", self.call, "ship", 1, ValueError())
+                current().with_retry(RetryPolicy(initial=60)).step("ship", self.call, "ship", 1, ValueError())
             except BaseException:
                 current().step("refund", self.call, "refund")
 
@@ -180,10 +180,6 @@ class Rules(Case):
 
 
 class Branches(Case):
-    def refused(self, function, message):
-        with self.assertRaisesRegex(JobFailed, f"StepError.*{message}"):
-            self.jobs.call(self.durable(function))
-
     async def branch(self, name, delay):
         await asyncio.sleep(delay)
         await current().astep(name, self.call, name)
@@ -233,30 +229,6 @@ class Branches(Case):
 
         self.jobs.call(self.durable(in_turn))
         self.assertEqual(self.jobs.steps, ["sleep a", "sleep b"])
-
-    def test_a_race_is_refused(self):
-        async def race():
-            t = current()
-            waits = [asyncio.ensure_future(t.asleep("z", 1)), asyncio.ensure_future(t.await_for("s", 1))]
-            await asyncio.wait(waits, return_when=asyncio.FIRST_COMPLETED)
-            await asyncio.gather(*waits, return_exceptions=True)
-
-        self.refused(race, "use await_any")
-
-    def test_a_timeout_around_a_step_is_refused(self):
-        async def impatient():
-            try:
-                await asyncio.wait_for(current().astep("slow", asyncio.sleep, 60), 0.2)
-            except asyncio.TimeoutError:
-                pass
-
-        self.refused(impatient, "inside the step's function")
-
-    def test_branches_cannot_share_a_name(self):
-        async def same():
-            await asyncio.gather(*(current().astep("fetch", self.call, n) for n in "ab"))
-
-        self.refused(same, "its own names")
 
 
 if __name__ == "__main__":

@@ -20,6 +20,7 @@ from magne_worker import Context, Discard, Frame, Retry, Seconds, Suspended, Wor
 from ._chain import Step
 from ._decoding_task import DecodingTask
 from ._fake_durable import DurableJob, Timeline
+from ._fake_unique import CLOCK_MARGIN, unique_key
 from ._job import Job, JobFailed, timed_out
 from ._jobs import BaseJobs, Outcome
 from ._outbox import Outbox
@@ -74,6 +75,7 @@ class BaseFake(BaseJobs):
         self._durable: Dict[str, DurableJob] = {}  # by job id
         self._suspended: Dict[str, Sent] = {}  # by job id
         self._members: Set[str] = set()  # the ids of the members of durable jobs
+        self._succeeded: Dict[str, float] = {}  # by unique key, when its last job began
 
     def run(self, function: Callable[..., T], /, *args: Any, **kwargs: Any) -> T:
         """Run a function as a task. If it succeeds, the jobs it sent through current() are added to
@@ -140,10 +142,24 @@ class BaseFake(BaseJobs):
                     raise RuntimeError(f"the tasks have sent more than {_DRAIN_LIMIT} jobs: does {sent.task} send itself without end?")
                 if i >= seen or self._pending(sent):  # a task may have waited for it, or cancelled it
                     clock.now = max(clock.now, at)
+                    if i < seen and self._drop_if_redundant(sent, at - sent.delay):
+                        continue
                     runs[sent.id] = _count_run(sent, runs.get(sent.id, 0) if i >= seen else 0)
                     ignored = (Suspended, Exception) if sent.id in self._members else (Suspended,)  # a member's failure goes to its parent
                     with contextlib.suppress(*ignored):
                         done.append(Done(**vars(sent), result=(await self._run_job(runner, sent))[0]))
+
+    def _unique_key(self, sent: Sent) -> str:
+        worker = self._worker_of(sent.task)
+        return unique_key(worker._tasks[sent.task], sent) if worker else ""
+
+    def _drop_if_redundant(self, sent: Sent, sent_at: float) -> bool:
+        key = self._unique_key(sent)
+        if not key or sent.then or self._succeeded.get(key, -math.inf) <= sent_at + CLOCK_MARGIN:
+            return False
+        self._ran[id(sent)] = sent
+        self._records[sent.id] = {"state": "dropped", "task": sent.task, "queue": sent.queue}
+        return True
 
     async def _run_job(self, runner: _Runner, sent: Sent) -> Tuple[Any, Any, Optional[Sent]]:
         """Run a job and record the jobs that follow it. Return its result, that result as JSON, and the next step of its chain."""
@@ -168,6 +184,7 @@ class BaseFake(BaseJobs):
                     await self._run_failure_hook(runner, worker, sent, e)
                 raise
             self.sent += task.unsent()
+        self._succeeded[self._unique_key(sent)] = self._timeline.now
         plain = _as_json(result, decodes)
         following = _next_step(sent, plain) if sent.then else None
         if following:
@@ -190,7 +207,7 @@ class BaseFake(BaseJobs):
         if task.job is not None:  # otherwise the task has raised Suspended itself
             self.sent += task.unsent()
             self._suspended[sent.id] = sent
-            self._records[sent.id].update(state="waiting", waits_for=[wait for waits in task.job.waits.values() for wait in waits])
+            self._records[sent.id].update(state="waiting", waits_for=task.job.waits_for())
 
     async def _run_to_end(self, runner: _Runner, sent: Sent) -> Tuple[Any, Any, Optional[Sent]]:
         """Like _run_job, but a durable job continues after each wait. Only its members run meanwhile."""
@@ -382,11 +399,7 @@ class _FakeTask(Context):
 
     def unsent(self) -> List[Sent]:
         """Return the child jobs that no earlier run has sent."""
-        if self.job is None:
-            return self.sent
-        new = [sent for sent in self.sent if sent.id not in self.job.sent]
-        self.job.sent.update(sent.id for sent in new)
-        return new
+        return self.sent if self.job is None else self.job.unsent(self.sent)
 
     def progress(self, percent: float, message: str = "") -> None:
         if self.job_id in self.fake._records:
@@ -396,6 +409,8 @@ class _FakeTask(Context):
         fields = json.loads(job)
         self.fake._check(fields)
         self.sent.append(_recorded({"queue": self.queue, **fields}))
+        if self.job is not None and fields["id"] not in self.job.sent:
+            self.job.has_unsent_jobs = True
 
     def _durable(self, capability: str = "steps") -> _Steps:
         assert self._task is not None

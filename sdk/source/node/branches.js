@@ -4,11 +4,16 @@
 // task, and inside its steps, they are the original functions.
 const { AsyncLocalStorage } = require('node:async_hooks')
 const { shared } = require('./constants')
+const { StepError } = require('./errors')
 const { runningStep } = require('./steps')
+/** @import { Operation } from './history' */
+/** @import { Scheduler } from './scheduler' */
 
-/** @type {AsyncLocalStorage<{onBranches: (branches: Promise<unknown>[], all: Promise<unknown>) => Promise<unknown>, onRace: (name: string) => void}>} */
+/** @type {AsyncLocalStorage<Branches>} */
 const durableRun = shared('durable', new AsyncLocalStorage())
 const combinators = shared('combinators', { wrapped: false })
+/** @type {WeakMap<object, {operation: Operation, derived: boolean}>} */
+const sources = new WeakMap() // for the promise of an operation, and those that then has made from it
 
 function watchCombinators() {
   if (combinators.wrapped) return
@@ -19,53 +24,184 @@ function watchCombinators() {
     functions[name] = Object.defineProperty(/** @this {any} @param {any} values */ function (values) {
       const run = durableRun.getStore()
       if (!run || runningStep.getStore() !== undefined || !values?.[Symbol.iterator]) return original.call(this, values)
-      const branches = Array.from(values, (value) => Promise.resolve(value))
+      const given = Array.from(values)
+      const branches = given.map((value) => Promise.resolve(value))
       const combined = original.call(this, branches)
       if (name.startsWith('all')) return run.onBranches(branches, combined)
-      run.onRace(name)
+      run.onRace(name, given, branches, combined)
       return combined
     }, 'name', { value: name })
   }
 }
 
-/** The branches of one call of Promise.all or Promise.allSettled. */
+/** Counts the branches of one run, and stops those of a Promise.all that has failed. */
+class Branches {
+  /** @type {Set<BranchGroup>} */ #groups = new Set() // of all and allSettled, while the task waits for them
+  /** @type {Set<BranchGroup>} */ #races = new Set()
+  /** @type {Set<unknown>} */ #losers = new Set() // the branches that continue after their group has ended
+  /** @type {Set<BranchGroup>} */ failing = new Set()
+  #run
+
+  /** @param {Scheduler} run */
+  constructor(run) {
+    this.#run = run
+  }
+
+  /** Returns how many branches can each reach a wait. */
+  count() {
+    return [...this.#groups, ...this.#races].reduce((n, group) => n + group.pending.size - 1, 1 + this.#losers.size)
+  }
+
+  get hasGroups() {
+    return this.#groups.size + this.#races.size > 0
+  }
+
+  /**
+   * Returns what the task gets in place of all. If the branches use steps, it reports a failure only when none of them can continue.
+   * @param {Promise<unknown>[]} branches @param {Promise<unknown>} all
+   */
+  onBranches(branches, all) {
+    const run = this.#run
+    if (run.isEnding) return all
+    const group = new BranchGroup(branches, run.notify)
+    for (const branch of branches) this.#losers.delete(branch)
+    const isEarlierWait = (/** @type {Operation} */ o) => o.kind !== 'step' && o.consumers > 0 && o.turn < run.turn
+    const pending = run.pending.size - run.losers()
+    group.mustEnd = pending > branches.length || [...run.pending].some(isEarlierWait)
+    this.#groups.add(group)
+    const begunBefore = run.begun - pending
+    const reported = all.then(undefined, (error) => {
+      if (run.begun === begunBefore || run.isEnding) {
+        for (const i of group.pending) this.#addLoser(branches[i], branches[i])
+        throw error
+      }
+      this.failing.add(group)
+      return group.holdFailure()
+    })
+    const end = () => {
+      this.#groups.delete(group)
+      this.failing.delete(group)
+      if (!group.pending.size) this.#forgetLosers()
+      run.notify()
+    }
+    reported.then(end, end)
+    return reported
+  }
+
+  /** @param {string} name @param {any[]} given @param {Promise<unknown>[]} branches @param {Promise<unknown>} race */
+  onRace(name, given, branches, race) {
+    const run = this.#run
+    const { turn } = run
+    const followsSteps = run.lastBegun?.turn === turn && run.pending.has(run.lastBegun)
+    const group = new BranchGroup(branches, run.notify)
+    this.#races.add(group)
+    for (const value of given) this.#losers.delete(value)
+    const end = () => {
+      this.#races.delete(group)
+      this.#forgetLosers()
+      const begun = [...run.pending].filter((o) => o.consumers > 0 && o.turn >= turn)
+      const isDirect = [...group.pending].some((i) => sources.get(given[i])?.operation.state)
+      const losesSteps = isDirect || (followsSteps && !this.hasGroups && !this.#losers.size && begun.length > 0)
+      if (!run.inOrder && run.turn > turn && losesSteps) {
+        const advice = 'could lose in the next run: race against current().sleep, or put the whole race inside one step'
+        if (isDirect) run.refuse(new StepError(`a timer or other work outside steps has won Promise.${name} against a step or a wait, and ${advice}`))
+        else run.warn(`work outside steps has won Promise.${name}. If a loser has steps, the winner ${advice}`)
+      }
+      if (!run.inOrder && !losesSteps) return
+      for (const operation of begun) operation.raced = true
+      for (const i of group.pending) this.#onLoser(given[i], branches[i])
+      run.mayAbandon ||= run.pending.size > 0
+    }
+    race.then(end, end)
+  }
+
+  /** A loser that is at no step or wait is usually a timer that was cleared, and never ends. */
+  #forgetLosers() {
+    if (!this.#run.pending.size && !this.hasGroups) this.#losers.clear()
+  }
+
+  /** @param {any} value @param {Promise<unknown>} branch */
+  #onLoser(value, branch) {
+    const { operation, derived } = sources.get(value) ?? {}
+    if (operation?.state && (!derived || operation.kind === 'wait')) this.#run.onLost(operation)
+    else if (this.#run.pending.size) this.#addLoser(value, branch)
+  }
+
+  /** @param {unknown} value @param {Promise<unknown>} branch */
+  #addLoser(value, branch) {
+    const end = () => this.#losers.delete(value)
+    this.#losers.add(value)
+    branch.then(end, end)
+  }
+
+  /** Returns the group that has failed, if it is the only group. JavaScript does not show which branch a step is in. */
+  failedGroup() {
+    const [group] = this.failing
+    return this.#groups.size === 1 ? group : undefined
+  }
+
+  /** Lets the branches run to their end, because the run cannot tell them from others. */
+  letEnd() {
+    for (const group of this.#groups) group.mustEnd = true
+  }
+}
+
+/** The branches of one call of a combinator. */
 class BranchGroup {
   /** @type {Set<number>} */ pending // the positions of the branches that have not ended
-  failed = false // Promise.all has a failure that it has not reported yet
   mustEnd = false // the run cannot tell these branches from others, so it cannot stop them
   /** @type {() => void} */ report = () => {}
   /** @type {Map<number, unknown>} */ #errors = new Map()
 
-  /** @param {Promise<unknown>[]} branches */
-  constructor(branches) {
+  /** @param {Promise<unknown>[]} branches @param {() => void} changed */
+  constructor(branches, changed) {
     this.branches = branches
     this.pending = new Set(branches.keys())
     branches.forEach((branch, i) => branch.then(undefined, (error) => this.#errors.set(i, error)).then(() => {
       this.pending.delete(i)
       if (!this.pending.size) this.report()
+      changed()
     }))
   }
 
   /** Rejects when all branches have ended, or when report is called. The error is chosen by position, which is the same in every run. */
   async holdFailure() {
-    this.failed = true
     if (this.pending.size) await new Promise((resolve) => { this.report = () => resolve(undefined) })
     throw this.#errors.get(this.branches.findIndex((_, i) => this.#errors.has(i)))
   }
 }
 
-/** Calls awaited when something first waits for the promise. @template T @param {Promise<T>} promise @param {() => void} awaited */
+/**
+ * Calls awaited whenever something waits for the promise, with the promise that then returns.
+ * @template T @param {Promise<T>} promise @param {(next: Promise<unknown>) => void} awaited
+ */
 function watchAwait(promise, awaited) {
-  promise.catch(() => {}) // the run reports an error that nothing has waited for
   return Object.defineProperties(promise, {
     constructor: { value: undefined }, // makes await call then
     then: {
+      configurable: true,
       value: (/** @type {any} */ fulfilled, /** @type {any} */ rejected) => {
-        awaited()
-        return Promise.prototype.then.call(promise, fulfilled, rejected)
+        const next = Promise.prototype.then.call(promise, fulfilled, rejected)
+        awaited(next)
+        return next
       },
     },
   })
 }
 
-module.exports = { BranchGroup, durableRun, watchAwait, watchCombinators }
+/**
+ * Calls awaited for each caller that waits for an operation. A chain of then counts once.
+ * @template T @param {Promise<T>} promise @param {Operation} operation @param {() => void} awaited @returns {Promise<T>}
+ */
+function watchOperation(promise, operation, awaited, derived = false) {
+  sources.set(promise, { operation, derived })
+  if (derived && operation.kind !== 'wait') return promise
+  let counted = derived
+  return watchAwait(promise, (next) => {
+    if (!counted) awaited()
+    counted = false
+    watchOperation(next, operation, awaited, true)
+  })
+}
+
+module.exports = { Branches, durableRun, watchAwait, watchCombinators, watchOperation }

@@ -166,6 +166,17 @@ class Context {
     })
   }
 
+  /** Whether an earlier run of a durable task has recorded the result or the failure of the next step with this name. @param {string} name */
+  isRecorded(name) {
+    if (!this.#durable) throw new StepError('isRecorded needs a job that has been durable since its first step: register the task with { durable: true }')
+    return this.#durable.isRecorded(name)
+  }
+
+  /** Makes the steps and waits of this run reject with Suspended when the job is suspended, so that finally blocks run. */
+  throwOnSuspend() {
+    if (this.#durable) this.#durable.throwsOnSuspend = true // those of other tasks always do
+  }
+
   /** Pauses the job without occupying a worker. @param {string} name @param {number | Date} time seconds, or when it ends */
   sleep(name, time) {
     const seconds = util.types.isDate(time) ? delayOf({ at: time }) : time
@@ -194,10 +205,12 @@ class Context {
    * @param {string} name @param {Iterable<any>} jobs @param {number} timeout seconds
    */
   gather(name, jobs, timeout) {
-    const gather = async (/** @type {string} */ key) => {
-      const members = Array.from(jobs, (job) => job?.[MEMBER]?.())
+    /** @type {any[] | undefined} */
+    let members
+    const gather = async (/** @type {string} */ key, message = '') => {
+      members ??= Array.from(jobs, (job) => job?.[MEMBER]?.())
       if (members.includes(undefined)) throw new StepError(`gather "${name}": make each member with job(task, ...) of the package magne-actors`)
-      const records = JSON.parse(await this.#request('gather', key, timeout ?? NaN, JSON.stringify(members.map(({ job }) => job))))
+      const records = JSON.parse(await this.#request('gather', key, timeout ?? NaN, JSON.stringify(members.map(({ job }) => job)), message))
       return Promise.all(members.map(({ status }, i) => status(records[i])))
     }
     return this.#durable?.gather(name, gather) ?? this.#track(() => gather(name))
@@ -215,7 +228,7 @@ class Context {
 
   /** Calls a durable task with what its earlier runs have recorded. @param {() => Promise<unknown>} task */
   async runDurable(task) {
-    const start = JSON.parse(await this.#request('start', ''))
+    const start = JSON.parse(await this.#request('start', '', 0, '', 'ordered'))
     if (!start.durable) return task() // the job began before its task became durable
     if (start.arguments) Object.assign(this, { body: Buffer.from(JSON.stringify(start.arguments)), contentType: 'application/json' })
     this.#durable = new DurableRun(start, this.#request.bind(this), (message) => this.log('warning', message))

@@ -41,6 +41,7 @@ try {
 }
 const { HEADERS, HOOK, LONGEST, MEMBER, QUEUE, TASKS, UNCONFIRMED, VERSION } = require('./constants')
 const { Context, current, storage } = require('./context')
+const { AFTER } = require('./durable')
 const { argument, encode } = require('./encoding')
 const { Cancelled, Discard, Retry, StepError, StepFailed, Suspended, WaitTimeout } = require('./errors')
 const { checkOptions, checkText, checkTime, delayOf, isPlain, known, merge, only, sentID, written } = require('./options')
@@ -51,8 +52,8 @@ const { Worker } = require('./worker')
 
 // For the other files of the package magne-actors, which check jobs in the same way.
 const internal = {
-  HEADERS, HOOK, LONGEST, MEMBER, QUEUE, STOPPED_STEP, TASKS, UNCONFIRMED, VERSION, argument, checkInput, checkOptions, checkText, checkTime, definitionOf,
-  delayOf, encode, isPlain, known, merge, only, openTelemetry, parse, sentID, storage, written,
+  AFTER, HEADERS, HOOK, LONGEST, MEMBER, QUEUE, STOPPED_STEP, TASKS, UNCONFIRMED, VERSION, argument, checkInput, checkOptions, checkText, checkTime,
+  definitionOf, delayOf, encode, isPlain, known, merge, only, openTelemetry, parse, sentID, storage, written,
 }
 
 module.exports = { Cancelled, Context, Discard, Retry, StepError, StepFailed, Suspended, WaitTimeout, Worker, current, define, internal }

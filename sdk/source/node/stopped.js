@@ -1,13 +1,14 @@
 'use strict'
 // Records where the failure of a branch has stopped the other branches, so that later runs stop them at the same steps and waits.
+// An entry "added LABEL" says instead that a step was added to the code before recorded steps.
 
 const STOPPED_STEP = '(stopped branches)' // magne-actors knows this name
+const ENTRIES_IN_STEP = 100 // keeps the value below store.max_result
 
 class StoppedOperations {
-  /** @type {Set<string>} */ #recorded = new Set()
-  /** @type {string[]} */ #new = []
+  /** @type {Map<string, string>} */ recorded = new Map() // with the key of the step that has each entry
+  /** @type {string[]} */ unsaved = []
   #steps = 0
-  /** @type {Promise<void> | undefined} */ #saving
   #request
 
   /**
@@ -17,31 +18,23 @@ class StoppedOperations {
   constructor(values, request) {
     this.#request = request
     while (`step:${STOPPED_STEP}#${this.#steps + 1}` in values) {
-      for (const id of values[`step:${STOPPED_STEP}#${++this.#steps}`]) this.#recorded.add(id)
+      const key = `step:${STOPPED_STEP}#${++this.#steps}`
+      for (const entry of values[key]) this.recorded.set(entry, key)
     }
   }
 
-  /** Whether an earlier run has stopped at this operation. @param {string} id */
-  has(id) {
-    return this.#recorded.has(id)
+  /** @param {string} entry */
+  add(entry) {
+    if (!this.recorded.has(entry)) this.unsaved.push(entry)
   }
 
-  /** @param {string} id */
-  add(id) {
-    if (!this.has(id)) this.#new.push(id)
-  }
-
-  /** Called only when the task continues after the failure, because a replay does not try a failed step again if anything was recorded after it. */
-  save() {
-    if (this.#new.length) this.#saving = this.#record(`${STOPPED_STEP}#${++this.#steps}`, this.#new.splice(0))
-    return this.#saving
-  }
-
-  /** @param {string} name @param {string[]} ids */
-  async #record(name, ids) {
-    await this.#saving
-    await this.#request('step', name)
-    await this.#request('record', name, 0, JSON.stringify(ids))
+  /** Called before the job starts anything else, or is suspended. */
+  async save() {
+    while (this.unsaved.length) {
+      const name = `${STOPPED_STEP}#${++this.#steps}`
+      await this.#request('step', name)
+      await this.#request('record', name, 0, JSON.stringify(this.unsaved.splice(0, ENTRIES_IN_STEP)))
+    }
   }
 }
 

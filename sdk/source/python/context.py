@@ -141,6 +141,10 @@ class Context:
         """Like `step`, for an async task. The function is called on the event loop."""
         return await self._durable().step(name, function, args, kwargs, blocking=False)
 
+    def is_recorded(self, name: str) -> bool:
+        """Whether an earlier run of a durable task has recorded the result or the failure of the next step with this name."""
+        return self._durable().is_recorded(name)
+
     def with_retry(self, retry: Union[int, RetryPolicy]) -> _Retrying:
         """Return an object whose methods step and astep use this number of attempts, or this policy, in place of the task's."""
         return _Retrying(self, _retry_json(retry))
@@ -220,7 +224,7 @@ class Context:
     async def _start(self, blocking: bool) -> Optional[_DurableSteps]:
         """Get what the earlier runs of a durable task have recorded. Return None if the job began before its task became durable."""
         plain = self._durable("durable")
-        start = json.loads(await plain.request("start", "", blocking))
+        start = json.loads(await plain.request("start", "", blocking, message="ordered"))
         if not start["durable"]:
             return None
         if "arguments" in start:
@@ -292,7 +296,7 @@ class _Retrying:
 
     def astep(self, name: str, function: Any, /, *args: Any, **kwargs: Any) -> Any:
         """See Context.astep."""
-        return _Unstarted(self._context, "astep", self._context._durable().step(name, function, args, kwargs, False, self._retry))
+        return _Unstarted(self._context, "astep", self._context._durable().step(name, function, args, kwargs, False, self._retry), name)
 
 
 class Sender:

@@ -34,6 +34,7 @@ class _Loop:
         self.draining = False
         self.responses: Dict[int, concurrent.futures.Future[Frame]] = {}
         channel.responses = self.responses
+        channel.running = self.running
 
     async def serve(self) -> None:
         self.over = asyncio.Event()

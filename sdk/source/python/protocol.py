@@ -54,6 +54,7 @@ class _Channel:
         self.writing = False
         self.after_write: Optional[Callable[[], None]] = None
         self._requests = itertools.count(1)
+        self.running: Dict[int, Any] = {}  # the tasks of an event loop
         self.responses: Optional[Dict[int, concurrent.futures.Future[Frame]]] = None  # by request, if an event loop reads the frames
         self.reading = threading.Lock()  # without that loop, it is held by a task that reads frames
         self.signalled = False  # SIGUSR1 has arrived, and its handler has not read the frames yet

@@ -11,6 +11,7 @@ import json
 import math
 import threading
 import time
+import zlib
 from typing import TYPE_CHECKING, Any, Awaitable, Callable, Coroutine, Dict, Iterator, List, NoReturn, Optional, Protocol, Sequence, Tuple, cast
 
 from .aliases import F, Frame, Seconds, T, T_co
@@ -41,8 +42,13 @@ class _Member(Protocol[T_co]):
 class _Unstarted(Coroutine[Any, Any, Any]):
     """The coroutine of an async step. It notices a missing await, which would skip the step or an approval."""
 
-    def __init__(self, ctx: Context, method: str, coroutine: Coroutine[Any, Any, Any]) -> None:
+    def __init__(self, ctx: Context, method: str, coroutine: Coroutine[Any, Any, Any], name: object) -> None:
         self.ctx, self.method, self.coroutine = ctx, method, coroutine
+        self.hash = ctx._steps.hash_of(f"{method} {name}") if ctx._steps else id(self)
+
+    def __hash__(self) -> int:
+        """as_completed starts its coroutines in the order of a set, which must be the same in every run."""
+        return self.hash
 
     def __await__(self) -> Any:
         return (yield from self.coroutine.__await__())  # a generator keeps self alive
@@ -68,7 +74,7 @@ class _Unstarted(Coroutine[Any, Any, Any]):
 def _must_await(method: F) -> F:
     @functools.wraps(method)
     def call(ctx: Context, /, *args: Any, **kwargs: Any) -> _Unstarted:
-        return _Unstarted(ctx, method.__name__, method(ctx, *args, **kwargs))
+        return _Unstarted(ctx, method.__name__, method(ctx, *args, **kwargs), args[0] if args else "")
 
     return cast(F, call)
 
@@ -92,10 +98,15 @@ class _Steps:
 
     def __init__(self, ctx: Context, task: _Task, ask: Callable[[Context, Dict[str, Any], bytes, bool], Awaitable[Frame]]) -> None:
         self.ctx, self.task, self.ask = ctx, task, ask
+        self.hashes: Dict[str, int] = {}
         self.unfinished = 0  # the steps that are running
         self.idle: Optional[asyncio.Event] = None
 
-    async def request(self, kind: str, name: str, blocking: bool, timeout: Any = 0, body: bytes = b"", error: str = "") -> bytes:
+    def hash_of(self, name: str) -> int:
+        self.hashes[name] = self.hashes.get(name, zlib.crc32(ascii(name).encode())) + 1
+        return self.hashes[name]
+
+    async def request(self, kind: str, name: str, blocking: bool, timeout: Any = 0, body: bytes = b"", message: str = "") -> bytes:
         _check_outside_step(f"{kind} {name!r}")
         if self.ctx._mistake is not None and kind not in ("record", "fail", "suspend"):
             raise self.ctx._mistake
@@ -105,7 +116,7 @@ class _Steps:
             timeout = timeout.timestamp() - time.time()
         if not isinstance(name, str) or not isinstance(timeout, (int, float)) or not math.isfinite(timeout):
             raise StepError(f"{kind} {name!r:.100}: want a name, and a time in seconds, as a timedelta, or as a datetime with a time zone")
-        head = {"t": "request", "id": self.ctx.id, "kind": kind, "name": name[:_TEXT], "timeout_ms": _milliseconds(timeout), "msg": error}
+        head = {"t": "request", "id": self.ctx.id, "kind": kind, "name": name[:_TEXT], "timeout_ms": _milliseconds(timeout), "msg": message}
         response, value = await self.ask(self.ctx, head, body, blocking)
         if response["kind"] == "ok":
             return value
@@ -127,13 +138,13 @@ class _Steps:
                     raise
                 except BaseException as e:  # after a CancelledError, the task may try the step again
                     with contextlib.suppress(Exception):  # the function's error matters more
-                        await self.request("fail", name, blocking, error=type(e).__name__)
+                        await self.request("fail", name, blocking, message=type(e).__name__)
                     raise
                 value = await self.record(name, value, problem, blocking)
         return self.decode(name, hint, value)
 
-    async def record(self, name: str, value: bytes, problem: str, blocking: bool) -> bytes:
-        value = await self.request("record", name, blocking, body=value)
+    async def record(self, name: str, value: bytes, problem: str, blocking: bool, checksum: str = "") -> bytes:
+        value = await self.request("record", name, blocking, body=value, message=checksum)
         if problem:
             raise StepError(f"the step {name!r} has run and is recorded as plain JSON, but {problem}. Then replay the job")
         return value
@@ -177,6 +188,9 @@ class _Steps:
     async def restart(self, args: Any, kwargs: Dict[str, Any], blocking: bool) -> NoReturn:
         raise _not_durable("restart")
 
+    def is_recorded(self, name: str) -> bool:
+        raise _not_durable("is_recorded")
+
     def child_id(self, job: Dict[str, Any]) -> str:
         """Return the id of a child job, or an empty string if it depends on the job's position."""
         return ""
@@ -185,11 +199,15 @@ class _Steps:
         return self.decode(name, hint, await self.request("signal", name, blocking, timeout))
 
     async def gather(self, name: str, members: List[_Member[T]], timeout: Seconds, blocking: bool) -> List[T]:
+        return self.statuses(members, await self.request("gather", name, blocking, timeout, self.encode_members(name, members)))
+
+    def encode_members(self, name: str, members: List[_Member[T]]) -> bytes:
         if not all(hasattr(member, "_member") for member in members):
             raise StepError(f"gather {name!r}: make each member with magne_actors.job(task, ...)")
-        body = _encode_job([member._member(self.ctx.headers.get("magne-queue", "")) for member in members]).encode()
-        records = json.loads(await self.request("gather", name, blocking, timeout, body))
-        return [member._status(record) for member, record in zip(members, records)]
+        return _encode_job([member._member(self.ctx.headers.get("magne-queue", "")) for member in members]).encode()
+
+    def statuses(self, members: List[_Member[T]], records: bytes) -> List[T]:
+        return [member._status(record) for member, record in zip(members, json.loads(records))]
 
     @contextlib.contextmanager
     def running(self) -> Iterator[None]:

@@ -1,46 +1,44 @@
-"""Records where the failure of a branch has stopped the other branches, so that later runs stop them at the same steps and waits."""
+"""Records the steps and waits that a task has cancelled, so that later runs stop at them too.
+
+The same steps hold a few notes about the order of outcomes, each a word and a value:
+"late LABEL" has lost a race against a timer, "added LABEL" was added to the code before recorded steps,
+and "after SECONDS" is how long a run has taken to cancel something.
+"""
 
 from __future__ import annotations
 
 import json
-from typing import TYPE_CHECKING, Any, Dict, List, Optional, Set
+from typing import Any, Dict, List
 
-from .steps import _Steps
-
-if TYPE_CHECKING:
-    import asyncio
+from .steps import _Steps, _numbering
 
 _STOPPED_STEP = "(stopped branches)"  # magne-actors knows this name
+_ENTRIES_IN_STEP = 100  # keeps the value below store.max_result
 
 
 class _StoppedOperations:
     """values has what earlier runs have recorded."""
 
     def __init__(self, values: Dict[str, Any]) -> None:
-        self.recorded: Set[str] = set()
+        self.recorded: Dict[str, str] = {}  # with the key of the step that has each entry
         self.unsaved: List[str] = []
-        self.saving: Optional[asyncio.Future[None]] = None
         self.steps = 0
-        while f"step:{_STOPPED_STEP}#{self.steps + 1}" in values:
+        while (key := f"step:{_STOPPED_STEP}#{self.steps + 1}") in values:
             self.steps += 1
-            self.recorded.update(values[f"step:{_STOPPED_STEP}#{self.steps}"])
+            self.recorded.update(dict.fromkeys(values[key], key))
+        self.longest_timeout = max((int(entry.split()[1]) for entry in self.recorded if entry.startswith("after ")), default=0)
 
-    def add(self, operation: str) -> None:
-        if operation not in self.recorded:
-            self.unsaved.append(operation)
+    def add(self, entry: str) -> None:
+        if entry not in self.recorded:
+            self.unsaved.append(entry)
 
     async def save(self, steps: _Steps, blocking: bool) -> None:
-        """Called only when the task continues after the failure, because a replay does not try a failed step again if anything was recorded after it."""
-        if self.unsaved:
-            self.steps += 1
-            recording = self.record(steps, f"{_STOPPED_STEP}#{self.steps}", json.dumps(self.unsaved).encode(), blocking)
-            self.unsaved = []
-            if blocking:
-                return await recording
-            self.saving = asyncio.ensure_future(recording)  # other branches have to wait for it too
-        if self.saving is not None and not blocking:
-            await asyncio.shield(self.saving)
-
-    async def record(self, steps: _Steps, name: str, value: bytes, blocking: bool) -> None:
-        await steps.request("step", name, blocking)
-        await steps.request("record", name, blocking, body=value)
+        """Called before the job starts anything else, or is suspended."""
+        while self.unsaved:
+            with _numbering:
+                entries = self.unsaved[:_ENTRIES_IN_STEP]
+                del self.unsaved[: len(entries)]
+                self.steps += 1
+                name = f"{_STOPPED_STEP}#{self.steps}"
+            await steps.request("step", name, blocking)
+            await steps.request("record", name, blocking, body=json.dumps(entries).encode())

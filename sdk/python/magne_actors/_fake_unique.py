@@ -1,0 +1,24 @@
+"""Finds the unique key of a job for the fake."""
+
+from __future__ import annotations
+
+import json
+from typing import Any
+
+from magne_worker import _Task
+
+CLOCK_MARGIN = 2  # seconds by which a run must have begun after a job was sent, to have done its work
+
+
+def unique_key(task: _Task, sent: Any) -> str:
+    """Return an empty string if the job is not unique."""
+    key = task.policy.get("unique", "")
+    where, _, name = key.partition(":")
+    positional = {str(i): value for i, value in enumerate(sent.args)}
+    value = {"task": {"": ""}, "header": sent.headers, "kwarg": sent.kwargs, "arg": positional}.get(where, {}).get(name)
+    parameter = task.key_parameters.get(key)
+    if value is None and parameter is not None:
+        value = sent.kwargs.get(parameter["name"], positional.get(str(parameter["position"]), parameter.get("default")))
+        if "field" in parameter:
+            value = value.get(parameter["field"]) if isinstance(value, dict) else None
+    return "" if value is None else json.dumps([sent.task, value], sort_keys=True)

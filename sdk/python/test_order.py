@@ -1,0 +1,230 @@
+"""The constructs of asyncio, and code changes, for which sdk/testdata/durable.json has no operation."""
+
+import asyncio
+import contextlib
+import sys
+import unittest
+from unittest import mock
+
+from magne_actors import JobFailed, Retry, WaitTimeout, current
+from test_branches import DAY, Case, discard
+
+
+async def first(*branches, cancel=True):
+    tasks = [asyncio.ensure_future(branch) for branch in branches]
+    done, pending = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
+    for task in pending if cancel else []:
+        task.cancel()
+    return tasks.index(done.pop())
+
+
+class Order(Case):
+    def finish(self, function):
+        """Run a task that ends with a sleep, so that all its code runs once more."""
+
+        async def task():
+            result = await function(current())
+            await current().asleep("end", DAY)
+            return result
+
+        return self.jobs.call(self.worker.add(task, durable=True))
+
+    def test_as_completed_has_the_same_order_in_every_run(self):
+        async def delayed(n):
+            await current().asleep("delay", n)
+            return n
+
+        async def order(t):
+            tasks = [asyncio.ensure_future(delayed(n)) for n in (3, 1, 2)]
+            for branch in asyncio.as_completed(tasks):
+                await t.astep("save", self.calls.append, await branch)
+
+        self.finish(order)
+        self.assertEqual(self.calls, [1, 2, 3])
+
+    def test_as_completed_of_steps_that_share_a_name_runs_each_once(self):
+        def fetch(n):
+            self.calls.append(n)
+            if n % 2 and self.calls.count(n) == 1:
+                raise Retry(after=DAY)
+            return n
+
+        async def order(t):
+            return sorted([await step for step in asyncio.as_completed([t.astep("fetch", fetch, n) for n in range(20)])])
+
+        self.assertEqual((self.finish(order), len(self.calls)), (list(range(20)), 30))
+
+    def test_as_completed_of_coroutines_that_begin_with_a_shared_name_is_refused(self):
+        async def order(t):
+            for branch in asyncio.as_completed([self.step("fetch") for _ in range(2)]):
+                await branch
+
+        self.assertRaisesRegex(JobFailed, "StepError.*random order", self.finish, order)
+
+    def test_a_step_that_a_timeout_has_cancelled_does_not_run_again(self):
+        async def ship():
+            self.calls.append("ship")
+            await asyncio.Event().wait()
+
+        async def order(t):
+            with contextlib.suppress(WaitTimeout):
+                await t.await_for("ok", 1)
+            try:
+                await asyncio.wait_for(t.astep("ship", ship), 0.2)
+            except asyncio.TimeoutError:
+                await self.step("refund")
+
+        self.finish(order)
+        self.assertLessEqual(self.calls.count("ship"), 1)
+        self.assertEqual(self.calls[-1], "refund")
+
+    def test_a_short_timeout_around_a_wait_expires_in_every_run(self):
+        async def order(t):
+            try:
+                await asyncio.wait_for(t.await_for("ok", DAY), 0.02)
+            except asyncio.TimeoutError as e:
+                self.calls.append(isinstance(e, WaitTimeout))
+
+        self.finish(order)
+        self.assertEqual(self.calls, [False, False])
+
+    def test_a_long_timeout_around_a_wait_is_reported(self):
+        with self.assertLogs("magne_worker") as logs:
+            self.finish(lambda t: asyncio.wait_for(t.asleep("z", 1), DAY))
+        self.assertIn("does not run while its job is suspended", logs.output[0])
+
+    def test_a_step_that_was_late_for_asyncio_wait_is_late_in_every_run(self):
+        async def order(t):
+            go = asyncio.Event()
+            step = asyncio.ensure_future(t.astep("slow", go.wait))
+            self.calls.append(len((await asyncio.wait([step], timeout=0.02))[1]))
+            go.set()
+            await step
+
+        self.finish(order)
+        self.assertEqual(self.calls, [1, 1])
+
+    @unittest.skipIf(sys.version_info < (3, 11), "TaskGroup is new in Python 3.11")
+    def test_a_branch_that_an_error_outside_steps_has_cancelled_stays_cancelled(self):
+        async def check():
+            await asyncio.sleep(0.02)
+            raise ValueError()
+
+        async def order(t):
+            try:
+                async with asyncio.TaskGroup() as group:
+                    group.create_task(self.later("ship", 1))
+                    group.create_task(check())
+            except Exception:
+                await self.step("refund")
+
+        self.finish(order)
+        self.assertEqual(self.calls, ["refund"])
+
+    def test_branches_under_a_semaphore_are_suspended_at_once(self):
+        async def order(t):
+            semaphore = asyncio.Semaphore(2)
+
+            async def branch(name):
+                async with semaphore:
+                    await self.later(name, 1)
+
+            await asyncio.gather(*map(branch, "abcd"))
+
+        self.finish(order)
+        self.assertEqual(self.calls, list("abcd"))
+
+    def test_a_semaphore_that_a_timer_releases_does_not_suspend_its_branches(self):
+        async def order():
+            semaphore = asyncio.Semaphore()
+
+            async def branch(name):
+                await semaphore.acquire()
+                asyncio.get_running_loop().call_later(0.02, semaphore.release)
+                await self.step(name)
+                await current().asleep(name, DAY)
+
+            await asyncio.gather(*map(branch, "abc"))
+
+        self.start(order)
+        self.assertEqual(self.calls, list("abc"))
+
+    def test_a_task_that_fails_outside_steps_records_no_cancellation(self):
+        async def order():
+            try:
+                await asyncio.gather(self.later("ship", DAY), discard("no", 0.01))
+            finally:
+                await asyncio.sleep(0.01)
+
+        self.assertRaises(JobFailed, self.jobs.call, self.worker.add(order, durable=True))
+        self.assertEqual([job.start["order"] for job in self.jobs._durable.values()], [[]])
+
+    def test_the_loser_of_a_race_keeps_its_signal_for_the_next_wait(self):
+        async def order():
+            t = current()
+            await t.asleep("start", 1)
+            winner = await first(t.await_for("a", DAY), t.await_for("b", DAY))
+            return winner, await t.await_for("a", DAY)
+
+        id = self.start(order)
+        self.jobs.signal(id, "b")
+        self.jobs.advance(0.5)
+        self.jobs.signal(id, "a", "kept")
+        self.assertEqual(self.jobs.wait(id), [1, "kept"])
+
+    def test_a_loser_that_would_take_the_next_signal_is_refused(self):
+        async def order(t):
+            for _ in range(2):
+                await first(t.await_for("ok", DAY), t.asleep("z", 1), cancel=False)
+
+        self.assertRaisesRegex(JobFailed, "StepError.*has lost a race", self.finish, order)
+
+    def test_a_shared_name_after_work_outside_steps_is_refused(self):
+        async def branch(delay):
+            await asyncio.sleep(delay)
+            await current().asleep("z", 1)
+
+        self.assertRaisesRegex(JobFailed, "StepError.*its own names", self.finish, lambda t: asyncio.gather(branch(0), branch(0.3)))
+
+    def test_a_step_that_is_added_to_the_winner_of_a_race_does_not_change_the_winner(self):
+        async def winner():
+            if self.calls:
+                await self.step("added")
+            await current().astep("a", int)
+
+        async def order(t):
+            self.calls.append(await first(winner(), t.astep("b", int), cancel=False))
+            await t.asleep("z", 1)
+
+        self.finish(order)
+        self.assertEqual(self.calls, [0, "added", 0, 0])
+
+    def test_a_task_can_ask_whether_a_step_is_recorded(self):
+        async def order(t):
+            self.calls.append(t.is_recorded("old"))
+            await self.step("old")
+
+        self.finish(order)
+        self.assertEqual(self.calls, [False, "old", True])
+
+    def warnings_for(self, *runs):
+        items = iter(runs)
+
+        def order():
+            for item in next(items):
+                current().step("pay", str, item)
+                current().sleep("z", 1)
+
+        with mock.patch("logging.Logger.warning") as warning:
+            self.jobs.wait(self.start(order))
+        return warning.call_count
+
+    def test_a_loop_whose_order_has_changed_is_reported(self):
+        self.assertEqual(self.warnings_for("ab", "ba", "ba"), 1)
+
+    def test_arguments_that_differ_in_each_run_are_not_reported(self):
+        self.assertEqual(self.warnings_for("ab", "cd", "ef"), 0)
+
+
+if __name__ == "__main__":
+    unittest.main()

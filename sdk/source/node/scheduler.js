@@ -1,0 +1,423 @@
+'use strict'
+// Hands the outcomes of steps and waits to a durable task one at a time, in the same order in every run.
+// The recorded outcomes come first, and nothing new starts before the task has them all. New outcomes follow in the order
+// of the requests that have recorded them. The order is given up only if the task cannot continue, as after a code change.
+const { setImmediate: nextTurn } = require('node:timers/promises')
+const { Branches, watchAwait } = require('./branches')
+const { Retry, StepError, StepFailed, Suspended, WaitTimeout } = require('./errors')
+const { STOPPED_STEP, StoppedOperations } = require('./stopped')
+/** @import { Request } from './durable' */
+/** @import { History, Operation } from './history' */
+
+const GRACE = 5000 // milliseconds for which a job that has to wait lets its other branches do work outside steps
+const HIDDEN_BRANCHES = 'hidden branches' // an entry in the record of stopped branches
+const { nextTick } = process // fake timers in a test may replace it later
+
+class Scheduler {
+  /** @type {Record<string, Set<Operation>>} */
+  states = {
+    held: new Set(), // they are new, and have not started
+    running: new Set(), // their function or a request is in progress
+    open: new Set(), // their wait or backoff is not over
+    ready: new Set(), // the task has not got their outcome yet
+    stopped: new Set(), // an earlier run has stopped their branch, and this one has not yet
+    lost: new Set(), // waits for signals that have lost a race, and take none until they are awaited again
+    abandoned: new Set(), // their branch is stopped
+  }
+
+  /** @type {Set<Operation>} */ pending = new Set() // all but the lost and the abandoned ones
+  /** @type {unknown} */ stop // a misuse or a suspension. The task may catch it, so nothing starts afterwards
+  /** @type {{result?: unknown, error?: unknown} | undefined} */ outcome // of the task
+  /** @type {Branches} */ branches = new Branches(this)
+  turn = 0
+  begun = 0
+  /** @type {Operation | undefined} */ lastBegun
+  inOrder = true // the task is continuing from an outcome, and not from work outside steps
+  mayAbandon = false // after a failure or a race, the task need not wait for all its branches
+  /** @type {Map<string, Operation>} */ #latest = new Map() // by title
+  /** @type {Operation[]} */ #recorded = [] // the ready operations that have a position, the earliest last
+  /** @type {Set<Operation>} */ #queue = new Set() // those whose new outcome is recorded, or is being recorded
+  /** @type {Set<Operation>} */ #failures = new Set() // those of the queue whose function has failed
+  /** @type {Set<string>} */ #withdrawn = new Set() // the keys of lost and abandoned operations, for the next poll
+  #nextPoll = Infinity
+  #active = performance.now()
+  #hasLeftOrder = false // it has waited in vain for a recorded outcome, and does not wait for the others
+  #hasHiddenBranches // a library such as p-map runs branches that Branches does not count
+  #refused = false
+  #changed = false
+  /** @type {() => void} */ #interruptSleep = () => {}
+  #history
+  #request
+
+  /** @param {History} history @param {Request} request @param {(message: string) => void} warn */
+  constructor(history, request, warn) {
+    this.warn = warn
+    this.#history = history
+    this.#request = request
+    this.stopped = new StoppedOperations(history.values, request)
+    this.#hasHiddenBranches = this.stopped.recorded.has(HIDDEN_BRANCHES)
+  }
+
+  notify = () => {
+    this.#changed = true
+    this.#active = performance.now()
+    this.#interruptSleep()
+  }
+
+  get isEnding() {
+    return Boolean(this.stop || this.outcome)
+  }
+
+  /** Ends the run without waiting for the task. @param {Error} error */
+  refuse(error) {
+    if (this.isEnding) return
+    this.stop = error
+    this.#refused = true
+    this.notify()
+  }
+
+  /** @template T @param {Operation} operation @param {(operation: Operation) => Promise<T>} attempt @returns {Promise<T>} */
+  async carryOut(operation, attempt) {
+    this.#enter(operation)
+    try {
+      if (this.stopped.recorded.has(operation.label)) {
+        this.#history.passed.add(operation.key)
+        await this.#park(operation, 'stopped')
+      }
+      if (!this.#history.positions.has(operation.key)) await this.#park(operation, 'held')
+      const result = await this.#untilEnded(operation, attempt)
+      if (this.#history.positions.has(operation.key)) this.#insertRecorded(operation)
+      else this.#queue.add(operation)
+      await this.#park(operation, 'ready')
+      if (operation.error) throw operation.error
+      return /** @type {T} */ (result)
+    } finally {
+      this.#leaveQueue(operation)
+      this.#move(operation, '')
+    }
+  }
+
+  /** @param {Operation} operation */
+  #enter(operation) {
+    const { title } = operation
+    const other = this.#latest.get(title)
+    if (other && ['held', 'running', 'open'].includes(other.state) && !this.#history.positions.has(other.key)) {
+      if (!this.#history.hasOrder) throw new Retry(`${title} is used by two branches, which this release of magne-actors does not support: upgrade it`)
+      if (!this.inOrder && other.turn !== this.turn && other.consumers) {
+        throw new StepError(`${title} is used by two branches, in an order that depends on work outside steps: give each branch its own names`)
+      }
+      if (other.kind === 'wait' && other.raced && other.consumers && other.turn < this.turn) {
+        const problem = `a function that has lost a race still waits for the ${title}, and takes the next value: use waitAny`
+        if (!this.branches.hasGroups) throw new StepError(problem)
+        this.warn(problem) // it may instead be another branch
+      }
+    }
+    this.#latest.set(title, operation)
+    operation.turn = this.turn
+    this.begun++
+    this.lastBegun = operation
+    this.#move(operation, 'running')
+  }
+
+  /** @template T @param {Operation} operation @param {(operation: Operation) => Promise<T>} attempt */
+  async #untilEnded(operation, attempt) {
+    for (;;) {
+      try {
+        return await attempt(operation)
+      } catch (e) {
+        if (e instanceof StepFailed || e instanceof WaitTimeout) return void (operation.error = e)
+        if (!(e instanceof Suspended)) throw e
+      }
+      this.#leaveQueue(operation)
+      this.#nextPoll = 0
+      await this.#park(operation, 'open')
+    }
+  }
+
+  /** @param {Operation} operation */
+  #position(operation) {
+    return this.#history.positions.get(operation.key) ?? Infinity
+  }
+
+  /** @param {Operation} operation */
+  #insertRecorded(operation) {
+    const position = this.#position(operation)
+    const before = this.#recorded.findIndex((other) => this.#position(other) <= position)
+    this.#recorded.splice(before < 0 ? this.#recorded.length : before, 0, operation)
+  }
+
+  /** Called just before the request that records the outcome of a step. @param {Operation} operation @param {boolean} failed */
+  joinQueue(operation, failed) {
+    this.#queue.add(operation)
+    if (failed) this.#failures.add(operation)
+  }
+
+  /** @param {Operation} operation */
+  #leaveQueue(operation) {
+    this.#queue.delete(operation)
+    this.#failures.delete(operation)
+  }
+
+  /** @param {Operation} operation @param {string} state @returns {Promise<void>} */
+  #park(operation, state) {
+    this.#move(operation, state)
+    this.#checkLost(operation)
+    return new Promise((wake, reject) => Object.assign(operation, { wake, reject }))
+  }
+
+  /** @param {Operation} operation */
+  #wake(operation) {
+    this.#move(operation, 'running')
+    operation.wake()
+  }
+
+  /** @param {Operation} operation @param {string} state */
+  #move(operation, state) {
+    this.states[operation.state]?.delete(operation)
+    this.states[state]?.add(operation)
+    operation.state = state
+    if (['', 'lost', 'abandoned'].includes(state)) this.pending.delete(operation)
+    else this.pending.add(operation)
+    this.notify()
+  }
+
+  /** @param {Operation} operation @param {string} state */
+  #withdraw(operation, state) {
+    this.#move(operation, state)
+    this.#withdrawn.add(operation.key)
+    this.#nextPoll = 0
+  }
+
+  /** @param {Operation} operation */
+  onAwait(operation) {
+    operation.consumers++
+    if (operation.state === 'abandoned') this.#refuseAbandoned()
+    if (operation.state === 'lost') {
+      this.#withdrawn.delete(operation.key)
+      this.#move(operation, 'held')
+    }
+    this.notify()
+  }
+
+  /** Called when an operation has lost a race. @param {Operation} operation */
+  onLost(operation) {
+    operation.raced = true
+    operation.consumers--
+    this.#checkLost(operation)
+  }
+
+  /** @param {Operation} operation */
+  #checkLost(operation) {
+    const isUnwanted = operation.kind === 'wait' && operation.isLoser
+    if (isUnwanted && ['held', 'open'].includes(operation.state)) this.#withdraw(operation, 'lost')
+  }
+
+  #refuseAbandoned() {
+    this.refuse(new StepError('the task awaits a branch that Promise.all has stopped after the failure of another: use Promise.allSettled instead'))
+  }
+
+  /** Does the next thing, or waits for a change. Resolves to whether the run continues. */
+  async takeTurn() {
+    await settle()
+    this.inOrder = false
+    this.turn++
+    this.#changed = false
+    this.#noteHiddenBranches()
+    if (this.#handOverNext() || await this.#startNext()) return true
+    const idle = this.states.running.size ? Infinity : await this.#whenIdle()
+    if (this.#changed || idle === 0) return true
+    if (idle === undefined) return false
+    // The task gets all other outcomes first, because a wait may then have lost a race, and must not have taken a signal.
+    const mayPoll = this.#history.hasOrder && !this.#queue.size && !this.isEnding && this.#hasCaughtUp()
+    await this.#sleep(Math.min(idle, mayPoll ? this.#nextPoll - performance.now() : Infinity))
+    return true
+  }
+
+  #noteHiddenBranches() {
+    if (this.#hasHiddenBranches || !this.#history.hasOrder || this.branches.hasGroups || this.pending.size < 2) return
+    this.#hasHiddenBranches = this.awaited().length > this.branches.count()
+    if (this.#hasHiddenBranches) this.stopped.add(HIDDEN_BRANCHES)
+  }
+
+  /** @param {number} ms */
+  async #sleep(ms) {
+    let timer
+    await new Promise((resolve) => {
+      this.#interruptSleep = () => resolve(undefined)
+      if (ms < Infinity) timer = setTimeout(resolve, Math.max(1, Math.ceil(ms)))
+    })
+    clearTimeout(timer)
+  }
+
+  #hasCaughtUp() {
+    return this.isEnding || (this.#history.expected() === undefined && !this.#recorded.length)
+  }
+
+  #passStoppedStep() {
+    const key = this.#history.expected()
+    if (!key?.startsWith(`step:${STOPPED_STEP}#`)) return false
+    this.#history.passed.add(key)
+    return true
+  }
+
+  #handOverNext() {
+    this.#history.expected()
+    if (!this.branches.failing.size && this.#passStoppedStep()) return true // otherwise it marks when the failure was reported
+    const recorded = this.#recorded.at(-1)
+    const [operation] = recorded ? [recorded] : this.#queue
+    const isDue = recorded ? this.#position(recorded) <= this.#history.cursor || this.isEnding : this.#hasCaughtUp()
+    if (operation?.state !== 'ready' || !isDue) return false
+    this.#handOver(operation)
+    return true
+  }
+
+  /** @param {Operation} operation */
+  #handOver(operation, movesCursor = true) {
+    const i = this.#recorded.lastIndexOf(operation)
+    if (i >= 0) this.#recorded.splice(i, 1)
+    if (i >= 0 && movesCursor) this.#history.cursor = this.#position(operation)
+    this.#history.passed.add(operation.key)
+    this.inOrder = true
+    this.#wake(operation)
+  }
+
+  /** No step starts beside a failure that the task does not know yet, or in a Promise.all that has failed. */
+  #startable() {
+    if (this.stop || this.#failures.size) return []
+    const holdsSteps = this.branches.failedGroup()?.mustEnd === false
+    return [...this.states.held].filter(({ kind }) => kind !== 'step' || !holdsSteps)
+  }
+
+  /** Asks which waits are over, and starts the new operations. */
+  async #startNext() {
+    if (!this.#hasCaughtUp()) return false
+    let polls = this.#history.hasOrder && !this.isEnding && performance.now() >= this.#nextPoll
+    if (polls && this.#queue.size) return false // new steps could keep the queue from ever being empty
+    const held = this.#startable()
+    if (!polls && !held.length) return false
+    if (this.stopped.unsaved.length && (held.length || this.states.open.size)) { // a task that is about to fail may stop nothing in its retry
+      await this.stopped.save()
+      return true
+    }
+    polls &&= held.every(({ kind }) => kind === 'step') // a new wait may have ended before the others
+    if (polls) await this.#poll()
+    for (const operation of this.#startable()) this.#wake(operation)
+    return this.#changed
+  }
+
+  async #poll() {
+    const withdrawn = JSON.stringify([...this.#withdrawn])
+    this.#withdrawn.clear()
+    this.#nextPoll = Infinity
+    /** @type {{ended: string[], next_ms: number}} */
+    const response = JSON.parse(await this.#request('poll', '', 0, withdrawn))
+    if (this.states.open.size) this.#nextPoll = Math.min(this.#nextPoll, performance.now() + response.next_ms)
+    if (!response.ended.length) return
+    this.#nextPoll = 0
+    this.notify()
+    await settle() // a wait may not have got the response to its own request yet
+    const waits = new Map([...this.states.open].map((operation) => [operation.key, operation]))
+    const ended = response.ended.flatMap((key) => waits.get(key) ?? [])
+    this.#queue = new Set([...ended.filter(({ kind }) => kind !== 'step'), ...this.#queue])
+    for (const operation of ended) {
+      if (operation.kind === 'step') this.#move(operation, 'held')
+      else this.#wake(operation)
+    }
+  }
+
+  awaited() {
+    return [...this.pending].filter(({ consumers }) => consumers > 0)
+  }
+
+  losers() {
+    return this.mayAbandon ? [...this.pending].filter(({ isLoser }) => isLoser).length : 0
+  }
+
+  allWait() {
+    return this.awaited().length >= this.branches.count()
+  }
+
+  /** Called while no step is running. Resolves to the milliseconds until the next turn, or to undefined to end the run. */
+  async #whenIdle() {
+    await nextTurn() // the task may continue from a step that has just ended
+    if (this.#changed) return 0
+    if (this.outcome || this.#refused || (this.stop && this.pending.size)) return undefined
+    if (!this.pending.size) return Infinity
+    const caughtUp = this.#hasCaughtUp()
+    const expectsOutcome = !this.#hasLeftOrder && (!this.allWait() || (this.#hasHiddenBranches && !this.branches.hasGroups))
+    if (caughtUp ? !this.allWait() : expectsOutcome) {
+      if (!this.allWait() && this.pending.size === this.states.stopped.size + this.losers()) return Infinity
+      const left = this.#active + GRACE - performance.now()
+      if (left > 0) return left
+      this.#hasLeftOrder = !caughtUp
+    }
+    if (this.#stopBranches() || this.#passStoppedStep()) return 0
+    if (caughtUp) return this.#untilRetry()
+    this.#leaveOrder()
+    return 0
+  }
+
+  /** Resolves to the milliseconds until a step is retried in this run, if one is. */
+  async #untilRetry() {
+    const hasBackoff = this.#history.hasOrder && [...this.states.open].some(({ kind }) => kind === 'step')
+    const ms = hasBackoff && await this.#request('idle', '')
+    if (!ms) return undefined
+    this.#nextPoll = Math.min(this.#nextPoll, performance.now() + Number(ms))
+    return Number(ms)
+  }
+
+  /**
+   * After a failure, stops the other branches for good and reports it. If the waits may belong to other code too, it lets
+   * the branches run to their end instead. Returns whether it has done either.
+   */
+  #stopBranches() {
+    const group = this.branches.failedGroup()
+    if (!group) return false
+    const waits = this.awaited()
+    const { passed, hasOrder } = this.#history
+    const wasStopped = waits.every(({ label, state }) => hasOrder ? passed.has(this.stopped.recorded.get(label) ?? '') : state === 'stopped')
+    if (!wasStopped && !this.#hasCaughtUp()) return false
+    if (group.pending.size !== waits.length || (group.mustEnd && !waits.every(({ state }) => state === 'stopped'))) {
+      if (!this.#hasCaughtUp() || !this.states.held.size) return false
+      this.branches.letEnd()
+      return true
+    }
+    if (waits.some(({ kind }) => kind === 'gather')) return false // its members must not run after the task has handled the failure
+    for (const operation of new Set([...waits, ...this.#hasCaughtUp() ? this.states.held : []])) {
+      this.stopped.add(operation.label)
+      this.#withdraw(operation, 'abandoned')
+    }
+    for (const i of group.pending) watchAwait(group.branches[i], () => this.#refuseAbandoned())
+    this.inOrder = true
+    group.report()
+    return true
+  }
+
+  /** The task has not reached the next recorded outcome. Steps that were added to its code come first, and may lead there. */
+  #leaveOrder() {
+    const recorded = this.#recorded.at(-1)
+    const renamed = [...this.states.held].find((held) => held.kind === 'wait' && this.#history.adopt(held))
+    const added = [...this.states.ready].find((ready) => this.#queue.has(ready) || this.stopped.recorded.has(`added ${ready.label}`))
+    const steps = this.#startable().filter(({ kind }) => kind === 'step')
+    if (renamed) {
+      this.#wake(renamed)
+    } else if (!recorded) {
+      this.#history.cursor = this.#history.order.length
+    } else if (added) {
+      this.stopped.add(`added ${added.label}`)
+      this.#handOver(added, false)
+    } else if (steps.length) {
+      for (const step of steps) this.#wake(step)
+    } else {
+      this.#handOver(recorded)
+    }
+  }
+}
+
+/** Resolves when all promise callbacks have run, before any timer or I/O. */
+async function settle() {
+  await new Promise((resolve) => nextTick(resolve))
+  await new Promise((resolve) => nextTick(resolve))
+}
+
+module.exports = { GRACE, Scheduler }
